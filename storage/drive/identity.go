@@ -5,23 +5,23 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
+	"slices"
 	"strings"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/aside"
 	"cairn/storage/errs"
 	"cairn/storage/extent"
+	"cairn/storage/mirrored"
 	"cairn/storage/vfsx"
 )
 
 // Names of files in the directory of a drive.
 const (
 	identityName = "drive.json"
+	mirrorName   = identityName + mirrored.Suffix
 	lockName     = "drive.lock"
 	extentsName  = "extents"
 	indexName    = "index"
@@ -30,8 +30,6 @@ const (
 	// FormatVersion is the newest drive format that this version can read. A drive records the format of its store, so
 	// that no version of cairn opens a drive that it would misread.
 	FormatVersion = int(cluster.FormatNewest)
-
-	identityBytesMax = 64 << 10
 )
 
 // Identity identifies a drive. It is stored in drive.json, with IDs in hex.
@@ -55,10 +53,12 @@ type identityJSON struct {
 	Path    string `json:"path"`
 	Starts  uint64 `json:"starts"`
 	Era     uint64 `json:"era,omitempty"`
+
+	Checksum string `json:"checksum,omitempty"` // of package mirrored; only read
 }
 
 func (id Identity) toJSON() identityJSON {
-	return identityJSON{id.Format, id.StoreID, id.DriveID.String(), id.Node, id.Zone, id.Path, id.Starts, id.Era}
+	return identityJSON{id.Format, id.StoreID, id.DriveID.String(), id.Node, id.Zone, id.Path, id.Starts, id.Era, ""}
 }
 
 // State is the state of a directory, as found by Inspect.
@@ -77,8 +77,8 @@ func (s State) String() string {
 }
 
 // Inspect examines a directory without changing it. The identity is valid only if the state is Formatted. Errors:
-// DriveFailed (I/O error); Busy (nothing is known about the directory); Corrupt (drive.json exists, but cannot be
-// read).
+// DriveFailed (I/O error); Busy (nothing is known about the directory); Corrupt (drive.json exists, but neither it
+// nor its mirror is intact).
 func Inspect(fs vfsx.FS, dir string) (State, Identity, error) {
 	names, err := fs.List(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -87,13 +87,15 @@ func Inspect(fs vfsx.FS, dir string) (State, Identity, error) {
 	if err != nil {
 		return Missing, Identity{}, failed("drive.inspect", dir, err)
 	}
+	if slices.Contains(names, identityName) || slices.Contains(names, mirrorName) {
+		if id, err := ReadIdentity(fs, dir); !errs.Is(err, errs.NotFound) || slices.Contains(names, identityName) {
+			return Formatted, id, err
+		}
+	}
 	state := Empty
 	for _, name := range names {
 		switch name {
-		case identityName:
-			id, err := ReadIdentity(fs, dir)
-			return Formatted, id, err
-		case "lost+found", identityName + ".tmp", probeName, ballastName, ballastTestName, ballastPoolName:
+		case "lost+found", identityName + ".tmp", mirrorName, mirrorName + ".tmp", probeName, ballastName, ballastTestName, ballastPoolName:
 		case extentsName, indexName:
 			inside, err := fs.List(fs.PathJoin(dir, name))
 			if vfsx.IsShortage(err) {
@@ -148,6 +150,11 @@ func Format(fs vfsx.FS, dir string, id Identity) error {
 	if id.DriveID.IsZero() {
 		return errs.New(errs.InvalidArgument, op, dir, "no drive id")
 	}
+	if _, err := fs.StatID(fs.PathJoin(dir, mirrorName)); err == nil { // with the next directories, it would bring back a wiped drive
+		if err := mirrored.Remove(fs, fs.PathJoin(dir, identityName)); err != nil {
+			return failed(op, dir, err)
+		}
+	}
 	// Make the parent directories durable, too: if a power failure removed one of them, the drive would be lost with it.
 	err = vfsx.MakeDir(fs, dir)
 	for _, sub := range []string{extentsName, indexName} {
@@ -161,49 +168,69 @@ func Format(fs vfsx.FS, dir string, id Identity) error {
 	return WriteIdentity(fs, dir, id)
 }
 
-// WriteIdentity durably replaces drive.json. Do not call it while the drive is open: if the identity file of a Drive is
-// changed, the Drive concludes that it was removed.
+// WriteIdentity durably replaces drive.json. Do not change it while the drive is open: the Drive would conclude that it
+// was removed.
 func WriteIdentity(fs vfsx.FS, dir string, id Identity) error {
-	const op = "drive.identity"
-	b, err := json.MarshalIndent(id.toJSON(), "", "  ")
-	if err != nil {
-		return errs.Wrap(errs.Other, op, dir, err)
-	}
-	return failed(op, dir, vfsx.ReplaceFile(fs, fs.PathJoin(dir, identityName), append(b, '\n')))
+	return failed("drive.identity", dir, mirrored.Write(fs, fs.PathJoin(dir, identityName), id.toJSON()))
 }
 
-// ReadIdentity reads drive.json. Errors: NotFound, whose detail states whether the directory or only the file is
-// missing; Corrupt; InvalidArgument if a newer version formatted the drive.
-func ReadIdentity(fs vfsx.FS, dir string, opts ...vfs.OpenOption) (Identity, error) {
+// ReadIdentity reads drive.json, or its mirror. Errors: NotFound, whose detail states whether the directory or only the
+// file is missing; Corrupt; InvalidArgument if a newer version formatted the drive.
+func ReadIdentity(fs vfsx.FS, dir string) (Identity, error) {
+	path := fs.PathJoin(dir, identityName)
+	file, err := readIdentity(fs, dir, path)
+	if err != nil && !errs.Is(err, errs.NotFound) {
+		return Identity{}, err
+	}
+	mirror, mirrorErr := readIdentity(fs, dir, path+mirrored.Suffix)
+	if err == nil {
+		// A copy of the whole drive would have brought back the mirror too, unless it is from an earlier release.
+		if file.hasMirror && mirrorErr == nil && mirror.DriveID == file.DriveID && mirror.Starts > file.Starts {
+			return mirror.Identity, nil
+		}
+		return file.Identity, nil
+	}
+	if _, statErr := fs.StatID(fs.PathJoin(dir, extentsName)); errors.Is(statErr, os.ErrNotExist) { // the drive was wiped
+		return Identity{}, err
+	}
+	return mirror.Identity, mirrorErr
+}
+
+// storedIdentity is the content of one file.
+type storedIdentity struct {
+	Identity
+	hasMirror bool // its writer keeps one
+}
+
+func readIdentity(fs vfsx.FS, dir, path string) (storedIdentity, error) {
 	const op = "drive.identity"
-	f, err := fs.Open(fs.PathJoin(dir, identityName), opts...)
+	b, err := mirrored.Read(fs, path)
 	if errors.Is(err, os.ErrNotExist) {
 		detail := "not a drive: no " + identityName
 		if _, err := fs.Stat(dir); err != nil {
 			detail = "the directory is missing"
 		}
-		return Identity{}, errs.New(errs.NotFound, op, dir, detail)
+		return storedIdentity{}, errs.New(errs.NotFound, op, dir, detail)
+	}
+	if errs.Is(err, errs.Corrupt) {
+		return storedIdentity{}, err
 	}
 	if err != nil {
-		return Identity{}, failed(op, dir, err)
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, identityBytesMax))
-	if err != nil {
-		return Identity{}, failed(op, dir, err)
+		return storedIdentity{}, failed(op, dir, err)
 	}
 	var j identityJSON
 	if err := json.Unmarshal(b, &j); err != nil {
-		return Identity{}, errs.Wrap(errs.Corrupt, op, dir, err)
+		return storedIdentity{}, errs.Wrap(errs.Corrupt, op, dir, err)
 	}
 	if j.Format > FormatVersion {
-		return Identity{}, errs.Newf(errs.InvalidArgument, op, dir, "was formatted by a later release (format %d, this one knows %d)", j.Format, FormatVersion)
+		return storedIdentity{}, errs.Newf(errs.InvalidArgument, op, dir,
+			"was formatted by a later release (format %d, this one knows %d)", j.Format, FormatVersion)
 	}
 	id, err := storage.ParseDriveID(j.DriveID)
 	if err != nil || id.IsZero() {
-		return Identity{}, errs.New(errs.Corrupt, op, dir, identityName+" names no drive id")
+		return storedIdentity{}, errs.New(errs.Corrupt, op, dir, identityName+" names no drive id")
 	}
-	return Identity{j.Format, j.StoreID, id, j.Node, j.Zone, j.Path, j.Starts, j.Era}, nil
+	return storedIdentity{Identity{j.Format, j.StoreID, id, j.Node, j.Zone, j.Path, j.Starts, j.Era}, j.Checksum != ""}, nil
 }
 
 // extentPath returns the path of an extent.
@@ -211,16 +238,30 @@ func (d *Drive) extentPath(number uint32) string {
 	return d.fs.PathJoin(d.dir, extentsName, extent.Name(number))
 }
 
-// CheckIdentity checks that drive.json on the disk still has what the drive was opened with. Its error has advice.
-func (d *Drive) CheckIdentity() error {
-	var got Identity
-	err := d.outlast(func() (err error) {
-		got, err = ReadIdentity(d.fs, d.dir, vfsx.Uncached{})
+// RepairIdentity reads drive.json and its mirror from the disk, and rewrites them unless they have what the drive was
+// opened with. Its error has advice.
+func (d *Drive) RepairIdentity() error {
+	defer d.repairing.Lock(struct{}{})()
+	path := d.fs.PathJoin(d.dir, identityName)
+	err := d.outlast(func() error {
+		if _, err := d.fs.StatID(d.fs.PathJoin(d.dir, extentsName)); err != nil { // a drive that is being wiped must end up empty
+			return err
+		}
+		damaged, err := mirrored.Repair(d.fs, path)
+		got, readErr := readIdentity(d.fs, d.dir, path)
+		if shortage := errors.Join(err, readErr); vfsx.IsShortage(shortage) {
+			return shortage
+		}
+		if got.Identity != d.identity || damaged && err != nil {
+			damaged, err = true, WriteIdentity(d.fs, d.dir, d.identity)
+		}
+		if damaged && err == nil {
+			d.log.Warn("repaired damaged file", "file", path)
+		}
 		return err
 	})
-	if err == nil && got == d.identity || vfsx.IsShortage(err) || d.Check() != nil { // a drive that has failed is reported as such
+	if err == nil || vfsx.IsShortage(err) || d.Check() != nil { // a drive that has failed is reported as such
 		return nil
 	}
-	text, _ := json.Marshal(d.identity.toJSON()) // it has only strings and numbers
-	return fmt.Errorf("%s is damaged, so the drive may not open again. Stop the server, and replace the file's text with %s", identityName, text)
+	return fmt.Errorf("%s or its mirror cannot be checked or rewritten (%w). Correct the cause, and verify again", path, err)
 }

@@ -40,7 +40,7 @@ func roundsHistory(seed uint64) Script {
 	if l := layouts()[layout]; !l.cluster && l.drives > 1 {
 		add("lose-sector exact-audit rot-metadata exact-audit recover-drive-snapshot")
 	} else if !l.cluster {
-		add("rot-stopped-manifests exact-audit rot-key-file exact-audit")
+		add("rot-stopped-manifests exact-audit rot-key-file exact-audit rot-small-files exact-audit")
 	}
 	if layout == "one-drive" {
 		add([]string{"exceed-hidden-quota", "reclaim-upload"}[g.IntN(2)])
