@@ -47,6 +47,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -137,7 +138,7 @@ type Config struct {
 	RoundEvery time.Duration // between rounds while there is work; default 1 min
 	RoundMax   time.Duration // between rounds that could do none of the due work; default 10 min
 	RulesMax   int           // rules listed in the status; default 10,000
-	BackoffMin time.Duration // pause before more moves to a class after a write to it failed; default 5 s
+	BackoffMin time.Duration // pause before more moves of a bucket to a class after one could not be stored; default 5 s
 	BackoffMax time.Duration // default 10 min
 }
 
@@ -189,7 +190,7 @@ type Worker struct {
 	nextMS      int64     // time of the next full scan, by the store's clock
 	retryAt     time.Time // time of a full scan because of completed or failed actions; zero: not needed
 	inRow       int       // consecutive rounds that could do none of the due work
-	blocked     map[storage.StorageClass]*block
+	blocked     map[route]*block
 	status      board
 	rewriter    rewrite.Rewriter
 	// mayWake is set until the moves of the round at midnight are done, however long its scans take. The first round in
@@ -228,7 +229,7 @@ func (s *scan) same(o *scan) bool { return s.section == o.section }
 // New returns a worker.
 func New(cfg Config) *Worker {
 	cfg.setDefaults()
-	w := &Worker{cfg: cfg, buckets: map[storage.BucketID]*bucket{}, blocked: map[storage.StorageClass]*block{}}
+	w := &Worker{cfg: cfg, buckets: map[storage.BucketID]*bucket{}, blocked: map[route]*block{}}
 	w.rewriter = rewrite.Rewriter{Plane: cfg.Plane, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Topology}
 	w.window.bytesMax = cfg.MoveBytes
 	w.status.init(cfg.RulesMax)
@@ -380,6 +381,7 @@ func (w *Worker) read(ctx context.Context) error {
 		}
 	}
 	w.buckets, w.tieredOther = fresh, false
+	maps.DeleteFunc(w.blocked, func(r route, _ *block) bool { return fresh[r.bucket] == nil })
 	w.scheduleScans(func(s *scan) bool { return changed[s.bucket] }, w.led)
 	if next := w.nextDue(); !w.known || next < w.nextMS {
 		w.nextMS = next

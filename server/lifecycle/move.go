@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"context"
+	"errors"
 	"io"
 	"slices"
 	"time"
@@ -38,22 +39,31 @@ type move struct {
 	bytes int64 // written so far
 }
 
-// block prevents attempts for every single version after a write to a class has failed.
+// route contains the moves that are paused together. It includes the bucket, because a range can reject the moves of
+// one bucket, as when its event queue is full.
+type route struct {
+	bucket storage.BucketID
+	class  storage.StorageClass
+}
+
+func (m *move) route() route { return route{m.scan.bucket, m.action.Class} }
+
+// block prevents attempts for every single version of a route after a copy could not be stored.
 type block struct {
 	until time.Time
 	inRow int
 	why   error
 }
 
-// isBlocked reports whether moves to a class must wait.
-func (w *Worker) isBlocked(class storage.StorageClass) bool {
-	b := w.blocked[class]
+// isBlocked reports whether the moves of a route must wait.
+func (w *Worker) isBlocked(r route) bool {
+	b := w.blocked[r]
 	return b != nil && time.Now().Before(b.until)
 }
 
 // awaitsWindow reports whether a move waits because drives rest. One that has begun or failed does not.
 func (w *Worker) awaitsWindow(m *move) bool {
-	return !w.mayWake && m.part == 0 && w.blocked[m.action.Class] == nil && w.cfg.Resting != nil && w.cfg.Resting(m.action.Class)
+	return !w.mayWake && m.part == 0 && w.blocked[m.route()] == nil && w.cfg.Resting != nil && w.cfg.Resting(m.action.Class)
 }
 
 // outcome is the result of a move, or of one step of it.
@@ -83,7 +93,7 @@ func (w *Worker) moveSome(ctx context.Context) (done int64, err error) {
 	held := w.cfg.MayExpire(ctx) // a move can lower the protection, or make an object an archive
 	began, results := time.Now(), make(chan *result, movesMax)
 	var unfinished []*move
-	ending, working := false, map[storage.StorageClass]bool{}
+	ending, logged, working := false, false, map[route]bool{}
 	for {
 		for len(w.queue) > 0 && w.window.fits(w.queue[0]) && !ending && time.Since(began) < stepTime && ctx.Err() == nil {
 			m := w.queue[0]
@@ -98,8 +108,8 @@ func (w *Worker) moveSome(ctx context.Context) (done int64, err error) {
 			}
 		}
 		if w.window.moves == 0 {
-			for class := range working { // in whatever order its moves have ended
-				delete(w.blocked, class)
+			for r := range working { // in whatever order its moves have ended
+				delete(w.blocked, r)
 			}
 			w.queue = slices.Insert(w.queue, 0, unfinished...)
 			return done, ctx.Err()
@@ -107,16 +117,22 @@ func (w *Worker) moveSome(ctx context.Context) (done int64, err error) {
 		r := <-results
 		w.window.end(r)
 		// Further moves wait for unfinished ones, so that only a few multipart versions have parts in two classes. After a
-		// failure, they wait until those in flight have shown whether the class works.
-		ending = ending || r.outcome == partly || r.outcome == failed
+		// failure, they wait until those in flight have shown whether the route works.
+		ending = ending || r.outcome == partly || r.outcome == failed && !unreadable(r.err)
 		if !r.move.back && (r.outcome == moved || r.outcome == partly) {
-			working[r.move.action.Class] = true
+			working[r.move.route()] = true
 		}
 		if r.outcome == partly || ctx.Err() != nil {
 			unfinished = append(unfinished, r.move)
 		}
-		if ctx.Err() == nil {
-			done += w.record(ctx, r)
+		if ctx.Err() != nil {
+			continue
+		}
+		done += w.record(ctx, r)
+		if m := r.move; r.outcome == failed && !m.back && !logged { // an outage can make millions of versions unreadable
+			logged = true
+			w.cfg.Logger.Warn("failed to move object to another storage class, will retry",
+				"bucket", m.bucket.Name, "key", string(m.key), "seq", m.seq, "class", m.action.Class, "err", r.err)
 		}
 	}
 }
@@ -135,8 +151,8 @@ func (w *Worker) admit(m *move, held error) *bucket {
 		why = errNotFinal
 	case held != nil && m.part == 0:
 		why = held
-	case w.isBlocked(m.action.Class):
-		why = w.blocked[m.action.Class].why
+	case w.isBlocked(m.route()):
+		why = w.blocked[m.route()].why
 	case w.awaitsWindow(m):
 		w.status.postponed(m)
 		if !slices.Contains(w.postponed, m.action.Class) {
@@ -175,21 +191,29 @@ func (w *Worker) record(ctx context.Context, r *result) (done int64) {
 	return 0
 }
 
+// unreadable reports whether a move has failed because of the version's own data.
+func unreadable(err error) bool {
+	_, ok := errors.AsType[*rewrite.SourceError](err)
+	return ok
+}
+
 // failed records that a move failed. The move remains due.
 func (w *Worker) failed(ctx context.Context, b *bucket, m *move, err error) {
 	w.moving.failed = true
 	w.status.waits(m.scan, b, m.action, err)
 	worker.Fail(ctx, err)
-	w.cfg.Logger.Warn("failed to move object to another storage class, will retry", "bucket", b.Name, "key", string(m.key), "seq", m.seq, "class", m.action.Class, "err", err)
+	if unreadable(err) {
+		return // every round begins with the same versions, so a pause would keep the others from ever being tried
+	}
 	switch errs.KindOf(err) {
 	case errs.Unavailable, errs.DriveFull, errs.DriveFailed, errs.Busy, errs.Timeout, errs.StaleEpoch:
-		if w.isBlocked(m.action.Class) {
+		if w.isBlocked(m.route()) {
 			return // moves that fail together lengthen the pause only once
 		}
-		x := w.blocked[m.action.Class]
+		x := w.blocked[m.route()]
 		if x == nil {
 			x = &block{}
-			w.blocked[m.action.Class] = x
+			w.blocked[m.route()] = x
 		}
 		x.inRow++
 		x.why, x.until = err, time.Now().Add(retry.Delay(w.cfg.BackoffMin, w.cfg.BackoffMax, x.inRow))

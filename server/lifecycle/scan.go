@@ -110,7 +110,7 @@ func (p *page) visit(row *rangestate.LifecycleRow) (more bool) {
 	p.facts(row)
 	p.w.makeYoung(&p.object)
 	a := p.bucket.rules.Decide(&p.object, p.nowMS)
-	if a.What == rules.Transition && p.w.isBlocked(a.Class) && p.object.Versioned {
+	if a.What == rules.Transition && p.w.isBlocked(route{p.bucket.ID, a.Class}) && p.object.Versioned {
 		// It cannot be moved now. That must not delay the delete marker that is to replace it as the current version.
 		plain := p.object
 		plain.Versioned, plain.Locked = false, false

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -81,7 +82,7 @@ func TestAWholeWindowOfFailuresCountsAsOne(t *testing.T) {
 		l.window.extra = movesMax - movesMin
 		l.rewriter.Propose = func(context.Context, *metapb.RewriteDataOp) error { return errs.New(errs.Unavailable, "test", "", "") }
 		settle(t, l)
-		if b := l.blocked[storage.StandardIA]; b == nil || b.inRow != 1 {
+		if b := l.blocked[route{1, storage.StandardIA}]; b == nil || b.inRow != 1 {
 			t.Fatalf("got %+v, want the shortest pause", b)
 		}
 	})
@@ -102,16 +103,47 @@ func (p unreadablePlane) Read(ctx context.Context, dst io.Writer, o storage.Owne
 	return errs.New(errs.Unavailable, "test", "", "its drives are down")
 }
 
-func TestOneUnreadableVersionDoesNotHoldUpItsClass(t *testing.T) {
-	for _, after := range []time.Duration{150 * time.Millisecond, 5 * time.Second} {
-		t.Run(after.String(), func(t *testing.T) {
-			inDay(t, func(t *testing.T) {
-				p, l := hundredMoves(500, 100*time.Millisecond)
-				l.rewriter.Plane = unreadablePlane{p, []storage.Key{"0"}, after}
-				if done := settle(t, l); done != 99 {
-					t.Errorf("got %d moves in the round, want all 99 readable versions", done)
-				}
+func TestUnreadableVersionsDoNotHoldUpTheirClass(t *testing.T) {
+	for _, after := range []time.Duration{0, 150 * time.Millisecond, 5 * time.Second} {
+		for _, bad := range []int{1, 2, 50} {
+			t.Run(fmt.Sprint(bad, " after ", after), func(t *testing.T) {
+				inDay(t, func(t *testing.T) {
+					p, l := hundredMoves(500, 100*time.Millisecond)
+					l.rewriter.Plane = unreadablePlane{p, p.keys()[:bad], after}
+					if done := settle(t, l); done != int64(100-bad) {
+						t.Errorf("got %d moves in the round, want all %d readable versions", done, 100-bad)
+					}
+					if r := l.Status().Rules[0]; r.Due != int64(bad) || !strings.Contains(r.Waiting, "its drives are down") {
+						t.Errorf("got %+v, want %d due moves and the reason", r, bad)
+					}
+				})
 			})
-		})
+		}
 	}
+}
+
+// twinBuckets shows the versions of a world in two buckets, and rejects the moves of the first one.
+type twinBuckets struct{ *world }
+
+func (w twinBuckets) Buckets(context.Context, []storage.BucketID) ([]Bucket, error) {
+	twin := *w.bucket
+	twin.ID, twin.Name = twin.ID+1, "twin"
+	return []Bucket{*w.bucket, twin}, nil
+}
+
+func (w twinBuckets) Rewrite(ctx context.Context, op *metapb.RewriteDataOp) error {
+	if storage.BucketID(op.Bucket) == w.bucket.ID {
+		return errs.New(errs.Busy, "test", "", "the event queue is full")
+	}
+	return w.world.Rewrite(ctx, op)
+}
+
+func TestRejectedMovesOfOneBucketDoNotHoldUpOthers(t *testing.T) {
+	inDay(t, func(t *testing.T) {
+		p, _ := hundredMoves(1, time.Millisecond)
+		l := p.worker(func(c *Config) { c.Meta = twinBuckets{p.world} })
+		if done := settle(t, l); done != 100 {
+			t.Errorf("got %d moves in the round, want all 100 of the second bucket", done)
+		}
+	})
 }

@@ -73,6 +73,12 @@ type Job struct {
 	staging chunkio.Staging // owns the copies during Do
 }
 
+// SourceError means that the old chunks could not be read. It says nothing about the class of the copy.
+type SourceError struct{ Err error }
+
+func (e *SourceError) Error() string { return e.Err.Error() }
+func (e *SourceError) Unwrap() error { return e.Err }
+
 // Do copies the chunks that must move and proposes the command. ok is false without an error if the data was changed or
 // deleted in the meantime. Then there is nothing to do, or the changed data needs another job. Do also returns the
 // number of copied bytes, even if the copy cannot be used.
@@ -254,7 +260,13 @@ func (w *Rewriter) write(ctx context.Context, j *Job, p *pass, sum hash.Hash) ([
 		dst = j.Wrap(to)
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { to.CloseWithError(p.from.Read(ctx, dst, j.Owner, p.old, 0, p.size)) })
+	wg.Go(func() {
+		err := p.from.Read(ctx, dst, j.Owner, p.old, 0, p.size)
+		if err != nil {
+			err = &SourceError{err} // Write returns it, unless it has failed before
+		}
+		to.CloseWithError(err)
+	})
 	fresh, err := p.to.Write(ctx, chunkio.WriteRequest{
 		Owner: j.Owner, Class: j.Class, Size: p.size, Body: r, BirthMS: w.BirthMS, At: p.at, Coded: p.stored,
 		Tee: func(p []byte) { sum.Write(p) }, Staging: &j.staging, Replaces: storage.PGID(p.old[0].Pg),
