@@ -36,20 +36,20 @@
 //
 // # Ranges that were split off
 //
-// A child delivers nothing to a target before its parent has delivered to that target everything
-// that was in its outbox at the split. The same applies to the parent's own parent, as long as the
-// parent waits for it. These ancestors are asked once a second, or less often if that takes long.
-// Their last response stays valid until the next one, because a target that they no longer hold
-// back is never held back again. When that is true for all targets, the range is told to forget
-// them (EventsReady).
+// A child sends a target no event of a key for which its parent still has one from before the split.
+// If the parent has more than a page of such events, all keys wait. The same applies to the parent's
+// own parent, as long as the parent waits for it. These ancestors are asked once a second, or less
+// often if that takes long. Their last response stays valid until the next one, because they get no
+// further events from before the split. When they have none for any target, the range is told to
+// forget them (EventsReady).
 //
 // # Buckets that are created again
 //
 // A bucket can be deleted and created again under its name while events of the old one are queued
-// in another range. The new bucket's events wait for these (EventLogRow.waits): a target queue sends
-// nothing beyond the sequence at which a wait began until the other range has delivered everything
-// that it had when the old bucket was deleted. Every wait leads to events that were written
-// earlier, so ranges never wait for each other in a circle.
+// in another range. The new bucket's events wait for these (EventLogRow.waits), as for a parent's:
+// those beyond the sequence at which a wait began follow the events that the other range had when
+// the old bucket was deleted. Every wait leads to events that were written earlier, so ranges never
+// wait for each other in a circle.
 //
 // # Limits
 //

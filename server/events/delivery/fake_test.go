@@ -322,6 +322,9 @@ func (v view) Propose(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeC
 			return nil, errs.New(errs.Conflict, "fake", "", "another")
 		}
 		r.log.WaitGroup, r.log.WaitSeq = 0, 0
+		r.log.Waits = slices.DeleteFunc(r.log.Waits, func(w *metapb.EventsWait) bool {
+			return slices.ContainsFunc(op.EventsReady.Waits, w.EqualVT)
+		})
 	case *metapb.RangeCommand_FireTimers:
 		r.fire(op.FireTimers)
 	default:

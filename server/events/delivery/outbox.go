@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
-	"slices"
 	"sync"
 	"time"
 
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
 	"cairn/storage/retry"
 	"cairn/storage/worker"
 )
@@ -125,7 +122,7 @@ func (o *outbox) look() error {
 	}
 	for _, t := range st.Targets {
 		if t.Row.Queued > 0 {
-			o.notify(t, o.line.until(st.Log, t.Name))
+			o.notify(t, o.line.gate(st.Log, t.Name))
 		}
 	}
 	return errors.Join(o.hold(&st), o.trim(&st), o.timers(&st), o.ready(&st))
@@ -149,10 +146,10 @@ func (o *outbox) note(st *rangestate.EventState) {
 
 // notify informs the queue of a target of its progress. It creates the target queue if events are queued and there is
 // none.
-func (o *outbox) notify(t rangestate.EventTarget, until uint64) {
+func (o *outbox) notify(t rangestate.EventTarget, g gate) {
 	l := o.queues[t.Name]
 	if l != nil && !l.ended() {
-		l.notify(t.Row, until)
+		l.notify(t.Row, g)
 		return
 	}
 	if l != nil && t.Row.Cursor < l.row.Cursor {
@@ -160,161 +157,8 @@ func (o *outbox) notify(t rangestate.EventTarget, until uint64) {
 	}
 	l = newTargetQueue(o, t.Name, l)
 	o.queues[t.Name] = l
-	l.notify(t.Row, until)
+	l.notify(t.Row, g)
 	o.wg.Go(l.run)
-}
-
-// ---- children ----
-
-// lineage is the combined response of other ranges: the range's parent, its parent and so on, as far as each one waits,
-// and the ranges whose events of deleted buckets come first.
-type lineage struct {
-	back  map[string]bool // targets to which an ancestor has not delivered everything that the range waits for; this set never grows
-	waits []waiting
-	took  time.Duration
-	err   error
-}
-
-// waiting is one of the range's waits, with the targets for which it has not ended.
-type waiting struct {
-	on   *metapb.EventsWait
-	back map[string]bool
-}
-
-// until returns the highest sequence that may be sent to a target. Waits whose ranges have not been queried yet count
-// as not ended.
-func (l *lineage) until(log *metapb.EventLogRow, name string) uint64 {
-	if log.WaitGroup != 0 && (l == nil || l.back[name]) {
-		return 0
-	}
-	until := uint64(math.MaxUint64)
-	for _, w := range log.Waits {
-		if known := l.about(w); known == nil || known.back[name] {
-			until = min(until, w.From)
-		}
-	}
-	return until
-}
-
-func (l *lineage) about(w *metapb.EventsWait) *waiting {
-	if l != nil {
-		for i := range l.waits {
-			if l.waits[i].on.EqualVT(w) {
-				return &l.waits[i]
-			}
-		}
-	}
-	return nil
-}
-
-// over returns the waits that have ended for all targets, and whether the range can forget anything.
-func (l *lineage) over(log *metapb.EventLogRow) (waits []*metapb.EventsWait, any bool) {
-	if l == nil || log.WaitGroup != 0 && len(l.back) > 0 {
-		return nil, false
-	}
-	for _, w := range log.Waits {
-		if known := l.about(w); known != nil && len(known.back) == 0 {
-			waits = append(waits, w)
-		}
-	}
-	return waits, log.WaitGroup != 0 || len(waits) > 0
-}
-
-// ready makes the range forget its ancestors once they hold back no target any longer. It also starts the next query of
-// the ancestors when that is due.
-func (o *outbox) ready(st *rangestate.EventState) error {
-	if st.Log.WaitGroup == 0 && len(st.Log.Waits) == 0 || o.asking || time.Now().Before(o.readyAt) {
-		return nil
-	}
-	if waits, any := o.line.over(st.Log); any {
-		o.readyAt = time.Now().Add(readyEvery)
-		op := &metapb.EventsReadyOp{WaitSeq: st.Log.WaitSeq, Waits: waits}
-		_, err := o.w.propose(o.ctx, o.g, &metapb.RangeCommand{Op: &metapb.RangeCommand_EventsReady{EventsReady: op}})
-		if errs.Is(err, errs.Conflict) {
-			return nil
-		}
-		return err
-	}
-	o.asking = true
-	log := st.Log
-	o.wg.Go(func() {
-		began := time.Now()
-		l := lineage{}
-		if l.back, l.err = o.ancestors(log); l.err == nil {
-			l.waits, l.err = o.earlier(log)
-		}
-		l.took = time.Since(began)
-		o.asked <- l
-	})
-	return nil
-}
-
-// heard processes a response of the ancestors.
-func (o *outbox) heard(l lineage) {
-	o.asking = false
-	now := time.Now()
-	o.readyAt = now.Add(max(readyEvery, readyRest*l.took))
-	if l.err == nil {
-		if o.line = &l; len(l.back) == 0 && !slices.ContainsFunc(l.waits, func(w waiting) bool { return len(w.back) > 0 }) {
-			o.readyAt = now
-		}
-		return
-	}
-	if o.ctx.Err() == nil && !now.Before(o.warnAt) {
-		o.warnAt = now.Add(readyWarn)
-		o.w.cfg.Logger.Warn("cannot determine which events of ancestor ranges must be delivered first", "range", o.g, "err", l.err)
-	}
-}
-
-// ancestors returns the targets that are held back by ancestors that a range waits for. It may run concurrently with
-// run.
-func (o *outbox) ancestors(log *metapb.EventLogRow) (map[string]bool, error) {
-	back := map[string]bool{}
-	for depth := 0; log.WaitGroup != 0; depth++ {
-		if depth == waitDepth {
-			return nil, errs.Newf(errs.Corrupt, "delivery", "", "range %d waits for more than %d ancestors", o.g, waitDepth)
-		}
-		ctx, cancel := context.WithTimeout(o.ctx, readyTimeout)
-		s, err := o.w.state(ctx, cluster.GroupID(log.WaitGroup))
-		cancel()
-		if err != nil {
-			return nil, err
-		}
-		heldBack(back, &s, log.WaitSeq)
-		log = s.Log
-	}
-	return back, nil
-}
-
-// heldBack adds the targets to which a range has not delivered everything up to seq.
-func heldBack(back map[string]bool, s *rangestate.EventState, seq uint64) {
-	for _, t := range s.Targets {
-		if t.Row.Queued > 0 && t.Row.Cursor < seq {
-			back[t.Name] = true
-		}
-	}
-}
-
-// earlier returns the range's waits with the targets for which they have not ended. It may run concurrently with run.
-func (o *outbox) earlier(log *metapb.EventLogRow) (out []waiting, err error) {
-	states := map[uint64]*rangestate.EventState{}
-	for _, w := range log.Waits {
-		s := states[w.Group]
-		if s == nil {
-			ctx, cancel := context.WithTimeout(o.ctx, readyTimeout)
-			now, err := o.w.state(ctx, cluster.GroupID(w.Group))
-			cancel()
-			if err != nil {
-				return nil, err
-			}
-			s = &now
-			states[w.Group] = s
-		}
-		back := map[string]bool{}
-		heldBack(back, s, w.Seq)
-		out = append(out, waiting{w, back})
-	}
-	return out, nil
 }
 
 // ---- limits ----

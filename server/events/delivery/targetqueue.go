@@ -33,7 +33,7 @@ type targetQueue struct {
 
 	mu     sync.Mutex
 	newest *metapb.EventTargetRow // from the last call of notify
-	until  uint64                 // events with a higher sequence wait for those of other ranges
+	gate   gate                   // likewise
 
 	// The remaining fields are used only by run.
 	row          *metapb.EventTargetRow
@@ -61,9 +61,9 @@ func newTargetQueue(o *outbox, name string, before *targetQueue) *targetQueue {
 }
 
 // notify informs the target queue of the target's current progress.
-func (l *targetQueue) notify(row *metapb.EventTargetRow, until uint64) {
+func (l *targetQueue) notify(row *metapb.EventTargetRow, g gate) {
 	l.mu.Lock()
-	l.newest, l.until = row, until
+	l.newest, l.gate = row, g
 	l.mu.Unlock()
 	select {
 	case l.notified <- struct{}{}:
@@ -121,11 +121,11 @@ func (l *targetQueue) take() {
 	}
 }
 
-// limit returns the highest sequence that may be sent now.
-func (l *targetQueue) limit() uint64 {
+// newestGate returns the gate from the last call of notify.
+func (l *targetQueue) newestGate() gate {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.until
+	return l.gate
 }
 
 // recoverFromFailure waits after a failure and then reads the target's progress again. It returns false if the target
@@ -174,6 +174,7 @@ func (l *targetQueue) step() error {
 	}
 	l.attach(d)
 	l.collectEnded()
+	l.window.gate = l.newestGate()
 	l.window.advance(l.row.Cursor)
 	to, dead := l.window.progress(l.row.Cursor)
 	if to <= l.row.Cursor {
@@ -194,7 +195,7 @@ func (l *targetQueue) step() error {
 		}
 		next = earliest(next, l.ackAt)
 	}
-	if wantsMore && l.unread && space > 0 && l.window.read < l.limit() {
+	if wantsMore && l.unread && space > 0 && l.window.read < l.window.gate.until {
 		if !time.Now().Before(l.readAt) {
 			return l.fetch(space)
 		}
@@ -287,7 +288,7 @@ func (l *targetQueue) fetch(limit int) error {
 	if page.Next == l.row.Cursor {
 		return errs.Newf(errs.Conflict, "delivery", l.name, "no event follows the cursor, although some are pending")
 	}
-	until := l.limit()
+	until := l.window.gate.until
 	for _, it := range page.Items {
 		if it.Seq <= until {
 			l.window.add(it)

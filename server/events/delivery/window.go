@@ -19,6 +19,8 @@ const (
 
 type objectName struct{ bucket, key string }
 
+func objectOf(row *metapb.EventRow) objectName { return objectName{row.BucketName, string(row.Key)} }
+
 // entry is an event that was read and has not been delivered.
 type entry struct {
 	rangestate.EventItem
@@ -28,10 +30,7 @@ type entry struct {
 	err        string // of the latest attempt
 }
 
-func (e *entry) object() objectName { return objectName{e.Row.BucketName, string(e.Row.Key)} }
-
-// ready reports whether the order of its key allows an attempt.
-func (e *entry) ready() bool { return e.prev == nil && !e.sending && !e.dead }
+func (e *entry) object() objectName { return objectOf(e.Row) }
 
 // window contains the undelivered events between a target's cursor and read. Delivered events take no memory, so any
 // number of them can overtake one that fails. A dead letter stays, and holds back its key, until the cursor has passed
@@ -42,6 +41,12 @@ type window struct {
 	read     uint64 // sequence up to which the outbox was read
 	complete bool   // that was its end
 	bytes    int
+	gate     gate
+}
+
+// ready reports whether the order of its key allows an attempt for an event.
+func (w *window) ready(e *entry) bool {
+	return e.prev == nil && !e.sending && !e.dead && w.gate.admits(e)
 }
 
 func (w *window) add(it rangestate.EventItem) {
@@ -124,7 +129,7 @@ func (w *window) choose(f *flow, now time.Time, explore bool) (best *entry, at t
 		var newest *entry
 		candidates := 0
 		for _, e := range w.entries {
-			if !e.ready() {
+			if !w.ready(e) {
 				continue
 			}
 			if e.attempts == 0 {
@@ -145,7 +150,7 @@ func (w *window) choose(f *flow, now time.Time, explore bool) (best *entry, at t
 	}
 	retryHung := f.mayRetryHung()
 	for _, e := range w.entries {
-		if !e.ready() || e.hung && !retryHung {
+		if !w.ready(e) || e.hung && !retryHung {
 			continue
 		}
 		due := latest(e.due, now)
@@ -172,7 +177,7 @@ func (w *window) take(first *entry, limit int) []*entry {
 	taken := map[*entry]bool{first: true}
 	i, _ := w.index(first.Seq)
 	for _, e := range w.entries[i+1:] {
-		if e.sending || e.first != 0 || e.prev != nil && !taken[e.prev] {
+		if e.sending || e.first != 0 || e.prev != nil && !taken[e.prev] || !w.gate.admits(e) {
 			continue
 		}
 		if size += e.Row.SizeVT(); size > pageBytes || len(batch) == limit {
