@@ -313,3 +313,24 @@ func TestWorse(t *testing.T) {
 	w.pass(a, time.Hour)
 	w.wantTold("it remains so")
 }
+
+func TestAlarmForDroppedEventsOutlastsARestart(t *testing.T) {
+	w := newWorld(t)
+	a := w.node()
+	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"ops"}, CapacityDays: 14}); err != nil {
+		t.Fatal(err)
+	}
+	a.cfg.Events = func(context.Context) (status.Events, error) {
+		return status.Events{Targets: []status.EventLoad{{Target: "hooks", DropReason: "the queue was full"}}}, nil
+	}
+	w.pass(a, time.Minute)
+	w.wantTold("events were dropped", "ops ALARM events-dropped:hooks")
+	a = w.node() // it knows of no drop
+	w.pass(a, 23*time.Hour)
+	w.wantTold("within a day")
+	if err := a.Acknowledge(t.Context(), "events-dropped:hooks", "ann"); err != nil {
+		t.Fatalf("got %v, want an alarm that is still open", err)
+	}
+	w.pass(a, 2*time.Hour)
+	w.wantTold("after a day", "ops OK events-dropped:hooks")
+}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"cairn/cluster"
@@ -100,6 +101,12 @@ func (a *Alarms) merge(s *state, seen []status.Condition, sure bool, now time.Ti
 		s.forget(func(old *status.Alarm) bool { return old.ID == v.ID }) // an earlier alarm that has ended
 		s.Alarms = append(s.Alarms, v)
 		changed = true
+	}
+	for _, v := range s.Alarms {
+		name, _, _ := strings.Cut(v.ID, ":")
+		if !v.Since.After(now) && now.Sub(v.Since) < rows[name].Lasts {
+			there[v.ID] = true
+		}
 	}
 	if sure {
 		changed = s.end(there, now) || changed

@@ -23,6 +23,7 @@ type Row struct {
 	Name     string        // released names never change
 	Severity string        // of the alarm, unless the condition is worse than usual. status.Notice: there is no alarm
 	After    time.Duration // how long it must last before there is an alarm; status shows it immediately
+	Lasts    time.Duration // minimum duration of its alarm, for a condition that a restart makes the nodes forget
 	When     string        // for the manual: the cause
 	Title    string        // with %s for its subject
 	Do       string        // the next step, with %s as in Title; a case can have more specific advice

@@ -258,7 +258,7 @@ func ofNodes() []Row {
 		Do:    "'cairn events dead %s' shows their errors. Repair the receiver, then run 'cairn events replay --dead %s'",
 		find:  deadLetters,
 	}, {
-		Name: "events-dropped", Severity: status.Warning,
+		Name: "events-dropped", Severity: status.Warning, Lasts: 24 * time.Hour,
 		When:  "events were dropped within the last day, because their queue was full or too old, or their target was removed",
 		Title: "Events for %s were dropped",
 		Do:    "'cairn events status' counts them for each bucket",
