@@ -246,12 +246,13 @@ const lifecycleRulesMax = 1000
 func (c *Core) makeLifecycle(m ranges, pageRows int) (*lifecycle.Worker, worker.Options) {
 	day := c.LifecycleDay()
 	lc := lifecycle.Config{
-		Meta: lifecycleMeta{ranges: m, c: c}, Plane: c.Bodies, Pins: c.Pins, Topology: c.Controller.Topology, BirthMS: c.Meta.NowMS,
+		Meta: lifecycleMeta{ranges: m, c: c}, Plane: c.Bodies, Shards: c.Chunks, Pins: c.Pins,
+		Topology: c.Controller.Topology, BirthMS: c.Meta.NowMS,
 		Day: day, Time: c.Groups.Time, Youngest: c.Groups.Youngest, Rand: c.Meta.Random64, Logger: c.env.Logger, Resting: c.moveWaits,
 		Opened:  func(ctx context.Context, h *objects.Held) (rewrite.Plane, error) { return c.Objects.Opened(ctx, h) },
 		Confirm: c.Failover.Confirmer().Confirm, MayExpire: c.Failover.MayExpire,
 		RoundEvery: min(time.Minute, max(day/10, 100*time.Millisecond)), RulesMax: lifecycleRulesMax, PageRows: pageRows,
-		MoveBytes: int64(c.cfg.BufferBytes) / 16, // half of the buffers of background work, which repairs need too
+		MoveBytes: int64(c.cfg.BufferBytes) / 8, // half of the buffers of background work, which repairs need too
 	}
 	if c.node != nil {
 		lc.MayRead = c.Controller.InSession

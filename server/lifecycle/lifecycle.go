@@ -110,6 +110,7 @@ type Meta interface {
 type Config struct {
 	Meta    Meta
 	Plane   rewrite.Plane
+	Shards  rewrite.ShardReader // may be nil
 	Pins    *pins.Registry
 	MayRead func() bool // called after a read is registered; false while this node must not read; nil: always true
 	// Opened returns the data plane for encrypted data whose key is available, so that the data can be compressed, or
@@ -132,7 +133,7 @@ type Config struct {
 	// Resting reports whether a move to a class should wait for its drives, at most until midnight. nil: never.
 	Resting func(storage.StorageClass) bool
 
-	MoveBytes  int64         // of the versions that are moved at the same time; default 6 MiB
+	MoveBytes  int64         // of the versions that are moved at the same time; default 12 MiB
 	QueueMax   int           // moves queued from one scan; default 1024
 	PageRows   int           // rows read in one step; default 5000
 	RoundEvery time.Duration // between rounds while there is work; default 1 min
@@ -144,7 +145,7 @@ type Config struct {
 
 func (c *Config) setDefaults() {
 	c.Day = cmp.Or(c.Day, 24*time.Hour)
-	c.MoveBytes, c.QueueMax = cmp.Or(c.MoveBytes, 6<<20), cmp.Or(c.QueueMax, 1024)
+	c.MoveBytes, c.QueueMax = cmp.Or(c.MoveBytes, 12<<20), cmp.Or(c.QueueMax, 1024)
 	c.PageRows, c.RulesMax = cmp.Or(c.PageRows, 5000), cmp.Or(c.RulesMax, 10_000)
 	c.RoundEvery, c.RoundMax = cmp.Or(c.RoundEvery, time.Minute), cmp.Or(c.RoundMax, 10*time.Minute)
 	c.BackoffMin, c.BackoffMax = cmp.Or(c.BackoffMin, 5*time.Second), cmp.Or(c.BackoffMax, 10*time.Minute)
@@ -230,7 +231,7 @@ func (s *scan) same(o *scan) bool { return s.section == o.section }
 func New(cfg Config) *Worker {
 	cfg.setDefaults()
 	w := &Worker{cfg: cfg, buckets: map[storage.BucketID]*bucket{}, blocked: map[route]*block{}}
-	w.rewriter = rewrite.Rewriter{Plane: cfg.Plane, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Topology}
+	w.rewriter = rewrite.Rewriter{Plane: cfg.Plane, Shards: cfg.Shards, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Topology}
 	w.window.bytesMax = cfg.MoveBytes
 	w.status.init(cfg.RulesMax)
 	return w

@@ -8,7 +8,7 @@ import (
 
 const (
 	movesMin = 2  // that may always be in flight
-	movesMax = 32 // in flight, however small they are
+	movesMax = 64 // in flight, however small they are
 	// slowMove is the duration from which a move has probably waited for drives, which serve clients first. More moves
 	// would only lengthen the queues that they share with repairs.
 	slowMove = time.Second
@@ -26,7 +26,7 @@ type window struct {
 func (w *window) cost(m *move) int64 {
 	bytes := m.size
 	if compress.Compresses(m.action.Class) {
-		bytes *= 2 // if moves used up the memory for compression, archives would be stored without it
+		bytes *= 4 // if moves used up the memory for compression, archives would be stored without it
 	}
 	return min(bytes, w.bytesMax/movesMin)
 }

@@ -36,8 +36,12 @@ func (p *slowPlane) Write(ctx context.Context, req chunkio.WriteRequest) ([]*met
 
 // hundredMoves returns a worker with 100 due moves, which may have 1000 bytes in flight.
 func hundredMoves(size int, delay time.Duration) (*slowPlane, *Worker) {
+	return dueMoves(100, size, delay)
+}
+
+func dueMoves(n, size int, delay time.Duration) (*slowPlane, *Worker) {
 	p := &slowPlane{world: newWorld(), delay: delay}
-	for i := range 100 {
+	for i := range n {
 		p.put(storage.Key(fmt.Sprint(i)), size)
 	}
 	p.rules(moving("r", "", 30))
@@ -52,9 +56,9 @@ func TestMovesAreLimitedByBytesInFlightAndBySlowDrives(t *testing.T) {
 		want  int
 	}{{100, time.Millisecond, 10}, {1, time.Millisecond, movesMax}, {5000, time.Millisecond, 2}, {100, slowMove, 2}} {
 		inDay(t, func(t *testing.T) {
-			p, l := hundredMoves(c.size, c.delay)
-			if done := settle(t, l); done != 100 || p.peak != c.want {
-				t.Errorf("%d bytes in %v: got %d moves, %d at a time, want 100 and %d", c.size, c.delay, done, p.peak, c.want)
+			p, l := dueMoves(200, c.size, c.delay)
+			if done := settle(t, l); done != 200 || p.peak != c.want {
+				t.Errorf("%d bytes in %v: got %d moves, %d at a time, want 200 and %d", c.size, c.delay, done, p.peak, c.want)
 			}
 		})
 	}

@@ -19,6 +19,7 @@ import (
 	"crypto/sha256"
 	"hash"
 	"io"
+	"slices"
 	"sync"
 
 	"cairn/cluster"
@@ -39,9 +40,18 @@ type Plane interface {
 	Rebuild(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error
 }
 
-// Rewriter rewrites data. All fields are required. It is safe for concurrent use.
+// ShardReader is chunkio.Plane.
+type ShardReader interface {
+	// ReadAllShards writes the stored bytes of a chunk to dst. It fails unless every shard is on its drive, and the parity
+	// matches the data.
+	ReadAllShards(ctx context.Context, dst io.Writer, ref *metapb.ChunkRef) error
+}
+
+// Rewriter rewrites data. All fields but Shards are required. It is safe for concurrent use.
 type Rewriter struct {
 	Plane Plane
+	// Shards verifies a copy in one pass. If it is nil or fails, Plane does so in several, and repairs what it can.
+	Shards ShardReader
 	// Propose proposes the command RewriteData. It returns Conflict if the data was changed or deleted since it was read.
 	// It must take over the new chunks, as metaclient.Client.Do does: all others are discarded.
 	Propose func(ctx context.Context, op *metapb.RewriteDataOp) error
@@ -232,23 +242,44 @@ const triesMax = 2
 
 // copyOnce makes one attempt of copy. If p.stored is set, the references lack the compression and encryption fields.
 func (w *Rewriter) copyOnce(ctx context.Context, j *Job, p *pass) (fresh []*metapb.ChunkRef, err error) {
-	sum := sha256.New()
+	sum, back := sha256.New(), sha256.New()
 	if fresh, err = w.write(ctx, j, p, sum); err != nil {
 		return nil, err
 	}
-	for _, ref := range fresh {
-		if err := w.complete(ctx, j.Owner, ref); err != nil {
-			return fresh, err
-		}
-	}
-	back := sha256.New()
-	if err := p.to.Read(ctx, back, j.Owner, fresh, 0, p.size); err != nil {
+	if err := w.readBack(ctx, j, p, fresh, back); err != nil {
 		return fresh, err
 	}
 	if !bytes.Equal(sum.Sum(nil), back.Sum(nil)) {
 		return fresh, errs.New(errs.Corrupt, "rewrite", string(j.Owner.Key), "the copy reads back differently")
 	}
 	return fresh, nil
+}
+
+// readBack verifies every shard of a copy, and hashes its data.
+func (w *Rewriter) readBack(ctx context.Context, j *Job, p *pass, fresh []*metapb.ChunkRef, sum hash.Hash) error {
+	// The stored bytes are the data, unless the plane has encrypted or compressed them.
+	hashed := j.To == nil && !slices.ContainsFunc(fresh, func(ref *metapb.ChunkRef) bool { return !ref.SameMeaning(&metapb.ChunkRef{}) })
+	for _, ref := range fresh {
+		if err := chunkio.RebuildMissing(ctx, w.Plane, j.Owner, ref); err != nil {
+			return err
+		}
+		dst := io.Discard
+		if hashed {
+			dst = sum
+		}
+		if w.Shards != nil && w.Shards.ReadAllShards(ctx, dst, ref) == nil {
+			continue
+		}
+		hashed = false
+		if err := w.complete(ctx, j.Owner, ref); err != nil {
+			return err
+		}
+	}
+	if hashed {
+		return nil
+	}
+	sum.Reset()
+	return p.to.Read(ctx, sum, j.Owner, fresh, 0, p.size)
 }
 
 // write streams the data of the old chunks into new ones.

@@ -28,6 +28,8 @@ type world struct {
 	table  *cluster.Topology
 	freed  int
 	staged []*metapb.ChunkRef // written with a staging, which discards them unless a command names them
+
+	shardsFail bool // ReadAllShards does
 }
 
 func (w *world) chunk(p []byte) *metapb.ChunkRef {
@@ -85,13 +87,29 @@ func (w *world) Rebuild(_ context.Context, _ storage.Owner, ref *metapb.ChunkRef
 		w.unread[string(ref.Id)] &^= 1 << i
 	}
 	if slices.Equal(indexes, []int{2, 3}) && ref.Missing == 0 { // correct parity proves the data
-		w.unread[string(ref.Id)] = 0
-		if w.moves { // the rebuild of the new drive skips chunks without references
-			w.moves, w.table = false, table(5)
-			w.unread[string(ref.Id)] = 0b10
-		}
+		w.verified(ref)
 	}
 	return nil
+}
+
+func (w *world) ReadAllShards(_ context.Context, dst io.Writer, ref *metapb.ChunkRef) error {
+	if _, err := dst.Write(w.chunks[string(ref.Id)]); err != nil {
+		return err
+	}
+	if w.shardsFail {
+		return errs.New(errs.NotFound, "test", "", "a shard is missing")
+	}
+	w.verified(ref)
+	return nil
+}
+
+// verified records that all shards of a chunk were read back.
+func (w *world) verified(ref *metapb.ChunkRef) {
+	w.unread[string(ref.Id)] = 0
+	if w.moves { // the rebuild of the new drive skips chunks without references
+		w.moves, w.table = false, table(5)
+		w.unread[string(ref.Id)] = 0b10
+	}
 }
 
 // table returns a topology with group 1, whose shard 1 is on the given drive.
@@ -133,6 +151,12 @@ func (w *world) propose(_ context.Context, op *metapb.RewriteDataOp) error {
 // TestDo checks that the source is released only if the copy is complete and was read back, chunk by chunk and in
 // order. Otherwise, everything stays unchanged, and nothing is left of the copy.
 func TestDo(t *testing.T) {
+	for _, shards := range []string{"absent", "work", "fail"} {
+		t.Run("Shards "+shards, func(t *testing.T) { testDo(t, shards) })
+	}
+}
+
+func testDo(t *testing.T, shards string) {
 	for _, c := range []struct {
 		name   string
 		change func(*world)
@@ -164,6 +188,9 @@ func TestDo(t *testing.T) {
 				c.change(w)
 			}
 			r := Rewriter{Plane: w, Topology: func() *cluster.Topology { return w.table }, Propose: w.propose, BirthMS: func() int64 { return 1 }}
+			if w.shardsFail = shards == "fail"; shards != "absent" {
+				r.Shards = w
+			}
 			_, ok, err := r.Do(t.Context(), &Job{
 				Data: read, Op: &metapb.RewriteDataOp{}, Class: storage.Standard,
 				Moves: func(ref *metapb.ChunkRef) bool {
