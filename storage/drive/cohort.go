@@ -8,15 +8,16 @@ import (
 
 // cohort is a group of background appends that share one turn, and so one sync. With a turn for each shard, a hard disk
 // that clients use would be rebuilt at 5 MB/s, and on any drive, lifecycle rules would fall behind the uploads.
+// Other drives than hard disks serve reads concurrently, so these form cohorts too.
 type cohort struct {
 	ready chan struct{} // closed when its first member no longer waits for the turn
 	leave func()        // ends the turn; nil if the first member gave up. Valid when ready is closed.
 
-	members, bytes int // guarded by share.mu
+	members, bytes int // guarded by turns.mu
 }
 
-// enterAppend is enter for an append of this many bytes.
-func (s *share) enterAppend(ctx context.Context, d *Drive, bytes int) (leave func(), err error) {
+// enterCohort is enter for a call of this many bytes.
+func (s *turns) enterCohort(ctx context.Context, d *Drive, bytes int) (leave func(), err error) {
 	if !d.HasClients() {
 		return s.enter(ctx, d)
 	}
@@ -40,8 +41,8 @@ func (s *share) enterAppend(ctx context.Context, d *Drive, bytes int) (leave fun
 	}
 }
 
-// joinCohort adds an append to the open cohort, or to a new one if that contains a whole run.
-func (s *share) joinCohort(bytes int) (c *cohort, first bool) {
+// joinCohort adds a call to the open cohort, or to a new one if that contains a whole run.
+func (s *turns) joinCohort(bytes int) (c *cohort, first bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if first = s.open == nil || s.open.bytes >= storage.RunBytes; first {
@@ -53,7 +54,7 @@ func (s *share) joinCohort(bytes int) (c *cohort, first bool) {
 }
 
 // leaveCohort closes the cohort to new members. The last member ends the turn.
-func (s *share) leaveCohort(c *cohort) {
+func (s *turns) leaveCohort(c *cohort) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open == c {

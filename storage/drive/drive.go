@@ -176,7 +176,7 @@ func Open(cfg Config) (*Drive, error) {
 	}
 	d.ballast.d = d
 	d.gate = syncx.NewGate()
-	d.share.turn = make(chan struct{}, 1)
+	d.share.init()
 	d.sizes.known = make(chan struct{})
 	d.requests.New = func() any { return &request{answer: make(chan struct{}, 1)} }
 	d.scratch.New = func() any { return new(scratch) }

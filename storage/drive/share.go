@@ -18,15 +18,34 @@ const (
 
 // share divides the time of the drive between clients and background work. While clients use the drive, background work
 // makes one call at a time and then pauses for as long as the call took. So it gets at most half of the drive's time,
-// and a client waits for at most one background call. Without clients, background work is not limited.
+// and a client waits for at most one background call. A cohort counts as one call. Except on hard disks, a call that
+// clients' calls accompany counts half. Without clients, background work is not limited.
 type share struct {
-	turn chan struct{} // full while a background call is in progress and clients use the drive
-	rest time.Time     // end of the pause that background work owes; guarded by turn
+	turns
+	reads turns // separate unless the drive is a hard disk: a read is far shorter than the pause after a sync, and does not delay one
 
 	mu    sync.Mutex
 	seen  int64     // number of client calls at the last check
 	until time.Time // until then, the drive counts as used by clients
-	open  *cohort   // the cohort that appends may join, or nil
+}
+
+// turns paces background calls.
+type turns struct {
+	turn chan struct{} // full while a background call is in progress and clients use the drive
+	rest time.Time     // end of the pause that background work owes; guarded by turn
+
+	mu   sync.Mutex
+	open *cohort // the cohort that calls may join, or nil
+}
+
+func (s *share) init() { s.turn, s.reads.turn = make(chan struct{}, 1), make(chan struct{}, 1) }
+
+// enterRead is enter for a read of this many bytes.
+func (s *share) enterRead(ctx context.Context, d *Drive, bytes int) (leave func(), err error) {
+	if d.cfg.Rotating {
+		return s.enter(ctx, d)
+	}
+	return s.reads.enterCohort(ctx, d, bytes)
 }
 
 // HasClients reports whether clients are using the drive.
@@ -42,7 +61,7 @@ func (d *Drive) HasClients() bool {
 }
 
 // enter waits until background work may make a call. The caller must call leave after it.
-func (s *share) enter(ctx context.Context, d *Drive) (leave func(), err error) {
+func (s *turns) enter(ctx context.Context, d *Drive) (leave func(), err error) {
 	if !d.HasClients() {
 		return func() {}, nil
 	}
@@ -58,10 +77,14 @@ func (s *share) enter(ctx context.Context, d *Drive) (leave func(), err error) {
 		return nil, d.ctxError(ctx)
 	}
 	began := time.Now()
-	owed := max(0, s.rest.Sub(began))
+	owed, calls := max(0, s.rest.Sub(began)), d.counters.calls.Load()
 	return func() {
 		now := time.Now()
-		s.rest = now.Add(min(owed+now.Sub(began), restMax))
+		took := now.Sub(began)
+		if !d.cfg.Rotating && d.counters.calls.Load() != calls {
+			took /= 2 // the drive has served clients at the same time, and they have shared the sync
+		}
+		s.rest = now.Add(min(owed+took, restMax))
 		<-s.turn
 	}, nil
 }
@@ -79,7 +102,7 @@ func (b behind) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byt
 	if err := b.awaitWake(ctx); err != nil {
 		return err
 	}
-	leave, err := b.share.enter(ctx, b.Drive)
+	leave, err := b.share.enterRead(ctx, b.Drive, len(p))
 	if err != nil {
 		return err
 	}
@@ -103,7 +126,7 @@ func (b behind) Header(ctx context.Context, id storage.ShardID) (h storage.Shard
 
 // Append is Drive.Append with a lower priority than clients.
 func (b behind) Append(ctx context.Context, h storage.ShardHeader, payload []byte, done func()) error {
-	leave, err := b.share.enterAppend(ctx, b.Drive, len(payload))
+	leave, err := b.share.enterCohort(ctx, b.Drive, len(payload))
 	if err != nil {
 		if done != nil {
 			done()

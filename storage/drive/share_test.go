@@ -14,22 +14,29 @@ import (
 	"cairn/test/testkit/memfs"
 )
 
-// TestShare checks that background work can use the entire drive while there are no clients, and half of its time, one
-// call at a time, while there are some.
+// TestShare checks that background work can use the entire drive while there are no clients, and half of its time
+// while there are some: one call at a time on a hard disk, and one cohort on other drives.
 func TestShare(t *testing.T) {
+	testShare(t, true, 1)
+	testShare(t, false, 8)
+}
+
+func testShare(t *testing.T, rotating bool, togetherMax int64) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := newMem(t)
-		d := told(t, small(fs))
+		cfg := small(fs)
+		cfg.Rotating = rotating
+		d := told(t, cfg)
 		id := shardID(1, 1, 0)
 		testkit.Must(t, put(d, id, 5000))
 		undo := fs.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "extents", Delay: 10 * time.Millisecond})
 		var did atomic.Int64
-		work := func(span time.Duration) int64 {
+		work := func(span time.Duration, callers int) int64 {
 			ctx, cancel := context.WithTimeout(t.Context(), span)
 			defer cancel()
 			did.Store(0)
 			var wg sync.WaitGroup
-			for range 8 {
+			for range callers {
 				wg.Go(func() {
 					for ctx.Err() == nil {
 						if storage.Behind(d).ReadAt(ctx, id, 0, make([]byte, 100)) == nil {
@@ -41,9 +48,9 @@ func TestShare(t *testing.T) {
 			wg.Wait()
 			return did.Load()
 		}
-		work(time.Millisecond) // notices that there was a client
+		work(time.Millisecond, 8) // notices that there was a client
 		time.Sleep(clientsStay)
-		if work(time.Second) < 790 {
+		if work(time.Second, 8) < 790 {
 			t.Errorf("%d calls in a second without clients", did.Load())
 		}
 		stop := make(chan struct{})
@@ -58,16 +65,57 @@ func TestShare(t *testing.T) {
 			}
 		}()
 		time.Sleep(100 * time.Millisecond)
-		if n := work(time.Second); n < 45 || n > 60 {
+		if n := work(time.Second, 1); n < 45 || n > 60 {
 			t.Errorf("%d calls of 10 ms in a second beside clients", n)
+		}
+		if n := work(time.Second, 8); n < 45*max(1, togetherMax/2) || n > 60*togetherMax {
+			t.Errorf("got %d concurrent calls of 10 ms in a second beside clients, want about 50 turns of up to %d", n, togetherMax)
 		}
 		undo()
 		defer fs.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "extents", Delay: restMin / 4})()
-		if n := work(100 * restMin); n < 180 || n > 220 {
+		if n := work(100*restMin, 1); n < 180 || n > 220 {
 			t.Errorf("got %d calls whose pauses are added up, want about 200 in the time of 400", n)
 		}
 		close(stop)
 		synctest.Wait()
+	})
+}
+
+func TestTurnThatClientsShareCountsHalfExceptOnHardDisks(t *testing.T) {
+	const turn = 40 * time.Millisecond
+	for rotating, want := range map[bool]time.Duration{false: turn / 2, true: turn} {
+		bubble.Test(t, func(t *testing.T) {
+			cfg := small(newMem(t))
+			cfg.Rotating = rotating
+			d := told(t, cfg)
+			testkit.Must(t, put(d, shardID(1, 1, 0), 5000))
+			leave, err := d.share.enter(t.Context(), d)
+			testkit.Must(t, err)
+			testkit.Must(t, put(d, shardID(1, 2, 0), 5000))
+			time.Sleep(turn)
+			leave()
+			if got := time.Until(d.share.rest); got != want {
+				t.Errorf("rotating %v: got a pause of %v, want %v", rotating, got, want)
+			}
+		})
+	}
+}
+
+func TestBackgroundReadOfAnSSDDoesNotWaitForThePauseAfterASync(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		fs := newMem(t)
+		d := told(t, small(fs))
+		id := shardID(1, 1, 0)
+		testkit.Must(t, put(d, id, 5000))
+		leave, err := d.share.enterCohort(t.Context(), d, 1) // as an append does
+		testkit.Must(t, err)
+		time.Sleep(50 * time.Millisecond)
+		leave()
+		began := time.Now()
+		testkit.Must(t, storage.Behind(d).ReadAt(t.Context(), id, 0, make([]byte, 100)))
+		if took := time.Since(began); took != 0 {
+			t.Errorf("the read took %v, want no wait", took)
+		}
 	})
 }
 
