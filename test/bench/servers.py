@@ -1,5 +1,5 @@
 """Starts the servers that compare.py measures. All of them listen only on this machine."""
-import contextlib, json, os, ssl, subprocess, tempfile, time, urllib.request
+import base64, contextlib, hashlib, json, os, ssl, subprocess, tempfile, time, urllib.request
 
 ACCESS, SECRET = "benchkey", "benchsecret"
 NET, BRIDGE = "10.231.77", "cairn-bench"
@@ -119,6 +119,12 @@ class Store(contextlib.ExitStack):
     def start_control(self):
         self.spawn("-listen", self.hosts, "-idle")
         self.wait_for(f"http://{self.hosts}/")
+
+    def configure(self, bucket, setting, xml):
+        """Sets a bucket's configuration, such as "lifecycle". It needs curl."""
+        run("curl", "-fsS", "-X", "PUT", "--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{ACCESS}:{SECRET}", "--data-binary", xml,
+            "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-H", "Content-Type: text/xml",
+            "-H", "Content-MD5: " + base64.b64encode(hashlib.md5(xml.encode()).digest()).decode(), f"http://{self.hosts}/{bucket}?{setting}=")
 
     def cpu_seconds(self):
         """The clock ID is that of clock_getcpuclockid, which is more exact than /proc."""

@@ -6,7 +6,7 @@
 CAIRN and LOAD are the binaries of cmd/cairn and test/bench/load. CLASS is STANDARD_IA by default. It needs curl.
 DUR sets the seconds of each phase (10), and DIR where the six drives are (default: here).
 """
-import base64, hashlib, json, os, signal, sys, time
+import json, os, signal, sys, time
 
 sys.dont_write_bytecode = True
 from servers import ACCESS, SECRET, Store, run
@@ -27,9 +27,7 @@ def main(cairn, load, storage_class="STANDARD_IA"):
         full = upload("old", 1.5 * SECONDS)  # enough for moves at three times the rate of the later uploads
         rule = ("<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/><Transition><Date>2020-01-01T00:00:00Z</Date>"
                 f"<StorageClass>{storage_class}</StorageClass></Transition></Rule></LifecycleConfiguration>")
-        run("curl", "-fsS", "-X", "PUT", "--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{ACCESS}:{SECRET}", "--data-binary", rule,
-            "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-H", "Content-Type: text/xml",
-            "-H", "Content-MD5: " + base64.b64encode(hashlib.md5(rule.encode()).digest()).decode(), f"http://{store.hosts}/old?lifecycle=")
+        store.configure("old", "lifecycle", rule)
         store.wait_until(moved)
         rate, began, before, cpu = full["ops"] / 2, time.monotonic(), moved(), store.cpu_seconds()
         beside = upload("new", SECONDS, "-rate", rate)

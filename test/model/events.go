@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -183,9 +184,9 @@ func (s *site) checkEvents() {
 }
 
 // checkDeadLetters lets the receiver reject one key. Other keys must arrive, and its event must become a dead letter
-// that raises an alarm and can be replayed.
+// that raises an alarm and can be replayed. On one machine, which sees the successes of all ranges, they split in between.
 func (s *site) checkDeadLetters() {
-	const bad, good = "rejected" + probeSuffix, "accepted" + probeSuffix
+	const bad, good = "~rejected" + probeSuffix, "~rejected-not" + probeSuffix // after most keys, so that a child gets them
 	if len(s.subscriptions) == 0 {
 		return
 	}
@@ -204,6 +205,11 @@ func (s *site) checkDeadLetters() {
 	rules, _ := s.send(request{method: http.MethodGet, bucket: bucket, query: query("notification", "")})
 	if !bytes.Contains(rules.body, []byte(recordedTarget)) || upload(bad) != nil { // checkWrites judges rejected writes
 		return
+	}
+	if len(s.machines) == 1 {
+		for _, g := range s.ranges() {
+			_, _ = s.run("cluster split", strconv.FormatUint(g.ID, 10)) // a range needs two keys to split
+		}
 	}
 	s.require(WrongEvent, func() error {
 		var all status.Alarms
