@@ -231,7 +231,9 @@ func (s *scan) same(o *scan) bool { return s.section == o.section }
 func New(cfg Config) *Worker {
 	cfg.setDefaults()
 	w := &Worker{cfg: cfg, buckets: map[storage.BucketID]*bucket{}, blocked: map[route]*block{}}
-	w.rewriter = rewrite.Rewriter{Plane: cfg.Plane, Shards: cfg.Shards, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Topology}
+	w.rewriter = rewrite.Rewriter{
+		Plane: cfg.Plane, Shards: cfg.Shards, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Topology,
+	}
 	w.window.bytesMax = cfg.MoveBytes
 	w.status.init(cfg.RulesMax)
 	return w

@@ -124,7 +124,8 @@ class Store(contextlib.ExitStack):
         """Sets a bucket's configuration, such as "lifecycle". It needs curl."""
         run("curl", "-fsS", "-X", "PUT", "--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{ACCESS}:{SECRET}", "--data-binary", xml,
             "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-H", "Content-Type: text/xml",
-            "-H", "Content-MD5: " + base64.b64encode(hashlib.md5(xml.encode()).digest()).decode(), f"http://{self.hosts}/{bucket}?{setting}=")
+            "-H", "Content-MD5: " + base64.b64encode(hashlib.md5(xml.encode()).digest()).decode(),
+            f"http://{self.hosts}/{bucket}?{setting}=")
 
     def cpu_seconds(self):
         """The clock ID is that of clock_getcpuclockid, which is more exact than /proc."""

@@ -212,7 +212,8 @@ func (o *outbox) addKeys(b *backlog, g cluster.GroupID, t rangestate.EventTarget
 	ctx, cancel := context.WithTimeout(o.ctx, readyTimeout)
 	defer cancel()
 	limit := int(min(t.Row.Queued, pageEvents))
-	page, err := o.w.page(ctx, g, &rangestate.EventQuery{After: t.Row.Cursor, Target: t.Name, Limit: limit, LookMax: pageRows, BytesMax: pageBytes})
+	q := &rangestate.EventQuery{After: t.Row.Cursor, Target: t.Name, Limit: limit, LookMax: pageRows, BytesMax: pageBytes}
+	page, err := o.w.page(ctx, g, q)
 	if err != nil {
 		return err
 	}
