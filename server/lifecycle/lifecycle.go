@@ -47,6 +47,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -109,6 +110,7 @@ type Meta interface {
 type Config struct {
 	Meta    Meta
 	Plane   rewrite.Plane
+	Shards  rewrite.ShardReader // may be nil
 	Pins    *pins.Registry
 	MayRead func() bool // called after a read is registered; false while this node must not read; nil: always true
 	// Opened returns the data plane for encrypted data whose key is available, so that the data can be compressed, or
@@ -131,19 +133,19 @@ type Config struct {
 	// Resting reports whether a move to a class should wait for its drives, at most until midnight. nil: never.
 	Resting func(storage.StorageClass) bool
 
-	MoveBytes  int64         // of the versions that are moved at the same time; default 6 MiB
+	MoveBytes  int64         // of the versions that are moved at the same time; default 12 MiB
 	QueueMax   int           // moves queued from one scan; default 1024
 	PageRows   int           // rows read in one step; default 5000
 	RoundEvery time.Duration // between rounds while there is work; default 1 min
 	RoundMax   time.Duration // between rounds that could do none of the due work; default 10 min
 	RulesMax   int           // rules listed in the status; default 10,000
-	BackoffMin time.Duration // pause before more moves to a class after a write to it failed; default 5 s
+	BackoffMin time.Duration // pause before more moves of a bucket to a class after one could not be stored; default 5 s
 	BackoffMax time.Duration // default 10 min
 }
 
 func (c *Config) setDefaults() {
 	c.Day = cmp.Or(c.Day, 24*time.Hour)
-	c.MoveBytes, c.QueueMax = cmp.Or(c.MoveBytes, 6<<20), cmp.Or(c.QueueMax, 1024)
+	c.MoveBytes, c.QueueMax = cmp.Or(c.MoveBytes, 12<<20), cmp.Or(c.QueueMax, 1024)
 	c.PageRows, c.RulesMax = cmp.Or(c.PageRows, 5000), cmp.Or(c.RulesMax, 10_000)
 	c.RoundEvery, c.RoundMax = cmp.Or(c.RoundEvery, time.Minute), cmp.Or(c.RoundMax, 10*time.Minute)
 	c.BackoffMin, c.BackoffMax = cmp.Or(c.BackoffMin, 5*time.Second), cmp.Or(c.BackoffMax, 10*time.Minute)
@@ -189,7 +191,7 @@ type Worker struct {
 	nextMS      int64     // time of the next full scan, by the store's clock
 	retryAt     time.Time // time of a full scan because of completed or failed actions; zero: not needed
 	inRow       int       // consecutive rounds that could do none of the due work
-	blocked     map[storage.StorageClass]*block
+	blocked     map[route]*block
 	status      board
 	rewriter    rewrite.Rewriter
 	// mayWake is set until the moves of the round at midnight are done, however long its scans take. The first round in
@@ -228,8 +230,10 @@ func (s *scan) same(o *scan) bool { return s.section == o.section }
 // New returns a worker.
 func New(cfg Config) *Worker {
 	cfg.setDefaults()
-	w := &Worker{cfg: cfg, buckets: map[storage.BucketID]*bucket{}, blocked: map[storage.StorageClass]*block{}}
-	w.rewriter = rewrite.Rewriter{Plane: cfg.Plane, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Topology}
+	w := &Worker{cfg: cfg, buckets: map[storage.BucketID]*bucket{}, blocked: map[route]*block{}}
+	w.rewriter = rewrite.Rewriter{
+		Plane: cfg.Plane, Shards: cfg.Shards, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Topology,
+	}
 	w.window.bytesMax = cfg.MoveBytes
 	w.status.init(cfg.RulesMax)
 	return w
@@ -380,6 +384,7 @@ func (w *Worker) read(ctx context.Context) error {
 		}
 	}
 	w.buckets, w.tieredOther = fresh, false
+	maps.DeleteFunc(w.blocked, func(r route, _ *block) bool { return fresh[r.bucket] == nil })
 	w.scheduleScans(func(s *scan) bool { return changed[s.bucket] }, w.led)
 	if next := w.nextDue(); !w.known || next < w.nextMS {
 		w.nextMS = next
