@@ -13,12 +13,13 @@
 #   docker network connect --alias a1 cairn_backbone "$(docker compose ps -q a1)"
 #
 # The nodes of a zone share a network. Only the backbone connects the zones.
-# On the first start, a1 creates the cluster, "tokens" gets a token for each other node, and these nodes join.
-# On later starts, no node waits for a1.
+# The nodes create the cluster when all six say that they have none, so a node that loses its volume creates no second
+# one. On later starts, no node waits for all the others.
 
-x-keys: &keys
+x-cluster: &cluster
   CAIRN_ROOT_ACCESS_KEY: ${CAIRN_ROOT_ACCESS_KEY:-cairn-on-loopback}
   CAIRN_ROOT_SECRET_KEY: ${CAIRN_ROOT_SECRET_KEY:-change-me-elsewhere}
+  CAIRN_PEERS: a1:9001,a2:9001,b1:9001,b2:9001,c1:9001,c2:9001
 
 x-node: &node
   image: cairn
@@ -28,22 +29,17 @@ x-node: &node
 x-joining: &joining
   <<: *node
   pull_policy: never # a1 builds the image
-  depends_on:
-    tokens:
-      condition: service_completed_successfully
+  depends_on: [a1]
 
 services:
   a1:
     <<: *node
     build: {context: ., target: cairn}
     environment:
-      <<: *keys
+      <<: *cluster
       CAIRN_NODE: a1
       CAIRN_ZONE: a
       CAIRN_CLUSTER_ADVERTISE: a1:9002
-      CAIRN_CLUSTER_INIT: "true"
-      # If a1 loses its volume and other nodes respond, it does not create a second cluster.
-      CAIRN_JOIN: a2:9002,b1:9002,b2:9002,c1:9002,c2:9002
     networks: [zone-a, backbone]
     ports: ["127.0.0.1:9000:9000"]
     volumes: ["a1:/data"]
@@ -51,81 +47,57 @@ services:
   a2:
     <<: *joining
     environment:
-      <<: *keys
+      <<: *cluster
       CAIRN_NODE: a2
       CAIRN_ZONE: a
       CAIRN_CLUSTER_ADVERTISE: a2:9002
-      CAIRN_JOIN: a1:9002
-      CAIRN_JOIN_TOKEN: "@/tokens/a2"
     networks: [zone-a, backbone]
     ports: ["127.0.0.1:9010:9000"]
-    volumes: ["a2:/data", "tokens:/tokens:ro"]
+    volumes: ["a2:/data"]
 
   b1:
     <<: *joining
     environment:
-      <<: *keys
+      <<: *cluster
       CAIRN_NODE: b1
       CAIRN_ZONE: b
       CAIRN_CLUSTER_ADVERTISE: b1:9002
-      CAIRN_JOIN: a1:9002
-      CAIRN_JOIN_TOKEN: "@/tokens/b1"
     networks: [zone-b, backbone]
     ports: ["127.0.0.1:9020:9000"]
-    volumes: ["b1:/data", "tokens:/tokens:ro"]
+    volumes: ["b1:/data"]
 
   b2:
     <<: *joining
     environment:
-      <<: *keys
+      <<: *cluster
       CAIRN_NODE: b2
       CAIRN_ZONE: b
       CAIRN_CLUSTER_ADVERTISE: b2:9002
-      CAIRN_JOIN: a1:9002
-      CAIRN_JOIN_TOKEN: "@/tokens/b2"
     networks: [zone-b, backbone]
     ports: ["127.0.0.1:9030:9000"]
-    volumes: ["b2:/data", "tokens:/tokens:ro"]
+    volumes: ["b2:/data"]
 
   c1:
     <<: *joining
     environment:
-      <<: *keys
+      <<: *cluster
       CAIRN_NODE: c1
       CAIRN_ZONE: c
       CAIRN_CLUSTER_ADVERTISE: c1:9002
-      CAIRN_JOIN: a1:9002
-      CAIRN_JOIN_TOKEN: "@/tokens/c1"
     networks: [zone-c, backbone]
     ports: ["127.0.0.1:9040:9000"]
-    volumes: ["c1:/data", "tokens:/tokens:ro"]
+    volumes: ["c1:/data"]
 
   c2:
     <<: *joining
     environment:
-      <<: *keys
+      <<: *cluster
       CAIRN_NODE: c2
       CAIRN_ZONE: c
       CAIRN_CLUSTER_ADVERTISE: c2:9002
-      CAIRN_JOIN: a1:9002
-      CAIRN_JOIN_TOKEN: "@/tokens/c2"
     networks: [zone-c, backbone]
     ports: ["127.0.0.1:9050:9000"]
-    volumes: ["c2:/data", "tokens:/tokens:ro"]
-
-  # Exits when every other node has a token.
-  tokens:
-    image: cairn
-    pull_policy: never
-    command: [cluster, token, --wait, 2m, --valid, 24h, --out, /tokens/a2, --out, /tokens/b1, --out, /tokens/b2, --out, /tokens/c1, --out, /tokens/c2]
-    environment:
-      <<: *keys
-      CAIRN_ADMIN_LISTEN: a1:9001
-    depends_on: [a1]
-    healthcheck:
-      disable: true
-    networks: [zone-a]
-    volumes: ["tokens:/tokens"]
+    volumes: ["c2:/data"]
 
 networks:
   zone-a:
@@ -141,4 +113,3 @@ volumes:
   b2:
   c1:
   c2:
-  tokens:

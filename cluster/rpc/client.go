@@ -77,6 +77,7 @@ func (c *ClientConfig) setDefaults() {
 // returns. A Client is safe for concurrent use.
 type Client struct {
 	arrivals
+	namesakes
 	cfg   ClientConfig
 	ctx   context.Context // ends with Close
 	began time.Time

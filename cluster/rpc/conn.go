@@ -203,6 +203,9 @@ func (co *conn) handshake(ctx context.Context, raw net.Conn, addr string) (*link
 	}
 	conn, p, rtt, err := g.greet(ctx, w)
 	if err != nil {
+		if _, ok := errors.AsType[namesakeError](err); ok {
+			co.c.note(co.key.node, addr)
+		}
 		if cfg.OnGreetingError != nil {
 			cfg.OnGreetingError(err)
 		}

@@ -214,7 +214,7 @@ func (c *caller) exchange(ctx context.Context, raw net.Conn) (net.Conn, Peer, ti
 		}
 		vp, err := c.verify(tc.ConnectionState().PeerCertificates, c.now())
 		if err != nil {
-			return nil, Peer{}, 0, err
+			return nil, Peer{}, 0, c.greetStranger(tc, err)
 		}
 		if vp.Expired && !c.renewing {
 			return nil, Peer{}, 0, errs.New(errs.AccessDenied, "rpc.greet", string(vp.Node), "the certificate of the node called has expired; it is renewed as soon as that node runs with a right clock")
@@ -240,7 +240,8 @@ func (c *caller) exchange(ctx context.Context, raw net.Conn) (net.Conn, Peer, ti
 		return nil, Peer{}, 0, errs.Wrap(errs.Unavailable, "rpc.greet", string(c.want), err)
 	}
 	if r := g.Refusal; r != nil {
-		return nil, Peer{}, 0, &Refusal{c.want, cluster.Era(g.Era), g.Removed, errs.New(errs.Kind(r.Kind), r.Op, r.Subject, r.Detail)}
+		refusal := &Refusal{c.want, cluster.Era(g.Era), g.Removed, errs.New(errs.Kind(r.Kind), r.Op, r.Subject, r.Detail)}
+		return nil, Peer{}, 0, markedBy(g, refusal)
 	}
 	v, err := agree(g, max(VersionMin, c.least))
 	if err != nil {

@@ -58,6 +58,7 @@ type ServerConfig struct {
 	// connection and every call, so it must be quick. nil: all nodes of the store are admitted.
 	Admit      func(cluster.NodeID) error
 	Era        func() cluster.Era // of the metadata here, for a Refusal; needs Admit; may be nil
+	Alone      func() bool        // reports whether no other node has ever joined this one; may be nil
 	Quarantine Quarantine
 	Software   string // for display only
 	Logger     *slog.Logger
@@ -71,6 +72,7 @@ type ServerConfig struct {
 // Server serves the calls of other nodes. Create it, register services, and then call Serve.
 type Server struct {
 	arrivals
+	namesakes
 	cfg      ServerConfig
 	grpc     *grpc.Server
 	calls    atomic.Int64
@@ -293,7 +295,7 @@ func (s *Server) greet(raw net.Conn) (net.Conn, Peer, error) {
 	}
 	p, err := s.judge(g, conn, id)
 	if err != nil {
-		return nil, Peer{}, s.refuse(conn, s.refusalOf(g, err))
+		return nil, Peer{}, s.refuse(conn, s.refusalOf(g, s.markNamesake(g, conn, id, err)))
 	}
 	if c, ok := raw.(*countedConn); ok {
 		if id != nil && !p.Joining && !p.Expired {

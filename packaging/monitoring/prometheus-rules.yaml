@@ -182,6 +182,12 @@ groups:
         annotations:
           summary: "Node {{ $labels.subject }} is unreachable"
           action: "Restart it, or repair its network connection. If it is permanently lost, run 'cairn cluster leave {{ $labels.subject }}'"
+      - alert: CairnSecondCluster
+        expr: max by (job, subject) (cairn_condition{condition="second-cluster"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Two clusters have a node {{ $labels.subject }}"
+          action: "Clients may reach two stores. Stop the node that was emptied or rolled back, and see \"A second cluster\" in docs/failures.md"
       - alert: CairnNodeExcluded
         expr: max by (job, subject) (cairn_condition{condition="node-excluded"}) > 0
         for: 1m

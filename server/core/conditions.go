@@ -48,6 +48,9 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	for node, addresses := range c.Controller.Clones() {
 		add("node-cloned", string(node), fmt.Sprintf("cairn has rejected the clone at %s, which stays out of the cluster. Shut it down. If that machine is the original, its log says how to bring it back", strings.Join(addresses, ", ")))
 	}
+	for node, text := range c.secondClusters() {
+		add("second-cluster", string(node), text)
+	}
 	second := c.Controller.SecondHistories()
 	for _, node := range c.Controller.Quarantined() {
 		if !slices.Contains(second, node) {

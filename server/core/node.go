@@ -567,6 +567,7 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 		Self: n.self, StoreID: store, Format: format, Identity: identity, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
 		Admit:      func(id cluster.NodeID) error { return c.Controller.Member(id) },
 		Quarantine: quarantine,
+		Alone:      func() bool { return len(c.Controller.Topology().Nodes) == 1 },
 		Era:        func() cluster.Era { return cluster.EraOf(c.Controller.Topology().Version) },
 	})
 	resolve := func(g cluster.GroupID, r cluster.ReplicaID) (cluster.NodeID, bool) { return c.Controller.Resolve(g, r) }

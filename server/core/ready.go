@@ -21,6 +21,9 @@ func (c *Core) Ready() error {
 	if why := c.Controller.NotReady(); why != "" {
 		return errors.New(why)
 	}
+	if err := c.checkNotSecondCluster(); err != nil {
+		return err
+	}
 	t, here := c.Controller.Topology(), map[cluster.GroupID]bool{}
 	for _, g := range c.Groups.Status() {
 		if here[g.Group] = true; !g.Local && (c.node == nil || g.Leader == "") && !t.Merged(g.Group) {
@@ -52,10 +55,14 @@ func (c *Core) AwaitTopology(ctx context.Context) error {
 	return nil
 }
 
-// AdmitClient is AwaitTopology for S3 requests. An excluded node rejects them at once, so that clients try another one.
+// AdmitClient is AwaitTopology for S3 requests. An excluded node or an empty second cluster rejects them at once, so
+// that clients try another node.
 func (c *Core) AdmitClient(ctx context.Context) error {
 	if c.Controller.Excluded() {
 		return errs.New(errs.Unavailable, "", "", "this node is excluded because its network fails: use another node")
+	}
+	if err := c.checkNotSecondCluster(); err != nil {
+		return errs.New(errs.Unavailable, "", "", err.Error())
 	}
 	return c.AwaitTopology(ctx)
 }

@@ -40,7 +40,7 @@ func roundsHistory(seed uint64) Script {
 		add("rot-stopped-manifests exact-audit rot-key-file exact-audit")
 	}
 	if layout == "three-zones" {
-		add("truncate-tables")
+		add("found-second-cluster exact-audit truncate-tables")
 	}
 	if l := layouts()[layout]; l.cluster && l.drives > 1 {
 		add("give-up-drive")

@@ -275,6 +275,7 @@ func roundOperations() []operation {
 		{name: "race-transition", feature: singleFaults, run: raceTransition},
 		{name: "destroy-drives", feature: singleFaults, run: destroyDrives},
 		{name: "give-up-drive", feature: singleFaults, run: giveUpDrive},
+		{name: "found-second-cluster", feature: singleFaults, run: foundSecondCluster},
 		{name: "rot-drive", feature: singleFaults, run: rotDrive},
 		{name: "read-only-drive", feature: singleFaults, run: restartWithReadOnlyDrive},
 		{name: "exceed-hidden-quota", feature: singleFaults, run: exceedHiddenQuota},

@@ -154,6 +154,11 @@ func keysUnsaved(v *View) (all []found) {
 // down reports whether a node is unreachable or down.
 func down(n *status.Node) bool { return n.State != "active" || n.Silent }
 
+// hasNamesake reports whether the condition second-cluster is about a node.
+func hasNamesake(s *status.Status, node string) bool {
+	return slices.ContainsFunc(s.Troubles, func(t status.Trouble) bool { return t.Name == "second-cluster" && t.Subject == node })
+}
+
 func nodesAway(v *View) (all []found) {
 	excluded := func(node string) bool {
 		return slices.ContainsFunc(v.Status.Troubles, func(t status.Trouble) bool { return t.Node == node && t.Name == "node-excluded" })
@@ -170,6 +175,9 @@ func nodesAway(v *View) (all []found) {
 			continue
 		}
 		if excluded(n.Name) || excluded(v.Status.Node) && n.State == status.Unknown { // its own links hide the others
+			continue
+		}
+		if hasNamesake(v.Status, n.Name) { // a restart would not help
 			continue
 		}
 		f := found{subject: n.Name, since: n.DownSince}
@@ -195,7 +203,7 @@ func notReady(v *View) (all []found) {
 	s := v.Status
 	explained := func(node string) bool { // by a condition with more details
 		return slices.ContainsFunc(s.Troubles, func(t status.Trouble) bool { return t.Node == node && t.Name == "keys-missing" }) ||
-			slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == "" })
+			hasNamesake(s, node) || slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == "" })
 	}
 	if len(s.Nodes) == 0 {
 		if s.Ready || s.NotReady == "" || explained(s.Node) {

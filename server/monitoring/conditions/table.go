@@ -191,6 +191,12 @@ func ofNodes() []Row {
 		Rules: []Rule{{Alert: "CairnNodeAway", For: "2m"}},
 		find:  nodesAway,
 	}, {
+		Name: "second-cluster", Severity: status.Critical,
+		When:  "two clusters with the same node name meet, usually because an emptied first node has kept `--cluster-init`",
+		Title: "Two clusters have a node %s",
+		Do:    "Clients may reach two stores. Stop the node that was emptied or rolled back, and see \"A second cluster\" in docs/failures.md",
+		find:  reported("second-cluster"),
+	}, {
 		Name: "node-excluded", Severity: status.Warning, After: time.Minute,
 		When:  "a node runs, but counts as down because its links to other nodes fail",
 		Title: "Node %s is excluded because of its network",

@@ -41,6 +41,7 @@ func unadvised() map[string]string {
 		"check-late":            "it ends without a command: TestLateScrubIsReportedUntilItEnds in test/integration/background",
 		"users-partly-disabled": "it needs a store of an earlier release: TestPartlyDisabledUsersAreReportedUntilADecision in s3api/iam",
 		"node-cloned":           "it ends without a command: TestCloneIsReported",
+		"second-cluster":        "TestTwoClustersRaiseAlarmsAndOnlyAnEmptyOneStopsServing in test/integration/cores follows its advice",
 		"crypto-fault":          "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
 		"down":                  "TestInstall in test/release/dist follows its advice with systemd",
 		"replication-held":      "TestRestoredRuleSendsNoDeleteWithoutConfirmation in test/integration/failover follows its advice",

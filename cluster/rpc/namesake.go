@@ -1,0 +1,105 @@
+package rpc
+
+import (
+	"crypto/tls"
+	"errors"
+	"maps"
+	"net"
+	"sync"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/pki"
+	"cairn/proto/nodepb"
+	"cairn/storage/errs"
+)
+
+// A first node that was emptied or rolled back can found a second cluster while the others are off. When they return,
+// they call their node, and reach its namesake. The two have no CA in common, so neither end can verify the other.
+
+const (
+	namesakeOp       = "rpc.namesake"   // marks the refusal of a namesake; other releases read it
+	namesakeLifetime = 30 * time.Second // a caller retries every few seconds
+)
+
+// namesakeError is the error of a connection to a namesake.
+type namesakeError struct{ error }
+
+func (e namesakeError) Unwrap() error { return e.error }
+
+// namesakes records recent meetings with another cluster. Its keys are names in this node's own cluster, so strangers
+// cannot make it grow.
+type namesakes struct {
+	mu   sync.Mutex
+	seen map[cluster.NodeID]namesake
+}
+
+type namesake struct {
+	other string
+	at    time.Time
+}
+
+func (n *namesakes) note(name cluster.NodeID, other string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.seen == nil {
+		n.seen = map[cluster.NodeID]namesake{}
+	}
+	n.seen[name] = namesake{other, time.Now()}
+}
+
+// Namesakes returns the node names that another cluster has recently claimed too. The value is the address that
+// responded to a Client, or the node that called a Server. The claims are not verified.
+func (n *namesakes) Namesakes() (all map[cluster.NodeID]string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	maps.DeleteFunc(n.seen, func(_ cluster.NodeID, s namesake) bool { return time.Since(s.at) > namesakeLifetime })
+	for name, s := range n.seen {
+		if all == nil {
+			all = map[cluster.NodeID]string{}
+		}
+		all[name] = s.other
+	}
+	return all
+}
+
+// markNamesake records a rejected caller that takes this node for a member of its own cluster, and marks the reason.
+func (s *Server) markNamesake(g *nodepb.Greeting, conn net.Conn, id *pki.Identity, reason error) error {
+	e, ok := errors.AsType[*errs.Error](reason)
+	if !ok || e.Kind != errs.Foreign || g.Joining || g.WantNode != string(s.cfg.Self) || pki.CheckNodeName(cluster.NodeID(g.Node)) != nil {
+		return reason
+	}
+	if g.StoreId == s.cfg.StoreID() {
+		// Two clusters can grow from one single-node store. But between members, another CA only means a missed rotation.
+		if id == nil || s.cfg.Alone == nil || !s.cfg.Alone() {
+			return reason
+		}
+		if _, err := id.Verify(conn.(*tls.Conn).ConnectionState().PeerCertificates, s.cfg.Now()); !errs.Is(err, errs.Foreign) {
+			return reason
+		}
+	}
+	s.note(s.cfg.Self, g.Node)
+	return errs.New(errs.Foreign, namesakeOp, e.Subject, text(e))
+}
+
+// greetStranger tells an end whose certificate has failed with reason which node was called, if it has that name. It
+// learns nothing else that this node's certificate has not shown. The result is reason, marked if it is a namesake.
+func (c *caller) greetStranger(conn *tls.Conn, reason error) error {
+	if _, name := pki.Claim(conn.ConnectionState().PeerCertificates); name == "" || name != c.want || !errs.Is(reason, errs.Foreign) {
+		return reason
+	}
+	hello := &nodepb.Greeting{Version: Version, VersionMin: VersionMin, StoreId: c.storeID, Node: string(c.self), WantNode: string(c.want)}
+	if writeGreeting(conn, hello) != nil {
+		return reason
+	}
+	g, _ := readGreeting(conn) // a failure leaves no refusal
+	return markedBy(g, reason)
+}
+
+// markedBy returns err as a namesakeError if a response is the refusal of a namesake.
+func markedBy(g *nodepb.Greeting, err error) error {
+	if g.GetRefusal().GetOp() == namesakeOp {
+		return namesakeError{err}
+	}
+	return err
+}
