@@ -23,11 +23,7 @@ import (
 	"cairn/storage/pulse"
 )
 
-const (
-	addressesMax   = 8 // addresses that are tried for a node
-	addressStagger = 250 * time.Millisecond
-	pingEveryMax   = 8 // in multiples of Silence, for a stream that is open but idle
-)
+const pingEveryMax = 8 // in multiples of Silence, for a stream that is open but idle
 
 // conn is the connection of one class to one peer. grpc creates its transports with dial, one after another.
 type conn struct {
@@ -46,8 +42,9 @@ type conn struct {
 	lastErr atomic.Pointer[error]
 	dialing atomic.Int64 // start of the current attempt, or 0
 
-	probeDue atomic.Int64 // when rtt is outdated, by Client.clock
-	bytes    atomic.Int64 // see Client.Traffic
+	failedDials atomic.Int64 // since the last success
+	probeDue    atomic.Int64 // when rtt is outdated, by Client.clock
+	bytes       atomic.Int64 // see Client.Traffic
 }
 
 var _ grpc.ClientConnInterface = (*conn)(nil)
@@ -104,11 +101,13 @@ func (co *conn) dial(ctx context.Context) (net.Conn, error) {
 		time.AfterFunc(0, func() { co.c.drop(co) }) // in the background, because drop waits for this attempt
 		return nil, notKnown(co.key.node)
 	}
-	l, err := co.dialAny(ctx, addrs[:min(len(addrs), addressesMax)])
+	l, err := co.dialAny(ctx, addressesToTry(addrs, int(co.failedDials.Load())))
 	if err != nil {
+		co.failedDials.Add(1)
 		co.fail(err)
 		return nil, err
 	}
+	co.failedDials.Store(0)
 	co.rtt.Store(int64(l.rtt))
 	co.peer.Store(&l.peer)
 	co.wire.Store(l.wire)

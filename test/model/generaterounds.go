@@ -39,6 +39,9 @@ func roundsHistory(seed uint64) Script {
 	} else if !l.cluster {
 		add("rot-stopped-manifests exact-audit rot-key-file exact-audit")
 	}
+	if layouts()[layout].cluster {
+		add("change-addresses exact-audit")
+	}
 	if layout == "three-zones" {
 		add("found-second-cluster exact-audit truncate-tables")
 	}

@@ -49,6 +49,9 @@ type machine struct {
 	bootstrap string   // the setting with which it joins its cluster, until it has done so
 	process   *process // nil: the machine is off
 
+	clusterPort int    // 0: the default
+	join        string // the address of another node, while it is needed
+
 	ballastBytes int64 // of each drive; 0 until a step needs one, because it takes memory
 
 	lost    bool // permanently
@@ -114,7 +117,11 @@ func (m *machine) configure() {
 		lines = append(lines, fmt.Sprintf("  - {path: %s, zone: %s, label: %q}", d.mountPoint, m.zone, label))
 	}
 	if s.layout.cluster {
-		lines = append(lines, "node: "+m.name, "zone: "+m.zone, "cluster-listen: "+m.host+":9002", "cluster-advertise: "+m.host+":9002", m.bootstrap)
+		address := m.clusterAddress()
+		lines = append(lines, "node: "+m.name, "zone: "+m.zone, "cluster-listen: "+address, "cluster-advertise: "+address, m.bootstrap)
+	}
+	if m.join != "" {
+		lines = append(lines, "join: "+m.join)
 	}
 	if s.plainObjects {
 		lines = append(lines, "default-encryption: none")
@@ -272,7 +279,7 @@ func (m *machine) stop() {
 
 // clone returns a machine of a site that is off, and has what survivor leaves of m's disks. They must be frozen.
 func (m *machine) clone(s *site, host string, survivor func(*memfs.Mem) *memfs.Mem) *machine {
-	c := &machine{site: s, name: m.name, host: host, zone: m.zone, dir: m.dir, leaving: m.leaving}
+	c := &machine{site: s, name: m.name, host: host, zone: m.zone, dir: m.dir, leaving: m.leaving, clusterPort: m.clusterPort}
 	for _, d := range m.disks() {
 		copied := &disk{machine: c, mountPoint: d.mountPoint, device: d.device, zone: d.zone, mem: survivor(d.mem), unplugged: !d.present()}
 		if d == m.system {

@@ -154,6 +154,24 @@ func keysUnsaved(v *View) (all []found) {
 // down reports whether a node is unreachable or down.
 func down(n *status.Node) bool { return n.State != "active" || n.Silent }
 
+const (
+	restartAdvice  = "Restart it, or repair its network connection"
+	nodeAwayAdvice = restartAdvice + ". If it is permanently lost, run 'cairn cluster leave %s'"
+)
+
+// nodeAwayText returns where a node was called, and what to do. A node that has moved announces its new address to the
+// others, so --join is needed only by one that is alone.
+func nodeAwayText(n *status.Node, alone bool) string {
+	text := fmt.Sprintf(nodeAwayAdvice, cluster.ShellArgument(n.Name))
+	if alone {
+		text = restartAdvice + ". If it has moved, restart this node with --join and its new address"
+	}
+	if !n.Silent || len(n.Addresses) == 0 {
+		return text
+	}
+	return fmt.Sprintf("It does not respond at %s. %s", strings.Join(n.Addresses, " or "), text)
+}
+
 // hasNamesake reports whether the condition second-cluster is about a node.
 func hasNamesake(s *status.Status, node string) bool {
 	return slices.ContainsFunc(s.Troubles, func(t status.Trouble) bool { return t.Name == "second-cluster" && t.Subject == node })
@@ -180,10 +198,7 @@ func nodesAway(v *View) (all []found) {
 		if hasNamesake(v.Status, n.Name) { // a restart would not help
 			continue
 		}
-		f := found{subject: n.Name, since: n.DownSince}
-		if lone {
-			f.text = "Restart it, or repair its network connection"
-		}
+		f := found{subject: n.Name, since: n.DownSince, text: nodeAwayText(n, lone)}
 		for _, known := range reported("node-away")(v) {
 			if known.subject == n.Name {
 				f.text = known.text

@@ -187,7 +187,7 @@ func ofNodes() []Row {
 		Name: "node-away", Severity: status.Warning, After: time.Minute,
 		When:  "a node is unreachable",
 		Title: "Node %s is unreachable",
-		Do:    "Restart it, or repair its network connection. If it is permanently lost, run 'cairn cluster leave %s'",
+		Do:    nodeAwayAdvice,
 		Rules: []Rule{{Alert: "CairnNodeAway", For: "2m"}},
 		find:  nodesAway,
 	}, {

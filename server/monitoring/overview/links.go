@@ -1,8 +1,10 @@
 package overview
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"cairn/cluster"
 	"cairn/cluster/links"
@@ -17,7 +19,7 @@ func LinkTroubles(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport) (
 	}
 	for _, n := range t.SortedNodes() {
 		if n.Exclusion != nil {
-			text := cluster.DescribeLinkFaults(n.Exclusion.Faults) + ". The node returns automatically when its links work again"
+			text := describeFaults(t, n.Exclusion.Faults) + ". The node returns automatically when its links work again"
 			all = append(all, status.Trouble{Name: "node-excluded", Node: string(n.ID), Text: text})
 			continue
 		}
@@ -28,8 +30,18 @@ func LinkTroubles(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport) (
 			return f.To != n.ID || !runs || t.Nodes[f.From].Exclusion != nil
 		})
 		if len(incoming) > 0 {
-			all = append(all, status.Trouble{Name: "link-failing", Node: string(n.ID), Text: cluster.DescribeLinkFaults(incoming) + ". Until then, writes can fail"})
+			text := describeFaults(t, incoming) + ". Until then, writes can fail"
+			all = append(all, status.Trouble{Name: "link-failing", Node: string(n.ID), Text: text})
 		}
 	}
 	return all
+}
+
+// describeFaults adds the address that cannot be connected to, because its node may no longer have it.
+func describeFaults(t *cluster.Topology, faults []cluster.LinkFault) string {
+	text, to := cluster.DescribeLinkFaults(faults), t.Nodes[faults[0].To]
+	if faults[0].State != cluster.LinkBlocked || len(to.Addresses) == 0 {
+		return text
+	}
+	return fmt.Sprintf("%s. Node %s advertises %s", text, to.ID, strings.Join(to.Addresses, " and "))
 }
