@@ -464,6 +464,9 @@ func (ld *localDrives) closeSlot(s *slot, d *drive.Drive, err error, trouble str
 		<-dropped // otherwise the next start of the drive would look to its metadata as if another drive had taken its place
 		d.Close()
 		lock.Close()
+		if err == nil { // the stores of a failed drive may be abandoned, and still at work
+			vfsx.Release(d.FS())
+		}
 		close(done)
 		poke(s.poke)
 	})

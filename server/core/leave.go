@@ -24,9 +24,17 @@ func (c *Core) PlanLeave(ctx context.Context, who status.RemovalTarget) (status.
 	drives := c.driveStatus(t, c.looks(ctx, t), false)
 	all, err := c.leavers(t, drives, who)
 	if err != nil {
-		return status.RemovalPlan{}, err
+		return c.finishedRemoval(t, who, err)
 	}
 	return c.planRemoval(ctx, t, all), nil
+}
+
+// finishedRemoval returns a plan that is done if a name is unknown only because its removal has ended, and otherwise err.
+func (c *Core) finishedRemoval(t *cluster.Topology, who status.RemovalTarget, err error) (status.RemovalPlan, error) {
+	if errs.Is(err, errs.NotFound) && overview.IsRemoved(t, c.nodeID(), who) {
+		return status.RemovalPlan{Done: true}, nil
+	}
+	return status.RemovalPlan{}, err
 }
 
 func (c *Core) planRemoval(ctx context.Context, t *cluster.Topology, all []plan.Removal) status.RemovalPlan {
@@ -34,13 +42,17 @@ func (c *Core) planRemoval(ctx context.Context, t *cluster.Topology, all []plan.
 }
 
 // Leave starts to remove drives, a node or a zone, after checking whether the remaining drives can hold the data, or
-// cancels the removal. It returns when that is recorded. Errors, in addition to those of PlanLeave: Conflict (the
-// remaining drives cannot hold the data, and force is not set or does not help: nothing is changed), Unavailable.
+// cancels the removal. It returns when that is recorded, and may be repeated after the end. Errors, in addition to
+// those of PlanLeave: Conflict (the remaining drives cannot hold the data, and force is not set or does not help; or
+// it is too late to cancel: nothing is changed), Unavailable.
 func (c *Core) Leave(ctx context.Context, who status.RemovalTarget, leaving, force bool) (plan status.RemovalPlan, err error) {
 	t := c.Controller.Latest(ctx)
 	drives := c.driveStatus(t, c.looks(ctx, t), false)
 	all, err := c.leavers(t, drives, who)
 	if err != nil {
+		if plan, err = c.finishedRemoval(t, who, err); plan.Done && !leaving {
+			return status.RemovalPlan{}, errs.New(errs.Conflict, "leave", "", "the removal has ended, so it cannot be canceled")
+		}
 		return plan, err
 	}
 	if leaving {
@@ -70,6 +82,9 @@ func (c *Core) Leave(ctx context.Context, who status.RemovalTarget, leaving, for
 func (c *Core) GiveUp(ctx context.Context, who status.RemovalTarget) error {
 	t := c.Controller.Latest(ctx)
 	all, err := c.leavers(t, c.driveStatus(t, c.looks(ctx, t), false), who)
+	if err != nil {
+		_, err = c.finishedRemoval(t, who, err)
+	}
 	for _, l := range all {
 		if err == nil {
 			err = c.Controller.GiveUp(ctx, l)

@@ -30,6 +30,7 @@ type RemovalPlan struct {
 	Risks     []string `json:"risks,omitempty"`   // what is less safe during the removal
 	Refused   []string `json:"refused,omitempty"` // why the removal is rejected, each with a solution
 	Final     bool     `json:"final,omitempty"`   // force does not help
+	Done      bool     `json:"done,omitempty"`    // the removal had already ended; all other fields are empty
 }
 
 // RepairRate is the number of bytes per second that plans assume.

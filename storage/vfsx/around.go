@@ -15,6 +15,7 @@ type around struct {
 	say  func(err error) error                            // returns the error for the caller
 	file func(name string, f vfs.File) vfs.File           // returns the file for the caller
 	data func(name string, f File) File                   // likewise
+	pin  *pin                                             // only of Hold
 }
 
 // call runs fn, which accesses the path name. changes means that fn may change something there.

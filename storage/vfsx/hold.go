@@ -4,7 +4,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -18,8 +17,8 @@ type Pinner interface {
 
 // Hold returns fs for use with the drive in dir while the drive is open. All paths in dir refer to the directory that
 // is there now, even if another disk is mounted there later or directories are exchanged. So an open drive never
-// accesses the files of another one. The result keeps dir open as long as it is referenced. Calls have no time limit
-// (see WithTimeouts).
+// accesses the files of another one. The result keeps dir open until Release, or as long as it is referenced. Calls have
+// no time limit (see WithTimeouts).
 //
 // If the operating system does not support this, paths refer to whatever is there at the time of the call.
 func Hold(fs FS, dir string) (FS, error) {
@@ -54,17 +53,13 @@ func ByPath(fs FS) FS {
 }
 
 func newHeld(fs FS, dir, alias string, handle any) FS {
-	h := &around{FS: fs}
+	p := &pin{handle: handle}
+	h := &around{FS: fs, run: p.run, pin: p}
 	h.at = func(name string) string {
 		if rest, ok := strings.CutPrefix(filepath.Clean(name), dir); ok && (rest == "" || rest[0] == filepath.Separator) {
 			return alias + rest
 		}
 		return name
-	}
-	h.run = func(_ string, _ bool, fn func()) error {
-		fn()
-		runtime.KeepAlive(handle)
-		return nil
 	}
 	h.say = func(err error) error { return rename(err, alias, dir) }
 	h.file = func(_ string, f vfs.File) vfs.File { return &heldFile{f, h} }

@@ -52,6 +52,7 @@ const (
 	UpgradeOutage     Check = "upgrade-outage"    // clients notice a rolling restart
 	RemovalOutage     Check = "removal-outage"    // an accepted removal stops a store that served
 	WrongGiveUp       Check = "wrong-give-up"     // --lost gives up a drive that works or stays, or refuses a dead one that retires
+	RepeatRejected    Check = "repeat-rejected"   // the command of a removal fails because that has ended
 	HeldDriveUsed     Check = "held-drive-used"   // a drive that waits for a confirmation has metadata
 	ZoneOutage        Check = "zone-outage"       // the fault of one zone stops requests in another one
 	SecondCluster     Check = "second-cluster"    // two clusters with one node name meet without an alarm, or the empty one serves

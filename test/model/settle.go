@@ -177,6 +177,7 @@ func (s *site) followAdvice(st *status.Status, waited time.Duration) {
 	for _, m := range slices.Clone(s.machines) {
 		switch {
 		case (m.lost || m.leaving) && m.removed(st):
+			s.repeatRemoval("cluster leave", m.name)
 			m.kill((*memfs.Mem).KillClone)
 			s.remove(m)
 		case m.lost && !m.leaving:
@@ -200,6 +201,7 @@ func (s *site) followAdvice(st *status.Status, waited time.Duration) {
 		}
 		switch d := s.drives()[i]; {
 		case reported.Retired:
+			s.repeatRemoval("drive retire", d.argument())
 			d.machine.stop()
 			d.machine.drives = filter(d.machine.drives, func(other *disk) bool { return other != d })
 			d.machine.start()

@@ -111,6 +111,20 @@ func removeNode(c *call) error {
 	return err
 }
 
+// repeatRemoval requires that a removal which has ended is not rejected for its name. Faults may still fail the command.
+func (s *site) repeatRemoval(command, name string) {
+	if s.restored { // the metadata may not know the name
+		return
+	}
+	s.world.count(RepeatRejected)
+	_, err := s.run(command, name)
+	for _, unknown := range []string{"is not in this cluster", "has no drive at", "no drive of this store is at"} {
+		if err != nil && strings.Contains(err.Error(), unknown) {
+			s.world.refute(RepeatRejected, "want a repetition of 'cairn %s %s' to succeed, got %v", command, name, err)
+		}
+	}
+}
+
 // confirmLayout accepts a change of the layout that waits for the operator.
 func (s *site) confirmLayout(st *status.Status) {
 	if st.Level == nil || st.Level.Held == "" {

@@ -103,6 +103,10 @@ func (l *leaveFlags) run(ctx context.Context, d Deps, who status.RemovalTarget, 
 	if err != nil {
 		return explain(client, err)
 	}
+	if plan.Done {
+		d.setResult(plan)
+		told = fmt.Sprintf("%s has already been removed", name)
+	}
 	out := &strings.Builder{}
 	if len(plan.Who) > 0 {
 		d.setResult(plan)

@@ -74,7 +74,7 @@ func Zones(t *cluster.Topology, drives []status.Drive) (out []status.Zone) {
 		z, unknown := status.Zone{Name: string(name), State: "up"}, 0
 		for i := range drives {
 			d := &drives[i]
-			if d.Zone != z.Name || d.State == cluster.DriveRemoved.String() {
+			if d.Zone != z.Name || d.State == cluster.DriveRemoved.String() || d.Retired {
 				continue
 			}
 			z.Drives++
