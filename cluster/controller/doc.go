@@ -30,7 +30,7 @@
 //	Cluster decisions
 //	  placer          placer*.go           placement groups: growth, balancing, reencoding and removals
 //	  replicaManager  replicas*.go         replicas and leaders of the metadata groups
-//	  membership      membership*.go       requests to join, leave or replace; the certificate authority
+//	  membership      membership*.go       requests to join, succeed, leave or replace; the certificate authority
 //
 // There is one call in the other direction: Start passes placer.growPGs to the reconciler, so that
 // new drives get placement groups as soon as they are recorded.

@@ -207,19 +207,22 @@ func (w *slotWatcher) describeDataLoss(ctx context.Context, t *cluster.Topology,
 	return ""
 }
 
-// onlyEmptyGroups reports whether all placement groups that depend on a drive are proven to be empty.
-func (w *slotWatcher) onlyEmptyGroups(ctx context.Context, t *cluster.Topology, id storage.DriveID) bool {
+// onlyEmptyGroups reports whether all placement groups that depend on one of some drives are proven to be empty.
+func (e *env) onlyEmptyGroups(ctx context.Context, t *cluster.Topology, ids ...storage.DriveID) bool {
 	ctx, cancel := context.WithTimeout(ctx, replaceWait/2)
 	defer cancel()
 	var pgs []storage.PGID
 	for _, pg := range t.PGs {
 		one := *t
 		one.PGs, one.Groups = map[storage.PGID]cluster.PG{pg.ID: pg}, nil
-		if last, _ := plan.LastCopies(&one, id); last+plan.UnreplicatedOn(&one, id) > 0 {
-			pgs = append(pgs, pg.ID)
+		for _, id := range ids {
+			if last, _ := plan.LastCopies(&one, id); last+plan.UnreplicatedOn(&one, id) > 0 {
+				pgs = append(pgs, pg.ID)
+				break
+			}
 		}
 	}
-	return w.cfg.Unreferenced != nil && w.cfg.Unreferenced(ctx, pgs)
+	return e.cfg.Unreferenced != nil && e.cfg.Unreferenced(ctx, pgs)
 }
 
 // replaceAt passes a request to the slot with the given directory or recorded path.

@@ -91,6 +91,9 @@ func (w *slotWatcher) checkSlot(ctx context.Context, s *slot) {
 		vfsx.LogResourceShortage(w.cfg.FS, w.log, f.Err)
 		return // this says nothing about the directory: the next check does
 	}
+	if f.Unmounted && w.mayReplaceInherited(s) {
+		f.State, f.Unmounted = drive.Empty, false
+	}
 	recorded := reg.find(f.Identity.DriveID)
 	w.mu.Lock()
 	s.oldImage = recorded != nil && recorded.isUsed() && f.Identity.Starts < recorded.Starts
@@ -131,9 +134,20 @@ func (w *slotWatcher) mountsMayHaveChanged(s *slot) bool {
 	return s.mounts == 0 || s.mounts != before
 }
 
-// handleMissing creates the directory of a slot that never had a drive, if that is allowed.
+// mayReplaceInherited reports whether a slot has a drive of this machine's predecessor, and no disk seems to be missing
+// there. Nothing has recorded its mount, so only the data directory and other disks qualify.
+func (w *slotWatcher) mayReplaceInherited(s *slot) bool {
+	t, joined := w.view.Topology(), w.view.joinedMS.Load()
+	d, ok := w.drives.recordedDrive(t, s)
+	if !ok || d.State != cluster.DriveDown || d.DownSinceMS >= joined || joined != t.Nodes[w.cfg.Node].JoinedMS {
+		return false
+	}
+	return unmountedByFstab(w.cfg.FS, s.Path) == "" && (isBelow(s.Path, w.cfg.DataDir) || isOnOtherDevice(&w.cfg, s.Path))
+}
+
+// handleMissing creates the directory of a slot that never had a drive on this machine, if that is allowed.
 func (w *slotWatcher) handleMissing(s *slot) {
-	if _, ok := w.drives.recordedDrive(w.view.Topology(), s); ok {
+	if _, ok := w.drives.recordedDrive(w.view.Topology(), s); ok && !w.mayReplaceInherited(s) {
 		w.drives.setProblem(s, nil, "the directory is missing: bring the drive back, or create an empty directory there to rebuild it")
 		return
 	}

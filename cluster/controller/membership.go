@@ -20,6 +20,8 @@ type membership struct {
 	view     *clusterView
 	drives   *localDrives
 	sessions *sessions
+
+	successors map[cluster.NodeID]successor // by recorded node; guarded by mu
 }
 
 // NewToken records a join token under its ID (16 to 64 bytes, a hash of the secret that the joining node will present).
@@ -37,6 +39,8 @@ type JoinRequest struct {
 	Zone      cluster.Zone // empty: the cluster's only zone
 	Addresses []string
 	Version   string
+
+	succeeds int64 // DownSinceMS of the node whose place it takes, or 0
 }
 
 // Admit adds a node to the cluster, once for each token. A repetition by the same node with the same key succeeds. It
@@ -50,7 +54,7 @@ func (ms *membership) Admit(ctx context.Context, j JoinRequest) ([]cluster.Node,
 		return nil, err
 	}
 	_, err = ms.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_AddNode{AddNode: &metapb.AddNodeOp{Token: j.Token, Node: &metapb.SysNode{
-		Id: string(j.Node), Zone: string(zone), Addresses: j.Addresses, Version: j.Version, JoinKey: j.Key,
+		Id: string(j.Node), Zone: string(zone), Addresses: j.Addresses, Version: j.Version, JoinKey: j.Key, DownSinceMs: j.succeeds,
 	}}}})
 	if err != nil {
 		return nil, err

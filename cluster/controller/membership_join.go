@@ -90,7 +90,7 @@ func (s joinServer) Join(ctx context.Context, req *nodepb.JoinRequest) (*nodepb.
 		Addresses: n.GetAddresses(), Version: n.GetSoftware(),
 	})
 	if err != nil {
-		return nil, s.explainNameConflict(ctx, node, err)
+		return nil, err
 	}
 	for _, o := range nodes {
 		resp.Nodes = append(resp.Nodes, &nodepb.NodeInfo{Node: string(o.ID), Zone: string(o.Zone), Addresses: o.Addresses, Software: o.Version})
@@ -103,33 +103,15 @@ func (s joinServer) admitBySecret(ctx context.Context, secret []byte, j JoinRequ
 	ids, refusal := s.tokenIDs(ctx, secret)
 	for _, j.Token = range ids {
 		nodes, err := s.Admit(ctx, j)
+		if errs.Is(err, errs.Conflict) {
+			return s.admitSuccessor(ctx, j, err)
+		}
 		if !errs.Is(err, errs.AccessDenied) {
 			return nodes, err
 		}
 		refusal = cmp.Or(refusal, err)
 	}
 	return nil, refusal
-}
-
-// explainNameConflict returns the error for a node whose name belongs to another node that is not running. Usually that
-// is the same machine, reinstalled. The kind is Unavailable, so the node retries, and joins when the old node has been
-// removed.
-func (ms *membership) explainNameConflict(ctx context.Context, id cluster.NodeID, err error) error {
-	if !errs.Is(err, errs.Conflict) {
-		return err
-	}
-	t, terr := ms.view.readTopology(ctx)
-	if terr != nil {
-		return err
-	}
-	switch n := t.Nodes[id]; {
-	case n.Leaving:
-		return errs.Newf(errs.Unavailable, "join", string(id), "the former node %s is still being removed: this one joins when that is done", id)
-	case n.State == cluster.NodeDown:
-		return errs.Newf(errs.Unavailable, "join", string(id),
-			"node %s exists and is down. If this is the same machine without its former data directory, run 'cairn cluster leave %s' on another node: this one joins when the former one has been removed. Otherwise, choose another name", id, id)
-	}
-	return err
 }
 
 func (s joinServer) Renew(ctx context.Context, req *nodepb.RenewRequest) (*nodepb.RenewResponse, error) {

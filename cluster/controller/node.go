@@ -192,6 +192,9 @@ func inspectNode(cfg *Config) (*NodeIdentity, error) {
 		}
 		return nil, nil
 	}
+	if why := unmountedByFstab(cfg.FS, cfg.DataDir); why != "" { // it would found a cluster, or succeed its own node
+		return refuse("the data directory is empty, and %s: mount the disk", why)
+	}
 	for _, s := range cfg.Slots {
 		st, ident, err := drive.Inspect(cfg.FS, s.Path)
 		if err == nil && st == drive.Missing && s.Named {

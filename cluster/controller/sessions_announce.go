@@ -68,10 +68,13 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 	if h.GetStoreId() != ss.drives.StoreID() || h.GetNode() != string(to) {
 		return
 	}
-	if resp.Rejected != "" {
+	if why := resp.Rejected; why != "" {
+		if why != twoHistoriesReason && ss.hasSuccessor(ctx, conn) { // the other node takes it for a clone
+			why = formerMachineReason + string(ss.cfg.Node)
+		}
 		ss.call <- struct{}{}
 		defer func() { <-ss.call }()
-		ss.handleRejection(resp.Rejected)
+		ss.handleRejection(why)
 		return
 	}
 	ss.logOnce("announce "+string(to), slog.LevelInfo, "")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/grpc"
 
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
@@ -29,6 +30,9 @@ const (
 	rejectedBytesMax  = 4096
 	cloneReportPeriod = time.Hour // how long Clones mentions a clone
 )
+
+// formerMachineReason is followed by the name of the node. rejected.txt contains it, so it must not change.
+const formerMachineReason = "This machine was removed from the cluster, and another one has joined as node "
 
 // clone is a process that this node has rejected as a clone.
 type clone struct {
@@ -88,7 +92,17 @@ func formerMachineRejection(t *cluster.Topology, req *nodepb.SessionRequest, row
 	if !former {
 		return ""
 	}
-	return fmt.Sprintf("This machine was removed from the cluster, and another one has joined as node %s", row.Id)
+	return formerMachineReason + row.Id
+}
+
+// hasSuccessor reports whether another node has recorded a later machine under this node's name.
+func (ss *sessions) hasSuccessor(ctx context.Context, conn grpc.ClientConnInterface) bool {
+	resp, err := nodepb.NewMemberClient(conn).Topology(ctx, &nodepb.TopologyRequest{Local: true})
+	rows, joined := &metapb.SysTopology{}, ss.view.joinedMS.Load()
+	if err != nil || joined == 0 || rows.UnmarshalVT(resp.Topology) != nil {
+		return false
+	}
+	return slices.ContainsFunc(rows.Nodes, func(n *metapb.SysNode) bool { return n.Id == string(ss.cfg.Node) && n.JoinedMs > joined })
 }
 
 // hasOnlyRemovedDrives reports whether all drives of a machine were removed, and its node has others now. That
@@ -145,6 +159,10 @@ func checkNotRejected(cfg *Config) error {
 func rejectedText(cfg *Config, why string) string {
 	if why == twoHistoriesReason {
 		return fmt.Sprintf("%s. The other one continues, and these drives keep the writes that it lacks. To continue with them instead, shut the other machine down permanently, delete %s, and restart this one. Otherwise, see \"Two histories\" in docs/recovery.md", why, filepath.Join(cfg.DataDir, rejectedName))
+	}
+	if strings.HasPrefix(why, formerMachineReason) {
+		return why + ". Keep its drives until 'cairn status' in the cluster says that the data is healthy. " +
+			"You can then empty them and the data directory, and let it join again"
 	}
 	if why == forkedReason {
 		return why + ". Its drives may have acknowledged writes that the others lack. Copy these as \"Two histories\" in docs/recovery.md describes, and wait until 'cairn status' in the cluster says that the data is healthy. You can then empty the drives and the data directory, and let it join again"

@@ -169,6 +169,10 @@ func (t *tx) addNode(op *metapb.AddNodeOp) error {
 		return refuse(errs.AccessDenied, "the join token was used by node %q before: make a new one, it lets in one node", tok.UsedBy)
 	case tok.ExpiresMs <= t.now:
 		return refuse(errs.AccessDenied, "the join token has expired: make a new one")
+	case t.succeeds(n, cur):
+		if err := t.forgetCertificate(n.Id); err != nil { // the successor gets one of the present authority
+			return err
+		}
 	case cur != nil && cur.State != uint32(cluster.NodeRemoved):
 		return refuse(errs.Conflict, "there is a node %q already, in zone %s: choose another name; if it is this one, start it with the data folder it had", n.Id, cur.Zone)
 	}

@@ -51,6 +51,10 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	for node, text := range c.secondClusters() {
 		add("second-cluster", string(node), text)
 	}
+	for node, addresses := range c.Controller.Successors() {
+		add("node-away", string(node), fmt.Sprintf("An empty machine at %s waits to take its place, and its log says when. "+
+			"Stop that machine if it only lacks a mount or has the wrong name", strings.Join(addresses, ", ")))
+	}
 	second := c.Controller.SecondHistories()
 	for _, node := range c.Controller.Quarantined() {
 		if !slices.Contains(second, node) {

@@ -149,7 +149,7 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 	return n, nil
 }
 
-func (n *node) listen(ctx context.Context) (err error) {
+func (n *node) listen(ctx context.Context) error {
 	c := n.c
 	listen := c.env.Listen
 	if listen == nil {
@@ -157,9 +157,11 @@ func (n *node) listen(ctx context.Context) (err error) {
 			return (&net.ListenConfig{KeepAliveConfig: rpc.KeepAlive()}).Listen(ctx, "tcp", addr)
 		}
 	}
-	if n.listener, err = listen(ctx, c.cfg.ClusterListen); err != nil {
+	l, err := listen(ctx, c.cfg.ClusterListen)
+	if err != nil {
 		return fmt.Errorf("the cluster address %s cannot be used: %w; choose another with --cluster-listen", c.cfg.ClusterListen, err)
 	}
+	n.listener = l
 	return nil
 }
 
@@ -290,7 +292,8 @@ func (n *node) checkNotCalled(ctx context.Context) error {
 		return err
 	}
 	return errs.Newf(errs.Conflict, "start", n.c.cfg.DataDir,
-		"node %s of a cluster calls %s, so this node creates no second cluster. Remove --cluster-init. %s. If you want a new cluster, first stop all nodes of the old one", caller, advertise, n.rejoinAdvice())
+		"node %s of a cluster calls %s, so this node creates no second cluster. Remove --cluster-init. %s. "+
+			"If you want a new cluster, first stop all nodes of the old one", caller, advertise, rejoinAdvice)
 }
 
 // adopt makes the single-node store the first node of the cluster. It opens the store without a connection to any other
@@ -353,8 +356,10 @@ func (n *node) found(ctx context.Context) error {
 	if n.storeID = pending; pending == "" {
 		if addr := n.dialer().Serving(ctx, n.c.cfg.Join); addr != "" {
 			return errs.Newf(errs.Conflict, "start", n.c.cfg.DataDir,
-				"a node of a cluster responds at %s, so node %s does not create a new one. If it belonged to that cluster and lost its data directory: run 'cairn cluster leave %s' on another node, and start this one with a join token and without --cluster-init. If it has nothing to do with that cluster, leave %s out of --join",
-				addr, n.self, n.self, addr)
+				"a node of a cluster responds at %s, so node %s does not create a new one. "+
+					"If it belonged to that cluster and lost its data directory, start it with a join token and without --cluster-init. "+
+					"If it has nothing to do with that cluster, leave %s out of --join",
+				addr, n.self, addr)
 		}
 		if err := n.checkNotCalled(ctx); err != nil {
 			return err
@@ -481,15 +486,15 @@ func (n *node) joinOrCreate(ctx context.Context, tune *Tuning, advertise string)
 }
 
 // rejoinAdvice is for a node with an empty data directory, which cannot know whether it is new.
-func (n *node) rejoinAdvice() string {
-	return fmt.Sprintf("If this node was a member and has lost its data directory and drives, first run 'cairn cluster leave %s' on another node, then join with a new token", n.self)
-}
+const rejoinAdvice = "If this node was a member and has lost its data directory and drives, " +
+	"a new join token lets it take its former place"
 
 // join asks a cluster to admit this node with the token in text.
 func (n *node) join(ctx context.Context, cfg *controller.Config, advertise, text string) error {
 	if text == "" {
 		return errs.Newf(errs.InvalidArgument, "start", cfg.DataDir,
-			"node %s belongs to no cluster yet: let it join one with the token that 'cairn cluster token' prints on a member (--join-token), or create a new one (docs/cluster.md). %s", n.self, n.rejoinAdvice())
+			"node %s belongs to no cluster yet: let it join one with the token that 'cairn cluster token' prints on a member "+
+				"(--join-token), or create a new one (docs/cluster.md). %s", n.self, rejoinAdvice)
 	}
 	token, err := pki.ParseToken(text)
 	if err != nil {
@@ -502,13 +507,22 @@ func (n *node) join(ctx context.Context, cfg *controller.Config, advertise, text
 	log.Info("joining", "store", token.StoreID)
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
+	// A successor waits for minutes, while the others call its predecessor. Their connections must not pile up.
+	n.listener.Close()
+	var reported string
+	progress := func(err error) {
+		if err.Error() != reported {
+			reported = err.Error()
+			log.Warn("not admitted yet, will retry", "err", err)
+		}
+	}
 	joined, err := rpc.Join(ctx, rpc.JoinConfig{
 		Dialer: n.dialer(), Token: token, Addresses: n.c.cfg.Join, Plaintext: n.c.cfg.ClusterPlaintext,
 		Node:     &nodepb.NodeInfo{Node: string(n.self), Zone: string(n.c.zone), Addresses: []string{advertise}, Software: n.c.env.Version},
-		Progress: func(err error) { log.Warn("not admitted yet, will retry", "err", err) },
+		Progress: progress,
 	})
 	if errs.Is(err, errs.AccessDenied) {
-		return fmt.Errorf("%w. Use a new join token, which 'cairn cluster token' prints on a member. %s", err, n.rejoinAdvice())
+		return fmt.Errorf("%w. Use a new join token, which 'cairn cluster token' prints on a member. %s", err, rejoinAdvice)
 	}
 	if err != nil {
 		return err
@@ -530,7 +544,11 @@ func (n *node) join(ctx context.Context, cfg *controller.Config, advertise, text
 			cfg.Cluster.Zone = cluster.Zone(o.Zone)
 		}
 	}
-	return controller.WriteNode(n.c.env.FS, cfg.DataDir, controller.NodeIdentity{Format: 1, StoreID: n.storeID, Node: n.self, Zone: cfg.Cluster.Zone, Peers: peers})
+	identity := controller.NodeIdentity{Format: 1, StoreID: n.storeID, Node: n.self, Zone: cfg.Cluster.Zone, Peers: peers}
+	if err := controller.WriteNode(n.c.env.FS, cfg.DataDir, identity); err != nil {
+		return err
+	}
+	return n.listen(ctx)
 }
 
 func (n *node) dialer() rpc.Dialer {

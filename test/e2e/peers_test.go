@@ -173,9 +173,7 @@ func TestClusterOfPeersReplacesALostVolume(t *testing.T) {
 	testkit.Must(t, os.RemoveAll(pods[0].data))
 	pods[0].launch()
 	pods[0].waitLogged("node cairn-0 exists and is down")
-	if code, _, errOut := pods[1].admins("cluster", "leave", "cairn-0"); code != 0 {
-		t.Fatal(errOut)
-	}
+	pods[0].waitReady(5*time.Minute + 3*startTimeout) // it waits for its predecessor
 	if got := wantOneCluster(t, pods...); got != store {
 		t.Errorf("want the store %s, got %s", store, got)
 	}

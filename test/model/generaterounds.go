@@ -46,7 +46,7 @@ func roundsHistory(seed uint64) Script {
 		add("found-second-cluster exact-audit truncate-tables")
 	}
 	if l := layouts()[layout]; l.cluster && l.drives > 1 {
-		add("give-up-drive")
+		add("reinstall-node exact-audit settle give-up-drive")
 	}
 	if len(layouts()[layout].zones) == 2 { // last, because a site is never calm after a recovery
 		add("give-up-primary exact-requests recover-snapshot recover-again restore-alone restore-behind-recovery")

@@ -277,6 +277,7 @@ func roundOperations() []operation {
 		{name: "give-up-drive", feature: singleFaults, run: giveUpDrive},
 		{name: "found-second-cluster", feature: singleFaults, run: foundSecondCluster},
 		{name: "change-addresses", feature: singleFaults, run: changeAddresses},
+		{name: "reinstall-node", feature: singleFaults, run: reinstallNode},
 		{name: "rot-drive", feature: singleFaults, run: rotDrive},
 		{name: "read-only-drive", feature: singleFaults, run: restartWithReadOnlyDrive},
 		{name: "exceed-hidden-quota", feature: singleFaults, run: exceedHiddenQuota},

@@ -9,10 +9,10 @@ import (
 	"net"
 	"os"
 	"path"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"cairn/server/core"
 	"cairn/test/testkit/bubble"
@@ -73,17 +73,17 @@ func TestWipedNodeNamesTheWayBack(t *testing.T) {
 		nodes["c2"].halt()
 		used, err := os.ReadFile(nodes["c2"].file + ".token")
 		nodes["c2"].must(err)
-		const leave = "cairn cluster leave c2"
+		const way = "a new join token lets it take its former place"
 		wiped := addNode(t, nodes["a1"].network, "c2")
 		defer wiped.halt()
 		for _, token := range []string{"", strings.TrimSpace(string(used))} {
 			wiped.setting("join-token", token)
-			if said := wiped.refusal(); !slices.Contains(advice(said), leave) {
-				t.Errorf("got %s, want the advice %q", said, leave)
+			if said := wiped.refusal(); !strings.Contains(said, way) {
+				t.Errorf("got %s, want the advice %q", said, way)
 			}
 		}
 		nodes["a1"].condition("node-away:c2", true)
-		nodes["a1"].do(leave)
+		time.Sleep(5 * time.Minute)
 		nodes["a1"].token(wiped)
 		wiped.start()
 	})

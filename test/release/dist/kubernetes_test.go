@@ -333,6 +333,7 @@ func (k *kubeOperator) maintenance() {
 // loseVolume empties the pod that has created the cluster.
 func (k *kubeOperator) loseVolume() {
 	k.follow(k.block("lost volume"))
+	time.Sleep(5 * time.Minute) // the documented wait for the predecessor
 	k.allReady(6)
 	k.wantNodes(6, 3)
 }

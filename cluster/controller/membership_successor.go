@@ -1,0 +1,131 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// An empty machine with a valid token succeeds the node of its name that is down. It inherits the records of the
+// drives, so its empty directories replace them like any emptied drive, and no other data moves. The predecessor then
+// has joined earlier than its node, and never gets a session again (formerMachineRejection). That cannot be undone, so
+// the successor first waits for longer than a reboot takes, and until the other nodes have all the data.
+
+const (
+	successorWait   = 5 * time.Minute
+	lastCopiesEvery = time.Minute      // between two searches of all metadata for one successor
+	successorMemory = 30 * time.Second // a waiting successor asks every second
+)
+
+// successor is a machine that waits for the place of a node.
+type successor struct {
+	addresses  []string
+	askedAt    time.Time
+	searchedAt time.Time // when a search last found data that only the predecessor may have
+}
+
+// admitSuccessor is Admit for a valid token and a name that is in use. It returns conflict if that node runs, and
+// Unavailable while the machine must wait.
+func (ms *membership) admitSuccessor(ctx context.Context, j JoinRequest, conflict error) ([]cluster.Node, error) {
+	t, err := ms.view.readTopology(ctx)
+	if err != nil {
+		return nil, err
+	}
+	n := t.Nodes[j.Node]
+	if !n.Leaving && (n.State != cluster.NodeDown || n.Exclusion != nil) {
+		return nil, conflict
+	}
+	if why := ms.successorObstacle(ctx, t, &n, &j); why != "" {
+		return nil, errs.New(errs.Unavailable, "join", string(j.Node), why)
+	}
+	j.succeeds = n.DownSinceMS
+	nodes, err := ms.Admit(ctx, j)
+	if err == nil {
+		ms.log.Warn("empty machine replaced a lost node", "node", j.Node, "addresses", j.Addresses)
+		ms.mu.Lock()
+		delete(ms.successors, j.Node)
+		ms.mu.Unlock()
+	}
+	return nodes, err
+}
+
+// successorObstacle returns why a machine cannot take the place of a node yet, or "". A machine that waits also joins
+// once the node has been removed.
+func (ms *membership) successorObstacle(ctx context.Context, t *cluster.Topology, n *cluster.Node, j *JoinRequest) string {
+	switch {
+	case n.Leaving:
+		return fmt.Sprintf("the former node %s is still being removed: this one joins when that is done", n.ID)
+	case t.Format < cluster.Format6:
+		return fmt.Sprintf("node %s exists and is down, and the upgrade is not finalized, so no machine can take its place. "+
+			"Choose another name", n.ID)
+	case j.Zone != "" && j.Zone != n.Zone:
+		return fmt.Sprintf("node %s exists and is down. To take its place, start this machine with --zone %s. "+
+			"Otherwise, choose another name", n.ID, n.Zone)
+	}
+	ms.updateSuccessor(n.ID, func(s *successor) { s.addresses, s.askedAt = j.Addresses, time.Now() })
+	if due := time.UnixMilli(n.DownSinceMS).Add(successorWait); ms.cfg.Groups.Now().Before(due) {
+		return fmt.Sprintf("node %s exists and is down. Unless it returns, this empty machine takes its place at %s. "+
+			"If this one only lacks a mount or has the wrong name, stop it", n.ID, due.UTC().Format("15:04:05 UTC"))
+	}
+	if !ms.sessions.lease.peerStatesSettled() {
+		return "the cluster is still finding out which nodes are up"
+	}
+	if ms.mayHaveLastCopies(ctx, t, n.ID) {
+		return fmt.Sprintf("node %s exists and is down, and may have the last copies of some data. Bring back the other nodes and drives "+
+			"that are down. To give that data up, see \"A node is down\" in docs/failures.md", n.ID)
+	}
+	return ""
+}
+
+// mayHaveLastCopies reports whether data could be lost if no drive of a node that is down ever returns.
+func (ms *membership) mayHaveLastCopies(ctx context.Context, t *cluster.Topology, node cluster.NodeID) bool {
+	var needed []storage.DriveID
+	for _, id := range plan.NodeRemoval(t, node).Drives {
+		pgs, groups := plan.LastCopies(t, id)
+		if groups > 0 {
+			return true
+		}
+		if pgs+plan.UnreplicatedOn(t, id) > 0 {
+			needed = append(needed, id)
+		}
+	}
+	if len(needed) == 0 {
+		return false
+	}
+	recent := false
+	ms.updateSuccessor(node, func(s *successor) { recent = time.Since(s.searchedAt) < lastCopiesEvery })
+	if recent {
+		return true
+	}
+	if ms.onlyEmptyGroups(ctx, t, needed...) {
+		return false
+	}
+	ms.updateSuccessor(node, func(s *successor) { s.searchedAt = time.Now() })
+	return true
+}
+
+func (ms *membership) updateSuccessor(node cluster.NodeID, change func(*successor)) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	s := ms.successors[node]
+	change(&s)
+	ms.successors[node] = s
+}
+
+// Successors returns the addresses of the empty machines that are asking this node for the place of another one.
+func (ms *membership) Successors() map[cluster.NodeID][]string {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	maps.DeleteFunc(ms.successors, func(_ cluster.NodeID, s successor) bool { return time.Since(s.askedAt) > successorMemory })
+	all := map[cluster.NodeID][]string{}
+	for id, s := range ms.successors {
+		all[id] = s.addresses
+	}
+	return all
+}

@@ -1,0 +1,308 @@
+//go:build integration
+
+package cores
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"cairn/cluster"
+	"cairn/server/config"
+	"cairn/server/core"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
+	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/netcluster"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
+)
+
+// reinstalled is a cluster with data, whose machines can be emptied.
+type reinstalled struct {
+	*netcluster.Cluster
+	written
+	change func(*config.Config) // of the next starts
+}
+
+// beginReinstalled starts machines in their own zones, with these numbers of drives.
+func beginReinstalled(t *testing.T, format cluster.Format, drives ...int) *reinstalled {
+	c, o := &reinstalled{}, machines(t, true, drives...)
+	configure := o.Config
+	o.Config = func(cfg *config.Config) {
+		if configure(cfg); c.change != nil {
+			c.change(cfg)
+		}
+	}
+	o.Tune = func(tune *core.Tuning) { tune.Controller.Format = format }
+	c.Cluster = startMachines(t, o)
+	time.Sleep(3 * time.Minute) // until the layout uses all machines
+	c.add(t, c.Nodes[0])
+	awaitWhole(t, c.Nodes[0])
+	return c
+}
+
+// empty ends a machine, and returns what it had.
+func (c *reinstalled) empty(t *testing.T, n *netcluster.Node) *memfs.Mem {
+	n.Kill()
+	image := n.FS().KillClone()
+	testkit.Must(t, n.FS().RemoveTree(n.Dir))
+	for i := range 4 {
+		testkit.Must(t, n.FS().MkdirAll(path.Join(n.Dir, fmt.Sprint("disk", i)), 0o755))
+	}
+	return image
+}
+
+// putBack replaces the files of a machine with an image.
+func putBack(t *testing.T, n *netcluster.Node, image *memfs.Mem) {
+	n.Kill()
+	testkit.Must(t, n.FS().RemoveTree(n.Dir))
+	_, err := vfs.Clone(image, n.FS(), n.Dir, n.Dir, vfs.CloneSync)
+	testkit.Must(t, err)
+}
+
+// join starts a machine with a new token of a member. It waits for two minutes.
+func (c *reinstalled) join(t *testing.T, n, member *netcluster.Node) error {
+	token, err := coreAt(member).NewToken(t.Context(), time.Hour, nil)
+	testkit.Must(t, err)
+	before := c.change
+	defer func() { c.change = before }()
+	c.change = func(cfg *config.Config) {
+		if cfg.JoinToken = token; before != nil {
+			before(cfg)
+		}
+	}
+	return n.Start(t.Context())
+}
+
+func (c *reinstalled) wantHeld(t *testing.T, n, member *netcluster.Node, why string) {
+	t.Helper()
+	if err := c.join(t, n, member); err == nil || !strings.Contains(err.Error(), why) {
+		t.Fatalf("want %s to be held with %q, got %v", n.Name, why, err)
+	}
+}
+
+// awaitWhole waits until no data lacks anything, no drive fails, and every copy of the metadata works.
+func awaitWhole(t *testing.T, n *netcluster.Node) {
+	t.Helper()
+	wait.NoError(t, 20*time.Minute, func() error {
+		time.Sleep(5 * time.Second)
+		s := coreAt(n).Status(t.Context())
+		lacksCopy := slices.ContainsFunc(s.Groups, func(g status.Group) bool {
+			return len(g.Replicas) < min(3, len(s.Nodes)) ||
+				slices.ContainsFunc(g.Replicas, func(r status.Replica) bool { return r.State != "leader" && r.State != "follower" })
+		})
+		fails := slices.ContainsFunc(s.Drives, func(d status.Drive) bool { return d.Fails() })
+		if !s.Redundancy.Whole || len(s.Moves)+len(s.Removals) > 0 || lacksCopy || fails {
+			return fmt.Errorf("want a whole store, got %+v, %+v, %q", s.Redundancy, s.Groups, s.Warnings)
+		}
+		return nil
+	})
+}
+
+// schemes returns the scheme of each placement group, and the shards on each drive of the nodes but one.
+func schemes(t *testing.T, at, but *netcluster.Node) (groups map[storage.PGID]string, shards map[string]int64) {
+	groups, shards = map[storage.PGID]string{}, map[string]int64{}
+	for id, pg := range coreAt(at).Controller.Topology().PGs {
+		if !pg.Closed {
+			groups[id] = fmt.Sprint(pg.Scheme)
+		}
+	}
+	for _, d := range coreAt(at).Status(t.Context()).Drives {
+		if d.Node != string(but.Name) {
+			shards[d.ID] = d.Shards
+		}
+	}
+	return groups, shards
+}
+
+func TestReinstalledMachineSucceedsItsNode(t *testing.T) {
+	tier.Integration(t)
+	for name, drives := range map[string][]int{"three zones": {2, 2, 2}, "witness": {2, 2, witness}} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := beginReinstalled(t, cluster.FormatNewest, drives...)
+				defer end(t, c.Cluster)
+				a, b := c.Nodes[0], c.Nodes[1]
+				groups, shards := schemes(t, b, a)
+				predecessor := c.empty(t, a)
+				time.Sleep(4 * time.Minute)
+				testkit.Must(t, c.join(t, a, b))
+				time.Sleep(8 * time.Second)
+				a.Kill() // halfway
+				testkit.Must(t, a.Start(t.Context()))
+				awaitWhole(t, b)
+				nowGroups, nowShards := schemes(t, b, a)
+				maps.DeleteFunc(groups, func(id storage.PGID, scheme string) bool { return nowGroups[id] == scheme })
+				if len(groups) > 0 || !maps.Equal(nowShards, shards) {
+					t.Errorf("want no rewrite, but the groups %v have ended, and the other nodes have the shards %v for %v", groups, nowShards, shards)
+				}
+
+				// The predecessor returns, even while the successor is off.
+				a.Kill()
+				successor := a.FS().KillClone()
+				putBack(t, a, predecessor)
+				testkit.Must(t, a.Start(t.Context()))
+				select {
+				case err := <-coreAt(a).Controller.Rejected():
+					if !strings.Contains(err.Error(), "another one has joined as node a1") {
+						t.Errorf("want the reason of the rejection, got %v", err)
+					}
+				case <-time.After(time.Minute):
+					t.Error("want the predecessor to be rejected")
+				}
+				putBack(t, a, successor)
+				testkit.Must(t, a.Start(t.Context()))
+				awaitWhole(t, b)
+
+				b.Kill()
+				c.check(t, a)
+				c.add(t, a)
+			})
+		})
+	}
+}
+
+func TestEmptyMachineDoesNotGiveUpANodeThatReboots(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := beginReinstalled(t, cluster.FormatNewest, 1, 1, 1)
+		defer end(t, c.Cluster)
+		a, b := c.Nodes[0], c.Nodes[1]
+		disks := c.empty(t, a)
+		time.Sleep(time.Minute)
+		c.wantHeld(t, a, b, "Unless it returns, this empty machine takes its place at")
+		awaitCondition(t, b, "node-away", "a1", "An empty machine at a1:9002 waits to take its place")
+		putBack(t, a, disks)
+		testkit.Must(t, a.Start(t.Context()))
+		awaitWhole(t, b)
+		c.check(t, a)
+	})
+}
+
+func TestSuccessorThatCouldLoseDataIsHeld(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := beginReinstalled(t, cluster.FormatNewest, 1, 1, 1)
+		defer end(t, c.Cluster)
+		_, err := coreAt(c.Nodes[0]).Protect(t.Context(), status.ProtectRequest{Level: "none", Lower: true})
+		testkit.Must(t, err)
+		time.Sleep(3 * time.Minute)
+		for range 10 { // each object is on one drive
+			c.add(t, c.Nodes[0])
+		}
+		awaitWhole(t, c.Nodes[0])
+		a, b := c.Nodes[0], c.Nodes[1]
+		disks := c.empty(t, a)
+		time.Sleep(6 * time.Minute)
+		c.wantHeld(t, a, b, "may have the last copies of some data")
+		putBack(t, a, disks)
+		testkit.Must(t, a.Start(t.Context()))
+		c.check(t, b)
+	})
+}
+
+func TestSuccessorNeedsTheZoneAndNoDriveOfItsPredecessor(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := beginReinstalled(t, cluster.FormatNewest, 2, 2, 2)
+		defer end(t, c.Cluster)
+		a, b := c.Nodes[0], c.Nodes[1]
+		disks := c.empty(t, a)
+		time.Sleep(6 * time.Minute)
+
+		c.change = func(cfg *config.Config) { cfg.Zone, cfg.Drives = "b", nil }
+		c.wantHeld(t, a, b, "start this machine with --zone a")
+
+		c.change = nil
+		disk := path.Join(a.Dir, "disk0")
+		_, err := vfs.Clone(disks, a.FS(), disk, disk, vfs.CloneSync)
+		testkit.Must(t, err)
+		c.wantHeld(t, a, b, "cairn keys import")
+
+		// With fewer drives, it replaces those that it has, and the other one can be retired.
+		c.empty(t, a)
+		c.change = func(cfg *config.Config) { cfg.Drives = cfg.Drives[:1] }
+		testkit.Must(t, c.join(t, a, b))
+		awaitCondition(t, b, "drive-failing", "a1:disk1", "cairn drive")
+		missing := status.RemovalTarget{Node: "a1", Drive: "disk1"}
+		_, err = coreAt(b).Leave(t.Context(), missing, true, false)
+		testkit.Must(t, err)
+		awaitCondition(t, b, "leave-stuck", "drive a1:disk1", "--lost") // the groups of ONEZONE_IA had only the drives of a1
+		testkit.Must(t, coreAt(b).GiveUp(t.Context(), missing))
+		awaitWhole(t, b)
+		c.check(t, a)
+	})
+}
+
+func TestSuccessorFillsItsDataDirectoryButNoBareMountPoint(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Workers: true})
+		defer end(t, c)
+		awaitSpread(t, c.Nodes...)
+		time.Sleep(3 * time.Minute)
+		n := c.Nodes[2] // its start gets a token
+		n.Kill()
+		testkit.Must(t, n.FS().RemoveTree(n.Dir))
+		time.Sleep(5 * time.Minute)
+		testkit.Must(t, n.Start(t.Context()))
+		awaitWhole(t, c.Nodes[0])
+	})
+	bubble.Test(t, func(t *testing.T) {
+		c := cores.New(cores.Options{Zones: 3, NodesPerZone: 1, Workers: true, Config: func(cfg *config.Config) {
+			cfg.Drives = []config.DriveSpec{{Path: "/mnt/disk", Zone: cfg.Zone}}
+		}})
+		defer end(t, c)
+		for _, n := range c.Nodes {
+			testkit.Must(t, n.FS().MkdirAll("/mnt/disk", 0o755))
+		}
+		testkit.Must(t, c.Start(t.Context()))
+		time.Sleep(3 * time.Minute)
+		n := c.Nodes[2]
+		n.Kill()
+		testkit.Must(t, errors.Join(n.FS().RemoveTree(n.Dir), n.FS().RemoveTree("/mnt/disk"), n.FS().MkdirAll("/mnt/disk", 0o755)))
+		time.Sleep(5 * time.Minute)
+		testkit.Must(t, n.Start(t.Context()))
+		time.Sleep(time.Minute)
+		awaitCondition(t, c.Nodes[0], "drive-failing", "c1:/mnt/disk", "mount the disk")
+	})
+}
+
+func TestNoSuccessorBeforeTheUpgradeIsFinal(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := beginReinstalled(t, cluster.Format5, 1, 1, 1)
+		defer end(t, c.Cluster)
+		c.empty(t, c.Nodes[0])
+		time.Sleep(6 * time.Minute)
+		c.wantHeld(t, c.Nodes[0], c.Nodes[1], "the upgrade is not finalized")
+	})
+}
+
+func TestReinstalledPrimarySucceedsItsNodeAfterARecovery(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := beginReinstalled(t, cluster.FormatNewest, 1, 1)
+		defer end(t, c.Cluster)
+		a, b := c.Nodes[0], c.Nodes[1]
+		awaitSecondary(t, b)
+		c.empty(t, a)
+		recoverAt(t, b)
+		time.Sleep(6 * time.Minute)
+		testkit.Must(t, c.join(t, a, b))
+		awaitWhole(t, b)
+		awaitSecondary(t, a)
+		c.check(t, a)
+	})
+}

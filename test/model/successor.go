@@ -1,0 +1,57 @@
+package model
+
+import (
+	"strings"
+	"time"
+
+	"cairn/test/testkit/memfs"
+)
+
+// successorWait is how long docs/failures.md says that an empty machine waits for the node of its name.
+const successorWait = 5 * time.Minute
+
+// reinstallNode empties a machine whose loss the store has promised to survive, and starts it with a token. It must
+// wait, and then restore the protection without a command. The predecessor must stay out.
+func reinstallNode(c *call) error {
+	s := c.site
+	if len(s.machines) < 3 {
+		return errSkip
+	}
+	if _, _, err := c.prepareOutage(); err != nil {
+		return err
+	}
+	m := oneOf(c, s.machines...)
+	if s.format < newestFormat || !s.allowDamage(m.drives...) {
+		return errSkip
+	}
+	m.kill((*memfs.Mem).KillClone)
+	predecessor := m.clone(s.shadow(s.network), m.host+"-before", (*memfs.Mem).KillClone)
+	for _, d := range m.disks() {
+		d.format()
+	}
+	s.snapshot = savepoint{} // it has the predecessor
+	time.Sleep(takeoverTime)
+	token, err := s.run("cluster token")
+	if err != nil {
+		m.lost = true
+		return err
+	}
+	m.bootstrap = "join-token: " + strings.TrimSpace(token)
+	c.count(WrongSuccessor)
+	if m.start(); eventually(successorWait-2*takeoverTime, m.ready) {
+		c.refute(WrongSuccessor, "an empty machine has taken the place of %s, which may only be rebooting", m.name)
+	}
+	if !eventually(startTimeout, m.ready) {
+		c.refute(WrongSuccessor, "want an empty machine to take the place of %s. %s", m.name, s.lastExit)
+	}
+	predecessor.start()
+	defer predecessor.stop()
+	if !eventually(startTimeout, func() bool { return !predecessor.running() }) ||
+		!strings.Contains(predecessor.site.lastExit, "another one has joined") {
+		c.refute(WrongSuccessor, "want the predecessor of %s to stop and say why, got %q", m.name, predecessor.site.lastExit)
+	}
+	if !eventually(repairTimeout, func() bool { st, err := s.status(); return err == nil && healthy(st) && !lacksVoter(st) }) {
+		c.refute(WrongSuccessor, "want %s to become healthy without a command after the successor of %s has joined", s.name, m.name)
+	}
+	return nil
+}
