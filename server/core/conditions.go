@@ -48,6 +48,13 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	for node, addresses := range c.Controller.Clones() {
 		add("node-cloned", string(node), fmt.Sprintf("cairn has rejected the clone at %s, which stays out of the cluster. Shut it down. If that machine is the original, its log says how to bring it back", strings.Join(addresses, ", ")))
 	}
+	for node, text := range c.secondClusters() {
+		add("second-cluster", string(node), text)
+	}
+	for node, addresses := range c.Controller.Successors() {
+		add("node-away", string(node), fmt.Sprintf("An empty machine at %s waits to take its place, and its log says when. "+
+			"Stop that machine if it only lacks a mount or has the wrong name", strings.Join(addresses, ", ")))
+	}
 	second := c.Controller.SecondHistories()
 	for _, node := range c.Controller.Quarantined() {
 		if !slices.Contains(second, node) {

@@ -45,11 +45,14 @@ func roundsHistory(seed uint64) Script {
 	if layout == "one-drive" {
 		add([]string{"exceed-hidden-quota", "reclaim-upload"}[g.IntN(2)])
 	}
+	if layouts()[layout].cluster {
+		add("change-addresses exact-audit")
+	}
 	if layout == "three-zones" {
-		add("truncate-tables")
+		add("found-second-cluster exact-audit truncate-tables")
 	}
 	if l := layouts()[layout]; l.cluster && l.drives > 1 {
-		add("give-up-drive")
+		add("reinstall-node exact-audit settle give-up-drive")
 	}
 	if len(layouts()[layout].zones) == 2 { // last, because a site is never calm after a recovery
 		add("give-up-primary exact-requests recover-snapshot recover-again restore-alone restore-behind-recovery")

@@ -187,9 +187,15 @@ func ofNodes() []Row {
 		Name: "node-away", Severity: status.Warning, After: time.Minute,
 		When:  "a node is unreachable",
 		Title: "Node %s is unreachable",
-		Do:    "Restart it, or repair its network connection. If it is permanently lost, run 'cairn cluster leave %s'",
+		Do:    nodeAwayAdvice,
 		Rules: []Rule{{Alert: "CairnNodeAway", For: "2m"}},
 		find:  nodesAway,
+	}, {
+		Name: "second-cluster", Severity: status.Critical,
+		When:  "two clusters with the same node name meet, usually because an emptied first node has kept `--cluster-init`",
+		Title: "Two clusters have a node %s",
+		Do:    "Clients may reach two stores. Stop the node that was emptied or rolled back, and see \"A second cluster\" in docs/failures.md",
+		find:  reported("second-cluster"),
 	}, {
 		Name: "node-excluded", Severity: status.Warning, After: time.Minute,
 		When:  "a node runs, but counts as down because its links to other nodes fail",
