@@ -37,7 +37,8 @@ var failureCauses = [...]failureCause{
 	{"no descriptors or memory", vfsx.IsShortage, 1, 60, fixedAdvice("cairn tries the drive again")},
 	{"no answer", func(err error) bool { return hasKind(err, errs.Timeout) }, 0, 60, fixedAdvice("cairn uses the drive again when it responds")},
 	{"read-only", func(err error) bool { return isPermission(err) || hasKind(err, errs.AccessDenied) }, 5, 60, fixedAdvice("cairn uses the drive again when it can write to it: check the kernel log, and owner and mode of the directory")},
-	{"corrupt metadata or index", func(err error) bool { return hasKind(err, errs.Corrupt) }, 0, 600, fixedAdvice("cairn opens the drive again and rebuilds what is damaged")},
+	{"corrupt metadata or index", func(err error) bool { return hasKind(err, errs.Corrupt) }, 0, 600, fixedAdvice(
+		"cairn opens the drive again and rebuilds what is damaged. Metadata that no other drive has needs its backup: see docs/recovery.md")},
 	{"refused by the store", refused, 10, 600, fixedAdvice("cairn asks again from time to time")},
 	{"I/O error", func(error) bool { return true }, 10, 600, fixedAdvice("cairn tries the drive again from time to time. If it keeps failing, check its cable and the kernel log, and replace the disk")},
 }

@@ -61,16 +61,23 @@ func exceedHiddenQuota(c *call) error {
 	return s.audit()
 }
 
-// reclaimInterruptedUpload requires that the shards of an upload are gone a day after a crash has interrupted it.
+// reclaimInterruptedUpload requires that the shards of an upload are gone a day after a crash has interrupted it, or
+// outside clusters after a verification with repair.
 func reclaimInterruptedUpload(c *call) error {
 	if err := killInUpload(c); err != nil {
 		return err
 	}
-	c.stayOff(storage.OrphanAge + time.Minute)
+	if !c.site.layout.cluster && oneOf(c, false, true) {
+		if err := c.do("verify", "--repair"); err != nil {
+			return err
+		}
+	} else {
+		c.stayOff(storage.OrphanAge + time.Minute)
+	}
 	c.site.require(SpaceKept, func() error {
 		n, err := c.site.countUnusedShards()
 		if n.orphans > 0 {
-			return fmt.Errorf("it keeps %d shards of an upload that was interrupted a day ago", n.orphans)
+			return fmt.Errorf("it keeps %d shards of an upload that was interrupted, although they should be freed", n.orphans)
 		}
 		return err
 	})

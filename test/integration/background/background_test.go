@@ -505,6 +505,24 @@ func TestVerifyWithRepairRemovesOnlyOldOrphans(t *testing.T) {
 	})
 }
 
+func TestVerifyWithRepairRemovesYoungOrphansOnlyOfAnEarlierProcess(t *testing.T) {
+	tier.Integration(t)
+	inBubble(t, false, func(s *store) {
+		s.fill()
+		before := s.shards()
+		s.orphan("interrupted", time.Hour)
+		interrupted := s.shards() - before
+		s.close()
+		s.open(false)
+		s.orphan("in progress, with a clock that was set back", time.Minute)
+		want := s.shards() - interrupted
+		if report, err := s.Checker.Verify(s.Context(), true, nil); err != nil || s.shards() != want {
+			s.Errorf("%d shards are left, want %d: %v, %v", s.shards(), want, report.Notes, err)
+		}
+		s.wantAll()
+	})
+}
+
 // TestRepairRows checks that the worker rebuilds a shard that missed its write, and that the row then says so.
 func TestRepairRows(t *testing.T) {
 	inBubble(t, false, func(s *store) {
