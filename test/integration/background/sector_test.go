@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,7 +49,7 @@ func TestOneLostSectorCostsAtMostTheObjectsInIt(t *testing.T) {
 		{name: "write-ahead log", dir: "raftlog", ext: ".log", first: true},
 	} {
 		for _, how := range []string{"unreadable", "zeroed"} {
-			for _, c.dirs = range [][]string{{impairedDir}, {impairedDir, "/second", "/third"}} {
+			for _, c.dirs = range [][]string{{impairedDir}, {impairedDir, "/second"}, {impairedDir, "/second", "/third"}} {
 				for _, c.when = range []string{"running", "stopped", "killed"} {
 					c.unreadable = how == "unreadable"
 					t.Run(fmt.Sprintf("%s/%s/1 of %d/%s", c.name, how, len(c.dirs), c.when), func(t *testing.T) {
@@ -142,12 +143,17 @@ func (c sectorLoss) run(s *store) {
 		s.fs = killed
 	}
 	cure := c.lose(s)
-	if len(c.dirs) == 1 && (c.dir == "state" || c.dir == "raftlog") {
+	metadata := c.dir == "state" || c.dir == "raftlog"
+	if len(c.dirs) == 1 && metadata {
 		c.wantOnlyMetadataKept(s, cure)
 		return
 	}
 	if c.when != "running" {
-		testkit.Must(s, c.start(s))
+		err := c.start(s)
+		if err != nil && len(c.dirs) == 2 && metadata {
+			err = c.recoverPair(s, err)
+		}
+		testkit.Must(s, err)
 	}
 	defer s.close()
 	if len(c.dirs) > 1 {
@@ -189,15 +195,35 @@ func (c sectorLoss) wantOnlyMetadataKept(s *store, cure func()) {
 	if cure == nil {
 		return
 	}
+	s.wantNothingSetAside()
+	cure()
+	testkit.Must(s, c.start(s))
+	defer s.close()
+	s.wantAll()
+}
+
+// recoverPair follows the advice of a start that waits for one of two drives. The damaged one may have continued alone,
+// so only an operator can give it up.
+func (c sectorLoss) recoverPair(s *store, waits error) error {
+	if !strings.Contains(waits.Error(), "cairn recover") {
+		s.Fatalf("the start returns %v, want it to name 'cairn recover'", waits)
+	}
+	if c.unreadable {
+		s.wantNothingSetAside()
+	}
+	cfg := config.Default()
+	cfg.DataDir, cfg.Drives = "/data", []config.DriveSpec{{Path: c.dirs[0]}, {Path: c.dirs[1]}}
+	_, err := core.RecoverStopped(s.Context(), cfg, core.Env{FS: s.fs}, []string{impairedDir}, false)
+	testkit.Must(s, err)
+	return c.start(s)
+}
+
+func (s *store) wantNothingSetAside() {
 	names, err := s.fs.List(impairedDir)
 	testkit.Must(s, err)
 	if slices.ContainsFunc(names, func(name string) bool { return aside.ReasonOf(name) != "" }) {
 		s.Errorf("the drive has the files %v, want nothing to be set aside", names)
 	}
-	cure()
-	testkit.Must(s, c.start(s))
-	defer s.close()
-	s.wantAll()
 }
 
 func TestExtentWithoutItsFirstSectorIsIndexedAndSalvaged(t *testing.T) {
