@@ -92,6 +92,10 @@ func (d *Drive) recover() error {
 		return err
 	} else if err != nil {
 		d.log.Warn("hole log unreadable, deleted data may be reported as damaged", "err", err)
+		d.writer.randomSalts = true
+	}
+	for number := range rc.holes {
+		d.writer.randomSalts = d.writer.randomSalts || number >= d.writer.next
 	}
 	if err := rc.lost(numbers); err != nil {
 		return err
@@ -288,7 +292,13 @@ func (d *Drive) saltOf(number uint32, f vfsx.File, size int64) (salt uint64, der
 	switch {
 	case errors.Is(err, extent.ErrDamaged) && size > fileHeaderBytes:
 		d.log.Warn("extent header damaged, deriving it from the frames", "extent", number, "err", err)
-		salt, err = extent.FindSalt(f, size)
+		if salt, err = extent.FindSalt(f, size); err != nil {
+			for _, related := range d.relatedSalts(number) {
+				if extent.HasFrame(f, related, size) {
+					return related, true, nil
+				}
+			}
+		}
 		return salt, true, err
 	case err == nil && h.Drive != d.identity.DriveID:
 		err = errs.Newf(errs.Foreign, "", "", "it is of drive %s", h.Drive.Short())
@@ -296,6 +306,16 @@ func (d *Drive) saltOf(number uint32, f vfsx.File, size int64) (salt uint64, der
 		err = errs.Newf(errs.Foreign, "", "", "it is extent %d under another name", h.Number)
 	}
 	return h.Salt, false, err
+}
+
+// relatedSalts returns the salts that the known extents before and after a number suggest for it.
+func (d *Drive) relatedSalts(number uint32) (salts []uint64) {
+	all := d.extents.all()
+	at, _ := slices.BinarySearchFunc(all, number, func(e *extentState, n uint32) int { return cmp.Compare(e.number, n) })
+	for _, e := range all[max(0, at-1):min(at+1, len(all))] {
+		salts = append(salts, extent.RelatedSalt(e.salt, e.number, number))
+	}
+	return slices.Compact(salts)
 }
 
 // pendingFrame is a frame that is not yet known to be synced.

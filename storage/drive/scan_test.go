@@ -131,7 +131,7 @@ func TestFailedStartDoesNotForgetWhatItCouldNotRead(t *testing.T) {
 		}
 		m = m.KillClone()
 		m.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "/extents/", Err: syscall.EIO, After: 3, Times: 5})
-		m.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "/extents/", Err: syscall.EIO, After: 100, Times: 1000})
+		m.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "/extents/", Err: syscall.ESTALE, After: 100, Times: 1000})
 		_, err := Open(Config{FS: m, Dir: testDir, MemTableBytes: 64 << 10})
 		wantKind(t, err, errs.DriveFailed)
 

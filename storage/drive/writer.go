@@ -57,6 +57,9 @@ type writer struct {
 	next uint32       // number of the next extent
 	tail tail
 
+	// randomSalts is set if the hole log may name a number that will be used again. Only the salt tells the two apart.
+	randomSalts bool
+
 	unsynced unsynced
 
 	lastWithShards uint32 // number of the last extent that got a shard
@@ -552,6 +555,9 @@ func (w *writer) place(start, total int64) (shardsEnd, end int64) {
 // begin creates the next extent. Its header and its directory entry are durable before the first frame is written.
 func (w *writer) begin() error {
 	number, salt := w.next, randomSalt()
+	if related := w.d.relatedSalts(number); len(related) > 0 && !w.randomSalts {
+		salt = related[0]
+	}
 	w.next++
 	name := w.d.extentPath(number)
 	f, err := w.d.fs.CreateFile(name)

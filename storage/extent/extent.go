@@ -13,7 +13,7 @@
 //	 8  4  version (1)
 //	12  4  extent number, as in the file's name
 //	16 16  drive id
-//	32  8  salt, a random number for each extent
+//	32  8  salt, a number for each extent that clients cannot guess
 //	40  8  when it was begun, unix ms (for information)
 //	48  4  CRC32C of the 48 bytes before
 //

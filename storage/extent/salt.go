@@ -25,6 +25,22 @@ func ReadFileHeader(src io.ReaderAt, size int64) (FileHeader, error) {
 	return FileHeader{}, err
 }
 
+// RelatedSalt returns the salt for extent number that follows from the salt of another extent of the drive. If a drive
+// chooses its salts that way, an extent that has lost its beginning gets its salt back from a neighbor.
+func RelatedSalt(salt uint64, of, number uint32) uint64 {
+	const step = 0xd1b54a32d192ed03 // no offset times offsetFactor, so frames of one extent fit nowhere in the next
+	return salt + (uint64(number)-uint64(of))*step
+}
+
+// HasFrame reports whether an extent with this size has a frame that is valid with salt.
+func HasFrame(src Source, salt uint64, size int64) bool {
+	for s := NewScanner(src, salt, FileHeaderBytes, size); ; {
+		if f, err := s.Next(); err != nil || f.Damage == nil {
+			return err == nil
+		}
+	}
+}
+
 // A stamp is what a frame reveals about the salt: the value of place for its offset.
 type stamp struct {
 	off   int64

@@ -27,9 +27,10 @@ type Frame struct {
 }
 
 const (
-	windowBytes   = 64 << 10
-	blockBytes    = 4096
-	readErrorsMax = 64 // maximum number of unreadable blocks in one scan
+	windowBytes    = 64 << 10
+	blockBytes     = 4096
+	stepwiseErrors = 64   // number of failed reads after which a scan no longer tries every block
+	readErrorsMax  = 1024 // number of failed reads after which a scan gives up
 )
 
 // Scanner returns the frames of an extent one by one. It skips holes and zeros silently. After damage, it continues at
@@ -124,10 +125,12 @@ func (s *Scanner) damage(cause error) (Frame, error) {
 		var be blockError
 		switch {
 		case errors.As(err, &be):
-			// Skip the block. Frames begin at multiples of 8, and so do blocks.
-			off = (off/blockBytes+1)*blockBytes - Align
-			last = min(off+Align, s.end)
 			cause = err
+			next, err := s.afterUnreadable(off)
+			if err != nil {
+				return Frame{}, err
+			}
+			off, last = next-Align, min(next, s.end) // frames begin at multiples of 8, and so do blocks
 			continue
 		case errors.Is(err, io.EOF):
 			s.off = s.end
@@ -145,6 +148,29 @@ func (s *Scanner) damage(cause error) (Frame, error) {
 			last = off + int64(len(w))
 		}
 	}
+}
+
+// afterUnreadable returns the block at which to continue if the one at off is unreadable. ZFS and Btrfs lose many blocks
+// at once, and each failed read can take seconds. So after stepwiseErrors, it searches for the end of the range in
+// growing and then in shrinking steps. That may pass over readable blocks between unreadable ones.
+func (s *Scanner) afterUnreadable(off int64) (int64, error) {
+	bad, good := off/blockBytes, (s.end+blockBytes-1)/blockBytes
+	if s.errors <= stepwiseErrors {
+		good = bad + 1
+	}
+	for step := int64(1); bad+1 < good; step *= 2 {
+		try := bad + min(step, (good-bad)/2)
+		_, err := s.window(try*blockBytes, Align)
+		switch {
+		case isDamage(err):
+			bad = try
+		case err == nil || errors.Is(err, io.EOF):
+			good = try
+		default:
+			return 0, err
+		}
+	}
+	return good * blockBytes, nil
 }
 
 var zeros [windowBytes]byte
@@ -215,7 +241,7 @@ func (s *Scanner) window(off int64, n int) ([]byte, error) {
 		return nil, err // the error does not concern the block
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		if s.errors++; s.errors > readErrorsMax {
+		if s.errors++; s.errors > readErrorsMax || s.errors > stepwiseErrors && !vfsx.IsLoss(err) {
 			return nil, err
 		}
 		return nil, blockError{err}
