@@ -86,7 +86,7 @@ func (f *indexFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.O
 func (f *indexFS) Open(name string, opts ...vfs.OpenOption) (file vfs.File, err error) {
 	began := time.Now()
 	err = vfsx.Outlast(f.FS, f.d.log, func() bool { return time.Since(began) > readPatience }, func() error {
-		return readTwice(func() error { file, err = f.FS.Open(name, opts...); return err })
+		return readPatiently(func() error { file, err = f.FS.Open(name, opts...); return err })
 	})
 	if failure := f.d.Failed(); failure != nil {
 		if err == nil {
@@ -103,18 +103,23 @@ func (f *indexFS) Open(name string, opts ...vfs.OpenOption) (file vfs.File, err 
 
 // Stat may read the beginning of an encrypted file.
 func (f *indexFS) Stat(name string) (info vfs.FileInfo, err error) {
-	err = readTwice(func() error { info, err = f.FS.Stat(name); return err })
+	err = readPatiently(func() error { info, err = f.FS.Stat(name); return err })
 	return info, err
 }
 
-// readTwice runs read again if it meets an unreadable block. A second failure is corruption, like a wrong checksum. A
-// drive that has failed altogether still keeps its index, because it cannot delete it or mark it for a rebuild.
-func readTwice(read func() error) error {
+// readPatiently repeats read after pauses while it meets an unreadable block. The last failure is corruption, like a wrong
+// checksum. A drive that has failed altogether still keeps its index, because it cannot delete it or mark it for a rebuild.
+func readPatiently(read func() error) error {
 	err := read()
-	if vfsx.IsUnreadable(err) {
-		if err = read(); vfsx.IsUnreadable(err) {
-			return asCorruption(err)
+	for _, pause := range [...]time.Duration{100 * time.Millisecond, 900 * time.Millisecond} {
+		if !vfsx.IsUnreadable(err) {
+			return err
 		}
+		time.Sleep(pause)
+		err = read()
+	}
+	if vfsx.IsUnreadable(err) {
+		return asCorruption(err)
 	}
 	return err
 }
@@ -128,7 +133,7 @@ type indexReader struct {
 }
 
 func (r indexReader) Read(p []byte) (n int, err error) {
-	err = readTwice(func() error {
+	err = readPatiently(func() error {
 		m, err := r.File.Read(p[n:])
 		n += m
 		return err
@@ -137,7 +142,7 @@ func (r indexReader) Read(p []byte) (n int, err error) {
 }
 
 func (r indexReader) ReadAt(p []byte, off int64) (n int, err error) {
-	err = readTwice(func() error { n, err = r.File.ReadAt(p, off); return err })
+	err = readPatiently(func() error { n, err = r.File.ReadAt(p, off); return err })
 	if r.isTable && n < len(p) && errors.Is(err, io.EOF) { // as in an encrypted file whose first sector is zeroed
 		err = asCorruption(err)
 	}

@@ -57,6 +57,7 @@ func TestAnyUnreadableSectorOfTheIndexCostsNoShard(t *testing.T) {
 		testkit.Must(t, err)
 		for off := int64(0); off < info.Size(); off += sectorBytes {
 			t.Run(fmt.Sprint(name, " at ", off), func(t *testing.T) {
+				t.Parallel() // it mostly waits between attempts to read
 				broken := m.KillClone()
 				breakSector(t, broken, path, off)
 				readThrough(t, open(t, small(broken)), small(broken), shards)
@@ -65,9 +66,10 @@ func TestAnyUnreadableSectorOfTheIndexCostsNoShard(t *testing.T) {
 	}
 }
 
-func TestIndexIsKeptAfterASingleReadErrorOrOnADeadDisk(t *testing.T) {
+func TestIndexIsKeptAfterAShortReadFailureOrOnADeadDisk(t *testing.T) {
 	for name, fault := range map[string]memfs.Fault{
 		"single error": {Ops: memfs.OpRead, Path: ".sst", Err: syscall.EIO, Times: 1},
+		"two errors":   {Ops: memfs.OpRead, Path: ".sst", Err: syscall.EIO, Times: 2},
 		"dead disk":    {Ops: memfs.OpRead | memfs.OpMutate, Path: "/index", Err: syscall.EIO},
 	} {
 		m := newMem(t)
