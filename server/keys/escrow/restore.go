@@ -1,6 +1,7 @@
 package escrow
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -19,6 +20,7 @@ import (
 	"cairn/server/config"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
+	"cairn/storage/mirrored"
 	"cairn/storage/vfsx"
 )
 
@@ -121,11 +123,15 @@ func hasRetiredIdentity(fs vfsx.FS, dataDir string, retired int) bool {
 	return err == nil && isRetired(b, retired)
 }
 
-// restorePlainNode writes node.json into the empty data directory of a node without TLS. That is no secret: the drives
-// name their node.
+// restorePlainNode writes node.json of a node without TLS from its mirror, or into an empty data directory. That is no
+// secret: the drives name their node.
 func restorePlainNode(fs vfsx.FS, cfg *config.Config, dirs []string) (bool, error) {
 	if !cfg.InCluster() || !cfg.ClusterPlaintext {
 		return false, nil
+	}
+	path := filepath.Join(cfg.DataDir, nodeFileName)
+	if _, err := fs.Stat(path); errors.Is(err, iofs.ErrNotExist) && mirrorNamesDrives(fs, path, dirs) {
+		return mirrored.Repair(fs, path)
 	}
 	if names, err := fs.List(cfg.DataDir); err == nil && slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".json") && name != config.CredentialsFile }) {
 		return false, nil // it is not lost: a node that is being made has no node.json yet either
@@ -139,6 +145,19 @@ func restorePlainNode(fs vfsx.FS, cfg *config.Config, dirs []string) (bool, erro
 		}
 	}
 	return false, nil
+}
+
+// mirrorNamesDrives reports whether the mirror of a node.json is intact, and a drive belongs to its node. Without such a
+// drive, the operator may have removed the file in order to start again.
+func mirrorNamesDrives(fs vfsx.FS, path string, dirs []string) bool {
+	var node controller.NodeIdentity
+	if b, err := mirrored.ReadIntact(fs, path+mirrored.Suffix); err != nil || json.Unmarshal(b, &node) != nil {
+		return false
+	}
+	return slices.ContainsFunc(dirs, func(dir string) bool {
+		state, id, err := drive.Inspect(fs, dir)
+		return err == nil && state == drive.Formatted && id.StoreID == node.StoreID && id.Node == string(node.Node)
+	})
 }
 
 // SealKeysOfDrives returns the keys that sealed others in the data directories of these drives' nodes, as far as the
