@@ -27,6 +27,8 @@ const (
 	ballastRetryMin, ballastRetryMax = 10 * time.Second, 5 * time.Minute
 
 	poolTestParts = 8 // a pool is tested whenever appends amount to one part in this many of the ballast
+
+	allocateParts = 16 // files grow by one part in this many of the ballast, so that a failure shows how much has fit
 )
 
 // ballast keeps a part of the reserve as a file, because statfs shows neither most quotas nor the limits of pools. When
@@ -36,14 +38,16 @@ type ballast struct {
 	d    *Drive
 	pool bool // the file system may reject new files while existing ones can still grow, like mergerfs
 
-	held     atomic.Bool // the file is complete
-	full     atomic.Bool // a write has found no space since then
-	untested int64       // bytes appended since the last test of a pool; only the writer uses it
+	held     atomic.Bool  // the file is complete
+	full     atomic.Bool  // a write has found no space since then
+	left     atomic.Int64 // bytes that a full drive can still write: what the ballast or restore got, less the growth of metadata
+	untested int64        // bytes appended since the last test of a pool; only the writer uses it
 
 	busy     atomic.Bool // KeepBallast or admitsCopy runs, and owns the test file and the following fields
 	failures int
 	retryAt  time.Time
 	liveThen int64 // live bytes of the drive at the last failure
+	counted  int64 // metadataBytes when left was last updated; 0: not since the drive became full
 }
 
 // FreeBallast deletes the ballast of a drive. If the drive is not open, set Config.Full for the next Open.
@@ -71,6 +75,7 @@ func (b *ballast) open() {
 	b.pool = strings.HasPrefix(vfsx.ReadMounts(d.byPath).Find(d.dir).Type, "fuse")
 	b.held.Store(b.occupies(ballastName, d.cfg.BallastBytes))
 	if b.full.Store(d.cfg.Full); b.held.Load() {
+		b.left.Store(d.cfg.BallastBytes)
 		b.noteError(b.test(ballastTestName, d.cfg.BallastBytes/4))
 	} else if u, err := d.DiskUsage(); err == nil && !d.cfg.Full && int64(u.AvailBytes) >= 2*d.cfg.BallastBytes {
 		b.restore()
@@ -87,6 +92,45 @@ func (b *ballast) adjust(u vfs.DiskUsage, err error) (vfs.DiskUsage, error) {
 		u.AvailBytes = min(u.AvailBytes, uint64(b.d.cfg.ReserveBytes+b.d.cfg.BallastBytes)/2)
 	}
 	return u, err
+}
+
+// forMetadata lowers the free bytes of a full drive as metadata uses up the freed ballast, so that the leaders reject
+// small rows and then delete markers (design rule 19). Half of the ballast remains to remove data and to open the drive.
+func (b *ballast) forMetadata(free int64) int64 {
+	switch left, size := b.left.Load(), b.d.cfg.BallastBytes; {
+	case !b.full.Load() || left >= size*3/4:
+		return free
+	case left >= size/2:
+		return min(free, b.d.cfg.ReserveBytes/4)
+	}
+	return 0
+}
+
+// countMetadata subtracts from left what the databases have taken since the last call. A test by allocation would take
+// the last bytes from them, so it cannot be repeated as often.
+func (b *ballast) countMetadata() {
+	before := b.counted
+	if b.counted = metadataBytes(b.d.cfg.FS, b.d.dir, map[uint64]bool{}); before > 0 {
+		b.left.Add(before - b.counted)
+	}
+}
+
+// metadataBytes returns the space of the files below dir, except extents. Checkpoints link files, so it notes their inodes in seen.
+func metadataBytes(fs vfsx.FS, dir string, seen map[uint64]bool) (n int64) {
+	names, _ := fs.List(dir) // the next count makes up for what this one misses
+	for _, name := range names {
+		path := fs.PathJoin(dir, name)
+		id, err := fs.StatID(path)
+		if err != nil || name == extentsName || seen[id.Inode] {
+			continue
+		}
+		seen[id.Inode] = true
+		n += id.Allocated
+		if info, err := fs.Stat(path); err == nil && info.IsDir() {
+			n += metadataBytes(fs, path, seen)
+		}
+	}
+	return n
 }
 
 // noteError frees the ballast if err is a lack of space. mergerfs reports that as EROFS if another branch is read-only.
@@ -126,7 +170,8 @@ func (b *ballast) admitsCopy(n int64) bool {
 		return false
 	}
 	defer b.busy.Store(false)
-	return errors.Join(b.allocate(ballastTestName, 2*n, true), removeBallastFile(b.d.fs, b.d.dir, ballastTestName)) == nil
+	_, err := b.allocate(ballastTestName, 2*n, true)
+	return errors.Join(err, removeBallastFile(b.d.fs, b.d.dir, ballastTestName)) == nil
 }
 
 // KeepBallast frees the ballast before other programs fill the file system, and restores it when there is space again.
@@ -149,13 +194,17 @@ func (b *ballast) maintain() {
 	u, err := b.d.cfg.FS.GetDiskUsage(b.d.dir)
 	free, size := int64(u.AvailBytes), b.d.cfg.BallastBytes
 	live, _ := b.d.Held()
+	if b.full.Load() && !b.held.Load() && !b.d.Resting() {
+		b.countMetadata()
+	}
 	switch {
 	case err != nil: // a write will report it
 	case b.held.Load():
 		if b.full.Load() || free < size/2 {
 			b.free()
 		}
-	case free < 2*size:
+	case free < 2*size: // statfs shows the limit
+		b.left.Store(free)
 	case b.full.Load() && (b.failures == 0 || b.failures > 1 && live < b.liveThen-size/4): // newly full, or deletes are freeing space
 		b.failures = 0
 		b.postpone()
@@ -171,25 +220,27 @@ func (b *ballast) postpone() {
 	b.liveThen, _ = b.d.Held()
 }
 
-// restore creates the ballast if there is space for it.
+// restore creates the ballast if there is space for it. Otherwise, it notes how much space there is.
 func (b *ballast) restore() {
 	fs, dir, size := b.d.fs, b.d.dir, b.d.cfg.BallastBytes
-	err := b.allocate(ballastTestName, size/2, true)
+	var got int64
+	beside, err := b.allocate(ballastTestName, size/2, true)
 	if err == nil {
-		err = b.allocate(ballastName, size, true)
-	}
-	if err == nil {
-		err = b.test(ballastPoolName, 0)
+		got, err = b.allocate(ballastName, size, true)
 	}
 	if err == nil {
 		err = removeBallastFile(fs, dir, ballastTestName)
 	}
 	if err != nil {
 		_ = FreeBallast(fs, dir) // the next attempt replaces what is left
+		b.countMetadata()
+		b.left.Store(beside + got)
 		b.noteError(err)
 		b.postpone()
 		return
 	}
+	b.counted = 0
+	b.left.Store(size)
 	if b.failures = 0; b.full.Swap(false) {
 		b.d.log.Info("drive has space again")
 	}
@@ -198,23 +249,40 @@ func (b *ballast) restore() {
 
 // test returns the error of creating a file, and of reserving n bytes for it if that needs no writes.
 func (b *ballast) test(name string, n int64) error {
-	return errors.Join(b.allocate(name, n, false), removeBallastFile(b.d.fs, b.d.dir, name))
+	_, err := b.allocate(name, n, false)
+	return errors.Join(err, removeBallastFile(b.d.fs, b.d.dir, name))
 }
 
-// allocate replaces a file by one that occupies n bytes. Its length stays 0 if the file system can reserve space.
-// Otherwise, if write is set, it gets random bytes, which no file system compresses.
-func (b *ballast) allocate(name string, n int64, write bool) (err error) {
+// allocate replaces a file by one that occupies n bytes, and returns how many it got. Its length stays 0 if the file
+// system can reserve space. Otherwise, if write is set, it gets random bytes, which no file system compresses.
+func (b *ballast) allocate(name string, n int64, write bool) (got int64, err error) {
 	f, err := b.d.fs.Create(b.d.fs.PathJoin(b.d.dir, name), vfs.WriteCategoryUnspecified)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	if err := f.Preallocate(0, n); vfsx.IsNoSpace(err) {
-		return err
+	for written := int64(0); got < n; {
+		end := min(n, got+max(sectorBytes, b.d.cfg.BallastBytes/allocateParts))
+		if err := f.Preallocate(got, end-got); vfsx.IsNoSpace(err) {
+			return got, err
+		}
+		if write && !b.occupies(name, end) {
+			if err := writeRandom(f, end-written); err != nil {
+				return got, err
+			}
+			written = end
+		}
+		if write && b.pool { // its space ends where it rejects new files
+			if err := b.test(ballastPoolName, 0); err != nil {
+				return got, err
+			}
+		}
+		got = end
 	}
-	if !write || b.occupies(name, n) {
-		return nil
-	}
+	return got, nil
+}
+
+func writeRandom(f vfs.File, n int64) error {
 	for piece := make([]byte, min(n, 1<<20)); n > 0; n -= int64(len(piece)) {
 		_, _ = rand.Read(piece) // never fails
 		if _, err := f.Write(piece[:min(n, int64(len(piece)))]); err != nil {

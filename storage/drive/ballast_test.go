@@ -130,3 +130,34 @@ func TestCompactionAtAHiddenLimitLeavesSpaceToOpen(t *testing.T) {
 		})
 	}
 }
+
+func TestFreeSpaceAtAHiddenLimitFallsAsMetadataGrows(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMem(t)
+		m.SetQuota(2 << 20)
+		cfg := withBallast(m)
+		cfg.ReserveBytes = 64 << 20
+		d := told(t, cfg)
+		for i := uint64(0); put(d, shardID(1, i, 0), 20_000) == nil; i++ {
+		}
+		keepBallastFor(d, 1)
+		testkit.Must(t, m.MkdirAll(testDir+"/state", 0o755))
+		steps := []struct{ metadata, from, below int64 }{{0, 32 << 20, 64 << 20}, {160 << 10, 8 << 20, 32 << 20}, {300 << 10, 0, 8 << 20}}
+		check := func(when string, step int) {
+			keepBallastFor(d, 1)
+			if free, _, _ := d.Space(); free < steps[step].from || free >= steps[step].below {
+				t.Errorf("%s: %d bytes count as free, want %+v", when, free, steps[step])
+			}
+		}
+		for i, step := range steps {
+			testkit.Must(t, vfsx.ReplaceFile(m, testDir+"/state/table", make([]byte, step.metadata)))
+			check("running", i)
+		}
+		for i, step := range steps {
+			testkit.Must(t, d.Close())
+			m.SetQuota(m.Used() + cfg.BallastBytes - step.metadata)
+			d = told(t, cfg)
+			check("reopened", i)
+		}
+	})
+}

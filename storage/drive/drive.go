@@ -580,7 +580,7 @@ func (d *Drive) Space() (free, reserve int64, err error) {
 	if err != nil {
 		return 0, 0, errs.Wrap(errs.DriveFailed, "drive.space", d.dir, err)
 	}
-	return int64(u.AvailBytes), d.cfg.ReserveBytes, nil
+	return d.ballast.forMetadata(int64(u.AvailBytes)), d.cfg.ReserveBytes, nil
 }
 
 // randomSalt generates the salt of an extent.
