@@ -161,16 +161,20 @@ func (b *ballast) admits(n int64) bool {
 }
 
 // admitsCopy reports whether a compaction may copy n bytes. The free space of a full drive is only a guess (adjust), and
-// a snapshot may retain the originals of earlier copies. So it tests whether as much again would be left.
+// a snapshot may retain the originals of earlier copies. So it tests whether as much again would be left, or at least
+// the quarter of the ballast that the drive needs to open.
 func (b *ballast) admitsCopy(n int64) bool {
 	if n == 0 || !b.full.Load() {
 		return true
 	}
-	if b.busy.Swap(true) {
+	size := b.d.cfg.BallastBytes
+	need := n + min(n, size/4)
+	hopeless := n > size/4 && need > b.left.Load()+size/allocateParts // a test that fails takes the last bytes for a moment
+	if hopeless || b.busy.Swap(true) {
 		return false
 	}
 	defer b.busy.Store(false)
-	_, err := b.allocate(ballastTestName, 2*n, true)
+	_, err := b.allocate(ballastTestName, need, true)
 	return errors.Join(err, removeBallastFile(b.d.fs, b.d.dir, ballastTestName)) == nil
 }
 

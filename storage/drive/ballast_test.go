@@ -161,3 +161,32 @@ func TestFreeSpaceAtAHiddenLimitFallsAsMetadataGrows(t *testing.T) {
 		}
 	})
 }
+
+func TestDeletesFreeAQuotaWithoutHoles(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMem(t)
+		m.SetQuota(4 << 20)
+		defer m.SetQuota(0) // so that Close cannot wait for space
+		m.SetHook(func(op memfs.Op, _ string) error {
+			if op == memfs.OpPunch {
+				return vfsx.ErrUnsupported
+			}
+			return nil
+		})
+		cfg := withBallast(m)
+		cfg.ReserveBytes = 64 << 20
+		d, stored := told(t, cfg), uint64(0)
+		for put(d, shardID(1, stored, 0), 20_000) == nil {
+			stored++
+		}
+		for i := range stored {
+			if i%12 != 0 { // the rest takes more than half of the ballast
+				testkit.Must(t, remove(d, shardID(1, i, 0)))
+			}
+		}
+		keepBallastFor(d, 600)
+		if err := put(d, shardID(2, 0, 0), 100); err != nil {
+			t.Errorf("%d bytes are used after deleting most of %d shards, and an append returns %v, want success", m.Used(), stored, err)
+		}
+	})
+}

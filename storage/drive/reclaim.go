@@ -70,9 +70,9 @@ func (k *keeper) worth(e *extentState, scarce bool) bool {
 // holes, it frees the moved part of an extent. So a full drive compacts in parts, and keeps half of its reserve.
 func (k *keeper) moveBudget(e *extentState, free int64) int64 {
 	kept, inParts := k.kept(e), k.punches || e.holes.Load() > 0
-	fits := free > kept+moveHeadroom && (!k.d.ballast.full.Load() || kept <= k.d.cfg.BallastBytes/4)
+	small := kept <= moveHeadroom && (!k.d.ballast.full.Load() || kept <= k.d.cfg.BallastBytes/4)
 	switch {
-	case kept == 0 || e.missing.Load(), fits && (!inParts || kept <= moveHeadroom):
+	case kept == 0 || e.missing.Load(), free > kept+moveHeadroom && (!inParts || small):
 		return math.MaxInt64
 	case inParts:
 		return max(0, free-max(k.d.cfg.ReserveBytes/2, compactMinimum)) / 2
