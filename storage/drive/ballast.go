@@ -204,7 +204,8 @@ func (b *ballast) maintain() {
 	switch {
 	case err != nil: // a write will report it
 	case b.held.Load():
-		if b.full.Load() || free < size/2 {
+		_, err := b.d.cfg.FS.StatID(b.d.fs.PathJoin(b.d.dir, ballastName)) // not a use that keeps the drive from resting
+		if b.full.Load() || free < size/2 || errors.Is(err, os.ErrNotExist) {
 			b.free()
 		}
 	case free < 2*size: // statfs shows the limit

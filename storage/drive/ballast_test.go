@@ -190,3 +190,15 @@ func TestDeletesFreeAQuotaWithoutHoles(t *testing.T) {
 		}
 	})
 }
+
+func TestDeletedBallastReturns(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMem(t)
+		d := told(t, withBallast(m))
+		testkit.Must(t, m.Remove(testDir+"/"+ballastName))
+		keepBallastFor(d, 2)
+		if got := m.UsedBelow(testDir + "/" + ballastName); got != d.cfg.BallastBytes {
+			t.Errorf("the ballast has %d bytes, want %d", got, d.cfg.BallastBytes)
+		}
+	})
+}
