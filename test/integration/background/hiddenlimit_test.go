@@ -74,3 +74,29 @@ func TestDeleteMarkersCannotUseUpADriveAtItsQuota(t *testing.T) {
 		s.wantAll()
 	})
 }
+
+func TestUploadsContinueIfAnotherDriveCanTakeTheMetadataOfOneAtItsQuota(t *testing.T) {
+	tier.Integration(t)
+	for _, dirs := range [][]string{{impairedDir, "/b", "/c", "/d"}, {impairedDir, "/b", "/c", "/d", "/e", "/f"}} {
+		t.Run(fmt.Sprint("1 of ", len(dirs)), func(t *testing.T) {
+			bubble.TestWithFailedDrive(t, func(t *testing.T) {
+				s := newStore(t)
+				disk := &impairedDisk{Mem: s.fs, t: t}
+				disk.mount()
+				s.startWithBallast(disk, dirs...)
+				defer s.close()
+				s.b = harness.MustMakeBucket(s, s.Core, "bucket")
+				s.put("kept", 200_000)
+				time.Sleep(time.Minute)
+				defer disk.exceedQuota()()
+				_ = s.b.Put(s.Context(), "probe", testkit.Content(1, 200_000)) // it finds the limit, and may fail
+				time.Sleep(2 * time.Minute)
+				s.del("probe")
+				for i := range 10 {
+					s.put(fmt.Sprint(i), 200_000)
+				}
+				s.wantAll()
+			})
+		})
+	}
+}
