@@ -130,3 +130,75 @@ func TestCompactionAtAHiddenLimitLeavesSpaceToOpen(t *testing.T) {
 		})
 	}
 }
+
+func TestFreeSpaceAtAHiddenLimitFallsAsMetadataGrows(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMem(t)
+		m.SetQuota(2 << 20)
+		cfg := withBallast(m)
+		cfg.ReserveBytes = 64 << 20
+		d := told(t, cfg)
+		for i := uint64(0); put(d, shardID(1, i, 0), 20_000) == nil; i++ {
+		}
+		keepBallastFor(d, 1)
+		testkit.Must(t, m.MkdirAll(testDir+"/state", 0o755))
+		steps := []struct{ metadata, from, below int64 }{{0, 32 << 20, 64 << 20}, {160 << 10, 8 << 20, 32 << 20}, {300 << 10, 0, 8 << 20}}
+		check := func(when string, step int) {
+			keepBallastFor(d, 1)
+			if free, _, _ := d.Space(); free < steps[step].from || free >= steps[step].below {
+				t.Errorf("%s: %d bytes count as free, want %+v", when, free, steps[step])
+			}
+		}
+		for i, step := range steps {
+			testkit.Must(t, vfsx.ReplaceFile(m, testDir+"/state/table", make([]byte, step.metadata)))
+			check("running", i)
+		}
+		for i, step := range steps {
+			testkit.Must(t, d.Close())
+			m.SetQuota(m.Used() + cfg.BallastBytes - step.metadata)
+			d = told(t, cfg)
+			check("reopened", i)
+		}
+	})
+}
+
+func TestDeletesFreeAQuotaWithoutHoles(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMem(t)
+		m.SetQuota(4 << 20)
+		defer m.SetQuota(0) // so that Close cannot wait for space
+		m.SetHook(func(op memfs.Op, _ string) error {
+			if op == memfs.OpPunch {
+				return vfsx.ErrUnsupported
+			}
+			return nil
+		})
+		cfg := withBallast(m)
+		cfg.ReserveBytes = 64 << 20
+		d, stored := told(t, cfg), uint64(0)
+		for put(d, shardID(1, stored, 0), 20_000) == nil {
+			stored++
+		}
+		for i := range stored {
+			if i%12 != 0 { // the rest takes more than half of the ballast
+				testkit.Must(t, remove(d, shardID(1, i, 0)))
+			}
+		}
+		keepBallastFor(d, 600)
+		if err := put(d, shardID(2, 0, 0), 100); err != nil {
+			t.Errorf("%d bytes are used after deleting most of %d shards, and an append returns %v, want success", m.Used(), stored, err)
+		}
+	})
+}
+
+func TestDeletedBallastReturns(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMem(t)
+		d := told(t, withBallast(m))
+		testkit.Must(t, m.Remove(testDir+"/"+ballastName))
+		keepBallastFor(d, 2)
+		if got := m.UsedBelow(testDir + "/" + ballastName); got != d.cfg.BallastBytes {
+			t.Errorf("the ballast has %d bytes, want %d", got, d.cfg.BallastBytes)
+		}
+	})
+}
