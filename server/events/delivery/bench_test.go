@@ -72,7 +72,7 @@ func BenchmarkQueueMemory(b *testing.B) {
 					w.dests.mu.Lock()
 					defer w.dests.mu.Unlock()
 					d := w.dests.byName["a"]
-					return d != nil && d.buffered >= windowBytes
+					return d != nil && d.buffered >= w.cfg.WindowBytes
 				})
 				time.Sleep(time.Second) // in which it must not grow further
 				b.ReportMetric(heap()-before, "MiB")

@@ -12,28 +12,29 @@ const (
 	deadAfter      = 30 * time.Second // that an event must fail while the target works
 	deadStrikes    = 4                // failures in that time
 	deadOvertaken  = 50               // failures that are needed instead if other events fail now and then, too
-	reorderedCalls = 8
 	strikePauseMin = 250 * time.Millisecond
 )
 
 // evidence distinguishes a failing event from a failing target. It ignores the kind of response, because receivers use the
 // same codes for both. Calls are identified by their numbers.
 type evidence struct {
-	accepted    uint64 // the latest call that succeeded
-	firstFailed uint64 // the latest call in which an event failed at its first attempt
-	recovered   uint64 // the latest call that had begun when an event succeeded after a failure
-	newFailures int    // events that have begun to fail since the last success
+	accepted     uint64    // the latest call that succeeded
+	recovered    uint64    // the latest call that had begun when an event succeeded after a failure
+	newFailures  int       // events that have begun to fail since the last success
+	failingSince time.Time // when the first of them did
+	down         bool      // they have failed for so long that the target seems to accept nothing
 }
 
 // history describes the failures of an event.
 type history struct {
-	attempts    int
-	first, last uint64 // calls
-	firstAt     time.Time
-	failedAt    time.Time
-	overlapped  time.Duration // of the latest failed call that began beside others; 0: there was none
-	hung        bool          // its latest call stalled before it failed
-	due         time.Time     // of the next attempt
+	attempts   int
+	first      uint64 // the latest call that had begun when it first failed
+	last       uint64 // its latest call
+	firstAt    time.Time
+	failedAt   time.Time
+	overlapped time.Duration // of the latest failed call that began beside others; 0: there was none
+	hung       bool          // its latest call stalled before it failed
+	due        time.Time     // of the next attempt
 
 	strikes   int // failures as a suspect, since another event last recovered
 	struckAt  time.Time
@@ -41,21 +42,17 @@ type history struct {
 	dead      bool
 }
 
-// down reports whether the target seems to accept nothing.
-func (e *evidence) down() bool { return e.newFailures >= downAfter }
+// failsInARow reports whether the latest failures are either a run of bad events or the beginning of an outage.
+func (e *evidence) failsInARow() bool { return e.newFailures >= downAfter }
 
-// suspects reports whether an event seems to cause its own failures: the target has accepted a later call, and no
-// retry has helped another event since.
+// suspects reports whether an event seems to cause its own failures: the target has accepted a call that began after
+// its first failure, and no retry has helped another event since.
 func (e *evidence) suspects(h *history) bool {
-	after := max(h.first, e.recovered)
-	if e.firstFailed > e.accepted { // an outage may have begun, and concurrent calls arrive in any order
-		after += reorderedCalls
-	}
-	return h.first != 0 && !e.down() && e.accepted > after
+	return h.first != 0 && !e.down && e.accepted > max(h.first, e.recovered)
 }
 
 func (f *flow) noteAccepted(c *call) {
-	f.accepted, f.newFailures = max(f.accepted, c.number), 0
+	f.accepted, f.newFailures, f.down = max(f.accepted, c.number), 0, false
 	if c.history.attempts > 0 {
 		f.recovered = f.started
 	}
@@ -65,19 +62,23 @@ func (f *flow) noteAccepted(c *call) {
 // the pause that the target has asked for.
 func (f *flow) noteFailed(c *call, now time.Time, requested time.Duration) (suspect bool) {
 	h, unreachable := &c.history, target.Unreachable(c.err)
-	overtaken := h.first != 0 && f.accepted > h.last && !f.down() && !unreachable
+	overtaken := h.first != 0 && f.accepted > max(h.first, h.last) && !f.failsInARow() && !unreachable
 	if overtaken {
 		h.overtaken++
 	}
+	if f.newFailures == 0 {
+		f.failingSince = now
+	}
 	if h.first == 0 || unreachable { // only a later success can make it a suspect
-		h.first, h.firstAt, h.strikes = c.number, now, 0
+		h.first, h.firstAt, h.strikes = f.started, now, 0
 		if c.number > f.accepted || !f.stalled(c, now) { // otherwise, the success is the more recent news
-			f.newFailures, f.firstFailed = f.newFailures+1, max(f.firstFailed, c.number)
+			f.newFailures++
 		}
 	} else if f.recovered >= h.last { // its earlier failures may have been the target's, so this one is news
 		h.strikes = 0
 		f.newFailures++
 	}
+	f.down = f.failsInARow() && now.Sub(f.failingSince) >= downFor
 	if !c.alone {
 		h.overlapped = max(now.Sub(c.began), 1)
 	}
@@ -85,7 +86,7 @@ func (f *flow) noteFailed(c *call, now time.Time, requested time.Duration) (susp
 	h.hung = f.stalled(c, now)
 	h.last, h.failedAt = c.number, now
 	pause := backoff(min(h.attempts, 4))
-	if suspect = h.first != c.number && f.suspects(h); suspect {
+	if suspect = f.suspects(h); suspect {
 		if h.strikes++; h.strikes == 1 {
 			h.struckAt = now
 		}

@@ -53,3 +53,20 @@ func TestDeadLetterThatDisplacesAnotherIsReportedAsALoss(t *testing.T) {
 		})
 	}
 }
+
+func TestSuccessBeforeTheFirstFailureMakesNoDeadLetter(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		stop := time.Now().Add(time.Second)
+		h := newHook(t, func(key string) error {
+			if key == "large0" {
+				time.Sleep(time.Until(stop))
+			}
+			return failIf(time.Since(stop) >= 0 && time.Since(stop) < 5*time.Minute)
+		})
+		h.upload(1, "large", 1)
+		h.start()
+		time.Sleep(500 * time.Millisecond)
+		h.upload(1, "small", 1)
+		h.wantSettled(2, 0, 7*time.Minute)
+	})
+}

@@ -43,6 +43,7 @@ type Config struct {
 	RetainBytes int64          // of rows retained in one range; default 1 GiB
 	QueueMax    uint64         // events that may be queued for a target in one range, unless the target has its own limit; default 10 million
 	QueueBytes  uint64         // of their rows; default 2 GiB
+	WindowBytes int            // of the events in memory for one target; default 16 MiB
 	AgeMax      time.Duration  // that an event may be queued, unless the target has its own limit; default 7 days
 	// Time returns the time that determines the age of events and when timers fire (multiraft.Host.Time). nil: the time is
 	// never known, so no event is dropped for its age and no timer fires.
@@ -60,6 +61,7 @@ func (c *Config) setDefaults() {
 	c.RetainBytes = cmp.Or(c.RetainBytes, 1<<30)
 	c.QueueMax = cmp.Or(c.QueueMax, 10_000_000)
 	c.QueueBytes = cmp.Or(c.QueueBytes, 2<<30)
+	c.WindowBytes = cmp.Or(c.WindowBytes, 16<<20)
 	c.AgeMax = cmp.Or(c.AgeMax, 7*24*time.Hour)
 }
 

@@ -4,8 +4,8 @@
 //
 // Every event reaches its target at least once, and the events of a key arrive in order: when one
 // arrives for the first time, all earlier ones have arrived. An event is repeated if it was sent
-// and that was not recorded, because the response was lost or the range got another leader. Such a
-// repetition may come after later events. Its ID and its sequencer are always the same.
+// and that was not recorded, because the response was lost, the range got another leader, or it was
+// a probe. Such a repetition may come after later events. Its ID and its sequencer are always the same.
 //
 // An event is not delivered if it keeps failing while others succeed (it becomes a dead letter), if the
 // target does not exist when its turn comes, or if it is dropped because the queue is too long or
@@ -29,7 +29,7 @@
 // # Targets that fail
 //
 // An event that fails is retried alone, and holds back only its key. deadletter.go decides when it is
-// given up. If several events in a row fail at their first attempt, the target counts as down. It
+// given up. If events fail in a row at their first attempt for 10 s, the target counts as down. It
 // then gets one call at a time from all ranges here, with pauses that grow to 2 s while some events
 // are untried, and to 60 s afterwards. A target can ask for up to 10 minutes. flow.go adapts the
 // number and the size of calls. Targets share no capacity, so that none can delay another.
@@ -59,8 +59,9 @@
 // DROP_OLDEST also drops events that are older than the target allows, but only while the target
 // fails, so that a store that was off for long tries first. HOLD_WRITES drops nothing for its age.
 //
-// The windows of a target share windowBytes, in addition to windowReserve events for each range and
-// the pages that are being read. Events after a full window wait, whatever their keys.
+// The windows of a target share Config.WindowBytes, in addition to windowReserve events for each range
+// and the pages that are being read. Events after a full window wait, whatever their keys. If the
+// target accepts nothing from such a window, it gets copies of some of them (probe.go).
 //
 // # Other work on the outbox
 //

@@ -17,10 +17,10 @@ const (
 	latencyFloor  = 250 * time.Millisecond  // a faster response is no sign of overload
 	stallFloor    = 1500 * time.Millisecond // a younger call never counts as stalled
 	downAfter     = 3                       // events that fail at their first attempt, with no success in between
-	exploreMin    = 25 * time.Millisecond   // between calls to a target that is down, while some events are untried
+	exploreMin    = 25 * time.Millisecond   // after a failure in a row, while some events are untried
 	timeoutMemory = 10 * time.Minute
 	exploreMax    = 2 * time.Second
-	exploreFor    = 5 * time.Second // after a success, failures in a row are more likely bad events than an outage
+	downFor       = 10 * time.Second // until then, failures in a row are more likely bad events than an outage
 )
 
 // flow decides when a target gets a call, and how many events the call has. All ranges that are led here share it.
@@ -44,7 +44,7 @@ type flow struct {
 	acceptedAt time.Time
 	failures   int       // calls since the last success that failed, other than those of suspects
 	retry      time.Time // with failures: time of the next retry
-	exploreAt  time.Time // replaces retry while the target is down and some events are untried
+	exploreAt  time.Time // replaces retry for untried events while the target fails in a row
 	notBefore  time.Time // as requested by the target
 }
 
@@ -79,7 +79,7 @@ func (f *flow) configure(to target.Target, concurrency int) {
 // free returns how many calls may begin now. Stalled calls do not count against the adaptive limit, so that an event
 // for which the receiver hangs does not delay the others.
 func (f *flow) free(now time.Time) int {
-	if f.down() {
+	if f.down {
 		return 1 - len(f.calls)
 	}
 	free := f.limit
@@ -134,6 +134,7 @@ func (f *flow) end(c *call, now time.Time) {
 	if c.blamed = c.acked > 0 || len(c.entries) == 1; !c.blamed {
 		f.page = max(1, min(f.page, len(c.entries)/4)) // the call was too large, or any of its events is the cause
 	} else if f.noteFailed(c, now, requested) {
+		f.grow(now.Sub(c.began), now) // or the retries of many bad events would take all calls
 		return
 	}
 	f.pause(now, requested)
@@ -145,15 +146,15 @@ func (f *flow) forget(c *call) {
 
 // pause delays the next calls after a failure that may be the target's.
 func (f *flow) pause(now time.Time, requested time.Duration) {
-	if f.failures < downAfter || len(f.calls) == 0 { // calls that fail together do not multiply the pause
+	// Calls that fail together do not multiply the pause, and neither does a run of events that may be bad.
+	if f.failures < downAfter || len(f.calls) == 0 && (f.down || !now.Before(f.retry)) {
 		f.failures++
 	}
 	f.notBefore = latest(f.notBefore, now.Add(requested))
 	f.retry = latest(f.notBefore, now.Add(backoff(f.failures)))
-	f.exploreAt = now.Add(retry.Delay(exploreMin, exploreMax, max(1, f.failures-downAfter)))
-	if now.Sub(f.acceptedAt) < exploreFor {
-		f.exploreAt = now.Add(exploreMin)
-	} else if f.down() {
+	f.exploreAt = now.Add(exploreMin)
+	if f.down {
+		f.exploreAt = now.Add(retry.Delay(exploreMin, exploreMax, max(1, f.failures-downAfter)))
 		f.limit = 1
 	}
 }
@@ -176,8 +177,19 @@ func (f *flow) adapt(c *call, now time.Time) {
 		// Only this success shows that the failure was caused by the load, and not by the event.
 		f.limit = max(1, f.limit/2)
 		f.holdUntil = latest(f.holdUntil, now.Add(min(max(10*h.overlapped, 5*took), backoffMax)))
-	case took > max(latencyFloor, f.baseline*3/2):
+	case f.slow(took):
 		f.limit = max(1, f.limit-1)
+	default:
+		f.grow(took, now)
+	}
+}
+
+func (f *flow) slow(took time.Duration) bool { return took > max(latencyFloor, f.baseline*3/2) }
+
+// grow allows one more concurrent call after a response that shows no overload.
+func (f *flow) grow(took time.Duration, now time.Time) {
+	switch {
+	case f.slow(took):
 	case now.Sub(f.timeoutAt) < timeoutMemory && took+took/time.Duration(f.limit) >= f.timeout:
 		// One more call would time out if the receiver serves them in turn.
 	case 2*len(f.calls) >= f.limit && !now.Before(f.holdUntil):

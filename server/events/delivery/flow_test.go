@@ -7,6 +7,7 @@ import (
 
 	"cairn/storage/retry"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 func TestGoodKeysKeepArrivingAmongManyFailingOnes(t *testing.T) {
@@ -38,4 +39,32 @@ func TestRetriesOfHangingKeysLeaveCallsForOthers(t *testing.T) {
 		}
 		h.wantArrived(90*19, 5*time.Second)
 	})
+}
+
+func TestShareOfRejectedKeysDelaysNoOthers(t *testing.T) {
+	tier.CI(t)
+	for _, c := range []struct{ perSecond, goodOneIn int }{{20, 2}, {20, 5}, {10, 10}} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				h := newHook(t, func(key string) error { time.Sleep(200 * time.Millisecond); return rejectBad(key) })
+				h.start()
+				var goodUntil []int // by second
+				good := 0
+				for second := range 90 {
+					for i := range c.perSecond {
+						prefix := "bad"
+						if (i+1)%c.goodOneIn == 0 {
+							prefix, good = "good", good+1
+						}
+						h.put(1, fmt.Sprint(prefix, second, "-", i), "a")
+						time.Sleep(time.Second / time.Duration(c.perSecond))
+					}
+					goodUntil = append(goodUntil, good)
+					if got, want := len(h.places["a"].messages()), goodUntil[max(0, second-5)]; second >= 5 && got < want {
+						t.Fatalf("%d good events have arrived after %d s, want the %d that are older than 5 s", got, second+1, want)
+					}
+				}
+			})
+		})
+	}
 }

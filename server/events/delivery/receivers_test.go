@@ -25,10 +25,11 @@ const hookTimeout = 10 * time.Second
 // continues after the timeout.
 type hook struct {
 	*world
-	size     int
-	handle   func(key string) error
-	handlers sync.WaitGroup
-	failed   atomic.Int64
+	size        int
+	windowBytes int // 0: the default
+	handle      func(key string) error
+	handlers    sync.WaitGroup
+	failed      atomic.Int64
 }
 
 func newHook(t *testing.T, handle func(key string) error) *hook {
@@ -70,7 +71,10 @@ func (h *hook) Send(ctx context.Context, batch []target.Message) (n int, err err
 }
 
 func (h *hook) start() *Worker {
-	return h.worker(1, func(c *Config) { c.Open = func(*metapb.SysTarget) (target.Target, error) { return h, nil } })
+	return h.worker(1, func(c *Config) {
+		c.WindowBytes = h.windowBytes
+		c.Open = func(*metapb.SysTarget) (target.Target, error) { return h, nil }
+	})
 }
 
 func (h *hook) upload(g cluster.GroupID, prefix string, n int) {
@@ -181,9 +185,8 @@ func TestFailingKeysDelayNoOthers(t *testing.T) {
 				if e := worker.Status()[0].Oldest; e == nil || e.Key != "bad0" || e.Error == "" {
 					t.Errorf("the status has %+v, want bad0 and its error", e)
 				}
-				later := min(c.batch-1, 1) // a batch may reveal its bad event only after the last success
-				h.upload(1, "later", later)
-				h.wantSettled(600+later, c.bad+1, 3*time.Minute)
+				h.upload(1, "later", 1) // a slow call or a batch may reveal its bad event only after the last success
+				h.wantSettled(601, c.bad+1, 3*time.Minute)
 			})
 		})
 	}
@@ -325,14 +328,15 @@ func TestKeysStayInOrderAcrossLeadersAndASplit(t *testing.T) {
 func TestLongQueueIsNotReadIntoMemory(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		h := newHook(t, rejectBad)
-		h.upload(1, "bad", 2*windowBytes/entryOverhead)
+		h.windowBytes = 1 << 20
+		h.upload(1, "bad", 4*h.windowBytes/entryOverhead)
 		ds := h.start().dests
 		time.Sleep(5 * time.Second)
 		d := ds.peek("a")
 		ds.mu.Lock()
 		defer ds.mu.Unlock()
-		if d.buffered < windowBytes || d.buffered > windowBytes+pageBytes {
-			t.Errorf("%d bytes are in memory, want %d and at most one more page", d.buffered, windowBytes)
+		if d.buffered < h.windowBytes || d.buffered > h.windowBytes+pageBytes {
+			t.Errorf("%d bytes are in memory, want %d and at most one more page", d.buffered, h.windowBytes)
 		}
 	})
 }

@@ -40,6 +40,7 @@ type targetQueue struct {
 	ageAt        time.Time    // no event is too old before this time
 	dest         *destination // nil: not known yet, or removed
 	window       window
+	search       probeSearch
 	counted      int       // bytes of window that dest.buffered includes
 	sending      int       // calls in progress
 	explore      bool      // see window.choose
@@ -201,6 +202,9 @@ func (l *targetQueue) step() error {
 		}
 		next = earliest(next, l.readAt)
 	}
+	if space <= 0 && l.needsProbe() {
+		return l.findProbe()
+	}
 	l.await(next)
 	return nil
 }
@@ -238,7 +242,7 @@ func (l *targetQueue) publish() (space int) {
 	l.dest.queues[l] = failing
 	l.dest.buffered += l.window.bytes - l.counted
 	l.counted = l.window.bytes
-	if l.dest.buffered < windowBytes {
+	if l.dest.buffered < l.w.cfg.WindowBytes {
 		return max(windowReserve, min(pageEvents, targetSends*pageEvents/len(l.dest.queues))) // all of them may read at once
 	}
 	return windowReserve - len(l.window.entries)

@@ -12,9 +12,8 @@ import (
 
 // Limits of the events in memory.
 const (
-	windowBytes   = 16 << 20 // in the windows of one target
-	windowReserve = 16       // events that a range may read although other ranges have used up windowBytes
-	entryOverhead = 768      // bytes of an entry beyond its encoded row
+	windowReserve = 16  // events that a range may read although other ranges have used up Config.WindowBytes
+	entryOverhead = 768 // bytes of an entry beyond its encoded row
 )
 
 type objectName struct{ bucket, key string }
@@ -42,6 +41,7 @@ type window struct {
 	complete bool   // that was its end
 	bytes    int
 	gate     gate
+	probe    *entry // a copy of an event after read, or nil; see probe.go
 }
 
 // ready reports whether the order of its key allows an attempt for an event.
@@ -124,7 +124,10 @@ func (w *window) progress(cursor uint64) (to uint64, dead []*metapb.DeadEvent) {
 // newest of all if it is among them, or else a random one. The oldest keeps a rate limit from starving an event, and the
 // others find good events after or between runs of bad ones.
 func (w *window) choose(f *flow, now time.Time, explore bool) (best *entry, at time.Time) {
-	if f.down() {
+	if p := w.probe; p != nil && p.Seq > w.read && w.ready(p) {
+		return p, latest(f.exploreAt, f.notBefore)
+	}
+	if f.down {
 		at = f.retry
 		var newest *entry
 		candidates := 0
@@ -156,6 +159,8 @@ func (w *window) choose(f *flow, now time.Time, explore bool) (best *entry, at t
 		due := latest(e.due, now)
 		if e.attempts > 0 && !f.suspects(&e.history) {
 			due = latest(due, f.retry)
+		} else if e.attempts == 0 && f.failsInARow() {
+			due = latest(due, f.exploreAt)
 		}
 		if best == nil || due.Before(at) || explore && due.Equal(at) && e.attempts < best.attempts {
 			best, at = e, due
@@ -171,7 +176,7 @@ func (w *window) choose(f *flow, now time.Time, explore bool) (best *entry, at t
 func (w *window) take(first *entry, limit int) []*entry {
 	batch, size := []*entry{first}, first.Row.SizeVT()
 	first.sending = true
-	if first.first != 0 || limit == 1 {
+	if first.first != 0 || first == w.probe || limit == 1 {
 		return batch
 	}
 	taken := map[*entry]bool{first: true}
@@ -191,6 +196,10 @@ func (w *window) take(first *entry, limit int) []*entry {
 
 // finish applies the result of a call.
 func (w *window) finish(c *call) {
+	if c.entries[0] == w.probe {
+		w.probe = nil
+		return
+	}
 	for i, e := range c.entries {
 		e.sending = false
 		if i < c.acked {
