@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
 	"cairn/test/testkit/bubble"
 )
 
@@ -68,5 +69,19 @@ func TestSuccessBeforeTheFirstFailureMakesNoDeadLetter(t *testing.T) {
 		time.Sleep(500 * time.Millisecond)
 		h.upload(1, "small", 1)
 		h.wantSettled(2, 0, 7*time.Minute)
+	})
+}
+
+func TestEmptyQueueHasNoNextAttempt(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		h := newHook(t, rejectBad)
+		h.configure(&metapb.SysTarget{Name: "a", AgeMaxMs: 5000})
+		h.upload(1, "bad", 1)
+		worker := h.start()
+		h.settle("a", time.Minute)
+		time.Sleep(time.Second)
+		if s := worker.Status()[0]; !s.Retry.IsZero() {
+			t.Errorf("the status is %+v, want no next attempt", s)
+		}
 	})
 }

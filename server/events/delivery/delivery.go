@@ -151,7 +151,7 @@ type TargetStatus struct {
 	Failed    int64     // calls that failed, since the start of the process
 	LastError string    // of the latest failure; empty after a success
 	LastAt    time.Time // of that failure
-	Retry     time.Time // time of the next attempt, if the target currently fails
+	Retry     time.Time // time of the next attempt, if the target currently fails and has queued events
 
 	Oldest     *FailingEvent // nil: no queue begins with an event that has failed
 	Busy       bool          // it has accepted events within the last minute

@@ -273,7 +273,10 @@ func (ds *destinations) status() []TargetStatus {
 	for name, d := range ds.byName {
 		s := TargetStatus{Name: name, Delivered: d.delivered, Failed: d.failed, Busy: time.Since(d.acceptedAt) < sendTimeout}
 		if d.failures > 0 {
-			s.LastError, s.LastAt, s.Retry = d.lastErr, d.lastAt, d.retry
+			s.LastError, s.LastAt = d.lastErr, d.lastAt
+			if len(d.queues) > 0 {
+				s.Retry = d.retry
+			}
 		}
 		for _, e := range d.queues {
 			if e != nil && (s.Oldest == nil || e.TimeMS < s.Oldest.TimeMS) {

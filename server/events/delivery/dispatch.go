@@ -23,8 +23,9 @@ func (l *targetQueue) dispatch() (next time.Time, wantsMore bool) {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	now := time.Now()
+	troubled := d.troubled(now)
 	for l.sending < d.queueCallsMax {
-		first, at := l.window.choose(&d.flow, now, l.explore && d.failures > 0)
+		first, at := l.window.choose(&d.flow, now, l.explore && troubled)
 		if first == nil {
 			d.leaveLine(l)
 			return now.Add(idlePoll), true
@@ -37,10 +38,10 @@ func (l *targetQueue) dispatch() (next time.Time, wantsMore bool) {
 			d.line = append(d.line, l)
 		}
 		if d.free(now) <= slices.Index(d.line, l) {
-			return now.Add(latencyFloor), false // calls stall without a signal
+			return now.Add(latencyFloor), troubled // calls stall without a signal
 		}
 		c := &call{entries: l.window.take(first, d.page), history: first.history}
-		if d.failures > 0 {
+		if troubled {
 			l.explore = !l.explore || rand.N(2) == 0 // a fixed pattern could match that of the failures
 		}
 		d.begin(c, now)
@@ -54,7 +55,7 @@ func (l *targetQueue) dispatch() (next time.Time, wantsMore bool) {
 			l.results <- c
 		}()
 	}
-	return now.Add(idlePoll), false
+	return now.Add(idlePoll), troubled
 }
 
 // leaveLine ends the wait of a target queue for a free call. The caller holds destinations.mu.

@@ -103,6 +103,11 @@ func (f *flow) mayRetryHung() bool {
 	return retries < max(1, f.callsMax/4)
 }
 
+// troubled reports whether calls fail or hang. The events next in line may then be of the same bad kind.
+func (f *flow) troubled(now time.Time) bool {
+	return f.failures > 0 || len(f.calls) > 0 && f.stalled(f.calls[0], now)
+}
+
 func (f *flow) stalled(c *call, now time.Time) bool {
 	return now.Sub(c.began) >= max(stallFloor, 3*f.baseline)
 }
@@ -136,6 +141,8 @@ func (f *flow) end(c *call, now time.Time) {
 	} else if f.noteFailed(c, now, requested) {
 		f.grow(now.Sub(c.began), now) // or the retries of many bad events would take all calls
 		return
+	} else if !f.failsInARow() {
+		requested = 0 // so far, it concerns only this key
 	}
 	f.pause(now, requested)
 }
@@ -151,7 +158,8 @@ func (f *flow) pause(now time.Time, requested time.Duration) {
 		f.failures++
 	}
 	f.notBefore = latest(f.notBefore, now.Add(requested))
-	f.retry = latest(f.notBefore, now.Add(backoff(f.failures)))
+	// A limit on the rate soon admits calls again, so the pause is no longer than the time since the last success.
+	f.retry = latest(f.notBefore, now.Add(min(backoff(f.failures), max(backoffMin, now.Sub(f.acceptedAt)))))
 	f.exploreAt = now.Add(exploreMin)
 	if f.down {
 		f.exploreAt = now.Add(retry.Delay(exploreMin, exploreMax, max(1, f.failures-downAfter)))

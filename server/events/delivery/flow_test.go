@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"cairn/proto/metapb"
+	"cairn/server/events/target"
 	"cairn/storage/retry"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
@@ -67,4 +69,55 @@ func TestShareOfRejectedKeysDelaysNoOthers(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestGoodKeysArriveAfterARunOfHangingOnes(t *testing.T) {
+	for after, within := range map[time.Duration]time.Duration{time.Second: 15 * time.Second, time.Minute: 45 * time.Second} {
+		bubble.Test(t, func(t *testing.T) {
+			h := newHook(t, func(key string) error {
+				if rejectBad(key) != nil {
+					retry.Sleep(t.Context(), time.Minute)
+				}
+				return rejectBad(key)
+			})
+			h.upload(1, "bad", 100)
+			h.start()
+			time.Sleep(after)
+			h.upload(1, "good", 10)
+			h.wantArrived(10, within)
+		})
+	}
+}
+
+func TestRetryAfterOfOneKeyDelaysNoOthers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		h := newHook(t, func(key string) error {
+			if err := rejectBad(key); err != nil {
+				return &target.Later{Err: err, After: 2 * time.Minute}
+			}
+			return nil
+		})
+		h.upload(1, "bad", 1)
+		h.start()
+		time.Sleep(2 * time.Second)
+		h.upload(1, "good", 10)
+		h.wantArrived(10, 2*time.Second)
+		if time.Sleep(time.Minute); h.failed.Load() != 1 {
+			t.Errorf("the bad key was sent %d times, want once until the requested time", h.failed.Load())
+		}
+	})
+}
+
+func TestFailingEventDoesNotHoldWritesOfAWorkingTarget(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		h := newHook(t, rejectBad)
+		h.configure(&metapb.SysTarget{Name: "a", QueueMax: 50, WhenFull: metapb.WhenFull_HOLD_WRITES})
+		h.upload(1, "bad", 1)
+		h.start()
+		for range 5 {
+			time.Sleep(time.Second)
+			h.upload(1, "good", 10)
+		}
+		h.wantSettled(50, 1, 3*time.Second)
+	})
 }

@@ -228,10 +228,11 @@ func TestUnreliableReceiverGetsEverything(t *testing.T) {
 				return needs(100 * time.Millisecond)(key)
 			}
 		}, time.Minute},
-		"ten a second": {limited(1, 100*time.Millisecond, tooMany), 2 * time.Minute},
-		"one a second": {limited(1, time.Second, tooMany), 15 * time.Minute},
-		"50 a minute":  {limited(50, time.Minute, tooMany), 10 * time.Minute},
-		"Retry-After":  {limited(20, time.Second, &target.Later{Err: tooMany, After: time.Second}), 30 * time.Second},
+		"ten a second":  {limited(1, 100*time.Millisecond, tooMany), 2 * time.Minute},
+		"five a second": {limited(5, time.Second, tooMany), time.Minute},
+		"one a second":  {limited(1, time.Second, tooMany), 15 * time.Minute},
+		"50 a minute":   {limited(50, time.Minute, tooMany), 10 * time.Minute},
+		"Retry-After":   {limited(20, time.Second, &target.Later{Err: tooMany, After: time.Second}), 30 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {

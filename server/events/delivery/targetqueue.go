@@ -370,7 +370,8 @@ func (l *targetQueue) blocksFullQueue(d *destination) bool {
 	}
 	if l.row.Held {
 		mostlyDelivered := l.window.complete && 2*uint64(len(all)) <= l.row.Queued
-		return mostlyDelivered && all[0].attempts > deadStrikes && l.w.dests.outlasted(d, all[0])
+		return mostlyDelivered && (all[0].strikes > 1 && l.w.dests.suspects(d, all[0]) ||
+			all[0].attempts > deadStrikes && l.w.dests.outlasted(d, all[0]))
 	}
 	return l.overfull(d) && l.w.dests.suspects(d, all[0])
 }

@@ -122,7 +122,8 @@ func (w *window) progress(cursor uint64) (to uint64, dead []*metapb.DeadEvent) {
 //
 // A target that seems down gets either the oldest event or, with explore, one of those with the fewest attempts: the
 // newest of all if it is among them, or else a random one. The oldest keeps a rate limit from starving an event, and the
-// others find good events after or between runs of bad ones.
+// others find good events after or between runs of bad ones. Any other target gets the oldest event that is due or, with
+// explore, the newest untried one.
 func (w *window) choose(f *flow, now time.Time, explore bool) (best *entry, at time.Time) {
 	if p := w.probe; p != nil && p.Seq > w.read && w.ready(p) {
 		return p, latest(f.exploreAt, f.notBefore)
@@ -151,6 +152,17 @@ func (w *window) choose(f *flow, now time.Time, explore bool) (best *entry, at t
 		}
 		return best, latest(at, f.notBefore)
 	}
+	untriedAt := now
+	if f.failsInARow() {
+		untriedAt = latest(now, f.exploreAt)
+	}
+	if explore {
+		for _, e := range slices.Backward(w.entries) {
+			if e.attempts == 0 && w.ready(e) {
+				return e, latest(untriedAt, f.notBefore)
+			}
+		}
+	}
 	retryHung := f.mayRetryHung()
 	for _, e := range w.entries {
 		if !w.ready(e) || e.hung && !retryHung {
@@ -159,13 +171,13 @@ func (w *window) choose(f *flow, now time.Time, explore bool) (best *entry, at t
 		due := latest(e.due, now)
 		if e.attempts > 0 && !f.suspects(&e.history) {
 			due = latest(due, f.retry)
-		} else if e.attempts == 0 && f.failsInARow() {
-			due = latest(due, f.exploreAt)
+		} else if e.attempts == 0 {
+			due = untriedAt
 		}
 		if best == nil || due.Before(at) || explore && due.Equal(at) && e.attempts < best.attempts {
 			best, at = e, due
 		}
-		if at.Equal(now) && (!explore || best.attempts == 0) {
+		if at.Equal(now) && (!explore || best.attempts <= 1) {
 			break
 		}
 	}
