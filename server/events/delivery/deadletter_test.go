@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
 	"cairn/test/testkit/bubble"
 )
 
@@ -52,4 +53,35 @@ func TestDeadLetterThatDisplacesAnotherIsReportedAsALoss(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSuccessBeforeTheFirstFailureMakesNoDeadLetter(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		stop := time.Now().Add(time.Second)
+		h := newHook(t, func(key string) error {
+			if key == "large0" {
+				time.Sleep(time.Until(stop))
+			}
+			return failIf(time.Since(stop) >= 0 && time.Since(stop) < 5*time.Minute)
+		})
+		h.upload(1, "large", 1)
+		h.start()
+		time.Sleep(500 * time.Millisecond)
+		h.upload(1, "small", 1)
+		h.wantSettled(2, 0, 7*time.Minute)
+	})
+}
+
+func TestEmptyQueueHasNoNextAttempt(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		h := newHook(t, rejectBad)
+		h.configure(&metapb.SysTarget{Name: "a", AgeMaxMs: 5000})
+		h.upload(1, "bad", 1)
+		worker := h.start()
+		h.settle("a", time.Minute)
+		time.Sleep(time.Second)
+		if s := worker.Status()[0]; !s.Retry.IsZero() {
+			t.Errorf("the status is %+v, want no next attempt", s)
+		}
+	})
 }

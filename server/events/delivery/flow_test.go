@@ -5,8 +5,11 @@ import (
 	"testing"
 	"time"
 
+	"cairn/proto/metapb"
+	"cairn/server/events/target"
 	"cairn/storage/retry"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 func TestGoodKeysKeepArrivingAmongManyFailingOnes(t *testing.T) {
@@ -37,5 +40,84 @@ func TestRetriesOfHangingKeysLeaveCallsForOthers(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		h.wantArrived(90*19, 5*time.Second)
+	})
+}
+
+func TestShareOfRejectedKeysDelaysNoOthers(t *testing.T) {
+	tier.CI(t)
+	for _, c := range []struct{ perSecond, goodOneIn int }{{20, 2}, {20, 5}, {10, 10}} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				h := newHook(t, func(key string) error { time.Sleep(200 * time.Millisecond); return rejectBad(key) })
+				h.start()
+				var goodUntil []int // by second
+				good := 0
+				for second := range 90 {
+					for i := range c.perSecond {
+						prefix := "bad"
+						if (i+1)%c.goodOneIn == 0 {
+							prefix, good = "good", good+1
+						}
+						h.put(1, fmt.Sprint(prefix, second, "-", i), "a")
+						time.Sleep(time.Second / time.Duration(c.perSecond))
+					}
+					goodUntil = append(goodUntil, good)
+					if got, want := len(h.places["a"].messages()), goodUntil[max(0, second-5)]; second >= 5 && got < want {
+						t.Fatalf("%d good events have arrived after %d s, want the %d that are older than 5 s", got, second+1, want)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestGoodKeysArriveAfterARunOfHangingOnes(t *testing.T) {
+	for after, within := range map[time.Duration]time.Duration{time.Second: 15 * time.Second, time.Minute: 45 * time.Second} {
+		bubble.Test(t, func(t *testing.T) {
+			h := newHook(t, func(key string) error {
+				if rejectBad(key) != nil {
+					retry.Sleep(t.Context(), time.Minute)
+				}
+				return rejectBad(key)
+			})
+			h.upload(1, "bad", 100)
+			h.start()
+			time.Sleep(after)
+			h.upload(1, "good", 10)
+			h.wantArrived(10, within)
+		})
+	}
+}
+
+func TestRetryAfterOfOneKeyDelaysNoOthers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		h := newHook(t, func(key string) error {
+			if err := rejectBad(key); err != nil {
+				return &target.Later{Err: err, After: 2 * time.Minute}
+			}
+			return nil
+		})
+		h.upload(1, "bad", 1)
+		h.start()
+		time.Sleep(2 * time.Second)
+		h.upload(1, "good", 10)
+		h.wantArrived(10, 2*time.Second)
+		if time.Sleep(time.Minute); h.failed.Load() != 1 {
+			t.Errorf("the bad key was sent %d times, want once until the requested time", h.failed.Load())
+		}
+	})
+}
+
+func TestFailingEventDoesNotHoldWritesOfAWorkingTarget(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		h := newHook(t, rejectBad)
+		h.configure(&metapb.SysTarget{Name: "a", QueueMax: 50, WhenFull: metapb.WhenFull_HOLD_WRITES})
+		h.upload(1, "bad", 1)
+		h.start()
+		for range 5 {
+			time.Sleep(time.Second)
+			h.upload(1, "good", 10)
+		}
+		h.wantSettled(50, 1, 3*time.Second)
 	})
 }
