@@ -142,7 +142,7 @@ func (w *slotWatcher) mayReplaceInherited(s *slot) bool {
 	if !ok || d.State != cluster.DriveDown || d.DownSinceMS >= joined || joined != t.Nodes[w.cfg.Node].JoinedMS {
 		return false
 	}
-	return unmountedByFstab(w.cfg.FS, s.Path) == "" && (isBelow(s.Path, w.cfg.DataDir) || isOnOtherDevice(&w.cfg, s.Path))
+	return unmountedByFstab(w.cfg.FS, s.Path) == "" && (isBelow(s.Path, w.cfg.DataDir) || isOnOwnDisk(&w.cfg, s.Path))
 }
 
 // handleMissing creates the directory of a slot that never had a drive on this machine, if that is allowed.

@@ -19,6 +19,7 @@ import (
 
 const (
 	successorWait   = 5 * time.Minute
+	successorNotice = time.Minute      // from its first request, so that an operator can stop a machine with the wrong name
 	lastCopiesEvery = time.Minute      // between two searches of all metadata for one successor
 	successorMemory = 30 * time.Second // a waiting successor asks every second
 )
@@ -27,6 +28,7 @@ const (
 type successor struct {
 	addresses  []string
 	askedAt    time.Time
+	since      time.Time // its first request, in the cluster's time
 	searchedAt time.Time // when a search last found data that only the predecessor may have
 }
 
@@ -68,8 +70,17 @@ func (ms *membership) successorObstacle(ctx context.Context, t *cluster.Topology
 		return fmt.Sprintf("node %s exists and is down. To take its place, start this machine with --zone %s. "+
 			"Otherwise, choose another name", n.ID, n.Zone)
 	}
-	ms.updateSuccessor(n.ID, func(s *successor) { s.addresses, s.askedAt = j.Addresses, time.Now() })
-	if due := time.UnixMilli(n.DownSinceMS).Add(successorWait); ms.cfg.Groups.Now().Before(due) {
+	now, due := ms.cfg.Groups.Now(), time.UnixMilli(n.DownSinceMS).Add(successorWait)
+	ms.updateSuccessor(n.ID, func(s *successor) {
+		if time.Since(s.askedAt) > successorMemory {
+			s.since = now
+		}
+		s.addresses, s.askedAt = j.Addresses, time.Now()
+		if noticed := s.since.Add(successorNotice); noticed.After(due) {
+			due = noticed
+		}
+	})
+	if now.Before(due) {
 		return fmt.Sprintf("node %s exists and is down. Unless it returns, this empty machine takes its place at %s. "+
 			"If this one only lacks a mount or has the wrong name, stop it", n.ID, due.UTC().Format("15:04:05 UTC"))
 	}

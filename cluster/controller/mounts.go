@@ -49,6 +49,11 @@ func isOnOtherDevice(cfg *Config, dir string) bool {
 	return own != "" && data != "" && own != data
 }
 
+// isOnOwnDisk reports whether a directory is neither on the file system of the data directory nor on the root file system.
+func isOnOwnDisk(cfg *Config, dir string) bool {
+	return isOnOtherDevice(cfg, dir) && vfsx.MountOf(cfg.FS, dir).Point != "/"
+}
+
 // isBareMountPoint reports whether a container was given the directory on which its host should have mounted a disk. The
 // root of the bind mount then has that directory in front of the recorded root.
 func isBareMountPoint(root, recorded string) bool {

@@ -49,3 +49,11 @@ func TestMountPointInFstabMayEndWithASlash(t *testing.T) {
 		}
 	}
 }
+
+func TestBareMountPointOnTheRootFileSystemIsNoDiskOfItsOwn(t *testing.T) {
+	for mount, want := range map[string]bool{"8:32 / /disk": true, "8:32 / /other": false} {
+		if got := isOnOwnDisk(withMounts(t, mount), "/disk/cairn"); got != want {
+			t.Errorf("%s: got %v, want the directory to have its own disk: %v", mount, got, want)
+		}
+	}
+}

@@ -152,6 +152,8 @@ func untold() map[string]string {
 		"If a drive is permanently broken": "the command is that of the state 'majority of the metadata lost'",
 		"verify --repair' removes them":    "it needs a day: TestVerifyWithRepairRemovesOnlyOldOrphans follows it",
 
+		"move the file away and run 'cairn restore keys'": restore,
+
 		"To keep the node, run": "TestAdviceForADeadDriveOfALeavingNodeCanBeFollowed follows it",
 
 		"or restore an export with": "TestImportOfKeysNeedsNoServer in cmd/cairn/cli follows it",

@@ -190,6 +190,21 @@ func TestEmptyMachineDoesNotGiveUpANodeThatReboots(t *testing.T) {
 	})
 }
 
+func TestSuccessorOfALongLostNodeFirstGivesNotice(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := beginReinstalled(t, cluster.FormatNewest, 1, 1, 1)
+		defer end(t, c.Cluster)
+		c.empty(t, c.Nodes[0])
+		time.Sleep(6 * time.Minute)
+		began := time.Now()
+		testkit.Must(t, c.join(t, c.Nodes[0], c.Nodes[1]))
+		if waited := time.Since(began); waited < time.Minute {
+			t.Errorf("the machine took the node's place after %v, want a minute in which it can be stopped", waited)
+		}
+	})
+}
+
 func TestSuccessorThatCouldLoseDataIsHeld(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
