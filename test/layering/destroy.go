@@ -32,7 +32,7 @@ func destroyers() map[string]proof {
 		"server/limits/usage.expire": {"the usage of a month", "cluster.Time shows that 13 further months have ended",
 			"server/limits/usage TestWrongClockChangesNoSizesAndRemovesNothing"},
 
-		// Small files that have a second source.
+		// Small files and records that have a second source.
 		"storage/mirrored.Write": {"drive.json, drives.json, and the files that name the node or say what is under way",
 			"they contain no keys and no rows, the caller holds the directory's lock, and the new one is durable beside the old one",
 			"storage/mirrored TestCrashLeavesTheOldOrTheNewContent, storage/drive TestFormatIsDurable"},
@@ -43,6 +43,9 @@ func destroyers() map[string]proof {
 		"storage/mirrored.Remove": {"files that say what is under way, copies.json, drives.json after a restore, and a wiped drive's mirror",
 			"it is done; only earlier releases read copies.json; the next start derives drives.json from the restored metadata",
 			"server/core TestInterruptedInit"},
+		"storage/drive.replaceBad": {"the record of a skipped range",
+			"its frames are in the index, or its file is gone and the store was told",
+			"storage/drive TestSkippedRangeIsReadAgainWhileTheDriveRuns"},
 		"server/keys/escrow.repairSecretFile": {"a secret file", "that very file is unreadable, or a remnant of the one that replaces it",
 			"server/keys/escrow TestStartRepairsDamagedSecretFilesButKeepsReplacedOnes"},
 
@@ -53,7 +56,6 @@ func destroyers() map[string]proof {
 		"server/recovery.freeLocal":          {"what was set aside", "an operator names it, and all replicas of the metadata were just read and are alike; for a replaced drive, all data is healthy", "server/recovery TestFreeingNeedsAllReplicasAlike, test/integration/backup TestSetAsideIsListedAndFreed"},
 		"storage/aside.removeTree":           {"what was set aside", "Free has found it with List, and whoever calls Free is in this table", "storage/aside TestOnlyEntriesAreListedAndFreed, TestFreeFollowsNoLink"},
 		"storage/drive.begin":                {"an extent that could not be begun", scratch, ""},
-		"storage/drive.replaceBad":           {"the record of a skipped range", "its frames are in the index, or its file is gone and the store was told", "storage/drive TestSkippedRangeIsReadAgainWhileTheDriveRuns"},
 		"storage/drive.unknown":              {"an extent without a whole header", "no frame is written before the header is durable", "storage/drive TestTornBatch"},
 		"storage/drive.removeBallastFile":    {"the ballast, which has no contents", scratch, ""},
 		"storage/drive.Try":                  {"the file by which a drive is tried", scratch, ""},
@@ -152,11 +154,14 @@ func destroyers() map[string]proof {
 		"cluster/raftlog.ReuseForWrite":  {"a file", fileSystem, ""},
 
 		// Keys and certificates.
-		"storage/vfsx.replaceSeen":         {"a file that may hold the only copy of a key", "the caller has read that very file", "storage/vfsx TestReplaceSeen"},
-		"storage/vfsx.renameSeen":          {"a file that may hold the only copy of a key", "the caller has read that very file, and the directory is still the same", "storage/vfsx TestReplaceSeen"},
-		"storage/vfsx.removeLeftovers":     {"what an interrupted ReplaceSeen left", scratch, ""},
-		"storage/vfsx.folder":              {"what an interrupted rewrite left", scratch, ""},
-		"server/keys/escrow.CreateKeyFile": {"nothing: it makes a file only where there is none", "the directory was read", "test/integration/secrets TestNoNewKeyWithoutProof"},
+		"storage/vfsx.replaceSeen": {"a file that may hold the only copy of a key", "the caller has read that very file",
+			"storage/vfsx TestReplaceSeen"},
+		"storage/vfsx.renameSeen": {"a file that may hold the only copy of a key",
+			"the caller has read that very file, and the directory is still the same", "storage/vfsx TestReplaceSeen"},
+		"storage/vfsx.removeLeftovers": {"what an interrupted ReplaceSeen left", scratch, ""},
+		"storage/vfsx.folder":          {"what an interrupted rewrite left", scratch, ""},
+		"server/keys/escrow.CreateKeyFile": {"nothing: it makes a file only where there is none", "the directory was read",
+			"test/integration/secrets TestNoNewKeyWithoutProof"},
 		"server/keys/escrow.replaceKeyFile": {"a node.pem of a retired CA, or a damaged key",
 			"the drives have a later or intact one, and the previous file was saved under another name",
 			"test/integration/cores TestDataDirectoriesFromBeforeANewCAGetTheirKeysBack"},

@@ -15,8 +15,8 @@ import (
 func expectedRejections() map[string]string {
 	const gone, unusableKey = " NoSuchKey NoSuchVersion", " KMS.DisabledException KMS.KMSInvalidStateException KMS.NotFoundException"
 	return map[string]string{
-		"put-long": "",
-		"put":      "", "put-large": "", "put-locked": "", "post-form": "", "delete": "", "begin-upload": "", "delete-batch": "", "read": "", "list": "",
+		"put": "", "put-large": "", "put-long": "", "put-locked": "", "post-form": "", "begin-upload": "",
+		"delete": "", "delete-batch": "", "read": "", "list": "",
 		"exact-requests": "", "exact-rules": "", "exact-audit": "",
 		"put-conditional": "PreconditionFailed ConditionalRequestConflict NoSuchKey",
 		"copy":            "InvalidObjectState" + gone + unusableKey,

@@ -45,7 +45,11 @@ func TestFound(t *testing.T) {
 		Troubles:    []status.Trouble{{Name: "lifecycle-late", Node: "x", Text: "why"}},
 		Keys:        &status.Keys{Risks: []status.KeyRisk{{ID: "seal-key", Failure: "your seal key", Loses: "all", Do: "export"}}},
 	}
-	for _, name := range []string{"second-cluster", "keys-missing", "archive-unreadable", "quota", "quota-unknown", "history-shortened", "history-key", "bucket-restore", "key-service", "data-directory-full", "credentials", "settings", "audit", "users-partly-disabled", "directory", "crypto-fault", "old-key-shares", "node-cloned", "node-excluded", "link-failing", "file-not-applied"} {
+	for _, name := range []string{
+		"second-cluster", "keys-missing", "archive-unreadable", "quota", "quota-unknown", "history-shortened", "history-key",
+		"bucket-restore", "key-service", "data-directory-full", "credentials", "settings", "audit", "users-partly-disabled",
+		"directory", "crypto-fault", "old-key-shares", "node-cloned", "node-excluded", "link-failing", "file-not-applied",
+	} {
 		ill.Troubles = append(ill.Troubles, status.Trouble{Name: name, Node: "x", Text: "why"})
 	}
 	all := Of(View{Status: &ill, Now: now, Events: &status.Events{Targets: []status.EventLoad{

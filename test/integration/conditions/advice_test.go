@@ -551,39 +551,42 @@ func advisedStates() []advised {
 			c1.start()
 		}},
 		{name: "node lost", nodes: []string{"a1", "b1", "c1", "c2"}, id: "node-away:c2", cause: func(s *advisedStore) { s.nodes["c2"].halt() }},
-		{name: "node reinstalled", words: true, from: "this empty machine takes its place", nodes: []string{"a1", "b1", "c1", "c2"}, cause: func(s *advisedStore) {
-			s.nodes["c2"].halt()
-			s.condition("node-away:c2", true)
-			again := addNode(s.T, s.network, "c2")
-			s.token(again)
-			again.launch()
-			s.nodes["c2"] = again
-		}, text: func(s *advisedStore) string { return s.nodes["c2"].logged("takes its place") }, last: func(s *advisedStore) {
-			time.Sleep(5 * time.Minute)
-			s.nodes["c2"].serving()
-		}},
-		{name: "node without a token", from: "belongs to no cluster yet: let it join one with the token that", nodes: []string{"a1", "b1", "c1"}, cause: func(s *advisedStore) { s.nodes["c2"] = addNode(s.T, s.network, "c2") },
+		{name: "node reinstalled", words: true, from: "this empty machine takes its place",
+			nodes: []string{"a1", "b1", "c1", "c2"}, cause: func(s *advisedStore) {
+				s.nodes["c2"].halt()
+				s.condition("node-away:c2", true)
+				again := addNode(s.T, s.network, "c2")
+				s.token(again)
+				again.launch()
+				s.nodes["c2"] = again
+			}, text: func(s *advisedStore) string { return s.nodes["c2"].logged("takes its place") }, last: func(s *advisedStore) {
+				time.Sleep(5 * time.Minute)
+				s.nodes["c2"].serving()
+			}},
+		{name: "node without a token", from: "belongs to no cluster yet: let it join one with the token that",
+			nodes: []string{"a1", "b1", "c1"}, cause: func(s *advisedStore) { s.nodes["c2"] = addNode(s.T, s.network, "c2") },
 			text: func(s *advisedStore) string { return s.nodes["c2"].refusal() }, last: func(s *advisedStore) {
 				s.nodes["c2"].setting("join-token", strings.TrimSpace(s.said))
 				s.nodes["c2"].start()
 			}},
-		{name: "first node lost its data directory", words: true, from: "so node %s does not create a new one", nodes: []string{"a1", "a2", "b1", "c1"}, cause: func(s *advisedStore) {
-			s.until("the placement groups that are only on a1 are removed", func() bool {
-				return !slices.ContainsFunc(s.status().PGs, func(g status.PGs) bool { return g.Class == "STANDARD" && g.Scheme == "1+1" })
-			})
-			s.nodes["a1"].halt()
-			s.machine = s.nodes["b1"]
-			s.condition("node-away:a1", true)
-			again := addNode(s.T, s.network, "a1")
-			again.setting("cluster-init", "true")
-			again.setting("join", "b1:9002,c1:9002")
-			s.nodes["a1"] = again
-		}, text: func(s *advisedStore) string { return s.nodes["a1"].refusal() }, last: func(s *advisedStore) {
-			s.token(s.nodes["a1"])
-			s.nodes["a1"].setting("cluster-init", "")
-			time.Sleep(5 * time.Minute)
-			s.nodes["a1"].start()
-		}},
+		{name: "first node lost its data directory", words: true, from: "so node %s does not create a new one",
+			nodes: []string{"a1", "a2", "b1", "c1"}, cause: func(s *advisedStore) {
+				s.until("the placement groups that are only on a1 are removed", func() bool {
+					return !slices.ContainsFunc(s.status().PGs, func(g status.PGs) bool { return g.Class == "STANDARD" && g.Scheme == "1+1" })
+				})
+				s.nodes["a1"].halt()
+				s.machine = s.nodes["b1"]
+				s.condition("node-away:a1", true)
+				again := addNode(s.T, s.network, "a1")
+				again.setting("cluster-init", "true")
+				again.setting("join", "b1:9002,c1:9002")
+				s.nodes["a1"] = again
+			}, text: func(s *advisedStore) string { return s.nodes["a1"].refusal() }, last: func(s *advisedStore) {
+				s.token(s.nodes["a1"])
+				s.nodes["a1"].setting("cluster-init", "")
+				time.Sleep(5 * time.Minute)
+				s.nodes["a1"].start()
+			}},
 		{name: "authority ends", from: "the certificate authority of the cluster expire", nodes: []string{"a1", "b1", "c1"}, id: "certificate:authority:", cause: func(s *advisedStore) {
 			for _, m := range s.nodes {
 				m.halt()
