@@ -8,6 +8,7 @@ import (
 	"bufio"
 	"bytes"
 	"fmt"
+	"math"
 	"net"
 	"net/http"
 	"runtime"
@@ -30,7 +31,7 @@ const (
 	putAllocsMax      = 450 // memory allocations of a PUT of 4 KiB
 	getAllocsMax      = 125 // of a GET
 	headAllocsMax     = 90
-	largePutAllocsMax = 1200 // of 16 MiB
+	largePutAllocsMax = 1100 // of 16 MiB
 	largeGetAllocsMax = 400
 	bodyBytesMax      = 4 << 20 // allocated for a body of 16 MiB, in or out: buffers are reused
 )
@@ -98,6 +99,20 @@ func spent(rounds int, call func()) (allocs, bytes float64) {
 	return float64(after.Mallocs-before.Mallocs) / float64(rounds), float64(after.TotalAlloc-before.TotalAlloc) / float64(rounds)
 }
 
+// fewestAllocations returns those of the cheapest of some calls. A long request allocates more on a busy machine, where
+// its timers fire and late drives are hedged.
+func fewestAllocations(rounds int, call func()) float64 {
+	fewest := math.Inf(1)
+	for range rounds {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		call()
+		runtime.ReadMemStats(&after)
+		fewest = min(fewest, float64(after.Mallocs-before.Mallocs))
+	}
+	return fewest
+}
+
 // TestAllocations keeps the cost of the hot path constant, because allocations tend to increase unnoticed.
 func TestAllocations(t *testing.T) {
 	tier.CI(t)
@@ -137,6 +152,9 @@ func TestAllocations(t *testing.T) {
 			if putBytes > bodyBytesMax || getBytes > bodyBytesMax {
 				t.Errorf("a body of %d bytes costs %.0f bytes of memory to take and %.0f to give, at most %d each", size, putBytes, getBytes, bodyBytesMax)
 			}
+			putAllocs = fewestAllocations(10, func() { cl.do(put, body, 0) })
+			getAllocs = fewestAllocations(10, func() { cl.do(get, nil, size) })
+			t.Logf("the cheapest PUT and GET: %.0f and %.0f allocations", putAllocs, getAllocs)
 			if putAllocs > largePutAllocsMax || getAllocs > largeGetAllocsMax {
 				t.Errorf("a large PUT and GET take %.0f and %.0f allocations, want at most %d and %d",
 					putAllocs, getAllocs, largePutAllocsMax, largeGetAllocsMax)
