@@ -28,7 +28,7 @@ const (
 type successor struct {
 	addresses  []string
 	askedAt    time.Time
-	since      time.Time // its first request, in the cluster's time
+	sinceMS    int64     // its first request, in the store's time; 0 while that is not known
 	searchedAt time.Time // when a search last found data that only the predecessor may have
 }
 
@@ -70,19 +70,17 @@ func (ms *membership) successorObstacle(ctx context.Context, t *cluster.Topology
 		return fmt.Sprintf("node %s exists and is down. To take its place, start this machine with --zone %s. "+
 			"Otherwise, choose another name", n.ID, n.Zone)
 	}
-	now, due := ms.cfg.Groups.Now(), time.UnixMilli(n.DownSinceMS).Add(successorWait)
+	now, dueMS := ms.cfg.Groups.Time(), n.DownSinceMS+successorWait.Milliseconds()
 	ms.updateSuccessor(n.ID, func(s *successor) {
-		if time.Since(s.askedAt) > successorMemory {
-			s.since = now
+		if s.sinceMS == 0 || time.Since(s.askedAt) > successorMemory {
+			s.sinceMS = now.UnixMilli()
 		}
 		s.addresses, s.askedAt = j.Addresses, time.Now()
-		if noticed := s.since.Add(successorNotice); noticed.After(due) {
-			due = noticed
-		}
+		dueMS = max(dueMS, s.sinceMS+successorNotice.Milliseconds())
 	})
-	if now.Before(due) {
+	if !now.ReachedMS(dueMS) {
 		return fmt.Sprintf("node %s exists and is down. Unless it returns, this empty machine takes its place at %s. "+
-			"If this one only lacks a mount or has the wrong name, stop it", n.ID, due.UTC().Format("15:04:05 UTC"))
+			"If this one only lacks a mount or has the wrong name, stop it", n.ID, time.UnixMilli(dueMS).UTC().Format("15:04:05 UTC"))
 	}
 	if !ms.sessions.lease.peerStatesSettled() {
 		return "the cluster is still finding out which nodes are up"

@@ -171,6 +171,7 @@ func clockDecisions() map[string]string {
 		"cluster/pki.verify":              "an expired certificate still lets its owner renew it",
 		"cluster/rpc.Run":                 "a certificate is renewed early",
 		"cluster/sysstate.addNode":        expires,
+		"cluster/sysstate.succeeds":       "a successor is refused until its date differs from its predecessor's",
 		"cluster/sysstate.putToken":       expires,
 		"server/netutil/tlsreload.valid":  "a certificate that is refused is looked at again a moment later",
 		"server/netutil/tlsreload.Reload": shown,

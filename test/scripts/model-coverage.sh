@@ -56,7 +56,7 @@ reaches 'a chunk is synced at its end' $c/sync.go ') syncShards('
 reaches 'a read is hedged' $c/hedge.go ') spend('
 reaches 'a read decodes' $c/gather.go ') decode('
 reaches 'a read finds too few shards' $c/gather.go ') failed('
-reaches 'a drive replays its extents' storage/drive/recover.go ') replay('
+reaches 'a drive replays its extents' storage/drive/recover.go 'replay) run('
 reaches 'a read reports a bad shard' storage/repair/heal.go ') Report('
 reaches 'an object gets a new layout' storage/repair/reencode.go '(rewritten, held bool, err error) {'
 exit $status
