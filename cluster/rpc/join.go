@@ -222,8 +222,9 @@ func Join(ctx context.Context, cfg JoinConfig) (*Joined, error) {
 		if err == nil {
 			break
 		}
-		if ctx.Err() != nil {
-			return nil, errors.Join(err, last)
+		// The other nodes can notice the deadline before ctx does. Their errors then hide the reason for the refusal.
+		if deadline, ok := ctx.Deadline(); ctx.Err() != nil || ok && !time.Now().Before(deadline) {
+			return nil, errors.Join(err, ctx.Err(), last)
 		}
 		if done || errs.KindOf(err) != errs.Unavailable {
 			return nil, err
