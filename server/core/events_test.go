@@ -495,6 +495,7 @@ func TestDeadLettersOfGone(t *testing.T) {
 		for range many {
 			s.put("one", "bad")
 		}
+		time.Sleep(time.Second) // only a success after a failure counts against an event
 		s.put("one", "good")
 		time.Sleep(time.Minute)
 		s.must(s.Objects.PutBucketNotification(ctx, s.acct, "one", nil))

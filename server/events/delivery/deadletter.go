@@ -12,6 +12,7 @@ const (
 	deadAfter      = 30 * time.Second // that an event must fail while the target works
 	deadStrikes    = 4                // failures in that time
 	deadOvertaken  = 50               // failures that are needed instead if other events fail now and then, too
+	deadPassed     = 50               // events whose delivery counts against a failing one, even if the last of them needed a retry
 	strikePauseMin = 250 * time.Millisecond
 )
 
@@ -20,6 +21,7 @@ const (
 type evidence struct {
 	accepted     uint64    // the latest call that succeeded
 	recovered    uint64    // the latest call that had begun when an event succeeded after a failure
+	passed       uint64    // events that were accepted
 	newFailures  int       // events that have begun to fail since the last success
 	failingSince time.Time // when the first of them did
 	down         bool      // they have failed for so long that the target seems to accept nothing
@@ -30,6 +32,7 @@ type history struct {
 	attempts   int
 	first      uint64 // the latest call that had begun when it first failed
 	last       uint64 // its latest call
+	passedThen uint64 // evidence.passed at its first failure
 	firstAt    time.Time
 	failedAt   time.Time
 	overlapped time.Duration // of the latest failed call that began beside others; 0: there was none
@@ -53,6 +56,7 @@ func (e *evidence) suspects(h *history) bool {
 
 func (f *flow) noteAccepted(c *call) {
 	f.accepted, f.newFailures, f.down = max(f.accepted, c.number), 0, false
+	f.passed += uint64(c.acked)
 	if c.history.attempts > 0 {
 		f.recovered = f.started
 	}
@@ -70,7 +74,7 @@ func (f *flow) noteFailed(c *call, now time.Time, requested time.Duration) (susp
 		f.failingSince = now
 	}
 	if h.first == 0 || unreachable { // only a later success can make it a suspect
-		h.first, h.firstAt, h.strikes = f.started, now, 0
+		h.first, h.firstAt, h.strikes, h.passedThen = f.started, now, 0, f.passed
 		if c.number > f.accepted || !f.stalled(c, now) { // otherwise, the success is the more recent news
 			f.newFailures++
 		}
@@ -86,14 +90,19 @@ func (f *flow) noteFailed(c *call, now time.Time, requested time.Duration) (susp
 	h.hung = f.stalled(c, now)
 	h.last, h.failedAt = c.number, now
 	pause := backoff(min(h.attempts, 4))
-	if suspect = f.suspects(h); suspect {
+	// No further evidence may come: the ranges that were split off wait for the keys of this one.
+	leftBehind := h.overtaken > 0 && f.passed-h.passedThen >= deadPassed && !f.failsInARow()
+	suspect = f.suspects(h)
+	if suspect || leftBehind {
 		if h.strikes++; h.strikes == 1 {
 			h.struckAt = now
 		}
+	}
+	if suspect {
 		pause = retry.Delay(strikePauseMin, deadAfter, h.strikes)
 	}
 	h.due = now.Add(max(pause, requested))
-	h.dead = suspect && h.strikes >= deadStrikes && now.Sub(h.struckAt) >= deadAfter ||
+	h.dead = (suspect || leftBehind) && h.strikes >= deadStrikes && now.Sub(h.struckAt) >= deadAfter ||
 		overtaken && h.overtaken >= deadOvertaken && now.Sub(h.firstAt) >= deadAfter
 	return suspect
 }
@@ -101,5 +110,8 @@ func (f *flow) noteFailed(c *call, now time.Time, requested time.Duration) (susp
 // inherited returns the history with which the next event of a dead letter's key begins. If each of them took
 // deadAfter, a key that changes often would hold back the cursor for ever.
 func (h *history) inherited() history {
-	return history{first: h.first, last: h.last, firstAt: h.firstAt, strikes: h.strikes, struckAt: h.struckAt, overtaken: h.overtaken}
+	return history{
+		first: h.first, last: h.last, passedThen: h.passedThen, firstAt: h.firstAt,
+		strikes: h.strikes, struckAt: h.struckAt, overtaken: h.overtaken,
+	}
 }

@@ -85,3 +85,30 @@ func TestEmptyQueueHasNoNextAttempt(t *testing.T) {
 		}
 	})
 }
+
+func TestEventThatManyHavePassedEndsAlthoughTheLastOfThemNeededARetry(t *testing.T) {
+	for passed, wantDead := range map[int]bool{deadPassed: true, 2: false} {
+		var f flow
+		now := time.Now()
+		send := func(h history, acked int) history {
+			c := &call{history: h, acked: acked}
+			if f.begin(c, now); acked > 0 {
+				f.noteAccepted(c)
+			} else {
+				f.noteFailed(c, now, 0)
+			}
+			f.forget(c)
+			now = now.Add(10 * time.Second)
+			return c.history
+		}
+		bad := send(history{}, 0)
+		send(history{}, passed-1)
+		send(send(history{}, 0), 1)
+		for range 2 * deadStrikes {
+			bad = send(bad, 0)
+		}
+		if bad.dead != wantDead {
+			t.Errorf("after %d other events, the failing one is a dead letter: %v, want %v", passed, bad.dead, wantDead)
+		}
+	}
+}
