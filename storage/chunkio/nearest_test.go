@@ -141,3 +141,29 @@ func TestWritesGrowForAFastDestination(t *testing.T) {
 		}
 	})
 }
+
+// With 3+3, a zone has two of the three shards that a read needs. To rebuild both, it needs three from elsewhere, once.
+func TestReadsAndRepairsFetchTheMinimumFromOtherZones(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, refs, data := withLocal(t, [6]int{2, 2, 2, 2, 0, 0})
+		wantShards := func(what string, shards int64) {
+			synctest.Wait()
+			var got int64
+			for i := range 4 {
+				got += c.holder(refs[0], i).readBytes.Swap(0)
+			}
+			if want := shards * int64(len(data)) / 3; got < want*99/100 || got > want*101/100 {
+				t.Errorf("%s fetched %d bytes from other zones, want about %d", what, got, want)
+			}
+		}
+		c.mustRead(refs, data, 0, int64(len(data)))
+		wantShards("a read", 1)
+		for _, i := range []int{4, 5} {
+			c.holder(refs[0], i).set(func(d *fakeDrive) { clear(d.shards) })
+		}
+		if err := c.plane.Rebuild(t.Context(), testOwner, refs[0], []int{4, 5}); err != nil {
+			t.Fatal(err)
+		}
+		wantShards("the repair of a zone", 3)
+	})
+}
