@@ -169,6 +169,7 @@ func clockDecisions() map[string]string {
 		"cluster/pki.earlier":             "a certificate begins by the proven time",
 		"cluster/pki.later":               "a certificate begins by the proven time",
 		"cluster/pki.verify":              "an expired certificate still lets its owner renew it",
+		"cluster/rpc.Join":                inMemory,
 		"cluster/rpc.Run":                 "a certificate is renewed early",
 		"cluster/sysstate.addNode":        expires,
 		"cluster/sysstate.succeeds":       "a successor is refused until its date differs from its predecessor's",
