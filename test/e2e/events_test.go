@@ -96,6 +96,12 @@ func (r *record) key(t *testing.T) string {
 // records are those of bodies, but for the test events: of those one must be about the bucket.
 func records(t *testing.T, bodies []string, bucket string) (all []record) {
 	t.Helper()
+	return recordsBesideTests(t, bodies, bucket, 1)
+}
+
+// recordsBesideTests is records with this many test events about the bucket.
+func recordsBesideTests(t *testing.T, bodies []string, bucket string, want int) (all []record) {
+	t.Helper()
 	tests := 0
 	for _, body := range bodies {
 		if strings.Contains(body, `"s3:TestEvent"`) {
@@ -112,8 +118,8 @@ func records(t *testing.T, bodies []string, bucket string) (all []record) {
 		}
 		all = append(all, in.Records...)
 	}
-	if tests != 1 {
-		t.Errorf("%d test events came", tests)
+	if tests != want {
+		t.Errorf("%d test events came, want %d", tests, want)
 	}
 	return all
 }
@@ -473,7 +479,6 @@ func TestEventTargets(t *testing.T) {
 			Filter: &types.NotificationConfigurationFilter{Key: &types.S3KeyFilter{FilterRules: []types.FilterRule{{Name: types.FilterRuleNamePrefix, Value: aws.String(to.kind + "/")}}}},
 		})
 	}
-	const before = 1 // what the tests of the targets sent
 	_, err = d.c.PutBucketNotificationConfiguration(t.Context(), &s3.PutBucketNotificationConfigurationInput{Bucket: &bucket, NotificationConfiguration: &types.NotificationConfiguration{QueueConfigurations: queues}})
 	d.must(err)
 	tag := func(name string) *types.LifecycleRuleFilter {
@@ -487,14 +492,16 @@ func TestEventTargets(t *testing.T) {
 	for _, to := range all {
 		d.everything(to.kind + "/")
 	}
-	perTarget := len(d.all)/len(all) + 1 // and the test event
+	// The test of a target and the configuration each send a test event. A function gets none, as at AWS.
+	testEvents := func(to destination) int { return map[bool]int{true: 0, false: 1}[to.kind == "lambda"] }
+	perTarget := len(d.all) / len(all)
 	for end := time.Now().Add(3 * time.Minute); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
-		if !slices.ContainsFunc(all, func(to destination) bool { return len(to.taken()) < before+perTarget }) {
+		if !slices.ContainsFunc(all, func(to destination) bool { return len(to.taken()) < perTarget+2*testEvents(to) }) {
 			break
 		}
 	}
 	for _, to := range all {
-		d.compare(t, to.kind, records(t, to.taken(), bucket))
+		d.compare(t, to.kind, recordsBesideTests(t, to.taken(), bucket, testEvents(to)))
 	}
 	if out := p.events("status"); !strings.Contains(out, "webhook") || !strings.Contains(out, bucket) {
 		t.Error(out)
