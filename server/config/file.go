@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/alecthomas/kong"
 	"github.com/goccy/go-yaml"
@@ -131,13 +130,14 @@ func (f *FileFlag) parse(text string) error {
 			pairs = []*ast.MappingValueNode{body}
 		default:
 			line := body.GetToken().Position.Line
-			return fmt.Errorf("%s:%d: %s", f.path, line, cmp.Or(strange(text, line), "want lines of the form key: value, with a space after the colon"))
+			return fmt.Errorf("%s:%d: %s", f.path, line, cmp.Or(textfile.Invisible(text, line),
+				"want lines of the form key: value, with a space after the colon"))
 		}
 		for _, pair := range pairs {
 			key := pair.Key.GetToken().Value
 			where := fmt.Sprintf("%s:%d: %s", f.path, pair.Key.GetToken().Position.Line, key)
 			if !slices.Contains(Keys(), key) {
-				if why := strange(key, 1); why != "" {
+				if why := textfile.Invisible(key, 1); why != "" {
 					return fmt.Errorf("%s: %s", where, why)
 				}
 				return fmt.Errorf("%s is not a key%s; the keys are %s", where, Suggest(key, Keys()), strings.Join(Keys(), ", "))
@@ -169,7 +169,8 @@ func (f *FileFlag) explain(text string, err error) error {
 	if strings.Contains(says, "alias") { // it would name the rest of a secret that begins with *
 		says = "this * refers to an anchor (&) that does not exist"
 	}
-	message := cmp.Or(strange(text, at.Position.Line), misplaced(text, at.Position.Line), says+" (a value with : or # in it, or with a sign in front, needs quotes)")
+	message := cmp.Or(textfile.Invisible(text, at.Position.Line), misplaced(text, at.Position.Line),
+		says+" (a value with : or # in it, or with a sign in front, needs quotes)")
 	var unknown *yaml.UnknownFieldError
 	if errors.As(err, &unknown) {
 		known := []string{"name", "id", "access_key", "secret_key", "path", "zone", "label"}
@@ -208,24 +209,6 @@ func (c *curly) Visit(node ast.Node) ast.Visitor {
 		c.found = n
 	}
 	return c
-}
-
-// strange names what can't be seen in a line and keeps it from being read, "" if there is nothing.
-func strange(text string, line int) string {
-	lines := strings.Split(text, "\n")
-	if line < 1 || line > len(lines) {
-		return ""
-	}
-	is := lines[line-1]
-	if strings.Contains(is[:len(is)-len(strings.TrimLeft(is, " \t"))], "\t") {
-		return "the line begins with a tab: use spaces"
-	}
-	for _, r := range is {
-		if r > unicode.MaxASCII && unicode.IsSpace(r) || r == '\ufeff' || r == '\u200b' || r == '：' {
-			return fmt.Sprintf("the line holds the character %U, which only looks like a space or a colon (or like nothing): retype that part", r)
-		}
-	}
-	return ""
 }
 
 // set takes one key of the file.

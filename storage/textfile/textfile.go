@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -150,3 +151,22 @@ func lines(text string) string {
 
 // LineOf returns the number of the line that contains byte i. The first line is 1.
 func LineOf(text string, i int) int { return 1 + strings.Count(text[:i], "\n") }
+
+// Invisible describes a character in a line that keeps it from being read as YAML, and that people cannot see. It
+// returns "" if there is none. The first line is 1.
+func Invisible(text string, line int) string {
+	lines := strings.Split(text, "\n")
+	if line < 1 || line > len(lines) {
+		return ""
+	}
+	is := lines[line-1]
+	if strings.Contains(is[:len(is)-len(strings.TrimLeft(is, " \t"))], "\t") {
+		return "the line begins with a tab: use spaces"
+	}
+	for _, r := range is {
+		if r > unicode.MaxASCII && unicode.IsSpace(r) || r == '\ufeff' || r == '\u200b' || r == '：' {
+			return fmt.Sprintf("the line holds the character %U, which only looks like a space or a colon (or like nothing): retype that part", r)
+		}
+	}
+	return ""
+}

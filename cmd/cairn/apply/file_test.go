@@ -79,6 +79,8 @@ func TestInvalidFilesAreRejectedWithLineAndAdvice(t *testing.T) {
 		{"buckets:\n\tb: {}", "indent with spaces"},
 		{"buckets: {b: {tags: {team:name: x}}}", "in quotes, as in"},
 		{"buckets: {b: {policy: {Statement: {Action: [s3:*]}}}}", "in quotes, as in"},
+		{"name:\u00a0office\nbuckets: {}", "f:1: the line holds the character U+00A0"},
+		{"buckets:\n  b:\n    versioning: Enabled\u200b", "f:3: the line holds the character U+200B"},
 		{"buckets: [b]", "NAME: VALUE"},
 		{"buckets: {b: {limits: {size: 0}}}", "specify none"},
 		{"buckets: {b: {historyDays: 1e3}}", "a whole number"},
