@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"math"
 	"slices"
 	"strings"
 )
@@ -251,6 +252,9 @@ func lists(with string, action []byte) bool {
 // policy, each action without a wildcard must support the condition, and no resource can be "*". Stored documents keep
 // their meaning: the key is absent.
 func (p *Policy) Unsupported() error {
+	if err := p.CheckNumbers(); err != nil {
+		return err
+	}
 	if p.excepts {
 		return bad("The trust policy of a role cannot have NotPrincipal: name who may assume the role as Principal")
 	}
@@ -303,4 +307,17 @@ func isSupported(pattern, key string) bool {
 		}
 	}
 	return false
+}
+
+// CheckNumbers is the part of Unsupported that also applies to the policy of a new session. It rejects NaN, which
+// matches no number, even in a Deny. The parser accepts it, because stored policies must keep loading.
+func (p *Policy) CheckNumbers() error {
+	for i := range p.statements {
+		for _, c := range p.statements[i].conditions {
+			if slices.ContainsFunc(c.values, func(v value) bool { return math.IsNaN(v.number) }) {
+				return bad("Invalid value in a condition: NaN. Compare %s with a number", c.key)
+			}
+		}
+	}
+	return nil
 }

@@ -156,3 +156,16 @@ func TestAnyResourceInBucketPolicy(t *testing.T) {
 		t.Error("the stored policy denies nothing")
 	}
 }
+
+func TestNaNIsRejectedOnlyInNewPolicies(t *testing.T) {
+	for value, valid := range map[string]bool{`"NaN"`: false, `["1","nan"]`: false, `"10"`: true} {
+		p, err := ParseIdentity([]byte(`{"Statement":{"Effect":"Deny","NotAction":"iam:*","Resource":"*",` +
+			`"Condition":{"NumericGreaterThan":{"s3:max-keys":` + value + `}}}}`))
+		if err != nil {
+			t.Fatalf("%s: got %v, want a stored policy to load", value, err)
+		}
+		if err := p.Unsupported(); (err == nil) != valid {
+			t.Errorf("%s: got %v, want valid to be %v", value, err, valid)
+		}
+	}
+}
