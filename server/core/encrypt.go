@@ -2,12 +2,14 @@ package core
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster"
+	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -27,14 +29,34 @@ type encryptMeta struct{ lifecycleMeta }
 
 // ToEncrypt implements encrypt.Meta.
 func (m encryptMeta) ToEncrypt(ctx context.Context) (out []encrypt.Bucket, err error) {
-	var rows []*metapb.SysBucket
+	var rows, withDefault []*metapb.SysBucket
 	err = m.system(ctx, func(r pebble.Reader) (err error) {
-		rows, err = sysstate.BucketsWithSetting(r, encryptAllSetting)
+		if rows, err = sysstate.BucketsWithSetting(r, encryptAllSetting); err == nil && len(rows) > 0 {
+			withDefault, err = sysstate.BucketsWithSetting(r, objects.EncryptionSetting)
+		}
 		return err
 	})
-	for _, b := range rows {
-		out = append(out, encrypt.Bucket{ID: storage.BucketID(b.Id), Name: b.Name})
+	encrypts := map[uint64]bool{}
+	for _, b := range withDefault {
+		encrypts[b.Id] = true
 	}
+	for _, b := range rows {
+		out = append(out, encrypt.Bucket{ID: storage.BucketID(b.Id), Name: b.Name, NoDefault: !encrypts[b.Id]})
+	}
+	return out, err
+}
+
+// Garbage implements encrypt.Meta.
+func (m encryptMeta) Garbage(ctx context.Context, g cluster.GroupID) (out encrypt.Garbage, err error) {
+	err = m.meta.ReadGroup(ctx, g, func(v rangestate.Reader) error {
+		info, errInfo := v.Info()
+		rows, errRows := v.Garbage(0, 0, 1)
+		doomed, errDoomed := v.Doomed(nil, 1)
+		if out = (encrypt.Garbage{Latest: info.Seq, Doomed: len(doomed) > 0}); len(rows) > 0 {
+			out.Oldest = rows[0].Seq
+		}
+		return errors.Join(errInfo, errRows, errDoomed)
+	})
 	return out, err
 }
 
@@ -118,12 +140,24 @@ func (c *Core) encryptBucket(ctx context.Context, name string, off bool) error {
 // encryptingHere returns the progress and the findings of this node's encryption worker.
 func (c *Core) encryptingHere() (out []status.Encrypting) {
 	for _, s := range c.Encrypt.Status() {
-		out = append(out, status.Encrypting{Bucket: s.Bucket, Versions: s.Done, Bytes: s.Bytes, Failed: s.Failed, Why: s.Why, Walking: s.Walking})
+		here := &status.EncryptingNode{Ranges: s.Ranges, Uploads: s.Uploads, Erasing: s.Erasing}
+		if c.cfg.EncryptMetadata {
+			here.Metadata = string(c.encrypted.Clear())
+		}
+		out = append(out, status.Encrypting{
+			Bucket: s.Bucket, Versions: s.Done, Bytes: s.Bytes, Failed: s.Failed, Why: s.Why, Walking: s.Walking, Node: here,
+		})
 	}
 	return out
 }
 
-// Encrypting returns the progress of all nodes with the buckets that are to be encrypted completely.
+// Encrypting returns the progress of all nodes with the buckets that are to be encrypted completely, and what is left.
 func (c *Core) Encrypting(ctx context.Context) []status.Encrypting {
-	return overview.Encrypting(c.looks(ctx, c.Controller.Topology()))
+	encrypts := map[string]bool{}
+	buckets, _ := encryptMeta{lifecycleMeta{c: c}}.ToEncrypt(ctx) // after an error, the nodes still report those that they know
+	for _, b := range buckets {
+		encrypts[b.Name] = !b.NoDefault
+	}
+	t := c.Controller.Topology()
+	return overview.EncryptionLeft(t, c.looks(ctx, t), encrypts)
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"cairn/cluster"
 )
 
 // Encrypting is the progress of a bucket that is to be encrypted completely.
@@ -14,6 +16,20 @@ type Encrypting struct {
 	Failed   int64  `json:"failed,omitempty"`  // could not be encrypted yet, and will be retried
 	Why      string `json:"why,omitempty"`     // why one of them could not
 	Walking  bool   `json:"walking,omitempty"` // more may be found; otherwise, everything was checked
+
+	// Only the status of the encryption itself has these two.
+	Complete bool     `json:"complete,omitempty"` // the drives have no object of the bucket in clear text
+	Left     []string `json:"left,omitempty"`     // sentences about the clear text that can be left, and how to remove it
+
+	Node *EncryptingNode `json:"node,omitempty"` // only in the report of a node, from 0.6.0 on
+}
+
+// EncryptingNode is what one node knows about the clear text of a bucket.
+type EncryptingNode struct {
+	Ranges   []cluster.GroupID `json:"ranges,omitempty"`   // that it scans
+	Uploads  int64             `json:"uploads,omitempty"`  // unencrypted multipart uploads in them
+	Erasing  bool              `json:"erasing,omitempty"`  // the drives may still have their old shards
+	Metadata string            `json:"metadata,omitempty"` // a vfsx.Clear; "": the node does not encrypt its metadata
 }
 
 // SumEncrypting combines what several nodes report about the same buckets. The result is sorted by name.
@@ -26,6 +42,7 @@ func SumEncrypting(all []Encrypting) (out []Encrypting) {
 			o.Why, o.Walking = cmp.Or(o.Why, e.Why), o.Walking || e.Walking
 			continue
 		}
+		e.Node = nil
 		out = append(out, e)
 	}
 	return out
@@ -55,6 +72,8 @@ func (e *Encrypting) String() string {
 		return fmt.Sprintf("%s: %s (%s) encrypted; %s failed and will be retried: %s", e.Bucket, versions, size, count(int(e.Failed), "version"), e.Why)
 	case e.Walking:
 		return fmt.Sprintf("%s: %s (%s) encrypted; in progress", e.Bucket, versions, size)
+	case e.Complete:
+		return fmt.Sprintf("%s: %s (%s) encrypted; complete", e.Bucket, versions, size)
 	}
-	return fmt.Sprintf("%s: %s (%s) encrypted; complete", e.Bucket, versions, size)
+	return fmt.Sprintf("%s: %s (%s) encrypted; the drives can still contain clear text", e.Bucket, versions, size)
 }

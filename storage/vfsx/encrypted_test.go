@@ -223,3 +223,19 @@ func TestEncryptedCrash(t *testing.T) {
 		}
 	}
 }
+
+func TestClearNamesTheUnencryptedFilesThatAreLeft(t *testing.T) {
+	m := memfs.New()
+	do(t, m.MkdirAll("/d/state", 0o755))
+	writeFile(t, m, "/d/state/1.sst", []byte("a tiny object"))
+	writeFile(t, m, "/d/state/2.log", []byte("a tiny object"))
+	e := encryptedOver(t, m, true, seal.Key{1})
+	for i, want := range []vfsx.Clear{vfsx.ClearTables, vfsx.ClearLogs, vfsx.ClearNone} {
+		if want == vfsx.ClearNone {
+			do(t, e.Remove("/d/state/2.log"))
+		}
+		if _, err := e.Rewrite(); err != nil || e.Clear() != want {
+			t.Errorf("pass %d: got %q and %v, want %q", i, e.Clear(), err, want)
+		}
+	}
+}

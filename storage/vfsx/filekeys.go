@@ -120,6 +120,7 @@ type fileKeys struct {
 	begun     *atomic.Bool // from Encrypted
 	files     fileNames
 	rewriting atomic.Bool
+	clear     atomic.Pointer[Clear] // the result of the last pass; nil: there was none
 
 	mu    ioMutex // held only during I/O on this directory, so that a drive that hangs blocks no other
 	ring  keyRing // keys from the file, including those from before a deletion of the file

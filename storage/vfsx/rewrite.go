@@ -44,6 +44,39 @@ func (e *Encrypted) RewriteExcept(skip func(dir string) bool) (done int, err err
 	return int(all.Load()), err
 }
 
+// Clear says which metadata files of a node are not encrypted. The values are sent to other nodes.
+type Clear string
+
+// Values of Clear, in the order in which they end.
+const (
+	ClearTables Clear = "tables" // Rewrite has not converted or checked all tables yet
+	ClearLogs   Clear = "logs"   // only their owner replaces them
+	ClearAside  Clear = "aside"  // files that were set aside, which nothing changes
+	ClearNone   Clear = "none"
+)
+
+// Clear returns what the last passes of Rewrite have found on the drives in use. It does no I/O.
+func (e *Encrypted) Clear() Clear {
+	var found []Clear
+	for _, k := range e.dirs {
+		if c := k.clear.Load(); c != nil {
+			found = append(found, *c)
+		} else if k.dir.Drive {
+			found = append(found, ClearTables)
+		}
+	}
+	return firstClear(found)
+}
+
+func firstClear(found []Clear) Clear {
+	for _, c := range []Clear{ClearTables, ClearLogs, ClearAside} {
+		if slices.Contains(found, c) {
+			return c
+		}
+	}
+	return ClearNone
+}
+
 // Rotate makes new files on all drives use another encryption key. After that, Rewrite converts the old files. A drive
 // that is not in use or hangs keeps its keys, and Rotate returns an error.
 func (e *Encrypted) Rotate() error {
@@ -94,10 +127,16 @@ type pass struct {
 	want  *fileKey // key for new files, if it was needed already; nil: new files are not encrypted
 	knows bool     // whether want is set
 	done  int
+	clear []Clear // of the unencrypted files
 }
 
 func (e *Encrypted) rewriteSome(keys *fileKeys) (done int, err error) {
-	if !keys.held() || !e.writes(keys) && keys.none() {
+	if !keys.held() {
+		keys.clear.Store(new(ClearNone)) // the drive is not in use, which its owner reports
+		return 0, nil
+	}
+	if !e.writes(keys) && keys.none() {
+		keys.clear.Store(nil)
 		return 0, nil
 	}
 	if err := keys.reseal(); err != nil {
@@ -111,6 +150,10 @@ func (e *Encrypted) rewriteSome(keys *fileKeys) (done int, err error) {
 	p.ring, p.seen = keys.ring, keys.seen
 	keys.mu.Unlock()
 	err = p.folder(keys.dir.Path, 0)
+	if err != nil || p.done == rewriteMax { // it has not seen all files
+		p.clear = append(p.clear, ClearTables)
+	}
+	keys.clear.Store(new(firstClear(p.clear)))
 	if err == nil && p.done == 0 && p.quiet {
 		err = p.forget()
 	}
@@ -146,7 +189,7 @@ func (p *pass) folder(dir string, depth int) error {
 		case strings.HasSuffix(n, rewriteSuffix):
 			err = p.FS.Remove(name)
 		case p.done < rewriteMax:
-			err = p.file(name)
+			err = p.file(name, fi.Size())
 		}
 		if errors.Is(err, os.ErrNotExist) { // removed in the meantime
 			err = nil
@@ -163,7 +206,7 @@ func (p *pass) folder(dir string, depth int) error {
 
 // file records the key that a file needs. If the file is a table whose form differs from new files, it also rewrites
 // the file.
-func (p *pass) file(name string) error {
+func (p *pass) file(name string, size int64) error {
 	_, rest := p.dirOf(name)
 	metadata := p.keys.dir.has(rest)
 	if !metadata && !p.keys.dir.isAside(rest) {
@@ -180,6 +223,15 @@ func (p *pass) file(name string) error {
 	}
 	if err != nil {
 		return err
+	}
+	switch {
+	case kind != isPlain || size == 0 || !isTable(name) && !strings.HasSuffix(name, ".log"): // the others contain no rows
+	case !metadata:
+		p.clear = append(p.clear, ClearAside)
+	case isTable(name):
+		p.clear = append(p.clear, ClearTables)
+	default:
+		p.clear = append(p.clear, ClearLogs)
 	}
 	var by *fileKey
 	if kind == isEncrypted {

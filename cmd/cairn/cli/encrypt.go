@@ -81,7 +81,8 @@ type encryptStatusCmd struct {
 
 // Help is shown under the usage line.
 func (encryptStatusCmd) Help() string {
-	return `Connects to the server's admin address with the root credentials. Any node reports for the whole store. The figures count from the last start of the nodes.`
+	return `A bucket is complete when the drives have none of its objects in clear text. Until then, this shows what ` +
+		`is left, and how to remove it. Any node reports for the whole store. The figures count from the last start of the nodes.`
 }
 
 // Run is called by kong.
@@ -108,6 +109,9 @@ func (s *encryptStatusCmd) Run(ctx context.Context, d Deps) error {
 	for i := range all {
 		if _, err := terminal.Fprintln(d.Stdout, all[i].String()); err != nil {
 			return err
+		}
+		for _, left := range all[i].Left {
+			terminal.Fprintf(d.Stdout, "  - %s\n", left)
 		}
 	}
 	return nil

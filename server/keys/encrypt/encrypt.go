@@ -36,6 +36,8 @@ import (
 type Bucket struct {
 	ID   storage.BucketID
 	Name string
+	// NoDefault means that it does not encrypt new objects. A change begins another scan.
+	NoDefault bool
 }
 
 // Meta is the part of the metadata plane that the worker uses, see lifecycle.Meta.
@@ -49,6 +51,7 @@ type Meta interface {
 	Version(ctx context.Context, b storage.BucketID, key storage.Key, seq storage.Seq) (*metapb.ObjectRow, error)
 	Parts(ctx context.Context, b storage.BucketID, key storage.Key, row *metapb.ObjectRow, after, limit int) ([]*metapb.PartRow, error)
 	Rewrite(ctx context.Context, op *metapb.RewriteDataOp) error
+	Garbage(ctx context.Context, g cluster.GroupID) (Garbage, error)
 }
 
 // Keys is the part of objects.Store that the worker uses.
@@ -83,7 +86,8 @@ type Worker struct {
 	reach    cluster.BoundsTracker
 	buckets  []Bucket
 	walks    []*walk
-	again    time.Time // zero: not needed
+	erasing  []*erasure // one for each bucket and range whose scan has ended
+	again    time.Time  // zero: not needed
 	mu       sync.Mutex
 	status   map[storage.BucketID]*Status
 }
@@ -96,6 +100,12 @@ type Status struct {
 	Failed  int64  // versions that the latest scan could not encrypt
 	Why     string // the latest reason
 	Walking bool   // the scan has not ended and may find more
+	Uploads int64  // unencrypted multipart uploads that the latest scan has found
+	Erasing bool   // the drives may still have the old shards
+
+	Ranges []cluster.GroupID // that these figures cover
+	began  time.Time         // of the latest scan
+	took   time.Duration
 }
 
 // walk is a scan of a bucket's rows in a range.
@@ -103,6 +113,8 @@ type walk struct {
 	group  cluster.GroupID
 	bucket Bucket
 	after  *rangestate.LifecyclePos
+
+	uploads int64 // unencrypted ones so far
 }
 
 // New returns a worker.
@@ -137,11 +149,14 @@ func (w *Worker) Status() (out []Status) {
 
 // Step encrypts the versions of one page of rows and returns their number.
 func (w *Worker) Step(ctx context.Context) (done int64, more bool, err error) {
-	if err := w.plan(ctx); err != nil || len(w.walks) == 0 {
+	if err := w.plan(ctx); err != nil {
 		return 0, false, err
 	}
+	if len(w.walks) == 0 {
+		return 0, false, w.followErasures(ctx)
+	}
 	at := w.walks[0]
-	found, next, err := w.look(ctx, at)
+	found, uploads, next, err := w.look(ctx, at)
 	if k := errs.KindOf(err); err != nil && (k == errs.NotLeader || k == errs.WrongRange) {
 		next, err = nil, nil // the range is now led by another node
 	}
@@ -152,7 +167,7 @@ func (w *Worker) Step(ctx context.Context) (done int64, more bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return done, false, err
 	}
-	if at.after = next; next == nil {
+	if at.after, at.uploads = next, at.uploads+uploads; next == nil {
 		w.walks = w.walks[1:]
 		w.ended(at)
 	}
@@ -177,6 +192,9 @@ func (w *Worker) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.erasing = slices.DeleteFunc(w.erasing, func(e *erasure) bool {
+		return !slices.Contains(led, e.group) || !slices.Contains(buckets, e.bucket)
+	})
 	was := func(g cluster.GroupID, b Bucket) bool {
 		return slices.Contains(w.led, g) && slices.Contains(w.buckets, b)
 	}
@@ -213,9 +231,12 @@ func (w *Worker) begin() {
 			s = &Status{Bucket: b.Name}
 			w.status[b.ID] = s
 		}
-		if walking := w.walksIn(b); walking && !s.Walking {
-			s.Walking, s.Failed, s.Why = true, 0, ""
+		walking := w.walksIn(b)
+		if walking && !s.Walking {
+			s.Failed, s.Why, s.began = 0, "", time.Now()
 		}
+		s.Walking, s.Ranges, s.Uploads = walking, slices.Clone(w.led), w.uploadsIn(b)
+		w.scheduleRetry(s)
 	}
 }
 
@@ -228,13 +249,29 @@ func (w *Worker) ended(at *walk) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := w.status[at.bucket.ID]
-	if w.walksIn(at.bucket) {
+	w.erasing = slices.DeleteFunc(w.erasing, func(e *erasure) bool { return e.group == at.group && e.bucket == at.bucket })
+	w.erasing = append(w.erasing, &erasure{walk: at})
+	if s.Erasing, s.Uploads = true, w.uploadsIn(at.bucket); w.walksIn(at.bucket) {
 		return
 	}
-	if s.Walking = false; s.Failed > 0 {
-		if next := time.Now().Add(w.cfg.Again); w.again.IsZero() || next.Before(w.again) {
-			w.again = next
-		}
+	s.Walking, s.took = false, time.Since(s.began)
+	w.scheduleRetry(s)
+}
+
+// scansPerPause limits the share of time for scans that only wait for uploads, which clients may have abandoned.
+const scansPerPause = 20
+
+// scheduleRetry brings the next scan forward if the last one has left something.
+func (w *Worker) scheduleRetry(s *Status) {
+	pause := w.cfg.Again
+	switch {
+	case s.Walking || s.Failed == 0 && s.Uploads == 0:
+		return
+	case s.Failed == 0:
+		pause = max(pause, scansPerPause*s.took)
+	}
+	if next := time.Now().Add(pause); w.again.IsZero() || next.Before(w.again) {
+		w.again = next
 	}
 }
 
@@ -248,13 +285,17 @@ type version struct {
 // foundMax limits the versions that one step encrypts.
 const foundMax = 256
 
-// look finds versions that are not encrypted.
-func (w *Worker) look(ctx context.Context, at *walk) (found []version, next *rangestate.LifecyclePos, err error) {
+// look finds versions that are not encrypted, and counts such uploads.
+func (w *Worker) look(ctx context.Context, at *walk) (found []version, uploads int64, next *rangestate.LifecyclePos, err error) {
 	after := at.after
 	if after == nil {
 		after = &rangestate.LifecyclePos{}
 	}
-	next, err = w.cfg.Meta.Scan(ctx, at.group, at.bucket.ID, after, w.cfg.PageRows, func(int64) { found = nil }, func(row *rangestate.LifecycleRow) bool {
+	begin := func(int64) { found, uploads = nil, 0 }
+	next, err = w.cfg.Meta.Scan(ctx, at.group, at.bucket.ID, after, w.cfg.PageRows, begin, func(row *rangestate.LifecycleRow) bool {
+		if row.Upload != nil && row.Upload.GetAttributes().GetEncryption() == nil {
+			uploads++
+		}
 		o := row.Object
 		if o == nil || o.DeleteMarker || o.GetAttributes().GetEncryption() != nil {
 			return true
@@ -264,7 +305,7 @@ func (w *Worker) look(ctx context.Context, at *walk) (found []version, next *ran
 		found = append(found, v)
 		return len(found) < foundMax
 	})
-	return found, next, err
+	return found, uploads, next, err
 }
 
 // encryptAll encrypts versions, several at the same time, and returns the number of encrypted ones.
