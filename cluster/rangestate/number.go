@@ -6,9 +6,22 @@ import (
 	"cairn/storage"
 )
 
-// AheadMaxMS is how far the numbers of a version from another site may be ahead of range time. A site whose clock is
-// further ahead would win every conflict, and would drag this range's numbers along.
+// AheadMaxMS is how far the clock of another site may be ahead. A site whose clock is further ahead would win every
+// conflict.
 const AheadMaxMS = 10 * 60 * 1000
+
+// DatedAheadMaxMS returns how far the numbers of a version from another site may be ahead of range time. They drag this
+// range's numbers along.
+//
+// A store's time does not go back with a clock that was ahead, so its versions are dated in the future long after the
+// clock was corrected. Waiting for their dates would decide no conflict better: they would then replace everything that
+// was written here meanwhile. A clock that is still wrong cannot sign requests, and fails the test of the destination.
+func DatedAheadMaxMS(format cluster.Format) int64 {
+	if format < cluster.Format6 {
+		return AheadMaxMS
+	}
+	return 31 * 24 * 60 * 60 * 1000
+}
 
 // restoreSkipMS is how far version numbers skip after a restore or recovery. Time alone makes new numbers differ from
 // the lost ones, unless the numbers were ahead of it. This covers 15 million versions for that case.
@@ -40,7 +53,8 @@ func highestNumber(row *metapb.ObjectRow) uint64 {
 // observe makes all later numbers higher than those in a row from another site. It returns false, and changes nothing,
 // if they or the row's date are too far ahead. Lifecycle rules would not act on a version until its date.
 func (m *Machine) observe(row *metapb.ObjectRow) bool {
-	if row.ModifiedMs > m.now()+AheadMaxMS {
+	latest := m.now() + DatedAheadMaxMS(m.format)
+	if row.ModifiedMs > latest {
 		return false
 	}
 	n := highestNumber(row)
@@ -50,7 +64,7 @@ func (m *Machine) observe(row *metapb.ObjectRow) bool {
 	if n <= m.clock.Version {
 		return true
 	}
-	if storage.NumberMS(storage.Seq(n)) > m.now()+AheadMaxMS {
+	if storage.NumberMS(storage.Seq(n)) > latest {
 		return false
 	}
 	m.clock.Version, m.clockDirty = n, true

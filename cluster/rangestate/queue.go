@@ -9,6 +9,7 @@ import (
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/replication"
+	"cairn/storage"
 )
 
 // QueueMax is the default number of entries that a replication queue of one range can have, about 100 MB. A walk may
@@ -151,6 +152,7 @@ func (m *Machine) forwardReplica(b *metapb.BucketRow, key []byte, row *metapb.Ob
 	var seq uint64
 	for _, destination := range m.destinations(b) {
 		rule := replication.RuleFor(b.Replication, destination, key, row)
+		id := queueID{b.Id, destination}
 		switch {
 		case rule == nil:
 			continue
@@ -158,10 +160,16 @@ func (m *Machine) forwardReplica(b *metapb.BucketRow, key []byte, row *metapb.Ob
 			if rights.GetExact() {
 				continue
 			}
-		case b.GetHome().GetStore() == "" || rule.Site == b.Home.Name || rule.WriteBack:
+		case rule.WriteBack:
+			continue
+		case b.GetHome().GetStore() == "":
+			if err := m.noteUnforwarded(id, row); err != nil {
+				return err
+			}
+			continue
+		case rule.Site == b.Home.Name:
 			continue
 		}
-		id := queueID{b.Id, destination}
 		q, err := m.queue(id)
 		if err == nil && q == nil {
 			err = corrupt(m.key, errNoQueue)
@@ -174,6 +182,29 @@ func (m *Machine) forwardReplica(b *metapb.BucketRow, key []byte, row *metapb.Ob
 		}
 	}
 	return nil
+}
+
+// noteUnforwarded records that a queue lacks a replica, so that status can say so unless the destination has written it.
+func (m *Machine) noteUnforwarded(id queueID, row *metapb.ObjectRow) error {
+	site := storage.NumberSite(storage.Seq(row.Seq))
+	namesSite := row.Origin == nil && row.GetSync().GetCounter() == 0 && !hasCounterNumber(row)
+	if m.format < cluster.Format6 || !namesSite || site == m.site {
+		return nil
+	}
+	q, err := m.queue(id)
+	if q != nil {
+		addUnforwarded(q, uint32(site))
+	}
+	return err
+}
+
+// addUnforwarded keeps two sites, because at least one of them is not the destination.
+func addUnforwarded(q *metapb.QueueRow, sites ...uint32) {
+	for _, site := range sites {
+		if len(q.UnforwardedSites) < 2 && !slices.Contains(q.UnforwardedSites, site) {
+			q.UnforwardedSites = append(q.UnforwardedSites, site)
+		}
+	}
 }
 
 // queueChange adds a change to one queue. seq is its sequence in all queues, and 0 before the first one.
@@ -302,6 +333,7 @@ func (m *Machine) splitQueues(child cluster.GroupID, childBounds bounds) error {
 		if first != 0 {
 			m.requestWalk(its, &metapb.ReplicationWalk{From: first}, s.OldestMs)
 		}
+		addUnforwarded(its, q.UnforwardedSites...)
 		if q.OmittedKms > 0 && its.Walk == nil { // to count those that the child gets
 			m.requestWalk(its, &metapb.ReplicationWalk{}, m.now())
 		}

@@ -28,6 +28,9 @@ func (m *Machine) requestWalk(q *metapb.QueueRow, want *metapb.ReplicationWalk, 
 	}
 	w.Existing, w.All, w.Site = w.Existing || want.Existing, w.All || want.All, cmp.Or(want.Site, w.Site)
 	w.Deletes = w.Deletes || want.Deletes
+	if want.All { // it sends replicas too
+		q.UnforwardedSites = nil
+	}
 	q.BehindMs = min(cmp.Or(q.BehindMs, sinceMS), sinceMS)
 	m.queued = true
 }

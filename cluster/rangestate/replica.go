@@ -112,6 +112,12 @@ func replicaResult(outcome metapb.ReplicaOutcome) *metapb.RangeResult {
 	return &metapb.RangeResult{Ok: true, Replica: outcome}
 }
 
+func refuseAhead(why string) *metapb.RangeResult {
+	res := refuse(errs.InvalidRequest, why)
+	res.Replica = metapb.ReplicaOutcome_REPLICA_AHEAD
+	return res
+}
+
 func numberTaken() *metapb.RangeResult {
 	return refuse(errs.Conflict, "the destination has another version of the key with the same number: write the object again")
 }
@@ -135,9 +141,10 @@ func (m *Machine) mergeReplica(bucket uint64, key []byte, row *metapb.ObjectRow,
 	case !b.ObjectLock && row.RemovedMs == 0 && (a.GetLegalHold() || a.GetLockMode() != ""):
 		return refuse(errs.InvalidRequest, "the version has a lock, and the destination bucket does not have object lock enabled"), false, nil
 	case !m.observe(row):
-		res = refuse(errs.InvalidRequest, "the version is dated more than ten minutes after the destination's time: check the clocks of both sites")
-		res.Replica = metapb.ReplicaOutcome_REPLICA_AHEAD
-		return res, false, nil
+		if m.format >= cluster.Format6 {
+			return refuseAhead("the version is dated more than 31 days after the destination's time: check the clocks of both sites"), false, nil
+		}
+		return refuseAhead("the version is dated more than ten minutes after the destination's time: check the clocks of both sites"), false, nil
 	}
 	byDate, refused, err := m.alignNumber(b, key, row)
 	if refused != nil || err != nil {
@@ -171,6 +178,8 @@ func (m *Machine) mergeAligned(b *metapb.BucketRow, key []byte, row *metapb.Obje
 		return m.insertReplica(b, key, row, rights, created, true)
 	case have.RemovedMs != 0:
 		res = replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN)
+	case m.endsRetentionEarly(have, row):
+		res = refuseAhead("a change that is dated in the future would shorten a COMPLIANCE retention at the destination, so it waits")
 	case removes:
 		res, err = m.removeReplica(b, key, have, isCurrent, row, rights)
 	default:

@@ -69,6 +69,14 @@ func (m *Machine) mergeLocks(have, row *metapb.ObjectRow, rights *metapb.Replica
 	return out
 }
 
+// endsRetentionEarly reports whether a row from another site would shorten a COMPLIANCE retention here only because its
+// change is dated in the future, after the end of that retention.
+func (m *Machine) endsRetentionEarly(have, row *metapb.ObjectRow) bool {
+	here, there := have.GetAttributes(), row.GetAttributes()
+	return m.format >= cluster.Format6 && here.GetLockMode() == compliance && here.LockUntilMs > m.now()+AheadMaxMS &&
+		laterRetention(row, have) && (there.GetLockMode() != compliance || there.LockUntilMs < here.LockUntilMs)
+}
+
 // laterRetention reports whether the retention of x replaces that of y. A COMPLIANCE retention counts as if it had been
 // set at its end. So only a longer one replaces it, or a change that was made after it had ended.
 func laterRetention(x, y *metapb.ObjectRow) bool {

@@ -136,3 +136,18 @@ func TestComplianceOutranksALaterGovernance(t *testing.T) {
 		t.Fatalf("the sites have %v and %v, want equal rows in COMPLIANCE mode", mine, theirs)
 	}
 }
+
+func TestChangeFromTheFutureShortensNoCompliance(t *testing.T) {
+	a, b := pair(t)
+	n := a.written()
+	converge(a, b)
+	b.retainFor(n, compliance, dayMS, false)
+	want := b.row(n).Attributes.LockUntilMs
+	a.now += 2 * dayMS
+	a.retainFor(n, governance, minuteMS, true)
+	res := b.receive(n.key, a.row(n))
+	got := b.row(n).Attributes
+	if res.Replica != metapb.ReplicaOutcome_REPLICA_AHEAD || got.LockMode != compliance || got.LockUntilMs != want {
+		t.Errorf("got %v and %v, want the change to wait, and the retention to stay", res, got)
+	}
+}

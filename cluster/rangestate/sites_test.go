@@ -372,7 +372,7 @@ func (w *mesh) watch(s *mSite) {
 		} else if s.gone[n] {
 			w.t.Fatalf("%s: the deleted version %v has returned", s.name, n)
 		}
-		if ms := storage.NumberMS(storage.Seq(highestNumber(r.Row))); ms > s.now+AheadMaxMS+1000 {
+		if ms := storage.NumberMS(storage.Seq(highestNumber(r.Row))); ms > s.now+DatedAheadMaxMS(cluster.FormatNewest)+1000 {
 			w.t.Fatalf("%s has accepted a version that is %d minutes ahead", s.name, (ms-s.now)/minuteMS)
 		}
 		// Another site may replace a COMPLIANCE retention only after its end, by that site's clock.
@@ -503,7 +503,7 @@ func runMesh(t *testing.T, seed uint64, seen map[string]int) {
 			}
 		}
 		if step == 300 && seed%3 == 0 {
-			s.skew += 30 * minuteMS
+			s.skew += []int64{32 * dayMS, 30 * minuteMS}[seed%2] // refused, or accepted
 		}
 		w.watch(s)
 	}

@@ -5522,28 +5522,29 @@ func (x *ReplicationEvent) GetOperation() string {
 
 // QueueRow describes a range's queue of changes for one bucket and destination. A row of the group.
 type QueueRow struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
-	Since         uint64                 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`     // range sequence when the destination was added: earlier changes were not queued
-	Head          uint64                 `protobuf:"varint,3,opt,name=head,proto3" json:"head,omitempty"`       // no waiting entry has a lower sequence
-	Waiting       uint64                 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"` // number of entries that have not failed
-	Failed        uint64                 `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
-	Bytes         uint64                 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"` // of the versions of waiting and failed entries
-	Sent          uint64                 `protobuf:"varint,7,opt,name=sent,proto3" json:"sent,omitempty"`   // number of entries that were completed; only rises, like the next two
-	SentBytes     uint64                 `protobuf:"varint,8,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`
-	Overflows     uint64                 `protobuf:"varint,9,opt,name=overflows,proto3" json:"overflows,omitempty"`                      // changes that found the queue full and were left to a walk
-	Walk          *ReplicationWalk       `protobuf:"bytes,10,opt,name=walk,proto3" json:"walk,omitempty"`                                // absent: none is needed
-	Rewinds       uint64                 `protobuf:"varint,11,opt,name=rewinds,proto3" json:"rewinds,omitempty"`                         // counts the commands that added entries before the newest one: a sender then reads from head again
-	Walked        uint64                 `protobuf:"varint,12,opt,name=walked,proto3" json:"walked,omitempty"`                           // the highest sequence of an entry that a walk has added
-	BehindMs      int64                  `protobuf:"varint,13,opt,name=behind_ms,json=behindMs,proto3" json:"behind_ms,omitempty"`       // range time of the oldest change that the walk and its entries may have to send
-	Backfill      bool                   `protobuf:"varint,14,opt,name=backfill,proto3" json:"backfill,omitempty"`                       // they also send versions from before behind_ms
-	Error         string                 `protobuf:"bytes,15,opt,name=error,proto3" json:"error,omitempty"`                              // why nothing can be sent at present; empty: the last attempt reached the destination
-	ErrorMs       int64                  `protobuf:"varint,16,opt,name=error_ms,json=errorMs,proto3" json:"error_ms,omitempty"`          // range time since which there is an error
-	Mark          string                 `protobuf:"bytes,17,opt,name=mark,proto3" json:"mark,omitempty"`                                // of the destination, see sitepb.BucketState; empty: not known yet
-	Omitted       uint64                 `protobuf:"varint,18,opt,name=omitted,proto3" json:"omitted,omitempty"`                         // changes that no enabled rule selected; only rises. From format 4 on
-	OmittedKms    uint64                 `protobuf:"varint,19,opt,name=omitted_kms,json=omittedKms,proto3" json:"omitted_kms,omitempty"` // versions that the rules leave out for their SSE-KMS: an upper bound, which each pass of a walk counts again. From format 5 on
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Format           uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Since            uint64                 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`     // range sequence when the destination was added: earlier changes were not queued
+	Head             uint64                 `protobuf:"varint,3,opt,name=head,proto3" json:"head,omitempty"`       // no waiting entry has a lower sequence
+	Waiting          uint64                 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"` // number of entries that have not failed
+	Failed           uint64                 `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
+	Bytes            uint64                 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"` // of the versions of waiting and failed entries
+	Sent             uint64                 `protobuf:"varint,7,opt,name=sent,proto3" json:"sent,omitempty"`   // number of entries that were completed; only rises, like the next two
+	SentBytes        uint64                 `protobuf:"varint,8,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`
+	Overflows        uint64                 `protobuf:"varint,9,opt,name=overflows,proto3" json:"overflows,omitempty"`                                               // changes that found the queue full and were left to a walk
+	Walk             *ReplicationWalk       `protobuf:"bytes,10,opt,name=walk,proto3" json:"walk,omitempty"`                                                         // absent: none is needed
+	Rewinds          uint64                 `protobuf:"varint,11,opt,name=rewinds,proto3" json:"rewinds,omitempty"`                                                  // counts the commands that added entries before the newest one: a sender then reads from head again
+	Walked           uint64                 `protobuf:"varint,12,opt,name=walked,proto3" json:"walked,omitempty"`                                                    // the highest sequence of an entry that a walk has added
+	BehindMs         int64                  `protobuf:"varint,13,opt,name=behind_ms,json=behindMs,proto3" json:"behind_ms,omitempty"`                                // range time of the oldest change that the walk and its entries may have to send
+	Backfill         bool                   `protobuf:"varint,14,opt,name=backfill,proto3" json:"backfill,omitempty"`                                                // they also send versions from before behind_ms
+	Error            string                 `protobuf:"bytes,15,opt,name=error,proto3" json:"error,omitempty"`                                                       // why nothing can be sent at present; empty: the last attempt reached the destination
+	ErrorMs          int64                  `protobuf:"varint,16,opt,name=error_ms,json=errorMs,proto3" json:"error_ms,omitempty"`                                   // range time since which there is an error
+	Mark             string                 `protobuf:"bytes,17,opt,name=mark,proto3" json:"mark,omitempty"`                                                         // of the destination, see sitepb.BucketState; empty: not known yet
+	Omitted          uint64                 `protobuf:"varint,18,opt,name=omitted,proto3" json:"omitted,omitempty"`                                                  // changes that no enabled rule selected; only rises. From format 4 on
+	OmittedKms       uint64                 `protobuf:"varint,19,opt,name=omitted_kms,json=omittedKms,proto3" json:"omitted_kms,omitempty"`                          // versions that the rules leave out for their SSE-KMS: an upper bound, which each pass of a walk counts again. From format 5 on
+	UnforwardedSites []uint32               `protobuf:"varint,20,rep,packed,name=unforwarded_sites,json=unforwardedSites,proto3" json:"unforwarded_sites,omitempty"` // up to two sites (storage.Site) whose replicas were left out since the last resync, because the bucket has no home. From format 6 on
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *QueueRow) Reset() {
@@ -5707,6 +5708,13 @@ func (x *QueueRow) GetOmittedKms() uint64 {
 		return x.OmittedKms
 	}
 	return 0
+}
+
+func (x *QueueRow) GetUnforwardedSites() []uint32 {
+	if x != nil {
+		return x.UnforwardedSites
+	}
+	return nil
 }
 
 // ReplicationWalk is a pass over a range's versions in a bucket. It queues those that any of its first four fields selects.
@@ -20608,7 +20616,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"request_ms\x18\x03 \x01(\x03R\trequestMs\x12+\n" +
 	"\x11threshold_minutes\x18\x04 \x01(\rR\x10thresholdMinutes\x12\x18\n" +
 	"\afailure\x18\x05 \x01(\tR\afailure\x12\x1c\n" +
-	"\toperation\x18\x06 \x01(\tR\toperation\"\x84\x04\n" +
+	"\toperation\x18\x06 \x01(\tR\toperation\"\xb1\x04\n" +
 	"\bQueueRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12\x12\n" +
@@ -20631,7 +20639,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x04mark\x18\x11 \x01(\tR\x04mark\x12\x18\n" +
 	"\aomitted\x18\x12 \x01(\x04R\aomitted\x12\x1f\n" +
 	"\vomitted_kms\x18\x13 \x01(\x04R\n" +
-	"omittedKms\"\xf8\x01\n" +
+	"omittedKms\x12+\n" +
+	"\x11unforwarded_sites\x18\x14 \x03(\rR\x10unforwardedSites\"\xf8\x01\n" +
 	"\x0fReplicationWalk\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x1a\n" +
 	"\bexisting\x18\x02 \x01(\bR\bexisting\x12\x10\n" +

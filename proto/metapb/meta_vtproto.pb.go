@@ -1380,6 +1380,11 @@ func (m *QueueRow) CloneVT() *QueueRow {
 	r.Mark = m.Mark
 	r.Omitted = m.Omitted
 	r.OmittedKms = m.OmittedKms
+	if rhs := m.UnforwardedSites; rhs != nil {
+		tmpContainer := make([]uint32, len(rhs))
+		copy(tmpContainer, rhs)
+		r.UnforwardedSites = tmpContainer
+	}
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -8949,6 +8954,15 @@ func (this *QueueRow) EqualVT(that *QueueRow) bool {
 	}
 	if this.OmittedKms != that.OmittedKms {
 		return false
+	}
+	if len(this.UnforwardedSites) != len(that.UnforwardedSites) {
+		return false
+	}
+	for i, vx := range this.UnforwardedSites {
+		vy := that.UnforwardedSites[i]
+		if vx != vy {
+			return false
+		}
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
@@ -21832,6 +21846,28 @@ func (m *QueueRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if len(m.UnforwardedSites) > 0 {
+		var pksize2 int
+		for _, num := range m.UnforwardedSites {
+			pksize2 += protohelpers.SizeOfVarint(uint64(num))
+		}
+		i -= pksize2
+		j1 := i
+		for _, num := range m.UnforwardedSites {
+			for num >= 1<<7 {
+				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
+				num >>= 7
+				j1++
+			}
+			dAtA[j1] = uint8(num)
+			j1++
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa2
 	}
 	if m.OmittedKms != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.OmittedKms))
@@ -38316,6 +38352,13 @@ func (m *QueueRow) SizeVT() (n int) {
 	}
 	if m.OmittedKms != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.OmittedKms))
+	}
+	if len(m.UnforwardedSites) > 0 {
+		l = 0
+		for _, e := range m.UnforwardedSites {
+			l += protohelpers.SizeOfVarint(uint64(e))
+		}
+		n += 2 + protohelpers.SizeOfVarint(uint64(l)) + l
 	}
 	n += len(m.unknownFields)
 	return n
@@ -55400,6 +55443,82 @@ func (m *QueueRow) UnmarshalVT(dAtA []byte) error {
 				if b < 0x80 {
 					break
 				}
+			}
+		case 20:
+			if wireType == 0 {
+				var v uint32
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					v |= uint32(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				m.UnforwardedSites = append(m.UnforwardedSites, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				var count int
+				for _, integer := range dAtA[iNdEx:postIndex] {
+					if integer < 128 {
+						count++
+					}
+				}
+				elementCount = count
+				if elementCount != 0 && len(m.UnforwardedSites) == 0 {
+					m.UnforwardedSites = make([]uint32, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint32
+					for shift := uint(0); ; shift += 7 {
+						if shift >= 64 {
+							return protohelpers.ErrIntOverflow
+						}
+						if iNdEx >= l {
+							return io.ErrUnexpectedEOF
+						}
+						b := dAtA[iNdEx]
+						iNdEx++
+						v |= uint32(b&0x7F) << shift
+						if b < 0x80 {
+							break
+						}
+					}
+					m.UnforwardedSites = append(m.UnforwardedSites, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field UnforwardedSites", wireType)
 			}
 		default:
 			iNdEx = preIndex

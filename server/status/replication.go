@@ -26,6 +26,8 @@ type Replication struct {
 	Importing bool   `json:"importing,omitempty"`
 	Uncopied  uint64 `json:"uncopied,omitempty"`  // versions that it has listed
 	OmitsKMS  bool   `json:"omits_kms,omitempty"` // the bucket's default encryption is SSE-KMS, and a rule leaves such objects out
+	// OmitsReplicas means that replicas from a third site were left out since the last resync, because the bucket has no home.
+	OmitsReplicas bool `json:"omits_replicas,omitempty"`
 	// OmitsExisting means that a rule does not send the versions from before it was enabled. There may be none.
 	OmitsExisting bool `json:"omits_existing,omitempty"`
 	DisabledRules int  `json:"disabled_rules,omitempty"` // for this destination

@@ -58,6 +58,8 @@ func (r *Replication) state() string {
 		return fmt.Sprintf("importing (%d)", r.Uncopied)
 	case r.OmitsKMS || r.OmittedKMS > 0:
 		return "WITHOUT SSE-KMS"
+	case r.OmitsReplicas:
+		return "WITHOUT REPLICAS"
 	case r.OmitsExisting:
 		return upToDateNew
 	}
@@ -156,6 +158,13 @@ func (r *Replication) problems() (lines []string) {
 	}
 	if r.OmittedKMS > 0 {
 		add("! Versions with SSE-KMS that the rules have left out: up to %d. To send them, name a key of the destination with 'cairn replication add BUCKET SITE --kms-key KEY'. A resync counts them again.", r.OmittedKMS)
+	}
+	if r.OmitsReplicas {
+		add("! Replicas that arrived here from another site were not passed on, because the bucket had no home. "+
+			"Send them with 'cairn replication resync %s'.", r.Bucket)
+		if r.Homeless {
+			add("For future ones, give the bucket a home, or add a rule for site %s at the site that writes them.", r.Site)
+		}
 	}
 	if r.Differs() {
 		add("! The comparison of %s found %s. To list them, run 'cairn replication verify %s'.", moment(r.Comparison.At), count(int(r.Comparison.Differing), "difference"), r.Bucket)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"cairn/cluster"
+	"cairn/cluster/metaclient"
 	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
@@ -29,7 +31,7 @@ func (s *Service) testDestination(ctx context.Context, b *metapb.SysBucket, dest
 	}
 	// The time of ranges does not go back with a clock. That harms only if it is this store's, which dates the versions.
 	apart := time.Duration(cmp.Or(state.ClockMs, state.TimeMs)-s.cfg.Meta.ClockMS()) * time.Millisecond
-	ahead := time.Duration(s.cfg.Meta.NowMS()-state.TimeMs-rangestate.AheadMaxMS) * time.Millisecond
+	ahead := time.Duration(s.cfg.Meta.NowMS()-state.TimeMs-datedAheadMaxMS(s.cfg.Meta)) * time.Millisecond
 	switch {
 	case state.Store != "" && !state.Versioning:
 		return nil, errors.New("the destination bucket does not have versioning enabled: enable it there")
@@ -38,9 +40,16 @@ func (s *Service) testDestination(ctx context.Context, b *metapb.SysBucket, dest
 	case state.TimeMs != 0 && apart.Abs() > rangestate.AheadMaxMS*time.Millisecond:
 		return nil, fmt.Errorf("the clocks of the two sites differ by %s, and at most 10 minutes are allowed: correct the wrong one", apart.Abs().Round(time.Minute))
 	case state.TimeMs != 0 && ahead > 0:
-		return nil, fmt.Errorf("a clock of this store was ahead, and its versions are dated in the future: check the clocks of all nodes. Replication continues by itself in %s", ahead.Truncate(time.Minute)+time.Minute)
+		return nil, fmt.Errorf("a clock of this store was ahead, and its versions are dated in the future: check the clocks of all nodes. "+
+			"Replication continues automatically in %s", ahead.Truncate(time.Minute)+time.Minute)
 	}
 	return state, s.checkDestinationState(ctx, src, state)
+}
+
+// datedAheadMaxMS returns the limit of this store. A destination with an earlier format rejects each version that
+// exceeds its own.
+func datedAheadMaxMS(meta *metaclient.Client) int64 {
+	return rangestate.DatedAheadMaxMS(cluster.Format(meta.CommandVersion()))
 }
 
 // checkDestinationState returns an error if the state of a destination shows that its acknowledgements do not count.

@@ -57,12 +57,16 @@ func (s *Source) Holds(ctx context.Context, key []byte, row *metapb.ObjectRow) (
 	if h == (Hold{}) {
 		return false, nil
 	}
-	changedMS := cmp.Or(row.RemovedMs, storage.NumberMS(storage.Seq(max(row.Seq, sync.GetHoldAt(), sync.GetBypassAt(), sync.GetAclAt()))))
+	changed := storage.Seq(max(row.Seq, sync.GetHoldAt(), sync.GetBypassAt(), sync.GetAclAt()))
+	changedMS, aheadMS := cmp.Or(row.RemovedMs, storage.NumberMS(changed)), int64(rangestate.AheadMaxMS)
+	if row.RemovedMs == 0 && storage.NumberSite(changed) == storage.SiteOf(s.Store) { // another site may have dragged the numbers along
+		aheadMS = datedAheadMaxMS(s.meta)
+	}
 	restored := h.Restored || h.RestoredMS != 0 && changedMS <= h.RestoredMS
 	switch {
 	case restored && !slices.ContainsFunc(replication.RulesTo(s.row.Replication, s.Destination), isMirrorRule):
 		return true, nil
-	case h.ReturnedMS != 0 && s.Home != nil && changedMS <= h.ReturnedMS+rangestate.AheadMaxMS:
+	case h.ReturnedMS != 0 && s.Home != nil && changedMS <= h.ReturnedMS+aheadMS:
 		return true, nil
 	case row.RemovedMs == 0 && row.DeleteMarker: // it names no store, and deletes the object at a site of kind s3
 		return row.ModifiedMs <= h.ReplacedMS, nil

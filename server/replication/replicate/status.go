@@ -75,7 +75,7 @@ func (s *Service) status(ctx context.Context, query *metapb.QueuesQuery, uncopie
 				r.Importing, r.CompleteUntil = true, time.Time{}
 			}
 		}
-		r.Homeless = b.Home.GetStore() == ""
+		r.Homeless, r.OmitsReplicas = b.Home.GetStore() == "", s.omitsReplicas(ctx, r.Site, queues[id])
 		r.At, r.Comparison = now.UTC(), compared[comparisonKey(b, id.destination)]
 		all = append(all, r)
 	}
@@ -83,6 +83,19 @@ func (s *Service) status(ctx context.Context, query *metapb.QueuesQuery, uncopie
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Site, b.Site), cmp.Compare(a.RemoteBucket, b.RemoteBucket))
 	})
 	return all, importing, nil
+}
+
+// omitsReplicas reports whether the queues have left out replicas that another site than their destination has written.
+func (s *Service) omitsReplicas(ctx context.Context, destination string, queues []*metapb.QueueState) bool {
+	var sites []uint32
+	for _, q := range queues {
+		sites = append(sites, q.Row.UnforwardedSites...)
+	}
+	if len(sites) == 0 {
+		return false
+	}
+	to, _ := s.cfg.Sites.Get(ctx, destination) // an unknown site has written none of them
+	return slices.ContainsFunc(sites, func(site uint32) bool { return to.Store == "" || storage.Site(site) != storage.SiteOf(to.Store) })
 }
 
 // uncopiedVersions returns how many versions of each bucket an import has listed and not copied yet. They are in no

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"cairn/test/testkit"
@@ -60,6 +61,28 @@ func TestRuleForExistingObjectsIncludesReplicas(t *testing.T) {
 		w.west.root.do("PUT docs/later", "")
 		w.west.drain()
 		w.east.fails("replication verify docs", "missing", "later")
+	})
+}
+
+func TestStatusNamesReplicasThatAThirdSiteLacks(t *testing.T) {
+	twoSites(t, func(w *world) {
+		w.both("docs")
+		vault := w.third("vault")
+		vault.root.makeBucket("docs")
+		w.east.register(vault, vault.root)
+		w.east.do("replication add docs vault")
+		w.east.drain()
+		w.west.root.do("PUT docs/k", "a replica")
+		w.west.drain()
+		if out := w.east.do("replication status", "docs to vault/docs", "resync docs"); strings.Count(out, "WITHOUT REPLICAS") != 1 {
+			t.Errorf("want a warning for the third site only, got %s", out)
+		}
+		w.east.do("replication resync docs")
+		w.east.drain()
+		vault.root.gets("GET docs/k", "a replica")
+		if out := w.east.do("replication status"); strings.Contains(out, "REPLICAS") {
+			t.Errorf("want no warning after the resync, got %s", out)
+		}
 	})
 }
 

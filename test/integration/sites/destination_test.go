@@ -4,7 +4,6 @@ package sites
 
 import (
 	"net/http"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,7 +12,9 @@ import (
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
+	"cairn/s3api/objects"
 	"cairn/server/status"
+	"cairn/test/testkit/harness"
 	"cairn/test/testkit/wait"
 )
 
@@ -37,12 +38,21 @@ func TestReplicationResumesWithTheDestinationsClock(t *testing.T) {
 	})
 }
 
-func TestSourceThatWasAheadSaysWhenItResumes(t *testing.T) {
+func TestReplicationResumesWithTheSourcesClock(t *testing.T) {
 	small(t, func(t *testing.T, w *world) {
 		w.east.replicate(everything(w.west))
+		w.west.replicate(everything(w.east))
 		w.east.drain()
 		w.east.runAhead()
-		w.east.within(time.Minute, "waiting", func(s status.Replication) bool { return strings.Contains(s.Error, "continues by itself in 11h") })
+		w.east.put("k", []byte("dated in the future"))
+		w.east.within(10*time.Minute, "drained", func(s status.Replication) bool { return s.Drained() && s.Error == "" })
+		later := w.west.put("k", []byte("later"))
+		w.west.drain()
+		w.equal()
+		row, err := w.east.core().Objects.HeadObject(t.Context(), harness.Account, &objects.GetInput{Bucket: bucket, Key: "k"})
+		if err != nil || row.VersionID != later {
+			t.Errorf("got %+v and %v, want the later write %s to be current", row, err, later)
+		}
 	})
 }
 
