@@ -171,6 +171,19 @@ func (q *request) joinAccount() error {
 	return nil
 }
 
+// joinUnread counts a call of IAM, STS or KMS until its body, which the signature covers, has been read. Calls with a
+// signature have a share of their own, so that anonymous load does not keep them out. It is as small as the anonymous
+// one, because the signature may be invented.
+func (q *request) joinUnread() error {
+	if q.hdr("Authorization") == "" && !strings.Contains(q.query, "X-Amz-Signature=") {
+		return q.joinAccount()
+	}
+	if !q.join(q.h.admission.party('!', ""), anonymousShare) {
+		return s3err.New(s3err.SlowDown, "")
+	}
+	return nil
+}
+
 func (q *request) accountParty() (party partyID, share int64) {
 	if q.acct.ID == "" {
 		return q.h.admission.party('?', ""), anonymousShare

@@ -16,7 +16,7 @@ func (q *request) asksJSON(s scope) bool {
 
 // serveJSON handles such a request, as serveQuery does for the query protocol.
 func (q *request) serveJSON() (*response, error) {
-	if err := q.joinAccount(); err != nil {
+	if err := q.joinUnread(); err != nil {
 		return nil, err
 	}
 	q.payload = sigv4.PayloadUnsigned

@@ -105,9 +105,7 @@ func (q *request) readCall(call *minioapi.Call) (err error) {
 			return badValue(name, values[1], "The query parameter "+errs.Clip(name)+" is given twice.")
 		}
 	}
-	if call.Caller, call.Secret, call.Keys = q.acct.Identity, q.secret, q; call.Caller == nil {
-		call.Caller = q.h.cfg.Credentials.Itself(q.acct.ID)
-	}
+	call.Caller, call.Secret, call.Keys = q.h.cfg.Credentials.IdentityOf(q.acct), q.secret, q
 	if empty := sha256.Sum256(nil); q.r.ContentLength < 0 && q.sha256 == hex.EncodeToString(empty[:]) {
 		return nil // mc sends an empty body without its length
 	}

@@ -19,9 +19,9 @@ func (q *request) asksQuery(s scope) bool {
 }
 
 // serveQuery handles such a request. Its signature covers the body, so the body is read first. It is small, must arrive
-// within IdleTimeout, and counts as anonymous until the signature is verified.
+// within IdleTimeout, and counts for no account until the signature is verified.
 func (q *request) serveQuery() (*response, error) {
-	if err := q.joinAccount(); err != nil {
+	if err := q.joinUnread(); err != nil {
 		return nil, err
 	}
 	q.payload = sigv4.PayloadUnsigned
@@ -112,8 +112,5 @@ func (q *request) authenticateService(service string, sent []byte, token string)
 	if err := q.checkHold(); err != nil {
 		return "", nil, err
 	}
-	if who = q.acct.Identity; who == nil {
-		who = q.h.cfg.Credentials.Itself(q.acct.ID)
-	}
-	return strings.Clone(a.AccessKey), who, nil
+	return strings.Clone(a.AccessKey), q.h.cfg.Credentials.IdentityOf(q.acct), nil
 }

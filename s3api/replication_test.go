@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
@@ -27,6 +28,7 @@ type fakeSites struct {
 
 func (s *fakeSites) Names(context.Context) ([]string, error) { return s.names, nil }
 func (s *fakeSites) Owner() string                           { return alice().ID }
+func (s *fakeSites) Format() cluster.Format                  { return cluster.FormatNewest }
 func (s *fakeSites) CheckRules(context.Context, string, *metapb.ReplicationConfig) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

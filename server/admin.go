@@ -27,7 +27,7 @@ func AdminOperations() []admin.Handler { return (&Server{core: &core.Core{}}).ad
 // adminHandlers connects each operation of the admin API with the part that does its work.
 func (s *Server) adminHandlers() []admin.Handler {
 	return slices.Concat(s.monitoringHandlers(), s.clusterHandlers(), s.recoveryHandlers(), s.lifecycleHandlers(), s.eventHandlers(),
-		s.replicationHandlers(), admin.ImportHandlers(callersImports{s.core.Imports}), s.ldapHandlers(),
+		s.replicationHandlers(), admin.ImportHandlers(callersImports{s.core.Imports, s}), s.ldapHandlers(),
 		groupMappings{s: s}.handlers(), s.historyKeeperHandlers(), s.restoreHandlers(),
 		s.userHandlers(), s.applyHandlers(), s.limitHandlers(), s.auditHandlers(), s.keyHandlers())
 }

@@ -67,7 +67,7 @@ func (s *Server) putUserKey(ctx context.Context, in *admin.UserKeySpec) (out adm
 	if err != nil {
 		return out, err
 	}
-	d = d.As(adminCaller(ctx).Identity)
+	d = d.As(s.creator(ctx))
 	user, err := d.Get(ctx, iam.KindUser, in.User)
 	if in.Plan && errs.Is(err, errs.NotFound) {
 		user = &iam.Entity{Kind: iam.KindUser, Name: in.User}

@@ -19,8 +19,10 @@ func (s *Server) acceptsBasic(ctx context.Context) bool {
 }
 
 // Root implements admin.Guard.
-func (g guard) Root(ctx context.Context) {
-	setAdminCaller(ctx, objects.Account{ID: config.AccountID(config.RootName), DisplayName: config.RootName})
+func (g guard) Root(ctx context.Context, accessKey, secretKey string) {
+	id := config.AccountID(config.RootName)
+	key := &policy.ConfiguredKey{Number: policy.AccountNumber(id), AccessKey: accessKey, Secret: secretKey}
+	setAdminCaller(ctx, objects.Account{ID: id, DisplayName: config.RootName, ConfiguredKey: key})
 }
 
 // Delay implements admin.Guard.
@@ -54,4 +56,9 @@ func (g guard) known(ctx context.Context, c *admin.Caller) (*policy.Identity, er
 		}
 	}
 	return h.Account.Identity, nil
+}
+
+// creator returns the caller of the admin API as the origin of new keys and passwords.
+func (s *Server) creator(ctx context.Context) *policy.Identity {
+	return s.finder.IdentityOf(adminCaller(ctx))
 }

@@ -175,8 +175,9 @@ func (k userKeys) Condition(name string) []string {
 // PutBucketReplication, or the admin API would bypass a Deny. Root manages the buckets of all accounts, and acts as
 // their owner.
 func ruleChanger(ctx context.Context) objects.Account {
-	if who := adminCaller(ctx); who.Identity != nil {
-		return who
+	who := adminCaller(ctx)
+	if who.Identity == nil {
+		return objects.Account{ConfiguredKey: who.ConfiguredKey}
 	}
-	return objects.Account{}
+	return who
 }

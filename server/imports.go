@@ -7,11 +7,17 @@ import (
 )
 
 // callersImports makes the caller who starts an import the origin of the keys that it creates.
-type callersImports struct{ importer.Operations }
+type callersImports struct {
+	importer.Operations
+	s *Server
+}
 
-func (c callersImports) Start(ctx context.Context, o importer.Options) error {
-	if who := adminCaller(ctx).Identity; who != nil {
-		o.Creator = who.Origin
+func (c callersImports) Start(ctx context.Context, o importer.Options) (err error) {
+	who := c.s.creator(ctx)
+	if o.Creator = who.Origin; who.ConfiguredKey != nil {
+		if o.Creator, err = c.s.finder.ConfiguredOrigin(ctx, who.ConfiguredKey); err != nil {
+			return err
+		}
 	}
 	return c.Operations.Start(ctx, o)
 }

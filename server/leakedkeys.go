@@ -2,16 +2,21 @@ package server
 
 import (
 	"context"
+	"maps"
+	"slices"
 
+	"cairn/proto/metapb"
 	"cairn/s3api/iam"
+	"cairn/s3api/ruleauth"
 	"cairn/server/admin"
+	"cairn/server/console/links"
 )
 
 // revokeKey serves admin.RevokeKey. Even a plan needs the permissions of IAM for each change, because it names the
 // keys.
 func (s *Server) revokeKey(ctx context.Context, in admin.RevokeRequest) (out admin.RevokedCredentials, err error) {
 	allow := func(leak *iam.Leak) error {
-		for _, c := range leak.Credentials {
+		for _, c := range slices.Concat(leak.Credentials, leak.Kept, leak.Untraced) {
 			arn, user := ownerOfCredential(c)
 			if err := mayChangeARN(ctx, arn, user, c.Action); err != nil {
 				return err
@@ -22,24 +27,65 @@ func (s *Server) revokeKey(ctx context.Context, in admin.RevokeRequest) (out adm
 		}
 		return nil
 	}
+	configured, err := s.finder.ConfiguredOrigins(ctx)
+	if err != nil {
+		return out, err
+	}
+	uses, err := s.usesOfOrigins(ctx)
+	if err != nil {
+		return out, err
+	}
+	q := iam.LeakQuery{AccessKey: in.AccessKey, Keep: in.Keep, Present: configured[in.AccessKey], Used: slices.Sorted(maps.Keys(uses))}
 	var leak *iam.Leak
 	if !in.Plan {
-		leak, err = s.core.Identities.RevokeKey(ctx, in.AccessKey, allow)
-	} else if leak, err = s.core.Identities.FindLeak(ctx, in.AccessKey); err == nil {
+		leak, err = s.core.Identities.RevokeKey(ctx, q, allow)
+	} else if leak, err = s.core.Identities.FindLeak(ctx, q); err == nil {
 		err = allow(leak)
 	}
 	if err != nil {
 		return out, err
 	}
-	out = admin.RevokedCredentials{Credentials: []admin.RevokedCredential{}, Incomplete: leak.Incomplete}
-	for _, c := range leak.Credentials {
-		arn, _ := ownerOfCredential(c)
-		out.Credentials = append(out.Credentials, admin.RevokedCredential{Owner: arn, AccessKey: c.AccessKey})
+	out = admin.RevokedCredentials{
+		Credentials: describeCredentials(leak.Credentials), Kept: describeCredentials(leak.Kept), Untraced: describeCredentials(leak.Untraced),
+		Incomplete: leak.Incomplete, Configured: leak.Configured, InUse: leak.InUse, OnlyFormer: q.Present != "" && !leak.InUse,
+	}
+	for _, origin := range leak.Origins() {
+		out.Links, out.Rules = out.Links+uses[origin].links, out.Rules+uses[origin].rules
 	}
 	if !in.Plan {
 		out.Unsent, err = s.core.Failover.SendSettings(ctx)
 	}
 	return out, err
+}
+
+// originUses counts what an origin has created, besides keys and passwords.
+type originUses struct{ links, rules int }
+
+func (s *Server) usesOfOrigins(ctx context.Context) (map[string]originUses, error) {
+	uses := map[string]originUses{}
+	all, err := links.Unexpired(ctx, s.core.Meta, s.core.Meta.Time())
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range all {
+		u := uses[l.Origin()]
+		u.links++
+		uses[l.Origin()] = u
+	}
+	return uses, s.core.Failover.EachRule(ctx, func(rule *metapb.ReplicationRule) {
+		u := uses[ruleauth.Origin(rule)]
+		u.rules++
+		uses[ruleauth.Origin(rule)] = u
+	})
+}
+
+func describeCredentials(all []iam.LeakedCredential) []admin.RevokedCredential {
+	out := []admin.RevokedCredential{}
+	for _, c := range all {
+		arn, _ := ownerOfCredential(c)
+		out = append(out, admin.RevokedCredential{Owner: arn, AccessKey: c.AccessKey})
+	}
+	return out
 }
 
 func ownerOfCredential(c iam.LeakedCredential) (arn string, user *iam.Entity) {

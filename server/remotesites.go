@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/config"
 	"cairn/server/core"
@@ -22,6 +23,9 @@ func (r remoteSites) Names(ctx context.Context) (names []string, err error) {
 
 // Owner implements s3api.RemoteSites. Sites belong to root, like everything else in the admin API.
 func (remoteSites) Owner() string { return config.AccountID(config.RootName) }
+
+// Format implements s3api.RemoteSites.
+func (r remoteSites) Format() cluster.Format { return r.core.Format() }
 
 // CheckRules implements s3api.RemoteSites.
 func (r remoteSites) CheckRules(ctx context.Context, bucket string, cfg *metapb.ReplicationConfig) error {

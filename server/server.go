@@ -251,7 +251,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	}
 	adminAPI := s.audited(admin.New(s.adminHandlers(), admin.Config{
 		Ready: s.probeReady, Admit: s.core.AwaitTopology, Metrics: s.metrics.Handler(), Guard: s.guard(), Logger: s.env.Logger,
-		Root: s.rootKeys, AcceptsBasic: s.acceptsBasic, Now: s.env.Now,
+		Root: s.rootKeys, SendSettings: s.core.Failover.SendSettings, AcceptsBasic: s.acceptsBasic, Now: s.env.Now,
 	}))
 	startup.Open(adminAPI)
 	go func() { failed <- s.serveClients(s3Server, s3Conns) }()

@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 
 	"cairn/cluster/sysstate"
@@ -23,6 +25,7 @@ func (s *Server) userHandlers() []admin.Handler {
 		admin.EnableUser.Handle(func(ctx context.Context, in admin.UserSelector) error { return s.setUserKeys(ctx, in, true) }),
 		admin.DisableUser.Handle(func(ctx context.Context, in admin.UserSelector) error { return s.setUserKeys(ctx, in, false) }),
 		admin.RevokeKey.Handle(s.revokeKey),
+		admin.AwaitSecondary.Handle(func(context.Context, admin.None) error { return nil }),
 		admin.ExplainAccess.Handle(s.explainAccess),
 	}
 }
@@ -62,7 +65,7 @@ func (s *Server) addUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKe
 	if err != nil {
 		return k, err
 	}
-	d = d.As(adminCaller(ctx).Identity)
+	d = d.As(s.creator(ctx))
 	e := iam.Entity{Kind: iam.KindUser, Name: u.Name}
 	if err := mayChange(ctx, d, &e, "iam:CreateUser", "iam:PutUserPolicy", "iam:CreateAccessKey"); err != nil {
 		return k, err
@@ -70,7 +73,7 @@ func (s *Server) addUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKe
 	if _, err := d.Create(ctx, e); err != nil {
 		return k, err
 	}
-	policy := iam.BucketAccess(u.Bucket, u.Prefix, u.Write, also...)
+	policy := iam.NewUserAccess(u.Bucket, u.Prefix, u.Write, also...)
 	err = d.PutInline(ctx, iam.KindUser, u.Name, "bucket-"+u.Bucket, policy)
 	switch {
 	case err != nil:
@@ -78,13 +81,25 @@ func (s *Server) addUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKe
 		k, err = s.newUserKey(ctx, d, u.Name)
 	default:
 		k = admin.UserKey{User: u.Name, AccessKey: u.AccessKey, SecretKey: u.SecretKey, Endpoint: s.url(), Region: s.cfg.Region}
-		err = d.PutKey(ctx, u.Name, iam.ChosenKey{ID: u.AccessKey, Secret: u.SecretKey})
+		k.Warning, err = putChosenKey(ctx, d, u)
 	}
 	if err != nil {
 		return admin.UserKey{}, errors.Join(err, d.Erase(context.WithoutCancel(ctx), u.Name))
 	}
 	k.Policy = policy
 	return k, nil
+}
+
+// putChosenKey warns of a secret whose key was deleted or disabled. That may have been a mistake, or the answer to a leak.
+func putChosenKey(ctx context.Context, d *iam.Directory, u *admin.UserSpec) (warning string, err error) {
+	found, err := d.Revocation(ctx, iam.RevocableSecret(u.AccessKey, u.SecretKey), "")
+	if err != nil {
+		return "", err
+	}
+	if found != nil {
+		warning = fmt.Sprintf("%s, and now works again. If it has leaked, run 'cairn user revoke %s'", found.Text, u.AccessKey)
+	}
+	return warning, d.PutKey(ctx, u.Name, iam.ChosenKey{ID: u.AccessKey, Secret: u.SecretKey})
 }
 
 func (s *Server) newUserKey(ctx context.Context, d *iam.Directory, user string) (admin.UserKey, error) {
@@ -144,7 +159,7 @@ func (s *Server) findUser(ctx context.Context, name string, actions ...string) (
 	if d == nil {
 		return nil, nil, errs.New(errs.NotFound, "", name, "there is no such user: 'cairn user list' shows all")
 	}
-	return d.As(adminCaller(ctx).Identity), u, nil
+	return d.As(s.creator(ctx)), u, nil
 }
 
 // parentName returns the name of a service account's parent, or its ID if it was deleted.
@@ -220,6 +235,9 @@ func (s *Server) listUsers(ctx context.Context, _ admin.None, fn func(*admin.Use
 		return err
 	}
 	for i, d := range all {
+		if err := s.listAccountKeys(ctx, d, names[i], fn); err != nil {
+			return err
+		}
 		for p := (iam.Page{Max: usersPage}); ; {
 			users, next, err := d.List(ctx, iam.KindUser, p)
 			if err != nil {
@@ -243,6 +261,9 @@ func (s *Server) listUsers(ctx context.Context, _ admin.None, fn func(*admin.Use
 				} else if err := addCredentials(ctx, d, u); err != nil && !errs.Is(err, errs.NotFound) {
 					return err
 				}
+				if err := s.addCreators(ctx, e.ID, u); err != nil {
+					return err
+				}
 				if err := fn(u); err != nil {
 					return err
 				}
@@ -253,6 +274,46 @@ func (s *Server) listUsers(ctx context.Context, _ admin.None, fn func(*admin.Use
 		}
 	}
 	return nil
+}
+
+// listAccountKeys calls fn if an account has keys in addition to the configured one, and the caller may see them.
+func (s *Server) listAccountKeys(ctx context.Context, d *iam.Directory, account string, fn func(*admin.User) error) (err error) {
+	u := &admin.User{Name: admin.AccountName, ARN: "arn:aws:iam::" + d.Number() + ":root", Account: account, AccountItself: true}
+	if who := adminCaller(ctx); checkNotDenied(who, u.ARN, userKeys{who.Request.Keys, &iam.Entity{}}, "iam:ListAccessKeys") != nil {
+		return nil
+	}
+	if u.Keys, err = keysOf(ctx, d, ""); err != nil || len(u.Keys) == 0 {
+		return err
+	}
+	u.Created = u.Keys[0].Created
+	if err := s.addCreators(ctx, "", u); err != nil {
+		return err
+	}
+	return fn(u)
+}
+
+// addCreators adds the creators of a user's keys and password.
+func (s *Server) addCreators(ctx context.Context, userID string, u *admin.User) (err error) {
+	for i := 0; i < len(u.Keys) && err == nil; i++ {
+		u.Keys[i].Creator, err = s.creatorOf(ctx, userID, u.Keys[i].AccessKey)
+	}
+	if u.Password && err == nil {
+		u.PasswordCreator, err = s.creatorOf(ctx, userID, "")
+	}
+	if errs.Is(err, errs.Corrupt) { // the list must work when operators clean up
+		return nil
+	}
+	return err
+}
+
+func (s *Server) creatorOf(ctx context.Context, userID, accessKey string) (out admin.Creator, err error) {
+	c, err := s.core.Identities.CreatorOf(ctx, userID, accessKey)
+	if err != nil || c.Origin == "" {
+		return out, err
+	}
+	configured, err := s.finder.ConfiguredOrigins(ctx)
+	replaced := c.Replaced(slices.Collect(maps.Values(configured)))
+	return admin.Creator{AccessKey: c.AccessKey, Password: c.AccessKey == "", Replaced: replaced}, err
 }
 
 func (s *Server) createUserKey(ctx context.Context, name string) (k admin.UserKey, err error) {

@@ -157,3 +157,17 @@ func TestUsers(t *testing.T) {
 	}
 	want("after the end", get(ctx, viewer, "notes", "a"), "InvalidAccessKeyId")
 }
+
+func TestCreatedUserHasThePermissionsOfAwsS3Cp(t *testing.T) {
+	l := newLab(t)
+	k, err := admin.AddUser.Call(t.Context(), l.admin, &admin.UserSpec{Name: "copier", Bucket: "team", Write: true})
+	l.must(nil, err)
+	l.keys["copier"] = [2]string{k.AccessKey, k.SecretKey}
+	l.wants(200, "copier", "PUT", "/team/a", map[string]string{"x-amz-server-side-encryption": "aws:kms"})
+	for _, query := range []string{"", "?annotation", "?annotation&versionId=null"} {
+		l.wants(200, "copier", "GET", "/team/a"+query, nil)
+	}
+	l.must(admin.CreateKey.Call(t.Context(), l.admin, &admin.KeySpec{Alias: "payroll"}))
+	l.wants(403, "copier", "PUT", "/team/b",
+		map[string]string{"x-amz-server-side-encryption": "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id": "alias/payroll"})
+}

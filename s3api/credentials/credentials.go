@@ -55,6 +55,18 @@ type Account struct {
 	AccessKey, SecretKey string
 }
 
+// accountKey is the key of an account of the configuration.
+type accountKey struct {
+	policy.ConfiguredKey
+	account string // canonical user ID
+	name    string // of the account
+}
+
+func (f *Finder) newAccountKey(account, accessKey, secretKey string) *accountKey {
+	key := policy.ConfiguredKey{Number: policy.AccountNumber(account), AccessKey: accessKey, Secret: secretKey}
+	return &accountKey{key, account, f.names[account]}
+}
+
 // Config of a Finder.
 type Config struct {
 	Accounts   []Account
@@ -69,7 +81,7 @@ type Config struct {
 // Finder finds the owners of access keys. It is safe for concurrent use.
 type Finder struct {
 	cfg      Config
-	keys     atomic.Pointer[map[string]*Account]
+	keys     atomic.Pointer[map[string]*accountKey]
 	names    map[string]string // of accounts, by ID
 	sessions sessions
 	wrong    iam.Failures  // wrong keys at SignIn
@@ -89,22 +101,22 @@ func New(cfg Config) *Finder {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	f := &Finder{cfg: cfg, turn: make(chan struct{}, 1), names: make(map[string]string, len(cfg.Accounts))}
-	keys := make(map[string]*Account, len(cfg.Accounts))
-	for i := range cfg.Accounts {
-		a := &cfg.Accounts[i]
-		keys[a.AccessKey], f.names[a.ID] = a, a.DisplayName
+	keys := make(map[string]*accountKey, len(cfg.Accounts))
+	for _, a := range cfg.Accounts {
+		f.names[a.ID] = a.DisplayName
+		keys[a.AccessKey] = f.newAccountKey(a.ID, a.AccessKey, a.SecretKey)
 	}
 	f.keys.Store(&keys)
 	return f
 }
 
-func (f *Finder) configured(accessKey string) *Account { return (*f.keys.Load())[accessKey] }
+func (f *Finder) configured(accessKey string) *accountKey { return (*f.keys.Load())[accessKey] }
 
 // SetKeys replaces the keys of an account of the configuration. Only one goroutine may call it.
 func (f *Finder) SetKeys(account, accessKey, secretKey string) {
-	keys := map[string]*Account{accessKey: {account, f.names[account], accessKey, secretKey}}
+	keys := map[string]*accountKey{accessKey: f.newAccountKey(account, accessKey, secretKey)}
 	for key, a := range *f.keys.Load() {
-		if a.ID != account {
+		if a.account != account {
 			keys[key] = a
 		}
 	}
@@ -114,7 +126,7 @@ func (f *Finder) SetKeys(account, accessKey, secretKey string) {
 // AccessKeyOf returns the access key of an account of the configuration, or "".
 func (f *Finder) AccessKeyOf(account string) string {
 	for key, a := range *f.keys.Load() {
-		if a.ID == account {
+		if a.account == account {
 			return key
 		}
 	}
@@ -136,7 +148,7 @@ func (f *Finder) Account(accessKey string) (secret string, acct objects.Account,
 	if a == nil {
 		return "", acct, false
 	}
-	return a.SecretKey, objects.Account{ID: a.ID, DisplayName: a.DisplayName}, true
+	return a.Secret, objects.Account{ID: a.account, DisplayName: a.name, ConfiguredKey: &a.ConfiguredKey}, true
 }
 
 // AccountExists reports whether the configuration has an account with this canonical user ID.
@@ -186,19 +198,48 @@ func (f *Finder) Find(ctx context.Context, accessKey, token string, at time.Time
 	return Holder{Secret: c.Secret, Account: f.holding(c.Identity), Used: c.Used}, nil
 }
 
-// Itself returns the identity of an account itself, for requests with its root credentials.
-func (f *Finder) Itself(account string) *policy.Identity {
-	if f.cfg.Identities == nil {
+// IdentityOf returns the identity of an authenticated caller, even if it has used a key of the configuration.
+func (f *Finder) IdentityOf(caller objects.Account) *policy.Identity {
+	if caller.Identity != nil || f.cfg.Identities == nil {
+		return caller.Identity
+	}
+	id := f.cfg.Identities.AccountIdentity(caller.ID)
+	if id == nil {
 		return nil
 	}
-	return f.cfg.Identities.AccountIdentity(account)
+	own := *id
+	own.ConfiguredKey = caller.ConfiguredKey
+	return &own
+}
+
+// ConfiguredOrigin returns the origin of everything that a key of the configuration creates, or "" for nil.
+func (f *Finder) ConfiguredOrigin(ctx context.Context, k *policy.ConfiguredKey) (string, error) {
+	if k == nil || f.cfg.Identities == nil {
+		return "", nil
+	}
+	key, err := f.cfg.Identities.IdentityKey(ctx)
+	if err != nil {
+		return "", err
+	}
+	return iam.ConfiguredOrigin(&key, k), nil
+}
+
+// ConfiguredOrigins returns the origins of the keys that are in the configuration now, by their access keys.
+func (f *Finder) ConfiguredOrigins(ctx context.Context) (all map[string]string, err error) {
+	all = map[string]string{}
+	for accessKey, a := range *f.keys.Load() {
+		if all[accessKey], err = f.ConfiguredOrigin(ctx, &a.ConfiguredKey); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
 }
 
 // Number returns the number of the account that owns an access key. NotFound: there is no such key, or it belongs to a
 // session, of which only the token contains the account.
 func (f *Finder) Number(ctx context.Context, accessKey string) (string, error) {
 	if a := f.configured(accessKey); a != nil {
-		return policy.AccountNumber(a.ID), nil
+		return policy.AccountNumber(a.account), nil
 	}
 	if f.cfg.Identities == nil {
 		return "", errs.New(errs.NotFound, "credentials", accessKey, "there is no such access key")

@@ -19,7 +19,7 @@ import (
 
 func (f *family) revoke(key string) *iam.Leak {
 	f.Helper()
-	leak, err := f.service.RevokeKey(f.Context(), key, func(*iam.Leak) error { return nil })
+	leak, err := f.service.RevokeKey(f.Context(), iam.LeakQuery{AccessKey: key}, func(*iam.Leak) error { return nil })
 	f.must(err)
 	return leak
 }
@@ -108,7 +108,7 @@ func TestRevocationFollowsDeletedUsersAndConcurrentRequests(t *testing.T) {
 	f.must(f.Erase(ctx, "gone"))
 	left, searches := f.user("left"), 0
 	_, session := f.issue(left, credentials.Session{})
-	leak, err := f.service.RevokeKey(ctx, "ann", func(*iam.Leak) error {
+	leak, err := f.service.RevokeKey(ctx, iam.LeakQuery{AccessKey: "ann"}, func(*iam.Leak) error {
 		if searches++; searches == 1 {
 			return create(left, "racing")
 		}
@@ -129,7 +129,7 @@ func TestRevocationFollowsDeletedUsersAndConcurrentRequests(t *testing.T) {
 
 func TestInterruptedRevocationHoldsAndCanBeRepeated(t *testing.T) {
 	f, searches := newFamily(t), 0
-	_, err := f.service.RevokeKey(t.Context(), "ann", func(*iam.Leak) error {
+	_, err := f.service.RevokeKey(t.Context(), iam.LeakQuery{AccessKey: "ann"}, func(*iam.Leak) error {
 		if searches++; searches == 2 {
 			return errors.New("interrupted")
 		}
@@ -148,7 +148,7 @@ func TestRevokingAnOldKeyEndsSessionsOfUnknownOrigin(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
 	f.meta.Format = cluster.Format4
 	f.must(f.PutKey(ctx, "ann", iam.ChosenKey{ID: "old", Secret: "old-secret"}))
-	if _, err := f.service.FindLeak(ctx, "old"); !errs.Is(err, errs.NotImplemented) {
+	if _, err := f.service.FindLeak(ctx, iam.LeakQuery{AccessKey: "old"}); !errs.Is(err, errs.NotImplemented) {
 		t.Errorf("got %v in format 4, want NotImplemented", err)
 	}
 	_, ofOld := f.issue(f.user("old"), credentials.Session{})

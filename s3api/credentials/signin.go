@@ -49,10 +49,7 @@ func (f *Finder) SignInWithProof(ctx context.Context, accessKey, remote string, 
 	if h.Used != nil {
 		h.Used("sts")
 	}
-	if h.Account.Identity == nil {
-		return f.Itself(h.Account.ID), nil
-	}
-	return h.Account.Identity, nil
+	return f.IdentityOf(h.Account), nil
 }
 
 func tooManyWrongKeys() error {
@@ -115,21 +112,23 @@ func (f *Finder) Begin(ctx context.Context, who *policy.Identity, lasts time.Dur
 	until = now.Add(min(max(lasts, SessionMin), longest)).Truncate(time.Second)
 	s.Issued, s.Until = now.Unix(), until.Unix()
 	s.DeriveFrom(who)
+	if err := f.BindToConfiguration(ctx, s, who); err != nil {
+		return t, until, err
+	}
 	t, err = f.Issue(ctx, s)
 	return t, time.Unix(s.Until, 0).In(now.Location()), err
 }
 
-// BindToConfiguration makes a session that comes from the configured key of an account end when that key is replaced,
-// because no command can revoke it. It leaves other sessions unchanged. Call it after DeriveFrom.
-func (f *Finder) BindToConfiguration(s *Session) {
-	if s.From != "" || s.origin() != "" {
-		return
+// BindToConfiguration makes a session that comes from a key of the configuration end when that key is replaced, and
+// makes the key its origin. It leaves other sessions unchanged. Call it after DeriveFrom.
+func (f *Finder) BindToConfiguration(ctx context.Context, s *Session, who *policy.Identity) error {
+	if who == nil || who.ConfiguredKey == nil {
+		return nil
 	}
-	for _, a := range *f.keys.Load() {
-		if a.ID == s.Account {
-			s.setContextKey(signedInBy, ByKey(a.AccessKey, a.SecretKey))
-		}
-	}
+	origin, err := f.ConfiguredOrigin(ctx, who.ConfiguredKey)
+	s.setContextKey(originKey, origin)
+	s.setContextKey(signedInBy, ByKey(who.ConfiguredKey.AccessKey, who.ConfiguredKey.Secret))
+	return err
 }
 
 // holdsStill returns NotFound if the access key or password of a session's sign-in has changed.

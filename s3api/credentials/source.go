@@ -110,10 +110,23 @@ func (s *Session) origin() string {
 	return ""
 }
 
+// RevocableOrigin returns the origin whose revocation ends the session, or "".
+func (s *Session) RevocableOrigin() string {
+	switch origin := s.origin(); {
+	// It ends with the configured key instead, and so needs no lookup, which would fail in an outage.
+	case iam.IsConfiguredOrigin(origin) && len(s.Context[signedInBy]) > 0:
+		return ""
+	case origin == "" && s.From == "" && !s.linkTime().IsZero(): // a configured key has created the link before 0.6.0
+		return iam.UnknownOrigin(policy.AccountNumber(s.Account))
+	default:
+		return origin
+	}
+}
+
 // checkSource returns the active user behind a session or, if there is no user, of, which is the result of owner.
 // NotFound: the session has ended permanently. AccessDenied: it may become valid again.
 func (f *Finder) checkSource(ctx context.Context, o *opened, of *policy.Identity) (_ *policy.Identity, err error) {
-	if origin := o.origin(); origin != "" {
+	if origin := o.RevocableOrigin(); origin != "" {
 		if revoked, err := f.cfg.Identities.OriginRevoked(ctx, origin); err != nil {
 			return nil, err
 		} else if revoked {
@@ -177,6 +190,11 @@ func (f *Finder) ResolveIdentity(ctx context.Context, record json.RawMessage) (*
 		err = f.checkGroups(ctx, &o.Session, id.Groups)
 	}
 	return id, err
+}
+
+// OriginRevoked reports whether 'cairn user revoke' has ended an origin.
+func (f *Finder) OriginRevoked(ctx context.Context, origin string) (bool, error) {
+	return f.cfg.Identities.OriginRevoked(ctx, origin)
 }
 
 // withContext returns a copy of an identity and its parents that has the condition keys of a session.

@@ -87,7 +87,11 @@ func (d *Directory) sealsFor(ctx context.Context, k ChosenKey) (seal.Key, error)
 	if err := d.CheckKey(k); err != nil {
 		return seal.Key{}, err
 	}
-	return d.s.IdentityKey(ctx)
+	seals, err := d.s.IdentityKey(ctx)
+	if err != nil {
+		return seals, err
+	}
+	return seals, d.checkNotLeaked(ctx, k, &seals)
 }
 
 func (d *Directory) putKey(t *rows.Tx, u *Entity, k ChosenKey, seals *seal.Key) error {

@@ -1,25 +1,49 @@
 package iam
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
+	"cairn/s3api/policy"
 	"cairn/s3api/rows"
 	"cairn/storage/errs"
 )
 
+// LeakQuery names an access key that has leaked.
+type LeakQuery struct {
+	AccessKey string
+	// Keep names access keys, and users whose passwords are meant, that stay valid with all that came from them.
+	Keep []string
+	// Present is the key's origin if it is in the configuration. Only its other secrets can then be revoked.
+	Present string
+	// Used contains the origins of share links and replication rules. Those of configured keys may have no row.
+	Used []string
+}
+
 // Leak is everything that came from an access key.
 type Leak struct {
 	Credentials []LeakedCredential // that still exist, each after its creator
+	Kept        []LeakedCredential // see LeakQuery.Keep
 	// Incomplete means that the key may have created others of which there is no record: it is from before format 5,
 	// or a row is damaged.
 	Incomplete bool
+	// Configured means that the key is or was in the configuration of a store.
+	Configured bool
+	// Untraced are the credentials without a recorded creator, if the key is a configured one. They do not end.
+	Untraced []LeakedCredential
+	// InUse means that the only known secret is LeakQuery.Present. The Leak describes it, but it cannot be revoked.
+	InUse bool
 
 	origins []string // all, each after its creator
 }
+
+// Origins returns the origins that end.
+func (l *Leak) Origins() []string { return l.origins }
 
 // LeakedCredential is the leaked key, or a key or password that came from it.
 type LeakedCredential struct {
@@ -38,19 +62,24 @@ const (
 
 // RevokeKey deletes an access key of any account, and ends everything that came from it, directly or not. Keys are only
 // deactivated, because the operator may recognize some. allow must accept what is found before it is changed. After an
-// error, another call completes the work. For errors, see FindLeak.
-func (s *Service) RevokeKey(ctx context.Context, accessKey string, allow func(*Leak) error) (leak *Leak, err error) {
+// error, another call completes the work. InvalidArgument: the key is in the configuration. For other errors,
+// see FindLeak.
+func (s *Service) RevokeKey(ctx context.Context, q LeakQuery, allow func(*Leak) error) (leak *Leak, err error) {
 	// A key can create others until it is marked, so search until nothing is new. Marking again what an earlier call has
 	// marked makes this one, too, wait for all nodes.
 	marked := map[string]bool{}
 	for more := true; more; {
-		if leak, err = s.FindLeak(ctx, accessKey); err == nil {
+		if leak, err = s.FindLeak(ctx, q); err == nil {
 			err = allow(leak)
+		}
+		if err == nil && leak.InUse {
+			err = errs.New(errs.InvalidArgument, "", q.AccessKey,
+				"this key is in the configuration of the servers: replace it on every node, and then run this command again")
 		}
 		if err != nil {
 			return nil, err
 		}
-		fresh := slices.DeleteFunc(leak.origins, func(origin string) bool { return marked[origin] })
+		fresh := slices.DeleteFunc(slices.Clone(leak.origins), func(origin string) bool { return marked[origin] })
 		for batch := range slices.Chunk(fresh, originsPerChange) {
 			if err := s.change(ctx, func(t *rows.Tx) error { return markRevoked(t, batch) }); err != nil {
 				return nil, err
@@ -61,15 +90,12 @@ func (s *Service) RevokeKey(ctx context.Context, accessKey string, allow func(*L
 		}
 		more = len(fresh) > 0
 	}
-	if err := s.takeOverRevocations(ctx, marked); err != nil {
-		return nil, err
-	}
 	for _, c := range leak.Credentials {
 		if err := s.endCredential(ctx, c); err != nil && !errs.Is(err, errs.NotFound) {
 			return nil, err
 		}
 	}
-	return leak, nil
+	return leak, s.takeOverRevocations(ctx, marked)
 }
 
 func markRevoked(t *rows.Tx, origins []string) error {
@@ -98,16 +124,8 @@ func (s *Service) endCredential(ctx context.Context, c LeakedCredential) error {
 }
 
 // FindLeak returns what RevokeKey would end, for all secrets that the key has had. NotFound: there is no record of the
-// key. InvalidArgument: it belongs to the configuration. NotImplemented: the store lacks format 5.
-func (s *Service) FindLeak(ctx context.Context, accessKey string) (leak *Leak, err error) {
-	if s.cfg.Reserved != nil && s.cfg.Reserved(accessKey) {
-		return nil, errs.New(errs.InvalidArgument, "", accessKey, "this key is in the configuration of the servers: replace it there")
-	}
-	unknown := errs.New(errs.NotFound, "", errs.Clip(accessKey), "there is no record of this access key: 'cairn user list' shows the present ones. "+
-		"If it is temporary, or was deleted before the upgrade to 0.5.0 was finalized, disable its user to end its sessions")
-	if !isAccessKey(accessKey) {
-		return nil, unknown
-	}
+// key. InvalidArgument: something to keep did not come from it. NotImplemented: the store lacks format 5.
+func (s *Service) FindLeak(ctx context.Context, q LeakQuery) (leak *Leak, err error) {
 	err = s.cfg.Meta.System(ctx, func(r sysstate.Reader) error {
 		t := rows.New(r, operation)
 		if recorded, err := storeHasFormat(t, cluster.Format5); err != nil {
@@ -117,61 +135,130 @@ func (s *Service) FindLeak(ctx context.Context, accessKey string) (leak *Leak, e
 				"the store is not ready for this: finish its upgrade with 'cairn cluster finalize', or disable the key's user")
 		}
 		leak = &Leak{}
-		if err := leak.findOrigins(t, accessKey); err != nil {
+		created, err := leak.findSecrets(t, q)
+		if err != nil {
 			return err
 		} else if len(leak.origins) == 0 {
-			return unknown
+			return errs.New(errs.NotFound, "", errs.Clip(q.AccessKey), "there is no record of this access key: 'cairn user list' shows "+
+				"the present ones. If it is temporary, or was deleted before the upgrade to 0.5.0 was finalized, disable its user to end "+
+				"its sessions. If it was in the configuration, nothing is left that it has created since the upgrade to 0.6.0")
 		}
-		for _, origin := range leak.origins {
-			if err := leak.addCredential(t, origin, accessKey); err != nil && !errs.Is(err, errs.Corrupt) { // the mark ends it anyway
-				return err
-			}
+		if err := leak.follow(t, q, created); err != nil || !leak.Configured {
+			return err
 		}
-		return nil
+		leak.Untraced, err = findUntraced(t, created[""])
+		return err
 	})
 	return leak, err
 }
 
+// splitOrigin returns the parts of an origin. Only a configured access key can contain a colon.
 func splitOrigin(origin string) (owner, accessKey, serial string) {
-	owner, rest, _ := strings.Cut(origin, "/")
-	accessKey, serial, _ = strings.Cut(rest, ":")
+	owner, accessKey, _ = strings.Cut(origin, "/")
+	if i := strings.LastIndexByte(accessKey, ':'); i >= 0 {
+		accessKey, serial = accessKey[:i], accessKey[i+1:]
+	}
 	return owner, accessKey, serial
 }
 
-func (l *Leak) findOrigins(t *rows.Tx, accessKey string) error {
-	created, seen := map[string][]string{}, map[string]bool{}
+// findSecrets adds the origins of the key itself. It returns all origins with a row, by their creators.
+func (l *Leak) findSecrets(t *rows.Tx, q LeakQuery) (created map[string][]string, err error) {
+	created = map[string][]string{}
 	add := func(origin string) {
-		if !seen[origin] {
-			seen[origin], l.origins = true, append(l.origins, origin)
+		if _, key, _ := splitOrigin(origin); key == q.AccessKey && origin != q.Present && !slices.Contains(l.origins, origin) {
+			l.origins = append(l.origins, origin)
 		}
 	}
-	if k, err := rows.Get[keyRow](t, secretKey(accessKey)); err != nil && !errs.Is(err, errs.Corrupt) {
-		return err
-	} else if err == nil && k != nil {
-		add(k.origin(accessKey))
+	if isAccessKey(q.AccessKey) {
+		origin, err := presentOrigin(t, "", q.AccessKey)
+		if err != nil && !errs.Is(err, errs.Corrupt) {
+			return nil, err
+		}
+		add(origin)
 	}
-	err := eachOfAll(t, originsPrefix, func(origin string, value []byte) error {
+	err = eachOfAll(t, originsPrefix, func(origin string, value []byte) error {
 		var row originRow
 		if decode(origin, value, &row) != nil {
 			l.Incomplete = true
-		} else if row.By != "" {
+		} else {
 			created[row.By] = append(created[row.By], origin)
 		}
-		if _, key, _ := splitOrigin(origin); key == accessKey {
-			add(origin)
-		}
+		add(origin)
 		return nil
 	})
-	for i := 0; i < len(l.origins); i++ {
-		if owner, _, serial := splitOrigin(l.origins[i]); serial == "" {
-			l.Incomplete = true
-			add(UnknownOrigin(owner))
-		}
-		for _, origin := range created[l.origins[i]] {
+	for _, origin := range q.Used {
+		if IsConfiguredOrigin(origin) {
 			add(origin)
 		}
 	}
-	return err
+	if l.InUse = len(l.origins) == 0 && q.Present != ""; l.InUse {
+		l.origins = []string{q.Present}
+	}
+	l.Configured = slices.ContainsFunc(l.origins, IsConfiguredOrigin)
+	return created, err
+}
+
+// follow adds everything that came from the origins, directly or not.
+func (l *Leak) follow(t *rows.Tx, q LeakQuery, created map[string][]string) error {
+	queue, seen, kept := l.origins, map[string]bool{}, map[string]bool{}
+	for l.origins = nil; len(queue) > 0; queue = queue[1:] {
+		origin := queue[0]
+		if seen[origin] {
+			continue
+		}
+		seen[origin] = true
+		c, err := credentialOf(t, origin, q.AccessKey)
+		switch {
+		case err != nil:
+			return err
+		case c != nil && c.Action != deleteKeyAction && slices.Contains(q.Keep, c.name()):
+			l.Kept, kept[c.name()] = append(l.Kept, *c), true
+			continue
+		case c != nil:
+			l.Credentials = append(l.Credentials, *c)
+		}
+		l.origins = append(l.origins, origin)
+		owner, _, serial := splitOrigin(origin)
+		if number, configured := strings.CutPrefix(owner, policy.ConfiguredOriginPrefix); configured || serial == "" {
+			l.Incomplete = l.Incomplete || !configured
+			queue = append(queue, UnknownOrigin(number))
+		}
+		queue = append(queue, created[origin]...)
+	}
+	for _, name := range q.Keep {
+		if !kept[name] {
+			return errs.Newf(errs.InvalidArgument, "", "",
+				"%q cannot be kept, because it is no access key that would be disabled, and no user whose password would be deleted", errs.Clip(name))
+		}
+	}
+	return nil
+}
+
+// findUntraced returns the credentials of origins without a creator, and the keys and passwords from before format 5.
+func findUntraced(t *rows.Tx, origins []string) (all []LeakedCredential, err error) {
+	origins = slices.Clone(origins)
+	err = errors.Join(
+		eachOfAll(t, secretKey(""), func(accessKey string, value []byte) error {
+			if row := new(keyRow); decode(accessKey, value, row) == nil && row.Serial == "" {
+				origins = append(origins, row.origin(accessKey))
+			}
+			return nil
+		}),
+		eachOfAll(t, loginKey(""), func(user string, value []byte) error {
+			if row := new(loginRow); decode(user, value, row) == nil && row.Serial == "" {
+				origins = append(origins, originOf(user, "", ""))
+			}
+			return nil
+		}))
+	slices.Sort(origins)
+	for _, origin := range slices.Compact(origins) {
+		c, failed := credentialOf(t, origin, "")
+		if revoked, _ := isRevokedOrigin(t, origin); c != nil && !revoked { // a damaged row grants nothing either
+			all = append(all, *c)
+		}
+		err = cmp.Or(err, failed)
+	}
+	return all, err
 }
 
 // eachOfAll is each without its limit. fn gets the keys without the prefix.
@@ -182,29 +269,36 @@ func eachOfAll(t *rows.Tx, prefix string, fn func(name string, value []byte) err
 	return err
 }
 
-// addCredential adds the key or password of an origin, unless it was deleted or replaced.
-func (l *Leak) addCredential(t *rows.Tx, origin, leakedKey string) error {
-	owner, accessKey, serial := splitOrigin(origin)
-	c := LeakedCredential{Account: owner, AccessKey: accessKey, Action: deleteLoginAction}
-	if accessKey == "" {
-		if row, err := rows.Get[loginRow](t, loginKey(owner)); err != nil || row == nil || row.Serial != serial {
-			return err
-		}
-	} else {
-		if row, err := rows.Get[keyRow](t, secretKey(accessKey)); err != nil || row == nil || row.origin(accessKey) != origin {
-			return err
-		}
-		if c.Action = deactivateKeyAction; accessKey == leakedKey {
-			c.Action = deleteKeyAction
-		}
+// credentialOf returns the key or password of an origin. It is nil if that was deleted or replaced, or is damaged, in
+// which case the mark ends it anyway.
+func credentialOf(t *rows.Tx, origin, leakedKey string) (*LeakedCredential, error) {
+	if IsConfiguredOrigin(origin) {
+		return nil, nil
 	}
-	user, err := rows.Get[Entity](t, entityKey(owner))
-	if err != nil {
-		return err
+	owner, accessKey, _ := splitOrigin(origin)
+	c := &LeakedCredential{Account: owner, AccessKey: accessKey, Action: deactivateKeyAction}
+	switch accessKey {
+	case "":
+		c.Action = deleteLoginAction
+	case leakedKey:
+		c.Action = deleteKeyAction
 	}
-	if user != nil {
-		c.Account, c.User = user.Account, user
+	present, err := presentOrigin(t, owner, accessKey)
+	if present == origin {
+		c.User, err = rows.Get[Entity](t, entityKey(owner))
 	}
-	l.Credentials = append(l.Credentials, c)
-	return nil
+	switch {
+	case errs.Is(err, errs.Corrupt):
+		return nil, nil
+	case err != nil || present != origin:
+		return nil, err
+	case c.User != nil:
+		c.Account = c.User.Account
+	}
+	return c, nil
+}
+
+// name is how LeakQuery.Keep refers to the credential.
+func (c *LeakedCredential) name() string {
+	return cmp.Or(c.AccessKey, (&owner{user: c.User}).name())
 }

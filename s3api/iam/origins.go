@@ -16,13 +16,14 @@ import (
 // password. OWNER is the ID of the user, or the number of the account. The serial tells the secrets of a key apart, and
 // is empty before format 5. Sessions, share links and replication rules contain their origin. Keys and passwords have a
 // row that names the origin which created them, so that a revocation can follow the whole chain.
+// For the keys of the configuration, see configuredkeys.go.
 
 const originsPrefix = "origins/"
 
 // originRow outlives its key or password, because everything that these have created does.
 // So each replaced secret leaves about 150 bytes, usually until its user is deleted.
 type originRow struct {
-	By      string `json:"by,omitempty" since:"5"`      // "": a configured account, an external login, or unknown
+	By      string `json:"by,omitempty" since:"5"`      // "": an external login, or unknown
 	Creator bool   `json:"creator,omitempty" since:"5"` // another row names this one, so it even outlives its user
 	Revoked bool   `json:"revoked,omitempty" since:"5"`
 }
@@ -36,7 +37,8 @@ func (k *keyRow) origin(accessKey string) string {
 // UnknownOrigin stands for the origin of a user's sessions, links and rules from releases that did not record it.
 func UnknownOrigin(userID string) string { return originOf(userID, "", "unknown") }
 
-// As returns the directory for the requests of a caller, who becomes the origin of new keys and passwords. nil is root.
+// As returns the directory for the requests of a caller, who becomes the origin of new keys and passwords.
+// nil: they have none.
 func (d *Directory) As(caller *policy.Identity) *Directory {
 	c := *d
 	c.caller = caller
@@ -54,12 +56,17 @@ func (d *Directory) newSerial(t *rows.Tx, owner, accessKey string) (string, erro
 	if recorded, err := storeHasFormat(t, cluster.Format5); !recorded {
 		return "", err
 	}
-	serial, row := rand.Text()[:10], &originRow{}
-	if d.caller != nil && d.caller.Origin != "" {
-		row.By = d.caller.Origin
+	creator, err := d.callerOrigin(t)
+	if err != nil {
+		return "", err
+	}
+	serial, row := rand.Text()[:10], &originRow{By: creator}
+	if creator != "" {
 		by, err := rows.GetOrNew[originRow](t, originsPrefix+row.By)
 		switch {
 		case err != nil:
+		case by.Revoked && IsConfiguredOrigin(creator):
+			err = refuse(InvalidInput, "The credentials of this request were revoked: replace them in the configuration of every node")
 		case by.Revoked:
 			err = refuse(InvalidInput, "The credentials of this request were revoked")
 		case !by.Creator:

@@ -33,6 +33,7 @@ type revocationEntry struct {
 	Owner   string `json:"owner,omitempty"` // ID of the user, or of a service account's parent
 	Source  string `json:"source,omitempty"`
 	Pruned  bool   `json:"pruned,omitempty"`
+	Leaked  bool   `json:"leaked,omitempty"` // by RevokeKey; earlier releases ignore and drop it
 }
 
 func (e revocationEntry) isSame(other revocationEntry) bool {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"crypto/subtle"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/seal"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/rows"
@@ -85,11 +87,11 @@ func findRevocation(list []revocationEntry, own revocationEntry, what Revocable,
 }
 
 // takeOverRevocations makes the revocations of leaked keys the operator's. Otherwise, the rollback of a file that has
-// already removed such a key would bring it back.
+// already removed such a key would bring it back. It also marks them for checkNotLeaked.
 func (s *Service) takeOverRevocations(ctx context.Context, origins map[string]bool) error {
 	leaked := map[string]bool{}
 	for origin := range origins {
-		if _, accessKey, _ := splitOrigin(origin); accessKey != "" {
+		if _, accessKey, _ := splitOrigin(origin); accessKey != "" && !IsConfiguredOrigin(origin) {
 			_, e := locateRevocation("", Revocable{accessKey: accessKey})
 			leaked[e.Key] = true
 		}
@@ -114,13 +116,39 @@ func (s *Service) takeOverRevocations(ctx context.Context, origins map[string]bo
 			}
 			for i := range list {
 				if leaked[list[i].Key] {
-					list[i].ID, list[i].Source = draw("", revocationIDBytes), ""
+					list[i].ID, list[i].Source, list[i].Leaked = draw("", revocationIDBytes), "", true
 				}
 			}
 			return records.write(keys[0], list)
 		})
 	}
 	return err
+}
+
+// checkNotLeaked rejects a chosen secret that RevokeKey has ended in any account, unless the key has it already. A
+// replay has its own rules for the records of its account, which let the operator confirm the secret.
+func (d *Directory) checkNotLeaked(ctx context.Context, k ChosenKey, seals *seal.Key) error {
+	return d.s.view(ctx, func(t *rows.Tx) error {
+		if row, err := rows.Get[keyRow](t, secretKey(k.ID)); err == nil && row != nil {
+			if secret, _ := seals.Open(row.Secret, secretPurpose(k.ID)); subtle.ConstantTimeCompare(secret, []byte(k.Secret)) == 1 {
+				return nil
+			}
+		}
+		leaked, err := wasConfigured(t, seals, k.Secret)
+		for number := range d.s.accounts {
+			if err != nil || number == d.number && replayOf(ctx).Source != "" {
+				continue
+			}
+			var list []revocationEntry
+			key, own := locateRevocation(number, RevocableSecret(k.ID, k.Secret))
+			list, err = (&revocationRows{s: d.s, t: t, seals: seals}).read(key)
+			leaked = leaked || slices.ContainsFunc(list, func(e revocationEntry) bool { return e.Leaked && e.Subject == own.Subject })
+		}
+		if leaked {
+			return refuse(InvalidInput, "This secret key has leaked, and 'cairn user revoke' has ended it: choose a new one")
+		}
+		return err
+	})
 }
 
 // RecordsRevocations reports whether the store's format has records of revocations.
@@ -256,8 +284,10 @@ func (r *revocationTracker) revoke(account, user string, what Revocable) error {
 		user = u.Service.Parent
 	}
 	e.ID, e.At, e.Owner, e.Source, e.Pruned = draw("", revocationIDBytes), r.s.Now().Unix(), user, r.replay.Source, r.replay.Prune
-	if i := slices.IndexFunc(list, e.isSame); i >= 0 && list[i].Source != e.Source {
-		e.Source, e.Pruned = "", false // two have revoked it, so neither may undo that alone
+	if i := slices.IndexFunc(list, e.isSame); i >= 0 {
+		if e.Leaked = list[i].Leaked; list[i].Source != e.Source {
+			e.Source, e.Pruned = "", false // two have revoked it, so neither may undo that alone
+		}
 	}
 	return r.write(key, addRevocation(list, e))
 }

@@ -74,7 +74,7 @@ func TestRevocationsHaveNoRowsBeforeFormat5(t *testing.T) {
 func TestRollbackCannotBringBackAKeyThatWasRevokedAfterItsRemoval(t *testing.T) {
 	b, ctx := newBench(t), t.Context()
 	b.revokeLeakedKey(iam.WithReplay(ctx, iam.Replay{Source: iam.FileSource("a")}))
-	_, err := b.s.RevokeKey(ctx, "leaked", func(*iam.Leak) error { return nil })
+	_, err := b.s.RevokeKey(ctx, iam.LeakQuery{AccessKey: "leaked"}, func(*iam.Leak) error { return nil })
 	b.want("revoke", err, "")
 	b.want("rollback", b.replayLeakedKey(ctx, ""), iam.InvalidInput)
 }

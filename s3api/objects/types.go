@@ -37,6 +37,8 @@ type Account struct {
 	DisplayName string
 	Identity    *policy.Identity // caller within the account; nil: the account itself, or an anonymous client if ID is ""
 	Request     Request          // its request; the zero value if there is none
+	// ConfiguredKey is the key of the server's configuration that a caller without an Identity has proved.
+	ConfiguredKey *policy.ConfiguredKey
 
 	internal  bool             // see Internal
 	mirrored  storage.BucketID // see Mirroring

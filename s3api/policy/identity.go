@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"strings"
 	"time"
 
 	"cairn/s3api/limit"
@@ -50,8 +51,26 @@ type Identity struct {
 	Expires  time.Time // of a service account, also in the roles that it assumes; zero: never
 	Encoded  []byte    // the content of the session's token; nil: the caller has no session
 
+	// ConfiguredKey is the key of the server's configuration that the caller has proved; nil: it has other credentials.
+	ConfiguredKey *ConfiguredKey
+
 	Groups     []MappedGroup // whose policies are among Policies
 	RoleGroups []MappedGroup // of a role: the groups that its sessions can get
+}
+
+// ConfiguredKey is the key of an account in the server's configuration. It must not be stored or changed.
+type ConfiguredKey struct {
+	Number    string // of the account
+	AccessKey string
+	Secret    string `json:"-"`
+}
+
+// ConfiguredOriginPrefix begins the Origin that stands for a ConfiguredKey.
+const ConfiguredOriginPrefix = "configured-"
+
+// HasStoredOrigin reports whether the caller's credentials come from a key or password in the store's metadata.
+func (id *Identity) HasStoredOrigin() bool {
+	return id.Origin != "" && !strings.HasPrefix(id.Origin, ConfiguredOriginPrefix)
 }
 
 // Source is the user whose key or password began a chain of sessions. It is zero for an account itself and for users of

@@ -1,15 +1,19 @@
 package ruleauth
 
 import (
+	"context"
 	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/credentials"
+	"cairn/s3api/iam"
 	"cairn/s3api/objects"
+	"cairn/s3api/policy"
 )
 
 // author is the content of metapb.ReplicationRule.Author.
@@ -17,6 +21,8 @@ type author struct {
 	ARN  string            `json:"arn"`
 	Who  json.RawMessage   `json:"who"`            // see credentials.EncodeIdentity
 	Keys map[string]string `json:"keys,omitempty"` // the requestKeys of the request that stored the rule
+	// Configured is the origin of an account itself with a key of the configuration. Its rules need no permissions.
+	Configured string `json:"configured,omitempty"`
 
 	now time.Time
 }
@@ -42,10 +48,43 @@ func (a *author) Condition(name string) []string {
 	return nil
 }
 
-// encodeAuthor returns nil for an account itself, unless it uses a key that can be revoked.
-func encodeAuthor(by objects.Account) ([]byte, error) {
-	if by.Identity == nil || by.Is(by.ID) && by.Identity.Origin == "" {
+// Origin returns the key or password with whose revocation a rule ends, or "".
+func Origin(rule *metapb.ReplicationRule) string {
+	var a author
+	var session credentials.Session
+	if json.Unmarshal(rule.Author, &a) != nil || a.Configured != "" || json.Unmarshal(a.Who, &session) != nil {
+		return a.Configured
+	}
+	return session.RevocableOrigin()
+}
+
+// isAccount reports whether the caller is an account itself, with a key of the configuration or a session of that.
+func isAccount(by objects.Account) bool {
+	return by.Identity == nil || by.Is(by.ID) && !by.Identity.HasStoredOrigin()
+}
+
+// encodeAccount is encodeAuthor for isAccount. Earlier releases would check the permissions of such an author, so it
+// returns nil before format 6.
+func (c Checker) encodeAccount(ctx context.Context, by objects.Account) (_ []byte, err error) {
+	if c.Authors == nil || c.Format == nil || c.Format() < cluster.Format6 {
 		return nil, nil
+	}
+	a := author{ARN: "arn:aws:iam::" + policy.AccountNumber(by.ID) + ":root"}
+	if by.Identity == nil {
+		a.Configured, err = c.Authors.ConfiguredOrigin(ctx, by.ConfiguredKey)
+	} else if a.Configured, err = c.Authors.ConfiguredOrigin(ctx, by.Identity.ConfiguredKey); a.Configured == "" {
+		a.Configured = by.Identity.Origin // of a session
+	}
+	if a.Configured == "" {
+		return nil, err
+	}
+	return json.Marshal(a)
+}
+
+// encodeAuthor returns nil if nothing can end the caller's rules.
+func (c Checker) encodeAuthor(ctx context.Context, by objects.Account) ([]byte, error) {
+	if isAccount(by) {
+		return c.encodeAccount(ctx, by)
 	}
 	who, err := credentials.EncodeIdentity(by.Identity)
 	if err != nil {
@@ -63,8 +102,8 @@ func encodeAuthor(by objects.Account) ([]byte, error) {
 // SetAuthors makes the caller the author of new and changed rules. Clients must send all rules to change one, so the
 // others keep their authors. A caller that changes nothing takes over the rules of other users. A retry does not,
 // because its first attempt may have been a change.
-func SetAuthors(by objects.Account, present, cfg *metapb.ReplicationConfig) error {
-	caller, err := encodeAuthor(by)
+func (c Checker) SetAuthors(ctx context.Context, by objects.Account, present, cfg *metapb.ReplicationConfig) error {
+	caller, err := c.encodeAuthor(ctx, by)
 	if err != nil {
 		return err
 	}
@@ -81,7 +120,7 @@ func SetAuthors(by objects.Account, present, cfg *metapb.ReplicationConfig) erro
 		case old != nil && len(rule.Author) > 0, ofWholeStore(present, rule): // the admin API changes copies of the present rules
 		case old == nil && narrowed >= 0: // a restriction must not restart the rule of a disabled user
 			rule.Author = present.Rules[narrowed].Author
-		case old == nil, takesOver && len(old.Author) > 0:
+		case old == nil, takesOver && len(old.Author) > 0 && (isAccount(by) || !iam.IsConfiguredOrigin(Origin(old))):
 			rule.Author = caller
 		default:
 			rule.Author = old.Author

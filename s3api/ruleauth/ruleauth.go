@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/credentials"
 	"cairn/s3api/objects"
@@ -26,12 +27,13 @@ type Objects interface {
 	AuthorizeRule(ctx context.Context, acct objects.Account, bucket string, rule *metapb.ReplicationRule, version *metapb.KeyedRow) error
 }
 
-// Checker checks rules. Only MaySend needs Authors and Now.
+// Checker checks rules. Only MaySend needs Now.
 type Checker struct {
 	Objects Objects
 	Owner   string // ID of the account whose policies decide who may use a site
 	Authors *credentials.Finder
 	Now     func() time.Time
+	Format  func() cluster.Format // of the store
 }
 
 // Admit checks the rules that replace the present ones of a bucket, and sets their authors. AccessDenied, with a
@@ -48,7 +50,7 @@ func (c Checker) Admit(ctx context.Context, by objects.Account, bucket string, p
 			return err
 		}
 	}
-	return SetAuthors(by, present, cfg)
+	return c.SetAuthors(ctx, by, present, cfg)
 }
 
 // ofWholeStore reports whether a rule is the one that the store has added, perhaps with other options.
@@ -67,6 +69,13 @@ func (c Checker) MaySend(ctx context.Context, bucket string, rule *metapb.Replic
 	a := &author{now: c.Now()}
 	if err := json.Unmarshal(rule.Author, a); err != nil {
 		return errs.Wrap(errs.Corrupt, "replication", rule.Id, err)
+	}
+	if a.Configured != "" {
+		revoked, err := c.Authors.OriginRevoked(ctx, a.Configured)
+		if revoked {
+			return denied("its rule was written with a revoked key of %s: if you trust it, put the bucket's rules again unchanged as root", a.ARN)
+		}
+		return err
 	}
 	const advice = "restore the author's access, or put the bucket's rules again unchanged to become their author"
 	id, err := c.Authors.ResolveIdentity(ctx, a.Who)

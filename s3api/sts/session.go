@@ -34,7 +34,9 @@ type issued struct {
 // issue creates the credentials of a session and returns its identity.
 func (s *service) issue(c *query.Call, session *credentials.Session) (*issued, *policy.Identity, error) {
 	session.DeriveFrom(c.Who)
-	s.cfg.Credentials.BindToConfiguration(session)
+	if err := s.cfg.Credentials.BindToConfiguration(c.Context, session, c.Who); err != nil {
+		return nil, nil, err
+	}
 	who, err := s.cfg.Credentials.Identity(c.Context, session)
 	if errs.Is(err, errs.AccessDenied) || errs.Is(err, errs.NotFound) {
 		return nil, nil, refuse(http.StatusForbidden, "AccessDenied", "Cannot create a session: "+detail(err)+".")
@@ -90,7 +92,11 @@ func (s *service) limit(c *query.Call, session *credentials.Session) error {
 	}
 	malformed := func(message string) error { return refuse(http.StatusBadRequest, "MalformedPolicyDocument", message) }
 	if session.Policy != "" {
-		if _, err := policy.ParseIdentity([]byte(session.Policy)); err != nil {
+		p, err := policy.ParseIdentity([]byte(session.Policy))
+		if err == nil {
+			err = p.CheckNumbers()
+		}
+		if err != nil {
 			return malformed(err.Error())
 		}
 	}

@@ -38,6 +38,8 @@ type Config struct {
 	// Admit is called before each operation that needs the cluster, and may wait briefly. An error rejects the request
 	// with 503. It may be nil.
 	Admit func(context.Context) error
+	// SendSettings sends the users and settings to the secondary, and returns why they may not have arrived. It may be nil.
+	SendSettings func(context.Context) (why string, err error)
 	// AcceptsBasic reports whether a request may use HTTP Basic authentication. With nil, all may.
 	AcceptsBasic func(context.Context) bool
 	Now          func() time.Time // nil is time.Now
@@ -76,7 +78,7 @@ func New(handlers []Handler, cfg Config) http.Handler {
 						return
 					}
 				}
-				if err := h.serve(w, r); err != nil && cfg.Logger != nil {
+				if err := h.serve(w, withAwait(r, cfg.SendSettings)); err != nil && cfg.Logger != nil {
 					cfg.Logger.Debug("response not sent", "route", route.Pattern, "error", err)
 				}
 			})

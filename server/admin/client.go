@@ -28,6 +28,9 @@ type Client struct {
 	// MaySendSecret allows HTTP Basic authentication to a server that knows no signatures. Any server can claim that, so
 	// only the operator may decide it.
 	MaySendSecret bool
+	// Unsent, if not nil, makes changes wait for the secondary. It receives the reason if one may not have arrived there.
+	// Such a Client must not be used concurrently.
+	Unsent *string
 }
 
 // responseBytesMax limits a response, or one line of a stream, such as a report with its list of problems.
@@ -112,7 +115,9 @@ func (c *Client) do(ctx context.Context, r request, header http.Header) (respons
 	if err != nil {
 		return response{}, err
 	}
-	req.Header = header
+	if req.Header = header; c.Unsent != nil {
+		header.Set(awaitHeader, "true")
+	}
 	resp, err := cmp.Or(c.HTTP, http.DefaultClient).Do(req)
 	if err != nil {
 		return response{}, explainTransportError(c.Base, r.method, err)
@@ -126,6 +131,7 @@ func (c *Client) do(ctx context.Context, r request, header http.Header) (respons
 		}
 		return response{}, &RefusedError{Status: resp.StatusCode, Text: strings.TrimSpace(string(text)), NewNode: parseNewNode(resp.Header), unknown: unknown, header: resp.Header}
 	}
+	c.noteUnsent(resp.Header)
 	return response{Response: resp}, nil
 }
 

@@ -69,6 +69,8 @@ func (e Endpoint[Req, Resp]) Handle(fn func(context.Context, Req) (Resp, error))
 		out, err := fn(ctx, in)
 		if err != nil {
 			o.refuse(w, err)
+		} else {
+			awaitSecondary(ctx, w)
 		}
 		if err != nil || o.has(emptyResponse) {
 			return nil

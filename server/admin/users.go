@@ -47,10 +47,14 @@ var (
 	}
 	RevokeKey = Endpoint[RevokeRequest, RevokedCredentials]{
 		pattern: "POST /v1/userkeys/revoke", action: "cairn:ChangeUsers", planAction: "cairn:ChangeUsers", errors: userErrors,
-		doc: "`cairn user revoke --json`.",
+		doc: "`cairn user revoke --json`. `keep` can be repeated.",
 		request: func(c *codec, in *RevokeRequest) {
 			c.text("key", &in.AccessKey)
 			c.plan(&in.Plan)
+			if c.param("keep", ""); c.decoding() {
+				in.Keep = c.query["keep"]
+			}
+			c.query["keep"] = in.Keep
 			c.require(in.AccessKey != "" && c.unambiguous("key"), "specify one access key with the parameter key")
 		},
 	}
@@ -96,6 +100,7 @@ func userParams(c *codec, in *UserSelector) {
 type RevokeRequest struct {
 	AccessKey string
 	Plan      bool
+	Keep      []string // access keys, and users whose passwords are meant
 }
 
 // RevokedCredentials lists the keys and passwords that a revocation ends.
@@ -103,6 +108,16 @@ type RevokedCredentials struct {
 	Credentials []RevokedCredential `json:"credentials"`
 	Incomplete  bool                `json:"incomplete,omitempty"` // the key may have created others, of which there is no record
 	Unsent      string              `json:"unsent,omitempty"`     // why the secondary may still accept them
+
+	Kept  []RevokedCredential `json:"kept,omitempty"`
+	Links int                 `json:"links,omitempty"` // share links that end
+	Rules int                 `json:"rules,omitempty"` // replication rules that stop
+
+	// The other fields concern a key that is or was in the configuration of the servers.
+	Configured bool                `json:"configured,omitempty"`
+	Untraced   []RevokedCredential `json:"untraced,omitempty"`    // they have no recorded creator, and stay valid
+	InUse      bool                `json:"in_use,omitempty"`      // of a plan: it applies only after the key was replaced
+	OnlyFormer bool                `json:"only_former,omitempty"` // the key is still configured, with a secret that stays valid
 }
 
 // RevokedCredential is an access key or, without one, a password.
@@ -133,6 +148,7 @@ type UserKey struct {
 	Endpoint  string `json:"endpoint"` // of S3, as the server knows it
 	Region    string `json:"region"`
 	Policy    string `json:"policy,omitempty"` // the policy that a new user received
+	Warning   string `json:"warning,omitempty"`
 }
 
 // UserPassword is a new password of a user. It is shown only once.
@@ -165,6 +181,20 @@ type User struct {
 	DirectoryName string `json:"directory_name,omitempty"`
 	// MappedGroups are the IAM groups that a directory user has through group mappings.
 	MappedGroups []string `json:"mapped_groups,omitempty"`
+	// AccountItself marks the item of a list that has the further keys of an account. Its Name is AccountName.
+	AccountItself bool `json:"account_itself,omitempty"`
+	// PasswordCreator is known only in a list.
+	PasswordCreator Creator `json:"password_created_by,omitzero"`
+}
+
+// AccountName is the name of an account itself in the list of users. No user can have it.
+const AccountName = "(account)"
+
+// Creator describes the credentials that have created a key or password. It is zero if there is no record.
+type Creator struct {
+	AccessKey string `json:"access_key,omitempty"`
+	Password  bool   `json:"password,omitempty"` // a session that began with a password
+	Replaced  bool   `json:"replaced,omitempty"` // the key or its secret is no longer in the server's configuration
 }
 
 // UserKeyState describes a key of a user.
@@ -175,6 +205,7 @@ type UserKeyState struct {
 	Created   time.Time  `json:"created"`
 	Used      *time.Time `json:"used,omitempty"` // last use, to an hour
 	Expires   time.Time  `json:"expires,omitzero"`
+	Creator   Creator    `json:"created_by,omitzero"` // known only in a list
 }
 
 // ExplainQuery asks about a request that this node denied, or about the permissions of a principal.

@@ -27,7 +27,7 @@ func (c *Core) recordToken(ctx context.Context, token pki.Token, valid time.Dura
 	if c.Controller.Topology().Format < cluster.Format5 { // a node of an earlier release may admit the new one
 		return c.Controller.NewToken(ctx, []byte(token.ID()), valid)
 	}
-	if by == nil || by.Root && by.Origin == "" {
+	if by == nil || by.Root && !by.HasStoredOrigin() {
 		return c.Controller.NewToken(ctx, c.boundTokenID(token.Secret[:], ""), valid)
 	}
 	creator, err := credentials.EncodeIdentity(by)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"cairn/cluster"
 	"cairn/proto/sitepb"
 	"cairn/s3api/credentials"
 	"cairn/s3api/ruleauth"
@@ -54,7 +55,7 @@ func (c *Core) openDestination(link *site.Link, bucket string) replicate.Destina
 // ruleAccess returns the check of replication rules against the permissions of their authors.
 func (c *Core) ruleAccess() ruleauth.Checker {
 	root := Accounts(&c.cfg)[0].ID // only its users and roles can use sites
-	return ruleauth.Checker{Objects: c.Objects, Owner: root, Authors: c.authors(), Now: c.env.Now}
+	return ruleauth.Checker{Objects: c.Objects, Owner: root, Authors: c.authors(), Now: c.env.Now, Format: c.Format}
 }
 
 // authors finds the users and roles of the root account that have created rules and join tokens.
@@ -62,3 +63,6 @@ func (c *Core) authors() *credentials.Finder {
 	root := config.AccountID(config.RootName)
 	return credentials.New(credentials.Config{Accounts: []credentials.Account{{ID: root}}, Identities: c.Identities, Now: c.env.Now, Time: c.Groups.Time})
 }
+
+// Format returns the format in which this node writes.
+func (c *Core) Format() cluster.Format { return cluster.Format(c.Meta.CommandVersion()) }

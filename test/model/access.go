@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"cairn/s3api/sigv4"
@@ -125,8 +126,34 @@ func revokeUser(c *call) error {
 		return errSkip
 	}
 	err := c.do(oneOf(c, "user disable", "user delete"), g.user)
-	c.ref.recordAccess(g, c.site.name, accessRevoked, err == nil)
+	c.ref.recordAccess(g, c.site.name, accessRevoked, err == nil || isUnsent(err))
+	if err == nil {
+		c.checkRevokedAtSecondary(g)
+	}
 	return err
+}
+
+// isUnsent reports whether a command has made its change, but could not bring it to the secondary.
+func isUnsent(err error) bool {
+	failed, ok := errors.AsType[*commandError](err)
+	return ok && strings.Contains(failed.stderr, "a failover would undo it")
+}
+
+// checkRevokedAtSecondary checks the claim of a successful command, that the secondary rejects the user too.
+func (c *call) checkRevokedAtSecondary(g *grant) {
+	r := c.ref
+	secondary := c.world.site(r.secondary)
+	if secondary == nil || c.site.name != r.primary || r.roleUnknown {
+		return
+	}
+	st, err := c.site.status()
+	if err != nil || st.Failover == nil || st.Failover.Mirror == nil || !st.Failover.Mirror.Primary {
+		return
+	}
+	c.count(AccessReturned)
+	if secondary.acceptsAny(g.bucket, []sigv4.Keys{{AccessKey: g.accessKey, SecretKey: g.secretKey}}) {
+		c.violate(AccessReturned, "the command has succeeded, but %v can list %s at the secondary %s", g, g.bucket, secondary.name)
+	}
 }
 
 func enableUser(c *call) error {

@@ -33,6 +33,7 @@ const (
 	WrongHeader       Check = "wrong-header"      // a harmless header is rejected, or one that asks for a guarantee is ignored
 	WrongRate         Check = "wrong-rate"        // a rate limit admits too many requests, or none
 	WrongBucketAccess Check = "bucket-access"     // a bucket is not as public or private as a command has made it
+	FalseEncrypted    Check = "false-encrypted"   // the encryption of a bucket is "complete", but a disk has its clear text
 	FalseEqual        Check = "false-equal"       // "equal", but clients see a difference
 	FalseUndelete     Check = "false-undelete"    // a resync with --undelete has succeeded, but the destination lacks a version
 	FalseFailover     Check = "false-failover"    // a planned failover has succeeded, but clients see a difference

@@ -42,6 +42,9 @@ func roundsHistory(seed uint64) Script {
 	} else if !l.cluster {
 		add("rot-stopped-manifests exact-audit rot-key-file exact-audit rot-small-files exact-audit")
 	}
+	if l := layouts()[layout]; !l.cluster {
+		add("leak-root encrypt-clear-text")
+	}
 	if layout == "one-drive" {
 		add([]string{"exceed-hidden-quota", "reclaim-upload"}[g.IntN(2)])
 	}

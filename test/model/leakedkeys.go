@@ -1,6 +1,7 @@
 package model
 
 import (
+	"fmt"
 	"net/http"
 
 	"cairn/s3api/sigv4"
@@ -40,6 +41,39 @@ func leakKey(c *call) error {
 		c.site.auditLeaks(g)
 	}
 	return err
+}
+
+// leakRoot gives a single machine other root credentials, creates a user with them, and replaces them again. The user
+// must work until the old credentials are revoked, and no longer.
+func leakRoot(c *call) error {
+	s := c.site
+	if len(c.sites) > 1 || s.layout.cluster || s.format <= format4 || !s.calm() {
+		return errSkip
+	}
+	own, name := s.root, fmt.Sprint("user", c.ref.uniqueSize(0))
+	leaked := sigv4.Keys{AccessKey: oneOf(c, own.AccessKey, "leaked-root"), SecretKey: "secret-of-" + name}
+	restartWith := func(root sigv4.Keys) {
+		s.machines[0].stop()
+		s.root = root
+		s.awaitService()
+	}
+	var key admin.UserKey
+	restartWith(leaked)
+	err := s.runJSON(&key, "user create", name, "--bucket", c.Bucket, "--read-only")
+	if restartWith(own); err != nil {
+		return err
+	}
+	created := []sigv4.Keys{{AccessKey: key.AccessKey, SecretKey: key.SecretKey}}
+	if !s.acceptsAny(c.Bucket, created) {
+		c.violate(AccessLost, "new root credentials have ended the key of %s", name)
+	}
+	if err := c.do("user revoke", leaked.AccessKey, "--yes"); err != nil {
+		return err
+	}
+	if c.count(AccessReturned); s.acceptsAny(c.Bucket, append(created, leaked)) {
+		c.violate(AccessReturned, "the revoked root credentials, or the key of %s that they created, can list %s", name, c.Bucket)
+	}
+	return s.auditAccess() // what the present credentials have created must still work
 }
 
 // acceptsAny reports whether any node lists a bucket for any of the credentials.

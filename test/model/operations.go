@@ -269,6 +269,8 @@ func roundOperations() []operation {
 		{name: "exact-rules", feature: singleFaults, run: applyExactRules},
 		{name: "exact-audit", feature: singleFaults, run: auditExactly},
 		{name: "disable-encryption", feature: singleFaults, run: disableEncryption},
+		{name: "encrypt-clear-text", feature: singleFaults, run: encryptClearText},
+		{name: "leak-root", feature: singleFaults, run: leakRoot},
 		{name: "burst-across-resets", feature: singleFaults, run: burstAcrossResets},
 		{name: "read-at-isolated-nodes", feature: singleFaults, run: readAtIsolatedNodes},
 		{name: "delete-during-download", feature: singleFaults, run: deleteDuringDownload},

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api"
@@ -315,3 +316,5 @@ func FuzzReplicaCall(f *testing.F) {
 		}
 	})
 }
+
+func (*oneSite) Format() cluster.Format { return cluster.FormatNewest }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -71,6 +72,9 @@ func (a *applyCmd) Run(ctx context.Context, d Deps) error {
 	}
 	if err == nil && a.Plan && len(changes) > 0 {
 		return &codedError{code: ExitProblems}
+	}
+	if err == nil && slices.ContainsFunc(changes, func(c apply.Change) bool { return c.Action != "create" }) { // it may take access away
+		return a.Flags.awaitSecondary(ctx, d)
 	}
 	return err
 }

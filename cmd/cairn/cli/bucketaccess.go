@@ -256,6 +256,8 @@ func (c *bucketPrivateCmd) Run(ctx context.Context, d Deps) error {
 		}
 		fmt.Fprintln(d.Stdout, "set IgnorePublicAcls in the bucket's public access block")
 	}
-	_, err = terminal.Fprintf(d.Stdout, "bucket %s is private\n", b.name)
-	return err
+	if _, err := terminal.Fprintf(d.Stdout, "bucket %s is private\n", b.name); err != nil {
+		return err
+	}
+	return c.Flags.awaitSecondary(ctx, d)
 }

@@ -57,6 +57,7 @@ type Deps struct {
 	json     bool // the command line has --json
 	selected selection
 	message  *message // nil unless the command prints one
+	unsent   *string  // see admin.Client.Unsent
 }
 
 // exitPanic carries kong's wish to exit (after --help) up to Run.
@@ -151,6 +152,9 @@ func runParsed(ctx context.Context, parsed *kong.Context, d Deps) (err error) {
 	run := func(d Deps) error {
 		if err := confirm(ctx, parsed, d); err != nil {
 			return err
+		}
+		if takesAccessAway(parsed.Selected()) {
+			return awaitingSecondary(d, func(d Deps) error { return parsed.Run(d) })
 		}
 		return parsed.Run(d)
 	}

@@ -66,5 +66,7 @@ func (c connection) client(d Deps, base string) (*admin.Client, *http.Transport)
 	if u, err := url.Parse(base); err == nil && u.Scheme == "https" {
 		transport.TLSClientConfig = admin.ClientTLS(u.Hostname(), c.caFile, c.certFile)
 	}
-	return &admin.Client{Base: base, HTTP: &http.Client{Transport: transport}, MaySendSecret: c.legacy == config.LegacySend}, transport
+	return &admin.Client{
+		Base: base, HTTP: &http.Client{Transport: transport}, MaySendSecret: c.legacy == config.LegacySend, Unsent: d.unsent,
+	}, transport
 }

@@ -19,7 +19,7 @@ import (
 
 type userCmd struct {
 	Create   userCreateCmd   `cmd:"" also:"add" effect:"changes" help:"Create a user with an access key for one bucket."`
-	List     userListCmd     `cmd:"" effect:"reads" help:"List all users and their keys."`
+	List     userListCmd     `cmd:"" effect:"reads" help:"List all users and their keys, and the further keys of accounts."`
 	Show     userShowCmd     `cmd:"" effect:"reads" help:"Show a user's keys, groups and policies."`
 	Rotate   userRotateCmd   `cmd:"" effect:"changes" help:"Create a second key for a user. The old key works until you remove it."`
 	Password userPasswordCmd `cmd:"" effect:"changes" help:"Create a password for a user, to sign in to the console."`
@@ -77,6 +77,9 @@ func (a *userCreateCmd) Run(ctx context.Context, d Deps) error {
 	k, err := admin.AddUser.Call(ctx, client, spec)
 	if err != nil {
 		return explain(client, err)
+	}
+	if k.Warning != "" {
+		terminal.Fprintf(d.Stderr, "warning: %s\n", k.Warning)
 	}
 	if a.Prefix != "" && !strings.HasSuffix(a.Prefix, "/") {
 		terminal.Fprintf(d.Stderr, "warning: the prefix does not end with a slash, so it also allows keys such as %s2/file\n", a.Prefix)
@@ -136,36 +139,75 @@ func (l *userListCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	enc, begun := terminal.NewEncoder(d.Stdout), false
+	enc, table := terminal.NewEncoder(d.Stdout), &userTable{w: d.Stdout, replaced: map[string]int{}}
 	err = admin.ListUsers.Call(ctx, client, admin.None{}, func(u *admin.User) error {
 		if l.JSON {
 			return enc.Encode(u)
 		}
-		if !begun {
-			begun = true
-			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %-9s %s\n", "USER", "ACCOUNT", "KEY", "", "LAST USED (UP TO 1 H LATE)")
-		}
-		if u.Password {
-			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %s\n", u.Name, u.Account, "(password)", credentialState(u, !u.Disabled))
-		} else if u.DN != "" {
-			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %s\n", u.Name, u.Account, "(directory)", credentialState(u, !u.Disabled))
-		} else if u.KeysHidden {
-			terminal.Fprintf(d.Stdout, "%-24s %-12s a policy hides its keys from you\n", u.Name, u.Account)
-		} else if len(u.Keys) == 0 {
-			terminal.Fprintf(d.Stdout, "%-24s %-12s no key\n", u.Name, u.Account)
-		}
-		for _, k := range u.Keys {
-			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %-9s %s\n", u.Name, u.Account, k.AccessKey, credentialState(u, k.Enabled), used(&k))
-		}
+		table.add(u)
 		return nil
 	})
 	if err != nil {
 		return explain(client, err)
 	}
-	if !begun && !l.JSON {
-		fmt.Fprintln(d.Stdout, "there are no users: to create one, run 'cairn user create NAME --bucket BUCKET --read-write'")
+	if !l.JSON {
+		table.end()
 	}
 	return nil
+}
+
+// userTable prints the list of users as it arrives.
+type userTable struct {
+	w        io.Writer
+	begun    bool
+	replaced map[string]int // working credentials, by the formerly configured key that has created them
+}
+
+func (t *userTable) row(user, account, key, state, used, creator string) {
+	line := fmt.Sprintf("%-24s %-12s %-20s %-9s %-26s %s", user, account, key, state, used, creator)
+	terminal.Fprintf(t.w, "%s\n", strings.TrimRight(line, " "))
+}
+
+func (t *userTable) add(u *admin.User) {
+	if !t.begun {
+		t.begun = true
+		t.row("USER", "ACCOUNT", "KEY", "", "LAST USED (UP TO 1 H LATE)", "CREATED BY")
+	}
+	switch {
+	case u.Password:
+		t.row(u.Name, u.Account, "(password)", credentialState(u, !u.Disabled), "", t.creator(u.PasswordCreator, !u.Disabled))
+	case u.DN != "":
+		t.row(u.Name, u.Account, "(directory)", credentialState(u, !u.Disabled), "", "")
+	case u.KeysHidden:
+		t.row(u.Name, u.Account, "a policy hides its keys from you", "", "", "")
+	case len(u.Keys) == 0:
+		t.row(u.Name, u.Account, "no key", "", "", "")
+	}
+	for _, k := range u.Keys {
+		t.row(u.Name, u.Account, k.AccessKey, credentialState(u, k.Enabled), used(&k), t.creator(k.Creator, k.Enabled))
+	}
+}
+
+func (t *userTable) creator(c admin.Creator, works bool) string {
+	switch {
+	case c.Password:
+		return "(a password)"
+	case !c.Replaced:
+		return c.AccessKey
+	case works:
+		t.replaced[c.AccessKey]++
+	}
+	return c.AccessKey + " (replaced)"
+}
+
+func (t *userTable) end() {
+	if !t.begun {
+		fmt.Fprintln(t.w, "there are no users: to create one, run 'cairn user create NAME --bucket BUCKET --read-write'")
+	}
+	for _, key := range slices.Sorted(maps.Keys(t.replaced)) {
+		terminal.Fprintf(t.w, "\nKeys and passwords from the replaced key %s that still work: %d. "+
+			"If it has leaked, run 'cairn user revoke %s'.\n", key, t.replaced[key], quote(key))
+	}
 }
 
 // credentialState returns the word for a key or the password of a user.

@@ -21,10 +21,10 @@ export async function page(at) {
   const box = h('div');
   const create = () => offer(button('Create user', () => add(draw), { kind: 'main', icon: 'plus' }), changing('iam:CreateUser', 'new'));
   const draw = async () => {
-    const users = [];
-    await lines('GET', 'users', (l) => { if (l.user) users.push(l.user); });
+    const users = [], accounts = [];
+    await lines('GET', 'users', (l) => { if (l.user) (l.user.account_itself ? accounts : users).push(l.user); });
     fill(box, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Users'), h('p', { class: 'quiet' }, plural(users.length, 'user'))), users.length > 0 && create()),
-      users.length === 0 ? empty('users', 'No users yet', 'Create a user for each person or program, with access to only the buckets that they need.', create())
+      accounts.map(accountKeys), users.length === 0 ? empty('users', 'No users yet', 'Create a user for each person or program, with access to only the buckets that they need.', create())
         : h('table', { class: 'list', aria: { label: 'Users' } }, h('thead', null, h('tr', null, ['Name', 'Credentials'].map((t) => h('th', { scope: 'col' }, t)), h('th', { scope: 'col', class: 'wide-only' }, 'Created'), h('th', { scope: 'col' }, h('span', { class: 'off-screen' }, 'Actions')))),
           h('tbody', null, users.map((u) => h('tr', null, h('th', { scope: 'row' }, h('a', { class: 'with-icon', href: link('users', u.name) }, icon('users'), shown(u.name)), u.account !== 'root' && [' ', badge(u.account)], (u.disabled || u.suspended || u.blocked) && [' ', offBadge(u)]),
             h('td', null, credentialsOf(u)), h('td', { class: 'wide-only' }, ago(u.created)), h('td', { class: 'end' }, actions(u, draw)))))));
@@ -32,6 +32,9 @@ export async function page(at) {
   const [policies] = await Promise.all([can('iam:ListPolicies').then((yes) => yes && managedPolicies()).catch(oops), draw()]);
   return h('div', { class: 'page' }, box, policies);
 }
+
+const accountKeys = ({ account, keys }) => h('p', null, `Further keys with all permissions of the account ${account}: `,
+  keys.map((k) => k.access_key + (k.enabled ? '' : ' (disabled)')).join(', '), '. To end one, run ', h('code', null, 'cairn user revoke KEY'), '.');
 
 const offBadge = (u) => badge(u.disabled ? 'disabled' : u.blocked || 'suspended with its user', 'warn');
 

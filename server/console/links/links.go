@@ -97,6 +97,9 @@ func (l *Link) visitorSession() *credentials.Session {
 	return &session
 }
 
+// Origin returns the key or password with whose revocation the link ends, or "".
+func (l *Link) Origin() string { return l.visitorSession().RevocableOrigin() }
+
 // Scope says whose links a caller may see or revoke.
 type Scope int
 

@@ -11,6 +11,7 @@ import (
 	"cairn/cluster"
 	"cairn/s3api/credentials"
 	"cairn/s3api/iam"
+	"cairn/s3api/objects"
 	"cairn/s3api/policy"
 	"cairn/s3api/sigv4"
 	"cairn/server/console/links"
@@ -58,7 +59,7 @@ func (s *stage) directory() *iam.Directory {
 // signIn returns the session of a user, who is created if missing, or of the account itself for "".
 func (s *stage) signIn(user string) sigv4.Keys {
 	s.Helper()
-	who := s.finder.Itself("root-id")
+	who := s.finder.IdentityOf(objects.Account{ID: "root-id"})
 	if user != "" {
 		e, err := s.directory().Get(s.Context(), iam.KindUser, user)
 		if errs.Is(err, errs.NotFound) {

@@ -300,6 +300,17 @@ func (s *Service) buckets(ctx context.Context) (all []*metapb.SysBucket, err err
 	return all, err
 }
 
+// EachRule calls fn with the replication rules of all buckets.
+func (s *Service) EachRule(ctx context.Context, fn func(*metapb.ReplicationRule)) error {
+	all, err := s.buckets(ctx)
+	for _, b := range all {
+		for _, rule := range b.Replication.GetRules() {
+			fn(rule)
+		}
+	}
+	return err
+}
+
 func (s *Service) bucketsIn(r sysstate.Reader) (all []*metapb.SysBucket, err error) {
 	err = s.eachListed(r, func(listed *metapb.SysBucket) error {
 		b, err := r.BucketByName(listed.Name)

@@ -8,7 +8,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
-	"cairn/s3api/ruleauth"
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage/errs"
@@ -185,7 +184,7 @@ func (s *Service) changedRules(ctx context.Context, by objects.Account, bucket s
 		return by, nil, err
 	}
 	if by.Identity == nil { // root manages the buckets of all accounts
-		err = ruleauth.SetAuthors(by, b.Replication, cfg)
+		err = s.cfg.Access.SetAuthors(ctx, by, b.Replication, cfg)
 	} else {
 		err = s.cfg.Access.Admit(ctx, by, bucket, b.Replication, cfg)
 	}

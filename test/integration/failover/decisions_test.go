@@ -112,7 +112,7 @@ func TestDisabledKeyReachesTheSecondaryDespiteALaterEditThere(t *testing.T) {
 		w.west.root.do("PUT docs/k", "salaries", "x-amz-server-side-encryption", "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id", "alias/payroll")
 		w.west.drain()
 		w.cut()
-		w.west.do("keys disable alias/payroll")
+		w.west.fails("keys disable alias/payroll", "a failover would undo it")
 		time.Sleep(time.Second)
 		w.east.do("keys enable alias/payroll") // it is enabled already
 		w.heal()
@@ -130,7 +130,7 @@ func TestKeyStaysDisabledOnTheOldPrimary(t *testing.T) {
 		w.west.root.putWithKey("docs/k", "salaries", "alias/payroll")
 		w.west.drain()
 		w.cut()
-		w.west.do("keys disable alias/payroll")
+		w.west.fails("keys disable alias/payroll", "a failover would undo it")
 		w.east.do("replication failover --force --yes")
 		w.heal()
 		time.Sleep(2 * time.Minute)

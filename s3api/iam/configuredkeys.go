@@ -1,0 +1,112 @@
+package iam
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"strings"
+
+	"cairn/cluster/seal"
+	"cairn/s3api/policy"
+	"cairn/s3api/rows"
+)
+
+// A key of the servers' configuration has no row in which to keep a serial, and nodes can have different ones for a
+// while. So its origin is computed: configured-ACCOUNT/ACCESSKEY:STORE-SECRET. Both parts of the serial are digests
+// under the identity key, so that a stolen drive does not help to guess the secret. A row exists only once the origin
+// has created a key or password, or was revoked.
+
+// ConfiguredOrigin returns the origin of a configured key. identityKey is the result of IdentityKey.
+func ConfiguredOrigin(identityKey *seal.Key, k *policy.ConfiguredKey) string {
+	digest := func(text string) string {
+		h := hmac.New(sha256.New, identityKey[:])
+		h.Write([]byte("cairn: configured origin, 1 " + text))
+		return hex.EncodeToString(h.Sum(nil))
+	}
+	return originOf(policy.ConfiguredOriginPrefix+k.Number, k.AccessKey, digest("")[:storeDigits]+"-"+digest(k.Secret)[:16])
+}
+
+const storeDigits = 8
+
+// IsConfiguredOrigin reports whether an origin is a key of the configuration, present or former, of any store.
+func IsConfiguredOrigin(origin string) bool {
+	return strings.HasPrefix(origin, policy.ConfiguredOriginPrefix)
+}
+
+// callerOrigin returns the origin of what the caller creates, or "". The identity key must exist.
+func (d *Directory) callerOrigin(t *rows.Tx) (string, error) {
+	if d.caller == nil {
+		return "", nil
+	}
+	if d.caller.ConfiguredKey == nil {
+		return d.caller.Origin, nil
+	}
+	key, err := d.s.identityKey(t)
+	return ConfiguredOrigin(&key, d.caller.ConfiguredKey), err
+}
+
+// Creator describes the credentials that have created a key or password.
+type Creator struct {
+	Origin    string // "": unknown
+	AccessKey string // "": a password
+}
+
+// Replaced reports whether the creator is a key that this store had in its configuration, and no longer has. present
+// contains the origins of all configured keys.
+func (c Creator) Replaced(present []string) (replaced bool) {
+	_, _, serial := splitOrigin(c.Origin)
+	for _, origin := range present {
+		if origin == c.Origin {
+			return false
+		}
+		_, _, own := splitOrigin(origin)
+		replaced = IsConfiguredOrigin(c.Origin) && strings.HasPrefix(serial, own[:storeDigits])
+	}
+	return replaced
+}
+
+// CreatorOf returns the creator of an access key or, for "", of the password of the user with this ID.
+func (s *Service) CreatorOf(ctx context.Context, userID, accessKey string) (c Creator, err error) {
+	err = s.view(ctx, func(t *rows.Tx) error {
+		origin, err := presentOrigin(t, userID, accessKey)
+		if c = (Creator{}); origin == "" {
+			return err
+		}
+		row, err := rows.GetOrNew[originRow](t, originsPrefix+origin)
+		if err == nil {
+			c.Origin = row.By
+			_, c.AccessKey, _ = splitOrigin(row.By)
+		}
+		return err
+	})
+	return c, err
+}
+
+// presentOrigin returns the origin of an access key or, for "", of a user's password. It is "" if there is none.
+func presentOrigin(t *rows.Tx, userID, accessKey string) (string, error) {
+	if accessKey != "" {
+		row, err := rows.Get[keyRow](t, secretKey(accessKey))
+		if err != nil || row == nil {
+			return "", err
+		}
+		return row.origin(accessKey), nil
+	}
+	row, err := rows.Get[loginRow](t, loginKey(userID))
+	if err != nil || row == nil {
+		return "", err
+	}
+	return originOf(userID, "", row.Serial), nil
+}
+
+// wasConfigured reports whether a secret belonged to a configured key that was revoked.
+func wasConfigured(t *rows.Tx, identityKey *seal.Key, secret string) (found bool, err error) {
+	err = eachOfAll(t, originsPrefix+policy.ConfiguredOriginPrefix, func(rest string, value []byte) error {
+		number, accessKey, _ := splitOrigin(rest)
+		origin := ConfiguredOrigin(identityKey, &policy.ConfiguredKey{Number: number, AccessKey: accessKey, Secret: secret})
+		var row originRow
+		found = found || origin == policy.ConfiguredOriginPrefix+rest && (decode(rest, value, &row) != nil || row.Revoked)
+		return nil
+	})
+	return found, err
+}

@@ -1,0 +1,145 @@
+package server_test
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"cairn/server/admin"
+	"cairn/server/config"
+	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
+)
+
+// labWithNewSecret returns a lab whose root credentials are in a directory, and a function that replaces their secret.
+func labWithNewSecret(t *testing.T) (l *lab, replace func()) {
+	dir := t.TempDir()
+	write := func(name, text string) { testkit.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)) }
+	write("access-key", "ROOTKEY")
+	write("secret-key", "root-secret-key")
+	l = newLab(t, compat, func(c *config.Config) { c.RootDir = dir })
+	return l, func() {
+		write("secret-key", "the-new-secret")
+		l.keys["root"], l.admin.SecretKey = [2]string{"ROOTKEY", "the-new-secret"}, "the-new-secret"
+		l.root = l.as("ROOTKEY", "the-new-secret")
+		wait.Until(t, time.Minute, "the new secret to work", func() bool { return l.adminStatus(l.keys["root"], "/v1/workers") == 200 })
+	}
+}
+
+func (l *lab) listedKeys() map[string]admin.UserKeyState {
+	all := map[string]admin.UserKeyState{}
+	l.must(nil, admin.ListUsers.Call(l.Context(), l.admin, admin.None{}, func(u *admin.User) error {
+		for _, k := range u.Keys {
+			all[k.AccessKey] = k
+		}
+		return nil
+	}))
+	return all
+}
+
+func TestRevokingAFormerRootSecretEndsWhatItCreated(t *testing.T) {
+	tier.CI(t)
+	l, replace := labWithNewSecret(t)
+	ctx := t.Context()
+	l.wants(200, "root", "PUT", "/team/a", nil)
+	l.user("by-iam", allOwn)
+	l.user("kept", allOwn)
+	text := l.iam("CreateAccessKey")
+	l.keys["further"] = [2]string{element(t, text, "AccessKeyId"), element(t, text, "SecretAccessKey")}
+	added, err := admin.AddUser.Call(ctx, l.admin, &admin.UserSpec{Name: "added", Bucket: "team"})
+	l.must(nil, err)
+	l.mc("ROOTKEY", "root-secret-key").call(200, "PUT add-service-account", `!{"accessKey":"by-mc","secretKey":"any-secret"}`)
+	l.browserOf("root").expects(200, "POST", "/api/admin/v1/users",
+		`{"name":"by-console","bucket":"team","access_key":"console","secret_key":"other-secret"}`)
+	l.keys["added"], l.keys["by-mc"] = [2]string{added.AccessKey, added.SecretKey}, [2]string{"by-mc", "any-secret"}
+	l.keys["by-console"] = [2]string{"console", "other-secret"}
+	link := l.browserOf("root").shares(200, "team", "")
+	check := func(status int) {
+		t.Helper()
+		for _, name := range []string{"by-iam", "further", "added", "by-mc", "by-console"} {
+			l.wants(status, name, "GET", "/team/a", nil)
+		}
+		l.visits(status, link, "a")
+		l.wants(200, "kept", "GET", "/team/a", nil)
+	}
+	request := admin.RevokeRequest{AccessKey: "ROOTKEY", Plan: true}
+	if out, err := admin.RevokeKey.Call(ctx, l.admin, request); err != nil || !out.InUse || len(out.Credentials) != 7 || out.Links != 1 {
+		t.Errorf("got %+v and %v, want the plan to show the seven keys and the link that depend on the present secret", out, err)
+	}
+
+	replace()
+	check(200) // a rotation breaks nothing
+	later, err := admin.AddUser.Call(ctx, l.admin, &admin.UserSpec{Name: "later", Bucket: "team"})
+	l.must(nil, err)
+	l.keys["later"] = [2]string{later.AccessKey, later.SecretKey}
+	keys := l.listedKeys()
+	old, now := keys[l.keys["further"][0]].Creator, keys[later.AccessKey].Creator
+	if !old.Replaced || now.Replaced || now.AccessKey != "ROOTKEY" {
+		t.Errorf("got the creators %+v and %+v, want ROOTKEY, replaced only for root's further key", old, now)
+	}
+
+	if _, err := admin.RevokeKey.Call(ctx, l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY", Keep: []string{"mistyped"}}); err == nil {
+		t.Error("want an error for a key to keep that does not exist")
+	}
+	check(200)
+	l.must(admin.RevokeKey.Call(ctx, l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY", Keep: []string{l.keys["kept"][0]}}))
+	check(403)
+	l.wants(200, "later", "GET", "/team/a", nil)
+	l.visits(200, l.browserOf("root").shares(200, "team", ""), "a")
+	l.must(nil, admin.EnableUser.Call(ctx, l.admin, admin.UserSelector{Name: "added", AccessKey: added.AccessKey, KeyOnly: true}))
+	l.wants(200, "added", "GET", "/team/a", nil)
+	_, err = admin.AddUser.Call(ctx, l.admin, &admin.UserSpec{Name: "again", Bucket: "team", AccessKey: "again", SecretKey: "root-secret-key"})
+	if err == nil || !strings.Contains(err.Error(), "has leaked") {
+		t.Errorf("got %v, want the former root secret to be refused", err)
+	}
+}
+
+func TestRevokingAFormerRootSecretStopsItsReplicationRules(t *testing.T) {
+	tier.Integration(t)
+	l, replace := labWithNewSecret(t)
+	east := newLab(t)
+	for _, at := range []*lab{l, east} {
+		enabled := &types.VersioningConfiguration{Status: "Enabled"}
+		at.must(at.root.PutBucketVersioning(t.Context(), &s3.PutBucketVersioningInput{Bucket: new("team"), VersioningConfiguration: enabled}))
+	}
+	spec := &admin.SiteSpec{Endpoint: east.s3, NoTLS: true, AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}
+	l.must(admin.PutSite.Call(t.Context(), l.admin, admin.PutSiteRequest{Name: "east", Spec: spec}))
+	l.must(nil, l.putRules("root", "team", ruleTo("team", "")))
+	replace()
+	rotated := l.sends("rotated")
+	out, err := admin.RevokeKey.Call(t.Context(), l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY"})
+	revoked := l.sends("revoked")
+	l.must(err, l.putRules("root", "team", ruleTo("team", "")))
+	if again := l.sends("again"); err != nil || out.Rules != 1 || rotated != "COMPLETED" || revoked != "FAILED" || again != "COMPLETED" {
+		t.Errorf("got %+v, %v, %s, %s and %s, want one rule that fails only between the revocation and the takeover",
+			out, err, rotated, revoked, again)
+	}
+}
+
+func TestNewKeyGetsNoLeakedSecret(t *testing.T) {
+	l := newLab(t, compat)
+	ctx := t.Context()
+	add := func(name, secret string) (admin.UserKey, error) {
+		return admin.AddUser.Call(ctx, l.admin, &admin.UserSpec{Name: name, Bucket: "team", AccessKey: name, SecretKey: secret})
+	}
+	l.must(add("deleted", "deleted-secret"))
+	l.must(nil, admin.RemoveUser.Call(ctx, l.admin, admin.UserSelector{Name: "deleted"}))
+	if k, err := add("deleted", "deleted-secret"); err != nil || !strings.Contains(k.Warning, "was revoked") {
+		t.Errorf("got %+v and %v, want the secret of a deleted user to work again, with a warning", k, err)
+	}
+	l.must(add("leaked", "leaked-secret"))
+	l.must(admin.RevokeKey.Call(ctx, l.admin, admin.RevokeRequest{AccessKey: "leaked"}))
+	if _, err := add("another", "leaked-secret"); err == nil || !strings.Contains(err.Error(), "has leaked") {
+		t.Errorf("got %v, want the leaked secret to be refused", err)
+	}
+	m := l.mc("ROOTKEY", "root-secret-key")
+	m.call(http.StatusBadRequest, "PUT add-service-account", `!{"accessKey":"svc","secretKey":"leaked-secret"}`)
+	m.call(http.StatusBadRequest, "PUT add-user?accessKey=leaked", `!{"secretKey":"leaked-secret","status":"enabled"}`)
+}

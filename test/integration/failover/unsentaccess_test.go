@@ -1,0 +1,40 @@
+//go:build integration
+
+package failover
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
+)
+
+func TestCommandsThatTakeAccessAwayWaitForTheSecondary(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		w.west.root.do("PUT docs/k", "data")
+		w.west.createKey("payroll")
+		ann, bob := w.west.addUser("ann", "docs"), w.west.addUser("bob", "docs")
+		w.west.drain()
+		w.east.as(ann.AccessKey, ann.SecretKey).gets("GET docs/k", "data")
+		w.west.do("user disable ann")
+		w.cut() // immediately, so that only the command can have sent it
+		w.east.as(ann.AccessKey, ann.SecretKey).rejects("GET docs/k", "", "InvalidAccessKeyId")
+
+		file := filepath.Join(t.TempDir(), "store.yaml")
+		testkit.Must(t, os.WriteFile(file, []byte("users: {bob: {disabled: true}}"), 0o600))
+		const s3 = " --endpoint http://west:9000"
+		w.west.do("user enable ann")
+		w.west.do("bucket public docs" + s3)
+		for _, line := range []string{
+			"user disable ann", "user password ann", "user delete ann --yes", "user disable bob --key " + bob.AccessKey,
+			"keys disable alias/payroll", "keys delete alias/payroll --yes", "bucket private docs --yes" + s3, "apply " + file + s3,
+		} {
+			w.west.fails(line, "a failover would undo it", "site east")
+		}
+		w.west.as(bob.AccessKey, bob.SecretKey).rejects("GET docs/k", "", "InvalidAccessKeyId")
+	})
+}
