@@ -112,8 +112,8 @@ func replicaResult(outcome metapb.ReplicaOutcome) *metapb.RangeResult {
 	return &metapb.RangeResult{Ok: true, Replica: outcome}
 }
 
-func refuseAhead(why string) *metapb.RangeResult {
-	res := refuse(errs.InvalidRequest, why)
+// ahead marks the refusal of a row that is dated in the future.
+func ahead(res *metapb.RangeResult) *metapb.RangeResult {
 	res.Replica = metapb.ReplicaOutcome_REPLICA_AHEAD
 	return res
 }
@@ -141,10 +141,11 @@ func (m *Machine) mergeReplica(bucket uint64, key []byte, row *metapb.ObjectRow,
 	case !b.ObjectLock && row.RemovedMs == 0 && (a.GetLegalHold() || a.GetLockMode() != ""):
 		return refuse(errs.InvalidRequest, "the version has a lock, and the destination bucket does not have object lock enabled"), false, nil
 	case !m.observe(row):
+		res = refuse(errs.InvalidRequest, "the version is dated more than ten minutes after the destination's time: check the clocks of both sites")
 		if m.format >= cluster.Format6 {
-			return refuseAhead("the version is dated more than 31 days after the destination's time: check the clocks of both sites"), false, nil
+			res = refuse(errs.InvalidRequest, "the version is dated over 31 days after the destination's time: check the clocks of both sites")
 		}
-		return refuseAhead("the version is dated more than ten minutes after the destination's time: check the clocks of both sites"), false, nil
+		return ahead(res), false, nil
 	}
 	byDate, refused, err := m.alignNumber(b, key, row)
 	if refused != nil || err != nil {
@@ -179,7 +180,7 @@ func (m *Machine) mergeAligned(b *metapb.BucketRow, key []byte, row *metapb.Obje
 	case have.RemovedMs != 0:
 		res = replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN)
 	case m.endsRetentionEarly(have, row):
-		res = refuseAhead("a change that is dated in the future would shorten a COMPLIANCE retention at the destination, so it waits")
+		res = ahead(refuse(errs.InvalidRequest, "the change is dated in the future, and would shorten a COMPLIANCE retention"))
 	case removes:
 		res, err = m.removeReplica(b, key, have, isCurrent, row, rights)
 	default:

@@ -145,7 +145,7 @@ func (d *Directory) checkNotLeaked(ctx context.Context, k ChosenKey, seals *seal
 			leaked = leaked || slices.ContainsFunc(list, func(e revocationEntry) bool { return e.Leaked && e.Subject == own.Subject })
 		}
 		if leaked {
-			return refuse(InvalidInput, "This secret key has leaked, and 'cairn user revoke' has ended it: choose a new one")
+			return refuse(InvalidInput, "This secret key has leaked, and was revoked: choose a new one")
 		}
 		return err
 	})

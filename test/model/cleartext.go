@@ -34,20 +34,21 @@ func encryptClearText(c *call) error {
 		return err
 	}
 	var last status.Encrypting
-	eventually(10*time.Minute, func() bool {
+	ended := eventually(10*time.Minute, func() bool {
 		var all []status.Encrypting
 		if s.runJSON(&all, "encrypt status") == nil {
 			if i := slices.IndexFunc(all, func(e status.Encrypting) bool { return e.Bucket == bucket }); i >= 0 {
 				last = all[i]
 			}
 		}
-		return last.Complete || !last.Walking && len(last.Left) == 1 && strings.Contains(last.Left[0], "restart")
+		working := slices.ContainsFunc(last.Left, func(text string) bool { return strings.Contains(text, "cairn is ") })
+		return last.Complete || !last.Walking && len(last.Left) > 0 && !working // the rest needs an operator
 	})
 	c.count(FalseEncrypted)
 	switch file := s.findOnDisks(secret); {
 	case last.Complete && file != "":
 		c.refute(FalseEncrypted, "the encryption of %s is complete, but %s has its clear text", bucket, file)
-	case !last.Complete && (last.Walking || len(last.Left) != 1 || !strings.Contains(last.Left[0], "restart")):
+	case !ended:
 		c.refute(TooCautious, "the encryption of %s does not end: %+v", bucket, last)
 	}
 	return c.do("encrypt stop", bucket)

@@ -43,7 +43,7 @@ func roundsHistory(seed uint64) Script {
 		add("rot-stopped-manifests exact-audit rot-key-file exact-audit rot-small-files exact-audit")
 	}
 	if l := layouts()[layout]; !l.cluster {
-		add("leak-root encrypt-clear-text")
+		add("settle encrypt-clear-text leak-root")
 	}
 	if layout == "one-drive" {
 		add([]string{"exceed-hidden-quota", "reclaim-upload"}[g.IntN(2)])

@@ -73,7 +73,7 @@ func leakRoot(c *call) error {
 	if c.count(AccessReturned); s.acceptsAny(c.Bucket, append(created, leaked)) {
 		c.violate(AccessReturned, "the revoked root credentials, or the key of %s that they created, can list %s", name, c.Bucket)
 	}
-	return s.auditAccess() // what the present credentials have created must still work
+	return settle(c) // it checks that the users of the present credentials still work
 }
 
 // acceptsAny reports whether any node lists a bucket for any of the credentials.

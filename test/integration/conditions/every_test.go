@@ -92,7 +92,7 @@ func untold() map[string]string {
 	return map[string]string{
 		"; create a new one with 'cairn cluster token'": "the command is that of the state 'token expired'", "was used by node %q before": "the command is that of the state 'token expired'", "the join token is not known here": "the command is that of the state 'token expired'",
 		"write into it what 'cairn cluster token'":  "the command is that of the state 'node without a token'",
-		"were not passed on":                        "it needs three stores: TestStatusNamesReplicasThatAThirdSiteLacks follows it",
+		"Send them with 'cairn replication resync":  "it needs three stores: TestStatusNamesReplicasThatAThirdSiteLacks follows it",
 		"no longer encrypts new objects":            "it repeats the command that began the encryption",
 		"and now works again":                       "TestNewKeyGetsNoLeakedSecret revokes such a key",
 		"has rejected changes of users":             upgrade,

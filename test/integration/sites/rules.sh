@@ -21,7 +21,7 @@ without 'a time is complete only if all before it has arrived' $r TestSitesConve
 without 'a full queue starts a walk' $r TestSitesConverge $r/queue.go 'm.requestWalk(q, &metapb.ReplicationWalk{From: *seq}, m.now())' ''
 without 'the child of a split inherits the walk' $r TestSitesConverge $r/queue.go 'm.requestWalk(its, q.Walk, s.OldestMs)' ''
 without 'the child of a split knows what has not arrived' $r TestSitesConverge $r/queue.go 'if first != 0 {' 'if first != 0 && false {'
-without 'numbers that are too far ahead wait' $r TestSitesConverge $r/number.go 'Seq(n)) > m.now()+AheadMaxMS {' 'Seq(n)) > m.now()+AheadMaxMS && false {'
+without 'numbers that are too far ahead wait' $r TestSitesConverge $r/number.go 'Seq(n)) > latest {' 'Seq(n)) > latest && false {'
 without 'a restored site issues no number twice' $r TestRestoredSiteIssuesNoNumberTwice $r/backup.go 'if clock.Version != 0 {' 'if false {'
 without 'only the home site accepts writes' $r TestClosedHomeAcceptsReplicasButNoClientWrites $r/home.go 'if !b.GetHome().GetClosed() {' 'if true {'
 without 'a later rule sends no earlier delete' test/integration/failover TestResyncSendsOldDeletesOnlyOnRequest $r/queuedeletes.go 'return slices.Contains(' 'return s.GetRemovedAt() != 0 || slices.Contains('
