@@ -78,6 +78,7 @@ func AddCounters(sum, c *metapb.CounterRow) {
 	sum.Bytes += c.GetBytes()
 	sum.Uploads += c.GetUploads()
 	sum.UploadBytes += c.GetUploadBytes()
+	sum.UploadParts += c.GetUploadParts()
 	sum.Versions += c.GetVersions()
 	sum.Markers += c.GetMarkers()
 	sum.Hidden += c.GetHidden()

@@ -237,9 +237,7 @@ func (x *Examiner) count(it *Item) {
 			c.Versions--
 		}
 	case it.Upload != nil:
-		c := x.over(uint64(it.Bucket), className(it.Upload.GetAttributes().GetStorageClass()))
-		c.Uploads--
-		c.UploadBytes -= int64(it.Upload.Bytes)
+		uncountUpload(x.over(uint64(it.Bucket), className(it.Upload.GetAttributes().GetStorageClass())), it.Upload)
 	}
 }
 

@@ -51,7 +51,7 @@ func examined(t *testing.T, r pebble.Reader, over map[CounterOf]*metapb.CounterR
 func off(over map[CounterOf]*metapb.CounterRow) (out []CounterOf) {
 	for of, c := range over {
 		if c.Objects != 0 || c.Bytes != 0 || c.Versions != 0 || c.Markers != 0 || c.Uploads != 0 || c.UploadBytes != 0 ||
-			c.MeasuredBytes != 0 || c.ShardBytes != 0 || c.SmallBytes != 0 || c.LargeBytes != 0 {
+			c.MeasuredBytes != 0 || c.ShardBytes != 0 || c.SmallBytes != 0 || c.LargeBytes != 0 || c.UploadParts != 0 {
 			out = append(out, of)
 		}
 	}

@@ -96,3 +96,25 @@ func TestVersionsOfEarlierFormatsAreMeasuredWhenTheyMove(t *testing.T) {
 	s.compressPart(upload, 2, 50)
 	s.wantFootprint("after the deletes", "GLACIER", 0, 0)
 }
+
+func TestOnlyPartsOfFormat6AreCountedUntilTheirUploadEnds(t *testing.T) {
+	s, key := newSite(t, 1), []byte("k")
+	s.configure(withHistory(versioningOn, 7), newSite(t, 2))
+	up := s.inFormat(cluster.Format5, &metapb.CreateUploadOp{Bucket: 1, Key: key, Row: &metapb.UploadRow{WriteId: s.id16()}})
+	for _, c := range []struct {
+		format cluster.Format
+		number uint32
+		want   int64
+	}{{cluster.Format5, 1, 0}, {cluster.Format6, 1, 0}, {cluster.Format6, 2, 1}, {cluster.Format6, 2, 1}, {cluster.Format6, 3, 2}} {
+		row := &metapb.PartRow{Number: c.number, WriteId: s.id16(), Data: &metapb.Data{}}
+		s.inFormat(c.format, &metapb.PutPartOp{Bucket: 1, Key: key, UploadSeq: up.VersionSeq, Row: row})
+		if got := s.counter("STANDARD").UploadParts; got != c.want {
+			t.Errorf("after part %d in format %d: %d parts are counted, want %d", c.number, c.format, got, c.want)
+		}
+	}
+	s.inFormat(cluster.Format5, &metapb.AbortUploadOp{Bucket: 1, Key: key, UploadSeq: up.VersionSeq})
+	s.completeTwoOfThree(cluster.Format6)
+	if got := s.counter("STANDARD").GetUploadParts(); got != 0 {
+		t.Errorf("%d parts are counted after an abort and a completion, want none", got)
+	}
+}

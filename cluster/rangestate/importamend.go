@@ -210,7 +210,6 @@ func (m *Machine) completeImported(b *metapb.BucketRow, op *metapb.CompleteUploa
 	if err != nil {
 		return nil, err
 	}
-	c.Uploads--
-	c.UploadBytes -= int64(up.Bytes)
+	uncountUpload(c, up)
 	return res, m.finishComplete(op, up, have, unlisted)
 }

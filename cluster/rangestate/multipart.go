@@ -19,6 +19,13 @@ func (m *Machine) upload(bucket uint64, key []byte, seq, nonce uint64) (*metapb.
 	return row, nil
 }
 
+// uncountUpload subtracts an upload and its parts from the counters of its class.
+func uncountUpload(c *metapb.CounterRow, up *metapb.UploadRow) {
+	c.Uploads--
+	c.UploadBytes -= int64(up.Bytes)
+	c.UploadParts -= int64(up.CountedParts)
+}
+
 // ---- CreateUpload ----
 
 func (m *Machine) createUpload(cmd *metapb.RangeCommand, op *metapb.CreateUploadOp) ([]byte, error) {
@@ -56,7 +63,7 @@ func (m *Machine) tryCreateUpload(op *metapb.CreateUploadOp, version uint32) (*m
 		row.DefaultLock = &metapb.BucketLock{Mode: b.DefaultLockMode, Days: b.DefaultLockDays, Years: b.DefaultLockYears}
 	}
 	row.Format, row.Seq, row.InitiatedMs = 1, m.nextSeq(), m.now()
-	row.Generation, row.Bytes, row.Parts = 1, 0, 0
+	row.Generation, row.Bytes, row.Parts, row.CountedParts = 1, 0, 0, 0
 	c, err := m.count(op.Bucket, row.GetAttributes().GetStorageClass())
 	if err != nil {
 		return nil, err
@@ -148,6 +155,10 @@ func (m *Machine) tryPutPart(op *metapb.PutPartOp) (res *metapb.RangeResult, cla
 		return nil, "", false, err
 	}
 	c.UploadBytes += int64(row.Size) - int64(old.Size)
+	if !replaces && m.format >= cluster.Format6 {
+		up.CountedParts++
+		c.UploadParts++
+	}
 	m.key = appendSeqRow(m.key[:0], kindUpload, op.Bucket, op.Key, up.Seq)
 	if err := m.put(m.key, up); err != nil {
 		return nil, "", false, err
@@ -224,8 +235,7 @@ func (m *Machine) tryComplete(op *metapb.CompleteUploadOp) (*metapb.RangeResult,
 	if err != nil {
 		return nil, err
 	}
-	c.Uploads--
-	c.UploadBytes -= int64(up.Bytes)
+	uncountUpload(c, up)
 	row := &metapb.ObjectRow{
 		Nonce: op.VersionNonce, WriteId: up.WriteId, Size: size, Etag: op.Etag, Owner: up.Owner, Attributes: attributes,
 		Checksums: op.Checksums, Data: &metapb.Data{Generation: 1, UploadSeq: up.Seq, Parts: uint32(len(op.Parts))},
@@ -375,8 +385,7 @@ func (m *Machine) abort(bucket uint64, key []byte, up *metapb.UploadRow) (*metap
 	if err != nil {
 		return nil, err
 	}
-	c.Uploads--
-	c.UploadBytes -= int64(up.Bytes)
+	uncountUpload(c, up)
 	m.key = appendSeqRow(m.key[:0], kindUpload, bucket, key, up.Seq)
 	if err := m.del(m.key); err != nil {
 		return nil, err

@@ -103,8 +103,7 @@ func (m *Machine) completeReplica(op *metapb.CompleteUploadOp, up *metapb.Upload
 	if err != nil {
 		return nil, err
 	}
-	c.Uploads--
-	c.UploadBytes -= int64(up.Bytes)
+	uncountUpload(c, up)
 	return res, m.finishComplete(op, up, row, unlisted)
 }
 

@@ -3652,11 +3652,12 @@ type UploadRow struct {
 	InitiatedMs   int64                  `protobuf:"varint,5,opt,name=initiated_ms,json=initiatedMs,proto3" json:"initiated_ms,omitempty"`
 	Owner         string                 `protobuf:"bytes,6,opt,name=owner,proto3" json:"owner,omitempty"`
 	Attributes    *Attributes            `protobuf:"bytes,7,opt,name=attributes,proto3" json:"attributes,omitempty"`
-	Generation    uint64                 `protobuf:"varint,8,opt,name=generation,proto3" json:"generation,omitempty"`                      // counts the changes of its parts: Complete names the one it read
-	Bytes         uint64                 `protobuf:"varint,9,opt,name=bytes,proto3" json:"bytes,omitempty"`                                // sum of its parts' sizes, kept by the range
-	Parts         uint32                 `protobuf:"varint,10,opt,name=parts,proto3" json:"parts,omitempty"`                               // number of its parts, kept by the range
-	DefaultLock   *BucketLock            `protobuf:"bytes,11,opt,name=default_lock,json=defaultLock,proto3" json:"default_lock,omitempty"` // the bucket's default retention when it began, which its object gets. Absent, of format 1: that of the bucket at its end
-	Imported      bool                   `protobuf:"varint,12,opt,name=imported,proto3" json:"imported,omitempty"`                         // it receives the data of an imported version or, from format 4 on, of a replica, and does not exist for clients. From format 3 on
+	Generation    uint64                 `protobuf:"varint,8,opt,name=generation,proto3" json:"generation,omitempty"`                          // counts the changes of its parts: Complete names the one it read
+	Bytes         uint64                 `protobuf:"varint,9,opt,name=bytes,proto3" json:"bytes,omitempty"`                                    // sum of its parts' sizes, kept by the range
+	Parts         uint32                 `protobuf:"varint,10,opt,name=parts,proto3" json:"parts,omitempty"`                                   // number of its parts, kept by the range
+	DefaultLock   *BucketLock            `protobuf:"bytes,11,opt,name=default_lock,json=defaultLock,proto3" json:"default_lock,omitempty"`     // the bucket's default retention when it began, which its object gets. Absent, of format 1: that of the bucket at its end
+	Imported      bool                   `protobuf:"varint,12,opt,name=imported,proto3" json:"imported,omitempty"`                             // it receives the data of an imported version or, from format 4 on, of a replica, and does not exist for clients. From format 3 on
+	CountedParts  uint32                 `protobuf:"varint,13,opt,name=counted_parts,json=countedParts,proto3" json:"counted_parts,omitempty"` // number of its parts that were added from format 6 on, kept by the range
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3773,6 +3774,13 @@ func (x *UploadRow) GetImported() bool {
 		return x.Imported
 	}
 	return false
+}
+
+func (x *UploadRow) GetCountedParts() uint32 {
+	if x != nil {
+		return x.CountedParts
+	}
+	return 0
 }
 
 type PartRow struct {
@@ -5051,6 +5059,7 @@ type CounterRow struct {
 	ShardBytes    int64  `protobuf:"varint,16,opt,name=shard_bytes,json=shardBytes,proto3" json:"shard_bytes,omitempty"`
 	SmallBytes    int64  `protobuf:"varint,17,opt,name=small_bytes,json=smallBytes,proto3" json:"small_bytes,omitempty"`
 	LargeBytes    int64  `protobuf:"varint,18,opt,name=large_bytes,json=largeBytes,proto3" json:"large_bytes,omitempty"`
+	UploadParts   int64  `protobuf:"varint,19,opt,name=upload_parts,json=uploadParts,proto3" json:"upload_parts,omitempty"`       // sum of UploadRow.counted_parts; from format 6 on
 	EarlyHi       uint64 `protobuf:"varint,10,opt,name=early_hi,json=earlyHi,proto3" json:"early_hi,omitempty"`                   // byte-milliseconds that versions left before the class's minimum time was over: the high 64 bits
 	EarlyLo       uint64 `protobuf:"varint,11,opt,name=early_lo,json=earlyLo,proto3" json:"early_lo,omitempty"`                   // and the low ones
 	RestoredBytes uint64 `protobuf:"varint,12,opt,name=restored_bytes,json=restoredBytes,proto3" json:"restored_bytes,omitempty"` // of the archived versions whose restore was begun
@@ -5182,6 +5191,13 @@ func (x *CounterRow) GetSmallBytes() int64 {
 func (x *CounterRow) GetLargeBytes() int64 {
 	if x != nil {
 		return x.LargeBytes
+	}
+	return 0
+}
+
+func (x *CounterRow) GetUploadParts() int64 {
+	if x != nil {
+		return x.UploadParts
 	}
 	return 0
 }
@@ -20406,7 +20422,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"expires_ms\x18\x03 \x01(\x03R\texpiresMs\x12\x12\n" +
 	"\x04tier\x18\x04 \x01(\tR\x04tier\x12 \n" +
-	"\vunconfirmed\x18\x05 \x01(\bR\vunconfirmed\"\x80\x03\n" +
+	"\vunconfirmed\x18\x05 \x01(\bR\vunconfirmed\"\xa5\x03\n" +
 	"\tUploadRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +
@@ -20424,7 +20440,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x05parts\x18\n" +
 	" \x01(\rR\x05parts\x12<\n" +
 	"\fdefault_lock\x18\v \x01(\v2\x19.cairn.meta.v1.BucketLockR\vdefaultLock\x12\x1a\n" +
-	"\bimported\x18\f \x01(\bR\bimported\"\xfd\x01\n" +
+	"\bimported\x18\f \x01(\bR\bimported\x12#\n" +
+	"\rcounted_parts\x18\r \x01(\rR\fcountedParts\"\xfd\x01\n" +
 	"\aPartRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x19\n" +
@@ -20545,7 +20562,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x16\n" +
 	"\x06config\x18\x03 \x01(\x04R\x06config\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\x04R\aversion\"\x8c\x04\n" +
+	"\aversion\x18\x04 \x01(\x04R\aversion\"\xaf\x04\n" +
 	"\n" +
 	"CounterRow\x12\x18\n" +
 	"\aobjects\x18\x01 \x01(\x03R\aobjects\x12\x14\n" +
@@ -20564,7 +20581,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\vsmall_bytes\x18\x11 \x01(\x03R\n" +
 	"smallBytes\x12\x1f\n" +
 	"\vlarge_bytes\x18\x12 \x01(\x03R\n" +
-	"largeBytes\x12\x19\n" +
+	"largeBytes\x12!\n" +
+	"\fupload_parts\x18\x13 \x01(\x03R\vuploadParts\x12\x19\n" +
 	"\bearly_hi\x18\n" +
 	" \x01(\x04R\aearlyHi\x12\x19\n" +
 	"\bearly_lo\x18\v \x01(\x04R\aearlyLo\x12%\n" +

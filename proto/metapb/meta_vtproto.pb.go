@@ -839,6 +839,7 @@ func (m *UploadRow) CloneVT() *UploadRow {
 	r.Parts = m.Parts
 	r.DefaultLock = m.DefaultLock.CloneVT()
 	r.Imported = m.Imported
+	r.CountedParts = m.CountedParts
 	if rhs := m.WriteId; rhs != nil {
 		tmpBytes := make([]byte, len(rhs))
 		copy(tmpBytes, rhs)
@@ -1276,6 +1277,7 @@ func (m *CounterRow) CloneVT() *CounterRow {
 	r.ShardBytes = m.ShardBytes
 	r.SmallBytes = m.SmallBytes
 	r.LargeBytes = m.LargeBytes
+	r.UploadParts = m.UploadParts
 	r.EarlyHi = m.EarlyHi
 	r.EarlyLo = m.EarlyLo
 	r.RestoredBytes = m.RestoredBytes
@@ -8108,6 +8110,9 @@ func (this *UploadRow) EqualVT(that *UploadRow) bool {
 	if this.Imported != that.Imported {
 		return false
 	}
+	if this.CountedParts != that.CountedParts {
+		return false
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -8753,6 +8758,9 @@ func (this *CounterRow) EqualVT(that *CounterRow) bool {
 		return false
 	}
 	if this.LargeBytes != that.LargeBytes {
+		return false
+	}
+	if this.UploadParts != that.UploadParts {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -20200,6 +20208,11 @@ func (m *UploadRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.CountedParts != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.CountedParts))
+		i--
+		dAtA[i] = 0x68
+	}
 	if m.Imported {
 		i--
 		if m.Imported {
@@ -21415,6 +21428,13 @@ func (m *CounterRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.UploadParts != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.UploadParts))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x98
 	}
 	if m.LargeBytes != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.LargeBytes))
@@ -37598,6 +37618,9 @@ func (m *UploadRow) SizeVT() (n int) {
 	if m.Imported {
 		n += 2
 	}
+	if m.CountedParts != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.CountedParts))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -38119,6 +38142,9 @@ func (m *CounterRow) SizeVT() (n int) {
 	}
 	if m.LargeBytes != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.LargeBytes))
+	}
+	if m.UploadParts != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.UploadParts))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -50686,6 +50712,25 @@ func (m *UploadRow) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Imported = bool(v != 0)
+		case 13:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field CountedParts", wireType)
+			}
+			m.CountedParts = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.CountedParts |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -54040,6 +54085,25 @@ func (m *CounterRow) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.LargeBytes |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 19:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field UploadParts", wireType)
+			}
+			m.UploadParts = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.UploadParts |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

@@ -20,6 +20,33 @@ type Set struct {
 type Quota struct {
 	Bytes   int64 `json:"bytes,omitempty" since:"4"`   // of all versions, and of the parts of unfinished uploads
 	Objects int64 `json:"objects,omitempty" since:"4"` // all versions, delete markers and unfinished uploads
+	Parts   int64 `json:"-"`                           // of unfinished uploads; only in a usage
+}
+
+// Each object and part is an entry in the metadata, even if it is empty. So a quota of bytes also limits the entries,
+// as if each had at least EntryBytes on average. Buckets whose objects are larger than that never notice.
+const (
+	EntryBytes = 4 << 10
+	entriesMin = 100 // what even the smallest quota allows
+)
+
+// Entries returns the number of objects and parts in a usage.
+func (q Quota) Entries() int64 { return q.Objects + q.Parts }
+
+// EntriesMax returns how many entries the bytes of a quota allow; 0: any number.
+func (q Quota) EntriesMax() int64 {
+	if q.Bytes == 0 {
+		return 0
+	}
+	return max(q.Bytes/EntryBytes, entriesMin)
+}
+
+// Size returns the smallest quota of bytes that a usage fits into.
+func (q Quota) Size() int64 {
+	if q.Entries() <= entriesMin {
+		return q.Bytes
+	}
+	return max(q.Bytes, q.Entries()*EntryBytes)
 }
 
 // Rates are limits per second, for all nodes together.
@@ -38,10 +65,14 @@ type User struct {
 }
 
 // Plus returns the sum of two amounts.
-func (q Quota) Plus(o Quota) Quota { return Quota{q.Bytes + o.Bytes, q.Objects + o.Objects} }
+func (q Quota) Plus(o Quota) Quota {
+	return Quota{q.Bytes + o.Bytes, q.Objects + o.Objects, q.Parts + o.Parts}
+}
 
 // Minus returns the difference of two amounts.
-func (q Quota) Minus(o Quota) Quota { return Quota{q.Bytes - o.Bytes, q.Objects - o.Objects} }
+func (q Quota) Minus(o Quota) Quota {
+	return Quota{q.Bytes - o.Bytes, q.Objects - o.Objects, q.Parts - o.Parts}
+}
 
 // Quotas returns the two quotas that apply to a bucket, from its limits and those of its account. Both may be nil.
 func Quotas(bucket, account *Set) (ofBucket, ofAccount Quota) {
@@ -49,7 +80,7 @@ func Quotas(bucket, account *Set) (ofBucket, ofAccount Quota) {
 		ofBucket, ofAccount = account.BucketDefault, account.Quota
 	}
 	if bucket != nil {
-		ofBucket = Quota{cmp.Or(bucket.Quota.Bytes, ofBucket.Bytes), cmp.Or(bucket.Quota.Objects, ofBucket.Objects)}
+		ofBucket = Quota{Bytes: cmp.Or(bucket.Quota.Bytes, ofBucket.Bytes), Objects: cmp.Or(bucket.Quota.Objects, ofBucket.Objects)}
 	}
 	return ofBucket, ofAccount
 }

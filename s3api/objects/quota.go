@@ -56,7 +56,7 @@ func newReplica(row *metapb.ObjectRow, size int64) growth {
 }
 
 func newPart(upload storage.Seq, number int, size int64) growth {
-	return growth{adds: limit.Quota{Bytes: size}, upload: upload, part: number}
+	return growth{adds: limit.Quota{Bytes: size, Parts: 1}, upload: upload, part: number}
 }
 
 func (to *target) growth(size int64) growth {
@@ -172,7 +172,7 @@ func (s *Store) replacedBy(ctx context.Context, id storage.BucketID, key storage
 		old = limit.Quota{}
 		if g.part != 0 {
 			part, err := r.Part(id, key, g.upload, g.part)
-			old.Bytes = int64(part.GetSize())
+			old = limit.Quota{Bytes: int64(part.GetSize()), Parts: 1}
 			return err
 		}
 		b, err := r.Bucket(id)

@@ -59,7 +59,7 @@ func (s *Store) commitDeletes(ctx context.Context, acct *Account, b *Bucket, op 
 	return nil
 }
 
-// markerWrite reports whether a quota of objects applies to the markers that deletes would add.
+// markerWrite reports whether a quota applies to the markers that deletes would add.
 func (s *Store) markerWrite(ctx context.Context, acct *Account, b *Bucket, op *metapb.DeleteObjectsOp) (w QuotaWrite, limited bool) {
 	var markers int64
 	for _, e := range op.Entries {
@@ -70,9 +70,8 @@ func (s *Store) markerWrite(ctx context.Context, acct *Account, b *Bucket, op *m
 	if markers == 0 {
 		return w, false
 	}
-	w, _ = s.quotaWrite(ctx, acct, b, "", growth{adds: limit.Quota{Objects: markers}, beside: true})
+	w, limited = s.quotaWrite(ctx, acct, b, "", growth{adds: limit.Quota{Objects: markers}, beside: true})
 	w.Overdraft = true
-	limited = w.BucketQuota.Objects > 0 || w.AccountQuota.Objects > 0
 	return w, limited && s.current(ctx, *b).Versioning != metapb.Versioning_VERSIONING_NEVER
 }
 

@@ -114,8 +114,12 @@ func (e *entry) withUsage(usage map[storage.BucketID]*metapb.CounterRow) *status
 		sum, history = sum.Plus(quota.Used(usage[id])), history+usage[id].GetHiddenBytes()
 		hidden += usage[id].GetHidden()
 	}
-	if l.Used = map[string]int64{"size": sum.Bytes, "objects": sum.Objects}; l.Kind == "account" {
+	if l.Used = map[string]int64{"size": sum.Size(), "objects": sum.Objects}; l.Kind == "account" {
 		l.Used["buckets"] = int64(len(e.buckets))
+	}
+	if sum.Size() > sum.Bytes {
+		l.Notes = append(l.Notes, fmt.Sprintf("The data takes only %s, but its %d objects and parts count as %s each, for their metadata.",
+			status.Bytes(sum.Bytes), sum.Entries(), status.Bytes(limit.EntryBytes)))
 	}
 	if history > 0 {
 		l.Used["history"] = history

@@ -176,7 +176,7 @@ func operatorOperations() []operation {
 		{name: "set-quota", feature: quotas, weight: 1, commands: "limits set", run: setQuota, toPrimary: true},
 		{name: "fill-quota", feature: quotas, weight: 3, commands: "limits set,limits delete", run: fillQuota},
 		{name: "hold-quota", feature: quotas, weight: 1, run: holdQuota},
-		{name: "overdraw-quota", feature: quotas, weight: 1, run: overdrawQuota},
+		{name: "overdraw-quota", feature: quotas, weight: 1, run: fillWithMetadata},
 		{name: "set-history", feature: bucketHistory, weight: 4, commands: "bucket history", run: setHistory},
 		{name: "remember", feature: bucketHistory, weight: 2, run: rememberMoment},
 		{name: "restore-bucket", feature: bucketHistory, weight: 6, commands: "bucket restore", run: restoreBucket, disruptive: true},

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"cairn/cluster"
+	"cairn/s3api/limit"
 	"cairn/server/status"
 )
 
@@ -44,6 +46,9 @@ func fillQuota(c *call) error {
 		c.refute(WrongQuota, "%s counts %d bytes in %s, but lists %d", c.site.name, used, c.Bucket, listed)
 	}
 	defer eventually(time.Minute, func() bool { return c.do("limits delete", subject) == nil })
+	if (limit.Quota{Objects: 2*before.Used["objects"] + 2}).Size() > int64(listed) {
+		return errSkip // so many objects and parts may count with their metadata: see fillEntries
+	}
 	if err := c.do("limits set", subject, fmt.Sprint("--size=", used+size-lacks)); err != nil {
 		return err
 	}
@@ -117,5 +122,45 @@ func overdrawQuota(c *call) error {
 	expect(2, batch("absent object object"))
 	expect(0, request{method: http.MethodDelete, key: "object", query: query("versionId", object.versionID())})
 	expect(0, u.completion())
+	return nil
+}
+
+// fillWithMetadata fills both kinds of quotas with things that have no data.
+func fillWithMetadata(c *call) error {
+	if err := overdrawQuota(c); err != nil {
+		return err
+	}
+	return fillEntries(c)
+}
+
+// fillEntries fills a quota of bytes with markers and, from format 6 on, an empty part. An abort must free its entries.
+func fillEntries(c *call) error {
+	const entries = 120
+	bucket, node, err := c.limitedBucket(fmt.Sprint("--size=", entries*limit.EntryBytes))
+	if err != nil {
+		return err
+	}
+	expect := func(code string, r request) {
+		r.bucket, r.via = bucket, node
+		if _, err := c.site.send(r); (codeOf(err) != code || code == "" && err != nil) && c.site.calm() {
+			c.refute(WrongQuota, "%s %s?%s at the limit of entries returns %v, want %q", r.method, r.key, r.query.Encode(), err, code)
+		}
+	}
+	u, markers, empty := &upload{bucket: bucket, key: "upload"}, entries-2, request{method: http.MethodPut, key: "empty"}
+	if err := c.site.sendParts(u, node); err != nil {
+		return err
+	}
+	expect("", request{method: http.MethodPost, query: query("delete", ""),
+		body: []byte("<Delete>" + strings.Repeat("<Object><Key>absent</Key></Object>", markers) + "</Delete>")})
+	if c.site.firstFormat >= int(cluster.Format6) {
+		expect("", u.part(1, nil))
+		expect("", u.part(1, nil))
+		expect(quotaExceeded, u.part(2, nil))
+		expect(quotaExceeded, empty)
+	}
+	expect("", u.abort())
+	expect("", empty)
+	expect("", empty)
+	expect(quotaExceeded, empty)
 	return nil
 }

@@ -42,6 +42,7 @@ func Used(row *metapb.CounterRow) limit.Quota {
 	return limit.Quota{
 		Bytes:   row.GetBytes() + row.GetUploadBytes() + row.GetHiddenBytes(),
 		Objects: row.GetObjects() + row.GetVersions() + row.GetHidden() + row.GetMarkers() + row.GetUploads(),
+		Parts:   row.GetUploadParts(),
 	}
 }
 

@@ -109,17 +109,20 @@ type balance struct {
 	ledger             *ledger
 	quota, sum, atMost limit.Quota
 	ceiling            limit.Quota // the quota, with the overdraft if the write may use it
+	entriesMax         int64       // that the ceiling of bytes allows
 }
 
 // balanceFor returns the present state. The caller holds mu.
 func (l *ledger) balanceFor(w *objects.QuotaWrite, quota limit.Quota) balance {
 	b := balance{ledger: l, quota: quota, ceiling: quota, sum: l.sum, atMost: l.sum.Plus(l.committed).Plus(l.reserved)}
+	b.entriesMax = quota.EntriesMax()
 	// Among those that have their share, the first commit wins. Logs that waited for a slow upload would be dropped.
 	if !w.Reserved && !w.Overdraft {
 		b.atMost = b.atMost.Plus(l.growing)
 	}
 	if w.Overdraft {
 		b.ceiling = limit.Quota{Bytes: overdrawn(quota.Bytes, overdraftBytesMin), Objects: overdrawn(quota.Objects, overdraftObjectsMin)}
+		b.entriesMax = overdrawn(b.entriesMax, overdraftObjectsMin)
 	}
 	return b
 }
@@ -141,7 +144,7 @@ func (e *Enforcer) Reserve(ctx context.Context, w objects.QuotaWrite) (release f
 				net = net.Minus(old)
 			}
 		}
-		growth = limit.Quota{Bytes: max(0, net.Bytes), Objects: max(0, net.Objects)}
+		growth = limit.Quota{Bytes: max(0, net.Bytes), Objects: max(0, net.Objects), Parts: max(0, net.Parts)}
 		return e.beginReceiving(&w, balances, growth)
 	})
 	if err != nil {
@@ -276,7 +279,8 @@ func (e *Enforcer) commit(balances []balance, reserved limit.Quota, fn func() er
 func fits(quota, used, adds int64) bool { return quota == 0 || adds <= 0 || adds <= quota-used }
 
 func (b balance) fits(adds limit.Quota) bool {
-	return fits(b.ceiling.Bytes, b.atMost.Bytes, adds.Bytes) && fits(b.ceiling.Objects, b.atMost.Objects, adds.Objects)
+	return fits(b.ceiling.Bytes, b.atMost.Bytes, adds.Bytes) && fits(b.ceiling.Objects, b.atMost.Objects, adds.Objects) &&
+		fits(b.entriesMax, b.atMost.Entries(), adds.Entries())
 }
 
 func fitsAll(balances []balance, adds limit.Quota) bool {
@@ -303,6 +307,9 @@ func (e *Enforcer) exceeded(balances []balance, adds limit.Quota) error {
 			return s3err.New(e.code, fmt.Sprintf(text, kind, b.quota.Bytes, "bytes"))
 		case !fits(b.ceiling.Objects, b.sum.Objects, adds.Objects):
 			return s3err.New(e.code, fmt.Sprintf(text, kind, b.quota.Objects, "objects"))
+		case !fits(b.entriesMax, b.sum.Entries(), adds.Entries()):
+			unit := fmt.Sprintf("bytes, which allows the metadata of %d objects and parts", b.quota.EntriesMax())
+			return s3err.New(e.code, fmt.Sprintf(text, kind, b.quota.Bytes, unit))
 		}
 	}
 	return nil

@@ -141,7 +141,7 @@ func (r *run) counters(over map[rangestate.CounterOf]*metapb.CounterRow) {
 			n    int64
 			what string
 		}{{c.Objects, "objects"}, {c.Versions, "noncurrent versions"}, {c.Markers, "delete markers"}, {c.Uploads, "uploads in progress"}, {c.Bytes, "bytes of objects"}, {c.UploadBytes, "bytes of uploads"},
-			{c.Hidden, "versions in history"}, {c.HiddenBytes, "bytes of history"}} {
+			{c.Hidden, "versions in history"}, {c.HiddenBytes, "bytes of history"}, {c.UploadParts, "parts of uploads"}} {
 			if x.n != 0 {
 				parts, lost = append(parts, fmt.Sprintf("%d %s", x.n, x.what)), lost || x.n > 0
 			}

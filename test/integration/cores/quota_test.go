@@ -28,7 +28,7 @@ import (
 )
 
 const (
-	quotaObject = 1000
+	quotaObject = 10_000 // more than an upload and its part count for their metadata
 	quotaSize   = 700 * quotaObject
 )
 
