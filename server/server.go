@@ -52,7 +52,10 @@ type Server struct {
 	files    conns.FileLimits
 	refusals s3api.Refusals
 	ownToken string // see secureOwnRequests
-	state    struct {
+
+	http2Bodies *routing.Budget // for all addresses together
+
+	state struct {
 		sync.Mutex
 		s3Addr, adminAddr net.Addr // nil: the server is still starting
 		now               string
@@ -225,6 +228,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	s.metrics.WatchEvents(func(ctx context.Context) ([]status.EventLoad, []status.BucketLoad, error) {
 		return s.core.Events.Counts(ctx, s.cfg.BucketGauges)
 	}, time.Now)
+	s.http2Bodies = routing.NewMemoryBudget(core.HTTP2Bytes(&s.cfg, os.DirFS("/")))
 	clients := s.files.Clients
 	if websites != nil { // visitors of websites use no connections of S3 clients
 		clients /= 2
@@ -254,7 +258,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 		Root: s.rootKeys, AcceptsBasic: s.acceptsBasic, Now: s.env.Now,
 	}))
 	startup.Open(adminAPI)
-	go func() { failed <- s.serveClients(s3Server, s3Conns) }()
+	go func() { failed <- s.serveClients(s3Server, s3Conns, s3Protocols()...) }()
 	servers := map[*http.Server]*conns.Listener{s3Server: s3Conns}
 	if websites != nil {
 		siteServer := s.clientServer(api.(interface{ Websites(string) http.Handler }).Websites(s.cfg.WebsiteDomain), websites.conns)
@@ -304,8 +308,8 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 // transfers, so s3api ends stalled ones itself. For HTTP/2, s3api handles the streams, and this function the
 // connection.
 func (s *Server) clientServer(h http.Handler, l *conns.Listener) *http.Server {
-	return &http.Server{Handler: forwarded.Handler(s.cfg.ProxyNetworks(), h), ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
-		HTTP2:     &http.HTTP2Config{WriteByteTimeout: s3api.DefaultIdleTimeout},
+	h = forwarded.Handler(s.cfg.ProxyNetworks(), limitHTTP2Bodies(s.http2Bodies, h))
+	return &http.Server{Handler: h, ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute, HTTP2: http2Config(),
 		ConnState: watch(l), ConnContext: s3api.ConnContext, MaxHeaderBytes: headerBytesMax, ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
 }
 
@@ -332,11 +336,12 @@ func watch(l *conns.Listener) func(net.Conn, http.ConnState) {
 	}
 }
 
-func (s *Server) serveClients(srv *http.Server, l net.Listener) error {
+func (s *Server) serveClients(srv *http.Server, l net.Listener, protocols ...string) error {
 	if s.tls == nil {
 		return srv.Serve(l)
 	}
 	srv.TLSConfig = s.tls.Config()
+	srv.TLSConfig.NextProtos = protocols // net/http adds the missing ones, HTTP/2 first
 	return srv.ServeTLS(l, "", "")
 }
 

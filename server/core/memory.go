@@ -30,6 +30,11 @@ func hardDiskBytes(cfg *config.Config, root fs.FS) int64 {
 // ArchiveBytes returns the memory for the directories of the console's ZIP archives, or 0 if that is unknown.
 func ArchiveBytes(cfg *config.Config, root fs.FS) int64 { return usableMemory(cfg, root) / 4 }
 
+// HTTP2Bytes returns the memory for request bodies that have arrived with HTTP/2 and are not read yet.
+func HTTP2Bytes(cfg *config.Config, root fs.FS) int64 {
+	return cmp.Or(usableMemory(cfg, root)/4, int64(cfg.BufferBytes))
+}
+
 // usableMemory returns how many bytes the process may use, or 0 if that is unknown.
 func usableMemory(cfg *config.Config, root fs.FS) int64 {
 	return lowerLimit(int64(cfg.MemoryLimit), lowerLimit(numberAfter(root, "proc/meminfo", "MemTotal:")<<10, cgroupMemory(root)))
