@@ -216,6 +216,7 @@ func (q *request) known(acct objects.Account) {
 		Action: q.op.actionOf(version), Also: q.alsoAsks(), GrantsTo: q.grantsTo(), SourceAction: q.op.sourceAction, ID: q.id, HostID: q.h.cfg.HostID, SourceIP: ip, AccessKey: q.auditInfo.accessKey,
 		Owner: q.hdr("X-Amz-Expected-Bucket-Owner"), SourceOwner: q.hdr("X-Amz-Source-Expected-Bucket-Owner"), VersionID: version, UploadID: upload, Keys: q,
 	}
+	q.acct.Request.ReadersSeeMissing = q.hasMinIOErrors() && q.op.name != "GetObjectAttributes"
 	if q.h.cfg.Audit != nil || q.h.cfg.Usage != nil {
 		q.acct.Request.Seen, q.acct.Request.SourceSeen = &q.auditInfo.seen, &q.auditInfo.source
 	}

@@ -136,8 +136,9 @@ func createBucket(q *request) (*response, error) {
 	}
 	err = q.h.backend.CreateBucket(q.r.Context(), q.acct, q.bucket, opt)
 	// In us-east-1, S3 returns success if the owner repeats the request, as it always has. A client that names another
-	// region expects the conflict.
-	if err != nil && q.h.cfg.Region == DefaultRegion && cmp.Or(q.wants.location, DefaultRegion) == DefaultRegion && errs.Is(err, errs.BucketAlreadyOwned) {
+	// region expects the conflict, and so does one of MinIO.
+	legacy := q.h.cfg.Region == DefaultRegion && cmp.Or(q.wants.location, DefaultRegion) == DefaultRegion && !q.hasMinIOErrors()
+	if legacy && errs.Is(err, errs.BucketAlreadyOwned) {
 		if b, headErr := q.h.backend.HeadBucket(q.r.Context(), q.acct, q.bucket); headErr != nil || b.Lock.Enabled || !opt.ObjectLock {
 			err = headErr
 		}

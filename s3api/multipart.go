@@ -161,7 +161,11 @@ func abortUpload(q *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := q.h.backend.AbortUpload(q.r.Context(), q.acct, q.bucket, q.key, id); err != nil {
+	err = q.h.backend.AbortUpload(q.r.Context(), q.acct, q.bucket, q.key, id)
+	if errs.Is(err, errs.NoSuchUpload) && q.hasMinIOErrors() { // there, it succeeds like the delete of a missing key
+		err = q.h.backend.Authorize(q.r.Context(), q.acct, q.bucket, q.key)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return q.withStatus(http.StatusNoContent), nil

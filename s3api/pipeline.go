@@ -363,14 +363,20 @@ func (q *request) refuse(err error) (e *s3err.Error, status int) {
 	}
 	q.setErrorRegion(e.Code)
 	status = e.Code.Status()
-	q.auditInfo.refused, q.auditInfo.why = e, err
 	if status == http.StatusServiceUnavailable {
 		q.set("Retry-After", "1")
 	}
 	q.log(e, status)
-	if isRefusal(e) && q.op != q.h.routes.query && q.op != q.h.routes.json {
-		q.noteRefusal(q.acct.Request.Action, err)
+	if q.op != q.h.routes.query && q.op != q.h.routes.json {
+		denied := isRefusal(e)
+		if q.hasMinIOErrors() && q.op.name != opReplicate {
+			e, status = q.asAtMinIO(e)
+		}
+		if denied || isRefusal(e) {
+			q.noteRefusal(q.acct.Request.Action, err)
+		}
 	}
+	q.auditInfo.refused, q.auditInfo.why = e, err
 	return e, status
 }
 

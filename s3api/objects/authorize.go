@@ -170,11 +170,25 @@ func (s *Store) maskNotFound(ctx context.Context, acct Account, b *Bucket, key s
 	if key == "" || acct.itself(b.Owner) || !errs.Is(err, errs.NoSuchKey) && !errs.Is(err, errs.IsDeleteMarker) {
 		return err
 	}
+	if acct.Request.ReadersSeeMissing && s.mayReadAnyAt(ctx, acct, b, key) {
+		return err
+	}
 	acct.Request.Action, acct.Request.Also, acct.Request.Keys = "s3:ListBucket", nil, listed{acct.Request.Keys, key}
 	if no := s.authorize(ctx, acct, b, ""); no != nil {
 		return no
 	}
 	return err
+}
+
+// mayReadAnyAt reports whether the caller could read any object at a key. If that depends on the object's owner, ACL or
+// tags, a 404 would reveal that a 403 means an object.
+func (s *Store) mayReadAnyAt(ctx context.Context, acct Account, b *Bucket, key storage.Key) bool {
+	if b.aclsCount() {
+		return false
+	}
+	keys := &requestKeys{ctx: ctx, s: s, acct: &acct, b: b, key: key}
+	r := policy.Request{Principal: acct.ID, Action: "s3:GetObject", Bucket: b.Name, Key: string(key), Keys: keys}
+	return refusal(&acct, b, b.Owner, &r) == "" && !keys.read
 }
 
 // listed contains the condition keys that a request would have if it listed the bucket with an object's key as the

@@ -58,14 +58,16 @@ type Request struct {
 	VersionID    string      // of the requested version, or ""
 	UploadID     string      // of the requested upload, or ""
 	Keys         policy.Keys // condition keys, without those of the existing object; only valid while the request is served
-	ID           string      // x-amz-request-id
-	HostID       string      // x-amz-id-2
-	SourceIP     string      // of the sender
-	AccessKey    string      // with which it was signed, or ""
-	JudgedAs     storage.Key // key that policies use instead of the object's, if it differs: see PutLog
-	Seen         *Seen       // receives information about the bucket; nil: not needed
-	SourceSeen   *Seen       // the same for a copy's source
-	Throttle     Throttle    // nil: no rate limit applies
+	// ReadersSeeMissing means that the permission to read a key is enough to learn that it does not exist, as at MinIO.
+	ReadersSeeMissing bool
+	ID                string      // x-amz-request-id
+	HostID            string      // x-amz-id-2
+	SourceIP          string      // of the sender
+	AccessKey         string      // with which it was signed, or ""
+	JudgedAs          storage.Key // key that policies use instead of the object's, if it differs: see PutLog
+	Seen              *Seen       // receives information about the bucket; nil: not needed
+	SourceSeen        *Seen       // the same for a copy's source
+	Throttle          Throttle    // nil: no rate limit applies
 
 	copySource bool                    // see atSource
 	allBelow   *metapb.LifecycleFilter // the request stands for all versions that this selects, and its key is the prefix

@@ -110,6 +110,10 @@ const (
 	UnresolvableGrantByEmailAddress
 	UserKeyMustBeSpecified
 	XAmzContentSHA256Mismatch
+	// Only MinIO has these.
+	AllAccessDisabled
+	InvalidTokenId
+	XAmzContentChecksumMismatch
 	XMinioAdminBucketQuotaExceeded
 	codes // the number of codes
 )
@@ -218,6 +222,10 @@ var table = [codes]info{
 	UserKeyMustBeSpecified:          {"UserKeyMustBeSpecified", 400, "The bucket POST must contain the specified field name. If it is specified, check the order of the fields."},
 	XAmzContentSHA256Mismatch:       {"XAmzContentSHA256Mismatch", 400, "The provided 'x-amz-content-sha256' header does not match what was computed."},
 	XMinioAdminBucketQuotaExceeded:  {"XMinioAdminBucketQuotaExceeded", 400, "Bucket quota exceeded"},
+
+	AllAccessDisabled:           {"AllAccessDisabled", 403, "The bucket name is reserved."},
+	InvalidTokenId:              {"InvalidTokenId", 403, "The provided token is malformed or otherwise invalid."},
+	XAmzContentChecksumMismatch: {"XAmzContentChecksumMismatch", 400, "The checksum you specified did not match the calculated one."},
 }
 
 // String returns the name of the code in S3.
@@ -294,6 +302,11 @@ func Explain(c Code, sentence, detail string, fields ...Field) *Error {
 func (e *Error) WithAdvice(sentence string) *Error {
 	e.advice = sentence
 	return e
+}
+
+// WithCode returns a copy with another code, and the same message and explanation as far as that code allows.
+func (e *Error) WithCode(c Code) *Error {
+	return &Error{Code: c, Message: e.Text(), Detail: e.Explanation(), Fields: e.Fields, Header: e.Header, Err: e.Err}
 }
 
 // Text returns the message for the client. Users search for AWS's sentences and programs compare them, so they take

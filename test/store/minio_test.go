@@ -87,6 +87,24 @@ func (d *door) want(status int, who, method, target, body string, headers ...str
 	return w.Body.String()
 }
 
+// A 404 must not show which of the keys that get 403 exist.
+func TestOnlyReadersOfAnyObjectSeeThatAKeyIsMissing(t *testing.T) {
+	m := openModes(t)
+	m.want(204, "ann", "PUT", "/data?policy", `{"Statement":[
+		{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":["arn:aws:s3:::data/open/*","arn:aws:s3:::data/tagged/*"]},
+		{"Effect":"Allow","Principal":"*","Action":"s3:GetObjectTagging","Resource":"arn:aws:s3:::data/*"},
+		{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::data/tagged/*",
+			"Condition":{"StringEquals":{"s3:ExistingObjectTag/secret":"yes"}}}]}`)
+	m.plain.want(403, "nobody", "GET", "/data/open/absent", "")
+	m.want(404, "nobody", "GET", "/data/open/absent", "")
+	for _, target := range []string{"/data/closed/absent", "/data/closed/absent?tagging", "/data/tagged/absent"} {
+		m.want(403, "nobody", "GET", target, "")
+	}
+	m.want(200, "ann", "PUT", "/data?ownershipControls",
+		"<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></OwnershipControls>")
+	m.want(403, "nobody", "GET", "/data/open/absent", "") // an object there could belong to another account
+}
+
 // holds checks the keys of all versions in the bucket.
 func (m *modes) holds(want string) {
 	m.t.Helper()

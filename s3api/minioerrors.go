@@ -1,0 +1,78 @@
+package s3api
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strings"
+
+	"cairn/s3api/policy"
+	"cairn/s3api/s3err"
+)
+
+// hasMinIOErrors reports whether a request gets MinIO's refusals, to which programs react. cairn's own requests, such as
+// the console's, expect AWS's in every mode. server/testdata/minio-refusals.tsv records what MinIO returns.
+func (q *request) hasMinIOErrors() bool { return q.h.cfg.MinIO != nil && !IsSignedHere(q.r.Context()) }
+
+// minioError describes a refusal for which MinIO has another code or status than AWS.
+type minioError struct {
+	aws        s3err.Code
+	operations string // separated by spaces; "": all
+	text       string // a part of the message or its explanation, where a code has several causes
+	minio      s3err.Code
+	status     int // 0: that of the code
+}
+
+func minioErrors() []minioError {
+	const uploads = "PutObject CopyObject CreateMultipartUpload"
+	return []minioError{
+		{s3err.InvalidToken, "", "", s3err.InvalidTokenId, 0},
+		{s3err.InvalidBucketName, "CreateBucket", "reserved", s3err.AllAccessDisabled, 0},
+		{s3err.AccessControlListNotSupported, "", "", s3err.NotImplemented, 0},
+		{s3err.BadDigest, "", "calculated checksum", s3err.XAmzContentChecksumMismatch, 0},
+		{s3err.InvalidRequest, "", "Value for x-amz-checksum-", s3err.InvalidArgument, 0},
+		{s3err.InvalidArgument, uploads, "x-amz-tagging", s3err.InvalidTag, 0},
+		{s3err.InvalidArgument, "UploadPart", "Part number", s3err.InvalidPart, 0},
+		{s3err.InvalidTag, "PutBucketTagging", "", s3err.MalformedXML, 0},
+		{s3err.MalformedXML, "PutBucketVersioning", "Status", s3err.IllegalVersioningConfigurationException, 0},
+		{s3err.InvalidRequest, "PutBucketLifecycleConfiguration", "At least one lifecycle rule", s3err.InvalidArgument, 0},
+		{s3err.MalformedXML, "PutBucketLifecycleConfiguration", "StorageClass", s3err.InvalidStorageClass, 0},
+		{s3err.AccessDenied, "", "protected by object lock", s3err.InvalidRequest, 0},
+		{s3err.InvalidBucketState, "PutBucketVersioning", "", s3err.InvalidBucketState, http.StatusBadRequest},
+		{s3err.NoSuchObjectLockConfiguration, "", "", s3err.NoSuchObjectLockConfiguration, http.StatusBadRequest},
+		{s3err.InvalidArgument, "PutObjectRetention", "in the future", s3err.MalformedXML, 0},
+		{s3err.InvalidArgument, uploads, "must both be supplied", s3err.InvalidRequest, 0},
+	}
+}
+
+// asAtMinIO returns a refusal and its status as MinIO would, with cairn's message.
+func (q *request) asAtMinIO(e *s3err.Error) (_ *s3err.Error, status int) {
+	version, _ := q.param("versionId")
+	switch {
+	case e.Code == s3err.NoSuchBucket && !q.mayKnowBucketIsMissing():
+		return s3err.New(s3err.AccessDenied, ""), http.StatusForbidden
+	case e.Code == s3err.InvalidArgument && (q.op.name == "GetObject" || q.op.name == "HeadObject") &&
+		strings.Contains(e.Text(), "version id") && len(version) == 36 && strings.Count(version, "-") == 4: // MinIO's IDs are UUIDs
+		return s3err.New(s3err.NoSuchVersion, ""), http.StatusNotFound
+	}
+	for _, m := range minioErrors() {
+		if m.aws == e.Code && (m.operations == "" || slices.Contains(strings.Fields(m.operations), q.op.name)) &&
+			strings.Contains(e.Text()+e.Explanation(), m.text) {
+			return e.WithCode(m.minio), cmp.Or(m.status, m.minio.Status())
+		}
+	}
+	return e, e.Code.Status()
+}
+
+// mayKnowBucketIsMissing reports whether the caller's own policies would allow the request in a bucket of its account.
+// MinIO checks that before it looks for the bucket.
+func (q *request) mayKnowBucketIsMissing() bool {
+	switch {
+	case q.op.open || q.op.scope == control || q.op.keys == keysOfDocument: // their action and key do not decide alone
+		return true
+	case q.acct.ID == "" || q.acct.Identity == nil:
+		return q.acct.ID != ""
+	}
+	r := policy.Request{Principal: q.acct.ID, Action: q.acct.Request.Action, Bucket: q.bucket, Key: string(q.key), Keys: q}
+	return policy.Decide(q.acct.Identity, q.acct.ID, nil, &r).Allowed
+}
