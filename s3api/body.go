@@ -61,6 +61,7 @@ type body struct {
 	alg     metapb.ChecksumAlgorithm
 	want    []byte // as announced in a header
 	sums    []*metapb.Checksum
+	digests []digest
 
 	q     *request
 	idle  time.Duration
@@ -121,7 +122,10 @@ func (q *request) noLength() error {
 }
 
 // promises reads what the headers announce about the body.
-func (b *body) promises(q *request, dflt bool) error {
+func (b *body) promises(q *request, dflt bool) (err error) {
+	if b.digests, err = q.digests(); err != nil {
+		return err
+	}
 	if v, ok := q.r.Header["Content-Md5"]; ok {
 		sum, err := base64.StdEncoding.DecodeString(v[0])
 		if err != nil || len(sum) != md5.Size {
@@ -317,6 +321,9 @@ func (b *body) hash(p []byte) {
 	if b.sha != nil && b.sha != b.sum {
 		b.sha.Write(p)
 	}
+	for _, d := range b.digests {
+		d.Write(p)
+	}
 }
 
 // stop makes err the result of Read from now on.
@@ -405,6 +412,11 @@ func (b *body) finish() error {
 	if b.md5 != nil {
 		if err := b.VerifyMD5([md5.Size]byte(b.md5.Sum(nil))); err != nil {
 			return err
+		}
+	}
+	for _, d := range b.digests {
+		if e := d.verify(); e != nil {
+			return b.refuse(e)
 		}
 	}
 	if err := b.trailers(); err != nil {

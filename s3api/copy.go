@@ -129,9 +129,24 @@ func (q *request) copyInput(src copySource) (*objects.CopyInput, error) {
 			return nil, unsupportedAlgorithm()
 		}
 	}
+	if in.Checksum, err = q.copyChecksum(); err != nil {
+		return nil, err
+	}
 	in.AsItIs = in.Redirect == nil && !replace && in.SourceVersionID == "" && in.Encryption == nil &&
 		q.hdr("X-Amz-Storage-Class") == "" && in.ChecksumAlgorithm == metapb.ChecksumAlgorithm_CHECKSUM_NONE
 	return in, nil
+}
+
+// copyChecksum returns the checksum that the client expects of the copied bytes, or nil.
+func (q *request) copyChecksum() (*metapb.Checksum, error) {
+	sums, err := q.objectChecksums()
+	switch {
+	case err != nil || len(sums) == 0:
+		return nil, err
+	case sums[0].Composite:
+		return nil, s3err.New(s3err.InvalidRequest, "A copy has no parts, so "+checksumHeader(sums[0].Algorithm)+" cannot be composite.")
+	}
+	return sums[0], nil
 }
 
 func copyObject(q *request) (*response, error) {
@@ -199,6 +214,12 @@ func uploadPartCopy(q *request) (*response, error) {
 	in := &objects.UploadPartCopyInput{SourceBucket: src.bucket, SourceKey: src.key, SourceVersionID: src.version, Bucket: q.bucket, Key: q.key, UploadID: id, Number: number,
 		SourceCustomer: q.customerKey(sourceCustomerKeyPrefix), Customer: q.customerKey(customerKeyPrefix)}
 	if in.SourceConditions, err = q.sourceConditions(); err != nil {
+		return nil, err
+	}
+	if in.Checksum, err = q.copyChecksum(); err != nil {
+		return nil, err
+	}
+	if in.Repeated, err = q.repeatedSettings(); err != nil {
 		return nil, err
 	}
 	if v := q.hdr("X-Amz-Copy-Source-Range"); v != "" {

@@ -85,8 +85,8 @@ func (q *request) mayIgnoreEncryption(name string) bool {
 	return !q.op.takesAttributes() && q.op.name != "UploadPart" // there, the key of a source shows that a copy was meant
 }
 
-// actsOn reports whether cairn knows an encryption header, and whether the operation supports it. It accepts headers
-// that S3 ignores in the requests after a CreateMultipartUpload, because they only repeat the encryption of the upload.
+// actsOn reports whether cairn knows an encryption header, and whether the operation supports it. The requests
+// after a CreateMultipartUpload can repeat the encryption of the upload: see objects.RepeatedSettings.
 func (q *request) actsOn(name string) (known, applies bool) {
 	makes, part, reads := false, false, false
 	switch q.op.name {

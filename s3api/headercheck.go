@@ -201,6 +201,9 @@ func (q *request) checkHeaderFamily(name string) error {
 			return s3err.New(s3err.InvalidRequest, "The algorithm type you specified in x-amz-checksum- header is invalid.").
 				WithAdvice("Replace " + strings.ToLower(errs.Clip(name)) + " with another checksum, such as x-amz-checksum-crc32.")
 		}
+		if q.op.name == "CreateMultipartUpload" { // nothing would verify it later
+			return notImplementedHeader(name)
+		}
 	case isUnsafeToIgnore(name):
 		return notImplementedHeader(name)
 	default:

@@ -114,16 +114,29 @@ func (q *request) uploadChecksum(a *metapb.Attributes) error {
 	return nil
 }
 
+// repeatedSettings returns the settings of the upload that a part or a completion names.
+func (q *request) repeatedSettings() (objects.RepeatedSettings, error) {
+	r := objects.RepeatedSettings{Encryption: q.encryptionAsked()}
+	class, err := q.storageClass()
+	if q.hdr("X-Amz-Storage-Class") != "" {
+		r.Class = storage.StorageClass(classOf(class))
+	}
+	return r, err
+}
+
 func uploadPart(q *request) (*response, error) {
 	id, number, err := q.partOfUpload()
 	if err != nil {
 		return nil, err
 	}
-	b, err := q.objectBody()
-	if err != nil {
+	in := &objects.UploadPartInput{Bucket: q.bucket, Key: q.key, UploadID: id, Number: number, Customer: q.customerKey(customerKeyPrefix)}
+	if in.Repeated, err = q.repeatedSettings(); err != nil {
 		return nil, err
 	}
-	out, err := q.h.backend.UploadPart(q.r.Context(), q.acct, &objects.UploadPartInput{Bucket: q.bucket, Key: q.key, UploadID: id, Number: number, Body: b, Customer: q.customerKey(customerKeyPrefix)})
+	if in.Body, err = q.objectBody(); err != nil {
+		return nil, err
+	}
+	out, err := q.h.backend.UploadPart(q.r.Context(), q.acct, in)
 	if err != nil {
 		return nil, err
 	}
@@ -179,6 +192,9 @@ func (q *request) completeInput() (*objects.CompleteInput, error) {
 	}
 	in := &objects.CompleteInput{Bucket: q.bucket, Key: q.key, UploadID: id, Customer: q.customerKey(customerKeyPrefix)}
 	if in.Conditions, err = q.writeConditions(); err != nil {
+		return nil, err
+	}
+	if in.Repeated, err = q.repeatedSettings(); err != nil {
 		return nil, err
 	}
 	if v := q.hdr("X-Amz-Mp-Object-Size"); v != "" {

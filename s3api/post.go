@@ -126,6 +126,9 @@ func (q *request) openForm() (*body, *form, error) {
 	if size > storage.PutBytesMax+2*formBytesMax {
 		return nil, nil, s3err.Exceeded(s3err.EntityTooLarge, storage.PutBytesMax, "bytes", s3err.Field{Name: "ProposedSize", Value: itoa(size)}, s3err.Field{Name: "MaxSizeAllowed", Value: itoa(storage.PutBytesMax)})
 	}
+	if _, err := q.digests(); err != nil {
+		return nil, nil, err
+	}
 	b := q.newBody()
 	q.body = b
 	b.firm = true // IdleTimeout applies to all fields together

@@ -1,6 +1,7 @@
 package objects
 
 import (
+	"bytes"
 	"context"
 	"hash"
 	"io"
@@ -9,6 +10,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/notification"
+	"cairn/s3api/s3err"
 	"cairn/storage"
 	"cairn/storage/checksum"
 	"cairn/storage/chunkio"
@@ -42,37 +44,50 @@ func pipe(o *Object) (r io.Reader, stop func()) {
 	}
 }
 
-// copyBytes writes the bytes of a source again and computes the checksums of these algorithms. Copies never share
-// chunks (design rule 14).
+// verifyingReader fails instead of ending unless its bytes have the checksum that the client expects.
+type verifyingReader struct {
+	io.Reader
+	sum  hash.Hash
+	want *metapb.Checksum
+}
+
+func (r verifyingReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	r.sum.Write(p[:n])
+	if err == io.EOF && !bytes.Equal(r.sum.Sum(nil), r.want.Value) {
+		text := "The " + checksum.Name(r.want.Algorithm) + " you specified did not match the calculated checksum."
+		err = s3err.Wrap("copy", s3err.New(s3err.BadDigest, text))
+	}
+	return n, err
+}
+
+// copyBytes writes the bytes of a source again. It computes their checksum unless alg is NONE, and verifies expected
+// unless that is nil. Copies never share chunks (design rule 14).
 func (s *Store) copyBytes(
-	ctx context.Context, acct *Account, b *Bucket, to target, src *Object, algs []metapb.ChecksumAlgorithm,
+	ctx context.Context, acct *Account, b *Bucket, to target, src *Object, alg metapb.ChecksumAlgorithm, expected *metapb.Checksum,
 ) (*stored, []*metapb.Checksum, error) {
 	if throttle := acct.Request.Throttle; throttle != nil { // in advance, so that a delayed copy holds no buffers
 		if err := throttle.AwaitBytes(src.Length); err != nil {
 			return nil, nil, err
 		}
 	}
-	hashes := make([]hash.Hash, len(algs))
-	for i, a := range algs {
-		if hashes[i] = checksum.New(a); hashes[i] == nil {
-			return nil, nil, errs.Newf(errs.NotImplemented, "copy", string(to.owner.Key), "checksum algorithm %v", a)
-		}
+	var tee func([]byte)
+	sum := checksum.New(alg)
+	if sum != nil {
+		tee = func(p []byte) { sum.Write(p) }
+	} else if alg != metapb.ChecksumAlgorithm_CHECKSUM_NONE {
+		return nil, nil, errs.Newf(errs.NotImplemented, "copy", string(to.owner.Key), "checksum algorithm %v", alg)
 	}
 	body, stop := pipe(src)
 	defer stop()
-	st, err := s.writeBody(chunkio.Copying(ctx), acct, b, to, body, src.Length, func(p []byte) {
-		for _, h := range hashes {
-			h.Write(p)
-		}
-	})
-	if err != nil {
-		return nil, nil, err
+	if expected != nil {
+		body = verifyingReader{body, checksum.New(expected.Algorithm), expected}
 	}
-	sums := make([]*metapb.Checksum, len(algs))
-	for i, a := range algs {
-		sums[i] = &metapb.Checksum{Algorithm: a, Value: hashes[i].Sum(nil)}
+	st, err := s.writeBody(chunkio.Copying(ctx), acct, b, to, body, src.Length, tee)
+	if err != nil || sum == nil {
+		return st, nil, err
 	}
-	return st, sums, nil
+	return st, []*metapb.Checksum{{Algorithm: alg, Value: sum.Sum(nil)}}, nil
 }
 
 // copyAlgorithm returns the checksum algorithm of a copy: the requested one, otherwise the source's, otherwise
@@ -166,7 +181,7 @@ func (s *Store) CopyObject(ctx context.Context, acct Account, in *CopyInput) (ou
 		attrs := encrypted(with(b.classed(s.storableAttributes(&b, copyAttributes(in, src.Attributes)), in.DefaultClass), acl), enc)
 		alg := copyAlgorithm(in.ChecksumAlgorithm, src)
 		to := target{owner: owner, class: putClass(attrs), seal: seal}
-		st, sums, err := s.copyBytes(ctx, &acct, &b, to, src, []metapb.ChecksumAlgorithm{alg})
+		st, sums, err := s.copyBytes(ctx, &acct, &b, to, src, alg, in.Checksum)
 		if err != nil {
 			return err
 		}

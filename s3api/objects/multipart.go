@@ -80,6 +80,9 @@ func (s *Store) UploadPart(ctx context.Context, acct Account, in *UploadPartInpu
 	}
 	err = s.withBucket(ctx, acct, in.Bucket, in.Key, func(b Bucket) error {
 		up, err := s.readUpload(ctx, b, in.Key, id) // a bucket that was created since the body was read has no such upload
+		if err == nil {
+			err = s.checkRepeated(ctx, acct, &b, in.Key, up, in.Repeated)
+		}
 		if err != nil {
 			return err
 		}
@@ -204,6 +207,9 @@ func (s *Store) UploadPartCopy(ctx context.Context, acct Account, in *UploadPart
 	}
 	err = s.withBucket(ctx, acct, in.Bucket, in.Key, func(b Bucket) error {
 		up, err := s.readUpload(ctx, b, in.Key, id) // as in UploadPart
+		if err == nil {
+			err = s.checkRepeated(ctx, acct, &b, in.Key, up, in.Repeated)
+		}
 		if err != nil {
 			return err
 		}
@@ -212,7 +218,7 @@ func (s *Store) UploadPartCopy(ctx context.Context, acct Account, in *UploadPart
 		if err != nil {
 			return err
 		}
-		st, sums, err := s.copyBytes(ctx, &acct, &b, to, src, []metapb.ChecksumAlgorithm{alg})
+		st, sums, err := s.copyBytes(ctx, &acct, &b, to, src, alg, in.Checksum)
 		if err != nil {
 			return err
 		}
@@ -258,6 +264,9 @@ func (s *Store) CompleteUpload(ctx context.Context, acct Account, in *CompleteIn
 			op, up, err := s.planComplete(ctx, b, id, in)
 			if enc := up.GetAttributes().GetEncryption(); err == nil && up != nil && (in.Customer != nil || enc.GetMode() == metapb.Encryption_SSE_C && declared(up)) {
 				err = checkCustomer(enc, in.Customer) // as at S3, it is required only for uploads that declared a checksum
+			}
+			if err == nil && up != nil {
+				err = s.checkRepeated(ctx, acct, &b, in.Key, up, in.Repeated)
 			}
 			if err != nil {
 				return err

@@ -201,7 +201,7 @@ func (c *reversion) copyData(ctx context.Context, part uint32, offset, size uint
 	from := &Object{Length: int64(size), send: func(w io.Writer) error {
 		return c.src.Send(chunkio.Copying(ctx), w, int64(offset), int64(size))
 	}}
-	st, _, err := c.s.copyBytes(ctx, &c.owner, &c.Bucket, to, from, nil)
+	st, _, err := c.s.copyBytes(ctx, &c.owner, &c.Bucket, to, from, metapb.ChecksumAlgorithm_CHECKSUM_NONE, nil)
 	return write, st, err
 }
 

@@ -451,6 +451,7 @@ type CopyInput struct {
 	LegalHold         bool
 	LegalHoldOff      bool                     // the client has set it to OFF
 	ChecksumAlgorithm metapb.ChecksumAlgorithm // requested algorithm; NONE keeps the source's
+	Checksum          *metapb.Checksum         // that the client expects of the copied bytes; nil: none
 	SourceCustomer    *CustomerKey             // key that the source is encrypted with; nil: none
 	Encryption        *EncryptionInput         // of the copy; nil: the default of the destination's bucket, regardless of the source
 }
@@ -518,6 +519,7 @@ type UploadPartInput struct {
 	Number   int // 1 to 10,000
 	Body     Body
 	Customer *CustomerKey // key of the upload; nil: none
+	Repeated RepeatedSettings
 }
 
 // GetPartInput is the input of GetPart.
@@ -541,8 +543,10 @@ type UploadPartCopyInput struct {
 	Key              storage.Key
 	UploadID         string
 	Number           int
-	SourceCustomer   *CustomerKey // as in CopyInput
-	Customer         *CustomerKey // key of the upload; nil: none
+	SourceCustomer   *CustomerKey     // as in CopyInput
+	Customer         *CustomerKey     // key of the upload; nil: none
+	Checksum         *metapb.Checksum // as in CopyInput
+	Repeated         RepeatedSettings
 }
 
 // Part is a part as ListParts shows it.
@@ -573,6 +577,7 @@ type CompleteInput struct {
 	// ChecksumType is COMPOSITE or FULL_OBJECT if the client specifies which it expects, otherwise "".
 	ChecksumType string
 	Customer     *CustomerKey // key of the upload; nil: none, which is enough if the upload declared no checksum
+	Repeated     RepeatedSettings
 }
 
 // Upload is an upload in progress.

@@ -86,7 +86,7 @@ func clientOperations() []operation {
 		{name: "delete-version", weight: 5, run: deleteVersion, atOldStore: true},
 		{name: "put-conditional", feature: objectDetails, weight: 4, run: putConditional},
 		{name: "put-unknown-header", feature: objectDetails, weight: 2, run: putWithUnknownHeader},
-		{name: "put-unknown-guarantee", feature: objectDetails, weight: 1, run: putWithUnknownGuarantee},
+		{name: "put-unknown-guarantee", feature: objectDetails, weight: 1, run: askForFalseGuarantees},
 		{name: "copy", feature: objectDetails, weight: 4, run: copyVersion},
 		{name: "begin-upload", feature: objectDetails, weight: 3, run: beginUpload},
 		{name: "end-upload", feature: objectDetails, weight: 4, run: endUpload},
