@@ -97,7 +97,10 @@ func (c *container) start(script string) (stop func() (string, error)) {
 
 const (
 	server = `exec docker-entrypoint.sh server data --address $S3 --console-address $CONSOLE`
-	wait   = `curl -sf --retry 1000 --retry-delay 0.1 --retry-all-errors $S3/minio/health/cluster`
+	// hook defines an event target. Its receiver does not run yet, as is usual during an init script.
+	hook = `export MINIO_NOTIFY_WEBHOOK_ENABLE_hook=on MINIO_NOTIFY_WEBHOOK_ENDPOINT_hook=http://$CLOSED/ ` +
+		`MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN_hook='p@ss' MINIO_NOTIFY_WEBHOOK_QUEUE_DIR_hook=$HOME/queue; `
+	wait = `curl -sf --retry 1000 --retry-delay 0.1 --retry-all-errors $S3/minio/health/cluster`
 )
 
 // TestImageCommandsWorkAsProcesses runs the image's commands as real processes. test/release/dropin does the same in
@@ -114,7 +117,7 @@ func TestImageCommandsWorkAsProcesses(t *testing.T) {
 		step{`docker-entrypoint.sh --version`, 0, "^cairn "},
 		step{`mkdir -p data/from-directory data/with-files data/127.0.0.1; echo x >data/with-files/x`, 0, ""},
 	)
-	stop := c.start(`export MINIO_DEFAULT_BUCKETS=open:download,closed; ` + server)
+	stop := c.start(`export MINIO_DEFAULT_BUCKETS=open:download,closed MINIO_NOTIFY_NSQ_ENABLE_q=on; ` + hook + server)
 	c.run(
 		step{wait, 0, ""},
 		step{`mc ls local | cut -d']' -f2 | xargs`, 0, "^0B closed/ 0B from-directory/ 0B open/\n$"},
@@ -131,8 +134,13 @@ func TestImageCommandsWorkAsProcesses(t *testing.T) {
 	)
 	c.run(commonSteps()...)
 	c.run(ownSteps()...)
+	c.run(settingSteps()...)
 	c.run(adminSteps()...)
-	if log, err := stop(); err != nil || !strings.Contains(log, "with-files") || strings.Contains(log, "p@ss") {
+	log, err := stop()
+	if !regexp.MustCompile(`event target not defined.*MINIO_NOTIFY_NSQ_ENABLE_q`).MatchString(log) {
+		t.Errorf("want the log to report the target of an unsupported kind:\n%s", log)
+	}
+	if err != nil || !strings.Contains(log, "with-files") || strings.Contains(log, "p@ss") {
 		t.Errorf("got %v, want a clean stop and a log with the user but not the password:\n%s", err, log)
 	}
 	c.start(`export MINIO_DEFAULT_BUCKETS=open:download,later; ` + server)
@@ -198,6 +206,50 @@ func commonSteps() []step {
 	}
 }
 
+// settingSteps set, read, replace and remove each setting of a bucket, with the same results as the original programs.
+func settingSteps() []step {
+	const rules = `{"Rules":[{"ID":"a","Status":"Enabled","Filter":{"Prefix":"tmp/"},"Expiration":{"Days":3}},` +
+		`{"id":"b","status":"Enabled","filter":{"and":{"prefix":"p","tags":[{"key":"k","value":"v"}]}},"expiration":{"days":4}}]}`
+	const arn = " s/set arn:minio:sqs::hook:webhook "
+	return []step{
+		{`mc mb s/set && mc version info s/set && mc version enable s/set && mc version info s/set`, 0,
+			"(?s)is un-versioned.*versioning is enabled"},
+		{`mc ilm rule ls s/set`, 1, "not exist"},
+		{`for i in 1 2; do echo '` + rules + `' | mc ilm import s/set; done; mc ilm rule export s/set | grep -o '"ID":"[^"]*"'`, 0,
+			`\n"ID":"a"\n"ID":"b"\n$`},
+		{`mc ilm export s/set >r.json && mc ilm rule import s/set <r.json && mc ilm export s/set | cmp - r.json`, 0, ""},
+		{`mc ilm rule ls s/set`, 0, `│ b +│ Enabled +│ p +│ k=v +│ +4 `},
+		{`mc ilm rule edit --id a --expire-days 6 --disable s/set && mc ilm rule ls s/set`, 0, `│ a +│ Disabled +│ tmp/ +│ - +│ +6 `},
+		{`mc ilm rule add --noncurrent-expire-days 2 --size-gt 1KiB --tags 'x=y' s/set && mc ilm rule ls --json s/set`, 0,
+			`"config":.*"ObjectSizeGreaterThan":1024`},
+		{`mc ilm rule rm --id a s/set && mc ilm rule rm --id a s/set`, 1, "not found"},
+		{`mc ilm rule rm --all s/set`, 1, "--force"},
+		{`echo '{"Rules":[]}' | mc ilm import s/set`, 1, "rule"},
+		{`mc ilm rule rm --all --force s/set && mc ilm rule export s/set`, 1, "not exist"},
+		{`mc event add` + arn + `--event put --prefix a/ --suffix .jpg`, 0, ""},
+		{`mc event add` + arn + `--event put --prefix a/ --suffix .jpg -p`, 0, ""},
+		{`mc event add` + arn + `--event put --prefix a/ --suffix .jpg`, 1, "overlapping"},
+		{`mc event add s/set arn:minio:sqs::absent:webhook --event put`, 1, "not exist"},
+		{`mc event add` + arn + `--event delete >/dev/null && mc event ls s/set`, 0,
+			`^arn:minio:sqs::hook:webhook +s3:ObjectCreated:\* +Filter: prefix="a/"suffix=".jpg"\n.*s3:ObjectRemoved:\* +Filter: \n$`},
+		{`mc event rm` + arn + `--event delete >/dev/null && mc event ls s/set | wc -l`, 0, `^ *1\n$`},
+		{`mc event rm s/set`, 1, "--force"},
+		{`mc event rm s/set --force >/dev/null && mc event ls s/set`, 0, "^$"},
+		{`mc tag set s/set 'a=b&c=d e' && mc tag list --json s/set`, 0, `"tagset":\{"a":"b","c":"d e"\}`},
+		{`mc tag remove s/set && mc tag list s/set`, 1, "(?i)no tags"},
+		{`mc quota set s/set --size 1gi && mc quota info s/set`, 0, "has hard quota of 1.0 GiB\n$"},
+		{`mc quota clear s/set && mc quota info --json s/set | grep '"quota"'`, 1, ""},
+		{`mc anonymous set download s/set/pub && mc anonymous get s/set/pub && mc anonymous list s/set`, 0,
+			"Access permission for `s/set/pub` is `download`\nset/pub\\* => readonly\n$"},
+		{`mc cp src/a.txt s/set/pub/ && mc cp src/a.txt s/set/ && mc anonymous links -r s/set | grep -c http`, 0, "\n1\n$"},
+		{`mc retention info --default s/lock && mc retention info s/lock/a.txt`, 0,
+			"(?s)'GOVERNANCE' is configured for 30DAYS.*Mode +: GOVERNANCE"},
+		{`mc retention clear --default s/lock && mc retention info --default s/lock | grep GOVERNANCE`, 1, ""},
+		{`mc legalhold set s/lock/a.txt && mc legalhold info --json s/lock/a.txt`, 0, `"legalhold":"ON"`},
+		{`mc legalhold clear s/lock/a.txt && mc retention clear s/lock/a.txt && mc rm --versions --force s/lock/a.txt`, 0, ""},
+	}
+}
+
 // adminSteps also have the same results with the original programs.
 func adminSteps() []step {
 	const policy = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::one/*","arn:aws:s3:::one"]}]}`
@@ -212,9 +264,17 @@ func adminSteps() []step {
 		{`mc admin policy attach s missing --user ann`, 1, ""},
 		{`mc admin user svcacct add s ann --access-key ANNSKEY --secret-key second-secret && mc admin user svcacct info s ANNSKEY`, 0, "ann"},
 		{`mc admin user svcacct ls s ann && MC_HOST_k=http://ANNSKEY:second-secret@$S3 mc cat k/one/a.txt`, 0, "(?s)ANNSKEY.*alpha"},
+		{`mc admin user info s ann`, 0, "^AccessKey: ann\nStatus: enabled\nPolicyName: own\nMemberOf: \\[\\]\n"},
+		{`mc admin user policy s ann && mc admin policy entities s --policy own`, 0, "(?s)s3:::one.*Policy: own\n +User Mappings:\n +ann"},
+		{`mc admin user svcacct edit s ANNSKEY --secret-key third-secret --policy p.json && mc admin user svcacct info s ANNSKEY`, 0,
+			"(?s)ParentUser: ann\nStatus: on.*Policy: embedded"},
+		{`MC_HOST_k=http://ANNSKEY:third-secret@$S3 mc cat k/one/a.txt && mc admin user svcacct disable s ANNSKEY`, 0, "alpha"},
+		{`MC_HOST_k=http://ANNSKEY:third-secret@$S3 mc cat k/one/a.txt`, 1, ""},
 		{`mc admin user svcacct rm s ANNSKEY && mc admin policy detach s own --user ann`, 0, ""},
 		{asAnn, 1, ""},
 		{`mc admin group add s team ann && mc admin policy attach s own --group team && mc admin group info s team && mc admin group ls s && ` + asAnn, 0, "alpha"},
+		{`mc admin group disable s team && mc admin group info s team`, 0, "Group: team\nStatus: disabled\nPolicy: own\nMembers: ann"},
+		{`mc admin group enable s team && ` + asAnn, 0, "alpha"},
 		{`mc admin user disable s ann`, 0, ""},
 		{asAnn, 1, ""},
 		{`mc admin group rm s team ann && mc admin group rm s team && mc admin user rm s ann && mc admin policy rm s own`, 0, ""},
@@ -228,7 +288,13 @@ func ownSteps() []step {
 		{`mc anonymous set download s/one/t2 && mc anonymous set download s/one && mc anonymous set none s/one && curl -sf $S3/one`, 22, ""},
 		{`mc anonymous set none s/one/t2`, 0, "private"},
 		{`mc anonymous get-json s/one`, 0, `^\{\}\n$`},
-		{`mc encrypt set sse-s3 s/one`, 0, "sse-s3"},
+		{`mc encrypt set sse-s3 s/one`, 0, "Auto encryption 'sse-s3' is enabled"},
+		{`mc encrypt clear s/one`, 0, ""},
+		{`echo '<CORSConfiguration><CORSRule><AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>' |
+			mc cors set s/one - && mc cors get s/one && mc cors remove s/one && mc cors get s/one`, 0, "(?s)AllowedOrigin.*No bucket CORS"},
+		{`mc event add s/one arn:minio:sqs::hook:webhook --event put,get`, 1, `no events of the kind "get"`},
+		{`mc event add s/one arn:minio:sqs::hook:webhook --prefix none/`, 0, "none for reads"},
+		{`echo '{"Rules":[{"Status":"Enabled","Fitler":{"Prefix":"a"},"Expiration":{"Days":1}}]}' | mc ilm import s/one`, 1, `no field "Fitler"`},
 		{`mc mb typo/bucket`, 1, `unknown alias "typo"`},
 		{`mc cp src/a.txt typo/bucket/`, 1, `unknown alias "typo"`},
 		{`mc rm -r --force src`, 1, "unknown alias"},

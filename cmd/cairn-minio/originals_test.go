@@ -26,9 +26,10 @@ func TestOriginalMinIOAndMCGiveTheExpectedResults(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			c.start(`export MINIO_UPDATE=off MINIO_BROWSER=off; exec minio server data --address $S3`)
+			c.start(hook + `export MINIO_UPDATE=off MINIO_BROWSER=off; exec minio server data --address $S3`)
 			c.run(step{wait, 0, ""})
 			c.run(commonSteps()...)
+			c.run(settingSteps()...)
 			c.run(adminSteps()...)
 		})
 	}

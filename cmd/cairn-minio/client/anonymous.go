@@ -99,19 +99,39 @@ func (c *Client) Anonymous(ctx context.Context, bucket, prefix string) (string, 
 			if start, wild := strings.CutSuffix(resource, "*"); !wild || !strings.HasPrefix(arnPrefix+bucket+"/"+prefix, start) {
 				continue
 			}
-			custom = true
-			if s["Condition"] == nil {
-				actions := stringList(s["Action"])
-				all := slices.Contains(actions, "s3:*") || slices.Contains(actions, "*")
-				a.Read = a.Read || all || slices.Contains(actions, "s3:GetObject")
-				a.Write = a.Write || all || slices.Contains(actions, "s3:PutObject")
-			}
+			custom, a = true, s.addAccess(a)
 		}
 	}
 	if a == (Access{}) && custom {
 		return "custom", err
 	}
 	return a.String(), err
+}
+
+// PublicPatterns returns the patterns of keys in a bucket's public statements, as BUCKET/PREFIX*, with their access.
+func (c *Client) PublicPatterns(ctx context.Context, bucket string) (map[string]Access, error) {
+	p, err := c.policy(ctx, bucket)
+	all := map[string]Access{}
+	for _, s := range p.Statement {
+		for _, resource := range stringList(s["Resource"]) {
+			pattern := strings.TrimPrefix(resource, arnPrefix)
+			if a := s.addAccess(all[pattern]); s.isPublic() && strings.Contains(pattern, "/") && a != (Access{}) {
+				all[pattern] = a
+			}
+		}
+	}
+	return all, err
+}
+
+// addAccess returns a with what the statement allows without a condition.
+func (s statement) addAccess(a Access) Access {
+	if s["Condition"] == nil {
+		actions := stringList(s["Action"])
+		all := slices.Contains(actions, "s3:*") || slices.Contains(actions, "*")
+		a.Read = a.Read || all || slices.Contains(actions, "s3:GetObject")
+		a.Write = a.Write || all || slices.Contains(actions, "s3:PutObject")
+	}
+	return a
 }
 
 // SetAnonymous replaces the public statements for the keys with a prefix, and keeps all others.

@@ -56,6 +56,11 @@ func New(endpoint string, keys sigv4.Keys, secure *tls.Config) (*Client, error) 
 // Close closes idle connections.
 func (c *Client) Close() { c.transport.CloseIdleConnections() }
 
+// URL returns the address of a bucket or an object.
+func (c *Client) URL(bucket, key string) string {
+	return strings.TrimSuffix(c.s3.Endpoint.String(), "/") + s3client.Path(bucket, key)
+}
+
 // Map contains query parameters or headers.
 type Map map[string]string
 
@@ -65,8 +70,7 @@ type Request struct {
 	Query, Header Map
 	Body          []byte
 	Anonymous     bool
-
-	rawQuery string // encoded; replaces Query
+	RawQuery      string // encoded; replaces Query
 }
 
 // withText gives an error response the wording of the image's commands.
@@ -74,7 +78,7 @@ func withText(e *s3client.Error) error {
 	if admin := (struct{ Code, Message, Region string }{}); json.Unmarshal(e.Body, &admin) == nil { // the admin API's form
 		e.Code, e.Message, e.Region = admin.Code, admin.Message, cmp.Or(admin.Region, e.Region)
 	}
-	if e.Text = fmt.Sprintf("%s (%s)", e.Message, e.Code); e.Code == "" {
+	if e.Text = fmt.Sprintf("%s (%s)", strings.TrimSpace(e.Message+" "+e.Detail), e.Code); e.Code == "" {
 		e.Text = fmt.Sprintf("the server returned %d %s", e.Status, http.StatusText(e.Status))
 	}
 	return e
@@ -110,7 +114,7 @@ func (c *Client) send(ctx context.Context, r Request) (*http.Response, error) {
 	for _, name := range slices.Sorted(maps.Keys(r.Query)) {
 		query = append(query, name+"="+sigv4.EscapeQuery(r.Query[name]))
 	}
-	request := s3client.Request{Method: r.Method, Query: cmp.Or(r.rawQuery, strings.Join(query, "&")), Header: http.Header{}, Body: r.Body}
+	request := s3client.Request{Method: r.Method, Query: cmp.Or(r.RawQuery, strings.Join(query, "&")), Header: http.Header{}, Body: r.Body}
 	request.Bucket, request.Key, _ = strings.Cut(r.Path, "/")
 	for name, value := range r.Header {
 		request.Header.Set(name, value)

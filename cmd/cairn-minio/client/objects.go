@@ -49,7 +49,7 @@ func (c *Client) List(ctx context.Context, l Listing, visit func(Entry) error) e
 		q.Delimiter = "/"
 	}
 	get := func(query string, out *s3client.ListResult) error {
-		return c.XML(ctx, Request{Method: "GET", Path: l.Bucket, rawQuery: query}, out)
+		return c.XML(ctx, Request{Method: "GET", Path: l.Bucket, RawQuery: query}, out)
 	}
 	for e, err := range s3client.List(q, get) {
 		if err == nil {

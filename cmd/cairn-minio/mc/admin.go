@@ -1,22 +1,15 @@
 package mc
 
 import (
-	"cmp"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"cairn/cmd/cairn-minio/client"
-	s3client "cairn/s3api/client"
 	"cairn/s3api/miniocrypt"
-	"cairn/storage/terminal"
 )
 
 func adminCommands() []command {
-	const keyFlags = "access-key= secret-key= policy= name= description|comment="
 	return []command{
 		{"admin info", "ALIAS", "", info},
 		{"admin user add", "ALIAS USER SECRETKEY", "", addUser},
@@ -25,22 +18,12 @@ func adminCommands() []command {
 		{"admin user disable", "ALIAS USER", "", changeCommand("PUT", "set-user-status", "accessKey", "disabled", "User %s disabled.")},
 		{"admin user list|admin user ls", "ALIAS", "", listUsers},
 		{"admin user info", "ALIAS USER", "", userInfo},
-		{"admin policy create|admin policy add", "ALIAS POLICY FILE", "", createPolicy},
-		{"admin policy remove|admin policy rm", "ALIAS POLICY", "", changeCommand("DELETE", "remove-canned-policy", "name", "", "Policy %s removed.")},
-		{"admin policy list|admin policy ls", "ALIAS", "", listPolicies},
-		{"admin policy info", "ALIAS POLICY", "", showCommand("info-canned-policy", "name")},
-		{"admin policy attach", "ALIAS POLICY...", "user|u= group|g=", attachCommand("attach")},
-		{"admin policy detach", "ALIAS POLICY...", "user|u= group|g=", attachCommand("detach")},
-		{"admin policy set", "ALIAS POLICY user=USER|group=GROUP", "", replacePolicies},
 		{"admin group add", "ALIAS GROUP USER...", "", changeGroup(false)},
 		{"admin group remove|admin group rm", "ALIAS GROUP [USER...]", "", changeGroup(true)},
 		{"admin group list|admin group ls", "ALIAS", "", listGroups},
-		{"admin group info", "ALIAS GROUP", "", showCommand("group", "group")},
-		{"admin user svcacct add|admin accesskey create", "ALIAS [USER]", keyFlags, addKey},
-		{"admin user svcacct list|admin user svcacct ls|admin accesskey list|admin accesskey ls", "ALIAS [USER]", "", listKeys},
-		{"admin user svcacct info|admin accesskey info", "ALIAS ACCESSKEY", "", keyInfo},
-		{"admin user svcacct remove|admin user svcacct rm|admin accesskey remove|admin accesskey rm", "ALIAS ACCESSKEY", "",
-			changeCommand("DELETE", "delete-service-account", "accessKey", "", "Access key %s removed.")},
+		{"admin group info", "ALIAS GROUP", "", groupInfo},
+		{"admin group enable", "ALIAS GROUP", "", changeCommand("PUT", "set-group-status", "group", "enabled", "Group %s enabled.")},
+		{"admin group disable", "ALIAS GROUP", "", changeCommand("PUT", "set-group-status", "group", "disabled", "Group %s disabled.")},
 	}
 }
 
@@ -48,7 +31,8 @@ func adminCommands() []command {
 type adminRequest struct {
 	method, name string
 	query        client.Map
-	in, out      any // JSON; nil: none
+	rawQuery     string // replaces query
+	in, out      any    // JSON; nil: none
 	// encrypted is true if both bodies are encrypted with the caller's secret key.
 	encrypted bool
 }
@@ -68,7 +52,7 @@ func (c *call) admin(r adminRequest) error {
 		}
 	}
 	body, err = p.server.Read(c.ctx, client.Request{Method: r.method, Path: "minio/admin/v3/" + r.name, Query: r.query, Body: body,
-		Header: client.Map{"Content-Type": "application/octet-stream"}})
+		RawQuery: r.rawQuery, Header: client.Map{"Content-Type": "application/octet-stream"}})
 	if err != nil || r.out == nil {
 		return err
 	}
@@ -99,17 +83,6 @@ func changeCommand(method, name, parameter, status, done string) func(*call) err
 	}
 }
 
-// showCommand returns a command that prints the server's JSON about its second argument.
-func showCommand(name, parameter string) func(*call) error {
-	return func(c *call) error {
-		var out json.RawMessage
-		if err := c.admin(adminRequest{method: "GET", name: name, query: client.Map{parameter: c.Words[1]}, out: &out}); err != nil {
-			return err
-		}
-		return c.print(fields{parameter: c.Words[1], "info": out}, "%s", terminal.Formatted(out))
-	}
-}
-
 func addUser(c *call) error {
 	return c.do(adminRequest{method: "PUT", name: "add-user", query: client.Map{"accessKey": c.Words[1]},
 		in: fields{"secretKey": c.Words[2], "status": "enabled"}, encrypted: true}, "User %s saved.", c.Words[1])
@@ -120,9 +93,13 @@ type user struct {
 	MemberOf           []string
 }
 
-func (c *call) printUser(name string, u user) error {
-	return c.print(fields{"accessKey": name, "userStatus": u.Status, "policyName": u.PolicyName, "memberOf": u.MemberOf},
-		"%-10s %-20s %s", u.Status, name, u.PolicyName)
+// result returns the JSON of a user.
+func (u user) result(name string) fields {
+	groups := []fields{}
+	for _, group := range u.MemberOf {
+		groups = append(groups, fields{"name": group})
+	}
+	return fields{"accessKey": name, "userStatus": u.Status, "policyName": u.PolicyName, "memberOf": groups}
 }
 
 func listUsers(c *call) error {
@@ -130,67 +107,39 @@ func listUsers(c *call) error {
 	if err := c.admin(adminRequest{method: "GET", name: "list-users", out: &users, encrypted: true}); err != nil {
 		return err
 	}
-	return forEachArg(sortedKeys(users), func(name string) error { return c.printUser(name, users[name]) })
+	return forEachArg(sortedKeys(users), func(name string) error {
+		u := users[name]
+		return c.print(u.result(name), "%-10s %-20s %s", u.Status, name, u.PolicyName)
+	})
+}
+
+// getUser returns the user that the second argument names.
+func (c *call) getUser() (u user, err error) {
+	err = c.admin(adminRequest{method: "GET", name: "user-info", query: client.Map{"accessKey": c.Words[1]}, out: &u})
+	return u, err
 }
 
 func userInfo(c *call) error {
-	var u user
-	if err := c.admin(adminRequest{method: "GET", name: "user-info", query: client.Map{"accessKey": c.Words[1]}, out: &u}); err != nil {
-		return err
-	}
-	return c.printUser(c.Words[1], u)
-}
-
-func (c *call) policyFile(path string) (json.RawMessage, error) {
-	document, err := c.readDocument(path)
-	if err != nil {
-		return nil, err
-	}
-	var policy json.RawMessage
-	if err := json.Unmarshal([]byte(document), &policy); err != nil {
-		return nil, fmt.Errorf("%s is not JSON: %w", path, err)
-	}
-	return policy, nil
-}
-
-func createPolicy(c *call) error {
-	policy, err := c.policyFile(c.Words[2])
+	u, err := c.getUser()
 	if err != nil {
 		return err
 	}
-	return c.do(adminRequest{method: "PUT", name: "add-canned-policy", query: client.Map{"name": c.Words[1]}, in: policy}, "Policy %s saved.", c.Words[1])
+	return c.print(u.result(c.Words[1]), "AccessKey: %s\nStatus: %s\nPolicyName: %s\nMemberOf: %s",
+		c.Words[1], u.Status, u.PolicyName, u.MemberOf)
 }
 
-func listPolicies(c *call) error {
-	var policies map[string]json.RawMessage
-	if err := c.admin(adminRequest{method: "GET", name: "list-canned-policies", out: &policies}); err != nil {
+func groupInfo(c *call) error {
+	var g struct {
+		Status  string   `json:"status"`
+		Policy  string   `json:"policy"`
+		Members []string `json:"members"`
+	}
+	name := c.Words[1]
+	if err := c.admin(adminRequest{method: "GET", name: "group", query: client.Map{"group": name}, out: &g}); err != nil {
 		return err
 	}
-	return forEachArg(sortedKeys(policies), func(name string) error { return c.print(fields{"policy": name}, "%s", name) })
-}
-
-// attachCommand returns the command attach or detach. It succeeds if nothing changes, so that scripts can run again.
-func attachCommand(verb string) func(*call) error {
-	return func(c *call) error {
-		if c.Has("user") == c.Has("group") {
-			return errors.New("specify either --user or --group")
-		}
-		in := fields{"policies": c.Words[1:], "user": c.Value("user"), "group": c.Value("group")}
-		err := c.admin(adminRequest{method: "POST", name: "idp/builtin/policy/" + verb, in: in, encrypted: true})
-		if err != nil && !s3client.HasCode(err, "XMinioAdminPolicyChangeAlreadyApplied") {
-			return err
-		}
-		return c.print(in, "Policies of %s saved.", c.Value("user")+c.Value("group"))
-	}
-}
-
-func replacePolicies(c *call) error {
-	kind, name, _ := strings.Cut(c.Words[2], "=")
-	if kind != "user" && kind != "group" || name == "" {
-		return errors.New("specify user=USER or group=GROUP")
-	}
-	query := client.Map{"policyName": c.Words[1], "userOrGroup": name, "isGroup": strconv.FormatBool(kind == "group")}
-	return c.do(adminRequest{method: "PUT", name: "set-user-or-group-policy", query: query}, "Policies of %s saved.", name)
+	result := fields{"groupName": name, "groupStatus": g.Status, "groupPolicy": g.Policy, "members": g.Members, "group": name, "info": g}
+	return c.print(result, "Group: %s\nStatus: %s\nPolicy: %s\nMembers: %s", name, g.Status, g.Policy, strings.Join(g.Members, ","))
 }
 
 func changeGroup(remove bool) func(*call) error {
@@ -205,51 +154,8 @@ func listGroups(c *call) error {
 	if err := c.admin(adminRequest{method: "GET", name: "groups", out: &groups}); err != nil {
 		return err
 	}
-	slices.Sort(groups)
-	return forEachArg(groups, func(name string) error { return c.print(fields{"group": name}, "%s", name) })
-}
-
-// owner returns the user whose keys a command is about; "" is the caller.
-func (c *call) owner() string { return cmp.Or(c.Words[1:]...) }
-
-func addKey(c *call) error {
-	in := fields{}
-	for name, value := range map[string]string{"targetUser": c.owner(), "accessKey": c.Value("access-key"), "secretKey": c.Value("secret-key"),
-		"name": c.Value("name"), "description": c.Value("description")} {
-		if value != "" {
-			in[name] = value
-		}
+	if slices.Sort(groups); c.Has("json") {
+		return c.print(fields{"groups": groups}, "")
 	}
-	if c.Has("policy") {
-		var err error
-		if in["policy"], err = c.policyFile(c.Value("policy")); err != nil {
-			return err
-		}
-	}
-	var out struct {
-		Credentials struct{ AccessKey, SecretKey string }
-	}
-	if err := c.admin(adminRequest{method: "PUT", name: "add-service-account", in: in, out: &out, encrypted: true}); err != nil {
-		return err
-	}
-	keys := out.Credentials
-	return c.print(fields{"accessKey": keys.AccessKey, "secretKey": keys.SecretKey}, "Access Key: %s\nSecret Key: %s", keys.AccessKey, keys.SecretKey)
-}
-
-func listKeys(c *call) error {
-	var out struct{ Accounts []struct{ AccessKey string } }
-	err := c.admin(adminRequest{method: "GET", name: "list-service-accounts", query: client.Map{"user": c.owner()}, out: &out, encrypted: true})
-	for _, a := range out.Accounts {
-		err = cmp.Or(err, c.print(fields{"accessKey": a.AccessKey}, "%s", a.AccessKey))
-	}
-	return err
-}
-
-func keyInfo(c *call) error {
-	var out struct{ ParentUser, AccountStatus string }
-	if err := c.admin(adminRequest{method: "GET", name: "info-service-account", query: client.Map{"accessKey": c.Words[1]}, out: &out, encrypted: true}); err != nil {
-		return err
-	}
-	return c.print(fields{"accessKey": c.Words[1], "parentUser": out.ParentUser, "accountStatus": out.AccountStatus},
-		"Access key %s of %s is %s.", c.Words[1], out.ParentUser, out.AccountStatus)
+	return forEachArg(groups, func(name string) error { return c.print(nil, "%s", name) })
 }

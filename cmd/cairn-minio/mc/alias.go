@@ -184,7 +184,8 @@ func listAliases(c *call) error {
 		if err != nil || a.URL == "" {
 			return cmp.Or(err, unknownAlias(name))
 		}
-		return c.print(fields{"alias": name, "URL": a.URL, "accessKey": a.AccessKey}, "%s  %s  %s", name, a.URL, a.AccessKey)
+		return c.print(fields{"alias": name, "URL": a.URL, "accessKey": a.AccessKey},
+			"%s\n  URL       : %s\n  AccessKey : %s", name, a.URL, a.AccessKey)
 	})
 }
 

@@ -38,18 +38,35 @@ func commands() []command {
 		{"anonymous set|policy set|policy", "PERMISSION ALIAS/BUCKET[/PREFIX]", "recursive|r", setAnonymous},
 		{"anonymous get|policy get", "ALIAS/BUCKET[/PREFIX]", "", getAnonymous},
 		{"anonymous set-json|policy set-json", "FILE ALIAS/BUCKET", "", setPolicy},
-		{"anonymous get-json|policy get-json", "ALIAS/BUCKET", "", getPolicy},
+		{"anonymous get-json|policy get-json", "ALIAS/BUCKET", "", documentCommand("policy", "NoSuchBucketPolicy", "{}")},
+		{"anonymous list|policy list", "ALIAS/BUCKET[/PREFIX]", "", listAnonymous},
+		{"anonymous links|policy links", "ALIAS/BUCKET[/PREFIX]", "recursive|r", listLinks},
 		{"version enable", "ALIAS/BUCKET", "", setVersioning("Enabled")},
 		{"version suspend", "ALIAS/BUCKET", "", setVersioning("Suspended")},
 		{"version info", "ALIAS/BUCKET", "", getVersioning},
 		{"retention set", "MODE VALIDITY PATH", "default recursive|r bypass", setRetention},
-		{"retention info", "ALIAS/BUCKET", "default", getRetention},
+		{"retention info", "PATH", "default recursive|r", getRetention},
+		{"retention clear", "PATH", "default recursive|r", clearRetention},
+		{"legalhold set", "PATH", "recursive|r", legalHoldCommand("ON")},
+		{"legalhold info", "PATH", "recursive|r", legalHoldCommand("")},
+		{"legalhold clear", "PATH", "recursive|r", legalHoldCommand("OFF")},
 		{"encrypt set", "sse-s3|sse-kms [KEY] ALIAS/BUCKET", "", setEncryption},
 		{"encrypt info", "ALIAS/BUCKET", "", getEncryption},
-		{"ilm rule add|ilm add", "ALIAS/BUCKET", "id= prefix= expire-days|expiry-days= noncurrent-expire-days|noncurrentversion-expiration-days= expire-delete-marker", addRule},
-		{"ilm rule list|ilm rule ls|ilm ls", "ALIAS/BUCKET", "", listRules},
+		{"encrypt clear", "ALIAS/BUCKET", "", clearCommand("encryption")},
 		{"cors set", "ALIAS/BUCKET FILE", "", setCORS},
-	}, adminCommands())
+		{"cors get", "ALIAS/BUCKET", "", documentCommand("cors", "NoSuchCORSConfiguration", "No bucket CORS configuration found.")},
+		{"cors remove|cors rm", "ALIAS/BUCKET", "", clearCommand("cors")},
+		{"tag set", "PATH KEY=VALUE[&KEY=VALUE]", "recursive|r", tagCommand(setTags)},
+		{"tag list|tag ls", "PATH", "recursive|r", tagCommand(listTags)},
+		{"tag remove|tag rm", "PATH", "recursive|r", tagCommand(removeTags)},
+		{"quota set", "ALIAS/BUCKET", "size|hard=", setQuota},
+		{"quota info", "ALIAS/BUCKET", "", getQuota},
+		{"quota clear", "ALIAS/BUCKET", "", clearQuota},
+		{"admin bucket quota", "ALIAS/BUCKET", "size|hard= clear", quota},
+		{"event add", "ALIAS/BUCKET ARN", "event|events= prefix= suffix= ignore-existing|p", addEventRule},
+		{"event list|event ls", "ALIAS/BUCKET [ARN]", "", listEventRules},
+		{"event remove|event rm", "ALIAS/BUCKET [ARN]", "event|events= prefix= suffix= force", removeEventRules},
+	}, lifecycleCommands(), adminCommands(), policyCommands(), accessKeyCommands())
 }
 
 // commandNames returns all spellings of all commands.
@@ -95,14 +112,11 @@ func (cmd *command) usage() string {
 	return text + " " + cmd.args
 }
 
-// alternatives returns advice for commands that are not supported.
+// alternatives returns advice for commands that are not supported. It names only what the image has.
 func alternatives() map[string]string {
-	const (
-		anyClient = "use any S3 client, such as aws-cli or rclone"
-		events    = "see 'cairn help events target' and aws s3api put-bucket-notification-configuration (docs/events.md)"
-	)
 	return map[string]string{
-		"admin config":     "cairn takes its settings from variables such as MINIO_API_CORS_ALLOW_ORIGIN (docs/minio-image.md); for notifications, " + events,
+		"admin config":     "set variables on the server instead, such as MINIO_NOTIFY_WEBHOOK_ENABLE_NAME (docs/minio-image.md)",
+		"admin kms":        "see 'cairn keys --help'",
 		"admin service":    "restart the container",
 		"admin heal":       "use 'cairn verify'",
 		"admin trace":      "use 'cairn trace'",
@@ -110,11 +124,17 @@ func alternatives() map[string]string {
 		"support":          "use 'cairn doctor'",
 		"admin logs":       "use 'cairn audit find'",
 		"admin prometheus": "cairn serves /metrics on its admin address (docs/monitoring.md)",
-		"event":            events,
+		"watch":            "use 'cairn events tail'",
 		"replicate":        "see 'cairn help replication' (docs/replication.md)",
-		"quota":            "see 'cairn limits set --help'",
 		"update":           "use a newer image",
-		"ilm":              anyClient, "tag": anyClient, "legalhold": anyClient, "share": anyClient, "mv": anyClient, "du": anyClient, "tree": anyClient,
+		"ilm tier":         "cairn has no remote tiers: give --transition-tier a storage class, such as STANDARD_IA",
+		"mv":               "use mc cp, and then mc rm",
+		"put":              "use mc cp",
+		"get":              "use mc cp",
+		"head":             "use mc cat with head",
+		"du":               "use 'cairn usage'",
+		"tree":             "use mc ls --recursive",
+		"share":            "create a share link in the console, or use mc anonymous set download",
 	}
 }
 

@@ -234,7 +234,7 @@ func mirror(c *call) error {
 	extra := map[string]client.Entry{}
 	err := c.walk(to, func(e client.Entry) error {
 		if len(extra) == mirrorMax {
-			return fmt.Errorf("the target has more than %d entries: use rclone", mirrorMax)
+			return fmt.Errorf("the target has more than %d entries: mirror its prefixes one by one", mirrorMax)
 		}
 		if !excluded(e.Key) {
 			extra[e.Key] = e

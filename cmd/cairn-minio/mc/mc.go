@@ -80,7 +80,7 @@ func (c *call) run(args []string) error {
 		return fmt.Errorf("%s: wrong number of arguments (is a variable empty?). Usage: %s", name, cmd.usage())
 	}
 	if c.Has("preserve") {
-		terminal.Fprintf(c.Stderr, "mc: --preserve has no effect: file attributes, tags, locks and bucket settings are not copied. To keep file attributes, use rclone --metadata\n")
+		terminal.Fprintf(c.Stderr, "mc: --preserve has no effect: file attributes, tags, locks and bucket settings are not copied.\n")
 	}
 	if err := cmd.run(c); err != nil {
 		return fmt.Errorf("%s: %w", name, err)

@@ -29,3 +29,39 @@ func TestPreserveWarnsAndStillCopies(t *testing.T) {
 		}
 	}
 }
+
+func TestImportedRulesGetS3sFormAndKeepTheirConditions(t *testing.T) {
+	const tag = "<Tag><Key>k</Key><Value></Value></Tag>"
+	for members, want := range map[string]string{
+		`"Prefix":"a/"`: "<Filter><Prefix>a/</Prefix></Filter>",
+		`"Filter":{"Prefix":"","And":{},"Tag":{}}`:      "<Filter></Filter>",
+		`"Filter":{"And":{"Prefix":"a/"}}`:              "<Filter><Prefix>a/</Prefix></Filter>",
+		`"Filter":{"Tag":{"Key":"k","Value":""}}`:       "<Filter>" + tag + "</Filter>",
+		`"Filter":{"ObjectSizeLessThan":0}`:             "<Filter><ObjectSizeLessThan>0</ObjectSizeLessThan></Filter>",
+		`"Filter":{"ObjectSizeGreaterThan":5000000000}`: "<Filter><ObjectSizeGreaterThan>5000000000</ObjectSizeGreaterThan></Filter>",
+
+		`"prefix":"a/","filter":{"tags":[{"key":"k","value":""}]}`: "<Filter><And><Prefix>a/</Prefix>" + tag + "</And></Filter>",
+
+		`"Expiration":{"Days":1,"ExpiredObjectDeleteMarker":false},"Transition":null`: "<Expiration><Days>1</Days></Expiration><Filter></Filter>",
+	} {
+		rules, err := parseRules(`{"Rules":[{` + members + `}]}`)
+		if err != nil {
+			t.Errorf("%s: got %v, want a rule", members, err)
+		} else if got := string(rules[0].Encode()); got != "<Rule>"+want+"</Rule>" {
+			t.Errorf("%s: got %s, want %s", members, got, want)
+		}
+	}
+	for filter := range strings.FieldsSeq(`{"Prefx":"a/"} "a/" {"And":"a/"} {"Tag":"k=v"} {"Prefix":{"Value":"a/"}} {"Prefix":false}`) {
+		if _, err := parseRules(`{"Rules":[{"Filter":` + filter + `}]}`); err == nil {
+			t.Errorf("the filter %s is accepted, want an error instead of a rule for all objects", filter)
+		}
+	}
+}
+
+func TestAdviceNamesOnlyWhatTheImageHas(t *testing.T) {
+	for name, advice := range alternatives() {
+		if cmd, _ := findCommand(strings.Fields(name)); cmd != nil || strings.Contains(advice, "aws") || strings.Contains(advice, "rclone") {
+			t.Errorf("%s: got the advice %q, want one with the image's programs, for an unsupported command", name, advice)
+		}
+	}
+}

@@ -3,18 +3,16 @@ package mc
 import (
 	"bytes"
 	"cmp"
-	"crypto/rand"
 	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
-	"strconv"
+	"maps"
 	"strings"
-	"time"
 
 	"cairn/cmd/cairn-minio/client"
 	s3client "cairn/s3api/client"
+	"cairn/s3api/s3xml"
 	"cairn/storage/terminal"
 	"cairn/storage/textfile"
 )
@@ -41,6 +39,57 @@ func (c *call) getSetting(name string, out any) (location, error) {
 		return p, err
 	}
 	return p, p.server.XML(c.ctx, client.Request{Method: "GET", Path: p.bucket, Query: client.Map{name: ""}}, out)
+}
+
+// getElement is like getSetting, for a setting that is changed and sent back.
+func (c *call) getElement(name, root string) (location, *s3xml.Element, error) {
+	p, data, err := c.readSetting(name)
+	if err != nil {
+		return p, nil, err
+	}
+	e, err := s3xml.ParseElement(data, root)
+	return p, e, err
+}
+
+func (c *call) readSetting(name string) (location, []byte, error) {
+	p, err := c.parseBucket(c.Words[0])
+	if err != nil {
+		return p, nil, err
+	}
+	data, err := p.server.Read(c.ctx, client.Request{Method: "GET", Path: p.bucket, Query: client.Map{name: ""}})
+	return p, data, err
+}
+
+func (c *call) deleteSetting(p location, name string) error {
+	return p.server.Do(c.ctx, client.Request{Method: "DELETE", Path: p.path(), Query: client.Map{name: ""}})
+}
+
+// clearCommand returns a command that removes a setting of a bucket.
+func clearCommand(name string) func(*call) error {
+	return func(c *call) error {
+		p, err := c.parseBucket(c.Words[0])
+		if err == nil {
+			err = c.deleteSetting(p, name)
+		}
+		if err != nil {
+			return err
+		}
+		return c.print(fields{"url": p.String()}, "Removed the %s setting of %s.", name, p)
+	}
+}
+
+// documentCommand returns a command that prints a setting of a bucket, or the text absent for the error code missing.
+func documentCommand(name, missing, absent string) func(*call) error {
+	return func(c *call) error {
+		_, data, err := c.readSetting(name)
+		if s3client.HasCode(err, missing) {
+			data, err = []byte(absent), nil
+		}
+		if err == nil {
+			_, err = terminal.Fprintf(c.Stdout, "%s\n", terminal.Indent(string(bytes.TrimSpace(data)), ""))
+		}
+		return err
+	}
 }
 
 // readDocument reads a file that a person wrote. It may be a pipe, as in <(echo ...).
@@ -83,21 +132,6 @@ func setPolicy(c *call) error { return c.putDocument(c.Words[1], "policy", c.Wor
 
 func setCORS(c *call) error { return c.putDocument(c.Words[0], "cors", c.Words[1]) }
 
-func getPolicy(c *call) error {
-	p, err := c.parseBucket(c.Words[0])
-	if err != nil {
-		return err
-	}
-	data, err := p.server.Read(c.ctx, client.Request{Method: "GET", Path: p.bucket, Query: client.Map{"policy": ""}})
-	if s3client.HasCode(err, "NoSuchBucketPolicy") {
-		data, err = []byte("{}"), nil
-	}
-	if err == nil {
-		_, err = terminal.Fprintf(c.Stdout, "%s\n", terminal.Indent(string(bytes.TrimSpace(data)), ""))
-	}
-	return err
-}
-
 func setAnonymous(c *call) error {
 	access, err := client.ParseAccess(c.Words[0])
 	if err != nil {
@@ -126,7 +160,45 @@ func (c *call) printAnonymous(p location) error {
 	if err != nil {
 		return err
 	}
-	return c.print(fields{"bucket": p.String(), "permission": access}, "Anonymous access to %s: %s", p, access)
+	return c.print(fields{"bucket": p.String(), "permission": access}, "Access permission for `%s` is `%s`", p, access)
+}
+
+// publicPatterns returns the location in the first argument, and the public patterns of its bucket that concern it.
+func (c *call) publicPatterns() (location, map[string]client.Access, error) {
+	p, err := c.parseInBucket(strings.TrimSuffix(c.Words[0], "*"))
+	if err != nil {
+		return p, nil, err
+	}
+	all, err := p.server.PublicPatterns(c.ctx, p.bucket)
+	maps.DeleteFunc(all, func(pattern string, _ client.Access) bool {
+		return !strings.HasPrefix(pattern, p.path()) && !matches(pattern, p.path())
+	})
+	return p, all, err
+}
+
+func listAnonymous(c *call) error {
+	_, all, err := c.publicPatterns()
+	for _, pattern := range sortedKeys(all) {
+		name := map[string]string{"download": "readonly", "upload": "writeonly", "public": "readwrite"}[all[pattern].String()]
+		err = cmp.Or(err, c.print(fields{"resource": pattern, "allow": name}, "%s => %s", pattern, name))
+	}
+	return err
+}
+
+// listLinks prints the URLs of the objects that public statements make readable.
+func listLinks(c *call) error {
+	p, all, err := c.publicPatterns()
+	if err != nil {
+		return err
+	}
+	return p.server.List(c.ctx, client.Listing{Bucket: p.bucket, Prefix: p.key, Recursive: c.Has("recursive")}, func(e client.Entry) error {
+		for pattern, access := range all {
+			if url := p.server.URL(p.bucket, e.Key); access.Read && matches(pattern, p.bucket+"/"+e.Key) {
+				return c.print(fields{"url": url}, "%s", url)
+			}
+		}
+		return nil
+	})
 }
 
 func (c *call) putVersioning(p location, status string) error {
@@ -157,72 +229,11 @@ func getVersioning(c *call) error {
 }
 
 func (c *call) printVersioning(p location, status string) error {
-	return c.print(fields{"url": p.String(), "versioning": fields{"status": status}}, "%s: versioning is %s", p, cmp.Or(strings.ToLower(status), "off"))
-}
-
-func setRetention(c *call) error {
-	mode := strings.ToUpper(c.Words[0])
-	validity := regexp.MustCompile(`^([1-9]\d{0,4})([dy])$`).FindStringSubmatch(strings.ToLower(c.Words[1]))
-	if mode != "GOVERNANCE" && mode != "COMPLIANCE" || validity == nil {
-		return errors.New("specify governance or compliance, and then days or years, as in 30d or 1y")
+	result := fields{"url": p.String(), "versioning": fields{"status": status}}
+	if status == "" {
+		return c.print(result, "%s is un-versioned", p)
 	}
-	p, err := c.parseInBucket(c.Words[2])
-	switch {
-	case err != nil:
-		return err
-	case c.Has("default") && p.key != "":
-		return errors.New("--default applies to a whole bucket: remove the key")
-	case c.Has("default"):
-		period := xmlText(map[string]string{"d": "Days", "y": "Years"}[validity[2]], validity[1])
-		err = c.putSetting(p, "object-lock", xmlElement("ObjectLockConfiguration", xmlText("ObjectLockEnabled", "Enabled"),
-			xmlElement("Rule", xmlElement("DefaultRetention", xmlText("Mode", mode), period))))
-	default:
-		n, _ := strconv.Atoi(validity[1]) // digits only
-		until := time.Now().UTC().AddDate(0, 0, n)
-		if validity[2] == "y" {
-			until = time.Now().UTC().AddDate(n, 0, 0)
-		}
-		err = c.retainObjects(p, xmlElement("Retention", xmlText("Mode", mode), xmlText("RetainUntilDate", until.Format(time.RFC3339))))
-	}
-	if err != nil {
-		return err
-	}
-	return c.print(fields{"mode": mode, "validity": validity[0]}, "Retention of %s: %s for %s", p, mode, validity[0])
-}
-
-func (c *call) retainObjects(p location, document string) error {
-	retain := func(e client.Entry) error {
-		r := client.Request{Method: "PUT", Path: p.bucket + "/" + e.Key, Query: client.Map{"retention": ""}, Body: []byte(document)}
-		if c.Has("bypass") {
-			r.Header = client.Map{"X-Amz-Bypass-Governance-Retention": "true"}
-		}
-		return p.server.Do(c.ctx, r)
-	}
-	if c.Has("recursive") {
-		return p.server.List(c.ctx, client.Listing{Bucket: p.bucket, Prefix: p.key, Recursive: true}, retain)
-	}
-	if p.key == "" {
-		return errors.New("specify an object, --recursive for all objects, or --default for future objects")
-	}
-	return retain(client.Entry{Key: p.key})
-}
-
-func getRetention(c *call) error {
-	var lock struct {
-		Default struct{ Mode, Days, Years string } `xml:"Rule>DefaultRetention"`
-	}
-	p, err := c.getSetting("object-lock", &lock)
-	if err != nil {
-		return err
-	}
-	validity := lock.Default.Days + "d"
-	switch {
-	case lock.Default.Mode == "":
-		return c.print(nil, "%s has no default retention.", p)
-	case lock.Default.Years != "":
-		validity = lock.Default.Years + "y"
-	}
-	return c.print(fields{"mode": lock.Default.Mode, "validity": validity}, "Retention of %s: %s for %s", p, lock.Default.Mode, validity)
+	return c.print(result, "%s versioning is %s", p, strings.ToLower(status))
 }
 
 func setEncryption(c *call) error {
@@ -248,65 +259,16 @@ func setEncryption(c *call) error {
 
 func getEncryption(c *call) error {
 	var e struct {
-		Algorithm string `xml:"Rule>ApplyServerSideEncryptionByDefault>SSEAlgorithm"`
+		Algorithm string `xml:"Rule>ApplyServerSideEncryptionByDefault>SSEAlgorithm" json:"algorithm"`
+		Key       string `xml:"Rule>ApplyServerSideEncryptionByDefault>KMSMasterKeyID" json:"keyId,omitempty"`
 	}
 	p, err := c.getSetting("encryption", &e)
 	if err != nil {
 		return err
 	}
-	kind := map[bool]string{true: "sse-s3", false: "sse-kms"}[e.Algorithm == "AES256"]
-	return c.print(fields{"encryption": fields{"algorithm": e.Algorithm}}, "Encryption of %s: %s", p, kind)
-}
-
-// rules keeps each lifecycle rule as it was written.
-type rules struct {
-	Rule []struct {
-		ID  string
-		XML string `xml:",innerxml"`
+	result := fields{"url": p.String(), "encryption": e}
+	if e.Algorithm == "AES256" {
+		return c.print(result, "Auto encryption 'sse-s3' is enabled")
 	}
-}
-
-// addRule replaces a rule with the same ID.
-func addRule(c *call) error {
-	actions := ""
-	if c.Has("expire-days") {
-		actions += xmlText("Days", c.Value("expire-days"))
-	}
-	if c.Has("expire-delete-marker") {
-		actions += xmlText("ExpiredObjectDeleteMarker", "true")
-	}
-	if actions != "" {
-		actions = xmlElement("Expiration", actions)
-	}
-	if c.Has("noncurrent-expire-days") {
-		actions += xmlElement("NoncurrentVersionExpiration", xmlText("NoncurrentDays", c.Value("noncurrent-expire-days")))
-	}
-	if actions == "" {
-		return errors.New("specify --expire-days, --noncurrent-expire-days or --expire-delete-marker")
-	}
-	var old rules
-	p, err := c.getSetting("lifecycle", &old)
-	if err != nil && !s3client.HasCode(err, "NoSuchLifecycleConfiguration") {
-		return err
-	}
-	id, all := cmp.Or(c.Value("id"), strings.ToLower(rand.Text())), ""
-	for _, r := range old.Rule {
-		if r.ID != id {
-			all += xmlElement("Rule", r.XML)
-		}
-	}
-	all += xmlElement("Rule", xmlText("ID", id), xmlElement("Filter", xmlText("Prefix", c.Value("prefix"))), xmlText("Status", "Enabled"), actions)
-	if err := c.putSetting(p, "lifecycle", xmlElement("LifecycleConfiguration", all)); err != nil {
-		return err
-	}
-	return c.print(fields{"id": id}, "Added lifecycle rule %s to %s.", id, p)
-}
-
-func listRules(c *call) error {
-	var all rules
-	_, err := c.getSetting("lifecycle", &all)
-	for _, r := range all.Rule {
-		err = cmp.Or(err, c.print(fields{"id": r.ID, "rule": r.XML}, "%s", r.XML))
-	}
-	return err
+	return c.print(result, "Auto encryption 'sse-kms' is enabled with KeyID: %s", e.Key)
 }

@@ -77,8 +77,8 @@ func hasFiles(dir string) bool {
 	}) != nil
 }
 
-// createBuckets runs cairn on private addresses until the buckets exist.
-func (p *plan) createBuckets(ctx context.Context, cairn string, logger *slog.Logger, stderr io.Writer) error {
+// prepareStore runs cairn on private addresses until the buckets and the event targets exist.
+func (p *plan) prepareStore(ctx context.Context, cairn string, logger *slog.Logger, stderr io.Writer) error {
 	addresses, err := loopbackAddresses(2)
 	if err != nil {
 		return err
@@ -102,10 +102,12 @@ func (p *plan) createBuckets(ctx context.Context, cairn string, logger *slog.Log
 		exit <- server.Wait()
 		ended()
 	}()
-	for _, b := range p.buckets {
-		if err = b.create(running, c, logger); err != nil {
-			break
-		}
+	_, err = c.Buckets(running) // waits for the server
+	for i := 0; i < len(p.buckets) && err == nil; i++ {
+		err = p.buckets[i].create(running, c, logger)
+	}
+	for i := 0; i < len(p.targets) && err == nil; i++ {
+		p.targets[i].define(running, cairn, server.Env, logger)
 	}
 	c.Close()
 	_ = server.Process.Signal(syscall.SIGTERM) // fails only if it has ended
@@ -113,9 +115,9 @@ func (p *plan) createBuckets(ctx context.Context, cairn string, logger *slog.Log
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case failure != nil:
-		return fmt.Errorf("cairn failed while creating the buckets: %w", failure)
+		return fmt.Errorf("cairn failed while creating the buckets and event targets: %w", failure)
 	case errors.Is(err, context.Canceled):
-		return errors.New("cairn stopped before the buckets were created")
+		return errors.New("cairn stopped before the buckets and event targets were created")
 	}
 	return err
 }

@@ -1,7 +1,7 @@
 // Package minio starts cairn from a command line and variables that were written for MinIO's or Bitnami's image.
 //
 // The process replaces itself with cairn, so that signals and exit codes need no forwarding. If the service definition
-// asks for buckets, a private server creates them first: no health check passes before they exist.
+// asks for buckets or event targets, a private server creates them first: no health check passes before they exist.
 package minio
 
 import (
@@ -70,8 +70,8 @@ func run(ctx context.Context, releaseSignals func(), args []string, stdout, stde
 	if err := p.createDrives(); err != nil {
 		return err
 	}
-	if len(p.buckets) > 0 {
-		if err := p.createBuckets(ctx, cairn, logger, stderr); err != nil {
+	if len(p.buckets) > 0 || len(p.targets) > 0 {
+		if err := p.prepareStore(ctx, cairn, logger, stderr); err != nil {
 			return err
 		}
 	}

@@ -28,6 +28,7 @@ type plan struct {
 	settings map[string]string // cairn's variables
 	drives   []string
 	buckets  []bucket
+	targets  []eventTarget
 	occupied []string // directories that do not become buckets
 }
 
@@ -64,6 +65,7 @@ func newPlan(line cmdline.Line, environ []string, root string) (*plan, error) {
 	if line.Has("quiet") {
 		p.set("CAIRN_LOG_LEVEL", "warn")
 	}
+	p.findTargets()
 	return p, errors.Join(p.setAddresses(line), p.setTLS(line), p.findBuckets(dirs))
 }
 

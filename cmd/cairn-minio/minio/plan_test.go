@@ -130,3 +130,51 @@ func TestMissingVolumeIsNotCreated(t *testing.T) {
 		}
 	}
 }
+
+func TestNotifyVariablesDefineTargets(t *testing.T) {
+	for _, c := range []struct{ kind, variables, want string }{
+		{"WEBHOOK", "ENDPOINT=http://h/a?b AUTH_TOKEN=hidden",
+			"--secret=authorization=env:TARGET_AUTHORIZATION --secret=url=env:TARGET_URL -- a_b webhook TARGET_AUTHORIZATION=Bearer hidden"},
+		{"KAFKA", "BROKERS=h:1 TOPIC=t SASL=on SASL_MECHANISM=sha512 SASL_USERNAME=u SASL_PASSWORD=hidden", "--set=sasl=SCRAM-SHA-512"},
+		{"NATS", "ADDRESS=h:1 SUBJECT=s TOKEN=hidden TLS=on", "--set=subject=s --set=tls=true --secret=token"},
+		{"REDIS", "ADDRESS=h:1 KEY=k PASSWORD=hidden", "--set=stream=k"},
+		{"AMQP", "URL=amqps://u:hidden@h/v EXCHANGE=e", "--set=tls=true --set=user=u --set=vhost=v"},
+		{"MQTT", "BROKER=tcp://h TOPIC=t", "--set=address=h:1883 --set=topic=t"},
+		{"POSTGRES", "CONNECTION_STRING=postgres://u:hidden@h/d?sslmode=disable TABLE=t", "--set=table=t --set=user=u"},
+		{"POSTGRES", "CONNECTION_STRING=host=h+dbname=d+user=u+password='hidden+2'+sslmode=verify-full TABLE=t",
+			"--set=tls=true --set=user=u -- a_b postgres TARGET_PASSWORD=hidden 2"},
+	} {
+		p := &plan{vars: variables{values: map[string]string{}, read: map[string]bool{}}}
+		for variable := range strings.FieldsSeq("ENABLE=on " + c.variables) {
+			name, value, _ := strings.Cut(variable, "=")
+			p.vars.values["MINIO_NOTIFY_"+c.kind+"_"+name+"_a_b"] = strings.ReplaceAll(value, "+", " ")
+		}
+		p.findTargets()
+		cmd := p.targets[0].command(t.Context(), "cairn", nil)
+		args := strings.Join(cmd.Args, " ")
+		if got := args + " " + strings.Join(cmd.Env, " "); !strings.Contains(got, c.want) || strings.Contains(args, "hidden") {
+			t.Errorf("%s: got %s, want %s, and no secret among the arguments", c.kind, got, c.want)
+		}
+		if p.targets[0].problem != nil || len(p.vars.unused()) > 0 {
+			t.Errorf("%s: got %v and the unused variables %q, want neither", c.kind, p.targets[0].problem, p.vars.unused())
+		}
+	}
+}
+
+func TestUnusableTargetsAreReported(t *testing.T) {
+	for variables, want := range map[string]string{
+		"MINIO_NOTIFY_MYSQL_ENABLE=on":                                  "no targets of this kind",
+		"MINIO_NOTIFY_WEBHOOK_ENABLE=on MINIO_NOTIFY_REDIS_ENABLE=on":   "same name",
+		"MINIO_NOTIFY_MQTT_ENABLE=on MINIO_NOTIFY_MQTT_BROKER=ws://h:1": "schemes",
+	} {
+		p, _, err := planFor(t, "server ROOT/d", "MINIO_BROWSER=off MINIO_NOTIFY_NSQ_ENABLE=off "+variables, nil)
+		if err != nil || len(p.targets) != strings.Count(variables, "=on") {
+			t.Fatalf("%s: got %v, want a start with the enabled targets", variables, err)
+		}
+		for _, target := range p.targets {
+			if target.name != "_" || target.problem == nil || !strings.Contains(target.problem.Error(), want) {
+				t.Errorf("%s: got %+v, want the name _ and the problem %q", variables, target, want)
+			}
+		}
+	}
+}
