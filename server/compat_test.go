@@ -54,7 +54,8 @@ func TestCompatACLsPublishNothing(t *testing.T) {
 		config.AccountID("ann") + `"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::uploads/*"}]}`)}))
 	r.must(root.PutObject(ctx, public("ignored")))
 	r.must(r.as("ANNKEY", "ann-secret-key").PutObject(ctx, public("of-ann")))
-	if _, err := root.PutObjectAcl(ctx, &s3.PutObjectAclInput{Bucket: bucket, Key: aws.String("ignored"), ACL: types.ObjectCannedACLPublicRead}); code(err) != "AccessControlListNotSupported" {
+	publish := &s3.PutObjectAclInput{Bucket: bucket, Key: aws.String("ignored"), ACL: types.ObjectCannedACLPublicRead}
+	if _, err := root.PutObjectAcl(ctx, publish); code(err) != "NotImplemented" {
 		t.Error("PutObjectAcl:", err)
 	}
 	r.must(root.DeletePublicAccessBlock(ctx, &s3.DeletePublicAccessBlockInput{Bucket: bucket}))
