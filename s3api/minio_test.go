@@ -79,14 +79,14 @@ func TestMinIOHealthChecksReportReadiness(t *testing.T) {
 		h.handler.cfg.MinIO.MayStop = func(context.Context) bool { return may }
 		h.want(h.unsigned("GET", healthPath+"cluster?maintenance=true"), code, "")
 	}
-	h.want(h.unsigned("GET", "http://bucket.s3.test"+healthPath+"live"), 404, "NoSuchBucket")
+	h.want(h.unsigned("GET", "http://bucket.s3.test"+healthPath+"live"), 403, "AccessDenied")
 }
 
 func TestMinIORegionsAndNamesAreAccepted(t *testing.T) {
 	const location = "<CreateBucketConfiguration><LocationConstraint>local</LocationConstraint></CreateBucketConfiguration>"
 	h, plain := newHarness(t, asMinIO()), newHarness(t)
 	for _, region := range []string{"", "auto", "eu-central-2"} {
-		h.want(h.inRegion(region, "PUT", "/bucket", ""), 200, "")
+		h.want(h.inRegion(region, "PUT", "/bucket"+region, ""), 200, "")
 		plain.want(plain.inRegion(region, "PUT", "/bucket", ""), 400, "AuthorizationHeaderMalformed")
 	}
 	h.want(h.inRegion(strings.Repeat("r", regionBytesMax+1), "PUT", "/bucket", ""), 400, "AuthorizationHeaderMalformed")
@@ -95,7 +95,7 @@ func TestMinIORegionsAndNamesAreAccepted(t *testing.T) {
 	plain.want(plain.do("PUT", "/located", []byte(location)), 400, "InvalidLocationConstraint")
 	h.want(h.do("PUT", "/a--table-s3", nil), 200, "")
 	plain.want(plain.do("PUT", "/a--table-s3", nil), 400, "InvalidBucketName")
-	h.want(h.do("PUT", "/minio", nil), 400, "InvalidBucketName")
+	h.want(h.do("PUT", "/minio", nil), 403, "AllAccessDisabled")
 	plain.want(plain.do("PUT", "/minio", nil), 200, "")
 	h.secret = "another-secret"
 	h.want(h.inRegion("auto", "GET", "/bucket", ""), 403, "SignatureDoesNotMatch")

@@ -75,7 +75,7 @@ func addMinIOUsers(store *running) {
 	root.call(200, "PUT add-canned-policy?name=app", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow",
 		"Action":["s3:GetObject","s3:PutObject","s3:GetObjectAttributes","s3:GetObjectTagging"],"Resource":["arn:aws:s3:::data/app/*"]}]}`)
 	root.call(200, "PUT add-user?accessKey=app", `!{"secretKey":"user-secret","status":"enabled"}`)
-	root.call(200, attach, `!{"policies":["app"],"user":"app"}`)
+	root.call(200, "PUT set-user-or-group-policy?policyName=app&userOrGroup=app&isGroup=false", "")
 	root.call(200, "PUT add-user?accessKey=disabled", `!{"secretKey":"user-secret","status":"enabled"}`)
 	root.call(200, "PUT set-user-status?accessKey=disabled&status=disabled", "")
 }

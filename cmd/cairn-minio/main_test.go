@@ -229,7 +229,7 @@ func settingSteps() []step {
 		{`mc event add` + arn + `--event put --prefix a/ --suffix .jpg`, 0, ""},
 		{`mc event add` + arn + `--event put --prefix a/ --suffix .jpg -p`, 0, ""},
 		{`mc event add` + arn + `--event put --prefix a/ --suffix .jpg`, 1, "overlapping"},
-		{`mc event add s/set arn:minio:sqs::absent:webhook --event put`, 1, "not exist"},
+		{`mc event add s/set arn:minio:sqs::absent:webhook --event put --prefix b/`, 1, "not exist"},
 		{`mc event add` + arn + `--event delete >/dev/null && mc event ls s/set`, 0,
 			`^arn:minio:sqs::hook:webhook +s3:ObjectCreated:\* +Filter: prefix="a/"suffix=".jpg"\n.*s3:ObjectRemoved:\* +Filter: \n$`},
 		{`mc event rm` + arn + `--event delete >/dev/null && mc event ls s/set | wc -l`, 0, `^ *1\n$`},

@@ -8,7 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"cairn/s3api"
+	"cairn/s3api/objects"
 	"cairn/storage"
+	"cairn/test/testkit"
 )
 
 func sha256Of(text string) string {
@@ -78,8 +81,13 @@ func TestChecksumsOfCopiesAreVerified(t *testing.T) {
 func TestPartsAndCompletionsCannotNameOtherSettingsThanTheirUpload(t *testing.T) {
 	const sse, class = "X-Amz-Server-Side-Encryption", "X-Amz-Storage-Class:"
 	const kms = sse + ":aws:kms " + sse + "-Aws-Kms-Key-Id:"
-	m := openModes(t)
-	d := &m.plain
+	store, _ := openShared(t)
+	h, err := s3api.New(s3api.Config{Accounts: func(string) (string, objects.Account, bool) {
+		return "secret", objects.Account{ID: "ann-id"}, true
+	}}, store.Objects)
+	testkit.Must(t, err)
+	d := &door{t: t, h: h}
+	d.want(200, "ann", "PUT", "/data", "")
 	d.want(200, "ann", "PUT", "/data/source", "content")
 	for _, c := range []struct{ created, other string }{
 		{class + "STANDARD", class + "GLACIER"},
