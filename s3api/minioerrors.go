@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/s3api/policy"
 	"cairn/s3api/s3err"
 )
 
@@ -66,12 +65,6 @@ func (q *request) asAtMinIO(e *s3err.Error) (_ *s3err.Error, status int) {
 // mayKnowBucketIsMissing reports whether the caller's own policies would allow the request in a bucket of its account.
 // MinIO checks that before it looks for the bucket.
 func (q *request) mayKnowBucketIsMissing() bool {
-	switch {
-	case q.op.open || q.op.scope == control || q.op.keys == keysOfDocument: // their action and key do not decide alone
-		return true
-	case q.acct.ID == "" || q.acct.Identity == nil:
-		return q.acct.ID != ""
-	}
-	r := policy.Request{Principal: q.acct.ID, Action: q.acct.Request.Action, Bucket: q.bucket, Key: string(q.key), Keys: q}
-	return policy.Decide(q.acct.Identity, q.acct.ID, nil, &r).Allowed
+	undecided := q.op.open || q.op.scope == control || q.op.keys == keysOfDocument // their action and key do not decide alone
+	return undecided || q.acct.MayInOwnBucket(q.bucket, q.key)
 }

@@ -13,7 +13,7 @@ import (
 // read now, such as one with a rate limit, never holds back another. limitHTTP2Bodies limits the memory instead.
 const (
 	http2StreamsMax  = 250
-	http2StreamBytes = 4 << 20 // about what TCP has in flight for an upload with HTTP/1.1
+	http2StreamBytes = 8 << 20 // more than TCP usually has in flight for an upload with HTTP/1.1
 )
 
 func http2Config() *http.HTTP2Config {

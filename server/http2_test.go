@@ -94,8 +94,8 @@ func (s secureStore) stallUploads(transport *http.Transport, n int) {
 	s.Cleanup(func() { stop(); uploads.Wait() })
 	for range n {
 		var sent atomic.Int64
-		uploads.Go(func() { s.upload(ctx, transport, "/slow/key", 16<<20, &sent) })
-		wait.Until(s, 20*time.Second, "a waiting upload has sent 4 MiB", func() bool { return sent.Load() >= 4<<20 })
+		uploads.Go(func() { s.upload(ctx, transport, "/slow/key", 32<<20, &sent) })
+		wait.Until(s, 20*time.Second, "a waiting upload has sent 8 MiB", func() bool { return sent.Load() >= 8<<20 })
 	}
 }
 
@@ -111,7 +111,7 @@ func TestWaitingUploadsDoNotHoldBackTheirHTTP2Connection(t *testing.T) {
 	s := runWithTLS(t)
 	transport := s.transport(false)
 	s.stallUploads(transport, 3)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // the rate limit would need three times as long
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // the rate limit would need much longer
 	defer cancel()
 	if got := s.upload(ctx, transport, "/free/key", 12<<20, new(atomic.Int64)); got != "200 OK HTTP/2.0" {
 		t.Errorf("an upload beside waiting ones got %s, want success", got)

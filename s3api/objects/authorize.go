@@ -191,6 +191,15 @@ func (s *Store) mayReadAnyAt(ctx context.Context, acct Account, b *Bucket, key s
 	return refusal(&acct, b, b.Owner, &r) == "" && !keys.read
 }
 
+// MayInOwnBucket reports whether the request would be allowed in a bucket of the caller's account that has no policy.
+func (a *Account) MayInOwnBucket(bucket string, key storage.Key) bool {
+	if a.ID == "" || a.Identity == nil {
+		return a.ID != ""
+	}
+	r := policy.Request{Principal: a.ID, Action: a.Request.Action, Bucket: bucket, Key: string(key), Keys: a.Request.Keys}
+	return policy.Decide(a.Identity, a.ID, nil, &r).Allowed
+}
+
 // listed contains the condition keys that a request would have if it listed the bucket with an object's key as the
 // prefix.
 type listed struct {

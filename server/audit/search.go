@@ -194,7 +194,8 @@ func matches(q *Query, r *record, id string) bool {
 // IsDenied reports whether an error code means that the caller lacks a permission or failed to authenticate.
 func IsDenied(code string) bool {
 	switch code {
-	case "AccessDenied", "AccessDeniedException", "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "ExpiredToken", "ExpiredTokenException", "RequestTimeTooSkewed", "InvalidClientTokenId",
+	case "AccessDenied", "AccessDeniedException", "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "InvalidTokenId",
+		"ExpiredToken", "ExpiredTokenException", "RequestTimeTooSkewed", "InvalidClientTokenId",
 		"UnrecognizedClientException", "InvalidSignatureException", "MissingAuthenticationToken", "MissingAuthenticationTokenException", "Unauthorized", "AuthorizationHeaderMalformed":
 		return true
 	}
