@@ -53,7 +53,7 @@ func ByPath(fs FS) FS {
 }
 
 func newHeld(fs FS, dir, alias string, handle any) FS {
-	p := &pin{handle: handle}
+	p := &pin{handle: handle, files: map[*heldFile]bool{}}
 	h := &around{FS: fs, run: p.run, pin: p}
 	h.at = func(name string) string {
 		if rest, ok := strings.CutPrefix(filepath.Clean(name), dir); ok && (rest == "" || rest[0] == filepath.Separator) {
@@ -62,8 +62,8 @@ func newHeld(fs FS, dir, alias string, handle any) FS {
 		return name
 	}
 	h.say = func(err error) error { return rename(err, alias, dir) }
-	h.file = func(_ string, f vfs.File) vfs.File { return &heldFile{f, h} }
-	h.data = func(_ string, f File) File { return &heldData{f, h} }
+	h.file = func(name string, f vfs.File) vfs.File { return p.add(&heldFile{file: f, name: name, h: h}) }
+	h.data = func(name string, f File) File { return &heldData{p.add(&heldFile{file: f, name: name, h: h}), f} }
 	return h
 }
 
@@ -82,77 +82,6 @@ func rename(err error, alias, dir string) error {
 		return &os.PathError{Op: file.Op, Path: path(file.Path), Err: file.Err}
 	case errors.As(err, &two):
 		return &os.LinkError{Op: two.Op, Old: path(two.Old), New: path(two.New), Err: two.Err}
-	}
-	return err
-}
-
-// heldFile is a file whose errors contain the original path.
-type heldFile struct {
-	vfs.File
-	h *around
-}
-
-func (f *heldFile) Read(p []byte) (int, error) {
-	n, err := f.File.Read(p)
-	return n, f.named(err)
-}
-
-func (f *heldFile) ReadAt(p []byte, off int64) (int, error) {
-	n, err := f.File.ReadAt(p, off)
-	return n, f.named(err)
-}
-
-func (f *heldFile) Write(p []byte) (int, error) {
-	n, err := f.File.Write(p)
-	return n, f.named(err)
-}
-
-func (f *heldFile) WriteAt(p []byte, off int64) (int, error) {
-	n, err := f.File.WriteAt(p, off)
-	return n, f.named(err)
-}
-
-func (f *heldFile) Sync() error     { return f.named(f.File.Sync()) }
-func (f *heldFile) SyncData() error { return f.named(syncData(f.File)) }
-
-func (f *heldFile) SyncTo(n int64) (bool, error) {
-	full, err := f.File.SyncTo(n)
-	return full, f.named(err)
-}
-
-func (f *heldFile) named(err error) error {
-	if err == nil {
-		return nil
-	}
-	return f.h.say(err)
-}
-
-// heldData is the same as heldFile for a File.
-type heldData struct {
-	File
-	h *around
-}
-
-func (f *heldData) ReadAt(p []byte, off int64) (int, error) {
-	n, err := f.File.ReadAt(p, off)
-	if err != nil {
-		err = f.h.say(err)
-	}
-	return n, err
-}
-
-func (f *heldData) WriteV(off int64, bufs [][]byte) (int64, error) {
-	n, err := f.File.WriteV(off, bufs)
-	if err != nil {
-		err = f.h.say(err)
-	}
-	return n, err
-}
-
-func (f *heldData) SyncData() error {
-	err := f.File.SyncData()
-	if err != nil {
-		err = f.h.say(err)
 	}
 	return err
 }

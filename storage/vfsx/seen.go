@@ -29,8 +29,8 @@ type Seen struct {
 // There reports whether the file existed.
 func (s Seen) There() bool { return s.there }
 
-// Unreadable reports whether the file exists, but its disk has repeatedly failed to read it. ReplaceSeen accepts that as
-// a proof, because the content is lost already.
+// Unreadable reports whether the file exists, but its disk has repeatedly failed to read it. The error may pass, so
+// ReplaceSeen keeps such a file under another name.
 func (s Seen) Unreadable() bool { return s.lost }
 
 // shows reports whether the file with this ID is still the one that was read. The inode number alone is not sufficient,
@@ -137,7 +137,10 @@ func replaceSeen(fs FS, name string, data []byte, seen Seen, also func() error) 
 			if err := seen.check(fs, name); err != nil {
 				return err
 			}
-			return also()
+			if err := also(); err != nil || !seen.lost {
+				return err
+			}
+			return keepUnreadable(fs, name)
 		})
 	}
 	id, iderr := f.ID()
@@ -146,6 +149,28 @@ func replaceSeen(fs FS, name string, data []byte, seen Seen, also func() error) 
 		return Seen{}, err
 	}
 	return Seen{looked: true, there: true, id: id, sum: sha256.Sum256(data)}, nil
+}
+
+// unreadableKeptMax limits the files that keepUnreadable keeps for one name. A disk that loses more is broken.
+const unreadableKeptMax = 9
+
+// keepUnreadable durably gives a file a second name, such as "objects.keys.unreadable-1", before it is replaced.
+func keepUnreadable(fs FS, name string) error {
+	for n := 1; n <= unreadableKeptMax; n++ {
+		kept := fmt.Sprintf("%s.unreadable-%d", name, n)
+		if _, err := fs.StatID(kept); err == nil {
+			continue
+		} else if !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+		if fs.Link(name, kept) != nil { // some file systems have no links. A missing file is repaired like an unreadable one
+			if err := fs.Rename(name, kept); err != nil {
+				return err
+			}
+		}
+		return SyncDir(fs, fs.PathDir(name))
+	}
+	return fmt.Errorf("%s is unreadable again, and %d earlier versions are kept beside it: replace the disk", name, unreadableKeptMax)
 }
 
 // check returns nil if the file is still the one that was read.

@@ -59,3 +59,29 @@ func TestReplaceSeen(t *testing.T) {
 		})
 	}
 }
+
+func TestUnreadableFileIsKeptWhenItIsReplaced(t *testing.T) {
+	for _, links := range []bool{true, false} {
+		mem := memfs.New()
+		var fs vfsx.FS = mem
+		if !links {
+			fs = withoutLinks{mem}
+		}
+		do(t, vfsx.ReplaceFile(fs, "/keys", []byte("old")))
+		cure, err := mem.BreakSector("/keys", 0)
+		do(t, err)
+		_, seen, _ := vfsx.ReadSeen(fs, "/keys", 100)
+		_, err = vfsx.ReplaceSeen(fs, "/keys", []byte("new"), seen)
+		do(t, err)
+		cure()
+		for name, want := range map[string]string{"/keys": "new", "/keys.unreadable-1": "old"} {
+			if got, err := vfsx.ReadAtMost(fs, name, 100); string(got) != want {
+				t.Errorf("with links: %v: %s has %q (%v), want %q", links, name, got, err, want)
+			}
+		}
+	}
+}
+
+type withoutLinks struct{ *memfs.Mem }
+
+func (withoutLinks) Link(_, _ string) error { return vfsx.ErrUnsupported }
