@@ -45,9 +45,6 @@ func (c *Core) makeInterrupted(m ranges, complete repair.Complete) *repair.Inter
 			_, err := c.Meta.Do(ctx, o.Bucket, o.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}})
 			return err
 		},
-		// In a cluster, a command can outlive its proposer in the network or in another node.
-		WriterEnded: func(id storage.ChunkID) bool { return c.node == nil && !c.Chunks.MayHaveWritten(id) },
-
 		Staged: c.Chunks.StagedChunks, NowMS: c.Meta.NowMS, Resting: c.groupRests,
 		File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, openWritesName), repair.InterruptedFileBytesMax},
 		Discarding: func() bool {

@@ -42,8 +42,6 @@ type stagedChunks struct {
 	mu     sync.Mutex // also guards the chunks
 	chunks map[storage.ChunkID]*stagedChunk
 	ever   int64 // chunks that were staged since the start
-
-	oldestMS int64 // the earliest birth among those; valid if there are any
 }
 
 // stagedChunk describes the settled stripes of a chunk that no command has named yet.
@@ -79,16 +77,7 @@ func (w *writer) stage(c *chunk) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.chunks[c.id] = &c.staged
-	if all.ever++; all.ever == 1 || c.id.BirthMS() < all.oldestMS {
-		all.oldestMS = c.id.BirthMS()
-	}
-}
-
-// MayHaveWritten returns false if a chunk that is on a drive is certainly not from this plane. It needs no correct clock.
-func (p *Plane) MayHaveWritten(id storage.ChunkID) bool {
-	p.staged.mu.Lock()
-	defer p.staged.mu.Unlock()
-	return p.staged.ever > 0 && id.BirthMS() >= p.staged.oldestMS
+	all.ever++
 }
 
 // StagedChunks returns a new map of the chunks that are staged now, and how many were staged since the start.

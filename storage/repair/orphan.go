@@ -33,11 +33,6 @@ func (o orphans) remove(ctx context.Context, pg *cluster.PG, srcs []*source, c *
 	if timeMS-c.id.BirthMS() <= storage.OrphanAge.Milliseconds() {
 		return false, nil
 	}
-	return o.removeAbandoned(ctx, pg, srcs, c, h)
-}
-
-// removeAbandoned removes a chunk to which its range has no reference, and can never get one.
-func (o orphans) removeAbandoned(ctx context.Context, pg *cluster.PG, srcs []*source, c *chunk, h *storage.ShardHeader) (bool, error) {
 	if proven, err := o.complete.proves(ctx); !proven || err != nil {
 		return false, err
 	}
@@ -60,7 +55,7 @@ func (o orphans) removeAbandoned(ctx context.Context, pg *cluster.PG, srcs []*so
 		}
 	}
 	// Drives that are down now keep their shards. These are found when the drives are back.
-	_, err := o.plane.Remove(ctx, []*metapb.ChunkRef{refOf(h, pg.Epoch)})
+	_, err = o.plane.Remove(ctx, []*metapb.ChunkRef{refOf(h, pg.Epoch)})
 	if err != nil && errs.KindOf(err) != errs.DriveFailed {
 		return false, errs.Wrap(errs.KindOf(err), "scrub", "orphan "+chunkName(h.Owner, c.id), err)
 	}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cairn/cluster"
@@ -60,6 +61,8 @@ type Scrub struct {
 	cfg     ScrubConfig
 	created time.Time
 	bad     *stuck[scrubKey]
+	probed  atomic.Int64 // when forgetRemoved last ran, in ns since epoch
+	epoch   time.Time
 	mu      struct {
 		sync.Mutex
 		stats ScrubStats
@@ -68,6 +71,7 @@ type Scrub struct {
 
 // scrubKey is a chunk with a problem, and the drive with the bad shard, if any.
 type scrubKey struct {
+	pg    storage.PGID
 	chunk storage.ChunkID
 	drive storage.DriveID
 }
@@ -128,7 +132,7 @@ func NewScrub(cfg ScrubConfig) *Scrub {
 	cfg.PassEvery = defDur(cfg.PassEvery, ScrubPassEvery)
 	cfg.PageMax = defInt(cfg.PageMax, 4096)
 	cfg.StuckMax = defInt(cfg.StuckMax, 1000)
-	s := &Scrub{cfg: cfg, created: cfg.Now(), bad: newStuck[scrubKey](cfg.StuckMax, time.Minute, time.Minute)}
+	s := &Scrub{cfg: cfg, created: cfg.Now(), epoch: time.Now(), bad: newStuck[scrubKey](cfg.StuckMax, time.Minute, time.Minute)}
 	s.Walker = walker.New(walker.Config[scrubPosition]{
 		Name: "scrub", Period: cfg.PassEvery, Share: walker.ShareMax, File: cfg.Progress, Now: cfg.Now, Parts: s.parts, Walk: s.walk,
 	})
@@ -137,7 +141,7 @@ func NewScrub(cfg ScrubConfig) *Scrub {
 
 // Step implements worker.Worker.
 func (s *Scrub) Step(ctx context.Context) (int64, bool, error) {
-	if s.awaitsStartDelay() {
+	if s.forgetRemoved(ctx); s.awaitsStartDelay() {
 		return 0, false, nil
 	}
 	return s.Walker.Step(ctx)
@@ -188,6 +192,30 @@ func (s *Scrub) Problems() []Problem {
 		seen[p.What] = true
 		return again
 	})
+}
+
+// forgetRemovedEvery limits how long the problem of a chunk outlives its object.
+const forgetRemovedEvery = time.Minute
+
+// forgetRemoved drops the problems of chunks that have a tombstone, because no pass visits them again.
+func (s *Scrub) forgetRemoved(ctx context.Context) {
+	now, last := int64(time.Since(s.epoch)), s.probed.Load()
+	if now-last < int64(forgetRemovedEvery) || !s.probed.CompareAndSwap(last, now) {
+		return
+	}
+	t := s.cfg.Topology()
+	for _, k := range s.bad.keys() {
+		removed := t.Gone(k.pg) || slices.ContainsFunc(t.PGs[k.pg].Drives, func(id storage.DriveID) bool {
+			if !s.cfg.Local(id) || s.cfg.Rest != nil && s.cfg.Rest.Resting(id) {
+				return false
+			}
+			store := s.cfg.Stores(id)
+			return store != nil && errs.Is(probe(ctx, store, storage.ShardID{PG: k.pg, Chunk: k.chunk}), errs.Gone)
+		})
+		if removed {
+			s.bad.clear(k)
+		}
+	}
 }
 
 // note records the result of the work on a chunk, and reports whether it has failed.
@@ -292,6 +320,7 @@ func (d *driveScrub) skipNew(id storage.ChunkID) storage.ChunkID {
 
 // rest keeps the share of the drive's time, and spreads the pass over its period. Error: ctx's.
 func (d *driveScrub) rest(ctx context.Context, began time.Time, units int64) error {
+	d.forgetRemoved(ctx) // a step can take days
 	if err := d.yield(ctx, began); err != nil || d.cfg.Held == nil {
 		return err
 	}

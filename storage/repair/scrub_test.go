@@ -367,3 +367,23 @@ func TestScrubForgetsTheProblemsOfARemovedDrive(t *testing.T) {
 		}
 	})
 }
+
+func TestScrubForgetsTheProblemOfADeletedObject(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(1, 1)
+		pg := w.AddPG(storage.Scheme{K: 1}, 1)
+		o := w.put("a", pg, 100, 0)
+		w.Drive(1).Change(storage.ShardID{PG: pg, Chunk: storage.ChunkID(o.data.Chunks[0].Id)}, rot)
+		s := scrubber(w)
+		settle(t, s)
+		wantProblems := func(when string, want int) {
+			time.Sleep(forgetRemovedEvery)
+			if settle(t, s); len(s.Problems()) != want {
+				t.Errorf("%s, the problems are %+v, want %d", when, s.Problems(), want)
+			}
+		}
+		wantProblems("while the object exists", 1)
+		w.Remove(t.Context(), o.data.Chunks)
+		wantProblems("after its removal", 0)
+	})
+}

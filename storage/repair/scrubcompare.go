@@ -60,7 +60,7 @@ func (d *driveScrub) comparePage(ctx context.Context) error {
 	for batch := range slices.Chunk(slices.DeleteFunc(chunks, d.isNew), compareBatch) {
 		var cost int64
 		for i := range batch {
-			d.note(ctx, scrubKey{chunk: batch[i].id}, d.check(ctx, &pg, srcs, &batch[i]))
+			d.note(ctx, scrubKey{pg: pg.ID, chunk: batch[i].id}, d.check(ctx, &pg, srcs, &batch[i]))
 			cost += int64(len(batch[i].shards)) * scrubShardCost
 		}
 		d.add(func(st *ScrubStats) { st.Chunks += int64(len(batch)) })

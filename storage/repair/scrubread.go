@@ -118,7 +118,7 @@ func (d *driveScrub) readBatch(ctx context.Context, batch []storage.ShardInfo) (
 	}
 	for _, sh := range batch {
 		if !failed[sh.ID.Chunk] {
-			d.bad.clear(scrubKey{sh.ID.Chunk, d.drive})
+			d.bad.clear(scrubKey{sh.ID.PG, sh.ID.Chunk, d.drive})
 		}
 	}
 	return size, nil
@@ -163,7 +163,7 @@ func (d *driveScrub) readRun(ctx context.Context, run []storage.ShardInfo, faile
 				d.cfg.Damage.RecordCorruption(d.drive, sh.ID.Chunk, int(sh.ID.Index))
 			}
 			if !failed[sh.ID.Chunk] {
-				failed[sh.ID.Chunk] = d.note(ctx, scrubKey{sh.ID.Chunk, d.drive}, d.repairShard(ctx, sh.ID))
+				failed[sh.ID.Chunk] = d.note(ctx, scrubKey{sh.ID.PG, sh.ID.Chunk, d.drive}, d.repairShard(ctx, sh.ID))
 			}
 		default:
 			worker.Fail(ctx, err)

@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -100,6 +101,12 @@ func (s *stuck[K]) prune(keep func(K) bool) {
 			delete(s.m, k)
 		}
 	}
+}
+
+func (s *stuck[K]) keys() []K {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.m))
 }
 
 func (s *stuck[K]) clear(k K) {

@@ -312,7 +312,7 @@ func (r *run) unreferenced(ctx context.Context, c *chunk) error {
 	age := max(r.timeMS, r.cfg.Now().UnixMilli()) - c.id.BirthMS()
 	whole := c.whole()
 	lost := whole && r.lacksRows(c)
-	if r.cfg.RemoveOrphan != nil && !lost {
+	if r.cfg.RemoveOrphan != nil && !lost && age > storage.OrphanAge.Milliseconds() {
 		if removed, _ := r.cfg.RemoveOrphan(ctx, c.frames[0].id.PG, c.id); removed { // otherwise, the chunk is reported
 			r.count(func(k *counts) { k.freed += int64(len(c.frames)) })
 			return nil

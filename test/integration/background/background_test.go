@@ -505,24 +505,6 @@ func TestVerifyWithRepairRemovesOnlyOldOrphans(t *testing.T) {
 	})
 }
 
-func TestVerifyWithRepairRemovesYoungOrphansOnlyOfAnEarlierProcess(t *testing.T) {
-	tier.Integration(t)
-	inBubble(t, false, func(s *store) {
-		s.fill()
-		before := s.shards()
-		s.orphan("interrupted", time.Hour)
-		interrupted := s.shards() - before
-		s.close()
-		s.open(false)
-		s.orphan("in progress, with a clock that was set back", time.Minute)
-		want := s.shards() - interrupted
-		if report, err := s.Checker.Verify(s.Context(), true, nil); err != nil || s.shards() != want {
-			s.Errorf("%d shards are left, want %d: %v, %v", s.shards(), want, report.Notes, err)
-		}
-		s.wantAll()
-	})
-}
-
 // TestRepairRows checks that the worker rebuilds a shard that missed its write, and that the row then says so.
 func TestRepairRows(t *testing.T) {
 	inBubble(t, false, func(s *store) {
@@ -658,5 +640,20 @@ func TestVerifyBesideClients(t *testing.T) {
 			s.Errorf("only %d operations", ops.Load())
 		}
 		s.wantClean()
+	})
+}
+
+// A crash can lose the end of the only log unnoticed, and then the shards are all that is left of those objects.
+func TestVerifyWithRepairKeepsYoungOrphansOfAnEarlierProcess(t *testing.T) {
+	tier.Integration(t)
+	inBubble(t, false, func(s *store) {
+		s.fill()
+		s.orphan("its row was lost", time.Hour)
+		s.close()
+		s.open(false)
+		want := s.shards()
+		if report, err := s.Checker.Verify(s.Context(), true, nil); err != nil || s.shards() != want {
+			s.Errorf("%d shards are left, want all %d: %v, %v", s.shards(), want, report.Notes, err)
+		}
 	})
 }
