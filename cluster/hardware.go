@@ -111,6 +111,24 @@ func NewDomains(drives []Drive) Domains {
 // named after its nodes.
 func (dom Domains) Machine(node NodeID) string { return cmp.Or(dom.machines[node], string(node)) }
 
+// HidesMachine reports whether a node runs in a container that may be on the machine of any other node. Placement takes
+// it for a machine of its own, which is the best guess. A claim of safety must not.
+func (dom Domains) HidesMachine(node NodeID) bool {
+	h := dom.nodes[node]
+	return h.Machine == "" && strings.HasPrefix(h.Boot, ContainerPrefix) && !dom.Simulated
+}
+
+// Aliases returns the names that some disks of a node have if it shares the machine of another one: see HidesMachine.
+func (dom Domains) Aliases(node NodeID, disks Disks) (names []string) {
+	if !dom.HidesMachine(node) {
+		return nil
+	}
+	for _, other := range slices.Sorted(maps.Keys(dom.nodes)) {
+		names = append(names, dom.Qualify(other, disks)...)
+	}
+	return names
+}
+
 // Disks returns at least one name for the disks below a drive. The names are unique in the store.
 func (dom Domains) Disks(id storage.DriveID) []string {
 	d := dom.drives[id]
@@ -150,7 +168,7 @@ func (dom Domains) Sharing() string {
 	}
 	var unknown []string
 	for _, node := range slices.Sorted(maps.Keys(dom.nodes)) {
-		if h := dom.nodes[node]; h.Machine == "" && strings.HasPrefix(h.Boot, ContainerPrefix) {
+		if dom.HidesMachine(node) {
 			unknown = append(unknown, string(node))
 		}
 	}

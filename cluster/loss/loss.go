@@ -29,6 +29,8 @@ type Place struct {
 	Zone    cluster.Zone
 	NoDrive bool   // no drive is on its disks, so they are not among the drives of a tolerance
 	DataDir *Place // of its node, if that node stops without it
+
+	AnyMachine bool // its machine is unknown, so it may be lost with each one
 }
 
 // Loss is hardware that fails at the same time. The zero value is no loss.
@@ -40,8 +42,8 @@ type Loss struct {
 }
 
 func (l *Loss) destroys(p *Place) bool {
-	return l.Node != "" && l.Node == p.Node || l.Machine != "" && l.Machine == p.Machine || l.Zone != "" && l.Zone == p.Zone ||
-		slices.ContainsFunc(l.Disks, func(disk string) bool { return slices.Contains(p.Disks, disk) })
+	return l.Node != "" && l.Node == p.Node || l.Machine != "" && (l.Machine == p.Machine || p.AnyMachine) ||
+		l.Zone != "" && l.Zone == p.Zone || slices.ContainsFunc(l.Disks, func(disk string) bool { return slices.Contains(p.Disks, disk) })
 }
 
 func (l *Loss) stops(p *Place) bool {

@@ -31,7 +31,8 @@ type facts uint16
 const (
 	sharedDisks facts = 1 << iota
 	sharedMachines
-	dataDirs // one of several nodes stops without its data directory, because it lacks the shares of the others
+	hiddenMachines // see cluster.Domains.HidesMachine
+	dataDirs       // one of several nodes stops without its data directory, because it lacks the shares of the others
 	unsavedKeys
 	savedKeys
 	unseenDisks // a secret is on any disk that cairn cannot tell from its own
@@ -45,7 +46,7 @@ const (
 	missingShards
 	uncertainty // nothing can be promised
 
-	physical = sharedDisks | sharedMachines | dataDirs
+	physical = sharedDisks | sharedMachines | hiddenMachines | dataDirs
 	lasting  = physical | unsavedKeys | olderGroups | removedDrives // they remain when all drives work
 )
 
@@ -218,8 +219,14 @@ func (j *judge) place(f facts, id storage.DriveID) *loss.Place {
 	if f&sharedDisks != 0 {
 		p.Disks = j.domains.Disks(id)
 	}
+	if p.AnyMachine = f&hiddenMachines != 0 && j.domains.HidesMachine(d.Node); p.AnyMachine {
+		p.Disks = append(p.Disks, j.domains.Aliases(d.Node, d.Hardware.Disks)...)
+	}
 	if f&dataDirs != 0 && len(j.status.Nodes) > 1 {
 		disks := j.domains.DataDirDisks(d.Node)
+		if p.AnyMachine {
+			disks = append(disks, j.domains.Aliases(d.Node, j.domains.DataDir(d.Node))...)
+		}
 		for _, s := range j.status.Secrets { // the node does not start without its seal key either
 			disks = append(disks, j.domains.Qualify(d.Node, cluster.Disks(s.Disks[string(d.Node)]))...)
 		}
@@ -251,6 +258,7 @@ func (j *judge) secretPlace(f facts, s *status.Secret, node cluster.NodeID) *los
 // placeOn returns a place of a node that is no drive.
 func (j *judge) placeOn(f facts, node cluster.NodeID, disks []string) *loss.Place {
 	p := &loss.Place{Disks: disks, Node: node, Machine: j.machine(f, node), Zone: j.Topology.Nodes[node].Zone, NoDrive: true}
+	p.AnyMachine = f&hiddenMachines != 0 && j.domains.HidesMachine(node)
 	for _, disk := range p.Disks {
 		if zone, hasDrive := j.zones[disk]; hasDrive {
 			p.NoDrive, p.Zone = false, cmp.Or(p.Zone, zone) // a single node has no zone of its own

@@ -178,6 +178,7 @@ func (j *judge) weaknesses() []weakness {
 		{len(r.Faults) > 0 || r.MoreFaults > 0 || s.Keys != nil && s.Keys.Missing != "", uncertainty, "Some metadata, keys or contents are damaged already."},
 		{len(s.Nodes) > 1, sharedMachines, "Some nodes share a machine, so they would fail together."},
 		{true, sharedDisks, j.sharedDisk()},
+		{len(s.Nodes) > 1, hiddenMachines, "Containers may share a machine and its disks: name the host of each node with --machine."},
 		{len(s.Nodes) > 1, dataDirs | j.withDataDirs, "A node has " + j.keyHolder() + " on the disk of a drive, and would stop with that disk."},
 		{len(s.Usage.Classes) > 0 || len(j.Occupied) > 0, otherClasses, "Some objects are in a storage class that survives less than STANDARD."},
 		{len(j.Shortfall.Classes) > 0, shortfall, "The colder storage classes survive less than STANDARD."},

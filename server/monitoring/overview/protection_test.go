@@ -104,6 +104,37 @@ func (s *judgedStore) layOut(t *testing.T) {
 	}
 }
 
+func TestContainersThatHideTheirHostsAreNotClaimedToFailSeparately(t *testing.T) {
+	for name, c := range map[string]struct {
+		hidden         []byte
+		named, oneName bool // the hosts; the disks
+		machine        bool
+		drives         int
+	}{
+		"all hidden":             {hidden: []byte{1, 2, 3}, drives: 1},
+		"one hidden":             {hidden: []byte{1}, drives: 1},
+		"possibly on one disk":   {hidden: []byte{1}, oneName: true},
+		"hosts named":            {hidden: []byte{1, 2, 3}, named: true, oneName: true, machine: true, drives: 1},
+		"none is in a container": {oneName: true, machine: true, drives: 1},
+	} {
+		s := newJudgedStore(t, 1, "a1", "a2", "a3")
+		for n := byte(1); n <= 3; n++ {
+			setHardware(s.Evidence.Topology, func(h *cluster.Hardware) {
+				if h.Boot, h.Disks = fmt.Sprint(n), cluster.Disks(fmt.Sprint("sd", n)); c.oneName {
+					h.Disks = "sda"
+				}
+				if c.named {
+					h.Machine = fmt.Sprint("host", n)
+				}
+			}, n)
+		}
+		setHardware(s.Evidence.Topology, func(h *cluster.Hardware) { h.Boot = cluster.ContainerPrefix + h.Boot }, c.hidden...)
+		if p := s.protection(); p.Node != c.machine || p.Drives != c.drives || strings.Contains(p.Text, "--machine") == c.machine {
+			t.Errorf("%s: %+v, want a machine to be allowed to fail: %v, %d drives, and otherwise advice", name, p, c.machine, c.drives)
+		}
+	}
+}
+
 // TestProtectionOfEachStateMatchesItsGoldenFile compares the sentences with a file that is meant to be read.
 func TestProtectionOfEachStateMatchesItsGoldenFile(t *testing.T) {
 	var got strings.Builder
