@@ -71,6 +71,9 @@ type Groups interface {
 	CompareCheckpoints(witnessed []multiraft.Checkpoint) (compared []multiraft.Checkpoint)
 	AcceptRollback(id storage.DriveID) error
 	Rejected(id storage.DriveID) error
+	LoadVoucher(storage.DriveID, vfsx.FS, string)
+	IsVouchedFor(storage.DriveID) bool
+	IsIntact(storage.DriveID) bool
 	ContinueAlone()
 	Waiting(g cluster.GroupID) multiraft.Waiting
 	Close() error

@@ -78,6 +78,9 @@ func (ld *localDrives) openFound(state *StartupState) error {
 		openings.add(1)
 		wg.Go(func() {
 			defer openings.add(-1)
+			if ld.cfg.isPair() && len(ld.slots) == 2 {
+				ld.cfg.Groups.LoadVoucher(f.Identity.DriveID, ld.cfg.FS, s.Path)
+			}
 			if err := ld.openSlotUnless(s, f.Identity, dispensable); errors.Is(err, errGivenUp) {
 				state.Slots[i].givenUp = true
 				ld.setProblem(s, nil, "%v", err)
@@ -162,8 +165,11 @@ func (ld *localDrives) checkOpenQuorum(state *StartupState) {
 			open[s.id.String()] = true
 		}
 	}
+	vouched := slices.ContainsFunc(ld.slots, func(s *slot) bool { return s.drv != nil && ld.cfg.Groups.IsVouchedFor(s.id) })
 	ld.mu.Unlock()
-	state.checkQuorum(&ld.cfg, open)
+	if !vouched { // otherwise, one of two drives continues alone
+		state.checkQuorum(&ld.cfg, open)
+	}
 }
 
 // prepareDir creates a drive's directory if it is missing and may be created, and checks that it is writable.
@@ -189,6 +195,11 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	if err != nil {
 		return errs.Wrap(errs.DriveFailed, "open", s.Path, err)
 	}
+	defer func() {
+		if err != nil {
+			vfsx.Release(fsys)
+		}
+	}()
 	ld.mu.Lock()
 	full := vfsx.IsNoSpace(s.fail)
 	ld.mu.Unlock()
@@ -214,9 +225,11 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	if err != nil {
 		return err
 	}
-	if fsys, err = ld.fence(fsys, s.Path, ident.DriveID); err != nil {
+	fenced, err := ld.fence(fsys, s.Path, ident.DriveID)
+	if err != nil {
 		return err
 	}
+	fsys = fenced
 	ld.detectMedium(s)
 	cfg := drive.Config{FS: fsys, Dir: s.Path, Rotating: s.Label.Rotating(), Full: full, Logger: ld.log}
 	if ld.cfg.Drive != nil {
@@ -465,11 +478,9 @@ func (ld *localDrives) closeSlot(s *slot, d *drive.Drive, err error, trouble str
 		<-dropped // otherwise the next start of the drive would look to its metadata as if another drive had taken its place
 		d.Close()
 		lock.Close()
-		if err == nil { // the stores of a failed drive may be abandoned, and still at work
-			vfsx.Release(d.FS())
-		}
 		close(done)
 		poke(s.poke)
+		vfsx.Release(d.FS()) // last, because closing a file can hang
 	})
 	return true
 }

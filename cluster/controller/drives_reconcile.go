@@ -6,15 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
 	"cairn/storage/retry"
+	"cairn/storage/vfsx"
 	"cairn/storage/worker"
 )
 
@@ -57,6 +60,7 @@ func (rc *reconciler) topologyLoop(ctx context.Context) {
 			return
 		}
 		rc.dropHung()
+		rc.dropStalled()
 		rc.drives.refresh(ctx)
 		looked = time.Now()
 		rc.closeRemovedDrives()
@@ -86,6 +90,33 @@ func (rc *reconciler) recordLoop(ctx context.Context, grow func(context.Context)
 			recorded := rc.reconcile(ctx)
 			failed = !grow(ctx) || !recorded
 			worker.Report(ctx, nil)
+		}
+	}
+}
+
+// stallLimit returns how long the drive in a slot may complete no sync. A busy disk can be late too, so the limit is short
+// only where writes wait for the failure: for one of two drives that does not have to spin up.
+func (rc *reconciler) stallLimit(d *drive.Drive) time.Duration {
+	switch {
+	case d.Rotating():
+		return max(3*rc.cfg.HangAfter, storage.WakeTimeout)
+	case rc.cfg.isPair():
+		return rc.cfg.HangAfter
+	}
+	return 3 * rc.cfg.HangAfter
+}
+
+// dropStalled fails a drive whose writes hang, unless the store has no better one.
+func (rc *reconciler) dropStalled() {
+	open := rc.drives.Drives()
+	for _, d := range open {
+		limit := rc.stallLimit(d)
+		if vfsx.Stalled(d.FS()) < limit {
+			continue
+		}
+		works := func(o *drive.Drive) bool { return o.Failed() == nil && vfsx.Stalled(o.FS()) < limit/2 }
+		if s, ok := rc.drives.slotOf(d.ID()); ok && (len(rc.view.Topology().Nodes) > 1 || slices.ContainsFunc(open, works)) {
+			rc.drives.failSlot(s, d, errs.Newf(errs.Timeout, "watch", s.Path, "the drive has not responded to writes for %s", limit))
 		}
 	}
 }

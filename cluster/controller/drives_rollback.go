@@ -72,6 +72,7 @@ func (w *slotWatcher) renewImage(s *slot, ident drive.Identity, starts uint64) (
 	if err != nil {
 		return ident, errs.Wrap(errs.DriveFailed, "open", s.Path, err)
 	}
+	defer vfsx.Release(fsys)
 	lock, err := lockDir(fsys, s.Path)
 	if err != nil {
 		return ident, err

@@ -57,7 +57,7 @@ func (rm *replicaManager) MayLead(id storage.DriveID) bool {
 // transferCooldown is how long a group is left alone after a try to hand it over.
 const transferCooldown = 20 * time.Second
 
-// moveLeaderOffSlowDrive hands a group that is led from a slow drive or medium to a voter on another one: each commit
+// moveLeaderOffSlowDrive hands a group that is led from a slow or full drive to a voter on another one: each commit
 // waits for the leader's drive, and for no other that is slow.
 func (rm *replicaManager) moveLeaderOffSlowDrive(ctx context.Context, st multiraft.GroupStatus) {
 	t := rm.view.Topology()
@@ -85,6 +85,11 @@ func (rm *replicaManager) leaderCandidates(t *cluster.Topology, g cluster.GroupI
 	voters := slices.DeleteFunc(slices.Clone(t.Groups[g].Replicas), func(r cluster.Replica) bool { return !rm.mayLead(t, r) })
 	if t.Format < cluster.Format4 {
 		return voters // an older node would hand the group back
+	}
+	if spaces := rm.view.Spaces(); spaces != nil { // a leader stores every entry, even those that a full follower is spared
+		if roomy := slices.DeleteFunc(slices.Clone(voters), func(r cluster.Replica) bool { return (*spaces)[r.Drive].Out() }); len(roomy) > 0 {
+			voters = roomy
+		}
 	}
 	return plan.FastLeaders(t.Drives, voters)
 }

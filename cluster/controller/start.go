@@ -72,7 +72,7 @@ func (c *Controller) startStore(ctx context.Context) error {
 	}
 	t, err := c.clusterView.readTopology(ctx)
 	if err != nil {
-		return err
+		return cmp.Or(c.onlyCopyError(), err)
 	}
 	if c.cfg.Cluster == nil {
 		if err := checkNotAdopted(t); err != nil {
@@ -201,6 +201,9 @@ func (c *Controller) openQuorum(ctx context.Context) (*StartupState, error) {
 				return nil, err
 			}
 			openGivenUp(ctx, c.localDrives, state)
+			if err := c.onlyCopyError(); err != nil {
+				return nil, err
+			}
 			if c.localDrives.checkOpenQuorum(state); state.Waits == "" {
 				return state, nil
 			}
@@ -259,12 +262,12 @@ func (c *Controller) waitLeaders(ctx context.Context) error {
 		var err error
 		waits := c.cfg.Groups.Waiting(g)
 		if !waits.Drive {
-			if err = c.cfg.Groups.WaitLeader(ctx, g); err == nil {
+			if err = c.awaitLeader(ctx, g); err == nil {
 				continue
 			}
 			waits = c.cfg.Groups.Waiting(g)
 		}
-		return c.noLeaderError(g, waits.Why, err)
+		return cmp.Or(c.onlyCopyError(), c.noLeaderError(g, waits.Why, err))
 	}
 	return nil
 }

@@ -48,6 +48,7 @@ type driveStore struct {
 	keptIn   string                      // the entry with that copy; protected likewise
 
 	checkpoints checkpoints
+	voucher     voucherFile
 
 	mu struct {
 		sync.Mutex
@@ -93,6 +94,7 @@ func (h *Host) openDrive(d Drive, dropped <-chan struct{}) (*driveStore, error) 
 // driveStore, which the caller must close.
 func (h *Host) openStores(d Drive) (*driveStore, error) {
 	ds := &driveStore{h: h, d: d, users: syncx.NewGate(), since: time.Now(), failed: make(chan struct{}), closing: make(chan struct{}), closed: make(chan struct{})}
+	ds.voucher.changing = make(lock, 1)
 	ds.mu.replicas = map[cluster.GroupID]*replica{}
 	ds.mu.lost = map[cluster.GroupID]lostReplica{}
 	ds.mu.held = map[cluster.GroupID]record{}
@@ -133,6 +135,9 @@ func (h *Host) openStores(d Drive) (*driveStore, error) {
 // begin starts the replicas recorded on a drive whose stores are open.
 func (ds *driveStore) begin() error {
 	log, err := ds.pair()
+	if err == nil {
+		err = errs.Wrap(errs.DriveFailed, "multiraft.open", ds.d.Dir, ds.call(func() error { return removeVoucher(ds.d.FS, ds.d.Dir) }))
+	}
 	if err == nil {
 		err = ds.beginStart(log)
 	}

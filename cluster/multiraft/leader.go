@@ -59,11 +59,33 @@ func (g *group) knownLeader() (leader cluster.ReplicaID) {
 	best := uint64(0)
 	for _, r := range g.replicas() {
 		term := r.raft.CurrentTerm()
-		if _, l := r.raft.LeaderWithID(); l != "" && (leader == "" || term > best) {
-			leader, best = cluster.ReplicaID(l), term
+		if l := r.knownLeader(); l != "" && (leader == "" || term > best) {
+			leader, best = l, term
 		}
 	}
 	return leader
+}
+
+func (r *replica) knownLeader() cluster.ReplicaID {
+	if l := r.lead.Load(); l != nil && l.successor.Load() != nil {
+		return *l.successor.Load()
+	}
+	_, l := r.raft.LeaderWithID()
+	return cluster.ReplicaID(l)
+}
+
+// noteSuccessor takes the sender of an append. A leader whose log hangs cannot step down, because raft's main loop waits
+// for the log. So its callers are sent to the new leader from here.
+func (r *replica) noteSuccessor(from cluster.ReplicaID, term uint64) {
+	l := r.lead.Load()
+	if l == nil || term <= l.term || r.view.Stalled() <= r.h.cfg.StallTimeout {
+		return
+	}
+	r.g.leader.CompareAndSwap(r, nil)
+	if l.successor.Swap(new(from)) == nil {
+		close(l.replaced)
+		r.g.changed.signal()
+	}
 }
 
 // notLeader returns the error for a group whose leader is not in this process. Its Subject is the leader's replica ID

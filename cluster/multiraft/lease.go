@@ -73,6 +73,9 @@ type leadership struct {
 	noLease atomic.Bool // permanently
 	lease   atomic.Pointer[lease]
 
+	successor atomic.Pointer[cluster.ReplicaID] // see noteSuccessor
+	replaced  chan struct{}                     // closed when successor is set
+
 	mu struct {
 		sync.Mutex
 		servers []raft.Server // the configuration to which acks refers
@@ -96,7 +99,7 @@ type peerCtx struct {
 }
 
 func newLeadership(ctx context.Context, self cluster.ReplicaID, term uint64) *leadership {
-	l := &leadership{term: term, self: self}
+	l := &leadership{term: term, self: self, replaced: make(chan struct{})}
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	l.mu.acks = map[cluster.ReplicaID]time.Time{}
 	l.mu.peers = map[cluster.ReplicaID]peerCtx{}

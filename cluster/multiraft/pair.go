@@ -32,8 +32,9 @@ import (
 // acknowledged, even if B returns while it has a stand-in. For the same reason, reads stay linearizable: if A's term is
 // still the one in which it leads, no replica was elected after it (confirm).
 //
-// After a start, A continues alone if its log makes it the only voter. One of two voters waits for the other one, or
-// for an operator (Recover). history.go deals with drives that were put back from a snapshot.
+// After a start, A continues alone if its log makes it the only voter. One of two voters continues if the other drive
+// vouches for it (voucher.go). Otherwise, it waits for that drive, or for an operator (Recover).
+// history.go deals with drives that were put back from a snapshot.
 
 // pairPatience is how long a pair waits for a voter that may still start. Waiting saves work, and nothing else depends
 // on it.
@@ -44,6 +45,8 @@ type pairs struct {
 	mu      sync.Mutex  // protects the pairState of all groups
 	allowed atomic.Bool // ContinueAlone was called
 	wake    chan struct{}
+
+	vouchers sync.Map // storage.DriveID -> Start: as the start has found them, until the drive withdraws its own
 }
 
 // pairState is what a host knows about the voters of one group.
@@ -119,6 +122,9 @@ func (h *Host) examinePairs() (waits bool) {
 		waits = waits || g.pair.waiting.Why != ""
 		return true
 	})
+	for _, ds := range h.openDrives() {
+		ds.renewVoucher()
+	}
 	return waits
 }
 
@@ -151,7 +157,7 @@ func (h *Host) examinePair(g *group) Waiting {
 			return Waiting{Why: "one of its two voters has not started yet"}
 		}
 	}
-	if !slices.Contains(p.current, r) {
+	if !slices.Contains(p.current, r) && (p.changes > 0 || len(p.current) > 0 || !r.ds.isVouchedFor()) {
 		return Waiting{"one of its two copies is missing, and the other one may lack the latest changes", true}
 	}
 	if !h.closed.Load() { // checked only now: the replicas of a host that closes stop one after the other
@@ -314,6 +320,7 @@ func (r *replica) changeVoters(id cluster.ReplicaID, joins bool, start func() ra
 		p.current = slices.DeleteFunc(p.current, func(v *replica) bool { return three || remote || v.id == id })
 		p.acted, p.changes, p.changing = true, p.changes+1, p.changing+1
 		r.h.pairs.mu.Unlock()
+		_ = r.ds.withdrawVoucher() // after an error, the log has failed, and cannot store the change
 		return decidedFuture{start(), r}
 	}
 }

@@ -16,7 +16,7 @@ import (
 //
 // Errors: NotLeader (definitely not proposed; see LeaderHint), Timeout (ctx had already ended; not proposed), Busy (too
 // many commands in flight, in the group or in total; not proposed), DriveFull (the command grows the state, see Grower,
-// and a voter's drive is below its reserve; not proposed), InvalidArgument (too large), Closed, and OutcomeUnknown: the
+// and too few voters have their reserve; not proposed), InvalidArgument (too large), Closed, and OutcomeUnknown: the
 // command may have been applied, or may still be. Propose also returns OutcomeUnknown if ctx ends while the command is
 // in flight.
 func (h *Host) Propose(ctx context.Context, id cluster.GroupID, data []byte) ([]byte, error) {
@@ -55,6 +55,10 @@ func (h *Host) propose(ctx context.Context, id cluster.GroupID, data []byte, spl
 		entry[0] = birthFormat
 		r.splitting.Add(1)
 	}
+	var replaced <-chan struct{}
+	if l := r.lead.Load(); l != nil {
+		replaced = l.replaced
+	}
 	done := make(chan raft.ApplyFuture, 1)
 	// raft's futures cannot be awaited with a ctx. The goroutine ends when the outcome of the command is known; see
 	// shutdown.
@@ -73,6 +77,8 @@ func (h *Host) propose(ctx context.Context, id cluster.GroupID, data []byte, spl
 		return r.outcome(ctx, f, data)
 	case <-ctx.Done():
 		return nil, &errs.Error{Kind: errs.OutcomeUnknown, Op: "multiraft.propose", Subject: string(r.id), Err: ctx.Err()}
+	case <-replaced:
+		return nil, errs.New(errs.OutcomeUnknown, "multiraft.propose", string(r.id), "the drive of the leader hangs")
 	case <-r.cutCh:
 		select {
 		case f := <-done: // applied just before

@@ -1,19 +1,24 @@
 package multiraft
 
 import (
+	"context"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/hashicorp/raft"
 
 	"cairn/cluster"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/retry"
 )
 
 // If a drive were full, its state would fail, and with it every replica on the drive. Because drives fill up evenly,
-// most voters of a group would fail at the same time. So a leader rejects commands that grow the state while the drive
-// of any running voter is below its reserve (design rule 19). Commands that remove data continue to work.
+// most voters of a group would fail at the same time. So a leader rejects commands that grow the state unless a majority
+// of the voters run and have their reserve (design rule 19). Commands that remove data continue to work.
+//
+// A voter on a fuller drive follows until half of its reserve is used. Then it gets no more entries while a majority has
+// more space, so that its drive stays open for reads and deletes. It counts as catching up meanwhile.
 
 // Space is how much free space a drive has left.
 type Space int32
@@ -115,30 +120,66 @@ func (ds *driveStore) spare(op string, need int64) error {
 	return nil
 }
 
+// knownSpace returns the latest report about the drive of a replica in any process.
+func (h *Host) knownSpace(id cluster.ReplicaID) Space {
+	if v, ok := h.spaces.Load(id); ok && h.replica(id) == nil {
+		if heard := v.(heardSpace); time.Since(heard.at) < spaceFresh {
+			return heard.low
+		}
+		h.spaces.Delete(id)
+	}
+	return h.SpaceOf(id)
+}
+
+// groupSpace returns the space of the fullest voter that the group needs for a commit. r must lead.
+func (r *replica) groupSpace() Space {
+	if r.h.lowUntil.Load() < time.Now().UnixNano() {
+		return SpaceEnough
+	}
+	voters, running := r.voters(), []Space(nil)
+	for _, id := range voters {
+		low := r.h.knownSpace(id)
+		if id == r.id || low != SpaceEnough || r.keepsUp(id) {
+			running = append(running, low)
+		}
+	}
+	if len(running) == 0 {
+		return SpaceEnough
+	}
+	needed := len(voters)/2 + 1
+	if len(*r.h.sides.Load()) > 0 { // a write waits for both machines: see mirror.go
+		needed = len(voters)
+	}
+	slices.Sort(running)
+	return running[min(needed, len(running))-1]
+}
+
+// keepsUp reports whether a member takes part in commits, as far as its leader knows.
+func (r *replica) keepsUp(id cluster.ReplicaID) bool {
+	if v := r.h.replica(id); v != nil {
+		return v.view.Stalled() <= r.h.cfg.StallTimeout
+	}
+	return r.h.cfg.Remote != nil && r.follower(id).answeredWithin(2*r.h.cfg.HeartbeatTimeout)
+}
+
+// awaitSpace holds entries back from a voter while its drive is nearly full and the group can do without it. The system
+// group is exempt: it is small, and a node cannot serve with an outdated copy.
+func (r *replica) awaitSpace(ctx context.Context, id cluster.ReplicaID) error {
+	for r.g.id != cluster.SystemGroup && r.h.lowUntil.Load() >= time.Now().UnixNano() {
+		low := r.h.knownSpace(id)
+		if _, voter := r.memberOf(id); !voter || low < SpaceLast || low <= r.groupSpace() {
+			break
+		}
+		if !retry.Sleep(ctx, spaceEvery/4) {
+			return errGone("multiraft.send", id)
+		}
+	}
+	return nil
+}
+
 // room returns DriveFull if a command grows the state more than the drives of the group's voters allow.
 func (r *replica) room(command []byte) error {
-	now := time.Now()
-	if r.h.lowUntil.Load() < now.UnixNano() {
-		return nil
-	}
-	low, at := SpaceEnough, cluster.ReplicaID("")
-	for _, s := range r.configuration().Servers {
-		if s.Suffrage != raft.Voter {
-			continue
-		}
-		id := cluster.ReplicaID(s.ID)
-		n := r.h.SpaceOf(id)
-		if v, ok := r.h.spaces.Load(id); ok && r.h.replica(id) == nil {
-			if heard := v.(heardSpace); now.Sub(heard.at) < spaceFresh {
-				n = heard.low
-			} else {
-				r.h.spaces.Delete(id)
-			}
-		}
-		if n > low {
-			low, at = n, id
-		}
-	}
+	low := r.groupSpace()
 	if low == SpaceEnough {
 		return nil
 	}
@@ -148,7 +189,7 @@ func (r *replica) room(command []byte) error {
 	}
 	return r.withState("multiraft.propose", func(db pebble.Reader) error {
 		if growth := g.Growth(db, command); growth == cluster.GrowthLarge || growth == cluster.GrowthSmall && low >= SpaceLast || growth == cluster.GrowthMarker && low >= SpaceOut {
-			return errs.New(errs.DriveFull, "multiraft.propose", string(at), "free space is below the reserve")
+			return errs.New(errs.DriveFull, "multiraft.propose", string(r.id), "free space is below the reserve")
 		}
 		return nil
 	})

@@ -48,8 +48,8 @@ func (s *spaces) cell(t *testing.T, cfg Config) *cell {
 	return c
 }
 
-// While the drive of any voter is below its reserve, commands that grow the state are rejected, and all others are
-// accepted.
+// While a majority needs a voter whose drive is below its reserve, commands that grow the state are rejected, and all
+// others are accepted.
 func TestReserve(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := &spaces{}
@@ -67,32 +67,78 @@ func TestReserve(t *testing.T) {
 		}
 		check("all have space", true, true, true)
 		for d := range s {
-			s[d].Store(999)
-			check(fmt.Sprintf("drive %d is below its reserve", d), false, true, true)
-			s[d].Store(499)
-			check(fmt.Sprintf("drive %d is below half of it", d), false, false, true)
-			s[d].Store(124)
-			check(fmt.Sprintf("drive %d has next to nothing", d), false, false, false)
+			other := &s[(d+1)%len(s)]
+			s[d].Store(0)
+			check(fmt.Sprintf("only drive %d is full", d), true, true, true)
+			other.Store(999)
+			check("another drive is below its reserve", false, true, true)
+			other.Store(499)
+			check("another drive is below half of it", false, false, true)
+			other.Store(124)
+			check("another drive has next to nothing", false, false, false)
 			s[d].Store(1000)
+			other.Store(1000)
 			check("all have space again", true, true, true)
 		}
-		// A drive whose voter no longer takes part is ignored.
+		// A drive whose voter no longer takes part is ignored, but makes the others indispensable.
 		s[1].Store(0)
 		time.Sleep(2 * time.Second)
 		c.h.DropDrive(driveID(1))
 		c.waitLeader(1)
 		check("without it", true, true, true)
+		s[2].Store(999)
+		check("one of the remaining two is below its reserve", false, true, true)
 		// Drives on other nodes: a report is valid only for as long as it is repeated.
+		s[2].Store(5000)
 		away := cluster.MakeReplicaID(1, 2)
 		c.h.NoteSpace(away, SpaceReserve)
-		if _, err := c.h.Propose(testCtx(t, time.Second), 1, []byte("large")); !errs.Is(err, errs.DriveFull) {
-			t.Errorf("a voter elsewhere is below its reserve: %v", err)
+		if got := c.h.knownSpace(away); got != SpaceReserve {
+			t.Errorf("a voter elsewhere has the space %v, want what it has reported", got)
 		}
-		c.h.NoteSpace(away, SpaceEnough)
-		check("it has space", true, true, true)
-		c.h.NoteSpace(away, SpaceLast)
 		time.Sleep(2 * spaceFresh)
-		check("it is silent", true, true, true)
+		if got := c.h.knownSpace(away); got != SpaceEnough {
+			t.Errorf("a silent voter has the space %v, want its report to have expired", got)
+		}
+		c.close()
+	})
+}
+
+func TestFullFollowerGetsNoEntriesUntilItHasSpaceOrIsNeeded(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := &spaces{}
+		c := s.cell(t, fastConfig())
+		c.birth(testGroup(1, 0, 1, 2))
+		c.waitLeader(1)
+		leader := c.h.group(1, false).leader.Load()
+		var followers []int
+		for d := range s {
+			if driveID(d) != leader.ds.d.ID {
+				followers = append(followers, d)
+			}
+		}
+		full, _, _ := c.h.drive(driveID(followers[0])).replicaOf(1)
+		wantLag := func(when string, want bool) {
+			t.Helper()
+			time.Sleep(2 * time.Second)
+			if _, err := c.h.Propose(testCtx(t, time.Second), 1, []byte("removal")); err != nil {
+				t.Fatalf("%s: %v", when, err)
+			}
+			time.Sleep(time.Second)
+			has, _ := full.view.Last()
+			if all, _ := leader.view.Last(); has < all != want {
+				t.Errorf("%s, the follower has %d of %d entries; want it to lag: %v", when, has, all, want)
+			}
+		}
+		s[followers[0]].Store(999)
+		wantLag("with most of its reserve", false)
+		s[followers[0]].Store(499)
+		wantLag("with less than half", true)
+		s[followers[0]].Store(1000)
+		wantLag("with space again", false)
+		s[followers[0]].Store(499)
+		wantLag("full again", true)
+		c.h.DropDrive(driveID(followers[1]))
+		wantLag("without the other follower", false)
 		c.close()
 	})
 }

@@ -27,6 +27,7 @@ func (r *replica) stoodInFor(gone cluster.ReplicaID) bool {
 func (r *replica) continueWithout(gone cluster.ReplicaID) {
 	h, s := r.h, &standIn{r, gone}
 	r.g.pair.standIn.Store(s)
+	h.pairs.vouchers.Delete(r.ds.d.ID)
 	h.cfg.Logger.Warn("metadata group continues with one drive", "group", r.g.id, "replica", r.id, "drive", r.ds.d.ID.Short(), "without", gone)
 	h.peersChanged.signal() // messages may be waiting for the peer
 	h.spawn(func() {
@@ -60,7 +61,10 @@ func (r *replica) demote(gone cluster.ReplicaID) bool {
 	return false
 }
 
-func (standIn) AppendEntries(_ context.Context, _ Envelope, req *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+func (s standIn) AppendEntries(_ context.Context, _ Envelope, req *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+	if err := s.r.ds.withdrawVoucher(); err != nil {
+		return nil, err
+	}
 	return &raft.AppendEntriesResponse{RPCHeader: req.RPCHeader, Term: req.Term, LastLog: req.PrevLogEntry + uint64(len(req.Entries)), Success: true}, nil
 }
 

@@ -137,6 +137,7 @@ func (t receiver) AppendEntries(ctx context.Context, e Envelope, req *raft.Appen
 	if t.h.cfg.Remote != nil && req.Term >= r.raft.CurrentTerm() {
 		r.promise.extend(req.Term, t.h.cfg.HeartbeatTimeout) // before raft sees it; see lease.go
 	}
+	r.noteSuccessor(e.From, req.Term)
 	var a any
 	if IsHeartbeat(req) {
 		if req.Term >= r.raft.CurrentTerm() {
@@ -357,6 +358,11 @@ func (t *trans) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *raft.
 		// Otherwise, a leader whose drive hangs would stay the leader forever.
 		r.h.kick(r.g.id, true)
 		return errs.Newf(errs.Unavailable, "multiraft.send", string(r.id), "its log has not responded for %v", stall)
+	}
+	if len(req.Entries) > 0 {
+		if err := r.awaitSpace(ctx, cluster.ReplicaID(id)); err != nil {
+			return err
+		}
 	}
 	send := t.send
 	if IsHeartbeat(req) && r.h.cfg.Remote != nil && r.h.replica(cluster.ReplicaID(id)) == nil {

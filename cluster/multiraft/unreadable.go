@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 
+	"cairn/cluster/raftlog"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
@@ -44,4 +45,10 @@ func (ds *driveStore) checkUnreadable(store string) error {
 		return nil
 	}
 	return errs.Wrap(errs.Corrupt, "multiraft.open", ds.d.Dir, err)
+}
+
+// IsIntact reports whether a drive is open, and neither of its stores has been found corrupt.
+func (h *Host) IsIntact(id storage.DriveID) bool {
+	ds := h.drive(id)
+	return ds != nil && !errs.Is(raftlog.Classify(ds.log.Err()), errs.Corrupt) && !errs.Is(raftlog.Classify(ds.state.Err()), errs.Corrupt)
 }

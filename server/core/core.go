@@ -398,9 +398,10 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	if n := c.node; n != nil {
 		meta.Groups, meta.Elsewhere, meta.Lease, meta.Informed = n.router, n.router, c.Controller, c.Controller.AwaitInformed
 		tune.Chunks.Store, tune.Chunks.Distance, tune.Chunks.Backlog = n.store, n.distance, n.shards.Backlog
-		if tune.Chunks.QuorumWait == 0 {
-			tune.Chunks.QuorumWait = 15 * time.Second // longer than it takes to record a zone as down, or as excluded
-		}
+	}
+	if tune.Chunks.QuorumWait == 0 && (c.node != nil || len(tune.Controller.Slots) == 2) {
+		// Longer than it takes to record a zone as down or as excluded, or one of two drives as hanging.
+		tune.Chunks.QuorumWait = 15 * time.Second
 	}
 	tune.Chunks.Discard = func(owner storage.Owner, chunks []*metapb.ChunkRef) { c.Meta.Discard(owner, chunks) }
 	c.Chunks = chunkio.New(tune.Chunks)

@@ -105,6 +105,9 @@ func TestFileSystemsThatAreUnmountedReadOnlyOrFrozenCostOnlyTheirDrive(t *testin
 		serves("healthy")
 		testkit.Must(t, syscall.Unmount(d.path, syscall.MNT_DETACH))
 		serves("unmounted while running")
+		if !wait.Poll(time.Minute, time.Second, func() bool { return len(p.filesOpenOn(d.fs)) == 0 }) {
+			t.Errorf("the server keeps %v open, want the failed drive to be free for fsck", p.filesOpenOn(d.fs))
+		}
 		p.kill()
 		p.start()
 		serves("unmounted at a start")
@@ -122,8 +125,28 @@ func TestFileSystemsThatAreUnmountedReadOnlyOrFrozenCostOnlyTheirDrive(t *testin
 				p.start()
 				serves("hanging at a start")
 			}()
+			p.waitWhole(2 * time.Minute)
+			func() {
+				command(t, os.Environ(), "/", "fsfreeze", "--freeze", d.fs)
+				defer command(t, os.Environ(), "/", "fsfreeze", "--unfreeze", d.fs)
+				serves("hanging while running")
+			}()
 		}
 		p.waitWhole(2 * time.Minute)
 		p.wantClean()
 	})
+}
+
+// filesOpenOn returns the files that the server has open on the file system of a directory.
+func (p *process) filesOpenOn(dir string) (names []string) {
+	var want, got syscall.Stat_t
+	testkit.Must(p.t, syscall.Stat(dir, &want))
+	links, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", p.cmd.Process.Pid))
+	testkit.Must(p.t, err)
+	for _, link := range links {
+		if name, err := os.Readlink(link); err == nil && syscall.Stat(link, &got) == nil && got.Dev == want.Dev {
+			names = append(names, name)
+		}
+	}
+	return names
 }

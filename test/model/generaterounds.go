@@ -44,6 +44,8 @@ func roundsHistory(seed uint64) Script {
 	}
 	if layout == "one-drive" {
 		add([]string{"exceed-hidden-quota", "reclaim-upload"}[g.IntN(2)])
+	} else if layout == "three-drives" {
+		add("exceed-hidden-quota")
 	}
 	if layouts()[layout].cluster {
 		add("change-addresses exact-audit")

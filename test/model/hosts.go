@@ -28,8 +28,8 @@ func restartWithReadOnlyDrive(c *call) error {
 	return s.audit()
 }
 
-// exceedHiddenQuota fills a drive to a limit that statfs does not show. The site must say that it is full, and must
-// still start, read and delete.
+// exceedHiddenQuota fills a drive to a limit that statfs does not show. One machine with three drives or more
+// must still accept uploads. Other sites may say that they are full, but must still start, read and delete, even with markers.
 func exceedHiddenQuota(c *call) error {
 	s := c.site
 	d, ok := c.pickDrive()
@@ -40,6 +40,15 @@ func exceedHiddenQuota(c *call) error {
 	if err != nil {
 		return err
 	}
+	versioned, err := s.createScratchBucket()
+	if err == nil {
+		err = s.setVersioning(versioned, "Enabled")
+	}
+	if err != nil {
+		return err
+	}
+	st, err := s.status()
+	hasSpare := err == nil && !s.layout.cluster && !s.rezoned && len(s.drives()) > max(2, 1+s.claimedTolerance(st, "STANDARD").drives)
 	s.affect(d)
 	d.machine.stop()
 	d.machine.ballastBytes = reserveBytes / 2
@@ -48,36 +57,34 @@ func exceedHiddenQuota(c *call) error {
 	defer func() { d.mem.SetQuota(0) }()
 	const uploads = 12
 	for i := range uploads {
-		_, _ = s.send(request{method: http.MethodPut, bucket: bucket, key: fmt.Sprint(i), body: content(300_000)}) // the last ones fail
+		_, err := s.send(request{method: http.MethodPut, bucket: bucket, key: fmt.Sprint(i), body: content(300_000)})
+		if err != nil && hasSpare {
+			c.refute(NoService, "only %v is over its quota, but an upload fails with %v", d, err)
+		}
 	}
 	d.machine.kill((*memfs.Mem).KillClone)
 	s.startAndWait()
 	s.checkSpace()
 	for i := range uploads {
-		if _, err := s.send(request{method: http.MethodDelete, bucket: bucket, key: fmt.Sprint(i)}); err != nil {
-			c.refute(NoService, "%v is only over its quota, but a delete fails with %v", d, err)
+		for _, name := range []string{versioned, bucket} {
+			if _, err := s.send(request{method: http.MethodDelete, bucket: name, key: fmt.Sprint(i)}); err != nil {
+				c.refute(NoService, "%v is only over its quota, but a delete in %s fails with %v", d, name, err)
+			}
 		}
 	}
 	return s.audit()
 }
 
-// reclaimInterruptedUpload requires that the shards of an upload are gone a day after a crash has interrupted it, or
-// outside clusters after a verification with repair.
+// reclaimInterruptedUpload requires that the shards of an upload are gone a day after a crash has interrupted it.
 func reclaimInterruptedUpload(c *call) error {
 	if err := killInUpload(c); err != nil {
 		return err
 	}
-	if !c.site.layout.cluster && oneOf(c, false, true) {
-		if err := c.do("verify", "--repair"); err != nil {
-			return err
-		}
-	} else {
-		c.stayOff(storage.OrphanAge + time.Minute)
-	}
+	c.stayOff(storage.OrphanAge + time.Minute)
 	c.site.require(SpaceKept, func() error {
 		n, err := c.site.countUnusedShards()
 		if n.orphans > 0 {
-			return fmt.Errorf("it keeps %d shards of an upload that was interrupted, although they should be freed", n.orphans)
+			return fmt.Errorf("it keeps %d shards of an upload that was interrupted a day ago", n.orphans)
 		}
 		return err
 	})

@@ -14,7 +14,7 @@ func loseSector(c *call) error {
 		return err
 	}
 	d, ok := c.pickDrive()
-	if !ok || !s.calm() || len(s.drives()) < 3 || !s.allowDamage(d) {
+	if !ok || !s.calm() || len(s.drives()) < 2 || !s.allowDamage(d) {
 		return errSkip
 	}
 	stopped := draw(c, true, false)

@@ -135,14 +135,25 @@ func unusedBytes(layers []placement.Layer, free map[storage.DriveID]int64) (left
 	return left
 }
 
-// FullRanges returns how many of all ranges reject uploads, because one of their voters is on a drive without space.
+// FullRanges returns how many of all ranges reject uploads, because they need a voter on a drive without space.
 func FullRanges(t *cluster.Topology, spaces placement.Spaces) (full, all int) {
 	for id, g := range t.Groups {
 		if id == cluster.SystemGroup {
 			continue
 		}
 		all++
-		if slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool { return r.Voter && plan.IsUp(t, r.Drive) && spaces[r.Drive].Out() }) {
+		voters, out, roomy, nodes := 0, 0, 0, map[cluster.NodeID]bool{}
+		for _, r := range g.Replicas {
+			if nodes[t.Drives[r.Drive].Node] = true; !r.Voter {
+				continue
+			}
+			if voters++; plan.IsUp(t, r.Drive) && spaces[r.Drive].Out() {
+				out++
+			} else if plan.IsUp(t, r.Drive) {
+				roomy++
+			}
+		}
+		if out > 0 && (roomy <= voters/2 || len(nodes) == 2) { // a write waits for both of two nodes
 			full++
 		}
 	}

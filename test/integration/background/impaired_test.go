@@ -63,10 +63,15 @@ func (d *impairedDisk) remountReadOnly() (cure func()) {
 	return d.Inject(memfs.Fault{Ops: memfs.OpMutate | memfs.OpLock, Path: impairedDir, Err: syscall.EROFS})
 }
 
-func (d *impairedDisk) hang() (cure func()) {
+func (d *impairedDisk) hang() (cure func()) { return d.hangIn(^memfs.Op(0)) }
+
+// hangInWrites is a disk that hangs while the kernel still answers reads from its caches.
+func (d *impairedDisk) hangInWrites() (cure func()) { return d.hangIn(memfs.OpMutate) }
+
+func (d *impairedDisk) hangIn(ops memfs.Op) (cure func()) {
 	cured := make(chan struct{})
-	d.SetHook(func(_ memfs.Op, path string) error {
-		if strings.HasPrefix(path, impairedDir) {
+	d.SetHook(func(op memfs.Op, path string) error {
+		if op&ops != 0 && strings.HasPrefix(path, impairedDir) {
 			<-cured
 		}
 		return nil
@@ -104,10 +109,12 @@ func TestOneImpairedDriveStopsNoStoreThatCanDoWithoutIt(t *testing.T) {
 		{"read-only", (*impairedDisk).remountReadOnly, "read-only"},
 		{"unmounted", (*impairedDisk).unmount, "Mount them"},
 		{"hanging", (*impairedDisk).hang, "respond"},
+		{"hanging in writes", (*impairedDisk).hangInWrites, "respond"},
 		{"full", (*impairedDisk).fill, ""},
 		{"over quota", (*impairedDisk).exceedQuota, ""},
 	} {
-		for _, dirs := range [][]string{{impairedDir}, {impairedDir, "/second", "/third"}} {
+		all := []string{impairedDir, "/second", "/third", "/fourth", "/fifth"}
+		for _, dirs := range [][]string{all[:1], all[:2], all[:3], all} {
 			for _, when := range []string{"running", "stopped"} {
 				t.Run(fmt.Sprintf("%s/1 of %d/%s", c.name, len(dirs), when), func(t *testing.T) {
 					bubble.TestWithFailedDrive(t, func(t *testing.T) { c.run(newStore(t), dirs, when == "stopped") })
@@ -125,7 +132,9 @@ func (c impairment) run(s *store, dirs []string, stopped bool) {
 		testkit.Must(s, disk.MkdirAll(dir, 0o755))
 		drives = append(drives, config.DriveSpec{Path: dir})
 	}
-	serves, cure := len(dirs) > 1 || c.cause == "", func() {}
+	// At a start, one of two drives needs the voucher of the other.
+	silent := len(dirs) == 2 && stopped && (c.name == "unmounted" || c.name == "hanging")
+	serves, cure := len(dirs) > 1 && !silent || c.cause == "", func() {}
 	waited := ""
 	start := func() {
 		ctx, cancel := context.WithTimeout(s.Context(), 2*time.Minute)
@@ -158,7 +167,7 @@ func (c impairment) run(s *store, dirs []string, stopped bool) {
 	for _, size := range []int{10, 5000, 300_000, 400_000} {
 		s.put(fmt.Sprint(size), size)
 	}
-	if stopped {
+	if s.leadFrom(impairedDir); stopped {
 		s.close()
 	}
 	if cure = c.begin(disk); stopped {
@@ -167,12 +176,16 @@ func (c impairment) run(s *store, dirs []string, stopped bool) {
 	defer s.close()
 	switch {
 	case serves:
-		if err := upload(); err != nil && (c.cause != "" || !errs.Is(err, errs.DriveFull)) { // see design rule 19
-			s.Errorf("an upload returns %v, want success, or a refusal by a full drive", err)
+		for range 3 {
+			// A full one of two drives leaves no space for a second copy.
+			if err := upload(); err != nil && (c.cause != "" || len(dirs) > 2 || !errs.Is(err, errs.DriveFull)) {
+				s.Errorf("an upload returns %v, want success", err)
+			}
+			time.Sleep(3 * time.Second)
 		}
 		s.del("400000")
 		s.wantAll()
-		time.Sleep(20 * time.Second)
+		time.Sleep(30 * time.Second)
 		if open := s.Controller.DriveStatus()[0].Open; open != (c.cause == "") {
 			s.Errorf("the drive is in use: %v, want that only for a full one", open)
 		}
@@ -182,7 +195,7 @@ func (c impairment) run(s *store, dirs []string, stopped bool) {
 			s.Error("an upload without a working drive has succeeded, want an error")
 		}
 		cure()
-	case !strings.Contains(waited, c.cause):
+	case !strings.Contains(waited, c.cause) && !(silent && strings.Contains(waited, impairedDir)):
 		s.Errorf("the start has said %q, want it to wait, and to name the cause", waited)
 	}
 	if !wait.Poll(3*time.Minute, time.Second, func() bool { return len(s.Controller.Drives()) == len(dirs) && upload() == nil }) {
@@ -190,4 +203,22 @@ func (c impairment) run(s *store, dirs []string, stopped bool) {
 	}
 	s.del("probe")
 	s.wantAll()
+}
+
+// leadFrom makes the replicas on a drive the leaders of their groups.
+func (s *store) leadFrom(dir string) {
+	leads := func() bool {
+		t, all := s.Controller.Topology(), true
+		for id, g := range t.Groups {
+			for _, r := range g.Replicas {
+				if leader, _ := s.Groups.LeaderOf(id); t.Drives[r.Drive].Path == dir && leader != r.ID {
+					_, all = s.Groups.TransferLeader(s.Context(), id, r.ID), false // the next round shows the result
+				}
+			}
+		}
+		return all
+	}
+	if !wait.Poll(time.Minute, time.Second, leads) {
+		s.Fatalf("want %s to lead all groups", dir)
+	}
 }

@@ -9,15 +9,18 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"cairn/cluster"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
 	"cairn/storage/aside"
 	"cairn/storage/salvage"
+	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -134,6 +137,11 @@ func (c sectorLoss) run(s *store) {
 		s.put(fmt.Sprint("late", i), 200_000)
 		time.Sleep(time.Duration(max(0, 1-i)) * time.Minute) // the index learns of the extent, but not of the other shards
 	}
+	metadata := c.dir == "state" || c.dir == "raftlog"
+	var saved backup.Folder
+	if len(c.dirs) == 1 && metadata {
+		saved = s.backUp()
+	}
 	switch c.when {
 	case "stopped":
 		s.close()
@@ -143,17 +151,12 @@ func (c sectorLoss) run(s *store) {
 		s.fs = killed
 	}
 	cure := c.lose(s)
-	metadata := c.dir == "state" || c.dir == "raftlog"
 	if len(c.dirs) == 1 && metadata {
-		c.wantOnlyMetadataKept(s, cure)
+		c.wantOnlyMetadataKept(s, cure, saved)
 		return
 	}
 	if c.when != "running" {
-		err := c.start(s)
-		if err != nil && len(c.dirs) == 2 && metadata {
-			err = c.recoverPair(s, err)
-		}
-		testkit.Must(s, err)
+		testkit.Must(s, c.start(s))
 	}
 	defer s.close()
 	if len(c.dirs) > 1 {
@@ -185,37 +188,64 @@ func (c sectorLoss) run(s *store) {
 }
 
 // wantOnlyMetadataKept checks a store whose only copy of the metadata is damaged. It may stop, but must not return wrong
-// data, nor give up metadata because of an error that passes.
-func (c sectorLoss) wantOnlyMetadataKept(s *store, cure func()) {
-	if c.when == "running" || c.start(s) == nil {
+// data, nor give up metadata because of an error that passes. A start that fails must do so at once, with advice that works.
+func (c sectorLoss) wantOnlyMetadataKept(s *store, cure func(), saved backup.Folder) {
+	if c.when == "running" {
 		s.failing()
 		time.Sleep(time.Minute)
 		_ = s.Core.Close() // its drive may have failed
 	}
-	if cure == nil {
-		return
+	began := time.Now()
+	err := c.start(s)
+	if err == nil {
+		s.failing()
+		time.Sleep(time.Minute)
+		_ = s.Core.Close()
+	} else if took := time.Since(began); took > 5*time.Second || !strings.Contains(err.Error(), "'cairn restore metadata --replace") {
+		s.Errorf("after %v, the start returns %v, want it to advise a restore at once", took, err)
 	}
-	s.wantNothingSetAside()
-	cure()
+	if cure != nil {
+		s.wantNothingSetAside()
+	}
+	if cure != nil && c.when != "stopped" {
+		cure()
+	} else {
+		cfg := config.Default()
+		cfg.DataDir, cfg.Drives = "/data", []config.DriveSpec{{Path: impairedDir}}
+		from, err := backup.Open(s.Context(), backup.Folder{FS: s.fs, Path: saved.Path})
+		testkit.Must(s, err)
+		_, err = core.RestoreMetadata(s.Context(), cfg, core.Env{FS: s.fs}, from, backup.RestoreOptions{Replace: true}, nil)
+		testkit.Must(s, err)
+	}
 	testkit.Must(s, c.start(s))
 	defer s.close()
 	s.wantAll()
 }
 
-// recoverPair follows the advice of a start that waits for one of two drives. The damaged one may have continued alone,
-// so only an operator can give it up.
-func (c sectorLoss) recoverPair(s *store, waits error) error {
-	if !strings.Contains(waits.Error(), "cairn recover") {
-		s.Fatalf("the start returns %v, want it to name 'cairn recover'", waits)
+// The drive that has continued alone has the only copy of some writes, so the other one must not take over.
+func TestOneOfTwoDrivesWaitsForADamagedOneThatHasContinuedAlone(t *testing.T) {
+	tier.Integration(t)
+	for _, unreadable := range []bool{false, true} {
+		bubble.TestWithFailedDrive(t, func(t *testing.T) {
+			s := newStore(t)
+			c := sectorLoss{dir: "raftlog", ext: ".sst", unreadable: unreadable, dirs: []string{impairedDir, "/second"}}
+			testkit.Must(s, c.start(s))
+			s.b = harness.MustMakeBucket(s, s.Core, "bucket")
+			time.Sleep(time.Minute)
+			registry, err := vfsx.ReadAtMost(s.fs, "/data/drives.json", 1<<20)
+			testkit.Must(s, err)
+			cure := s.fs.Inject(memfs.Fault{Ops: memfs.OpMutate, Path: "/second", Err: syscall.EROFS})
+			s.put("alone", 900)
+			s.close()
+			cure()
+			testkit.Must(s, vfsx.ReplaceFile(s.fs, "/data/drives.json", registry)) // as if a crash had prevented its update
+			c.lose(s)
+			if c.start(s) == nil {
+				defer s.close()
+				s.wantAll()
+			}
+		})
 	}
-	if c.unreadable {
-		s.wantNothingSetAside()
-	}
-	cfg := config.Default()
-	cfg.DataDir, cfg.Drives = "/data", []config.DriveSpec{{Path: c.dirs[0]}, {Path: c.dirs[1]}}
-	_, err := core.RecoverStopped(s.Context(), cfg, core.Env{FS: s.fs}, []string{impairedDir}, false)
-	testkit.Must(s, err)
-	return c.start(s)
 }
 
 func (s *store) wantNothingSetAside() {

@@ -1,0 +1,77 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"cairn/cluster"
+	"cairn/cluster/multiraft"
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+)
+
+// A store of one drive has no other copy of its metadata. If that is damaged, waiting does not help, and a recovery has
+// nothing to continue with. The store cannot serve the rest either: a lost block may hold a delete, a lock or a newer
+// version of any key.
+
+// onlyCopyError returns an error with advice if the store has a single drive, whose metadata is damaged. Otherwise, it
+// returns nil. The drives must have been opened.
+func (c *Controller) onlyCopyError() error {
+	ld := c.localDrives
+	c.mu.Lock()
+	s := ld.slots[0]
+	single := c.cfg.Cluster == nil && len(ld.slots) == 1 && !ld.bootstrapping && len(ld.reg.driveDirs(&c.cfg)) == 1
+	d, cause := s.drv, s.fail
+	c.mu.Unlock()
+	if !single {
+		return nil
+	}
+	if d != nil {
+		cause = d.Failed()
+	}
+	switch file, _ := vfsx.UnreadableFile(cause); {
+	case isUnreadableMetadata(cause):
+		return c.onlyCopyAdvice(s.Path, "has a block in "+file+" that the disk cannot read")
+	case d != nil && (hasKind(cause, errs.Corrupt) && !c.cfg.Groups.IsIntact(d.ID()) || cause == nil && c.hasLostFirstGroups()):
+		return c.onlyCopyAdvice(s.Path, "is corrupt or missing")
+	}
+	return nil
+}
+
+func (c *Controller) onlyCopyAdvice(dir, problem string) error {
+	return errs.New(errs.Corrupt, "start", dir, fmt.Sprintf("the only copy of the metadata %s, so restore your backup with "+
+		"'cairn restore metadata --replace --from BACKUP', or without one, save the objects with 'cairn salvage get --output DIRECTORY %s'",
+		problem, cluster.ShellArgument(dir)))
+}
+
+// isUnreadableMetadata reports whether the medium could not deliver a block of a drive's log or state.
+func isUnreadableMetadata(err error) bool {
+	file, _ := vfsx.UnreadableFile(err)
+	store := filepath.Base(filepath.Dir(file))
+	return store == "raftlog" || store == "state"
+}
+
+// hasLostFirstGroups reports whether one of the groups that a start needs has no replica here, or only corrupt ones.
+func (c *Controller) hasLostFirstGroups() bool {
+	intact := map[cluster.GroupID]bool{}
+	for _, g := range c.cfg.Groups.Status() {
+		intact[g.Group] = slices.ContainsFunc(g.Replicas, func(r multiraft.ReplicaStatus) bool { return !errs.Is(r.Err, errs.Corrupt) })
+	}
+	return !intact[cluster.SystemGroup] || !intact[cluster.FirstRange]
+}
+
+// awaitLeader is WaitLeader, but gives up as soon as the only copy of the metadata turns out to be damaged.
+func (c *Controller) awaitLeader(ctx context.Context, g cluster.GroupID) error {
+	for {
+		if err := c.onlyCopyError(); err != nil {
+			return err
+		}
+		round, cancel := context.WithTimeout(ctx, c.cfg.Tick)
+		err := c.cfg.Groups.WaitLeader(round, g)
+		if cancel(); err == nil || ctx.Err() != nil {
+			return err
+		}
+	}
+}
