@@ -107,20 +107,20 @@ func TestFullFollowerGetsNoEntriesUntilItHasSpaceOrIsNeeded(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := &spaces{}
 		c := s.cell(t, fastConfig())
-		c.birth(testGroup(1, 0, 1, 2))
-		c.waitLeader(1)
-		leader := c.h.group(1, false).leader.Load()
+		c.birth(testGroup(cluster.FirstRange, 0, 1, 2))
+		c.waitLeader(cluster.FirstRange)
+		leader := c.h.group(cluster.FirstRange, false).leader.Load()
 		var followers []int
 		for d := range s {
 			if driveID(d) != leader.ds.d.ID {
 				followers = append(followers, d)
 			}
 		}
-		full, _, _ := c.h.drive(driveID(followers[0])).replicaOf(1)
+		full, _, _ := c.h.drive(driveID(followers[0])).replicaOf(cluster.FirstRange)
 		wantLag := func(when string, want bool) {
 			t.Helper()
 			time.Sleep(2 * time.Second)
-			if _, err := c.h.Propose(testCtx(t, time.Second), 1, []byte("removal")); err != nil {
+			if _, err := c.h.Propose(testCtx(t, time.Second), cluster.FirstRange, []byte("removal")); err != nil {
 				t.Fatalf("%s: %v", when, err)
 			}
 			time.Sleep(time.Second)
