@@ -112,7 +112,7 @@ func exampleStates() map[string][]example {
 		},
 		"full": {
 			{"The only drive is full", 1, "", func(s *exampleStore) { s.fillDrives(0); s.shardsFull = true }},
-			{"One of three machines is full", 1, oneZone, func(s *exampleStore) { s.fillDrives(2); s.shardsFull = true }},
+			{"One of three machines is full", 1, oneZone, func(s *exampleStore) { s.fillDrives(2) }},
 		},
 	}
 }
