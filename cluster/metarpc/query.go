@@ -320,6 +320,17 @@ func answerSys(v sysstate.View, req *nodepb.SysQueryRequest, bytesMax int) (ans 
 		ans.Buckets, ans.More, err = v.ListBuckets(l.GetOwner(), l.GetPrefix(), l.GetAfter(), int(min(l.GetLimit(), answerRowsMax)))
 	case *nodepb.SysQueryRequest_PendingBuckets:
 		ans.Buckets, err = v.PendingBuckets(storage.BucketID(q.PendingBuckets.GetAfterId()), int(min(q.PendingBuckets.GetLimit(), answerRowsMax)))
+	case *nodepb.SysQueryRequest_AllBuckets:
+		l := q.AllBuckets
+		ans.Buckets, err = v.AllBuckets(storage.BucketID(l.GetAfterId()), int(min(l.GetLimit(), answerRowsMax)), l.GetSettings()...)
+	case *nodepb.SysQueryRequest_LifecycleBuckets:
+		l := q.LifecycleBuckets
+		ans.Buckets, err = v.LifecycleBuckets(storage.BucketID(l.GetAfterId()), int(min(l.GetLimit(), answerRowsMax)))
+		for len(ans.Buckets) > 1 && ans.SizeVT() > bytesMax {
+			ans.Buckets = ans.Buckets[:len(ans.Buckets)/2]
+		}
+	case *nodepb.SysQueryRequest_BucketsWithSetting:
+		ans.Buckets, err = v.BucketsWithSetting(q.BucketsWithSetting)
 	case *nodepb.SysQueryRequest_CountBuckets:
 		ans.Value, err = v.CountBuckets()
 	case *nodepb.SysQueryRequest_Targets:

@@ -93,6 +93,23 @@ func (v *sysReader) PendingBuckets(after storage.BucketID, max int) ([]*metapb.S
 	return ans.Buckets, nil
 }
 
+func (v *sysReader) AllBuckets(after storage.BucketID, max int, settings ...string) ([]*metapb.SysBucket, error) {
+	query := &nodepb.BucketsQuery{AfterId: uint64(after), Limit: limitOf(max), Settings: settings}
+	ans, err := v.ask(&nodepb.SysQueryRequest{Of: &nodepb.SysQueryRequest_AllBuckets{AllBuckets: query}})
+	return ans.GetBuckets(), err
+}
+
+func (v *sysReader) LifecycleBuckets(after storage.BucketID, max int) ([]*metapb.SysBucket, error) {
+	query := &nodepb.BucketsQuery{AfterId: uint64(after), Limit: limitOf(max)}
+	ans, err := v.ask(&nodepb.SysQueryRequest{Of: &nodepb.SysQueryRequest_LifecycleBuckets{LifecycleBuckets: query}})
+	return ans.GetBuckets(), err
+}
+
+func (v *sysReader) BucketsWithSetting(name string) ([]*metapb.SysBucket, error) {
+	ans, err := v.ask(&nodepb.SysQueryRequest{Of: &nodepb.SysQueryRequest_BucketsWithSetting{BucketsWithSetting: name}})
+	return ans.GetBuckets(), err
+}
+
 func (v *sysReader) CountBuckets() (int64, error) {
 	ans, err := v.ask(&nodepb.SysQueryRequest{Of: &nodepb.SysQueryRequest_CountBuckets{CountBuckets: &nodepb.InfoQuery{}}})
 	if err != nil {

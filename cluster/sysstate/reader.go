@@ -19,6 +19,10 @@ type Reader interface {
 	BucketByID(id storage.BucketID) (*metapb.SysBucket, error)
 	ListBuckets(owner, prefix, after string, max int) (page []*metapb.SysBucket, more bool, err error)
 	PendingBuckets(after storage.BucketID, max int) ([]*metapb.SysBucket, error)
+	AllBuckets(after storage.BucketID, max int, settings ...string) ([]*metapb.SysBucket, error)
+	// LifecycleBuckets may return fewer than max although more follow. Only an empty page is the end.
+	LifecycleBuckets(after storage.BucketID, max int) ([]*metapb.SysBucket, error)
+	BucketsWithSetting(name string) ([]*metapb.SysBucket, error)
 	CountBuckets() (int64, error)
 	Targets() ([]*metapb.SysTarget, error)
 	Target(name string) (*metapb.SysTarget, error)
@@ -74,6 +78,16 @@ func (v View) Target(name string) (*metapb.SysTarget, error) { return Target(v.r
 // TargetsPage calls TargetsPage.
 func (v View) TargetsPage(after string, max, bytesMax int) ([]*metapb.SysTarget, bool, error) {
 	return TargetsPage(v.r, after, max, bytesMax)
+}
+
+// AllBuckets calls AllBuckets.
+func (v View) AllBuckets(after storage.BucketID, max int, settings ...string) ([]*metapb.SysBucket, error) {
+	return AllBuckets(v.r, after, max, settings...)
+}
+
+// BucketsWithSetting calls BucketsWithSetting.
+func (v View) BucketsWithSetting(name string) ([]*metapb.SysBucket, error) {
+	return BucketsWithSetting(v.r, name)
 }
 
 // LifecycleBuckets calls LifecycleBuckets.

@@ -73,7 +73,7 @@ func (x ChangeMemberRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMemberRequest_Change.Descriptor instead.
 func (ChangeMemberRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{46, 0}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{47, 0}
 }
 
 type ProposeRequest struct {
@@ -3373,6 +3373,9 @@ type SysQueryRequest struct {
 	//	*SysQueryRequest_Target
 	//	*SysQueryRequest_Identities
 	//	*SysQueryRequest_IdentityPage
+	//	*SysQueryRequest_AllBuckets
+	//	*SysQueryRequest_LifecycleBuckets
+	//	*SysQueryRequest_BucketsWithSetting
 	Of            isSysQueryRequest_Of `protobuf_oneof:"of"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3523,6 +3526,33 @@ func (x *SysQueryRequest) GetIdentityPage() *SysListQuery {
 	return nil
 }
 
+func (x *SysQueryRequest) GetAllBuckets() *BucketsQuery {
+	if x != nil {
+		if x, ok := x.Of.(*SysQueryRequest_AllBuckets); ok {
+			return x.AllBuckets
+		}
+	}
+	return nil
+}
+
+func (x *SysQueryRequest) GetLifecycleBuckets() *BucketsQuery {
+	if x != nil {
+		if x, ok := x.Of.(*SysQueryRequest_LifecycleBuckets); ok {
+			return x.LifecycleBuckets
+		}
+	}
+	return nil
+}
+
+func (x *SysQueryRequest) GetBucketsWithSetting() string {
+	if x != nil {
+		if x, ok := x.Of.(*SysQueryRequest_BucketsWithSetting); ok {
+			return x.BucketsWithSetting
+		}
+	}
+	return ""
+}
+
 type isSysQueryRequest_Of interface {
 	isSysQueryRequest_Of()
 }
@@ -3575,6 +3605,18 @@ type SysQueryRequest_IdentityPage struct {
 	IdentityPage *SysListQuery `protobuf:"bytes,61,opt,name=identity_page,json=identityPage,proto3,oneof"` // whose keys begin with prefix and come after after
 }
 
+type SysQueryRequest_AllBuckets struct {
+	AllBuckets *BucketsQuery `protobuf:"bytes,260,opt,name=all_buckets,json=allBuckets,proto3,oneof"`
+}
+
+type SysQueryRequest_LifecycleBuckets struct {
+	LifecycleBuckets *BucketsQuery `protobuf:"bytes,261,opt,name=lifecycle_buckets,json=lifecycleBuckets,proto3,oneof"` // the answer may have fewer than limit although more follow
+}
+
+type SysQueryRequest_BucketsWithSetting struct {
+	BucketsWithSetting string `protobuf:"bytes,262,opt,name=buckets_with_setting,json=bucketsWithSetting,proto3,oneof"`
+}
+
 func (*SysQueryRequest_Store) isSysQueryRequest_Of() {}
 
 func (*SysQueryRequest_Time) isSysQueryRequest_Of() {}
@@ -3599,6 +3641,72 @@ func (*SysQueryRequest_Identities) isSysQueryRequest_Of() {}
 
 func (*SysQueryRequest_IdentityPage) isSysQueryRequest_Of() {}
 
+func (*SysQueryRequest_AllBuckets) isSysQueryRequest_Of() {}
+
+func (*SysQueryRequest_LifecycleBuckets) isSysQueryRequest_Of() {}
+
+func (*SysQueryRequest_BucketsWithSetting) isSysQueryRequest_Of() {}
+
+type BucketsQuery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	AfterId       uint64                 `protobuf:"varint,1,opt,name=after_id,json=afterId,proto3" json:"after_id,omitempty"`
+	Limit         uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	Settings      []string               `protobuf:"bytes,3,rep,name=settings,proto3" json:"settings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BucketsQuery) Reset() {
+	*x = BucketsQuery{}
+	mi := &file_proto_nodepb_meta_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BucketsQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BucketsQuery) ProtoMessage() {}
+
+func (x *BucketsQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_meta_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BucketsQuery.ProtoReflect.Descriptor instead.
+func (*BucketsQuery) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *BucketsQuery) GetAfterId() uint64 {
+	if x != nil {
+		return x.AfterId
+	}
+	return 0
+}
+
+func (x *BucketsQuery) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *BucketsQuery) GetSettings() []string {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
 type IdentityKeys struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keys          []string               `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
@@ -3608,7 +3716,7 @@ type IdentityKeys struct {
 
 func (x *IdentityKeys) Reset() {
 	*x = IdentityKeys{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[38]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3620,7 +3728,7 @@ func (x *IdentityKeys) String() string {
 func (*IdentityKeys) ProtoMessage() {}
 
 func (x *IdentityKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[38]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3633,7 +3741,7 @@ func (x *IdentityKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityKeys.ProtoReflect.Descriptor instead.
 func (*IdentityKeys) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{38}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *IdentityKeys) GetKeys() []string {
@@ -3653,7 +3761,7 @@ type IdentityItem struct {
 
 func (x *IdentityItem) Reset() {
 	*x = IdentityItem{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[39]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3665,7 +3773,7 @@ func (x *IdentityItem) String() string {
 func (*IdentityItem) ProtoMessage() {}
 
 func (x *IdentityItem) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[39]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3678,7 +3786,7 @@ func (x *IdentityItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityItem.ProtoReflect.Descriptor instead.
 func (*IdentityItem) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{39}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *IdentityItem) GetKey() string {
@@ -3708,7 +3816,7 @@ type SysListQuery struct {
 
 func (x *SysListQuery) Reset() {
 	*x = SysListQuery{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[40]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3720,7 +3828,7 @@ func (x *SysListQuery) String() string {
 func (*SysListQuery) ProtoMessage() {}
 
 func (x *SysListQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[40]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3733,7 +3841,7 @@ func (x *SysListQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysListQuery.ProtoReflect.Descriptor instead.
 func (*SysListQuery) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{40}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SysListQuery) GetOwner() string {
@@ -3785,7 +3893,7 @@ type SysQueryAnswer struct {
 
 func (x *SysQueryAnswer) Reset() {
 	*x = SysQueryAnswer{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[41]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3797,7 +3905,7 @@ func (x *SysQueryAnswer) String() string {
 func (*SysQueryAnswer) ProtoMessage() {}
 
 func (x *SysQueryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[41]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3810,7 +3918,7 @@ func (x *SysQueryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysQueryAnswer.ProtoReflect.Descriptor instead.
 func (*SysQueryAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{41}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SysQueryAnswer) GetStore() *metapb.SysStore {
@@ -3864,7 +3972,7 @@ type LeaderRequest struct {
 
 func (x *LeaderRequest) Reset() {
 	*x = LeaderRequest{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[42]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3876,7 +3984,7 @@ func (x *LeaderRequest) String() string {
 func (*LeaderRequest) ProtoMessage() {}
 
 func (x *LeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[42]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3889,7 +3997,7 @@ func (x *LeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderRequest.ProtoReflect.Descriptor instead.
 func (*LeaderRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{42}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LeaderRequest) GetGroup() uint64 {
@@ -3910,7 +4018,7 @@ type LeaderAnswer struct {
 
 func (x *LeaderAnswer) Reset() {
 	*x = LeaderAnswer{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[43]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3922,7 +4030,7 @@ func (x *LeaderAnswer) String() string {
 func (*LeaderAnswer) ProtoMessage() {}
 
 func (x *LeaderAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[43]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3935,7 +4043,7 @@ func (x *LeaderAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderAnswer.ProtoReflect.Descriptor instead.
 func (*LeaderAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{43}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LeaderAnswer) GetHere() bool {
@@ -3971,7 +4079,7 @@ type ReplicaRequest struct {
 
 func (x *ReplicaRequest) Reset() {
 	*x = ReplicaRequest{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[44]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3983,7 +4091,7 @@ func (x *ReplicaRequest) String() string {
 func (*ReplicaRequest) ProtoMessage() {}
 
 func (x *ReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[44]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3996,7 +4104,7 @@ func (x *ReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaRequest.ProtoReflect.Descriptor instead.
 func (*ReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{44}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ReplicaRequest) GetGroup() uint64 {
@@ -4035,7 +4143,7 @@ type ReplicaAnswer struct {
 
 func (x *ReplicaAnswer) Reset() {
 	*x = ReplicaAnswer{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[45]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4047,7 +4155,7 @@ func (x *ReplicaAnswer) String() string {
 func (*ReplicaAnswer) ProtoMessage() {}
 
 func (x *ReplicaAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[45]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4060,7 +4168,7 @@ func (x *ReplicaAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaAnswer.ProtoReflect.Descriptor instead.
 func (*ReplicaAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{45}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{46}
 }
 
 type ChangeMemberRequest struct {
@@ -4076,7 +4184,7 @@ type ChangeMemberRequest struct {
 
 func (x *ChangeMemberRequest) Reset() {
 	*x = ChangeMemberRequest{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[46]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4088,7 +4196,7 @@ func (x *ChangeMemberRequest) String() string {
 func (*ChangeMemberRequest) ProtoMessage() {}
 
 func (x *ChangeMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[46]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4101,7 +4209,7 @@ func (x *ChangeMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMemberRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{46}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ChangeMemberRequest) GetChange() ChangeMemberRequest_Change {
@@ -4147,7 +4255,7 @@ type ChangeMemberAnswer struct {
 
 func (x *ChangeMemberAnswer) Reset() {
 	*x = ChangeMemberAnswer{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[47]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4159,7 +4267,7 @@ func (x *ChangeMemberAnswer) String() string {
 func (*ChangeMemberAnswer) ProtoMessage() {}
 
 func (x *ChangeMemberAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[47]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4172,7 +4280,7 @@ func (x *ChangeMemberAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberAnswer.ProtoReflect.Descriptor instead.
 func (*ChangeMemberAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{47}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{48}
 }
 
 type ReplicaStatus struct {
@@ -4197,7 +4305,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[48]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4209,7 +4317,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[48]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4222,7 +4330,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{48}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ReplicaStatus) GetId() string {
@@ -4328,7 +4436,7 @@ type RangeOutlook struct {
 
 func (x *RangeOutlook) Reset() {
 	*x = RangeOutlook{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[49]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4340,7 +4448,7 @@ func (x *RangeOutlook) String() string {
 func (*RangeOutlook) ProtoMessage() {}
 
 func (x *RangeOutlook) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[49]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4353,7 +4461,7 @@ func (x *RangeOutlook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeOutlook.ProtoReflect.Descriptor instead.
 func (*RangeOutlook) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{49}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RangeOutlook) GetRange() *metapb.RangeDescriptor {
@@ -4387,7 +4495,7 @@ type ContentsRequest struct {
 
 func (x *ContentsRequest) Reset() {
 	*x = ContentsRequest{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[50]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4399,7 +4507,7 @@ func (x *ContentsRequest) String() string {
 func (*ContentsRequest) ProtoMessage() {}
 
 func (x *ContentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[50]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4412,7 +4520,7 @@ func (x *ContentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContentsRequest.ProtoReflect.Descriptor instead.
 func (*ContentsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{50}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ContentsRequest) GetGroup() uint64 {
@@ -4438,7 +4546,7 @@ type ContentsAnswer struct {
 
 func (x *ContentsAnswer) Reset() {
 	*x = ContentsAnswer{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[51]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4450,7 +4558,7 @@ func (x *ContentsAnswer) String() string {
 func (*ContentsAnswer) ProtoMessage() {}
 
 func (x *ContentsAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[51]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4463,7 +4571,7 @@ func (x *ContentsAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContentsAnswer.ProtoReflect.Descriptor instead.
 func (*ContentsAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{51}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ContentsAnswer) GetReplicas() []*ReplicaStatus {
@@ -4483,7 +4591,7 @@ type GroupStatusRequest struct {
 
 func (x *GroupStatusRequest) Reset() {
 	*x = GroupStatusRequest{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[52]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4495,7 +4603,7 @@ func (x *GroupStatusRequest) String() string {
 func (*GroupStatusRequest) ProtoMessage() {}
 
 func (x *GroupStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[52]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4508,7 +4616,7 @@ func (x *GroupStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatusRequest.ProtoReflect.Descriptor instead.
 func (*GroupStatusRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{52}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GroupStatusRequest) GetGroup() uint64 {
@@ -4538,7 +4646,7 @@ type GroupStatusAnswer struct {
 
 func (x *GroupStatusAnswer) Reset() {
 	*x = GroupStatusAnswer{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[53]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4550,7 +4658,7 @@ func (x *GroupStatusAnswer) String() string {
 func (*GroupStatusAnswer) ProtoMessage() {}
 
 func (x *GroupStatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[53]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4563,7 +4671,7 @@ func (x *GroupStatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatusAnswer.ProtoReflect.Descriptor instead.
 func (*GroupStatusAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{53}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GroupStatusAnswer) GetGroups() []*GroupState {
@@ -4607,7 +4715,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[54]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4619,7 +4727,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[54]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4632,7 +4740,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{54}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RecoverRequest) GetGroup() uint64 {
@@ -4671,7 +4779,7 @@ type RecoverAnswer struct {
 
 func (x *RecoverAnswer) Reset() {
 	*x = RecoverAnswer{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[55]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4683,7 +4791,7 @@ func (x *RecoverAnswer) String() string {
 func (*RecoverAnswer) ProtoMessage() {}
 
 func (x *RecoverAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[55]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4696,7 +4804,7 @@ func (x *RecoverAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverAnswer.ProtoReflect.Descriptor instead.
 func (*RecoverAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{55}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{56}
 }
 
 type GroupState struct {
@@ -4712,7 +4820,7 @@ type GroupState struct {
 
 func (x *GroupState) Reset() {
 	*x = GroupState{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[56]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4724,7 +4832,7 @@ func (x *GroupState) String() string {
 func (*GroupState) ProtoMessage() {}
 
 func (x *GroupState) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[56]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4737,7 +4845,7 @@ func (x *GroupState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupState.ProtoReflect.Descriptor instead.
 func (*GroupState) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{56}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GroupState) GetGroup() uint64 {
@@ -5037,7 +5145,7 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	" \x01(\v2\x1a.cairn.meta.v1.ManifestRowR\bmanifest\x123\n" +
 	"\agarbage\x18\v \x01(\v2\x19.cairn.meta.v1.GarbageRowR\agarbage\x120\n" +
 	"\x06doomed\x18\f \x01(\v2\x18.cairn.meta.v1.DoomedRowR\x06doomed\x120\n" +
-	"\x06repair\x18\r \x01(\v2\x18.cairn.meta.v1.RepairRowR\x06repair\"\xf3\x04\n" +
+	"\x06repair\x18\r \x01(\v2\x18.cairn.meta.v1.RepairRowR\x06repair\"\xb0\x06\n" +
 	"\x0fSysQueryRequest\x12-\n" +
 	"\x05store\x18\x01 \x01(\v2\x15.cairn.node.InfoQueryH\x00R\x05store\x12+\n" +
 	"\x04time\x18\x02 \x01(\v2\x15.cairn.node.InfoQueryH\x00R\x04time\x12#\n" +
@@ -5053,8 +5161,16 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\n" +
 	"identities\x18< \x01(\v2\x18.cairn.node.IdentityKeysH\x00R\n" +
 	"identities\x12?\n" +
-	"\ridentity_page\x18= \x01(\v2\x18.cairn.node.SysListQueryH\x00R\fidentityPageB\x04\n" +
-	"\x02of\"\"\n" +
+	"\ridentity_page\x18= \x01(\v2\x18.cairn.node.SysListQueryH\x00R\fidentityPage\x12<\n" +
+	"\vall_buckets\x18\x84\x02 \x01(\v2\x18.cairn.node.BucketsQueryH\x00R\n" +
+	"allBuckets\x12H\n" +
+	"\x11lifecycle_buckets\x18\x85\x02 \x01(\v2\x18.cairn.node.BucketsQueryH\x00R\x10lifecycleBuckets\x123\n" +
+	"\x14buckets_with_setting\x18\x86\x02 \x01(\tH\x00R\x12bucketsWithSettingB\x04\n" +
+	"\x02of\"[\n" +
+	"\fBucketsQuery\x12\x19\n" +
+	"\bafter_id\x18\x01 \x01(\x04R\aafterId\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x1a\n" +
+	"\bsettings\x18\x03 \x03(\tR\bsettings\"\"\n" +
 	"\fIdentityKeys\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\"N\n" +
 	"\fIdentityItem\x12\x10\n" +
@@ -5171,7 +5287,7 @@ func file_proto_nodepb_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_nodepb_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_proto_nodepb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_proto_nodepb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_proto_nodepb_meta_proto_goTypes = []any{
 	(ChangeMemberRequest_Change)(0),   // 0: cairn.node.ChangeMemberRequest.Change
 	(*ProposeRequest)(nil),            // 1: cairn.node.ProposeRequest
@@ -5212,62 +5328,63 @@ var file_proto_nodepb_meta_proto_goTypes = []any{
 	(*CounterItem)(nil),               // 36: cairn.node.CounterItem
 	(*WalkItem)(nil),                  // 37: cairn.node.WalkItem
 	(*SysQueryRequest)(nil),           // 38: cairn.node.SysQueryRequest
-	(*IdentityKeys)(nil),              // 39: cairn.node.IdentityKeys
-	(*IdentityItem)(nil),              // 40: cairn.node.IdentityItem
-	(*SysListQuery)(nil),              // 41: cairn.node.SysListQuery
-	(*SysQueryAnswer)(nil),            // 42: cairn.node.SysQueryAnswer
-	(*LeaderRequest)(nil),             // 43: cairn.node.LeaderRequest
-	(*LeaderAnswer)(nil),              // 44: cairn.node.LeaderAnswer
-	(*ReplicaRequest)(nil),            // 45: cairn.node.ReplicaRequest
-	(*ReplicaAnswer)(nil),             // 46: cairn.node.ReplicaAnswer
-	(*ChangeMemberRequest)(nil),       // 47: cairn.node.ChangeMemberRequest
-	(*ChangeMemberAnswer)(nil),        // 48: cairn.node.ChangeMemberAnswer
-	(*ReplicaStatus)(nil),             // 49: cairn.node.ReplicaStatus
-	(*RangeOutlook)(nil),              // 50: cairn.node.RangeOutlook
-	(*ContentsRequest)(nil),           // 51: cairn.node.ContentsRequest
-	(*ContentsAnswer)(nil),            // 52: cairn.node.ContentsAnswer
-	(*GroupStatusRequest)(nil),        // 53: cairn.node.GroupStatusRequest
-	(*GroupStatusAnswer)(nil),         // 54: cairn.node.GroupStatusAnswer
-	(*RecoverRequest)(nil),            // 55: cairn.node.RecoverRequest
-	(*RecoverAnswer)(nil),             // 56: cairn.node.RecoverAnswer
-	(*GroupState)(nil),                // 57: cairn.node.GroupState
-	(*metapb.VersionsQuery)(nil),      // 58: cairn.meta.v1.VersionsQuery
-	(*metapb.QueuesQuery)(nil),        // 59: cairn.meta.v1.QueuesQuery
-	(*metapb.EntriesQuery)(nil),       // 60: cairn.meta.v1.EntriesQuery
-	(*metapb.HistoryQuery)(nil),       // 61: cairn.meta.v1.HistoryQuery
-	(*metapb.ObjectRow)(nil),          // 62: cairn.meta.v1.ObjectRow
-	(*metapb.DoomedID)(nil),           // 63: cairn.meta.v1.DoomedID
-	(*metapb.RepairID)(nil),           // 64: cairn.meta.v1.RepairID
-	(*metapb.UploadRow)(nil),          // 65: cairn.meta.v1.UploadRow
-	(*metapb.EventRow)(nil),           // 66: cairn.meta.v1.EventRow
-	(*metapb.EventTargetRow)(nil),     // 67: cairn.meta.v1.EventTargetRow
-	(*metapb.EventCounterRow)(nil),    // 68: cairn.meta.v1.EventCounterRow
-	(*metapb.DeadEventRow)(nil),       // 69: cairn.meta.v1.DeadEventRow
-	(*metapb.EventTimerID)(nil),       // 70: cairn.meta.v1.EventTimerID
-	(*metapb.EventTimerRow)(nil),      // 71: cairn.meta.v1.EventTimerRow
-	(*metapb.RangeDescriptor)(nil),    // 72: cairn.meta.v1.RangeDescriptor
-	(*metapb.BucketRow)(nil),          // 73: cairn.meta.v1.BucketRow
-	(*metapb.PartRow)(nil),            // 74: cairn.meta.v1.PartRow
-	(*metapb.CompletedUploadRow)(nil), // 75: cairn.meta.v1.CompletedUploadRow
-	(*metapb.ChunkRef)(nil),           // 76: cairn.meta.v1.ChunkRef
-	(*metapb.EventLogRow)(nil),        // 77: cairn.meta.v1.EventLogRow
-	(*metapb.RepairRow)(nil),          // 78: cairn.meta.v1.RepairRow
-	(*metapb.VersionsPage)(nil),       // 79: cairn.meta.v1.VersionsPage
-	(*metapb.QueuesPage)(nil),         // 80: cairn.meta.v1.QueuesPage
-	(*metapb.EntriesPage)(nil),        // 81: cairn.meta.v1.EntriesPage
-	(*metapb.MergedOutbox)(nil),       // 82: cairn.meta.v1.MergedOutbox
-	(*metapb.HistoryPage)(nil),        // 83: cairn.meta.v1.HistoryPage
-	(*metapb.Seal)(nil),               // 84: cairn.meta.v1.Seal
-	(*metapb.GarbageRow)(nil),         // 85: cairn.meta.v1.GarbageRow
-	(*metapb.DoomedRow)(nil),          // 86: cairn.meta.v1.DoomedRow
-	(*metapb.CounterRow)(nil),         // 87: cairn.meta.v1.CounterRow
-	(*Error)(nil),                     // 88: cairn.node.Error
-	(*metapb.ManifestRow)(nil),        // 89: cairn.meta.v1.ManifestRow
-	(*metapb.SysIdentity)(nil),        // 90: cairn.meta.v1.SysIdentity
-	(*metapb.SysStore)(nil),           // 91: cairn.meta.v1.SysStore
-	(*metapb.SysBucket)(nil),          // 92: cairn.meta.v1.SysBucket
-	(*metapb.SysTarget)(nil),          // 93: cairn.meta.v1.SysTarget
-	(*metapb.MergeOp)(nil),            // 94: cairn.meta.v1.MergeOp
+	(*BucketsQuery)(nil),              // 39: cairn.node.BucketsQuery
+	(*IdentityKeys)(nil),              // 40: cairn.node.IdentityKeys
+	(*IdentityItem)(nil),              // 41: cairn.node.IdentityItem
+	(*SysListQuery)(nil),              // 42: cairn.node.SysListQuery
+	(*SysQueryAnswer)(nil),            // 43: cairn.node.SysQueryAnswer
+	(*LeaderRequest)(nil),             // 44: cairn.node.LeaderRequest
+	(*LeaderAnswer)(nil),              // 45: cairn.node.LeaderAnswer
+	(*ReplicaRequest)(nil),            // 46: cairn.node.ReplicaRequest
+	(*ReplicaAnswer)(nil),             // 47: cairn.node.ReplicaAnswer
+	(*ChangeMemberRequest)(nil),       // 48: cairn.node.ChangeMemberRequest
+	(*ChangeMemberAnswer)(nil),        // 49: cairn.node.ChangeMemberAnswer
+	(*ReplicaStatus)(nil),             // 50: cairn.node.ReplicaStatus
+	(*RangeOutlook)(nil),              // 51: cairn.node.RangeOutlook
+	(*ContentsRequest)(nil),           // 52: cairn.node.ContentsRequest
+	(*ContentsAnswer)(nil),            // 53: cairn.node.ContentsAnswer
+	(*GroupStatusRequest)(nil),        // 54: cairn.node.GroupStatusRequest
+	(*GroupStatusAnswer)(nil),         // 55: cairn.node.GroupStatusAnswer
+	(*RecoverRequest)(nil),            // 56: cairn.node.RecoverRequest
+	(*RecoverAnswer)(nil),             // 57: cairn.node.RecoverAnswer
+	(*GroupState)(nil),                // 58: cairn.node.GroupState
+	(*metapb.VersionsQuery)(nil),      // 59: cairn.meta.v1.VersionsQuery
+	(*metapb.QueuesQuery)(nil),        // 60: cairn.meta.v1.QueuesQuery
+	(*metapb.EntriesQuery)(nil),       // 61: cairn.meta.v1.EntriesQuery
+	(*metapb.HistoryQuery)(nil),       // 62: cairn.meta.v1.HistoryQuery
+	(*metapb.ObjectRow)(nil),          // 63: cairn.meta.v1.ObjectRow
+	(*metapb.DoomedID)(nil),           // 64: cairn.meta.v1.DoomedID
+	(*metapb.RepairID)(nil),           // 65: cairn.meta.v1.RepairID
+	(*metapb.UploadRow)(nil),          // 66: cairn.meta.v1.UploadRow
+	(*metapb.EventRow)(nil),           // 67: cairn.meta.v1.EventRow
+	(*metapb.EventTargetRow)(nil),     // 68: cairn.meta.v1.EventTargetRow
+	(*metapb.EventCounterRow)(nil),    // 69: cairn.meta.v1.EventCounterRow
+	(*metapb.DeadEventRow)(nil),       // 70: cairn.meta.v1.DeadEventRow
+	(*metapb.EventTimerID)(nil),       // 71: cairn.meta.v1.EventTimerID
+	(*metapb.EventTimerRow)(nil),      // 72: cairn.meta.v1.EventTimerRow
+	(*metapb.RangeDescriptor)(nil),    // 73: cairn.meta.v1.RangeDescriptor
+	(*metapb.BucketRow)(nil),          // 74: cairn.meta.v1.BucketRow
+	(*metapb.PartRow)(nil),            // 75: cairn.meta.v1.PartRow
+	(*metapb.CompletedUploadRow)(nil), // 76: cairn.meta.v1.CompletedUploadRow
+	(*metapb.ChunkRef)(nil),           // 77: cairn.meta.v1.ChunkRef
+	(*metapb.EventLogRow)(nil),        // 78: cairn.meta.v1.EventLogRow
+	(*metapb.RepairRow)(nil),          // 79: cairn.meta.v1.RepairRow
+	(*metapb.VersionsPage)(nil),       // 80: cairn.meta.v1.VersionsPage
+	(*metapb.QueuesPage)(nil),         // 81: cairn.meta.v1.QueuesPage
+	(*metapb.EntriesPage)(nil),        // 82: cairn.meta.v1.EntriesPage
+	(*metapb.MergedOutbox)(nil),       // 83: cairn.meta.v1.MergedOutbox
+	(*metapb.HistoryPage)(nil),        // 84: cairn.meta.v1.HistoryPage
+	(*metapb.Seal)(nil),               // 85: cairn.meta.v1.Seal
+	(*metapb.GarbageRow)(nil),         // 86: cairn.meta.v1.GarbageRow
+	(*metapb.DoomedRow)(nil),          // 87: cairn.meta.v1.DoomedRow
+	(*metapb.CounterRow)(nil),         // 88: cairn.meta.v1.CounterRow
+	(*Error)(nil),                     // 89: cairn.node.Error
+	(*metapb.ManifestRow)(nil),        // 90: cairn.meta.v1.ManifestRow
+	(*metapb.SysIdentity)(nil),        // 91: cairn.meta.v1.SysIdentity
+	(*metapb.SysStore)(nil),           // 92: cairn.meta.v1.SysStore
+	(*metapb.SysBucket)(nil),          // 93: cairn.meta.v1.SysBucket
+	(*metapb.SysTarget)(nil),          // 94: cairn.meta.v1.SysTarget
+	(*metapb.MergeOp)(nil),            // 95: cairn.meta.v1.MergeOp
 }
 var file_proto_nodepb_meta_proto_depIdxs = []int32{
 	4,   // 0: cairn.node.QueryRequest.info:type_name -> cairn.node.InfoQuery
@@ -5299,122 +5416,124 @@ var file_proto_nodepb_meta_proto_depIdxs = []int32{
 	27,  // 26: cairn.node.QueryRequest.event_counters:type_name -> cairn.node.EventCountersQuery
 	28,  // 27: cairn.node.QueryRequest.dead_events:type_name -> cairn.node.DeadEventsQuery
 	30,  // 28: cairn.node.QueryRequest.event_timers:type_name -> cairn.node.EventTimersQuery
-	58,  // 29: cairn.node.QueryRequest.versions:type_name -> cairn.meta.v1.VersionsQuery
-	59,  // 30: cairn.node.QueryRequest.queues:type_name -> cairn.meta.v1.QueuesQuery
-	60,  // 31: cairn.node.QueryRequest.entries:type_name -> cairn.meta.v1.EntriesQuery
-	61,  // 32: cairn.node.QueryRequest.history:type_name -> cairn.meta.v1.HistoryQuery
+	59,  // 29: cairn.node.QueryRequest.versions:type_name -> cairn.meta.v1.VersionsQuery
+	60,  // 30: cairn.node.QueryRequest.queues:type_name -> cairn.meta.v1.QueuesQuery
+	61,  // 31: cairn.node.QueryRequest.entries:type_name -> cairn.meta.v1.EntriesQuery
+	62,  // 32: cairn.node.QueryRequest.history:type_name -> cairn.meta.v1.HistoryQuery
 	4,   // 33: cairn.node.QueryRequest.rows:type_name -> cairn.node.InfoQuery
 	6,   // 34: cairn.node.ObjectQuery.version:type_name -> cairn.node.IDPair
-	62,  // 35: cairn.node.SegmentsQuery.row:type_name -> cairn.meta.v1.ObjectRow
-	62,  // 36: cairn.node.PartExtentQuery.row:type_name -> cairn.meta.v1.ObjectRow
-	62,  // 37: cairn.node.ObjectPartsQuery.row:type_name -> cairn.meta.v1.ObjectRow
+	63,  // 35: cairn.node.SegmentsQuery.row:type_name -> cairn.meta.v1.ObjectRow
+	63,  // 36: cairn.node.PartExtentQuery.row:type_name -> cairn.meta.v1.ObjectRow
+	63,  // 37: cairn.node.ObjectPartsQuery.row:type_name -> cairn.meta.v1.ObjectRow
 	6,   // 38: cairn.node.ListQuery.after_id:type_name -> cairn.node.IDPair
 	6,   // 39: cairn.node.UploadQuery.id:type_name -> cairn.node.IDPair
 	6,   // 40: cairn.node.PartsQuery.id:type_name -> cairn.node.IDPair
-	63,  // 41: cairn.node.DoomedQuery.after:type_name -> cairn.meta.v1.DoomedID
-	64,  // 42: cairn.node.RepairsQuery.after:type_name -> cairn.meta.v1.RepairID
+	64,  // 41: cairn.node.DoomedQuery.after:type_name -> cairn.meta.v1.DoomedID
+	65,  // 42: cairn.node.RepairsQuery.after:type_name -> cairn.meta.v1.RepairID
 	19,  // 43: cairn.node.SurveyQuery.after:type_name -> cairn.node.SurveyPos
-	62,  // 44: cairn.node.SurveyRow.object:type_name -> cairn.meta.v1.ObjectRow
-	65,  // 45: cairn.node.SurveyRow.upload:type_name -> cairn.meta.v1.UploadRow
-	66,  // 46: cairn.node.EventItem.row:type_name -> cairn.meta.v1.EventRow
-	67,  // 47: cairn.node.EventTargetItem.row:type_name -> cairn.meta.v1.EventTargetRow
-	68,  // 48: cairn.node.EventCounterItem.row:type_name -> cairn.meta.v1.EventCounterRow
+	63,  // 44: cairn.node.SurveyRow.object:type_name -> cairn.meta.v1.ObjectRow
+	66,  // 45: cairn.node.SurveyRow.upload:type_name -> cairn.meta.v1.UploadRow
+	67,  // 46: cairn.node.EventItem.row:type_name -> cairn.meta.v1.EventRow
+	68,  // 47: cairn.node.EventTargetItem.row:type_name -> cairn.meta.v1.EventTargetRow
+	69,  // 48: cairn.node.EventCounterItem.row:type_name -> cairn.meta.v1.EventCounterRow
 	26,  // 49: cairn.node.EventCountersQuery.after:type_name -> cairn.node.EventCounterItem
-	69,  // 50: cairn.node.DeadEventItem.row:type_name -> cairn.meta.v1.DeadEventRow
-	70,  // 51: cairn.node.EventTimersQuery.after:type_name -> cairn.meta.v1.EventTimerID
-	70,  // 52: cairn.node.EventTimerItem.id:type_name -> cairn.meta.v1.EventTimerID
-	71,  // 53: cairn.node.EventTimerItem.row:type_name -> cairn.meta.v1.EventTimerRow
-	72,  // 54: cairn.node.QueryAnswer.range:type_name -> cairn.meta.v1.RangeDescriptor
-	73,  // 55: cairn.node.QueryAnswer.bucket:type_name -> cairn.meta.v1.BucketRow
-	62,  // 56: cairn.node.QueryAnswer.object:type_name -> cairn.meta.v1.ObjectRow
+	70,  // 50: cairn.node.DeadEventItem.row:type_name -> cairn.meta.v1.DeadEventRow
+	71,  // 51: cairn.node.EventTimersQuery.after:type_name -> cairn.meta.v1.EventTimerID
+	71,  // 52: cairn.node.EventTimerItem.id:type_name -> cairn.meta.v1.EventTimerID
+	72,  // 53: cairn.node.EventTimerItem.row:type_name -> cairn.meta.v1.EventTimerRow
+	73,  // 54: cairn.node.QueryAnswer.range:type_name -> cairn.meta.v1.RangeDescriptor
+	74,  // 55: cairn.node.QueryAnswer.bucket:type_name -> cairn.meta.v1.BucketRow
+	63,  // 56: cairn.node.QueryAnswer.object:type_name -> cairn.meta.v1.ObjectRow
 	33,  // 57: cairn.node.QueryAnswer.segments:type_name -> cairn.node.Segment
 	34,  // 58: cairn.node.QueryAnswer.listed:type_name -> cairn.node.ListedRow
 	6,   // 59: cairn.node.QueryAnswer.next_id:type_name -> cairn.node.IDPair
-	65,  // 60: cairn.node.QueryAnswer.upload:type_name -> cairn.meta.v1.UploadRow
-	74,  // 61: cairn.node.QueryAnswer.parts:type_name -> cairn.meta.v1.PartRow
-	75,  // 62: cairn.node.QueryAnswer.completed:type_name -> cairn.meta.v1.CompletedUploadRow
+	66,  // 60: cairn.node.QueryAnswer.upload:type_name -> cairn.meta.v1.UploadRow
+	75,  // 61: cairn.node.QueryAnswer.parts:type_name -> cairn.meta.v1.PartRow
+	76,  // 62: cairn.node.QueryAnswer.completed:type_name -> cairn.meta.v1.CompletedUploadRow
 	35,  // 63: cairn.node.QueryAnswer.items:type_name -> cairn.node.Listed
-	76,  // 64: cairn.node.QueryAnswer.chunk:type_name -> cairn.meta.v1.ChunkRef
+	77,  // 64: cairn.node.QueryAnswer.chunk:type_name -> cairn.meta.v1.ChunkRef
 	36,  // 65: cairn.node.QueryAnswer.counters:type_name -> cairn.node.CounterItem
 	37,  // 66: cairn.node.QueryAnswer.walk:type_name -> cairn.node.WalkItem
 	21,  // 67: cairn.node.QueryAnswer.survey:type_name -> cairn.node.SurveyRow
 	19,  // 68: cairn.node.QueryAnswer.survey_next:type_name -> cairn.node.SurveyPos
 	24,  // 69: cairn.node.QueryAnswer.events:type_name -> cairn.node.EventItem
-	77,  // 70: cairn.node.QueryAnswer.event_log:type_name -> cairn.meta.v1.EventLogRow
+	78,  // 70: cairn.node.QueryAnswer.event_log:type_name -> cairn.meta.v1.EventLogRow
 	25,  // 71: cairn.node.QueryAnswer.event_targets:type_name -> cairn.node.EventTargetItem
 	26,  // 72: cairn.node.QueryAnswer.event_counters:type_name -> cairn.node.EventCounterItem
 	26,  // 73: cairn.node.QueryAnswer.event_counters_next:type_name -> cairn.node.EventCounterItem
 	29,  // 74: cairn.node.QueryAnswer.dead_events:type_name -> cairn.node.DeadEventItem
 	31,  // 75: cairn.node.QueryAnswer.event_timers:type_name -> cairn.node.EventTimerItem
-	78,  // 76: cairn.node.QueryAnswer.holder:type_name -> cairn.meta.v1.RepairRow
-	79,  // 77: cairn.node.QueryAnswer.versions:type_name -> cairn.meta.v1.VersionsPage
-	80,  // 78: cairn.node.QueryAnswer.queues:type_name -> cairn.meta.v1.QueuesPage
-	81,  // 79: cairn.node.QueryAnswer.entries:type_name -> cairn.meta.v1.EntriesPage
-	82,  // 80: cairn.node.QueryAnswer.merged_outboxes:type_name -> cairn.meta.v1.MergedOutbox
-	83,  // 81: cairn.node.QueryAnswer.history:type_name -> cairn.meta.v1.HistoryPage
-	76,  // 82: cairn.node.Segment.chunks:type_name -> cairn.meta.v1.ChunkRef
-	84,  // 83: cairn.node.Segment.seal:type_name -> cairn.meta.v1.Seal
-	62,  // 84: cairn.node.ListedRow.object:type_name -> cairn.meta.v1.ObjectRow
-	65,  // 85: cairn.node.ListedRow.upload:type_name -> cairn.meta.v1.UploadRow
-	85,  // 86: cairn.node.Listed.garbage:type_name -> cairn.meta.v1.GarbageRow
-	86,  // 87: cairn.node.Listed.doomed:type_name -> cairn.meta.v1.DoomedRow
-	78,  // 88: cairn.node.Listed.repair:type_name -> cairn.meta.v1.RepairRow
-	87,  // 89: cairn.node.CounterItem.row:type_name -> cairn.meta.v1.CounterRow
-	88,  // 90: cairn.node.WalkItem.err:type_name -> cairn.node.Error
-	62,  // 91: cairn.node.WalkItem.object:type_name -> cairn.meta.v1.ObjectRow
-	65,  // 92: cairn.node.WalkItem.upload:type_name -> cairn.meta.v1.UploadRow
-	74,  // 93: cairn.node.WalkItem.part:type_name -> cairn.meta.v1.PartRow
-	89,  // 94: cairn.node.WalkItem.manifest:type_name -> cairn.meta.v1.ManifestRow
-	85,  // 95: cairn.node.WalkItem.garbage:type_name -> cairn.meta.v1.GarbageRow
-	86,  // 96: cairn.node.WalkItem.doomed:type_name -> cairn.meta.v1.DoomedRow
-	78,  // 97: cairn.node.WalkItem.repair:type_name -> cairn.meta.v1.RepairRow
+	79,  // 76: cairn.node.QueryAnswer.holder:type_name -> cairn.meta.v1.RepairRow
+	80,  // 77: cairn.node.QueryAnswer.versions:type_name -> cairn.meta.v1.VersionsPage
+	81,  // 78: cairn.node.QueryAnswer.queues:type_name -> cairn.meta.v1.QueuesPage
+	82,  // 79: cairn.node.QueryAnswer.entries:type_name -> cairn.meta.v1.EntriesPage
+	83,  // 80: cairn.node.QueryAnswer.merged_outboxes:type_name -> cairn.meta.v1.MergedOutbox
+	84,  // 81: cairn.node.QueryAnswer.history:type_name -> cairn.meta.v1.HistoryPage
+	77,  // 82: cairn.node.Segment.chunks:type_name -> cairn.meta.v1.ChunkRef
+	85,  // 83: cairn.node.Segment.seal:type_name -> cairn.meta.v1.Seal
+	63,  // 84: cairn.node.ListedRow.object:type_name -> cairn.meta.v1.ObjectRow
+	66,  // 85: cairn.node.ListedRow.upload:type_name -> cairn.meta.v1.UploadRow
+	86,  // 86: cairn.node.Listed.garbage:type_name -> cairn.meta.v1.GarbageRow
+	87,  // 87: cairn.node.Listed.doomed:type_name -> cairn.meta.v1.DoomedRow
+	79,  // 88: cairn.node.Listed.repair:type_name -> cairn.meta.v1.RepairRow
+	88,  // 89: cairn.node.CounterItem.row:type_name -> cairn.meta.v1.CounterRow
+	89,  // 90: cairn.node.WalkItem.err:type_name -> cairn.node.Error
+	63,  // 91: cairn.node.WalkItem.object:type_name -> cairn.meta.v1.ObjectRow
+	66,  // 92: cairn.node.WalkItem.upload:type_name -> cairn.meta.v1.UploadRow
+	75,  // 93: cairn.node.WalkItem.part:type_name -> cairn.meta.v1.PartRow
+	90,  // 94: cairn.node.WalkItem.manifest:type_name -> cairn.meta.v1.ManifestRow
+	86,  // 95: cairn.node.WalkItem.garbage:type_name -> cairn.meta.v1.GarbageRow
+	87,  // 96: cairn.node.WalkItem.doomed:type_name -> cairn.meta.v1.DoomedRow
+	79,  // 97: cairn.node.WalkItem.repair:type_name -> cairn.meta.v1.RepairRow
 	4,   // 98: cairn.node.SysQueryRequest.store:type_name -> cairn.node.InfoQuery
 	4,   // 99: cairn.node.SysQueryRequest.time:type_name -> cairn.node.InfoQuery
-	41,  // 100: cairn.node.SysQueryRequest.list_buckets:type_name -> cairn.node.SysListQuery
-	41,  // 101: cairn.node.SysQueryRequest.pending_buckets:type_name -> cairn.node.SysListQuery
+	42,  // 100: cairn.node.SysQueryRequest.list_buckets:type_name -> cairn.node.SysListQuery
+	42,  // 101: cairn.node.SysQueryRequest.pending_buckets:type_name -> cairn.node.SysListQuery
 	4,   // 102: cairn.node.SysQueryRequest.count_buckets:type_name -> cairn.node.InfoQuery
-	41,  // 103: cairn.node.SysQueryRequest.targets:type_name -> cairn.node.SysListQuery
-	39,  // 104: cairn.node.SysQueryRequest.identities:type_name -> cairn.node.IdentityKeys
-	41,  // 105: cairn.node.SysQueryRequest.identity_page:type_name -> cairn.node.SysListQuery
-	90,  // 106: cairn.node.IdentityItem.row:type_name -> cairn.meta.v1.SysIdentity
-	91,  // 107: cairn.node.SysQueryAnswer.store:type_name -> cairn.meta.v1.SysStore
-	92,  // 108: cairn.node.SysQueryAnswer.buckets:type_name -> cairn.meta.v1.SysBucket
-	93,  // 109: cairn.node.SysQueryAnswer.targets:type_name -> cairn.meta.v1.SysTarget
-	40,  // 110: cairn.node.SysQueryAnswer.identities:type_name -> cairn.node.IdentityItem
-	0,   // 111: cairn.node.ChangeMemberRequest.change:type_name -> cairn.node.ChangeMemberRequest.Change
-	88,  // 112: cairn.node.ReplicaStatus.err:type_name -> cairn.node.Error
-	50,  // 113: cairn.node.ReplicaStatus.outlook:type_name -> cairn.node.RangeOutlook
-	72,  // 114: cairn.node.RangeOutlook.range:type_name -> cairn.meta.v1.RangeDescriptor
-	72,  // 115: cairn.node.RangeOutlook.frozen:type_name -> cairn.meta.v1.RangeDescriptor
-	94,  // 116: cairn.node.RangeOutlook.merge:type_name -> cairn.meta.v1.MergeOp
-	49,  // 117: cairn.node.ContentsAnswer.replicas:type_name -> cairn.node.ReplicaStatus
-	57,  // 118: cairn.node.GroupStatusAnswer.groups:type_name -> cairn.node.GroupState
-	49,  // 119: cairn.node.GroupState.replicas:type_name -> cairn.node.ReplicaStatus
-	1,   // 120: cairn.node.Meta.Propose:input_type -> cairn.node.ProposeRequest
-	3,   // 121: cairn.node.Meta.Query:input_type -> cairn.node.QueryRequest
-	3,   // 122: cairn.node.Meta.QueryAll:input_type -> cairn.node.QueryRequest
-	38,  // 123: cairn.node.Meta.SysQuery:input_type -> cairn.node.SysQueryRequest
-	43,  // 124: cairn.node.Meta.Leader:input_type -> cairn.node.LeaderRequest
-	47,  // 125: cairn.node.Meta.ChangeMember:input_type -> cairn.node.ChangeMemberRequest
-	45,  // 126: cairn.node.Meta.CreateReplica:input_type -> cairn.node.ReplicaRequest
-	51,  // 127: cairn.node.Meta.Contents:input_type -> cairn.node.ContentsRequest
-	53,  // 128: cairn.node.Meta.GroupStatus:input_type -> cairn.node.GroupStatusRequest
-	55,  // 129: cairn.node.Meta.Recover:input_type -> cairn.node.RecoverRequest
-	2,   // 130: cairn.node.Meta.Propose:output_type -> cairn.node.ProposeAnswer
-	32,  // 131: cairn.node.Meta.Query:output_type -> cairn.node.QueryAnswer
-	32,  // 132: cairn.node.Meta.QueryAll:output_type -> cairn.node.QueryAnswer
-	42,  // 133: cairn.node.Meta.SysQuery:output_type -> cairn.node.SysQueryAnswer
-	44,  // 134: cairn.node.Meta.Leader:output_type -> cairn.node.LeaderAnswer
-	48,  // 135: cairn.node.Meta.ChangeMember:output_type -> cairn.node.ChangeMemberAnswer
-	46,  // 136: cairn.node.Meta.CreateReplica:output_type -> cairn.node.ReplicaAnswer
-	52,  // 137: cairn.node.Meta.Contents:output_type -> cairn.node.ContentsAnswer
-	54,  // 138: cairn.node.Meta.GroupStatus:output_type -> cairn.node.GroupStatusAnswer
-	56,  // 139: cairn.node.Meta.Recover:output_type -> cairn.node.RecoverAnswer
-	130, // [130:140] is the sub-list for method output_type
-	120, // [120:130] is the sub-list for method input_type
-	120, // [120:120] is the sub-list for extension type_name
-	120, // [120:120] is the sub-list for extension extendee
-	0,   // [0:120] is the sub-list for field type_name
+	42,  // 103: cairn.node.SysQueryRequest.targets:type_name -> cairn.node.SysListQuery
+	40,  // 104: cairn.node.SysQueryRequest.identities:type_name -> cairn.node.IdentityKeys
+	42,  // 105: cairn.node.SysQueryRequest.identity_page:type_name -> cairn.node.SysListQuery
+	39,  // 106: cairn.node.SysQueryRequest.all_buckets:type_name -> cairn.node.BucketsQuery
+	39,  // 107: cairn.node.SysQueryRequest.lifecycle_buckets:type_name -> cairn.node.BucketsQuery
+	91,  // 108: cairn.node.IdentityItem.row:type_name -> cairn.meta.v1.SysIdentity
+	92,  // 109: cairn.node.SysQueryAnswer.store:type_name -> cairn.meta.v1.SysStore
+	93,  // 110: cairn.node.SysQueryAnswer.buckets:type_name -> cairn.meta.v1.SysBucket
+	94,  // 111: cairn.node.SysQueryAnswer.targets:type_name -> cairn.meta.v1.SysTarget
+	41,  // 112: cairn.node.SysQueryAnswer.identities:type_name -> cairn.node.IdentityItem
+	0,   // 113: cairn.node.ChangeMemberRequest.change:type_name -> cairn.node.ChangeMemberRequest.Change
+	89,  // 114: cairn.node.ReplicaStatus.err:type_name -> cairn.node.Error
+	51,  // 115: cairn.node.ReplicaStatus.outlook:type_name -> cairn.node.RangeOutlook
+	73,  // 116: cairn.node.RangeOutlook.range:type_name -> cairn.meta.v1.RangeDescriptor
+	73,  // 117: cairn.node.RangeOutlook.frozen:type_name -> cairn.meta.v1.RangeDescriptor
+	95,  // 118: cairn.node.RangeOutlook.merge:type_name -> cairn.meta.v1.MergeOp
+	50,  // 119: cairn.node.ContentsAnswer.replicas:type_name -> cairn.node.ReplicaStatus
+	58,  // 120: cairn.node.GroupStatusAnswer.groups:type_name -> cairn.node.GroupState
+	50,  // 121: cairn.node.GroupState.replicas:type_name -> cairn.node.ReplicaStatus
+	1,   // 122: cairn.node.Meta.Propose:input_type -> cairn.node.ProposeRequest
+	3,   // 123: cairn.node.Meta.Query:input_type -> cairn.node.QueryRequest
+	3,   // 124: cairn.node.Meta.QueryAll:input_type -> cairn.node.QueryRequest
+	38,  // 125: cairn.node.Meta.SysQuery:input_type -> cairn.node.SysQueryRequest
+	44,  // 126: cairn.node.Meta.Leader:input_type -> cairn.node.LeaderRequest
+	48,  // 127: cairn.node.Meta.ChangeMember:input_type -> cairn.node.ChangeMemberRequest
+	46,  // 128: cairn.node.Meta.CreateReplica:input_type -> cairn.node.ReplicaRequest
+	52,  // 129: cairn.node.Meta.Contents:input_type -> cairn.node.ContentsRequest
+	54,  // 130: cairn.node.Meta.GroupStatus:input_type -> cairn.node.GroupStatusRequest
+	56,  // 131: cairn.node.Meta.Recover:input_type -> cairn.node.RecoverRequest
+	2,   // 132: cairn.node.Meta.Propose:output_type -> cairn.node.ProposeAnswer
+	32,  // 133: cairn.node.Meta.Query:output_type -> cairn.node.QueryAnswer
+	32,  // 134: cairn.node.Meta.QueryAll:output_type -> cairn.node.QueryAnswer
+	43,  // 135: cairn.node.Meta.SysQuery:output_type -> cairn.node.SysQueryAnswer
+	45,  // 136: cairn.node.Meta.Leader:output_type -> cairn.node.LeaderAnswer
+	49,  // 137: cairn.node.Meta.ChangeMember:output_type -> cairn.node.ChangeMemberAnswer
+	47,  // 138: cairn.node.Meta.CreateReplica:output_type -> cairn.node.ReplicaAnswer
+	53,  // 139: cairn.node.Meta.Contents:output_type -> cairn.node.ContentsAnswer
+	55,  // 140: cairn.node.Meta.GroupStatus:output_type -> cairn.node.GroupStatusAnswer
+	57,  // 141: cairn.node.Meta.Recover:output_type -> cairn.node.RecoverAnswer
+	132, // [132:142] is the sub-list for method output_type
+	122, // [122:132] is the sub-list for method input_type
+	122, // [122:122] is the sub-list for extension type_name
+	122, // [122:122] is the sub-list for extension extendee
+	0,   // [0:122] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_meta_proto_init() }
@@ -5472,6 +5591,9 @@ func file_proto_nodepb_meta_proto_init() {
 		(*SysQueryRequest_Target)(nil),
 		(*SysQueryRequest_Identities)(nil),
 		(*SysQueryRequest_IdentityPage)(nil),
+		(*SysQueryRequest_AllBuckets)(nil),
+		(*SysQueryRequest_LifecycleBuckets)(nil),
+		(*SysQueryRequest_BucketsWithSetting)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -5479,7 +5601,7 @@ func file_proto_nodepb_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_meta_proto_rawDesc), len(file_proto_nodepb_meta_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   57,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/cluster/rpc"
@@ -191,8 +189,8 @@ func (c *Core) AuditStatus(ctx context.Context) (status.Audit, error) {
 // logExpired adds the objects that lifecycle rules have removed to the access log of their bucket, if it has one.
 func (c *Core) logExpired(ctx context.Context, op *metapb.ExpireOp, results []*metapb.RangeResult) {
 	var row *metapb.SysBucket
-	err := lifecycleMeta{c: c}.system(ctx, func(r pebble.Reader) (err error) {
-		row, err = sysstate.BucketByID(r, storage.BucketID(op.Bucket))
+	err := c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+		row, err = r.BucketByID(storage.BucketID(op.Bucket))
 		return err
 	})
 	if err != nil || len(results) != len(op.Entries) {

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
@@ -28,8 +26,8 @@ type encryptMeta struct{ lifecycleMeta }
 // ToEncrypt implements encrypt.Meta.
 func (m encryptMeta) ToEncrypt(ctx context.Context) (out []encrypt.Bucket, err error) {
 	var rows []*metapb.SysBucket
-	err = m.system(ctx, func(r pebble.Reader) (err error) {
-		rows, err = sysstate.BucketsWithSetting(r, encryptAllSetting)
+	err = m.c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+		rows, err = r.BucketsWithSetting(encryptAllSetting)
 		return err
 	})
 	for _, b := range rows {
@@ -38,12 +36,12 @@ func (m encryptMeta) ToEncrypt(ctx context.Context) (out []encrypt.Bucket, err e
 	return out, err
 }
 
-// eachBucket calls fn with every bucket that this node knows, without the fields that may be long.
+// eachBucket calls fn with every bucket, without the fields that may be long.
 func (m lifecycleMeta) eachBucket(ctx context.Context, fn func(*metapb.SysBucket) error) error {
 	for after := storage.BucketID(0); ; {
 		var page []*metapb.SysBucket
-		err := m.system(ctx, func(r pebble.Reader) (err error) {
-			page, err = sysstate.AllBuckets(r, after, lifecyclePage)
+		err := m.c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+			page, err = r.AllBuckets(after, lifecyclePage)
 			return err
 		})
 		if err != nil || len(page) == 0 {

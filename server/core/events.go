@@ -21,7 +21,8 @@ func (c *Core) makeEvents(open func(*metapb.SysTarget) (target.Target, error)) *
 	}
 	return events.New(events.Config{
 		Runner: c.Runner,
-		Meta:   c.Meta, Led: ranges{c.Meta, c.Groups}.Ranges, System: lifecycleMeta{c: c}.system, Bucket: c.Meta.BucketNamed, Workers: c.eventWorkers, Open: open, Kinds: c.env.Kinds, Key: c.eventKey, Unseal: c.unsealTarget,
+		Meta:   c.Meta, Led: ranges{c.Meta, c.Groups}.Ranges, Bucket: c.Meta.BucketNamed, Workers: c.eventWorkers,
+		Open: open, Kinds: c.env.Kinds, Key: c.eventKey, Unseal: c.unsealTarget,
 		Node: string(c.nodeID()), Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Retention: c.cfg.EventsRetention, RetainBytes: int64(c.cfg.EventsRetainBytes),
 	})
 }

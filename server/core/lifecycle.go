@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
@@ -18,7 +16,6 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/retry"
 	"cairn/storage/rewrite"
 	"cairn/storage/worker"
 )
@@ -30,38 +27,15 @@ type lifecycleMeta struct {
 	hidden bool // Scan and Version include the versions in history
 }
 
-// systemWait limits how long a read waits until this node's copy of the configuration has caught up.
-const systemWait = 10 * time.Second
-
-// system reads this node's copy of the system group's state, as soon as the node may act on it. The copy of a node that
-// has just joined or was busy lags for a moment.
-func (m lifecycleMeta) system(ctx context.Context, fn func(pebble.Reader) error) error {
-	if m.c.node == nil {
-		return m.c.Meta.SysRead(ctx, fn)
-	}
-	end := time.Now().Add(systemWait)
-	backoff := retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
-	for {
-		err := m.c.Controller.ConfigRead(fn)
-		if !errs.Is(err, errs.Unavailable) {
-			return err
-		}
-		if m.c.leadsSystem() {
-			return m.c.Meta.SysRead(ctx, fn)
-		}
-		pause := backoff.Next()
-		if time.Now().Add(pause).After(end) {
-			return err
-		}
-		if !retry.Sleep(ctx, pause) {
-			return context.Cause(ctx)
-		}
-	}
-}
-
 func (m lifecycleMeta) Config(ctx context.Context) (config uint64, err error) {
-	err = m.system(ctx, func(r pebble.Reader) error {
-		st, err := sysstate.Store(r)
+	if m.c.node != nil { // a number from the leader could be newer than rules that are then read from the copy here
+		if mark, leased := m.c.Meta.ConfigMark(); leased {
+			return mark, nil
+		}
+		return 0, nil // the rules are read again with the next lease
+	}
+	err = m.c.Meta.Configuration(ctx, func(r sysstate.Reader) error {
+		st, err := r.Store()
 		config = st.GetConfig()
 		return err
 	})
@@ -82,13 +56,13 @@ func (m lifecycleMeta) Buckets(ctx context.Context, tiered []storage.BucketID) (
 	}
 	for ids := range slices.Chunk(tiered, lifecyclePage) {
 		var rows []*metapb.SysBucket
-		err := m.system(ctx, func(r pebble.Reader) error {
+		err := m.c.Meta.Configuration(ctx, func(r sysstate.Reader) error {
 			rows = rows[:0]
 			for _, id := range ids {
 				if ruled[id] {
 					continue
 				}
-				row, err := sysstate.BucketByID(r, id)
+				row, err := r.BucketByID(id)
 				if err == nil {
 					rows = append(rows, row)
 				} else if !errs.Is(err, errs.NoSuchBucket) {
@@ -152,8 +126,8 @@ func lifecycleBucket(b *metapb.SysBucket) lifecycle.Bucket {
 func (m lifecycleMeta) withRules(ctx context.Context) (out []lifecycle.Bucket, err error) {
 	for after := storage.BucketID(0); ; {
 		var rows []*metapb.SysBucket
-		err := m.system(ctx, func(r pebble.Reader) (err error) {
-			rows, err = sysstate.LifecycleBuckets(r, after, lifecyclePage)
+		err := m.c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+			rows, err = r.LifecycleBuckets(after, lifecyclePage)
 			return err
 		})
 		if err != nil || len(rows) == 0 {

@@ -10,7 +10,7 @@ import (
 // Limits returns the operations on quotas and rate limits.
 func (c *Core) Limits() *limits.Service {
 	return &limits.Service{
-		Meta: c.Meta, Objects: c.Objects, Identities: c.Identities, Accounts: Accounts(&c.cfg), ReadSystem: lifecycleMeta{c: c}.system,
+		Meta: c.Meta, Objects: c.Objects, Identities: c.Identities, Accounts: Accounts(&c.cfg),
 	}
 }
 

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -24,8 +22,8 @@ func (c *Core) makeRetriever(m ranges) *lifecycle.Retriever {
 		},
 		BucketName: func(ctx context.Context, id storage.BucketID) string {
 			var row *metapb.SysBucket
-			if err := (lifecycleMeta{c: c}).system(ctx, func(r pebble.Reader) (err error) {
-				row, err = sysstate.BucketByID(r, id)
+			if err := c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+				row, err = r.BucketByID(id)
 				return err
 			}); err != nil {
 				return fmt.Sprint(id)

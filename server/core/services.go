@@ -24,7 +24,7 @@ import (
 // makeReports creates the service for usage, inventories and simulations.
 func (c *Core) makeReports() {
 	c.Reports = &reports.Reporter{
-		Meta: c.Meta, Topology: c.Controller.Topology, ReadSystem: lifecycleMeta{c: c}.system, Day: c.LifecycleDay(), Now: c.env.Now,
+		Meta: c.Meta, Topology: c.Controller.Topology, Day: c.LifecycleDay(), Now: c.env.Now,
 		Drives: func(ctx context.Context) []status.Drive {
 			t := c.Controller.Topology()
 			return c.driveStatus(t, c.looks(ctx, t), false)
@@ -56,7 +56,7 @@ func (c *Core) makeRecovery(m ranges) {
 	region, now, quiet := c.cfg.Region, c.env.Now, slog.New(slog.DiscardHandler)
 	c.Checker = &checker.Checker{
 		Node: n, Meta: c.Meta, Chunks: c.Chunks, Objects: c.Objects, Damage: c.Repair.Damage, Findings: &c.found, Now: now,
-		Refers: m, Store: c.store, ReadSystem: lifecycleMeta{c: c}.system, RangeFrom: c.rangeFrom, EachRow: c.eachRow,
+		Refers: m, Store: c.store, ReadSystem: c.readSystemCopy, RangeFrom: c.rangeFrom, EachRow: c.eachRow,
 		IsEmpty: c.holdsNothing, InHistory: c.inHistory, VerifyImport: c.Imports.Verify, Status: c.Status, NodeReports: c.looks,
 		Checkpoint: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, verifyName), verify.CheckpointBytesMax},
 		Secrets: checker.Secrets{

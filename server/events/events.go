@@ -16,8 +16,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster"
 	"cairn/cluster/metaclient"
 	"cairn/cluster/rangestate"
@@ -40,8 +38,6 @@ import (
 type Config struct {
 	Meta *metaclient.Client
 	Led  func() []cluster.GroupID // the ranges whose leaders are in this process
-	// System reads this node's replica of the configuration.
-	System func(ctx context.Context, fn func(pebble.Reader) error) error
 	// Bucket returns the row of a bucket by its name. NoSuchBucket: it does not exist.
 	Bucket func(ctx context.Context, name string) (*metapb.SysBucket, error)
 	// Workers returns the result of WorkersHere of every node.
@@ -338,18 +334,18 @@ const namingMax = 10
 const bucketsPage = 500
 
 // naming returns the names of the buckets whose notification configurations send events to a target, by name or through
-// EventBridge. It uses this node's replica of the configuration. If there are too many buckets, the last element
+// EventBridge. If there are too many buckets, the last element
 // contains the number of the others.
 func (e *Events) naming(ctx context.Context, name string) (out []string, err error) {
 	more := 0
 	for after := storage.BucketID(0); ; {
 		var page []*metapb.SysBucket
-		err := e.cfg.System(ctx, func(r pebble.Reader) (err error) {
-			if page, err = sysstate.AllBuckets(r, after, bucketsPage); err != nil {
+		err := e.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+			if page, err = r.AllBuckets(after, bucketsPage); err != nil {
 				return err
 			}
 			for i, b := range page {
-				if page[i], err = sysstate.BucketByID(r, storage.BucketID(b.Id)); err != nil { // including its configuration
+				if page[i], err = r.BucketByID(storage.BucketID(b.Id)); err != nil { // including its configuration
 					return err
 				}
 			}

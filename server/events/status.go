@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
@@ -202,9 +200,9 @@ func (e *Events) byBucket(ctx context.Context, s *eventSums) (out []status.Bucke
 	for k := range s.counters {
 		names[k.bucket] = fmt.Sprintf("(deleted %d)", k.bucket)
 	}
-	err = e.cfg.System(ctx, func(r pebble.Reader) error {
+	err = e.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) error {
 		for id := range names {
-			b, err := sysstate.BucketByID(r, id)
+			b, err := r.BucketByID(id)
 			if err == nil {
 				names[id] = b.Name
 			} else if !errs.Is(err, errs.NoSuchBucket) {

@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster"
 	"cairn/cluster/metaclient"
 	"cairn/s3api/iam"
@@ -27,7 +25,6 @@ type Service struct {
 	Objects    *objects.Store
 	Identities *iam.Service
 	Accounts   []iam.Account
-	ReadSystem func(context.Context, func(pebble.Reader) error) error
 
 	only string // see Only
 }

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/iam"
@@ -148,8 +146,8 @@ func (s *Service) storageEntries(ctx context.Context) (all []entry, err error) {
 	}
 	for after, more := storage.BucketID(0), true; more; {
 		var page []*metapb.SysBucket
-		err := s.ReadSystem(ctx, func(r pebble.Reader) (err error) {
-			page, err = sysstate.AllBuckets(r, after, pageSize, objects.LimitsSetting)
+		err := s.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+			page, err = r.AllBuckets(after, pageSize, objects.LimitsSetting)
 			return err
 		})
 		if err != nil {

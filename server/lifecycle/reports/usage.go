@@ -6,8 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
@@ -65,8 +63,8 @@ type usageScan struct {
 func (u *usageScan) emitAll(ctx context.Context) error {
 	for first := storage.BucketID(0); ; {
 		var page []*metapb.SysBucket
-		err := u.rep.ReadSystem(ctx, func(r pebble.Reader) (err error) {
-			page, err = sysstate.AllBuckets(r, max(first, 1)-1, usagePage)
+		err := u.rep.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+			page, err = r.AllBuckets(max(first, 1)-1, usagePage)
 			return err
 		})
 		if err != nil {
