@@ -48,6 +48,8 @@ type mesh struct {
 	token byte
 	base  Config                                   // what nodes are configured with beside their own
 	hold  atomic.Pointer[func(*metapb.SysCommand)] // called before a command of the system group is proposed; may sleep
+
+	network func(cluster.NodeID) Network // nil: nodes do not watch their links
 }
 
 // member1 is a node that can be started and stopped; its disks stay.
@@ -278,6 +280,9 @@ func (n *member1) config(p *process) Config {
 		cl = *cfg.Cluster
 	}
 	cl.Zone, cl.Advertise, cl.Version, cl.Proposer, cl.Replicas = n.zone, []string{n.addr}, "test", p, p
+	if n.m.network != nil {
+		cl.Network = n.m.network(n.id)
+	}
 	cl.StoreID, cl.SealedCA = n.m.store, []byte("ca")
 	cl.Conn = func(id cluster.NodeID) (grpc.ClientConnInterface, error) { return line{from: p, to: id}, nil }
 	cl.Caller = func(ctx context.Context) (cluster.NodeID, error) {
@@ -993,12 +998,7 @@ func TestSilentWhileAnotherLeaves(t *testing.T) {
 				time.Sleep(4 * time.Second)
 			}
 		}))
-		var leader *process
-		for _, p := range m.alive() {
-			if _, leads := p.ctl.leadsSystem(); leads {
-				leader = p
-			}
-		}
+		leader := m.systemLeader()
 		leaves, silent := cluster.NodeID("c1"), cluster.NodeID("b1")
 		if leader.n.id == leaves {
 			leaves = "c2"

@@ -21,12 +21,15 @@ type excluder struct {
 	*env
 	view   *clusterView
 	lease  *lease
+	links  *linkWatcher
 	grants *sessionTable
 	notify func(ctx context.Context, version uint64, but []string) // sessions.notifyAll
 
 	withheld    atomic.Bool // the leader has withheld a session, and has granted none since
 	handingOver atomic.Bool // see handOverAll
 	outsideAt   time.Time   // see isOutside; guarded by mu
+
+	lossyAt time.Time // when isLossyLeader was last true; only livenessLoop uses it
 }
 
 // Excluded reports whether this node knows that it gets no session because of its links.

@@ -10,6 +10,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/links"
 	"cairn/cluster/multiraft"
+	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
 )
@@ -30,6 +31,35 @@ func (ex *excluder) isUnreachableLeader() bool {
 		// Sessions that broke together expire one after the other, so half the timeout counts.
 		return node != ex.cfg.Node && time.Since(ex.grants.calledAt[node]) > ex.cfg.Cluster.SessionTimeout/2
 	})
+}
+
+// lossyLeaderTimeouts is for how many session timeouts a node can be silent because of the leader's links.
+const lossyLeaderTimeouts = 3
+
+// isLossyLeader reports whether the links of this node are the likely reason why a node has not renewed its session:
+// that node still sends, and the links to most voters of the system group lose packets. A node that is recorded as down
+// misses writes, which also delays the exclusion of this one. So another leader must judge it. That one does not hand
+// over again, because the node must have had a session in the present term.
+func (ex *excluder) isLossyLeader(silent cluster.NodeID) bool {
+	t, cl := ex.view.Topology(), ex.cfg.Cluster
+	ex.grants.mu.Lock()
+	s := ex.grants.nodes[silent]
+	recent := s != nil && time.Since(s.renewedAt) < lossyLeaderTimeouts*cl.SessionTimeout
+	ex.grants.mu.Unlock()
+	return recent && cl.Network != nil && cl.Network.Heard(silent, cl.SessionTimeout/2) &&
+		links.HasMajority(t.Groups[cluster.SystemGroup], func(id storage.DriveID) bool {
+			return ex.view.isNodeUp(t.Drives[id].Node) && ex.links.losesPackets(t.Drives[id].Node)
+		})
+}
+
+// spareForLoss returns the silent nodes that isLossyLeader does not excuse, and whether to hand over because of the
+// others. That continues for a while after they have called, because a handover through such links often fails.
+func (ex *excluder) spareForLoss(silent []*metapb.NodeRef) (rest []*metapb.NodeRef, handOver bool) {
+	rest = slices.DeleteFunc(slices.Clone(silent), func(n *metapb.NodeRef) bool { return ex.isLossyLeader(cluster.NodeID(n.Node)) })
+	if len(rest) < len(silent) {
+		ex.lossyAt = time.Now()
+	}
+	return rest, time.Since(ex.lossyAt) < lossyLeaderTimeouts*ex.cfg.Cluster.SessionTimeout
 }
 
 // isOutside reports whether the cluster works without this node: it is excluded, or only others have sessions.

@@ -20,6 +20,7 @@ type Network interface {
 	Probe(context.Context, cluster.NodeID) cluster.LinkState
 	ProbeTransfer(context.Context, cluster.NodeID) cluster.LinkState
 	Ping(context.Context, cluster.NodeID) error
+	Heard(node cluster.NodeID, within time.Duration) bool
 }
 
 // linkWatcher runs a links.Monitor for each other node.
@@ -99,6 +100,14 @@ func (lw *linkWatcher) findings() (out []*nodepb.LinkFinding) {
 		}
 	}
 	return out
+}
+
+// losesPackets is links.Monitor.LosesPackets for the link to a node.
+func (lw *linkWatcher) losesPackets(id cluster.NodeID) bool {
+	lw.peersMu.Lock()
+	defer lw.peersMu.Unlock()
+	p := lw.peers[id]
+	return p != nil && p.LosesPackets(time.Now())
 }
 
 func linkReportFromWire(findings []*nodepb.LinkFinding) links.Report {

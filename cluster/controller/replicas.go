@@ -205,7 +205,7 @@ func (rm *replicaManager) reconcileGroup(ctx context.Context, st multiraft.Group
 		rm.recordReplicas(ctx, rec, members, subject)
 		return
 	}
-	if !next.Add.IsZero() && rm.copiesInProgress() >= plan.CopiesMax {
+	if !next.Add.IsZero() && rm.copiesInProgress() >= plan.CopiesMax || next.Remove == st.Leader && rm.mustKeepLeader(g) {
 		return
 	}
 	rm.moving[g] = next

@@ -64,7 +64,7 @@ func (rm *replicaManager) moveLeaderOffSlowDrive(ctx context.Context, st multira
 	voters := rm.leaderCandidates(t, st.Group)
 	from, _ := recordedReplica(t, st.Group, st.Leader)
 	slow := rm.view.isSlowDrive(from.Drive) || rm.mayLead(t, from) && !slices.Contains(voters, from)
-	if _, moving := rm.moving[st.Group]; moving {
+	if _, moving := rm.moving[st.Group]; moving || rm.mustKeepLeader(st.Group) {
 		return
 	}
 	if !slow || len(voters) == 0 || time.Since(rm.transferredAt[st.Group]) < transferCooldown {
@@ -119,10 +119,15 @@ func voterOnNode(t *cluster.Topology, voters []cluster.Replica, node cluster.Nod
 	return cluster.Replica{}, false
 }
 
+// mustKeepLeader reports whether a planned change of a group's leader has to wait. See clusterView.sessionOverdue.
+func (rm *replicaManager) mustKeepLeader(g cluster.GroupID) bool {
+	return g == cluster.SystemGroup && rm.view.sessionOverdue.Load()
+}
+
 // moveLeader hands a group to its home, or to the node that package balancer prefers.
 func (rm *replicaManager) moveLeader(ctx context.Context, st multiraft.GroupStatus) {
 	l := rm.leading[st.Group]
-	if time.Since(l.since) < rm.cfg.Cluster.LeaderCooldown {
+	if time.Since(l.since) < rm.cfg.Cluster.LeaderCooldown || rm.mustKeepLeader(st.Group) {
 		return
 	}
 	t := rm.view.Topology()

@@ -50,7 +50,7 @@ func newSessions(e *env, view *clusterView, l *lease, drives *localDrives, incar
 		histories: &histories{env: e, view: view, lease: l, drives: drives, refusals: map[cluster.NodeID]refusal{}, losers: map[cluster.NodeID]bool{}},
 	}
 	ss.quarantine = newQuarantine(e, view, drives, ss.histories)
-	ss.excluder = &excluder{env: e, view: view, lease: l, grants: &ss.table, notify: ss.notifyAll}
+	ss.excluder = &excluder{env: e, view: view, lease: l, links: ss.links, grants: &ss.table, notify: ss.notifyAll}
 	return ss
 }
 

@@ -323,6 +323,7 @@ func (ss *sessions) livenessLoop(ctx context.Context) {
 			ss.expireSessions(ctx)
 		} else {
 			ss.table.resign()
+			ss.view.sessionOverdue.Store(false)
 		}
 		if ss.excluder.isOutside() || ss.view.isUnreachable(ss.cfg.Node) {
 			ss.excluder.handOverAll(ctx)
@@ -338,6 +339,7 @@ func (ss *sessions) expireSessions(ctx context.Context) {
 		return
 	}
 	var silent []*metapb.NodeRef
+	overdue := false
 	ss.table.mu.Lock()
 	if !ss.table.since.IsZero() {
 		for _, n := range nodes {
@@ -345,6 +347,7 @@ func (ss *sessions) expireSessions(ctx context.Context) {
 				continue
 			}
 			s := ss.table.nodes[cluster.NodeID(n.Id)]
+			overdue = overdue || s != nil && time.Since(s.renewedAt) > ss.cfg.Cluster.SessionTimeout/2
 			switch {
 			case s != nil && time.Since(s.renewedAt) < ss.cfg.Cluster.SessionTimeout:
 			case s == nil && time.Since(ss.table.since) < ss.cfg.Cluster.LeaderGrace:
@@ -354,8 +357,10 @@ func (ss *sessions) expireSessions(ctx context.Context) {
 		}
 	}
 	ss.table.mu.Unlock()
+	ss.view.sessionOverdue.Store(overdue)
 	unreachable := len(silent) > 0 && ss.excluder.isUnreachableLeader()
-	if ss.excluder.reviewLinks(ctx, silent) || unreachable {
+	silent, lossy := ss.excluder.spareForLoss(silent)
+	if ss.excluder.reviewLinks(ctx, silent) || unreachable || lossy {
 		ss.excluder.handOverAll(ctx)
 	}
 	if len(silent) == 0 || unreachable {

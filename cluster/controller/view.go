@@ -41,6 +41,9 @@ type clusterView struct {
 	nodeFile syncx.KeyedMutex[struct{}] // held while node.json is written or repaired
 
 	unreachable atomic.Pointer[[]string] // of the latest links.Advice
+	// sessionOverdue is true while this node leads the system group, and may be about to record a node as down. A new
+	// leader would first wait for LeaderGrace, so planned handovers wait instead.
+	sessionOverdue atomic.Bool
 
 	// Guarded by mu.
 	knownVersion   uint64    // newest topology version heard of

@@ -20,6 +20,7 @@ type Facts struct {
 	Silent   Nodes               // about to be recorded as down
 	Running  Nodes               // known to run, even if they are down
 	Held     Nodes               // excluded, and not free of faults for long enough
+	Shaky    [][2]cluster.NodeID // links between nodes that run, on which probes have failed within shakyFor
 }
 
 // Decision is the next step.
@@ -153,7 +154,13 @@ func (f *Facts) cost(set Nodes) []int {
 			drives++
 		}
 	}
-	return []int{f.staleness(set), min(added, 1), len(set), up, drives, leaders}
+	// The links of a faulty node are not all confirmed together. The others show which end of the first one is the cause.
+	unexplained := count(f.Shaky, func(ends [2]cluster.NodeID) bool { return !set[ends[0]] && !set[ends[1]] })
+	figures := []int{f.staleness(set), min(added, 1), len(set), up, unexplained, drives, leaders}
+	if slices.ContainsFunc(f.Faults, func(l cluster.LinkFault) bool { return l.State != cluster.LinkFlapping }) {
+		return figures
+	}
+	return append([]int{min(added, 1), unexplained}, figures...) // links that flap carry data in between, so staleness matters less
 }
 
 // staleness measures the data that only a set of nodes can complete. In each group, it counts the epochs that the k

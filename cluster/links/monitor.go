@@ -50,6 +50,7 @@ type Monitor struct {
 	quiet       int      // ticks without a byte
 	busy        bool
 	suspectedAt time.Time
+	lostAt      time.Time // when the real traffic has last lost packets
 	probing     int
 	results     []result  // ordered by began
 	queuedAt    time.Time // when a probe has last found the link full
@@ -76,7 +77,10 @@ func (r result) failed() bool { return r.state != cluster.LinkWorks && !r.busy }
 func (m *Monitor) Observe(now time.Time, t cluster.LinkTraffic, suspect, busy bool) Action {
 	m.observeLoad(now, t, busy)
 	// A busy receiver acknowledges late, so TCP repeats packets that were never lost. Probes would add to its load.
-	if suspect || t.Broken || t.Retransmits-t.Duplicates > 1 {
+	if t.Retransmits-t.Duplicates > 1 {
+		m.lostAt, m.suspectedAt = now, now
+	}
+	if suspect || t.Broken {
 		m.suspectedAt = now
 	}
 	// The other links of a suspect need a transfer too, or the wrong end of the first faulty one could be excluded.
@@ -130,6 +134,13 @@ func (m *Monitor) Record(probe Action, began, now time.Time, state cluster.LinkS
 	}
 	m.results = append(m.results, result{began, now, state, m.busy})
 	slices.SortStableFunc(m.results, func(a, b result) int { return a.began.Compare(b.began) })
+}
+
+// LosesPackets reports whether the link has just lost packets. That is known seconds before a Finding, but is no proof of
+// a fault: a full link does that too.
+func (m *Monitor) LosesPackets(now time.Time) bool {
+	last := m.latest(1)
+	return now.Sub(m.lostAt) < suspectFor || countState(last, cluster.LinkLossy)+countState(last, cluster.LinkStalled) > 0
 }
 
 // Finding returns the present judgment.

@@ -17,6 +17,8 @@ const (
 	settleMax = 3 * settleTime
 	// startGrace and settleTime together outlast the reports about the time before a node came up.
 	startGrace = 3 * time.Second
+	// shakyFor outlasts the return of a node from an outage, and the decision about it.
+	shakyFor = startGrace + 2*settleMax
 
 	holdTime      = 10 * time.Second // without a fault, after which a node returns from its first exclusion
 	holdDoublings = 3                // one for each further exclusion
@@ -30,9 +32,10 @@ type Table struct {
 	reports   map[cluster.NodeID]Report
 	heardAt   map[cluster.NodeID]time.Time
 	startedAt map[cluster.NodeID]time.Time
-	faultAt   map[cluster.NodeID]time.Time // of excluded nodes
-	wantedAt  time.Time                    // since when each review has asked for an exclusion or a new leader
-	faultyAt  time.Time                    // since when each review has found a fault that no exclusion covers
+	faultAt   map[cluster.NodeID]time.Time    // of excluded nodes
+	failedAt  map[[2]cluster.NodeID]time.Time // when a report has last named a failed probe from one node to another
+	wantedAt  time.Time                       // since when each review has asked for an exclusion or a new leader
+	faultyAt  time.Time                       // since when each review has found a fault that no exclusion covers
 
 	// As of the latest review.
 	suspects    Nodes
@@ -45,7 +48,7 @@ type Table struct {
 func NewTable() *Table {
 	return &Table{
 		reports: map[cluster.NodeID]Report{}, heardAt: map[cluster.NodeID]time.Time{},
-		startedAt: map[cluster.NodeID]time.Time{}, faultAt: map[cluster.NodeID]time.Time{},
+		startedAt: map[cluster.NodeID]time.Time{}, faultAt: map[cluster.NodeID]time.Time{}, failedAt: map[[2]cluster.NodeID]time.Time{},
 	}
 }
 
@@ -88,6 +91,7 @@ func (tb *Table) Review(now time.Time, t *cluster.Topology, leader cluster.NodeI
 	present := Excluded(t)
 	f.Faults = tb.collect(now, t, f.Running, present)
 	f.Held = tb.held(now, t, f.Faults, present)
+	f.Shaky = tb.shaky(now, f.Running)
 	d := Decide(f)
 	if len(d.Excluded) <= len(present) && !d.HandOver {
 		tb.wantedAt = time.Time{}
@@ -135,6 +139,9 @@ func (tb *Table) collect(now time.Time, t *cluster.Topology, running, excluded N
 			a, b := t.Nodes[from].Zone, t.Nodes[to].Zone
 			tb.bytes[[2]cluster.Zone{a, b}] += found.Bytes
 			tb.bytes[[2]cluster.Zone{b, a}] += found.Bytes
+			if found.Suspected {
+				tb.failedAt[[2]cluster.NodeID{from, to}] = now
+			}
 			if !ProvesRunning(found.State) && !(steady(from) && steady(to)) {
 				continue
 			}
@@ -151,6 +158,13 @@ func (tb *Table) collect(now time.Time, t *cluster.Topology, running, excluded N
 		return cmp.Or(cmp.Compare(a.State, b.State), cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
 	})
 	return faults
+}
+
+// shaky returns Facts.Shaky.
+func (tb *Table) shaky(now time.Time, running Nodes) [][2]cluster.NodeID {
+	maps.DeleteFunc(tb.failedAt, func(_ [2]cluster.NodeID, at time.Time) bool { return now.Sub(at) >= shakyFor })
+	stopped := func(ends [2]cluster.NodeID) bool { return !running[ends[0]] || !running[ends[1]] }
+	return slices.DeleteFunc(slices.Collect(maps.Keys(tb.failedAt)), stopped)
 }
 
 // ProvesRunning reports whether a state is a fault that a stopped or frozen peer cannot explain.

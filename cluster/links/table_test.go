@@ -56,6 +56,17 @@ func TestReportsAboutAStoppedNodeExcludeNothing(t *testing.T) {
 	l.expect(t, outageFor+2*Tick, reports{"a1": bad, "b1": bad, "c1": nil})
 }
 
+// Only one link of a node that is cut off repeatedly may have counted enough outages.
+func TestNodeThatWasCutOffRepeatedlyIsExcludedInsteadOfItsPeer(t *testing.T) {
+	lost, flapping := Finding{Suspected: true}, Finding{State: cluster.LinkFlapping}
+	for cut, peer := range map[cluster.NodeID]cluster.NodeID{"b1": "c1", "c1": "b1"} {
+		l := newLeader()
+		l.expect(t, 10*time.Second, reports{"a1": {cut: lost}, peer: {cut: lost}})
+		l.Started(l.now, cut)
+		l.expect(t, 25*time.Second, reports{"a1": nil, peer: {cut: flapping}, cut: {peer: flapping}}, cut)
+	}
+}
+
 func TestZonesShareTheirLink(t *testing.T) {
 	l := newLeader()
 	l.expect(t, Tick, reports{"a1": {"b1": {Bytes: busyBytes / 2}}, "b1": {"a1": {Bytes: busyBytes / 2}}})
