@@ -32,10 +32,13 @@ type stoppedWaiting struct{}
 func (stoppedWaiting) Error() string { return "stopped while waiting for peers" }
 
 // findCluster asks the configured peers until one provides a join token, or until this node must create the cluster.
-func (s *Server) findCluster(ctx context.Context, startup *admin.StartupHandler) (token string, create bool, err error) {
+// With mayNotCreate, it also keeps the peers from creating one.
+func (s *Server) findCluster(ctx context.Context, startup *admin.StartupHandler, mayNotCreate error) (string, bool, error) {
 	peers := slices.Sorted(slices.Values(s.cfg.Peers))
 	self := admin.NewNode{Name: s.cfg.Node, Process: rand.Text(), Peers: fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Join(peers, ","))))}
-	startup.SetNewNode(&self)
+	if mayNotCreate == nil {
+		startup.SetNewNode(&self)
+	}
 	defer startup.SetNewNode(nil) // before the node joins or creates anything
 	defer startup.SetWaitReason("")
 	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}
@@ -60,7 +63,7 @@ func (s *Server) findCluster(ctx context.Context, startup *admin.StartupHandler)
 			}
 			responses[i] = fmt.Errorf("it provided no join token: %v", err) // not wrapped: this peer had a cluster
 		}
-		why := mayCreateCluster(self, peers, responses)
+		why := cmp.Or(mayNotCreate, mayCreateCluster(self, peers, responses))
 		if why == nil {
 			s.env.Logger.Info("no peer has a cluster, creating one", "peers", len(peers))
 			return "", true, nil

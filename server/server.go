@@ -137,7 +137,9 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	identity := admin.Identity{Directory: directoryID(s.cfg.DataDir)}
 	s.env.Waiting = startup.SetWaitReason
 	if len(s.cfg.Peers) > 0 {
-		s.env.FindCluster = func(ctx context.Context) (string, bool, error) { return s.findCluster(ctx, startup) }
+		s.env.FindCluster = func(ctx context.Context, mayNotCreate error) (string, bool, error) {
+			return s.findCluster(ctx, startup, mayNotCreate)
+		}
 	}
 	adminServer := &http.Server{Handler: forwarded.Handler(s.cfg.ProxyNetworks(), routing.Deadlines(identity.Handler(startup))), MaxHeaderBytes: headerBytesMax, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, ConnState: watch(adminConns),
 		ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}

@@ -1185,7 +1185,7 @@ func TestJoinService(t *testing.T) {
 			_, err := s.Join(t.Context(), &nodepb.JoinRequest{Secret: again.Secret[:], Csr: other, Node: req.Node, TimeMs: time.Now().UnixMilli()})
 			return err
 		}
-		if err := rejoin(); !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "this empty machine takes its place at") {
+		if err := rejoin(); !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "this machine takes its place at") {
 			t.Error(err)
 		}
 		if err := through.ctl.Leave(t.Context(), "c1", true); err != nil {

@@ -25,7 +25,7 @@
 //	  excluder        exclusion*.go        excludes nodes with faulty links, hands over unreachable groups
 //	  histories       histories.go         holds writes or stops the node if others have continued without it
 //	  quarantine      quarantine*.go       keeps lost nodes and drives out until they have given up their metadata
-//	  sessions        sessions*.go         renews and grants sessions, rejects clones, raises the format
+//	  sessions        sessions*.go         renews and grants sessions, rejects impostors, raises the format
 //	  witnesses       witnesses.go         sends checkpoints to other nodes
 //	Cluster decisions
 //	  placer          placer*.go           placement groups: growth, balancing, reencoding and removals

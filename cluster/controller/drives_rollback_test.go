@@ -218,7 +218,7 @@ func TestRemovedMachineStaysOutWhenItsNameIsReused(t *testing.T) {
 		successor.stop()
 		defer former.mustStart().kill()
 		time.Sleep(20 * time.Second)
-		if why := former.p.ctl.NotReady(); !strings.Contains(why, "was removed") {
+		if why := former.p.ctl.NotReady(); !strings.Contains(why, "another one has joined as node") {
 			t.Errorf("the removed machine says %q, want its rejection", why)
 		}
 		successor.mustStart()

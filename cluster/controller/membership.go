@@ -39,6 +39,7 @@ type JoinRequest struct {
 	Zone      cluster.Zone // empty: the cluster's only zone
 	Addresses []string
 	Version   string
+	Drives    []storage.DriveID // of that node, which the machine still has
 
 	succeeds int64 // DownSinceMS of the node whose place it takes, or 0
 }
@@ -48,6 +49,9 @@ type JoinRequest struct {
 func (ms *membership) Admit(ctx context.Context, j JoinRequest) ([]cluster.Node, error) {
 	if strings.ContainsAny(string(j.Node), "/\\ \t\r\n") || strings.ContainsAny(string(j.Zone), "/\\ \t\r\n") {
 		return nil, errs.Newf(errs.InvalidArgument, "join", string(j.Node), "names of nodes and zones have no spaces and slashes")
+	}
+	if err := ms.checkKeptDrives(ctx, &j); err != nil {
+		return nil, err
 	}
 	zone, err := ms.zoneOfJoining(ctx, j)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"cairn/cluster/pki"
 	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
+	"cairn/storage"
 	"cairn/storage/errs"
 )
 
@@ -85,10 +86,14 @@ func (s joinServer) Join(ctx context.Context, req *nodepb.JoinRequest) (*nodepb.
 		resp.Certificate, resp.Ca, resp.SealKey, resp.Authority = is.Certificate, is.CA, is.Seal[:], rpc.AuthorityRecord(is.Record)
 		resp.Root = s.root()
 	}
-	nodes, err := s.admitBySecret(ctx, req.Secret, JoinRequest{
-		Key: key[:], Node: node, Zone: cluster.Zone(n.GetZone()),
-		Addresses: n.GetAddresses(), Version: n.GetSoftware(),
-	})
+	j := JoinRequest{Key: key[:], Node: node, Zone: cluster.Zone(n.GetZone()), Addresses: n.GetAddresses(), Version: n.GetSoftware()}
+	for _, id := range req.DriveIds {
+		if len(id) != len(storage.DriveID{}) {
+			return nil, errs.New(errs.InvalidArgument, "join", string(node), "the request has an invalid drive ID")
+		}
+		j.Drives = append(j.Drives, storage.DriveID(id))
+	}
+	nodes, err := s.admitBySecret(ctx, req.Secret, j)
 	if err != nil {
 		return nil, err
 	}

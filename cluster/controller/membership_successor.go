@@ -3,19 +3,21 @@ package controller
 import (
 	"context"
 	"fmt"
-	"maps"
+	"slices"
 	"time"
 
 	"cairn/cluster"
 	"cairn/cluster/plan"
+	"cairn/cluster/rpc"
 	"cairn/storage"
 	"cairn/storage/errs"
 )
 
-// An empty machine with a valid token succeeds the node of its name that is down. It inherits the records of the
-// drives, so its empty directories replace them like any emptied drive, and no other data moves. The predecessor then
-// has joined earlier than its node, and never gets a session again (formerMachineRejection). That cannot be undone, so
-// the successor first waits for longer than a reboot takes, and until the other nodes have all the data.
+// A machine with an empty data directory and a valid token succeeds the node of its name that is down. It inherits the
+// records of the drives, so it opens those that it still has, its empty directories replace the others like any emptied
+// drive, and no other data moves. The predecessor then has joined earlier than its node, and never gets a session again
+// (formerMachineRejection). That cannot be undone, so the successor first waits for longer than a reboot takes. Without
+// a drive of the node, it also waits until the other nodes have all the data.
 
 const (
 	successorWait   = 5 * time.Minute
@@ -26,8 +28,7 @@ const (
 
 // successor is a machine that waits for the place of a node.
 type successor struct {
-	addresses  []string
-	askedAt    time.Time
+	sighting
 	sinceMS    int64     // its first request, in the store's time; 0 while that is not known
 	searchedAt time.Time // when a search last found data that only the predecessor may have
 }
@@ -44,12 +45,12 @@ func (ms *membership) admitSuccessor(ctx context.Context, j JoinRequest, conflic
 		return nil, conflict
 	}
 	if why := ms.successorObstacle(ctx, t, &n, &j); why != "" {
-		return nil, errs.New(errs.Unavailable, "join", string(j.Node), why)
+		return nil, errs.New(errs.Unavailable, rpc.JoinHeldOp, string(j.Node), why)
 	}
 	j.succeeds = n.DownSinceMS
 	nodes, err := ms.Admit(ctx, j)
 	if err == nil {
-		ms.log.Warn("empty machine replaced a lost node", "node", j.Node, "addresses", j.Addresses)
+		ms.log.Warn("machine took the place of a lost node", "node", j.Node, "addresses", j.Addresses, "kept_drives", len(j.Drives))
 		ms.mu.Lock()
 		delete(ms.successors, j.Node)
 		ms.mu.Unlock()
@@ -63,6 +64,9 @@ func (ms *membership) successorObstacle(ctx context.Context, t *cluster.Topology
 	switch {
 	case n.Leaving:
 		return fmt.Sprintf("the former node %s is still being removed: this one joins when that is done", n.ID)
+	case t.Format < cluster.Format6 && len(j.Drives) > 0:
+		return fmt.Sprintf("the upgrade is not finalized, so a join token cannot restore the data directory of node %s. "+
+			"Stop this machine, and run 'cairn restore keys' (docs/recovery.md)", n.ID)
 	case t.Format < cluster.Format6:
 		return fmt.Sprintf("node %s exists and is down, and the upgrade is not finalized, so no machine can take its place. "+
 			"Choose another name", n.ID)
@@ -72,24 +76,39 @@ func (ms *membership) successorObstacle(ctx context.Context, t *cluster.Topology
 	}
 	now, dueMS := ms.cfg.Groups.Time(), n.DownSinceMS+successorWait.Milliseconds()
 	ms.updateSuccessor(n.ID, func(s *successor) {
-		if s.sinceMS == 0 || time.Since(s.askedAt) > successorMemory {
+		if s.sinceMS == 0 || time.Since(s.at) > successorMemory {
 			s.sinceMS = now.UnixMilli()
 		}
-		s.addresses, s.askedAt = j.Addresses, time.Now()
+		s.sighting = sighting{j.Addresses, time.Now()}
 		dueMS = max(dueMS, s.sinceMS+successorNotice.Milliseconds())
 	})
 	if !now.ReachedMS(dueMS) {
-		return fmt.Sprintf("node %s exists and is down. Unless it returns, this empty machine takes its place at %s. "+
-			"If this one only lacks a mount or has the wrong name, stop it", n.ID, time.UnixMilli(dueMS).UTC().Format("15:04:05 UTC"))
+		return fmt.Sprintf("node %s exists and is down. Unless it returns, this machine takes its place at %s. "+
+			"Stop it if it only lacks a mount or has the wrong name", n.ID, time.UnixMilli(dueMS).UTC().Format("15:04:05 UTC"))
 	}
 	if !ms.sessions.lease.peerStatesSettled() {
 		return "the cluster is still finding out which nodes are up"
 	}
-	if ms.mayHaveLastCopies(ctx, t, n.ID) {
+	if len(j.Drives) == 0 && ms.mayHaveLastCopies(ctx, t, n.ID) {
 		return fmt.Sprintf("node %s exists and is down, and may have the last copies of some data. Bring back the other nodes and drives "+
 			"that are down. To give that data up, see \"A node is down\" in docs/failures.md", n.ID)
 	}
 	return ""
+}
+
+// checkKeptDrives rejects a joining machine that has drives, unless its node still uses one of them.
+func (ms *membership) checkKeptDrives(ctx context.Context, j *JoinRequest) error {
+	if len(j.Drives) == 0 {
+		return nil
+	}
+	t, err := ms.view.readTopology(ctx)
+	if err != nil || slices.ContainsFunc(j.Drives, func(id storage.DriveID) bool {
+		return t.Drives[id].Node == j.Node && t.Drives[id].State != cluster.DriveRemoved
+	}) {
+		return err
+	}
+	return errs.Newf(errs.InvalidArgument, "join", string(j.Node), "the cluster no longer uses the drives of this machine. "+
+		"Keep their data until 'cairn verify' passes in the cluster. Then empty them, and start again")
 }
 
 // mayHaveLastCopies reports whether data could be lost if no drive of a node that is down ever returns.
@@ -127,14 +146,9 @@ func (ms *membership) updateSuccessor(node cluster.NodeID, change func(*successo
 	ms.successors[node] = s
 }
 
-// Successors returns the addresses of the empty machines that are asking this node for the place of another one.
+// Successors returns the addresses of the machines that are asking this node for the place of another one.
 func (ms *membership) Successors() map[cluster.NodeID][]string {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	maps.DeleteFunc(ms.successors, func(_ cluster.NodeID, s successor) bool { return time.Since(s.askedAt) > successorMemory })
-	all := map[cluster.NodeID][]string{}
-	for id, s := range ms.successors {
-		all[id] = s.addresses
-	}
-	return all
+	return recentAddresses(ms.successors, successorMemory)
 }

@@ -195,16 +195,46 @@ func inspectNode(cfg *Config) (*NodeIdentity, error) {
 	if why := unmountedByFstab(cfg.FS, cfg.DataDir); why != "" { // it would found a cluster, or succeed its own node
 		return refuse("the data directory is empty, and %s: mount the disk", why)
 	}
+	return nil, checkNoDrives(cfg)
+}
+
+// KeptDrivesError says that the data directory belongs to no node, but the drives belong to the configured one. Its
+// system was probably reinstalled.
+type KeptDrivesError struct {
+	error
+	StoreID string
+	Drives  []storage.DriveID
+}
+
+func (e *KeptDrivesError) Unwrap() error { return e.error }
+
+// checkNoDrives checks the slots of a data directory that belongs to no node.
+func checkNoDrives(cfg *Config) error {
+	const restore = "restore it from the drives with 'cairn restore keys', or from an export with " +
+		"'cairn keys import keys.json --passphrase @passphrase.txt' (docs/recovery.md)"
+	refuse := func(format string, args ...any) error {
+		return errs.Newf(errs.InvalidArgument, "start", cfg.DataDir, format, args...)
+	}
+	var kept KeptDrivesError
 	for _, s := range cfg.Slots {
-		st, ident, err := drive.Inspect(cfg.FS, s.Path)
-		if err == nil && st == drive.Missing && s.Named {
+		switch st, ident, err := drive.Inspect(cfg.FS, s.Path); {
+		case err == nil && st == drive.Missing && s.Named:
 			return refuse("drive %s: %s", s.Path, missingDirText(s.Path))
-		}
-		if err == nil && st == drive.Formatted {
-			return refuse("drive %s belongs to store %s (node %s), but the data directory has no %s: restore it from the drives with 'cairn restore keys', or from an export with 'cairn keys import keys.json --passphrase @passphrase.txt' (docs/recovery.md). Empty the drive only if you no longer need its data", s.Path, ident.StoreID, ident.Node, nodeName)
+		case err != nil || st != drive.Formatted:
+		case ident.Node != string(cfg.Node) || kept.StoreID != "" && ident.StoreID != kept.StoreID:
+			return refuse("drive %s belongs to store %s (node %s), but the data directory has no %s: %s. "+
+				"Empty the drive only if you no longer need its data", s.Path, ident.StoreID, ident.Node, nodeName, restore)
+		default:
+			kept.StoreID, kept.Drives = ident.StoreID, append(kept.Drives, ident.DriveID)
 		}
 	}
-	return nil, nil
+	if len(kept.Drives) == 0 {
+		return nil
+	}
+	kept.error = refuse("the drives belong to node %s of store %s, but the data directory has no %s. To keep their data, start with "+
+		"a new join token from 'cairn cluster token' on another node, and without --cluster-init. If the cluster is down, %s",
+		cfg.Node, kept.StoreID, nodeName, restore)
+	return &kept
 }
 
 // otherNodeText says what to do with a drive of another node; "" if it belongs here.

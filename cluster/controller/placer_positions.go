@@ -142,7 +142,9 @@ func (pl *placer) ClearDirty(ctx context.Context, pg storage.PGID, index int, ep
 	}
 	if id := plan.BlockingDrive(t, &cur, index); !id.IsZero() && cur.Epoch == epoch {
 		d := t.Drives[id]
-		return errs.Newf(errs.Unavailable, "controller.clear", "", "drive %s at %s:%s is down and may have the last copies of something in placement group %d: bring it back", id.Short(), d.Node, d.Path, pg)
+		return errs.Newf(errs.Unavailable, "controller.clear", "",
+			"placement group %d cannot be completed until drive %s:%s, which is down, has returned, was replaced or was retired",
+			pg, d.Node, d.Path)
 	}
 	row := sysstate.PGToRow(&cur)
 	row.DirtySince[index], row.Previous[index] = 0, nil

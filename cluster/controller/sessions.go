@@ -38,15 +38,15 @@ type sessions struct {
 	quarantine  *quarantine
 	usageSent   *placement.Spaces // that the present leader has received; guarded by call
 
-	clones      map[cluster.NodeID]clone // guarded by mu
-	cloneChecks sync.Map                 // cluster.NodeID -> true, while cloneRejection asks that node
+	clones      map[cluster.NodeID]sighting // guarded by mu
+	cloneChecks sync.Map                    // cluster.NodeID -> true, while impostorRejection asks that node
 }
 
 func newSessions(e *env, view *clusterView, l *lease, drives *localDrives, incarnation []byte) *sessions {
 	ss := &sessions{
 		env: e, view: view, lease: l, drives: drives, incarnation: incarnation,
 		links:    &linkWatcher{env: e, view: view, peers: map[cluster.NodeID]*watchedPeer{}},
-		rejected: make(chan error, 1), call: make(chan struct{}, 1), clones: map[cluster.NodeID]clone{},
+		rejected: make(chan error, 1), call: make(chan struct{}, 1), clones: map[cluster.NodeID]sighting{},
 		histories: &histories{env: e, view: view, lease: l, drives: drives, refusals: map[cluster.NodeID]refusal{}, losers: map[cluster.NodeID]bool{}},
 	}
 	ss.quarantine = newQuarantine(e, view, drives, ss.histories)

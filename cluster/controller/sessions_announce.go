@@ -45,6 +45,7 @@ func (ss *sessions) announceToAll(ctx context.Context, nodes []cluster.NodeID, t
 	for _, id := range nodes {
 		wg.Go(func() {
 			req := &nodepb.AnnounceRequest{Hello: hello, Era: era, Replicas: replicas, Quarantined: ss.quarantine.missedEra(id) != 0}
+			req.JoinedMs = ss.view.joinedMS.Load()
 			if !ss.quarantine.isForgotten(id) {
 				req.Copies, req.NodeBans = copies, ss.histories.storedNodeBans()
 			}
@@ -69,9 +70,6 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 		return
 	}
 	if why := resp.Rejected; why != "" {
-		if why != twoHistoriesReason && ss.hasSuccessor(ctx, conn) { // the other node takes it for a clone
-			why = formerMachineReason + string(ss.cfg.Node)
-		}
 		ss.call <- struct{}{}
 		defer func() { <-ss.call }()
 		ss.handleRejection(why)

@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
-	"google.golang.org/grpc"
 
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
@@ -34,18 +32,18 @@ const (
 // formerMachineReason is followed by the name of the node. rejected.txt contains it, so it must not change.
 const formerMachineReason = "This machine was removed from the cluster, and another one has joined as node "
 
-// clone is a process that this node has rejected as a clone.
-type clone struct {
-	addresses []string
-	at        time.Time
-}
-
-// cloneRejection returns why a process that announces itself must stay out, or "". It is a clone if the process that is
-// recorded for its node still responds. Every node checks this, because a clone of the system
-// group's leader cannot reach that leader.
-func (ss *sessions) cloneRejection(ctx context.Context, h *nodepb.Hello) string {
-	id := cluster.NodeID(h.Node)
-	if ss.view.Topology().Nodes[id].State != cluster.NodeActive || !ss.lease.connected() {
+// impostorRejection returns why a process that announces itself must stay out, or "". Its machine may have a successor.
+// It is a clone if the process that is recorded for its node still responds. Every node checks this, because a clone of
+// the system group's leader cannot reach that leader.
+func (ss *sessions) impostorRejection(ctx context.Context, req *nodepb.AnnounceRequest) string {
+	h, id := req.Hello, cluster.NodeID(req.Hello.Node)
+	switch n := ss.view.Topology().Nodes[id]; {
+	case !ss.lease.connected():
+		return ""
+	case req.JoinedMs != 0 && req.JoinedMs < n.JoinedMS:
+		ss.log.Warn("replaced machine rejected", "node", id, "addresses", h.Addresses)
+		return formerMachineReason + h.Node
+	case n.State != cluster.NodeActive:
 		return ""
 	}
 	var row *metapb.SysNode
@@ -67,7 +65,7 @@ func (ss *sessions) cloneRejection(ctx context.Context, h *nodepb.Hello) string 
 	ss.log.Error("clone of a running node rejected", "node", id, "addresses", h.Addresses)
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	ss.clones[id] = clone{h.Addresses, time.Now()}
+	ss.clones[id] = sighting{h.Addresses, time.Now()}
 	return fmt.Sprintf("This machine counts as a clone, because the cluster was using another one as node %s", id)
 }
 
@@ -95,16 +93,6 @@ func formerMachineRejection(t *cluster.Topology, req *nodepb.SessionRequest, row
 	return formerMachineReason + row.Id
 }
 
-// hasSuccessor reports whether another node has recorded a later machine under this node's name.
-func (ss *sessions) hasSuccessor(ctx context.Context, conn grpc.ClientConnInterface) bool {
-	resp, err := nodepb.NewMemberClient(conn).Topology(ctx, &nodepb.TopologyRequest{Local: true})
-	rows, joined := &metapb.SysTopology{}, ss.view.joinedMS.Load()
-	if err != nil || joined == 0 || rows.UnmarshalVT(resp.Topology) != nil {
-		return false
-	}
-	return slices.ContainsFunc(rows.Nodes, func(n *metapb.SysNode) bool { return n.Id == string(ss.cfg.Node) && n.JoinedMs > joined })
-}
-
 // hasOnlyRemovedDrives reports whether all drives of a machine were removed, and its node has others now. That
 // identifies a machine that an earlier release has removed.
 func hasOnlyRemovedDrives(t *cluster.Topology, req *nodepb.SessionRequest) bool {
@@ -124,12 +112,7 @@ func (ss *sessions) Rejected() <-chan error { return ss.rejected }
 func (ss *sessions) Clones() map[cluster.NodeID][]string {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	maps.DeleteFunc(ss.clones, func(_ cluster.NodeID, c clone) bool { return time.Since(c.at) > cloneReportPeriod })
-	all := map[cluster.NodeID][]string{}
-	for id, clone := range ss.clones {
-		all[id] = clone.addresses
-	}
-	return all
+	return recentAddresses(ss.clones, cloneReportPeriod)
 }
 
 // handleRejection ends this process's part in the cluster. The caller holds ss.call.
@@ -160,9 +143,10 @@ func rejectedText(cfg *Config, why string) string {
 	if why == twoHistoriesReason {
 		return fmt.Sprintf("%s. The other one continues, and these drives keep the writes that it lacks. To continue with them instead, shut the other machine down permanently, delete %s, and restart this one. Otherwise, see \"Two histories\" in docs/recovery.md", why, filepath.Join(cfg.DataDir, rejectedName))
 	}
-	if strings.HasPrefix(why, formerMachineReason) {
-		return why + ". Keep its drives until 'cairn status' in the cluster says that the data is healthy. " +
-			"You can then empty them and the data directory, and let it join again"
+	if node, ok := strings.CutPrefix(why, formerMachineReason); ok {
+		return "This machine was replaced: another one has joined as node " + node + ". Disable cairn here, and keep the drives until " +
+			"'cairn status' in the cluster says that the data is healthy. You can then empty them and the data directory, " +
+			"and let this machine join under another name"
 	}
 	if why == forkedReason {
 		return why + ". Its drives may have acknowledged writes that the others lack. Copy these as \"Two histories\" in docs/recovery.md describes, and wait until 'cairn status' in the cluster says that the data is healthy. You can then empty the drives and the data directory, and let it join again"

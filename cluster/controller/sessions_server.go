@@ -51,7 +51,7 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 		// It asks itself, or whether its name is in use.
 		return &nodepb.AnnounceResponse{Hello: s.sessions.hello()}, nil
 	}
-	if why := s.sessions.cloneRejection(ctx, req.Hello); why != "" {
+	if why := s.sessions.impostorRejection(ctx, req); why != "" {
 		return &nodepb.AnnounceResponse{Hello: s.sessions.hello(), Rejected: why}, nil
 	}
 	q, caller := s.sessions.quarantine, cluster.NodeID(req.Hello.Node)

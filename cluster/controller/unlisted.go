@@ -24,6 +24,7 @@ func UnlistedSlots(fsys vfsx.FS, dataDir string, slots []Slot) (more []Slot, err
 		return nil, err
 	}
 	cfg := &Config{DataDir: dataDir, Slots: slots}
+	node, _ := readNode(fsys, dataDir) // the start reports an error
 	for i := range reg.Drives {
 		r := &reg.Drives[i]
 		path := cfg.slotPath(r.Path)
@@ -35,6 +36,11 @@ func UnlistedSlots(fsys vfsx.FS, dataDir string, slots []Slot) (more []Slot, err
 			return err == nil && id.DriveID == r.ID // it has another place now
 		}) {
 			continue
+		}
+		if node != nil && r.Starts == 0 && r.State == cluster.DriveDown {
+			if _, err := drive.ReadIdentity(fsys, path); err != nil {
+				continue // this machine has never had it: it was a drive of its predecessor
+			}
 		}
 		more = append(more, Slot{Path: path, Zone: r.Zone, Label: r.Label, Named: true})
 	}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"google.golang.org/grpc"
@@ -172,7 +173,14 @@ func (co *conn) dialAny(ctx context.Context, addrs []string) (*link, error) {
 	}
 }
 
-func (co *conn) dialOne(ctx context.Context, addr string) (*link, error) {
+func (co *conn) dialOne(ctx context.Context, addr string) (_ *link, err error) {
+	defer func() {
+		if _, ok := errors.AsType[namesakeError](err); ok {
+			co.c.note(co.key.node, addr)
+		} else if err == nil || errors.Is(err, syscall.ECONNREFUSED) {
+			co.c.forgetNamesake(co.key.node, addr)
+		}
+	}()
 	raw, err := co.c.cfg.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -202,9 +210,6 @@ func (co *conn) handshake(ctx context.Context, raw net.Conn, addr string) (*link
 	}
 	conn, p, rtt, err := g.greet(ctx, w)
 	if err != nil {
-		if _, ok := errors.AsType[namesakeError](err); ok {
-			co.c.note(co.key.node, addr)
-		}
 		if cfg.OnGreetingError != nil {
 			cfg.OnGreetingError(err)
 		}

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -162,15 +163,20 @@ func (d Dialer) round(ctx context.Context, op string, addrs []string, c func() *
 	return errs.Wrap(kind, op, "", errors.Join(all...)), false
 }
 
+// JoinHeldOp marks the error with which a member lets a joining node wait. Its detail is a text for operators.
+const JoinHeldOp = "join.held"
+
 // JoinConfig is what a node provides when it joins.
 type JoinConfig struct {
 	Dialer
 	Token     pki.Token
 	Addresses []string // tried first, before the token's
 	Node      *nodepb.NodeInfo
+	DriveIDs  [][]byte // see nodepb.JoinRequest
 	Plaintext bool
-	// Progress is called once a round with the reason for the delay. nil: no callback.
-	Progress func(error)
+	// Progress is called once a round with the reason for the delay. held is true if that is the decision of a member,
+	// which err then has without the errors of other addresses. nil: no callback.
+	Progress func(err error, held bool)
 }
 
 // Joined is what a node receives when it joins. It must be stored durably before anything else.
@@ -198,7 +204,7 @@ func Join(ctx context.Context, cfg JoinConfig) (*Joined, error) {
 	if err != nil {
 		return nil, err
 	}
-	req := &nodepb.JoinRequest{Secret: cfg.Token.Secret[:], Node: cfg.Node}
+	req := &nodepb.JoinRequest{Secret: cfg.Token.Secret[:], Node: cfg.Node, DriveIds: cfg.DriveIDs}
 	if !cfg.Plaintext {
 		req.Csr = csr
 	}
@@ -210,27 +216,35 @@ func Join(ctx context.Context, cfg JoinConfig) (*Joined, error) {
 		return c
 	}
 	var resp *nodepb.JoinResponse
+	var held error // the first decision of a member in this round
 	ask := func(ctx context.Context, cc grpc.ClientConnInterface) (err error) {
 		req.TimeMs = cfg.now().UnixMilli()
 		resp, err = nodepb.NewJoinClient(cc).Join(ctx, req)
+		if e, ok := errors.AsType[*errs.Error](err); ok && held == nil && e.Op == JoinHeldOp {
+			held = errors.New(e.Detail)
+		}
 		return err
 	}
 	addrs := append(append([]string(nil), cfg.Addresses...), cfg.Token.Addresses...)
 	var last error // of a whole round
 	for {
+		held = nil
 		err, done := cfg.round(ctx, op, addrs, newCaller, ask)
 		if err == nil {
 			break
 		}
 		// The other nodes can notice the deadline before ctx does. Their errors then hide the reason for the refusal.
 		if deadline, ok := ctx.Deadline(); ctx.Err() != nil || ok && !time.Now().Before(deadline) {
-			return nil, errors.Join(err, ctx.Err(), last)
+			return nil, errors.Join(last, err, ctx.Err())
 		}
 		if done || errs.KindOf(err) != errs.Unavailable {
 			return nil, err
 		}
+		if held != nil {
+			err = errs.Wrap(errs.Unavailable, op, "", held)
+		}
 		if cfg.Progress != nil {
-			cfg.Progress(err)
+			cfg.Progress(cmp.Or(held, err), held != nil)
 		}
 		if !retry.Sleep(ctx, joinRoundEvery) {
 			return nil, errors.Join(ctx.Err(), err)

@@ -107,7 +107,8 @@ func TestJoin(t *testing.T) {
 				m.tokens[tok.ID()] = nil
 				m.lose = true
 				rounds := 0
-				cfg := JoinConfig{Dialer: Dialer{Dial: w.dial}, Token: tok, Node: &nodepb.NodeInfo{Node: "n", Zone: "z2"}, Plaintext: m.ca == nil, Progress: func(error) { rounds++ }}
+				cfg := JoinConfig{Dialer: Dialer{Dial: w.dial}, Token: tok, Node: &nodepb.NodeInfo{Node: "n", Zone: "z2"}, Plaintext: m.ca == nil}
+				cfg.Progress = func(error, bool) { rounds++ }
 				got, err := Join(t.Context(), cfg)
 				if err != nil || got.StoreID != storeID || len(got.Nodes) != 1 || rounds != 1 {
 					t.Fatalf("%v %v, %d rounds", got, err, rounds)

@@ -48,6 +48,15 @@ func (n *namesakes) note(name cluster.NodeID, other string) {
 	n.seen[name] = namesake{other, time.Now()}
 }
 
+// forgetNamesake is for an address at which the namesake has stopped.
+func (n *namesakes) forgetNamesake(name cluster.NodeID, address string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.seen[name].other == address {
+		delete(n.seen, name)
+	}
+}
+
 // Namesakes returns the node names that another cluster has recently claimed too. The value is the address that
 // responded to a Client, or the node that called a Server. The claims are not verified.
 func (n *namesakes) Namesakes() (all map[cluster.NodeID]string) {

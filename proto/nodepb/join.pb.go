@@ -95,7 +95,8 @@ type JoinRequest struct {
 	Secret        []byte                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"` // of the join token
 	Csr           []byte                 `protobuf:"bytes,2,opt,name=csr,proto3" json:"csr,omitempty"`       // PKCS 10, DER; empty in a cluster without TLS
 	Node          *NodeInfo              `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
-	TimeMs        int64                  `protobuf:"varint,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"` // the caller's clock, unix ms
+	TimeMs        int64                  `protobuf:"varint,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`        // the caller's clock, unix ms
+	DriveIds      [][]byte               `protobuf:"bytes,260,rep,name=drive_ids,json=driveIds,proto3" json:"drive_ids,omitempty"` // the drives of its node that a machine without a data directory still has
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -156,6 +157,13 @@ func (x *JoinRequest) GetTimeMs() int64 {
 		return x.TimeMs
 	}
 	return 0
+}
+
+func (x *JoinRequest) GetDriveIds() [][]byte {
+	if x != nil {
+		return x.DriveIds
+	}
+	return nil
 }
 
 type JoinResponse struct {
@@ -502,12 +510,13 @@ const file_proto_nodepb_join_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04zone\x18\x02 \x01(\tR\x04zone\x12\x1c\n" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x1a\n" +
-	"\bsoftware\x18\x04 \x01(\tR\bsoftware\"z\n" +
+	"\bsoftware\x18\x04 \x01(\tR\bsoftware\"\x98\x01\n" +
 	"\vJoinRequest\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x10\n" +
 	"\x03csr\x18\x02 \x01(\fR\x03csr\x12(\n" +
 	"\x04node\x18\x03 \x01(\v2\x14.cairn.node.NodeInfoR\x04node\x12\x17\n" +
-	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\"\x89\x02\n" +
+	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\x12\x1c\n" +
+	"\tdrive_ids\x18\x84\x02 \x03(\fR\bdriveIds\"\x89\x02\n" +
 	"\fJoinResponse\x12\x19\n" +
 	"\bstore_id\x18\x01 \x01(\tR\astoreId\x12 \n" +
 	"\vcertificate\x18\x02 \x01(\fR\vcertificate\x12\x0e\n" +

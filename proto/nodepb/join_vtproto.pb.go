@@ -111,6 +111,17 @@ func (m *JoinRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.DriveIds) > 0 {
+		for iNdEx := len(m.DriveIds) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.DriveIds[iNdEx])
+			copy(dAtA[i:], m.DriveIds[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.DriveIds[iNdEx])))
+			i--
+			dAtA[i] = 0x10
+			i--
+			dAtA[i] = 0xa2
+		}
+	}
 	if m.TimeMs != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.TimeMs))
 		i--
@@ -513,6 +524,12 @@ func (m *JoinRequest) SizeVT() (n int) {
 	}
 	if m.TimeMs != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.TimeMs))
+	}
+	if len(m.DriveIds) > 0 {
+		for _, b := range m.DriveIds {
+			l = len(b)
+			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
 	}
 	n += len(m.unknownFields)
 	return n
@@ -977,6 +994,38 @@ func (m *JoinRequest) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 260:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DriveIds", wireType)
+			}
+			var byteLen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				byteLen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if byteLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + byteLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.DriveIds = append(m.DriveIds, make([]byte, postIndex-iNdEx))
+			copy(m.DriveIds[len(m.DriveIds)-1], dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -285,9 +285,10 @@ type AnnounceRequest struct {
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	Replicas      []*HelloReplica        `protobuf:"bytes,2,rep,name=replicas,proto3" json:"replicas,omitempty"`
 	Copies        []*MetadataCopy        `protobuf:"bytes,60,rep,name=copies,proto3" json:"copies,omitempty"`
-	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                          // to which the caller's replicas belong; from 0.5.0 on
-	Quarantined   bool                   `protobuf:"varint,62,opt,name=quarantined,proto3" json:"quarantined,omitempty"`          // the caller keeps the other node out, so that bans nothing before it gets YieldTerms
-	NodeBans      []string               `protobuf:"bytes,63,rep,name=node_bans,json=nodeBans,proto3" json:"node_bans,omitempty"` // from its data directory; they suspend replicas, but ban none
+	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                            // to which the caller's replicas belong; from 0.5.0 on
+	Quarantined   bool                   `protobuf:"varint,62,opt,name=quarantined,proto3" json:"quarantined,omitempty"`            // the caller keeps the other node out, so that bans nothing before it gets YieldTerms
+	NodeBans      []string               `protobuf:"bytes,63,rep,name=node_bans,json=nodeBans,proto3" json:"node_bans,omitempty"`   // from its data directory; they suspend replicas, but ban none
+	JoinedMs      int64                  `protobuf:"varint,260,opt,name=joined_ms,json=joinedMs,proto3" json:"joined_ms,omitempty"` // as in SessionRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -362,6 +363,13 @@ func (x *AnnounceRequest) GetNodeBans() []string {
 		return x.NodeBans
 	}
 	return nil
+}
+
+func (x *AnnounceRequest) GetJoinedMs() int64 {
+	if x != nil {
+		return x.JoinedMs
+	}
+	return 0
 }
 
 type AnnounceResponse struct {
@@ -1790,14 +1798,15 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"recoveries\x18\x05 \x03(\x06R\n" +
 	"recoveries\x12\x16\n" +
 	"\x06serves\x18\x06 \x01(\bR\x06serves\x12\x1a\n" +
-	"\bunshared\x18\a \x01(\bR\bunshared\"\xf3\x01\n" +
+	"\bunshared\x18\a \x01(\bR\bunshared\"\x91\x02\n" +
 	"\x0fAnnounceRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x120\n" +
 	"\x06copies\x18< \x03(\v2\x18.cairn.node.MetadataCopyR\x06copies\x12\x10\n" +
 	"\x03era\x18= \x01(\x04R\x03era\x12 \n" +
 	"\vquarantined\x18> \x01(\bR\vquarantined\x12\x1b\n" +
-	"\tnode_bans\x18? \x03(\tR\bnodeBans\"\xdd\x03\n" +
+	"\tnode_bans\x18? \x03(\tR\bnodeBans\x12\x1c\n" +
+	"\tjoined_ms\x18\x84\x02 \x01(\x03R\bjoinedMs\"\xdd\x03\n" +
 	"\x10AnnounceResponse\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x12'\n" +

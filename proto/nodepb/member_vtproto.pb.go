@@ -284,6 +284,13 @@ func (m *AnnounceRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.JoinedMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.JoinedMs))
+		i--
+		dAtA[i] = 0x10
+		i--
+		dAtA[i] = 0xa0
+	}
 	if len(m.NodeBans) > 0 {
 		for iNdEx := len(m.NodeBans) - 1; iNdEx >= 0; iNdEx-- {
 			i -= len(m.NodeBans[iNdEx])
@@ -1942,6 +1949,9 @@ func (m *AnnounceRequest) SizeVT() (n int) {
 			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
+	if m.JoinedMs != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.JoinedMs))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3355,6 +3365,25 @@ func (m *AnnounceRequest) UnmarshalVT(dAtA []byte) error {
 			}
 			m.NodeBans = append(m.NodeBans, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
+		case 260:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field JoinedMs", wireType)
+			}
+			m.JoinedMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.JoinedMs |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -52,7 +52,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 		add("second-cluster", string(node), text)
 	}
 	for node, addresses := range c.Controller.Successors() {
-		add("node-away", string(node), fmt.Sprintf("An empty machine at %s waits to take its place, and its log says when. "+
+		add("node-away", string(node), fmt.Sprintf("A new machine at %s waits to take its place, and its log says when. "+
 			"Stop that machine if it only lacks a mount or has the wrong name", strings.Join(addresses, ", ")))
 	}
 	second := c.Controller.SecondHistories()

@@ -101,7 +101,8 @@ type Env struct {
 	Waiting func(why string)
 	// FindCluster is called for a node that belongs to no cluster yet. It returns a join token, or that the node must
 	// create the cluster. Nil: the configuration decides.
-	FindCluster func(ctx context.Context) (token string, create bool, err error)
+	// mayNotCreate is why the node has data of a cluster, or nil.
+	FindCluster func(ctx context.Context, mayNotCreate error) (token string, create bool, err error)
 	// Disks returns the health of the disks below the file system of a device number; nil: sysfs and smartctl do.
 	Disks func(ctx context.Context, dev uint64) []status.Disk
 	// DisksOf returns the disks below a drive or the data directory; nil: doctor.DisksOf.
@@ -273,6 +274,11 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	}
 	if !env.MustExist { // before anything reads the directories
 		if err := c.setUnusedAside(ctx, cfg.InCluster() && (cfg.JoinToken != "" || len(cfg.Peers) > 0) && !cfg.ClusterInit); err != nil {
+			return nil, err
+		}
+	}
+	if !env.MustExist && cfg.InCluster() {
+		if err := c.joinWithKeptDrives(ctx); err != nil {
 			return nil, err
 		}
 	}

@@ -472,7 +472,7 @@ func (n *node) joinOrCreate(ctx context.Context, tune *Tuning, advertise string)
 	cfg := &tune.Controller
 	var token string
 	if find := n.c.env.FindCluster; find != nil {
-		token, cfg.Cluster.Init, err = find(ctx)
+		token, cfg.Cluster.Init, err = find(ctx, nil)
 	} else {
 		token, err = n.c.cfg.Token()
 	}
@@ -482,15 +482,15 @@ func (n *node) joinOrCreate(ctx context.Context, tune *Tuning, advertise string)
 	if cfg.Cluster.Init {
 		return n.begin(ctx, tune)
 	}
-	return n.join(ctx, cfg, advertise, token)
+	return n.join(ctx, cfg, advertise, token, nil)
 }
 
 // rejoinAdvice is for a node with an empty data directory, which cannot know whether it is new.
-const rejoinAdvice = "If this node was a member and has lost its data directory and drives, " +
+const rejoinAdvice = "If this node was a member and has lost its data directory, " +
 	"a new join token lets it take its former place"
 
-// join asks a cluster to admit this node with the token in text.
-func (n *node) join(ctx context.Context, cfg *controller.Config, advertise, text string) error {
+// join asks a cluster to admit this node with the token in text. kept is nil if it has no drives yet.
+func (n *node) join(ctx context.Context, cfg *controller.Config, advertise, text string, kept *controller.KeptDrivesError) error {
 	if text == "" {
 		return errs.Newf(errs.InvalidArgument, "start", cfg.DataDir,
 			"node %s belongs to no cluster yet: let it join one with the token that 'cairn cluster token' prints on a member "+
@@ -499,6 +499,16 @@ func (n *node) join(ctx context.Context, cfg *controller.Config, advertise, text
 	token, err := pki.ParseToken(text)
 	if err != nil {
 		return err
+	}
+	var drives [][]byte
+	if kept != nil {
+		if kept.StoreID != token.StoreID {
+			return errs.Newf(errs.InvalidArgument, "start", cfg.DataDir, "the drives belong to store %s, but the join token is from store %s. "+
+				"Use a token of their cluster, or configure empty drives", kept.StoreID, token.StoreID)
+		}
+		for _, id := range kept.Drives {
+			drives = append(drives, id[:])
+		}
 	}
 	if err := vfsx.MakeDir(n.c.env.FS, cfg.DataDir); err != nil {
 		return err
@@ -510,16 +520,22 @@ func (n *node) join(ctx context.Context, cfg *controller.Config, advertise, text
 	// A successor waits for minutes, while the others call its predecessor. Their connections must not pile up.
 	n.listener.Close()
 	var reported string
-	progress := func(err error) {
-		if err.Error() != reported {
-			reported = err.Error()
+	progress := func(err error, held bool) {
+		if err.Error() == reported {
+			return
+		}
+		if reported = err.Error(); held {
+			log.Warn(reported)
+		} else {
 			log.Warn("not admitted yet, will retry", "err", err)
 		}
+		n.c.reportWait(reported)
 	}
+	defer n.c.reportWait("")
 	joined, err := rpc.Join(ctx, rpc.JoinConfig{
 		Dialer: n.dialer(), Token: token, Addresses: n.c.cfg.Join, Plaintext: n.c.cfg.ClusterPlaintext,
 		Node:     &nodepb.NodeInfo{Node: string(n.self), Zone: string(n.c.zone), Addresses: []string{advertise}, Software: n.c.env.Version},
-		Progress: progress,
+		Progress: progress, DriveIDs: drives,
 	})
 	if errs.Is(err, errs.AccessDenied) {
 		return fmt.Errorf("%w. Use a new join token, which 'cairn cluster token' prints on a member. %s", err, rejoinAdvice)
@@ -528,27 +544,50 @@ func (n *node) join(ctx context.Context, cfg *controller.Config, advertise, text
 		return err
 	}
 	n.storeID = joined.StoreID
+	identity := controller.NodeIdentity{StoreID: n.storeID, Node: n.self, Peers: map[cluster.NodeID][]string{}}
+	for _, o := range joined.Nodes {
+		if o.Node != string(n.self) {
+			identity.Peers[cluster.NodeID(o.Node)] = o.Addresses
+		} else {
+			cfg.Cluster.Zone = cluster.Zone(o.Zone)
+		}
+	}
+	identity.Zone = cfg.Cluster.Zone
+	if err := n.saveMembership(joined, identity, kept != nil); err != nil {
+		return err
+	}
+	return n.listen(ctx)
+}
+
+// saveMembership writes what a node has received when it joined. node.json comes last, so that a node which crashes
+// before it can join again. But the key in node.pem opens the copies on kept drives, and a start after such a crash
+// would restore the predecessor's node.json from them. Then node.pem comes last, and can be restored itself.
+func (n *node) saveMembership(joined *rpc.Joined, identity controller.NodeIdentity, keptDrives bool) error {
+	writeNode := func() error { return controller.WriteNode(n.c.env.FS, n.c.cfg.DataDir, identity) }
+	if err := n.takeRoot(joined.Root); err != nil {
+		return err
+	}
+	if keptDrives {
+		if err := writeNode(); err != nil {
+			return err
+		}
+	}
 	if joined.Identity != nil {
 		if err := n.saveIdentity(joined.Identity); err != nil {
 			return err
 		}
 	}
-	if err := n.takeRoot(joined.Root); err != nil {
-		return err
+	if keptDrives {
+		return nil
 	}
-	peers := map[cluster.NodeID][]string{}
-	for _, o := range joined.Nodes {
-		if o.Node != string(n.self) {
-			peers[cluster.NodeID(o.Node)] = o.Addresses
-		} else {
-			cfg.Cluster.Zone = cluster.Zone(o.Zone)
-		}
+	return writeNode()
+}
+
+// reportWait passes a reason to Env.Waiting.
+func (c *Core) reportWait(why string) {
+	if c.env.Waiting != nil {
+		c.env.Waiting(why)
 	}
-	identity := controller.NodeIdentity{Format: 1, StoreID: n.storeID, Node: n.self, Zone: cfg.Cluster.Zone, Peers: peers}
-	if err := controller.WriteNode(n.c.env.FS, cfg.DataDir, identity); err != nil {
-		return err
-	}
-	return n.listen(ctx)
 }
 
 func (n *node) dialer() rpc.Dialer {

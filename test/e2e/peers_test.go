@@ -173,7 +173,7 @@ func TestClusterOfPeersReplacesALostVolume(t *testing.T) {
 	testkit.Must(t, os.RemoveAll(pods[0].data))
 	pods[0].launch()
 	pods[0].waitLogged("node cairn-0 exists and is down")
-	pods[0].waitReady(5*time.Minute + 3*startTimeout) // it waits for its predecessor
+	pods[0].waitReady(successorWait + 3*startTimeout)
 	if got := wantOneCluster(t, pods...); got != store {
 		t.Errorf("want the store %s, got %s", store, got)
 	}

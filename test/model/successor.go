@@ -1,17 +1,19 @@
 package model
 
 import (
+	"slices"
 	"strings"
 	"time"
 
+	"cairn/server/status"
 	"cairn/test/testkit/memfs"
 )
 
 // successorWait is how long docs/failures.md says that an empty machine waits for the node of its name.
 const successorWait = 5 * time.Minute
 
-// reinstallNode empties a machine whose loss the store has promised to survive, and starts it with a token. It must
-// wait, and then restore the protection without a command. The predecessor must stay out.
+// reinstallNode empties a machine whose loss the store has promised to survive, or only its system disk, and starts it
+// with a token. It must wait, and then restore the protection without a command. The predecessor must stay out.
 func reinstallNode(c *call) error {
 	s := c.site
 	if len(s.machines) < 3 {
@@ -21,12 +23,21 @@ func reinstallNode(c *call) error {
 		return err
 	}
 	m := oneOf(c, s.machines...)
-	if s.format < newestFormat || !s.allowDamage(m.drives...) {
+	emptied, keepsDrives := m.disks(), c.Variant%2 == 1
+	if s.format < newestFormat || !keepsDrives && !s.allowDamage(m.drives...) {
 		return errSkip
+	}
+	if keepsDrives {
+		emptied = []*disk{m.system}
+		time.Sleep(30 * time.Second) // the drives store a new key within seconds
+	}
+	before, err := s.status()
+	if err != nil {
+		return err
 	}
 	m.kill((*memfs.Mem).KillClone)
 	predecessor := m.clone(s.shadow(s.network), m.host+"-before", (*memfs.Mem).KillClone)
-	for _, d := range m.disks() {
+	for _, d := range emptied {
 		d.format()
 	}
 	s.snapshot = savepoint{} // it has the predecessor
@@ -52,6 +63,20 @@ func reinstallNode(c *call) error {
 	}
 	if !eventually(repairTimeout, func() bool { st, err := s.status(); return err == nil && healthy(st) && !lacksVoter(st) }) {
 		c.refute(WrongSuccessor, "want %s to become healthy without a command after the successor of %s has joined", s.name, m.name)
+	}
+	after, err := s.status()
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(after.Conditions, func(now status.Condition) bool {
+		return now.Name == "node-cloned" && !slices.ContainsFunc(before.Conditions, func(c status.Condition) bool { return c.ID() == now.ID() })
+	}) {
+		c.refute(WrongSuccessor, "status calls the predecessor of %s a clone: %q", m.name, after.Warnings)
+	}
+	for _, d := range after.Drives {
+		if keepsDrives && d.Node == m.name && !slices.ContainsFunc(before.Drives, func(b status.Drive) bool { return b.ID == d.ID }) {
+			c.refute(WrongSuccessor, "want the reinstalled %s to keep its drives, but %s is new", m.name, d.Path)
+		}
 	}
 	return nil
 }

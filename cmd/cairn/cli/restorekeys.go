@@ -120,19 +120,35 @@ func readShareFiles(paths []string) (files [][]byte, err error) {
 }
 
 // bringBackKeys restores the secret files of a server's data directory before the first one that is missing would be
-// generated. It returns those that it restored.
-func bringBackKeys(ctx context.Context, cfg *config.Config, logger *slog.Logger) ([]string, error) {
+// generated.
+func bringBackKeys(ctx context.Context, cfg *config.Config, logger *slog.Logger) (escrow.RestoreResult, error) {
 	if err := core.MakeWayForDrives(ctx, cfg, core.Env{Logger: logger}); err != nil {
-		return nil, err
+		return escrow.RestoreResult{}, err
 	}
 	done, err := escrow.RestoreKeyFiles(vfsx.OS(), cfg, nil)
-	if err == nil && cfg.RootAccessKey == "" && slices.Contains(done.Lost, config.CredentialsFile) {
+	if err == nil && cfg.RootAccessKey == "" && slices.Contains(done.Lost, config.CredentialsFile) && !rejoins(cfg, done) {
 		do := "Mount all drives and restart"
-		if cfg.InCluster() {
-			do = "Run 'cairn restore keys' with the files keys.share of other nodes' drives (docs/recovery.md)"
+		const restore = "'cairn restore keys' with the files keys.share of other nodes' drives (docs/recovery.md)"
+		if cfg.InCluster() && slices.Contains(done.Lost, nodeFile) {
+			do = "Start with a new join token from 'cairn cluster token' on another node. If the cluster is down, run " + restore
+		} else if cfg.InCluster() {
+			do = "Run " + restore
 		}
 		err = fmt.Errorf("the root credentials are missing in %s, and the copy on the drives cannot be opened: %s. %s, or restore an export with 'cairn keys import keys.json --passphrase @passphrase.txt', or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY",
 			cfg.DataDir, done.Why, do)
 	}
-	return done.Restored, err
+	return done, err
+}
+
+// rejoins reports whether a node that has lost its data directory is about to get the root credentials by joining.
+func rejoins(cfg *config.Config, keys escrow.RestoreResult) bool {
+	return cfg.JoinToken != "" && slices.Contains(keys.Lost, nodeFile)
+}
+
+// dropUnlessJoined removes root credentials that were generated only to be replaced in a join, if that has not happened.
+// They would keep 'cairn restore keys' from restoring the cluster's.
+func dropUnlessJoined(dataDir string, generated config.Credentials) {
+	if keys, err := config.ReadCredentials(dataDir); err == nil && keys == generated {
+		_ = os.Remove(filepath.Join(dataDir, config.CredentialsFile)) // status warns of credentials that differ
+	}
 }

@@ -75,7 +75,7 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 	}
 	logger := newLogger(d.Stderr, &cfg)
 	warnOfMinIOVariables(logger, &cfg)
-	restored, err := bringBackKeys(ctx, &cfg, logger)
+	keyFiles, err := bringBackKeys(ctx, &cfg, logger)
 	if err != nil {
 		return err
 	}
@@ -83,15 +83,18 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 	if cfg.RootAccessKey == "" {
 		show = credentialsCommand(&cfg)
 	}
-	keys, _, err := cfg.Root()
+	keys, generated, err := cfg.Root()
 	if err != nil {
 		return err
+	}
+	if generated && rejoins(&cfg, keyFiles) {
+		defer dropUnlessJoined(cfg.DataDir, keys)
 	}
 	cfg.RootAccessKey, cfg.RootSecretKey = keys.AccessKey, keys.SecretKey
 	if err := cfg.Validate(); err != nil { // the generated credentials against the accounts'
 		return usage(err)
 	}
-	if len(restored) > 0 {
+	if restored := keyFiles.Restored; len(restored) > 0 {
 		logger.Warn("restored missing or damaged key files from the drives", "directory", cfg.DataDir, "files", strings.Join(restored, ", "))
 	}
 	if d.Terminal {

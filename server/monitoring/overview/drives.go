@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -39,6 +40,11 @@ func (f *Figures) Drives(t *cluster.Topology, reports map[cluster.NodeID]*NodeRe
 				since := time.UnixMilli(d.DownSinceMS).UTC()
 				row.DownSince = &since
 			}
+			if l := reports[d.Node]; l != nil && row.State == cluster.DriveDown.String() && lacksDirectory(t, l, &d) {
+				row.Trouble = fmt.Sprintf("The machine that has replaced its node is not configured with it. Add it there and restart, "+
+					"or continue with fewer drives: 'cairn drive retire %s'", cluster.ShellArgument(string(d.Node)+":"+d.Path))
+				row.Fault = row.Trouble
+			}
 			out = append(out, row)
 		}
 	}
@@ -47,6 +53,13 @@ func (f *Figures) Drives(t *cluster.Topology, reports map[cluster.NodeID]*NodeRe
 		return strings.Compare(a.Zone+"\x00"+a.Node+"\x00"+a.Path, b.Zone+"\x00"+b.Node+"\x00"+b.Path)
 	})
 	return out
+}
+
+// lacksDirectory reports whether a drive that its node does not report is one of that node's predecessor. A node that
+// does not know the topology yet reports no recorded drive at all.
+func lacksDirectory(t *cluster.Topology, report *NodeReport, d *cluster.Drive) bool {
+	return !d.Leaving && d.DownSinceMS < t.Nodes[d.Node].JoinedMS &&
+		slices.ContainsFunc(report.Drives, func(other status.Drive) bool { return other.ID != "" })
 }
 
 // DriveID returns the ID of the drive whose status row has this ID, or zero.

@@ -86,7 +86,11 @@ func TestTwoClustersRaiseAlarmsAndOnlyAnEmptyOneStopsServing(t *testing.T) {
 				w.check(t, b)
 
 				testkit.Must(t, a.Stop())
+				stopped := time.Now()
 				awaitCondition(t, b, "second-cluster", "a1", "")
+				if took := time.Since(stopped); took > 10*time.Second {
+					t.Errorf("the alarm ended %v after the second cluster, want it to end with the next call", took)
+				}
 			})
 		})
 	}

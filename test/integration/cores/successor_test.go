@@ -63,6 +63,18 @@ func (c *reinstalled) empty(t *testing.T, n *netcluster.Node) *memfs.Mem {
 	return image
 }
 
+// reinstall ends a machine, and deletes all that it has but its drives.
+func reinstall(t *testing.T, n *netcluster.Node) {
+	n.Kill()
+	names, err := n.FS().List(n.Dir)
+	testkit.Must(t, err)
+	for _, name := range names {
+		if !strings.HasPrefix(name, "disk") {
+			testkit.Must(t, n.FS().RemoveTree(path.Join(n.Dir, name)))
+		}
+	}
+}
+
 // putBack replaces the files of a machine with an image.
 func putBack(t *testing.T, n *netcluster.Node, image *memfs.Mem) {
 	n.Kill()
@@ -173,6 +185,59 @@ func TestReinstalledMachineSucceedsItsNode(t *testing.T) {
 	}
 }
 
+// Each object is on one drive, so nothing could be rebuilt.
+func TestReinstalledSystemKeepsTheDataOfItsDrives(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := beginReinstalled(t, cluster.FormatNewest, 2, 2, 2)
+		defer end(t, c.Cluster)
+		a, b := c.Nodes[0], c.Nodes[1]
+		_, err := coreAt(a).Protect(t.Context(), status.ProtectRequest{Level: "none", Lower: true})
+		testkit.Must(t, err)
+		time.Sleep(3 * time.Minute)
+		for range 5 {
+			c.add(t, a)
+		}
+		awaitWhole(t, a)
+		drives := slices.SortedFunc(maps.Keys(coreAt(b).Controller.Topology().Drives), compareIDs)
+
+		reinstall(t, a)
+		if err := a.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "start with a new join token") {
+			t.Fatalf("want a start without a token to ask for one, got %v", err)
+		}
+		time.Sleep(time.Minute)
+		c.wantHeld(t, a, b, "Unless it returns")
+		time.Sleep(2 * time.Minute)
+		testkit.Must(t, c.join(t, a, b))
+		awaitWhole(t, b)
+		if now := slices.SortedFunc(maps.Keys(coreAt(b).Controller.Topology().Drives), compareIDs); !slices.Equal(now, drives) {
+			t.Errorf("the store has the drives %v, want the same as before, %v", now, drives)
+		}
+		testkit.Must(t, errors.Join(a.Stop(), a.Start(t.Context())))
+		awaitWhole(t, b)
+		c.check(t, a)
+	})
+}
+
+func compareIDs(a, b storage.DriveID) int { return slices.Compare(a[:], b[:]) }
+
+func TestReplacedDrivesDoNotDisplaceTheSuccessor(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := beginReinstalled(t, cluster.FormatNewest, 1, 1, 1)
+		defer end(t, c.Cluster)
+		a, b := c.Nodes[0], c.Nodes[1]
+		predecessor := c.empty(t, a)
+		time.Sleep(5 * time.Minute)
+		testkit.Must(t, c.join(t, a, b))
+		awaitWhole(t, b)
+		putBack(t, a, predecessor)
+		reinstall(t, a)
+		time.Sleep(6 * time.Minute)
+		c.wantHeld(t, a, b, "the cluster no longer uses the drives of this machine")
+	})
+}
+
 func TestEmptyMachineDoesNotGiveUpANodeThatReboots(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
@@ -181,8 +246,8 @@ func TestEmptyMachineDoesNotGiveUpANodeThatReboots(t *testing.T) {
 		a, b := c.Nodes[0], c.Nodes[1]
 		disks := c.empty(t, a)
 		time.Sleep(time.Minute)
-		c.wantHeld(t, a, b, "Unless it returns, this empty machine takes its place at")
-		awaitCondition(t, b, "node-away", "a1", "An empty machine at a1:9002 waits to take its place")
+		c.wantHeld(t, a, b, "Unless it returns, this machine takes its place at")
+		awaitCondition(t, b, "node-away", "a1", "A new machine at a1:9002 waits to take its place")
 		putBack(t, a, disks)
 		testkit.Must(t, a.Start(t.Context()))
 		awaitWhole(t, b)
@@ -227,31 +292,27 @@ func TestSuccessorThatCouldLoseDataIsHeld(t *testing.T) {
 	})
 }
 
-func TestSuccessorNeedsTheZoneAndNoDriveOfItsPredecessor(t *testing.T) {
+func TestSuccessorNeedsTheZoneButNotAllDrives(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := beginReinstalled(t, cluster.FormatNewest, 2, 2, 2)
 		defer end(t, c.Cluster)
 		a, b := c.Nodes[0], c.Nodes[1]
-		disks := c.empty(t, a)
+		c.empty(t, a)
 		time.Sleep(6 * time.Minute)
 
 		c.change = func(cfg *config.Config) { cfg.Zone, cfg.Drives = "b", nil }
 		c.wantHeld(t, a, b, "start this machine with --zone a")
 
-		c.change = nil
-		disk := path.Join(a.Dir, "disk0")
-		_, err := vfs.Clone(disks, a.FS(), disk, disk, vfs.CloneSync)
-		testkit.Must(t, err)
-		c.wantHeld(t, a, b, "cairn keys import")
-
 		// With fewer drives, it replaces those that it has, and the other one can be retired.
-		c.empty(t, a)
 		c.change = func(cfg *config.Config) { cfg.Drives = cfg.Drives[:1] }
 		testkit.Must(t, c.join(t, a, b))
-		awaitCondition(t, b, "drive-failing", "a1:disk1", "cairn drive")
+		awaitCondition(t, b, "drive-failing", "a1:disk1", "'cairn drive retire a1:disk1'")
+		testkit.Must(t, errors.Join(a.Stop(), a.Start(t.Context())))
+		time.Sleep(20 * time.Second)
+		awaitCondition(t, b, "drive-failing", "a1:disk1", "'cairn drive retire a1:disk1'")
 		missing := status.RemovalTarget{Node: "a1", Drive: "disk1"}
-		_, err = coreAt(b).Leave(t.Context(), missing, true, false)
+		_, err := coreAt(b).Leave(t.Context(), missing, true, false)
 		testkit.Must(t, err)
 		awaitCondition(t, b, "leave-stuck", "drive a1:disk1", "--lost") // the groups of ONEZONE_IA had only the drives of a1
 		testkit.Must(t, coreAt(b).GiveUp(t.Context(), missing))

@@ -3,6 +3,7 @@
 package compose
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,6 +24,7 @@ import (
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/linear/s3store"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/wait"
 )
 
 const (
@@ -313,6 +315,36 @@ func TestZones(t *testing.T) {
 			p.fatal(err)
 		}
 	}
+	p.loseVolume()
 	p.run("docker", "exec", p.ids["b2"], "/cairn", "status")
 	p.run("docker", "exec", p.ids["c1"], "/cairn", "verify")
+}
+
+// loseVolume deletes the volume of a1, which has created the cluster. The service must take its place without a command.
+func (p *project) loseVolume() {
+	p.t.Helper()
+	const bucket, key, successorWait = "before-the-loss", "kept", 5 * time.Minute
+	body := bytes.Repeat([]byte(key), 100_000)
+	testkit.Must(p.t, store(0, bucket).CreateBucket(p.t.Context()))
+	testkit.Must(p.t, store(0, bucket).Put(p.t.Context(), key, body, linear.Condition{}))
+	p.do("rm", "--stop", "--force", "a1")
+	p.run("docker", "volume", "rm", p.name+"_a1")
+	p.do("up", "-d", "--no-recreate", "a1")
+	p.ids["a1"] = p.do("ps", "-q", "a1")
+	p.serving(bucket, "the loss of a1's volume", 1, 2, 3, 4, 5)
+	time.Sleep(successorWait)
+	p.healthy("a1")
+	p.connected()
+	if got, err := store(0, bucket).Get(p.t.Context(), key); err != nil || !bytes.Equal(got, body) {
+		p.errorf("want the object from the new a1, got %d bytes: %v", len(got), err)
+	}
+	var s status.Status
+	if !wait.Poll(readyMax, 2*time.Second, func() bool {
+		s = status.Status{}
+		out, err := run(p.t.Context(), "docker", "exec", p.ids["a1"], "/cairn", "status", "--json")
+		return err == nil && json.Unmarshal([]byte(out), &s) == nil && s.Redundancy.Whole &&
+			!slices.ContainsFunc(s.Drives, func(d status.Drive) bool { return d.Fails() })
+	}) {
+		p.errorf("want all data to be rebuilt on a1, got %q", s.Warnings)
+	}
 }
