@@ -154,13 +154,14 @@ func (f *Facts) cost(set Nodes) []int {
 			drives++
 		}
 	}
-	// The links of a faulty node are not all confirmed together. The others show which end of the first one is the cause.
-	unexplained := count(f.Shaky, func(ends [2]cluster.NodeID) bool { return !set[ends[0]] && !set[ends[1]] })
-	figures := []int{f.staleness(set), min(added, 1), len(set), up, unexplained, drives, leaders}
+	figures := []int{f.staleness(set), min(added, 1), len(set), up, drives, leaders}
 	if slices.ContainsFunc(f.Faults, func(l cluster.LinkFault) bool { return l.State != cluster.LinkFlapping }) {
 		return figures
 	}
-	return append([]int{min(added, 1), unexplained}, figures...) // links that flap carry data in between, so staleness matters less
+	// The links of a zone that is cut off repeatedly do not all count the same number of outages. Those that have too few
+	// still show which end is the cause. A link that flaps carries data in between, so staleness matters less.
+	unexplained := count(f.Shaky, func(ends [2]cluster.NodeID) bool { return !set[ends[0]] && !set[ends[1]] })
+	return append([]int{min(added, 1), unexplained}, figures...)
 }
 
 // staleness measures the data that only a set of nodes can complete. In each group, it counts the epochs that the k

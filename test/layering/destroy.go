@@ -81,6 +81,7 @@ func destroyers() map[string]proof {
 		"server/core.Save":                   {"the progress of a worker", derived, ""},
 		"server/config.createUnderLock":      {"a lock file", "it is empty", "server/config TestCredentialsAreCreatedAfterCrashWithoutHardLinks"},
 		"server/config.createCredentials":    {"root credentials that could not be saved", scratch, ""},
+		"cmd/cairn/cli.dropUnlessJoined":     {"root credentials", "this start has generated them, and no store has used them", ""},
 		"cmd/cairn/cli.file":                 {"a part of a salvaged object that could not be written", scratch, ""},
 		"cmd/cairn-minio/mc.saveAliases":     {"the file of aliases", "the user asked for it", ""},
 		"cmd/cairn-minio/mc.removeExtra":     {"a file in the target of a mirror", "the user asked for it, and the whole source was read without it", "cmd/cairn-minio TestImageCommandsWorkAsProcesses"},
