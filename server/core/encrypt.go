@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
@@ -30,9 +28,9 @@ type encryptMeta struct{ lifecycleMeta }
 // ToEncrypt implements encrypt.Meta.
 func (m encryptMeta) ToEncrypt(ctx context.Context) (out []encrypt.Bucket, err error) {
 	var rows, withDefault []*metapb.SysBucket
-	err = m.system(ctx, func(r pebble.Reader) (err error) {
-		if rows, err = sysstate.BucketsWithSetting(r, encryptAllSetting); err == nil && len(rows) > 0 {
-			withDefault, err = sysstate.BucketsWithSetting(r, objects.EncryptionSetting)
+	err = m.c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+		if rows, err = r.BucketsWithSetting(encryptAllSetting); err == nil && len(rows) > 0 {
+			withDefault, err = r.BucketsWithSetting(objects.EncryptionSetting)
 		}
 		return err
 	})
@@ -60,12 +58,12 @@ func (m encryptMeta) Garbage(ctx context.Context, g cluster.GroupID) (out encryp
 	return out, err
 }
 
-// eachBucket calls fn with every bucket that this node knows, without the fields that may be long.
+// eachBucket calls fn with every bucket, without the fields that may be long.
 func (m lifecycleMeta) eachBucket(ctx context.Context, fn func(*metapb.SysBucket) error) error {
 	for after := storage.BucketID(0); ; {
 		var page []*metapb.SysBucket
-		err := m.system(ctx, func(r pebble.Reader) (err error) {
-			page, err = sysstate.AllBuckets(r, after, lifecyclePage)
+		err := m.c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+			page, err = r.AllBuckets(after, lifecyclePage)
 			return err
 		})
 		if err != nil || len(page) == 0 {
