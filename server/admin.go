@@ -133,6 +133,8 @@ func (s *Server) clusterHandlers() []admin.Handler {
 
 func (s *Server) remove(ctx context.Context, in admin.RemovalRequest) (status.RemovalPlan, error) {
 	switch {
+	case in.Plan && in.Lost:
+		return s.core.PlanGiveUp(ctx, in.Target)
 	case in.Plan:
 		return s.core.PlanLeave(ctx, in.Target)
 	case in.Lost:

@@ -27,6 +27,7 @@ type placer struct {
 	balancePending atomic.Bool    // the plan to balance the drives has moves that have not begun
 	removals       removalTracker // guarded by mu
 	emptySearched  time.Time      // when giveUpEmpty last read the metadata; only removalLoop uses it
+	measured       time.Time      // when advanceRemovals last asked the drives for their sizes; likewise
 
 	reviewed atomic.Pointer[layoutReview]
 

@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -33,25 +32,25 @@ func (pl *placer) fillVacant(ctx context.Context, t *cluster.Topology) {
 
 // emptyBlockingGroups returns the placement groups that block a removal although they hold no stored data. They were
 // created when there were more drives, so no other drive can take their positions. They are closed by then (see
-// reencodeLoop), because clients may write to an open one. emptyBlockingGroups returns nil if anything else remains on
-// the drives.
-func (pl *placer) emptyBlockingGroups(ctx context.Context, t *cluster.Topology, l *plan.Removal) (idle []uint32) {
-	left := plan.RemainsOn(t, l.Drives)
-	if t.Format < cluster.Format2 || left.NoReplacement+left.Last == 0 || left.Moving+left.Replicas > 0 {
+// reencodeLoop), because clients may write to an open one. emptyBlockingGroups returns nil if the drives have
+// other positions.
+func (pl *placer) emptyBlockingGroups(ctx context.Context, t *cluster.Topology, l *plan.Removal, p *plan.RemovalPlan) (idle []uint32) {
+	steps := slices.DeleteFunc(slices.Clone(p.Steps), func(s plan.RemovalStep) bool { return !s.Concerns(l.Drives) })
+	moves := func(s plan.RemovalStep) bool {
+		if s.Obstacle == plan.DriveDown && s.Action == plan.Wait {
+			return plan.BlockingDrive(t, new(t.PGs[s.PG]), s.Index).IsZero()
+		}
+		return s.Action != plan.Rewrite && s.Obstacle != plan.LastCopy
+	}
+	if t.Format < cluster.Format2 || slices.ContainsFunc(steps, moves) {
 		return nil
 	}
-	busy := false
-	plan.EachPosition(t, l.Drives, 0, func(pg *cluster.PG, _ int, _ plan.Obstacle) {
-		switch id := uint32(pg.ID); {
-		case busy || slices.Contains(idle, id):
-		case pg.Closed && (pl.isDrained(ctx, t, pg) || pl.holdsOnlyUncommitted(ctx, t, pg)):
-			idle = append(idle, id)
-		default:
-			busy = true
+	for _, s := range slices.CompactFunc(steps, func(a, b plan.RemovalStep) bool { return a.PG == b.PG }) {
+		pg := t.PGs[s.PG]
+		if !pg.Closed || !pl.isDrained(ctx, t, &pg) && !pl.holdsOnlyUncommitted(ctx, t, &pg) {
+			return nil
 		}
-	})
-	if busy {
-		return nil
+		idle = append(idle, uint32(s.PG))
 	}
 	return idle
 }
@@ -93,38 +92,20 @@ func (pl *placer) holdsOnlyUncommitted(ctx context.Context, t *cluster.Topology,
 	return (stay >= int(pg.Scheme.K) || !needed && gone < int(pg.Scheme.K)) && pl.cfg.HoldsOnlyUncommitted(ctx, t, pg)
 }
 
-// drain takes one step towards empty drives and describes the remaining data; "" means none.
-func (pl *placer) drain(ctx context.Context, t *cluster.Topology, l *plan.Removal) string {
-	goneMS := pl.cfg.Groups.Time().UnixMilli() - pl.cfg.VoterGrace.Milliseconds()
-	plan.EachPosition(t, l.Drives, goneMS, func(pg *cluster.PG, i int, why plan.Obstacle) {
-		if why != plan.NoObstacle || ctx.Err() != nil {
-			return
-		}
-		to, _ := plan.Relocate(t, pg, i)
-		if err := pl.movePosition(ctx, pg, i, to); err != nil && ctx.Err() == nil && !errs.Is(err, errs.Conflict) {
-			pl.log.Warn("a position in a placement group cannot be moved yet", "pg", pg.ID, "index", i, "err", err)
-		}
-	})
-	if left := l.Text(plan.RemainsOn(t, l.Drives)); left != "" {
-		return fmt.Sprintf("%s is leaving: %s", l.Name, left)
-	}
-	return ""
-}
-
 // movePosition gives position i of a group to another drive. Resynchronisation fills it, and readers ask the drive
 // before it until that is done.
 func (pl *placer) movePosition(ctx context.Context, pg *cluster.PG, i int, to plan.Position) error {
-	_, err := pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_UpdatePg{UpdatePg: moveOp(pg, i, to)}})
+	op := &metapb.UpdatePGOp{Pg: sysstate.PGToRow(pg), IfEpoch: uint64(pg.Epoch)}
+	setPosition(op.Pg, i, to)
+	_, err := pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_UpdatePg{UpdatePg: op}})
 	return err
 }
 
-func moveOp(pg *cluster.PG, i int, to plan.Position) *metapb.UpdatePGOp {
-	row := sysstate.PGToRow(pg)
+func setPosition(row *metapb.SysPG, i int, to plan.Position) {
 	row.Drives[i], row.Previous[i], row.DirtySince[i] = to.Drive[:], nil, uint64(to.Since)
 	if !to.Before.IsZero() {
 		row.Previous[i] = to.Before[:]
 	}
-	return &metapb.UpdatePGOp{Pg: row, IfEpoch: uint64(pg.Epoch)}
 }
 
 // ClearDirty records that the drive of a slot holds all its shards: it clears DirtySince[index] and Previous[index] if

@@ -2,7 +2,6 @@ package controller
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -232,10 +231,11 @@ func TestLostDriveIsBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := plan.DriveRemoval(seen.Drives[id])
-	if _, err := n.ctl.giveUpPositions(t.Context(), seen, &l, slices.Collect(maps.Keys(seen.PGs))); err != nil {
+	p := plan.PlanRemovals(seen, plan.RemovalFacts{Lost: l.Drives})
+	if _, err := n.ctl.carryOut(t.Context(), seen, p.Steps, plan.GiveUp, l.Lost(seen)); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.ctl.giveUpRest(t.Context(), seen, &l); err != nil && !errs.Is(err, errs.Conflict) && !errs.Is(err, errs.Unavailable) {
+	if err := n.ctl.giveUpRest(t.Context(), seen, &l, p); err != nil && !errs.Is(err, errs.Conflict) && !errs.Is(err, errs.Unavailable) {
 		t.Fatal(err)
 	}
 	now, err := n.ctl.readTopology(t.Context())
@@ -333,8 +333,8 @@ func TestGivingUpTheOnlyTargetOfAMoveReturnsItToALeavingNode(t *testing.T) {
 			top := ctl.Topology()
 			for _, pg := range top.PGs {
 				for i, from := range pg.Drives {
-					to, why := plan.Relocate(top, &pg, i)
-					if top.Drives[from].Node == "b1" && why == plan.NoObstacle && ctl.movePosition(t.Context(), &pg, i, to) == nil {
+					to, action, _ := plan.Relocate(top, &pg, i, plan.ReplacementDrive(top, &pg, i).ID)
+					if top.Drives[from].Node == "b1" && action == plan.Transfer && ctl.movePosition(t.Context(), &pg, i, to) == nil {
 						group, source, target = pg.ID, from, top.Drives[to.Drive]
 						return ""
 					}

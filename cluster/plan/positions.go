@@ -2,6 +2,7 @@ package plan
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -129,34 +130,45 @@ func LastCopies(t *cluster.Topology, id storage.DriveID) (pgs, groups int) {
 // drive is in the same zone, not yet in the group, and on the node with the fewest drives of the group, within
 // placement.NodeLimit. Among equal drives, each group prefers another one, so that the data of one drive is spread over
 // all others. A drive of another pool is used only if the present drive is not active and its pool has no other drive.
-func ReplacementDrive(t *cluster.Topology, pg *cluster.PG, i int) (best cluster.Drive) {
+func ReplacementDrive(t *cluster.Topology, pg *cluster.PG, i int) cluster.Drive {
+	all, _ := replacements(t, pg, i)
+	if len(all) == 0 {
+		return cluster.Drive{}
+	}
+	return t.Drives[slices.MinFunc(all, compareReplacements).id]
+}
+
+// replacement is a drive that may take a position.
+type replacement struct {
+	id        storage.DriveID
+	otherPool bool
+	onHost    int // positions of the group on its host
+	hash      uint64
+}
+
+// compareReplacements sorts the best one first.
+func compareReplacements(a, b replacement) int {
+	return cmp.Or(oneIf(a.otherPool)-oneIf(b.otherPool), a.onHost-b.onHost, cmp.Compare(b.hash, a.hash), bytes.Compare(a.id[:], b.id[:]))
+}
+
+// replacements returns the drives that may take position i of a group, and the number of positions on its present host.
+func replacements(t *cluster.Topology, pg *cluster.PG, i int) (all []replacement, onOwnHost int) {
 	from := t.Drives[pg.Drives[i]]
 	load, host := map[cluster.NodeID]int{}, t.Protection.Layout.Host
 	for _, id := range pg.Drives {
 		load[host(t.Drives[id].Node)]++
 	}
 	limit := placement.NodeLimit(t, pg)
-	better := func(a, b cluster.Drive) bool {
-		switch {
-		case b.ID.IsZero():
-			return true
-		case SamePool(t, a, from) != SamePool(t, b, from):
-			return SamePool(t, a, from)
-		case load[host(a.Node)] != load[host(b.Node)]:
-			return load[host(a.Node)] < load[host(b.Node)]
-		}
-		ra, rb := rendezvousHash(pg.ID, a.ID), rendezvousHash(pg.ID, b.ID)
-		return ra > rb || ra == rb && bytes.Compare(a.ID[:], b.ID[:]) < 0
-	}
 	for _, d := range t.Drives {
-		if d.Zone != from.Zone || d.State != cluster.DriveActive || IsLeaving(t, d.ID) || !SamePool(t, d, from) && from.State == cluster.DriveActive || !placement.MayTake(t.Protection.Layout, pg, i, d.ID) {
+		if d.Zone != from.Zone || d.State != cluster.DriveActive || IsLeaving(t, d.ID) ||
+			!SamePool(t, d, from) && from.State == cluster.DriveActive || !placement.MayTake(t.Protection.Layout, pg, i, d.ID) {
 			continue
 		}
-		if d.HoldsShards() && (host(d.Node) == host(from.Node) || load[host(d.Node)] < limit) && better(d, best) {
-			best = d
+		if d.HoldsShards() && (host(d.Node) == host(from.Node) || load[host(d.Node)] < limit) {
+			all = append(all, replacement{d.ID, !SamePool(t, d, from), load[host(d.Node)], rendezvousHash(pg.ID, d.ID)})
 		}
 	}
-	return best
+	return all, load[host(from.Node)]
 }
 
 // rendezvousHash returns a number that differs for each pair of group and drive. Each group prefers the drive with the
@@ -169,52 +181,42 @@ func rendezvousHash(pg storage.PGID, id storage.DriveID) uint64 {
 	return x ^ x>>32
 }
 
-// Obstacle is the reason why a position does not move to another drive now.
-type Obstacle int
-
-const (
-	NoObstacle    Obstacle = iota
-	filling                // it moves when its drive has all shards
-	noReplacement          // there is no other drive for it, but its data can be read without it
-	lastCopy               // too few of the other drives are active: this one may have the last copy of some data
-)
-
 // Position is the new state of position i in a placement group: see cluster.PG.
 type Position struct {
 	Drive, Before storage.DriveID // Drives[i] and Previous[i]
 	Since         storage.Epoch   // DirtySince[i]
 }
 
-// Relocate returns the new state of position i, whose drive is to be emptied, or the obstacle to its move. Until the
-// new drive has all shards, they are also read from Position.Before. If the present drive was lost while it was being
-// filled, this is still the drive before it.
-func Relocate(t *cluster.Topology, pg *cluster.PG, i int) (to Position, why Obstacle) {
-	from := t.Drives[pg.Drives[i]]
-	to = Position{ReplacementDrive(t, pg, i).ID, pg.Previous[i], pg.DirtySince[i]}
+// Relocate returns what happens to position i, whose drive is to be emptied, and its new state if that is Transfer. next is
+// the drive that should take it, or zero. Until that drive has all shards, they are also read from Position.Before. If
+// the present drive was lost while it was being filled, this is still the drive before it.
+func Relocate(t *cluster.Topology, pg *cluster.PG, i int, next storage.DriveID) (Position, Action, Obstacle) {
+	from, to := t.Drives[pg.Drives[i]], Position{next, pg.Previous[i], pg.DirtySince[i]}
 	switch {
 	case to.Drive.IsZero() && from.State != cluster.DriveActive && covering(t, pg, pg.Epoch) < int(pg.Scheme.K):
-		return to, lastCopy
+		return Position{}, Rewrite, LastCopy
 	case to.Drive.IsZero():
-		return to, noReplacement
+		return Position{}, Rewrite, NoObstacle
 	case to.Since == 0:
 		to.Before, to.Since = from.ID, 1
 	case from.State == cluster.DriveActive:
-		return to, filling
+		return Position{}, Wait, NoObstacle // it moves when its drive has all shards
 	case to.Before.IsZero() || t.Drives[to.Before].State == cluster.DriveRemoved:
 		to.Before, to.Since = from.ID, max(to.Since, 2)
 	case covering(t, pg, pg.Epoch) < int(pg.Scheme.K):
-		return to, lastCopy
+		return Position{}, Wait, LastCopy
 	case to.Drive == to.Before:
 		to.Before, to.Since = storage.DriveID{}, 1 // it moves back
 	default:
 		to.Since = max(to.Since, 2) // data written since the first move was lost with its drive
 	}
-	return to, NoObstacle
+	return to, Transfer, NoObstacle
 }
 
 // WithoutLost returns the state of position i after some drives are given up. It keeps every other drive that may have
-// shards of the position. Its Drive is zero if the position has no lost drive, or if no drive can take it.
-func WithoutLost(t *cluster.Topology, pg *cluster.PG, i int, lost []storage.DriveID) Position {
+// shards of the position. Its Drive is zero if the position has no lost drive, or if no drive can take it. next is as
+// for Relocate.
+func WithoutLost(t *cluster.Topology, pg *cluster.PG, i int, lost []storage.DriveID, next storage.DriveID) Position {
 	now, before := pg.Drives[i], pg.Previous[i]
 	if !slices.Contains(lost, now) {
 		if slices.Contains(lost, before) {
@@ -222,7 +224,7 @@ func WithoutLost(t *cluster.Topology, pg *cluster.PG, i int, lost []storage.Driv
 		}
 		return Position{}
 	}
-	switch next := ReplacementDrive(t, pg, i).ID; {
+	switch {
 	case before.IsZero() || slices.Contains(lost, before) || t.Drives[before].State == cluster.DriveRemoved || next == before:
 		return Position{Drive: next, Since: 1}
 	case next.IsZero():
@@ -230,74 +232,4 @@ func WithoutLost(t *cluster.Topology, pg *cluster.PG, i int, lost []storage.Driv
 	default:
 		return Position{Drive: next, Before: before, Since: max(pg.DirtySince[i], 2)} // as in Relocate
 	}
-}
-
-// Remains counts what is left on drives that are being removed.
-type Remains struct {
-	Moving        int // positions in placement groups that are being moved
-	NoReplacement int // positions for which there is no other drive in the zone
-	Last          int // positions that may have the last copies of some data, because other drives are down
-	Replicas      int // of metadata groups
-}
-
-// RemainsOn counts what is left on drives.
-func RemainsOn(t *cluster.Topology, drives []storage.DriveID) (r Remains) {
-	EachPosition(t, drives, 0, func(_ *cluster.PG, _ int, why Obstacle) { r.add(why) })
-	for _, g := range t.Groups {
-		for _, m := range g.Replicas {
-			if slices.Contains(drives, m.Drive) {
-				r.Replicas++
-			}
-		}
-	}
-	return r
-}
-
-func (r *Remains) add(why Obstacle) {
-	switch why {
-	case noReplacement:
-		r.NoReplacement++
-	case lastCopy:
-		r.Last++
-	default:
-		r.Moving++
-	}
-}
-
-// EachPosition calls fn for every position on these drives, and for every position that is being filled from them, with
-// the obstacle to its move. If the drive to be filled has been down since before goneMS, the position can move to
-// another one.
-func EachPosition(t *cluster.Topology, drives []storage.DriveID, goneMS int64, fn func(pg *cluster.PG, i int, why Obstacle)) {
-	mine := make(map[storage.DriveID]bool, len(drives))
-	for _, id := range drives {
-		mine[id] = true
-	}
-	for _, pg := range t.PGs {
-		for i, id := range pg.Drives {
-			if !mine[id] && !mine[pg.Previous[i]] {
-				continue
-			}
-			target := t.Drives[id]
-			gone := target.State == cluster.DriveDown && target.DownSinceMS < goneMS && !ReplacementDrive(t, &pg, i).ID.IsZero()
-			switch {
-			case mine[id], gone:
-				_, why := Relocate(t, &pg, i)
-				fn(&pg, i, why)
-			case !BlockingDrive(t, &pg, i).IsZero():
-				fn(&pg, i, lastCopy)
-			default:
-				fn(&pg, i, filling)
-			}
-		}
-	}
-}
-
-// DependentPGs returns the placement groups whose last copies of something may be on these drives.
-func DependentPGs(t *cluster.Topology, drives []storage.DriveID) (pgs []storage.PGID) {
-	EachPosition(t, drives, 0, func(pg *cluster.PG, _ int, why Obstacle) {
-		if why == lastCopy && !slices.Contains(pgs, pg.ID) {
-			pgs = append(pgs, pg.ID)
-		}
-	})
-	return pgs
 }

@@ -167,19 +167,15 @@ func (b *board) found(chunk int, ok func(drive int) bool) map[int]bool {
 }
 
 // move performs one step for leaving nodes and drives, like the system group's leader.
-func (b *board) move() (moved bool) {
+func (b *board) move() bool {
 	t, _ := b.top()
-	for _, l := range Removals(t) {
-		EachPosition(t, l.Drives, 0, func(pg *cluster.PG, i int, why Obstacle) {
-			if why != NoObstacle || moved {
-				return
-			}
-			to, _ := Relocate(t, pg, i)
-			b.set(pg, i, to)
-			moved = true
-		})
+	for _, s := range PlanRemovals(t, RemovalFacts{}).Steps {
+		if s.Action == Transfer {
+			b.set(new(t.PGs[s.PG]), s.Index, s.To)
+			return true
+		}
 	}
-	return moved
+	return false
 }
 
 // set records the new state of a position.
@@ -309,8 +305,8 @@ func TestPlacesGetWhole(t *testing.T) {
 					}
 					waits++
 					top, _ = b.top()
-					if why == "" || RemainsOn(top, drivesOf(top, cluster.NodeID(nodeOf(gone)))).Last == 0 {
-						t.Fatalf("it had the last copy and was given up: %+v", RemainsOn(top, drivesOf(top, cluster.NodeID(nodeOf(gone)))))
+					if r := PlanRemovals(top, RemovalFacts{}).RemainsOn(drivesOf(top, cluster.NodeID(nodeOf(gone)))); why == "" || r.Last == 0 {
+						t.Fatalf("it had the last copy and was given up: %+v", r)
 					}
 					b.up(gone)
 					b.settle()
@@ -339,19 +335,13 @@ func TestLostWhileItIsFilled(t *testing.T) {
 		topo.Drives[id] = cluster.Drive{ID: id, Zone: "z", State: cluster.DriveActive, Leaving: id == leaving}
 	}
 	const since, grace = 1000, 500 // ms
-	for nowMS, want := range map[int64]Obstacle{since + grace: filling, since + grace + 1: NoObstacle} {
+	for nowMS, want := range map[int64]Position{since + grace: {}, since + grace + 1: {spare, leaving, 2}} {
 		d := topo.Drives[target]
 		d.State, d.DownSinceMS = cluster.DriveDown, since
 		topo.Drives[target] = d
-		seen := 0
-		EachPosition(topo, []storage.DriveID{leaving}, nowMS-grace, func(pg *cluster.PG, i int, why Obstacle) {
-			seen++
-			if to, _ := Relocate(topo, pg, i); why != want || to.Drive != spare || to.Before != leaving {
-				t.Errorf("at %d: obstacle %d, want %d; to %+v", nowMS, why, want, to)
-			}
-		})
-		if seen != 1 {
-			t.Errorf("at %d: %d places", nowMS, seen)
+		steps := PlanRemovals(topo, RemovalFacts{GoneMS: nowMS - grace}).Steps
+		if len(steps) != 1 || steps[0].To != want || steps[0].Obstacle != NoObstacle {
+			t.Errorf("at %d: got the steps %+v, want one to %+v", nowMS, steps, want)
 		}
 	}
 }

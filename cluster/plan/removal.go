@@ -47,20 +47,40 @@ func Removals(t *cluster.Topology) (all []Removal) {
 	return all
 }
 
-// Text describes what is left on a Removal, and what prevents its removal. It returns "" if nothing is left.
-func (l *Removal) Text(r Remains) string {
-	switch {
-	case r.Last > 0:
-		return fmt.Sprintf("%d positions in placement groups may hold the last copies of something, on it or on other drives that are down: bring them back; if %s is permanently lost, '%s --lost' gives up the data that existed only there",
-			r.Last, l.Name, l.Command)
-	case r.NoReplacement > 0:
-		return fmt.Sprintf("%d positions in placement groups have no other drive in zone %s to move to: their data is rewritten on other drives; to avoid that, add drives there", r.NoReplacement, l.Zone)
-	case r.Moving > 0:
-		return fmt.Sprintf("shards of %d positions in placement groups are being moved", r.Moving)
-	case r.Replicas > 0:
-		return fmt.Sprintf("%d copies of metadata are being moved", r.Replicas)
+// StillLost returns the current state of those of some lost drives or nodes whose removal has not ended. Errors:
+// Conflict if the data of one must not be given up, because it is not down or not being removed.
+func StillLost(t *cluster.Topology, all []Removal) (lost []Removal, err error) {
+	for _, who := range all {
+		d, n := t.Drives[who.Drive], t.Nodes[who.Node]
+		if d.State == cluster.DriveRemoved && d.Leaving || n.State == cluster.NodeRemoved {
+			continue
+		}
+		leaving, up, advice := d.Leaving, false, "so cairn can move its data"
+		if who.Drive.IsZero() {
+			who, leaving, up = NodeRemoval(t, who.Node), n.Leaving, n.State != cluster.NodeDown
+			advice += ". If one of its drives is permanently lost, run 'cairn drive retire NODE:PATH', and then again with --lost"
+		}
+		switch {
+		case up || slices.ContainsFunc(who.Drives, func(id storage.DriveID) bool { return IsUp(t, id) }):
+			return nil, errs.Newf(errs.Conflict, "leave", "", "%s is not down, %s", who.Name, advice)
+		case !leaving:
+			return nil, errs.Newf(errs.Conflict, "leave", "", "%s is not being removed. Run the command without --lost first", who.Name)
+		}
+		lost = append(lost, who)
 	}
-	return ""
+	return lost, nil
+}
+
+// NoWayBackText explains the obstacle NoWayBack for the drive or node with the name lost.
+func NoWayBackText(t *cluster.Topology, lost string, source storage.DriveID) string {
+	from := DriveRemoval(t.Drives[source])
+	advice := "Add a drive in zone " + string(from.Zone)
+	if t.Drives[source].Leaving && IsUp(t, source) {
+		advice += ", or cancel the removal of that source"
+	} else if t.Drives[source].Leaving {
+		advice = "If that source is lost too, give it up first"
+	}
+	return fmt.Sprintf("%s was receiving data from %s, and no other drive can take it. %s. Then repeat the command", lost, from.Name, advice)
 }
 
 // FinalCommand returns the command that completes the removal. idle are placement groups without data or, if lost is

@@ -23,7 +23,7 @@ func TestGivingUpDrivesKeepsAllOthersInTheirPosition(t *testing.T) {
 					}
 					top.Drives[id] = d
 				}
-				to := WithoutLost(top, &pg, 0, lost)
+				to := WithoutLost(top, &pg, 0, lost, ReplacementDrive(top, &pg, 0).ID)
 				for _, id := range []storage.DriveID{source, target} {
 					if kept, want := to.Drive == id || to.Before == id, !slices.Contains(lost, id); kept != want {
 						t.Errorf("without %v, want %v kept=%v, got %+v for the drives %+v", lost, id, want, to, top.Drives)

@@ -181,7 +181,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.subject }} is unreachable"
-          action: "Restart it, or repair its network connection. If it is permanently lost, start an empty machine with its name and a join token, or run 'cairn cluster leave {{ $labels.subject }}'"
+          action: "Restart it, or repair its network connection. If it is permanently lost, start an empty machine with its name and a join token. Or run 'cairn cluster leave {{ $labels.subject }}', after any replacement with a new name has joined its zone"
       - alert: CairnSecondCluster
         expr: max by (job, subject) (cairn_condition{condition="second-cluster"}) > 0
         labels: {severity: critical}

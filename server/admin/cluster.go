@@ -120,10 +120,10 @@ var (
 // RemovalRequest concerns the removal of a drive, a node or a zone. Plan takes precedence, and then Lost.
 type RemovalRequest struct {
 	Target  status.RemovalTarget
-	Plan    bool // only return the effect
+	Plan    bool // only return the effect, with Lost that of giving up
 	Lost    bool // give up the data that exists only on the target, which is down and being removed
 	Leaving bool // start the removal; false cancels it
-	Force   bool // even if the remaining drives cannot hold the data, unless data would be lost
+	Force   bool // even if the data leaves little space on the remaining drives
 }
 
 func removalParams(c *codec, in *RemovalRequest) {

@@ -68,8 +68,8 @@ func (c *Core) departing() bool {
 	if !t.Nodes[c.nodeID()].Leaving {
 		return false
 	}
-	removal := plan.NodeRemoval(t, c.nodeID())
-	return removal.Text(plan.RemainsOn(t, removal.Drives)) == ""
+	left := plan.PlanRemovals(t, plan.RemovalFacts{}).RemainsOn(plan.NodeRemoval(t, c.nodeID()).Drives)
+	return left.Empty()
 }
 
 // undeliveredAudit returns why the removal of a node must wait for its audit records, or "". Only that node can deliver

@@ -2,21 +2,31 @@ package core
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"strings"
 
 	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
-	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 )
 
 // PlanLeave returns the consequences of removing drives, a node or a zone now. Errors: NotFound (the name is unknown),
 // InvalidRequest (this is no cluster), Unavailable (this node's view of the cluster may be outdated).
 func (c *Core) PlanLeave(ctx context.Context, who status.RemovalTarget) (status.RemovalPlan, error) {
+	return c.planFor(ctx, who, c.planRemoval)
+}
+
+// PlanGiveUp returns the consequences of GiveUp now. Errors: those of PlanLeave.
+func (c *Core) PlanGiveUp(ctx context.Context, who status.RemovalTarget) (status.RemovalPlan, error) {
+	return c.planFor(ctx, who, func(ctx context.Context, t *cluster.Topology, all []plan.Removal) status.RemovalPlan {
+		return overview.PlanGiveUp(t, new(c.Status(ctx)), c.Controller.Load(ctx, t), all)
+	})
+}
+
+func (c *Core) planFor(ctx context.Context, who status.RemovalTarget,
+	judge func(context.Context, *cluster.Topology, []plan.Removal) status.RemovalPlan) (status.RemovalPlan, error) {
 	if why := c.unsure(); why != "" {
 		return status.RemovalPlan{}, errs.New(errs.Unavailable, "leave", "", "nothing can be planned now: "+why)
 	}
@@ -26,7 +36,7 @@ func (c *Core) PlanLeave(ctx context.Context, who status.RemovalTarget) (status.
 	if err != nil {
 		return c.finishedRemoval(t, who, err)
 	}
-	return c.planRemoval(ctx, t, all), nil
+	return judge(ctx, t, all), nil
 }
 
 // finishedRemoval returns a plan that is done if a name is unknown only because its removal has ended, and otherwise err.
@@ -59,7 +69,7 @@ func (c *Core) Leave(ctx context.Context, who status.RemovalTarget, leaving, for
 		if plan = c.planRemoval(ctx, t, all); len(plan.Refused) > 0 && (plan.Final || !force) {
 			why := strings.Join(plan.Refused, "; ")
 			if !plan.Final {
-				why += ". --force loses nothing: data that does not fit waits for free space"
+				why += ". The data fits, but leaves little space for uploads: --force starts anyway"
 			}
 			return plan, errs.New(errs.Conflict, "leave", "", why)
 		}
@@ -84,57 +94,20 @@ func (c *Core) GiveUp(ctx context.Context, who status.RemovalTarget) error {
 	all, err := c.leavers(t, c.driveStatus(t, c.looks(ctx, t), false), who)
 	if err != nil {
 		_, err = c.finishedRemoval(t, who, err)
+		return err
 	}
-	for _, l := range all {
-		if err == nil {
-			err = c.Controller.GiveUp(ctx, l)
-		}
-	}
-	return err
+	return c.Controller.GiveUp(ctx, all...)
 }
 
-// leaving returns the progress of all removals.
-func (c *Core) leaving(ctx context.Context, t *cluster.Topology, moves []status.Move) (out []status.RemovalProgress) {
-	for _, l := range plan.Removals(t) {
-		r := plan.RemainsOn(t, l.Drives)
-		row := status.RemovalProgress{Who: l.Name, Places: r.Moving + r.NoReplacement + r.Last, Copies: r.Replicas, Why: l.Text(r), Stuck: r.Last > 0}
-		if row.Stuck && c.Controller.Undecided(&l) {
-			row.Stuck, row.Why = false, fmt.Sprintf("checking whether %d positions in placement groups have data that exists only there", r.Last)
-		}
-		if row.Why == "" && l.Drive.IsZero() {
-			row.Why = c.undeliveredAudit(ctx, l.Node)
-		}
-		for _, m := range moves {
-			if m.Kind == status.MoveRemove && m.Who == l.Name {
-				row.Seconds = m.Seconds
-			}
-		}
-		if bytes, ok := c.bytesIn(ctx, t, l.Drives); ok {
-			row.Bytes = &bytes
-		}
-		out = append(out, row)
-	}
-	return out
-}
-
-// bytesIn returns how much data drives have of the placement groups that they belong to.
-func (c *Core) bytesIn(ctx context.Context, t *cluster.Topology, drives []storage.DriveID) (sum int64, ok bool) {
-	for _, id := range drives {
-		sizer, ok := c.store(id).(storage.Sizer)
-		if !ok {
-			return 0, false
-		}
-		sizes, err := sizer.Sizes(ctx)
-		if err != nil {
-			return 0, false
-		}
-		for _, pg := range t.PGs {
-			if slices.Contains(pg.Drives, id) || slices.Contains(pg.Previous, id) {
-				sum += sizes[pg.ID]
-			}
-		}
-	}
-	return sum, true
+// addRemovals adds the progress of all removals.
+func (c *Core) addRemovals(ctx context.Context, t *cluster.Topology, s *status.Status) {
+	overview.AddRemovals(t, overview.RemovalSources{
+		Load: func() placement.Load {
+			return c.loads.Get(t, s.Drives, func() placement.Load { return c.Controller.Load(ctx, t) })
+		},
+		Undecided: c.Controller.Undecided,
+		NodeWaits: func(id cluster.NodeID) string { return c.undeliveredAudit(ctx, id) },
+	}, s)
 }
 
 // leavers returns the drives and nodes that an operator means.

@@ -73,12 +73,12 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	}
 	s.Plans = overview.Plans(t)
 	overview.AddReencoding(t, evidence.Unrewritten, looks, &s)
-	within(func(ctx context.Context) { s.Removals = c.leaving(ctx, t, s.Moves) })
 	within(func(ctx context.Context) { s.Events = c.Events.WaitingHere(ctx) })
 	within(func(ctx context.Context) { s.Usage = c.Reports.Totals(ctx) })
 	within(func(ctx context.Context) { c.markLostInHistory(ctx, looks, &s.Usage) })
 	within(func(ctx context.Context) { overview.AddDamage(t, looks, c.Meta.BucketNames(ctx), &s) })
 	within(func(ctx context.Context) { overview.AddStuck(looks, c.Meta.BucketNames(ctx), &s) })
+	within(func(ctx context.Context) { c.addRemovals(ctx, t, &s) })
 	within(func(ctx context.Context) { s.Import = c.importStatus(ctx) })
 	lc := c.lifecycleHere()
 	s.Lifecycle, s.Audit = &lc, c.Audit.Here()

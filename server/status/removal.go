@@ -31,6 +31,7 @@ type RemovalPlan struct {
 	Refused   []string `json:"refused,omitempty"` // why the removal is rejected, each with a solution
 	Final     bool     `json:"final,omitempty"`   // force does not help
 	Done      bool     `json:"done,omitempty"`    // the removal had already ended; all other fields are empty
+	Lost      bool     `json:"lost,omitempty"`    // it is the plan to give up lost drives: only Who, Risks, Refused and Final are set
 }
 
 // RepairRate is the number of bytes per second that plans assume.
@@ -39,6 +40,13 @@ const RepairRate = 100 << 20
 // Print writes the plan for operators.
 func (p *RemovalPlan) Print(w io.Writer) {
 	terminal.Fprintf(w, "Removal of %s\n", strings.Join(p.Who, ", "))
+	if p.Lost {
+		if len(p.Refused) == 0 {
+			lines(w, "  gives up:    ", p.Risks, "nothing: the drives that are up can rebuild its shards")
+		}
+		lines(w, "  BLOCKED BY:  ", p.Refused, "")
+		return
+	}
 	size := []string{Bytes(p.Bytes)}
 	if p.Bytes > 0 {
 		size = append(size, fmt.Sprintf("about %s at %s/s", time.Duration(max(1, p.Seconds)*float64(time.Second)).Round(time.Second), Bytes(RepairRate)))

@@ -57,6 +57,7 @@ const (
 	ZoneOutage        Check = "zone-outage"       // the fault of one zone stops requests in another one
 	SecondCluster     Check = "second-cluster"    // two clusters with one node name meet without an alarm, or the empty one serves
 	WrongSuccessor    Check = "wrong-successor"   // an empty machine succeeds its node too early or never, or the predecessor still acts
+	WrongReplacement  Check = "wrong-replacement" // a machine under a new name does not simply receive the shards of a lost one
 	FarLeader         Check = "far-leader"        // a range stays with a leader that is far from its clients and its majority
 	FalseReady        Check = "false-ready"       // a node that returns is ready before it has caught up, or never
 	NeedlessRecovery  Check = "needless-recovery" // a store that has lost nothing does not serve without 'cairn recover'

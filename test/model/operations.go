@@ -278,6 +278,7 @@ func roundOperations() []operation {
 		{name: "found-second-cluster", feature: singleFaults, run: foundSecondCluster},
 		{name: "change-addresses", feature: singleFaults, run: changeAddresses},
 		{name: "reinstall-node", feature: singleFaults, run: reinstallNode},
+		{name: "replace-node", feature: singleFaults, run: replaceNode},
 		{name: "rot-drive", feature: singleFaults, run: rotDrive},
 		{name: "read-only-drive", feature: singleFaults, run: restartWithReadOnlyDrive},
 		{name: "exceed-hidden-quota", feature: singleFaults, run: exceedHiddenQuota},

@@ -75,6 +75,10 @@ func giveUpDrive(c *call) error {
 		return err
 	}
 	c.count(WrongGiveUp)
+	var plan status.RemovalPlan
+	if s.runJSON(&plan, "drive retire", d.argument(), "--lost", "--plan") == nil && !plan.Done && (!plan.Lost || len(plan.Refused) > 0) {
+		c.refute(WrongGiveUp, "want a plan to give up the dead drive %s, got %+v", d.argument(), plan)
+	}
 	if !eventually(repairTimeout, func() bool { err = giveUp(); return err == nil }) {
 		c.refute(WrongGiveUp, "want --lost to give up the dead drive %s, got %v", d.argument(), err)
 	}

@@ -15,10 +15,10 @@ import (
 type leaveFlags struct {
 	yesFlag `embed:""`
 	Flags   adminFlags `embed:""`
-	Plan    bool       `name:"plan" xor:"how" help:"Only show what would happen: bytes to move, duration, free space and fault tolerance."`
-	Stay    bool       `name:"cancel" aliases:"stay" xor:"how" help:"Cancel the removal. Also: --stay."`
-	Lost    bool       `name:"lost" xor:"how" help:"The node or drive is permanently lost: give up data that existed only there."`
-	Force   bool       `name:"force" help:"Start even if the remaining drives may not have enough space. No data is lost: it stays where it is until there is space."`
+	Plan    bool       `name:"plan" xor:"plan" help:"Only show what would happen: bytes to move, duration, free space and fault tolerance."`
+	Stay    bool       `name:"cancel" aliases:"stay" xor:"plan,lost" help:"Cancel the removal. Also: --stay."`
+	Lost    bool       `name:"lost" xor:"lost" help:"The node or drive is permanently lost: give up data that existed only there."`
+	Force   bool       `name:"force" help:"Start even if the data would fill over 95% of the other drives. It must still fit."`
 }
 
 type leaveCmd struct {
@@ -35,7 +35,10 @@ func (leaveCmd) Help() string {
 
   cairn cluster leave b1 --plan           shows what would happen; nothing is changed
   cairn cluster leave b1
+  cairn cluster leave b1 --lost --plan    shows what --lost would give up
   cairn cluster leave --zone b            removes all nodes of a zone together
+
+To replace a lost node under a new name, let the new node join its zone first.
 
 cairn moves the data to other drives of the same zone, or rebuilds it there from the remaining shards. If the zone has no other drives, cairn rewrites the data on the remaining drives. The command is rejected, with the reason, if they do not have enough space.
 
@@ -88,7 +91,7 @@ func (l *leaveFlags) run(ctx context.Context, d Deps, who status.RemovalTarget, 
 	var told string
 	switch {
 	case l.Plan:
-		plan, err = client.Remove(ctx, admin.RemovalRequest{Target: who, Plan: true})
+		plan, err = client.Remove(ctx, admin.RemovalRequest{Target: who, Plan: true, Lost: l.Lost})
 		told = "nothing was changed: to start, run the same command without --plan"
 	case l.Lost:
 		_, err = client.Remove(ctx, admin.RemovalRequest{Target: who, Lost: true})

@@ -156,8 +156,8 @@ func down(n *status.Node) bool { return n.State != "active" || n.Silent }
 
 const (
 	restartAdvice  = "Restart it, or repair its network connection"
-	nodeAwayAdvice = restartAdvice + ". If it is permanently lost, start an empty machine with its name and a join token, " +
-		"or run 'cairn cluster leave %s'"
+	nodeAwayAdvice = restartAdvice + ". If it is permanently lost, start an empty machine with its name and a join token. " +
+		"Or run 'cairn cluster leave %s', after any replacement with a new name has joined its zone"
 )
 
 // nodeAwayText returns where a node was called, and what to do. A node that has moved announces its new address to the

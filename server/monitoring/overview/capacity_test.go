@@ -109,7 +109,7 @@ func rowsOf(state string, total int64) []status.Drive {
 // TestSharedFileSystemCountsOnce: the space of several directories on one file system counts once, in zones and in
 // plans. Directories of another node count separately.
 func TestSharedFileSystemCountsOnce(t *testing.T) {
-	top, rows := yard(t, 100<<20, 3, 1)
+	top, rows := yard(t, 300<<20, 3, 1)
 	for i := range rows {
 		rows[i].FileSystem = "1"
 	}
@@ -122,8 +122,9 @@ func TestSharedFileSystemCountsOnce(t *testing.T) {
 	if z := Zones(top, rows); z[0].BytesTotal != 1<<30 || z[0].Drives != 3 || z[1].BytesTotal != 1<<30 {
 		t.Errorf("of one: %+v", z)
 	}
-	p := PlanRemoval(top, &status.Status{Drives: rows}, placement.Load{}, 0, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{1, 1}])})
-	if len(p.Refused) > 0 || p.Free != 100<<20 {
+	first := plan.DriveRemoval(top.Drives[storage.DriveID{1, 1}])
+	p := PlanRemoval(top, &status.Status{Drives: rows}, loadOf(top, rows), 0, []plan.Removal{first})
+	if len(p.Refused) > 0 || p.Free != 300<<20 {
 		t.Errorf("a plan: %+v", p)
 	}
 }

@@ -21,6 +21,7 @@ func (s *judgedStore) setLevel(l cluster.Level) {
 			p, _ := placement.PlanFor(top.Protection, class, top.SortedDrives(), small)
 			for _, pg := range placement.BuildPGs(p, top.SortedDrives(), 64) {
 				pg.ID = storage.PGID(len(top.PGs) + 1)
+				pg.Previous, pg.DirtySince = make([]storage.DriveID, len(pg.Drives)), make([]storage.Epoch, len(pg.Drives))
 				top.PGs[pg.ID] = pg
 			}
 		}

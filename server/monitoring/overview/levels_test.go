@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"cairn/cluster"
+	"cairn/cluster/plan"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"
@@ -160,20 +161,11 @@ func TestPlanOfFirstLevelMovesTheVoters(t *testing.T) {
 }
 
 func TestDriveCannotLeaveAMediumThatIsTooFull(t *testing.T) {
-	s := newJudgedStore(t, 8, "a1")
-	top := s.Evidence.Topology
-	for i, d := range top.SortedDrives() {
-		d.Label, s.Drives[i].Zone, s.Drives[i].BytesTotal, s.Drives[i].BytesFree = cluster.HDDLabel, "a", 1000, 1000
-		if i < 4 {
-			d.Label, s.Drives[i].BytesLive, s.Drives[i].BytesFree = cluster.SSDLabel, 900, 100
-		}
-		top.Drives[d.ID] = d
-	}
-	all := top.SortedDrives()
-	for medium, want := range map[cluster.Label]int{"": 0, cluster.SSDLabel: 1} {
-		top.Protection = top.Protection.WithMedium(storage.Standard, medium)
-		if got := mediumOverflows(top, map[storage.DriveID]bool{all[0].ID: true}, all[1:], s.Drives); len(got) != want {
-			t.Errorf("with STANDARD on %q, got the refusals %q, want %d", medium, got, want)
+	for media, want := range map[string]int{"any": 0, "hdd,STANDARD=ssd": 1} {
+		w := newMediaStore("asssshhhhhh", "drives=2", media, 0.8)
+		p := PlanRemoval(w.t, w.s, loadOf(w.t, w.s.Drives), 0, []plan.Removal{plan.DriveRemoval(w.t.Drives[storage.DriveID{1}])})
+		if len(p.Refused) != want {
+			t.Errorf("with the media %q, got the refusals %q, want %d", media, p.Refused, want)
 		}
 	}
 }

@@ -3,12 +3,10 @@ package overview
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
 	"cairn/cluster"
-	"cairn/cluster/plan"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -133,48 +131,4 @@ func (h *hardware) displacement(next cluster.Protection) string {
 		}
 	}
 	return ""
-}
-
-// mediumOverflows returns why the data of leaving drives does not fit on the other drives of their medium. It ignores
-// a medium that no class stays on.
-func mediumOverflows(t *cluster.Topology, gone map[storage.DriveID]bool, stay []cluster.Drive, drives []status.Drive) (reasons []string) {
-	classes := classMedia(t.Protection, stay, nil)
-	for _, medium := range []cluster.Label{cluster.SSDLabel, cluster.HDDLabel} {
-		var need, free int64
-		counted := map[string]bool{}
-		bound := slices.ContainsFunc(classes, func(c status.ClassMedium) bool { return c.Medium == string(medium) && !c.Unmet })
-		for _, row := range drives {
-			switch d := t.Drives[DriveID(t, row.ID)]; {
-			case d.Label.Medium() != medium:
-			case gone[d.ID]:
-				need += row.BytesLive
-			case !slices.Contains(stay, d):
-			case row.BytesTotal == 0:
-				bound = false // its space is unknown
-			case firstOn(counted, "", &row):
-				free += max(0, row.BytesFree-row.BytesTotal/reserveDivisor)
-			}
-		}
-		if bound && need > free {
-			reasons = append(reasons, fmt.Sprintf("the other %s drives have %s free, and %s must move there: add such drives first, or delete objects", medium, status.Bytes(free), status.Bytes(need)))
-		}
-	}
-	return reasons
-}
-
-// classesOverflow returns why the classes of a medium do not fit on it without the leaving drives. Fewer drives can
-// mean a narrower scheme, or a zone that limits the others.
-func classesOverflow(after *cluster.Topology, gone map[storage.DriveID]bool, load placement.Load) (reasons []string) {
-	shrinks := map[cluster.Label]bool{}
-	for id := range gone {
-		if d := after.Drives[id]; d.HoldsShards() {
-			shrinks[d.Label.Medium()] = true
-		}
-	}
-	for _, medium := range []cluster.Label{cluster.SSDLabel, cluster.HDDLabel} {
-		if share, known := plan.MediumFill(after, after.Protection, medium, load); known && shrinks[medium] && share > fillMax {
-			reasons = append(reasons, fmt.Sprintf("the stored data would take %.0f%% of the usable space of the other %s drives, and the limit is %.0f%%: add such drives first, or delete objects", math.Ceil(100*share), medium, 100*fillMax))
-		}
-	}
-	return reasons
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/cluster/plan"
 	"cairn/server/status"
 )
 
@@ -30,10 +29,7 @@ func Nodes(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, unsure b
 				}
 			}
 		}
-		if row.Leaving = n.Leaving; n.Leaving {
-			l := plan.NodeRemoval(t, id)
-			row.Trouble = strings.TrimPrefix(row.Trouble+"; leaving: "+l.Text(plan.RemainsOn(t, l.Drives)), "; ")
-		}
+		row.Leaving = n.Leaving
 		if n.DownSinceMS != 0 && row.State != status.Unknown {
 			since := time.UnixMilli(n.DownSinceMS).UTC()
 			row.DownSince = &since

@@ -94,6 +94,7 @@ func (s *judgedStore) layOut(t *testing.T) {
 			}
 			for _, pg := range placement.BuildPGs(p, top.SortedDrives(), 24) {
 				pg.ID = storage.PGID(len(top.PGs) + 1)
+				pg.Previous, pg.DirtySince = make([]storage.DriveID, len(pg.Drives)), make([]storage.Epoch, len(pg.Drives))
 				top.PGs[pg.ID] = pg
 			}
 		}

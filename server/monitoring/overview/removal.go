@@ -100,7 +100,7 @@ func suggestNames(name string, known []string) string {
 // PlanRemoval determines the consequences of a removal. s and load describe the store now. voters is the configured
 // number of voters, or 0.
 func PlanRemoval(t *cluster.Topology, s *status.Status, load placement.Load, voters int, all []plan.Removal) (p status.RemovalPlan) {
-	after, gone, drives := *t, map[storage.DriveID]bool{}, s.Drives
+	after, gone := *t, map[storage.DriveID]bool{}
 	after.Drives = maps.Clone(t.Drives)
 	for _, l := range all {
 		p.Who = append(p.Who, l.Name)
@@ -121,31 +121,97 @@ func PlanRemoval(t *cluster.Topology, s *status.Status, load placement.Load, vot
 		p.Refused, p.Final = []string{"only drives with the label meta would be left, and they hold no object data: add another drive first"}, true
 		return p
 	}
-	estimateDataMovement(&after, gone, plan.ShardDrives(&after), drives, &p)
-	if len(p.Refused) == 0 {
-		p.Refused = mediumOverflows(&after, gone, plan.ShardDrives(&after), drives)
-	}
-	if len(p.Refused) == 0 && len(t.Protection.Media) > 0 {
-		p.Refused = classesOverflow(&after, gone, load)
-	}
-	p.Seconds = float64(p.Bytes) / status.RepairRate
+	steps := planOn(&after, s, load, nil)
+	addSums(&after, s, load, steps, all, &p)
 	spaces := withGuessedSizes(t, load.Spaces) // so hardwareOf cannot fail
 	now, _ := hardwareOf(t, s, spaces)
 	next, _ := hardwareOf(&after, s, spaces)
-	if why := now.overflow(next, t.Protection, load); why != "" && len(p.Refused) == 0 {
-		p.Refused = []string{fmt.Sprintf("on the remaining drives, %s: add drives first, or delete objects", why)}
-	}
 	now.settle(voters)
 	next.settle(voters)
 	p.Weaker = weakerClasses(now, next)
 	next.addOutage(withFailures(&after, s), gone, voters, &p)
 	for _, l := range all {
-		if r := plan.RemainsOn(&after, l.Drives); r.Last > 0 {
-			p.Risks = append(p.Risks, l.Text(r))
-		} else if slices.ContainsFunc(l.Drives, func(id storage.DriveID) bool { return t.Drives[id].State != cluster.DriveActive }) {
+		r := steps.RemainsOn(l.Drives)
+		down := slices.ContainsFunc(l.Drives, func(id storage.DriveID) bool { return !plan.IsUp(t, id) })
+		if r.Obstacle == plan.DriveDown || r.Obstacle == plan.LastCopy && mayHaveObjects(t, &s.Usage, r.AtRisk) {
+			p.Risks = append(p.Risks, obstacleText(&after, &l, &r))
+		} else if down {
 			p.Risks = append(p.Risks, l.Name+" is down: its data is degraded until it is rebuilt from the other drives. "+
 				"Objects with too few shards on them cannot be rebuilt")
 		}
+		if down && r.Groups > 0 && len(p.Refused) == 0 {
+			p.Risks = append(p.Risks, fmt.Sprintf("data is rewritten because zone %s has too few other drives. "+
+				"To rebuild only the missing shards, add a replacement there first", l.Zone))
+		}
+	}
+	return p
+}
+
+// mayHaveObjects reports whether the classes of some groups are in use. Every zone has groups for ONEZONE_IA, which
+// should not alarm an operator who stores nothing there.
+func mayHaveObjects(t *cluster.Topology, usage *status.Usage, pgs []storage.PGID) bool {
+	return usage.Partial || slices.ContainsFunc(usage.Classes, func(k status.ClassUsage) bool {
+		return k.Objects+k.Versions+k.Uploads > 0 && slices.ContainsFunc(pgs, func(id storage.PGID) bool {
+			return usesGroupsOf(storage.StorageClass(k.Class), placement.SameTarget(t.PGs[id].Class))
+		})
+	})
+}
+
+// addSums adds how much data has to be written. It refuses a result that cannot fit, and one that hardly fits unless
+// the operator insists.
+func addSums(t *cluster.Topology, s *status.Status, load placement.Load, steps *plan.RemovalPlan, all []plan.Removal,
+	p *status.RemovalPlan) {
+	var drives []storage.DriveID
+	for _, l := range all {
+		drives = append(drives, l.Drives...)
+	}
+	for _, id := range drives {
+		if _, reported := load.Sizes[id]; !reported && steps.RemainsOn([]storage.DriveID{id}).Unmeasured {
+			p.Unknown = append(p.Unknown, fmt.Sprintf("%s:%s", t.Drives[id].Node, t.Drives[id].Path))
+		}
+	}
+	r := steps.RemainsOn(drives)
+	p.Bytes, p.Moved, p.Rewritten, p.Seconds = r.Written, r.Positions-r.Rewritten, r.Groups, float64(r.Written)/status.RepairRate
+	spaces := unsharedSpaces(t, s, load.Spaces)
+	for _, d := range plan.ShardDrives(t) {
+		if !t.Protection.Layout.Waits(d.ID) {
+			p.Free += spaces[d.ID].Free
+		}
+	}
+	switch percent := steps.FillPercent(drives); {
+	case r.Unplaced > 0:
+		p.Refused, p.Final = append(p.Refused, noSpaceText(t, &r)), true
+	case percent > 100*fillMax:
+		p.Refused, p.Final = append(p.Refused, overfillText(t, &all[0], percent)), p.Final || percent > 100
+	}
+}
+
+// PlanGiveUp determines the consequences of giving up the data of drives or nodes that are lost.
+func PlanGiveUp(t *cluster.Topology, s *status.Status, load placement.Load, all []plan.Removal) (p status.RemovalPlan) {
+	for _, l := range all {
+		p.Who = append(p.Who, l.Name)
+	}
+	p.Lost = true
+	lost, err := plan.StillLost(t, all)
+	if err != nil {
+		p.Refused, p.Final = []string{errs.Message(err)}, true
+		return p
+	}
+	var drives []storage.DriveID
+	for _, l := range lost {
+		drives = append(drives, l.Drives...)
+	}
+	r := planOn(t, s, load, drives).RemainsOn(drives)
+	if r.Obstacle == plan.NoWayBack {
+		p.Refused, p.Final = []string{plan.NoWayBackText(t, strings.Join(p.Who, ", "), r.Awaits)}, true
+	}
+	classes := map[string]bool{}
+	for _, id := range r.AtRisk {
+		classes[string(t.PGs[id].Class)] = true
+	}
+	if len(classes) > 0 {
+		p.Risks = []string{fmt.Sprintf("objects in %s may be lost: the drives that are up cannot rebuild %d placement groups",
+			strings.Join(slices.Sorted(maps.Keys(classes)), ", "), len(r.AtRisk))}
 	}
 	return p
 }
@@ -228,90 +294,4 @@ func weakerClasses(now, next *hardware) []string {
 		}
 		return ""
 	})
-}
-
-// reserveDivisor determines the part of a drive that plans keep free: one part in this many.
-const reserveDivisor = 20
-
-// estimateDataMovement adds how much data has to be written, and whether the remaining drives have the free space for
-// it.
-func estimateDataMovement(t *cluster.Topology, gone map[storage.DriveID]bool, stay []cluster.Drive, drives []status.Drive, p *status.RemovalPlan) {
-	free, blind := map[cluster.Zone]int64{}, map[cluster.Zone]bool{}
-	held, places := map[storage.DriveID]int64{}, map[storage.DriveID]int64{}
-	counted := map[string]bool{}
-	for _, row := range drives {
-		d := t.Drives[DriveID(t, row.ID)]
-		known := row.BytesTotal > 0
-		switch {
-		case gone[d.ID] && known:
-			held[d.ID] = row.BytesLive
-		case gone[d.ID]:
-			p.Unknown = append(p.Unknown, fmt.Sprintf("%s:%s", d.Node, row.Path))
-		case !slices.ContainsFunc(stay, func(s cluster.Drive) bool { return s.ID == d.ID }):
-		case !known || row.Seen != nil:
-			blind[d.Zone] = true
-		case !row.BelowReserve:
-			available := max(0, row.BytesFree-row.BytesTotal/reserveDivisor)
-			if firstOn(counted, row.Zone, &row) {
-				free[d.Zone] += available
-			}
-			if firstOn(counted, "", &row) {
-				p.Free += available
-			}
-		}
-	}
-	for _, pg := range t.PGs {
-		for _, id := range pg.Drives {
-			places[id]++
-		}
-	}
-	need, rewritten := map[cluster.Zone]int64{}, int64(0)
-	overheads := map[string]float64{}
-	for _, pg := range t.PGs {
-		shard, n := int64(0), 0
-		for _, id := range pg.Drives {
-			if gone[id] {
-				shard, n = max(shard, held[id]/places[id]), n+1
-			}
-		}
-		switch {
-		case n == 0:
-		case plan.LacksReplacementDrive(t, &pg):
-			p.Rewritten++
-			whole := int64(float64(shard) * float64(pg.Scheme.K) * overhead(overheads, t.Protection, &pg, stay))
-			p.Bytes += whole
-			rewritten += whole - shard*int64(len(pg.Drives)-n) // the other drives reclaim what they have of it now
-		default:
-			p.Moved += n
-			for _, id := range pg.Drives {
-				if gone[id] {
-					p.Bytes += held[id] / places[id]
-					need[t.Drives[id].Zone] += held[id] / places[id]
-				}
-			}
-		}
-	}
-	all, unseen := rewritten, len(blind) > 0
-	for zone, n := range need {
-		all += n
-		if n > free[zone] && !blind[zone] {
-			p.Refused = append(p.Refused, fmt.Sprintf("the other drives of zone %s have %s free, and %s must move there: add drives in that zone first, or delete objects", zone, status.Bytes(free[zone]), status.Bytes(n)))
-		}
-	}
-	if all > p.Free && !unseen && len(p.Refused) == 0 {
-		p.Refused = append(p.Refused, fmt.Sprintf("the remaining drives have %s free, and %s must move there: add drives first, or delete objects", status.Bytes(p.Free), status.Bytes(all)))
-	}
-}
-
-// overhead returns the number of bytes on drives for each byte of a group's data, if it is rewritten on these drives.
-func overhead(known map[string]float64, protection cluster.Protection, pg *cluster.PG, on []cluster.Drive) float64 {
-	small := pg.Scheme.K == 1
-	key := fmt.Sprint(pg.Class, small)
-	if _, ok := known[key]; !ok {
-		known[key] = 1
-		if plan, err := placement.PlanFor(protection, pg.Class, on, small); err == nil {
-			known[key] = float64(plan.Scheme.Shards()) / float64(plan.Scheme.K)
-		}
-	}
-	return known[key]
 }

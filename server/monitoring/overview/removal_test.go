@@ -24,7 +24,8 @@ func yard(t *testing.T, free int64, perZone ...int) (*cluster.Topology, []status
 			d := cluster.Drive{ID: storage.DriveID{byte(z + 1), byte(i + 1)}, Node: node, Zone: zone, Path: "/mnt/" + string(node), State: cluster.DriveActive}
 			top.Nodes[node] = cluster.Node{ID: node, Zone: zone, State: cluster.NodeActive}
 			top.Drives[d.ID] = d
-			rows = append(rows, status.Drive{ID: d.ID.String(), Node: string(node), Zone: string(zone), Path: d.Path, BytesTotal: 1 << 30, BytesFree: free + 1<<30/reserveDivisor, BytesLive: 60 << 20})
+			rows = append(rows, status.Drive{ID: d.ID.String(), Node: string(node), Zone: string(zone), Path: d.Path,
+				BytesTotal: 1 << 30, BytesFree: free, BytesLive: 60 << 20})
 		}
 	}
 	for _, small := range []bool{false, true} {
@@ -41,10 +42,32 @@ func yard(t *testing.T, free int64, perZone ...int) (*cluster.Topology, []status
 	return top, rows
 }
 
+// loadOf returns the load in which each drive that reports has spread its shards over its groups.
+func loadOf(top *cluster.Topology, rows []status.Drive) placement.Load {
+	load := placement.Load{Spaces: placement.Spaces{}, Sizes: map[storage.DriveID]map[storage.PGID]int64{}}
+	for _, row := range rows {
+		id, sizes := DriveID(top, row.ID), map[storage.PGID]int64{}
+		if row.BytesTotal == 0 || !plan.IsUp(top, id) {
+			continue
+		}
+		for _, pg := range top.PGs {
+			if slices.Contains(pg.Drives, id) {
+				sizes[pg.ID] = 0
+			}
+		}
+		for pg := range sizes {
+			sizes[pg] = row.BytesLive / int64(len(sizes))
+		}
+		load.Spaces[id], load.Sizes[id] = placement.Space{Total: row.BytesTotal, Free: row.BytesFree}, sizes
+	}
+	return load
+}
+
 // TestPlanLeave: a plan reports whether the remaining drives can hold the data of the removed ones, and what is less
 // safe meanwhile.
 func TestPlanLeave(t *testing.T) {
 	const plenty = 400 << 20
+	final := func(p *status.RemovalPlan) bool { return p.Final }
 	for name, c := range map[string]struct {
 		zones   []int
 		free    int64
@@ -57,21 +80,25 @@ func TestPlanLeave(t *testing.T) {
 		"another drive takes it": {[]int{3, 2, 2}, plenty, []cluster.NodeID{"a1"}, nil, "", false, func(p *status.RemovalPlan) bool {
 			return p.Moved > 0 && p.Rewritten == 0 && p.Bytes > 50<<20 && p.Bytes <= 60<<20 && p.Seconds > 0.4 && !p.Final
 		}},
-		"the zone is full":                   {[]int{3, 2, 2}, 10 << 20, []cluster.NodeID{"a1"}, nil, "the other drives of zone a have 20.0 MiB free", false, nil},
-		"a node of the zone does not answer": {[]int{3, 2, 2}, 10 << 20, []cluster.NodeID{"a1"}, func(_ *cluster.Topology, rows []status.Drive) { rows[1].BytesTotal = 0 }, "", false, nil},
+		"the zone is full": {[]int{3, 2, 2}, 10 << 20, []cluster.NodeID{"a1"}, nil,
+			"the other drives of zone a have no space for", false, final},
+		"the zone does not answer": {[]int{3, 2, 2}, 10 << 20, []cluster.NodeID{"a1"},
+			func(_ *cluster.Topology, rows []status.Drive) { rows[1].BytesTotal, rows[2].BytesTotal = 0, 0 }, "", false, nil},
 		"no other drive": {[]int{2, 2, 2}, plenty, []cluster.NodeID{"a1"}, nil, "", false, func(p *status.RemovalPlan) bool {
 			return p.Rewritten > 0 && p.Bytes > 60<<20
 		}},
 		"a zone leaves":             {[]int{2, 2, 2}, plenty, []cluster.NodeID{"c1", "c2"}, nil, "", true, func(p *status.RemovalPlan) bool { return len(p.Who) == 2 && p.Moved == 0 }},
-		"a zone leaves, nowhere to": {[]int{2, 2, 2}, 20 << 20, []cluster.NodeID{"c1", "c2"}, nil, "the remaining drives have 80.0 MiB free", true, nil},
-		"the last one":              {[]int{1}, plenty, []cluster.NodeID{"a1"}, nil, "no drive would be left", false, func(p *status.RemovalPlan) bool { return p.Final }},
-		"it does not say what it has": {[]int{3, 2, 2}, plenty, []cluster.NodeID{"a1"}, func(top *cluster.Topology, rows []status.Drive) {
+		"a zone leaves, nowhere to": {[]int{2, 2, 2}, 20 << 20, []cluster.NodeID{"c1", "c2"}, nil, "the data would take", true, final},
+		"a zone leaves, and it barely fits": {[]int{1, 1, 1}, 2 << 20, []cluster.NodeID{"c1"}, nil, "the data would take 9", true,
+			func(p *status.RemovalPlan) bool { return !p.Final }},
+		"the last one": {[]int{1}, plenty, []cluster.NodeID{"a1"}, nil, "no drive would be left", false, final},
+		"the others tell what it had": {[]int{3, 2, 2}, plenty, []cluster.NodeID{"a1"}, func(top *cluster.Topology, rows []status.Drive) {
 			rows[0].BytesTotal = 0
 			d := top.Drives[storage.DriveID{1, 1}]
 			d.State = cluster.DriveDown
 			top.Drives[d.ID] = d
 		}, "", false, func(p *status.RemovalPlan) bool {
-			return slices.Equal(p.Unknown, []string{"a1:/mnt/a1"}) && len(p.Risks) == 1 && strings.Contains(p.Risks[0], "is down")
+			return len(p.Unknown) == 0 && p.Bytes > 45<<20 && len(p.Risks) == 1 && strings.Contains(p.Risks[0], "is down")
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -83,7 +110,7 @@ func TestPlanLeave(t *testing.T) {
 			for _, n := range c.who {
 				all = append(all, plan.NodeRemoval(top, n))
 			}
-			p := PlanRemoval(top, &status.Status{Drives: rows}, placement.Load{}, 0, all)
+			p := PlanRemoval(top, &status.Status{Drives: rows}, loadOf(top, rows), 0, all)
 			if (c.refused == "") != (len(p.Refused) == 0) || !strings.HasPrefix(strings.Join(p.Refused, "; "), c.refused) || (len(p.Weaker) > 0) != c.weaker || c.check != nil && !c.check(&p) {
 				t.Errorf("%+v", p)
 			}

@@ -1,0 +1,96 @@
+package overview
+
+import (
+	"strings"
+	"testing"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+func setDown(top *cluster.Topology, node cluster.NodeID) {
+	n := top.Nodes[node]
+	n.State = cluster.NodeDown
+	top.Nodes[node] = n
+	for id, d := range top.Drives {
+		if d.Node == node {
+			d.State = cluster.DriveDown
+			top.Drives[id] = d
+		}
+	}
+}
+
+func setLeaving(top *cluster.Topology, node cluster.NodeID) {
+	n := top.Nodes[node]
+	n.Leaving = true
+	top.Nodes[node] = n
+}
+
+func TestStatusSaysWhatBlocksARemoval(t *testing.T) {
+	const plenty = 400 << 20
+	for name, c := range map[string]struct {
+		zones []int
+		free  int64
+		down  []cluster.NodeID
+		lost  int64
+		want  string
+		stuck bool
+	}{
+		"nothing":            {[]int{3, 2, 2}, plenty, nil, 0, "are being moved", false},
+		"nothing, rewritten": {[]int{1, 1, 1}, plenty, nil, 0, "is rewritten", false},
+		"a full zone":        {[]int{3, 2, 2}, 10 << 20, nil, 0, "the other drives of zone a have no space for", true},
+		"a full store":       {[]int{1, 2, 2}, 1 << 20, []cluster.NodeID{"a1"}, 0, "first join a replacement in zone a", true},
+		"a dead drive":       {[]int{1, 1}, plenty, []cluster.NodeID{"b1"}, 0, "it waits for drive b1:/mnt/b1, which is down", true},
+		"last copies":        {[]int{1, 1}, plenty, []cluster.NodeID{"a1", "b1"}, 0, "'cairn cluster leave a1 --lost'", true},
+		"lost objects":       {[]int{3, 2, 2}, plenty, nil, 2, "lost objects cannot be moved, and the store has 2", true},
+	} {
+		top, rows := yard(t, c.free, c.zones...)
+		setLeaving(top, "a1")
+		for _, node := range c.down {
+			setDown(top, node)
+		}
+		s := &status.Status{Drives: rows, Nodes: []status.Node{{Name: "a1"}}, Redundancy: status.Redundancy{LostObjects: c.lost}}
+		AddRemovals(top, RemovalSources{
+			Load: func() placement.Load { return loadOf(top, rows) }, Undecided: func(*plan.Removal) bool { return false },
+		}, s)
+		if r := s.Removals[0]; r.Stuck != c.stuck || !strings.Contains(r.Why, c.want) || s.Nodes[0].Trouble != "leaving: "+r.Why {
+			t.Errorf("%s: got %+v and the node's trouble %q, want %q and stuck=%v", name, r, s.Nodes[0].Trouble, c.want, c.stuck)
+		}
+	}
+}
+
+func TestPlanWarnsOfLastCopiesOnlyIfTheirClassHasObjects(t *testing.T) {
+	top, rows := yard(t, 400<<20, 1, 1)
+	setDown(top, "a1")
+	setDown(top, "b1")
+	for class, want := range map[string]bool{"STANDARD": true, "GLACIER": false} {
+		s := &status.Status{Drives: rows, Usage: status.Usage{Classes: []status.ClassUsage{{Class: class, Objects: 1}}}}
+		p := PlanRemoval(top, s, loadOf(top, rows), 0, []plan.Removal{plan.NodeRemoval(top, "a1")})
+		if got := strings.Contains(strings.Join(p.Risks, "\n"), "--lost"); got != want {
+			t.Errorf("with objects in %s, got the risks %q, want a mention of --lost: %v", class, p.Risks, want)
+		}
+	}
+}
+
+func TestPlanToGiveUpNamesWhatMayBeLost(t *testing.T) {
+	top, rows := yard(t, 400<<20, 1, 1)
+	for _, step := range []struct {
+		change func()
+		want   string
+	}{
+		{func() {}, "BLOCKED BY:  node a1 is not down"},
+		{func() { setDown(top, "a1") }, "BLOCKED BY:  node a1 is not being removed"},
+		{func() { setLeaving(top, "a1") }, "gives up:    nothing"},
+		{func() { setDown(top, "b1") }, "gives up:    objects in " + string(storage.Standard) + " may be lost"},
+	} {
+		step.change()
+		var out strings.Builder
+		p := PlanGiveUp(top, &status.Status{Drives: rows}, loadOf(top, rows), []plan.Removal{plan.NodeRemoval(top, "a1")})
+		if p.Print(&out); !strings.Contains(out.String(), step.want) {
+			t.Errorf("got %q, want %q", out.String(), step.want)
+		}
+	}
+}
