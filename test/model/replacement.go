@@ -54,7 +54,8 @@ func replaceNode(c *call) error {
 		kept := func(is status.PGs) bool {
 			return is.Class == was.Class && is.Scheme == was.Scheme && is.Count >= was.Count
 		}
-		if was.Class == "STANDARD" && !slices.ContainsFunc(after.PGs, kept) {
+		planned := func(p status.Plan) bool { return p.Class == was.Class && p.Scheme == was.Scheme }
+		if was.Class != "ONEZONE_IA" && slices.ContainsFunc(before.Plans, planned) && !slices.ContainsFunc(after.PGs, kept) {
 			c.refute(WrongReplacement, "want the replacement of %s to keep the placement groups %+v, got %+v", old.name, was, after.PGs)
 		}
 	}
