@@ -49,7 +49,7 @@ func roundsHistory(seed uint64) Script {
 		add("change-addresses exact-audit")
 	}
 	if layout == "three-zones" {
-		add("found-second-cluster exact-audit truncate-tables replace-node")
+		add("found-second-cluster exact-audit truncate-tables settle replace-node")
 	}
 	if l := layouts()[layout]; l.cluster && l.drives > 1 {
 		add("reinstall-node exact-audit settle give-up-drive")

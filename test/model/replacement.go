@@ -33,7 +33,6 @@ func replaceNode(c *call) error {
 	}
 	time.Sleep(oneOf(c, 10*time.Second, 10*time.Minute))
 
-	var plan status.RemovalPlan
 	var held int64
 	for _, d := range before.Drives {
 		if d.Node == old.name {
@@ -41,8 +40,8 @@ func replaceNode(c *call) error {
 		}
 	}
 	c.count(WrongReplacement)
-	err = s.runJSON(&plan, "cluster leave", old.name)
-	if err != nil || plan.Rewritten > 0 || plan.Bytes > held+held/10 {
+	plan, err := s.runRemoval("cluster leave", old.name)
+	if err != nil || len(plan.Who) != 1 || plan.Rewritten > 0 || plan.Bytes > held+held/10 {
 		c.refute(WrongReplacement, "want the removal of %s to write the %d bytes that it held, got %+v and %v", old.name, held, plan, err)
 	}
 	after := s.awaitRepair()
@@ -60,4 +59,11 @@ func replaceNode(c *call) error {
 		}
 	}
 	return nil
+}
+
+// runRemoval runs a command that prints the plan of a removal.
+func (s *site) runRemoval(command string, args ...string) (status.RemovalPlan, error) {
+	var message struct{ Result status.RemovalPlan }
+	err := s.runJSON(&message, command, args...)
+	return message.Result, err
 }

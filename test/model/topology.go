@@ -76,8 +76,11 @@ func giveUpDrive(c *call) error {
 	}
 	c.count(WrongGiveUp)
 	var plan status.RemovalPlan
-	if s.runJSON(&plan, "drive retire", d.argument(), "--lost", "--plan") == nil && !plan.Done && (!plan.Lost || len(plan.Refused) > 0) {
-		c.refute(WrongGiveUp, "want a plan to give up the dead drive %s, got %+v", d.argument(), plan)
+	if !eventually(repairTimeout, func() bool {
+		plan, err = s.runRemoval("drive retire", d.argument(), "--lost", "--plan")
+		return err == nil && (plan.Done || plan.Lost && len(plan.Refused) == 0)
+	}) {
+		c.refute(WrongGiveUp, "want a plan to give up the dead drive %s, got %+v and %v", d.argument(), plan, err)
 	}
 	if !eventually(repairTimeout, func() bool { err = giveUp(); return err == nil }) {
 		c.refute(WrongGiveUp, "want --lost to give up the dead drive %s, got %v", d.argument(), err)
