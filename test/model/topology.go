@@ -75,6 +75,13 @@ func giveUpDrive(c *call) error {
 		return err
 	}
 	c.count(WrongGiveUp)
+	var plan status.RemovalPlan
+	if !eventually(repairTimeout, func() bool {
+		plan, err = s.runRemoval("drive retire", d.argument(), "--lost", "--plan")
+		return err == nil && (plan.Done || plan.Lost && len(plan.Refused) == 0)
+	}) {
+		c.refute(WrongGiveUp, "want a plan to give up the dead drive %s, got %+v and %v", d.argument(), plan, err)
+	}
 	if !eventually(repairTimeout, func() bool { err = giveUp(); return err == nil }) {
 		c.refute(WrongGiveUp, "want --lost to give up the dead drive %s, got %v", d.argument(), err)
 	}
