@@ -39,17 +39,42 @@ func (s *Server) consoleServer(l net.Listener, api, admin http.Handler) (*http.S
 	if err != nil {
 		return nil, nil, err
 	}
-	h, err := console.New(console.Config{S3: signedHere(api), Admin: signedHere(admin), Rights: consoleRights{s}, People: people{s.finder, s.core.Identities, s.core.Directory, s.env.Now}, Region: s.cfg.Region, Now: s.env.Now, Logger: s.env.Logger, Logins: logins,
+	users := people{s.finder, s.core.Identities, s.core.Directory, s.env.Now, s.rootKeys, &outageSessions{}}
+	h, err := console.New(console.Config{S3: signedHere(api), Admin: signedHere(admin), Rights: consoleRights{s}, People: users,
+		Region: s.cfg.Region, Now: s.env.Now, Logger: s.env.Logger, Logins: logins,
 		Links:  links.New(links.Config{Meta: s.core.Meta, Sessions: s.finder, Now: s.env.Now, Time: s.core.Groups.Time}),
 		Record: s.recordConsole, ArchiveBytesMax: core.ArchiveBytes(&s.cfg, os.DirFS("/")),
-		About: func() console.About {
-			return console.About{Version: s.env.Version, Store: s.core.Controller.StoreID(), Node: s.cfg.Node, S3: s.url(), Region: s.cfg.Region}
+		About: func(host string) console.About {
+			return console.About{
+				Version: s.env.Version, Store: s.core.Controller.StoreID(), Node: s.cfg.Node, S3: s.urlAt(host), Region: s.cfg.Region,
+			}
 		}})
 	if err != nil {
 		return nil, nil, err
 	}
 	limited := conns.Limit(l, s.files.Admin, "console", s.env.Logger)
 	return s.clientServer(routing.Deadlines(adminapi.MarkConsole(h)), limited), limited, nil
+}
+
+// urlAt returns the URL of S3 for a browser that has reached the console at host. No client can use the address of a
+// listener on all interfaces.
+func (s *Server) urlAt(host string) string {
+	u, err := url.Parse(s.url())
+	name := (&url.URL{Host: host}).Hostname()
+	if err != nil || name == "" || u.Hostname() != "" && !net.ParseIP(u.Hostname()).IsUnspecified() {
+		return s.url()
+	}
+	u.Host = net.JoinHostPort(name, u.Port())
+	return u.String()
+}
+
+// endpoint returns the URL of S3 for a call of the admin API. Commands complete it themselves, because a proxy may
+// have changed the host of their request.
+func (s *Server) endpoint(ctx context.Context) string {
+	if call, ok := ctx.Value(adminCallKey{}).(*s3api.Call); ok && s3api.IsSignedHere(ctx) {
+		return s.urlAt(call.Host)
+	}
+	return s.url()
 }
 
 // signedHere marks requests that the console signs. Their time comes from the clock of this machine, so they must not

@@ -24,6 +24,8 @@ type people struct {
 	identities *iam.Service
 	directory  *directory.Service
 	now        func() time.Time
+	root       func() (accessKey, secretKey string)
+	outage     *outageSessions
 }
 
 var _ console.People = people{}
@@ -36,6 +38,9 @@ const userKeyPattern = `^AKIA[A-Z0-9]{16}$`
 
 // SignIn implements console.People.
 func (p people) SignIn(ctx context.Context, remote string, in console.SignIn) (t console.Ticket, err error) {
+	if !p.hasMajority(ctx) {
+		return p.signInDuringOutage(ctx, remote, in)
+	}
 	var who *policy.Identity
 	var by string
 	_, _, onlyKey := p.finder.Account(in.Name)
@@ -86,6 +91,10 @@ func (p people) isDirectoryName(ctx context.Context, name string) bool {
 
 // SignOut implements console.People. Links that were made in the session remain valid until they expire.
 func (p people) SignOut(ctx context.Context, t console.Ticket) error {
+	if t.AccessKey == outageAccessKey {
+		p.outage.end(func(s outageSession) bool { return s.has(t) })
+		return nil
+	}
 	until, err := p.finder.Ends(ctx, t.AccessKey, t.Token)
 	if errs.Is(err, errs.InvalidArgument) { // the session does not exist
 		return nil
@@ -102,6 +111,12 @@ func (p people) Find(ctx context.Context, t console.Ticket) (out console.Person,
 		return out, errs.New(errs.AccessDenied, "console", "", "sign in first")
 	}
 	ended := errs.New(errs.AccessDenied, "console", "", "the session has ended: sign in again")
+	if t.AccessKey == outageAccessKey {
+		if out, ok := p.findDuringOutage(t); ok {
+			return out, nil
+		}
+		return out, ended
+	}
 	h, err := p.finder.Find(ctx, t.AccessKey, t.Token, p.now())
 	if err != nil {
 		if refused := (*s3err.Error)(nil); errors.As(err, &refused) {
@@ -110,14 +125,18 @@ func (p people) Find(ctx context.Context, t console.Ticket) (out console.Person,
 		return out, err // the store cannot determine this now
 	}
 	id := h.Account.Identity
-	switch signedOut, err := p.identities.HasSignedOut(ctx, t.AccessKey); {
-	case signedOut:
-		return out, ended
-	case err != nil && !id.Root: // operators need the console most during an outage
-		return out, err
+	// Root needs the console most during an outage. Its session may have been signed out, so it only gets the status.
+	statusOnly := id.Root && id.Account == config.AccountID(config.RootName) && !p.hasMajority(ctx)
+	if !statusOnly {
+		switch signedOut, err := p.identities.HasSignedOut(ctx, t.AccessKey); {
+		case signedOut:
+			return out, ended
+		case err != nil:
+			return out, console.NoMajority()
+		}
 	}
 	out = console.Person{Keys: sigv4.Keys{AccessKey: t.AccessKey, SecretKey: h.Secret, Token: t.Token}, Name: id.Name, ARN: id.ARN, Account: h.Account.DisplayName, Root: id.Root,
-		Until: time.Unix(t.Until, 0).UTC(), FairShareUser: id.FairShareUser()}
+		Until: time.Unix(t.Until, 0).UTC(), FairShareUser: id.FairShareUser(), StatusOnly: statusOnly}
 	if _, session, of := strings.Cut(id.ARN, ":assumed-role/"); of { // the user signed in with an identity provider
 		out.Name = session[strings.IndexByte(session, '/')+1:]
 	}
@@ -129,5 +148,8 @@ func (p people) Find(ctx context.Context, t console.Ticket) (out console.Person,
 
 // Proof implements console.People.
 func (p people) Proof(ctx context.Context, t console.Ticket) (string, error) {
+	if t.AccessKey == outageAccessKey {
+		return "", nil // its token is in no URL
+	}
 	return p.finder.ConsoleProof(ctx, t.AccessKey)
 }

@@ -77,7 +77,7 @@ func (s *Server) addUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKe
 	case u.AccessKey == "" && u.SecretKey == "":
 		k, err = s.newUserKey(ctx, d, u.Name)
 	default:
-		k = admin.UserKey{User: u.Name, AccessKey: u.AccessKey, SecretKey: u.SecretKey, Endpoint: s.url(), Region: s.cfg.Region}
+		k = admin.UserKey{User: u.Name, AccessKey: u.AccessKey, SecretKey: u.SecretKey, Endpoint: s.endpoint(ctx), Region: s.cfg.Region}
 		err = d.PutKey(ctx, u.Name, iam.ChosenKey{ID: u.AccessKey, Secret: u.SecretKey})
 	}
 	if err != nil {
@@ -89,7 +89,9 @@ func (s *Server) addUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKe
 
 func (s *Server) newUserKey(ctx context.Context, d *iam.Directory, user string) (admin.UserKey, error) {
 	k, secret, err := d.CreateKey(ctx, user)
-	return admin.UserKey{User: k.User, AccessKey: k.ID, SecretKey: secret, Disabled: k.Inactive, Endpoint: s.url(), Region: s.cfg.Region}, err
+	return admin.UserKey{
+		User: k.User, AccessKey: k.ID, SecretKey: secret, Disabled: k.Inactive, Endpoint: s.endpoint(ctx), Region: s.cfg.Region,
+	}, err
 }
 
 // directories returns the directories of all accounts, starting with the root account.

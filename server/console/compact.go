@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"regexp"
 	"strings"
+	"unicode"
 )
 
-// compactScript removes comments, spaces and semicolons that browsers do not need. The line numbers of errors stay the same.
+// compactScript removes comments, spaces and punctuation that browsers do not need. The line numbers of errors stay the same.
 //
 // It keeps the rest of a line after a double quote, a slash or a nested template. No literal or head of a loop may
 // span lines, and no body may be an empty statement.
@@ -15,12 +16,12 @@ func compactScript(text []byte) []byte {
 	for line := range bytes.Lines(text) {
 		out = append(appendCompactLine(out, bytes.TrimSpace(line)), '\n')
 	}
-	// A word or a closing brace cannot continue the previous statement, so the line break ends it.
-	return regexp.MustCompile(`;(\n+[a-zA-Z}])`).ReplaceAll(out, []byte("$1"))
+	// A word or a closing brace cannot continue the previous statement, so the line break ends it. No list needs its last comma.
+	return regexp.MustCompile(`;(\n+[a-zA-Z}])|,(\n+[})\]])`).ReplaceAll(out, []byte("$1$2"))
 }
 
 func appendCompactLine(out, line []byte) []byte {
-	separates := func(c byte) bool { return strings.IndexByte(",:;={}()[]?&|<>*", c) >= 0 }
+	separates := func(c byte) bool { return strings.IndexByte(",:;={}()[]?&|<>*!'", c) >= 0 }
 	quoted, escaped := false, false
 	for i, c := range line {
 		switch rest := line[i:]; {
@@ -37,12 +38,24 @@ func appendCompactLine(out, line []byte) []byte {
 			return append(out, rest...)
 		case bytes.HasPrefix(rest, []byte("; }")):
 			continue
+		case c == '(' && len(out) > 0 && separates(out[len(out)-1]) && soleParameter(rest) != nil:
+			name := soleParameter(rest)
+			return appendCompactLine(append(out, name...), rest[len(name)+2:])
 		case c == ' ' && (i == 0 || separates(line[i-1]) || separates(line[i+1]) || (line[i-1] == '+') != (line[i+1] == '+')):
 			continue
 		}
 		out = append(out, c)
 	}
 	return out
+}
+
+// soleParameter returns x if text begins with the arrow function "(x) =>", and otherwise nil.
+func soleParameter(text []byte) []byte {
+	name, _, found := bytes.Cut(text[1:], []byte(") =>"))
+	if !found || len(name) == 0 || bytes.ContainsFunc(name, func(r rune) bool { return !unicode.IsLetter(r) }) {
+		return nil
+	}
+	return name
 }
 
 // templateLength returns the length of the template literal at the start of text, or that of the whole text if the next

@@ -8,16 +8,18 @@ import (
 
 func TestCompactScriptKeepsLiteralsAndLines(t *testing.T) {
 	for script, want := range map[string]string{
-		"// it's a comment\n  return f(a, b); // too": "\nreturn f(a,b);",
-		`f('a, \' // b', '\\', c)`:                    `f('a, \' // b','\\',c)`,
-		"x = `a, ${f('b')} // c`, y":                  "x=`a, ${f('b')} // c`,y",
-		"x = `a ${b ? `c, d` : e}, f`, y":             "x=`a ${b ? `c, d` : e}, f`, y",
-		"x = `a\\`, b`, y":                            "x=`a\\`, b`, y",
-		`if (a > b) { x = a + +b + 'c; }'; }`:         `if(a>b){x=a+ +b+'c; }'}`,
-		`x = /a, '\//.test(y)`:                        `x=/a, '\//.test(y)`,
-		`x = "a, b"`:                                  `x="a, b"`,
-		"a = b;\nc();\n[d] = e;\n(f)();":              "a=b\nc();\n[d]=e;\n(f)();",
-		`x = a - -b`:                                  `x=a - -b`,
+		"// it's a comment\n  return f(a, b); // too":            "\nreturn f(a,b);",
+		`f('a, \' // b', '\\', c)`:                               `f('a, \' // b','\\',c)`,
+		"x = `a, ${f('b')} // c`, y":                             "x=`a, ${f('b')} // c`,y",
+		"x = `a ${b ? `c, d` : e}, f`, y":                        "x=`a ${b ? `c, d` : e}, f`, y",
+		"x = `a\\`, b`, y":                                       "x=`a\\`, b`, y",
+		`if (a > b) { x = a + +b + 'c; }'; }`:                    `if(a>b){x=a+ +b+'c; }'}`,
+		`x = /a, '\//.test(y)`:                                   `x=/a, '\//.test(y)`,
+		`x = "a, b"`:                                             `x="a, b"`,
+		"a = b;\nc();\n[d] = e;\n(f)();":                         "a=b\nc();\n[d]=e;\n(f)();",
+		`f((a) => a, async (b) => (c) => b, (d, e) => '(f) =>')`: `f(a=>a,async(b)=>c=>b,(d,e)=>'(f) =>')`,
+		"f([a,\n], b,\n)":                                        "f([a\n],b\n)",
+		`x = a - -b`:                                             `x=a - -b`,
 	} {
 		if got := string(compactScript([]byte(script))); got != want+"\n" {
 			t.Errorf("%q becomes %q, want %q and a newline", script, got, want)

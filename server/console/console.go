@@ -87,6 +87,12 @@ type RenewError struct{ Why string }
 
 func (e *RenewError) Error() string { return e.Why }
 
+// NoMajority returns the error for what the console refuses on a node that cannot read the metadata.
+func NoMajority() error {
+	return errs.New(errs.Unavailable, "console", "",
+		"This node cannot reach a majority of the metadata. Until it can, only root can sign in, and sees only the page Store.")
+}
+
 // Person is a user who has signed in.
 type Person struct {
 	Keys    sigv4.Keys
@@ -97,6 +103,9 @@ type Person struct {
 	Until   time.Time
 	// FairShareUser is the user for whom shared resources are counted; "": ARN.
 	FairShareUser string
+	// StatusOnly means that the node has no majority, and cannot tell whether the session is valid. Only root has such
+	// sessions. Their Keys must be used for nothing but the status of this node.
+	StatusOnly bool
 
 	agent string // the user agent that the audit trail shows; "": the client's own
 }
@@ -110,7 +119,7 @@ type Config struct {
 	Rights Permissions                 // nil: the pages offer everything, and the store denies what is not allowed
 	Logins []Login                     // at identity providers
 	Record func(*http.Request, *Event) // nil: there is no audit trail
-	About  func() About
+	About  func(host string) About     // for the host of a request
 	Region string
 	Now    func() time.Time
 	Logger *slog.Logger
@@ -124,7 +133,7 @@ type About struct {
 	Version string `json:"version"`
 	Store   string `json:"store"`
 	Node    string `json:"node"`
-	S3      string `json:"s3"` // address of S3 as the server knows it
+	S3      string `json:"s3"` // address of S3, as the browser probably reaches it
 	Region  string `json:"region"`
 }
 

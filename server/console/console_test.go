@@ -78,7 +78,7 @@ func (s *stage) Proof(context.Context, Ticket) (string, error) { return "proof",
 func newStage(t *testing.T) *stage {
 	s := &stage{T: t, links: fakeLinks{}}
 	verifier := sigv4.NewVerifier()
-	h, err := New(Config{People: s, Links: s.links, Region: "us-east-1", About: func() About { return About{Version: "v"} },
+	h, err := New(Config{People: s, Links: s.links, Region: "us-east-1", About: func(string) About { return About{Version: "v"} },
 		S3: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			path, query, _ := strings.Cut(r.RequestURI, "?")
 			sr := sigv4.Request{Method: r.Method, Path: path, Query: query, Header: r.Header, Host: r.Host, ContentLength: r.ContentLength}
@@ -243,6 +243,7 @@ func TestPages(t *testing.T) {
 			}
 		}
 	}
+	t.Logf("%d bytes, %d compressed", whole, small)
 	if small > 100<<10 || whole > 300<<10 {
 		t.Errorf("%d bytes, %d compressed", whole, small)
 	}

@@ -18,7 +18,7 @@ func TestFormsWriteOnlyChanges(t *testing.T) {
 		"/app/events.js":      1, // a new event target
 		"/app/objects.js":     1, // a new folder
 		"/app/replication.js": 1, // a new site
-		"/app/uploader.js":    1, // a new object
+		"/app/uploads.js":     1, // a new object
 	}
 	all, err := newPages(nil)
 	if err != nil {

@@ -47,8 +47,9 @@ func (p *provider) redeem(_ context.Context, params url.Values) (_ string, info 
 func TestLoginElsewhere(t *testing.T) {
 	p := &provider{}
 	refused, shared := false, fakeLinks{"TOKEN": {}}
-	h, err := New(Config{People: newStage(t), Region: "us-east-1", About: func() About { return About{} }, Logins: []Login{{Name: "Work", Role: "arn:role", Scope: "openid profile email", SignIn: p.signIn, Redeem: p.redeem}},
-		Links: shared,
+	h, err := New(Config{People: newStage(t), Region: "us-east-1", About: func(string) About { return About{} },
+		Logins: []Login{{Name: "Work", Role: "arn:role", Scope: "openid profile email", SignIn: p.signIn, Redeem: p.redeem}},
+		Links:  shared,
 		S3: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if err := r.ParseForm(); err != nil || r.Form.Get("Action") != "AssumeRoleWithWebIdentity" || r.Form.Get("RoleArn") != "arn:role" || r.Form.Get("RoleSessionName") != "user-1" || r.Header.Get("Authorization") != "" {
 				t.Errorf("STS is asked %v %v", r.Form, err)

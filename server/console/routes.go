@@ -70,6 +70,9 @@ func (c *console) authorize(w http.ResponseWriter, r *http.Request, route *routi
 		return r, routing.Caller{User: iam.Network(r.RemoteAddr)}
 	}
 	p, err := c.find(r)
+	if p.StatusOnly && (r.Method != http.MethodGet || r.URL.EscapedPath() != "/api/admin/v1/status") {
+		err = NoMajority()
+	}
 	if err != nil {
 		fail(w, err)
 		return nil, routing.Caller{}

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"crypto/subtle"
 	"encoding/json"
 	"errors"
@@ -33,6 +34,8 @@ type Me struct {
 	Root    bool      `json:"root"`
 	Until   time.Time `json:"until"`
 	About
+
+	StatusOnly bool `json:"status_only"` // see Person
 }
 
 const signInBytesMax = 16 << 10
@@ -103,9 +106,17 @@ func (c *console) signOut(w http.ResponseWriter, r *http.Request) {
 	answer(w, http.StatusOK, struct{}{})
 }
 
+// whoTimeout lets the page offer the sign-in soon if the session of a cookie cannot be checked.
+const whoTimeout = 5 * time.Second
+
 // who responds with Me. It is no failure if no user has signed in, because browsers log failures.
 func (c *console) who(w http.ResponseWriter, r *http.Request) {
-	p, err := c.find(r)
+	ctx, cancel := context.WithTimeout(r.Context(), whoTimeout)
+	defer cancel()
+	p, err := c.find(r.WithContext(ctx))
+	if ctx.Err() != nil && err != nil {
+		err = NoMajority()
+	}
 	if errs.Is(err, errs.AccessDenied) {
 		answer(w, http.StatusOK, map[string][]string{"logins": c.logins()})
 		return
@@ -117,8 +128,11 @@ func (c *console) who(w http.ResponseWriter, r *http.Request) {
 	c.me(w, r, &p)
 }
 
-func (c *console) me(w http.ResponseWriter, _ *http.Request, p *Person) {
-	answer(w, http.StatusOK, Me{Logins: c.logins(), Name: p.Name, ARN: p.ARN, Account: p.Account, Root: p.Root, Until: p.Until, About: c.cfg.About()})
+func (c *console) me(w http.ResponseWriter, r *http.Request, p *Person) {
+	answer(w, http.StatusOK, Me{
+		Logins: c.logins(), Name: p.Name, ARN: p.ARN, Account: p.Account, Root: p.Root, Until: p.Until,
+		About: c.cfg.About(r.Host), StatusOnly: p.StatusOnly,
+	})
 }
 
 func (c *console) logins() []string {

@@ -35,7 +35,8 @@ const seenAt = `(() => {
 })()`
 
 // allLoaded is true once the browser has every part of every page: these come last.
-const allLoaded = `['users', 'share', 'object', 'uploader', 'notifications', 'lifecycle', 'store', 'history'].every((m) => performance.getEntriesByType('resource').some((e) => e.name.endsWith('/' + m + '.js')))`
+const allLoaded = `['users', 'share', 'object', 'uploads', 'notifications', 'lifecycle', 'store', 'history']
+	.every((m) => performance.getEntriesByType('resource').some((e) => e.name.endsWith('/' + m + '.js')))`
 
 // bareBrowser keeps the browser from loading pages of its own with each new tab, as that of its address bar: these
 // would take the time that is measured.

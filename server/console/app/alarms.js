@@ -2,7 +2,7 @@
 
 import { h, fill, icon } from './dom.js';
 import { admin } from './api.js';
-import { button, card, dialog, empty, every, field, menu, oops, say, tick } from './ui.js';
+import { button, card, dialog, empty, every, field, heading, menu, oops, remark, say, tick, titled } from './ui.js';
 import { changeForm, Resource } from './changes.js';
 import { ago, count, when } from './format.js';
 import { link } from './route.js';
@@ -34,10 +34,10 @@ export async function page() {
     last = JSON.stringify(now);
     const open = (now.alarms || []).filter((a) => !a.ended);
     const over = (now.alarms || []).filter((a) => a.ended);
-    fill(box, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Alarms'), h('p', { class: 'quiet' }, now.targets && now.targets.length ? `Notifications go to ${now.targets.join(', ')}` : 'No notifications are sent. Select an event target.')),
+    fill(box, heading('Alarms', remark(now.targets && now.targets.length ? `Notifications go to ${now.targets.join(', ')}` : 'No notifications are sent. Select an event target.'),
       offer(button('Notifications', () => settings(draw).catch(oops), { icon: 'settings' }), 'cairn:ChangeAlarms')),
     open.length === 0 ? empty('check', 'No alarms', 'cairn monitors drives, free space, fault tolerance, certificates, clocks and event targets.') : h('ul', { class: 'alarms' }, open.map((a) => row(a, draw))),
-    over.length > 0 && card('Resolved', h('ul', { class: 'plain-list' }, over.map((a) => h('li', null, h('div', null, a.title, h('br'), h('small', { class: 'quiet' }, `${when(a.since)} to ${when(a.ended)}`)))))));
+    over.length > 0 && card('Resolved', h('ul', { class: 'plain-list' }, over.map((a) => h('li', null, titled(a.title, `${when(a.since)} to ${when(a.ended)}`))))));
   };
   await draw();
   every(10, el, draw);

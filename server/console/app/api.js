@@ -39,7 +39,8 @@ export async function call(method, path, { body, headers, signal, open } = {}) {
   }
 }
 
-async function refusal(resp) {
+// refusal returns the error of a response, with the reason that the server gives.
+export async function refusal(resp) {
   const body = await resp.text();
   const kind = resp.headers.get('Content-Type') || '';
   if (kind.includes('xml')) {

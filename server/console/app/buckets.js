@@ -1,9 +1,9 @@
 // All buckets that the user can open, with their sizes.
 
 import { h, fill, icon } from './dom.js';
-import { lines, s3, s3xml, query } from './api.js';
+import { admin, lines, s3, s3xml, query } from './api.js';
 import { all, text, x } from './xml.js';
-import { button, dialog, empty, field, form, oops, say, shown, tick } from './ui.js';
+import { button, copyable, dialog, empty, field, form, heading, oops, remark, say, shown, tick } from './ui.js';
 import { bytes, count, incomplete, plural, when } from './format.js';
 import { go, link, me } from './route.js';
 import { access, can, offer } from './rights.js';
@@ -17,7 +17,7 @@ function nameFrom(typed) {
   return new RegExp('^' + names + '$').test(name) ? name : '';
 }
 
-export function newBucket() {
+function newBucket() {
   dialog('Create bucket', (d) => form([
     field('Name', 'name', { required: true, autocapitalize: 'none', spellcheck: 'false', help: rule }),
     tick('Enable versioning', 'versions', { checked: true, help: 'You can restore objects that were overwritten or deleted.' }),
@@ -43,6 +43,9 @@ const create = () => offer(button('Create bucket', newBucket, { kind: 'main', ic
 export async function page() {
   const mine = await access();
   if (!mine.all) return places(mine);
+  const free = h('div');
+  const facts = h('dl', { class: 'figures' }, h('div', null, h('dt', null, `S3 endpoint (region ${me.region})`), h('dd', null, copyable(me.s3, 'Copy endpoint'))), free);
+  can('cairn:GetStatus').then((yes) => yes && admin('GET', 'status?age=3s')).then((s) => s.space && fill(free, h('dt', null, 'Free space'), h('dd', null, h('strong', null, bytes(s.space.usable_bytes))))).catch(() => {}); // the page Store shows the error
   const asked = usageOfAll(); // at the same time as the list
   asked.catch(() => {});
   const doc = await s3xml('GET', {});
@@ -50,7 +53,7 @@ export async function page() {
   const size = new Map(buckets.map((b) => [b.name, h('span', { class: 'quiet' }, '…')]));
   const number = new Map(buckets.map((b) => [b.name, h('span', { class: 'quiet' }, '…')]));
   const body = h('tbody');
-  const total = h('p', { class: 'quiet' }, plural(buckets.length, 'bucket'));
+  const total = remark(plural(buckets.length, 'bucket'));
   const draw = (find) => fill(body, buckets.filter((b) => b.name.includes(find)).slice(0, 2000).map((b) => h('tr', null,
     h('th', { scope: 'row' }, h('a', { class: 'with-icon', href: link('b', b.name) }, icon('bucket'), shown(b.name))),
     h('td', { class: 'num wide-only' }, number.get(b.name)), h('td', { class: 'num' }, size.get(b.name)), h('td', { class: 'wide-only' }, when(b.made)),
@@ -58,7 +61,7 @@ export async function page() {
   draw('');
   usage(asked, number, size, total).catch(oops);
   return h('div', { class: 'page' },
-    h('div', { class: 'head' }, h('div', null, h('h1', null, 'Buckets'), total), buckets.length > 0 && h('div', { class: 'row' }, create())),
+    heading('Buckets', total, buckets.length > 0 && h('div', { class: 'row' }, create())), facts,
     buckets.length === 0 ? empty('bucket', 'No buckets yet', 'A bucket contains objects: files of any size.', create())
       : [buckets.length > 10 && h('label', { class: 'search' }, icon('search'), h('input', { type: 'search', placeholder: 'Find a bucket', aria: { label: 'Find a bucket' }, oninput: (e) => draw(e.target.value.toLowerCase()) })),
         h('table', { class: 'list', aria: { label: 'Buckets' } }, h('thead', null, h('tr', null, h('th', { scope: 'col' }, 'Name'), h('th', { scope: 'col', class: 'num wide-only' }, 'Objects'), h('th', { scope: 'col', class: 'num' }, 'Size'),
@@ -77,7 +80,7 @@ function places({ places: list, more }) {
     location.replace(link('b', p.bucket, p.prefix ? { p: p.prefix } : {}));
     return h('div');
   }
-  return h('div', { class: 'page' }, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Buckets'), h('p', { class: 'quiet' }, more ? `The first ${count(list.length)} buckets and folders` : 'Buckets and folders that you have access to')), h('div', { class: 'row' }, create())),
+  return h('div', { class: 'page' }, heading('Buckets', remark(more ? `The first ${count(list.length)} buckets and folders` : 'Buckets and folders that you have access to'), h('div', { class: 'row' }, create())),
     list.length === 0 ? empty('lock', 'No access yet', `You have signed in as ${me.name}, but you don’t have access to any bucket. Ask your administrator for access.`)
       : h('table', { class: 'list', aria: { label: 'Buckets' } }, h('thead', null, h('tr', null, h('th', { scope: 'col' }, 'Name'), h('th', { scope: 'col' }, 'Permissions'))),
         h('tbody', null, list.map((p) => h('tr', null, h('th', { scope: 'row' }, placeLink(p)), h('td', null, rightsIn(p)))))));

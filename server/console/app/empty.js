@@ -3,7 +3,7 @@
 import { h, fill } from './dom.js';
 import { expired, lines, query, s3xml, stream } from './api.js';
 import { one, text } from './xml.js';
-import { button, dialog, field, form, shown } from './ui.js';
+import { button, dialog, field, form, remark, shown } from './ui.js';
 import { bytes, count, plural, when } from './format.js';
 import { allOf, can, inFolder, offer, restorePermission } from './rights.js';
 
@@ -65,7 +65,7 @@ export const emptyPermission = (bucket) => allOf(['s3:DeleteObject', inFolder(bu
 export function emptyBucket(bucket, done, first) {
   const stop = new AbortController();
   dialog(`Empty ${bucket}`, (d) => {
-    const body = h('div', null, h('p', { class: 'quiet' }, 'Calculating…'));
+    const body = h('div', null, remark('Calculating…'));
     const ofVersions = can(allOf(['s3:DeleteObjectVersion', inFolder(bucket, '')], ['s3:ListBucketVersions', { bucket }]));
     Promise.all([bucketTotals(bucket), versioning(bucket), ofVersions]).then(([sum, state, destroys]) => plan(body, d, { bucket, sum, kept: state === 'Enabled', destroys, done, first, stop }), (err) => fill(body, h('p', { class: 'problem' }, err.message)));
     return body;

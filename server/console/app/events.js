@@ -2,7 +2,7 @@
 
 import { h, fill } from './dom.js';
 import { admin, query } from './api.js';
-import { ask, badge, button, dialog, empty, every, field, form, say, tick } from './ui.js';
+import { ask, badge, button, dialog, empty, every, field, form, heading, remark, say, tick } from './ui.js';
 import { count, plural, span } from './format.js';
 import { offer } from './rights.js';
 import { test } from './notifications.js';
@@ -17,14 +17,14 @@ export async function page() {
     last = JSON.stringify([targets, state.targets]);
     const load = new Map((state.targets || []).map((t) => [t.target, t]));
     const failing = new Map((state.workers || []).filter((w) => w.error).map((w) => [w.target, w.error]));
-    fill(box, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Events'), h('p', { class: 'quiet' }, `${plural(state.kept, 'event')} stored`)), targets?.length > 0 && offer(button('Create target', () => add(draw), { kind: 'main', icon: 'plus' }), 'cairn:ChangeEventTargets')),
+    fill(box, heading('Events', remark(`${plural(state.kept, 'event')} stored`), targets?.length > 0 && offer(button('Create target', () => add(draw), { kind: 'main', icon: 'plus' }), 'cairn:ChangeEventTargets')),
       !targets || targets.length === 0 ? empty('events', 'No event targets', 'An event target receives events of buckets and alarms: a webhook, email, Kafka, NATS and others.', offer(button('Create target', () => add(draw), { kind: 'main', icon: 'plus' }), 'cairn:ChangeEventTargets'))
         : h('ul', { class: 'cards' }, targets.map((t) => {
           const l = load.get(t.name) || {};
           return h('li', { class: 'card' }, h('div', { class: 'row spread' }, h('h2', null, t.name), badge(t.kind)),
             h('p', null, failing.has(t.name) ? badge('failing', 'bad') : badge('working', 'good'), ' ', l.queued ? `${count(l.queued)} pending, the oldest for ${span(l.oldest_seconds)}` : 'nothing pending'),
             failing.has(t.name) && h('p', { class: 'problem' }, failing.get(t.name)),
-            h('p', { class: 'quiet' }, `${count(l.delivered)} delivered`, l.dead > 0 && ` · ${count(l.dead)} rejected`, l.dropped > 0 && ` · ${count(l.dropped)} dropped`),
+            remark(`${count(l.delivered)} delivered`, l.dead > 0 && ` · ${count(l.dead)} rejected`, l.dropped > 0 && ` · ${count(l.dropped)} dropped`),
             h('div', { class: 'row' }, offer(button('Send test event', () => test(t.name), { small: true }), 'cairn:TestEventTarget'), offer(button('Delete', () => ask(`Delete ${t.name}?`, 'cairn stops sending events there.', 'Delete', async () => {
               await admin('DELETE', 'events/targets/' + encodeURIComponent(t.name));
               say(`${t.name} deleted`);

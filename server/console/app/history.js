@@ -2,7 +2,7 @@
 
 import { h, fill, icon } from './dom.js';
 import { admin, call, query, scan } from './api.js';
-import { badge, button, card, dialog, every, field, form, oops, shown, table, tick } from './ui.js';
+import { badge, button, card, dialog, every, field, form, oops, remark, shown, table, tick } from './ui.js';
 import { ago, bytes, count, exactTime, plural, span } from './format.js';
 import { link } from './route.js';
 import { offer } from './rights.js';
@@ -22,8 +22,8 @@ const target = (r) => h('p', null, h('strong', null, shown(r.bucket + '/' + (r.k
 async function load(box, make) {
   box.stop?.abort();
   const { signal } = box.stop = new AbortController();
-  fill(box, h('p', { class: 'quiet' }, 'Loading…'));
-  const onProgress = (p) => (box.isConnected ? fill(box, h('p', { class: 'quiet' }, `${plural(p.keys, 'file')} checked…`)) : box.stop.abort());
+  fill(box, remark('Loading…'));
+  const onProgress = (p) => (box.isConnected ? fill(box, remark(`${plural(p.keys, 'file')} checked…`)) : box.stop.abort());
   const content = await make({ signal, onProgress }).catch((err) => h('p', { class: 'problem', role: 'alert' }, err.message));
   if (!signal.aborted) fill(box, content);
 }
@@ -37,7 +37,7 @@ function confirmRestore({ bucket, prefix, key, at }, onStarted, keepPublic = fal
     const plan = await scan('bucket/restore/plan?' + request, 'plan', options);
     return [warnings(plan), notes(plan.notes, 'state warn'), notes(plan.changes),
       h('p', { role: 'status' }, `This changes ${count(changed(plan))} of ${plural(plan.examined, 'file')}, and copies ${bytes(plan.copied_bytes)}.`, plan.expires && ` The first version that it needs leaves the history ${ago(plan.expires)}.`),
-      plan.old_dates && h('p', { class: 'quiet' }, 'Files keep their old dates, so caches can miss the change.'),
+      plan.old_dates && remark('Files keep their old dates, so caches can miss the change.'),
       plan.refusal ? h('p', { class: 'problem', role: 'alert' }, `It cannot begin, because ${plan.refusal}.`) : offer(form(h('p', null, 'Good changes after that time are reverted too. Another restore can undo this one, unless noted above.'), 'Restore',
         async () => onStarted(await admin('POST', `bucket/restore?${request}&bucket-id=${plan.bucket_id}`)), { dialog: d, kind: 'danger' }), 'cairn:RestoreBucket', { bucket })];
   });
@@ -57,7 +57,7 @@ async function restoreStatus(box, bucket, onEnded) {
     const noted = (kind) => job.notes?.find((n) => n.kind === kind)?.keys;
     const final = noted('undo-impossible') === changed(job);
     fill(box, card(running ? 'Restoring…' : job.state === 'canceled' ? 'Restore canceled' : job.failed + job.skipped || job.gaps || noted('older-versions') ? 'Restore incomplete' : 'Restore finished', target(job), progress,
-      h('p', { class: 'quiet' }, running ? 'The restore continues without this page. If you cancel it, restored files stay restored.' : final ? 'It cannot be undone.' : `To undo it, restore to ${exactTime(job.started)} (${iso(job.started)}).`),
+      remark(running ? 'The restore continues without this page. If you cancel it, restored files stay restored.' : final ? 'It cannot be undone.' : `To undo it, restore to ${exactTime(job.started)} (${iso(job.started)}).`),
       (running || !final) && offer(running ? button('Cancel restore', () => admin('POST', 'bucket/restore/cancel?' + query({ bucket })).then(show, oops))
         : button('Undo…', () => confirmRestore({ ...job, at: job.started }, onStarted, true)), 'cairn:RestoreBucket', { bucket })));
     if (before && !running) onEnded();
@@ -93,7 +93,7 @@ export async function page({ name: bucket, params }) {
     };
     graph = chart(`Changes per ${span(result.step_seconds)}`, result.intervals.map((p) => ({ ...p, at: p.start })), series, count, exactTime, (p) => pick(p.before || Date.parse(p.start) - 1));
     graph.mark(at);
-    graph.append(h('p', { class: 'quiet' }, 'Select an interval in the chart or table to go to the time before its first overwrite or delete.'),
+    graph.append(remark('Select an interval in the chart or table to go to the time before its first overwrite or delete.'),
       h('div', { class: 'row' }, result.suggested && button('Before the first large burst', () => pick(result.suggested)), result.step_seconds > 1 && button('Zoom in', zoom), until && button('Zoom out', () => showChanges())));
     return [warnings(result), graph];
   });

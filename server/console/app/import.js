@@ -2,7 +2,7 @@
 
 import { h, fill } from './dom.js';
 import { admin, call, lines } from './api.js';
-import { ask, badge, button, card, dialog, empty, every, field, form, shown, table, tick } from './ui.js';
+import { ask, badge, button, card, dialog, empty, every, factList, field, form, heading, shown, table, tick } from './ui.js';
 import { bytes, count, plural, rate, when } from './format.js';
 import { offer } from './rights.js';
 
@@ -17,12 +17,11 @@ async function optional(path) {
 const ended = (s) => s.phase === 'finished' || s.phase === 'canceled';
 const versions = (c) => `${plural(c.versions, 'version')}, ${bytes(c.bytes)}`;
 const copied = ({ listed, left }) => `${count(listed.versions - left.versions)} of ${plural(listed.versions, 'version')}, ${bytes(listed.bytes - left.bytes)} of ${bytes(listed.bytes)}`;
-const facts = (list) => h('dl', { class: 'facts' }, list.filter(Boolean).map(([name, value]) => [h('dt', null, name), h('dd', null, value)]));
 const step = (label, act, kind) => offer(button(label, act, { kind }), 'cairn:Import');
 
 export async function page() {
   const [now, details, trouble] = [h('div'), h('div'), h('p', { class: 'problem' })];
-  const el = h('div', { class: 'page' }, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Import'), trouble)), now, details);
+  const el = h('div', { class: 'page' }, heading('Import', trouble), now, details);
   let report = null;
   let reportOf = '';
   // replace keeps the focus and the selection unless the text has changed.
@@ -59,7 +58,7 @@ function progress(s) {
     h('div', { class: 'row spread' }, h('h2', null, `From ${s.endpoint} (${s.product})`), badge(s.error ? 'waiting' : s.phase, kind)),
     s.error ? h('p', { class: 'problem' }, `The import has been waiting since ${when(s.error_since)}: ${s.error}`) : null,
     !ended(s) && h('progress', { max: '1', value: part, aria: { label: 'Copied' } }),
-    facts([
+    factList([
       ['Started', when(s.started)], s.ended && ['Ended', when(s.ended)], s.doing && ['Now', s.doing],
       s.phase !== 'preparing' && s.phase !== 'canceled' && ['Copied', copied(s)],
       !ended(s) && s.left.versions > 0 && ['Speed', `${rate(s.bytes_per_second)}, ${count(Math.round(s.versions_per_second))} versions/s`],
@@ -122,7 +121,7 @@ function problems(p) {
 function verified(r) {
   const t = r.total;
   return card(`Report of ${when(r.time)}`, h('p', null, ['The IDs, ETags, sizes, tags and locks of all listed versions were compared.', ...r.limits || [], r.left_out || ''].join(' ')),
-    facts([
+    factList([
       ['Verified by hash', versions(t.by_hash)],
       t.by_length.versions > 0 && ['Verified by length', `${versions(t.by_length)}: the old store has no hash of their data`],
       t.wrong_etag.versions > 0 && ['Wrong ETag', `${versions(t.wrong_etag)}: two reads returned the same data, which does not match its ETag`],

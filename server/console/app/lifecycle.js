@@ -3,7 +3,7 @@
 import { h, fill } from './dom.js';
 import { lines, query } from './api.js';
 import { all, one, parse, pretty, put } from './xml.js';
-import { ask, badge, button, card, dialog, empty, field, oops, say, shown, tick } from './ui.js';
+import { ask, badge, button, card, dialog, empty, field, oops, remark, say, shown, tick, titled } from './ui.js';
 import { bytes, count, plural, when } from './format.js';
 import { changeForm, setting } from './changes.js';
 import { offer } from './rights.js';
@@ -19,7 +19,7 @@ export async function lifecycle(bucket) {
     const rules = all(doc, 'Rule');
     const edit = (i) => dialog(i < rules.length ? 'Change rule' : 'Create rule', (d) => ruleForm(bucket, resource, doc, i, d, draw), { wide: true });
     fill(box, rules.length === 0 ? empty('history', 'No lifecycle rules', 'Rules delete old objects or move them to a cheaper storage class.', may(button('Create rule', () => edit(0), { kind: 'main', icon: 'plus' })))
-      : card('Lifecycle rules', h('ul', { class: 'plain-list' }, rules.map((r, i) => h('li', null, h('div', null, h('strong', null, shown(one(r, 'ID')?.textContent || `Rule ${i + 1}`)), ' ', one(r, 'Status')?.textContent !== 'Enabled' && badge('disabled'), h('br'), h('small', { class: 'quiet' }, summary(r, resource.loaded.header))),
+      : card('Lifecycle rules', h('ul', { class: 'plain-list' }, rules.map((r, i) => h('li', null, titled([h('strong', null, shown(one(r, 'ID')?.textContent || `Rule ${i + 1}`)), ' ', one(r, 'Status')?.textContent !== 'Enabled' && badge('disabled')], summary(r, resource.loaded.header)),
         h('div', { class: 'row' }, may(button('Change', () => edit(i), { small: true })), may(button('Delete', () => remove(resource, i, draw), { small: true, kind: 'danger' })))))),
       h('div', { class: 'row' }, may(button('Create rule', () => edit(rules.length), { icon: 'plus', small: true })), may(button('Edit as XML', () => dialog('Lifecycle rules in XML', (d) => checkedForm(bucket, 'lifecycle-xml', resource, d, [field('Rules', 'xml', { rows: 18, class: 'code', value: pretty(doc) })], { xml: (_, v) => v.trim() }, draw), { wide: true }), { small: true })))));
   };
@@ -85,7 +85,7 @@ function ruleForm(bucket, resource, doc, i, d, done) {
     number('Delete previous versions after days', 'old', 'NoncurrentVersionExpiration/NoncurrentDays'),
     number('Delete incomplete uploads after days', 'abort', 'AbortIncompleteMultipartUpload/DaysAfterInitiation'),
     tick('Enable this rule', 'on', { checked: valueAt(r, 'Status') === 'Enabled' }),
-    !isNew && hasMore(r) && h('p', { class: 'quiet' }, 'The saved rule has settings that you can change only as XML. ', summary(r, resource.loaded.header), '.'),
+    !isNew && hasMore(r) && remark('The saved rule has settings that you can change only as XML. ', summary(r, resource.loaded.header), '.'),
   ], {
     id: (now, v) => put(rule(now), 'ID', v),
     prefix: (now, v) => setPrefix(rule(now), v),
@@ -131,11 +131,11 @@ function checkedForm(bucket, name, resource, d, fields, set, done, add) {
 }
 
 async function simulate(bucket, rules, report) {
-  fill(report, h('p', { class: 'quiet' }, 'Scanning the bucket…'));
+  fill(report, remark('Scanning the bucket…'));
   let result = null;
   try {
     await lines('POST', 'lifecycle/simulate?' + query({ bucket, at: new Date().toISOString(), examples: 3 }), (l) => {
-      if (l.progress) fill(report, h('p', { class: 'quiet' }, `Scanned ${plural(l.progress.rows, 'entry', 'entries')}…`));
+      if (l.progress) fill(report, remark(`Scanned ${plural(l.progress.rows, 'entry', 'entries')}…`));
       if (l.report) result = l.report;
     }, { body: rules });
     fill(report, result && simulation(result));

@@ -2,7 +2,7 @@
 
 import { h, fill } from './dom.js';
 import { admin, lines, query } from './api.js';
-import { badge, button, dialog, empty, field, form, oops, shown, table } from './ui.js';
+import { badge, button, dialog, empty, field, form, heading, oops, remark, shown, table } from './ui.js';
 import { changeForm, Resource } from './changes.js';
 import { bytes, count, percent, plural } from './format.js';
 import { offer } from './rights.js';
@@ -47,8 +47,7 @@ export async function page() {
       [describe(l, quotas), (l.notes || []).map((note) => h('small', { class: 'quiet' }, note, ' '))], describe(l, rates),
       offer(button('Edit', () => edit(subjectOf(l), draw).catch(oops), { small: true }), 'cairn:ChangeLimits'),
     ];
-    fill(el, h('div', { class: 'head' },
-      h('div', null, h('h1', null, 'Limits'), h('p', { class: 'quiet' }, 'Quotas include previous versions and incomplete uploads.')),
+    fill(el, heading('Limits', remark('Quotas include previous versions and incomplete uploads.'),
       offer(button('Set limits', () => choose(draw), { kind: 'main', icon: 'plus' }), 'cairn:ChangeLimits')),
     all.length === 0 ? empty('limits', 'No limits', 'Limit how much a team stores, and how fast it sends requests.')
       : table('Limits', ['Name', 'Quotas', 'Rate limits', h('span', { class: 'off-screen' }, 'Actions')], all.slice(0, rowsMax).map(row)),

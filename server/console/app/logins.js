@@ -3,7 +3,7 @@
 import { h, fill } from './dom.js';
 import { admin, iam, query } from './api.js';
 import { all } from './xml.js';
-import { ask, badge, button, card, dialog, field, form, oops, say, shown, table, tick } from './ui.js';
+import { ask, badge, button, card, dialog, factList, field, form, oops, remark, say, shown, table, tick } from './ui.js';
 import { can, offer } from './rights.js';
 import { Resource } from './changes.js';
 import { plural } from './format.js';
@@ -25,7 +25,7 @@ async function mappings() {
   };
   await draw();
   return card('Group mappings',
-    h('p', { class: 'quiet' }, 'Members of an external group get the policies of an IAM group. Groups without a mapping grant nothing.'),
+    remark('Members of an external group get the policies of an IAM group. Groups without a mapping grant nothing.'),
     box, h('div', { class: 'row' }, offer(button('Add mapping', () => add(draw), { kind: 'main', icon: 'plus' }), change)));
 }
 
@@ -83,13 +83,13 @@ async function directory() {
     const resource = configuration();
     const s = await resource.load();
     if (!s.urls) {
-      fill(box, h('p', { class: 'quiet' }, 'Connect a directory, so that the members of mapped groups can sign in with their passwords.'),
+      fill(box, remark('Connect a directory, so that the members of mapped groups can sign in with their passwords.'),
         h('div', { class: 'row' }, action('Connect directory', () => edit(resource, s, draw))));
       return;
     }
     const facts = [['Servers', s.urls.join(' ')], ['Service account', s.bind_dn], ['User base', s.user_base], ['Group base', s.group_base],
       ['User filter', s.user_filter], ['Name attribute', s.name_attribute]];
-    fill(box, h('dl', { class: 'facts' }, facts.map(([name, value]) => [h('dt', null, name), h('dd', null, shown(value))])),
+    fill(box, factList(facts.map(([name, value]) => [name, shown(value)])),
       h('div', { class: 'row' }, action('Test directory', test), action('Check users now', sync),
         action('Edit settings', () => edit(resource, s, draw)), action('Disconnect', () => disconnect(draw))));
   };

@@ -32,7 +32,7 @@ const content = h('main', { id: 'content', tabindex: '-1' });
 function place() {
   const [path, search] = location.hash.replace(/^#\/?/, '').split('?');
   const [page, name] = path.split('/');
-  return { page: pages[page] ? page : 'buckets', name: decodeURIComponent(name || ''), params: Object.fromEntries(new URLSearchParams(search || '')) };
+  return { page: me.status_only ? 'store' : pages[page] ? page : 'buckets', name: decodeURIComponent(name || ''), params: Object.fromEntries(new URLSearchParams(search || '')) };
 }
 
 let shownPage = '';
@@ -53,7 +53,7 @@ async function show() {
     const el = await module.page(at, key === shownPage ? content.firstElementChild : null);
     if (mine !== turn) return;
     if (el && el !== content.firstElementChild) {
-      const tab = document.activeElement?.getAttribute('role') === 'tab' && document.activeElement.id;
+      const tab = document.activeElement?.matches('[role=tab], [role=switch]') && document.activeElement.id;
       fill(content, el);
       const title = content.querySelector('h1');
       document.title = title ? `${title.textContent} · cairn` : 'cairn';
@@ -65,7 +65,7 @@ async function show() {
     if (mine !== turn) return;
     shownPage = '';
     fill(content, h('div', { class: 'page' }, h('h1', null, err.status === 403 ? 'You don’t have access to this page' : 'Can’t show this page'), h('p', null, err.message),
-      h('div', { class: 'row' }, button('Try again', show, { icon: 'refresh' }), at.page !== 'buckets' && h('a', { class: 'button', href: link('buckets') }, 'Show my buckets'))));
+      h('div', { class: 'row' }, button('Try again', show, { icon: 'refresh' }), err.status === 503 ? offer(h('a', { class: 'button', href: link('store') }, 'Show the store'), 'cairn:GetStatus') : at.page !== 'buckets' && h('a', { class: 'button', href: link('buckets') }, 'Show my buckets'))));
   } finally {
     if (mine === turn) content.removeAttribute('aria-busy');
   }
@@ -82,7 +82,7 @@ function theme(name) {
 
 function frame() {
   const next = () => { const order = Object.keys(themes); say({ auto: 'Colors: same as your system', light: 'Colors: light', dark: 'Colors: dark' }[theme(order[(order.indexOf(theme()) + 1) % 3])]); };
-  const items = Object.entries(pages).filter(([, p]) => p[0]).map(([name, [title, sign, , need]]) => offer(h('li', null, h('a', { href: link(name), data: { page: name } }, icon(sign), h('span', null, title),
+  const items = Object.entries(pages).filter(([name, p]) => (me.status_only ? name === 'store' : p[0])).map(([name, [title, sign, , need]]) => offer(h('li', null, h('a', { href: link(name), data: { page: name } }, icon(sign), h('span', null, title),
     name === 'alarms' && h('span', { class: 'bubble', id: 'alarm-count', hidden: true }))), ...(need ? [need] : [])));
   return [
     h('a', { class: 'skip', href: '#content', onclick: (e) => { e.preventDefault(); content.focus(); } }, 'Skip to content'),
@@ -115,11 +115,11 @@ function forget() {
 function known(now) {
   localStorage.setItem('who', JSON.stringify(now));
   hint('known', 1, (new Date(now.until) - Date.now()) / 1000);
-  if (me.arn && me.arn !== now.arn) { location.reload(); return; }
+  if (me.arn && (me.arn !== now.arn || me.status_only !== now.status_only)) { location.reload(); return; }
   Object.assign(me, now);
-  setRootAccess(me.root && me.account === 'root');
+  setRootAccess(me.root && me.account === 'root' && !me.status_only);
   who.title = me.arn;
-  fill(who, h('strong', null, me.name), h('small', null, me.root ? 'Full access' : me.account === 'root' ? 'User' : `User in account ${me.account}`));
+  fill(who, h('strong', null, me.name), h('small', null, me.status_only ? 'Status only' : me.root ? 'Full access' : me.account === 'root' ? 'User' : `User in account ${me.account}`));
 }
 
 function enter(now) {
@@ -159,6 +159,7 @@ async function begin() {
       tellHow(how);
     }
   } catch (err) {
+    if (who && err.status === 503) forget(); // the node has no majority, and root can sign in again
     if (!asks && !who) signInPage(enter);
     oops(err);
   }

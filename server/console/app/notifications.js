@@ -3,7 +3,7 @@
 import { h, fill } from './dom.js';
 import { admin } from './api.js';
 import { all, one, parse, put, x } from './xml.js';
-import { ask, button, card, dialog, empty, field, oops, say, shown, tick } from './ui.js';
+import { ask, button, card, dialog, empty, field, oops, remark, say, shown, tick } from './ui.js';
 import { changeForm, setting } from './changes.js';
 import { can, offer } from './rights.js';
 import { count, span } from './format.js';
@@ -94,7 +94,7 @@ async function change(resource, doc, i, done) {
   dialog(isNew ? 'Create rule' : 'Change rule', (d) => changeForm('event-rule', resource, [
     field('Name', 'id', { value: one(r, 'Id')?.textContent || '', required: true }),
     names.length ? field('Event target', 'target', { value: targetOf(r), options: names }) : field('Event target', 'target', { value: targetOf(r), required: true, help: 'Create event targets on the Events page.' }),
-    h('fieldset', null, h('legend', null, 'Notify when objects are'), kinds.map(([k, label]) => tick(label, k, { checked: events.includes(k) })), other.length > 0 && h('p', { class: 'quiet' }, `Also: ${other.join(', ')}`)),
+    h('fieldset', null, h('legend', null, 'Notify when objects are'), kinds.map(([k, label]) => tick(label, k, { checked: events.includes(k) })), other.length > 0 && remark(`Also: ${other.join(', ')}`)),
     h('div', { class: 'fields' }, field('Name begins with', 'prefix', { value: one(filter(r, 'prefix') || r, 'Value')?.textContent || '' }), field('Name ends with', 'suffix', { placeholder: '.jpg', value: one(filter(r, 'suffix') || r, 'Value')?.textContent || '' })),
   ], {
     id: (now, v) => put(rule(now), 'Id', v),

@@ -3,7 +3,7 @@
 import { h, fill, icon } from './dom.js';
 import { call, fileURL, query, s3, s3xml } from './api.js';
 import { all, one, put, text, x } from './xml.js';
-import { ask, badge, button, dialog, field, form, menu, oops, panel, say, shown, tabs } from './ui.js';
+import { ask, badge, button, dialog, factList, field, form, menu, oops, panel, remark, say, shown, tabs, titled } from './ui.js';
 import { Resource, changeForm, setting } from './changes.js';
 import { bytes, when } from './format.js';
 import { allOf, can, offer, restorePermission } from './rights.js';
@@ -59,10 +59,6 @@ const reason = (err) => ({ 403: 'You don’t have permission to view this.', 404
 
 function part(body, of) { return { about, versions, tags, lock }[tab](body, of); }
 
-function facts(list) {
-  return h('dl', { class: 'facts' }, list.filter((f) => f && f[1]).map(([name, value]) => [h('dt', null, name), h('dd', null, value)]));
-}
-
 const thawing = (head) => /ongoing-request="true"/.test(head.get('x-amz-restore') || '');
 const archived = (head) => !!head.get && /^GLACIER$|DEEP_ARCHIVE/.test(head.get('x-amz-storage-class') || '') && !/ongoing-request="false"/.test(head.get('x-amz-restore') || '');
 
@@ -72,7 +68,7 @@ async function about(body, of) {
   const own = [...head].filter(([k]) => k.startsWith('x-amz-meta-')).map(([k, v]) => [k.slice(11), utf8(v)]);
   fill(body, archived(head) ? h('p', { class: 'note' }, icon('lock'), thawing(head) ? 'This object is being restored from the archive.' : 'This object is archived. Restore it to read it.', !thawing(head) && offer(button('Restore', () => restore(of), { small: true }), 's3:RestoreObject', { bucket: of.bucket, key: of.key }))
     : preview(of.bucket, of.key, head.get('Content-Type') || '', size),
-  panel('about', facts([
+  panel('about', factList([
     ['Name', shown(of.key)], ['Size', size >= 1024 ? `${bytes(size)} (${size.toLocaleString()} bytes)` : bytes(size)], ['Last modified', when(head.get('Last-Modified'))], ['Type', head.get('Content-Type')],
     ['Storage class', head.get('x-amz-storage-class') || 'STANDARD'], ['ETag', h('code', null, (head.get('ETag') || '').replaceAll('"', ''))], ['Version', of.versioned && h('code', null, head.get('x-amz-version-id'))],
     ['Encryption', head.get('x-amz-server-side-encryption')], ['Expires', head.get('x-amz-expiration') && rule(head.get('x-amz-expiration'))], ...own,
@@ -190,12 +186,11 @@ async function versions(body, of) {
   const at = { bucket: of.bucket, key: of.key };
   const undelete = async () => { const was = await sweep('restore', of.bucket, of.key, { file: true }); if (was.failed) throw new Error(was.why); };
   const act = async (fn, done) => { try { await fn(); say(done); of.changed(); await of.again(); } catch (err) { oops(err); } };
-  fill(body, panel('versions', list.length < 2 && h('p', { class: 'quiet' }, of.versioned !== false ? 'This object has one version.' : 'This bucket does not keep previous versions. You can enable versioning in its settings.'), h('ol', { class: 'versions' }, list.map((v) => {
+  fill(body, panel('versions', list.length < 2 && remark(of.versioned !== false ? 'This object has one version.' : 'This bucket does not keep previous versions. You can enable versioning in its settings.'), h('ol', { class: 'versions' }, list.map((v) => {
     const id = text(v, 'VersionId');
     const gone = v.localName === 'DeleteMarker';
     const latest = text(v, 'IsLatest') === 'true';
-    return h('li', null, h('div', null, h('strong', null, when(text(v, 'LastModified'))), ' ', latest && badge('current', 'good'), gone && badge('deleted', 'bad'),
-      h('br'), h('small', { class: 'quiet' }, gone ? 'delete marker' : `${bytes(Number(text(v, 'Size')))} · ${text(v, 'StorageClass')}`)),
+    return h('li', null, titled([h('strong', null, when(text(v, 'LastModified'))), ' ', latest && badge('current', 'good'), gone && badge('deleted', 'bad')], gone ? 'delete marker' : `${bytes(Number(text(v, 'Size')))} · ${text(v, 'StorageClass')}`),
     h('div', { class: 'row' }, gone && latest && offer(button('Restore', () => act(undelete, 'Object restored'), { small: true }), restorePermission(at)),
       !gone && offer(h('a', { class: 'button plain only small', href: fileURL(of.bucket, of.key, { version: id }), download: true, title: 'Download this version', aria: { label: 'Download this version' } }, icon('download')), 's3:GetObjectVersion', at),
       !gone && !latest && offer(button('Restore this version', () => act(() => copy({ bucket: of.bucket, key: of.key, version: id, to: of.key }), 'Version restored'), { icon: 'history', only: true, small: true, kind: 'plain' }), allOf(['s3:GetObjectVersion', at], ['s3:PutObject', at])),
@@ -215,7 +210,7 @@ const modes = [['GOVERNANCE', 'Governance: users with special permission can del
 
 async function lock(body, of) {
   if (!await s3xml('GET', { bucket: of.bucket, ask: { 'object-lock': '' }, none: true })) {
-    fill(body, panel('lock', h('p', { class: 'quiet' }, 'This bucket does not have object lock.')));
+    fill(body, panel('lock', remark('This bucket does not have object lock.')));
     return;
   }
   const at = { bucket: of.bucket, key: of.key };
@@ -225,7 +220,7 @@ async function lock(body, of) {
   const until = one(kept, 'RetainUntilDate')?.textContent;
   const on = one(held, 'Status')?.textContent === 'ON';
   const again = () => lock(body, of);
-  fill(body, panel('lock', facts([['Protected until', until ? `${when(until)} (${text(kept, 'Mode').toLowerCase()})` : 'not protected'], ['Legal hold', on ? 'on' : 'off']]),
+  fill(body, panel('lock', factList([['Protected until', until ? `${when(until)} (${text(kept, 'Mode').toLowerCase()})` : 'not protected'], ['Legal hold', on ? 'on' : 'off']]),
     offer(button(on ? 'Remove legal hold' : 'Set legal hold', () => hold.change((doc) => put(doc, 'Status', on ? 'OFF' : 'ON')).then(again).catch(oops), { small: true }), ...hold.needs),
     offer(changeForm('retention', retention, [field('Protect until', 'until', { type: 'date', required: true, value: until?.slice(0, 10) || '' }), field('Mode', 'mode', { value: one(kept, 'Mode')?.textContent || 'GOVERNANCE', options: modes })], {
       until: (doc, v, controls) => {

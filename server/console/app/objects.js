@@ -36,7 +36,7 @@ class Browser {
     this.rows = new Rows({ height: 40, label: 'Objects', draw: (item, i) => this.checkDeleted(item, i, this.row(item)), more: () => this.more().catch(oops) });
     this.crumbs = h('h1', { class: 'crumbs' });
     this.note = h('p', { class: 'quiet', role: 'status' });
-    this.side = h('aside', { class: 'details', hidden: true, aria: { label: 'Details' } });
+    this.side = h('aside', { class: 'details', hidden: true, aria: { label: 'Details' }, onkeydown: (e) => e.key === 'Escape' && !this.side.querySelector(':popover-open') && this.look('') });
     this.find = h('input', { type: 'search', placeholder: 'Search', maxlength: '255', aria: { label: 'Search names in this folder and its subfolders' } });
     let wait;
     this.find.addEventListener('input', () => { clearTimeout(wait); wait = setTimeout(() => this.load().catch(oops), 300); });
@@ -94,12 +94,16 @@ class Browser {
       this.offers();
       await this.load();
     }
-    this.rows.el.classList.toggle('aside', !!object);
+    const opens = object !== this.object;
+    this.object = object;
     if (object) {
+      if (opens && !this.side.contains(document.activeElement)) this.opener = document.activeElement;
       await this.known;
       this.side.hidden = false;
       await details(this.side, { bucket: this.bucket, key: object, versioned: this.versioned, close: () => this.look(''), changed: () => this.load(true) });
+      if (opens) this.side.querySelector('h2').focus();
     } else {
+      if (this.side.contains(document.activeElement)) this.opener?.focus();
       this.side.hidden = true;
       fill(this.side);
     }

@@ -3,7 +3,7 @@
 import { h, fill } from './dom.js';
 import { call, iam } from './api.js';
 import { all, text } from './xml.js';
-import { ask, button, card, dialog, field, form, oops, say } from './ui.js';
+import { ask, button, card, dialog, field, form, oops, remark, say, titled } from './ui.js';
 import { changeForm, Resource } from './changes.js';
 import { plural } from './format.js';
 import { allOf, offer } from './rights.js';
@@ -97,13 +97,13 @@ export async function managedPolicies() {
   const item = (p) => {
     const [name, arn] = [text(p, 'PolicyName'), text(p, 'Arn')];
     const action = (verb, act, kind) => { const b = button(verb, () => act(name, arn, draw), { small: true, kind }); b.ariaLabel = `${verb} policy ${name}`; return b; };
-    return h('li', null, h('div', null, h('strong', null, name), h('br'), h('small', { class: 'quiet' }, uses(p) ? `attached ${plural(uses(p), 'time')}` : 'not attached')),
+    return h('li', null, titled(h('strong', null, name), uses(p) ? `attached ${plural(uses(p), 'time')}` : 'not attached'),
       h('div', { class: 'row' }, offer(action('Edit', editManaged), allOf(['iam:GetPolicy'], ['iam:GetPolicyVersion'], ['iam:CreatePolicyVersion'])), offer(action('Delete', deleteManaged, 'danger'), 'iam:DeletePolicy')));
   };
   const draw = async () => {
     const doc = await iam('ListPolicies', { Scope: 'Local', MaxItems: '1000' });
     const policies = all(doc, 'ListPoliciesResult/Policies/member');
-    fill(box, card('Shared policies', h('p', { class: 'quiet' }, 'Write permissions once, then attach them on the page of each user.'), policies.length > 0 && h('ul', { class: 'plain-list' }, policies.map(item)),
+    fill(box, card('Shared policies', remark('Write permissions once, then attach them on the page of each user.'), policies.length > 0 && h('ul', { class: 'plain-list' }, policies.map(item)),
       text(doc, 'IsTruncated') === 'true' && h('p', { class: 'help' }, '“aws iam list-policies” shows the others.'),
       offer(button('Create policy', () => create('Create policy', (PolicyName, PolicyDocument) => iam('CreatePolicy', { PolicyName, PolicyDocument }), draw), { small: true, icon: 'plus' }), 'iam:CreatePolicy')));
   };

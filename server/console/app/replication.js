@@ -2,7 +2,7 @@
 
 import { h, fill } from './dom.js';
 import { admin, iam, query } from './api.js';
-import { ask, badge, button, card, dialog, empty, every, field, form, oops, say, shown, table, tick } from './ui.js';
+import { ask, badge, button, card, dialog, empty, every, factList, field, form, heading, oops, say, shown, table, tick, titled } from './ui.js';
 import { bytes, count, ms, plural, rate, span, when } from './format.js';
 import { allOf, can, offer } from './rights.js';
 import { link } from './route.js';
@@ -17,7 +17,7 @@ const shownMax = 200; // destinations
 export async function page() {
   const [destinations, sites, actions] = [h('div'), h('div', { class: 'below' }), h('div', { class: 'row' })];
   const summary = h('p', { class: 'quiet' });
-  const el = h('div', { class: 'page' }, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Replication'), summary), actions), destinations, sites);
+  const el = h('div', { class: 'page' }, heading('Replication', summary, actions), destinations, sites);
   let last = '';
   const draw = async () => {
     const all = await admin('GET', 'replication');
@@ -69,17 +69,15 @@ function destination(r, draw) {
   return h('section', { class: 'card' },
     h('div', { class: 'row spread' }, h('h2', null, h('a', { href: link('b', r.bucket) }, r.bucket), ` to ${r.site}/${r.remote_bucket}`), badge(...stateOf(r))),
     r.error && h('p', { class: 'problem' }, `Nothing can be sent${r.error_since ? ' since ' + when(r.error_since) : ''}: ${r.error}`),
-    h('dl', { class: 'facts' }, facts.filter(Boolean).map(([name, value]) => [h('dt', null, name), h('dd', null, value)])),
+    factList(facts),
     r.failed > 0 && h('p', { class: 'problem' }, `${plural(r.failed, 'change has', 'changes have')} failed. cairn keeps retrying.`, failures.length < r.failed && ` These are the first ${count(failures.length)}:`),
-    failures.length > 0 && h('ul', { class: 'plain-list' }, failures.map((f) => h('li', null, h('div', null, h('strong', null, shown(f.key)), h('br'), f.error, h('br'),
-      h('small', { class: 'quiet' }, `changed ${when(f.changed)} · ${plural(f.attempts, 'attempt')}`))))),
+    failures.length > 0 && h('ul', { class: 'plain-list' }, failures.map((f) => h('li', null, titled([h('strong', null, shown(f.key)), h('br'), f.error], `changed ${when(f.changed)} · ${plural(f.attempts, 'attempt')}`)))),
     !r.write_back && offer(button('Stop replication…', () => stopReplication(r, draw), { small: true }), 's3:PutReplicationConfiguration', { bucket: r.bucket }));
 }
 
 function siteList(sites, draw) {
   return sites.length > 0 && card('Sites', h('ul', { class: 'plain-list' }, sites.map((s) => h('li', null,
-    h('div', null, h('strong', null, s.name), ' ', badge(s.kind), ' ', s.endpoint.startsWith('http:') && badge('no TLS', 'warn'), h('br'),
-      h('small', { class: 'quiet' }, s.endpoint, s.bytes_per_second > 0 && ` · at most ${rate(s.bytes_per_second)}`, s.rejects?.length > 0 && ` · rejects ${s.rejects.join(', ')}`)),
+    titled([h('strong', null, s.name), ' ', badge(s.kind), ' ', s.endpoint.startsWith('http:') && badge('no TLS', 'warn')], s.endpoint, s.bytes_per_second > 0 && ` · at most ${rate(s.bytes_per_second)}`, s.rejects?.length > 0 && ` · rejects ${s.rejects.join(', ')}`),
     h('div', { class: 'row' }, offer(button(`Test ${s.name}`, () => test(s.name).catch(oops), { small: true }), 'cairn:TestSite'),
       offer(button(`Remove ${s.name}`, () => removeSite(s.name, draw), { small: true, kind: 'danger' }), 'cairn:ChangeSites'))))));
 }

@@ -3,7 +3,7 @@
 import { h } from './dom.js';
 import { admin, call, query } from './api.js';
 import { chart } from './chart.js';
-import { button, card, oops, shown, table } from './ui.js';
+import { button, card, oops, remark, shown, table } from './ui.js';
 import { bytes, count, plural } from './format.js';
 import { go, link } from './route.js';
 
@@ -31,7 +31,7 @@ export async function page(at) {
   const points = days.length > 1 ? days : [...days, ...days]; // a line needs two
   const only = params.bucket || params.account;
   const title = h('div', null, h('h1', null, only ? ['Usage report of ', shown(only)] : 'Usage report'),
-    h('p', { class: 'quiet' }, ['Days are in UTC. The table has average sizes.', ...report.notes || []].join(' ')));
+    remark(['Days are in UTC. The table has average sizes.', ...report.notes || []].join(' ')));
   const controls = h('div', { class: 'row report-controls' },
     h('select', { aria: { label: 'Month' }, onchange: (e) => change({ month: e.target.value }) },
       months().map((m) => h('option', { value: m, selected: m === report.month }, date(m, { year: 'numeric', month: 'long' })))),

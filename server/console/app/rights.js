@@ -1,6 +1,7 @@
 // What the user who signed in is allowed to do, so that pages offer nothing else. The server still decides about every request.
 
 import { call } from './api.js';
+import { me } from './route.js';
 
 const known = new Map();
 let everything = false;
@@ -15,7 +16,7 @@ export function setRootAccess(all) {
 
 // can reports whether an action is allowed; action may also be a function that combines several answers. Calls at the same time share one request. If it fails, the result is true: the server still denies what is not allowed.
 export function can(action, { bucket, key, prefix, user } = {}) {
-  if (everything) return Promise.resolve(true);
+  if (everything || me.status_only) return Promise.resolve(everything || action === 'cairn:GetStatus');
   if (typeof action === 'function') return action();
   const question = { action, bucket, key, prefix, user };
   const id = JSON.stringify(question);

@@ -3,7 +3,7 @@
 import { h, fill, icon } from './dom.js';
 import { admin, query } from './api.js';
 import { all, one, parse, pretty, put, text } from './xml.js';
-import { ask, badge, button, card, field, form, oops, panel, say, shown, tabs, tick } from './ui.js';
+import { ask, badge, button, card, field, form, oops, panel, remark, say, shown, tabs, tick } from './ui.js';
 import { Resource, changeForm, setting } from './changes.js';
 import { go, link } from './route.js';
 import { lifecycle } from './lifecycle.js';
@@ -12,6 +12,8 @@ import { bytes, exactTime, plural } from './format.js';
 import { can, offer } from './rights.js';
 
 const parts = [['general', 'General'], ['lifecycle', 'Lifecycle'], ['events', 'Events'], ['access', 'Access'], ['website', 'Website']];
+
+const redraw = () => dispatchEvent(new HashChangeEvent('hashchange'));
 
 export async function page(at) {
   const now = parts.some(([p]) => p === at.params.tab) ? at.params.tab : 'general';
@@ -28,7 +30,7 @@ async function seen(title, make) {
   try { return await make(); } catch (err) {
     if (err.status === 501) return null;
     if (err.status !== 403) throw err;
-    return card(title, h('p', { class: 'quiet' }, 'You don’t have permission to view this setting.'));
+    return card(title, remark('You don’t have permission to view this setting.'));
   }
 }
 
@@ -46,7 +48,7 @@ async function historyPeriod(bucket) {
     doc.purged_through && ` Versions were purged up to ${exactTime(doc.purged_through)}.`, doc.next_at && ` A period of ${plural(doc.next_days, 'day')} begins on ${exactTime(doc.next_at)}.`),
   changeForm('history', resource, field('Keep overwritten and deleted objects for days', 'days', { type: 'number', min: '0', max: '3650', required: true, value: String(doc.next_at ? doc.next_days : doc.days),
     help: 'They take space, and you can’t delete them in the console. A shorter period, or 0, begins only after the present one has passed.' }),
-  { days: (now, v) => { now.days = v; } }, { done: () => dispatchEvent(new HashChangeEvent('hashchange')) }));
+  { days: (now, v) => { now.days = v; } }, { done: redraw }));
 }
 
 async function versioning(bucket) {
@@ -56,7 +58,7 @@ async function versioning(bucket) {
     try {
       await resource.change((doc) => put(doc, 'Status', to));
       say('Saved');
-      dispatchEvent(new HashChangeEvent('hashchange'));
+      redraw();
     } catch (err) { oops(err); }
   };
   const on = state === 'Enabled';
@@ -121,14 +123,35 @@ const access = (bucket) => Promise.all([seen('Bucket policy', () => policy(bucke
 async function policy(bucket) {
   const resource = setting({ bucket }, 'policy');
   const now = await resource.load();
-  return card('Bucket policy', changeForm('policy', resource, [field('Policy in the JSON format of AWS', 'policy', {
+  return [publicSwitch(bucket, resource, now), card('Bucket policy', changeForm('policy', resource, [field('Policy in the JSON format of AWS', 'policy', {
     rows: now ? 14 : 6, class: 'code', value: now && JSON.stringify(JSON.parse(now), null, 2), placeholder: '{"Version": "2012-10-17", "Statement": […]}', help: 'Without a policy, only the owner and users with their own permissions have access.',
   })], {
     policy: (_, v) => {
       try { if (v.trim()) JSON.parse(v); } catch (err) { throw new Error(`The policy is not valid JSON: ${err.message}`); }
       return v.trim();
     },
-  }));
+  }, { done: redraw }))];
+}
+
+// publicSwitch adds and removes the statement of 'cairn bucket public', and leaves the others as they are.
+function publicSwitch(bucket, resource, source) {
+  const doc = JSON.parse(source || '{"Version":"2012-10-17"}');
+  const statements = [doc.Statement || []].flat();
+  const open = statements.filter((s) => s.Effect === 'Allow' && (s.NotPrincipal || JSON.stringify(s.Principal).includes('"*"')));
+  const own = open.find((s) => s.Sid === 'CairnPublicRead' && !s.Condition);
+  const change = async () => {
+    const Statement = own ? statements.filter((s) => s !== own) : [...statements, { Sid: 'CairnPublicRead', Effect: 'Allow', Principal: '*', Action: 's3:GetObject', Resource: `arn:aws:s3:::${bucket}/*` }];
+    await resource.change(() => (Statement.length ? JSON.stringify({ ...doc, Statement }) : ''));
+    say('Saved');
+    redraw();
+  };
+  const control = tick('Anyone can download', 'public', { id: 'public', role: 'switch', checked: !!own, help: own ? `No key is needed for ${own.Resource}, unless public access is blocked.` : 'Makes all objects public.', onclick: (e) => {
+    e.preventDefault(); // it shows what is stored
+    if (own) change().catch(oops);
+    else ask(`Make ${bucket} public?`, 'Anyone who can reach this store can then download every object whose name they know, without a key. That includes objects that you upload later.', 'Make public', change);
+  } });
+  can(...resource.needs).then((yes) => { control.firstChild.disabled = !yes; });
+  return card('Public access', control, open.some((s) => s !== own) && h('p', { class: 'note' }, icon('alarm'), 'Other statements of the policy below also allow requests without a key.'));
 }
 
 const blocks = [
@@ -183,7 +206,7 @@ const website = (bucket) => seen('Website', async () => {
     tick('Publish as a website', 'on', { checked: on }),
     field('Index page', 'index', { value: on ? text(doc, 'IndexDocument/Suffix') : 'index.html', help: 'The name of the page that represents a folder.' }),
     field('Error page', 'error', { value: one(doc, 'ErrorDocument/Key')?.textContent || '', help: 'Shown if a page does not exist.' }),
-    rules && h('p', { class: 'quiet' }, 'The routing rules of this website stay as they are.'),
+    rules && remark('The routing rules of this website stay as they are.'),
   ], {
     on: (now, v, controls) => { if (v) put(now, 'IndexDocument/Suffix', controls.index.value); else now.documentElement.replaceChildren(); },
     index: (now, v, controls) => { if (controls.on.checked) put(now, 'IndexDocument/Suffix', v); },

@@ -2,7 +2,7 @@
 
 import { h, fill } from './dom.js';
 import { call } from './api.js';
-import { button, copy, dialog, field, form, oops, say, shown } from './ui.js';
+import { button, copy, dialog, field, form, oops, remark, say, shown, titled } from './ui.js';
 import { when } from './format.js';
 
 const day = 86400;
@@ -58,10 +58,10 @@ export function share(bucket, key, folder) {
 
 // active lists links, each with a button that revokes it.
 function active(links, refresh, title) {
-  if (!links.length) return title ? null : h('p', { class: 'quiet' }, 'There are no active links. To create one, select a file or folder and choose Share.');
+  if (!links.length) return title ? null : remark('There are no active links. To create one, select a file or folder and choose Share.');
   return [title && h('h3', null, title), h('ul', { class: 'plain-list' }, links.map((l) => h('li', null,
-    h('div', null, h('strong', null, shown(l.bucket + '/' + l.key)), h('br'), h('small', { class: 'quiet' }, `Expires ${when(l.until)} · created ${when(l.created)} by ${l.by.split(/[:/]/).at(-1)}`,
-      l.suspended && ` · suspended: its creator ${l.renewed ? 'has not signed in for 7 days' : 'is disabled or has expired'}`)),
+    titled(h('strong', null, shown(l.bucket + '/' + l.key)), `Expires ${when(l.until)} · created ${when(l.created)} by ${l.by.split(/[:/]/).at(-1)}`,
+      l.suspended && ` · suspended: its creator ${l.renewed ? 'has not signed in for 7 days' : 'is disabled or has expired'}`),
     button('Revoke', async () => {
       try { await ask('DELETE', 'links/' + l.id); say('Link revoked'); refresh(); } catch (err) { oops(err); }
     }, { small: true, kind: 'danger' }))))];
@@ -69,7 +69,7 @@ function active(links, refresh, title) {
 
 // allLinks opens a list of all active links.
 export function allLinks() {
-  const list = h('div', null, h('p', { class: 'quiet' }, 'Loading…'));
+  const list = h('div', null, remark('Loading…'));
   const refresh = refresher((all) => fill(list, active(all, refresh)), (err) => fill(list, h('p', { class: 'problem' }, err.message)));
   refresh();
   dialog('Share links', (d) => [list, h('footer', null, button('Close', () => d.close()))], { wide: true });

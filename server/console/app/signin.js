@@ -3,7 +3,7 @@
 
 import { h, fill, icon, logo } from './dom.js';
 import { call } from './api.js';
-import { field, say } from './ui.js';
+import { field, remark, say } from './ui.js';
 
 const first = document.getElementById('door');
 
@@ -83,7 +83,7 @@ export function cameBack() {
 
 // signedInAside is the page of a window that was opened only for a login.
 export const signedInAside = () => h('main', { class: 'door' }, h('div', { class: 'door-card' }, logo(56),
-  h('h1', null, 'You are signed in'), h('p', { class: 'quiet' }, 'Close this window and continue in the other one.')));
+  h('h1', null, 'You are signed in'), remark('Close this window and continue in the other one.')));
 
 // hint tells the server how to send the first page: 'known' hides the form from users who have signed in or return from a login, 'theme' sets the colors. It contains no secret and grants no
 // permission.

@@ -3,7 +3,7 @@
 import { h, fill } from './dom.js';
 import { admin } from './api.js';
 import { chart } from './chart.js';
-import { badge, every } from './ui.js';
+import { badge, every, heading } from './ui.js';
 import { bytes, count, ms, percent, rate } from './format.js';
 
 const spans = [['1h', 'Hour', 60], ['6h', '6 hours', 360], ['24h', 'Day', 1440]];
@@ -28,7 +28,7 @@ export async function page() {
       chart('Server errors', p, [['5xx responses', (x) => (x.requests ? x.failed / x.requests : 0), 'bad']], percent));
   };
   await draw();
-  const el = h('div', { class: 'page' }, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Traffic'), note), pick), box);
+  const el = h('div', { class: 'page' }, heading('Traffic', note, pick), box);
   every(30, el, draw);
   return el;
 }

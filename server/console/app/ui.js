@@ -152,6 +152,17 @@ export const badge = (text, kind = '') => h('span', { class: 'badge ' + kind }, 
 
 export const card = (title, ...body) => h('section', { class: 'card' }, title && h('h2', null, title), body);
 
+// heading begins a page. note is an element below the title.
+export const heading = (title, note, ...actions) => h('div', { class: 'head' }, h('div', null, h('h1', null, title), note), actions);
+
+export const remark = (...text) => h('p', { class: 'quiet' }, text);
+
+// titled is an entry of a list, with small text below its title.
+export const titled = (title, ...text) => h('div', null, title, h('br'), h('small', { class: 'quiet' }, text));
+
+// factList shows pairs of a name and a value, except for missing ones.
+export const factList = (list) => h('dl', { class: 'facts' }, list.map((f) => f && f[1] && [h('dt', null, f[0]), h('dd', null, f[1])]));
+
 // table is for short lists. rows are arrays of cells.
 export function table(caption, head, rows) {
   return h('div', { class: 'scroll', tabindex: '0', role: 'region', aria: { label: caption } }, h('table', null, h('caption', { class: 'off-screen' }, caption),

@@ -3,7 +3,7 @@
 import { h, fill, icon } from './dom.js';
 import { lines, query, s3, s3xml, stream } from './api.js';
 import { all, text } from './xml.js';
-import { ask, button, card, oops, say, shown, table as plainTable } from './ui.js';
+import { ask, button, card, heading, oops, remark, say, shown, table as plainTable, titled } from './ui.js';
 import { ago, bytes, count, incomplete, percent, plural } from './format.js';
 import { link } from './route.js';
 import { bucketTotals, emptyBucket, emptyPermission } from './empty.js';
@@ -62,7 +62,7 @@ async function storeUsage() {
   }
   found.sort((a, b) => b.bytes - a.bytes || (a.name < b.name ? -1 : 1));
   const whole = found.reduce((n, b) => n + b.bytes, 0);
-  return h('div', { class: 'page' }, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Storage usage'), h('p', { class: 'quiet' }, `${plural(found.length, 'bucket')} · ${bytes(whole)}, including previous versions, history and incomplete uploads`))),
+  return h('div', { class: 'page' }, heading('Storage usage', remark(`${plural(found.length, 'bucket')} · ${bytes(whole)}, including previous versions, history and incomplete uploads`)),
     byClass(classes),
     found.length > 0 && table('Storage usage by bucket', 'Bucket', found.slice(0, 1000).map((b) => row([h('a', { class: 'with-icon', href: link('usage', b.name) }, icon('bucket'), shown(b.name)),
       b.history > 0 && h('small', { class: 'remark' }, `including ${bytes(b.history)} in history`),
@@ -82,7 +82,7 @@ async function bucketUsage(bucket, prefix) {
   const up = prefix.split('/').slice(0, -2).join('/');
   const el = h('div', { class: 'page' }, offer(h('p', { class: 'up' }, h('a', { href: prefix ? link('usage', bucket, up && { p: up + '/' }) : link('usage') }, icon('back'), prefix ? 'Parent folder' : 'All buckets')),
     ...(prefix ? ['s3:ListBucket', { bucket, prefix: up && up + '/' }] : ['cairn:GetUsage'])),
-    h('div', { class: 'head' }, h('div', null, h('h1', null, shown(bucket + (prefix && '/' + prefix))), h('p', { class: 'quiet' }, note, unfinished)), h('div', { class: 'row' }, halt, h('a', { class: 'button', href: link('b', bucket, prefix && { p: prefix }) }, 'Show files'),
+    heading(shown(bucket + (prefix && '/' + prefix)), remark(note, unfinished), h('div', { class: 'row' }, halt, h('a', { class: 'button', href: link('b', bucket, prefix && { p: prefix }) }, 'Show files'),
       !prefix && offer(button('Empty bucket…', () => emptyBucket(bucket, reload), { icon: 'trash' }), emptyPermission(bucket)))), parts, uploads);
   const draw = (l) => {
     if (!el.isConnected && drawn) { stop.abort(); return; }
@@ -129,8 +129,8 @@ async function showIncomplete(box, bucket, prefix, changed, signal) {
     say('Upload deleted');
     changed();
   });
-  fill(box, card('Incomplete uploads', h('p', { class: 'quiet' }, 'These uploads are still running or were interrupted. A lifecycle rule can delete old ones automatically.'),
-    h('ul', { class: 'plain-list' }, uploads.map((u) => h('li', null, h('div', null, h('strong', null, shown(u.at.key)), h('br'), h('small', { class: 'quiet' }, u.size, `started ${ago(u.started)}`)),
+  fill(box, card('Incomplete uploads', remark('These uploads are still running or were interrupted. A lifecycle rule can delete old ones automatically.'),
+    h('ul', { class: 'plain-list' }, uploads.map((u) => h('li', null, titled(h('strong', null, shown(u.at.key)), u.size, `started ${ago(u.started)}`),
       offer(button('Delete upload', () => remove(u), { small: true, kind: 'danger' }), 's3:AbortMultipartUpload', u.at)))),
     text(doc, 'IsTruncated') === 'true' && h('p', { class: 'help' }, `These are the first ${count(listedMax)}.`)));
   for (const u of uploads) if (await can('s3:ListMultipartUploadParts', u.at)) fill(u.size, `${bytes(await sizeOf(u.at, u.id, signal))} · `);

@@ -3,7 +3,7 @@
 import { h, fill, icon } from './dom.js';
 import { admin, call, iam, lines, query, s3xml } from './api.js';
 import { all, text } from './xml.js';
-import { ask, badge, button, card, copy, copyable, dialog, empty, field, form, menu, oops, say, shown, tick } from './ui.js';
+import { ask, badge, button, card, copy, copyable, dialog, empty, factList, field, form, heading, menu, oops, remark, say, shown, tick, titled } from './ui.js';
 import { changeForm, Resource } from './changes.js';
 import { ago, plural } from './format.js';
 import { access, allOf, anyOf, can, offer } from './rights.js';
@@ -23,7 +23,7 @@ export async function page(at) {
   const draw = async () => {
     const users = [];
     await lines('GET', 'users', (l) => { if (l.user) users.push(l.user); });
-    fill(box, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Users'), h('p', { class: 'quiet' }, plural(users.length, 'user'))), users.length > 0 && create()),
+    fill(box, heading('Users', remark(plural(users.length, 'user')), users.length > 0 && create()),
       users.length === 0 ? empty('users', 'No users yet', 'Create a user for each person or program, with access to only the buckets that they need.', create())
         : h('table', { class: 'list', aria: { label: 'Users' } }, h('thead', null, h('tr', null, ['Name', 'Credentials'].map((t) => h('th', { scope: 'col' }, t)), h('th', { scope: 'col', class: 'wide-only' }, 'Created'), h('th', { scope: 'col' }, h('span', { class: 'off-screen' }, 'Actions')))),
           h('tbody', null, users.map((u) => h('tr', null, h('th', { scope: 'row' }, h('a', { class: 'with-icon', href: link('users', u.name) }, icon('users'), shown(u.name)), u.account !== 'root' && [' ', badge(u.account)], (u.disabled || u.suspended || u.blocked) && [' ', offBadge(u)]),
@@ -59,8 +59,8 @@ const consoleAddress = () => location.origin + location.pathname;
 // invitation shows what a person needs to sign in.
 function invitation(login) {
   const facts = [['Console', consoleAddress()], ['User', login.user], ['Password', login.password]];
-  return [h('h3', null, 'Signing in'), h('dl', { class: 'facts' }, facts.map(([name, value]) => [h('dt', null, name), h('dd', null, copyable(value))])),
-    h('p', { class: 'quiet' }, 'The password is shown only now, and must be changed at the first sign-in.',
+  return [h('h3', null, 'Signing in'), factList(facts.map(([name, value]) => [name, copyable(value)])),
+    remark('The password is shown only now, and must be changed at the first sign-in.',
       /^(localhost$|127\.|\[::1\])/.test(location.hostname) && ' This address works only on this computer: give others the name of the server.'),
     button('Copy sign-in details', () => copy(facts.map((f) => f.join(': ')).join('\n')), { small: true, icon: 'copy' })];
 }
@@ -68,9 +68,9 @@ function invitation(login) {
 // showKeys shows new keys. use explains how to use them, and next is what the administrator can do afterwards.
 export function showKeys(k, { title = `Keys of ${k.user}`, use, next } = {}) {
   dialog(title, (d) => [h('p', null, 'Copy the secret key now. It is never shown again.'),
-    h('dl', { class: 'facts' }, h('dt', null, 'Access key'), h('dd', null, copyable(k.access_key)), h('dt', null, 'Secret key'), h('dd', null, copyable(k.secret_key)), h('dt', null, 'Endpoint'), h('dd', null, copyable(k.endpoint)), h('dt', null, 'Region'), h('dd', null, k.region)),
-    /\/\/(localhost\b|127\.|\[::1\])/.test(k.endpoint) && h('p', { class: 'quiet' }, 'This endpoint works only on the server itself: give others its public S3 address.'),
-    use || h('p', { class: 'quiet' }, k.disabled ? `This key is disabled, because ${k.user} is.` : `${k.user} can sign in at ${consoleAddress()} with the same keys.`),
+    factList([['Access key', copyable(k.access_key)], ['Secret key', copyable(k.secret_key)], ['Endpoint', copyable(k.endpoint)], ['Region', k.region]]),
+    /\/\/(localhost\b|127\.|\[::1\])/.test(k.endpoint) && remark('This endpoint works only on the server itself: give others its public S3 address.'),
+    use || remark(k.disabled ? `This key is disabled, because ${k.user} is.` : `${k.user} can sign in at ${consoleAddress()} with the same keys.`),
     h('footer', null, next && button(next[0], () => { d.close(); next[1](); }), button('Done', () => d.close(), { kind: 'main' }))]);
 }
 
@@ -209,11 +209,11 @@ async function one(name) {
   const draw = async () => {
     const u = await admin('GET', path(name));
     const [explains, mine] = await Promise.all([can('cairn:ExplainAccess'), inAccount(u) && can(allOf(['iam:ListGroups'], ['iam:ListPolicies']))]);
-    fill(box, h('div', { class: 'head' }, h('div', null, h('p', { class: 'quiet up' }, h('a', { href: link('users') }, icon('back'), ' Users')), h('h1', null, shown(name)), h('p', { class: 'quiet' }, (u.disabled || u.suspended || u.blocked) && [offBadge(u), ' '], h('code', null, u.arn))), actions(u, draw, () => go('users'))),
+    fill(box, h('div', { class: 'head' }, h('div', null, h('p', { class: 'quiet up' }, h('a', { href: link('users') }, icon('back'), ' Users')), h('h1', null, shown(name)), remark((u.disabled || u.suspended || u.blocked) && [offBadge(u), ' '], h('code', null, u.arn))), actions(u, draw, () => go('users'))),
       await preview(u, draw, explains).catch((err) => card('Access', h('p', { class: 'problem' }, err.message))),
       passwordCard(u, draw),
       card('Keys', keyList(u, draw)),
-      mine && await permissionForm(u, draw).then((f) => card('Groups and policies', f), (err) => card('Groups and policies', h('p', { class: 'quiet' }, err.message))));
+      mine && await permissionForm(u, draw).then((f) => card('Groups and policies', f), (err) => card('Groups and policies', remark(err.message))));
   };
   await draw();
   return h('div', { class: 'page narrow' }, box);
@@ -247,7 +247,7 @@ function passwordCard(u, draw) {
       u.has_password && offer(button('Remove password', remove, { small: true, kind: 'danger' }), 'iam:DeleteLoginProfile', { user: u.name })));
 }
 
-const keyList = (u, draw) => [(u.keys || []).length === 0 ? h('p', null, 'None') : h('ul', { class: 'plain-list' }, u.keys.map((k) => h('li', null, h('div', null, h('code', null, k.access_key), ' ', k.enabled && !u.suspended ? badge('enabled', 'good') : badge(k.enabled ? 'suspended' : 'disabled'), h('br'), h('small', { class: 'quiet' }, k.used ? `last used ${ago(k.used)}` : 'never used')),
+const keyList = (u, draw) => [(u.keys || []).length === 0 ? h('p', null, 'None') : h('ul', { class: 'plain-list' }, u.keys.map((k) => h('li', null, titled([h('code', null, k.access_key), ' ', k.enabled && !u.suspended ? badge('enabled', 'good') : badge(k.enabled ? 'suspended' : 'disabled')], k.used ? `last used ${ago(k.used)}` : 'never used'),
   h('div', { class: 'row' }, offer(button(k.enabled ? 'Disable' : 'Enable', () => change('POST', path(u.name) + (k.enabled ? '/disable?key=' : '/enable?key-only=true&key=') + k.access_key, u.disabled ? 'Saved. The user is still disabled' : 'Saved', draw), { small: true }), changing('iam:UpdateAccessKey', u.name)),
     offer(button('Delete', () => ask('Delete this key?', 'Programs that use it lose access immediately.', 'Delete key', async () => { await admin('DELETE', path(u.name) + '?key=' + k.access_key); say('Key deleted'); await draw(); }), { small: true, kind: 'danger' }), changing('iam:DeleteAccessKey', u.name)))))),
 offer(button('Create key', () => key(u.name, draw), { small: true, icon: 'plus' }), changing('iam:CreateAccessKey', u.name))];
