@@ -46,11 +46,13 @@ func (s *Server) maintenanceCheck() func(context.Context) bool {
 			return false
 		}
 		defer busy.Store(false)
-		mayStop := func() bool {
+		mayStop := func(beforeWake bool) bool {
 			st := s.core.Status(ctx)
-			return slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Name == st.Node && n.MayStop })
+			return slices.ContainsFunc(st.Nodes, func(n status.Node) bool {
+				return n.Name == st.Node && (n.MayStop || beforeWake && n.MayStopIfAwake)
+			})
 		}
 		// A disk may have died in its rest. Only a positive answer depends on that, so others wake no disk.
-		return retry.Sleep(ctx, maintenancePause) && mayStop() && s.core.Controller.WakeAllDrives(ctx) && mayStop()
+		return retry.Sleep(ctx, maintenancePause) && mayStop(true) && s.core.Controller.WakeAllDrives(ctx) && mayStop(false)
 	}
 }

@@ -33,12 +33,16 @@ func (h *Host) Scrub(ctx context.Context, drive storage.DriveID, rest func()) er
 	return ctx.Err()
 }
 
-// Intact scrubs without a pause, and returns the running replicas whose drives it has read completely without finding
-// damage. A successful read of a replica proves less, because it may come from the cache. Error: ctx's.
-func (h *Host) Intact(ctx context.Context) (ids []cluster.ReplicaID, err error) {
+// ScrubAll scrubs without a pause. It returns the drives that it has read completely, and the running replicas on those
+// without damage. A successful read of a replica proves less, because it may come from the cache. Error: ctx's.
+func (h *Host) ScrubAll(ctx context.Context) (read []storage.DriveID, ids []cluster.ReplicaID, err error) {
 	var sound []*driveStore
 	for _, ds := range h.openDrives() {
-		if damage, complete := ds.scrub(ctx, func() {}); complete && len(damage) == 0 {
+		damage, complete := ds.scrub(ctx, func() {})
+		if complete {
+			read = append(read, ds.d.ID)
+		}
+		if complete && len(damage) == 0 {
 			sound = append(sound, ds)
 		}
 	}
@@ -52,7 +56,7 @@ func (h *Host) Intact(ctx context.Context) (ids []cluster.ReplicaID, err error) 
 			}
 		}
 	}
-	return ids, ctx.Err()
+	return read, ids, ctx.Err()
 }
 
 // Damaged returns the open stores in which the latest scrub has found damage.

@@ -21,7 +21,7 @@ func (c *Core) makeKeys(open func(*kms.ExternalService) (kms.Wrapper, error)) {
 	c.Escrow = escrow.NewKeeper(escrow.Config{
 		FS: c.env.FS, Settings: &c.cfg, Self: c.nodeID(), Controller: c.Controller, Meta: c.Meta, Keys: c.Keys,
 		Now: c.env.Now, Logger: c.env.Logger, MetadataEncrypted: c.encrypted.Begun,
-		CheckFileKeys: func() []error { return c.encrypted.CheckKeys(c.restsAt) },
+		CheckFileKeys: func() ([]error, []string) { return c.encrypted.CheckKeys(c.restsAt) },
 		InUse:         &c.keysInUse, IdentityKeys: c.identityKeys, ClusterKeys: c.node.sealKeys, Authority: c.node.authorityHere,
 		NodeReports: c.looks, Boot: doctor.Machine(c.env.FS), DisksOf: c.env.DisksOf,
 	})

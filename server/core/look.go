@@ -48,6 +48,7 @@ func (c *Core) lookHere() *overview.NodeReport {
 		l.Lifecycle = &lc
 		l.Events = c.Events.WorkersHere()
 		l.Damage, l.DamagedMetadata = c.damageHere(), c.Checker.DamagedMetadata()
+		l.Checked = c.Checker.CheckedFiles()
 		l.Found, l.Keys = c.found.Latest(), c.keysMissing()
 		l.Problems = c.troublesHere(l.Keys)
 		l.Reencode = c.liftHere()

@@ -38,8 +38,8 @@ func (p Progress) String() string {
 	return text
 }
 
-// Report contains the findings of a verification. The store was healthy if Found is 0, and is healthy now if all of
-// them are Repaired.
+// Report contains the findings of a verification. The store was healthy if Found is 0 and nothing is in NotChecked.
+// See Passed for its state afterwards.
 type Report struct {
 	Started  time.Time `json:"started"`
 	Finished time.Time `json:"finished"`
@@ -50,7 +50,20 @@ type Report struct {
 	Notes    []string  `json:"notes,omitempty"`    // useful information that is no problem
 	// Importing means that the old store of an import has data that this store lacks, and that was not checked.
 	Importing bool `json:"importing,omitempty"`
+	// NotChecked has everything that should exist and was not checked. It is absent before 0.6.0.
+	NotChecked []NotChecked `json:"not_checked,omitempty"`
+	// Resumed means that an interrupted verification, which began at Started, has read some of the shards.
+	Resumed bool `json:"resumed,omitempty"`
 }
+
+// NotChecked is a part of the store that a verification has left out.
+type NotChecked struct {
+	What string `json:"what"` // "the index of drive b1:/mnt/disk1"
+	Why  string `json:"why"`  // whole sentences, with what to do
+}
+
+// Passed reports whether everything was checked, and every problem was repaired.
+func (r *Report) Passed() bool { return r.Found <= r.Repaired && len(r.NotChecked) == 0 }
 
 // Count is the number of checked items of one kind.
 type Count struct {
@@ -112,7 +125,12 @@ func (r *Report) checked() string {
 
 // Print writes the report for operators.
 func (r *Report) Print(w io.Writer) {
+	found := int(r.Found)
 	for _, p := range r.Problems {
+		if p.Unchecked && p.Bucket == "" && len(r.NotChecked) > 0 { // that list has it
+			found--
+			continue
+		}
 		mark := "PROBLEM"
 		if p.Repaired {
 			mark = "REPAIRED"
@@ -122,20 +140,36 @@ func (r *Report) Print(w io.Writer) {
 	if more := r.Found - int64(len(r.Problems)); more > 0 {
 		terminal.Fprintf(w, "PROBLEM  and %d more\n", more)
 	}
+	for _, n := range r.NotChecked {
+		terminal.Fprintf(w, "SKIPPED  %s. %s\n", n.What, n.Why)
+	}
 	for _, n := range r.Notes {
 		terminal.Fprintf(w, "note     %s\n", n)
 	}
 	if len(r.Counts) > 0 {
 		terminal.Fprintf(w, "checked  %s in %s\n", r.checked(), r.Finished.Sub(r.Started).Round(time.Millisecond))
 	}
-	switch {
-	case r.Found == 0 && r.Importing:
-		fmt.Fprintln(w, "verify   clean so far: all data in this store is intact, but the import has not copied everything yet")
-	case r.Found == 0:
-		fmt.Fprintln(w, "verify   clean: all data, metadata and keys are complete, intact and in the right zones")
-	case r.Repaired > 0:
-		terminal.Fprintf(w, "verify   %s, %d of them repaired\n", count(int(r.Found), "problem"), r.Repaired)
-	default:
-		terminal.Fprintf(w, "verify   %s\n", count(int(r.Found), "problem"))
+	terminal.Fprintf(w, "verify   %s\n", r.verdict(found))
+}
+
+// verdict returns the result for a number of problems.
+func (r *Report) verdict(found int) string {
+	problems := count(found, "problem")
+	if r.Repaired > 0 {
+		problems = fmt.Sprintf("%s, %d of them repaired", problems, r.Repaired)
 	}
+	switch left := count(len(r.NotChecked), "item"); {
+	case len(r.NotChecked) > 0 && found == 0:
+		return fmt.Sprintf("incomplete: no damage found, but %s not checked", left)
+	case len(r.NotChecked) > 0:
+		return fmt.Sprintf("%s, and %s not checked", problems, left)
+	case found > 0:
+		return problems
+	case r.Resumed:
+		return fmt.Sprintf("clean as of %s, when the interrupted verification began: run it again to find later damage",
+			r.Started.UTC().Format("2006-01-02 15:04 UTC"))
+	case r.Importing:
+		return "clean so far: all data in this store is intact, but the import has not copied everything yet"
+	}
+	return "clean: all data, metadata and keys are complete, intact and in the right zones"
 }

@@ -99,6 +99,9 @@ type Node struct {
 	Version   string     `json:"version,omitempty"`
 	Format    uint32     `json:"format,omitempty"`          // the newest that its software version can read and write; missing if it does not respond
 	Assembly  []string   `json:"crypto_assembly,omitempty"` // see Status; also missing if it does not respond, or runs 420e29bb or an earlier release
+
+	// MayStopIfAwake replaces MayStop while drives of other nodes have rested for so long that they may have failed.
+	MayStopIfAwake bool `json:"may_stop_if_awake,omitempty"`
 }
 
 // Format is the format that the store's nodes write; releases raise it. docs/operations.md describes how an upgrade is

@@ -123,3 +123,20 @@ func TestUnreadableObjectsAreNotCalledAtRisk(t *testing.T) {
 		t.Errorf("status says %q, want the data to be unavailable instead of at risk", got)
 	}
 }
+
+func TestReportIsCleanOnlyIfEverythingWasChecked(t *testing.T) {
+	left := []NotChecked{{What: "node b1 and its drives", Why: "Start it."}}
+	for want, r := range map[string]Report{
+		"SKIPPED  node b1 and its drives. Start it.\nverify   incomplete: no damage found, but 1 item not checked\n": {
+			Found: 1, Problems: []Problem{{Kind: "metadata replica", Unchecked: true}}, NotChecked: left,
+		},
+		"verify   incomplete": {NotChecked: left, Importing: true},
+		"verify   1 problem, 1 of them repaired, and 1 item not checked\n": {Found: 1, Repaired: 1, NotChecked: left},
+		"verify   clean as of 1970-01-01 00:01 UTC":                        {Started: time.Unix(60, 0), Resumed: true},
+	} {
+		var b strings.Builder
+		if r.Print(&b); !strings.Contains(b.String(), want) || r.Passed() != r.Resumed {
+			t.Errorf("got\n%spassed: %v, want\n%s", &b, r.Passed(), want)
+		}
+	}
+}

@@ -30,6 +30,8 @@ func (s *Status) printNodes(w io.Writer) {
 			}
 			if n.MayStop {
 				knows += "; may stop now"
+			} else if n.MayStopIfAwake {
+				knows += "; before you stop it, test the resting drives with 'cairn doctor'"
 			}
 			terminal.Fprintf(w, "  %s\tzone %s\t%s\t%s\t%s\t%s\n", n.Name, n.Zone, loud(n.State, "active"), strings.Join(n.Addresses, " "), n.Version, knows)
 		}

@@ -9,10 +9,12 @@ import (
 
 // CheckKeys reads the key files from their disks, except in the directories that skip selects, and rewrites missing,
 // damaged and outdated ones. It returns an error with advice for each file where that fails. It skips drives that hang.
-func (e *Encrypted) CheckKeys(skip func(dir string) bool) (damaged []error) {
-	found := make(chan error, len(e.dirs))
-	_, _ = e.onEach(func(k *fileKeys) error {
+// skipped has the directories that it has left out for either reason.
+func (e *Encrypted) CheckKeys(skip func(dir string) bool) (damaged []error, skipped []string) {
+	found, left := make(chan error, len(e.dirs)), make(chan string, len(e.dirs))
+	skipped, _ = e.onEach(func(k *fileKeys) error {
 		if skip(k.dir.Path) {
+			left <- k.dir.Path
 			return nil
 		}
 		err := k.check()
@@ -21,13 +23,18 @@ func (e *Encrypted) CheckKeys(skip func(dir string) bool) (damaged []error) {
 		}
 		if err != nil && !errs.Is(err, errs.Timeout) && k.held() { // a drive that hangs or is gone is reported as such
 			found <- fmt.Errorf("%s cannot be checked or rewritten (%w). Keep the server running, because it has the keys in memory. Correct the cause, and verify again", k.path(), err)
+		} else if err != nil {
+			left <- k.dir.Path
 		}
 		return nil
 	})
 	for len(found) > 0 {
 		damaged = append(damaged, <-found)
 	}
-	return damaged
+	for len(left) > 0 {
+		skipped = append(skipped, <-left)
+	}
+	return damaged, skipped
 }
 
 func (k *fileKeys) check() error {

@@ -51,7 +51,8 @@ func (d *mirroredDrives) copyFile(from, to string) {
 }
 
 func (d *mirroredDrives) checkKeys() []error {
-	return d.e.CheckKeys(func(string) bool { return false })
+	damaged, _ := d.e.CheckKeys(func(string) bool { return false })
+	return damaged
 }
 
 func TestDriveSurvivesTheLossOfEitherKeyFile(t *testing.T) {

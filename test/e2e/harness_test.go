@@ -404,7 +404,7 @@ func (p *process) verify(extra ...string) (r status.Report) {
 	if err := json.Unmarshal([]byte(out), &r); err != nil {
 		p.t.Fatalf("%v\n%s", err, out)
 	}
-	if (code == 3) != (r.Found > r.Repaired) {
+	if (code == 3) == r.Passed() {
 		p.t.Errorf("cairn verify: exit %d with %d problems, %d of them mended", code, r.Found, r.Repaired)
 	}
 	return r

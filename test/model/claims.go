@@ -44,6 +44,22 @@ func verify(c *call) error {
 	return nil
 }
 
+// verifyWithoutNode checks that a verification names a stopped node as not checked, and does not pass.
+func verifyWithoutNode(c *call) error {
+	m, ok := pick(c, c.site.running())
+	if !ok || !c.site.calm() || len(c.site.machines) < 3 {
+		return errSkip
+	}
+	m.stop()
+	defer c.site.startAndWait()
+	report, err := c.site.verifyReport()
+	named := func(n status.NotChecked) bool { return n.What == fmt.Sprintf("node %s and its drives", m.name) }
+	if err == nil && (report.Passed() || !slices.ContainsFunc(report.NotChecked, named)) {
+		c.refute(FalseHealthy, "%s is stopped, but verify at %s lists only %v as not checked", m.name, c.site.name, report.NotChecked)
+	}
+	return err
+}
+
 // verifyReport runs 'cairn verify'. Faults excuse most of its problems, but none makes replicas differ.
 func (s *site) verifyReport(args ...string) (report status.Report, err error) {
 	err = s.runJSON(&report, "verify", args...)
@@ -110,7 +126,7 @@ func (s *site) drill(st *status.Status, seed uint64) {
 // checkAgreement checks that the other lines of a status give the same answer as the line "protection".
 func (s *site) checkAgreement(st *status.Status) {
 	p := st.Protection
-	if p.Node && healthy(st) && slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return !n.MayStop }) {
+	if p.Node && healthy(st) && slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return !n.MayStop && !n.MayStopIfAwake }) {
 		s.world.refute(TooCautious, "status of %s says %q, but not every node may stop: %+v", s.name, p.Text, st.Nodes)
 	}
 	explains := func(class status.Plan) bool {

@@ -32,8 +32,9 @@ func auditExactly(c *call) error {
 func (s *site) requireCleanVerification() {
 	var report status.Report
 	err := s.runJSON(&report, "verify")
-	if s.world.count(FalseHealthy); err != nil || report.Found > 0 {
-		s.world.refute(FalseHealthy, "%s is healthy and has settled, but verify returns %v and finds %v", s.name, err, report.Problems)
+	if s.world.count(FalseHealthy); err != nil || !report.Passed() {
+		s.world.refute(FalseHealthy, "%s is healthy and has settled, but verify returns %v, finds %v and does not check %v",
+			s.name, err, report.Problems, report.NotChecked)
 	}
 }
 

@@ -40,7 +40,7 @@ func roundsHistory(seed uint64) Script {
 	if l := layouts()[layout]; !l.cluster && l.drives > 1 {
 		add("lose-sector exact-audit rot-metadata exact-audit recover-drive-snapshot")
 	} else if !l.cluster {
-		add("rot-stopped-manifests exact-audit rot-key-file exact-audit rot-small-files exact-audit")
+		add("rot-stopped-manifests exact-audit rot-key-file exact-audit rot-small-files exact-audit rot-index exact-audit")
 	}
 	if layout == "one-drive" {
 		add([]string{"exceed-hidden-quota", "reclaim-upload"}[g.IntN(2)])
@@ -49,6 +49,7 @@ func roundsHistory(seed uint64) Script {
 		add("change-addresses exact-audit")
 	}
 	if layout == "three-zones" {
+		add("verify-without-node exact-audit sign-in-without-majority exact-audit")
 		add("found-second-cluster exact-audit truncate-tables")
 	}
 	if l := layouts()[layout]; l.cluster && l.drives > 1 {

@@ -12,8 +12,11 @@ import (
 	"time"
 )
 
-// shareOperation is the name of the operation that needs the console, which otherwise would only slow down each start.
-const shareOperation = "share"
+// The names of the operations that need the console, which otherwise would only slow down each start.
+const (
+	shareOperation  = "share"
+	signInOperation = "sign-in-without-majority"
+)
 
 func (m *machine) consoleAddress() string {
 	if !m.site.world.consoles {
@@ -61,6 +64,44 @@ func (c *call) signIn(accessKey, secretKey string) (*browser, error) {
 	b := m.newBrowser()
 	_, err := b.send(http.MethodPost, "api/session", fmt.Sprintf(`{"name":%q,"secret":%q}`, accessKey, secretKey))
 	return b, err
+}
+
+// signInWithoutMajority checks that the console of the last running node admits only root, shows only the status, and
+// ends that session with the outage.
+func signInWithoutMajority(c *call) error {
+	s := c.site
+	if !s.calm() || len(s.machines) < 3 {
+		return errSkip
+	}
+	for _, m := range s.running()[1:] {
+		m.stop()
+	}
+	time.Sleep(time.Minute) // until the lease has ended
+	refused := map[string]string{s.root.AccessKey: "a wrong secret key"}
+	for _, g := range c.ref.grants {
+		refused[g.accessKey] = g.secretKey
+	}
+	for _, accessKey := range sortedKeys(refused) {
+		if _, err := c.signIn(accessKey, refused[accessKey]); err == nil {
+			c.violate(AccessReturned, "%s signs in to %s without a majority", accessKey, s.name)
+		}
+	}
+	const view = "api/admin/v1/status"
+	b, err := c.signIn(s.root.AccessKey, s.root.SecretKey)
+	if err == nil {
+		_, err = b.send(http.MethodGet, view, "")
+	}
+	if err != nil {
+		c.violate(AccessLost, "root does not see the status of %s without a majority: %v", s.name, err)
+	}
+	if _, err := b.send(http.MethodGet, "api/admin/v1/workers", ""); err == nil {
+		c.violate(AccessReturned, "a sign-in to %s without a majority gives more than the status", s.name)
+	}
+	s.startAndWait()
+	if !eventually(time.Minute, func() bool { _, err := b.send(http.MethodGet, view, ""); return err != nil }) {
+		c.violate(AccessReturned, "a sign-in to %s without a majority outlasts the outage", s.name)
+	}
+	return nil
 }
 
 // share lets a user create a link to its bucket, and visits it, so that the node has its credentials in memory.

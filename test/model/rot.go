@@ -48,6 +48,16 @@ func rotMetadata(c *call) error {
 	return c.rotAndVerify(d, slices.Max(manifests))
 }
 
+// rotIndex damages the manifest of a drive's index. cairn rebuilds the index from the extents, so this excuses no loss.
+func rotIndex(c *call) error {
+	d, ok := c.pickDrive()
+	if !ok || !c.site.calm() || len(d.manifests("index")) == 0 {
+		return errSkip
+	}
+	c.site.disturb()
+	return c.rotAndVerify(d, slices.Max(d.manifests("index")))
+}
+
 // truncateTables empties the tables of a drive's metadata while its machine is stopped. That costs its replicas, but
 // the drive and its shards must stay in use.
 func truncateTables(c *call) error {

@@ -29,7 +29,9 @@ func (verifyCmd) Help() string {
 
 Use the server's own flags or configuration file, so that the command finds the drives.
 
-Exit codes: 0 no problems, or all repaired with --repair; 1 failure; 2 invalid flags or configuration; 3 problems found, listed one per line.`
+` +
+		"Exit codes: 0 everything was checked, and any problems were repaired with --repair; 1 failure; 2 invalid flags or configuration; " +
+		"3 problems were found or something was not checked, listed one per line."
 }
 
 // Run is called by kong.
@@ -57,7 +59,7 @@ func (v *verifyCmd) Run(ctx context.Context, d Deps) error {
 	} else {
 		report.Print(d.Stdout)
 	}
-	if report.Found > report.Repaired {
+	if !report.Passed() {
 		return &codedError{code: ExitProblems}
 	}
 	return nil

@@ -4,11 +4,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster/seal"
 	"cairn/s3api/kms"
+	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/mirrored"
 	"cairn/storage/textfile"
@@ -47,8 +49,8 @@ func unrepaired(path string, err error) error {
 }
 
 // CheckFiles reads the small files of this node from their disks, except on resting drives, and repairs them.
-// DamagedFiles then returns the files that need an operator.
-func (k *Keeper) CheckFiles() {
+// DamagedFiles then returns the files that need an operator. The results say where it has checked all files.
+func (k *Keeper) CheckFiles() (dataDir bool, drives []storage.DriveID) {
 	defer k.checking.Lock(struct{}{})()
 	found := k.cfg.Controller.RepairFiles()
 	for _, name := range k.secretNames() {
@@ -58,23 +60,40 @@ func (k *Keeper) CheckFiles() {
 			k.cfg.Logger.Warn("repaired damaged key file", "file", filepath.Join(k.cfg.Settings.DataDir, name))
 		}
 	}
-	found = append(found, k.cfg.CheckFileKeys()...)
+	damaged, skipped := k.cfg.CheckFileKeys()
+	found = append(found, damaged...)
+	checked := func(dir string) bool { return !slices.Contains(skipped, filepath.Clean(dir)) }
 	if _, err := k.sealKeys(); err != nil {
 		found = append(found, fmt.Errorf("your seal key is unusable, so the next start can fail (%w)", err))
 	}
+	has := map[string][]storage.DriveID{}
 	for _, d := range k.cfg.Controller.Drives() {
 		if d.Failed() != nil || d.Resting() {
 			continue
 		}
+		complete := checked(d.Dir())
 		repair := func(name string, bytesMax int64, parse func([]byte) error) {
-			if err := k.copies.repair(k.cfg.FS, d, name, bytesMax, parse); err != nil && !errs.Is(err, errs.Timeout) && d.Check() == nil {
+			switch exists, err := k.copies.repair(k.cfg.FS, d, name, bytesMax, parse); {
+			case err != nil && (errs.Is(err, errs.Timeout) || d.Check() != nil):
+				complete = false
+			case err != nil:
 				found = append(found, err)
+			case exists && !k.copies.hasWritten(name):
+				has[name] = append(has[name], d.ID())
 			}
 		}
 		repair(sharesName, sharesBytesMax, func(b []byte) error { _, err := decodeShares(b); return err })
 		repair(kms.RecoveryFileName, kms.RecoveryFileBytesMax, kms.CheckRecoveryFile)
+		if complete {
+			drives = append(drives, d.ID())
+		}
+	}
+	// Until this process has written a file, as without a server, only the other drives show that it should exist.
+	for _, holders := range has {
+		drives = slices.DeleteFunc(drives, func(id storage.DriveID) bool { return !slices.Contains(holders, id) })
 	}
 	k.damaged.Store(&found)
+	return checked(k.cfg.Settings.DataDir), drives
 }
 
 // DamagedFiles returns the findings of the latest CheckFiles, each with advice.

@@ -32,8 +32,8 @@ type Config struct {
 	Boot    string                          // see cluster.Hardware
 	DisksOf func(path string) cluster.Disks // called only by NewKeeper; may be nil
 
-	MetadataEncrypted func() bool    // whether this node has or had encrypted metadata files
-	CheckFileKeys     func() []error // vfsx.Encrypted.CheckKeys
+	MetadataEncrypted func() bool                // whether this node has or had encrypted metadata files
+	CheckFileKeys     func() ([]error, []string) // vfsx.Encrypted.CheckKeys
 
 	InUse        *KeysInUse
 	IdentityKeys func() ([]seal.Key, error) // the keys that seal the store's keys

@@ -30,6 +30,11 @@ type FindingsReport struct {
 	More     int64            `json:"more,omitempty"` // not listed
 	// Added are the findings of later verifications. They replace nothing, and count until a check begins after them.
 	Added []DatedProblem `json:"added,omitempty"`
+	// Verified is when the latest complete verification began.
+	Verified time.Time `json:"verified,omitzero"`
+	// Carried is the latest time at which a check can have found those Problems that need a full verification. It is
+	// earlier than At if they were only taken over. Zero: At.
+	Carried time.Time `json:"carried,omitzero"`
 }
 
 // DatedProblem is a problem with the time at which it was reported.
@@ -82,13 +87,14 @@ func (r *FindingsReport) CarryOver(found []status.Problem) []status.Problem {
 // findings. Its own are dated at its end, so that a shorter check that began in the meantime does not hide them.
 func (f *Findings) Update(began time.Time, report *status.Report) {
 	found := findingsOf(began, report.Problems)
-	complete := report.Found <= int64(len(report.Problems)) && !slices.ContainsFunc(report.Problems, func(p status.Problem) bool {
-		return p.Unchecked || p.Kind == verify.KindDrive || p.Kind == verify.KindFile
-	})
+	complete := len(report.NotChecked) == 0 && report.Found <= int64(len(report.Problems)) &&
+		!slices.ContainsFunc(report.Problems, func(p status.Problem) bool {
+			return p.Unchecked || p.Kind == verify.KindDrive || p.Kind == verify.KindFile
+		})
 	f.change(func(r *FindingsReport) {
 		at := report.Finished
 		if complete {
-			found.Added = r.foundAfter(began)
+			found.Added, found.Verified, found.Carried = r.foundAfter(began), began, report.Finished
 			*r = found
 		} else if !at.After(r.At) {
 			at = r.At.Add(time.Nanosecond)
@@ -105,19 +111,25 @@ func (f *Findings) Update(began time.Time, report *status.Report) {
 // reads the rows first, and may end days later.
 func (r *FindingsReport) foundAfter(began time.Time) (later []DatedProblem) {
 	for _, p := range r.Problems {
-		if r.At.After(began) && isDamage(p) && !NeedsFullVerify(p.Kind) {
+		if r.At.After(began) && isDamage(p) && !r.isOutdated(p, began) {
 			later = append(later, DatedProblem{p, r.At})
 		}
 	}
 	return later
 }
 
-// Set replaces the known problems with those of a check that began at the given time.
-func (f *Findings) Set(began time.Time, problems []status.Problem) {
+// isOutdated reports whether r has only taken a problem over from before a complete verification, which has checked it again.
+func (r *FindingsReport) isOutdated(p status.Problem, verified time.Time) bool {
+	return NeedsFullVerify(p.Kind) && !r.Carried.IsZero() && r.Carried.Before(verified)
+}
+
+// Set replaces the known problems with those of a check that began at the given time. For carried, see FindingsReport.
+func (f *Findings) Set(began, carried time.Time, problems []status.Problem) {
 	f.change(func(r *FindingsReport) {
 		later := slices.DeleteFunc(r.Added, func(p DatedProblem) bool { return !p.At.After(began) })
-		*r = findingsOf(began, problems)
-		r.Added = later
+		next := findingsOf(began, problems)
+		next.Added, next.Verified, next.Carried = later, r.Verified, carried
+		*r = next
 	})
 }
 
@@ -166,9 +178,13 @@ func (f *Findings) Latest() *FindingsReport {
 func MergeFindings(reports []*FindingsReport) FindingsReport {
 	var last *FindingsReport
 	var added []DatedProblem
+	var verified time.Time
 	for _, r := range reports {
 		if r == nil {
 			continue
+		}
+		if r.Verified.After(verified) {
+			verified = r.Verified
 		}
 		if added = append(added, r.Added...); last == nil || r.At.After(last.At) {
 			last = r
@@ -177,9 +193,16 @@ func MergeFindings(reports []*FindingsReport) FindingsReport {
 	if last == nil {
 		return FindingsReport{}
 	}
-	out := FindingsReport{At: last.At, Problems: slices.Clone(last.Problems), More: last.More}
+	out := FindingsReport{At: last.At, More: last.More, Carried: last.Carried}
+	if out.Carried.IsZero() {
+		out.Carried = last.At
+	}
+	out.Problems = slices.DeleteFunc(slices.Clone(last.Problems), func(p status.Problem) bool { return last.isOutdated(p, verified) })
 	slices.SortStableFunc(added, func(a, b DatedProblem) int { return a.At.Compare(b.At) })
 	for _, p := range added {
+		if NeedsFullVerify(p.Kind) && p.At.After(out.Carried) {
+			out.Carried = p.At
+		}
 		if p.At.After(last.At) && !slices.Contains(out.Problems, p.Problem) {
 			out.At, out.Problems = last.At.Add(time.Nanosecond), append(out.Problems, p.Problem)
 		}

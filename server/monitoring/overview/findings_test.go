@@ -74,9 +74,29 @@ func TestIncompleteVerificationNeitherHidesNorRevivesFindings(t *testing.T) {
 func TestLongVerificationKeepsWhatALaterCheckFound(t *testing.T) {
 	fresh, carriedOver := status.Problem{Kind: verify.KindRowLost}, status.Problem{Kind: verify.KindReplica}
 	f := Findings{File: discardedFile{}}
-	f.Set(time.Unix(2, 0), []status.Problem{carriedOver, fresh})
+	f.Set(time.Unix(2, 0), time.Unix(0, 0), []status.Problem{carriedOver, fresh})
 	f.Update(time.Unix(1, 0), &status.Report{Finished: time.Unix(3, 0)})
 	if got := MergeFindings([]*FindingsReport{f.Latest()}).Problems; !slices.Equal(got, []status.Problem{fresh}) {
 		t.Errorf("got %v, want %v, which was found after the verification had read the rows", got, fresh)
+	}
+}
+
+func TestLongVerificationEndsOnlyOlderFindingsOfAnotherNode(t *testing.T) {
+	for found, want := range map[int64]int{1: 0, 3: 1} {
+		leader, other := Findings{File: discardedFile{}}, Findings{File: discardedFile{}}
+		leader.Set(time.Unix(4, 0), time.Unix(found, 0), []status.Problem{{Kind: verify.KindReplica}})
+		other.Update(time.Unix(2, 0), &status.Report{Finished: time.Unix(5, 0)})
+		if got := MergeFindings([]*FindingsReport{leader.Latest(), other.Latest()}).Problems; len(got) != want {
+			t.Errorf("found at %d, verified from 2 to 5: got %v, want %d problems", found, got, want)
+		}
+	}
+}
+
+func TestVerificationThatSkipsSomethingClearsNoFinding(t *testing.T) {
+	f := Findings{File: discardedFile{}}
+	verified(&f, 1, status.Problem{Kind: verify.KindReplica})
+	f.Update(time.Unix(2, 0), &status.Report{Finished: time.Unix(3, 0), NotChecked: []status.NotChecked{{What: "some metadata replicas"}}})
+	if got := MergeFindings([]*FindingsReport{f.Latest()}).Problems; len(got) != 1 {
+		t.Errorf("got %v, want the earlier finding", got)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"cairn/cluster"
 	"cairn/cluster/plan"
@@ -216,5 +217,15 @@ func TestKeyRiskOfEncryptedMetadataNamesAllObjects(t *testing.T) {
 	}
 	if keys := s.judged().Keys; keys == nil || len(keys.Risks) != 1 || !strings.HasPrefix(keys.Risks[0].Loses, "all objects") {
 		t.Errorf("the keys are %+v, want a risk to all objects", keys)
+	}
+}
+
+func TestNoNodeMayStopWhileItReliesOnADriveThatHasRestedForLong(t *testing.T) {
+	for rested, want := range map[time.Duration]bool{time.Minute: true, time.Hour: false} {
+		s := newJudgedStore(t, 1, "a1", "b1", "c1")
+		s.Drives[2].Rest = &status.DriveRest{Resting: true, Checked: time.Now().Add(-rested)}
+		if n := s.judged().Nodes; n[0].MayStop != want || n[0].MayStopIfAwake == want || !n[2].MayStop {
+			t.Errorf("the drive of c1 has rested for %v: got %+v, want that c1 may stop, and a1: %v", rested, n, want)
+		}
 	}
 }

@@ -28,7 +28,12 @@ func AddProtection(e Evidence, s *status.Status) {
 	now := j.now()
 	store := j.store(now, storage.Standard)
 	for i := range s.Nodes {
-		s.Nodes[i].MayStop = j.isSure(now) && !e.UploadRepairs && store.After(loss.Loss{Node: cluster.NodeID(s.Nodes[i].Name)}) == loss.Serves
+		if n := &s.Nodes[i]; j.isSure(now) && !e.UploadRepairs && store.After(loss.Loss{Node: cluster.NodeID(n.Name)}) == loss.Serves {
+			n.MayStopIfAwake = reliesOnRestingDrives(s, n.Name)
+			n.MayStop = !n.MayStopIfAwake
+		} else {
+			n.MayStop, n.MayStopIfAwake = false, false
+		}
 	}
 	for i, g := range s.Groups {
 		s.Groups[i].Survives = fmt.Sprintf("Its voters survive %s.", j.tolerance(now&^uncertainty, j.metadata(now, g)))

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
 )
@@ -46,6 +47,8 @@ type NodeReport struct {
 	Traffic      *status.Traffic      `json:"traffic,omitempty"` // only if requested, and then alone
 
 	DamagedMetadata []status.Problem `json:"damaged_metadata,omitempty"` // found by the latest scrub of its drives
+
+	Checked *verify.NodeFiles `json:"checked,omitempty"` // for a verification; absent before 0.6.0
 
 	Settings map[string]string `json:"settings,omitempty"` // see config.Config.Shared
 

@@ -45,6 +45,7 @@ type Checker struct {
 	Now      func() time.Time
 
 	Checkpoint walker.File // of Verify
+	Voters     int         // as configured for each metadata group; 0: as many as the drives allow
 
 	Refers       repair.Referrer
 	Store        func(storage.DriveID) storage.ShardStore
@@ -73,7 +74,7 @@ type Node struct {
 
 // KeyFiles is the part of escrow.Keeper that checks this node's key files.
 type KeyFiles interface {
-	CheckFiles()
+	CheckFiles() (dataDir bool, drives []storage.DriveID)
 	DamagedFiles() []error
 }
 
@@ -87,7 +88,7 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 		Topology: c.Controller.Topology, Renew: c.Controller.Renew, Meta: meta, Others: meta.checkSystem,
 		Now: c.Now, Progress: progress, BucketName: meta.bucketNames(ctx), Lead: meta.transferLeader,
 		Empty: func(pg *cluster.PG) bool { return c.IsEmpty(ctx, pg) }, Outgrown: plan.NeedReencoding, Keeps: c.Meta.Keeps,
-		Drives: c.drives(ctx), Checkpoint: c.Checkpoint, CheckFiles: c.checkFiles,
+		Drives: c.drives(ctx), Checkpoint: c.Checkpoint, CheckFiles: c.checkFiles, Voters: c.wantedVoters,
 	}
 	known, drives := c.Damage, repair.DrivesOf(c.Controller.Topology())
 	cfg.OnBad = func(owner storage.Owner, ref *metapb.ChunkRef, _, index int, drive storage.DriveID, err error) {

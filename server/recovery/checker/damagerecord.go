@@ -8,6 +8,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/repair"
+	"cairn/storage/syncx"
 )
 
 // DamageRecordBytesMax limits the file of a DamageRecord, which has at most one ID for each drive of a node.
@@ -15,8 +16,10 @@ const DamageRecordBytesMax = 1 << 20
 
 // DamageRecord keeps across restarts on which drives of this node the scrub has found damaged metadata.
 type DamageRecord struct {
-	file   repair.Progress
-	drives atomic.Pointer[map[string]bool] // by ID. Only MetadataScrub replaces it
+	file    repair.Progress
+	drives  atomic.Pointer[map[string]bool] // by ID
+	saving  syncx.KeyedMutex[struct{}]      // held while drives is replaced
+	checked atomic.Pointer[filesCheck]      // not kept across restarts
 }
 
 // LoadDamageRecord reads a record. One that cannot be read is empty, and the first regular scrub finds the damage.
@@ -42,6 +45,7 @@ func (n *Node) unconfirmedDamage() (drives []storage.DriveID) {
 
 // recordDamage saves the results of the latest scrubs. The damaged stores of the drives in replaced were discarded.
 func (n *Node) recordDamage(replaced []storage.DriveID) error {
+	defer n.Recorded.saving.Lock(struct{}{})()
 	before, drives := *n.Recorded.drives.Load(), map[string]bool{}
 	maps.Copy(drives, before)
 	scrubbed := n.Groups.Scrubbed()

@@ -11,6 +11,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
+	"cairn/cluster/plan"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/recovery/verify"
@@ -101,6 +102,10 @@ const moveWait = 2 * time.Second
 func (v *verifier) Replicas(ctx context.Context) ([]verify.Replica, error) {
 	members := map[cluster.GroupID][]verify.Replica{}
 	groups := slices.Collect(maps.Keys(v.c.Controller.Topology().Groups))
+	wanted := v.c.wantedVoters()
+	lacksVoters := func(g cluster.GroupID) bool {
+		return len(members[g]) > 0 && verify.CountVoters(members[g]) < wanted && v.c.Controller.Topology().AllDrivesUp()
+	}
 	for try := 1; ; try++ {
 		before := v.c.Controller.Topology()
 		var incomplete []cluster.GroupID
@@ -109,7 +114,7 @@ func (v *verifier) Replicas(ctx context.Context) ([]verify.Replica, error) {
 			if members[g], err = v.members(ctx, g); err != nil {
 				return nil, err
 			}
-			if slices.ContainsFunc(members[g], func(r verify.Replica) bool { return r.Err != nil }) {
+			if lacksVoters(g) || slices.ContainsFunc(members[g], func(r verify.Replica) bool { return r.Err != nil }) {
 				incomplete = append(incomplete, g)
 			}
 		}
@@ -123,9 +128,19 @@ func (v *verifier) Replicas(ctx context.Context) ([]verify.Replica, error) {
 		groups = slices.DeleteFunc(incomplete, func(g cluster.GroupID) bool {
 			// A new replica is recorded before it is created, and has no vote until it has caught up.
 			joining := slices.ContainsFunc(members[g], func(r verify.Replica) bool { return r.Err != nil && !r.Voter })
-			return !joining && slices.Equal(before.Groups[g].Replicas, after.Groups[g].Replicas)
+			return !joining && !lacksVoters(g) && slices.Equal(before.Groups[g].Replicas, after.Groups[g].Replicas)
 		})
 	}
+}
+
+// wantedVoters returns the number of voters that the controller gives each group.
+func (c *Checker) wantedVoters() (n int) {
+	for _, r := range plan.IdealReplicas(c.Controller.Topology(), c.Voters) {
+		if r.Voter {
+			n++
+		}
+	}
+	return n
 }
 
 // members returns the members of a group with their hashes. A group that has been merged has none.
@@ -142,7 +157,7 @@ func (v *verifier) members(ctx context.Context, g cluster.GroupID) (out []verify
 			continue
 		}
 		r := verify.Replica{Group: g, ID: c.ID, Drive: c.Drive, Voter: c.Voter, Applied: c.Applied, Hash: c.Hash, Err: c.Err}
-		catchingUp := c.State == multiraft.ReplicaRunning && !c.Voter // the checker notes that it was not compared
+		catchingUp := c.State == multiraft.ReplicaRunning && !c.Voter // the report lists it as not checked
 		switch {
 		case c.Hash != nil || r.Err != nil || catchingUp:
 		case c.State == multiraft.ReplicaAway:

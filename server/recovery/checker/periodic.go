@@ -112,7 +112,10 @@ func (w *MetadataCheck) walk(ctx context.Context, cursor *walker.Cursor[int64]) 
 	known := slices.DeleteFunc(slices.Clone(last.Problems), func(p status.Problem) bool {
 		return !overview.NeedsFullVerify(p.Kind) || unchecked && p.Kind == verify.KindReplica
 	})
-	c.Findings.Set(now, last.CarryOver(slices.Concat(known, replicas, found)))
+	if len(replicas) > 0 {
+		last.Carried = now
+	}
+	c.Findings.Set(now, last.Carried, last.CarryOver(slices.Concat(known, replicas, found)))
 	return nil
 }
 

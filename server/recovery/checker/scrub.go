@@ -160,12 +160,6 @@ func (n *Node) scrubNodes(ctx context.Context) (intact map[cluster.ReplicaID]boo
 	return intact, failed
 }
 
-// ScrubNow reads this node's key files and metadata without a pause. For its results, see multiraft.Host.Intact.
-func (n *Node) ScrubNow(ctx context.Context) ([]cluster.ReplicaID, error) {
-	n.KeyFiles.CheckFiles()
-	return n.Groups.Intact(ctx)
-}
-
 // remoteScrubTimeout is long, because the time grows with the store. A connection notices a dead node much earlier.
 const remoteScrubTimeout = checkInterval
 

@@ -57,7 +57,6 @@ func (r *run) begin() {
 	frames := make([]uint64, sumCells)
 	if r.scanned, r.resumed = r.loadCheckpoint(frames); r.resumed {
 		r.report.Started = r.scanned.Started
-		r.note("this verification continued one that began at %s, and did not read again what that had read. Run it again to read everything", r.scanned.Started.UTC().Format(time.RFC3339))
 		for _, p := range r.scanned.Damaged {
 			r.problem(p)
 		}

@@ -250,6 +250,7 @@ func (r *run) lookAgain(ctx context.Context, c *chunk, n *named, ref *metapb.Chu
 			x.unread[at] = true
 			delete(x.missing, at)
 			r.count(func(*counts) { r.unread[pg.Drives[at.index]]++ })
+			r.skip(item{what: itemComparison}, "Some shards could not be read. Verify again when all drives work.")
 		case err != nil: // it cannot be checked again, so it stays corrupt
 		case bad == nil:
 			x.good[at] = true

@@ -4,15 +4,34 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage"
 )
 
 // FileCheck is the result of reading the metadata files of all nodes from their drives.
 type FileCheck struct {
 	Damaged []status.Problem         // tables have KindReplica
 	Unread  map[cluster.NodeID]error // nodes without a result
+	Checked map[cluster.NodeID]*NodeFiles
+}
+
+// NodeFiles says which of its files a node has checked, with or without finding damage. Nodes send it as JSON.
+type NodeFiles struct {
+	Age            time.Duration    `json:"age"`      // since the check began; the clocks of nodes may differ
+	DataDir        bool             `json:"data_dir"` // the keys and other small files there
+	Drives         []DriveFiles     `json:"drives"`
+	DamagedIndexes []status.Problem `json:"damaged_indexes,omitempty"`
+}
+
+// DriveFiles is the part of NodeFiles for one drive.
+type DriveFiles struct {
+	Drive    string `json:"drive"` // its ID
+	Index    bool   `json:"index"`
+	Keys     bool   `json:"keys"`
+	Metadata bool   `json:"metadata"`
 }
 
 func (c *FileCheck) hasDamagedTable() bool {
@@ -32,7 +51,41 @@ func (r *run) checkFiles(ctx context.Context) error {
 		p.Kind = KindFile
 		r.problem(p)
 	}
+	for id, d := range r.topo.Drives {
+		r.tickFiles(d.Node, id)
+	}
+	for id := range r.topo.Nodes {
+		r.tickFiles(id, storage.DriveID{})
+	}
 	return ctx.Err()
+}
+
+// tickFiles ticks off what a node has checked of its own files, and of those of a drive.
+func (r *run) tickFiles(node cluster.NodeID, drive storage.DriveID) {
+	files, why := r.files.Checked[node], "It did not respond in time, or a file is missing. Verify again while the server runs."
+	switch {
+	case files != nil:
+	case r.files.Unread[node] != nil:
+		files, why = &NodeFiles{}, "The node does not respond. Start it, and verify again."
+	default:
+		files, why = &NodeFiles{}, "The node has just restarted, or runs a release before 0.6.0. Verify again later."
+	}
+	var d DriveFiles
+	if i := slices.IndexFunc(files.Drives, func(d DriveFiles) bool { return d.Drive == drive.String() }); i >= 0 {
+		d = files.Drives[i]
+	}
+	for it, done := range map[item]bool{
+		{what: itemKeyFiles, node: node}:        files.DataDir,
+		{what: itemKeyFiles, drive: drive}:      d.Keys,
+		{what: itemIndex, drive: drive}:         d.Index,
+		{what: itemMetadataFiles, drive: drive}: d.Metadata,
+	} {
+		if done {
+			r.tick(it)
+		} else {
+			r.skip(it, why)
+		}
+	}
 }
 
 // reportUnreadFiles reports the nodes that have compared a replica without having read their files. Replicas that

@@ -21,6 +21,7 @@ func (r *run) scan(ctx context.Context) error {
 				detail = fmt.Sprintf("node %s is down, so the drive was not checked. Start the node and verify again", d.Node)
 			}
 			r.problem(r.on(status.Problem{Kind: KindDrive, Detail: detail}, id))
+			r.skip(item{what: itemShards, drive: id}, "It is not in use. Verify again when it is back or replaced.")
 		}
 	}
 	if !r.resumed {
@@ -41,16 +42,17 @@ func (r *run) scan(ctx context.Context) error {
 		},
 		End: func(context.Context, map[string]uint64) error { r.scanned.Finished = true; return nil },
 	})
-	if r.scanned.Finished {
-		return nil
-	}
-	r.scanner.Begin()
-	if _ = r.scanner.Run(ctx); ctx.Err() != nil { // any other error is in failed
-		return ctx.Err()
+	if !r.scanned.Finished {
+		r.scanner.Begin()
+		if _ = r.scanner.Run(ctx); ctx.Err() != nil { // any other error is in failed
+			return ctx.Err()
+		}
 	}
 	for i, err := range failed {
 		if err != nil {
 			r.reportDrive(r.cfg.Drives[i].ID, err)
+		} else {
+			r.tick(item{what: itemShards, drive: r.cfg.Drives[i].ID})
 		}
 	}
 	return nil
@@ -58,6 +60,7 @@ func (r *run) scan(ctx context.Context) error {
 
 // reportDrive reports, once, a drive that has failed during the verification.
 func (r *run) reportDrive(id storage.DriveID, err error) {
+	r.skip(item{what: itemShards, drive: id}, "It failed during the verification. Verify again when it works.")
 	r.mu.Lock()
 	known := r.partial[id]
 	r.partial[id] = true

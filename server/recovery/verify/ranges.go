@@ -64,11 +64,24 @@ func (r *run) walk(ctx context.Context) error {
 	}
 	r.lineage(ranges)
 	r.counters(over)
+	r.tick(item{what: itemRows})
 	if r.cfg.Others == nil {
 		return nil
 	}
-	return r.cfg.Others(ctx, r.problem)
+	err := r.cfg.Others(ctx, func(p status.Problem) {
+		if r.problem(p); p.Kind == KindMetadata {
+			r.skip(item{what: itemSystem}, metadataUnavailable)
+		} else if p.Unchecked {
+			r.skip(item{what: itemSystem}, "A key service or a node does not respond. Verify again when it does.")
+		}
+	})
+	if err == nil {
+		r.tick(item{what: itemSystem})
+	}
+	return err
 }
+
+const metadataUnavailable = "Some metadata cannot be read. See 'cairn status', and verify again afterwards."
 
 func (r *run) found() int64 {
 	r.mu.Lock()
@@ -84,6 +97,8 @@ func (r *run) unreadable(at cluster.Pos, err error) (next cluster.Pos, more bool
 		}
 	}
 	r.blind = append(r.blind, cluster.Bounds{Start: at, End: next})
+	r.skip(item{what: itemRows}, metadataUnavailable)
+	r.skip(item{what: itemComparison}, metadataUnavailable)
 	to := "the last one"
 	if more {
 		to = r.place(next)

@@ -42,8 +42,21 @@ func (r *run) checkReplicas(ctx context.Context) error {
 		groups[x.Group] = append(groups[x.Group], x)
 	}
 	r.count(func(c *counts) { c.groups, c.replicas = int64(len(groups)), int64(len(all)) })
+	wanted, now := 0, r.cfg.Topology()
+	if r.cfg.Voters != nil {
+		wanted = r.cfg.Voters()
+	}
+	for g := range r.topo.Groups {
+		if now.Merged(g) {
+			r.tick(item{what: itemReplicas, group: g})
+		}
+	}
 	for _, g := range slices.Sorted(maps.Keys(groups)) {
 		best := r.group(g, groups[g])
+		if CountVoters(groups[g]) < wanted {
+			r.skip(item{what: itemReplicas, group: g}, "They are being created or replaced. Verify again when cairn has finished that.")
+		}
+		r.tick(item{what: itemReplicas, group: g})
 		if r.cfg.Lead == nil || best == nil || !slices.ContainsFunc(r.odd, func(o odd) bool { return o.Group == g }) {
 			continue
 		}
@@ -56,15 +69,25 @@ func (r *run) checkReplicas(ctx context.Context) error {
 	return nil
 }
 
+// CountVoters returns the number of voters among replicas.
+func CountVoters(replicas []Replica) (n int) {
+	for i := range replicas {
+		if replicas[i].Voter {
+			n++
+		}
+	}
+	return n
+}
+
 // group compares the replicas of a group, and returns one that matches most voters, or nil if there is none. Replicas
 // with the same rows match, whatever their index.
 func (r *run) group(g cluster.GroupID, replicas []Replica) *Replica {
-	votes, voters, absent := map[string]int{}, 0, 0
+	votes, voters, absent := map[string]int{}, CountVoters(replicas), 0
 	var best *Replica
 	for i := range replicas {
 		x := &replicas[i]
-		if x.Voter {
-			voters++
+		if r.absent(x) {
+			r.skip(item{what: itemReplicas, group: g}, "Their drive or node does not respond. Verify again when it is back.")
 		}
 		if x.Voter && r.absent(x) {
 			absent++
@@ -96,7 +119,7 @@ func (r *run) group(g cluster.GroupID, replicas []Replica) *Replica {
 		case x.Applied == best.Applied:
 			r.odd = append(r.odd, odd{x, fmt.Sprintf("at index %d it holds other rows than others", x.Applied)})
 		default:
-			r.note("group %d: the replica on drive %s is at index %d, others at %d: it was not compared. Run the check again when it has caught up", g, r.driveName(x.Drive), x.Applied, best.Applied)
+			r.skip(item{what: itemReplicas, group: g}, "They are behind the others. Verify again when they have caught up.")
 		}
 	}
 	if r.faulty[g] {

@@ -29,8 +29,11 @@ func (r *run) compare(ctx context.Context) error {
 		err = r.examineUnnamed(ctx)
 	}
 	if r.away != nil && Unreachable(err) { // the report already says that metadata is unavailable
-		r.note("not all chunks were compared with their rows: %v", err)
+		r.skip(item{what: itemComparison}, metadataUnavailable)
 		return nil
+	}
+	if err == nil {
+		r.tick(item{what: itemComparison})
 	}
 	return err
 }

@@ -5,6 +5,9 @@
 // the replicas of every range must agree. The package reads the extents, not only the drives' indexes,
 // and changes no data unless Config.Mend is given.
 //
+// A verification begins with a list of everything that the topology says should exist (checklist.go). Each step ticks
+// off what it has read, and the report lists the rest as not checked.
+//
 // # Steps
 //
 //  1. The files of the metadata are checked, and the replicas of every group are compared. Then
@@ -145,6 +148,9 @@ type Config struct {
 	// CheckFiles has all nodes read their metadata files. It may be nil.
 	CheckFiles func(context.Context) FileCheck
 
+	// Voters returns the number of voters that each group should have. It may be nil.
+	Voters func() int
+
 	// KnowsDamage reports whether the store knows of damaged shards. They may have been intact when an interrupted
 	// verification read them, so it then starts over. It may be nil.
 	KnowsDamage func() bool
@@ -196,7 +202,7 @@ const (
 	KindKeys         = "keys missing"        // encrypted data cannot be read
 )
 
-// Run verifies everything and returns the report. Found is 0 if there are no problems. An error means that the
+// Run verifies everything and returns the report. Report.Clean says whether all is well. An error means that the
 // verification could not be completed. The report then contains the problems found so far.
 func Run(ctx context.Context, cfg Config) (*status.Report, error) {
 	if cfg.Now == nil {
@@ -217,7 +223,7 @@ func Run(ctx context.Context, cfg Config) (*status.Report, error) {
 		r.old[id] = true
 	}
 	r.unread, r.partial, r.failed = map[storage.DriveID]int64{}, map[storage.DriveID]bool{}, map[storage.DriveID]error{}
-	r.began = time.Now()
+	r.began, r.list = time.Now(), newChecklist(r.topo)
 	r.begin()
 	err := r.all(ctx)
 	if err != nil {
@@ -263,6 +269,8 @@ type run struct {
 	files   FileCheck
 	away    error // why a range could not be read, unless it is damaged
 
+	endedEarly string // why the remaining steps were left out
+
 	newestMS       int64 // latest birth of a chunk that a row names
 	scanner        *walker.Walker[uint64]
 	resumed        bool
@@ -271,6 +279,7 @@ type run struct {
 
 	mu      sync.Mutex // protects the following fields
 	report  *status.Report
+	list    checklist // nil for a check of only the rows or replicas
 	counts  counts
 	scanned checkpoint
 	partial map[storage.DriveID]bool  // drives that were not read completely
@@ -317,7 +326,7 @@ func (r *run) all(ctx context.Context) (err error) {
 			return errs.Wrap(errs.KindOf(err), "verify", step.phase, err)
 		}
 		if r.files.hasDamagedTable() {
-			r.note("rows and shards were not checked, because reading damaged metadata can stop the store. Verify again after the repair")
+			r.endedEarly = "Reading damaged metadata can stop the store. Verify again after the repair."
 			break
 		}
 	}
@@ -413,7 +422,7 @@ func (r *run) finish() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	rep, c := r.report, &r.counts
-	rep.Finished = r.cfg.Now()
+	rep.Finished, rep.NotChecked, rep.Resumed = r.cfg.Now(), r.notChecked(), r.resumed
 	if r.cfg.Mend != nil {
 		settleRanges(rep)
 	}
@@ -487,5 +496,6 @@ func (r *run) audit(context.Context) error {
 	for _, v := range placement.AuditExcept(&t, r.cfg.Empty).Violations {
 		r.problem(status.Problem{Kind: KindZone, Detail: v})
 	}
+	r.tick(item{what: itemZones})
 	return nil
 }

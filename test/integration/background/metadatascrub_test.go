@@ -164,3 +164,35 @@ func TestVerifyDoesNotStopAStoreWithDamagedTables(t *testing.T) {
 		s.wantAll()
 	})
 }
+
+func TestDamageThatVerifyFindsSurvivesAnImmediateRestart(t *testing.T) {
+	tier.Integration(t)
+	withPair(t, func(s *few) {
+		s.tune = func(t *core.Tuning) { t.Workers = false }
+		s.fillTables()
+		damage := func() { s.damageTable(1, "state") }
+		damage()
+		s.verify(false)
+		damage() // flips the bits back, so that only the record can cause the report
+		s.restart()
+		if got := s.Checker.DamagedMetadata(); len(got) != 1 {
+			s.Errorf("after a restart: %+v, want the damage that verify has found", got)
+		}
+	})
+}
+
+// Without workers, as in a verification without a server, nothing writes the file again.
+func TestVerifyWithoutAServerDoesNotPassOverAMissingKeyFile(t *testing.T) {
+	tier.Integration(t)
+	withPair(t, func(s *few) {
+		s.tune = func(t *core.Tuning) { t.Workers = false }
+		s.restart()
+		if r := s.verify(false); !r.Passed() {
+			s.Fatalf("got %v, and not checked: %v, want a clean result", r.Problems, r.NotChecked)
+		}
+		testkit.Must(s.T, s.fs.Remove(driveDir(1)+"/keys.share"))
+		if r := s.verify(false); len(r.NotChecked) != 1 || r.NotChecked[0].What != "the key files of drive "+driveDir(1) {
+			s.Errorf("not checked: %v, want the key files of the first drive", r.NotChecked)
+		}
+	})
+}

@@ -122,7 +122,7 @@ func TestMetadataScrubHealsANode(t *testing.T) {
 	n := c.Nodes[1]
 	dir := driveDir(n)
 	damageLog(t, n)
-	if _, err := coreAt(n).Groups.Intact(t.Context()); err != nil { // as if another node had asked
+	if _, _, err := coreAt(n).Groups.ScrubAll(t.Context()); err != nil { // as if another node had asked
 		t.Fatal(err)
 	}
 	wait.NoError(t, 2*time.Minute, func() error {
