@@ -68,7 +68,8 @@ func templateLength(text []byte) int {
 	return len(body) + 2
 }
 
-// compactStyle removes comments, spaces and semicolons that browsers do not need. The line numbers stay the same.
+// compactStyle removes comments, spaces, line breaks and semicolons that browsers do not need. Lines must end with
+// punctuation or a comment.
 func compactStyle(text []byte) []byte {
-	return regexp.MustCompile(`(?m)("[^"]*"|'[^']*')|/\*.*?\*/|^ +|; (\})| *([{};,>]) *|(:) `).ReplaceAll(text, []byte("$1$2$3$4"))
+	return regexp.MustCompile(`(?m)("[^"]*"|'[^']*')|/\*.*?\*/|^ +|\n|; (\})| *([{};,>]) *|(:) `).ReplaceAll(text, []byte("$1$2$3$4"))
 }

@@ -256,7 +256,7 @@ func TestPages(t *testing.T) {
 func TestFirstViewAsksAtOnce(t *testing.T) {
 	s := newStage(t)
 	_, first := s.ask("GET", "", "", "Accept-Encoding", "identity")
-	imports := regexp.MustCompile(`(?m)^import\b.*\bfrom '\./(\S+)';?$`)
+	imports := regexp.MustCompile(`(?m)^import\b.*\bfrom ?'\./(\S+)';?$`)
 	needed := []string{"main.js", "buckets.js"}
 	for i := 0; i < len(needed); i++ {
 		at := regexp.MustCompile(`"(app/\w+/` + regexp.QuoteMeta(needed[i]) + `)"`).FindStringSubmatch(first)

@@ -4,16 +4,16 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"testing/synctest"
 
 	"cairn/storage/errs"
 	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
 )
 
 func TestCheckIndexFindsDamageThatTheCacheHidesAndHasItRebuilt(t *testing.T) {
 	for name, part := range map[string]string{"table": "*.sst", "manifest": "MANIFEST-*", "marker": "marker.manifest.*"} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				m, id := newMem(t), shardID(1, 1, 0)
 				d := told(t, small(m))
 				testkit.Must(t, put(d, id, 2000))

@@ -101,7 +101,9 @@ type stopRun struct{}
 func Run(script Script, dir string, serverLog io.Writer, report func(Event), outsideBubble func(func())) {
 	w := &world{dir: dir, report: report, began: time.Now(), sim: netsim.New(script.networkSeed()), ref: newReference(), failed: map[Check]bool{}}
 	w.limits, w.outsideBubble = script.Limits, outsideBubble
-	w.consoles = slices.ContainsFunc(script.Steps, func(s Step) bool { return s.Operation == shareOperation || s.Operation == signInOperation })
+	w.consoles = slices.ContainsFunc(script.Steps, func(s Step) bool {
+		return s.Operation == shareOperation || s.Operation == signInOperation
+	})
 	w.network, w.logger = memnet.New(w.sim), slog.New(slog.DiscardHandler)
 	if serverLog != nil {
 		w.logger = slog.New(slog.NewTextHandler(serverLog, nil))
