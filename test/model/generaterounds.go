@@ -40,7 +40,7 @@ func roundsHistory(seed uint64) Script {
 	if l := layouts()[layout]; !l.cluster && l.drives > 1 {
 		add("lose-sector exact-audit rot-metadata exact-audit recover-drive-snapshot")
 	} else if !l.cluster {
-		add("rot-stopped-manifests exact-audit rot-key-file exact-audit rot-small-files exact-audit")
+		add("rot-stopped-manifests exact-audit rot-key-file exact-audit rot-small-files exact-audit rot-index exact-audit")
 	}
 	if l := layouts()[layout]; !l.cluster {
 		add("settle encrypt-clear-text leak-root")
@@ -54,6 +54,7 @@ func roundsHistory(seed uint64) Script {
 		add("change-addresses exact-audit")
 	}
 	if layout == "three-zones" {
+		add("verify-without-node exact-audit sign-in-without-majority exact-audit")
 		add("found-second-cluster exact-audit truncate-tables settle replace-node")
 	}
 	if l := layouts()[layout]; l.cluster && l.drives > 1 {
