@@ -54,6 +54,8 @@ type Groups interface {
 	Leads(g cluster.GroupID) (term uint64, ok bool)
 	Status() []multiraft.GroupStatus
 	Members(g cluster.GroupID) ([]cluster.Replica, error)
+	Ends() map[cluster.ReplicaID]multiraft.End
+	PreviewState(id cluster.ReplicaID, matters func(command []byte) bool, fn func(pebble.Reader) error) error
 	PutOut(g cluster.GroupID, ids []cluster.ReplicaID)
 	Out(g cluster.GroupID) []cluster.ReplicaID
 	Copies(serves bool) map[cluster.GroupID]lineage.Copy

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -45,6 +47,8 @@ type histories struct {
 
 	holdMu    sync.Mutex                 // guards the rest
 	announced bool                       // the first announcement has ended
+	awaited   []cluster.NodeID           // see awaitSecondary
+	met       map[cluster.NodeID]bool    // until announced
 	stop      string                     // why the process must stop
 	refusals  map[cluster.NodeID]refusal // the latest of each node that this one calls
 	laterCA   time.Time                  // when one of them last showed a pki.LaterAuthorityError
@@ -57,8 +61,9 @@ type refusal struct {
 }
 
 // historyLoop looks for nodes that have continued without this one.
-func (h *histories) historyLoop(ctx context.Context, quarantined func(cluster.NodeID) error, announce func(context.Context, []cluster.NodeID, time.Duration)) {
+func (h *histories) historyLoop(ctx context.Context, quarantined func(cluster.NodeID) error, announce announceFunc) {
 	announce(ctx, h.view.OtherNodes(), firstAnnounceTimeout)
+	h.awaitSecondary(ctx, quarantined, announce)
 	h.updateHold(func() { h.announced = ctx.Err() == nil })
 	for worker.Report(ctx, nil); retry.Sleep(ctx, pulse.Within(h.cfg.Cluster.SessionEvery)); worker.Report(ctx, nil) {
 		ask := slices.DeleteFunc(h.view.OtherNodes(), func(id cluster.NodeID) bool {
@@ -78,6 +83,38 @@ func (h *histories) historyLoop(ctx context.Context, quarantined func(cluster.No
 			nodes := h.view.Topology().Nodes
 			maps.DeleteFunc(h.losers, func(id cluster.NodeID, _ bool) bool { return nodes[id].State == cluster.NodeRemoved })
 		})
+	}
+}
+
+// awaitSecondary keeps a former primary from serving its old state only because it has booted first.
+func (h *histories) awaitSecondary(ctx context.Context, quarantined func(cluster.NodeID) error, announce announceFunc) {
+	t, err := readLoggedTopology(h.cfg.Groups)
+	if err != nil {
+		return
+	}
+	others := slices.DeleteFunc(secondariesOf(t, h.cfg.Node), func(id cluster.NodeID) bool { return quarantined(id) != nil })
+	waits := func() (waits bool) {
+		h.updateHold(func() {
+			h.awaited = others
+			waits = len(others) > 0 && !slices.ContainsFunc(others, func(id cluster.NodeID) bool { return h.met[id] })
+		})
+		return waits
+	}
+	for end := time.Now().Add(secondaryWait); waits() && time.Now().Before(end) && retry.Sleep(ctx, h.cfg.Cluster.SessionEvery); {
+		h.logOnce("secondary", slog.LevelWarn, h.cfg.Groups.WritesHeld())
+		announce(ctx, others, firstAnnounceTimeout)
+	}
+}
+
+// announceFunc is sessions.announceToAll.
+type announceFunc func(context.Context, []cluster.NodeID, time.Duration)
+
+// noteMet records that a node has shown its metadata, or has refused this one.
+func (h *histories) noteMet(id cluster.NodeID) {
+	h.holdMu.Lock()
+	defer h.holdMu.Unlock()
+	if !h.announced {
+		h.met[id] = true
 	}
 }
 
@@ -122,10 +159,13 @@ func (h *histories) applyHoldLocked() {
 		why = "this node waits for a second recovery. Run 'cairn recover' on it, or delete " + againName + " in its data directory and restart it"
 	case lost: // lost nodes may have a majority of their own
 		why = "the store was recovered without this node, which rejoins once the other nodes serve all metadata. Run 'cairn status' there. If they are lost, see \"Lost nodes and drives that return\" in docs/recovery.md"
-	case !h.announced:
-		why = startHoldReason
 	case time.Since(h.laterCA) < refusalLifetime && !h.lease.isReady(): // an unproven claim must not stop a node that serves
 		why = "another node has a later cluster CA, so the cluster has continued without this one. Run 'cairn status' there. If this node was removed and 'cairn verify' passes there, empty it, and let it join again"
+	case !h.announced && len(h.awaited) > 0:
+		why = fmt.Sprintf("this node waits up to two minutes for %s, because the store may have been recovered there. Start that machine",
+			strings.Join(convertAll[string](h.awaited), ", "))
+	case !h.announced:
+		why = startHoldReason
 	}
 	h.cfg.Groups.HoldWrites(why)
 	h.cfg.Groups.SetSuspended(lost || h.stop != "")
@@ -156,6 +196,7 @@ func (h *histories) NoteRefusal(err error) {
 		r.Removed = err == nil
 	}
 	h.updateHold(func() { h.refusals[r.Node] = refusal{r, time.Now()} })
+	h.noteMet(r.Node)
 }
 
 // storedNodeBans returns nothing while the drives open or close, because their copies may show a history that loses.

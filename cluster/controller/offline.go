@@ -10,11 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
-	"cairn/cluster/sysstate"
 	"cairn/storage"
 	"cairn/storage/aside"
 	"cairn/storage/drive"
@@ -269,25 +266,13 @@ func (s *OfflineStore) writeRegistry() error {
 	return errs.Wrap(errs.DriveFailed, "recover", s.cfg.DataDir, writeJSON(s.cfg.FS, filepath.Join(s.cfg.DataDir, registryName), s.reg))
 }
 
-// readTopology reads the topology as the newest log of the system group has it. After a power cut, the state may not
-// know yet on which drive a missing voter is, and an operator could not name that.
-func (s *OfflineStore) readTopology() error {
-	read := func(r pebble.Reader) (err error) {
-		s.Topology, err = sysstate.Topology(r)
-		return err
-	}
-	members, _ := s.Host.Members(cluster.SystemGroup) // none after an error
-	ends, newest := s.Host.Ends(), cluster.ReplicaID("")
-	for _, m := range members {
-		if ends[newest].Before(ends[m.ID]) {
-			newest = m.ID
-		}
-	}
-	if s.Host.PreviewState(newest, func([]byte) bool { return true }, read) == nil {
-		return nil
-	}
-	return s.Host.ReadLocal(cluster.SystemGroup, read) // another replica may still be of use
+func (s *OfflineStore) readTopology() (err error) {
+	s.Topology, err = readLoggedTopology(s.Host)
+	return err
 }
+
+// IsUsable reports whether a drive is present, and takes part in a recovery.
+func (s *OfflineStore) IsUsable(id storage.DriveID) bool { return s.usableDrives[id.String()] }
 
 func (s *OfflineStore) lock(dir string) error {
 	l, err := lockDir(s.cfg.FS, dir)

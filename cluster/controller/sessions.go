@@ -49,6 +49,7 @@ func newSessions(e *env, view *clusterView, l *lease, drives *localDrives, incar
 		rejected: make(chan error, 1), call: make(chan struct{}, 1), clones: map[cluster.NodeID]clone{},
 		histories: &histories{env: e, view: view, lease: l, drives: drives, refusals: map[cluster.NodeID]refusal{}, losers: map[cluster.NodeID]bool{}},
 	}
+	ss.histories.met = map[cluster.NodeID]bool{}
 	ss.quarantine = newQuarantine(e, view, drives, ss.histories)
 	ss.excluder = &excluder{env: e, view: view, lease: l, grants: &ss.table, notify: ss.notifyAll}
 	return ss

@@ -98,6 +98,9 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 	// Both nodes must decide on the same facts, even if this one has become ready since.
 	follows := ss.histories.meet(resp, slices.ContainsFunc(req.Copies, (*nodepb.MetadataCopy).GetServes), resp.Quarantined && resp.Yield == nil)
 	ss.quarantine.noteEra(h.Node, resp.Era, follows)
+	if len(resp.Copies) > 0 { // a node that is opening its drives knows nothing yet, and calls afterwards
+		ss.histories.noteMet(to)
+	}
 	if follows && ss.quarantine.missedEra(to) == 0 {
 		ss.quarantine.requestYield(resp.Yield)
 		ss.view.peers.addIndirect(resp.Known, resp.SystemLeader)

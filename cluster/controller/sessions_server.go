@@ -65,6 +65,7 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 	serves := s.sessions.histories.serves()
 	resp.Copies, resp.NodeBans = copiesToWire(s.cfg.Groups.Copies(serves)), s.sessions.histories.storedNodeBans()
 	q.noteEra(req.Hello.Node, req.Era, s.sessions.histories.meet(req, serves, req.Quarantined))
+	s.sessions.histories.noteMet(caller)
 	resp.Era, resp.Quarantined, resp.Yield = q.ownEra(), q.missedEra(caller) != 0, q.termsForNode(caller, cluster.Era(req.Era))
 	resp.Out = s.sessions.bannedAmong(req.Replicas)
 	for _, id := range s.view.OtherNodes() {

@@ -163,3 +163,36 @@ func (cv *clusterView) requestTopology(ctx context.Context, to cluster.NodeID) (
 		return u, nil
 	})
 }
+
+// LoggedTopology is Topology, with the changes that the system group cannot apply because it has no leader. After a
+// power cut, these can be long committed, and name the drives that an operator must know.
+func (cv *clusterView) LoggedTopology() *cluster.Topology {
+	t := cv.Topology()
+	if _, led := cv.cfg.Groups.LeaderOf(cluster.SystemGroup); led {
+		return t
+	}
+	if logged, err := readLoggedTopology(cv.cfg.Groups); err == nil && logged.Version > t.Version {
+		return logged
+	}
+	return t
+}
+
+// readLoggedTopology reads the topology as the newest local log of the system group has it.
+func readLoggedTopology(groups Groups) (t *cluster.Topology, err error) {
+	read := func(r pebble.Reader) (err error) {
+		t, err = sysstate.Topology(r)
+		return err
+	}
+	members, _ := groups.Members(cluster.SystemGroup) // none after an error
+	ends, newest := groups.Ends(), cluster.ReplicaID("")
+	for _, m := range members {
+		if ends[newest].Before(ends[m.ID]) {
+			newest = m.ID
+		}
+	}
+	if groups.PreviewState(newest, func([]byte) bool { return true }, read) == nil {
+		return t, nil
+	}
+	err = groups.ReadLocal(cluster.SystemGroup, read) // another replica may still be of use
+	return t, err
+}

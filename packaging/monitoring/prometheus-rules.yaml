@@ -425,7 +425,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Changes wait for your confirmation"
-          action: "'cairn replication confirm' lists what waits and how to reject it, and asks before it releases anything"
+          action: "'cairn confirm' lists what waits and how to reject it, and asks before it releases anything"
       - alert: CairnReplicationMoving
         expr: max by (job, subject) (cairn_condition{condition="replication-moving"}) > 0
         for: 5m

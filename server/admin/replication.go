@@ -82,11 +82,11 @@ var (
 	}
 	GetReplicationHold = Endpoint[None, status.HoldPlan]{
 		pattern: "GET /v1/replication/hold", action: "cairn:ChangeReplication", errors: siteErrors,
-		doc: "`cairn replication confirm --plan`.",
+		doc: "`cairn confirm --plan`.",
 	}
 	ConfirmReplicationHold = Command[string]{
 		pattern: "POST /v1/replication/hold", action: "cairn:ChangeReplication", errors: siteErrors,
-		doc: "`cairn replication confirm`. `plan` is the `token` of its plan.",
+		doc: "`cairn confirm`. `plan` is the `token` of its plan.",
 		request: func(c *codec, token *string) {
 			c.text("plan", token)
 			c.requireOf("", *token != "", "specify the token of the plan that you confirm")

@@ -52,13 +52,13 @@ type survivors struct {
 
 func (c *Coordinator) survivors() *survivors {
 	if c.Peers == nil {
-		s := singleNodeSurvivors(c.Groups, c.Controller.Topology, c.Controller.DriveDir)
+		s := singleNodeSurvivors(c.Groups, c.Controller.LoggedTopology, c.Controller.DriveDir)
 		s.renew = c.Controller.Renew
 		return s
 	}
 	return &survivors{
 		self:     c.Self,
-		topology: c.Controller.Topology,
+		topology: c.Controller.LoggedTopology,
 		renew:    c.Controller.Renew,
 		standings: func(ctx context.Context) map[cluster.NodeID]metarpc.Standing {
 			return c.Router.Standings(ctx, c.Controller.OtherNodes(), replicaStateTimeout)
@@ -109,26 +109,37 @@ func (c *Coordinator) Plan(ctx context.Context) (status.RecoverPlan, error) {
 	if len(plan.Groups) == 0 { // lost nodes may have a majority that cannot serve
 		return plan, c.Controller.CheckFollowsRecovery()
 	}
-	return c.withRejected(ctx, r, plan), nil
+	plan.Obstacles = r.checkLostNames(plan.Lost, plan.Lost, true)
+	return c.withDrives(ctx, r, plan), nil
 }
 
 // oldImageFault is how releases before 0.5.0 report status.Drive.OldImage.
 const oldImageFault = "an old image"
 
-// withRejected adds the drives that are present, but rejected as old images. They are closed, so only the status of
-// their nodes tells them from missing ones.
-func (c *Coordinator) withRejected(ctx context.Context, r *assessment, plan status.RecoverPlan) status.RecoverPlan {
+// withDrives adds what only the status of the nodes shows: the data that stays unreadable, and the drives that are
+// present, but rejected as old images. These are closed, so their replicas look like missing ones.
+func (c *Coordinator) withDrives(ctx context.Context, r *assessment, plan status.RecoverPlan) status.RecoverPlan {
 	if len(plan.Groups) == 0 {
 		return plan
 	}
 	ctx, cancel := context.WithTimeout(ctx, replicaStateTimeout)
 	defer cancel()
+	faulty := map[storage.DriveID]bool{}
 	for _, d := range c.Drives(ctx, r.t) {
-		if id, err := storage.ParseDriveID(d.ID); err == nil && (d.OldImage || r.t.Format < cluster.Format5 && strings.Contains(d.Fault, oldImageFault)) {
+		id, err := storage.ParseDriveID(d.ID)
+		if err != nil {
+			continue
+		}
+		faulty[id] = d.Fault != ""
+		if d.OldImage || r.t.Format < cluster.Format5 && strings.Contains(d.Fault, oldImageFault) {
 			plan.Rejected = append(plan.Rejected, r.driveName(id))
 		}
 	}
 	slices.Sort(plan.Rejected)
+	plan.Unreadable = unreadableData(r.t, func(id storage.DriveID) bool {
+		n, known := r.nodes[r.t.Drives[id].Node]
+		return known && n.Err == nil && !faulty[id] && r.t.Drives[id].State != cluster.DriveRemoved
+	})
 	return plan
 }
 
@@ -174,7 +185,7 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 		r.begun, r.quarantined, r.givenUp = round > 0, c.Controller.Quarantined(), c.givenUpNodes(r)
 		plan := r.plan()
 		if round == 0 {
-			first, bans = c.withRejected(ctx, r, plan), nodeBans{era: evidence.Era + 1, nonce: mathrand.Uint64()}
+			first, bans = c.withDrives(ctx, r, plan), nodeBans{era: evidence.Era + 1, nonce: mathrand.Uint64()}
 			if err := caller.Err(); err != nil || len(plan.Groups) == 0 {
 				return first, cmp.Or(err, c.Controller.CheckFollowsRecovery())
 			}

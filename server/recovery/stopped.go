@@ -58,7 +58,9 @@ func RecoverStopped(
 		}
 		plan := withImages(withAwaited(r.plan(), s), s)
 		if round == 0 {
-			first = plan
+			if first = plan; len(plan.Groups) > 0 {
+				first.Unreadable = unreadableData(r.t, s.IsUsable)
+			}
 		}
 		if planOnly {
 			return first, nil

@@ -35,7 +35,7 @@ func (h *Homes) Print(w io.Writer) {
 		terminal.Fprintf(w, "! %s\n", text)
 	}
 	if len(h.Held) > 0 {
-		fmt.Fprintln(w, "To list what waits and to release it, run 'cairn replication confirm'.")
+		fmt.Fprintln(w, "To list what waits and to release it, run 'cairn confirm'.")
 	}
 	if len(h.Homes) == 0 {
 		return

@@ -27,6 +27,18 @@ type RecoverPlan struct {
 	GivenUp []string `json:"given_up,omitempty"`
 	// Second means that the node continues alone with metadata that an earlier recovery has given up.
 	Second bool `json:"second,omitempty"`
+	// Obstacles are the reasons why a recovery would be refused now, each with its solution.
+	Obstacles []string `json:"obstacles,omitempty"`
+	// Unreadable is the data that a recovery does not bring back.
+	Unreadable []UnreadableData `json:"unreadable,omitempty"`
+}
+
+// UnreadableData counts the placement groups of a class and scheme that have too few complete shards left.
+type UnreadableData struct {
+	Class  string `json:"class"`
+	Scheme string `json:"scheme"`
+	Groups int    `json:"groups"`
+	Of     int    `json:"of"`
 }
 
 // RecoverGroup is a metadata group that has no quorum.
@@ -116,6 +128,15 @@ func (p *RecoverPlan) Print(w io.Writer) {
 	if len(present) > 0 {
 		p.printImages(w)
 	}
+	if len(p.Unreadable) > 0 {
+		fmt.Fprintln(w, "CAUTION: too few shards are left in these placement groups. Their objects can stay unreadable until lost drives return:")
+	}
+	for _, u := range p.Unreadable {
+		terminal.Fprintf(w, "  %s with %s: %d of %d\n", u.Class, u.Scheme, u.Groups, u.Of)
+	}
+	for _, why := range p.Obstacles {
+		terminal.Fprintf(w, "CANNOT START: %s\n", why)
+	}
 	switch {
 	case p.Second:
 		fmt.Fprintln(w, "CAUTION: this second recovery uses only the copies of this node, and gives up all later writes, including those since the first recovery.")
@@ -136,6 +157,8 @@ func (p *RecoverPlan) Print(w io.Writer) {
 	case p.Second: // its caution has described the loss
 	case len(present) > 0:
 		fmt.Fprintln(w, "Otherwise, cairn recovers the groups from the replicas shown above.")
+	case len(p.Unreadable) > 0:
+		fmt.Fprintln(w, "If the loss is permanent, cairn recovers the groups from the newest replicas, which may lack the last writes.")
 	default:
 		fmt.Fprintln(w, "If the loss is permanent, cairn recovers the groups from the newest replicas.")
 		fmt.Fprintln(w, "The last writes before the loss may then be missing. Everything up to the last changes shown above is kept.")

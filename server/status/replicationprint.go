@@ -134,7 +134,7 @@ func (r *Replication) problems() (lines []string) {
 	}
 	if r.Failed > 0 {
 		if r.Held {
-			add("! Changes wait for 'cairn replication confirm', which lists them before it asks. Not sent so far:")
+			add("! Changes wait for 'cairn confirm', which lists them before it asks. Not sent so far:")
 		} else {
 			add("! %s failed. cairn retries every few minutes: remove the cause. A version whose write has failed may exist only here, and one whose delete has failed only there.", count(int(r.Failed), "change"))
 		}

@@ -21,7 +21,8 @@ func confirmHold(c *call) error {
 
 func (s *site) confirmHold() (released bool, err error) {
 	s.world.ref.holdDeletes(s.name, false) // before the command, which may work although it fails
-	out, err := s.run("replication confirm", "--yes")
+	out, err := s.run([]string{"confirm", "replication confirm"}[s.confirmations%2], "--yes")
+	s.confirmations++
 	return strings.Contains(out, "confirmed"), err
 }
 
@@ -44,7 +45,7 @@ func (s *site) checkRulesHeld(bucket string) {
 		return
 	}
 	s.world.count(UnheldRule)
-	if plan, err := s.run("replication confirm", "--plan"); err == nil && !strings.Contains(plan, bucket+" has lifecycle rules") {
+	if plan, err := s.run("confirm", "--plan"); err == nil && !strings.Contains(plan, bucket+" has lifecycle rules") {
 		s.world.refute(UnheldRule, "the rules of %s do not wait at %s: %s", bucket, s.name, plan)
 	}
 }
@@ -54,7 +55,7 @@ func (s *site) confirmAccess() error {
 	if !s.restored {
 		return nil
 	}
-	plan, err := s.run("replication confirm", "--plan")
+	plan, err := s.run("confirm", "--plan")
 	awaitsPeer := strings.Contains(plan, "works again here")
 	if !awaitsPeer && (strings.Contains(plan, "revoked after the backup") || strings.Contains(plan, "delete nothing yet")) {
 		_, err = s.confirmHold()

@@ -86,6 +86,7 @@ type site struct {
 	subscriptions    map[string]*subscription // by bucket
 	reportedOrphans  int64                    // shards that leavingNoOrphans has found
 	primariesGivenUp int
+	confirmations    int // both names of the command take turns
 
 	succeeded map[string]time.Time // by operation: when its latest successful step began
 

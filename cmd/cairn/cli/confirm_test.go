@@ -57,7 +57,7 @@ func TestConfirm(t *testing.T) {
 		"protect": {"protect none"}, "media": {"media ssd"}, "import finish": {"import finish --no-wait"}, "import cancel": {"import cancel --no-wait"},
 		"bucket restore": {"bucket restore b --at now"},
 		"bucket purge":   {"bucket purge b --all"},
-		"user revoke":    {"user revoke OLDKEY"}, "replication confirm": {"replication confirm"},
+		"user revoke":    {"user revoke OLDKEY"}, "replication confirm": {"replication confirm"}, "confirm": {"confirm"},
 		"ldap remove":        {"ldap remove"},
 		"replication mirror": {"replication mirror east", "replication mirror --stop"},
 		"events target add":  {"events target add ops log --replace"}, "events target remove": {"events target remove ops", "events target remove ops --force"}, "alarms tell": {"alarms tell", "alarms tell --room-days 5"},
@@ -119,6 +119,7 @@ func TestConfirm(t *testing.T) {
 				continue
 			}
 			released := !strings.HasPrefix(line, "site ") && !strings.HasPrefix(line, "replication ") && !strings.HasPrefix(line, "import ") && !strings.HasPrefix(line, "media ") && !strings.HasPrefix(line, "protect ") && !strings.Contains(line, "set-zone") && !strings.HasPrefix(line, "aside ") && line != "ldap remove"
+			released = released && line != "confirm"
 			released = released && !strings.HasPrefix(line, "mapping ") && !strings.HasPrefix(line, "bucket ") && !strings.HasPrefix(line, "user revoke ")
 			if did, errOut := try(line, "", false); did != released || !strings.Contains(errOut, "This ") || !strings.Contains(errOut, "add --yes") {
 				t.Errorf("%s in a script: done %v\n%s", line, did, errOut)

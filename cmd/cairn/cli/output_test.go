@@ -135,7 +135,7 @@ func commandArguments(t *testing.T) map[string][]string {
 		"site add":  {"x", "--endpoint", "https://x.example.com", "--access-key", "KEY", "--secret-key-file", secretFile(t, "secret")},
 		"site list": {}, "site test": {"x"}, "site remove": {"x"}, "replication add": {"b", "x"}, "replication status": {},
 		"replication verify": {}, "replication resync": {"b"}, "replication deletes": {"b", "on"},
-		"replication home": {}, "replication confirm": {}, "replication mirror": {"x"}, "replication failover": {"--force"},
+		"replication home": {}, "replication confirm": {}, "confirm": {}, "replication mirror": {"x"}, "replication failover": {"--force"},
 		"lifecycle status": {}, "lifecycle simulate": {"b"}, "usage": {}, "inventory": {"b"}, "auth explain": {"ID"},
 		"ldap set":  {"ldaps://x", "--bind-dn", "x", "--user-base", "x", "--password-file", secretFile(t, "secret")},
 		"ldap show": {}, "ldap test": {}, "ldap sync": {}, "ldap remove": {}, "trace": {}, "doctor": {},

@@ -95,11 +95,14 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 		}
 		return errors.New("no copy of the store's metadata was found: bring back its drives or nodes, or restore a backup")
 	case len(plan.Groups) == 0 && !planned:
-		told = "If an earlier command has recovered the metadata, run 'cairn verify' and 'cairn replication confirm'."
+		told = "If an earlier command has recovered the metadata, run 'cairn verify' and 'cairn confirm'."
 	case len(plan.Groups) == 0 || planned && plan.Next() == nil:
 		return nil
+	case planned && len(plan.Obstacles) > 0:
+		told = "nothing was changed. Correct that, and run 'cairn recover' again"
 	case !planned:
-		told = "done: the metadata continues from the newest replicas, and cairn creates new replicas automatically. To check for lost data, run 'cairn verify'. If lifecycle rules or history wait, 'cairn replication confirm' resumes them"
+		told = "done: the metadata continues from the newest replicas, and cairn creates new replicas automatically. " +
+			"To check for lost data, run 'cairn verify'. If lifecycle rules or history wait, 'cairn confirm' resumes them"
 	}
 	_, err = terminal.Fprintln(d.Stdout, told)
 	return err

@@ -61,7 +61,7 @@ func replicationConditions() []Row {
 		Name: "replication-held", Severity: status.Warning, After: time.Minute,
 		When:  "deletes, lifecycle rules, weaker locks or wider permissions wait after a restore or recovery, the return of a former primary, or the replacement of a site",
 		Title: "Changes wait for your confirmation",
-		Do:    "'cairn replication confirm' lists what waits and how to reject it, and asks before it releases anything",
+		Do:    "'cairn confirm' lists what waits and how to reject it, and asks before it releases anything",
 		find: func(v *View) []found {
 			f := v.Status.Failover
 			return one(f != nil && len(f.Held) > 0 || slices.ContainsFunc(v.Status.Replication, func(r status.Replication) bool { return r.Held && !r.Paused }))

@@ -404,13 +404,14 @@ func (s *Service) takeOver(ctx context.Context, role *roleRow) (*roleRow, error)
 func (c *command) overrule(ctx context.Context) error {
 	st, err := c.freshAuthority(ctx)
 	if err == nil && st.marked && (c.Action == status.FailoverMirror || c.Action == status.FailoverMove) { // the other site would act on them
-		return refuse("this store was restored or recovered, so its permissions and rules may be outdated: first run 'cairn replication confirm'")
+		return refuse("this store was restored or recovered, so its permissions and rules may be outdated: first run 'cairn confirm'")
 	}
 	if err == nil && st.fromBackup && c.Action == status.FailoverForce {
-		c.warn("This store was restored from a backup, so its users also wait for 'cairn replication confirm'.")
+		c.warn("This store was restored from a backup, so its users also wait for 'cairn confirm'.")
 	}
 	if err == nil && len(st.hold.Dropped) > 0 && c.Bucket == "" && (c.Action == status.FailoverForce || c.Action == status.FailoverStop) {
-		c.warn("This store then serves all its objects, although site %s has replaced its last changes of permissions: see 'cairn replication confirm'.", st.role.Site)
+		c.warn("This store then serves all its objects, although site %s has replaced its last changes of permissions: "+
+			"see 'cairn confirm'.", st.role.Site)
 	}
 	if err == nil && st.hasOldPermissions() && (c.Action == status.FailoverForce || c.Action == status.FailoverStop) {
 		c.warn("This store has old users and permissions, so access that was revoked since can work again. Keep clients away until you have revoked it again.")

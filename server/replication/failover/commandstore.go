@@ -232,7 +232,7 @@ func (c *command) moveStore(ctx context.Context) error {
 		return refuse("nothing was changed, because the other site must respond: %v", err)
 	}
 	if role = met.role; met.held {
-		return refuse("site %s was restored, and serves no users yet: first run 'cairn replication confirm' there", c.Site)
+		return refuse("site %s was restored, and serves no users yet: first run 'cairn confirm' there", c.Site)
 	}
 	here := c.homedHere(buckets)
 	if err := c.checkSites(ctx, here, role.Peer); err != nil {

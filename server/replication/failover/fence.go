@@ -119,7 +119,7 @@ func (o outgoingFencer) After(ctx context.Context, theirs *sitepb.Fence) error {
 // InvalidState: the caller means another bucket, or is no longer this store's peer. Busy: it must try again.
 func (s *Service) Admit(ctx context.Context, acct objects.Account, bucket, call string, f *sitepb.Fence) (objects.Account, error) {
 	if err := s.CheckCaller(ctx, acct); errs.Is(err, errs.AccessDenied) { // a sender must not take that for final
-		return acct, busyError("it may have outdated permissions: see 'cairn replication confirm' there")
+		return acct, busyError("it may have outdated permissions: see 'cairn confirm' there")
 	} else if err != nil {
 		return acct, err
 	}

@@ -145,7 +145,7 @@ func (st *authority) whyUnsent() string {
 	switch {
 	case !st.role.isSecondaryOf(st.role.Peer):
 	case len(st.hold.Dropped) > 0:
-		return "the new primary has replaced permissions that this store had changed: its objects wait for 'cairn replication confirm'"
+		return "the new primary has replaced permissions that this store had changed: its objects wait for 'cairn confirm'"
 	case len(st.hold.Unsent) > 0:
 		return "this store was the primary, and its objects wait until it has compared its permissions with those of the new one"
 	}
@@ -158,9 +158,9 @@ func (s *Service) MayServe(ctx context.Context) error {
 	case err != nil:
 		return err
 	case st.fromBackup:
-		return refuse("this store was restored, and its permissions may be outdated: requests wait for 'cairn replication confirm'")
+		return refuse("this store was restored, and its permissions may be outdated: requests wait for 'cairn confirm'")
 	case st.hasOldPermissions():
-		return refuse("this store was restored, and its permissions may be outdated: requests wait for the other site, or for 'cairn replication confirm'")
+		return refuse("this store was restored, and its permissions may be outdated: requests wait for the other site, or for 'cairn confirm'")
 	case st.whyUnsent() != "":
 		return refuse("%s", st.whyUnsent())
 	}
@@ -174,7 +174,8 @@ func (s *Service) CheckCaller(ctx context.Context, caller objects.Account) error
 	}
 	err := s.MayServe(ctx)
 	if errs.Is(err, errs.InvalidState) {
-		return errs.New(errs.AccessDenied, operation, "", "this store may have outdated users and permissions: use the server's root credentials, and see 'cairn replication confirm'")
+		return errs.New(errs.AccessDenied, operation, "", "this store may have outdated users and permissions: "+
+			"use the server's root credentials, and see 'cairn confirm'")
 	}
 	return err
 }

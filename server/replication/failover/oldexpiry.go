@@ -16,7 +16,8 @@ func (s *Service) MayExpire(ctx context.Context) error {
 		st, err = s.freshAuthority(ctx)
 	}
 	if err == nil && st.marked {
-		return errs.New(errs.Unavailable, "", "", "the metadata was restored or recovered, so nothing expires or moves yet: see 'cairn replication confirm --plan'")
+		return errs.New(errs.Unavailable, "", "", "the metadata was restored or recovered, so nothing expires or moves yet: "+
+			"see 'cairn confirm --plan'")
 	}
 	return err
 }

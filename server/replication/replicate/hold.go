@@ -33,7 +33,7 @@ type Hold struct {
 const (
 	// A held entry is recognized by its error: heldPrefix, the effect, and heldSuffix.
 	heldPrefix = "the "
-	heldSuffix = " waits for 'cairn replication confirm'"
+	heldSuffix = " waits for 'cairn confirm'"
 
 	heldShown = 1000
 )

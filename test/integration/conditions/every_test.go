@@ -118,7 +118,7 @@ func untold() map[string]string {
 		"metadata group %d cannot start": "the command is that of the state 'majority of the metadata lost'", "has no majority: bring back its copies": "the command is that of the state 'majority of the nodes lost'",
 		"the store is not ready for replication": upgrade, "the site cannot receive replicas until": upgrade, "run 'cairn replication resync %s'": "the state 'site differs' follows it",
 		"'cairn replication failover --force'": sites, "the store cannot take KMS keys until": upgrade,
-		"'cairn replication confirm'":             sites,
+		"'cairn confirm'":                         sites,
 		"Only if all these deletes were intended": "TestResyncSendsOldDeletesOnlyOnRequest in test/integration/failover follows it",
 		"has inactive or deleted keys":            "TestDeletedKeyOfRootKeepsTheHold in test/integration/failover follows it",
 		"If that site rejects the release":        "TestAdviceForADeleteThatAHoldStopsCanBeFollowed in test/integration/failover follows it",

@@ -181,7 +181,7 @@ func siteSentences(t *testing.T, told func(*machine, string)) {
 	s.do("cairn replication add photos east")
 	s.arrived()
 	for _, line := range []string{
-		"cairn site list --json", "cairn site test east --json", "cairn replication status --json", "cairn replication confirm --plan", "cairn replication confirm",
+		"cairn site list --json", "cairn site test east --json", "cairn replication status --json", "cairn confirm --plan", "cairn confirm",
 		"cairn replication deletes photos on", "cairn replication resync photos --deletes", "cairn replication deletes photos off",
 		strings.Replace(add, "add east", "add cloud --kind s3 --bucket photos", 1), "cairn site remove cloud",
 	} {

@@ -209,8 +209,89 @@ func TestSecondHistoryStopsAndCanStillBeChosen(t *testing.T) {
 		}
 		testkit.Must(t, a.FS().Remove(path.Join(a.Dir, "rejected.txt")))
 		testkit.Must(t, a.Start(t.Context()))
+		awaitReady(t, a)
 		onlyOnA.check(t, a)
 	})
+}
+
+func TestFormerPrimaryThatBootsFirstWaitsForTheOtherMachine(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		var w written
+		a.Kill()
+		recoverAt(t, b)
+		w.add(t, b)
+		b.Kill()
+		testkit.Must(t, a.Start(t.Context()))
+		time.Sleep(time.Minute)
+		if why := coreAt(a).Controller.NotReady(); !strings.Contains(why, "two minutes for "+string(b.Name)) || putInline(t, a) == nil {
+			t.Fatalf("the former primary says %q, want it to wait for %s, and to accept no write", why, b.Name)
+		}
+		testkit.Must(t, b.Start(t.Context()))
+		awaitSecondary(t, a)
+		w.check(t, a)
+	})
+}
+
+func TestPrimaryWaitsOnlyForAMachineThatWasUp(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		a.Kill()
+		b.Kill()
+		for _, limit := range []time.Duration{150 * time.Second, 15 * time.Second} {
+			testkit.Must(t, a.Start(t.Context()))
+			wait.NoError(t, limit, coreAt(a).Ready)
+			time.Sleep(30 * time.Second)
+			a.Kill()
+		}
+	})
+}
+
+func TestPlanSaysWhichDataStaysUnreadable(t *testing.T) {
+	tier.Integration(t)
+	for drives, scheme := range map[int]string{1: "1+2", 2: "3+3"} {
+		bubble.Test(t, func(t *testing.T) {
+			c := startMachines(t, machines(t, true, drives, drives, drives))
+			defer end(t, c)
+			awaitProtection(t, c.Nodes[2], "Any one zone")
+			c.Nodes[0].Kill()
+			c.Nodes[1].Kill()
+			time.Sleep(10 * time.Second)
+			plan, err := coreAt(c.Nodes[2]).Recovery.Plan(t.Context())
+			warns := slices.ContainsFunc(plan.Unreadable, func(u status.UnreadableData) bool { return u.Class == "STANDARD" && u.Scheme == scheme })
+			if err != nil || warns != (drives == 2) {
+				t.Errorf("with %s, the plan has %+v (error: %v), want a warning only for 3+3", scheme, plan.Unreadable, err)
+			}
+		})
+	}
+}
+
+// The state on the remaining drive is from before the store became a cluster, and only its log knows the node.
+func TestPlanNamesDrivesThatOnlyTheLogKnows(t *testing.T) {
+	tier.Integration(t)
+	for lost := range 2 {
+		bubble.Test(t, func(t *testing.T) {
+			c := cores.New(cores.Options{Zones: 1, NodesPerZone: 1, Logf: t.Logf, Config: func(cfg *config.Config) {
+				cfg.ClusterInit, cfg.DrivesPerZone = true, 2
+			}})
+			defer end(t, c)
+			n := c.Nodes[0]
+			testkit.Must(t, harness.MustOpen(t, harness.Options{FS: n.FS(), Dir: n.Dir, Zones: 1, DrivesPerZone: 2}).Close())
+			testkit.Must(t, c.Start(t.Context()))
+			awaitReady(t, n)
+			time.Sleep(10 * time.Second)
+			d := coreAt(n).Controller.Topology().SortedDrives()[lost]
+			dir := coreAt(n).Controller.DriveDir(d)
+			n.Kill()
+			testkit.Must(t, errors.Join(n.FS().RemoveTree(dir), n.Start(t.Context())))
+			time.Sleep(5 * time.Second)
+			if plan, err := coreAt(n).Recovery.Plan(t.Context()); err != nil || !slices.Equal(plan.Lost, []string{string(n.Name) + ":" + d.Path}) {
+				t.Fatalf("the plan names %q (error: %v), want the drive at %s", plan.Lost, err, d.Path)
+			}
+			recoverAt(t, n)
+			wait.NoError(t, time.Minute, coreAt(n).Ready)
+		})
+	}
 }
 
 // wantSecondHistory checks that a node stops, that the other one reports it, and that it still has its writes.
@@ -226,6 +307,7 @@ func wantSecondHistory(t *testing.T, loser, winner *netcluster.Node, kept writte
 	}
 	winner.Kill()
 	testkit.Must(t, errors.Join(loser.FS().Remove(path.Join(loser.Dir, "rejected.txt")), loser.Start(t.Context())))
+	awaitReady(t, loser)
 	kept.check(t, loser)
 }
 
@@ -437,6 +519,7 @@ func TestFormerPrimaryKeepsItsWritesBeforeTheUpgradeIsFinal(t *testing.T) {
 		recoverAt(t, b)
 		b.Kill()
 		testkit.Must(t, a.Start(t.Context()))
+		awaitReady(t, a)
 		var onlyOnA written
 		if onlyOnA.add(t, a); coreAt(a).Controller.Topology().Format != cluster.Format4 {
 			t.Fatal("the upgrade is final, want format 4")

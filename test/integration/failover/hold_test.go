@@ -34,17 +34,17 @@ func TestRestoredRuleSendsNoDeleteWithoutConfirmation(t *testing.T) {
 		for _, decision := range []struct {
 			command string
 			left    int
-		}{{"replication deletes docs off", 1}, {"replication confirm --yes", 0}} {
+		}{{"replication deletes docs off", 1}, {"confirm --yes", 0}} {
 			goBack()
 			w.west.root.erase("docs", "k")
 			path := fmt.Sprint("docs/new", decision.left)
 			w.west.root.do("PUT "+path, "harmless")
 			w.east.root.gets("GET "+path, "harmless")
 			w.west.restart()
-			w.west.fails("replication status --wait --timeout 30s", "HELD", "cairn replication confirm")
+			w.west.fails("replication status --wait --timeout 30s", "HELD", "cairn confirm")
 			w.west.condition("replication-held", true)
-			w.west.do("replication confirm --plan", "docs to east/docs", `"docs/k"`)
-			w.west.fails("replication confirm", "nothing was changed")
+			w.west.do("confirm --plan", "docs to east/docs", `"docs/k"`)
+			w.west.fails("confirm", "nothing was changed")
 			w.east.wantsCurrent("docs/k", "last copy")
 
 			w.west.do(decision.command)
@@ -64,9 +64,9 @@ func TestRestoredRuleDeletesNothingAtAnS3Site(t *testing.T) {
 		w.west.drain()
 		w.west.restore(w.west.backUp())
 		w.west.root.do("DELETE docs/k", "")
-		w.west.shows("replication confirm --plan", `"docs/k"`)
+		w.west.shows("confirm --plan", `"docs/k"`)
 		w.east.wantsCurrent("docs/k", "last copy")
-		w.west.do("replication confirm --yes")
+		w.west.do("confirm --yes")
 		w.east.root.gets("GET docs/k", "NoSuchKey")
 	})
 }
@@ -83,11 +83,11 @@ func TestRestoredSecondaryServesNoRevokedAccess(t *testing.T) {
 		w.west.do("user remove ann --yes")
 		w.west.root.do("DELETE docs?policy", "")
 		w.west.drain()
-		confirmAlone := func() { w.east.do("replication confirm --yes", "works again") }
+		confirmAlone := func() { w.east.do("confirm --yes", "works again") }
 		confirmAfterContact := func() {
 			w.heal()
 			time.Sleep(time.Minute)
-			w.east.do("replication confirm --yes", "User bob")
+			w.east.do("confirm --yes", "User bob")
 		}
 		for _, release := range []func(){confirmAlone, confirmAfterContact} {
 			w.cut()
@@ -102,7 +102,7 @@ func TestRestoredSecondaryServesNoRevokedAccess(t *testing.T) {
 			w.east.as(bob.AccessKey, bob.SecretKey).accepts("GET docs/k")
 		}
 		w.east.as(ann.AccessKey, ann.SecretKey).rejects("GET docs/k", "", "InvalidAccessKeyId")
-		w.east.do("replication confirm", nothingWaits)
+		w.east.do("confirm", nothingWaits)
 	})
 }
 
@@ -130,7 +130,7 @@ func TestReturningPrimaryHoldsObjectsWhoseRevocationsAreLost(t *testing.T) {
 		w.east.fails("replication status --wait --timeout 5s", "has not sent")
 		w.west.condition("replication-held", true)
 		w.east.root.do("DELETE docs?policy", "")
-		w.west.do("replication confirm --yes", "user ann", ann.AccessKey, "settings of bucket docs")
+		w.west.do("confirm --yes", "user ann", ann.AccessKey, "settings of bucket docs")
 		w.east.drain()
 		w.east.wantsCurrent("docs/private", "secret")
 	})
@@ -152,11 +152,11 @@ func TestReturningPrimaryHoldsItsDeletesAndWeakerLocks(t *testing.T) {
 		w.heal()
 		w.east.root.accepts("GET docs/unsent")
 		time.Sleep(time.Minute)
-		w.west.do("replication confirm --plan", `"docs/k"`, "weaker lock", "--undelete")
+		w.west.do("confirm --plan", `"docs/k"`, "weaker lock", "--undelete")
 		w.east.root.gets("GET docs/held?legal-hold", ">ON<")
 
 		w.east.do("replication resync docs --undelete", "sent again: 1")
-		w.west.do("replication confirm --yes")
+		w.west.do("confirm --yes")
 		w.east.root.gets("GET docs/held?legal-hold", ">OFF<")
 		w.east.do("replication failover --to west --yes")
 		w.west.wantsCurrent("docs/k", "last copy")
@@ -181,7 +181,7 @@ func TestReturningHomeHoldsItsDeletes(t *testing.T) {
 		w.west.start()
 		time.Sleep(time.Minute)
 		w.east.wantsCurrent("docs/k", "last copy")
-		w.west.do("replication confirm --yes", `"docs/k"`)
+		w.west.do("confirm --yes", `"docs/k"`)
 		w.east.root.gets("GET docs/k", "NoSuchKey")
 	})
 }

@@ -28,7 +28,7 @@ func TestRestoredStoreHoldsStoredKeysInEveryAPI(t *testing.T) {
 		w.west.drain()
 		w.cut()
 		w.west.restore(w.west.backUp())
-		const advice = "cairn replication confirm"
+		const advice = "cairn confirm"
 		for _, c := range callers {
 			c.rejects("GET docs/k", "", advice)
 			testkit.Must(w.T, says(w.west.callIAM(c, "ListUsers"), advice))
@@ -52,7 +52,7 @@ func TestRestoredStoreHoldsStoredKeysInEveryAPI(t *testing.T) {
 		}
 		wantsAccess(w.west.root)
 		w.west.do("replication failover --force --plan", "revoked since")
-		w.west.do("replication confirm --yes", "works again")
+		w.west.do("confirm --yes", "works again")
 		for _, c := range callers {
 			wantsAccess(c)
 		}
@@ -96,8 +96,8 @@ func TestSecondaryWithAStoredRootKeyWaitsForItsRestoredPrimary(t *testing.T) {
 // confirmsPeer checks that the other store cannot end the hold with a stored key, and then confirms it.
 func (s *store) confirmsPeer(stored client) {
 	time.Sleep(time.Minute)
-	stored.rejects("GET docs/k", "", "cairn replication confirm")
-	s.do("replication confirm --yes", "it waits too")
+	stored.rejects("GET docs/k", "", "cairn confirm")
+	s.do("confirm --yes", "it waits too")
 	time.Sleep(time.Minute)
 }
 
@@ -167,7 +167,7 @@ func TestDeletedKeyOfRootKeepsTheHold(t *testing.T) {
 		s.root.signerFor("iam").PostForm(s.T, s.httpClient(), s.root.link.Site.Endpoint+"/", "Version", "2010-05-08", "Action", "DeleteAccessKey", "AccessKeyId", id)
 		s.restore(s.backUp())
 		time.Sleep(time.Minute)
-		s.do("replication confirm --plan", "has inactive or deleted keys")
+		s.do("confirm --plan", "has inactive or deleted keys")
 		s.do("user revoke " + id + " --yes")
 	})
 }

@@ -18,9 +18,9 @@ func TestPlannedFailoverWaitsForTheConfirmationOfEitherStore(t *testing.T) {
 			w.west.drain()
 			s.restore(s.backUp())
 			time.Sleep(time.Minute)
-			w.west.fails("replication failover --to east --yes", "first run 'cairn replication confirm'")
+			w.west.fails("replication failover --to east --yes", "first run 'cairn confirm'")
 			s.do("replication failover --force --plan", "its users also wait")
-			s.do("replication confirm --yes")
+			s.do("confirm --yes")
 		}
 		w.west.do("replication failover --to east --yes")
 		w.east.as(key.AccessKey, key.SecretKey).accepts("PUT docs/k")
@@ -37,8 +37,8 @@ func TestRestoredPrimaryFillsNoNewSecondaryBeforeTheConfirmation(t *testing.T) {
 		w.west.restore(w.west.backUp())
 		w.west.do("replication failover --force --yes")
 		w.east.reinstall(w.west)
-		w.west.fails("replication mirror east --yes", "first run 'cairn replication confirm'")
-		w.west.do("replication confirm --yes")
+		w.west.fails("replication mirror east --yes", "first run 'cairn confirm'")
+		w.west.do("confirm --yes")
 		w.west.do("replication mirror east --yes")
 	})
 }

@@ -84,9 +84,9 @@ func TestQueuedDeleteWaitsWhenAnS3SiteGetsAnotherEndpoint(t *testing.T) {
 		w.east.halt()
 		w.west.root.erase("docs", "k")
 		w.west.do("site add east --kind s3 --replace --yes " + north.keyFlags())
-		w.west.shows("replication confirm --plan", `"docs/k"`)
+		w.west.shows("confirm --plan", `"docs/k"`)
 		north.wantsCurrent("docs/k", "last copy")
-		w.west.do("replication confirm --yes")
+		w.west.do("confirm --yes")
 		north.root.gets("GET docs/k", "NoSuchKey")
 	})
 }

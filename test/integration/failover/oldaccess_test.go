@@ -29,16 +29,16 @@ func TestRestoredStoreWithoutSitesHoldsItsPermissions(t *testing.T) {
 		ann, saved := s.as(key.AccessKey, key.SecretKey), s.backUp()
 		for range 2 { // a confirmation does not cover the next restore
 			s.restore(saved)
-			ann.rejects("GET docs/k", "", "cairn replication confirm")
+			ann.rejects("GET docs/k", "", "cairn confirm")
 			s.restart()
 			time.Sleep(time.Minute)
-			stored.rejects("GET docs/k", "", "cairn replication confirm")
+			stored.rejects("GET docs/k", "", "cairn confirm")
 			testkit.Must(s.T, says(s.anonymous("docs/k"), "409"))
 			s.root.do("PUT docs/new", "x")
 			s.condition("replication-held", true)
-			s.do("replication confirm --plan", "User ann", key.AccessKey, stored.link.Site.AccessKey, "Bucket docs has a public policy")
+			s.do("confirm --plan", "User ann", key.AccessKey, stored.link.Site.AccessKey, "Bucket docs has a public policy")
 			s.do("user delete ann --yes")
-			s.do("replication confirm --yes", "confirmed")
+			s.do("confirm --yes", "confirmed")
 			stored.do("GET docs/k", "")
 			testkit.Must(s.T, says(s.anonymous("docs/k"), "secret"))
 			ann.rejects("GET docs/k", "", "InvalidAccessKeyId")
@@ -52,7 +52,7 @@ func TestRestoredStoreThatGrantsNothingNeedsNoConfirmation(t *testing.T) {
 	storeAt(t, 1, 12, 0, func(s *store, _ *memnet.Network) {
 		s.root.makeBucket("docs")
 		s.restore(s.backUp())
-		s.shows("replication confirm --plan", "Nothing waits")
+		s.shows("confirm --plan", "Nothing waits")
 		key := s.addUser("ann", "docs")
 		s.as(key.AccessKey, key.SecretKey).do("GET docs", "")
 	})
@@ -67,7 +67,7 @@ func TestRestoredDestinationTakesReplicasOfAStoredKeyAfterTheConfirmation(t *tes
 		w.west.root.do("PUT docs/new", "later")
 		time.Sleep(time.Minute)
 		w.east.root.rejects("GET docs/new", "", "NoSuchKey")
-		w.east.do("replication confirm --yes")
+		w.east.do("confirm --yes")
 		w.west.drain()
 		w.east.wantsCurrent("docs/new", "later")
 	})
@@ -93,7 +93,7 @@ func TestRestoredStoreMirrorsNoUnconfirmedPermissions(t *testing.T) {
 	twoSites(t, func(w *world) {
 		w.east.addRootKey()
 		w.east.restore(w.east.backUp())
-		w.east.fails("replication mirror west --yes", "first run 'cairn replication confirm'")
+		w.east.fails("replication mirror west --yes", "first run 'cairn confirm'")
 	})
 }
 
@@ -127,7 +127,7 @@ func TestRestoredShareLinkOfRootWaitsForTheConfirmation(t *testing.T) {
 		s.restore(s.backUp())
 		time.Sleep(time.Minute)
 		testkit.Must(s.T, says(browse("GET", link.Path+"?as=save", ""), "Try again later"))
-		s.do("replication confirm --yes", "Share link "+link.ID)
+		s.do("confirm --yes", "Share link "+link.ID)
 		testkit.Must(s.T, says(browse("GET", link.Path+"?as=save", ""), "secret"))
 	})
 }
@@ -139,9 +139,9 @@ func TestPlanAfterARestoreNamesAPendingShorterHistory(t *testing.T) {
 		s.do("bucket history docs --days 30")
 		s.do("bucket history docs --days 1")
 		s.restore(s.backUp())
-		s.shows("replication confirm --plan", "from 30 to 1 days", "'cairn bucket history docs --days 30'")
+		s.shows("confirm --plan", "from 30 to 1 days", "'cairn bucket history docs --days 30'")
 		s.do("bucket history docs --days 30")
-		s.do("replication confirm --plan", "a period of 30 days")
+		s.do("confirm --plan", "a period of 30 days")
 	})
 }
 
@@ -156,11 +156,11 @@ func TestEndOfAPairReleasesNoRestoredPermissions(t *testing.T) {
 		w.west.restore(w.west.backUp())
 		time.Sleep(time.Minute)
 		w.west.do("replication mirror --stop --yes")
-		ann.rejects("GET docs", "", "cairn replication confirm")
-		w.west.do("replication confirm --yes", "delete nothing yet")
+		ann.rejects("GET docs", "", "cairn confirm")
+		w.west.do("confirm --yes", "delete nothing yet")
 		ann.do("GET docs", "")
 		w.west.restore(w.west.backUp())
-		ann.rejects("GET docs", "", "cairn replication confirm")
+		ann.rejects("GET docs", "", "cairn confirm")
 	})
 }
 
@@ -178,11 +178,11 @@ func TestRestoredRuleLowersNoProtection(t *testing.T) {
 		time.Sleep(32 * day)
 		s.restore(saved)
 		time.Sleep(time.Minute)
-		s.do("replication confirm --plan", "Bucket docs has lifecycle rules")
+		s.do("confirm --plan", "Bucket docs has lifecycle rules")
 		if strings.Contains(s.root.do("GET docs", ""), "ONEZONE_IA") {
 			s.Error("the object has moved to ONEZONE_IA, want it to wait for the confirmation")
 		}
-		s.do("replication confirm --yes")
+		s.do("confirm --yes")
 		time.Sleep(3 * day)
 		testkit.Must(s.T, says(s.root.do("GET docs", ""), "ONEZONE_IA"))
 	})
@@ -202,8 +202,8 @@ func TestTwoRestoredStoresDoNotReleaseEachOthersPermissions(t *testing.T) {
 		w.east.restore(east)
 		time.Sleep(2 * time.Minute)
 		for _, s := range []*store{w.west, w.east} {
-			s.do("replication confirm --plan", key.AccessKey)
-			s.as(key.AccessKey, key.SecretKey).rejects("GET docs", "", "cairn replication confirm")
+			s.do("confirm --plan", key.AccessKey)
+			s.as(key.AccessKey, key.SecretKey).rejects("GET docs", "", "cairn confirm")
 		}
 	})
 }
@@ -216,6 +216,6 @@ func TestRestoredArchiveTierWaitsForTheConfirmation(t *testing.T) {
 			<Tiering><AccessTier>ARCHIVE_ACCESS</AccessTier><Days>90</Days></Tiering></IntelligentTieringConfiguration>`)
 		s.restore(s.backUp())
 		time.Sleep(time.Minute)
-		s.do("replication confirm --plan", "Bucket docs archives objects")
+		s.do("confirm --plan", "Bucket docs archives objects")
 	})
 }

@@ -36,7 +36,7 @@ func goingBack(t *testing.T, test func(w *world, save func(*store) func())) {
 func (s *store) confirmBackup() {
 	s.Helper()
 	if strings.HasSuffix(s.Name(), "/backup") {
-		s.do("replication confirm --yes", "revoked after the backup")
+		s.do("confirm --yes", "revoked after the backup")
 	}
 }
 

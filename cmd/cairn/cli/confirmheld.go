@@ -7,7 +7,7 @@ import (
 	"cairn/server/admin"
 )
 
-type replicationConfirmCmd struct {
+type confirmCmd struct {
 	yesFlag `embed:""`
 	Flags   adminFlags `embed:""`
 	Plan    bool       `name:"plan" help:"Only list what waits."`
@@ -18,18 +18,20 @@ type replicationConfirmCmd struct {
 }
 
 // Help is shown under the usage line.
-func (replicationConfirmCmd) Help() string {
-	return `Old rules, permissions and unsent changes come back with a restore of the metadata, or with a former primary. cairn holds what could delete or expose data until you confirm it. Run the command on the store that has come back. See docs/replication.md.`
+func (confirmCmd) Help() string {
+	return `Old rules, permissions and unsent changes come back with a recovery or restore of the metadata, or with a former primary. ` +
+		`cairn holds what could delete or expose data until you confirm it. Run the command on the store that has come back. ` +
+		`See docs/replication.md. 'cairn replication confirm' is the same command.`
 }
 
-func (c *replicationConfirmCmd) removal() string {
+func (c *confirmCmd) removal() string {
 	if c.Plan || c.token == "" {
 		return ""
 	}
 	return "This releases everything in the list. Deletes at other sites are permanent."
 }
 
-func (c *replicationConfirmCmd) showPlan(ctx context.Context, d Deps) error {
+func (c *confirmCmd) showPlan(ctx context.Context, d Deps) error {
 	client, err := c.Flags.client(d)
 	if err != nil {
 		return err
@@ -47,7 +49,7 @@ func (c *replicationConfirmCmd) showPlan(ctx context.Context, d Deps) error {
 }
 
 // Run is called by kong.
-func (c *replicationConfirmCmd) Run(ctx context.Context, d Deps) error {
+func (c *confirmCmd) Run(ctx context.Context, d Deps) error {
 	if c.Plan || c.token == "" {
 		return nil
 	}
@@ -58,6 +60,6 @@ func (c *replicationConfirmCmd) Run(ctx context.Context, d Deps) error {
 	if err := admin.ConfirmReplicationHold.Call(ctx, client, c.token); err != nil {
 		return explain(client, err)
 	}
-	_, err = fmt.Fprintln(d.Stdout, "confirmed: 'cairn replication status' shows the progress")
+	_, err = fmt.Fprintln(d.Stdout, "confirmed: everything in the list is released")
 	return err
 }
