@@ -129,6 +129,7 @@ type Rows struct {
 	stuck    *stuck[RowID]
 	waits    map[RowID]slots // for the rows in stuck: the slots for which they wait
 	warner   warner
+	missed   missedTracker
 	seed     maphash.Seed
 }
 
@@ -274,11 +275,18 @@ func (w *Rows) failed(ctx context.Context, row *Row, r result) {
 	} else {
 		w.round.spilled = true
 	}
-	w.warner.warn(ctx, "failed to repair object, will retry", r.err, "object", row.String(), "tries", tries)
+	log := w.warner.warn
+	if r.wait != (slots{}) {
+		log = w.warner.await
+	}
+	log(ctx, "failed to repair object, will retry", r.err, "object", row.String(), "tries", tries)
 }
 
 // endWindow schedules the next scan when the queue is empty. It returns true if the next scan should begin immediately.
 func (w *Rows) endWindow() (more bool) {
+	if !w.window.cut {
+		w.missed.allTried()
+	}
 	spent := w.window.looked
 	if w.window.finished == 0 {
 		spent = time.Since(w.window.began)
@@ -313,7 +321,8 @@ func (w *Rows) look(ctx context.Context) error {
 	all, newest, cut := int64(0), int64(0), false
 	var found []queuedRow
 	seen := make(map[RowID]bool) // rows that are in stuck
-	for _, g := range w.cfg.Meta.Ranges() {
+	ranges := w.cfg.Meta.Ranges()
+	for _, g := range ranges {
 		err := w.eachRow(ctx, g, RowID{}, func(r queuedRow) bool {
 			all++
 			newest = max(newest, r.Row.Row.GetAtMs())
@@ -332,6 +341,7 @@ func (w *Rows) look(ctx context.Context) error {
 	cut = cut || len(found) > w.cfg.QueueMax
 	w.queue = mostUrgent(found, w.cfg.QueueMax)
 	w.left.Store(all)
+	w.missed.scanned(t, ranges, all)
 	w.stuck.prune(func(id RowID) bool { return seen[id] }) // remove rows that were dropped elsewhere
 	maps.DeleteFunc(w.waits, func(id RowID, _ slots) bool { return !seen[id] })
 	w.window = window{began: start, looked: time.Since(start), cut: cut}
@@ -481,6 +491,7 @@ func (w *Rows) tryRepair(ctx context.Context, row Row) (again bool, r result) {
 			continue
 		}
 		x := w.rebuild(ctx, owner, ref)
+		w.missed.tried(w.cfg.Topology(), ref, x.err == nil)
 		switch {
 		case x.err == nil:
 			ref.Missing, cleared = 0, true

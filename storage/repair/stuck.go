@@ -142,6 +142,8 @@ type warner struct {
 	log    *slog.Logger
 	next   time.Time
 	silent int // warnings suppressed since the latest one
+
+	firstWait, lastWait time.Time // of the latest series of calls of await
 }
 
 // warn logs the failure of an item, and reports it to the runner.
@@ -156,4 +158,21 @@ func (w *warner) warn(ctx context.Context, msg string, err error, args ...any) {
 	}
 	w.log.Warn(msg, append(args, "others_since_last", w.silent)...)
 	w.next, w.silent = now.Add(warnEvery), 0
+}
+
+// A series of waits becomes a warning after waitQuiet, and ends after a pause of waitGap, which exceeds every backoff.
+const waitQuiet, waitGap = 10 * time.Minute, 30 * time.Minute
+
+// await is warn for an item that waits for a drive that is down. The operator has been told of that, so it is logged
+// only if it persists.
+func (w *warner) await(ctx context.Context, msg string, err error, args ...any) {
+	if time.Since(w.lastWait) > waitGap {
+		w.firstWait = time.Now()
+	}
+	if w.lastWait = time.Now(); time.Since(w.firstWait) >= waitQuiet {
+		w.warn(ctx, msg, err, args...)
+		return
+	}
+	worker.Fail(ctx, err)
+	w.log.Debug(msg, append(args, "err", err)...)
 }
