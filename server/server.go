@@ -426,6 +426,9 @@ type Env = core.Env
 func (s *Server) Status(ctx context.Context) (status.Status, error) {
 	st := s.core.Status(ctx)
 	st.Started, st.S3 = s.started, s.url()
+	if st.Ready {
+		s.alarms.AddLasting(ctx, &st)
+	}
 	if s.files.Short {
 		st.Warnings = append(st.Warnings, fmt.Sprintf("this process may open only %d files and connections, so it takes %d connections of clients: %s", s.files.Limit, s.files.Clients, moreFiles))
 	}

@@ -2,10 +2,10 @@ package controller
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"time"
 
+	"cairn/cluster/situation"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
 	"cairn/storage/vfsx"
@@ -24,27 +24,20 @@ type failureCause struct {
 	// a row, up to maxTicks. If that is 0, the drive that is in the directory now is not opened again as it is (see
 	// readmitImage).
 	initialTicks, maxTicks int
-	advice                 func(cfg *Config, path string) string // cairn's next step, or advice for the operator
+	situation              situation.Kind
 }
 
 // failureCauses are in the order in which they are checked: an error can match several rows.
 var failureCauses = [...]failureCause{
-	{"other copy", func(err error) bool { return hasKind(err, errs.Foreign) }, 0, 0, func(cfg *Config, path string) string {
-		return "If it does not catch up, and you cannot restore its latest state, " + replaceCommand(cfg, path) + " sets it aside and rebuilds the drive there"
-	}},
-	{"files gone", isGone, 0, 60, fixedAdvice("cairn uses the drive again when its files are back")},
-	{"no space", vfsx.IsNoSpace, 1, 60, fixedAdvice("cairn uses the drive again when the file system has free space: delete what other programs have stored there, or raise the quota")},
-	{"no descriptors or memory", vfsx.IsShortage, 1, 60, fixedAdvice("cairn tries the drive again")},
-	{"no answer", func(err error) bool { return hasKind(err, errs.Timeout) }, 0, 60, fixedAdvice("cairn uses the drive again when it responds")},
-	{"read-only", func(err error) bool { return isPermission(err) || hasKind(err, errs.AccessDenied) }, 5, 60, fixedAdvice("cairn uses the drive again when it can write to it: check the kernel log, and owner and mode of the directory")},
-	{"corrupt metadata or index", func(err error) bool { return hasKind(err, errs.Corrupt) }, 0, 600, fixedAdvice(
-		"cairn opens the drive again and rebuilds what is damaged. Metadata that no other drive has needs its backup: see docs/recovery.md")},
-	{"refused by the store", refused, 10, 600, fixedAdvice("cairn asks again from time to time")},
-	{"I/O error", func(error) bool { return true }, 10, 600, fixedAdvice("cairn tries the drive again from time to time. If it keeps failing, check its cable and the kernel log, and replace the disk")},
-}
-
-func fixedAdvice(text string) func(*Config, string) string {
-	return func(*Config, string) string { return text }
+	{"other copy", func(err error) bool { return hasKind(err, errs.Foreign) }, 0, 0, situation.OtherCopy},
+	{"files gone", isGone, 0, 60, situation.Missing},
+	{"no space", vfsx.IsNoSpace, 1, 60, situation.NoSpace},
+	{"no descriptors or memory", vfsx.IsShortage, 1, 60, situation.Shortage},
+	{"no answer", func(err error) bool { return hasKind(err, errs.Timeout) }, 0, 60, situation.Hung},
+	{"read-only", func(err error) bool { return isPermission(err) || hasKind(err, errs.AccessDenied) }, 5, 60, situation.ReadOnly},
+	{"corrupt metadata or index", func(err error) bool { return hasKind(err, errs.Corrupt) }, 0, 600, situation.Damaged},
+	{"refused by the store", refused, 10, 600, situation.Refused},
+	{"I/O error", func(error) bool { return true }, 10, 600, situation.Failed},
 }
 
 // causeOf returns the row of an error.
@@ -70,11 +63,6 @@ func hasKind(err error, kind errs.Kind) bool {
 // isGone reports whether a drive failed because its files are missing.
 func isGone(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || hasKind(err, errs.Gone)
-}
-
-// problemText describes an error of a drive for the operator.
-func problemText(cfg *Config, path, what string, err error) string {
-	return fmt.Sprintf("%s: %v. %s", what, err, causeOf(err).advice(cfg, path))
 }
 
 const (

@@ -1369,7 +1369,7 @@ func TestForeignContentsOfASlotAreNotUsed(t *testing.T) {
 	if err := drive.Format(n.fs, n.path(6), foreign); err != nil {
 		t.Fatal(err)
 	}
-	trouble("copy of drive")
+	trouble("copy of a drive")
 	if err := n.fs.MkdirAll(n.path(6)+"/photos", 0o755); err != nil {
 		t.Fatal(err)
 	}

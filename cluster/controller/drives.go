@@ -109,10 +109,12 @@ type slot struct {
 	fails         int                            // how many drives have failed here since the start of the process
 	oldImage      bool                           // the directory has a drive with fewer starts than drives.json knows
 	problem       string                         // why there is no drive, for people; empty if all is well
+	diagnosis     diagnosis                      // of problem
 	last          storage.DriveID                // recorded in the slot last
 	released      bool                           // that one was retired: the directory is left alone
 	openAbandoned bool                           // the start continued without the drive while it was being opened
 
+	offer    offer     // only the slot's loop uses it
 	rowsRead time.Time // see onlyEmptyGroupsThrottled; only the slot's loop uses it
 }
 
@@ -247,7 +249,7 @@ func (ld *localDrives) newDrive(s *slot, id storage.DriveID) cluster.Drive {
 func (ld *localDrives) setProblem(s *slot, err error, format string, args ...any) {
 	line := fmt.Sprintf(format, args...)
 	ld.mu.Lock()
-	s.problem = line
+	s.problem, s.diagnosis = line, diagnosis{}
 	if err != nil {
 		s.fail = err
 	}

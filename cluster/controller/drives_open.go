@@ -64,8 +64,7 @@ func (ld *localDrives) openFound(state *StartupState) error {
 			continue
 		}
 		if f.Err != nil {
-			s.fail = f.Err
-			s.problem = problemText(&ld.cfg, s.Path, "cannot be read", f.Err)
+			ld.setSituation(s, f.Err, diagnose(f.Err))
 			continue
 		}
 		if f.HoldReason != "" {
@@ -83,17 +82,14 @@ func (ld *localDrives) openFound(state *StartupState) error {
 				ld.setProblem(s, nil, "%v", err)
 			} else if failed[i] = err; err != nil {
 				s.backoff.recordFailure(failed[i], false, ld.cfg.Tick)
-				ld.setProblem(s, failed[i], "%s", problemText(&ld.cfg, s.Path, "does not open", failed[i]))
+				ld.setSituation(s, failed[i], diagnose(failed[i]))
 			}
 		})
 	}
 	wg.Wait()
-	for i, s := range ld.slots {
-		if err := failed[i]; err != nil {
-			if errs.Is(err, errs.Busy) && !vfsx.IsShortage(err) || state.intent != nil {
-				return err // another store's, or no store yet
-			}
-			ld.logOnce("slot "+s.name, slog.LevelError, s.problem)
+	for _, err := range failed {
+		if err != nil && (errs.Is(err, errs.Busy) && !vfsx.IsShortage(err) || state.intent != nil) {
+			return err // another store's, or no store yet
 		}
 	}
 	return nil
@@ -285,6 +281,7 @@ func (s *slot) setOpen(d *drive.Drive, ident drive.Identity, lock io.Closer) {
 	s.drv, s.id, s.ident, s.lock, s.raft = d, ident.DriveID, ident, lock, true
 	s.epochs = map[storage.PGID]storage.Epoch{}
 	s.fail, s.gone, s.problem, s.released, s.oldImage = nil, false, "", false, false
+	s.diagnosis = diagnosis{}
 	s.start, s.late, s.pending = startCommand(ident), false, nil
 	if s.checkStartedAt.Load() != 0 {
 		s.checkStartedAt.Store(time.Now().UnixNano()) // that it took long to open says nothing of the drive now
@@ -430,9 +427,8 @@ func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive
 
 // failSlot drops the slot's drive because of err. It does not block.
 func (ld *localDrives) failSlot(s *slot, d *drive.Drive, err error) {
-	trouble := problemText(&ld.cfg, s.Path, "failed", err)
-	if ld.closeSlot(s, d, err, trouble) {
-		ld.logOnce("slot "+s.name, slog.LevelError, trouble)
+	if why := diagnose(err); ld.closeSlot(s, d, err, why.text()) {
+		ld.setSituation(s, nil, why)
 		poke(ld.poked)
 	}
 }
@@ -479,7 +475,7 @@ func (ld *localDrives) release(s *slot, id storage.DriveID) {
 	text := fmt.Sprintf("%s. To create a new drive there instead, run %s", retiredText(id), replaceCommand(&ld.cfg, s.Path))
 	ld.mu.Lock()
 	d := s.drv
-	s.released, s.problem = true, text
+	s.released, s.problem, s.diagnosis = true, text, diagnosis{}
 	ld.mu.Unlock()
 	if d != nil {
 		ld.closeSlot(s, d, nil, text)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/situation"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -107,7 +108,7 @@ func (rc *reconciler) dropHung() {
 		if d != nil {
 			rc.drives.failSlot(s, d, errs.Newf(errs.Timeout, "watch", s.Path, "the drive has not responded for %s", rc.cfg.HangAfter))
 		} else {
-			rc.drives.setProblem(s, nil, "does not respond, or is still being opened: cairn uses the drive as soon as it can")
+			rc.drives.setSituation(s, nil, diagnosis{Drive: situation.Drive{Kind: situation.Hung}})
 		}
 	}
 }
@@ -147,7 +148,7 @@ func (rc *reconciler) reconcile(ctx context.Context) (all bool) {
 			}
 			continue
 		}
-		rc.logOnce(subject, slog.LevelWarn, fmt.Sprintf("the drive at %s is recorded as %s", rc.cfg.slotPath(d.Path), to))
+		rc.logOnce(subject, slog.LevelDebug, fmt.Sprintf("the drive at %s is recorded as %s", rc.cfg.slotPath(d.Path), to))
 		rc.drives.refresh(ctx)
 	}
 	all = rc.advanceEpochs(ctx) && all

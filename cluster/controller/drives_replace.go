@@ -37,7 +37,7 @@ func (w *slotWatcher) readmitReplaced(ctx context.Context, s *slot, t *cluster.T
 		op.Instead = other.ID[:]
 	}
 	if _, err := w.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_ReturnDrive{ReturnDrive: op}}); err != nil {
-		w.failOpen(s, fmt.Sprintf("holds drive %s, which was replaced, and it cannot be readmitted yet", ident.DriveID.Short()), err)
+		w.failOpen(s, err)
 		return
 	}
 	w.log.Warn("replaced drive is back, comparing its data with other drives", "drive", ident.DriveID.Short(), "path", s.Path)

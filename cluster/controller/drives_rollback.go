@@ -51,7 +51,7 @@ func (w *slotWatcher) readmitImage(ctx context.Context, s *slot, t *cluster.Topo
 		ident, err = w.renewImage(s, ident, res.Starts)
 	}
 	if err != nil {
-		w.failOpen(s, why+", and it cannot catch up yet", err)
+		w.failOpen(s, err)
 		return
 	}
 	w.log.Warn("drive was rolled back, comparing its data with other drives", "drive", ident.DriveID.Short(), "path", s.Path)
@@ -148,5 +148,5 @@ func (rc *reconciler) recordSkippedData(ctx context.Context, d *drive.Drive) err
 
 // oldImageText describes a drive that counts fewer starts than the store has seen.
 func oldImageText(id drive.Identity, starts uint64) string {
-	return fmt.Sprintf("holds an old image or a copy of drive %s (it counts %d starts, the store knows of %d)", id.DriveID.Short(), id.Starts, starts)
+	return fmt.Sprintf("holds an old image or a copy (it counts %d starts, the store knows of %d)", id.Starts, starts)
 }

@@ -376,7 +376,7 @@ func (sm *speedMonitor) mayMarkSlow(id storage.DriveID) bool {
 	return slow < max(1, all/4)
 }
 
-// slowText returns since when a drive is slow, how slow, and what to do. "": it is not slow, or as quick as its peers
+// slowText returns since when a drive is slow, and how slow. "": it is not slow, or as quick as its peers
 // again and only counts as slow until that lasts.
 func (sm *speedMonitor) slowText(s *slot, id storage.DriveID) (since time.Time, text string) {
 	s.speed.mu.Lock()
@@ -398,5 +398,5 @@ func (sm *speedMonitor) slowText(s *slot, id storage.DriveID) (since time.Time, 
 	if len(takes) == 0 { // its peers are slower by now
 		return time.Time{}, ""
 	}
-	return since, fmt.Sprintf("slow: %s. It keeps its data and is avoided until it is fast again. If it stays slow, check its cable and its health (smartctl -a). To replace it, first move its data to other drives: 'cairn drive retire %s'", strings.Join(takes, ", "), cluster.ShellArgument(string(sm.cfg.Node)+":"+s.Path))
+	return since, "slow: " + strings.Join(takes, ", ")
 }

@@ -6,6 +6,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/plan"
+	"cairn/cluster/situation"
 	"cairn/storage"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
@@ -18,13 +19,16 @@ type DriveStatus struct {
 	Path    string        // the directory
 	Open    bool
 	Trouble string // the problem and advice; empty if there is none
-	Fault   string // Trouble, unless the drive works and is only slow
+	Fault   string // Trouble with the whole error; empty if the drive works and is only slow
 	Retired bool   // that is why there is none
 	Zone    cluster.Zone
 	Starts  uint64      // start counter
 	Stats   drive.Stats // if Open
 	Speed   placement.Speed
 	Slow    time.Time // since when it is much slower than its peers; zero: it is as quick now
+
+	Situation   situation.Drive // if it has a Fault
+	Replaceable bool            // 'cairn drive replace' leads out of the situation, and would be accepted
 
 	Detected   cluster.Label // the medium that the system reports, whatever the label is
 	OldImage   bool          // it is rejected as an old image or a copy, and not readmitted yet
@@ -40,9 +44,16 @@ func (ld *localDrives) DriveStatus() []DriveStatus {
 	for i, s := range ld.slots {
 		ld.mu.Lock()
 		d, id, trouble, starts, left, medium := s.drv, s.id, s.problem, s.ident.Starts, s.released, s.medium
+		why := s.diagnosis
 		image := d == nil && (s.oldImage || !s.gone && hasKind(s.fail, errs.Foreign))
 		ld.mu.Unlock()
 		st := DriveStatus{Path: s.Path, Open: d != nil, Trouble: trouble, Fault: trouble, Retired: left, Zone: ld.zoneOfDrive(s, id), Starts: starts, Detected: medium, OldImage: image}
+		if st.Situation, st.Replaceable = why.Drive, why.replaceable; why.replaceable {
+			st.Trouble += ". If it is lost, run " + replaceCommand(&ld.cfg, s.Path)
+		}
+		if why.err != nil {
+			st.Fault += ". Error: " + why.err.Error()
+		}
 		if d != nil {
 			st.Drive, st.Stats = t.Drives[id], d.Stats()
 			st.Speed, st.Rest = s.speedOf(id), ld.rest.restStatus(d)
@@ -52,8 +63,8 @@ func (ld *localDrives) DriveStatus() []DriveStatus {
 		} else if rec, ok := ld.recordedDrive(t, s); ok {
 			st.Drive = rec
 			if trouble == "" && rec.State == cluster.DriveActive { // after a start, until the slot's check has a result
-				st.Fault = "it is not open, and cairn is checking its directory: run 'cairn status' again"
-				st.Trouble = st.Fault
+				why.Kind = situation.Opening
+				st.Situation, st.Fault, st.Trouble = why.Drive, why.text(), why.text()
 			}
 		}
 		st.RolledBack, st.CatchingUp = ld.recentRollback(t, st.Drive.ID)

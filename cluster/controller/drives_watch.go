@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"cairn/cluster"
 	"cairn/cluster/plan"
+	"cairn/cluster/situation"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/drive"
@@ -109,13 +109,13 @@ func (w *slotWatcher) checkSlot(ctx context.Context, s *slot) {
 	}
 	switch {
 	case f.Err != nil:
-		w.drives.setProblem(s, nil, "%s", problemText(&w.cfg, s.Path, "cannot be read", f.Err))
+		w.drives.setSituation(s, nil, diagnose(f.Err))
 	case f.Unmounted:
-		w.drives.setProblem(s, nil, "the directory is empty, and %s: mount the disk. If that is lost, put another one there and rebuild the drive with %s", f.why, replaceCommand(&w.cfg, s.Path))
+		w.setOccupied(ctx, s, drive.Empty, situation.Drive{Kind: situation.Unmounted, Reason: f.why})
 	case f.State == drive.Missing:
 		w.handleMissing(s)
 	case f.State == drive.ForeignFiles:
-		w.drives.setProblem(s, nil, "%s", foreignFilesText(&w.cfg, s.Path))
+		w.setOccupied(ctx, s, f.State, situation.Drive{Kind: situation.OtherFiles})
 	case f.State == drive.Empty:
 		if s.emptyChecks++; s.emptyChecks < 2 {
 			return
@@ -148,7 +148,7 @@ func (w *slotWatcher) mayReplaceInherited(s *slot) bool {
 // handleMissing creates the directory of a slot that never had a drive on this machine, if that is allowed.
 func (w *slotWatcher) handleMissing(s *slot) {
 	if _, ok := w.drives.recordedDrive(w.view.Topology(), s); ok && !w.mayReplaceInherited(s) {
-		w.drives.setProblem(s, nil, "the directory is missing: bring the drive back, or create an empty directory there to rebuild it")
+		w.drives.setSituation(s, nil, diagnosis{Drive: situation.Drive{Kind: situation.Missing}})
 		return
 	}
 	if s.Named {
@@ -175,7 +175,7 @@ func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
 	t, err := w.view.readTopology(ctx)
 	if err != nil { // no leader now: the directory waits
 		if w.mountAwaited(s) {
-			w.drives.setProblem(s, nil, "the directory is empty, although a drive of this store belongs there. If its disk is not mounted, mount it")
+			w.drives.setSituation(s, nil, diagnosis{Drive: situation.Drive{Kind: situation.Unmounted}})
 		}
 		return
 	}
@@ -189,7 +189,8 @@ func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
 		return
 	}
 	if replaces && old.Leaving {
-		w.drives.setProblem(s, nil, "the directory is empty, and drive %s, which was here, is being retired: cairn creates no new one here. If one is to take its place, %s", old.ID.Short(), replaceCommand(&w.cfg, s.Path))
+		w.drives.setProblem(s, nil, "is empty and being retired, so cairn creates no new drive there. To create one, run %s",
+			replaceCommand(&w.cfg, s.Path))
 		return
 	}
 	w.mu.Lock()
@@ -202,8 +203,8 @@ func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
 		return
 	}
 	if pgs, groups := plan.LastCopies(t, old.ID); replaces && !emptied && (groups > 0 || pgs > 0 && !w.onlyEmptyGroupsThrottled(ctx, t, s, old.ID)) {
-		w.drives.setProblem(s, nil, "the directory is empty, and drive %s, which was here, may have the last copies of some data (%d placement groups, %d groups of metadata), because other drives are down or being rebuilt: bring them back. To give up permanently lost data, run %s",
-			old.ID.Short(), pgs, groups, replaceCommand(&w.cfg, s.Path, "--force"))
+		w.drives.setProblem(s, nil, "is empty, but may have had the last copies of some data. Bring it back, or the other drives that "+
+			"are down. To give up that data, run %s", replaceCommand(&w.cfg, s.Path, "--force"))
 		return
 	}
 	w.createDrive(s, t)
@@ -260,7 +261,7 @@ func (w *slotWatcher) createDrive(s *slot, t *cluster.Topology) {
 	}
 	ident := drive.Identity{Format: int(t.Format), StoreID: t.StoreID, DriveID: id, Node: string(w.cfg.Node), Zone: string(zone), Path: s.name}
 	if err := drive.Format(w.cfg.FS, s.Path, ident); err != nil {
-		w.failOpen(s, "cannot create a drive in this empty directory", err)
+		w.failOpen(s, err)
 		return
 	}
 	w.log.Info("created new drive in empty directory", "drive", storage.DriveID(id).Short(), "path", s.Path)
@@ -299,7 +300,7 @@ func (w *slotWatcher) handleFormatted(ctx context.Context, s *slot, ident drive.
 	case stays && !known:
 		return // its problem is reported already
 	case ident.StoreID != w.drives.StoreID():
-		w.drives.setProblem(s, nil, "%s", foreignStoreText(&w.cfg, s.Path, ident.StoreID))
+		w.setOccupied(ctx, s, drive.Formatted, situation.Drive{Kind: situation.OtherStore})
 	case movedToOtherZone(&w.cfg, s.Slot, path, zone, reg.Drives):
 		w.drives.setProblem(s, nil, "%s", otherZoneText(&w.cfg, slotZone(&w.cfg, s.Slot, reg.Drives), ident.DriveID, zone, path))
 	case otherNodeText(&w.cfg, s.Path, ident) != "":
@@ -307,11 +308,11 @@ func (w *slotWatcher) handleFormatted(ctx context.Context, s *slot, ident drive.
 	case w.drives.openElsewhere(ident.DriveID, s) && !w.drives.isStillInPlace(ident.DriveID):
 		return // the two have changed places, and the other slot finds that out now
 	case w.drives.openElsewhere(ident.DriveID, s):
-		w.drives.setProblem(s, nil, "is a copy of drive %s, which is in use elsewhere: empty the directory", ident.DriveID.Short())
+		w.drives.setProblem(s, nil, "is a copy of a drive that is in use elsewhere. Empty the directory")
 	case known && rec.Node != w.cfg.Node:
-		w.drives.setProblem(s, nil, "holds drive %s of node %s", ident.DriveID.Short(), rec.Node)
+		w.drives.setProblem(s, nil, "holds a drive of node %s. Put it back there", rec.Node)
 	case stays:
-		w.readmitImage(ctx, s, t, err == nil, ident, fmt.Sprintf("holds an old image or a copy of drive %s", ident.DriveID.Short()))
+		w.readmitImage(ctx, s, t, err == nil, ident, situation.Drive{Kind: situation.OtherCopy}.State())
 	case local != nil && ident.Starts < local.Starts && known:
 		w.readmitImage(ctx, s, t, err == nil, ident, oldImageText(ident, local.Starts))
 	case local != nil && ident.Starts < local.Starts && err != nil: // only the leader's list proves that a drive is unknown
@@ -337,7 +338,7 @@ func (w *slotWatcher) handleFormatted(ctx context.Context, s *slot, ident drive.
 // reopen opens a drive that the store knows.
 func (w *slotWatcher) reopen(s *slot, ident drive.Identity) {
 	if err := w.drives.openSlot(s, ident); err != nil {
-		w.failOpen(s, "does not open", err)
+		w.failOpen(s, err)
 		return
 	}
 	w.log.Info("a drive is back", "drive", ident.DriveID.Short(), "path", s.Path)
@@ -347,7 +348,7 @@ func (w *slotWatcher) reopen(s *slot, ident drive.Identity) {
 // addNewDrive opens a formatted drive that the system group does not know and has it recorded.
 func (w *slotWatcher) addNewDrive(s *slot, t *cluster.Topology, ident drive.Identity) {
 	if err := w.drives.openSlot(s, ident); err != nil {
-		w.failOpen(s, "a new drive, but it does not open", err)
+		w.failOpen(s, err)
 		return
 	}
 	s.emptyChecks = 0
@@ -363,7 +364,7 @@ func (w *slotWatcher) addNewDrive(s *slot, t *cluster.Topology, ident drive.Iden
 }
 
 // failOpen notes that the drive in the slot could not be opened. It is tried again later.
-func (w *slotWatcher) failOpen(s *slot, what string, err error) {
+func (w *slotWatcher) failOpen(s *slot, err error) {
 	if errors.Is(err, errGivenUp) {
 		w.drives.setProblem(s, nil, "%v", err)
 		poke(w.drives.prover.wanted)
@@ -375,7 +376,7 @@ func (w *slotWatcher) failOpen(s *slot, what string, err error) {
 	if vfsx.IsNoSpace(err) {
 		failure = err // the next attempt frees the ballast
 	}
-	w.drives.setProblem(s, failure, "%s", problemText(&w.cfg, s.Path, what, err))
+	w.drives.setSituation(s, failure, diagnose(err))
 }
 
 // updateUsage reads the usage of the drive in a slot. It must be called in the slot's loop, because it accesses the

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"cairn/cluster"
+	"cairn/cluster/situation"
 	"cairn/storage"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
@@ -229,7 +230,7 @@ func (s *StartupState) determineKind(cfg *Config) {
 				s.StoreID, strings.Join(s.registry.driveDirs(cfg), ", "))
 			for _, f := range s.Slots {
 				if f.Err != nil {
-					s.Waits += fmt.Sprintf(". Drive %s cannot be read: %v", f.Path, f.Err)
+					s.Waits += fmt.Sprintf(". Drive %s cannot be read (%s)", f.Path, situation.Reason(f.Err))
 				}
 			}
 		}
@@ -287,7 +288,7 @@ func (s *StartupState) checkSlots(cfg *Config) {
 			}
 		case drive.ForeignFiles:
 			if s.Kind == ExistingStore {
-				f.HoldReason = foreignFilesText(cfg, f.Path)
+				f.HoldReason = (&diagnosis{Drive: situation.Drive{Kind: situation.OtherFiles}}).text()
 				continue
 			}
 			s.refuse("drive %s: the directory holds files that are not cairn's: choose an empty directory", f.Path)
@@ -334,7 +335,7 @@ func (s *StartupState) checkIdentity(cfg *Config, f *SlotState) {
 	}
 	switch {
 	case id.StoreID != s.StoreID && (s.registry != nil || s.node != nil):
-		f.HoldReason = foreignStoreText(cfg, f.Path, id.StoreID)
+		f.HoldReason = (&diagnosis{Drive: situation.Drive{Kind: situation.OtherStore}}).text()
 	case otherNodeText(cfg, f.Path, id) != "":
 		f.HoldReason = otherNodeText(cfg, f.Path, id)
 	case (s.registry == nil || !s.registry.has(id.DriveID)) && movedToOtherZone(cfg, f.Slot, id.Path, cluster.Zone(id.Zone), nil):
@@ -358,14 +359,6 @@ func sameDir(cfg *Config, a, b string) bool {
 // replaceCommand returns the command that creates a new drive in the directory of a slot.
 func replaceCommand(cfg *Config, path string, flags ...string) string {
 	return "'" + strings.Join(append([]string{"cairn drive replace " + cluster.ShellArgument(string(cfg.Node)+":"+path)}, flags...), " ") + "'"
-}
-
-func foreignFilesText(cfg *Config, path string) string {
-	return fmt.Sprintf("the directory holds files but no %s: bring the drive back. If it is lost, %s sets the files aside and rebuilds the drive there", identityFile, replaceCommand(cfg, path))
-}
-
-func foreignStoreText(cfg *Config, path, store string) string {
-	return fmt.Sprintf("holds a drive of another store (%s): bring back the right one. If that is lost, %s sets this one aside and rebuilds the drive there", store, replaceCommand(cfg, path))
 }
 
 // missingDirText returns advice for a drive directory that an operator configured and that does not exist.
@@ -483,11 +476,13 @@ func (s *StartupState) checkQuorum(cfg *Config, here map[string]bool) {
 			missing = append(missing, name)
 		}
 		if g.lacksMajority(here) {
-			s.Waits = fmt.Sprintf("the store waits for drives: %d of %d copies of the metadata (group %d) are missing. Bring back %s. If they are permanently lost, 'cairn recover' shows how to continue without them",
-				len(missing), len(g.Voters), g.ID, strings.Join(missing, ", "))
+			s.Waits = fmt.Sprintf("the store waits for drives: %d of %d copies of the metadata are missing. Bring back %s. "+
+				"If they are permanently lost, 'cairn recover' shows how to continue without them",
+				len(missing), len(g.Voters), strings.Join(missing, ", "))
 			if len(missing) == 1 && len(g.Voters) == 2 {
-				s.Waits = fmt.Sprintf("the store waits for a drive: one of the two copies of the metadata (group %d) is missing, and the other one may lack the latest changes. Bring back %s. If it is permanently lost, 'cairn recover' shows how to continue without it",
-					g.ID, missing[0])
+				s.Waits = fmt.Sprintf("the store waits for a drive: one of the two copies of the metadata is missing, "+
+					"and the other one may lack the latest changes. Bring back %s. If it is permanently lost, "+
+					"'cairn recover' shows how to continue without it", missing[0])
 			}
 			if text := s.openProblems(g, here); text != "" {
 				s.Waits = "the store waits for drives that are present, but do not work" + text +

@@ -2,7 +2,6 @@ package controller
 
 import (
 	"cmp"
-	"fmt"
 
 	"cairn/cluster"
 )
@@ -32,6 +31,8 @@ func (l *lease) isReady() bool {
 	}
 }
 
+const noLeaderText = "the metadata has no leader: too few of its copies can be reached"
+
 // NotReady says for people why the store does not serve reads and writes now; empty if it does.
 func (l *lease) NotReady() string {
 	if l.cfg.Cluster != nil {
@@ -46,7 +47,7 @@ func (l *lease) NotReady() string {
 	}
 	for id := range l.view.Topology().Groups {
 		if !leads[id] {
-			return fmt.Sprintf("group %d of the metadata has no leader: too few of its copies can be reached", id)
+			return noLeaderText
 		}
 	}
 	return ""
@@ -70,7 +71,7 @@ func (l *lease) notReadyNode() string {
 	for _, g := range l.cfg.Groups.Status() {
 		if g.Leader == "" {
 			if _, ok := l.view.Topology().Groups[g.Group]; ok && l.view.hasLocalReplica(g.Group) {
-				return fmt.Sprintf("group %d of the metadata has no leader: too few of its copies can be reached", g.Group)
+				return noLeaderText
 			}
 		}
 	}

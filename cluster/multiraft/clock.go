@@ -245,11 +245,14 @@ func (h *Host) clockText(v *clockView) string {
 	seen := h.clocks.seen.Load() // 0 is behind every clock
 	switch {
 	case v.off:
-		return fmt.Sprintf("its clock is %s most other nodes': commands use their time, and it leads only groups that no other node can lead; correct it (NTP)", offText(v.own-v.use))
+		return fmt.Sprintf("its clock is %s most other nodes. The store uses their time meanwhile. Correct the clock with NTP",
+			offText(v.own-v.use))
 	case v.alone:
-		return fmt.Sprintf("its clock is %s the store's time, and no client has confirmed it yet: the store continues from its own time. If the clock is wrong, correct it (NTP); if it is right, because the store was off for so long, there is nothing to do: the next request that a client signs confirms it", offText(v.own-seen))
+		return fmt.Sprintf("its clock is %s the store's time. If it is wrong, correct it with NTP. If the store was off for so long, "+
+			"the next signed request of a client confirms it", offText(v.own-seen))
 	case seen-v.own > clientOffsetMax.Milliseconds():
-		return fmt.Sprintf("its clock is %s the store's time: if it is wrong, correct it (NTP), since clients are refused meanwhile; if it is right, a clock was ahead once, and the store's time goes at half pace until this one has caught up", offText(v.own-seen))
+		return fmt.Sprintf("its clock is %s the store's time. If it is wrong, correct it with NTP, because clients are refused. "+
+			"Otherwise, the store's time runs at half pace until they agree", offText(v.own-seen))
 	}
 	return ""
 }

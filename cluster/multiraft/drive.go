@@ -314,7 +314,7 @@ func (ds *driveStore) fail(err error) {
 	ds.failOnce.Do(func() {
 		close(ds.failed)
 		err = raftlog.Classify(err)
-		ds.h.driveLogger(ds.d).Error("drive failed, stopping its metadata replicas", "dir", ds.d.Dir, "err", err)
+		ds.h.driveLogger(ds.d).Debug("drive failed, stopping its metadata replicas", "dir", ds.d.Dir, "err", err) // its owner reports it
 		ds.failStores(err)
 		groups := ds.cutAll(err)
 		if ds.d.Fail != nil {

@@ -181,7 +181,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.subject }} is unreachable"
-          action: "Restart it, or repair its network connection. If it is permanently lost, start an empty machine with its name and a join token, or run 'cairn cluster leave {{ $labels.subject }}'"
+          action: "Start it, or repair its network. If it is lost, start an empty machine with its name and a new join token"
       - alert: CairnSecondCluster
         expr: max by (job, subject) (cairn_condition{condition="second-cluster"}) > 0
         labels: {severity: critical}

@@ -142,8 +142,9 @@ func (c *Core) addConditions(looks map[cluster.NodeID]*overview.NodeReport, s *s
 	s.Troubles = append(s.Troubles, overview.NodesWithOtherRoot(looks)...)
 	s.Troubles = append(s.Troubles, overview.DifferingSettings(looks)...)
 	s.Troubles = append(s.Troubles, overview.LinkTroubles(c.Controller.Topology(), looks)...)
-	s.Conditions = conditions.Of(conditions.View{Status: s, Now: c.env.Now()})
-	s.Warnings = append(conditions.Warnings(s.Conditions), s.Warnings...)
+	now := c.env.Now()
+	all, warnings := conditions.Report(conditions.View{Status: s, Queues: overview.Queues(s, looks, now), Now: now})
+	s.Conditions, s.Warnings = all, append(warnings, s.Warnings...)
 }
 
 // keysStatus returns escrow.Safety for status, or nil if there are no keys or their state cannot be determined now.

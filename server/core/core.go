@@ -224,6 +224,7 @@ type Core struct {
 	importing      atomic.Pointer[status.Import]        // as last read; read-only
 	figures        overview.Figures
 	loads          overview.LoadCache
+	retirable      retirable
 	proofs         overview.ZoneRuleTracker
 	readiness      atomic.Pointer[readiness]
 	reloadedRoot   atomic.Pointer[config.Credentials]

@@ -46,7 +46,7 @@ func (c *Core) lookHere() *overview.NodeReport {
 		l.Leftover = c.Repair.Sweep.Stats().Left
 		lc := c.lifecycleHere()
 		l.Lifecycle = &lc
-		l.Events = c.Events.WorkersHere()
+		l.Events, l.Missed = c.Events.WorkersHere(), c.Repair.Rows.Missed()
 		l.Damage, l.DamagedMetadata = c.damageHere(), c.Checker.DamagedMetadata()
 		l.Found, l.Keys = c.found.Latest(), c.keysMissing()
 		l.Problems = c.troublesHere(l.Keys)
@@ -76,6 +76,10 @@ func (c *Core) drivesHere() (out []status.Drive) {
 			Shards: d.Stats.Shards, LostShards: d.Stats.LostShards, Extents: int64(d.Stats.Extents), BelowReserve: fullDrive(spaces[d.Drive.ID], d.Stats.Full),
 			Slow: d.Speed.Slow, ReadSeconds: d.Speed.Takes[placement.SmallRead].Seconds(), WriteSeconds: d.Speed.Takes[placement.SmallWrite].Seconds(),
 		}
+		row.Situation, row.Reason, row.Replaceable = string(d.Situation.Kind), d.Situation.Reason, d.Replaceable
+		if d.Situation.Known() {
+			row.Trouble = "It " + d.Trouble
+		}
 		if d.Open {
 			row.FileSystem = c.figures.FileSystem(c.env.FS, &d.Drive, d.Path)
 			row.Disks = c.disks.Of(row.FileSystem)
@@ -100,10 +104,10 @@ func (c *Core) drivesHere() (out []status.Drive) {
 
 // looks asks all nodes in parallel. For a node that does not respond in time, it returns a look with the reason.
 func (c *Core) looks(ctx context.Context, t *cluster.Topology) map[cluster.NodeID]*overview.NodeReport {
-	all := map[cluster.NodeID]*overview.NodeReport{c.nodeID(): c.lookHere()}
 	if c.node == nil {
-		return all
+		return map[cluster.NodeID]*overview.NodeReport{c.nodeID(): c.lookHere()}
 	}
+	all := map[cluster.NodeID]*overview.NodeReport{}
 	ctx, cancel := context.WithTimeout(ctx, overview.ReportTimeout)
 	defer cancel()
 	var (
@@ -124,7 +128,9 @@ func (c *Core) looks(ctx context.Context, t *cluster.Topology) map[cluster.NodeI
 			all[id] = l
 		})
 	}
+	here := c.lookHere()
 	wg.Wait()
+	all[c.nodeID()] = here
 	return all
 }
 

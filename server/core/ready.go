@@ -27,7 +27,7 @@ func (c *Core) Ready() error {
 	t, here := c.Controller.Topology(), map[cluster.GroupID]bool{}
 	for _, g := range c.Groups.Status() {
 		if here[g.Group] = true; !g.Local && (c.node == nil || g.Leader == "") && !t.Merged(g.Group) {
-			return fmt.Errorf("group %d has no leader", g.Group)
+			return errors.New("the metadata has no leader")
 		}
 	}
 	if known := c.readiness.Load(); known == nil || known.version != t.Version {
@@ -88,7 +88,7 @@ func led(t *cluster.Topology, here map[cluster.GroupID]bool) error {
 			}
 		}
 		if !here[g.ID] && voters > 0 && 2*len(down) >= voters {
-			return fmt.Errorf("group %d of the metadata has no majority: bring back its copies on %s, or see 'cairn recover'", g.ID, strings.Join(down, ", "))
+			return fmt.Errorf("some metadata has no majority: bring back its copies on %s, or see 'cairn recover'", strings.Join(down, ", "))
 		}
 	}
 	return nil

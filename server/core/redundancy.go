@@ -2,7 +2,6 @@ package core
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -39,7 +38,7 @@ func (c *Core) redundancy(ctx context.Context, t *cluster.Topology) (r status.Re
 			}
 		} else if !errs.Is(err, errs.Gone) {
 			missed = placement.ShardsMax
-			r.NotKnown = append(r.NotKnown, fmt.Sprintf("pending repairs in range %d of the metadata: it has no reachable leader", g))
+			r.NotKnown = []string{"which repairs are pending: some metadata has no reachable leader"}
 		}
 		if rows, err := m.Garbage(ctx, g, garbage.ID{}, queueLook); err == nil && len(rows) > 0 {
 			r.GarbageQueue += int64(len(rows))

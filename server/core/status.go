@@ -23,7 +23,16 @@ func (c *Core) Status(ctx context.Context) status.Status {
 
 // statusWithEvidence also returns what the protection in the status was calculated from.
 func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.Evidence) {
-	t := c.Controller.WithHardware(c.Controller.Latest(ctx))
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	defer time.AfterFunc(leaderlessMax, func() {
+		if c.Controller.NotReady() != "" {
+			stop()
+		}
+	}).Stop()
+	asking, cancel := context.WithTimeout(ctx, overview.ReportTimeout)
+	t := c.Controller.WithHardware(c.Controller.Latest(asking))
+	cancel()
 	s := status.Status{StoreID: c.Controller.StoreID(), Node: string(c.nodeID()), Topology: t.Version, Version: c.env.Version, Unsure: c.unsure(), Paused: t.Paused}
 	part := statusPart
 	if s.Unsure != "" {
@@ -66,7 +75,8 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 		evidence.Unrewritten = overview.Unrewritten(t, old, looks, func(pg *cluster.PG) bool { return c.holdsNothing(ctx, pg) })
 	})
 	addUnfinishedWork(&evidence, t, old, looks)
-	if !slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.Silent }) { // otherwise, nothing is promised anyway
+	evidence.DiscountMissedShards(looks)
+	if !slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.Silent && n.State != "down" }) { // else nothing is promised
 		within(func(ctx context.Context) {
 			evidence.AddLoad(t, c.loads.Get(t, s.Drives, func() placement.Load { return c.Controller.Load(ctx, t) }))
 		})
@@ -103,6 +113,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 		s.Media = overview.Media(t, *spaces, s.Drives, c.Chunks.Full)
 		overview.AddMovesToAdvice(&s)
 	}
+	within(func(ctx context.Context) { c.markRetirable(ctx, t, &s) })
 	addReplication(&s)
 	c.addConditions(looks, &s)
 	return s, evidence
@@ -138,6 +149,9 @@ func (c *Core) markLostInHistory(ctx context.Context, looks map[cluster.NodeID]*
 		chunk.InHistory = u.HistoryBytes > 0 && c.inHistory(ctx, chunk.Owner())
 	}
 }
+
+// leaderlessMax is when a status stops waiting for metadata that has no leader, and reports the rest as unknown.
+const leaderlessMax = 2500 * time.Millisecond
 
 // statusPart is how long one part of status may take, so that a slow part does not take the time of the others.
 const statusPart = 2 * time.Second

@@ -39,7 +39,7 @@ func NewCertificate(of, node string, notAfter, now time.Time) Certificate {
 	return Certificate{Of: of, Node: node, NotAfter: notAfter.UTC(), DaysLeft: days}
 }
 
-// Warning returns what to do about a certificate that expires soon, or "".
+// Warning returns when a certificate expires and, after a colon, what to do. It returns "" unless that is soon.
 func (c Certificate) Warning() string {
 	expired, left, date := c.DaysLeft < 0, count(c.DaysLeft, "day"), c.NotAfter.Format(time.DateOnly)
 	switch {
@@ -48,13 +48,17 @@ func (c Certificate) Warning() string {
 	case c.Of == CertificateAuthority && c.DaysLeft < authorityDays:
 		return fmt.Sprintf("the certificate authority of the cluster expires in %s, on %s: to replace it, run 'cairn cluster rotate-ca'", left, date)
 	case c.Of == CertificateNode && expired:
-		return fmt.Sprintf("the certificate of node %s expired on %s, and its renewal failed: see the node's log for the cause, and check that the node can reach another node at the cluster port", c.Node, date)
+		return fmt.Sprintf("the certificate of node %s expired on %s, and its renewal failed: "+
+			"see its log, and check that it can reach another node's cluster port", c.Node, date)
 	case c.Of == CertificateNode && c.DaysLeft < certificateDays:
-		return fmt.Sprintf("the certificate of node %s expires in %s, on %s, and its renewal failed: see the node's log for the cause, and check that the node can reach another node at the cluster port", c.Node, left, date)
+		return fmt.Sprintf("the certificate of node %s expires in %s, on %s, and its renewal failed: "+
+			"see its log, and check that it can reach another node's cluster port", c.Node, left, date)
 	case c.Of == CertificateS3 && expired:
-		return fmt.Sprintf("the S3 certificate of node %s expired on %s: write a new one to the files of --tls-cert and --tls-key; cairn reloads them automatically", c.Node, date)
+		return fmt.Sprintf("the S3 certificate of node %s expired on %s: clients refuse it. "+
+			"Write a new one to the files of --tls-cert and --tls-key. cairn reloads them automatically", c.Node, date)
 	case c.Of == CertificateS3 && c.DaysLeft < certificateDays:
-		return fmt.Sprintf("the S3 certificate of node %s expires in %s, on %s: write a new one to the files of --tls-cert and --tls-key; cairn reloads them automatically", c.Node, left, date)
+		return fmt.Sprintf("the S3 certificate of node %s expires in %s, on %s: "+
+			"write a new one to the files of --tls-cert and --tls-key. cairn reloads them automatically", c.Node, left, date)
 	}
 	return ""
 }

@@ -13,7 +13,12 @@ type Condition struct {
 	Title    string     `json:"title"`
 	Text     string     `json:"text"`            // why, if that is known, and what to do next
 	Since    *time.Time `json:"since,omitempty"` // absent if unknown
+	Cause    string     `json:"cause,omitempty"` // ID of the condition that explains this one, which then has no warning of its own
+	Steps    []Step     `json:"steps,omitempty"` // commands in Text whose own checks pass now
 }
+
+// Step is a command of cairn as its arguments, without the name of the program.
+type Step []string
 
 // ID returns the ID of the alarm.
 func (c *Condition) ID() string {

@@ -52,6 +52,7 @@ func edited[T any](list []T, edit func(*T)) []T {
 func (hides NameFilter) Status(s Status) Status {
 	s.Redundancy.Lost = edited(s.Redundancy.Lost, func(o *LostObject) { hides.apply(o.Bucket, &o.Key, &o.Why) })
 	s.Redundancy.Faults, s.Replication = hides.Problems(s.Redundancy.Faults), hides.Replication(s.Replication)
+	hides.apply("", &s.Redundancy.Repairing)
 	s.Encrypting = hides.Encrypting(s.Encrypting)
 	s.Events = hides.Events(Events{Targets: s.Events}).Targets
 	s.Troubles = edited(s.Troubles, func(t *Trouble) { hides.applyToCondition(t.Name, &t.Text) })

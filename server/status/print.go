@@ -33,6 +33,9 @@ func (s *Status) PrintAll(w io.Writer, now time.Time) {
 	s.Load.print(w)
 	s.printPlans(w)
 	s.printDetails(w)
+	if s.Redundancy.Repairing != "" {
+		terminal.Fprintf(w, "\n%s\n", s.Redundancy.Repairing)
+	}
 }
 
 func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
@@ -85,7 +88,7 @@ func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
 		line("protection", "%s", s.Assumption)
 	}
 	s.printLevel(line)
-	s.redundancy(line)
+	s.redundancy(line, all)
 	s.moving(line)
 	s.encrypting(line)
 	s.printReplication(line)
@@ -151,6 +154,16 @@ func (s *Status) down() string {
 func (s *Status) stored() string {
 	u := &s.Usage
 	buckets, objects := count(int(u.Buckets), "bucket"), fmt.Sprintf("%s, %s", count(int(u.Objects), "object"), Bytes(u.Bytes))
+	var old, uploads int64
+	for _, c := range u.Classes {
+		old, uploads = old+c.Versions, uploads+c.UploadBytes
+	}
+	if old > 0 {
+		objects = fmt.Sprintf("%s and %s, %s", count(int(u.Objects), "object"), count(int(old), "old version"), Bytes(u.Bytes))
+	}
+	if uploads > 0 {
+		objects += fmt.Sprintf(", %s of unfinished uploads", Bytes(uploads))
+	}
 	if u.HistoryBytes > 0 {
 		objects += fmt.Sprintf(", %s of history", Bytes(u.HistoryBytes))
 	}
@@ -230,9 +243,6 @@ func (s *Status) whoIsUp(line func(what, format string, args ...any)) {
 
 // protection writes which failures the store survives.
 func (s *Status) protection(line func(what, format string, args ...any)) {
-	if slices.ContainsFunc(s.Groups, func(g Group) bool { return g.Leader == "" }) {
-		line("metadata", "NO LEADER: metadata cannot be read or changed")
-	}
 	if s.Protection != nil {
 		line("protection", "%s", s.Protection.Text)
 	} else if len(s.Plans) > 0 { // the server runs an earlier release
@@ -243,8 +253,8 @@ func (s *Status) protection(line func(what, format string, args ...any)) {
 // faultsPrinted is the maximum number of problems of metadata, keys and contents that are printed.
 const faultsPrinted = 5
 
-// redundancy writes what is less safe than it should be.
-func (s *Status) redundancy(line func(what, format string, args ...any)) {
+// redundancy writes what is less safe than it should be. Unless all is set, it leaves out what follows from the first line.
+func (s *Status) redundancy(line func(what, format string, args ...any), all bool) {
 	r := &s.Redundancy
 	const what = "data"
 	short := r.AtRisk != nil && r.AtRisk.Objects > 0 // nodes of older releases report that as whole
@@ -257,16 +267,16 @@ func (s *Status) redundancy(line func(what, format string, args ...any)) {
 	case r.Whole:
 		line(what, "healthy: nothing is known to be missing or damaged")
 	}
-	if k := r.AtRisk; k != nil && k.Objects > 0 {
-		if k.BareObjects > 0 && r.Unreadable == 0 { // otherwise, the count includes the unreadable ones
-			line(what, "AT RISK: %s (%s) may be lost if one more drive fails", about(k.BareObjects, "object"), Bytes(k.BareBytes))
-		}
-		line(what, "DEGRADED: %s (%s) with missing shards or copies", about(k.Objects, "object"), Bytes(k.Bytes))
-	} else if r.DirtySlots > 0 && k == nil {
-		line(what, "DEGRADED: %s in placement groups to rebuild", count(r.DirtySlots, "position"))
-	}
-	if r.RepairQueue > 0 {
-		line(what, "DEGRADED: %s written without all shards", atLeast(r.RepairQueue, r.RepairMore, "object"))
+	switch k := r.AtRisk; { // in bytes, because cairn counts the parts of an object one by one
+	case r.Unreadable > 0: // the figures include the unreadable data
+	case short && k.BareObjects > 0:
+		line(what, "AT RISK: %s may be lost if one more drive fails", Bytes(k.BareBytes))
+	case short:
+		line(what, "DEGRADED: %s with missing shards or copies", Bytes(k.Bytes))
+	case r.RepairQueue > 0:
+		line(what, "DEGRADED: %s without all shards", atLeast(r.RepairQueue, r.RepairMore, "write"))
+	case r.DirtySlots > 0 && k == nil:
+		line(what, "DEGRADED: some drives lack shards")
 	}
 	if r.DamagedShards > 0 && r.LostObjects > 0 {
 		line(what, "DAMAGED: %s missing or corrupt; cairn cannot repair those of lost objects", count(int(r.DamagedShards), "shard"))
@@ -284,9 +294,21 @@ func (s *Status) redundancy(line func(what, format string, args ...any)) {
 			line(what, "new objects already have the protection of the drives that stay")
 			break
 		}
+		if !all {
+			line(what, "zone rule VIOLATED: some data is not spread over the zones yet")
+			break
+		}
 		line(what, "zone rule VIOLATED: %s", v)
 	}
-	for _, v := range r.NotKnown {
+	unknown := r.NotKnown
+	switch {
+	case all:
+	case slices.ContainsFunc(s.Groups, func(g Group) bool { return g.Leader == "" }) || s.Unsure != "":
+		unknown = []string{"the metadata is unavailable"}
+	case short && len(s.Warnings) > 0:
+		unknown = nil
+	}
+	for _, v := range unknown {
 		line(what, "unknown: %s", v)
 	}
 }
@@ -321,9 +343,6 @@ func (m *Move) text() string {
 		MoveEven:     "balancing drives",
 	}[m.Kind]
 	text := fmt.Sprintf("%s: %s left", cmp.Or(why, m.Kind), Bytes(m.Left))
-	if m.Objects > 0 {
-		text = fmt.Sprintf("%s: %s (%s) left", cmp.Or(why, m.Kind), about(m.Objects, "object"), Bytes(m.Left))
-	}
 	switch {
 	case m.WaitsFor != "":
 		return fmt.Sprintf("%s; waiting: %s", text, m.WaitsFor)

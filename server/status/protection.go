@@ -15,7 +15,10 @@ type Tolerance struct {
 type Protection struct {
 	Tolerance
 	Planned Tolerance `json:"planned"` // for STANDARD, when each drive is a disk that works and all data is where it belongs
-	Text    string    `json:"text"`    // Tolerance in a sentence, followed by the reasons why it is less than Planned
+	Text    string    `json:"text"`    // Tolerance in a sentence, and at most one more, with the reason why it is less than Planned
+
+	Readable  bool `json:"readable,omitempty"`  // all objects can be read now; false if that is unknown
+	Simulated bool `json:"simulated,omitempty"` // all drives are directories in the data directory, on one disk
 
 	Shortfall string `json:"shortfall,omitempty"` // why colder classes cannot get the protection of STANDARD, with advice
 }

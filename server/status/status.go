@@ -47,7 +47,7 @@ type Status struct {
 	// Retrieved is how many bytes this node has read, since its start, from versions in the storage classes where S3
 	// charges for that, by class.
 	Retrieved map[string]int64 `json:"retrieved,omitempty"`
-	Warnings  []string         `json:"warnings,omitempty"` // what an operator should act on, each with the next step
+	Warnings  []string         `json:"warnings,omitempty"` // one for each fault, with the next step
 
 	Sharing    string `json:"sharing,omitempty"`    // a sentence about nodes or zones that share a machine
 	Assumption string `json:"assumption,omitempty"` // sentences about hardware that Protection counts as separate without knowing
@@ -79,9 +79,26 @@ type Usage struct {
 
 	HistoryBytes int64 `json:"history_bytes,omitempty"` // in addition to Bytes
 
+	Holder  *Holder      `json:"holder,omitempty"` // absent if current objects take almost all space
 	Classes []ClassUsage `json:"classes,omitempty"`
 	Partial bool         `json:"partial,omitempty"` // some ranges could not be read: the sums are too low
 	Unknown []string     `json:"unknown,omitempty"` // "buckets", "objects": what could not be read at all, so that 0 means nothing
+}
+
+// Kinds of Holder.
+const (
+	HeldByVersions = "versions" // noncurrent ones
+	HeldByUploads  = "uploads"  // unfinished multipart uploads
+	HeldByHistory  = "history"
+)
+
+// Holder is what takes the most space among the things that a listing of objects does not show.
+type Holder struct {
+	Kind      string `json:"kind"`
+	Bucket    string `json:"bucket"`
+	Count     int64  `json:"count"`
+	Bytes     int64  `json:"bytes"`               // as users count them
+	Estimated bool   `json:"estimated,omitempty"` // Bytes assumes that old versions are as large as current ones
 }
 
 // Node is one node of a cluster.
@@ -125,13 +142,17 @@ type Drive struct {
 	Node          string     `json:"node"`
 	Zone          string     `json:"zone"`
 	Path          string     `json:"path"`
-	Label         string     `json:"label,omitempty"`     // given or detected
-	Detected      string     `json:"detected,omitempty"`  // "ssd" or "hdd", if the system reports the medium
-	State         string     `json:"state"`               // "active", "down" or "removed", as the system group recorded it; "none" if the directory has no drive; Joining or Unknown
-	Trouble       string     `json:"trouble,omitempty"`   // what is wrong and what to do next
-	OldImage      bool       `json:"old_image,omitempty"` // it is present, but was rejected as an old image or a copy
-	Fault         string     `json:"fault,omitempty"`     // the same if the drive does not work; empty if it works, even if it is slow or damages data
-	Retired       bool       `json:"retired,omitempty"`   // the drive in this directory was retired: nothing is wrong
+	Label         string     `json:"label,omitempty"`       // given or detected
+	Detected      string     `json:"detected,omitempty"`    // "ssd" or "hdd", if the system reports the medium
+	State         string     `json:"state"`                 // "active", "down", "removed", "none" (no drive), Joining or Unknown
+	Trouble       string     `json:"trouble,omitempty"`     // what is wrong and what to do next
+	OldImage      bool       `json:"old_image,omitempty"`   // it is present, but was rejected as an old image or a copy
+	Fault         string     `json:"fault,omitempty"`       // the same with the whole error; empty if it works, however badly
+	Situation     string     `json:"situation,omitempty"`   // of a drive that does not work: a row of package situation, such as "failed"
+	Reason        string     `json:"reason,omitempty"`      // a few words on the Situation, such as "input/output error"
+	Replaceable   bool       `json:"replaceable,omitempty"` // 'cairn drive replace' leads out of the Situation, and would be accepted
+	Retirable     bool       `json:"retirable,omitempty"`   // it should be retired, and 'cairn drive retire' would be accepted
+	Retired       bool       `json:"retired,omitempty"`     // the drive in this directory was retired: nothing is wrong
 	DownSince     *time.Time `json:"down_since,omitempty"`
 	Seen          *time.Time `json:"seen,omitempty"`        // time of the following figures, if the drive does not report them now
 	Unknown       bool       `json:"unknown,omitempty"`     // the figures are unknown, so 0 has no meaning

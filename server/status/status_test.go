@@ -24,9 +24,10 @@ func TestPrintSaysWhatIsWrong(t *testing.T) {
 	var b strings.Builder
 	s.PrintAll(&b, now)
 	for _, want := range []string{"NOT READY: no leader", "DOWN", "FULL", "7 shards, 0 B", "when last seen, 1970-01-01 02:46 UTC", "contents unknown", "NO LEADER", "b/ff (catching up)",
-		"these drives cannot give its target, any zone and one more drive", "2 DEGRADED", "1 TAKE NO WRITES", "DEGRADED: about 12000 objects (1.0 GiB) with missing", "AT RISK: 5 objects (1.0 MiB) may be lost",
+		"these drives cannot give its target, any zone and one more drive", "2 DEGRADED", "1 TAKE NO WRITES", "AT RISK: 1.0 MiB may be lost",
 		"zone rule VIOLATED: pg 7", "\n! copy credentials.json\n", "01234567 ", "up 1m00s", "a (DOWN), b", "unknown: the metadata is unavailable",
-		"about 3000 objects (1.0 GiB) left, 10.0 MiB/s, about 1m42s left", "5.0 GiB left; waiting: repair", "more than 1000 objects written without all shards", "more than 1000 removals have to be reclaimed", "full around 1970-01-01 at 1.0 GiB per day"} {
+		"1.0 GiB left, 10.0 MiB/s, about 1m42s left", "5.0 GiB left; waiting: repair",
+		"more than 1000 removals have to be reclaimed", "full around 1970-01-01 at 1.0 GiB per day"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, b.String())
 		}

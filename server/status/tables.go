@@ -65,6 +65,11 @@ func (s *Status) PrintDrives(w io.Writer) {
 			terminal.Fprintf(w, "  %s\tzone %s\t%s\t%s\t%s\n", cmp.Or(short(d.ID), "-"), place(d.Zone, d.Node), state, d.Path, terminal.Formatted(holds))
 		}
 	})
+	for i := range s.Drives {
+		if d := &s.Drives[i]; d.Trouble != "" {
+			terminal.Fprintf(w, "  %s %s: %s\n", cmp.Or(short(d.ID), "-"), d.Path, cmp.Or(d.Fault, d.Trouble))
+		}
+	}
 }
 
 // printDisks writes the SMART verdict of each disk, or why there is none.

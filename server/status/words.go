@@ -29,18 +29,6 @@ func atLeast(n int64, more bool, what string) string {
 	return count(int(n), what)
 }
 
-// about is count for an estimate: it rounds large numbers to two digits.
-func about(n int64, what string) string {
-	if n < 1000 {
-		return count(int(n), what)
-	}
-	step := int64(1)
-	for n/step >= 100 {
-		step *= 10
-	}
-	return "about " + count(int((n+step/2)/step*step), what)
-}
-
 // moment returns a time for operators.
 func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 

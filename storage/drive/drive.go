@@ -276,7 +276,7 @@ func (d *Drive) closeStore() {
 		d.keeper.counting.close()
 	}
 	if d.index != nil {
-		if err := d.index.db.Close(); err != nil {
+		if err := d.index.db.Close(); err != nil && d.Failed() == nil {
 			d.log.Warn("failed to close the index", "err", err)
 		}
 	}
@@ -326,7 +326,7 @@ func (d *Drive) Check() error {
 func (d *Drive) Fail(err error) {
 	d.failOnce.Do(func() {
 		d.failure.Store(&errs.Error{Kind: errs.DriveFailed, Op: "drive", Subject: d.dir, Err: err})
-		d.log.Error("drive failed", "err", err)
+		d.log.Debug("drive failed", "err", err) // its owner tells the operator
 		close(d.failed)
 		if d.cfg.OnFail != nil {
 			go d.cfg.OnFail(err)

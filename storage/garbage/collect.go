@@ -161,7 +161,7 @@ func (c *Collector) removeByPG(ctx context.Context, rows []Row) (done []Row) {
 		acked[pg] = ok
 		if ok {
 			c.blocks.clear(pg)
-		} else if c.blocks.block(pg, err) {
+		} else if c.blocks.block(pg, err) && err != nil { // otherwise, a drive is down, which the operator has been told
 			c.cfg.Logger.Warn("cannot reclaim space of removed chunks yet, drives not responding", "pg", pg, "err", err)
 		}
 	}

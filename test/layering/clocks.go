@@ -16,6 +16,10 @@ const (
 // Timeouts need no entry. "package.*" stands for all functions of a package.
 func clockDecisions() map[string]string {
 	return map[string]string{
+		"server/monitoring/alarms.AddLasting": shown,
+		"server/monitoring/conditions.recent": shown,
+		"server/monitoring/overview.Queues":   shown,
+
 		// Times that operators type.
 		"cmd/cairn/cli.readTime":  shown,
 		"cmd/cairn/cli.wallClock": "today and yesterday mean the days of the operator's own clock",

@@ -27,6 +27,7 @@ func layers() map[string]string {
 		"storage/pins":                 "1b",
 		"cluster/lineage":              "1a",
 		"cluster/seal":                 "1a",
+		"cluster/situation":            "1b",
 		"cluster/pki":                  "1b",
 		"storage/placement":            "1b",
 		"s3api/policy":                 "1b",

@@ -12,7 +12,6 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/server/monitoring/conditions"
 	"cairn/server/status"
 )
 
@@ -65,7 +64,7 @@ func statusCode(st *status.Status) int {
 	case !st.Ready, has(status.Critical), st.Redundancy.LostObjects > 0, st.Redundancy.Unreadable > 0:
 		return ExitCritical
 	case has(status.Warning), st.Unsure != "", slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Silent }),
-		len(st.Warnings) > len(conditions.Warnings(st.Conditions)): // not every warning is a condition
+		len(st.Warnings) > len(st.Conditions): // only notices are left, and not every warning is a condition
 		return ExitProblems
 	}
 	return ExitOK

@@ -154,11 +154,11 @@ func (u *usageScan) addDeleted(class storage.StorageClass, row *metapb.CounterRo
 	addCounters(u.deleted, class, row)
 }
 
-func addCounters(sums map[storage.StorageClass]*metapb.CounterRow, class storage.StorageClass, row *metapb.CounterRow) {
-	if sums[class] == nil {
-		sums[class] = &metapb.CounterRow{}
+func addCounters[K comparable](sums map[K]*metapb.CounterRow, key K, row *metapb.CounterRow) {
+	if sums[key] == nil {
+		sums[key] = &metapb.CounterRow{}
 	}
-	rangestate.AddCounters(sums[class], row)
+	rangestate.AddCounters(sums[key], row)
 }
 
 // emit calls fn and adds the usage to the total.
@@ -256,6 +256,7 @@ func (rep *Reporter) BucketUsage(ctx context.Context, max int) (out []status.Buc
 // Totals sums the counters of all ranges.
 func (rep *Reporter) Totals(ctx context.Context) (u status.Usage) {
 	sums, read := map[storage.StorageClass]*metapb.CounterRow{}, 0
+	buckets := map[storage.BucketID]*metapb.CounterRow{}
 	for _, g := range rep.Meta.AllRanges() {
 		var counters []rangestate.Counter
 		err := rep.Meta.ReadGroup(ctx, g.ID, func(v rangestate.Reader) (err error) {
@@ -271,6 +272,7 @@ func (rep *Reporter) Totals(ctx context.Context) (u status.Usage) {
 			u.Objects += k.Row.Objects
 			u.Bytes += k.Row.Bytes
 			u.HistoryBytes += k.Row.HiddenBytes
+			addCounters(buckets, k.Bucket, k.Row)
 			addCounters(sums, k.Class, k.Row)
 		}
 	}
@@ -280,6 +282,11 @@ func (rep *Reporter) Totals(ctx context.Context) (u status.Usage) {
 	}
 	slices.SortFunc(u.Classes, byClass)
 	if err := rep.Meta.System(ctx, func(r sysstate.Reader) (err error) {
+		if holder, id := largestHolder(buckets); holder != nil {
+			if b, err := r.BucketByID(id); err == nil { // otherwise, it was deleted meanwhile
+				holder.Bucket, u.Holder = b.Name, holder
+			}
+		}
 		u.Buckets, err = r.CountBuckets()
 		return err
 	}); err != nil {

@@ -17,11 +17,13 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"cairn/cluster"
 	"cairn/s3api/rows"
+	"cairn/server/monitoring/conditions"
 	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
@@ -38,7 +40,8 @@ const (
 	forgetAfter  = 7 * 24 * time.Hour
 	retryAfter   = 30 * time.Second // for a target that could not be notified
 	silenceMax   = 90 * 24 * time.Hour
-	alarmsMax    = 500 // if there are more, the first ones are kept: a store with so many alarms has one underlying problem
+	alarmsMax    = 500                    // if there are more, the first ones are kept: a store with so many alarms has one underlying problem
+	lastingWait  = 500 * time.Millisecond // how long a status waits for the alarms
 	roomDays     = 14
 	roomDaysMax  = 365
 	targetsMax   = 20
@@ -232,6 +235,25 @@ func (a *Alarms) Alarms(ctx context.Context) (status.Alarms, error) {
 		return y.Since.Compare(x.Since)
 	})
 	return out, nil
+}
+
+// AddLasting adds the conditions to a status that a restart has made the nodes forget, but whose alarms last.
+func (a *Alarms) AddLasting(ctx context.Context, st *status.Status) {
+	ctx, cancel := context.WithTimeout(ctx, lastingWait)
+	defer cancel()
+	s, _, err := a.load(ctx)
+	if err != nil {
+		return // the status says that the metadata is unavailable
+	}
+	rows := conditions.ByName()
+	for _, v := range s.Alarms {
+		name, subject, _ := strings.Cut(v.ID, ":")
+		known := slices.ContainsFunc(st.Conditions, func(c status.Condition) bool { return c.ID() == v.ID })
+		if lasts := rows[name].Lasts; !known && v.Ended == nil && lasts > 0 && a.cfg.Now().Sub(v.Since) < lasts {
+			st.Conditions = append(st.Conditions, status.Condition{Name: name, Subject: subject, Severity: v.Severity, Title: v.Title, Text: v.Text})
+			st.Warnings = append(st.Warnings, v.Title+". "+v.Text+".")
+		}
+	}
 }
 
 // Configure sets the notification targets and the free space forecast that causes an alarm. It uses only the settings

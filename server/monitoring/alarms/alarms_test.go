@@ -328,9 +328,31 @@ func TestAlarmForDroppedEventsOutlastsARestart(t *testing.T) {
 	a = w.node() // it knows of no drop
 	w.pass(a, 23*time.Hour)
 	w.wantTold("within a day")
+	var st status.Status
+	if a.AddLasting(t.Context(), &st); len(st.Conditions) != 1 || st.Conditions[0].ID() != "events-dropped:hooks" || len(st.Warnings) != 1 {
+		t.Errorf("got %+v and %q, want the status to remember the drop", st.Conditions, st.Warnings)
+	}
 	if err := a.Acknowledge(t.Context(), "events-dropped:hooks", "ann"); err != nil {
 		t.Fatalf("got %v, want an alarm that is still open", err)
 	}
 	w.pass(a, 2*time.Hour)
 	w.wantTold("after a day", "ops OK events-dropped:hooks")
+	st = status.Status{}
+	if a.AddLasting(t.Context(), &st); len(st.Warnings) > 0 {
+		t.Errorf("got %q, want no warning after a day", st.Warnings)
+	}
+}
+
+func TestConsequenceHasNoAlarmUntilItsCauseEnds(t *testing.T) {
+	w := newWorld(t)
+	a := w.node()
+	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"ops"}, CapacityDays: 14}); err != nil {
+		t.Fatal(err)
+	}
+	w.status.Nodes, w.status.Redundancy.Repairing = down("b1"), "it waits"
+	w.pass(a, 2*time.Hour)
+	w.wantTold("repairs wait for a node", "ops ALARM node-away:b1")
+	w.status.Nodes = nil
+	w.pass(a, 2*time.Hour)
+	w.wantTold("they still fail", "ops ALARM repair-stuck", "ops OK node-away:b1")
 }

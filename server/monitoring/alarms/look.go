@@ -72,6 +72,9 @@ func (a *Alarms) merge(s *state, seen []status.Condition, sure bool, now time.Ti
 			changed = a.update(s, known, c, now) || changed
 			continue
 		}
+		if conditions.IsEcho(c, seen) {
+			continue
+		}
 		first, pending := s.Pending[id]
 		if pending && was && gone.After(first) && !gone.After(now) { // the time without the condition does not count: two restarts are not one long failure
 			first = first.Add(now.Sub(gone))

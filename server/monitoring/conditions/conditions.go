@@ -8,11 +8,10 @@
 package conditions
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"cairn/cluster"
 	"cairn/server/status"
@@ -20,17 +19,19 @@ import (
 
 // Row is a possible condition.
 type Row struct {
-	Name     string        // released names never change
-	Severity string        // of the alarm, unless the condition is worse than usual. status.Notice: there is no alarm
-	After    time.Duration // how long it must last before there is an alarm; status shows it immediately
-	Lasts    time.Duration // minimum duration of its alarm, for a condition that a restart makes the nodes forget
-	When     string        // for the manual: the cause
-	Title    string        // with %s for its subject
-	Do       string        // the next step, with %s as in Title; a case can have more specific advice
-	Unready  bool          // a node with this condition fails its readiness check
-	Shown    bool          // the summary of status already shows it, so there is no warning
-	Rules    []Rule        // for Prometheus; nil: one is derived from the row. Without Alert: there is none
-	find     func(v *View) []found
+	Name        string        // released names never change
+	Severity    string        // of the alarm, unless the condition is worse than usual. status.Notice: there is no alarm
+	After       time.Duration // how long it must last before there is an alarm; status shows it immediately
+	Lasts       time.Duration // minimum duration of its alarm, for a condition that a restart makes the nodes forget
+	When        string        // for the manual: the cause
+	Title       string        // with %s for its subject
+	Do          string        // the next step, with %s as in Title; a case can have more specific advice
+	Unready     bool          // a node with this condition fails its readiness check
+	Shown       bool          // the summary of status already shows it, so there is no warning
+	Dated       bool          // the title of a case says since when it has lasted
+	Consequence bool          // a drive, node or link that does not work explains it
+	Rules       []Rule        // for Prometheus; nil: one is derived from the row. Without Alert: there is none
+	find        func(v *View) []found
 }
 
 // Rule is an alert for Prometheus.
@@ -46,13 +47,20 @@ type found struct {
 	severity string // "": Row.Severity
 	title    string // "": Row.Title
 	since    *time.Time
+	steps    []status.Step
+
+	warning     string // that it shares with others; "": its title and text
+	cause       string // see status.Condition
+	outage      bool   // it explains the rows that are a Consequence
+	independent bool   // no outage explains it, although its row is a Consequence
 }
 
 // View is the data in which conditions are found.
 type View struct {
 	Status       *status.Status
-	Events       *status.Events // of the whole store; nil: only the part in Status
-	CapacityDays int            // there is a condition if the free space lasts for fewer days; 0: CapacityDays
+	Events       *status.Events     // of the whole store; may be nil
+	Queues       []status.EventLoad // as far as the nodes report them; used if Events is nil
+	CapacityDays int                // there is a condition if the free space lasts for fewer days; 0: CapacityDays
 	Now          time.Time
 }
 
@@ -60,20 +68,66 @@ type View struct {
 const CapacityDays = 14
 
 // Of returns the current conditions, the most severe first.
-func Of(v View) (all []status.Condition) {
+func Of(v View) []status.Condition {
+	all, _ := Report(v)
+	return all
+}
+
+// Report returns the current conditions, and one warning for each fault. A condition has no warning of its own if
+// another one explains it, or if the summary of status shows it. A cause takes the place of its most severe consequence.
+func Report(v View) (all []status.Condition, warnings []string) {
 	if v.CapacityDays == 0 {
 		v.CapacityDays = CapacityDays
 	}
+	lines, outage := map[string]string{}, ""
+	var consequences []int
 	for _, r := range Table() {
 		if r.find == nil {
 			continue
 		}
 		for _, f := range r.find(&v) {
-			all = append(all, r.condition(&f))
+			c := r.condition(&f)
+			if f.outage && outage == "" {
+				outage = c.ID()
+			}
+			if r.Consequence && !f.independent {
+				consequences = append(consequences, len(all))
+			}
+			if all = append(all, c); !r.Shown {
+				lines[c.ID()] = cmp.Or(f.warning, r.warning(&v, &c))
+			}
 		}
 	}
+	for _, i := range consequences {
+		all[i].Cause = cmp.Or(all[i].Cause, outage)
+	}
 	slices.SortStableFunc(all, func(a, b status.Condition) int { return rank(a.Severity) - rank(b.Severity) })
-	return all
+	said := map[string]bool{"": true}
+	for i := range all {
+		if line := lines[cmp.Or(all[i].Cause, all[i].ID())]; !said[line] {
+			said[line], warnings = true, append(warnings, strings.TrimSuffix(line, ".")+".")
+		}
+	}
+	return all, warnings
+}
+
+// warning returns the line of a condition in status.
+func (r *Row) warning(v *View, c *status.Condition) string {
+	since := ""
+	if c.Since != nil && !r.Dated {
+		since = " (" + v.since(*c.Since) + ")"
+	}
+	if sentence(c.Text) != c.Text { // the text continues the title
+		return c.Title + since + ": " + c.Text
+	}
+	return c.Title + since + ". " + c.Text
+}
+
+// IsEcho reports whether a condition only repeats its cause, so that it needs no alarm of its own.
+func IsEcho(c *status.Condition, all []status.Condition) bool {
+	return c.Cause != "" && slices.ContainsFunc(all, func(o status.Condition) bool {
+		return o.ID() == c.Cause && rank(o.Severity) <= rank(c.Severity)
+	})
 }
 
 func rank(severity string) int {
@@ -82,6 +136,7 @@ func rank(severity string) int {
 
 func (r *Row) condition(f *found) status.Condition {
 	c := status.Condition{Name: r.Name, Subject: f.subject, Severity: r.Severity, Title: r.Title, Text: f.text, Since: f.since}
+	c.Cause, c.Steps = f.cause, f.steps
 	if f.severity != "" {
 		c.Severity = f.severity
 	}
@@ -111,25 +166,4 @@ func ByName() map[string]Row {
 		all[r.Name] = r
 	}
 	return all
-}
-
-// Warnings returns the lines of a status about its conditions, except those that its summary already shows.
-func Warnings(all []status.Condition) (out []string) {
-	rows := ByName()
-	for i := range all {
-		c := &all[i]
-		if rows[c.Name].Shown {
-			continue
-		}
-		since := ""
-		if c.Since != nil {
-			since = " since " + c.Since.UTC().Format("2006-01-02 15:04:05 UTC")
-		}
-		join := ": "
-		if first, _ := utf8.DecodeRuneInString(c.Text); unicode.IsUpper(first) { // a sentence
-			join = ". "
-		}
-		out = append(out, c.Title+since+join+c.Text)
-	}
-	return out
 }

@@ -44,15 +44,6 @@ func reported(name string) func(*View) []found {
 	}
 }
 
-func leaderless(v *View) (all []found) {
-	for _, g := range v.Status.Groups {
-		if g.Leader == "" {
-			all = append(all, found{subject: strconv.FormatUint(g.ID, 10), text: g.Trouble})
-		}
-	}
-	return all
-}
-
 const lostObjectsAdvice = "'cairn status' names them. Bring back the drives that have the missing shards, or restore the objects from a backup"
 
 func lostObjects(v *View) []found {
@@ -73,7 +64,9 @@ const stoppedCopyAdvice = "cairn replaces a damaged copy automatically. If the c
 func stoppedCopies(v *View) (all []found) {
 	for _, g := range v.Status.Groups {
 		if g.Leader != "" && g.Trouble != "" {
-			all = append(all, found{subject: strconv.FormatUint(g.ID, 10), text: g.Trouble + ". " + stoppedCopyAdvice})
+			where, _, _ := strings.Cut(g.Trouble, ": ") // 'cairn status --json' has the error
+			all = append(all, found{subject: strconv.FormatUint(g.ID, 10), title: "A copy of the metadata has stopped",
+				text: where + ". " + stoppedCopyAdvice})
 		}
 	}
 	return all
@@ -88,8 +81,9 @@ func votersBehind(v *View) (all []found) {
 	}
 	for _, g := range v.Status.Groups {
 		for _, r := range g.Replicas {
-			if f := (found{subject: r.Node}); (r.Voter || mirror) && r.State == "catching up" && !slices.Contains(all, f) {
-				all = append(all, f)
+			listed := slices.ContainsFunc(all, func(f found) bool { return f.subject == r.Node })
+			if (r.Voter || mirror) && r.State == "catching up" && !listed {
+				all = append(all, found{subject: r.Node})
 			}
 		}
 	}
@@ -114,7 +108,7 @@ func repairStuck(v *View) []found {
 		return nil
 	}
 	do := "'cairn verify --repair' tries again, and lists the objects that you must restore from a backup or delete"
-	full := slices.IndexFunc(s.Drives, func(d status.Drive) bool { return d.State == "active" && d.BelowReserve })
+	full := slices.IndexFunc(s.Drives, func(d status.Drive) bool { return d.State == "active" && isFull(&d) })
 	switch {
 	case slices.ContainsFunc(s.Troubles, func(t status.Trouble) bool { return t.Name == "node-excluded" || t.Name == "link-failing" }):
 		do = "Repair the network first: 'cairn status' names the links that fail"
@@ -125,7 +119,13 @@ func repairStuck(v *View) []found {
 	case full >= 0 && s.Redundancy.LostObjects == 0:
 		do = fmt.Sprintf("No object is known to be lost. Free space on drive %s, or retire it", drivePlace(&s.Drives[full]))
 	}
-	return []found{{text: s.Redundancy.Repairing + ". " + do}}
+	f := found{text: do + ". The status with --all shows the error", independent: s.Redundancy.DamagedShards > 0}
+	if s.Redundancy.LostObjects > 0 {
+		f.cause = "lost-objects"
+	} else if full >= 0 && !f.independent {
+		f.cause = fullCause(v, &s.Drives[full])
+	}
+	return []found{f}
 }
 
 func zoneRule(v *View) []found {
@@ -151,85 +151,21 @@ func keysUnsaved(v *View) (all []found) {
 	return all
 }
 
-// down reports whether a node is unreachable or down.
-func down(n *status.Node) bool { return n.State != "active" || n.Silent }
-
-const (
-	restartAdvice  = "Restart it, or repair its network connection"
-	nodeAwayAdvice = restartAdvice + ". If it is permanently lost, start an empty machine with its name and a join token, " +
-		"or run 'cairn cluster leave %s'"
-)
-
-// nodeAwayText returns where a node was called, and what to do. A node that has moved announces its new address to the
-// others, so --join is needed only by one that is alone.
-func nodeAwayText(n *status.Node, alone bool) string {
-	text := fmt.Sprintf(nodeAwayAdvice, cluster.ShellArgument(n.Name))
-	if alone {
-		text = restartAdvice + ". If it has moved, restart this node with --join and its new address"
-	}
-	if !n.Silent || len(n.Addresses) == 0 {
-		return text
-	}
-	return fmt.Sprintf("It does not respond at %s. %s", strings.Join(n.Addresses, " or "), text)
-}
-
-// hasNamesake reports whether the condition second-cluster is about a node.
-func hasNamesake(s *status.Status, node string) bool {
-	return slices.ContainsFunc(s.Troubles, func(t status.Trouble) bool { return t.Name == "second-cluster" && t.Subject == node })
-}
-
-func nodesAway(v *View) (all []found) {
-	excluded := func(node string) bool {
-		return slices.ContainsFunc(v.Status.Troubles, func(t status.Trouble) bool { return t.Node == node && t.Name == "node-excluded" })
-	}
-	// While the metadata has no leader, or this node has no contact with it, no node can be removed, and one node that
-	// responds again may be all that is missing.
-	lone := v.Status.Unsure != "" || slices.ContainsFunc(v.Status.Groups, func(g status.Group) bool { return g.Leader == "" })
-	for i := range v.Status.Nodes {
-		n := &v.Status.Nodes[i]
-		if !down(n) || n.Leaving { // leave-stuck reports what the removal of a node is waiting for
-			continue
-		}
-		if n.Name == v.Status.Node && v.Status.Unsure != "" { // it responds, and its record is outdated
-			continue
-		}
-		if excluded(n.Name) || excluded(v.Status.Node) && n.State == status.Unknown { // its own links hide the others
-			continue
-		}
-		if hasNamesake(v.Status, n.Name) { // a restart would not help
-			continue
-		}
-		f := found{subject: n.Name, since: n.DownSince, text: nodeAwayText(n, lone)}
-		for _, known := range reported("node-away")(v) {
-			if known.subject == n.Name {
-				f.text = known.text
-			}
-		}
-		all = append(all, f)
-	}
-	for _, f := range reported("node-away")(v) { // also if it is being removed, or a recovery has forgotten it
-		if !slices.ContainsFunc(v.Status.Nodes, func(n status.Node) bool { return n.Name == f.subject && !n.Leaving }) {
-			all = append(all, f)
-		}
-	}
-	return all
-}
-
 func notReady(v *View) (all []found) {
 	s := v.Status
 	explained := func(node string) bool { // by a condition with more details
 		return slices.ContainsFunc(s.Troubles, func(t status.Trouble) bool { return t.Node == node && t.Name == "keys-missing" }) ||
-			hasNamesake(s, node) || slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == "" })
+			hasTrouble(s, "second-cluster", node) || slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == "" })
 	}
 	if len(s.Nodes) == 0 {
 		if s.Ready || s.NotReady == "" || explained(s.Node) {
 			return nil
 		}
-		return []found{{subject: s.Node, text: s.NotReady}}
+		return []found{{subject: s.Node, text: s.NotReady, independent: !strings.Contains(s.NotReady, "too few drives")}}
 	}
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; !down(n) && n.NotReady != "" && !explained(n.Name) {
-			all = append(all, found{subject: n.Name, text: n.NotReady})
+			all = append(all, found{subject: n.Name, text: n.NotReady, independent: !strings.Contains(n.NotReady, "too few drives")})
 		}
 	}
 	return all
@@ -266,15 +202,6 @@ func ofDrives(is func(*status.Drive) bool, more func(*status.Drive, *found)) fun
 	}
 }
 
-func drivesFailing(v *View) []found {
-	return ofDrives(func(d *status.Drive) bool { return d.Fails() && !d.Retired }, func(d *status.Drive, f *found) {
-		f.text = d.Trouble
-		if d.Fault != "" { // otherwise, its node has returned, and the drive will soon
-			f.since = d.DownSince
-		}
-	})(v)
-}
-
 func drivesCorrupt(v *View) []found {
 	used := 0
 	for i := range v.Status.Drives {
@@ -282,15 +209,30 @@ func drivesCorrupt(v *View) []found {
 			used++
 		}
 	}
-	return ofDrives(func(d *status.Drive) bool { return d.CorruptShards >= ManyCorruptShards && !d.Fails() }, func(_ *status.Drive, f *found) {
+	return ofDrives(func(d *status.Drive) bool { return d.CorruptShards >= ManyCorruptShards && !d.Fails() }, func(d *status.Drive, f *found) {
+		f.text = "cairn rebuilds the damaged shards, but the disk must be replaced: " + offerRetirement(d, f)
 		if used == 1 {
 			f.text = fmt.Sprintf("It is the only drive of the store, so cairn cannot rebuild the damaged objects: restore them from a backup, or delete them. Add another drive. Then 'cairn drive retire %s' moves the data there", cluster.ShellArgument(f.subject))
 		}
 	})(v)
 }
 
+func disksFailing(v *View) []found {
+	return ofDrives(func(d *status.Drive) bool { return d.FailingDisk() != "" }, func(d *status.Drive, f *found) {
+		f.text = "Replace the disk soon. Unless it is part of a RAID, first " + offerRetirement(d, f)
+	})(v)
+}
+
+// ShouldRetire reports whether a condition advises retiring a drive, if status.Drive.Retirable allows that.
+func ShouldRetire(d *status.Drive) bool {
+	return d.State == "active" && !d.Fails() && (d.SlowSince != nil || d.CorruptShards >= ManyCorruptShards || d.FailingDisk() != "")
+}
+
 func drivesRetired(v *View) []found {
-	return ofDrives(func(d *status.Drive) bool { return d.Retired }, func(d *status.Drive, f *found) { f.text = d.Trouble })(v)
+	return ofDrives(func(d *status.Drive) bool { return d.Retired }, func(d *status.Drive, f *found) {
+		_, advice, _ := strings.Cut(d.Trouble, "was retired: ")
+		f.text = sentence(advice)
+	})(v)
 }
 
 func drivesRolledBack(v *View) []found {
@@ -304,42 +246,6 @@ func drivesRolledBack(v *View) []found {
 	})(v)
 }
 
-func drivesSlow(v *View) []found {
-	return ofDrives(func(d *status.Drive) bool { return d.SlowSince != nil && !d.Fails() }, func(d *status.Drive, f *found) { f.text, f.since = d.Trouble, d.SlowSince })(v)
-}
-
-func zonesFull(v *View) (all []found) {
-	room, zones := map[string]bool{}, []string(nil)
-	for _, d := range v.Status.Drives {
-		if d.State == "active" && d.HoldsShards() {
-			if _, known := room[d.Zone]; !known {
-				zones = append(zones, d.Zone)
-			}
-			room[d.Zone] = room[d.Zone] || !d.BelowReserve
-		}
-	}
-	for _, z := range zones {
-		if !room[z] {
-			all = append(all, found{subject: z})
-		}
-	}
-	store := found{title: "The store is full", text: "Uploads get 507 InsufficientStorage: delete objects, or add drives (docs/failures.md)"}
-	if space := v.Status.Space; space != nil && space.Advice != "" {
-		store.text = "Uploads get 507 InsufficientStorage. " + strings.TrimSuffix(space.Advice, ".")
-	}
-	store.text = status.WithHistoryAdvice(store.text, v.Status.Usage.HistoryBytes)
-	switch space := v.Status.Space; {
-	case len(all) > 0 && len(all) == len(zones):
-		return []found{store}
-	case space != nil && space.Full:
-		if v.Status.Media.FullForSomeClasses() {
-			store.title = "The store has no space for STANDARD"
-		}
-		return append([]found{store}, all...)
-	}
-	return all
-}
-
 func room(v *View) []found {
 	r := v.Status.Forecast
 	if r == nil || r.Until.Sub(v.Now) >= time.Duration(v.CapacityDays)*24*time.Hour {
@@ -350,6 +256,9 @@ func room(v *View) []found {
 		f.text = fmt.Sprintf("The %s drives of zone %s gain %s a day: add such drives there, delete objects, or move them to another class", r.Medium, r.Zone, status.Bytes(r.PerDay))
 	}
 	f.text = status.WithHistoryAdvice(f.text, v.Status.Usage.HistoryBytes)
+	if full := zonesFull(v); len(full) > 0 && full[0].subject == "" {
+		f.cause = "zone-full"
+	}
 	if r.Until.Sub(v.Now) < 2*24*time.Hour {
 		f.severity = status.Critical
 	}
@@ -359,7 +268,11 @@ func room(v *View) []found {
 func clocks(v *View) (all []found) {
 	for _, text := range v.Status.Clocks {
 		node, why, _ := strings.Cut(text, ": ")
-		all = append(all, found{subject: node, text: why})
+		f := found{subject: node, text: why}
+		if offset, advice, ok := strings.Cut(strings.TrimPrefix(why, "its clock "), ". "); ok {
+			f.warning = fmt.Sprintf("The clock of %s %s. %s", strings.Replace(node, "node node-1", "this node", 1), offset, advice)
+		}
+		all = append(all, f)
 	}
 	return all
 }
@@ -371,9 +284,19 @@ func certificates(v *View) (all []found) {
 		if text == "" {
 			continue
 		}
-		f := found{subject: c.Of + ":" + c.Node, text: text, title: "A certificate expires on " + c.NotAfter.Format(time.DateOnly)}
+		title, advice, _ := strings.Cut(text, ": ")
+		f := found{subject: c.Of + ":" + c.Node, title: sentence(title), text: sentence(advice)}
 		if c.DaysLeft < 0 {
-			f.severity, f.title = status.Critical, "A certificate expired on "+c.NotAfter.Format(time.DateOnly)
+			f.severity = status.Critical
+		}
+		var nodes []string // that have the same one
+		for _, o := range v.Status.Certificates {
+			if o.Of == c.Of && o.NotAfter.Equal(c.NotAfter) {
+				nodes = append(nodes, o.Node)
+			}
+		}
+		if len(nodes) > 1 {
+			f.warning = strings.Replace(f.title, "node "+c.Node, "nodes "+list(nodes, namesMax), 1) + ". " + f.text
 		}
 		all = append(all, f)
 	}
@@ -381,9 +304,9 @@ func certificates(v *View) (all []found) {
 }
 
 func events(v *View) (all []found) {
-	targets, workers := v.Status.Events, []status.EventWorker(nil)
+	targets, workers := v.eventLoads(), []status.EventWorker(nil)
 	if v.Events != nil {
-		targets, workers = v.Events.Targets, v.Events.Workers
+		workers = v.Events.Workers
 	}
 	for _, t := range targets {
 		if v.Events != nil && t.Kind == "" || !t.Held && t.OldestSeconds < backlogLong.Seconds() {
@@ -391,7 +314,7 @@ func events(v *View) (all []found) {
 		}
 		f := found{subject: t.Target, text: t.Delay()}
 		if t.Oldest != nil {
-			f.text += ". 'cairn events status' shows the queue"
+			f.text += ". Repair the receiver. The events are kept, and 'cairn events status' counts them"
 		}
 		if t.Slow {
 			f.title = "Events for %s are delivered late"
@@ -416,7 +339,7 @@ func (v *View) eventLoads() []status.EventLoad {
 	if v.Events != nil {
 		return v.Events.Targets
 	}
-	return v.Status.Events
+	return v.Queues
 }
 
 func deadLetters(v *View) (all []found) {

@@ -39,14 +39,14 @@ func ofData() []Row {
 			return one(risk != nil && risk.BareObjects > 0)
 		},
 	}, {
-		Name: "metadata", Severity: status.Critical, After: 15 * time.Second, Unready: true,
+		Name: "metadata", Severity: status.Critical, After: 15 * time.Second, Unready: true, Consequence: true,
 		When:  "a metadata group has no leader, so it can be neither read nor changed",
 		Title: "Some metadata cannot be read or changed (group %s)",
 		Do:    "Bring back the nodes and drives that 'cairn status' names",
 		Rules: []Rule{{Alert: "CairnMetadataUnavailable", Expr: `max by (job, group) (cairn_raft_has_leader) == 0`, For: "1m", Summary: "Group {{ $labels.group }} of the metadata has no leader"}},
 		find:  leaderless,
 	}, {
-		Name: "metadata-copy", Severity: status.Warning, After: 10 * time.Minute,
+		Name: "metadata-copy", Severity: status.Warning, After: 10 * time.Minute, Consequence: true,
 		When:  "a copy of the metadata has stopped",
 		Title: "A copy of metadata group %s has stopped",
 		Do:    stoppedCopyAdvice,
@@ -64,7 +64,7 @@ func ofData() []Row {
 		Do:    "Run 'cairn verify --repair': it replaces damaged copies if others are intact, and lists the data that only a backup can restore",
 		find:  metadataDamaged,
 	}, {
-		Name: "repair-stuck", Severity: status.Warning, After: time.Hour,
+		Name: "repair-stuck", Severity: status.Warning, After: time.Hour, Consequence: true,
 		When:  "cairn cannot repair some data",
 		Title: "Some data cannot be repaired yet",
 		Do:    "Bring back or replace drives that are down, and free space on full ones. 'cairn verify --repair' tries again, and lists the objects that you must restore from a backup or delete",
@@ -105,7 +105,7 @@ func ofData() []Row {
 // ofChecks returns the conditions of the background checks.
 func ofChecks() []Row {
 	return []Row{{
-		Name: "check-late", Severity: status.Warning, After: time.Hour,
+		Name: "check-late", Severity: status.Warning, After: time.Hour, Consequence: true,
 		When:  "a pass of the scrub or the census has taken more than 14 days, or a check of the metadata more than a day",
 		Title: "A background check is late",
 		Do:    lateCheckAdvice,
@@ -128,7 +128,7 @@ func ofKeys() []Row {
 		Do:    "Run 'cairn keys export keys.json', and keep the file apart from the drives",
 		find:  keysUnsaved,
 	}, {
-		Name: "old-key-shares", Severity: status.Notice,
+		Name: "old-key-shares", Severity: status.Notice, Consequence: true,
 		When:  "drives or keys have changed while a drive is down, so the other drives keep their previous key shares",
 		Title: "The drives of node %s still have previous key shares",
 		Do:    "Bring back or replace the drives that are down. Until then, drives that you remove can add up to the store's key: erase them before you give them away",
@@ -171,7 +171,7 @@ func ofNodes() []Row {
 		Do:    "Start them: 'systemctl start cairn'. 'journalctl -u cairn' shows why they stopped",
 		Rules: []Rule{{Alert: "CairnDown", Expr: `max by (job) (up{job="cairn"}) == 0 or absent(up{job="cairn"})`}},
 	}, {
-		Name: "not-ready", Severity: status.Critical, After: time.Minute, Unready: true,
+		Name: "not-ready", Severity: status.Critical, After: time.Minute, Unready: true, Consequence: true,
 		When:  "a node is running, but responds to all requests with 503",
 		Title: "Node %s serves no requests",
 		Do:    "Run 'cairn status' on that node for the reason. If it cannot record requests for the audit trail, free space in its data directory, and see 'cairn audit status'",
@@ -184,7 +184,7 @@ func ofNodes() []Row {
 		Do:    "'cairn status' and the logs show the reason",
 		Rules: []Rule{{Alert: "CairnErrors", Expr: `sum by (job) (rate(cairn_s3_requests_total{status=~"5.."}[5m])) / sum by (job) (rate(cairn_s3_requests_total[5m])) > 0.05`, Summary: "{{ $value | humanizePercentage }} of the requests fail"}},
 	}, {
-		Name: "node-away", Severity: status.Warning, After: time.Minute,
+		Name: "node-away", Severity: status.Warning, After: time.Minute, Dated: true,
 		When:  "a node is unreachable",
 		Title: "Node %s is unreachable",
 		Do:    nodeAwayAdvice,
@@ -201,13 +201,13 @@ func ofNodes() []Row {
 		When:  "a node runs, but counts as down because its links to other nodes fail",
 		Title: "Node %s is excluded because of its network",
 		Do:    "'cairn status' names the links and the likely cause, and 'cairn doctor' tests them. The node returns automatically",
-		find:  reported("node-excluded"),
+		find:  linksFailing("node-excluded"),
 	}, {
 		Name: "link-failing", Severity: status.Warning, After: time.Minute,
 		When:  "a link between two nodes fails, and neither is excluded",
 		Title: "Not all nodes can reach node %s",
 		Do:    "'cairn status' names the links and the likely cause, and 'cairn doctor' tests them. Writes can fail until they work",
-		find:  reported("link-failing"),
+		find:  linksFailing("link-failing"),
 	}, {
 		Name: "leave-stuck", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "the removal of a node or drive needs an operator",
@@ -281,13 +281,13 @@ func ofBuckets() []Row {
 		Do:    "Uploads above the quota are rejected. Delete objects, or raise the quota: see 'cairn limits set --help'",
 		find:  reported("quota"),
 	}, {
-		Name: "archive-unreadable", Severity: status.Warning, After: 2 * time.Minute,
+		Name: "archive-unreadable", Severity: status.Warning, After: 2 * time.Minute, Consequence: true,
 		When:  "RestoreObject cannot read the data of an archived version",
 		Title: "Node %s cannot restore archived objects",
 		Do:    "cairn keeps trying, and the status names an object. Bring back the drives that are down, or delete the version if it is lost",
 		find:  reported("archive-unreadable"),
 	}, {
-		Name: "quota-unknown", Severity: status.Warning,
+		Name: "quota-unknown", Severity: status.Warning, Consequence: true,
 		When:  "a node cannot read the usage of buckets with quotas in time",
 		Title: "Node %s cannot read the usage for quotas",
 		Do:    "Quotas can be exceeded, and some uploads get 503. Bring back the nodes and drives that 'cairn status' shows as down or slow",
@@ -316,10 +316,10 @@ func ofBuckets() []Row {
 // ofDisks returns the conditions of drives and their space.
 func ofDisks() []Row {
 	return []Row{{
-		Name: "drive-failing", Severity: status.Warning, After: 10 * time.Second,
+		Name: "drive-failing", Severity: status.Warning, After: 10 * time.Second, Dated: true,
 		When:  "a drive does not work",
 		Title: "Drive %s does not work",
-		Do:    "cairn is opening it again. If that does not help, replace the drive: 'cairn drive replace %s'",
+		Do:    "'cairn status' shows the cause and the next step. cairn uses the drive again when it works, and rebuilds it on an empty disk",
 		Rules: []Rule{{Alert: "CairnDriveAway", For: "2m", Action: "'cairn status' shows what to do"}},
 		find:  drivesFailing,
 	}, {
@@ -334,9 +334,9 @@ func ofDisks() []Row {
 		When:  "a disk reports that it is failing (SMART)",
 		Title: "A disk of drive %s reports that it is failing",
 		Do:    "Replace the disk soon. Unless it is part of a RAID, first add another drive if you need one, and move the data: 'cairn drive retire %s'",
-		find:  ofDrives(func(d *status.Drive) bool { return d.FailingDisk() != "" }, nil),
+		find:  disksFailing,
 	}, {
-		Name: "drive-slow", Severity: status.Warning, After: time.Hour,
+		Name: "drive-slow", Severity: status.Warning, After: time.Hour, Dated: true,
 		When:  "a drive is much slower than its peers for the whole time",
 		Title: "Drive %s is much slower than its peers",
 		Do:    "cairn reads from other drives where it can. Check its cable, its health (smartctl -a) and what else uses it. To replace it, first move its data to other drives: 'cairn drive retire %s'",
@@ -347,7 +347,7 @@ func ofDisks() []Row {
 		Title: "Drive %s is full",
 		Do:    "It accepts no more data: add drives, or delete objects",
 		Rules: []Rule{{Alert: "CairnDriveFull", For: "1m"}},
-		find:  ofDrives(func(d *status.Drive) bool { return d.BelowReserve && !d.Unknown }, nil),
+		find:  drivesFull,
 	}, {
 		Name: "zone-full", Severity: status.Critical, After: 10 * time.Second,
 		When:  "the store rejects uploads for lack of space, or all drives of a zone are full",

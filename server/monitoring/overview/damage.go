@@ -112,7 +112,7 @@ func AddDamage(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, name
 	for i := range s.Drives {
 		withoutFile += s.Drives[i].LostShards
 		if d := &s.Drives[i]; d.CatchingUp {
-			r.NotKnown = append(r.NotKnown, fmt.Sprintf("what drive %s lacks: it was rolled back, and is catching up", d.ID[:min(len(d.ID), 8)]))
+			r.NotKnown = append(r.NotKnown, fmt.Sprintf("what drive %s lacks: it was rolled back, and is catching up", d.Path))
 		}
 	}
 	r.DamagedShards, r.LostObjects = max(int64(len(shards)), withoutFile), int64(len(lost))
@@ -166,7 +166,7 @@ func addFailing(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, s *
 		case l == nil || l.Lost != "": // its node is reported
 		case !slices.ContainsFunc(l.Drives, func(o status.Drive) bool { return o.ID == id && !o.Fails() }):
 			working = false
-			s.Redundancy.NotKnown = append(s.Redundancy.NotKnown, fmt.Sprintf("what drive %s lacks: it does not work", d.ID.Short()))
+			s.Redundancy.NotKnown = append(s.Redundancy.NotKnown, fmt.Sprintf("what drive %s lacks: it does not work", d.Path))
 		}
 	}
 	return working

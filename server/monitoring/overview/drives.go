@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/situation"
 	"cairn/server/status"
 	"cairn/storage"
 )
@@ -42,6 +43,7 @@ func (f *Figures) Drives(t *cluster.Topology, reports map[cluster.NodeID]*NodeRe
 			out = append(out, row)
 		}
 	}
+	markUnconfigured(out, reports)
 	f.complete(out, now)
 	slices.SortStableFunc(out, func(a, b status.Drive) int {
 		return strings.Compare(a.Zone+"\x00"+a.Node+"\x00"+a.Path, b.Zone+"\x00"+b.Node+"\x00"+b.Path)
@@ -113,4 +115,17 @@ func firstOn(counted map[string]bool, scope string, d *status.Drive) bool {
 	}
 	counted[key] = true
 	return true
+}
+
+// markUnconfigured finds the drives that are down because their running node has no such directory in its configuration.
+// A recorded path is relative if it is inside the data directory.
+func markUnconfigured(drives []status.Drive, reports map[cluster.NodeID]*NodeReport) {
+	for i := range drives {
+		d := &drives[i]
+		same := func(o status.Drive) bool { return o.Path == d.Path || strings.HasSuffix(o.Path, "/"+d.Path) }
+		l := reports[cluster.NodeID(d.Node)]
+		if d.State == "down" && d.Trouble == "" && l != nil && l.Lost == "" && !slices.ContainsFunc(l.Drives, same) {
+			d.Situation = string(situation.Unconfigured)
+		}
+	}
 }

@@ -116,11 +116,11 @@ func Groups(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport) (out []
 				row.Voters++
 			}
 			if r.Err != "" {
-				row.Trouble = fmt.Sprintf("Its replica on %s has stopped: %s", replicaLocation(string(d.Node), r.Drive), r.Err)
+				row.Trouble = fmt.Sprintf("Its replica on %s has stopped: %s", replicaLocation(string(d.Node), d.Path), r.Err)
 			}
 		}
 		if g.Leader == "" {
-			row.Trouble = explainNoLeader(&row)
+			row.Trouble = explainNoLeader(&row, byID)
 			if row.Voters == 0 || hasUnrecordedVoter(&g, reports) {
 				row.Trouble = "It has no leader, and this status lacks some of its voters. Bring back all nodes and drives. After a permanent loss, 'cairn recover' shows how to continue"
 			}
@@ -147,14 +147,14 @@ func hasUnrecordedVoter(g *GroupReport, reports map[cluster.NodeID]*NodeReport) 
 }
 
 // explainNoLeader returns why a group may have no leader, and what to do.
-func explainNoLeader(g *status.Group) string {
+func explainNoLeader(g *status.Group, drives map[string]cluster.Drive) string {
 	var away []string
 	for _, r := range g.Replicas {
 		if r.Voter && r.State == "not reached" {
 			if slices.ContainsFunc(g.Replicas, func(o status.Replica) bool { return o.Node == r.Node && o.State != r.State }) {
 				r.Node = "" // its node responds, so the drive is missing
 			}
-			away = append(away, replicaLocation(r.Node, r.Drive))
+			away = append(away, replicaLocation(r.Node, drives[r.Drive].Path))
 		}
 	}
 	unreachable := len(away)
@@ -170,9 +170,9 @@ func explainNoLeader(g *status.Group) string {
 }
 
 // replicaLocation returns where a replica is, for operators.
-func replicaLocation(node, drive string) string {
+func replicaLocation(node, path string) string {
 	if node == "" || node == "node-1" {
-		return "drive " + drive[:min(len(drive), 8)]
+		return "drive " + path
 	}
 	return "node " + node
 }

@@ -21,6 +21,7 @@ type Evidence struct {
 	Occupied      map[storage.StorageClass]bool // see OccupiedClasses
 	Shortfall     plan.Shortfall
 	MissedShards  int  // the most shards that a chunk in the repair queue lacks
+	QueueExamined bool // MissedShards covers the whole queue, and only drives that work: see DiscountMissedShards
 	UploadRepairs bool // uploads in progress lack shards
 }
 
@@ -44,6 +45,7 @@ const (
 	failures // including those that are not recorded yet, and replicas that are not current
 	missingShards
 	uncertainty // nothing can be promised
+	absentNodes // they are recorded as down: their drives do not count, and no other node may stop
 
 	physical = sharedDisks | sharedMachines | dataDirs
 	lasting  = physical | unsavedKeys | olderGroups | removedDrives // they remain when all drives work

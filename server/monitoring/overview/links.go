@@ -19,7 +19,7 @@ func LinkTroubles(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport) (
 	}
 	for _, n := range t.SortedNodes() {
 		if n.Exclusion != nil {
-			text := describeFaults(t, n.Exclusion.Faults) + ". The node returns automatically when its links work again"
+			text := describeFaults(t, n.Exclusion.Faults)
 			all = append(all, status.Trouble{Name: "node-excluded", Node: string(n.ID), Text: text})
 			continue
 		}
@@ -30,18 +30,22 @@ func LinkTroubles(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport) (
 			return f.To != n.ID || !runs || t.Nodes[f.From].Exclusion != nil
 		})
 		if len(incoming) > 0 {
-			text := describeFaults(t, incoming) + ". Until then, writes can fail"
+			text := describeFaults(t, incoming)
 			all = append(all, status.Trouble{Name: "link-failing", Node: string(n.ID), Text: text})
 		}
 	}
 	return all
 }
 
-// describeFaults adds the address that cannot be connected to, because its node may no longer have it.
+// describeFaults returns one sentence with the symptom of the first faulty link, and then the advice. It names the
+// address that cannot be connected to, because its node may no longer have it.
 func describeFaults(t *cluster.Topology, faults []cluster.LinkFault) string {
-	text, to := cluster.DescribeLinkFaults(faults), t.Nodes[faults[0].To]
-	if faults[0].State != cluster.LinkBlocked || len(to.Addresses) == 0 {
-		return text
+	f := faults[0]
+	link := fmt.Sprintf("from %s to %s", f.From, f.To)
+	symptom, advice, _ := strings.Cut(f.State.Advice(), ". ")
+	if to := t.Nodes[f.To]; f.State == cluster.LinkBlocked && len(to.Addresses) > 0 {
+		link += " (" + strings.Join(to.Addresses, " or ") + ")"
+		advice = "Check firewalls and routes. If it has moved, correct its --cluster-advertise"
 	}
-	return fmt.Sprintf("%s. Node %s advertises %s", text, to.ID, strings.Join(to.Addresses, " and "))
+	return fmt.Sprintf("%s %s. %s", symptom, link, advice)
 }

@@ -106,3 +106,23 @@ func AddCertificates(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport
 		}
 	}
 }
+
+// Queues returns the events that wait on this node, and adds what the other nodes know about failures and losses, so
+// that every node warns of them.
+func Queues(s *status.Status, reports map[cluster.NodeID]*NodeReport, now time.Time) []status.EventLoad {
+	all := slices.Clone(s.Events)
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		for _, w := range reports[id].Events {
+			i := slices.IndexFunc(all, func(o status.EventLoad) bool { return o.Target == w.Target })
+			if i < 0 {
+				i, all = len(all), append(all, status.EventLoad{Target: w.Target})
+			}
+			q := &all[i]
+			if w.Oldest != nil && string(id) != s.Node && now.Sub(w.Oldest.Time).Seconds() > q.OldestSeconds {
+				q.Oldest, q.OldestSeconds = w.Oldest, now.Sub(w.Oldest.Time).Seconds()
+			}
+			q.DropReason = cmp.Or(q.DropReason, w.DropReason)
+		}
+	}
+	return all
+}

@@ -12,7 +12,7 @@ func TestGroupWithoutALeaderNamesTheDriveIfItsNodeResponds(t *testing.T) {
 	g := &status.Group{Voters: 2, Replicas: []status.Replica{
 		{Node: "a", Drive: "d1", Voter: true, State: "follower"}, {Node: "a", Drive: "d2", Voter: true, State: "not reached"},
 	}}
-	if got := explainNoLeader(g); !strings.Contains(got, "Bring back drive d2.") {
+	if got := explainNoLeader(g, map[string]cluster.Drive{"d2": {Path: "/2"}}); !strings.Contains(got, "Bring back drive /2.") {
 		t.Errorf("got %q, want the missing drive", got)
 	}
 }

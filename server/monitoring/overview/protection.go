@@ -3,6 +3,7 @@ package overview
 import (
 	"cmp"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -21,12 +22,16 @@ func AddProtection(e Evidence, s *status.Status) {
 	j.includeColderClasses()
 	s.Protection = j.protection(storage.Standard)
 	if len(s.Nodes) < 2 && s.Protection.Drives > 0 && slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Voters == 2 }) {
-		s.Protection.Text += " After a failure while the server is stopped, the start may ask for 'cairn recover'."
+		s.Protection.Text = withNote(s.Protection.Text, "After a failure while the server is stopped, the start may ask for 'cairn recover'.")
 	}
 	s.Protection.Shortfall = shortfallText(e.Topology, e.Shortfall)
 	s.Sharing, s.Assumption = j.domains.Sharing(), j.domains.Assumption()
 	now := j.now()
 	store := j.store(now, storage.Standard)
+	s.Protection.Readable = j.isReadable(now)
+	if j.isSimulated() {
+		s.Protection.Simulated, s.Protection.Text, s.Sharing = true, j.simulatedText(now), ""
+	}
 	for i := range s.Nodes {
 		s.Nodes[i].MayStop = j.isSure(now) && !e.UploadRepairs && store.After(loss.Loss{Node: cluster.NodeID(s.Nodes[i].Name)}) == loss.Serves
 	}
@@ -108,7 +113,7 @@ func (j *judge) addKeyRisks(now facts) {
 }
 
 // protection returns what may fail now. It begins with the layout of a class, and then takes one weakness after the
-// other into account. Each one that lowers the result adds a sentence.
+// other into account. The last one that lowers the result is the reason.
 func (j *judge) protection(class storage.StorageClass) *status.Protection {
 	if chosen := oneCopyByChoice(j.Topology, class); chosen != "" {
 		return &status.Protection{Text: chosen}
@@ -117,7 +122,7 @@ func (j *judge) protection(class storage.StorageClass) *status.Protection {
 	p := &status.Protection{Planned: with(0)}
 	p.Tolerance = p.Planned
 	var f facts
-	var reasons []string
+	reason := ""
 	for _, w := range j.weaknesses() {
 		mirrored := j.twoMachines(f, class, 0) != ""
 		if f |= w.facts; p.Drives == 0 && !mirrored || w.reason == "" {
@@ -127,15 +132,47 @@ func (j *judge) protection(class storage.StorageClass) *status.Protection {
 			if w.facts == unsavedKeys && lower.Drives > 0 {
 				w.reason = "A larger loss could include " + j.keyHolder() + " and too many shares of the encryption keys: save them with 'cairn keys export FILE'."
 			}
-			p.Tolerance, reasons = lower, append(reasons, w.reason)
+			p.Tolerance, reason = lower, w.reason
 		}
 	}
+	p.Text = withNote(cmp.Or(j.twoMachines(f, class, p.Drives), j.onlyCopy(), p.Sentence(len(j.status.Nodes))), reason)
 	if lostTolerance(p.Tolerance, reported(j.secrets(f|savedKeys|unseenDisks).Tolerance())) {
-		reasons = append(reasons, j.keyCaveat(f, p.Tolerance))
+		p.Text = withNote(p.Text, j.keyCaveat(f, p.Tolerance))
 	}
-	first := cmp.Or(j.twoMachines(f, class, p.Drives), j.onlyCopy(), p.Sentence(len(j.status.Nodes)))
-	p.Text = strings.Join(append([]string{first}, reasons...), " ")
 	return p
+}
+
+// withNote adds a sentence to a text, or a clause if the text has two sentences already.
+func withNote(text, note string) string {
+	switch {
+	case note == "":
+		return text
+	case strings.Contains(text, ". "):
+		return strings.TrimSuffix(text, ".") + "; " + strings.ToLower(note[:1]) + note[1:]
+	}
+	return text + " " + note
+}
+
+// isReadable reports whether all objects are known to be readable now.
+func (j *judge) isReadable(now facts) bool {
+	return now&uncertainty == 0 && len(j.status.Groups) > 0 && j.store(now&^shortfall, storage.Standard).After(loss.Loss{}) == loss.Serves
+}
+
+// isSimulated reports whether the store consists of several directories that cairn has created on one disk.
+func (j *judge) isSimulated() bool {
+	drives := j.Topology.SortedDrives()
+	return len(j.status.Nodes) < 2 && len(j.drives) > 1 && len(j.used) > 0 && !slices.ContainsFunc(drives, func(d cluster.Drive) bool {
+		disks := j.domains.Disks(d.ID)
+		return j.drives[d.ID] != nil && (filepath.IsAbs(d.Path) || !slices.Equal(disks, j.domains.Disks(j.used[0].ID)))
+	})
+}
+
+// simulatedText says what the store would survive now if each directory were a disk.
+func (j *judge) simulatedText(now facts) string {
+	apart := now &^ (physical | unsavedKeys)
+	would := reported(j.tolerance(apart, j.store(apart, storage.Standard))).Sentence(1)
+	would = strings.NewReplacer("Any", "any", "can fail", "could fail", "No drive may fail", "no drive could fail now").Replace(would)
+	return fmt.Sprintf("The %d drives are simulated on one disk, which must not fail. On separate disks, %s", len(j.drives), would)
 }
 
 // keyCaveat returns the sentence for a tolerance that relies on an export, or on a disk that cairn cannot see.
@@ -182,16 +219,18 @@ func (j *judge) weaknesses() []weakness {
 		{len(s.Usage.Classes) > 0 || len(j.Occupied) > 0, otherClasses, "Some objects are in a storage class that survives less than STANDARD."},
 		{len(j.Shortfall.Classes) > 0, shortfall, "The colder storage classes survive less than STANDARD."},
 		{len(j.Unrewritten) > 0, olderGroups, "Protection is reduced until older objects are rewritten for the current drives."},
-		{len(j.Outdated) > 0, lateUploads, "Protection is reduced until no upload can use the previous layout."},
+		{len(j.Outdated) > 0, lateUploads, "Full protection begins when no upload can use the previous layout, usually within a minute."},
 		{true, failures, "Protection is reduced until all drives and metadata replicas work again."},
 		{len(s.Secrets) > 0, unsavedKeys, "The encryption keys would be lost with the disk of " + j.keyHolder() + ": save them on another disk with 'cairn keys export FILE'."},
 		{r.DirtySlots > 0 || j.MissedShards > 0 || r.DamagedShards > 0, missingShards, "Protection is reduced until missing shards are rebuilt or moved."},
-		{r.RepairMore, uncertainty, "So many objects lack shards that cairn has not counted them all."},
+		{r.RepairMore && !j.QueueExamined, uncertainty, "So many objects lack shards that cairn has not counted them all."},
 		{s.Unsure != "" || s.Usage.Partial || slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == "" }), uncertainty,
 			"Some metadata is unavailable, so cairn cannot check more."},
 	}
 	for _, n := range s.Nodes {
-		all = append(all, weakness{n.Silent && !j.isHeld(cluster.NodeID(n.Name)), uncertainty, fmt.Sprintf("Node %s does not respond, so cairn cannot check more.", n.Name)})
+		silent := n.Silent && !j.isHeld(cluster.NodeID(n.Name))
+		all = append(all, weakness{silent, absentNodes, ""},
+			weakness{silent && n.State != "down", uncertainty, fmt.Sprintf("Node %s does not respond, so cairn cannot check more.", n.Name)})
 	}
 	return slices.DeleteFunc(all, func(w weakness) bool { return !w.present })
 }
@@ -214,7 +253,7 @@ func (j *judge) now() (f facts) {
 // of two machines lacks their shards.
 func (j *judge) isSure(f facts) bool {
 	risk := j.status.Redundancy.AtRisk
-	return f&uncertainty == 0 && len(j.status.Groups) > 0 && (len(j.status.Nodes) != 2 || risk == nil || risk.Objects == 0)
+	return f&(uncertainty|absentNodes) == 0 && len(j.status.Groups) > 0 && (len(j.status.Nodes) != 2 || risk == nil || risk.Objects == 0)
 }
 
 // twoMachines returns the sentences for two machines of which one can fail, while the other one needs a recovery.

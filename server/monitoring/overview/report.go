@@ -6,6 +6,7 @@ import (
 	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/repair"
 )
 
 // ReportTimeout is how long another node may take to report its state.
@@ -48,6 +49,8 @@ type NodeReport struct {
 	DamagedMetadata []status.Problem `json:"damaged_metadata,omitempty"` // found by the latest scrub of its drives
 
 	Settings map[string]string `json:"settings,omitempty"` // see config.Config.Shared
+
+	Missed repair.Missed `json:"missed,omitzero"`
 
 	UploadRepairs int64 `json:"upload_repairs,omitempty"` // chunks of its open uploads that wait for shards
 

@@ -210,13 +210,14 @@ func (s *exampleStore) failDrives(risk status.Risk, drives ...int) {
 		s.recordDown(s.ids[n])
 		d := s.drive(n)
 		d.State, d.Fault, d.DownSince, d.BytesTotal, d.BytesFree = "down", "input/output error", TimeOf(s.now.Add(-time.Hour)), 0, 0
+		d.Situation, d.Reason = "failed", d.Fault
 	}
 	s.first().Moves.Risk = risk
 }
 
 func (s *exampleStore) fillDrives(drives ...int) {
 	for _, n := range drives {
-		s.drive(n).BytesFree, s.drive(n).BelowReserve = 1<<30, true
+		s.drive(n).BytesFree, s.drive(n).BytesLive, s.drive(n).BelowReserve = 1<<30, 4<<40-1<<30, true
 	}
 }
 
@@ -290,10 +291,11 @@ func (s *exampleStore) status() *status.Status {
 	}
 	out.Drives = new(Figures).Drives(top, reports, s.unsure != "", s.now)
 	out.Zones, out.Groups, out.PGs = Zones(top, out.Drives), Groups(top, reports), PGs(top)
-	out.Redundancy.RepairQueue = s.missedWrites
+	out.Redundancy.RepairQueue, out.Redundancy.RepairMore = s.missedWrites, s.missedWrites >= 1000
 	AddMoves(top, reports, out)
 	_, old := WithoutOutdatedGroups(top)
 	evidence := Evidence{Topology: top, MissedShards: int(min(1, s.missedWrites)), Unrewritten: Unrewritten(top, old, reports, func(*cluster.PG) bool { return false })}
+	evidence.DiscountMissedShards(reports)
 	out.Plans = Plans(top)
 	AddReencoding(top, evidence.Unrewritten, reports, out)
 	bucket := func(storage.BucketID) string { return "photos" }
@@ -306,8 +308,7 @@ func (s *exampleStore) status() *status.Status {
 	}
 	out.Level, out.Space = Level(top, out, spaces), Space(top, spaces, out.Drives, s.shardsFull)
 	AddMovesToAdvice(out)
-	out.Conditions = conditions.Of(conditions.View{Status: out, Now: s.now})
-	out.Warnings = conditions.Warnings(out.Conditions)
+	out.Conditions, out.Warnings = conditions.Report(conditions.View{Status: out, Now: s.now})
 	return out
 }
 

@@ -63,7 +63,7 @@ func TestStatusTellsWhatIsAtRisk(t *testing.T) {
 				t.Errorf("it looks empty: %+v", d)
 			}
 		}
-		for _, want := range []string{"! Drive /data/zone-b/drive-1 does not work since", "the directory is missing", "DEGRADED: ", "5 of 6 up"} {
+		for _, want := range []string{"! Drive /data/zone-b/drive-1 has been missing since", "DEGRADED: ", "5 of 6 up"} {
 			if !strings.Contains(text, want) {
 				t.Errorf("no %q in\n%s", want, text)
 			}

@@ -298,7 +298,12 @@ func drive1(s *advisedStore) string { return s.drive("a", 1) }
 func advisedStates() []advised {
 	three := []string{"zones: 3", "drives-per-zone: 2"}
 	failing := func(name string, cause func(*advisedStore)) advised {
-		return advised{name: name, settings: three, id: "drive-failing:DRIVE", cause: func(s *advisedStore) { s.halt(); cause(s); s.start() }}
+		return advised{name: name, settings: three, id: "drive-failing:DRIVE", cause: func(s *advisedStore) {
+			s.halt()
+			cause(s)
+			s.start()
+			time.Sleep(10 * time.Second) // the command is offered once the drive is recorded as down
+		}}
 	}
 	return slices.Concat(keyServiceStates(), directoryStates(), spaceStates(), lossStates(), siteStates(), importStates(), serviceStates(), repairStates(), rollbackStates(), []advised{
 		{name: "paused", id: "paused", cause: func(s *advisedStore) { s.do("cairn cluster pause") }},
@@ -462,16 +467,17 @@ func advisedStates() []advised {
 				s.goOn()
 				s.start()
 			}},
-		{name: "one of two drives lost", settings: []string{"zones: 1", "drives-per-zone: 2"}, from: "one of the two copies of the metadata", says: "one of the two copies of the metadata", cause: func(s *advisedStore) {
-			s.until("both drives have the metadata", func() bool {
-				return !slices.ContainsFunc(s.status().Groups, func(g status.Group) bool { return g.Voters != 2 })
-			})
-			s.halt()
-			s.must(s.fs.RemoveTree(s.drive("a", 2)))
-		}, text: func(s *advisedStore) string { return s.refusal() }, last: func(s *advisedStore) {
-			s.goOn()
-			s.start()
-		}},
+		{name: "one of two drives lost", settings: []string{"zones: 1", "drives-per-zone: 2"}, from: "'cairn recover' shows how to continue without it",
+			says: "one of the two copies of the metadata", cause: func(s *advisedStore) {
+				s.until("both drives have the metadata", func() bool {
+					return !slices.ContainsFunc(s.status().Groups, func(g status.Group) bool { return g.Voters != 2 })
+				})
+				s.halt()
+				s.must(s.fs.RemoveTree(s.drive("a", 2)))
+			}, text: func(s *advisedStore) string { return s.refusal() }, last: func(s *advisedStore) {
+				s.goOn()
+				s.start()
+			}},
 		{name: "majority of the nodes lost", nodes: []string{"a1", "b1", "c1"}, id: "metadata:1", from: "After a permanent loss, 'cairn recover' shows", lost: true, cause: func(s *advisedStore) {
 			s.nodes["b1"].halt()
 			s.nodes["c1"].halt()
@@ -550,7 +556,8 @@ func advisedStates() []advised {
 			c1.setting("split-load", "")
 			c1.start()
 		}},
-		{name: "node lost", nodes: []string{"a1", "b1", "c1", "c2"}, id: "node-away:c2", cause: func(s *advisedStore) { s.nodes["c2"].halt() }},
+		{name: "node off", nodes: []string{"a1", "b1", "c1", "c2"}, id: "node-away:c2", words: true,
+			cause: func(s *advisedStore) { s.nodes["c2"].halt() }, last: func(s *advisedStore) { s.nodes["c2"].start() }},
 		{name: "node reinstalled", words: true, from: "this empty machine takes its place",
 			nodes: []string{"a1", "b1", "c1", "c2"}, cause: func(s *advisedStore) {
 				s.nodes["c2"].halt()

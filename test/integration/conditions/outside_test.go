@@ -196,7 +196,7 @@ func lossStates() []advised {
 		}, cause: func(*advisedStore) {
 			time.Sleep(15 * time.Minute) // the verdict must outlast a check that finds the disk asleep
 		}},
-		{name: "drive slow", settings: []string{"zones: 3", "drives-per-zone: 2"}, id: "drive-slow:DRIVE", from: "slow: %s. It keeps its data", cause: func(s *advisedStore) {
+		{name: "drive slow", settings: []string{"zones: 3", "drives-per-zone: 2"}, id: "drive-slow:DRIVE", cause: func(s *advisedStore) {
 			// Only the probes take time, which is what cairn judges a drive by. TestSlowDrive slows down everything.
 			s.fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: "/probe", Delay: time.Millisecond})
 			s.fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: drive1(s) + "/probe", Delay: 200 * time.Millisecond})
