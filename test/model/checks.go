@@ -70,5 +70,6 @@ const (
 	WrongRace         Check = "wrong-race"        // the results of conflicting requests contradict each other
 	WrongResponse     Check = "wrong-response"    // a status, an ETag, a range or a listing is not the predicted one
 	WrongEvent        Check = "wrong-event"       // an event is missing or out of order, or no change or filter explains it
+	RefusedStep       Check = "refused-step"      // status offers a command that cairn refuses
 	TooCautious       Check = "too-cautious"      // everything has settled, but a claim says less than is true
 )

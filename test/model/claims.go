@@ -18,6 +18,7 @@ import (
 func checkStatus(c *call) error {
 	st, err := c.site.status()
 	if err == nil {
+		c.site.checkSteps(st)
 		c.site.drill(st, uint64(c.Variant))
 	}
 	return err

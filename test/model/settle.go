@@ -167,6 +167,7 @@ func (m *machine) removed(st *status.Status) bool {
 
 // followAdvice replaces lost nodes and drives, and takes out those that have left.
 func (s *site) followAdvice(st *status.Status, waited time.Duration) {
+	s.checkSteps(st)
 	if st.Paused {
 		_, _ = s.run("cluster resume") // errors show in the next status, here and below
 	}
