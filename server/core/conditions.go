@@ -5,16 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"cairn/cluster"
 	"cairn/s3api/kms"
 	"cairn/server/config"
-	"cairn/server/monitoring/conditions"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 )
 
@@ -132,19 +128,6 @@ func (c *Core) served() error {
 		return c.env.Ready()
 	}
 	return c.Ready()
-}
-
-// addConditions adds the conditions. It needs the rest of the status.
-func (c *Core) addConditions(looks map[cluster.NodeID]*overview.NodeReport, s *status.Status) {
-	for _, id := range slices.Sorted(maps.Keys(looks)) {
-		s.Troubles = append(s.Troubles, looks[id].Problems...)
-	}
-	s.Troubles = append(s.Troubles, overview.NodesWithOtherRoot(looks)...)
-	s.Troubles = append(s.Troubles, overview.DifferingSettings(looks)...)
-	s.Troubles = append(s.Troubles, overview.LinkTroubles(c.Controller.Topology(), looks)...)
-	now := c.env.Now()
-	all, warnings := conditions.Report(conditions.View{Status: s, Queues: overview.Queues(s, looks, now), Now: now})
-	s.Conditions, s.Warnings = all, append(warnings, s.Warnings...)
 }
 
 // keysStatus returns escrow.Safety for status, or nil if there are no keys or their state cannot be determined now.

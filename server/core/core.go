@@ -42,6 +42,7 @@ import (
 	"cairn/server/limits/ratelimit"
 	"cairn/server/limits/usage"
 	"cairn/server/migration/importer"
+	"cairn/server/monitoring/collect"
 	"cairn/server/monitoring/doctor"
 	"cairn/server/monitoring/livetrace"
 	"cairn/server/monitoring/overview"
@@ -219,13 +220,8 @@ type Core struct {
 	disks          overview.DiskHealth
 	rangeSpace     atomic.Pointer[rangeSpace]
 	found          overview.Findings
-	homes          atomic.Pointer[status.Homes]         // as last read for the status
-	replicated     atomic.Pointer[[]status.Replication] // as last read; read-only
-	importing      atomic.Pointer[status.Import]        // as last read; read-only
 	figures        overview.Figures
-	loads          overview.LoadCache
-	retirable      retirable
-	proofs         overview.ZoneRuleTracker
+	collector      collect.Collector
 	readiness      atomic.Pointer[readiness]
 	reloadedRoot   atomic.Pointer[config.Credentials]
 	applyProblem   atomic.Pointer[string]
@@ -591,6 +587,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	enc, encOptions := c.makeEncrypt(m, tune.PageRows)
 	c.Lifecycle, c.moves, c.Encrypt = lc, c.makeMovesWatch(), enc
 	c.room = &overview.CapacityForecaster{Topology: c.Controller.Topology, Spaces: c.Controller.Spaces, Now: c.env.Now, File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, roomName), overview.CapacityFileBytesMax}}
+	c.makeCollector()
 	c.dataDir.c, c.Retriever = c, c.makeRetriever(m)
 	expirer := c.makeHistoryKeeper(tune.HistoryDay)
 	if err := c.makeAudit(tune.OpenTarget); err != nil {

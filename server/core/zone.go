@@ -34,7 +34,7 @@ func (c *Core) SetZone(ctx context.Context, change status.ZoneChange) (p status.
 	case c.node != nil && change.Drive != "":
 		return refuse(errs.InvalidRequest, "in a cluster, all drives of a node are in its zone: change that with 'cairn cluster set-zone NODE ZONE'")
 	}
-	s, evidence := c.statusWithEvidence(ctx)
+	s, evidence := c.collector.Status(ctx)
 	if s.Unsure != "" {
 		return refuse(errs.Unavailable, "a zone cannot be changed now: %s", s.Unsure)
 	}

@@ -150,6 +150,7 @@ func layers() map[string]string {
 		"server/events/target/kinds":   "8b", // all of them, with their client libraries
 		"server/monitoring/overview":   "8a",
 		"server/monitoring/doctor":     "8a",
+		"server/monitoring/collect":    "8c",
 		"server/monitoring/livetrace":  "8c",
 		"server/events":                "8b",
 		"server/audit":                 "8b",

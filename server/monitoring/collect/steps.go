@@ -1,4 +1,4 @@
-package core
+package collect
 
 import (
 	"context"
@@ -26,7 +26,7 @@ const retirableAgeMax = time.Minute
 
 // markRetirable asks the plan of 'cairn drive retire' about the drives that should be retired. It plans for at most one
 // drive, so the next status continues with the others.
-func (c *Core) markRetirable(ctx context.Context, t *cluster.Topology, s *status.Status) {
+func (c *Collector) markRetirable(ctx context.Context, t *cluster.Topology, s *status.Status) {
 	known, planned := &c.retirable, false
 	for i := range s.Drives {
 		d := &s.Drives[i]
@@ -43,7 +43,7 @@ func (c *Core) markRetirable(ctx context.Context, t *cluster.Topology, s *status
 		known.mu.Unlock()
 		if !ok && !planned {
 			removal := []plan.Removal{plan.DriveRemoval(t.Drives[id])}
-			accepted, planned = len(overview.PlanRemoval(t, s, c.Controller.Load(ctx, t), c.cfg.MetaVoters, removal).Refused) == 0, true
+			accepted, planned = len(overview.PlanRemoval(t, s, c.Load(ctx, t, s.Drives), c.MetaVoters, removal).Refused) == 0, true
 			known.mu.Lock()
 			answers[id] = accepted
 			known.mu.Unlock()

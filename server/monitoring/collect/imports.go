@@ -1,4 +1,4 @@
-package core
+package collect
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 )
 
 // importStatus returns the summary of a running import, or nil.
-func (c *Core) importStatus(ctx context.Context) *status.Import {
+func (c *Collector) importStatus(ctx context.Context) *status.Import {
 	s, err := c.Imports.Status(ctx)
 	if errs.Is(err, errs.NotFound) || err == nil && s.Phase.Ended() {
 		c.importing.Store(nil)

@@ -1,4 +1,4 @@
-package core
+package collect
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 
 // replicationStatus begins to read the state of replication, while the caller collects the rest of the status. The
 // returned function waits for it, at most until wait has passed, and adds it.
-func (c *Core) replicationStatus(ctx context.Context, wait time.Duration) func(*status.Status) {
+func (c *Collector) replicationStatus(ctx context.Context, wait time.Duration) func(*status.Status) {
 	read := make(chan bool, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(ctx, wait)
