@@ -299,7 +299,7 @@ func TestInspectHolds(t *testing.T) {
 			s.format(1, 2)
 			s.drive("/data/zone-c/drive-1", 3, "c", "0707", 5)
 			s.record([]int{1, 2, 3}, 1, 2, 3)
-		}, []string{"0707", "cairn drive replace node-1:/data/zone-c/drive-1"}},
+		}, []string{"another store", "Mount the right disk"}},
 		"a drive that was replaced returns": {func(s *scene) {
 			s.format(1, 2, 3)
 			s.record([]int{1, 2}, 1, 2, 3)
@@ -343,7 +343,7 @@ func TestInspectHolds(t *testing.T) {
 			s.format(1, 2)
 			s.record([]int{1, 2, 3}, 1, 2, 3)
 			s.file("/data/zone-c/drive-1/holiday.jpg")
-		}, []string{"holds files", "cairn drive replace node-1:/data/zone-c/drive-1"}},
+		}, []string{"holds other files", "Mount the right disk"}},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

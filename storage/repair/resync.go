@@ -427,11 +427,7 @@ func (r *Resync) abandon(ctx context.Context, run *resyncRun, err error) error {
 	if r.pickLocked(t) == nil {
 		return errs.Wrap(errs.KindOf(err), "resync", name, err)
 	}
-	log := r.mu.warner.warn
-	if errs.Is(err, errs.Unavailable) {
-		log = r.mu.warner.await
-	}
-	log(ctx, "placement group repair not finished, will retry", err, "pg", run.pg.ID)
+	r.mu.warner.await(ctx, "placement group repair not finished, will retry", err, "pg", run.pg.ID)
 	return nil
 }
 

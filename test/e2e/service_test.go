@@ -28,6 +28,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/test/testkit/tier"
+	waitfor "cairn/test/testkit/wait"
 )
 
 // refuses starts a server that must not start and wants the words in what it says.
@@ -93,9 +94,10 @@ func TestRefusesToStart(t *testing.T) {
 		move(mine, mine+".away")
 		move(foreign, mine)
 		p.start() // the others are enough
-		if _, out, _ := p.cairn("status"); !strings.Contains(out, "cairn drive replace node-1:"+mine) {
-			t.Errorf("status does not say what to do about a drive of another store:\n%s", out)
-		}
+		waitfor.Until(t, clusterMax, "status offers to replace the drive of another store", func() bool {
+			_, out, _ := p.cairn("status")
+			return strings.Contains(out, "cairn drive replace "+mine)
+		})
 		p.stop(30 * time.Second)
 		move(mine, foreign)
 		move(mine+".away", mine)

@@ -467,8 +467,8 @@ func advisedStates() []advised {
 				s.goOn()
 				s.start()
 			}},
-		{name: "one of two drives lost", settings: []string{"zones: 1", "drives-per-zone: 2"}, from: "'cairn recover' shows how to continue without it",
-			says: "one of the two copies of the metadata", cause: func(s *advisedStore) {
+		{name: "one of two drives lost", settings: []string{"zones: 1", "drives-per-zone: 2"},
+			from: "'cairn recover' shows how to continue without it", says: "one of the two copies of the metadata", cause: func(s *advisedStore) {
 				s.until("both drives have the metadata", func() bool {
 					return !slices.ContainsFunc(s.status().Groups, func(g status.Group) bool { return g.Voters != 2 })
 				})
