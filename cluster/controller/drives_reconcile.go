@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/situation"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/drive"
@@ -138,7 +139,7 @@ func (rc *reconciler) dropHung() {
 		if d != nil {
 			rc.drives.failSlot(s, d, errs.Newf(errs.Timeout, "watch", s.Path, "the drive has not responded for %s", rc.cfg.HangAfter))
 		} else {
-			rc.drives.setProblem(s, nil, "does not respond, or is still being opened: cairn uses the drive as soon as it can")
+			rc.drives.setSituation(s, nil, diagnosis{Drive: situation.Drive{Kind: situation.Hung}})
 		}
 	}
 }
@@ -178,7 +179,7 @@ func (rc *reconciler) reconcile(ctx context.Context) (all bool) {
 			}
 			continue
 		}
-		rc.logOnce(subject, slog.LevelWarn, fmt.Sprintf("the drive at %s is recorded as %s", rc.cfg.slotPath(d.Path), to))
+		rc.logOnce(subject, slog.LevelDebug, fmt.Sprintf("the drive at %s is recorded as %s", rc.cfg.slotPath(d.Path), to))
 		rc.drives.refresh(ctx)
 	}
 	all = rc.advanceEpochs(ctx) && all

@@ -7,6 +7,7 @@ import (
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/repair"
 )
 
 // ReportTimeout is how long another node may take to report its state.
@@ -51,6 +52,8 @@ type NodeReport struct {
 	Checked *verify.NodeFiles `json:"checked,omitempty"` // for a verification; absent before 0.6.0
 
 	Settings map[string]string `json:"settings,omitempty"` // see config.Config.Shared
+
+	Missed repair.Missed `json:"missed,omitzero"`
 
 	UploadRepairs int64 `json:"upload_repairs,omitempty"` // chunks of its open uploads that wait for shards
 
