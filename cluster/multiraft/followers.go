@@ -49,6 +49,8 @@ func (r *replica) notePeer(id cluster.ReplicaID, index uint64) {
 // peerHas returns the index up to which a peer is known to have the log, or 0 if that is not known.
 func (r *replica) peerHas(id cluster.ReplicaID) uint64 { return r.follower(id).match.Load() }
 
+func (f *follower) needsSnapshot() bool { return f.snapshot.Load() > f.match.Load() }
+
 func (f *follower) answeredWithin(d time.Duration) bool {
 	at := f.answered.Load()
 	return at != nil && time.Since(*at) < d

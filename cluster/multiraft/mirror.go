@@ -96,7 +96,7 @@ func (r *replica) mirrored(index uint64) (has, awaited bool) {
 			continue
 		}
 		f := r.follower(id)
-		waits := f.mirror.awaited(down || f.snapshot.Load() > f.match.Load(), r.catchingUp(id))
+		waits := f.mirror.awaited(down || f.needsSnapshot(), r.catchingUp(id))
 		if f.match.Load() < index {
 			awaited = awaited || waits
 		} else if certain {

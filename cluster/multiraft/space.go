@@ -131,7 +131,8 @@ func (h *Host) knownSpace(id cluster.ReplicaID) Space {
 	return h.SpaceOf(id)
 }
 
-// groupSpace returns the space of the fullest voter that the group needs for a commit. r must lead.
+// groupSpace returns the space of the fullest voter that the group needs for a commit. r must lead. A voter that needs a
+// snapshot does not count: below its reserve it accepts none, so it cannot take the place of a fuller one.
 func (r *replica) groupSpace() Space {
 	if r.h.lowUntil.Load() < time.Now().UnixNano() {
 		return SpaceEnough
@@ -139,7 +140,7 @@ func (r *replica) groupSpace() Space {
 	voters, running := r.voters(), []Space(nil)
 	for _, id := range voters {
 		low := r.h.knownSpace(id)
-		if id == r.id || low != SpaceEnough || r.keepsUp(id) {
+		if id == r.id || !r.follower(id).needsSnapshot() && (low != SpaceEnough || r.keepsUp(id)) {
 			running = append(running, low)
 		}
 	}

@@ -103,6 +103,44 @@ func TestReserve(t *testing.T) {
 	})
 }
 
+// In a store that fills up, the drives reach each level one after the other. The first one falls behind, and accepts no
+// snapshot. If it counted as a voter with more space, the second one would get no entries either, and nothing could be removed.
+func TestFullerFollowerGetsEntriesWhileTheOtherNeedsASnapshot(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := &spaces{}
+		c := s.cell(t, fastConfig())
+		defer c.close()
+		c.birth(testGroup(cluster.FirstRange, 0, 1, 2))
+		c.waitLeader(cluster.FirstRange)
+		leader := c.h.group(cluster.FirstRange, false).leader.Load()
+		var followers []int
+		for d := range s {
+			if s[d].Store(999); driveID(d) != leader.ds.d.ID {
+				followers = append(followers, d)
+			}
+		}
+		propose := func(command string) error {
+			_, err := c.h.Propose(testCtx(t, 5*time.Second), cluster.FirstRange, []byte(command))
+			return err
+		}
+		s[followers[0]].Store(499)
+		time.Sleep(2 * time.Second)
+		for range 2 * c.h.cfg.SnapshotEntries {
+			if err := propose("small"); err != nil {
+				t.Fatalf("with one follower below half of its reserve: %v", err)
+			}
+		}
+		s[followers[1]].Store(124)
+		time.Sleep(2 * time.Second)
+		if err := propose("removal"); err != nil {
+			t.Errorf("a removal returns %v, want success", err)
+		}
+		if err := propose("marker"); !errs.Is(err, errs.DriveFull) {
+			t.Errorf("a marker returns %v, want DriveFull, because the group needs a drive that has next to nothing", err)
+		}
+	})
+}
+
 func TestFullFollowerGetsNoEntriesUntilItHasSpaceOrIsNeeded(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := &spaces{}
