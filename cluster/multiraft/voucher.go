@@ -21,7 +21,7 @@ import (
 //  2. It durably removes the voucher before it can commit without B: before a stand-in responds to it, before it changes
 //     voters, and whenever it is opened, which precedes every recovery.
 //  3. A voucher counts only in the very next start of B. So none is left over from before a run of a release that does
-//     not remove it, and an old image of B has none.
+//     not remove it, and an image from an earlier start of B has none. Only the log of A reveals one from B's last start.
 //
 // The voucher is on the drive that would have the later changes, so it cannot be older than these. If it is missing or
 // damaged, the pair waits for an operator.
