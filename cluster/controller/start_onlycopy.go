@@ -33,15 +33,16 @@ func (c *Controller) onlyCopyError() error {
 	}
 	switch file, _ := vfsx.UnreadableFile(cause); {
 	case isUnreadableMetadata(cause):
-		return c.onlyCopyAdvice(s.Path, "has a block in "+file+" that the disk cannot read")
+		// A read error may pass, and a restore gives up all changes since the backup.
+		return c.onlyCopyAdvice(s.Path, "has a block in "+file+" that the disk cannot read. Check its cable, and start again. If the error stays,")
 	case d != nil && (hasKind(cause, errs.Corrupt) && !c.cfg.Groups.IsIntact(d.ID()) || cause == nil && c.hasLostFirstGroups()):
-		return c.onlyCopyAdvice(s.Path, "is corrupt or missing")
+		return c.onlyCopyAdvice(s.Path, "is corrupt or missing, so")
 	}
 	return nil
 }
 
 func (c *Controller) onlyCopyAdvice(dir, problem string) error {
-	return errs.New(errs.Corrupt, "start", dir, fmt.Sprintf("the only copy of the metadata %s, so restore your backup with "+
+	return errs.New(errs.Corrupt, "start", dir, fmt.Sprintf("the only copy of the metadata %s restore your backup with "+
 		"'cairn restore metadata --replace --from BACKUP', or without one, save the objects with 'cairn salvage get --output DIRECTORY %s'",
 		problem, cluster.ShellArgument(dir)))
 }

@@ -203,6 +203,8 @@ func (c sectorLoss) wantOnlyMetadataKept(s *store, cure func(), saved backup.Fol
 		_ = s.Core.Close()
 	} else if took := time.Since(began); took > 5*time.Second || !strings.Contains(err.Error(), "'cairn restore metadata --replace") {
 		s.Errorf("after %v, the start returns %v, want it to advise a restore at once", took, err)
+	} else if cure != nil && !strings.Contains(err.Error(), "start again") {
+		s.Errorf("the start returns %v, want it to advise another start first, because a read error may pass", err)
 	}
 	if cure != nil {
 		s.wantNothingSetAside()
