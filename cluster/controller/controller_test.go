@@ -1373,7 +1373,7 @@ func TestForeignContentsOfASlotAreNotUsed(t *testing.T) {
 	if err := n.fs.MkdirAll(n.path(6)+"/photos", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	trouble("holds files")
+	trouble("holds other files")
 	if n.drive(6).ID != lost.ID {
 		t.Fatal("replaced")
 	}

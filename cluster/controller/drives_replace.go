@@ -21,11 +21,12 @@ import (
 // same way. Its metadata replicas are no longer members of their groups, and are removed like all such replicas.
 func (w *slotWatcher) readmitReplaced(ctx context.Context, s *slot, t *cluster.Topology, ident drive.Identity) {
 	if t.Format < cluster.Format2 {
-		w.drives.setProblem(s, nil, "holds drive %s, which was replaced by another one: leave it there, it is readmitted once the upgrade is finalized ('cairn status')", ident.DriveID.Short())
+		w.drives.setProblem(s, nil, "holds a drive that was replaced: leave it there, it is readmitted once the upgrade is finalized")
 		return
 	}
 	if was := t.Drives[ident.DriveID].Path; was != s.name {
-		w.drives.setProblem(s, nil, "holds drive %s, which was replaced by another one: put it back in its place, %s, so that cairn can compare its data with the other drives", ident.DriveID.Short(), w.cfg.slotPath(was))
+		w.drives.setProblem(s, nil, "holds a drive that was replaced: put it back in its place, %s, so that cairn can compare its data",
+			w.cfg.slotPath(was))
 		return
 	}
 	op := &metapb.ReturnDriveOp{Drive: ident.DriveID[:], Path: s.name}

@@ -302,7 +302,7 @@ func (w *slotWatcher) handleFormatted(ctx context.Context, s *slot, ident drive.
 	case ident.StoreID != w.drives.StoreID():
 		w.setOccupied(ctx, s, drive.Formatted, situation.Drive{Kind: situation.OtherStore})
 	case movedToOtherZone(&w.cfg, s.Slot, path, zone, reg.Drives):
-		w.drives.setProblem(s, nil, "%s", otherZoneText(&w.cfg, slotZone(&w.cfg, s.Slot, reg.Drives), ident.DriveID, zone, path))
+		w.drives.setProblem(s, nil, "%s", otherZoneText(&w.cfg, slotZone(&w.cfg, s.Slot, reg.Drives), zone, path))
 	case otherNodeText(&w.cfg, s.Path, ident) != "":
 		w.drives.setProblem(s, nil, "%s", otherNodeText(&w.cfg, s.Path, ident))
 	case w.drives.openElsewhere(ident.DriveID, s) && !w.drives.isStillInPlace(ident.DriveID):

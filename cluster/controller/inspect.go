@@ -339,13 +339,14 @@ func (s *StartupState) checkIdentity(cfg *Config, f *SlotState) {
 	case otherNodeText(cfg, f.Path, id) != "":
 		f.HoldReason = otherNodeText(cfg, f.Path, id)
 	case (s.registry == nil || !s.registry.has(id.DriveID)) && movedToOtherZone(cfg, f.Slot, id.Path, cluster.Zone(id.Zone), nil):
-		f.HoldReason = otherZoneText(cfg, f.Zone, id.DriveID, cluster.Zone(id.Zone), id.Path)
+		f.HoldReason = otherZoneText(cfg, f.Zone, cluster.Zone(id.Zone), id.Path)
 	}
 }
 
 // otherZoneText says what to do with a drive that was made for another zone than that of its slot.
-func otherZoneText(cfg *Config, here cluster.Zone, id storage.DriveID, zone cluster.Zone, path string) string {
-	return fmt.Sprintf("is in zone %q, but holds drive %s of zone %q (slot %s), where its data was placed: put it back, or configure it with zone=%s", here, id.Short(), zone, cfg.slotPath(path), zone)
+func otherZoneText(cfg *Config, here, zone cluster.Zone, path string) string {
+	return fmt.Sprintf("is in zone %q, but holds a drive of zone %q (slot %s): put it back, or configure it with zone=%s",
+		here, zone, cfg.slotPath(path), zone)
 }
 
 // sameDir reports whether two paths lead to the same directory. In that case, the advice to empty the copy would
@@ -429,7 +430,7 @@ func (s *StartupState) checkRecords(cfg *Config, recs []driveRecord) {
 		case r != nil && r.Unrecorded && id.Starts >= r.Starts:
 			delete(byID, id.DriveID) // nothing else is known of it
 		case r != nil && !r.Retired && r.State != cluster.DriveRemoved && movedToOtherZone(cfg, f.Slot, r.Path, r.Zone, recs):
-			f.HoldReason = otherZoneText(cfg, slotZone(cfg, f.Slot, recs), id.DriveID, r.Zone, r.Path)
+			f.HoldReason = otherZoneText(cfg, slotZone(cfg, f.Slot, recs), r.Zone, r.Path)
 		default:
 			f.HoldReason = r.holdReason(id)
 		}

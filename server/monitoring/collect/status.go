@@ -78,12 +78,12 @@ func (c *Collector) Status(ctx context.Context) (status.Status, overview.Evidenc
 	}
 	s.Plans = overview.Plans(t)
 	overview.AddReencoding(t, evidence.Unrewritten, looks, &s)
-	within(func(ctx context.Context) { c.AddRemovals(ctx, t, &s) })
 	within(func(ctx context.Context) { s.Events = c.Events.WaitingHere(ctx) })
 	within(func(ctx context.Context) { s.Usage = c.Reports.Totals(ctx) })
 	within(func(ctx context.Context) { c.markLostInHistory(ctx, looks, &s.Usage) })
 	within(func(ctx context.Context) { overview.AddDamage(t, looks, c.Meta.BucketNames(ctx), &s) })
 	within(func(ctx context.Context) { overview.AddStuck(looks, c.Meta.BucketNames(ctx), &s) })
+	within(func(ctx context.Context) { c.AddRemovals(ctx, t, &s) })
 	within(func(ctx context.Context) { s.Import = c.importStatus(ctx) })
 	c.AddLocal(&s)
 	s.Clocks = overview.ClockWarnings(looks)
