@@ -1,9 +1,6 @@
 package core
 
 import (
-	"context"
-
-	"cairn/cluster"
 	"cairn/server/monitoring/collect"
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
@@ -18,9 +15,7 @@ func (c *Core) makeCollector() {
 		Replication: c.Replication, Failover: c.Failover, Moves: c.moves,
 		Unsure: c.unsure, Looks: c.looks, Drives: c.driveStatus, Keys: c.keysStatus, Redundancy: c.redundancy,
 		HoldsNothing: c.holdsNothing, Forsaken: c.forsaken, InHistory: c.inHistory, AddLocal: c.addLocalStatus,
-		AddRemovals: func(ctx context.Context, t *cluster.Topology, s *status.Status) {
-			s.Removals = c.leaving(ctx, t, s.Moves)
-		},
+		AddRemovals: c.addRemovals,
 	}
 }
 

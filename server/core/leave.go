@@ -102,9 +102,7 @@ func (c *Core) GiveUp(ctx context.Context, who status.RemovalTarget) error {
 // addRemovals adds the progress of all removals.
 func (c *Core) addRemovals(ctx context.Context, t *cluster.Topology, s *status.Status) {
 	overview.AddRemovals(t, overview.RemovalSources{
-		Load: func() placement.Load {
-			return c.loads.Get(t, s.Drives, func() placement.Load { return c.Controller.Load(ctx, t) })
-		},
+		Load:      func() placement.Load { return c.collector.Load(ctx, t, s.Drives) },
 		Undecided: c.Controller.Undecided,
 		NodeWaits: func(id cluster.NodeID) string { return c.undeliveredAudit(ctx, id) },
 	}, s)

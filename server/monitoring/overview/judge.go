@@ -27,7 +27,7 @@ type Evidence struct {
 
 // facts is a set of circumstances that a judgment takes into account. Without any, there is only the current layout of
 // one class, each drive is a disk that works, and each node is a machine.
-type facts uint16
+type facts uint32
 
 const (
 	sharedDisks facts = 1 << iota
