@@ -117,6 +117,9 @@ func (q *request) uploadChecksum(a *metapb.Attributes) error {
 // repeatedSettings returns the settings of the upload that a part or a completion names.
 func (q *request) repeatedSettings() (objects.RepeatedSettings, error) {
 	r := objects.RepeatedSettings{Encryption: q.encryptionAsked()}
+	if r.Encryption != nil && q.op.name != "CompleteMultipartUpload" { // clients rely on parts ignoring the details of SSE-KMS
+		r.Encryption = &objects.EncryptionInput{Mode: r.Encryption.Mode}
+	}
 	class, err := q.storageClass()
 	if q.hdr("X-Amz-Storage-Class") != "" {
 		r.Class = storage.StorageClass(classOf(class))

@@ -100,8 +100,12 @@ func TestPartsAndCompletionsCannotNameOtherSettingsThanTheirUpload(t *testing.T)
 	} {
 		same, other := strings.Fields(c.created), strings.Fields(c.other)
 		upload, part := d.beginUpload(same...)
-		d.refuses(400, "created with another", "PUT", part, "content", other...)
-		d.refuses(400, "created with another", "PUT", part, "", append(other, "X-Amz-Copy-Source:/data/source")...)
+		if same[0] == other[0] { // only the details of SSE-KMS differ
+			d.want(200, "ann", "PUT", part, "content", other...)
+		} else {
+			d.refuses(400, "created with another", "PUT", part, "content", other...)
+			d.refuses(400, "created with another", "PUT", part, "", append(other, "X-Amz-Copy-Source:/data/source")...)
+		}
 		etag := d.send("ann", "PUT", part, "content", same...).Header().Get("ETag")
 		list := "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>" + etag + "</ETag></Part></CompleteMultipartUpload>"
 		d.refuses(400, "created with another", "POST", upload, list, other...)
