@@ -1,6 +1,9 @@
 package core
 
 import (
+	"context"
+
+	"cairn/cluster"
 	"cairn/server/monitoring/collect"
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
