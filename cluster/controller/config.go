@@ -54,6 +54,8 @@ type Groups interface {
 	Leads(g cluster.GroupID) (term uint64, ok bool)
 	Status() []multiraft.GroupStatus
 	Members(g cluster.GroupID) ([]cluster.Replica, error)
+	Ends() map[cluster.ReplicaID]multiraft.End
+	PreviewState(id cluster.ReplicaID, matters func(command []byte) bool, fn func(pebble.Reader) error) error
 	PutOut(g cluster.GroupID, ids []cluster.ReplicaID)
 	Out(g cluster.GroupID) []cluster.ReplicaID
 	Copies(serves bool) map[cluster.GroupID]lineage.Copy
@@ -71,6 +73,9 @@ type Groups interface {
 	CompareCheckpoints(witnessed []multiraft.Checkpoint) (compared []multiraft.Checkpoint)
 	AcceptRollback(id storage.DriveID) error
 	Rejected(id storage.DriveID) error
+	LoadVoucher(storage.DriveID, vfsx.FS, string)
+	IsVouchedFor(storage.DriveID) bool
+	IsIntact(storage.DriveID) bool
 	ContinueAlone()
 	Waiting(g cluster.GroupID) multiraft.Waiting
 	Close() error

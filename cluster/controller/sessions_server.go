@@ -51,7 +51,7 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 		// It asks itself, or whether its name is in use.
 		return &nodepb.AnnounceResponse{Hello: s.sessions.hello()}, nil
 	}
-	if why := s.sessions.cloneRejection(ctx, req.Hello); why != "" {
+	if why := s.sessions.impostorRejection(ctx, req); why != "" {
 		return &nodepb.AnnounceResponse{Hello: s.sessions.hello(), Rejected: why}, nil
 	}
 	q, caller := s.sessions.quarantine, cluster.NodeID(req.Hello.Node)
@@ -65,6 +65,7 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 	serves := s.sessions.histories.serves()
 	resp.Copies, resp.NodeBans = copiesToWire(s.cfg.Groups.Copies(serves)), s.sessions.histories.storedNodeBans()
 	q.noteEra(req.Hello.Node, req.Era, s.sessions.histories.meet(req, serves, req.Quarantined))
+	s.sessions.histories.noteMet(caller)
 	resp.Era, resp.Quarantined, resp.Yield = q.ownEra(), q.missedEra(caller) != 0, q.termsForNode(caller, cluster.Era(req.Era))
 	resp.Out = s.sessions.bannedAmong(req.Replicas)
 	for _, id := range s.view.OtherNodes() {

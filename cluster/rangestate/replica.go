@@ -103,13 +103,18 @@ func (m *Machine) completeReplica(op *metapb.CompleteUploadOp, up *metapb.Upload
 	if err != nil {
 		return nil, err
 	}
-	c.Uploads--
-	c.UploadBytes -= int64(up.Bytes)
+	uncountUpload(c, up)
 	return res, m.finishComplete(op, up, row, unlisted)
 }
 
 func replicaResult(outcome metapb.ReplicaOutcome) *metapb.RangeResult {
 	return &metapb.RangeResult{Ok: true, Replica: outcome}
+}
+
+// ahead marks the refusal of a row that is dated in the future.
+func ahead(res *metapb.RangeResult) *metapb.RangeResult {
+	res.Replica = metapb.ReplicaOutcome_REPLICA_AHEAD
+	return res
 }
 
 func numberTaken() *metapb.RangeResult {
@@ -136,8 +141,10 @@ func (m *Machine) mergeReplica(bucket uint64, key []byte, row *metapb.ObjectRow,
 		return refuse(errs.InvalidRequest, "the version has a lock, and the destination bucket does not have object lock enabled"), false, nil
 	case !m.observe(row):
 		res = refuse(errs.InvalidRequest, "the version is dated more than ten minutes after the destination's time: check the clocks of both sites")
-		res.Replica = metapb.ReplicaOutcome_REPLICA_AHEAD
-		return res, false, nil
+		if m.format >= cluster.Format6 {
+			res = refuse(errs.InvalidRequest, "the version is dated over 31 days after the destination's time: check the clocks of both sites")
+		}
+		return ahead(res), false, nil
 	}
 	byDate, refused, err := m.alignNumber(b, key, row)
 	if refused != nil || err != nil {
@@ -171,6 +178,8 @@ func (m *Machine) mergeAligned(b *metapb.BucketRow, key []byte, row *metapb.Obje
 		return m.insertReplica(b, key, row, rights, created, true)
 	case have.RemovedMs != 0:
 		res = replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN)
+	case m.endsRetentionEarly(have, row):
+		res = ahead(refuse(errs.InvalidRequest, "the change is dated in the future, and would shorten a COMPLIANCE retention"))
 	case removes:
 		res, err = m.removeReplica(b, key, have, isCurrent, row, rights)
 	default:

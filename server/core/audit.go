@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/cluster/rpc"
@@ -68,8 +66,8 @@ func (c *Core) departing() bool {
 	if !t.Nodes[c.nodeID()].Leaving {
 		return false
 	}
-	removal := plan.NodeRemoval(t, c.nodeID())
-	return removal.Text(plan.RemainsOn(t, removal.Drives)) == ""
+	left := plan.PlanRemovals(t, plan.RemovalFacts{}).RemainsOn(plan.NodeRemoval(t, c.nodeID()).Drives)
+	return left.Empty()
 }
 
 // undeliveredAudit returns why the removal of a node must wait for its audit records, or "". Only that node can deliver
@@ -191,8 +189,8 @@ func (c *Core) AuditStatus(ctx context.Context) (status.Audit, error) {
 // logExpired adds the objects that lifecycle rules have removed to the access log of their bucket, if it has one.
 func (c *Core) logExpired(ctx context.Context, op *metapb.ExpireOp, results []*metapb.RangeResult) {
 	var row *metapb.SysBucket
-	err := lifecycleMeta{c: c}.system(ctx, func(r pebble.Reader) (err error) {
-		row, err = sysstate.BucketByID(r, storage.BucketID(op.Bucket))
+	err := c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+		row, err = r.BucketByID(storage.BucketID(op.Bucket))
 		return err
 	})
 	if err != nil || len(results) != len(op.Entries) {

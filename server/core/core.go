@@ -102,7 +102,8 @@ type Env struct {
 	Waiting func(why string)
 	// FindCluster is called for a node that belongs to no cluster yet. It returns a join token, or that the node must
 	// create the cluster. Nil: the configuration decides.
-	FindCluster func(ctx context.Context) (token string, create bool, err error)
+	// mayNotCreate is why the node has data of a cluster, or nil.
+	FindCluster func(ctx context.Context, mayNotCreate error) (token string, create bool, err error)
 	// Disks returns the health of the disks below the file system of a device number; nil: sysfs and smartctl do.
 	Disks func(ctx context.Context, dev uint64) []status.Disk
 	// DisksOf returns the disks below a drive or the data directory; nil: doctor.DisksOf.
@@ -273,6 +274,11 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 			return nil, err
 		}
 	}
+	if !env.MustExist && cfg.InCluster() {
+		if err := c.joinWithKeptDrives(ctx); err != nil {
+			return nil, err
+		}
+	}
 	tune, err := c.tuning()
 	if err != nil {
 		return nil, err
@@ -395,9 +401,10 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	if n := c.node; n != nil {
 		meta.Groups, meta.Elsewhere, meta.Lease, meta.Informed = n.router, n.router, c.Controller, c.Controller.AwaitInformed
 		tune.Chunks.Store, tune.Chunks.Distance, tune.Chunks.Backlog = n.store, n.distance, n.shards.Backlog
-		if tune.Chunks.QuorumWait == 0 {
-			tune.Chunks.QuorumWait = 15 * time.Second // longer than it takes to record a zone as down, or as excluded
-		}
+	}
+	if tune.Chunks.QuorumWait == 0 && (c.node != nil || len(tune.Controller.Slots) == 2) {
+		// Longer than it takes to record a zone as down or as excluded, or one of two drives as hanging.
+		tune.Chunks.QuorumWait = 15 * time.Second
 	}
 	tune.Chunks.Discard = func(owner storage.Owner, chunks []*metapb.ChunkRef) { c.Meta.Discard(owner, chunks) }
 	c.Chunks = chunkio.New(tune.Chunks)

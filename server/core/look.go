@@ -48,6 +48,7 @@ func (c *Core) lookHere() *overview.NodeReport {
 		l.Lifecycle = &lc
 		l.Events, l.Missed = c.Events.WorkersHere(), c.Repair.Rows.Missed()
 		l.Damage, l.DamagedMetadata = c.damageHere(), c.Checker.DamagedMetadata()
+		l.Checked = c.Checker.CheckedFiles()
 		l.Found, l.Keys = c.found.Latest(), c.keysMissing()
 		l.Problems = c.troublesHere(l.Keys)
 		l.Reencode = c.liftHere()

@@ -94,6 +94,7 @@ func (s *judgedStore) layOut(t *testing.T) {
 			}
 			for _, pg := range placement.BuildPGs(p, top.SortedDrives(), 24) {
 				pg.ID = storage.PGID(len(top.PGs) + 1)
+				pg.Previous, pg.DirtySince = make([]storage.DriveID, len(pg.Drives)), make([]storage.Epoch, len(pg.Drives))
 				top.PGs[pg.ID] = pg
 			}
 		}
@@ -101,6 +102,37 @@ func (s *judgedStore) layOut(t *testing.T) {
 	s.Groups = []status.Group{{Leader: "leader"}}
 	for _, id := range plan.ChooseVoters(top.SortedDrives(), 0, len(s.Nodes) == 1) {
 		s.Groups[0].Replicas = append(s.Groups[0].Replicas, status.Replica{Drive: id.String(), Node: string(top.Drives[id].Node), Voter: true, State: "follower"})
+	}
+}
+
+func TestContainersThatHideTheirHostsAreNotClaimedToFailSeparately(t *testing.T) {
+	for name, c := range map[string]struct {
+		hidden         []byte
+		named, oneName bool // the hosts; the disks
+		machine        bool
+		drives         int
+	}{
+		"all hidden":             {hidden: []byte{1, 2, 3}, drives: 1},
+		"one hidden":             {hidden: []byte{1}, drives: 1},
+		"possibly on one disk":   {hidden: []byte{1}, oneName: true},
+		"hosts named":            {hidden: []byte{1, 2, 3}, named: true, oneName: true, machine: true, drives: 1},
+		"none is in a container": {oneName: true, machine: true, drives: 1},
+	} {
+		s := newJudgedStore(t, 1, "a1", "a2", "a3")
+		for n := byte(1); n <= 3; n++ {
+			setHardware(s.Evidence.Topology, func(h *cluster.Hardware) {
+				if h.Boot, h.Disks = fmt.Sprint(n), cluster.Disks(fmt.Sprint("sd", n)); c.oneName {
+					h.Disks = "sda"
+				}
+				if c.named {
+					h.Machine = fmt.Sprint("host", n)
+				}
+			}, n)
+		}
+		setHardware(s.Evidence.Topology, func(h *cluster.Hardware) { h.Boot = cluster.ContainerPrefix + h.Boot }, c.hidden...)
+		if p := s.protection(); p.Node != c.machine || p.Drives != c.drives || strings.Contains(p.Text, "--machine") == c.machine {
+			t.Errorf("%s: %+v, want a machine to be allowed to fail: %v, %d drives, and otherwise advice", name, p, c.machine, c.drives)
+		}
 	}
 }
 

@@ -250,6 +250,7 @@ func (r *run) lookAgain(ctx context.Context, c *chunk, n *named, ref *metapb.Chu
 			x.unread[at] = true
 			delete(x.missing, at)
 			r.count(func(*counts) { r.unread[pg.Drives[at.index]]++ })
+			r.skip(item{what: itemComparison}, "Some shards could not be read. Verify again when all drives work.")
 		case err != nil: // it cannot be checked again, so it stays corrupt
 		case bad == nil:
 			x.good[at] = true
@@ -312,7 +313,7 @@ func (r *run) unreferenced(ctx context.Context, c *chunk) error {
 	age := max(r.timeMS, r.cfg.Now().UnixMilli()) - c.id.BirthMS()
 	whole := c.whole()
 	lost := whole && r.lacksRows(c)
-	if r.cfg.RemoveOrphan != nil && !lost {
+	if r.cfg.RemoveOrphan != nil && !lost && age > storage.OrphanAge.Milliseconds() {
 		if removed, _ := r.cfg.RemoveOrphan(ctx, c.frames[0].id.PG, c.id); removed { // otherwise, the chunk is reported
 			r.count(func(k *counts) { k.freed += int64(len(c.frames)) })
 			return nil

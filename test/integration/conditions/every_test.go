@@ -92,6 +92,9 @@ func untold() map[string]string {
 	return map[string]string{
 		"; create a new one with 'cairn cluster token'": "the command is that of the state 'token expired'", "was used by node %q before": "the command is that of the state 'token expired'", "the join token is not known here": "the command is that of the state 'token expired'",
 		"write into it what 'cairn cluster token'":  "the command is that of the state 'node without a token'",
+		"Send them with 'cairn replication resync":  "it needs three stores: TestStatusNamesReplicasThatAThirdSiteLacks follows it",
+		"no longer encrypts new objects":            "it repeats the command that began the encryption",
+		"and now works again":                       "TestNewKeyGetsNoLeakedSecret revokes such a key",
 		"has rejected changes of users":             upgrade,
 		"concurrency needs the new data format":     upgrade,
 		"a secret URL needs the new data format":    upgrade,
@@ -118,7 +121,7 @@ func untold() map[string]string {
 		"metadata group %d cannot start": "the command is that of the state 'majority of the metadata lost'", "has no majority: bring back its copies": "the command is that of the state 'majority of the nodes lost'",
 		"the store is not ready for replication": upgrade, "the site cannot receive replicas until": upgrade, "run 'cairn replication resync %s'": "the state 'site differs' follows it",
 		"'cairn replication failover --force'": sites, "the store cannot take KMS keys until": upgrade,
-		"'cairn replication confirm'":             sites,
+		"'cairn confirm'":                         sites,
 		"Only if all these deletes were intended": "TestResyncSendsOldDeletesOnlyOnRequest in test/integration/failover follows it",
 		"has inactive or deleted keys":            "TestDeletedKeyOfRootKeepsTheHold in test/integration/failover follows it",
 		"If that site rejects the release":        "TestAdviceForADeleteThatAHoldStopsCanBeFollowed in test/integration/failover follows it",
