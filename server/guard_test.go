@@ -76,7 +76,7 @@ func TestCredentialRoutes(t *testing.T) {
 		GET/v1/sites POST/v1/sites/{name}/test GET/v1/replication GET/v1/replication/gaps GET/v1/replication/plan GET/v1/replication/hold POST/v1/replication/hold POST/v1/replication/rules POST/v1/replication/deletes POST/v1/replication/resync POST/v1/replication/verify
 		GET/v1/bucket/changes GET/v1/bucket/past GET/v1/bucket/restore/plan GET/v1/bucket/restore POST/v1/bucket/restore POST/v1/bucket/restore/cancel
 		GET/v1/mappings DELETE/v1/mappings GET/v1/caller PUT/v1/apply/lease POST/v1/events/compare POST/v1/replication/check
-		GET/v1/ldap POST/v1/ldap/test POST/v1/ldap/sync
+		GET/v1/ldap POST/v1/ldap/test POST/v1/ldap/sync POST/v1/secondary/await
 		GET/v1/homes GET/v1/failover POST/v1/failover GET/v1/import GET/v1/import/report POST/v1/import/switched POST/v1/import/compare POST/v1/import/finish POST/v1/import/cancel
 		GET/v1/media POST/v1/media GET/v1/protection POST/v1/protection GET/v1/keys POST/v1/keys GET/v1/keys/{name} POST/v1/keys/{name}/{change} PUT/v1/keyservices DELETE/v1/keyservices/{name} GET/v1/keysbackup PUT/v1/keysbackup`)
 	for _, c := range credentials {

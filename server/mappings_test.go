@@ -211,5 +211,5 @@ func TestAssumeRoleWithoutARole(t *testing.T) {
 	l.user("zoe", everything+`,{"Effect":"Deny","Action":"sts:AssumeRole","Resource":"*"}`)
 	refused(l, zoe)
 	l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe"}))
-	l.sessionGets(400, session, "/team")
+	l.sessionGets(403, session, "/team") // MinIO's status for an invalid token
 }

@@ -141,14 +141,14 @@ func TestDisablingAUserEndsEverything(t *testing.T) {
 		}
 		check(200, 200, "")
 		disable()
-		check(401, 403, "InvalidToken")
+		check(401, 403, "InvalidTokenId")
 		l.wants(403, "zoe", "GET", "/team/a", nil)
 		zoe.expects(401, "POST", "/api/session", `{"name":"zoe","secret":"`+password+`"}`)
 		if u, err := admin.GetUser.Call(ctx, l.admin, "zoe"); err != nil || !u.Disabled || !u.Password {
 			t.Errorf("%+v, %v, want a disabled user with a password", u, err)
 		}
 		l.must(nil, admin.EnableUser.Call(ctx, l.admin, admin.UserSelector{Name: "zoe"}))
-		check(401, 403, "InvalidToken")
+		check(401, 403, "InvalidTokenId")
 		l.wants(200, "zoe", "GET", "/team/a", nil)
 	}
 
