@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"math/bits"
 	"sync"
 
 	"cairn/cluster"
@@ -31,10 +32,14 @@ func LatestFailureMS(t *cluster.Topology) (ms int64) {
 
 // Missed returns what the attempts so far have shown. It is safe for concurrent use.
 func (w *Rows) Missed() Missed {
-	m := &w.missed
+	m, t := &w.missed, w.cfg.Topology()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return Missed{m.done.Ranges, m.done.AfterMS, max(m.repaired, m.unrepaired)}
+	most := m.repaired
+	for pg, l := range m.unrepaired {
+		most = max(most, min(l.most, bits.OnesCount64(onWorking(t, pg, l.positions))))
+	}
+	return Missed{m.done.Ranges, m.done.AfterMS, most}
 }
 
 // missedTracker follows the scans and attempts of Rows.
@@ -42,14 +47,23 @@ type missedTracker struct {
 	mu         sync.Mutex
 	scan, done Missed // the latest scan, and the latest one after which no row was left to try
 	repaired   int    // OnWorking of the chunks that were repaired since then: the rows that wait may be like them
-	unrepaired int    // OnWorking of the others, since a scan has last found no row
+
+	// unrepaired has the others, since a scan has last found no row. It keeps their positions, because the first attempts
+	// after a failure come before the topology records it.
+	unrepaired map[storage.PGID]lacking
+}
+
+// lacking sums up the shards that the chunks of a placement group lack on drives that worked at the time of an attempt.
+type lacking struct {
+	positions uint64 // of all chunks
+	most      int    // of one chunk
 }
 
 func (m *missedTracker) scanned(t *cluster.Topology, ranges []cluster.GroupID, rows int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.scan = (Missed{Ranges: ranges, AfterMS: LatestFailureMS(t)}); rows == 0 {
-		m.unrepaired = 0
+		m.unrepaired = nil
 	}
 }
 
@@ -60,18 +74,29 @@ func (m *missedTracker) allTried() {
 }
 
 func (m *missedTracker) tried(t *cluster.Topology, ref *metapb.ChunkRef, repaired bool) {
-	pg, n := t.PGs[storage.PGID(ref.Pg)], 0
-	for _, i := range indexesOf(ref.Missing) {
-		rebuilding := i < len(pg.DirtySince) && pg.DirtySince[i] != 0 && (i >= len(pg.Previous) || !active(t, pg.Previous[i]))
-		if i >= len(pg.Drives) || active(t, pg.Drives[i]) && !rebuilding {
-			n++
-		}
-	}
+	pg := storage.PGID(ref.Pg)
+	positions := onWorking(t, pg, ref.Missing)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if repaired {
-		m.repaired = max(m.repaired, n)
-	} else {
-		m.unrepaired = max(m.unrepaired, n)
+		m.repaired = max(m.repaired, bits.OnesCount64(positions))
+		return
 	}
+	if m.unrepaired == nil {
+		m.unrepaired = map[storage.PGID]lacking{}
+	}
+	l := m.unrepaired[pg]
+	m.unrepaired[pg] = lacking{l.positions | positions, max(l.most, bits.OnesCount64(positions))}
+}
+
+// onWorking returns those positions of a group whose drives are not known to be down or being rebuilt.
+func onWorking(t *cluster.Topology, id storage.PGID, positions uint64) (working uint64) {
+	pg := t.PGs[id]
+	for _, i := range indexesOf(positions) {
+		rebuilding := i < len(pg.DirtySince) && pg.DirtySince[i] != 0 && (i >= len(pg.Previous) || !active(t, pg.Previous[i]))
+		if i >= len(pg.Drives) || active(t, pg.Drives[i]) && !rebuilding {
+			working |= 1 << i
+		}
+	}
+	return working
 }
