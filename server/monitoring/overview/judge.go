@@ -21,8 +21,10 @@ type Evidence struct {
 	Occupied      map[storage.StorageClass]bool // see OccupiedClasses
 	Shortfall     plan.Shortfall
 	MissedShards  int  // the most shards that a chunk in the repair queue lacks
-	QueueExamined bool // MissedShards covers the whole queue, and only drives that work: see DiscountMissedShards
 	UploadRepairs bool // uploads in progress lack shards
+
+	QueueExamined   bool // the workers have tried the repair queue since the latest failure: see DiscountMissedShards
+	MissedOnWorking int  // if so, the most shards that one of those chunks lacks on drives that work
 }
 
 // facts is a set of circumstances that a judgment takes into account. Without any, there is only the current layout of
@@ -130,7 +132,7 @@ func (j *judge) inUse(class storage.StorageClass) bool {
 func (j *judge) shards(f facts, pg *cluster.PG) loss.Store {
 	q := loss.Quorum{Need: int(pg.Scheme.K)}
 	if f&missingShards != 0 { // they may be in any group, at its most valuable positions
-		q.Need += j.MissedShards + int(min(j.status.Redundancy.DamagedShards, placement.ShardsMax))
+		q.Need += j.missedIn(pg) + int(min(j.status.Redundancy.DamagedShards, placement.ShardsMax))
 	}
 	for i, id := range pg.Drives {
 		if f&missingShards == 0 && !j.works(f, id) && i < len(pg.Previous) && !pg.Previous[i].IsZero() {

@@ -1,11 +1,13 @@
 package overview
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage"
 	"cairn/storage/repair"
 )
 
@@ -28,6 +30,24 @@ func TestDeadDriveCountsOnceWhileClientsWrite(t *testing.T) {
 			if got := s.status().Protection; got.Drives != c.want {
 				t.Errorf("%s, %d writes: got %q, want %d more drives", name, writes, got.Text, c.want)
 			}
+		}
+	}
+}
+
+func TestWritesThatNoRepairHasSeenMayHaveOnlyOneSpareShard(t *testing.T) {
+	for writes, want := range map[int64]int{0: 2, 20: 1, 1 << 20: 1} {
+		s := newExampleStore(t, 8, "")
+		clear(s.top.PGs)
+		s.top.Protection = cluster.Protection{} // a level would add its own groups
+		s.addPG(cluster.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 5, M: 3}, Drives: s.ids,
+			DirtySince: make([]storage.Epoch, 8), Previous: make([]storage.DriveID, 8)})
+		s.failDrives(status.Risk{Objects: 900}, slices.IndexFunc(s.ids, func(id storage.DriveID) bool {
+			return !slices.ContainsFunc(s.top.Groups[cluster.SystemGroup].Replicas, func(r cluster.Replica) bool { return r.Drive == id })
+		}))
+		s.missedWrites = writes
+		s.first().Missed = repair.Missed{Ranges: []cluster.GroupID{cluster.FirstRange}, AfterMS: repair.LatestFailureMS(s.top)}
+		if got := s.status().Protection; got.Drives != want {
+			t.Errorf("%d writes: got %q, want %d more drives", writes, got.Text, want)
 		}
 	}
 }
