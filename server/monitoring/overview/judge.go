@@ -48,7 +48,7 @@ const (
 	failures // including those that are not recorded yet, and replicas that are not current
 	missingShards
 	uncertainty // nothing can be promised
-	absentNodes // they are recorded as down: their drives do not count, and no other node may stop
+	absentNodes // only they may know of some damage, so no further failure is allowed
 
 	physical = sharedDisks | sharedMachines | hiddenMachines | dataDirs
 	lasting  = physical | unsavedKeys | olderGroups | removedDrives // they remain when all drives work
@@ -95,7 +95,7 @@ func (j *judge) store(f facts, class storage.StorageClass) loss.Store {
 
 // tolerance returns what some parts survive.
 func (j *judge) tolerance(f facts, parts loss.Store) placement.Survival {
-	if f&uncertainty != 0 || len(j.status.Groups) == 0 {
+	if f&(uncertainty|absentNodes) != 0 || len(j.status.Groups) == 0 {
 		return placement.NoTolerance()
 	}
 	t := parts.Tolerance()

@@ -52,12 +52,17 @@ func TestWritesThatNoRepairHasSeenMayHaveOnlyOneSpareShard(t *testing.T) {
 	}
 }
 
-func TestNodeThatIsDownCostsOnlyItsDrivesButNoOtherMayStop(t *testing.T) {
+func TestNodeThatIsDownDoesNotRaiseTheProtectionByHidingItsDamage(t *testing.T) {
 	s := newExampleStore(t, 1, "a1 a2 a3 a4 a5 a6")
+	s.reports["a6"].Damage.Shards = []uint64{1, 2}
+	if got := s.status().Protection; got.Drives != 0 {
+		t.Fatalf("with two damaged shards: got %q, want no drive that can fail", got.Text)
+	}
+	s.first().Groups = nil // the next status reports them again
 	s.stopNode("a6", status.Risk{Objects: 900})
 	got := s.status()
-	if got.Protection.Drives != 1 || !got.Protection.Readable {
-		t.Errorf("got %+v, want readable objects, and one more drive that can fail", got.Protection)
+	if got.Protection.Drives != 0 || !got.Protection.Readable {
+		t.Errorf("got %+v, want enough drives to read, and none that can fail", got.Protection)
 	}
 	for _, n := range got.Nodes {
 		if n.MayStop {

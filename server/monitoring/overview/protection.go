@@ -41,7 +41,7 @@ func AddProtection(e Evidence, s *status.Status) {
 		}
 	}
 	for i, g := range s.Groups {
-		s.Groups[i].Survives = fmt.Sprintf("Its voters survive %s.", j.tolerance(now&^uncertainty, j.metadata(now, g)))
+		s.Groups[i].Survives = fmt.Sprintf("Its voters survive %s.", j.tolerance(now&^(uncertainty|absentNodes), j.metadata(now, g)))
 	}
 	j.addClasses(now &^ (otherClasses | shortfall))
 	j.addKeyRisks(now)
@@ -235,8 +235,8 @@ func (j *judge) weaknesses() []weakness {
 	}
 	for _, n := range s.Nodes {
 		silent := n.Silent && !j.isHeld(cluster.NodeID(n.Name))
-		all = append(all, weakness{silent, absentNodes, ""},
-			weakness{silent && n.State != "down", uncertainty, fmt.Sprintf("Node %s does not respond, so cairn cannot check more.", n.Name)})
+		all = append(all, weakness{silent && n.State != "down", uncertainty, ""},
+			weakness{silent, absentNodes, fmt.Sprintf("Node %s does not respond, so cairn cannot check more.", n.Name)})
 	}
 	return slices.DeleteFunc(all, func(w weakness) bool { return !w.present })
 }
