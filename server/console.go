@@ -39,7 +39,7 @@ func (s *Server) consoleServer(l net.Listener, api, admin http.Handler) (*http.S
 	if err != nil {
 		return nil, nil, err
 	}
-	users := people{s.finder, s.core.Identities, s.core.Directory, s.env.Now, s.rootKeys, &outageSessions{}}
+	users := people{s.finder, s.core.Identities, s.core.Directory, s.env.Now, s.rootKeys, &outageSessions{}, s.isLeaderless}
 	h, err := console.New(console.Config{S3: signedHere(api), Admin: signedHere(admin), Rights: consoleRights{s}, People: users,
 		Region: s.cfg.Region, Now: s.env.Now, Logger: s.env.Logger, Logins: logins,
 		Links:  links.New(links.Config{Meta: s.core.Meta, Sessions: s.finder, Now: s.env.Now, Time: s.core.Groups.Time}),

@@ -26,6 +26,7 @@ type people struct {
 	now        func() time.Time
 	root       func() (accessKey, secretKey string)
 	outage     *outageSessions
+	leaderless func() bool // see Server.isLeaderless
 }
 
 var _ console.People = people{}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"cairn/cluster"
 	"cairn/s3api/credentials"
 	"cairn/s3api/sigv4"
 	"cairn/server/config"
@@ -36,16 +37,28 @@ const (
 	majorityWait      = 3 * time.Second
 )
 
+// isLeaderless reports whether this is a single-node store that lacks the drives to read its users. Such a store needs
+// no lease, so iam.Service.Leased is always true there, and cached answers prove nothing.
+func (s *Server) isLeaderless() bool {
+	_, leads := s.core.Groups.Leads(cluster.SystemGroup)
+	return !leads && !s.cfg.InCluster()
+}
+
+// isServing reports, without waiting, whether this node is known to have a majority.
+func (p people) isServing() bool { return p.identities.Leased() && !p.leaderless() }
+
 // hasMajority reports whether this node can read the users. It waits for about as long as an election takes.
 func (p people) hasMajority(ctx context.Context) bool {
-	if p.identities.Leased() {
+	if p.isServing() {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, majorityWait)
 	defer cancel()
 	for {
-		if _, err := p.identities.HasSignedOut(ctx, outageAccessKey); err == nil { // any read shows it
-			return true
+		if !p.leaderless() {
+			if _, err := p.identities.HasSignedOut(ctx, outageAccessKey); err == nil { // any read shows it
+				return true
+			}
 		}
 		if !retry.Sleep(ctx, majorityWait/30) {
 			return false
@@ -69,7 +82,7 @@ func (p people) signInDuringOutage(ctx context.Context, remote string, in consol
 
 // findDuringOutage is Find for a ticket of signInDuringOutage.
 func (p people) findDuringOutage(t console.Ticket) (_ console.Person, ok bool) {
-	if p.identities.Leased() {
+	if p.isServing() {
 		p.outage.end(func(outageSession) bool { return true })
 	}
 	accessKey, secret := p.root()
