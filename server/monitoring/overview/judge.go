@@ -21,13 +21,15 @@ type Evidence struct {
 	Occupied      map[storage.StorageClass]bool // see OccupiedClasses
 	Shortfall     plan.Shortfall
 	MissedShards  int  // the most shards that a chunk in the repair queue lacks
-	QueueExamined bool // MissedShards covers the whole queue, and only drives that work: see DiscountMissedShards
 	UploadRepairs bool // uploads in progress lack shards
+
+	QueueExamined   bool // the workers have tried the repair queue since the latest failure: see DiscountMissedShards
+	MissedOnWorking int  // if so, the most shards that one of those chunks lacks on drives that work
 }
 
 // facts is a set of circumstances that a judgment takes into account. Without any, there is only the current layout of
 // one class, each drive is a disk that works, and each node is a machine.
-type facts uint16
+type facts uint32
 
 const (
 	sharedDisks facts = 1 << iota
@@ -46,7 +48,7 @@ const (
 	failures // including those that are not recorded yet, and replicas that are not current
 	missingShards
 	uncertainty // nothing can be promised
-	absentNodes // they are recorded as down: their drives do not count, and no other node may stop
+	absentNodes // only they may know of some damage, so no further failure is allowed
 
 	physical = sharedDisks | sharedMachines | hiddenMachines | dataDirs
 	lasting  = physical | unsavedKeys | olderGroups | removedDrives // they remain when all drives work
@@ -93,7 +95,7 @@ func (j *judge) store(f facts, class storage.StorageClass) loss.Store {
 
 // tolerance returns what some parts survive.
 func (j *judge) tolerance(f facts, parts loss.Store) placement.Survival {
-	if f&uncertainty != 0 || len(j.status.Groups) == 0 {
+	if f&(uncertainty|absentNodes) != 0 || len(j.status.Groups) == 0 {
 		return placement.NoTolerance()
 	}
 	t := parts.Tolerance()
@@ -130,7 +132,7 @@ func (j *judge) inUse(class storage.StorageClass) bool {
 func (j *judge) shards(f facts, pg *cluster.PG) loss.Store {
 	q := loss.Quorum{Need: int(pg.Scheme.K)}
 	if f&missingShards != 0 { // they may be in any group, at its most valuable positions
-		q.Need += j.MissedShards + int(min(j.status.Redundancy.DamagedShards, placement.ShardsMax))
+		q.Need += j.missedIn(pg) + int(min(j.status.Redundancy.DamagedShards, placement.ShardsMax))
 	}
 	for i, id := range pg.Drives {
 		if f&missingShards == 0 && !j.works(f, id) && i < len(pg.Previous) && !pg.Previous[i].IsZero() {

@@ -1,11 +1,13 @@
 package overview
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage"
 	"cairn/storage/repair"
 )
 
@@ -32,12 +34,35 @@ func TestDeadDriveCountsOnceWhileClientsWrite(t *testing.T) {
 	}
 }
 
-func TestNodeThatIsDownCostsOnlyItsDrivesButNoOtherMayStop(t *testing.T) {
+func TestWritesThatNoRepairHasSeenMayHaveOnlyOneSpareShard(t *testing.T) {
+	for writes, want := range map[int64]int{0: 2, 20: 1, 1 << 20: 1} {
+		s := newExampleStore(t, 8, "")
+		clear(s.top.PGs)
+		s.top.Protection = cluster.Protection{} // a level would add its own groups
+		s.addPG(cluster.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 5, M: 3}, Drives: s.ids,
+			DirtySince: make([]storage.Epoch, 8), Previous: make([]storage.DriveID, 8)})
+		s.failDrives(status.Risk{Objects: 900}, slices.IndexFunc(s.ids, func(id storage.DriveID) bool {
+			return !slices.ContainsFunc(s.top.Groups[cluster.SystemGroup].Replicas, func(r cluster.Replica) bool { return r.Drive == id })
+		}))
+		s.missedWrites = writes
+		s.first().Missed = repair.Missed{Ranges: []cluster.GroupID{cluster.FirstRange}, AfterMS: repair.LatestFailureMS(s.top)}
+		if got := s.status().Protection; got.Drives != want {
+			t.Errorf("%d writes: got %q, want %d more drives", writes, got.Text, want)
+		}
+	}
+}
+
+func TestNodeThatIsDownDoesNotRaiseTheProtectionByHidingItsDamage(t *testing.T) {
 	s := newExampleStore(t, 1, "a1 a2 a3 a4 a5 a6")
+	s.reports["a6"].Damage.Shards = []uint64{1, 2}
+	if got := s.status().Protection; got.Drives != 0 {
+		t.Fatalf("with two damaged shards: got %q, want no drive that can fail", got.Text)
+	}
+	s.first().Groups = nil // the next status reports them again
 	s.stopNode("a6", status.Risk{Objects: 900})
 	got := s.status()
-	if got.Protection.Drives != 1 || !got.Protection.Readable {
-		t.Errorf("got %+v, want readable objects, and one more drive that can fail", got.Protection)
+	if got.Protection.Drives != 0 || !got.Protection.Readable {
+		t.Errorf("got %+v, want enough drives to read, and none that can fail", got.Protection)
 	}
 	for _, n := range got.Nodes {
 		if n.MayStop {
