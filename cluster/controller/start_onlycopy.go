@@ -34,7 +34,8 @@ func (c *Controller) onlyCopyError() error {
 	switch file, _ := vfsx.UnreadableFile(cause); {
 	case isUnreadableMetadata(cause):
 		// A read error may pass, and a restore gives up all changes since the backup.
-		return c.onlyCopyAdvice(s.Path, "has a block in "+file+" that the disk cannot read. Check its cable, and start again. If the error stays,")
+		return c.onlyCopyAdvice(s.Path, "has a block in "+file+" that the disk cannot read. "+
+			"Check its cable, and start again. If the error stays,")
 	case d != nil && (hasKind(cause, errs.Corrupt) && !c.cfg.Groups.IsIntact(d.ID()) || cause == nil && c.hasLostFirstGroups()):
 		return c.onlyCopyAdvice(s.Path, "is corrupt or missing, so")
 	}
