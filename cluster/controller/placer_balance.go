@@ -219,13 +219,19 @@ func (b *balanceState) finish(log *slog.Logger) {
 
 // queryLoad queries the drives for the sizes of their placement groups. Drives that do not respond are omitted.
 func (pl *placer) queryLoad(ctx context.Context, t *cluster.Topology, spaces placement.Spaces) placement.Load {
+	l, _ := pl.querySizes(ctx, t, spaces)
+	return l
+}
+
+// querySizes is queryLoad, and also returns the drives that will respond later. After a start, they first count their data.
+func (pl *placer) querySizes(ctx context.Context, t *cluster.Topology, spaces placement.Spaces) (_ placement.Load, busy []storage.DriveID) {
 	store := pl.drives.Store
 	if pl.cfg.Cluster != nil {
 		store = pl.cfg.Cluster.Store
 	}
 	l := placement.Load{Spaces: placement.Spaces{}, Sizes: map[storage.DriveID]map[storage.PGID]int64{}}
 	if store == nil {
-		return l
+		return l, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, sizesWait)
 	defer cancel()
@@ -243,16 +249,17 @@ func (pl *placer) queryLoad(ctx context.Context, t *cluster.Topology, spaces pla
 		wg.Go(func() {
 			defer func() { <-slots }()
 			sizes, err := sizer.Sizes(ctx)
-			if err != nil {
-				return
-			}
 			mu.Lock()
 			defer mu.Unlock()
-			l.Spaces[id], l.Sizes[id] = space, sizes
+			if err == nil {
+				l.Spaces[id], l.Sizes[id] = space, sizes
+			} else if errs.Is(err, errs.Busy) {
+				busy = append(busy, id)
+			}
 		})
 	}
 	wg.Wait() // every call ends with ctx
-	return l
+	return l, busy
 }
 
 // addGroupsOnFreeDrives creates placement groups on drives with free space for classes whose groups all contain a full

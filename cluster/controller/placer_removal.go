@@ -93,10 +93,8 @@ func (pl *placer) advanceRemovals(ctx context.Context, t *cluster.Topology, all 
 	facts := plan.RemovalFacts{GoneMS: pl.cfg.Groups.Time().UnixMilli() - pl.cfg.VoterGrace.Milliseconds()}
 	p := plan.PlanRemovals(t, facts)
 	if pl.mayMove(p) && time.Since(pl.measured) >= planTicks*pl.cfg.Tick {
-		facts.Load, pl.measured = pl.Load(ctx, t), time.Now()
-		if _, err := pl.carryOut(ctx, t, plan.PlanRemovals(t, facts).Steps, plan.Transfer, nil); err != nil && ctx.Err() == nil {
-			pl.log.Warn("a position in a placement group cannot be moved yet", "err", err)
-		}
+		pl.beginTransfers(ctx, t, facts)
+		pl.measured = time.Now()
 	}
 	search := time.Since(pl.emptySearched) >= emptySearchEvery
 	for i := range all {
@@ -107,6 +105,24 @@ func (pl *placer) advanceRemovals(ctx context.Context, t *cluster.Topology, all 
 			pl.emptySearched = time.Now()
 		}
 		pl.finish(ctx, t, &all[i], p)
+	}
+}
+
+// beginTransfers measures the drives, and moves the positions that have space. It waits for drives that are still counting
+// their data: all positions would seem empty, or go to the few drives that have responded. A leaving drive may be failing,
+// so it is awaited only if no other one knows the size of its groups.
+func (pl *placer) beginTransfers(ctx context.Context, t *cluster.Topology, facts plan.RemovalFacts) {
+	var busy []storage.DriveID
+	if spaces := pl.view.Spaces(); spaces != nil {
+		facts.Load, busy = pl.querySizes(ctx, t, *spaces)
+	}
+	if slices.ContainsFunc(busy, func(id storage.DriveID) bool { return !plan.IsLeaving(t, id) || plan.UnreplicatedOn(t, id) > 0 }) {
+		pl.logOnce("removal counts", slog.LevelInfo, "removal waits until the drives have counted their data")
+		return
+	}
+	pl.logOnce("removal counts", slog.LevelInfo, "")
+	if _, err := pl.carryOut(ctx, t, plan.PlanRemovals(t, facts).Steps, plan.Transfer, nil); err != nil && ctx.Err() == nil {
+		pl.log.Warn("a position in a placement group cannot be moved yet", "err", err)
 	}
 }
 

@@ -1,10 +1,12 @@
 package controller
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -356,6 +358,55 @@ func TestGivingUpTheOnlyTargetOfAMoveReturnsItToALeavingNode(t *testing.T) {
 		pg := top.PGs[group]
 		if all := slices.Concat(pg.Drives, pg.Previous); !slices.Contains(all, source) || slices.Contains(all, target.ID) {
 			t.Errorf("want the group to keep %v and drop %v, got %+v", source, target.ID, pg)
+		}
+	})
+}
+
+// countingStore is a drive that reports no sizes until it has counted its data.
+type countingStore struct {
+	storage.ShardStore
+	counted *atomic.Bool
+}
+
+func (s countingStore) Sizes(context.Context) (map[storage.PGID]int64, error) {
+	if !s.counted.Load() {
+		return nil, errs.New(errs.Busy, "sizes", "", "")
+	}
+	return map[storage.PGID]int64{}, nil
+}
+
+func (countingStore) List(context.Context, storage.PGID, storage.ChunkID, func(storage.ShardInfo) bool) error {
+	return errs.New(errs.Unavailable, "list", "", "")
+}
+
+func TestRemovalChoosesNoDrivesWhileTheyCountTheirData(t *testing.T) {
+	inMesh(t, func(t *testing.T, m *mesh) {
+		var counted atomic.Bool
+		m.base.Cluster = &Cluster{Store: func(storage.DriveID) storage.ShardStore { return countingStore{counted: &counted} }}
+		m.up("a1", "b1", "c1")
+		first := m.n("a1")
+		first.stop()
+		first.cfg.Cluster = m.base.Cluster
+		ctl := first.mustStart().p.ctl
+		time.Sleep(30 * time.Second) // until there are placement groups with b1, and without b2
+		testkit.Must(t, m.join(m.node("b2", "b", 1), first))
+		m.n("b2").mustStart()
+		testkit.Must(t, ctl.Leave(t.Context(), "b1", true))
+		source := plan.NodeRemoval(ctl.Topology(), "b1").Drives[0]
+		moves := func() bool {
+			for _, pg := range ctl.Topology().PGs {
+				if slices.Contains(pg.Previous, source) {
+					return true
+				}
+			}
+			return false
+		}
+		if time.Sleep(20 * time.Second); moves() {
+			t.Fatal("positions move, want them to wait until their sizes are known")
+		}
+		counted.Store(true)
+		if time.Sleep(10 * time.Second); !moves() {
+			t.Error("want positions to move once their sizes are known")
 		}
 	})
 }
