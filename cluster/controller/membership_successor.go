@@ -62,6 +62,9 @@ func (ms *membership) admitSuccessor(ctx context.Context, j JoinRequest, conflic
 // once the node has been removed.
 func (ms *membership) successorObstacle(ctx context.Context, t *cluster.Topology, n *cluster.Node, j *JoinRequest) string {
 	switch {
+	case n.Leaving && len(j.Drives) > 0: // after the removal, checkKeptDrives would reject it
+		return fmt.Sprintf("node %s is being removed, but this machine has its drives. To keep their data, run '%s --cancel' on another node",
+			n.ID, plan.NodeRemoval(t, n.ID).Command)
 	case n.Leaving:
 		return fmt.Sprintf("the former node %s is still being removed: this one joins when that is done", n.ID)
 	case t.Format < cluster.Format6 && len(j.Drives) > 0:
