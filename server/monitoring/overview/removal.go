@@ -182,7 +182,8 @@ func addSums(t *cluster.Topology, s *status.Status, load placement.Load, steps *
 	case r.Unplaced > 0:
 		p.Refused, p.Final = append(p.Refused, noSpaceText(t, &r)), true
 	case percent > 100*fillMax:
-		p.Refused, p.Final = append(p.Refused, overfillText(t, &all[0], percent)), p.Final || percent > 100
+		lastCopies := r.Obstacle == plan.LastCopy && mayHaveObjects(t, &s.Usage, r.AtRisk)
+		p.Refused, p.Final = append(p.Refused, overfillText(t, &all[0], percent, lastCopies)), p.Final || percent > 100
 	}
 }
 

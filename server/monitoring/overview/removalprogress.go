@@ -36,7 +36,7 @@ func AddRemovals(t *cluster.Topology, from RemovalSources, s *status.Status) {
 		row := status.RemovalProgress{Who: l.Name, Places: r.Positions, Copies: r.Replicas, Why: obstacleText(t, l, &r)}
 		if row.Why == "" && short {
 			if percent := steps.FillPercent(l.Drives); percent > 100 {
-				row.Why = overfillText(t, l, percent)
+				row.Why = overfillText(t, l, percent, false)
 			}
 		}
 		if lost := s.Redundancy.LostObjects; row.Why == "" && lost > 0 && r.Positions > 0 {
@@ -129,11 +129,15 @@ func noSpaceText(t *cluster.Topology, r *plan.Remains) string {
 		kind, d.Zone, status.Bytes(r.Unplaced), status.Bytes(r.Held))
 }
 
-// overfillText describes a result that takes too much of the remaining drives.
-func overfillText(t *cluster.Topology, l *plan.Removal, percent int) string {
+// overfillText describes a result that takes too much of the remaining drives. With lastCopies, a machine with the name
+// of a lost node waits for this removal, so it cannot be the replacement.
+func overfillText(t *cluster.Topology, l *plan.Removal, percent int, lastCopies bool) string {
 	remedy := "add drives"
 	if l.Drive.IsZero() && t.Nodes[l.Node].State == cluster.NodeDown {
 		remedy = "join a replacement in zone " + string(l.Zone)
+		if lastCopies {
+			remedy += " under another name"
+		}
 	}
 	return fmt.Sprintf("the data would take %d%% of the usable space of the remaining drives: first %s, or delete objects", percent, remedy)
 }

@@ -75,6 +75,23 @@ func TestPlanWarnsOfLastCopiesOnlyIfTheirClassHasObjects(t *testing.T) {
 	}
 }
 
+func TestRefusalDoesNotAdviseASuccessorThatWouldWaitForTheRemoval(t *testing.T) {
+	top, rows := yard(t, 1<<20, 1, 2, 2)
+	setDown(top, "a1")
+	id := storage.PGID(len(top.PGs) + 1)
+	top.PGs[id] = cluster.PG{
+		ID: id, Class: storage.OnezoneIA, Scheme: storage.Scheme{K: 1}, Drives: plan.NodeRemoval(top, "a1").Drives,
+		Previous: make([]storage.DriveID, 1), DirtySince: make([]storage.Epoch, 1),
+	}
+	for class, want := range map[string]bool{"ONEZONE_IA": true, "STANDARD": false} {
+		s := &status.Status{Drives: rows, Usage: status.Usage{Classes: []status.ClassUsage{{Class: class, Objects: 1}}}}
+		p := PlanRemoval(top, s, loadOf(top, rows), 0, []plan.Removal{plan.NodeRemoval(top, "a1")})
+		if !p.Final || strings.Contains(strings.Join(p.Refused, "\n"), "replacement in zone a under another name") != want {
+			t.Errorf("with objects in %s, got %q, want a final refusal that asks for another name: %v", class, p.Refused, want)
+		}
+	}
+}
+
 func TestPlanToGiveUpNamesWhatMayBeLost(t *testing.T) {
 	top, rows := yard(t, 400<<20, 1, 1)
 	for _, step := range []struct {
