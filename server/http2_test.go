@@ -30,11 +30,11 @@ type secureStore struct {
 	roots *x509.CertPool
 }
 
-func runWithTLS(t *testing.T) secureStore {
+func runWithTLS(t *testing.T, change ...func(*config.Config)) secureStore {
 	cert, key := ldaptest.Certificate()
 	file := filepath.Join(t.TempDir(), "pair.pem")
 	testkit.Must(t, os.WriteFile(file, append(cert, key...), 0o600))
-	s := secureStore{run(t, func(c *config.Config) { c.TLSCert, c.TLSKey = file, file }), x509.NewCertPool()}
+	s := secureStore{run(t, append(change, func(c *config.Config) { c.TLSCert, c.TLSKey = file, file })...), x509.NewCertPool()}
 	s.roots.AppendCertsFromPEM(cert)
 	s.s3 = strings.Replace(s.s3, "http:", "https:", 1)
 	return s

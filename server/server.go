@@ -52,10 +52,7 @@ type Server struct {
 	files    conns.FileLimits
 	refusals s3api.Refusals
 	ownToken string // see secureOwnRequests
-
-	http2Bodies *routing.Budget // for all addresses together
-
-	state struct {
+	state    struct {
 		sync.Mutex
 		s3Addr, adminAddr net.Addr // nil: the server is still starting
 		now               string
@@ -230,7 +227,6 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	s.metrics.WatchEvents(func(ctx context.Context) ([]status.EventLoad, []status.BucketLoad, error) {
 		return s.core.Events.Counts(ctx, s.cfg.BucketGauges)
 	}, time.Now)
-	s.http2Bodies = routing.NewMemoryBudget(core.HTTP2Bytes(&s.cfg, os.DirFS("/")))
 	clients := s.files.Clients
 	if websites != nil { // visitors of websites use no connections of S3 clients
 		clients /= 2
@@ -252,6 +248,8 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	}
 	identity := admin.Identity{Store: admin.StoreHash(s.core.Controller.StoreID()), Region: s.cfg.Region}
 	s3Server := s.clientServer(identity.Handler(s.secureOwnRequests(traced)), s3Conns)
+	windows := newHTTP2Windows(core.HTTP2Bytes(&s.cfg, os.DirFS("/")))
+	windows.widen(s3Server)
 	if b, ok := api.(interface{ Busy() bool }); ok {
 		s.busy = b.Busy
 	}
@@ -272,6 +270,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 		if err != nil {
 			return err
 		}
+		windows.widen(consoleServer)
 		servers[consoleServer] = l
 		go func() { failed <- s.serveClients(consoleServer, l) }()
 	}
@@ -310,8 +309,9 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 // transfers, so s3api ends stalled ones itself. For HTTP/2, s3api handles the streams, and this function the
 // connection.
 func (s *Server) clientServer(h http.Handler, l *conns.Listener) *http.Server {
-	h = forwarded.Handler(s.cfg.ProxyNetworks(), limitHTTP2Bodies(s.http2Bodies, h))
-	return &http.Server{Handler: h, ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute, HTTP2: http2Config(),
+	h = forwarded.Handler(s.cfg.ProxyNetworks(), h)
+	return &http.Server{Handler: h, ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
+		HTTP2:     &http.HTTP2Config{WriteByteTimeout: s3api.DefaultIdleTimeout},
 		ConnState: watch(l), ConnContext: s3api.ConnContext, MaxHeaderBytes: headerBytesMax, ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
 }
 
