@@ -33,6 +33,8 @@ func bucketFromRow(r *metapb.SysBucket) Bucket {
 			b.DefaultClass = string(s.Value)
 		case EncryptionSetting:
 			b.Encryption = bucketEncryption(s.Value)
+		case EncryptAllSetting:
+			b.encryptsAll = true
 		case TagsCountSetting:
 			b.TagsCount = true
 		case ForeignIDsSetting:

@@ -1,6 +1,7 @@
 package objects
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
@@ -125,6 +126,22 @@ type sealer struct {
 	spare *crypt.RecoveryKey // seals the recovery copy of a data key
 	// opaque means that an ETag reveals nothing about the data, as at S3 with keys that are not S3's own.
 	opaque bool
+}
+
+// checkClearText rejects an unencrypted version whose upload began before all objects of its bucket had to be encrypted.
+// The scan may have passed its key, and report that no clear text is left. Unavailable makes the client send it again.
+func (s *Store) checkClearText(ctx context.Context, began *Bucket, cmd *metapb.RangeCommand) error {
+	row := cmp.Or(cmd.GetPutObject().GetRow(), cmd.GetPutReplica().GetRow())
+	if len(row.GetWriteId()) == 0 || row.GetAttributes().GetEncryption() != nil || began.Encryption.GetMode() != metapb.Encryption_NONE {
+		return nil
+	}
+	if _, leased := s.cfg.Meta.ConfigMark(); !leased { // writes must not wait for the system group once more
+		return nil
+	}
+	if now := s.current(ctx, *began); now.encryptsAll && now.Encryption.GetMode() != metapb.Encryption_NONE {
+		return errs.New(errs.Unavailable, "put", began.Name, "the encryption of the bucket began during this upload: send it again")
+	}
+	return nil
 }
 
 // encrypt determines how a new object is encrypted, and with which key. It returns nil if the object is not encrypted.

@@ -307,6 +307,9 @@ func (s *Store) do(ctx context.Context, acct Account, b Bucket, key storage.Key,
 	} else if s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
 		cmd.Mirrored = uint64(acct.mirrored)
 	}
+	if err := s.checkClearText(ctx, &b, cmd); err != nil {
+		return nil, err
+	}
 	cmd.Requester = s.requester(acct)
 	return s.commit(ctx, &acct, &b, key, held, cmd)
 }

@@ -135,6 +135,8 @@ type Bucket struct {
 	Encryption *metapb.BucketEncryption // read-only; nil: objects are encrypted only if their requests specify it
 	Logging    string                   // destination of the bucket's access logs, as PutBucketSetting stores it; "": none
 
+	encryptsAll bool // it has EncryptAllSetting
+
 	Settings map[string][]byte // read-only: what PutBucketSetting stores, by name. Only from HeadBucket
 
 	Notification *metapb.NotificationConfig // read-only; nil: not set. Only from HeadBucket
