@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"encoding/json"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -91,6 +92,9 @@ func TestRevokingAFormerRootSecretEndsWhatItCreated(t *testing.T) {
 	check(200)
 	l.must(admin.RevokeKey.Call(ctx, l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY", Keep: []string{l.keys["kept"][0]}}))
 	check(403)
+	if text, _ := json.Marshal(l.listedKeys()[l.keys["kept"][0]].Creator); !strings.Contains(string(text), `"revoked":true`) {
+		t.Errorf("got the creator %s, want it revoked, so that the list does not advise ending the kept key", text)
+	}
 	l.wants(200, "later", "GET", "/team/a", nil)
 	l.visits(200, l.browserOf("root").shares(200, "team", ""), "a")
 	l.must(nil, admin.EnableUser.Call(ctx, l.admin, admin.UserSelector{Name: "added", AccessKey: added.AccessKey, KeyOnly: true}))

@@ -315,7 +315,7 @@ func (s *Server) creatorOf(ctx context.Context, userID, accessKey string) (out a
 	}
 	configured, err := s.finder.ConfiguredOrigins(ctx)
 	replaced := c.Replaced(slices.Collect(maps.Values(configured)))
-	return admin.Creator{AccessKey: c.AccessKey, Password: c.AccessKey == "", Replaced: replaced}, err
+	return admin.Creator{AccessKey: c.AccessKey, Password: c.AccessKey == "", Replaced: replaced, Revoked: c.Revoked}, err
 }
 
 func (s *Server) createUserKey(ctx context.Context, name string) (k admin.UserKey, err error) {

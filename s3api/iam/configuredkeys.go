@@ -50,6 +50,7 @@ func (d *Directory) callerOrigin(t *rows.Tx) (string, error) {
 type Creator struct {
 	Origin    string // "": unknown
 	AccessKey string // "": a password
+	Revoked   bool
 }
 
 // Replaced reports whether the creator is a key that this store had in its configuration, and no longer has. present
@@ -77,6 +78,9 @@ func (s *Service) CreatorOf(ctx context.Context, userID, accessKey string) (c Cr
 		if err == nil {
 			c.Origin = row.By
 			_, c.AccessKey, _ = splitOrigin(row.By)
+		}
+		if c.Origin != "" {
+			c.Revoked, err = isRevokedOrigin(t, c.Origin)
 		}
 		return err
 	})

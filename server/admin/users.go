@@ -195,6 +195,7 @@ type Creator struct {
 	AccessKey string `json:"access_key,omitempty"`
 	Password  bool   `json:"password,omitempty"` // a session that began with a password
 	Replaced  bool   `json:"replaced,omitempty"` // the key or its secret is no longer in the server's configuration
+	Revoked   bool   `json:"revoked,omitempty"`  // so what still works was kept, or enabled again
 }
 
 // UserKeyState describes a key of a user.

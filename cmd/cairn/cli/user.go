@@ -192,6 +192,8 @@ func (t *userTable) creator(c admin.Creator, works bool) string {
 	switch {
 	case c.Password:
 		return "(a password)"
+	case c.Revoked:
+		return c.AccessKey + " (revoked)"
 	case !c.Replaced:
 		return c.AccessKey
 	case works:
