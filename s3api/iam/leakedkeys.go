@@ -60,6 +60,9 @@ const (
 	originsPerChange    = 200 // below sysstate.IdentityKeysMax
 )
 
+// checkEarlier is the advice for a configured key without any record, for which RevokeKey can end nothing.
+const checkEarlier = "For what it has created before, check the keys in 'cairn user list', and the share links in the console"
+
 // RevokeKey deletes an access key of any account, and ends everything that came from it, directly or not. Keys are only
 // deactivated, because the operator may recognize some. allow must accept what is found before it is changed. After an
 // error, another call completes the work. InvalidArgument: the key is in the configuration. For other errors,
@@ -74,7 +77,8 @@ func (s *Service) RevokeKey(ctx context.Context, q LeakQuery, allow func(*Leak) 
 		}
 		if err == nil && leak.InUse {
 			err = errs.New(errs.InvalidArgument, "", q.AccessKey,
-				"this key is in the configuration of the servers: replace it on every node, and then run this command again")
+				"this key is in the configuration of the servers: replace it on every node, and then run this command again. "+
+					"If you have replaced its secret already, the old one has left nothing since the upgrade to 0.6.0. "+checkEarlier)
 		}
 		if err != nil {
 			return nil, err
@@ -141,7 +145,7 @@ func (s *Service) FindLeak(ctx context.Context, q LeakQuery) (leak *Leak, err er
 		} else if len(leak.origins) == 0 {
 			return errs.New(errs.NotFound, "", errs.Clip(q.AccessKey), "there is no record of this access key: 'cairn user list' shows "+
 				"the present ones. If it is temporary, or was deleted before the upgrade to 0.5.0 was finalized, disable its user to end "+
-				"its sessions. If it was in the configuration, nothing is left that it has created since the upgrade to 0.6.0")
+				"its sessions. If it was in the configuration, nothing is left that it has created since the upgrade to 0.6.0. "+checkEarlier)
 		}
 		if err := leak.follow(t, q, created); err != nil || !leak.Configured {
 			return err
