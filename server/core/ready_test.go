@@ -46,7 +46,7 @@ func TestNotReady(t *testing.T) {
 	}
 	two := top()
 	down(two, "b1", "c1")
-	if err := led(two, nil); err == nil || !strings.Contains(err.Error(), "group 7") || !strings.Contains(err.Error(), "b1") {
+	if err := led(two, nil); err == nil || !strings.Contains(err.Error(), "no majority") || !strings.Contains(err.Error(), "b1") {
 		t.Error(err)
 	}
 	if err := led(two, map[cluster.GroupID]bool{7: true}); err != nil {
