@@ -150,9 +150,12 @@ func (s *Server) recoveryHandlers() []admin.Handler {
 		}),
 		admin.Recover.Handle(func(ctx context.Context, in admin.RecoverRequest) (status.RecoverPlan, error) {
 			if in.Plan {
-				return s.core.Recovery.Plan(ctx)
+				return s.core.Recovery.Plan(ctx, in.From)
 			}
-			return s.core.Recovery.Recover(ctx, in.Lost)
+			return s.core.Recovery.Recover(ctx, in.From, in.Lost)
+		}),
+		admin.Rejoin.Handle(func(ctx context.Context, in admin.RejoinRequest) error {
+			return s.core.Recovery.Rejoin(ctx, cluster.NodeID(in.Node), in.Path)
 		}),
 		admin.BackupRows.Handle(s.core.BackupRows),
 		admin.Relink.Handle(admin.NoRequest(s.core.Relinker.Relink)),

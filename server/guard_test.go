@@ -66,7 +66,8 @@ func TestCredentialRoutes(t *testing.T) {
 		{"POST /v1/import/plan", "/v1/import/plan", "{}"},
 		{"POST /v1/import/start", "/v1/import/start", "{}"},
 	}
-	others := strings.Fields(`GET/v1/status POST/v1/verify POST/v1/cluster/leave POST/v1/recover POST/v1/cluster/finalize POST/v1/cluster/rotate-ca POST/v1/cluster/moves
+	others := strings.Fields(`GET/v1/status POST/v1/verify POST/v1/cluster/leave POST/v1/recover POST/v1/rejoin
+POST/v1/cluster/finalize POST/v1/cluster/rotate-ca POST/v1/cluster/moves
 		POST/v1/drives/replace POST/v1/drives/retire POST/v1/ranges/split GET/v1/lifecycle POST/v1/lifecycle/simulate GET/v1/usage GET/v1/inventory GET/v1/auth/explain GET/v1/encrypt POST/v1/encrypt
 		GET/v1/cluster/zone POST/v1/cluster/zone GET/v1/drives/zone POST/v1/drives/zone POST/v1/aside/free GET/v1/workers
 		GET/v1/limits POST/v1/limits GET/v1/bucket/history POST/v1/bucket/history GET/v1/bucket/purge POST/v1/bucket/purge

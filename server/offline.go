@@ -45,8 +45,8 @@ func VerifyOffline(ctx context.Context, cfg config.Config, progress func(status.
 }
 
 // RecoverOffline plans or carries out the recovery of a stopped single-node store; see core.RecoverStopped.
-func RecoverOffline(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error) {
-	return core.RecoverStopped(ctx, cfg, core.Env{}, lost, planned)
+func RecoverOffline(ctx context.Context, cfg config.Config, from string, lost []string, planned bool) (status.RecoverPlan, error) {
+	return core.RecoverStopped(ctx, cfg, core.Env{}, from, lost, planned)
 }
 
 // RestoreMetadata recreates the metadata of a stopped store from a backup, in the store's directories.

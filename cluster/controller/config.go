@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster"
-	"cairn/cluster/lineage"
+	"cairn/cluster/generation"
 	"cairn/cluster/multiraft"
 	"cairn/storage"
 	"cairn/storage/drive"
@@ -58,11 +58,11 @@ type Groups interface {
 	PreviewState(id cluster.ReplicaID, matters func(command []byte) bool, fn func(pebble.Reader) error) error
 	PutOut(g cluster.GroupID, ids []cluster.ReplicaID)
 	Out(g cluster.GroupID) []cluster.ReplicaID
-	Copies(serves bool) map[cluster.GroupID]lineage.Copy
-	Compare(theirs map[cluster.GroupID]lineage.Copy, serves bool) lineage.Verdict
-	Meet(theirs map[cluster.GroupID]lineage.Copy, serves bool) lineage.Verdict
-	LostNodes() lineage.LostNodes
-	Yield(ctx context.Context, keep multiraft.KeepFunc) error
+	ForgetBans()
+	SetReadOnly()
+	Stored(id storage.DriveID, bounds multiraft.BoundsFunc) ([]generation.Replica, error)
+	Inspect(d multiraft.Drive, bounds multiraft.BoundsFunc) ([]generation.Replica, error)
+	HasMirror() bool
 	SetTopology(t *cluster.Topology)
 	HoldWrites(why string)
 	WritesHeld() string
@@ -126,6 +126,8 @@ type Config struct {
 	FinalizeAfter time.Duration
 
 	KeepFormat bool // the store's format stays as it is
+	// ReadGeneration lets a node of a cluster serve only reads, even if it is superseded. It never rejoins.
+	ReadGeneration bool
 
 	Rest string        // whether hard disks rest: RestOn, RestOff, or anything else for the default of the store
 	Day  time.Duration // between the windows of resting drives; 0 is 24 h

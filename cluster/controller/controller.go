@@ -21,9 +21,8 @@ type Controller struct {
 	*linkWatcher
 	*excluder
 	*prover
-	*suspension
+	*generations
 	*histories
-	*quarantine
 	*sessions
 	*placer
 	*replicaManager
@@ -62,9 +61,10 @@ func New(cfg Config) (*Controller, error) {
 	hardware := &hardwareReporter{env: e, view: view, drives: drives}
 	return &Controller{
 		env: e, clusterView: view, lease: lease, localDrives: drives, restManager: newRestManager(drives), hardwareReporter: hardware, sessions: sessions,
-		prover: drives.prover, suspension: drives.suspension, linkWatcher: sessions.links, excluder: sessions.excluder, histories: sessions.histories, quarantine: sessions.quarantine,
+		prover: drives.prover, generations: drives.generations,
+		linkWatcher: sessions.links, excluder: sessions.excluder, histories: sessions.histories,
 		placer:         &placer{env: e, view: view, drives: drives},
-		replicaManager: newReplicaManager(e, view, lease, drives, sessions.quarantine),
+		replicaManager: newReplicaManager(e, view, lease, drives, sessions.histories),
 		membership:     &membership{env: e, view: view, drives: drives, sessions: sessions, successors: map[cluster.NodeID]successor{}},
 		watcher:        &slotWatcher{env: e, view: view, lease: lease, drives: drives},
 		reconciler:     &reconciler{env: e, view: view, lease: lease, drives: drives, hardware: hardware, refreshed: make(chan struct{}, 1)},
@@ -90,6 +90,7 @@ func (c *Controller) Start(ctx context.Context) error {
 	}
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	c.cancel = cancel
+	c.histories.driveEra.Store(uint64(c.localDrives.storedMemory().Era))
 	c.localDrives.opened.Store(true)
 	for _, s := range c.localDrives.slots {
 		c.loops.Go(func() { c.watcher.watchSlot(run, s) })
@@ -112,9 +113,9 @@ func (c *Controller) Start(ctx context.Context) error {
 		return nil
 	}
 	c.loops.Go(func() {
-		c.histories.historyLoop(c.cfg.Runner.Service(run, "recoveries"), c.CheckQuarantine, c.sessions.announceToAll)
+		c.histories.historyLoop(c.cfg.Runner.Service(run, "recoveries"), c.sessions.announceToAll)
 	})
-	c.loops.Go(func() { c.quarantine.quarantineLoop(c.cfg.Runner.Service(run, "lost nodes"), c.sessions.announce) })
+	c.loops.Go(func() { c.histories.rejoinLoop(c.cfg.Runner.Service(run, "lost nodes"), c.sessions.announce) })
 	c.loops.Go(func() { c.sessions.sessionLoop(c.cfg.Runner.Service(run, "session")) })
 	c.loops.Go(func() { c.sessions.livenessLoop(c.cfg.Runner.Service(run, "silent nodes")) })
 	if c.cfg.Cluster.Network != nil {

@@ -13,8 +13,8 @@
 //	  lease           lease*.go            what this node's session allows, and until when
 //	Drives of this node
 //	  speedMonitor    drives_speed.go      finds slow drives
-//	  prover          prover.go            proves that the store serves without lost nodes and drives
-//	  suspension      suspension*.go       remembers lost nodes, and whether this is one
+//	  generations     generations*.go      the generation of this node and its drives
+//	  prover          prover.go            proves that the store serves without superseded drives, and admits them
 //	  localDrives     drives*.go           opens and closes drives, keeps drives.json, publishes topologies
 //	  restManager     drives_rest.go       lets hard disks rest, and wakes them
 //	  slotWatcher     drives_watch.go      decides what to do with the contents of each slot
@@ -23,8 +23,7 @@
 //	Sessions
 //	  linkWatcher     links.go             watches and probes the links to other nodes
 //	  excluder        exclusion*.go        excludes nodes with faulty links, hands over unreachable groups
-//	  histories       histories.go         holds writes or stops the node if others have continued without it
-//	  quarantine      quarantine*.go       keeps lost nodes and drives out until they have given up their metadata
+//	  histories       histories*.go        compares generations with other nodes, holds writes, and rejoins
 //	  sessions        sessions*.go         renews and grants sessions, rejects clones, raises the format
 //	  witnesses       witnesses.go         sends checkpoints to other nodes
 //	Cluster decisions

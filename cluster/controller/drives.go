@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/generation"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -22,11 +23,11 @@ import (
 // the drives must get its epochs first.
 type localDrives struct {
 	*env
-	view       *clusterView
-	lease      *lease
-	speed      *speedMonitor
-	prover     *prover
-	suspension *suspension
+	view        *clusterView
+	lease       *lease
+	speed       *speedMonitor
+	prover      *prover
+	generations *generations
 
 	slots  []*slot
 	stores atomic.Pointer[map[storage.DriveID]*drive.Drive] // open drives; replaced, never changed
@@ -46,11 +47,11 @@ type localDrives struct {
 	priorTrialTime time.Duration // see trialTimeLocked; set before the loops start
 
 	// Guarded by mu.
-	reg           registry
-	regDirty      bool
-	bootstrapping bool           // a new store, not complete yet
-	sealed        cluster.Format // that drives.json names on disk
-	era           uint64         // the latest that a drive here names; see enterEra
+	reg            registry
+	regDirty       bool
+	bootstrapping  bool                   // a new store, not complete yet
+	sealed         cluster.Format         // that drives.json names on disk
+	promisedDrives map[*slot]*drive.Drive // that were open at the last promise
 }
 
 func newLocalDrives(e *env, view *clusterView, l *lease) *localDrives {
@@ -63,8 +64,8 @@ func newLocalDrives(e *env, view *clusterView, l *lease) *localDrives {
 		})
 	}
 	ld.speed = &speedMonitor{env: e, view: view, slots: ld.slots}
-	ld.prover = &prover{env: e, view: view, wanted: make(chan struct{}, 1)}
-	ld.suspension = &suspension{env: e, view: view}
+	ld.generations = newGenerations(e)
+	ld.prover = &prover{env: e, view: view, generations: ld.generations, wanted: make(chan struct{}, 1)}
 	return ld
 }
 
@@ -85,6 +86,12 @@ type slot struct {
 
 	rolledBack  atomic.Pointer[rollback] // see recordRollback
 	replaceable atomic.Bool              // multiraft.Drive.Replaceable, while the slot's loop opens the drive again
+
+	superseded atomic.Pointer[closedHolding] // the drive here is of another generation
+	permit     atomic.Pointer[permit]
+	entered    atomic.Pointer[generation.ID] // in which the start has found the drive, even if it has only promised that
+
+	emptied atomic.Bool // the drive has given up all its replicas to rejoin, and that is not reported yet
 
 	mayRest atomic.Bool // see manageRest
 	window  restWindow  // slot loop only

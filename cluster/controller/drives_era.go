@@ -4,15 +4,10 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"path/filepath"
-	"slices"
-	"strings"
 
 	"cairn/cluster"
-	"cairn/cluster/multiraft"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/aside"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
@@ -67,73 +62,6 @@ func readDriveEpochs(cfg *Config, f *SlotState) (map[storage.PGID]storage.Epoch,
 	}
 	defer d.Close()
 	return d.Memory()
-}
-
-// eraOf is the latest era that began with a restore, as far as drives know.
-func eraOf(found []SlotState) (era uint64) {
-	for _, f := range found {
-		era = max(era, f.Identity.Era)
-	}
-	return era
-}
-
-// checkNoAbandonedRestore refuses drives of which some have restored metadata, while the store has continued on others:
-// these were recovered after the restore, or the data directory has not seen the restore and relies on them. Only the
-// operator knows which of the two histories counts.
-func checkNoAbandonedRestore(cfg *Config, state *StartupState) error {
-	era := eraOf(state.Slots)
-	missed := func(f SlotState) bool { return f.State == drive.Formatted && f.Identity.Era < era }
-	if !slices.ContainsFunc(state.Slots, missed) {
-		return nil
-	}
-	recorded, err := checkRestored(cfg)
-	if err != nil {
-		return err
-	}
-	last, paths := map[bool]uint64{}, map[bool][]string{} // by missed; the ID of a recovery begins with its time
-	for _, f := range state.Slots {
-		if m := missed(f); f.Err == nil && f.State == drive.Formatted {
-			last[m], paths[m] = max(last[m], multiraft.Lineages(cfg.FS, f.Path)[cluster.SystemGroup].Last()), append(paths[m], f.Path)
-		}
-	}
-	reliedOn := recorded < era && state.registry != nil && slices.ContainsFunc(state.Slots, func(f SlotState) bool {
-		votes := func(g groupRecord) bool { return slices.Contains(g.Voters, f.Identity.DriveID.String()) }
-		return missed(f) && f.HoldReason == "" && slices.ContainsFunc(state.registry.Groups, votes)
-	})
-	if !reliedOn && (last[false] == 0 || last[true] <= last[false]) {
-		return nil
-	}
-	advice := "Disconnect the drives of the history that you give up, and empty them before they return"
-	if recorded >= era { // the file alone would set the other history aside
-		advice += ". If you give up the restore, also delete " + filepath.Join(cfg.DataDir, restoreName)
-	}
-	return errs.Newf(errs.InvalidArgument, "start", "", "the store has two histories: a backup was restored on %s, and the store has continued without it on %s. %s",
-		strings.Join(paths[false], ", "), strings.Join(paths[true], ", "), advice)
-}
-
-// enterEra sets aside the metadata of a drive that was down when the store's metadata was restored from a backup,
-// because such drives could form a majority of the replaced groups. The drive's data stays, and its groups create new
-// replicas there.
-func (ld *localDrives) enterEra(fsys vfsx.FS, s *slot, ident *drive.Identity) error {
-	ld.mu.Lock()
-	era := ld.era
-	ld.mu.Unlock()
-	if ident.Era > era { // the start has not seen this drive
-		return errs.New(errs.Conflict, "open", s.Path, "the drive has metadata from a restore, and the server has started without it. To keep the present metadata, empty the drive. To use the restored metadata instead, restart the server with only the restored drives")
-	}
-	if ident.Era == era {
-		return nil
-	}
-	entry := aside.Name(aside.Outdated, ld.cfg.Now())
-	moved, err := aside.Move(fsys, s.Path, entry, metadataDirs()...)
-	if err != nil {
-		return err
-	}
-	if moved {
-		ld.log.Warn("metadata set aside: a backup was restored while this drive was down", "drive", ident.DriveID.Short(), "path", s.Path, "directory", entry)
-	}
-	ident.Era = era
-	return nil
 }
 
 // epochCheck is a drive whose memory was compared with the table, and the era of then.

@@ -36,14 +36,13 @@ func (ld *localDrives) fence(fsys vfsx.FS, dir string, id storage.DriveID) (vfsx
 // openFound opens the formatted drives, side by side. One that fails to open is left to its loop, as if it had failed in
 // use (failureCauses). Only another process on a drive ends the start of an existing store.
 func (ld *localDrives) openFound(state *StartupState) error {
-	if err := checkNoAbandonedRestore(&ld.cfg, state); err != nil {
+	if err := ld.loadGeneration(state); err != nil {
 		return err
 	}
 	ld.mu.Lock() // other nodes may ask already
 	ld.reg.Format, ld.reg.StoreID, ld.bootstrapping = int(cluster.Format1), state.StoreID, state.intent != nil
 	if state.registry != nil {
 		ld.reg = *state.registry
-		ld.prover.recovery.Store(state.registry.Recovery)
 		ld.sealed = cluster.Format(state.registry.Format)
 		if state.registry.Tried == int(cluster.FormatNewest) {
 			ld.priorTrialTime = time.Duration(state.registry.TriedS) * time.Second
@@ -51,7 +50,6 @@ func (ld *localDrives) openFound(state *StartupState) error {
 	}
 	for _, f := range state.Slots { // drives.json may be lost
 		ld.reg.Format = max(ld.reg.Format, f.Identity.Format)
-		ld.era = max(ld.era, f.Identity.Era)
 	}
 	ld.mu.Unlock()
 	var wg sync.WaitGroup
@@ -78,8 +76,8 @@ func (ld *localDrives) openFound(state *StartupState) error {
 		openings.add(1)
 		wg.Go(func() {
 			defer openings.add(-1)
-			if err := ld.openSlotUnless(s, f.Identity, dispensable); errors.Is(err, errGivenUp) {
-				state.Slots[i].givenUp = true
+			if err := ld.openSlotUnless(s, f.Identity, dispensable); isSuperseded(err) {
+				state.Slots[i].superseded = true
 				ld.setProblem(s, nil, "%v", err)
 			} else if failed[i] = err; err != nil {
 				s.backoff.recordFailure(failed[i], false, ld.cfg.Tick)
@@ -152,8 +150,8 @@ func (ld *localDrives) checkOpenQuorum(state *StartupState) {
 	ld.mu.Lock()
 	for i, s := range ld.slots {
 		switch {
-		case s.drv == nil && state.Slots[i].givenUp:
-			state.Slots[i].HoldReason = errGivenUp.Error()
+		case s.drv == nil && state.Slots[i].superseded:
+			state.Slots[i].HoldReason = s.problem
 		case s.drv == nil:
 			state.Slots[i].problem = s.problem
 		case ld.cfg.Groups.Rejected(s.id) != nil:
@@ -183,7 +181,7 @@ func (ld *localDrives) prepareDir(s Slot) error {
 }
 
 // openBlocking opens the formatted drive in the slot and passes it to the planes. The data plane sees it once the
-// topology names it. Errors: Busy and AccessDenied (the lock), errGivenUp, and the errors of drive.Open and AddDrive.
+// topology names it. Errors: Busy and AccessDenied (the lock), supersededError, and the errors of drive.Open and AddDrive.
 func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	fsys, err := vfsx.Hold(ld.cfg.FS, s.Path)
 	if err != nil {
@@ -208,12 +206,6 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 		return err
 	}
 	repairDriveFiles(fsys, ld.log, s.Path)
-	recovery := ld.prover.recovery.Load()
-	follows := ld.suspension.recordForDrives(recovery)
-	yield, err := ld.prover.termsForDrive(fsys, s.Path, ident, follows)
-	if err != nil {
-		return err
-	}
 	if fsys, err = ld.fence(fsys, s.Path, ident.DriveID); err != nil {
 		return err
 	}
@@ -225,10 +217,17 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	if err := ld.probeAfterFailure(fsys, s, &cfg); err != nil {
 		return err
 	}
-	if err := ld.enterEra(fsys, s, &ident); err != nil {
+	ld.adoptLaterDrive(fsys, s, ident)
+	node := ld.generations.record.Load()
+	if ld.generations.rejoining.Load() {
+		return errGenerationChanged
+	}
+	keep, err := ld.enterDrive(fsys, s, ident, node)
+	if err != nil {
 		return err
 	}
 	ident.Starts++
+	ident.Era = max(ident.Era, ld.generations.earlier.Load().restored)        // for a return to 0.5.0
 	ident.Zone = cmp.Or(string(ld.zoneOfDrive(s, ident.DriveID)), ident.Zone) // drive.json cannot change while the drive is open
 	ident.Format = max(ident.Format, int(ld.localFormatSupport().sealed))
 	if err := drive.WriteIdentity(fsys, s.Path, ident); err != nil {
@@ -242,17 +241,18 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := ld.addToGroups(s, ident, d, yield); err != nil {
+	if err := ld.addToGroups(s, ident, d, keep); err != nil {
 		d.Close()
 		return err
 	}
-	err = ld.prover.recordFollowed(fsys, s.Path, ident.DriveID, follows)
-	if ld.prover.recovery.Load() != recovery {
-		_ = ld.writeRegistry() // the drive has its own record, and registryLoop retries
+	if len(keep) > 0 {
+		err = writeGeneration(fsys, s.Path, *node)
 	}
 	ld.mu.Lock()
-	// Close or the start did not wait any longer, or a recovery has given the drive up in the meantime.
-	if ld.closed || s.openAbandoned || ld.prover.recovery.Load().number() != recovery.number() {
+	if ld.generations.record.Load() != node || ld.generations.rejoining.Load() {
+		err = errGenerationChanged
+	}
+	if ld.closed || s.openAbandoned { // Close or the start did not wait any longer
 		err = errs.New(errs.Closed, "open", s.Path, "")
 	}
 	if err != nil {
@@ -262,6 +262,8 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 		return err
 	}
 	s.setOpen(d, ident, lock)
+	s.superseded.Store(nil)
+	s.permit.Store(nil)
 	ld.mu.Unlock()
 	ld.logOnce("slot "+s.name, slog.LevelInfo, "")
 	// A drive accepts appends only for groups whose epoch it has received since its start. No client writes to it yet, so
@@ -308,9 +310,6 @@ func (ld *localDrives) openSlot(s *slot, ident drive.Identity) error {
 
 // openSlotUnless is openSlot, but also stops waiting for a drive that has become dispensable.
 func (ld *localDrives) openSlotUnless(s *slot, ident drive.Identity, dispensable func() bool) error {
-	if ld.opened.Load() && ld.suspension.holdsForRecovery() && !slices.Contains(ld.suspension.checked, ident.DriveID) {
-		return errs.New(errs.Unavailable, "open", s.Path, "this node waits for a second recovery. If this drive has the metadata of the first one, delete "+againName+" to keep its writes. Restart the node to use the drive")
-	}
 	began, opened, ended := time.Now(), make(chan error, 1), make(chan struct{})
 	ld.closes.Go(func() {
 		opened <- ld.openBlocking(s, ident)
@@ -400,11 +399,11 @@ const firstEpochTimeout = 5 * time.Second
 
 // addToGroups passes the drive to the metadata plane, which sets damaged stores aside automatically. The group loop
 // replaces their replicas.
-func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive, yield multiraft.KeepFunc) error {
+func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive, keep []cluster.GroupID) error {
 	s.rolledBack.Store(nil)
 	return ld.cfg.Groups.AddDrive(multiraft.Drive{
 		ID: ident.DriveID, FS: d.FS(), Dir: s.Path, Rotating: s.Label.Rotating(),
-		Space: d.Space, Pair: ld.cfg.isPair(), CheckIdentity: d.RepairIdentity, Yield: yield, Replaceable: s.replaceable.Load(),
+		Space: d.Space, Pair: ld.cfg.isPair(), CheckIdentity: d.RepairIdentity, KeepOnly: keep, Replaceable: s.replaceable.Load(),
 		Check: func() error {
 			if err := d.Check(); !hasKind(err, errs.Foreign) {
 				return err

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -125,11 +124,12 @@ func (ld *localDrives) writeRegistry() error {
 	defer ld.regMu.Unlock()
 	ld.mu.Lock()
 	reg := ld.reg
-	reg.Drives, reg.Recovery = slices.Clone(reg.Drives), ld.prover.recovery.Load()
-	reg.LostNodes = ld.suspension.lostNodes()
+	earlier := ld.generations.earlier.Load()
+	reg.Drives, reg.Recovery, reg.LostNodes = slices.Clone(reg.Drives), earlier.last, earlier.lost
+	reg.Heard = ld.generations.Generation().Heard
 	ld.regDirty = false
 	ld.mu.Unlock()
-	if err := writeJSON(ld.cfg.FS, filepath.Join(ld.cfg.DataDir, registryName), &reg); err != nil {
+	if err := writeRegistry(ld.cfg.FS, ld.cfg.DataDir, reg); err != nil {
 		ld.mu.Lock()
 		ld.regDirty = true
 		ld.mu.Unlock()

@@ -3,7 +3,6 @@ package controller
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -104,6 +103,7 @@ func (w *slotWatcher) checkSlot(ctx context.Context, s *slot) {
 	if f.Err == nil && f.State != drive.Formatted {
 		w.mu.Lock()
 		s.gone = true
+		s.superseded.Store(nil)
 		w.mu.Unlock()
 		s.backoff.reset()
 	}
@@ -364,9 +364,8 @@ func (w *slotWatcher) addNewDrive(s *slot, t *cluster.Topology, ident drive.Iden
 
 // failOpen notes that the drive in the slot could not be opened. It is tried again later.
 func (w *slotWatcher) failOpen(s *slot, what string, err error) {
-	if errors.Is(err, errGivenUp) {
+	if isSuperseded(err) {
 		w.drives.setProblem(s, nil, "%v", err)
-		poke(w.drives.prover.wanted)
 		s.backoff.at = time.Now().Add(w.cfg.Tick / 2) // a longer pause would miss the proof
 		return
 	}

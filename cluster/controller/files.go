@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster"
+	"cairn/cluster/generation"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/mirrored"
@@ -68,9 +70,13 @@ type registry struct {
 	// is final. A release that does not support these fields drops them, and the time then starts again.
 	Tried  int   `json:"tried,omitempty"`
 	TriedS int64 `json:"tried_s,omitempty"` // seconds, in steps of Config.trialSaveInterval
-	// Recovery is nil unless the store was recovered. A release that would open given-up drives drops it.
-	Recovery  *recoveryRecord `json:"recovery,omitempty"`
-	LostNodes lostNodes       `json:"lost_nodes,omitzero"`
+	// Heard is the latest generation that this node knows. Earlier releases would open superseded drives. So with it, the
+	// file has format 6 at least, and Sealed has what Format has otherwise.
+	Heard  generation.ID `json:"heard,omitzero"`
+	Sealed int           `json:"sealed,omitempty"`
+
+	Recovery  *earlierRecovery `json:"recovery,omitempty"`
+	LostNodes lostNodes        `json:"lost_nodes,omitzero"`
 }
 
 // find returns the record of a drive, or nil.
@@ -163,6 +169,7 @@ func readRegistry(fsys vfsx.FS, dir string) (*registry, error) {
 	if err != nil || !ok {
 		return nil, err
 	}
+	r.Format, r.Sealed = cmp.Or(r.Sealed, r.Format), 0
 	for i := range r.Drives {
 		d := &r.Drives[i]
 		if d.ID, err = storage.ParseDriveID(d.IDText); err != nil {
@@ -170,6 +177,13 @@ func readRegistry(fsys vfsx.FS, dir string) (*registry, error) {
 		}
 	}
 	return r, nil
+}
+
+func writeRegistry(fsys vfsx.FS, dir string, r registry) error {
+	if r.Heard != (generation.ID{}) && r.Format < int(cluster.Format6) {
+		r.Format, r.Sealed = int(cluster.Format6), max(r.Format, int(cluster.Format1))
+	}
+	return writeJSON(fsys, filepath.Join(dir, registryName), &r)
 }
 
 func readIntent(fsys vfsx.FS, dir string) (*bootstrapIntent, error) {

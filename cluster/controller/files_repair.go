@@ -36,7 +36,7 @@ func repairDriveFiles(fsys vfsx.FS, log *slog.Logger, dir string) {
 	if _, err := mirrored.ReadIntact(fsys, filepath.Join(dir, identityFile)); err != nil {
 		log.Warn("repairing damaged file from its mirror", "file", filepath.Join(dir, identityFile)) // each opening rewrites both
 	}
-	repairExisting(fsys, log, dir, stampName)
+	repairExisting(fsys, log, dir, generationName, stampName)
 }
 
 // RepairFiles reads drives.json and node.json from their disk, and repairs them and their mirrors. It returns an error

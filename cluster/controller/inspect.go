@@ -36,7 +36,7 @@ type SlotState struct {
 	Err        error          // the directory or its identity cannot be read: the drive starts as failed
 	Unmounted  bool           // the directory is empty, but its disk may be unmounted: it counts as missing
 	HoldReason string         // why the drive is not opened at the start, for operators; the store continues without it
-	givenUp    bool           // by a recovery; known once the drive was to be opened
+	superseded bool           // by another generation; known once the drive was to be opened
 
 	name string // as recorded, see Config.slotName
 	why  string // Unmounted

@@ -40,6 +40,9 @@ func (l *lease) NotReady() string {
 	if !l.isReady() {
 		return "the store is starting"
 	}
+	if why := l.cfg.Groups.WritesHeld(); why != "" {
+		return why
+	}
 	leads := map[cluster.GroupID]bool{}
 	for _, g := range l.cfg.Groups.Status() {
 		leads[g.Group] = g.Leader != ""

@@ -1,16 +1,14 @@
 package controller
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"cairn/cluster"
+	"cairn/cluster/generation"
 	"cairn/cluster/multiraft"
 	"cairn/storage"
 	"cairn/storage/aside"
@@ -26,9 +24,15 @@ type OfflineStore struct {
 	Topology *cluster.Topology // by a copy that may not be the newest
 	Memory   cluster.Memory    // of the drives
 
+	Generation generation.Record // of the open drives
+	Drives     []DriveGeneration // all that could be read
+
 	cfg          Config
+	from         string      // the generation that the operator has chosen, or ""
+	taking       []SlotState // the drives that take part in a recovery
 	reg          *registry
 	usableDrives map[string]bool // see StartupState.usableDrives
+	present      map[string]bool // the same, in any generation
 	locks        []io.Closer
 
 	rejected, images []SlotState // see Rejected and Images
@@ -38,8 +42,11 @@ type OfflineStore struct {
 // OpenOffline opens the remains of a store. It changes no more than a start of the metadata plane does. Errors:
 // InvalidArgument (there is no such store here, or a start would be rejected for a reason other than a missing
 // majority), Busy (a server uses it). host is closed with the store, and after an error.
-func OpenOffline(cfg Config, host *multiraft.Host) (*OfflineStore, error) {
-	s := &OfflineStore{Host: host, cfg: cfg}
+//
+// It opens the drives of the generation from, or with "" of the latest one that has a copy of the system group. For a node
+// of a cluster, it only fills in Drives.
+func OpenOffline(cfg Config, host *multiraft.Host, from string) (*OfflineStore, error) {
+	s := &OfflineStore{Host: host, cfg: cfg, from: from}
 	if err := s.open(); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -71,52 +78,37 @@ func (s *OfflineStore) open() error {
 	if err := s.lock(s.cfg.DataDir); err != nil {
 		return err
 	}
-	era, err := checkRestored(&s.cfg)
-	if err != nil {
+	if err := checkRestored(&s.cfg); err != nil {
 		return err
 	}
-	if err := checkNoAbandonedRestore(&s.cfg, state); err != nil {
+	slots, failed, err := s.chooseGeneration(state)
+	if err != nil || s.cfg.Cluster != nil {
 		return err
 	}
-	era = max(era, eraOf(state.Slots))
-	var open, held, givenUp []SlotState
-	var failed error // of a drive that does not open
-	for _, f := range state.Slots {
+	var open, held []SlotState
+	for _, f := range slots {
 		image := s.isHeldImage(f)
-		if f.Err != nil || f.State != drive.Formatted || f.HoldReason != "" && !image {
+		if image {
+			held = append(held, f)
 			continue
 		}
-		f.givenUp, err = s.lastRecovery().hasGivenUp(&s.cfg, s.cfg.FS, f.Path, f.Identity)
-		switch err = cmp.Or(s.lock(f.Path), err); {
-		case err != nil:
-		case f.Identity.Era < era: // its metadata was replaced while it was down
-		case image:
-			held = append(held, f)
-		case f.givenUp:
-			givenUp = append(givenUp, f)
-			delete(s.usableDrives, f.Identity.DriveID.String())
-		default:
-			err = s.add(f, false)
-		}
-		switch {
-		case errs.Is(err, errs.DriveFailed) && !isPermission(err) && !vfsx.IsShortage(err): // as in a server
-			s.cfg.Logger.Warn("drive does not open, and counts as missing", "path", f.Path, "err", err)
-			delete(s.usableDrives, f.Identity.DriveID.String())
+		switch err := s.add(f, false); {
+		case s.countsAsMissing(f, err):
 			failed = err
 		case err != nil:
 			return err
-		case !image:
+		default:
 			open = append(open, f)
 		}
 	}
 	s.rejected = slices.Concat(held, slices.DeleteFunc(slices.Clone(open), func(f SlotState) bool { return !s.isRejected(f) }))
 	if s.readTopology() != nil {
-		s.rejected = append(s.rejected, givenUp...) // they are as outdated as old images
 		if err := s.openImages(open); err != nil {
 			return err
 		}
 		open = append(open, held...)
 	}
+	s.taking = open
 	if s.Memory, err = readEpochHistory(&s.cfg, open); err != nil {
 		return err
 	}
@@ -127,8 +119,8 @@ func (s *OfflineStore) open() error {
 		return failed
 	}
 	advice := "only a backup has its data"
-	if s.lastRecovery() != nil {
-		advice = "a backup has its data, and so may drives that an earlier recovery has given up. To continue with these, connect only them, and repeat the command"
+	if s.Generation.Heard.Number != 0 {
+		advice = "a backup has its data, and so may drives that an earlier recovery has given up. Connect these, and repeat the command"
 	}
 	if len(s.rejected) > 0 {
 		advice = fmt.Sprintf("other drives reject the old images in %s. To continue with these images, disconnect the drives with metadata that were not put back, and repeat the command", strings.Join(s.Rejected(), ", "))
@@ -144,19 +136,100 @@ func (s *OfflineStore) add(f SlotState, ignoreRefusal bool) error {
 	return s.Host.AddDrive(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path, IgnoreRefusal: ignoreRefusal, Pair: s.cfg.isPair()})
 }
 
-func (s *OfflineStore) lastRecovery() *recoveryRecord {
-	if s.reg == nil {
-		return nil
+// countsAsMissing reports whether an error keeps only a drive from being used, as in a server.
+func (s *OfflineStore) countsAsMissing(f SlotState, err error) bool {
+	if !errs.Is(err, errs.DriveFailed) || isPermission(err) || vfsx.IsShortage(err) {
+		return false
 	}
-	return s.reg.Recovery
+	s.cfg.Logger.Warn("drive does not open, and counts as missing", "path", f.Path, "err", err)
+	delete(s.usableDrives, f.Identity.DriveID.String())
+	delete(s.present, f.Identity.DriveID.String())
+	return true
 }
 
-// GiveUpOthers gives up the drives that are not open. It must precede the changes that let the store start.
-func (s *OfflineStore) GiveUpOthers() error {
+// chooseGeneration locks and reads all drives, and returns those of one generation. failed is the error of a drive that
+// counts as missing.
+func (s *OfflineStore) chooseGeneration(state *StartupState) (slots []SlotState, failed, err error) {
+	found, err := findGenerations(&s.cfg, state.StoreID, state.Slots, state.registry)
+	if err != nil {
+		return nil, nil, err
+	}
+	s.present = state.usableDrives()
+	eligible := map[string]bool{}
+	for _, f := range state.Slots {
+		if f.Err != nil || f.State != drive.Formatted || f.HoldReason != "" && !s.isHeldImage(f) {
+			continue
+		}
+		own, readable := found.drives[f.Path]
+		var replicas []generation.Replica
+		if err = s.lock(f.Path); err == nil && !readable && f.Identity.Starts > 0 {
+			err = errs.New(errs.DriveFailed, "recover", f.Path, generationName+" cannot be read")
+		}
+		if err == nil {
+			replicas, err = inspectDrive(&s.cfg, s.Host, f)
+		}
+		if s.countsAsMissing(f, err) {
+			failed = err
+			continue
+		} else if err != nil && !errs.Is(err, errs.Corrupt) { // its opening sets that aside
+			return nil, nil, err
+		}
+		slots, s.Drives = append(slots, f), append(s.Drives, DriveGeneration{Name: f.Path, Generation: own.ID, Replicas: replicas})
+		hasSystem := slices.ContainsFunc(replicas, func(r generation.Replica) bool { return r.Group == cluster.SystemGroup })
+		eligible[f.Path] = s.from == "" && hasSystem || s.from == own.ID.String()
+	}
+	if !slices.ContainsFunc(slots, func(f SlotState) bool { return eligible[f.Path] }) {
+		if s.from != "" {
+			return nil, nil, errs.Newf(errs.InvalidArgument, "recover", "", "no drive has generation %q. 'cairn recover' lists them", s.from)
+		}
+		for _, f := range slots {
+			eligible[f.Path] = true
+		}
+	}
+	s.Generation = found.latest(slots, func(f SlotState) bool { return eligible[f.Path] }).Record
+	return slices.DeleteFunc(slots, func(f SlotState) bool {
+		other := found.drives[f.Path].ID != s.Generation.ID && f.Identity.Starts > 0
+		if other {
+			delete(s.usableDrives, f.Identity.DriveID.String())
+		}
+		return other
+	}), failed, nil
+}
+
+// inspectDrive returns the replicas on a drive whose lock the caller holds.
+func inspectDrive(cfg *Config, host *multiraft.Host, f SlotState) ([]generation.Replica, error) {
+	fsys, err := vfsx.Hold(cfg.FS, f.Path)
+	if err != nil {
+		return nil, errs.Wrap(errs.DriveFailed, "recover", f.Path, err)
+	}
+	defer vfsx.Release(fsys)
+	return host.Inspect(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path, Pair: cfg.isPair()}, storedBounds)
+}
+
+// Begin moves the drives that take part into a new generation. It must precede all changes of their metadata. Error:
+// DriveFailed.
+func (s *OfflineStore) Begin(era cluster.Era, from generation.Ancestor) error {
+	id, err := s.cfg.nextGeneration(s.Generation.Heard)
+	if err != nil {
+		return err
+	}
+	from.Era = recordedEra(s.Topology)
+	promised, _ := s.Generation.Promise(s.Generation.ID, id) // id is after all that it has heard of
+	for _, r := range []generation.Record{promised, generation.Entered(s.Generation.Recovered(id, era, from))} {
+		for _, f := range s.taking {
+			if !s.usableDrives[f.Identity.DriveID.String()] || s.isRejected(f) {
+				continue
+			}
+			if err := writeGeneration(s.cfg.FS, f.Path, r); err != nil {
+				return err
+			}
+		}
+		s.Generation = r
+	}
 	if s.reg == nil { // the next start adds the rest
 		s.reg = &registry{Format: int(s.Topology.Format), StoreID: s.Topology.StoreID}
 	}
-	s.reg.Recovery = s.reg.Recovery.next(s.cfg.Now(), slices.Collect(maps.Keys(s.usableDrives)))
+	s.reg.Heard = id
 	return s.writeRegistry()
 }
 
@@ -207,16 +280,7 @@ func (s *OfflineStore) openImages(open []SlotState) error {
 func (s *OfflineStore) Rejected() []string { return pathsOf(s.rejected) }
 
 // Images returns the directories of the old images that are open because nothing newer is left.
-// Given-up drives are not among them if the operator must name the drives that had replaced them.
-func (s *OfflineStore) Images() []string {
-	replaced := len(s.Awaited()) > 0
-	return pathsOf(slices.DeleteFunc(slices.Clone(s.images), func(f SlotState) bool { return f.givenUp && replaced && f.HoldReason == "" }))
-}
-
-// UsesGivenUp reports whether drives are open that an earlier recovery has given up. Their majority does not count.
-func (s *OfflineStore) UsesGivenUp() bool {
-	return slices.ContainsFunc(s.images, func(f SlotState) bool { return f.givenUp })
-}
+func (s *OfflineStore) Images() []string { return pathsOf(s.images) }
 
 func pathsOf(all []SlotState) (paths []string) {
 	for _, f := range all {
@@ -230,9 +294,6 @@ func pathsOf(all []SlotState) (paths []string) {
 func (s *OfflineStore) AcceptImages() error {
 	held := false
 	for _, f := range s.images {
-		if f.givenUp && f.HoldReason == "" { // it was not rolled back
-			continue
-		}
 		if f.HoldReason != "" {
 			s.reg.find(f.Identity.DriveID).Starts, held = f.Identity.Starts, true
 		}
@@ -263,7 +324,7 @@ func (s *OfflineStore) resetWitnesses() error {
 }
 
 func (s *OfflineStore) writeRegistry() error {
-	return errs.Wrap(errs.DriveFailed, "recover", s.cfg.DataDir, writeJSON(s.cfg.FS, filepath.Join(s.cfg.DataDir, registryName), s.reg))
+	return errs.Wrap(errs.DriveFailed, "recover", s.cfg.DataDir, writeRegistry(s.cfg.FS, s.cfg.DataDir, *s.reg))
 }
 
 func (s *OfflineStore) readTopology() (err error) {
@@ -271,8 +332,10 @@ func (s *OfflineStore) readTopology() (err error) {
 	return err
 }
 
-// IsUsable reports whether a drive is present, and takes part in a recovery.
-func (s *OfflineStore) IsUsable(id storage.DriveID) bool { return s.usableDrives[id.String()] }
+// IsPresent reports whether the shards of a drive can be used after a recovery.
+func (s *OfflineStore) IsPresent(id storage.DriveID) bool {
+	return s.present[id.String()] || s.usableDrives[id.String()]
+}
 
 func (s *OfflineStore) lock(dir string) error {
 	l, err := lockDir(s.cfg.FS, dir)

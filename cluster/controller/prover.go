@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,10 +10,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/generation"
 	"cairn/cluster/rangestate"
+	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
-	"cairn/proto/nodepb"
+	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/worker"
 )
@@ -25,40 +25,120 @@ const (
 	proofReadsMax    = 64              // ranges that are read at the same time
 )
 
-// proof says that the store has served all keys that a recovery has continued. Lost nodes and drives need one to yield.
+// proof says that a generation has served all keys that it has continued. Superseded drives need one to rejoin.
 type proof struct {
-	recovery *recoveryRecord
-	era      cluster.Era
-	unserved []cluster.Bounds // of unrecovered ranges
-	cutoff   cutoff           // the latest of these ranges; older nodes and drives wait
+	of       generation.ID
+	unserved []generation.Keys // of the other ranges
 	at       time.Time
 }
 
-// prover finds out whether the store serves without the nodes and drives that a recovery has given up.
+// prover finds out whether the store serves without the nodes and drives that it has superseded, and admits them.
 type prover struct {
 	*env
-	view *clusterView
+	view        *clusterView
+	generations *generations
 
-	recovery atomic.Pointer[recoveryRecord] // the last one, or nil; changed under mu, and kept in drives.json
-	latest   atomic.Pointer[proof]
-	wanted   chan struct{} // wakes proofLoop
+	latest atomic.Pointer[proof]
+	wanted chan struct{} // wakes proofLoop
 }
 
-// proofLoop renews the proof while a lost node or drive waits for it.
+// proofLoop renews the proof while a drive waits for it. It also completes a recovery that has not begun its era.
 func (pr *prover) proofLoop(ctx context.Context) {
 	for worker.Report(ctx, nil); ; worker.Report(ctx, nil) {
+		var again <-chan time.Time
+		if pr.lacksEra(pr.view.Topology()) {
+			again = time.After(pr.cfg.Tick)
+		}
 		select {
 		case <-ctx.Done():
 			return
+		case <-again:
+			if pr.view.LeadsSystem() {
+				_ = pr.ReachEra(ctx) // the next round repeats it
+			}
 		case <-pr.wanted:
-			_ = pr.ProveRecovery(ctx) // they ask again, and status names the ranges that are unavailable
+			if pr.generations.GenerationState() == generation.Current {
+				_ = pr.ProveRecovery(ctx) // they ask again, and status names the ranges that are unavailable
+			}
 		}
 	}
 }
 
+func (pr *prover) lacksEra(t *cluster.Topology) bool {
+	return (t.Version == 0 || t.Format >= cluster.Format3) && cluster.EraOf(t.Version) < pr.generations.Generation().Era
+}
+
+// ReachEra begins the era of this generation, unless the recovery of the system group has done so. Even a group that has
+// kept its majority may consist of snapshots. Errors: Unavailable, Timeout.
+func (pr *prover) ReachEra(ctx context.Context) error {
+	t, err := pr.view.readTopology(ctx)
+	if err != nil || !pr.lacksEra(t) {
+		return err
+	}
+	return pr.beginEra(ctx, t, pr.generations.Generation().Era)
+}
+
+func (pr *prover) beginEra(ctx context.Context, t *cluster.Topology, era cluster.Era) error {
+	system := t.Groups[cluster.SystemGroup]
+	op := &metapb.SetReplicasOp{
+		Group: uint64(system.ID), IfMembers: system.Members, Replicas: sysstate.ReplicasToRow(system.Replicas), Recovered: true, Era: uint64(era),
+	}
+	_, err := pr.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: op}})
+	return err
+}
+
+// LeapRange moves the counters of a range that has kept its majority into an era. Errors: Unavailable, Timeout.
+func (pr *prover) LeapRange(ctx context.Context, g cluster.GroupID, era cluster.Era) error {
+	op := &metapb.RangeCommand_Recovered{Recovered: &metapb.RecoveredOp{Era: uint64(era)}}
+	_, err := pr.view.meta.DoGroup(ctx, g, &metapb.RangeCommand{Op: op})
+	return err
+}
+
+// admission asks to let a node or drive rejoin.
+type admission struct {
+	node    cluster.NodeID // "" for a drive
+	Version uint64         `json:"version,omitempty"` // of the node's topology, which only a later one replaces
+	Lossy   []string       `json:"lossy,omitempty"`   // drives with changes that the store lacks
+}
+
+// admit prepares the store for a rejoin, and returns the keys that it cannot serve. It may be repeated. Errors: Conflict,
+// Unavailable, Timeout.
+func (pr *prover) admit(ctx context.Context, a admission) (terms GenerationReport, err error) {
+	if err = pr.ProveRecovery(ctx); err != nil {
+		return terms, errs.Newf(errs.Unavailable, "rejoin", "", "the store does not serve all its metadata yet (%v). Run 'cairn recover'", err)
+	}
+	terms.Unserved = pr.latest.Load().unserved
+	t, err := pr.view.readTopology(ctx)
+	if err != nil {
+		return terms, err
+	}
+	if n, known := t.Nodes[a.node]; a.node != "" && (!known || n.State == cluster.NodeRemoved) {
+		return terms, errs.Newf(errs.Conflict, "rejoin", "", "the store does not know node %s, which has joined after its metadata ends. "+
+			"Keep its drives until 'cairn verify' passes. Then empty it, and let it join again", a.node)
+	}
+	era := cluster.EraOf(a.Version)
+	if a.Version >= t.Version || a.Version != 0 && t.Format >= cluster.Format3 && era >= cluster.EraOf(t.Version) {
+		if err := pr.beginEra(ctx, t, era+1); err != nil {
+			return terms, err
+		}
+	}
+	// The other generation may have deleted shards that this one names, and its own data must outlast the scrub.
+	for _, text := range a.Lossy {
+		id, err := storage.ParseDriveID(text)
+		if _, known := t.Drives[id]; err != nil || !known || t.Format < cluster.Format4 {
+			continue
+		}
+		if _, err := pr.view.propose(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true,
+			MetadataLost: true})); err != nil {
+			return terms, err
+		}
+	}
+	return terms, nil
+}
+
 // freshProof returns the latest proof, or nil if that is too old.
 func (pr *prover) freshProof() *proof {
-	if p := pr.latest.Load(); p != nil && p.recovery.hasSameTerms(pr.recovery.Load()) && time.Since(p.at) < proofLifetime {
+	if p := pr.latest.Load(); p != nil && p.of == pr.generations.Generation().ID && time.Since(p.at) < proofLifetime {
 		return p
 	}
 	return nil
@@ -67,12 +147,16 @@ func (pr *prover) freshProof() *proof {
 // ProveRecovery returns an error unless all ranges serve, except those that the last recovery could not continue.
 // It reads from each, because the record may be older than a split whose child only lost nodes have.
 func (pr *prover) ProveRecovery(ctx context.Context) error {
-	p := &proof{recovery: pr.recovery.Load()}
+	current := pr.generations.Generation()
+	p := &proof{of: current.ID}
 	reading, cancel := context.WithTimeout(ctx, proofReadTimeout)
 	defer cancel()
 	t, err := pr.view.readTopology(reading)
 	if err != nil {
 		return err
+	}
+	if pr.lacksEra(t) {
+		return errs.New(errs.Unavailable, "recover", "", "the recovery has not been recorded yet")
 	}
 	var mu sync.Mutex
 	reads, ctx := errgroup.WithContext(ctx)
@@ -83,19 +167,17 @@ func (pr *prover) ProveRecovery(ctx context.Context) error {
 		}
 		reads.Go(func() error {
 			err := pr.checkServes(ctx, g)
-			if err == nil || p.recovery == nil || !slices.Contains(p.recovery.Unrecovered, uint64(id)) {
+			if err == nil || !current.Lacks(g.Bounds) {
 				return err
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			p.unserved = append(p.unserved, g.Bounds)
-			c := p.recovery.Cutoffs[uint64(id)]
-			p.cutoff = cutoff{max(p.cutoff.Era, c.Era), max(p.cutoff.Number, c.Number)}
+			p.unserved = append(p.unserved, generation.KeysOf(g.Bounds))
 			return nil
 		})
 	}
 	if err = reads.Wait(); err == nil {
-		p.era, p.at = recordedEra(t), time.Now()
+		p.at = time.Now()
 		pr.latest.Store(p)
 	}
 	return err
@@ -126,48 +208,4 @@ func storedBounds(state pebble.Reader, g cluster.GroupID) (cluster.Bounds, error
 		return cluster.Bounds{}, err
 	}
 	return rangestate.Bounds(v.Descriptor().Start, v.Descriptor().End), nil
-}
-
-// keepWithin selects the replicas of ranges that have only unserved keys. Their IDs prove nothing, because they may
-// have split or merged since the recovered copy of the system group ends.
-func keepWithin(unserved []cluster.Bounds) multiraft.KeepFunc {
-	return func(g cluster.GroupID, state pebble.Reader) (bool, error) {
-		if g == cluster.SystemGroup || len(unserved) == 0 {
-			return false, nil
-		}
-		b, err := storedBounds(state, g)
-		if errs.Is(err, errs.NotFound) { // it waits for its first snapshot
-			return false, nil
-		}
-		return err == nil && isCovered(b, unserved), err
-	}
-}
-
-// isCovered reports whether each key of b is in one of the parts.
-func isCovered(b cluster.Bounds, parts []cluster.Bounds) bool {
-	for at := b.Start; b.Contains(at); {
-		i := slices.IndexFunc(parts, func(p cluster.Bounds) bool { return p.Contains(at) })
-		if i < 0 {
-			return false
-		}
-		if at = parts[i].End; at == (cluster.Pos{}) {
-			break
-		}
-	}
-	return true
-}
-
-func boundsToWire(all []cluster.Bounds) (out []*nodepb.KeyBounds) {
-	pos := func(p cluster.Pos) *metapb.PosPB { return &metapb.PosPB{Bucket: uint64(p.Bucket), Key: []byte(p.Key)} }
-	for _, b := range all {
-		out = append(out, &nodepb.KeyBounds{Start: pos(b.Start), End: pos(b.End)})
-	}
-	return out
-}
-
-func boundsFromWire(all []*nodepb.KeyBounds) (out []cluster.Bounds) {
-	for _, b := range all {
-		out = append(out, rangestate.Bounds(b.Start, b.End))
-	}
-	return out
 }

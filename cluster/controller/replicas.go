@@ -29,10 +29,10 @@ import (
 // replicas here that are lost or replaced.
 type replicaManager struct {
 	*env
-	view       *clusterView
-	lease      *lease
-	drives     *localDrives
-	quarantine *quarantine
+	view      *clusterView
+	lease     *lease
+	drives    *localDrives
+	histories *histories
 
 	swaps   map[cluster.GroupID]swapRequest // see MoveVoter; guarded by mu
 	results chan moveResult                 // the results of moves
@@ -49,9 +49,9 @@ type replicaManager struct {
 	paired        bool                              // see allowPairs
 }
 
-func newReplicaManager(e *env, view *clusterView, l *lease, drives *localDrives, q *quarantine) *replicaManager {
+func newReplicaManager(e *env, view *clusterView, l *lease, drives *localDrives, h *histories) *replicaManager {
 	return &replicaManager{
-		env: e, view: view, lease: l, drives: drives, quarantine: q, swaps: map[cluster.GroupID]swapRequest{},
+		env: e, view: view, lease: l, drives: drives, histories: h, swaps: map[cluster.GroupID]swapRequest{},
 		moving: map[cluster.GroupID]plan.Move{}, results: make(chan moveResult, movesMax), avoided: map[groupDrive]time.Time{},
 		stopped: map[cluster.ReplicaID]time.Time{}, missing: map[cluster.ReplicaID]time.Time{}, strays: map[cluster.ReplicaID]int{},
 		leading: map[cluster.GroupID]leaderTerm{}, transferredAt: map[cluster.GroupID]time.Time{}, settled: map[cluster.GroupID]*plan.Settled{},
@@ -164,8 +164,8 @@ func (rm *replicaManager) reconcileGroup(ctx context.Context, st multiraft.Group
 	members = withRecordedDrives(rec.Replicas, members)
 	v := rm.view.replicaView(t, members, func(id storage.DriveID) bool {
 		if d := t.Drives[id]; d.Node != rm.cfg.Node {
-			// A lost node is still recorded as up after a recovery, and the record of a replica would end its quarantine.
-			return d.State == cluster.DriveActive && t.Nodes[d.Node].State == cluster.NodeActive && rm.quarantine.missedEra(d.Node) == 0
+			// A lost node is still recorded as up after a recovery.
+			return d.State == cluster.DriveActive && t.Nodes[d.Node].State == cluster.NodeActive && rm.histories.CheckGeneration(d.Node) == nil
 		}
 		s, open := rm.drives.slotOf(id)
 		return open && t.Drives[id].State == cluster.DriveActive && rm.drives.isStartRecorded(s)

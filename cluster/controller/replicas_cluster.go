@@ -102,6 +102,12 @@ func (rm *replicaManager) reportMissing(ctx context.Context, groups []multiraft.
 			here[r.ID] = here[r.ID] || !r.Drive.IsZero()
 		}
 	}
+	emptied := map[*slot]bool{} // no replica is on its way there, because the start of the drive has only just been recorded
+	for _, s := range rm.drives.slots {
+		if s.emptied.Load() && rm.drives.isStartRecorded(s) && rm.lease.connected() && rm.view.isCurrent() {
+			emptied[s] = s.emptied.Swap(false)
+		}
+	}
 	for id, g := range rm.view.Topology().Groups {
 		for _, r := range g.Replicas {
 			s, open := rm.drives.slotOf(r.Drive)
@@ -114,7 +120,9 @@ func (rm *replicaManager) reportMissing(ctx context.Context, groups []multiraft.
 				since = time.Now()
 				rm.missing[r.ID] = since
 			}
-			if time.Since(since) < missingAfter {
+			if emptied[s] {
+				rm.missing[r.ID] = time.Time{} // a report that fails is repeated
+			} else if time.Since(since) < missingAfter {
 				continue
 			}
 			rm.reportLost(ctx, id, r.ID, errs.New(errs.NotFound, "controller", string(r.ID), "it is not on its drive"))

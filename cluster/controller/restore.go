@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster"
-	"cairn/cluster/lineage"
+	"cairn/cluster/generation"
 	"cairn/cluster/multiraft"
 	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
@@ -69,9 +69,10 @@ type RestoreOptions struct {
 type PeerState struct {
 	Gone   map[cluster.GroupID][]cluster.ReplicaID // replicas that must never act again
 	Memory cluster.Memory
-	Copies []map[cluster.GroupID]lineage.Copy // of the nodes that respond and have replicas
-	Lost   []cluster.NodeID                   // that do not respond, and that the operator has named
-	Joined []cluster.Node                     // those of t without a zone, with it
+	Heard  generation.ID                          // the latest that they know
+	Copies map[cluster.NodeID]generation.Ancestor // of the nodes that respond
+	Lost   []cluster.NodeID                       // that do not respond, and that the operator has named
+	Joined []cluster.Node                         // those of t without a zone, with it
 	// Authority returns the certificate authority of the cluster, for a backup from before the store became one; nil if
 	// the nodes speak without TLS.
 	Authority func() (*metapb.SysCA, error)
@@ -89,22 +90,23 @@ type RestoreResult struct {
 
 // restoreMarker is restore.json.
 type restoreMarker struct {
-	Format int              `json:"format"`
-	Aside  string           `json:"aside"`          // the entry for the previous metadata of the drives
-	Era    uint64           `json:"era,omitempty"`  // cluster.Era that begins
-	Lost   []cluster.NodeID `json:"lost,omitempty"` // see PeerState
-	Done   bool             `json:"done,omitempty"` // the file stays if needsEra: the data directory remembers the era even if other drives are mounted by the next restore
+	Format int    `json:"format"`
+	Aside  string `json:"aside"`          // the entry for the previous metadata of the drives
+	Era    uint64 `json:"era,omitempty"`  // cluster.Era that begins
+	Done   bool   `json:"done,omitempty"` // the file stays, because other drives may be mounted by the next start or restore
+
+	Generation generation.ID `json:"generation,omitzero"` // that begins
 }
 
-// checkRestored refuses a start on metadata that is only half in place. It returns the era that began with the last
-// restore.
-func checkRestored(cfg *Config) (era uint64, err error) {
+// checkRestored refuses a start on metadata that is only half in place.
+func checkRestored(cfg *Config) error {
 	var r restoreMarker
 	there, err := readJSON(cfg.FS, filepath.Join(cfg.DataDir, restoreName), &r)
 	if err != nil || !there || r.Done {
-		return r.Era, err
+		return err
 	}
-	return 0, errs.New(errs.InvalidArgument, "start", cfg.DataDir, "the restore of the metadata was interrupted: run the same 'cairn restore metadata' again")
+	return errs.New(errs.InvalidArgument, "start", cfg.DataDir, "the restore of the metadata was interrupted: "+
+		"run the same 'cairn restore metadata' again")
 }
 
 // Restore recreates the metadata of a store from a backup, in the directories of this process. The server must not be
@@ -134,6 +136,9 @@ func Restore(ctx context.Context, cfg Config, from RestoreSource, o RestoreOptio
 		return out, errs.Newf(errs.DriveFailed, "restore", "", "no drive can be opened, so their state is unknown: repair them; nothing has changed (%v)", err)
 	}
 	r.memory = r.memory.Join(drives).Join(r.others.Memory)
+	if err := r.planGeneration(); err != nil {
+		return out, err
+	}
 	if err := r.build(ctx); err != nil {
 		r.clear()
 		if vfsx.IsNoSpace(err) || strings.Contains(err.Error(), "no space left") {
@@ -163,6 +168,7 @@ type restore struct {
 	single    bool           // it is of a single-node store, which is a cluster now
 	memory    cluster.Memory // of the drives here, and of other nodes
 	era       cluster.Era    // that begins
+	begins    generation.Generation
 }
 
 // findDrives finds the drives, and rejects any that do not belong to the backup's store.
@@ -498,28 +504,25 @@ func (r *restore) createGroups(host *multiraft.Host) error {
 			return err
 		}
 	}
-	// The drives decide, not the backup: the replicas that it replaces may have a lineage.
-	if slices.ContainsFunc(r.found, func(f SlotState) bool { return f.Identity.Format >= int(cluster.Format5) }) {
-		return host.RecordRestore(r.era, r.replacedLineages())
-	}
 	return nil
 }
 
-// replacedLineages returns the lineages of all copies that the restore has found. A copy that cannot be read adds none,
-// so its relatives on lost nodes count as a second history if they return.
-func (r *restore) replacedLineages() map[cluster.GroupID][]lineage.Lineage {
-	all := map[cluster.GroupID][]lineage.Lineage{}
-	for _, f := range r.found {
-		for g, l := range multiraft.Lineages(r.cfg.FS, f.Path) {
-			all[g] = append(all[g], l)
-		}
+// planGeneration chooses the generation that begins. It replaces only the copies of nodes that respond, so other drives
+// with metadata wait for an operator if they return.
+func (r *restore) planGeneration() error {
+	reg, _ := readRegistry(r.cfg.FS, r.cfg.DataDir) // the drives know the same
+	found, err := findGenerations(r.cfg, r.from.Store(), r.found, reg)
+	if err != nil {
+		return err
 	}
-	for _, copies := range r.others.Copies {
-		for g, c := range copies {
-			all[g] = append(all[g], c.Lineage)
-		}
+	if r.o.Replace {
+		r.begins.Replaced = r.others.Copies
 	}
-	return all
+	if found.heard == (generation.ID{}) && r.keepsOldFormat() {
+		return nil
+	}
+	r.begins.ID, err = r.cfg.nextGeneration(generation.Latest(found.heard, r.others.Heard))
+	return err
 }
 
 // clear removes the files that an earlier attempt left next to the old stores.
@@ -539,16 +542,16 @@ func metadataDirs() []string {
 func (r *restore) swap() error {
 	fsys, marker := r.cfg.FS, filepath.Join(r.cfg.DataDir, restoreName)
 	if r.before == nil {
-		r.before = &restoreMarker{Format: 1, Aside: aside.Name(aside.Restore, r.cfg.Now())}
+		r.before = &restoreMarker{Aside: aside.Name(aside.Restore, r.cfg.Now())}
 	}
-	r.before.Era, r.before.Lost = uint64(r.era), r.others.Lost
+	r.before.Format, r.before.Era, r.before.Generation = int(cluster.Format6), uint64(r.era), r.begins.ID
 	if err := writeJSON(fsys, marker, r.before); err != nil {
 		return errs.Wrap(errs.DriveFailed, "restore", marker, err)
 	}
 	for _, f := range r.found {
 		err := r.swapDrive(f.Path)
 		if err == nil {
-			err = r.recordEra(&f)
+			err = r.recordGeneration(f)
 		}
 		if err != nil {
 			return errs.Newf(errs.DriveFailed, "restore", f.Path, "the new metadata cannot be put in its place: repair the drive, and run the same command again (%v)", err)
@@ -559,15 +562,10 @@ func (r *restore) swap() error {
 			return errs.Wrap(errs.DriveFailed, "restore", r.cfg.DataDir, err)
 		}
 	}
-	r.before.Done = true
-	err := writeJSON(fsys, marker, r.before)
-	if !r.needsEra() {
-		err = removeFile(fsys, marker)
+	if r.before.Done = true; r.begins.ID == (generation.ID{}) {
+		return errs.Wrap(errs.DriveFailed, "restore", marker, removeFile(fsys, marker))
 	}
-	if err != nil {
-		return errs.Wrap(errs.DriveFailed, "restore", marker, err)
-	}
-	return nil
+	return errs.Wrap(errs.DriveFailed, "restore", marker, writeJSON(fsys, marker, r.before))
 }
 
 // swapDrive sets the stores of a drive aside and puts the new ones in their place. That includes the stores of an
@@ -589,31 +587,22 @@ func (r *restore) swapDrive(dir string) error {
 	return errors.Join(fsys.RemoveAll(fresh), vfsx.SyncDir(fsys, dir))
 }
 
-// needsEra reports whether the drives must record the new era. Releases before format 3 would forget it again, so that
-// locks them out (recordEra). For their backups, it is therefore done only if they are locked out already, or if a
-// drive is away: without the era, its old metadata would lead the same groups when it returns.
-func (r *restore) needsEra() bool {
-	if cluster.Format(r.system.Store.StoreFormat) >= cluster.Format3 || len(r.out.Missing) > 0 {
-		return true
-	}
-	here := map[storage.DriveID]bool{}
+// keepsOldFormat reports whether a release before format 3 can still open the store afterwards. A generation would lock
+// that out, and none is needed if the restore replaces all metadata.
+func (r *restore) keepsOldFormat() bool {
+	here, format := map[storage.DriveID]bool{}, int(r.system.Store.StoreFormat)
 	for _, f := range r.found {
-		if here[f.Identity.DriveID] = true; cluster.Format(f.Identity.Format) >= cluster.Format3 {
-			return true
-		}
+		here[f.Identity.DriveID], format = true, max(format, f.Identity.Format)
 	}
-	return slices.ContainsFunc(r.system.Drives, func(d cluster.Drive) bool {
-		return !here[d.ID] && d.State != cluster.DriveRemoved && (r.single || d.Node == r.cfg.Node)
-	})
+	away := slices.ContainsFunc(r.system.Drives, func(d cluster.Drive) bool { return !here[d.ID] && d.State != cluster.DriveRemoved })
+	return format < int(cluster.Format3) && r.cfg.Cluster == nil && !away && len(r.out.Missing) == 0
 }
 
-// recordEra records on a drive that its metadata belongs to the new era. This distinguishes it from drives that were
-// down (enterEra).
-func (r *restore) recordEra(f *SlotState) error {
-	if !r.needsEra() {
+// recordGeneration tells a drive apart from those that were away.
+func (r *restore) recordGeneration(f SlotState) error {
+	if r.begins.ID == (generation.ID{}) {
 		return nil
 	}
-	ident := f.Identity
-	ident.Era, ident.Format = uint64(r.era), max(ident.Format, int(cluster.Format3))
-	return drive.WriteIdentity(r.cfg.FS, f.Path, ident)
+	f.Identity.Format = max(f.Identity.Format, int(cluster.Format3))
+	return errors.Join(writeGeneration(r.cfg.FS, f.Path, generation.Entered(r.begins)), drive.WriteIdentity(r.cfg.FS, f.Path, f.Identity))
 }

@@ -35,7 +35,6 @@ type sessions struct {
 	call        chan struct{} // full during a call for a session (not a mutex, because fake time stops while one is awaited)
 	ended       bool          // a goodbye was said; guarded by call
 	histories   *histories
-	quarantine  *quarantine
 	usageSent   *placement.Spaces // that the present leader has received; guarded by call
 
 	clones      map[cluster.NodeID]clone // guarded by mu
@@ -47,10 +46,8 @@ func newSessions(e *env, view *clusterView, l *lease, drives *localDrives, incar
 		env: e, view: view, lease: l, drives: drives, incarnation: incarnation,
 		links:    &linkWatcher{env: e, view: view, peers: map[cluster.NodeID]*watchedPeer{}},
 		rejected: make(chan error, 1), call: make(chan struct{}, 1), clones: map[cluster.NodeID]clone{},
-		histories: &histories{env: e, view: view, lease: l, drives: drives, refusals: map[cluster.NodeID]refusal{}, losers: map[cluster.NodeID]bool{}},
+		histories: newHistories(e, view, l, drives),
 	}
-	ss.histories.met = map[cluster.NodeID]bool{}
-	ss.quarantine = newQuarantine(e, view, drives, ss.histories)
 	ss.excluder = &excluder{env: e, view: view, lease: l, grants: &ss.table, notify: ss.notifyAll}
 	return ss
 }

@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -40,14 +39,13 @@ func (ss *sessions) announce(ctx context.Context) {
 func (ss *sessions) announceToAll(ctx context.Context, nodes []cluster.NodeID, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	hello, era, replicas, copies := ss.hello(), ss.quarantine.ownEra(), ss.localReplicas(), copiesToWire(ss.cfg.Groups.Copies(ss.histories.serves()))
+	h, hello, replicas := ss.histories, ss.hello(), ss.localReplicas()
+	era, bans, summary := uint64(h.ownEra()), convertAll[string](h.nodeBans()), h.summary()
 	var wg sync.WaitGroup
 	for _, id := range nodes {
 		wg.Go(func() {
-			req := &nodepb.AnnounceRequest{Hello: hello, Era: era, Replicas: replicas, Quarantined: ss.quarantine.missedEra(id) != 0}
-			if !ss.quarantine.isForgotten(id) {
-				req.Copies, req.NodeBans = copies, ss.histories.storedNodeBans()
-			}
+			req := &nodepb.AnnounceRequest{Hello: hello, Era: era, Replicas: replicas, Generation: summary, Quarantined: h.tellsGivenUp(id),
+				NodeBans: bans}
 			if conn, err := ss.cfg.Cluster.Conn(id); err == nil {
 				ss.announceTo(ctx, conn, req, id)
 			}
@@ -78,41 +76,20 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 		return
 	}
 	ss.logOnce("announce "+string(to), slog.LevelInfo, "")
-	// An earlier release sends no copies, and never yields to a second history.
-	if formatSupportOf(h).newest < cluster.Format5 && !ss.drives.suspension.holdsForRecovery() {
-		for _, r := range resp.Out {
-			ss.cfg.Groups.PutOut(cluster.GroupID(r.Group), []cluster.ReplicaID{cluster.ReplicaID(r.Id)})
-		}
-		if ss.quarantine.missedEra(to) != 0 && ss.histories.serves() { // with a majority of its own, it would never ask
-			for _, r := range ss.bannedAmong(resp.Replicas) {
-				_, _ = nodepb.NewMetaClient(conn).Recover(ctx, &nodepb.RecoverRequest{Group: r.Group, Out: []string{r.Id}}) // the next announcement repeats it
-			}
-		}
-	}
-	if resp.InSession && !ss.lease.connected() {
+	if resp.InSession && !ss.lease.connected() && parseSummary(resp).ID == ss.drives.generations.Generation().ID {
 		ss.mu.Lock()
 		ss.excluder.outsideAt = time.Now()
 		ss.mu.Unlock()
 	}
 	ss.view.peers.addDirect(h, resp.Replicas)
-	// Both nodes must decide on the same facts, even if this one has become ready since.
-	follows := ss.histories.meet(resp, slices.ContainsFunc(req.Copies, (*nodepb.MetadataCopy).GetServes), resp.Quarantined && resp.Yield == nil)
-	ss.quarantine.noteEra(h.Node, resp.Era, follows)
-	if len(resp.Copies) > 0 { // a node that is opening its drives knows nothing yet, and calls afterwards
-		ss.histories.noteMet(to)
-	}
-	if follows && ss.quarantine.missedEra(to) == 0 {
-		ss.quarantine.requestYield(resp.Yield)
+	if ss.histories.meet(resp); ss.histories.CheckGeneration(to) == nil {
 		ss.view.peers.addIndirect(resp.Known, resp.SystemLeader)
 	}
 }
 
-// bannedAmong returns the banned replicas among those of another node, for releases before 0.5.0.
-func (ss *sessions) bannedAmong(replicas []*nodepb.HelloReplica) (out []*nodepb.HelloReplica) {
-	for i, r := range replicas {
-		if i < replicasMax && slices.Contains(ss.cfg.Groups.Out(cluster.GroupID(r.Group)), cluster.ReplicaID(r.Id)) {
-			out = append(out, r)
-		}
+// AnnounceGeneration tells all reachable nodes the generation of this one, and learns theirs.
+func (ss *sessions) AnnounceGeneration(ctx context.Context) {
+	if ss.cfg.Cluster != nil {
+		ss.announce(ctx)
 	}
-	return out
 }

@@ -79,7 +79,9 @@ func (ss *sessions) incarnationAt(ctx context.Context, id cluster.NodeID) []byte
 	if err != nil {
 		return nil
 	}
-	resp, _ := nodepb.NewMemberClient(conn).Announce(ctx, &nodepb.AnnounceRequest{Hello: ss.hello(), Replicas: ss.localReplicas()})
+	req := &nodepb.AnnounceRequest{Hello: ss.hello(), Replicas: ss.localReplicas(), Generation: ss.histories.summary()}
+	req.Era = uint64(ss.histories.ownEra())
+	resp, _ := nodepb.NewMemberClient(conn).Announce(ctx, req)
 	return resp.GetHello().GetIncarnation()
 }
 
@@ -158,14 +160,17 @@ func checkNotRejected(cfg *Config) error {
 
 func rejectedText(cfg *Config, why string) string {
 	if why == twoHistoriesReason {
-		return fmt.Sprintf("%s. The other one continues, and these drives keep the writes that it lacks. To continue with them instead, shut the other machine down permanently, delete %s, and restart this one. Otherwise, see \"Two histories\" in docs/recovery.md", why, filepath.Join(cfg.DataDir, rejectedName))
+		return fmt.Sprintf("%s. These drives keep the writes that the other one lacks. To compare both and choose one, delete %s, "+
+			"start this machine while the other one runs, and run 'cairn recover'", why, filepath.Join(cfg.DataDir, rejectedName))
 	}
 	if strings.HasPrefix(why, formerMachineReason) {
 		return why + ". Keep its drives until 'cairn status' in the cluster says that the data is healthy. " +
 			"You can then empty them and the data directory, and let it join again"
 	}
 	if why == forkedReason {
-		return why + ". Its drives may have acknowledged writes that the others lack. Copy these as \"Two histories\" in docs/recovery.md describes, and wait until 'cairn status' in the cluster says that the data is healthy. You can then empty the drives and the data directory, and let it join again"
+		return why + ". Its drives may have acknowledged writes that the others lack. " +
+			"Salvage these as docs/recovery.md describes, and wait until 'cairn status' in the cluster says that the data is healthy. " +
+			"You can then empty the drives and the data directory, and let it join again"
 	}
 	return fmt.Sprintf("%s. If this is the original, or a clone that should replace the other machine, shut that one down permanently, delete %s, and restart this one. Otherwise, keep its drives until 'cairn status' says that the data is healthy. You can then empty them and the data directory, and let it join under another name",
 		why, filepath.Join(cfg.DataDir, rejectedName))

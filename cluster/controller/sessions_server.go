@@ -54,20 +54,13 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 	if why := s.sessions.cloneRejection(ctx, req.Hello); why != "" {
 		return &nodepb.AnnounceResponse{Hello: s.sessions.hello(), Rejected: why}, nil
 	}
-	q, caller := s.sessions.quarantine, cluster.NodeID(req.Hello.Node)
-	// A node that has just joined may be unknown too, but it has no copy yet, or one of this era.
-	if q.isForgotten(caller) && cluster.Era(req.Era) < q.missedEra(caller) && len(CopiesFromWire(req.Copies)[cluster.SystemGroup].Replicas) > 0 {
-		return &nodepb.AnnounceResponse{Hello: s.sessions.hello(), Rejected: s.sessions.histories.rejectForgotten(caller)}, nil
-	}
 	s.view.peers.addDirect(req.Hello, req.Replicas)
 	resp := &nodepb.AnnounceResponse{Hello: s.sessions.hello(), Replicas: s.sessions.localReplicas(), SystemLeader: string(s.view.systemLeader())}
 	resp.InSession = s.lease.isEstablished()
-	serves := s.sessions.histories.serves()
-	resp.Copies, resp.NodeBans = copiesToWire(s.cfg.Groups.Copies(serves)), s.sessions.histories.storedNodeBans()
-	q.noteEra(req.Hello.Node, req.Era, s.sessions.histories.meet(req, serves, req.Quarantined))
-	s.sessions.histories.noteMet(caller)
-	resp.Era, resp.Quarantined, resp.Yield = q.ownEra(), q.missedEra(caller) != 0, q.termsForNode(caller, cluster.Era(req.Era))
-	resp.Out = s.sessions.bannedAmong(req.Replicas)
+	h := s.sessions.histories
+	h.meet(req)
+	resp.Generation, resp.Era, resp.NodeBans = h.summary(), uint64(h.ownEra()), convertAll[string](h.nodeBans())
+	resp.Quarantined = h.tellsGivenUp(cluster.NodeID(req.Hello.Node))
 	for _, id := range s.view.OtherNodes() {
 		resp.Known = append(resp.Known, &nodepb.Hello{Node: string(id), Addresses: s.view.Addresses(id)})
 	}

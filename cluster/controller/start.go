@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/generation"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
@@ -27,19 +28,18 @@ func (c *Controller) start(ctx context.Context) error {
 	}
 	repairExisting(c.cfg.FS, c.log, c.cfg.DataDir, registryName, nodeName, restoreName)
 	c.hardwareReporter.detectNodeHardware()
-	era, err := checkRestored(&c.cfg)
-	if err != nil {
+	if err := checkRestored(&c.cfg); err != nil {
 		return err
 	}
-	c.mu.Lock()
-	c.localDrives.era = era
-	c.mu.Unlock()
 	if err := c.localDrives.checkLabelsAtStart(); err != nil {
 		return err
 	}
 	c.restManager.awaitSpinUp(ctx)
 	if c.cfg.Cluster != nil {
 		return c.startNode(ctx)
+	}
+	if c.cfg.ReadGeneration {
+		return errs.New(errs.InvalidArgument, "start", "", "--read-generation is for nodes of a cluster, so leave it out")
 	}
 	if _, err := inspectNode(&c.cfg); err != nil {
 		return err
@@ -151,9 +151,6 @@ func (c *Controller) startNode(ctx context.Context) error {
 		state.intent = nil
 	}
 	c.dropIntent(state)
-	if err := c.localDrives.suspension.load(state); err != nil {
-		return err
-	}
 	c.histories.updateHold(func() {}) // holds writes until historyLoop has asked
 	c.clusterView.peers.addSaved(id.Peers)
 	c.clusterView.identity = *id
@@ -196,11 +193,14 @@ func (c *Controller) openQuorum(ctx context.Context) (*StartupState, error) {
 			}
 			return state, c.localDrives.openFound(state)
 		}
+		if err := c.checkNotSuperseded(state); err != nil {
+			return nil, err
+		}
 		if state.Waits == "" {
 			if err := c.localDrives.openFound(state); err != nil {
 				return nil, err
 			}
-			openGivenUp(ctx, c.localDrives, state)
+			openSuperseded(ctx, c.localDrives, state)
 			if c.localDrives.checkOpenQuorum(state); state.Waits == "" {
 				return state, nil
 			}
@@ -216,13 +216,30 @@ func (c *Controller) openQuorum(ctx context.Context) (*StartupState, error) {
 	}
 }
 
-// openGivenUp lets the drives yield that a recovery has given up. The start may need them for an unrecovered range.
-func openGivenUp(ctx context.Context, ld *localDrives, state *StartupState) {
-	if !slices.ContainsFunc(state.Slots, func(f SlotState) bool { return f.givenUp }) || ld.prover.ProveRecovery(ctx) != nil {
+// checkNotSuperseded makes the start of a single-node store wait if the drives of its latest generation are missing.
+func (c *Controller) checkNotSuperseded(state *StartupState) error {
+	if err := c.localDrives.loadGeneration(state); err != nil || c.GenerationState() == generation.Current {
+		return err
+	}
+	switch {
+	case len(*c.localDrives.stores.Load()) > 0:
+		return errs.New(errs.Unavailable, "start", "", c.histories.supersededText())
+	case c.GenerationState() == generation.Promised:
+		state.Waits = "a recovery was interrupted. Stop the server, and repeat 'cairn recover'"
+	case state.Waits == "":
+		state.Waits = "the store waits for the drives of its last recovery or restore. If they are permanently lost, " +
+			"'cairn recover' shows how to continue without them"
+	}
+	return nil
+}
+
+// openSuperseded lets drives of earlier generations rejoin. The start may need them for an unrecovered range.
+func openSuperseded(ctx context.Context, ld *localDrives, state *StartupState) {
+	if !slices.ContainsFunc(state.Slots, func(f SlotState) bool { return f.superseded }) || ld.prover.ProveRecovery(ctx) != nil {
 		return
 	}
 	for i, f := range state.Slots {
-		if f.givenUp {
+		if f.superseded {
 			_ = ld.openSlot(ld.slots[i], f.Identity) // the slot's loop retries, and reports an error
 		}
 	}

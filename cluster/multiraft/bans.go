@@ -6,11 +6,9 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"cairn/cluster"
-	"cairn/cluster/lineage"
 	"cairn/storage/errs"
 )
 
@@ -33,15 +31,7 @@ type outRow struct {
 type outs struct {
 	mu     sync.Mutex
 	groups map[cluster.GroupID][]cluster.ReplicaID
-	all    sync.Map                          // cluster.ReplicaID -> true, for banned replicas
-	nodes  atomic.Pointer[lineage.LostNodes] // among the bans of the system group
-}
-
-// indexNodes follows a change of the bans of a group. The caller holds mu.
-func (o *outs) indexNodes(g cluster.GroupID) {
-	if g == cluster.SystemGroup {
-		o.nodes.Store(new(lineage.LostNodesOf(o.groups[g])))
-	}
+	all    sync.Map // cluster.ReplicaID -> true, for banned replicas
 }
 
 // add bans replicas, and returns all bans of their group.
@@ -56,7 +46,6 @@ func (o *outs) add(g cluster.GroupID, ids []cluster.ReplicaID) outRow {
 			o.groups[g] = append(o.groups[g], id)
 		}
 	}
-	o.indexNodes(g)
 	return outRow{Format: rowFormat, Group: g, Out: slices.Clone(o.groups[g])}
 }
 
@@ -67,7 +56,6 @@ func (o *outs) keepOnly(g cluster.GroupID, ids []cluster.ReplicaID) {
 	o.groups[g] = slices.DeleteFunc(o.groups[g], func(id cluster.ReplicaID) bool {
 		return !slices.Contains(ids, id) && o.all.CompareAndDelete(id, true)
 	})
-	o.indexNodes(g)
 }
 
 func (o *outs) has(id cluster.ReplicaID) bool {
@@ -85,14 +73,10 @@ func (h *Host) Out(g cluster.GroupID) []cluster.ReplicaID {
 // PutOut bans replicas of a group that was recovered without them: they never act again. Local ones stop immediately
 // and are shown as lost. PutOut does not wait.
 func (h *Host) PutOut(g cluster.GroupID, ids []cluster.ReplicaID) {
-	known := h.LostNodes()
 	h.ban(g, ids, slices.ContainsFunc(ids, func(id cluster.ReplicaID) bool {
 		r := h.replica(id)
 		return r != nil && len(r.configuration().Servers) == 1 // it may be from a recovery that the store never heard of
 	}))
-	if g == cluster.SystemGroup && !maps.Equal(known, h.LostNodes()) {
-		h.saveLostNodes()
-	}
 }
 
 // ban is PutOut. If the history of this process has lost, its bans of replicas elsewhere end: they name the winner.

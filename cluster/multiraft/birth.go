@@ -476,7 +476,7 @@ func (r *replica) checkInstall(h streamHeader) error {
 		if into, err := ds.pendingAbsorber(snap, g); err != nil || into == r.g.id {
 			return err // the snapshot is from after their merge; see absorbOverlapped
 		}
-		ds.dropAbandoned(g, h.Lineage)
+		ds.dropAbandoned(g)
 		return errs.Newf(errs.Busy, "multiraft.install", string(r.id), "group %d has its rows there still", g)
 	})
 }

@@ -87,8 +87,8 @@ type Drive struct {
 	// IgnoreRefusal lets the drive act although an earlier start was rejected permanently. It is for the recovery of a
 	// stopped store. The refusal stays on the drive until AcceptRollback or Recover, and other drives can repeat it.
 	IgnoreRefusal bool
-	// Yield is set if a recovery has given the drive up. Only the replicas that it selects start; the others are banned.
-	Yield KeepFunc
+	// KeepOnly, unless it is empty, names the groups whose replicas start on a drive that rejoins. The others are banned.
+	KeepOnly []cluster.GroupID
 }
 
 // Config configures a Host; the zero value of a field is its default.

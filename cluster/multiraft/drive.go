@@ -137,7 +137,7 @@ func (ds *driveStore) begin() error {
 		err = ds.beginStart(log)
 	}
 	if err == nil {
-		err = ds.compareCopies()
+		err = ds.loadBans()
 	}
 	if err == nil {
 		ds.meetHere()

@@ -44,6 +44,7 @@ type Host struct {
 	topology  atomic.Pointer[cluster.Topology] // see SetTopology; never nil
 	sides     atomic.Pointer[mirrorSides]      // by topology; see mirror.go
 	hold      atomic.Pointer[string]           // see HoldWrites; never nil
+	readOnly  atomic.Bool                      // see SetReadOnly
 	suspended atomic.Bool                      // see SetSuspended
 
 	closing chan struct{} // closed as soon as Close has begun

@@ -71,7 +71,7 @@ func (r *replica) receive(ctx context.Context, args *raft.InstallSnapshotRequest
 			_ = r.ds.d.FS.Remove(r.ds.path(spoolDir, p.spool))
 		}
 	}()
-	if err := r.setLineage(p.header.Lineage); err != nil { // before the rows, with which it would look like an ancestor
+	if err := r.setLineage(p.header.Lineage); err != nil {
 		return nil, err
 	}
 	req := *args

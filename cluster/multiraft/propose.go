@@ -28,7 +28,7 @@ func (h *Host) propose(ctx context.Context, id cluster.GroupID, data []byte, spl
 	if err != nil {
 		return nil, err
 	}
-	if err := h.checkNotHeld(); err != nil {
+	if err := r.checkNotHeld(data); err != nil {
 		return nil, err
 	}
 	if len(data) > h.cfg.CommandBytesMax {

@@ -16,8 +16,8 @@ import (
 // replicas could still return and form a majority of their own. To prevent that, Recover bans them: every member known
 // at that point, except the chosen replica, must never act again.
 //
-// The bans (bans.go) and the recovery's place in the lineage (lineage.go) are written to the drive of the chosen
-// replica before anything else. Old voters that return yield as soon as they reach a copy that has them.
+// The bans (bans.go) are written to the drive of the chosen replica before anything else. They stop the replicas on the
+// drives that take part. All other drives are in an earlier generation, which the controller keeps out.
 //
 // The chosen replica keeps the log entries that it does not know to be committed. Its last entry is the newest of all
 // remaining replicas by term and index, so it has every entry that any of them knows to be committed.
@@ -94,12 +94,6 @@ func (h *Host) recover(g cluster.GroupID, id cluster.ReplicaID, out []cluster.Re
 	}
 	out = slices.DeleteFunc(out, func(o cluster.ReplicaID) bool { return o == id })
 	if err := ds.saveOut(h.outs.add(g, out)); err != nil {
-		return err
-	}
-	if g == cluster.SystemGroup {
-		h.saveLostNodes()
-	}
-	if err := r.recordRecovery(); err != nil {
 		return err
 	}
 	for _, o := range out {

@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"context"
+	"encoding/json"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"cairn/cluster"
-	"cairn/cluster/lineage"
 	"cairn/cluster/raftlog"
 	"cairn/storage/errs"
 )
@@ -98,7 +98,7 @@ type replica struct {
 	sm   StateMachine
 	raft *raft.Raft // set before other goroutines see the replica
 
-	lineage atomic.Pointer[lineage.Lineage] // never nil
+	lineage atomic.Pointer[json.RawMessage] // never nil
 
 	unshared       atomic.Uint64 // see unshared.go; 0: the other machine has all acknowledged writes
 	savingUnshared chan struct{} // full while the row changes
@@ -209,11 +209,9 @@ func (ds *driveStore) prepareReplica(gid cluster.GroupID, rec record, newborn bo
 	if r.view, err = ds.log.View(string(r.id)); err != nil {
 		return nil, err
 	}
-	l, err := ds.readLineage(gid, r.id)
-	if err != nil {
+	if err := r.loadLineage(); err != nil {
 		return nil, err
 	}
-	r.lineage.Store(&l)
 	if err := r.load(rec); err != nil {
 		return nil, err
 	}

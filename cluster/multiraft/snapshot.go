@@ -15,7 +15,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"cairn/cluster"
-	"cairn/cluster/lineage"
 	"cairn/storage/errs"
 )
 
@@ -129,7 +128,7 @@ type streamHeader struct {
 	Point   point             `json:"point"`
 	Config  configuration     `json:"config"`
 	Spans   []cluster.KeySpan `json:"spans"`
-	Lineage lineage.Lineage   `json:"lineage,omitzero"`
+	Lineage json.RawMessage   `json:"lineage,omitempty"`
 }
 
 func (h streamHeader) marker() marker { return marker{rowFormat, h.Point, h.Config} }

@@ -14,8 +14,8 @@ import (
 // leader marks its replica durably before it acknowledges the first of them, and removes the mark when the other
 // machine has received the last (replica.unshared). Writes that were only in flight at a failure leave no mark.
 //
-// The absence of a mark proves nothing: an ancestor that yields always raises an alarm (aside.Outdated). An earlier
-// release ignores the row, so after a rollback it lasts too long at worst.
+// The absence of a mark proves nothing if the other machine was put back from a snapshot (generation.Ancestor.Mirrored).
+// An earlier release ignores the row, so after a rollback it lasts too long at worst.
 
 // unsharedName is the row of the log with the mark. It contains the ID of the replica; that of an earlier replica means
 // nothing.
@@ -106,7 +106,7 @@ func (r *replica) lacksUnshared(id cluster.ReplicaID) bool {
 	return possible
 }
 
-// hasUnshared returns lineage.Copy.Unshared for this process.
+// hasUnshared reports whether this process has acknowledged writes that the other machine lacks.
 func (h *Host) hasUnshared() (has bool) {
 	h.replicas.Range(func(_, v any) bool {
 		r := v.(*replica)

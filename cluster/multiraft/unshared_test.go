@@ -1,11 +1,12 @@
 package multiraft
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"cairn/cluster"
-	"cairn/cluster/lineage"
+	"cairn/cluster/generation"
 	"cairn/storage"
 	"cairn/test/testkit/bubble"
 )
@@ -18,10 +19,15 @@ func TestWriteWithoutTheOtherMachineIsRememberedUntilItArrives(t *testing.T) {
 		d.propose(1, "alone")
 		d = d.restart(1, 0, 1)
 		defer d.close()
-		ours := d.h.copyOf(cluster.SystemGroup)
-		recovered := lineage.Copy{Replicas: []cluster.ReplicaID{"b"}, Lineage: lineage.Lineage{}.After(1, "b", 0)}
-		if verdict := d.h.Meet(map[cluster.GroupID]lineage.Copy{cluster.SystemGroup: recovered}, true); verdict != lineage.Loses {
-			t.Errorf("%+v gets %q, want it to stop and keep its write", ours, verdict)
+		var stored []generation.Replica
+		for _, ds := range d.h.openDrives() {
+			all, err := d.h.Stored(ds.d.ID, nil)
+			if stored = append(stored, all...); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if !slices.ContainsFunc(stored, func(r generation.Replica) bool { return r.Unshared }) {
+			t.Errorf("the drives have %+v, want the mark to outlast a restart", stored)
 		}
 		for _, r := range d.h.group(1, false).replicas() {
 			if r.unshared.Load() == 0 {

@@ -48,7 +48,7 @@ type ClientConfig struct {
 	// OnGreetingError gets the error of each failed greeting. With TLS, a refusal is from a node of this store. It must
 	// not block, and may be nil.
 	OnGreetingError func(error)
-	Quarantine      Quarantine
+	Gate            Gate
 }
 
 func (c *ClientConfig) setDefaults() {

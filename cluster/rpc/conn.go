@@ -284,7 +284,7 @@ func (co *conn) begin(ctx context.Context, method string) error {
 	if err := co.ready(ctx); err != nil {
 		return err
 	}
-	if err := co.c.cfg.Quarantine.checkCallee(co.key.node, method); err != nil {
+	if err := co.c.cfg.Gate.check(co.key.node, method); err != nil {
 		return &errs.Error{Kind: errs.Unavailable, Op: "rpc.call", Subject: string(co.key.node), Err: &transportError{text: err.Error()}}
 	}
 	if co.calls.Add(1) > int64(co.c.cfg.CallsMax) {

@@ -56,14 +56,14 @@ type ServerConfig struct {
 	Identity func() *pki.Identity
 	// Admit returns why a node may not call, or nil. Foreign: it is not a member (any more). Admit is called for every
 	// connection and every call, so it must be quick. nil: all nodes of the store are admitted.
-	Admit      func(cluster.NodeID) error
-	Era        func() cluster.Era // of the metadata here, for a Refusal; needs Admit; may be nil
-	Alone      func() bool        // reports whether no other node has ever joined this one; may be nil
-	Quarantine Quarantine
-	Software   string // for display only
-	Logger     *slog.Logger
-	Now        func() time.Time // used to check certificates; default time.Now
-	WideGCM    *widegcm.Guard   // encrypts lanes; nil: the standard library does
+	Admit    func(cluster.NodeID) error
+	Era      func() cluster.Era // of the metadata here, for a Refusal; needs Admit; may be nil
+	Alone    func() bool        // reports whether no other node has ever joined this one; may be nil
+	Gate     Gate
+	Software string // for display only
+	Logger   *slog.Logger
+	Now      func() time.Time // used to check certificates; default time.Now
+	WideGCM  *widegcm.Guard   // encrypts lanes; nil: the standard library does
 
 	ConnsMax int // of members; default 4096; further ones are rejected with Busy
 	CallsMax int // in flight, including streams; default 16384; further ones are rejected with Busy
@@ -120,7 +120,7 @@ func NewServer(cfg ServerConfig) *Server {
 			}
 			defer s.calls.Add(-1)
 			p, _ := PeerOf(ss.Context())
-			return h(srv, checkedStream{ss, func() error { return s.cfg.Quarantine.checkCaller(p.Node, info.FullMethod) }})
+			return h(srv, checkedStream{ss, func() error { return s.cfg.Gate.checkCaller(p.Node, info.FullMethod) }})
 		}),
 	)
 	s.grpc = grpc.NewServer(opts...)
@@ -204,7 +204,7 @@ func (s *Server) admit(node cluster.NodeID, method string) error {
 			return err
 		}
 	}
-	return s.cfg.Quarantine.checkCaller(node, method)
+	return s.cfg.Gate.checkCaller(node, method)
 }
 
 // Caller returns the authenticated node that made the call, or AccessDenied if there is none.

@@ -144,7 +144,7 @@ func (co *conn) noteReset(err error) {
 	}
 }
 
-// Ping sends a small message to a node, even in quarantine. LinkTraffic then shows whether an idle link still works.
+// Ping sends a small message to a node, even across generations. LinkTraffic then shows whether an idle link still works.
 func (c *Client) Ping(ctx context.Context, node cluster.NodeID) error {
 	conn, err := c.Conn(node, Meta)
 	if err != nil {

@@ -77,11 +77,11 @@ func verifyOffline(ctx context.Context, cfg config.Config, progress func(status.
 	return server.VerifyOffline(ctx, cfg, progress)
 }
 
-func recoverOffline(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error) {
+func recoverOffline(ctx context.Context, cfg config.Config, from string, lost []string, planned bool) (status.RecoverPlan, error) {
 	if err := becomeOwner(&cfg); err != nil {
 		return status.RecoverPlan{}, err
 	}
-	return server.RecoverOffline(ctx, cfg, lost, planned)
+	return server.RecoverOffline(ctx, cfg, from, lost, planned)
 }
 
 func restoreMetadata(ctx context.Context, cfg config.Config, from *backup.Backup, wish backup.RestoreOptions, progress func(backup.Progress)) (backup.Restored, error) {

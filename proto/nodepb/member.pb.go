@@ -10,7 +10,6 @@
 package nodepb
 
 import (
-	metapb "cairn/proto/metapb"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -187,114 +186,21 @@ func (x *HelloReplica) GetId() string {
 	return ""
 }
 
-// MetadataCopy is a lineage.Copy.
-type MetadataCopy struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	Replicas      []string               `protobuf:"bytes,2,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	Bans          []string               `protobuf:"bytes,3,rep,name=bans,proto3" json:"bans,omitempty"`
-	Restored      uint64                 `protobuf:"varint,4,opt,name=restored,proto3" json:"restored,omitempty"`
-	Recoveries    []uint64               `protobuf:"fixed64,5,rep,packed,name=recoveries,proto3" json:"recoveries,omitempty"`
-	Serves        bool                   `protobuf:"varint,6,opt,name=serves,proto3" json:"serves,omitempty"`
-	Unshared      bool                   `protobuf:"varint,7,opt,name=unshared,proto3" json:"unshared,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *MetadataCopy) Reset() {
-	*x = MetadataCopy{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *MetadataCopy) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*MetadataCopy) ProtoMessage() {}
-
-func (x *MetadataCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use MetadataCopy.ProtoReflect.Descriptor instead.
-func (*MetadataCopy) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *MetadataCopy) GetGroup() uint64 {
-	if x != nil {
-		return x.Group
-	}
-	return 0
-}
-
-func (x *MetadataCopy) GetReplicas() []string {
-	if x != nil {
-		return x.Replicas
-	}
-	return nil
-}
-
-func (x *MetadataCopy) GetBans() []string {
-	if x != nil {
-		return x.Bans
-	}
-	return nil
-}
-
-func (x *MetadataCopy) GetRestored() uint64 {
-	if x != nil {
-		return x.Restored
-	}
-	return 0
-}
-
-func (x *MetadataCopy) GetRecoveries() []uint64 {
-	if x != nil {
-		return x.Recoveries
-	}
-	return nil
-}
-
-func (x *MetadataCopy) GetServes() bool {
-	if x != nil {
-		return x.Serves
-	}
-	return false
-}
-
-func (x *MetadataCopy) GetUnshared() bool {
-	if x != nil {
-		return x.Unshared
-	}
-	return false
-}
-
 type AnnounceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	Replicas      []*HelloReplica        `protobuf:"bytes,2,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	Copies        []*MetadataCopy        `protobuf:"bytes,60,rep,name=copies,proto3" json:"copies,omitempty"`
 	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                          // to which the caller's replicas belong; from 0.5.0 on
-	Quarantined   bool                   `protobuf:"varint,62,opt,name=quarantined,proto3" json:"quarantined,omitempty"`          // the caller keeps the other node out, so that bans nothing before it gets YieldTerms
-	NodeBans      []string               `protobuf:"bytes,63,rep,name=node_bans,json=nodeBans,proto3" json:"node_bans,omitempty"` // from its data directory; they suspend replicas, but ban none
+	Quarantined   bool                   `protobuf:"varint,62,opt,name=quarantined,proto3" json:"quarantined,omitempty"`          // a release without generations has given the other node up
+	NodeBans      []string               `protobuf:"bytes,63,rep,name=node_bans,json=nodeBans,proto3" json:"node_bans,omitempty"` // by such releases, for nodes that still run one
+	Generation    []byte                 `protobuf:"bytes,270,opt,name=generation,proto3" json:"generation,omitempty"`            // JSON: the generation of the caller; from 0.6.0 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[3]
+	mi := &file_proto_nodepb_member_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -306,7 +212,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[3]
+	mi := &file_proto_nodepb_member_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -319,7 +225,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{3}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *AnnounceRequest) GetHello() *Hello {
@@ -332,13 +238,6 @@ func (x *AnnounceRequest) GetHello() *Hello {
 func (x *AnnounceRequest) GetReplicas() []*HelloReplica {
 	if x != nil {
 		return x.Replicas
-	}
-	return nil
-}
-
-func (x *AnnounceRequest) GetCopies() []*MetadataCopy {
-	if x != nil {
-		return x.Copies
 	}
 	return nil
 }
@@ -364,27 +263,32 @@ func (x *AnnounceRequest) GetNodeBans() []string {
 	return nil
 }
 
+func (x *AnnounceRequest) GetGeneration() []byte {
+	if x != nil {
+		return x.Generation
+	}
+	return nil
+}
+
 type AnnounceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	Replicas      []*HelloReplica        `protobuf:"bytes,2,rep,name=replicas,proto3" json:"replicas,omitempty"`
 	Known         []*Hello               `protobuf:"bytes,3,rep,name=known,proto3" json:"known,omitempty"`                                   // whom the answering node knows; at most 4096
 	SystemLeader  string                 `protobuf:"bytes,4,opt,name=system_leader,json=systemLeader,proto3" json:"system_leader,omitempty"` // node, as far as known
-	Out           []*HelloReplica        `protobuf:"bytes,40,rep,name=out,proto3" json:"out,omitempty"`                                      // of the caller's replicas, those that never act again: their groups were recovered without them
 	Rejected      string                 `protobuf:"bytes,41,opt,name=rejected,proto3" json:"rejected,omitempty"`                            // why the caller must never act as its node again: it is a clone
 	InSession     bool                   `protobuf:"varint,70,opt,name=in_session,json=inSession,proto3" json:"in_session,omitempty"`        // the responding node has had a session for a while
-	Copies        []*MetadataCopy        `protobuf:"bytes,60,rep,name=copies,proto3" json:"copies,omitempty"`                                // from 0.5.0 on; they replace out
 	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                                     // as in the request
-	Yield         *YieldTerms            `protobuf:"bytes,63,opt,name=yield,proto3" json:"yield,omitempty"`                                  // the store was recovered without the caller, which must now ban its replicas
 	Quarantined   bool                   `protobuf:"varint,64,opt,name=quarantined,proto3" json:"quarantined,omitempty"`                     // as in the request
 	NodeBans      []string               `protobuf:"bytes,65,rep,name=node_bans,json=nodeBans,proto3" json:"node_bans,omitempty"`            // likewise
+	Generation    []byte                 `protobuf:"bytes,270,opt,name=generation,proto3" json:"generation,omitempty"`                       // likewise
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AnnounceResponse) Reset() {
 	*x = AnnounceResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[4]
+	mi := &file_proto_nodepb_member_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -396,7 +300,7 @@ func (x *AnnounceResponse) String() string {
 func (*AnnounceResponse) ProtoMessage() {}
 
 func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[4]
+	mi := &file_proto_nodepb_member_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -409,7 +313,7 @@ func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{4}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *AnnounceResponse) GetHello() *Hello {
@@ -440,13 +344,6 @@ func (x *AnnounceResponse) GetSystemLeader() string {
 	return ""
 }
 
-func (x *AnnounceResponse) GetOut() []*HelloReplica {
-	if x != nil {
-		return x.Out
-	}
-	return nil
-}
-
 func (x *AnnounceResponse) GetRejected() string {
 	if x != nil {
 		return x.Rejected
@@ -461,25 +358,11 @@ func (x *AnnounceResponse) GetInSession() bool {
 	return false
 }
 
-func (x *AnnounceResponse) GetCopies() []*MetadataCopy {
-	if x != nil {
-		return x.Copies
-	}
-	return nil
-}
-
 func (x *AnnounceResponse) GetEra() uint64 {
 	if x != nil {
 		return x.Era
 	}
 	return 0
-}
-
-func (x *AnnounceResponse) GetYield() *YieldTerms {
-	if x != nil {
-		return x.Yield
-	}
-	return nil
 }
 
 func (x *AnnounceResponse) GetQuarantined() bool {
@@ -496,32 +379,36 @@ func (x *AnnounceResponse) GetNodeBans() []string {
 	return nil
 }
 
-// RecoveryStep changes nothing if it is empty.
-type RecoveryStep struct {
+func (x *AnnounceResponse) GetGeneration() []byte {
+	if x != nil {
+		return x.Generation
+	}
+	return nil
+}
+
+// GenerationMessage is a controller.GenerationCall or GenerationReport. They carry the JSON that drives store.
+type GenerationMessage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Begin         bool                   `protobuf:"varint,1,opt,name=begin,proto3" json:"begin,omitempty"`                                                                          // the node gives up the drives that it does not use now
-	Survivors     []string               `protobuf:"bytes,2,rep,name=survivors,proto3" json:"survivors,omitempty"`                                                                   // the nodes that take part; with begin
-	Unrecovered   []uint64               `protobuf:"varint,3,rep,packed,name=unrecovered,proto3" json:"unrecovered,omitempty"`                                                       // ranges without a usable copy, and the system group until it has continued; with begin
-	Eras          map[uint64]uint64      `protobuf:"bytes,4,rep,name=eras,proto3" json:"eras,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // of each of these: nodes from an earlier era may have missed a recovery of it
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *RecoveryStep) Reset() {
-	*x = RecoveryStep{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[5]
+func (x *GenerationMessage) Reset() {
+	*x = GenerationMessage{}
+	mi := &file_proto_nodepb_member_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *RecoveryStep) String() string {
+func (x *GenerationMessage) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*RecoveryStep) ProtoMessage() {}
+func (*GenerationMessage) ProtoMessage() {}
 
-func (x *RecoveryStep) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[5]
+func (x *GenerationMessage) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_member_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -532,184 +419,14 @@ func (x *RecoveryStep) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use RecoveryStep.ProtoReflect.Descriptor instead.
-func (*RecoveryStep) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{5}
+// Deprecated: Use GenerationMessage.ProtoReflect.Descriptor instead.
+func (*GenerationMessage) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{4}
 }
 
-func (x *RecoveryStep) GetBegin() bool {
+func (x *GenerationMessage) GetJson() []byte {
 	if x != nil {
-		return x.Begin
-	}
-	return false
-}
-
-func (x *RecoveryStep) GetSurvivors() []string {
-	if x != nil {
-		return x.Survivors
-	}
-	return nil
-}
-
-func (x *RecoveryStep) GetUnrecovered() []uint64 {
-	if x != nil {
-		return x.Unrecovered
-	}
-	return nil
-}
-
-func (x *RecoveryStep) GetEras() map[uint64]uint64 {
-	if x != nil {
-		return x.Eras
-	}
-	return nil
-}
-
-type RecordRecoveryResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RecordRecoveryResponse) Reset() {
-	*x = RecordRecoveryResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RecordRecoveryResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RecordRecoveryResponse) ProtoMessage() {}
-
-func (x *RecordRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RecordRecoveryResponse.ProtoReflect.Descriptor instead.
-func (*RecordRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{6}
-}
-
-// KeyBounds is a cluster.Bounds.
-type KeyBounds struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Start         *metapb.PosPB          `protobuf:"bytes,1,opt,name=start,proto3" json:"start,omitempty"`
-	End           *metapb.PosPB          `protobuf:"bytes,2,opt,name=end,proto3" json:"end,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *KeyBounds) Reset() {
-	*x = KeyBounds{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[7]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *KeyBounds) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*KeyBounds) ProtoMessage() {}
-
-func (x *KeyBounds) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[7]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use KeyBounds.ProtoReflect.Descriptor instead.
-func (*KeyBounds) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *KeyBounds) GetStart() *metapb.PosPB {
-	if x != nil {
-		return x.Start
-	}
-	return nil
-}
-
-func (x *KeyBounds) GetEnd() *metapb.PosPB {
-	if x != nil {
-		return x.End
-	}
-	return nil
-}
-
-type YieldTerms struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Era           uint64                 `protobuf:"varint,1,opt,name=era,proto3" json:"era,omitempty"`          // that the recovery began
-	Recovery      *RecoveryStep          `protobuf:"bytes,2,opt,name=recovery,proto3" json:"recovery,omitempty"` // as the leader has recorded it
-	Unserved      []*KeyBounds           `protobuf:"bytes,3,rep,name=unserved,proto3" json:"unserved,omitempty"` // replicas that have no other keys stay
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *YieldTerms) Reset() {
-	*x = YieldTerms{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[8]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *YieldTerms) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*YieldTerms) ProtoMessage() {}
-
-func (x *YieldTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[8]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use YieldTerms.ProtoReflect.Descriptor instead.
-func (*YieldTerms) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *YieldTerms) GetEra() uint64 {
-	if x != nil {
-		return x.Era
-	}
-	return 0
-}
-
-func (x *YieldTerms) GetRecovery() *RecoveryStep {
-	if x != nil {
-		return x.Recovery
-	}
-	return nil
-}
-
-func (x *YieldTerms) GetUnserved() []*KeyBounds {
-	if x != nil {
-		return x.Unserved
+		return x.Json
 	}
 	return nil
 }
@@ -732,7 +449,7 @@ type SessionRequest struct {
 
 func (x *SessionRequest) Reset() {
 	*x = SessionRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[9]
+	mi := &file_proto_nodepb_member_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -744,7 +461,7 @@ func (x *SessionRequest) String() string {
 func (*SessionRequest) ProtoMessage() {}
 
 func (x *SessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[9]
+	mi := &file_proto_nodepb_member_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -757,7 +474,7 @@ func (x *SessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRequest.ProtoReflect.Descriptor instead.
 func (*SessionRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{9}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SessionRequest) GetHello() *Hello {
@@ -844,7 +561,7 @@ type LinkFinding struct {
 
 func (x *LinkFinding) Reset() {
 	*x = LinkFinding{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[10]
+	mi := &file_proto_nodepb_member_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -856,7 +573,7 @@ func (x *LinkFinding) String() string {
 func (*LinkFinding) ProtoMessage() {}
 
 func (x *LinkFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[10]
+	mi := &file_proto_nodepb_member_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -869,7 +586,7 @@ func (x *LinkFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkFinding.ProtoReflect.Descriptor instead.
 func (*LinkFinding) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{10}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LinkFinding) GetPeer() string {
@@ -932,7 +649,7 @@ type SessionResponse struct {
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[11]
+	mi := &file_proto_nodepb_member_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -944,7 +661,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[11]
+	mi := &file_proto_nodepb_member_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -957,7 +674,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{11}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SessionResponse) GetGranted() bool {
@@ -1096,7 +813,7 @@ type DriveSpace struct {
 
 func (x *DriveSpace) Reset() {
 	*x = DriveSpace{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[12]
+	mi := &file_proto_nodepb_member_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1108,7 +825,7 @@ func (x *DriveSpace) String() string {
 func (*DriveSpace) ProtoMessage() {}
 
 func (x *DriveSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[12]
+	mi := &file_proto_nodepb_member_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1121,7 +838,7 @@ func (x *DriveSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriveSpace.ProtoReflect.Descriptor instead.
 func (*DriveSpace) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{12}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DriveSpace) GetId() []byte {
@@ -1190,7 +907,7 @@ type TopologyRequest struct {
 
 func (x *TopologyRequest) Reset() {
 	*x = TopologyRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[13]
+	mi := &file_proto_nodepb_member_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1202,7 +919,7 @@ func (x *TopologyRequest) String() string {
 func (*TopologyRequest) ProtoMessage() {}
 
 func (x *TopologyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[13]
+	mi := &file_proto_nodepb_member_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1215,7 +932,7 @@ func (x *TopologyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopologyRequest.ProtoReflect.Descriptor instead.
 func (*TopologyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{13}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TopologyRequest) GetLocal() bool {
@@ -1244,7 +961,7 @@ type TopologyResponse struct {
 
 func (x *TopologyResponse) Reset() {
 	*x = TopologyResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[14]
+	mi := &file_proto_nodepb_member_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1256,7 +973,7 @@ func (x *TopologyResponse) String() string {
 func (*TopologyResponse) ProtoMessage() {}
 
 func (x *TopologyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[14]
+	mi := &file_proto_nodepb_member_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1269,7 +986,7 @@ func (x *TopologyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopologyResponse.ProtoReflect.Descriptor instead.
 func (*TopologyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{14}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TopologyResponse) GetTopology() []byte {
@@ -1302,7 +1019,7 @@ type AwaitConfigRequest struct {
 
 func (x *AwaitConfigRequest) Reset() {
 	*x = AwaitConfigRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[15]
+	mi := &file_proto_nodepb_member_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1031,7 @@ func (x *AwaitConfigRequest) String() string {
 func (*AwaitConfigRequest) ProtoMessage() {}
 
 func (x *AwaitConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[15]
+	mi := &file_proto_nodepb_member_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1044,7 @@ func (x *AwaitConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitConfigRequest.ProtoReflect.Descriptor instead.
 func (*AwaitConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{15}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AwaitConfigRequest) GetConfig() uint64 {
@@ -1345,7 +1062,7 @@ type AwaitConfigResponse struct {
 
 func (x *AwaitConfigResponse) Reset() {
 	*x = AwaitConfigResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[16]
+	mi := &file_proto_nodepb_member_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1357,7 +1074,7 @@ func (x *AwaitConfigResponse) String() string {
 func (*AwaitConfigResponse) ProtoMessage() {}
 
 func (x *AwaitConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[16]
+	mi := &file_proto_nodepb_member_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1370,7 +1087,7 @@ func (x *AwaitConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitConfigResponse.ProtoReflect.Descriptor instead.
 func (*AwaitConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{16}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{12}
 }
 
 type NotifyRequest struct {
@@ -1383,7 +1100,7 @@ type NotifyRequest struct {
 
 func (x *NotifyRequest) Reset() {
 	*x = NotifyRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[17]
+	mi := &file_proto_nodepb_member_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1395,7 +1112,7 @@ func (x *NotifyRequest) String() string {
 func (*NotifyRequest) ProtoMessage() {}
 
 func (x *NotifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[17]
+	mi := &file_proto_nodepb_member_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1408,7 +1125,7 @@ func (x *NotifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRequest.ProtoReflect.Descriptor instead.
 func (*NotifyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{17}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *NotifyRequest) GetConfig() uint64 {
@@ -1433,7 +1150,7 @@ type NotifyResponse struct {
 
 func (x *NotifyResponse) Reset() {
 	*x = NotifyResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[18]
+	mi := &file_proto_nodepb_member_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1445,7 +1162,7 @@ func (x *NotifyResponse) String() string {
 func (*NotifyResponse) ProtoMessage() {}
 
 func (x *NotifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[18]
+	mi := &file_proto_nodepb_member_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1458,7 +1175,7 @@ func (x *NotifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyResponse.ProtoReflect.Descriptor instead.
 func (*NotifyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{18}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{14}
 }
 
 type ReplaceDriveRequest struct {
@@ -1473,7 +1190,7 @@ type ReplaceDriveRequest struct {
 
 func (x *ReplaceDriveRequest) Reset() {
 	*x = ReplaceDriveRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[19]
+	mi := &file_proto_nodepb_member_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1202,7 @@ func (x *ReplaceDriveRequest) String() string {
 func (*ReplaceDriveRequest) ProtoMessage() {}
 
 func (x *ReplaceDriveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[19]
+	mi := &file_proto_nodepb_member_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1215,7 @@ func (x *ReplaceDriveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{19}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReplaceDriveRequest) GetHello() *Hello {
@@ -1538,7 +1255,7 @@ type ReplaceDriveResponse struct {
 
 func (x *ReplaceDriveResponse) Reset() {
 	*x = ReplaceDriveResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[20]
+	mi := &file_proto_nodepb_member_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1550,7 +1267,7 @@ func (x *ReplaceDriveResponse) String() string {
 func (*ReplaceDriveResponse) ProtoMessage() {}
 
 func (x *ReplaceDriveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[20]
+	mi := &file_proto_nodepb_member_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1563,7 +1280,7 @@ func (x *ReplaceDriveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{20}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReplaceDriveResponse) GetTold() string {
@@ -1587,7 +1304,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[21]
+	mi := &file_proto_nodepb_member_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1599,7 +1316,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[21]
+	mi := &file_proto_nodepb_member_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1612,7 +1329,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{21}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Checkpoint) GetDrive() []byte {
@@ -1662,7 +1379,7 @@ type WitnessRequest struct {
 
 func (x *WitnessRequest) Reset() {
 	*x = WitnessRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[22]
+	mi := &file_proto_nodepb_member_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1674,7 +1391,7 @@ func (x *WitnessRequest) String() string {
 func (*WitnessRequest) ProtoMessage() {}
 
 func (x *WitnessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[22]
+	mi := &file_proto_nodepb_member_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1687,7 +1404,7 @@ func (x *WitnessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessRequest.ProtoReflect.Descriptor instead.
 func (*WitnessRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{22}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WitnessRequest) GetHello() *Hello {
@@ -1727,7 +1444,7 @@ type WitnessResponse struct {
 
 func (x *WitnessResponse) Reset() {
 	*x = WitnessResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[23]
+	mi := &file_proto_nodepb_member_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +1456,7 @@ func (x *WitnessResponse) String() string {
 func (*WitnessResponse) ProtoMessage() {}
 
 func (x *WitnessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[23]
+	mi := &file_proto_nodepb_member_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +1469,7 @@ func (x *WitnessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessResponse.ProtoReflect.Descriptor instead.
 func (*WitnessResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{23}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WitnessResponse) GetEarlier() []*Checkpoint {
@@ -1767,7 +1484,7 @@ var File_proto_nodepb_member_proto protoreflect.FileDescriptor
 const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\n" +
 	"\x19proto/nodepb/member.proto\x12\n" +
-	"cairn.node\x1a\x17proto/metapb/meta.proto\"\xef\x01\n" +
+	"cairn.node\"\xef\x01\n" +
 	"\x05Hello\x12\x19\n" +
 	"\bstore_id\x18\x01 \x01(\tR\astoreId\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -1780,55 +1497,32 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\btried_ms\x18\x16 \x01(\x03R\atriedMs\"4\n" +
 	"\fHelloReplica\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"\xc4\x01\n" +
-	"\fMetadataCopy\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x1a\n" +
-	"\breplicas\x18\x02 \x03(\tR\breplicas\x12\x12\n" +
-	"\x04bans\x18\x03 \x03(\tR\x04bans\x12\x1a\n" +
-	"\brestored\x18\x04 \x01(\x04R\brestored\x12\x1e\n" +
-	"\n" +
-	"recoveries\x18\x05 \x03(\x06R\n" +
-	"recoveries\x12\x16\n" +
-	"\x06serves\x18\x06 \x01(\bR\x06serves\x12\x1a\n" +
-	"\bunshared\x18\a \x01(\bR\bunshared\"\xf3\x01\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\xe8\x01\n" +
 	"\x0fAnnounceRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
-	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x120\n" +
-	"\x06copies\x18< \x03(\v2\x18.cairn.node.MetadataCopyR\x06copies\x12\x10\n" +
+	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x12\x10\n" +
 	"\x03era\x18= \x01(\x04R\x03era\x12 \n" +
 	"\vquarantined\x18> \x01(\bR\vquarantined\x12\x1b\n" +
-	"\tnode_bans\x18? \x03(\tR\bnodeBans\"\xdd\x03\n" +
+	"\tnode_bans\x18? \x03(\tR\bnodeBans\x12\x1f\n" +
+	"\n" +
+	"generation\x18\x8e\x02 \x01(\fR\n" +
+	"generationJ\x04\b<\x10=\"\x84\x03\n" +
 	"\x10AnnounceResponse\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x12'\n" +
 	"\x05known\x18\x03 \x03(\v2\x11.cairn.node.HelloR\x05known\x12#\n" +
-	"\rsystem_leader\x18\x04 \x01(\tR\fsystemLeader\x12*\n" +
-	"\x03out\x18( \x03(\v2\x18.cairn.node.HelloReplicaR\x03out\x12\x1a\n" +
+	"\rsystem_leader\x18\x04 \x01(\tR\fsystemLeader\x12\x1a\n" +
 	"\brejected\x18) \x01(\tR\brejected\x12\x1d\n" +
 	"\n" +
-	"in_session\x18F \x01(\bR\tinSession\x120\n" +
-	"\x06copies\x18< \x03(\v2\x18.cairn.node.MetadataCopyR\x06copies\x12\x10\n" +
-	"\x03era\x18= \x01(\x04R\x03era\x12,\n" +
-	"\x05yield\x18? \x01(\v2\x16.cairn.node.YieldTermsR\x05yield\x12 \n" +
+	"in_session\x18F \x01(\bR\tinSession\x12\x10\n" +
+	"\x03era\x18= \x01(\x04R\x03era\x12 \n" +
 	"\vquarantined\x18@ \x01(\bR\vquarantined\x12\x1b\n" +
-	"\tnode_bans\x18A \x03(\tR\bnodeBansJ\x04\b>\x10?\"\xd5\x01\n" +
-	"\fRecoveryStep\x12\x14\n" +
-	"\x05begin\x18\x01 \x01(\bR\x05begin\x12\x1c\n" +
-	"\tsurvivors\x18\x02 \x03(\tR\tsurvivors\x12 \n" +
-	"\vunrecovered\x18\x03 \x03(\x04R\vunrecovered\x126\n" +
-	"\x04eras\x18\x04 \x03(\v2\".cairn.node.RecoveryStep.ErasEntryR\x04eras\x1a7\n" +
-	"\tErasEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x18\n" +
-	"\x16RecordRecoveryResponse\"_\n" +
-	"\tKeyBounds\x12*\n" +
-	"\x05start\x18\x01 \x01(\v2\x14.cairn.meta.v1.PosPBR\x05start\x12&\n" +
-	"\x03end\x18\x02 \x01(\v2\x14.cairn.meta.v1.PosPBR\x03end\"\x87\x01\n" +
+	"\tnode_bans\x18A \x03(\tR\bnodeBans\x12\x1f\n" +
 	"\n" +
-	"YieldTerms\x12\x10\n" +
-	"\x03era\x18\x01 \x01(\x04R\x03era\x124\n" +
-	"\brecovery\x18\x02 \x01(\v2\x18.cairn.node.RecoveryStepR\brecovery\x121\n" +
-	"\bunserved\x18\x03 \x03(\v2\x15.cairn.node.KeyBoundsR\bunserved\"\xd4\x02\n" +
+	"generation\x18\x8e\x02 \x01(\fR\n" +
+	"generationJ\x04\b(\x10)J\x04\b<\x10=J\x04\b>\x10?J\x04\b?\x10@\"'\n" +
+	"\x11GenerationMessage\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xd4\x02\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x12\x16\n" +
 	"\x06config\x18\x02 \x01(\x04R\x06config\x12\x1a\n" +
@@ -1912,7 +1606,7 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\bcompared\x18\x03 \x03(\v2\x16.cairn.node.CheckpointR\bcompared\x12\x19\n" +
 	"\bask_only\x18\x04 \x01(\bR\aaskOnly\"C\n" +
 	"\x0fWitnessResponse\x120\n" +
-	"\aearlier\x18\x01 \x03(\v2\x16.cairn.node.CheckpointR\aearlier2\xd2\x04\n" +
+	"\aearlier\x18\x01 \x03(\v2\x16.cairn.node.CheckpointR\aearlier2\xce\x04\n" +
 	"\x06Member\x12E\n" +
 	"\bAnnounce\x12\x1b.cairn.node.AnnounceRequest\x1a\x1c.cairn.node.AnnounceResponse\x12B\n" +
 	"\aSession\x12\x1a.cairn.node.SessionRequest\x1a\x1b.cairn.node.SessionResponse\x12E\n" +
@@ -1920,8 +1614,9 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\vAwaitConfig\x12\x1e.cairn.node.AwaitConfigRequest\x1a\x1f.cairn.node.AwaitConfigResponse\x12?\n" +
 	"\x06Notify\x12\x19.cairn.node.NotifyRequest\x1a\x1a.cairn.node.NotifyResponse\x12Q\n" +
 	"\fReplaceDrive\x12\x1f.cairn.node.ReplaceDriveRequest\x1a .cairn.node.ReplaceDriveResponse\x12B\n" +
-	"\aWitness\x12\x1a.cairn.node.WitnessRequest\x1a\x1b.cairn.node.WitnessResponse\x12N\n" +
-	"\x0eRecordRecovery\x12\x18.cairn.node.RecoveryStep\x1a\".cairn.node.RecordRecoveryResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
+	"\aWitness\x12\x1a.cairn.node.WitnessRequest\x1a\x1b.cairn.node.WitnessResponse\x12J\n" +
+	"\n" +
+	"Generation\x12\x1d.cairn.node.GenerationMessage\x1a\x1d.cairn.node.GenerationMessageB\x14Z\x12cairn/proto/nodepbb\x06proto3"
 
 var (
 	file_proto_nodepb_member_proto_rawDescOnce sync.Once
@@ -1935,82 +1630,67 @@ func file_proto_nodepb_member_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_member_proto_rawDescData
 }
 
-var file_proto_nodepb_member_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_proto_nodepb_member_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_proto_nodepb_member_proto_goTypes = []any{
-	(*Hello)(nil),                  // 0: cairn.node.Hello
-	(*HelloReplica)(nil),           // 1: cairn.node.HelloReplica
-	(*MetadataCopy)(nil),           // 2: cairn.node.MetadataCopy
-	(*AnnounceRequest)(nil),        // 3: cairn.node.AnnounceRequest
-	(*AnnounceResponse)(nil),       // 4: cairn.node.AnnounceResponse
-	(*RecoveryStep)(nil),           // 5: cairn.node.RecoveryStep
-	(*RecordRecoveryResponse)(nil), // 6: cairn.node.RecordRecoveryResponse
-	(*KeyBounds)(nil),              // 7: cairn.node.KeyBounds
-	(*YieldTerms)(nil),             // 8: cairn.node.YieldTerms
-	(*SessionRequest)(nil),         // 9: cairn.node.SessionRequest
-	(*LinkFinding)(nil),            // 10: cairn.node.LinkFinding
-	(*SessionResponse)(nil),        // 11: cairn.node.SessionResponse
-	(*DriveSpace)(nil),             // 12: cairn.node.DriveSpace
-	(*TopologyRequest)(nil),        // 13: cairn.node.TopologyRequest
-	(*TopologyResponse)(nil),       // 14: cairn.node.TopologyResponse
-	(*AwaitConfigRequest)(nil),     // 15: cairn.node.AwaitConfigRequest
-	(*AwaitConfigResponse)(nil),    // 16: cairn.node.AwaitConfigResponse
-	(*NotifyRequest)(nil),          // 17: cairn.node.NotifyRequest
-	(*NotifyResponse)(nil),         // 18: cairn.node.NotifyResponse
-	(*ReplaceDriveRequest)(nil),    // 19: cairn.node.ReplaceDriveRequest
-	(*ReplaceDriveResponse)(nil),   // 20: cairn.node.ReplaceDriveResponse
-	(*Checkpoint)(nil),             // 21: cairn.node.Checkpoint
-	(*WitnessRequest)(nil),         // 22: cairn.node.WitnessRequest
-	(*WitnessResponse)(nil),        // 23: cairn.node.WitnessResponse
-	nil,                            // 24: cairn.node.RecoveryStep.ErasEntry
-	nil,                            // 25: cairn.node.SessionResponse.ClocksMsEntry
-	(*metapb.PosPB)(nil),           // 26: cairn.meta.v1.PosPB
+	(*Hello)(nil),                // 0: cairn.node.Hello
+	(*HelloReplica)(nil),         // 1: cairn.node.HelloReplica
+	(*AnnounceRequest)(nil),      // 2: cairn.node.AnnounceRequest
+	(*AnnounceResponse)(nil),     // 3: cairn.node.AnnounceResponse
+	(*GenerationMessage)(nil),    // 4: cairn.node.GenerationMessage
+	(*SessionRequest)(nil),       // 5: cairn.node.SessionRequest
+	(*LinkFinding)(nil),          // 6: cairn.node.LinkFinding
+	(*SessionResponse)(nil),      // 7: cairn.node.SessionResponse
+	(*DriveSpace)(nil),           // 8: cairn.node.DriveSpace
+	(*TopologyRequest)(nil),      // 9: cairn.node.TopologyRequest
+	(*TopologyResponse)(nil),     // 10: cairn.node.TopologyResponse
+	(*AwaitConfigRequest)(nil),   // 11: cairn.node.AwaitConfigRequest
+	(*AwaitConfigResponse)(nil),  // 12: cairn.node.AwaitConfigResponse
+	(*NotifyRequest)(nil),        // 13: cairn.node.NotifyRequest
+	(*NotifyResponse)(nil),       // 14: cairn.node.NotifyResponse
+	(*ReplaceDriveRequest)(nil),  // 15: cairn.node.ReplaceDriveRequest
+	(*ReplaceDriveResponse)(nil), // 16: cairn.node.ReplaceDriveResponse
+	(*Checkpoint)(nil),           // 17: cairn.node.Checkpoint
+	(*WitnessRequest)(nil),       // 18: cairn.node.WitnessRequest
+	(*WitnessResponse)(nil),      // 19: cairn.node.WitnessResponse
+	nil,                          // 20: cairn.node.SessionResponse.ClocksMsEntry
 }
 var file_proto_nodepb_member_proto_depIdxs = []int32{
 	0,  // 0: cairn.node.AnnounceRequest.hello:type_name -> cairn.node.Hello
 	1,  // 1: cairn.node.AnnounceRequest.replicas:type_name -> cairn.node.HelloReplica
-	2,  // 2: cairn.node.AnnounceRequest.copies:type_name -> cairn.node.MetadataCopy
-	0,  // 3: cairn.node.AnnounceResponse.hello:type_name -> cairn.node.Hello
-	1,  // 4: cairn.node.AnnounceResponse.replicas:type_name -> cairn.node.HelloReplica
-	0,  // 5: cairn.node.AnnounceResponse.known:type_name -> cairn.node.Hello
-	1,  // 6: cairn.node.AnnounceResponse.out:type_name -> cairn.node.HelloReplica
-	2,  // 7: cairn.node.AnnounceResponse.copies:type_name -> cairn.node.MetadataCopy
-	8,  // 8: cairn.node.AnnounceResponse.yield:type_name -> cairn.node.YieldTerms
-	24, // 9: cairn.node.RecoveryStep.eras:type_name -> cairn.node.RecoveryStep.ErasEntry
-	26, // 10: cairn.node.KeyBounds.start:type_name -> cairn.meta.v1.PosPB
-	26, // 11: cairn.node.KeyBounds.end:type_name -> cairn.meta.v1.PosPB
-	5,  // 12: cairn.node.YieldTerms.recovery:type_name -> cairn.node.RecoveryStep
-	7,  // 13: cairn.node.YieldTerms.unserved:type_name -> cairn.node.KeyBounds
-	0,  // 14: cairn.node.SessionRequest.hello:type_name -> cairn.node.Hello
-	12, // 15: cairn.node.SessionRequest.drives:type_name -> cairn.node.DriveSpace
-	10, // 16: cairn.node.SessionRequest.links:type_name -> cairn.node.LinkFinding
-	12, // 17: cairn.node.SessionResponse.drives:type_name -> cairn.node.DriveSpace
-	25, // 18: cairn.node.SessionResponse.clocks_ms:type_name -> cairn.node.SessionResponse.ClocksMsEntry
-	0,  // 19: cairn.node.ReplaceDriveRequest.hello:type_name -> cairn.node.Hello
-	0,  // 20: cairn.node.WitnessRequest.hello:type_name -> cairn.node.Hello
-	21, // 21: cairn.node.WitnessRequest.latest:type_name -> cairn.node.Checkpoint
-	21, // 22: cairn.node.WitnessRequest.compared:type_name -> cairn.node.Checkpoint
-	21, // 23: cairn.node.WitnessResponse.earlier:type_name -> cairn.node.Checkpoint
-	3,  // 24: cairn.node.Member.Announce:input_type -> cairn.node.AnnounceRequest
-	9,  // 25: cairn.node.Member.Session:input_type -> cairn.node.SessionRequest
-	13, // 26: cairn.node.Member.Topology:input_type -> cairn.node.TopologyRequest
-	15, // 27: cairn.node.Member.AwaitConfig:input_type -> cairn.node.AwaitConfigRequest
-	17, // 28: cairn.node.Member.Notify:input_type -> cairn.node.NotifyRequest
-	19, // 29: cairn.node.Member.ReplaceDrive:input_type -> cairn.node.ReplaceDriveRequest
-	22, // 30: cairn.node.Member.Witness:input_type -> cairn.node.WitnessRequest
-	5,  // 31: cairn.node.Member.RecordRecovery:input_type -> cairn.node.RecoveryStep
-	4,  // 32: cairn.node.Member.Announce:output_type -> cairn.node.AnnounceResponse
-	11, // 33: cairn.node.Member.Session:output_type -> cairn.node.SessionResponse
-	14, // 34: cairn.node.Member.Topology:output_type -> cairn.node.TopologyResponse
-	16, // 35: cairn.node.Member.AwaitConfig:output_type -> cairn.node.AwaitConfigResponse
-	18, // 36: cairn.node.Member.Notify:output_type -> cairn.node.NotifyResponse
-	20, // 37: cairn.node.Member.ReplaceDrive:output_type -> cairn.node.ReplaceDriveResponse
-	23, // 38: cairn.node.Member.Witness:output_type -> cairn.node.WitnessResponse
-	6,  // 39: cairn.node.Member.RecordRecovery:output_type -> cairn.node.RecordRecoveryResponse
-	32, // [32:40] is the sub-list for method output_type
-	24, // [24:32] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	0,  // 2: cairn.node.AnnounceResponse.hello:type_name -> cairn.node.Hello
+	1,  // 3: cairn.node.AnnounceResponse.replicas:type_name -> cairn.node.HelloReplica
+	0,  // 4: cairn.node.AnnounceResponse.known:type_name -> cairn.node.Hello
+	0,  // 5: cairn.node.SessionRequest.hello:type_name -> cairn.node.Hello
+	8,  // 6: cairn.node.SessionRequest.drives:type_name -> cairn.node.DriveSpace
+	6,  // 7: cairn.node.SessionRequest.links:type_name -> cairn.node.LinkFinding
+	8,  // 8: cairn.node.SessionResponse.drives:type_name -> cairn.node.DriveSpace
+	20, // 9: cairn.node.SessionResponse.clocks_ms:type_name -> cairn.node.SessionResponse.ClocksMsEntry
+	0,  // 10: cairn.node.ReplaceDriveRequest.hello:type_name -> cairn.node.Hello
+	0,  // 11: cairn.node.WitnessRequest.hello:type_name -> cairn.node.Hello
+	17, // 12: cairn.node.WitnessRequest.latest:type_name -> cairn.node.Checkpoint
+	17, // 13: cairn.node.WitnessRequest.compared:type_name -> cairn.node.Checkpoint
+	17, // 14: cairn.node.WitnessResponse.earlier:type_name -> cairn.node.Checkpoint
+	2,  // 15: cairn.node.Member.Announce:input_type -> cairn.node.AnnounceRequest
+	5,  // 16: cairn.node.Member.Session:input_type -> cairn.node.SessionRequest
+	9,  // 17: cairn.node.Member.Topology:input_type -> cairn.node.TopologyRequest
+	11, // 18: cairn.node.Member.AwaitConfig:input_type -> cairn.node.AwaitConfigRequest
+	13, // 19: cairn.node.Member.Notify:input_type -> cairn.node.NotifyRequest
+	15, // 20: cairn.node.Member.ReplaceDrive:input_type -> cairn.node.ReplaceDriveRequest
+	18, // 21: cairn.node.Member.Witness:input_type -> cairn.node.WitnessRequest
+	4,  // 22: cairn.node.Member.Generation:input_type -> cairn.node.GenerationMessage
+	3,  // 23: cairn.node.Member.Announce:output_type -> cairn.node.AnnounceResponse
+	7,  // 24: cairn.node.Member.Session:output_type -> cairn.node.SessionResponse
+	10, // 25: cairn.node.Member.Topology:output_type -> cairn.node.TopologyResponse
+	12, // 26: cairn.node.Member.AwaitConfig:output_type -> cairn.node.AwaitConfigResponse
+	14, // 27: cairn.node.Member.Notify:output_type -> cairn.node.NotifyResponse
+	16, // 28: cairn.node.Member.ReplaceDrive:output_type -> cairn.node.ReplaceDriveResponse
+	19, // 29: cairn.node.Member.Witness:output_type -> cairn.node.WitnessResponse
+	4,  // 30: cairn.node.Member.Generation:output_type -> cairn.node.GenerationMessage
+	23, // [23:31] is the sub-list for method output_type
+	15, // [15:23] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_member_proto_init() }
@@ -2024,7 +1704,7 @@ func file_proto_nodepb_member_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_member_proto_rawDesc), len(file_proto_nodepb_member_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,14 +22,14 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Member_Announce_FullMethodName       = "/cairn.node.Member/Announce"
-	Member_Session_FullMethodName        = "/cairn.node.Member/Session"
-	Member_Topology_FullMethodName       = "/cairn.node.Member/Topology"
-	Member_AwaitConfig_FullMethodName    = "/cairn.node.Member/AwaitConfig"
-	Member_Notify_FullMethodName         = "/cairn.node.Member/Notify"
-	Member_ReplaceDrive_FullMethodName   = "/cairn.node.Member/ReplaceDrive"
-	Member_Witness_FullMethodName        = "/cairn.node.Member/Witness"
-	Member_RecordRecovery_FullMethodName = "/cairn.node.Member/RecordRecovery"
+	Member_Announce_FullMethodName     = "/cairn.node.Member/Announce"
+	Member_Session_FullMethodName      = "/cairn.node.Member/Session"
+	Member_Topology_FullMethodName     = "/cairn.node.Member/Topology"
+	Member_AwaitConfig_FullMethodName  = "/cairn.node.Member/AwaitConfig"
+	Member_Notify_FullMethodName       = "/cairn.node.Member/Notify"
+	Member_ReplaceDrive_FullMethodName = "/cairn.node.Member/ReplaceDrive"
+	Member_Witness_FullMethodName      = "/cairn.node.Member/Witness"
+	Member_Generation_FullMethodName   = "/cairn.node.Member/Generation"
 )
 
 // MemberClient is the client API for Member service.
@@ -51,8 +51,8 @@ type MemberClient interface {
 	ReplaceDrive(ctx context.Context, in *ReplaceDriveRequest, opts ...grpc.CallOption) (*ReplaceDriveResponse, error)
 	// Witness records how far the caller's drives have come, so that a rollback is detected. It needs no quorum.
 	Witness(ctx context.Context, in *WitnessRequest, opts ...grpc.CallOption) (*WitnessResponse, error)
-	// RecordRecovery stores a step of a recovery on a node that continues. It needs no quorum, and exists from 0.5.0 on.
-	RecordRecovery(ctx context.Context, in *RecoveryStep, opts ...grpc.CallOption) (*RecordRecoveryResponse, error)
+	// Generation reports or changes the generation of a node. It needs no quorum, and exists from 0.6.0 on.
+	Generation(ctx context.Context, in *GenerationMessage, opts ...grpc.CallOption) (*GenerationMessage, error)
 }
 
 type memberClient struct {
@@ -133,10 +133,10 @@ func (c *memberClient) Witness(ctx context.Context, in *WitnessRequest, opts ...
 	return out, nil
 }
 
-func (c *memberClient) RecordRecovery(ctx context.Context, in *RecoveryStep, opts ...grpc.CallOption) (*RecordRecoveryResponse, error) {
+func (c *memberClient) Generation(ctx context.Context, in *GenerationMessage, opts ...grpc.CallOption) (*GenerationMessage, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(RecordRecoveryResponse)
-	err := c.cc.Invoke(ctx, Member_RecordRecovery_FullMethodName, in, out, cOpts...)
+	out := new(GenerationMessage)
+	err := c.cc.Invoke(ctx, Member_Generation_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -162,8 +162,8 @@ type MemberServer interface {
 	ReplaceDrive(context.Context, *ReplaceDriveRequest) (*ReplaceDriveResponse, error)
 	// Witness records how far the caller's drives have come, so that a rollback is detected. It needs no quorum.
 	Witness(context.Context, *WitnessRequest) (*WitnessResponse, error)
-	// RecordRecovery stores a step of a recovery on a node that continues. It needs no quorum, and exists from 0.5.0 on.
-	RecordRecovery(context.Context, *RecoveryStep) (*RecordRecoveryResponse, error)
+	// Generation reports or changes the generation of a node. It needs no quorum, and exists from 0.6.0 on.
+	Generation(context.Context, *GenerationMessage) (*GenerationMessage, error)
 	mustEmbedUnimplementedMemberServer()
 }
 
@@ -195,8 +195,8 @@ func (UnimplementedMemberServer) ReplaceDrive(context.Context, *ReplaceDriveRequ
 func (UnimplementedMemberServer) Witness(context.Context, *WitnessRequest) (*WitnessResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Witness not implemented")
 }
-func (UnimplementedMemberServer) RecordRecovery(context.Context, *RecoveryStep) (*RecordRecoveryResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method RecordRecovery not implemented")
+func (UnimplementedMemberServer) Generation(context.Context, *GenerationMessage) (*GenerationMessage, error) {
+	return nil, status.Error(codes.Unimplemented, "method Generation not implemented")
 }
 func (UnimplementedMemberServer) mustEmbedUnimplementedMemberServer() {}
 func (UnimplementedMemberServer) testEmbeddedByValue()                {}
@@ -345,20 +345,20 @@ func _Member_Witness_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Member_RecordRecovery_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(RecoveryStep)
+func _Member_Generation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GenerationMessage)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(MemberServer).RecordRecovery(ctx, in)
+		return srv.(MemberServer).Generation(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: Member_RecordRecovery_FullMethodName,
+		FullMethod: Member_Generation_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MemberServer).RecordRecovery(ctx, req.(*RecoveryStep))
+		return srv.(MemberServer).Generation(ctx, req.(*GenerationMessage))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -399,8 +399,8 @@ var Member_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Member_Witness_Handler,
 		},
 		{
-			MethodName: "RecordRecovery",
-			Handler:    _Member_RecordRecovery_Handler,
+			MethodName: "Generation",
+			Handler:    _Member_Generation_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -73,7 +73,8 @@ type Config struct {
 	// Time returns the store's time, by which keys are deleted and rotated. While it is nil or the time is unknown, no key
 	// is.
 	Time   func() cluster.Time
-	Logger *slog.Logger // nil: slog.Default
+	Logger *slog.Logger       // nil: slog.Default
+	Era    func() cluster.Era // of the metadata; nil: it never changes
 	// Made is called after the ring key, the first key of the store, has been generated: the operator should save it. It
 	// may be nil.
 	Made func()
@@ -89,7 +90,7 @@ type Config struct {
 // Service manages the keys of a store. It is safe for concurrent use.
 type Service struct {
 	cfg      Config
-	ring     atomic.Pointer[seal.Key]
+	ring     atomic.Pointer[cachedRing]
 	memory   memory
 	external externalClients
 	watched  watched
@@ -111,6 +112,9 @@ func New(cfg Config) *Service {
 	}
 	if cfg.Time == nil {
 		cfg.Time = func() cluster.Time { return cluster.Time{} }
+	}
+	if cfg.Era == nil {
+		cfg.Era = func() cluster.Era { return 0 }
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()

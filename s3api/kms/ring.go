@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"time"
 
+	"cairn/cluster"
 	"cairn/cluster/seal"
 	"cairn/storage/errs"
 )
@@ -31,12 +32,18 @@ func (s *Service) roots() (keys []seal.Key, own int, err error) {
 	return append(keys[:len(keys):len(keys)], stores...), len(keys), nil
 }
 
+// cachedRing is valid for one era. A node may rejoin a generation of the metadata that has created another ring key.
+type cachedRing struct {
+	key seal.Key
+	era cluster.Era
+}
+
 // ringKey returns the key that seals the master keys, and creates it at first use. It never changes, so that a new seal
 // key changes only one row. If the metadata was restored from a backup that has no ring key, or has it sealed with an
 // older seal key, ringKey uses the copy on the drives.
 func (s *Service) ringKey(ctx context.Context) (key seal.Key, err error) {
-	if k := s.ring.Load(); k != nil {
-		return *k, nil
+	if k := s.ring.Load(); k != nil && k.era == s.cfg.Era() {
+		return k.key, nil
 	}
 	restored := false
 	err = s.view(ctx, func(t *tx) error {
@@ -88,8 +95,8 @@ func (s *Service) takeKept(ctx context.Context, why error) (key seal.Key, err er
 		return key, err
 	}
 	defer s.kept.turn.Release(1)
-	if k := s.ring.Load(); k != nil {
-		return *k, nil
+	if k := s.ring.Load(); k != nil && k.era == s.cfg.Era() {
+		return k.key, nil
 	}
 	if time.Now().Before(s.kept.next) {
 		return key, why
@@ -125,6 +132,7 @@ func (s *Service) sealRing(t *tx, ring *seal.Key) error {
 
 // readRing reads the ring key. NotFound means that it has not been created yet.
 func (s *Service) readRing(t *tx) (seal.Key, error) {
+	era := s.cfg.Era()
 	row, err := get[ringRow](t, ringRowKey)
 	if err != nil {
 		return seal.Key{}, err
@@ -134,7 +142,7 @@ func (s *Service) readRing(t *tx) (seal.Key, error) {
 	}
 	key, _, _, err := s.openRing(row)
 	if err == nil {
-		s.ring.Store(&key)
+		s.ring.Store(&cachedRing{key, era})
 	}
 	return key, err
 }

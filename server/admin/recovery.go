@@ -21,11 +21,22 @@ var (
 	}
 	Recover = Endpoint[RecoverRequest, status.RecoverPlan]{
 		pattern: "POST /v1/recover", action: "cairn:Recover", options: formBody | compactJSON,
-		doc:    "`cairn recover`, with `lost=NAME,...`. `plan=true` only shows what is left.",
+		doc:    "`cairn recover`, with `lost=NAME,...` and `from=GENERATION`. `plan=true` only shows what is left.",
 		errors: statuses{errs.Conflict: 409, errs.InvalidRequest: 400, errs.InvalidArgument: 400},
 		request: func(c *codec, in *RecoverRequest) {
 			in.Lost = strings.FieldsFunc(c.param("lost", strings.Join(in.Lost, ",")), func(r rune) bool { return r == ',' })
+			c.text("from", &in.From)
 			c.flag("plan", &in.Plan)
+		},
+	}
+	Rejoin = Command[RejoinRequest]{
+		pattern: "POST /v1/rejoin", action: "cairn:Recover", options: formBody | emptyResponse,
+		doc:    "`cairn rejoin`, for a `node`, or for its drive at `path`.",
+		errors: statuses{errs.NotFound: 404, errs.Conflict: 409},
+		request: func(c *codec, in *RejoinRequest) {
+			c.text("node", &in.Node)
+			c.text("path", &in.Path)
+			c.require(in.Node != "" || in.Path != "", "name a node or a path")
 		},
 	}
 	BackupRows = Download[*backup.Pos, backup.Answer]{
@@ -70,6 +81,7 @@ func backupParams(c *codec, from **backup.Pos) {
 
 // RecoverRequest makes the metadata groups without a quorum continue with their newest remaining replicas.
 type RecoverRequest struct {
+	From string   // a generation
 	Lost []string // all lost nodes or drives, as the plan names them
 	Plan bool
 }
@@ -81,3 +93,6 @@ type AsideRequest struct{ Node, Path string }
 type ReleaseResponse struct {
 	Released bool `json:"released"`
 }
+
+// RejoinRequest names a node, or one of its drives. An empty Node is the one that is asked.
+type RejoinRequest struct{ Node, Path string }

@@ -115,6 +115,8 @@ type Config struct {
 	MemoryLimit     Size          `name:"memory-limit" env:"CAIRN_MEMORY_LIMIT" default:"${memory_limit}" placeholder:"SIZE" group:"limits" help:"Soft memory limit of the process (Go runtime); 0 is the value of GOMEMLIMIT, or else three quarters of the limit of the container or systemd unit, or else no limit."`
 	ShutdownBound   time.Duration `name:"shutdown-timeout" env:"CAIRN_SHUTDOWN_TIMEOUT" default:"${shutdown_timeout}" placeholder:"DURATION" group:"limits" help:"How long a shutdown waits for running requests before it aborts them (default ${shutdown_timeout})."`
 
+	ReadGeneration bool `name:"read-generation" env:"CAIRN_READ_GENERATION" group:"safety" help:"Serve only reads, even if superseded."`
+
 	LogLevel  string `name:"log-level" env:"CAIRN_LOG_LEVEL" default:"${log_level}" placeholder:"LEVEL" group:"log" help:"debug, info, warn or error (default ${log_level})."`
 	LogFormat string `name:"log-format" env:"CAIRN_LOG_FORMAT" default:"${log_format}" placeholder:"FORMAT" group:"log" help:"text or json (default ${log_format})."`
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/generation"
 	"cairn/s3api/kms"
 	"cairn/server/config"
 	"cairn/server/monitoring/conditions"
@@ -55,14 +56,16 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 		add("node-away", string(node), fmt.Sprintf("An empty machine at %s waits to take its place, and its log says when. "+
 			"Stop that machine if it only lacks a mount or has the wrong name", strings.Join(addresses, ", ")))
 	}
-	second := c.Controller.SecondHistories()
-	for _, node := range c.Controller.Quarantined() {
-		if !slices.Contains(second, node) {
-			add("node-away", string(node), "It is running, but the store was recovered without it. It rejoins once it runs this version of cairn, and all metadata is available")
+	for node, waits := range c.Controller.OtherGenerations() {
+		if c.Controller.GenerationState() != generation.Current {
+			break
 		}
-	}
-	for _, node := range second {
-		add("node-away", string(node), "It has stopped, because it has a second history of the store: its drives keep changes that the store lacks, and clients may have relied on them. Do not empty or remove it before you have copied them: see \"Two histories\" in docs/recovery.md")
+		text := "It is running, but the store was recovered or restored without it. It rejoins once all metadata is available"
+		if waits {
+			text = fmt.Sprintf("It has changes that a recovery or restore lacks. To give them up, run 'cairn rejoin %s'. "+
+				"'cairn recover' shows both sides", node)
+		}
+		add("node-away", string(node), text)
 	}
 	for _, s := range c.Keys.ServiceStates() {
 		add("key-service", s.Name, keyServiceTrouble(&s, c.env.Now()))

@@ -496,6 +496,9 @@ func (c *Core) tuning() (Tuning, error) {
 		FinalizeAfter: cmp.Or(c.cfg.FinalizeAfter, -1), Rest: c.cfg.DriveRest, Day: c.LifecycleDay(),
 	}
 	t.Controller.Slots, t.Controller.Waiting = slots, c.env.Waiting
+	if c.cfg.ReadGeneration { // garbage collection would delete shards that the other generation names
+		t.Workers, t.Controller.KeepFormat, t.Controller.ReadGeneration = false, true, true
+	}
 	sysfs := &smart.Reader{Sys: os.DirFS("/sys")}
 	t.Controller.Medium, t.Controller.DisksOf = sysfs.Medium, c.env.DisksOf
 	t.Controller.Machine, t.Controller.Boot = c.cfg.Machine, doctor.Machine(c.env.FS)

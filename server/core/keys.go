@@ -17,7 +17,10 @@ func (c *Core) makeKeys(open func(*kms.ExternalService) (kms.Wrapper, error)) {
 	c.openKeyService = open
 	kept := func() [][]byte { return c.Escrow.RecoveryKeyFiles() }
 	needed := func(ctx context.Context, key kms.PendingKey) (bool, error) { return c.KeyGuard.Needed(ctx, key) }
-	c.Keys = kms.New(kms.Config{Meta: c.Meta, Root: c.operatorSealKeys, Seal: c.identityKeys, Open: open, Region: c.cfg.Region, Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Made: c.sayWhereKeysLie, Kept: kept, Copied: c.keyCopied, Needed: needed})
+	c.Keys = kms.New(kms.Config{
+		Meta: c.Meta, Root: c.operatorSealKeys, Seal: c.identityKeys, Open: open, Region: c.cfg.Region, Now: c.env.Now, Time: c.Groups.Time,
+		Era: c.Meta.Era, Logger: c.env.Logger, Made: c.sayWhereKeysLie, Kept: kept, Copied: c.keyCopied, Needed: needed,
+	})
 	c.Escrow = escrow.NewKeeper(escrow.Config{
 		FS: c.env.FS, Settings: &c.cfg, Self: c.nodeID(), Controller: c.Controller, Meta: c.Meta, Keys: c.Keys,
 		Now: c.env.Now, Logger: c.env.Logger, MetadataEncrypted: c.encrypted.Begun,

@@ -572,21 +572,26 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 		identity = n.identity.Load
 	}
 	store := func() string { return n.storeID }
-	format := func() cluster.Format { return c.Controller.Topology().Format }
-	quarantine := func(id cluster.NodeID) error { return c.Controller.CheckQuarantine(id) }
+	format := func() cluster.Format {
+		if c.Controller.Generation().ID.Number > 0 { // an earlier release stops only if it is refused
+			return max(c.Controller.Topology().Format, cluster.Format6)
+		}
+		return c.Controller.Topology().Format
+	}
+	gate := func(id cluster.NodeID) error { return c.Controller.CheckGeneration(id) }
 	n.client = rpc.NewClient(rpc.ClientConfig{
 		Self: n.self, StoreID: store, Format: format, Identity: identity, Dial: n.dial, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
 		Addresses:       func(id cluster.NodeID) []string { return c.Controller.Addresses(id) },
 		OnGreetingError: func(err error) { c.Controller.NoteRefusal(err) },
-		Quarantine:      quarantine,
+		Gate:            gate,
 	})
 	cfg.Cluster.Network = n.client
 	n.server = rpc.NewServer(rpc.ServerConfig{
 		Self: n.self, StoreID: store, Format: format, Identity: identity, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
-		Admit:      func(id cluster.NodeID) error { return c.Controller.Member(id) },
-		Quarantine: quarantine,
-		Alone:      func() bool { return len(c.Controller.Topology().Nodes) == 1 },
-		Era:        func() cluster.Era { return cluster.EraOf(c.Controller.Topology().Version) },
+		Admit: func(id cluster.NodeID) error { return c.Controller.Member(id) },
+		Gate:  gate,
+		Alone: func() bool { return len(c.Controller.Topology().Nodes) == 1 },
+		Era:   func() cluster.Era { return cluster.EraOf(c.Controller.Topology().Version) },
 	})
 	resolve := func(g cluster.GroupID, r cluster.ReplicaID) (cluster.NodeID, bool) { return c.Controller.Resolve(g, r) }
 	n.raft, err = raftrpc.New(raftrpc.Config{

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"cairn/cluster"
+	"cairn/cluster/controller"
 	"cairn/cluster/pki"
 	"cairn/cluster/rpc"
 	"cairn/server/config"
@@ -14,8 +15,10 @@ import (
 )
 
 // RecoverStopped runs recovery.RecoverStopped on the store of a configuration.
-func RecoverStopped(ctx context.Context, cfg config.Config, env Env, lost []string, planOnly bool) (first status.RecoverPlan, err error) {
-	if cfg.InCluster() {
+func RecoverStopped(
+	ctx context.Context, cfg config.Config, env Env, from string, lost []string, planOnly bool,
+) (first status.RecoverPlan, err error) {
+	if cfg.InCluster() && !planOnly {
 		return first, errs.New(errs.InvalidRequest, "recover", "", "a node of a cluster is recovered while it runs: start all nodes that are left, and ask one of them")
 	}
 	env.SetDefaults()
@@ -25,7 +28,10 @@ func RecoverStopped(ctx context.Context, cfg config.Config, env Env, lost []stri
 		return first, err
 	}
 	tune.Controller.Drive = c.openDrives(&tune)
-	return recovery.RecoverStopped(ctx, tune.Controller, tune.Raft, lost, planOnly)
+	if cfg.InCluster() {
+		tune.Controller.Node, tune.Controller.Cluster = cluster.NodeID(cfg.Node), &controller.Cluster{Zone: c.startZone()}
+	}
+	return recovery.RecoverStopped(ctx, tune.Controller, tune.Raft, from, lost, planOnly)
 }
 
 // RestoreMetadata runs recovery.Restorer.Restore on the store of a configuration.

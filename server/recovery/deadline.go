@@ -8,7 +8,7 @@ import (
 )
 
 // groupTimeout is how long a recovery may go without continuing another group. The whole has no limit, because its
-// duration grows with the store, and the repetition of a second recovery begins anew.
+// duration grows with the store.
 const groupTimeout = 2 * time.Minute
 
 // groupDeadline ends a recovery that makes no progress. Its owner must call stop.

@@ -8,7 +8,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"maps"
-	mathrand "math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/generation"
 	"cairn/cluster/metarpc"
 	"cairn/cluster/multiraft"
 	"cairn/proto/metapb"
@@ -85,32 +85,46 @@ func singleNodeSurvivors(host *multiraft.Host, topology func() *cluster.Topology
 func (s *survivors) assess(ctx context.Context, evidence *cluster.Memory) *assessment {
 	r := &assessment{t: s.topology(), self: s.self, nodes: s.standings(ctx), driveDir: s.driveDir, evidence: evidence}
 	for id, n := range r.nodes {
-		if n.Suspended { // this node may have lost the bans that keep it in quarantine
-			r.nodes[id] = metarpc.Standing{Suspended: true, Memory: n.Memory, Err: errs.New(errs.Unavailable, "recover", string(id), "its replicas are suspended")}
-		}
+		n.Suspended = false // the nodes of this generation take part, even if they do not act
+		r.nodes[id] = n
 	}
 	r.mergeEvidence()
 	return r
 }
 
-// Plan returns the metadata groups that have no quorum, and what is left of them.
-func (c *Coordinator) Plan(ctx context.Context) (status.RecoverPlan, error) {
-	if err := c.Controller.CheckNotSuspended(); err != nil {
+// Plan returns the generations on all drives, the metadata groups that have no quorum, and what is left of them. from is
+// the generation to continue with, or "" for that of this node. Errors: Conflict, Unavailable.
+func (c *Coordinator) Plan(ctx context.Context, from string) (status.RecoverPlan, error) {
+	s, err := c.survey(ctx)
+	if err == nil && from != "" {
+		err = s.checkSource(from, false)
+	}
+	if err != nil {
 		return status.RecoverPlan{}, err
 	}
 	r := c.survivors().assess(ctx, &cluster.Memory{})
-	r.givenUp = c.givenUpNodes(r)
-	if c.Controller.AwaitsSecondRecovery() {
-		if err := r.blockAllGroups(c.runningNodes(ctx)); err != nil {
-			return status.RecoverPlan{}, err
-		}
-	}
+	r.givenUp = s.others()
+	return c.describe(ctx, r, s), nil
+}
+
+// describe returns the plan for operators.
+func (c *Coordinator) describe(ctx context.Context, r *assessment, s *survey) status.RecoverPlan {
+	r.second = s.own.State != generation.Current
 	plan := r.plan()
-	if len(plan.Groups) == 0 { // lost nodes may have a majority that cannot serve
-		return plan, c.Controller.CheckFollowsRecovery()
+	plan.Generations, plan.GivenUp = s.table(c.Self), r.givenUp
+	if plan.Interrupted = s.own.State == generation.Promised; r.second || len(plan.Groups) > 0 && len(plan.Lost) == 0 {
+		plan.From, plan.Second = s.own.Record.ID.String(), s.own.State == generation.Superseded
+	}
+	if len(plan.Groups) == 0 && plan.From == "" {
+		return plan
 	}
 	plan.Obstacles = r.checkLostNames(plan.Lost, plan.Lost, true)
-	return c.withDrives(ctx, r, plan), nil
+	for _, id := range s.outdated {
+		if r.nodes[id].Err == nil {
+			plan.Obstacles = append(plan.Obstacles, fmt.Sprintf("node %s runs an earlier release. Restart it with this version of cairn", id))
+		}
+	}
+	return c.withDrives(ctx, r, plan)
 }
 
 // oldImageFault is how releases before 0.5.0 report status.Drive.OldImage.
@@ -119,9 +133,6 @@ const oldImageFault = "an old image"
 // withDrives adds what only the status of the nodes shows: the data that stays unreadable, and the drives that are
 // present, but rejected as old images. These are closed, so their replicas look like missing ones.
 func (c *Coordinator) withDrives(ctx context.Context, r *assessment, plan status.RecoverPlan) status.RecoverPlan {
-	if len(plan.Groups) == 0 {
-		return plan
-	}
 	ctx, cancel := context.WithTimeout(ctx, replicaStateTimeout)
 	defer cancel()
 	faulty := map[storage.DriveID]bool{}
@@ -138,100 +149,132 @@ func (c *Coordinator) withDrives(ctx context.Context, r *assessment, plan status
 	slices.Sort(plan.Rejected)
 	plan.Unreadable = unreadableData(r.t, func(id storage.DriveID) bool {
 		n, known := r.nodes[r.t.Drives[id].Node]
-		return known && n.Err == nil && !faulty[id] && r.t.Drives[id].State != cluster.DriveRemoved
+		runs := known && n.Err == nil && !faulty[id] || slices.Contains(r.givenUp, string(r.t.Drives[id].Node))
+		return runs && r.t.Drives[id].State != cluster.DriveRemoved
 	})
 	return plan
 }
 
 // Recover makes every group that has lost its majority continue with the newest remaining replica. lost names
-// everything that the plan lists as gone: with it, the operator vouches that this never returns. Recover may be
+// everything that the plan lists as gone, and source is status.RecoverPlan.From.
+// Recover may be
 // repeated, after an error and when everything is done. Errors: Conflict (no further group can continue, with the
 // reason), Unavailable (a group has no leader yet: the same command continues).
 //
 // A recovery that has begun does not end with its caller: after half of one, the lost nodes stay out, and some
 // ranges are unavailable. A repetition waits for it.
-func (c *Coordinator) Recover(caller context.Context, lost []string) (first status.RecoverPlan, err error) {
+func (c *Coordinator) Recover(caller context.Context, source string, lost []string) (first status.RecoverPlan, err error) {
 	for !c.running.CompareAndSwap(false, true) {
 		if !retry.Sleep(caller, 200*time.Millisecond) {
 			return first, caller.Err()
 		}
 	}
 	defer c.running.Store(false)
-	if first, err = c.recoverAll(caller, lost); err != nil && caller.Err() != nil {
+	if first, err = c.recoverAll(caller, source, lost); err != nil && caller.Err() != nil {
 		c.Logger.Warn("recovery failed after its command had ended, repeat the command", "err", err)
 	}
 	return first, err
 }
 
-func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first status.RecoverPlan, err error) {
-	if err := c.Controller.CheckNotSuspended(); err != nil {
-		return first, err
-	}
+func (c *Coordinator) recoverAll(caller context.Context, source string, lost []string) (first status.RecoverPlan, err error) {
 	ctx, deadline := withGroupDeadline(context.WithoutCancel(caller))
 	defer deadline.stop()
-	from, evidence := c.survivors(), c.Controller.Memory()
-	var bans nodeBans
-	var recorded *nodepb.RecoveryStep
-	blocked, err := c.prepareSecondRecovery(ctx, from, &evidence)
+	s, err := c.survey(ctx)
+	if err == nil {
+		err = s.checkSource(source, c.Controller.IsMarkedForRecovery())
+	}
 	if err != nil {
 		return first, err
 	}
-	for round := 0; ; round++ {
+	from, evidence := c.survivors(), c.Controller.Memory()
+	abandons := s.own.State != generation.Current
+	continued, begun := map[cluster.GroupID]bool{}, false
+	for {
 		r := from.assess(ctx, &evidence)
-		r.blocked, r.second = blocked, blocked != nil
-		if err := from.catchUp(ctx, r); err != nil {
-			return first, err
+		if begun || !abandons {
+			if err := from.catchUp(ctx, r); err != nil {
+				return first, err
+			}
 		}
-		r.begun, r.quarantined, r.givenUp = round > 0, c.Controller.Quarantined(), c.givenUpNodes(r)
+		r.begun, r.givenUp, r.second = begun, s.others(), abandons && !begun
 		plan := r.plan()
-		if round == 0 {
-			first, bans = c.withDrives(ctx, r, plan), nodeBans{era: evidence.Era + 1, nonce: mathrand.Uint64()}
-			if err := caller.Err(); err != nil || len(plan.Groups) == 0 {
-				return first, cmp.Or(err, c.Controller.CheckFollowsRecovery())
+		if !begun {
+			if first = c.describe(ctx, r, s); caller.Err() != nil || len(plan.Groups) == 0 && !abandons {
+				return first, caller.Err()
 			}
-		}
-		bans.nodes = r.unreachableAmong(lost)
-		g, refusal := r.nextGroup(plan, lost, round == 0) // the system group comes first, and a range before those that were split off it
-		if refusal == nil || c.mustRecordRefusal(r, plan, lost) {
-			if recorded, err = c.recordRecovery(ctx, r, plan, recorded); err != nil {
-				return first, err
-			}
-		}
-		if r.begun && plan.Next() == nil {
-			if err := c.Controller.EndSecondRecovery(); err != nil {
-				return first, err
-			}
-		}
-		if len(plan.Groups) == 0 {
-			if err := c.finish(ctx, r, bans); err == nil || !retry.Sleep(ctx, 200*time.Millisecond) {
+		} else if len(plan.Groups) == 0 {
+			if err := c.finish(ctx, r, abandons, continued); err == nil || !retry.Sleep(ctx, 200*time.Millisecond) {
 				return first, err
 			}
 			continue // a range that the system group has just learned of may need a recovery, too
 		}
-		if refusal != nil {
-			return first, refusal
+		g, err := r.nextGroup(plan, lost, !begun) // the system group comes first, and a range before those that were split off it
+		if err == nil && !begun && len(first.Obstacles) > 0 {
+			err = errs.New(errs.Conflict, "recover", "", strings.Join(first.Obstacles, "; "))
 		}
-		if err := c.keepLostOut(ctx, r, cluster.GroupID(g.ID), bans); err != nil {
+		if err != nil {
 			return first, err
 		}
-		if err := r.recoverGroup(ctx, from, cluster.GroupID(g.ID)); err != nil {
+		if !begun || !r.isPermittedBy(c.Controller.Generation().Generation, cluster.GroupID(g.ID)) {
+			if err := c.beginGeneration(ctx, from, r, s, r.eraToReach(c.Controller.Generation().Era)); err != nil {
+				return first, err
+			}
+			if s, err = c.survey(ctx); err != nil {
+				return first, err
+			}
+			begun = true
+			continue
+		}
+		id := cluster.GroupID(g.ID)
+		if id != cluster.SystemGroup { // ranges leap within the era
+			if err := c.Controller.ReachEra(ctx); err != nil {
+				return first, errs.Newf(errs.Unavailable, "recover", "", "the recovery could not be recorded (%v). Repeat the command", err)
+			}
+			evidence.Era = max(evidence.Era, c.Controller.Generation().Era)
+		}
+		if err := r.recoverGroup(ctx, from, id); err != nil {
 			return first, err
 		}
-		delete(blocked, cluster.GroupID(g.ID))
-		ctx = deadline.extend(cluster.GroupID(g.ID))
-		c.Logger.Warn("metadata group continues with one replica", "group", g.ID, "drive", g.Left[0].Drive, "replica", g.Left[0].Replica, "lost", strings.Join(lost, ","))
+		ctx, continued[id] = deadline.extend(id), true
+		c.Logger.Warn("metadata group continues with one replica", "group", g.ID, "drive", g.Left[0].Drive, "replica", g.Left[0].Replica,
+			"lost", strings.Join(lost, ","))
 	}
 }
 
-// finish returns an error until the store serves all keys, and has recorded the bans.
-func (c *Coordinator) finish(ctx context.Context, r *assessment, bans nodeBans) error {
+// eraToReach returns generation.Generation.Era, and prepares the evidence so that a recovery of the system group begins
+// that era. pending is the value of the present generation. The loss of drives alone needs no era.
+func (r *assessment) eraToReach(pending cluster.Era) cluster.Era {
+	if r.second {
+		r.evidence.Era = eraBeyondAbandoned(max(r.evidence.Era, pending))
+	} else if pending > 0 {
+		r.evidence.Era = max(r.evidence.Era, pending-1)
+	}
+	if r.second || !r.begun && len(r.unreachableNodes(nil)) > 0 {
+		return r.evidence.Era + 1
+	}
+	return 0
+}
+
+// finish returns an error until the store serves all keys. If the recovery abandons a generation, it moves the counters of
+// the ranges that it has not continued beyond those of that one.
+func (c *Coordinator) finish(ctx context.Context, r *assessment, abandons bool, continued map[cluster.GroupID]bool) error {
 	if waits := r.leaderless(); waits != 0 {
 		return errs.Newf(errs.Unavailable, "recover", "", "group %d of the metadata finds no leader yet: repeat the command to continue", waits)
 	}
-	if err := c.Controller.ProveRecovery(ctx); err != nil {
+	err := c.Controller.ReachEra(ctx)
+	for id := range r.t.Groups {
+		if err == nil && abandons && id != cluster.SystemGroup && !continued[id] && r.t.Format >= cluster.Format3 {
+			err = c.Controller.LeapRange(ctx, id, c.Controller.Generation().Era)
+			continued[id] = err == nil
+		}
+	}
+	if err == nil {
+		err = c.Controller.ProveRecovery(ctx)
+	}
+	if err != nil {
 		return errs.Newf(errs.Unavailable, "recover", "", "some metadata is not available yet (%v). Repeat the command to continue", err)
 	}
-	return c.banNodes(ctx, r, bans)
+	return nil
 }
 
 // assessment is what is known about the groups at one moment.
@@ -246,12 +289,9 @@ type assessment struct {
 	blocked map[cluster.GroupID][]string
 	// unplaced means that the last plan names replicas as lost, because it knows none of their drives.
 	unplaced bool
-	second   bool // see status.RecoverPlan
-	begun    bool // this call has recovered a group
-	// quarantined are running nodes that count as unreachable, because an earlier recovery has given them up.
-	quarantined []cluster.NodeID
-	givenUp     []string            // the same, whether they run or not
-	nodeBans    []cluster.ReplicaID // that the next group stores with its own bans
+	second   bool     // the generation does not act, so it needs a recovery even if all groups have a majority
+	begun    bool     // this call has begun a generation
+	givenUp  []string // running nodes of other generations, which need not be named as lost
 }
 
 // mergeEvidence adds what the drives of all nodes remember, so that nothing is counted or assigned twice.
@@ -350,7 +390,7 @@ func (r *assessment) leaderless() cluster.GroupID {
 func (r *assessment) plan() (p status.RecoverPlan) {
 	gone, missing := map[string]bool{}, []string(nil)
 	for id, n := range r.nodes {
-		if n.Err != nil {
+		if n.Err != nil && !slices.Contains(r.givenUp, string(id)) {
 			gone[string(id)] = true
 		}
 	}
@@ -400,10 +440,10 @@ func (r *assessment) plan() (p status.RecoverPlan) {
 		}
 		p.Groups = append(p.Groups, g)
 	}
-	if len(p.Groups) > 0 {
-		p.Lost, p.GivenUp, p.Second = slices.Sorted(maps.Keys(gone)), r.givenUp, r.second
+	if len(p.Groups) > 0 || r.second {
+		p.Lost = slices.Sorted(maps.Keys(gone))
 	}
-	if r.unplaced = len(p.Lost) == 0; r.unplaced { // an outdated topology does not know their drives, and a recovery needs a name
+	if r.unplaced = len(p.Lost) == 0 && len(r.givenUp) == 0; r.unplaced { // an outdated topology does not know their drives
 		p.Lost = missing
 	}
 	return p
@@ -425,7 +465,7 @@ func (r *assessment) isUnborn(rep cluster.Replica) (inUse bool) {
 // obstacle returns why a group cannot continue with the newest of the replicas that are left, or "" if it can.
 func (r *assessment) obstacle(id cluster.GroupID, left []replicaState) string {
 	if len(left) == 0 {
-		const elsewhere = "A backup has its data, and so may a node or drive that an earlier recovery has given up. See \"Lost nodes and drives that return\" in docs/recovery.md"
+		const elsewhere = "A backup has its data, and so may a node or drive of a superseded generation"
 		if drive := r.stoppedCopy(id); drive != "" {
 			return fmt.Sprintf("the copy of group %d on %s has stopped. Restart its server first. %s", id, drive, elsewhere)
 		}
@@ -464,14 +504,9 @@ func (r *assessment) driveName(id storage.DriveID) string {
 // names are superfluous. Later, names may concern a group that has already continued.
 func (r *assessment) checkLostNames(gone, named []string, first bool) (why []string) {
 	for _, name := range gone {
-		switch {
-		case slices.Contains(named, name):
-		case r.second && r.nodes[cluster.NodeID(name)].Err != nil:
-			why = append(why, fmt.Sprintf("a second recovery also gives up the metadata of %s, so name that node too (--lost %s)", name, strings.Join(gone, ",")))
-		case slices.Contains(r.quarantined, cluster.NodeID(name)):
-			why = append(why, fmt.Sprintf("%s is running, but an earlier recovery has given up its metadata. Name it again (--lost %s), and it rejoins afterwards", name, strings.Join(gone, ",")))
-		default:
-			why = append(why, fmt.Sprintf("%s is unreachable and is not named as lost: bring it back or, if it is permanently lost, name it too (--lost %s)", name, strings.Join(gone, ",")))
+		if !slices.Contains(named, name) {
+			why = append(why, fmt.Sprintf("%s is unreachable and is not named as lost: bring it back or, if it is permanently lost, "+
+				"name it too (--lost %s)", name, strings.Join(gone, ",")))
 		}
 	}
 	for _, name := range named {
@@ -546,7 +581,7 @@ func (r *assessment) recoverGroup(ctx context.Context, to *survivors, id cluster
 // chooseSurvivor returns the replica with which a group continues, which is the newest, and all other known replicas.
 func (r *assessment) chooseSurvivor(id cluster.GroupID) (survivor replicaState, out []cluster.ReplicaID) {
 	left, voters, _, _ := r.examineGroup(id)
-	out = slices.Concat(voters, r.nodeBans)
+	out = slices.Clone(voters)
 	for _, s := range left {
 		out = append(out, s.ID)
 	}
@@ -586,4 +621,18 @@ func (r *assessment) recoveryCommand(id cluster.GroupID, survivor replicaState, 
 		op.Out = append(op.Out, string(o))
 	}
 	return (&metapb.SysCommand{Version: format, Id: command, Op: &metapb.SysCommand_SetReplicas{SetReplicas: op}}).MarshalVT()
+}
+
+// stoppedCopy names a drive whose replica of a group may run again after a restart, or returns "".
+func (r *assessment) stoppedCopy(id cluster.GroupID) string {
+	for _, n := range r.nodes {
+		for _, g := range n.Groups {
+			for _, rep := range g.Replicas {
+				if g.Group == id && rep.State == multiraft.ReplicaFailed && !rep.Drive.IsZero() && !slices.Contains(r.t.Groups[id].Out, rep.ID) {
+					return r.driveName(rep.Drive)
+				}
+			}
+		}
+	}
+	return ""
 }

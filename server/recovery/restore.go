@@ -10,6 +10,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/controller"
+	"cairn/cluster/generation"
 	"cairn/cluster/metarpc"
 	"cairn/cluster/multiraft"
 	"cairn/cluster/pki"
@@ -93,21 +94,24 @@ func (rs *Restorer) queryPeers(ctx context.Context, t *cluster.Topology, opts ba
 		}
 	}
 	r.mergeEvidence()
+	others.Copies = map[cluster.NodeID]generation.Ancestor{}
 	if others.Gone, err = r.checkRemainingReplicas(opts); err != nil {
 		return others, err
 	}
 	for _, n := range t.SortedNodes() {
 		if r.nodes[n.ID].Err != nil {
 			others.Lost = append(others.Lost, n.ID)
+			continue
 		}
-		if s := r.nodes[n.ID]; s.Err != nil || n.Zone != "" && len(s.Ends) == 0 {
+		if string(n.ID) == rs.Settings.Node {
 			continue
 		}
 		resp, err := rs.announceTo(ctx, client, t, n.ID)
 		if err != nil {
 			return others, err
 		}
-		others.Copies = append(others.Copies, controller.CopiesFromWire(resp.Copies))
+		others.Heard = generation.Latest(others.Heard, controller.HeardBy(resp))
+		others.Copies[n.ID] = generation.Discarded(copiesOn(ctx, client, n.ID))
 		if n.Zone == "" {
 			n.Zone, n.Version = cluster.Zone(resp.Hello.GetZone()), resp.Hello.GetVersion()
 			others.Joined = append(others.Joined, n)
@@ -116,7 +120,22 @@ func (rs *Restorer) queryPeers(ctx context.Context, t *cluster.Topology, opts ba
 	return others, nil
 }
 
-// announceTo asks a node for its zone, its software version and its copies of the metadata.
+// copiesOn returns the metadata on a node. One that does not report it waits for an operator after the restore.
+func copiesOn(ctx context.Context, client *rpc.Client, id cluster.NodeID) (held generation.Holding) {
+	conn, err := client.Conn(id, rpc.Meta)
+	if err != nil {
+		return held
+	}
+	report, _ := controller.CallGenerationAt(ctx, conn, controller.GenerationCall{Drives: true})
+	for _, d := range report.Drives {
+		if !d.Closed {
+			held.Generation, held.Replicas = d.Generation, append(held.Replicas, d.Replicas...)
+		}
+	}
+	return held
+}
+
+// announceTo asks a node for its zone, its software version and its generation.
 func (rs *Restorer) announceTo(ctx context.Context, client *rpc.Client, t *cluster.Topology, id cluster.NodeID) (*nodepb.AnnounceResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, replicaStateTimeout)
 	defer cancel()
@@ -129,7 +148,7 @@ func (rs *Restorer) announceTo(ctx context.Context, client *rpc.Client, t *clust
 		return nil, err
 	}
 	hello := &nodepb.Hello{StoreId: t.StoreID, Node: rs.Settings.Node, Zone: string(rs.Zone()), Addresses: []string{advertise}, Version: rs.Version}
-	resp, err := nodepb.NewMemberClient(conn).Announce(ctx, &nodepb.AnnounceRequest{Hello: hello})
+	resp, err := nodepb.NewMemberClient(conn).Announce(ctx, &nodepb.AnnounceRequest{Hello: hello, Generation: controller.NoGeneration()})
 	if err != nil {
 		return nil, errs.Newf(errs.Unavailable, "restore", "", "node %s does not report its zone and its metadata: run the command again (%v)", id, err)
 	}
@@ -171,7 +190,8 @@ func (r *assessment) checkRemainingReplicas(opts backup.RestoreOptions) (map[clu
 		switch {
 		case len(left) == 0 || opts.Replace:
 		case r.nodes[r.nodeOf(left[0].ID)].Suspended:
-			why = append(why, fmt.Sprintf("node %s has a copy of group %d that has missed a recovery, but may have writes that the backup lacks. Add --replace only if the backup is newer than its last write. Otherwise, see \"Lost nodes and drives that return\" in docs/recovery.md", r.nodeOf(left[0].ID), id))
+			why = append(why, fmt.Sprintf("node %s has a copy of group %d that has missed a recovery, but may have writes that the backup lacks. "+
+				"Add --replace only if the backup is newer than its last write. Otherwise, run 'cairn recover' there", r.nodeOf(left[0].ID), id))
 		default:
 			d := r.t.Drives[left[0].Drive]
 			why = append(why, fmt.Sprintf("node %s still has a copy of group %d of the metadata: start this node again, and 'cairn recover' continues with that copy, which loses less. To restore the backup anyway and discard all later changes, add --replace", d.Node, id))

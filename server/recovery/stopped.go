@@ -10,6 +10,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/controller"
+	"cairn/cluster/generation"
 	"cairn/cluster/multiraft"
 	"cairn/cluster/sysstate"
 	"cairn/server/status"
@@ -17,19 +18,24 @@ import (
 )
 
 // RecoverStopped is Coordinator.Plan, if planOnly is set, or Recover for a single-node store, which does not start
-// without a majority. Errors, in addition to theirs: those of controller.OpenOffline.
+// without a majority. For a node of a cluster, it only lists the generations.
+// Errors, in addition to theirs: those of controller.OpenOffline.
 func RecoverStopped(
-	ctx context.Context, ctl controller.Config, raft multiraft.Config, lost []string, planOnly bool,
+	ctx context.Context, ctl controller.Config, raft multiraft.Config, source string, lost []string, planOnly bool,
 ) (first status.RecoverPlan, err error) {
 	host, err := multiraft.New(raft)
 	if err != nil {
 		return first, err
 	}
-	s, err := controller.OpenOffline(ctl, host)
+	s, err := controller.OpenOffline(ctl, host, source)
 	if err != nil {
 		return first, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
+	table := generationTable(s.Drives, s.Generation.Heard, nil)
+	if ctl.Cluster != nil {
+		return status.RecoverPlan{Generations: table, Stopped: true}, nil
+	}
 	ctx, deadline := withGroupDeadline(ctx)
 	defer deadline.stop()
 	from := singleNodeSurvivors(host, func() *cluster.Topology { return s.Topology }, s.DriveDir)
@@ -49,29 +55,37 @@ func RecoverStopped(
 			return err
 		})
 	}
-	blocked := blockedGroups(ctx, s, from)
+	state := s.Generation.State()
+	abandons := state != generation.Current
+	blocked := blockedGroups(ctx, s, from, abandons)
 	for round := 0; ; round++ {
 		r := from.assess(ctx, &s.Memory)
-		r.blocked, r.second = blocked, s.UsesGivenUp()
+		r.blocked = blocked
 		if err := from.catchUp(ctx, r); err != nil {
 			return first, err
 		}
 		plan := withImages(withAwaited(r.plan(), s), s)
 		if round == 0 {
-			if first = plan; len(plan.Groups) > 0 {
-				first.Unreadable = unreadableData(r.t, s.IsUsable)
+			first = plan
+			first.Generations, first.Second, first.Interrupted = table, state == generation.Superseded, state == generation.Promised
+			if abandons {
+				first.From = s.Generation.ID.String()
+			}
+			if len(plan.Groups) > 0 {
+				first.Unreadable = unreadableData(r.t, s.IsPresent)
 			}
 		}
 		if planOnly {
 			return first, nil
 		}
+		begin := func() error { return s.Begin(0, generation.Ancestor{Cuts: r.cuts()}) }
 		if len(plan.Groups) == 0 {
-			if why := r.checkLostNames(plan.Lost, lost, false); round == 0 && len(plan.Images) > 0 && len(why) > 0 {
+			named := len(r.checkLostNames(plan.Lost, lost, false)) == 0
+			if round == 0 && len(plan.Images) > 0 && !named {
 				return first, errs.Newf(errs.Conflict, "recover", "", "only old images are left: to continue with them, run %s", plan.Command())
 			}
-			// Until now, the store could not start without the lost drives, so they could undo no write.
-			if len(first.Lost) > 0 && len(r.checkLostNames(first.Lost, lost, false)) == 0 {
-				if err := s.GiveUpOthers(); err != nil {
+			if round == 0 && len(plan.Lost) > 0 && named {
+				if err := begin(); err != nil {
 					return first, err
 				}
 			}
@@ -85,6 +99,15 @@ func RecoverStopped(
 			return first, err
 		}
 		g := cluster.GroupID(next.ID)
+		if round == 0 && abandons {
+			s.Memory.Era = eraBeyondAbandoned(s.Memory.Era)
+			begin = func() error { return s.Begin(s.Memory.Era+1, generation.Ancestor{Cuts: r.cuts()}) }
+		}
+		if round == 0 || !r.isPermittedBy(s.Generation.Generation, g) {
+			if err := begin(); err != nil {
+				return first, err
+			}
+		}
 		if err := r.recoverGroup(ctx, from, g); err != nil {
 			return first, err
 		}
@@ -128,16 +151,19 @@ func withImages(plan status.RecoverPlan, s *controller.OfflineStore) status.Reco
 const electionTimeout = 30 * time.Second
 
 // blockedGroups returns assessment.blocked. A majority by a replica's own configuration is not enough for a start in
-// two cases: drives.json knows of another voter, so those here may be from a snapshot, or were given up; or the voters
+// two cases: drives.json knows of another voter, so those here may be from a snapshot, or are superseded; or the voters
 // disagree about their group, and elect no leader.
-func blockedGroups(ctx context.Context, s *controller.OfflineStore, from *survivors) map[cluster.GroupID][]string {
+func blockedGroups(ctx context.Context, s *controller.OfflineStore, from *survivors, superseded bool) map[cluster.GroupID][]string {
 	electing, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
 	r, awaited, blocked := from.assess(ctx, &s.Memory), s.Awaited(), map[cluster.GroupID][]string{}
 	for _, id := range r.groups() {
 		left, voters, available, _ := r.examineGroup(id)
 		switch {
-		case len(voters) == 1 || available <= len(voters)/2 || s.UsesGivenUp():
+		case len(voters) == 1 || available <= len(voters)/2 || superseded:
+			if superseded {
+				blocked[id] = []string{}
+			}
 			for _, d := range awaited[id] {
 				blocked[id] = append(blocked[id], s.DriveDir(d))
 			}

@@ -23,10 +23,18 @@ type RecoverPlan struct {
 	Rejected []string `json:"rejected,omitempty"`
 	// Images are old images with which the store continues, because nothing newer is left. They are in Lost, too.
 	Images []string `json:"images,omitempty"`
-	// GivenUp are nodes whose metadata an earlier recovery has given up, unless they are known to have rejoined.
+	// GivenUp are running nodes of other generations, which do not take part.
 	GivenUp []string `json:"given_up,omitempty"`
-	// Second means that the node continues alone with metadata that an earlier recovery has given up.
+	// Second means that the recovery continues with a superseded generation.
 	Second bool `json:"second,omitempty"`
+	// Interrupted means that an earlier command has stopped the drives, and has not let them continue.
+	Interrupted bool `json:"interrupted,omitempty"`
+	// From is the generation to continue with, if the command must name it.
+	From string `json:"from,omitempty"`
+	// Generations are those on the drives that could be read, the latest first.
+	Generations []Generation `json:"generations,omitempty"`
+	// Stopped means that this is a node of a cluster that does not run, so the plan has only its Generations.
+	Stopped bool `json:"stopped,omitempty"`
 	// Obstacles are the reasons why a recovery would be refused now, each with its solution.
 	Obstacles []string `json:"obstacles,omitempty"`
 	// Unreadable is the data that a recovery does not bring back.
@@ -76,18 +84,32 @@ type RecoverCopy struct {
 
 // Command returns the command that carries out the plan.
 func (p *RecoverPlan) Command() string {
-	return fmt.Sprintf("cairn recover --lost %s", cluster.ShellArgument(strings.Join(p.Lost, ",")))
+	command := "cairn recover"
+	if p.From != "" {
+		command += " --from " + p.From
+	}
+	if len(p.Lost) > 0 {
+		command += " --lost " + cluster.ShellArgument(strings.Join(p.Lost, ","))
+	}
+	return command
 }
 
 // Print writes the plan for operators.
 func (p *RecoverPlan) Print(w io.Writer) {
+	if len(p.Generations) > 0 {
+		printGenerations(w, p.Generations)
+	}
+	if p.Stopped {
+		fmt.Fprintln(w, "This node is stopped. For a recovery, start all remaining nodes, and run 'cairn recover' on one of them.")
+		return
+	}
 	if p.Outdated {
 		fmt.Fprintln(w, "all metadata groups have a quorum, but drives.json in the data directory is outdated")
 		terminal.Fprintf(w, "It lists voters on these missing drives: %s\n", strings.Join(p.Lost, ", "))
 		fmt.Fprintln(w, "If you can, bring them back. Otherwise, the recovery corrects that file, and changes no metadata.")
 		return
 	}
-	if len(p.Groups) == 0 && len(p.Images) == 0 {
+	if len(p.Groups) == 0 && len(p.Images) == 0 && p.From == "" {
 		fmt.Fprintln(w, "all metadata groups have a quorum: there is nothing to recover")
 		return
 	}
@@ -123,7 +145,7 @@ func (p *RecoverPlan) Print(w io.Writer) {
 		terminal.Fprintf(w, "lost:  %s\n", strings.Join(missing, ", "))
 	}
 	if len(p.GivenUp) > 0 {
-		terminal.Fprintf(w, "An earlier recovery has given up %s. Unless they have rejoined since, they bring back only the ranges of which it had no copy.\n", strings.Join(p.GivenUp, ", "))
+		terminal.Fprintf(w, "These running nodes are in other generations, and take no part: %s\n", strings.Join(p.GivenUp, ", "))
 	}
 	if len(present) > 0 {
 		p.printImages(w)
@@ -139,11 +161,11 @@ func (p *RecoverPlan) Print(w io.Writer) {
 	}
 	switch {
 	case p.Second:
-		fmt.Fprintln(w, "CAUTION: this second recovery uses only the copies of this node, and gives up all later writes, including those since the first recovery.")
-		fmt.Fprintln(w, `Nodes and drives that failed later have newer copies. Before you continue, read "Lost nodes and drives that return" in docs/recovery.md.`)
+		terminal.Fprintf(w, "CAUTION: generation %s is superseded. To continue with it hides all writes of later generations.\n", p.From)
+		fmt.Fprintln(w, "If you can, start their nodes and drives instead.")
+	case p.Interrupted:
+		fmt.Fprintln(w, "A recovery was interrupted, and these drives serve nothing until you repeat it.")
 	case len(present) > 0: // printImages has given the advice
-	case len(p.GivenUp) > 0:
-		fmt.Fprintln(w, `Before you start them or continue, read "Lost nodes and drives that return" in docs/recovery.md. Bring back all else if you can.`)
 	default:
 		fmt.Fprintln(w, "If you can, bring back what is lost: then no data is lost.")
 	}
@@ -158,9 +180,10 @@ func (p *RecoverPlan) Print(w io.Writer) {
 	case len(present) > 0:
 		fmt.Fprintln(w, "Otherwise, cairn recovers the groups from the replicas shown above.")
 	case len(p.Unreadable) > 0:
-		fmt.Fprintln(w, "If the loss is permanent, cairn recovers the groups from the newest replicas, which may lack the last writes.")
+		fmt.Fprintln(w, "If the loss is permanent, cairn recovers the groups from the newest replicas, and the store cannot return to 0.5.0.")
+		fmt.Fprintln(w, "The last writes before the loss may then be missing.")
 	default:
-		fmt.Fprintln(w, "If the loss is permanent, cairn recovers the groups from the newest replicas.")
+		fmt.Fprintln(w, "If the loss is permanent, cairn recovers the groups from the newest replicas, and the store cannot return to 0.5.0.")
 		fmt.Fprintln(w, "The last writes before the loss may then be missing. Everything up to the last changes shown above is kept.")
 	}
 }
@@ -176,7 +199,7 @@ func (p *RecoverPlan) printImages(w io.Writer) {
 		terminal.Fprintf(w, "present, but rejected as old images: %s\n", strings.Join(p.Rejected, ", "))
 		fmt.Fprintln(w, "CAUTION: if these drives served clients after they were put back, the recovery gives up those writes.")
 		fmt.Fprintln(w, "Objects that were written after the snapshot are lost, too, if too few of their shards are on the other drives.")
-		fmt.Fprintln(w, "To keep the writes to the images instead, do not start this recovery: see \"Two histories\" in docs/recovery.md.")
+		fmt.Fprintln(w, `To keep the writes to the images instead, see "A snapshot was put back" in docs/recovery.md.`)
 	}
 	fmt.Fprintln(w, "If you can, bring back all drives in their latest state.")
 }

@@ -22,7 +22,7 @@ func TestRecoverPlanPromisesOnlyWhatIsLeft(t *testing.T) {
 func TestOldImagesDoNotHideTheCautionOfASecondRecovery(t *testing.T) {
 	var out strings.Builder
 	(&RecoverPlan{Images: []string{"/mnt/1"}, Second: true}).Print(&out)
-	if text := out.String(); !strings.Contains(text, "only old images") || !strings.Contains(text, "this second recovery") {
+	if text := out.String(); !strings.Contains(text, "only old images") || !strings.Contains(text, "is superseded") {
 		t.Errorf("want both warnings, got\n%s", text)
 	}
 }
@@ -31,7 +31,7 @@ func TestSecondRecoveryDoesNotUnderstateItsLoss(t *testing.T) {
 	for _, refused := range []string{"", "no copy is left"} {
 		var out strings.Builder
 		(&RecoverPlan{Groups: []RecoverGroup{{ID: 1}, {ID: 2, Refused: refused}}, Second: true}).Print(&out)
-		if text := out.String(); !strings.Contains(text, "all later writes") || strings.Contains(text, "last writes") {
+		if text := out.String(); !strings.Contains(text, "all writes of later generations") || strings.Contains(text, "last writes") {
 			t.Errorf("want only the warning about all later writes, got\n%s", text)
 		}
 	}

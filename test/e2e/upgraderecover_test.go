@@ -5,9 +5,11 @@ package e2e
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -58,6 +60,58 @@ func TestRecoveryDuringAnUpgradeStopsLostNodesOfAnOldRelease(t *testing.T) {
 		return status != http.StatusOK
 	})
 	upgrade(lost)
+	rejoinAll(t, left[0], lost)
 	lost[0].waitReady(clusterMax)
 	wantObject(t, lost[0].client(), c.bucket, "after", []byte("text"))
+}
+
+// rejoinAll runs 'cairn rejoin' for the nodes that wait for it, until all are ready.
+func rejoinAll(t *testing.T, at *process, all []*process) {
+	t.Helper()
+	wait.NoError(t, clusterMax, func() error {
+		_, plan, _ := at.cairn("recover")
+		for _, m := range regexp.MustCompile(`cairn rejoin (\S+)`).FindAllStringSubmatch(plan, -1) {
+			at.cairn("rejoin", "--yes", m[1])
+		}
+		for _, p := range all {
+			if status, _ := p.sendAdmin(http.MethodGet, "/health/ready"); status != http.StatusOK {
+				return fmt.Errorf("a node is not ready, and the plan is:\n%s", plan)
+			}
+		}
+		return nil
+	})
+}
+
+// The lost nodes are upgraded before they hear of the recovery.
+func TestClusterThatAnEarlierReleaseHasRecoveredKeepsItsObjects(t *testing.T) {
+	tier.Release(t)
+	for _, commit := range []string{releasedFourth, releasedFifth} {
+		t.Run(commit[:8], func(t *testing.T) {
+			t.Parallel()
+			c := startNodesOf(t, release{commit: commit}.binary, 3, 1)
+			lost, survivor := c.all[:2], c.all[2]
+			put(t, survivor.client(), c.bucket, "before", []byte("text"))
+			time.Sleep(2 * time.Second) // the survivor may be the voter that a commit does not wait for
+			for _, p := range lost {
+				p.kill()
+			}
+			wait.NoError(t, clusterMax, func() error {
+				if _, out, why := survivor.cairn("recover", "--yes", "--lost", "a1,b1"); !strings.Contains(out, "done: ") {
+					return fmt.Errorf("recover says %q, want it to succeed", out+why)
+				}
+				return nil
+			})
+			survivor.waitReady(clusterMax)
+			put(t, survivor.client(), c.bucket, "after", []byte("text"))
+			survivor.kill()
+			for _, p := range slices.Backward(c.all) {
+				p.runs(build).launch()
+			}
+			survivor.waitReady(clusterMax)
+			rejoinAll(t, survivor, lost)
+			for _, key := range []string{"before", "after"} {
+				wantObject(t, lost[0].client(), c.bucket, key, []byte("text"))
+			}
+		})
+	}
 }

@@ -16,9 +16,9 @@ import (
 func TestControllerPartsAreLayered(t *testing.T) {
 	parts := []string{ // in the order of the package's documentation
 		"env", "clusterView", "lease",
-		"speedMonitor", "prover", "suspension", "localDrives", "restManager", "slotWatcher", "hardwareReporter", "reconciler",
+		"speedMonitor", "generations", "prover", "localDrives", "restManager", "slotWatcher", "hardwareReporter", "reconciler",
 		"linkWatcher", "excluder",
-		"histories", "quarantine", "sessions", "witnesses",
+		"histories", "sessions", "witnesses",
 		"placer", "replicaManager", "membership",
 		"Controller",
 	}

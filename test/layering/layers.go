@@ -25,7 +25,7 @@ func layers() map[string]string {
 		"storage/widegcm":              "1a",
 		"storage/erasure":              "1b",
 		"storage/pins":                 "1b",
-		"cluster/lineage":              "1a",
+		"cluster/generation":           "1a",
 		"cluster/seal":                 "1a",
 		"cluster/pki":                  "1b",
 		"storage/placement":            "1b",

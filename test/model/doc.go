@@ -28,7 +28,7 @@
 // A seed defines the script, but not the order in which goroutines run, so a failure may need more than one run.
 //
 // The histories for CI never reach Intelligent-Tiering, the shares of --max-requests, repairs by the
-// scrub, a slow recovery or a crash during one, a second recovery on given-up drives, ranges that a recovery misses, or
+// scrub, a slow recovery or a crash during one, --from with single drives, ranges that a recovery misses, or
 // --lost for a node or during a move. Run the suites of these features too.
 //
 // Steps run one after the other, while background work runs concurrently. Only bursts and races have concurrent

@@ -55,7 +55,7 @@ func roundsHistory(seed uint64) Script {
 		add("reinstall-node exact-audit settle give-up-drive")
 	}
 	if len(layouts()[layout].zones) == 2 { // last, because a site is never calm after a recovery
-		add("give-up-primary exact-requests recover-snapshot recover-again restore-alone restore-behind-recovery")
+		add("give-up-primary exact-requests recover-snapshot recover-lagging recover-again restore-alone restore-behind-recovery")
 	}
 	return g.script
 }

@@ -338,8 +338,8 @@ func (m *machine) deps(p *process, stdout, stderr io.Writer) cli.Deps {
 		VerifyOffline: func(context.Context, config.Config, func(status.Progress)) (status.Report, error) {
 			return status.Report{}, errors.New("the model verifies only running stores")
 		},
-		RecoverOffline: func(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error) {
-			return core.RecoverStopped(ctx, cfg, env, lost, planned)
+		RecoverOffline: func(ctx context.Context, cfg config.Config, from string, lost []string, planned bool) (status.RecoverPlan, error) {
+			return core.RecoverStopped(ctx, cfg, env, from, lost, planned)
 		},
 		RestoreMetadata: func(ctx context.Context, cfg config.Config, from *backup.Backup, o backup.RestoreOptions, progress func(backup.Progress)) (backup.Restored, error) {
 			return server.RestoreMetadata(ctx, cfg, env, from, o, progress)

@@ -288,6 +288,7 @@ func roundOperations() []operation {
 		{name: "rot-stopped-manifests", feature: singleFaults, run: rotStoppedManifests},
 		{name: "rot-key-file", feature: singleFaults, run: rotKeyFile},
 		{name: "rot-small-files", feature: singleFaults, run: rotSmallFiles},
+		{name: "recover-lagging", feature: singleFaults, commands: "rejoin", run: recoverLagging},
 		{name: "recover-again", feature: singleFaults, run: recoverAgain},
 		{name: "restore-alone", feature: singleFaults, run: restoreAlone},
 		{name: "restore-behind-recovery", feature: singleFaults, run: restoreBehindRecovery},

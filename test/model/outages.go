@@ -105,7 +105,7 @@ func giveUpPrimary(c *call) error {
 	primary.kill((*memfs.Mem).KillClone)
 	endDelay()
 	time.Sleep(takeoverTime)
-	if err := c.recoverWithout(primary, other, bucket, false); err != nil {
+	if err := c.recoverWithout(primary, other, bucket, false, false); err != nil {
 		return err
 	}
 	if err := other.readAndDelete(bucket, lastKey, 100); err != nil {
@@ -145,7 +145,7 @@ func recoverSnapshot(c *call) error {
 	other.revert(other.disks()...)
 	other.start()
 	time.Sleep(takeoverTime)
-	if err := c.recoverWithout(primary, other, bucket, c.Variant%2 == 1); err != nil {
+	if err := c.recoverWithout(primary, other, bucket, c.Variant%2 == 1, true); err != nil {
 		return err
 	}
 	if !eventually(repairTimeout, func() bool { st, err := s.status(); return err == nil && other.leadsAll(st) }) {
@@ -155,8 +155,8 @@ func recoverSnapshot(c *call) error {
 }
 
 // recoverWithout recovers two machines without their primary, starts that again, and checks that it follows the other.
-// With drivesLate, the primary first returns without its drives.
-func (c *call) recoverWithout(primary, other *machine, bucket string, drivesLate bool) error {
+// With drivesLate, the primary first returns without its drives. See checkFollows for mayWait.
+func (c *call) recoverWithout(primary, other *machine, bucket string, drivesLate, mayWait bool) error {
 	s := c.site
 	primary.lost, s.snapshot = true, savepoint{}
 	err := s.recoverMetadata(draw(c, false, true))
@@ -179,10 +179,7 @@ func (c *call) recoverWithout(primary, other *machine, bucket string, drivesLate
 	if err != nil {
 		return err
 	}
-	s.primariesGivenUp++
-	if c.count(Forked); !eventually(startTimeout, func() bool { err = primary.seesWriteOf(other, bucket); return err == nil }) {
-		c.violate(Forked, "%s has returned after recovery %d, but %v", primary.name, s.primariesGivenUp, err)
-	}
+	c.checkFollows(primary, other, bucket, mayWait)
 	return nil
 }
 

@@ -285,7 +285,7 @@ func (s *site) recoverMetadata(interrupted bool) error {
 			until = *last
 		}
 	}
-	if len(plan.Groups) == 0 {
+	if len(plan.Groups) == 0 && plan.From == "" {
 		return errors.New("there is nothing to recover")
 	}
 	if s.world.ref.clocksWrong {
@@ -294,10 +294,17 @@ func (s *site) recoverMetadata(interrupted bool) error {
 	// The plan shows the time of the last change that is left, and nothing older may be missing.
 	s.world.ref.rollBack(s.name, until, false)
 	s.damage.dataLost = true
-	if interrupted && s.layout.cluster {
-		_, _ = m.runWithin(150*time.Millisecond, "recover", "--lost", strings.Join(plan.Lost, ","))
+	var args []string
+	if plan.From != "" {
+		args = append(args, "--from", plan.From)
 	}
-	_, err := m.run("recover", "--lost", strings.Join(plan.Lost, ","))
+	if len(plan.Lost) > 0 {
+		args = append(args, "--lost", strings.Join(plan.Lost, ","))
+	}
+	if interrupted && s.layout.cluster {
+		_, _ = m.runWithin(150*time.Millisecond, "recover", args...)
+	}
+	_, err := m.run("recover", args...)
 	return err
 }
 

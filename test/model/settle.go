@@ -141,6 +141,9 @@ func (s *site) awaitRepair() *status.Status {
 		if st, err = s.status(); err != nil {
 			return false
 		}
+		if s.restored && !healthy(st) {
+			s.rejoinWaiting()
+		}
 		s.followAdvice(st, time.Since(began))
 		return healthy(st) && !moving(st) && !lacksVoter(st) && s.claimsExpectedTolerance(st) && s.faultless() &&
 			!slices.ContainsFunc(s.machines, func(m *machine) bool { return !m.ready() })

@@ -77,16 +77,15 @@ type site struct {
 	backupFormat   uint32 // 0: unknown
 	kmsKeys        []string
 
-	disturbed        bool                      // since it has last settled
-	countdown        atomic.Pointer[countdown] // of the current step
-	lateSyncs        atomic.Bool               // see delaySync
-	bursts           burstHistory
-	exact            *exactBucket // nil: the next step creates one
-	sink             eventSink
-	subscriptions    map[string]*subscription // by bucket
-	reportedOrphans  int64                    // shards that leavingNoOrphans has found
-	primariesGivenUp int
-	confirmations    int // both names of the command take turns
+	disturbed       bool                      // since it has last settled
+	countdown       atomic.Pointer[countdown] // of the current step
+	lateSyncs       atomic.Bool               // see delaySync
+	bursts          burstHistory
+	exact           *exactBucket // nil: the next step creates one
+	sink            eventSink
+	subscriptions   map[string]*subscription // by bucket
+	reportedOrphans int64                    // shards that leavingNoOrphans has found
+	confirmations   int                      // both names of the command take turns
 
 	succeeded map[string]time.Time // by operation: when its latest successful step began
 

@@ -228,7 +228,11 @@ func recoverDriveSnapshot(c *call) error {
 	if s.startAndWait(); err != nil {
 		return err
 	}
-	if c.count(Forked); !eventually(repairTimeout, func() bool { st, err := s.status(); return err == nil && healthy(st) }) {
+	if c.count(Forked); !eventually(repairTimeout, func() bool {
+		s.rejoinWaiting()
+		st, err := s.status()
+		return err == nil && healthy(st)
+	}) {
 		c.violate(Forked, "the lost drives of %s have returned after a recovery on a snapshot, but the store does not become healthy", s.name)
 	}
 	return s.confirmAccess()

@@ -51,7 +51,7 @@ type Deps struct {
 	GiveToOwner func(cfg *config.Config, path string) error
 	// RecoverOffline examines the remaining metadata in the drive directories of a store that no server has open and,
 	// unless it only plans, continues with that metadata.
-	RecoverOffline func(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error)
+	RecoverOffline func(ctx context.Context, cfg config.Config, from string, lost []string, planned bool) (status.RecoverPlan, error)
 
 	output   *output
 	json     bool // the command line has --json

@@ -63,6 +63,7 @@ type commands struct {
 
 	Backup  backupCmd  `cmd:"" group:"Backup and recovery:" help:"Back up the metadata of a running store."`
 	Recover recoverCmd `cmd:"" group:"Backup and recovery:" effect:"removes" help:"Recover metadata after a permanent loss of quorum."`
+	Rejoin  rejoinCmd  `cmd:"" group:"Backup and recovery:" effect:"removes" help:"Let a node or drive give up changes that a recovery lacks."`
 	Restore restoreCmd `cmd:"" group:"Backup and recovery:" help:"Restore lost metadata or a lost data directory. For deleted objects, see 'cairn bucket restore'."`
 	Confirm confirmCmd `cmd:"" group:"Backup and recovery:" effect:"removes" help:"Release what waits after a recovery, restore or failover."`
 	Salvage salvageCmd `cmd:"" group:"Backup and recovery:" help:"Read objects directly from drives, without metadata."`

@@ -58,6 +58,7 @@ func TestConfirm(t *testing.T) {
 		"bucket restore": {"bucket restore b --at now"},
 		"bucket purge":   {"bucket purge b --all"},
 		"user revoke":    {"user revoke OLDKEY"}, "replication confirm": {"replication confirm"}, "confirm": {"confirm"},
+		"rejoin":             {"rejoin a1"},
 		"ldap remove":        {"ldap remove"},
 		"replication mirror": {"replication mirror east", "replication mirror --stop"},
 		"events target add":  {"events target add ops log --replace"}, "events target remove": {"events target remove ops", "events target remove ops --force"}, "alarms tell": {"alarms tell", "alarms tell --room-days 5"},
@@ -95,7 +96,7 @@ func TestConfirm(t *testing.T) {
 		d := Deps{RestoreMetadata: func(context.Context, config.Config, *backup.Backup, backup.RestoreOptions, func(backup.Progress)) (backup.Restored, error) {
 			changed++
 			return backup.Restored{}, nil
-		}, RecoverOffline: func(context.Context, config.Config, []string, bool) (status.RecoverPlan, error) {
+		}, RecoverOffline: func(context.Context, config.Config, string, []string, bool) (status.RecoverPlan, error) {
 			return status.RecoverPlan{}, nil
 		}}
 		if asked {
@@ -119,7 +120,7 @@ func TestConfirm(t *testing.T) {
 				continue
 			}
 			released := !strings.HasPrefix(line, "site ") && !strings.HasPrefix(line, "replication ") && !strings.HasPrefix(line, "import ") && !strings.HasPrefix(line, "media ") && !strings.HasPrefix(line, "protect ") && !strings.Contains(line, "set-zone") && !strings.HasPrefix(line, "aside ") && line != "ldap remove"
-			released = released && line != "confirm"
+			released = released && line != "confirm" && line != "rejoin a1"
 			released = released && !strings.HasPrefix(line, "mapping ") && !strings.HasPrefix(line, "bucket ") && !strings.HasPrefix(line, "user revoke ")
 			if did, errOut := try(line, "", false); did != released || !strings.Contains(errOut, "This ") || !strings.Contains(errOut, "add --yes") {
 				t.Errorf("%s in a script: done %v\n%s", line, did, errOut)

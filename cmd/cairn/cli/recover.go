@@ -19,7 +19,8 @@ type recoverCmd struct {
 	yesFlag `embed:""`
 	Server  ownSettings `embed:""`
 	Lost    []string    `name:"lost" sep:"," placeholder:"NAME,..." help:"All permanently lost nodes and drives, as listed in the plan. This starts the recovery."`
-	Plan    bool        `name:"plan" help:"Only show what is left and what may be lost. This is the default without --lost."`
+	From    string      `name:"from" placeholder:"GENERATION" help:"Recover this generation, even if it is superseded."`
+	Plan    bool        `name:"plan" help:"Only show what is left and what may be lost. This is the default without --lost and --from."`
 	JSON    bool        `name:"json" help:"Print the plan as JSON, for programs."`
 }
 
@@ -29,6 +30,7 @@ func (recoverCmd) Help() string {
 
   cairn recover                        shows what is left and what may be lost; nothing is changed
   cairn recover --lost b1,b2,c1        continues with the newest remaining replicas
+  cairn recover --from 00000000        continues with a generation that an earlier recovery has superseded
 
 The last writes before the loss may then be missing, but no older ones. If any of the lost nodes or drives may come back, bring them back instead: then no data is lost. Never restart a node that you named as lost where it cannot reach the others.
 
@@ -42,23 +44,23 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 		return usage(err)
 	}
 	r.Lost = config.Entries(r.Lost)
-	planned := r.Plan || len(r.Lost) == 0
+	planned := r.Plan || len(r.Lost) == 0 && r.From == ""
 	client, err := newClient(d, &cfg, r.Server.Admin)
 	var plan status.RecoverPlan
 	switch {
 	case errors.Is(err, fs.ErrNotExist): // without credentials, no server can be asked
-		plan, err = d.RecoverOffline(ctx, cfg, r.Lost, planned)
+		plan, err = d.RecoverOffline(ctx, cfg, r.From, r.Lost, planned)
 	case err != nil:
 		return err
 	default:
-		request := admin.RecoverRequest{Plan: planned}
+		request := admin.RecoverRequest{Plan: planned, From: r.From}
 		if !planned {
 			request.Lost = r.Lost
 		}
 		plan, err = admin.Recover.Call(ctx, client, request)
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			terminal.Fprintf(d.Stderr, "no server at %s: opening the drive directories\n", client.Base)
-			plan, err = d.RecoverOffline(ctx, cfg, r.Lost, planned)
+			plan, err = d.RecoverOffline(ctx, cfg, r.From, r.Lost, planned)
 		} else if err != nil {
 			var refused *admin.RefusedError
 			if errors.As(err, &refused) && refused.Status == http.StatusServiceUnavailable && !cfg.InCluster() {
@@ -81,6 +83,8 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 	plan.Print(d.Stdout)
 	told := fmt.Sprintf("nothing was changed. To start the recovery: %s", plan.Command())
 	switch {
+	case plan.Stopped:
+		return nil
 	case plan.Outdated:
 		if !planned {
 			told = "done: drives.json is corrected. Start the server"
@@ -94,9 +98,9 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 			return errors.New("no copy of the store's metadata is in use")
 		}
 		return errors.New("no copy of the store's metadata was found: bring back its drives or nodes, or restore a backup")
-	case len(plan.Groups) == 0 && !planned:
+	case len(plan.Groups) == 0 && plan.From == "" && !planned:
 		told = "If an earlier command has recovered the metadata, run 'cairn verify' and 'cairn confirm'."
-	case len(plan.Groups) == 0 || planned && plan.Next() == nil:
+	case len(plan.Groups) == 0 && plan.From == "" || planned && len(plan.Groups) > 0 && plan.Next() == nil:
 		return nil
 	case planned && len(plan.Obstacles) > 0:
 		told = "nothing was changed. Correct that, and run 'cairn recover' again"

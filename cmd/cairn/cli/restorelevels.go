@@ -40,7 +40,8 @@ func (l restoredLevels) text() string {
 	return fmt.Sprintf(`Protection level in the backup: %s
 A restored store has the protection levels and zones of the backup, and new objects get them. Rewrites to less protection wait for your confirmation. If you have changed levels or zones since, change them again right after the start: 'cairn protect LEVEL', 'cairn drive set-zone DRIVE ZONE' or 'cairn cluster set-zone NODE ZONE'.
 Users, access keys and policies also return to the backup, so only the keys in the server's configuration work at first. `+
-		`After the start, 'cairn confirm --plan' lists who else has access. Revoke again what you have revoked since, and then run 'cairn confirm'.
+		`After the start, 'cairn confirm --plan' lists who else has access. `+
+		`Revoke again what you have revoked since, and then run 'cairn confirm'.
 Lifecycle rules, periods of history and scheduled deletions of KMS keys return too. They delete nothing until that confirmation, so repeat your later changes first.
 `, strings.Join(levels, "; "))
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster/generation"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/test/testkit"
@@ -55,6 +56,7 @@ func TestGivenUpDrivesRejoinOnceWithoutRejectingTheSurvivor(t *testing.T) {
 				if s.bring(3); stopped {
 					s.mustOpen()
 				}
+				s.rejoinWaiting()
 				s.waitHealthy(3)
 				s.wantAll()
 				want := s.replicas()
@@ -83,7 +85,7 @@ func TestGivenUpDrivesCanBeRecoveredIfTheSurvivorIsLost(t *testing.T) {
 		}
 		cfg := config.Default()
 		cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = "/data", 1, 3
-		plan, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, []string{driveDir(2), driveDir(3)}, false)
+		plan, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, "", []string{driveDir(2), driveDir(3)}, false)
 		if err == nil || len(plan.Groups) != 2 {
 			t.Fatalf("the first command returns %+v and %v when it is repeated, want a refusal, and a plan that recovers both groups", plan, err)
 		}
@@ -102,10 +104,12 @@ func TestDriveThatHasRejoinedSurvivesDamageToItsRecord(t *testing.T) {
 		s := recoverOnImage(t)
 		s.bring(2)
 		s.bring(3)
+		s.rejoinWaiting()
 		s.waitHealthy(3)
 		s.close()
-		damageRecordAndMirror(s)
-		s.fs.Inject(memfs.Fault{Path: driveDir(3) + "/recovery.json", Ops: memfs.OpRead, Err: syscall.EIO})
+		for i := range 2 { // their mirrors are intact
+			testkit.Must(t, s.fs.XorByte(driveDir(2+i)+"/generation.json", 0, 1))
+		}
 		s.lose(1)
 		s.mustOpen()
 		s.wantAll()
@@ -119,6 +123,7 @@ func TestDriveWithADamagedRecordKeepsItsWritesDespiteAnOldDataDirectory(t *testi
 		backup := s.fs.KillClone()
 		s.bring(2)
 		s.bring(3)
+		s.rejoinWaiting()
 		s.waitHealthy(3)
 		s.close()
 		s.lose(1)
@@ -129,24 +134,33 @@ func TestDriveWithADamagedRecordKeepsItsWritesDespiteAnOldDataDirectory(t *testi
 		s.lose(3)
 		s.revertDataDir(backup)
 		damageRecordAndMirror(s)
+		if s.tryOpen() == nil {
+			t.Fatal("the store starts without the drive that has the last write, want it to wait")
+		}
+		cfg := config.Default()
+		cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = "/data", 1, 3
+		plan, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, generation.Unknown().String(), nil, true)
+		testkit.Must(t, err)
+		_, err = core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, plan.From, plan.Lost, false)
+		testkit.Must(t, err)
 		s.mustOpen()
 		s.wantAll()
 	})
 }
 
 func damageRecordAndMirror(s *few) {
-	for _, name := range []string{"/recovery.json", "/recovery.json.mirror"} {
+	for _, name := range []string{"/generation.json", "/generation.json.mirror"} {
 		testkit.Must(s.T, s.fs.XorByte(driveDir(2)+name, 0, 1))
 	}
 }
 
-// The operator deletes the damaged recovery.json, disconnects the given-up drives, and recovers again.
-func TestSnapshotThatADriveWithADamagedRecordRejectsCanBeRecoveredAgain(t *testing.T) {
+func TestDriveWithADamagedRecordDoesNotRejectARecoveredSnapshot(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := recoverOnImage(t)
 		s.bring(2)
 		s.bring(3)
+		s.rejoinWaiting()
 		s.waitHealthy(3)
 		s.continueOnImage()
 		s.put("after", 500)
@@ -154,16 +168,8 @@ func TestSnapshotThatADriveWithADamagedRecordRejectsCanBeRecoveredAgain(t *testi
 		s.bring(2)
 		s.bring(3)
 		damageRecordAndMirror(s)
-		if s.tryOpen() == nil {
-			t.Fatal("the store starts, want this test and its known issue to be removed")
-		}
-		testkit.Must(t, s.fs.Remove(driveDir(2)+"/recovery.json"))
-		s.lose(2)
-		s.lose(3)
-		s.recover(s.recover().Lost...)
 		s.mustOpen()
-		s.bring(2)
-		s.bring(3)
+		s.rejoinWaiting()
 		s.waitHealthy(3)
 		s.wantAll()
 	})
@@ -209,4 +215,57 @@ func TestOldDataDirectoryDoesNotGiveUpTheNewerOfTwoDrives(t *testing.T) {
 		s.mustOpen()
 		s.wantAll()
 	})
+}
+
+// rejoinWaiting runs 'cairn rejoin' for each drive that the plan lists, and returns their number.
+func (s *few) rejoinWaiting() (n int) {
+	s.Helper()
+	time.Sleep(10 * time.Second)
+	plan, err := s.Recovery.Plan(s.Context(), "")
+	testkit.Must(s.T, err)
+	for _, g := range plan.Generations {
+		for _, dir := range g.Rejoin {
+			testkit.Must(s.T, s.Recovery.Rejoin(s.Context(), "", dir))
+			n++
+		}
+	}
+	return n
+}
+
+func TestDriveWithWritesThatTheRecoveryLacksWaitsForTheOperator(t *testing.T) {
+	tier.Integration(t)
+	for _, keepsWrite := range []bool{true, false} {
+		bubble.Test(t, func(t *testing.T) {
+			s := newFew(t, 2)
+			s.mustOpen()
+			t.Cleanup(func() { s.close() })
+			s.put("before", 500)
+			s.lose(1)
+			s.waitAlone()
+			s.put("alone", 500)
+			s.close()
+			s.lose(2)
+			s.bring(1)
+			s.recover(s.recover().Lost...)
+			s.bring(2)
+			s.mustOpen()
+			if time.Sleep(time.Minute); keepsWrite {
+				s.close()
+				cfg := config.Default()
+				cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = "/data", 1, 2
+				plan, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, "00000000", nil, true)
+				testkit.Must(t, err)
+				_, err = core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, plan.From, plan.Lost, false)
+				testkit.Must(t, err)
+				s.mustOpen()
+			} else {
+				delete(s.want, "alone")
+			}
+			if n := s.rejoinWaiting(); n != 1 {
+				t.Errorf("%d drives wait, want the one of the other generation", n)
+			}
+			s.waitHealthy(2)
+			s.wantAll()
+		})
+	}
 }

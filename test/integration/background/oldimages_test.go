@@ -49,7 +49,7 @@ func TestRecoverOffersOldImagesIfNothingNewerIsLeft(t *testing.T) {
 				}
 				cfg := config.Default()
 				cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = "/data", 1, c.drives
-				if _, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, []string{"other"}, false); !errs.Is(err, errs.Conflict) {
+				if _, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, "", []string{"other"}, false); !errs.Is(err, errs.Conflict) {
 					t.Fatalf("a recovery with a wrong name returns %v, want a conflict", err)
 				}
 				if s.tryOpen() == nil {
@@ -123,6 +123,7 @@ func TestOperatorChoosesBetweenTwoHistories(t *testing.T) {
 						s.recover(plan.Lost...)
 					}
 					s.mustOpen()
+					s.rejoinWaiting()
 					s.waitHealthy(3)
 					s.wantAll()
 					s.close()

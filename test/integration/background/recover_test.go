@@ -121,7 +121,7 @@ func TestRecoverForgets(t *testing.T) {
 		cfg := config.Default()
 		cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = "/data", 3, 2
 		for _, lost := range [][]string{nil, gone, gone} { // the plan, the recovery, and the recovery again
-			plan, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, lost, lost == nil)
+			plan, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, "", lost, lost == nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -210,7 +210,7 @@ func TestRecoverFindsEncryptedObjects(t *testing.T) {
 		}
 		cfg := config.Default()
 		cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = "/data", 3, 2
-		if _, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, gone, false); err != nil {
+		if _, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, "", gone, false); err != nil {
 			t.Fatal(err)
 		}
 		s.open(true)
@@ -247,7 +247,7 @@ func TestRecoveredRuleWaitsForTheConfirmation(t *testing.T) {
 		}
 		cfg := config.Default()
 		cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = "/data", 3, 2
-		_, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, gone, false)
+		_, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, "", gone, false)
 		testkit.Must(t, err)
 		s.open(true)
 		if time.Sleep(s.day); !s.is("logs/a") {

@@ -83,7 +83,7 @@ func TestEventsAfterRecover(t *testing.T) {
 		}
 		c := config.Default()
 		c.DataDir, c.Zones, c.DrivesPerZone = "/data", 3, 2
-		if _, err := core.RecoverStopped(t.Context(), c, core.Env{FS: s.fs}, gone, false); err != nil {
+		if _, err := core.RecoverStopped(t.Context(), c, core.Env{FS: s.fs}, "", gone, false); err != nil {
 			t.Fatal(err)
 		}
 		s.open(true)

@@ -66,7 +66,7 @@ func TestStoreRecoversAfterAMerge(t *testing.T) {
 
 				cfg := config.Default()
 				cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = "/data", 3, 2
-				plan, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, nil, true)
+				plan, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, "", nil, true)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -81,7 +81,7 @@ func TestStoreRecoversAfterAMerge(t *testing.T) {
 					}
 				}
 				for try, lost := range [][]string{gone, plan.Lost, gone} {
-					if _, err = core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, lost, false); err == nil {
+					if _, err = core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, "", lost, false); err == nil {
 						break
 					}
 					t.Errorf("attempt %d, --lost %q: %v", try+1, lost, err)

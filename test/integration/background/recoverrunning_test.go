@@ -29,10 +29,10 @@ func TestRecoverWhileItRuns(t *testing.T) {
 	s.waitHealthy(3)
 	s.put("before", 900)
 	for _, lost := range [][]string{nil, {"/data/zone-a/drive-1"}} {
-		if plan, err := s.Recovery.Plan(t.Context()); err != nil || len(plan.Groups) > 0 {
+		if plan, err := s.Recovery.Plan(t.Context(), ""); err != nil || len(plan.Groups) > 0 {
 			t.Fatalf("a healthy store: %+v, %v", plan, err)
 		}
-		if _, err := s.Recovery.Recover(t.Context(), lost); err != nil {
+		if _, err := s.Recovery.Recover(t.Context(), "", lost); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -40,14 +40,14 @@ func TestRecoverWhileItRuns(t *testing.T) {
 	s.lose(3)
 	gone := []string{driveDir(2), driveDir(3)}
 	wait.Until(s.T, time.Minute, "the plan names both drives", func() bool {
-		plan, err := s.Recovery.Plan(t.Context())
+		plan, err := s.Recovery.Plan(t.Context(), "")
 		return err == nil && len(plan.Groups) == 2 && slices.Equal(plan.Lost, gone)
 	})
-	if _, err := s.Recovery.Recover(t.Context(), gone[:1]); err == nil {
+	if _, err := s.Recovery.Recover(t.Context(), "", gone[:1]); err == nil {
 		t.Error("a drive was not named as lost, and the recovery began")
 	}
 	for range 2 { // the second time changes nothing
-		if _, err := s.Recovery.Recover(t.Context(), gone); err != nil {
+		if _, err := s.Recovery.Recover(t.Context(), "", gone); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -69,7 +69,7 @@ func TestRecoverWithoutAStore(t *testing.T) {
 	tier.Integration(t)
 	cfg := config.Default()
 	cfg.DataDir = "/empty"
-	if _, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: memfs.New()}, nil, true); err == nil {
+	if _, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: memfs.New()}, "", nil, true); err == nil {
 		t.Error("there was something to recover")
 	}
 }

@@ -213,7 +213,7 @@ func (c sectorLoss) recoverPair(s *store, waits error) error {
 	}
 	cfg := config.Default()
 	cfg.DataDir, cfg.Drives = "/data", []config.DriveSpec{{Path: c.dirs[0]}, {Path: c.dirs[1]}}
-	_, err := core.RecoverStopped(s.Context(), cfg, core.Env{FS: s.fs}, []string{impairedDir}, false)
+	_, err := core.RecoverStopped(s.Context(), cfg, core.Env{FS: s.fs}, "", []string{impairedDir}, false)
 	testkit.Must(s, err)
 	return c.start(s)
 }

@@ -92,7 +92,7 @@ func (s *few) recover(lost ...string) status.RecoverPlan {
 	s.Helper()
 	cfg := config.Default()
 	cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = "/data", max(1, s.zones), s.drives
-	plan, err := core.RecoverStopped(s.Context(), cfg, core.Env{FS: s.fs}, lost, len(lost) == 0)
+	plan, err := core.RecoverStopped(s.Context(), cfg, core.Env{FS: s.fs}, "", lost, len(lost) == 0)
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -611,6 +611,9 @@ func TestTwoDrivesRecover(t *testing.T) {
 		s.wantNoStart(2)
 		s.bring(2)
 		s.mustOpen()
+		if n := s.rejoinWaiting(); n != 1 {
+			t.Errorf("%d drives wait for the operator, want the one with the latest changes", n)
+		}
 		s.waitHealthy(2)
 		s.wantAll()
 		s.wantAside(1, 1)

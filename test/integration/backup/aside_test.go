@@ -3,6 +3,7 @@
 package backup
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -119,6 +120,10 @@ func TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup(t *testing.T) {
 				}
 				w.open()
 				time.Sleep(10 * time.Second)
+				for _, dir := range voters {
+					testkit.Must(t, w.c.Recovery.Rejoin(t.Context(), "", dir))
+				}
+				time.Sleep(10 * time.Second)
 				w.want("doc", []byte("after the restore"))
 				w.close()
 				for _, dir := range voters {
@@ -150,9 +155,9 @@ func TestAbandonedRestoreDoesNotReplaceALaterRecovery(t *testing.T) {
 			testkit.Must(t, w.fs.RemoveTree(dir))
 		}
 		time.Sleep(time.Minute)
-		plan, err := core.RecoverStopped(t.Context(), w.settings(), core.Env{FS: w.fs}, nil, true)
+		plan, err := core.RecoverStopped(t.Context(), w.settings(), core.Env{FS: w.fs}, "", nil, true)
 		testkit.Must(t, err)
-		_, err = core.RecoverStopped(t.Context(), w.settings(), core.Env{FS: w.fs}, plan.Lost, false)
+		_, err = core.RecoverStopped(t.Context(), w.settings(), core.Env{FS: w.fs}, "", plan.Lost, false)
 		testkit.Must(t, err)
 		w.open()
 		w.put("doc", []byte("after the recovery"))
@@ -163,19 +168,12 @@ func TestAbandonedRestoreDoesNotReplaceALaterRecovery(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.want("doc", []byte("after the recovery"))
 		w.close()
-		if _, err := harness.Open(t.Context(), w.options(w.fs)); err == nil || !strings.Contains(err.Error(), "two histories") {
-			t.Fatalf("the start returns %v, want a refusal", err)
-		}
-		const marker = "/data/restore.json"
-		testkit.Must(t, vfs.CopyAcrossFS(other, marker, w.fs, marker))
-		if _, err := core.RecoverStopped(t.Context(), w.settings(), core.Env{FS: w.fs}, nil, true); err == nil || !strings.Contains(err.Error(), "delete "+marker) {
-			t.Fatalf("a recovery returns %v, want a refusal that names the record of the restore", err)
-		}
-		testkit.Must(t, w.fs.Remove(marker))
-		for _, dir := range restored {
-			testkit.Must(t, w.fs.RemoveTree(dir))
-		}
+		testkit.Must(t, vfs.CopyAcrossFS(other, "/data/restore.json", w.fs, "/data/restore.json"))
 		w.open()
+		time.Sleep(time.Minute)
+		if plan, err := w.c.Recovery.Plan(t.Context(), ""); err != nil || len(plan.Generations) != 2 || len(plan.Generations[1].Rejoin) == 0 {
+			t.Errorf("the plan is %+v (%v), want the restored drives to wait", plan, err)
+		}
 		w.want("doc", []byte("after the recovery"))
 		w.close()
 	})
@@ -197,10 +195,15 @@ func TestDriveThatWasRestoredElsewhereDoesNotReplaceTheStore(t *testing.T) {
 			w.close()
 			_, err := vfs.Clone(other, w.fs, restored, restored, vfs.CloneSync)
 			testkit.Must(t, err)
-			if _, err := harness.Open(t.Context(), w.options(w.fs)); err == nil || !strings.Contains(err.Error(), "two histories") {
+			starting, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			if _, err := harness.Open(starting, w.options(w.fs)); err == nil || !strings.Contains(err.Error(), "cairn recover") {
 				t.Fatalf("in format %d, the start returns %v, want a refusal", format, err)
 			}
-			testkit.Must(t, w.fs.RemoveTree(restored))
+			plan, err := core.RecoverStopped(t.Context(), w.settings(), core.Env{FS: w.fs}, "00000000", nil, true)
+			testkit.Must(t, err)
+			_, err = core.RecoverStopped(t.Context(), w.settings(), core.Env{FS: w.fs}, plan.From, plan.Lost, false)
+			testkit.Must(t, err)
 			w.open()
 			w.want("doc", []byte("after the backup"))
 			w.close()

@@ -144,9 +144,12 @@ func untold() map[string]string {
 
 		"has disabled only the keys": "it needs a store of an earlier release: TestPartlyDisabledUsersAreReportedUntilADecision",
 
-		"this node waits for a second recovery": "TestSurvivorOfAnAbandonedRecoveryRejoinsWithoutItsMetadata in test/integration/cores follows it",
-		"needs this node alone":                 "TestRefusedSecondRecoveryLeadsToTheNewerCopy in test/integration/cores follows it",
-		"this node has not rejoined":            "TestInterruptedRecoveryKeepsLostNodesOut in test/integration/cores follows it",
+		"this node waits for a recovery": "TestSurvivorOfAnAbandonedRecoveryRejoinsWithoutItsMetadata in test/integration/cores follows it",
+		"'cairn rejoin %s'":              "TestNodesWithWritesThatTheRecoveryLacksWaitForTheOperator in test/integration/cores follows it",
+		"un 'cairn recover'":             "without arguments, the command changes nothing",
+		"'cairn recover' shows":          "without arguments, the command changes nothing",
+		"'cairn recover' lists":          "without arguments, the command changes nothing",
+		"repeat 'cairn recover'":         "TestPowerCutDuringThePromiseIsRepairedByTheSameCommand in test/integration/cores follows it",
 
 		"'cairn lifecycle status' shows":   "the command changes nothing",
 		"If a drive is permanently broken": "the command is that of the state 'majority of the metadata lost'",

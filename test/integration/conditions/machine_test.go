@@ -158,8 +158,8 @@ func (m *machine) deps(stdout, stderr io.Writer) cli.Deps {
 			report, err := c.Checker.Verify(ctx, false, progress)
 			return report, errors.Join(err, c.Close())
 		},
-		RecoverOffline: func(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error) {
-			return core.RecoverStopped(ctx, cfg, core.Env{FS: m.fs}, lost, planned)
+		RecoverOffline: func(ctx context.Context, cfg config.Config, from string, lost []string, planned bool) (status.RecoverPlan, error) {
+			return core.RecoverStopped(ctx, cfg, core.Env{FS: m.fs}, from, lost, planned)
 		},
 		RestoreMetadata: func(ctx context.Context, cfg config.Config, from *backup.Backup, wish backup.RestoreOptions, progress func(backup.Progress)) (backup.Restored, error) {
 			return server.RestoreMetadata(ctx, cfg, core.Env{FS: m.fs}, from, wish, progress)

@@ -14,10 +14,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster"
+	"cairn/cluster/controller"
+	"cairn/cluster/generation"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
+	"cairn/storage/errs"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -53,11 +56,11 @@ func awaitSecondary(t *testing.T, n *netcluster.Node) {
 func recoverAt(t *testing.T, n *netcluster.Node) {
 	t.Helper()
 	time.Sleep(5 * time.Second)
-	plan, err := coreAt(n).Recovery.Plan(t.Context())
+	plan, err := coreAt(n).Recovery.Plan(t.Context(), "")
 	if err == nil {
-		_, err = coreAt(n).Recovery.Recover(t.Context(), plan.Lost)
+		_, err = coreAt(n).Recovery.Recover(t.Context(), plan.From, plan.Lost)
 	}
-	if err != nil || len(plan.Groups) == 0 {
+	if err != nil || len(plan.Groups) == 0 && plan.From == "" {
 		t.Fatalf("the recovery of %+v returns %v, want groups to continue", plan, err)
 	}
 }
@@ -93,8 +96,110 @@ func TestFailoverAfterTheSecondMachineHasCaughtUpNeedsNoOperator(t *testing.T) {
 			testkit.Must(t, a.Start(t.Context()))
 			awaitSecondary(t, a)
 			w.check(t, a)
+			if all := coreAt(b).Status(t.Context()).Conditions; slices.ContainsFunc(all,
+				func(c status.Condition) bool { return c.Name == "metadata-set-aside" }) {
+				t.Errorf("status has the conditions %+v, want no alarm, because nothing is missing", all)
+			}
 			a, b = b, a
 		}
+	})
+}
+
+func TestObjectsCanBeCopiedOutOfASupersededGeneration(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		o, reads := machines(t, false, 1, 1), false
+		drives := o.Config
+		o.Config = func(cfg *config.Config) { drives(cfg); cfg.ReadGeneration = reads }
+		c := startMachines(t, o)
+		defer end(t, c)
+		a, b := c.Nodes[0], c.Nodes[1]
+		awaitSecondary(t, b)
+		var onlyOnA written
+		b.Kill()
+		onlyOnA.add(t, a)
+		a.Kill()
+		testkit.Must(t, b.Start(t.Context()))
+		recoverAt(t, b)
+		testkit.Must(t, a.Start(t.Context()))
+		wantChoice(t, a, b)
+		reads = true
+		testkit.Must(t, errors.Join(a.Stop(), a.Start(t.Context())))
+		onlyOnA.check(t, a)
+		if err := putInline(t, a); err == nil || !strings.Contains(err.Error(), "--read-generation") {
+			t.Errorf("a write returns %v, want a refusal that names the flag", err)
+		}
+		testkit.Must(t, putInline(t, b))
+		reads = false
+		testkit.Must(t, errors.Join(a.Stop(), a.Start(t.Context())))
+		wantSecondHistory(t, a, b, onlyOnA)
+	})
+}
+
+func TestPowerCutDuringThePromiseIsRepairedByTheSameCommand(t *testing.T) {
+	tier.Integration(t)
+	for _, entered := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			c := startMachines(t, machines(t, false, 1, 1, 1, 1, 1))
+			defer end(t, c)
+			time.Sleep(2 * time.Minute)
+			testkit.Must(t, putInline(t, c.Nodes[0]))
+			time.Sleep(followerLag)
+			lost := nodesExcept(c.Nodes, nodesExcept(c.Nodes, votersOf(c, cluster.FirstRange)[0])[0], votersOf(c, cluster.FirstRange)[0])
+			for _, n := range lost {
+				n.Kill()
+			}
+			left := running(c)
+			next := coreAt(left[0]).Controller.Generation().Heard.Next(time.Now().UnixMilli(), 1)
+			for _, n := range left {
+				_, err := coreAt(left[0]).Controller.CallGeneration(t.Context(), n.Name,
+					controller.GenerationCall{Promise: &controller.GenerationPromise{Next: next}})
+				testkit.Must(t, err)
+			}
+			if entered {
+				g := generation.Generation{}.Recovered(next, 0, generation.Ancestor{})
+				_, err := coreAt(left[0]).Controller.CallGeneration(t.Context(), left[0].Name, controller.GenerationCall{Enter: &g})
+				testkit.Must(t, err)
+			}
+			left[0].Kill()
+			left[1].Kill()
+			startNodes(t, left)
+			time.Sleep(10 * time.Second)
+			_, err := coreAt(left[0]).Recovery.Recover(t.Context(), "", names(lost))
+			testkit.Must(t, err)
+			for _, n := range left {
+				written{"inline"}.check(t, n)
+			}
+		})
+	}
+}
+
+func TestNodesWithWritesThatTheRecoveryLacksWaitForTheOperator(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := startMachines(t, machines(t, false, 1, 1, 1))
+		defer end(t, c)
+		lost, lagging := c.Nodes[:2], c.Nodes[2]
+		awaitCopies(t, c)
+		var w written
+		w.add(t, lagging)
+		testkit.Must(t, lagging.Stop())
+		time.Sleep(10 * time.Second)
+		w.add(t, lost[0])
+		lost[0].Kill()
+		lost[1].Kill()
+		testkit.Must(t, lagging.Start(t.Context()))
+		recoverAt(t, lagging)
+		testkit.Must(t, putInline(t, lagging))
+		startNodes(t, lost)
+		wantChoice(t, lost[1], lagging)
+		for _, name := range []cluster.NodeID{"misspelled", lagging.Name} {
+			if err := coreAt(lagging).Recovery.Rejoin(t.Context(), name, ""); !errs.Is(err, errs.NotFound) {
+				t.Errorf("the rejoin of %s returns %v, want NotFound", name, err)
+			}
+		}
+		wantSecondHistory(t, lost[0], lagging, w)
+		wantOneHistory(t, c, w)
 	})
 }
 
@@ -198,19 +303,11 @@ func TestSecondHistoryStopsAndCanStillBeChosen(t *testing.T) {
 		awaitReady(t, b)
 
 		testkit.Must(t, a.Start(t.Context()))
-		if err := putInline(t, a); err == nil || len(coreAt(a).Controller.Rejected()) == 0 {
-			t.Fatalf("a write to the second history returns %v, want an error, and that its machine stops", err)
+		if err := putInline(t, a); err == nil {
+			t.Fatal("the earlier of two recoveries accepts a write, want an error")
 		}
 		testkit.Must(t, putInline(t, b))
-		a.Kill()
-		b.Kill()
-		if err := a.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "two histories") {
-			t.Fatalf("its next start returns %v, want the reason", err)
-		}
-		testkit.Must(t, a.FS().Remove(path.Join(a.Dir, "rejected.txt")))
-		testkit.Must(t, a.Start(t.Context()))
-		awaitReady(t, a)
-		onlyOnA.check(t, a)
+		wantSecondHistory(t, a, b, onlyOnA)
 	})
 }
 
@@ -257,7 +354,7 @@ func TestPlanSaysWhichDataStaysUnreadable(t *testing.T) {
 			c.Nodes[0].Kill()
 			c.Nodes[1].Kill()
 			time.Sleep(10 * time.Second)
-			plan, err := coreAt(c.Nodes[2]).Recovery.Plan(t.Context())
+			plan, err := coreAt(c.Nodes[2]).Recovery.Plan(t.Context(), "")
 			warns := slices.ContainsFunc(plan.Unreadable, func(u status.UnreadableData) bool { return u.Class == "STANDARD" && u.Scheme == scheme })
 			if err != nil || warns != (drives == 2) {
 				t.Errorf("with %s, the plan has %+v (error: %v), want a warning only for 3+3", scheme, plan.Unreadable, err)
@@ -285,7 +382,8 @@ func TestPlanNamesDrivesThatOnlyTheLogKnows(t *testing.T) {
 			n.Kill()
 			testkit.Must(t, errors.Join(n.FS().RemoveTree(dir), n.Start(t.Context())))
 			time.Sleep(5 * time.Second)
-			if plan, err := coreAt(n).Recovery.Plan(t.Context()); err != nil || !slices.Equal(plan.Lost, []string{string(n.Name) + ":" + d.Path}) {
+			if plan, err := coreAt(n).Recovery.Plan(t.Context(), ""); err != nil ||
+				!slices.Equal(plan.Lost, []string{string(n.Name) + ":" + d.Path}) {
 				t.Fatalf("the plan names %q (error: %v), want the drive at %s", plan.Lost, err, d.Path)
 			}
 			recoverAt(t, n)
@@ -294,21 +392,58 @@ func TestPlanNamesDrivesThatOnlyTheLogKnows(t *testing.T) {
 	}
 }
 
-// wantSecondHistory checks that a node stops, that the other one reports it, and that it still has its writes.
+// wantSecondHistory checks that a node waits for an operator, that the other one reports it, and that one command
+// continues with its writes.
 func wantSecondHistory(t *testing.T, loser, winner *netcluster.Node, kept written) {
 	t.Helper()
-	wait.Until(t, time.Minute, "the second history stops", func() bool { return len(coreAt(loser).Controller.Rejected()) > 0 })
-	loser.Kill()
+	wantChoice(t, loser, winner)
+	testkit.Must(t, errors.Join(loser.Stop(), loser.Start(t.Context())))
 	time.Sleep(10 * time.Second)
-	if all := coreAt(winner).Status(t.Context()).Conditions; !slices.ContainsFunc(all, func(c status.Condition) bool {
-		return c.Subject == string(loser.Name) && strings.Contains(c.Text, "second history")
-	}) {
-		t.Errorf("status has the conditions %+v, want the second history of %s", all, loser.Name)
+	if _, err := coreAt(loser).Recovery.Recover(t.Context(), "", nil); err == nil || !strings.Contains(err.Error(), "add --from") {
+		t.Errorf("a recovery without a generation returns %v, want it to ask for --from", err)
 	}
-	winner.Kill()
-	testkit.Must(t, errors.Join(loser.FS().Remove(path.Join(loser.Dir, "rejected.txt")), loser.Start(t.Context())))
-	awaitReady(t, loser)
+	recoverAt(t, loser)
 	kept.check(t, loser)
+	if time.Sleep(10 * time.Second); coreAt(winner).Controller.OtherGenerations()[loser.Name] {
+		t.Errorf("%s still waits, want it to serve", loser.Name)
+	}
+	rejoinWaiting(t, loser)
+	kept.check(t, winner)
+}
+
+// wantChoice checks that a node serves nothing, and that its status and that of the store name the command.
+func wantChoice(t *testing.T, waiting, serving *netcluster.Node) {
+	t.Helper()
+	command := "'cairn rejoin " + string(waiting.Name) + "'"
+	wait.NoError(t, time.Minute, func() error {
+		time.Sleep(time.Second)
+		all, own := coreAt(serving).Status(t.Context()).Conditions, coreAt(waiting).Controller.NotReady()
+		if !strings.Contains(own, command) || !slices.ContainsFunc(all, func(c status.Condition) bool {
+			return strings.Contains(c.Text,
+				command)
+		}) {
+			return fmt.Errorf("%s says %q, and the store has the conditions %+v, want %s in both", waiting.Name, own, all, command)
+		}
+		return nil
+	})
+	if putInline(t, waiting) == nil {
+		t.Errorf("%s has acknowledged a write, want it to serve nothing", waiting.Name)
+	}
+}
+
+// rejoinWaiting runs 'cairn rejoin' for each node and drive that the plan lists.
+func rejoinWaiting(t *testing.T, at *netcluster.Node) {
+	t.Helper()
+	time.Sleep(10 * time.Second)
+	plan, err := coreAt(at).Recovery.Plan(t.Context(), "")
+	testkit.Must(t, err)
+	for _, g := range plan.Generations {
+		for _, name := range g.Rejoin {
+			node, dir, _ := strings.Cut(name, ":")
+			wait.NoError(t, time.Minute, func() error { return coreAt(at).Recovery.Rejoin(t.Context(), cluster.NodeID(node), dir) })
+			time.Sleep(10 * time.Second)
+		}
+	}
 }
 
 func TestAncestorKeepsWritesThatTheRecoveryLacks(t *testing.T) {
@@ -344,7 +479,7 @@ func TestAncestorKeepsWritesThatTheRecoveryLacks(t *testing.T) {
 	}
 }
 
-func TestAbandonedRestoreStopsForTheStoreThatServes(t *testing.T) {
+func TestAbandonedRestoreLosesNoWrite(t *testing.T) {
 	tier.Integration(t)
 	for _, onPrimary := range []bool{true, false} {
 		onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, restored, other *netcluster.Node) {
@@ -364,13 +499,17 @@ func TestAbandonedRestoreStopsForTheStoreThatServes(t *testing.T) {
 			awaitReady(t, other)
 			testkit.Must(t, restored.Start(t.Context()))
 			time.Sleep(10 * time.Second)
-			w.check(t, other)
-			wantSecondHistory(t, restored, other, nil)
+			if onPrimary { // the last decision of the operator counts
+				w.check(t, other)
+				wantSecondHistory(t, restored, other, nil)
+			} else {
+				wantSecondHistory(t, other, restored, w)
+			}
 		})
 	}
 }
 
-// The lineage is either on the drive of the restore, or on a node that responds.
+// A node that responds follows the restore. One that was named as lost waits for the operator.
 func TestRestoreReplacesTheRecoveryThatItFinds(t *testing.T) {
 	tier.Integration(t)
 	for _, responds := range []bool{true, false} {
@@ -393,6 +532,8 @@ func TestRestoreReplacesTheRecoveryThatItFinds(t *testing.T) {
 			testkit.Must(t, errors.Join(restoreMachine(t, c, b, from, opts), b.Start(t.Context())))
 			if !responds {
 				testkit.Must(t, a.Start(t.Context()))
+				wantChoice(t, a, b)
+				rejoinWaiting(t, b)
 			}
 			awaitSecondary(t, a)
 			w.check(t, a)
@@ -403,12 +544,17 @@ func TestRestoreReplacesTheRecoveryThatItFinds(t *testing.T) {
 func restoreMachine(t *testing.T, c *netcluster.Cluster, n *netcluster.Node, from *backup.Backup, opts backup.RestoreOptions) error {
 	host := c.Net.Host(n.Place())
 	defer host.Kill()
+	_, err := core.RestoreMetadata(t.Context(), machineConfig(t, c, n), core.Env{FS: n.FS(), Dial: host.Dial}, from, opts, nil)
+	return err
+}
+
+// machineConfig returns the configuration of a node with one drive.
+func machineConfig(t *testing.T, c *netcluster.Cluster, n *netcluster.Node) config.Config {
 	cfg := config.Default()
 	cfg.DataDir, cfg.Reserve = n.Dir, 1
 	cfg.Node, cfg.Zone, cfg.ClusterListen, cfg.ClusterAdvertise = string(n.Name), string(n.Zone), n.Address, n.Address
 	machines(t, false, slices.Repeat([]int{1}, len(c.Nodes))...).Config(&cfg)
-	_, err := core.RestoreMetadata(t.Context(), cfg, core.Env{FS: n.FS(), Dial: host.Dial}, from, opts, nil)
-	return err
+	return cfg
 }
 
 func TestRemovedPrimaryWithAnOldCertificateAcknowledgesNothing(t *testing.T) {
@@ -553,6 +699,10 @@ func TestMetadataOfLostNodesIsNeverSetAsideSilently(t *testing.T) {
 			testkit.Must(t, survivor.Start(t.Context()))
 			recoverAt(t, survivor)
 			testkit.Must(t, errors.Join(lost[0].Start(t.Context()), lost[1].Start(t.Context())))
+			wantAlarms(0)
+			wantChoice(t, lost[0], survivor)
+			wantChoice(t, lost[1], survivor)
+			rejoinWaiting(t, survivor)
 			wantAlarms(2)
 			for _, n := range c.Nodes {
 				testkit.Must(t, errors.Join(n.Stop(), n.Start(t.Context())))
@@ -584,6 +734,7 @@ func TestRecoveryRepeatsTheSplitsThatItsCopyHasMissed(t *testing.T) {
 		w.add(t, b)
 		w.check(t, b)
 		testkit.Must(t, a.Start(t.Context()))
+		rejoinWaiting(t, b)
 		awaitSecondary(t, a)
 		b.Kill()
 		recoverAt(t, a)

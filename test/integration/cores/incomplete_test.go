@@ -84,8 +84,8 @@ func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 				loseAfterSnapshot(t, survivor, lost, func() { replaceReplicas(t, c, lost...) })
 				crashDuring(t, survivor, last, func() { recoverAt(t, survivor) })
 				for _, n := range lost {
-					if coreAt(survivor).Controller.CheckQuarantine(n.Name) == nil {
-						t.Errorf("%s is not in quarantine, want that from the first change on", n.Name)
+					if coreAt(survivor).Controller.CheckGeneration(n.Name) == nil {
+						t.Errorf("%s is admitted, want it out from the first change on", n.Name)
 					}
 				}
 				if last == cluster.FirstRange {
@@ -96,17 +96,18 @@ func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 				if time.Sleep(time.Minute); putInline(t, lost[0]) == nil {
 					t.Error("a lost node has acknowledged a write, want it to stay out while the range is unavailable")
 				}
-				if plan, err := coreAt(lost[0]).Recovery.Plan(t.Context()); err == nil && len(plan.Groups) == 0 {
-					t.Error("a lost node finds nothing to recover, want it to refer to the survivor")
+				if plan, err := coreAt(lost[0]).Recovery.Plan(t.Context(), ""); err != nil || !plan.Second {
+					t.Errorf("the plan of a lost node is %+v (%v), want it to say that the node is superseded", plan, err)
 				}
-				plan, err := coreAt(survivor).Recovery.Plan(t.Context())
+				plan, err := coreAt(survivor).Recovery.Plan(t.Context(), "")
 				if err != nil || len(plan.GivenUp) != len(lost) {
-					t.Errorf("the plan is %+v (%v), want it to name the nodes in quarantine", plan, err)
+					t.Errorf("the plan is %+v (%v), want it to name the superseded nodes", plan, err)
 				}
 				if last == cluster.SystemGroup {
 					recoverAt(t, survivor)
 				} else {
-					if _, err := coreAt(survivor).Recovery.Recover(t.Context(), plan.Lost); err == nil || !strings.Contains(err.Error(), "Restart its server") {
+					if _, err := coreAt(survivor).Recovery.Recover(t.Context(), plan.From, plan.Lost); err == nil ||
+						!strings.Contains(err.Error(), "Restart its server") {
 						t.Errorf("a repetition returns %v, want the advice to restart the stopped copy", err)
 					}
 					time.Sleep(time.Minute) // the lost nodes would take over the range now
@@ -127,9 +128,10 @@ func TestLostNodesBringBackAnUnrecoveredRangeWithoutRejectingTheSurvivor(t *test
 		var w written
 		w.add(t, survivor)
 		loseAfterSnapshot(t, survivor, lost, func() { splitFirstRange(t, c) })
-		plan, err := coreAt(survivor).Recovery.Plan(t.Context())
+		plan, err := coreAt(survivor).Recovery.Plan(t.Context(), "")
 		testkit.Must(t, err)
-		if _, err := coreAt(survivor).Recovery.Recover(t.Context(), plan.Lost); err == nil || !strings.Contains(err.Error(), "has a copy of group 2") {
+		if _, err := coreAt(survivor).Recovery.Recover(t.Context(), plan.From, plan.Lost); err == nil ||
+			!strings.Contains(err.Error(), "has a copy of group 2") {
 			t.Fatalf("the recovery returns %v, want it to miss the range", err)
 		}
 		testkit.Must(t, errors.Join(survivor.Stop(), survivor.Start(t.Context())))
@@ -230,7 +232,7 @@ func TestClusterGoesBackToGivenUpDrivesIfTheSurvivorIsLost(t *testing.T) {
 }
 
 // In format 4, the lost nodes keep a majority of replicas that the recovery cannot name.
-func TestNodesInQuarantineAcknowledgeNoWrite(t *testing.T) {
+func TestSupersededNodesAcknowledgeNoWrite(t *testing.T) {
 	tier.Integration(t)
 	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		lost, survivor := c.Nodes[:2], c.Nodes[2]
@@ -240,7 +242,7 @@ func TestNodesInQuarantineAcknowledgeNoWrite(t *testing.T) {
 		stopFirstRange(survivor)
 		startNodes(t, lost)
 		if time.Sleep(30 * time.Second); putInline(t, lost[0]) == nil {
-			t.Error("a node in quarantine has acknowledged a write, want an error")
+			t.Error("a superseded node has acknowledged a write, want an error")
 		}
 	})
 }
@@ -300,9 +302,9 @@ func TestLostNodesBringBackARangeWithoutACopyAfterAnIncompleteRecovery(t *testin
 
 func wantRefusedRecovery(t *testing.T, survivor *netcluster.Node) error {
 	t.Helper()
-	plan, err := coreAt(survivor).Recovery.Plan(t.Context())
+	plan, err := coreAt(survivor).Recovery.Plan(t.Context(), "")
 	testkit.Must(t, err)
-	if _, err = coreAt(survivor).Recovery.Recover(t.Context(), plan.Lost); err == nil {
+	if _, err = coreAt(survivor).Recovery.Recover(t.Context(), plan.From, plan.Lost); err == nil {
 		t.Fatal("the recovery succeeds, want it to miss a group")
 	}
 	return err
@@ -339,11 +341,11 @@ func TestPlanWarnsOfGivenUpNodesIfTheRecoveredCopyIsLost(t *testing.T) {
 				t.Errorf("the status says %q, want no empty list", g.Trouble)
 			}
 		}
-		plan, err := coreAt(survivor).Recovery.Plan(t.Context())
+		plan, err := coreAt(survivor).Recovery.Plan(t.Context(), "")
 		testkit.Must(t, err)
 		var text strings.Builder
-		if plan.Print(&text); !strings.Contains(text.String(), "has given up a1, a2") || strings.Contains(text.String(), "Bring back a1") || strings.Contains(text.String(), "no data is lost") {
-			t.Errorf("want a warning instead of the advice to start the lost nodes, got\n%s", &text)
+		if plan.Print(&text); !strings.Contains(text.String(), "superseded generation") {
+			t.Errorf("want a reference to the metadata of the lost nodes, got\n%s", &text)
 		}
 		testkit.Must(t, errors.Join(survivor.Stop(), lost[0].FS().Remove(lost[0].Dir+"/drives.json")))
 		startNodes(t, lost[:1])

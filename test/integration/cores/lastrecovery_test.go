@@ -3,19 +3,18 @@
 package cores
 
 import (
-	"encoding/json"
-	"errors"
 	"slices"
 	"testing"
 	"time"
 
 	"cairn/cluster"
+	"cairn/server/core"
 	"cairn/test/testkit"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/tier"
 )
 
-// These tests follow the steps in docs/recovery.md for a recovered cluster that fails too.
+// These tests look for the latest copies of a recovered cluster that fails too.
 
 func writeAndKillAll(t *testing.T, c *netcluster.Cluster) {
 	t.Helper()
@@ -26,21 +25,20 @@ func writeAndKillAll(t *testing.T, c *netcluster.Cluster) {
 	}
 }
 
-// wantRecoveryRecordedOn requires that the files of exactly these nodes show a recovery at or after since.
+// wantRecoveryRecordedOn requires that 'cairn recover' shows on exactly these stopped nodes a recovery at or after since.
 func wantRecoveryRecordedOn(t *testing.T, c *netcluster.Cluster, since time.Time, want ...*netcluster.Node) {
 	t.Helper()
 	for _, n := range c.Nodes {
-		var registry struct{ Recovery struct{ Number int64 } }
-		f, err := n.FS().Open(n.Dir + "/drives.json")
+		plan, err := core.RecoverStopped(t.Context(), machineConfig(t, c, n), core.Env{FS: n.FS()}, "", nil, true)
 		testkit.Must(t, err)
-		testkit.Must(t, errors.Join(json.NewDecoder(f).Decode(&registry), f.Close()))
-		if number := registry.Recovery.Number; (number >= since.UnixMilli()) != slices.Contains(want, n) {
-			t.Fatalf("%s has the number %d, want at least %d only on %v", n.Name, number, since.UnixMilli(), names(want))
+		g := plan.Generations[0]
+		if shows := g.Began != nil && !g.Began.Before(since) && g.Drives[0].Groups > 0; shows != slices.Contains(want, n) {
+			t.Fatalf("%s has the generation %+v, want one since %v only on %v", n.Name, g, since, names(want))
 		}
 	}
 }
 
-func TestFilesTellTheSurvivorFromAFormerPrimary(t *testing.T) {
+func TestStoppedNodesTellTheSurvivorFromAFormerPrimary(t *testing.T) {
 	tier.Integration(t)
 	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, primary, survivor *netcluster.Node) {
 		primary.Kill()
@@ -53,7 +51,7 @@ func TestFilesTellTheSurvivorFromAFormerPrimary(t *testing.T) {
 	})
 }
 
-func TestFilesShowTheRecoveryAfterAllNodesHaveRejoined(t *testing.T) {
+func TestStoppedNodesShowTheRecoveryAfterAllNodesHaveRejoined(t *testing.T) {
 	tier.Integration(t)
 	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		lost, survivor := c.Nodes[:2], c.Nodes[2]
@@ -69,7 +67,7 @@ func TestFilesShowTheRecoveryAfterAllNodesHaveRejoined(t *testing.T) {
 	})
 }
 
-func TestFilesTellTheLastRecoveryFromAnEarlierOne(t *testing.T) {
+func TestStoppedNodesTellTheLastRecoveryFromAnEarlierOne(t *testing.T) {
 	tier.Integration(t)
 	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(2 * time.Minute)
@@ -91,7 +89,7 @@ func TestFilesTellTheLastRecoveryFromAnEarlierOne(t *testing.T) {
 	})
 }
 
-func TestFilesTellASecondRecoveryFromTheAbandonedOne(t *testing.T) {
+func TestStoppedNodesTellASecondRecoveryFromTheAbandonedOne(t *testing.T) {
 	tier.Integration(t)
 	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(2 * time.Minute)

@@ -158,7 +158,7 @@ func TestSecondMachineKeepsItsReplicasWhenTheThirdLeaves(t *testing.T) {
 			gone.Kill()
 			primary.Kill()
 			time.Sleep(10 * time.Second)
-			if plan, err := coreAt(second).Recovery.Recover(t.Context(), []string{string(primary.Name)}); err != nil {
+			if plan, err := coreAt(second).Recovery.Recover(t.Context(), "", []string{string(primary.Name)}); err != nil {
 				t.Fatalf("the recovery of %+v: %v", plan, err)
 			}
 			w.check(t, second)
@@ -191,7 +191,7 @@ func TestRemovedPrimaryStopsInsteadOfServingASecondStore(t *testing.T) {
 			primary.Kill()
 			testkit.Must(t, second.Start(t.Context()))
 			time.Sleep(10 * time.Second)
-			_, err := coreAt(second).Recovery.Recover(t.Context(), []string{string(primary.Name)})
+			_, err := coreAt(second).Recovery.Recover(t.Context(), "", []string{string(primary.Name)})
 			testkit.Must(t, err)
 			remove(second, primary)
 
@@ -263,7 +263,7 @@ func TestTwoMachinesRecoverFromTheLossOfOne(t *testing.T) {
 
 				primary.Kill()
 				time.Sleep(10 * time.Second)
-				if plan, err := coreAt(second).Recovery.Recover(t.Context(), []string{string(primary.Name)}); err != nil || len(plan.Groups) != 3 {
+				if plan, err := coreAt(second).Recovery.Recover(t.Context(), "", []string{string(primary.Name)}); err != nil || len(plan.Groups) != 3 {
 					t.Fatalf("the recovery of %+v: %v", plan, err)
 				}
 				w.check(t, second)

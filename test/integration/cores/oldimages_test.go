@@ -125,17 +125,17 @@ func TestRecoverOnARolledBackNodeNamesTheNodeWithTheMetadata(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(20 * time.Second)
-		plan, err := coreAt(primary).Recovery.Plan(t.Context())
+		plan, err := coreAt(primary).Recovery.Plan(t.Context(), "")
 		if err != nil || len(plan.Groups) == 0 || len(plan.Groups[0].Left) == 0 {
 			t.Fatalf("the rolled-back node plans %+v and %v, want the copy on %s", plan, err, second.Name)
 		}
-		_, err = coreAt(primary).Recovery.Recover(t.Context(), plan.Lost)
+		_, err = coreAt(primary).Recovery.Recover(t.Context(), plan.From, plan.Lost)
 		if !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "node "+string(second.Name)+" has a copy") {
 			t.Fatalf("a recovery on the rolled-back node returns %v, want advice to run it on %s", err, second.Name)
 		}
-		plan, err = coreAt(second).Recovery.Plan(t.Context())
+		plan, err = coreAt(second).Recovery.Plan(t.Context(), "")
 		if err == nil {
-			_, err = coreAt(second).Recovery.Recover(t.Context(), plan.Lost)
+			_, err = coreAt(second).Recovery.Recover(t.Context(), plan.From, plan.Lost)
 		}
 		if err != nil {
 			t.Fatalf("the recovery of %+v failed: %v", plan, err)

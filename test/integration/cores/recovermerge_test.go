@@ -99,7 +99,7 @@ func TestClusterRecoversAfterAMerge(t *testing.T) {
 				}
 				time.Sleep(time.Minute)
 				n, lost := left.Process().(cores.Node).Core, []string{string(c.Nodes[0].Name), string(c.Nodes[1].Name)}
-				plan, err := n.Recovery.Plan(ctx)
+				plan, err := n.Recovery.Plan(ctx, "")
 				if err != nil || !slices.Equal(plan.Lost, lost) {
 					t.Errorf("the plan lists %q as lost: %v", plan.Lost, err)
 				}
@@ -109,7 +109,7 @@ func TestClusterRecoversAfterAMerge(t *testing.T) {
 					}
 				}
 				for try, names := range [][]string{lost, plan.Lost, lost} {
-					if _, err = n.Recovery.Recover(ctx, names); err == nil {
+					if _, err = n.Recovery.Recover(ctx, "", names); err == nil {
 						break
 					}
 					t.Errorf("attempt %d, --lost %q: %v", try+1, names, err)

@@ -45,7 +45,7 @@ func TestRecoveryWorksAfterChangeOfZone(t *testing.T) {
 					testkit.Must(t, first.Stop())
 					testkit.Must(t, first.Start(t.Context()))
 					time.Sleep(10 * time.Second)
-					_, err := coreAt(first).Recovery.Recover(t.Context(), []string{"b1", "c1"})
+					_, err := coreAt(first).Recovery.Recover(t.Context(), "", []string{"b1", "c1"})
 					testkit.Must(t, err)
 					testkit.Must(t, c.Nodes[1].Start(t.Context())) // with their shards
 					testkit.Must(t, c.Nodes[2].Start(t.Context()))

@@ -70,9 +70,10 @@ func awaitCopies(t *testing.T, c *netcluster.Cluster) {
 	})
 }
 
-// wantOneHistory checks that all nodes have the writes, and see those of each other.
+// wantOneHistory lets all nodes rejoin, and checks that all nodes have the writes, and see those of each other.
 func wantOneHistory(t *testing.T, c *netcluster.Cluster, w written) {
 	t.Helper()
+	rejoinWaiting(t, c.Nodes[0])
 	for _, n := range c.Nodes {
 		w.add(t, n)
 	}
@@ -299,6 +300,7 @@ func TestGroupWithAMajorityOfSnapshotsOutlastsTheLostNodes(t *testing.T) {
 				w := recoverOnSnapshots(t, c, kept, g)
 				w.check(t, kept[1])
 				startNodes(t, nodesExcept(c.Nodes, kept...))
+				rejoinWaiting(t, kept[1])
 				time.Sleep(time.Minute)
 				for _, n := range c.Nodes {
 					w.check(t, n)
@@ -322,14 +324,15 @@ func TestLostNodesWaitForASurvivorThatRestarts(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		startNodes(t, nodesExcept(c.Nodes, kept...))
 		time.Sleep(40 * time.Second)
-		if all := coreAt(kept[0]).Controller.Quarantined(); len(all) != 3 {
-			t.Errorf("%v are in quarantine, want the three lost nodes", all)
+		plan, err := coreAt(kept[0]).Recovery.Plan(t.Context(), "")
+		if err != nil || len(plan.GivenUp) != 3 || !slices.Equal(plan.Lost, []string{string(spare.Name)}) {
+			t.Fatalf("the plan is %+v (%v), want three nodes of another generation, and %s as lost", plan, err, spare.Name)
 		}
-		_, err := coreAt(kept[0]).Recovery.Recover(t.Context(), []string{string(spare.Name)})
-		if err == nil || !strings.Contains(err.Error(), "is running, but an earlier recovery") {
-			t.Errorf("a second recovery returns %v, want it to explain why the lost nodes do not count", err)
+		if err := coreAt(kept[0]).Recovery.Rejoin(t.Context(), cluster.NodeID(plan.GivenUp[0]), ""); err == nil {
+			t.Error("a lost node has rejoined, want it to keep its metadata while a range is unavailable")
 		}
 		startNodes(t, kept[2:])
+		rejoinWaiting(t, kept[0])
 		time.Sleep(time.Minute)
 		for _, n := range c.Nodes {
 			w.check(t, n)
@@ -357,9 +360,10 @@ func TestLostNodesOfAnEarlierRecoveryAreASecondHistory(t *testing.T) {
 		w.add(t, survivor)
 		startNodes(t, lost)
 		for _, n := range lost {
-			wait.Until(t, time.Minute, "the second history stops", func() bool { return len(coreAt(n).Controller.Rejected()) > 0 })
+			wantChoice(t, n, survivor)
 		}
-		time.Sleep(30 * time.Second)
+		rejoinWaiting(t, survivor)
+		wantOneHistory(t, c, w)
 		w.check(t, survivor)
 	})
 }
@@ -480,9 +484,10 @@ func TestLostNodesKeepTheLastCopiesOfARange(t *testing.T) {
 			n.Kill()
 		}
 		time.Sleep(5 * time.Second)
-		plan, err := coreAt(survivor).Recovery.Plan(t.Context())
+		plan, err := coreAt(survivor).Recovery.Plan(t.Context(), "")
 		testkit.Must(t, err)
-		if _, err := coreAt(survivor).Recovery.Recover(t.Context(), plan.Lost); err == nil || len(coreAt(survivor).Groups.Out(cluster.SystemGroup)) == 0 {
+		if _, err := coreAt(survivor).Recovery.Recover(t.Context(), plan.From, plan.Lost); err == nil ||
+			len(coreAt(survivor).Groups.Out(cluster.SystemGroup)) == 0 {
 			t.Fatalf("the recovery returns %v, want it to continue the system group, but not the range", err)
 		}
 		for _, n := range lost {
@@ -562,13 +567,13 @@ func TestNodeThatJoinedAfterTheSnapshotStopsWithItsMetadata(t *testing.T) {
 		recoverAt(t, survivor)
 		awaitReady(t, survivor)
 		testkit.Must(t, late.Start(t.Context()))
-		wait.Until(t, time.Minute, "the unknown node stops", func() bool { return len(coreAt(late).Controller.Rejected()) > 0 })
-		late.Kill()
+		time.Sleep(30 * time.Second)
 		if all := coreAt(survivor).Status(t.Context()).Conditions; !slices.ContainsFunc(all, func(c status.Condition) bool { return c.Subject == string(late.Name) }) {
-			t.Errorf("status has the conditions %+v, want the second history of %s", all, late.Name)
+			t.Errorf("status has the conditions %+v, want one about %s", all, late.Name)
 		}
-		survivor.Kill()
-		testkit.Must(t, errors.Join(late.FS().Remove(late.Dir+"/rejected.txt"), late.Start(t.Context())))
+		if err := coreAt(late).Recovery.Rejoin(t.Context(), late.Name, ""); err == nil || !strings.Contains(err.Error(), "does not know node") {
+			t.Errorf("its rejoin returns %v, want a refusal", err)
+		}
 		if len(coreAt(late).Groups.Ends()) == 0 {
 			t.Errorf("the unknown node has %+v, want its replicas to run", coreAt(late).Groups.Status())
 		}
@@ -637,7 +642,7 @@ func TestRecoveryFinishesWithoutItsCaller(t *testing.T) {
 		survivor, lost := coreAt(b), []string{string(a.Name)}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, err := survivor.Recovery.Recover(ctx, lost); err == nil || len(survivor.Groups.Out(cluster.SystemGroup)) > 0 {
+		if _, err := survivor.Recovery.Recover(ctx, "", lost); err == nil || len(survivor.Groups.Out(cluster.SystemGroup)) > 0 {
 			t.Fatalf("a canceled call returns %v and bans %v, want an error and no change", err, survivor.Groups.Out(cluster.SystemGroup))
 		}
 		ctx, cancel = context.WithCancel(t.Context())
@@ -646,12 +651,13 @@ func TestRecoveryFinishesWithoutItsCaller(t *testing.T) {
 		operator.Go(func() {
 			wait.Poll(time.Minute, time.Millisecond, func() bool { return len(survivor.Groups.Out(cluster.SystemGroup)) > 0 })
 			cancel()
-			if plan, err := survivor.Recovery.Recover(t.Context(), lost); err != nil || len(plan.Groups) > 0 {
+			if plan, err := survivor.Recovery.Recover(t.Context(), "", lost); err != nil || len(plan.Groups) > 0 {
 				t.Errorf("an immediate repetition returns %+v and %v, want it to wait until nothing is left to do", plan, err)
 			}
 		})
-		if _, err := survivor.Recovery.Recover(ctx, lost); err != nil || ctx.Err() == nil || survivor.Controller.CheckQuarantine(a.Name) == nil {
-			t.Errorf("the recovery returns %v, want it to outlast its caller (%v), and to put %s in quarantine", err, ctx.Err(), a.Name)
+		if _, err := survivor.Recovery.Recover(ctx, "", lost); err != nil || ctx.Err() == nil ||
+			survivor.Controller.CheckGeneration(a.Name) == nil {
+			t.Errorf("the recovery returns %v, want it to outlast its caller (%v), and to keep %s out", err, ctx.Err(), a.Name)
 		}
 	})
 }
@@ -667,10 +673,10 @@ func TestRecoveryRightAfterTheLossDoesNotBlockTheNextOne(t *testing.T) {
 		}
 		time.Sleep(300 * time.Millisecond) // the survivor still leads, so the plan is empty
 		began := time.Now()
-		if _, err := coreAt(survivor).Recovery.Recover(t.Context(), lost); time.Since(began) > 30*time.Second {
+		if _, err := coreAt(survivor).Recovery.Recover(t.Context(), "", lost); time.Since(began) > 30*time.Second {
 			t.Errorf("the first call returns %v after %v, want a result within 30s", err, time.Since(began))
 		}
-		_, err := coreAt(survivor).Recovery.Recover(t.Context(), lost)
+		_, err := coreAt(survivor).Recovery.Recover(t.Context(), "", lost)
 		testkit.Must(t, err)
 		awaitReady(t, survivor)
 	})

@@ -5,6 +5,7 @@ package cores
 import (
 	"errors"
 	"maps"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -28,7 +29,7 @@ func restartWithoutState(t *testing.T, n *netcluster.Node) {
 	time.Sleep(10 * time.Second)
 }
 
-// recoverOnGivenUp follows docs/recovery.md. All nodes must be stopped.
+// recoverOnGivenUp chooses a node with the file recover.again, as in 0.5.0. All nodes must be stopped.
 func recoverOnGivenUp(t *testing.T, n *netcluster.Node) {
 	t.Helper()
 	startForSecondRecovery(t, n)
@@ -81,14 +82,12 @@ func TestLostNodesKeepTheirCopiesIfTheRecoveredOneIsLost(t *testing.T) {
 					if putInline(t, n) == nil {
 						t.Errorf("%s has acknowledged a write, want no majority with a node that knows of the recovery", n.Name)
 					}
-					if _, err := coreAt(n).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "Lost nodes and drives that return") {
-						t.Errorf("the plan on %s returns %v, want it to refer to the manual", n.Name, err)
+					if plan, err := coreAt(n).Recovery.Plan(t.Context(), ""); err != nil || !strings.Contains(plan.Command(), "--from 00000000") {
+						t.Errorf("the plan on %s is %+v (%v), want a command that names its generation", n.Name, plan, err)
 					}
 				}
 
-				stopNodes(t, lost)
-				recoverOnGivenUp(t, lost[0])
-				startNodes(t, lost[1:])
+				recoverAt(t, lost[0])
 				w.add(t, lost[1])
 				w.check(t, lost[1])
 			})
@@ -111,7 +110,7 @@ func TestSuspendedPrimaryServesNoOutdatedReads(t *testing.T) {
 	})
 }
 
-func TestSurvivorOfAnAbandonedRecoveryStopsEvenWithoutACopy(t *testing.T) {
+func TestSurvivorOfAnAbandonedRecoveryBansNothingWithoutACopy(t *testing.T) {
 	tier.Integration(t)
 	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		lost, survivor := c.Nodes[:2], c.Nodes[2]
@@ -122,9 +121,8 @@ func TestSurvivorOfAnAbandonedRecoveryStopsEvenWithoutACopy(t *testing.T) {
 		recoverOnGivenUp(t, lost[0])
 		startNodes(t, []*netcluster.Node{survivor, lost[1]})
 		time.Sleep(2 * time.Minute)
-		if len(coreAt(survivor).Controller.Rejected()) == 0 {
-			t.Error("the first survivor keeps running, want it to stop as a second history")
-		}
+		rejoinWaiting(t, lost[0])
+		awaitCopies(t, c)
 		survivor.Kill()
 		var w written
 		w.add(t, lost[1])
@@ -165,13 +163,14 @@ func TestOnlyTheLatestLostNodesBringBackARangeThatWasRecoveredBefore(t *testing.
 				}
 				time.Sleep(time.Minute)
 				for _, n := range lostFirst {
-					if coreAt(survivor).Controller.CheckQuarantine(n.Name) == nil && len(coreAt(n).Controller.Drives()) > 0 {
+					if coreAt(survivor).Controller.CheckGeneration(n.Name) == nil && len(coreAt(n).Controller.Drives()) > 0 {
 						t.Errorf("%s uses its metadata, want it to wait, because the first recovery has replaced its state of the range", n.Name)
 					}
 				}
 				testkit.Must(t, lostLast.Start(t.Context()))
 				time.Sleep(time.Minute)
 				recoverAt(t, survivor) // only one of the range's two voters is left
+				rejoinWaiting(t, survivor)
 				time.Sleep(time.Minute)
 				for _, n := range c.Nodes {
 					written{"inline"}.check(t, n)
@@ -211,15 +210,14 @@ func TestSurvivorWithoutItsDriveKeepsLostNodesOut(t *testing.T) {
 		if time.Sleep(30 * time.Second); putInline(t, lost[0]) == nil {
 			t.Error("a lost node has acknowledged a write beside a running survivor, want an error")
 		}
-		if plan, err := coreAt(survivor).Recovery.Plan(t.Context()); err != nil || len(plan.GivenUp) != len(lost) {
-			t.Errorf("the plan is %+v (%v), want it to name the suspended nodes", plan, err)
+		if plan, err := coreAt(survivor).Recovery.Plan(t.Context(), ""); err != nil || !plan.Second {
+			t.Errorf("the plan is %+v (%v), want it to say that a later generation exists", plan, err)
 		}
 		bringBack()
 		wantOneHistory(t, c, w)
 	})
 }
 
-// These are the steps in docs/recovery.md.
 func TestSurvivorOfAnAbandonedRecoveryRejoinsWithoutItsMetadata(t *testing.T) {
 	tier.Integration(t)
 	for _, machines := range []int{2, 3} {
@@ -333,17 +331,10 @@ func TestLostNodesBringBackARangeThatASecondRecoveryLacks(t *testing.T) {
 		survivor.Kill()
 		startNodes(t, voters[:1])
 		startForSecondRecovery(t, chosen)
-		if _, err := coreAt(chosen).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "needs this node alone") {
-			t.Errorf("the plan returns %v, want the advice to stop the other node", err)
-		}
 		stopNodes(t, voters[:1])
-		if _, err := coreAt(chosen).Recovery.Recover(t.Context(), []string{string(survivor.Name)}); err == nil || !strings.Contains(err.Error(), "also gives up the metadata of "+string(voters[0].Name)) {
+		if _, err := coreAt(chosen).Recovery.Recover(t.Context(), "", []string{string(survivor.Name)}); err == nil ||
+			!strings.Contains(err.Error(), string(voters[0].Name)+" is unreachable") {
 			t.Errorf("the recovery returns %v, want the advice to name the other nodes", err)
-		}
-		var text strings.Builder
-		plan, err := coreAt(chosen).Recovery.Plan(t.Context())
-		if plan.Print(&text); err != nil || !strings.Contains(text.String(), "only the copies of this node") {
-			t.Errorf("want a warning that other nodes may have newer copies, got %v and\n%s", err, &text)
 		}
 		wantRefusedRecovery(t, chosen)
 		startNodes(t, voters[:2])
@@ -352,7 +343,7 @@ func TestLostNodesBringBackARangeThatASecondRecoveryLacks(t *testing.T) {
 	})
 }
 
-func TestInterruptedSecondRecoveryBeginsAnew(t *testing.T) {
+func TestInterruptedSecondRecoveryCanBeRepeated(t *testing.T) {
 	tier.Integration(t)
 	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
 		testkit.Must(t, putInline(t, a))
@@ -361,10 +352,11 @@ func TestInterruptedSecondRecoveryBeginsAnew(t *testing.T) {
 		startForSecondRecovery(t, a) // it must not yield to the survivor either
 		b.Kill()
 		crashDuring(t, a, cluster.SystemGroup, func() { recoverAt(t, a) })
-		if time.Sleep(10 * time.Second); putInline(t, a) == nil {
-			t.Error("the node serves after half of a recovery, want it to wait for the repetition")
+		time.Sleep(10 * time.Second)
+		if plan, err := coreAt(a).Recovery.Plan(t.Context(), ""); err != nil || plan.From != "" || len(plan.Groups) > 0 {
+			recoverAt(t, a)
 		}
-		recoverAt(t, a)
+		awaitReady(t, a)
 		written{"inline"}.check(t, a)
 	})
 }
@@ -412,15 +404,17 @@ func TestGivenUpDriveKeepsItsCopiesUntilTheSecondRecovery(t *testing.T) {
 	}
 }
 
-func TestSecondRecoveryRefusesGivenUpDrivesBesideTheirBans(t *testing.T) {
+func TestNodeUsesOnlyItsDrivesOfTheLatestGeneration(t *testing.T) {
 	tier.Integration(t)
 	inBothFormatsWith(t, []int{2, 2, 2}, func(t *testing.T, c *netcluster.Cluster) {
 		n := giveUpSecondDrive(t, c)
 		markForSecondRecovery(t, n)
-		if err := n.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "given-up drives ("+n.Dir+"/disk1)") {
-			t.Fatalf("the start returns %v, want it to name the given-up drive", err)
+		testkit.Must(t, n.Start(t.Context()))
+		plan, err := coreAt(n).Recovery.Plan(t.Context(), "")
+		if err != nil || len(plan.Generations) != 2 || len(coreAt(n).Controller.Drives()) != 1 {
+			t.Fatalf("the plan is %+v (%v), want two generations, of which one is in use", plan, err)
 		}
-		testkit.Must(t, errors.Join(n.FS().Rename(n.Dir+"/disk0", "/away"), n.Start(t.Context())))
+		testkit.Must(t, errors.Join(n.Stop(), n.FS().Rename(n.Dir+"/disk0", "/away"), n.Start(t.Context())))
 		if len(coreAt(n).Groups.Ends()) == 0 {
 			t.Error("no replica runs, want those of the given-up drive")
 		}
@@ -428,7 +422,6 @@ func TestSecondRecoveryRefusesGivenUpDrivesBesideTheirBans(t *testing.T) {
 	})
 }
 
-// These are the steps in docs/recovery.md.
 func TestRestoreKeepsItsWritesIfALostNodeRemembersALaterEra(t *testing.T) {
 	tier.Integration(t)
 	for _, machines := range []int{2, 3} {
@@ -452,12 +445,6 @@ func TestRestoreKeepsItsWritesIfALostNodeRemembersALaterEra(t *testing.T) {
 			time.Sleep(followerLag)
 
 			testkit.Must(t, lost.Start(t.Context()))
-			if time.Sleep(time.Minute); coreAt(restored).Controller.CheckNotSuspended() == nil {
-				t.Fatal("the restored node continues, want it to wait, because the recovery might be newer")
-			}
-			stopNodes(t, c.Nodes)
-			recoverOnGivenUp(t, restored)
-			startNodes(t, nodesExcept(c.Nodes, restored))
 			wantOneHistory(t, c, w)
 		})
 	}
@@ -473,6 +460,7 @@ func TestSnapshotOfARestoredDriveFollowsALaterRecovery(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		image, dir := a.FS().KillClone(), a.Dir+"/disk0"
 		testkit.Must(t, b.Start(t.Context()))
+		rejoinWaiting(t, a)
 		awaitSecondary(t, b)
 		a.Kill()
 		recoverAt(t, b)
@@ -481,7 +469,7 @@ func TestSnapshotOfARestoredDriveFollowsALaterRecovery(t *testing.T) {
 		testkit.Must(t, a.FS().RemoveTree(dir))
 		_, err := vfs.Clone(image, a.FS(), dir, dir, vfs.CloneSync)
 		testkit.Must(t, errors.Join(err, a.Start(t.Context())))
-		if time.Sleep(30 * time.Second); putInline(t, a) != nil {
+		if awaitReady(t, a); putInline(t, a) != nil {
 			t.Fatal("the snapshot accepts no write alone, want a node that serves until it hears of the recovery")
 		}
 		loseOnlyDrive(t, b)
@@ -501,6 +489,7 @@ func TestRestoredNodeFollowsALaterRecoveryOnANodeThatHasRejoined(t *testing.T) {
 		var w written
 		w.add(t, a)
 		testkit.Must(t, b.Start(t.Context()))
+		rejoinWaiting(t, a)
 		awaitSecondary(t, b)
 		a.Kill()
 		recoverAt(t, b)
@@ -525,13 +514,11 @@ func TestSecondRecoveryFindsARunningNodeBesideASilentOne(t *testing.T) {
 		c.CutNode(lost[1], true) // each round of announcements waits for it
 		markForSecondRecovery(t, lost[0])
 		testkit.Must(t, lost[0].Start(t.Context()))
-		for start := time.Now(); time.Since(start) < time.Minute; time.Sleep(100 * time.Millisecond) {
-			if _, err := coreAt(lost[0]).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "stop "+string(survivor.Name)) {
-				t.Fatalf("after %v, the plan returns %v, want the advice to stop %s", time.Since(start), err, survivor.Name)
+		for start := time.Now(); time.Since(start) < time.Minute; time.Sleep(time.Second) {
+			if plan, err := coreAt(lost[0]).Recovery.Plan(t.Context(), ""); err != nil ||
+				!slices.Equal(plan.GivenUp, []string{string(survivor.Name)}) {
+				t.Fatalf("after %v, the plan is %+v (%v), want it to show %s", time.Since(start), plan, err, survivor.Name)
 			}
-		}
-		if out := coreAt(lost[0]).Controller.Quarantined(); len(out) > 0 {
-			t.Errorf("the waiting node reports a recovery without %v, want no such alarm", out)
 		}
 	})
 }
@@ -553,7 +540,7 @@ func TestDriveReopensWhileItsNodeWaitsForASecondRecovery(t *testing.T) {
 	})
 }
 
-func TestRefusedSecondRecoveryLeadsToTheNewerCopy(t *testing.T) {
+func TestPlanOfASecondRecoveryLeadsToTheNewerCopy(t *testing.T) {
 	tier.Integration(t)
 	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		waiting, newer, survivor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
@@ -565,14 +552,14 @@ func TestRefusedSecondRecoveryLeadsToTheNewerCopy(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		survivor.Kill()
 		startForSecondRecovery(t, waiting)
-		abandonRefusedRecovery(t, waiting, newer)
+		abandonSecondRecovery(t, waiting, newer)
 		recoverWithAll(t, newer, waiting)
 		testkit.Must(t, survivor.Start(t.Context()))
 		wantOneHistory(t, c, w)
 	})
 }
 
-func TestRefusedSecondRecoveryLeadsAwayFromAnOlderCopy(t *testing.T) {
+func TestPlanOfASecondRecoveryLeadsAwayFromAnOlderCopy(t *testing.T) {
 	tier.Integration(t)
 	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		older, waiting, survivor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
@@ -590,8 +577,8 @@ func TestRefusedSecondRecoveryLeadsAwayFromAnOlderCopy(t *testing.T) {
 		startForSecondRecovery(t, waiting)
 		testkit.Must(t, older.Start(t.Context()))
 		time.Sleep(20 * time.Second)
-		abandonRefusedRecovery(t, waiting, older)
-		if !lastWriteOn(t, waiting).After(lastWriteOn(t, older)) {
+		abandonSecondRecovery(t, waiting, older)
+		if lastWriteOn(t, waiting).Before(lastWriteOn(t, older)) { // they are of one generation, so the older one may have caught up
 			t.Fatal("the plans lead to the node that failed first, want the one that failed last")
 		}
 		recoverOnGivenUp(t, waiting)
@@ -600,7 +587,7 @@ func TestRefusedSecondRecoveryLeadsAwayFromAnOlderCopy(t *testing.T) {
 	})
 }
 
-func TestRefusedSecondRecoveryPrefersASurvivorToLaterTimes(t *testing.T) {
+func TestPlanOfASecondRecoveryPrefersASurvivorToLaterTimes(t *testing.T) {
 	tier.Integration(t)
 	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(5 * time.Minute)
@@ -621,7 +608,7 @@ func TestRefusedSecondRecoveryPrefersASurvivorToLaterTimes(t *testing.T) {
 		startForSecondRecovery(t, lost[0])
 		testkit.Must(t, survivors[1].Start(t.Context()))
 		time.Sleep(20 * time.Second)
-		abandonRefusedRecovery(t, lost[0], survivors[1])
+		abandonSecondRecovery(t, lost[0], survivors[1])
 		recoverWithAll(t, append(survivors[1:], lost...)...)
 		written{"inline"}.check(t, survivors[1])
 	})
@@ -693,7 +680,7 @@ func TestSurvivorWithoutMetadataRefersToARejoinedNode(t *testing.T) {
 			testkit.Must(t, n.Start(t.Context()))
 			time.Sleep(time.Minute)
 		}
-		plan, err := coreAt(survivor).Recovery.Plan(t.Context())
+		plan, err := coreAt(survivor).Recovery.Plan(t.Context(), "")
 		testkit.Must(t, err)
 		var text strings.Builder
 		if plan.Print(&text); !strings.Contains(text.String(), "node "+string(rejoined.Name)+" has a copy") {
@@ -719,12 +706,15 @@ func startOneByOne(t *testing.T, nodes ...*netcluster.Node) {
 	}
 }
 
-// abandonRefusedRecovery requires that a node refuses a second recovery beside another one. It stops both, and deletes
-// the marker.
-func abandonRefusedRecovery(t *testing.T, waiting, other *netcluster.Node) {
+// abandonSecondRecovery requires that the plan of a second recovery shows the drives of another node. It stops both, and
+// deletes the marker.
+func abandonSecondRecovery(t *testing.T, waiting, other *netcluster.Node) {
 	t.Helper()
-	if _, err := coreAt(waiting).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "choose the node") {
-		t.Fatalf("the plan returns %v, want the advice to choose a node", err)
+	var text strings.Builder
+	plan, err := coreAt(waiting).Recovery.Plan(t.Context(), "")
+	if plan.Print(&text); err != nil || !strings.Contains(text.String(), string(other.Name)+":/") ||
+		!strings.Contains(text.String(), "CAUTION") {
+		t.Fatalf("want a caution and the drives of %s, got %v and\n%s", other.Name, err, &text)
 	}
 	testkit.Must(t, errors.Join(waiting.Stop(), other.Stop(), waiting.FS().Remove(waiting.Dir+"/recover.again")))
 }
@@ -733,7 +723,7 @@ func abandonRefusedRecovery(t *testing.T, waiting, other *netcluster.Node) {
 func lastWriteOn(t *testing.T, n *netcluster.Node) time.Time {
 	t.Helper()
 	startForSecondRecovery(t, n)
-	plan, err := coreAt(n).Recovery.Plan(t.Context())
+	plan, err := coreAt(n).Recovery.Plan(t.Context(), "")
 	testkit.Must(t, errors.Join(err, n.Stop(), n.FS().Remove(n.Dir+"/recover.again")))
-	return *plan.Groups[1].Left[0].Until
+	return *plan.Generations[0].Drives[0].Changed
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"cairn/server/status"
 	"cairn/test/testkit/memfs"
 )
 
@@ -28,18 +29,95 @@ func recoverAgain(c *call) error {
 	}
 	other.stop()
 	other.removeMetadata()
-	c.startForSecondRecovery(primary)
 	other.start()
-	time.Sleep(takeoverTime)
-	if _, err := primary.run("recover", "--lost", other.name); err == nil || !strings.Contains(err.Error(), "stop "+other.name) {
-		c.violate(Forked, "a second recovery must ask to stop %s, which runs, but it returns %v", other.name, err)
+	primary.start()
+	if time.Sleep(takeoverTime); primary.ready() {
+		c.violate(Forked, "%s serves although %s knows of a recovery without it", primary.name, other.name)
+	}
+	if _, err := primary.run("recover", "--lost", other.name); err == nil || !strings.Contains(err.Error(), "add --from") {
+		c.violate(Forked, "a recovery of a superseded generation must ask for --from, but it returns %v", err)
 	}
 	other.stop()
-	if err := c.recoverWithout(other, primary, bucket, true); err != nil {
+	if err := c.recoverWithout(other, primary, bucket, true, true); err != nil {
 		return err
 	}
 	s.checkRulesHeld(versionedBucket)
 	return s.confirmAccess()
+}
+
+// recoverLagging recovers two machines on a secondary that lacks a write. The primary then returns, and must keep that
+// write until the operator chooses a side.
+func recoverLagging(c *call) error {
+	s := c.site
+	primary, other, bucket, err := c.prepareTwoMachines()
+	if err != nil {
+		return err
+	}
+	const key = "only-on-the-primary"
+	other.stop()
+	time.Sleep(takeoverTime)
+	if _, err := s.send(request{method: http.MethodPut, via: primary, bucket: bucket, key: key, body: content(100)}); err != nil {
+		return err
+	}
+	primary.kill((*memfs.Mem).KillClone)
+	other.start()
+	time.Sleep(takeoverTime)
+	primary.lost, s.snapshot = true, savepoint{}
+	err = s.recoverMetadata(false)
+	if primary.lost = false; err != nil {
+		return err
+	}
+	primary.start()
+	time.Sleep(time.Minute)
+	var plan status.RecoverPlan
+	if err := primary.runJSON(&plan, "recover"); err != nil || primary.ready() || !plan.Second {
+		c.violate(Forked, "%s has a write that the recovery lacks, but does not wait for the operator: %+v (%v)", primary.name, plan, err)
+	}
+	winner, loser := other, primary
+	if c.Variant%2 == 0 {
+		if _, err := primary.run("recover", "--from", plan.From); err != nil {
+			c.violate(Forked, "the command in the plan of %s returns %v", primary.name, err)
+		}
+		if winner, loser = primary, other; !eventually(startTimeout, func() bool {
+			err = primary.readAndDelete(bucket, key,
+				100)
+			return err == nil
+		}) {
+			c.violate(Forked, "the operator has chosen the generation of %s, but %v", primary.name, err)
+		}
+	}
+	c.checkFollows(loser, winner, bucket, true)
+	return s.confirmAccess()
+}
+
+// checkFollows checks that a machine that has returned sees the writes of another one. It may need 'cairn rejoin' for that
+// only if it can have changes of its own.
+func (c *call) checkFollows(returned, other *machine, bucket string, mayWait bool) {
+	var err error
+	follows := func() bool {
+		if mayWait {
+			c.site.rejoinWaiting()
+		}
+		err = returned.seesWriteOf(other, bucket)
+		return err == nil
+	}
+	if c.count(Forked); !eventually(startTimeout, follows) {
+		c.violate(Forked, "%s has returned after a recovery or restore without it, but %v", returned.name, err)
+	}
+}
+
+// rejoinWaiting gives up the changes of all nodes and drives that wait for that. The reference has done so at the recovery.
+func (s *site) rejoinWaiting() {
+	for _, m := range filter(s.machines, (*machine).ready) {
+		var plan status.RecoverPlan
+		_ = m.runJSON(&plan, "recover") // the caller tries again
+		for _, g := range plan.Generations {
+			for _, name := range g.Rejoin {
+				_, _ = m.run("rejoin", name)
+			}
+		}
+		return
+	}
 }
 
 // restoreAlone restores a new backup on the primary of two machines, and names the other one as lost. That returns
@@ -53,15 +131,13 @@ func restoreAlone(c *call) error {
 		return err
 	}
 	other.start()
-	if c.count(Forked); !eventually(startTimeout, func() bool { err = other.seesWriteOf(primary, bucket); return err == nil }) {
-		c.violate(Forked, "%s has returned after a restore, but %v", other.name, err)
-	}
+	c.checkFollows(other, primary, bucket, true)
 	c.checkWriteAfterRestore(other, bucket)
 	return c.site.confirmAccess()
 }
 
 // restoreBehindRecovery restores a backup on the primary of two machines, after the other one has recovered without it
-// and lost its copy. When that returns, the store must wait for a second recovery, and keep its writes.
+// and lost its copy. The restore is later, so the store must keep its writes when that returns.
 func restoreBehindRecovery(c *call) error {
 	primary, other, bucket, err := c.prepareRestore()
 	if err != nil {
@@ -78,15 +154,7 @@ func restoreBehindRecovery(c *call) error {
 		return err
 	}
 	other.start()
-	if time.Sleep(time.Minute); primary.ready() {
-		c.violate(Forked, "%s serves although %s knows of a recovery without it", primary.name, other.name)
-	}
-	other.stop()
-	primary.stop()
-	c.startForSecondRecovery(primary)
-	if err := c.recoverWithout(other, primary, bucket, true); err != nil {
-		return err
-	}
+	c.checkFollows(other, primary, bucket, true)
 	c.checkWriteAfterRestore(other, bucket)
 	return c.site.confirmAccess()
 }

@@ -1,0 +1,180 @@
+package controller
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/generation"
+	"cairn/proto/nodepb"
+	"cairn/storage/errs"
+)
+
+// Nodes exchange votes, metadata and shards only within a generation. Each announcement carries that of its sender.
+
+// summary is the JSON in an announcement. A release without generations sends none, which means the zero value.
+type summary struct {
+	ID       generation.ID `json:"id"`
+	Heard    generation.ID `json:"heard"`
+	Stamped  bool          `json:"stamped,omitempty"`  // see generations.stamped
+	Choice   bool          `json:"choice,omitempty"`   // it is superseded, and waits for an operator
+	Starting bool          `json:"starting,omitempty"` // it has not opened its drives, so the rest means nothing
+}
+
+// peerGeneration is the last announcement of a node.
+type peerGeneration struct {
+	summary
+	at      time.Time
+	givenUp cluster.Era // by a release without generations; 0: it was not
+}
+
+// announcement is what the request and the response have in common.
+type announcement interface {
+	GetHello() *nodepb.Hello
+	GetReplicas() []*nodepb.HelloReplica
+	GetGeneration() []byte
+	GetEra() uint64
+	GetQuarantined() bool
+}
+
+func (h *histories) summary() []byte {
+	g := h.drives.generations
+	r := g.Generation()
+	data, _ := json.Marshal(summary{r.ID, r.Heard, g.stamped.Load(), h.needsChoice.Load(), !h.drives.opened.Load()}) // never fails
+	return data
+}
+
+func parseSummary(from announcement) (s summary) {
+	if data := from.GetGeneration(); len(data) > 0 && json.Unmarshal(data, &s) != nil {
+		return summary{Starting: true}
+	}
+	return s
+}
+
+// NoGeneration returns AnnounceRequest.Generation for a process that does not run as its node.
+func NoGeneration() []byte { return []byte(`{"starting":true}`) }
+
+// HeardBy returns the latest generation that the sender of an announcement knows.
+func HeardBy(resp *nodepb.AnnounceResponse) generation.ID { return parseSummary(resp).Heard }
+
+// meet takes the announcement of another node.
+func (h *histories) meet(from announcement) {
+	g, id, peer := h.drives.generations, cluster.NodeID(from.GetHello().GetNode()), peerGeneration{summary: parseSummary(from), at: time.Now()}
+	if peer.Starting || !h.drives.opened.Load() { // the later of the two nodes announces itself when it has started
+		return
+	}
+	if peer.ID == (generation.ID{}) && !peer.Stamped {
+		peer.givenUp = h.givenUpIn(id, cluster.Era(from.GetEra()), from.GetReplicas())
+	}
+	if from.GetQuarantined() {
+		h.noteGivenUp(max(cluster.Era(from.GetEra()), h.ownEra()+1))
+	}
+	g.hear(peer.Heard) // before the hold of the start ends
+	h.holdMu.Lock()
+	peers := maps.Clone(*h.peers.Load())
+	before, known := peers[id]
+	if known || len(peers) < peersMax {
+		peers[id] = peer
+		h.peers.Store(&peers)
+	}
+	h.holdMu.Unlock()
+	if before.summary != peer.summary || g.unsaved.Load() {
+		poke(h.wake)
+	}
+}
+
+// CheckGeneration returns Unavailable unless a node is in the generation of this one. It is quick enough for every call.
+func (h *histories) CheckGeneration(id cluster.NodeID) error {
+	g := h.drives.generations
+	peer, known := (*h.peers.Load())[id]
+	own := g.record.Load().ID
+	switch {
+	case id == h.cfg.Node:
+	case own != peer.ID, !known && g.stamped.Load(), own == generation.ID{} && (peer.givenUp != 0 || !known && h.givenUpIn(id, 0, nil) != 0):
+		return errs.Newf(errs.Unavailable, "member", "", "nodes %s and %s are not known to have followed the same recovery", h.cfg.Node, id)
+	}
+	return nil
+}
+
+// OtherGenerations returns the running nodes of other generations, and whether each waits for an operator.
+func (h *histories) OtherGenerations() map[cluster.NodeID]bool {
+	all := map[cluster.NodeID]bool{}
+	for id, peer := range *h.peers.Load() {
+		if time.Since(peer.at) <= refusalLifetime && h.CheckGeneration(id) != nil {
+			all[id] = peer.Choice
+		}
+	}
+	return all
+}
+
+// peersIn returns the nodes that are in a generation, the one that was heard last first.
+func (h *histories) peersIn(g generation.ID) []cluster.NodeID {
+	peers := maps.Clone(*h.peers.Load())
+	maps.DeleteFunc(peers, func(_ cluster.NodeID, p peerGeneration) bool { return p.ID != g || time.Since(p.at) > refusalLifetime })
+	return slices.SortedFunc(maps.Keys(peers), func(a, b cluster.NodeID) int { return peers[b].at.Compare(peers[a].at) })
+}
+
+// nodeBans returns the bans of nodes by releases without generations.
+func (h *histories) nodeBans() []cluster.ReplicaID {
+	if h.drives.generations.Generation().ID != (generation.ID{}) || !h.drives.opened.Load() {
+		return nil
+	}
+	bans := slices.Concat(h.cfg.Groups.Out(cluster.SystemGroup), h.drives.generations.earlier.Load().lost.Bans)
+	return slices.DeleteFunc(bans, func(ban cluster.ReplicaID) bool { _, era := lostIn(ban); return era == 0 })
+}
+
+// givenUpIn returns the era in which a release without generations has given up a node, or 0 if the node has reached that.
+// Before 0.5.0, only the ban of its replica of the system group shows that.
+func (h *histories) givenUpIn(id cluster.NodeID, reached cluster.Era, replicas []*nodepb.HelloReplica) (missed cluster.Era) {
+	if h.drives.generations.Generation().ID != (generation.ID{}) {
+		return 0
+	}
+	for _, ban := range h.nodeBans() {
+		if node, era := lostIn(ban); node == id {
+			missed = max(missed, era)
+		}
+	}
+	out := h.cfg.Groups.Out(cluster.SystemGroup)
+	if slices.ContainsFunc(replicas, func(r *nodepb.HelloReplica) bool { return slices.Contains(out, cluster.ReplicaID(r.Id)) }) {
+		missed = max(missed, recordedEra(h.view.Topology()))
+	}
+	if missed <= reached {
+		return 0
+	}
+	return missed
+}
+
+// tellsGivenUp returns AnnounceRequest.Quarantined.
+func (h *histories) tellsGivenUp(id cluster.NodeID) bool { return (*h.peers.Load())[id].givenUp != 0 }
+
+// noteGivenUp stops this node, which a release without generations has given up.
+func (h *histories) noteGivenUp(era cluster.Era) {
+	g := h.drives.generations
+	h.mu.Lock()
+	r := g.Generation()
+	applies := r.ID == generation.ID{} && !g.stamped.Load()
+	if applies {
+		earlier := *g.earlier.Load()
+		earlier.lost.SuspendedIn = era // for the drives that are away
+		g.earlier.Store(&earlier)
+		g.record.Store(new(generation.Entered(generation.Generation{ID: generation.Unknown()}).Hear(r.Heard)))
+		g.unsaved.Store(true)
+	}
+	h.mu.Unlock()
+	if applies {
+		g.onChange()
+	}
+}
+
+// ownEra returns the era for the announcements of this node.
+func (h *histories) ownEra() cluster.Era {
+	return max(h.drives.generations.earlier.Load().yielded(), cluster.Era(h.driveEra.Load()), recordedEra(h.view.Topology()))
+}
+
+// Memory returns the state of the store that this node's drives remember, and the last era that it has heard of.
+func (h *histories) Memory() cluster.Memory {
+	heard := max(recordedEra(h.view.Topology()), h.drives.generations.earlier.Load().lost.SuspendedIn)
+	return h.drives.storedMemory().Join(cluster.Memory{Era: heard})
+}
