@@ -52,7 +52,10 @@ type Server struct {
 	files    conns.FileLimits
 	refusals s3api.Refusals
 	ownToken string // see secureOwnRequests
-	state    struct {
+
+	http2Bodies *routing.Budget // for all addresses together
+
+	state struct {
 		sync.Mutex
 		s3Addr, adminAddr net.Addr // nil: the server is still starting
 		now               string
@@ -137,7 +140,9 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	identity := admin.Identity{Directory: directoryID(s.cfg.DataDir)}
 	s.env.Waiting = startup.SetWaitReason
 	if len(s.cfg.Peers) > 0 {
-		s.env.FindCluster = func(ctx context.Context) (string, bool, error) { return s.findCluster(ctx, startup) }
+		s.env.FindCluster = func(ctx context.Context, mayNotCreate error) (string, bool, error) {
+			return s.findCluster(ctx, startup, mayNotCreate)
+		}
 	}
 	adminServer := &http.Server{Handler: forwarded.Handler(s.cfg.ProxyNetworks(), routing.Deadlines(identity.Handler(startup))), MaxHeaderBytes: headerBytesMax, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, ConnState: watch(adminConns),
 		ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
@@ -225,6 +230,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	s.metrics.WatchEvents(func(ctx context.Context) ([]status.EventLoad, []status.BucketLoad, error) {
 		return s.core.Events.Counts(ctx, s.cfg.BucketGauges)
 	}, time.Now)
+	s.http2Bodies = routing.NewMemoryBudget(core.HTTP2Bytes(&s.cfg, os.DirFS("/")))
 	clients := s.files.Clients
 	if websites != nil { // visitors of websites use no connections of S3 clients
 		clients /= 2
@@ -251,10 +257,10 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	}
 	adminAPI := s.audited(admin.New(s.adminHandlers(), admin.Config{
 		Ready: s.probeReady, Admit: s.core.AwaitTopology, Metrics: s.metrics.Handler(), Guard: s.guard(), Logger: s.env.Logger,
-		Root: s.rootKeys, AcceptsBasic: s.acceptsBasic, Now: s.env.Now,
+		Root: s.rootKeys, SendSettings: s.core.Failover.SendSettings, AcceptsBasic: s.acceptsBasic, Now: s.env.Now,
 	}))
 	startup.Open(adminAPI)
-	go func() { failed <- s.serveClients(s3Server, s3Conns) }()
+	go func() { failed <- s.serveClients(s3Server, s3Conns, s3Protocols()...) }()
 	servers := map[*http.Server]*conns.Listener{s3Server: s3Conns}
 	if websites != nil {
 		siteServer := s.clientServer(api.(interface{ Websites(string) http.Handler }).Websites(s.cfg.WebsiteDomain), websites.conns)
@@ -304,8 +310,8 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 // transfers, so s3api ends stalled ones itself. For HTTP/2, s3api handles the streams, and this function the
 // connection.
 func (s *Server) clientServer(h http.Handler, l *conns.Listener) *http.Server {
-	return &http.Server{Handler: forwarded.Handler(s.cfg.ProxyNetworks(), h), ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
-		HTTP2:     &http.HTTP2Config{WriteByteTimeout: s3api.DefaultIdleTimeout},
+	h = forwarded.Handler(s.cfg.ProxyNetworks(), limitHTTP2Bodies(s.http2Bodies, h))
+	return &http.Server{Handler: h, ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute, HTTP2: http2Config(),
 		ConnState: watch(l), ConnContext: s3api.ConnContext, MaxHeaderBytes: headerBytesMax, ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
 }
 
@@ -332,11 +338,12 @@ func watch(l *conns.Listener) func(net.Conn, http.ConnState) {
 	}
 }
 
-func (s *Server) serveClients(srv *http.Server, l net.Listener) error {
+func (s *Server) serveClients(srv *http.Server, l net.Listener, protocols ...string) error {
 	if s.tls == nil {
 		return srv.Serve(l)
 	}
 	srv.TLSConfig = s.tls.Config()
+	srv.TLSConfig.NextProtos = protocols // net/http adds the missing ones, HTTP/2 first
 	return srv.ServeTLS(l, "", "")
 }
 
@@ -426,6 +433,9 @@ type Env = core.Env
 func (s *Server) Status(ctx context.Context) (status.Status, error) {
 	st := s.core.Status(ctx)
 	st.Started, st.S3 = s.started, s.url()
+	if st.Ready {
+		s.alarms.AddLasting(ctx, &st)
+	}
 	if s.files.Short {
 		st.Warnings = append(st.Warnings, fmt.Sprintf("this process may open only %d files and connections, so it takes %d connections of clients: %s", s.files.Limit, s.files.Clients, moreFiles))
 	}

@@ -62,8 +62,7 @@ func (ld *localDrives) openFound(state *StartupState) error {
 			continue
 		}
 		if f.Err != nil {
-			s.fail = f.Err
-			s.problem = problemText(&ld.cfg, s.Path, "cannot be read", f.Err)
+			ld.setSituation(s, f.Err, diagnose(f.Err))
 			continue
 		}
 		if f.HoldReason != "" {
@@ -76,22 +75,22 @@ func (ld *localDrives) openFound(state *StartupState) error {
 		openings.add(1)
 		wg.Go(func() {
 			defer openings.add(-1)
+			if ld.cfg.isPair() && len(ld.slots) == 2 && s.entered.Load() != nil { // another generation vouches for nothing
+				ld.cfg.Groups.LoadVoucher(f.Identity.DriveID, ld.cfg.FS, s.Path)
+			}
 			if err := ld.openSlotUnless(s, f.Identity, dispensable); isSuperseded(err) {
 				state.Slots[i].superseded = true
 				ld.setProblem(s, nil, "%v", err)
 			} else if failed[i] = err; err != nil {
 				s.backoff.recordFailure(failed[i], false, ld.cfg.Tick)
-				ld.setProblem(s, failed[i], "%s", problemText(&ld.cfg, s.Path, "does not open", failed[i]))
+				ld.setSituation(s, failed[i], diagnose(failed[i]))
 			}
 		})
 	}
 	wg.Wait()
-	for i, s := range ld.slots {
-		if err := failed[i]; err != nil {
-			if errs.Is(err, errs.Busy) && !vfsx.IsShortage(err) || state.intent != nil {
-				return err // another store's, or no store yet
-			}
-			ld.logOnce("slot "+s.name, slog.LevelError, s.problem)
+	for _, err := range failed {
+		if err != nil && (errs.Is(err, errs.Busy) && !vfsx.IsShortage(err) || state.intent != nil) {
+			return err // another store's, or no store yet
 		}
 	}
 	return nil
@@ -160,8 +159,11 @@ func (ld *localDrives) checkOpenQuorum(state *StartupState) {
 			open[s.id.String()] = true
 		}
 	}
+	vouched := slices.ContainsFunc(ld.slots, func(s *slot) bool { return s.drv != nil && ld.cfg.Groups.IsVouchedFor(s.id) })
 	ld.mu.Unlock()
-	state.checkQuorum(&ld.cfg, open)
+	if !vouched { // otherwise, one of two drives continues alone
+		state.checkQuorum(&ld.cfg, open)
+	}
 }
 
 // prepareDir creates a drive's directory if it is missing and may be created, and checks that it is writable.
@@ -187,6 +189,11 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	if err != nil {
 		return errs.Wrap(errs.DriveFailed, "open", s.Path, err)
 	}
+	defer func() {
+		if err != nil {
+			vfsx.Release(fsys)
+		}
+	}()
 	ld.mu.Lock()
 	full := vfsx.IsNoSpace(s.fail)
 	ld.mu.Unlock()
@@ -206,9 +213,11 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 		return err
 	}
 	repairDriveFiles(fsys, ld.log, s.Path)
-	if fsys, err = ld.fence(fsys, s.Path, ident.DriveID); err != nil {
+	fenced, err := ld.fence(fsys, s.Path, ident.DriveID)
+	if err != nil {
 		return err
 	}
+	fsys = fenced
 	ld.detectMedium(s)
 	cfg := drive.Config{FS: fsys, Dir: s.Path, Rotating: s.Label.Rotating(), Full: full, Logger: ld.log}
 	if ld.cfg.Drive != nil {
@@ -287,6 +296,7 @@ func (s *slot) setOpen(d *drive.Drive, ident drive.Identity, lock io.Closer) {
 	s.drv, s.id, s.ident, s.lock, s.raft = d, ident.DriveID, ident, lock, true
 	s.epochs = map[storage.PGID]storage.Epoch{}
 	s.fail, s.gone, s.problem, s.released, s.oldImage = nil, false, "", false, false
+	s.diagnosis = diagnosis{}
 	s.start, s.late, s.pending = startCommand(ident), false, nil
 	if s.checkStartedAt.Load() != 0 {
 		s.checkStartedAt.Store(time.Now().UnixNano()) // that it took long to open says nothing of the drive now
@@ -429,9 +439,8 @@ func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive
 
 // failSlot drops the slot's drive because of err. It does not block.
 func (ld *localDrives) failSlot(s *slot, d *drive.Drive, err error) {
-	trouble := problemText(&ld.cfg, s.Path, "failed", err)
-	if ld.closeSlot(s, d, err, trouble) {
-		ld.logOnce("slot "+s.name, slog.LevelError, trouble)
+	if why := diagnose(err); ld.closeSlot(s, d, err, why.text()) {
+		ld.setSituation(s, nil, why)
 		poke(ld.poked)
 	}
 }
@@ -464,11 +473,9 @@ func (ld *localDrives) closeSlot(s *slot, d *drive.Drive, err error, trouble str
 		<-dropped // otherwise the next start of the drive would look to its metadata as if another drive had taken its place
 		d.Close()
 		lock.Close()
-		if err == nil { // the stores of a failed drive may be abandoned, and still at work
-			vfsx.Release(d.FS())
-		}
 		close(done)
 		poke(s.poke)
+		vfsx.Release(d.FS()) // last, because closing a file can hang
 	})
 	return true
 }
@@ -478,7 +485,7 @@ func (ld *localDrives) release(s *slot, id storage.DriveID) {
 	text := fmt.Sprintf("%s. To create a new drive there instead, run %s", retiredText(id), replaceCommand(&ld.cfg, s.Path))
 	ld.mu.Lock()
 	d := s.drv
-	s.released, s.problem = true, text
+	s.released, s.problem, s.diagnosis = true, text, diagnosis{}
 	ld.mu.Unlock()
 	if d != nil {
 		ld.closeSlot(s, d, nil, text)

@@ -6,15 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/situation"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
 	"cairn/storage/retry"
+	"cairn/storage/vfsx"
 	"cairn/storage/worker"
 )
 
@@ -57,6 +61,7 @@ func (rc *reconciler) topologyLoop(ctx context.Context) {
 			return
 		}
 		rc.dropHung()
+		rc.dropStalled()
 		rc.drives.refresh(ctx)
 		looked = time.Now()
 		rc.closeRemovedDrives()
@@ -90,6 +95,33 @@ func (rc *reconciler) recordLoop(ctx context.Context, grow func(context.Context)
 	}
 }
 
+// stallLimit returns how long the drive in a slot may complete no sync. A busy disk can be late too, so the limit is short
+// only where writes wait for the failure: for one of two drives that does not have to spin up.
+func (rc *reconciler) stallLimit(d *drive.Drive) time.Duration {
+	switch {
+	case d.Rotating():
+		return max(3*rc.cfg.HangAfter, storage.WakeTimeout)
+	case rc.cfg.isPair():
+		return rc.cfg.HangAfter
+	}
+	return 3 * rc.cfg.HangAfter
+}
+
+// dropStalled fails a drive whose writes hang, unless the store has no better one.
+func (rc *reconciler) dropStalled() {
+	open := rc.drives.Drives()
+	for _, d := range open {
+		limit := rc.stallLimit(d)
+		if vfsx.Stalled(d.FS()) < limit {
+			continue
+		}
+		works := func(o *drive.Drive) bool { return o.Failed() == nil && vfsx.Stalled(o.FS()) < limit/2 }
+		if s, ok := rc.drives.slotOf(d.ID()); ok && (len(rc.view.Topology().Nodes) > 1 || slices.ContainsFunc(open, works)) {
+			rc.drives.failSlot(s, d, errs.Newf(errs.Timeout, "watch", s.Path, "the drive has not responded to writes for %s", limit))
+		}
+	}
+}
+
 // dropHung fails drives that do not respond to a check.
 func (rc *reconciler) dropHung() {
 	now := time.Now().UnixNano()
@@ -107,7 +139,7 @@ func (rc *reconciler) dropHung() {
 		if d != nil {
 			rc.drives.failSlot(s, d, errs.Newf(errs.Timeout, "watch", s.Path, "the drive has not responded for %s", rc.cfg.HangAfter))
 		} else {
-			rc.drives.setProblem(s, nil, "does not respond, or is still being opened: cairn uses the drive as soon as it can")
+			rc.drives.setSituation(s, nil, diagnosis{Drive: situation.Drive{Kind: situation.Hung}})
 		}
 	}
 }
@@ -147,7 +179,7 @@ func (rc *reconciler) reconcile(ctx context.Context) (all bool) {
 			}
 			continue
 		}
-		rc.logOnce(subject, slog.LevelWarn, fmt.Sprintf("the drive at %s is recorded as %s", rc.cfg.slotPath(d.Path), to))
+		rc.logOnce(subject, slog.LevelDebug, fmt.Sprintf("the drive at %s is recorded as %s", rc.cfg.slotPath(d.Path), to))
 		rc.drives.refresh(ctx)
 	}
 	all = rc.advanceEpochs(ctx) && all

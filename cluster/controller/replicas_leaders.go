@@ -57,14 +57,14 @@ func (rm *replicaManager) MayLead(id storage.DriveID) bool {
 // transferCooldown is how long a group is left alone after a try to hand it over.
 const transferCooldown = 20 * time.Second
 
-// moveLeaderOffSlowDrive hands a group that is led from a slow drive or medium to a voter on another one: each commit
+// moveLeaderOffSlowDrive hands a group that is led from a slow or full drive to a voter on another one: each commit
 // waits for the leader's drive, and for no other that is slow.
 func (rm *replicaManager) moveLeaderOffSlowDrive(ctx context.Context, st multiraft.GroupStatus) {
 	t := rm.view.Topology()
 	voters := rm.leaderCandidates(t, st.Group)
 	from, _ := recordedReplica(t, st.Group, st.Leader)
 	slow := rm.view.isSlowDrive(from.Drive) || rm.mayLead(t, from) && !slices.Contains(voters, from)
-	if _, moving := rm.moving[st.Group]; moving {
+	if _, moving := rm.moving[st.Group]; moving || rm.mustKeepLeader(st.Group) {
 		return
 	}
 	if !slow || len(voters) == 0 || time.Since(rm.transferredAt[st.Group]) < transferCooldown {
@@ -85,6 +85,11 @@ func (rm *replicaManager) leaderCandidates(t *cluster.Topology, g cluster.GroupI
 	voters := slices.DeleteFunc(slices.Clone(t.Groups[g].Replicas), func(r cluster.Replica) bool { return !rm.mayLead(t, r) })
 	if t.Format < cluster.Format4 {
 		return voters // an older node would hand the group back
+	}
+	if spaces := rm.view.Spaces(); spaces != nil { // a leader stores every entry, even those that a full follower is spared
+		if roomy := slices.DeleteFunc(slices.Clone(voters), func(r cluster.Replica) bool { return (*spaces)[r.Drive].Out() }); len(roomy) > 0 {
+			voters = roomy
+		}
 	}
 	return plan.FastLeaders(t.Drives, voters)
 }
@@ -119,10 +124,15 @@ func voterOnNode(t *cluster.Topology, voters []cluster.Replica, node cluster.Nod
 	return cluster.Replica{}, false
 }
 
+// mustKeepLeader reports whether a planned change of a group's leader has to wait. See clusterView.sessionOverdue.
+func (rm *replicaManager) mustKeepLeader(g cluster.GroupID) bool {
+	return g == cluster.SystemGroup && rm.view.sessionOverdue.Load()
+}
+
 // moveLeader hands a group to its home, or to the node that package balancer prefers.
 func (rm *replicaManager) moveLeader(ctx context.Context, st multiraft.GroupStatus) {
 	l := rm.leading[st.Group]
-	if time.Since(l.since) < rm.cfg.Cluster.LeaderCooldown {
+	if time.Since(l.since) < rm.cfg.Cluster.LeaderCooldown || rm.mustKeepLeader(st.Group) {
 		return
 	}
 	t := rm.view.Topology()

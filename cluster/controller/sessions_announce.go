@@ -44,8 +44,8 @@ func (ss *sessions) announceToAll(ctx context.Context, nodes []cluster.NodeID, t
 	var wg sync.WaitGroup
 	for _, id := range nodes {
 		wg.Go(func() {
-			req := &nodepb.AnnounceRequest{Hello: hello, Era: era, Replicas: replicas, Generation: summary, Quarantined: h.tellsGivenUp(id),
-				NodeBans: bans}
+			req := &nodepb.AnnounceRequest{Hello: hello, Era: era, Replicas: replicas, Generation: summary, NodeBans: bans}
+			req.Quarantined, req.JoinedMs = h.tellsGivenUp(id), ss.view.joinedMS.Load()
 			if conn, err := ss.cfg.Cluster.Conn(id); err == nil {
 				ss.announceTo(ctx, conn, req, id)
 			}
@@ -67,9 +67,6 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 		return
 	}
 	if why := resp.Rejected; why != "" {
-		if why != twoHistoriesReason && ss.hasSuccessor(ctx, conn) { // the other node takes it for a clone
-			why = formerMachineReason + string(ss.cfg.Node)
-		}
 		ss.call <- struct{}{}
 		defer func() { <-ss.call }()
 		ss.handleRejection(why)

@@ -839,6 +839,7 @@ func (m *UploadRow) CloneVT() *UploadRow {
 	r.Parts = m.Parts
 	r.DefaultLock = m.DefaultLock.CloneVT()
 	r.Imported = m.Imported
+	r.CountedParts = m.CountedParts
 	if rhs := m.WriteId; rhs != nil {
 		tmpBytes := make([]byte, len(rhs))
 		copy(tmpBytes, rhs)
@@ -1276,6 +1277,7 @@ func (m *CounterRow) CloneVT() *CounterRow {
 	r.ShardBytes = m.ShardBytes
 	r.SmallBytes = m.SmallBytes
 	r.LargeBytes = m.LargeBytes
+	r.UploadParts = m.UploadParts
 	r.EarlyHi = m.EarlyHi
 	r.EarlyLo = m.EarlyLo
 	r.RestoredBytes = m.RestoredBytes
@@ -1380,6 +1382,11 @@ func (m *QueueRow) CloneVT() *QueueRow {
 	r.Mark = m.Mark
 	r.Omitted = m.Omitted
 	r.OmittedKms = m.OmittedKms
+	if rhs := m.UnforwardedSites; rhs != nil {
+		tmpContainer := make([]uint32, len(rhs))
+		copy(tmpContainer, rhs)
+		r.UnforwardedSites = tmpContainer
+	}
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -8108,6 +8115,9 @@ func (this *UploadRow) EqualVT(that *UploadRow) bool {
 	if this.Imported != that.Imported {
 		return false
 	}
+	if this.CountedParts != that.CountedParts {
+		return false
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -8755,6 +8765,9 @@ func (this *CounterRow) EqualVT(that *CounterRow) bool {
 	if this.LargeBytes != that.LargeBytes {
 		return false
 	}
+	if this.UploadParts != that.UploadParts {
+		return false
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -8949,6 +8962,15 @@ func (this *QueueRow) EqualVT(that *QueueRow) bool {
 	}
 	if this.OmittedKms != that.OmittedKms {
 		return false
+	}
+	if len(this.UnforwardedSites) != len(that.UnforwardedSites) {
+		return false
+	}
+	for i, vx := range this.UnforwardedSites {
+		vy := that.UnforwardedSites[i]
+		if vx != vy {
+			return false
+		}
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
@@ -20200,6 +20222,11 @@ func (m *UploadRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.CountedParts != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.CountedParts))
+		i--
+		dAtA[i] = 0x68
+	}
 	if m.Imported {
 		i--
 		if m.Imported {
@@ -21416,6 +21443,13 @@ func (m *CounterRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.UploadParts != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.UploadParts))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x98
+	}
 	if m.LargeBytes != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.LargeBytes))
 		i--
@@ -21832,6 +21866,28 @@ func (m *QueueRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if len(m.UnforwardedSites) > 0 {
+		var pksize2 int
+		for _, num := range m.UnforwardedSites {
+			pksize2 += protohelpers.SizeOfVarint(uint64(num))
+		}
+		i -= pksize2
+		j1 := i
+		for _, num := range m.UnforwardedSites {
+			for num >= 1<<7 {
+				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
+				num >>= 7
+				j1++
+			}
+			dAtA[j1] = uint8(num)
+			j1++
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa2
 	}
 	if m.OmittedKms != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.OmittedKms))
@@ -37598,6 +37654,9 @@ func (m *UploadRow) SizeVT() (n int) {
 	if m.Imported {
 		n += 2
 	}
+	if m.CountedParts != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.CountedParts))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -38120,6 +38179,9 @@ func (m *CounterRow) SizeVT() (n int) {
 	if m.LargeBytes != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.LargeBytes))
 	}
+	if m.UploadParts != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.UploadParts))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -38316,6 +38378,13 @@ func (m *QueueRow) SizeVT() (n int) {
 	}
 	if m.OmittedKms != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.OmittedKms))
+	}
+	if len(m.UnforwardedSites) > 0 {
+		l = 0
+		for _, e := range m.UnforwardedSites {
+			l += protohelpers.SizeOfVarint(uint64(e))
+		}
+		n += 2 + protohelpers.SizeOfVarint(uint64(l)) + l
 	}
 	n += len(m.unknownFields)
 	return n
@@ -50686,6 +50755,25 @@ func (m *UploadRow) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Imported = bool(v != 0)
+		case 13:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field CountedParts", wireType)
+			}
+			m.CountedParts = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.CountedParts |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -54044,6 +54132,25 @@ func (m *CounterRow) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 19:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field UploadParts", wireType)
+			}
+			m.UploadParts = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.UploadParts |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -55400,6 +55507,82 @@ func (m *QueueRow) UnmarshalVT(dAtA []byte) error {
 				if b < 0x80 {
 					break
 				}
+			}
+		case 20:
+			if wireType == 0 {
+				var v uint32
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					v |= uint32(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				m.UnforwardedSites = append(m.UnforwardedSites, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				var count int
+				for _, integer := range dAtA[iNdEx:postIndex] {
+					if integer < 128 {
+						count++
+					}
+				}
+				elementCount = count
+				if elementCount != 0 && len(m.UnforwardedSites) == 0 {
+					m.UnforwardedSites = make([]uint32, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint32
+					for shift := uint(0); ; shift += 7 {
+						if shift >= 64 {
+							return protohelpers.ErrIntOverflow
+						}
+						if iNdEx >= l {
+							return io.ErrUnexpectedEOF
+						}
+						b := dAtA[iNdEx]
+						iNdEx++
+						v |= uint32(b&0x7F) << shift
+						if b < 0x80 {
+							break
+						}
+					}
+					m.UnforwardedSites = append(m.UnforwardedSites, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field UnforwardedSites", wireType)
 			}
 		default:
 			iNdEx = preIndex

@@ -190,10 +190,11 @@ type AnnounceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	Replicas      []*HelloReplica        `protobuf:"bytes,2,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                          // to which the caller's replicas belong; from 0.5.0 on
-	Quarantined   bool                   `protobuf:"varint,62,opt,name=quarantined,proto3" json:"quarantined,omitempty"`          // a release without generations has given the other node up
-	NodeBans      []string               `protobuf:"bytes,63,rep,name=node_bans,json=nodeBans,proto3" json:"node_bans,omitempty"` // by such releases, for nodes that still run one
-	Generation    []byte                 `protobuf:"bytes,270,opt,name=generation,proto3" json:"generation,omitempty"`            // JSON: the generation of the caller; from 0.6.0 on
+	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                            // to which the caller's replicas belong; from 0.5.0 on
+	Quarantined   bool                   `protobuf:"varint,62,opt,name=quarantined,proto3" json:"quarantined,omitempty"`            // a release without generations has given the other node up
+	NodeBans      []string               `protobuf:"bytes,63,rep,name=node_bans,json=nodeBans,proto3" json:"node_bans,omitempty"`   // by such releases, for nodes that still run one
+	Generation    []byte                 `protobuf:"bytes,270,opt,name=generation,proto3" json:"generation,omitempty"`              // JSON: the generation of the caller; from 0.6.0 on
+	JoinedMs      int64                  `protobuf:"varint,260,opt,name=joined_ms,json=joinedMs,proto3" json:"joined_ms,omitempty"` // as in SessionRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -268,6 +269,13 @@ func (x *AnnounceRequest) GetGeneration() []byte {
 		return x.Generation
 	}
 	return nil
+}
+
+func (x *AnnounceRequest) GetJoinedMs() int64 {
+	if x != nil {
+		return x.JoinedMs
+	}
+	return 0
 }
 
 type AnnounceResponse struct {
@@ -1497,7 +1505,7 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\btried_ms\x18\x16 \x01(\x03R\atriedMs\"4\n" +
 	"\fHelloReplica\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"\xe8\x01\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\x86\x02\n" +
 	"\x0fAnnounceRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x12\x10\n" +
@@ -1506,7 +1514,8 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\tnode_bans\x18? \x03(\tR\bnodeBans\x12\x1f\n" +
 	"\n" +
 	"generation\x18\x8e\x02 \x01(\fR\n" +
-	"generationJ\x04\b<\x10=\"\x84\x03\n" +
+	"generation\x12\x1c\n" +
+	"\tjoined_ms\x18\x84\x02 \x01(\x03R\bjoinedMsJ\x04\b<\x10=\"\x84\x03\n" +
 	"\x10AnnounceResponse\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x12'\n" +

@@ -201,6 +201,13 @@ func (m *AnnounceRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0xf2
 	}
+	if m.JoinedMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.JoinedMs))
+		i--
+		dAtA[i] = 0x10
+		i--
+		dAtA[i] = 0xa0
+	}
 	if len(m.NodeBans) > 0 {
 		for iNdEx := len(m.NodeBans) - 1; iNdEx >= 0; iNdEx-- {
 			i -= len(m.NodeBans[iNdEx])
@@ -1554,6 +1561,9 @@ func (m *AnnounceRequest) SizeVT() (n int) {
 			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
+	if m.JoinedMs != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.JoinedMs))
+	}
 	l = len(m.Generation)
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
@@ -2597,6 +2607,25 @@ func (m *AnnounceRequest) UnmarshalVT(dAtA []byte) error {
 			}
 			m.NodeBans = append(m.NodeBans, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
+		case 260:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field JoinedMs", wireType)
+			}
+			m.JoinedMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.JoinedMs |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		case 270:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Generation", wireType)

@@ -37,6 +37,8 @@ type Account struct {
 	DisplayName string
 	Identity    *policy.Identity // caller within the account; nil: the account itself, or an anonymous client if ID is ""
 	Request     Request          // its request; the zero value if there is none
+	// ConfiguredKey is the key of the server's configuration that a caller without an Identity has proved.
+	ConfiguredKey *policy.ConfiguredKey
 
 	internal  bool             // see Internal
 	mirrored  storage.BucketID // see Mirroring
@@ -58,14 +60,16 @@ type Request struct {
 	VersionID    string      // of the requested version, or ""
 	UploadID     string      // of the requested upload, or ""
 	Keys         policy.Keys // condition keys, without those of the existing object; only valid while the request is served
-	ID           string      // x-amz-request-id
-	HostID       string      // x-amz-id-2
-	SourceIP     string      // of the sender
-	AccessKey    string      // with which it was signed, or ""
-	JudgedAs     storage.Key // key that policies use instead of the object's, if it differs: see PutLog
-	Seen         *Seen       // receives information about the bucket; nil: not needed
-	SourceSeen   *Seen       // the same for a copy's source
-	Throttle     Throttle    // nil: no rate limit applies
+	// ReadersSeeMissing means that the permission to read a key is enough to learn that it does not exist, as at MinIO.
+	ReadersSeeMissing bool
+	ID                string      // x-amz-request-id
+	HostID            string      // x-amz-id-2
+	SourceIP          string      // of the sender
+	AccessKey         string      // with which it was signed, or ""
+	JudgedAs          storage.Key // key that policies use instead of the object's, if it differs: see PutLog
+	Seen              *Seen       // receives information about the bucket; nil: not needed
+	SourceSeen        *Seen       // the same for a copy's source
+	Throttle          Throttle    // nil: no rate limit applies
 
 	copySource bool                    // see atSource
 	allBelow   *metapb.LifecycleFilter // the request stands for all versions that this selects, and its key is the prefix
@@ -449,6 +453,7 @@ type CopyInput struct {
 	LegalHold         bool
 	LegalHoldOff      bool                     // the client has set it to OFF
 	ChecksumAlgorithm metapb.ChecksumAlgorithm // requested algorithm; NONE keeps the source's
+	Checksum          *metapb.Checksum         // that the client expects of the copied bytes; nil: none
 	SourceCustomer    *CustomerKey             // key that the source is encrypted with; nil: none
 	Encryption        *EncryptionInput         // of the copy; nil: the default of the destination's bucket, regardless of the source
 }
@@ -516,6 +521,7 @@ type UploadPartInput struct {
 	Number   int // 1 to 10,000
 	Body     Body
 	Customer *CustomerKey // key of the upload; nil: none
+	Repeated RepeatedSettings
 }
 
 // GetPartInput is the input of GetPart.
@@ -539,8 +545,10 @@ type UploadPartCopyInput struct {
 	Key              storage.Key
 	UploadID         string
 	Number           int
-	SourceCustomer   *CustomerKey // as in CopyInput
-	Customer         *CustomerKey // key of the upload; nil: none
+	SourceCustomer   *CustomerKey     // as in CopyInput
+	Customer         *CustomerKey     // key of the upload; nil: none
+	Checksum         *metapb.Checksum // as in CopyInput
+	Repeated         RepeatedSettings
 }
 
 // Part is a part as ListParts shows it.
@@ -571,6 +579,7 @@ type CompleteInput struct {
 	// ChecksumType is COMPOSITE or FULL_OBJECT if the client specifies which it expects, otherwise "".
 	ChecksumType string
 	Customer     *CustomerKey // key of the upload; nil: none, which is enough if the upload declared no checksum
+	Repeated     RepeatedSettings
 }
 
 // Upload is an upload in progress.

@@ -5,17 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/generation"
 	"cairn/s3api/kms"
 	"cairn/server/config"
-	"cairn/server/monitoring/conditions"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 )
 
@@ -53,7 +49,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 		add("second-cluster", string(node), text)
 	}
 	for node, addresses := range c.Controller.Successors() {
-		add("node-away", string(node), fmt.Sprintf("An empty machine at %s waits to take its place, and its log says when. "+
+		add("node-away", string(node), fmt.Sprintf("A new machine at %s waits to take its place, and its log says when. "+
 			"Stop that machine if it only lacks a mount or has the wrong name", strings.Join(addresses, ", ")))
 	}
 	for node, waits := range c.Controller.OtherGenerations() {
@@ -135,18 +131,6 @@ func (c *Core) served() error {
 		return c.env.Ready()
 	}
 	return c.Ready()
-}
-
-// addConditions adds the conditions. It needs the rest of the status.
-func (c *Core) addConditions(looks map[cluster.NodeID]*overview.NodeReport, s *status.Status) {
-	for _, id := range slices.Sorted(maps.Keys(looks)) {
-		s.Troubles = append(s.Troubles, looks[id].Problems...)
-	}
-	s.Troubles = append(s.Troubles, overview.NodesWithOtherRoot(looks)...)
-	s.Troubles = append(s.Troubles, overview.DifferingSettings(looks)...)
-	s.Troubles = append(s.Troubles, overview.LinkTroubles(c.Controller.Topology(), looks)...)
-	s.Conditions = conditions.Of(conditions.View{Status: s, Now: c.env.Now()})
-	s.Warnings = append(conditions.Warnings(s.Conditions), s.Warnings...)
 }
 
 // keysStatus returns escrow.Safety for status, or nil if there are no keys or their state cannot be determined now.

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/iam"
@@ -114,8 +112,12 @@ func (e *entry) withUsage(usage map[storage.BucketID]*metapb.CounterRow) *status
 		sum, history = sum.Plus(quota.Used(usage[id])), history+usage[id].GetHiddenBytes()
 		hidden += usage[id].GetHidden()
 	}
-	if l.Used = map[string]int64{"size": sum.Bytes, "objects": sum.Objects}; l.Kind == "account" {
+	if l.Used = map[string]int64{"size": sum.Size(), "objects": sum.Objects}; l.Kind == "account" {
 		l.Used["buckets"] = int64(len(e.buckets))
+	}
+	if sum.Size() > sum.Bytes {
+		l.Notes = append(l.Notes, fmt.Sprintf("The data takes only %s, but its %d objects and parts count as %s each, for their metadata.",
+			status.Bytes(sum.Bytes), sum.Entries(), status.Bytes(limit.EntryBytes)))
 	}
 	if history > 0 {
 		l.Used["history"] = history
@@ -148,8 +150,8 @@ func (s *Service) storageEntries(ctx context.Context) (all []entry, err error) {
 	}
 	for after, more := storage.BucketID(0), true; more; {
 		var page []*metapb.SysBucket
-		err := s.ReadSystem(ctx, func(r pebble.Reader) (err error) {
-			page, err = sysstate.AllBuckets(r, after, pageSize, objects.LimitsSetting)
+		err := s.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+			page, err = r.AllBuckets(after, pageSize, objects.LimitsSetting)
 			return err
 		})
 		if err != nil {

@@ -24,9 +24,10 @@ func TestPrintSaysWhatIsWrong(t *testing.T) {
 	var b strings.Builder
 	s.PrintAll(&b, now)
 	for _, want := range []string{"NOT READY: no leader", "DOWN", "FULL", "7 shards, 0 B", "when last seen, 1970-01-01 02:46 UTC", "contents unknown", "NO LEADER", "b/ff (catching up)",
-		"these drives cannot give its target, any zone and one more drive", "2 DEGRADED", "1 TAKE NO WRITES", "DEGRADED: about 12000 objects (1.0 GiB) with missing", "AT RISK: 5 objects (1.0 MiB) may be lost",
+		"these drives cannot give its target, any zone and one more drive", "2 DEGRADED", "1 TAKE NO WRITES", "AT RISK: 1.0 MiB may be lost",
 		"zone rule VIOLATED: pg 7", "\n! copy credentials.json\n", "01234567 ", "up 1m00s", "a (DOWN), b", "unknown: the metadata is unavailable",
-		"about 3000 objects (1.0 GiB) left, 10.0 MiB/s, about 1m42s left", "5.0 GiB left; waiting: repair", "more than 1000 objects written without all shards", "more than 1000 removals have to be reclaimed", "full around 1970-01-01 at 1.0 GiB per day"} {
+		"1.0 GiB left, 10.0 MiB/s, about 1m42s left", "5.0 GiB left; waiting: repair",
+		"more than 1000 removals have to be reclaimed", "full around 1970-01-01 at 1.0 GiB per day"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, b.String())
 		}
@@ -121,5 +122,22 @@ func TestUnreadableObjectsAreNotCalledAtRisk(t *testing.T) {
 	s.Print(&b, time.Now())
 	if got := strings.Join(strings.Fields(b.String()), " "); !strings.Contains(got, "data UNAVAILABLE") || strings.Contains(got, "AT RISK") {
 		t.Errorf("status says %q, want the data to be unavailable instead of at risk", got)
+	}
+}
+
+func TestReportIsCleanOnlyIfEverythingWasChecked(t *testing.T) {
+	left := []NotChecked{{What: "node b1 and its drives", Why: "Start it."}}
+	for want, r := range map[string]Report{
+		"SKIPPED  node b1 and its drives. Start it.\nverify   incomplete: no damage found, but 1 item not checked\n": {
+			Found: 1, Problems: []Problem{{Kind: "metadata replica", Unchecked: true}}, NotChecked: left,
+		},
+		"verify   incomplete": {NotChecked: left, Importing: true},
+		"verify   1 problem, 1 of them repaired, and 1 item not checked\n": {Found: 1, Repaired: 1, NotChecked: left},
+		"verify   clean as of 1970-01-01 00:01 UTC":                        {Started: time.Unix(60, 0), Resumed: true},
+	} {
+		var b strings.Builder
+		if r.Print(&b); !strings.Contains(b.String(), want) || r.Passed() != r.Resumed {
+			t.Errorf("got\n%spassed: %v, want\n%s", &b, r.Passed(), want)
+		}
 	}
 }

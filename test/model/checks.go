@@ -33,6 +33,7 @@ const (
 	WrongHeader       Check = "wrong-header"      // a harmless header is rejected, or one that asks for a guarantee is ignored
 	WrongRate         Check = "wrong-rate"        // a rate limit admits too many requests, or none
 	WrongBucketAccess Check = "bucket-access"     // a bucket is not as public or private as a command has made it
+	FalseEncrypted    Check = "false-encrypted"   // the encryption of a bucket is "complete", but a disk has its clear text
 	FalseEqual        Check = "false-equal"       // "equal", but clients see a difference
 	FalseUndelete     Check = "false-undelete"    // a resync with --undelete has succeeded, but the destination lacks a version
 	FalseFailover     Check = "false-failover"    // a planned failover has succeeded, but clients see a difference
@@ -57,6 +58,7 @@ const (
 	ZoneOutage        Check = "zone-outage"       // the fault of one zone stops requests in another one
 	SecondCluster     Check = "second-cluster"    // two clusters with one node name meet without an alarm, or the empty one serves
 	WrongSuccessor    Check = "wrong-successor"   // an empty machine succeeds its node too early or never, or the predecessor still acts
+	WrongReplacement  Check = "wrong-replacement" // a machine under a new name does not simply receive the shards of a lost one
 	FarLeader         Check = "far-leader"        // a range stays with a leader that is far from its clients and its majority
 	FalseReady        Check = "false-ready"       // a node that returns is ready before it has caught up, or never
 	NeedlessRecovery  Check = "needless-recovery" // a store that has lost nothing does not serve without 'cairn recover'
@@ -70,5 +72,6 @@ const (
 	WrongRace         Check = "wrong-race"        // the results of conflicting requests contradict each other
 	WrongResponse     Check = "wrong-response"    // a status, an ETag, a range or a listing is not the predicted one
 	WrongEvent        Check = "wrong-event"       // an event is missing or out of order, or no change or filter explains it
+	RefusedStep       Check = "refused-step"      // status offers a command that cairn refuses
 	TooCautious       Check = "too-cautious"      // everything has settled, but a claim says less than is true
 )

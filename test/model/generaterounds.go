@@ -40,16 +40,22 @@ func roundsHistory(seed uint64) Script {
 	if l := layouts()[layout]; !l.cluster && l.drives > 1 {
 		add("lose-sector exact-audit rot-metadata exact-audit recover-drive-snapshot")
 	} else if !l.cluster {
-		add("rot-stopped-manifests exact-audit rot-key-file exact-audit rot-small-files exact-audit")
+		add("rot-stopped-manifests exact-audit rot-key-file exact-audit rot-small-files exact-audit rot-index exact-audit")
+	}
+	if l := layouts()[layout]; !l.cluster {
+		add("settle encrypt-clear-text leak-root")
 	}
 	if layout == "one-drive" {
 		add([]string{"exceed-hidden-quota", "reclaim-upload"}[g.IntN(2)])
+	} else if layout == "three-drives" {
+		add("exceed-hidden-quota")
 	}
 	if layouts()[layout].cluster {
 		add("change-addresses exact-audit")
 	}
 	if layout == "three-zones" {
-		add("found-second-cluster exact-audit truncate-tables")
+		add("verify-without-node exact-audit sign-in-without-majority exact-audit")
+		add("found-second-cluster exact-audit truncate-tables settle replace-node")
 	}
 	if l := layouts()[layout]; l.cluster && l.drives > 1 {
 		add("reinstall-node exact-audit settle give-up-drive")

@@ -75,7 +75,7 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 	}
 	logger := newLogger(d.Stderr, &cfg)
 	warnOfMinIOVariables(logger, &cfg)
-	restored, err := bringBackKeys(ctx, &cfg, logger)
+	keyFiles, err := bringBackKeys(ctx, &cfg, logger)
 	if err != nil {
 		return err
 	}
@@ -83,15 +83,18 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 	if cfg.RootAccessKey == "" {
 		show = credentialsCommand(&cfg)
 	}
-	keys, _, err := cfg.Root()
+	keys, generated, err := cfg.Root()
 	if err != nil {
 		return err
+	}
+	if generated && rejoins(&cfg, keyFiles) {
+		defer dropUnlessJoined(cfg.DataDir, keys)
 	}
 	cfg.RootAccessKey, cfg.RootSecretKey = keys.AccessKey, keys.SecretKey
 	if err := cfg.Validate(); err != nil { // the generated credentials against the accounts'
 		return usage(err)
 	}
-	if len(restored) > 0 {
+	if restored := keyFiles.Restored; len(restored) > 0 {
 		logger.Warn("restored missing or damaged key files from the drives", "directory", cfg.DataDir, "files", strings.Join(restored, ", "))
 	}
 	if d.Terminal {
@@ -192,10 +195,23 @@ func count(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
+// withoutStackTrace logs only the message of an error. The text handler would add the stack trace of Pebble's errors.
+func withoutStackTrace(_ []string, a slog.Attr) slog.Attr {
+	if a.Value.Kind() == slog.KindAny {
+		if err, ok := a.Value.Any().(error); ok {
+			a.Value = slog.StringValue(err.Error())
+		}
+	}
+	return a
+}
+
 func newLogger(w io.Writer, cfg *config.Config) *slog.Logger {
 	var level slog.Level
 	_ = level.UnmarshalText([]byte(cfg.LogLevel)) // checked by Validate
 	options := &slog.HandlerOptions{Level: level}
+	if level > slog.LevelDebug {
+		options.ReplaceAttr = withoutStackTrace
+	}
 	if cfg.LogFormat == "json" {
 		return slog.New(slog.NewJSONHandler(w, options))
 	}

@@ -6,8 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
@@ -65,8 +63,8 @@ type usageScan struct {
 func (u *usageScan) emitAll(ctx context.Context) error {
 	for first := storage.BucketID(0); ; {
 		var page []*metapb.SysBucket
-		err := u.rep.ReadSystem(ctx, func(r pebble.Reader) (err error) {
-			page, err = sysstate.AllBuckets(r, max(first, 1)-1, usagePage)
+		err := u.rep.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+			page, err = r.AllBuckets(max(first, 1)-1, usagePage)
 			return err
 		})
 		if err != nil {
@@ -154,11 +152,11 @@ func (u *usageScan) addDeleted(class storage.StorageClass, row *metapb.CounterRo
 	addCounters(u.deleted, class, row)
 }
 
-func addCounters(sums map[storage.StorageClass]*metapb.CounterRow, class storage.StorageClass, row *metapb.CounterRow) {
-	if sums[class] == nil {
-		sums[class] = &metapb.CounterRow{}
+func addCounters[K comparable](sums map[K]*metapb.CounterRow, key K, row *metapb.CounterRow) {
+	if sums[key] == nil {
+		sums[key] = &metapb.CounterRow{}
 	}
-	rangestate.AddCounters(sums[class], row)
+	rangestate.AddCounters(sums[key], row)
 }
 
 // emit calls fn and adds the usage to the total.
@@ -256,6 +254,7 @@ func (rep *Reporter) BucketUsage(ctx context.Context, max int) (out []status.Buc
 // Totals sums the counters of all ranges.
 func (rep *Reporter) Totals(ctx context.Context) (u status.Usage) {
 	sums, read := map[storage.StorageClass]*metapb.CounterRow{}, 0
+	buckets := map[storage.BucketID]*metapb.CounterRow{}
 	for _, g := range rep.Meta.AllRanges() {
 		var counters []rangestate.Counter
 		err := rep.Meta.ReadGroup(ctx, g.ID, func(v rangestate.Reader) (err error) {
@@ -271,6 +270,7 @@ func (rep *Reporter) Totals(ctx context.Context) (u status.Usage) {
 			u.Objects += k.Row.Objects
 			u.Bytes += k.Row.Bytes
 			u.HistoryBytes += k.Row.HiddenBytes
+			addCounters(buckets, k.Bucket, k.Row)
 			addCounters(sums, k.Class, k.Row)
 		}
 	}
@@ -280,6 +280,11 @@ func (rep *Reporter) Totals(ctx context.Context) (u status.Usage) {
 	}
 	slices.SortFunc(u.Classes, byClass)
 	if err := rep.Meta.System(ctx, func(r sysstate.Reader) (err error) {
+		if holder, id := largestHolder(buckets); holder != nil {
+			if b, err := r.BucketByID(id); err == nil { // otherwise, it was deleted meanwhile
+				holder.Bucket, u.Holder = b.Name, holder
+			}
+		}
 		u.Buckets, err = r.CountBuckets()
 		return err
 	}); err != nil {

@@ -1,11 +1,13 @@
 package overview
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/situation"
 	"cairn/server/status"
 	"cairn/storage"
 )
@@ -39,14 +41,27 @@ func (f *Figures) Drives(t *cluster.Topology, reports map[cluster.NodeID]*NodeRe
 				since := time.UnixMilli(d.DownSinceMS).UTC()
 				row.DownSince = &since
 			}
+			if l := reports[d.Node]; l != nil && row.State == cluster.DriveDown.String() && lacksDirectory(t, l, &d) {
+				row.Trouble = fmt.Sprintf("The machine that has replaced its node is not configured with it. Add it there and restart, "+
+					"or continue with fewer drives: 'cairn drive retire %s'", cluster.ShellArgument(string(d.Node)+":"+d.Path))
+				row.Fault = row.Trouble
+			}
 			out = append(out, row)
 		}
 	}
+	markUnconfigured(out, reports)
 	f.complete(out, now)
 	slices.SortStableFunc(out, func(a, b status.Drive) int {
 		return strings.Compare(a.Zone+"\x00"+a.Node+"\x00"+a.Path, b.Zone+"\x00"+b.Node+"\x00"+b.Path)
 	})
 	return out
+}
+
+// lacksDirectory reports whether a drive that its node does not report is one of that node's predecessor. A node that
+// does not know the topology yet reports no recorded drive at all.
+func lacksDirectory(t *cluster.Topology, report *NodeReport, d *cluster.Drive) bool {
+	return !d.Leaving && d.DownSinceMS < t.Nodes[d.Node].JoinedMS &&
+		slices.ContainsFunc(report.Drives, func(other status.Drive) bool { return other.ID != "" })
 }
 
 // DriveID returns the ID of the drive whose status row has this ID, or zero.
@@ -113,4 +128,17 @@ func firstOn(counted map[string]bool, scope string, d *status.Drive) bool {
 	}
 	counted[key] = true
 	return true
+}
+
+// markUnconfigured finds the drives that are down because their running node has no such directory in its configuration.
+// A recorded path is relative if it is inside the data directory.
+func markUnconfigured(drives []status.Drive, reports map[cluster.NodeID]*NodeReport) {
+	for i := range drives {
+		d := &drives[i]
+		same := func(o status.Drive) bool { return o.Path == d.Path || strings.HasSuffix(o.Path, "/"+d.Path) }
+		l := reports[cluster.NodeID(d.Node)]
+		if d.State == "down" && d.Trouble == "" && l != nil && l.Lost == "" && !slices.ContainsFunc(l.Drives, same) {
+			d.Situation = string(situation.Unconfigured)
+		}
+	}
 }

@@ -21,17 +21,19 @@ type Evidence struct {
 	Occupied      map[storage.StorageClass]bool // see OccupiedClasses
 	Shortfall     plan.Shortfall
 	MissedShards  int  // the most shards that a chunk in the repair queue lacks
+	QueueExamined bool // MissedShards covers the whole queue, and only drives that work: see DiscountMissedShards
 	UploadRepairs bool // uploads in progress lack shards
 }
 
 // facts is a set of circumstances that a judgment takes into account. Without any, there is only the current layout of
 // one class, each drive is a disk that works, and each node is a machine.
-type facts uint16
+type facts uint32
 
 const (
 	sharedDisks facts = 1 << iota
 	sharedMachines
-	dataDirs // one of several nodes stops without its data directory, because it lacks the shares of the others
+	hiddenMachines // see cluster.Domains.HidesMachine
+	dataDirs       // one of several nodes stops without its data directory, because it lacks the shares of the others
 	unsavedKeys
 	savedKeys
 	unseenDisks // a secret is on any disk that cairn cannot tell from its own
@@ -44,8 +46,9 @@ const (
 	failures // including those that are not recorded yet, and replicas that are not current
 	missingShards
 	uncertainty // nothing can be promised
+	absentNodes // they are recorded as down: their drives do not count, and no other node may stop
 
-	physical = sharedDisks | sharedMachines | dataDirs
+	physical = sharedDisks | sharedMachines | hiddenMachines | dataDirs
 	lasting  = physical | unsavedKeys | olderGroups | removedDrives // they remain when all drives work
 )
 
@@ -218,8 +221,14 @@ func (j *judge) place(f facts, id storage.DriveID) *loss.Place {
 	if f&sharedDisks != 0 {
 		p.Disks = j.domains.Disks(id)
 	}
+	if p.AnyMachine = f&hiddenMachines != 0 && j.domains.HidesMachine(d.Node); p.AnyMachine {
+		p.Disks = append(p.Disks, j.domains.Aliases(d.Node, d.Hardware.Disks)...)
+	}
 	if f&dataDirs != 0 && len(j.status.Nodes) > 1 {
 		disks := j.domains.DataDirDisks(d.Node)
+		if p.AnyMachine {
+			disks = append(disks, j.domains.Aliases(d.Node, j.domains.DataDir(d.Node))...)
+		}
 		for _, s := range j.status.Secrets { // the node does not start without its seal key either
 			disks = append(disks, j.domains.Qualify(d.Node, cluster.Disks(s.Disks[string(d.Node)]))...)
 		}
@@ -251,6 +260,7 @@ func (j *judge) secretPlace(f facts, s *status.Secret, node cluster.NodeID) *los
 // placeOn returns a place of a node that is no drive.
 func (j *judge) placeOn(f facts, node cluster.NodeID, disks []string) *loss.Place {
 	p := &loss.Place{Disks: disks, Node: node, Machine: j.machine(f, node), Zone: j.Topology.Nodes[node].Zone, NoDrive: true}
+	p.AnyMachine = f&hiddenMachines != 0 && j.domains.HidesMachine(node)
 	for _, disk := range p.Disks {
 		if zone, hasDrive := j.zones[disk]; hasDrive {
 			p.NoDrive, p.Zone = false, cmp.Or(p.Zone, zone) // a single node has no zone of its own

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/cluster/plan"
 	"cairn/server/status"
 )
 
@@ -30,10 +29,7 @@ func Nodes(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, unsure b
 				}
 			}
 		}
-		if row.Leaving = n.Leaving; n.Leaving {
-			l := plan.NodeRemoval(t, id)
-			row.Trouble = strings.TrimPrefix(row.Trouble+"; leaving: "+l.Text(plan.RemainsOn(t, l.Drives)), "; ")
-		}
+		row.Leaving = n.Leaving
 		if n.DownSinceMS != 0 && row.State != status.Unknown {
 			since := time.UnixMilli(n.DownSinceMS).UTC()
 			row.DownSince = &since
@@ -105,4 +101,24 @@ func AddCertificates(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport
 			s.Warnings = append(s.Warnings, fmt.Sprintf("node %s was down when the cluster got its new certificate authority, and the old one is kept for it: start the node, or remove it ('cairn cluster leave %s')", id, id))
 		}
 	}
+}
+
+// Queues returns the events that wait on this node, and adds what the other nodes know about failures and losses, so
+// that every node warns of them.
+func Queues(s *status.Status, reports map[cluster.NodeID]*NodeReport, now time.Time) []status.EventLoad {
+	all := slices.Clone(s.Events)
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		for _, w := range reports[id].Events {
+			i := slices.IndexFunc(all, func(o status.EventLoad) bool { return o.Target == w.Target })
+			if i < 0 {
+				i, all = len(all), append(all, status.EventLoad{Target: w.Target})
+			}
+			q := &all[i]
+			if w.Oldest != nil && string(id) != s.Node && now.Sub(w.Oldest.Time).Seconds() > q.OldestSeconds {
+				q.Oldest, q.OldestSeconds = w.Oldest, now.Sub(w.Oldest.Time).Seconds()
+			}
+			q.DropReason = cmp.Or(q.DropReason, w.DropReason)
+		}
+	}
+	return all
 }

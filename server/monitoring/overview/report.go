@@ -4,8 +4,10 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/repair"
 )
 
 // ReportTimeout is how long another node may take to report its state.
@@ -47,7 +49,11 @@ type NodeReport struct {
 
 	DamagedMetadata []status.Problem `json:"damaged_metadata,omitempty"` // found by the latest scrub of its drives
 
+	Checked *verify.NodeFiles `json:"checked,omitempty"` // for a verification; absent before 0.6.0
+
 	Settings map[string]string `json:"settings,omitempty"` // see config.Config.Shared
+
+	Missed repair.Missed `json:"missed,omitzero"`
 
 	UploadRepairs int64 `json:"upload_repairs,omitempty"` // chunks of its open uploads that wait for shards
 
