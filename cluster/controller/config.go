@@ -60,8 +60,8 @@ type Groups interface {
 	Out(g cluster.GroupID) []cluster.ReplicaID
 	ForgetBans()
 	SetReadOnly()
-	Stored(id storage.DriveID, bounds multiraft.BoundsFunc) ([]generation.Replica, error)
-	Inspect(d multiraft.Drive, bounds multiraft.BoundsFunc) ([]generation.Replica, error)
+	Stored(id storage.DriveID, reader multiraft.StateReader) ([]generation.Replica, error)
+	Inspect(d multiraft.Drive, reader multiraft.StateReader) ([]generation.Replica, error)
 	HasMirror() bool
 	SetTopology(t *cluster.Topology)
 	HoldWrites(why string)

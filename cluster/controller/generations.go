@@ -311,7 +311,7 @@ func (ld *localDrives) holdings() (map[*slot][]generation.Replica, error) {
 	ld.mu.Unlock()
 	all := map[*slot][]generation.Replica{}
 	for s, d := range open {
-		replicas, err := ld.cfg.Groups.Stored(d.ID(), storedBounds)
+		replicas, err := ld.cfg.Groups.Stored(d.ID(), stateReader{})
 		if err != nil {
 			return nil, err
 		}

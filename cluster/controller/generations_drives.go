@@ -78,7 +78,7 @@ func (ld *localDrives) rejoinDrive(
 ) ([]cluster.GroupID, error) {
 	held := s.superseded.Load()
 	if held == nil || held.ident != ident || held.Generation != own.ID {
-		replicas, err := ld.cfg.Groups.Inspect(multiraft.Drive{ID: ident.DriveID, FS: fsys, Dir: s.Path, Pair: ld.cfg.isPair()}, storedBounds)
+		replicas, err := ld.cfg.Groups.Inspect(multiraft.Drive{ID: ident.DriveID, FS: fsys, Dir: s.Path, Pair: ld.cfg.isPair()}, stateReader{})
 		if err != nil {
 			return nil, err
 		}

@@ -218,6 +218,14 @@ func (h *histories) rejoin(ctx context.Context, confirmed bool) error {
 func (h *histories) holding(own *generation.Record, open map[*slot][]generation.Replica, latest generation.Generation) generation.Holding {
 	held := generation.Holding{Node: h.cfg.Node, Generation: own.ID, TwoMachines: h.cfg.Groups.HasMirror()}
 	held.Replicas = slices.Concat(slices.Collect(maps.Values(open))...)
+	t := h.view.LoggedTopology()
+	for _, g := range t.Groups { // only a leader has the mark
+		for _, r := range g.Replicas {
+			if t.Drives[r.Drive].Node == h.cfg.Node && !slices.ContainsFunc(held.Replicas, func(o generation.Replica) bool { return o.ID == r.ID }) {
+				held.TwoMachines = false
+			}
+		}
+	}
 	if first := (generation.ID{}); own.ID == first && len(latest.Ancestors) > 0 && latest.Ancestors[0].ID == first &&
 		latest.Ancestors[0].Era != h.ownEra() {
 		held.Generation = generation.Unknown()

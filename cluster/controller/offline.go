@@ -155,7 +155,7 @@ func (s *OfflineStore) chooseGeneration(state *StartupState) (slots []SlotState,
 		return nil, nil, err
 	}
 	s.present = state.usableDrives()
-	eligible := map[string]bool{}
+	eligible, repeats := map[string]bool{}, false
 	for _, f := range state.Slots {
 		if f.Err != nil || f.State != drive.Formatted || f.HoldReason != "" && !s.isHeldImage(f) {
 			continue
@@ -177,9 +177,12 @@ func (s *OfflineStore) chooseGeneration(state *StartupState) (slots []SlotState,
 		slots, s.Drives = append(slots, f), append(s.Drives, DriveGeneration{Name: f.Path, Generation: own.ID, Replicas: replicas})
 		hasSystem := slices.ContainsFunc(replicas, func(r generation.Replica) bool { return r.Group == cluster.SystemGroup })
 		eligible[f.Path] = s.from == "" && hasSystem || s.from == own.ID.String()
+		// The command may be a repetition, after its generation has begun.
+		isFrom := func(a generation.Ancestor) bool { return a.ID.String() == s.from }
+		repeats = repeats || own.Era != 0 && slices.ContainsFunc(own.Ancestors, isFrom)
 	}
 	if !slices.ContainsFunc(slots, func(f SlotState) bool { return eligible[f.Path] }) {
-		if s.from != "" {
+		if s.from != "" && !repeats {
 			return nil, nil, errs.Newf(errs.InvalidArgument, "recover", "", "no drive has generation %q. 'cairn recover' lists them", s.from)
 		}
 		for _, f := range slots {
@@ -203,7 +206,7 @@ func inspectDrive(cfg *Config, host *multiraft.Host, f SlotState) ([]generation.
 		return nil, errs.Wrap(errs.DriveFailed, "recover", f.Path, err)
 	}
 	defer vfsx.Release(fsys)
-	return host.Inspect(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path, Pair: cfg.isPair()}, storedBounds)
+	return host.Inspect(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path, Pair: cfg.isPair()}, stateReader{})
 }
 
 // Begin moves the drives that take part into a new generation. It must precede all changes of their metadata. Error:

@@ -12,10 +12,12 @@ type Replica struct {
 	ID    cluster.ReplicaID `json:"id"`
 	Keys  Keys              `json:"keys,omitzero"` // of a range
 	End   Position          `json:"end"`
-	// LastWrite is the last write of a client, or a later entry if the log no longer shows that.
+	// LastWrite is the last command that is not housekeeping, or a later entry if the log no longer shows that.
 	LastWrite Position `json:"last_write"`
-	ChangedMS int64    `json:"changed_ms,omitempty"` // of the last command; 0 if it is unknown
-	Unshared  bool     `json:"unshared,omitempty"`   // it has acknowledged a write that the other machine lacks
+	// LastUnmarked is the last such command for which a primary sets no mark. It is zero if none is near the end.
+	LastUnmarked Position `json:"last_unmarked,omitzero"`
+	ChangedMS    int64    `json:"changed_ms,omitempty"` // of the last command; 0 if it is unknown
+	Unshared     bool     `json:"unshared,omitempty"`   // it has acknowledged a write that the other machine lacks
 }
 
 // Holding is the metadata on a drive, or on the open drives of a node.
@@ -23,7 +25,7 @@ type Holding struct {
 	Node       cluster.NodeID // "" for a drive
 	Generation ID
 	Replicas   []Replica
-	// TwoMachines means that the node marks the writes that it acknowledges alone.
+	// TwoMachines means that the node marks the writes that it acknowledges alone, and has all replicas that may have a mark.
 	TwoMachines bool
 }
 
@@ -49,7 +51,7 @@ func Judge(h Holding, g Generation) Verdict {
 		switch {
 		case first < 0 && len(since) > 0:
 			v.Keep = append(v.Keep, r.Group)
-		case first == 0 && mirrored: // the rest of its log was only in flight
+		case first == 0 && mirrored && since[0].Cuts[r.Group].End.Includes(r.LastUnmarked): // the rest of its log was only in flight
 			for id, cut := range since[0].Cuts {
 				v.Covered = v.Covered && includes(since[1:], id, cut.End)
 			}

@@ -21,7 +21,7 @@ func TestWriteWithoutTheOtherMachineIsRememberedUntilItArrives(t *testing.T) {
 		defer d.close()
 		var stored []generation.Replica
 		for _, ds := range d.h.openDrives() {
-			all, err := d.h.Stored(ds.d.ID, nil)
+			all, err := d.h.Stored(ds.d.ID, noHousekeeping{})
 			if stored = append(stored, all...); err != nil {
 				t.Fatal(err)
 			}
@@ -68,3 +68,7 @@ func TestOnlyALeaderOnTheOtherMachineRemovesTheMark(t *testing.T) {
 		}
 	})
 }
+
+type noHousekeeping struct{ StateReader }
+
+func (noHousekeeping) IsHousekeeping(cluster.GroupID, []byte) bool { return false }

@@ -57,6 +57,7 @@ func RecoverStopped(
 	}
 	state := s.Generation.State()
 	abandons := state != generation.Current
+	s.Memory.Era = max(s.Memory.Era, max(s.Generation.Era, 1)-1) // an interrupted recovery may not have reached its era
 	blocked := blockedGroups(ctx, s, from, abandons)
 	for round := 0; ; round++ {
 		r := from.assess(ctx, &s.Memory)

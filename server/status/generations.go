@@ -44,8 +44,7 @@ func printGenerations(w io.Writer, all []Generation) {
 			state = "superseded"
 		}
 		for _, d := range g.Drives {
-			name := terminal.Escape(d.Name)
-			fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%s\t%s\n", g.ID, second(g.Began), name, d.Groups, second(d.Changed), state)
+			terminal.Fprintf(table, "%s\t%s\t%s\t%d\t%s\t%s\n", g.ID, second(g.Began), d.Name, d.Groups, second(d.Changed), state)
 		}
 	}
 	_ = table.Flush() // the caller checks w

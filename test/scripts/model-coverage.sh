@@ -35,7 +35,7 @@ reaches 'a command has an unknown outcome' cluster/metaclient/client.go 'case er
 reaches 'a replica gets a snapshot' $m/install.go ') replaceRows('
 reaches 'a group is recovered' $m/recover.go ') makeSole('
 reaches 'a replica is banned' $m/bans.go ') putOut('
-reaches 'a lost node gives up its metadata' $m/yield.go ') yield(keep'
+reaches 'a lost node gives up its metadata' $m/bans_drive.go ') ForgetBans('
 reaches 'metadata is set aside' $m/archive.go ') copyAside('
 
 reaches 'a range splits' $r/split.go ') split('

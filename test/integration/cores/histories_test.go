@@ -174,6 +174,28 @@ func TestPowerCutDuringThePromiseIsRepairedByTheSameCommand(t *testing.T) {
 	}
 }
 
+func TestFormerPrimaryWithoutOneOfItsDrivesKeepsWritesThatOnlyItHas(t *testing.T) {
+	tier.Integration(t)
+	for _, lost := range []string{"disk0", "disk1"} {
+		bubble.Test(t, func(t *testing.T) {
+			c := startMachines(t, machines(t, false, 2, 1))
+			defer end(t, c)
+			a, b := c.Nodes[0], c.Nodes[1]
+			time.Sleep(time.Minute)
+			testkit.Must(t, putInline(t, a))
+			c.CutNode(b, false)
+			time.Sleep(10 * time.Second)
+			testkit.Must(t, putInline(t, a))
+			time.Sleep(followerLag)
+			a.Kill()
+			c.Heal()
+			recoverAt(t, b)
+			testkit.Must(t, errors.Join(a.FS().Rename(path.Join(a.Dir, lost), "/away"), a.Start(t.Context())))
+			wantChoice(t, a, b)
+		})
+	}
+}
+
 func TestNodesWithWritesThatTheRecoveryLacksWaitForTheOperator(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
