@@ -68,7 +68,7 @@ func (c *command) mirror(ctx context.Context) error {
 			return fmt.Errorf("%w; repeat the command", err)
 		}
 		c.plan.Result = fmt.Sprintf("this store is the primary of site %s: 'cairn replication status' shows the progress", c.Site)
-		if await(ctx, func() error { _, _, err := c.syncRound(ctx); return err }) != nil {
+		if await(ctx, func() error { _, err := c.syncRound(ctx); return err }) != nil {
 			c.plan.Result += ", because not all users and buckets have arrived yet"
 		}
 		return nil
@@ -213,7 +213,7 @@ func (c *command) stop(ctx context.Context) error {
 			return err
 		}
 		c.announceRole(ctx, role)
-		_, _, err = c.syncRound(ctx)
+		_, err = c.syncRound(ctx)
 		return err
 	}
 	return nil
@@ -307,9 +307,10 @@ func (c *command) handOverStore(ctx context.Context) error {
 // sendSettings returns nil when the secondary has the same settings.
 func (c *command) sendSettings(ctx context.Context) error {
 	return await(ctx, func() error {
-		equal, problems, err := c.syncRound(ctx)
-		if err == nil && !equal {
-			return fmt.Errorf("site %s does not have all users and bucket settings: %s", c.Site, cmp.Or(joinNames(problems), "allow more time with --timeout"))
+		round, err := c.syncRound(ctx)
+		if err == nil && !round.equal {
+			return fmt.Errorf("site %s does not have all users and bucket settings: %s",
+				c.Site, cmp.Or(joinNames(round.problems), "allow more time with --timeout"))
 		}
 		return err
 	})

@@ -88,7 +88,7 @@ func (s *Service) Gaps(ctx context.Context, bucket string) (gaps []status.Replic
 	var requests sync.WaitGroup
 	if role.Primary == s.self() {
 		requests.Go(func() { keys = s.persistentKeyGaps(ctx, role, buckets) })
-		requests.Go(func() { settings = s.unsentSettings(ctx, role) })
+		requests.Go(func() { settings, _ = s.unsentSettings(ctx, role) })
 		if bucket == "" {
 			requests.Go(func() { stranded = s.secondaryOnlyGaps(ctx, role, buckets, local) })
 		}
@@ -100,19 +100,21 @@ func (s *Service) Gaps(ctx context.Context, bucket string) (gaps []status.Replic
 }
 
 // unsentSettings returns a gap unless the secondary has received the present users, settings and KMS keys. It sends
-// them instead of waiting for equal hashes, which never come if the secondary rejects a bucket.
-func (s *Service) unsentSettings(ctx context.Context, role *roleRow) []status.ReplicationGap {
+// them instead of waiting for equal hashes, which never come if the secondary rejects a bucket. It also returns
+// those rejections, which the status reports as problems.
+func (s *Service) unsentSettings(ctx context.Context, role *roleRow) (gaps []status.ReplicationGap, rejected []string) {
 	for range 2 { // the round of another node may take the ticket
-		equal, problems, err := s.syncRound(ctx)
-		if slices.ContainsFunc(problems, iam.IsImportProblem) {
+		round, err := s.syncRound(ctx)
+		if slices.ContainsFunc(round.problems, iam.IsImportProblem) {
 			return []status.ReplicationGap{{Site: role.Site, Text: fmt.Sprintf(
-				"site %s has rejected changes of users or permissions: upgrade it, and run 'cairn cluster finalize' there", role.Site)}}
+				"site %s has rejected changes of users or permissions: upgrade it, and run 'cairn cluster finalize' there", role.Site)}}, nil
 		}
-		if err == nil && (equal || len(problems) > 0) {
-			return nil
+		if err == nil && round.delivered() {
+			return nil, round.rejected
 		}
 	}
-	return []status.ReplicationGap{{Site: role.Site, Pending: true, Text: fmt.Sprintf("site %s has not confirmed that it has the present users, permissions and bucket settings", role.Site)}}
+	return []status.ReplicationGap{{Site: role.Site, Pending: true, Text: fmt.Sprintf(
+		"site %s has not confirmed that it has the present users, permissions and bucket settings", role.Site)}}, nil
 }
 
 // SendSettings sends the present users and settings to the secondary, if this store has one. It returns why they may
@@ -124,8 +126,11 @@ func (s *Service) SendSettings(ctx context.Context) (why string, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout+keyPropagationTime)
 	defer cancel()
-	if gaps := s.unsentSettings(ctx, role); len(gaps) > 0 {
+	switch gaps, rejected := s.unsentSettings(ctx, role); {
+	case len(gaps) > 0:
 		return gaps[0].Text, nil
+	case len(rejected) > 0:
+		return fmt.Sprintf("site %s has rejected some settings (%s)", role.Site, joinNames(rejected)), nil
 	}
 	return "", nil
 }

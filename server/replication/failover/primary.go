@@ -36,43 +36,54 @@ func (m *mirrorTask) step(ctx context.Context) error {
 		return m.err
 	}
 	m.mark = mark
-	_, _, m.err = m.syncRound(ctx)
+	_, m.err = m.syncRound(ctx)
 	m.next = time.Now().Add(contactInterval)
 	return m.err
 }
 
-// syncRound contacts the other store. On the primary, it also sends what differs. It records the result for the status,
-// and returns whether the settings of both stores are equal, and why buckets or rows do not replicate.
-func (s *Service) syncRound(ctx context.Context) (equal bool, problems []string, err error) {
+// roundResult is what a round has found out about the other store.
+type roundResult struct {
+	equal       bool     // both stores have the same settings and KMS keys
+	keysMissing bool     // the KMS keys could not be sent
+	problems    []string // why buckets or rows do not replicate
+	rejected    []string // the problems that are the other store's responses to settings
+}
+
+// delivered reports whether the other store has received everything that can be sent. With problems, the stores never
+// become equal.
+func (r roundResult) delivered() bool { return r.equal || len(r.problems) > 0 && !r.keysMissing }
+
+// syncRound contacts the other store. On the primary, it also sends what differs. It records the result for the status.
+func (s *Service) syncRound(ctx context.Context) (r roundResult, err error) {
 	select {
 	case s.roundLock <- struct{}{}: // two rounds would take each other's tickets
 		defer func() { <-s.roundLock }()
 	case <-ctx.Done():
-		return false, nil, context.Cause(ctx)
+		return roundResult{}, context.Cause(ctx)
 	}
 	role, _, err := s.role(ctx)
 	if err != nil || role.Number == 0 {
-		return false, nil, err
+		return roundResult{}, err
 	}
 	began := s.cfg.Now().UTC()
-	keysMissing := false
 	if role.active() {
 		sent := s.sendKeys(ctx, role) // first, because the contact releases the objects that wait for this store's settings
 		var met contactResult
 		met, err = s.contactAfterPush(ctx, role, push{})
-		role, equal, keysMissing = cmp.Or(met.role, role), met.equal, !sent && met.remembers // older formats take no keys
+		role, r.equal, r.keysMissing = cmp.Or(met.role, role), met.equal, !sent && met.remembers // older formats take no keys
 	}
 	if !role.active() {
-		return false, nil, s.detachAllBuckets(ctx)
+		return roundResult{}, s.detachAllBuckets(ctx)
 	}
 	if err == nil && role.Primary == s.self() {
-		equal, problems, err = s.syncAsPrimary(ctx, role, equal)
-		equal = equal && !keysMissing
+		keysMissing := r.keysMissing
+		r, err = s.syncAsPrimary(ctx, role, r.equal)
+		r.equal, r.keysMissing = r.equal && !keysMissing, keysMissing
 	}
 	if ctx.Err() != nil {
-		return false, nil, cmp.Or(err, context.Cause(ctx))
+		return roundResult{}, cmp.Or(err, context.Cause(ctx))
 	}
-	return equal, problems, cmp.Or(err, s.recordRound(ctx, began, equal, problems, err))
+	return r, cmp.Or(err, s.recordRound(ctx, began, r.equal, r.problems, err))
 }
 
 // recordRound records the result of a round that began at a time.
@@ -105,14 +116,15 @@ func (s *Service) detachAllBuckets(ctx context.Context) error {
 }
 
 // syncAsPrimary is the primary's part of a round. equal is the result of its contact.
-func (s *Service) syncAsPrimary(ctx context.Context, role *roleRow, equal bool) (_ bool, problems []string, err error) {
+func (s *Service) syncAsPrimary(ctx context.Context, role *roleRow, equal bool) (roundResult, error) {
 	if err := s.mayLead(ctx); err != nil {
-		return false, nil, err
+		return roundResult{}, err
 	}
 	buckets, err := s.buckets(ctx)
 	if err != nil {
-		return false, nil, err
+		return roundResult{}, err
 	}
+	var problems []string
 	keys := s.keyProblems(ctx, role, buckets)
 	buckets = slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool {
 		if b.Versioning != metapb.Versioning_VERSIONING_ENABLED && !role.Versioning {
@@ -123,17 +135,17 @@ func (s *Service) syncAsPrimary(ctx context.Context, role *roleRow, equal bool) 
 	})
 	problems = append(problems, keys...)
 	if equal && len(buckets) == 0 {
-		return true, problems, nil
+		return roundResult{equal: true, problems: problems}, nil
 	}
 	if err := forEachParallel(buckets, func(_ int, b *metapb.SysBucket) error { return unlessDeleted(s.enrollBucket(ctx, b)) }); err != nil {
-		return false, nil, err
+		return roundResult{}, err
 	}
 	sent, rejected, err := s.push(ctx, role)
 	if err != nil {
-		return false, nil, err
+		return roundResult{}, err
 	}
 	met, err := s.contactAfterPush(ctx, role, sent)
-	return met.equal, append(rejected, problems...), err
+	return roundResult{equal: met.equal, problems: slices.Concat(rejected, problems), rejected: rejected}, err
 }
 
 func unlessDeleted(err error) error {
