@@ -427,7 +427,7 @@ func (r *Resync) abandon(ctx context.Context, run *resyncRun, err error) error {
 	if r.pickLocked(t) == nil {
 		return errs.Wrap(errs.KindOf(err), "resync", name, err)
 	}
-	r.mu.warner.await(ctx, "placement group repair not finished, will retry", err, "pg", run.pg.ID)
+	r.mu.warner.warnIfLasting(ctx, "placement group repair not finished, will retry", err, "pg", run.pg.ID)
 	return nil
 }
 

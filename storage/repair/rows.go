@@ -277,7 +277,7 @@ func (w *Rows) failed(ctx context.Context, row *Row, r result) {
 	}
 	log := w.warner.warn
 	if r.wait != (slots{}) {
-		log = w.warner.await
+		log = w.warner.warnIfLasting
 	}
 	log(ctx, "failed to repair object, will retry", r.err, "object", row.String(), "tries", tries)
 }

@@ -170,9 +170,9 @@ func (w *warner) warn(ctx context.Context, msg string, err error, args ...any) {
 // A series of waits becomes a warning after waitQuiet, and ends after a pause of waitGap, which exceeds every backoff.
 const waitQuiet, waitGap = 10 * time.Minute, 30 * time.Minute
 
-// await is warn for an item that waits for a drive that is down or being replaced. The operator has been told of that,
+// warnIfLasting is warn for an item that waits for a drive that is down or being replaced. The operator knows of that,
 // so it is logged only if it persists.
-func (w *warner) await(ctx context.Context, msg string, err error, args ...any) {
+func (w *warner) warnIfLasting(ctx context.Context, msg string, err error, args ...any) {
 	if time.Since(w.lastWait) > waitGap {
 		w.firstWait = time.Now()
 	}
