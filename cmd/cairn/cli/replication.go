@@ -19,7 +19,7 @@ type replicationCmd struct {
 	Verify  replicationVerifyCmd  `cmd:"" effect:"changes" help:"Compare buckets with their destinations."`
 	Resync  replicationResyncCmd  `cmd:"" effect:"changes" help:"Send all versions that a bucket's destinations lack."`
 	Deletes replicationDeletesCmd `cmd:"" effect:"changes" help:"Turn the replication of deletes of versions on or off."`
-	Confirm confirmCmd            `cmd:"" effect:"removes" hidden:"" help:"Same as 'cairn confirm'."`
+	Confirm confirmCmd            `cmd:"" effect:"removes" help:"Same as 'cairn confirm'."`
 
 	Home     homeCmd     `cmd:"" effect:"removes" help:"Show or choose the only site that accepts a bucket's writes."`
 	Mirror   mirrorCmd   `cmd:"" effect:"removes" help:"Replicate the whole store: users, permissions and all buckets."`
