@@ -66,7 +66,7 @@ func New(cfg Config) (*Controller, error) {
 		placer:         &placer{env: e, view: view, drives: drives},
 		replicaManager: newReplicaManager(e, view, lease, drives, sessions.quarantine),
 		membership:     &membership{env: e, view: view, drives: drives, sessions: sessions, successors: map[cluster.NodeID]successor{}},
-		watcher:        &slotWatcher{env: e, view: view, lease: lease, drives: drives},
+		watcher:        &slotWatcher{env: e, view: view, lease: lease, drives: drives, inheriting: make(chan struct{}, 1)},
 		reconciler:     &reconciler{env: e, view: view, lease: lease, drives: drives, hardware: hardware, refreshed: make(chan struct{}, 1)},
 		witnesses:      &witnesses{env: e, view: view, lease: lease, sessions: sessions, nodes: map[cluster.NodeID]*witness{}},
 		cancel:         func() {},

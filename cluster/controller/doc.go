@@ -18,6 +18,7 @@
 //	  localDrives     drives*.go           opens and closes drives, keeps drives.json, publishes topologies
 //	  restManager     drives_rest.go       lets hard disks rest, and wakes them
 //	  slotWatcher     drives_watch.go      decides what to do with the contents of each slot
+//	                  drives_inherit.go    gives the drives of a predecessor to the slots of its successor
 //	  hardwareReporter drives_hardware.go  records their disks, and the machine
 //	  reconciler      drives_reconcile.go  follows the system group, and records the drives in it
 //	Sessions

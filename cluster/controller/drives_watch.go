@@ -26,6 +26,8 @@ type slotWatcher struct {
 	lease  *lease
 	drives *localDrives
 	mounts mountTable
+
+	inheriting chan struct{} // full while a slot is in inheritRecord, so that no two take the same record
 }
 
 // watchSlot is a slot's loop: all input and output on the directory happens here.
@@ -118,6 +120,7 @@ func (w *slotWatcher) checkSlot(ctx context.Context, s *slot) {
 		w.setOccupied(ctx, s, f.State, situation.Drive{Kind: situation.OtherFiles})
 	case f.State == drive.Empty:
 		if s.emptyChecks++; s.emptyChecks < 2 {
+			w.drives.detectMedium(s) // for recordToInherit, also that of other slots
 			return
 		}
 		w.handleEmpty(ctx, s)
@@ -132,17 +135,6 @@ func (w *slotWatcher) mountsMayHaveChanged(s *slot) bool {
 	before := s.mounts
 	s.mounts = w.mounts.checksum(w.cfg.FS, w.cfg.Tick)
 	return s.mounts == 0 || s.mounts != before
-}
-
-// mayReplaceInherited reports whether a slot has a drive of this machine's predecessor, and no disk seems to be missing
-// there. Nothing has recorded its mount, so only the data directory and other disks qualify.
-func (w *slotWatcher) mayReplaceInherited(s *slot) bool {
-	t, joined := w.view.Topology(), w.view.joinedMS.Load()
-	d, ok := w.drives.recordedDrive(t, s)
-	if !ok || d.State != cluster.DriveDown || d.DownSinceMS >= joined || joined != t.Nodes[w.cfg.Node].JoinedMS {
-		return false
-	}
-	return unmountedByFstab(w.cfg.FS, s.Path) == "" && (isBelow(s.Path, w.cfg.DataDir) || isOnOwnDisk(&w.cfg, s.Path))
 }
 
 // handleMissing creates the directory of a slot that never had a drive on this machine, if that is allowed.
@@ -184,8 +176,15 @@ func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
 		w.drives.release(s, id)
 		return
 	}
+	if !replaces && w.inheritRecord(ctx, t, s) {
+		return
+	}
 	if replaces && old.State != cluster.DriveDown {
 		poke(w.poked) // recorded first, replaced then
+		return
+	}
+	if replaces && w.isInherited(t, &old) && w.mayLackMount(s) { // t can be newer than drives.json, by which checkSlot has judged
+		w.setOccupied(ctx, s, drive.Empty, situation.Drive{Kind: situation.Unmounted})
 		return
 	}
 	if replaces && old.Leaving {

@@ -13,7 +13,8 @@ import (
 const successorWait = 5 * time.Minute
 
 // reinstallNode empties a machine whose loss the store has promised to survive, or only its system disk, and starts it
-// with a token. It must wait, and then restore the protection without a command. The predecessor must stay out.
+// with a token, with the same or other drive directories. It must wait, and then restore the protection without a
+// command. The predecessor must stay out.
 func reinstallNode(c *call) error {
 	s := c.site
 	if len(s.machines) < 3 {
@@ -38,6 +39,9 @@ func reinstallNode(c *call) error {
 	m.kill((*memfs.Mem).KillClone)
 	predecessor := m.clone(s.shadow(s.network), m.host+"-before", (*memfs.Mem).KillClone)
 	for _, d := range emptied {
+		if d != m.system && c.Variant%4 == 2 {
+			d.mountPoint += "n"
+		}
 		d.format()
 	}
 	s.snapshot = savepoint{} // it has the predecessor

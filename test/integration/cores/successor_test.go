@@ -140,7 +140,8 @@ func schemes(t *testing.T, at, but *netcluster.Node) (groups map[storage.PGID]st
 
 func TestReinstalledMachineSucceedsItsNode(t *testing.T) {
 	tier.Integration(t)
-	for name, drives := range map[string][]int{"three zones": {2, 2, 2}, "witness": {2, 2, witness}} {
+	const moved = "other directories"
+	for name, drives := range map[string][]int{"three zones": {2, 2, 2}, "witness": {2, 2, witness}, moved: {2, 2, 2}} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				c := beginReinstalled(t, cluster.FormatNewest, drives...)
@@ -149,6 +150,11 @@ func TestReinstalledMachineSucceedsItsNode(t *testing.T) {
 				groups, shards := schemes(t, b, a)
 				predecessor := c.empty(t, a)
 				time.Sleep(4 * time.Minute)
+				var directories func(*config.Config)
+				if name == moved {
+					directories = func(cfg *config.Config) { cfg.Drives[0].Path, cfg.Drives[1].Path = "/a1/disk2", "/a1/disk3" }
+				}
+				c.change = directories
 				testkit.Must(t, c.join(t, a, b))
 				time.Sleep(8 * time.Second)
 				a.Kill() // halfway
@@ -164,6 +170,7 @@ func TestReinstalledMachineSucceedsItsNode(t *testing.T) {
 				a.Kill()
 				successor := a.FS().KillClone()
 				putBack(t, a, predecessor)
+				c.change = nil
 				testkit.Must(t, a.Start(t.Context()))
 				select {
 				case err := <-coreAt(a).Controller.Rejected():
@@ -174,6 +181,7 @@ func TestReinstalledMachineSucceedsItsNode(t *testing.T) {
 					t.Error("want the predecessor to be rejected")
 				}
 				putBack(t, a, successor)
+				c.change = directories
 				testkit.Must(t, a.Start(t.Context()))
 				awaitWhole(t, b)
 
@@ -353,6 +361,48 @@ func TestSuccessorFillsItsDataDirectoryButNoBareMountPoint(t *testing.T) {
 		time.Sleep(time.Minute)
 		awaitCondition(t, c.Nodes[0], "drive-failing", "c1:/mnt/disk", "mount the disk")
 	})
+}
+
+// Neither a forgotten --drive nor a forgotten mount may cost the drive that the operator then brings back.
+func TestSuccessorWithOtherDirectoriesGivesUpNoDriveForTheSystemDisk(t *testing.T) {
+	tier.Integration(t)
+	for name, mistake := range map[string]string{"default directory": "", "bare mount point": "/mnt/other"} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				dir := "/mnt/disk"
+				c := cores.New(cores.Options{Zones: 3, NodesPerZone: 1, Workers: true, Config: func(cfg *config.Config) {
+					if dir != "" {
+						cfg.Drives = []config.DriveSpec{{Path: dir, Zone: cfg.Zone}}
+					}
+				}})
+				defer end(t, c)
+				for _, n := range c.Nodes {
+					testkit.Must(t, errors.Join(n.FS().MkdirAll(dir, 0o755), n.FS().MkdirAll("/mnt/other", 0o755)))
+				}
+				testkit.Must(t, c.Start(t.Context()))
+				time.Sleep(3 * time.Minute)
+				n, member := c.Nodes[2], c.Nodes[0]
+				id := coreAt(n).Controller.Drives()[0].ID()
+				n.Kill()
+				testkit.Must(t, n.FS().RemoveTree(n.Dir))
+				time.Sleep(5 * time.Minute)
+				dir = mistake
+				testkit.Must(t, n.Start(t.Context()))
+				time.Sleep(2 * time.Minute)
+				if d := coreAt(member).Controller.Topology().Drives[id]; d.State != cluster.DriveDown {
+					t.Fatalf("want the predecessor's drive to stay down, got %+v", d)
+				}
+				if mistake == "" {
+					awaitCondition(t, member, "drive-failing", "c1:/mnt/disk", "Add it there and restart")
+					return
+				}
+				awaitCondition(t, member, "drive-failing", "c1:/mnt/other", "'cairn drive replace c1:/mnt/other'")
+				_, err := coreAt(n).Controller.ReplaceDrive(t.Context(), n.Name, mistake, false)
+				testkit.Must(t, err)
+				awaitWhole(t, member)
+			})
+		})
+	}
 }
 
 func TestNoSuccessorBeforeTheUpgradeIsFinal(t *testing.T) {
