@@ -359,7 +359,7 @@ func TestSuccessorFillsItsDataDirectoryButNoBareMountPoint(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		testkit.Must(t, n.Start(t.Context()))
 		time.Sleep(time.Minute)
-		awaitCondition(t, c.Nodes[0], "drive-failing", "c1:/mnt/disk", "mount the disk")
+		awaitCondition(t, c.Nodes[0], "drive-failing", "c1:/mnt/disk", "Mount its disk")
 	})
 }
 
