@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cairn/server/admin"
+	"cairn/server/config"
 	"cairn/test/testkit"
 	"cairn/test/testkit/sdktest"
 )
@@ -25,7 +26,7 @@ func (b announcedBody) Read(p []byte) (int, error) {
 }
 
 func TestUploadInProgressAddsNoClearTextAfterEncryptStart(t *testing.T) {
-	l := newLab(t)
+	l := newLab(t, func(c *config.Config) { c.DefaultEncryption = "none" })
 	client := &http.Client{Transport: &http.Transport{ExpectContinueTimeout: time.Minute}}
 	defer client.CloseIdleConnections()
 	start := sync.OnceFunc(func() { // the server asks for the body after it has chosen the encryption

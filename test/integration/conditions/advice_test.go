@@ -558,7 +558,7 @@ func advisedStates() []advised {
 		}},
 		{name: "node off", nodes: []string{"a1", "b1", "c1", "c2"}, id: "node-away:c2", words: true,
 			cause: func(s *advisedStore) { s.nodes["c2"].halt() }, last: func(s *advisedStore) { s.nodes["c2"].start() }},
-		{name: "node reinstalled", words: true, from: "this empty machine takes its place",
+		{name: "node reinstalled", words: true, from: "this machine takes its place",
 			nodes: []string{"a1", "b1", "c1", "c2"}, cause: func(s *advisedStore) {
 				s.nodes["c2"].halt()
 				s.condition("node-away:c2", true)

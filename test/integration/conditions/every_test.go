@@ -162,6 +162,15 @@ func untold() map[string]string {
 
 		"To keep the node, run": "TestAdviceForADeadDriveOfALeavingNodeCanBeFollowed follows it",
 
+		"Stop this machine, and run 'cairn restore keys'":           restore,
+		"restore it from the drives with":                           restore,
+		"'cairn keys import keys.json --passphrase @passphrase.txt": restore,
+
+		"a new join token from":         "TestReinstalledSystemKeepsTheDataOfItsDrives in test/integration/cores follows it",
+		"or continue with fewer drives": "TestSuccessorNeedsTheZoneButNotAllDrives in test/integration/cores retires such a drive",
+		"see 'cairn confirm --plan'":    "the command changes nothing",
+		"To continue with generation":   "TestLostNodesKeepTheirCopiesIfTheRecoveredOneIsLost in test/integration/cores follows it",
+
 		"or restore an export with": "TestImportOfKeysNeedsNoServer in cmd/cairn/cli follows it",
 
 		"message format needs the new data format": upgrade,
