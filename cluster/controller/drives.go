@@ -93,6 +93,8 @@ type slot struct {
 
 	emptied atomic.Bool // the drive has given up all its replicas to rejoin, and that is not reported yet
 
+	mayBeImage atomic.Bool // see isBehind; its next opening has its shards compared
+
 	mayRest atomic.Bool // see manageRest
 	window  restWindow  // slot loop only
 	mounts  uint64      // slot loop only: mountTable.checksum at the last check during a rest

@@ -147,6 +147,7 @@ func untold() map[string]string {
 
 		"has disabled only the keys": "it needs a store of an earlier release: TestPartlyDisabledUsersAreReportedUntilADecision",
 
+		"--plan' on one of its nodes":    "the command changes nothing",
 		"this node waits for a recovery": "TestSurvivorOfAnAbandonedRecoveryRejoinsWithoutItsMetadata in test/integration/cores follows it",
 		"'cairn rejoin %s'":              "TestNodesWithWritesThatTheRecoveryLacksWaitForTheOperator in test/integration/cores follows it",
 		"un 'cairn recover'":             "without arguments, the command changes nothing",
