@@ -24,10 +24,11 @@ type placer struct {
 	view   *clusterView
 	drives *localDrives
 
-	balancePending atomic.Bool    // the plan to balance the drives has moves that have not begun
-	removals       removalTracker // guarded by mu
-	emptySearched  time.Time      // when giveUpEmpty last read the metadata; only removalLoop uses it
-	measured       time.Time      // when advanceRemovals last asked the drives for their sizes; likewise
+	balancePending atomic.Bool        // the plan to balance the drives has moves that have not begun
+	removals       removalTracker     // guarded by mu
+	emptySearched  time.Time          // when giveUpEmpty last read the metadata; only removalLoop uses it
+	searchedSteps  []plan.RemovalStep // of the plan at that time
+	measured       time.Time          // when advanceRemovals last asked the drives for their sizes; likewise
 
 	reviewed atomic.Pointer[layoutReview]
 

@@ -78,6 +78,17 @@ const (
 	emptySearchWait  = 30 * time.Second
 )
 
+// isEmptySearchDue reports whether giveUpEmpty may search again, some time after its search for an earlier plan. A group
+// can begin to wait for a lost drive only after its move has begun. It must be searched before status advises --lost.
+func isEmptySearchDue(elapsed time.Duration, earlier, now []plan.RemovalStep) bool {
+	searched := map[storage.PGID]bool{}
+	for _, s := range earlier {
+		searched[s.PG] = searched[s.PG] || s.Obstacle == plan.LastCopy
+	}
+	unsearched := func(s plan.RemovalStep) bool { return s.Obstacle == plan.LastCopy && !searched[s.PG] }
+	return elapsed >= emptySearchEvery || elapsed >= emptySearchWait && slices.ContainsFunc(now, unsearched)
+}
+
 // giveUpEmpty ends the wait for lost drives in placement groups that depend on them, if the metadata proves that these
 // groups have no data. So operators need --lost only if they do give up something. It reports whether it has searched.
 func (pl *placer) giveUpEmpty(ctx context.Context, t *cluster.Topology, l *plan.Removal, p *plan.RemovalPlan) (searched bool) {

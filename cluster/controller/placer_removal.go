@@ -96,13 +96,13 @@ func (pl *placer) advanceRemovals(ctx context.Context, t *cluster.Topology, all 
 		pl.beginTransfers(ctx, t, facts)
 		pl.measured = time.Now()
 	}
-	search := time.Since(pl.emptySearched) >= emptySearchEvery
+	search := isEmptySearchDue(time.Since(pl.emptySearched), pl.searchedSteps, p.Steps)
 	for i := range all {
 		if ctx.Err() != nil {
 			return
 		}
 		if search && pl.giveUpEmpty(ctx, t, &all[i], p) {
-			pl.emptySearched = time.Now()
+			pl.emptySearched, pl.searchedSteps = time.Now(), p.Steps
 		}
 		pl.finish(ctx, t, &all[i], p)
 	}
