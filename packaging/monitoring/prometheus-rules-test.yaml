@@ -25,7 +25,7 @@ tests:
         alertname: CairnNodeAway
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, subject: b1}
-            exp_annotations: {summary: "Node b1 is unreachable", action: "Start it, or repair its network. If it is lost, start an empty machine with its name and a new join token"}
+            exp_annotations: {summary: "Node b1 is unreachable", action: "Start it, or repair its network. If it is lost, start an empty machine with its name and a new join token, or remove it"}
       - eval_time: 40m
         alertname: CairnRoomEnds
         exp_alerts:

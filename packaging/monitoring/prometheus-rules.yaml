@@ -181,7 +181,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.subject }} is unreachable"
-          action: "Start it, or repair its network. If it is lost, start an empty machine with its name and a new join token"
+          action: "Start it, or repair its network. If it is lost, start an empty machine with its name and a new join token, or remove it"
       - alert: CairnSecondCluster
         expr: max by (job, subject) (cairn_condition{condition="second-cluster"}) > 0
         labels: {severity: critical}

@@ -153,6 +153,9 @@ func (m lifecycleMeta) Scan(ctx context.Context, g cluster.GroupID, b storage.Bu
 			scan = here.LifecycleWithHidden
 		}
 		next, err = scan(b, after, limit, func(r *rangestate.LifecycleRow) (bool, error) { return row(r), nil })
+		if errs.Is(err, errs.WrongRange) { // it has no keys of the bucket, and ReadGroup would try again until its timeout
+			return nil
+		}
 		return err
 	})
 	return next, err

@@ -65,7 +65,7 @@ func (a *all) handlers() []admin.Handler {
 		admin.GetChanges.Handle(func(context.Context, status.ChangesQuery, func(status.ScanProgress)) (*status.Changes, error) {
 			return &status.Changes{}, nil
 		}),
-		respond(admin.GetHistory, &status.History{}),
+		respond(admin.GetHistory, &status.History{}), succeed(admin.Rejoin),
 		admin.PlanPurge.Handle(func(context.Context, status.PurgeRequest, func(status.Purge)) (status.Purge, error) {
 			return status.Purge{}, nil
 		}),

@@ -128,7 +128,7 @@ func down(n *status.Node) bool { return n.State != "active" || n.Silent }
 const (
 	restartAdvice  = "Start it, or repair its network"
 	replaceAdvice  = "If it is lost, start an empty machine with its name and a new join token"
-	nodeAwayAdvice = restartAdvice + ". " + replaceAdvice
+	nodeAwayAdvice = restartAdvice + ". " + replaceAdvice + ", or remove it"
 )
 
 // hasTrouble reports whether a node reports a condition about a node, which may be itself.

@@ -41,6 +41,7 @@ func plural(text string) string {
 	}
 	return strings.NewReplacer(
 		"If it is ", "If they are ", "If it has ", "If they have ", "If it does ", "If they do ",
+		", or remove it", "", // the warning has no room for it
 		"an empty machine with its name and a new join token", "empty machines with their names and new join tokens",
 		"an empty disk in its place", "empty disks in their place", "an empty one in its place", "empty ones in their place",
 		"an empty directory in its place", "empty directories in their place", " its cable", " their cables", " its disk", " their disks",

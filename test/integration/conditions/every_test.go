@@ -170,7 +170,6 @@ func untold() map[string]string {
 		"a new join token from":         "TestReinstalledSystemKeepsTheDataOfItsDrives in test/integration/cores follows it",
 		"or continue with fewer drives": "TestSuccessorNeedsTheZoneButNotAllDrives in test/integration/cores retires such a drive",
 		"see 'cairn confirm --plan'":    "the command changes nothing",
-		"To continue with generation":   "TestLostNodesKeepTheirCopiesIfTheRecoveredOneIsLost in test/integration/cores follows it",
 
 		"or restore an export with": "TestImportOfKeysNeedsNoServer in cmd/cairn/cli follows it",
 

@@ -24,6 +24,11 @@ func sentencesElsewhere() []string {
 	return []string{
 		// These two need a restore: testdata/release-after-lost-data.txt in test/model.
 		"cairn salvage relink", "cairn salvage release --force",
+		// These need a recovery and a node that returns: recover-lagging in test/model.
+		"cairn rejoin a1", "cairn rejoin c1", "cairn recover --from 00000000",
+		"cairn rejoin a1:/mnt/disk1", // TestNodeUsesOnlyItsDrivesOfTheLatestGeneration in test/integration/cores
+		// TestRevokingAFormerRootSecretEndsWhatItCreated in server replaces the root credentials.
+		"cairn user revoke rootaccesskey --keep AKIARTEPPRWN56KRE3EP",
 		"cairn lifecycle simulate photos --rules -", // TestDocsInlineClientCommandsWork in test/e2e
 		"cairn dev --simulate-network rules.json",   // TestDocsServerCommandsWork in test/release/dist, like the next one
 		"cairn server --node c1 --zone c --join-token @c1.token --drive path=/mnt/disk1 --drive path=/mnt/disk2 --listen :9000",
