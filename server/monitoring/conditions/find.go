@@ -83,7 +83,11 @@ func votersBehind(v *View) (all []found) {
 		for _, r := range g.Replicas {
 			listed := slices.ContainsFunc(all, func(f found) bool { return f.subject == r.Node })
 			if (r.Voter || mirror) && r.State == "catching up" && !listed {
-				all = append(all, found{subject: r.Node})
+				f := found{subject: r.Node}
+				if i := slices.IndexFunc(v.Status.Drives, func(d status.Drive) bool { return d.ID == r.Drive && isFull(&d) }); i >= 0 {
+					f.cause = fullCause(v, &v.Status.Drives[i]) // it gets no entries until the drive has space
+				}
+				all = append(all, f)
 			}
 		}
 	}

@@ -202,7 +202,7 @@ func TestClassesAndMetadataUseTheirMedia(t *testing.T) {
 		}
 		s.without("x", func(s *mixedStore) {
 			s.put("hot/after", 300_000)
-			s.awaitStatus("Metadata writes wait for hard disks while drive node-1:/mnt/drive-x is down", "Drive /mnt/drive-x does not work")
+			s.awaitStatus("Metadata writes wait for hard disks while drive node-1:/mnt/drive-x is down", "Drive /mnt/drive-x has been missing")
 			s.wantAll()
 		})
 	})

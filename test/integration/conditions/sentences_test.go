@@ -26,7 +26,7 @@ func sentencesElsewhere() []string {
 		"cairn salvage relink", "cairn salvage release --force",
 		// These need a recovery and a node that returns: recover-lagging in test/model.
 		"cairn rejoin a1", "cairn rejoin c1", "cairn recover --from 00000000",
-		"cairn rejoin a1:/mnt/disk1", // TestNodeUsesOnlyItsDrivesOfTheLatestGeneration in test/integration/cores
+		"cairn rejoin a1:/mnt/disk1", // TestDriveWithWritesThatTheRecoveryLacksWaitsForTheOperator in test/integration/background
 		// TestRevokingAFormerRootSecretEndsWhatItCreated in server replaces the root credentials.
 		"cairn user revoke rootaccesskey --keep AKIARTEPPRWN56KRE3EP",
 		"cairn lifecycle simulate photos --rules -", // TestDocsInlineClientCommandsWork in test/e2e

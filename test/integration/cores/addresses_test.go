@@ -124,7 +124,7 @@ func TestOneKnownAddressIsEnoughWhenAllNodesHaveMoved(t *testing.T) {
 				c.move("new", c.Nodes...)
 				c.join = nil
 				restartAll(t, c.Nodes...)
-				awaitCondition(t, last, "node-away", "a1", "It does not respond at a1:9002")
+				awaitCondition(t, last, "node-away", "a1", "a1 (a1:9002)")
 				awaitCondition(t, last, "node-away", "a1", "--join")
 
 				c.join = []string{a.Address}

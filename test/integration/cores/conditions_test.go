@@ -56,12 +56,10 @@ func TestConditionsOfNodes(t *testing.T) {
 		conditionAt(t, first, "credentials:c1", true)
 		conditionAt(t, first, "node-away:b1", false)
 		c.Nodes[1].Kill()
-		if is := conditionAt(t, first, "node-away:b1", true); !strings.Contains(is.Text, "cairn cluster leave b1") {
-			t.Errorf("one node of three is down: %+v", is)
-		}
+		awaitCondition(t, first, "node-away", "b1", "a new join token, or remove it")
 		c.Nodes[2].Kill()
 		conditionAt(t, first, "metadata:1", true)
-		if is := conditionAt(t, first, "node-away:b1", true); strings.Contains(is.Text, "cairn cluster leave") {
+		if is := conditionAt(t, first, "node-away:b1", true); strings.Contains(is.Text, "remove it") {
 			t.Errorf("no node can leave without a majority: %+v", is)
 		}
 		if first.Process().(cores.Node).Core.Ready() == nil {

@@ -243,7 +243,8 @@ func TestWriteWaitsForTheSecondMachineOfSeveralNodes(t *testing.T) {
 			wait.NoError(t, 10*time.Minute, func() error {
 				time.Sleep(2 * time.Second)
 				s := coreAt(a).Status(t.Context())
-				if !strings.Contains(s.Protection.Text, "run 'cairn recover' on secondary.") || slices.ContainsFunc(s.Groups, func(g status.Group) bool { return len(g.Replicas) != nodes }) {
+				if !strings.Contains(s.Protection.Text, "run 'cairn recover' on secondary") ||
+					slices.ContainsFunc(s.Groups, func(g status.Group) bool { return len(g.Replicas) != nodes }) {
 					return fmt.Errorf("status says %q and has %+v, want a replica on each node, and a recovery without loss", s.Protection.Text, s.Groups)
 				}
 				return nil

@@ -235,7 +235,7 @@ func TestTwoMachinesRecoverFromTheLossOfOne(t *testing.T) {
 				all := startMachines(t, machines(t, c.ownZones, c.drives...))
 				defer end(t, all)
 				primary, second := all.Nodes[c.primary], all.Nodes[1-c.primary]
-				sentence := fmt.Sprintf("Machine %s can fail. If %s fails, run 'cairn recover' on %s.", second.Name, primary.Name, second.Name)
+				sentence := fmt.Sprintf("Machine %s can fail. If %s fails, run 'cairn recover' on %s", second.Name, primary.Name, second.Name)
 				awaitProtection(t, primary, sentence)
 				var w written
 				split := func(at *core.Core) error {
