@@ -227,7 +227,8 @@ func (s *setup) readProtection() {
 			}
 		}
 		s.said, before = st.Protection.Text, fmt.Sprint(st.Protection.Text, st.PGs, drives)
-		return before == last && st.Proof.OK && !moving(st) && !strings.Contains(s.said, " until ")
+		passing := strings.Contains(s.said, " until ") || strings.Contains(s.said, " begins when ")
+		return before == last && st.Proof.OK && !moving(st) && !passing
 	}) {
 		s.world.violate(TooCautious, "a store without faults does not settle, and says %q", s.said)
 	}
