@@ -93,7 +93,8 @@ type slot struct {
 
 	emptied atomic.Bool // the drive has given up all its replicas to rejoin, and that is not reported yet
 
-	mayBeImage atomic.Bool // see isBehind; its next opening has its shards compared
+	mayBeImage atomic.Bool  // see recordRejoin
+	rejoinedMS atomic.Int64 // the cluster.Drive.RolledBackMS that recordRejoin has caused
 
 	mayRest atomic.Bool // see manageRest
 	window  restWindow  // slot loop only

@@ -273,9 +273,6 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	s.setOpen(d, ident, lock)
 	s.superseded.Store(nil)
 	s.permit.Store(nil)
-	if s.mayBeImage.Swap(false) {
-		s.rolledBack.Store(&rollback{why: errs.New(errs.Foreign, "open", s.Path, "it may be an old image")})
-	}
 	ld.mu.Unlock()
 	ld.logOnce("slot "+s.name, slog.LevelInfo, "")
 	// A drive accepts appends only for groups whose epoch it has received since its start. No client writes to it yet, so

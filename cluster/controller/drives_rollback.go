@@ -130,6 +130,30 @@ func (rc *reconciler) recordRollback(ctx context.Context, s *slot, d *drive.Driv
 	return nil
 }
 
+// recordRejoin has the shards of a drive compared that has set its metadata aside to rejoin. It may be an old image, even
+// from before an earlier rejoin, and only that metadata could have shown it.
+func (rc *reconciler) recordRejoin(ctx context.Context, s *slot, d *drive.Drive) error {
+	if !s.mayBeImage.Load() {
+		return nil
+	}
+	t, err := rc.view.readTopology(ctx)
+	if err != nil {
+		return err
+	}
+	id := d.ID()
+	if rec, known := t.Drives[id]; known && rec.State != cluster.DriveRemoved && t.Format >= cluster.Format4 {
+		if _, err := rc.view.propose(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true})); err != nil {
+			return err
+		}
+		if t, err = rc.view.readTopology(ctx); err != nil {
+			return err
+		}
+		s.rejoinedMS.Store(t.Drives[id].RolledBackMS)
+	}
+	s.mayBeImage.Store(false)
+	return nil
+}
+
 // recordSkippedData treats a drive whose recovery has skipped damaged data like an old image: both lack unknown shards.
 func (rc *reconciler) recordSkippedData(ctx context.Context, d *drive.Drive) error {
 	if !d.SkippedData() {

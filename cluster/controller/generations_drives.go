@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"cairn/cluster"
 	"cairn/cluster/generation"
@@ -118,22 +117,11 @@ func (ld *localDrives) rejoinDrive(
 			return nil, err
 		}
 		s.emptied.Store(true)
-		canCompare := ld.view.Topology().Format >= cluster.Format4 || ident.Format >= int(cluster.Format5)
-		s.mayBeImage.Store(verdict.Covered && canCompare && isBehind(held.Holding, node.Generation))
+		s.mayBeImage.Store(!verdict.Covered || len(node.Ancestors) > 0)
 	}
 	ld.log.Warn("drive rejoins after a recovery or restore, setting its metadata aside", "path", s.Path, "nothing_lost", verdict.Covered)
 	s.superseded.Store(nil)
 	return verdict.Keep, nil
-}
-
-// isBehind reports whether a drive lacks commands from before the recovery. It may then be an old image that lacks shards
-// too, and only the metadata that it sets aside could have shown that.
-func isBehind(h generation.Holding, g generation.Generation) bool {
-	return slices.ContainsFunc(g.Ancestors, func(a generation.Ancestor) bool {
-		return a.ID == h.Generation && slices.ContainsFunc(h.Replicas, func(r generation.Replica) bool {
-			return r.End.Index < a.Cuts[r.Group].End.Index
-		})
-	})
 }
 
 // adoptLaterDrive lets a node without open drives continue with one that was mounted late.

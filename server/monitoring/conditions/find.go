@@ -238,7 +238,8 @@ func drivesRetired(v *View) []found {
 func drivesRolledBack(v *View) []found {
 	return ofDrives(func(d *status.Drive) bool { return d.RolledBack != nil && !d.Fails() }, func(d *status.Drive, f *found) {
 		if f.since = d.RolledBack; !d.CatchingUp {
-			f.severity, f.text = status.Notice, "It has caught up with the other drives. Unless you restored a snapshot, check whether its disk or virtual machine loses writes"
+			f.severity, f.text = status.Notice, "It has caught up with the other drives. Unless you restored a snapshot, "+
+				"or it has rejoined after a recovery, check whether its disk or virtual machine loses writes"
 		}
 		if len(v.Status.Drives) == 1 {
 			f.text = "It is the only drive of the store, so cairn cannot rebuild that data. Run 'cairn verify' to list the damaged objects"

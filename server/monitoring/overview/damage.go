@@ -112,7 +112,7 @@ func AddDamage(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, name
 	for i := range s.Drives {
 		withoutFile += s.Drives[i].LostShards
 		if d := &s.Drives[i]; d.CatchingUp {
-			r.NotKnown = append(r.NotKnown, fmt.Sprintf("what drive %s lacks: it was rolled back, and is catching up", d.Path))
+			r.NotKnown = append(r.NotKnown, fmt.Sprintf("what drive %s lacks: it is catching up after a rollback or a rejoin", d.Path))
 		}
 	}
 	r.DamagedShards, r.LostObjects = max(int64(len(shards)), withoutFile), int64(len(lost))

@@ -1,0 +1,46 @@
+//go:build integration
+
+package cores
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"cairn/server/status"
+	"cairn/test/testkit"
+	"cairn/test/testkit/netcluster"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
+)
+
+// The logs of the image reach the cuts, and the rejoin raises its start counter to the recorded one.
+func TestImageFromBeforeARejoinGetsItsShardsBack(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		shards := func(n *netcluster.Node) int64 { return coreAt(n).Controller.DriveStatus()[0].Stats.Shards }
+		a.Kill()
+		recoverAt(t, b)
+		putBack := snapshotOf(t, a, func(string) bool { return true })
+		awaitSecondary(t, a)
+		if all := coreAt(b).Status(t.Context()).Conditions; slices.ContainsFunc(all,
+			func(c status.Condition) bool { return c.Name == "drive-rolled-back" }) {
+			t.Errorf("status has the conditions %+v, want no rollback after an ordinary rejoin", all)
+		}
+		new(written).add(t, b)
+		time.Sleep(time.Minute)
+		want := shards(a)
+		if want == 0 {
+			t.Fatal("the drive has no shards, want some that its image lacks")
+		}
+		putBack()
+		testkit.Must(t, a.Start(t.Context()))
+		wait.NoError(t, 3*time.Minute, func() error {
+			if time.Sleep(time.Second); shards(a) < want {
+				return fmt.Errorf("the drive has %d shards, want %d", shards(a), want)
+			}
+			return nil
+		})
+	})
+}
