@@ -188,6 +188,8 @@ func (c *Coordinator) recoverAll(caller context.Context, source string, lost []s
 	}
 	from, evidence := c.survivors(), c.Controller.Memory()
 	abandons := s.own.State != generation.Current
+	// An interrupted call may have begun the generation that abandons another, without moving the counters of all ranges.
+	resumes := !abandons && source != "" && source != s.own.Record.ID.String() && s.own.Record.Era >= abandonedErasMax
 	continued, begun := map[cluster.GroupID]bool{}, false
 	for {
 		r := from.assess(ctx, &evidence)
@@ -199,11 +201,14 @@ func (c *Coordinator) recoverAll(caller context.Context, source string, lost []s
 		r.begun, r.givenUp, r.second = begun, s.others(), abandons && !begun
 		plan := r.plan()
 		if !begun {
-			if first = c.describe(ctx, r, s); caller.Err() != nil || len(plan.Groups) == 0 && !abandons {
+			if first = c.describe(ctx, r, s); caller.Err() != nil || len(plan.Groups) == 0 && !abandons && !resumes {
 				return first, caller.Err()
 			}
+			if len(plan.Groups) == 0 && resumes {
+				return first, c.finish(ctx, r, true, continued)
+			}
 		} else if len(plan.Groups) == 0 {
-			if err := c.finish(ctx, r, abandons, continued); err == nil || !retry.Sleep(ctx, 200*time.Millisecond) {
+			if err := c.finish(ctx, r, abandons || resumes, continued); err == nil || !retry.Sleep(ctx, 200*time.Millisecond) {
 				return first, err
 			}
 			continue // a range that the system group has just learned of may need a recovery, too

@@ -8,6 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
+	"cairn/cluster"
+	"cairn/cluster/controller"
+	"cairn/cluster/generation"
+	"cairn/cluster/rangestate"
 	"cairn/server/status"
 	"cairn/test/testkit"
 	"cairn/test/testkit/netcluster"
@@ -42,5 +48,31 @@ func TestImageFromBeforeARejoinGetsItsShardsBack(t *testing.T) {
 			}
 			return nil
 		})
+	})
+}
+
+func TestRepeatedRecoveryFromAGenerationMovesTheCountersOfRanges(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, _ *netcluster.Node) {
+		const era cluster.Era = 129 // as after --from
+		ctl := coreAt(a).Controller
+		from := ctl.Generation()
+		next := from.Recovered(from.Heard.Next(time.Now().UnixMilli(), 1), era, generation.Ancestor{})
+		for _, call := range []controller.GenerationCall{{Promise: &controller.GenerationPromise{Next: next.ID}}, {Enter: &next}} {
+			for _, n := range c.Nodes {
+				_, err := ctl.CallGeneration(t.Context(), n.Name, call)
+				testkit.Must(t, err)
+			}
+		}
+		time.Sleep(30 * time.Second)
+		_, err := coreAt(a).Recovery.Recover(t.Context(), from.ID.String(), nil)
+		testkit.Must(t, err)
+		testkit.Must(t, coreAt(a).Groups.Read(t.Context(), cluster.FirstRange, func(state pebble.Reader) error {
+			v, err := rangestate.NewView(state, cluster.FirstRange)
+			if err == nil && uint64(v.Seq()) < era.Seq(0) {
+				return fmt.Errorf("the range counts %d, want at least %d", v.Seq(), era.Seq(0))
+			}
+			return err
+		}))
 	})
 }
