@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster"
+	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 )
 
@@ -50,11 +51,19 @@ func isSystemHousekeeping(command []byte) bool {
 		*metapb.SysCommand_ClosePgs, *metapb.SysCommand_RemovePgs, *metapb.SysCommand_OutdoEpochs, *metapb.SysCommand_SetHardware,
 		*metapb.SysCommand_Relinked, *metapb.SysCommand_RaiseFormat, *metapb.SysCommand_AdoptPgs:
 		return true
-	case *metapb.SysCommand_ChangeIdentities: // workers keep their state in these rows too
-		prefixes := []string{"a/", "e/", "k/", "p/", "w/", "kms/k/", "kms/s/", "kms/a/", "ldap/settings", "ldapusers/", "jointokens/"}
+	case *metapb.SysCommand_ChangeIdentities:
 		return !slices.ContainsFunc(cmd.GetChangeIdentities().GetChanges(), func(c *metapb.IdentityChange) bool {
-			return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(c.Key, prefix) })
+			return c.Change != metapb.IdentityChange_KEEP && !isWorkerRow(c.Key)
 		})
 	}
 	return false
+}
+
+// isWorkerRow lists the identity rows in which the store keeps its own state. A new row therefore counts as a setting.
+func isWorkerRow(key string) bool {
+	prefixes := []string{
+		sysstate.AlarmsKey, "apply/lease", "comparisons/", "history/", "homes/", "import/", "ldapfailures/", "mirror/local", "mirror/mover",
+		"mirror/shared", "mirror/state", "restore/", "signins/", "t/", "usage/", "usagebatch/",
+	}
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 }

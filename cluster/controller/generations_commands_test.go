@@ -9,7 +9,7 @@ import (
 
 func TestOnlyHousekeepingIsUndoneWithoutAnOperator(t *testing.T) {
 	identity := func(key string) *metapb.SysCommand {
-		op := &metapb.ChangeIdentitiesOp{Changes: []*metapb.IdentityChange{{Key: key}}}
+		op := &metapb.ChangeIdentitiesOp{Changes: []*metapb.IdentityChange{{Key: "mirror/role"}, {Key: key, Change: metapb.IdentityChange_PUT}}}
 		return &metapb.SysCommand{Op: &metapb.SysCommand_ChangeIdentities{ChangeIdentities: op}}
 	}
 	for name, c := range map[string]struct {
@@ -21,6 +21,9 @@ func TestOnlyHousekeepingIsUndoneWithoutAnOperator(t *testing.T) {
 		"part":          {cluster.FirstRange, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutPart{PutPart: &metapb.PutPartOp{}}}, false},
 		"unknown":       {cluster.FirstRange, &metapb.RangeCommand{}, false},
 		"LDAP settings": {cluster.SystemGroup, identity("ldap/settings"), false},
+		"audit trail":   {cluster.SystemGroup, identity("audit/trail"), false},
+		"unknown row":   {cluster.SystemGroup, identity("new/setting"), false},
+		"usage":         {cluster.SystemGroup, identity("usage/1"), true},
 	} {
 		data, err := c.command.MarshalVT()
 		if got := (stateReader{}).IsHousekeeping(c.group, data); err != nil || got != c.want {
