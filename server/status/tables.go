@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -27,6 +28,8 @@ func (s *Status) printNodes(w io.Writer) {
 			knows := "unreachable"
 			if n.Format != 0 {
 				knows = fmt.Sprintf("supports format %d", n.Format)
+			} else if slices.ContainsFunc(s.Troubles, func(t Trouble) bool { return t.Name == "node-away" && t.Subject == n.Name }) {
+				knows = "takes no part"
 			}
 			if n.MayStop {
 				knows += "; may stop now"

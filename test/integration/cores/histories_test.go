@@ -441,8 +441,7 @@ func wantChoice(t *testing.T, waiting, serving *netcluster.Node) {
 		time.Sleep(time.Second)
 		all, own := coreAt(serving).Status(t.Context()).Conditions, coreAt(waiting).Controller.NotReady()
 		if !strings.Contains(own, command) || !slices.ContainsFunc(all, func(c status.Condition) bool {
-			return strings.Contains(c.Text,
-				command)
+			return strings.Contains(c.Text, command) && !strings.Contains(c.Title, "unreachable")
 		}) {
 			return fmt.Errorf("%s says %q, and the store has the conditions %+v, want %s in both", waiting.Name, own, all, command)
 		}
