@@ -4,7 +4,6 @@ package background
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"syscall"
 	"testing"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
@@ -110,9 +110,20 @@ func TestRejectedUploadsUseNoSpace(t *testing.T) {
 		s.openSmall(6)
 		defer func() { s.close() }()
 		s.put("before", 300_000)
-		// Five of the six drives have a voter, so one of any two does. The other four could take the shards.
-		for drive := 1; drive <= 2; drive++ {
-			dir := fmt.Sprint("/data/zone-a/drive-", drive)
+		// The drives of three of the range's five voters become full. The other three drives could take the shards.
+		var voters []string
+		topology := s.Controller.Topology()
+		for id, g := range topology.Groups {
+			for _, r := range g.Replicas {
+				if id != cluster.SystemGroup && r.Voter {
+					voters = append(voters, "/data/"+topology.Drives[r.Drive].Path)
+				}
+			}
+		}
+		if len(voters) != 5 {
+			t.Fatalf("want one range with five voters, got %v", voters)
+		}
+		for _, dir := range voters[:3] {
 			f, err := s.fs.Create(dir+"/other-data", vfs.WriteCategoryUnspecified)
 			if err != nil {
 				t.Fatal(err)

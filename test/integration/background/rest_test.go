@@ -369,7 +369,7 @@ func TestSpinUpThatNeverEndsFailsOnlyTheDrive(t *testing.T) {
 			s.putIn("new", class, s.noise(1_200_000))
 			time.Sleep(10 * time.Second)
 			s.wantDeadDiskReported()
-			s.awaitStatus("did not wake")
+			s.awaitStatus("Drive " + letterDir('a') + " has not responded since")
 		})
 	}
 }
