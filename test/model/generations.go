@@ -108,15 +108,16 @@ func (c *call) checkFollows(returned, other *machine, bucket string, mayWait boo
 
 // rejoinWaiting gives up the changes of all nodes and drives that wait for that. The reference has done so at the recovery.
 func (s *site) rejoinWaiting() {
-	for _, m := range filter(s.machines, (*machine).ready) {
-		var plan status.RecoverPlan
-		_ = m.runJSON(&plan, "recover") // the caller tries again
-		for _, g := range plan.Generations {
-			for _, name := range g.Rejoin {
-				_, _ = m.run("rejoin", name)
-			}
-		}
+	ready := filter(s.machines, (*machine).ready)
+	if len(ready) == 0 {
 		return
+	}
+	var plan status.RecoverPlan
+	_ = ready[0].runJSON(&plan, "recover") // the caller tries again
+	for _, g := range plan.Generations {
+		for _, name := range g.Rejoin {
+			_, _ = ready[0].run("rejoin", name)
+		}
 	}
 }
 

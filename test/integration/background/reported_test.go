@@ -4,14 +4,15 @@ package background
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
@@ -110,20 +111,9 @@ func TestRejectedUploadsUseNoSpace(t *testing.T) {
 		s.openSmall(6)
 		defer func() { s.close() }()
 		s.put("before", 300_000)
-		// The drives of three of the range's five voters become full. The other three drives could take the shards.
-		var voters []string
-		topology := s.Controller.Topology()
-		for id, g := range topology.Groups {
-			for _, r := range g.Replicas {
-				if id != cluster.SystemGroup && r.Voter {
-					voters = append(voters, "/data/"+topology.Drives[r.Drive].Path)
-				}
-			}
-		}
-		if len(voters) != 5 {
-			t.Fatalf("want one range with five voters, got %v", voters)
-		}
-		for _, dir := range voters[:3] {
+		// Voters move to drives with space, but two drives cannot hold a majority of the five.
+		for drive := 1; drive <= 4; drive++ {
+			dir := fmt.Sprint("/data/zone-a/drive-", drive)
 			f, err := s.fs.Create(dir+"/other-data", vfs.WriteCategoryUnspecified)
 			if err != nil {
 				t.Fatal(err)
@@ -137,8 +127,9 @@ func TestRejectedUploadsUseNoSpace(t *testing.T) {
 		}
 		time.Sleep(time.Minute) // groups without the full drives are created
 		before := s.shards()
-		if err := s.b.Put(t.Context(), "rejected", s.noise(1<<20)); !errs.Is(err, errs.DriveFull) || s.shards() > before {
-			t.Errorf("want DriveFull and no new shard, got %v and %d", err, s.shards()-before)
+		err := s.b.Put(t.Context(), "rejected", s.noise(1<<20))
+		if !errs.Is(err, errs.DriveFull) || !strings.Contains(err.Error(), "metadata") || s.shards() > before {
+			t.Errorf("want DriveFull because of the metadata and no new shard, got %v and %d", err, s.shards()-before)
 		}
 		if space := s.Status(t.Context()).Space; space == nil || !space.Full {
 			t.Errorf("want status to report a full store, got %+v", space)
