@@ -58,7 +58,7 @@ func passesContext(list []ast.Stmt) (found *ast.CallExpr) {
 		case *ast.FuncLit, *ast.GoStmt:
 			return false
 		case *ast.CallExpr:
-			if strings.HasSuffix(types.ExprString(n.Fun), ".warner.warn") { // it only finds its worker in the context
+			if strings.Contains(types.ExprString(n.Fun), ".warner.warn") { // both forms only find their worker in the context
 				break
 			}
 			if len(n.Args) > 0 && types.ExprString(n.Args[0]) == "ctx" && !strings.HasPrefix(called(n), "context.") {
