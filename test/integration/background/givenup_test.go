@@ -218,7 +218,7 @@ func TestOldDataDirectoryDoesNotGiveUpTheNewerOfTwoDrives(t *testing.T) {
 }
 
 // rejoinWaiting runs 'cairn rejoin' for each drive that the plan lists, and returns their number.
-func (s *few) rejoinWaiting() (n int) {
+func (s *store) rejoinWaiting() (n int) {
 	s.Helper()
 	time.Sleep(10 * time.Second)
 	plan, err := s.Recovery.Plan(s.Context(), "")

@@ -174,6 +174,9 @@ func TestRestoreWorksAfterChangeOfZones(t *testing.T) {
 				s.close()
 				testkit.Must(t, s.fs.Rename("/mnt/away", "/mnt/5"))
 				s.openInZones(zones...)
+				if n := s.rejoinWaiting(); n != 1 {
+					t.Fatalf("want the drive that has missed the restore to wait for the operator, got %d such drives", n)
+				}
 				s.wantRestored()
 				s.awaitZones(want)
 				s.wantAll()

@@ -379,10 +379,13 @@ func TestTwoDrivesBothWereRecovered(t *testing.T) {
 				s.put("large", 300_000)
 				s.close()
 				s.bring(1)
-				for range 2 { // the bans are still on the drives at the next start
+				for _, waiting := range []int{1, 0} { // the operator's choice holds at the next start
 					s.slowOpen(slow)
 					s.mustOpen()
 					s.wantAll()
+					if n := s.rejoinWaiting(); n != waiting {
+						s.Fatalf("want %d drives that wait for the operator, got %d", waiting, n)
+					}
 					s.waitHealthy(2)
 					s.close()
 				}
