@@ -17,8 +17,13 @@ const (
 func clockDecisions() map[string]string {
 	return map[string]string{
 		"server/monitoring/alarms.AddLasting": shown,
-		"server/monitoring/conditions.recent": shown,
 		"server/monitoring/overview.Queues":   shown,
+
+		"server/monitoring/overview.isOutdated":            "as for foundAfter",
+		"server/monitoring/overview.reliesOnRestingDrives": "a wrong clock wakes the drives once more, or trusts an older test of them",
+
+		// Generations.
+		"cluster/generation.Next": "it only orders generations, and rises whatever the clock says; no order gives up a write",
 
 		// Times that operators type.
 		"cmd/cairn/cli.readTime":  shown,
@@ -119,6 +124,7 @@ func clockDecisions() map[string]string {
 		"server/replication/replicate.reportLate":      "it only causes an event about a delay",
 		"cluster/rangestate.entryLate":                 "it only causes an event about a delay",
 		"cluster/rangestate.sureOf":                    "it takes the earlier of the range's time and the proven one. Before format 3, s3api/objects asks for the proven one",
+		"cluster/rangestate.endsRetentionEarly":        "it only refuses a replica that the numbers of its lock would admit",
 		"cluster/rangestate.locked":                    "it goes by sureOf",
 		"cluster/rangestate.retained":                  "it goes by sureOf",
 		"cluster/rangestate.restore":                   "a restore that seems to be over is begun again",
@@ -161,6 +167,7 @@ func clockDecisions() map[string]string {
 		"s3api/iam.isFresh":             dated,
 		"s3api/kms.awaitCopy":           "a wrong clock only skips or causes a short wait for a second copy of a key",
 		"s3api/kms.latest":              "the later time makes a deletion come later",
+		"server.find":                   expires,
 		"server/console.keepTicket":     expires,
 		"server/console.share":          expires,
 		"server/console.createLink":     expires,
