@@ -38,6 +38,15 @@ func (c *FileCheck) hasDamagedTable() bool {
 	return slices.ContainsFunc(c.Damaged, func(p status.Problem) bool { return p.Kind == KindReplica })
 }
 
+func (c *FileCheck) hasDamagedIndex() bool {
+	for _, files := range c.Checked {
+		if len(files.DamagedIndexes) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // checkFiles finds the damage that caches hide from the other steps. It comes first, because a replica stops if one
 // of them reads a damaged block, even if it is the last one.
 func (r *run) checkFiles(ctx context.Context) error {

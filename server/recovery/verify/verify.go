@@ -329,6 +329,10 @@ func (r *run) all(ctx context.Context) (err error) {
 			r.endedEarly = "Reading damaged metadata can stop the store. Verify again after the repair."
 			break
 		}
+		if r.files.hasDamagedIndex() {
+			r.endedEarly = "A drive cannot be read while its index is rebuilt. Verify again when status shows it as up."
+			break
+		}
 	}
 	return nil
 }

@@ -182,7 +182,8 @@ func (damage fileDamage) run(s *store, dirs []string, stopped bool) {
 		if damage.apply(s, file, before); !stopped {
 			s.put("during", 10_000)
 			for _, p := range s.verify(false).Problems {
-				if !strings.Contains(p.Detail, file) || !strings.Contains(p.Detail, "a restart repairs") {
+				rebuilt := strings.HasPrefix(file, p.Drive+"/index/") && strings.Contains(p.Detail, "the index is damaged, and cairn rebuilds it")
+				if !rebuilt && (!strings.Contains(p.Detail, file) || !strings.Contains(p.Detail, "a restart repairs")) {
 					s.Errorf("with %s, verify finds %q, want nothing, or the file and the remedy", file, p.Detail)
 				}
 			}
