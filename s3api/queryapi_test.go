@@ -40,6 +40,10 @@ func (p people) Credential(_ context.Context, accessKey string) (iam.Credential,
 
 func (people) Mark() (uint64, bool) { return 0, false }
 
+func (people) ConfiguredKeyRevoked(context.Context, *policy.ConfiguredKey) (bool, error) {
+	return false, nil
+}
+
 func (people) OriginRevoked(context.Context, string) (bool, error) { return false, nil }
 
 func (people) IdentityKey(context.Context) (seal.Key, error) { return seal.Key{1}, nil }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,22 +15,23 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
+	"cairn/server/status"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
 // labWithNewSecret returns a lab whose root credentials are in a directory, and a function that replaces their secret.
-func labWithNewSecret(t *testing.T) (l *lab, replace func()) {
+func labWithNewSecret(t *testing.T, more ...func(*config.Config)) (l *lab, replace func(secret string)) {
 	dir := t.TempDir()
 	write := func(name, text string) { testkit.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)) }
 	write("access-key", "ROOTKEY")
 	write("secret-key", "root-secret-key")
-	l = newLab(t, compat, func(c *config.Config) { c.RootDir = dir })
-	return l, func() {
-		write("secret-key", "the-new-secret")
-		l.keys["root"], l.admin.SecretKey = [2]string{"ROOTKEY", "the-new-secret"}, "the-new-secret"
-		l.root = l.as("ROOTKEY", "the-new-secret")
+	l = newLab(t, append(more, compat, func(c *config.Config) { c.RootDir = dir })...)
+	return l, func(secret string) {
+		write("secret-key", secret)
+		l.keys["root"], l.admin.SecretKey = [2]string{"ROOTKEY", secret}, secret
+		l.root = l.as("ROOTKEY", secret)
 		wait.Until(t, time.Minute, "the new secret to work", func() bool { return l.adminStatus(l.keys["root"], "/v1/workers") == 200 })
 	}
 }
@@ -75,7 +77,7 @@ func TestRevokingAFormerRootSecretEndsWhatItCreated(t *testing.T) {
 		t.Errorf("got %+v and %v, want the plan to show the seven keys and the link that depend on the present secret", out, err)
 	}
 
-	replace()
+	replace("the-new-secret")
 	check(200) // a rotation breaks nothing
 	later, err := admin.AddUser.Call(ctx, l.admin, &admin.UserSpec{Name: "later", Bucket: "team"})
 	l.must(nil, err)
@@ -105,6 +107,46 @@ func TestRevokingAFormerRootSecretEndsWhatItCreated(t *testing.T) {
 	}
 }
 
+func TestRevokedRootCredentialsThatReturnAreReported(t *testing.T) {
+	tier.CI(t)
+	l, replace := labWithNewSecret(t, firstNode(t))
+	ctx := t.Context()
+	newSession := func() string {
+		return l.ask("sts", "ROOTKEY", l.keys["root"][1], "", "Action", "GetSessionToken", "Version", "2011-06-15")
+	}
+	reported := func() bool {
+		st, err := admin.GetStatus.Call(ctx, l.admin, 0)
+		l.must(nil, err)
+		return slices.ContainsFunc(st.Conditions, func(c status.Condition) bool { return c.Name == "credentials-revoked" })
+	}
+	l.wants(200, "root", "PUT", "/team/a", nil)
+	l.user("created", allOwn)
+	session, console, token := l.sessionIn(newSession()), l.browserOf("root"), l.joinToken("root")
+	replace("the-new-secret")
+	replace("root-secret-key")
+	l.sessionGets(200, session, "/team/a") // without a revocation, a rollback is harmless
+	replace("the-new-secret")
+	l.must(admin.RevokeKey.Call(ctx, l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY"}))
+
+	replace("root-secret-key")
+	l.sessionGets(400, session, "/team/a")
+	console.expects(401, "GET", "/api/s3", "")
+	l.wants(403, "created", "GET", "/team/a", nil)
+	l.wantsJoin(false, "second", token)
+	if text := newSession(); !strings.Contains(text, "were revoked: replace them") {
+		t.Errorf("got %s, want a refusal with the remedy", text)
+	}
+	wait.Until(t, time.Minute, "the condition", reported)
+	wait.Until(t, time.Minute, "the alarm", func() bool {
+		all, err := admin.GetAlarms.Call(ctx, l.admin, admin.None{})
+		return err == nil && slices.ContainsFunc(all.Alarms, func(a status.Alarm) bool { return a.ID == "credentials-revoked:first" })
+	})
+
+	replace("a-third-secret")
+	wait.Until(t, time.Minute, "the end of the condition", func() bool { return !reported() })
+	l.sessionGets(200, l.sessionIn(newSession()), "/team/a")
+}
+
 func TestRevokingAFormerRootSecretStopsItsReplicationRules(t *testing.T) {
 	tier.Integration(t)
 	l, replace := labWithNewSecret(t)
@@ -116,7 +158,7 @@ func TestRevokingAFormerRootSecretStopsItsReplicationRules(t *testing.T) {
 	spec := &admin.SiteSpec{Endpoint: east.s3, NoTLS: true, AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}
 	l.must(admin.PutSite.Call(t.Context(), l.admin, admin.PutSiteRequest{Name: "east", Spec: spec}))
 	l.must(nil, l.putRules("root", "team", ruleTo("team", "")))
-	replace()
+	replace("the-new-secret")
 	rotated := l.sends("rotated")
 	out, err := admin.RevokeKey.Call(t.Context(), l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY"})
 	revoked := l.sends("revoked")

@@ -45,6 +45,7 @@ type Identities interface {
 type Revocations interface {
 	Mark() (mark uint64, leased bool)
 	OriginRevoked(ctx context.Context, origin string) (bool, error)
+	ConfiguredKeyRevoked(ctx context.Context, k *policy.ConfiguredKey) (bool, error)
 	LastSignIn(ctx context.Context, person string) (*iam.ProviderSignIn, error)
 	PutSignIn(ctx context.Context, person string, in iam.ProviderSignIn) error
 }
@@ -58,13 +59,14 @@ type Account struct {
 // accountKey is the key of an account of the configuration.
 type accountKey struct {
 	policy.ConfiguredKey
-	account string // canonical user ID
-	name    string // of the account
+	account string                   // canonical user ID
+	name    string                   // of the account
+	checked atomic.Pointer[keyCheck] // nil: never
 }
 
 func (f *Finder) newAccountKey(account, accessKey, secretKey string) *accountKey {
 	key := policy.ConfiguredKey{Number: policy.AccountNumber(account), AccessKey: accessKey, Secret: secretKey}
-	return &accountKey{key, account, f.names[account]}
+	return &accountKey{ConfiguredKey: key, account: account, name: f.names[account]}
 }
 
 // Config of a Finder.

@@ -120,10 +120,13 @@ func (f *Finder) Begin(ctx context.Context, who *policy.Identity, lasts time.Dur
 }
 
 // BindToConfiguration makes a session that comes from a key of the configuration end when that key is replaced, and
-// makes the key its origin. It leaves other sessions unchanged. Call it after DeriveFrom.
+// makes the key its origin. It leaves other sessions unchanged. Call it after DeriveFrom. AccessDenied: the key was revoked.
 func (f *Finder) BindToConfiguration(ctx context.Context, s *Session, who *policy.Identity) error {
 	if who == nil || who.ConfiguredKey == nil {
 		return nil
+	}
+	if err := f.checkNotRevoked(ctx, who.ConfiguredKey.AccessKey); err != nil {
+		return err
 	}
 	origin, err := f.ConfiguredOrigin(ctx, who.ConfiguredKey)
 	s.setContextKey(originKey, origin)
@@ -131,7 +134,8 @@ func (f *Finder) BindToConfiguration(ctx context.Context, s *Session, who *polic
 	return err
 }
 
-// holdsStill returns NotFound if the access key or password of a session's sign-in has changed.
+// holdsStill returns NotFound if the access key or password of a session's sign-in has changed, and AccessDenied if it is
+// a configured key that was revoked.
 func (f *Finder) holdsStill(ctx context.Context, s *Session) error {
 	by := s.Context[signedInBy]
 	if len(by) == 0 || by[0] == ByDirectory { // most sessions of STS have no sign-in
@@ -158,7 +162,7 @@ func (f *Finder) holdsStill(ctx context.Context, s *Session) error {
 	if ByKey(accessKey, secret) != by[0] {
 		return gone
 	}
-	return nil
+	return f.checkNotRevoked(ctx, accessKey)
 }
 
 // Ends returns when a session ends. InvalidArgument: the store has not created the token for this access key.

@@ -113,7 +113,7 @@ func (s *Session) origin() string {
 // RevocableOrigin returns the origin whose revocation ends the session, or "".
 func (s *Session) RevocableOrigin() string {
 	switch origin := s.origin(); {
-	// It ends with the configured key instead, and so needs no lookup, which would fail in an outage.
+	// holdsStill checks the configured key instead, without a lookup, which would fail in an outage.
 	case iam.IsConfiguredOrigin(origin) && len(s.Context[signedInBy]) > 0:
 		return ""
 	case origin == "" && s.From == "" && !s.linkTime().IsZero(): // a configured key has created the link before 0.6.0

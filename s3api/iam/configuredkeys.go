@@ -34,6 +34,23 @@ func IsConfiguredOrigin(origin string) bool {
 	return strings.HasPrefix(origin, policy.ConfiguredOriginPrefix)
 }
 
+// ConfiguredKeyRevoked reports whether RevokeKey has ended a key that is in the configuration nevertheless. It writes
+// nothing. Corrupt: that is unknown.
+func (s *Service) ConfiguredKeyRevoked(ctx context.Context, k *policy.ConfiguredKey) (revoked bool, err error) {
+	err = s.view(ctx, func(t *rows.Tx) error {
+		revoked = false
+		if page, _, err := t.Reader.IdentityPage(originsPrefix+policy.ConfiguredOriginPrefix+k.Number+"/", "", 1); len(page) == 0 {
+			return err // the identity key may not exist yet
+		}
+		key, err := s.identityKey(t)
+		if err == nil {
+			revoked, err = isRevokedOrigin(t, ConfiguredOrigin(&key, k))
+		}
+		return err
+	})
+	return revoked, err
+}
+
 // callerOrigin returns the origin of what the caller creates, or "". The identity key must exist.
 func (d *Directory) callerOrigin(t *rows.Tx) (string, error) {
 	if d.caller == nil {

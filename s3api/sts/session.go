@@ -34,10 +34,11 @@ type issued struct {
 // issue creates the credentials of a session and returns its identity.
 func (s *service) issue(c *query.Call, session *credentials.Session) (*issued, *policy.Identity, error) {
 	session.DeriveFrom(c.Who)
-	if err := s.cfg.Credentials.BindToConfiguration(c.Context, session, c.Who); err != nil {
-		return nil, nil, err
+	var who *policy.Identity
+	err := s.cfg.Credentials.BindToConfiguration(c.Context, session, c.Who)
+	if err == nil {
+		who, err = s.cfg.Credentials.Identity(c.Context, session)
 	}
-	who, err := s.cfg.Credentials.Identity(c.Context, session)
 	if errs.Is(err, errs.AccessDenied) || errs.Is(err, errs.NotFound) {
 		return nil, nil, refuse(http.StatusForbidden, "AccessDenied", "Cannot create a session: "+detail(err)+".")
 	}

@@ -35,6 +35,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 			"To end a user's password and links too, run 'cairn user disable NAME'. To keep them, add --key with one of its keys",
 			strings.Join(users[:min(len(users), 10)], ", "), len(users)))
 	}
+	add("credentials-revoked", "", c.revokedTrouble())
 	add("audit", "", auditTrouble(c.Audit.Here()))
 	if text := c.applyProblem.Load(); text != nil {
 		add("file-not-applied", "", *text)

@@ -226,6 +226,7 @@ type Core struct {
 	readiness      atomic.Pointer[readiness]
 	reloadedRoot   atomic.Pointer[config.Credentials]
 	applyProblem   atomic.Pointer[string]
+	revoked        atomic.Pointer[[]string] // see SetRevokedAccounts
 	cfg            config.Config
 	env            Env
 	serves         bool            // opened as a server, whose configuration determines whether metadata is encrypted; other processes leave that as it is

@@ -11,6 +11,7 @@ import (
 	"cairn/s3api/credentials"
 	"cairn/s3api/iam"
 	"cairn/s3api/policy"
+	"cairn/server/config"
 	"cairn/storage/errs"
 )
 
@@ -44,7 +45,16 @@ func (c *Core) recordToken(ctx context.Context, token pki.Token, valid time.Dura
 
 // tokenIDs implements controller.TokenIDs.
 func (c *Core) tokenIDs(ctx context.Context, secret []byte) ([][]byte, error) {
-	plain := pki.TokenID(secret)
+	plain, root := pki.TokenID(secret), c.Root()
+	// The tokens from before a revocation would match again.
+	revoked, err := c.Identities.ConfiguredKeyRevoked(ctx, &policy.ConfiguredKey{
+		Number: policy.AccountNumber(config.AccountID(config.RootName)), AccessKey: root.AccessKey, Secret: root.SecretKey,
+	})
+	if revoked {
+		return nil, errs.New(errs.AccessDenied, "join", "", "the root credentials of the cluster were revoked: replace them on every node")
+	} else if err != nil {
+		return nil, errs.Newf(errs.Unavailable, "join", "", "the join token cannot be checked now: %v", err)
+	}
 	record, err := c.Identities.JoinToken(ctx, plain)
 	if err == nil && record.Creator != "" {
 		_, err = c.authors().ResolveIdentity(ctx, []byte(record.Creator))

@@ -1,6 +1,9 @@
 package core
 
 import (
+	"fmt"
+	"strings"
+
 	"cairn/proto/nodepb"
 	"cairn/server/config"
 )
@@ -18,6 +21,18 @@ func (c *Core) Root() config.Credentials {
 
 // SetRoot replaces the root credentials of the configuration.
 func (c *Core) SetRoot(keys config.Credentials) { c.reloadedRoot.Store(&keys) }
+
+// SetRevokedAccounts sets the accounts whose configured credentials were revoked, for the condition credentials-revoked.
+func (c *Core) SetRevokedAccounts(names []string) { c.revoked.Store(&names) }
+
+func (c *Core) revokedTrouble() string {
+	names := c.revoked.Load()
+	if names == nil || len(*names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Anyone who has the leaked secret can use the store again. Configure a new secret key for %s on every node, "+
+		"and restart the nodes that do not reload it", strings.Join(*names, ", "))
+}
 
 // rootMark returns the present value of Env.Root.
 func (c *Core) rootMark() string {

@@ -3,9 +3,12 @@ package model
 import (
 	"fmt"
 	"net/http"
+	"slices"
+	"time"
 
 	"cairn/s3api/sigv4"
 	"cairn/server/admin"
+	"cairn/server/status"
 )
 
 // leakedKey is a key with the credentials that came from it. It is a part of the reference.
@@ -44,7 +47,7 @@ func leakKey(c *call) error {
 }
 
 // leakRoot gives a single machine other root credentials, creates a user with them, and replaces them again. The user
-// must work until the old credentials are revoked, and no longer.
+// must work until the old credentials are revoked, and no longer. If these then return, status must say so.
 func leakRoot(c *call) error {
 	s := c.site
 	if len(c.sites) > 1 || s.layout.cluster || s.format <= format4 || !s.calm() {
@@ -60,6 +63,7 @@ func leakRoot(c *call) error {
 	var key admin.UserKey
 	restartWith(leaked)
 	err := s.runJSON(&key, "user create", name, "--bucket", c.Bucket, "--read-only")
+	session, sessionErr := s.sessionOf(leaked)
 	if restartWith(own); err != nil {
 		return err
 	}
@@ -73,6 +77,20 @@ func leakRoot(c *call) error {
 	if c.count(AccessReturned); s.acceptsAny(c.Bucket, append(created, leaked)) {
 		c.violate(AccessReturned, "the revoked root credentials, or the key of %s that they created, can list %s", name, c.Bucket)
 	}
+	restartWith(leaked)
+	if sessionErr == nil {
+		created = append(created, session)
+	}
+	if s.acceptsAny(c.Bucket, created) {
+		c.violate(AccessReturned, "a key or session of the revoked root credentials has returned with them, and can list %s", c.Bucket)
+	}
+	if !eventually(time.Minute, func() bool {
+		st, err := s.status()
+		return err == nil && slices.ContainsFunc(st.Conditions, func(c status.Condition) bool { return c.Name == "credentials-revoked" })
+	}) {
+		c.violate(AccessReturned, "the revoked root credentials work again, and status does not say so")
+	}
+	restartWith(own)
 	return settle(c) // it checks that the users of the present credentials still work
 }
 

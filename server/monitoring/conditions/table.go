@@ -146,6 +146,12 @@ func ofKeys() []Row {
 		Do:    "Clients that use the root credentials get InvalidAccessKeyId there. Copy credentials.json from another node's data directory, or configure the same root credentials. Then restart the node",
 		find:  reported("credentials"),
 	}, {
+		Name: "credentials-revoked", Severity: status.Critical,
+		When:  "the configuration has credentials that were revoked, as after the rollback of a deployment",
+		Title: "Node %s accepts revoked credentials",
+		Do:    "Configure a new secret key for root, or the account that status names, on every node. Restart the nodes that do not reload it",
+		find:  reported("credentials-revoked"),
+	}, {
 		Name: "settings", Severity: status.Warning, After: 15 * time.Minute,
 		When:  "a setting that must be equal on all nodes differs",
 		Title: "The setting %s differs between nodes",

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"cairn/s3api/iam"
+	"cairn/s3api/policy"
 )
 
 // NoRevocations implements credentials.Revocations for fake identities, on a node that remembers nothing.
@@ -11,6 +12,11 @@ type NoRevocations struct{}
 
 // Mark reports that there is no lease.
 func (NoRevocations) Mark() (uint64, bool) { return 0, false }
+
+// ConfiguredKeyRevoked reports false.
+func (NoRevocations) ConfiguredKeyRevoked(context.Context, *policy.ConfiguredKey) (bool, error) {
+	return false, nil
+}
 
 // OriginRevoked reports false.
 func (NoRevocations) OriginRevoked(context.Context, string) (bool, error) { return false, nil }
