@@ -101,9 +101,65 @@ func TestRevokingAFormerRootSecretEndsWhatItCreated(t *testing.T) {
 	l.visits(200, l.browserOf("root").shares(200, "team", ""), "a")
 	l.must(nil, admin.EnableUser.Call(ctx, l.admin, admin.UserSelector{Name: "added", AccessKey: added.AccessKey, KeyOnly: true}))
 	l.wants(200, "added", "GET", "/team/a", nil)
+	l.must(nil, admin.EnableUser.Call(ctx, l.admin, admin.UserSelector{Name: admin.AccountName, AccessKey: l.keys["further"][0]}))
+	l.wants(200, "further", "GET", "/team/a", nil)
 	_, err = admin.AddUser.Call(ctx, l.admin, &admin.UserSpec{Name: "again", Bucket: "team", AccessKey: "again", SecretKey: "root-secret-key"})
 	if err == nil || !strings.Contains(err.Error(), "has leaked") {
 		t.Errorf("got %v, want the former root secret to be refused", err)
+	}
+}
+
+func TestListTracesKeysToReplacedRootCredentials(t *testing.T) {
+	tier.CI(t)
+	l, replace := labWithNewSecret(t)
+	l.user("first", everything)
+	for _, pair := range [][2]string{{"first", "second"}, {"second", "third"}} {
+		l.user(pair[1], everything)
+		k, err := admin.CreateUserKey.Call(t.Context(), l.adminOf(pair[0]), pair[1])
+		l.must(nil, err)
+		l.keys[pair[1]] = [2]string{k.AccessKey, k.SecretKey}
+	}
+	l.must(nil, admin.RemoveUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "second"}))
+	traced := func() (n int) {
+		for _, k := range l.listedKeys() {
+			if k.Creator.ReplacedSource == "ROOTKEY" {
+				n++
+			}
+		}
+		return n
+	}
+	before := traced()
+	replace("the-new-secret")
+	l.user("later", allOwn)
+	replaced := traced()
+	out, err := admin.RevokeKey.Call(t.Context(), l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY"})
+	if l.must(nil, err); before != 0 || replaced != 3 || len(out.Credentials) != 3 || traced() != 0 {
+		t.Errorf("got %d, %d and %d traced keys, want the three of %+v only between the replacement and the revocation",
+			before, replaced, traced(), out.Credentials)
+	}
+}
+
+func TestOnlyRootChangesItsFurtherKeys(t *testing.T) {
+	l, ctx := newLab(t), t.Context()
+	l.wants(200, "root", "PUT", "/team/a", nil)
+	l.user("admin", everything)
+	text := l.iam("CreateAccessKey")
+	l.keys["further"] = [2]string{element(t, text, "AccessKeyId"), element(t, text, "SecretAccessKey")}
+	key := admin.UserSelector{Name: admin.AccountName, AccessKey: l.keys["further"][0], KeyOnly: true}
+	for _, step := range []struct {
+		change admin.Command[admin.UserSelector]
+		want   int
+	}{{admin.DisableUser, 403}, {admin.EnableUser, 200}, {admin.RemoveUser, 403}} {
+		if err := step.change.Call(ctx, l.adminOf("admin"), key); err == nil || !strings.Contains(err.Error(), "only root") {
+			t.Errorf("got %v, want a user to be refused", err)
+		}
+		for _, wrong := range []string{"", "ROOTKEY", l.keys["admin"][0]} {
+			if step.change.Call(ctx, l.admin, admin.UserSelector{Name: admin.AccountName, AccessKey: wrong}) == nil {
+				t.Errorf("want an error for the key %q", wrong)
+			}
+		}
+		l.must(nil, step.change.Call(ctx, l.admin, key))
+		l.wants(step.want, "further", "GET", "/team/a", nil)
 	}
 }
 

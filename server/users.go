@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"cairn/cluster/sysstate"
 	"cairn/s3api/iam"
 	"cairn/server/admin"
+	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage/errs"
 )
@@ -236,8 +236,9 @@ func (s *Server) listUsers(ctx context.Context, _ admin.None, fn func(*admin.Use
 	if err != nil {
 		return err
 	}
+	creators := &creatorFinder{s: s}
 	for i, d := range all {
-		if err := s.listAccountKeys(ctx, d, names[i], fn); err != nil {
+		if err := listAccountKeys(ctx, d, names[i], creators, fn); err != nil {
 			return err
 		}
 		for p := (iam.Page{Max: usersPage}); ; {
@@ -263,7 +264,7 @@ func (s *Server) listUsers(ctx context.Context, _ admin.None, fn func(*admin.Use
 				} else if err := addCredentials(ctx, d, u); err != nil && !errs.Is(err, errs.NotFound) {
 					return err
 				}
-				if err := s.addCreators(ctx, e.ID, u); err != nil {
+				if err := creators.add(ctx, e.ID, u); err != nil {
 					return err
 				}
 				if err := fn(u); err != nil {
@@ -279,7 +280,7 @@ func (s *Server) listUsers(ctx context.Context, _ admin.None, fn func(*admin.Use
 }
 
 // listAccountKeys calls fn if an account has keys in addition to the configured one, and the caller may see them.
-func (s *Server) listAccountKeys(ctx context.Context, d *iam.Directory, account string, fn func(*admin.User) error) (err error) {
+func listAccountKeys(ctx context.Context, d *iam.Directory, account string, creators *creatorFinder, fn func(*admin.User) error) (err error) {
 	u := &admin.User{Name: admin.AccountName, ARN: "arn:aws:iam::" + d.Number() + ":root", Account: account, AccountItself: true}
 	if who := adminCaller(ctx); checkNotDenied(who, u.ARN, userKeys{who.Request.Keys, &iam.Entity{}}, "iam:ListAccessKeys") != nil {
 		return nil
@@ -288,34 +289,10 @@ func (s *Server) listAccountKeys(ctx context.Context, d *iam.Directory, account 
 		return err
 	}
 	u.Created = u.Keys[0].Created
-	if err := s.addCreators(ctx, "", u); err != nil {
+	if err := creators.add(ctx, "", u); err != nil {
 		return err
 	}
 	return fn(u)
-}
-
-// addCreators adds the creators of a user's keys and password.
-func (s *Server) addCreators(ctx context.Context, userID string, u *admin.User) (err error) {
-	for i := 0; i < len(u.Keys) && err == nil; i++ {
-		u.Keys[i].Creator, err = s.creatorOf(ctx, userID, u.Keys[i].AccessKey)
-	}
-	if u.Password && err == nil {
-		u.PasswordCreator, err = s.creatorOf(ctx, userID, "")
-	}
-	if errs.Is(err, errs.Corrupt) { // the list must work when operators clean up
-		return nil
-	}
-	return err
-}
-
-func (s *Server) creatorOf(ctx context.Context, userID, accessKey string) (out admin.Creator, err error) {
-	c, err := s.core.Identities.CreatorOf(ctx, userID, accessKey)
-	if err != nil || c.Origin == "" {
-		return out, err
-	}
-	configured, err := s.finder.ConfiguredOrigins(ctx)
-	replaced := c.Replaced(slices.Collect(maps.Values(configured)))
-	return admin.Creator{AccessKey: c.AccessKey, Password: c.AccessKey == "", Replaced: replaced, Revoked: c.Revoked}, err
 }
 
 func (s *Server) createUserKey(ctx context.Context, name string) (k admin.UserKey, err error) {
@@ -368,12 +345,45 @@ func (s *Server) ownKeys(ctx context.Context, name, accessKey string, actions ..
 	return d, []string{accessKey}, nil
 }
 
+// changeAccountKey calls change with the account that has a further key. Only root may do that, because such a key has all
+// permissions of its account, and IAM lets no user change it either.
+func (s *Server) changeAccountKey(ctx context.Context, accessKey, action string, change func(*iam.Directory) error) error {
+	if who := adminCaller(ctx); who.Identity != nil && !who.Identity.Root || who.ID != config.AccountID(config.RootName) {
+		return errs.New(errs.AccessDenied, "admin", "", "only root can change the further keys of an account")
+	}
+	if accessKey == "" {
+		return errs.New(errs.InvalidArgument, "", "", "an account itself cannot be changed: name one of its further keys with --key")
+	}
+	if err := mayChangeARN(ctx, "*", &iam.Entity{}, action); err != nil {
+		return err
+	}
+	all, _, err := s.directories()
+	if err != nil {
+		return err
+	}
+	for _, d := range all {
+		keys, err := d.Keys(ctx, "")
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(keys, func(k iam.AccessKey) bool { return k.ID == accessKey }) {
+			return change(d.As(s.creator(ctx)))
+		}
+	}
+	return errs.New(errs.NotFound, "", errs.Clip(accessKey), "no account has such a further key: 'cairn user list' shows all")
+}
+
 func (s *Server) setUserKeys(ctx context.Context, in admin.UserSelector, enabled bool) error {
 	replay, err := iam.ParseReplay(in.Replay)
 	if err != nil {
 		return err
 	}
 	ctx = iam.WithReplay(ctx, replay)
+	if in.Name == admin.AccountName {
+		return s.changeAccountKey(ctx, in.AccessKey, "iam:UpdateAccessKey", func(d *iam.Directory) error {
+			return d.SetKey(ctx, "", in.AccessKey, enabled)
+		})
+	}
 	d, keys, err := s.ownKeys(ctx, in.Name, in.AccessKey, "iam:UpdateAccessKey")
 	switch {
 	case err != nil:
@@ -387,6 +397,11 @@ func (s *Server) setUserKeys(ctx context.Context, in admin.UserSelector, enabled
 }
 
 func (s *Server) removeUser(ctx context.Context, in admin.UserSelector) error {
+	if in.Name == admin.AccountName {
+		return s.changeAccountKey(ctx, in.AccessKey, "iam:DeleteAccessKey", func(d *iam.Directory) error {
+			return d.DeleteKey(ctx, "", in.AccessKey)
+		})
+	}
 	actions := []string{"iam:DeleteAccessKey"}
 	if in.AccessKey == "" {
 		actions = append(actions, "iam:DeleteLoginProfile", "iam:DeleteUserPolicy", "iam:DetachUserPolicy", "iam:DeleteUser")

@@ -5,6 +5,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"strings"
 
 	"cairn/cluster/seal"
@@ -70,18 +71,43 @@ type Creator struct {
 	Revoked   bool
 }
 
-// Replaced reports whether the creator is a key that this store had in its configuration, and no longer has. present
+// IsReplaced reports whether an origin is a key that this store had in its configuration, and no longer has. present
 // contains the origins of all configured keys.
-func (c Creator) Replaced(present []string) (replaced bool) {
-	_, _, serial := splitOrigin(c.Origin)
-	for _, origin := range present {
-		if origin == c.Origin {
-			return false
+func IsReplaced(origin string, present []string) bool {
+	_, _, serial := splitOrigin(origin)
+	return IsConfiguredOrigin(origin) && !slices.Contains(present, origin) && slices.ContainsFunc(present, func(p string) bool {
+		_, _, own := splitOrigin(p)
+		return strings.HasPrefix(serial, own[:storeDigits])
+	})
+}
+
+// ReplacedSources returns, for each origin that has created something, the replaced key from which it came, directly or
+// not. So revoking that key would end what it has created. Keys that are revoked already do not count. For present, see
+// IsReplaced.
+func (s *Service) ReplacedSources(ctx context.Context, present []string) (accessKeys map[string]string, err error) {
+	var created map[string][]string
+	var queue []string
+	err = s.view(ctx, func(t *rows.Tx) error {
+		accessKeys, created, queue = map[string]string{}, map[string][]string{}, nil
+		return eachOfAll(t, originsPrefix, func(origin string, value []byte) error {
+			var row originRow
+			switch {
+			case decode(origin, value, &row) != nil || !row.Creator:
+			case !IsReplaced(origin, present):
+				created[row.By] = append(created[row.By], origin)
+			case !row.Revoked:
+				_, accessKeys[origin], _ = splitOrigin(origin)
+				queue = append(queue, origin)
+			}
+			return nil
+		})
+	})
+	for ; len(queue) > 0; queue = queue[1:] { // each origin has one creator, so none is reached twice
+		for _, origin := range created[queue[0]] {
+			accessKeys[origin], queue = accessKeys[queue[0]], append(queue, origin)
 		}
-		_, _, own := splitOrigin(origin)
-		replaced = IsConfiguredOrigin(c.Origin) && strings.HasPrefix(serial, own[:storeDigits])
 	}
-	return replaced
+	return accessKeys, err
 }
 
 // CreatorOf returns the creator of an access key or, for "", of the password of the user with this ID.

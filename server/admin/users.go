@@ -187,7 +187,8 @@ type User struct {
 	PasswordCreator Creator `json:"password_created_by,omitzero"`
 }
 
-// AccountName is the name of an account itself in the list of users. No user can have it.
+// AccountName is the name of an account itself in the list of users, and in a UserSelector with one of its further keys.
+// No user can have it.
 const AccountName = "(account)"
 
 // Creator describes the credentials that have created a key or password. It is zero if there is no record.
@@ -196,6 +197,8 @@ type Creator struct {
 	Password  bool   `json:"password,omitempty"` // a session that began with a password
 	Replaced  bool   `json:"replaced,omitempty"` // the key or its secret is no longer in the server's configuration
 	Revoked   bool   `json:"revoked,omitempty"`  // so what still works was kept, or enabled again
+	// ReplacedSource is the replaced access key from which the credentials came, directly or not, unless it was revoked.
+	ReplacedSource string `json:"replaced_source,omitempty"`
 }
 
 // UserKeyState describes a key of a user.

@@ -160,7 +160,7 @@ func (l *userListCmd) Run(ctx context.Context, d Deps) error {
 type userTable struct {
 	w        io.Writer
 	begun    bool
-	replaced map[string]int // working credentials, by the formerly configured key that has created them
+	replaced map[string]int // working credentials, by the formerly configured key from which they came
 }
 
 func (t *userTable) row(user, account, key, state, used, creator string) {
@@ -189,17 +189,22 @@ func (t *userTable) add(u *admin.User) {
 }
 
 func (t *userTable) creator(c admin.Creator, works bool) string {
-	switch {
-	case c.Password:
-		return "(a password)"
-	case c.Revoked:
-		return c.AccessKey + " (revoked)"
-	case !c.Replaced:
-		return c.AccessKey
-	case works:
-		t.replaced[c.AccessKey]++
+	if works && c.ReplacedSource != "" {
+		t.replaced[c.ReplacedSource]++
 	}
-	return c.AccessKey + " (replaced)"
+	name := c.AccessKey
+	if c.Password {
+		name = "(a password)"
+	}
+	switch {
+	case c.Revoked:
+		return name + " (revoked)"
+	case c.Replaced:
+		return name + " (replaced)"
+	case c.ReplacedSource != "":
+		return fmt.Sprintf("%s (from the replaced %s)", name, c.ReplacedSource)
+	}
+	return name
 }
 
 func (t *userTable) end() {
@@ -357,7 +362,7 @@ func (c *userPasswordCmd) Run(ctx context.Context, d Deps) error {
 // keyFlags say which of a user's keys are meant.
 type keyFlags struct {
 	Flags adminFlags `embed:""`
-	Name  string     `arg:"" name:"name" help:"The user."`
+	Name  string     `arg:"" name:"name" help:"The user, or '(account)' for a further key of root or another account."`
 	Key   string     `name:"key" placeholder:"ACCESSKEY" help:"Only this access key of the user."`
 }
 
@@ -406,7 +411,9 @@ func (f *keyFlags) set(ctx context.Context, d Deps, enabled bool, done string) e
 		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "%s is %s\n", f.what(), done)
-	if u, unknown := admin.GetUser.Call(ctx, client, f.Name); unknown == nil { // the caller may lack the permission
+	if f.Name == admin.AccountName {
+		f.printEffects(d, &admin.User{}, enabled)
+	} else if u, unknown := admin.GetUser.Call(ctx, client, f.Name); unknown == nil { // the caller may lack the permission
 		f.printEffects(d, u, enabled)
 	}
 	return err

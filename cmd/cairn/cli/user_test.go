@@ -191,3 +191,17 @@ func TestUsersMayDeleteVersionsOnlyOnRequest(t *testing.T) {
 		s.want(ExitOK, "auth explain --json --as "+request+store, fmt.Sprintf(`"allowed":%t`, want))
 	}
 }
+
+func TestListCountsAllThatCameFromAReplacedKey(t *testing.T) {
+	var out strings.Builder
+	table := &userTable{w: &out, replaced: map[string]int{}}
+	table.add(&admin.User{Name: "ann", Password: true, PasswordCreator: admin.Creator{Password: true, ReplacedSource: "old"},
+		Keys: []admin.UserKeyState{
+			{AccessKey: "A", Enabled: true, Creator: admin.Creator{AccessKey: "old", Replaced: true, ReplacedSource: "old"}},
+			{AccessKey: "B", Enabled: true, Creator: admin.Creator{AccessKey: "A", ReplacedSource: "old"}},
+			{AccessKey: "C", Creator: admin.Creator{AccessKey: "A", ReplacedSource: "old"}},
+		}})
+	if table.end(); !strings.Contains(out.String(), "that still work: 3.") || !strings.Contains(out.String(), "A (from the replaced old)") {
+		t.Errorf("got %s, want the password and both enabled keys to count", &out)
+	}
+}
