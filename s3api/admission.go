@@ -39,6 +39,8 @@ type admission struct {
 
 	mu      sync.Mutex
 	byParty map[partyID]uint64 // counts like total, only of parties with a request in progress
+
+	unread unreadCalls
 }
 
 const (
@@ -92,6 +94,7 @@ type ticket struct {
 	state     uint64     // atWork, waiting, or 0: no place
 	of        [3]partyID // address, account and user
 	n         int        // number of parties that it counts for
+	unproven  bool       // see joinUnread
 }
 
 // acquire takes a place at work.
@@ -157,7 +160,7 @@ func (s *ticket) release() {
 // joinAccount counts the request for its caller, as soon as that is known. A form that was not read yet counts as
 // anonymous.
 func (q *request) joinAccount() error {
-	for q.n > 1 { // anonymous so far
+	for q.unproven = false; q.n > 1; { // anonymous so far
 		q.undoJoin()
 	}
 	if q.held.Size() > 0 { // its document now counts for the caller
@@ -166,19 +169,6 @@ func (q *request) joinAccount() error {
 	}
 	party, share := q.accountParty()
 	if user := q.acct.Identity.FairShareUser(); !q.join(party, share) || user != "" && !q.joinUser(q.h.admission.party('/', user)) {
-		return s3err.New(s3err.SlowDown, "")
-	}
-	return nil
-}
-
-// joinUnread counts a call of IAM, STS or KMS until its body, which the signature covers, has been read. Calls with a
-// signature have a share of their own, so that anonymous load does not keep them out. It is as small as the anonymous
-// one, because the signature may be invented.
-func (q *request) joinUnread() error {
-	if q.hdr("Authorization") == "" && !strings.Contains(q.query, "X-Amz-Signature=") {
-		return q.joinAccount()
-	}
-	if !q.join(q.h.admission.party('!', ""), anonymousShare) {
 		return s3err.New(s3err.SlowDown, "")
 	}
 	return nil

@@ -2,6 +2,7 @@ package s3api
 
 import (
 	"bytes"
+	"container/list"
 	"crypto/md5"
 	"encoding/base64"
 	"encoding/hex"
@@ -69,6 +70,8 @@ type body struct {
 	began time.Time // when it was first set: the body arrives since then
 	firm  bool      // the deadline is not moved, because the body is small and its sender unknown
 	rc    *http.ResponseController
+
+	unread *list.Element // its entry in unreadCalls, or nil
 }
 
 // newBody returns the request's body without the properties that the headers announce.
@@ -354,6 +357,9 @@ func (b *body) arm() error {
 		b.began = now
 	}
 	b.rc.SetReadDeadline(now.Add(b.idle)) // not every ResponseWriter has one
+	if b.q.unproven && b.unread == nil {
+		b.unread = b.q.h.admission.unread.add(b.rc)
+	}
 	if err := b.q.tooSlow("body", b.size-b.left, b.began); err != nil {
 		return b.translate(err)
 	}
@@ -363,6 +369,10 @@ func (b *body) arm() error {
 // disarm removes the deadline, which could otherwise expire while the operation is still working.
 func (b *body) disarm() {
 	b.q.work()
+	if b.unread != nil {
+		b.q.h.admission.unread.remove(b.unread)
+		b.unread = nil
+	}
 	if !b.armed.IsZero() {
 		b.rc.SetReadDeadline(time.Time{})
 		b.armed = time.Time{}
@@ -505,8 +515,11 @@ func (q *request) readDocument(bytesMax int64, firm bool) ([]byte, error) {
 	q.in = q.in[:0]
 	for n := int(b.size); len(q.in) < n; { // memory grows with the received bytes, not with the announced length
 		from, to := len(q.in), min(n, max(documentBytesMin, 2*len(q.in)), len(q.in)+documentStepMax)
-		if err := q.hold(int64(to - from)); err != nil {
-			return nil, err
+		// The first bytes of a signed call come with its place, because anonymous clients can use up their memory.
+		if from > 0 || !q.unproven {
+			if err := q.hold(int64(to - from)); err != nil {
+				return nil, err
+			}
 		}
 		q.in = slices.Grow(q.in, to-from)[:to]
 		if _, err := io.ReadFull(b, q.in[from:]); err != nil {

@@ -42,6 +42,9 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		err = q.send(resp)
 	}
 	if err != nil {
+		if q.unproven { // its refusal can take long, and must not keep out signed calls
+			_ = q.joinAccount()
+		}
 		q.fail(err)
 	}
 }
