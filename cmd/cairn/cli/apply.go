@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -73,7 +72,8 @@ func (a *applyCmd) Run(ctx context.Context, d Deps) error {
 	if err == nil && a.Plan && len(changes) > 0 {
 		return &codedError{code: ExitProblems}
 	}
-	if err == nil && slices.ContainsFunc(changes, func(c apply.Change) bool { return c.Action != "create" }) { // it may take access away
+	// The changes of this run do not show whether access was taken away: an earlier run may have done that, or a new Deny.
+	if err == nil && !a.Plan {
 		return a.Flags.awaitSecondary(ctx, d)
 	}
 	return err
