@@ -115,6 +115,7 @@ type walk struct {
 	after  *rangestate.LifecyclePos
 
 	uploads int64 // unencrypted ones so far
+	failed  int64 // versions so far
 }
 
 // New returns a worker.
@@ -158,7 +159,9 @@ func (w *Worker) Step(ctx context.Context) (done int64, more bool, err error) {
 	at := w.walks[0]
 	found, uploads, next, err := w.look(ctx, at)
 	if k := errs.KindOf(err); err != nil && (k == errs.NotLeader || k == errs.WrongRange) {
-		next, err = nil, nil // the range is now led by another node
+		// The scan has not ended. The next plan drops it if another node leads the range. Otherwise, it begins again.
+		w.walks = append(w.walks[1:], &walk{group: at.group, bucket: at.bucket})
+		return 0, false, nil
 	}
 	if err != nil {
 		return 0, false, err
@@ -233,10 +236,34 @@ func (w *Worker) begin() {
 		}
 		walking := w.walksIn(b)
 		if walking && !s.Walking {
-			s.Failed, s.Why, s.began = 0, "", time.Now()
+			s.began = time.Now()
 		}
+		w.countFailed(b)
 		s.Walking, s.Ranges, s.Uploads = walking, slices.Clone(w.led), w.uploadsIn(b)
 		w.scheduleRetry(s)
+	}
+}
+
+// countFailed sums up the latest scan of each range, so that the scan of one range hides nothing in another.
+func (w *Worker) countFailed(b Bucket) {
+	latest := map[cluster.GroupID]int64{}
+	for _, e := range w.erasing {
+		if e.bucket == b {
+			latest[e.group] = e.failed
+		}
+	}
+	for _, a := range w.walks {
+		if a.bucket == b {
+			latest[a.group] = a.failed
+		}
+	}
+	s := w.status[b.ID]
+	s.Failed = 0
+	for _, n := range latest {
+		s.Failed += n
+	}
+	if s.Failed == 0 {
+		s.Why = ""
 	}
 }
 
@@ -251,6 +278,7 @@ func (w *Worker) ended(at *walk) {
 	s := w.status[at.bucket.ID]
 	w.erasing = slices.DeleteFunc(w.erasing, func(e *erasure) bool { return e.group == at.group && e.bucket == at.bucket })
 	w.erasing = append(w.erasing, &erasure{walk: at})
+	w.countFailed(at.bucket)
 	if s.Erasing, s.Uploads = true, w.uploadsIn(at.bucket); w.walksIn(at.bucket) {
 		return
 	}
@@ -326,7 +354,7 @@ func (w *Worker) encryptAll(ctx context.Context, at *walk, found []version) (don
 			s := w.status[at.bucket.ID]
 			switch {
 			case err != nil:
-				s.Failed, s.Why = s.Failed+1, err.Error()
+				at.failed, s.Failed, s.Why = at.failed+1, s.Failed+1, err.Error()
 				worker.Fail(ctx, err)
 				w.cfg.Logger.Warn("failed to encrypt existing object, will retry", "bucket", at.bucket.Name, "key", string(v.key), "seq", v.seq, "err", err)
 			case ok:

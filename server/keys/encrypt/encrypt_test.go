@@ -1,0 +1,69 @@
+package encrypt
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+
+	"cairn/cluster"
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/pins"
+)
+
+// startingNode has one unencrypted version in its first range, and cannot read it.
+type startingNode struct {
+	Meta
+	led      []cluster.GroupID
+	notReady int // scans that fail before the node serves its ranges
+}
+
+func (n *startingNode) Ranges() []cluster.GroupID { return slices.Clone(n.led) }
+
+func (*startingNode) Config(context.Context) (uint64, error) { return 1, nil }
+
+func (*startingNode) ToEncrypt(context.Context) ([]Bucket, error) {
+	return []Bucket{{ID: 1, Name: "docs"}}, nil
+}
+
+func (*startingNode) Garbage(context.Context, cluster.GroupID) (Garbage, error) {
+	return Garbage{}, nil
+}
+
+func (*startingNode) Rewrite(context.Context, *metapb.RewriteDataOp) error { return nil }
+
+func (*startingNode) Version(context.Context, storage.BucketID, storage.Key, storage.Seq) (*metapb.ObjectRow, error) {
+	return nil, errors.New("unreadable")
+}
+
+func (n *startingNode) Scan(_ context.Context, g cluster.GroupID, _ storage.BucketID, _ *rangestate.LifecyclePos, _ int,
+	_ func(int64), row func(*rangestate.LifecycleRow) bool) (*rangestate.LifecyclePos, error) {
+	if n.notReady--; n.notReady >= 0 {
+		return nil, errs.New(errs.NotLeader, "scan", "", "")
+	}
+	if g == cluster.FirstRange {
+		row(&rangestate.LifecycleRow{Key: []byte("k"), Object: &metapb.ObjectRow{Seq: 1}})
+	}
+	return nil, nil
+}
+
+func TestClearTextStaysReportedWhileLeadersChange(t *testing.T) {
+	for name, notReady := range map[string]int{"another range is gained": 0, "a scan is interrupted": 1} {
+		node := &startingNode{led: []cluster.GroupID{cluster.FirstRange}, notReady: notReady}
+		w := New(Config{Meta: node, Pins: &pins.Registry{}, Topology: func() *cluster.Topology { return &cluster.Topology{} }})
+		for step := range 6 {
+			if step == 3 {
+				node.led = append(node.led, cluster.FirstRange+1)
+			}
+			if _, _, err := w.Step(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if s := w.Status()[0]; s.Failed != 1 && (!s.Walking || step > 0) {
+				t.Errorf("%s, step %d: got %+v, want the version to be reported", name, step, s)
+			}
+		}
+	}
+}
