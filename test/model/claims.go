@@ -229,13 +229,24 @@ func (s *site) checkUpToDate(check Check) error {
 			continue
 		}
 		for _, v := range before[claim.Bucket].sorted(r) {
-			// Replicas are not sent on, and 'replication add' leaves out SSE-KMS.
-			if v.origin == s.name && !v.kms && !there.has(v) && !r.mayLack(v, to.name) {
+			owed := v.origin == s.name || !claim.OmitsReplicas && r.mustSendOrReport(v, s.name, to.name)
+			// 'replication add' leaves out SSE-KMS.
+			if owed && !v.kms && !there.has(v) && !r.mayLack(v, to.name) {
 				w.refute(check, "%s says that its replication to %s is up to date, but %s lacks %v", s.name, to.name, to.name, v)
 			}
 		}
 	}
 	return nil
+}
+
+// mustSendOrReport reports whether a site that does not pass a replica on to a third one must say so in its status.
+func (r *reference) mustSendOrReport(v *version, from, to string) bool {
+	flows := filter(r.flows, func(f *flow) bool { return f.from == from && f.to == to && f.carries(v.bucket) })
+	later := func(f *flow) bool {
+		return !f.active() || f.reportsReplicas.IsZero() || !f.reportsReplicas.Before(v.at)
+	}
+	return len(flows) > 0 && !slices.ContainsFunc(flows, later) && v.origin != to && v.origin != oldStore && !r.mayLack(v, from) &&
+		!r.everMirrored && !r.everHomed && len(r.rolledBackAt) == 0
 }
 
 // verifyReplication checks the claim "equal".

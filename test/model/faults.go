@@ -149,6 +149,7 @@ func setClock(c *call) error {
 		}
 		c.ref.clocksWrong = true
 		m.clock.Set(oneOf(c, 30*time.Minute, 23*time.Hour, 400*24*time.Hour))
+		c.ref.clockFarAhead = c.ref.clockFarAhead || m.clock.Ahead() > 24*time.Hour
 	})
 }
 

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
+	"cairn/cluster"
 	"cairn/server/status"
 )
 
@@ -141,6 +143,10 @@ func (s *site) checkQueues() {
 		}
 		st, err := s.status()
 		for _, r := range st.Replication {
+			mayWait := s.world.ref.clockFarAhead || st.Format.Store < uint32(cluster.Format6)
+			if !mayWait && strings.Contains(r.Error, "its versions are dated in the future") {
+				return fmt.Errorf("its replication waits for a clock that was corrected: %+v", r)
+			}
 			if (r.Pending > 0 || r.Walking) && r.Error == "" && r.Failed == 0 && !r.Paused && !r.Importing {
 				return fmt.Errorf("its replication neither ends nor fails: %+v", r)
 			}

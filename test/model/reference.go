@@ -27,6 +27,8 @@ type reference struct {
 	rolesSince     time.Time
 	rolledBackAt   map[string]time.Time // by site: when it last went back in time
 	everMirrored   bool
+	everHomed      bool               // a bucket may have had a home
+	clockFarAhead  bool               // at some time, by more than replication accepts
 	roleUnknown    bool               // a change of the roles has had no clear result
 	abandoned      map[[2]string]bool // by site and bucket: the manual says not to use it any more, or a restore has no clear result
 	bucketsEnded   map[[2]string]bool // by site and bucket: it was deleted with all that other sites had of it
@@ -399,6 +401,9 @@ type flow struct {
 	deletes    bool   // of versions
 	oldDeletes bool   // an operator has asked for the deletes from before the flow
 	held       bool   // its site was restored, so it sends no delete before a confirmation
+
+	// reportsReplicas is the time since which status must say if it leaves out replicas; zero: it need not.
+	reportsReplicas time.Time
 }
 
 func (f *flow) carries(bucket string) bool { return f.bucket == "" || f.bucket == bucket }
@@ -406,7 +411,7 @@ func (f *flow) carries(bucket string) bool { return f.bucket == "" || f.bucket =
 func (r *reference) addFlow(from, to, bucket string, deletes bool) {
 	// The scan of an earlier request may still be running.
 	old := slices.ContainsFunc(r.flows, func(f *flow) bool { return f.oldDeletes && f.from == from && f.to == to })
-	r.flows = append(r.flows, &flow{period{from: time.Now()}, from, to, bucket, deletes, old, false})
+	r.flows = append(r.flows, &flow{period{from: time.Now()}, from, to, bucket, deletes, old, false, time.Time{}})
 	r.reopenBuckets(to)
 	if to == r.secondary && from != r.primary { // the secondary passes on what a third site sends
 		r.reopenBuckets(r.primary)

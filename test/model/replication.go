@@ -4,7 +4,9 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"time"
 
+	"cairn/cluster"
 	"cairn/server/status"
 )
 
@@ -48,7 +50,11 @@ func (s *site) replicateTo(other *site, bucket string, deletes bool) error {
 		args = append(args, "--deletes")
 	}
 	s.world.ref.addFlow(s.name, other.name, bucket, deletes) // before the command, which may work although it fails
+	added := s.world.ref.flows[len(s.world.ref.flows)-1]
 	_, err := s.run("replication add", args...)
+	if err == nil && !slices.ContainsFunc(s.world.sites, func(s *site) bool { return s.format < int(cluster.Format6) }) {
+		added.reportsReplicas = time.Now()
+	}
 	return err
 }
 
@@ -103,7 +109,7 @@ func stopReplication(c *call) error {
 // setHome gives a bucket a home, moves that to another site, or removes it.
 func setHome(c *call) error {
 	f, ok := pick(c, c.flows())
-	switch {
+	switch c.ref.everHomed = c.ref.everHomed || ok; {
 	case !ok:
 		return errSkip
 	case c.choose(2) == 0:
