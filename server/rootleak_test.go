@@ -130,11 +130,11 @@ func TestListTracesKeysToReplacedRootCredentials(t *testing.T) {
 	}
 	before := traced()
 	replace("the-new-secret")
-	l.user("later", allOwn)
+	l.must(admin.AddUser.Call(t.Context(), l.admin, &admin.UserSpec{Name: "later", Bucket: "team"}))
 	replaced := traced()
 	out, err := admin.RevokeKey.Call(t.Context(), l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY"})
-	if l.must(nil, err); before != 0 || replaced != 3 || len(out.Credentials) != 3 || traced() != 0 {
-		t.Errorf("got %d, %d and %d traced keys, want the three of %+v only between the replacement and the revocation",
+	if l.must(nil, err); before != 0 || replaced != 4 || len(out.Credentials) != 4 || traced() != 0 {
+		t.Errorf("got %d, %d and %d traced keys, want the four of %+v only between the replacement and the revocation",
 			before, replaced, traced(), out.Credentials)
 	}
 }
@@ -185,7 +185,7 @@ func TestRevokedRootCredentialsThatReturnAreReported(t *testing.T) {
 	l.must(admin.RevokeKey.Call(ctx, l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY"}))
 
 	replace("root-secret-key")
-	l.sessionGets(400, session, "/team/a")
+	l.sessionGets(403, session, "/team/a")
 	console.expects(401, "GET", "/api/s3", "")
 	l.wants(403, "created", "GET", "/team/a", nil)
 	l.wantsJoin(false, "second", token)

@@ -141,6 +141,12 @@ groups:
         annotations:
           summary: "Node {{ $labels.subject }} does not have the same root credentials as most nodes"
           action: "Clients that use the root credentials get InvalidAccessKeyId there. Copy credentials.json from another node's data directory, or configure the same root credentials. Then restart the node"
+      - alert: CairnCredentialsRevoked
+        expr: max by (job, subject) (cairn_condition{condition="credentials-revoked"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.subject }} accepts revoked credentials"
+          action: "Configure a new secret key for root, or the account that status names, on every node. Restart the nodes that do not reload it"
       - alert: CairnSettings
         expr: max by (job, subject) (cairn_condition{condition="settings"}) > 0
         for: 15m

@@ -28,6 +28,10 @@ func destroyers() map[string]proof {
 		"server/replication/failover.removeNeedlessMark": {"the mark of a restore or recovery", "no old setting grants or deletes anything",
 			"test/integration/failover TestRestoredStoreWithoutSitesHoldsItsPermissions"},
 
+		// Calls that wait for their bodies.
+		"s3api.remove":   {"an entry in memory", derived, ""},
+		"s3api.displace": {"an entry in memory", derived, ""},
+
 		// Usage reports.
 		"server/limits/usage.expire": {"the usage of a month", "cluster.Time shows that 13 further months have ended",
 			"server/limits/usage TestWrongClockChangesNoSizesAndRemovesNothing"},

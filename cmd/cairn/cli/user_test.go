@@ -165,6 +165,7 @@ func TestUserCommandsWarnOfSurprises(t *testing.T) {
 		"add backup --bucket photos --read-only --prefix client-01": "client-012/file",
 
 		"disable backup --key AKIAB":      "sessions and share links",
+		"disable (account) --key AKIAB":   "sessions and share links",
 		"remove backup --key AKIAB --yes": "sessions and share links",
 		"enable backup":                   "suspended, because its user ann",
 	} {

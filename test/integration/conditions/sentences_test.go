@@ -29,6 +29,7 @@ func sentencesElsewhere() []string {
 		"cairn rejoin a1:/mnt/disk1", // TestDriveWithWritesThatTheRecoveryLacksWaitsForTheOperator in test/integration/background
 		// TestRevokingAFormerRootSecretEndsWhatItCreated in server replaces the root credentials.
 		"cairn user revoke rootaccesskey --keep AKIARTEPPRWN56KRE3EP",
+		"cairn user enable '(account)' --key AKIAOPTCB6KWRUND2LB7",
 		"cairn lifecycle simulate photos --rules -", // TestDocsInlineClientCommandsWork in test/e2e
 		"cairn dev --simulate-network rules.json",   // TestDocsServerCommandsWork in test/release/dist, like the next one
 		"cairn server --node c1 --zone c --join-token @c1.token --drive path=/mnt/disk1 --drive path=/mnt/disk2 --listen :9000",
