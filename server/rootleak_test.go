@@ -186,9 +186,9 @@ func TestRevokedRootCredentialsThatReturnAreReported(t *testing.T) {
 
 	replace("root-secret-key")
 	l.sessionGets(403, session, "/team/a")
+	l.wantsJoin(false, "second", token)
 	console.expects(401, "GET", "/api/s3", "")
 	l.wants(403, "created", "GET", "/team/a", nil)
-	l.wantsJoin(false, "second", token)
 	if text := newSession(); !strings.Contains(text, "were revoked: replace them") {
 		t.Errorf("got %s, want a refusal with the remedy", text)
 	}

@@ -74,9 +74,13 @@ func (s *site) sessionOf(keys sigv4.Keys) (sigv4.Keys, error) {
 		SecretKey string `xml:"GetSessionTokenResult>Credentials>SecretAccessKey"`
 		Token     string `xml:"GetSessionTokenResult>Credentials>SessionToken"`
 	}
+	form := "Action=GetSessionToken&Version=2011-06-15"
+	if keys != s.root { // root gets at most an hour
+		form += "&DurationSeconds=129600"
+	}
 	err := s.sendXML(request{
 		method: http.MethodPost, service: "sts", keys: &keys,
-		header: map[string]string{"Content-Type": "application/x-www-form-urlencoded"}, body: []byte("Action=GetSessionToken&Version=2011-06-15&DurationSeconds=129600"),
+		header: map[string]string{"Content-Type": "application/x-www-form-urlencoded"}, body: []byte(form),
 	}, &out)
 	return sigv4.Keys(out), err
 }

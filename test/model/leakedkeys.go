@@ -1,6 +1,7 @@
 package model
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -64,8 +65,8 @@ func leakRoot(c *call) error {
 	restartWith(leaked)
 	err := s.runJSON(&key, "user create", name, "--bucket", c.Bucket, "--read-only")
 	session, sessionErr := s.sessionOf(leaked)
-	if restartWith(own); err != nil {
-		return err
+	if restartWith(own); err != nil || sessionErr != nil {
+		return errors.Join(err, sessionErr)
 	}
 	created := []sigv4.Keys{{AccessKey: key.AccessKey, SecretKey: key.SecretKey}}
 	if !s.acceptsAny(c.Bucket, created) {
@@ -78,10 +79,7 @@ func leakRoot(c *call) error {
 		c.violate(AccessReturned, "the revoked root credentials, or the key of %s that they created, can list %s", name, c.Bucket)
 	}
 	restartWith(leaked)
-	if sessionErr == nil {
-		created = append(created, session)
-	}
-	if s.acceptsAny(c.Bucket, created) {
+	if s.acceptsAny(c.Bucket, append(created, session)) {
 		c.violate(AccessReturned, "a key or session of the revoked root credentials has returned with them, and can list %s", c.Bucket)
 	}
 	if !eventually(time.Minute, func() bool {
