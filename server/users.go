@@ -280,7 +280,9 @@ func (s *Server) listUsers(ctx context.Context, _ admin.None, fn func(*admin.Use
 }
 
 // listAccountKeys calls fn if an account has keys in addition to the configured one, and the caller may see them.
-func listAccountKeys(ctx context.Context, d *iam.Directory, account string, creators *creatorFinder, fn func(*admin.User) error) (err error) {
+func listAccountKeys(
+	ctx context.Context, d *iam.Directory, account string, creators *creatorFinder, fn func(*admin.User) error,
+) (err error) {
 	u := &admin.User{Name: admin.AccountName, ARN: "arn:aws:iam::" + d.Number() + ":root", Account: account, AccountItself: true}
 	if who := adminCaller(ctx); checkNotDenied(who, u.ARN, userKeys{who.Request.Keys, &iam.Entity{}}, "iam:ListAccessKeys") != nil {
 		return nil
