@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,22 +15,23 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
+	"cairn/server/status"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
 // labWithNewSecret returns a lab whose root credentials are in a directory, and a function that replaces their secret.
-func labWithNewSecret(t *testing.T) (l *lab, replace func()) {
+func labWithNewSecret(t *testing.T, more ...func(*config.Config)) (l *lab, replace func(secret string)) {
 	dir := t.TempDir()
 	write := func(name, text string) { testkit.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)) }
 	write("access-key", "ROOTKEY")
 	write("secret-key", "root-secret-key")
-	l = newLab(t, compat, func(c *config.Config) { c.RootDir = dir })
-	return l, func() {
-		write("secret-key", "the-new-secret")
-		l.keys["root"], l.admin.SecretKey = [2]string{"ROOTKEY", "the-new-secret"}, "the-new-secret"
-		l.root = l.as("ROOTKEY", "the-new-secret")
+	l = newLab(t, append(more, compat, func(c *config.Config) { c.RootDir = dir })...)
+	return l, func(secret string) {
+		write("secret-key", secret)
+		l.keys["root"], l.admin.SecretKey = [2]string{"ROOTKEY", secret}, secret
+		l.root = l.as("ROOTKEY", secret)
 		wait.Until(t, time.Minute, "the new secret to work", func() bool { return l.adminStatus(l.keys["root"], "/v1/workers") == 200 })
 	}
 }
@@ -75,7 +77,7 @@ func TestRevokingAFormerRootSecretEndsWhatItCreated(t *testing.T) {
 		t.Errorf("got %+v and %v, want the plan to show the seven keys and the link that depend on the present secret", out, err)
 	}
 
-	replace()
+	replace("the-new-secret")
 	check(200) // a rotation breaks nothing
 	later, err := admin.AddUser.Call(ctx, l.admin, &admin.UserSpec{Name: "later", Bucket: "team"})
 	l.must(nil, err)
@@ -99,10 +101,106 @@ func TestRevokingAFormerRootSecretEndsWhatItCreated(t *testing.T) {
 	l.visits(200, l.browserOf("root").shares(200, "team", ""), "a")
 	l.must(nil, admin.EnableUser.Call(ctx, l.admin, admin.UserSelector{Name: "added", AccessKey: added.AccessKey, KeyOnly: true}))
 	l.wants(200, "added", "GET", "/team/a", nil)
+	l.must(nil, admin.EnableUser.Call(ctx, l.admin, admin.UserSelector{Name: admin.AccountName, AccessKey: l.keys["further"][0]}))
+	l.wants(200, "further", "GET", "/team/a", nil)
 	_, err = admin.AddUser.Call(ctx, l.admin, &admin.UserSpec{Name: "again", Bucket: "team", AccessKey: "again", SecretKey: "root-secret-key"})
 	if err == nil || !strings.Contains(err.Error(), "has leaked") {
 		t.Errorf("got %v, want the former root secret to be refused", err)
 	}
+}
+
+func TestListTracesKeysToReplacedRootCredentials(t *testing.T) {
+	tier.CI(t)
+	l, replace := labWithNewSecret(t)
+	l.user("first", everything)
+	for _, pair := range [][2]string{{"first", "second"}, {"second", "third"}} {
+		l.user(pair[1], everything)
+		k, err := admin.CreateUserKey.Call(t.Context(), l.adminOf(pair[0]), pair[1])
+		l.must(nil, err)
+		l.keys[pair[1]] = [2]string{k.AccessKey, k.SecretKey}
+	}
+	l.must(nil, admin.RemoveUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "second"}))
+	traced := func() (n int) {
+		for _, k := range l.listedKeys() {
+			if k.Creator.ReplacedSource == "ROOTKEY" {
+				n++
+			}
+		}
+		return n
+	}
+	before := traced()
+	replace("the-new-secret")
+	l.must(admin.AddUser.Call(t.Context(), l.admin, &admin.UserSpec{Name: "later", Bucket: "team"}))
+	replaced := traced()
+	out, err := admin.RevokeKey.Call(t.Context(), l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY"})
+	if l.must(nil, err); before != 0 || replaced != 4 || len(out.Credentials) != 4 || traced() != 0 {
+		t.Errorf("got %d, %d and %d traced keys, want the four of %+v only between the replacement and the revocation",
+			before, replaced, traced(), out.Credentials)
+	}
+}
+
+func TestOnlyRootChangesItsFurtherKeys(t *testing.T) {
+	l, ctx := newLab(t), t.Context()
+	l.wants(200, "root", "PUT", "/team/a", nil)
+	l.user("admin", everything)
+	text := l.iam("CreateAccessKey")
+	l.keys["further"] = [2]string{element(t, text, "AccessKeyId"), element(t, text, "SecretAccessKey")}
+	key := admin.UserSelector{Name: admin.AccountName, AccessKey: l.keys["further"][0], KeyOnly: true}
+	for _, step := range []struct {
+		change admin.Command[admin.UserSelector]
+		want   int
+	}{{admin.DisableUser, 403}, {admin.EnableUser, 200}, {admin.RemoveUser, 403}} {
+		if err := step.change.Call(ctx, l.adminOf("admin"), key); err == nil || !strings.Contains(err.Error(), "only root") {
+			t.Errorf("got %v, want a user to be refused", err)
+		}
+		for _, wrong := range []string{"", "ROOTKEY", l.keys["admin"][0]} {
+			if step.change.Call(ctx, l.admin, admin.UserSelector{Name: admin.AccountName, AccessKey: wrong}) == nil {
+				t.Errorf("want an error for the key %q", wrong)
+			}
+		}
+		l.must(nil, step.change.Call(ctx, l.admin, key))
+		l.wants(step.want, "further", "GET", "/team/a", nil)
+	}
+}
+
+func TestRevokedRootCredentialsThatReturnAreReported(t *testing.T) {
+	tier.CI(t)
+	l, replace := labWithNewSecret(t, firstNode(t))
+	ctx := t.Context()
+	newSession := func() string {
+		return l.ask("sts", "ROOTKEY", l.keys["root"][1], "", "Action", "GetSessionToken", "Version", "2011-06-15")
+	}
+	reported := func() bool {
+		st, err := admin.GetStatus.Call(ctx, l.admin, 0)
+		l.must(nil, err)
+		return slices.ContainsFunc(st.Conditions, func(c status.Condition) bool { return c.Name == "credentials-revoked" })
+	}
+	l.wants(200, "root", "PUT", "/team/a", nil)
+	l.user("created", allOwn)
+	session, console, token := l.sessionIn(newSession()), l.browserOf("root"), l.joinToken("root")
+	replace("the-new-secret")
+	replace("root-secret-key")
+	l.sessionGets(200, session, "/team/a") // without a revocation, a rollback is harmless
+	replace("the-new-secret")
+	l.must(admin.RevokeKey.Call(ctx, l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY"}))
+
+	replace("root-secret-key")
+	l.sessionGets(403, session, "/team/a")
+	l.wantsJoin(false, "second", token)
+	console.expects(401, "GET", "/api/s3", "")
+	l.wants(403, "created", "GET", "/team/a", nil)
+	if text := newSession(); !strings.Contains(text, "were revoked: replace them") {
+		t.Errorf("got %s, want a refusal with the remedy", text)
+	}
+	wait.Until(t, time.Minute, "the condition", reported)
+	wait.Until(t, time.Minute, "the alarm", func() bool {
+		all, err := admin.GetAlarms.Call(ctx, l.admin, admin.None{})
+		return err == nil && slices.ContainsFunc(all.Alarms, func(a status.Alarm) bool { return a.ID == "credentials-revoked:first" })
+	})
+
+	replace("a-third-secret")
+	wait.Until(t, time.Minute, "the end of the condition", func() bool { return !reported() })
+	l.sessionGets(200, l.sessionIn(newSession()), "/team/a")
 }
 
 func TestRevokingAFormerRootSecretStopsItsReplicationRules(t *testing.T) {
@@ -116,7 +214,7 @@ func TestRevokingAFormerRootSecretStopsItsReplicationRules(t *testing.T) {
 	spec := &admin.SiteSpec{Endpoint: east.s3, NoTLS: true, AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}
 	l.must(admin.PutSite.Call(t.Context(), l.admin, admin.PutSiteRequest{Name: "east", Spec: spec}))
 	l.must(nil, l.putRules("root", "team", ruleTo("team", "")))
-	replace()
+	replace("the-new-secret")
 	rotated := l.sends("rotated")
 	out, err := admin.RevokeKey.Call(t.Context(), l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY"})
 	revoked := l.sends("revoked")
