@@ -8,7 +8,7 @@ import (
 
 // cohort is a group of background appends that share one turn, and so one sync. With a turn for each shard, a hard disk
 // that clients use would be rebuilt at 5 MB/s, and on any drive, lifecycle rules would fall behind the uploads.
-// Other drives than hard disks serve reads concurrently, so these form cohorts too.
+// On a concurrent drive, reads form cohorts too.
 type cohort struct {
 	ready chan struct{} // closed when its first member no longer waits for the turn
 	leave func()        // ends the turn; nil if the first member gave up. Valid when ready is closed.
@@ -18,7 +18,7 @@ type cohort struct {
 
 // enterCohort is enter for a call of this many bytes.
 func (s *turns) enterCohort(ctx context.Context, d *Drive, bytes int) (leave func(), err error) {
-	if !d.HasClients() {
+	if !d.HasClients() || !d.cfg.Rotating && !d.isConcurrent() { // only a known hard disk writes a cohort as one run
 		return s.enter(ctx, d)
 	}
 	for {

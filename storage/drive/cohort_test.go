@@ -17,6 +17,7 @@ func TestBackgroundAppendsBesideClientsShareTheSyncsOfAnSSD(t *testing.T) {
 		fs := newMem(t)
 		d := told(t, small(fs))
 		testkit.Must(t, put(d, shardID(1, 1, 0), 100))
+		probeSmall(t, d)
 		defer fs.Inject(memfs.Fault{Ops: memfs.OpSync, Path: "extents", Delay: syncTime})()
 		began := time.Now()
 		var wg sync.WaitGroup

@@ -83,8 +83,8 @@
 // # Background work
 //
 // Repair, scrub and data movement mark their calls. While clients use the drive, these calls get at
-// most half of its time (share.go). Except on hard disks, reads and appends are paced separately. So
-// nothing has to be guessed from latencies.
+// most half of its time (share.go). On a drive whose probes read as fast as an SSD, reads and appends are
+// paced separately. So the latencies of clients do not have to be watched.
 //
 // # Hard disks
 //

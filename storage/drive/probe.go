@@ -143,7 +143,9 @@ func (d *Drive) probeRead() (time.Duration, error) {
 	if d.read(&id, 0, make([]byte, min(bytes, probeBytes)), fromMedium) != nil {
 		return 0, nil // the shard may have just been removed
 	}
-	return time.Since(began), nil
+	took := time.Since(began)
+	d.share.quick.Store(took < seekMin)
+	return took, nil
 }
 
 // close must be called when no call to the drive is in progress.

@@ -3,6 +3,7 @@ package drive
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cairn/storage"
@@ -14,15 +15,17 @@ const (
 	clientsStay = 5 * time.Second        // after a call by a client, the drive counts as used by clients for this long
 	restMax     = 100 * time.Millisecond // maximum pause after a background call, during which only clients use the drive
 	restMin     = 2 * time.Millisecond   // shorter pauses are added up, because a timer takes many times as long as a read from an SSD
+	seekMin     = 2 * time.Millisecond   // a drive whose small reads take this long seems to seek, whatever its label says
 )
 
 // share divides the time of the drive between clients and background work. While clients use the drive, background work
 // makes one call at a time and then pauses for as long as the call took. So it gets at most half of the drive's time,
-// and a client waits for at most one background call. A cohort counts as one call. Except on hard disks, a call that
+// and a client waits for at most one background call. A cohort counts as one call. On a concurrent drive, a call that
 // clients' calls accompany counts half. Without clients, background work is not limited.
 type share struct {
 	turns
-	reads turns // separate unless the drive is a hard disk: a read is far shorter than the pause after a sync, and does not delay one
+	reads turns       // separate on a concurrent drive: a read is far shorter than the pause after a sync, and does not delay one
+	quick atomic.Bool // the latest small probe has read faster than seekMin
 
 	mu    sync.Mutex
 	seen  int64     // number of client calls at the last check
@@ -40,9 +43,13 @@ type turns struct {
 
 func (s *share) init() { s.turn, s.reads.turn = make(chan struct{}, 1), make(chan struct{}, 1) }
 
+// isConcurrent reports whether the drive serves several calls at once, as an SSD does. The label is not enough, because
+// virtual disks and some controllers hide hard disks.
+func (d *Drive) isConcurrent() bool { return !d.cfg.Rotating && d.share.quick.Load() }
+
 // enterRead is enter for a read of this many bytes.
 func (s *share) enterRead(ctx context.Context, d *Drive, bytes int) (leave func(), err error) {
-	if d.cfg.Rotating {
+	if !d.isConcurrent() {
 		return s.enter(ctx, d)
 	}
 	return s.reads.enterCohort(ctx, d, bytes)
@@ -81,7 +88,7 @@ func (s *turns) enter(ctx context.Context, d *Drive) (leave func(), err error) {
 	return func() {
 		now := time.Now()
 		took := now.Sub(began)
-		if !d.cfg.Rotating && d.counters.calls.Load() != calls {
+		if d.isConcurrent() && d.counters.calls.Load() != calls {
 			took /= 2 // the drive has served clients at the same time, and they have shared the sync
 		}
 		s.rest = now.Add(min(owed+took, restMax))

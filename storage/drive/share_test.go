@@ -15,13 +15,14 @@ import (
 )
 
 // TestShare checks that background work can use the entire drive while there are no clients, and half of its time
-// while there are some: one call at a time on a hard disk, and one cohort on other drives.
+// while there are some: one call at a time on a hard disk, also if only its probes reveal it, and one cohort on an SSD.
 func TestShare(t *testing.T) {
-	testShare(t, true, 1)
-	testShare(t, false, 8)
+	testShare(t, true, 0, 1)
+	testShare(t, false, seekMin, 1)
+	testShare(t, false, 0, 8)
 }
 
-func testShare(t *testing.T, rotating bool, togetherMax int64) {
+func testShare(t *testing.T, rotating bool, probeTime time.Duration, togetherMax int64) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := newMem(t)
 		cfg := small(fs)
@@ -29,6 +30,13 @@ func testShare(t *testing.T, rotating bool, togetherMax int64) {
 		d := told(t, cfg)
 		id := shardID(1, 1, 0)
 		testkit.Must(t, put(d, id, 5000))
+		if probeTime == 0 {
+			probeSmall(t, d)
+		} else {
+			undo := fs.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "extents", Delay: probeTime})
+			probeSmall(t, d)
+			undo()
+		}
 		undo := fs.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "extents", Delay: 10 * time.Millisecond})
 		var did atomic.Int64
 		work := func(span time.Duration, callers int) int64 {
@@ -89,6 +97,7 @@ func TestTurnThatClientsShareCountsHalfExceptOnHardDisks(t *testing.T) {
 			cfg.Rotating = rotating
 			d := told(t, cfg)
 			testkit.Must(t, put(d, shardID(1, 1, 0), 5000))
+			probeSmall(t, d)
 			leave, err := d.share.enter(t.Context(), d)
 			testkit.Must(t, err)
 			testkit.Must(t, put(d, shardID(1, 2, 0), 5000))
@@ -107,6 +116,7 @@ func TestBackgroundReadOfAnSSDDoesNotWaitForThePauseAfterASync(t *testing.T) {
 		d := told(t, small(fs))
 		id := shardID(1, 1, 0)
 		testkit.Must(t, put(d, id, 5000))
+		probeSmall(t, d)
 		leave, err := d.share.enterCohort(t.Context(), d, 1) // as an append does
 		testkit.Must(t, err)
 		time.Sleep(50 * time.Millisecond)
@@ -117,6 +127,12 @@ func TestBackgroundReadOfAnSSDDoesNotWaitForThePauseAfterASync(t *testing.T) {
 			t.Errorf("the read took %v, want no wait", took)
 		}
 	})
+}
+
+func probeSmall(t *testing.T, d *Drive) {
+	t.Helper()
+	_, _, err := d.Probe(t.Context(), false)
+	testkit.Must(t, err)
 }
 
 // TestProbe checks that a probe returns the time of a read and of a write, and leaves no data in the cache.
