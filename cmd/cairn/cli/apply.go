@@ -72,9 +72,13 @@ func (a *applyCmd) Run(ctx context.Context, d Deps) error {
 	if err == nil && a.Plan && len(changes) > 0 {
 		return &codedError{code: ExitProblems}
 	}
-	// The changes of this run do not show whether access was taken away: an earlier run may have done that, or a new Deny.
-	if err == nil && !a.Plan {
-		return a.Flags.awaitSecondary(ctx, d)
+	if err != nil || a.Plan {
+		return err
+	}
+	err = a.Flags.awaitSecondary(ctx, d) // even a new policy can take access away, with a Deny
+	if err != nil && len(changes) == 0 { // this run is harmless, but it may repeat one that has failed
+		terminal.Fprintf(d.Stderr, "warning: if an earlier run has taken access away, %v\n", err)
+		return nil
 	}
 	return err
 }

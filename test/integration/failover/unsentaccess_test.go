@@ -35,7 +35,7 @@ func TestCommandsThatTakeAccessAwayWaitForTheSecondary(t *testing.T) {
 		} {
 			w.west.fails(line, "a failover would undo it", "site east")
 		}
-		w.west.fails("apply "+file+s3, "a failover would undo it") // although it finds nothing to change
+		w.west.do("apply "+file+s3, "a failover would undo it") // it finds nothing to change, and only warns
 		w.west.do("apply --plan " + file + s3)
 		w.west.as(bob.AccessKey, bob.SecretKey).rejects("GET docs/k", "", "InvalidAccessKeyId")
 	})
