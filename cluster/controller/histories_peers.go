@@ -28,6 +28,13 @@ type peerGeneration struct {
 	summary
 	at      time.Time
 	givenUp cluster.Era // by a release without generations; 0: it was not
+	process string      // its incarnation
+}
+
+// isOvertakenBy reports whether another announcement was sent later. Requests and responses arrive in any order, but the
+// generations of a process only rise, unless it learns that an earlier release has given it up.
+func (p peerGeneration) isOvertakenBy(o peerGeneration) bool {
+	return p.process == o.process && (o.Heard.After(p.Heard) || o.ID.After(p.ID) && o.ID != generation.ID{})
 }
 
 // announcement is what the request and the response have in common.
@@ -65,6 +72,7 @@ func (h *histories) meet(from announcement) {
 	if peer.Starting || !h.drives.opened.Load() { // the later of the two nodes announces itself when it has started
 		return
 	}
+	peer.process = string(from.GetHello().GetIncarnation())
 	if peer.ID == (generation.ID{}) && !peer.Stamped {
 		peer.givenUp = h.givenUpIn(id, cluster.Era(from.GetEra()), from.GetReplicas())
 	}
@@ -75,7 +83,7 @@ func (h *histories) meet(from announcement) {
 	h.holdMu.Lock()
 	peers := maps.Clone(*h.peers.Load())
 	before, known := peers[id]
-	if known || len(peers) < peersMax {
+	if known && !peer.isOvertakenBy(before) || !known && len(peers) < peersMax {
 		peers[id] = peer
 		h.peers.Store(&peers)
 	}
