@@ -14,6 +14,10 @@ const secondaryWait = 2 * time.Minute
 // secondariesOf returns the nodes that may have been recovered without a node whose machine needs no other one for a
 // majority. It omits those that are recorded as down, because the node has already continued without them.
 func secondariesOf(t *cluster.Topology, node cluster.NodeID) (others []cluster.NodeID) {
+	// Release 0.4.0 gives new replicas to the nodes that its recovery has just given up, until it records them as down.
+	if t.Format < cluster.Format5 && t.Relink != 0 && len(t.Groups[cluster.SystemGroup].Out) > 0 {
+		return nil
+	}
 	domains, replicas := cluster.NewDomains(t.SortedDrives()), t.Groups[cluster.SystemGroup].Replicas
 	for _, isOwn := range []func(cluster.NodeID) bool{
 		func(n cluster.NodeID) bool { return n == node },
