@@ -93,8 +93,7 @@ type slot struct {
 
 	emptied atomic.Bool // the drive has given up all its replicas to rejoin, and that is not reported yet
 
-	mayBeImage atomic.Bool  // see recordRejoin
-	rejoinedMS atomic.Int64 // the cluster.Drive.RolledBackMS that recordRejoin has caused
+	mayBeImage atomic.Bool // its drive needs recordRejoin, and the registry does not say so yet
 
 	mayRest atomic.Bool // see manageRest
 	window  restWindow  // slot loop only

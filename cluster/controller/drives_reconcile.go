@@ -251,7 +251,7 @@ func (rc *reconciler) recordStart(ctx context.Context, s *slot) error {
 	if d == nil {
 		return nil
 	}
-	if err := errors.Join(rc.recordRollback(ctx, s, d), rc.recordRejoin(ctx, s, d), rc.recordSkippedData(ctx, d)); err != nil || start == nil {
+	if err := errors.Join(rc.recordRollback(ctx, s, d), rc.recordRejoin(ctx, d), rc.recordSkippedData(ctx, d)); err != nil || start == nil {
 		return err
 	}
 	if _, err := rc.view.propose(ctx, start); err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/storage"
 	"cairn/storage/drive"
 	"cairn/storage/worker"
 )
@@ -28,12 +29,41 @@ func (ld *localDrives) recordLocally(s *slot, ident drive.Identity) {
 	}
 	r.Starts, r.Path = max(r.Starts, ident.Starts), s.name
 	r.Mount, r.MountedAt, r.MountRoot, r.Apart = stands.Mount, stands.MountedAt, stands.MountRoot, stands.Apart
+	if s.mayBeImage.Swap(false) {
+		r.RejoinedMS = rejoinUnrecorded
+	}
 	ld.reg.Drives = reg.Drives
 	making := ld.bootstrapping
 	ld.mu.Unlock()
 	if !making {
 		_ = ld.writeRegistry()
 	}
+}
+
+// rejoinedMS returns driveRecord.RejoinedMS.
+func (ld *localDrives) rejoinedMS(id storage.DriveID) int64 {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	if r := ld.reg.find(id); r != nil {
+		return r.RejoinedMS
+	}
+	return 0
+}
+
+// setRejoinedMS sets driveRecord.RejoinedMS, and has drives.json written.
+func (ld *localDrives) setRejoinedMS(id storage.DriveID, ms int64) {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	if r := ld.reg.find(id); r != nil {
+		r.RejoinedMS, ld.regDirty = ms, true
+		poke(ld.regPoke)
+	}
+}
+
+// isComparedForRejoin reports whether the last readmission of a drive of this node was only part of its rejoin.
+func (ld *localDrives) isComparedForRejoin(d cluster.Drive) bool {
+	ms := ld.rejoinedMS(d.ID)
+	return ms == rejoinUnrecorded || d.RolledBackMS <= ms
 }
 
 // recordsOf are a topology's drives of this node.
@@ -67,7 +97,7 @@ func (ld *localDrives) updateRegistry() {
 	for i := range recs {
 		if r := old.find(recs[i].ID); r != nil {
 			recs[i].Starts, recs[i].Mount, recs[i].MountedAt, recs[i].Apart = r.Starts, r.Mount, r.MountedAt, r.Apart
-			recs[i].MountRoot = r.MountRoot
+			recs[i].MountRoot, recs[i].RejoinedMS = r.MountRoot, r.RejoinedMS
 		}
 	}
 	taken := map[string]bool{}

@@ -132,8 +132,8 @@ func (rc *reconciler) recordRollback(ctx context.Context, s *slot, d *drive.Driv
 
 // recordRejoin has the shards of a drive compared that has set its metadata aside to rejoin. It may be an old image, even
 // from before an earlier rejoin, and only that metadata could have shown it.
-func (rc *reconciler) recordRejoin(ctx context.Context, s *slot, d *drive.Drive) error {
-	if !s.mayBeImage.Load() {
+func (rc *reconciler) recordRejoin(ctx context.Context, d *drive.Drive) error {
+	if rc.drives.rejoinedMS(d.ID()) != rejoinUnrecorded {
 		return nil
 	}
 	t, err := rc.view.readTopology(ctx)
@@ -148,9 +148,8 @@ func (rc *reconciler) recordRejoin(ctx context.Context, s *slot, d *drive.Drive)
 		if t, err = rc.view.readTopology(ctx); err != nil {
 			return err
 		}
-		s.rejoinedMS.Store(t.Drives[id].RolledBackMS)
 	}
-	s.mayBeImage.Store(false)
+	rc.drives.setRejoinedMS(id, t.Drives[id].RolledBackMS)
 	return nil
 }
 

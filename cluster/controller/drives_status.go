@@ -68,7 +68,7 @@ func (ld *localDrives) DriveStatus() []DriveStatus {
 			}
 		}
 		st.RolledBack, st.CatchingUp = ld.recentRollback(t, st.Drive.ID)
-		if s.mayBeImage.Load() || s.rejoinedMS.Load() == t.Drives[st.Drive.ID].RolledBackMS { // nothing suggests a rollback
+		if ld.isComparedForRejoin(t.Drives[st.Drive.ID]) { // nothing suggests a rollback
 			st.RolledBack = time.Time{}
 		}
 		out[i] = st

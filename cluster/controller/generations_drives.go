@@ -117,8 +117,8 @@ func (ld *localDrives) rejoinDrive(
 			return nil, err
 		}
 		s.emptied.Store(true)
-		s.mayBeImage.Store(!verdict.Covered || len(node.Ancestors) > 0)
 	}
+	s.mayBeImage.Store(!verdict.Covered || len(verdict.Keep) == 0 && len(node.Ancestors) > 0)
 	ld.log.Warn("drive rejoins after a recovery or restore, setting its metadata aside", "path", s.Path, "nothing_lost", verdict.Covered)
 	s.superseded.Store(nil)
 	return verdict.Keep, nil
