@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
@@ -21,6 +22,9 @@ func (c *Core) makeKnown(m ranges, censusEvery time.Duration) {
 	c.Repair.Damage = repair.NewDamageRegistry(repair.DamageRegistryConfig{
 		Topology: c.Controller.Topology, Stores: c.store, Plane: c.Chunks, Refers: m, Logger: c.env.Logger, Now: c.env.Now, Time: c.Groups.Time,
 		File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, damageName), repair.DamageFileBytesMax},
+		Rewrite: func(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef) error {
+			return c.Repair.Reencoder.Rewrite(ctx, owner, ref)
+		},
 	})
 	c.found.File = progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, foundName), overview.FindingsBytes}
 	cfg := repair.CensusConfig{

@@ -51,7 +51,8 @@ type DamageRegistryConfig struct {
 	Stores   Stores
 	Plane    Plane
 	Refers   Referrer
-	File     Progress // nil: the records are lost on restart
+	Rewrite  func(context.Context, storage.Owner, *metapb.ChunkRef) error // is Reencoder.Rewrite; may be nil
+	File     Progress                                                     // nil: the records are lost on restart
 	Logger   *slog.Logger
 	Now      func() time.Time    // wall clock; default time.Now
 	Time     func() cluster.Time // the store's proven time, after which old corruption is forgotten; nil: always unknown
@@ -377,7 +378,7 @@ func (k *DamageRegistry) again(ctx context.Context, d *Damage) (Damage, error) {
 		return Damage{}, err // a chunk without a reference is no longer needed
 	}
 	if d.Repair && d.Shards != 0 {
-		err := k.cfg.Plane.Rebuild(ctx, d.Owner, ref, indexesOf(d.Shards))
+		err := k.confirmGone(ctx, d.Owner, ref, k.cfg.Plane.Rebuild(ctx, d.Owner, ref, indexesOf(d.Shards)))
 		if err == nil || errs.Is(err, errs.Gone) {
 			return Damage{}, nil
 		}
@@ -550,25 +551,4 @@ func readWhole(ctx context.Context, s storage.ShardStore, id storage.ShardID, n 
 		}
 	}
 	return nil
-}
-
-// ObserveRebuilds returns a wrapper of plane that reports its rebuilds to k.
-func (k *DamageRegistry) ObserveRebuilds(plane Plane) Plane { return observedPlane{plane, k} }
-
-type observedPlane struct {
-	Plane
-	damage *DamageRegistry
-}
-
-func (t observedPlane) Rebuild(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
-	err := t.Plane.Rebuild(ctx, owner, ref, indexes)
-	if len(ref.GetId()) == len(storage.ChunkID{}) {
-		switch {
-		case err == nil:
-			t.damage.RecordRepair(storage.ChunkID(ref.Id), indexes)
-		case errs.Is(err, errs.Gone):
-			t.damage.Gone(storage.ChunkID(ref.Id))
-		}
-	}
-	return err
 }

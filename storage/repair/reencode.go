@@ -369,13 +369,25 @@ func (l *Reencoder) reencode(ctx context.Context, run *reencodePass, c *chunk,
 		return false, err
 	}
 	defer keys.Lock(h.Owner)()
-	reencoded, held, err := l.rewrite(ctx, h.Owner, c.id, func(object storage.StorageClass) storage.StorageClass {
-		return placement.RewriteClass(l.cfg.Topology(), run.pg.Class, cmp.Or(object, run.pg.Class))
-	})
+	reencoded, held, err := l.rewrite(ctx, h.Owner, c.id, l.classAfter(run.pg.Class))
 	if !held {
 		return false, l.handleOrphan(ctx, run, c, &h)
 	}
 	return reencoded, err
+}
+
+// Rewrite moves the data of a chunk to a new one. If it returns nil, no version or part refers to the old one. It is safe
+// for concurrent use.
+func (l *Reencoder) Rewrite(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef) error {
+	_, _, err := l.rewrite(ctx, owner, storage.ChunkID(ref.Id), l.classAfter(l.cfg.Topology().PGs[storage.PGID(ref.Pg)].Class))
+	return err
+}
+
+// classAfter returns the argument of rewrite for a chunk in a group of a class.
+func (l *Reencoder) classAfter(group storage.StorageClass) func(storage.StorageClass) storage.StorageClass {
+	return func(object storage.StorageClass) storage.StorageClass {
+		return placement.RewriteClass(l.cfg.Topology(), group, cmp.Or(object, group))
+	}
 }
 
 // rewrite stores a chunk again. classFor chooses the class, given that of its object. held is false only if it is

@@ -109,6 +109,9 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 		plane := known.ObserveRebuilds(c.Chunks)
 		cfg.Mend = func(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, index int) error {
 			err := plane.Rebuild(ctx, owner, ref, []int{index})
+			if errs.Is(err, errs.Gone) { // it was deleted, or its data has moved to a new chunk
+				return nil
+			}
 			if errs.Is(err, errs.DriveFull) { // the shards that were replaced so far free their space only later
 				known.Found(repair.Damage{Owner: owner, Chunk: storage.ChunkID(ref.Id), Shards: 1 << index, Repair: true, Why: err.Error()})
 				return fmt.Errorf("%w; cairn tries again in the background", err)

@@ -1,0 +1,53 @@
+package repair
+
+import (
+	"context"
+	"testing"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/test/testkit/bubble"
+)
+
+// tombstoned is a plane whose drives have deleted every chunk.
+type tombstoned struct{ Plane }
+
+func (tombstoned) Rebuild(context.Context, storage.Owner, *metapb.ChunkRef, []int) error {
+	return errs.New(errs.Gone, "", "", "the chunk was removed")
+}
+
+func TestChunkThatARowNamesIsGoneOnlyAfterItsRewrite(t *testing.T) {
+	for name, c := range map[string]struct {
+		searches, deleted bool
+		rewriteErr        error
+		rewrites          int
+		want              errs.Kind
+	}{
+		"deleted":           {deleted: true, want: errs.Gone},
+		"rewritten":         {rewrites: 1, want: errs.Gone},
+		"unreadable":        {rewriteErr: errs.New(errs.Gone, "", "", ""), rewrites: 1, want: errs.Corrupt},
+		"during the search": {searches: true, want: errs.Unavailable},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newWorld(2, 1)
+			o := w.put("k", w.AddPG(storage.Scheme{K: 1, M: 1}, 1, 2), 5000, 0)
+			top, rewrites := &cluster.Topology{Format: cluster.FormatNewest}, 0
+			if c.searches {
+				top.Relink = 1
+			}
+			if c.deleted {
+				delete(w.rows, "k")
+			}
+			k := NewDamageRegistry(DamageRegistryConfig{
+				Topology: func() *cluster.Topology { return top }, Refers: w,
+				Rewrite: func(context.Context, storage.Owner, *metapb.ChunkRef) error { rewrites++; return c.rewriteErr },
+			})
+			err := k.ObserveRebuilds(tombstoned{}).Rebuild(t.Context(), storage.Owner{Bucket: 1, Key: "k", Write: o.write}, o.data.Chunks[0], []int{0})
+			if errs.KindOf(err) != c.want || rewrites != c.rewrites {
+				t.Errorf("%s: got %v after %d rewrites, want %v after %d", name, err, rewrites, c.want, c.rewrites)
+			}
+		})
+	}
+}
