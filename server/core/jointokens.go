@@ -47,7 +47,7 @@ func (c *Core) tokenIDs(ctx context.Context, secret []byte) ([][]byte, error) {
 	plain := pki.TokenID(secret)
 	record, err := c.Identities.JoinToken(ctx, plain)
 	if err == nil && record.Creator != "" {
-		_, err = c.authors().ResolveIdentity(ctx, []byte(record.Creator))
+		err = c.checkTokenCreator(ctx, []byte(record.Creator))
 	}
 	switch {
 	case errs.Is(err, errs.NotFound), errs.Is(err, errs.AccessDenied), errs.Is(err, errs.Corrupt):
@@ -60,4 +60,15 @@ func (c *Core) tokenIDs(ctx context.Context, secret []byte) ([][]byte, error) {
 		return [][]byte{[]byte(plain), bound}, nil
 	}
 	return [][]byte{bound, []byte(plain)}, nil
+}
+
+// checkTokenCreator returns an error if the creator's access has ended, or if a restore may have undone its revocation.
+func (c *Core) checkTokenCreator(ctx context.Context, creator []byte) error {
+	if _, err := c.authors().ResolveIdentity(ctx, creator); err != nil {
+		return err
+	}
+	if !c.made.Load() {
+		return errs.New(errs.Unavailable, "", "", "the node is starting")
+	}
+	return c.Failover.MayServe(ctx)
 }

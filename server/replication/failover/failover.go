@@ -54,6 +54,7 @@ import (
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/server/status"
+	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
 	"cairn/storage/retry"
@@ -296,6 +297,29 @@ func (s *Service) buckets(ctx context.Context) (all []*metapb.SysBucket, err err
 	err = s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
 		all, err = s.bucketsIn(r)
 		return err
+	})
+	return all, err
+}
+
+// bucketsOfAnyAccount is buckets, but includes those of accounts that the configuration lacks. Their rules run, too.
+func (s *Service) bucketsOfAnyAccount(ctx context.Context) (all []*metapb.SysBucket, err error) {
+	err = s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) error {
+		all = nil
+		for after := storage.BucketID(0); ; {
+			page, err := r.AllBuckets(after, 1000)
+			if err != nil || len(page) == 0 {
+				return err
+			}
+			for _, listed := range page {
+				b, err := r.BucketByName(listed.Name)
+				if unlessDeleted(err) != nil {
+					return err
+				}
+				if after = storage.BucketID(listed.Id); err == nil && b.Id == listed.Id {
+					all = append(all, b)
+				}
+			}
+		}
 	})
 	return all, err
 }

@@ -215,7 +215,7 @@ func (s *Service) deletingRules(ctx context.Context) (all []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	buckets, err := s.buckets(ctx)
+	buckets, err := s.bucketsOfAnyAccount(ctx)
 	for _, b := range buckets {
 		for _, destination := range replication.Destinations(b.Replication) {
 			rules := replication.RulesTo(b.Replication, destination)

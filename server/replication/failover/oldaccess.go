@@ -133,7 +133,7 @@ func describeKeys(ctx context.Context, d *iam.Directory, user string) (string, e
 }
 
 func (s *Service) describeSharedBuckets(ctx context.Context, limit int) (lines []string, err error) {
-	buckets, err := s.buckets(ctx)
+	buckets, err := s.bucketsOfAnyAccount(ctx)
 	for _, b := range buckets {
 		var how string
 		switch p, err := s.cfg.Objects.CompiledPolicy(ctx, b.Name); {

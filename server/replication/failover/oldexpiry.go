@@ -31,7 +31,7 @@ func (s *Service) describeExpiry(ctx context.Context, limit int) (lines []string
 	for _, k := range keys {
 		lines = append(lines, fmt.Sprintf("KMS key %s is scheduled for deletion on %s.", k.ID, k.DeleteAt.UTC().Format(time.DateOnly)))
 	}
-	buckets, err := s.buckets(ctx)
+	buckets, err := s.bucketsOfAnyAccount(ctx)
 	for _, b := range buckets {
 		if len(b.Lifecycle.GetRules()) > 0 {
 			lines = append(lines, fmt.Sprintf("Bucket %s has lifecycle rules.", b.Name))

@@ -124,11 +124,28 @@ func TestRestoredShareLinkOfRootWaitsForTheConfirmation(t *testing.T) {
 		testkit.Must(s.T, says(created, "link/"))
 		var link struct{ ID, Path string }
 		testkit.Must(s.T, json.Unmarshal([]byte(created), &link))
+		stored := s.addRootKey().link.Site
 		s.restore(s.backUp())
 		time.Sleep(time.Minute)
 		testkit.Must(s.T, says(browse("GET", link.Path+"?as=save", ""), "Try again later"))
+		testkit.Must(s.T, says(browse("GET", "api/links", ""), link.ID))
+		browse("POST", "api/session", fmt.Sprintf(`{"name":%q,"secret":%q}`, stored.AccessKey, stored.SecretKey))
+		testkit.Must(s.T, says(browse("GET", "api/links", ""), "cairn confirm"))
+		testkit.Must(s.T, says(browse("DELETE", "api/links/"+link.ID, ""), "cairn confirm"))
 		s.do("confirm --yes", "Share link "+link.ID)
 		testkit.Must(s.T, says(browse("GET", link.Path+"?as=save", ""), "secret"))
+	})
+}
+
+func TestRestoredRulesOfAnAccountThatIsNotConfiguredWait(t *testing.T) {
+	tier.Integration(t)
+	storeAt(t, 1, 12, 0, func(s *store, _ *memnet.Network) {
+		s.other().do("PUT docs", "")
+		s.other().do("PUT docs?lifecycle", lifecycleRule("<Expiration><Days>1</Days></Expiration>"))
+		s.cluster = func(cfg *config.Config) { cfg.Accounts = nil }
+		s.restore(s.backUp())
+		time.Sleep(time.Minute)
+		s.do("confirm --plan", "Bucket docs has lifecycle rules")
 	})
 }
 
