@@ -147,7 +147,7 @@ func (c *Coordinator) withDrives(ctx context.Context, r *assessment, plan status
 		}
 	}
 	slices.Sort(plan.Rejected)
-	plan.Unreadable = unreadableData(r.t, func(id storage.DriveID) bool {
+	plan.Unreadable = r.unreadableData(c.Groups, func(id storage.DriveID) bool {
 		n, known := r.nodes[r.t.Drives[id].Node]
 		runs := known && n.Err == nil && !faulty[id] || slices.Contains(r.givenUp, string(r.t.Drives[id].Node))
 		return runs && r.t.Drives[id].State != cluster.DriveRemoved

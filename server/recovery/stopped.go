@@ -73,7 +73,7 @@ func RecoverStopped(
 				first.From = s.Generation.ID.String()
 			}
 			if len(plan.Groups) > 0 {
-				first.Unreadable = unreadableData(r.t, s.IsPresent)
+				first.Unreadable = r.unreadableData(host, s.IsPresent)
 			}
 		}
 		if planOnly {

@@ -94,8 +94,8 @@ func representsSharedGroups(class storage.StorageClass, u *status.Usage) bool {
 	return false
 }
 
-// hasObjects reports whether the placement groups of a class may contain objects.
-func hasObjects(u *status.Usage, class storage.StorageClass) bool {
+// HasObjects reports whether the placement groups of a class may contain objects.
+func HasObjects(u *status.Usage, class storage.StorageClass) bool {
 	return u.Partial || slices.ContainsFunc(u.Classes, func(k status.ClassUsage) bool {
 		return k.Objects+k.Versions+k.Uploads > 0 && usesGroupsOf(storage.StorageClass(k.Class), class)
 	})

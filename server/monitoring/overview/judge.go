@@ -126,7 +126,7 @@ func (j *judge) counts(f facts, class storage.StorageClass, pg *cluster.PG) bool
 }
 
 func (j *judge) inUse(class storage.StorageClass) bool {
-	return j.Occupied[class] || hasObjects(&j.status.Usage, class)
+	return j.Occupied[class] || HasObjects(&j.status.Usage, class)
 }
 
 func (j *judge) shards(f facts, pg *cluster.PG) loss.Store {

@@ -374,16 +374,39 @@ func TestPlanSaysWhichDataStaysUnreadable(t *testing.T) {
 			c := startMachines(t, machines(t, true, drives, drives, drives))
 			defer end(t, c)
 			awaitProtection(t, c.Nodes[2], "Any one zone")
+			new(written).add(t, c.Nodes[2])
+			time.Sleep(2 * time.Second)
 			c.Nodes[0].Kill()
 			c.Nodes[1].Kill()
 			time.Sleep(10 * time.Second)
 			plan, err := coreAt(c.Nodes[2]).Recovery.Plan(t.Context(), "")
 			warns := slices.ContainsFunc(plan.Unreadable, func(u status.UnreadableData) bool { return u.Class == "STANDARD" && u.Scheme == scheme })
-			if err != nil || warns != (drives == 2) {
-				t.Errorf("with %s, the plan has %+v (error: %v), want a warning only for 3+3", scheme, plan.Unreadable, err)
+			if err != nil || warns != (drives == 2) || len(plan.Unreadable) != drives-1 {
+				t.Errorf("with %s, the plan has %+v (error: %v), want a warning only for STANDARD with 3+3", scheme, plan.Unreadable, err)
 			}
 		})
 	}
+}
+
+func TestPlanDoesNotWarnOfObjectsThatAStoppedNodeHas(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := startMachines(t, machines(t, true, 1, 1, 1))
+		defer end(t, c)
+		lagging := c.Nodes[2]
+		awaitProtection(t, lagging, "Any one zone")
+		new(written).add(t, lagging)
+		time.Sleep(10 * time.Second)
+		testkit.Must(t, lagging.Stop())
+		new(written).add(t, c.Nodes[0])
+		c.Nodes[0].Kill()
+		c.Nodes[1].Kill()
+		testkit.Must(t, lagging.Start(t.Context()))
+		time.Sleep(10 * time.Second)
+		if plan, err := coreAt(lagging).Recovery.Plan(t.Context(), ""); err != nil || len(plan.Unreadable) > 0 {
+			t.Errorf("the plan has %+v (error: %v), want no warning", plan.Unreadable, err)
+		}
+	})
 }
 
 // The state on the remaining drive is from before the store became a cluster, and only its log knows the node.
