@@ -53,11 +53,10 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 			"Stop that machine if it only lacks a mount or has the wrong name", strings.Join(addresses, ", ")))
 	}
 	for node, waits := range c.Controller.OtherGenerations() {
-		if c.Controller.GenerationState() != generation.Current {
-			break
-		}
 		text := "It is running, but the store was recovered or restored without it. It rejoins once all metadata is available"
-		if waits {
+		if c.Controller.GenerationState() != generation.Current {
+			text = "It is running, but in another generation of the metadata than this node. 'cairn recover' shows both sides"
+		} else if waits {
 			text = fmt.Sprintf("It has changes that a recovery or restore lacks. To give them up, run 'cairn rejoin %s'. "+
 				"'cairn recover' shows both sides", node)
 		}

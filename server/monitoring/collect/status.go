@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/generation"
 	"cairn/server/keys/escrow"
 	"cairn/server/monitoring/conditions"
 	"cairn/server/monitoring/overview"
@@ -26,8 +27,12 @@ func (c *Collector) Status(ctx context.Context) (status.Status, overview.Evidenc
 		}
 	}).Stop()
 	asking, cancel := context.WithTimeout(ctx, overview.ReportTimeout)
-	t := c.Controller.WithHardware(c.Controller.Latest(asking))
+	t := c.Controller.Latest(asking)
 	cancel()
+	if c.Controller.GenerationState() != generation.Current { // it never applies the rest of its log
+		t = c.Controller.LoggedTopology()
+	}
+	t = c.Controller.WithHardware(t)
 	s := status.Status{StoreID: c.Controller.StoreID(), Node: string(c.Self), Topology: t.Version, Version: c.Version}
 	s.Unsure, s.Paused = c.Unsure(), t.Paused
 	part := statusPart

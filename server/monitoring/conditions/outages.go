@@ -166,7 +166,9 @@ func nodesAway(v *View) (all []found) {
 	for _, f := range reported("node-away")(v) { // also if it is being removed, or a recovery has forgotten it
 		i := slices.IndexFunc(s.Nodes, func(n status.Node) bool { return n.Name == f.subject && !n.Leaving })
 		if i < 0 || down(&s.Nodes[i]) {
-			f.title = "Node %s takes no part in the store" // it may well respond
+			if f.title = "Node %s takes no part in the store"; s.Unsure != "" { // it may well respond
+				f.title = "Node %s does not work together with this node"
+			}
 			all = append(all, f)
 		}
 	}
