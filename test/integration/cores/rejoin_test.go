@@ -5,6 +5,7 @@ package cores
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,6 +49,74 @@ func TestImageFromBeforeARejoinGetsItsShardsBack(t *testing.T) {
 			}
 			return nil
 		})
+	})
+}
+
+func TestRejoinIsNoRollbackAfterARestart(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		a.Kill()
+		recoverAt(t, b)
+		for range 2 {
+			testkit.Must(t, a.Start(t.Context()))
+			awaitSecondary(t, a)
+			if all := coreAt(b).Status(t.Context()).Conditions; slices.ContainsFunc(all,
+				func(c status.Condition) bool { return c.Name == "drive-rolled-back" }) {
+				t.Errorf("status has the conditions %+v, want no rollback", all)
+			}
+			a.Kill()
+		}
+	})
+}
+
+func TestWarningOfMissingWritesEndsOnlyIfTheFormerPrimaryProvesThatNoneIs(t *testing.T) {
+	tier.Integration(t)
+	for name, c := range map[string]struct{ losesWrites, warnedBefore bool }{"healthy": {}, "lagging": {true, false}, "twice": {true, true}} {
+		t.Run(name, func(t *testing.T) {
+			onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+				failOver := func(losesWrites bool) {
+					if losesWrites {
+						b.Kill()
+					}
+					new(written).add(t, a)
+					if a.Kill(); losesWrites {
+						testkit.Must(t, b.Start(t.Context()))
+					}
+					recoverAt(t, b)
+					testkit.Must(t, a.Start(t.Context()))
+					rejoinWaiting(t, b)
+					awaitSecondary(t, a)
+					a, b = b, a
+				}
+				if failOver(c.losesWrites); c.warnedBefore {
+					failOver(false)
+				}
+				time.Sleep(5 * time.Minute)
+				all := coreAt(a).Status(t.Context()).Warnings
+				if slices.ContainsFunc(all, func(w string) bool { return strings.Contains(w, "writes may be missing") }) != c.losesWrites {
+					t.Errorf("status has the warnings %q, want one of missing writes only if there are some", all)
+				}
+			})
+		})
+	}
+}
+
+func TestStatusOfASupersededNodeShowsTheOthers(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		b.Kill()
+		new(written).add(t, a)
+		a.Kill()
+		testkit.Must(t, b.Start(t.Context()))
+		recoverAt(t, b)
+		for range 2 {
+			testkit.Must(t, a.Start(t.Context()))
+			wantChoice(t, a, b)
+			if s := coreAt(a).Status(t.Context()); len(s.Nodes) != 2 || !strings.Contains(fmt.Sprint(s.Warnings), "another generation") {
+				t.Errorf("the superseded node lists %+v and warns %q, want both nodes as running", s.Nodes, s.Warnings)
+			}
+			a.Kill()
+		}
 	})
 }
 
