@@ -80,18 +80,31 @@ func (h *Host) contentsAt(ctx context.Context, id cluster.GroupID, at uint64) ([
 			entered = append(entered, r)
 		}
 	}
+	// A replica that is behind on a full drive reaches no later index (space.go), so the others must not wait for it.
+	var awaited, held []*replica
+	for _, r := range entered {
+		behind := slices.ContainsFunc(out, func(c Content) bool { return c.ID == r.id && c.CatchingUp })
+		if behind && Space(r.ds.low.Load()) != SpaceEnough {
+			held = append(held, r)
+		} else {
+			awaited = append(awaited, r)
+		}
+	}
 	var snaps []*pebble.Snapshot
 	if at != 0 {
-		snaps = passing(ctx, entered, at)
+		snaps = passing(ctx, awaited, at)
 	}
 	if snaps == nil {
 		var err error
-		if snaps, err = sameMoment(ctx, entered); err != nil {
+		if snaps, err = sameMoment(ctx, awaited); err != nil {
 			return nil, err
 		}
 	}
+	for _, r := range held {
+		snaps = append(snaps, r.ds.db().NewSnapshot())
+	}
 	defer closeSnapshots(snaps)
-	for i, r := range entered {
+	for i, r := range slices.Concat(awaited, held) {
 		for j := range out {
 			if out[j].ID == r.id {
 				out[j].hash(ctx, r, snaps[i])

@@ -203,7 +203,9 @@ func (v *verifier) hashReplicas(ctx context.Context, g cluster.GroupID) (all []m
 	} else {
 		all, err = v.c.Groups.Contents(ctx, g)
 	}
-	for try := 0; try < compareTries && err == nil && !hashesConclusive(all); try++ {
+	var before []multiraft.Content
+	for try := 0; try < compareTries && err == nil && !hashesConclusive(withoutStalled(all, before)); try++ {
+		before = all
 		at := uint64(compareAhead) << (4 * try)
 		newest := uint64(0)
 		for i := range all {
@@ -218,6 +220,18 @@ func (v *verifier) hashReplicas(ctx context.Context, g cluster.GroupID) (all []m
 		stop()
 	}
 	return all, err
+}
+
+// withoutStalled returns the replicas without those that have stood still since an earlier comparison while others
+// have advanced, as on a full drive. More attempts would not bring them to the same index.
+func withoutStalled(all, before []multiraft.Content) []multiraft.Content {
+	advanced := slices.DeleteFunc(slices.Clone(all), func(c multiraft.Content) bool {
+		return c.Hash == nil || slices.ContainsFunc(before, func(o multiraft.Content) bool { return o.ID == c.ID && o.Applied == c.Applied })
+	})
+	if len(advanced) < 2 { // nothing would be left to compare
+		return all
+	}
+	return advanced
 }
 
 // hashesConclusive reports whether the hashes show if the replicas are the same.
