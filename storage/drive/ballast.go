@@ -89,9 +89,17 @@ func (b *ballast) adjust(u vfs.DiskUsage, err error) (vfs.DiskUsage, error) {
 		u.AvailBytes += uint64(b.d.cfg.BallastBytes)
 	}
 	if b.full.Load() {
-		u.AvailBytes = min(u.AvailBytes, uint64(b.d.cfg.ReserveBytes+b.d.cfg.BallastBytes)/2)
+		u.AvailBytes = min(u.AvailBytes, b.fullBytes())
 	}
 	return u, err
+}
+
+// fullBytes is the most free space that a full drive reports.
+func (b *ballast) fullBytes() uint64 { return uint64(b.d.cfg.ReserveBytes+b.d.cfg.BallastBytes) / 2 }
+
+// hidesSpace reports whether adjust has lowered the free bytes of u.
+func (b *ballast) hidesSpace(u vfs.DiskUsage) bool {
+	return b.full.Load() && u.AvailBytes == b.fullBytes()
 }
 
 // forMetadata lowers the free bytes of a full drive as metadata uses up the freed ballast, so that the leaders reject

@@ -525,6 +525,7 @@ type Stats struct {
 	TotalBytes    int64 // of the file system
 	FreeBytes     int64 // of the file system, available to this process
 	Full          bool  // free space is below the reserve: the drive rejects appends
+	AtQuota       bool  // the file system rejects writes although statfs shows room, which FreeBytes leaves out
 	Extents       int
 	Shards        int64 // live shards
 	LiveBytes     int64 // of live frames, including headers
@@ -563,6 +564,7 @@ func (d *Drive) Stats() Stats {
 	if d.Failed() == nil {
 		if u, err := d.DiskUsage(); err == nil {
 			s.TotalBytes, s.FreeBytes = int64(u.TotalBytes), int64(u.AvailBytes)
+			s.AtQuota = d.ballast.hidesSpace(u)
 		}
 	}
 	return s

@@ -23,6 +23,8 @@ type Damage struct {
 	Repair bool      // the worker repairs it; otherwise, it is only recorded until it is repaired in another way
 	Since  time.Time // when it was found
 	Why    string
+
+	PG storage.PGID // 0 until the chunk has been examined since the start
 }
 
 // Rot records how often a drive returned other bytes than were written to it.
@@ -318,7 +320,7 @@ func (k *DamageRegistry) Step(ctx context.Context) (done int64, more bool, err e
 		if e.Lost != now.Lost {
 			k.mu.change++
 		}
-		e.Lost, e.Shards, e.Why = now.Lost, now.Shards, now.Why
+		e.Lost, e.Shards, e.Why, e.PG = now.Lost, now.Shards, now.Why, now.PG
 		err = errs.New(errs.Corrupt, "", "", now.Why)
 	}
 	e.tried.failed(time.Now(), damageBackoffMin, damageBackoffMax, err)
@@ -444,7 +446,7 @@ func (x *examiner) confirm(ctx context.Context, owner storage.Owner, ref *metapb
 // the other shards only in stripes with damage. An error means that the state of some shards is unknown, and that no
 // damage was found.
 func (x *examiner) examine(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, shards uint64) (d Damage, err error) {
-	d = Damage{Owner: owner, Chunk: storage.ChunkID(ref.Id)}
+	d = Damage{Owner: owner, Chunk: storage.ChunkID(ref.Id), PG: storage.PGID(ref.Pg)}
 	pg, ok := x.topology.PGs[storage.PGID(ref.Pg)]
 	n := int(ref.K + ref.M)
 	if x.topology.Gone(storage.PGID(ref.Pg)) {
