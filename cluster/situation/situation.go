@@ -50,7 +50,7 @@ func table() map[Kind]row {
 		Missing: {"is missing", "has been missing %[1]s", "Mount or reconnect its disk",
 			", or create an empty directory in its place"},
 		Unmounted:  {"is empty", "has been empty %[1]s", "Mount its disk", ", or an empty one in its place"},
-		ReadOnly:   {"is read-only", "has been read-only %[1]s", "Check the kernel log and remount its disk for writing", mountAnother},
+		ReadOnly:   {"is read-only", "has been read-only %[1]s", "Unmount its disk, check it (fsck) and mount it for writing", mountAnother},
 		Denied:     {"denies cairn access", "has denied cairn access %[1]s", "Check the owner and mode of its directory and files", ""},
 		NoSpace:    {"is out of space", "ran out of space %[2]s", "Delete other files on its file system, or raise its quota", ""},
 		Shortage:   {"cannot be opened", "", "Give the server more memory or a higher limit of open files", ""},

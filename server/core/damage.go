@@ -199,7 +199,9 @@ func (c *Core) damageHere() *overview.DamageReport {
 	for i := range s.Damage {
 		d := &s.Damage[i]
 		if d.Lost && len(l.Lost) < lostLooksMax {
-			l.Lost = append(l.Lost, overview.LostChunk{Bucket: uint64(d.Owner.Bucket), Key: []byte(d.Owner.Key), Since: d.Since, Why: d.Why, Write: d.Owner.Write[:]})
+			l.Lost = append(l.Lost, overview.LostChunk{
+				Bucket: uint64(d.Owner.Bucket), Key: []byte(d.Owner.Key), Since: d.Since, Why: d.Why, Write: d.Owner.Write[:], PG: uint32(d.PG),
+			})
 		}
 		h := uint64(14695981039346656037)
 		for _, b := range d.Chunk {

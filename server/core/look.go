@@ -78,6 +78,7 @@ func (c *Core) drivesHere() (out []status.Drive) {
 			Slow: d.Speed.Slow, ReadSeconds: d.Speed.Takes[placement.SmallRead].Seconds(), WriteSeconds: d.Speed.Takes[placement.SmallWrite].Seconds(),
 		}
 		row.Situation, row.Reason, row.Replaceable = string(d.Situation.Kind), d.Situation.Reason, d.Replaceable
+		row.AtQuota = d.Stats.AtQuota
 		if d.Situation.Known() {
 			row.Trouble = "It " + d.Trouble
 		}

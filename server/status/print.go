@@ -39,7 +39,7 @@ func (s *Status) PrintAll(w io.Writer, now time.Time) {
 }
 
 func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
-	s.printAlarm(w)
+	s.printAlarm(w, all)
 	state := "ready"
 	if !s.Ready {
 		state = "NOT READY: " + s.NotReady
@@ -103,19 +103,29 @@ func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
 const lostPrinted = 10
 
 // printAlarm writes the most important problems first: clients cannot read data that they have stored.
-func (s *Status) printAlarm(w io.Writer) {
+func (s *Status) printAlarm(w io.Writer, all bool) {
 	r := &s.Redundancy
 	if r.LostObjects > 0 {
-		terminal.Fprintf(w, "DATA LOST: %s cannot be read completely; bring back the drives that hold the shards, or restore from a backup\n", count(int(r.LostObjects), "object"))
+		terminal.Fprintf(w, "DATA LOST: %s cannot be read completely. Bring back any missing drives. Otherwise, upload each object again "+
+			"or delete it. With versioning, delete the version that 'cairn verify' names.\n", count(int(r.LostObjects), "object"))
 	}
 	for i, o := range r.Lost {
 		if i == lostPrinted {
 			terminal.Fprintf(w, "  ! and %d more; 'cairn verify' lists all of them\n", r.LostObjects-lostPrinted)
 			break
 		}
-		terminal.Fprintf(w, "  ! LOST %s/%q: %s\n", o.Bucket, o.Key, o.Why)
+		switch {
+		case all:
+			terminal.Fprintf(w, "  ! LOST %s/%q: %s\n", o.Bucket, o.Key, o.Why)
+		case o.InHistory:
+			terminal.Fprintf(w, "  ! LOST %s/%q: %s\n", o.Bucket, o.Key, LostInHistory("too few shards are intact"))
+		default:
+			terminal.Fprintf(w, "  ! LOST %s/%q\n", o.Bucket, o.Key)
+		}
 	}
-	if r.Unreadable > 0 {
+	if r.Unreadable > 0 && slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == s.Node && n.State == "down" }) {
+		terminal.Fprintf(w, "UNAVAILABLE: some objects cannot be read (503), and the others count this node as down; check its network\n")
+	} else if r.Unreadable > 0 {
 		terminal.Fprintf(w, "UNAVAILABLE: some objects cannot be read (503); bring back %s\n", s.down())
 	}
 }

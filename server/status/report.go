@@ -71,6 +71,15 @@ type Count struct {
 	N    int64  `json:"n"`
 }
 
+// KindLost is the Problem.Kind of an object that cairn cannot repair.
+const KindLost = "data lost"
+
+// LostInHistory describes the loss of a hidden version. Writing its key again would not help.
+func LostInHistory(why string) string {
+	return "a version in the history, not the visible object: " + why +
+		". Bring back the missing drives, or give up the whole history of this key with 'cairn bucket purge BUCKET --key KEY'"
+}
+
 // Problem is one thing that is wrong.
 type Problem struct {
 	Kind     string `json:"kind"` // "shard missing", "shard corrupt", "wrong zone", "unreferenced", "metadata", ...
@@ -84,6 +93,8 @@ type Problem struct {
 	Repaired bool   `json:"mended,omitempty"`
 
 	Unchecked bool `json:"unchecked,omitempty"` // the replica or key service was unreachable: nothing suggests damage
+
+	Replica string `json:"replica,omitempty"` // the ID of the metadata replica that it concerns
 }
 
 // String returns the problem in one line. Keys are quoted, because they can contain anything.
@@ -126,8 +137,17 @@ func (r *Report) checked() string {
 // Print writes the report for operators.
 func (r *Report) Print(w io.Writer) {
 	found := int(r.Found)
-	for _, p := range r.Problems {
-		if p.Unchecked && p.Bucket == "" && len(r.NotChecked) > 0 { // that list has it
+	type version struct{ bucket, key, id string }
+	lost := map[version]int{} // the index of one problem that says so
+	for i, p := range r.Problems {
+		if p.Kind == KindLost {
+			lost[version{p.Bucket, p.Key, p.Version}] = i
+		}
+	}
+	for i, p := range r.Problems {
+		loss, isLost := lost[version{p.Bucket, p.Key, p.Version}]
+		repeats := isLost && i != loss && !p.Repaired && (p.Drive != "" || p == r.Problems[loss])
+		if repeats || p.Unchecked && p.Bucket == "" && len(r.NotChecked) > 0 { // that list has it
 			found--
 			continue
 		}

@@ -177,6 +177,8 @@ type Drive struct {
 	RolledBack    *time.Time `json:"rolled_back,omitempty"`   // when an old image of it was readmitted, within the last day
 	CatchingUp    bool       `json:"catching_up,omitempty"`   // since then, it lacks shards, or the metadata lacks replicas
 	Rest          *DriveRest `json:"rest,omitempty"`          // only for a hard disk that works
+
+	AtQuota bool `json:"at_quota,omitempty"` // its file system shows free space, but rejects writes; BytesFree does not count that space
 }
 
 // Values of Disk.Health.
@@ -312,6 +314,11 @@ type Redundancy struct {
 	Unreadable    int          `json:"unreadable_groups"`     // placement groups in use with fewer drives up than a read needs
 	Scrub         []Scrub      `json:"scrub,omitempty"`       // by node
 	Walks         []Walk       `json:"walks,omitempty"`       // passes in progress
+
+	// Unconfirmed names the alarms about damage that were open when a node stopped responding. Only that node may have the details.
+	Unconfirmed []string `json:"unconfirmed,omitempty"`
+
+	LostGroups []uint32 `json:"-"` // the placement groups of lost objects; 0: a node has not said which
 }
 
 // LostObject is an object with a version that cannot be read completely.
@@ -320,6 +327,8 @@ type LostObject struct {
 	Key    string    `json:"key"`
 	Since  time.Time `json:"since"` // when it was found
 	Why    string    `json:"why"`
+
+	InHistory bool `json:"in_history,omitempty"` // only a hidden version is lost
 }
 
 // Scrub is the progress of a node's scrub, which reads all data on its drives, and its findings.

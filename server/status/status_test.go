@@ -79,7 +79,7 @@ func TestLostComesFirst(t *testing.T) {
 		t.Error(got)
 	}
 	for _, want := range []string{"\nUNAVAILABLE: some objects ", "DAMAGED: 3 shards missing or corrupt; cairn cannot repair",
-		"DAMAGED: metadata missing: bucket b: 1 row", `! LOST b/"k\n": gone`, "! and 2 more", "unknown: what node b has found"} {
+		"DAMAGED: metadata missing: bucket b: 1 row", `! LOST b/"k\n"` + "\n", "! and 2 more", "unknown: what node b has found"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, b.String())
 		}

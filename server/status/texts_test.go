@@ -1,6 +1,9 @@
 package status
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestPlanStatesItsFaultTolerance(t *testing.T) {
 	const nothing = "nothing: no drive may be lost"
@@ -12,6 +15,14 @@ func TestPlanStatesItsFaultTolerance(t *testing.T) {
 		if got := p.tolerance(); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestNodeDoesNotAskForItsOwnReturn(t *testing.T) {
+	s := Status{Node: "b1", Nodes: []Node{{Name: "b1", State: "down"}}, Redundancy: Redundancy{Unreadable: 1}}
+	var out strings.Builder
+	if s.printAlarm(&out, false); strings.Contains(out.String(), "bring back") || !strings.Contains(out.String(), "check its network") {
+		t.Errorf("got %q, want advice about the network of this node", &out)
 	}
 }
 

@@ -237,6 +237,16 @@ func (a *Alarms) Alarms(ctx context.Context) (status.Alarms, error) {
 	return out, nil
 }
 
+// Open returns the alarms of a document that have not ended.
+func Open(text []byte) ([]status.Alarm, error) {
+	var s state
+	if len(text) == 0 {
+		return nil, nil
+	}
+	err := json.Unmarshal(text, &s)
+	return slices.DeleteFunc(s.Alarms, func(v status.Alarm) bool { return v.Ended != nil }), err
+}
+
 // AddLasting adds the conditions to a status that a restart has made the nodes forget, but whose alarms last.
 func (a *Alarms) AddLasting(ctx context.Context, st *status.Status) {
 	ctx, cancel := context.WithTimeout(ctx, lastingWait)

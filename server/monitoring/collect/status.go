@@ -82,6 +82,7 @@ func (c *Collector) Status(ctx context.Context) (status.Status, overview.Evidenc
 	within(func(ctx context.Context) { s.Usage = c.Reports.Totals(ctx) })
 	within(func(ctx context.Context) { c.markLostInHistory(ctx, looks, &s.Usage) })
 	within(func(ctx context.Context) { overview.AddDamage(t, looks, c.Meta.BucketNames(ctx), &s) })
+	within(func(ctx context.Context) { evidence.AlarmsUnread = c.addUnconfirmedDamage(ctx, &s) != nil })
 	within(func(ctx context.Context) { overview.AddStuck(looks, c.Meta.BucketNames(ctx), &s) })
 	within(func(ctx context.Context) { c.AddRemovals(ctx, t, &s) })
 	within(func(ctx context.Context) { s.Import = c.importStatus(ctx) })

@@ -53,6 +53,7 @@ type found struct {
 	cause       string // see status.Condition
 	outage      bool   // it explains the rows that are a Consequence
 	independent bool   // no outage explains it, although its row is a Consequence
+	alarmOnly   bool   // another warning covers it, but that one's alarm comes later
 }
 
 // View is the data in which conditions are found.
@@ -93,7 +94,7 @@ func Report(v View) (all []status.Condition, warnings []string) {
 			if r.Consequence && !f.independent {
 				consequences = append(consequences, len(all))
 			}
-			if all = append(all, c); !r.Shown {
+			if all = append(all, c); !r.Shown && !f.alarmOnly {
 				lines[c.ID()] = cmp.Or(f.warning, r.warning(&v, &c))
 			}
 		}

@@ -46,9 +46,31 @@ func reported(name string) func(*View) []found {
 
 const lostObjectsAdvice = "'cairn status' names them. Bring back the drives that have the missing shards, or restore the objects from a backup"
 
+// Unconfirmed returns the alarms about damage that a node may have raised which does not respond now.
+func Unconfirmed(open []status.Alarm, nodes []status.Node) (ids []string) {
+	for _, a := range open {
+		mayKnow := func(n status.Node) bool { return n.Silent && (n.DownSince == nil || a.Since.Before(*n.DownSince)) }
+		if (a.ID == "lost-objects" || a.ID == "metadata-damaged") && slices.ContainsFunc(nodes, mayKnow) {
+			ids = append(ids, a.ID)
+		}
+	}
+	return ids
+}
+
+// unconfirmed keeps a condition, and so its alarm, while the node that may have found it does not respond.
+func unconfirmed(v *View, name string) []found {
+	if !slices.Contains(v.Status.Redundancy.Unconfirmed, name) {
+		return nil
+	}
+	return []found{{text: "A node that does not respond may have the details. Bring it back or replace it, and run 'cairn verify'"}}
+}
+
 func lostObjects(v *View) []found {
-	all := one(v.Status.Redundancy.LostObjects > 0)
-	if len(all) > 0 && v.Status.Usage.HistoryBytes > 0 {
+	if v.Status.Redundancy.LostObjects == 0 {
+		return unconfirmed(v, "lost-objects")
+	}
+	all := one(true)
+	if v.Status.Usage.HistoryBytes > 0 {
 		all[0].text = lostObjectsAdvice + ". A lost version in history counts until it ends or is purged: see 'cairn bucket purge --help'"
 	}
 	return all
@@ -56,7 +78,11 @@ func lostObjects(v *View) []found {
 
 func metadataDamaged(v *View) []found {
 	r := &v.Status.Redundancy
-	return one(r.MoreFaults > 0 || slices.ContainsFunc(r.Faults, func(p status.Problem) bool { return p.Node == "" })) // problems that a node reports about itself are separate conditions
+	// Problems that a node reports about itself are separate conditions.
+	if r.MoreFaults > 0 || slices.ContainsFunc(r.Faults, func(p status.Problem) bool { return p.Node == "" }) {
+		return one(true)
+	}
+	return unconfirmed(v, "metadata-damaged")
 }
 
 const stoppedCopyAdvice = "cairn replaces a damaged copy automatically. If the copy needs a newer version of cairn, upgrade its node"
@@ -65,11 +91,20 @@ func stoppedCopies(v *View) (all []found) {
 	for _, g := range v.Status.Groups {
 		if g.Leader != "" && g.Trouble != "" {
 			where, _, _ := strings.Cut(g.Trouble, ": ") // 'cairn status --json' has the error
+			independent := slices.ContainsFunc(g.Replicas, func(r status.Replica) bool {
+				return r.State == "stopped" && !inOutage(v.Status, &r)
+			})
 			all = append(all, found{subject: strconv.FormatUint(g.ID, 10), title: "A copy of the metadata has stopped",
-				text: where + ". " + stoppedCopyAdvice})
+				text: where + ". " + stoppedCopyAdvice, independent: independent})
 		}
 	}
 	return all
+}
+
+// inOutage reports whether the state of a replica's own drive or node explains its trouble.
+func inOutage(s *status.Status, r *status.Replica) bool {
+	return hasTrouble(s, "node-excluded", r.Node) ||
+		slices.ContainsFunc(s.Drives, func(d status.Drive) bool { return d.ID == r.Drive && d.Fails() })
 }
 
 // votersBehind finds the nodes with a voter that is catching up, while the store survives less than it should. Of two
@@ -81,13 +116,18 @@ func votersBehind(v *View) (all []found) {
 	}
 	for _, g := range v.Status.Groups {
 		for _, r := range g.Replicas {
-			listed := slices.ContainsFunc(all, func(f found) bool { return f.subject == r.Node })
-			if (r.Voter || mirror) && r.State == "catching up" && !listed {
-				f := found{subject: r.Node}
-				if i := slices.IndexFunc(v.Status.Drives, func(d status.Drive) bool { return d.ID == r.Drive && isFull(&d) }); i >= 0 {
-					f.cause = fullCause(v, &v.Status.Drives[i]) // it gets no entries until the drive has space
-				}
+			if !r.Voter && !mirror || r.State != "catching up" {
+				continue
+			}
+			f := found{subject: r.Node, independent: !inOutage(v.Status, &r)}
+			if i := slices.IndexFunc(v.Status.Drives, func(d status.Drive) bool { return d.ID == r.Drive && isFull(&d) }); i >= 0 && f.independent {
+				f.cause = fullCause(v, &v.Status.Drives[i]) // it gets no entries until the drive has space
+			}
+			f.alarmOnly = slices.ContainsFunc(v.Status.Drives, func(d status.Drive) bool { return d.ID == r.Drive && d.SlowSince != nil })
+			if i := slices.IndexFunc(all, func(o found) bool { return o.subject == r.Node }); i < 0 {
 				all = append(all, f)
+			} else if f.independent && f.cause == "" && !f.alarmOnly { // another replica of the node must not hide it
+				all[i] = f
 			}
 		}
 	}
@@ -150,7 +190,8 @@ func keysUnsaved(v *View) (all []found) {
 		return nil
 	}
 	for _, r := range v.Status.Keys.Risks {
-		all = append(all, found{subject: r.ID, place: r.Failure, text: fmt.Sprintf("Without it, cairn cannot read %s: %s", r.Loses, r.Do)})
+		all = append(all, found{subject: r.ID, place: r.Failure, text: fmt.Sprintf("Without it, cairn cannot read %s: %s", r.Loses, r.Do),
+			independent: r.ID != "data-directory"}) // that risk means that too few drives with shares work
 	}
 	return all
 }

@@ -23,6 +23,8 @@ func safety(s *status.Status) string {
 		return "Some objects are lost"
 	case s.Redundancy.Unreadable > 0:
 		return "Some objects cannot be read"
+	case len(s.Redundancy.Unconfirmed) > 0:
+		return "Some objects may be lost, because cairn had found damage before"
 	case p == nil || !p.Readable:
 		return "cairn cannot tell yet whether all objects are readable"
 	case p.Simulated:
@@ -203,7 +205,7 @@ func (v *View) describeAway(nodes []*status.Node) (title, text string) {
 	}
 	if text = restartAdvice; rebuildable(s) && s.Format.Store >= successorFormat {
 		text = nodeAwayAdvice
-	} else if rebuildable(s) {
+	} else if rebuildable(s) || len(s.Redundancy.Unconfirmed) > 0 {
 		text += ". If it is lost, see docs/failures.md"
 	}
 	return title + list(names, limit) + words(" "+v.dated("does not respond", "has not responded %s", since)), safety(s) + ". " + words(text)

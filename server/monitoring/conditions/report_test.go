@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"cairn/server/status"
 )
@@ -85,6 +86,63 @@ func TestEachFaultHasOneWarningWithAdviceThatFits(t *testing.T) {
 		if step != c.step {
 			t.Errorf("%s: got the step %q, want %q", name, step, c.step)
 		}
+	}
+}
+
+func TestOutageHidesOnlyItsOwnConsequences(t *testing.T) {
+	replicas := func(state string, drives ...string) func(*status.Status) {
+		return func(s *status.Status) {
+			g := status.Group{Leader: "r"}
+			if state == "stopped" {
+				g.Trouble = "Its replica has stopped"
+			}
+			for _, id := range drives {
+				g.Replicas = append(g.Replicas, status.Replica{Drive: id, Node: "b1", Voter: true, State: state})
+			}
+			s.Groups = []status.Group{g}
+		}
+	}
+	risk := func(id string) func(*status.Status) {
+		return func(s *status.Status) { s.Keys = &status.Keys{Risks: []status.KeyRisk{{ID: id}}} }
+	}
+	for name, c := range map[string]struct {
+		cause    func(*status.Status)
+		warnings int
+	}{
+		"its copy is behind":       {replicas("catching up", "failed"), 1},
+		"another copy is behind":   {replicas("catching up", "failed", "other"), 2},
+		"its copy has stopped":     {replicas("stopped", "failed"), 1},
+		"another copy has stopped": {replicas("stopped", "other"), 2},
+		"its key share is missing": {risk("data-directory"), 1},
+		"the seal key is unsaved":  {risk("seal-key"), 2},
+		"a check is late":          {func(s *status.Status) { s.Redundancy.Walks = []status.Walk{{Name: "scrub", Late: true}} }, 2},
+	} {
+		s := threeNodes()
+		s.Drives[1].ID = "failed"
+		fail(&s.Drives[1], "hung")
+		c.cause(s)
+		if _, got := Report(View{Status: s}); len(got) != c.warnings {
+			t.Errorf("%s: got %q, want %d warnings", name, got, c.warnings)
+		}
+	}
+}
+
+// A drive that hangs counts as slow until it has been given up.
+func TestSlowDriveCoversTheWarningOfItsMetadataButNotTheAlarm(t *testing.T) {
+	s := threeNodes()
+	s.Drives[1].ID, s.Drives[1].SlowSince = "slow", &time.Time{}
+	s.Groups = []status.Group{{Leader: "r", Replicas: []status.Replica{{Drive: "slow", Node: "b1", Voter: true, State: "catching up"}}}}
+	all, warnings := Report(View{Status: s})
+	if len(warnings) != 1 || !strings.Contains(warnings[0], "slow") || len(all) != 2 || IsEcho(&all[0], all) || IsEcho(&all[1], all) {
+		t.Errorf("got %q and %+v, want one warning and two alarms", warnings, all)
+	}
+}
+
+func TestOnlyDamageFromBeforeAnOutageIsUnconfirmed(t *testing.T) {
+	down := time.Unix(1_800_000_000, 0)
+	open := []status.Alarm{{ID: "lost-objects", Since: down.Add(time.Hour)}, {ID: "metadata-damaged"}, {ID: "room"}}
+	if got := Unconfirmed(open, []status.Node{{}, {Silent: true, DownSince: &down}}); !slices.Equal(got, []string{"metadata-damaged"}) {
+		t.Errorf("got %q, want only the damage that the silent node can have found", got)
 	}
 }
 

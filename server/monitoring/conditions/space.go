@@ -80,11 +80,13 @@ func zonesFull(v *View) (all []found) {
 // usual advice.
 func holderAdvice(s *status.Status, full []*status.Drive, f *found, usual string) string {
 	for _, d := range full {
-		if bytes := otherBytes(s, d); bytes > 0 {
-			disk := "the disk of drive " + drivePlace(d)
-			if f.subject == drivePlace(d) {
-				disk = "its disk"
-			}
+		disk := "the disk of drive " + drivePlace(d)
+		if f.subject == drivePlace(d) {
+			disk = "its disk"
+		}
+		if d.AtQuota { // its figures do not show who uses the disk
+			usual = sentence(disk) + " has free space, but a quota or pool limits it. Raise the quota, or delete objects"
+		} else if bytes := otherBytes(s, d); bytes > 0 {
 			return fmt.Sprintf("Files that are not cairn's take about %s on %s. Delete them, or add drives", status.Bytes(bytes), disk)
 		}
 	}

@@ -52,7 +52,7 @@ func ofData() []Row {
 		Do:    stoppedCopyAdvice,
 		find:  stoppedCopies,
 	}, {
-		Name: "metadata-behind", Severity: status.Warning, After: 10 * time.Minute,
+		Name: "metadata-behind", Severity: status.Warning, After: 10 * time.Minute, Consequence: true,
 		When:  "a copy of the metadata lacks recent changes, so fewer nodes or drives may fail",
 		Title: "The metadata on node %s is catching up",
 		Do:    "Keep the other nodes and drives running until this ends. If it lasts, check the network and the disks of that node",
@@ -105,7 +105,7 @@ func ofData() []Row {
 // ofChecks returns the conditions of the background checks.
 func ofChecks() []Row {
 	return []Row{{
-		Name: "check-late", Severity: status.Warning, After: time.Hour, Consequence: true,
+		Name: "check-late", Severity: status.Warning, After: time.Hour,
 		When:  "a pass of the scrub or the census has taken more than 14 days, or a check of the metadata more than a day",
 		Title: "A background check is late",
 		Do:    lateCheckAdvice,
@@ -122,7 +122,7 @@ func ofKeys() []Row {
 		Do:    "Give it the seal key (--seal-key-file), or run 'cairn keys import keys.json --passphrase @passphrase.txt' with a saved copy of the keys",
 		find:  reported("keys-missing"),
 	}, {
-		Name: "keys-unsaved", Severity: status.Warning, After: 10 * time.Minute,
+		Name: "keys-unsaved", Severity: status.Warning, After: 10 * time.Minute, Consequence: true,
 		When:  "a single loss, for example of your seal key, would make all encrypted objects unreadable",
 		Title: "Encryption keys would be lost with %s",
 		Do:    "Run 'cairn keys export keys.json', and keep the file apart from the drives",

@@ -37,6 +37,7 @@ type LostChunk struct {
 	Since  time.Time `json:"since"`
 	Why    string    `json:"why"`
 	Write  []byte    `json:"write,omitempty"`
+	PG     uint32    `json:"pg,omitempty"` // 0: unknown
 
 	InHistory bool `json:"-"` // set by the receiver
 }
@@ -91,6 +92,9 @@ func AddDamage(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, name
 			}
 		}
 		for _, o := range d.Lost {
+			if !slices.Contains(r.LostGroups, o.PG) {
+				r.LostGroups = append(r.LostGroups, o.PG)
+			}
 			name := fmt.Sprintf("%d %s", o.Bucket, o.Key) // several parts and versions of one object may be lost
 			if _, listed := lost[name]; !listed || !o.InHistory {
 				lost[name] = o
@@ -124,7 +128,7 @@ func AddDamage(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, name
 			}
 		}
 	}
-	addFaults(reports, r)
+	addFaults(t, reports, r)
 	working := addFailing(t, reports, s)
 	switch {
 	case !verified.IsZero():
@@ -173,7 +177,7 @@ func addFailing(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, s *
 }
 
 // addFaults adds problems that do not concern shards.
-func addFaults(reports map[cluster.NodeID]*NodeReport, r *status.Redundancy) {
+func addFaults(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, r *status.Redundancy) {
 	var found []*FindingsReport
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		l := reports[id]
@@ -182,7 +186,7 @@ func addFaults(reports map[cluster.NodeID]*NodeReport, r *status.Redundancy) {
 			r.Faults = append(r.Faults, status.Problem{Kind: verify.KindKeys, Node: string(id), Detail: fmt.Sprintf("node %s cannot read encrypted data: %s", id, l.Keys)})
 		}
 	}
-	addFindings(found, r)
+	addFindings(t, found, r)
 }
 
 func latest(a, b time.Time) time.Time {
@@ -205,9 +209,9 @@ func listLostObjects(lost map[string]LostChunk, names func(storage.BucketID) str
 			byID[o.Bucket] = names(storage.BucketID(o.Bucket))
 		}
 		if o.InHistory {
-			o.Why = verify.LostInHistory(o.Why)
+			o.Why = status.LostInHistory(o.Why)
 		}
-		r.Lost = append(r.Lost, status.LostObject{Bucket: byID[o.Bucket], Key: string(o.Key), Since: o.Since, Why: o.Why})
+		r.Lost = append(r.Lost, status.LostObject{Bucket: byID[o.Bucket], Key: string(o.Key), Since: o.Since, Why: o.Why, InHistory: o.InHistory})
 	}
 	slices.SortFunc(r.Lost, func(a, b status.LostObject) int {
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Key, b.Key))

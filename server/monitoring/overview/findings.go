@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"cairn/cluster"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage/repair"
@@ -210,9 +211,21 @@ func MergeFindings(reports []*FindingsReport) FindingsReport {
 	return out
 }
 
+func hasReplica(t *cluster.Topology, id cluster.ReplicaID) bool {
+	for _, g := range t.Groups {
+		if slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool { return r.ID == id }) {
+			return true
+		}
+	}
+	return false
+}
+
 // addFindings adds the findings of all nodes.
-func addFindings(reports []*FindingsReport, r *status.Redundancy) {
+func addFindings(t *cluster.Topology, reports []*FindingsReport, r *status.Redundancy) {
 	last := MergeFindings(reports)
+	last.Problems = slices.DeleteFunc(last.Problems, func(p status.Problem) bool {
+		return p.Unchecked && p.Replica != "" && !hasReplica(t, cluster.ReplicaID(p.Replica)) // nothing is left to check
+	})
 	r.MoreFaults += last.More
 	for _, p := range last.Problems {
 		if !p.Unchecked {

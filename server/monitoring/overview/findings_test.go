@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 )
@@ -25,7 +26,7 @@ func TestUnavailableMetadataNeitherAddsNorClearsDamage(t *testing.T) {
 	}{{unavailable, 0}, {damaged, 1}, {unavailable, 1}, {damaged, 1}, {other, 2}, {nil, 0}} {
 		verified(&f, int64(i), c.found...)
 		var r status.Redundancy
-		if addFindings([]*FindingsReport{f.Latest()}, &r); len(r.Faults) != c.want || r.MoreFaults != 0 {
+		if addFindings(&cluster.Topology{}, []*FindingsReport{f.Latest()}, &r); len(r.Faults) != c.want || r.MoreFaults != 0 {
 			t.Errorf("check %d: got %d faults and %d more, want %d", i, len(r.Faults), r.MoreFaults, c.want)
 		}
 		if (len(r.NotKnown) > 0) != (c.found != nil) {
@@ -39,7 +40,7 @@ func TestCheckWithoutAQuorumHidesNoDamageThatAnotherNodeFound(t *testing.T) {
 	f := Findings{File: discardedFile{}}
 	verified(&f, 2, status.Problem{Kind: verify.KindMetadata, Unchecked: true})
 	var r status.Redundancy
-	if addFindings([]*FindingsReport{f.Latest(), other}, &r); len(r.Faults) != 1 {
+	if addFindings(&cluster.Topology{}, []*FindingsReport{f.Latest(), other}, &r); len(r.Faults) != 1 {
 		t.Errorf("got the faults %v, want that of the other node", r.Faults)
 	}
 }
@@ -57,7 +58,7 @@ func TestIncompleteVerificationNeitherHidesNorRevivesFindings(t *testing.T) {
 		want := func(want ...status.Problem) {
 			t.Helper()
 			var r status.Redundancy
-			if addFindings([]*FindingsReport{a.Latest(), b.Latest()}, &r); !slices.Equal(r.Faults, want) {
+			if addFindings(&cluster.Topology{}, []*FindingsReport{a.Latest(), b.Latest()}, &r); !slices.Equal(r.Faults, want) {
 				t.Errorf("%s: got the faults %v, want %v", gap.Kind, r.Faults, want)
 			}
 		}

@@ -22,6 +22,7 @@ type Evidence struct {
 	Shortfall     plan.Shortfall
 	MissedShards  int  // the most shards that a chunk in the repair queue lacks
 	UploadRepairs bool // uploads in progress lack shards
+	AlarmsUnread  bool // so status.Redundancy.Unconfirmed is unknown
 
 	QueueExamined   bool // the workers have tried the repair queue since the latest failure: see DiscountMissedShards
 	MissedOnWorking int  // if so, the most shards that one of those chunks lacks on drives that work

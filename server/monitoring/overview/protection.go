@@ -214,10 +214,12 @@ type weakness struct {
 // weaknesses returns those that the store may have.
 func (j *judge) weaknesses() []weakness {
 	s, r := j.status, &j.status.Redundancy
+	leaderless := slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == "" })
 	all := []weakness{
 		{r.LostObjects > 0, uncertainty, "Some objects are lost already."},
 		{r.Unreadable > 0, uncertainty, "Some objects cannot be read already."},
 		{len(r.Faults) > 0 || r.MoreFaults > 0 || s.Keys != nil && s.Keys.Missing != "", uncertainty, "Some metadata, keys or contents are damaged already."},
+		{len(r.Unconfirmed) > 0, uncertainty, "A node that does not respond may know of damage."},
 		{len(s.Nodes) > 1, sharedMachines, "Some nodes share a machine, so they would fail together."},
 		{true, sharedDisks, j.sharedDisk()},
 		{len(s.Nodes) > 1, hiddenMachines, "Containers may share a machine and its disks: name the host of each node with --machine."},
@@ -230,7 +232,7 @@ func (j *judge) weaknesses() []weakness {
 		{len(s.Secrets) > 0, unsavedKeys, "The encryption keys would be lost with the disk of " + j.keyHolder() + ": save them on another disk with 'cairn keys export FILE'."},
 		{r.DirtySlots > 0 || j.MissedShards > 0 || r.DamagedShards > 0, missingShards, "Protection is reduced until missing shards are rebuilt or moved."},
 		{r.RepairMore && !j.QueueExamined, uncertainty, "So many objects lack shards that cairn has not counted them all."},
-		{s.Unsure != "" || s.Usage.Partial || slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == "" }), uncertainty,
+		{s.Unsure != "" || s.Usage.Partial || j.AlarmsUnread || leaderless, uncertainty,
 			"Some metadata is unavailable, so cairn cannot check more."},
 	}
 	for _, n := range s.Nodes {

@@ -39,7 +39,7 @@ func AddRemovals(t *cluster.Topology, from RemovalSources, s *status.Status) {
 				row.Why = overfillText(t, l, percent, false)
 			}
 		}
-		if lost := s.Redundancy.LostObjects; row.Why == "" && lost > 0 && r.Positions > 0 {
+		if lost := s.Redundancy.LostObjects; row.Why == "" && r.Positions > 0 && mayHaveLostData(t, l, s.Redundancy.LostGroups) {
 			row.Why = fmt.Sprintf("lost objects cannot be moved, and the store has %d: "+
 				"salvage those that 'cairn verify' lists, and delete them", lost)
 		}
@@ -68,6 +68,16 @@ func AddRemovals(t *cluster.Topology, from RemovalSources, s *status.Status) {
 		}
 		s.Removals = append(s.Removals, row)
 	}
+}
+
+// mayHaveLostData reports whether a drive of a removal is in one of the placement groups with lost objects.
+func mayHaveLostData(t *cluster.Topology, l *plan.Removal, lostGroups []uint32) bool {
+	return slices.ContainsFunc(lostGroups, func(id uint32) bool {
+		pg := t.PGs[storage.PGID(id)]
+		return id == 0 || slices.ContainsFunc(l.Drives, func(d storage.DriveID) bool {
+			return slices.Contains(pg.Drives, d) || slices.Contains(pg.Previous, d)
+		})
+	})
 }
 
 // planOn plans the removals of t with what only the status knows about space. Drives that do not report theirs count

@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,12 +54,34 @@ func TestStatusSaysWhatBlocksARemoval(t *testing.T) {
 			setDown(top, node)
 		}
 		s := &status.Status{Drives: rows, Nodes: []status.Node{{Name: "a1"}}, Redundancy: status.Redundancy{LostObjects: c.lost}}
+		if c.lost > 0 {
+			s.Redundancy.LostGroups = []uint32{0}
+		}
 		AddRemovals(top, RemovalSources{
 			Load: func() placement.Load { return loadOf(top, rows) }, Undecided: func(*plan.Removal) bool { return false },
 		}, s)
 		if r := s.Removals[0]; r.Stuck != c.stuck || !strings.Contains(r.Why, c.want) || s.Nodes[0].Trouble != "leaving: "+r.Why {
 			t.Errorf("%s: got %+v and the node's trouble %q, want %q and stuck=%v", name, r, s.Nodes[0].Trouble, c.want, c.stuck)
 		}
+	}
+}
+
+func TestLostObjectsBlockOnlyTheRemovalOfTheirDrives(t *testing.T) {
+	top, rows := yard(t, 400<<20, 3, 2, 2)
+	setLeaving(top, "a1")
+	seen := map[bool]bool{}
+	for id, pg := range top.PGs {
+		want := slices.ContainsFunc(pg.Drives, func(d storage.DriveID) bool { return top.Drives[d].Node == "a1" })
+		s := &status.Status{Drives: rows}
+		lost := &DamageReport{Lost: []LostChunk{{PG: uint32(id)}}}
+		AddDamage(top, map[cluster.NodeID]*NodeReport{"b1": {Damage: lost}}, func(storage.BucketID) string { return "photos" }, s)
+		AddRemovals(top, RemovalSources{Load: func() placement.Load { return loadOf(top, rows) }}, s)
+		if seen[want] = true; s.Removals[0].Stuck != want {
+			t.Errorf("with a lost object in group %d, got %+v, want stuck=%t", id, s.Removals[0], want)
+		}
+	}
+	if len(seen) != 2 {
+		t.Error("want groups with and without the node")
 	}
 }
 

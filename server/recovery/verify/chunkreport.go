@@ -25,15 +25,12 @@ func (r *run) reportChunk(ctx context.Context, c *chunk, n *named, ref *metapb.C
 	possible := func(at place) bool {
 		return good(at) || x.unread[at] && r.unchecked(pg.Drives[at.index]) || at.index < len(pg.Previous) && r.unchecked(pg.Previous[at.index])
 	}
-	if s, left := worstStripe(ref, possible); left < int(ref.K) {
-		why := fmt.Sprintf("stripe %d has at most %d good shards and %d are needed", s, left, ref.K)
-		if r.cfg.InHistory != nil && r.cfg.InHistory(ctx, n.owner) {
-			about(KindLost, "%s", LostInHistory(why))
-		} else {
-			about(KindLost, "%s: put back a drive that has the others, or restore the object from a backup. If --lost has given that drive up, run 'cairn salvage get --output DIR DRIVE...' with all drives", why)
-		}
+	s, left := worstStripe(ref, possible)
+	lost := left < int(ref.K)
+	if lost {
+		r.problem(r.about(KindLost, n.owner.Bucket, n.owner.Key, n.version, "%s", r.describeLoss(ctx, n)))
 		if r.cfg.OnLost != nil {
-			r.cfg.OnLost(n.owner, ref, why)
+			r.cfg.OnLost(n.owner, ref, fmt.Sprintf("stripe %d has at most %d good shards and %d are needed", s, left, ref.K))
 		}
 	} else if s, left := worstStripe(ref, good); left < int(ref.K) {
 		about(KindDrive, "stripe %d has %d good shards and %d are needed, but drives that were not checked may have more. Bring them back and verify again", s, left, ref.K)
@@ -63,16 +60,25 @@ func (r *run) reportChunk(ctx context.Context, c *chunk, n *named, ref *metapb.C
 			}
 			r.cfg.OnBad(n.owner, ref, first, i, pg.Drives[i], errs.New(k, "verify", what, l.why))
 		}
-		r.mend(ctx, &p, n, ref, i)
+		if !lost || r.cfg.Mend != nil { // too few shards are left to promise a repair
+			r.mend(ctx, &p, n, ref, i)
+		}
 		r.problem(p)
 	}
 	r.reportFrames(c, n, ref, what, x)
 }
 
-// LostInHistory describes the loss of a hidden version. Writing its key again would not help.
-func LostInHistory(why string) string {
-	return "a version in the history, not the visible object: " + why +
-		". Bring back the missing drives, or give up the whole history of this key with 'cairn bucket purge BUCKET --key KEY'"
+// describeLoss says what to do about a lost chunk. The problems of its shards have the details.
+func (r *run) describeLoss(ctx context.Context, n *named) string {
+	why := "too few shards are intact"
+	if n.by == byPart {
+		why = fmt.Sprintf("too few shards of part %d are intact", n.part)
+	}
+	if r.cfg.InHistory != nil && r.cfg.InHistory(ctx, n.owner) {
+		return status.LostInHistory(why)
+	}
+	return why + ", so cairn cannot repair it. Bring back any missing drives. Otherwise, delete this version, and upload it again " +
+		"from a backup. If --lost has given a drive up, first run 'cairn salvage get --output DIR DRIVE...' with all drives"
 }
 
 // mend repairs the shard of p, if that was requested, and adds the result to p.

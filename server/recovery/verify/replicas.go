@@ -119,7 +119,8 @@ func (r *run) group(g cluster.GroupID, replicas []Replica) *Replica {
 		case x.Applied == best.Applied:
 			r.odd = append(r.odd, odd{x, fmt.Sprintf("at index %d it holds other rows than others", x.Applied)})
 		default:
-			r.skip(item{what: itemReplicas, group: g}, "They are behind the others. Verify again when they have caught up.")
+			r.skip(item{what: itemReplicas, group: g}, fmt.Sprintf("The one on drive %s is behind the others. "+
+				"If that drive is full, free space on it. Verify again when the replica has caught up.", r.driveName(x.Drive)))
 		}
 	}
 	if r.faulty[g] {
@@ -138,7 +139,7 @@ func (r *run) absent(x *Replica) bool {
 // are intact, because rows that they lack may exist only in the replica that differs.
 func (r *run) reportReplicas(ctx context.Context) error {
 	for _, x := range r.odd {
-		p := r.on(status.Problem{Kind: KindReplica, Detail: fmt.Sprintf("group %d: %s", x.Group, x.why)}, x.Drive)
+		p := r.on(status.Problem{Kind: KindReplica, Replica: string(x.ID), Detail: fmt.Sprintf("group %d: %s", x.Group, x.why)}, x.Drive)
 		switch sound := !r.faulty[x.Group] && len(r.short) == 0 && len(r.blind) == 0; {
 		case x.Err != nil && r.onDownNode(x.Drive):
 			p.Unchecked = true

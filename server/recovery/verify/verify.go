@@ -182,7 +182,7 @@ type Config struct {
 
 // Kinds of problems.
 const (
-	KindLost         = "data lost"           // a stripe has fewer than k shards left
+	KindLost         = status.KindLost       // a stripe has fewer than k shards left
 	KindMissing      = "shard missing"       // only scrub will restore it
 	KindCorrupt      = "shard corrupt"       //
 	KindRepairing    = "awaiting repair"     // shards are missing, and a repair row or dirty slot records this

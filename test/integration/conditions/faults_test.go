@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster/netsim"
+	"cairn/server/core"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/memfs"
 )
@@ -107,9 +108,12 @@ func driveFaults(one, three, cluster hardware) []fault {
 		name: "a drive is dead", layouts: all, inflict: inject(memfs.Fault{Path: disk1 + "/", Err: syscall.EIO}),
 		remedies: remedies{"Check its cable": cure, "mount an empty disk": emptyDisk},
 	}, {
-		name: "a drive is read-only", layouts: all,
+		name: "a drive hangs", layouts: []hardware{three, cluster}, inflict: freeze,
+		remedies: remedies{"Check its cable": cure, "mount an empty disk": emptyDisk},
+	}, {
+		name: "a drive is read-only", layouts: []hardware{one, {"two drives", nil, 2}, three, cluster},
 		inflict:  inject(memfs.Fault{Ops: memfs.OpMutate | memfs.OpLock, Path: disk1 + "/", Err: syscall.EROFS}),
-		remedies: remedies{"remount its disk": cure, "mount an empty disk": emptyDisk},
+		remedies: remedies{"mount it for writing": cure, "mount an empty disk": emptyDisk},
 	}, {
 		name: "a drive is not mounted", layouts: all, inflict: unmount,
 		remedies: remedies{"Mount its disk": remount, "an empty one": func(s *faultyStore) { s.disks.unmounted.Store(false) }},
@@ -141,6 +145,9 @@ func driveFaults(one, three, cluster hardware) []fault {
 		name: "other files fill a drive", layouts: all, inflict: func(s *faultyStore) { s.disks.taken.Store(s.disks.bytes - 100<<20) },
 		remedies: remedies{"Delete them": func(s *faultyStore) { s.disks.taken.Store(0) }},
 	}, {
+		name: "a drive is at its quota", layouts: []hardware{one, cluster}, inflict: reachQuota, before: keepBallast,
+		remedies: remedies{"Raise the quota": cure},
+	}, {
 		name: "old versions fill the store", layouts: []hardware{one}, inflict: fillWithOldVersions,
 		remedies: remedies{"lifecycle rule": func(s *faultyStore) {
 			s.send("PUT", "/backups?lifecycle", "<LifecycleConfiguration><Rule><ID>old</ID><Status>Enabled</Status><Filter/>"+
@@ -156,6 +163,40 @@ func driveFaults(one, three, cluster hardware) []fault {
 			}
 		}},
 	}}
+}
+
+// freeze makes all writes to disk1 wait, like fsfreeze.
+func freeze(s *faultyStore) {
+	thawed := make(chan struct{})
+	s.victim.fs.SetHook(func(op memfs.Op, path string) error {
+		if op&memfs.OpMutate != 0 && strings.HasPrefix(path, disk1+"/") {
+			<-thawed
+		}
+		return nil
+	})
+	s.cure = func() { close(thawed) }
+}
+
+// keepBallast gives the drives of a machine the file with which real ones survive a quota.
+func keepBallast(m *machine) {
+	others := m.env
+	m.env = func(e *core.Env) {
+		others(e)
+		e.BallastBytesMax = 4 << 20
+	}
+}
+
+// reachQuota keeps disk1 from growing, although statfs shows plenty of space.
+func reachQuota(s *faultyStore) {
+	fs := s.victim.fs
+	quota := fs.UsedBelow(disk1)
+	fs.SetHook(func(op memfs.Op, path string) error {
+		if op&(memfs.OpWrite|memfs.OpCreate) != 0 && strings.HasPrefix(path, disk1+"/") && fs.UsedBelow(disk1) >= quota {
+			return syscall.EDQUOT
+		}
+		return nil
+	})
+	s.cure = func() { fs.SetHook(nil) }
 }
 
 // fillWithOldVersions fills a bucket with versioning, and deletes its objects.
