@@ -340,8 +340,12 @@ func (s *setup) inflict(lost hardwareLoss) (kinds []string, err error) {
 	} else if nodes > 1 {
 		kinds = append(kinds, lossOfSharedHost)
 	}
-	if err = s.readAll(copied); err != nil && s.recover(copied, lost) {
-		return append(kinds, lossWithRecovery), s.readAll(copied)
+	timeout := 40 * time.Second
+	if s.primary != "" && s.primary != lost[0] { // at its start, the primary waits for the other machine, as the guarantees say
+		timeout += 2 * time.Minute
+	}
+	if err = s.readAll(copied, timeout); err != nil && s.recover(copied, lost) {
+		return append(kinds, lossWithRecovery), s.readAll(copied, timeout)
 	}
 	return kinds, err
 }
@@ -367,9 +371,9 @@ func (s *setup) recover(copied *site, lost hardwareLoss) bool {
 }
 
 // readAll reads the objects through a node that is ready.
-func (s *setup) readAll(copied *site) (err error) {
+func (s *setup) readAll(copied *site, timeout time.Duration) (err error) {
 	keys := sortedKeys(s.objects)
-	eventually(40*time.Second, func() bool {
+	eventually(timeout, func() bool {
 		ready := slices.IndexFunc(copied.machines, (*machine).ready)
 		if err = nil; ready < 0 {
 			err = fmt.Errorf("no node is ready (%s)", copied.lastExit)
