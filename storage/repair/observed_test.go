@@ -44,7 +44,8 @@ func TestChunkThatARowNamesIsGoneOnlyAfterItsRewrite(t *testing.T) {
 				Topology: func() *cluster.Topology { return top }, Refers: w,
 				Rewrite: func(context.Context, storage.Owner, *metapb.ChunkRef) error { rewrites++; return c.rewriteErr },
 			})
-			err := k.ObserveRebuilds(tombstoned{}).Rebuild(t.Context(), storage.Owner{Bucket: 1, Key: "k", Write: o.write}, o.data.Chunks[0], []int{0})
+			owner := storage.Owner{Bucket: 1, Key: "k", Write: o.write}
+			err := k.ObserveRebuilds(tombstoned{}).Rebuild(t.Context(), owner, o.data.Chunks[0], []int{0})
 			if errs.KindOf(err) != c.want || rewrites != c.rewrites {
 				t.Errorf("%s: got %v after %d rewrites, want %v after %d", name, err, rewrites, c.want, c.rewrites)
 			}

@@ -69,7 +69,8 @@ func (j *judge) includeColderClasses() {
 // that permanently lacks drives is lost, and is counted object by object.
 func (j *judge) unreadableGroups() (n int) {
 	for _, pg := range j.Topology.PGs {
-		if HasObjects(&j.status.Usage, pg.Class) && !j.SeenEmpty[pg.ID] && j.counts(downDrives|olderGroups|otherClasses, storage.Standard, &pg) &&
+		if HasObjects(&j.status.Usage, pg.Class) && !j.SeenEmpty[pg.ID] &&
+			j.counts(downDrives|olderGroups|otherClasses, storage.Standard, &pg) &&
 			j.shards(downDrives, &pg).After(loss.Loss{}) > j.shards(removedDrives, &pg).After(loss.Loss{}) {
 			n++
 		}
