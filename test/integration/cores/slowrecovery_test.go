@@ -34,19 +34,19 @@ func TestSlowRecoveriesFinish(t *testing.T) {
 			})
 		}
 		time.Sleep(followerLag)
-		recoverSlowly := func(n *netcluster.Node) {
+		recoverSlowly := func(n *netcluster.Node, least time.Duration) {
 			coreAt(n).Recovery.Logger = slog.New(slog.NewTextHandler(slowLog{}, nil))
 			began := time.Now()
 			recoverAt(t, n)
-			if took := time.Since(began); took < 4*time.Minute {
-				t.Errorf("the recovery on %s took %v, want it to outlast the limit for one group", n.Name, took)
+			if took := time.Since(began); took < least {
+				t.Errorf("the recovery on %s took %v, want it delayed for at least %v", n.Name, took, least)
 			}
 			written{"inline"}.check(t, n)
 		}
 		a.Kill()
-		recoverSlowly(b)
+		recoverSlowly(b, 4*time.Minute) // longer than the limit for one group
 		b.Kill()
 		startForSecondRecovery(t, a)
-		recoverSlowly(a)
+		recoverSlowly(a, 50*time.Second) // the primary needs only a new generation
 	})
 }
