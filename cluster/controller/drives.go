@@ -93,7 +93,7 @@ type slot struct {
 
 	emptied atomic.Bool // the drive has given up all its replicas to rejoin, and that is not reported yet
 
-	mayBeImage atomic.Bool // its drive needs recordRejoin, and the registry does not say so yet
+	rejoined atomic.Int64 // driveRecord.RejoinedMS of a drive that has just rejoined, until the registry has it
 
 	mayRest atomic.Bool // see manageRest
 	window  restWindow  // slot loop only

@@ -29,8 +29,8 @@ func (ld *localDrives) recordLocally(s *slot, ident drive.Identity) {
 	}
 	r.Starts, r.Path = max(r.Starts, ident.Starts), s.name
 	r.Mount, r.MountedAt, r.MountRoot, r.Apart = stands.Mount, stands.MountedAt, stands.MountRoot, stands.Apart
-	if s.mayBeImage.Swap(false) {
-		r.RejoinedMS = rejoinUnrecorded
+	if unrecorded := s.rejoined.Swap(0); unrecorded != 0 {
+		r.RejoinedMS = unrecorded
 	}
 	ld.reg.Drives = reg.Drives
 	making := ld.bootstrapping

@@ -133,7 +133,8 @@ func (rc *reconciler) recordRollback(ctx context.Context, s *slot, d *drive.Driv
 // recordRejoin has the shards of a drive compared that has set its metadata aside to rejoin. It may be an old image, even
 // from before an earlier rejoin, and only that metadata could have shown it.
 func (rc *reconciler) recordRejoin(ctx context.Context, d *drive.Drive) error {
-	if rc.drives.rejoinedMS(d.ID()) != rejoinUnrecorded {
+	unrecorded := rc.drives.rejoinedMS(d.ID())
+	if unrecorded >= 0 {
 		return nil
 	}
 	t, err := rc.view.readTopology(ctx)
@@ -149,7 +150,11 @@ func (rc *reconciler) recordRejoin(ctx context.Context, d *drive.Drive) error {
 			return err
 		}
 	}
-	rc.drives.setRejoinedMS(id, t.Drives[id].RolledBackMS)
+	if unrecorded == imageUnrecorded {
+		rc.drives.setRejoinedMS(id, 0)
+	} else {
+		rc.drives.setRejoinedMS(id, t.Drives[id].RolledBackMS)
+	}
 	return nil
 }
 

@@ -52,12 +52,15 @@ type driveRecord struct {
 	Retired   bool   `json:"retired,omitempty"`    // it was removed on request
 	// Unrecorded is true if the drive was opened but the system group may not know it. Only its start counter is used.
 	Unrecorded bool `json:"unrecorded,omitempty"`
-	// RejoinedMS is the cluster.Drive.RolledBackMS that the drive's last rejoin has caused, or rejoinUnrecorded.
+	// RejoinedMS is the cluster.Drive.RolledBackMS that the drive's last rejoin has caused, or one of the constants below.
 	RejoinedMS int64 `json:"rejoined_ms,omitempty"`
 }
 
-// rejoinUnrecorded means that recordRejoin has yet to run.
-const rejoinUnrecorded = -1
+// Values of RejoinedMS until recordRejoin has run.
+const (
+	rejoinUnrecorded = -1
+	imageUnrecorded  = -2 // the drive really was rolled back, so status reports that
+)
 
 // groupRecord contains the drives of a group's voters.
 type groupRecord struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"cairn/cluster"
 	"cairn/cluster/generation"
@@ -118,7 +119,14 @@ func (ld *localDrives) rejoinDrive(
 		}
 		s.emptied.Store(true)
 	}
-	s.mayBeImage.Store(!verdict.Covered || len(verdict.Keep) == 0 && len(node.Ancestors) > 0)
+	rejected := func(a generation.Ancestor) bool {
+		return a.ID == own.ID && slices.Contains(a.Images, ident.DriveID.String())
+	}
+	if slices.ContainsFunc(node.Ancestors, rejected) {
+		s.rejoined.Store(imageUnrecorded)
+	} else if !verdict.Covered || len(verdict.Keep) == 0 && len(node.Ancestors) > 0 {
+		s.rejoined.Store(rejoinUnrecorded)
+	}
 	ld.log.Warn("drive rejoins after a recovery or restore, setting its metadata aside", "path", s.Path, "nothing_lost", verdict.Covered)
 	s.superseded.Store(nil)
 	return verdict.Keep, nil

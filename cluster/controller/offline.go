@@ -212,6 +212,9 @@ func inspectDrive(cfg *Config, host *multiraft.Host, f SlotState) ([]generation.
 // Begin moves the drives that take part into a new generation. It must precede all changes of their metadata. Error:
 // DriveFailed.
 func (s *OfflineStore) Begin(era cluster.Era, from generation.Ancestor) error {
+	for _, f := range s.rejected {
+		from.Images = append(from.Images, f.Identity.DriveID.String())
+	}
 	id, err := s.cfg.nextGeneration(s.Generation.Heard)
 	if err != nil {
 		return err

@@ -62,6 +62,8 @@ type Ancestor struct {
 	Mirrored bool `json:"mirrored,omitempty"`
 	// Cuts lack the ranges that had no usable copy. The next generation does not change their keys.
 	Cuts map[cluster.GroupID]Cut `json:"cuts"`
+	// Images are the IDs of the drives that were known to be rolled back. Only status tells them from other lost drives.
+	Images []string `json:"images,omitempty"`
 }
 
 // Cut is the end of the log with which a group has continued.

@@ -143,7 +143,7 @@ func (c *Coordinator) withDrives(ctx context.Context, r *assessment, plan status
 		}
 		faulty[id] = d.Fault != ""
 		if d.OldImage || r.t.Format < cluster.Format5 && strings.Contains(d.Fault, oldImageFault) {
-			plan.Rejected = append(plan.Rejected, r.driveName(id))
+			plan.Rejected, r.images = append(plan.Rejected, r.driveName(id)), append(r.images, d.ID)
 		}
 	}
 	slices.Sort(plan.Rejected)
@@ -297,6 +297,7 @@ type assessment struct {
 	second   bool     // the generation does not act, so it needs a recovery even if all groups have a majority
 	begun    bool     // this call has begun a generation
 	givenUp  []string // running nodes of other generations, which need not be named as lost
+	images   []string // see generation.Ancestor
 }
 
 // mergeEvidence adds what the drives of all nodes remember, so that nothing is counted or assigned twice.
