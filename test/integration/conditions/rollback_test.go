@@ -132,7 +132,8 @@ func TestStoreWithTwoOfThreeDrivesRolledBackSaysWhatToDo(t *testing.T) {
 		s.wantRejected(s.drive("a", 1) + ", " + s.drive("b", 1))
 		s.goOn()
 		s.start()
-		s.caughtUp()
+		s.condition("drive-rolled-back:"+s.drive("a", 1), true)
+		s.wantFilled()
 	})
 }
 
@@ -228,9 +229,7 @@ func TestRolledBackVoterOfTwoMachinesStops(t *testing.T) {
 		s.said = s.do("cairn recover")
 		s.wantRejected("a1:")
 		s.goOn()
-		s.until("the old image has rejoined", func() bool {
-			return slices.ContainsFunc(s.status().Conditions, func(c status.Condition) bool { return c.Name == "metadata-set-aside" })
-		})
+		s.condition("drive-rolled-back:a1:"+a1.drive("a", 1), true)
 		s.caughtUp()
 		if _, err := s.s3("GET", "/photos/later", nil); err != nil {
 			t.Errorf("the object that the image lacks: %v", err)

@@ -25,7 +25,7 @@ func TestReturningPrimaryOpensNoLocalBucketToARevokedUser(t *testing.T) {
 		ann := w.west.addAdministrator("ann")
 		w.west.drain()
 		w.cut()
-		w.west.do("user remove ann --yes")
+		w.west.fails("user remove ann --yes", "a failover would undo it")
 		w.west.root.makeBucket("later")
 		w.west.root.do("PUT later/private", "secret")
 		w.east.do("replication failover --force --yes")
