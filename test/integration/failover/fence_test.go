@@ -95,7 +95,11 @@ func TestObjectsWaitForTheirPermissions(t *testing.T) {
 			if n%2 == 0 {
 				w.west.root.do("DELETE docs?policy", "")
 			} else {
-				w.west.do("user remove " + user + " --yes")
+				if remove := "user remove " + user + " --yes"; outage > 0 {
+					w.west.fails(remove, "a failover would undo it")
+				} else {
+					w.west.do(remove)
+				}
 				reads = func() string { return reader.reads(path) }
 			}
 			time.Sleep(outage)

@@ -114,7 +114,7 @@ func TestReturningPrimaryHoldsObjectsWhoseRevocationsAreLost(t *testing.T) {
 		w.west.root.do("PUT docs?policy", publicPolicy)
 		w.west.drain()
 		w.cut()
-		w.west.do("user remove ann --yes")
+		w.west.fails("user remove ann --yes", "a failover would undo it")
 		w.west.root.do("DELETE docs?policy", "")
 		w.west.root.do("PUT docs/private", "secret")
 		w.east.do("replication failover --force --yes")

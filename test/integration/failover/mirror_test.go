@@ -268,7 +268,7 @@ func TestForcedFailoverOfStoreMakesTheOldPrimaryFollow(t *testing.T) {
 
 		w.east.do("replication failover --force --yes", "are as they were at", "acknowledged after", "this store is the primary")
 		w.east.as(ann.AccessKey, ann.SecretKey).do("PUT docs/new", "2")
-		w.east.do("user remove ann --yes")
+		w.east.fails("user remove ann --yes", "a failover would undo it") // the former primary is down
 		bob := w.east.addUser("bob", "docs")
 
 		w.link()
