@@ -325,6 +325,10 @@ func TestPrimaryLearnsOfItsLossLate(t *testing.T) {
 				w.west.do("user list", "carl")
 				w.east.do("user list", "bob")
 				map[string]*store{"west": w.west, "east": w.east}[winner].do("replication failover --force --yes")
+				if winner == "east" { // objects that were still queued behind the replaced users wait for the operator
+					time.Sleep(30 * time.Second)
+					w.west.do("confirm --yes")
+				}
 				converge(w, user)
 			})
 		})
