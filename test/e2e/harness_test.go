@@ -338,7 +338,7 @@ func (p *process) cairn(command string, extra ...string) (code int, stdout, stde
 	}
 	args := []string{command}
 	switch command {
-	case "status", "usage", "inventory":
+	case "status", "usage", "inventory", "rejoin":
 		args = append(args, "--data-dir", p.data, "--admin-listen", p.admin)
 	case "finalize":
 		args = []string{"cluster", "finalize", "--data-dir", p.data, "--admin-listen", p.admin}

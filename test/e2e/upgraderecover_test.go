@@ -15,11 +15,11 @@ import (
 	"cairn/test/testkit/wait"
 )
 
-// 0.4.0 is the last release that cannot record a recovery.
+// 0.5.0 is the last release without generations.
 func TestRecoveryDuringAnUpgradeStopsLostNodesOfAnOldRelease(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
-	c := startNodesOf(t, release{commit: releasedFourth}.binary, 3, 2)
+	c := startNodesOf(t, release{commit: releasedFifth}.binary, 3, 2)
 	gone := c.doomed()
 	var lost, left []*process
 	var names []string
@@ -70,8 +70,10 @@ func rejoinAll(t *testing.T, at *process, all []*process) {
 	t.Helper()
 	wait.NoError(t, clusterMax, func() error {
 		_, plan, _ := at.cairn("recover")
-		for _, m := range regexp.MustCompile(`cairn rejoin (\S+)`).FindAllStringSubmatch(plan, -1) {
-			at.cairn("rejoin", "--yes", m[1])
+		for _, m := range regexp.MustCompile(`cairn rejoin ([^\s']+)`).FindAllStringSubmatch(plan, -1) {
+			if code, _, why := at.cairn("rejoin", "--yes", m[1]); code != 0 {
+				return fmt.Errorf("want %s to rejoin, got %s", m[1], why)
+			}
 		}
 		for _, p := range all {
 			if status, _ := p.sendAdmin(http.MethodGet, "/health/ready"); status != http.StatusOK {
