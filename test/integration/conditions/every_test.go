@@ -149,6 +149,8 @@ func untold() map[string]string {
 
 		"has disabled only the keys": "it needs a store of an earlier release: TestPartlyDisabledUsersAreReportedUntilADecision",
 
+		"run 'cairn salvage release --force'": "TestReleaseRefusesWhileAnUploadLacksData in test/integration/background follows it",
+
 		"--plan' on one of its nodes":    "the command changes nothing",
 		"this node waits for a recovery": "TestSurvivorOfAnAbandonedRecoveryRejoinsWithoutItsMetadata in test/integration/cores follows it",
 		"'cairn rejoin %s'":              "TestNodesWithWritesThatTheRecoveryLacksWaitForTheOperator in test/integration/cores follows it",
