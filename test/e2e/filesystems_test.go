@@ -51,7 +51,11 @@ func onEachFileSystem(t *testing.T, test func(*testing.T, *disk)) {
 func TestFileSystemsThatAreFullStillStartReadAndDelete(t *testing.T) {
 	tier.Release(t)
 	onEachFileSystem(t, func(t *testing.T, d *disk) {
-		p := start(t, "--reserve", "64MiB", "--drive", "path="+d.path)
+		reserve := "64MiB"
+		if strings.HasSuffix(t.Name(), "Btrfs") { // a start takes almost 20 MiB there, which would spend so small a ballast
+			reserve = "96MiB"
+		}
+		p := start(t, "--reserve", reserve, "--drive", "path="+d.path)
 		bucket, body := "bucket", noiseBytes(1, 4<<20)
 		_, err := p.client().CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: &bucket})
 		testkit.Must(t, err)
