@@ -22,8 +22,6 @@ const (
 	// againName is a file with which an operator has chosen a node's metadata over that of a recovery. The node then serves
 	// nothing until it is recovered itself.
 	againName = "recover.again"
-
-	nodeBanFormat = "node/%d/%x/%s" // the era, a random number and the name of a lost node
 )
 
 // earlierRecovery is the member "recovery" of drives.json.
@@ -96,7 +94,7 @@ func (e *earlierRecoveries) hasGivenUp(cfg *Config, fsys vfsx.FS, dir string, id
 func lostIn(ban cluster.ReplicaID) (node cluster.NodeID, era cluster.Era) {
 	var nonce uint64
 	if strings.HasPrefix(string(ban), "node/") {
-		_, _ = fmt.Sscanf(string(ban), nodeBanFormat, &era, &nonce, &node)
+		_, _ = fmt.Sscanf(string(ban), "node/%d/%x/%s", &era, &nonce, &node)
 	}
 	return node, era
 }

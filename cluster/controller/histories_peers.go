@@ -2,7 +2,6 @@ package controller
 
 import (
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -30,7 +29,6 @@ type peerGeneration struct {
 	at      time.Time
 	givenUp cluster.Era // by a release without generations; 0: it was not
 	process string      // its incarnation
-	earlier bool        // it runs a release without generations
 }
 
 // isOvertakenBy reports whether another announcement was sent later. Requests and responses arrive in any order, but the
@@ -74,7 +72,7 @@ func (h *histories) meet(from announcement) {
 	if peer.Starting || !h.drives.opened.Load() { // the later of the two nodes announces itself when it has started
 		return
 	}
-	peer.process, peer.earlier = string(from.GetHello().GetIncarnation()), len(from.GetGeneration()) == 0
+	peer.process = string(from.GetHello().GetIncarnation())
 	if peer.ID == (generation.ID{}) && !peer.Stamped {
 		peer.givenUp = h.givenUpIn(id, cluster.Era(from.GetEra()), from.GetReplicas())
 	}
@@ -156,15 +154,8 @@ func (h *histories) givenUpIn(id cluster.NodeID, reached cluster.Era, replicas [
 	return missed
 }
 
-// bansFor returns NodeBans and Quarantined of an announcement to a node. One that still runs 0.5.0 understands no
-// generation, but a ban of its name stops it and keeps its metadata.
-func (h *histories) bansFor(id cluster.NodeID) (bans []string, givenUp bool) {
-	peer := (*h.peers.Load())[id]
-	if peer.earlier && h.drives.generations.Generation().ID.After(generation.ID{}) {
-		return []string{fmt.Sprintf(nodeBanFormat, h.ownEra(), 0, id)}, true
-	}
-	return convertAll[string](h.nodeBans()), peer.givenUp != 0
-}
+// tellsGivenUp returns AnnounceRequest.Quarantined.
+func (h *histories) tellsGivenUp(id cluster.NodeID) bool { return (*h.peers.Load())[id].givenUp != 0 }
 
 // noteGivenUp stops this node, which a release without generations has given up.
 func (h *histories) noteGivenUp(era cluster.Era) {

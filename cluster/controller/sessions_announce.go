@@ -40,12 +40,12 @@ func (ss *sessions) announceToAll(ctx context.Context, nodes []cluster.NodeID, t
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	h, hello, replicas := ss.histories, ss.hello(), ss.localReplicas()
-	era, summary := uint64(h.ownEra()), h.summary()
+	era, bans, summary := uint64(h.ownEra()), convertAll[string](h.nodeBans()), h.summary()
 	var wg sync.WaitGroup
 	for _, id := range nodes {
 		wg.Go(func() {
-			req := &nodepb.AnnounceRequest{Hello: hello, Era: era, Replicas: replicas, Generation: summary, JoinedMs: ss.view.joinedMS.Load()}
-			req.NodeBans, req.Quarantined = h.bansFor(id)
+			req := &nodepb.AnnounceRequest{Hello: hello, Era: era, Replicas: replicas, Generation: summary, NodeBans: bans}
+			req.Quarantined, req.JoinedMs = h.tellsGivenUp(id), ss.view.joinedMS.Load()
 			if conn, err := ss.cfg.Cluster.Conn(id); err == nil {
 				ss.announceTo(ctx, conn, req, id)
 			}

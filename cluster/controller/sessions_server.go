@@ -59,8 +59,8 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 	resp.InSession = s.lease.isEstablished()
 	h := s.sessions.histories
 	h.meet(req)
-	resp.Generation, resp.Era = h.summary(), uint64(h.ownEra())
-	resp.NodeBans, resp.Quarantined = h.bansFor(cluster.NodeID(req.Hello.Node))
+	resp.Generation, resp.Era, resp.NodeBans = h.summary(), uint64(h.ownEra()), convertAll[string](h.nodeBans())
+	resp.Quarantined = h.tellsGivenUp(cluster.NodeID(req.Hello.Node))
 	for _, id := range s.view.OtherNodes() {
 		resp.Known = append(resp.Known, &nodepb.Hello{Node: string(id), Addresses: s.view.Addresses(id)})
 	}
