@@ -44,7 +44,8 @@ func reported(name string) func(*View) []found {
 	}
 }
 
-const lostObjectsAdvice = "'cairn status' names them. Bring back the drives that have the missing shards, or restore the objects from a backup"
+const lostObjectsAdvice = "'cairn status' names them. " +
+	"Bring back the drives that have the missing shards, or restore the objects from a backup"
 
 // Unconfirmed returns the alarms about damage that a node may have raised which does not respond now.
 func Unconfirmed(open []status.Alarm, nodes []status.Node) (ids []string) {
