@@ -141,14 +141,14 @@ func (p *pod) start(ctx context.Context) error {
 	return err
 }
 
-// ready asks what the readiness probe asks.
+// ready asks what the readiness probe asks, until ctx ends.
 func (p *pod) ready(ctx context.Context) error {
 	address, err := command(ctx, "", nil, "docker", "inspect", "--format", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", p.run+"-"+p.name)
 	if err != nil {
 		return err
 	}
 	url := "http://" + address + ":9001" + p.set.Spec.Template.Spec.Containers[0].ReadinessProbe.HTTPGet.Path
-	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
+	for ; ; time.Sleep(200 * time.Millisecond) {
 		resp, err := http.Get(url)
 		if err == nil {
 			resp.Body.Close()
@@ -158,7 +158,7 @@ func (p *pod) ready(ctx context.Context) error {
 			err = fmt.Errorf("%s", resp.Status)
 		}
 		state, _ := command(ctx, "", nil, "docker", "inspect", "--format", "{{.State.Running}}", p.run+"-"+p.name)
-		if state != "true" || time.Now().After(end) || ctx.Err() != nil {
+		if state != "true" || ctx.Err() != nil {
 			logs, _ := command(context.Background(), "", nil, "docker", "logs", "--tail", "20", p.run+"-"+p.name)
 			return fmt.Errorf("%s is not ready: %w\n%s", p.name, err, logs)
 		}
@@ -264,4 +264,15 @@ func kubernetes(t *testing.T, release string) {
 	})
 	all(begin)
 	run(t, "docker", "exec", id+"-cairn-2", "/cairn", "try")
+
+	// The first pod loses its volume, and takes its own place after five minutes.
+	run(t, "docker", "rm", "-f", id+"-cairn-0")
+	run(t, "docker", "volume", "rm", id+"-cairn-0")
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	defer cancel()
+	if err := begin(pods[0], ctx); err != nil {
+		t.Fatal(err)
+	}
+	run(t, "docker", "exec", id+"-cairn-0", "/cairn", "try")
+	pods[0].wantStatus("cairn-0")
 }
