@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/goccy/go-yaml"
+
+	"cairn/test/testkit/wait"
 )
 
 // The parts of a StatefulSet that say how a container runs; packaging's own test checks all of it by Kubernetes' types.
@@ -265,7 +267,12 @@ func kubernetes(t *testing.T, release string) {
 	all(begin)
 	run(t, "docker", "exec", id+"-cairn-2", "/cairn", "try")
 
-	// The first pod loses its volume, and takes its own place after five minutes.
+	// The first pod loses its volume, and takes its own place after five minutes. A new cluster first spreads its metadata.
+	wait.Until(t, 2*time.Minute, "both groups have five voters", func() bool {
+		time.Sleep(time.Second)
+		out, _ := command(t.Context(), "", nil, "docker", "exec", id+"-cairn-1", "/cairn", "status", "--all")
+		return len(regexp.MustCompile(`(system|range) +5 voters`).FindAllString(out, -1)) == 2
+	})
 	run(t, "docker", "rm", "-f", id+"-cairn-0")
 	run(t, "docker", "volume", "rm", id+"-cairn-0")
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
