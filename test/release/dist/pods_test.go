@@ -277,8 +277,17 @@ func kubernetes(t *testing.T, release string) {
 	run(t, "docker", "volume", "rm", id+"-cairn-0")
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
-	if err := begin(pods[0], ctx); err != nil {
-		t.Fatal(err)
+	// The server exits while its predecessor still counts as up. Kubernetes then restarts it after ten seconds.
+	for restarts := 0; ; restarts++ {
+		err := begin(pods[0], ctx)
+		if err == nil {
+			break
+		}
+		if restarts == 3 || !strings.Contains(err.Error(), `there is a node "cairn-0" already`) {
+			t.Fatal(err)
+		}
+		run(t, "docker", "rm", "-f", id+"-cairn-0")
+		time.Sleep(10 * time.Second)
 	}
 	run(t, "docker", "exec", id+"-cairn-0", "/cairn", "try")
 	pods[0].wantStatus("cairn-0")
