@@ -15,7 +15,7 @@ import (
 func repairFile(fsys vfsx.FS, log *slog.Logger, path string) error {
 	damaged, err := mirrored.Repair(fsys, path)
 	if damaged && err == nil {
-		log.Warn("repaired damaged file from its mirror", "file", path)
+		log.Warn("repaired damaged file from its spare copy", "file", path)
 	}
 	return err
 }
@@ -34,7 +34,7 @@ func repairExisting(fsys vfsx.FS, log *slog.Logger, dir string, names ...string)
 // repairDriveFiles repairs the files of a drive that is being opened.
 func repairDriveFiles(fsys vfsx.FS, log *slog.Logger, dir string) {
 	if _, err := mirrored.ReadIntact(fsys, filepath.Join(dir, identityFile)); err != nil {
-		log.Warn("repairing damaged file from its mirror", "file", filepath.Join(dir, identityFile)) // each opening rewrites both
+		log.Warn("repairing damaged file from its spare copy", "file", filepath.Join(dir, identityFile)) // each opening rewrites both
 	}
 	repairExisting(fsys, log, dir, generationName, stampName)
 }
@@ -44,7 +44,7 @@ func repairDriveFiles(fsys vfsx.FS, log *slog.Logger, dir string) {
 func (c *Controller) RepairFiles() (damaged []error) {
 	report := func(name string, err error) {
 		if err != nil {
-			damaged = append(damaged, fmt.Errorf("%s or its mirror cannot be checked or rewritten (%w). Correct the cause, and verify again",
+			damaged = append(damaged, fmt.Errorf("%s or its spare copy cannot be checked or rewritten (%w). Correct the cause, and verify again",
 				filepath.Join(c.cfg.DataDir, name), err))
 		}
 	}

@@ -59,7 +59,7 @@ func (e *Engine) CheckFile(path string) error {
 		}
 		err = fmt.Errorf("%w; cairn has saved its records from memory, so verify again first", err)
 	} else if _, isManifest := mirrorOf(e.fs, path); isManifest || isNeededMirror(e.fs.FS, path) {
-		err = fmt.Errorf("%w; a restart repairs a manifest or its mirror if the other one is intact", err)
+		err = fmt.Errorf("%w; a restart repairs a manifest or its spare copy if the other one is intact", err)
 	}
 	return errs.Wrap(errs.Corrupt, "", path, err)
 }

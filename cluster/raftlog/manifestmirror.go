@@ -86,7 +86,7 @@ func repairManifest(o EngineOptions, path string) error {
 	if err := vfsx.ReplaceFile(o.FS, path, repaired); err != nil {
 		return err
 	}
-	o.Logger.Warn("repaired damaged metadata manifest from its mirror", "file", path)
+	o.Logger.Warn("repaired damaged metadata manifest from its spare copy", "file", path)
 	return nil
 }
 
@@ -110,7 +110,7 @@ func repairedManifest(fs vfs.FS, path string) ([]byte, error) {
 	case end < len(mirror) && readErr != nil && !errors.Is(readErr, os.ErrNotExist):
 		return nil, readErr
 	case end < len(mirror) && len(manifest) < len(mirror):
-		return nil, errs.New(errs.Corrupt, "", path, "the file and its mirror are both damaged")
+		return nil, errs.New(errs.Corrupt, "", path, "the file and its spare copy are both damaged")
 	}
 	return append(mirror[:end], manifest[min(end, len(manifest)):]...), nil
 }

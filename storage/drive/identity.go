@@ -263,5 +263,5 @@ func (d *Drive) RepairIdentity() error {
 	if err == nil || vfsx.IsShortage(err) || d.Check() != nil { // a drive that has failed is reported as such
 		return nil
 	}
-	return fmt.Errorf("%s or its mirror cannot be checked or rewritten (%w). Correct the cause, and verify again", path, err)
+	return fmt.Errorf("%s or its spare copy cannot be checked or rewritten (%w). Correct the cause, and verify again", path, err)
 }
