@@ -388,11 +388,17 @@ func TestRemovalChoosesNoDrivesWhileTheyCountTheirData(t *testing.T) {
 		first.stop()
 		first.cfg.Cluster = m.base.Cluster
 		ctl := first.mustStart().p.ctl
-		time.Sleep(30 * time.Second) // until there are placement groups with b1, and without b2
-		testkit.Must(t, m.join(m.node("b2", "b", 1), first))
-		m.n("b2").mustStart()
-		testkit.Must(t, ctl.Leave(t.Context(), "b1", true))
-		source := plan.NodeRemoval(ctl.Topology(), "b1").Drives[0]
+		time.Sleep(30 * time.Second) // until there are placement groups without the successor
+		// A leader that leaves can count as down for a moment. Its positions would then wait for a repair, which is not run here.
+		leaving := cluster.NodeID("b1")
+		if m.n(leaving).p.ctl.LeadsSystem() {
+			leaving = "c1"
+		}
+		successor := m.node("successor", cluster.Zone(leaving[:1]), 1)
+		testkit.Must(t, m.join(successor, first))
+		successor.mustStart()
+		testkit.Must(t, ctl.Leave(t.Context(), leaving, true))
+		source := plan.NodeRemoval(ctl.Topology(), leaving).Drives[0]
 		moves := func() bool {
 			for _, pg := range ctl.Topology().PGs {
 				if slices.Contains(pg.Previous, source) {
