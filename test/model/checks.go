@@ -38,7 +38,7 @@ const (
 	FalseUndelete     Check = "false-undelete"    // a resync with --undelete has succeeded, but the destination lacks a version
 	FalseFailover     Check = "false-failover"    // a planned failover has succeeded, but clients see a difference
 	FalseImport       Check = "false-import"      // an import has finished without problems, but a version is missing
-	FalseRelease      Check = "false-release"     // 'salvage release' has succeeded without --force, but a version cannot be read
+	FalseRelease      Check = "false-release"     // data without objects is released without --force despite a loss, or a version without data
 	FalseRestore      Check = "false-restore"     // the restore of a bucket claims to be exact, but the state is not that of its time
 	HistoryLost       Check = "history-lost"      // a bucket's history does not cover a time within its period
 	HistoryNotFreed   Check = "history-remains"   // versions or shards remain after the end of their history

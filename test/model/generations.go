@@ -3,6 +3,7 @@ package model
 import (
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -79,15 +80,30 @@ func recoverLagging(c *call) error {
 			c.violate(Forked, "the command in the plan of %s returns %v", primary.name, err)
 		}
 		if winner, loser = primary, other; !eventually(startTimeout, func() bool {
-			err = primary.readAndDelete(bucket, key,
-				100)
+			err = primary.readAndDelete(bucket, key, 100)
 			return err == nil
 		}) {
 			c.violate(Forked, "the operator has chosen the generation of %s, but %v", primary.name, err)
 		}
 	}
 	c.checkFollows(loser, winner, bucket, true)
+	if loser == primary {
+		c.checkUnnamedDataKept()
+	}
 	return s.confirmAccess()
+}
+
+// checkUnnamedDataKept checks that a store that has given up a write does not release the data without objects by itself.
+func (c *call) checkUnnamedDataKept() {
+	time.Sleep(3 * time.Minute)
+	st, err := c.site.status()
+	if err != nil {
+		return
+	}
+	c.count(FalseRelease)
+	if !slices.ContainsFunc(st.Warnings, func(w string) bool { return strings.Contains(w, "cairn salvage release") }) {
+		c.refute(FalseRelease, "%s has given up a write, but keeps no data for salvage: its warnings are %q", c.site.name, st.Warnings)
+	}
 }
 
 // checkFollows checks that a machine that has returned sees the writes of another one. It may need 'cairn rejoin' for that
