@@ -33,14 +33,18 @@ type successor struct {
 	searchedAt time.Time // when a search last found data that only the predecessor may have
 }
 
-// admitSuccessor is Admit for a valid token and a name that is in use. It returns conflict if that node runs, and
+// admitSuccessor is Admit for a valid token and a name that is in use. It returns Conflict if that node runs, and
 // Unavailable while the machine must wait.
 func (ms *membership) admitSuccessor(ctx context.Context, j JoinRequest, conflict error) ([]cluster.Node, error) {
 	t, err := ms.view.readTopology(ctx)
 	if err != nil {
 		return nil, err
 	}
-	n := t.Nodes[j.Node]
+	n, known := t.Nodes[j.Node]
+	if known && !n.Leaving && n.State == cluster.NodeActive {
+		return nil, errs.Newf(errs.Conflict, "join", string(j.Node), "there is a node %q already, and it counts as up. If this machine "+
+			"replaces it, start this one again when 'cairn status' shows that node as down. Otherwise, choose another name", n.ID)
+	}
 	if !n.Leaving && (n.State != cluster.NodeDown || n.Exclusion != nil) {
 		return nil, conflict
 	}
