@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"text/tabwriter"
 
 	"cairn/server/admin"
 	"cairn/storage/terminal"
@@ -67,16 +68,17 @@ func (c *mappingListCmd) Run(ctx context.Context, d Deps) error {
 		_, err = terminal.Fprintf(d.Stdout, "there are no group mappings\n")
 		return err
 	}
-	const row = "%-12s  %-12s %-24s %-20s %-12s %s\n"
-	terminal.Fprintf(d.Stdout, row, "ID", "ACCOUNT", "EXTERNAL GROUP", "IAM GROUP", "ROLE", "PROVIDER")
+	const row = "%s\t%s\t%s\t%s\t%s\t%s\n"
+	table := tabwriter.NewWriter(d.Stdout, 0, 0, 2, ' ', 0)
+	terminal.Fprintf(table, row, "ID", "ACCOUNT", "EXTERNAL GROUP", "IAM GROUP", "ROLE", "PROVIDER")
 	for _, m := range out.Mappings {
 		name := cmp.Or(m.ExternalName, m.External)
 		if m.Missing {
 			name += " (not found)"
 		}
-		terminal.Fprintf(d.Stdout, row, m.ID, m.Account, name, m.Group, cmp.Or(m.Role, "-"), m.Provider)
+		terminal.Fprintf(table, row, m.ID, m.Account, name, m.Group, cmp.Or(m.Role, "-"), m.Provider)
 	}
-	return nil
+	return table.Flush()
 }
 
 type mappingRemoveCmd struct {
