@@ -46,7 +46,6 @@ type histories struct {
 
 	peers       atomic.Pointer[map[cluster.NodeID]peerGeneration] // at most peersMax; replaced under holdMu
 	needsChoice atomic.Bool                                       // this node is superseded, and has changes that the store lacks
-	lossless    atomic.Pointer[losslessRejoin]                    // may be nil
 	driveEra    atomic.Uint64                                     // that the drives remembered at the start
 	wake        chan struct{}                                     // wakes rejoinLoop
 

@@ -205,13 +205,8 @@ func (h *histories) rejoin(ctx context.Context, confirmed bool) error {
 			return errStrands
 		}
 	}
-	before := h.view.LoggedTopology()
-	complete := len(h.drives.closedHoldings()) == 0 && len(open) == len(h.drives.slots) // another drive could rejoin with a loss
 	if err := h.drives.rejoinNode(ctx, own, open, latest.Record.Generation, verdict); err != nil {
 		return err
-	}
-	if complete && provesNoLoss(held, verdict, latest.Record.Generation, before) {
-		h.lossless.Store(&losslessRejoin{latest.Record.ID, before})
 	}
 	h.needsChoice.Store(false)
 	h.log.Warn("node rejoins after a recovery or restore", "generation", latest.Record.ID, "nothing_lost", verdict.Covered)

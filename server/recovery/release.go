@@ -17,39 +17,14 @@ import (
 // returns false if there was no such retention. Errors: Conflict during the first search; InvalidState while a drive is
 // down or an object lacks data, because the retained chunks may be its only copy.
 func (r *Relinker) ReleaseUnnamed(ctx context.Context) (bool, error) {
-	return r.releaseUnnamed(ctx, func() error { return r.checkNoDataMissing(ctx) })
-}
-
-func (r *Relinker) checkNoDataMissing(ctx context.Context) error {
-	found, err := r.findMissingData(ctx)
-	if err != nil || found.Lacking == 0 {
-		return err
-	}
-	first := found.Problems[0]
-	return errs.Newf(errs.InvalidState, "release", "", "nothing was released, because %d versions or uploads lack data, for example %s/%q. "+
-		"Connect all drives and run 'cairn salvage relink', which searches again and lists them. "+
-		"If their data is permanently lost, delete them, or run 'cairn salvage release --force'", found.Lacking, first.Bucket, first.Key)
-}
-
-// releaseIfNoWriteLost is ReleaseUnnamed without an operator. The retained chunks then belong to no acknowledged write.
-func (r *Relinker) releaseIfNoWriteLost(ctx context.Context) error {
-	if !r.Controller.LostNoWrite() || checkReleasable(r.Controller.Topology()) != nil {
-		return nil
-	}
-	_, err := r.releaseUnnamed(ctx, func() error {
-		err := r.checkNoDataMissing(ctx)
-		if errs.Is(err, errs.InvalidState) { // the check reads every row, so the operator takes over
-			r.Controller.ForgetLostNoWrite()
+	return r.releaseUnnamed(ctx, func() error {
+		found, err := r.findMissingData(ctx)
+		if err != nil || found.Lacking == 0 {
+			return err
 		}
-		if err == nil && !r.Controller.LostNoWrite() {
-			return errs.New(errs.InvalidState, "release", "", "nothing was released, because writes may have been lost during the check")
-		}
-		return err
+		first := found.Problems[0]
+		return errs.Newf(errs.InvalidState, "release", "", "nothing was released, because %d versions or uploads lack data, for example %s/%q. Connect all drives and run 'cairn salvage relink', which searches again and lists them. If their data is permanently lost, delete them, or run 'cairn salvage release --force'", found.Lacking, first.Bucket, first.Key)
 	})
-	if errs.Is(err, errs.InvalidState) || errs.Is(err, errs.Conflict) { // status keeps its warning
-		return nil
-	}
-	return err
 }
 
 // ForceReleaseUnnamed is like ReleaseUnnamed, but gives up the objects whose data a last search does not find.

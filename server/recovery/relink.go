@@ -52,7 +52,6 @@ type relinkMeta struct {
 func (r *Relinker) NewWorker(cfg repair.RelinkConfig) *repair.Relink {
 	cfg.Meta, cfg.Keys = relinkMeta{r.Rows, r}, relinkKeys{r}
 	cfg.Topology, cfg.Stores, cfg.Complete = r.Controller.Topology, r.Store, r.drivesComplete
-	cfg.Release = r.releaseIfNoWriteLost
 	r.worker = repair.NewRelink(cfg)
 	return r.worker
 }

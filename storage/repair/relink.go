@@ -48,7 +48,7 @@ type WrittenRow struct {
 	Encryption *metapb.Encryption // of the version, or of the version to which the part belongs
 }
 
-// RelinkConfig configures a Relink. All fields except Here, Complete, Release, Logger, File and the numbers are required.
+// RelinkConfig configures a Relink. All fields except Here, Complete, Logger, File and the numbers are required.
 type RelinkConfig struct {
 	Meta     RelinkMeta
 	Keys     RelinkKeys
@@ -61,14 +61,12 @@ type RelinkConfig struct {
 	// the backup must first be recorded again. If Complete returns false, the search ends when the drives have not changed
 	// for Settle. nil is the same as always false.
 	Complete func(ctx context.Context) bool
-	// Release may end the retention of chunks that no row names. Every node calls it once the first search has ended.
-	Release func(ctx context.Context) error
-	Logger  *slog.Logger
-	File    walker.File   // keeps the position across restarts
-	PageMax int           // list entries per drive kept in memory; default 4096
-	HeldMax int           // chunks kept in memory because their write has others; further chunks are left to other passes; default 100,000
-	Retry   time.Duration // time before the next pass; default 20 s
-	Settle  time.Duration // see Complete; default 3 min
+	Logger   *slog.Logger
+	File     walker.File   // keeps the position across restarts
+	PageMax  int           // list entries per drive kept in memory; default 4096
+	HeldMax  int           // chunks kept in memory because their write has others; further chunks are left to other passes; default 100,000
+	Retry    time.Duration // time before the next pass; default 20 s
+	Settle   time.Duration // see Complete; default 3 min
 }
 
 // Relink is the worker that completes a restore from a backup. The rows in the backup refer to the chunks at the time
@@ -208,11 +206,6 @@ func (r *Relink) count(fn func(*RelinkStats)) {
 // Step continues the search, up to the end of a pass.
 func (r *Relink) Step(ctx context.Context) (done int64, more bool, err error) {
 	t := r.cfg.Topology()
-	if t.Relink == 0 && t.KeepMS != 0 && r.cfg.Release != nil {
-		if err := r.cfg.Release(ctx); err != nil {
-			return 0, false, err
-		}
-	}
 	idle := t.Relink == 0 && t.KeepMS == 0 || t.Format < cluster.Format3 || r.cfg.Here != nil && !r.cfg.Here()
 	searched := !idle && r.searched(t)
 	waits := !idle && len(upDrives(t)) != len(t.SortedDrives())
