@@ -15,8 +15,12 @@ import (
 	"cairn/cluster/controller"
 	"cairn/cluster/generation"
 	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/s3api/objects"
 	"cairn/server/status"
 	"cairn/test/testkit"
+	"cairn/test/testkit/cores"
+	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -69,36 +73,53 @@ func TestRejoinIsNoRollbackAfterARestart(t *testing.T) {
 	})
 }
 
-func TestWarningOfMissingWritesEndsOnlyIfTheFormerPrimaryProvesThatNoneIs(t *testing.T) {
+// An old image has neither the later writes nor their mark, so it looks like a primary that has lost nothing.
+func TestRejoinOfASnapshotOfTheFormerPrimaryKeepsTheWarningOfMissingWrites(t *testing.T) {
 	tier.Integration(t)
-	for name, c := range map[string]struct{ losesWrites, warnedBefore bool }{"healthy": {}, "lagging": {true, false}, "twice": {true, true}} {
-		t.Run(name, func(t *testing.T) {
-			onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
-				failOver := func(losesWrites bool) {
-					if losesWrites {
-						b.Kill()
-					}
-					new(written).add(t, a)
-					if a.Kill(); losesWrites {
-						testkit.Must(t, b.Start(t.Context()))
-					}
-					recoverAt(t, b)
-					testkit.Must(t, a.Start(t.Context()))
-					rejoinWaiting(t, b)
-					awaitSecondary(t, a)
-					a, b = b, a
-				}
-				if failOver(c.losesWrites); c.warnedBefore {
-					failOver(false)
-				}
-				time.Sleep(5 * time.Minute)
-				all := coreAt(a).Status(t.Context()).Warnings
-				if slices.ContainsFunc(all, func(w string) bool { return strings.Contains(w, "writes may be missing") }) != c.losesWrites {
-					t.Errorf("status has the warnings %q, want one of missing writes only if there are some", all)
-				}
-			})
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		putBack := snapshotOf(t, a, func(string) bool { return true })
+		awaitSecondary(t, b)
+		time.Sleep(time.Minute)
+		b.Kill()
+		new(written).add(t, a)
+		putBack()
+		testkit.Must(t, b.Start(t.Context()))
+		recoverAt(t, b)
+		testkit.Must(t, a.Start(t.Context()))
+		time.Sleep(5 * time.Minute)
+		all := coreAt(b).Status(t.Context()).Warnings
+		if !slices.ContainsFunc(all, func(w string) bool { return strings.Contains(w, "writes may be missing") }) {
+			t.Errorf("status has the warnings %q, want one of missing writes", all)
+		}
+	})
+}
+
+func TestFormerPrimaryKeepsAPartThatOnlyItHasAfterALongPartition(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
+		store := coreAt(a).Objects
+		upload, err := store.CreateUpload(t.Context(), harness.Account,
+			&objects.CreateUploadInput{Bucket: cores.Bucket, Key: "k", Attributes: &metapb.Attributes{}})
+		testkit.Must(t, err)
+		time.Sleep(time.Minute)
+		c.CutNode(b, false)
+		time.Sleep(30 * time.Second)
+		_, err = store.UploadPart(t.Context(), harness.Account, &objects.UploadPartInput{
+			Bucket: cores.Bucket, Key: "k", UploadID: upload.ID, Number: 1, Body: harness.NewBody(make([]byte, 100_000)),
 		})
-	}
+		testkit.Must(t, err)
+		time.Sleep(time.Minute)
+		for range 1100 { // more entries than a returning node examines; an idle range gets one each minute
+			tick := &metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}}
+			_, err := coreAt(a).Meta.DoGroup(t.Context(), cluster.FirstRange, tick)
+			testkit.Must(t, err)
+		}
+		a.Kill()
+		c.Heal()
+		recoverAt(t, b)
+		testkit.Must(t, a.Start(t.Context()))
+		wantChoice(t, a, b)
+	})
 }
 
 func TestStatusOfASupersededNodeShowsTheOthers(t *testing.T) {
