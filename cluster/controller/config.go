@@ -120,7 +120,7 @@ type Config struct {
 	// repair. nil always reports false.
 	HoldsOnlyUncommitted func(context.Context, *cluster.Topology, *cluster.PG) bool
 	// Unreferenced reports whether the metadata proves that no object has data in these placement groups. nil always
-	// reports false.
+	// reports false. While Topology.KeepMS is set, they may still have data without rows, which can be salvaged.
 	Unreferenced func(context.Context, []storage.PGID) bool
 
 	Format cluster.Format // of a new store; 0 is the newest

@@ -124,7 +124,7 @@ type slot struct {
 	openAbandoned bool                           // the start continued without the drive while it was being opened
 
 	offer    offer     // only the slot's loop uses it
-	rowsRead time.Time // see onlyEmptyGroupsThrottled; only the slot's loop uses it
+	rowsRead time.Time // see isDispensableThrottled; only the slot's loop uses it
 }
 
 // Store is a drive of this node as the data plane sees it, or nil if it is failed,

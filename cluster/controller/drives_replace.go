@@ -192,7 +192,7 @@ func (w *slotWatcher) describeDataLoss(ctx context.Context, t *cluster.Topology,
 	if found != drive.Empty {
 		pgs += plan.UnreplicatedOn(t, old.ID)
 	}
-	if groups > 0 || pgs > 0 && !w.onlyEmptyGroups(ctx, t, old.ID) {
+	if groups > 0 || pgs > 0 && !w.isDispensable(ctx, t, &old) {
 		then := "bring back the drives that are down, and wait until all rebuilds have finished"
 		if plan.IsNeededForRebuild(t, old.ID) {
 			then = "other drives are being rebuilt and need this one: bring it back in its latest state"
@@ -208,7 +208,13 @@ func (w *slotWatcher) describeDataLoss(ctx context.Context, t *cluster.Topology,
 	return ""
 }
 
-// onlyEmptyGroups reports whether all placement groups that depend on one of some drives are proven to be empty.
+// isDispensable is onlyEmptyGroups for the drive that a slot had. After a recovery or restore, that may also have data
+// without rows. The operator has done without such data only by putting this machine in the place of its predecessor.
+func (w *slotWatcher) isDispensable(ctx context.Context, t *cluster.Topology, old *cluster.Drive) bool {
+	return (t.KeepMS == 0 || w.isInherited(t, old)) && w.onlyEmptyGroups(ctx, t, old.ID)
+}
+
+// onlyEmptyGroups reports whether no row refers to the placement groups that depend on one of some drives.
 func (e *env) onlyEmptyGroups(ctx context.Context, t *cluster.Topology, ids ...storage.DriveID) bool {
 	ctx, cancel := context.WithTimeout(ctx, replaceWait/2)
 	defer cancel()

@@ -201,7 +201,7 @@ func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
 	if replaces && !emptied && !w.lease.peerStatesSettled() {
 		return
 	}
-	if pgs, groups := plan.LastCopies(t, old.ID); replaces && !emptied && (groups > 0 || pgs > 0 && !w.onlyEmptyGroupsThrottled(ctx, t, s, old.ID)) {
+	if pgs, groups := plan.LastCopies(t, old.ID); replaces && !emptied && (groups > 0 || pgs > 0 && !w.isDispensableThrottled(ctx, t, s, &old)) {
 		w.drives.setProblem(s, nil, "is empty, but may have had the last copies of some data. Bring it back, or the other drives that "+
 			"are down. To give up that data, run %s", replaceCommand(&w.cfg, s.Path, "--force"))
 		return
@@ -222,15 +222,15 @@ func (w *slotWatcher) retiredHere(t *cluster.Topology, s *slot) (storage.DriveID
 	return storage.DriveID{}, false
 }
 
-// onlyEmptyGroupsThrottled is onlyEmptyGroups for a slot that waits. That reads all metadata, so it is tried only now
+// isDispensableThrottled is isDispensable for a slot that waits. That reads all metadata, so it is tried only now
 // and then.
-func (w *slotWatcher) onlyEmptyGroupsThrottled(ctx context.Context, t *cluster.Topology, s *slot, id storage.DriveID) bool {
+func (w *slotWatcher) isDispensableThrottled(ctx context.Context, t *cluster.Topology, s *slot, old *cluster.Drive) bool {
 	const every = 10 * time.Minute
 	if time.Since(s.rowsRead) < every {
 		return false
 	}
 	s.rowsRead = time.Now()
-	return w.onlyEmptyGroups(ctx, t, id)
+	return w.isDispensable(ctx, t, old)
 }
 
 // mountAwaited reports whether a drive belongs in the slot and nothing is known yet of why it is not there.

@@ -118,7 +118,8 @@ func (ms *membership) checkKeptDrives(ctx context.Context, j *JoinRequest) error
 		"Keep their data until 'cairn verify' passes in the cluster. Then empty them, and start again")
 }
 
-// mayHaveLastCopies reports whether data could be lost if no drive of a node that is down ever returns.
+// mayHaveLastCopies reports whether objects could be lost if no drive of a node that is down ever returns. Data
+// that a recovery has left without rows does not count: it stays on those drives, where it can still be salvaged.
 func (ms *membership) mayHaveLastCopies(ctx context.Context, t *cluster.Topology, node cluster.NodeID) bool {
 	var needed []storage.DriveID
 	for _, id := range plan.NodeRemoval(t, node).Drives {

@@ -92,7 +92,7 @@ func isEmptySearchDue(elapsed time.Duration, earlier, now []plan.RemovalStep) bo
 // giveUpEmpty ends the wait for lost drives in placement groups that depend on them, if the metadata proves that these
 // groups have no data. So operators need --lost only if they do give up something. It reports whether it has searched.
 func (pl *placer) giveUpEmpty(ctx context.Context, t *cluster.Topology, l *plan.Removal, p *plan.RemovalPlan) (searched bool) {
-	if pl.cfg.Unreferenced == nil || t.Format < cluster.Format2 ||
+	if pl.cfg.Unreferenced == nil || t.Format < cluster.Format2 || t.KeepMS != 0 ||
 		slices.ContainsFunc(l.Drives, func(id storage.DriveID) bool { return !pl.view.isLongDown(id) }) {
 		return false
 	}

@@ -138,7 +138,7 @@ func TestRecover(t *testing.T) {
 
 	lost := strings.Join(names, ",")
 	for range 2 { // the second time changes nothing
-		runDocsBlock(t, left[1], "recover", "b1,b2,c1", lost)
+		runDocsBlock(t, left[1], "recover", "a1,b1", lost)
 	}
 	for _, p := range left {
 		p.waitReady(clusterMax)

@@ -149,7 +149,7 @@ func (r *salvageReleaseCmd) removal() string {
 	if r.Force {
 		return "This permanently deletes all data that no object refers to. Objects that lack data can then no longer be linked to it, even if a missing drive returns."
 	}
-	return "This permanently deletes all data that was written after the backup from which the metadata was restored, unless an object refers to it."
+	return "This permanently deletes the data of all writes that the recovered or restored metadata lacks."
 }
 
 func (c *userDeleteCmd) removal() string {

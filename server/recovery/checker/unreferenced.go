@@ -15,9 +15,6 @@ import (
 // drives may be lost, and the counters of classes omit data that is being moved to another class, so only the rows can
 // show that. It returns false at the first such row, and if ctx ends.
 func (c *Checker) Unreferenced(ctx context.Context, pgs []storage.PGID) bool {
-	if c.Controller.Topology().KeepMS != 0 { // after a restore, data without rows may be salvaged
-		return false
-	}
 	inGroups := func(ref *metapb.ChunkRef) bool { return slices.Contains(pgs, storage.PGID(ref.Pg)) }
 	check := func(it *rangestate.Item) error {
 		if slices.ContainsFunc(it.Object.GetData().GetChunks(), inGroups) || slices.ContainsFunc(it.Part.GetData().GetChunks(), inGroups) {

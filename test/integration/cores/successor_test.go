@@ -193,6 +193,33 @@ func TestReinstalledMachineSucceedsItsNode(t *testing.T) {
 	}
 }
 
+// Unused storage classes have placement groups that depend on the lost machines.
+func TestEmptyMachinesSucceedTheNodesThatARecoveryHasGivenUp(t *testing.T) {
+	tier.Integration(t)
+	for name, drives := range map[string][]int{"two machines": {1, 1}, "three machines": {1, 1, 1}} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := beginReinstalled(t, cluster.FormatNewest, drives...)
+				defer end(t, c.Cluster)
+				lost, survivor := c.Nodes[:len(drives)-1], c.Nodes[len(drives)-1]
+				for _, n := range lost {
+					c.empty(t, n)
+				}
+				recoverAt(t, survivor)
+				time.Sleep(5 * time.Minute)
+				for _, n := range lost {
+					testkit.Must(t, c.join(t, n, survivor))
+				}
+				awaitWhole(t, survivor)
+				c.check(t, lost[0])
+				if coreAt(survivor).Controller.Topology().KeepMS == 0 {
+					t.Error("want data without rows to be kept until the operator releases it")
+				}
+			})
+		})
+	}
+}
+
 // Each object is on one drive, so nothing could be rebuilt.
 func TestReinstalledSystemKeepsTheDataOfItsDrives(t *testing.T) {
 	tier.Integration(t)
