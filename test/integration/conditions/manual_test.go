@@ -214,7 +214,6 @@ func before() map[string]func(*reader) {
 	}
 	return map[string]func(*reader){
 		"cairn audit start":    bucket("audit"),
-		"cairn usage logs":     bucket("logs"),
 		"cairn inventory":      bucket("logs"),
 		"cairn media":          (*reader).mixedMedia,
 		"cairn drive set-zone": (*reader).twoDisks,
@@ -257,10 +256,11 @@ func before() map[string]func(*reader) {
 		"cairn cluster split 2":                            (*reader).atLeader,
 		"cairn verify --offline":                           func(r *reader) { r.halt() },
 		"cairn verify --json":                              func(r *reader) { r.start() },
-		"cairn events tail photos --from AdLAr4...": func(r *reader) {
-			r.send("PUT", "/photos?notification", "<NotificationConfiguration><EventBridgeConfiguration/></NotificationConfiguration>")
-			r.store(0)
-			r.copy("AdLAr4...", `"position":"([^"]+)"`, r.do("cairn events tail photos --from begin --no-follow"))
+		"cairn events tail inbox":                          bucket("inbox"),
+		"cairn events tail inbox --from AdLAr4...": func(r *reader) {
+			r.send("PUT", "/inbox?notification", "<NotificationConfiguration><EventBridgeConfiguration/></NotificationConfiguration>")
+			r.send("PUT", "/inbox/cat.jpg", "")
+			r.copy("AdLAr4...", `"position":"([^"]+)"`, r.do("cairn events tail inbox --from begin --no-follow"))
 		},
 		"cairn lifecycle simulate logs --at": func(r *reader) {
 			bucket("logs")(r)
