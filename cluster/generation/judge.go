@@ -14,7 +14,7 @@ type Replica struct {
 	End   Position          `json:"end"`
 	// LastWrite is the last command that is not housekeeping, or a later entry if the log no longer shows that.
 	LastWrite Position `json:"last_write"`
-	// LastUnmarked is the last such command for which a primary sets no mark, or likewise a later entry.
+	// LastUnmarked is the last such command for which a primary sets no mark, or a later entry. It is zero if the log has none.
 	LastUnmarked Position `json:"last_unmarked,omitzero"`
 	ChangedMS    int64    `json:"changed_ms,omitempty"` // of the last command; 0 if it is unknown
 	Unshared     bool     `json:"unshared,omitempty"`   // it has acknowledged a write that the other machine lacks

@@ -117,8 +117,7 @@ func (ds *driveStore) describeLog(g cluster.GroupID, id cluster.ReplicaID, marke
 	if last >= marked.Index {
 		r.End = generation.Position{Term: term, Index: last}
 	}
-	r.LastWrite, r.LastUnmarked = r.End, r.End
-	r.Unshared, r.ChangedMS = cluster.ReplicaID(mark) == id, lastCommandMS(view)
+	r.LastWrite, r.Unshared, r.ChangedMS = r.End, cluster.ReplicaID(mark) == id, lastCommandMS(view)
 	marks, _ := ds.h.cfg.NewStateMachine(g).(WriteClassifier)
 	found := false
 	for i := r.End.Index; i > 0 && r.End.Index-i < writeLook; i-- {
@@ -136,12 +135,14 @@ func (ds *driveStore) describeLog(g cluster.GroupID, id cluster.ReplicaID, marke
 				break
 			}
 		}
-		// At worst, the entry before this one is a change without a mark.
-		if r.LastUnmarked = (generation.Position{Term: l.Term, Index: i - 1}); i-1 == marked.Index {
-			r.LastUnmarked.Term = marked.Term
+		if !found { // at worst, the entry before this one is a change
+			if r.LastWrite = (generation.Position{Term: l.Term, Index: i - 1}); i-1 == marked.Index {
+				r.LastWrite.Term = marked.Term
+			}
 		}
-		if !found {
-			r.LastWrite = r.LastUnmarked
+		// Likewise for a change without a mark. A shorter log began with a split or a snapshot, and not through compaction.
+		if r.End.Index-i == writeLook-1 {
+			r.LastUnmarked = at
 		}
 	}
 	return r, nil
