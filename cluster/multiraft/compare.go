@@ -80,7 +80,7 @@ func (h *Host) contentsAt(ctx context.Context, id cluster.GroupID, at uint64) ([
 			entered = append(entered, r)
 		}
 	}
-	// A replica that is behind on a full drive reaches no later index (space.go), so the others must not wait for it.
+	// A replica that is behind on a full drive may reach no later index (space.go), so the others must not wait for it.
 	var awaited, held []*replica
 	for _, r := range entered {
 		behind := slices.ContainsFunc(out, func(c Content) bool { return c.ID == r.id && c.CatchingUp })

@@ -11,8 +11,8 @@ import (
 
 // raft truncates the log after each marker, whatever the followers need. Under load, the entries after a snapshot would
 // be gone before the snapshot has arrived, and the follower would need one snapshot after the other. So a leader
-// postpones truncations while a follower that responds needs their entries. It gives up if its drive is below the
-// reserve, or if the entries are so large that another snapshot is cheaper.
+// postpones truncations while a follower that responds needs their entries. It gives up if its drive is below half
+// of the reserve, or if the entries are so large that another snapshot is cheaper.
 
 const (
 	retainSilence    = 30 * time.Second // without a response, after which a follower no longer holds the log
@@ -41,7 +41,7 @@ func (l logs) DeleteRange(from, through uint64) error {
 // truncate carries out the postponed truncations that need not wait any longer. The caller has snapMu.
 func (r *replica) truncate() error {
 	due := len(r.postponed)
-	if needed, ok := r.oldestNeeded(); ok && due > 0 && needed <= r.postponed[due-1].through && Space(r.ds.low.Load()) == SpaceEnough {
+	if needed, ok := r.oldestNeeded(); ok && due > 0 && needed <= r.postponed[due-1].through && Space(r.ds.low.Load()) < SpaceLast {
 		oldest := r.appliedBytes.Load() - r.retainBytesMax()
 		if i := slices.IndexFunc(r.postponed, func(t truncation) bool { return t.through >= needed && t.appliedBytes >= oldest }); i >= 0 {
 			due = i
@@ -70,6 +70,9 @@ func (r *replica) oldestNeeded() (index uint64, ok bool) {
 		match, snapshot := f.match.Load(), f.snapshot.Load()
 		if !f.answeredWithin(retainSilence) || f.missing.Load() && snapshot <= match { // one lost heartbeat must not waste a snapshot
 			continue
+		}
+		if Space(r.ds.low.Load()) != SpaceEnough && r.h.knownSpace(cluster.ReplicaID(s.ID)) == SpaceOut {
+			continue // it may never take the entries, which would then stop the uploads by filling this drive
 		}
 		if has := max(match, snapshot); !ok || has < index {
 			index, ok = has, true

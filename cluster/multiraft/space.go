@@ -17,8 +17,9 @@ import (
 // most voters of a group would fail at the same time. So a leader rejects commands that grow the state unless a majority
 // of the voters run and have their reserve (design rule 19). Commands that remove data continue to work.
 //
-// A voter on a fuller drive follows until half of its reserve is used. Then it gets no more entries while a majority has
-// more space, so that its drive stays open for reads and deletes. It counts as catching up meanwhile.
+// The reserve is there for the metadata, so a voter on a fuller drive uses it for entries and snapshots. Only with its
+// last eighth, it gets no more entries while a majority has more space, so that its drive stays open for reads and
+// deletes. It counts as catching up meanwhile.
 
 // Space is how much free space a drive has left.
 type Space int32
@@ -108,18 +109,6 @@ func (h *Host) NoteSpace(id cluster.ReplicaID, low Space) {
 	h.noteLow()
 }
 
-// spare returns DriveFull if need more bytes would use part of the drive's reserve. It queries the file system.
-func (ds *driveStore) spare(op string, need int64) error {
-	if ds.d.Space == nil {
-		return nil
-	}
-	free, reserve, err := ds.d.Space()
-	if err == nil && free-need < reserve {
-		return errs.Newf(errs.DriveFull, op, ds.d.Dir, "%d bytes are free, %d of them in reserve, %d needed", free, reserve, need)
-	}
-	return nil
-}
-
 // knownSpace returns the latest report about the drive of a replica in any process.
 func (h *Host) knownSpace(id cluster.ReplicaID) Space {
 	if v, ok := h.spaces.Load(id); ok && h.replica(id) == nil {
@@ -132,7 +121,7 @@ func (h *Host) knownSpace(id cluster.ReplicaID) Space {
 }
 
 // groupSpace returns the space of the fullest voter that the group needs for a commit. r must lead. A voter that needs a
-// snapshot does not count: below its reserve it accepts none, so it cannot take the place of a fuller one.
+// snapshot does not count: it may have no room for it, so it cannot take the place of a fuller one.
 func (r *replica) groupSpace() Space {
 	if r.h.lowUntil.Load() < time.Now().UnixNano() {
 		return SpaceEnough
@@ -163,12 +152,12 @@ func (r *replica) keepsUp(id cluster.ReplicaID) bool {
 	return r.h.cfg.Remote != nil && r.follower(id).answeredWithin(2*r.h.cfg.HeartbeatTimeout)
 }
 
-// awaitSpace holds entries back from a voter while its drive is nearly full and the group can do without it. The system
+// awaitSpace holds entries back from a voter while its drive is at SpaceOut and the group can do without it. The system
 // group is exempt: it is small, and a node cannot serve with an outdated copy.
 func (r *replica) awaitSpace(ctx context.Context, id cluster.ReplicaID) error {
 	for r.g.id != cluster.SystemGroup && r.h.lowUntil.Load() >= time.Now().UnixNano() {
 		low := r.h.knownSpace(id)
-		if _, voter := r.memberOf(id); !voter || low < SpaceLast || low <= r.groupSpace() {
+		if _, voter := r.memberOf(id); !voter || low < SpaceOut || low <= r.groupSpace() {
 			break
 		}
 		if !retry.Sleep(ctx, spaceEvery/4) {

@@ -11,6 +11,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 )
@@ -38,14 +39,17 @@ func (s *spaces) cell(t *testing.T, cfg Config) *cell {
 	c := newCell(t, memfs.New(), 0, cfg)
 	for i := range s {
 		s[i].Store(5000)
-		d := c.drive(i)
-		d.Space = func() (free, reserve int64, err error) { return s[i].Load(), 1000, nil }
-		if err := c.h.AddDrive(d); err != nil {
-			t.Fatal(err)
-		}
+		s.addDrive(c, i)
 	}
 	c.drives = len(s)
 	return c
+}
+
+func (s *spaces) addDrive(c *cell, i int) {
+	d := c.drive(i)
+	d.Space = func() (free, reserve int64, err error) { return s[i].Load(), 1000, nil }
+	d.Room = func() (int64, error) { return s[i].Load() - 125, nil }
+	testkit.Must(c.t, c.h.AddDrive(d))
 }
 
 // While a majority needs a voter whose drive is below its reserve, commands that grow the state are rejected, and all
@@ -103,8 +107,8 @@ func TestReserve(t *testing.T) {
 	})
 }
 
-// In a store that fills up, the drives reach each level one after the other. The first one falls behind, and accepts no
-// snapshot. If it counted as a voter with more space, the second one would get no entries either, and nothing could be removed.
+// In a store that fills up, the drives reach each level one after the other. The first one falls behind, and has no room
+// for a snapshot. If it counted as a voter with more space, the second one would get no entries either, and nothing could be removed.
 func TestFullerFollowerGetsEntriesWhileTheOtherNeedsASnapshot(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := &spaces{}
@@ -123,13 +127,14 @@ func TestFullerFollowerGetsEntriesWhileTheOtherNeedsASnapshot(t *testing.T) {
 			_, err := c.h.Propose(testCtx(t, 5*time.Second), cluster.FirstRange, []byte(command))
 			return err
 		}
-		s[followers[0]].Store(499)
+		s[followers[0]].Store(124)
 		time.Sleep(2 * time.Second)
 		for range 2 * c.h.cfg.SnapshotEntries {
 			if err := propose("small"); err != nil {
-				t.Fatalf("with one follower below half of its reserve: %v", err)
+				t.Fatalf("with one follower that has next to nothing: %v", err)
 			}
 		}
+		s[followers[0]].Store(499)
 		s[followers[1]].Store(124)
 		time.Sleep(2 * time.Second)
 		if err := propose("removal"); err != nil {
@@ -169,11 +174,13 @@ func TestFullFollowerGetsNoEntriesUntilItHasSpaceOrIsNeeded(t *testing.T) {
 		}
 		s[followers[0]].Store(999)
 		wantLag("with most of its reserve", false)
-		s[followers[0]].Store(499)
-		wantLag("with less than half", true)
+		s[followers[0]].Store(125)
+		wantLag("with an eighth", false)
+		s[followers[0]].Store(124)
+		wantLag("with less than that", true)
 		s[followers[0]].Store(1000)
 		wantLag("with space again", false)
-		s[followers[0]].Store(499)
+		s[followers[0]].Store(124)
 		wantLag("full again", true)
 		c.h.DropDrive(driveID(followers[1]))
 		wantLag("without the other follower", false)
@@ -181,14 +188,14 @@ func TestFullFollowerGetsNoEntriesUntilItHasSpaceOrIsNeeded(t *testing.T) {
 	})
 }
 
-// A snapshot that would use the reserve of a drive is not received, until there is enough space.
+// A snapshot for which a drive has no room is not received, until there is enough space.
 func TestReserveAndSnapshots(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := &spaces{}
 		c := s.cell(t, fastConfig())
 		c.birth(testGroup(1, 0, 1))
 		c.fill(1, 0, 500)
-		for _, free := range []int64{999, 1100} { // below the reserve before the stream arrives, or because of it
+		for _, free := range []int64{124, 999, 1100, 15_000} { // the last is enough for the spool, but not for the rows as well
 			s[2].Store(free)
 			r := replicaOn(1, 2, uint64(free))
 			err := c.h.AddReplica(testCtx(t, 5*time.Second), 1, r)

@@ -202,3 +202,27 @@ func TestDeletedBallastReturns(t *testing.T) {
 		}
 	})
 }
+
+func TestMetadataHasRoomInTheReserveButNotBeyondAHiddenLimit(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMem(t)
+		cfg := withBallast(m)
+		cfg.BallastBytes = 64 << 10
+		d := told(t, cfg)
+		for free, want := range map[int64]int64{1 << 20: 896 << 10, 512 << 10: 384 << 10, 128 << 10: 64 << 10} {
+			m.SetCapacity(m.Used() + free - cfg.BallastBytes)
+			if room, err := d.Room(); err != nil || room != want {
+				t.Errorf("with %d free bytes, the room is %d, %v; want %d", free, room, err, want)
+			}
+		}
+		m.SetCapacity(-1)
+		m.SetQuota(m.Used() + 100_000)
+		for i := uint64(0); put(d, shardID(1, i, 0), 20_000) == nil; {
+			i++
+		}
+		keepBallastFor(d, 60)
+		if room, err := d.Room(); err != nil || room == 0 || room > cfg.BallastBytes {
+			t.Errorf("at a quota, the room is %d, %v; want a part of the ballast", room, err)
+		}
+	})
+}
