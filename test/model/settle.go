@@ -123,9 +123,11 @@ func (s *site) hasFullDrive() bool {
 	return slices.ContainsFunc(s.drives(), func(d *disk) bool { return d.full || d.nearlyFull() })
 }
 
-func (d *disk) nearlyFull() bool {
+func (d *disk) nearlyFull() bool { return d.hasLessFree(reserveBytes + 2<<20) }
+
+func (d *disk) hasLessFree(bytes uint64) bool {
 	usage, err := d.mem.GetDiskUsage(d.mountPoint)
-	return err == nil && usage.AvailBytes < reserveBytes+2<<20
+	return err == nil && usage.AvailBytes < bytes
 }
 
 // awaitRepair follows the advice of status until that says "healthy", and returns the last status.
@@ -254,5 +256,27 @@ func (s *site) checkSettledStatus(st *status.Status) {
 	s.trust(st)
 	if s.hasFullDrive() {
 		s.checkSpace()
+		s.checkVotersOnFullDrives()
+	}
+}
+
+// checkVotersOnFullDrives checks that no voter stays behind on a drive that still has most of its reserve.
+func (s *site) checkVotersOnFullDrives() {
+	if s.damage.permanent || s.damage.dataLost || !s.damage.exceeded.IsZero() || s.world.ref.clocksWrong {
+		return
+	}
+	var behind []status.Replica
+	if !eventually(degradedTimeout, func() bool {
+		behind = nil
+		st, err := s.status()
+		if err != nil || slices.ContainsFunc(s.drives(), func(d *disk) bool { return d.hasLessFree(reserveBytes * 3 / 4) }) {
+			return true
+		}
+		for _, g := range st.Groups {
+			behind = append(behind, filter(g.Replicas, func(r status.Replica) bool { return r.Voter && r.State == "catching up" })...)
+		}
+		return len(behind) == 0
+	}) {
+		s.world.refute(TooCautious, "the drives of %s have most of their reserve, but these voters do not catch up: %+v", s.name, behind)
 	}
 }
