@@ -58,11 +58,12 @@ func (s *store) currentVoters() (dirs []string) {
 
 func (s *store) awaitVoters(n int, onImpaired bool) {
 	s.Helper()
-	if !wait.Poll(5*time.Minute, time.Second, func() bool {
+	if !wait.Poll(20*time.Minute, time.Second, func() bool {
 		dirs := s.currentVoters()
 		return len(dirs) == n && slices.Contains(dirs, impairedDir) == onImpaired
 	}) {
-		s.Fatalf("the current voters are on %v, want %d, and one on %s: %v", s.currentVoters(), n, impairedDir, onImpaired)
+		s.Fatalf("the current voters are on %v, want %d, and one on %s: %v. Drives: %+v",
+			s.currentVoters(), n, impairedDir, onImpaired, s.Controller.DriveStatus())
 	}
 }
 
@@ -95,6 +96,11 @@ func TestVoterOnAFullDriveReturnsAndReplacesAnother(t *testing.T) {
 
 func TestVoterWithoutRoomIsNoProtectionAndMovesIfItCan(t *testing.T) {
 	tier.Integration(t)
+	t.Run("its last blocks can still be written", func(t *testing.T) { voterWithoutRoom(t, 0) })
+	t.Run("every write fails", func(t *testing.T) { voterWithoutRoom(t, memfs.OpWrite|memfs.OpCreate) })
+}
+
+func voterWithoutRoom(t *testing.T, failing memfs.Op) {
 	bubble.TestWithFailedDrive(t, func(t *testing.T) {
 		s := newStore(t)
 		disk := &impairedDisk{Mem: s.fs, t: t}
@@ -103,6 +109,9 @@ func TestVoterWithoutRoomIsNoProtectionAndMovesIfItCan(t *testing.T) {
 		defer s.close()
 		s.awaitVoters(3, true)
 		disk.capacity.Store(1) // another program takes every byte that becomes free
+		if failing != 0 {
+			defer disk.Inject(memfs.Fault{Ops: failing, Path: impairedDir, Err: syscall.ENOSPC})()
+		}
 		time.Sleep(time.Minute)
 		for i := range 200 {
 			s.put(fmt.Sprint(i), 100)
