@@ -88,7 +88,7 @@ func TestDocsBackupCommandsWork(t *testing.T) {
 		t.Fatal(err)
 	}
 	tiny, large := put("tiny", 100), put("large", 5<<20)
-	run("backup")
+	testkit.Excerpts(t)(run("backup"))
 	run("backup") // a week later: the new one takes the place of the old one
 	later := put("written/later", 300_000)
 	p.stop(startTimeout)

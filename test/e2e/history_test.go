@@ -43,6 +43,7 @@ func TestDocsHistoryCommandsWork(t *testing.T) {
 		script.Write(m[1])
 	}
 	out := command(t, append(operatorEnv(t, start(t)), "TZ=Asia/Kolkata"), t.TempDir(), "bash", "-xeuo", "pipefail", "-c", script.String())
+	testkit.Excerpts(t)(out)
 	for _, want := range []string{"\nportrait\n", "1 to change", "1 reverted, 1 recreated, 0 removed"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("want %q in:\n%s", want, out)

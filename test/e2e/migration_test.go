@@ -37,15 +37,18 @@ func TestDocsMigrationCommandsWork(t *testing.T) {
 	versionedBucket(t, old.client(), "photos")
 	put(t, old.client(), "photos", "before", []byte("old"))
 	endpoint := behindTLS(t, old, filepath.Join(dir, "old.pem"))
+	var outputs []string
 	run := func(blocks ...string) {
 		t.Helper()
 		script := strings.ReplaceAll(strings.Join(blocks, ""), "--endpoint https://minio.example.com:9000", endpoint)
 		cmd := exec.CommandContext(t.Context(), "timeout", "300", "bash", "-xeuo", "pipefail", "-c", script)
 		cmd.Dir, cmd.Env = dir, append(p.env(), "PATH="+filepath.Dir(bin)+":"+os.Getenv("PATH"), "CAIRN_DATA_DIR="+p.data, "CAIRN_ADMIN_LISTEN="+p.admin,
 			"MINIO_ROOT_USER="+old.access, "MINIO_ROOT_PASSWORD="+old.secret)
-		if out, err := cmd.CombinedOutput(); err != nil {
+		out, err := cmd.CombinedOutput()
+		if err != nil {
 			t.Fatalf("want the commands of migration.md to succeed, got %v\n%s", err, out)
 		}
+		outputs = append(outputs, string(out))
 	}
 	has := func(store *process, key, want string) {
 		t.Helper()
@@ -59,6 +62,7 @@ func TestDocsMigrationCommandsWork(t *testing.T) {
 	has(old, "after", "new")
 
 	run(blocks[:last]...)
+	testkit.Excerpts(t)(outputs...)
 	old.kill()
 	has(p, "before", "old")
 	has(p, "after", "new")

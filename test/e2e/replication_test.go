@@ -115,6 +115,7 @@ func TestDocsReplicationCommandsWork(t *testing.T) {
 		t.Fatalf("want the commands of replication.md to succeed, got %v\n%s", err, &said)
 	}
 	t.Logf("%s", &said)
+	testkit.Excerpts(t)(said.String())
 }
 
 // A released binary takes the test of a site for another request, and is still recognized.

@@ -129,6 +129,7 @@ func TestTour(t *testing.T) {
 		}
 		shown.Write(out.Bytes())
 	}
+	testkit.Excerpts(t)(shown.String())
 	for _, want := range []string{"zone-b/drive-1", "100000000 big", `"StorageClass": "STANDARD_IA"`, "LifecycleTransition"} {
 		if !strings.Contains(shown.String(), want) {
 			t.Errorf("want the tour to show %q", want)

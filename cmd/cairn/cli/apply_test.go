@@ -54,19 +54,19 @@ func TestApplyManualRunsAsWritten(t *testing.T) {
 	tier.CI(t)
 	page, err := os.ReadFile(testkit.RepoPath("docs", "apply.md"))
 	testkit.Must(t, err)
+	compare := testkit.Excerpts(t)
 	t.Chdir(t.TempDir())
 	serveUntilLogged(t, "msg=serving", "server")
-	var printed string // by the latest block of commands
+	var outputs []string // of each block of commands
 	for _, block := range regexp.MustCompile("(?s)```(\\w*)\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
 		switch block[1] {
 		case "yaml":
 			testkit.Must(t, os.WriteFile("store.yaml", []byte(block[2]), 0o600))
 			continue
 		case "text":
-			wantExcerpt(t, block[2], printed)
 			continue
 		}
-		printed = ""
+		var printed string
 		for line := range strings.Lines(block[2]) {
 			line, comment, _ := strings.Cut(line, "#")
 			line, output, redirected := strings.Cut(line, ">")
@@ -86,7 +86,9 @@ func TestApplyManualRunsAsWritten(t *testing.T) {
 				printed += wantExit(t, cli.ExitOK, args[1:]...)
 			}
 		}
+		outputs = append(outputs, printed)
 	}
+	compare(outputs...)
 }
 
 func TestApplyAtStartChangesNothingIfTheFileIsWrong(t *testing.T) {

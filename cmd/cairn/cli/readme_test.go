@@ -53,20 +53,13 @@ func TestPlansOfTheConceptsShowTheirRealOutput(t *testing.T) {
 	if len(examples) == 0 {
 		t.Fatal("want docs/concepts.md to show commands with their output")
 	}
+	var outputs []string
 	for _, example := range examples {
 		var printed string
 		for line := range strings.Lines(example[1]) {
 			printed += wantExit(t, cli.ExitOK, strings.Fields(line)[1:]...)
 		}
-		wantExcerpt(t, example[2], printed)
+		outputs = append(outputs, printed)
 	}
-}
-
-// wantExcerpt compares the output that the manual shows with what was printed. A line "..." stands for any lines.
-func wantExcerpt(t *testing.T, shown, printed string) {
-	t.Helper()
-	pattern := strings.ReplaceAll(regexp.QuoteMeta(shown), regexp.QuoteMeta("...\n"), `(?:.*\n)*`)
-	if !regexp.MustCompile("^" + pattern + "$").MatchString(printed) {
-		t.Errorf("want the output that the manual shows:\n%s\ngot:\n%s", shown, printed)
-	}
+	testkit.Excerpts(t)(outputs...)
 }

@@ -11,6 +11,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/test/testkit"
 )
 
 // yard returns a store of nodes "a1", "a2", "b1", ... with one drive each. All have the same free space, and 60 MiB of
@@ -91,6 +92,8 @@ func TestPlanLeave(t *testing.T) {
 		"a zone leaves, nowhere to": {[]int{2, 2, 2}, 20 << 20, []cluster.NodeID{"c1", "c2"}, nil, "the data would take", true, final},
 		"a zone leaves, and it barely fits": {[]int{1, 1, 1}, 2 << 20, []cluster.NodeID{"c1"}, nil, "the data would take 9", true,
 			func(p *status.RemovalPlan) bool { return !p.Final }},
+		"a lost node has no replacement": {[]int{1, 2, 2}, 1 << 20, []cluster.NodeID{"a1"},
+			func(top *cluster.Topology, _ []status.Drive) { setDown(top, "a1") }, "the data would take", true, final},
 		"the last one": {[]int{1}, plenty, []cluster.NodeID{"a1"}, nil, "no drive would be left", false, final},
 		"the others tell what it had": {[]int{3, 2, 2}, plenty, []cluster.NodeID{"a1"}, func(top *cluster.Topology, rows []status.Drive) {
 			rows[0].BytesTotal = 0
@@ -114,6 +117,7 @@ func TestPlanLeave(t *testing.T) {
 			if (c.refused == "") != (len(p.Refused) == 0) || !strings.HasPrefix(strings.Join(p.Refused, "; "), c.refused) || (len(p.Weaker) > 0) != c.weaker || c.check != nil && !c.check(&p) {
 				t.Errorf("%+v", p)
 			}
+			testkit.Excerpts(t)("cairn: " + strings.Join(p.Refused, "; "))
 			for _, d := range top.Drives {
 				if d.Leaving {
 					t.Error("the plan is carried out")

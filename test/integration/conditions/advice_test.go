@@ -25,6 +25,7 @@ import (
 	"cairn/cluster/seal"
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/memnet"
@@ -375,7 +376,7 @@ func advisedStates() []advised {
 			_, err := s.s3("PUT", "/photos?notification", []byte(`<NotificationConfiguration><QueueConfiguration><Queue>arn:aws:sqs:us-east-1:000000000000:hooks</Queue><Event>s3:ObjectCreated:*</Event></QueueConfiguration></NotificationConfiguration>`))
 			s.must(err)
 			s.away.Store(true)
-			_, err = s.s3("PUT", "/photos/told", nil)
+			_, err = s.s3("PUT", "/photos/corrupt.jpg", nil)
 			s.must(err)
 		}, last: func(s *advisedStore) {
 			if !strings.Contains(s.said, "nobody answers there") {
@@ -632,13 +633,15 @@ func TestAdviceResolvesEachCondition(t *testing.T) {
 	tier.Integration(t)
 	for _, a := range advisedStates() {
 		t.Run(strings.ReplaceAll(a.name, " ", "-"), func(t *testing.T) {
+			compare := testkit.Excerpts(t)
 			t.Chdir(t.TempDir())
-			bubble.Test(t, func(t *testing.T) { a.run(t) })
+			bubble.Test(t, func(t *testing.T) { compare(a.run(t)) })
 		})
 	}
 }
 
-func (a *advised) run(t *testing.T) {
+// run returns the advice, the status with it, and the output of the recommended command.
+func (a *advised) run(t *testing.T) string {
 	s := &advisedStore{}
 	if a.nodes != nil {
 		s.nodes = newCluster(t, a.nodes)
@@ -664,10 +667,11 @@ func (a *advised) run(t *testing.T) {
 		s.spread()
 	}
 	a.cause(s)
-	id, said := strings.Replace(a.id, "DRIVE", drive1(s), 1), ""
+	id, said, shown := strings.Replace(a.id, "DRIVE", drive1(s), 1), "", ""
 	if id != "" {
 		c := s.condition(id, true)
 		said = c.Title + ": " + c.Text
+		shown, _ = s.run("cairn status")
 	} else {
 		said = a.text(s)
 	}
@@ -700,4 +704,5 @@ func (a *advised) run(t *testing.T) {
 	if !a.lost {
 		s.wantFilled()
 	}
+	return strings.ReplaceAll(said+"\n"+shown+s.said, s.dir, "/data") // the space in that path would count as text
 }

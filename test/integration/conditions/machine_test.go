@@ -256,9 +256,13 @@ func (m *machine) refusal() (said string) {
 
 // run executes a command line as a shell does, and returns its output. failed is its standard error if the exit code is
 // not 0.
-func (m *machine) run(line string) (stdout, failed string) { return m.runFor(m.Context(), line) }
+func (m *machine) run(line string) (stdout, failed string) {
+	m.Helper()
+	stdout, _, failed = m.runFor(m.Context(), line)
+	return stdout, failed
+}
 
-func (m *machine) runFor(ctx context.Context, line string) (stdout, failed string) {
+func (m *machine) runFor(ctx context.Context, line string) (stdout, stderr, failed string) {
 	m.Helper()
 	words := words(line)
 	if len(words) < 2 || words[0] != "cairn" {
@@ -266,9 +270,9 @@ func (m *machine) runFor(ctx context.Context, line string) (stdout, failed strin
 	}
 	code, stdout, stderr := clitest.Run(ctx, m.deps(nil, nil), words[1:]...)
 	if code != cli.ExitOK {
-		return stdout, fmt.Sprintf("exit code %d: %s", code, stderr)
+		return stdout, stderr, fmt.Sprintf("exit code %d: %s", code, stderr)
 	}
-	return stdout, ""
+	return stdout, stderr, ""
 }
 
 // do is run for a command that must succeed.

@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"cairn/cluster/netsim"
+	"cairn/server/core"
 	"cairn/server/status"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/tier"
@@ -73,6 +75,8 @@ type reader struct {
 	*machine
 	nodes map[string]*machine
 	last  string // output
+	// printed is the output that the excerpts of the page are compared with.
+	printed string
 	// fills are pairs of a placeholder in the page and the value that an earlier command has printed for it.
 	fills []string
 }
@@ -85,6 +89,7 @@ func (r *reader) begin(t *testing.T) {
 	r.nodes = map[string]*machine{}
 	for _, name := range []string{"a1", "b1", "c1"} {
 		m := addNode(t, network, name)
+		m.env = func(e *core.Env) { e.FS = &mounts{Mem: m.fs, bytes: 1 << 40} }
 		m.setting("drives-per-zone", "")
 		m.setting("drives", "[{path: /mnt/disk1}, {path: /mnt/disk2}]")
 		m.must(m.fs.MkdirAll("/mnt/disk1", 0o755))
@@ -97,9 +102,10 @@ func (r *reader) begin(t *testing.T) {
 		}
 		m.start()
 	}
-	r.fill()
 	time.Sleep(time.Minute) // until all drives are in use
 	r.spread()
+	r.until("the cluster has its planned protection", func() bool { p := r.status().Protection; return p.Tolerance == p.Planned })
+	r.fill()
 }
 
 // copy takes the value for a placeholder from a text, as a reader does.
@@ -144,6 +150,10 @@ func (r *reader) loseNode() {
 	r.nodes["b2"] = addNode(r.T, r.network, "b2")
 	r.token(r.nodes["b2"])
 	r.nodes["b2"].start()
+	r.until("b2 can take the place of b1", func() bool {
+		return !strings.Contains(r.do("cairn cluster leave b1 --plan"), "add a replacement")
+	})
+	r.show("cairn cluster leave b1 --plan")
 	r.do("cairn cluster leave b1")
 	r.condition("leave-stuck:node b1", true)
 }
@@ -213,11 +223,17 @@ func before() map[string]func(*reader) {
 		}
 	}
 	return map[string]func(*reader){
-		"cairn audit start":    bucket("audit"),
-		"cairn usage logs":     bucket("logs"),
-		"cairn inventory":      bucket("logs"),
+		"cairn audit start":   bucket("audit"),
+		"cairn audit find":    (*reader).auditedRequests,
+		"cairn trace":         (*reader).tracedRequests,
+		"cairn usage logs":    bucket("logs"),
+		"cairn inventory":     func(r *reader) { bucket("logs")(r); r.showSavings() },
+		"cairn encrypt start": (*reader).unencrypted,
+		"cairn encrypt status": func(r *reader) {
+			r.until("the objects are rewritten", func() bool { return strings.Contains(r.do("cairn encrypt status"), "clear text") })
+		},
 		"cairn media":          (*reader).mixedMedia,
-		"cairn drive set-zone": (*reader).twoDisks,
+		"cairn drive set-zone": func(r *reader) { r.twoDisks(); r.show("cairn status") },
 		"cairn drive retire":   func(r *reader) { r.begin(r.T) },
 		"cairn verify":         (*reader).single,
 		"cairn mapping add finance --provider https:": (*reader).staffRole,
@@ -249,14 +265,18 @@ func before() map[string]func(*reader) {
 			r.nodes["b1"].halt()
 			r.condition("node-away:b1", true)
 			r.alarm("node-away:b1")
+			r.show("cairn status")
 		},
-		"cairn alarms silence drive-failing:b1:/mnt/disk1": (*reader).loseDrive,
-		"cairn drive replace b1:/mnt/disk1 --plan":         (*reader).loseDrive,
-		"cairn drive replace b1:/mnt/disk1 --force":        (*reader).loseDrive, // the three commands are alternatives
-		"cairn cluster leave b1 --lost":                    (*reader).loseNode,
-		"cairn cluster split 2":                            (*reader).atLeader,
-		"cairn verify --offline":                           func(r *reader) { r.halt() },
-		"cairn verify --json":                              func(r *reader) { r.start() },
+		"cairn alarms silence drive-failing:b1:/mnt/disk1": func(r *reader) {
+			r.show("cairn alarms")
+			r.loseDrive()
+		},
+		"cairn drive replace b1:/mnt/disk1 --plan":  (*reader).loseDrive,
+		"cairn drive replace b1:/mnt/disk1 --force": (*reader).loseDrive, // the three commands are alternatives
+		"cairn cluster leave b1 --lost":             (*reader).loseNode,
+		"cairn cluster split 2":                     (*reader).atLeader,
+		"cairn verify --offline":                    func(r *reader) { r.halt() },
+		"cairn verify --json":                       func(r *reader) { r.start() },
 		"cairn events tail photos --from AdLAr4...": func(r *reader) {
 			r.send("PUT", "/photos?notification", "<NotificationConfiguration><EventBridgeConfiguration/></NotificationConfiguration>")
 			r.store(0)
@@ -330,7 +350,7 @@ func TestManualCommandBlocksWork(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	used := map[string]bool{}
+	used, warnings := map[string]bool{}, goldenWarnings(t)
 	for _, page := range append(pages, "../../../README.md") {
 		name := strings.TrimSuffix(filepath.Base(page), ".md")
 		text, err := os.ReadFile(page)
@@ -343,8 +363,8 @@ func TestManualCommandBlocksWork(t *testing.T) {
 				commands = append(commands, commandsOf(m[2])...)
 			}
 		}
-		if otherPages()[name] != "" || len(commands) == 0 {
-			continue
+		if otherPages()[name] != "" {
+			commands = nil
 		}
 		var run []string
 		for _, c := range commands {
@@ -369,12 +389,14 @@ func TestManualCommandBlocksWork(t *testing.T) {
 				t.Errorf("docs/%s.md: %s: run it in a test, or enter the program in otherPrograms with the reason", name, c)
 			}
 		}
-		if len(run) > 0 {
-			t.Run(name, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
+			compare, printed := testkit.Excerpts(t), ""
+			if len(run) > 0 {
 				t.Chdir(t.TempDir())
-				bubble.Test(t, func(t *testing.T) { read(t, run) })
-			})
-		}
+				bubble.Test(t, func(t *testing.T) { printed = read(t, name, run) })
+			}
+			compare(printed, warnings)
+		})
 	}
 	for _, key := range slices.Concat(slices.Collect(maps.Keys(elsewhere())), slices.Collect(maps.Keys(installing()))) {
 		if !used[key] {
@@ -383,12 +405,27 @@ func TestManualCommandBlocksWork(t *testing.T) {
 	}
 }
 
-// read runs the commands of one page.
-func read(t *testing.T, commands []string) {
+// goldenWarnings returns the text of all golden files of warnings.
+func goldenWarnings(t *testing.T) (all string) {
+	files, err := filepath.Glob("testdata/warnings/*.txt")
+	testkit.Must(t, err)
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		testkit.Must(t, err)
+		all += string(text)
+	}
+	return all
+}
+
+// read runs the commands of one page, and returns their output.
+func read(t *testing.T, page string, commands []string) string {
 	time.Sleep(time.Until(time.Date(2027, 1, 3, 0, 0, 0, 0, time.UTC))) // later than the dates in the examples
 	r := &reader{}
 	r.begin(t)
 	defer r.end()
+	for _, c := range inSentences()[page] {
+		r.show(c)
+	}
 	prepared := map[string]bool{}
 	for _, c := range commands {
 		if key, prepare := of(before(), c); prepare != nil && !prepared[key] {
@@ -401,7 +438,7 @@ func read(t *testing.T, commands []string) {
 			cancel()
 			ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
 		}
-		out, failed := r.runFor(ctx, strings.NewReplacer(r.fills...).Replace(c))
+		out, stderr, failed := r.runFor(ctx, strings.NewReplacer(r.fills...).Replace(c))
 		cancel()
 		switch {
 		case forever && time.Since(begin) < time.Minute:
@@ -410,5 +447,7 @@ func read(t *testing.T, commands []string) {
 			t.Errorf("%s: want success, got %s\n%s", c, failed, out)
 		}
 		r.last = out
+		r.printed += out + stderr + "\n" // a question has no line end
 	}
+	return r.printed
 }

@@ -14,6 +14,7 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/tier"
@@ -61,6 +62,7 @@ func TestSentencesOfTheManualHaveWorkingCommands(t *testing.T) {
 			}
 		}
 	}
+	compare, printed := testkit.Excerpts(t), ""
 	t.Chdir(t.TempDir())
 	for _, story := range []func(*testing.T, func(*machine, string)){storeSentences, mediaSentences, asideSentences, siteSentences} {
 		bubble.Test(t, func(t *testing.T) {
@@ -68,12 +70,14 @@ func TestSentencesOfTheManualHaveWorkingCommands(t *testing.T) {
 				t.Helper()
 				ran = append(ran, line)
 				out, failed := m.run(line)
+				printed += out
 				if failed != "" {
 					t.Errorf("%s: want success, got %s\n%s", line, failed, out)
 				}
 			})
 		})
 	}
+	compare(printed)
 	for mention, page := range mentioned {
 		if !slices.ContainsFunc(ran, func(line string) bool { return fills(line, mention) }) {
 			t.Errorf("%s: %s: run it in this test", page, mention)

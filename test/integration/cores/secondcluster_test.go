@@ -78,6 +78,7 @@ func TestTwoClustersRaiseAlarmsAndOnlyAnEmptyOneStopsServing(t *testing.T) {
 				time.Sleep(time.Minute) // longer than one meeting is remembered
 				awaitCondition(t, a, "second-cluster", "a1", "of another cluster takes it for a member")
 				awaitCondition(t, b, "second-cluster", "a1", "The node at a1:9002 belongs to another cluster")
+				testkit.Excerpts(t)("! " + strings.Join(coreAt(b).Status(t.Context()).Warnings, "\n! "))
 				awaitCondition(t, b, "node-away", "a1", "")
 				if ready, admit := coreAt(a).Ready(), coreAt(a).AdmitClient(t.Context()); (ready == nil) != test.used || (admit == nil) != test.used {
 					t.Errorf("want the second cluster to serve only if it has a bucket, got %v and %v", ready, admit)

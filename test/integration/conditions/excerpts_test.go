@@ -1,0 +1,68 @@
+//go:build integration
+
+package conditions
+
+import (
+	"regexp"
+	"time"
+
+	"cairn/server/config"
+)
+
+// show runs a command, and keeps its output for the page's excerpts.
+func (r *reader) show(line string) {
+	r.Helper()
+	r.printed += r.do(line)
+}
+
+// inSentences returns the commands whose output a page shows without having them in a block. They run first.
+func inSentences() map[string][]string {
+	return map[string][]string{
+		"cluster":    {"cairn cluster leave b1 --plan"},
+		"drives":     {"cairn protect"}, // the page's own follows the removal of a drive
+		"failures":   {"cairn verify"},  // the page's own runs on a single node
+		"operations": {"cairn status --all", "cairn cluster rotate-ca"},
+	}
+}
+
+// unencrypted begins with a single node whose bucket has objects in clear text, and encrypts new ones.
+func (r *reader) unencrypted() {
+	r.end()
+	r.machine = newMachine(r.T, "default-encryption: none")
+	r.nodes = map[string]*machine{"": r.machine}
+	r.start()
+	r.fill()
+	r.send("PUT", "/photos?encryption", "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>"+
+		"<SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>")
+}
+
+// showSavings stores objects in the classes that the excerpt of docs/tiering.md shows.
+func (r *reader) showSavings() {
+	for path, class := range map[string]string{"/photos/old": "STANDARD_IA", "/logs/old": "GLACIER"} {
+		_, err := r.s3("PUT", path, make([]byte, 2<<20), class)
+		r.must(err)
+	}
+	time.Sleep(time.Minute) // until the drives have reported their space
+	r.show("cairn usage")
+}
+
+// auditedRequests sends the requests that the excerpt of docs/audit.md shows.
+func (r *reader) auditedRequests() {
+	created := r.do("cairn user create ann --bucket audit --read-only")
+	keys := regexp.MustCompile(`access key  (\S+)\n.*secret key  (\S+)`).FindStringSubmatch(created)
+	ann := &machine{T: r.T, name: r.name, host: r.host, dir: r.TempDir()}
+	r.must(config.PutCredentials(ann.dir, config.Credentials{AccessKey: keys[1], SecretKey: keys[2]}))
+	_, _ = ann.s3("GET", "/photos/2026/a.jpg", nil) // it is denied
+	_, _ = r.s3("GET", "/photos", nil)
+	time.Sleep(time.Minute) // until the records are delivered
+}
+
+// tracedRequests sends the requests that the excerpt of docs/troubleshooting.md shows, while the next command runs.
+func (r *reader) tracedRequests() {
+	go func() {
+		time.Sleep(time.Second)
+		_, _ = r.s3("HEAD", "/photos/1", nil)
+		_, _ = r.s3("GET", "/photos/1", nil)
+		_, _ = r.s3("HEAD", "/photos/2026/a.jpg", nil) // it does not exist
+	}()
+}
