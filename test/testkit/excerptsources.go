@@ -39,7 +39,6 @@ func excerptSources() []source {
 		{page: "docs/apply.md", test: "TestApplyManualRunsAsWritten", exact: true},
 		{page: "docs/concepts.md", test: "TestPlansOfTheConceptsShowTheirRealOutput", exact: true},
 		{page: "docs/drives.md", with: "was retired", test: advice + "retired-drive-configured"},
-		{page: "docs/events.md", with: "The oldest event", test: advice + "events-wait"},
 		{page: "docs/failures.md", with: "takes its place", test: advice + "node-reinstalled"},
 		{page: "docs/failures.md", with: "the data would take", test: "TestPlanLeave/a_lost_node_has_no_replacement"},
 		{page: "docs/failures.md", with: "Two clusters have", test: "TestTwoClustersRaiseAlarmsAndOnlyAnEmptyOneStopsServing/used"},
@@ -51,8 +50,8 @@ func excerptSources() []source {
 		{page: "docs/replication.md", test: "TestDocsReplicationCommandsWork"},
 	}
 	for _, name := range []string{
-		"audit", "cluster", "drives", "encryption", "failures", "keys", "logins", "monitoring", "operations", "teams",
-		"tiering", "troubleshooting",
+		"audit", "cluster", "drives", "encryption", "events", "failures", "keys", "logins", "monitoring", "operations",
+		"teams", "tiering", "troubleshooting",
 	} {
 		all = append(all, source{page: "docs/" + name + ".md", test: "TestManualCommandBlocksWork/" + name})
 	}

@@ -376,7 +376,7 @@ func advisedStates() []advised {
 			_, err := s.s3("PUT", "/photos?notification", []byte(`<NotificationConfiguration><QueueConfiguration><Queue>arn:aws:sqs:us-east-1:000000000000:hooks</Queue><Event>s3:ObjectCreated:*</Event></QueueConfiguration></NotificationConfiguration>`))
 			s.must(err)
 			s.away.Store(true)
-			_, err = s.s3("PUT", "/photos/corrupt.jpg", nil)
+			_, err = s.s3("PUT", "/photos/told", nil)
 			s.must(err)
 		}, last: func(s *advisedStore) {
 			if !strings.Contains(s.said, "nobody answers there") {

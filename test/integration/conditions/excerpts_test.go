@@ -4,6 +4,7 @@ package conditions
 
 import (
 	"regexp"
+	"strings"
 	"time"
 
 	"cairn/server/config"
@@ -44,6 +45,19 @@ func (r *reader) showSavings() {
 	}
 	time.Sleep(time.Minute) // until the drives have reported their space
 	r.show("cairn usage")
+}
+
+// showFailingEvent lets the receiver fail for the event that the excerpt of docs/events.md shows.
+func (r *reader) showFailingEvent() {
+	r.send("PUT", "/inbox?notification", "<NotificationConfiguration><QueueConfiguration><Event>s3:ObjectCreated:*</Event>"+
+		"<Queue>arn:aws:sqs:us-east-1:000000000000:demo</Queue></QueueConfiguration></NotificationConfiguration>")
+	for _, m := range r.nodes {
+		m.away.Store(true)
+		defer m.away.Store(false)
+	}
+	r.send("PUT", "/inbox/corrupt.jpg", "")
+	r.until("the event fails", func() bool { return strings.Contains(r.do("cairn events status"), "corrupt.jpg") })
+	r.show("cairn events status")
 }
 
 // auditedRequests sends the requests that the excerpt of docs/audit.md shows.

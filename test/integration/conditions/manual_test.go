@@ -225,8 +225,8 @@ func before() map[string]func(*reader) {
 	return map[string]func(*reader){
 		"cairn audit start":   bucket("audit"),
 		"cairn audit find":    (*reader).auditedRequests,
+		"cairn events status": (*reader).showFailingEvent,
 		"cairn trace":         (*reader).tracedRequests,
-		"cairn usage logs":    bucket("logs"),
 		"cairn inventory":     func(r *reader) { bucket("logs")(r); r.showSavings() },
 		"cairn encrypt start": (*reader).unencrypted,
 		"cairn encrypt status": func(r *reader) {
@@ -277,10 +277,11 @@ func before() map[string]func(*reader) {
 		"cairn cluster split 2":                     (*reader).atLeader,
 		"cairn verify --offline":                    func(r *reader) { r.halt() },
 		"cairn verify --json":                       func(r *reader) { r.start() },
-		"cairn events tail photos --from AdLAr4...": func(r *reader) {
-			r.send("PUT", "/photos?notification", "<NotificationConfiguration><EventBridgeConfiguration/></NotificationConfiguration>")
-			r.store(0)
-			r.copy("AdLAr4...", `"position":"([^"]+)"`, r.do("cairn events tail photos --from begin --no-follow"))
+		"cairn events tail inbox":                   bucket("inbox"),
+		"cairn events tail inbox --from AdLAr4...": func(r *reader) {
+			r.send("PUT", "/inbox?notification", "<NotificationConfiguration><EventBridgeConfiguration/></NotificationConfiguration>")
+			r.send("PUT", "/inbox/cat.jpg", "")
+			r.copy("AdLAr4...", `"position":"([^"]+)"`, r.do("cairn events tail inbox --from begin --no-follow"))
 		},
 		"cairn lifecycle simulate logs --at": func(r *reader) {
 			bucket("logs")(r)
