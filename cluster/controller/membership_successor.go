@@ -33,14 +33,18 @@ type successor struct {
 	searchedAt time.Time // when a search last found data that only the predecessor may have
 }
 
-// admitSuccessor is Admit for a valid token and a name that is in use. It returns conflict if that node runs, and
+// admitSuccessor is Admit for a valid token and a name that is in use. It returns Conflict if that node runs, and
 // Unavailable while the machine must wait.
 func (ms *membership) admitSuccessor(ctx context.Context, j JoinRequest, conflict error) ([]cluster.Node, error) {
 	t, err := ms.view.readTopology(ctx)
 	if err != nil {
 		return nil, err
 	}
-	n := t.Nodes[j.Node]
+	n, known := t.Nodes[j.Node]
+	if known && !n.Leaving && n.State == cluster.NodeActive {
+		return nil, errs.Newf(errs.Conflict, "join", string(j.Node), "there is a node %q already, and it counts as up. If this machine "+
+			"replaces it, start this one again when 'cairn status' shows that node as down. Otherwise, choose another name", n.ID)
+	}
 	if !n.Leaving && (n.State != cluster.NodeDown || n.Exclusion != nil) {
 		return nil, conflict
 	}
@@ -114,7 +118,8 @@ func (ms *membership) checkKeptDrives(ctx context.Context, j *JoinRequest) error
 		"Keep their data until 'cairn verify' passes in the cluster. Then empty them, and start again")
 }
 
-// mayHaveLastCopies reports whether data could be lost if no drive of a node that is down ever returns.
+// mayHaveLastCopies reports whether objects could be lost if no drive of a node that is down ever returns. Data
+// that a recovery has left without rows does not count: it stays on those drives, where it can still be salvaged.
 func (ms *membership) mayHaveLastCopies(ctx context.Context, t *cluster.Topology, node cluster.NodeID) bool {
 	var needed []storage.DriveID
 	for _, id := range plan.NodeRemoval(t, node).Drives {
