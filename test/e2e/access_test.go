@@ -71,7 +71,6 @@ func TestDocsAccessCommandsWork(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	testkit.Excerpts(t)(string(out))
 	var got []string
 	for _, m := range regexp.MustCompile(`(?m)^(ALLOWED|DENIED): `).FindAllStringSubmatch(string(out), -1) {
 		got = append(got, m[1])

@@ -29,13 +29,14 @@ import (
 // ldapStore is a store next to a real directory.
 type ldapStore struct {
 	*process
-	server *ldapServer
-	home   string // of the console
+	server    *ldapServer
+	home      string // of the console
+	setOutput string // of the manual's commands that set up the directory
 }
 
 func startLDAPStore(t *testing.T, server *ldapServer) *ldapStore {
 	at := freePorts(t, 1)[0]
-	return &ldapStore{start(t, "--console-listen", at, "--log-level", "debug"), server, "http://" + at + "/"}
+	return &ldapStore{start(t, "--console-listen", at, "--log-level", "debug"), server, "http://" + at + "/", ""}
 }
 
 // expect runs a command that must have an exit code, and print some texts.
@@ -111,6 +112,7 @@ func TestDocsLDAPCommandsWorkWithSlapd(t *testing.T) {
 	d := startSlapd(t)
 	s := startLDAPStore(t, d)
 	ann := s.followDirectory()
+	testkit.Excerpts(t)(s.setOutput)
 
 	d.add(groupDN("unix"), "objectClass", "posixGroup", "cn", "unix", "gidNumber", "7", "memberUid", "eve")
 	s.expect(0, "mapping add unix --provider ldap --group auditors")
@@ -234,7 +236,7 @@ func (s *ldapStore) followDirectory() sdktest.Signer {
 	s.expect(1, set+" --password-file "+d.write("wrong", "wrong"), "FAILED  bind")
 	s.expect(1, set+" --user-base ou=none,"+ldaptest.Base, "FAILED  users")
 	s.expect(0, set, d.either("LDAP", "Active Directory"))
-	s.docs("ldap set")
+	s.setOutput = s.docs("ldap set")
 	if out := s.docs("ldap use"); !strings.Contains(out, "<SessionToken>") {
 		t.Fatalf("got %s, want credentials", out)
 	}

@@ -91,7 +91,7 @@ func (e excerpt) differences(outputs []string) (all []string) {
 func masker() func(string) string {
 	values := regexp.MustCompile(strings.Join([]string{
 		// URLs, and paths with or without their node
-		`(?:https?://|\b[a-z]\d:|\B/)[\w.:/-]*\w`,
+		`(?:\b[a-z]+://|\b[a-z]\d:|\B/)[\w.:/-]*\w`,
 		// versions
 		`\bv\d\S*(?: \(go[^)]*\))?`,
 		// IDs

@@ -12,9 +12,10 @@ type source struct {
 // excerptSources returns the sources of all text blocks of the manual. The first row that fits a block applies.
 func excerptSources() []source {
 	const (
-		advice = "TestAdviceResolvesEachCondition/"
-		input  = "it is a command or a setting, not output"
-		moving = "the line 'moving' depends on the moment, and the data of a test moves too fast"
+		advice    = "TestAdviceResolvesEachCondition/"
+		sentences = "TestSentencesOfTheManualHaveWorkingCommands"
+		input     = "it is a command or a setting, not output"
+		moving    = "the line 'moving' depends on the moment, and the data of a test moves too fast"
 	)
 	all := []source{
 		{page: "docs/admin-api.md", with: "curl ", reason: input},
@@ -30,12 +31,13 @@ func excerptSources() []source {
 		{page: "docs/failures.md", with: "This machine was replaced", reason: "it needs a replaced machine that returns"},
 		{page: "docs/failures.md", with: "SKIPPED", reason: "it needs a drive that stops during a verification"},
 		{page: "docs/failures.md", with: "the only copy of the metadata", reason: "it needs a bad sector in the only drive"},
+		{page: "docs/logins.md", with: "login refused", reason: "it needs a sign-in at an identity provider"},
 		{page: "docs/recovery.md", with: "superseded", reason: "it needs nodes that have served beside a recovery"},
 		{page: "docs/troubleshooting.md", with: "tmpfs", reason: "it needs a drive on a real tmpfs"},
 		{page: "docs/warnings.md", reason: "TestManualShowsTheWarnings generates it from the golden files"},
 
 		{page: "README.md", test: "TestTour"},
-		{page: "docs/access.md", test: "TestDocsAccessCommandsWork"},
+		{page: "docs/access.md", with: "rootaccesskey", test: sentences},
 		{page: "docs/apply.md", test: "TestApplyManualRunsAsWritten", exact: true},
 		{page: "docs/concepts.md", test: "TestPlansOfTheConceptsShowTheirRealOutput", exact: true},
 		{page: "docs/drives.md", with: "was retired", test: advice + "retired-drive-configured"},
@@ -43,10 +45,13 @@ func excerptSources() []source {
 		{page: "docs/failures.md", with: "the data would take", test: "TestPlanLeave/a_lost_node_has_no_replacement"},
 		{page: "docs/failures.md", with: "Two clusters have", test: "TestTwoClustersRaiseAlarmsAndOnlyAnEmptyOneStopsServing/used"},
 		{page: "docs/history.md", test: "TestDocsHistoryCommandsWork"},
-		{page: "docs/install.md", test: "TestSentencesOfTheManualHaveWorkingCommands"},
+		{page: "docs/install.md", test: sentences},
+		{page: "docs/logins.md", with: "ldaps://", test: "TestDocsLDAPCommandsWorkWithSlapd"},
 		{page: "docs/migration.md", test: "TestDocsMigrationCommandsWork"},
 		{page: "docs/operations.md", with: "backed up store", test: "TestDocsBackupCommandsWork"},
+		{page: "docs/recipes.md", with: " works: ", test: sentences},
 		{page: "docs/recovery.md", test: advice + "majority-of-the-nodes-lost"},
+		{page: "docs/replication.md", with: "a failover would undo it", test: "TestCommandsThatTakeAccessAwayWaitForTheSecondary"},
 		{page: "docs/replication.md", test: "TestDocsReplicationCommandsWork"},
 	}
 	for _, name := range []string{

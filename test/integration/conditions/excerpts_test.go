@@ -3,11 +3,15 @@
 package conditions
 
 import (
+	"os"
 	"regexp"
 	"strings"
+	"testing"
 	"time"
 
+	"cairn/cluster/netsim"
 	"cairn/server/config"
+	"cairn/test/testkit/memnet"
 )
 
 // show runs a command, and keeps its output for the page's excerpts.
@@ -62,12 +66,8 @@ func (r *reader) showFailingEvent() {
 
 // auditedRequests sends the requests that the excerpt of docs/audit.md shows.
 func (r *reader) auditedRequests() {
-	created := r.do("cairn user create ann --bucket audit --read-only")
-	keys := regexp.MustCompile(`access key  (\S+)\n.*secret key  (\S+)`).FindStringSubmatch(created)
-	ann := &machine{T: r.T, name: r.name, host: r.host, dir: r.TempDir()}
-	r.must(config.PutCredentials(ann.dir, config.Credentials{AccessKey: keys[1], SecretKey: keys[2]}))
-	_, _ = ann.s3("GET", "/photos/2026/a.jpg", nil) // it is denied
-	_, _ = r.s3("GET", "/photos", nil)
+	r.send("PUT", "/photos", "")
+	r.send("GET", "/photos", "")
 	time.Sleep(time.Minute) // until the records are delivered
 }
 
@@ -79,4 +79,23 @@ func (r *reader) tracedRequests() {
 		_, _ = r.s3("GET", "/photos/1", nil)
 		_, _ = r.s3("HEAD", "/photos/2026/a.jpg", nil) // it does not exist
 	}()
+}
+
+// rootSentences replaces the root credentials and revokes the old ones, with the names of docs/access.md.
+func rootSentences(t *testing.T, told func(*machine, string)) {
+	m := addMachine(t, memnet.New(netsim.New(1)), "west", "", "listen: west:9000", "admin-listen: west:9001")
+	defer m.halt()
+	startWith := func(key string) {
+		m.halt()
+		m.must(config.PutCredentials(m.dir, config.Credentials{AccessKey: key, SecretKey: "the-secret-of-" + key}))
+		m.start()
+	}
+	m.must(os.MkdirAll(m.dir, 0o700))
+	startWith("rootaccesskey")
+	m.send("PUT", "/photos", "")
+	kept := regexp.MustCompile(`AKIA\w+`).FindString(m.do("cairn user create backup --bucket photos --read-write"))
+	m.iam("CreateAccessKey")
+	startWith("anotherkey")
+	told(m, "cairn user list")
+	told(m, "cairn user revoke rootaccesskey --keep "+kept)
 }

@@ -64,7 +64,9 @@ func TestSentencesOfTheManualHaveWorkingCommands(t *testing.T) {
 	}
 	compare, printed := testkit.Excerpts(t), ""
 	t.Chdir(t.TempDir())
-	for _, story := range []func(*testing.T, func(*machine, string)){storeSentences, mediaSentences, asideSentences, siteSentences} {
+	for _, story := range []func(*testing.T, func(*machine, string)){
+		storeSentences, mediaSentences, asideSentences, siteSentences, rootSentences,
+	} {
 		bubble.Test(t, func(t *testing.T) {
 			story(t, func(m *machine, line string) {
 				t.Helper()

@@ -225,13 +225,14 @@ func (s *store) do(line string, parts ...string) string {
 }
 
 // fails runs a command that must fail and print the parts.
-func (s *store) fails(line string, parts ...string) {
+func (s *store) fails(line string, parts ...string) string {
 	s.Helper()
 	out, err := s.run(line)
 	if err == nil {
 		s.Fatalf("%s: cairn %s succeeds: %s", s.name, line, out)
 	}
 	testkit.Must(s.T, says(out, parts...))
+	return out
 }
 
 // shows waits until a command prints the parts.

@@ -29,12 +29,14 @@ func TestCommandsThatTakeAccessAwayWaitForTheSecondary(t *testing.T) {
 		const s3 = " --endpoint http://west:9000"
 		w.west.do("user enable ann")
 		w.west.do("bucket public docs" + s3)
+		var outputs []string
 		for _, line := range []string{
 			"user disable ann", "user password ann", "user delete ann --yes", "user disable bob --key " + bob.AccessKey,
 			"keys disable alias/payroll", "keys delete alias/payroll --yes", "bucket private docs --yes" + s3, "apply " + file + s3,
 		} {
-			w.west.fails(line, "a failover would undo it", "site east")
+			outputs = append(outputs, w.west.fails(line, "a failover would undo it", "site east"))
 		}
+		testkit.Excerpts(t)(outputs...)
 		w.west.do("apply "+file+s3, "a failover would undo it") // it finds nothing to change, and only warns
 		w.west.do("apply --plan " + file + s3)
 		w.west.as(bob.AccessKey, bob.SecretKey).rejects("GET docs/k", "", "InvalidAccessKeyId")
