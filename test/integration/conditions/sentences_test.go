@@ -14,6 +14,7 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/tier"
@@ -61,19 +62,24 @@ func TestSentencesOfTheManualHaveWorkingCommands(t *testing.T) {
 			}
 		}
 	}
+	compare, printed := testkit.Excerpts(t), ""
 	t.Chdir(t.TempDir())
-	for _, story := range []func(*testing.T, func(*machine, string)){storeSentences, mediaSentences, asideSentences, siteSentences} {
+	for _, story := range []func(*testing.T, func(*machine, string)){
+		storeSentences, mediaSentences, asideSentences, siteSentences, rootSentences,
+	} {
 		bubble.Test(t, func(t *testing.T) {
 			story(t, func(m *machine, line string) {
 				t.Helper()
 				ran = append(ran, line)
 				out, failed := m.run(line)
+				printed += out
 				if failed != "" {
 					t.Errorf("%s: want success, got %s\n%s", line, failed, out)
 				}
 			})
 		})
 	}
+	compare(printed)
 	for mention, page := range mentioned {
 		if !slices.ContainsFunc(ran, func(line string) bool { return fills(line, mention) }) {
 			t.Errorf("%s: %s: run it in this test", page, mention)
