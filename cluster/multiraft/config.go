@@ -61,7 +61,7 @@ type Drive struct {
 	// Space returns how many bytes are free on the drive and how many of them are its reserve; see Grower. It is called
 	// every second. nil: no reserve.
 	Space func() (free, reserve int64, err error)
-	// Room returns how many bytes snapshots may still take, which includes most of the reserve. nil: no limit.
+	// Room returns how many bytes snapshots may still take, which includes most of the reserve. nil: they use none of it.
 	Room func() (int64, error)
 	// Fail is called once if the drive fails while it is used for metadata. The error is DriveFailed, or Corrupt if only
 	// one of the two stores is damaged. After Corrupt, DropDrive and AddDrive let the drive continue without that store.

@@ -38,7 +38,7 @@
 // endian). The receiver spools and syncs the stream before raft knows of it. Then it writes a
 // marker and flushes, replaces the rows, flushes, truncates the log and clears the marker. After a
 // crash in between, the next start repeats the installation from the spool: a half-replaced state
-// is never used. If the receiver already has the same spans, it spools only what differs (spool.go).
+// is never used.
 //
 // # Leases and clocks
 //

@@ -41,12 +41,13 @@ type driveStore struct {
 	failed   chan struct{}
 	closing  chan struct{} // closed when close begins
 	low      atomic.Int32  // a Space
-	spooled  atomic.Int64  // bytes of the snapshots that are being received or installed
 	closed   chan struct{} // closed when the stores of a dropped drive are closed
 	installs sync.Mutex    // held during an install, so that the rows of two groups never end up in the same place
 	starts   starts
 	kept     map[cluster.ReplicaID]point // the logs in the latest copy that was set aside; protected by the host's lock
 	keptIn   string                      // the entry with that copy; protected likewise
+
+	reserveTaken atomic.Bool // by a snapshot (snapshotRoom)
 
 	checkpoints checkpoints
 	voucher     voucherFile

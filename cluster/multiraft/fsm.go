@@ -163,9 +163,6 @@ func (r *replica) Restore(rc io.ReadCloser) error {
 	if p == nil {
 		return errors.New("nothing to install")
 	}
-	if p.base != 0 && p.base != r.applied.Load() { // raft and the state stay as they are, and the leader tries again
-		return errs.New(errs.Conflict, "multiraft.install", string(r.id), "entries were applied while the snapshot arrived")
-	}
 	if err := r.applyInstall(p); err != nil {
 		err = errs.Wrap(errs.Corrupt, "multiraft.install", string(r.id), err)
 		r.broken = err

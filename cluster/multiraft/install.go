@@ -1,11 +1,11 @@
 package multiraft
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
 
@@ -28,8 +28,6 @@ type pendingInstall struct {
 	id     string
 	header streamHeader
 	spool  string
-	bytes  int64  // of the spool; counted in driveStore.spooled
-	base   uint64 // if the spool has only changes (spool.go): the applied index that they are based on; otherwise 0
 }
 
 // receive receives a snapshot stream from a leader: it writes the stream to the spool, makes raft accept it and
@@ -50,11 +48,12 @@ func (r *replica) receive(ctx context.Context, args *raft.InstallSnapshotRequest
 		// The snapshot is late or a duplicate: the replica already has all of it.
 		return &raft.InstallSnapshotResponse{Term: term, Success: true}, nil
 	}
-	p, err := r.spool(ctx, args, data)
+	room := r.claimRoom()
+	defer room.release()
+	p, err := r.spool(ctx, args, data, room)
 	if err != nil {
 		return nil, err
 	}
-	defer r.ds.spooled.Add(-p.bytes)
 	release, err := r.admitInstall(p.header)
 	if err != nil {
 		_ = r.ds.d.FS.Remove(r.ds.path(spoolDir, p.spool))
@@ -85,8 +84,11 @@ func (r *replica) receive(ctx context.Context, args *raft.InstallSnapshotRequest
 }
 
 // spool writes a stream to the drive, checks that it is complete and matches args, and syncs it.
-func (r *replica) spool(ctx context.Context, args *raft.InstallSnapshotRequest, data io.Reader) (*pendingInstall, error) {
+func (r *replica) spool(ctx context.Context, args *raft.InstallSnapshotRequest, data io.Reader, room snapshotRoom) (*pendingInstall, error) {
 	fs := r.ds.d.FS
+	if err := room.check(0); err != nil {
+		return nil, err
+	}
 	name := fmt.Sprintf("%s-%d-%d", r.id, args.LastLogIndex, r.h.spools.Add(1))
 	p := &pendingInstall{id: installPrefix + name, spool: name}
 	if err := errors.Join(fs.MkdirAll(r.ds.path(spoolDir), 0o755), syncDir(fs, r.ds.d.Dir)); err != nil {
@@ -97,36 +99,27 @@ func (r *replica) spool(ctx context.Context, args *raft.InstallSnapshotRequest, 
 	if err != nil {
 		return nil, errs.Wrap(errs.DriveFailed, "multiraft.spool", path, err)
 	}
-	s := &spooler{ds: r.ds, w: f, room: math.MaxInt64}
-	err = readStream(data, func(h streamHeader) (err error) {
+	w := bufio.NewWriterSize(f, 256<<10)
+	copied := io.TeeReader(data, w)
+	var taken int64
+	err = readStream(copied, func(h streamHeader) error {
 		p.header = h
 		if h.Group != r.g.id || h.Point.Index != args.LastLogIndex || h.Point.Term != args.LastLogTerm {
 			return errs.New(errs.Corrupt, "multiraft.spool", path, "the stream differs from its announcement")
 		}
-		if err := r.checkInstall(h); err != nil { // otherwise, it would be rejected only after all data has arrived
-			return err
-		}
-		// After a crash, an earlier release would install the changes as if they were all rows.
-		if base := r.applied.Load(); base > 0 && r.h.topology.Load().Format >= cluster.Format6 {
-			if s.own, err = r.ownRowsIn(h.Spans); err != nil {
-				return err
-			}
-			if s.own != nil {
-				p.base = base
-			}
-		}
-		return s.write(append([]byte{blockHeader}, encodeRow(h)...))
+		return r.checkInstall(h) // otherwise, it would be rejected only after all data has arrived
 	}, func(block []byte) error {
 		if err := p.header.checkRows(block); err != nil {
 			return err
 		}
-		if err := eachRow(block[1:], s.add); err != nil {
+		taken += int64(len(block))
+		if err := room.check(taken); err != nil {
 			return err
 		}
 		return ctx.Err()
 	})
 	if err == nil {
-		err = s.end()
+		err = w.Flush()
 	}
 	if err == nil {
 		err = f.Sync()
@@ -137,10 +130,8 @@ func (r *replica) spool(ctx context.Context, args *raft.InstallSnapshotRequest, 
 	}
 	if err != nil {
 		_ = fs.Remove(path)
-		r.ds.spooled.Add(-s.written)
 		return nil, err
 	}
-	p.bytes = s.written
 	return p, nil
 }
 
@@ -157,7 +148,7 @@ func (r *replica) applyInstall(p *pendingInstall) error {
 	if err != nil {
 		return err
 	}
-	in := install{Format: rowFormat, Spool: p.spool, Spans: append(old, p.header.Spans...), Changes: p.base != 0}
+	in := install{Format: rowFormat, Spool: p.spool, Spans: append(old, p.header.Spans...)}
 	replaced, err := r.absorbOverlapped(p.header)
 	if err != nil {
 		return err
@@ -220,8 +211,7 @@ func (r *replica) runInstall(in install) error {
 	return nil
 }
 
-// replaceRows clears the spans and writes the rows from the spool, or applies its changes. Both may be repeated, and
-// none of this has to be durable yet.
+// replaceRows clears the spans and writes the rows from the spool. None of this has to be durable yet.
 func (r *replica) replaceRows(in install, path string) (streamHeader, error) {
 	head := new(streamHeader) // not read if Do returns early, because the function may still write to it
 	err := r.ds.state.DoUnpaced("multiraft.install", func(db *pebble.DB) error {
@@ -232,15 +222,12 @@ func (r *replica) replaceRows(in install, path string) (streamHeader, error) {
 		defer f.Close()
 		b := db.NewBatch()
 		defer func() { _ = b.Close() }()
-		set := func(k, v []byte) error { return applyChange(b, k, v) }
-		if !in.Changes {
-			set = func(k, v []byte) error { return b.Set(k, v, nil) }
-			for _, s := range in.Spans {
-				if err := b.DeleteRange(s.Start, s.End, nil); err != nil {
-					return err
-				}
+		for _, s := range in.Spans {
+			if err := b.DeleteRange(s.Start, s.End, nil); err != nil {
+				return err
 			}
 		}
+		set := func(k, v []byte) error { return b.Set(k, v, nil) }
 		err = readStream(f, func(h streamHeader) error {
 			*head = h
 			return nil

@@ -292,19 +292,12 @@ func copyTree(t testing.TB, from, to *memfs.Mem, dir string) {
 func TestCrashInInstall(t *testing.T) {
 	tier.CI(t)
 	t.Parallel()
-	t.Run("all rows", func(t *testing.T) { crashInInstall(t, cluster.Format5) })
-	t.Run("changes", func(t *testing.T) { crashInInstall(t, cluster.Format6) })
-}
-
-func crashInInstall(t *testing.T, format cluster.Format) {
 	rng := rand.New(rand.NewPCG(seed(t), 3))
 	cfg := fastConfig()
 	cfg.StateMemTableBytes = 256 << 10 // part of the install is flushed before the rest is written
 	c := newCell(t, memfs.New(), 3, cfg)
 	c.birth(testGroup(1, 0, 1, 2))
-	c.h.SetTopology(&cluster.Topology{Format: format})
 	c.fill(1, 0, 50)
-	c.waitEqual(1, 3)
 	lead := c.waitLeader(1)
 	d := (c.driveOf(lead) + 1) % 3
 	c.h.DropDrive(driveID(d))

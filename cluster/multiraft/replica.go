@@ -152,6 +152,8 @@ type replica struct {
 	installing atomic.Bool
 	pending    atomic.Pointer[pendingInstall]
 
+	reserveAfter atomic.Int64 // Unix nanoseconds before which its snapshots do not use the reserve (snapshotRoom)
+
 	mu struct {
 		sync.Mutex
 		closed bool

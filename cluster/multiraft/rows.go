@@ -126,8 +126,6 @@ type install struct {
 	Format int               `json:"format"`
 	Spool  string            `json:"spool"` // file name in the drive's spool directory
 	Spans  []cluster.KeySpan `json:"spans"` // everything to clear: the rows before and after
-	// Changes is set if the spool has only what differs from the rows in Spans, which then stay (spool.go).
-	Changes bool `json:"changes,omitempty"`
 }
 
 func encodeApplied(p point) []byte {

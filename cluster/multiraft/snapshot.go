@@ -138,7 +138,7 @@ func (h streamHeader) marker() marker { return marker{rowFormat, h.Point, h.Conf
 func (h streamHeader) checkRows(block []byte) error {
 	at := 0
 	return eachRow(block[1:], func(k, _ []byte) error {
-		in := func(s cluster.KeySpan) bool { return inSpan(s, k) }
+		in := func(s cluster.KeySpan) bool { return bytes.Compare(s.Start, k) <= 0 && bytes.Compare(k, s.End) < 0 }
 		if len(k) > 0 && k[0] != rowSpace {
 			if at < len(h.Spans) && in(h.Spans[at]) {
 				return nil
@@ -152,10 +152,6 @@ func (h streamHeader) checkRows(block []byte) error {
 		}
 		return nil
 	})
-}
-
-func inSpan(s cluster.KeySpan, k []byte) bool {
-	return bytes.Compare(s.Start, k) <= 0 && bytes.Compare(k, s.End) < 0
 }
 
 type streamEnd struct {
@@ -302,7 +298,10 @@ func (s *stateReader) next() error {
 		if err != nil {
 			return err
 		}
-		s.payload = appendRow(s.payload, k, v)
+		s.payload = binary.AppendUvarint(s.payload, uint64(len(k)))
+		s.payload = append(s.payload, k...)
+		s.payload = binary.AppendUvarint(s.payload, uint64(len(v)))
+		s.payload = append(s.payload, v...)
 		s.rows++
 		s.it.Next()
 	}
@@ -372,35 +371,20 @@ func readStream(r io.Reader, head func(streamHeader) error, rows func(payload []
 	}
 }
 
-func appendRow(b, k, v []byte) []byte {
-	b = append(binary.AppendUvarint(b, uint64(len(k))), k...)
-	return append(binary.AppendUvarint(b, uint64(len(v))), v...)
-}
-
-// cutRow splits off the first of some rows. The results are slices of b.
-func cutRow(b []byte) (k, v, rest []byte, err error) {
-	var f [2][]byte
-	for i := range f {
-		n, w := binary.Uvarint(b)
-		if w <= 0 || n > uint64(len(b)-w) {
-			return nil, nil, nil, errs.New(errs.Corrupt, "multiraft.stream", "", "a row ends early")
-		}
-		f[i], b = b[w:w+int(n)], b[w+int(n):]
-	}
-	return f[0], f[1], b, nil
-}
-
 // eachRow calls fn for each row of a block without its type. k and v are slices of b.
 func eachRow(b []byte, fn func(k, v []byte) error) error {
 	for len(b) > 0 {
-		k, v, rest, err := cutRow(b)
-		if err == nil {
-			err = fn(k, v)
+		var f [2][]byte
+		for i := range f {
+			n, w := binary.Uvarint(b)
+			if w <= 0 || n > uint64(len(b)-w) {
+				return errs.New(errs.Corrupt, "multiraft.stream", "", "a row ends early")
+			}
+			f[i], b = b[w:w+int(n)], b[w+int(n):]
 		}
-		if err != nil {
+		if err := fn(f[0], f[1]); err != nil {
 			return err
 		}
-		b = rest
 	}
 	return nil
 }

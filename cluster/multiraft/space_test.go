@@ -195,7 +195,7 @@ func TestReserveAndSnapshots(t *testing.T) {
 		c := s.cell(t, fastConfig())
 		c.birth(testGroup(1, 0, 1))
 		c.fill(1, 0, 500)
-		for _, free := range []int64{124, 999, 1100, 15_000} { // the last is enough for the spool, but not for the rows as well
+		for _, free := range []int64{124, 999, 1100} { // without room before the stream arrives, or because of it
 			s[2].Store(free)
 			r := replicaOn(1, 2, uint64(free))
 			err := c.h.AddReplica(testCtx(t, 5*time.Second), 1, r)

@@ -26,7 +26,7 @@ import (
 )
 
 // tape is a state machine that records every command in order: row n of a group is its n-th command. The result is n.
-// Commands "set k v" also set a register, and "unset k" remove it.
+// Commands "set k v" also set a register.
 type tape struct {
 	g     cluster.GroupID
 	spoil func(e cluster.Entry) error // if not nil, its error is the result of Apply
@@ -66,11 +66,6 @@ func (m *tape) Apply(b *pebble.Batch, entries []cluster.Entry) ([][]byte, error)
 		}
 		if f := bytes.SplitN(e.Data, []byte(" "), 3); len(f) == 3 && string(f[0]) == "set" {
 			if err := b.Set(tapeKey(m.g, 0x22, f[1]...), f[2], nil); err != nil {
-				return nil, err
-			}
-		}
-		if k, ok := bytes.CutPrefix(e.Data, []byte("unset ")); ok {
-			if err := b.Delete(tapeKey(m.g, 0x22, k...), nil); err != nil {
 				return nil, err
 			}
 		}

@@ -209,7 +209,7 @@ func TestMetadataHasRoomInTheReserveButNotBeyondAHiddenLimit(t *testing.T) {
 		cfg := withBallast(m)
 		cfg.BallastBytes = 64 << 10
 		d := told(t, cfg)
-		for free, want := range map[int64]int64{1 << 20: 896 << 10, 512 << 10: 384 << 10, 128 << 10: 64 << 10} {
+		for free, want := range map[int64]int64{1 << 20: 896 << 10, 512 << 10: 384 << 10, 128 << 10: 64 << 10, 96 << 10: 32 << 10} {
 			m.SetCapacity(m.Used() + free - cfg.BallastBytes)
 			if room, err := d.Room(); err != nil || room != want {
 				t.Errorf("with %d free bytes, the room is %d, %v; want %d", free, room, err, want)

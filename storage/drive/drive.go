@@ -595,6 +595,9 @@ func (d *Drive) Room() (int64, error) {
 	}
 	free := int64(u.AvailBytes)
 	room := free - min(d.cfg.ReserveBytes/8, free/2)
+	if d.ballast.held.Load() { // it counts as free, but only a failed write frees it
+		room = min(room, max(0, free-d.cfg.BallastBytes))
+	}
 	if d.ballast.full.Load() {
 		room = min(room, max(0, d.ballast.left.Load()-d.cfg.BallastBytes/4))
 	}

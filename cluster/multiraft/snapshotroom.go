@@ -1,0 +1,57 @@
+package multiraft
+
+import (
+	"time"
+
+	"cairn/storage/errs"
+)
+
+// reservePause is how long a replica does without the reserve after its snapshot was too large for it. Otherwise, each
+// of the leader's retries would fill the spool again.
+const reservePause = 10 * time.Minute
+
+// snapshotRoom is the space on a drive for one snapshot. Every snapshot may use what is free beyond the reserve. Only one
+// at a time may use the reserve, so that they need not know each other's sizes.
+type snapshotRoom struct {
+	r        *replica
+	reserved bool  // this snapshot holds driveStore.reserveTaken
+	initial  int64 // Drive.Room before the spool was written: a drive at its quota notices the spool only later
+}
+
+// claimRoom returns the room for the snapshot that r is about to receive. The caller must release it after the install.
+func (r *replica) claimRoom() snapshotRoom {
+	ds := r.ds
+	if ds.d.Room == nil || time.Now().UnixNano() < r.reserveAfter.Load() || !ds.reserveTaken.CompareAndSwap(false, true) {
+		return snapshotRoom{r: r}
+	}
+	initial, _ := ds.d.Room() // 0 after an error
+	return snapshotRoom{r: r, reserved: true, initial: initial}
+}
+
+func (s snapshotRoom) release() {
+	if s.reserved {
+		s.r.ds.reserveTaken.Store(false)
+	}
+}
+
+// check returns DriveFull unless a spool of this many bytes can be installed. It queries the file system.
+func (s snapshotRoom) check(spooled int64) error {
+	d := &s.r.ds.d
+	if d.Space == nil {
+		return nil
+	}
+	free, reserve, err := d.Space()
+	if err != nil || free-spooled >= reserve { // the rows will be written a second time
+		return nil
+	}
+	if s.reserved {
+		// With no reserve left for it, count a third copy: a crash during the install repeats it.
+		if now, err := d.Room(); err == nil && 3*spooled < s.initial && 2*spooled < now {
+			return nil
+		}
+		if spooled > 0 {
+			s.r.reserveAfter.Store(time.Now().Add(reservePause).UnixNano())
+		}
+	}
+	return errs.Newf(errs.DriveFull, "multiraft.spool", d.Dir, "%d bytes are free, %d of them in reserve, %d needed", free, reserve, spooled)
+}
