@@ -201,7 +201,8 @@ func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
 	if replaces && !emptied && !w.lease.peerStatesSettled() {
 		return
 	}
-	if pgs, groups := plan.LastCopies(t, old.ID); replaces && !emptied && (groups > 0 || pgs > 0 && !w.isDispensableThrottled(ctx, t, s, &old)) {
+	pgs, groups := plan.LastCopies(t, old.ID)
+	if replaces && !emptied && (groups > 0 || pgs > 0 && !w.isDispensableThrottled(ctx, t, s, &old)) {
 		w.drives.setProblem(s, nil, "is empty, but may have had the last copies of some data. Bring it back, or the other drives that "+
 			"are down. To give up that data, run %s", replaceCommand(&w.cfg, s.Path, "--force"))
 		return

@@ -84,7 +84,8 @@ func (r *replica) receive(ctx context.Context, args *raft.InstallSnapshotRequest
 }
 
 // spool writes a stream to the drive, checks that it is complete and matches args, and syncs it.
-func (r *replica) spool(ctx context.Context, args *raft.InstallSnapshotRequest, data io.Reader, room snapshotRoom) (*pendingInstall, error) {
+func (r *replica) spool(ctx context.Context, args *raft.InstallSnapshotRequest, data io.Reader,
+	room snapshotRoom) (*pendingInstall, error) {
 	fs := r.ds.d.FS
 	if err := room.check(0); err != nil {
 		return nil, err

@@ -23,7 +23,10 @@ func (r *Relinker) ReleaseUnnamed(ctx context.Context) (bool, error) {
 			return err
 		}
 		first := found.Problems[0]
-		return errs.Newf(errs.InvalidState, "release", "", "nothing was released, because %d versions or uploads lack data, for example %s/%q. Connect all drives and run 'cairn salvage relink', which searches again and lists them. If their data is permanently lost, delete them, or run 'cairn salvage release --force'", found.Lacking, first.Bucket, first.Key)
+		return errs.Newf(errs.InvalidState, "release", "",
+			"nothing was released, because %d versions or uploads lack data, for example %s/%q. "+
+			"Connect all drives and run 'cairn salvage relink', which searches again and lists them. "+
+			"If their data is permanently lost, delete them, or run 'cairn salvage release --force'", found.Lacking, first.Bucket, first.Key)
 	})
 }
 

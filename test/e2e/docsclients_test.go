@@ -31,8 +31,11 @@ func clientPages() map[string]clientPage {
 		"encryption":    {},
 		"events":        {before: "cairn events target add demo log"},
 		"install":       {before: `sudo() { "$@"; }; unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY`},
-		"keys":          {fills: []string{"KEY", "$KEY", "aws kms create-key --description scans", "KEY=$(aws kms create-key --description scans | jq -r .KeyMetadata.KeyId)"}},
-		"logins":        {before: `sed -n '/^{"Version"/,/^}]}/p' "$PAGE" | sed "s/123456789012/$ACCOUNT/" > staff.json`},
+		"keys": {fills: []string{
+			"KEY", "$KEY",
+			"aws kms create-key --description scans", "KEY=$(aws kms create-key --description scans | jq -r .KeyMetadata.KeyId)",
+		}},
+		"logins": {before: `sed -n '/^{"Version"/,/^}]}/p' "$PAGE" | sed "s/123456789012/$ACCOUNT/" > staff.json`},
 		"operations": {before: `echo kept | aws s3 cp - s3://photos/kept
 printf '[cairn]\ntype = s3\nprovider = Other\nenv_auth = true\nendpoint = %s\n[elsewhere]\ntype = local\n' "$AWS_ENDPOINT_URL" > "$RCLONE_CONFIG"`},
 		"recipes": {},

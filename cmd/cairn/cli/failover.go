@@ -167,7 +167,10 @@ type failoverCmd struct {
 
 // Help is shown under the usage line.
 func (failoverCmd) Help() string {
-	return `With --to, this site first compares all versions with the other site. If they are equal, it stops writes, waits for the last changes, and hands over. If those take longer than --timeout, it accepts writes again. With --force, the plan shows what may be missing. When the lost site returns, it stops writes and sends what it had not sent. To fail back, use --to in the other direction.`
+	return `With --to, this site first compares all versions with the other site. If they are equal, it stops writes, ` +
+		`waits for the last changes, and hands over. If those take longer than --timeout, it accepts writes again. ` +
+		`With --force, the plan shows what may be missing. ` +
+		`When the lost site returns, it stops writes and sends what it had not sent. To fail back, use --to in the other direction.`
 }
 
 func (f *failoverCmd) request() status.Failover {

@@ -449,7 +449,8 @@ func (r *run) finish() {
 			"after a day, cairn or 'cairn verify --repair' removes them"},
 		{c.freed, "shards of interrupted writes were removed"},
 		{c.keptYoung, "shards belong to writes that no row names: in progress, interrupted, or lost in a recovery or restore; they stay until 'cairn salvage release'"},
-		{c.wholeYoung, "chunks of these hold all of their data: their writes are in progress or were interrupted at their very end, or the metadata has lost their objects"},
+		{c.wholeYoung, "chunks of these hold all of their data: their writes are in progress or were interrupted " +
+			"at their very end, or the metadata has lost their objects"},
 		{c.unknown, "shards belong to ranges or rows that could not be read, and were not checked"},
 		{c.kept, "shards are from before the metadata was restored, and no row names them: 'cairn salvage list DRIVE...' lists them, and 'cairn salvage release' deletes them"},
 		{c.leftover, "shards are past the end of a chunk whose write continued in another placement group; they are deleted with the chunk"},
