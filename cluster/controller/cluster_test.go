@@ -777,7 +777,7 @@ func TestNodeRefusals(t *testing.T) {
 		// Names and zones.
 		twin := &member1{m: m, id: "b1", zone: "b", addr: "twin:9002", fs: memfs.New(), log: &testkit.LogBuffer{}}
 		twin.cfg.Slots = m.n("b1").cfg.Slots
-		refused("a known name", m.join(twin, m.n("a1")), "If this machine replaces it")
+		refused("a known name", m.join(twin, m.n("a1")), "already")
 		refused("no token", twin.start(), "join one with a join token")
 
 		b1 := m.n("b1")

@@ -25,8 +25,8 @@ func (r *Relinker) ReleaseUnnamed(ctx context.Context) (bool, error) {
 		first := found.Problems[0]
 		return errs.Newf(errs.InvalidState, "release", "",
 			"nothing was released, because %d versions or uploads lack data, for example %s/%q. "+
-			"Connect all drives and run 'cairn salvage relink', which searches again and lists them. "+
-			"If their data is permanently lost, delete them, or run 'cairn salvage release --force'", found.Lacking, first.Bucket, first.Key)
+				"Connect all drives and run 'cairn salvage relink', which searches again and lists them. "+
+				"If their data is permanently lost, delete them, or run 'cairn salvage release --force'", found.Lacking, first.Bucket, first.Key)
 	})
 }
 

@@ -336,6 +336,9 @@ func TestSuccessorNeedsTheZoneButNotAllDrives(t *testing.T) {
 		c.empty(t, a)
 		time.Sleep(6 * time.Minute)
 
+		c.change = func(cfg *config.Config) { cfg.Node, cfg.Drives = "c1", nil }
+		c.wantHeld(t, a, b, "it counts as up. If this machine replaces it")
+		c.empty(t, a)
 		c.change = func(cfg *config.Config) { cfg.Zone, cfg.Drives = "b", nil }
 		c.wantHeld(t, a, b, "start this machine with --zone a")
 
