@@ -20,6 +20,9 @@ func reinstallNode(c *call) error {
 	if len(s.machines) < 3 {
 		return errSkip
 	}
+	if lost := filter(s.machines, func(m *machine) bool { return m.lost }); len(lost) > 0 && s.restored && s.format == newestFormat {
+		return c.reinstallGivenUp(lost)
+	}
 	if _, _, err := c.prepareOutage(); err != nil {
 		return err
 	}
@@ -80,6 +83,36 @@ func reinstallNode(c *call) error {
 	for _, d := range after.Drives {
 		if keepsDrives && d.Node == m.name && !slices.ContainsFunc(before.Drives, func(b status.Drive) bool { return b.ID == d.ID }) {
 			c.refute(WrongSuccessor, "want the reinstalled %s to keep its drives, but %s is new", m.name, d.Path)
+		}
+	}
+	return nil
+}
+
+// reinstallGivenUp starts empty machines in place of those that a recovery has given up. They must join without a
+// command if the survivor has every object.
+func (c *call) reinstallGivenUp(lost []*machine) error {
+	s := c.site
+	if slices.ContainsFunc(c.ref.versions, func(v *version) bool { return v.on(s.name).damaged }) {
+		return errSkip
+	}
+	time.Sleep(time.Minute) // until they count as down
+	for _, m := range lost {
+		token, err := s.run("cluster token")
+		if err != nil {
+			return err
+		}
+		for _, d := range m.disks() {
+			d.destroyed = false
+			d.plug()
+			d.format()
+		}
+		m.bootstrap, m.lost = "join-token: "+strings.TrimSpace(token), false
+		m.start()
+	}
+	c.count(WrongSuccessor)
+	for _, m := range lost {
+		if !eventually(successorWait+startTimeout, m.ready) {
+			c.refute(WrongSuccessor, "want an empty machine to take the place of %s after the recovery. %s", m.name, s.lastExit)
 		}
 	}
 	return nil
