@@ -61,8 +61,9 @@ type Drive struct {
 	// Space returns how many bytes are free on the drive and how many of them are its reserve; see Grower. It is called
 	// every second. nil: no reserve.
 	Space func() (free, reserve int64, err error)
-	// Room returns how many bytes snapshots may still take, which includes most of the reserve. nil: they use none of it.
-	Room func() (int64, error)
+	// SnapshotCapacity returns how many bytes snapshots may still take, which includes most of the reserve.
+	// nil: they use none of it.
+	SnapshotCapacity func() (int64, error)
 	// Fail is called once if the drive fails while it is used for metadata. The error is DriveFailed, or Corrupt if only
 	// one of the two stores is damaged. After Corrupt, DropDrive and AddDrive let the drive continue without that store.
 	// nil: no callback.
@@ -183,7 +184,7 @@ func (c *Config) setDefaults() error {
 	def(&c.ProposalBytesAll, 256<<20)
 	def(&c.SnapshotEntries, 16384)
 	def(&c.SnapshotBytes, 16<<20)
-	def(&c.TrailingLogs, max(8192, uint64(c.ProposalsMax)))
+	def(&c.TrailingLogs, max(8192, writeLook, uint64(c.ProposalsMax))) // describeLog needs writeLook entries
 	def(&c.LogMemTableBytes, 4<<20)
 	def(&c.StateMemTableBytes, 8<<20)
 	def(&c.OpenTablesMax, 1024)

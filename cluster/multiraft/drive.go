@@ -47,7 +47,7 @@ type driveStore struct {
 	kept     map[cluster.ReplicaID]point // the logs in the latest copy that was set aside; protected by the host's lock
 	keptIn   string                      // the entry with that copy; protected likewise
 
-	reserveTaken atomic.Bool // by a snapshot (snapshotRoom)
+	reserveTaken atomic.Bool // by a snapshot (snapshotSpace)
 
 	checkpoints checkpoints
 	voucher     voucherFile

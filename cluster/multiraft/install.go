@@ -48,9 +48,9 @@ func (r *replica) receive(ctx context.Context, args *raft.InstallSnapshotRequest
 		// The snapshot is late or a duplicate: the replica already has all of it.
 		return &raft.InstallSnapshotResponse{Term: term, Success: true}, nil
 	}
-	room := r.claimRoom()
-	defer room.release()
-	p, err := r.spool(ctx, args, data, room)
+	space := r.claimSnapshotSpace()
+	defer space.release()
+	p, err := r.spool(ctx, args, data, space)
 	if err != nil {
 		return nil, err
 	}
@@ -85,9 +85,9 @@ func (r *replica) receive(ctx context.Context, args *raft.InstallSnapshotRequest
 
 // spool writes a stream to the drive, checks that it is complete and matches args, and syncs it.
 func (r *replica) spool(ctx context.Context, args *raft.InstallSnapshotRequest, data io.Reader,
-	room snapshotRoom) (*pendingInstall, error) {
+	space snapshotSpace) (*pendingInstall, error) {
 	fs := r.ds.d.FS
-	if err := room.check(0); err != nil {
+	if err := space.check(0); err != nil {
 		return nil, err
 	}
 	name := fmt.Sprintf("%s-%d-%d", r.id, args.LastLogIndex, r.h.spools.Add(1))
@@ -114,7 +114,7 @@ func (r *replica) spool(ctx context.Context, args *raft.InstallSnapshotRequest, 
 			return err
 		}
 		taken += int64(len(block))
-		if err := room.check(taken); err != nil {
+		if err := space.check(taken); err != nil {
 			return err
 		}
 		return ctx.Err()

@@ -152,7 +152,7 @@ type replica struct {
 	installing atomic.Bool
 	pending    atomic.Pointer[pendingInstall]
 
-	reserveAfter atomic.Int64 // Unix nanoseconds before which its snapshots do not use the reserve (snapshotRoom)
+	reserveAfter atomic.Int64 // Unix nanoseconds before which its snapshots do not use the reserve (snapshotSpace)
 
 	mu struct {
 		sync.Mutex

@@ -31,7 +31,7 @@ func TestVoterCatchesUpWithinTheReserveOfItsDrive(t *testing.T) {
 		d, capacity := c.drive(full), c.fs.UsedBelow(c.dir(full))+reserve*3/4
 		free := func() int64 { return capacity - c.fs.UsedBelow(d.Dir) }
 		d.Space = func() (int64, int64, error) { return free(), reserve, nil }
-		d.Room = func() (int64, error) { return free() - reserve/8, nil }
+		d.SnapshotCapacity = func() (int64, error) { return free() - reserve/8, nil }
 		testkit.Must(t, c.h.AddDrive(d))
 		c.propose(cluster.FirstRange, "needs the full drive")
 		c.waitEqual(cluster.FirstRange, 2)
@@ -45,27 +45,27 @@ func TestVoterCatchesUpWithinTheReserveOfItsDrive(t *testing.T) {
 func TestOneSnapshotAtATimeUsesAThirdOfTheReserve(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		ds := &driveStore{d: Drive{ // at a quota, these do not see the spools
-			Space: func() (int64, int64, error) { return 999, 1000, nil },
-			Room:  func() (int64, error) { return 900, nil },
+			Space:            func() (int64, int64, error) { return 999, 1000, nil },
+			SnapshotCapacity: func() (int64, error) { return 900, nil },
 		}}
 		first, second := &replica{ds: ds}, &replica{ds: ds}
-		wantFits := func(when string, room snapshotRoom, spooled int64, want bool) {
+		wantFits := func(when string, space snapshotSpace, spooled int64, want bool) {
 			t.Helper()
-			if err := room.check(spooled); errs.Is(err, errs.DriveFull) == want {
+			if err := space.check(spooled); errs.Is(err, errs.DriveFull) == want {
 				t.Errorf("%s, a spool of %d bytes returns %v, want it to fit: %t", when, spooled, err, want)
 			}
 		}
-		room := first.claimRoom()
-		wantFits("alone", room, 299, true)
-		wantFits("beside another one", second.claimRoom(), 0, false)
-		wantFits("alone", room, 300, false)
-		room.release()
-		wantFits("after one that was too large", first.claimRoom(), 0, false)
-		room = second.claimRoom()
-		wantFits("for another replica", room, 299, true)
-		room.release()
+		space := first.claimSnapshotSpace()
+		wantFits("alone", space, 299, true)
+		wantFits("beside another one", second.claimSnapshotSpace(), 0, false)
+		wantFits("alone", space, 300, false)
+		space.release()
+		wantFits("after one that was too large", first.claimSnapshotSpace(), 0, false)
+		space = second.claimSnapshotSpace()
+		wantFits("for another replica", space, 299, true)
+		space.release()
 		time.Sleep(reservePause)
-		wantFits("after the pause", first.claimRoom(), 299, true)
+		wantFits("after the pause", first.claimSnapshotSpace(), 299, true)
 	})
 }
 

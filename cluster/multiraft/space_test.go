@@ -48,7 +48,7 @@ func (s *spaces) cell(t *testing.T, cfg Config) *cell {
 func (s *spaces) addDrive(c *cell, i int) {
 	d := c.drive(i)
 	d.Space = func() (free, reserve int64, err error) { return s[i].Load(), 1000, nil }
-	d.Room = func() (int64, error) { return s[i].Load() - 125, nil }
+	d.SnapshotCapacity = func() (int64, error) { return s[i].Load() - 125, nil }
 	testkit.Must(c.t, c.h.AddDrive(d))
 }
 

@@ -203,7 +203,7 @@ func TestDeletedBallastReturns(t *testing.T) {
 	})
 }
 
-func TestMetadataHasRoomInTheReserveButNotBeyondAHiddenLimit(t *testing.T) {
+func TestMetadataHasCapacityInTheReserveButNotBeyondAHiddenLimit(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMem(t)
 		cfg := withBallast(m)
@@ -211,8 +211,8 @@ func TestMetadataHasRoomInTheReserveButNotBeyondAHiddenLimit(t *testing.T) {
 		d := told(t, cfg)
 		for free, want := range map[int64]int64{1 << 20: 896 << 10, 512 << 10: 384 << 10, 128 << 10: 64 << 10, 96 << 10: 32 << 10} {
 			m.SetCapacity(m.Used() + free - cfg.BallastBytes)
-			if room, err := d.Room(); err != nil || room != want {
-				t.Errorf("with %d free bytes, the room is %d, %v; want %d", free, room, err, want)
+			if capacity, err := d.SnapshotCapacity(); err != nil || capacity != want {
+				t.Errorf("with %d free bytes, the capacity is %d, %v; want %d", free, capacity, err, want)
 			}
 		}
 		m.SetCapacity(-1)
@@ -221,8 +221,8 @@ func TestMetadataHasRoomInTheReserveButNotBeyondAHiddenLimit(t *testing.T) {
 			i++
 		}
 		keepBallastFor(d, 60)
-		if room, err := d.Room(); err != nil || room == 0 || room > cfg.BallastBytes {
-			t.Errorf("at a quota, the room is %d, %v; want a part of the ballast", room, err)
+		if capacity, err := d.SnapshotCapacity(); err != nil || capacity == 0 || capacity > cfg.BallastBytes {
+			t.Errorf("at a quota, the capacity is %d, %v; want a part of the ballast", capacity, err)
 		}
 	})
 }

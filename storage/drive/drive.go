@@ -585,23 +585,23 @@ func (d *Drive) Space() (free, reserve int64, err error) {
 	return d.ballast.forMetadata(int64(u.AvailBytes)), d.cfg.ReserveBytes, nil
 }
 
-// Room returns how many bytes the metadata may still take to catch up. That leaves an eighth of the reserve, or half of
-// what is free if that is less. At a hidden limit, it leaves the quarter of the ballast that the drive needs to open.
-// Error: DriveFailed.
-func (d *Drive) Room() (int64, error) {
+// SnapshotCapacity returns how many bytes the metadata may still take to catch up. That leaves an eighth of the
+// reserve, or half of what is free if that is less. At a hidden limit, it leaves the quarter of the ballast that the
+// drive needs to open. Error: DriveFailed.
+func (d *Drive) SnapshotCapacity() (int64, error) {
 	u, err := d.DiskUsage()
 	if err != nil {
-		return 0, errs.Wrap(errs.DriveFailed, "drive.room", d.dir, err)
+		return 0, errs.Wrap(errs.DriveFailed, "drive.snapshotCapacity", d.dir, err)
 	}
 	free := int64(u.AvailBytes)
-	room := free - min(d.cfg.ReserveBytes/8, free/2)
+	capacity := free - min(d.cfg.ReserveBytes/8, free/2)
 	if d.ballast.held.Load() { // it counts as free, but only a failed write frees it
-		room = min(room, max(0, free-d.cfg.BallastBytes))
+		capacity = min(capacity, max(0, free-d.cfg.BallastBytes))
 	}
 	if d.ballast.full.Load() {
-		room = min(room, max(0, d.ballast.left.Load()-d.cfg.BallastBytes/4))
+		capacity = min(capacity, max(0, d.ballast.left.Load()-d.cfg.BallastBytes/4))
 	}
-	return room, nil
+	return capacity, nil
 }
 
 // randomSalt generates the salt of an extent.

@@ -10,32 +10,33 @@ import (
 // of the leader's retries would fill the spool again.
 const reservePause = 10 * time.Minute
 
-// snapshotRoom is the space on a drive for one snapshot. Every snapshot may use what is free beyond the reserve. Only one
+// snapshotSpace is the space on a drive for one snapshot. Every snapshot may use what is free beyond the reserve. Only one
 // at a time may use the reserve, so that they need not know each other's sizes.
-type snapshotRoom struct {
+type snapshotSpace struct {
 	r        *replica
 	reserved bool  // this snapshot holds driveStore.reserveTaken
-	initial  int64 // Drive.Room before the spool was written: a drive at its quota notices the spool only later
+	initial  int64 // Drive.SnapshotCapacity before the spool was written: a drive at its quota notices the spool only later
 }
 
-// claimRoom returns the room for the snapshot that r is about to receive. The caller must release it after the install.
-func (r *replica) claimRoom() snapshotRoom {
+// claimSnapshotSpace returns the space for the snapshot that r is about to receive. The caller must release it
+// after the install.
+func (r *replica) claimSnapshotSpace() snapshotSpace {
 	ds := r.ds
-	if ds.d.Room == nil || time.Now().UnixNano() < r.reserveAfter.Load() || !ds.reserveTaken.CompareAndSwap(false, true) {
-		return snapshotRoom{r: r}
+	if ds.d.SnapshotCapacity == nil || time.Now().UnixNano() < r.reserveAfter.Load() || !ds.reserveTaken.CompareAndSwap(false, true) {
+		return snapshotSpace{r: r}
 	}
-	initial, _ := ds.d.Room() // 0 after an error
-	return snapshotRoom{r: r, reserved: true, initial: initial}
+	initial, _ := ds.d.SnapshotCapacity() // 0 after an error
+	return snapshotSpace{r: r, reserved: true, initial: initial}
 }
 
-func (s snapshotRoom) release() {
+func (s snapshotSpace) release() {
 	if s.reserved {
 		s.r.ds.reserveTaken.Store(false)
 	}
 }
 
 // check returns DriveFull unless a spool of this many bytes can be installed. It queries the file system.
-func (s snapshotRoom) check(spooled int64) error {
+func (s snapshotSpace) check(spooled int64) error {
 	d := &s.r.ds.d
 	if d.Space == nil {
 		return nil
@@ -46,7 +47,7 @@ func (s snapshotRoom) check(spooled int64) error {
 	}
 	if s.reserved {
 		// With no reserve left for it, count a third copy: a crash during the install repeats it.
-		if now, err := d.Room(); err == nil && 3*spooled < s.initial && 2*spooled < now {
+		if now, err := d.SnapshotCapacity(); err == nil && 3*spooled < s.initial && 2*spooled < now {
 			return nil
 		}
 		if spooled > 0 {
