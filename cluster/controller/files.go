@@ -18,13 +18,14 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/generation"
 	"cairn/storage"
+	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/mirrored"
 	"cairn/storage/vfsx"
 )
 
 const (
-	lockName     = "cairn.lock"
+	lockName     = drive.ProcessLockName
 	pidName      = "cairn.pid"
 	registryName = "drives.json"
 	intentName   = "bootstrap.json"

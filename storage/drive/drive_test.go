@@ -197,7 +197,8 @@ func TestFormatAndInspect(t *testing.T) {
 			_, err := ReadIdentity(fs, dir)
 			wantKind(t, err, errs.NotFound)
 			testkit.Must(t, fs.MkdirAll(dir+"/lost+found", 0o755))
-			for _, name := range []string{"objects.keys", "keys.share", "clock.copy"} { // written while the disk was unmounted
+			// These can be written while the disk is unmounted or exchanged.
+			for _, name := range []string{"objects.keys", "keys.share", "clock.copy", lockName, ProcessLockName} {
 				testkit.Must(t, vfsx.ReplaceFile(fs, dir+"/"+name, []byte("{}")))
 			}
 			inspect(Empty)

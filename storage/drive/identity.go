@@ -27,6 +27,9 @@ const (
 	indexName    = "index"
 	rebuildName  = "index.rebuild"
 
+	// ProcessLockName is the lock that a server holds in each of its directories.
+	ProcessLockName = "cairn.lock"
+
 	// FormatVersion is the newest drive format that this version can read. A drive records the format of its store, so
 	// that no version of cairn opens a drive that it would misread.
 	FormatVersion = int(cluster.FormatNewest)
@@ -96,6 +99,7 @@ func Inspect(fs vfsx.FS, dir string) (State, Identity, error) {
 	for _, name := range names {
 		switch name {
 		case "lost+found", identityName + ".tmp", mirrorName, mirrorName + ".tmp", probeName, ballastName, ballastTestName, ballastPoolName:
+		case lockName, ProcessLockName: // an opening of the previous disk may have created them here (see vfsx.Hold)
 		case extentsName, indexName:
 			inside, err := fs.List(fs.PathJoin(dir, name))
 			if vfsx.IsShortage(err) {

@@ -108,9 +108,8 @@ func (a *around) MkdirAll(name string, perm os.FileMode) error {
 	return a.change(name, func() error { return a.FS.MkdirAll(a.at(name), perm) })
 }
 
-// Lock uses the path that the caller passes, because a process identifies its own locks by this path.
 func (a *around) Lock(name string) (io.Closer, error) {
-	return call(a, name, false, func() (io.Closer, error) { return a.FS.Lock(name) })
+	return call(a, name, false, func() (io.Closer, error) { return lockHeld(a.FS, name, a.at(name)) })
 }
 
 func (a *around) List(name string) ([]string, error) {

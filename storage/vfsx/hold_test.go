@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster/seal"
+	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
@@ -92,6 +93,27 @@ func exchanged(t *testing.T, fs vfsx.FS, encrypt bool) {
 		if mark, err := vfsx.ReadAtMost(fs, fs.PathJoin(path, "mark"), 1000); err != nil || string(mark) != drive {
 			t.Errorf("%s has the mark %q, %v", path, mark, err)
 		}
+	}
+}
+
+func TestHeldDirectoryGetsNoLockOfAnotherDiskAndDoesNotLookDamaged(t *testing.T) {
+	for name, fs := range map[string]vfsx.FS{"memory": memfs.New(), "system": vfsx.OS()} {
+		dir := filepath.Join(t.TempDir(), "drive")
+		do(t, fs.MkdirAll(fs.PathJoin(dir, "state"), 0o755))
+		held, err := vfsx.Hold(fs, dir)
+		do(t, err)
+		before, err := held.Lock(fs.PathJoin(dir, "used.lock"))
+		do(t, err)
+		do(t, before.Close(), fs.Rename(dir, dir+".old"), fs.MkdirAll(dir, 0o755))
+		for _, file := range []string{"used.lock", "new.lock", "state/LOCK"} {
+			if _, err := held.Lock(fs.PathJoin(dir, file)); !errs.Is(err, errs.DriveFailed) || errors.Is(err, os.ErrNotExist) {
+				t.Errorf("%s: locking %s returns %v, want DriveFailed and no missing file", name, file, err)
+			}
+		}
+		after, err := fs.Lock(fs.PathJoin(dir, "used.lock")) // the other disk stays available
+		do(t, err)
+		do(t, after.Close())
+		vfsx.Release(held)
 	}
 }
 
