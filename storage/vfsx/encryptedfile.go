@@ -12,6 +12,8 @@ import (
 	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"cairn/storage/errs"
 )
 
 // An encrypted file begins with
@@ -61,7 +63,8 @@ const (
 	isLost // a power failure has destroyed the first bytes, and therefore all data
 )
 
-var errHeaderDamaged = errors.New("the beginning of the encrypted file is damaged")
+// errHeaderDamaged is Corrupt like any other wrong byte of the file: its store is lost, but the drive may be healthy.
+var errHeaderDamaged = errs.New(errs.Corrupt, "", "", "the beginning of the encrypted file is damaged")
 
 func readFileHeader(f vfs.File, keys *fileKeys) (h fileHeader, kind fileKind, err error) {
 	b, kind, err := firstBytes(f, keys.none)

@@ -58,16 +58,23 @@ func rotIndex(c *call) error {
 	return c.rotAndVerify(d, slices.Max(d.manifests("index")))
 }
 
-// truncateTables empties the tables of a drive's metadata while its machine is stopped. That costs its replicas, but
-// the drive and its shards must stay in use.
+// truncateTables empties the tables of a drive's metadata while its machine is stopped, or damages their first bytes,
+// without which an encrypted file cannot be read either. That costs its replicas, but the drive and its shards must
+// stay in use.
 func truncateTables(c *call) error {
 	d, ok := c.pickDrive()
 	if !ok || !c.site.calm() || !c.site.allowDamage(d) {
 		return errSkip
 	}
 	d.machine.stop()
-	for _, name := range d.files(path.Join(d.mountPoint, oneOf(c, "state", "raftlog"))) {
-		if path.Ext(name) == ".sst" {
+	store, onlyHeaders := oneOf(c, "state", "raftlog"), oneOf(c, false, true)
+	for _, name := range d.files(path.Join(d.mountPoint, store)) {
+		switch {
+		case path.Ext(name) != ".sst":
+		case onlyHeaders:
+			c.site.damage.rotten[d] = true
+			_ = d.mem.XorByte(name, 20, 1) // an unfinished table can be shorter
+		default:
 			f, err := d.mem.Create(name, "")
 			if err != nil {
 				return err
@@ -77,7 +84,7 @@ func truncateTables(c *call) error {
 	}
 	c.site.startAndWait()
 	if !eventually(repairTimeout, func() bool { st, err := c.site.status(); return err == nil && healthy(st) }) {
-		c.violate(NoProgress, "%s does not heal after the tables on %s were truncated", c.site.name, d.mountPoint)
+		c.violate(NoProgress, "%s does not heal after the tables on %s were damaged", c.site.name, d.mountPoint)
 	}
 	return nil
 }

@@ -69,7 +69,6 @@ func (s *store) awaitVoters(n int, onImpaired bool) {
 
 func TestVoterOnAFullDriveReturnsAndReplacesAnother(t *testing.T) {
 	tier.Integration(t)
-	harness.Unencrypted(t) // a failed write can tear a file's header here, which fails the drive (docs/known-issues.md)
 	bubble.TestWithFailedDrive(t, func(t *testing.T) {
 		s := newStore(t)
 		disk := &impairedDisk{Mem: s.fs, t: t}

@@ -33,12 +33,15 @@ const (
 )
 
 // Fault defines which operations of a Mem fail, and how.
+//
+// An affected write stores the first half of its bytes, or none with EROFS. An affected sync loses the data that it
+// should have synced.
 type Fault struct {
 	Ops   Op            // the affected kinds; 0 is OpAny
 	Path  string        // only paths that contain it, or match it as a path.Match pattern; empty: all
 	After int           // number of matching operations that succeed first
 	Times int           // number of operations after these that are affected; 0: all
-	Err   error         // the error to return. An affected write stores the first half of its bytes, and an affected sync loses the data that it should have synced.
+	Err   error         // the error to return
 	Delay time.Duration // the delay before the operation
 }
 

@@ -804,7 +804,9 @@ func (f *memFile) WriteV(off int64, bufs [][]byte) (written int64, err error) {
 	for _, b := range bufs {
 		left += int64(len(b))
 	}
-	if fault != nil {
+	if errors.Is(fault, syscall.EROFS) {
+		left = 0 // the kernel rejects the call before it copies anything
+	} else if fault != nil {
 		left /= 2 // a failing write stores half of its bytes
 	}
 	f.m.mu.Lock()
