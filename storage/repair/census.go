@@ -96,8 +96,12 @@ func (p *censusPosition) endsBefore(bucket storage.BucketID, key storage.Key) bo
 }
 
 const (
-	censusPartsMax = 16        // each keeps a page of chunks in memory
+	censusPartsMax = 16        // each keeps a batch of chunks in memory
 	censusCopyTime = time.Hour // the most work that is repeated if the node that runs the census fails
+
+	// A batch ends after this many pages or chunks. It takes as long as its busiest drive. Small objects that were written
+	// together share a placement group, so a single page would leave many drives idle.
+	censusBatchPages, censusBatchChunks = 4, 4000
 )
 
 // NewCensus returns a Census.
@@ -248,11 +252,28 @@ func (c *Census) parts(ctx context.Context) ([]walker.Part[censusPosition], erro
 	return parts, nil
 }
 
+// readBatch returns the chunks of the next pages, and the place from which to continue. The error of a later page is
+// left to the next call, so that the chunks before it are checked.
+func (p *censusPosition) readBatch(ctx context.Context, named Named) ([]NamedChunk, Cursor, error) {
+	chunks, next, err := named.Named(ctx, Cursor{p.At.Bucket, storage.Key(p.At.Key), p.At.Seq, p.At.Upload})
+	for pages := 1; err == nil && pages < censusBatchPages && len(chunks) < censusBatchChunks; pages++ {
+		if next == (Cursor{}) || p.endsBefore(next.Bucket, next.Key) {
+			break
+		}
+		more, after, err := named.Named(ctx, next)
+		if err != nil {
+			break
+		}
+		chunks, next = slices.Concat(chunks, more), after
+	}
+	return chunks, next, err
+}
+
 func (c *Census) walk(ctx context.Context, cursor *walker.Cursor[censusPosition]) error {
 	pos, named := cursor.Position(), c.cfg.Named()
 	for {
 		began, at := time.Now(), pos.At
-		chunks, next, err := named.Named(ctx, Cursor{at.Bucket, storage.Key(at.Key), at.Seq, at.Upload})
+		chunks, next, err := pos.readBatch(ctx, named)
 		if err = cmp.Or(err, cursor.Rest(ctx, began)); err != nil {
 			return err
 		}

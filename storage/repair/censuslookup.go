@@ -17,7 +17,7 @@ import (
 // lookup asks a drive for one shard.
 type lookup struct {
 	id     storage.ShardID
-	chunk  int  // index in the page
+	chunk  int  // index in the batch
 	header bool // read the header from the disk, instead of only asking the index
 }
 
