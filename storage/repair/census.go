@@ -50,7 +50,7 @@ type CensusConfig struct {
 	Here     func() bool                    // whether this node runs the census for the entire store; nil means yes
 	Peers    func(context.Context) [][]byte // returns the Snapshot of the other nodes
 	Chunks   func(context.Context) int64    // estimates the size of a pass
-	Review   func([]NamedChunk)             // gets each page of chunks, and must not block; may be nil
+	Review   func([]NamedChunk)             // gets each batch of chunks, and must not block; may be nil
 	Progress Progress                       // nil: a restart begins a new pass
 	Now      func() time.Time               // wall clock; default time.Now
 	Every    time.Duration                  // period of the passes; default ScrubPassEvery

@@ -241,6 +241,9 @@ func (e *Encrypted) create(keys *fileKeys, name string, open func() (vfs.File, e
 	if err = keys.confirm(e.FS, key); err == nil {
 		_, err = f.Write(out.header.encode())
 	}
+	if err == nil && isLog(name) {
+		err = f.Sync() // see checkHeaderlessLog
+	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
@@ -284,6 +287,13 @@ func (e *Encrypted) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) 
 		return f, err
 	}
 	h, kind, err := readFileHeader(f, keys)
+	switch {
+	case err != nil || kind == isEncrypted || keys.none():
+	case isTable(name) && kind == isPlain:
+		kind, err = kindOfHeaderlessTable(f)
+	case isLog(name) && e.writes(keys): // otherwise, a power failure can have torn the first record in clear text
+		err = checkHeaderlessLog(f, name)
+	}
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: name, Err: errors.Join(err, f.Close())}
 	}
@@ -383,6 +393,9 @@ func (e *Encrypted) Stat(name string) (vfs.FileInfo, error) {
 		return fi, err
 	}
 	f, err := e.Open(name)
+	if isLog(name) && errors.Is(err, errHeaderDamaged) {
+		return fi, nil // Pebble also asks about logs that it no longer needs
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -60,10 +60,10 @@ type fileKind int
 const (
 	isPlain fileKind = iota
 	isEncrypted
-	isLost // a power failure has destroyed the first bytes, and therefore all data
+	isLost // a power failure or a bad sector has destroyed the first bytes, and therefore all data
 )
 
-// errHeaderDamaged is Corrupt like any other wrong byte of the file: its store is lost, but the drive may be healthy.
+// errHeaderDamaged is Corrupt, because the file is lost, but the drive may be healthy.
 var errHeaderDamaged = errs.New(errs.Corrupt, "", "", "the beginning of the encrypted file is damaged")
 
 func readFileHeader(f vfs.File, keys *fileKeys) (h fileHeader, kind fileKind, err error) {
@@ -221,8 +221,9 @@ func (p *plainFile) SyncData() error                          { return p.f.File.
 func (p *plainFile) Prefetch(off, n int64) error              { return p.f.File.Prefetch(off, n) }
 func (p *plainFile) Fd() uintptr                              { return p.f.File.Fd() }
 
-// lostFile is a file that has lost its first bytes in a power failure. None of its data was synced, so it is treated as
-// empty.
+// lostFile is a file that has lost its first bytes, and is treated as empty. After a power failure, none of its data was
+// synced. After other damage, Pebble notices that a table is too short, and a manifest has a mirror. For logs, see
+// checkHeaderlessLog.
 type lostFile struct{ vfs.File }
 
 func (l *lostFile) Read([]byte) (int, error)          { return 0, io.EOF }

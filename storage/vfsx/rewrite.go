@@ -225,7 +225,7 @@ func (p *pass) file(name string, size int64) error {
 		return err
 	}
 	switch {
-	case kind != isPlain || size == 0 || !isTable(name) && !strings.HasSuffix(name, ".log"): // the others contain no rows
+	case kind != isPlain || size == 0 || !isTable(name) && !isLog(name): // the others contain no rows
 	case !metadata:
 		p.clear = append(p.clear, ClearAside)
 	case isTable(name):

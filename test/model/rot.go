@@ -68,12 +68,13 @@ func truncateTables(c *call) error {
 	}
 	d.machine.stop()
 	store, onlyHeaders := oneOf(c, "state", "raftlog"), oneOf(c, false, true)
+	headerByte := oneOf[int64](c, 20, 2) // in the counter or the magic
 	for _, name := range d.files(path.Join(d.mountPoint, store)) {
 		switch {
 		case path.Ext(name) != ".sst":
 		case onlyHeaders:
 			c.site.damage.rotten[d] = true
-			_ = d.mem.XorByte(name, 20, 1) // an unfinished table can be shorter
+			_ = d.mem.XorByte(name, headerByte, 1) // an unfinished table can be shorter
 		default:
 			f, err := d.mem.Create(name, "")
 			if err != nil {

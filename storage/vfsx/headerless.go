@@ -1,0 +1,67 @@
+package vfsx
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"io"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// An encrypted file whose first sector was zeroed or overwritten has no header, like one that is not encrypted. Pebble
+// would take such a log for an empty one and delete it. So on a drive with keys, a log or table without a header must
+// show that it is not encrypted.
+
+// pebbleTableMagic ends every table.
+const pebbleTableMagic = "\xf0\x9f\xaa\xb3\xf0\x9f\xaa\xb3"
+
+// isLog reports whether a file is a write-ahead log of Pebble.
+func isLog(name string) bool { return strings.HasSuffix(name, ".log") }
+
+// checkHeaderlessLog returns errHeaderDamaged unless a log begins with a chunk in clear text, or has only zeros. A power
+// failure cannot leave encrypted data without a header, because the header of a log is synced first.
+func checkHeaderlessLog(f vfs.File, name string) error {
+	// A chunk begins with a checksum (4 bytes), its length (2), its type (1) and the number of its log (4). That can be
+	// an earlier log in a recycled file, or the next one in the chunk that ends a log.
+	const chunkHeaderBytes, typeMin, typeMax = 11, 5, 12
+	number, err := strconv.ParseUint(strings.TrimSuffix(filepath.Base(name), ".log"), 10, 64)
+	if err != nil {
+		return nil // not one of Pebble's
+	}
+	b := make([]byte, encryptPiece)
+	for off := int64(0); ; off += int64(len(b)) {
+		n, err := f.ReadAt(b, off)
+		switch {
+		case err != nil && !errors.Is(err, io.EOF):
+			return err
+		case off == 0 && n < chunkHeaderBytes:
+			return nil
+		case off == 0 && b[6] >= typeMin && b[6] <= typeMax && uint64(binary.LittleEndian.Uint32(b[7:])) <= number+1:
+			return nil
+		case bytes.Count(b[:n], []byte{0}) < n:
+			return errHeaderDamaged
+		case n < len(b):
+			return nil
+		}
+	}
+}
+
+// kindOfHeaderlessTable returns isPlain if a table ends in clear text, and otherwise isLost.
+func kindOfHeaderlessTable(f vfs.File) (fileKind, error) {
+	info, err := f.Stat()
+	if err != nil || info.Size() < fileHeaderBytes {
+		return isPlain, err
+	}
+	end := make([]byte, len(pebbleTableMagic))
+	if _, err := f.ReadAt(end, info.Size()-int64(len(end))); err != nil && !errors.Is(err, io.EOF) {
+		return isPlain, err
+	}
+	if string(end) != pebbleTableMagic {
+		return isLost, nil
+	}
+	return isPlain, nil
+}
