@@ -112,7 +112,7 @@ func (w *slotWatcher) handleReplace(ctx context.Context, s *slot, r replaceReque
 		select {
 		case <-closing:
 		default:
-			return bad(errs.Busy, "the drive that failed there is still being closed")
+			return bad(errs.Busy, "the disk that failed there has not finished a request yet. If it hangs, disconnect it or restart the machine")
 		}
 	}
 	t, err := w.view.readTopology(ctx)

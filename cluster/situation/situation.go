@@ -54,7 +54,7 @@ func table() map[Kind]row {
 		Denied:     {"denies cairn access", "has denied cairn access %[1]s", "Check the owner and mode of its directory and files", ""},
 		NoSpace:    {"is out of space", "ran out of space %[2]s", "Delete other files on its file system, or raise its quota", ""},
 		Shortage:   {"cannot be opened", "", "Give the server more memory or a higher limit of open files", ""},
-		Hung:       {"does not respond", "has not responded %[1]s", "Check its cable", mountAnother},
+		Hung:       {"does not respond", "has not responded %[1]s", "Check its cable", ", or disconnect it and mount an empty disk in its place"},
 		Damaged:    {"has a damaged index or metadata", "", "cairn rebuilds them. If that fails, see docs/recovery.md", ""},
 		Refused:    {"was refused by the store", "", "cairn asks again from time to time", ""},
 		OtherCopy:  {"holds an old image or a copy", "", "If it does not catch up, bring back its latest state", ""},
