@@ -98,6 +98,7 @@ func TestSlowLinksCarryUploadsAcrossARestart(t *testing.T) {
 
 func TestSlowLinksKeepSessionsUnderUploadsInAllZones(t *testing.T) {
 	onSlowLinks(t, thinLink(2), func(t *testing.T, c *netcluster.Cluster, limit func()) {
+		time.Sleep(time.Minute) // a new cluster may still move its leaders; see docs/cluster.md#sizing
 		limit()
 		var running sync.WaitGroup
 		for _, n := range c.Nodes {
