@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"strings"
@@ -18,7 +19,7 @@ import (
 const encryptedStore = "drive/store"
 
 // encryptedDrive returns a file system that reads encrypted files, and writes them if write is set.
-func encryptedDrive(t *testing.T, mem *memfs.Mem, write bool) vfsx.FS {
+func encryptedDrive(t *testing.T, mem *memfs.Mem, write bool) *vfsx.Encrypted {
 	t.Helper()
 	testkit.Must(t, vfsx.MakeDir(mem, "drive"))
 	fs, err := vfsx.NewEncrypted(mem, vfsx.EncryptedConfig{
@@ -40,7 +41,7 @@ func filesWithSuffix(t *testing.T, mem *memfs.Mem, suffix string) []string {
 }
 
 // forEachDamagedBeginning calls check with copies of a disk, on which a file of the store is damaged.
-func forEachDamagedBeginning(t *testing.T, mem *memfs.Mem, file string, check func(*testing.T, vfsx.FS)) {
+func forEachDamagedBeginning(t *testing.T, mem *memfs.Mem, file string, check func(*testing.T, *vfsx.Encrypted)) {
 	t.Helper()
 	path := encryptedStore + "/" + file
 	for name, damage := range map[string]func([]byte){
@@ -81,7 +82,7 @@ func crashWithEntries(t *testing.T, mem *memfs.Mem, encrypt bool, after uint64) 
 func TestEncryptedFileWithADamagedBeginningIsCorruptAndNotEmpty(t *testing.T) {
 	mem := crashWithEntries(t, memfs.New(), true, 0)
 	for _, suffix := range []string{".log", ".sst"} {
-		forEachDamagedBeginning(t, mem, slices.Max(filesWithSuffix(t, mem, suffix)), func(t *testing.T, fs vfsx.FS) {
+		forEachDamagedBeginning(t, mem, slices.Max(filesWithSuffix(t, mem, suffix)), func(t *testing.T, fs *vfsx.Encrypted) {
 			s, err := Open(Options{FS: fs, Dir: encryptedStore})
 			if err == nil {
 				defer s.Close()
@@ -95,7 +96,7 @@ func TestEncryptedFileWithADamagedBeginningIsCorruptAndNotEmpty(t *testing.T) {
 
 func TestDamageOfAnEncryptedWALThatWasFlushedDoesNoHarm(t *testing.T) {
 	mem := crashWithEntries(t, memfs.New(), true, 0)
-	forEachDamagedBeginning(t, mem, slices.Min(filesWithSuffix(t, mem, ".log")), func(t *testing.T, fs vfsx.FS) {
+	forEachDamagedBeginning(t, mem, slices.Min(filesWithSuffix(t, mem, ".log")), func(t *testing.T, fs *vfsx.Encrypted) {
 		s, err := Open(Options{FS: fs, Dir: encryptedStore})
 		testkit.Must(t, err)
 		defer s.Close()
@@ -117,7 +118,7 @@ func TestStoreWithoutWALOpensDespiteADamagedEmptyOne(t *testing.T) {
 	e, err := OpenEngine(EngineOptions{FS: encryptedDrive(t, mem, true), Dir: encryptedStore, DisableWAL: true})
 	testkit.Must(t, err)
 	testkit.Must(t, errors.Join(e.DB().Set([]byte("key"), nil, pebble.NoSync), e.DB().Flush(), e.Close()))
-	forEachDamagedBeginning(t, mem, slices.Max(filesWithSuffix(t, mem, ".log")), func(t *testing.T, fs vfsx.FS) {
+	forEachDamagedBeginning(t, mem, slices.Max(filesWithSuffix(t, mem, ".log")), func(t *testing.T, fs *vfsx.Encrypted) {
 		e, err := OpenEngine(EngineOptions{FS: fs, Dir: encryptedStore, DisableWAL: true})
 		testkit.Must(t, err)
 		defer e.Close()
@@ -126,5 +127,32 @@ func TestStoreWithoutWALOpensDespiteADamagedEmptyOne(t *testing.T) {
 			t.Fatalf("reading the key returns %v, want its value", err)
 		}
 		testkit.Must(t, closer.Close())
+	})
+}
+
+func TestEncryptedLogWithAPartOfItsHeaderIsEmpty(t *testing.T) {
+	mem := crashWithEntries(t, memfs.New(), true, 0)
+	b, err := readFile(mem, encryptedStore+"/"+slices.Max(filesWithSuffix(t, mem, ".log")))
+	testkit.Must(t, err)
+	for length := range 64 {
+		clone := mem.KillClone()
+		testkit.Must(t, vfsx.ReplaceFile(clone, encryptedStore+"/000099.log", b[:length]))
+		if got, err := readFile(encryptedDrive(t, clone, true), encryptedStore+"/000099.log"); err != nil || len(got) > 0 {
+			t.Errorf("with %d bytes of the header, the log has %d bytes (%v), want none", length, len(got), err)
+		}
+	}
+}
+
+func TestConversionKeepsATableWithADamagedBeginning(t *testing.T) {
+	mem := crashWithEntries(t, memfs.New(), true, 0)
+	table := slices.Max(filesWithSuffix(t, mem, ".sst"))
+	forEachDamagedBeginning(t, mem, table, func(t *testing.T, fs *vfsx.Encrypted) {
+		before, err := readFile(fs.FS, encryptedStore+"/"+table)
+		testkit.Must(t, err)
+		_, err = fs.Rewrite()
+		testkit.Must(t, err)
+		if after, err := readFile(fs.FS, encryptedStore+"/"+table); err != nil || !bytes.Equal(after, before) {
+			t.Errorf("the table has %d bytes (%v), want the same %d as before", len(after), err, len(before))
+		}
 	})
 }

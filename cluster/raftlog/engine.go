@@ -116,7 +116,6 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 	e := &Engine{dir: o.Dir, pacer: &o.Compactions.pacer, onFail: o.OnFail, opened: make(chan bool, 1), failed: make(chan struct{})}
 	defer func() { e.opened <- e.db != nil }()
 	e.fs = newGuardFS(o.FS, e, o.Logger)
-	e.fs.emptyWALs = o.DisableWAL
 	e.sched = o.Compactions.forDB()
 	if err := mkdirSynced(o.FS, o.Dir); err != nil {
 		return nil, errs.Wrap(errs.DriveFailed, "raftlog.open", o.Dir, err)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )
 
@@ -31,7 +30,6 @@ type guardFS struct {
 	until time.Time // until then, operations are retried while the store is being opened
 	armed atomic.Bool
 
-	emptyWALs   bool // Pebble also creates and replays them with DisableWAL, but their damage must not cost a replica
 	appending   appendFiles
 	damagedWALs sync.Map // by path, until Pebble wants to recycle them
 
@@ -188,9 +186,6 @@ func (g *guardFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 		return vfs.NewMemFile(nil), nil
 	}
 	f, err := g.open(g.look, func() (vfs.File, error) { return g.FS.Open(name, opts...) })
-	if _, isWAL := walNumber(g.PathBase(name)); isWAL && g.emptyWALs && errs.Is(err, errs.Corrupt) {
-		return vfs.NewMemFile(nil), nil
-	}
 	if err == nil && g.e.Err() != nil {
 		_ = f.Close() // nothing was written
 		return nil, errAbandoned

@@ -290,9 +290,12 @@ func (e *Encrypted) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) 
 	switch {
 	case err != nil || kind == isEncrypted || keys.none():
 	case isTable(name) && kind == isPlain:
-		kind, err = kindOfHeaderlessTable(f)
+		err = checkHeaderlessTable(f)
 	case isLog(name) && e.writes(keys): // otherwise, a power failure can have torn the first record in clear text
 		err = checkHeaderlessLog(f, name)
+	}
+	if isLog(name) && errors.Is(err, errHeaderDamaged) && hasNoRecord(f) {
+		kind, err = isLost, nil
 	}
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: name, Err: errors.Join(err, f.Close())}

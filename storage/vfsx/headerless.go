@@ -16,18 +16,21 @@ import (
 // would take such a log for an empty one and delete it. So on a drive with keys, a log or table without a header must
 // show that it is not encrypted.
 
-// pebbleTableMagic ends every table.
-const pebbleTableMagic = "\xf0\x9f\xaa\xb3\xf0\x9f\xaa\xb3"
+const (
+	pebbleTableMagic = "\xf0\x9f\xaa\xb3\xf0\x9f\xaa\xb3" // ends every table
+	chunkHeaderBytes = 11                                 // of a log; a closed log ends with one
+)
 
 // isLog reports whether a file is a write-ahead log of Pebble.
 func isLog(name string) bool { return strings.HasSuffix(name, ".log") }
 
 // checkHeaderlessLog returns errHeaderDamaged unless a log begins with a chunk in clear text, or has only zeros. A power
-// failure cannot leave encrypted data without a header, because the header of a log is synced first.
+// failure cannot leave encrypted data without a header, because the header of a log is synced first. In a log that is
+// in clear text or from before 0.6.0, a torn first record can look the same. That stops the store, but loses nothing.
 func checkHeaderlessLog(f vfs.File, name string) error {
 	// A chunk begins with a checksum (4 bytes), its length (2), its type (1) and the number of its log (4). That can be
 	// an earlier log in a recycled file, or the next one in the chunk that ends a log.
-	const chunkHeaderBytes, typeMin, typeMax = 11, 5, 12
+	const typeMin, typeMax = 5, 12
 	number, err := strconv.ParseUint(strings.TrimSuffix(filepath.Base(name), ".log"), 10, 64)
 	if err != nil {
 		return nil // not one of Pebble's
@@ -50,18 +53,25 @@ func checkHeaderlessLog(f vfs.File, name string) error {
 	}
 }
 
-// kindOfHeaderlessTable returns isPlain if a table ends in clear text, and otherwise isLost.
-func kindOfHeaderlessTable(f vfs.File) (fileKind, error) {
+// checkHeaderlessTable returns errHeaderDamaged unless a table ends in clear text.
+func checkHeaderlessTable(f vfs.File) error {
 	info, err := f.Stat()
 	if err != nil || info.Size() < fileHeaderBytes {
-		return isPlain, err
+		return err
 	}
 	end := make([]byte, len(pebbleTableMagic))
 	if _, err := f.ReadAt(end, info.Size()-int64(len(end))); err != nil && !errors.Is(err, io.EOF) {
-		return isPlain, err
+		return err
 	}
 	if string(end) != pebbleTableMagic {
-		return isLost, nil
+		return errHeaderDamaged
 	}
-	return isPlain, nil
+	return nil
+}
+
+// hasNoRecord reports whether an encrypted log is too short for a record, so that the loss of its header does no harm.
+// That includes all logs of a store with DisableWAL, which Pebble still creates and reads.
+func hasNoRecord(f vfs.File) bool {
+	info, err := f.Stat()
+	return err == nil && info.Size() <= fileHeaderBytes+chunkHeaderBytes
 }

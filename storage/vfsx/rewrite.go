@@ -255,6 +255,10 @@ func (p *pass) file(name string, size int64) error {
 		return nil
 	}
 	did, err := p.rewrite(name)
+	if errors.Is(err, errHeaderDamaged) { // it only looked like a table in clear text
+		p.quiet = false
+		return nil
+	}
 	if did {
 		p.done++
 	}
