@@ -55,7 +55,7 @@ func roundsHistory(seed uint64) Script {
 	}
 	if layout == "three-zones" {
 		add("verify-without-node exact-audit sign-in-without-majority exact-audit")
-		add("found-second-cluster exact-audit truncate-tables settle replace-node")
+		add("found-second-cluster exact-audit truncate-tables settle rot-log-header settle replace-node")
 	}
 	if l := layouts()[layout]; l.cluster && l.drives > 1 {
 		add("reinstall-node exact-audit settle give-up-drive")

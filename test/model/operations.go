@@ -291,6 +291,7 @@ func roundOperations() []operation {
 		{name: "verify-without-node", feature: singleFaults, run: verifyWithoutNode},
 		{name: signInOperation, feature: singleFaults, run: signInWithoutMajority},
 		{name: "truncate-tables", feature: singleFaults, run: truncateTables},
+		{name: "rot-log-header", feature: singleFaults, run: rotLogHeader},
 		{name: "rot-stopped-manifests", feature: singleFaults, run: rotStoppedManifests},
 		{name: "rot-key-file", feature: singleFaults, run: rotKeyFile},
 		{name: "rot-small-files", feature: singleFaults, run: rotSmallFiles},

@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"cairn/server/status"
+	"cairn/storage/aside"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // manifests returns the manifests of one of a drive's metadata stores. The current one has the highest name.
@@ -88,6 +90,37 @@ func truncateTables(c *call) error {
 		c.violate(NoProgress, "%s does not heal after the tables on %s were damaged", c.site.name, d.mountPoint)
 	}
 	return nil
+}
+
+// rotLogHeader kills a machine, and damages the first bytes of the newest encrypted WAL of a drive's Raft log. A replica
+// that took it for empty would forget entries and votes, so the start must set it aside.
+func rotLogHeader(c *call) error {
+	d, ok := c.pickDrive()
+	if !ok || !c.site.encryptedMetadata || !c.site.calm() || !c.site.allowDamage(d) {
+		return errSkip
+	}
+	setAside := func() int {
+		return len(filter(d.files(d.mountPoint), func(name string) bool { return strings.Contains(name, "/"+aside.Prefix) }))
+	}
+	before := setAside()
+	d.machine.kill((*memfs.Mem).KillClone)
+	logs := filter(d.files(path.Join(d.mountPoint, "raftlog")), func(name string) bool {
+		info, err := d.mem.Stat(name)
+		return err == nil && path.Ext(name) == ".log" && info.Size() > 512 // a shorter one may have no record
+	})
+	if len(logs) == 0 {
+		c.site.startAndWait()
+		return errSkip
+	}
+	c.site.damage.rotten[d] = true
+	err := d.mem.XorByte(slices.Max(logs), 2, 1) // in the magic
+	c.site.startAndWait()
+	if !eventually(repairTimeout, func() bool { st, err := c.site.status(); return err == nil && healthy(st) }) {
+		c.violate(NoProgress, "%s does not heal after a WAL on %s was damaged", c.site.name, d.mountPoint)
+	} else if setAside() <= before {
+		c.refute(FalseHealthy, "%s is healthy, but has not set aside the damaged WAL on %s", c.site.name, d.mountPoint)
+	}
+	return err
 }
 
 // rotStoppedManifests damages the manifests and the keys of the metadata files of a stopped machine. Their mirrors are
