@@ -14,6 +14,7 @@ const (
 	Format4 Format = 4
 	Format5 Format = 5
 	Format6 Format = 6
+	Format7 Format = 7
 
-	FormatNewest = Format6 // the newest format that this binary can read and write; it can also read all earlier ones
+	FormatNewest = Format7 // the newest format that this binary can read and write; it can also read all earlier ones
 )

@@ -102,7 +102,7 @@ def binaries(tools):
     def build(*command):
         subprocess.run(command, check=True, env={**os.environ, "CGO_ENABLED": "0"}, cwd=os.path.dirname(os.path.abspath(__file__)) + "/../..")
     build("go", "build", "-o", tools, "./test/bench/load", "./test/bench/control", *([] if os.getenv("CAIRN") else ["./cmd/cairn"]))
-    last = os.getenv("LAST", "" if os.getenv("MINIO") else "e1c92df0")
+    last = os.getenv("LAST", "" if os.getenv("MINIO") else "c1615c98")
     if last and not os.path.isfile(last):
         build("test/bench/last.sh", last, "go", "build", "-o", tools + "/last", "./cmd/cairn")
         last = tools + "/last"

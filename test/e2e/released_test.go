@@ -24,6 +24,7 @@ const (
 	releasedThird  = "420e29bb41fb4bcf0ad77c977eb7642fdc095f5b" // format 3
 	releasedFourth = "526309353d91e1d50b5b4544d2e8ce154d57daef" // format 4
 	releasedFifth  = "e1c92df085ad198581f0c717a48fa4634cad3eaa" // format 5
+	releasedSixth  = "c1615c98f3041b2d22088ad1c6eed4f7401a81f7" // format 6
 )
 
 // release is a released commit and the newest data format that it knows.
@@ -34,7 +35,7 @@ type release struct {
 
 // allReleases returns the releases, oldest first.
 func allReleases() []release {
-	return []release{{releasedFirst, 1}, {releasedSecond, 2}, {releasedThird, 3}, {releasedFourth, 4}, {releasedFifth, 5}}
+	return []release{{releasedFirst, 1}, {releasedSecond, 2}, {releasedThird, 3}, {releasedFourth, 4}, {releasedFifth, 5}, {releasedSixth, 6}}
 }
 
 // lastWithOlderFormat returns the newest release from which an upgrade raises the format.
