@@ -8,13 +8,27 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
+	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )
 
-// A store of one drive has no other copy of its metadata. If that is damaged, waiting does not help, and a recovery has
-// nothing to continue with. The store cannot serve the rest either: a lost block may hold a delete, a lock or a newer
-// version of any key.
+// A store of one drive has no other replica of its metadata, so the drive keeps that twice. If both copies of a block are
+// damaged, waiting does not help, and a recovery has nothing to continue with. The store cannot serve the rest either:
+// a lost block may hold a delete, a lock or a newer version of any key.
+
+// hasOnlyCopy reports whether no other drive has replicas of the metadata, as far as a drive that is being opened can know.
+func (ld *localDrives) hasOnlyCopy(id storage.DriveID) bool {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	switch {
+	case len(ld.slots) > 1:
+		return false
+	case ld.cfg.Cluster == nil || ld.bootstrapping:
+		return true
+	}
+	return slices.ContainsFunc(ld.reg.Groups, func(g groupRecord) bool { return slices.Equal(g.Voters, []string{id.String()}) })
+}
 
 // onlyCopyError returns an error with advice if the store has a single drive, whose metadata is damaged. Otherwise, it
 // returns nil. The drives must have been opened.

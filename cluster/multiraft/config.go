@@ -53,6 +53,8 @@ type Drive struct {
 	Dir string // the drive's directory; Dir/raftlog and Dir/state are used
 	// Rotating means that the drive is a hard disk. Its log then writes more bytes to save seeks.
 	Rotating bool
+	// Duplicate keeps the log and the state twice on the drive, because no other drive could replace a lost sector.
+	Duplicate bool
 	// Check returns an error if the drive is no longer the one that was opened. It must be cheap: it runs after every
 	// synced commit and before the log is truncated. nil: no check.
 	Check func() error

@@ -103,7 +103,7 @@ func (h *Host) openStores(d Drive) (*driveStore, error) {
 	err := ds.openOrReplace("raftlog", func(dir string) error {
 		log, err := raftlog.Open(raftlog.Options{
 			FS: d.FS, Dir: dir, MemTableBytes: h.cfg.LogMemTableBytes, Cache: h.cfg.Cache, FileCache: h.fileCache,
-			Compactions: h.compactions, Logger: h.driveLogger(d), Check: d.Check, Rotating: d.Rotating, Space: d.Space,
+			Compactions: h.compactions, Logger: h.driveLogger(d), Check: d.Check, Rotating: d.Rotating, Space: d.Space, Duplicate: d.Duplicate,
 			OnFail: func(err error) { ds.failStore("raftlog", err) },
 		})
 		ds.opening.Lock()
@@ -116,7 +116,7 @@ func (h *Host) openStores(d Drive) (*driveStore, error) {
 			state, err := raftlog.OpenEngine(raftlog.EngineOptions{
 				FS: d.FS, Dir: dir, DisableWAL: true, MemTableBytes: h.cfg.StateMemTableBytes, BloomBits: 10, TableBounds: h.cfg.TableBounds,
 				Cache: h.cfg.Cache, FileCache: h.fileCache,
-				Compactions: h.compactions, Logger: h.driveLogger(d),
+				Compactions: h.compactions, Logger: h.driveLogger(d), Space: d.Space, Duplicate: d.Duplicate,
 				OnFail: func(err error) { ds.failStore("state", err) },
 			})
 			ds.opening.Lock()

@@ -59,7 +59,7 @@ func Holds(fsys vfs.FS, dir string) (groups []cluster.GroupID, err error) {
 	if names, err := fsys.List(path); errors.Is(err, fs.ErrNotExist) || err == nil && len(names) == 0 {
 		return nil, nil
 	}
-	db, err := pebble.Open(path, &pebble.Options{FS: raftlog.RepairedView{FS: fsys}, ReadOnly: true, Logger: quiet{}})
+	db, err := pebble.Open(path, &pebble.Options{FS: raftlog.StateView(fsys, path), ReadOnly: true, Logger: quiet{}})
 	if err != nil {
 		return nil, errs.Wrap(errs.Corrupt, "multiraft.holds", path, err)
 	}

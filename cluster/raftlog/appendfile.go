@@ -2,7 +2,6 @@ package raftlog
 
 import (
 	"hash/crc32"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -39,7 +38,7 @@ func (a *appendFiles) paths() []string {
 	return slices.SortedFunc(maps.Keys(a.synced), func(x, y string) int { return strings.Compare(y, x) })
 }
 
-// check compares a file with the bytes that were synced. Errors: Corrupt, or that of fs.
+// check compares each copy of a file with the bytes that were synced. Errors: Corrupt, or that of fs.
 func (a *appendFiles) check(fs vfs.FS, path string) error {
 	a.mu.Lock()
 	want := a.synced[path]
@@ -47,16 +46,15 @@ func (a *appendFiles) check(fs vfs.FS, path string) error {
 	if want.bytes == 0 {
 		return nil
 	}
-	f, err := fs.Open(path, vfsx.Uncached{})
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	sum := crc32.New(castagnoli)
-	n, err := io.Copy(sum, io.LimitReader(f, want.bytes))
-	_, _ = io.Copy(io.Discard, f) // caches the rest again, or appends to a prefilled WAL would wait for reads
-	if err == nil && want != (prefixSum{n, sum.Sum32()}) {
-		return errs.New(errs.Corrupt, "", "", "the file differs from what was written")
+	// This also caches the rest of the file again. Otherwise, appends to a prefilled WAL would wait for reads.
+	copies, err := vfsx.ReadLogCopies(fs, path, vfsx.Uncached{})
+	for _, c := range copies {
+		if c.Err != nil {
+			return c.Err
+		}
+		if int64(len(c.Data)) < want.bytes || crc32.Checksum(c.Data[:want.bytes], castagnoli) != want.crc {
+			return errs.New(errs.Corrupt, "", "", "the file differs from what was written")
+		}
 	}
 	return err
 }

@@ -47,11 +47,16 @@ type EngineOptions struct {
 	FileCache     *pebble.FileCache // open files, shared between engines that share Cache; nil: one for this engine
 	Compactions   *Compactions      // shared by all engines of a process; nil: one for this engine
 	Logger        *slog.Logger      // nil discards
+	// Duplicate keeps a second copy of each table, so that the engine survives the loss of any one sector of them.
+	Duplicate bool
+	// Space returns how many bytes are free on the drive and how many of them are its reserve. nil: no reserve.
+	Space func() (free, reserve int64, err error)
 	// OnFail is called at most once, in its own goroutine, when the engine fails. It is not called if OpenEngine returns
 	// an error.
 	OnFail func(error)
 
-	idle bool // no compactions and no table statistics
+	idle      bool // no compactions and no table statistics
+	checksWAL bool // see walCheckFS
 }
 
 // Engine is a Pebble on a drive that may fail without taking the process down.
@@ -67,7 +72,9 @@ type EngineOptions struct {
 type Engine struct {
 	db     *pebble.DB
 	dir    string
+	disk   vfs.FS // shows the files as they are, with both of their copies
 	fs     *guardFS
+	keeper *tableKeeper // nil without Duplicate
 	sched  *dbCompactions
 	pacer  *pacer
 	onFail func(error)
@@ -87,7 +94,7 @@ type Engine struct {
 // start before it has succeeded. Compactions wait for their scheduler, but only an option keeps Pebble from collecting
 // the statistics of the tables that it has just flushed.
 func flushWAL(o EngineOptions) error {
-	o.idle, o.FS, o.OnFail = true, walCheckFS{o.FS}, nil
+	o.idle, o.checksWAL, o.OnFail = true, true, nil
 	e, err := OpenEngine(o)
 	if err != nil {
 		return err
@@ -113,14 +120,20 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 	if o.Compactions == nil {
 		o.Compactions = NewCompactions(1)
 	}
-	e := &Engine{dir: o.Dir, pacer: &o.Compactions.pacer, onFail: o.OnFail, opened: make(chan bool, 1), failed: make(chan struct{})}
+	e := &Engine{
+		dir: o.Dir, disk: o.FS, pacer: &o.Compactions.pacer, onFail: o.OnFail, opened: make(chan bool, 1), failed: make(chan struct{}),
+	}
 	defer func() { e.opened <- e.db != nil }()
-	e.fs = newGuardFS(o.FS, e, o.Logger)
-	e.sched = o.Compactions.forDB()
-	if err := mkdirSynced(o.FS, o.Dir); err != nil {
+	err := mkdirSynced(o.FS, o.Dir)
+	if err == nil && o.Duplicate {
+		e.keeper, err = newTableKeeper(e, o)
+	}
+	if err != nil {
 		return nil, errs.Wrap(errs.DriveFailed, "raftlog.open", o.Dir, err)
 	}
-	err := e.fs.outlast(func() error { return repairMarkers(o.FS, o.Dir, o.Logger) })
+	e.fs = newGuardFS(e.intactView(o), e, o.Logger)
+	e.sched = o.Compactions.forDB()
+	err = e.fs.outlast(func() error { return repairMarkers(o.FS, o.Dir, o.Logger) })
 	if err == nil {
 		err = e.fs.outlast(func() error { return prepareManifest(o) })
 	}
@@ -158,7 +171,24 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 	}
 	e.fs.armed.Store(true)
 	e.sched.start()
+	if e.keeper != nil {
+		go e.keeper.run()
+	}
 	return e, nil
+}
+
+// intactView returns the file system that hides the damage of one copy of a table or WAL from Pebble.
+func (e *Engine) intactView(o EngineOptions) vfs.FS {
+	suspect := func(string) {}
+	if e.keeper != nil {
+		suspect = e.keeper.suspect
+	}
+	tables := withTableCopies(readAheadFS{o.FS}, o.Dir, suspect)
+	view := walFS{FS: tables, unused: o.DisableWAL, log: o.Logger}
+	if o.checksWAL {
+		return walCheckFS{view}
+	}
+	return view
 }
 
 func (e *Engine) pebbleOptions(o EngineOptions) *pebble.Options {
@@ -305,6 +335,9 @@ func (e *Engine) failure(op string) error {
 
 // Close closes the Pebble. All iterators and calls must have ended. Close does not touch a failed engine.
 func (e *Engine) Close() error {
+	if e.keeper != nil {
+		e.keeper.close()
+	}
 	if e.Err() != nil {
 		return nil
 	}

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
@@ -40,8 +42,8 @@ func (e *Engine) Files() ([]string, error) {
 
 // CheckFile reads one of Files from the disk. A file that is wrong, missing or unreadable is Corrupt, unless the engine
 // has stopped using it in the meantime. The check bypasses guardFS, so that the engine continues: it may have the only
-// copy in memory. A damaged WAL is also replaced from there, and a missing marker is created again. DriveFailed means
-// that the engine has failed.
+// copy in memory. A damaged WAL is also replaced from there, and a missing marker is created again. With Duplicate, a
+// table or WAL that can be repaired is no error. DriveFailed means that the engine has failed.
 func (e *Engine) CheckFile(path string) error {
 	const op = "raftlog.checkFile"
 	err := e.Do(op, func(*pebble.DB) error { return e.fs.outlast(func() error { return e.checkFile(path) }) })
@@ -57,6 +59,10 @@ func (e *Engine) CheckFile(path string) error {
 		if err := e.DoUnpaced(op, (*pebble.DB).Flush); err != nil {
 			return err
 		}
+		if e.keeper != nil { // no other replica will replace the store, and none has to
+			e.fs.log.Warn("replaced damaged metadata log", "file", path, "err", err)
+			return nil
+		}
 		err = fmt.Errorf("%w; cairn has saved its records from memory, so verify again first", err)
 	} else if _, isManifest := mirrorOf(e.fs, path); isManifest || isNeededMirror(e.fs.FS, path) {
 		err = fmt.Errorf("%w; a restart repairs a manifest or its spare copy if the other one is intact", err)
@@ -66,16 +72,31 @@ func (e *Engine) CheckFile(path string) error {
 
 func (e *Engine) checkFile(path string) error {
 	switch {
+	case isTable(path) && e.keeper != nil:
+		damage, err := e.keeper.repair(path)
+		if err != nil {
+			e.keeper.suspect(path)
+		}
+		return damage
 	case isTable(path):
-		return e.checkBlocks(path)
+		return checkTable(e.disk, path)
 	case path != e.dir:
-		return e.fs.appending.check(e.fs.FS, path)
+		return e.fs.appending.check(e.disk, path)
 	}
-	return repairMarkers(e.fs.FS, path, e.fs.log)
+	return repairMarkers(e.disk, path, e.fs.log)
 }
 
-func (e *Engine) checkBlocks(path string) error {
-	f, err := e.fs.FS.Open(path, vfsx.Uncached{})
+// checkTable reads a table from the disk. Errors: Corrupt, or that of fs.
+func checkTable(fs vfs.FS, path string) error {
+	err := checkBlocks(fs, path)
+	if err == nil || errors.As(err, new(*os.PathError)) {
+		return err
+	}
+	return errs.Wrap(errs.Corrupt, "", "", err) // Pebble does not mark all of its findings as corruption
+}
+
+func checkBlocks(fs vfs.FS, path string) error {
+	f, err := fs.Open(path, vfsx.Uncached{})
 	if err != nil {
 		return err
 	}

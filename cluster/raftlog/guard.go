@@ -5,7 +5,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -157,8 +156,12 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	case err != nil:
 		return nil, err
 	case isTable(name):
-		return newTableWriter(f, g.e), nil
-	case name != g.PathJoin(g.e.dir, g.PathBase(name)): // in a checkpoint
+		w := newTableWriter(f, g.e)
+		if g.e.keeper != nil && g.isOwn(name) {
+			w.finished = func() { g.e.keeper.copyNew(name) }
+		}
+		return w, nil
+	case !g.isOwn(name):
 	case strings.HasSuffix(name, ".log"):
 		return g.appending.track(name, f), nil
 	case isManifest:
@@ -170,6 +173,9 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	}
 	return f, nil
 }
+
+// isOwn reports whether a file belongs to the store, and not to a checkpoint.
+func (g *guardFS) isOwn(name string) bool { return name == g.PathJoin(g.e.dir, g.PathBase(name)) }
 
 func (g *guardFS) create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	return g.open(g.change, func() (vfs.File, error) { return g.FS.Create(name, c) })
@@ -189,9 +195,6 @@ func (g *guardFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	if err == nil && g.e.Err() != nil {
 		_ = f.Close() // nothing was written
 		return nil, errAbandoned
-	}
-	if err == nil && isTable(name) && slices.Contains(opts, vfs.SequentialReadsOption) {
-		f = &tableReader{File: f}
 	}
 	return f, err
 }
@@ -258,12 +261,20 @@ func (g *guardFS) Remove(name string) error {
 	if isNeededMirror(g.FS, name) {
 		return nil
 	}
-	g.enter()
-	err := g.outlast(func() error { return g.FS.Remove(name) })
+	err := g.remove(name)
 	if mirrorPath, isManifest := mirrorOf(g, name); isManifest {
 		_ = g.Remove(mirrorPath) // otherwise the next start does it
 	}
 	return err
+}
+
+func (g *guardFS) remove(name string) error {
+	if g.e.keeper != nil && isTable(name) {
+		g.e.keeper.lock()
+		defer g.e.keeper.unlock()
+	}
+	g.enter()
+	return g.outlast(func() error { return g.FS.Remove(name) })
 }
 
 // syncForMarker syncs the directory before its marker changes.

@@ -123,7 +123,14 @@ func readFileRetrying(fs vfs.FS, path string) ([]byte, error) {
 	return readFile(fs, path)
 }
 
-// RepairedView shows a read-only Pebble the manifest and markers that OpenEngine would use. It changes nothing.
+// StateView shows a read-only Pebble the files that OpenEngine would use for the store in dir, which has no WAL. It
+// changes nothing.
+func StateView(fs vfs.FS, dir string) vfs.FS {
+	tables := withTableCopies(fs, dir, func(string) {})
+	return RepairedView{walFS{FS: tables, unused: true}}
+}
+
+// RepairedView shows the manifest and markers that OpenEngine would use. It changes nothing.
 type RepairedView struct{ vfs.FS }
 
 // Open implements vfs.FS.

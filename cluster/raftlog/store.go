@@ -14,7 +14,7 @@ import (
 // Limits of a store.
 const (
 	queueLen       = 256     // requests that wait for the committer
-	commitBytesMax = 8 << 20 // approximate size of the entries gathered into one commit
+	commitBytesMax = 4 << 20 // of the entries of a request, and the size from which a commit gathers no further requests
 	ringEntries    = 2048    // log entries that a view keeps in memory at most; a power of two
 	ringBytesMax   = 4 << 20 // and their data
 	replicaIDMax   = 255     // maximum length of a replica ID
@@ -31,6 +31,10 @@ type Options struct {
 	Compactions   *Compactions
 	Logger        *slog.Logger
 	Rotating      bool // the drive is a hard disk: see prefillFS
+	// Duplicate keeps everything twice, so that the store survives the loss of any one sector, even after a crash. A WAL
+	// must then fit into vfsx.DuplicatedBytesMax. It holds one memtable and one commit, which has less than twice
+	// commitBytesMax. So MemTableBytes and each entry must not exceed 4 MiB.
+	Duplicate bool
 	// Space returns how many bytes are free on the drive and how many of them are its reserve. nil: no reserve.
 	Space func() (free, reserve int64, err error)
 	// Check returns an error if the drive is no longer the one that was opened. It runs after every synced commit. nil: no
@@ -83,9 +87,12 @@ func Open(o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	if o.Duplicate {
+		o.FS = duplicateFS{o.FS}
+	}
 	options := EngineOptions{
 		FS: o.FS, Dir: o.Dir, MemTableBytes: o.MemTableBytes, Cache: o.Cache, FileCache: o.FileCache,
-		Compactions: o.Compactions, Logger: o.Logger, OnFail: o.OnFail,
+		Compactions: o.Compactions, Logger: o.Logger, OnFail: o.OnFail, Duplicate: o.Duplicate, Space: o.Space,
 	}
 	if unflushed {
 		if err := flushWAL(options); err != nil {

@@ -3,6 +3,7 @@ package raftlog
 import (
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 
@@ -20,9 +21,11 @@ func isTable(name string) bool { return strings.HasSuffix(name, ".sst") }
 // tableWriter buffers a new table. Nobody reads a table before it is synced and closed.
 type tableWriter struct {
 	vfs.File
-	buf    []byte // not written yet; it grows with the table, because most tables of a quiet store are tiny
-	engine *Engine
-	closed bool
+	buf      []byte // not written yet; it grows with the table, because most tables of a quiet store are tiny
+	engine   *Engine
+	closed   bool
+	synced   bool   // since the last write
+	finished func() // is called when the table is complete and durable; may be nil
 }
 
 func newTableWriter(f vfs.File, e *Engine) *tableWriter {
@@ -31,6 +34,7 @@ func newTableWriter(f vfs.File, e *Engine) *tableWriter {
 }
 
 func (w *tableWriter) Write(p []byte) (int, error) {
+	w.synced = false
 	if len(w.buf)+len(p) > tableBufferBytes {
 		if err := w.flush(); err != nil {
 			return 0, err
@@ -60,14 +64,18 @@ func (w *tableWriter) Sync() error {
 	if err := w.flush(); err != nil {
 		return err
 	}
-	return w.File.Sync()
+	err := w.File.Sync()
+	w.synced = err == nil
+	return err
 }
 
 func (w *tableWriter) SyncData() error {
 	if err := w.flush(); err != nil {
 		return err
 	}
-	return w.File.SyncData()
+	err := w.File.SyncData()
+	w.synced = err == nil
+	return err
 }
 
 func (w *tableWriter) SyncTo(n int64) (bool, error) {
@@ -82,7 +90,24 @@ func (w *tableWriter) Close() error {
 		w.closed = true
 		defer w.engine.pacer.add(w.engine, -1)
 	}
-	return errors.Join(w.flush(), w.File.Close())
+	err := errors.Join(w.flush(), w.File.Close())
+	if err == nil && w.synced && w.finished != nil {
+		w.finished()
+	}
+	return err
+}
+
+// readAheadFS reads ahead in the tables that are opened for sequential reads.
+type readAheadFS struct{ vfs.FS }
+
+func (fs readAheadFS) Unwrap() vfs.FS { return fs.FS }
+
+func (fs readAheadFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	f, err := fs.FS.Open(name, opts...)
+	if err == nil && isTable(name) && slices.Contains(opts, vfs.SequentialReadsOption) {
+		return &tableReader{File: f}, nil
+	}
+	return f, err
 }
 
 // tableReader reads ahead in a table that is read from start to end. Tables never change, so its buffer stays valid.

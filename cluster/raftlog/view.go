@@ -268,17 +268,33 @@ func (v *View) StoreLogs(logs []*raft.Log) error {
 	}
 	v.stalled.Store(max(1, int64(time.Since(v.epoch))))
 	defer v.stalled.Store(0)
-	r := &request{view: v, logs: logs}
-	for _, l := range logs {
-		r.bytes += encodedLogLen(l) + len(v.logPrefix) + 16
-	}
-	if err := v.s.do(r); err != nil {
-		return err
+	for rest := logs; len(rest) > 0; {
+		r := v.appendRequest(rest)
+		if err := v.s.do(r); err != nil {
+			return err
+		}
+		rest = rest[len(r.logs):]
 	}
 	v.stored(logs)
 	v.s.recent.trim()
 	return nil
 }
+
+// appendRequest returns a request for as many of the first entries as fit into commitBytesMax, and at least one.
+func (v *View) appendRequest(logs []*raft.Log) *request {
+	r := &request{view: v}
+	for i, l := range logs {
+		size := v.commitBytes(l)
+		if i > 0 && r.bytes+size > commitBytesMax {
+			break
+		}
+		r.logs, r.bytes = logs[:i+1], r.bytes+size
+	}
+	return r
+}
+
+// commitBytes returns about how many bytes an entry adds to a commit.
+func (v *View) commitBytes(l *raft.Log) int { return encodedLogLen(l) + len(v.logPrefix) + 16 }
 
 // Extend durably appends entries to the log, which may be empty, together with a new term, in one commit. No other
 // goroutine may use the view.
@@ -286,7 +302,7 @@ func (v *View) Extend(term uint64, logs []*raft.Log) error {
 	t := binary.BigEndian.AppendUint64(nil, term)
 	r := &request{view: v, logs: logs, rows: []row{{v.stableKey("CurrentTerm"), t}}, bytes: 256}
 	for _, l := range logs {
-		r.bytes += encodedLogLen(l) + len(v.logPrefix) + 16
+		r.bytes += v.commitBytes(l)
 	}
 	if err := v.s.do(r); err != nil {
 		return err

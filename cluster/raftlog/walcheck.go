@@ -22,7 +22,8 @@ import (
 // This store has a stronger proof: its commits are strictly serial, with one WAL record each, and a record is only
 // written after the previous one was synced. So if a record begins after a damaged place, the damaged data was synced,
 // and the whole log counts as lost. Only bit rot in the very last record before a power failure looks like an
-// interrupted write. An orderly Close leaves nothing in the WAL.
+// interrupted write, so a store whose replicas have no others writes each record twice (Options.Duplicate).
+// An orderly Close leaves nothing in the WAL.
 
 // The WAL consists of blocks of 32 KiB. They contain chunks of [masked CRC32C 4][length 2][type 1][log number 4], in
 // the sync format 8 bytes of offset, and the payload. The CRC covers everything from the type on.
@@ -60,7 +61,7 @@ func walNumber(name string) (uint64, bool) {
 
 // checkWAL checks a WAL that is not being written. For closedEmpty, see walClosedEmpty. Errors: Corrupt, or that of fs.
 func checkWAL(fs vfs.FS, path string, num uint64) (closedEmpty bool, err error) {
-	b, err := readFile(fs, path)
+	b, _, err := readWAL(fs, path, uint32(num))
 	if err != nil {
 		return false, err
 	}
@@ -160,11 +161,16 @@ func checkedChunk(b []byte, off, n int) int {
 	if off%walBlock+n > walBlock || off+n > len(b) {
 		return 0
 	}
-	c := crc32.Checksum(b[off+6:off+n], castagnoli)
-	if (c>>15|c<<17)+0xa282ead8 != binary.LittleEndian.Uint32(b[off:]) {
+	if maskedCRC(b[off+6:off+n]) != binary.LittleEndian.Uint32(b[off:]) {
 		return 0
 	}
 	return n
+}
+
+// maskedCRC returns the checksum that Pebble uses in logs and tables.
+func maskedCRC(b []byte) uint32 {
+	c := crc32.Checksum(b, castagnoli)
+	return (c>>15 | c<<17) + 0xa282ead8
 }
 
 func allZero(b []byte) bool {

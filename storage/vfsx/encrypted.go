@@ -282,9 +282,17 @@ func (n *fileNames) isWritten(name string) bool {
 // Open implements vfs.FS.
 func (e *Encrypted) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	f, err := e.FS.Open(name, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return e.decrypt(name, f)
+}
+
+// decrypt returns a file that reads f, which has the bytes of the file name. It closes f after an error.
+func (e *Encrypted) decrypt(name string, f vfs.File) (vfs.File, error) {
 	keys := e.keysOf(name)
-	if err != nil || keys == nil || isTable(name) && keys.none() {
-		return f, err
+	if keys == nil || isTable(name) && keys.none() {
+		return f, nil
 	}
 	h, kind, err := readFileHeader(f, keys)
 	switch {
@@ -396,8 +404,8 @@ func (e *Encrypted) Stat(name string) (vfs.FileInfo, error) {
 		return fi, err
 	}
 	f, err := e.Open(name)
-	if isLog(name) && errors.Is(err, errHeaderDamaged) {
-		return fi, nil // Pebble also asks about logs that it no longer needs
+	if isLog(name) && (errors.Is(err, errHeaderDamaged) || IsUnreadable(err)) {
+		return fi, nil // Pebble also asks about logs that it no longer needs, or that have a second copy
 	}
 	if err != nil {
 		return nil, err

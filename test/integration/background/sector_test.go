@@ -35,6 +35,7 @@ type sectorLoss struct {
 	first          bool // otherwise, the sector is in the middle
 
 	unreadable bool // otherwise, it is zeroed
+	bothCopies bool // of the metadata of a single drive
 	dirs       []string
 	when       string
 }
@@ -59,6 +60,25 @@ func TestOneLostSectorCostsAtMostTheObjectsInIt(t *testing.T) {
 						bubble.TestWithFailedDrive(t, func(t *testing.T) { c.run(newStore(t)) })
 					})
 				}
+			}
+		}
+	}
+}
+
+func TestSingleDriveThatLosesBothCopiesOfItsMetadataStopsWithAdvice(t *testing.T) {
+	tier.Integration(t)
+	for _, c := range []sectorLoss{
+		{name: "state table", dir: "state", ext: ".sst"},
+		{name: "start of state table", dir: "state", ext: ".sst", first: true},
+		{name: "log table", dir: "raftlog", ext: ".sst"},
+		{name: "write-ahead log", dir: "raftlog", ext: ".log", first: true},
+	} {
+		c.bothCopies, c.dirs = true, []string{impairedDir}
+		for _, c.unreadable = range []bool{true, false} {
+			for _, c.when = range []string{"running", "stopped", "killed"} {
+				t.Run(fmt.Sprintf("%s/unreadable=%t/%s", c.name, c.unreadable, c.when), func(t *testing.T) {
+					bubble.TestWithFailedDrive(t, func(t *testing.T) { c.run(newStore(t)) })
+				})
 			}
 		}
 	}
@@ -101,11 +121,25 @@ func (c sectorLoss) lose(s *store) (cure func()) {
 	if c.first {
 		off = 0
 	}
+	cure = c.loseAt(s, file, off)
+	if !c.bothCopies {
+		return cure
+	}
+	if c.ext == ".log" {
+		off += 16 << 20 // see vfsx.Duplicate
+	} else {
+		file = path.Join(dir, "copies", path.Base(file))
+	}
+	c.loseAt(s, file, off)
+	return cure
+}
+
+func (c sectorLoss) loseAt(s *store, file string, off int64) (cure func()) {
 	if !c.unreadable {
 		testkit.Must(s, s.fs.ZeroSector(file, off))
 		return nil
 	}
-	cure, err = s.fs.BreakSector(file, off)
+	cure, err := s.fs.BreakSector(file, off)
 	testkit.Must(s, err)
 	return cure
 }
@@ -139,7 +173,7 @@ func (c sectorLoss) run(s *store) {
 	}
 	metadata := c.dir == "state" || c.dir == "raftlog"
 	var saved backup.Folder
-	if len(c.dirs) == 1 && metadata {
+	if c.bothCopies {
 		saved = s.backUp()
 	}
 	switch c.when {
@@ -151,7 +185,7 @@ func (c sectorLoss) run(s *store) {
 		s.fs = killed
 	}
 	cure := c.lose(s)
-	if len(c.dirs) == 1 && metadata {
+	if c.bothCopies {
 		c.wantOnlyMetadataKept(s, cure, saved)
 		return
 	}
@@ -159,7 +193,7 @@ func (c sectorLoss) run(s *store) {
 		testkit.Must(s, c.start(s))
 	}
 	defer s.close()
-	if len(c.dirs) > 1 {
+	if len(c.dirs) > 1 || metadata {
 		s.wantAll()
 		s.put("after", 200_000)
 	}
@@ -171,7 +205,7 @@ func (c sectorLoss) run(s *store) {
 	}
 	s.put("later", 200_000)
 	failing, report := s.failing(), s.verify(true)
-	if len(c.dirs) > 1 || c.dir == "index" || c.first {
+	if len(c.dirs) > 1 || metadata || c.dir == "index" || c.first {
 		time.Sleep(2 * time.Minute) // until the drive has rewritten a damaged extent
 		s.wantAll()
 		s.wantClean()
@@ -187,7 +221,7 @@ func (c sectorLoss) run(s *store) {
 	}
 }
 
-// wantOnlyMetadataKept checks a store whose only copy of the metadata is damaged. It may stop, but must not return wrong
+// wantOnlyMetadataKept checks a store whose only replica of the metadata is damaged. It may stop, but must not return wrong
 // data, nor give up metadata because of an error that passes. A start that fails must do so at once, with advice that works.
 func (c sectorLoss) wantOnlyMetadataKept(s *store, cure func(), saved backup.Folder) {
 	if c.when == "running" {

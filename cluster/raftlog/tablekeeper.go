@@ -1,0 +1,255 @@
+package raftlog
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+)
+
+// copyRetryPause is the time until a table that could not be copied is tried again.
+const copyRetryPause = time.Minute
+
+// partialSuffix marks a file in copiesDir that will replace a table or its copy.
+const partialSuffix = ".partial"
+
+// errNoSpaceForCopy means that a copy must wait, because deletes and restarts need the rest of the drive's reserve.
+var errNoSpaceForCopy = errors.New("the drive is too full")
+
+// tableKeeper keeps two intact copies of each table of an engine. A new table has both before the manifest names it. A
+// copy that cannot be written never fails the engine: the keeper tries it again.
+type tableKeeper struct {
+	e     *Engine
+	fs    vfs.FS                                  // shows both copies as they are
+	space func() (free, reserve int64, err error) // nil: no reserve
+	log   *slog.Logger
+
+	repairing chan struct{} // full during a repair or removal, so that a removed table does not return
+	suspects  sync.Map      // paths of the tables that may have fewer than two intact copies
+	wake      chan struct{}
+	stop      func()
+	stopping  chan struct{}
+	stopped   chan struct{}
+}
+
+// newTableKeeper creates the directory for the copies, and removes what an interrupted copy has left there.
+func newTableKeeper(e *Engine, o EngineOptions) (*tableKeeper, error) {
+	k := &tableKeeper{
+		e: e, fs: o.FS, space: o.Space, log: o.Logger,
+		repairing: make(chan struct{}, 1), wake: make(chan struct{}, 1), stopping: make(chan struct{}), stopped: make(chan struct{}),
+	}
+	k.stop = sync.OnceFunc(func() { close(k.stopping) })
+	dir := o.FS.PathJoin(o.Dir, copiesDir)
+	if err := mkdirSynced(o.FS, dir); err != nil {
+		return nil, err
+	}
+	names, err := o.FS.List(dir)
+	for _, name := range names {
+		if !isTable(name) {
+			_ = o.FS.Remove(o.FS.PathJoin(dir, name)) // it only takes space
+		}
+	}
+	return k, err
+}
+
+// suspect has a table checked and repaired soon. It does not block.
+func (k *tableKeeper) suspect(table string) {
+	k.suspects.Store(table, true)
+	select {
+	case k.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run copies the tables that the store had before it kept copies, and then repairs suspects until the engine ends.
+func (k *tableKeeper) run() {
+	defer close(k.stopped)
+	files, _ := k.e.Files() // it only fails with the engine
+	for _, path := range files {
+		if !isTable(path) {
+			continue
+		}
+		if _, err := k.fs.Stat(copyOf(k.fs, path)); err != nil {
+			k.suspects.Store(path, true)
+		}
+	}
+	for warned := false; ; {
+		var retry <-chan time.Time
+		err := k.repairSuspects()
+		if err != nil {
+			retry = time.After(copyRetryPause)
+		}
+		if err != nil && !warned && k.e.Err() == nil {
+			k.log.Warn("cannot write second copy of metadata, retrying", "dir", k.e.dir, "err", err)
+		}
+		warned = err != nil
+		select {
+		case <-k.wake:
+		case <-retry:
+		case <-k.stopping:
+			return
+		case <-k.e.failed:
+			return
+		}
+	}
+}
+
+// repairSuspects returns an error if one of them must be tried again.
+func (k *tableKeeper) repairSuspects() (last error) {
+	for key := range k.suspects.Range {
+		select {
+		case <-k.stopping:
+			return nil
+		default:
+		}
+		table := key.(string)
+		k.suspects.Delete(table)
+		err := k.checkSpace(table)
+		if err == nil {
+			_, err = k.repair(table)
+		}
+		if err != nil {
+			k.suspects.Store(table, true)
+			last = err
+		}
+	}
+	return last
+}
+
+// close waits until the keeper has left the engine's files alone.
+func (k *tableKeeper) close() {
+	k.stop()
+	select {
+	case <-k.stopped:
+	case <-k.e.failed:
+	}
+}
+
+func (k *tableKeeper) lock()   { k.repairing <- struct{}{} }
+func (k *tableKeeper) unlock() { <-k.repairing }
+
+// copyNew copies a table that was just written and synced. It may use half of the drive's reserve, because the table
+// usually replaces others that have copies.
+func (k *tableKeeper) copyNew(table string) {
+	err := k.e.fs.outlast(func() error {
+		if err := k.needSpace(table, 2); err != nil {
+			return err
+		}
+		return k.replace(copyOf(k.fs, table), table)
+	})
+	if err != nil {
+		k.suspect(table)
+	}
+}
+
+// checkSpace returns errNoSpaceForCopy if a repair must wait. An additional copy leaves the whole reserve free, and one
+// that replaces a file may use half of it.
+func (k *tableKeeper) checkSpace(table string) error {
+	if _, err := k.fs.Stat(copyOf(k.fs, table)); errors.Is(err, os.ErrNotExist) {
+		return k.needSpace(table, 1)
+	}
+	return k.needSpace(table, 2)
+}
+
+// needSpace returns errNoSpaceForCopy if a copy of table would leave less than the reserve, divided by divisor.
+func (k *tableKeeper) needSpace(table string, divisor int64) error {
+	if k.space == nil {
+		return nil
+	}
+	free, reserve, err := k.space()
+	if err != nil {
+		return err
+	}
+	size := int64(tableBytesMax)
+	if info, err := k.fs.Stat(table); err == nil {
+		size = info.Size()
+	}
+	if free-size < reserve/divisor {
+		return errNoSpaceForCopy
+	}
+	return nil
+}
+
+// repair reads both copies of a table from the disk, and replaces a damaged or missing one by the other. damage says
+// why the table itself is not intact afterwards. err says why a repair must be tried again.
+func (k *tableKeeper) repair(table string) (damage, err error) {
+	k.lock()
+	defer k.unlock()
+	duplicate := copyOf(k.fs, table)
+	damage = checkTable(k.fs, table)
+	copyDamage := checkTable(k.fs, duplicate)
+	bad, good, cause := duplicate, table, copyDamage
+	if damage != nil {
+		bad, good, cause = table, duplicate, damage
+	}
+	switch {
+	case cause != nil && !vfsx.IsDamage(cause):
+		return damage, cause
+	case (damage == nil) == (copyDamage == nil):
+		return damage, nil
+	}
+	err = k.checkSpace(table)
+	if err == nil {
+		err = k.replace(bad, good)
+	}
+	if err == nil {
+		err = checkTable(k.fs, bad)
+	}
+	if err != nil {
+		return damage, err
+	}
+	if damage != nil || !errors.Is(cause, os.ErrNotExist) {
+		k.log.Warn("repaired damaged metadata table from its other copy", "file", bad, "err", cause)
+	}
+	return nil, nil
+}
+
+// replace durably replaces the file at path by a copy of source. A crash leaves the old or the whole new file.
+func (k *tableKeeper) replace(path, source string) error {
+	if err := k.e.Err(); err != nil {
+		return err
+	}
+	partial := k.fs.PathJoin(k.e.dir, copiesDir, k.fs.PathBase(path)+partialSuffix)
+	err := copyFile(k.fs, partial, source)
+	if err == nil {
+		err = k.e.Err() // the directory of a failed engine may belong to a new store
+	}
+	if err == nil {
+		err = k.fs.Rename(partial, path)
+	}
+	if err != nil {
+		_ = k.fs.Remove(partial) // otherwise the next start does it
+		return errs.Wrap(errs.DriveFailed, "raftlog.copyTable", path, err)
+	}
+	return vfsx.SyncDir(k.fs, k.fs.PathDir(path))
+}
+
+// copyFile creates the file at path with the contents of source, and syncs it.
+func copyFile(fs vfs.FS, path, source string) error {
+	from, err := fs.Open(source, vfs.SequentialReadsOption)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	info, err := from.Stat()
+	if err != nil {
+		return err
+	}
+	to, err := fs.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	buffer := make([]byte, max(1, min(info.Size(), tableBufferBytes)))
+	_, err = io.CopyBuffer(struct{ io.Writer }{to}, io.NewSectionReader(from, 0, info.Size()), buffer)
+	if err == nil {
+		err = to.Sync()
+	}
+	return errors.Join(err, to.Close())
+}
