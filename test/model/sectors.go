@@ -2,7 +2,12 @@ package model
 
 import (
 	"path"
+	"slices"
+	"strings"
 	"time"
+
+	"cairn/server/status"
+	"cairn/test/testkit/memfs"
 )
 
 // loseSector makes one sector of a large file unreadable or zeroes it, while its machine runs or is stopped. Clients
@@ -14,7 +19,10 @@ func loseSector(c *call) error {
 		return err
 	}
 	d, ok := c.pickDrive()
-	if !ok || !s.calm() || len(s.drives()) < 2 || !s.allowDamage(d) {
+	if ok && s.calm() && len(s.drives()) == 1 {
+		return loseOnlyMetadataSector(c, x, d)
+	}
+	if !ok || !s.calm() || !s.allowDamage(d) {
 		return errSkip
 	}
 	stopped := draw(c, true, false)
@@ -38,6 +46,57 @@ func loseSector(c *call) error {
 		c.violate(NoProgress, "%s does not heal after the loss of one sector of %v", s.name, d)
 	}
 	return nil
+}
+
+// loseOnlyMetadataSector damages the metadata of a store's only drive, which has it twice. So this excuses no loss.
+func loseOnlyMetadataSector(c *call, x *exactClient, d *disk) error {
+	s := c.site
+	if draw(c, true, false) {
+		d.machine.stop()
+	} else {
+		d.machine.kill((*memfs.Mem).KillClone)
+	}
+	name, offset := d.drawMetadataSector(c)
+	var err error
+	if draw(c, true, false) {
+		err = d.mem.ZeroSector(name, offset)
+	} else {
+		_, err = d.mem.BreakSector(name, offset)
+	}
+	s.startAndWait()
+	if err != nil {
+		return err
+	}
+	if x.auditVersions(); x.err != nil {
+		c.refute(FalseTolerance, "only the sector at %d of %s is lost, but a read fails with %v", offset, name, x.err)
+	}
+	var report status.Report
+	if err := s.runJSON(&report, "verify"); err != nil { // which repairs what no read has met
+		return err
+	}
+	if report.Found > 0 {
+		c.refute(FalseTolerance, "only the sector at %d of %s was lost, but verify finds %v", offset, name, report.Problems)
+	}
+	return nil
+}
+
+// drawMetadataSector returns a sector of a table, or of the newest log. That is the last one of the original or of its
+// copy, whose loss would look like an interrupted write.
+func (d *disk) drawMetadataSector(c *call) (name string, offset int64) {
+	files := slices.Concat(d.files(path.Join(d.mountPoint, "state")), d.files(path.Join(d.mountPoint, "raftlog")))
+	sizes := map[string]int64{}
+	for _, name := range files {
+		if info, err := d.mem.Stat(name); err == nil {
+			sizes[name] = info.Size()
+		}
+	}
+	if draw(c, true, false) {
+		name = draw(c, filter(files, func(name string) bool { return path.Ext(name) == ".sst" && sizes[name] > 0 })...)
+		return name, c.random.Int64N(sizes[name])
+	}
+	const copyOffset = 16 << 20 // see vfsx.Duplicate
+	name = slices.Max(filter(files, func(name string) bool { return path.Ext(name) == ".log" && strings.Contains(name, "/raftlog/") }))
+	return name, max(0, sizes[name]-1-draw[int64](c, 0, copyOffset))
 }
 
 func (d *disk) loseSector(c *call) error {
