@@ -12,6 +12,12 @@
 // An entry is: format (1 byte, 1), type (1 byte), term (uvarint), the leader's append time (unix
 // ns, varint), length of the extensions (uvarint), extensions, data.
 //
+// # Two copies
+//
+// With Duplicate, a store survives the loss of any one sector without another drive. Each WAL has
+// its records twice in one file (walcopies.go). Each table has a copy, to which reads fall back
+// (tablecopies.go), and from which it is repaired (tablekeeper.go). The manifest always has a mirror.
+//
 // # Failure
 //
 // Nothing here ever makes the process panic, and nothing is acknowledged before it is synced. After
