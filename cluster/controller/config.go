@@ -36,6 +36,7 @@ type Slot struct {
 type Groups interface {
 	AddDrive(d multiraft.Drive) error
 	DropDrive(id storage.DriveID) <-chan struct{}
+	BeginDuplicating(id storage.DriveID)
 	Birth(g cluster.Group, birth func(b *pebble.Batch) error) error
 	AddReplica(ctx context.Context, g cluster.GroupID, r cluster.Replica) error
 	DemoteReplica(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID) error

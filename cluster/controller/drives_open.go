@@ -413,7 +413,7 @@ func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive
 	s.rolledBack.Store(nil)
 	return ld.cfg.Groups.AddDrive(multiraft.Drive{
 		ID: ident.DriveID, FS: d.FS(), Dir: s.Path, Rotating: s.Label.Rotating(),
-		Space: d.Space, SnapshotCapacity: d.SnapshotCapacity, Duplicate: ld.hasOnlyCopy(ident.DriveID),
+		Space: d.Space, SnapshotCapacity: d.SnapshotCapacity, Duplicate: ld.cfg.Cluster == nil && len(ld.slots) == 1,
 		Pair: ld.cfg.isPair(), CheckIdentity: d.RepairIdentity, KeepOnly: keep, Replaceable: s.replaceable.Load(),
 		Check: func() error {
 			if err := d.Check(); !hasKind(err, errs.Foreign) {

@@ -42,6 +42,7 @@ func (ld *localDrives) refresh(ctx context.Context) {
 	}
 	ld.publish(t) // also what drives did not take the last time
 	ld.updateRegistry()
+	ld.duplicateOnlyDrive(t)
 	if ld.cfg.Cluster != nil {
 		ld.lease.markReady()
 	}

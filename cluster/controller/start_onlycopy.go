@@ -17,17 +17,21 @@ import (
 // damaged, waiting does not help, and a recovery has nothing to continue with. The store cannot serve the rest either:
 // a lost block may hold a delete, a lock or a newer version of any key.
 
-// hasOnlyCopy reports whether no other drive has replicas of the metadata, as far as a drive that is being opened can know.
-func (ld *localDrives) hasOnlyCopy(id storage.DriveID) bool {
-	ld.mu.Lock()
-	defer ld.mu.Unlock()
-	switch {
-	case len(ld.slots) > 1:
-		return false
-	case ld.cfg.Cluster == nil || ld.bootstrapping:
-		return true
+// duplicateOnlyDrive has the metadata duplicated in the stores whose configuration does not show that they have a single
+// drive: a cluster of one node, and a store whose other drives were removed.
+func (ld *localDrives) duplicateOnlyDrive(t *cluster.Topology) {
+	var only []storage.DriveID
+	for id, d := range t.Drives {
+		if d.State != cluster.DriveRemoved {
+			only = append(only, id)
+		}
+		if len(only) > 1 {
+			return
+		}
 	}
-	return slices.ContainsFunc(ld.reg.Groups, func(g groupRecord) bool { return slices.Equal(g.Voters, []string{id.String()}) })
+	if len(only) == 1 && len(*ld.stores.Load()) == 1 { // a further open drive is about to be recorded
+		ld.cfg.Groups.BeginDuplicating(only[0])
+	}
 }
 
 // onlyCopyError returns an error with advice if the store has a single drive, whose metadata is damaged. Otherwise, it

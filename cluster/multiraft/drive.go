@@ -48,6 +48,7 @@ type driveStore struct {
 	keptIn   string                      // the entry with that copy; protected likewise
 
 	reserveTaken atomic.Bool // by a snapshot (snapshotSpace)
+	duplicating  atomic.Bool // Host.BeginDuplicating was called
 
 	checkpoints checkpoints
 	voucher     voucherFile

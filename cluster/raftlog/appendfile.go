@@ -1,7 +1,10 @@
 package raftlog
 
 import (
+	"bytes"
+	"cmp"
 	"hash/crc32"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -46,15 +49,28 @@ func (a *appendFiles) check(fs vfs.FS, path string) error {
 	if want.bytes == 0 {
 		return nil
 	}
+	if _, isWAL := walNumber(fs.PathBase(path)); !isWAL {
+		f, err := fs.Open(path, vfsx.Uncached{})
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		return want.check(f)
+	}
 	// This also caches the rest of the file again. Otherwise, appends to a prefilled WAL would wait for reads.
 	copies, err := vfsx.ReadLogCopies(fs, path, vfsx.Uncached{})
 	for _, c := range copies {
-		if c.Err != nil {
-			return c.Err
-		}
-		if int64(len(c.Data)) < want.bytes || crc32.Checksum(c.Data[:want.bytes], castagnoli) != want.crc {
-			return errs.New(errs.Corrupt, "", "", "the file differs from what was written")
-		}
+		err = cmp.Or(err, c.Err, want.check(bytes.NewReader(c.Data)))
+	}
+	return err
+}
+
+// check compares the beginning of r with the sum. Errors: Corrupt, or that of r.
+func (want prefixSum) check(r io.Reader) error {
+	sum := crc32.New(castagnoli)
+	n, err := io.Copy(sum, io.LimitReader(r, want.bytes))
+	if err == nil && want != (prefixSum{n, sum.Sum32()}) {
+		return errs.New(errs.Corrupt, "", "", "the file differs from what was written")
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -138,24 +139,9 @@ func TestDuplicatedLogSurvivesAnyLostSector(t *testing.T) {
 		crashed := mem.CrashClone(1)
 		closeStore(t, s)
 		for end, image := range map[string]*memfs.Mem{"crash": crashed, "stop": mem} {
-			for fault, damage := range sectorFaults() {
+			for fault := range sectorFaults() {
 				t.Run(fmt.Sprintf("%+v %s after a %s", setup, fault, end), func(t *testing.T) {
-					for _, lost := range usedSectors(t, image, encryptedStore) {
-						if inCopy := lost.offset % (16 << 20); inCopy > 16<<10 && inCopy < 1<<20 && inCopy%(128<<10) != 0 {
-							continue // more of the filler
-						}
-						clone := image.KillClone()
-						testkit.Must(t, damage(clone, lost))
-						s, err := Open(Options{FS: encryptedDrive(t, clone, setup.encrypted), Dir: encryptedStore, Duplicate: true})
-						if err != nil {
-							t.Fatalf("%+v: %v", lost, err)
-						}
-						if err := errors.Join(readLargeEntries(s, 25), checkFiles(s.e)); err != nil {
-							t.Fatalf("%+v: %v", lost, err)
-						}
-						wantIntactTables(t, s)
-						closeStore(t, s)
-					}
+					wantSurvivesEachSector(t, image, setup.encrypted, 25, fault)
 				})
 			}
 		}
@@ -248,19 +234,124 @@ func TestExistingTablesGetCopiesWhenThereIsSpace(t *testing.T) {
 		closeStore(t, s)
 		const reserve = 1 << 20
 		var free atomic.Int64
-		free.Store(reserve)
+		free.Store(reserve / 4 * 3)
 		s = mustOpenLog(t, Options{FS: mem, Duplicate: true, Space: func() (int64, int64, error) { return free.Load(), reserve, nil }})
 		defer closeStore(t, s)
 		synctest.Wait()
 		testkit.Must(t, checkFiles(s.e))
-		if copies, err := mem.List(path.Join(encryptedStore, copiesDir)); err != nil || len(copies) > 0 {
-			t.Errorf("a full drive has got the copies %v: %v", copies, err)
+		if copies, err := mem.List(path.Join(encryptedStore, copiesDir)); err != nil || len(copies) > 0 || !s.e.LacksCopies() {
+			t.Errorf("a full drive has got the copies %v, and reports a lack: %t, %v", copies, s.e.LacksCopies(), err)
 		}
-		free.Store(2 * reserve)
+		free.Store(reserve) // still too little for clients
 		time.Sleep(copyRetryPause)
 		synctest.Wait()
 		wantIntactTables(t, s)
+		if s.e.LacksCopies() {
+			t.Error("the engine still reports a lack of copies")
+		}
 	})
+}
+
+func TestRunningStoreBeginsToDuplicate(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		mem := memfs.New()
+		s := mustOpenLog(t, Options{FS: encryptedDrive(t, mem, true)})
+		defer closeStore(t, s)
+		for range 3 { // the duplicated WAL is a recycled one
+			appendLargeEntries(t, s, 5)
+			flushLog(t, s)
+		}
+		testkit.Must(t, s.BeginDuplicating())
+		appendLargeEntries(t, s, 5)
+		synctest.Wait()
+		wantIntactTables(t, s)
+		wantSurvivesEachSector(t, mem.CrashClone(1), true, 20, "zeroed")
+	})
+}
+
+// wantSurvivesEachSector opens copies of a disk, each of which has lost another sector.
+func wantSurvivesEachSector(t *testing.T, image *memfs.Mem, encrypted bool, entries uint64, fault string) {
+	t.Helper()
+	for _, lost := range usedSectors(t, image, encryptedStore) {
+		if inCopy := lost.offset % (16 << 20); inCopy > 16<<10 && inCopy < 1<<20 && inCopy%(128<<10) != 0 {
+			continue // more of the filler
+		}
+		clone := image.KillClone()
+		testkit.Must(t, sectorFaults()[fault](clone, lost))
+		s, err := Open(Options{FS: encryptedDrive(t, clone, encrypted), Dir: encryptedStore, Duplicate: true})
+		if err != nil {
+			t.Fatalf("%s %+v: %v", fault, lost, err)
+		}
+		if err := errors.Join(readLargeEntries(s, entries), checkFiles(s.e)); err != nil {
+			t.Fatalf("%s %+v: %v", fault, lost, err)
+		}
+		wantIntactTables(t, s)
+		closeStore(t, s)
+	}
+}
+
+func TestDuplicatedLogSurvivesALostSectorAfterATornManifest(t *testing.T) {
+	tier.CI(t)
+	for _, encrypted := range []bool{false, true} {
+		mem := memfs.New()
+		s := mustOpenLog(t, Options{FS: encryptedDrive(t, mem, encrypted), Duplicate: true})
+		appendLargeEntries(t, s, 3)
+		images := make(chan *memfs.Mem, 10)
+		mem.SetHook(func(op memfs.Op, file string) error {
+			if op == memfs.OpSync && (strings.Contains(file, "MANIFEST") || path.Ext(file) == ".dbtmp") {
+				for seed := range uint64(5) {
+					images <- mem.CrashClone(seed + 1)
+				}
+			}
+			return nil
+		})
+		flushLog(t, s)
+		mem.SetHook(nil)
+		closeStore(t, s)
+		for range cap(images) {
+			image := <-images
+			wantSurvivesEachSector(t, image, encrypted, 3, "zeroed")
+			wantSurvivesEachSector(t, image, encrypted, 3, "unreadable")
+		}
+	}
+}
+
+func TestRecordsOfAWALComeFromWhicheverCopyHasThem(t *testing.T) {
+	mem := memfs.New()
+	s := mustOpenLog(t, Options{FS: mem, Duplicate: true})
+	appendLargeEntries(t, s, 40)
+	wal, crashed := slices.Min(s.e.fs.appending.paths()), mem.KillClone()
+	closeStore(t, s)
+	info, err := crashed.Stat(wal)
+	testkit.Must(t, errors.Join(err, crashed.ZeroSector(wal, 4<<10)))
+	testkit.Must(t, crashed.ZeroSector(wal, info.Size()-1))
+	s = mustOpenLog(t, Options{FS: crashed, Duplicate: true})
+	defer closeStore(t, s)
+	testkit.Must(t, readLargeEntries(s, 40))
+}
+
+// A hard disk takes seconds for each attempt.
+func TestBadSectorOfAnOpenTableIsReadOnlyOnce(t *testing.T) {
+	mem := memfs.New()
+	s := mustOpenLog(t, Options{FS: mem, Duplicate: true, Cache: pebble.NewCache(0)})
+	defer closeStore(t, s)
+	appendLargeEntries(t, s, 40)
+	flushLog(t, s)
+	testkit.Must(t, readLargeEntries(s, 40))
+	s.e.keeper.close() // its repair would read the table too
+	table := path.Join(encryptedStore, filesWithSuffix(t, mem, ".sst")[0])
+	var attempts atomic.Int64
+	mem.SetHook(func(op memfs.Op, file string) error {
+		if op == memfs.OpRead && file == table {
+			attempts.Add(1)
+			return syscall.EIO
+		}
+		return nil
+	})
+	testkit.Must(t, readLargeEntries(s, 40))
+	if got := attempts.Load(); got != 1 {
+		t.Errorf("the damaged file was read %d times", got)
+	}
 }
 
 func TestCopyThatCannotBeWrittenIsRepeatedAndStopsNothing(t *testing.T) {

@@ -74,7 +74,7 @@ type Engine struct {
 	dir    string
 	disk   vfs.FS // shows the files as they are, with both of their copies
 	fs     *guardFS
-	keeper *tableKeeper // nil without Duplicate
+	keeper *tableKeeper
 	sched  *dbCompactions
 	pacer  *pacer
 	onFail func(error)
@@ -124,9 +124,10 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 		dir: o.Dir, disk: o.FS, pacer: &o.Compactions.pacer, onFail: o.OnFail, opened: make(chan bool, 1), failed: make(chan struct{}),
 	}
 	defer func() { e.opened <- e.db != nil }()
+	e.keeper = newTableKeeper(e, o)
 	err := mkdirSynced(o.FS, o.Dir)
 	if err == nil && o.Duplicate {
-		e.keeper, err = newTableKeeper(e, o)
+		err = e.keeper.activate()
 	}
 	if err != nil {
 		return nil, errs.Wrap(errs.DriveFailed, "raftlog.open", o.Dir, err)
@@ -171,19 +172,30 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 	}
 	e.fs.armed.Store(true)
 	e.sched.start()
-	if e.keeper != nil {
-		go e.keeper.run()
+	if o.Duplicate {
+		e.keeper.start()
 	}
 	return e, nil
 }
 
+// BeginDuplicating turns EngineOptions.Duplicate on. It must not be called concurrently with itself or with Close.
+func (e *Engine) BeginDuplicating() error {
+	if e.keeper.active.Load() {
+		return nil
+	}
+	if err := e.Do("raftlog.duplicate", func(*pebble.DB) error { return e.keeper.activate() }); err != nil {
+		return err
+	}
+	e.keeper.start()
+	return nil
+}
+
+// LacksCopies reports whether a table should have a second copy, and the last attempt to write one has failed.
+func (e *Engine) LacksCopies() bool { return e.keeper.lagging.Load() }
+
 // intactView returns the file system that hides the damage of one copy of a table or WAL from Pebble.
 func (e *Engine) intactView(o EngineOptions) vfs.FS {
-	suspect := func(string) {}
-	if e.keeper != nil {
-		suspect = e.keeper.suspect
-	}
-	tables := withTableCopies(readAheadFS{o.FS}, o.Dir, suspect)
+	tables := tableCopiesFS{FS: readAheadFS{o.FS}, dir: o.FS.PathJoin(o.Dir), hasCopies: e.keeper.hasCopies.Load, suspect: e.keeper.suspect}
 	view := walFS{FS: tables, unused: o.DisableWAL, log: o.Logger}
 	if o.checksWAL {
 		return walCheckFS{view}
@@ -335,9 +347,7 @@ func (e *Engine) failure(op string) error {
 
 // Close closes the Pebble. All iterators and calls must have ended. Close does not touch a failed engine.
 func (e *Engine) Close() error {
-	if e.keeper != nil {
-		e.keeper.close()
-	}
+	e.keeper.close()
 	if e.Err() != nil {
 		return nil
 	}

@@ -59,7 +59,7 @@ func (e *Engine) CheckFile(path string) error {
 		if err := e.DoUnpaced(op, (*pebble.DB).Flush); err != nil {
 			return err
 		}
-		if e.keeper != nil { // no other replica will replace the store, and none has to
+		if e.keeper.active.Load() { // no other replica will replace the store, and none has to
 			e.fs.log.Warn("replaced damaged metadata log", "file", path, "err", err)
 			return nil
 		}
@@ -72,7 +72,7 @@ func (e *Engine) CheckFile(path string) error {
 
 func (e *Engine) checkFile(path string) error {
 	switch {
-	case isTable(path) && e.keeper != nil:
+	case isTable(path) && e.keeper.active.Load():
 		damage, err := e.keeper.repair(path)
 		if err != nil {
 			e.keeper.suspect(path)

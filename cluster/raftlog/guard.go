@@ -157,7 +157,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 		return nil, err
 	case isTable(name):
 		w := newTableWriter(f, g.e)
-		if g.e.keeper != nil && g.isOwn(name) {
+		if g.isOwn(name) {
 			w.finished = func() { g.e.keeper.copyNew(name) }
 		}
 		return w, nil
@@ -269,7 +269,8 @@ func (g *guardFS) Remove(name string) error {
 }
 
 func (g *guardFS) remove(name string) error {
-	if g.e.keeper != nil && isTable(name) {
+	if g.e.keeper.active.Load() && isTable(name) {
+		defer g.e.keeper.wakeUp() // a copy may wait for this space
 		g.e.keeper.lock()
 		defer g.e.keeper.unlock()
 	}

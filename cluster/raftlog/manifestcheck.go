@@ -21,13 +21,21 @@ func checkManifest(fs vfs.FS, path string) error {
 	if err != nil {
 		return err
 	}
-	end := manifestEnd(b)
-	for next := end + 1; next+manifestHeader <= len(b); next++ {
-		if b[next+6] <= manifestFull+1 && manifestChunk(b, next) > 0 {
-			return errs.Newf(errs.Corrupt, "raftlog.checkManifest", path, "the record at %d is damaged, and a later one begins at %d", end, next)
-		}
+	if next := nextManifestRecord(b); next >= 0 {
+		return errs.Newf(errs.Corrupt, "raftlog.checkManifest", path, "the record at %d is damaged, and a later one begins at %d",
+			manifestEnd(b), next)
 	}
 	return nil
+}
+
+// nextManifestRecord returns where the first record after the valid chunks of b begins, or -1 if there is none.
+func nextManifestRecord(b []byte) int {
+	for next := manifestEnd(b) + 1; next+manifestHeader <= len(b); next++ {
+		if b[next+6] <= manifestFull+1 && manifestChunk(b, next) > 0 {
+			return next
+		}
+	}
+	return -1
 }
 
 // manifestEnd returns where the valid chunks at the beginning of b end, including their padding.

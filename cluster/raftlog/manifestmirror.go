@@ -79,7 +79,9 @@ func prepareManifest(o EngineOptions) error {
 }
 
 func repairManifest(o EngineOptions, path string) error {
-	repaired, err := repairedManifest(o.FS, path)
+	// Without a WAL, a lost record does no harm that the store's user would not notice.
+	mayBeTorn := o.Duplicate && (o.checksWAL || o.DisableWAL)
+	repaired, err := repairedManifest(o.FS, path, mayBeTorn)
 	if repaired == nil {
 		return err
 	}
@@ -92,11 +94,20 @@ func repairManifest(o EngineOptions, path string) error {
 
 // repairedManifest returns the intact beginning of a manifest's mirror, followed by the rest of the manifest. It
 // returns nil if that would repair nothing.
-func repairedManifest(fs vfs.FS, path string) ([]byte, error) {
+//
+// If one of the two is lost, an invalid last record of the other may be damage or an interrupted write. With mayBeTorn,
+// it counts as the latter, because that needs only one lost sector, and no other replica could replace the store.
+func repairedManifest(fs vfs.FS, path string, mayBeTorn bool) ([]byte, error) {
 	mirrorPath, _ := mirrorOf(fs, path)
 	mirror, mirrorErr := readFileRetrying(fs, mirrorPath)
 	manifest, readErr := readFileRetrying(fs, path)
+	if mayBeTorn && vfsx.IsUnreadable(mirrorErr) && readErr == nil && nextManifestRecord(manifest) < 0 {
+		return nil, nil
+	}
 	end := min(manifestEnd(mirror), len(mirror))
+	if mayBeTorn && end > 0 && nextManifestRecord(mirror) < 0 {
+		mirror = mirror[:end]
+	}
 	shared := min(end, manifestEnd(manifest), len(manifest))
 	switch err := errors.Join(mirrorErr, readErr); {
 	case errors.Is(mirrorErr, os.ErrNotExist):
@@ -126,7 +137,7 @@ func readFileRetrying(fs vfs.FS, path string) ([]byte, error) {
 // StateView shows a read-only Pebble the files that OpenEngine would use for the store in dir, which has no WAL. It
 // changes nothing.
 func StateView(fs vfs.FS, dir string) vfs.FS {
-	tables := withTableCopies(fs, dir, func(string) {})
+	tables := tableCopiesFS{FS: fs, dir: fs.PathJoin(dir), hasCopies: func() bool { return true }, suspect: func(string) {}}
 	return RepairedView{walFS{FS: tables, unused: true}}
 }
 
@@ -136,7 +147,7 @@ type RepairedView struct{ vfs.FS }
 // Open implements vfs.FS.
 func (v RepairedView) Open(path string, opts ...vfs.OpenOption) (vfs.File, error) {
 	if _, isManifest := mirrorOf(v, path); isManifest {
-		if repaired, err := repairedManifest(v.FS, path); err != nil {
+		if repaired, err := repairedManifest(v.FS, path, false); err != nil {
 			return nil, err
 		} else if repaired != nil {
 			return vfs.NewMemFile(repaired), nil

@@ -54,6 +54,8 @@ type Store struct {
 	stopped chan struct{} // the committer has ended
 	once    sync.Once
 	changes atomic.Uint64 // see Changes
+
+	duplicate atomic.Bool // it never becomes false again, because a recycled WAL would keep its signature
 }
 
 // request is one caller's change. It waits for a commit that it shares with others.
@@ -87,9 +89,8 @@ func Open(o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.Duplicate {
-		o.FS = duplicateFS{o.FS}
-	}
+	s.duplicate.Store(o.Duplicate)
+	o.FS = duplicateFS{o.FS, &s.duplicate}
 	options := EngineOptions{
 		FS: o.FS, Dir: o.Dir, MemTableBytes: o.MemTableBytes, Cache: o.Cache, FileCache: o.FileCache,
 		Compactions: o.Compactions, Logger: o.Logger, OnFail: o.OnFail, Duplicate: o.Duplicate, Space: o.Space,
@@ -109,6 +110,14 @@ func Open(o Options) (*Store, error) {
 	s.e = e
 	go s.commitLoop()
 	return s, nil
+}
+
+// BeginDuplicating turns Options.Duplicate on. It must not be called concurrently with itself or with Close.
+func (s *Store) BeginDuplicating() error {
+	if err := s.e.BeginDuplicating(); err != nil || s.duplicate.Swap(true) {
+		return err
+	}
+	return s.e.DoUnpaced("raftlog.duplicate", (*pebble.DB).Flush) // which begins a new WAL
 }
 
 // Fail permanently marks the store as failed.

@@ -3,10 +3,8 @@ package raftlog
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
-	"os"
 	"slices"
-	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -26,17 +24,9 @@ func copyOf(fs vfs.FS, table string) string {
 // which could only fail the store. It repairs nothing: see tableKeeper.
 type tableCopiesFS struct {
 	vfs.FS
-	dir     string             // of the store
-	suspect func(table string) // is called if the copies of a table differ; it must not block
-}
-
-// withTableCopies returns the file system for the tables of the store in dir. A store that no longer makes copies still
-// uses and removes those that it has.
-func withTableCopies(fs vfs.FS, dir string, suspect func(table string)) vfs.FS {
-	if _, err := fs.Stat(fs.PathJoin(dir, copiesDir)); errors.Is(err, os.ErrNotExist) {
-		return fs
-	}
-	return tableCopiesFS{fs, fs.PathJoin(dir), suspect}
+	dir       string             // of the store, as PathJoin returns it
+	hasCopies func() bool        // until then, it changes nothing
+	suspect   func(table string) // is called if the copies of a table differ; it must not block
 }
 
 func (fs tableCopiesFS) Unwrap() vfs.FS { return fs.FS }
@@ -48,7 +38,7 @@ func (fs tableCopiesFS) isOwnTable(path string) bool {
 // List includes the tables that have only their copy left. So Pebble uses these, or removes them if they are obsolete.
 func (fs tableCopiesFS) List(dir string) ([]string, error) {
 	names, err := fs.FS.List(dir)
-	if err != nil || fs.PathJoin(dir) != fs.dir {
+	if err != nil || fs.PathJoin(dir) != fs.dir || !fs.hasCopies() {
 		return names, err
 	}
 	copies, err := fs.FS.List(fs.PathJoin(dir, copiesDir))
@@ -65,7 +55,7 @@ func (fs tableCopiesFS) List(dir string) ([]string, error) {
 }
 
 func (fs tableCopiesFS) Remove(path string) error {
-	if fs.isOwnTable(path) {
+	if fs.isOwnTable(path) && fs.hasCopies() {
 		_ = fs.FS.Remove(copyOf(fs, path)) // there may be none, and otherwise the next start removes it
 	}
 	return fs.FS.Remove(path)
@@ -87,12 +77,15 @@ func (fs tableCopiesFS) Open(path string, opts ...vfs.OpenOption) (vfs.File, err
 	if err != nil {
 		return nil, err
 	}
-	return &copiedTable{File: f, fs: fs.FS, path: first, other: second, suspect: sync.OnceFunc(func() { fs.suspect(path) })}, nil
+	return &copiedTable{File: f, fs: fs, table: path, other: second}, nil
 }
 
 // choose returns the paths of a table and its copy. The first one has the right size, if either has.
 func (fs tableCopiesFS) choose(table string) (first, second string) {
 	duplicate := copyOf(fs, table)
+	if !fs.hasCopies() {
+		return table, duplicate
+	}
 	copyInfo, err := fs.FS.Stat(duplicate)
 	if err != nil {
 		return table, duplicate
@@ -111,27 +104,37 @@ func (fs tableCopiesFS) choose(table string) (first, second string) {
 // copiedTable is a table that is open for reading.
 type copiedTable struct {
 	vfs.File
-	fs          vfs.FS
-	path, other string // of File, and of the second copy
-	suspect     func()
+	fs      tableCopiesFS
+	table   string
+	other   string      // path of the copy that File is not
+	damaged atomic.Bool // File is. A repair does not change that, because it creates a new file
 }
 
 // ReadAt reads both copies only if the bytes do not prove themselves, which a footer cannot.
 func (t *copiedTable) ReadAt(p []byte, off int64) (int, error) {
+	if !t.fs.hasCopies() {
+		return t.File.ReadAt(p, off)
+	}
+	// A hard disk takes seconds for each attempt to read a bad sector.
+	if t.damaged.Load() && readAt(t.fs.FS, t.other, p, off) == nil && isIntactBlock(p) {
+		return len(p), nil
+	}
 	n, err := t.File.ReadAt(p, off)
 	if err == nil && isIntactBlock(p) || err != nil && !vfsx.IsDamage(err) {
 		return n, err
 	}
 	other := make([]byte, len(p))
-	switch otherErr := readAt(t.fs, t.other, other, off); {
+	switch otherErr := readAt(t.fs.FS, t.other, other, off); {
 	case vfsx.IsShortage(otherErr):
 		return 0, otherErr
 	case otherErr != nil, err == nil && bytes.Equal(p, other):
 		return n, err
-	}
-	t.suspect()
-	if err == nil && !isIntactBlock(other) && checkTable(t.fs, t.other) != nil {
+	case err == nil && !isIntactBlock(other) && checkTable(t.fs.FS, t.other) != nil:
+		t.fs.suspect(t.table)
 		return n, nil
+	}
+	if !t.damaged.Swap(true) {
+		t.fs.suspect(t.table)
 	}
 	return copy(p, other), nil
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -15,7 +16,7 @@ import (
 )
 
 // copyRetryPause is the time until a table that could not be copied is tried again.
-const copyRetryPause = time.Minute
+const copyRetryPause = 10 * time.Second
 
 // partialSuffix marks a file in copiesDir that will replace a table or its copy.
 const partialSuffix = ".partial"
@@ -23,45 +24,70 @@ const partialSuffix = ".partial"
 // errNoSpaceForCopy means that a copy must wait, because deletes and restarts need the rest of the drive's reserve.
 var errNoSpaceForCopy = errors.New("the drive is too full")
 
-// tableKeeper keeps two intact copies of each table of an engine. A new table has both before the manifest names it. A
-// copy that cannot be written never fails the engine: the keeper tries it again.
+// tableKeeper keeps two intact copies of each table of an engine, once it is active. A new table then has both before the
+// manifest names it. A copy that cannot be written never fails the engine: the keeper tries it again.
 type tableKeeper struct {
 	e     *Engine
 	fs    vfs.FS                                  // shows both copies as they are
 	space func() (free, reserve int64, err error) // nil: no reserve
 	log   *slog.Logger
 
+	active    atomic.Bool // it never becomes false again
+	hasCopies atomic.Bool // copiesDir exists. An engine that makes no copies still uses and removes those of an earlier start
+	lagging   atomic.Bool // the last attempt has left a table without two intact copies
+
 	repairing chan struct{} // full during a repair or removal, so that a removed table does not return
 	suspects  sync.Map      // paths of the tables that may have fewer than two intact copies
 	wake      chan struct{}
 	stop      func()
 	stopping  chan struct{}
-	stopped   chan struct{}
+	running   chan struct{} // full while run is running
 }
 
-// newTableKeeper creates the directory for the copies, and removes what an interrupted copy has left there.
-func newTableKeeper(e *Engine, o EngineOptions) (*tableKeeper, error) {
+func newTableKeeper(e *Engine, o EngineOptions) *tableKeeper {
 	k := &tableKeeper{
 		e: e, fs: o.FS, space: o.Space, log: o.Logger,
-		repairing: make(chan struct{}, 1), wake: make(chan struct{}, 1), stopping: make(chan struct{}), stopped: make(chan struct{}),
+		repairing: make(chan struct{}, 1), wake: make(chan struct{}, 1), stopping: make(chan struct{}), running: make(chan struct{}, 1),
 	}
 	k.stop = sync.OnceFunc(func() { close(k.stopping) })
-	dir := o.FS.PathJoin(o.Dir, copiesDir)
-	if err := mkdirSynced(o.FS, dir); err != nil {
-		return nil, err
+	_, err := o.FS.Stat(o.FS.PathJoin(o.Dir, copiesDir))
+	k.hasCopies.Store(!errors.Is(err, os.ErrNotExist))
+	return k
+}
+
+// activate has new tables copied. It creates copiesDir, and removes what an interrupted copy has left there.
+func (k *tableKeeper) activate() error {
+	dir := k.fs.PathJoin(k.e.dir, copiesDir)
+	if err := mkdirSynced(k.fs, dir); err != nil {
+		return err
 	}
-	names, err := o.FS.List(dir)
+	names, err := k.fs.List(dir)
+	if err != nil {
+		return err
+	}
 	for _, name := range names {
 		if !isTable(name) {
-			_ = o.FS.Remove(o.FS.PathJoin(dir, name)) // it only takes space
+			_ = k.fs.Remove(k.fs.PathJoin(dir, name)) // it only takes space
 		}
 	}
-	return k, err
+	k.hasCopies.Store(true)
+	k.active.Store(true)
+	return nil
+}
+
+// start begins the background work of an active keeper, whose engine is open. It must be called at most once.
+func (k *tableKeeper) start() {
+	k.running <- struct{}{}
+	go k.run()
 }
 
 // suspect has a table checked and repaired soon. It does not block.
 func (k *tableKeeper) suspect(table string) {
 	k.suspects.Store(table, true)
+	k.wakeUp()
+}
+
+func (k *tableKeeper) wakeUp() {
 	select {
 	case k.wake <- struct{}{}:
 	default:
@@ -70,7 +96,7 @@ func (k *tableKeeper) suspect(table string) {
 
 // run copies the tables that the store had before it kept copies, and then repairs suspects until the engine ends.
 func (k *tableKeeper) run() {
-	defer close(k.stopped)
+	defer func() { <-k.running }()
 	files, _ := k.e.Files() // it only fails with the engine
 	for _, path := range files {
 		if !isTable(path) {
@@ -80,16 +106,15 @@ func (k *tableKeeper) run() {
 			k.suspects.Store(path, true)
 		}
 	}
-	for warned := false; ; {
+	for {
 		var retry <-chan time.Time
 		err := k.repairSuspects()
 		if err != nil {
 			retry = time.After(copyRetryPause)
 		}
-		if err != nil && !warned && k.e.Err() == nil {
+		if !k.lagging.Swap(err != nil) && err != nil && k.e.Err() == nil {
 			k.log.Warn("cannot write second copy of metadata, retrying", "dir", k.e.dir, "err", err)
 		}
-		warned = err != nil
 		select {
 		case <-k.wake:
 		case <-retry:
@@ -127,7 +152,8 @@ func (k *tableKeeper) repairSuspects() (last error) {
 func (k *tableKeeper) close() {
 	k.stop()
 	select {
-	case <-k.stopped:
+	case k.running <- struct{}{}:
+		<-k.running
 	case <-k.e.failed:
 	}
 }
@@ -135,11 +161,13 @@ func (k *tableKeeper) close() {
 func (k *tableKeeper) lock()   { k.repairing <- struct{}{} }
 func (k *tableKeeper) unlock() { <-k.repairing }
 
-// copyNew copies a table that was just written and synced. It may use half of the drive's reserve, because the table
-// usually replaces others that have copies.
+// copyNew copies a table that was just written and synced.
 func (k *tableKeeper) copyNew(table string) {
+	if !k.active.Load() {
+		return
+	}
 	err := k.e.fs.outlast(func() error {
-		if err := k.needSpace(table, 2); err != nil {
+		if err := k.checkSpace(table); err != nil {
 			return err
 		}
 		return k.replace(copyOf(k.fs, table), table)
@@ -149,32 +177,21 @@ func (k *tableKeeper) copyNew(table string) {
 	}
 }
 
-// checkSpace returns errNoSpaceForCopy if a repair must wait. An additional copy leaves the whole reserve free, and one
-// that replaces a file may use half of it.
+// checkSpace returns errNoSpaceForCopy if a copy of table would leave less than three quarters of the drive's reserve.
+// Clients need all of it to be free, so missing copies get freed space before uploads do.
 func (k *tableKeeper) checkSpace(table string) error {
-	if _, err := k.fs.Stat(copyOf(k.fs, table)); errors.Is(err, os.ErrNotExist) {
-		return k.needSpace(table, 1)
+	info, err := k.fs.Stat(table)
+	if err != nil {
+		info, err = k.fs.Stat(copyOf(k.fs, table))
 	}
-	return k.needSpace(table, 2)
-}
-
-// needSpace returns errNoSpaceForCopy if a copy of table would leave less than the reserve, divided by divisor.
-func (k *tableKeeper) needSpace(table string, divisor int64) error {
-	if k.space == nil {
-		return nil
+	if err != nil || k.space == nil {
+		return nil // there is nothing to copy, or no reserve
 	}
 	free, reserve, err := k.space()
-	if err != nil {
-		return err
-	}
-	size := int64(tableBytesMax)
-	if info, err := k.fs.Stat(table); err == nil {
-		size = info.Size()
-	}
-	if free-size < reserve/divisor {
+	if err == nil && free-info.Size() < reserve/4*3 {
 		return errNoSpaceForCopy
 	}
-	return nil
+	return err
 }
 
 // repair reads both copies of a table from the disk, and replaces a damaged or missing one by the other. damage says

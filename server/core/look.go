@@ -79,6 +79,7 @@ func (c *Core) drivesHere() (out []status.Drive) {
 		}
 		row.Situation, row.Reason, row.Replaceable = string(d.Situation.Kind), d.Situation.Reason, d.Replaceable
 		row.AtQuota = d.Stats.AtQuota
+		row.LacksMetadataCopy = c.Groups.LacksCopies(d.Drive.ID)
 		if d.Situation.Known() {
 			row.Trouble = "It " + d.Trouble
 		}

@@ -179,6 +179,9 @@ type Drive struct {
 	Rest          *DriveRest `json:"rest,omitempty"`          // only for a hard disk that works
 
 	AtQuota bool `json:"at_quota,omitempty"` // its file system shows free space, but rejects writes; BytesFree does not count that space
+
+	// LacksMetadataCopy means that a store's only drive cannot write the second copy of some of its metadata.
+	LacksMetadataCopy bool `json:"lacks_metadata_copy,omitempty"`
 }
 
 // Values of Disk.Health.

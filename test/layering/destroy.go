@@ -159,7 +159,7 @@ func destroyers() map[string]proof {
 		"cluster/raftlog.repairManifest": {"a damaged manifest", "its mirror is intact, and has every record that Pebble has acted on", "cluster/raftlog TestStoreSurvivesDamageOfItsManifestOrMirror"},
 		"cluster/raftlog.replace": {"a damaged copy of a table", "the other copy was just read and is intact, and the new file is durable",
 			"cluster/raftlog TestDamageOfBothCopiesIsReported, cluster/raftlog TestDuplicatedLogSurvivesAnyLostSector"},
-		"cluster/raftlog.newTableKeeper": {"an incomplete copy of a table", scratch, ""},
+		"cluster/raftlog.activate": {"an incomplete copy of a table", scratch, ""},
 		"cluster/raftlog.remove":         {"a file", fileSystem, ""},
 		"cluster/raftlog.Remove":         {"a file", fileSystem, ""},
 		"cluster/raftlog.RemoveAll":      {"files", fileSystem, ""},

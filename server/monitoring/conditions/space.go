@@ -64,6 +64,9 @@ func zonesFull(v *View) (all []found) {
 	store := found{title: "The store is full"}
 	usual := cmp.Or(strings.TrimSuffix(space.Advice, "."), "Delete objects, or add drives")
 	store.text = "Uploads fail with 507. " + holderAdvice(s, full, &store, usual)
+	if slices.ContainsFunc(full, func(d *status.Drive) bool { return d.LacksMetadataCopy }) {
+		store.text = "Part of the metadata has no room for its second copy, so a bad sector could stop the store. " + store.text
+	}
 	if everywhere {
 		return []found{store}
 	}

@@ -84,6 +84,33 @@ func TestSingleDriveThatLosesBothCopiesOfItsMetadataStopsWithAdvice(t *testing.T
 	}
 }
 
+func TestDriveThatIsLeftAloneKeepsItsMetadataTwice(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		s := newStore(t)
+		c := sectorLoss{dir: "raftlog", ext: ".log", first: true, dirs: []string{impairedDir, "/second"}}
+		testkit.Must(s, c.start(s))
+		s.b = harness.MustMakeBucket(s, s.Core, "bucket")
+		s.put("before", 900)
+		for _, d := range s.Controller.DriveStatus() {
+			if d.Path == "/second" {
+				testkit.Must(s, s.Controller.RetireDrive(s.Context(), d.Drive.ID, true))
+			}
+		}
+		time.Sleep(30 * time.Minute)
+		s.put("after", 900)
+		killed := s.fs.KillClone()
+		s.close()
+		s.fs = killed
+		c.lose(s)
+		c.dir, c.ext = "state", ".sst"
+		c.lose(s)
+		testkit.Must(s, c.start(s))
+		defer s.close()
+		s.wantAll()
+	})
+}
+
 func (c sectorLoss) start(s *store) error {
 	var drives []config.DriveSpec
 	for _, dir := range c.dirs {

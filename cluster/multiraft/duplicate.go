@@ -1,0 +1,27 @@
+package multiraft
+
+import (
+	"errors"
+
+	"cairn/storage"
+)
+
+// BeginDuplicating turns Drive.Duplicate on for an open drive, until that is opened again. It does not block.
+func (h *Host) BeginDuplicating(id storage.DriveID) {
+	ds := h.drive(id)
+	if ds == nil || ds.d.Duplicate || ds.duplicating.Swap(true) || !ds.users.Enter() {
+		return
+	}
+	go func() {
+		defer ds.users.Leave()
+		if err := errors.Join(ds.log.BeginDuplicating(), ds.state.BeginDuplicating()); err != nil {
+			ds.fail(err)
+		}
+	}()
+}
+
+// LacksCopies reports whether an open drive should keep its metadata twice, but cannot write all copies.
+func (h *Host) LacksCopies(id storage.DriveID) bool {
+	ds := h.drive(id)
+	return ds != nil && (ds.state.LacksCopies() || ds.log.Engine().LacksCopies())
+}
