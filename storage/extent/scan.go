@@ -202,14 +202,12 @@ func (s *Scanner) skipZeros() error {
 		}
 		next := s.off + int64(len(w)+Align-1)&^(Align-1)
 		if next < s.end {
-			at, err := s.src.SeekData(next)
-			if errors.Is(err, io.EOF) {
-				at, err = s.end, nil
+			switch at, err := s.src.SeekData(next); { // after other errors, the reads decide whether there is damage
+			case err == nil:
+				next = max(next, at&^(Align-1))
+			case errors.Is(err, io.EOF):
+				next = s.end
 			}
-			if err != nil {
-				return err
-			}
-			next = max(next, at&^(Align-1))
 		}
 		s.off = next
 	}

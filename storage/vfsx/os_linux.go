@@ -139,10 +139,10 @@ func (f *osFile) SeekData(off int64) (int64, error) {
 		return at, nil
 	case errors.Is(err, unix.ENXIO):
 		return 0, io.EOF
-	case errors.Is(err, unix.EINVAL):
-		return off, nil // the file system does not support this
 	}
-	return 0, &os.PathError{Op: "seek data", Path: f.Name(), Err: err}
+	// The call only saves reads, and these report real damage. Some file systems lack it, and SMB shares fail with EIO if a
+	// file has several holes.
+	return off, nil
 }
 
 func (f *osFile) SyncData() error {
