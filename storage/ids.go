@@ -44,12 +44,6 @@ type Key string
 // Seq is a sequence number of a range. It orders versions, events and garbage, and only increases.
 type Seq uint64
 
-// WriteID identifies one write (a PUT, a part, a copy). The gateway generates it at random.
-type WriteID [16]byte
-
-func (w WriteID) String() string { return hex.EncodeToString(w[:]) }
-func (w WriteID) IsZero() bool   { return w == WriteID{} }
-
 // CommandID identifies one command, so that a repeated command is recognized. The gateway generates it at random.
 type CommandID [16]byte
 
@@ -66,21 +60,30 @@ func NewChunkID(birthMS int64, random uint64) (id ChunkID) {
 
 // The ID of a chunk that is not the first one of its object or part contains the chunk's offset instead of the last
 // random bits. With this hint, a tool that has only drives and no metadata rows does not have to try different orders
-// of the chunks. Previous versions generated all bits at random, so the offset is only a hint and never proof.
+// of the chunks. Previous versions generated all bits at random, so the offset is only a hint and never proof. From
+// 0.7.0 on, the hint of a first chunk lies beyond the end of any write, so that it cannot pass for a later one.
 const (
 	chunkAtBits = 20       // more than ObjectChunksMax chunks have units
-	chunkAtUnit = 64 << 10 // chunks are cut at stripes, which are no shorter
+	ChunkAtUnit = 64 << 10 // chunks are cut at stripes, which are no shorter
 )
 
-func chunkAt(at int64) uint64 { return uint64(at/chunkAtUnit) & (1<<chunkAtBits - 1) }
+func chunkAt(at int64) uint64 { return uint64(at/ChunkAtUnit) & (1<<chunkAtBits - 1) }
 
 // At returns the ID with the hint that the chunk begins at offset at of its object or part.
 func (c ChunkID) At(at int64) ChunkID {
+	random := binary.BigEndian.Uint64(c[8:])
 	if at > 0 {
-		random := binary.BigEndian.Uint64(c[8:])
-		binary.BigEndian.PutUint64(c[8:], random&^(1<<chunkAtBits-1)|chunkAt(at))
+		random = random&^(1<<chunkAtBits-1) | chunkAt(at)
+	} else {
+		random |= 1 << (chunkAtBits - 1)
 	}
+	binary.BigEndian.PutUint64(c[8:], random)
 	return c
+}
+
+// Hint returns the offset in the ID, rounded down to a multiple of ChunkAtUnit. It is arbitrary for a first chunk.
+func (c ChunkID) Hint() int64 {
+	return int64(binary.BigEndian.Uint64(c[8:])&(1<<chunkAtBits-1)) * ChunkAtUnit
 }
 
 // MayBeAt reports whether the ID has the hint that the chunk begins at offset at.
@@ -92,7 +95,7 @@ func (c ChunkID) MayBeAt(at int64) bool {
 // within its first size bytes.
 func (c ChunkID) MayBeWithin(size int64) bool {
 	at := binary.BigEndian.Uint64(c[8:]) & (1<<chunkAtBits - 1)
-	return at > 0 && int64(at)*chunkAtUnit < size
+	return at > 0 && int64(at)*ChunkAtUnit < size
 }
 
 // BirthMS returns the creation time of the chunk in range time, in Unix milliseconds.

@@ -436,7 +436,7 @@ func (x *expansion) run() (bool, error) {
 		if x.row.KeepManifestParts {
 			listed, pages, err := x.listed.lists(number)
 			x.left -= pages
-			if err != nil || listed {
+			if err != nil || listed || number == storage.PartListNumber {
 				return err == nil, err
 			}
 		}

@@ -78,7 +78,8 @@ func (m *Machine) tryCreateUpload(op *metapb.CreateUploadOp, version uint32) (*m
 func (m *Machine) putPart(cmd *metapb.RangeCommand, op *metapb.PutPartOp) ([]byte, error) {
 	row := op.GetRow()
 	detail := checkKey(op.GetBucket(), op.GetKey())
-	if detail == "" && (row == nil || len(row.WriteId) != idLen || row.Number == 0 || row.Number > storage.PartNumberMax) {
+	numbered := row.GetNumber() > 0 && row.Number <= storage.PartNumberMax || isPartList(cmd, row)
+	if detail == "" && (!numbered || len(row.WriteId) != idLen) {
 		detail = "malformed part"
 	}
 	if detail == "" {
@@ -94,6 +95,13 @@ func (m *Machine) putPart(cmd *metapb.RangeCommand, op *metapb.PutPartOp) ([]byt
 		if m.tooOld(c) {
 			return m.encode(tooOldResult())
 		}
+	}
+	if isPartList(cmd, row) {
+		res, err := m.putPartList(op)
+		if err != nil {
+			return nil, err
+		}
+		return m.leave(cmd, op.Bucket, op.Key, res)
 	}
 	res, class, stored, err := m.tryPutPart(op)
 	if err != nil {

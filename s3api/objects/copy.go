@@ -177,7 +177,7 @@ func (s *Store) CopyObject(ctx context.Context, acct Account, in *CopyInput) (ou
 		if err != nil {
 			return err
 		}
-		owner := storage.Owner{Bucket: b.ID, Key: in.Key, Write: s.cfg.Meta.NewWriteID()}
+		owner := s.newOwner(&b, in.Key, s.objectWrite(src.Length))
 		attrs := encrypted(with(b.classed(s.storableAttributes(&b, copyAttributes(in, src.Attributes)), in.DefaultClass), acl), enc)
 		alg := copyAlgorithm(in.ChecksumAlgorithm, src)
 		to := target{owner: owner, class: putClass(attrs), seal: seal}

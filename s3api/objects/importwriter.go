@@ -55,7 +55,7 @@ func (a *ImportWriter) Write(ctx context.Context, body io.Reader) (md5 string, e
 	if err != nil {
 		return "", err
 	}
-	to := target{owner: storage.Owner{Bucket: a.bucket.ID, Key: a.key, Write: a.s.cfg.Meta.NewWriteID()}, class: putClass(a.row.Attributes), seal: seal}
+	to := target{owner: a.s.newOwner(&a.bucket, a.key, receivedWrite(a.row)), class: putClass(a.row.Attributes), seal: seal}
 	st, err := a.s.writeBody(ctx, new(Internal(a.bucket.Owner)), &a.bucket, to, body, int64(a.row.Size), nil)
 	if err != nil {
 		return "", err
@@ -115,7 +115,7 @@ func (a *ImportWriter) Parts(ctx context.Context) ([]*metapb.PartRow, error) {
 
 // WritePart is like Write, for a part. Parts must have been called.
 func (a *ImportWriter) WritePart(ctx context.Context, number int, body io.Reader, size int64) (*metapb.PartRow, error) {
-	to, err := a.s.partTarget(ctx, Internal(a.bucket.Owner), &a.bucket, a.key, a.upload, number, a.customer)
+	to, err := a.s.partTarget(ctx, Internal(a.bucket.Owner), &a.bucket, a.key, a.upload, partWrite(a.upload, number, size), a.customer)
 	if err != nil {
 		return nil, err
 	}
@@ -173,6 +173,9 @@ func (a *ImportWriter) Commit(ctx context.Context, proof metapb.Origin_Proof, su
 		complete.Parts = append(complete.Parts, &metapb.ManifestPart{Number: p.Number, Size: p.Size})
 	}
 	_, err = a.do(ctx, &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: complete}})
+	if err == nil {
+		a.s.storePartList(ctx, &a.bucket, a.key, a.uploadID())
+	}
 	return err
 }
 

@@ -252,7 +252,7 @@ func (s *Store) writeReplica(ctx context.Context, acct Account, b *Bucket, v *si
 	if err != nil {
 		return nil, err
 	}
-	to := target{owner: storage.Owner{Bucket: b.ID, Key: key, Write: s.cfg.Meta.NewWriteID()}, class: putClass(row.Attributes), seal: seal, replica: row}
+	to := target{owner: s.newOwner(b, key, receivedWrite(row)), class: putClass(row.Attributes), seal: seal, replica: row}
 	st, err := s.writeBody(ctx, &acct, b, to, newReplicaBody(body, row.Checksums), int64(row.Size), nil)
 	if err != nil {
 		return nil, err

@@ -91,7 +91,7 @@ func (s *Store) PutReplicaPart(ctx context.Context, acct Account, bucket string,
 		if err != nil {
 			return err
 		}
-		to, err := s.partTarget(ctx, acct, &b, key, up, int(part.Number), nil)
+		to, err := s.partTarget(ctx, acct, &b, key, up, partWrite(up, int(part.Number), int64(part.Size)), nil)
 		if err != nil {
 			return err
 		}
@@ -143,6 +143,9 @@ func (s *Store) CompleteReplica(ctx context.Context, acct Account, bucket string
 			return errs.New(errs.InvalidPart, "replica", string(key), "the upload does not have the parts of the version")
 		}
 		out, err = replicaResult(s.do(ctx, acct, b, key, nil, &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: op}}))
+		if err == nil {
+			s.storePartList(ctx, &b, key, id)
+		}
 		return err
 	})
 	return out, err

@@ -100,7 +100,7 @@ func (s *Store) UploadPart(ctx context.Context, acct Account, in *UploadPartInpu
 			}
 			tee = func(p []byte) { own.Write(p) }
 		}
-		to, err := s.partTarget(ctx, acct, &b, in.Key, up, in.Number, in.Customer)
+		to, err := s.partTarget(ctx, acct, &b, in.Key, up, partWrite(up, in.Number, in.Body.Size()), in.Customer)
 		if err != nil {
 			return err
 		}
@@ -127,7 +127,9 @@ func (s *Store) UploadPart(ctx context.Context, acct Account, in *UploadPartInpu
 }
 
 // partTarget returns the destination of a part, with the encryption of its upload.
-func (s *Store) partTarget(ctx context.Context, acct Account, b *Bucket, key storage.Key, up *metapb.UploadRow, number int, customer *CustomerKey) (target, error) {
+func (s *Store) partTarget(
+	ctx context.Context, acct Account, b *Bucket, key storage.Key, up *metapb.UploadRow, part storage.WriteInfo, customer *CustomerKey,
+) (target, error) {
 	enc := up.GetAttributes().GetEncryption()
 	if enc.GetMode() == metapb.Encryption_SSE_KMS {
 		if _, err := s.cfg.Keys.Find(ctx, acct, "kms:Decrypt", enc.Master); err != nil {
@@ -136,8 +138,7 @@ func (s *Store) partTarget(ctx context.Context, acct Account, b *Bucket, key sto
 	}
 	seal, err := s.sealer(ctx, b, key, enc, customer)
 	return target{
-		owner: storage.Owner{Bucket: b.ID, Key: key, Write: s.cfg.Meta.NewWriteID()}, class: putClass(up.Attributes), seal: seal,
-		upload: storage.Seq(up.Seq), part: number,
+		owner: s.newOwner(b, key, part), class: putClass(up.Attributes), seal: seal, upload: storage.Seq(up.Seq), part: part.Part,
 	}, err
 }
 
@@ -176,16 +177,20 @@ func sumOf(sums []*metapb.Checksum, alg metapb.ChecksumAlgorithm) []byte {
 }
 
 func (s *Store) commitPart(ctx context.Context, acct Account, b Bucket, owner storage.Owner, id storage.UploadID, number int, st *stored, sums []*metapb.Checksum, up *metapb.UploadRow) (*PutOutput, error) {
-	res, err := s.commit(ctx, &acct, &b, owner.Key, st.quota, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutPart{PutPart: &metapb.PutPartOp{
-		Bucket: uint64(b.ID), Key: []byte(owner.Key), UploadSeq: uint64(id.Seq), UploadNonce: id.Nonce,
-		Row: &metapb.PartRow{
-			Format: 1, Number: uint32(number), WriteId: owner.Write[:], Size: uint64(st.size), Etag: st.etag, Checksums: sums, Data: st.data,
-		},
-	}}})
+	res, err := s.commit(ctx, &acct, &b, owner.Key, st.quota, putPartCommand(owner, id, number, st, sums))
 	if err != nil {
 		return nil, err
 	}
 	return &PutOutput{ETag: st.etag, Checksums: sums, Modified: msTime(res.TimeMs), Size: st.size, Encryption: up.GetAttributes().GetEncryption()}, nil
+}
+
+func putPartCommand(owner storage.Owner, id storage.UploadID, number int, st *stored, sums []*metapb.Checksum) *metapb.RangeCommand {
+	return &metapb.RangeCommand{Op: &metapb.RangeCommand_PutPart{PutPart: &metapb.PutPartOp{
+		Bucket: uint64(owner.Bucket), Key: []byte(owner.Key), UploadSeq: uint64(id.Seq), UploadNonce: id.Nonce,
+		Row: &metapb.PartRow{
+			Format: 1, Number: uint32(number), WriteId: owner.Write[:], Size: uint64(st.size), Etag: st.etag, Checksums: sums, Data: st.data,
+		},
+	}}}
 }
 
 // UploadPartCopy stores one part from the bytes of an object.
@@ -214,7 +219,7 @@ func (s *Store) UploadPartCopy(ctx context.Context, acct Account, in *UploadPart
 			return err
 		}
 		alg := uploadAlgorithm(up)
-		to, err := s.partTarget(ctx, acct, &b, in.Key, up, in.Number, in.Customer)
+		to, err := s.partTarget(ctx, acct, &b, in.Key, up, partWrite(up, in.Number, src.Length), in.Customer)
 		if err != nil {
 			return err
 		}
@@ -278,6 +283,7 @@ func (s *Store) CompleteUpload(ctx context.Context, acct Account, in *CompleteIn
 			if err != nil {
 				return err
 			}
+			s.storePartList(ctx, &b, in.Key, id)
 			out = &PutOutput{
 				ETag: res.Etag, VersionID: resultVersion(res), Checksums: res.Checksums, Modified: msTime(res.TimeMs), Size: int64(res.Size),
 				Attributes: up.GetAttributes(), Encryption: up.GetAttributes().GetEncryption(), Lifecycle: s.current(ctx, b).Lifecycle,

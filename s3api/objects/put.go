@@ -104,7 +104,7 @@ func (s *Store) storeBody(ctx context.Context, to target, body io.Reader, late L
 	if to.seal != nil {
 		key, spare = crypt.NewKey(), to.seal.spare
 	}
-	if size <= storage.InlineBytesMax {
+	if s.isInline(to.part, size) {
 		inline, err := readInline(body, int(size))
 		if err != nil {
 			return nil, err
@@ -136,14 +136,21 @@ func (s *Store) storeBody(ctx context.Context, to target, body io.Reader, late L
 	}
 	rest := size
 	if late != nil { // a chunk has a fixed length from the start: first the certain bytes, then the rest
-		n := late.MinSize()
+		// Salvage needs a last chunk that begins at an offset that its ID can hold, and contains a certain byte.
+		n := (late.MinSize() - 1) / storage.ChunkAtUnit * storage.ChunkAtUnit
+		held := make([]byte, late.MinSize()-n)
 		if err := write(io.LimitReader(body, n), n); err != nil {
 			return nil, err
 		}
-		var err error
-		if rest, err = late.Rest(); err != nil {
+		request := chunkio.WriteRequest{Owner: owner, Size: n + int64(len(held)), Body: body}
+		if err := request.ReadNext(held, n); err != nil {
 			return nil, err
 		}
+		unread, err := late.Rest()
+		if err != nil {
+			return nil, err
+		}
+		body, rest = io.MultiReader(bytes.NewReader(held), body), int64(len(held))+unread
 		if size = n + rest; size > storage.PutBytesMax {
 			return nil, errs.Newf(errs.EntityTooLarge, "put", string(owner.Key), "The limit is %d bytes in one request.", int64(storage.PutBytesMax))
 		}
@@ -290,7 +297,7 @@ func (s *Store) PutObject(ctx context.Context, acct Account, in *PutInput) (out 
 		if err != nil {
 			return err
 		}
-		owner := storage.Owner{Bucket: b.ID, Key: in.Key, Write: s.cfg.Meta.NewWriteID()}
+		owner := s.newOwner(&b, in.Key, s.bodyWrite(in.Body))
 		attrs := encrypted(with(b.classed(s.storableAttributes(&b, in.Attributes), in.DefaultClass), acl), enc)
 		var keep func([]byte)
 		if in.Body.Size() <= storage.InlineBytesMax {

@@ -142,7 +142,7 @@ func (r *Reverter) Copy(ctx context.Context, in *RevertInput) error {
 		}
 		return c.copyMultipart(ctx)
 	}
-	write, st, err := c.copyData(ctx, 0, 0, src.Row.Size)
+	owner, st, err := c.copyData(ctx, s.objectWrite(int64(src.Row.Size)), 0)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (r *Reverter) Copy(ctx context.Context, in *RevertInput) error {
 	_, err = c.commit(ctx, st.quota, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutObject{PutObject: &metapb.PutObjectOp{
 		Bucket: uint64(b.ID), Key: []byte(in.Key), Conditions: in.Conditions, Event: uint32(notification.ObjectCreatedCopy),
 		Row: &metapb.ObjectRow{
-			Format: 1, Nonce: s.cfg.Meta.Random64(), WriteId: write[:], Size: src.Row.Size, Etag: src.Row.Etag,
+			Format: 1, Nonce: s.cfg.Meta.Random64(), WriteId: owner.Write[:], Size: src.Row.Size, Etag: src.Row.Etag,
 			Owner: src.Row.Owner, Attributes: c.attrs, Checksums: src.Row.Checksums, Data: st.data,
 		},
 	}}})
@@ -195,14 +195,13 @@ func (c *reversion) commit(ctx context.Context, held reservation, cmd *metapb.Ra
 	return c.s.commit(ctx, &c.owner, &c.Bucket, c.in.Key, held, cmd)
 }
 
-func (c *reversion) copyData(ctx context.Context, part uint32, offset, size uint64) (storage.WriteID, *stored, error) {
-	write := c.s.cfg.Meta.NewWriteID()
-	to := target{owner: storage.Owner{Bucket: c.Bucket.ID, Key: c.in.Key, Write: write}, class: putClass(c.attrs), part: int(part), seal: c.seal}
-	from := &Object{Length: int64(size), send: func(w io.Writer) error {
-		return c.src.Send(chunkio.Copying(ctx), w, int64(offset), int64(size))
+func (c *reversion) copyData(ctx context.Context, info storage.WriteInfo, offset int64) (storage.Owner, *stored, error) {
+	to := target{owner: c.s.newOwner(&c.Bucket, c.in.Key, info), class: putClass(c.attrs), part: info.Part, seal: c.seal}
+	from := &Object{Length: info.Size, send: func(w io.Writer) error {
+		return c.src.Send(chunkio.Copying(ctx), w, offset, info.Size)
 	}}
 	st, _, err := c.s.copyBytes(ctx, &c.owner, &c.Bucket, to, from, metapb.ChecksumAlgorithm_CHECKSUM_NONE, nil)
-	return write, st, err
+	return to.owner, st, err
 }
 
 // abortTimeout limits the cleanup after a copy that has failed.
@@ -274,12 +273,12 @@ func (c *reversion) copyParts(ctx context.Context, id storage.UploadID) error {
 	}
 	var offset uint64
 	for _, p := range parts {
-		write, st, err := c.copyData(ctx, p.Number, offset, p.Size)
+		owner, st, err := c.copyData(ctx, partWrite(up, int(p.Number), int64(p.Size)), int64(offset))
 		if err != nil {
 			return err
 		}
 		st.etag = p.Etag
-		_, err = c.s.commitPart(ctx, c.owner, c.Bucket, storage.Owner{Key: c.in.Key, Write: write}, id, int(p.Number), st, p.Checksums, up)
+		_, err = c.s.commitPart(ctx, c.owner, c.Bucket, owner, id, int(p.Number), st, p.Checksums, up)
 		if st.close(); err != nil {
 			return err
 		}
@@ -289,5 +288,8 @@ func (c *reversion) copyParts(ctx context.Context, id storage.UploadID) error {
 		return errs.Newf(errs.Corrupt, "restore", string(c.in.Key), "the parts have %d of %d bytes", offset, c.src.Row.Size)
 	}
 	_, err = c.commit(ctx, nil, &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: op}})
+	if err == nil {
+		c.s.storePartList(ctx, &c.Bucket, c.in.Key, id)
+	}
 	return err
 }

@@ -143,9 +143,11 @@ func (s *Salvage) open(spare *RecoveryKey, head []byte, f *salvaged) (*Key, erro
 // Unencrypted data is passed on unchanged, because a write that was encrypted later can have both kinds of chunks. An
 // encrypted chunk without a recovery copy cannot be distinguished from unencrypted data. Errors: Unavailable if the key
 // is not available, Corrupt, errors of dst.
-func (s *Salvage) Chunk(dst io.Writer) io.WriteCloser { return &salvagedChunk{s: s, dst: dst} }
+func (s *Salvage) Chunk(dst io.Writer) *SalvagedChunk { return &SalvagedChunk{s: s, dst: dst} }
 
-type salvagedChunk struct {
+// SalvagedChunk decrypts one chunk: see Salvage.Chunk.
+type SalvagedChunk struct {
+	where Where
 	s     *Salvage
 	dst   io.Writer
 	part  []byte // part of a segment
@@ -155,7 +157,7 @@ type salvagedChunk struct {
 }
 
 // Write implements io.Writer.
-func (c *salvagedChunk) Write(p []byte) (int, error) {
+func (c *SalvagedChunk) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0; {
 		if c.plain {
 			_, err := c.dst.Write(rest)
@@ -172,8 +174,11 @@ func (c *salvagedChunk) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// Where returns the position of the chunk, once its first segment was written.
+func (c *SalvagedChunk) Where() Where { return c.where }
+
 // Close writes the remaining data.
-func (c *salvagedChunk) Close() error {
+func (c *SalvagedChunk) Close() error {
 	if len(c.part) == 0 {
 		return nil
 	}
@@ -181,7 +186,7 @@ func (c *salvagedChunk) Close() error {
 }
 
 // segment writes the contents of a segment to dst.
-func (c *salvagedChunk) segment() (err error) {
+func (c *SalvagedChunk) segment() (err error) {
 	p := c.part
 	c.part = c.part[:0]
 	if !c.begun {
@@ -193,6 +198,8 @@ func (c *salvagedChunk) segment() (err error) {
 			_, err = c.dst.Write(p)
 			return err
 		}
+		f := &c.s.streams[c.s.next.stream]
+		c.where = Where{Stream: f.stream, StreamAt: f.at, Segment: c.s.next.n, Key: f.key}
 	}
 	out, ok := c.s.segmentAt(c.out[:0], p, c.s.next)
 	if !ok {

@@ -122,9 +122,16 @@ func NewDamageRegistry(cfg DamageRegistryConfig) *DamageRegistry {
 // Name returns the name of the worker.
 func (k *DamageRegistry) Name() string { return "damage" }
 
+// isDispensable reports whether an object is intact without the data of a write. Only salvage reads part lists.
+func isDispensable(o storage.Owner) bool { return o.Write.Info().Kind == storage.WritePartList }
+
 // Found records damage. If the chunk has a record already, the damaged shards are added to it.
 func (k *DamageRegistry) Found(d Damage) {
 	if k == nil {
+		return
+	}
+	if d.Lost && isDispensable(d.Owner) {
+		k.Gone(d.Chunk)
 		return
 	}
 	k.mu.Lock()
@@ -312,7 +319,7 @@ func (k *DamageRegistry) Step(ctx context.Context) (done int64, more bool, err e
 	if e == nil {
 		return 1, true, nil
 	}
-	if err == nil && now.Shards == 0 && !now.Lost {
+	if err == nil && (now.Shards == 0 && !now.Lost || now.Lost && isDispensable(d.Owner)) {
 		delete(k.mu.damage, d.Chunk)
 		k.mu.change++
 		return 1, true, nil

@@ -62,7 +62,6 @@ func layers() map[string]string {
 		"storage/extent":       "2b",
 		"server/audit/journal": "2b",
 		"storage/drive":        "2c",
-		"storage/salvage":      "2c",
 		"cluster/raftlog":      "2c",
 		"cluster/rangestate":   "2c",
 		"cluster/sysstate":     "2c",
@@ -79,6 +78,7 @@ func layers() map[string]string {
 		"storage/crypt":      "4b",
 		"storage/compress":   "4b",
 		"storage/rewrite":    "4c",
+		"storage/salvage":    "4c",
 		// 5: what S3 means.
 		"s3api/objects": "5a",
 		"s3api/rows":    "5a",

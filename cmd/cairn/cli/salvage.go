@@ -2,29 +2,28 @@ package cli
 
 import (
 	"bufio"
-	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
+	"hash/crc32"
 	"io/fs"
 	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"cairn/cluster/seal"
-	"cairn/proto/metapb"
 	"cairn/s3api/kms"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/crypt"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
 	"cairn/storage/salvage"
@@ -172,27 +171,32 @@ func (f *salvageFlags) scan(ctx context.Context, d Deps) (*salvage.Found, error)
 	return found, err
 }
 
-// salvaged is a line about one write.
+// salvaged is a line about one version or fragment.
 type salvaged struct {
-	Bucket  uint64    `json:"bucket"`
-	Key     string    `json:"key"`
-	Write   string    `json:"write"`
-	Written time.Time `json:"written"`
-	Bytes   int64     `json:"bytes"`
-	Pieces  int       `json:"pieces"`          // more than one: they may hold the same bytes twice
-	Lacks   string    `json:"lacks,omitempty"` // why it cannot be read
-	File    string    `json:"file,omitempty"`  // of get
+	Bucket   uint64    `json:"bucket"`
+	Key      string    `json:"key"`
+	Write    string    `json:"write"`
+	Written  time.Time `json:"written"`
+	Bytes    int64     `json:"bytes"`
+	Pieces   int       `json:"pieces"`             // more than one: each has a line, and they may hold the same bytes twice
+	Fragment string    `json:"fragment,omitempty"` // why it is no whole object, or may be none
+	Lacks    string    `json:"lacks,omitempty"`    // why it cannot be read completely
+	File     string    `json:"file,omitempty"`     // of get
 }
 
 func describe(o *salvage.Object) salvaged {
 	s := salvaged{
-		Bucket: uint64(o.Owner.Bucket), Key: string(o.Owner.Key), Write: o.Owner.Write.String(), Written: time.UnixMilli(o.BornMS()).UTC(),
-		Bytes: o.Bytes(), Pieces: len(o.Pieces()),
+		Bucket: uint64(o.Owner.Bucket), Key: string(o.Owner.Key), Write: o.Owner.Write.String(), Written: time.UnixMilli(o.TimeMS).UTC(),
+		Bytes: o.Bytes(), Pieces: max(o.Pieces, 1), Lacks: o.Lacks(),
 	}
-	for i := range o.Chunks {
-		if s.Lacks == "" {
-			s.Lacks = o.Chunks[i].Lacks()
-		}
+	switch o.Kind {
+	case salvage.Version:
+	case salvage.Part:
+		s.Fragment = fmt.Sprintf("part %d of an upload that was not completed, or whose list of parts was not found", o.Number)
+	case salvage.Unproven:
+		s.Fragment = "written before cairn 0.7.0, so it may be only a part of the object"
+	case salvage.Piece:
+		s.Fragment = fmt.Sprintf("piece %d of %d of a write from before cairn 0.7.0", o.Number, o.Pieces)
 	}
 	return s
 }
@@ -204,7 +208,7 @@ type salvageListCmd struct {
 
 // Help is shown under the usage line.
 func (salvageListCmd) Help() string {
-	return `Reads only the drives and changes nothing. A server may be using them. Each line is one write: bucket number, time, bytes, key. If a key was written several times, the newest write comes last. Each part of a multipart upload is a separate write. Objects of up to 1 KiB are stored in the metadata, so they are not found.
+	return `Reads only the drives and changes nothing. A server may be using them. Each line is one version: bucket number, time, bytes, key. The newest version of a key comes last. Fragments, such as the parts of an unfinished upload, are marked. Objects of up to 1 KiB are stored in the metadata, so they are not found.
 
   cairn salvage list /mnt/disk1 /mnt/disk2 /mnt/disk3`
 }
@@ -224,6 +228,8 @@ func (l *salvageListCmd) Run(ctx context.Context, d Deps) error {
 			err = enc.Encode(s)
 		case s.Lacks != "":
 			_, err = terminal.Fprintf(out, "%d\t%s\t%d\t%s   cannot be read: %s\n", s.Bucket, s.Written.Format(time.RFC3339), s.Bytes, s.Key, s.Lacks)
+		case s.Fragment != "":
+			_, err = terminal.Fprintf(out, "%d\t%s\t%d\t%s   fragment: %s\n", s.Bucket, s.Written.Format(time.RFC3339), s.Bytes, s.Key, s.Fragment)
 		default:
 			_, err = terminal.Fprintf(out, "%d\t%s\t%d\t%s\n", s.Bucket, s.Written.Format(time.RFC3339), s.Bytes, s.Key)
 		}
@@ -247,7 +253,7 @@ type salvageGetCmd struct {
 
 // Help is shown under the usage line.
 func (salvageGetCmd) Help() string {
-	return `Copies each write that 'cairn salvage list' shows to a file named after its key, with percent escapes. The names of older writes of a key end with their time. Missing or corrupt shards are rebuilt from the others. Archived objects that were compressed stay compressed: decompress them with zstd.
+	return `Copies each object that 'cairn salvage list' shows to a file named after its key, with percent escapes. The names of older versions end with their time. Missing or corrupt shards are rebuilt from the others. The names of fragments end with @incomplete, @partN, @pieceN or @unproven, and the exit code is then 1.
 
 Every drive has the keys of its encrypted objects, encrypted with a seal key. A majority of the store's drives can restore that seal key. With fewer drives, specify the data directory or your own seal key. Objects with SSE-C, or with keys in a key service, cannot be read.
 
@@ -276,122 +282,83 @@ func (g *salvageGetCmd) Run(ctx context.Context, d Deps) (err error) {
 	}
 	defer func() { err = errors.Join(err, index.Close()) }()
 	enc := terminal.NewEncoder(index)
-	lost, written, size := 0, 0, int64(0)
+	problems, written, size := 0, 0, int64(0)
 	for i := range found.Objects {
-		o := &found.Objects[i]
-		newest := i+1 == len(found.Objects) || found.Objects[i+1].Owner.Bucket != o.Owner.Bucket || found.Objects[i+1].Owner.Key != o.Owner.Key
-		s := describe(o)
-		pieces := o.Pieces()
-		open := crypt.NewSalvage(o.Owner, keys.Find)
-		if len(o.Chunks) > 1 {
-			learn(ctx, found, o, open)
+		s, err := g.save(ctx, found, &found.Objects[i], keys.Find)
+		if err != nil {
+			return err
 		}
-		for n, piece := range pieces {
-			s.File = fileName(&s, newest, n, len(pieces))
-			s.Bytes, s.Lacks = 0, ""
-			err := g.file(ctx, found, open, piece, filepath.Join(g.To, s.File), &s)
-			if err != nil {
-				return err
-			}
-			if s.Lacks != "" {
-				lost++
-				terminal.Fprintf(d.Stderr, "%s: %s\n", s.Key, s.Lacks)
-			} else {
-				written++
-				size += s.Bytes
-			}
-			if err := enc.Encode(s); err != nil {
-				return err
-			}
+		if problem := cmp.Or(s.Lacks, s.Fragment); problem != "" {
+			problems++
+			terminal.Fprintf(d.Stderr, "%s: %s\n", s.Key, problem)
+		}
+		if s.File != "" {
+			written++
+			size += s.Bytes
+		}
+		if err := enc.Encode(s); err != nil {
+			return err
 		}
 	}
 	d.setResult(map[string]any{"files": written, "bytes": size})
 	terminal.Fprintf(d.Stdout, "%d files, %s, in %s\n", written, status.Bytes(size), g.To)
-	if lost > 0 {
-		return &codedError{ExitProblems, fmt.Errorf("%d could not be read: salvaged.jsonl names them", lost)}
+	if problems > 0 {
+		return &codedError{ExitProblems, fmt.Errorf("%d could not be read as whole objects: salvaged.jsonl names them", problems)}
 	}
 	return nil
 }
 
-// learn shows the beginnings of all chunks of a write to who opens them. What can't be read shows when it is wanted
-// whole.
-func learn(ctx context.Context, found *salvage.Found, o *salvage.Object, open *crypt.Salvage) {
-	for i := range o.Chunks {
-		h := &head{}
-		_ = found.Write(ctx, &o.Chunks[i], h)
-		open.Learn(h.b)
-	}
-}
-
-// head accepts the beginning of a chunk, and nothing more.
-type head struct{ b []byte }
-
-func (h *head) Write(p []byte) (int, error) {
-	if h.b = append(h.b, p...); len(h.b) > 2*metapb.SpareBytes {
-		return 0, io.ErrShortWrite
-	}
-	return len(p), nil
-}
-
-// file writes what chunks hold into a file. What cannot be read leaves none, and is said in s.
-func (g *salvageGetCmd) file(ctx context.Context, found *salvage.Found, open *crypt.Salvage, chunks []salvage.Chunk, path string, s *salvaged) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+// save copies an object to a file. The file gets its final name last, so that an interruption leaves no fragment with
+// the name of an object. If nothing can be read, it leaves no file.
+func (g *salvageGetCmd) save(ctx context.Context, found *salvage.Found, o *salvage.Object, keys salvage.Keys) (salvaged, error) {
+	s := describe(o)
+	incomplete := filepath.Join(g.To, fileName(o, false))
+	f, err := os.OpenFile(incomplete, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
-		return err
+		return s, err
 	}
-	to := &counted{w: f}
-	for i := range chunks {
-		opened := open.Chunk(to)
-		if err = found.Write(ctx, &chunks[i], opened); err == nil {
-			err = opened.Close()
-		}
-		if err != nil {
-			break
-		}
+	copied, err := found.Copy(ctx, o, keys, f)
+	if err = errors.Join(err, f.Close()); err != nil || copied.Bytes == 0 {
+		s.Bytes, s.Lacks = 0, copied.Lacks
+		return s, errors.Join(err, os.Remove(incomplete))
 	}
-	err = errors.Join(err, f.Close())
-	s.Bytes = to.n
-	if err == nil {
-		return nil
+	s.Bytes, s.Lacks, s.File = copied.Bytes, copied.Lacks, fileName(o, copied.Lacks == "")
+	if s.Lacks != "" {
+		return s, nil
 	}
-	if rerr := os.Remove(path); rerr != nil || to.err != nil || ctx.Err() != nil {
-		return errors.Join(err, rerr)
+	if _, err := os.Lstat(filepath.Join(g.To, s.File)); err == nil { // the file system ignores case, and another key has this name
+		s.File = strings.TrimSuffix(filepath.Base(incomplete), incompleteSuffix)
 	}
-	s.Lacks, s.File = err.Error(), ""
-	return nil
+	return s, os.Rename(incomplete, filepath.Join(g.To, s.File))
 }
 
-// counted counts the written bytes, and keeps write errors apart from read errors.
-type counted struct {
-	w   io.Writer
-	n   int64
-	err error
-}
-
-func (c *counted) Write(p []byte) (int, error) {
-	n, err := c.w.Write(p)
-	c.n += int64(n)
-	if err != nil {
-		c.err = err
-	}
-	return n, err
-}
-
-// fileNameMax is below what file systems take.
+// fileNameMax leaves room for all suffixes within the 255 bytes that file systems take.
 const fileNameMax = 200
 
-// fileName is where a piece of a write goes.
-func fileName(s *salvaged, newest bool, piece, pieces int) string {
-	name := fmt.Sprintf("%d-%s", s.Bucket, bytes.ReplaceAll([]byte(url.PathEscape(s.Key)), []byte("@"), []byte("%40")))
+const incompleteSuffix = "@incomplete"
+
+// fileName returns the name of an object's file. Only the newest version has no suffix, and only if it is complete.
+func fileName(o *salvage.Object, complete bool) string {
+	key := string(o.Owner.Key)
+	name := fmt.Sprintf("%d-%s", o.Owner.Bucket, strings.ReplaceAll(url.PathEscape(key), "@", "%40"))
 	if len(name) > fileNameMax {
-		sum := sha256.Sum256([]byte(s.Key))
+		sum := sha256.Sum256([]byte(key))
 		name = name[:fileNameMax-34] + "~" + hex.EncodeToString(sum[:16])
 	}
-	if !newest {
-		name += fmt.Sprintf("@%s-%s", s.Written.Format("20060102T150405"), s.Write[:8])
+	if !o.Newest || !complete {
+		name += fmt.Sprintf("@%s-%08x", time.UnixMilli(o.TimeMS).UTC().Format("20060102T150405"), crc32.ChecksumIEEE(o.Owner.Write[:]))
 	}
-	if pieces > 1 {
-		name += fmt.Sprintf("@piece%d", piece+1)
+	switch o.Kind {
+	case salvage.Version:
+	case salvage.Part:
+		name += fmt.Sprintf("@part%d", o.Number)
+	case salvage.Unproven:
+		name += "@unproven"
+	case salvage.Piece:
+		name += fmt.Sprintf("@piece%d", o.Number)
+	}
+	if !complete {
+		name += incompleteSuffix
 	}
 	return name
 }

@@ -8,6 +8,7 @@ import (
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/status"
+	"cairn/storage"
 	"cairn/storage/errs"
 )
 
@@ -27,6 +28,9 @@ func (r *run) reportChunk(ctx context.Context, c *chunk, n *named, ref *metapb.C
 	}
 	s, left := worstStripe(ref, possible)
 	lost := left < int(ref.K)
+	if lost && n.part == storage.PartListNumber {
+		return // the object is intact without it, and nothing can repair it
+	}
 	if lost {
 		r.problem(r.about(KindLost, n.owner.Bucket, n.owner.Key, n.version, "%s", r.describeLoss(ctx, n)))
 		if r.cfg.OnLost != nil {

@@ -151,7 +151,9 @@ func (r *run) object(it *rangestate.Item) error {
 
 func (r *run) part(it *rangestate.Item, h [16]byte) error {
 	row := it.Part
-	r.count(func(c *counts) { c.parts++ })
+	if row.Number != storage.PartListNumber {
+		r.count(func(c *counts) { c.parts++ })
+	}
 	v := append(binary.BigEndian.AppendUint64(nil, row.Size), 0)
 	if sum, err := hex.DecodeString(row.Etag); err == nil && len(sum) == md5.Size {
 		v[8] = md5.Size

@@ -16,6 +16,7 @@ type upload struct {
 	object, progress, doomed, keep bool
 	null, nullOf                   bool          // of a noncurrent null version: the row that points to it, and its own row
 	alias, aliasOf                 bool          // the same for a version with an ID of another store. An alias may outlive its version
+	partList                       bool          // the row of a storage.PartList exists
 	promised                       uint32        // expected parts of an upload in progress
 	name                           storage.Owner // Write is the version's
 	size                           uint64
@@ -57,7 +58,11 @@ func (u *upload) add(kind byte, n uint32, v []byte) {
 		u.etag, u.name = string(v[13:owner]), parseOwner(v[owner:])
 	case upPart:
 		sum := 9 + int(v[8])
-		u.parts[n] = bytes.Clone(v[:sum])
+		if n == storage.PartListNumber {
+			u.partList = true
+		} else {
+			u.parts[n] = bytes.Clone(v[:sum])
+		}
 		u.nameFrom(v[sum:])
 	case upListed:
 		u.listed = append(u.listed, listed{n, binary.BigEndian.Uint64(v)})
@@ -113,6 +118,9 @@ func (r *run) upload(u *upload) {
 		return
 	case len(u.parts) > 0:
 		bad("%d parts belong neither to a version nor to an upload: they are never freed", len(u.parts))
+		return
+	case u.partList && len(u.pages) == 0:
+		bad("a part list belongs to no version: it is never freed")
 		return
 	default:
 		bad("a manifest belongs to no version")

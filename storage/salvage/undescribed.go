@@ -1,0 +1,59 @@
+package salvage
+
+import (
+	"slices"
+
+	"cairn/storage"
+)
+
+// This file handles the writes from before 0.7.0, whose IDs say neither how large they are, nor whether they are parts.
+
+// undescribed returns what can be said about such writes of one key.
+func undescribed(writes []*Write) (objects []Object) {
+	// Every upload of several parts has one of at least this size. Without such a write, all are whole objects.
+	mayBeParts := slices.ContainsFunc(writes, func(w *Write) bool { return w.storedBytes() >= storage.PartBytesMin })
+	for _, w := range writes {
+		w.endEarly()
+		runs := w.runs()
+		for i, run := range runs {
+			piece := Write{Owner: w.Owner, Chunks: run, all: w.Chunks}
+			o := Object{Owner: w.Owner, TimeMS: w.Chunks[0].ID.BirthMS(), Writes: []Write{piece}}
+			switch {
+			case len(runs) > 1:
+				o.Kind, o.Number, o.Pieces = Piece, i+1, len(runs)
+			case mayBeParts || len(run) > 1:
+				o.Kind = Unproven
+			}
+			objects = append(objects, o)
+		}
+	}
+	return objects
+}
+
+// runs returns the chunks in runs that certainly belong together. If a chunk before the last one is not full, a move may
+// have rewritten it, and two chunks can have the same bytes.
+func (w *Write) runs() (runs [][]Chunk) {
+	if !slices.ContainsFunc(w.Chunks[:len(w.Chunks)-1], func(c Chunk) bool { return c.Layout.Length != storage.ChunkBytesMax }) {
+		return [][]Chunk{w.Chunks}
+	}
+	for i := range w.Chunks {
+		runs = append(runs, w.Chunks[i:i+1])
+	}
+	return runs
+}
+
+// endEarly corrects the length of chunks that ended early because their placement group lost its quorum. Their frames
+// contain the planned length, but the remaining data is in the next chunk. For full-size chunks before the last one,
+// this case cannot be distinguished from damage, so endEarly does not change them.
+func (w *Write) endEarly() {
+	for i := range len(w.Chunks) - 1 {
+		l, next := &w.Chunks[i].Layout, w.Chunks[i+1].Layout.Length
+		kept := l.Length - next
+		if kept <= 0 || kept%int64(l.StripeBytes) != 0 || l.Length == storage.ChunkBytesMax && i+2 == len(w.Chunks) {
+			continue
+		}
+		if s, _ := w.Chunks[i].lacking(); int64(s) >= kept/int64(l.StripeBytes) {
+			l.Length = kept
+		}
+	}
+}
