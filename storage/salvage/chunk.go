@@ -90,7 +90,8 @@ func (f *Found) readChunk(ctx context.Context, c *Chunk, w io.Writer) error {
 		for _, data := range []bool{true, false} { // read parity only if data is missing
 			for i := range c.frames {
 				fr := &c.frames[i]
-				if have == k || int(fr.stripe) != s || int(fr.index) >= len(shards) || shards[fr.index] != nil || (int(fr.index) < k) != data || fr.bytes != size {
+				fits := int(fr.stripe) == s && int(fr.index) < len(shards) && fr.bytes == size
+				if have == k || !fits || shards[fr.index] != nil || (int(fr.index) < k) != data {
 					continue
 				}
 				if p := f.readShard(files, fr); p != nil {

@@ -3,6 +3,7 @@ package salvage
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -61,6 +62,9 @@ type copier struct {
 	base  int64 // offset of the write in dst
 	have  spans // of the write
 	why   error // of the first chunk that could not be read
+
+	// A chunk is too long for its place, because it is encrypted with an unknown key. The others then only seem plain.
+	opaque bool
 }
 
 // run copies the chunks, and returns the size of the write, as far as it is known.
@@ -80,6 +84,9 @@ func (c *copier) run(ctx context.Context) int64 {
 	}
 	for i := 0; i < len(w.Chunks) && ctx.Err() == nil && c.dst.err == nil; i++ {
 		c.place(ctx, &w.Chunks[i])
+	}
+	if c.opaque {
+		c.have, c.why = nil, errors.New("the data is encrypted, and its beginning with the key is lost")
 	}
 	return max(w.Size, c.have.end())
 }
@@ -114,15 +121,14 @@ func (c *copier) place(ctx context.Context, chunk *Chunk) {
 	}
 	end := at + int64(len(data))
 	switch raw := compress.RawLength(data); {
-	case end > c.limit(): // it is encrypted, and the beginning of its stream is lost
+	case len(data) == 0:
+	case end > c.limit() || where.Stream == 0 && at+chunk.Layout.Length > c.limit():
+		c.opaque = true
 	case err != nil:
-		if at+chunk.Layout.Length > c.limit() && where.Stream == 0 {
-			return
-		}
 		for _, gap := range c.have.gaps(at, min(end, size-1)) { // only a complete chunk proves where a form ends
 			c.put(data[gap.from-at:gap.to-at], gap.from)
 		}
-	case raw > 0 && at+raw <= c.limit() && end < size:
+	case raw > 0 && at+raw <= c.limit():
 		if err := compress.Expand(io.NewOffsetWriter(c.dst, c.base+at), data); err != nil {
 			c.why = cmp.Or(c.why, err)
 			c.have = c.have.without(span{at, at + raw})

@@ -249,7 +249,8 @@ func (s *scan) frame(f io.ReaderAt, path string, fr *extent.Frame) error {
 			return nil
 		}
 		c.Layout.Length = max(c.Layout.Length, h.Shard.Layout.Length)
-		c.frames = append(c.frames, frame{path: path, off: at, bytes: h.PayloadLen, stripe: id.Stripe, index: id.Index, sums: bytes.Clone(h.Sums)})
+		shard := frame{path: path, off: at, bytes: h.PayloadLen, stripe: id.Stripe, index: id.Index, sums: bytes.Clone(h.Sums)}
+		c.frames = append(c.frames, shard)
 		s.shards++
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"cairn/cluster/metaclient"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
+	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/checksum"
 	"cairn/storage/errs"
@@ -36,7 +37,10 @@ func (c *counting) Read(ctx context.Context, g cluster.GroupID, fn func(pebble.R
 // TestDownloadOfManyParts checks that a download of many parts reads their rows as it proceeds. It must end with the
 // old bytes even if the object and its bucket are removed meanwhile.
 func TestDownloadOfManyParts(t *testing.T) {
-	c, b := openShared(t)
+	c, b := openWith(t, harness.Options{Workers: true, Tune: func(tune *core.Tuning) {
+		shareKeys(tune)
+		tune.Controller.Format = cluster.Format6 // all small parts are inline, so their rows are large
+	}})
 	ctx := t.Context()
 	groups := &counting{Groups: c.Groups}
 	s := over(c, groups)

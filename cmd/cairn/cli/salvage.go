@@ -208,7 +208,9 @@ type salvageListCmd struct {
 
 // Help is shown under the usage line.
 func (salvageListCmd) Help() string {
-	return `Reads only the drives and changes nothing. A server may be using them. Each line is one version: bucket number, time, bytes, key. The newest version of a key comes last. Fragments, such as the parts of an unfinished upload, are marked. Objects of up to 1 KiB are stored in the metadata, so they are not found.
+	return "Reads only the drives and changes nothing. A server may be using them. Each line is one version: bucket number, time, bytes, " +
+		"key. The newest version of a key comes last. Fragments, such as the parts of an unfinished upload, are marked. Objects of up " +
+		"to 1 KiB are stored in the metadata, so they are not found." + `
 
   cairn salvage list /mnt/disk1 /mnt/disk2 /mnt/disk3`
 }
@@ -253,7 +255,9 @@ type salvageGetCmd struct {
 
 // Help is shown under the usage line.
 func (salvageGetCmd) Help() string {
-	return `Copies each object that 'cairn salvage list' shows to a file named after its key, with percent escapes. The names of older versions end with their time. Missing or corrupt shards are rebuilt from the others. The names of fragments end with @incomplete, @partN, @pieceN or @unproven, and the exit code is then 1.
+	return "Copies each object that 'cairn salvage list' shows to a file named after its key, with percent escapes. The names of older " +
+		"versions end with their time. Missing or corrupt shards are rebuilt from the others. The names of fragments end with " +
+		"@incomplete, @partN, @pieceN or @unproven, and the exit code is then 3." + `
 
 Every drive has the keys of its encrypted objects, encrypted with a seal key. A majority of the store's drives can restore that seal key. With fewer drives, specify the data directory or your own seal key. Objects with SSE-C, or with keys in a key service, cannot be read.
 
@@ -284,7 +288,7 @@ func (g *salvageGetCmd) Run(ctx context.Context, d Deps) (err error) {
 	enc := terminal.NewEncoder(index)
 	problems, written, size := 0, 0, int64(0)
 	for i := range found.Objects {
-		s, err := g.save(ctx, found, &found.Objects[i], keys.Find)
+		s, err := g.saveObject(ctx, found, &found.Objects[i], keys.Find)
 		if err != nil {
 			return err
 		}
@@ -300,6 +304,9 @@ func (g *salvageGetCmd) Run(ctx context.Context, d Deps) (err error) {
 			return err
 		}
 	}
+	if found.Damaged > 0 {
+		terminal.Fprintf(d.Stderr, "%d parts of the drives could not be read\n", found.Damaged)
+	}
 	d.setResult(map[string]any{"files": written, "bytes": size})
 	terminal.Fprintf(d.Stdout, "%d files, %s, in %s\n", written, status.Bytes(size), g.To)
 	if problems > 0 {
@@ -308,9 +315,9 @@ func (g *salvageGetCmd) Run(ctx context.Context, d Deps) (err error) {
 	return nil
 }
 
-// save copies an object to a file. The file gets its final name last, so that an interruption leaves no fragment with
+// saveObject copies an object to a file. The file gets its final name last, so that an interruption leaves no fragment with
 // the name of an object. If nothing can be read, it leaves no file.
-func (g *salvageGetCmd) save(ctx context.Context, found *salvage.Found, o *salvage.Object, keys salvage.Keys) (salvaged, error) {
+func (g *salvageGetCmd) saveObject(ctx context.Context, found *salvage.Found, o *salvage.Object, keys salvage.Keys) (salvaged, error) {
 	s := describe(o)
 	incomplete := filepath.Join(g.To, fileName(o, false))
 	f, err := os.OpenFile(incomplete, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)

@@ -18,7 +18,9 @@ func TestUsageEqualsTheShardsOnTheDrives(t *testing.T) {
 			s.waitCollected()
 			for _, d := range s.Controller.Drives() {
 				for _, f := range s.frames(d) {
-					shards += int64(f.Payload)
+					if f.Header.Owner.Write.Info().Kind != storage.WritePartList { // overhead, like the headers
+						shards += int64(f.Payload)
+					}
 				}
 			}
 			all, _, _ := s.usage("bucket")

@@ -21,16 +21,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/seal"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/server/keys/escrow"
 	"cairn/server/recovery/backup"
 	"cairn/storage"
 	"cairn/storage/chunkio"
-	"cairn/storage/crypt"
 	"cairn/storage/errs"
 	"cairn/storage/salvage"
 	"cairn/storage/vfsx"
@@ -214,60 +211,29 @@ func (w *world) drives() (dirs []string) {
 	return dirs
 }
 
-func (w *world) readable() vfsx.FS {
+// salvage reads the objects with a prefix from the drives alone.
+func (w *world) salvage(prefix string) []harness.Salvaged {
 	w.t.Helper()
-	fs, err := harness.Readable(w.fs, "/data", w.drives())
+	all, err := harness.Salvage(w.t.Context(), w.fs, "/data", w.drives(), salvage.Filter{Prefix: prefix})
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return fs
+	return all
 }
 
-// salvaged reads all writes of a key from the drives alone, the newest last.
+// salvaged reads all versions of a key from the drives alone, the newest last.
 func (w *world) salvaged(key string) (bodies [][]byte) {
 	w.t.Helper()
-	found, err := salvage.Scan(w.t.Context(), w.readable(), w.drives(), salvage.Filter{Prefix: key}, nil)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	for i := range found.Objects {
-		o := &found.Objects[i]
+	for _, o := range w.salvage(key) {
 		if string(o.Owner.Key) != key {
 			continue
 		}
-		body, err := w.read(found, o.Chunks, w.opener(o))
-		if err != nil {
-			w.t.Fatalf("%s: %v", key, err)
+		if !o.Whole() {
+			w.t.Fatalf("%s is a fragment: %s", key, o.Lacks)
 		}
-		bodies = append(bodies, body)
+		bodies = append(bodies, o.Body)
 	}
 	return bodies
-}
-
-// opener decrypts what the drives have of an object, if it is encrypted, by the keys that they have.
-func (w *world) opener(o *salvage.Object) *crypt.Salvage {
-	w.t.Helper()
-	keys, err := escrow.RecoveryKeysOf(w.fs, w.drives()[0], func(storeID string) ([]seal.Key, error) { return escrow.OwnSealKeys(w.fs, "/data", storeID) })
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // none was made: nothing is encrypted
-		w.t.Fatal(err)
-	}
-	return crypt.NewSalvage(o.Owner, keys.Find)
-}
-
-// read reads chunks of an object from the drives alone.
-func (w *world) read(found *salvage.Found, chunks []salvage.Chunk, open *crypt.Salvage) ([]byte, error) {
-	var body bytes.Buffer
-	for i := range chunks {
-		c := open.Chunk(&body)
-		err := found.Write(w.t.Context(), &chunks[i], c)
-		if err == nil {
-			err = c.Close()
-		}
-		if err != nil {
-			return body.Bytes(), err
-		}
-	}
-	return body.Bytes(), nil
 }
 
 // scrub lets scrub make a whole pass, as if none had been made yet, and answers how many orphans it removed.
@@ -435,19 +401,17 @@ func TestSalvageEncrypted(t *testing.T) {
 		time.Sleep(10 * time.Second) // the drives get the keys
 		w.close()
 		w.lose(w.fs)
-		found, err := salvage.Scan(t.Context(), w.readable(), w.drives(), salvage.Filter{}, nil)
-		if err != nil || len(found.Objects) != len(want) {
-			t.Fatalf("%d objects of %d: %v", len(found.Objects), len(want), err)
+		found := w.salvage("")
+		if len(found) != len(want) {
+			t.Fatalf("%d objects of %d", len(found), len(want))
 		}
-		for i := range found.Objects {
-			o := &found.Objects[i]
-			body, err := w.read(found, o.Chunks, w.opener(o))
+		for _, o := range found {
 			if strings.HasPrefix(string(o.Owner.Key), "client/") {
-				if err == nil || len(body) > 0 {
-					t.Errorf("%s: %d bytes, %v", o.Owner.Key, len(body), err)
+				if o.Whole() || len(o.Body) > 0 {
+					t.Errorf("%s: %d bytes, %s", o.Owner.Key, len(o.Body), o.Lacks)
 				}
-			} else if err != nil || !bytes.Equal(body, want[string(o.Owner.Key)]) {
-				t.Errorf("%s: %d bytes of %d: %v", o.Owner.Key, len(body), len(want[string(o.Owner.Key)]), err)
+			} else if !o.Whole() || !bytes.Equal(o.Body, want[string(o.Owner.Key)]) {
+				t.Errorf("%s: %d bytes of %d: %s", o.Owner.Key, len(o.Body), len(want[string(o.Owner.Key)]), o.Lacks)
 			}
 		}
 	})

@@ -13,7 +13,6 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/storage/salvage"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -71,22 +70,8 @@ func TestSalvageOfAWriteThatLostAZone(t *testing.T) {
 		w.fs.SetHook(nil)
 		time.Sleep(10 * time.Second) // the drives get the keys
 		w.close()
-		// As in 'cairn salvage get': a piece that cannot be read leaves no file.
-		found, err := salvage.Scan(t.Context(), w.readable(), w.drives(), salvage.Filter{Prefix: "large"}, nil)
-		if err != nil || len(found.Objects) != 1 {
-			t.Fatal(found, err)
-		}
-		var got []byte
-		open := w.opener(&found.Objects[0])
-		for i, piece := range found.Objects[0].Pieces() {
-			body, err := w.read(found, piece, open)
-			t.Logf("piece %d: planned for %d bytes, lacks %q: %v", i+1, piece[0].Layout.Length, piece[0].Lacks(), err)
-			if err == nil {
-				got = append(got, body...)
-			}
-		}
-		if !bytes.Equal(got, want) {
-			t.Errorf("%d of %d bytes were found, the first ones are %v", len(got), len(want), bytes.HasPrefix(got, want[:1000]))
+		if got := w.salvaged("large"); len(got) != 1 || !bytes.Equal(got[0], want) {
+			t.Errorf("salvage has found %d objects, want one with the bytes of the upload", len(got))
 		}
 	})
 }

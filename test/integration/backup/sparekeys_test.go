@@ -4,16 +4,14 @@ package backup
 
 import (
 	"bytes"
+	"errors"
 	"math/rand/v2"
 	"testing"
 	"time"
 
-	"cairn/cluster/seal"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/server/keys/escrow"
 	"cairn/storage"
-	"cairn/storage/crypt"
 	"cairn/storage/salvage"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
@@ -27,28 +25,18 @@ import (
 // salvagedKey returns an encrypted object from the drives alone, as 'cairn salvage get' does.
 func (w *world) salvagedKey(key string) ([]byte, error) {
 	w.t.Helper()
-	keys, err := escrow.RecoveryKeysOf(w.fs, w.drives()[0], func(storeID string) ([]seal.Key, error) { return escrow.OwnSealKeys(w.fs, "/data", storeID) })
+	found, err := harness.Salvage(w.t.Context(), w.fs, "/data", w.drives(), salvage.Filter{Prefix: key})
 	if err != nil {
 		return nil, err
 	}
-	found, err := salvage.Scan(w.t.Context(), w.readable(), w.drives(), salvage.Filter{Prefix: key}, nil)
-	if err != nil {
-		return nil, err
-	}
-	var body bytes.Buffer
-	for i := range found.Objects {
-		open := crypt.NewSalvage(found.Objects[i].Owner, keys.Find)
-		for j := range found.Objects[i].Chunks {
-			c := open.Chunk(&body)
-			if err := found.Write(w.t.Context(), &found.Objects[i].Chunks[j], c); err != nil {
-				return nil, err
-			}
-			if err := c.Close(); err != nil {
-				return nil, err
-			}
+	var body []byte
+	for _, o := range found {
+		if !o.Whole() {
+			return nil, errors.New(o.Lacks)
 		}
+		body = append(body, o.Body...)
 	}
-	return body.Bytes(), nil
+	return body, nil
 }
 
 // TestKeysSinceTheBackup restores a backup, and expects that the drives keep the keys of what was written after it.

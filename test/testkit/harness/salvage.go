@@ -1,11 +1,14 @@
 package harness
 
 import (
+	"context"
 	"errors"
 	"io"
 	"os"
 
 	"cairn/cluster/seal"
+	"cairn/server/keys/escrow"
+	"cairn/storage/salvage"
 	"cairn/storage/vfsx"
 )
 
@@ -30,4 +33,53 @@ func Readable(fs vfsx.FS, dataDir string, drives []string) (vfsx.FS, error) {
 		cfg.Dirs = append(cfg.Dirs, vfsx.EncryptedDir{Path: dir, Drive: true})
 	}
 	return vfsx.NewEncrypted(fs, cfg)
+}
+
+// Salvaged is an object or a fragment, as 'cairn salvage get' copies it.
+type Salvaged struct {
+	salvage.Object
+	Body  []byte
+	Lacks string
+}
+
+// Whole reports whether it is a version with all its bytes.
+func (s *Salvaged) Whole() bool { return s.Kind == salvage.Version && s.Lacks == "" }
+
+// Salvage reads objects from the drives alone. The first drive and the data directory provide the keys.
+func Salvage(ctx context.Context, fs vfsx.FS, dataDir string, drives []string, want salvage.Filter) ([]Salvaged, error) {
+	readable, err := Readable(fs, dataDir, drives)
+	if err != nil {
+		return nil, err
+	}
+	seals := func(storeID string) ([]seal.Key, error) { return escrow.OwnSealKeys(fs, dataDir, storeID) }
+	keys, err := escrow.RecoveryKeysOf(fs, drives[0], seals)
+	if err != nil && !errors.Is(err, os.ErrNotExist) { // without the file, nothing is encrypted
+		return nil, err
+	}
+	found, err := salvage.Scan(ctx, readable, drives, want, nil)
+	if err != nil {
+		return nil, err
+	}
+	return CopyAll(ctx, found, keys.Find)
+}
+
+// CopyAll reads all objects of a scan.
+func CopyAll(ctx context.Context, found *salvage.Found, keys salvage.Keys) (all []Salvaged, err error) {
+	for _, o := range found.Objects {
+		body := make(growingFile, 0, o.Bytes())
+		copied, err := found.Copy(ctx, &o, keys, &body)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, Salvaged{Object: o, Body: body, Lacks: copied.Lacks})
+	}
+	return all, nil
+}
+
+type growingFile []byte
+
+// WriteAt implements io.WriterAt.
+func (f *growingFile) WriteAt(p []byte, off int64) (int, error) {
+	*f = append(*f, make([]byte, max(0, int(off)+len(p)-len(*f)))...)
+	return copy((*f)[off:], p), nil
 }
