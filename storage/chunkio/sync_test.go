@@ -54,6 +54,32 @@ func TestLongChunkIsSyncedOnceOnEachDrive(t *testing.T) {
 	}
 }
 
+// A drive syncs by itself while a client pauses. The final sync must not be content with those stripes.
+func TestLastStripeSurvivesAPowerCutAfterTheOthersWereSynced(t *testing.T) {
+	for _, zones := range [][]int{{1}, {2, 2, 2}} {
+		bubble.Test(t, func(t *testing.T) {
+			c, fs, data := newCluster(t, zones, standard, withClock), memfs.New(), mebibytes(4)
+			drives := c.withDrives(fs, "/d")
+			refs, err := c.writeAcross(data, func() {
+				time.Sleep(2 * time.Second)
+				for _, d := range drives {
+					if _, shards := d.Held(); shards != 3 {
+						t.Fatalf("in %v, a drive has synced %d stripes during the pause, want 3", zones, shards)
+					}
+				}
+			})
+			if err != nil || len(refs) != 1 || refs[0].Missing != 0 {
+				t.Fatalf("in %v, the write returned %v and %v, want one chunk with all shards", zones, refs, err)
+			}
+			c.withDrives(fs.CrashClone(1), "/d")
+			if lost, err := c.plane.CheckChunk(t.Context(), testOwner, refs[0]); lost != 0 || err != nil {
+				t.Fatalf("in %v, a power cut has lost the shards %b (%v), want none", zones, lost, err)
+			}
+			c.mustRead(refs, data, 0, int64(len(data)))
+		})
+	}
+}
+
 func TestShardsThatMissTheLastSyncAreRecordedAsMissing(t *testing.T) {
 	tier.CI(t)
 	for name, fault := range map[string]memfs.Fault{
