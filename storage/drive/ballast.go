@@ -40,6 +40,7 @@ type ballast struct {
 
 	held     atomic.Bool  // the file is complete
 	full     atomic.Bool  // a write has found no space since then
+	limited  atomic.Bool  // statfs showed space at that moment, so a quota or pool has rejected the write
 	left     atomic.Int64 // bytes that a full drive can still write: what the ballast or restore got, less the growth of metadata
 	untested int64        // bytes appended since the last test of a pool; only the writer uses it
 
@@ -74,6 +75,9 @@ func (b *ballast) open() {
 	}
 	b.pool = strings.HasPrefix(vfsx.ReadMounts(d.byPath).Find(d.dir).Type, "fuse")
 	b.held.Store(b.occupies(ballastName, d.cfg.BallastBytes))
+	if d.cfg.Full {
+		b.noteLimit()
+	}
 	if b.full.Store(d.cfg.Full); b.held.Load() {
 		b.left.Store(d.cfg.BallastBytes)
 		b.noteError(b.test(ballastTestName, d.cfg.BallastBytes/4))
@@ -97,9 +101,16 @@ func (b *ballast) adjust(u vfs.DiskUsage, err error) (vfs.DiskUsage, error) {
 // fullBytes is the most free space that a full drive reports.
 func (b *ballast) fullBytes() uint64 { return uint64(b.d.cfg.ReserveBytes+b.d.cfg.BallastBytes) / 2 }
 
-// hidesSpace reports whether adjust has lowered the free bytes of u.
-func (b *ballast) hidesSpace(u vfs.DiskUsage) bool {
-	return b.full.Load() && u.AvailBytes == b.fullBytes()
+// atQuota reports whether adjust has lowered the free bytes of u because of a limit that statfs does not show. A file
+// system that was really full can also show space again before the ballast is back.
+func (b *ballast) atQuota(u vfs.DiskUsage) bool {
+	return b.full.Load() && b.limited.Load() && u.AvailBytes == b.fullBytes()
+}
+
+// noteLimit records whether statfs contradicts a write that has just found no space.
+func (b *ballast) noteLimit() {
+	u, err := b.d.cfg.FS.GetDiskUsage(b.d.dir)
+	b.limited.Store(err == nil && u.AvailBytes > b.fullBytes())
 }
 
 // forMetadata lowers the free bytes of a full drive as metadata uses up the freed ballast, so that the leaders reject
@@ -147,6 +158,7 @@ func (b *ballast) noteError(err error) {
 		return
 	}
 	if !b.full.Swap(true) {
+		b.noteLimit()
 		b.d.log.Warn("file system or quota is full, rejecting uploads: delete objects, or give the drive more space", "err", err.Error())
 	}
 	b.free()
@@ -246,6 +258,7 @@ func (b *ballast) restore() {
 	}
 	if err != nil {
 		_ = FreeBallast(fs, dir) // the next attempt replaces what is left
+		b.noteLimit()
 		b.countMetadata()
 		b.left.Store(beside + got)
 		b.noteError(err)

@@ -226,3 +226,27 @@ func TestMetadataHasCapacityInTheReserveButNotBeyondAHiddenLimit(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyAHiddenLimitCountsAsAQuota(t *testing.T) {
+	const limit = 4 << 20
+	for _, quota := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			m := newMem(t)
+			setLimit := m.SetCapacity
+			if quota {
+				setLimit = m.SetQuota
+			}
+			setLimit(limit)
+			d := told(t, withBallast(m))
+			testkit.Must(t, put(d, shardID(1, 0, 0), 100))
+			setLimit(m.Used()) // before the drive looks at its space again
+			wantKind(t, put(d, shardID(1, 1, 0), 20_000), errs.DriveFull)
+			if !quota {
+				setLimit(limit) // like a compaction that frees its originals
+			}
+			if !d.ballast.full.Load() || d.Stats().AtQuota != quota {
+				t.Errorf("with a quota: %t, the drive is full: %t, and at a quota: %t", quota, d.ballast.full.Load(), d.Stats().AtQuota)
+			}
+		})
+	}
+}

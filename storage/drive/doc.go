@@ -70,8 +70,8 @@
 // copies the others.
 //
 // An extent with little live data is compacted: its live frames are appended to the open extent,
-// and the file is deleted. A reader that comes too late to a location looks it up again. The fuller the
-// drive, the less waste it tolerates (reclaim.go).
+// and the file is deleted. A reader that comes too late to a location looks it up again. A drive
+// tolerates only about as much waste as it has room for clients (reclaim.go).
 //
 // # Releasing
 //

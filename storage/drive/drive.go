@@ -50,7 +50,7 @@ type Config struct {
 	FlushBytes       int64         // the index is flushed after this many appended bytes, which limits the time of a recovery (256 MiB)
 	FlushAfter       time.Duration // and at the latest this long after the first append that is not flushed (24 h: a flush costs more in a larger index)
 	CleanAfter       time.Duration // removals are collected for this long before their holes are punched (5 s)
-	CompactBelow     float64       // an extent is compacted if less than this share of its space is live (0.5)
+	CompactBelow     float64       // an extent is compacted if less than this share of its space is live (0.5); it rises as the drive fills
 	TombstoneTTL     time.Duration // how long the drive remembers removed chunks: storage.TombstoneTTL, never less except in tests
 	CloseWait        time.Duration // how long Close waits for a failed drive, whose I/O may hang, and how long Open and Close wait for file descriptors (5 s)
 	MaintenanceEvery time.Duration // interval of the search for old tombstones, while there are any (6 h)
@@ -564,7 +564,7 @@ func (d *Drive) Stats() Stats {
 	if d.Failed() == nil {
 		if u, err := d.DiskUsage(); err == nil {
 			s.TotalBytes, s.FreeBytes = int64(u.TotalBytes), int64(u.AvailBytes)
-			s.AtQuota = d.ballast.hidesSpace(u)
+			s.AtQuota = d.ballast.atQuota(u)
 		}
 	}
 	return s

@@ -466,27 +466,27 @@ func (k *keeper) compact() error {
 	var empty []*extentState
 	moved := int64(0)
 	k.cleared = false
-	_, scarce, err := k.space()
+	space, err := k.space()
 	if err != nil {
 		return err
 	}
-	for _, e := range k.candidates(scarce) {
+	for _, e := range k.candidates(space) {
 		if k.ctx.Err() != nil || k.d.Failed() != nil {
 			return nil
 		}
-		free, scarce, err := k.space()
+		space, err := k.space()
 		if err != nil {
 			return err
 		}
-		budget := k.moveBudget(e, free)
+		budget := k.moveBudget(e, space)
 		if budget == 0 {
 			k.set(&k.due.again, retryAfter)
 			continue
 		}
-		if !k.worth(e, scarce) {
+		if !k.worth(e, space) {
 			continue
 		}
-		if k.awaitsSpace(e, free) {
+		if k.awaitsSpace(e, space.free) {
 			k.set(&k.due.again, spaceRetry)
 			continue
 		}
@@ -494,13 +494,14 @@ func (k *keeper) compact() error {
 			k.set(&k.due.again, retryAfter)
 			break
 		}
-		k.unreturned.beginCopy(free)
+		k.unreturned.beginCopy(space.free)
 		moved += e.live.Load()
 		if done, err := k.empty(e, budget); err != nil {
 			return err
 		} else if done {
 			empty = append(empty, e)
 		} else if e.movedTo > 0 {
+			k.set(&k.due.clean, 0) // the part has freed nothing until its holes are punched
 			k.set(&k.due.again, spaceRetry)
 			break
 		}
@@ -520,14 +521,14 @@ func (k *keeper) compact() error {
 }
 
 // candidates returns the extents whose compaction is worthwhile, ordered by live data.
-func (k *keeper) candidates(scarce bool) (es []*extentState) {
+func (k *keeper) candidates(space capacity) (es []*extentState) {
 	now := time.Now()
 	for _, e := range k.d.extents.all() {
 		if wait := e.skipUntil.Sub(now); wait > 0 {
 			k.set(&k.due.again, wait)
 			continue
 		}
-		if e.stuckAt != e.live.Load() && k.worth(e, scarce) {
+		if e.stuckAt != e.live.Load() && k.worth(e, space) {
 			es = append(es, e)
 		}
 	}
@@ -684,9 +685,15 @@ func (k *keeper) moveFrames(e *extentState, budget int64) (next int64, err error
 		if err != nil {
 			return 0, errors.Join(err, m.wait(0))
 		}
+		if inParts && fr.Damage == nil && fr.Header.Type == extent.Tombstones { // each would retain a block among the moved shards
+			gaps = append(gaps, dead{place: place{e.number, uint32(fr.Off)}, bytes: uint32(fr.Bytes)})
+		}
 		next = fr.Off + fr.Bytes
 	}
-	if err := errors.Join(m.wait(0), k.queueGaps(gaps)); err != nil {
+	if err := m.wait(0); err != nil { // tombstones may be cleared only when their copies are durable
+		return 0, err
+	}
+	if err := k.queueGaps(gaps); err != nil {
 		return 0, err
 	}
 	return next, nil

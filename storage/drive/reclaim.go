@@ -6,28 +6,47 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"cairn/storage/placement"
 )
 
 const (
 	compactMinimum = 64 << 10 // bytes that a compaction must reclaim
-	sealMinimum    = 16 << 20 // the same for the open extent, unless space is scarce: it costs a file and a flush
+	sealMinimum    = 16 << 20 // the same for the open extent, unless the drive has little room: it costs a file and a flush
 	moveHeadroom   = 8 << 20
+	partMinimum    = 1 << 20 // bytes that a compaction in parts may move, even if clients need the room
 
-	sealReserveParts = 64 // if space is scarce, one part in this many of the reserve is enough for the open extent
+	sealRoomParts    = 4  // one part in this many of the room is enough for the open extent,
+	sealReserveParts = 64 // but not less than one part in this many of the reserve
 
 	// An extent is compacted if less than this share of its space is live: see Config.CompactBelow.
-	compactBelowBtrfs  = 0.75
-	compactBelowScarce = 0.9 // copies up to nine bytes to free one
-	scarceParts        = 20  // space is scarce if less than one part in this many is free above the reserve
+	compactBelowBtrfs = 0.75
+	compactBelowMax   = 0.95 // copies up to 19 bytes to free one
+
+	unpunchedParts = 100 // an extent counts as punched while at most one frame in this many waits for its hole
+	scarceParts    = 20  // space is scarce if less than one part in this many is free above the reserve
 
 	spaceRetry = 10 * time.Second // until a compaction continues, after the holes for its last part were punched
 )
 
-// space returns the free bytes of the drive, including its reserve.
-func (k *keeper) space() (free int64, scarce bool, err error) {
+// capacity is the space of a drive, in bytes.
+type capacity struct {
+	total int64
+	free  int64 // including the reserve
+	room  int64 // that clients may still use
+}
+
+// compactBelow returns the share of live data below which an extent is compacted. It rises with the fill level, so that
+// the waste of a drive stays smaller than its room, and compactions begin before uploads fail.
+func (c capacity) compactBelow() float64 {
+	return min(compactBelowMax, 1-float64(c.room)/float64(max(1, c.total-c.room)))
+}
+
+func (k *keeper) space() (capacity, error) {
 	usage, err := k.d.ballast.adjust(k.d.fs.GetDiskUsage(k.d.dir))
-	free = int64(usage.AvailBytes)
-	return free, k.d.isScarce(usage), err
+	total, free := int64(usage.TotalBytes), int64(usage.AvailBytes)
+	room := placement.Space{Total: total, Free: free - k.d.cfg.ReserveBytes}.ForClients()
+	return capacity{total: total, free: free, room: room}, err
 }
 
 func (d *Drive) isScarce(usage vfs.DiskUsage) bool {
@@ -38,7 +57,7 @@ func (d *Drive) isScarce(usage vfs.DiskUsage) bool {
 func (k *keeper) kept(e *extentState) int64 { return e.live.Load() + k.young(e) }
 
 // worth reports whether a compaction of e would reclaim enough space, or remove damage. It does no I/O.
-func (k *keeper) worth(e *extentState, scarce bool) bool {
+func (k *keeper) worth(e *extentState, space capacity) bool {
 	if e.missing.Load() {
 		return e.liveFrames.Load() == 0 // all its data has been removed, or repaired on other drives
 	}
@@ -47,7 +66,7 @@ func (k *keeper) worth(e *extentState, scarce bool) bool {
 		return true
 	}
 	// Holes may free the space without any copying. Until they are punched, only the clear cases count.
-	punched := e.uncleared.Load() <= 0
+	punched := e.uncleared.Load() <= e.liveFrames.Load()/unpunchedParts // steady deletes always leave a few
 	if !sealed && !punched {
 		return false
 	}
@@ -55,27 +74,31 @@ func (k *keeper) worth(e *extentState, scarce bool) bool {
 	if k.d.cfg.Btrfs {
 		occupied, below = e.size.Load(), max(below, compactBelowBtrfs)
 	}
-	if scarce && punched {
-		below = max(below, compactBelowScarce)
+	if punched {
+		below = max(below, space.compactBelow())
 	}
-	if !sealed && scarce {
-		minimum = max(minimum, min(sealMinimum, k.d.cfg.ReserveBytes/sealReserveParts))
-	} else if !sealed {
-		minimum = sealMinimum
+	if !sealed {
+		minimum = max(minimum, min(sealMinimum, max(space.room/sealRoomParts, k.d.cfg.ReserveBytes/sealReserveParts)))
 	}
 	return float64(kept) < below*float64(occupied) && occupied-kept >= minimum
 }
 
 // moveBudget returns how many bytes of e a compaction may move now, or 0 if there is no space. If the file system has
-// holes, it frees the moved part of an extent. So a full drive compacts in parts, and keeps half of its reserve.
-func (k *keeper) moveBudget(e *extentState, free int64) int64 {
+// holes, it frees the moved part of an extent. So a full drive compacts in parts, and keeps half of its reserve. A
+// part leaves half of the room to clients, because its copies take space until the holes are punched.
+func (k *keeper) moveBudget(e *extentState, space capacity) int64 {
+	free := space.free
 	kept, inParts := k.kept(e), k.punches || e.holes.Load() > 0
 	small := kept <= moveHeadroom && (!k.d.ballast.full.Load() || kept <= k.d.cfg.BallastBytes/4)
 	switch {
 	case kept == 0 || e.missing.Load(), free > kept+moveHeadroom && (!inParts || small):
 		return math.MaxInt64
 	case inParts:
-		return max(0, free-max(k.d.cfg.ReserveBytes/2, compactMinimum)) / 2
+		budget := max(0, free-max(k.d.cfg.ReserveBytes/2, compactMinimum)) / 2
+		if space.room > 0 {
+			budget = min(budget, max(space.room/2, partMinimum))
+		}
+		return budget
 	}
 	return 0
 }
@@ -106,8 +129,8 @@ func (m *mover) gapEdges(from, to int64) (edges []dead) {
 	return edges
 }
 
-// queueGaps queues ranges that contain only zeros. Together with the moved frames between them, they become one hole,
-// which also frees the blocks that they share.
+// queueGaps queues ranges that contain only zeros or moved tombstones. Together with the moved shards between them, they
+// become one hole, which also frees the blocks that they share.
 func (k *keeper) queueGaps(gaps []dead) error {
 	return k.job(func() error {
 		w := k.d.writer

@@ -1,6 +1,8 @@
 package drive
 
 import (
+	"math"
+	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,6 +13,7 @@ import (
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
 )
 
 // fillToReserve returns a full drive with a single extent, and the number of its chunks.
@@ -179,4 +182,38 @@ func TestCompactionWaitsWhileASnapshotRetainsTheOriginals(t *testing.T) {
 			t.Error("the extent is left, want the compaction to continue without the snapshot")
 		}
 	})
+}
+
+// The holes of small shards free only whole blocks, so each overwrite leaves waste.
+func TestSmallOverwritesAreCompactedBeforeTheDriveIsFull(t *testing.T) {
+	tier.CI(t)
+	bubble.Test(t, func(t *testing.T) {
+		const capacity, shardBytes, perSecond = 36 << 20, 10_000, 25
+		m := newMem(t)
+		m.SetCapacity(capacity)
+		d := told(t, Config{FS: m, Dir: testDir, ReserveBytes: capacity / 20, MemTableBytes: 256 << 10})
+		var live []uint64
+		for next := uint64(0); m.Used() < capacity*80/100; next++ {
+			testkit.Must(t, put(d, shardID(1, next, 0), shardBytes))
+			live = append(live, next)
+		}
+		rnd := rand.New(rand.NewPCG(1, 1))
+		for n := range uint64(len(live)) {
+			i, next := rnd.IntN(len(live)), uint64(len(live))+n
+			if err := put(d, shardID(1, next, 0), shardBytes); err != nil {
+				t.Fatalf("overwrite %d of %d objects has failed at %d%%: %v", n, len(live), 100*m.Used()/capacity, err)
+			}
+			testkit.Must(t, remove(d, shardID(1, live[i], 0)))
+			live[i] = next
+			time.Sleep(time.Second / perSecond)
+		}
+	})
+}
+
+func TestCompactionThresholdRisesWithTheFillLevel(t *testing.T) {
+	for room, want := range map[int64]float64{20: 0.75, 10: 0.89, 2: compactBelowMax, 0: compactBelowMax} {
+		if got := (capacity{total: 100, room: room}).compactBelow(); math.Abs(got-want) > 0.01 {
+			t.Errorf("with %d%% of room, the threshold is %.2f, want %.2f", room, got, want)
+		}
+	}
 }
