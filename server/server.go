@@ -146,7 +146,11 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	defer adminServer.Close()
 	failed := make(chan error, 4) // one for each server
 	go func() { failed <- adminServer.Serve(s.withAdminTLS(adminConns)) }()
-	if s.core, err = core.Open(ctx, s.cfg, s.env); errors.Is(err, stoppedWaiting{}) {
+	clients := listeners{s3Listener, websites, consoles}
+	stopRejecting := s.rejectWhileStarting(ctx, &clients)
+	s.core, err = core.Open(ctx, s.cfg, s.env)
+	stopRejecting()
+	if errors.Is(err, stoppedWaiting{}) {
 		return nil
 	} else if err != nil {
 		return err
@@ -158,7 +162,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, s.core.Close()) }()
 	defer adminServer.Close() // before the store is closed
-	return s.serve(ctx, listeners{s3Listener, websites, consoles}, adminListener.Addr(), startup, failed)
+	return s.serve(ctx, clients, adminListener.Addr(), startup, failed)
 }
 
 // headerBytesMax limits the request line and the headers of a request, at every address.
