@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"syscall"
 
 	"cairn/server/config"
@@ -17,13 +18,22 @@ func becomeOwner(cfg *config.Config) error { return withOwner(cfg, become) }
 
 // giveToOwner gives a file to the user that becomeOwner would become.
 func giveToOwner(cfg *config.Config, path string) error {
-	return withOwner(cfg, func(_ string, owner *syscall.Stat_t) error { return os.Lchown(path, int(owner.Uid), int(owner.Gid)) })
+	return withOwner(cfg, func(_ string, owner *syscall.Stat_t) error {
+		if has := ownerOf(path); has != nil && has.Uid == owner.Uid { // a file system that chooses the owner refuses changes
+			return nil
+		}
+		return os.Lchown(path, int(owner.Uid), int(owner.Gid))
+	})
 }
 
 // withOwner calls fn if this process is root's, and the data is another user's.
 func withOwner(cfg *config.Config, fn func(dir string, owner *syscall.Stat_t) error) error {
 	if os.Geteuid() != 0 {
 		return nil
+	}
+	// The server has written this file. The directory of an image belongs to another user if the container has --user.
+	if owner := ownerOf(filepath.Join(cfg.DataDir, "drives.json")); owner != nil && owner.Uid != 0 {
+		return fn(cfg.DataDir, owner)
 	}
 	dirs := []string{cfg.DataDir}
 	if drives, err := cfg.DriveList(); err == nil { // whoever wants the drives reports what is wrong
@@ -32,15 +42,21 @@ func withOwner(cfg *config.Config, fn func(dir string, owner *syscall.Stat_t) er
 		}
 	}
 	for _, dir := range dirs {
-		info, err := os.Stat(dir)
-		if err != nil {
-			continue
-		}
-		if owner, ok := info.Sys().(*syscall.Stat_t); ok && owner.Uid != 0 {
+		if owner := ownerOf(dir); owner != nil && owner.Uid != 0 {
 			return fn(dir, owner)
 		}
 	}
 	return nil
+}
+
+// ownerOf returns nil if the file cannot be examined.
+func ownerOf(path string) *syscall.Stat_t {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil
+	}
+	owner, _ := info.Sys().(*syscall.Stat_t)
+	return owner
 }
 
 func become(dir string, owner *syscall.Stat_t) error {

@@ -31,6 +31,22 @@ func (c *Config) InCluster() bool {
 // DefaultZone is the zone of the drives and nodes of a new store for which none is configured.
 const DefaultZone = "a"
 
+// ZoneName returns the name of a zone as cairn stores it. Labels of Kubernetes and of providers can have capitals. An
+// invalid name stays as it was typed, for messages.
+func ZoneName(typed string) string {
+	if name := strings.ToLower(typed); ValidZone(name) {
+		return name
+	}
+	return typed
+}
+
+func (c *Config) normalizeZones() {
+	c.Zone = ZoneName(c.Zone)
+	for i := range c.Drives {
+		c.Drives[i].Zone = ZoneName(c.Drives[i].Zone)
+	}
+}
+
 // ValidZone reports whether a zone can have this name.
 func ValidZone(name string) bool { return regexp.MustCompile(zonePattern).MatchString(name) }
 
@@ -93,10 +109,11 @@ func (c *Config) checkCluster(bad func(string, ...any)) {
 	if c.Node == "" {
 		bad("a cluster node needs a name: add --node NAME, or remove the cluster settings to run a single-node store")
 	}
-	for _, n := range []struct{ flag, value string }{{"node", c.Node}, {"zone", c.Zone}} {
-		if n.value != "" && !name.MatchString(n.value) {
-			bad("%s is %q: use lower-case letters, digits, dot, dash and underscore, 63 at most", n.flag, n.value)
-		}
+	if c.Node != "" && !name.MatchString(c.Node) {
+		bad("node is %q: use lower-case letters, digits, dot, dash and underscore, 63 at most", c.Node)
+	}
+	if c.Zone != "" && !ValidZone(c.Zone) {
+		bad("zone is %q: use letters, digits, dot, dash and underscore, 63 at most", c.Zone)
 	}
 	if !regexp.MustCompile(`^[\w.-]{0,253}$`).MatchString(c.Machine) {
 		bad("machine is %q: use letters, digits, dot, dash and underscore, 253 at most", c.Machine)

@@ -46,6 +46,24 @@ func TestClusterNode(t *testing.T) {
 	}
 }
 
+func TestZonesMayHaveCapitals(t *testing.T) {
+	const want = "us-ashburn-ad-1"
+	inFile := file(t, "zone: US-ASHBURN-AD-1\ndrives:\n  - {path: /mnt/a, zone: US-Ashburn-AD-1}\n")
+	for _, args := range [][]string{
+		{"--node", "n", "--cluster-init", "--zone", "US-ASHBURN-AD-1"},
+		{"--node", "n", "--cluster-init", "--config", inFile},
+		{"--drive", "path=/mnt/a,zone=US-ASHBURN-AD-1"},
+	} {
+		c, err := load(t, args...)
+		if err != nil {
+			t.Fatalf("%v: %v", args, err)
+		}
+		if list, err := c.DriveList(); err != nil || list[0].Zone != want || c.InCluster() && c.NodeZone() != want {
+			t.Errorf("%v: got the zone %q and the drives %v (%v), want %s", args, c.NodeZone(), list, err, want)
+		}
+	}
+}
+
 func TestClusterFileAndVariables(t *testing.T) {
 	f := file(t, "node: n1\nzone: a\ncluster-plaintext: true\njoin: [h1:9002, h2:9002]\ndrives: [{path: /mnt/x}]\n")
 	c, err := load(t, "--config", f)

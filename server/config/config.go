@@ -296,6 +296,7 @@ func (c *Config) trim() {
 	c.Join, c.Domains, c.TrustedProxies = Entries(c.Join), Entries(c.Domains), Entries(c.TrustedProxies)
 	c.Peers = Entries(c.Peers)
 	c.trimCompat()
+	c.normalizeZones()
 	c.Drives = slices.DeleteFunc(c.Drives, func(d DriveSpec) bool { return d == DriveSpec{} })
 	c.ConsoleLogins = slices.DeleteFunc(c.ConsoleLogins, func(l LoginSpec) bool { return l == LoginSpec{} })
 	paths := []*string{&c.DataDir, &c.Apply, &c.SimulateNetwork, &c.TLSCert, &c.TLSKey, &c.AdminCA, &c.SealKeyFile}
@@ -453,7 +454,7 @@ func (c *Config) checkDrives(bad func(string, ...any)) {
 			continue
 		}
 		if !zone.MatchString(d.Zone) {
-			bad("drive %s: zone %q: use lower-case letters, digits, dot, dash and underscore, 63 at most", d.Path, d.Zone)
+			bad("drive %s: zone %q: use letters, digits, dot, dash and underscore, 63 at most", d.Path, d.Zone)
 		}
 		if !slices.Contains([]string{"", "ssd", "hdd", "cold", "meta"}, d.Label) {
 			bad("drive %s: label %q: use ssd, hdd, cold or meta", d.Path, d.Label)

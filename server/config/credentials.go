@@ -13,7 +13,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"time"
 
 	"cairn/storage/textfile"
@@ -74,7 +73,7 @@ func (c *Config) RootFrom() string {
 }
 
 // EnsureCredentials reads the root credentials in dir, or generates and saves them if there are none (created is true
-// then). The file is readable only by its owner; a file that others can read is rejected.
+// then). It creates the file so that only its owner can read it: see MakePrivate.
 func EnsureCredentials(dir string) (keys Credentials, created bool, err error) {
 	keys, err = ReadCredentials(dir)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -112,13 +111,6 @@ func ReadCredentials(dir string) (Credentials, error) {
 		return Credentials{}, err
 	}
 	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return Credentials{}, err
-	}
-	if info.Mode().Perm()&0o077 != 0 && runtime.GOOS != "windows" { // which has no such modes
-		return Credentials{}, fmt.Errorf("%s holds the root secret key and can be read by others (mode %04o): check who could read it, then run chmod 600 %s", path, info.Mode().Perm(), path)
-	}
 	data, err := io.ReadAll(io.LimitReader(f, 64<<10))
 	if err != nil {
 		return Credentials{}, err

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 func TestEnsureCredentials(t *testing.T) {
@@ -46,14 +48,6 @@ func TestCredentialsRefused(t *testing.T) {
 	if _, _, err := EnsureCredentials(dir); err != nil {
 		t.Fatal(err)
 	}
-	for _, mode := range []fs.FileMode{0o640, 0o604, 0o644} {
-		if err := os.Chmod(path, mode); err != nil {
-			t.Fatal(err)
-		}
-		if _, _, err := EnsureCredentials(dir); err == nil || !strings.Contains(err.Error(), "chmod 600") {
-			t.Errorf("mode %o: %v", mode, err)
-		}
-	}
 	for _, text := range []string{"", "{}", `{"format":2,"access_key":"a","secret_key":"b"}`, `{"format":1,"access_key":"a"}`} {
 		os.Remove(path)
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -61,6 +55,28 @@ func TestCredentialsRefused(t *testing.T) {
 		}
 		if _, created, err := EnsureCredentials(dir); err == nil || created {
 			t.Errorf("file %q was taken (created %v)", text, created)
+		}
+	}
+}
+
+func TestModeOfCredentialsIsCorrectedOrTolerated(t *testing.T) {
+	for name, chmod := range map[string]func(string, fs.FileMode) error{
+		"works":   os.Chmod,
+		"ignored": func(string, fs.FileMode) error { return nil },
+		"refused": func(string, fs.FileMode) error { return fs.ErrPermission },
+	} {
+		dir := t.TempDir()
+		path := filepath.Join(dir, CredentialsFile)
+		want, _, err := EnsureCredentials(dir)
+		testkit.Must(t, err)
+		for _, mode := range []fs.FileMode{0o660, 0o604, 0o755, 0o770} {
+			testkit.Must(t, os.Chmod(path, mode))
+			if wasOpen, isOpen := makePrivate(path, chmod); !wasOpen || isOpen == (name == "works") {
+				t.Errorf("chmod %s, mode %o: was open %t, is open %t", name, mode, wasOpen, isOpen)
+			}
+			if got, _, err := EnsureCredentials(dir); err != nil || got != want {
+				t.Errorf("chmod %s, mode %o: got %v, want the same credentials", name, mode, err)
+			}
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/plan"
+	"cairn/server/config"
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage/errs"
@@ -110,5 +111,6 @@ func (c *Core) addRemovals(ctx context.Context, t *cluster.Topology, s *status.S
 
 // leavers returns the drives and nodes that an operator means.
 func (c *Core) leavers(t *cluster.Topology, drives []status.Drive, who status.RemovalTarget) ([]plan.Removal, error) {
+	who.Zone = config.ZoneName(who.Zone)
 	return overview.ResolveRemovals(t, c.nodeID(), c.node != nil, drives, who)
 }

@@ -24,11 +24,13 @@ func (c *Core) SetZone(ctx context.Context, change status.ZoneChange) (p status.
 	refuse := func(kind errs.Kind, format string, args ...any) (status.ZonePlan, error) {
 		return p, errs.Newf(kind, "set-zone", "", format, args...)
 	}
+	change.Zone = config.ZoneName(change.Zone)
 	switch {
 	case (change.Node == "") == (change.Drive == ""):
 		return refuse(errs.InvalidArgument, "specify either a node or a drive")
 	case !config.ValidZone(change.Zone):
-		return refuse(errs.InvalidArgument, "%q is not a valid name for a zone: use at most 63 lower-case letters, digits, dots, dashes and underscores", change.Zone)
+		return refuse(errs.InvalidArgument,
+			"%q is not a valid name for a zone: use at most 63 letters, digits, dots, dashes and underscores", change.Zone)
 	case c.node == nil && change.Node != "":
 		return refuse(errs.InvalidRequest, "this server is not a node of a cluster: change the zones of its drives with 'cairn drive set-zone DRIVE ZONE'")
 	case c.node != nil && change.Drive != "":

@@ -146,17 +146,14 @@ func TestRefusesToStart(t *testing.T) {
 		}
 		refuses(t, "a file as data folder", q, q.data)
 	})
-	t.Run("open credentials", func(t *testing.T) {
-		path := filepath.Join(p.data, "credentials.json")
-		if err := os.Chmod(path, 0o644); err != nil {
-			t.Fatal(err)
-		}
-		refuses(t, "credentials that others can read", p, "chmod 600")
-		if err := os.Chmod(path, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	})
+	credentials := filepath.Join(p.data, "credentials.json")
+	if err := os.Chmod(credentials, 0o644); err != nil {
+		t.Fatal(err)
+	}
 	p.start()
+	if info, err := os.Stat(credentials); err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("credentials that others could read are %v (%v) after the start, want the mode 600", info, err)
+	}
 	wantObject(t, p.client(), bucket, "k", data)
 	p.wantClean()
 }

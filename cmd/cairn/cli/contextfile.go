@@ -10,12 +10,12 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 
 	"cairn/s3api/client"
 	"cairn/s3api/sigv4"
 	"cairn/server/admin"
 	"cairn/server/config"
+	"cairn/storage/terminal"
 	"cairn/storage/textfile"
 	"cairn/storage/vfsx"
 )
@@ -52,11 +52,11 @@ func loadContext(d Deps, name string) (*storeContext, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch info, err := os.Stat(path); {
-	case errors.Is(err, fs.ErrNotExist):
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil, noSuchContext(d, name)
-	case err == nil && info.Mode().Perm()&0o077 != 0 && runtime.GOOS != "windows": // which has no such modes
-		return nil, fmt.Errorf("%s contains a secret key, and other users can read it: run chmod 600 %s", path, quote(path))
+	}
+	if wasOpen, isOpen := config.MakePrivate(path); wasOpen && !isOpen { // otherwise, every command would warn in vain
+		terminal.Fprintf(d.Stderr, "warning: %s contains a secret key, and was open to other users: changed its mode to 600\n", path)
 	}
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -72,11 +72,11 @@ func loadContext(d Deps, name string) (*storeContext, error) {
 
 func (c *storeContext) save(path string) error {
 	data, err := json.MarshalIndent(c, "", "  ")
-	if err == nil {
-		err = os.MkdirAll(filepath.Dir(path), 0o700)
-	}
 	if err != nil {
 		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return fmt.Errorf("cannot create the directory for contexts: %w; set XDG_CONFIG_HOME to a writable directory", err)
 	}
 	return vfsx.ReplacePrivateFile(vfsx.OS(), path, append(data, '\n'))
 }

@@ -64,7 +64,7 @@ func TestContextsNeverMixStores(t *testing.T) {
 	remote.Stop()
 	s.want(ExitFailed, "verify --context prod", "cannot reach") // and does not open the local drives
 	testkit.Must(t, os.Chmod(filepath.Join(s.deps.Contexts, "prod.json"), 0o644))
-	s.want(ExitUsage, "status --context prod", "chmod 600")
+	s.want(ExitFailed, "status --context prod", "changed its mode to 600")
 	s.want(ExitOK, "context remove prod", "removed")
 	s.want(ExitFailed, "context remove prod", "does not exist")
 }

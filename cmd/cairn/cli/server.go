@@ -87,6 +87,7 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
+	cfg.ProtectCredentials(logger)
 	if generated && rejoins(&cfg, keyFiles) {
 		defer dropUnlessJoined(cfg.DataDir, keys)
 	}

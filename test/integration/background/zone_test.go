@@ -76,7 +76,7 @@ func TestDrivesChangeZones(t *testing.T) {
 			}
 		}
 		var last status.ZonePlan
-		for i, zone := range []string{"b", "c", "b", "c"} {
+		for i, zone := range []string{"b", "C", "B", "c"} { // capitals name the same zones
 			wait.NoError(t, time.Hour, func() (err error) { // the power cut may have left something to repair
 				last, err = s.SetZone(t.Context(), status.ZoneChange{Drive: fmt.Sprint("/mnt/", i+2), Zone: zone, Lower: true})
 				return err
