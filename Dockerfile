@@ -10,17 +10,16 @@ RUN go mod download
 COPY . .
 # Replaces the version number in the source: --build-arg VERSION=v1.2.3
 ARG VERSION=
-RUN CGO_ENABLED=0 go build -trimpath -ldflags="-s -w -X main.version=$VERSION" -o /out/cairn ./cmd/cairn && mkdir /out/data /out/tokens /out/tmp
+RUN CGO_ENABLED=0 go build -trimpath -ldflags="-s -w -X main.version=$VERSION" -o /out/cairn ./cmd/cairn
+# Any user may write to these directories, because docker run --user can name one that the image does not know.
+RUN mkdir /out/dirs && mkdir -m 777 /out/dirs/data /out/dirs/tokens && mkdir -m 1777 /out/dirs/tmp
 
 FROM scratch AS cairn
 COPY --from=build /out/cairn /cairn
 # The server verifies public event targets with these certificates.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
-# New volumes inherit the owner of the directory that they are mounted on.
-COPY --from=build --chown=65532:65532 /out/data /data
-COPY --from=build --chown=65532:65532 /out/tokens /tokens
-# cairn verify sorts its findings in temporary files.
-COPY --from=build --chown=65532:65532 /out/tmp /tmp
+# New volumes inherit the owner and mode of the directory that they are mounted on. COPY keeps only the modes of subdirectories.
+COPY --from=build --chown=65532:65532 /out/dirs/ /
 USER 65532:65532
 ENV CAIRN_DATA_DIR=/data CAIRN_LISTEN=:9000 CAIRN_ADMIN_LISTEN=:9001
 VOLUME /data

@@ -91,6 +91,9 @@ func (b build) tar(w interface{ Write([]byte) (int, error) }, files []file) erro
 	t := tar.NewWriter(w)
 	for _, f := range files {
 		header := &tar.Header{Name: f.path, Mode: int64(f.mode.Perm()), ModTime: b.time, Format: tar.FormatUSTAR}
+		if f.mode&os.ModeSticky != 0 {
+			header.Mode |= 0o1000
+		}
 		var data []byte
 		if strings.HasSuffix(f.path, "/") {
 			header.Typeflag, header.Uid, header.Gid = tar.TypeDir, nobody, nobody

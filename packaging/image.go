@@ -33,7 +33,8 @@ func image(b build, dir string) error {
 	err := b.tar(&layer, []file{
 		{"cairn", b.binary, 0o755},
 		{"etc/ssl/certs/ca-certificates.crt", roots, 0o644},
-		{path: "data/", mode: 0o755}, {path: "tokens/", mode: 0o755}, {path: "tmp/", mode: 0o755},
+		// docker run --user can name any user.
+		{path: "data/", mode: 0o777}, {path: "tokens/", mode: 0o777}, {path: "tmp/", mode: 0o777 | os.ModeSticky},
 	})
 	if err != nil {
 		return err

@@ -57,9 +57,37 @@ func TestImageIsTheDockerfiles(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("the Dockerfile says\n%s\nand imageConfig\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
-	for _, path := range []string{"/data", "/tokens", "/tmp", "/etc/ssl/certs/ca-certificates.crt"} {
-		if !strings.Contains(final, " "+path+"\n") {
-			t.Errorf("the Dockerfile's image has no %s", path)
+	for _, step := range []string{
+		"mkdir -m 777 /out/dirs/data /out/dirs/tokens", "mkdir -m 1777 /out/dirs/tmp", " /out/dirs/ /\n", " /etc/ssl/certs/ca-certificates.crt\n",
+	} {
+		if !strings.Contains(string(text), step) {
+			t.Errorf("the Dockerfile lacks %q", step)
+		}
+	}
+}
+
+func TestAnyUserCanWriteToTheDirectoriesOfTheImage(t *testing.T) {
+	dir := t.TempDir()
+	b := build{goarch: "amd64", version: "1.2.3", time: time.Unix(1e9, 0), binary: filepath.Join(dir, "cairn")}
+	if err := os.WriteFile(b.binary, []byte("binary"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := image(b, dir); err != nil {
+		t.Fatal(err)
+	}
+	img, err := tarball.ImageFromPath(filepath.Join(dir, "cairn-1.2.3-image-amd64.tar"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := mutate.Extract(img)
+	defer files.Close()
+	modes, in := map[string]int64{}, tar.NewReader(files)
+	for h, err := in.Next(); err == nil; h, err = in.Next() {
+		modes[strings.TrimSuffix(h.Name, "/")] = h.Mode
+	}
+	for name, want := range map[string]int64{"data": 0o777, "tokens": 0o777, "tmp": 0o1777} {
+		if modes[name] != want {
+			t.Errorf("/%s has the mode %o, want %o", name, modes[name], want)
 		}
 	}
 }

@@ -40,12 +40,32 @@ type aliasFile struct {
 	Aliases map[string]alias `json:"aliases"`
 }
 
-func (c *call) configDir() string {
+// configDirs returns the directories that may have the aliases. Only the last one needs to be writable.
+func (c *call) configDirs() []string {
+	if named := cmp.Or(c.Value("config-dir"), c.Getenv("MC_CONFIG_DIR")); named != "" {
+		return []string{named}
+	}
 	home := c.Getenv("HOME")
 	if home == "" || home == "/" { // a user without a home directory
 		home = os.TempDir()
 	}
-	return cmp.Or(c.Value("config-dir"), c.Getenv("MC_CONFIG_DIR"), filepath.Join(home, ".mc"))
+	dirs := []string{filepath.Join(home, ".mc")}
+	// The image keeps this file in a directory that is writable even in a read-only container.
+	if published := c.Getenv("CAIRN_CONFIG"); filepath.Base(published) == "cairn-minio.yaml" {
+		dirs = append(dirs, filepath.Join(filepath.Dir(published), ".mc-"+strconv.Itoa(os.Getuid())))
+	}
+	return dirs
+}
+
+// configDir returns the directory with the newest aliases: a later one has a file only if the earlier one was read-only.
+func (c *call) configDir() string {
+	dirs := c.configDirs()
+	for _, dir := range slices.Backward(dirs[1:]) {
+		if _, err := os.Stat(filepath.Join(dir, "config.json")); err == nil {
+			return dir
+		}
+	}
+	return dirs[0]
 }
 
 func (c *call) aliases() (map[string]alias, error) {
@@ -69,19 +89,26 @@ func (c *call) saveAliases(all map[string]alias) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(c.configDir(), "config.json")
+	dirs := c.configDirs()
+	for _, dir := range dirs[slices.Index(dirs, c.configDir()):] {
+		if err = writeAliases(dir, append(data, '\n')); err == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("cannot save the alias: %w; choose a writable directory with MC_CONFIG_DIR, or set MC_HOST_<alias>", err)
+}
+
+func writeAliases(dir string, data []byte) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	path := filepath.Join(dir, "config.json")
 	temporary := path + "." + rand.Text()
 	defer os.Remove(temporary)
-	if err = os.MkdirAll(c.configDir(), 0o700); err == nil {
-		err = os.WriteFile(temporary, append(data, '\n'), 0o600)
+	if err := os.WriteFile(temporary, data, 0o600); err != nil {
+		return err
 	}
-	if err == nil {
-		err = os.Rename(temporary, path)
-	}
-	if err != nil {
-		return fmt.Errorf("cannot save the alias: %w; choose a writable directory with MC_CONFIG_DIR, or set MC_HOST_<alias>", err)
-	}
-	return nil
+	return os.Rename(temporary, path)
 }
 
 // lookupAlias returns an alias from MC_HOST_name, from the file, or the built-in one. Its URL is empty if there is

@@ -30,6 +30,28 @@ func TestPreserveWarnsAndStillCopies(t *testing.T) {
 	}
 }
 
+func TestAliasIsSavedInAReadOnlyContainer(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = w.Write([]byte("<ListAllMyBucketsResult/>"))
+	}))
+	defer server.Close()
+	home := filepath.Join(t.TempDir(), "home")
+	if err := os.Symlink("missing/home", home); err != nil { // not even root can create a directory in it
+		t.Fatal(err)
+	}
+	variables := map[string]string{"HOME": home, "CAIRN_CONFIG": filepath.Join(t.TempDir(), "cairn-minio.yaml")}
+	for _, command := range []string{"alias set store " + server.URL + " key long-secret", "alias list store"} {
+		var out strings.Builder
+		code := Run(t.Context(), strings.Fields(command), Env{
+			Getenv: func(name string) string { return variables[name] }, Stdout: &out, Stderr: &out,
+			Local: func() (string, sigv4.Keys) { return server.URL, sigv4.Keys{} },
+		})
+		if code != 0 {
+			t.Errorf("%s: got %d and %q, want success", command, code, &out)
+		}
+	}
+}
+
 func TestImportedRulesGetS3sFormAndKeepTheirConditions(t *testing.T) {
 	const tag = "<Tag><Key>k</Key><Value></Value></Tag>"
 	for members, want := range map[string]string{

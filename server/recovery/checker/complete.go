@@ -44,7 +44,10 @@ func (r *completeRows) check(ctx context.Context) error {
 	}
 	ctx = chunkio.Background(ctx)
 	var found []status.Problem
-	found, r.err = verify.Rows(ctx, verify.Config{Topology: r.c.Controller.Topology, Meta: r.c.newVerifier(false), Now: r.c.Now, BucketName: r.c.Meta.BucketNames(ctx)})
+	found, r.err = verify.Rows(ctx, verify.Config{
+		Topology: r.c.Controller.Topology, Meta: r.c.newVerifier(false), Now: r.c.Now, BucketName: r.c.Meta.BucketNames(ctx),
+		DataDir: r.c.DataDir,
+	})
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

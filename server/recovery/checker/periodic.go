@@ -127,7 +127,10 @@ func (w *MetadataCheck) isKnownCheck(at time.Time) bool {
 // checkRows returns the problems of the metadata, as its leaders have it.
 func (c *Checker) checkRows(ctx context.Context, cursor *walker.Cursor[int64]) ([]status.Problem, error) {
 	meta := c.newVerifier(false)
-	return verify.Rows(ctx, verify.Config{Topology: c.Controller.Topology, Meta: &throttledVerifier{verifier: meta, cursor: cursor}, Others: meta.checkSystem, Now: c.Now, BucketName: c.Meta.BucketNames(ctx)})
+	return verify.Rows(ctx, verify.Config{
+		Topology: c.Controller.Topology, Meta: &throttledVerifier{verifier: meta, cursor: cursor},
+		Others: meta.checkSystem, Now: c.Now, BucketName: c.Meta.BucketNames(ctx), DataDir: c.DataDir,
+	})
 }
 
 // checkReplicas compares the replicas of all groups. If a node has only just returned, it tries again a little later.

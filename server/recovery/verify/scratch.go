@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"os"
+	"path/filepath"
+	"strings"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -29,10 +31,25 @@ type scratch struct {
 // sortBytes is the memory of each sorter.
 const sortBytes = 32 << 20
 
-func openScratch(parent string, memory int, content bool) (*scratch, error) {
-	dir, err := os.MkdirTemp(parent, "cairn-verify-")
+const scratchPrefix = "cairn-verify-"
+
+// Cleanup removes the scratch data that a crash has left in Config.DataDir. No check may be running.
+func Cleanup(dataDir string) {
+	entries, _ := os.ReadDir(dataDir) // what stays only takes space
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), scratchPrefix) {
+			_ = os.RemoveAll(filepath.Join(dataDir, e.Name()))
+		}
+	}
+}
+
+func openScratch(cfg *Config, memory int, content bool) (*scratch, error) {
+	dir, err := os.MkdirTemp(cfg.TempDir, scratchPrefix)
+	if err != nil && cfg.DataDir != "" {
+		dir, err = os.MkdirTemp(cfg.DataDir, scratchPrefix)
+	}
 	if err != nil {
-		return nil, errs.Wrap(errs.Other, "verify: scratch data", parent, err)
+		return nil, errs.Wrap(errs.Other, "verify: scratch data", cfg.TempDir, err)
 	}
 	s := &scratch{dir: dir, chunks: newSorter(dir, "chunks", memory), uploads: newSorter(dir, "uploads", memory)}
 	if content {

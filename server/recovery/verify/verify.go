@@ -136,6 +136,7 @@ type Config struct {
 	Meta       Meta
 	Drives     []Drive
 	TempDir    string                        // in which a directory for scratch data is created, and removed afterwards; "" is the system's
+	DataDir    string                        // takes the place of a TempDir that is missing or read-only, as in many containers; may be ""
 	SortBytes  int                           // memory for sorting, used twice, or three times with Deep; default 32 MiB
 	BucketName func(storage.BucketID) string // for people; nil: numbers
 	Keeps      func(storage.ChunkID) bool    // reports chunks that are kept even though no row names them; nil: there are none
@@ -250,7 +251,7 @@ func newRun(cfg Config) *run {
 // damage.
 func Rows(ctx context.Context, cfg Config) (found []status.Problem, err error) {
 	r := newRun(cfg)
-	if r.scratch, err = openScratch(cfg.TempDir, sortBytes/4, false); err != nil {
+	if r.scratch, err = openScratch(&cfg, sortBytes/4, false); err != nil {
 		return nil, err
 	}
 	if err = r.walk(ctx); err == nil {
@@ -306,7 +307,7 @@ type counts struct {
 }
 
 func (r *run) all(ctx context.Context) (err error) {
-	if r.scratch, err = openScratch(r.cfg.TempDir, r.cfg.SortBytes, r.cfg.Deep); err != nil {
+	if r.scratch, err = openScratch(&r.cfg, r.cfg.SortBytes, r.cfg.Deep); err != nil {
 		return err
 	}
 	defer func() {
