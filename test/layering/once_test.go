@@ -38,6 +38,7 @@ func once() map[string]map[string]string {
 			"cluster/controller/restore.go": "puts restored stores in their place",
 			"cmd/cairn-minio/mc/alias.go":   "a file that the user asked for, which can be made again",
 			"cmd/cairn/cli/inventory.go":    "a file that the user asked for, which can be made again",
+			"cmd/cairn/cli/salvage.go":      "a file that the user asked for, which can be made again",
 		},
 		"aside.Free":       {"server/recovery/asidefree.go": "only an operator deletes what was set aside, after the replicas were verified"},
 		"cluster.TimeOf":   {"cluster/multiraft/sure.go": "the store's time: whatever deletes or expires takes a cluster.Time, and no clock can make one"},
