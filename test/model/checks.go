@@ -39,6 +39,7 @@ const (
 	FalseFailover     Check = "false-failover"    // a planned failover has succeeded, but clients see a difference
 	FalseImport       Check = "false-import"      // an import has finished without problems, but a version is missing
 	FalseRelease      Check = "false-release"     // data without objects is released without --force despite a loss, or a version without data
+	FalseSalvage      Check = "false-salvage"     // salvage does not return a version whole, or takes a fragment for an object
 	FalseRestore      Check = "false-restore"     // the restore of a bucket claims to be exact, but the state is not that of its time
 	HistoryLost       Check = "history-lost"      // a bucket's history does not cover a time within its period
 	HistoryNotFreed   Check = "history-remains"   // versions or shards remain after the end of their history

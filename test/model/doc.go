@@ -17,6 +17,7 @@
 //	durability.go            a power failure at the moment of a response
 //	setups.go                generated hardware with shared disks and hosts, and each loss that status allows
 //	years.go                 years of use, after which an emptied store must be as small as a new one
+//	salvage.go               the drives alone must return every object whole
 //	limits.go                small internal limits
 //	damage.go                keeps permanent faults within what status has promised
 //	settle.go                the operator who ends all faults, after which everything must work

@@ -159,6 +159,7 @@ func operatorOperations() []operation {
 		{name: "backup", feature: backups, weight: 2, run: backUp},
 		{name: "restore", feature: backups, weight: 2, commands: "restore metadata", run: restoreMetadata, disruptive: true},
 		{name: "relink", feature: backups, weight: 1, commands: "salvage relink", run: relink},
+		{name: "salvage", feature: objectDetails, weight: 1, run: salvageDrives},
 		{name: "release-salvage", feature: backups, weight: 1, commands: "salvage release", run: releaseSalvage},
 		{name: "free-aside", feature: backups, weight: 1, commands: "aside delete", run: freeAside},
 		{name: "recover", feature: disasters, weight: 3, commands: "recover", run: loseMajority, disruptive: true},
