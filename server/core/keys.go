@@ -3,11 +3,13 @@ package core
 import (
 	"context"
 
+	"cairn/cluster/loss"
 	"cairn/cluster/seal"
 	"cairn/s3api/kms"
 	"cairn/server/keys/escrow"
 	"cairn/server/keys/keyservice"
 	"cairn/server/monitoring/doctor"
+	"cairn/storage/placement"
 )
 
 func (c *Core) makeKeys(open func(*kms.ExternalService) (kms.Wrapper, error)) {
@@ -54,13 +56,15 @@ func (c *Core) sayWhereKeysLie() {
 	}
 	log := c.env.Logger.With("read", "docs/keys.md")
 	keys, err := c.operatorSealKeys()
-	switch drives := len(c.Controller.Topology().SortedDrives()); {
+	drives := placement.DrivesInUse(c.Controller.WithHardware(c.Controller.Topology()))
+	switch need := loss.SharesNeeded(drives); {
 	case err == nil && len(keys) > 0:
 		log.Warn("generated encryption keys, encrypted with your seal key: without it, nothing encrypted can be read", "seal_key", kms.Fingerprint(keys[0]), "do", "save the keys now with 'cairn keys export keys.json', and keep the file apart from the drives")
-	case drives == 1:
-		log.Info("generated encryption keys: anyone who takes the only drive can read everything", "do", "use a seal key of your own, or three drives or more")
+	case need == 1:
+		log.Info("generated encryption keys: anyone who takes a drive can read everything",
+			"do", "use a seal key of your own, or three disks or more")
 	default:
-		log.Info("generated encryption keys: a majority of the drives can restore them", "drives", drives)
+		log.Info("generated encryption keys: the drives can restore them", "drives", len(drives), "needed", need)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
+	iofs "io/fs"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/loss"
 	"cairn/cluster/pki"
 	"cairn/cluster/seal"
 	"cairn/s3api/kms"
@@ -31,6 +33,7 @@ type sharePlan struct {
 	secrets      [][]byte          // from which copy keys are derived, the current one first
 	operatorKeys []seal.Key        // the operator's seal keys, the current one first
 	drives       []storage.DriveID // that get a share, by ID: the position is the share's number
+	need         int               // how many of them restore the copy key
 	localDrives  int               // how many of them belong to this process
 	names        []string          // of the secret files
 	saved        savedFiles        // as they are in the data directory
@@ -48,11 +51,12 @@ const authorityName = "authority"
 
 // sharePlan returns the current plan, or nil if there is nothing to share or the topology is not known yet.
 func (k *Keeper) sharePlan() (*sharePlan, error) {
-	t := k.cfg.Controller.Topology()
+	t := k.cfg.Controller.WithHardware(k.cfg.Controller.Topology())
 	p := &sharePlan{store: t.StoreID, saved: savedFiles{Files: map[string][]byte{}, Keys: map[string][][]byte{}}}
+	var holders []cluster.Drive
 	for _, d := range placement.DrivesInUse(t) {
 		if here := !k.cfg.Settings.InCluster() || d.Node == k.cfg.Self; here || !k.isolated() {
-			p.drives = append(p.drives, d.ID)
+			holders, p.drives = append(holders, d), append(p.drives, d.ID)
 			if here {
 				p.localDrives++
 			}
@@ -63,6 +67,7 @@ func (k *Keeper) sharePlan() (*sharePlan, error) {
 	}
 	slices.SortFunc(p.drives, func(a, b storage.DriveID) int { return bytes.Compare(a[:], b[:]) })
 	p.drives = p.drives[:min(len(p.drives), sharesMax)]
+	p.need = min(loss.SharesNeeded(holders), majority(len(p.drives)))
 	var err error
 	if p.operatorKeys, err = k.sealKeys(); err != nil {
 		return nil, err
@@ -116,6 +121,9 @@ func (k *Keeper) localKey(of KeyFile, create bool) (seal.Key, error) {
 // nodeFileName is the file of package controller that says which node a data directory belongs to.
 const nodeFileName = "node.json"
 
+// registryFileName is the file of package controller that lists the drives of a data directory.
+const registryFileName = "drives.json"
+
 // singleNodeSecrets returns the names of the secret files of a single-node store.
 func singleNodeSecrets() []string {
 	return []string{config.CredentialsFile, UsersKey().Name, EventsKey().Name, MetadataKey().Name}
@@ -155,7 +163,7 @@ func (p *sharePlan) readFiles(inUse *KeysInUse, fs vfsx.FS, dataDir string) erro
 
 // sum returns a checksum that changes whenever the drives should have something else.
 func (p *sharePlan) sum() (out [sha256.Size]byte, err error) {
-	b, err := json.Marshal([]any{p.store, p.node, p.secrets, p.operatorKeys, p.drives, p.localDrives, p.saved})
+	b, err := json.Marshal([]any{p.store, p.node, p.secrets, p.operatorKeys, p.drives, p.need, p.localDrives, p.saved})
 	return sha256.Sum256(b), err
 }
 
@@ -210,7 +218,7 @@ func (p *sharePlan) currentCopy(files []*shareFile, found []openedCopy) (shareCo
 // leave the store as the last one that its split needs, provided that the current split can spare a drive.
 func (p *sharePlan) nextFile(old *shareFile, id storage.DriveID, c shareCopy, have int, known map[string]bool) *shareFile {
 	at, _ := slices.BinarySearchFunc(p.drives, id, func(a, b storage.DriveID) int { return bytes.Compare(a[:], b[:]) })
-	need, split := majority(len(p.drives)), splitName(c.Key, p.drives)
+	need, split := p.need, splitName(c.Key, p.drives, p.need)
 	c.Shares = []driveShare{{split, len(p.drives), need, copyKey(p.secrets[0]).Share(DeriveKey(p.secrets[0], "cairn: shares, 1 "+split), need, uint16(at+1))}}
 	out := &shareFile{Store: p.store, Node: p.node, Copies: []shareCopy{c}}
 	if old == nil {
@@ -218,7 +226,7 @@ func (p *sharePlan) nextFile(old *shareFile, id storage.DriveID, c shareCopy, ha
 	}
 	all := have >= len(p.drives)
 	needed := func(s driveShare) bool {
-		// The only drive of a store has the whole key: that must not stay there until a drive that is down is back.
+		// Each of one or two drives has the whole key: that must not stay there until a drive that is down is back.
 		return s.Split != split && !all && (s.Need > 1 || have < need)
 	}
 	for _, o := range old.Copies {
@@ -338,7 +346,7 @@ type shareState struct {
 	key         string              // see secretID; "": there was no step yet
 	splits      []status.KeySplit   // of that key, with the drives of this node
 	split       string              // the current one; "": not all drives of this node have their shares
-	drives      int                 // that get a share
+	need        int                 // shares of the current split that restore the key
 	localDrives int                 // drives of this node that have it
 	have        int                 // drives of all nodes that had it when the files were written last
 	hasOld      bool                // drives of this node have older shares or copies as well
@@ -373,6 +381,7 @@ func (k *Keeper) Step(ctx context.Context) (done int64, more bool, err error) {
 	if err != nil || p == nil {
 		return 0, false, err
 	}
+	k.refillDataDir()
 	var drives []Drive
 	for _, d := range k.cfg.Controller.Drives() {
 		if d.Failed() == nil {
@@ -381,6 +390,19 @@ func (k *Keeper) Step(ctx context.Context) (done int64, more bool, err error) {
 	}
 	slices.SortFunc(drives, func(a, b Drive) int { x, y := a.ID(), b.ID(); return bytes.Compare(x[:], y[:]) })
 	return k.apply(k.cfg.FS, p, drives, func(split string) int { return k.remoteShares(ctx, split) })
+}
+
+// refillDataDir writes the secret files again if the data directory has lost all of them, as when its disk was exchanged
+// under the running server. Commands need the root credentials there, and cannot wait for the daily check.
+func (k *Keeper) refillDataDir() {
+	exists := func(name string) bool {
+		_, err := k.cfg.FS.Stat(filepath.Join(k.cfg.Settings.DataDir, name))
+		return !errors.Is(err, iofs.ErrNotExist)
+	}
+	// Without drives.json, the disk may only be unmounted. The controller writes it when it has accepted a new one.
+	if len(k.state.Load().files) > 0 && !slices.ContainsFunc(k.secretNames(), exists) && exists(registryFileName) {
+		k.CheckFiles()
+	}
 }
 
 // apply updates the drives to the plan, if the plan or the drives have changed. Older shares are removed in a later
@@ -405,10 +427,10 @@ func (k *Keeper) apply(fs vfsx.FS, p *sharePlan, drives []Drive, others func(spl
 	if k.sum, k.drives = sum, drives; err != nil {
 		k.drives = nil // the next step tries again
 	}
-	now := &shareState{key: secretID(p.secrets[0]), splits: out.splits, drives: len(p.drives), localDrives: len(out.drives), have: have, hasOld: out.hasOld, keys: out.saved.Keys}
+	now := &shareState{key: secretID(p.secrets[0]), splits: out.splits, need: p.need, localDrives: len(out.drives), have: have, hasOld: out.hasOld, keys: out.saved.Keys}
 	now.files = out.saved.Files
 	if now.localDrives == p.localDrives {
-		now.split = splitName(now.key, p.drives)
+		now.split = splitName(now.key, p.drives, p.need)
 	}
 	k.state.Store(now)
 	return out.count, !same && now.hasOld, err

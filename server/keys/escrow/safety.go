@@ -40,8 +40,9 @@ func (k *Keeper) Safety(ctx context.Context) (out *status.Keys, err error) {
 		}
 		out.Risks = []status.KeyRisk{risk}
 	}
-	if use.sealKey == "" && shares.drives == 1 {
-		out.Exposed = "the store has only one drive, which therefore has the whole key: whoever takes that drive can read all encrypted objects. Use a seal key of your own (docs/keys.md), or three drives or more"
+	if use.sealKey == "" && shares.need == 1 {
+		out.Exposed = "each drive has the whole key, because it must open the store alone: whoever takes one can read all encrypted objects. " +
+			"Use a seal key of your own (docs/keys.md), or three disks or more with one drive each"
 	}
 	return out, nil
 }

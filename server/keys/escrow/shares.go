@@ -19,10 +19,10 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// A store that still has its drives opens without any other file, and a single stolen drive reveals nothing. For that,
-// every drive has a copy of the small secret files in its node's data directory. The copy key that seals the copies is
-// split into shares, one for each drive, and a majority of the drives can restore it. In a cluster, all drives of all
-// nodes share one copy key.
+// The drives that keep a store's objects open it without any other file, and one stolen drive of three or more reveals
+// nothing. For that, every drive has a copy of the small secret files in its node's data directory. The copy key that
+// seals the copies is split into shares, one for each drive, of which loss.SharesNeeded restore it. In a cluster, all
+// drives of all nodes share one copy key.
 //
 // The copy key and the shares are derived from a secret in the data directory (sharePlan.secrets). So no process has to
 // remember them, and the nodes of a cluster create shares that fit together without asking each other. A share that is
@@ -98,25 +98,28 @@ func copyKey(secret []byte) seal.Key {
 	return DeriveKey(secret, "cairn: copies of a data directory, 1")
 }
 
-// withSealKey returns the copy key for a store whose operator has a seal key: without that, a majority of the drives is
-// not enough.
+// withSealKey returns the copy key for a store whose operator has a seal key: without that, no number of drives is
+// enough.
 func withSealKey(k, own *seal.Key) seal.Key {
 	return DeriveKey(slices.Concat(k[:], own[:]), "cairn: copies of a data directory, sealed, 1")
 }
 
 func copyPurpose(store string) string { return "copy of a data directory of store " + store }
 
-// splitName returns the name of a split. It is the same for the same key and the same drives.
-func splitName(key string, drives []storage.DriveID) string {
+// splitName returns the name of a split. It is the same for the same key, drives and number of needed shares, and
+// differs otherwise, because it seeds the shares (see seal.Key.Share).
+func splitName(key string, drives []storage.DriveID, need int) string {
 	h := sha256.New()
 	h.Write([]byte(key))
 	for _, id := range drives {
 		h.Write(id[:])
 	}
+	if need != majority(len(drives)) { // a split for a majority keeps the name that it has on existing drives
+		fmt.Fprint(h, "need ", need)
+	}
 	return hex.EncodeToString(h.Sum(nil)[:8])
 }
 
-// majority returns how many of n drives are needed.
 func majority(n int) int { return n/2 + 1 }
 
 func (f *shareFile) encode() ([]byte, error) {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"cairn/cluster"
+	"cairn/cluster/loss"
 	"cairn/cluster/seal"
 	"cairn/server/config"
 	"cairn/storage"
@@ -40,8 +42,8 @@ type shareModel struct {
 	drives []*testDrive // that the store has
 	secret []byte       // identities.key
 
-	promised []*testDrive        // any majority of them can restore the data directory
-	need     int                 // that majority, which includes drives that were down
+	promised []*testDrive        // any need of them can restore the data directory
+	need     int                 // it counts drives that were down, too
 	secrets  [][]byte            // as it was then, or later
 	lost     map[*testDrive]bool // removed and destroyed drives
 	removed  int                 // how many of them, since all drives were last up
@@ -98,6 +100,15 @@ func (m *shareModel) randomChange() {
 	}
 }
 
+// sharesNeeded returns the number of shares that n drives on disks of their own need.
+func sharesNeeded(n int) int {
+	drives := make([]cluster.Drive, n)
+	for i := range drives {
+		drives[i].ID = storage.DriveID{byte(i + 1)}
+	}
+	return loss.SharesNeeded(drives)
+}
+
 // step runs one step of the keeper.
 func (m *shareModel) step() {
 	p := &sharePlan{store: "store", secrets: [][]byte{m.secret}, localDrives: len(m.drives), names: singleNodeSecrets(), saved: savedFiles{map[string][]byte{}, map[string][][]byte{}}}
@@ -108,6 +119,7 @@ func (m *shareModel) step() {
 			up = append(up, d)
 		}
 	}
+	p.need = sharesNeeded(len(m.drives))
 	slices.SortFunc(p.drives, func(a, b storage.DriveID) int { return bytes.Compare(a[:], b[:]) })
 	m.ok(p.readFiles(new(KeysInUse), m.fs, "/data"))
 	for more := true; more; {
@@ -115,9 +127,9 @@ func (m *shareModel) step() {
 		_, more, err = m.keeper.apply(m.fs, p, up, nil)
 		m.ok(err)
 		if len(up) == len(m.drives) {
-			m.promised, m.need, m.secrets = slices.Clone(m.drives), majority(len(up)), [][]byte{m.secret}
+			m.promised, m.need, m.secrets = slices.Clone(m.drives), p.need, [][]byte{m.secret}
 			m.removed = 0
-		} else if need := majority(len(m.drives)); m.removed >= need-1 && len(up) > need { // the old shares may go early
+		} else if need := p.need; m.removed >= need-1 && len(up) > need { // the old shares may go early
 			m.promised, m.need = slices.DeleteFunc(slices.Clone(m.drives), func(d *testDrive) bool { return *d.down }), need
 		}
 	}
@@ -153,7 +165,7 @@ func (m *shareModel) check(when string) {
 }
 
 // TestOnlyAMajorityOfDrivesRestoresKeys lets drives join, leave, fail and return, and secrets change, while the power
-// fails at any moment. A majority of the drives can always restore the data directory, and fewer drives never can.
+// fails at any moment. The needed number of drives, at most a majority, can always restore the data directory, and fewer drives never can.
 func TestOnlyAMajorityOfDrivesRestoresKeys(t *testing.T) {
 	tier.CI(t)
 	s := seed.Of(t)
@@ -189,7 +201,7 @@ func TestOnlyAMajorityOfDrivesRestoresKeys(t *testing.T) {
 		}
 		m.step()
 		m.step()
-		if n := majority(len(m.drives)) - 1; n > 0 {
+		if n := sharesNeeded(len(m.drives)) - 1; n > 0 {
 			rnd.Shuffle(len(m.drives), func(i, j int) { m.drives[i], m.drives[j] = m.drives[j], m.drives[i] })
 			if got := m.restore(m.fs.KillClone(), m.drives[:n]); got != nil {
 				t.Fatalf("round %d: %d of %d drives give back the key", round, n, len(m.drives))

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"cairn/cluster"
+	"cairn/cluster/loss"
 	"cairn/cluster/plan"
 	"cairn/server/status"
 	"cairn/storage"
@@ -71,7 +72,7 @@ func hardwareOf(t *cluster.Topology, s *status.Status, spaces placement.Spaces) 
 func (h *hardware) settle(voters int) {
 	t, s, drives := &h.topology, &h.status, plan.VoterCandidates(&h.topology)
 	s.Groups = []status.Group{settledVoters(t, voters)}
-	split, stays := status.KeySplit{Need: len(drives)/2 + 1}, map[string]bool{}
+	split, stays := status.KeySplit{Need: loss.SharesNeeded(drives)}, map[string]bool{}
 	for _, d := range drives {
 		split.Drives, stays[string(d.Node)] = append(split.Drives, d.ID.String()), true
 	}

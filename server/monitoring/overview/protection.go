@@ -106,7 +106,7 @@ func (j *judge) addKeyRisks(now facts) {
 		}
 		keys.Risks = []status.KeyRisk{{ID: "data-directory", Failure: "the data directory", Loses: loses,
 			Do: "bring all drives back, so that they can save the keys, or run 'cairn keys export keys.json'"}}
-	case j.secrets(now).After(lost) == loss.LosesData && j.metadata(now, j.status.Groups...).After(lost) < loss.LosesData:
+	case j.secrets(now).After(lost) == loss.LosesData && j.store(now&^unsavedKeys, storage.Standard).After(lost) < loss.LosesData:
 		keys.Risks = []status.KeyRisk{{ID: "system-disk", Failure: "the disk with the data directory", Loses: loses + ", although the other drives still have them",
 			Do: "run 'cairn keys export keys.json' on another disk, and keep the file apart from the drives, or add drives"}}
 		j.status.Keys = keys
