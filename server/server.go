@@ -146,7 +146,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	defer adminServer.Close()
 	failed := make(chan error, 4) // one for each server
 	go func() { failed <- adminServer.Serve(s.withAdminTLS(adminConns)) }()
-	if s.core, err = core.Open(ctx, s.cfg, s.env); errors.Is(err, stoppedWaiting{}) {
+	if s.core, err = s.openStore(ctx, startup); errors.Is(err, stoppedWaiting{}) {
 		return nil
 	} else if err != nil {
 		return err

@@ -52,6 +52,7 @@
 //   - An empty directory in place of a recorded drive: it creates a new drive there and rebuilds
 //     its data. This requires that no disk can be missing there (mounts.go) and that the others
 //     have all of its data. Otherwise, an operator must replace the drive (drives_replace.go).
+//   - A new disk in place of a recorded drive: it creates the drive's directory there (drives_newdisk.go).
 //   - A drive that was replaced: it takes its slot and its positions again (drives_replace.go).
 //   - A directory with other files, or a drive of another store: the store starts without it and
 //     reports that.

@@ -80,6 +80,8 @@ type slot struct {
 
 	configured cluster.Label // the label that the operator has given
 
+	lostWithDataDir bool // its drive shared a disk with a data directory that may be lost; set before the loops start
+
 	emptyChecks    int           // consecutive checks that found the directory empty; slot loop only
 	backoff        reopenBackoff // slot loop only
 	checkStartedAt atomic.Int64  // unix ns of the start of a check that has not ended; 0 is none

@@ -92,7 +92,7 @@ func (w *slotWatcher) checkSlot(ctx context.Context, s *slot) {
 		vfsx.LogResourceShortage(w.cfg.FS, w.log, f.Err)
 		return // this says nothing about the directory: the next check does
 	}
-	if f.Unmounted && w.mayReplaceInherited(s) {
+	if f.Unmounted && (w.mayReplaceInherited(s) || w.replacesLostWithDataDir(s, &reg)) {
 		f.State, f.Unmounted = drive.Empty, false
 	}
 	recorded := reg.find(f.Identity.DriveID)
@@ -114,6 +114,8 @@ func (w *slotWatcher) checkSlot(ctx context.Context, s *slot) {
 		w.drives.setSituation(s, nil, diagnose(f.Err))
 	case f.Unmounted:
 		w.setOccupied(ctx, s, drive.Empty, situation.Drive{Kind: situation.Unmounted, Reason: f.why})
+	case f.State == drive.Missing && w.createDirsOnNewDisk(s, &reg):
+		poke(s.poke)
 	case f.State == drive.Missing:
 		w.handleMissing(s)
 	case f.State == drive.ForeignFiles:

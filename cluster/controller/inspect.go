@@ -463,7 +463,7 @@ func (s *StartupState) checkQuorum(cfg *Config, here map[string]bool) {
 		return // the logs of the drives know the voters
 	}
 	for _, g := range s.registry.Groups {
-		var missing []string
+		var missing, dirs []string
 		for _, v := range g.Voters {
 			if here[v] {
 				continue
@@ -472,6 +472,7 @@ func (s *StartupState) checkQuorum(cfg *Config, here map[string]bool) {
 			if id, err := storage.ParseDriveID(v); err == nil {
 				if r := s.registry.find(id); r != nil {
 					name = fmt.Sprintf("%s (zone %q)", cfg.slotPath(r.Path), r.Zone)
+					dirs = append(dirs, cfg.slotPath(r.Path))
 				}
 			}
 			missing = append(missing, name)
@@ -494,6 +495,9 @@ func (s *StartupState) checkQuorum(cfg *Config, here map[string]bool) {
 				if why := cmp.Or(f.HoldReason, errText(f.Err), f.problem); why != "" {
 					s.Waits += fmt.Sprintf(". Drive %s: %s", f.Path, why)
 				}
+			}
+			if len(g.Voters) == 2 && len(missing) == 1 && len(dirs) == 1 { // with more drives, other groups may lack other ones
+				s.Waits += ". To give up that drive, run: cairn recover --lost " + cluster.ShellArgument(dirs[0])
 			}
 			return // the other groups say the same
 		}

@@ -60,10 +60,7 @@ func (c *Controller) startStore(ctx context.Context) error {
 			return err
 		}
 	}
-	c.mu.Lock()
-	onDisk := cluster.Format(c.localDrives.reg.Format) // by drives.json or a drive
-	c.mu.Unlock()
-	c.replicaManager.allowPairs(onDisk)
+	c.allowPairs()
 	if err := c.waitLeaders(ctx); err != nil {
 		return err
 	}
@@ -85,6 +82,7 @@ func (c *Controller) startStore(ctx context.Context) error {
 		if err := state.Err(); err != nil {
 			return err
 		}
+		c.localDrives.markLostWithDataDir(state, t)
 		for i, s := range c.localDrives.slots {
 			if why := state.Slots[i].HoldReason; why != "" && s.drv != nil {
 				c.localDrives.failSlot(s, s.drv, errs.New(errs.Foreign, "start", s.Path, why))
@@ -119,6 +117,43 @@ func (c *Controller) startStore(ctx context.Context) error {
 	}
 	c.dropIntent(state)
 	return nil
+}
+
+// allowPairs lets groups with two voters continue with one. The drives must have been opened.
+func (c *Controller) allowPairs() {
+	c.mu.Lock()
+	onDisk := cluster.Format(c.localDrives.reg.Format) // by drives.json or a drive
+	c.mu.Unlock()
+	c.replicaManager.allowPairs(onDisk)
+}
+
+// checkLoggedQuorum is checkOpenQuorum for a single-node store that has lost drives.json. The groups decide whether the
+// start waits, because their logs know the voters. The topology may be older, so it only provides the names.
+func (c *Controller) checkLoggedQuorum(state *StartupState) {
+	if c.cfg.Cluster != nil || state.registry != nil && len(state.registry.Groups) > 0 {
+		return
+	}
+	c.allowPairs()
+	t, err := readLoggedTopology(c.cfg.Groups)
+	if err != nil {
+		return // waitLeaders reports the cause
+	}
+	logged := *state
+	logged.registry = &registry{Drives: c.localDrives.recordsOf(t)}
+	for _, id := range []cluster.GroupID{cluster.SystemGroup, cluster.FirstRange} {
+		if c.cfg.Groups.Waiting(id).Why == "" {
+			continue
+		}
+		g := groupRecord{ID: id}
+		for _, r := range t.Groups[id].Replicas {
+			if r.Voter {
+				g.Voters = append(g.Voters, r.Drive.String())
+			}
+		}
+		logged.registry.Groups = append(logged.registry.Groups, g)
+	}
+	c.localDrives.checkOpenQuorum(&logged)
+	state.Waits = logged.Waits
 }
 
 // startNode starts a node of a cluster from its own disks, without waiting for other nodes. Steps that need the others
@@ -205,6 +240,9 @@ func (c *Controller) openQuorum(ctx context.Context) (*StartupState, error) {
 				return nil, err
 			}
 			if c.localDrives.checkOpenQuorum(state); state.Waits == "" {
+				c.checkLoggedQuorum(state)
+			}
+			if state.Waits == "" {
 				return state, nil
 			}
 		}
@@ -264,7 +302,8 @@ func (c *Controller) dropIntent(state *StartupState) {
 func (c *Controller) inspectAfterLateMounts(ctx context.Context) (*StartupState, error) {
 	for end := time.Now().Add(c.cfg.PairWait); ; {
 		state, err := inspect(&c.cfg)
-		if err != nil || !state.mayLackNewerDrive() || !time.Now().Before(end) {
+		// Once pairs may continue, an earlier round of openQuorum has waited.
+		if err != nil || c.replicaManager.paired || !state.mayLackNewerDrive() || !time.Now().Before(end) {
 			return state, err
 		}
 		if !retry.Sleep(ctx, c.cfg.Tick) {

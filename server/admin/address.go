@@ -101,6 +101,7 @@ func explainTransportError(base, method string, err error) error {
 // store, which may take minutes. The zero value is ready for use.
 type StartupHandler struct {
 	api        atomic.Pointer[http.Handler]
+	recovery   atomic.Pointer[http.Handler]
 	waitReason atomic.Pointer[string]
 	newNode    atomic.Pointer[NewNode]
 }
@@ -111,12 +112,19 @@ func (s *StartupHandler) SetWaitReason(why string) { s.waitReason.Store(&why) }
 // SetNewNode makes responses say that this node belongs to no cluster. Nil ends that.
 func (s *StartupHandler) SetNewNode(n *NewNode) { s.newNode.Store(n) }
 
+// AcceptRecovery passes the requests for Recover to h, until Open is called.
+func (s *StartupHandler) AcceptRecovery(h http.Handler) { s.recovery.Store(&h) }
+
 // Open passes all further requests to h.
 func (s *StartupHandler) Open(h http.Handler) { s.api.Store(&h) }
 
 // ServeHTTP implements http.Handler.
 func (s *StartupHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h := s.api.Load(); h != nil {
+		(*h).ServeHTTP(w, r)
+		return
+	}
+	if h := s.recovery.Load(); h != nil && r.Method+" "+r.URL.Path == Recover.pattern {
 		(*h).ServeHTTP(w, r)
 		return
 	}

@@ -264,6 +264,33 @@ type RepairWorkers struct {
 // Open creates or opens the store. It returns when the store serves reads and writes. After an error, nothing is
 // running. Otherwise, Close must be called.
 func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
+	c, err := openKnownDrives(ctx, cfg, env)
+	if err != nil || !c.hasLearnedOfDrives() {
+		return c, err
+	}
+	if err := c.Close(); err != nil {
+		return nil, err
+	}
+	return openKnownDrives(ctx, cfg, env)
+}
+
+// hasLearnedOfDrives reports whether the metadata of a single-node store names drives that are neither configured nor
+// were in drives.json, because that file was lost. Only another start can use or rebuild them.
+func (c *Core) hasLearnedOfDrives() bool {
+	if !c.serves || c.cfg.InCluster() {
+		return false
+	}
+	var slots []controller.Slot
+	for _, d := range c.Controller.DriveStatus() {
+		slots = append(slots, controller.Slot{Path: d.Path})
+	}
+	dir, _ := filepath.Abs(c.cfg.DataDir)                     // it has succeeded in tuning
+	more, _ := controller.UnlistedSlots(c.env.FS, dir, slots) // after an error, the store serves without them
+	return len(more) > 0
+}
+
+// openKnownDrives is Open with the drives that the configuration and the data directory name.
+func openKnownDrives(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	env.SetDefaults()
 	c := &Core{cfg: cfg, env: env, Pins: pins.New(), serves: !env.MustExist}
 	c.Runner = worker.New(worker.Config{Logger: env.Logger, Yield: c.yield, Context: chunkio.Background(context.Background())})

@@ -12,12 +12,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"cairn/cmd/cairn-minio/client"
 	s3client "cairn/s3api/client"
 	"cairn/s3api/sigv4"
+	"cairn/storage/retry"
 )
 
 const bucketPattern = `^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`
@@ -102,6 +104,11 @@ func (p *plan) prepareStore(ctx context.Context, cairn string, logger *slog.Logg
 		exit <- server.Wait()
 		ended()
 	}()
+	var waits atomic.Bool
+	go func() {
+		waits.Store(awaitsRecovery(running, cairn, server.Env))
+		ended()
+	}()
 	_, err = c.Buckets(running) // waits for the server
 	for i := 0; i < len(p.buckets) && err == nil; i++ {
 		err = p.buckets[i].create(running, c, logger)
@@ -114,12 +121,27 @@ func (p *plan) prepareStore(ctx context.Context, cairn string, logger *slog.Logg
 	switch failure := <-exit; {
 	case ctx.Err() != nil:
 		return ctx.Err()
+	case waits.Load(): // only the public server can be reached for a recovery
+		logger.Warn("store waits for drives, so new buckets and event targets are created at the next start")
+		return nil
 	case failure != nil:
 		return fmt.Errorf("cairn failed while creating the buckets and event targets: %w", failure)
 	case errors.Is(err, context.Canceled):
 		return errors.New("cairn stopped before the buckets and event targets were created")
 	}
 	return err
+}
+
+// awaitsRecovery returns true as soon as the server with this environment advises a recovery, and false when ctx ends.
+func awaitsRecovery(ctx context.Context, cairn string, environ []string) bool {
+	for retry.Sleep(ctx, 2*time.Second) {
+		health := exec.CommandContext(ctx, cairn, "health")
+		health.Env = environ
+		if out, _ := health.CombinedOutput(); strings.Contains(string(out), "cairn recover") { // it fails until the server is ready
+			return true
+		}
+	}
+	return false
 }
 
 // create leaves an existing bucket as it is, so that a restart does not undo a change of its policy.

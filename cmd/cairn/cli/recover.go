@@ -34,7 +34,7 @@ func (recoverCmd) Help() string {
 
 The last writes before the loss may then be missing, but no older ones. If any of the lost nodes or drives may come back, bring them back instead: then no data is lost. Never restart a node that you named as lost where it cannot reach the others.
 
-For a single-node store, stop the server, and run the command with the server's own flags or configuration file, so that it finds the drives.`
+A single-node store accepts the command while its start waits for drives, and then starts. If its server is stopped, give the command the server's own flags or configuration file, so that it finds the drives.`
 }
 
 // Run is called by kong.
@@ -64,7 +64,7 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 		} else if err != nil {
 			var refused *admin.RefusedError
 			if errors.As(err, &refused) && refused.Status == http.StatusServiceUnavailable && !cfg.InCluster() {
-				return fmt.Errorf("%w. This server cannot recover anything while it waits: stop it, and run the command again", explain(client, err))
+				return fmt.Errorf("%w. Repeat the command when the server waits for drives, or stop the server first", explain(client, err))
 			}
 			if _, interrupted := errors.AsType[*admin.NoResponseError](err); !planned && (interrupted || ctx.Err() != nil) {
 				return fmt.Errorf("%s has not reported the result, so the recovery may be running, done or partly done. Repeat this command", client.Base)
