@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -61,8 +62,11 @@ func (pl *placer) reviewLayout(ctx context.Context, t *cluster.Topology, spaces 
 	return next.Equal(t.Protection)
 }
 
-// isReviewed reports whether t says of each new drive whether it must wait.
+// isReviewed reports whether t says of each new drive whether it must wait, and of each replacement which disk it shares.
 func (pl *placer) isReviewed(t *cluster.Topology) bool {
+	if !maps.Equal(plan.InheritedSharing(t), t.Protection.Layout.Disks) {
+		return false
+	}
 	fresh, last := plan.NewDrives(t), pl.reviewed.Load()
 	return t.Format < cluster.Format5 || len(fresh) == 0 || last != nil && last.protection.Equal(t.Protection) && slices.Equal(last.newDrives, fresh)
 }

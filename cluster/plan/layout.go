@@ -44,7 +44,7 @@ func ConfirmedLayout(t *cluster.Topology) cluster.Layout {
 func ReviewLayout(t *cluster.Topology, classes []storage.StorageClass, spaces placement.Spaces, load func() placement.Load) (next cluster.Protection, ok bool) {
 	r := review{t: t, classes: classes, drives: ShardDrives(t), sizes: map[storage.DriveID]int64{}, load: load, before: t.Protection}
 	now, fresh := t.Protection.Layout, NewDrives(t)
-	kept := cluster.Layout{Hosts: now.Hosts, Disks: now.Disks, Era: now.Era, Confirmed: fresh}
+	kept := cluster.Layout{Hosts: now.Hosts, Disks: InheritedSharing(t), Era: now.Era, Confirmed: fresh}
 	if t.Relink == 0 && len(HeldRewrites(t)) == 0 {
 		kept.Era = cluster.EraOf(t.Version)
 	}
@@ -74,11 +74,31 @@ func ReviewLayout(t *cluster.Topology, classes []storage.StorageClass, spaces pl
 	return unshared, true
 }
 
+// InheritedSharing returns Layout.Disks with each replaced drive exchanged for its successor. Otherwise, the drives on a
+// new disk would count as separate, and their sharing as a new discovery that waits for an operator.
+func InheritedSharing(t *cluster.Topology) map[storage.DriveID]storage.DriveID {
+	successor := func(id storage.DriveID) storage.DriveID {
+		if old := t.Drives[id]; old.State == cluster.DriveRemoved {
+			for _, d := range t.Drives {
+				if d.State != cluster.DriveRemoved && d.Node == old.Node && d.Path == old.Path {
+					return d.ID
+				}
+			}
+		}
+		return id
+	}
+	disks := map[storage.DriveID]storage.DriveID{}
+	for id, first := range t.Protection.Layout.Disks {
+		disks[successor(id)] = successor(first)
+	}
+	return disks
+}
+
 // detectSharing is placement.WithSharing, but keeps what is recorded until the drives concerned have reported. A new
-// store records its shared disks before that.
+// store records its shared disks before that. The report of a drive that is down may name a disk that was replaced.
 func detectSharing(l cluster.Layout, drives []cluster.Drive) cluster.Layout {
 	for _, d := range drives {
-		if _, shares := l.Disks[d.ID]; shares && d.Hardware == (cluster.Hardware{}) {
+		if _, shares := l.Disks[d.ID]; shares && (d.Hardware == (cluster.Hardware{}) || d.State == cluster.DriveDown) {
 			return l
 		}
 	}
