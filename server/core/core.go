@@ -736,7 +736,7 @@ func (c *Core) wakeOnChange(ctx context.Context) {
 		case <-changed:
 		}
 		c.Garbage.Unblock()
-		for _, w := range []worker.Worker{c.Garbage, c.Repair.Rows, c.Repair.Resync, c.Repair.Reencoder, chunkio.UploadRepair{}} {
+		for _, w := range []worker.Worker{c.Garbage, c.Repair.Rows, c.Repair.Resync, c.Repair.Reencoder, chunkio.UploadRepair{}, c.Escrow} {
 			if h := c.Runner.Handle(w.Name()); h != nil {
 				h.Wake()
 			}

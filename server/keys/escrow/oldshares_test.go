@@ -65,3 +65,29 @@ func TestOldSharesAreReportedWhileADriveIsDown(t *testing.T) {
 	*away.down = false
 	expectWarning("the drive is back", false)
 }
+
+// The drives of an existing store have shares for a majority. They get the new ones, and lose the old ones only then.
+func TestExistingSharesAreReplacedByThoseThatSurviveTheLossOfHalfOfTheDrives(t *testing.T) {
+	for _, n := range []int{2, 4} {
+		m := &shareModel{T: t, rnd: rand.New(rand.NewPCG(1, 0)), fs: memfs.New(), keeper: NewKeeper(Config{})}
+		m.ok(vfsx.MakeDir(m.fs, "/data"))
+		m.newSecret()
+		for range n {
+			m.addDrive()
+		}
+		m.stepFor(majority(n))
+		if m.restore(m.fs.KillClone(), m.drives[:n/2]) != nil {
+			t.Fatalf("%d of %d drives restore the key before the upgrade", n/2, n)
+		}
+		m.keeper = NewKeeper(Config{})
+		m.step()
+		for _, half := range [][]*testDrive{m.drives[:n/2], m.drives[n/2:]} {
+			if m.restore(m.fs.KillClone(), half) == nil {
+				t.Errorf("%d of %d drives do not restore the key", n/2, n)
+			}
+		}
+		if m.keeper.state.Load().hasOld || m.restore(m.fs.KillClone(), m.drives[:n/2-1]) != nil {
+			t.Errorf("%d drives keep old shares, or fewer than half of them restore the key", n)
+		}
+	}
+}

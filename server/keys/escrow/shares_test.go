@@ -110,7 +110,9 @@ func sharesNeeded(n int) int {
 }
 
 // step runs one step of the keeper.
-func (m *shareModel) step() {
+func (m *shareModel) step() { m.stepFor(sharesNeeded(len(m.drives))) }
+
+func (m *shareModel) stepFor(needed int) {
 	p := &sharePlan{store: "store", secrets: [][]byte{m.secret}, localDrives: len(m.drives), names: singleNodeSecrets(), saved: savedFiles{map[string][]byte{}, map[string][][]byte{}}}
 	var up []Drive
 	for _, d := range m.drives {
@@ -119,7 +121,7 @@ func (m *shareModel) step() {
 			up = append(up, d)
 		}
 	}
-	p.need = sharesNeeded(len(m.drives))
+	p.need = needed
 	slices.SortFunc(p.drives, func(a, b storage.DriveID) int { return bytes.Compare(a[:], b[:]) })
 	m.ok(p.readFiles(new(KeysInUse), m.fs, "/data"))
 	for more := true; more; {
@@ -129,7 +131,7 @@ func (m *shareModel) step() {
 		if len(up) == len(m.drives) {
 			m.promised, m.need, m.secrets = slices.Clone(m.drives), p.need, [][]byte{m.secret}
 			m.removed = 0
-		} else if need := p.need; m.removed >= need-1 && len(up) > need { // the old shares may go early
+		} else if need := p.need; (m.removed >= need-1 || m.need == 1) && len(up) > need { // the old shares may go early
 			m.promised, m.need = slices.DeleteFunc(slices.Clone(m.drives), func(d *testDrive) bool { return *d.down }), need
 		}
 	}

@@ -127,15 +127,15 @@ func TestOutgrownGroupIsUnavailableOnlyWithObjects(t *testing.T) {
 	}
 }
 
-func TestPlanOfARemovalNamesTheLossOfAMirrorOrOfTheKeys(t *testing.T) {
+func TestPlanOfARemovalNamesTheLossOfAMirrorButNotOfTheKeys(t *testing.T) {
 	withKeys := newJudgedStore(t, 3, "a1")
 	withKeys.putKeysOn(1, 2)
-	for want, s := range map[string]*judgedStore{"There is one copy": newJudgedStore(t, 1, "a1", "a2"), "cairn keys export": withKeys} {
+	for want, s := range map[string]*judgedStore{"There is one copy": newJudgedStore(t, 1, "a1", "a2"), "": withKeys} {
 		s.setLevel(cluster.Level{Mode: cluster.LevelAuto, Drives: 1, Nodes: len(s.Nodes) > 1})
 		top := s.Evidence.Topology
 		p := PlanRemoval(top, &s.Status, s.filled(0), 0, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{2}])})
-		if len(p.Weaker) != 1 || !strings.Contains(p.Weaker[0], want) {
-			t.Errorf("got %q, want one line with %q", p.Weaker, want)
+		if len(p.Weaker) != min(1, len(want)) || !strings.Contains(strings.Join(p.Weaker, ""), want) {
+			t.Errorf("got %q, want only %q", p.Weaker, want)
 		}
 	}
 }

@@ -5,6 +5,8 @@ package secrets
 import (
 	"encoding/hex"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +14,7 @@ import (
 
 	"cairn/cluster/seal"
 	"cairn/s3api/kms"
+	"cairn/server/config"
 	"cairn/server/keys/escrow"
 	"cairn/server/monitoring/doctor"
 	"cairn/server/status"
@@ -79,7 +82,7 @@ func TestOneDriveHasTheKey(t *testing.T) {
 			d := newDisks(t, drives, false)
 			c := d.open()
 			d.fill(c)
-			if s, err := c.Escrow.Safety(t.Context()); err != nil || (s.Exposed != "") != (drives == 1) || len(s.Risks) > 0 {
+			if s, err := c.Escrow.Safety(t.Context()); err != nil || (s.Exposed != "") != (drives <= 2) || len(s.Risks) > 0 {
 				t.Errorf("%d drives: %+v, %v", drives, s, err)
 			}
 			closed(t, c)
@@ -102,11 +105,12 @@ func (d ownDisks) StatID(name string) (vfsx.FileID, error) {
 	return id, err
 }
 
-// TestSystemDiskTakesTheKeys checks that a store with two drives does not claim to survive the loss of any one: if the
-// disk with the data directory fails, the other drive has one of two shares of the keys.
-func TestSystemDiskTakesTheKeys(t *testing.T) {
+// TestSystemDiskMayFailWithoutAnExport checks that the keys do not lower the protection if the data directory is on the
+// disk of a drive.
+func TestSystemDiskMayFailWithoutAnExport(t *testing.T) {
 	tier.Integration(t)
-	for drives, survives := range map[int]string{2: "nothing: no drive may be lost", 3: "any one drive"} {
+	const survives = "any one drive"
+	for _, drives := range []int{2, 3} {
 		bubble.Test(t, func(t *testing.T) {
 			c := harness.MustOpen(t, harness.Options{FS: ownDisks{memfs.New()}, Dir: "/data", Zones: 1, DrivesPerZone: drives,
 				Workers: true})
@@ -125,15 +129,14 @@ func TestSystemDiskTakesTheKeys(t *testing.T) {
 				t.Fatal(err)
 			}
 			check("with keys", survives)
-			if _, err := c.Escrow.Export(t.Context()); err != nil {
-				t.Fatal(err)
+			if risks := c.Status(t.Context()).Keys.Risks; len(risks) > 0 {
+				t.Errorf("%d drives: got the risks %+v, want none", drives, risks)
 			}
-			check("after an export", "any one drive")
 		})
 	}
 }
 
-// TestKeySharesOnAMissingDriveDoNotCount uses four drives, of which three are needed to restore the keys.
+// TestKeySharesOnAMissingDriveDoNotCount uses four drives, of which two are needed to restore the keys.
 func TestKeySharesOnAMissingDriveDoNotCount(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
@@ -153,7 +156,12 @@ func TestKeySharesOnAMissingDriveDoNotCount(t *testing.T) {
 		}
 		protection("Any one drive can fail.")
 		testkit.Must(t, fs.Rename("/data/zone-a/drive-4", "/away"))
-		protection("No drive may fail. The encryption keys would be lost")
+		time.Sleep(time.Minute)
+		protection("Any one drive can fail.")
+		s := c.Status(t.Context())
+		if split := s.Secrets[0].Splits[0]; len(split.Drives) != 3 || split.Need != 2 || len(s.Keys.Risks) > 0 {
+			t.Errorf("got the shares %+v and the risks %+v, want three shares of which two are needed, and no risk", split, s.Keys.Risks)
+		}
 	})
 }
 
@@ -161,8 +169,13 @@ func TestExportCountsOnlyOnAnotherDiskAndOnceItIsRecorded(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		fs := ownDisks{memfs.New()}
+		own := seal.NewKey() // only such a key depends on an export
+		path := filepath.Join(t.TempDir(), "seal.key")
+		testkit.Must(t, os.WriteFile(path, []byte(hex.EncodeToString(own[:])), 0o600))
+		testkit.Must(t, vfsx.MakeDir(fs, filepath.Dir(path)))
 		testkit.Must(t, escrow.CreateKeyFile(fs, "/proc/sys/kernel/random", "boot_id", []byte("here")))
-		c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true})
+		c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true,
+			Config: func(cfg *config.Config) { cfg.SealKeyFile = path }})
 		defer closed(t, c)
 		time.Sleep(time.Minute)
 		for _, dir := range []string{"/data", "/data/zone-a/drive-2"} {
@@ -186,12 +199,13 @@ func TestExportCountsOnlyOnAnotherDiskAndOnceItIsRecorded(t *testing.T) {
 func TestLostSecretOfUsersIsReportedWithoutEncryptedObjects(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		d := newDisks(t, 2, false)
+		d := newDisks(t, 3, false)
 		c := d.open()
 		time.Sleep(time.Minute)
 		closed(t, c)
 		d.remove(dataDir)
 		d.remove(d.drive(0) + "/keys.share")
+		d.remove(d.drive(1) + "/keys.share")
 		c = d.open()
 		defer closed(t, c)
 		time.Sleep(time.Minute)
