@@ -1,8 +1,11 @@
 package controller
 
 import (
+	"errors"
+	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"cairn/cluster"
 	"cairn/storage/drive"
@@ -13,23 +16,36 @@ import (
 // either, and in a container no operator knows which ones it needs. Two kinds of evidence show that a disk is new:
 //
 //   - An empty file system is mounted where drives.json has recorded the mount of a drive.
-//   - drives.json was lost, and no drive is left on the file system of the data directory. Then the drives that shared a
-//     disk with the former data directory belong on the disk of the present one.
+//   - drives.json was lost, and so was every drive in the data directory, or on its disk. These drives then belong in the
+//     new data directory, or on its disk.
 //
 // Both only provide an empty directory. handleEmpty still decides whether the store can do without the former drive.
 
 // markLostWithDataDir sets slot.lostWithDataDir in a single-node store. t must have the hardware from before this start.
 func (ld *localDrives) markLostWithDataDir(state *StartupState, t *cluster.Topology) {
-	if ld.cfg.Cluster != nil || slices.ContainsFunc(state.Slots, func(f SlotState) bool {
-		return f.Err == nil && f.State == drive.Formatted && !isOnOtherDevice(&ld.cfg, f.Path)
-	}) {
+	left := slices.DeleteFunc(slices.Clone(state.Slots), func(f SlotState) bool { return f.Err != nil || f.State != drive.Formatted })
+	if ld.cfg.Cluster != nil || len(left) == len(state.Slots) {
 		return
 	}
+	leftInside := slices.ContainsFunc(left, func(f SlotState) bool { return isBelow(f.Path, ld.cfg.DataDir) })
+	leftOnDisk := slices.ContainsFunc(left, func(f SlotState) bool { return !isOnOtherDevice(&ld.cfg, f.Path) })
 	for _, s := range ld.slots {
-		if d, ok := ld.recordedDrive(t, s); ok {
-			s.lostWithDataDir = !filepath.IsAbs(d.Path) || d.Hardware.Disks.Overlaps(d.Hardware.DataDir)
+		d, ok := ld.recordedDrive(t, s)
+		if !ok || ld.dataDirMayLackMount(left, d.Hardware.Disks) {
+			continue
 		}
+		s.lostWithDataDir = !leftInside && !filepath.IsAbs(d.Path) || !leftOnDisk && d.Hardware.Disks.Overlaps(d.Hardware.DataDir)
 	}
+}
+
+// dataDirMayLackMount reports whether a container seems to have got a bare mount point of its host for the data
+// directory, in place of the former disks. Its own record is lost, so the drives that are left serve as the pattern.
+func (ld *localDrives) dataDirMayLackMount(left []SlotState, former cluster.Disks) bool {
+	mount := vfsx.MountOf(ld.cfg.FS, ld.cfg.DataDir)
+	if mount.Point == "/" || ld.cfg.DisksOf != nil && ld.cfg.DisksOf(ld.cfg.DataDir).Overlaps(former) {
+		return false
+	}
+	return slices.ContainsFunc(left, func(f SlotState) bool { return isBareMountPoint(mount.Root, vfsx.MountOf(ld.cfg.FS, f.Path).Root) })
 }
 
 // replacesLostWithDataDir reports whether a slot's drive was lost with the data directory, and its directory is, or
@@ -53,11 +69,7 @@ func (w *slotWatcher) dirsOnEmptyDisk(s *slot, reg *registry) (dirs []string) {
 		return nil
 	}
 	point := reg.Drives[i].MountedAt
-	if why, _ := reg.Drives[i].unmounted(&w.cfg, point); why != "" {
-		return nil
-	}
-	names, err := w.cfg.FS.List(point)
-	if err != nil || slices.ContainsFunc(names, func(name string) bool { return name != "lost+found" }) {
+	if why, _ := reg.Drives[i].unmounted(&w.cfg, point); why != "" || !w.isEmptyDisk(point) {
 		return nil
 	}
 	for _, r := range reg.Drives {
@@ -66,6 +78,22 @@ func (w *slotWatcher) dirsOnEmptyDisk(s *slot, reg *registry) (dirs []string) {
 		}
 	}
 	return dirs
+}
+
+// isEmptyDisk reports whether a file system has nothing but what this process has written since it was mounted. If the
+// data directory was on the former disk, the process creates it again, but without its lock.
+func (w *slotWatcher) isEmptyDisk(point string) bool {
+	_, err := w.cfg.FS.Stat(filepath.Join(w.cfg.DataDir, lockName))
+	isOwn := func(path string) bool {
+		if point == w.cfg.DataDir { // only the names tell its records and keys from other files
+			return strings.Contains(filepath.Base(path), ".json") || filepath.Ext(path) == ".key"
+		}
+		return path == w.cfg.DataDir || isBelow(w.cfg.DataDir, path)
+	}
+	names, listErr := w.cfg.FS.List(point)
+	return listErr == nil && !slices.ContainsFunc(names, func(name string) bool {
+		return name != "lost+found" && (!errors.Is(err, fs.ErrNotExist) || !isOwn(filepath.Join(point, name)))
+	})
 }
 
 // createDirsOnNewDisk creates the missing directory of a recorded drive if its disk is new, and reports whether it has.

@@ -28,7 +28,9 @@ func (ld *localDrives) recordLocally(s *slot, ident drive.Identity) {
 		r = &reg.Drives[len(reg.Drives)-1]
 	}
 	r.Starts, r.Path = max(r.Starts, ident.Starts), s.name
-	r.Mount, r.MountedAt, r.MountRoot, r.Apart = stands.Mount, stands.MountedAt, stands.MountRoot, stands.Apart
+	if stands.MountedAt != "" { // the disk may have been taken away while the drive was being opened
+		r.Mount, r.MountedAt, r.MountRoot, r.Apart = stands.Mount, stands.MountedAt, stands.MountRoot, stands.Apart
+	}
 	if unrecorded := s.rejoined.Swap(0); unrecorded != 0 {
 		r.RejoinedMS = unrecorded
 	}

@@ -151,6 +151,28 @@ func TestImageCommandsWorkAsProcesses(t *testing.T) {
 	)
 }
 
+// TestEitherOfTwoVolumesIsReplacedWithOneCommand empties the first volume, and after the repair the second one.
+func TestEitherOfTwoVolumesIsReplacedWithOneCommand(t *testing.T) {
+	tier.Integration(t)
+	const server = `export MINIO_DEFAULT_BUCKETS=photos; exec minio server 'data{1...2}' --address $S3 --console-address $CONSOLE`
+	redundant := step{`until cairn status | tr -d '\n' | grep -q '2 of 2 up.*Any one drive can fail.* healthy'; do sleep 1; done`, 0, ""}
+	c := newContainer(t)
+	stop := c.start(server)
+	c.run(step{wait, 0, ""}, step{`head -c 300000 /dev/urandom >photo && mc cp photo local/photos`, 0, ""}, redundant)
+	for _, volume := range []string{"data1", "data2"} {
+		if log, err := stop(); err != nil {
+			t.Fatalf("%v:\n%s", err, log)
+		}
+		c.run(step{`rm -r ` + volume + ` && mkdir ` + volume, 0, ""})
+		stop = c.start(server)
+		c.run(
+			step{`until command=$(cairn health 2>&1 | sed -n 's/.*run: //p' | grep .); do sleep 1; done; eval "$command"`, 0, "done: "},
+			redundant,
+			step{`mc cat local/photos/photo | cmp - photo`, 0, ""},
+		)
+	}
+}
+
 // commonSteps have the same results with the original programs: see TestOriginalMinIOAndMCGiveTheExpectedResults.
 func commonSteps() []step {
 	return []step{

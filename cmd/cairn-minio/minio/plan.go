@@ -20,6 +20,7 @@ const (
 	defaultKey = "minioadmin" // the access key and the secret key
 	// storeDir is cairn's directory in a volume. It keeps cairn's files apart from the directories that name buckets.
 	storeDir = ".cairn"
+	driveDir = storeDir + "/zone-a/drive-1" // in a volume
 )
 
 // plan is how cairn is started.
@@ -105,7 +106,7 @@ func (p *plan) setDrives(dirs []string) error {
 		if len(dirs) > 1 && strings.ContainsAny(dir, ",;") {
 			return fmt.Errorf("directory %s has a comma or semicolon in its name: mount it elsewhere", dir)
 		}
-		drive := filepath.Join(dir, storeDir, "zone-a", "drive-1")
+		drive := filepath.Join(dir, driveDir)
 		p.drives, drives = append(p.drives, drive), append(drives, "path="+drive+",zone=a")
 	}
 	p.set("CAIRN_DATA_DIR", filepath.Join(dirs[0], storeDir))
@@ -115,19 +116,28 @@ func (p *plan) setDrives(dirs []string) error {
 	return nil
 }
 
-// createDrives creates the directories of several drives for a new store. Later, a missing one means a missing volume,
-// and cairn must see that.
+// createDrives creates the directories of several drives for a new store. Later, it does so only in an empty volume, of
+// which cairn checks whether it is mounted. Any other missing directory means a wrong volume, and cairn must see that.
 func (p *plan) createDrives() error {
 	inUse := func(drive string) bool { return exists(filepath.Join(drive, "drive.json")) }
-	if len(p.drives) < 2 || slices.ContainsFunc(p.drives, inUse) || exists(filepath.Join(p.settings["CAIRN_DATA_DIR"], "drives.json")) {
+	if len(p.drives) < 2 {
 		return nil
 	}
+	isNew := !slices.ContainsFunc(p.drives, inUse) && !exists(filepath.Join(p.settings["CAIRN_DATA_DIR"], "drives.json"))
 	for _, drive := range p.drives {
-		if err := os.MkdirAll(drive, 0o700); err != nil {
+		if !isNew && !isEmptyVolume(strings.TrimSuffix(drive, driveDir)) {
+			continue
+		}
+		if err := os.MkdirAll(drive, 0o700); err != nil && isNew { // an existing store starts without that drive
 			return err
 		}
 	}
 	return nil
+}
+
+func isEmptyVolume(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return err == nil && !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" })
 }
 
 func (p *plan) setAddresses(line cmdline.Line) error {

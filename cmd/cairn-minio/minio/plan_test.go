@@ -131,6 +131,18 @@ func TestMissingVolumeIsNotCreated(t *testing.T) {
 	}
 }
 
+func TestOnlyAnEmptyVolumeOfAnExistingStoreGetsItsDrive(t *testing.T) {
+	for file, want := range map[string]bool{"d2/": true, "d2/lost+found/": true, "d2/holiday.jpg": false} {
+		p, root, err := planFor(t, "server ROOT/d{1...2}", "MINIO_BROWSER=off", []string{"d1/.cairn/drives.json", file})
+		if err == nil {
+			err = p.createDrives()
+		}
+		if got := exists(filepath.Join(root, "d2", driveDir)); err != nil || got != want {
+			t.Errorf("with %s: drive created: %v, %v", file, got, err)
+		}
+	}
+}
+
 func TestNotifyVariablesDefineTargets(t *testing.T) {
 	for _, c := range []struct{ kind, variables, want string }{
 		{"WEBHOOK", "ENDPOINT=http://h/a?b AUTH_TOKEN=hidden",
