@@ -25,7 +25,9 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	}
 	add("keys-missing", "", cmp.Or(keysMissing, c.Escrow.LostSecret()))
 	add("old-key-shares", "", c.Escrow.OldSharesWarning(c.Controller.Topology()))
-	add("data-directory-full", "", c.dataDir.text())
+	if text := c.dataDir.text(); text != "" {
+		all = append(all, status.Trouble{Name: "data-directory-full", Node: string(c.nodeID()), Text: text, Drive: c.driveOnDataDirDisk()})
+	}
 	add("crypto-fault", "", assemblyWarning(c.WideGCM.Fault()))
 	add("directory", "", c.directoryTrouble())
 	add("lifecycle-late", "", lifecycleTrouble(c.Lifecycle.Status().Rules))

@@ -42,3 +42,13 @@ func (w *dirWatch) text() string {
 	}
 	return ""
 }
+
+// driveOnDataDirDisk returns the ID of a drive of this node that shares a disk with the data directory, or "".
+func (c *Core) driveOnDataDirDisk() string {
+	for _, d := range c.Controller.DriveStatus() {
+		if h := d.Drive.Hardware; d.Open && h.Disks.Overlaps(h.DataDir) {
+			return d.Drive.ID.String()
+		}
+	}
+	return ""
+}

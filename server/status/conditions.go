@@ -36,6 +36,7 @@ type Trouble struct {
 	Subject string     `json:"subject,omitempty"` // empty: the node
 	Text    string     `json:"text"`              // why, and what to do next
 	Since   *time.Time `json:"since,omitempty"`
+	Drive   string     `json:"drive,omitempty"` // ID of a drive on the same disk, whose warning may cover this one
 }
 
 // Keys describes how safe the store's encryption keys are.

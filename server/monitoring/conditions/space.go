@@ -20,6 +20,19 @@ func drivesFull(v *View) []found {
 	})(v)
 }
 
+// dataDirsFull finds the data directories without space. The warning of a full drive on the same disk covers that.
+func dataDirsFull(v *View) []found {
+	const name = "data-directory-full"
+	all := reported(name)(v)
+	for _, t := range v.Status.Troubles {
+		i := slices.IndexFunc(all, func(f found) bool { return t.Name == name && f.subject == t.Node })
+		if i >= 0 && slices.ContainsFunc(v.Status.Drives, func(d status.Drive) bool { return d.ID == t.Drive && isFull(&d) }) {
+			all[i].alarmOnly = true
+		}
+	}
+	return all
+}
+
 // fullZoneOf returns the ID of the full store or zone that has a drive, or "".
 func fullZoneOf(zones []found, d *status.Drive) string {
 	if i := slices.IndexFunc(zones, func(z found) bool { return z.subject == "" || z.subject == d.Zone }); i >= 0 {

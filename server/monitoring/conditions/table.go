@@ -225,7 +225,7 @@ func ofNodes() []Row {
 		When:  "the file system of a node's data directory is almost full",
 		Title: "The data directory of node %s has no space left",
 		Do:    "Free space on that file system, but do not delete cairn's files",
-		find:  reported("data-directory-full"),
+		find:  dataDirsFull,
 	}, {
 		Name: "clock", Severity: status.Warning, After: time.Minute,
 		When:  "a node's clock is wrong, or nothing confirms it",
