@@ -7,8 +7,10 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -31,6 +33,8 @@ type fault struct {
 	// remedies do what the warning says, by a part of its text. Each one begins with the same fault.
 	remedies map[string]func(*faultyStore)
 	noS3     bool // the test's client cannot talk to the store
+	// needsPeers says that cairn finds the fault by comparing a drive with several others.
+	needsPeers bool
 }
 
 // hardware is the machines and drives of a store. The name of a node begins with its zone.
@@ -38,47 +42,83 @@ type hardware struct {
 	name   string
 	nodes  []string
 	drives int // of each machine
+
+	setup   *setup // replaces nodes and drives; may be nil
+	failing int    // index of the disk of setup that has the fault
 }
 
-// mounts makes each /mnt/diskN a file system of its own.
+// mounts makes some directories file systems of their own.
 type mounts struct {
 	*memfs.Mem
+	points    []string
+	failing   string       // the point of the disk that has the fault
 	bytes     int64        // of each disk
-	unmounted atomic.Bool  // disk1 is a directory of the root file system
-	taken     atomic.Int64 // bytes that other programs have stored on disk1
+	unmounted atomic.Bool  // failing is a directory of the root file system
+	taken     atomic.Int64 // bytes that other programs have stored on failing
 }
 
-var diskName = regexp.MustCompile(`disk\d`)
+// newMounts returns the disks /mnt/disk1 to /mnt/disk9.
+func newMounts(fs *memfs.Mem, bytes int64) *mounts {
+	m := &mounts{Mem: fs, failing: disk1, bytes: bytes}
+	for n := range 9 {
+		m.points = append(m.points, fmt.Sprint("/mnt/disk", n+1))
+	}
+	return m
+}
 
-// StatID implements vfsx.FS.
+// diskOf returns the index of the disk with a path, or -1. An open drive uses an alias: see memfs.Mem.Pin.
+func (m *mounts) diskOf(name string) int {
+	name = strings.ReplaceAll(name, "\x00", "/") + "/"
+	return slices.IndexFunc(m.points, func(point string) bool { return strings.Contains(name, point+"/") })
+}
+
+// StatID implements vfsx.FS. It changes only directories, because the ID of a file is compared with that of an open one.
 func (m *mounts) StatID(name string) (vfsx.FileID, error) {
 	id, err := m.Mem.StatID(name)
-	if disk := diskName.FindString(name); name == "/mnt/"+disk && (disk != "disk1" || !m.unmounted.Load()) {
-		id.Dev = uint64(disk[len(disk)-1])
+	if i := m.diskOf(name); err == nil && i >= 0 && (m.points[i] != m.failing || !m.unmounted.Load()) && m.isDir(name) {
+		id.Dev = uint64('1' + i)
 	}
 	return id, err
 }
 
+func (m *mounts) isDir(name string) bool {
+	info, err := m.Mem.Stat(name)
+	return err == nil && info.IsDir()
+}
+
 // GetDiskUsage implements vfsx.FS.
 func (m *mounts) GetDiskUsage(name string) (vfs.DiskUsage, error) {
-	disk := diskName.FindString(name)
-	if disk == "" {
+	i := m.diskOf(name)
+	if i < 0 {
 		return m.Mem.GetDiskUsage(name)
 	}
-	used := m.UsedBelow("/mnt/" + disk)
-	if disk == "disk1" {
+	used := m.UsedBelow(m.points[i])
+	if m.points[i] == m.failing {
 		used += m.taken.Load()
 	}
 	return vfs.DiskUsage{TotalBytes: uint64(m.bytes), UsedBytes: uint64(used), AvailBytes: uint64(max(0, m.bytes-used))}, nil
 }
 
-// disk1 is the drive that fails, on the machine victim.
+// disk1 is the drive that fails on the machine victim, unless the store has a shipped setup.
 const disk1 = "/mnt/disk1"
 
-func ordinaryFaults() []fault {
-	one, three := hardware{"one drive", nil, 1}, hardware{"three drives", nil, 3}
-	cluster, zones := hardware{"three nodes", []string{"a1", "b1", "c1"}, 2}, hardware{"four nodes", []string{"a1", "b1", "b2", "c1"}, 1}
-	return append(driveFaults(one, three, cluster), append(nodeFaults(cluster, zones), serviceFaults(one, cluster)...)...)
+// ordinaryFaults returns the table of faults. oneDisk and twoDisks are further layouts: see shippedLayouts.
+func ordinaryFaults(oneDisk, twoDisks []hardware) []fault {
+	one, three := hardware{name: "one drive", drives: 1}, hardware{name: "three drives", drives: 3}
+	cluster := hardware{name: "three nodes", nodes: []string{"a1", "b1", "c1"}, drives: 2}
+	zones := hardware{name: "four nodes", nodes: []string{"a1", "b1", "b2", "c1"}, drives: 1}
+	all := slices.Concat(driveFaults(one, three, cluster), nodeFaults(cluster, zones), serviceFaults(one, cluster))
+	for i, f := range all {
+		has := func(l hardware) bool {
+			return slices.ContainsFunc(f.layouts, func(o hardware) bool { return o.name == l.name })
+		}
+		if has(one) {
+			all[i].layouts = slices.Concat(f.layouts, oneDisk, twoDisks)
+		} else if has(three) && !f.needsPeers {
+			all[i].layouts = slices.Concat(f.layouts, twoDisks)
+		}
+	}
+	return all
 }
 
 type remedies = map[string]func(*faultyStore)
@@ -86,45 +126,56 @@ type remedies = map[string]func(*faultyStore)
 func driveFaults(one, three, cluster hardware) []fault {
 	all := []hardware{one, three, cluster}
 	inject := func(f memfs.Fault) func(*faultyStore) {
-		return func(s *faultyStore) { s.cure = s.victim.fs.Inject(f) }
+		return func(s *faultyStore) {
+			f.Path = s.disks.failing + "/"
+			s.cure = s.victim.fs.Inject(f)
+		}
 	}
 	cure := func(s *faultyStore) { s.cure() }
 	emptyDisk := func(s *faultyStore) {
-		s.must(s.victim.fs.Rename(disk1, "/old"))
+		s.must(s.victim.fs.Rename(s.disks.failing, "/old"))
 		s.cure()
-		s.must(s.victim.fs.MkdirAll(disk1, 0o755))
+		s.must(s.victim.fs.MkdirAll(s.disks.failing, 0o755))
 	}
 	unmount := func(s *faultyStore) {
 		s.disks.unmounted.Store(true)
-		s.must(s.victim.fs.Rename(disk1, "/away"))
-		s.must(s.victim.fs.MkdirAll(disk1, 0o755))
+		s.must(s.victim.fs.Rename(s.disks.failing, "/away"))
+		s.must(s.victim.fs.MkdirAll(s.disks.failing, 0o755))
 	}
 	remount := func(s *faultyStore) {
-		s.must(s.victim.fs.RemoveTree(disk1))
-		s.must(s.victim.fs.Rename("/away", disk1))
+		s.must(s.victim.fs.RemoveTree(s.disks.failing))
+		s.must(s.victim.fs.Rename("/away", s.disks.failing))
 		s.disks.unmounted.Store(false)
 	}
+	createDirectory := func(s *faultyStore) {
+		s.disks.unmounted.Store(false)
+		for _, d := range s.status().Drives {
+			s.must(s.victim.fs.MkdirAll(d.Path, 0o755))
+		}
+	}
 	return []fault{{
-		name: "a drive is dead", layouts: all, inflict: inject(memfs.Fault{Path: disk1 + "/", Err: syscall.EIO}),
+		name: "a drive is dead", layouts: all, inflict: inject(memfs.Fault{Err: syscall.EIO}),
 		remedies: remedies{"Check its cable": cure, "mount an empty disk": emptyDisk},
 	}, {
 		name: "a drive hangs", layouts: []hardware{three, cluster}, inflict: freeze,
 		remedies: remedies{"Check its cable": cure, "mount an empty disk": emptyDisk},
 	}, {
-		name: "a drive is read-only", layouts: []hardware{one, {"two drives", nil, 2}, three, cluster},
-		inflict:  inject(memfs.Fault{Ops: memfs.OpMutate | memfs.OpLock, Path: disk1 + "/", Err: syscall.EROFS}),
+		name: "a drive is read-only", layouts: []hardware{one, {name: "two drives", drives: 2}, three, cluster},
+		inflict:  inject(memfs.Fault{Ops: memfs.OpMutate | memfs.OpLock, Err: syscall.EROFS}),
 		remedies: remedies{"mount it for writing": cure, "mount an empty disk": emptyDisk},
 	}, {
 		name: "a drive is not mounted", layouts: all, inflict: unmount,
-		remedies: remedies{"Mount its disk": remount, "an empty one": func(s *faultyStore) { s.disks.unmounted.Store(false) }},
+		remedies: remedies{"Mount its disk": remount, "an empty one": func(s *faultyStore) { s.disks.unmounted.Store(false) },
+			"Mount or reconnect": remount, "create an empty directory": createDirectory},
 	}, {
 		name: "the wrong disk is mounted", layouts: []hardware{three, cluster}, inflict: func(s *faultyStore) {
-			s.must(s.victim.fs.Rename(disk1, "/away"))
-			s.must(s.victim.fs.MkdirAll(disk1+"/holiday", 0o755))
+			s.must(s.victim.fs.Rename(s.disks.failing, "/away"))
+			s.must(s.victim.fs.MkdirAll(s.disks.failing+"/holiday", 0o755))
 		},
-		remedies: remedies{"Mount the right disk": remount, "cairn drive replace": (*faultyStore).runStep},
+		remedies: remedies{"Mount the right disk": remount, "cairn drive replace": (*faultyStore).runStep,
+			"Mount or reconnect": remount, "create an empty directory": createDirectory},
 	}, {
-		name: "a drive is slow", layouts: []hardware{three, cluster}, inflict: func(s *faultyStore) {
+		name: "a drive is slow", layouts: []hardware{three, cluster}, needsPeers: true, inflict: func(s *faultyStore) {
 			for _, m := range s.nodes { // cairn judges a drive by its probes, while clients use it
 				m.fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: "/probe", Delay: time.Millisecond})
 			}
@@ -165,11 +216,11 @@ func driveFaults(one, three, cluster hardware) []fault {
 	}}
 }
 
-// freeze makes all writes to disk1 wait, like fsfreeze.
+// freeze makes all writes to the failing disk wait, like fsfreeze.
 func freeze(s *faultyStore) {
 	thawed := make(chan struct{})
 	s.victim.fs.SetHook(func(op memfs.Op, path string) error {
-		if op&memfs.OpMutate != 0 && strings.HasPrefix(path, disk1+"/") {
+		if op&memfs.OpMutate != 0 && strings.HasPrefix(path, s.disks.failing+"/") {
 			<-thawed
 		}
 		return nil
@@ -186,12 +237,12 @@ func keepBallast(m *machine) {
 	}
 }
 
-// reachQuota keeps disk1 from growing, although statfs shows plenty of space.
+// reachQuota keeps the failing disk from growing, although statfs shows plenty of space.
 func reachQuota(s *faultyStore) {
 	fs := s.victim.fs
-	quota := fs.UsedBelow(disk1)
+	quota := fs.UsedBelow(s.disks.failing)
 	fs.SetHook(func(op memfs.Op, path string) error {
-		if op&(memfs.OpWrite|memfs.OpCreate) != 0 && strings.HasPrefix(path, disk1+"/") && fs.UsedBelow(disk1) >= quota {
+		if op&(memfs.OpWrite|memfs.OpCreate) != 0 && strings.HasPrefix(path, s.disks.failing+"/") && fs.UsedBelow(s.disks.failing) >= quota {
 			return syscall.EDQUOT
 		}
 		return nil

@@ -89,7 +89,7 @@ func (r *reader) begin(t *testing.T) {
 	r.nodes = map[string]*machine{}
 	for _, name := range []string{"a1", "b1", "c1"} {
 		m := addNode(t, network, name)
-		m.env = func(e *core.Env) { e.FS = &mounts{Mem: m.fs, bytes: 1 << 40} }
+		m.env = func(e *core.Env) { e.FS = newMounts(m.fs, 1<<40) }
 		m.setting("drives-per-zone", "")
 		m.setting("drives", "[{path: /mnt/disk1}, {path: /mnt/disk2}]")
 		m.must(m.fs.MkdirAll("/mnt/disk1", 0o755))

@@ -37,10 +37,11 @@ var internals = regexp.MustCompile(`\b[0-9a-f]{8}\b|placement group|\b(group|ran
 
 // TestEachOrdinaryFaultGivesOneWarningThatLeadsBackToHealth inflicts each fault, compares the status with its golden
 // file, and follows each piece of advice on a store of its own. After a change, run it with -update, then
-// TestManualShowsTheWarnings with -update, and read the difference as an operator would.
+// TestManualShowsTheWarnings with -update, and read the difference as an operator would. The shipped setups have no
+// golden files, because their warnings differ only in the paths.
 func TestEachOrdinaryFaultGivesOneWarningThatLeadsBackToHealth(t *testing.T) {
 	tier.Integration(t)
-	for _, f := range ordinaryFaults() {
+	for _, f := range ordinaryFaults(shippedLayouts(t)) {
 		for _, l := range f.layouts {
 			t.Run(dashed(f.name+" "+l.name), func(t *testing.T) {
 				golden := goldenFile(&f, l)
@@ -72,7 +73,7 @@ func TestManualShowsTheWarnings(t *testing.T) {
 	testkit.Must(t, err)
 	want, _, _ := strings.Cut(string(got), mark)
 	want += mark
-	for _, f := range ordinaryFaults() {
+	for _, f := range ordinaryFaults(nil, nil) {
 		want += fmt.Sprintf("\n## %s%s\n", strings.ToUpper(f.name[:1]), f.name[1:])
 		for _, l := range f.layouts {
 			text, err := os.ReadFile(goldenFile(&f, l))
@@ -115,6 +116,7 @@ type faultyStore struct {
 	disks  *mounts // of the victim
 	cure   func()  // ends an injected fault
 	steps  []status.Step
+	root   string // the directory above the paths of a shipped setup
 }
 
 func (s *faultyStore) begin(t *testing.T) {
@@ -123,6 +125,7 @@ func (s *faultyStore) begin(t *testing.T) {
 		s.machine = newMachine(t)
 		s.nodes[""] = s.equip(s.machine)
 		s.start()
+		s.addDisk()
 	} else {
 		s.machine = s.equip(addNode(t, memnet.New(s.sim), "a1"))
 		s.nodes["a1"] = s.machine
@@ -150,13 +153,16 @@ func (s *faultyStore) addMachine(name string) *machine {
 
 // equip gives a machine its disks.
 func (s *faultyStore) equip(m *machine) *machine {
-	disks := &mounts{Mem: m.fs, bytes: 100 << 30}
+	disks := newMounts(m.fs, 100<<30)
 	m.env = func(e *core.Env) { e.FS = disks }
 	m.setting("reserve", "1GiB")
 	m.setting("drives-per-zone", "")
 	m.setting("drives", s.layout.driveSetting())
 	for n := range s.layout.drives {
 		m.must(m.fs.MkdirAll(fmt.Sprint("/mnt/disk", n+1), 0o755))
+	}
+	if s.layout.setup != nil {
+		s.install(m, disks)
 	}
 	if s.fault.before != nil {
 		s.fault.before(m)
@@ -183,7 +189,8 @@ func (s *faultyStore) suffer(golden string) string {
 	s.until("status has a warning", func() bool { return len(s.status().Warnings) > 0 })
 	time.Sleep(time.Minute) // for the consequences
 	st, out := s.status(), s.do("cairn status")
-	if len(st.Warnings) != 1 || len(st.Warnings[0]) > warningMax {
+	out = strings.ReplaceAll(out, s.root, "")
+	if len(st.Warnings) != 1 || len(strings.ReplaceAll(st.Warnings[0], s.root, "")) > warningMax {
 		s.Fatalf("want one warning of at most %d characters, got:\n%s", warningMax, out)
 	}
 	if found := internals.FindString(out); found != "" {
@@ -196,6 +203,10 @@ func (s *faultyStore) suffer(golden string) string {
 		s.steps = append(s.steps, c.Steps...)
 	}
 	got := excerpt(out)
+	if s.layout.setup != nil {
+		s.Log(got)
+		return st.Warnings[0]
+	}
 	if *update {
 		s.must(os.WriteFile(golden, []byte(got), 0o644))
 	}
@@ -237,7 +248,7 @@ func (s *faultyStore) wantHealthy(after string) {
 		}
 		return strings.Contains(out, " healthy") && !strings.Contains(out, "\n! ")
 	}) {
-		s.Fatalf("after %q, want a healthy store without a warning, got:\n%s", after, out)
+		s.Fatalf("after %q, want a healthy store without a warning, got:\n%s\n%s", after, out, s.log)
 	}
 	if !s.fault.noS3 {
 		s.wantFilled()
