@@ -24,7 +24,7 @@ import (
 // Kinds of losses that checkSetup counts.
 const (
 	lossWithRecovery = "losses followed by 'cairn recover'"
-	lossWithImport   = "losses followed by 'cairn keys import'"
+	lossOfDataDir    = "losses of a single node's data directory together with a drive"
 	lossOfSharedDisk = "losses of a disk with several directories"
 	lossOfSharedHost = "losses of a host with several nodes"
 )
@@ -48,7 +48,6 @@ type setup struct {
 	*site
 	objects map[string][]byte
 	user    sigv4.Keys // reads the objects
-	export  []byte     // of the keys
 	primary string     // the host whose loss is followed by a recovery
 	said    string     // the line "protection"
 }
@@ -63,9 +62,8 @@ func (w *world) checkSetup(seed uint64) {
 	s := w.newSetup(random, seed%3 == 2)
 	s.fill(random)
 	s.readProtection()
-	if strings.Contains(s.said, "cairn keys export") && random.IntN(3) > 0 {
-		s.exportKeys()
-		s.readProtection()
+	if strings.Contains(s.said, "cairn keys") {
+		w.violate(TooCautious, "status says %q, but generated keys must survive whatever the objects survive", s.said)
 	}
 	s.fillColderClasses()
 	w.logf("status says %q", s.said)
@@ -234,26 +232,6 @@ func (s *setup) readProtection() {
 	}
 }
 
-// exportKeys and restoreKeys call the functions behind the commands, which can only use the real file system.
-func (s *setup) exportKeys() {
-	var err error
-	if s.export, err = s.machines[0].exportKeys(); err != nil {
-		s.world.violate(NoService, "the keys cannot be exported: %v", err)
-	}
-}
-
-// restoreKeys does what each start does, and then imports the keys if that was not enough and status has advised it.
-func (s *setup) restoreKeys(m *machine, advice string) (imported bool) {
-	cfg, fs := m.keySettings(), m.boot().mounts
-	if done, err := escrow.RestoreKeyFiles(fs, cfg, nil); err == nil && len(done.Lost) == 0 || !strings.Contains(advice, "cairn keys import") {
-		return false
-	}
-	keys, err := escrow.StartKeysOf(s.export)
-	must(err)
-	_, err = keys.Restore(fs, cfg)
-	return err == nil
-}
-
 // keySettings returns the settings with which key files are restored.
 func (m *machine) keySettings() *config.Config {
 	cfg := config.Default()
@@ -328,9 +306,9 @@ func (s *setup) inflict(lost hardwareLoss) (kinds []string, err error) {
 		if m.system.destroyed && len(s.machines) > 1 {
 			continue // the other nodes must serve until it is installed again
 		} else if m.system.destroyed {
-			if m.system.format(); s.restoreKeys(m, s.said) {
-				kinds = append(kinds, lossWithImport)
-			}
+			m.system.format()
+			_, _ = escrow.RestoreKeyFiles(m.boot().mounts, m.keySettings(), nil) // as the command line does; readAll notices a failure
+			kinds = append(kinds, lossOfDataDir)
 		}
 		copied.machines = append(copied.machines, m)
 		m.start()
@@ -358,9 +336,6 @@ func (s *setup) recover(copied *site, lost hardwareLoss) bool {
 		return false
 	}
 	m := copied.machines[0]
-	if !s.layout.cluster {
-		m.kill((*memfs.Mem).KillClone)
-	}
 	var plan status.RecoverPlan
 	if m.runJSON(&plan, "recover") != nil || len(plan.Lost) == 0 || !advised && slices.ContainsFunc(plan.Groups, func(g status.RecoverGroup) bool { return g.Voters != 2 }) {
 		return false

@@ -49,7 +49,7 @@ func checkSetups(t *testing.T, seeds ...uint64) {
 			})
 		}
 	})
-	for _, name := range []string{string(FalseTolerance), string(TooCautious), lossWithRecovery, lossWithImport, lossOfSharedDisk, lossOfSharedHost} {
+	for _, name := range []string{string(FalseTolerance), string(TooCautious), lossWithRecovery, lossOfDataDir, lossOfSharedDisk, lossOfSharedHost} {
 		if t.Logf("%5d %s", counts[name], name); counts[name] == 0 {
 			t.Errorf("want a check that counts as %q", name)
 		}
