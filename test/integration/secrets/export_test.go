@@ -45,10 +45,10 @@ func TestExportOpensEncryptedMetadata(t *testing.T) {
 	for name, tc := range map[string]struct {
 		encryptedBefore bool
 		sharesLost      int
-	}{"encrypted after the export": {false, 1}, "no drive has a copy": {true, 2}} {
+	}{"encrypted after the export": {false, 2}, "no drive has a copy": {true, 3}} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				d := newDisks(t, 2, tc.encryptedBefore)
+				d := newDisks(t, 3, tc.encryptedBefore)
 				c := d.open()
 				export, err := c.Escrow.Export(t.Context())
 				testkit.Must(t, err)
@@ -56,8 +56,8 @@ func TestExportOpensEncryptedMetadata(t *testing.T) {
 				d.encrypt = true
 				c = d.open()
 				d.fill(c)
-				if s := c.Status(t.Context()).Secrets; len(s) != 1 || !s[0].Exported || !s[0].Encrypts || len(s[0].Splits) != 1 || len(s[0].Splits[0].Drives) != 2 || s[0].Splits[0].Need != 2 {
-					t.Errorf("got %+v, want one exported secret that needs both drives", s)
+				if s := c.Status(t.Context()).Secrets; len(s) != 1 || !s[0].Exported || !s[0].Encrypts || len(s[0].Splits) != 1 || len(s[0].Splits[0].Drives) != 3 || s[0].Splits[0].Need != 2 {
+					t.Errorf("got %+v, want one exported secret that needs two of three drives", s)
 				}
 				closed(t, c)
 				d.remove(dataDir)
