@@ -157,7 +157,8 @@ func TestEitherOfTwoVolumesIsReplacedWithOneCommand(t *testing.T) {
 	const server = `export MINIO_DEFAULT_BUCKETS=photos; exec minio server 'data{1...2}' --address $S3 --console-address $CONSOLE`
 	// The status promises nothing, because the volumes are on one disk.
 	redundant := step{`until cairn status | tr -d '\n' | grep -q '2 of 2 up.* healthy' && ` +
-		`! cairn status --json | grep -q '"voters": *1' && ls data1/.cairn/*/*/keys.share data2/.cairn/*/*/keys.share; do sleep 1; done`, 0, ""}
+		`! cairn status --json | grep -q '"voters": *1' && ` +
+		`ls data1/.cairn/*/*/keys.share data2/.cairn/*/*/keys.share; do sleep 1; done`, 0, ""}
 	c := newContainer(t)
 	stop := c.start(server)
 	c.run(step{wait, 0, ""}, step{`head -c 300000 /dev/urandom >photo && mc cp photo local/photos`, 0, ""}, redundant)

@@ -49,7 +49,8 @@ func checkSetups(t *testing.T, seeds ...uint64) {
 			})
 		}
 	})
-	for _, name := range []string{string(FalseTolerance), string(TooCautious), lossWithRecovery, lossOfDataDir, lossOfSharedDisk, lossOfSharedHost} {
+	losses := []string{lossWithRecovery, lossOfDataDir, lossOfSharedDisk, lossOfSharedHost}
+	for _, name := range append(losses, string(FalseTolerance), string(TooCautious)) {
 		if t.Logf("%5d %s", counts[name], name); counts[name] == 0 {
 			t.Errorf("want a check that counts as %q", name)
 		}

@@ -34,7 +34,8 @@ func (recoverCmd) Help() string {
 
 The last writes before the loss may then be missing, but no older ones. If any of the lost nodes or drives may come back, bring them back instead: then no data is lost. Never restart a node that you named as lost where it cannot reach the others.
 
-A single-node store accepts the command while its start waits for drives, and then starts. If its server is stopped, give the command the server's own flags or configuration file, so that it finds the drives.`
+A single-node store accepts the command while its start waits for drives, and then starts. ` +
+		`If its server is stopped, give the command the server's own flags or configuration file, so that it finds the drives.`
 }
 
 // Run is called by kong.

@@ -428,8 +428,8 @@ func (k *Keeper) apply(fs vfsx.FS, p *sharePlan, drives []Drive, others func(spl
 	if k.sum, k.drives = sum, drives; err != nil {
 		k.drives = nil // the next step tries again
 	}
-	now := &shareState{key: secretID(p.secrets[0]), splits: out.splits, need: p.need, localDrives: len(out.drives), have: have, hasOld: out.hasOld, keys: out.saved.Keys}
-	now.files = out.saved.Files
+	now := &shareState{key: secretID(p.secrets[0]), splits: out.splits, need: p.need, localDrives: len(out.drives), have: have}
+	now.hasOld, now.keys, now.files = out.hasOld, out.saved.Keys, out.saved.Files
 	if now.localDrives == p.localDrives {
 		now.split = splitName(now.key, p.drives, p.need)
 	}

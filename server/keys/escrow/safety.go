@@ -41,8 +41,8 @@ func (k *Keeper) Safety(ctx context.Context) (out *status.Keys, err error) {
 		out.Risks = []status.KeyRisk{risk}
 	}
 	if use.sealKey == "" && shares.need == 1 {
-		out.Exposed = "each drive has the whole key, because it must open the store alone: whoever takes one can read all encrypted objects. " +
-			"Use a seal key of your own (docs/keys.md), or three disks or more with one drive each"
+		out.Exposed = "each drive has the whole key, because it must open the store alone: " +
+			"whoever takes one can read all encrypted objects. Use a seal key of your own (docs/keys.md), or three disks or more"
 	}
 	return out, nil
 }

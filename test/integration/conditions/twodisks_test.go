@@ -3,11 +3,17 @@
 package conditions
 
 import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"cairn/server/admin"
+	"cairn/server/config"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
@@ -54,6 +60,7 @@ func loseWhileStopped(s *faultyStore) {
 	if s.hasEnded() {
 		s.Fatalf("the server has ended, want it to wait:\n%s", s.log)
 	}
+	s.wantRecoveryOnlyForRoot()
 	s.do(strings.TrimSpace(command))
 	s.serving()
 	s.until("the data is healthy", func() bool { return strings.Contains(s.do("cairn status"), " healthy") })
@@ -71,6 +78,22 @@ func loseWhileRunning(s *faultyStore) {
 	cure()
 	s.mountEmptyDisk()
 	s.start()
+}
+
+// wantRecoveryOnlyForRoot asks a waiting server for a recovery without the root credentials.
+func (s *faultyStore) wantRecoveryOnlyForRoot() {
+	root, err := config.ReadCredentials(s.dir)
+	s.must(err)
+	transport := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return s.host.Dial(ctx, addr) }}
+	defer transport.CloseIdleConnections()
+	for _, key := range []string{root.AccessKey, "other"} {
+		client := &admin.Client{Base: "http://127.0.0.1:9001", AccessKey: key, SecretKey: "wrong-secret"}
+		client.HTTP = &http.Client{Transport: transport}
+		_, err := admin.Recover.Call(s.Context(), client, admin.RecoverRequest{Plan: true})
+		if refused, ok := errors.AsType[*admin.RefusedError](err); !ok || refused.Status != http.StatusUnauthorized {
+			s.Errorf("with a wrong secret for the key %s: got %v, want 401", key, err)
+		}
+	}
 }
 
 func (s *faultyStore) mountEmptyDisk() {

@@ -56,7 +56,8 @@ func TestExportOpensEncryptedMetadata(t *testing.T) {
 				d.encrypt = true
 				c = d.open()
 				d.fill(c)
-				if s := c.Status(t.Context()).Secrets; len(s) != 1 || !s[0].Exported || !s[0].Encrypts || len(s[0].Splits) != 1 || len(s[0].Splits[0].Drives) != 3 || s[0].Splits[0].Need != 2 {
+				if s := c.Status(t.Context()).Secrets; len(s) != 1 || !s[0].Exported || !s[0].Encrypts || len(s[0].Splits) != 1 ||
+					len(s[0].Splits[0].Drives) != 3 || s[0].Splits[0].Need != 2 {
 					t.Errorf("got %+v, want one exported secret that needs two of three drives", s)
 				}
 				closed(t, c)
