@@ -3,8 +3,10 @@
 package model
 
 import (
+	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -28,6 +30,36 @@ func TestSavedHistoriesPass(t *testing.T) {
 				t.Errorf("want no failure, got %s %s", f.Check, f.Detail)
 			}
 		})
+	}
+}
+
+// A number stays behind when the next format begins, and the script then no longer guards what a new store runs.
+func TestSavedHistoriesRunTheNewestFormatOrSayWhyNot(t *testing.T) {
+	files, err := filepath.Glob("testdata/*.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	unexplained := regexp.MustCompile(`(?m)^site .* format=\d[^#\n]*$`)
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if line := unexplained.Find(text); line != nil {
+			t.Errorf("%s has %q, want format=newest, or a comment on that line that says why it needs an old format", file, line)
+		}
+	}
+}
+
+func TestSeedsBeginInEveryFormatAndOftenInThePreviousOne(t *testing.T) {
+	seeds := map[int]int{}
+	for seed := range uint64(1000) {
+		seeds[Generate(seed).Sites[0].Format]++
+	}
+	for format := 1; format < newestFormat-1; format++ {
+		if seeds[format] == 0 || seeds[format] >= seeds[newestFormat-1] {
+			t.Errorf("the numbers of seeds by format are %v, want some for format %d, and more for the previous one", seeds, format)
+		}
 	}
 }
 
@@ -147,6 +179,7 @@ func TestInvalidScriptsAreRejectedWithTheirCause(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                    "has no site",
 		strings.Replace(site, "one", "no", 1): "no layout",
+		strings.Replace(site, "3", "99", 1):   "the format must be",
 		site + site:                           "defined twice",
 		site + "put west docs a":              "want the form",
 		site + "jump west docs a variant=1 pause=0s":                    "no operation",

@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -53,12 +54,19 @@ type Step struct {
 }
 
 const (
-	siteFormat = "site %s layout=%s format=%d encrypted-metadata=%t"
+	siteFormat = "site %s layout=%s format=%s encrypted-metadata=%t"
 	stepFormat = "%s %s %s %s variant=%d pause=%s"
+
+	// newestWord stands for newestFormat in a script, so that a saved script also guards the formats of later releases.
+	newestWord = "newest"
 )
 
 func (s SiteSetup) String() string {
-	return fmt.Sprintf(siteFormat, s.Name, s.Layout, s.Format, s.EncryptedMetadata)
+	format := strconv.Itoa(s.Format)
+	if s.Format == newestFormat {
+		format = newestWord
+	}
+	return fmt.Sprintf(siteFormat, s.Name, s.Layout, format, s.EncryptedMetadata)
 }
 
 func (s Step) String() string {
@@ -124,9 +132,17 @@ func ParseScript(text string) (Script, error) {
 }
 
 func (s *Script) parseSite(line string) error {
-	var site SiteSetup
-	if _, err := fmt.Sscanf(line, siteFormat, &site.Name, &site.Layout, &site.Format, &site.EncryptedMetadata); err != nil {
+	site := SiteSetup{Format: newestFormat}
+	var format string
+	if _, err := fmt.Sscanf(line, siteFormat, &site.Name, &site.Layout, &format, &site.EncryptedMetadata); err != nil {
 		return fmt.Errorf("want the form %q: %w", siteFormat, err)
+	}
+	if format != newestWord {
+		number, err := strconv.Atoi(format)
+		if err != nil || number < 1 || number > newestFormat {
+			return fmt.Errorf("the format must be %s, or a number from 1 to %d", newestWord, newestFormat)
+		}
+		site.Format = number
 	}
 	if _, ok := layouts()[site.Layout]; !ok {
 		return fmt.Errorf("there is no layout %q", site.Layout)
