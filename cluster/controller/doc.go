@@ -69,6 +69,7 @@
 //	                        (design rule 1). Written again if it is lost.
 //	bootstrap.json          exists only while a new store is being created: all IDs that were
 //	                        generated, so that a start after a crash continues and creates no second store.
+//	alone.json              the outages of the other machine in which a primary starts without it (primary.go).
 //	rejected.txt            why this machine must never act as its node again (sessions_clones.go).
 //
 // The JSON files have a checksum and a mirror (package mirrored).

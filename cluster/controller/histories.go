@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,18 +47,17 @@ type histories struct {
 	driveEra    atomic.Uint64                                     // that the drives remembered at the start
 	wake        chan struct{}                                     // wakes rejoinLoop
 
-	holdMu    sync.Mutex                 // guards the rest
-	announced bool                       // the first announcement has ended
-	awaited   []cluster.NodeID           // see awaitSecondary
-	stop      string                     // why the process must stop
-	refusals  map[cluster.NodeID]refusal // the latest of each node that this one calls
-	laterCA   time.Time                  // when one of them last showed a pki.LaterAuthorityError
+	holdMu   sync.Mutex                 // guards the rest
+	start    startHold                  // see awaitSecondary
+	stop     string                     // why the process must stop
+	refusals map[cluster.NodeID]refusal // the latest of each node that this one calls
+	laterCA  time.Time                  // when one of them last showed a pki.LaterAuthorityError
 }
 
 func newHistories(e *env, view *clusterView, l *lease, drives *localDrives) *histories {
 	h := &histories{
 		env: e, view: view, lease: l, drives: drives,
-		wake: make(chan struct{}, 1), refusals: map[cluster.NodeID]refusal{}, announced: e.cfg.Cluster == nil,
+		wake: make(chan struct{}, 1), refusals: map[cluster.NodeID]refusal{}, start: startHold{ended: e.cfg.Cluster == nil},
 	}
 	h.peers.Store(&map[cluster.NodeID]peerGeneration{})
 	if e.cfg.ReadGeneration {
@@ -77,9 +74,8 @@ type refusal struct {
 
 // historyLoop looks for nodes of other generations.
 func (h *histories) historyLoop(ctx context.Context, announce announceFunc) {
-	announce(ctx, h.view.OtherNodes(), firstAnnounceTimeout)
 	h.awaitSecondary(ctx, announce)
-	h.updateHold(func() { h.announced = ctx.Err() == nil })
+	h.updateHold(func() { h.start.ended = h.start.ended || ctx.Err() == nil })
 	for worker.Report(ctx, nil); retry.Sleep(ctx, pulse.Within(h.cfg.Cluster.SessionEvery)); worker.Report(ctx, nil) {
 		ask := slices.DeleteFunc(h.view.OtherNodes(), func(id cluster.NodeID) bool {
 			if h.drives.generations.GenerationState() != generation.Current { // other superseded nodes may not know yet
@@ -125,30 +121,6 @@ func (h *histories) rejoinLoop(ctx context.Context, announce func(context.Contex
 	}
 }
 
-// awaitSecondary keeps a former primary from serving its old state only because it has booted first.
-func (h *histories) awaitSecondary(ctx context.Context, announce announceFunc) {
-	t, err := readLoggedTopology(h.cfg.Groups)
-	if err != nil {
-		return
-	}
-	others := secondariesOf(t, h.cfg.Node)
-	responds := func(id cluster.NodeID) bool {
-		_, met := (*h.peers.Load())[id]
-		return met || h.refusals[id].Refusal != nil
-	}
-	waits := func() (waits bool) {
-		h.updateHold(func() {
-			h.awaited = others
-			waits = len(others) > 0 && !slices.ContainsFunc(others, responds) && h.drives.generations.GenerationState() == generation.Current
-		})
-		return waits
-	}
-	for end := time.Now().Add(secondaryWait); waits() && time.Now().Before(end) && retry.Sleep(ctx, h.cfg.Cluster.SessionEvery); {
-		h.logOnce("secondary", slog.LevelWarn, h.cfg.Groups.WritesHeld())
-		announce(ctx, others, firstAnnounceTimeout)
-	}
-}
-
 // announceFunc is sessions.announceToAll.
 type announceFunc func(context.Context, []cluster.NodeID, time.Duration)
 
@@ -187,17 +159,12 @@ func (h *histories) applyHoldLocked() {
 		why = h.supersededText()
 	case time.Since(h.laterCA) < refusalLifetime && !h.lease.isReady(): // an unproven claim must not stop a node that serves
 		why = "another node has a later cluster CA, so the cluster has continued without this one. Run 'cairn status' there. If this node was removed and 'cairn verify' passes there, empty it, and let it join again"
-	case !h.announced && len(h.awaited) > 0:
-		why = fmt.Sprintf("this node waits up to two minutes for %s, because the store may have been recovered there. Start that machine",
-			strings.Join(convertAll[string](h.awaited), ", "))
-	case !h.announced:
-		why = startHoldReason
+	case !h.start.ended:
+		why = h.start.reason()
 	}
 	h.cfg.Groups.HoldWrites(why)
-	h.cfg.Groups.SetSuspended(lost || h.stop != "")
+	h.cfg.Groups.SetSuspended(lost || h.stop != "" || h.start.forbidsReads())
 }
-
-const startHoldReason = "this node is asking the others whether they were recovered without it"
 
 // stopReason returns why the process must stop, or "".
 func (h *histories) stopReason() string {

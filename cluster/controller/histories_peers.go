@@ -21,6 +21,7 @@ type summary struct {
 	Stamped  bool          `json:"stamped,omitempty"`  // see generations.stamped
 	Choice   bool          `json:"choice,omitempty"`   // it is superseded, and waits for an operator
 	Starting bool          `json:"starting,omitempty"` // it has not opened its drives, so the rest means nothing
+	Held     bool          `json:"held,omitempty"`     // it commits nothing now
 }
 
 // peerGeneration is the last announcement of a node.
@@ -49,7 +50,10 @@ type announcement interface {
 func (h *histories) summary() []byte {
 	g := h.drives.generations
 	r := g.Generation()
-	data, _ := json.Marshal(summary{r.ID, r.Heard, g.stamped.Load(), h.needsChoice.Load(), !h.drives.opened.Load()}) // never fails
+	data, _ := json.Marshal(summary{ // never fails
+		ID: r.ID, Heard: r.Heard, Stamped: g.stamped.Load(), Choice: h.needsChoice.Load(),
+		Starting: !h.drives.opened.Load(), Held: h.cfg.Groups.WritesHeld() != "",
+	})
 	return data
 }
 

@@ -112,7 +112,9 @@ func (h *histories) serveGeneration(ctx context.Context, caller cluster.NodeID, 
 	case call.Promise != nil:
 		err = h.drives.promise(ctx, call.Promise.From, call.Promise.Next)
 	case call.Enter != nil:
-		err = h.drives.enter(ctx, *call.Enter, true)
+		if err = h.drives.enter(ctx, *call.Enter, true); err == nil {
+			h.StopAwaiting()
+		}
 	case call.Admit != nil:
 		call.Admit.node = caller
 		report, err = h.drives.prover.admit(ctx, *call.Admit)

@@ -31,7 +31,10 @@ func (l *lease) isReady() bool {
 	}
 }
 
-const noLeaderText = "the metadata has no leader: too few of its copies can be reached"
+const (
+	noLeaderText  = "the metadata has no leader: too few of its copies can be reached"
+	noContactText = "no contact with the leader of the system group: it has no quorum, or is unreachable"
+)
 
 // NotReady says for people why the store does not serve reads and writes now; empty if it does.
 func (l *lease) NotReady() string {
@@ -60,6 +63,9 @@ func (l *lease) NotReady() string {
 func (l *lease) notReadyNode() string {
 	l.mu.Lock()
 	refusal := cmp.Or(l.cfg.Groups.WritesHeld(), l.refusal)
+	if refusal == noContactText { // the leader's own words say more
+		refusal = cmp.Or(l.refusal, refusal)
+	}
 	l.mu.Unlock()
 	switch exclusion := l.view.Topology().Nodes[l.cfg.Node].Exclusion; {
 	case refusal != "":
@@ -67,7 +73,7 @@ func (l *lease) notReadyNode() string {
 	case exclusion != nil:
 		return exclusionText(exclusion)
 	case !l.connected():
-		return "no contact with the leader of the system group: it has no quorum, or is unreachable"
+		return noContactText
 	case !l.isReady():
 		return "the topology is not known yet"
 	}

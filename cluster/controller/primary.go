@@ -1,43 +1,183 @@
 package controller
 
 import (
+	"context"
+	"fmt"
+	"log/slog"
+	"path/filepath"
 	"slices"
-	"time"
+	"strings"
 
 	"cairn/cluster"
+	"cairn/cluster/generation"
+	"cairn/storage/errs"
+	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
-// secondaryWait is how long the primary of two machines waits at its start for the other one. It covers the difference
-// between the boot times of two servers, and delays the store if the other one has failed in the same outage.
-const secondaryWait = 2 * time.Minute
+// The primary of two machines has a majority alone, so only the other machine can tell it that the store was recovered
+// while it was off. Neither time nor its own records can: a machine that was recorded as down may have returned and been
+// recovered. So each start waits for that machine, until an operator names it as lost. That word lasts for the
+// rest of the machine's outage.
+
+// aloneName is the file in the data directory with an aloneRecord. Without it, a start only waits again.
+const aloneName = "alone.json"
+
+// aloneRecord has the outages in which an operator has named nodes as lost.
+type aloneRecord struct {
+	Format      int                      `json:"format"`
+	DownSinceMS map[cluster.NodeID]int64 `json:"down_since_ms"` // cluster.Node.DownSinceMS, which identifies an outage
+}
+
+// covers reports whether a node has not returned since it was named as lost.
+func (r *aloneRecord) covers(n cluster.Node) bool {
+	since, named := r.DownSinceMS[n.ID]
+	return named && n.State == cluster.NodeDown && n.DownSinceMS == since
+}
 
 // secondariesOf returns the nodes that may have been recovered without a node whose machine needs no other one for a
-// majority. It omits those that are recorded as down, because the node has already continued without them.
-func secondariesOf(t *cluster.Topology, node cluster.NodeID) (others []cluster.NodeID) {
+// majority.
+func secondariesOf(t *cluster.Topology, node cluster.NodeID) []cluster.NodeID {
 	// Release 0.4.0 gives new replicas to the nodes that its recovery has just given up, until it records them as down.
 	if t.Format < cluster.Format5 && t.Relink != 0 && len(t.Groups[cluster.SystemGroup].Out) > 0 {
 		return nil
 	}
 	domains, replicas := cluster.NewDomains(t.SortedDrives()), t.Groups[cluster.SystemGroup].Replicas
 	for _, isOwn := range []func(cluster.NodeID) bool{
-		func(n cluster.NodeID) bool { return n == node },
 		func(n cluster.NodeID) bool { return domains.Machine(n) == domains.Machine(node) },
+		func(n cluster.NodeID) bool { return n == node }, // all nodes may be on one machine
 	} {
 		votes := map[bool]int{}
-		others = nil
+		var others []cluster.NodeID
 		for _, r := range replicas {
 			n := t.Drives[r.Drive].Node
 			if r.Voter {
 				votes[isOwn(n)]++
 			}
-			if !isOwn(n) && t.Nodes[n].State == cluster.NodeActive {
+			if state := t.Nodes[n].State; !isOwn(n) && (state == cluster.NodeActive || state == cluster.NodeDown) {
 				others = append(others, n)
 			}
 		}
-		if votes[true] > votes[false] {
+		if votes[true] > votes[false] && len(others) > 0 {
 			slices.Sort(others)
 			return slices.Compact(others)
 		}
 	}
 	return nil
+}
+
+// startHold is the state of the hold with which a node of a cluster starts.
+type startHold struct {
+	ended      bool
+	examined   bool             // the next two are known
+	awaited    []cluster.NodeID // see secondariesOf
+	noTopology bool             // no open drive has it, so a disk that is mounted later may show that this node is a primary
+}
+
+// forbidsReads reports whether this node may be a former primary, whose replicas could serve the past without any other.
+func (s *startHold) forbidsReads() bool {
+	return !s.ended && (!s.examined || s.noTopology || len(s.awaited) > 0)
+}
+
+// reason returns why the node may not commit before the hold has ended.
+func (s *startHold) reason() string {
+	switch {
+	case len(s.awaited) > 0:
+		names := convertAll[string](s.awaited)
+		return fmt.Sprintf("this node waits for %s, because the store may have been recovered there. Start that machine. "+
+			"If it is lost, run 'cairn recover --lost %s'", strings.Join(names, ", "), strings.Join(names, ","))
+	case s.noTopology:
+		return noContactText
+	}
+	return startHoldReason
+}
+
+const startHoldReason = "this node is asking the others whether they were recovered without it"
+
+// awaitSecondary makes the first announcement, and repeats it until this node cannot be a former primary, or ctx ends.
+func (h *histories) awaitSecondary(ctx context.Context, announce announceFunc) {
+	h.examineStart()
+	for {
+		announce(ctx, h.view.OtherNodes(), firstAnnounceTimeout)
+		h.examineStart()
+		if h.mayEndStart() || !retry.Sleep(ctx, h.cfg.Cluster.SessionEvery) {
+			return
+		}
+		if len(h.AwaitedNodes()) > 0 && h.drives.generations.GenerationState() == generation.Current {
+			h.logOnce("secondary", slog.LevelWarn, h.cfg.Groups.WritesHeld())
+		}
+		worker.Report(ctx, nil)
+	}
+}
+
+// examineStart finds the nodes for which the start must wait.
+func (h *histories) examineStart() {
+	var awaited []cluster.NodeID
+	t, err := readLoggedTopology(h.cfg.Groups)
+	known := err == nil && t != nil && t.Version > 0
+	if known {
+		var alone aloneRecord
+		if _, err := readJSON(h.cfg.FS, filepath.Join(h.cfg.DataDir, aloneName), &alone); err != nil {
+			alone = aloneRecord{}
+		}
+		awaited = slices.DeleteFunc(secondariesOf(t, h.cfg.Node), func(id cluster.NodeID) bool { return alone.covers(t.Nodes[id]) })
+	}
+	noTopology := !known && len(h.view.OtherNodes()) > 0
+	h.updateHold(func() { h.start.examined, h.start.awaited, h.start.noTopology = true, awaited, noTopology })
+}
+
+// mayEndStart reports whether this node would have learned of a later generation by now. Its own generation proves
+// nothing, because that changes when a disk is mounted late.
+func (h *histories) mayEndStart() bool {
+	own := h.drives.generations.Generation().ID
+	h.holdMu.Lock()
+	defer h.holdMu.Unlock()
+	for id, peer := range *h.peers.Load() {
+		// A node that acts has either been running all the time, or has ended the same wait.
+		if slices.Contains(h.start.awaited, id) || !peer.Held && peer.ID == own {
+			return true
+		}
+	}
+	for id := range h.refusals { // applyHoldLocked decides what these mean
+		if h.start.noTopology || slices.Contains(h.start.awaited, id) {
+			return true
+		}
+	}
+	return h.cfg.ReadGeneration || !h.start.forbidsReads()
+}
+
+// AwaitedNodes returns the nodes of the other machine while the start of this node waits for them.
+func (h *histories) AwaitedNodes() []cluster.NodeID {
+	h.holdMu.Lock()
+	defer h.holdMu.Unlock()
+	if h.start.ended {
+		return nil
+	}
+	return h.start.awaited
+}
+
+// StopAwaiting ends the wait for AwaitedNodes, which an operator has named as lost.
+func (h *histories) StopAwaiting() { h.updateHold(func() { h.start.ended = true }) }
+
+// RecordLostSecondaries keeps later starts from waiting for the nodes that this one has not heard from since its start.
+// Call it after StopAwaiting, and repeat it after an error.
+func (h *histories) RecordLostSecondaries(ctx context.Context) error {
+	if why := h.lease.NotReady(); why != "" {
+		return errs.New(errs.Unavailable, "recover", "", why)
+	}
+	t, err := h.view.readTopology(ctx)
+	if err != nil {
+		return err
+	}
+	alone := aloneRecord{Format: 1, DownSinceMS: map[cluster.NodeID]int64{}}
+	for _, id := range secondariesOf(t, h.cfg.Node) {
+		if _, returned := (*h.peers.Load())[id]; returned {
+			continue
+		}
+		if t.Nodes[id].State != cluster.NodeDown {
+			return errs.Newf(errs.Unavailable, "recover", "", "node %s is not recorded as down yet", id)
+		}
+		alone.DownSinceMS[id] = t.Nodes[id].DownSinceMS
+	}
+	return writeJSON(h.cfg.FS, filepath.Join(h.cfg.DataDir, aloneName), alone)
 }

@@ -55,11 +55,14 @@ func (c *Core) AwaitTopology(ctx context.Context) error {
 	return nil
 }
 
-// AdmitClient is AwaitTopology for S3 requests. An excluded node or an empty second cluster rejects them at once, so
-// that clients try another node.
+// AdmitClient is AwaitTopology for S3 requests. An excluded node, an empty second cluster or a waiting primary rejects
+// them at once, so that clients try another node.
 func (c *Core) AdmitClient(ctx context.Context) error {
 	if c.Controller.Excluded() {
 		return errs.New(errs.Unavailable, "", "", "this node is excluded because its network fails: use another node")
+	}
+	if c.Groups.Suspended() && len(c.Controller.AwaitedNodes()) > 0 { // the first test spares other requests a lock
+		return errs.New(errs.Unavailable, "", "", "this node waits for the other machine: see 'cairn status'")
 	}
 	if err := c.checkNotSecondCluster(); err != nil {
 		return errs.New(errs.Unavailable, "", "", err.Error())

@@ -116,7 +116,7 @@ func (c *Coordinator) describe(ctx context.Context, r *assessment, s *survey) st
 		plan.From, plan.Second = s.own.Record.ID.String(), s.own.State == generation.Superseded
 	}
 	if len(plan.Groups) == 0 && plan.From == "" {
-		return plan
+		return c.describeWait(plan)
 	}
 	plan.Obstacles = r.checkLostNames(plan.Lost, plan.Lost, true)
 	for _, id := range s.outdated {
@@ -201,7 +201,10 @@ func (c *Coordinator) recoverAll(caller context.Context, source string, lost []s
 		r.begun, r.givenUp, r.second = begun, s.others(), abandons && !begun
 		plan := r.plan()
 		if !begun {
-			if first = c.describe(ctx, r, s); caller.Err() != nil || len(plan.Groups) == 0 && !abandons && !resumes {
+			if first = c.describe(ctx, r, s); caller.Err() == nil && first.Waits {
+				return first, c.continueAlone(ctx, r, first, lost)
+			}
+			if caller.Err() != nil || len(plan.Groups) == 0 && !abandons && !resumes {
 				return first, caller.Err()
 			}
 			if len(plan.Groups) == 0 && resumes {

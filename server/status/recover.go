@@ -18,6 +18,8 @@ type RecoverPlan struct {
 	Lost   []string       `json:"lost"` // what is unreachable: nodes, and drives as NODE:DIRECTORY
 	// Outdated means that all groups have a quorum, but the data directory has older voters, on the drives in Lost.
 	Outdated bool `json:"outdated,omitempty"`
+	// Waits means that all groups have a quorum, but this node is a primary whose start waits for the nodes in Lost.
+	Waits bool `json:"waits,omitempty"`
 	// Rejected are drives that are present, but were rejected as old images. They may have served clients since they were
 	// put back, and the recovery gives up those writes.
 	Rejected []string `json:"rejected,omitempty"`
@@ -101,6 +103,13 @@ func (p *RecoverPlan) Print(w io.Writer) {
 	}
 	if p.Stopped {
 		fmt.Fprintln(w, "This node is stopped. For a recovery, start all remaining nodes, and run 'cairn recover' on one of them.")
+		return
+	}
+	if p.Waits {
+		fmt.Fprintln(w, "all metadata groups have a quorum, but the store may have been recovered on the other machine")
+		terminal.Fprintf(w, "This node waits for: %s\n", strings.Join(p.Lost, ", "))
+		fmt.Fprintln(w, "If you can, start that machine. Otherwise, this node can continue alone, with all writes that it has acknowledged.")
+		fmt.Fprintln(w, "CAUTION: if you have run a recovery there, this node lacks all changes since then, including revoked access.")
 		return
 	}
 	if p.Outdated {

@@ -32,7 +32,9 @@ func (recoverCmd) Help() string {
   cairn recover --lost b1,b2,c1        continues with the newest remaining replicas
   cairn recover --from 00000000        continues with a generation that an earlier recovery has superseded
 
-The last writes before the loss may then be missing, but no older ones. If any of the lost nodes or drives may come back, bring them back instead: then no data is lost. Never restart a node that you named as lost where it cannot reach the others.
+The last writes before the loss may then be missing, but no older ones. If any of the lost nodes or drives may come back, bring them back instead: then no data is lost. Never restart a majority of the nodes that you named as lost where they cannot reach the others.
+
+The primary of two machines waits at its start for the other one. With --lost, it continues alone.
 
 For a single-node store, stop the server, and run the command with the server's own flags or configuration file, so that it finds the drives.`
 }
@@ -85,6 +87,10 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 	switch {
 	case plan.Stopped:
 		return nil
+	case plan.Waits && planned:
+		told = fmt.Sprintf("nothing was changed. To continue alone: %s", plan.Command())
+	case plan.Waits:
+		told = "done: the store serves without the other machine, and later starts do not wait for it until it has returned"
 	case plan.Outdated:
 		if !planned {
 			told = "done: drives.json is corrected. Start the server"

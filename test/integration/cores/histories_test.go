@@ -65,6 +65,18 @@ func recoverAt(t *testing.T, n *netcluster.Node) {
 	}
 }
 
+// continueAlone names the other machine as lost on a primary that waits for it.
+func continueAlone(t *testing.T, n *netcluster.Node) {
+	t.Helper()
+	time.Sleep(5 * time.Second)
+	plan, err := coreAt(n).Recovery.Plan(t.Context(), "")
+	if err != nil || !plan.Waits || coreAt(n).Ready() == nil {
+		t.Fatalf("the plan is %+v (error: %v), want the primary to wait", plan, err)
+	}
+	_, err = coreAt(n).Recovery.Recover(t.Context(), "", plan.Lost)
+	testkit.Must(t, err)
+}
+
 // putInline writes an object that needs neither shards nor a session.
 func putInline(t *testing.T, n *netcluster.Node) error {
 	return n.Process().Gateway().Put(t.Context(), "inline", bodyOf("inline"), linear.Condition{})
@@ -343,8 +355,8 @@ func TestFormerPrimaryThatBootsFirstWaitsForTheOtherMachine(t *testing.T) {
 		w.add(t, b)
 		b.Kill()
 		testkit.Must(t, a.Start(t.Context()))
-		time.Sleep(time.Minute)
-		if why := coreAt(a).Controller.NotReady(); !strings.Contains(why, "two minutes for "+string(b.Name)) || putInline(t, a) == nil {
+		time.Sleep(10 * time.Minute)
+		if why := coreAt(a).Controller.NotReady(); !strings.Contains(why, "recover --lost "+string(b.Name)) || putInline(t, a) == nil {
 			t.Fatalf("the former primary says %q, want it to wait for %s, and to accept no write", why, b.Name)
 		}
 		testkit.Must(t, b.Start(t.Context()))
@@ -353,18 +365,33 @@ func TestFormerPrimaryThatBootsFirstWaitsForTheOtherMachine(t *testing.T) {
 	})
 }
 
-func TestPrimaryWaitsOnlyForAMachineThatWasUp(t *testing.T) {
+func TestPrimaryWaitsForTheOtherMachineUntilItIsNamedAsLost(t *testing.T) {
 	tier.Integration(t)
-	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
-		a.Kill()
-		b.Kill()
-		for _, limit := range []time.Duration{150 * time.Second, 15 * time.Second} {
-			testkit.Must(t, a.Start(t.Context()))
-			wait.NoError(t, limit, coreAt(a).Ready)
-			time.Sleep(30 * time.Second)
+	for _, drives := range []int{1, 2} { // with two, the other machine has a voter
+		bubble.Test(t, func(t *testing.T) {
+			c := startMachines(t, machines(t, false, drives, drives))
+			defer end(t, c)
+			a, b := c.Nodes[0], c.Nodes[1]
+			awaitProtection(t, a, "Machine "+string(b.Name))
+			var w written
+			w.add(t, a)
+			b.Kill()
+			time.Sleep(time.Minute)
 			a.Kill()
-		}
-	})
+			testkit.Must(t, a.Start(t.Context()))
+			time.Sleep(5 * time.Minute)
+			continueAlone(t, a)
+			for range 2 {
+				a.Kill()
+				testkit.Must(t, a.Start(t.Context()))
+				wait.NoError(t, 15*time.Second, coreAt(a).Ready)
+				w.check(t, a)
+				time.Sleep(15 * time.Minute)
+			}
+			testkit.Must(t, b.Start(t.Context()))
+			awaitProtection(t, a, "Machine "+string(b.Name))
+		})
+	}
 }
 
 func TestPlanSaysWhichDataStaysUnreadable(t *testing.T) {
@@ -508,6 +535,7 @@ func TestAncestorKeepsWritesThatTheRecoveryLacks(t *testing.T) {
 			w.add(t, b)
 			b.Kill()
 			testkit.Must(t, a.Start(t.Context()))
+			continueAlone(t, a)
 			awaitReady(t, a)
 			if when == "after the recovery" {
 				onlyOnA.add(t, a)
@@ -540,6 +568,8 @@ func TestAbandonedRestoreLosesNoWrite(t *testing.T) {
 			testkit.Must(t, other.Start(t.Context()))
 			if onPrimary {
 				recoverAt(t, other)
+			} else {
+				continueAlone(t, other)
 			}
 			awaitReady(t, other)
 			testkit.Must(t, restored.Start(t.Context()))
@@ -710,6 +740,7 @@ func TestFormerPrimaryKeepsItsWritesBeforeTheUpgradeIsFinal(t *testing.T) {
 		recoverAt(t, b)
 		b.Kill()
 		testkit.Must(t, a.Start(t.Context()))
+		continueAlone(t, a)
 		awaitReady(t, a)
 		var onlyOnA written
 		if onlyOnA.add(t, a); coreAt(a).Controller.Topology().Format != cluster.Format4 {
