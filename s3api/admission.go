@@ -253,12 +253,6 @@ func (q *request) tooSlow(what string, bytes int64, began time.Time) error {
 	return givenUp("Your client was slower than 1 KiB a second while the server had many others.")
 }
 
-// Busy reports whether new requests are rejected for lack of capacity.
-func (h *handler) Busy() bool {
-	work, all := counts(h.admission.total.Load())
-	return work >= h.admission.workMax || all >= h.admission.allMax
-}
-
 func (h *handler) dense() bool { return h.admission.dense() || h.cfg.Dense != nil && h.cfg.Dense() }
 
 // givenUp returns the error for a client that does not send. The connection is closed, because the rest is not worth

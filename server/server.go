@@ -48,7 +48,6 @@ type Server struct {
 	alarms   *alarms.Alarms
 	history  atomic.Pointer[metrics.History] // also used by other nodes
 	recent   recent
-	busy     func() bool // reports whether a new client is rejected because the server is at capacity
 	files    conns.FileLimits
 	refusals s3api.Refusals
 	ownToken string // see secureOwnRequests
@@ -250,9 +249,6 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	s3Server := s.clientServer(identity.Handler(s.secureOwnRequests(traced)), s3Conns)
 	windows := newHTTP2Windows(core.HTTP2Bytes(&s.cfg, os.DirFS("/")))
 	windows.widen(s3Server)
-	if b, ok := api.(interface{ Busy() bool }); ok {
-		s.busy = b.Busy
-	}
 	adminAPI := s.audited(admin.New(s.adminHandlers(), admin.Config{
 		Ready: s.probeReady, Admit: s.core.AwaitTopology, Metrics: s.metrics.Handler(), Guard: s.guard(), Logger: s.env.Logger,
 		Root: s.rootKeys, SendSettings: s.core.Failover.SendSettings, AcceptsBasic: s.acceptsBasic, Now: s.env.Now,
@@ -400,7 +396,8 @@ func (s *Server) s3Config() s3api.Config {
 	}
 }
 
-// Ready returns nil if the server handles reads and writes.
+// Ready returns nil if the server handles reads and writes. Overload does not count: a load balancer would move it to
+// the other nodes, until it has none left.
 func (s *Server) Ready() error {
 	s.state.Lock()
 	addr, now := s.state.s3Addr, s.state.now
@@ -410,8 +407,6 @@ func (s *Server) Ready() error {
 		return errors.New("it is starting")
 	case now != serving:
 		return errors.New(now)
-	case s.busy != nil && s.busy():
-		return fmt.Errorf("the request limit is reached (--max-requests %d), and further requests get 503 SlowDown: add nodes or raise it", s.cfg.MaxRequests)
 	}
 	return s.core.Ready()
 }
@@ -420,6 +415,11 @@ func (s *Server) Ready() error {
 func (s *Server) probeReady() error {
 	if err := s.Ready(); err != nil {
 		return err
+	}
+	// This comes first, because Rejoining knows only the replicas that are open, and stays satisfied.
+	if g, missing := s.core.Controller.MissingVoter(); missing {
+		return fmt.Errorf("this node's voter of metadata group %d is missing: mount its disk, or wait until cairn has replaced it, "+
+			"before you stop another node", g)
 	}
 	if g, behind := s.core.Groups.Rejoining(); behind {
 		return fmt.Errorf("this node's replica of metadata group %d is catching up: wait before you stop another node", g)

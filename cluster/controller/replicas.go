@@ -37,6 +37,8 @@ type replicaManager struct {
 	swaps   map[cluster.GroupID]swapRequest // see MoveVoter; guarded by mu
 	results chan moveResult                 // the results of moves
 
+	voterCheck voterCheck
+
 	// Only groupLoop uses these.
 	moving        map[cluster.GroupID]plan.Move     // moves in progress
 	avoided       map[groupDrive]time.Time          // drives on which no replica could be created, and when
@@ -107,6 +109,9 @@ func (rm *replicaManager) groupLoop(ctx context.Context) {
 		groups := rm.cfg.Groups.Status()
 		if rm.cfg.Cluster != nil && only == 0 {
 			rm.reportMissing(ctx, groups)
+			if rm.lease.isReady() {
+				rm.MissingVoter() // its result must not depend on when the first health check comes
+			}
 		}
 		for _, st := range groups {
 			switch {

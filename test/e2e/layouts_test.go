@@ -210,7 +210,10 @@ func (h *hardware) readWithoutDisks(lost, objects int) {
 		h.readAll(h.all[0], objects)
 		return // the recovery has given up the drive
 	}
-	startAll(h.all)
+	for _, p := range h.all {
+		p.launch()
+	}
+	h.all[0].waitReady(clusterMax) // it has all its disks; a node without its voters is not ready for minutes
 	h.readAll(h.all[0], objects)
 	stopAll(h.t, h.all)
 	for _, d := range disks {
