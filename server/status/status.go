@@ -119,6 +119,10 @@ type Node struct {
 
 	// MayStopIfAwake replaces MayStop while drives of other nodes have rested for so long that they may have failed.
 	MayStopIfAwake bool `json:"may_stop_if_awake,omitempty"`
+
+	// A running node of a cluster that has neither mark has one of these sentences instead.
+	StopWait   string `json:"stop_wait,omitempty"`   // what must be repaired before it stops
+	StopEffect string `json:"stop_effect,omitempty"` // what its stop interrupts, although no repair would change that
 }
 
 // Format is the format that the store's nodes write; releases raise it. docs/operations.md describes how an upgrade is

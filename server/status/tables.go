@@ -31,10 +31,15 @@ func (s *Status) printNodes(w io.Writer) {
 			} else if slices.ContainsFunc(s.Troubles, func(t Trouble) bool { return t.Name == "node-away" && t.Subject == n.Name }) {
 				knows = "takes no part"
 			}
-			if n.MayStop {
+			switch {
+			case n.MayStop:
 				knows += "; may stop now"
-			} else if n.MayStopIfAwake {
+			case n.MayStopIfAwake:
 				knows += "; before you stop it, test the resting drives with 'cairn doctor'"
+			case n.StopWait != "":
+				knows += "; do not stop it yet. " + n.StopWait
+			case n.StopEffect != "":
+				knows += "; needed. " + n.StopEffect
 			}
 			terminal.Fprintf(w, "  %s\tzone %s\t%s\t%s\t%s\t%s\n", n.Name, n.Zone, loud(n.State, "active"), strings.Join(n.Addresses, " "), n.Version, knows)
 		}

@@ -27,19 +27,11 @@ func AddProtection(e Evidence, s *status.Status) {
 	s.Protection.Shortfall = shortfallText(e.Topology, e.Shortfall)
 	s.Sharing, s.Assumption = j.domains.Sharing(), j.domains.Assumption()
 	now := j.now()
-	store := j.store(now, storage.Standard)
 	s.Protection.Readable = j.isReadable(now)
 	if j.isSimulated() {
 		s.Protection.Simulated, s.Protection.Text, s.Sharing = true, j.simulatedText(now), ""
 	}
-	for i := range s.Nodes {
-		if n := &s.Nodes[i]; j.isSure(now) && !e.UploadRepairs && store.After(loss.Loss{Node: cluster.NodeID(n.Name)}) == loss.Serves {
-			n.MayStopIfAwake = reliesOnRestingDrives(s, n.Name)
-			n.MayStop = !n.MayStopIfAwake
-		} else {
-			n.MayStop, n.MayStopIfAwake = false, false
-		}
-	}
+	j.addStops(now)
 	for i, g := range s.Groups {
 		s.Groups[i].Survives = fmt.Sprintf("Its voters survive %s.", j.tolerance(now&^(uncertainty|absentNodes), j.metadata(now, g)))
 	}
