@@ -61,8 +61,9 @@ func TestHookBeforeTheFirstSyncWaitsForNoSecret(t *testing.T) {
 	}
 }
 
-func TestUpgradeThatKeepsAllPodsIsNotChecked(t *testing.T) {
-	for running, want := range map[int64]string{0: "pre-upgrade,pre-rollback", 5: "pre-rollback", 6: "pre-rollback", 7: "pre-upgrade,pre-rollback"} {
+func TestEveryUpgradeAndRollbackIsChecked(t *testing.T) {
+	const want = "pre-upgrade,pre-rollback"
+	for _, running := range []int64{0, 5, 6, 7} {
 		job := release{name: "cairn", running: running}.objects(t)["Job/cairn-check-scale"].(*batchv1.Job)
 		if got := job.Annotations["helm.sh/hook"]; got != want {
 			t.Errorf("with %d pods: want the hook %s, got %s", running, want, got)

@@ -92,6 +92,10 @@ func TestClusterOfPeersIsCreatedOnce(t *testing.T) {
 	pods[1].launch()
 	pods[2].launch()
 	wantOneCluster(t, pods...)
+	wait.Until(t, startTimeout, "all voters to catch up", func() bool {
+		code, _, _ := pods[0].admins("cluster", "check-scale", "cairn", "3")
+		return code == 0
+	})
 	checkScale(0, "stops no node", "3")
 	checkScale(1, "(cairn-2)", "2", "--if-reachable")
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"cairn/server/admin"
+	"cairn/server/status"
 	"cairn/storage/terminal"
 )
 
@@ -23,12 +24,13 @@ type checkScaleCmd struct {
 
 // Help is shown under the usage line.
 func (checkScaleCmd) Help() string {
-	return `The Helm chart runs this before upgrades and rollbacks. The exit code is 1 if a pod that would be stopped is still a node of the cluster.`
+	return `The Helm chart runs this before upgrades and rollbacks. The exit code is 1 if a pod that would be stopped is still a node of the cluster. ` +
+		`It is also 1 while the store serves, but a node is down or catching up, because Kubernetes would stop a second one.`
 }
 
 // Run is called by kong.
 func (c *checkScaleCmd) Run(ctx context.Context, d Deps) error {
-	var stopped []string
+	var stopped, absent []string
 	asked, down := false, false
 	err := c.Flags.withClient(ctx, d, func(ctx context.Context, client *admin.Client) error {
 		asked = true
@@ -39,7 +41,7 @@ func (c *checkScaleCmd) Run(ctx context.Context, d Deps) error {
 			return err
 		}
 		s, err := admin.GetStatus.Call(ctx, client, 0)
-		down = isOutage(err)
+		down, absent = isOutage(err), absentNodes(&s)
 		for _, node := range s.Nodes {
 			suffix, ok := strings.CutPrefix(node.Name, c.Name+"-")
 			if ordinal, err := strconv.ParseUint(suffix, 10, 64); ok && err == nil && ordinal >= c.Replicas {
@@ -61,9 +63,28 @@ func (c *checkScaleCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	case len(stopped) > 0:
 		return fmt.Errorf("scaling to %d would stop nodes of the cluster (%s): run 'cairn cluster leave NODE' for each, and wait until 'cairn status' no longer lists them", c.Replicas, strings.Join(stopped, ", "))
+	case len(absent) > 0:
+		return fmt.Errorf("some nodes are down or not ready (%s), and Kubernetes would stop another pod without waiting for them: "+
+			"bring them back first. If this change is their repair, repeat the Helm command with --no-hooks", strings.Join(absent, ", "))
 	}
 	_, err = terminal.Fprintf(d.Stdout, "scaling to %d stops no node of the cluster\n", c.Replicas)
 	return err
+}
+
+// absentNodes returns the nodes that cannot stand in for another one now.
+func absentNodes(s *status.Status) (names []string) {
+	behind := map[string]bool{}
+	for _, g := range s.Groups {
+		for _, r := range g.Replicas {
+			behind[r.Node] = behind[r.Node] || r.Voter && r.State == "catching up"
+		}
+	}
+	for _, n := range s.Nodes {
+		if n.State == "down" || n.Silent || n.NotReady != "" || behind[n.Name] {
+			names = append(names, n.Name)
+		}
+	}
+	return names
 }
 
 // isOutage distinguishes a store that cannot respond from one that rejects the request.

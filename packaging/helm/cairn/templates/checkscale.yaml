@@ -1,8 +1,9 @@
 {{- $name := include "cairn.name" . -}}
 {{- /*
+With Parallel, Kubernetes replaces pods without waiting for one that is already down, so every upgrade is checked.
 An upgrade may be the repair of a store that is down, and Argo CD also runs this hook before the installation, when the
 Secrets may not exist yet. So the store must be reachable only if the number of pods is known to decrease. lookup finds
-nothing in Argo CD. A rollback runs the hook as it was rendered for its own revision, so it is always checked.
+nothing in Argo CD. A rollback runs the hook as it was rendered for its own revision.
 */}}
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 }}
 {{- $shrinks := gt (int $running) (int .Values.replicas) }}
@@ -12,7 +13,7 @@ metadata:
   name: {{ $name }}-check-scale
   labels: { {{- include "cairn.label" . -}} }
   annotations:
-    helm.sh/hook: {{ if or $shrinks (not $running) }}pre-upgrade,{{ end }}pre-rollback
+    helm.sh/hook: pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-failed
 spec:
