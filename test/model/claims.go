@@ -130,6 +130,12 @@ func (s *site) checkAgreement(st *status.Status) {
 	if p.Node && healthy(st) && slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return !n.MayStop && !n.MayStopIfAwake }) {
 		s.world.refute(TooCautious, "status of %s says %q, but not every node may stop: %+v", s.name, p.Text, st.Nodes)
 	}
+	for _, n := range st.Nodes {
+		unexplained := !n.MayStop && !n.MayStopIfAwake && n.StopWait == "" && n.StopEffect == ""
+		if unexplained && len(st.Nodes) > 1 && n.State == "active" && !n.Silent {
+			s.world.refute(TooCautious, "status of %s does not say why %s may not stop", s.name, n.Name)
+		}
+	}
 	explains := func(class status.Plan) bool {
 		now, _ := parseTolerance(class.SurvivesNow)
 		return now.drives <= p.Drives

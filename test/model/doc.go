@@ -14,6 +14,7 @@
 //	responses.go, events.go  predicted responses and events; forms.go varies the requests
 //	bursts.go, races.go      concurrent clients; interleavings.go holds one activity while another one runs
 //	interruptions.go         faults inside a step; outages.go checks what clusters promise during faults
+//	returns.go               a primary that starts alone, and a node that starts without its voters
 //	durability.go            a power failure at the moment of a response
 //	setups.go                generated hardware with shared disks and hosts, and each loss that status allows
 //	years.go                 years of use, after which an emptied store must be as small as a new one

@@ -62,6 +62,9 @@ func roundsHistory(seed uint64) Script {
 	}
 	if len(layouts()[layout].zones) == 2 { // last, because a site is never calm after a recovery
 		add("give-up-primary exact-requests recover-snapshot recover-lagging recover-again restore-alone restore-behind-recovery")
+		add("lose-secondary start-former-primary")
+	} else if layouts()[layout].expected.zone {
+		add("settle return-without-voters")
 	}
 	return g.script
 }

@@ -299,6 +299,9 @@ func roundOperations() []operation {
 		{name: "recover-again", feature: singleFaults, run: recoverAgain},
 		{name: "restore-alone", feature: singleFaults, run: restoreAlone},
 		{name: "restore-behind-recovery", feature: singleFaults, run: restoreBehindRecovery},
+		{name: "start-former-primary", feature: singleFaults, run: startFormerPrimary},
+		{name: "lose-secondary", feature: singleFaults, run: loseSecondary},
+		{name: "return-without-voters", feature: singleFaults, run: returnWithoutVoters},
 		{name: "recover-snapshot", feature: singleFaults, run: recoverSnapshot},
 		{name: "recover-drive-snapshot", feature: singleFaults, run: recoverDriveSnapshot},
 	}

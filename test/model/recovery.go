@@ -267,6 +267,9 @@ func (s *site) recoverMetadata(interrupted bool) error {
 	if s.restorePending {
 		return s.restoreBackup()
 	}
+	if waited, err := s.continueAlone(); waited { // this loses nothing
+		return err
+	}
 	var plan status.RecoverPlan
 	if err := m.runJSON(&plan, "recover"); err != nil {
 		return err

@@ -340,10 +340,7 @@ func (s *setup) inflict(lost hardwareLoss) (kinds []string, err error) {
 	} else if nodes > 1 {
 		kinds = append(kinds, lossOfSharedHost)
 	}
-	timeout := 40 * time.Second
-	if s.primary != "" && s.primary != lost[0] { // at its start, the primary waits for the other machine, as the guarantees say
-		timeout += 2 * time.Minute
-	}
+	const timeout = 40 * time.Second
 	if err = s.readAll(copied, timeout); err != nil && s.recover(copied, lost) {
 		return append(kinds, lossWithRecovery), s.readAll(copied, timeout)
 	}
@@ -351,9 +348,14 @@ func (s *setup) inflict(lost hardwareLoss) (kinds []string, err error) {
 }
 
 // recover runs 'cairn recover' if status has advised it for this loss. It also does so for a single node that has
-// stopped with two voters and starts with one, because that start asks for it (design rule 32).
+// stopped with two voters and starts with one, because that start asks for it (design rule 32), and for a primary that
+// starts without the other machine.
 func (s *setup) recover(copied *site, lost hardwareLoss) bool {
 	advised := s.primary == lost[0]
+	if s.primary != "" && !advised {
+		waited, err := copied.continueAlone()
+		return waited && err == nil
+	}
 	if !advised && len(s.machines) > 1 {
 		return false
 	}
