@@ -379,14 +379,13 @@ func TestPrimaryWaitsForTheOtherMachineUntilItIsNamedAsLost(t *testing.T) {
 			time.Sleep(time.Minute)
 			a.Kill()
 			testkit.Must(t, a.Start(t.Context()))
-			time.Sleep(5 * time.Minute)
 			continueAlone(t, a)
-			for range 2 {
+			for _, pause := range []time.Duration{0, 11 * time.Minute} { // its voters count as lost after ten
+				time.Sleep(pause)
 				a.Kill()
 				testkit.Must(t, a.Start(t.Context()))
 				wait.NoError(t, 15*time.Second, coreAt(a).Ready)
 				w.check(t, a)
-				time.Sleep(15 * time.Minute)
 			}
 			testkit.Must(t, b.Start(t.Context()))
 			awaitProtection(t, a, "Machine "+string(b.Name))
