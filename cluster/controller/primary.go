@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"cairn/cluster"
 	"cairn/cluster/generation"
@@ -159,25 +160,26 @@ func (h *histories) AwaitedNodes() []cluster.NodeID {
 // StopAwaiting ends the wait for AwaitedNodes, which an operator has named as lost.
 func (h *histories) StopAwaiting() { h.updateHold(func() { h.start.ended = true }) }
 
-// RecordLostSecondaries keeps later starts from waiting for the nodes that this one has not heard from since its start.
-// Call it after StopAwaiting, and repeat it after an error.
-func (h *histories) RecordLostSecondaries(ctx context.Context) error {
-	if why := h.lease.NotReady(); why != "" {
-		return errs.New(errs.Unavailable, "recover", "", why)
-	}
+// RecordLostSecondaries keeps later starts from waiting for those of some nodes that are down. Call it when the wait of
+// this start has ended, and repeat it after an error.
+func (h *histories) RecordLostSecondaries(ctx context.Context, lost []string) error {
 	t, err := h.view.readTopology(ctx)
 	if err != nil {
 		return err
 	}
 	alone := aloneRecord{Format: 1, DownSinceMS: map[cluster.NodeID]int64{}}
 	for _, id := range secondariesOf(t, h.cfg.Node) {
-		if _, returned := (*h.peers.Load())[id]; returned {
-			continue
-		}
-		if t.Nodes[id].State != cluster.NodeDown {
+		returned := time.Since((*h.peers.Load())[id].at) <= refusalLifetime
+		switch n := t.Nodes[id]; {
+		case returned || !slices.Contains(lost, string(id)):
+		case n.State != cluster.NodeDown:
 			return errs.Newf(errs.Unavailable, "recover", "", "node %s is not recorded as down yet", id)
+		default:
+			alone.DownSinceMS[id] = n.DownSinceMS
 		}
-		alone.DownSinceMS[id] = t.Nodes[id].DownSinceMS
+	}
+	if len(alone.DownSinceMS) == 0 {
+		return nil
 	}
 	return writeJSON(h.cfg.FS, filepath.Join(h.cfg.DataDir, aloneName), alone)
 }

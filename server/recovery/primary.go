@@ -31,15 +31,33 @@ func (c *Coordinator) continueAlone(ctx context.Context, r *assessment, plan sta
 	}
 	c.Controller.StopAwaiting()
 	c.Logger.Warn("primary continues without the other machine", "lost", strings.Join(plan.Lost, ","))
+	if err := c.recordLost(ctx, plan.Lost); err != nil {
+		return err
+	}
+	select {
+	case <-c.Controller.Ready():
+		return nil
+	case <-time.After(continueTimeout):
+		return errs.Newf(errs.Unavailable, "recover", "", "this node no longer waits, but is not ready: %s", c.Controller.NotReady())
+	}
+}
+
+// recordLost keeps later starts from waiting for lost nodes. A recovery needs that too, because a group that has kept its
+// majority still lists their replicas.
+func (c *Coordinator) recordLost(ctx context.Context, lost []string) error {
+	if c.Peers == nil || len(lost) == 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, continueTimeout)
 	defer cancel()
 	for {
-		err := c.Controller.RecordLostSecondaries(ctx)
+		err := c.Controller.RecordLostSecondaries(ctx, lost)
 		if err == nil {
 			return nil
 		}
 		if !retry.Sleep(ctx, 200*time.Millisecond) {
-			return errs.Newf(errs.Unavailable, "recover", "", "this node no longer waits, but could not record that (%v). See 'cairn status'", err)
+			return errs.Newf(errs.Unavailable, "recover", "", "the store continues without the lost nodes, but could not record that (%v). "+
+				"See 'cairn status'", err)
 		}
 	}
 }

@@ -211,7 +211,11 @@ func (c *Coordinator) recoverAll(caller context.Context, source string, lost []s
 				return first, c.finish(ctx, r, true, continued)
 			}
 		} else if len(plan.Groups) == 0 {
-			if err := c.finish(ctx, r, abandons || resumes, continued); err == nil || !retry.Sleep(ctx, 200*time.Millisecond) {
+			err := c.finish(ctx, r, abandons || resumes, continued)
+			if err == nil {
+				return first, c.recordLost(ctx, lost)
+			}
+			if !retry.Sleep(ctx, 200*time.Millisecond) {
 				return first, err
 			}
 			continue // a range that the system group has just learned of may need a recovery, too

@@ -2,6 +2,7 @@ package model
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -85,7 +86,11 @@ func loseSecondary(c *call) error {
 	if !eventually(repairTimeout, func() bool { st, err := s.status(); return err == nil && primary.leadsAll(st) }) {
 		c.violate(Forked, "%s has returned, but gets no copies of the metadata", other.name)
 	}
-	time.Sleep(takeoverTime)
+	var st *status.Status
+	isNeeded := func(n status.Node) bool { return n.Name == primary.name && n.StopEffect != "" }
+	if !eventually(repairTimeout, func() bool { st, err = s.status(); return err == nil && slices.ContainsFunc(st.Nodes, isNeeded) }) {
+		c.refute(TooCautious, "status never says that waiting will not let %s stop (%v)", primary.name, err)
+	}
 	s.killAll()
 	c.checkWaitsFor(other, primary, bucket)
 	s.startAndWait()

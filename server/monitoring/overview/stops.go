@@ -71,7 +71,7 @@ func (j *judge) explainStop(now facts, stop loss.Loss) (wait, effect string) {
 	anything := interrupts(func(f facts) loss.Store { return j.store(f, storage.Standard) })
 	switch {
 	case mustWait || !anything:
-		return "Other nodes have drives, metadata replicas or shards that do not work or are not current yet.", ""
+		return "Other nodes have failed drives, or are not up to date yet.", ""
 	case metadata:
 		return "", "The store is unavailable while it is stopped, because the other nodes have too few copies of the metadata."
 	case len(classes) > 0:
