@@ -54,6 +54,10 @@ func roundsHistory(seed uint64) Script {
 		add("change-addresses exact-audit")
 	}
 	if layout == "three-zones" {
+		// Empty disks would be permanent damage, after which the next steps are skipped.
+		g.script.Steps = append(g.script.Steps, Step{
+			Operation: "return-without-voters", Site: siteNames()[0], Bucket: versionedBucket, Key: "a", Variant: 1,
+		})
 		add("verify-without-node exact-audit sign-in-without-majority exact-audit")
 		add("found-second-cluster exact-audit truncate-tables settle rot-log-header settle replace-node")
 	}
@@ -63,8 +67,6 @@ func roundsHistory(seed uint64) Script {
 	if len(layouts()[layout].zones) == 2 { // last, because a site is never calm after a recovery
 		add("give-up-primary exact-requests recover-snapshot recover-lagging recover-again restore-alone restore-behind-recovery")
 		add("lose-secondary start-former-primary")
-	} else if layouts()[layout].expected.zone {
-		add("settle return-without-voters")
 	}
 	return g.script
 }
