@@ -202,7 +202,10 @@ func (c *Coordinator) recoverAll(caller context.Context, source string, lost []s
 		plan := r.plan()
 		if !begun {
 			if first = c.describe(ctx, r, s); caller.Err() == nil && first.Waits {
-				return first, c.continueAlone(ctx, r, first, lost)
+				if err := c.continueAlone(ctx, r, first, lost); err != nil {
+					return first, err
+				}
+				r = from.assess(ctx, &evidence) // its groups have leaders now, so an interrupted recovery can be finished
 			}
 			if caller.Err() != nil || len(plan.Groups) == 0 && !abandons && !resumes {
 				return first, caller.Err()

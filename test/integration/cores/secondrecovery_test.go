@@ -355,6 +355,8 @@ func TestInterruptedSecondRecoveryCanBeRepeated(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		if plan, err := coreAt(a).Recovery.Plan(t.Context(), ""); err != nil || plan.From != "" || len(plan.Groups) > 0 {
 			recoverAt(t, a)
+		} else if plan.Waits {
+			continueAlone(t, a)
 		}
 		awaitReady(t, a)
 		written{"inline"}.check(t, a)
