@@ -24,7 +24,8 @@ type checkScaleCmd struct {
 
 // Help is shown under the usage line.
 func (checkScaleCmd) Help() string {
-	return `The Helm chart runs this before upgrades and rollbacks. The exit code is 1 if a pod that would be stopped is still a node of the cluster. ` +
+	return `The Helm chart runs this before upgrades and rollbacks. ` +
+		`The exit code is 1 if a pod that would be stopped is still a node of the cluster. ` +
 		`It is also 1 while the store serves, but a node is down or catching up, because Kubernetes would stop a second one.`
 }
 

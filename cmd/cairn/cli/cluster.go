@@ -25,7 +25,7 @@ type clusterCmd struct {
 
 	SetZone nodeZoneCmd `cmd:"" effect:"removes" name:"set-zone" help:"Change the zone of a node and its drives."`
 
-	CheckScale checkScaleCmd `cmd:"" effect:"reads" name:"check-scale" help:"Check that all nodes are up, and that fewer pods would stop none."`
+	CheckScale checkScaleCmd `cmd:"" effect:"reads" name:"check-scale" help:"Check that all nodes are up and keep their pods."`
 
 	Pause  pauseCmd  `cmd:"" effect:"changes" help:"Pause data movement, but not repairs."`
 	Resume resumeCmd `cmd:"" effect:"changes" help:"Resume data movement."`

@@ -32,7 +32,9 @@ func (recoverCmd) Help() string {
   cairn recover --lost b1,b2,c1        continues with the newest remaining replicas
   cairn recover --from 00000000        continues with a generation that an earlier recovery has superseded
 
-The last writes before the loss may then be missing, but no older ones. If any of the lost nodes or drives may come back, bring them back instead: then no data is lost. Never restart a majority of the nodes that you named as lost where they cannot reach the others.
+The last writes before the loss may then be missing, but no older ones. ` +
+		`If any of the lost nodes or drives may come back, bring them back instead: then no data is lost. ` +
+		`Never restart a lost majority where it cannot reach the others.
 
 The primary of two machines waits at its start for the other one. With --lost, it continues alone.
 
