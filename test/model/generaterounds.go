@@ -28,6 +28,11 @@ func roundsHistory(seed uint64) Script {
 	if seed/uint64(len(names))%2 == 0 {
 		add("disable-encryption")
 	}
+	if layout == "three-zones" { // it needs a single range. The variant with empty disks would rule out later damage
+		for _, name := range []string{"return-without-voters", "settle"} {
+			g.script.Steps = append(g.script.Steps, Step{Operation: name, Site: siteNames()[0], Bucket: versionedBucket, Key: "a", Variant: 1})
+		}
+	}
 	add("exact-requests")
 	rounds := roundsFor(layouts()[layout])
 	for _, i := range g.Perm(len(rounds))[:min(len(rounds), 6)] {
@@ -54,10 +59,6 @@ func roundsHistory(seed uint64) Script {
 		add("change-addresses exact-audit")
 	}
 	if layout == "three-zones" {
-		// Empty disks would be permanent damage, after which the next steps are skipped.
-		g.script.Steps = append(g.script.Steps, Step{
-			Operation: "return-without-voters", Site: siteNames()[0], Bucket: versionedBucket, Key: "a", Variant: 1,
-		})
 		add("verify-without-node exact-audit sign-in-without-majority exact-audit")
 		add("found-second-cluster exact-audit truncate-tables settle rot-log-header settle replace-node")
 	}
