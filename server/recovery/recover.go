@@ -116,7 +116,7 @@ func (c *Coordinator) describe(ctx context.Context, r *assessment, s *survey) st
 		plan.From, plan.Second = s.own.Record.ID.String(), s.own.State == generation.Superseded
 	}
 	if len(plan.Groups) == 0 && plan.From == "" {
-		return plan
+		return c.describeWait(plan)
 	}
 	plan.Obstacles = r.checkLostNames(plan.Lost, plan.Lost, true)
 	for _, id := range s.outdated {
@@ -201,14 +201,24 @@ func (c *Coordinator) recoverAll(caller context.Context, source string, lost []s
 		r.begun, r.givenUp, r.second = begun, s.others(), abandons && !begun
 		plan := r.plan()
 		if !begun {
-			if first = c.describe(ctx, r, s); caller.Err() != nil || len(plan.Groups) == 0 && !abandons && !resumes {
+			if first = c.describe(ctx, r, s); caller.Err() == nil && first.Waits {
+				if err := c.continueAlone(ctx, r, first, lost); err != nil {
+					return first, err
+				}
+				r = from.assess(ctx, &evidence) // its groups have leaders now, so an interrupted recovery can be finished
+			}
+			if caller.Err() != nil || len(plan.Groups) == 0 && !abandons && !resumes {
 				return first, caller.Err()
 			}
 			if len(plan.Groups) == 0 && resumes {
 				return first, c.finish(ctx, r, true, continued)
 			}
 		} else if len(plan.Groups) == 0 {
-			if err := c.finish(ctx, r, abandons || resumes, continued); err == nil || !retry.Sleep(ctx, 200*time.Millisecond) {
+			err := c.finish(ctx, r, abandons || resumes, continued)
+			if err == nil {
+				return first, c.recordLost(ctx, lost)
+			}
+			if !retry.Sleep(ctx, 200*time.Millisecond) {
 				return first, err
 			}
 			continue // a range that the system group has just learned of may need a recovery, too

@@ -28,6 +28,11 @@ func roundsHistory(seed uint64) Script {
 	if seed/uint64(len(names))%2 == 0 {
 		add("disable-encryption")
 	}
+	if layout == "three-zones" { // it needs a single range. The variant with empty disks would rule out later damage
+		for _, name := range []string{"return-without-voters", "settle"} {
+			g.script.Steps = append(g.script.Steps, Step{Operation: name, Site: siteNames()[0], Bucket: versionedBucket, Key: "a", Variant: 1})
+		}
+	}
 	add("exact-requests")
 	rounds := roundsFor(layouts()[layout])
 	for _, i := range g.Perm(len(rounds))[:min(len(rounds), 6)] {
@@ -62,6 +67,7 @@ func roundsHistory(seed uint64) Script {
 	}
 	if len(layouts()[layout].zones) == 2 { // last, because a site is never calm after a recovery
 		add("give-up-primary exact-requests recover-snapshot recover-lagging recover-again restore-alone restore-behind-recovery")
+		add("lose-secondary start-former-primary")
 	}
 	return g.script
 }
