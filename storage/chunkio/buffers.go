@@ -25,6 +25,7 @@ type buffers struct {
 		freeLow   int64 // the lowest value of freeBytes since the last trim: this much was not needed
 	}
 	freeMax int64
+	arena   *vfsx.Arena // provides and keeps the large buffers, as far as it can; may be nil
 
 	backlog    func() int64 // see Config.Backlog; may be nil
 	backlogMin int64        // a smaller backlog does not explain a lack of memory
@@ -237,9 +238,11 @@ func (p *buffers) force(d direction, n int) *buffer {
 // take finds or allocates the memory for bytes that the budget has granted.
 func (p *buffers) take(d direction, n int) *buffer {
 	size := sizeFor(n)
-	b := p.reuse(sizeClass(n))
-	if b == nil {
-		b = &buffer{b: vfsx.NewBuffer(size), pool: p}
+	var b *buffer
+	if mem := p.arena.Get(size); mem != nil {
+		b = &buffer{b: mem, pool: p}
+	} else if b = p.reuse(sizeClass(n)); b == nil {
+		b = &buffer{b: make([]byte, size), pool: p}
 	} else if cap(b.b) > size {
 		p.mu.Lock()
 		p.mu.lanes[d].add(int64(size), -1)
@@ -322,9 +325,11 @@ func (b *buffer) release() {
 		panic("chunkio: buffer released twice")
 	}
 	p, size := b.pool, int64(cap(b.b))
+	returned := p.arena.Put(b.b)
 	p.mu.Lock()
 	p.mu.lanes[b.charged].add(size, -1)
-	if class := sizeClass(cap(b.b)); class < sizes && p.mu.freeBytes+size <= p.freeMax+p.mu.lanes[burstLane].max+p.mu.lanes[rebuildLane].max {
+	keepMax := p.freeMax + p.mu.lanes[burstLane].max + p.mu.lanes[rebuildLane].max
+	if class := sizeClass(cap(b.b)); !returned && class < sizes && p.mu.freeBytes+size <= keepMax {
 		p.mu.free[class] = append(p.mu.free[class], b)
 		p.mu.freeBytes += size
 	}

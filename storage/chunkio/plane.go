@@ -89,6 +89,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/erasure"
 	"cairn/storage/placement"
+	"cairn/storage/vfsx"
 )
 
 // Limits of one operation.
@@ -131,6 +132,9 @@ type Config struct {
 	ShardTimeout     time.Duration // a shard without progress for this long counts as failed; 0 means 5 s
 	QuorumGrace      time.Duration // how long a write waits for late shards; 0 means 200 ms
 	QuorumWait       time.Duration // how long a write without a quorum waits for drives, or for the record of their outage; 0 means 3 s
+
+	// Arena provides the large buffers while it has space; nil: they are in the heap.
+	Arena *vfsx.Arena
 
 	// Discard receives chunks that no command has named, or ever will. It must not block. nil: they become orphans.
 	Discard func(storage.Owner, []*metapb.ChunkRef)
@@ -200,7 +204,7 @@ func New(cfg Config) *Plane {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	buffers := newBuffers(cfg.BufferBytesMax, cfg.BufferWait)
-	buffers.backlog = cfg.Backlog
+	buffers.backlog, buffers.arena = cfg.Backlog, cfg.Arena
 	return &Plane{
 		began:     time.Now(),
 		cfg:       cfg,

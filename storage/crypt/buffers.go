@@ -1,9 +1,10 @@
 package crypt
 
 import (
-	"cairn/storage/vfsx"
 	"sync"
 	"sync/atomic"
+
+	"cairn/storage/vfsx"
 )
 
 // Sizes of buffers for unencrypted data.
@@ -31,18 +32,25 @@ type buffers struct {
 	held              atomic.Int64 // number of narrow buffers that wait for digests
 	wides             atomic.Int64 // number of wide buffers in use
 	widesMax          int64        // further writes use narrow ones
+	arena             *vfsx.Arena  // is tried before the pools; may be nil
 }
 
-func take(from *sync.Pool, size int) *[]byte {
+// UseArena takes the large buffers from an arena while it has space. Call it before the first read or write.
+func (c *Crypt) UseArena(a *vfsx.Arena) { c.buffers.arena = a }
+
+func (p *buffers) take(from *sync.Pool, size int) *[]byte {
+	if b := p.arena.Get(size); b != nil {
+		return new(b)
+	}
 	if b, ok := from.Get().(*[]byte); ok {
 		return b
 	}
-	b := vfsx.NewBuffer(size)
+	b := make([]byte, size)
 	return &b
 }
 
-func (p *buffers) getNarrow() *[]byte { return take(&p.narrow, narrowBytes) }
-func (p *buffers) getOut() *[]byte    { return take(&p.out, outBytes) }
+func (p *buffers) getNarrow() *[]byte { return p.take(&p.narrow, narrowBytes) }
+func (p *buffers) getOut() *[]byte    { return p.take(&p.out, outBytes) }
 
 // getWide returns a wide buffer, or nil if there are too many. A write that has one gets another one only from the
 // first half, so that a few writes cannot take all.
@@ -55,15 +63,17 @@ func (p *buffers) getWide(another bool) *[]byte {
 		p.wides.Add(-1)
 		return nil
 	}
-	return take(&p.wide, wideBytes)
+	return p.take(&p.wide, wideBytes)
 }
 
 // put takes back a buffer of any size, or nil.
 func (p *buffers) put(b *[]byte) {
-	switch {
-	case b == nil:
-	case isWide(b):
+	if isWide(b) {
 		p.wides.Add(-1)
+	}
+	switch {
+	case b == nil, p.arena.Put(*b):
+	case isWide(b):
 		p.wide.Put(b)
 	case len(*b) == outBytes:
 		p.out.Put(b)

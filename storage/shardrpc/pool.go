@@ -1,7 +1,6 @@
 package shardrpc
 
 import (
-	"cairn/storage/vfsx"
 	"math/bits"
 	"sync"
 )
@@ -36,7 +35,7 @@ func (p *pool) Get(n int) *[]byte {
 			return b
 		}
 	}
-	b := vfsx.NewBuffer(size)[:n]
+	b := make([]byte, n, size)
 	return &b
 }
 
@@ -44,5 +43,21 @@ func (p *pool) Get(n int) *[]byte {
 func (p *pool) Put(b *[]byte) {
 	if class, size := classOf(cap(*b)); class < len(p.classes) && size == cap(*b) {
 		p.classes[class].Put(b)
+	}
+}
+
+// getPayload returns a buffer for the payload of an append, which the disk may read in place. Responses must not use the
+// arena, because the transport leaves some of their buffers to the garbage collector.
+func (s *Server) getPayload(n int) *[]byte {
+	if b := s.cfg.Arena.Get(n); b != nil {
+		return new(b)
+	}
+	return s.pool.Get(n)
+}
+
+// putPayload takes back a buffer from getPayload.
+func (s *Server) putPayload(b *[]byte) {
+	if !s.cfg.Arena.Put(*b) {
+		s.pool.Put(b)
 	}
 }

@@ -202,7 +202,7 @@ type arrival struct {
 // drop releases the payload and its share of the limits.
 func (r *arrival) drop(s *Server) {
 	if r.payload != nil {
-		s.pool.Put(r.payload)
+		s.putPayload(r.payload)
 		r.leave()
 	}
 }
@@ -278,7 +278,7 @@ func (r *arrival) read(s *Server, m *nodepb.ShardAppend, from payloads) error {
 	if r.err = r.prepare(s, m); r.err != nil {
 		return from.skip(n)
 	}
-	r.payload = s.pool.Get(n)
+	r.payload = s.getPayload(n)
 	sound, err := from.fill(*r.payload, m.PayloadCrc)
 	if err == nil && !sound {
 		r.drop(s)

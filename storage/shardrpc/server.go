@@ -11,6 +11,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/vfsx"
 )
 
 // ServerConfig is the configuration of a Server. Drives is required. Zero values are replaced by the defaults given
@@ -21,6 +22,8 @@ type ServerConfig struct {
 	Drives func(storage.DriveID) storage.ShardStore
 	// Draining is closed when the node begins to stop. This has the same effect as Close. It may be nil.
 	Draining <-chan struct{}
+	// Arena provides the buffers of large appends while it has space; nil: they are in the heap.
+	Arena *vfsx.Arena
 
 	BytesMax      int64         // total bytes of appends and reads in progress, including responses that are not written yet; 0 means 256 MiB
 	DriveBytesMax int64         // per drive; 0 means 64 MiB

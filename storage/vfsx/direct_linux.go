@@ -18,7 +18,7 @@ import (
 // nearly doubled the CPU time of a 16 MiB GET.
 const (
 	directMin   = 256 << 10 // minimum size of a direct write
-	directPiece = 2 << 20   // bytes written at a time: a huge page
+	directPiece = hugePage  // bytes written at a time
 	piecesKept  = 32        // number of buffers kept for reuse
 )
 
@@ -102,21 +102,35 @@ func (s *directShared) get() (piece, error) {
 		return p, nil
 	default:
 	}
-	mem, err := unix.Mmap(-1, 0, 2*directPiece, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
-	if err != nil {
-		return piece{}, err
+	mapping, mem := mapHugePages(directPiece)
+	if mapping == nil {
+		return piece{}, unix.ENOMEM
 	}
-	from := -reflect.ValueOf(mem).Pointer() % directPiece
-	p := piece{b: mem[from : from+directPiece], mapped: mem} // the rest is never accessed, so it uses no memory
-	_ = unix.Madvise(p.b, unix.MADV_HUGEPAGE)                // this is only advice
-	return p, nil
+	return piece{b: mem, mapped: mapping}, nil
 }
+
+// mapHugePages returns a new mapping and n bytes in it that begin at a huge page, or nil if there is no memory.
+func mapHugePages(n int) (mapping, mem []byte) {
+	mapping, err := unix.Mmap(-1, 0, n+hugePage, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE|unix.MAP_NORESERVE)
+	if err != nil {
+		return nil, nil
+	}
+	from := int(-reflect.ValueOf(mapping).Pointer() % hugePage)
+	mem = mapping[from : from+n]              // the rest is never accessed, so it uses no memory
+	_ = unix.Madvise(mem, unix.MADV_HUGEPAGE) // this is only advice
+	return mapping, mem
+}
+
+// discardPages frees the memory behind a part of a mapping, which stays valid.
+func discardPages(mem []byte) { _ = unix.Madvise(mem, unix.MADV_DONTNEED) }
+
+func unmapPages(mapping []byte) { _ = unix.Munmap(mapping) }
 
 func (s *directShared) put(p piece) {
 	select {
 	case s.free <- p:
 	default:
-		_ = unix.Munmap(p.mapped)
+		unmapPages(p.mapped)
 	}
 }
 
@@ -202,18 +216,6 @@ func (f *osFile) writeBlocks(fd int, off int64, bufs [][]byte) bool {
 		}
 	}
 	return flush()
-}
-
-// NewBuffer returns n bytes, in huge pages if they are enough to be written in place and the kernel has such pages. See
-// piece for the reason. The advice includes the neighbors in the heap, because a huge page is larger than most buffers.
-func NewBuffer(n int) []byte {
-	b := make([]byte, n)
-	if n >= InPlaceMin {
-		at := reflect.ValueOf(&b[0]).Pointer()
-		from, to := at&^(directPiece-1), (at+uintptr(n)+directPiece-1)&^(directPiece-1)
-		_, _, _ = unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_HUGEPAGE) // this is only advice
-	}
-	return b
 }
 
 // gather fills p from the beginning of bufs and returns the rest of bufs.

@@ -71,7 +71,9 @@ func (f *osFile) PunchHole(off, n int64) error      { return ErrUnsupported }
 func (f *osFile) SeekData(off int64) (int64, error) { return off, nil }
 func (f *osFile) SyncData() error                   { return f.File.Sync() }
 
-// NewBuffer returns n bytes.
-func NewBuffer(n int) []byte { return make([]byte, n) }
+// Without huge pages, an Arena has no advantage over the heap, and stays empty.
+func mapHugePages(int) (mapping, mem []byte) { return nil, nil }
+func discardPages([]byte)                    {}
+func unmapPages([]byte)                      {}
 
 func syncData(f vfs.File) error { return f.SyncData() }
