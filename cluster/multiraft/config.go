@@ -150,6 +150,7 @@ type Config struct {
 	// for both from Cache.
 	LogMemTableBytes   uint64 // default 4 MiB per drive
 	StateMemTableBytes uint64 // default 8 MiB per drive
+	RecentLogBytes     int    // log entries that stay in memory; default 32 MiB per drive
 	OpenTablesMax      int    // table files of all drives that stay open; default 1024
 	CompactionsMax     int    // concurrent compactions of all drives; default 2
 }

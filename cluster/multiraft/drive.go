@@ -104,7 +104,7 @@ func (h *Host) openStores(d Drive) (*driveStore, error) {
 		log, err := raftlog.Open(raftlog.Options{
 			FS: d.FS, Dir: dir, MemTableBytes: h.cfg.LogMemTableBytes, Cache: h.cfg.Cache, FileCache: h.fileCache,
 			Compactions: h.compactions, Logger: h.driveLogger(d), Check: d.Check, Rotating: d.Rotating, Space: d.Space,
-			OnFail: func(err error) { ds.failStore("raftlog", err) },
+			RecentBytes: h.cfg.RecentLogBytes, OnFail: func(err error) { ds.failStore("raftlog", err) },
 		})
 		ds.opening.Lock()
 		defer ds.opening.Unlock()

@@ -170,7 +170,8 @@ func (e *Engine) pebbleOptions(o EngineOptions) *pebble.Options {
 		DisableWAL:                  o.DisableWAL,
 		FormatMajorVersion:          formatVersion,
 		MemTableSize:                o.MemTableBytes,
-		L0CompactionThreshold:       8, // a compaction out of level 0 may rewrite all of the next level, so it should bring much
+		MaxManifestFileSize:         2 << 20, // a start reads the manifest and its mirror into memory
+		L0CompactionThreshold:       8,       // a compaction out of level 0 may rewrite all of the next level, so it should bring much
 		L0StopWritesThreshold:       24,
 		DisableTableStats:           o.idle,
 		DisableAutomaticCompactions: o.idle,

@@ -87,7 +87,7 @@ func (v *View) cacheLocked(l *raft.Log) {
 	if l.Index >= v.mu.low+ringEntries || v.mu.low == 0 || l.Index < v.mu.low {
 		v.mu.low = max(1, l.Index-min(l.Index, ringEntries-1))
 	}
-	for ; v.mu.bytes > ringBytesMax && v.mu.low < l.Index; v.mu.low++ {
+	for ; v.mu.bytes > min(ringBytesMax, v.s.recent.max) && v.mu.low < l.Index; v.mu.low++ {
 		if s := &v.mu.ring[v.mu.low%ringEntries]; *s != nil && (*s).Index != l.Index {
 			v.mu.bytes -= logBytes + len((*s).Data)
 			*s = nil

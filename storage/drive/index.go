@@ -234,6 +234,7 @@ func openIndex(d *Drive) (*index, error) {
 		MemTableSize:                uint64(d.cfg.MemTableBytes),
 		MemTableStopWritesThreshold: memTablesMax,
 		Logger:                      indexLogger{d},
+		MaxManifestFileSize:         2 << 20, // Pebble keeps several, and a start reads the last one
 		MaxOpenFiles:                256,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 1 },
 		EventListener: &pebble.EventListener{
