@@ -162,6 +162,7 @@ func getObject(q *request) (*response, error) {
 		o.Close()
 		return nil, err
 	}
+	o.Lifecycle = nil // a long download must not keep rules that the cache has dropped
 	q.resp.stream = &stream{q: q, o: o, status: status, again: getObject, said: said}
 	return &q.resp, nil
 }

@@ -221,6 +221,48 @@ func BucketByName(r pebble.Reader, name string) (*metapb.SysBucket, error) {
 	return bk, err
 }
 
+// EncodedBucket calls fn with the encoded SysBucket of a name, which is valid only during the call. So a caller can
+// recognize a row that it has decoded before. The errors are those of BucketByName and fn.
+func EncodedBucket(from Reader, name string, fn func(row []byte) error) error {
+	if v, ok := from.(View); ok {
+		return v.encodedBucket(name, fn)
+	}
+	bk, err := from.BucketByName(name)
+	if err != nil {
+		return err
+	}
+	row, err := bk.MarshalVT()
+	if err != nil {
+		return err
+	}
+	return fn(row)
+}
+
+func (v View) encodedBucket(name string, fn func(row []byte) error) error {
+	r, done := frozen(v.r)
+	defer done()
+	id, closeID, err := r.Get(nameKey(name))
+	if errors.Is(err, pebble.ErrNotFound) {
+		return errs.New(errs.NoSuchBucket, "bucket", name, "")
+	}
+	if err != nil {
+		return errs.Wrap(errs.DriveFailed, "sysstate", "bucket "+name, err)
+	}
+	defer closeID.Close()
+	if len(id) != 8 {
+		return corrupt(nameKey(name), errors.New("not a bucket id"))
+	}
+	row, closeRow, err := r.Get(bucketKey(binary.BigEndian.Uint64(id)))
+	if errors.Is(err, pebble.ErrNotFound) {
+		return corrupt(nameKey(name), errors.New("names a bucket that does not exist"))
+	}
+	if err != nil {
+		return errs.Wrap(errs.DriveFailed, "sysstate", "bucket "+name, err)
+	}
+	defer closeRow.Close()
+	return fn(row)
+}
+
 // BucketByID returns the bucket with an ID, in any state, or NoSuchBucket if there is none.
 func BucketByID(r pebble.Reader, id storage.BucketID) (*metapb.SysBucket, error) {
 	bk := &metapb.SysBucket{}

@@ -23,6 +23,7 @@ func bucketFromRow(r *metapb.SysBucket) Bucket {
 		Notification: r.Notification, Replication: r.Replication, Home: r.Home, Import: r.Import, HistoryDays: r.History.GetDays(), Limits: LimitsOf(r),
 		Lock: LockConfig{Enabled: r.ObjectLock, Mode: r.GetDefaultLock().GetMode(), Days: r.GetDefaultLock().GetDays(), Years: r.GetDefaultLock().GetYears()},
 	}
+	b.hasRules = r.Lifecycle != nil
 	for _, s := range r.Settings {
 		if b.Settings == nil {
 			b.Settings = make(map[string][]byte, len(r.Settings))
@@ -54,19 +55,20 @@ func bucketFromRow(r *metapb.SysBucket) Bucket {
 // lookupBucket reads the bucket's row from the system group, with all acknowledged changes. A bucket that is being
 // deleted still counts: its ranges decide whether it accepts writes.
 func (s *Store) lookupBucket(ctx context.Context, name string) (Bucket, error) {
-	var row *metapb.SysBucket
-	err := s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
-		row, err = r.BucketByName(name)
-		return err
+	var d *decodedBucket
+	err := s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) error {
+		return sysstate.EncodedBucket(r, name, func(row []byte) (err error) {
+			d, err = s.decoded.decode(name, row)
+			return err
+		})
 	})
 	if err != nil {
 		return Bucket{}, err
 	}
-	if row.State == metapb.BucketState_BUCKET_CREATING {
+	if d.creating {
 		return Bucket{}, errs.New(errs.NoSuchBucket, "bucket", name, "")
 	}
-	b := bucketFromRow(row)
-	b.Policy = s.policies.of(&b)
+	b := d.Bucket
 	if b.AccountLimits, err = s.accountLimits(ctx, b.Owner); err != nil {
 		return b, err
 	}
@@ -134,6 +136,7 @@ func (s *Store) listBuckets(ctx context.Context, acct Account, prefix, after str
 		rows, truncated, err = r.ListBuckets(acct.ID, prefix, after, max)
 		return err
 	})
+	out = slices.Grow(out, len(rows))
 	for _, row := range rows {
 		out = append(out, bucketFromRow(row))
 	}

@@ -47,7 +47,8 @@ func (s *Store) CreateUpload(ctx context.Context, acct Account, in *CreateUpload
 			return err
 		}
 		id := storage.UploadID{Seq: storage.Seq(res.VersionSeq), Nonce: nonce}
-		up = Upload{Key: in.Key, ID: id.String(), Initiated: msTime(res.TimeMs), Owner: ownedBy, Attributes: attrs, Lifecycle: b.Lifecycle}
+		up = Upload{Key: in.Key, ID: id.String(), Initiated: msTime(res.TimeMs), Owner: ownedBy, Attributes: attrs}
+		up.Lifecycle = s.rulesAt(ctx, b, 0)
 		return nil
 	})
 	return up, err
@@ -280,7 +281,8 @@ func (s *Store) CompleteUpload(ctx context.Context, acct Account, in *CompleteIn
 			}
 			out = &PutOutput{
 				ETag: res.Etag, VersionID: resultVersion(res), Checksums: res.Checksums, Modified: msTime(res.TimeMs), Size: int64(res.Size),
-				Attributes: up.GetAttributes(), Encryption: up.GetAttributes().GetEncryption(), Lifecycle: s.current(ctx, b).Lifecycle,
+				Attributes: up.GetAttributes(), Encryption: up.GetAttributes().GetEncryption(),
+				Lifecycle: s.rulesAt(ctx, s.current(ctx, b), 0),
 			}
 			return nil
 		}
@@ -484,7 +486,7 @@ func (s *Store) ListParts(ctx context.Context, acct Account, in *ListPartsInput)
 			return err
 		}
 		out = &ListPartsOutput{Upload: uploadFromRow(&b, in.Key, up), Truncated: more}
-		out.Upload.Lifecycle = s.current(ctx, b).Lifecycle
+		out.Upload.Lifecycle = s.rulesAt(ctx, s.current(ctx, b), 0)
 		for _, r := range rows {
 			out.Parts = append(out.Parts, Part{Number: int(r.Number), ETag: r.Etag, Size: int64(r.Size), Modified: msTime(r.ModifiedMs), Checksums: r.Checksums})
 			out.Next = int(r.Number)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"strings"
-	"sync"
 
 	"cairn/s3api/policy"
 )
@@ -34,35 +33,6 @@ func PolicyParts(kept []byte) (doc string, ids map[string]string) {
 		ids = nil
 	}
 	return strings.TrimPrefix(string(text), "\ufeff"), ids
-}
-
-// policies caches compiled policies by their text.
-type policies struct {
-	mu sync.Mutex
-	m  map[string]*policy.Policy
-}
-
-// policiesMax limits how many policies are cached. Each has at most policy.BytesMax.
-const policiesMax = 1000
-
-// of returns the compiled policy of a bucket; nil if it has none.
-func (c *policies) of(b *Bucket) *policy.Policy {
-	kept, there := b.Settings[PolicySetting]
-	if !there {
-		return nil
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	id := b.Name + "\x00" + string(kept)
-	if p := c.m[id]; p != nil {
-		return p
-	}
-	p := compilePolicy(b.Name, kept)
-	if c.m == nil || len(c.m) >= policiesMax {
-		c.m = make(map[string]*policy.Policy)
-	}
-	c.m[id] = p
-	return p
 }
 
 // compilePolicy compiles a stored policy. If it cannot be read, the result denies everything.

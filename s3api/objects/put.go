@@ -378,7 +378,8 @@ func (s *Store) commitPut(ctx context.Context, b Bucket, owner storage.Owner, ow
 		return nil, err
 	}
 	return &PutOutput{
-		ETag: st.etag, VersionID: resultVersion(res), Checksums: sums, Modified: msTime(res.TimeMs), Size: st.size, Attributes: attrs, Encryption: attrs.GetEncryption(), Lifecycle: b.Lifecycle,
+		ETag: st.etag, VersionID: resultVersion(res), Checksums: sums, Modified: msTime(res.TimeMs), Size: st.size,
+		Attributes: attrs, Encryption: attrs.GetEncryption(), Lifecycle: s.rulesAt(ctx, b, 0),
 	}, nil
 }
 

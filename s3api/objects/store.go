@@ -25,16 +25,16 @@ import (
 // Config contains the settings of a Store. All fields are required, except those whose comment gives the meaning of
 // their zero value.
 type Config struct {
-	Meta           *metaclient.Client
-	Chunks         *compress.Plane
-	Crypt          *crypt.Crypt // below Chunks, for encrypted data; nil: nothing can be encrypted
-	Keys           Keys         // nil: the only keys are those that clients send (SSE-C)
-	Pins           *pins.Registry
-	MayRead        func() bool                 // false: this gateway must not start reads: garbage collection would not wait for them; nil: true
-	AwaitRead      func(context.Context) error // returns when MayRead returns true, or Unavailable if that is not expected soon; required with MayRead
-	Logger         *slog.Logger
-	Region         string
-	BucketCacheMax int // maximum number of cached buckets; 0: 10,000
+	Meta       *metaclient.Client
+	Chunks     *compress.Plane
+	Crypt      *crypt.Crypt // below Chunks, for encrypted data; nil: nothing can be encrypted
+	Keys       Keys         // nil: the only keys are those that clients send (SSE-C)
+	Pins       *pins.Registry
+	MayRead    func() bool                 // false: this gateway must not start reads: garbage collection would not wait for them; nil: true
+	AwaitRead  func(context.Context) error // returns when MayRead returns true, or Unavailable if that is not expected soon; required with MayRead
+	Logger     *slog.Logger
+	Region     string
+	CacheBytes int64 // memory for cached buckets and their settings; 0: 128 MiB
 	// RestoreTimes returns how long the restore of a version from an archive class takes with a tier; nil: as long as at
 	// S3. Day is the length of each day of a restore. Days end at multiples of it since the epoch. Whole milliseconds; 0:
 	// 24 h.
@@ -82,7 +82,7 @@ type Blocks interface {
 type Store struct {
 	cfg       Config
 	buckets   bucketCache
-	policies  policies
+	decoded   decodedBuckets
 	accesses  accesses
 	md5s      checksum.MD5s
 	retrieved retrieved
@@ -97,8 +97,8 @@ func New(cfg Config) *Store {
 	if cfg.Chunks != nil && !cfg.Meta.TakesChunks() {
 		panic("objects: without metaclient.Config.Staged, committed chunks would be discarded")
 	}
-	if cfg.BucketCacheMax == 0 {
-		cfg.BucketCacheMax = 10000
+	if cfg.CacheBytes == 0 {
+		cfg.CacheBytes = 128 << 20
 	}
 	if cfg.RestoreTimes == nil {
 		cfg.RestoreTimes = RestoreTime
@@ -110,18 +110,18 @@ func New(cfg Config) *Store {
 		cfg.Day = 24 * time.Hour
 	}
 	s := &Store{cfg: cfg, retrieved: newRetrieved()}
-	s.buckets.max, s.md5s.Standard = cfg.BucketCacheMax, cfg.StandardMD5
+	s.buckets.byName.bytesMax, s.decoded.byName.bytesMax = cfg.CacheBytes/4, cfg.CacheBytes/4*3
+	s.md5s.Standard = cfg.StandardMD5
 	return s
 }
 
 // bucketCache caches buckets by name. An entry may be stale. The bucket's row in the range decides, and if the range
-// rejects a command, the entry is dropped (design rule 8). Store uses only these parts of an entry's configuration: the
-// lifecycle rules that responses mention (see rulesAt), the default storage class (see current), and the permissions
-// (see remembered).
+// rejects a command, the entry is dropped (design rule 8). Store uses only these parts of an entry's configuration:
+// whether there are lifecycle rules (see rulesAt), the default storage class (see current), and the permissions (see
+// remembered).
 type bucketCache struct {
-	mu  sync.RWMutex
-	m   map[string]cachedBucket
-	max int
+	mu     sync.RWMutex
+	byName sizedMap[cachedBucket]
 }
 
 type cachedBucket struct {
@@ -132,7 +132,7 @@ type cachedBucket struct {
 func (c *bucketCache) get(name string) (b Bucket, mark uint64, ok bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	e, ok := c.m[name]
+	e, ok := c.byName.get(name)
 	return e.Bucket, e.mark, ok
 }
 
@@ -145,32 +145,20 @@ func (s *Store) remembered(acct *Account, name string) (b Bucket, ok bool) {
 	return b, ok && (leased && mark == now || !leased && b.Policy == nil && acct.itself(b.Owner))
 }
 
-// rulesKept is the size in bytes up to which lifecycle rules are cached with their bucket. Rules can have up to 2 MiB.
-const rulesKept = 64 << 10
-
-// put caches the bucket, unless the cached entry is newer. If the lifecycle rules are larger than rulesKept, put caches
-// the bucket without them and with generation 0. Then reads look up the rules each time, and the memory of the cache is
-// bounded.
+// put caches the brief form of a complete bucket, unless the cached entry is newer.
 func (c *bucketCache) put(b Bucket, mark uint64) {
-	if b.Lifecycle != nil && b.Lifecycle.SizeVT() > rulesKept {
-		b.Lifecycle, b.Generation = nil, 0
-	}
-	b.Tiering, b.Notification, b.Replication, b.Settings = nil, nil, nil, nil // may be large, and are never read from the cache
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if have, ok := c.m[b.Name]; ok && have.ID == b.ID && (have.Generation > b.Generation || have.mark > mark) {
+	if have, ok := c.byName.get(b.Name); ok && have.ID == b.ID && (have.Generation > b.Generation || have.mark > mark) {
 		return
 	}
-	if c.m == nil || len(c.m) >= c.max {
-		c.m = make(map[string]cachedBucket) // dropping all entries is simple, rare and cheap: each one costs one read
-	}
-	c.m[b.Name] = cachedBucket{b, mark}
+	c.byName.put(b.Name, cachedBucket{b.brief(), mark}, b.briefBytes())
 }
 
 func (c *bucketCache) drop(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.m, name)
+	c.byName.drop(name)
 }
 
 // lockBucket waits for the lock of a bucket's name or for ctx.
@@ -180,7 +168,7 @@ func (s *Store) lockBucket(ctx context.Context, name string) (unlock func(), err
 }
 
 // withBucket looks up the bucket, checks that the account is allowed to do what it requests there (to the object at
-// key, unless key is ""), and calls fn.
+// key, unless key is ""), and calls fn with the brief bucket.
 //
 // The cached entry may describe a bucket that no longer exists. So if access is denied or a range returns NoSuchBucket,
 // withBucket looks up the name again before it returns an error. If another bucket has the name now, it calls fn once
@@ -206,6 +194,7 @@ func (s *Store) withBucket(ctx context.Context, acct Account, name string, key s
 		return gone // the bucket is being deleted
 	}
 	s.buckets.put(b, mark)
+	b = b.brief()
 	if err = s.authorize(ctx, acct, &b, key); err != nil {
 		return err
 	}
@@ -227,25 +216,27 @@ const rulesWait = 250 * time.Millisecond
 
 // rulesAt returns the lifecycle rules of a bucket whose range knows the given generation of its configuration. It
 // returns nil if there are no rules, or if they cannot be determined now. Responses only mention the rules, so no
-// request fails without them. The bucket from withBucket already has the correct rules, at no cost, unless the
-// configuration has changed since then.
+// request fails without them. They cost no read, unless the configuration has changed or has left the cache.
 func (s *Store) rulesAt(ctx context.Context, b Bucket, generation uint64) *metapb.LifecycleConfig {
-	if b.Generation >= generation {
-		return b.Lifecycle
+	if b.Generation >= generation && !b.hasRules {
+		return nil
+	}
+	if d := s.decoded.last(b.Name); d != nil && d.ID == b.ID && d.Generation >= max(generation, b.Generation) {
+		return d.Lifecycle
 	}
 	now, _ := s.refresh(ctx, b)
 	return now.Lifecycle
 }
 
-// current returns a bucket from withBucket with the latest lifecycle rules, default storage class and default
-// encryption. A node that cannot reach the system group uses those that it knows.
+// current returns a bucket from withBucket with the latest generation, default storage class and default encryption.
+// A node that cannot reach the system group uses those that it knows.
 func (s *Store) current(ctx context.Context, b Bucket) Bucket {
 	mark, leased := s.cfg.Meta.ConfigMark()
 	if cached, cachedAt, ok := s.buckets.get(b.Name); leased && ok && cachedAt == mark && cached.Generation <= b.Generation {
 		return b
 	}
 	if now, ok := s.refresh(ctx, b); ok {
-		return now
+		return now.brief()
 	}
 	return b
 }

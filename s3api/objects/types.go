@@ -117,7 +117,7 @@ type Bucket struct {
 	Ownership         string             // of its objects: BucketOwnerPreferred or ObjectWriter; "" is BucketOwnerEnforced
 	ACL               *metapb.ACL        // read-only; nil: only the owner has access. Not in lists of buckets
 
-	Lifecycle  *metapb.LifecycleConfig // read-only; nil: not set. Not in lists of buckets
+	Lifecycle  *metapb.LifecycleConfig // read-only; nil: not set. Only from HeadBucket
 	Tiering    []*metapb.TieringConfig // read-only, ordered by ID; only from HeadBucket
 	Generation uint64                  // counts the configuration changes of the bucket, including its rules
 
@@ -136,6 +136,7 @@ type Bucket struct {
 	Logging    string                   // destination of the bucket's access logs, as PutBucketSetting stores it; "": none
 
 	encryptsAll bool // it has EncryptAllSetting
+	hasRules    bool // it has lifecycle rules, even if brief has removed them
 
 	Settings map[string][]byte // read-only: what PutBucketSetting stores, by name. Only from HeadBucket
 
