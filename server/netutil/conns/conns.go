@@ -3,7 +3,9 @@
 //
 // At the limit, a new connection replaces another one: the one that has been idle for longest,
 // because its client can open it again at any time. If none is idle, it replaces the slowest
-// connection of the client with the most connections.
+// connection of the client with the most connections. If memory is bounded, an ordinary burst can
+// reach the limit. A new connection then first waits for another one to end, because most of them
+// only have to receive their 503.
 package conns
 
 import (
@@ -24,6 +26,10 @@ const (
 	starvedClose = 16                    // idle connections that are closed before that
 	logEvery     = 10 * time.Second
 	speedSpan    = 10 * time.Second // the speed of a connection is measured over at least this time
+
+	idleMin  = 5 * time.Second  // a connection that has been idle for less is probably about to send a request
+	roomWait = 10 * time.Second // how long the limit may be reached without a break before no connection is spared
+	roomPoll = 5 * time.Millisecond
 )
 
 // Listener limits the connections of another one. Its owner must report which of them have requests, see Busy.
@@ -35,6 +41,10 @@ type Listener struct {
 	n      atomic.Int64
 	bufs   sync.Pool // *[]byte of heldMax, for held data
 	end    drainState
+	memory *Memory // may be nil
+
+	fullSince time.Time   // since when no new connection has found room without displacing a recent one; only for Accept
+	waiting   atomic.Bool // see Waiting
 
 	mu struct {
 		sync.Mutex
@@ -65,7 +75,8 @@ type conn struct {
 	idle   atomic.Int64 // since when no request has been in progress, unix ns; 0: one is
 	silent atomic.Bool  // no request has come yet
 	once   sync.Once
-	held   *[]byte // data that waits for Release; nil: none. Only for the goroutine that writes
+	memory *connMemory // may be nil
+	held   *[]byte     // data that waits for Release; nil: none. Only for the goroutine that writes
 
 	// Guarded by Listener.mu: the bytes that had been moved at a certain time, and the speed until then, in bytes per
 	// second.
@@ -74,8 +85,12 @@ type conn struct {
 	speed    float64
 }
 
-func (c *conn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
+func (c *conn) Read(p []byte) (n int, err error) {
+	if c.memory != nil {
+		n, err = c.memory.read(p, c.idle.Load() != 0)
+	} else {
+		n, err = c.Conn.Read(p)
+	}
 	c.moved.Add(int64(n))
 	return n, err
 }
@@ -142,6 +157,9 @@ func (c *conn) Close() error {
 	c.once.Do(func() {
 		c.markUsed()
 		c.l.drop(c)
+		if c.memory != nil {
+			c.memory.close()
+		}
 	})
 	return c.Conn.Close()
 }
@@ -152,6 +170,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 	for waited := false; ; {
 		raw, err := l.Listener.Accept()
 		if err == nil {
+			l.awaitRoom()
 			c := l.add(raw)
 			if victim := l.excess(c); victim != nil {
 				victim.Close()
@@ -197,6 +216,9 @@ func (l *Listener) Busy(c net.Conn, busy bool) {
 		return
 	}
 	mine.markUsed()
+	if mine.memory != nil {
+		mine.memory.endHead()
+	}
 	if busy {
 		mine.idle.Store(0)
 	} else {
@@ -209,8 +231,11 @@ func (l *Listener) Dense() bool { return l.n.Load() > int64(l.max)*3/4 }
 
 func (l *Listener) add(raw net.Conn) *conn {
 	now := time.Now()
-	c := &conn{Conn: raw, l: l, from: clientOf(raw), markedAt: now, speed: math.Inf(1)}
+	c := &conn{Conn: raw, l: l, from: clientOf(raw), markedAt: now, speed: math.Inf(1), memory: l.memory.open(raw)}
 	c.idle.Store(now.UnixNano())
+	if l.memory != nil && l.Dense() { // or idle connections in the backlog would each hold up the others for idleMin
+		c.idle.Add(-int64(silentFor(raw)))
+	}
 	c.silent.Store(true)
 	l.end.silent.Add(1)
 	l.n.Add(1)
@@ -246,6 +271,43 @@ func clientOf(c net.Conn) netip.Prefix {
 	}
 	p, _ := a.Prefix(bits) // the zero prefix if there is no address
 	return p
+}
+
+// awaitRoom waits until a new connection fits, or can replace one that is really idle. Further clients wait in the
+// system's backlog meanwhile. If that does not happen for roomWait, it stops waiting until it has happened again, so that
+// a client that holds all connections cannot slow down the others.
+func (l *Listener) awaitRoom() {
+	if l.memory == nil {
+		return
+	}
+	defer l.waiting.Store(false)
+	for l.n.Load() >= int64(l.max) && l.end.until.Load() == 0 && !l.end.closed.Load() {
+		now := time.Now()
+		if c := l.longestIdle(); c != nil && c.idleFor(now) >= idleMin {
+			break
+		}
+		if l.fullSince.IsZero() {
+			l.fullSince = now
+		}
+		if now.Sub(l.fullSince) >= roomWait {
+			return
+		}
+		l.waiting.Store(true)
+		time.Sleep(roomPoll)
+	}
+	l.fullSince = time.Time{}
+}
+
+// Waiting reports whether a new connection waits for room. The server should then end connections with their responses,
+// which no client takes for a failure.
+func (l *Listener) Waiting() bool { return l.waiting.Load() }
+
+// idleFor returns for how long no request has been in progress.
+func (c *conn) idleFor(now time.Time) time.Duration {
+	if since := c.idle.Load(); since != 0 {
+		return now.Sub(time.Unix(0, since))
+	}
+	return 0
 }
 
 // excess returns the connection that must be closed for c, or nil.
