@@ -26,8 +26,8 @@ const (
 	anonymousShare = routing.AnonymousShare
 )
 
-// waitingPerWorking is how many requests can wait for their clients for each one that can be at work.
-const waitingPerWorking = 8
+// WaitingPerWorking is how many requests can wait for their clients for each one that can be at work, by default.
+const WaitingPerWorking = 8
 
 // admission counts the requests in progress. A request is at work while the store has something to do for it. It waits
 // while its body arrives or its response is sent. That takes as long as the client likes, so a waiting request uses no
@@ -48,8 +48,8 @@ const (
 	waiting uint64 = 1 << 32
 )
 
-func newAdmission(workMax int) *admission {
-	return &admission{workMax: int64(workMax), allMax: int64(workMax) * (1 + waitingPerWorking), seed: maphash.MakeSeed(), byParty: map[partyID]uint64{}}
+func newAdmission(workMax, allMax int) *admission {
+	return &admission{workMax: int64(workMax), allMax: int64(allMax), seed: maphash.MakeSeed(), byParty: map[partyID]uint64{}}
 }
 
 // counts returns the number of requests at work, and of all requests.
@@ -191,23 +191,20 @@ func (q *request) caller() routing.Caller {
 
 // hold reserves memory for a document or a form until the request ends.
 func (q *request) hold(n int64) error {
-	if !q.held.Take(q.h.documents, q.caller(), n) {
+	if !q.held.TakeCapped(q.h.documents, q.caller(), n) {
 		return s3err.Explain(s3err.SlowDown, "", sentenceOf(routing.NoMemory(q.h.cfg.XMLBytesMax)))
 	}
 	return nil
 }
 
-// decodedBytesMax returns the memory for decoded documents. The largest one must fit.
-func (h *handler) decodedBytesMax() int64 { return max(h.cfg.XMLBytesMax, DefaultXMLBytesMax) }
-
 // holdDecoded counts the items of a document, and reserves memory for its decoded form until the request ends.
 func (q *request) holdDecoded(limits *routing.Body, doc []byte) error {
 	n, err := limits.Measure(doc)
 	switch {
-	case err == nil && q.decoded.Take(q.h.decoded, q.caller(), n):
+	case err == nil && q.decoded.TakeCapped(q.h.decoded, q.caller(), n):
 		return nil
 	case err == nil:
-		return s3err.Explain(s3err.SlowDown, "", sentenceOf(routing.NoMemory(q.h.decodedBytesMax())))
+		return s3err.Explain(s3err.SlowDown, "", sentenceOf(routing.NoMemory(q.h.cfg.DecodedBytesMax)))
 	case limits.Format == routing.XML:
 		return s3err.Explain(s3err.MalformedXML, "", sentenceOf(err)).WithLimit(limits.ItemsMax, "elements")
 	case limits.Format == routing.Protobuf:
@@ -230,7 +227,7 @@ func (q *request) holdAnswer() error {
 	if n <= routing.SmallBytes {
 		return nil
 	}
-	if !q.answered.Take(q.h.answers, q.caller(), n) && q.r.Method == http.MethodGet {
+	if !q.answered.TakeCapped(q.h.answers, q.caller(), n) && q.r.Method == http.MethodGet {
 		q.out.B = q.out.B[:0]
 		q.short()
 		return s3err.New(s3err.SlowDown, "")

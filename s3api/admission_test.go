@@ -69,7 +69,7 @@ func TestSlowClientsHoldNoPlace(t *testing.T) {
 // TestShares checks that clients that use much leave something for others, and that a single client gets nearly
 // everything.
 func TestShares(t *testing.T) {
-	c := newAdmission(512)
+	c := newAdmission(512, 9*512)
 	fill := func(party partyID, share int64) (n int) {
 		for ; ; n++ {
 			var s ticket
@@ -83,7 +83,7 @@ func TestShares(t *testing.T) {
 	if a < 512*8/9 || b < 40 || other < 4 {
 		t.Errorf("one account alone got %d of 512 places, the next %d, the third %d", a, b, other)
 	}
-	c = newAdmission(512)
+	c = newAdmission(512, 9*512)
 	if n := fill(c.party('?', ""), anonymousShare); n > 257 {
 		t.Errorf("requests that nobody signed got %d of 512 places", n)
 	}
@@ -93,7 +93,7 @@ func TestShares(t *testing.T) {
 }
 
 func TestUserLeavesPlacesForTheRestOfItsAccount(t *testing.T) {
-	c := newAdmission(512)
+	c := newAdmission(512, 9*512)
 	fill := func(user partyID) (n int) {
 		for ; ; n++ {
 			var s ticket
@@ -109,7 +109,7 @@ func TestUserLeavesPlacesForTheRestOfItsAccount(t *testing.T) {
 }
 
 func TestNoUserIsRejectedForTheRequestsOfAnother(t *testing.T) {
-	c := newAdmission(512)
+	c := newAdmission(512, 9*512)
 	admit := func(s *ticket, user string) bool {
 		s.acquire(c)
 		return s.join(c.addressParty("192.0.2.1:1"), addressShare) && s.join(c.party('#', "team"), accountShare) && s.joinUser(c.party('/', user))

@@ -23,6 +23,7 @@
 package s3api
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
@@ -35,6 +36,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"cairn/proto/metapb"
 	"cairn/s3api/awsjson"
@@ -236,6 +239,13 @@ type Config struct {
 	RequestsMax int           // requests that the store works on at the same time; beyond that: 503 SlowDown. Eight times as many may wait for their clients; default 1024
 	XMLBytesMax int64         // bytes of XML bodies and forms that all requests hold at the same time, and again of XML responses; default 64 MiB
 	IdleTimeout time.Duration // how long a client can leave a body unsent or unread; default 1 minute
+	// InProgressMax limits all requests, at work or waiting for their clients; default nine times RequestsMax.
+	InProgressMax int
+	// DecodedBytesMax is the memory for decoded documents; default 64 MiB.
+	DecodedBytesMax int64
+	// PageBytesMax is the memory for the rows that requests decode and the responses that they build from them. Further
+	// requests wait for it. Default: PageBytes for each of RequestsMax.
+	PageBytesMax int64
 	// Dense reports whether other requests may soon be rejected because slow clients hold connections or buffers. nil:
 	// never. It is called occasionally for each slow request, and must be cheap.
 	Dense func() bool
@@ -261,6 +271,9 @@ func (c *Config) setDefaults() {
 	if c.XMLBytesMax == 0 {
 		c.XMLBytesMax = DefaultXMLBytesMax
 	}
+	c.InProgressMax = cmp.Or(c.InProgressMax, c.RequestsMax*(1+WaitingPerWorking))
+	c.DecodedBytesMax = cmp.Or(c.DecodedBytesMax, DefaultXMLBytesMax)
+	c.PageBytesMax = cmp.Or(c.PageBytesMax, int64(c.RequestsMax)*PageBytes)
 	if c.IdleTimeout == 0 {
 		c.IdleTimeout = DefaultIdleTimeout
 	}
@@ -302,8 +315,8 @@ func (c *Config) Validate() error {
 		return bad(c.ObjectOwnership, "an object ownership is BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter")
 	case c.RequestsMax < 0:
 		return bad("RequestsMax", "must not be negative")
-	case c.XMLBytesMax != 0 && c.XMLBytesMax < xmlBodyMax:
-		return bad("XMLBytesMax", "must allow at least one document of 8 MiB")
+	case c.XMLBytesMax != 0 && c.XMLBytesMax < documentStepMax:
+		return bad("XMLBytesMax", "must be at least 1 MiB")
 	case c.IdleTimeout < 0:
 		return bad("IdleTimeout", "must not be negative")
 	case strings.ContainsFunc(c.HostID, func(r rune) bool { return r <= ' ' || r >= 0x7f }):
@@ -329,6 +342,8 @@ type handler struct {
 	answers   *routing.Budget // XML responses that are being sent
 	failures  iam.Failures
 	ignored   struct{ headers, params, elements ignoredNames }
+
+	pageMemory *semaphore.Weighted // see reservePage
 }
 
 // New returns the S3 handler. It serves every path and method: do not put it behind a mux that cleans paths.
@@ -340,8 +355,11 @@ func New(cfg Config, b Backend) (http.Handler, error) {
 		return nil, errs.New(errs.InvalidArgument, "s3api config", "backend", "is required")
 	}
 	cfg.setDefaults()
-	h := &handler{cfg: cfg, backend: b, verifier: sigv4.NewVerifier(), routes: newRoutes(append(operations(), controlOperations()...)), idSeed: mathrand.Uint64(), admission: newAdmission(cfg.RequestsMax)}
-	h.documents, h.decoded, h.answers = routing.NewMemoryBudget(cfg.XMLBytesMax), routing.NewMemoryBudget(h.decodedBytesMax()), routing.NewMemoryBudget(cfg.XMLBytesMax)
+	h := &handler{cfg: cfg, backend: b, verifier: sigv4.NewVerifier(), idSeed: mathrand.Uint64()}
+	h.routes = newRoutes(append(operations(), controlOperations()...))
+	h.admission, h.pageMemory = newAdmission(cfg.RequestsMax, cfg.InProgressMax), semaphore.NewWeighted(cfg.PageBytesMax)
+	h.documents, h.answers = routing.NewMemoryBudget(cfg.XMLBytesMax), routing.NewMemoryBudget(cfg.XMLBytesMax)
+	h.decoded = routing.NewMemoryBudget(cfg.DecodedBytesMax)
 	h.requests.New = func() any { return new(request) }
 	h.calls.New = func() any { return new(Call) }
 	return h, nil

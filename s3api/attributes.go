@@ -66,6 +66,9 @@ func getObjectAttributes(q *request) (*response, error) {
 	}
 	var o *objects.Object
 	if set.parts && page.max > 0 {
+		if err := q.reservePage(int64(page.max) * partEntryBytes); err != nil {
+			return nil, err
+		}
 		o, page.parts, page.more, err = q.h.backend.ObjectParts(q.r.Context(), q.acct, in, page.after, page.max)
 	} else {
 		o, err = q.h.backend.HeadObject(q.r.Context(), q.acct, in)

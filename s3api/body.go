@@ -485,7 +485,11 @@ func (q *request) readXML() ([]byte, error) {
 			return nil, err
 		}
 	}
-	return q.readBody(false)
+	doc, err := q.readBody(false)
+	if err != nil {
+		return nil, err
+	}
+	return doc, q.reservePage(commandPerByte * q.decoded.Size())
 }
 
 // unauthorizedBytesMax is the size up to which a document is decoded before its request is authorized. The store

@@ -34,36 +34,31 @@ func listBuckets(q *request) (*response, error) {
 			return nil, err
 		}
 	}
-	var page []objects.Bucket
-	more := true
-	for more && len(page) < maxBuckets {
-		var got []objects.Bucket
-		var err error
-		if got, more, err = q.h.backend.ListBuckets(q.r.Context(), q.acct, prefix, after, maxBuckets-len(page)); err != nil {
-			return nil, err
-		}
-		for _, b := range got {
-			after = b.Name
-			if region == "" || region == q.h.regionOf(b) {
-				page = append(page, b)
-			}
-		}
-		more = more && len(got) > 0
-	}
-	if len(page) == 0 && region != "" && region != q.h.regionFor(region) && !looksLikeRegion(region) {
-		return nil, badValue("bucket-region", region, "Argument value "+errs.Clip(region)+" is not a valid AWS Region")
+	if err := q.reservePage(int64(maxBuckets) * bucketEntryBytes); err != nil {
+		return nil, err
 	}
 	q.document("ListAllMyBucketsResult")
 	w := &q.out
 	q.owner("Owner", q.acct.ID)
 	w.Open("Buckets")
-	for _, b := range page {
-		w.Open("Bucket")
-		w.Raw("Name", b.Name)
-		w.Time("CreationDate", b.Created)
-		w.Raw("BucketRegion", q.h.regionOf(b))
-		w.Raw("BucketArn", bucketARN+b.Name)
-		w.Close("Bucket")
+	listed, more := 0, true
+	for more && listed < maxBuckets { // in steps, because a decoded bucket is much larger than its entry
+		var got []objects.Bucket
+		var err error
+		if got, more, err = q.h.backend.ListBuckets(q.r.Context(), q.acct, prefix, after, min(maxBuckets-listed, listMax)); err != nil {
+			return nil, err
+		}
+		for _, b := range got {
+			after = b.Name
+			if region == "" || region == q.h.regionOf(b) {
+				q.bucketEntry(b)
+				listed++
+			}
+		}
+		more = more && len(got) > 0
+	}
+	if listed == 0 && region != "" && region != q.h.regionFor(region) && !looksLikeRegion(region) {
+		return nil, badValue("bucket-region", region, "Argument value "+errs.Clip(region)+" is not a valid AWS Region")
 	}
 	w.Close("Buckets")
 	if more {
@@ -74,6 +69,16 @@ func listBuckets(q *request) (*response, error) {
 	}
 	w.Close("ListAllMyBucketsResult")
 	return q.ok(), nil
+}
+
+func (q *request) bucketEntry(b objects.Bucket) {
+	w := &q.out
+	w.Open("Bucket")
+	w.Raw("Name", b.Name)
+	w.Time("CreationDate", b.Created)
+	w.Raw("BucketRegion", q.h.regionOf(b))
+	w.Raw("BucketArn", bucketARN+b.Name)
+	w.Close("Bucket")
 }
 
 func (h *handler) regionOf(b objects.Bucket) string {

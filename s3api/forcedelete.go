@@ -92,6 +92,9 @@ func (q *request) purge(prefix string, exact bool) error {
 		lister.Request.Action = "s3:ListBucketVersions"
 	}
 	for after := ""; ; {
+		if err := q.reservePage(PageBytes); err != nil {
+			return err
+		}
 		page, err := q.h.backend.ListVersions(q.r.Context(), lister, &objects.ListVersionsInput{Bucket: q.bucket, Prefix: prefix, KeyMarker: after, Max: listMax})
 		if err != nil {
 			return err

@@ -16,6 +16,7 @@ type listing struct {
 	restores          bool // x-amz-optional-object-attributes requests the restore status of objects
 }
 
+// listing reads the parameters, and reserves the memory for the page.
 func (q *request) listing(maxName string) (l listing, err error) {
 	l.prefix, _ = q.param("prefix")
 	l.delimiter, _ = q.param("delimiter")
@@ -27,9 +28,11 @@ func (q *request) listing(maxName string) (l listing, err error) {
 		return l, err
 	}
 	if q.op.name != "ListMultipartUploads" {
-		l.restores, err = q.restoreListed()
+		if l.restores, err = q.restoreListed(); err != nil {
+			return l, err
+		}
 	}
-	return l, err
+	return l, q.reserveListing(l.max)
 }
 
 // list gets the page that follows after from the backend. An empty page is complete, as at S3.

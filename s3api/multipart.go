@@ -361,6 +361,9 @@ func listParts(q *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := q.reservePage(int64(maxParts) * partEntryBytes); err != nil {
+		return nil, err
+	}
 	out, err := q.h.backend.ListParts(q.r.Context(), q.acct, &objects.ListPartsInput{Bucket: q.bucket, Key: q.key, UploadID: id, After: after, Max: maxParts})
 	if err != nil {
 		return nil, err

@@ -128,6 +128,9 @@ func (q *request) serve() (*response, error) {
 		err = q.checkHeaders()
 	}
 	if err == nil {
+		err = q.reserveRules()
+	}
+	if err == nil {
 		var resp *response
 		if resp, err = q.op.handle(q); err == nil {
 			return resp, nil
@@ -199,6 +202,7 @@ func (q *request) document(root string) {
 
 // writeHeader sends status and headers. They cannot be changed afterwards.
 func (q *request) writeHeader(status int, length int64) {
+	q.releasePage()
 	q.status = status
 	q.auditResponse(length)
 	q.settleBody()
@@ -358,6 +362,7 @@ func (q *request) send(resp *response) error {
 
 // refuse sets the headers of an error response, and records the error for the operator.
 func (q *request) refuse(err error) (e *s3err.Error, status int) {
+	q.releasePage()
 	q.pauseRejected()
 	e = q.describe(err)
 	q.headers = q.headers[:q.kept]
@@ -426,6 +431,24 @@ func (q *request) fail(err error) {
 	q.set("Content-Type", "application/xml")
 	q.writeHeader(status, int64(len(w.B)))
 	q.write(w.B)
+	if status == http.StatusServiceUnavailable {
+		q.linger()
+	}
+}
+
+// linger discards the large body of a rejected request, for up to the deadline of settleBody. Many clients read the
+// response only after they have sent everything, and would see a reset connection instead of the 503.
+func (q *request) linger() {
+	sending := !q.expects || q.body != nil && !q.body.began.IsZero()
+	if q.r.ProtoMajor != 1 || q.r.ContentLength <= drainBytesMax || !sending || q.body != nil && q.body.ended {
+		return
+	}
+	q.release()
+	q.held.Release()
+	q.in = nil
+	if http.NewResponseController(q.w).Flush() == nil {
+		_, _ = io.Copy(io.Discard, q.r.Body) // an error means that the client has stopped, or is too slow
+	}
 }
 
 // errorTextMax limits each text of an error response, in bytes. It may repeat a value from the request, and no budget

@@ -65,6 +65,7 @@ type request struct {
 	held      routing.Lease // of handler.documents
 	decoded   routing.Lease // of handler.decoded
 	answered  routing.Lease // of handler.answers
+	pageBytes int64         // of handler.pageMemory
 	bytesIn   int64
 	bytesOut  int64
 	status    int
@@ -125,6 +126,7 @@ func (q *request) end() {
 	q.held.Release()
 	q.decoded.Release()
 	q.answered.Release()
+	q.releasePage()
 	clear(q.params)
 	clear(q.headers)
 	clear(q.values)

@@ -54,11 +54,11 @@ func putSnowball(q *request) (*response, error) {
 	if err := q.h.backend.Authorize(q.r.Context(), q.acct, q.bucket, q.key); err != nil {
 		return nil, err
 	}
-	bytesMax := q.h.cfg.XMLBytesMax / 2
+	bytesMax := max(xmlBodyMax, q.h.cfg.XMLBytesMax/2)
 	archive, err := q.readDocument(bytesMax, false)
 	if err != nil {
 		if s3err.From(err).Code == s3err.MaxMessageLengthExceeded {
-			err = badArchive("it has more than " + itoa(bytesMax) + " bytes. Split it, or raise the server's --buffer-bytes")
+			err = badArchive("it has more than " + itoa(bytesMax) + " bytes. Split it, or raise the server's memory and --buffer-bytes")
 		}
 		return nil, err
 	}

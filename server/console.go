@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 
 	"cairn/s3api"
 	"cairn/s3api/credentials"
@@ -15,7 +14,6 @@ import (
 	"cairn/server/config"
 	"cairn/server/console"
 	"cairn/server/console/links"
-	"cairn/server/core"
 	"cairn/server/netutil/conns"
 )
 
@@ -43,7 +41,7 @@ func (s *Server) consoleServer(l net.Listener, api, admin http.Handler) (*http.S
 	h, err := console.New(console.Config{S3: signedHere(api), Admin: signedHere(admin), Rights: consoleRights{s}, People: users,
 		Region: s.cfg.Region, Now: s.env.Now, Logger: s.env.Logger, Logins: logins,
 		Links:  heldLinks{links.New(links.Config{Meta: s.core.Meta, Sessions: s.finder, Now: s.env.Now, Time: s.core.Groups.Time}), s},
-		Record: s.recordConsole, ArchiveBytesMax: core.ArchiveBytes(&s.cfg, os.DirFS("/")),
+		Record: s.recordConsole, ArchiveBytesMax: s.memory.Archives, DocumentBytesMax: s.memory.Admin,
 		About: func(host string) console.About {
 			return console.About{
 				Version: s.env.Version, Store: s.core.Controller.StoreID(), Node: s.cfg.Node, S3: s.urlAt(host), Region: s.cfg.Region,
@@ -52,7 +50,7 @@ func (s *Server) consoleServer(l net.Listener, api, admin http.Handler) (*http.S
 	if err != nil {
 		return nil, nil, err
 	}
-	limited := conns.Limit(l, s.files.Admin, "console", s.env.Logger)
+	limited := conns.Limit(l, s.files.Admin, "console", s.env.Logger).Within(s.sockets)
 	return s.clientServer(routing.Deadlines(adminapi.MarkConsole(h)), limited), limited, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 
+	"cairn/s3api"
 	"cairn/s3api/iam"
 	"cairn/s3api/routing"
 )
@@ -21,6 +22,16 @@ const (
 // connection share its window, whatever HTTP/2 allows, so only clients that offer nothing else get HTTP/2.
 func s3Protocols() []string { return []string{"http/1.1", "h2"} }
 
+// narrowHTTP2 returns the settings of connections without a wide window. If the memory of sockets is bounded to unsent
+// bytes for each, their windows and frames are small, too. Otherwise, they have net/http's 1 MiB.
+func narrowHTTP2(unsent int) *http.HTTP2Config {
+	flow := &http.HTTP2Config{WriteByteTimeout: s3api.DefaultIdleTimeout}
+	if unsent > 0 && unsent < 1<<20 {
+		flow.MaxReceiveBufferPerConnection, flow.MaxReadFrameSize = max(unsent, 64<<10), max(unsent, 16<<10)
+	}
+	return flow
+}
+
 // http2Windows is the memory in which bodies wait until they are read, which with HTTP/1.1 is the kernel's. Connections
 // reserve it instead of requests, because net/http also keeps the bodies of invalid requests, which reach no handler.
 type http2Windows struct {
@@ -32,7 +43,7 @@ func newHTTP2Windows(bytes int64) http2Windows {
 	return http2Windows{routing.NewMemoryBudget(bytes), int(min(http2ConnectionBytes, bytes/2))}
 }
 
-// widen gives the connections of a server wide windows while the budget lasts. Further ones get net/http's 1 MiB. The
+// widen gives the connections of a server wide windows while the budget lasts. Further ones stay narrow. The
 // clients are not authenticated yet, so each address has the share of an account.
 func (w http2Windows) widen(srv *http.Server) {
 	flow := *srv.HTTP2

@@ -80,12 +80,12 @@ func (c *rawHTTP2) sendInvalid(requests uint32) int {
 
 func TestHTTP2BodiesStayWithinTheirBudgetWithoutAHandler(t *testing.T) {
 	tier.CI(t)
-	const limit, budget, narrow = 128 << 20, 32 << 20, 1 << 20
+	const limit, budget, narrow = 512 << 20, 16 << 20, 1 << 20
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
 	s := runWithTLS(t, func(c *config.Config) { c.MemoryLimit = limit })
 	first, second := s.dialHTTP2(), s.dialHTTP2()
 	if kept := first.sendInvalid(3) + second.sendInvalid(3); kept > budget+narrow {
-		t.Errorf("the server keeps %d MiB of bodies, want at most a quarter of its %d MiB", kept>>20, limit>>20)
+		t.Errorf("the server keeps %d MiB of bodies, want at most its part of %d MiB", kept>>20, limit>>20)
 	}
 	if wide := s.dialHTTP2().window; wide > narrow {
 		t.Errorf("a further connection has a window of %d bytes, want at most %d while the budget is in use", wide, narrow)

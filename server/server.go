@@ -12,7 +12,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -50,6 +49,8 @@ type Server struct {
 	recent   recent
 	busy     func() bool // reports whether a new client is rejected because the server is at capacity
 	files    conns.FileLimits
+	memory   core.Memory
+	sockets  *conns.Memory // nil: the kernel's limits suffice
 	refusals s3api.Refusals
 	ownToken string // see secureOwnRequests
 	state    struct {
@@ -103,9 +104,10 @@ func (s *Server) Addrs() (s3, admin net.Addr) {
 // Run opens the store and serves requests until ctx ends. Then it stops within ShutdownBound, in this order: listeners,
 // requests in progress, workers, planes, drives.
 func (s *Server) Run(ctx context.Context) (err error) {
-	if limit := core.SoftMemoryLimit(&s.cfg, os.Getenv("GOMEMLIMIT"), os.DirFS("/")); limit > 0 {
-		debug.SetMemoryLimit(limit)
+	if s.memory, err = divideMemory(&s.cfg); err != nil {
+		return err
 	}
+	s.limitMemory()
 	s.started = s.env.Now()
 	// Listen first, so that an address that is in use is reported before the store is opened.
 	s3Listener, err := s.listen(ctx, "S3", "--listen", s.cfg.Listen)
@@ -132,7 +134,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	}
 	s.shareFiles()
 	// The admin API responds from the start, because opening the store may take minutes.
-	adminConns := conns.Limit(adminListener, s.files.Admin, "admin", s.env.Logger)
+	adminConns := conns.Limit(adminListener, s.files.Admin, "admin", s.env.Logger).Within(s.sockets)
 	startup := &admin.StartupHandler{}
 	identity := admin.Identity{Directory: directoryID(s.cfg.DataDir)}
 	s.env.Waiting = startup.SetWaitReason
@@ -164,20 +166,13 @@ func (s *Server) Run(ctx context.Context) (err error) {
 // headerBytesMax limits the request line and the headers of a request, at every address.
 const headerBytesMax = 64 << 10
 
-// connsPerRequest is the number of client connections for each request that the store processes at the same time. Most
-// connections are idle or wait.
-const connsPerRequest = 10
-
 // shareFiles divides the file descriptors of the process, and logs a warning if there are too few.
 func (s *Server) shareFiles() {
 	drives, err := s.cfg.DriveList()
 	if err != nil {
 		return // core.Open reports this
 	}
-	clients := connsPerRequest * s.cfg.MaxRequests
-	if s.cfg.WebsiteListen != "" {
-		clients *= 2
-	}
+	clients := s.memory.Connections
 	s.files = conns.DivideFileLimit(conns.FilesMax(), len(drives), clients)
 	s.env.DriveFiles, s.env.TableFiles = s.files.Drive, s.files.Tables
 	s.env.FileLimit, s.env.FilesWanted = s.files.Limit, conns.RecommendedFileLimit(len(drives), clients)
@@ -230,9 +225,9 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	clients := s.files.Clients
 	if websites != nil { // visitors of websites use no connections of S3 clients
 		clients /= 2
-		websites.limit(clients, s.env.Logger)
+		websites.limit(clients, s.sockets, s.env.Logger)
 	}
-	s3Conns := conns.Limit(s3Listener, clients, "S3", s.env.Logger)
+	s3Conns := conns.Limit(s3Listener, clients, "S3", s.env.Logger).Within(s.sockets)
 	s3Cfg := s.s3Config()
 	s3Cfg.MinIO = s.minio(at.console)
 	s3Cfg.ConsoleHint = func(host string) string { return s.consoleHint(at.console, host) }
@@ -248,7 +243,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	}
 	identity := admin.Identity{Store: admin.StoreHash(s.core.Controller.StoreID()), Region: s.cfg.Region}
 	s3Server := s.clientServer(identity.Handler(s.secureOwnRequests(traced)), s3Conns)
-	windows := newHTTP2Windows(core.HTTP2Bytes(&s.cfg, os.DirFS("/")))
+	windows := newHTTP2Windows(s.memory.HTTP2)
 	windows.widen(s3Server)
 	if b, ok := api.(interface{ Busy() bool }); ok {
 		s.busy = b.Busy
@@ -256,6 +251,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	adminAPI := s.audited(admin.New(s.adminHandlers(), admin.Config{
 		Ready: s.probeReady, Admit: s.core.AwaitTopology, Metrics: s.metrics.Handler(), Guard: s.guard(), Logger: s.env.Logger,
 		Root: s.rootKeys, SendSettings: s.core.Failover.SendSettings, AcceptsBasic: s.acceptsBasic, Now: s.env.Now,
+		DocumentBytesMax: s.memory.Admin,
 	}))
 	startup.Open(adminAPI)
 	go func() { failed <- s.serveClients(s3Server, s3Conns, s3Protocols()...) }()
@@ -310,9 +306,9 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 // transfers, so s3api ends stalled ones itself. For HTTP/2, s3api handles the streams, and this function the
 // connection.
 func (s *Server) clientServer(h http.Handler, l *conns.Listener) *http.Server {
-	h = forwarded.Handler(s.cfg.ProxyNetworks(), h)
+	h = forwarded.Handler(s.cfg.ProxyNetworks(), makeRoom(l, h))
 	return &http.Server{Handler: h, ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
-		HTTP2:     &http.HTTP2Config{WriteByteTimeout: s3api.DefaultIdleTimeout},
+		HTTP2:     narrowHTTP2(s.memory.Unsent),
 		ConnState: watch(l), ConnContext: s3api.ConnContext, MaxHeaderBytes: headerBytesMax, ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
 }
 
@@ -383,10 +379,11 @@ func (s *Server) s3Config() s3api.Config {
 	s.finder = finder
 	queryAPI, jsonAPI := services(s.core, finder, s.cfg.Compat == config.CompatMinIO, s.env.Logger)
 	return s3api.Config{
-		Region: s.cfg.Region, Domains: s.cfg.Domains, Now: s.env.Now, Proven: s.core.Groups.ClientAgrees, RequestsMax: s.cfg.MaxRequests,
+		Region: s.cfg.Region, Domains: s.cfg.Domains, Now: s.env.Now, Proven: s.core.Groups.ClientAgrees,
 		AnyRegion:   s.cfg.AcceptsAnyRegion(),
-		XMLBytesMax: max(16<<20, int64(s.cfg.BufferBytes)/3*2),
-		Logger:      s.env.Logger, Metrics: s.metrics, Usage: s.core.Usage,
+		RequestsMax: s.memory.Requests, InProgressMax: s.memory.InProgress,
+		XMLBytesMax: s.memory.Documents, DecodedBytesMax: s.memory.Decoded, PageBytesMax: s.memory.Pages,
+		Logger: s.env.Logger, Metrics: s.metrics, Usage: s.core.Usage,
 		Accounts: finder.Account, AccountExists: finder.AccountExists, Principal: s.core.Identities.Principal, PolicyNow: s.core.Identities.PolicyNow, Credentials: finder, Query: queryAPI, JSON: jsonAPI, Refusals: &s.refusals, Audit: s.core.Audit,
 		AccountName: finder.AccountName, ObjectOwnership: s.cfg.ObjectOwnership, StandardSHA256: s.core.StandardCrypto(),
 		EncryptBuckets: s.cfg.DefaultEncryption == config.EncryptAES256, CustomerKeysOverHTTP: s.cfg.CustomerKeysOverHTTP,

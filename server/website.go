@@ -25,8 +25,8 @@ func (s *Server) listenWebsites(ctx context.Context) (*websites, error) {
 	return &websites{listener: l}, nil
 }
 
-func (w *websites) limit(max int, logger *slog.Logger) {
-	w.conns = conns.Limit(w.listener, max, "website", logger)
+func (w *websites) limit(max int, sockets *conns.Memory, logger *slog.Logger) {
+	w.conns = conns.Limit(w.listener, max, "website", logger).Within(sockets)
 }
 
 func (w *websites) close() {

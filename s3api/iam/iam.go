@@ -87,6 +87,8 @@ type Config struct {
 	Region string           // of the store, recorded with the last use of access keys; "": us-east-1
 	Now    func() time.Time // nil: time.Now
 	Logger *slog.Logger     // nil: slog.Default
+	// CacheBytes is the memory for compiled policies, and again for the identities of callers; 0: 128 MiB.
+	CacheBytes int64
 }
 
 // Keys returns the credentials of access keys.

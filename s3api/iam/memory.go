@@ -1,6 +1,7 @@
 package iam
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -39,7 +40,7 @@ func (m *memory) get(what string, mark uint64, leased bool) (f *found, holds, no
 	return f, leased && f != nil && f.mark.Load() == mark, leased && m.noneMark == mark && m.none[what]
 }
 
-func (m *memory) put(what string, f *found, mark uint64) {
+func (m *memory) put(what string, f *found, mark uint64, most int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if f == nil {
@@ -53,10 +54,10 @@ func (m *memory) put(what string, f *found, mark uint64) {
 	if m.found == nil {
 		m.found = map[string]*found{}
 	}
-	if len(m.found) >= foundMax {
+	if len(m.found) >= most {
 		n := 0
 		for k := range m.found { // arbitrary ones: a map has no order
-			if delete(m.found, k); n > foundMax/8 {
+			if delete(m.found, k); n > most/8 {
 				break
 			}
 			n++
@@ -114,7 +115,7 @@ func rememberIn[T any](ctx context.Context, s *Service, m *memory, what string, 
 		return nil, err
 	}
 	if leased {
-		m.put(strings.Clone(what), now, mark) // an access key is a part of its request
+		m.put(strings.Clone(what), now, mark, min(foundMax, s.cacheBytes()/foundBytes)) // an access key is a part of its request
 	}
 	if now == nil {
 		return nil, nil
@@ -129,7 +130,13 @@ type compiled struct {
 	bytes int // total length of the texts
 }
 
-const compiledBytesMax = 32 << 20
+const (
+	cacheBytesDefault = 128 << 20
+	compiledPerByte   = 4       // estimate for each byte of a policy's text
+	foundBytes        = 2 << 10 // estimate for an identity, without its policies
+)
+
+func (s *Service) cacheBytes() int { return int(cmp.Or(s.cfg.CacheBytes, cacheBytesDefault)) }
 
 // policyOf compiles a policy of an identity. Denials refer to it by name. A policy that cannot be parsed denies
 // everything.
@@ -158,7 +165,7 @@ func (s *Service) compile(name, text string, parse func([]byte) (*policy.Policy,
 	p = p.Named(name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.m == nil || c.bytes+len(key) > compiledBytesMax {
+	if c.m == nil || c.bytes+len(key) > s.cacheBytes()/compiledPerByte {
 		c.m, c.bytes = map[string]*policy.Policy{}, 0
 	}
 	if c.m[key] == nil {

@@ -95,6 +95,12 @@ func (l *Lease) Take(b *Budget, p Caller, n int64) bool {
 	return true
 }
 
+// TakeCapped is Take for memory that a request may need although the budget is smaller. The lease counts with at most
+// three quarters of the budget. So such a request succeeds, but never together with another one.
+func (l *Lease) TakeCapped(b *Budget, p Caller, n int64) bool {
+	return l.Take(b, p, max(0, min(n, b.max/4*3-l.n)))
+}
+
 // Size returns how much the lease has.
 func (l *Lease) Size() int64 { return l.n }
 

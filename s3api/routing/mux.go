@@ -2,6 +2,7 @@ package routing
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,16 +15,18 @@ import (
 	"cairn/storage/retry"
 )
 
-// MuxBytesMax is the memory for the documents of all requests of a Mux, received and decoded. One request counts with
-// at most half of it, so that it succeeds alone. A route that needs much more than that must have a small Pool.
+// MuxBytesMax is the default memory for the documents of all requests of a Mux, received and decoded. One request counts
+// with at most half of it, so that it succeeds alone. A route that needs much more than that must have a small Pool.
 const MuxBytesMax = 64 << 20
 
 // Requests returns the pool of routes that need no smaller one.
 func Requests() Pool { return Pool{Of: "requests", Max: 1024} }
 
-// MuxConfig contains the parts of a Mux. All except Recheck and Open are required.
+// MuxConfig contains the parts of a Mux. All except BytesMax, Recheck and Open are required.
 type MuxConfig struct {
 	Routes []Route
+	// BytesMax is the memory for documents, which also limits the size of each one; 0 is MuxBytesMax.
+	BytesMax int64
 	// Authorize checks the caller against the route's row, without reading the body. It returns the request for the
 	// handler, or nil after it has sent an error.
 	Authorize func(http.ResponseWriter, *http.Request, *Route) (*http.Request, Caller)
@@ -47,7 +50,8 @@ type Mux struct {
 
 // NewMux returns a Mux without handlers.
 func NewMux(cfg MuxConfig) *Mux {
-	return &Mux{cfg: cfg, memory: NewMemoryBudget(MuxBytesMax), pools: map[Pool]*Budget{}}
+	cfg.BytesMax = cmp.Or(cfg.BytesMax, MuxBytesMax)
+	return &Mux{cfg: cfg, memory: NewMemoryBudget(cfg.BytesMax), pools: map[Pool]*Budget{}}
 }
 
 // ServeHTTP implements http.Handler.
@@ -81,7 +85,8 @@ func (m *Mux) HandleFunc(pattern string, next http.HandlerFunc) {
 			return
 		}
 		if route.Body.Format != Stream && r.ContentLength != 0 {
-			doc, status, err := m.read(w, r, &route.Body, func(n int64) bool { return memory.Take(m.memory, caller, min(n, MuxBytesMax/2-memory.n)) })
+			hold := func(n int64) bool { return memory.TakeCapped(m.memory, caller, min(n, MuxBytesMax/2-memory.n)) }
+			doc, status, err := m.read(w, r, &route.Body, hold)
 			if err != nil {
 				m.refuse(w, r, status, err)
 				return
@@ -127,19 +132,20 @@ func (m *Mux) refuse(w http.ResponseWriter, r *http.Request, status int, err err
 // read returns a document for which hold has reserved the memory, or an error with its status. Memory grows with the
 // received bytes, not with the announced length.
 func (m *Mux) read(w http.ResponseWriter, r *http.Request, limits *Body, hold func(int64) bool) (doc []byte, status int, err error) {
-	if r.ContentLength > limits.BytesMax {
-		return nil, http.StatusBadRequest, limits.TooLarge()
+	if err := m.checkSize(r.ContentLength, limits); err != nil {
+		return nil, http.StatusBadRequest, err
 	}
 	control := http.NewResponseController(w)
 	var in bytes.Buffer
 	for err == nil {
 		piece := int64(min(max(in.Len(), bytes.MinRead), readPieceBytes))
 		if !hold(piece) {
-			return nil, http.StatusTooManyRequests, NoMemory(MuxBytesMax)
+			return nil, http.StatusTooManyRequests, NoMemory(m.cfg.BytesMax)
 		}
 		_ = control.SetReadDeadline(time.Now().Add(IdleTimeout))
-		if _, err = io.CopyN(&in, r.Body, piece); int64(in.Len()) > limits.BytesMax {
-			return nil, http.StatusBadRequest, limits.TooLarge()
+		_, err = io.CopyN(&in, r.Body, piece)
+		if err := m.checkSize(int64(in.Len()), limits); err != nil {
+			return nil, http.StatusBadRequest, err
 		}
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -158,9 +164,20 @@ func (m *Mux) read(w http.ResponseWriter, r *http.Request, limits *Body, hold fu
 		return nil, http.StatusBadRequest, err
 	}
 	if !hold(size) {
-		return nil, http.StatusTooManyRequests, NoMemory(MuxBytesMax)
+		return nil, http.StatusTooManyRequests, NoMemory(m.cfg.BytesMax)
 	}
 	return doc, 0, nil
+}
+
+// checkSize rejects a body that exceeds the limit of its route, or that this server has too little memory to decode.
+func (m *Mux) checkSize(n int64, limits *Body) error {
+	switch {
+	case n > limits.BytesMax:
+		return limits.TooLarge()
+	case n > m.cfg.BytesMax:
+		return fmt.Errorf("the request's body exceeds the limit of %d bytes that this server's memory allows: give it more", m.cfg.BytesMax)
+	}
+	return nil
 }
 
 // NoMemory returns the error for a request that gets no memory from a budget of this size.

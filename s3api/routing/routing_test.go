@@ -130,3 +130,18 @@ func TestOnlyClientsThatStopReadingAreDisconnected(t *testing.T) {
 		})).ServeHTTP(connWriter{server}, httptest.NewRequest("GET", "/", nil))
 	})
 }
+
+func TestBodyBeyondTheServersMemoryIsRejectedUnread(t *testing.T) {
+	const budget = 16 << 10
+	cfg := newMux(Route{Pattern: "/", Access: Public, Body: SmallJSON(), Pool: Requests()}).cfg
+	cfg.BytesMax = budget
+	m := NewMux(cfg)
+	m.HandleFunc("/", func(http.ResponseWriter, *http.Request) {})
+	for n, want := range map[int]int{budget: http.StatusOK, budget + 1: http.StatusBadRequest} {
+		w := httptest.NewRecorder()
+		m.ServeHTTP(w, httptest.NewRequest("POST", "/", strings.NewReader(strings.Repeat("a", n))))
+		if w.Code != want || want != http.StatusOK && !strings.Contains(w.Body.String(), "memory") {
+			t.Errorf("%d bytes: got %d %s, want %d", n, w.Code, w.Body, want)
+		}
+	}
+}

@@ -33,6 +33,8 @@ type Config struct {
 	Metrics   http.Handler // serves /metrics; nil serves none
 	Guard     Guard        // authorizes callers other than root; nil rejects them all
 	Logger    *slog.Logger // nil logs nothing
+	// DocumentBytesMax is routing.MuxConfig.BytesMax.
+	DocumentBytesMax int64
 	// Root replaces AccessKey and SecretKey if they can change. It may be nil.
 	Root func() (accessKey, secretKey string)
 	// Admit is called before each operation that needs the cluster, and may wait briefly. An error rejects the request
@@ -63,7 +65,7 @@ func New(handlers []Handler, cfg Config) http.Handler {
 	}
 	auth := &authorizer{cfg, sigv4.NewVerifier()}
 	mux := routing.NewMux(routing.MuxConfig{
-		Routes: Routes(handlers), Authorize: auth.authorize, Recheck: auth.recheck, Open: openBody,
+		Routes: Routes(handlers), Authorize: auth.authorize, Recheck: auth.recheck, Open: openBody, BytesMax: cfg.DocumentBytesMax,
 		Refuse: func(w http.ResponseWriter, _ *http.Request, status int, message string) {
 			http.Error(w, message, status)
 		},

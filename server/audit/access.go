@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -27,6 +28,8 @@ const (
 // accessLogs contains the lines of server access logs that have not been written yet. Delivery is best effort, as in
 // AWS: lines are dropped and counted if there are too many or if they cannot be written.
 type accessLogs struct {
+	bytesMax int64 // of all buckets; 0 is accessBytesMax
+
 	mu      sync.Mutex
 	logs    map[accessKey]*accessLog
 	bytes   int64
@@ -105,7 +108,7 @@ func (l *accessLogs) line(source, kept, owner string, at time.Time, write func([
 	}
 	before := len(one.text)
 	text, lines := write(one.text)
-	if l.bytes+int64(len(text)-before) > accessBytesMax {
+	if l.bytes+int64(len(text)-before) > l.limit() {
 		l.dropped += lines
 		return
 	}
@@ -113,7 +116,7 @@ func (l *accessLogs) line(source, kept, owner string, at time.Time, write func([
 	one.lines += lines
 	l.lines += lines
 	l.bytes += int64(len(text) - before)
-	if one.isFull() && l.full != nil {
+	if (one.isFull() || l.isCrowded() && one.tries == 0) && l.full != nil {
 		select {
 		case l.full <- struct{}{}:
 		default:
@@ -125,13 +128,19 @@ func (l *accessLogs) line(source, kept, owner string, at time.Time, write func([
 // time. Otherwise, a busy bucket would use up its attempts in a moment.
 func (one *accessLog) isFull() bool { return len(one.text) >= accessFileMax && one.tries == 0 }
 
-// take returns and removes the logs to write: all of them, or those that are long enough.
+func (l *accessLogs) limit() int64 { return cmp.Or(l.bytesMax, accessBytesMax) }
+
+// isCrowded reports whether all logs must be written now, before lines are dropped. The caller holds mu.
+func (l *accessLogs) isCrowded() bool { return l.bytes >= l.limit()/2 }
+
+// take returns and removes the logs to write: all of them, or those that cannot wait.
 func (l *accessLogs) take(all bool) map[accessKey]*accessLog {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	out := map[accessKey]*accessLog{}
+	crowded := l.isCrowded()
 	for k, one := range l.logs {
-		if !all && !one.isFull() {
+		if !all && !one.isFull() && (!crowded || one.tries > 0) {
 			continue
 		}
 		if delete(l.logs, k); len(one.text) > 0 { // all its lines may have been dropped

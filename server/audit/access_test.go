@@ -53,3 +53,21 @@ func TestAccessLogsOfABusyBucket(t *testing.T) {
 		t.Errorf("%d lines given up, %d bytes", a.access.dropped, a.access.bytes)
 	}
 }
+
+func TestAccessLogsAreWrittenBeforeTheirMemoryIsFull(t *testing.T) {
+	s := &shelf{all: map[string][]byte{}}
+	a := &Audit{cfg: Config{Objects: s, Now: time.Now, Logger: slog.New(slog.DiscardHandler)}}
+	a.access.bytesMax = 1000
+	full := a.access.poked()
+	for range 100 {
+		a.access.line("b", `{"Bucket":"logs"}`, "owner", time.Now(), func(b []byte) ([]byte, int64) { return append(b, make([]byte, 100)...), 1 })
+		select {
+		case <-full:
+			a.flushAccessLogs(t.Context(), false)
+		default:
+		}
+	}
+	if a.access.dropped != 0 {
+		t.Errorf("%d lines were dropped, want none", a.access.dropped)
+	}
+}

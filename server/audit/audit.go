@@ -86,6 +86,7 @@ type Config struct {
 
 	FileEvery   time.Duration // how long records for a bucket are collected; 0 is a minute
 	AccessEvery time.Duration // how long access logs are collected; 0 is five minutes
+	AccessBytes int64         // memory for access logs that are not written yet; 0 is 64 MiB
 	// Others runs Search on the other nodes; nil: there are none.
 	Others func(ctx context.Context, q *Query) ([]SearchResult, error)
 }
@@ -124,6 +125,7 @@ func New(cfg Config) (*Audit, error) {
 	// Until the trail is known, it may be one whose records must not be dropped.
 	j.Set(journal.Limits{Wait: true, Hold: true, BytesMax: SpaceDefault, Keep: KeepDefault})
 	a := &Audit{looking: make(chan struct{}, 1), cfg: cfg, journal: j, records: newRecords(cfg.Region)}
+	a.access.bytesMax = cfg.AccessBytes
 	a.texts.New = func() any { return new([]byte) }
 	return a, nil
 }

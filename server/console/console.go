@@ -126,6 +126,9 @@ type Config struct {
 
 	// ArchiveBytesMax is the memory for the directories of all ZIP archives that are being sent; default 256 MiB.
 	ArchiveBytesMax int64
+	// DocumentBytesMax is the memory for the documents of requests, and again for the listings whose pages are being sent
+	// to visitors; default routing.MuxBytesMax.
+	DocumentBytesMax int64
 }
 
 // About is what the pages show about the store.
@@ -143,7 +146,7 @@ type console struct {
 	archives *routing.Budget
 	listings *listingQueue
 	entries  *routing.Budget // see Config.ArchiveBytesMax
-	folders  *routing.Budget // see folderBytesMax
+	folders  *routing.Budget // see Config.DocumentBytesMax
 }
 
 // New returns the handler of the console.
@@ -154,16 +157,19 @@ func New(cfg Config) (http.Handler, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
+	if cfg.DocumentBytesMax == 0 {
+		cfg.DocumentBytesMax = routing.MuxBytesMax
+	}
 	if cfg.ArchiveBytesMax == 0 {
 		cfg.ArchiveBytesMax = 256 << 20
 	}
 	c := &console{cfg: cfg, signer: sigv4.NewVerifier(), archives: routing.NewSlotBudget(archivesMax),
-		listings: newListingQueue(), entries: routing.NewMemoryBudget(cfg.ArchiveBytesMax), folders: routing.NewMemoryBudget(folderBytesMax)}
+		listings: newListingQueue(), entries: routing.NewMemoryBudget(cfg.ArchiveBytesMax), folders: routing.NewMemoryBudget(cfg.DocumentBytesMax)}
 	pages, err := newPages(c.logins())
 	if err != nil {
 		return nil, err
 	}
-	mux := routing.NewMux(routing.MuxConfig{Routes: Routes(), Authorize: c.authorize, Refuse: refuseRequest})
+	mux := routing.NewMux(routing.MuxConfig{Routes: Routes(), Authorize: c.authorize, Refuse: refuseRequest, BytesMax: cfg.DocumentBytesMax})
 	mux.HandleFunc("/", pages.ServeHTTP)
 	mux.HandleFunc("POST /api/session", c.signIn)
 	mux.HandleFunc("GET /api/session", c.who)

@@ -182,9 +182,6 @@ func folderURL(folder string) string {
 	return "?p=" + sigv4.EscapeQuery(strings.TrimSuffix(folder, "/")+"/")
 }
 
-// folderBytesMax is the memory for the listings whose pages are being sent to visitors.
-const folderBytesMax = 64 << 20
-
 // list returns a page of a listing, and its size in bytes.
 func (v *visit) list(query client.ListQuery) (l client.Page, size int64, err error) {
 	release, err := v.c.listings.acquire(v.r.Context(), v.as.Account)
@@ -216,8 +213,8 @@ func (v *visit) serveFolderPage(below, after string) {
 	}
 	var memory routing.Lease
 	defer memory.Release()
-	if !memory.Take(v.c.folders, v.as.quotaKey(), size) {
-		refuseRequest(v.w, v.r, http.StatusTooManyRequests, routing.NoMemory(folderBytesMax).Error())
+	if !memory.TakeCapped(v.c.folders, v.as.quotaKey(), size) {
+		refuseRequest(v.w, v.r, http.StatusTooManyRequests, routing.NoMemory(v.c.cfg.DocumentBytesMax).Error())
 		return
 	}
 	name := fileName(prefix)

@@ -174,6 +174,8 @@ func (e *Env) SetDefaults() {
 type Core struct {
 	zone cluster.Zone // as configured for a node of a cluster; may be empty
 
+	Memory Memory
+
 	Controller  *controller.Controller
 	Groups      *multiraft.Host
 	Meta        *metaclient.Client
@@ -233,6 +235,7 @@ type Core struct {
 	encrypted      *vfsx.Encrypted // env.FS
 	formats        formats         // where metadata may be encrypted
 	cache          *pebble.Cache
+	arena          *vfsx.Arena
 	node           *node       // nil in a single-node store
 	made           atomic.Bool // all of the above is ready
 	stopWatch      func()      // nil without workers
@@ -291,7 +294,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 		}
 	}
 	c.disks.Read, c.disks.Resting = env.Disks, c.restsOn
-	c.cache = pebble.NewCache(cacheBytes(&cfg, os.DirFS("/")) + int64(len(tune.Controller.Slots))*writeBuffers)
+	c.cache = pebble.NewCache(c.Memory.blockCacheBytes(len(tune.Controller.Slots)))
 	tune.Raft.Cache = c.cache
 	if env.Tune != nil {
 		env.Tune(&tune)
@@ -319,7 +322,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 			h.Wake()
 		}
 	}
-	oc.CheckCapacity, oc.HistoryDay = c.admitUpload, tune.HistoryDay
+	oc.CheckCapacity, oc.HistoryDay, oc.CacheBytes = c.admitUpload, tune.HistoryDay, c.Memory.Settings/2
 	if c.node != nil {
 		oc.MayRead, oc.AwaitRead = c.Controller.InSession, c.Controller.AwaitSession
 	}
@@ -350,11 +353,6 @@ const (
 	metadataScrubName                = "metadata-scrub.json"
 	metadataCheckName, censusName    = "metadata-check.json", "census.json"
 )
-
-// writeBuffers is the total size of the write buffers of a drive's log, state and index. Each of these stores has two:
-// the one in use, and the one that it flushed last. Pebble takes them out of the cache that the stores share. Without
-// this addition, the cache of a busy node would have no space for anything else.
-const writeBuffers = 2 * (4 + 8 + 2) << 20
 
 // mustExist rejects a start that would create a store or join one.
 func mustExist(cfg *config.Config, ctl controller.Config) error {
@@ -418,11 +416,12 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 		return err
 	}
 	c.makeKeys(tune.OpenKeyService)
-	share := int64(c.cfg.BufferBytes) / 4
+	share := c.Memory.Transfers / 4
 	if c.Bodies, err = compress.New(compress.Config{Chunks: c.Chunks, WriteBytesMax: share, ReadBytesMax: share, Backlog: tune.Chunks.Backlog}); err != nil {
 		return err
 	}
-	c.Crypt = crypt.New(c.Chunks, int64(c.cfg.BufferBytes)/4)
+	c.Crypt = crypt.New(c.Chunks, share)
+	c.Crypt.UseArena(c.arena)
 	c.Crypt.Wide = c.WideGCM
 	if c.node != nil {
 		c.node.serve()
@@ -441,6 +440,7 @@ func (c *Core) openDrives(tune *Tuning) func(*drive.Config) {
 	return func(d *drive.Config) {
 		d.Cache, d.Logger, d.Now = c.cache, c.env.Logger, c.env.Now
 		d.ReserveBytes, d.ExtentFilesMax = c.reserve(d.Dir), c.env.DriveFiles
+		d.MemTableBytes = int(c.Memory.indexBufferBytes())
 		d.BallastBytes = min(d.ReserveBytes/2, c.env.BallastBytesMax)
 		c.hideNames(d)
 		if tune.Drive != nil {
@@ -452,7 +452,7 @@ func (c *Core) openDrives(tune *Tuning) func(*drive.Config) {
 // yield returns how long background work must pause: it does while client data fills more than a quarter of the
 // buffers.
 func (c *Core) yield() time.Duration {
-	if c.Chunks.BytesInUse() > int64(c.cfg.BufferBytes)/4 {
+	if c.Chunks.BytesInUse() > c.Memory.Transfers/4 {
 		return 50 * time.Millisecond
 	}
 	return 0
@@ -487,6 +487,10 @@ func (c *Core) tuning() (Tuning, error) {
 		drives, dirs = append(drives, config.DriveSpec{Path: s.Path, Zone: string(s.Zone), Label: string(s.Label)}), append(dirs, s.Path)
 		c.cfg.Drives = drives
 	}
+	if c.Memory, err = DivideMemory(&c.cfg, len(slots), os.DirFS("/")); err != nil && c.serves {
+		return Tuning{}, err
+	}
+	c.arena = vfsx.NewArena(c.Memory.Arena)
 	if err := escrow.RestoreAtStart(c.env.FS, &c.cfg, c.env.Logger); err != nil {
 		return Tuning{}, err
 	}
@@ -509,10 +513,11 @@ func (c *Core) tuning() (Tuning, error) {
 	t.Controller.Machine, t.Controller.Boot = c.cfg.Machine, doctor.Machine(c.env.FS)
 	t.Raft = multiraft.Config{
 		Node: "node-1", Now: c.env.Now, Logger: c.env.Logger, NewStateMachine: controller.NewStateMachine, TableBounds: rangestate.TableBounds(),
-		OpenTablesMax: c.env.TableFiles,
+		OpenTablesMax: c.env.TableFiles, RecentLogBytes: int(c.Memory.recentLogBytes()),
+		StateMemTableBytes: uint64(c.Memory.WriteBuffer), LogMemTableBytes: uint64(c.Memory.logBufferBytes()),
 	}
 	t.Raft.Kept = c.lastClock(slots)
-	t.Chunks = chunkio.Config{BufferBytesMax: int64(c.cfg.BufferBytes), HardDiskBytesMax: hardDiskBytes(&c.cfg, os.DirFS("/")), Logger: c.env.Logger}
+	t.Chunks = chunkio.Config{BufferBytesMax: c.Memory.Transfers, HardDiskBytesMax: c.Memory.HardDisks, Arena: c.arena, Logger: c.env.Logger}
 	return t, nil
 }
 
@@ -635,7 +640,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{whileMetadataAwake{c.metadataCheck, c.Controller}, worker.Options{Interval: 5 * time.Minute, BackoffMax: time.Hour}},
 		{c.Repair.Damage, worker.Options{Interval: 10 * time.Second}},
 		{c.Repair.Census, worker.Options{Interval: 5 * time.Second, BackoffMin: 5 * time.Second, BackoffMax: 30 * time.Second}},
-		{trimmer{c.Chunks}, worker.Options{Interval: 30 * time.Second}},
+		{trimmer{c.Chunks, c.arena}, worker.Options{Interval: 30 * time.Second}},
 		{whileMetadataAwake{c.Splits, c.Controller}, worker.Options{Interval: tune.SplitEvery, BackoffMax: time.Minute}},
 		{c.balancer, worker.Options{Interval: c.balancer.Every()}},
 		{c.Lifecycle, lcOptions},
@@ -746,12 +751,16 @@ func (c *Core) leadsSystem() bool {
 }
 
 // trimmer is the worker that releases unused buffers.
-type trimmer struct{ plane *chunkio.Plane }
+type trimmer struct {
+	plane *chunkio.Plane
+	arena *vfsx.Arena
+}
 
 func (trimmer) Name() string { return "trim" }
 
 func (t trimmer) Step(context.Context) (int64, bool, error) {
 	t.plane.Trim()
+	t.arena.Trim()
 	return 0, false, nil
 }
 
@@ -814,5 +823,6 @@ func (c *Core) Close() error {
 		c.node.close()
 	}
 	c.cache.Unref()
+	c.arena.Close()
 	return err
 }

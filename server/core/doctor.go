@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"os"
 	"runtime"
 	"time"
 
@@ -61,10 +60,10 @@ func (c *Core) diagnoseLocally(ctx context.Context, t doctor.Task) (status.NodeD
 }
 
 func (c *Core) describeMachine() status.NodeDiagnosis {
-	mounts, root := vfsx.ReadMounts(c.env.FS), os.DirFS("/")
+	mounts := vfsx.ReadMounts(c.env.FS)
 	n := status.NodeDiagnosis{
 		Version: c.env.Version, System: doctor.System(c.env.FS), Machine: doctor.Machine(c.env.FS), CPUs: runtime.GOMAXPROCS(0), Clock: c.Groups.ClockTrouble(),
-		MemoryBytes: usableMemory(&c.cfg, root), BufferBytes: int64(c.cfg.BufferBytes) + cacheBytes(&c.cfg, root),
+		MemoryBytes: c.Memory.Usable, BufferBytes: c.Memory.Total,
 		FileLimit: c.env.FileLimit, FilesWanted: c.env.FilesWanted, Settings: doctor.Settings(&c.cfg),
 		DataDir: doctor.DescribeMount(mounts, c.cfg.DataDir),
 	}

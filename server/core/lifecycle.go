@@ -229,7 +229,7 @@ func (c *Core) makeLifecycle(m ranges, pageRows int) (*lifecycle.Worker, worker.
 		Opened:  func(ctx context.Context, h *objects.Held) (rewrite.Plane, error) { return c.Objects.Opened(ctx, h) },
 		Confirm: c.Failover.Confirmer().Confirm, MayExpire: c.Failover.MayExpire,
 		RoundEvery: min(time.Minute, max(day/10, 100*time.Millisecond)), RulesMax: lifecycleRulesMax, PageRows: pageRows,
-		MoveBytes: int64(c.cfg.BufferBytes) / 8, // half of the buffers of background work, which repairs need too
+		MoveBytes: c.Memory.Transfers / 8, // half of the buffers of background work, which repairs need too
 	}
 	if c.node != nil {
 		lc.MayRead = c.Controller.InSession

@@ -2,87 +2,201 @@ package core
 
 import (
 	"cmp"
+	"fmt"
 	"io/fs"
-	"path"
-	"strconv"
-	"strings"
+	"sort"
 
+	"cairn/s3api"
+	"cairn/s3api/routing"
 	"cairn/server/config"
 )
 
-// Limits of the automatic cache size, in bytes. The largest holds the filters and indexes of about 200 million rows.
+// Memory is how the usable memory of a process is divided. Sizes are in bytes.
+type Memory struct {
+	Usable int64 // of the machine, the container or --memory-limit; 0: unknown
+	Total  int64 // what all parts may take together; it exceeds Usable only because of flags
+	Heap   int64 // soft limit for the Go runtime; 0: none
+
+	Cache       int64 // blocks of metadata and indexes, without the write buffers
+	WriteBuffer int64 // of a drive's state; its other buffers are in proportion, see driveBytes
+	Settings    int64 // decoded settings of buckets, policies and identities
+
+	Transfers int64 // object data in transfer: --buffer-bytes
+	HardDisks int64 // more of it for writes to hard disks
+	Peers     int64 // shards that other nodes write and read here
+	Arena     int64 // how much of these three lies in huge pages, outside the heap
+
+	Requests   int   // S3 requests at work: --max-requests
+	InProgress int   // those, and the ones that wait for their clients
+	Pages      int64 // rows that requests decode, and the responses that they build from them
+	Documents  int64 // received at the S3 address, and again for responses that are being sent
+	Decoded    int64 // decoded documents
+	Admin      int64 // documents of the admin API, and again of the console
+	Archives   int64 // directories of the console's ZIP archives; 0: the console's default
+	AccessLogs int64 // lines that are not written yet
+
+	Connections   int   // of S3 clients and visitors of websites together
+	Unsent        int   // what the kernel queues for one connection; 0: its own limits for sockets suffice
+	ReceiveGrowth int64 // how far it may grow the receive buffers of all connections, if Unsent is not 0
+	HTTP2         int64 // request bodies that have arrived with HTTP/2 and are not read yet
+}
+
 const (
-	cacheAutoMin = 32 << 20
-	cacheAutoMax = 1 << 30
+	kib = 1 << 10
+	mib = 1 << 20
+
+	codeBytes     = 20 * mib // the pages of the binary that are in use; without them, the process stalls
+	idleHeapBytes = 16 * mib
+	clusterBytes  = 8 * mib // connections to other nodes
+	directBytes   = 2 * mib // the buffer for a drive's direct writes
+
+	// A drive has write buffers for its state, its log (half the size) and its index (a quarter). Pebble holds up to three
+	// of each. The log also keeps recent entries, up to four times the size.
+	writeBufferMin, writeBufferMax = 512 * kib, 8 * mib
+	driveBytes                     = 9 // for each byte of Memory.WriteBuffer
+
+	// A transfer with a slow client costs this much beyond Memory.Transfers: its stack, a buffer for encryption, and
+	// socketBytes in the kernel.
+	requestBytes = 192 * kib
+	socketBytes  = 96 * kib
+	unsentMin    = 16 * kib
+
+	connectionBytes, tlsConnectionBytes = 24 * kib, 56 * kib
+	connectionsPerRequest               = 10 // most connections are idle or wait
+
+	// The cache has 1/32 of the memory within these limits. The largest holds the filters and indexes of about 200 million
+	// rows.
+	cacheAutoMin, cacheAutoMax = 32 * mib, 1 << 30
 )
 
-// cacheBytes returns the size of the block cache: the configured one, or else 1/32 of the memory that the process may
-// use. The cache takes memory only as it fills. root is the machine's root directory.
-func cacheBytes(cfg *config.Config, root fs.FS) int64 {
-	return cmp.Or(int64(cfg.CacheBytes), min(max(usableMemory(cfg, root)/32, cacheAutoMin), cacheAutoMax))
+// part is one use of memory. It has between least and most units, each of which costs unitBytes. The parts that do not
+// have their most share what is left in proportion to their weights.
+type part struct {
+	units               *int64 // receives the result
+	least, most, weight int64
+	unitBytes           int64
+	flag                bool // the operator has chosen most
 }
 
-// hardDiskBytes returns the limit of the additional buffers for writes to hard disks. Other drives never use them.
-func hardDiskBytes(cfg *config.Config, root fs.FS) int64 {
-	return lowerLimit(4*int64(cfg.BufferBytes), usableMemory(cfg, root)/8)
-}
-
-// ArchiveBytes returns the memory for the directories of the console's ZIP archives, or 0 if that is unknown.
-func ArchiveBytes(cfg *config.Config, root fs.FS) int64 { return usableMemory(cfg, root) / 4 }
-
-// HTTP2Bytes returns the memory for request bodies that have arrived with HTTP/2 and are not read yet.
-func HTTP2Bytes(cfg *config.Config, root fs.FS) int64 {
-	return cmp.Or(usableMemory(cfg, root)/4, int64(cfg.BufferBytes))
-}
-
-// usableMemory returns how many bytes the process may use, or 0 if that is unknown.
-func usableMemory(cfg *config.Config, root fs.FS) int64 {
-	return lowerLimit(int64(cfg.MemoryLimit), lowerLimit(numberAfter(root, "proc/meminfo", "MemTotal:")<<10, cgroupMemory(root)))
-}
-
-// SoftMemoryLimit returns the limit for the Go runtime in bytes, or 0 to leave the runtime as it is. Without a limit,
-// the heap grows to twice its live data, and the kernel kills a container that would have had enough memory. A quarter
-// of the container's memory remains for what the runtime does not count, such as the binary and socket buffers.
-// goMemLimit is the value of the variable GOMEMLIMIT.
-func SoftMemoryLimit(cfg *config.Config, goMemLimit string, root fs.FS) int64 {
-	if cfg.MemoryLimit > 0 || goMemLimit != "" {
-		return int64(cfg.MemoryLimit)
+// at returns the units of a part if each point of weight gets this many bytes.
+func (p *part) at(level int64) int64 {
+	if p.flag {
+		return p.most
 	}
-	return cgroupMemory(root) / 4 * 3
+	return min(p.most, p.least+p.weight*level/p.unitBytes)
 }
 
-// cgroupMemory returns the lowest memory limit of the process's control groups in bytes, or 0 if there is none.
-func cgroupMemory(root fs.FS) int64 {
-	limit := numberAfter(root, "sys/fs/cgroup/memory/memory.limit_in_bytes", "") // version 1, in a container
-	if limit >= 1<<62 {
-		limit = 0 // how version 1 says "no limit"
+// DivideMemory divides the memory that a process with this many drives may use. With plenty, every part has its full
+// size. Flags that differ from their defaults are taken as they are. If the memory is below the smallest workable sum,
+// DivideMemory returns the smallest sizes and an error that names the sum. root is the machine's root directory.
+func DivideMemory(cfg *config.Config, drives int, root fs.FS) (Memory, error) {
+	usable, limited := usableMemory(cfg, root)
+	m, defaults := Memory{Usable: usable}, config.Default()
+	buffers, requests := int64(cfg.BufferBytes), int64(cfg.MaxRequests)
+	documents := max(16*mib, buffers/3*2)
+	cache := cmp.Or(int64(cfg.CacheBytes), min(max(usable/32, cacheAutoMin), cacheAutoMax))
+	inProgressMax, connectionsMax := requests*(1+s3api.WaitingPerWorking), requests*connectionsPerRequest
+	if cfg.WebsiteListen != "" {
+		connectionsMax *= 2
 	}
-	for group := path.Join("/", wordAfter(root, "proc/self/cgroup", "0::")); ; group = path.Dir(group) {
-		limit = lowerLimit(limit, numberAfter(root, path.Join("sys/fs/cgroup", group, "memory.max"), ""))
-		if group == "/" {
-			return limit
+	fixed, perConnection := int64(codeBytes+idleHeapBytes+drives*directBytes), int64(connectionBytes)
+	if cfg.TLSCert != "" {
+		perConnection = tlsConnectionBytes
+	}
+	chosenRequests := cfg.MaxRequests != defaults.MaxRequests
+	var inProgress, connections, sockets int64
+	parts := []part{
+		{units: &m.WriteBuffer, least: writeBufferMin, most: writeBufferMax, weight: 12, unitBytes: int64(max(drives, 1)) * driveBytes},
+		{units: &m.Cache, least: 4 * mib, most: cache, weight: 5, unitBytes: 1, flag: cfg.CacheBytes != 0},
+		{units: &m.Settings, least: 3 * mib, most: 256 * mib, weight: 4, unitBytes: 1},
+		// Background work, encryption, compression and free buffers add as much again.
+		{units: &m.Transfers, least: 8 * mib, most: buffers, weight: 16, unitBytes: 2, flag: cfg.BufferBytes != defaults.BufferBytes},
+		{units: &m.HardDisks, most: lowerLimit(4*buffers, usable/8), weight: 5, unitBytes: 1},
+		{units: &inProgress, least: 48, most: inProgressMax, weight: 24, unitBytes: requestBytes},
+		{units: &m.Pages, least: 4 * mib, most: requests * s3api.PageBytes, weight: 5, unitBytes: 1},
+		{units: &m.Documents, least: 3 * mib, most: documents, weight: 5, unitBytes: 2},
+		{units: &m.Decoded, least: 4 * mib, most: max(documents, s3api.DefaultXMLBytesMax), weight: 3, unitBytes: 1},
+		{units: &m.Admin, least: 2 * mib, most: routing.MuxBytesMax, weight: 4, unitBytes: 3},
+		{units: &m.Archives, least: mib, most: usable / 4, weight: 1, unitBytes: 1},
+		{units: &m.AccessLogs, least: mib, most: 64 * mib, weight: 1, unitBytes: 1},
+		{units: &connections, least: 5 * mib / perConnection, most: connectionsMax, weight: 14, unitBytes: perConnection},
+		{units: &sockets, most: inProgressMax * 4 * mib, weight: 4, unitBytes: 1},
+	}
+	if cfg.TLSCert != "" {
+		parts = append(parts, part{units: &m.HTTP2, least: mib, most: cmp.Or(usable/4, buffers), weight: 4, unitBytes: 1})
+	}
+	if cfg.InCluster() {
+		fixed += clusterBytes
+		parts = append(parts, part{units: &m.Peers, least: 16 * mib, most: 256 * mib, weight: 10, unitBytes: 1})
+	}
+	m.Total = fixed + fill(parts, usable, fixed)
+
+	m.Requests = int(min(requests, inProgress))
+	if chosenRequests && inProgress < requests {
+		m.Total += (requests - inProgress) * requestBytes
+		m.Requests, inProgress, connections = cfg.MaxRequests, requests, max(connections, 2*requests)
+	}
+	m.InProgress, m.Connections = int(inProgress), int(connections)
+	m.Arena = m.Transfers + m.HardDisks + m.Peers
+	outside := codeBytes + int64(drives)*directBytes + m.Arena
+	// The kernel limits all sockets together by the memory of the machine, of which a container may have a small part.
+	if limited || inProgress < inProgressMax {
+		m.Unsent, m.ReceiveGrowth = int(unsentMin+sockets/2/max(inProgress, 1)), sockets/2
+		outside += inProgress*socketBytes + sockets
+	}
+	m.Heap = max(usable-usable/reserveDivisor-outside, usable/2)
+	return m, checkMemory(parts, fixed, usable, drives)
+}
+
+// An eighth of the memory is in no part, and not for the heap either. It takes the page cache, and bursts of data for
+// requests that are being rejected. Without it, the kernel would evict the program, and a node would lose its session.
+// Garbage needs no part, because the others are estimates for the worst case, which they do not reach together.
+const reserveDivisor = 8
+
+// fill gives the parts as much as fits beside fixed bytes, and returns their sum.
+func fill(parts []part, usable, fixed int64) int64 {
+	sum := func(level int64) (bytes int64) {
+		for i := range parts {
+			bytes += parts[i].at(level) * parts[i].unitBytes
 		}
+		return bytes
 	}
+	const step, steps = 16 * kib, 1 << 24 // the highest level fills every part
+	fitting := sort.Search(steps, func(i int) bool {
+		return usable > 0 && fixed+sum(int64(i+1)*step) > usable-usable/reserveDivisor
+	})
+	level := int64(fitting) * step
+	for i := range parts {
+		*parts[i].units = parts[i].at(level)
+	}
+	return sum(level)
 }
 
-// lowerLimit returns the lower of two limits, where 0 means none.
-func lowerLimit(a, b int64) int64 { return cmp.Or(min(a, b), a, b) }
-
-// numberAfter returns the positive number after label in a file, or 0 if there is none.
-func numberAfter(root fs.FS, file, label string) int64 {
-	n, err := strconv.ParseInt(wordAfter(root, file, label), 10, 64)
-	if err != nil {
-		return 0
+// checkMemory returns an error if the smallest sizes of the parts do not fit. A flag counts only with its own value,
+// because the rest of its cost arises only under a load that the operator may not have.
+func checkMemory(parts []part, fixed, usable int64, drives int) error {
+	least, advice := fixed, "give it more memory"
+	for _, p := range parts {
+		bytes := min(p.least, p.most) * p.unitBytes
+		if p.flag && p.most > bytes {
+			bytes, advice = p.most, "give it more memory, or lower --buffer-bytes and --cache-bytes"
+		}
+		least += bytes
 	}
-	return max(n, 0)
+	least = (least*reserveDivisor/(reserveDivisor-1) + mib) / mib * mib
+	if usable == 0 || usable >= least {
+		return nil
+	}
+	const text = "the process may use only %d MiB of memory, but needs at least %d MiB for these settings and drives (%d): %s"
+	return fmt.Errorf(text, usable/mib, least/mib, drives, advice)
 }
 
-// wordAfter returns the first word after label in a file, or "" if there is none.
-func wordAfter(root fs.FS, file, label string) string {
-	text, _ := fs.ReadFile(root, file) // other systems lack these files
-	_, rest, _ := strings.Cut(string(text), label)
-	for word := range strings.FieldsSeq(rest) {
-		return word
-	}
-	return ""
+// blockCacheBytes returns the size of the cache that Pebble's stores share. Each store takes two write buffers out of
+// it: the one in use, and the one that it flushed last.
+func (m *Memory) blockCacheBytes(drives int) int64 {
+	return m.Cache + int64(drives)*2*(m.WriteBuffer+m.logBufferBytes()+m.indexBufferBytes())
 }
+
+func (m *Memory) logBufferBytes() int64   { return m.WriteBuffer / 2 }
+func (m *Memory) indexBufferBytes() int64 { return max(m.WriteBuffer/4, 256*kib) }
+func (m *Memory) recentLogBytes() int64   { return 4 * m.WriteBuffer }

@@ -1,57 +1,112 @@
 package core
 
 import (
+	"fmt"
+	"regexp"
+	"strconv"
 	"testing"
 	"testing/fstest"
 
 	"cairn/server/config"
+	"cairn/test/testkit"
 )
 
-func TestCacheSizeFollowsUsableMemory(t *testing.T) {
-	const meminfo, unit = "proc/meminfo", "sys/fs/cgroup/system.slice/memory.max"
+const meminfo = "proc/meminfo"
+
+func filesOf(texts map[string]string) fstest.MapFS {
+	root := fstest.MapFS{}
+	for name, text := range texts {
+		root[name] = &fstest.MapFile{Data: []byte(text)}
+	}
+	return root
+}
+
+func container(bytes int64) fstest.MapFS {
+	return filesOf(map[string]string{meminfo: "MemTotal: 838860800 kB\n", "sys/fs/cgroup/memory.max": fmt.Sprintln(bytes)})
+}
+
+func TestUsableMemoryIsTheLowestLimit(t *testing.T) {
+	const v1, v2 = "sys/fs/cgroup/memory/memory.limit_in_bytes", "sys/fs/cgroup/memory.max"
 	for _, c := range []struct {
-		name  string
-		cfg   config.Config
-		files map[string]string
-		want  int64
+		name, file, text, groups string
+		flag                     config.Size
+		wantMiB                  int64
 	}{
-		{"unknown memory", config.Config{}, nil, 32 << 20},
-		{"machine", config.Config{}, map[string]string{meminfo: "MemTotal:  8388608 kB\n", "sys/fs/cgroup/memory.max": "max\n"}, 256 << 20},
-		{"large machine", config.Config{}, map[string]string{meminfo: "MemTotal: 838860800 kB\n"}, 1 << 30},
-		{"container", config.Config{}, map[string]string{meminfo: "MemTotal: 8388608 kB\n", "sys/fs/cgroup/memory.max": "536870912\n"}, 32 << 20},
-		{"container with version 1", config.Config{}, map[string]string{meminfo: "MemTotal: 8388608 kB\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "2147483648\n"}, 64 << 20},
-		{"parent group", config.Config{}, map[string]string{meminfo: "MemTotal: 8388608 kB\n", "proc/self/cgroup": "0::/system.slice/cairn.service\n", unit: "4294967296\n"}, 128 << 20},
-		{"memory-limit", config.Config{MemoryLimit: 2 << 30}, map[string]string{meminfo: "MemTotal: 8388608 kB\n"}, 64 << 20},
-		{"configured", config.Config{CacheBytes: 4 << 20}, map[string]string{meminfo: "MemTotal: 8388608 kB\n"}, 4 << 20},
+		{name: "machine", file: v2, text: "max\n", wantMiB: 8192},
+		{name: "container", file: v2, text: "536870912\n", wantMiB: 512},
+		{name: "version 1", file: v1, text: "536870912\n", wantMiB: 512},
+		{name: "version 1 without a limit", file: v1, text: "9223372036854771712\n", wantMiB: 8192},
+		{name: "parent group", file: "sys/fs/cgroup/a/memory.max", text: "536870912\n", groups: "0::/a/b\n", wantMiB: 512},
+		{name: "unit with version 1", file: "sys/fs/cgroup/memory/a/memory.limit_in_bytes", text: "536870912\n", groups: "4:memory:/a\n", wantMiB: 512},
+		{name: "flag", file: v2, text: "536870912\n", flag: 500 * mib, wantMiB: 500},
 	} {
-		root := fstest.MapFS{}
-		for name, text := range c.files {
-			root[name] = &fstest.MapFile{Data: []byte(text)}
-		}
-		if got := cacheBytes(&c.cfg, root); got != c.want {
-			t.Errorf("%s: %d MiB, want %d", c.name, got>>20, c.want>>20)
+		root := filesOf(map[string]string{meminfo: "MemTotal:  8388608 kB\n", c.file: c.text, "proc/self/cgroup": c.groups})
+		if got, limited := usableMemory(&config.Config{MemoryLimit: c.flag}, root); got != c.wantMiB*mib || limited != (c.wantMiB < 8192) {
+			t.Errorf("%s: %d MiB, limited: %t; want %d MiB", c.name, got/mib, limited, c.wantMiB)
 		}
 	}
 }
 
-func TestSoftMemoryLimitIsBelowTheContainerLimit(t *testing.T) {
-	const v1, v2 = "sys/fs/cgroup/memory/memory.limit_in_bytes", "sys/fs/cgroup/memory.max"
-	for _, c := range []struct {
-		name, file, text, goMemLimit string
-		flag                         config.Size
-		want                         int64
-	}{
-		{name: "machine", file: "proc/meminfo", text: "MemTotal: 8388608 kB\n"},
-		{name: "container", file: v2, text: "536870912\n", want: 384 << 20},
-		{name: "container without a limit", file: v2, text: "max\n"},
-		{name: "version 1", file: v1, text: "536870912\n", want: 384 << 20},
-		{name: "version 1 without a limit", file: v1, text: "9223372036854771712\n"},
-		{name: "flag", file: v2, text: "536870912\n", flag: 500 << 20, want: 500 << 20},
-		{name: "GOMEMLIMIT", file: v2, text: "536870912\n", goMemLimit: "off"},
-	} {
-		root := fstest.MapFS{c.file: {Data: []byte(c.text)}}
-		if got := SoftMemoryLimit(&config.Config{MemoryLimit: c.flag}, c.goMemLimit, root); got != c.want {
-			t.Errorf("%s: the limit is %d MiB, want %d", c.name, got>>20, c.want>>20)
+func TestPlentyOfMemoryGivesEveryPartItsFullSize(t *testing.T) {
+	cfg := config.Default()
+	for total, cache := range map[string]int64{"": 32 * mib, "MemTotal: 8388608 kB": 256 * mib, "MemTotal: 838860800 kB": 1024 * mib} {
+		m, err := DivideMemory(&cfg, 6, filesOf(map[string]string{meminfo: total}))
+		testkit.Must(t, err)
+		want := m
+		want.Cache, want.WriteBuffer, want.Transfers, want.HardDisks = cache, 8*mib, 96*mib, 384*mib
+		want.Documents, want.Decoded, want.Admin = 64*mib, 64*mib, 64*mib
+		want.Requests, want.InProgress, want.Connections, want.Unsent = 512, 4608, 5120, 0
+		if m != want || m.blockCacheBytes(6) != cache+6*28*mib {
+			t.Errorf("%q: got %+v, want %+v", total, m, want)
 		}
+	}
+}
+
+func TestPartsFitIntoEveryContainerThatIsAccepted(t *testing.T) {
+	node := func(c *config.Config) { c.ClusterListen, c.TLSCert = "127.0.0.1:9002", "cert" }
+	for _, c := range []struct {
+		name    string
+		change  func(*config.Config)
+		drives  int
+		worksIn int64
+	}{
+		{"one drive", func(*config.Config) {}, 1, 128 * mib},
+		{"one drive with TLS", func(c *config.Config) { c.TLSCert = "cert" }, 1, 128 * mib},
+		{"six drives", func(*config.Config) {}, 6, 256 * mib},
+		{"node with six drives", node, 6, 256 * mib},
+		{"node with 60 drives", node, 60, 1024 * mib},
+	} {
+		cfg := config.Default()
+		c.change(&cfg)
+		_, err := DivideMemory(&cfg, c.drives, container(64*mib))
+		named := regexp.MustCompile(`memory, but needs at least (\d+) MiB`).FindStringSubmatch(fmt.Sprint(err))
+		if named == nil {
+			t.Fatalf("%s: got %v in 64 MiB, want the smallest sum", c.name, err)
+		}
+		least, _ := strconv.ParseInt(named[1], 10, 64)
+		if _, err := DivideMemory(&cfg, c.drives, container(least*mib-1)); err == nil || least*mib > c.worksIn {
+			t.Errorf("%s: %d MiB is not the smallest sum, or exceeds %d MiB", c.name, least, c.worksIn/mib)
+		}
+		for _, usable := range []int64{least * mib, c.worksIn, 2 * c.worksIn, 4 * c.worksIn, 8 * c.worksIn, 64 << 30} {
+			m, err := DivideMemory(&cfg, c.drives, container(usable))
+			if err != nil || m.Total > usable/8*7 || m.Heap+m.Arena > usable/8*7 || m.Unsent == 0 || m.Connections <= m.InProgress {
+				t.Errorf("%s in %d MiB: got %+v and %v", c.name, usable/mib, m, err)
+			}
+		}
+	}
+}
+
+func TestFlagsKeepTheirValuesInLittleMemory(t *testing.T) {
+	cfg := config.Default()
+	cfg.BufferBytes, cfg.CacheBytes, cfg.MaxRequests = 128*mib, 128*mib, 2000
+	m, err := DivideMemory(&cfg, 1, container(512*mib))
+	if err != nil || m.Transfers != 128*mib || m.Cache != 128*mib || m.Requests != 2000 || m.InProgress < 2000 {
+		t.Errorf("got %+v and %v, want the values of the flags", m, err)
+	}
+	if m.Total <= m.Usable {
+		t.Error("the doctor would not warn that these flags can exceed the memory")
+	}
+	if _, err := DivideMemory(&cfg, 1, container(256*mib)); err == nil {
+		t.Error("buffers and cache that alone fill the memory were accepted")
 	}
 }

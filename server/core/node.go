@@ -693,7 +693,9 @@ func (n *node) setGroups(host metarpc.Host) {
 // serve starts to serve the requests of other nodes.
 func (n *node) serve() {
 	c := n.c
-	n.drives = shardrpc.NewServer(shardrpc.ServerConfig{Drives: c.Controller.Store, Draining: n.server.Draining()})
+	n.drives = shardrpc.NewServer(shardrpc.ServerConfig{
+		Drives: c.Controller.Store, Draining: n.server.Draining(), BytesMax: c.Memory.Peers, Arena: c.arena,
+	})
 	n.raft.Register(n.server, c.Groups.Transport())
 	metarpc.Register(n.server, metarpc.ServerConfig{
 		Self: n.self, Host: c.metered(), Topology: c.Controller.Topology, Caller: rpc.Caller, Resolve: c.Controller.Resolve, Memory: c.Controller.Memory,

@@ -38,7 +38,7 @@ type NodeDiagnosis struct {
 	Machine     string            `json:"machine,omitempty"` // equal for nodes that share a kernel
 	CPUs        int               `json:"cpus,omitempty"`
 	MemoryBytes int64             `json:"memory_bytes,omitempty"` // that the process may use
-	BufferBytes int64             `json:"buffer_bytes,omitempty"` // that buffers and the cache may take
+	BufferBytes int64             `json:"buffer_bytes,omitempty"` // that the process may take under the heaviest load
 	FileLimit   int               `json:"file_limit,omitempty"`
 	FilesWanted int               `json:"files_wanted,omitempty"`
 	Clock       string            `json:"clock,omitempty"` // what the node itself finds wrong with its clock

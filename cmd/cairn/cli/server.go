@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"cairn/server/config"
+	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/terminal"
 )
@@ -64,6 +65,9 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	if err := errors.Join(rejectMinIORanges(cfg.Drives), rejectOtherStores(cfg.DataDir, drives)); err != nil {
+		return usage(err)
+	}
+	if _, err := core.DivideMemory(&cfg, len(drives), os.DirFS("/")); err != nil { // before anything is written
 		return usage(err)
 	}
 	if cfg.Apply != "" {

@@ -55,7 +55,9 @@ func (f *findings) checkLimits(n *status.NodeDiagnosis) {
 		f.add(status.Notice, "open-files", n.Name, "The process may open only %d files. Raise the limit to %d (LimitNOFILE= or --ulimit nofile=).", n.FileLimit, n.FilesWanted)
 	}
 	if n.MemoryBytes > 0 && n.MemoryBytes < n.BufferBytes {
-		f.add(status.Warning, "memory", n.Name, "Buffers and cache may take %s, but the process has only %s. Add memory, or lower --buffer-bytes and --cache-bytes.",
+		f.add(status.Warning, "memory", n.Name,
+			"The flags allow a heavy load to take %s, but the process has only %s. "+
+				"Add memory, or lower --buffer-bytes, --cache-bytes and --max-requests.",
 			status.Bytes(n.BufferBytes), status.Bytes(n.MemoryBytes))
 	}
 }
