@@ -31,7 +31,7 @@ type Config struct {
 	Keys       Keys         // nil: the only keys are those that clients send (SSE-C)
 	Pins       *pins.Registry
 	MayRead    func() bool                 // false: this gateway must not start reads: garbage collection would not wait for them; nil: true
-	AwaitRead  func(context.Context) error // returns when MayRead returns true, or Unavailable if that is not expected soon; required with MayRead
+	AwaitRead  func(context.Context) error // returns once MayRead is true, or Unavailable if that is not near; required with MayRead
 	Logger     *slog.Logger
 	Region     string
 	CacheBytes int64 // memory for cached buckets and their settings; 0: 128 MiB

@@ -164,7 +164,8 @@ func New(cfg Config) (http.Handler, error) {
 		cfg.ArchiveBytesMax = 256 << 20
 	}
 	c := &console{cfg: cfg, signer: sigv4.NewVerifier(), archives: routing.NewSlotBudget(archivesMax),
-		listings: newListingQueue(), entries: routing.NewMemoryBudget(cfg.ArchiveBytesMax), folders: routing.NewMemoryBudget(cfg.DocumentBytesMax)}
+		listings: newListingQueue(), entries: routing.NewMemoryBudget(cfg.ArchiveBytesMax),
+		folders: routing.NewMemoryBudget(cfg.DocumentBytesMax)}
 	pages, err := newPages(c.logins())
 	if err != nil {
 		return nil, err

@@ -37,7 +37,8 @@ func (c *Core) makeAudit(open func(*metapb.SysTarget) (target.Target, error)) (e
 	}
 	cfg := audit.Config{
 		Runner: c.Runner, AccessBytes: c.Memory.AccessLogs,
-		Meta: c.Meta, Objects: c.Objects, FS: c.env.FS, Dir: filepath.Join(c.cfg.DataDir, auditDir), File: filepath.Join(c.cfg.DataDir, auditFile),
+		Meta: c.Meta, Objects: c.Objects, FS: c.env.FS, Dir: filepath.Join(c.cfg.DataDir, auditDir),
+		File: filepath.Join(c.cfg.DataDir, auditFile),
 		// Half of the space that is kept free for removals, because removals are recorded, too.
 		Reserve: func() int64 { return c.reserve(c.cfg.DataDir) / 2 },
 		Account: config.AccountID(config.RootName), Region: c.cfg.Region, Now: c.env.Now, Logger: c.env.Logger, AccessEvery: c.cfg.AccessLogEvery,

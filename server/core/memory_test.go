@@ -37,7 +37,7 @@ func TestUsableMemoryIsTheLowestLimit(t *testing.T) {
 		{name: "version 1", file: v1, text: "536870912\n", wantMiB: 512},
 		{name: "version 1 without a limit", file: v1, text: "9223372036854771712\n", wantMiB: 8192},
 		{name: "parent group", file: "sys/fs/cgroup/a/memory.max", text: "536870912\n", groups: "0::/a/b\n", wantMiB: 512},
-		{name: "unit with version 1", file: "sys/fs/cgroup/memory/a/memory.limit_in_bytes", text: "536870912\n", groups: "4:memory:/a\n", wantMiB: 512},
+		{name: "unit", file: "sys/fs/cgroup/memory/a/memory.limit_in_bytes", text: "536870912\n", groups: "4:memory:/a\n", wantMiB: 512},
 		{name: "flag", file: v2, text: "536870912\n", flag: 500 * mib, wantMiB: 500},
 	} {
 		root := filesOf(map[string]string{meminfo: "MemTotal:  8388608 kB\n", c.file: c.text, "proc/self/cgroup": c.groups})

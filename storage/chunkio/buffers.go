@@ -26,6 +26,7 @@ type buffers struct {
 	}
 	freeMax int64
 	arena   *vfsx.Arena // provides and keeps the large buffers, as far as it can; may be nil
+	empty   sync.Pool   // *buffer whose memory has returned to the arena
 
 	backlog    func() int64 // see Config.Backlog; may be nil
 	backlogMin int64        // a smaller backlog does not explain a lack of memory
@@ -240,7 +241,10 @@ func (p *buffers) take(d direction, n int) *buffer {
 	size := sizeFor(n)
 	var b *buffer
 	if mem := p.arena.Get(size); mem != nil {
-		b = &buffer{b: mem, pool: p}
+		if b, _ = p.empty.Get().(*buffer); b == nil {
+			b = &buffer{pool: p}
+		}
+		b.b = mem
 	} else if b = p.reuse(sizeClass(n)); b == nil {
 		b = &buffer{b: make([]byte, size), pool: p}
 	} else if cap(b.b) > size {
@@ -335,6 +339,9 @@ func (b *buffer) release() {
 	}
 	p.grantLocked(b.charged)
 	p.mu.Unlock()
+	if returned {
+		p.empty.Put(b)
+	}
 }
 
 func (p *buffers) grantLocked(d direction) {

@@ -33,14 +33,20 @@ type buffers struct {
 	wides             atomic.Int64 // number of wide buffers in use
 	widesMax          int64        // further writes use narrow ones
 	arena             *vfsx.Arena  // is tried before the pools; may be nil
+	empty             sync.Pool    // *[]byte whose memory has returned to the arena
 }
 
 // UseArena takes the large buffers from an arena while it has space. Call it before the first read or write.
 func (c *Crypt) UseArena(a *vfsx.Arena) { c.buffers.arena = a }
 
 func (p *buffers) take(from *sync.Pool, size int) *[]byte {
-	if b := p.arena.Get(size); b != nil {
-		return new(b)
+	if mem := p.arena.Get(size); mem != nil {
+		b, ok := p.empty.Get().(*[]byte)
+		if !ok {
+			b = new([]byte)
+		}
+		*b = mem
+		return b
 	}
 	if b, ok := from.Get().(*[]byte); ok {
 		return b
@@ -72,7 +78,9 @@ func (p *buffers) put(b *[]byte) {
 		p.wides.Add(-1)
 	}
 	switch {
-	case b == nil, p.arena.Put(*b):
+	case b == nil:
+	case p.arena.Put(*b):
+		p.empty.Put(b)
 	case isWide(b):
 		p.wide.Put(b)
 	case len(*b) == outBytes:

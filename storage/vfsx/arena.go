@@ -76,7 +76,10 @@ func (a *Arena) Put(b []byte) bool {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	offset := reflect.ValueOf(b).Pointer() - reflect.ValueOf(a.mem).Pointer() // wraps around for a lower address
+	if a.mem == nil {
+		return false
+	}
+	offset := addressOf(b) - addressOf(a.mem) // wraps around for a lower address
 	if offset >= uintptr(len(a.mem)) {
 		return false
 	}
@@ -130,5 +133,8 @@ func (a *Arena) unmapIfDoneLocked() {
 		a.mapping, a.mem, a.free = nil, nil, nil
 	}
 }
+
+// addressOf takes the pointer of the first byte, because a slice in an interface would be allocated.
+func addressOf(b []byte) uintptr { return reflect.ValueOf(&b[:1][0]).Pointer() }
 
 func roundUp(n, unit int) int { return (n + unit - 1) / unit * unit }
