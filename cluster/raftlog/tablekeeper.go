@@ -234,18 +234,16 @@ func (k *tableKeeper) replace(path, source string) error {
 		return err
 	}
 	partial := k.fs.PathJoin(k.e.dir, copiesDir, k.fs.PathBase(path)+partialSuffix)
-	err := copyFile(k.fs, partial, source)
-	if err == nil {
-		err = k.e.Err() // the directory of a failed engine may belong to a new store
-	}
-	if err == nil {
-		err = k.fs.Rename(partial, path)
-	}
+	err := vfsx.ReplaceVia(k.fs, path, partial, func() error {
+		if err := copyFile(k.fs, partial, source); err != nil {
+			return err
+		}
+		return k.e.Err() // the directory of a failed engine may belong to a new store
+	})
 	if err != nil {
-		_ = k.fs.Remove(partial) // otherwise the next start does it
 		return errs.Wrap(errs.DriveFailed, "raftlog.copyTable", path, err)
 	}
-	return vfsx.SyncDir(k.fs, k.fs.PathDir(path))
+	return nil
 }
 
 // copyFile creates the file at path with the contents of source, and syncs it.

@@ -28,14 +28,22 @@ func replace(fs vfs.FS, name string, data []byte, create func(tmp string) (vfs.F
 	if err := fs.Remove(tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	f, err := create(tmp)
-	if err != nil {
-		return err
-	}
-	if _, err = f.Write(data); err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
+	return ReplaceVia(fs, name, tmp, func() error {
+		f, err := create(tmp)
+		if err != nil {
+			return err
+		}
+		if _, err = f.Write(data); err == nil {
+			err = f.Sync()
+		}
+		return errors.Join(err, f.Close())
+	})
+}
+
+// ReplaceVia is like ReplaceFile for contents that do not fit into memory. write must create and sync the file tmp.
+func ReplaceVia(fs vfs.FS, name, tmp string, write func() error) error {
+	err := write()
+	if err == nil {
 		err = fs.Rename(tmp, name)
 	}
 	if err != nil {

@@ -19,7 +19,8 @@ func destroys(call *ast.CallExpr) string {
 		name = fun.Name
 	}
 	switch name {
-	case "RemoveAll", "DeleteRange", "PunchHole", "DestroyReplica", "RemoveServer", "ReplaceFile", "ReplacePrivateFile", "ReplaceSeen", "SingleDelete", "DeleteSized", "Excise":
+	case "RemoveAll", "DeleteRange", "PunchHole", "DestroyReplica", "RemoveServer", "SingleDelete", "DeleteSized", "Excise",
+		"ReplaceFile", "ReplacePrivateFile", "ReplaceSeen", "ReplaceVia":
 		return name
 	case "Remove", "del": // of a file system, and of rows: other things have a Remove with a context before
 		if args == 1 {
