@@ -53,6 +53,7 @@ func (o *observer) scenario() {
 	o.removals(west)
 	o.findRoutes(west, keys{"ANNKEY", "ann-secret-key"})
 	o.offline(fresh)
+	o.rejoin(startStore(t, "drives-per-zone: 2"))
 	o.administration()
 	o.upgraded(startStoreOfFormat(t, cluster.Format3, "zones: 1"))
 }
@@ -458,6 +459,7 @@ func (o *observer) failover(west, east *store) {
 		{do: "POST /v1/mirror?action=stop (no mirror)"},
 		{do: "POST /v1/mirror?action=mirror&site=secondary&versioning=true", varies: true, sends: []string{"result"}},
 		{do: "GET /v1/homes (primary)", varies: true, sends: []string{"mirror.primary"}},
+		{do: "POST /v1/secondary/await"},
 		{do: "POST /v1/mirror?action=stop", varies: true, sends: []string{"result"}},
 	}...)
 	primary.stop()
@@ -566,6 +568,31 @@ func (o *observer) offline(s *store) {
 		{do: "POST /v1/replication/hold?plan=outdated"},
 		{do: "POST /v1/replication/hold?plan=$HOLD"},
 		{do: "GET /v1/replication/hold (confirmed)"},
+	}...)
+	s.stop()
+}
+
+// rejoin recovers a store from an older image of its first drive. The second drive then returns with a write that it gives up.
+func (o *observer) rejoin(s *store) {
+	data, image, away := filepath.Join(s.dir, "data"), filepath.Join(s.dir, "image"), filepath.Join(s.dir, "away")
+	second := filepath.Join("zone-a", "drive-2")
+	o.values["DRIVE"] = filepath.Join(data, second)
+	s.stop()
+	must(o.t, os.CopyFS(image, os.DirFS(data)))
+	s.start()
+	s.addBucket("later")
+	s.stop()
+	must(o.t, os.Rename(o.values["DRIVE"], away))
+	must(o.t, os.RemoveAll(data))
+	must(o.t, os.RemoveAll(filepath.Join(image, second)))
+	must(o.t, os.Rename(image, data))
+	o.run(s, step{do: "cairn recover --lost $DRIVE --yes --json -c $CONFIG", like: "POST /v1/recover .", varies: true})
+	must(o.t, os.Rename(away, o.values["DRIVE"]))
+	s.start()
+	o.run(s, []step{
+		{do: "POST /v1/rejoin"},
+		{do: "POST /v1/rejoin?path=missing"},
+		{do: "POST /v1/rejoin?path=$DRIVE", until: "^200"},
 	}...)
 	s.stop()
 }
