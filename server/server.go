@@ -148,7 +148,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	failed := make(chan error, 4) // one for each server
 	go func() { failed <- adminServer.Serve(s.withAdminTLS(adminConns)) }()
 	clients := listeners{s3Listener, websites, consoles}
-	stopRejecting := s.rejectWhileStarting(ctx, &clients)
+	stopRejecting := s.rejectWhileStarting(ctx, clients)
 	s.core, err = s.openStore(ctx, startup)
 	stopRejecting()
 	if errors.Is(err, stoppedWaiting{}) {

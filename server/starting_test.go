@@ -1,12 +1,15 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,18 +21,31 @@ import (
 
 // pipeListener is a listener whose backlog never fills.
 type pipeListener struct {
-	conns  chan net.Conn
-	closed context.Context
-	close  func()
+	conns    chan net.Conn
+	closed   context.Context
+	close    func()
+	deadline *time.Timer
+	limited  atomic.Bool // a deadline was set last
 }
 
 func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9000} }
 func (l *pipeListener) Close() error   { l.close(); return nil }
 
+func (l *pipeListener) SetDeadline(at time.Time) error {
+	l.deadline.Stop()
+	l.limited.Store(!at.IsZero())
+	if !at.IsZero() {
+		l.deadline.Reset(time.Until(at))
+	}
+	return nil
+}
+
 func (l *pipeListener) Accept() (net.Conn, error) {
 	select {
 	case conn := <-l.conns:
 		return conn, nil
+	case <-l.deadline.C:
+		return nil, os.ErrDeadlineExceeded
 	case <-l.closed.Done():
 		return nil, net.ErrClosed
 	}
@@ -45,9 +61,12 @@ func TestClientsGet503WhileTheStartWaits(t *testing.T) {
 			backlogs[addr] = make(chan net.Conn, 10)
 		}
 		fs, hangs := memfs.New(), make(chan struct{})
+		var s3 *pipeListener
 		listen := func(ctx context.Context, addr string) (net.Listener, error) {
 			closed, closeIt := context.WithCancel(ctx)
-			return &pipeListener{backlogs[addr], closed, closeIt}, nil
+			l := &pipeListener{conns: backlogs[addr], closed: closed, close: closeIt, deadline: time.NewTimer(time.Hour)}
+			s3 = cmp.Or(s3, l)
+			return l, nil
 		}
 		s, err := New(cfg, Env{FS: fs, Logger: slog.New(slog.DiscardHandler), ListenClients: listen})
 		testkit.Must(t, err)
@@ -85,8 +104,10 @@ func TestClientsGet503WhileTheStartWaits(t *testing.T) {
 		close(hangs)
 		time.Sleep(10 * time.Second)
 		wantStarting(false)
-		wantStarting(false) // the first connection came from a call that the starting server had begun
 		stop()
 		testkit.Must(t, <-ended)
+		if !s3.limited.Load() {
+			t.Error("the stop after a slow start has closed the listener without accepting its backlog")
+		}
 	})
 }
