@@ -26,7 +26,7 @@ type checkScaleCmd struct {
 func (checkScaleCmd) Help() string {
 	return `The Helm chart runs this before upgrades and rollbacks. ` +
 		`The exit code is 1 if a pod that would be stopped is still a node of the cluster. ` +
-		`It is also 1 while the store serves, but a node is down or catching up, because Kubernetes would stop a second one.`
+		`It is also 1 while the store serves, but a node or its metadata is down or catching up, because Kubernetes would stop a second one.`
 }
 
 // Run is called by kong.
@@ -65,7 +65,8 @@ func (c *checkScaleCmd) Run(ctx context.Context, d Deps) error {
 	case len(stopped) > 0:
 		return fmt.Errorf("scaling to %d would stop nodes of the cluster (%s): run 'cairn cluster leave NODE' for each, and wait until 'cairn status' no longer lists them", c.Replicas, strings.Join(stopped, ", "))
 	case len(absent) > 0:
-		return fmt.Errorf("some nodes are down or not ready (%s), and Kubernetes would stop another pod without waiting for them: "+
+		return fmt.Errorf("some nodes are down, not ready or without a drive of their metadata (%s), "+
+			"and Kubernetes would stop another pod without waiting for them: "+
 			"bring them back first. If this change is their repair, repeat the Helm command with --no-hooks", strings.Join(absent, ", "))
 	}
 	_, err = terminal.Fprintf(d.Stdout, "scaling to %d stops no node of the cluster\n", c.Replicas)
@@ -77,7 +78,7 @@ func absentNodes(s *status.Status) (names []string) {
 	behind := map[string]bool{}
 	for _, g := range s.Groups {
 		for _, r := range g.Replicas {
-			behind[r.Node] = behind[r.Node] || r.Voter && r.State == "catching up"
+			behind[r.Node] = behind[r.Node] || r.Voter && r.State != "leader" && r.State != "follower"
 		}
 	}
 	for _, n := range s.Nodes {

@@ -51,6 +51,8 @@ func TestUpgradeIsRefusedWhileANodeIsDown(t *testing.T) {
 		"down":        {status.Node{State: "down"}, "not reached", ExitFailed},
 		"just killed": {status.Node{State: "active", Silent: true}, "not reached", ExitFailed},
 		"starting":    {status.Node{State: "active", NotReady: "it is starting"}, "follower", ExitFailed},
+		"dead disk":   {status.Node{State: "active"}, "stopped", ExitFailed},
+		"no disk":     {status.Node{State: "active"}, "not reached", ExitFailed},
 		"catching up": {status.Node{State: "active"}, "catching up", ExitFailed},
 	} {
 		t.Run(name, func(t *testing.T) {
