@@ -25,3 +25,13 @@ func (h *Host) LacksCopies(id storage.DriveID) bool {
 	ds := h.drive(id)
 	return ds != nil && (ds.state.LacksCopies() || ds.log.Engine().LacksCopies())
 }
+
+// MetadataBytes returns about how much space the logs and states on an open drive take, including their copies.
+func (h *Host) MetadataBytes(id storage.DriveID) int64 {
+	ds := h.drive(id)
+	if ds == nil || !ds.users.Enter() {
+		return 0
+	}
+	defer ds.users.Leave()
+	return ds.state.DiskBytes() + ds.log.Engine().DiskBytes()
+}

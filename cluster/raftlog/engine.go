@@ -193,6 +193,19 @@ func (e *Engine) BeginDuplicating() error {
 // LacksCopies reports whether a table should have a second copy, and the last attempt to write one has failed.
 func (e *Engine) LacksCopies() bool { return e.keeper.lagging.Load() }
 
+// DiskBytes returns about how much space the engine's files take, including their copies. It returns 0 after a failure.
+func (e *Engine) DiskBytes() int64 {
+	var bytes atomic.Int64 // Do may abandon its function
+	_ = e.Do("raftlog.diskBytes", func(db *pebble.DB) error {
+		bytes.Store(int64(db.Metrics().DiskSpaceUsage()))
+		return nil
+	})
+	if e.keeper.hasCopies.Load() {
+		return 2 * bytes.Load()
+	}
+	return bytes.Load()
+}
+
 // intactView returns the file system that hides the damage of one copy of a table or WAL from Pebble.
 func (e *Engine) intactView(o EngineOptions) vfs.FS {
 	tables := tableCopiesFS{FS: readAheadFS{o.FS}, dir: o.FS.PathJoin(o.Dir), hasCopies: e.keeper.hasCopies.Load, suspect: e.keeper.suspect}

@@ -543,6 +543,9 @@ func (c *Core) tuning() (Tuning, error) {
 		OpenTablesMax: c.env.TableFiles, RecentLogBytes: int(c.Memory.recentLogBytes()),
 		StateMemTableBytes: uint64(c.Memory.WriteBuffer), LogMemTableBytes: uint64(c.Memory.logBufferBytes()),
 	}
+	if len(slots) == 1 {
+		fitLogToDrive(&t.Raft, c.env.FS, slots[0].Path)
+	}
 	t.Raft.Kept = c.lastClock(slots)
 	t.Chunks = chunkio.Config{BufferBytesMax: c.Memory.Transfers, HardDiskBytesMax: c.Memory.HardDisks, Arena: c.arena, Logger: c.env.Logger}
 	return t, nil

@@ -80,6 +80,9 @@ func (c *Core) drivesHere() (out []status.Drive) {
 		row.Situation, row.Reason, row.Replaceable = string(d.Situation.Kind), d.Situation.Reason, d.Replaceable
 		row.AtQuota = d.Stats.AtQuota
 		row.LacksMetadataCopy = c.Groups.LacksCopies(d.Drive.ID)
+		if row.BelowReserve {
+			row.BytesMetadata = c.Groups.MetadataBytes(d.Drive.ID)
+		}
 		if d.Situation.Known() {
 			row.Trouble = "It " + d.Trouble
 		}

@@ -166,8 +166,9 @@ type Drive struct {
 	FileSystem    string     `json:"file_system,omitempty"` // drives of one node with the same one share its space
 	BytesTotal    int64      `json:"bytes_total"`           // of the file system
 	BytesFree     int64      `json:"bytes_free"`
-	BytesLive     int64      `json:"bytes_live"` // of shards
-	BytesDead     int64      `json:"bytes_dead"` // removed, but not reclaimed yet
+	BytesLive     int64      `json:"bytes_live"`               // of shards
+	BytesDead     int64      `json:"bytes_dead"`               // removed, but not reclaimed yet
+	BytesMetadata int64      `json:"bytes_metadata,omitempty"` // measured only on a drive that is BelowReserve
 	Shards        int64      `json:"shards"`
 	LostShards    int64      `json:"lost_shards,omitempty"` // of Shards; their files are gone
 	Extents       int64      `json:"extents"`

@@ -66,6 +66,12 @@ func TestEachFaultHasOneWarningWithAdviceThatFits(t *testing.T) {
 		"objects":      {func(s *status.Status) { full(s, 1000<<20) }, "The store is full. Uploads fail with 507. Delete objects", "", ""},
 		"other files":  {func(s *status.Status) { full(s, 100<<20) }, "not cairn's take about 900 MiB", "objects", ""},
 		"old versions": {held(status.Holder{Kind: status.HeldByVersions, Bytes: 5 << 20}), "Old versions take 5.0 MiB in bucket photos", "", ""},
+		"much metadata": {func(s *status.Status) {
+			full(s, 100<<20)
+			for i := range s.Drives {
+				s.Drives[i].BytesMetadata = 800 << 20
+			}
+		}, "Delete objects", "not cairn's", ""},
 		"metadata without a copy": {func(s *status.Status) { full(s, 1000<<20); s.Drives[0].LacksMetadataCopy = true },
 			"no room for its second copy", "", ""},
 		"some old versions": {held(status.Holder{Kind: status.HeldByVersions, Count: 7, Bytes: 5 << 20, Estimated: true}),

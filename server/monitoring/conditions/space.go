@@ -127,22 +127,16 @@ func holderAdvice(s *status.Status, full []*status.Drive, f *found, usual string
 		"or a lifecycle rule, or add drives", size, h.Bucket)
 }
 
-// metadataBytesMax is a generous estimate of the metadata of one version, which contains a tiny object entirely.
-const metadataBytesMax = 2 << 10
-
 // otherBytes returns how much of a drive's file system other programs use, if that is clearly more than cairn does.
-// cairn measures only its shards, so a small difference proves nothing.
+// cairn measures only its shards and metadata, so a small difference proves nothing.
 func otherBytes(s *status.Status, d *status.Drive) int64 {
 	var own int64
 	for i := range s.Drives {
 		if o := &s.Drives[i]; o == d || o.Node == d.Node && d.FileSystem != "" && o.FileSystem == d.FileSystem {
-			own += o.BytesLive + o.BytesDead
+			own += o.BytesLive + o.BytesDead + o.BytesMetadata
 		}
 	}
 	other := d.BytesTotal - d.BytesFree - own
-	for _, c := range s.Usage.Classes {
-		own += (c.Objects + c.Versions + c.Markers + c.HistoryVersions) * metadataBytesMax
-	}
 	if own == 0 && s.Usage.Objects > 0 || !d.HoldsShards() || d.BytesTotal-d.BytesFree < 2*own || other < d.BytesTotal/4 {
 		return 0
 	}
