@@ -497,7 +497,7 @@ func (s *StartupState) checkQuorum(cfg *Config, here map[string]bool) {
 				}
 			}
 			if len(g.Voters) == 2 && len(missing) == 1 && len(dirs) == 1 { // with more drives, other groups may lack other ones
-				s.Waits += ". To give up that drive, run: cairn recover --lost " + cluster.ShellArgument(dirs[0])
+				s.Waits += fmt.Sprintf(". To give up that drive, run 'cairn recover --lost %s'", cluster.ShellArgument(dirs[0]))
 			}
 			return // the other groups say the same
 		}

@@ -159,6 +159,10 @@ func untold() map[string]string {
 		"'cairn recover' lists":          "without arguments, the command changes nothing",
 		"repeat 'cairn recover'":         "TestPowerCutDuringThePromiseIsRepairedByTheSameCommand in test/integration/cores follows it",
 
+		"because the store may have been recovered there": "TestPrimaryWaitsForTheOtherMachineUntilItIsNamedAsLost in " +
+			"test/integration/cores follows it",
+		"To give up that drive": "twodisks_test.go follows it",
+
 		"'cairn lifecycle status' shows":   "the command changes nothing",
 		"If a drive is permanently broken": "the command is that of the state 'majority of the metadata lost'",
 		"verify --repair' removes them":    "it needs a day: TestVerifyWithRepairRemovesOnlyOldOrphans follows it",
