@@ -159,7 +159,7 @@ func untold() map[string]string {
 		"'cairn recover' lists":          "without arguments, the command changes nothing",
 		"repeat 'cairn recover'":         "TestPowerCutDuringThePromiseIsRepairedByTheSameCommand in test/integration/cores follows it",
 
-		"because the store may have been recovered there": "TestPrimaryWaitsForTheOtherMachineUntilItIsNamedAsLost in " +
+		"If it is lost, run 'cairn recover --lost": "TestPrimaryWaitsForTheOtherMachineUntilItIsNamedAsLost in " +
 			"test/integration/cores follows it",
 		"To give up that drive": "twodisks_test.go follows it",
 

@@ -54,7 +54,8 @@ func loseWhileStopped(s *faultyStore) {
 	var command string
 	s.until("the start names a command", func() bool {
 		_, reason := s.run("cairn health")
-		_, command, _ = strings.Cut(reason, "run: ")
+		_, command, _ = strings.Cut(reason, "To give up that drive, run '")
+		command, _, _ = strings.Cut(command, "'")
 		return command != "" || s.hasEnded()
 	})
 	if s.hasEnded() {
