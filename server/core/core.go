@@ -836,6 +836,7 @@ func (c *Core) Close() error {
 	if c.Objects != nil {
 		c.flushAccesses()
 		c.flushDiscards()
+		c.flushGarbage()
 		c.closeInterrupted()
 		c.quotas.Enforcer.Close()
 	}

@@ -33,6 +33,21 @@ func (c *Core) flushDiscards() {
 	}
 }
 
+// flushGarbage tells the drives about the latest removals. Until then, salvage takes a rejected write for the newest
+// version. The next start removes whatever is left.
+func (c *Core) flushGarbage() {
+	if c.Garbage == nil || c.Runner.Handle(c.Garbage.Name()) == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), discardsWait)
+	defer cancel()
+	for {
+		if _, more, err := c.Garbage.Step(ctx); err != nil || !more {
+			return
+		}
+	}
+}
+
 const (
 	openWritesName  = "open-writes.json"
 	interruptedRate = 50 // chunks that are checked per second after a crash; each costs a seek

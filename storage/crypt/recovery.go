@@ -145,6 +145,9 @@ func (s *Salvage) open(spare *RecoveryKey, head []byte, f *salvaged) (*Key, erro
 // is not available, Corrupt, errors of dst.
 func (s *Salvage) Chunk(dst io.Writer) *SalvagedChunk { return &SalvagedChunk{s: s, dst: dst} }
 
+// Skip notes that n stored bytes, a multiple of the segment size, are missing before the next chunk. This saves a search.
+func (s *Salvage) Skip(n int64) { s.next.n += uint32(n / stored) }
+
 // SalvagedChunk decrypts one chunk: see Salvage.Chunk.
 type SalvagedChunk struct {
 	where Where

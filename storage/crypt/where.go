@@ -22,6 +22,27 @@ func (w *Where) At() int64 {
 	return int64(w.StreamAt) + int64(w.Segment)*opened - metapb.SpareBytes
 }
 
+// Before returns the position that is n stored bytes earlier. n must be a multiple of the segment size.
+func (w *Where) Before(n int64) Where {
+	earlier := *w
+	if w.Stream != 0 {
+		earlier.Segment -= uint32(n / stored)
+	}
+	return earlier
+}
+
+// Opened returns how many bytes of content the next n stored bytes have.
+func (w *Where) Opened(n int64) int64 {
+	if w.Stream == 0 || n == 0 {
+		return n
+	}
+	n -= (n + stored - 1) / stored * tag
+	if w.Segment == 0 {
+		n -= metapb.SpareBytes
+	}
+	return n
+}
+
 // Means sets the encryption fields of a reference to the chunk.
 func (w *Where) Means(ref *metapb.ChunkRef) {
 	ref.Stream, ref.StreamAt, ref.Segment, ref.Spare = w.Stream, w.StreamAt, w.Segment, w.Stream != 0

@@ -1,15 +1,19 @@
 package salvage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"io"
+	"math/bits"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/storage"
+	"cairn/storage/erasure"
 	"cairn/storage/errs"
 	"cairn/storage/extent"
+	"cairn/storage/vfsx"
 )
 
 // Chunk is one chunk of a Write.
@@ -67,71 +71,117 @@ func (c *Chunk) lacking() (stripe, shards int) {
 	return -1, 0
 }
 
-// readChunk writes the bytes of a chunk to w, as they are stored. It verifies every byte, and decodes missing or damaged
-// data from the other shards. Errors: Unavailable (too many shards are missing), errors of w.
-func (f *Found) readChunk(ctx context.Context, c *Chunk, w io.Writer) error {
-	codec, err := f.codecs.For(c.Layout.Scheme)
-	if err != nil {
-		return err
-	}
-	files := map[string]vfs.File{}
-	defer func() {
-		for _, o := range files {
-			o.Close()
-		}
-	}()
-	k := int(c.Layout.Scheme.K)
-	for s := range c.Layout.Stripes() {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		shards := make([][]byte, c.Layout.Scheme.Shards())
-		size, have := c.Layout.ShardLen(s), 0
-		for _, data := range []bool{true, false} { // read parity only if data is missing
-			for i := range c.frames {
-				fr := &c.frames[i]
-				fits := int(fr.stripe) == s && int(fr.index) < len(shards) && fr.bytes == size
-				if have == k || !fits || shards[fr.index] != nil || (int(fr.index) < k) != data {
-					continue
-				}
-				if p := f.readShard(files, fr); p != nil {
-					shards[fr.index] = p
-					have++
-				}
-			}
-		}
-		if have < k {
-			return errs.Newf(errs.Unavailable, "salvage", c.ID.String(), "only %d of %d shards needed of stripe %d can be read", have, k, s+1)
-		}
-		want := uint64(1)<<k - 1
-		if err := codec.Reconstruct(shards, want); err != nil {
-			return err
-		}
-		left := c.Layout.StripeLen(s)
-		for _, p := range shards[:k] {
-			n := min(left, len(p))
-			if _, err := w.Write(p[:n]); err != nil {
-				return err
-			}
-			left -= n
-		}
-	}
-	return nil
+// storedChunk is the readable part of a chunk, as it is stored.
+type storedChunk struct {
+	data []byte // valid until the next read
+	have spans  // the ranges of data that are verified
+	why  error  // of the first missing range
 }
 
-// readShard returns the bytes of a shard, or nil if they differ from what was written.
-func (f *Found) readShard(files map[string]vfs.File, fr *frame) []byte {
-	in := files[fr.path]
+// readChunk reads the first stripes of a chunk. It verifies every block, and decodes missing or damaged ones from the
+// other shards. A block that is lost costs no other one.
+func (f *Found) readChunk(ctx context.Context, c *Chunk, stripes int) (out storedChunk) {
+	codec, err := f.codecs.For(c.Layout.Scheme)
+	if err != nil {
+		return storedChunk{why: err}
+	}
+	length := int(min(c.Layout.Length, int64(stripes)*int64(c.Layout.StripeBytes)))
+	f.buf = slices.Grow(f.buf[:0], length)[:length]
+	clear(f.buf)
+	out.data = f.buf
+	r := blockReader{fs: f.fs, codec: codec, files: map[string]vfs.File{}}
+	defer r.close()
+	for s := range stripes {
+		if err := ctx.Err(); err != nil {
+			return storedChunk{why: err}
+		}
+		size, frames := c.Layout.ShardLen(s), c.framesOf(s)
+		start := s * c.Layout.StripeBytes
+		end := start + c.Layout.StripeLen(s)
+		for off := 0; off < size; off += storage.BlockBytes {
+			blocks, verified, err := r.decode(frames, off)
+			if err != nil {
+				out.why = cmp.Or(out.why, errs.Wrap(errs.Unavailable, "salvage", fmt.Sprintf("stripe %d", s+1), err))
+			}
+			for i, p := range blocks {
+				at := min(start+i*size+off, end)
+				if n := copy(out.data[at:end], p); n > 0 && verified&(1<<i) != 0 {
+					out.have = out.have.with(span{int64(at), int64(at + n)})
+				}
+			}
+		}
+	}
+	return out
+}
+
+// framesOf returns the frames of a stripe, those with data before those with parity.
+func (c *Chunk) framesOf(stripe int) (frames []frame) {
+	for _, fr := range c.frames {
+		if int(fr.stripe) == stripe && int(fr.index) < c.Layout.Scheme.Shards() && fr.bytes == c.Layout.ShardLen(stripe) {
+			frames = append(frames, fr)
+		}
+	}
+	slices.SortStableFunc(frames, func(a, b frame) int { return cmp.Compare(a.index, b.index) })
+	return frames
+}
+
+// blockReader reads the blocks of one chunk.
+type blockReader struct {
+	fs    vfsx.FS
+	codec *erasure.Codec
+	files map[string]vfs.File
+}
+
+func (r *blockReader) close() {
+	for _, f := range r.files {
+		f.Close()
+	}
+}
+
+// decode returns the block at off of each data shard of a stripe, and the set of those that are verified. Without an
+// error, all are.
+func (r *blockReader) decode(frames []frame, off int) (blocks [][]byte, verified uint64, err error) {
+	k := int(r.codec.Scheme().K)
+	blocks = make([][]byte, r.codec.Scheme().Shards())
+	damaged := make([][]byte, len(blocks))
+	for i := 0; i < len(frames) && bits.OnesCount64(verified) < k; i++ {
+		fr := &frames[i]
+		if blocks[fr.index] != nil {
+			continue
+		}
+		if p, ok := r.read(fr, off); ok {
+			blocks[fr.index] = p
+			verified |= 1 << fr.index
+		} else {
+			damaged[fr.index] = p
+		}
+	}
+	if have := bits.OnesCount64(verified); have < k {
+		for i := range blocks {
+			if blocks[i] == nil {
+				blocks[i] = damaged[i]
+			}
+		}
+		return blocks[:k], verified, fmt.Errorf("only %d of %d shards needed can be read", have, k)
+	}
+	all := uint64(1)<<k - 1
+	if err := r.codec.Reconstruct(blocks, all); err != nil {
+		return nil, 0, err
+	}
+	return blocks[:k], all, nil
+}
+
+// read returns the block at off of a shard, and reports whether it is what was written.
+func (r *blockReader) read(fr *frame, off int) ([]byte, bool) {
+	in := r.files[fr.path]
 	if in == nil {
 		var err error
-		if in, err = f.fs.Open(fr.path); err != nil {
-			return nil
+		if in, err = r.fs.Open(fr.path); err != nil {
+			return nil, false
 		}
-		files[fr.path] = in
+		r.files[fr.path] = in
 	}
-	p := make([]byte, fr.bytes)
-	if _, err := in.ReadAt(p, fr.off); err != nil || extent.Verify(fr.sums, 0, p) >= 0 {
-		return nil
-	}
-	return p
+	p := make([]byte, min(fr.bytes-off, storage.BlockBytes))
+	_, err := in.ReadAt(p, fr.off+int64(off))
+	return p, err == nil && extent.Verify(fr.sums, off/storage.BlockBytes, p) < 0
 }

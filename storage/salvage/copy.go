@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 
-	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/compress"
 	"cairn/storage/crypt"
@@ -36,8 +35,8 @@ func (f *Found) Copy(ctx context.Context, o *Object, keys Keys, dst io.WriterAt)
 	base := int64(0)
 	for i := range o.Writes {
 		w := &o.Writes[i]
-		c := &copier{found: f, write: w, open: crypt.NewSalvage(w.Owner, keys), dst: &output{to: dst}, base: base}
-		size := c.run(ctx)
+		c := &copier{found: f, write: w, dst: &output{to: dst}, base: base}
+		size := c.run(ctx, keys)
 		if err := cmp.Or(c.dst.err, ctx.Err()); err != nil {
 			return out, err
 		}
@@ -68,17 +67,13 @@ type copier struct {
 }
 
 // run copies the chunks, and returns the size of the write, as far as it is known.
-func (c *copier) run(ctx context.Context) int64 {
+func (c *copier) run(ctx context.Context, keys Keys) int64 {
 	w := c.write
 	all := w.Chunks
 	if w.all != nil {
 		all = w.all
 	}
-	if len(all) > 1 { // the key is at the beginning of a stream, whose chunks can have any order
-		for i := range all {
-			c.open.Learn(c.found.head(ctx, &all[i]))
-		}
-	}
+	c.open = c.found.opener(ctx, w.Owner, all, keys)
 	if w.Size == 0 {
 		return c.concatenate(ctx)
 	}
@@ -93,41 +88,63 @@ func (c *copier) run(ctx context.Context) int64 {
 
 // concatenate copies the chunks of a write whose size is unknown. Nothing would confirm that a chunk is compressed, so
 // it stays as it is.
-func (c *copier) concatenate(ctx context.Context) int64 {
+func (c *copier) concatenate(ctx context.Context) (size int64) {
 	for i := range c.write.Chunks {
-		chunk, at := &c.write.Chunks[i], c.have.end()
-		data, _, err := c.load(ctx, chunk)
-		c.put(data, at)
-		if c.why = err; err != nil {
-			return max(at+chunk.Layout.Length, c.have.end()+1)
+		got := c.found.load(ctx, c.open, &c.write.Chunks[i])
+		c.why = cmp.Or(c.why, got.why)
+		if !got.hasHead() && got.where.Stream == 0 { // this chunk and the later ones may be encrypted
+			return size + max(got.length, 1)
 		}
+		for _, p := range got.parts {
+			c.put(p.data, size+p.at)
+		}
+		size += got.length
 	}
-	return c.have.end()
+	return size
 }
 
 // place copies a chunk to its offset. The chunks of a write can overlap, because a rewrite leaves the former ones for a
-// while, and a chunk whose placement group failed ends early. A complete chunk overrides an incomplete one, whose
-// compression cannot be detected.
+// while, and a chunk whose placement group failed ends early. A complete chunk overrides an incomplete one.
 func (c *copier) place(ctx context.Context, chunk *Chunk) {
-	data, where, err := c.load(ctx, chunk)
-	c.why = cmp.Or(c.why, err)
+	got := c.found.load(ctx, c.open, chunk)
+	c.why = cmp.Or(c.why, got.why)
 	size := c.write.Size
 	at := chunk.ID.Hint()
 	switch {
-	case where.Stream != 0:
-		at = where.At()
+	case got.where.Stream != 0:
+		at = got.where.At()
 	case at >= c.limit() || chunk.Layout.Length == size && at+size > c.limit():
 		at = 0
 	}
-	end := at + int64(len(data))
-	switch raw := compress.RawLength(data); {
-	case len(data) == 0:
-	case end > c.limit() || where.Stream == 0 && at+chunk.Layout.Length > c.limit():
+	switch {
+	case len(got.parts) == 0:
+	case at+got.length > c.limit():
 		c.opaque = true
-	case err != nil:
-		for _, gap := range c.have.gaps(at, min(end, size-1)) { // only a complete chunk proves where a form ends
-			c.put(data[gap.from-at:gap.to-at], gap.from)
+	case got.why == nil:
+		c.placeWhole(got.parts[0].data, at)
+	case got.isCut(chunk, at), at+got.length == size, at+got.length > size && (got.hasHead() || got.where.Stream != 0):
+		c.fillGaps(&got, at) // any other length means compressed bytes, or encrypted ones that seem plain
+	}
+}
+
+// fillGaps copies the readable bytes of an incomplete chunk.
+func (c *copier) fillGaps(got *contents, at int64) {
+	for _, p := range got.parts {
+		from := at + p.at
+		to := from + int64(len(p.data))
+		if to < at+got.length {
+			to = min(to, c.write.Size-1) // only the end of a chunk proves where a form ends
 		}
+		for _, gap := range c.have.gaps(from, to) {
+			c.put(p.data[gap.from-from:gap.to-from], gap.from)
+		}
+	}
+}
+
+// placeWhole copies the contents of a complete chunk.
+func (c *copier) placeWhole(data []byte, at int64) {
+	end, size := at+int64(len(data)), c.write.Size
+	switch raw := compress.RawLength(data); {
 	case raw > 0 && at+raw <= c.limit():
 		if err := compress.Expand(io.NewOffsetWriter(c.dst, c.base+at), data); err != nil {
 			c.why = cmp.Or(c.why, err)
@@ -145,11 +162,13 @@ func (c *copier) place(ctx context.Context, chunk *Chunk) {
 const formTailMax = storage.ChunkAtUnit
 
 // limit returns the largest size that the write can have.
-func (c *copier) limit() int64 {
-	if c.write.Owner.Write.Info().Kind == storage.WriteForm {
-		return c.write.Size + formTailMax
+func (c *copier) limit() int64 { return sizeLimit(c.write.Owner.Write.Info().Kind, c.write.Size) }
+
+func sizeLimit(kind storage.WriteKind, size int64) int64 {
+	if kind == storage.WriteForm {
+		return size + formTailMax
 	}
-	return c.write.Size
+	return size
 }
 
 func (c *copier) put(data []byte, at int64) {
@@ -157,37 +176,6 @@ func (c *copier) put(data []byte, at int64) {
 		_, _ = c.dst.WriteAt(data, c.base+at) // dst keeps the error
 		c.have = c.have.with(span{at, at + int64(len(data))})
 	}
-}
-
-// load returns the decrypted bytes of a chunk, up to the first error. They are valid until the next call.
-func (c *copier) load(ctx context.Context, chunk *Chunk) ([]byte, crypt.Where, error) {
-	buf := &c.found.buf
-	buf.Reset()
-	buf.Grow(int(min(chunk.Layout.Length, storage.ChunkBytesMax)))
-	opened := c.open.Chunk(buf)
-	err := c.found.readChunk(ctx, chunk, opened)
-	if err == nil {
-		err = opened.Close()
-	}
-	return buf.Bytes(), opened.Where(), err
-}
-
-// head returns the beginning of a chunk, or nothing if it cannot be read.
-func (f *Found) head(ctx context.Context, c *Chunk) []byte {
-	var h headWriter
-	_ = f.readChunk(ctx, c, &h) // load reports the error
-	return h
-}
-
-// headWriter accepts the beginning of a chunk, and nothing more.
-type headWriter []byte
-
-// Write implements io.Writer.
-func (h *headWriter) Write(p []byte) (int, error) {
-	if *h = append(*h, p[:min(len(p), metapb.SegmentBytes)]...); len(*h) > 2*metapb.SpareBytes {
-		return 0, io.ErrShortWrite
-	}
-	return len(p), nil
 }
 
 // output keeps the errors of the destination apart from those of the drives.
@@ -206,7 +194,7 @@ func (o *output) WriteAt(p []byte, off int64) (int, error) {
 // span is a range of bytes. to is exclusive.
 type span struct{ from, to int64 }
 
-// spans are ordered, and do not overlap.
+// spans are ordered, and neither overlap nor touch.
 type spans []span
 
 func (s spans) end() int64 {
@@ -217,6 +205,11 @@ func (s spans) end() int64 {
 }
 
 func (s spans) with(add span) spans {
+	for _, x := range s {
+		if x.from <= add.to && add.from <= x.to {
+			add = span{min(x.from, add.from), max(x.to, add.to)}
+		}
+	}
 	s = append(s.without(add), add)
 	slices.SortFunc(s, func(a, b span) int { return cmp.Compare(a.from, b.from) })
 	return s

@@ -38,32 +38,33 @@ type Progress struct {
 }
 
 // Scan reads the frames of the drives in dirs, which may be drives of a running server. If the frames hide the keys of
-// objects, fsys must be a vfsx.Encrypted with these drives.
-func Scan(ctx context.Context, fsys vfsx.FS, dirs []string, want Filter, progress func(Progress)) (*Found, error) {
+// objects, fsys must be a vfsx.Encrypted with these drives. If keys is nil, Scan does not look into the data of objects, so
+// the Kind of a write from before 0.7.0 is only an estimate.
+func Scan(ctx context.Context, fsys vfsx.FS, dirs []string, want Filter, keys Keys, progress func(Progress)) (*Found, error) {
 	files, err := listExtents(fsys, dirs)
 	if err != nil {
 		return nil, err
 	}
 	takes := want.takes
 	if want.SinceMS > 0 { // an object can also have older data, so the first pass only selects the keys
-		keys := map[objectName]bool{}
+		names := map[objectName]bool{}
 		_, err := scanExtents(ctx, fsys, files, progress, func(h *storage.ShardHeader) bool {
 			if want.takes(h) {
-				keys[nameOf(h.Owner)] = true
+				names[nameOf(h.Owner)] = true
 			}
 			return false
 		})
 		if err != nil {
 			return nil, err
 		}
-		takes = func(h *storage.ShardHeader) bool { return keys[nameOf(h.Owner)] }
+		takes = func(h *storage.ShardHeader) bool { return names[nameOf(h.Owner)] }
 	}
 	s, err := scanExtents(ctx, fsys, files, progress, takes)
 	if err != nil {
 		return nil, err
 	}
 	for _, writes := range s.writes() {
-		s.out.Objects = append(s.out.Objects, s.out.assemble(ctx, writes)...)
+		s.out.Objects = append(s.out.Objects, s.out.assemble(ctx, writes, keys)...)
 	}
 	s.out.Objects = slices.DeleteFunc(s.out.Objects, func(o Object) bool { return !o.storedSince(want.SinceMS) })
 	slices.SortStableFunc(s.out.Objects, func(a, b Object) int {
@@ -171,6 +172,9 @@ func (s *scan) extent(ctx context.Context, path string) error {
 		return err
 	}
 	head, err := extent.ReadFileHeader(f, info.Size())
+	if errors.Is(err, extent.ErrDamaged) && info.Size() <= extent.FileHeaderBytes {
+		return nil // a crash interrupted its creation
+	}
 	if errors.Is(err, extent.ErrDamaged) {
 		head.Salt, err = extent.FindSalt(readOnly{f}, info.Size())
 	}
@@ -178,7 +182,7 @@ func (s *scan) extent(ctx context.Context, path string) error {
 		return err
 	}
 	if err != nil {
-		s.out.Damaged++
+		s.damaged(path, 0, info.Size())
 		return nil
 	}
 	frames := extent.NewScanner(readOnly{f}, head.Salt, extent.FileHeaderBytes, info.Size())
@@ -194,13 +198,20 @@ func (s *scan) extent(ctx context.Context, path string) error {
 			return err
 		}
 		if fr.Damage != nil {
-			s.out.Damaged++
+			// A crash leaves a last frame that is cut off. A last frame without its header may have been acknowledged.
+			if !errors.Is(fr.Damage, extent.ErrCutOff) {
+				s.damaged(path, fr.Off, fr.Bytes)
+			}
 			continue
 		}
 		if err := s.frame(f, path, &fr); err != nil {
 			return err
 		}
 	}
+}
+
+func (s *scan) damaged(path string, off, length int64) {
+	s.out.Damaged = append(s.out.Damaged, Damage{Path: path, Off: off, Bytes: length})
 }
 
 // show decrypts the key of an object that a frame hides.
@@ -228,7 +239,7 @@ func (s *scan) frame(f io.ReaderAt, path string, fr *extent.Frame) error {
 	case h.Type == extent.Tombstones:
 		p := make([]byte, h.PayloadLen)
 		if _, err := f.ReadAt(p, at); err != nil || extent.Verify(h.Sums, 0, p) >= 0 {
-			s.out.Damaged++
+			s.damaged(path, fr.Off, fr.Bytes)
 			return nil
 		}
 		list, err := extent.ParseTombstones(p)
@@ -245,7 +256,7 @@ func (s *scan) frame(f io.ReaderAt, path string, fr *extent.Frame) error {
 			s.chunks[k], s.owners[k] = c, h.Shard.Owner
 		}
 		if s.owners[k] != h.Shard.Owner {
-			s.out.Damaged++
+			s.damaged(path, fr.Off, fr.Bytes)
 			return nil
 		}
 		c.Layout.Length = max(c.Layout.Length, h.Shard.Layout.Length)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/chunkio"
 	"cairn/storage/extent"
 	"cairn/storage/salvage"
 	"cairn/test/testkit"
@@ -110,6 +112,10 @@ func (s *salvageStore) salvage(want salvage.Filter, lose func(*storage.ShardHead
 }
 
 func (s *salvageStore) zeroFrames(fs *memfs.Mem, path string, lose func(*storage.ShardHeader) bool) {
+	s.zeroInFrames(fs, path, lose, func(fr *extent.Frame) (int64, int64) { return fr.Off, fr.Bytes })
+}
+
+func (s *salvageStore) zeroInFrames(fs *memfs.Mem, path string, lose func(*storage.ShardHeader) bool, part func(*extent.Frame) (off, n int64)) {
 	f, err := fs.OpenFile(path)
 	testkit.Must(s, err)
 	defer f.Close()
@@ -120,7 +126,7 @@ func (s *salvageStore) zeroFrames(fs *memfs.Mem, path string, lose func(*storage
 	frames := extent.NewScanner(f, head.Salt, extent.FileHeaderBytes, info.Size())
 	for fr, err := frames.Next(); !errors.Is(err, io.EOF); fr, err = frames.Next() {
 		if testkit.Must(s, err); fr.Header.Type == extent.Shard && lose(&fr.Header.Shard) {
-			testkit.Must(s, f.PunchHole(fr.Off, fr.Bytes))
+			testkit.Must(s, f.PunchHole(part(&fr)))
 		}
 	}
 }
@@ -311,5 +317,76 @@ func TestLostPartListCostsNoObject(t *testing.T) {
 		if known := s.core.Repair.Damage.Summary().Damage; len(known) > 0 {
 			s.Errorf("the status has the damage %+v, want none", known)
 		}
+	})
+}
+
+func TestSalvageLosesOnlyTheBlockOfABadSector(t *testing.T) {
+	plainAndEncrypted(t, func(s *salvageStore) {
+		want := numberedLines("key", 2<<20+70_000)
+		testkit.Must(s, s.bucket.Put(s.Context(), "key", want))
+		for _, at := range []int64{20_000, 200_000, 2_000_000} {
+			fs := s.fs.KillClone()
+			names, err := fs.List(salvageDrive + "/extents")
+			testkit.Must(s, err)
+			for _, name := range names {
+				s.zeroInFrames(fs, salvageDrive+"/extents/"+name,
+					func(h *storage.ShardHeader) bool { return int64(h.ID.Stripe) == at/storage.StripeBytes },
+					func(fr *extent.Frame) (int64, int64) { return fr.Off + at%storage.StripeBytes, 4096 })
+			}
+			found, err := harness.Salvage(s.Context(), fs, "/data", []string{salvageDrive}, salvage.Filter{})
+			testkit.Must(s, err)
+			s.wantOnlyFragments("with a bad sector", found)
+			got, missing := found[0].Body, 0
+			for i, b := range got {
+				if b == 0 {
+					missing++
+				} else if b != want[i] {
+					s.Fatalf("sector at %d: byte %d is wrong", at, i)
+				}
+			}
+			if len(got) != len(want) || missing > storage.BlockBytes {
+				s.Errorf("sector at %d: got %d of %d bytes, of which %d are missing; want all but one block", at, len(got), len(want), missing)
+			}
+		}
+	})
+}
+
+// Releases before 0.7.0 generated random write IDs, some of which look like descriptions.
+func TestSalvageReturnsOldObjectsWhateverTheirIDsSeemToSay(t *testing.T) {
+	withSalvageStore(t, func(s *salvageStore) {
+		random, want := rand.NewChaCha8([32]byte{}), numberedLines("old", 100_000)
+		for n := 0; n < 20; {
+			var id storage.WriteID
+			if _, _ = random.Read(id[:]); id.Info().Kind == storage.WriteUnknown {
+				continue
+			}
+			n++
+			_, err := s.core.Chunks.Write(s.Context(), chunkio.WriteRequest{
+				Owner: storage.Owner{Bucket: 1, Key: storage.Key(id.String()), Write: id}, Class: storage.Standard,
+				Size: int64(len(want)), Body: bytes.NewReader(want), BirthMS: s.core.Meta.NowMS,
+			})
+			testkit.Must(s, err)
+			s.wantVersions(s.salvage(salvage.Filter{Prefix: id.String()}, nil), want)
+		}
+	})
+}
+
+func TestStopRemovesRejectedWritesFromTheDrives(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		harness.Unencrypted(t)
+		s := &salvageStore{T: t, fs: memfs.New()}
+		s.core = harness.MustOpen(t, harness.Options{FS: s.fs, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true})
+		good, bad := numberedLines("good", 5000), numberedLines("rejected", 5000)
+		testkit.Must(t, harness.MustMakeBucket(t, s.core, "bucket").Put(t.Context(), "key", good))
+		time.Sleep(time.Second)
+		owner := s.salvage(salvage.Filter{}, nil)[0].Owner
+		owner.Write = storage.WriteInfo{Kind: storage.WriteObject, Size: int64(len(bad)), TimeMS: s.core.Meta.NowMS()}.ID(0)
+		var staging chunkio.Staging
+		_, err := s.core.Chunks.Write(t.Context(), chunkio.WriteRequest{
+			Owner: owner, Class: storage.Standard, Size: int64(len(bad)), Body: bytes.NewReader(bad), BirthMS: s.core.Meta.NowMS, Staging: &staging,
+		})
+		staging.Close()
+		testkit.Must(t, errors.Join(err, s.core.Close()))
+		s.wantVersions(s.salvage(salvage.Filter{}, nil), good)
 	})
 }

@@ -137,7 +137,7 @@ func (f *salvageFlags) seals() ([]seal.Key, error) {
 	return append(keys, seal.Key(b)), nil
 }
 
-func (f *salvageFlags) scan(ctx context.Context, d Deps) (*salvage.Found, error) {
+func (f *salvageFlags) scan(ctx context.Context, d Deps, keys salvage.Keys) (*salvage.Found, error) {
 	var dirs []string
 	for _, dir := range f.Drives {
 		path, err := filepath.Abs(dir)
@@ -159,7 +159,7 @@ func (f *salvageFlags) scan(ctx context.Context, d Deps) (*salvage.Found, error)
 		return nil, err
 	}
 	last := d.Now()
-	found, err := salvage.Scan(ctx, fsys, dirs, want, func(p salvage.Progress) {
+	found, err := salvage.Scan(ctx, fsys, dirs, want, keys, func(p salvage.Progress) {
 		if t := d.Now(); t.Sub(last) >= progressEvery {
 			last = t
 			terminal.Fprintf(d.Stderr, "salvage: %d of %d extents read, %d shards\n", p.Extents, p.Of, p.Shards)
@@ -184,6 +184,20 @@ type salvaged struct {
 	File     string    `json:"file,omitempty"`     // of get
 }
 
+// damagedRange is a line about a range of a drive that cannot be read.
+type damagedRange struct {
+	Extent string `json:"extent"`
+	Offset int64  `json:"offset"`
+	Bytes  int64  `json:"bytes"`
+	Lacks  string `json:"lacks"`
+}
+
+const damageEffect = "this range is damaged, so an object or the newest version of a key may be missing"
+
+func describeDamage(found *salvage.Found) string {
+	return fmt.Sprintf("objects or their newest versions may be missing, because the drives have damaged ranges (%d)", len(found.Damaged))
+}
+
 func describe(o *salvage.Object) salvaged {
 	s := salvaged{
 		Bucket: uint64(o.Owner.Bucket), Key: string(o.Owner.Key), Write: o.Owner.Write.String(), Written: time.UnixMilli(o.TimeMS).UTC(),
@@ -192,9 +206,9 @@ func describe(o *salvage.Object) salvaged {
 	switch o.Kind {
 	case salvage.Version:
 	case salvage.Part:
-		s.Fragment = fmt.Sprintf("part %d of an upload that was not completed, or whose list of parts was not found", o.Number)
+		s.Fragment = fmt.Sprintf("part %d of an upload that was not completed, was completed before format 7, or has lost its list of parts", o.Number)
 	case salvage.Unproven:
-		s.Fragment = "written before cairn 0.7.0, so it may be only a part of the object"
+		s.Fragment = "written before cairn 0.7.0, so it may be compressed, or only a part of the object"
 	case salvage.Piece:
 		s.Fragment = fmt.Sprintf("piece %d of %d of a write from before cairn 0.7.0", o.Number, o.Pieces)
 	}
@@ -217,7 +231,7 @@ func (salvageListCmd) Help() string {
 
 // Run is called by kong.
 func (l *salvageListCmd) Run(ctx context.Context, d Deps) error {
-	found, err := l.What.scan(ctx, d)
+	found, err := l.What.scan(ctx, d, nil)
 	if err != nil {
 		return err
 	}
@@ -239,8 +253,8 @@ func (l *salvageListCmd) Run(ctx context.Context, d Deps) error {
 			return err
 		}
 	}
-	if found.Damaged > 0 {
-		terminal.Fprintf(d.Stderr, "%d parts of the drives could not be read\n", found.Damaged)
+	if len(found.Damaged) > 0 {
+		terminal.Fprintf(d.Stderr, "%s\n", describeDamage(found))
 	}
 	return out.Flush()
 }
@@ -257,7 +271,7 @@ type salvageGetCmd struct {
 func (salvageGetCmd) Help() string {
 	return "Copies each object that 'cairn salvage list' shows to a file named after its key, with percent escapes. The names of older " +
 		"versions end with their time. Missing or corrupt shards are rebuilt from the others. The names of fragments end with " +
-		"@incomplete, @partN, @pieceN or @unproven, and the exit code is then 3." + `
+		"@incomplete, @partN, @pieceN or @unproven, and the exit code is then 3. It is also 3 if a drive has a damaged range." + `
 
 Every drive has the keys of its encrypted objects, encrypted with a seal key. A majority of the store's drives can restore that seal key. With fewer drives, specify the data directory or your own seal key. Objects with SSE-C, or with keys in a key service, cannot be read.
 
@@ -273,7 +287,7 @@ func (g *salvageGetCmd) Run(ctx context.Context, d Deps) (err error) {
 	if err != nil {
 		return err
 	}
-	found, err := g.What.scan(ctx, d)
+	found, err := g.What.scan(ctx, d, keys.Find)
 	if err != nil {
 		return err
 	}
@@ -304,13 +318,22 @@ func (g *salvageGetCmd) Run(ctx context.Context, d Deps) (err error) {
 			return err
 		}
 	}
-	if found.Damaged > 0 {
-		terminal.Fprintf(d.Stderr, "%d parts of the drives could not be read\n", found.Damaged)
+	for _, r := range found.Damaged {
+		if err := enc.Encode(damagedRange{Extent: r.Path, Offset: r.Off, Bytes: r.Bytes, Lacks: damageEffect}); err != nil {
+			return err
+		}
 	}
 	d.setResult(map[string]any{"files": written, "bytes": size})
 	terminal.Fprintf(d.Stdout, "%d files, %s, in %s\n", written, status.Bytes(size), g.To)
+	var all []string
 	if problems > 0 {
-		return &codedError{ExitProblems, fmt.Errorf("%d could not be read as whole objects: salvaged.jsonl names them", problems)}
+		all = append(all, fmt.Sprintf("%d could not be read as whole objects", problems))
+	}
+	if len(found.Damaged) > 0 {
+		all = append(all, describeDamage(found))
+	}
+	if len(all) > 0 {
+		return &codedError{ExitProblems, fmt.Errorf("%s: salvaged.jsonl names them", strings.Join(all, "; "))}
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"encoding/binary"
 	"os"
 	"path/filepath"
@@ -95,6 +96,31 @@ func TestOnlyAWholeObjectGetsItsNameAndExitCodeZero(t *testing.T) {
 			d.add(old(1), 0, storage.PartBytesMin, stripe)
 			d.addText(old(2), "two")
 		}, "1-key@T@unproven 1-key@T@unproven@incomplete", "", ExitProblems},
+		"old compressed part and a small one": {func(d *salvageDrive) {
+			d.addText(old(1), "frames and a table\xb1\xea\x92\x8f")
+			d.addText(old(2), "two")
+		}, "1-key@T@unproven 1-key@T@unproven", "", ExitProblems},
+		"old last part of a new upload": {func(d *salvageDrive) {
+			d.addText(old(2), "two")
+			d.addText(part(1).Write, "one")
+		}, "1-key@T@part1 1-key@T@unproven", "", ExitProblems},
+		"old ID that says too little": {func(d *salvageDrive) { d.add(object(1, 0), 0, storage.StripeBytes, stripe) }, "1-key", string(stripe), ExitOK},
+		"old ID that says too much":   {func(d *salvageDrive) { d.addText(object(1<<20, 0), "put") }, "1-key", "put", ExitOK},
+		"only a last chunk": {func(d *salvageDrive) {
+			d.add(object(storage.StripeBytes+3, 0), storage.StripeBytes, 3, []byte("end"))
+		}, "1-key@T@incomplete", "", ExitProblems},
+		"newest version without its header": {func(d *salvageDrive) {
+			d.addText(object(3, 10), "old")
+			at := len(d.extent)
+			d.addText(object(3, 20), "new")
+			clear(d.extent[at : at+64])
+		}, "1-key", "old", ExitProblems},
+		"hole and torn end": {func(d *salvageDrive) {
+			d.addText(object(3, 10), "put")
+			d.extent = append(d.extent, make([]byte, 8192)...)
+			d.add(object(storage.StripeBytes, 20), 0, storage.StripeBytes, bytes.Repeat([]byte{1}, storage.StripeBytes))
+			d.extent = d.extent[:len(d.extent)-5000]
+		}, "1-key", "put", ExitOK},
 		"old parts with a list": {func(d *salvageDrive) {
 			d.addText(old(2), "two")
 			d.addText(old(1), "one")
@@ -116,6 +142,10 @@ func TestOnlyAWholeObjectGetsItsNameAndExitCodeZero(t *testing.T) {
 			code := Run(t.Context(), args, Deps{Stdout: &out, Stderr: &out, Now: time.Now})
 			if got := salvagedNames(t, to); code != c.code || got != c.files {
 				t.Errorf("got the exit code %d and the files %q, want %d and %q\n%s", code, got, c.code, c.files, &out)
+			}
+			index, err := os.ReadFile(filepath.Join(to, "salvaged.jsonl"))
+			if testkit.Must(t, err); regexp.MustCompile(`"lacks"|"fragment"`).Match(index) != (c.code == ExitProblems) {
+				t.Errorf("salvaged.jsonl does not explain the exit code %d:\n%s", c.code, index)
 			}
 			if got, _ := os.ReadFile(filepath.Join(to, "1-key")); string(got) != c.named {
 				t.Errorf("the file with the object's name has %d other bytes, want %d", len(got), len(c.named))

@@ -72,7 +72,7 @@ func TestGatewayStallsBeforeItCommits(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				found, err := salvage.Scan(t.Context(), fs, []string{"/mnt/" + name}, salvage.Filter{Prefix: "k"}, nil)
+				found, err := salvage.Scan(t.Context(), fs, []string{"/mnt/" + name}, salvage.Filter{Prefix: "k"}, nil, nil)
 				if err != nil {
 					t.Fatal(err)
 				}

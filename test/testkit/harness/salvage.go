@@ -56,7 +56,7 @@ func Salvage(ctx context.Context, fs vfsx.FS, dataDir string, drives []string, w
 	if err != nil && !errors.Is(err, os.ErrNotExist) { // without the file, nothing is encrypted
 		return nil, err
 	}
-	found, err := salvage.Scan(ctx, readable, drives, want, nil)
+	found, err := salvage.Scan(ctx, readable, drives, want, keys.Find, nil)
 	if err != nil {
 		return nil, err
 	}
