@@ -115,7 +115,9 @@ func (s *salvageStore) zeroFrames(fs *memfs.Mem, path string, lose func(*storage
 	s.zeroInFrames(fs, path, lose, func(fr *extent.Frame) (int64, int64) { return fr.Off, fr.Bytes })
 }
 
-func (s *salvageStore) zeroInFrames(fs *memfs.Mem, path string, lose func(*storage.ShardHeader) bool, part func(*extent.Frame) (off, n int64)) {
+func (s *salvageStore) zeroInFrames(
+	fs *memfs.Mem, path string, lose func(*storage.ShardHeader) bool, part func(*extent.Frame) (off, n int64),
+) {
 	f, err := fs.OpenFile(path)
 	testkit.Must(s, err)
 	defer f.Close()

@@ -206,7 +206,8 @@ func describe(o *salvage.Object) salvaged {
 	switch o.Kind {
 	case salvage.Version:
 	case salvage.Part:
-		s.Fragment = fmt.Sprintf("part %d of an upload that was not completed, was completed before format 7, or has lost its list of parts", o.Number)
+		s.Fragment = fmt.Sprintf(
+			"part %d of an upload that was not completed, was completed before format 7, or has lost its list of parts", o.Number)
 	case salvage.Unproven:
 		s.Fragment = "written before cairn 0.7.0, so it may be compressed, or only a part of the object"
 	case salvage.Piece:

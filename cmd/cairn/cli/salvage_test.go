@@ -104,8 +104,10 @@ func TestOnlyAWholeObjectGetsItsNameAndExitCodeZero(t *testing.T) {
 			d.addText(old(2), "two")
 			d.addText(part(1).Write, "one")
 		}, "1-key@T@part1 1-key@T@unproven", "", ExitProblems},
-		"old ID that says too little": {func(d *salvageDrive) { d.add(object(1, 0), 0, storage.StripeBytes, stripe) }, "1-key", string(stripe), ExitOK},
-		"old ID that says too much":   {func(d *salvageDrive) { d.addText(object(1<<20, 0), "put") }, "1-key", "put", ExitOK},
+		"old ID that says too little": {func(d *salvageDrive) {
+			d.add(object(1, 0), 0, storage.StripeBytes, stripe)
+		}, "1-key", string(stripe), ExitOK},
+		"old ID that says too much": {func(d *salvageDrive) { d.addText(object(1<<20, 0), "put") }, "1-key", "put", ExitOK},
 		"only a last chunk": {func(d *salvageDrive) {
 			d.add(object(storage.StripeBytes+3, 0), storage.StripeBytes, 3, []byte("end"))
 		}, "1-key@T@incomplete", "", ExitProblems},
