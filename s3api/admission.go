@@ -227,12 +227,16 @@ func (q *request) holdAnswer() error {
 	if n <= routing.SmallBytes {
 		return nil
 	}
-	if !q.answered.TakeCapped(q.h.answers, q.caller(), n) && q.r.Method == http.MethodGet {
-		q.out.B = q.out.B[:0]
-		q.short()
-		return s3err.New(s3err.SlowDown, "")
+	listingCall := q.pageBytes > 0 && (q.op == q.h.routes.query || q.op == q.h.routes.json) // it is a POST, but changes nothing
+	if q.answered.TakeCapped(q.h.answers, q.caller(), n) || q.r.Method != http.MethodGet && !listingCall {
+		return nil
 	}
-	return nil
+	q.out.B = q.out.B[:0]
+	q.short()
+	if listingCall {
+		return q.noMemoryForCall()
+	}
+	return s3err.New(s3err.SlowDown, "")
 }
 
 // slowest is how many bytes per second a client must send or receive on average after IdleTimeout, while others need

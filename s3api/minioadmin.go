@@ -65,6 +65,9 @@ func (q *request) serveMinIO() (*response, error) {
 	if err := q.readCall(call); err != nil {
 		return nil, err
 	}
+	if err := q.reserveCall(call.Action()); err != nil {
+		return nil, err
+	}
 	status, reply, err := call.Respond(q.r.Context())
 	params := paramList{}
 	for name, value := range call.Params() {

@@ -3,10 +3,13 @@ package s3api
 import (
 	"context"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"cairn/s3api/routing"
 	"cairn/s3api/s3err"
+	"cairn/storage/errs"
 )
 
 // Estimates of the memory for the rows that a request decodes and the response that it builds from them. They assume
@@ -16,8 +19,9 @@ const (
 	detailedEntryBytes = 32 << 10 // an entry with its metadata and tags, which includes every upload
 	partEntryBytes     = 2 << 10
 	bucketEntryBytes   = 1 << 10
-	rulesBytes         = 8 << 20 // the response with a bucket's list of rules
-	commandPerByte     = 2       // for each byte of a decoded document: the command that it becomes, and its result
+	rulesBytes         = 8 << 20  // the response with a bucket's list of rules
+	callBytes          = 16 << 20 // a page of IAM or another service, whose documents are escaped and copied
+	commandPerByte     = 2        // for each byte of a decoded document: the command that it becomes, and its result
 
 	// PageBytes is the memory for an ordinary page of a listing. See Config.PageBytesMax.
 	PageBytes = listMax * objectEntryBytes
@@ -73,4 +77,35 @@ func (q *request) reserveRules() error {
 		return q.reservePage(rulesBytes)
 	}
 	return nil
+}
+
+// reserveCall is reservePage for an action of a service other than S3, such as iam:ListUsers. An action counts as a
+// listing unless readsFewRows knows better. Anonymous callers cannot list anything.
+func (q *request) reserveCall(action string) error {
+	if q.acct.ID == "" || readsFewRows(action) {
+		return nil
+	}
+	if q.reservePage(callBytes) != nil {
+		return q.noMemoryForCall()
+	}
+	return nil
+}
+
+// noMemoryForCall returns an error that is 503 in every protocol. IAM and KMS would send SlowDown with 400.
+func (q *request) noMemoryForCall() error {
+	return errs.New(errs.Busy, "", "", routing.NoMemory(q.h.cfg.PageBytesMax).Error())
+}
+
+// readsFewRows reports whether an action needs no page. Programs call STS and KMS's cryptography at a high rate, so
+// these must not queue behind listings. Changes can wait for other nodes, and would keep listings out meanwhile.
+func readsFewRows(action string) bool {
+	service, name, _ := strings.Cut(action, ":")
+	if service == "sts" || action == "kms:DescribeKey" {
+		return true
+	}
+	verbs := [...]string{
+		"Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateRandom",
+		"Add", "Attach", "Change", "Create", "Delete", "Detach", "Put", "Remove", "Set", "Tag", "Untag", "Update",
+	}
+	return slices.ContainsFunc(verbs[:], func(verb string) bool { return strings.HasPrefix(name, verb) })
 }

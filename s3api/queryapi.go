@@ -45,6 +45,9 @@ func (q *request) serveQuery() (*response, error) {
 	if err := q.joinAccount(); err != nil {
 		return nil, err
 	}
+	if err := q.reserveCall(call.Action()); err != nil {
+		return nil, err
+	}
 	call.Context, call.RequestID, call.SourceIP, call.Secure = q.r.Context(), q.id, q.acct.Request.SourceIP, q.r.TLS != nil
 	call.Here, call.Secret = IsSignedHere(q.r.Context()), q.secret
 	call.UserAgent, call.Region, call.Time = strings.Clone(q.hdr("User-Agent")), q.h.cfg.Region, q.h.cfg.Now()

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -212,4 +213,36 @@ func TestManyFailures(t *testing.T) {
 	}
 	h.key, h.secret = "BOB", "bob-secret"
 	h.want(h.do("GET", "/", nil), 200, "")
+}
+
+func TestCallsOfOtherServicesWaitForAPageUnlessTheyReadFewRows(t *testing.T) {
+	const budget = 1 << 20
+	var h *harness
+	var held atomic.Bool
+	note := func(*query.Call) (any, error) {
+		free := h.handler.pageMemory.TryAcquire(budget)
+		if held.Store(!free); free {
+			h.handler.pageMemory.Release(budget)
+		}
+		return nil, nil
+	}
+	h = newHarness(t, func(c *Config) {
+		c.PageBytesMax = budget
+		c.Credentials = credentials.New(credentials.Config{Identities: people{}, Accounts: []credentials.Account{{ID: "alice-id", AccessKey: "ALICE", SecretKey: "alice-secret"}}})
+		c.Query = query.New(query.Config{},
+			query.Service{Name: "iam", Version: "iam", Actions: []query.Action{{Name: "Unforeseen", Handle: note}, {Name: "CreateUser", Handle: note}}},
+			query.Service{Name: "sts", Version: "sts", Actions: []query.Action{{Name: "AssumeRole", Handle: note}}})
+	})
+	for action, want := range map[string]bool{"iam:Unforeseen": true, "iam:CreateUser": false, "sts:AssumeRole": false} {
+		service, name, _ := strings.Cut(action, ":")
+		status, _ := h.asks("Action="+name+"&Version="+service, "ALICE", "alice-secret", "", service, "us-east-1")
+		if status != 200 || held.Load() != want {
+			t.Errorf("%s: got status %d, with a page: %t; want 200, %t", action, status, held.Load(), want)
+		}
+	}
+	for action, want := range map[string]bool{"kms:GenerateDataKey": true, "kms:Decrypt": true, "kms:ListKeys": false, "minio:ListPolicies": false} {
+		if readsFewRows(action) != want {
+			t.Errorf("%s: want readsFewRows to be %t", action, want)
+		}
+	}
 }

@@ -23,7 +23,8 @@ func (s *Server) minio(console net.Listener) *s3api.MinIO {
 	owner := config.AccountID(config.RootName)
 	m.Admin = minioapi.New(minioapi.Config{
 		Identities: s.core.Identities, AccessKey: s.finder.AccessKeyOf, Owner: owner, Status: s.Status, Logger: s.env.Logger,
-		Quotas: s.core.Limits(),
+		Quotas:       s.core.Limits(),
+		ListBytesMax: s.memory.Usable / 48, // a response takes about five times as much while it is built
 	})
 	switch {
 	case s.cfg.CompatConsoleURL != "":

@@ -18,6 +18,9 @@ type Page struct {
 // can be short although more entries follow.
 const scanMax = 20_000
 
+// pageBytesMax ends a page of large policies or entities early, because a thousand of them can have over 30 MB.
+const pageBytesMax = 1 << 20
+
 // each calls fn for the rows after the key after until fn returns false. If there are more rows, it returns the last
 // key that fn accepted; otherwise, it returns "".
 func each(t *rows.Tx, prefix, after string, fn func(key string, row []byte) (took bool, err error)) (next string, err error) {
@@ -53,8 +56,9 @@ func each(t *rows.Tx, prefix, after string, fn func(key string, row []byte) (too
 // no more.
 func (d *Directory) List(ctx context.Context, kind Kind, p Page) (list []*Entity, next string, err error) {
 	err = d.s.view(ctx, func(t *rows.Tx) error {
-		var ids []string
-		next, err = each(t, namesPrefix(d.number, kind), p.After, func(key string, row []byte) (bool, error) {
+		var ids, names []string
+		prefix := namesPrefix(d.number, kind)
+		next, err = each(t, prefix, p.After, func(key string, row []byte) (bool, error) {
 			at := &nameRow{}
 			if err := decode(key, row, at); err != nil {
 				d.s.damaged(key, err) // other rows can still be listed
@@ -66,15 +70,48 @@ func (d *Directory) List(ctx context.Context, kind Kind, p Page) (list []*Entity
 			if len(ids) == p.Max {
 				return false, nil
 			}
-			ids = append(ids, at.ID)
+			ids, names = append(ids, at.ID), append(names, key[len(prefix):])
 			return true, nil
 		})
-		if err == nil {
-			list, err = d.entities(t, ids)
+		if err != nil {
+			return err
+		}
+		var read int
+		if list, read, err = d.pageOfEntities(t, ids); err == nil && read < len(ids) {
+			next = names[read-1]
 		}
 		return err
 	})
 	return list, next, err
+}
+
+// pageOfEntities is entities for as many of the IDs as fit into a page, and returns their number.
+func (d *Directory) pageOfEntities(t *rows.Tx, ids []string) (list []*Entity, read int, err error) {
+	const step = 100
+	for bytes := 0; read < len(ids) && bytes < pageBytesMax; {
+		end := min(read+step, len(ids))
+		some, err := d.entities(t, ids[read:end])
+		if err != nil {
+			return nil, 0, err
+		}
+		for _, e := range some {
+			bytes += e.textBytes()
+		}
+		list, read = append(list, some...), end
+	}
+	return list, read, nil
+}
+
+// textBytes returns the size of the parts of an entity that can be large.
+func (e *Entity) textBytes() int {
+	n := len(e.Trust) + len(e.Description)
+	for _, d := range e.Inline {
+		n += len(d.Text)
+	}
+	for _, t := range e.Tags {
+		n += len(t.Key) + len(t.Value)
+	}
+	return n
 }
 
 // entities reads entities by their IDs. It skips damaged ones and those that were deleted meanwhile.

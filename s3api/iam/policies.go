@@ -249,6 +249,7 @@ func (d *Directory) Policies(ctx context.Context, f PolicyFilter) (list []*Manag
 	err = d.s.view(ctx, func(t *rows.Tx) error {
 		owner, after, _ := strings.Cut(f.After, "/")
 		list, next = nil, ""
+		bytes := 0
 		take := func(m *Managed) (bool, error) {
 			used, err := d.withUses(t, m)
 			if errs.Is(err, errs.Corrupt) {
@@ -258,10 +259,13 @@ func (d *Directory) Policies(ctx context.Context, f PolicyFilter) (list []*Manag
 			if err != nil || !f.wants(used) {
 				return true, err
 			}
-			if len(list) == f.Max {
+			if len(list) == f.Max || bytes >= pageBytesMax {
 				return false, nil
 			}
 			list = append(list, used)
+			for _, v := range m.Versions {
+				bytes += len(v.Text) + len(v.Source)
+			}
 			return true, nil
 		}
 		if f.Local && owner != awsOwner {

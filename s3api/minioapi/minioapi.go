@@ -39,6 +39,8 @@ type Config struct {
 	Status    func(context.Context) (status.Status, error)
 	Quotas    Quotas
 	Logger    *slog.Logger
+	// ListBytesMax limits a list of all users or policies; 0: no limit.
+	ListBytesMax int64
 }
 
 // Handler carries out calls. It can be used concurrently.
@@ -179,7 +181,7 @@ func (c *Call) Respond(ctx context.Context) (status int, body []byte, err error)
 		return 0, nil, err
 	}
 	c.iam = c.iam.As(c.Caller)
-	c.ctx, c.dir = ctx, miniopolicy.NewDirectory(c.iam)
+	c.ctx, c.dir = ctx, miniopolicy.NewDirectory(c.iam).Within(c.h.cfg.ListBytesMax)
 	result, err := c.action.do(c)
 	if err != nil {
 		return 0, nil, refusal(err, c.action.missing)

@@ -21,10 +21,31 @@ import (
 //
 // Names are those of MinIO. If IAM does not allow a name, or has it in another case, the name in IAM ends with a hash.
 // Errors are those of package iam: errs.NotFound for anything that does not exist.
-type Directory struct{ d *iam.Directory }
+type Directory struct {
+	d            *iam.Directory
+	listBytesMax int64 // 0: no limit
+}
 
 // NewDirectory returns the view of an account's identities.
-func NewDirectory(d *iam.Directory) Directory { return Directory{d} }
+func NewDirectory(d *iam.Directory) Directory { return Directory{d: d} }
+
+// Within returns a Directory whose lists of all users or policies fail with errs.Busy if they exceed about this many
+// bytes. MinIO's protocol has no pages, so a single list could otherwise take all memory.
+func (m Directory) Within(listBytesMax int64) Directory {
+	m.listBytesMax = listBytesMax
+	return m
+}
+
+// entryBytes is the size of a list's entry without its documents.
+const entryBytes = 128
+
+// checkList returns an error if a list with this many entries and bytes of documents is too large.
+func (m Directory) checkList(entries, documentBytes int) error {
+	if m.listBytesMax > 0 && int64(entries*entryBytes+documentBytes) > m.listBytesMax {
+		return errs.New(errs.Busy, "", "", "the list is too large for this server's memory: use IAM, which returns it in pages, or give the server more memory")
+	}
+	return nil
+}
 
 // nameMax is the length of the longest name that all kinds of IAM allow.
 const nameMax = 64

@@ -152,3 +152,18 @@ func TestDirectoryNeedsFormat3(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestListThatExceedsItsMemoryIsRefused(t *testing.T) {
+	b := newBench(t)
+	_, err := b.d.CreatePolicy(t.Context(), "read", "/", "", iamtest.ReadPhotos, nil)
+	b.must(err)
+	_, err = b.d.Create(t.Context(), iam.Entity{Kind: iam.KindUser, Name: "ann"})
+	b.must(err)
+	for limit, want := range map[int64]bool{100: true, 1000: false} {
+		_, ofPolicies := b.Within(limit).Policies(t.Context())
+		_, ofUsers := b.Within(limit).Users(t.Context())
+		if errs.Is(ofPolicies, errs.Busy) != want || errs.Is(ofUsers, errs.Busy) != want {
+			t.Errorf("within %d bytes: got %v and %v, want refusals: %t", limit, ofPolicies, ofUsers, want)
+		}
+	}
+}

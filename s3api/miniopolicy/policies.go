@@ -59,7 +59,7 @@ func (m Directory) Policy(ctx context.Context, name string) (Policy, error) {
 
 // Policies returns the account's own policies and the canned ones, sorted by name.
 func (m Directory) Policies(ctx context.Context) (all []Policy, err error) {
-	missing := canned()
+	missing, bytes := canned(), 0
 	for f := (iam.PolicyFilter{Page: iam.Page{Max: pageSize}, Local: true}); ; {
 		list, next, err := m.d.Policies(ctx, f)
 		if err != nil {
@@ -68,6 +68,10 @@ func (m Directory) Policies(ctx context.Context) (all []Policy, err error) {
 		for _, p := range list {
 			all = append(all, policyOf(p))
 			delete(missing, all[len(all)-1].Name)
+			bytes += len(all[len(all)-1].Document)
+		}
+		if err := m.checkList(len(all), bytes); err != nil {
+			return nil, err
 		}
 		if f.After = next; next == "" {
 			break

@@ -134,10 +134,11 @@ func (m Directory) Users(ctx context.Context) (all []User, err error) {
 			return nil
 		}
 		u, err := m.userOf(ctx, e)
-		if err == nil {
-			all = append(all, u)
+		if err != nil {
+			return err
 		}
-		return err
+		all = append(all, u)
+		return m.checkList(len(all), 0)
 	})
 	return all, err
 }

@@ -12,12 +12,22 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"cairn/storage/retry"
 )
 
 // MuxBytesMax is the default memory for the documents of all requests of a Mux, received and decoded. One request counts
 // with at most half of it, so that it succeeds alone. A route that needs much more than that must have a small Pool.
 const MuxBytesMax = 64 << 20
+
+// A GET reads rows and builds a response from them, so only a few run at the same time: one for each bytesPerPage of
+// MuxConfig.BytesMax. The others wait.
+const (
+	bytesPerPage = 1 << 20
+	pagesMin     = 3
+	pageWait     = 10 * time.Second
+)
 
 // Requests returns the pool of routes that need no smaller one.
 func Requests() Pool { return Pool{Of: "requests", Max: 1024} }
@@ -46,12 +56,14 @@ type Mux struct {
 	mux    http.ServeMux
 	memory *Budget
 	pools  map[Pool]*Budget
+	pages  *semaphore.Weighted
 }
 
 // NewMux returns a Mux without handlers.
 func NewMux(cfg MuxConfig) *Mux {
 	cfg.BytesMax = cmp.Or(cfg.BytesMax, MuxBytesMax)
-	return &Mux{cfg: cfg, memory: NewMemoryBudget(cfg.BytesMax), pools: map[Pool]*Budget{}}
+	pages := semaphore.NewWeighted(max(cfg.BytesMax/bytesPerPage, pagesMin))
+	return &Mux{cfg: cfg, pages: pages, memory: NewMemoryBudget(cfg.BytesMax), pools: map[Pool]*Budget{}}
 }
 
 // ServeHTTP implements http.Handler.
@@ -94,6 +106,13 @@ func (m *Mux) HandleFunc(pattern string, next http.HandlerFunc) {
 			r = r.WithContext(r.Context()) // a copy: net/http looks at the original body
 			r.Body = io.NopCloser(bytes.NewReader(doc))
 		}
+		if needsPage(r, route) {
+			if !m.awaitPage(r.Context()) {
+				m.refuse(w, r, http.StatusServiceUnavailable, NoMemory(m.cfg.BytesMax))
+				return
+			}
+			defer m.pages.Release(1)
+		}
 		if m.cfg.Recheck != nil && r.Method == http.MethodGet && route.Access != Public { // a change must not end halfway
 			ctx, cancel := context.WithCancelCause(r.Context())
 			defer cancel(nil)
@@ -102,6 +121,19 @@ func (m *Mux) HandleFunc(pattern string, next http.HandlerFunc) {
 		}
 		next(w, r)
 	})
+}
+
+// needsPage reports whether a request may be a listing. Routes with their own pool run for long, and the pool limits
+// them. Anonymous callers must not be able to keep others waiting.
+func needsPage(r *http.Request, route *Route) bool {
+	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
+	return reads && !route.NoPage && route.Access != Public && route.Pool == Requests()
+}
+
+func (m *Mux) awaitPage(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, pageWait)
+	defer cancel()
+	return m.pages.Acquire(ctx, 1) == nil
 }
 
 // recheck ends a request when its caller has lost the access, because a stream can last forever.
@@ -122,7 +154,7 @@ func (p Pool) Full() error {
 }
 
 func (m *Mux) refuse(w http.ResponseWriter, r *http.Request, status int, err error) {
-	if status == http.StatusTooManyRequests {
+	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", "1")
 	}
 	Abandon(w, r)

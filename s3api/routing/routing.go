@@ -57,6 +57,8 @@ type Route struct {
 
 	Body Body
 	Pool Pool // only for a Mux
+	// NoPage exempts a GET from waiting for a page in a Mux. It is for routes that read few rows, or run for long.
+	NoPage bool
 }
 
 // Pool limits the requests that a node serves at the same time. Routes with equal pools share the slots. An account

@@ -145,3 +145,30 @@ func TestBodyBeyondTheServersMemoryIsRejectedUnread(t *testing.T) {
 		}
 	}
 }
+
+func TestListingsOfAMuxWaitForAPage(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := NewMux(MuxConfig{
+			Routes:   []Route{{Pattern: "GET /list", Access: SignedIn, Pool: Requests()}, {Pattern: "GET /status", Access: SignedIn, Pool: Requests(), NoPage: true}},
+			BytesMax: 1 << 20,
+			Authorize: func(_ http.ResponseWriter, r *http.Request, _ *Route) (*http.Request, Caller) {
+				return r, Caller{Account: "a"}
+			},
+			Refuse: func(w http.ResponseWriter, _ *http.Request, status int, _ string) { w.WriteHeader(status) },
+		})
+		m.HandleFunc("GET /list", func(http.ResponseWriter, *http.Request) { time.Sleep(pageWait + 3*time.Second) })
+		m.HandleFunc("GET /status", func(http.ResponseWriter, *http.Request) {})
+		get := func(path string) int {
+			w := httptest.NewRecorder()
+			m.ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+			return w.Code
+		}
+		for range pagesMin {
+			go get("/list")
+		}
+		time.Sleep(time.Second)
+		if got := []int{get("/status"), get("/list"), get("/list")}; !slices.Equal(got, []int{200, 503, 200}) {
+			t.Errorf("got %v, want the status, a listing that has waited in vain, and one that got its turn", got)
+		}
+	})
+}

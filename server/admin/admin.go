@@ -146,6 +146,8 @@ func processHandlers(cfg Config) []Handler {
 
 func withDefaults(r routing.Route) routing.Route {
 	r.API, r.Pool = routing.Admin, cmp.Or(r.Pool, routing.Requests())
+	// Listings that wait for the cluster must not keep out the routes that examine it.
+	r.NoPage = !needsCluster(r.Pattern) || r.Pattern == StreamEvents.pattern
 	if r.Body.Format == routing.None {
 		r.Body = routing.SmallJSON()
 	}
