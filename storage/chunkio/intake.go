@@ -25,6 +25,7 @@ const (
 	paceBytes        = 4 << 10                // the speed is measured with this many bytes at the beginning of a body
 	paceTime         = 200 * time.Millisecond // a slow body needs longer for paceBytes, counted from its first byte
 	stallTime        = 2 * time.Second        // a body is slow if one of its stripes takes longer
+	quickStripes     = 8                      // a write returns to large stripes after this many small ones that have arrived quickly
 	growthMax        = 256 << 10              // maximum growth of the memory for a slow body in one step
 )
 
@@ -57,6 +58,7 @@ func (g *gathered) drop() {
 
 // filledStripe adds the next stripe with its data to the window, and returns it.
 func (w *writer) filledStripe() (*stripe, error) {
+	w.resumeLarge()
 	for {
 		whole, err := w.gather()
 		if err != nil {
@@ -110,10 +112,14 @@ func (w *writer) gather() (whole bool, err error) {
 	if c, err = w.fillingChunk(); err != nil { // the write may have moved to another chunk
 		return false, err
 	}
+	began := time.Now()
 	for n := c.layout.StripeLen(c.stripes); w.early.len() < n; {
 		if err := w.readEarly(n); err != nil {
 			return false, err
 		}
+	}
+	if w.quick++; time.Since(began) > paceTime/2 {
+		w.quick = 0
 	}
 	return true, nil
 }
@@ -193,7 +199,7 @@ func (w *writer) readOnce(p []byte, n int) (int, error) {
 // cutSmall makes the write continue in small stripes, after the existing stripes of its chunk. It reports whether this
 // is possible, because a row can contain only a limited number of chunks.
 func (w *writer) cutSmall(c *chunk) bool {
-	if c.layout.StripeLen(c.stripes) <= smallStripeBytes || c.stripes > 0 && int64(len(w.chunks))+(w.req.Size-w.read)/storage.ChunkBytesMax > storage.ObjectChunksMax-8 {
+	if c.layout.StripeLen(c.stripes) <= smallStripeBytes || c.stripes > 0 && !w.mayAddChunks(storage.ObjectChunksMax-8) {
 		return false
 	}
 	w.scarce = true
@@ -203,4 +209,30 @@ func (w *writer) cutSmall(c *chunk) bool {
 		c.layout.StripeBytes = smallStripeBytes
 	}
 	return true
+}
+
+// resumeLarge ends a chunk of small stripes if the body is fast and there is memory again. Each of these stripes waits
+// for the drives, so one moment of overload would otherwise slow down the entire chunk. Every return takes twice as
+// long as the one before, which keeps the number of chunks low.
+func (w *writer) resumeLarge() {
+	if w.pace != slow || w.quick < quickStripes<<w.resumed || w.req.Size-w.read < storage.StripeBytes || !w.mayAddChunks(storage.ObjectChunksMax/2) {
+		return
+	}
+	c := w.chunks[len(w.chunks)-1]
+	if c.layout.StripeBytes != smallStripeBytes || c.stripes < quickStripes {
+		return
+	}
+	buf := w.plane.buffers.tryGet(w.lane, c.codec.BufferLen(storage.StripeBytes))
+	if buf == nil {
+		return
+	}
+	buf.release()
+	c.layout.Length = int64(c.stripes) * smallStripeBytes
+	w.pace, w.scarce, w.quick = fast, false, 0
+	w.resumed++
+}
+
+// mayAddChunks reports whether the write needs at most this many chunks if it begins a new one now.
+func (w *writer) mayAddChunks(most int64) bool {
+	return int64(len(w.chunks))+(w.req.Size-w.read)/storage.ChunkBytesMax <= most
 }

@@ -224,3 +224,19 @@ func TestBackgroundMemory(t *testing.T) {
 		c.idle()
 	})
 }
+
+func TestWriteReturnsToLargeStripesWhenThereIsMemoryAgain(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, []int{2, 2, 2}, standard, withClock, withConfig(func(cfg *Config) { cfg.BufferBytesMax = 32 << 20 }))
+		data := randomBytes(rand.New(rand.NewPCG(3, 3)), 8<<20+1)
+		held := c.plane.buffers.force(inbound, 10<<20)
+		rest := &hookReader{bytes.NewReader(data[1<<20:]), sync.OnceFunc(held.release)}
+		refs, err := c.plane.Write(context.Background(), WriteRequest{Owner: testOwner, Class: storage.Standard, Size: int64(len(data)),
+			Body: io.MultiReader(bytes.NewReader(data[:1<<20]), rest), BirthMS: func() int64 { return 1 }})
+		if err != nil || len(refs) != 2 || refs[0].StripeBytes != smallStripeBytes || refs[0].Length > 2<<20 || refs[1].StripeBytes != storage.StripeBytes {
+			t.Fatalf("got %v and %v, want small stripes only while memory is scarce", refs, err)
+		}
+		c.mustRead(refs, data, 0, int64(len(data)))
+		c.idle()
+	})
+}

@@ -59,12 +59,15 @@ type writer struct {
 	read   int64     // bytes of the body in stripes so far
 	pace   pace      // speed of the body
 	scarce bool      // the next chunk has small stripes, because there is not enough memory or time for larger ones
-	early  gathered
-	lane   direction
-	moves  int   // number of placement groups given up since the last stripe was settled
-	why    error // error of the last shard that failed; written with mu held, so shipments may read it
-	timer  *time.Timer
-	wake   chan struct{} // see poke
+
+	quick   int // small stripes in a row that have arrived quickly
+	resumed int // how often the write has returned to large stripes
+	early   gathered
+	lane    direction
+	moves   int   // number of placement groups given up since the last stripe was settled
+	why     error // error of the last shard that failed; written with mu held, so shipments may read it
+	timer   *time.Timer
+	wake    chan struct{} // see poke
 
 	stalledAt time.Time // since when the write lacks a quorum; zero if it does not
 	bursting  bool      // counted in Plane.burstWriters
