@@ -388,9 +388,6 @@ func (c *Config) Validate() error {
 	if c.CacheBytes != 0 && c.CacheBytes < 1<<20 {
 		bad("cache-bytes is %s: use at least 1MiB, or 0 for the automatic size", c.CacheBytes)
 	}
-	if c.MemoryLimit != 0 && c.MemoryLimit < 128<<20 {
-		bad("memory-limit is %s: use at least 128MiB, or 0 for the default", c.MemoryLimit)
-	}
 	if c.ShutdownBound <= 0 {
 		bad("shutdown-timeout is %s: use a duration like 15s", c.ShutdownBound)
 	}
