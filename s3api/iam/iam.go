@@ -89,6 +89,8 @@ type Config struct {
 	Logger *slog.Logger     // nil: slog.Default
 	// CacheBytes is the memory for compiled policies, and again for the identities of callers; 0: 128 MiB.
 	CacheBytes int64
+	// MakeRoom frees memory if necessary, and reports whether the process can allocate this many bytes; nil: it can.
+	MakeRoom func(bytes int64) bool
 }
 
 // Keys returns the credentials of access keys.

@@ -133,7 +133,10 @@ func (s *Service) newPassword(ctx context.Context, password string) (kept func(u
 	if err != nil {
 		return nil, err
 	}
-	sum := newDigest(password)
+	var sum []byte
+	if err := s.Hash(ctx, PasswordHashBytes, func() { sum = newDigest(password) }); err != nil {
+		return nil, err
+	}
 	return func(user string) []byte { return key.Seal(sum, passwordPurpose(user)) }, nil
 }
 
@@ -264,7 +267,11 @@ func (s *Service) prove(ctx context.Context, d *Directory, c Login) (*Entity, *l
 	if err != nil {
 		return nil, nil, err
 	}
-	if isDigestOf(kept, c.Password) {
+	var right bool
+	if err := s.Hash(ctx, PasswordHashBytes, func() { right = isDigestOf(kept, c.Password) }); err != nil {
+		return nil, nil, err
+	}
+	if right {
 		return who, row, nil
 	}
 	if !s.wrong.Count(c.Remote, attempt) {

@@ -197,3 +197,19 @@ func TestDamagedPasswords(t *testing.T) {
 		b.want("taken away", b.d.DeleteLogin(t.Context(), "ann"), "")
 	})
 }
+
+func TestPasswordsAreHashedOnlyIfThereIsMemory(t *testing.T) {
+	b := newBench(t)
+	b.user("ann")
+	cfg := iamtest.Config(b.m)
+	cfg.MakeRoom = func(bytes int64) bool { return bytes < iam.PasswordHashBytes }
+	s, err := iam.New(cfg)
+	b.want("service", err, "")
+	d, err := s.In("root-id")
+	b.want("directory", err, "")
+	_, created := d.CreateLogin(t.Context(), "ann", password, false)
+	_, _, signed := s.SignIn(t.Context(), iam.Login{User: "ann", Password: password})
+	if !errs.Is(created, errs.Busy) || !errs.Is(signed, errs.Busy) {
+		t.Errorf("got %v and %v, want both to be refused for now", created, signed)
+	}
+}

@@ -30,6 +30,7 @@ type Service struct {
 	uses        uses
 	wrong       Failures // wrong passwords
 	turns       turns
+	hashing     chan struct{} // see Hash
 	damage      struct {
 		mu   sync.Mutex
 		told map[string]bool // rows that were already logged
@@ -48,7 +49,7 @@ func New(cfg Config) (*Service, error) {
 	if cfg.Region == "" {
 		cfg.Region = "us-east-1"
 	}
-	s := &Service{cfg: cfg, accounts: map[string]Account{}, named: namedByAWS()}
+	s := &Service{cfg: cfg, accounts: map[string]Account{}, named: namedByAWS(), hashing: make(chan struct{}, 1)}
 	s.wrong.Max, s.wrong.Pause = wrongPasswordsMax, wrongPasswordPause
 	for name := range s.named {
 		s.names = append(s.names, name)

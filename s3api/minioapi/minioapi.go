@@ -45,9 +45,8 @@ type Config struct {
 
 // Handler carries out calls. It can be used concurrently.
 type Handler struct {
-	cfg        Config
-	actions    map[string]action // by method and path
-	decrypting chan struct{}     // one body at a time, because its key needs 64 MiB
+	cfg     Config
+	actions map[string]action // by method and path
 }
 
 // action is a call that cairn implements.
@@ -68,7 +67,7 @@ const (
 
 // New returns a handler.
 func New(cfg Config) *Handler {
-	return &Handler{cfg: cfg, decrypting: make(chan struct{}, 1), actions: map[string]action{
+	return &Handler{cfg: cfg, actions: map[string]action{
 		"GET info": {"GetServerInfo", invalid, serverInfo},
 
 		"GET get-bucket-quota": {"GetBucketQuota", invalid, getQuota},
@@ -236,15 +235,14 @@ func (c *Call) decrypt(into any, actions ...string) error {
 	if err := c.authorizeAny(actions); err != nil {
 		return err
 	}
-	select {
-	case c.h.decrypting <- struct{}{}:
-		defer func() { <-c.h.decrypting }()
-	case <-c.ctx.Done():
-		return c.ctx.Err()
+	var text []byte
+	var damaged error
+	open := func() { text, damaged = miniocrypt.Decrypt(c.Secret, c.Body) }
+	if err := c.h.cfg.Identities.Hash(c.ctx, miniocrypt.BytesToDecrypt(c.Body), open); err != nil {
+		return err
 	}
-	text, err := miniocrypt.Decrypt(c.Secret, c.Body)
-	if err != nil {
-		return badRequest("The request cannot be decrypted: " + err.Error())
+	if damaged != nil {
+		return badRequest("The request cannot be decrypted: " + damaged.Error())
 	}
 	return decode(text, into)
 }

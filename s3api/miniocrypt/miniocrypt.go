@@ -38,6 +38,17 @@ const (
 	pbkdf2AES    = 2
 )
 
+// Argon2Bytes is the memory with which MinIO's clients derive a key.
+const Argon2Bytes = 64 << 20
+
+// BytesToDecrypt returns the memory that Decrypt needs for the key of a message.
+func BytesToDecrypt(message []byte) int64 {
+	if len(message) > saltBytes && (message[saltBytes] == argon2AES || message[saltBytes] == argon2ChaCha) {
+		return Argon2Bytes
+	}
+	return 0
+}
+
 // Encrypt returns a message that contains text. It derives the key with PBKDF2, which needs no memory. Argon2id would
 // not protect the secret better, because the request's signature is a cheaper way to test guesses.
 func Encrypt(secret string, text []byte) ([]byte, error) { return encrypt(pbkdf2AES, secret, text) }
@@ -94,7 +105,7 @@ func newStream(secret string, head []byte) (s *stream, err error) {
 	var key []byte
 	switch algorithms {
 	case argon2AES, argon2ChaCha:
-		key = argon2.IDKey([]byte(secret), salt, 1, 64<<10, 4, keyBytes)
+		key = argon2.IDKey([]byte(secret), salt, 1, Argon2Bytes>>10, 4, keyBytes)
 	case pbkdf2AES:
 		if key, err = pbkdf2.Key(sha256.New, secret, salt, 8192, keyBytes); err != nil {
 			return nil, err

@@ -444,7 +444,8 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	}
 	c.makeKeys(tune.OpenKeyService)
 	share := c.Memory.Transfers / 4
-	if c.Bodies, err = compress.New(compress.Config{Chunks: c.Chunks, WriteBytesMax: share, ReadBytesMax: share, Backlog: tune.Chunks.Backlog}); err != nil {
+	bodies := compress.Config{Chunks: c.Chunks, WriteBytesMax: share, ReadBytesMax: share, Encoders: 1 + int(c.Memory.Encoders), Backlog: tune.Chunks.Backlog}
+	if c.Bodies, err = compress.New(bodies); err != nil {
 		return err
 	}
 	c.Crypt = crypt.New(c.Chunks, share)

@@ -31,8 +31,8 @@ func Accounts(cfg *config.Config) []iam.Account {
 func (c *Core) makeIdentities() (err error) {
 	c.Identities, err = iam.New(iam.Config{
 		Meta: c.Meta, Region: c.cfg.Region, Accounts: Accounts(&c.cfg), Seal: c.identityKeys, Reserved: c.isAccountKey, Now: c.env.Now, Logger: c.env.Logger,
-		CacheBytes: c.Memory.Settings / 4,
-		Closed:     func(ctx context.Context) (string, error) { return c.Failover.Closed(ctx) },
+		CacheBytes: c.Memory.Settings / 4, MakeRoom: c.Memory.makeRoom,
+		Closed: func(ctx context.Context) (string, error) { return c.Failover.Closed(ctx) },
 	})
 	if err != nil {
 		return err

@@ -4,11 +4,16 @@ import (
 	"cmp"
 	"fmt"
 	"io/fs"
+	"runtime/debug"
+	"runtime/metrics"
 	"sort"
 
 	"cairn/s3api"
+	"cairn/s3api/iam"
+	"cairn/s3api/miniocrypt"
 	"cairn/s3api/routing"
 	"cairn/server/config"
+	"cairn/storage/compress"
 )
 
 // Memory is how the usable memory of a process is divided. Sizes are in bytes.
@@ -20,6 +25,10 @@ type Memory struct {
 	Cache       int64 // blocks of metadata and indexes, without the write buffers
 	WriteBuffer int64 // of a drive's state; its other buffers are in proportion, see driveBytes
 	Settings    int64 // decoded settings of buckets, policies and identities
+
+	Hash     int64 // kept free for one Argon2id at a time; see makeRoom for the case that it needs more
+	Sorter   int64 // for each of the sorters of verifications
+	Encoders int64 // number of zstd encoders beyond the first, which counts for Transfers
 
 	Transfers int64 // object data in transfer: --buffer-bytes
 	HardDisks int64 // more of it for writes to hard disks
@@ -104,11 +113,19 @@ func DivideMemory(cfg *config.Config, drives int, root fs.FS) (Memory, error) {
 		perConnection = tlsConnectionBytes
 	}
 	chosenRequests := cfg.MaxRequests != defaults.MaxRequests
+	hash := int64(iam.PasswordHashBytes)
+	if cfg.Compat == config.CompatMinIO {
+		hash = miniocrypt.Argon2Bytes
+	}
 	var inProgress, connections, sockets int64
 	parts := []part{
 		{units: &m.WriteBuffer, least: writeBufferMin, most: writeBufferMax, weight: 12, unitBytes: int64(max(drives, 1)) * driveBytes},
 		{units: &m.Cache, least: 4 * mib, most: cache, weight: 5, unitBytes: 1, flag: cfg.CacheBytes != 0},
 		{units: &m.Settings, least: 3 * mib, most: 256 * mib, weight: 4, unitBytes: 1},
+		// A hash cannot do with less, so it has its full size from 256 MiB on.
+		{units: &m.Hash, most: hash, weight: 2 * hash / mib, unitBytes: 1},
+		{units: &m.Sorter, least: 512 * kib, most: 32 * mib, weight: 4, unitBytes: 4},
+		{units: &m.Encoders, most: compress.ParallelMax - 1, weight: 3, unitBytes: compress.EncoderBytes},
 		// Background work, encryption, compression and free buffers add as much again.
 		{units: &m.Transfers, least: 8 * mib, most: buffers, weight: 16, unitBytes: 2, flag: cfg.BufferBytes != defaults.BufferBytes},
 		{units: &m.HardDisks, most: lowerLimit(4*buffers, usable/8), weight: 5, unitBytes: 1},
@@ -189,6 +206,24 @@ func checkMemory(parts []part, fixed, usable int64, drives int) error {
 	}
 	const text = "the process may use only %d MiB of memory, but needs at least %d MiB for these settings and drives (%d): %s"
 	return fmt.Errorf(text, usable/mib, least/mib, drives, advice)
+}
+
+// makeRoom reports whether the heap has room for a hash of this size, if necessary after a garbage collection. With
+// little memory, a hash exceeds its part. It then gets what the other parts do not use at the moment, and the pages of
+// the binary, which the kernel reads again afterwards.
+func (m *Memory) makeRoom(bytes int64) bool {
+	if m.Usable == 0 || runtimeBytes()+bytes <= m.Heap {
+		return true
+	}
+	debug.FreeOSMemory()
+	return runtimeBytes()+bytes <= m.Heap+codeBytes
+}
+
+// runtimeBytes returns the memory that counts for the soft limit of the Go runtime.
+func runtimeBytes() int64 {
+	samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(samples)
+	return int64(samples[0].Value.Uint64() - samples[1].Value.Uint64())
 }
 
 // blockCacheBytes returns the size of the cache that Pebble's stores share. Each store takes two write buffers out of

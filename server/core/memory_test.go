@@ -54,6 +54,7 @@ func TestPlentyOfMemoryGivesEveryPartItsFullSize(t *testing.T) {
 		testkit.Must(t, err)
 		want := m
 		want.Cache, want.WriteBuffer, want.Transfers, want.HardDisks = cache, 8*mib, 96*mib, 384*mib
+		want.Hash, want.Sorter, want.Encoders = 19*mib, 32*mib, 3
 		want.Documents, want.Decoded, want.Admin = 64*mib, 64*mib, 64*mib
 		want.Requests, want.InProgress, want.Connections, want.Unsent = 512, 4608, 5120, 0
 		if m != want || m.blockCacheBytes(6) != cache+6*28*mib {
@@ -108,5 +109,34 @@ func TestFlagsKeepTheirValuesInLittleMemory(t *testing.T) {
 	}
 	if _, err := DivideMemory(&cfg, 1, container(256*mib)); err == nil {
 		t.Error("buffers and cache that alone fill the memory were accepted")
+	}
+}
+
+func TestHashesHaveTheirMemoryFrom256MiBOn(t *testing.T) {
+	cfg := config.Default()
+	cfg.Compat = config.CompatMinIO
+	if _, err := DivideMemory(&cfg, 1, container(128*mib)); err != nil {
+		t.Errorf("MinIO's mode does not start in 128 MiB: %v", err)
+	}
+	if m, err := DivideMemory(&cfg, 1, container(256*mib)); err != nil || m.Hash != 64*mib {
+		t.Errorf("got %d bytes for a hash and %v, want 64 MiB", m.Hash, err)
+	}
+}
+
+func TestHashGetsOnlyMemoryThatIsFree(t *testing.T) {
+	m := Memory{Usable: 1 << 40, Heap: runtimeBytes() + 1<<30}
+	if !m.makeRoom(64*mib) || m.makeRoom(m.Heap+codeBytes) {
+		t.Error("want room for a hash only if it fits beside the heap")
+	}
+}
+
+func TestMemoryLimitHasTheSameMinimumAsAContainer(t *testing.T) {
+	cfg := config.Default()
+	for limit, works := range map[config.Size]bool{1: false, 64 * mib: false, 120 * mib: true} {
+		cfg.MemoryLimit = limit
+		testkit.Must(t, cfg.Validate())
+		if _, err := DivideMemory(&cfg, 1, container(1<<30)); (err == nil) != works {
+			t.Errorf("%s: got %v, want success: %t", limit, err, works)
+		}
 	}
 }

@@ -57,7 +57,7 @@ func (c *Core) makeRecovery(m ranges) {
 	verify.Cleanup(c.cfg.DataDir)
 	c.Checker = &checker.Checker{
 		Node: n, Meta: c.Meta, Chunks: c.Chunks, Objects: c.Objects, Damage: c.Repair.Damage, Findings: &c.found, Now: now,
-		Voters: c.cfg.MetaVoters, DataDir: c.cfg.DataDir,
+		Voters: c.cfg.MetaVoters, DataDir: c.cfg.DataDir, SortBytes: int(c.Memory.Sorter),
 		Refers: m, Store: c.store, ReadSystem: c.readSystemCopy, RangeFrom: c.rangeFrom, EachRow: c.eachRow,
 		IsEmpty: c.holdsNothing, InHistory: c.inHistory, VerifyImport: c.Imports.Verify, Status: c.Status, NodeReports: c.looks,
 		Checkpoint: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, verifyName), verify.CheckpointBytesMax},

@@ -74,7 +74,13 @@ const (
 	triesMax      = 2  // attempts to write a piece as one chunk
 	savedMin      = 256
 	budgetMin     = 8 << 20 // more than one write or read needs
-	parallelMax   = 4       // maximum number of frames encoded at the same time, and of frames decoded; an encoder has 7 MiB of tables
+)
+
+const (
+	// ParallelMax is the maximum number of frames that are encoded at the same time, and of frames that are decoded.
+	ParallelMax = 4
+	// EncoderBytes is the memory for the tables of one encoder.
+	EncoderBytes = 7 << 20
 )
 
 // Chunks is the data plane below this one: chunkio.Plane.
@@ -89,6 +95,7 @@ type Config struct {
 	Chunks        Chunks
 	WriteBytesMax int64         // memory for all writes that compress; at least 8 MiB; 0 means 24 MiB
 	ReadBytesMax  int64         // the same for reads of compressed chunks
+	Encoders      int           // maximum number of frames that are encoded at the same time; 0 means ParallelMax
 	Wait          time.Duration // how long reads wait for memory before they return Busy; 0 means 5 s. Writes wait a fifth of that
 	// Backlog is that of chunkio.Config. While there is one, reads wait on for their turn. It may be nil.
 	Backlog func() int64
@@ -110,8 +117,9 @@ type Plane struct {
 
 // New returns a Plane.
 func New(cfg Config) (*Plane, error) {
-	n := min(runtime.GOMAXPROCS(0), parallelMax)
-	enc, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedBetterCompression), zstd.WithWindowSize(frameBytes), zstd.WithEncoderConcurrency(n), zstd.WithEncoderCRC(true))
+	n := min(runtime.GOMAXPROCS(0), ParallelMax)
+	encoders := min(n, cmp.Or(cfg.Encoders, n))
+	enc, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedBetterCompression), zstd.WithWindowSize(frameBytes), zstd.WithEncoderConcurrency(encoders), zstd.WithEncoderCRC(true))
 	if err != nil {
 		return nil, errs.Wrap(errs.Other, "compress", "encoder", err)
 	}

@@ -45,6 +45,7 @@ type Checker struct {
 	Now      func() time.Time
 
 	DataDir    string      // for scratch data: see verify.Config
+	SortBytes  int         // see verify.Config
 	Checkpoint walker.File // of Verify
 	Voters     int         // as configured for each metadata group; 0: as many as the drives allow
 
@@ -90,7 +91,7 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 		Now: c.Now, Progress: progress, BucketName: meta.bucketNames(ctx), Lead: meta.transferLeader,
 		Empty: func(pg *cluster.PG) bool { return c.IsEmpty(ctx, pg) }, Outgrown: plan.NeedReencoding, Keeps: c.Meta.Keeps,
 		Drives: c.drives(ctx), Checkpoint: c.Checkpoint, CheckFiles: c.checkFiles, Voters: c.wantedVoters,
-		DataDir: c.DataDir,
+		DataDir: c.DataDir, SortBytes: c.SortBytes,
 	}
 	known, drives := c.Damage, repair.DrivesOf(c.Controller.Topology())
 	cfg.OnBad = func(owner storage.Owner, ref *metapb.ChunkRef, _, index int, drive storage.DriveID, err error) {

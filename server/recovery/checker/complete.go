@@ -46,7 +46,7 @@ func (r *completeRows) check(ctx context.Context) error {
 	var found []status.Problem
 	found, r.err = verify.Rows(ctx, verify.Config{
 		Topology: r.c.Controller.Topology, Meta: r.c.newVerifier(false), Now: r.c.Now, BucketName: r.c.Meta.BucketNames(ctx),
-		DataDir: r.c.DataDir,
+		DataDir: r.c.DataDir, SortBytes: r.c.SortBytes,
 	})
 	if ctx.Err() != nil {
 		return ctx.Err()

@@ -129,7 +129,7 @@ func (c *Checker) checkRows(ctx context.Context, cursor *walker.Cursor[int64]) (
 	meta := c.newVerifier(false)
 	return verify.Rows(ctx, verify.Config{
 		Topology: c.Controller.Topology, Meta: &throttledVerifier{verifier: meta, cursor: cursor},
-		Others: meta.checkSystem, Now: c.Now, BucketName: c.Meta.BucketNames(ctx), DataDir: c.DataDir,
+		Others: meta.checkSystem, Now: c.Now, BucketName: c.Meta.BucketNames(ctx), DataDir: c.DataDir, SortBytes: c.SortBytes,
 	})
 }
 

@@ -32,8 +32,8 @@ type sorter struct {
 }
 
 const (
-	mergeRunsMax   = 64        // runs open at the same time
-	runBufferBytes = 128 << 10 // of each of them
+	mergeRunsMax   = 64       // runs open at the same time
+	runBufferBytes = 16 << 10 // of each of them; the kernel reads ahead
 )
 
 // record is the location of a collected record in data.

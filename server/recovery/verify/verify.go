@@ -38,6 +38,7 @@
 package verify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -251,7 +252,7 @@ func newRun(cfg Config) *run {
 // damage.
 func Rows(ctx context.Context, cfg Config) (found []status.Problem, err error) {
 	r := newRun(cfg)
-	if r.scratch, err = openScratch(&cfg, sortBytes/4, false); err != nil {
+	if r.scratch, err = openScratch(&cfg, min(cmp.Or(cfg.SortBytes, sortBytes), sortBytes/4), false); err != nil {
 		return nil, err
 	}
 	if err = r.walk(ctx); err == nil {
