@@ -10,6 +10,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/iamtest"
 	"cairn/test/testkit/tier"
 )
 
