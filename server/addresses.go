@@ -10,17 +10,19 @@ import (
 
 // directoryID returns the ID by which commands recognize the server of a data directory. It survives restarts, so that
 // they also reach a server that is still opening its store.
-func directoryID(dir string) string {
-	if old := config.ReadAddresses(dir); old != nil {
-		return old.ID
+func directoryID(dirs ...string) string {
+	for _, dir := range dirs {
+		if old := config.ReadAddresses(dir); dir != "" && old != nil {
+			return old.ID
+		}
 	}
 	return rand.Text()
 }
 
 // saveAddresses lets commands find this server. Call it only with the store open: a second server that is started in
 // the same directory by mistake must not replace the addresses of the first.
-func (s *Server) saveAddresses(id string, s3, admin net.Addr) {
-	a := config.Addresses{ID: id, DataDir: s.cfg.DataDir, Admin: admin.String(), S3: s3.String(), Region: s.cfg.Region, TLSCert: s.cfg.TLSCert}
+func (s *Server) saveAddresses(dir, id string, s3, admin net.Addr) {
+	a := config.Addresses{ID: id, DataDir: dir, Admin: admin.String(), S3: s3.String(), Region: s.cfg.Region, TLSCert: s.cfg.TLSCert}
 	a.AdminTLS, a.Signatures = s.cfg.AdminTLS, true
 	if err := a.Save(); err != nil {
 		s.env.Logger.Warn("cannot save addresses in data directory; commands may need --admin", "err", err)

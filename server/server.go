@@ -3,6 +3,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -63,6 +64,7 @@ type Server struct {
 // the root credentials.
 func New(cfg config.Config, env core.Env) (*Server, error) {
 	env.SetDefaults()
+	cfg.UseStandIn(env.FS)
 	s := &Server{cfg: cfg, env: env, recent: newRecent(), ownToken: rand.Text()}
 	s.env.Traffic, s.env.Ready = s.trafficHere, s.Ready
 	var err error
@@ -135,7 +137,12 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	// The admin API responds from the start, because opening the store may take minutes.
 	adminConns := conns.Limit(adminListener, s.files.Admin, "admin", s.env.Logger).Within(s.sockets)
 	startup := &admin.StartupHandler{}
-	identity := admin.Identity{Directory: directoryID(s.cfg.DataDir)}
+	identity := admin.Identity{Directory: directoryID(s.cfg.StandIn.For, s.cfg.DataDir)}
+	if s.env.SaveAddresses {
+		s.env.DataDirIsBack = func() {
+			s.saveAddresses(cmp.Or(s.cfg.StandIn.For, s.cfg.DataDir), identity.Directory, s3Listener.Addr(), adminListener.Addr())
+		}
+	}
 	s.env.Waiting = startup.SetWaitReason
 	if len(s.cfg.Peers) > 0 {
 		s.env.FindCluster = func(ctx context.Context, mayNotCreate error) (string, bool, error) {
@@ -159,7 +166,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	s.root = s.core.Root()
 	s.endFounding()
 	if s.env.SaveAddresses {
-		s.saveAddresses(identity.Directory, s3Listener.Addr(), adminListener.Addr())
+		s.saveAddresses(s.cfg.DataDir, identity.Directory, s3Listener.Addr(), adminListener.Addr())
 	}
 	defer func() { err = errors.Join(err, s.core.Close()) }()
 	defer adminServer.Close() // before the store is closed

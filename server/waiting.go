@@ -2,9 +2,11 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
 
+	"cairn/cluster"
 	"cairn/s3api/credentials"
 	"cairn/s3api/routing"
 	"cairn/server/admin"
@@ -37,12 +39,16 @@ func (s *Server) openStore(ctx context.Context, startup *admin.StartupHandler) (
 	requests, ended := make(chan *recoveryRequest), make(chan struct{})
 	defer close(ended)
 	api := s.recoveryAPI(requests, ended)
+	if in := s.cfg.StandIn; in.Dir != "" {
+		s.env.Logger.Warn("data directory is unusable, using a stand-in; mount, repair or replace its disk, and restart",
+			"directory", in.For, "cause", in.Why, "stand-in", in.Dir)
+	}
 	for {
 		var request *recoveryRequest
 		attempt, giveUp := context.WithCancel(ctx)
 		env := s.env
 		env.Waiting = func(why string) { // called by core.Open in this goroutine, which then notices the end of attempt
-			startup.SetWaitReason(why)
+			startup.SetWaitReason(s.withStandIn(why))
 			startup.AcceptRecovery(api)
 			if request != nil {
 				return
@@ -51,10 +57,22 @@ func (s *Server) openStore(ctx context.Context, startup *admin.StartupHandler) (
 			case request = <-requests:
 				giveUp()
 			default:
+				if s.cfg.StandIn.IsNeedless(s.env.FS) {
+					giveUp()
+				}
 			}
 		}
 		c, err := core.Open(attempt, s.cfg, env)
 		giveUp()
+		if request == nil && ctx.Err() == nil && s.cfg.LeaveStandIn(s.env.FS) { // its disk was mounted late
+			s.env.Logger.Info("data directory is usable again", "directory", s.cfg.DataDir)
+			if err == nil {
+				if err := c.Close(); err != nil {
+					return nil, err
+				}
+			}
+			continue
+		}
 		if request == nil || err == nil {
 			return c, err
 		}
@@ -65,6 +83,19 @@ func (s *Server) openStore(ctx context.Context, startup *admin.StartupHandler) (
 		}
 		request.result <- recoveryResult{plan, err}
 	}
+}
+
+// withStandIn adds the cause of a stand-in to the reason why the start waits. A command finds the root credentials by the
+// drives in the configuration file, so without that file it must be given the stand-in.
+func (s *Server) withStandIn(why string) string {
+	in := s.cfg.StandIn
+	if in.Dir == "" {
+		return why
+	}
+	if s.cfg.File.Path() == "" && strings.Contains(why, "run: ") {
+		why += " --data-dir " + cluster.ShellArgument(in.Dir)
+	}
+	return fmt.Sprintf("the data directory %s cannot be used (%s), and %s", in.For, in.Why, why)
 }
 
 // recoveryAPI returns an admin API that passes recoveries to openStore, until ended is closed.

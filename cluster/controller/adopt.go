@@ -138,7 +138,7 @@ func Adopt(ctx context.Context, cfg Config, reseal func([]*metapb.SysTarget) ([]
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.StartTimeout)
 	defer cancel()
-	if err := c.waitLeaders(ctx); err != nil {
+	if err := c.waitLeaders(ctx, false); err != nil {
 		return err
 	}
 	if err := c.recordFirstNode(ctx, &node, sealed, reseal); err != nil {

@@ -95,16 +95,18 @@ const (
 // Config of a Controller. DataDir, Slots, FS, Now, Rand and Groups are required.
 type Config struct {
 	DataDir string // absolute; made if missing
-	Slots   []Slot
-	Node    cluster.NodeID // "" is "node-1"
-	Cluster *Cluster       // nil: this process is the whole store
-	FS      vfsx.FS
-	Now     func() time.Time
-	Rand    io.Reader      // of ids; must not fail (crypto/rand.Reader)
-	Logger  *slog.Logger   // nil discards
-	Runner  *worker.Runner // lists the loops; may be nil
-	Groups  Groups         // the controller closes it, also when Open fails
-	Voters  int            // voters of every group: 1, 3 or 5; 0 is as many as the drives can carry
+	// StandsInFor is the configured data directory if DataDir is a StandIn, and otherwise "".
+	StandsInFor string
+	Slots       []Slot
+	Node        cluster.NodeID // "" is "node-1"
+	Cluster     *Cluster       // nil: this process is the whole store
+	FS          vfsx.FS
+	Now         func() time.Time
+	Rand        io.Reader      // of ids; must not fail (crypto/rand.Reader)
+	Logger      *slog.Logger   // nil discards
+	Runner      *worker.Runner // lists the loops; may be nil
+	Groups      Groups         // the controller closes it, also when Open fails
+	Voters      int            // voters of every group: 1, 3 or 5; 0 is as many as the drives can carry
 	// Classes are the storage classes that placement groups are made for; nil is STANDARD.
 	Classes []storage.StorageClass
 	PGsMax  int // placement groups per class and scheme, unless there are many drives (placement.GroupsFor); 0 is 64
@@ -205,7 +207,7 @@ func (c *Config) complete() error {
 				return bad("the directories %s and %s are nested: every drive needs its own directory", o.Path, s.Path)
 			}
 		}
-		if s.Path == c.DataDir || isBelow(c.DataDir, s.Path) {
+		if s.Path == c.configuredDataDir() || isBelow(c.configuredDataDir(), s.Path) {
 			return bad("the data directory %s cannot be a drive or be inside one: choose a directory below it, as in %s", c.DataDir, filepath.Join(c.DataDir, "drive-1"))
 		}
 	}
@@ -224,10 +226,13 @@ func isBelow(p, dir string) bool {
 	return strings.HasPrefix(p, strings.TrimSuffix(dir, "/")+"/")
 }
 
+// configuredDataDir returns the directory to which the recorded paths of drives are relative.
+func (c *Config) configuredDataDir() string { return cmp.Or(c.StandsInFor, c.DataDir) }
+
 // slotName returns how a slot's path is recorded: relative to the data directory if it is below that.
 func (c *Config) slotName(path string) string {
-	if isBelow(path, c.DataDir) {
-		return strings.TrimPrefix(path[len(c.DataDir):], "/")
+	if dir := c.configuredDataDir(); isBelow(path, dir) {
+		return strings.TrimPrefix(path[len(dir):], "/")
 	}
 	return path
 }
@@ -237,7 +242,7 @@ func (c *Config) slotPath(name string) string {
 	if filepath.IsAbs(name) {
 		return name
 	}
-	return filepath.Join(c.DataDir, name)
+	return filepath.Join(c.configuredDataDir(), name)
 }
 
 func (c *Config) random(p []byte) error {

@@ -71,7 +71,7 @@ func (hr *hardwareReporter) WithHardware(t *cluster.Topology) *cluster.Topology 
 // recordHardware records the hardware of this node if it has changed. It returns false if that remains to be done.
 func (hr *hardwareReporter) recordHardware(ctx context.Context) bool {
 	t := hr.view.Topology()
-	if t.Format < cluster.Format5 {
+	if t.Format < cluster.Format5 || hr.cfg.StandsInFor != "" { // markLostWithDataDir needs the disks of the real data directory
 		return true
 	}
 	node, open := hr.localHardware()

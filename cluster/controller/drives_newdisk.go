@@ -24,7 +24,7 @@ import (
 // markLostWithDataDir sets slot.lostWithDataDir in a single-node store. t must have the hardware from before this start.
 func (ld *localDrives) markLostWithDataDir(state *StartupState, t *cluster.Topology) {
 	left := slices.DeleteFunc(slices.Clone(state.Slots), func(f SlotState) bool { return f.Err != nil || f.State != drive.Formatted })
-	if ld.cfg.Cluster != nil || len(left) == len(state.Slots) {
+	if ld.cfg.Cluster != nil || ld.cfg.StandsInFor != "" || len(left) == len(state.Slots) {
 		return
 	}
 	leftInside := slices.ContainsFunc(left, func(f SlotState) bool { return isBelow(f.Path, ld.cfg.DataDir) })
@@ -81,18 +81,20 @@ func (w *slotWatcher) dirsOnEmptyDisk(s *slot, reg *registry) (dirs []string) {
 }
 
 // isEmptyDisk reports whether a file system has nothing but what this process has written since it was mounted. If the
-// data directory was on the former disk, the process creates it again, but without its lock.
+// data directory was on the former disk, the process creates it again.
 func (w *slotWatcher) isEmptyDisk(point string) bool {
 	_, err := w.cfg.FS.Stat(filepath.Join(w.cfg.DataDir, lockName))
+	isNew := errors.Is(err, fs.ErrNotExist) || w.dataDirIsNew.Load()
 	isOwn := func(path string) bool {
 		if point == w.cfg.DataDir { // only the names tell its records and keys from other files
-			return strings.Contains(filepath.Base(path), ".json") || filepath.Ext(path) == ".key"
+			name := filepath.Base(path)
+			return strings.Contains(name, ".json") || strings.Contains(name, ".key") || name == lockName || name == pidName
 		}
 		return path == w.cfg.DataDir || isBelow(w.cfg.DataDir, path)
 	}
 	names, listErr := w.cfg.FS.List(point)
 	return listErr == nil && !slices.ContainsFunc(names, func(name string) bool {
-		return name != "lost+found" && (!errors.Is(err, fs.ErrNotExist) || !isOwn(filepath.Join(point, name)))
+		return name != "lost+found" && (!isNew || !isOwn(filepath.Join(point, name)))
 	})
 }
 

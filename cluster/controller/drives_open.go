@@ -239,6 +239,9 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	ident.Era = max(ident.Era, ld.generations.earlier.Load().restored)        // for a return to 0.5.0
 	ident.Zone = cmp.Or(string(ld.zoneOfDrive(s, ident.DriveID)), ident.Zone) // drive.json cannot change while the drive is open
 	ident.Format = max(ident.Format, int(ld.localFormatSupport().sealed))
+	if ld.dataDirMount != "" {
+		ident.DataDir, ident.DataDirMount = ld.cfg.DataDir, ld.dataDirMount
+	}
 	if err := drive.WriteIdentity(fsys, s.Path, ident); err != nil {
 		return err
 	}

@@ -161,7 +161,11 @@ func (ld *localDrives) writeRegistry() error {
 	reg.Heard = ld.generations.Generation().Heard
 	ld.regDirty = false
 	ld.mu.Unlock()
-	if err := writeRegistry(ld.cfg.FS, ld.cfg.DataDir, reg); err != nil {
+	err := ld.CheckDataDirMount()
+	if err == nil {
+		err = writeRegistry(ld.cfg.FS, ld.cfg.DataDir, reg)
+	}
+	if err != nil {
 		ld.mu.Lock()
 		ld.regDirty = true
 		ld.mu.Unlock()

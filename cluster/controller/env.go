@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cairn/cluster"
@@ -16,6 +17,9 @@ type env struct {
 	startedAt time.Time      // of this process
 	loops     sync.WaitGroup // all loops, and the goroutines that they start
 	poked     chan struct{}  // wakes topologyLoop
+
+	dataDirMount string      // the mount point of a single-node store's data directory at the start; "" for a stand-in
+	dataDirIsNew atomic.Bool // see RelockDataDir
 
 	// mu guards what follows, and the marked fields of the parts and of slots. It is one lock, because closed must not
 	// change while a drive is taken into use or a lease is extended.

@@ -60,6 +60,8 @@ type StartupState struct {
 	stale    bool      // there is an intent, but its store was complete before it could be removed
 	registry *registry // nil if there is none
 	damaged  error     // there is one, but it cannot be read
+
+	hasWaited bool // an earlier round of this start lacked drives
 }
 
 // Err is the refusals as one error, or nil.

@@ -26,6 +26,9 @@ func (c *Controller) start(ctx context.Context) error {
 	if c.lock, err = lockDir(c.cfg.FS, c.cfg.DataDir); err != nil {
 		return err
 	}
+	if c.cfg.Cluster == nil && c.cfg.StandsInFor == "" {
+		c.dataDirMount = vfsx.MountOf(c.cfg.FS, c.cfg.DataDir).Point
+	}
 	repairExisting(c.cfg.FS, c.log, c.cfg.DataDir, registryName, nodeName, restoreName)
 	c.hardwareReporter.detectNodeHardware()
 	if err := checkRestored(&c.cfg); err != nil {
@@ -61,7 +64,7 @@ func (c *Controller) startStore(ctx context.Context) error {
 		}
 	}
 	c.allowPairs()
-	if err := c.waitLeaders(ctx); err != nil {
+	if err := c.waitLeaders(ctx, state.hasWaited); err != nil {
 		return err
 	}
 	if err := c.verifySystemReplicas(ctx); err != nil {
@@ -243,6 +246,7 @@ func (c *Controller) openQuorum(ctx context.Context) (*StartupState, error) {
 				c.checkLoggedQuorum(state)
 			}
 			if state.Waits == "" {
+				state.hasWaited = waits != ""
 				return state, nil
 			}
 		}
@@ -312,12 +316,12 @@ func (c *Controller) inspectAfterLateMounts(ctx context.Context) (*StartupState,
 	}
 }
 
-// waitLeaders waits until the first two groups have leaders.
-func (c *Controller) waitLeaders(ctx context.Context) error {
+// waitLeaders waits until the first two groups have leaders. If a drive came late, they may not have noticed it yet.
+func (c *Controller) waitLeaders(ctx context.Context, driveCameLate bool) error {
 	for _, g := range []cluster.GroupID{cluster.SystemGroup, cluster.FirstRange} {
 		var err error
 		waits := c.cfg.Groups.Waiting(g)
-		if !waits.Drive {
+		if !waits.Drive || driveCameLate {
 			if err = c.awaitLeader(ctx, g); err == nil {
 				continue
 			}

@@ -59,7 +59,7 @@ func (c *Controller) verifySystemReplicas(ctx context.Context) error {
 	if !stopped {
 		return nil
 	}
-	return c.waitLeaders(ctx)
+	return c.waitLeaders(ctx, false)
 }
 
 // stopDamagedReplica stops a copy of the system group in this process. Its group replaces it.

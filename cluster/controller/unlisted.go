@@ -14,16 +14,20 @@ import (
 
 // UnlistedSlots returns slots for the drives that the store in a data directory has and slots do not name: a drive has
 // data until it is retired, so it stays in use when it is removed from the configuration, or when the first drives are
-// configured for a store that began with directories in the data directory.
-func UnlistedSlots(fsys vfsx.FS, dataDir string, slots []Slot) (more []Slot, err error) {
+// configured for a store that began with directories in the data directory. See Config for standsInFor.
+func UnlistedSlots(fsys vfsx.FS, dataDir, standsInFor string, slots []Slot) (more []Slot, err error) {
 	reg, err := readRegistry(fsys, dataDir)
+	if reg == nil && standsInFor != "" {
+		more, _ = UnlistedSlots(fsys, standsInFor, "", slots) // that directory may still be readable
+		return more, nil
+	}
 	if errs.Is(err, errs.Corrupt) || err == nil && reg == nil { // the store starts without the record, and writes it again
 		return unrecordedSlots(fsys, dataDir, slots), nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	cfg := &Config{DataDir: dataDir, Slots: slots}
+	cfg := &Config{DataDir: dataDir, StandsInFor: standsInFor, Slots: slots}
 	node, _ := readNode(fsys, dataDir) // the start reports an error
 	for i := range reg.Drives {
 		r := &reg.Drives[i]

@@ -20,6 +20,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"cairn/cluster/controller"
 )
 
 // Limits of the configuration itself.
@@ -128,6 +130,8 @@ type Config struct {
 	RootSecretKey string `kong:"-" key:"root-secret-key"`
 	// RootDir comes from RootDirVariable. Its files override the two keys; "": none.
 	RootDir string `kong:"-"`
+	// StandIn is set if DataDir only stands in for the configured directory: see UseStandIn.
+	StandIn controller.StandIn `kong:"-"`
 	// Accounts in addition to root, from the file only.
 	Accounts []Account `kong:"-" key:"accounts"`
 

@@ -28,6 +28,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	if text := c.dataDir.text(); text != "" {
 		all = append(all, status.Trouble{Name: "data-directory-full", Node: string(c.nodeID()), Text: text, Drive: c.driveOnDataDirDisk()})
 	}
+	add("data-directory-unusable", "", c.dataDir.standInText())
 	add("crypto-fault", "", assemblyWarning(c.WideGCM.Fault()))
 	add("directory", "", c.directoryTrouble())
 	add("lifecycle-late", "", lifecycleTrouble(c.Lifecycle.Status().Rules))

@@ -117,6 +117,8 @@ type Env struct {
 	MustExist bool
 	// SaveAddresses writes config.AddressesFile, by which commands on this machine find the server.
 	SaveAddresses bool
+	// DataDirIsBack is called, unless it is nil, when the configured data directory is on a working disk again.
+	DataDirIsBack func()
 }
 
 // Tuning contains the settings of the parts that operators do not need to change.
@@ -287,8 +289,8 @@ func (c *Core) hasLearnedOfDrives() bool {
 	for _, d := range c.Controller.DriveStatus() {
 		slots = append(slots, controller.Slot{Path: d.Path})
 	}
-	dir, _ := filepath.Abs(c.cfg.DataDir)                     // it has succeeded in tuning
-	more, _ := controller.UnlistedSlots(c.env.FS, dir, slots) // after an error, the store serves without them
+	dir, _ := filepath.Abs(c.cfg.DataDir)                                        // it has succeeded in tuning
+	more, _ := controller.UnlistedSlots(c.env.FS, dir, c.cfg.StandIn.For, slots) // after an error, the store serves without them
 	return len(more) > 0
 }
 
@@ -531,7 +533,7 @@ func (c *Core) tuning() (Tuning, error) {
 		DataDir: dir, FS: c.env.FS, Now: c.env.Now, Rand: c.env.Rand, Logger: c.env.Logger, Voters: c.cfg.MetaVoters, Classes: placed(),
 		FinalizeAfter: cmp.Or(c.cfg.FinalizeAfter, -1), Rest: c.cfg.DriveRest, Day: c.LifecycleDay(),
 	}
-	t.Controller.Slots, t.Controller.Waiting = slots, c.env.Waiting
+	t.Controller.Slots, t.Controller.Waiting, t.Controller.StandsInFor = slots, c.env.Waiting, c.cfg.StandIn.For
 	if c.cfg.ReadGeneration { // garbage collection would delete shards that the other generation names
 		t.Workers, t.Controller.KeepFormat, t.Controller.ReadGeneration = false, true, true
 	}
@@ -559,7 +561,7 @@ func (c *Core) slots(drives []config.DriveSpec) (slots []controller.Slot) {
 
 // unlisted returns the slots of drives that the store has although they are not configured.
 func (c *Core) unlisted(dir string, slots []controller.Slot) ([]controller.Slot, error) {
-	more, err := controller.UnlistedSlots(c.env.FS, dir, slots)
+	more, err := controller.UnlistedSlots(c.env.FS, dir, c.cfg.StandIn.For, slots)
 	if err != nil || len(more) == 0 {
 		return nil, err
 	}

@@ -3,9 +3,12 @@ package core
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"sync/atomic"
 
+	"cairn/server/keys/escrow"
 	"cairn/server/status"
+	"cairn/storage"
 )
 
 // dirWatch is the worker that checks the disk of the data directory. Nothing else waits for that disk, because it may
@@ -14,6 +17,9 @@ type dirWatch struct {
 	c   *Core
 	low atomic.Pointer[string]
 	out atomic.Bool // of space
+
+	isBack  atomic.Bool              // the configured data directory is usable, but a stand-in is still in use
+	cleared map[storage.DriveID]bool // of stand-ins; only Step uses it
 }
 
 // recordSpace is the space that the next audit records need.
@@ -33,7 +39,60 @@ func (w *dirWatch) Step(context.Context) (int64, bool, error) {
 	}
 	w.low.Store(&low)
 	w.out.Store(out)
-	return 0, false, nil
+	if !w.c.serves || w.c.cfg.InCluster() {
+		return 0, false, nil
+	}
+	w.clearStandIns()
+	return 0, false, w.followDisk()
+}
+
+// followDisk notices that the data directory has a working disk again. Commands need the root credentials and the
+// addresses there, and cannot wait for the daily check.
+func (w *dirWatch) followDisk() error {
+	c := w.c
+	isBack, err := c.Controller.RelockDataDir()
+	if isBack {
+		c.env.Logger.Info("data directory has vanished, writing its files again", "directory", c.cfg.DataDir)
+		c.Escrow.CheckFiles()
+	}
+	if !w.isBack.Load() && c.cfg.StandIn.IsNeedless(c.env.FS) {
+		isBack = true
+		w.isBack.Store(true)
+	}
+	if isBack && c.env.DataDirIsBack != nil {
+		c.env.DataDirIsBack()
+	}
+	return err
+}
+
+// clearStandIns removes the former stand-ins for the data directory, once from each drive.
+func (w *dirWatch) clearStandIns() {
+	c := w.c
+	if w.cleared == nil {
+		w.cleared = map[storage.DriveID]bool{}
+	}
+	for _, d := range c.Controller.Drives() {
+		if w.cleared[d.ID()] || d.Dir() == filepath.Dir(c.cfg.StandIn.Dir) {
+			continue
+		}
+		w.cleared[d.ID()] = true
+		if kept, err := escrow.ClearStandIn(c.env.FS, d.Dir(), c.cfg.DataDir, auditDir); err != nil || len(kept) > 0 {
+			c.env.Logger.Warn("files left in former stand-in for the data directory; move them off the drive", "drive", d.Dir(), "files", kept, "err", err)
+		}
+	}
+}
+
+// standInText returns the warning of a server that uses a stand-in for its data directory, or "".
+func (w *dirWatch) standInText() string {
+	s := w.c.cfg.StandIn
+	switch {
+	case s.Dir == "":
+		return ""
+	case w.isBack.Load():
+		return fmt.Sprintf("%s works again, but the server still keeps its keys and records in %s. Restart the server", s.For, s.Dir)
+	}
+	return fmt.Sprintf("%s cannot be used (%s), so the server keeps its keys and records in %s. "+
+		"Mount, repair or replace that disk, let the server's user write to it, and restart the server", s.For, s.Why, s.Dir)
 }
 
 func (w *dirWatch) text() string {

@@ -22,6 +22,7 @@ func RecoverStopped(
 		return first, errs.New(errs.InvalidRequest, "recover", "", "a node of a cluster is recovered while it runs: start all nodes that are left, and ask one of them")
 	}
 	env.SetDefaults()
+	cfg.UseStandIn(env.FS)
 	c := &Core{cfg: cfg, env: env}
 	tune, err := c.tuning()
 	if err != nil {

@@ -45,6 +45,10 @@ type Identity struct {
 	Path    string // as configured when the drive was formatted
 	Starts  uint64 // start counter (design rule 1); to count a start, write it with WriteIdentity before Open
 	Era     uint64 // the cluster.Era that began with the last restore of the store's metadata from a backup, as far as this drive knows; since format 3
+
+	// DataDir is the data directory of the single-node store that has last opened the drive, and DataDirMount the mount point
+	// of its file system. Releases before 0.7.0 drop both.
+	DataDir, DataDirMount string
 }
 
 type identityJSON struct {
@@ -57,11 +61,14 @@ type identityJSON struct {
 	Starts  uint64 `json:"starts"`
 	Era     uint64 `json:"era,omitempty"`
 
+	DataDir      string `json:"data_dir,omitempty"`
+	DataDirMount string `json:"data_dir_mount,omitempty"`
+
 	Checksum string `json:"checksum,omitempty"` // of package mirrored; only read
 }
 
 func (id Identity) toJSON() identityJSON {
-	return identityJSON{id.Format, id.StoreID, id.DriveID.String(), id.Node, id.Zone, id.Path, id.Starts, id.Era, ""}
+	return identityJSON{id.Format, id.StoreID, id.DriveID.String(), id.Node, id.Zone, id.Path, id.Starts, id.Era, id.DataDir, id.DataDirMount, ""}
 }
 
 // State is the state of a directory, as found by Inspect.
@@ -234,7 +241,7 @@ func readIdentity(fs vfsx.FS, dir, path string) (storedIdentity, error) {
 	if err != nil || id.IsZero() {
 		return storedIdentity{}, errs.New(errs.Corrupt, op, dir, identityName+" names no drive id")
 	}
-	return storedIdentity{Identity{j.Format, j.StoreID, id, j.Node, j.Zone, j.Path, j.Starts, j.Era}, j.Checksum != ""}, nil
+	return storedIdentity{Identity{j.Format, j.StoreID, id, j.Node, j.Zone, j.Path, j.Starts, j.Era, j.DataDir, j.DataDirMount}, j.Checksum != ""}, nil
 }
 
 // extentPath returns the path of an extent.

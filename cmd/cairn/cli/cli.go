@@ -327,7 +327,10 @@ func rootCredentials(cfg *config.Config) (config.Credentials, error) {
 	if cfg.RootAccessKey != "" {
 		return config.Credentials{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}, nil
 	}
-	keys, err := config.ReadCredentials(cfg.DataDir)
+	keys, err := storedCredentials(cfg)
+	if isDiskError(err) {
+		return keys, fmt.Errorf("cannot read the root credentials: %w. %s", err, credentialsOnDrives)
+	}
 	if err != nil {
 		return keys, fmt.Errorf("cannot read the root credentials: %w; specify the server's data directory with --data-dir, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY%s", err, elsewhere(cfg))
 	}

@@ -9,9 +9,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 
 	"cairn/server/config"
+	"cairn/server/keys/escrow"
 	"cairn/storage/terminal"
+	"cairn/storage/vfsx"
 )
 
 type credentialsCmd struct {
@@ -48,7 +51,7 @@ func (c *credentialsCmd) Run(ctx context.Context, d Deps) error {
 	}
 	useLocalS3(d, &cfg)
 	keys, from := config.Credentials{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}, cfg.RootFrom()
-	kept, err := config.ReadCredentials(cfg.DataDir)
+	kept, err := storedCredentials(&cfg)
 	if keys.AccessKey == "" {
 		if errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("no root credentials in %s: the server generates them on its first start. Specify its data directory with --data-dir, or its configuration file with --config%s", filepath.Dir(from), elsewhere(&cfg))
@@ -70,6 +73,27 @@ func (c *credentialsCmd) Run(ctx context.Context, d Deps) error {
 	}
 	terminal.Fprintf(d.Stdout, "%s", exports("", endpoint(&cfg), cfg.Region, keys))
 	return nil
+}
+
+// credentialsOnDrives is the advice for a data directory on a broken disk.
+const credentialsOnDrives = "The drives have a copy: specify the server's configuration file with --config, " +
+	"or give its --drive flags to 'cairn credentials', and set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY"
+
+// storedCredentials returns the root credentials in the data directory. If its disk is broken or missing, they come
+// from the configured drives.
+func storedCredentials(cfg *config.Config) (config.Credentials, error) {
+	keys, err := config.ReadCredentials(cfg.DataDir)
+	if len(cfg.Drives) > 0 && (isDiskError(err) || errors.Is(err, fs.ErrNotExist)) {
+		if copied, found := escrow.CredentialsOfDrives(vfsx.OS(), cfg); found {
+			return copied, nil
+		}
+	}
+	return keys, err
+}
+
+func isDiskError(err error) bool {
+	_, ofFile := errors.AsType[*fs.PathError](err)
+	return ofFile && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.ENOTDIR)
 }
 
 func (c *credentialsCmd) showContext(ctx context.Context, d Deps) error {

@@ -17,6 +17,7 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/terminal"
+	"cairn/storage/vfsx"
 )
 
 type serverCmd struct {
@@ -79,6 +80,7 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 	}
 	logger := newLogger(d.Stderr, &cfg)
 	warnOfMinIOVariables(logger, &cfg)
+	cfg.UseStandIn(vfsx.OS())
 	keyFiles, err := bringBackKeys(ctx, &cfg, logger)
 	if err != nil {
 		return err

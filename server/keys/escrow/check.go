@@ -53,7 +53,11 @@ func unrepaired(path string, err error) error {
 func (k *Keeper) CheckFiles() (dataDir bool, drives []storage.DriveID) {
 	defer k.checking.Lock(struct{}{})()
 	found := k.cfg.Controller.RepairFiles()
-	for _, name := range k.secretNames() {
+	names := k.secretNames()
+	if k.cfg.Controller.CheckDataDirMount() != nil { // RepairFiles has reported it
+		names = nil
+	}
+	for _, name := range names {
 		if repaired, err := k.cfg.InUse.repair(k.cfg.FS, k.cfg.Settings.DataDir, name, k.state.Load().files[name]); err != nil {
 			found = append(found, err)
 		} else if repaired {

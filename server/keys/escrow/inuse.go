@@ -11,6 +11,7 @@ import (
 
 	"cairn/cluster/seal"
 	"cairn/server/config"
+	"cairn/storage/drive"
 	"cairn/storage/syncx"
 	"cairn/storage/vfsx"
 )
@@ -36,7 +37,11 @@ func (u *KeysInUse) lock() (unlock func()) {
 func (u *KeysInUse) Load(fs vfsx.FS, cfg *config.Config, log *slog.Logger, of KeyFile, create bool) (seal.Key, error) {
 	defer u.lock()()
 	if b, ok := u.files[of.Name]; ok {
-		if _, err := fs.Stat(filepath.Join(cfg.DataDir, of.Name)); create && errors.Is(err, iofs.ErrNotExist) {
+		isMissing := func(name string) bool {
+			_, err := fs.Stat(filepath.Join(cfg.DataDir, name))
+			return errors.Is(err, iofs.ErrNotExist)
+		}
+		if create && isMissing(of.Name) && !isMissing(drive.ProcessLockName) { // without the lock, the disk may be unmounted
 			_ = CreateKeyFile(fs, cfg.DataDir, of.Name, b) // check reports a failure
 		}
 		return seal.Key(b), nil

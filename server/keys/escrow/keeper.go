@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
-	iofs "io/fs"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -120,9 +119,6 @@ func (k *Keeper) localKey(of KeyFile, create bool) (seal.Key, error) {
 
 // nodeFileName is the file of package controller that says which node a data directory belongs to.
 const nodeFileName = "node.json"
-
-// registryFileName is the file of package controller that lists the drives of a data directory.
-const registryFileName = "drives.json"
 
 // singleNodeSecrets returns the names of the secret files of a single-node store.
 func singleNodeSecrets() []string {
@@ -382,7 +378,6 @@ func (k *Keeper) Step(ctx context.Context) (done int64, more bool, err error) {
 	if err != nil || p == nil {
 		return 0, false, err
 	}
-	k.refillDataDir()
 	var drives []Drive
 	for _, d := range k.cfg.Controller.Drives() {
 		if d.Failed() == nil {
@@ -391,19 +386,6 @@ func (k *Keeper) Step(ctx context.Context) (done int64, more bool, err error) {
 	}
 	slices.SortFunc(drives, func(a, b Drive) int { x, y := a.ID(), b.ID(); return bytes.Compare(x[:], y[:]) })
 	return k.apply(k.cfg.FS, p, drives, func(split string) int { return k.remoteShares(ctx, split) })
-}
-
-// refillDataDir writes the secret files again if the data directory has lost all of them, as when its disk was exchanged
-// under the running server. Commands need the root credentials there, and cannot wait for the daily check.
-func (k *Keeper) refillDataDir() {
-	exists := func(name string) bool {
-		_, err := k.cfg.FS.Stat(filepath.Join(k.cfg.Settings.DataDir, name))
-		return !errors.Is(err, iofs.ErrNotExist)
-	}
-	// Without drives.json, the disk may only be unmounted. The controller writes it when it has accepted a new one.
-	if len(k.state.Load().files) > 0 && !slices.ContainsFunc(k.secretNames(), exists) && exists(registryFileName) {
-		k.CheckFiles()
-	}
 }
 
 // apply updates the drives to the plan, if the plan or the drives have changed. Older shares are removed in a later

@@ -227,6 +227,12 @@ func ofNodes() []Row {
 		Do:    "Free space on that file system, but do not delete cairn's files",
 		find:  dataDirsFull,
 	}, {
+		Name: "data-directory-unusable", Severity: status.Warning,
+		When:  "the data directory of a single-node store was read-only, broken or not mounted at the start, so a directory on a drive stands in for it",
+		Title: "The data directory of node %s is not in use",
+		Do:    "Mount, repair or replace its disk, let the server's user write to it, and restart the server",
+		find:  reported("data-directory-unusable"),
+	}, {
 		Name: "clock", Severity: status.Warning, After: time.Minute,
 		When:  "a node's clock is wrong, or nothing confirms it",
 		Title: "The clock of %s is wrong or unconfirmed",

@@ -52,6 +52,8 @@ func unadvised() map[string]string {
 
 		"credentials-revoked": "TestRevokedRootCredentialsThatReturnAreReported in server follows its advice",
 
+		"data-directory-unusable": "it needs a shipped setup: TestStartSurvivesEitherOfTwoDisks follows its advice",
+
 		"lifecycle-late": "it needs days: TestLateRuleIsReportedUntilItsCauseEnds in test/integration/background",
 	}
 }
