@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/storage/vfsx"
 )
 
 // Controller assembles, starts and stops the parts that the package documentation lists. It offers the exported methods
@@ -32,6 +33,7 @@ type Controller struct {
 	witnesses  *witnesses
 
 	lock   io.Closer          // of the data directory
+	lockID vfsx.FileID        // of its file
 	cancel context.CancelFunc // stops the loops
 }
 

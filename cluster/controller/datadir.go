@@ -4,7 +4,9 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"slices"
 
+	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )
@@ -28,41 +30,63 @@ func (e *env) CheckDataDirMount() error {
 	return nil
 }
 
-// RelockDataDir creates and locks the data directory if it has vanished with its lock, and reports whether it has. The
-// caller must then write its files again. Calls must not overlap.
-func (c *Controller) RelockDataDir() (bool, error) {
-	if c.cfg.Cluster != nil || c.cfg.StandsInFor != "" {
-		return false, nil
-	}
-	_, err := c.cfg.FS.Stat(filepath.Join(c.cfg.DataDir, lockName))
-	if c.lock != nil && !errors.Is(err, fs.ErrNotExist) || c.CheckDataDirMount() != nil {
-		return false, nil
-	}
-	c.dataDirIsNew.Store(true)
-	if err := vfsx.MakeDir(c.cfg.FS, c.cfg.DataDir); err != nil {
-		return false, err
-	}
+// lockDataDir locks the data directory, in place of an earlier one at its path.
+func (c *Controller) lockDataDir() error {
 	c.mu.Lock()
-	old, closed := c.lock, c.closed
-	if !closed {
-		c.lock = nil
+	old := c.lock
+	if c.closed {
+		c.mu.Unlock()
+		return errs.New(errs.Unavailable, "lock", c.cfg.DataDir, "the store is closed")
 	}
+	c.lock, c.lockID = nil, vfsx.FileID{}
 	c.mu.Unlock()
-	if closed {
-		return false, nil
-	}
 	if old != nil {
 		old.Close() // first, because a process cannot lock one path twice
 	}
 	lock, err := lockDir(c.cfg.FS, c.cfg.DataDir)
 	if err != nil {
-		return false, err
+		return err
 	}
+	id, _ := c.cfg.FS.StatID(filepath.Join(c.cfg.DataDir, lockName)) // after an error, RelockDataDir locks again
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
-		return false, lock.Close()
+		return lock.Close()
 	}
-	c.lock = lock
+	c.lock, c.lockID = lock, id
+	return nil
+}
+
+// RelockDataDir locks the data directory if it is no longer the one that this process has locked, and reports whether it
+// has. It creates the directory on a new disk. The caller must then write its files again. Calls must not overlap.
+func (c *Controller) RelockDataDir() (bool, error) {
+	if c.cfg.Cluster != nil || c.cfg.StandsInFor != "" {
+		return false, nil
+	}
+	id, err := c.cfg.FS.StatID(filepath.Join(c.cfg.DataDir, lockName))
+	isNew := errors.Is(err, fs.ErrNotExist)
+	if !isNew && (err != nil || id.Same(c.lockID)) || c.CheckDataDirMount() != nil || !c.isDiskOfDataDir() {
+		return false, nil
+	}
+	c.dataDirIsNew.Store(isNew)
+	if err := vfsx.MakeDir(c.cfg.FS, c.cfg.DataDir); err != nil {
+		return false, err
+	}
+	if err := c.lockDataDir(); err != nil {
+		return false, err
+	}
+	_ = c.localDrives.writeRegistry() // it logs an error
 	return true, nil
+}
+
+// isDiskOfDataDir reports whether the mounted disk is meant for the data directory. No keys may go to a wrong one.
+func (c *Controller) isDiskOfDataDir() bool {
+	if _, err := c.cfg.FS.Stat(c.cfg.DataDir); err == nil && c.cfg.DataDir != c.dataDirMount || c.dataDirMount == "/" {
+		return true
+	}
+	if _, err := c.cfg.FS.Stat(filepath.Join(c.cfg.DataDir, lockName)); err == nil { // the former disk is back
+		return true
+	}
+	isOnIt := func(d *drive.Drive) bool { return isBelow(d.Dir(), c.dataDirMount) && d.Check() == nil }
+	return c.watcher.isEmptyDisk(c.dataDirMount) || slices.ContainsFunc(c.Drives(), isOnIt)
 }

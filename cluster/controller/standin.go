@@ -45,7 +45,7 @@ func FindStandIn(fsys vfsx.FS, dataDir string, dirs []string) StandIn {
 			continue
 		}
 		lock, err := fsys.Lock(filepath.Join(dir, lockName))
-		if vfsx.IsLockHeld(err) {
+		if err != nil && vfsx.IsLockHeld(err) {
 			return StandIn{} // a server runs, and must not find keys on its drive
 		}
 		if err != nil || errors.Join(probe(fsys, dir), lock.Close()) != nil {

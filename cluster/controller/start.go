@@ -22,8 +22,7 @@ func (c *Controller) start(ctx context.Context) error {
 	if err := vfsx.MakeDir(c.cfg.FS, c.cfg.DataDir); err != nil {
 		return errs.Wrap(errs.AccessDenied, "start", c.cfg.DataDir, err)
 	}
-	var err error
-	if c.lock, err = lockDir(c.cfg.FS, c.cfg.DataDir); err != nil {
+	if err := c.lockDataDir(); err != nil {
 		return err
 	}
 	if c.cfg.Cluster == nil && c.cfg.StandsInFor == "" {

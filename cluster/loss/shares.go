@@ -21,20 +21,34 @@ func SharesNeeded(drives []cluster.Drive) int {
 	return max(1, min(len(drives)/2+1, len(drives)-lost))
 }
 
-// lostWithDisks returns the most drives that fail with a tolerable number of disks, or more if drives span disks.
-func lostWithDisks(drives []cluster.Drive) (lost int) {
+// MostSharesOnOneDisk returns how many shares a thief can get with one of several disks. Without several, it returns 1.
+func MostSharesOnOneDisk(drives []cluster.Drive) int {
+	most := 1
+	for _, on := range drivesByDisk(drives) {
+		most = max(most, len(on))
+	}
+	return most
+}
+
+// drivesByDisk returns the indexes of the drives on each disk, except for a disk that is below all of them.
+func drivesByDisk(drives []cluster.Drive) (disks [][]int) {
 	domains, onDisk := cluster.NewDomains(drives), map[string][]int{}
 	for i, d := range drives {
 		for _, name := range domains.Disks(d.ID) {
 			onDisk[name] = append(onDisk[name], i)
 		}
 	}
-	var disks [][]int
 	for _, on := range onDisk {
 		if len(on) < len(drives) { // nothing survives a disk that is below all drives
 			disks = append(disks, on)
 		}
 	}
+	return disks
+}
+
+// lostWithDisks returns the most drives that fail with a tolerable number of disks, or more if drives span disks.
+func lostWithDisks(drives []cluster.Drive) (lost int) {
+	disks := drivesByDisk(drives)
 	if len(disks) == 0 { // the drives simulate disks
 		return min(len(drives)/2, toleratedDisksMax)
 	}

@@ -52,7 +52,7 @@ func (w *dirWatch) followDisk() error {
 	c := w.c
 	isBack, err := c.Controller.RelockDataDir()
 	if isBack {
-		c.env.Logger.Info("data directory has vanished, writing its files again", "directory", c.cfg.DataDir)
+		c.env.Logger.Info("data directory was exchanged, writing its files again", "directory", c.cfg.DataDir)
 		c.Escrow.CheckFiles()
 	}
 	if !w.isBack.Load() && c.cfg.StandIn.IsNeedless(c.env.FS) {
@@ -76,8 +76,8 @@ func (w *dirWatch) clearStandIns() {
 			continue
 		}
 		w.cleared[d.ID()] = true
-		if kept, err := escrow.ClearStandIn(c.env.FS, d.Dir(), c.cfg.DataDir, auditDir); err != nil || len(kept) > 0 {
-			c.env.Logger.Warn("files left in former stand-in for the data directory; move them off the drive", "drive", d.Dir(), "files", kept, "err", err)
+		if kept := escrow.ClearStandIn(c.env.FS, d.Dir(), c.cfg.DataDir, auditFile); len(kept) > 0 {
+			c.env.Logger.Warn("files left in former stand-in for the data directory; move them off the drive", "files", kept)
 		}
 	}
 }

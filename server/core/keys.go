@@ -60,9 +60,8 @@ func (c *Core) sayWhereKeysLie() {
 	switch need := loss.SharesNeeded(drives); {
 	case err == nil && len(keys) > 0:
 		log.Warn("generated encryption keys, encrypted with your seal key: without it, nothing encrypted can be read", "seal_key", kms.Fingerprint(keys[0]), "do", "save the keys now with 'cairn keys export keys.json', and keep the file apart from the drives")
-	case need == 1:
-		log.Info("generated encryption keys: anyone who takes a drive can read everything",
-			"do", "use a seal key of your own, or three disks or more")
+	case need <= loss.MostSharesOnOneDisk(drives):
+		log.Info("generated encryption keys: anyone who takes a drive can read everything", "do", "use a seal key of your own")
 	default:
 		log.Info("generated encryption keys: the drives can restore them", "drives", len(drives), "needed", need)
 	}

@@ -5,10 +5,12 @@ import (
 	"slices"
 
 	"cairn/cluster"
+	"cairn/cluster/loss"
 	"cairn/s3api/kms"
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 )
 
 // Safety returns how safe the store's encryption keys are, or nil if there are none. The only risk in it is the loss of
@@ -40,11 +42,23 @@ func (k *Keeper) Safety(ctx context.Context) (out *status.Keys, err error) {
 		}
 		out.Risks = []status.KeyRisk{risk}
 	}
-	if use.sealKey == "" && shares.need == 1 {
-		out.Exposed = "each drive has the whole key, because it must open the store alone: " +
-			"whoever takes one can read all encrypted objects. Use a seal key of your own (docs/keys.md), or three disks or more"
+	if use.sealKey == "" {
+		out.Exposed = exposure(shares.need, placement.DrivesInUse(k.cfg.Controller.WithHardware(k.cfg.Controller.Topology())))
 	}
 	return out, nil
+}
+
+// exposure returns how one stolen disk reveals a key that need of the drives restore, or "".
+func exposure(need int, drives []cluster.Drive) string {
+	const risk = ", so that the store survives the loss of other disks or a zone: a thief who takes one can read all encrypted objects. " +
+		"Use a seal key of your own (docs/keys.md)"
+	switch {
+	case need == 1:
+		return "each drive has the whole key" + risk
+	case need > 1 && loss.MostSharesOnOneDisk(drives) >= need:
+		return "a disk with several drives has the whole key" + risk
+	}
+	return ""
 }
 
 // keyUse says which seal keys are in use, and what the latest export contains.

@@ -2,8 +2,6 @@ package escrow
 
 import (
 	"bytes"
-	"errors"
-	iofs "io/fs"
 	"path/filepath"
 	"strings"
 
@@ -38,29 +36,25 @@ func CredentialsOfDrives(fs vfsx.FS, cfg *config.Config) (keys config.Credential
 }
 
 // ClearStandIn removes a former stand-in for the data directory from an open drive, so that the drive alone reveals no
-// secret. It keeps audit records, whose names begin with auditPrefix, and keys that the data directory lacks. It returns
-// the paths of what it has kept.
-func ClearStandIn(fs vfsx.FS, driveDir, dataDir, auditPrefix string) (kept []string, err error) {
+// secret. It keeps the files that begin with auditFile, directories with contents, and keys that the data directory lacks.
+// It returns the paths of what is left.
+func ClearStandIn(fs vfsx.FS, driveDir, dataDir, auditFile string) (kept []string) {
 	dir := filepath.Join(driveDir, controller.StandInName)
 	names, err := fs.List(dir)
-	if errors.Is(err, iofs.ErrNotExist) {
-		return nil, nil
+	if err != nil {
+		return nil // there is none, or the drive fails
 	}
 	for _, name := range names {
 		path := filepath.Join(dir, name)
-		if inside, err := fs.List(path); err == nil && len(inside) == 0 && fs.Remove(path) == nil {
-			continue
-		}
-		if strings.HasPrefix(name, auditPrefix) || filepath.Ext(name) == ".key" && !isSameKey(fs, path, filepath.Join(dataDir, name)) {
+		isOnlyKey := filepath.Ext(name) == ".key" && !isSameKey(fs, path, filepath.Join(dataDir, name))
+		if isOnlyKey || strings.HasPrefix(name, auditFile) || fs.Remove(path) != nil {
 			kept = append(kept, path)
-			continue
 		}
-		err = errors.Join(err, fs.RemoveAll(path))
 	}
-	if err == nil && len(kept) == 0 {
-		err = fs.Remove(dir)
+	if len(kept) == 0 {
+		_ = fs.Remove(dir) // an empty one does no harm
 	}
-	return kept, err
+	return kept
 }
 
 func isSameKey(fs vfsx.FS, a, b string) bool {

@@ -1,0 +1,186 @@
+//go:build integration
+
+package conditions
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"cairn/cluster/controller"
+	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
+)
+
+// startFaults returns the states in which a start can find a disk. Each function returns the end of its fault.
+func startFaults() map[string]func(*faultyStore) (cure func()) {
+	inject := func(s *faultyStore, ops memfs.Op, err error) func() {
+		return s.fs.Inject(memfs.Fault{Path: s.disks.failing + "/", Ops: ops, Err: err})
+	}
+	return map[string]func(*faultyStore) func(){
+		"read-only": func(s *faultyStore) func() { return inject(s, memfs.OpMutate|memfs.OpLock, syscall.EROFS) },
+		"dead":      func(s *faultyStore) func() { return inject(s, memfs.OpAny|memfs.OpLock, syscall.EIO) },
+		"unmounted without permission": func(s *faultyStore) func() {
+			s.unmount()
+			return inject(s, memfs.OpMutate|memfs.OpLock, syscall.EACCES)
+		},
+	}
+}
+
+// TestStartSurvivesEitherOfTwoDisks starts each shipped setup with a broken disk, and then replaces that disk.
+func TestStartSurvivesEitherOfTwoDisks(t *testing.T) {
+	tier.Integration(t)
+	_, layouts := shippedLayouts(t)
+	for _, l := range layouts {
+		for name, inflict := range startFaults() {
+			t.Run(dashed(l.name+" "+name), func(t *testing.T) {
+				withStore(t, l, func(s *faultyStore) {
+					s.halt()
+					cure := inflict(s)
+					recovered := s.startWithAtMostOneCommand()
+					s.wantFilled()
+					s.store(2)
+					if out := s.do("cairn status"); strings.Contains(out, "and restart the server") != (l.failing == 0) {
+						s.Errorf("want a warning about the data directory only if its disk has failed, got:\n%s", out)
+					}
+					s.halt()
+					cure()
+					s.disks.unmounted.Store(false)
+					s.mountEmptyDisk()
+					s.start()
+					if recovered {
+						s.until("the data is healthy", func() bool { return strings.Contains(s.do("cairn status"), " healthy") })
+						s.await("cairn salvage release")
+					}
+					s.wantHealthy("the replacement of the disk")
+					s.wantNoStandIn()
+				})
+			})
+		}
+	}
+}
+
+func TestStartWithoutTheMountOfTheDataDirectoryWritesNothingThere(t *testing.T) {
+	withStore(t, dataDirBesideADrive("/one", "/two", "/three"), func(s *faultyStore) {
+		s.halt()
+		s.unmount()
+		s.start()
+		time.Sleep(time.Minute)
+		s.wantFilled()
+		s.wantEmptyMountPoint()
+		s.remount()
+		s.until("the status asks for a restart", func() bool { return strings.Contains(s.do("cairn status"), "works again") })
+		s.halt()
+		s.start()
+		s.wantHealthy("the mount")
+		s.wantNoStandIn()
+	})
+}
+
+func TestWaitingStartContinuesWhenTheDiskOfTheDataDirectoryIsMounted(t *testing.T) {
+	withStore(t, dataDirBesideADrive("/one", "/two"), func(s *faultyStore) {
+		s.halt()
+		s.unmount()
+		s.launch()
+		if s.awaitCommand() == "" {
+			s.Fatalf("want the start to wait:\n%s", s.log)
+		}
+		s.wantEmptyMountPoint()
+		s.remount()
+		s.serving()
+		s.wantHealthy("the mount")
+		s.wantNoStandIn()
+	})
+}
+
+func TestDataDirectoryReturnsOnADiskThatIsExchangedUnderTheServer(t *testing.T) {
+	withStore(t, dataDirBesideADrive("/one", "/two"), func(s *faultyStore) {
+		s.halt()
+		s.setting("encrypt-metadata", "true")
+		s.start()
+		time.Sleep(time.Minute)
+		s.unmount()
+		time.Sleep(time.Minute)
+		s.wantEmptyMountPoint()
+		s.must(s.fs.MkdirAll(s.disks.failing+"/holiday", 0o755))
+		s.disks.unmounted.Store(false)
+		time.Sleep(time.Minute)
+		s.must(s.fs.Remove(s.disks.failing + "/holiday"))
+		s.wantEmptyMountPoint() // the wrong disk has got no keys
+		s.wantHealthy("the exchange")
+		names, err := s.fs.List(s.dir)
+		s.must(err)
+		for _, name := range []string{"cairn.lock", "drives.json", "identities.key", "metadata.key", "metadata.keys"} {
+			if !slices.Contains(names, name) {
+				s.Errorf("the new data directory has %v, want %s", names, name)
+			}
+		}
+	})
+}
+
+// dataDirBesideADrive returns disks with one drive each. The first one also has the data directory.
+func dataDirBesideADrive(disks ...string) hardware {
+	own := &setup{disks: disks, dataDir: disks[0] + "/data"}
+	for _, disk := range disks {
+		own.dirs, own.drives = append(own.dirs, disk+"/a"), append(own.drives, disk+"/a")
+	}
+	return hardware{setup: own}
+}
+
+// startWithAtMostOneCommand reports whether the start has needed a recovery.
+func (s *faultyStore) startWithAtMostOneCommand() bool {
+	s.launch()
+	command := s.awaitCommand()
+	if command != "" {
+		s.do(command)
+	}
+	s.serving()
+	return command != ""
+}
+
+// awaitCommand returns the command that a waiting start names, or "" if the server is ready.
+func (s *faultyStore) awaitCommand() (command string) {
+	s.until("the start ends or names a command", func() bool {
+		_, reason := s.run("cairn health")
+		_, command, _ = strings.Cut(reason, "run: ")
+		return reason == "" || command != "" || s.hasEnded()
+	})
+	if s.hasEnded() {
+		s.Fatalf("the server has ended, want it to serve or wait:\n%s", s.log)
+	}
+	return strings.TrimSpace(command)
+}
+
+func (s *faultyStore) unmount() {
+	s.disks.unmounted.Store(true)
+	s.must(s.fs.Rename(s.disks.failing, "/away"))
+	s.must(s.fs.MkdirAll(s.disks.failing, 0o755))
+}
+
+func (s *faultyStore) remount() {
+	s.must(s.fs.RemoveTree(s.disks.failing))
+	s.must(s.fs.Rename("/away", s.disks.failing))
+	s.disks.unmounted.Store(false)
+}
+
+func (s *faultyStore) wantEmptyMountPoint() {
+	s.Helper()
+	if names, err := s.fs.List(s.disks.failing); err != nil || len(names) > 0 {
+		s.Errorf("the bare mount point has %v (%v), want nothing", names, err)
+	}
+}
+
+func (s *faultyStore) wantNoStandIn() {
+	s.Helper()
+	time.Sleep(time.Minute)
+	for _, d := range s.status().Drives {
+		if names, err := s.fs.List(filepath.Join(d.Path, controller.StandInName)); !errors.Is(err, fs.ErrNotExist) {
+			s.Errorf("drive %s has a stand-in with %v (%v), want none", d.Path, names, err)
+		}
+	}
+}
