@@ -222,6 +222,12 @@ groups:
         annotations:
           summary: "The data directory of node {{ $labels.subject }} has no space left"
           action: "Free space on that file system, but do not delete cairn's files"
+      - alert: CairnDataDirectoryUnusable
+        expr: max by (job, subject) (cairn_condition{condition="data-directory-unusable"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The data directory of node {{ $labels.subject }} is not in use"
+          action: "Mount, repair or replace its disk, let the server's user write to it, and restart the server"
       - alert: CairnClock
         expr: max by (job, subject) (cairn_condition{condition="clock"}) > 0
         for: 1m
