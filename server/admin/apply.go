@@ -84,7 +84,7 @@ type Revocation struct {
 	ID     string `json:"id,omitempty"`
 	Text   string `json:"text,omitempty"`
 	Own    bool   `json:"own,omitempty"`    // the file has made it, and needs no confirmation
-	Pruned bool   `json:"pruned,omitempty"` // --prune has made it
+	Pruned bool   `json:"pruned,omitempty"` // the file no longer had the user
 }
 
 // UserKeySpec is an access key that the caller has chosen.

@@ -37,11 +37,11 @@ func applyFile(c *call) error {
 	if c.choose(2) == 0 {
 		return errors.Join(err, c.do("export"), c.replayAfterRevocation(g))
 	}
-	err = c.do("apply", c.writeFile("store.yaml", "name: "+name), "--prune")
+	err = c.do("apply", c.writeFile("store.yaml", "name: "+name))
 	if c.ref.recordAccess(g, c.site.name, accessRevoked, err == nil); err != nil || c.site.format < 5 || c.choose(2) == 0 {
 		return err
 	}
-	err = c.do("apply", c.writeUserFile(g, ""), "--prune") // a rollback
+	err = c.do("apply", c.writeUserFile(g, "")) // a rollback
 	c.ref.recordAccess(g, c.site.name, accessGranted, err == nil)
 	return err
 }

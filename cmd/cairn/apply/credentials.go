@@ -8,19 +8,6 @@ import (
 	"cairn/server/admin"
 )
 
-func (p *planner) planPruning() {
-	if !p.want.has("name") {
-		p.reject(location{"name"}, "--prune needs the name that marks the users of this file: add a line like 'name: production'")
-		return
-	}
-	for _, name := range p.have.child("users").keys() {
-		if e := p.entity(iam.KindUser, name); e.want == nil && e.have[ownerField] == p.want["name"] && !e.have.isTrue("disabled") {
-			p.report(Change{Action: "change", Path: e.at.in("disabled").String(), Before: false, After: true, Note: "the user is no longer in the file"})
-			p.disableUser(e)
-		}
-	}
-}
-
 func (p *planner) disableUser(e entity) {
 	for id := range e.have.child("keys") {
 		p.keepOwnKey(e.at, id)

@@ -21,7 +21,7 @@ func fileShape() shape {
 	boundary := text("boundary").is(removable).doc("The permissions boundary, by name or ARN.")
 	return record("",
 		text("$schema").doc("For editors. cairn ignores it."),
-		text("name").checked(checkFileName).doc("Marks the users of this file, for --prune."),
+		text("name").checked(checkFileName).doc("Marks the users of this file, so that cairn can disable those that you remove."),
 		names("unlock").doc("The IDs of interrupted runs of other files, whose lockouts this file ends."),
 		record("account", limitsShape("account"), publicAccessShape()).doc("Settings of the root account."),
 		mapOf("eventTargets", targetShape()).doc("Targets of events, by name."),

@@ -51,14 +51,17 @@ func (s testStore) as(key, secret string) testStore {
 	return testStore{Store{&s3, &api, false, s.Progress}, s.t}
 }
 
-// tryPlan prunes if the file has a name.
 func (s testStore) tryPlan(text string) (*Plan, error) {
+	return s.tryPlanOf("store.yaml", text, false)
+}
+
+func (s testStore) tryPlanOf(fileName, text string, prune bool) (*Plan, error) {
 	text = strings.NewReplacer("ACCOUNT", policy.AccountNumber(ownerID()), "OTHER_ID", config.AccountID("other")).Replace(text)
-	f, err := Parse("testdata/store.yaml", []byte(text))
+	f, err := Parse("testdata/"+fileName, []byte(text))
 	if err != nil {
 		return nil, err
 	}
-	return NewPlan(s.t.Context(), s.Store, f, f.content.has("name"))
+	return NewPlan(s.t.Context(), s.Store, f, prune)
 }
 
 func (s testStore) plan(text string) *Plan {

@@ -261,6 +261,9 @@ func (p *planner) planEntity(e entity) {
 		p.reject(e.at, "a service account or directory user has this name: choose another one")
 	}
 	after, owner := e.after(), object{}
+	if e.kind == iam.KindUser && e.have == nil {
+		owner[ownerTag] = p.file.unnamedMark()
+	}
 	if e.kind == iam.KindUser && p.want.has("name") {
 		owner[ownerTag] = p.want["name"]
 		if e.have != nil && e.have[ownerField] != owner[ownerTag] {

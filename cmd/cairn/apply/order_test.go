@@ -119,8 +119,8 @@ users: {u: {policies: [ReadOnlyAccess], keys: {ukey: {secret: {env: SECRET}}}, i
 		p := s.plan(swapped)
 		p.steps = p.steps[:2]
 		testkit.Must(t, p.Run(t.Context()))
-		s.apply("buckets: {data: {}}")
-		if warnings := s.plan("buckets: {data: {}}").Warnings; len(warnings) != 1 || user.allowed("GET", "data", "") {
+		s.apply("name: other\nbuckets: {data: {}}")
+		if warnings := s.plan("name: other\nbuckets: {data: {}}").Warnings; len(warnings) != 1 || user.allowed("GET", "data", "") {
 			t.Errorf("an unrelated file gives the warnings %q, want one, and a user that stays locked out", warnings)
 		}
 		s.wantRejected(old, "unlock: ["+id+"]")
@@ -272,8 +272,8 @@ func TestNewBucketHasItsDenyBeforeAnyGrant(t *testing.T) {
 			for done, steps := 0, 1; done < steps; done++ {
 				runs++
 				name := fmt.Sprint("name", runs)
-				s.apply(fmt.Sprintf(old, name))
-				file := fmt.Sprintf(user+"\nbuckets: {%[1]s: {policy: {Statement: ["+statements+"]}}}", name, name)
+				s.apply(fmt.Sprintf("name: old-%[1]s\n"+old, name))
+				file := fmt.Sprintf("name: old-%[1]s\n"+user+"\nbuckets: {%[1]s: {policy: {Statement: ["+statements+"]}}}", name, name)
 				p := s.plan(file)
 				steps, p.steps = len(p.steps), p.steps[:done]
 				testkit.Must(t, p.Run(t.Context()))

@@ -89,8 +89,8 @@ type planner struct {
 	admissions     []*admission
 }
 
-// NewPlan compares a file with a store, and checks every change. With prune, it disables the users that are no longer
-// in the file. Errors: *InvalidError, ErrReadOnly, ErrBusy.
+// NewPlan compares a file with a store, and checks every change. prune says that a file without a name is the one that
+// has created the users that it lacks. Errors: *InvalidError, ErrReadOnly, ErrBusy.
 func NewPlan(ctx context.Context, s Store, f *File, prune bool) (_ *Plan, err error) {
 	p := &planner{Plan: Plan{Changes: []Change{}, store: s, file: f}, want: f.content.with(nil), invalid: InvalidError{path: f.path},
 		format: fileShape(), exchanges: map[string]int{}}
@@ -112,9 +112,7 @@ func NewPlan(ctx context.Context, s Store, f *File, prune bool) (_ *Plan, err er
 	if err := p.planPrunedUsers(ctx); err != nil {
 		return nil, err
 	}
-	if prune {
-		p.planPruning()
-	}
+	p.planRemovedUsers(prune)
 	p.planIAM()
 	for _, plan := range []func(context.Context) error{p.planCredentials, p.checkAdmissions, p.planTargets, p.planBuckets, p.planReplacements, p.planLockouts} {
 		if err := plan(ctx); err != nil {

@@ -140,8 +140,8 @@ users: {ann: {policies: [AdministratorAccess], keys: {annkey: {secret: {env: SEC
 	if after := s.export().YAML(); after != before {
 		t.Errorf("the store has changed to\n%s", after)
 	}
-	s.apply(expires + ", confirm: [expiration]}}")
-	s.wantUnchanged(expires + "}}")
+	s.apply("name: other\n" + expires + ", confirm: [expiration]}}")
+	s.wantUnchanged("name: other\n" + expires + "}}")
 }
 
 func TestChangesThatMakeAnOldRuleDeleteNeedConfirmation(t *testing.T) {
@@ -233,7 +233,7 @@ users: {ci: {groups: [admins], policies: [own], boundary: limit, keys: {cikey: {
 	for _, name := range []string{"own", "shared", "limit"} {
 		ci.wantRejected("policies: {"+name+": {document: "+less+"}}", ownPermissions)
 	}
-	ci.apply("policies: {unused: {document: " + less + "}}")
+	ci.apply("name: other\npolicies: {unused: {document: " + less + "}}")
 }
 
 func TestPolicyThatRequiresTLSCannotStopARunOverHTTP(t *testing.T) {
@@ -247,7 +247,7 @@ func TestPolicyThatRequiresTLSCannotStopARunOverHTTP(t *testing.T) {
 
 func TestPolicyOfTheStoreDoesNotReplaceABuiltinName(t *testing.T) {
 	s := startStore(t)
-	const file = "users: {u: {boundary: ReadOnlyAccess, policies: [ReadOnlyAccess]}}"
+	const file = "name: first\nusers: {u: {boundary: ReadOnlyAccess, policies: [ReadOnlyAccess]}}"
 	s.apply(file)
 	s.apply(`policies: {ReadOnlyAccess: {document: {Statement: {Effect: Allow, Action: "*", Resource: "*"}}}}
 users: {v: {policies: [ReadOnlyAccess]}}`)
@@ -296,7 +296,7 @@ func TestURLWithATokenCanBecomeASecret(t *testing.T) {
 	}
 }
 
-func TestPruneDisablesOnlyTheUsersOfItsFile(t *testing.T) {
+func TestFileDisablesOnlyItsOwnRemovedUsers(t *testing.T) {
 	s := startStore(t)
 	user := func(name string) string {
 		return fmt.Sprintf("users: {%s: {policies: [ReadOnlyAccess], keys: {%[1]s: {secret: {env: SECRET}}}}}", name)
@@ -305,7 +305,7 @@ func TestPruneDisablesOnlyTheUsersOfItsFile(t *testing.T) {
 		s.apply(file)
 	}
 	t.Setenv("SECRET", "another-secret") // a new secret must not enable the user
-	s.apply(user("ann"))
+	s.apply("name: c\n" + user("ann"))
 	if s.as("ann", "another-secret").allowed("GET", "data", "") || !s.as("bob", testSecret).allowed("GET", "data", "") || !s.as("own", testSecret).allowed("GET", "data", "") {
 		t.Errorf("want only ann to be disabled:\n%s", s.export().YAML())
 	}

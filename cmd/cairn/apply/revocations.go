@@ -81,7 +81,7 @@ func (p *planner) planPrunedUsers(ctx context.Context) error {
 	p.want["users"] = users
 	for _, name := range users.keys() {
 		e := p.entity(iam.KindUser, name)
-		if !e.have.isTrue("disabled") || e.differs("disabled") || !p.want.has("name") {
+		if !e.have.isTrue("disabled") || e.differs("disabled") {
 			continue
 		}
 		switch found, err := p.revocation(ctx, admin.RevocationQuery{User: name}); {

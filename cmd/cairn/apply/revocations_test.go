@@ -122,7 +122,7 @@ func TestRollbackDoesNotRestoreAKeyThatWasRevokedAfterItsRotation(t *testing.T) 
 
 func TestRunsNeverOverlap(t *testing.T) {
 	s := startStore(t)
-	const file = "users: {bob: {}}"
+	const file = "name: second\nusers: {bob: {}}"
 	second, first := s.plan(file), s
 	wantBusy := func(what string, err error) {
 		t.Helper()

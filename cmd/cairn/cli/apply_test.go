@@ -106,6 +106,19 @@ func TestApplyAtStartChangesNothingIfTheFileIsWrong(t *testing.T) {
 	}
 }
 
+func TestApplyAtStartDisablesRemovedUsers(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Run("first start", func(t *testing.T) {
+		testkit.Must(t, os.WriteFile("store.yaml", []byte("name: a\nusers: {ann: {}}"), 0o600))
+		serveUntilLogged(t, "file applied", "server", "--apply", "store.yaml")
+	})
+	testkit.Must(t, os.WriteFile("store.yaml", []byte("name: a"), 0o600))
+	serveUntilLogged(t, "removed user disabled", "server", "--apply", "store.yaml")
+	if got := wantExit(t, cli.ExitOK, "user", "show", "ann"); !strings.Contains(got, "is disabled") {
+		t.Errorf("want a disabled user, got %s", got)
+	}
+}
+
 func TestApplyAtStartCountsAsSecureTransport(t *testing.T) {
 	t.Chdir(t.TempDir())
 	testkit.Must(t, os.WriteFile("store.yaml", []byte(`buckets: {data: {cors: {CORSRules: [{AllowedOrigins: [a], AllowedMethods: [GET]}]},

@@ -80,6 +80,11 @@ func applyLocally(ctx context.Context, d Deps, cfg *config.Config, ownToken stri
 			err = plan.Run(ctx)
 		}
 		if err == nil {
+			for _, c := range plan.Changes {
+				if c.Note == apply.RemovedUserNote {
+					logger.Info("removed user disabled", "file", cfg.Apply, "setting", c.Path)
+				}
+			}
 			logger.Info("file applied", "file", cfg.Apply, "changes", len(plan.Changes))
 		} else if errors.Is(err, apply.ErrBusy) && attempt < busyAttempts {
 			return true, err

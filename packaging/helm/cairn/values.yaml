@@ -62,7 +62,6 @@ serviceMonitor:
 # A Job runs 'cairn apply' after each installation, upgrade and rollback, if there is a file.
 apply:
   file: "" # its text: use a block that begins with |, or --set-file apply.file=store.yaml
-  prune: false
   envFrom: [] # for the secrets that the file names
 
 # Other settings of the server, as variables: see docs/configuration.md.

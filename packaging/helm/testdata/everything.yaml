@@ -18,7 +18,6 @@ ingress:
 serviceMonitor: {enabled: true, labels: {release: prometheus}}
 apply:
   file: "\uFEFF---\r\nusers:\r\n  no: {}\r\n  0123: {} # {{ ä }}\r\n"
-  prune: true
   envFrom: [{secretRef: {name: keys}}]
 env: [{name: CAIRN_DOMAINS, value: s3.example.com}]
 envFrom: [{secretRef: {name: seal}}]

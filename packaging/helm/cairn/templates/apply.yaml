@@ -39,9 +39,6 @@ spec:
             {{- if .Values.tlsSecret }}
             - --ca=/etc/cairn/tls/tls.crt
             {{- end }}
-            {{- if .Values.apply.prune }}
-            - --prune
-            {{- end }}
           {{- include "cairn.container" . | nindent 10 }}
           {{- with .Values.apply.envFrom }}
           envFrom: {{- toYaml . | nindent 12 }}

@@ -1,0 +1,45 @@
+package apply
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"cairn/test/testkit"
+)
+
+func TestFileWithoutANameDisablesItsRemovedUsersAndNeverGuesses(t *testing.T) {
+	const both = "users: {bob: {}, ann: {policies: [ReadOnlyAccess], keys: {annkey: {secret: {env: SECRET}}}}}"
+	s := startStore(t)
+	s.apply(both)
+	for _, c := range []struct {
+		fileName, text string
+		prune          bool
+		want           string
+	}{
+		{"store.yaml", "users: {bob: {}}", false, "disabled"},
+		{"store.yaml", "users: {}", false, "rejected"},
+		{"store.yaml", "buckets: {}", false, "rejected"},
+		{"store.yaml", "buckets: {}", true, "disabled"},
+		{"renamed.yaml", "users: {bob: {}}", false, "rejected"},
+		{"renamed.yaml", "users: {bob: {}}", true, "disabled"},
+		{"other.yaml", "users: {eve: {}}", true, "kept"},
+		{"store.yaml", "name: other", true, "kept"},
+		{"store.yaml", "name: new\nusers: {bob: {}}", false, "disabled"},
+	} {
+		s.apply(both) // enables the users again
+		plan, err := s.tryPlanOf(c.fileName, c.text, c.prune)
+		if rejected := strings.Contains(fmt.Sprint(err), "add --prune"); rejected != (c.want == "rejected") {
+			t.Fatalf("%+v: got the error %v", c, err)
+		} else if rejected {
+			continue
+		}
+		testkit.Must(t, err)
+		testkit.Must(t, plan.Run(t.Context()))
+		shown := strings.Contains(compactJSON(plan.Changes), "users.ann.disabled")
+		works := s.as("annkey", testSecret).allowed("GET", "", "")
+		if shown == works || works != (c.want == "kept") {
+			t.Errorf("%+v: the plan shows the user: %t, and its key works: %t", c, shown, works)
+		}
+	}
+}
