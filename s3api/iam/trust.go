@@ -15,6 +15,9 @@ func checkTrust(text string) error {
 	if err == nil {
 		err = p.Unsupported()
 	}
+	if err == nil {
+		err = p.CheckSharedIssuers()
+	}
 	if err != nil {
 		return Malformed(err)
 	}

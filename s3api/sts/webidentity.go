@@ -116,6 +116,10 @@ func (s *service) assumeRoleWithWebIdentity(c *query.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	// IAM rejects such a policy only if it names the provider, and earlier releases have stored any.
+	if err := role.Trust.CheckIssuer(provider.ARN); err != nil {
+		return nil, denied(s.logRefusal(token, role, err.Error()))
+	}
 	if err := s.readProfile(c.Context, token, provider, role); err != nil {
 		return nil, denied(s.logRefusal(token, role, err.Error()))
 	}

@@ -111,6 +111,17 @@ func (s *test) web(token string) (int, func(string) string) {
 	return s.call(nil, "AssumeRoleWithWebIdentity", "RoleArn", roleARN, "RoleSessionName", "ci", "WebIdentityToken", token)
 }
 
+func TestStoredRoleAdmitsNoStrangerOfASharedIssuer(t *testing.T) {
+	s, i := newFederated(t)
+	s.dir.provider.ARN = "arn:aws:iam::" + number + ":oidc-provider/gitlab.com" // its URL stays local
+	for _, principal := range []string{`{"Federated":"` + s.dir.provider.ARN + `"}`, `{"AWS":"*"}`} {
+		s.dir.role.Trust = parse(t, policy.ParseTrust, `{"Effect":"Allow","Principal":`+principal+`,"Action":"sts:AssumeRoleWithWebIdentity"}`)
+		if status, _ := s.web(i.token(t, nil)); status != http.StatusForbidden {
+			t.Errorf("the principal %s: got %d, want 403", principal, status)
+		}
+	}
+}
+
 func TestWebIdentity(t *testing.T) {
 	s, i := newFederated(t)
 	status, of := s.web(i.token(t, nil))
