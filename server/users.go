@@ -49,15 +49,13 @@ func (s *Server) addUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKe
 		}
 		return k, err
 	}
-	var owner string
-	err = s.core.Meta.Configuration(ctx, func(r sysstate.Reader) error {
-		b, err := r.BucketByName(u.Bucket)
-		owner = b.GetOwner()
-		return err
-	})
-	if errs.Is(err, errs.NoSuchBucket) {
-		return k, errs.Newf(errs.NoSuchBucket, "", "", "bucket %q does not exist: create it first, for example with 'aws s3 mb s3://%s'", u.Bucket, u.Bucket)
+	buckets := append([]string{u.Bucket}, u.MoreBuckets...)
+	policy := iam.NewUserAccess(buckets, u.Prefix, u.Write, also...)
+	if len(buckets) > 1 && iam.PolicySize(policy) > iam.InlinePoliciesMax(iam.KindUser) {
+		return k, errs.Newf(errs.InvalidArgument, "", u.Name, "the policy for %d buckets is too large for a user: "+
+			"name fewer, and attach a policy for the others with 'aws iam'", len(buckets))
 	}
+	owner, err := s.ownerOf(ctx, buckets)
 	if err != nil {
 		return k, err
 	}
@@ -73,7 +71,6 @@ func (s *Server) addUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKe
 	if _, err := d.Create(ctx, e); err != nil {
 		return k, err
 	}
-	policy := iam.NewUserAccess(u.Bucket, u.Prefix, u.Write, also...)
 	err = d.PutInline(ctx, iam.KindUser, u.Name, "bucket-"+u.Bucket, policy)
 	switch {
 	case err != nil:
@@ -88,6 +85,28 @@ func (s *Server) addUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKe
 	}
 	k.Policy = policy
 	return k, nil
+}
+
+// ownerOf returns the account that owns all of the buckets.
+func (s *Server) ownerOf(ctx context.Context, buckets []string) (owner string, err error) {
+	err = s.core.Meta.Configuration(ctx, func(r sysstate.Reader) error {
+		for i, name := range buckets {
+			b, err := r.BucketByName(name)
+			switch {
+			case errs.Is(err, errs.NoSuchBucket):
+				return errs.Newf(errs.NoSuchBucket, "", "",
+					"bucket %q does not exist: create it first, for example with 'aws s3 mb s3://%s'", name, name)
+			case err != nil:
+				return err
+			case i > 0 && b.GetOwner() != owner:
+				return errs.Newf(errs.InvalidArgument, "", "",
+					"the buckets %s and %s belong to different accounts: create a user for each", buckets[0], name)
+			}
+			owner = b.GetOwner()
+		}
+		return nil
+	})
+	return owner, err
 }
 
 // putChosenKey warns of a secret whose key was deleted or disabled. That may have been a mistake, or the answer to a leak.

@@ -2,6 +2,7 @@ package iam
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 )
 
@@ -14,14 +15,34 @@ type statement struct {
 
 // NewUserAccess is BucketAccess for the first policy of a user. It also allows SSE-KMS with the account's default key,
 // which needs no permission at AWS. Other keys still need their own.
-func NewUserAccess(bucket, prefix string, write bool, also ...string) string {
+func NewUserAccess(buckets []string, prefix string, write bool, also ...string) string {
 	key := statement{"DefaultKey", "Allow", []string{"kms:Decrypt"}, "*", map[string]map[string]string{
 		"ForAnyValue:StringEquals": {"kms:ResourceAliases": "alias/aws/s3"}, "Null": {"kms:ViaService": "false"},
 	}}
 	if write {
 		key.Action = append(key.Action, "kms:GenerateDataKey")
 	}
-	return encodePolicy(append(bucketStatements(bucket, prefix, write, also), key))
+	if len(buckets) == 1 {
+		return encodePolicy(append(bucketStatements(buckets[0], prefix, write, also), key))
+	}
+	var all []sharedStatement // statements of its own for each bucket would exceed the size of a user's policies
+	for _, bucket := range buckets {
+		for i, s := range append(bucketStatements(bucket, prefix, write, also), key) {
+			if i == len(all) {
+				all = append(all, sharedStatement{statement: s})
+			}
+			if !slices.Contains(all[i].Resource, s.Resource) {
+				all[i].Resource = append(all[i].Resource, s.Resource)
+			}
+		}
+	}
+	return encodePolicy(all)
+}
+
+// sharedStatement is a statement for several resources.
+type sharedStatement struct {
+	statement
+	Resource []string
 }
 
 // BucketAccess returns a policy for access to one bucket, or to the keys with a prefix in it. The policy allows reading
@@ -49,14 +70,14 @@ func bucketStatements(bucket, prefix string, write bool, also []string) []statem
 	return []statement{list, look, objects}
 }
 
-func encodePolicy(statements []statement) string {
+func encodePolicy[S statement | sharedStatement](statements []S) string {
 	var b strings.Builder
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
 	e.SetIndent("", "  ")
 	_ = e.Encode(struct { // cannot fail for texts
 		Version   string
-		Statement []statement
+		Statement []S
 	}{"2012-10-17", statements})
 	return strings.TrimSpace(b.String())
 }

@@ -132,6 +132,8 @@ type UserSpec struct {
 	Bucket string `json:"bucket"`
 	Prefix string `json:"prefix,omitempty"` // of the keys that the user is allowed to use; empty: all
 	Write  bool   `json:"write,omitempty"`  // the user may also write; otherwise only read
+	// MoreBuckets get the same permissions as Bucket, and must have the same owner.
+	MoreBuckets []string `json:"more_buckets,omitempty"`
 	// DeleteVersions lets a user with Write also delete versions.
 	DeleteVersions bool `json:"delete_versions,omitempty"`
 	// AccessKey and SecretKey are the user's keys; empty: they are generated.

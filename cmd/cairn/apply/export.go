@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/url"
 	"path"
 	"regexp"
 	"slices"
@@ -14,7 +13,7 @@ import (
 
 // Exported is a store as a file.
 type Exported struct {
-	Notes   []string // about what the file lacks or reveals
+	Notes   []string // about what the file lacks
 	content object
 }
 
@@ -56,9 +55,7 @@ func Export(ctx context.Context, s Store) (*Exported, error) {
 			if section.name == "buckets" {
 				o["confirm"] = confirmationsToCreate(resource{name: name, shape: section.item, want: o}, have.child("account"))
 			}
-			if u, err := url.Parse(o.child("settings").text("url")); err == nil && strings.Trim(u.Path, "/")+u.RawQuery != "" {
-				out.Notes = append(out.Notes, fmt.Sprintf("The file has the whole URL of the event target %s. If that contains a token, move it from settings to secrets.", name))
-			}
+			moveURLToSecrets(name, o)
 			dropDefaults(*section.item, o)
 		}
 	}
@@ -67,6 +64,14 @@ func Export(ctx context.Context, s Store) (*Exported, error) {
 		out.Notes = append(out.Notes, fmt.Sprintf("Split or edit the file before you apply it: %v", err))
 	}
 	return out, nil
+}
+
+// moveURLToSecrets replaces the URL of an event target with a variable. Any part of it can be a token, even the host.
+func moveURLToSecrets(name string, target object) {
+	if target.child("settings").has(urlSetting) {
+		delete(target.child("settings"), urlSetting)
+		target.child("secrets")[urlSetting] = secretSource("TARGET", name, urlSetting)
+	}
 }
 
 // dropDeletedPrincipals removes deleted users and roles from the policy of a bucket, or the trust policy of a role.

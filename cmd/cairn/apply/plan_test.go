@@ -54,12 +54,14 @@ func TestExportOfEverySettingSurvivesAnEmptyStore(t *testing.T) {
 		t.Setenv(variable, testSecret)
 	}
 	t.Setenv("SECRET__KEY__old_2Dkey", "secret-in-a-file")
+	t.Setenv("SECRET__TARGET__hook__url", hook.URL)
 	second.apply(exported)
 	if again := second.export().YAML(); again != exported {
 		t.Errorf("the second export is\n%s\nwant\n%s", again, exported)
 	}
 	// Two equal exports could both lack something.
-	second.wantUnchanged(regexp.MustCompile(`(?m)^(name| *initialPassword):.*`).ReplaceAllString(file, ""))
+	withSecretURL := strings.Replace(file, "secrets: {secret:", "secrets: {url: {env: SECRET__TARGET__hook__url}, secret:", 1)
+	second.wantUnchanged(regexp.MustCompile(`(?m)^(name:| *initialPassword:| *settings: \{url:).*`).ReplaceAllString(withSecretURL, ""))
 
 	t.Setenv("SECRET", "another-secret")
 	if got := compactJSON(first.plan(file).Changes); strings.Count(got, `.secret"`) != 3 || !strings.Contains(got, "hook.secrets") {
@@ -270,12 +272,12 @@ func TestProbableMistakesGiveWarnings(t *testing.T) {
 	}
 }
 
-func TestExportHasTheOwnershipAndWarnsAboutURLs(t *testing.T) {
+func TestExportHasTheOwnershipAndNoURLOfAWebhook(t *testing.T) {
 	s, hook := startStore(t), httptest.NewServer(http.NotFoundHandler())
 	defer hook.Close()
 	s.apply(fmt.Sprintf("buckets: {data: {}}\neventTargets: {hook: {kind: webhook, settings: {url: %q}}}", hook.URL+"?token=x"))
-	if e := s.export(); !strings.Contains(e.YAML(), ownerEnforced) || !strings.Contains(fmt.Sprint(e.Notes), "token") {
-		t.Errorf("the export is %s%q, want the ownership and a note about tokens", e.YAML(), e.Notes)
+	if e := s.export(); !strings.Contains(e.YAML(), ownerEnforced) || strings.Contains(e.YAML(), "token") {
+		t.Errorf("the export is %s%q, want the ownership and no token", e.YAML(), e.Notes)
 	}
 }
 
@@ -285,8 +287,14 @@ func TestURLWithATokenCanBecomeASecret(t *testing.T) {
 	defer hook.Close()
 	t.Setenv("URL", hook.URL+"/?"+testSecret)
 	s.apply(fmt.Sprintf("eventTargets: {hook: {kind: webhook, settings: {url: %q}}}", os.Getenv("URL")))
-	s.wantRejected("eventTargets: {hook: {kind: webhook, secrets: {url: {env: URL}}}}", "remove the setting")
-	s.apply("eventTargets: {hook: {kind: webhook, settings: {}, secrets: {url: {env: URL}}}}")
+	exported := s.export().YAML()
+	if strings.Contains(exported, hook.URL) || !strings.Contains(exported, "SECRET__TARGET__hook__url") {
+		t.Errorf("want a variable in place of the URL:\n%s", exported)
+	}
+	s.wantUnchanged(exported)
+	s.apply(exported + "    whenFull: hold\n") // keeps the URL
+	s.wantRejected("eventTargets: {hook: {kind: webhook, secrets: {url: {env: UNSET}}}}", "UNSET")
+	s.apply("eventTargets: {hook: {kind: webhook, secrets: {url: {env: URL}}}}")
 	if exported := s.export().YAML(); strings.Contains(exported, testSecret) {
 		t.Errorf("the export contains the token:\n%s", exported)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strconv"
-	"strings"
 
 	"cairn/proto/metapb"
 	"cairn/server/admin"
@@ -12,17 +11,18 @@ import (
 	"cairn/server/status"
 )
 
+// urlSetting is the setting of webhooks that can also be a secret.
+const urlSetting = "url"
+
 func (p *planner) planTargets(ctx context.Context) error {
 	for _, name := range p.want.child("eventTargets").keys() {
 		r := p.resource("eventTargets", name)
+		r.want = p.withOneURL(r)
 		first := len(p.Changes)
 		after, changed := r.after(), p.reportFields(r, "secrets")
 		for _, c := range p.Changes[first:] {
 			hideURL(asObject(c.Before))
 			hideURL(asObject(c.After))
-		}
-		if strings.Contains(r.want.child("settings").text("url"), "?") {
-			p.warn(r.at.in("settings", "url"), "exports show this URL: if it contains a token, move it to secrets")
 		}
 		differs, err := p.secretsDiffer(ctx, r)
 		if err != nil {
@@ -54,11 +54,28 @@ func (p *planner) planTargets(ctx context.Context) error {
 	return nil
 }
 
+// withOneURL returns the file's target, whose URL may be a secret although the store has it as a setting. An export
+// writes that. The secret replaces the setting, unless its source is optional and missing.
+func (p *planner) withOneURL(r resource) object {
+	secrets, stored := r.want.child("secrets").with(nil), r.have.child("settings").text(urlSetting)
+	if stored == "" || !secrets.has(urlSetting) || r.want.child("settings").has(urlSetting) {
+		return r.want
+	}
+	settings := r.after().child("settings").with(nil)
+	if secret, err := p.file.secret(secrets.child(urlSetting), false); secret == "" && err == nil {
+		settings[urlSetting] = stored
+		delete(secrets, urlSetting)
+	} else {
+		delete(settings, urlSetting)
+	}
+	return r.want.with(object{"settings": settings, "secrets": secrets})
+}
+
 // hideURL removes the path and query from the URL in the settings of a Change. Plans end up in logs, and either part
 // can be a token.
 func hideURL(settings object) {
-	if url := settings.text("url"); url != "" {
-		settings["url"] = status.HideURL(url)
+	if url := settings.text(urlSetting); url != "" {
+		settings[urlSetting] = status.HideURL(url)
 	}
 }
 

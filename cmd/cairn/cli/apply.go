@@ -170,7 +170,7 @@ type exportCmd struct {
 
 // Help is shown under the usage line.
 func (exportCmd) Help() string {
-	return `Prints the buckets, users, groups, roles, policies, event targets and limits of the root account. The file has no objects, and names a variable in place of each secret. URLs of event targets appear in full, unless they are secrets.`
+	return `Prints the buckets, users, groups, roles, policies, event targets and limits of the root account. The file has no objects, and names a variable in place of each secret. The URL of a webhook counts as a secret.`
 }
 
 // Run is called by kong.

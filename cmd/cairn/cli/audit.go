@@ -27,9 +27,9 @@ type auditCmd struct {
 
 type auditStartCmd struct {
 	Flags    adminFlags  `embed:""`
-	Bucket   string      `name:"bucket" allowempty:"" placeholder:"BUCKET" help:"Write records to this bucket, in the layout of CloudTrail: one file per minute from each node."`
-	Prefix   string      `name:"prefix" allowempty:"" placeholder:"TEXT" help:"Prefix of the object keys in the bucket."`
-	Target   string      `name:"target" allowempty:"" placeholder:"NAME" help:"Send records to this event target instead: see 'cairn events target'."`
+	Bucket   string      `name:"bucket" placeholder:"BUCKET" help:"Write records to this bucket, in the layout of CloudTrail: one file per minute from each node."`
+	Prefix   string      `name:"prefix" placeholder:"TEXT" help:"Prefix of the object keys in the bucket."`
+	Target   string      `name:"target" placeholder:"NAME" help:"Send records to this event target instead: see 'cairn events target'."`
 	File     bool        `name:"file" help:"Write records to the file audit.log in each node's data directory instead, one per line."`
 	Later    bool        `name:"later" help:"Respond to requests before their records are on disk. A record is safe up to a second later, and a crash may lose the last second."`
 	WhenFull string      `name:"when-full" enum:"hold,drop" default:"hold" help:"What to do when records cannot be delivered and their space is full. hold: reject requests (503). drop: discard and count records."`

@@ -98,11 +98,6 @@ func (bucketPurgeCmd) Help() string {
 }
 
 func (c *bucketPurgeCmd) parse(d Deps) error {
-	for _, text := range []*string{c.Prefix, c.Key, c.Before} {
-		if text != nil && *text == "" { // a script's unset variable would select everything
-			return errors.New("--prefix, --key and --before must not be empty")
-		}
-	}
 	if c.All != (cmp.Or(c.Prefix, c.Key, c.Before) == nil) {
 		return errors.New("specify either --all, or a part of the history with --prefix, --key or --before")
 	}

@@ -30,19 +30,6 @@ type yesFlag struct {
 	Yes bool `name:"yes" short:"y" env:"CAIRN_YES" help:"Do not ask for confirmation. Use it in scripts."`
 }
 
-// releasedWithoutYes returns the removers that were released before they had --yes. Scripts that run them must keep
-// working, so they only get a warning. Do not add to this list.
-func releasedWithoutYes() []string {
-	return []string{
-		"cluster leave", "cluster finalize", "drive replace", "drive retire", "recover", "restore metadata", "salvage release",
-		"user delete", "keys delete", "keys service remove", "events target add", "events target remove", "alarms tell",
-	}
-}
-
-func isReleasedRemover(command *kong.Node) bool {
-	return slices.Contains(releasedWithoutYes(), strings.TrimPrefix(command.FullPath(), "cairn "))
-}
-
 // confirm asks the person at the terminal before a remover does its work. Without a terminal, it requires --yes or
 // CAIRN_YES. Earlier releases reject the flag but ignore the variable, so a script can serve both during an upgrade.
 // A remover needs a name or a flag for everything it removes, and never takes it from a configuration file.
@@ -72,10 +59,6 @@ func confirm(ctx context.Context, parsed *kong.Context, d Deps) error {
 	}
 	if d.Ask == nil {
 		terminal.Fprintln(d.Stderr, text)
-		if !d.remote() && isReleasedRemover(selected) {
-			fmt.Fprintln(d.Stderr, "Continuing without confirmation, because there is no terminal. To confirm in a script, add --yes.")
-			return nil
-		}
 		return usage(errors.New("cannot ask for confirmation without a terminal, so nothing was changed: add --yes, or set CAIRN_YES=true"))
 	}
 	terminal.Fprintf(d.Stderr, "%s\nContinue? [y/N] ", text)

@@ -40,7 +40,7 @@ func TestEffects(t *testing.T) {
 }
 
 // TestConfirm: on a terminal each remover tells what it does and does it only after a yes; a script needs --yes or
-// CAIRN_YES, except for the commands of released versions. What changes nothing never asks.
+// CAIRN_YES. What changes nothing never asks.
 func TestConfirm(t *testing.T) {
 	tier.CI(t)
 	changed := 0 // requests that are more than a question
@@ -113,17 +113,11 @@ func TestConfirm(t *testing.T) {
 					t.Errorf("%s, answered %q: done %v\n%s", line, no, did, errOut)
 				}
 			}
-			if strings.HasPrefix(line, "restore") { // needs a real backup from here on
-				if _, errOut := try(line, "", false); !strings.Contains(errOut, "Continuing without confirmation") {
-					t.Errorf("%s in a script:\n%s", line, errOut)
-				}
-				continue
-			}
-			released := !strings.HasPrefix(line, "site ") && !strings.HasPrefix(line, "replication ") && !strings.HasPrefix(line, "import ") && !strings.HasPrefix(line, "media ") && !strings.HasPrefix(line, "protect ") && !strings.Contains(line, "set-zone") && !strings.HasPrefix(line, "aside ") && line != "ldap remove"
-			released = released && line != "confirm" && line != "rejoin a1"
-			released = released && !strings.HasPrefix(line, "mapping ") && !strings.HasPrefix(line, "bucket ") && !strings.HasPrefix(line, "user revoke ")
-			if did, errOut := try(line, "", false); did != released || !strings.Contains(errOut, "This ") || !strings.Contains(errOut, "add --yes") {
+			if did, errOut := try(line, "", false); did || !strings.Contains(errOut, "This ") || !strings.Contains(errOut, "without a terminal") {
 				t.Errorf("%s in a script: done %v\n%s", line, did, errOut)
+			}
+			if strings.HasPrefix(line, "restore") { // needs a real backup from here on
+				continue
 			}
 			if did, errOut := try(line, "Yes\n", true); !did {
 				t.Errorf("%s, confirmed: not done\n%s", line, errOut)

@@ -146,11 +146,11 @@ func (s *keysShowCmd) Run(ctx context.Context, d Deps) error {
 
 type keysCreateCmd struct {
 	Flags       adminFlags `embed:""`
-	Alias       string     `name:"alias" allowempty:"" placeholder:"NAME" help:"An alias for the key: alias/NAME."`
+	Alias       string     `name:"alias" placeholder:"NAME" help:"An alias for the key: alias/NAME."`
 	Description string     `name:"description" allowempty:"" placeholder:"TEXT" help:"A description of the key."`
-	Account     string     `name:"account" allowempty:"" placeholder:"NAME" help:"The account that owns the key (default: root)."`
-	Service     string     `name:"service" allowempty:"" placeholder:"NAME" help:"The key service that has the key (default: this store)."`
-	Remote      string     `name:"remote" allowempty:"" placeholder:"KEY" help:"The name of an existing key in that service."`
+	Account     string     `name:"account" placeholder:"NAME" help:"The account that owns the key (default: root)."`
+	Service     string     `name:"service" placeholder:"NAME" help:"The key service that has the key (default: this store)."`
+	Remote      string     `name:"remote" placeholder:"KEY" help:"The name of an existing key in that service."`
 
 	messageFlag `embed:""`
 }
@@ -297,12 +297,12 @@ type keysServiceAddCmd struct {
 	Name      string     `arg:"" name:"name" help:"The name of the service in this store."`
 	Kind      string     `arg:"" name:"kind" enum:"vault,aws" help:"vault: the transit engine of a Vault or OpenBao. aws: AWS's KMS API."`
 	URL       string     `arg:"" name:"url" help:"The URL of the service, such as https://vault.example.com:8200 ."`
-	Mount     string     `name:"mount" allowempty:"" placeholder:"PATH" help:"Mount path of the transit engine (default transit)."`
-	Namespace string     `name:"namespace" allowempty:"" placeholder:"NAME" help:"The namespace in Vault or OpenBao."`
-	Region    string     `name:"region" allowempty:"" placeholder:"NAME" help:"The region for signing requests to the AWS KMS API (default: the region in the URL, or us-east-1)."`
-	CA        string     `name:"ca" allowempty:"" placeholder:"FILE" help:"File with the CA that signed the service's certificate (PEM), if the system does not trust it."`
+	Mount     string     `name:"mount" placeholder:"PATH" help:"Mount path of the transit engine (default transit)."`
+	Namespace string     `name:"namespace" placeholder:"NAME" help:"The namespace in Vault or OpenBao."`
+	Region    string     `name:"region" placeholder:"NAME" help:"The region for signing requests to the AWS KMS API (default: the region in the URL, or us-east-1)."`
+	CA        string     `name:"ca" placeholder:"FILE" help:"File with the CA that signed the service's certificate (PEM), if the system does not trust it."`
 	Secret    []string   `name:"secret" sep:"none" placeholder:"NAME=@FILE|-|env:VAR" help:"Credentials for the service. vault: token, or role-id and secret-id. aws: access-key and secret-key, with session-token if they are temporary. Repeat it for more."`
-	Try       string     `name:"try" allowempty:"" placeholder:"KEY" help:"A key in the service, to test encryption and decryption before the service is added."`
+	Try       string     `name:"try" placeholder:"KEY" help:"A key in the service, to test encryption and decryption before the service is added."`
 
 	messageFlag `embed:""`
 }

@@ -35,7 +35,7 @@ type ldapSetCmd struct {
 	Filter   string     `name:"user-filter" placeholder:"FILTER" help:"An LDAP filter for users. Default: the saved one, or all persons."`
 	Name     string     `name:"name-attribute" placeholder:"NAME" help:"The attribute for signing in. Default: uid or sAMAccountName."`
 	ID       string     `name:"id-attribute" placeholder:"NAME" help:"The attribute with the UUIDs of users and groups. Default: the one in use, or the server's usual one."`
-	Expiry   *string    `name:"expiry-attribute" placeholder:"NAME" help:"A further attribute with the time at which an account ends. An empty name means none. Default: the saved one."` //nolint:lll // a tag cannot be wrapped
+	Expiry   *string    `name:"expiry-attribute" allowempty:"" placeholder:"NAME" help:"A further attribute with the time at which an account ends. An empty name means none. Default: the saved one."` //nolint:lll // a tag cannot be wrapped
 	Inactive *int       `name:"inactive-days" placeholder:"DAYS" help:"Block users this long after their lastLoginTime, or 0 for never. Default: the saved value."`
 	Failures int        `name:"max-failures" default:"4" help:"Pause a user's sign-in after this many wrong passwords."`
 	Pause    int        `name:"pause-minutes" default:"30" help:"The length of that pause."`

@@ -38,7 +38,7 @@ func (l *listing) Inventory(_ context.Context, q admin.InventoryQuery, _ io.Writ
 func TestListsAreTrimmed(t *testing.T) {
 	b := &listing{}
 	dir, addr := runningAs(t, b)
-	for _, args := range [][]string{{"recover", "--lost", "b1, b2,", "--yes"}, {"inventory", "bucket", "--fields", " Size, ETag ,"}} {
+	for _, args := range [][]string{{"recover", "--lost", "b1, b2", "--yes"}, {"inventory", "bucket", "--fields", " Size, ETag "}} {
 		if code, out, errOut := run(t, Deps{}, append(args, "--data-dir", dir, "--admin", addr)...); code != ExitOK {
 			t.Errorf("%q: exit %d\n%s%s", args, code, out, errOut)
 		}

@@ -69,7 +69,7 @@ func TestPlanPredictsSpaceAndProtection(t *testing.T) {
 
 func TestPlanExplainsBadSizes(t *testing.T) {
 	for input, want := range map[string]string{
-		"":                          "a number with a unit",
+		"":                          "is empty",
 		"4":                         "a number with a unit",
 		"4T 4":                      "a number with a unit",
 		"a=":                        "a number with a unit",

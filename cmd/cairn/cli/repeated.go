@@ -6,19 +6,13 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// rejectRepeated rejects a repeated flag that takes one value, in a command that removes something. Only the last value
-// would count, so the command would report success for a part of what was requested.
-//
-// Settings are exempt, because wrappers supply them and users override them. So are commands that were released without
-// this check.
+// rejectRepeated rejects a repeated flag that takes one value. Only the last value would count, so the command would
+// report success for a part of what was requested.
 func rejectRepeated(parsed *kong.Context) error {
-	if command := parsed.Selected(); command == nil || command.Tag.Get("effect") != "removes" || isReleasedRemover(command) {
-		return nil
-	}
 	seen := map[*kong.Flag]bool{}
 	for _, p := range parsed.Path {
 		f := p.Flag
-		if f == nil || p.Resolved || f.Group != nil || len(f.Envs) > 0 || f.IsBool() || f.IsCumulative() {
+		if f == nil || p.Resolved || isSetting(f) || f.IsBool() || f.IsCumulative() {
 			continue
 		}
 		if seen[f] {
@@ -28,3 +22,7 @@ func rejectRepeated(parsed *kong.Context) error {
 	}
 	return nil
 }
+
+// isSetting reports whether a flag can also come from a variable or the configuration file. Wrappers supply such
+// flags, and users override them with a later or an empty one.
+func isSetting(f *kong.Flag) bool { return f.Group != nil || len(f.Envs) > 0 }

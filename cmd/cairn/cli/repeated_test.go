@@ -7,12 +7,14 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-func TestRemoversRejectRepeatedSelectors(t *testing.T) {
+func TestNoCommandDropsARepeatedValue(t *testing.T) {
 	tier.CI(t)
 	for line, want := range map[string]bool{
 		"bucket purge b --key a --key b": true, "bucket restore b --at now --prefix a --prefix=b": true,
 		"replication failover b --to east --to west": true, "bucket purge b --key a --yes --yes": false,
-		"bucket purge b --all --data-dir a --data-dir b": false, "cluster leave --zone a --zone b": false,
+		"bucket purge b --all --data-dir a --data-dir b": false, "cluster leave --zone a --zone b": true,
+		"user create x --bucket a --bucket b --read-only": false, "user create x --bucket a --prefix a --prefix b --read-only": true,
+		"limits set --bucket a --bucket b --size 1T": true, "audit find --bucket a --bucket b": true,
 	} {
 		parser, err := newParser(t.Context(), Deps{}, &commands{})
 		if err != nil {

@@ -115,7 +115,7 @@ func TestReleasedSpellingsWork(t *testing.T) {
 	t.Setenv("CAIRN_ADMIN_LISTEN", addr)
 	s := newSession(t)
 	for old, now := range map[string]string{
-		"user add add --bucket ls --read-only": "user create add --bucket ls --read-only", "user remove rm": "user delete rm",
+		"user add add --bucket ls --read-only": "user create add --bucket ls --read-only", "user remove rm -y": "user delete rm -y",
 		"audit on --file": "audit start --file", "audit off": "audit stop", "keys keep k": "keys cancel-deletion k",
 		"cluster leave b1 --stay": "cluster leave b1 --cancel", "health --wait 1s": "health --timeout 1s",
 		"alarms tell ops": "alarms notify ops", "cluster leave b1 --plan": "cluster remove b1 --plan",
@@ -123,7 +123,7 @@ func TestReleasedSpellingsWork(t *testing.T) {
 	} {
 		s.want(ExitOK, old, s.want(ExitOK, now, ""))
 	}
-	s.want(ExitOK, "user remove rm", "deletes user rm ")
+	s.want(ExitUsage, "user remove rm", "deletes user rm ")
 	s.want(ExitUsage, "encrypt start a --bucket b", "one bucket")
 }
 

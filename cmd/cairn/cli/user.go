@@ -18,7 +18,7 @@ import (
 )
 
 type userCmd struct {
-	Create   userCreateCmd   `cmd:"" also:"add" effect:"changes" help:"Create a user with an access key for one bucket."`
+	Create   userCreateCmd   `cmd:"" also:"add" effect:"changes" help:"Create a user with an access key for some buckets."`
 	List     userListCmd     `cmd:"" effect:"reads" help:"List all users and their keys, and the further keys of accounts."`
 	Show     userShowCmd     `cmd:"" effect:"reads" help:"Show a user's keys, groups and policies."`
 	Rotate   userRotateCmd   `cmd:"" effect:"changes" help:"Create a second key for a user. The old key works until you remove it."`
@@ -31,19 +31,19 @@ type userCmd struct {
 
 // Help is shown under the usage line.
 func (userCmd) Help() string {
-	return `Each user has its own access keys, and permissions from policies. 'cairn user create' creates a user for a program that needs one bucket. For groups, roles and other policies, use 'aws iam' with the root credentials and the S3 address. Both tools show the same users.`
+	return `Each user has its own access keys, and permissions from policies. 'cairn user create' creates a user for a program that needs a few buckets. For groups, roles and other policies, use 'aws iam' with the root credentials and the S3 address. Both tools show the same users.`
 }
 
 type userCreateCmd struct {
 	Flags      adminFlags `embed:""`
 	Name       string     `arg:"" name:"name" help:"The user's name: letters, digits and +=,.@_- ."`
-	Bucket     string     `name:"bucket" required:"" placeholder:"BUCKET" help:"The bucket that the user is allowed to use."`
-	Prefix     string     `name:"prefix" allowempty:"" placeholder:"PREFIX" help:"Allow only object keys with this prefix, such as logs/ ."`
+	Buckets    []string   `name:"bucket" required:"" placeholder:"BUCKET" help:"A bucket that the user is allowed to use. Repeat it for more."`
+	Prefix     string     `name:"prefix" placeholder:"PREFIX" help:"Allow only object keys with this prefix, such as logs/ ."`
 	ReadOnly   bool       `name:"read-only" xor:"access" required:"" help:"Allow the user to list and read."`
 	ReadWrite  bool       `name:"read-write" xor:"access" required:"" help:"Allow the user to list, read, write and delete."`
 	Versions   bool       `name:"delete-versions" help:"With --read-write: also allow the user to delete versions permanently. A server of rclone 1.60 needs this to rename its own uploads in a bucket with versioning."`
-	AccessKey  string     `name:"access-key" allowempty:"" and:"key" placeholder:"KEY" help:"Use this access key, which clients have from another store. By default, cairn generates one."`
-	SecretFile string     `name:"secret-key-file" allowempty:"" and:"key" placeholder:"FILE" help:"A text file with the secret key for --access-key, or - for the standard input."`
+	AccessKey  string     `name:"access-key" and:"key" placeholder:"KEY" help:"Use this access key, which clients have from another store. By default, cairn generates one."`
+	SecretFile string     `name:"secret-key-file" and:"key" placeholder:"FILE" help:"A text file with the secret key for --access-key, or - for the standard input."`
 	JSON       bool       `name:"json" help:"Print JSON, for programs."`
 }
 
@@ -59,7 +59,8 @@ If the bucket has versioning, the user cannot delete old versions: you can resto
 
 // Run is called by kong.
 func (a *userCreateCmd) Run(ctx context.Context, d Deps) error {
-	spec := &admin.UserSpec{Name: a.Name, Bucket: a.Bucket, Prefix: a.Prefix, Write: a.ReadWrite, DeleteVersions: a.Versions}
+	spec := &admin.UserSpec{Name: a.Name, Bucket: a.Buckets[0], MoreBuckets: a.Buckets[1:], Prefix: a.Prefix,
+		Write: a.ReadWrite, DeleteVersions: a.Versions}
 	if a.Versions && !a.ReadWrite {
 		return usage(errors.New("--delete-versions needs --read-write"))
 	}
@@ -84,7 +85,7 @@ func (a *userCreateCmd) Run(ctx context.Context, d Deps) error {
 	if a.Prefix != "" && !strings.HasSuffix(a.Prefix, "/") {
 		terminal.Fprintf(d.Stderr, "warning: the prefix does not end with a slash, so it also allows keys such as %s2/file\n", a.Prefix)
 	}
-	return printKey(d.Stdout, client, &k, a.JSON, fmt.Sprintf("aws s3 ls %s", quote("s3://"+a.Bucket+"/"+a.Prefix)))
+	return printKey(d.Stdout, client, &k, a.JSON, fmt.Sprintf("aws s3 ls %s", quote("s3://"+spec.Bucket+"/"+a.Prefix)))
 }
 
 // printKey shows a new key. All but the lines for aws-cli is a comment, so that a shell can take in the whole.

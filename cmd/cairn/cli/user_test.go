@@ -206,3 +206,21 @@ func TestListCountsAllThatCameFromAReplacedKey(t *testing.T) {
 		t.Errorf("got %s, want the password and both enabled keys to count", &out)
 	}
 }
+
+func TestUserGetsEveryNamedBucketOrNothing(t *testing.T) {
+	store, s := " -d "+startLiveStore(t).dir, newSession(t)
+	for _, bucket := range []string{"photos", "thumbs", "other"} {
+		s.want(ExitOK, "bucket create "+bucket+store, "")
+	}
+	const create = "user create app --read-write --prefix in/ --bucket photos --bucket "
+	s.want(ExitFailed, create+"absent"+store, `"absent" does not exist`)
+	many := ""
+	for i := range 40 {
+		many += fmt.Sprint(",bucket-", i)
+	}
+	s.want(ExitFailed, create+"thumbs"+many+store, "name fewer")
+	s.want(ExitOK, create+"thumbs"+store, "")
+	for key, want := range map[string]bool{"photos/in/a": true, "thumbs/in/a": true, "thumbs/out/a": false, "other/in/a": false} {
+		s.want(ExitOK, "auth explain --json --as app s3:PutObject "+key+store, fmt.Sprintf(`"allowed":%t`, want))
+	}
+}
