@@ -29,7 +29,7 @@ func (s *Server) adminHandlers() []admin.Handler {
 	return slices.Concat(s.monitoringHandlers(), s.clusterHandlers(), s.recoveryHandlers(), s.lifecycleHandlers(), s.eventHandlers(),
 		s.replicationHandlers(), admin.ImportHandlers(callersImports{s.core.Imports, s}), s.ldapHandlers(),
 		groupMappings{s: s}.handlers(), s.historyKeeperHandlers(), s.restoreHandlers(),
-		s.userHandlers(), s.applyHandlers(), s.limitHandlers(), s.auditHandlers(), s.keyHandlers())
+		s.userHandlers(), s.applyHandlers(), s.publicURLHandlers(), s.limitHandlers(), s.auditHandlers(), s.keyHandlers())
 }
 
 func (s *Server) replicationHandlers() []admin.Handler {

@@ -42,6 +42,7 @@ func (s *Server) consoleServer(l net.Listener, api, admin http.Handler) (*http.S
 		Region: s.cfg.Region, Now: s.env.Now, Logger: s.env.Logger, Logins: logins,
 		Links:  heldLinks{links.New(links.Config{Meta: s.core.Meta, Sessions: s.finder, Now: s.env.Now, Time: s.core.Groups.Time}), s},
 		Record: s.recordConsole, ArchiveBytesMax: s.memory.Archives, DocumentBytesMax: s.memory.Admin,
+		PublicURL: s.publicURL,
 		About: func(host string) console.About {
 			return console.About{
 				Version: s.env.Version, Store: s.core.Controller.StoreID(), Node: s.cfg.Node, S3: s.urlAt(host), Region: s.cfg.Region,
@@ -66,9 +67,12 @@ func (s *Server) urlAt(host string) string {
 	return u.String()
 }
 
-// endpoint returns the URL of S3 for a call of the admin API. Commands complete it themselves, because a proxy may
-// have changed the host of their request.
+// endpoint returns the URL of S3 for a call of the admin API. Without a public URL, commands complete it themselves,
+// because a proxy may have changed the host of their request.
 func (s *Server) endpoint(ctx context.Context) string {
+	if public := s.publicURL(ctx); public != "" {
+		return public
+	}
 	if call, ok := ctx.Value(adminCallKey{}).(*s3api.Call); ok && s3api.IsSignedHere(ctx) {
 		return s.urlAt(call.Host)
 	}

@@ -17,6 +17,7 @@ ChangeKeys
 ChangeLimits
 ChangeNodes
 ChangeProtection
+ChangePublicURL
 ChangeReplication
 ChangeSites
 ChangeUsers

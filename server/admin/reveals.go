@@ -80,7 +80,7 @@ func disclosureOf(name string, query url.Values) (d Disclosure, known bool) {
 	// These concern what only the admin API has, or need an Allow of the other API's actions anyway.
 	case "cairn:GetStatus", "cairn:RunDoctor", "cairn:Profile", "cairn:ChangeAlarms", "cairn:AcknowledgeAlarms", "cairn:Finalize",
 		"cairn:RotateAuthority", "cairn:PauseMoves", "cairn:SplitRange", "cairn:ChangeNodes", "cairn:ChangeDrives",
-		"cairn:ChangeProtection", "cairn:Recover", "cairn:FreeSetAside", "cairn:GetEvents", "cairn:ChangeEventTargets",
+		"cairn:ChangeProtection", "cairn:ChangePublicURL", "cairn:Recover", "cairn:FreeSetAside", "cairn:GetEvents", "cairn:ChangeEventTargets",
 		"cairn:TestEventTarget", "cairn:ReplayEvents", "cairn:GetSites", "cairn:TestSite", "cairn:ChangeReplication",
 		"cairn:GetDirectory", "cairn:ChangeDirectory", "cairn:ChangeGroupMappings", "cairn:GetBucketHistory", "cairn:ChangeBucketHistory",
 		"cairn:ChangeUsers", "cairn:ChangeLimits", "cairn:GetAudit", "cairn:ChangeAudit", "cairn:ChangeKeys", "cairn:EncryptBucket":

@@ -120,9 +120,11 @@ type Config struct {
 	Logins []Login                     // at identity providers
 	Record func(*http.Request, *Event) // nil: there is no audit trail
 	About  func(host string) About     // for the host of a request
-	Region string
-	Now    func() time.Time
-	Logger *slog.Logger
+	// PublicURL replaces About.S3, unless it returns "". It may be nil.
+	PublicURL func(context.Context) string
+	Region    string
+	Now       func() time.Time
+	Logger    *slog.Logger
 
 	// ArchiveBytesMax is the memory for the directories of all ZIP archives that are being sent; default 256 MiB.
 	ArchiveBytesMax int64

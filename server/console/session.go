@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"encoding/json"
@@ -131,8 +132,16 @@ func (c *console) who(w http.ResponseWriter, r *http.Request) {
 func (c *console) me(w http.ResponseWriter, r *http.Request, p *Person) {
 	answer(w, http.StatusOK, Me{
 		Logins: c.logins(), Name: p.Name, ARN: p.ARN, Account: p.Account, Root: p.Root, Until: p.Until,
-		About: c.cfg.About(r.Host), StatusOnly: p.StatusOnly,
+		About: c.about(r, p), StatusOnly: p.StatusOnly,
 	})
+}
+
+func (c *console) about(r *http.Request, p *Person) About {
+	about := c.cfg.About(r.Host)
+	if c.cfg.PublicURL != nil && !p.StatusOnly { // without a majority, it would wait in vain
+		about.S3 = cmp.Or(c.cfg.PublicURL(r.Context()), about.S3)
+	}
+	return about
 }
 
 func (c *console) logins() []string {

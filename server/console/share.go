@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -13,7 +14,7 @@ import (
 
 // Share is the body of POST api/share.
 type Share struct {
-	Endpoint string `json:"endpoint"` // of S3, as the recipient reaches it: http://HOST:PORT
+	Endpoint string `json:"endpoint"` // of S3, as the recipient reaches it; default: About.S3
 	Bucket   string `json:"bucket"`
 	Key      string `json:"key"`
 	Version  string `json:"version,omitempty"`
@@ -34,7 +35,7 @@ func (c *console) share(w http.ResponseWriter, r *http.Request, p *Person) {
 		refuse(w, http.StatusBadRequest, "the request is not JSON")
 		return
 	}
-	at, err := url.Parse(strings.TrimSpace(in.Endpoint))
+	at, err := url.Parse(cmp.Or(strings.TrimSpace(in.Endpoint), c.about(r, p).S3))
 	if err != nil || at.Scheme != "http" && at.Scheme != "https" || at.Host == "" || at.User != nil || strings.Trim(at.Path, "/") != "" || at.RawQuery != "" {
 		refuse(w, http.StatusBadRequest, "specify the address of S3 as http://HOST:PORT or https://HOST")
 		return

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"cairn/s3api/kms"
+	"cairn/server/admin"
 	"cairn/server/status"
 )
 
@@ -81,7 +82,22 @@ func encryptBucket(c *call) error {
 	return c.do(oneOf(c, "encrypt start", "encrypt start", "encrypt stop"), "--bucket", c.Bucket)
 }
 
-func try(c *call) error { return c.do("try") }
+// try may run while the store has a public URL that no machine can reach.
+func try(c *call) error {
+	if c.site.format < 7 || c.choose(2) == 0 {
+		return c.do("try")
+	}
+	const public = "http://public.invalid"
+	if err := c.do("public-url", public); err != nil {
+		return err
+	}
+	var got admin.PublicURL
+	err := c.site.runJSON(&got, "public-url")
+	if err == nil && got.URL != public {
+		c.refute(AccessLost, "%s gives its clients the URL %q instead of %s", c.site.name, got.URL, public)
+	}
+	return errors.Join(err, c.do("try"), c.do("public-url", "--remove"))
+}
 
 func switchAuditTrail(c *call) error {
 	if c.choose(3) == 0 {

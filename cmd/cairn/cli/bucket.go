@@ -201,7 +201,7 @@ func (c *bucketShowCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	s := shownBucket{Name: b.name, URL: b.s3.Endpoint.String() + client.Path(b.name, "")}
+	s := shownBucket{Name: b.name, URL: c.Flags.urlForOthers(ctx, d, b.s3) + client.Path(b.name, "")}
 	for _, setting := range []string{"versioning", "object-lock", "encryption"} {
 		if err := b.get(ctx, setting, &s, "ObjectLockConfigurationNotFoundError", "ServerSideEncryptionConfigurationNotFoundError"); err != nil {
 			return err

@@ -23,6 +23,7 @@ type commands struct {
 	Server      serverCmd      `cmd:"" group:"Start:" effect:"changes" help:"Start the server."`
 	Dev         devCmd         `cmd:"" group:"Start:" effect:"changes" help:"Run a multi-node test cluster on this machine."`
 	Credentials credentialsCmd `cmd:"" group:"Start:" effect:"reads" help:"Show the root access key and where it is stored."`
+	PublicURL   publicURLCmd   `cmd:"" group:"Start:" effect:"changes" name:"public-url" help:"Show or set the URL at which clients reach S3."`
 	Try         tryCmd         `cmd:"" group:"Start:" effect:"changes" help:"Test a store end to end: write, read and delete objects."`
 
 	Bucket    bucketCmd    `cmd:"" group:"Buckets and objects:" help:"Manage buckets and their history; undo deletions."`

@@ -116,7 +116,7 @@ func (c *storeContext) s3(ctx context.Context, d Deps) (*client.Client, error) {
 	defer cancel()
 	if c.Endpoint != "" {
 		s3, _, err := openS3(ctx, d, c.Endpoint, c.CA, sigv4.Keys{AccessKey: c.AccessKey, SecretKey: c.SecretKey})
-		return s3, err
+		return s3, withAdvice(err, certificateAdvice(d, err))
 	}
 	server, err := c.client(d)
 	if err != nil {

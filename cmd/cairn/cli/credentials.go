@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,17 +59,21 @@ func (c *credentialsCmd) Run(ctx context.Context, d Deps) error {
 		}
 		keys = kept
 	}
+	address := endpoint(&cfg)
+	if server := localAdmin(d, &cfg, keys); server != nil {
+		address = cmp.Or(storedPublicURL(ctx, server), address)
+	}
 	if c.JSON {
 		enc := terminal.NewEncoder(d.Stdout)
 		enc.SetIndent("", "  ")
-		return enc.Encode(shownCredentials{keys.AccessKey, keys.SecretKey, endpoint(&cfg), cfg.Region, from})
+		return enc.Encode(shownCredentials{keys.AccessKey, keys.SecretKey, address, cfg.Region, from})
 	}
 	// All but the lines for aws-cli is a comment, so that a shell can take in the whole.
 	terminal.Fprintf(d.Stdout, "# The root credentials, from %s%s\n#\n#     access key  %s\n#     secret key  %s\n#\n", from, elsewhere(&cfg), keys.AccessKey, keys.SecretKey)
 	if err == nil && kept != keys {
 		terminal.Fprintf(d.Stdout, "# %s contains different credentials. A server with the credentials above ignores them.\n", filepath.Join(cfg.DataDir, config.CredentialsFile))
 	}
-	terminal.Fprintf(d.Stdout, "%s", exports("", endpoint(&cfg), cfg.Region, keys))
+	terminal.Fprintf(d.Stdout, "%s", exports("", address, cfg.Region, keys))
 	return nil
 }
 
@@ -78,10 +83,11 @@ func (c *credentialsCmd) showContext(ctx context.Context, d Deps) error {
 		return err
 	}
 	keys, from := config.Credentials{AccessKey: s3.Keys.AccessKey, SecretKey: s3.Keys.SecretKey}, contextSource+d.selected.context.Name
+	address := new(s3Flags).urlForOthers(ctx, d, s3)
 	if c.JSON {
-		return printJSON(d.Stdout, shownCredentials{keys.AccessKey, keys.SecretKey, s3.Endpoint.String(), s3.Region, from})
+		return printJSON(d.Stdout, shownCredentials{keys.AccessKey, keys.SecretKey, address, s3.Region, from})
 	}
-	_, err = terminal.Fprintf(d.Stdout, "# The credentials of %s\n%s", from, exports("", s3.Endpoint.String(), s3.Region, keys))
+	_, err = terminal.Fprintf(d.Stdout, "# The credentials of %s\n%s", from, exports("", address, s3.Region, keys))
 	return err
 }
 

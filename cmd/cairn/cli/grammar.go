@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 	"strings"
@@ -15,7 +16,7 @@ func grammar(args []string) any {
 	}
 	var fields []reflect.StructField
 	for f := range reflect.TypeFor[commands]().Fields() {
-		if _, command := f.Tag.Lookup("cmd"); !command || strings.ToLower(f.Name) == args[0] {
+		if _, command := f.Tag.Lookup("cmd"); !command || cmp.Or(f.Tag.Get("name"), strings.ToLower(f.Name)) == args[0] {
 			fields = append(fields, reflect.StructField{Name: f.Name, Type: f.Type, Tag: f.Tag})
 		}
 	}

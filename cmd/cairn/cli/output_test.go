@@ -51,6 +51,7 @@ func (a *all) handlers() []admin.Handler {
 		succeed(admin.RemoveUser), succeed(admin.PutKeyService), succeed(admin.RemoveKeyService), succeed(admin.EnableAudit),
 		succeed(admin.DisableAudit), succeed(admin.ConfigureAlarms), succeed(admin.AcknowledgeAlarm), succeed(admin.SilenceAlarm),
 		respond(admin.RemoveNodes), respond(admin.RemoveDrive), respond(admin.SetNodeZone), respond(admin.SetDriveZone),
+		respond(admin.GetPublicURL),
 		respond(admin.Finalize), respond(admin.Protect), respond(admin.AssignMedia), respond(admin.ReplaceDrive),
 		respond(admin.Recover), respond(admin.RevokeKey), respond(admin.ExplainAccess), respond(admin.AddUser), respond(admin.GetUser),
 		respond(admin.GetLDAP), respond(admin.SetLDAP), respond(admin.TestLDAP), respond(admin.SyncLDAP), succeed(admin.RemoveLDAP),
@@ -127,7 +128,7 @@ func commandArguments(t *testing.T) map[string][]string {
 	t.Cleanup(empty.Close)
 	arguments := map[string][]string{ // by command; those without need none
 		"import plan": old, "import start": old, "import status": {}, "import switched": {}, "import compare": {}, "import finish": {}, "import report": {}, "import cancel": {},
-		"cluster check-scale": {"cairn", "6"}, "cluster init": {},
+		"cluster check-scale": {"cairn", "6"}, "cluster init": {}, "public-url": {},
 
 		"server": nil, "status": {}, "verify": {}, "cluster token": {}, "cluster split": {"2"}, "cluster leave": {"n2"}, "cluster finalize": {}, "cluster rotate-ca": {}, "recover": {}, "cluster pause": {}, "cluster resume": {}, "drive replace": {"n1:/mnt"}, "drive retire": {"n1:/mnt"},
 		"cluster set-zone": {"n2", "b"}, "drive set-zone": {"/mnt", "b"}, "aside delete": {"n1:/mnt/state.corrupt"},

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -19,7 +20,7 @@ import (
 // s3Flags find both the admin API and the S3 API of a store.
 type s3Flags struct {
 	adminFlags `embed:""`
-	Endpoint   string `name:"endpoint" locates:"" placeholder:"URL" help:"The store's S3 URL. By default, cairn asks the server."`
+	Endpoint   string `name:"endpoint" locates:"" placeholder:"URL" help:"The store's S3 URL. By default, its public URL, or the server's own address."`
 	CA         string `name:"ca" placeholder:"FILE" help:"The certificate (PEM) of the authority that signed the S3 certificate, or the S3 certificate itself. By default, the system's authorities."`
 }
 
@@ -58,8 +59,15 @@ func (f *s3Flags) s3(ctx context.Context, d Deps) (*client.Client, error) {
 		}
 		return findS3(ctx, d, server, f.Endpoint, ca)
 	}
+	if s3 := publicS3(ctx, d, server, ca); s3 != nil {
+		return s3, nil
+	}
 	cfg := config.Config{Listen: local.S3, Region: local.Region, TLSCert: local.TLSCert}
-	return localS3(d, &cfg, sigv4.Keys{AccessKey: server.AccessKey, SecretKey: server.SecretKey})
+	return localS3(d, &cfg, keysOf(server))
+}
+
+func keysOf(server *admin.Client) sigv4.Keys {
+	return sigv4.Keys{AccessKey: server.AccessKey, SecretKey: server.SecretKey}
 }
 
 // localS3 returns a client for the server on this machine that has these settings.
@@ -75,9 +83,14 @@ func localS3(d Deps, cfg *config.Config, keys sigv4.Keys) (*client.Client, error
 	return client.New(target, cfg.Region, keys, send, d.Now), nil
 }
 
-// findS3 returns a client for the S3 address of a server. Without a named address, it uses the one that the server
-// reports. Behind a tunnel or a container's port mapping, that can belong to another store, so it is checked.
+// findS3 returns a client for the S3 address of a server. Without a named address, it uses the public URL, or the
+// one that the server reports. Behind a tunnel or a container's port mapping, that can belong to another store, so it is checked.
 func findS3(ctx context.Context, d Deps, server *admin.Client, named, ca string) (*client.Client, error) {
+	if named == "" {
+		if s3 := publicS3(ctx, d, server, ca); s3 != nil {
+			return s3, nil
+		}
+	}
 	st, err := admin.GetStatus.Call(ctx, server, 0)
 	if err != nil {
 		return nil, explain(server, err)
@@ -90,16 +103,38 @@ func findS3(ctx context.Context, d Deps, server *admin.Client, named, ca string)
 	if named == "" && strings.HasPrefix(server.Base, "https:") && !strings.HasPrefix(base, "https:") {
 		return nil, fmt.Errorf("%s uses TLS, but the server's own S3 address does not. %s", server.Base, advice)
 	}
-	s3, store, err := openS3(ctx, d, base, ca, sigv4.Keys{AccessKey: server.AccessKey, SecretKey: server.SecretKey})
+	s3, store, err := openS3(ctx, d, base, ca, keysOf(server))
 	switch {
 	case err != nil && named == "":
-		return nil, fmt.Errorf("%w. %s", err, advice)
+		return nil, withAdvice(err, cmp.Or(certificateAdvice(d, err), advice))
 	case err != nil:
-		return nil, err
+		return nil, withAdvice(err, certificateAdvice(d, err))
 	case store == admin.StoreHash(st.StoreID), store == "" && named != "": // earlier releases have no identity
 		return s3, nil
 	}
 	return nil, fmt.Errorf("%s does not identify itself as the store at %s. %s", base, server.Base, advice)
+}
+
+// certificateAdvice returns what helps if an error comes from the certificate of an S3 URL, and otherwise "".
+func certificateAdvice(d Deps, err error) string {
+	_, untrusted := errors.AsType[x509.UnknownAuthorityError](err)
+	_, otherName := errors.AsType[x509.HostnameError](err)
+	switch {
+	case untrusted && d.remote():
+		return "Add the context again, with the certificate's authority in --ca, and with --replace"
+	case untrusted:
+		return "Specify the certificate's authority with --ca"
+	case otherName && !d.remote():
+		return "Specify a URL with the certificate's name in --endpoint, or the certificate itself with --ca"
+	}
+	return ""
+}
+
+func withAdvice(err error, advice string) error {
+	if err == nil || advice == "" {
+		return err
+	}
+	return fmt.Errorf("%w. %s", err, advice)
 }
 
 // seenFrom returns the S3 URL that a server reports, as a client of its admin URL would write it.

@@ -27,6 +27,7 @@ type contextFlag struct {
 type selection struct {
 	context   *storeContext   // if set, the only source of addresses and credentials
 	defaulted map[string]bool // the flags that neither the command line nor a variable or the configuration file sets
+	typed     map[string]bool // the flags on the command line
 	flags     string          // select the same store in another command; quoted for a shell, each after a space
 
 	connection connection
@@ -40,10 +41,10 @@ func selectStore(parsed *kong.Context, d Deps) (s selection, err error) {
 	if parsed.Selected() == nil {
 		return s, nil
 	}
-	s.defaulted, s.connection = map[string]bool{}, readConnection(parsed.Selected().Flags)
+	s.defaulted, s.typed, s.connection = map[string]bool{}, map[string]bool{}, readConnection(parsed.Selected().Flags)
 	for _, f := range parsed.Selected().Flags {
-		s.defaulted[f.Name] = !given(parsed, f)
-		if locatesStore(f) && (isTyped(parsed, f) || len(f.Envs) > 0 && os.Getenv(f.Envs[0]) != "") {
+		s.defaulted[f.Name], s.typed[f.Name] = !given(parsed, f), isTyped(parsed, f)
+		if locatesStore(f) && (s.typed[f.Name] || len(f.Envs) > 0 && os.Getenv(f.Envs[0]) != "") {
 			s.flags += shellFlag(f.Name, fmt.Sprint(f.Target.Interface()))
 		}
 	}

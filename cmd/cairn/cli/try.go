@@ -24,7 +24,8 @@ type tryCmd struct {
 	Listen      string        `name:"listen" short:"l" env:"CAIRN_LISTEN" default:"${listen}" placeholder:"HOST:PORT" help:"The server's S3 address (default ${listen})."`
 	TLSCert     string        `name:"tls-cert" env:"CAIRN_TLS_CERT" placeholder:"FILE" help:"The server's certificate, if it has one. The command then uses HTTPS."`
 	Region      string        `name:"region" env:"CAIRN_REGION" default:"${region}" placeholder:"NAME" help:"The server's region (default ${region})."`
-	Endpoint    string        `name:"endpoint" locates:"" placeholder:"URL" help:"The URL that clients use, such as that of a proxy or load balancer, instead of the server's own address."`
+	Endpoint    string        `name:"endpoint" locates:"" placeholder:"URL" help:"The URL that clients use, such as that of a proxy or load balancer, instead of the public URL or the server's own address."`
+	CA          string        `name:"ca" placeholder:"FILE" help:"The authority (PEM) that signed the certificate of that URL."`
 	Wait        time.Duration `name:"timeout" aliases:"wait" placeholder:"DURATION" help:"How long to retry until the test succeeds. Also: --wait."`
 
 	connectionFlags `embed:""`
@@ -69,7 +70,7 @@ func (t *tryCmd) Run(ctx context.Context, d Deps) error {
 		base = s3.Endpoint.String()
 		begin := d.Now()
 		if err := tryRoundTrip(ctx, s3); err != nil {
-			return explainTry(base, from, err)
+			return withAdvice(explainTry(base, from, err), certificateAdvice(d, err))
 		}
 		took = d.Now().Sub(begin)
 		return nil
@@ -83,7 +84,7 @@ func (t *tryCmd) Run(ctx context.Context, d Deps) error {
 
 func (t *tryCmd) connect(ctx context.Context, d Deps, cfg config.Config) (*client.Client, error) {
 	if d.remote() || t.Admin != "" {
-		flags := s3Flags{Endpoint: t.Endpoint}
+		flags := s3Flags{Endpoint: t.Endpoint, CA: t.CA}
 		flags.serverFlags = serverFlags{File: t.File, DataDir: t.DataDir, AdminListen: t.Admin}
 		return flags.s3(ctx, d)
 	}
@@ -92,8 +93,15 @@ func (t *tryCmd) connect(ctx context.Context, d Deps, cfg config.Config) (*clien
 		return nil, err
 	}
 	keys := sigv4.Keys{AccessKey: root.AccessKey, SecretKey: root.SecretKey}
+	ca, err := readCA(t.CA)
+	if err != nil {
+		return nil, usage(err)
+	}
 	if t.Endpoint != "" {
-		transport := newTransport(d)
+		transport, err := trustingTransport(d, ca)
+		if err != nil {
+			return nil, err
+		}
 		if d.Dial == nil {
 			transport.Proxy, transport.ForceAttemptHTTP2 = http.ProxyFromEnvironment, true // like other clients
 		}
@@ -103,6 +111,11 @@ func (t *tryCmd) connect(ctx context.Context, d Deps, cfg config.Config) (*clien
 	if local := useLocalS3(d, &cfg); local != nil {
 		if err := checkLocal(ctx, d, local); err != nil {
 			return nil, fmt.Errorf("%s: %w", endpoint(&cfg), err)
+		}
+	}
+	if server := localAdmin(d, &cfg, root); server != nil && !d.selected.typed["listen"] {
+		if s3 := publicS3(ctx, d, server, ca); s3 != nil {
+			return s3, nil
 		}
 	}
 	return localS3(d, &cfg, keys)

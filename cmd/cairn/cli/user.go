@@ -85,12 +85,13 @@ func (a *userCreateCmd) Run(ctx context.Context, d Deps) error {
 	if a.Prefix != "" && !strings.HasSuffix(a.Prefix, "/") {
 		terminal.Fprintf(d.Stderr, "warning: the prefix does not end with a slash, so it also allows keys such as %s2/file\n", a.Prefix)
 	}
-	return printKey(d.Stdout, client, &k, a.JSON, fmt.Sprintf("aws s3 ls %s", quote("s3://"+spec.Bucket+"/"+a.Prefix)))
+	return printKey(d, client, &k, a.JSON, fmt.Sprintf("aws s3 ls %s", quote("s3://"+spec.Bucket+"/"+a.Prefix)))
 }
 
 // printKey shows a new key. All but the lines for aws-cli is a comment, so that a shell can take in the whole.
-func printKey(w io.Writer, c *admin.Client, k *admin.UserKey, asJSON bool, try string) error {
-	k.Endpoint = reachable(k.Endpoint, c.Base)
+func printKey(d Deps, c *admin.Client, k *admin.UserKey, asJSON bool, try string) error {
+	w := d.Stdout
+	k.Endpoint = cmp.Or(d.contextEndpoint(), reachable(k.Endpoint, c.Base))
 	if asJSON {
 		return printJSON(w, k)
 	}
@@ -326,7 +327,7 @@ func (r *userRotateCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return explain(client, err)
 	}
-	return printKey(d.Stdout, client, &k, r.JSON, "")
+	return printKey(d, client, &k, r.JSON, "")
 }
 
 type userPasswordCmd struct {

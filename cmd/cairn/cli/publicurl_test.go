@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"encoding/pem"
+	"io"
+	"log"
+	"net/http/httptest"
+	"net/http/httputil"
+	"testing"
+
+	"cairn/test/testkit/tier"
+)
+
+// tlsProxy returns the URL of a proxy for the store's S3, and the flag that trusts it.
+func (s *liveStore) tlsProxy(t *testing.T) (url, caFlag string) {
+	proxy := httptest.NewUnstartedServer(httputil.NewSingleHostReverseProxy(s.root.Endpoint))
+	proxy.Config.ErrorLog = log.New(io.Discard, "", 0)
+	proxy.StartTLS()
+	t.Cleanup(proxy.Close)
+	return proxy.URL, " --ca " + secretFile(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: proxy.Certificate().Raw})))
+}
+
+func TestKeysLinksAndCommandsUseThePublicURL(t *testing.T) {
+	tier.CI(t)
+	store, s := startLiveStore(t), newSession(t)
+	local := " -d " + store.dir
+	public, ca := store.tlsProxy(t)
+	s.want(ExitOK, "bucket create photos"+local, "")
+	s.want(ExitOK, "public-url "+public+"/"+local, public)
+	s.want(ExitOK, "context add plain --admin "+store.admin+store.keyFlags(t)+ca, "saved")
+	s.want(ExitOK, "context add named --admin "+store.admin+" --endpoint "+store.endpoint+store.keyFlags(t), "saved")
+	s.want(ExitOK, "user create app --bucket photos --read-write"+local, "AWS_ENDPOINT_URL="+public)
+	s.want(ExitOK, "user create other --bucket photos --read-write --context named", "AWS_ENDPOINT_URL="+store.endpoint)
+	for _, line := range []string{"credentials" + local, "credentials --context plain", "user rotate app --context plain"} {
+		s.want(ExitOK, line, "AWS_ENDPOINT_URL="+public)
+	}
+	s.want(ExitOK, "bucket public photos"+local, public+"/photos/")
+	s.want(ExitOK, "try"+local+ca, public+" works")
+	s.want(ExitOK, "try --region eu-north-1 --listen "+store.root.Endpoint.Host+local, store.endpoint+" works")
+	for _, line := range []string{"export" + local + ca, "bucket show photos --context plain"} {
+		s.want(ExitOK, line, "photos")
+		s.wantDialed(store.admin, public)
+	}
+
+	s.want(ExitOK, "bucket list"+local, "authority with --ca") // and continues at the node
+	s.want(ExitOK, "public-url http://"+stranger(t)+local, "")
+	s.want(ExitOK, "bucket list"+local, "does not identify itself")
+	s.want(ExitOK, "public-url --remove"+local, "no public URL")
+	s.want(ExitOK, "user rotate other"+local, "AWS_ENDPOINT_URL="+store.endpoint)
+}
+
+func TestUnknownAuthorityGetsTheAdviceThatHelps(t *testing.T) {
+	tier.CI(t)
+	store, s := startLiveStore(t), newSession(t)
+	endpoint, ca := store.tlsProxy(t)
+	reporting := &fixedStatus{}
+	reporting.status.Version, reporting.status.S3 = "v1", endpoint
+	dir, address := runningAs(t, reporting)
+	s.want(ExitFailed, "export -d "+dir+" --admin "+address, "authority with --ca")
+	for _, command := range []string{"export -d " + store.dir, "try --region eu-north-1 -d " + store.dir, "context add prod" + store.keyFlags(t)} {
+		s.want(ExitFailed, command+" --endpoint "+endpoint, "authority with --ca")
+		s.want(ExitOK, command+" --endpoint "+endpoint+ca, "")
+	}
+}
