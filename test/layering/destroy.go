@@ -28,6 +28,10 @@ func destroyers() map[string]proof {
 		"server/replication/failover.removeNeedlessMark": {"the mark of a restore or recovery", "no old setting grants or deletes anything",
 			"test/integration/failover TestRestoredStoreWithoutSitesHoldsItsPermissions"},
 
+		// The public URL.
+		"server.setPublicURL": {"the row of the public URL", "an operator has asked for it, and can set it again",
+			"cmd/cairn/cli TestKeysLinksAndCommandsUseThePublicURL"},
+
 		// Calls that wait for their bodies.
 		"s3api.remove":   {"an entry in memory", derived, ""},
 		"s3api.displace": {"an entry in memory", derived, ""},
