@@ -22,14 +22,16 @@ type applyCmd struct {
 	Flags   s3Flags       `embed:""`
 	Path    string        `arg:"" name:"file" help:"The file (YAML or JSON), or - for the standard input."`
 	Plan    bool          `name:"plan" help:"Only show the differences. The exit code is 3 if there are any."`
-	Prune   bool          `name:"prune" help:"For a file without a name: disable missing users even if cairn is not sure that this file has created them."`
+	Prune   bool          `name:"prune" help:"For a file without a name: disable missing users even if cairn is not sure that this file has created them."` //nolint:lll // a tag cannot be wrapped
 	Timeout time.Duration `name:"timeout" placeholder:"DURATION" help:"How long to try again while the store is unreachable or not ready."`
 	JSON    bool          `name:"json" help:"Print JSON, for programs."`
 }
 
 // Help is shown under the usage line.
 func (applyCmd) Help() string {
-	return `Checks the whole file, and then changes what differs. Settings that the file omits stay as they are. It disables the users that you have removed from the file, and never deletes a bucket, an object or a user. docs/apply.md describes the file.
+	return `Checks the whole file, and then changes what differs. Settings that the file omits stay as they are. ` +
+		`It disables the users that you have removed from the file, and never deletes a bucket, an object or a user. ` +
+		`docs/apply.md describes the file.
 
   cairn export > store.yaml
   cairn apply store.yaml --plan
@@ -170,7 +172,8 @@ type exportCmd struct {
 
 // Help is shown under the usage line.
 func (exportCmd) Help() string {
-	return `Prints the buckets, users, groups, roles, policies, event targets and limits of the root account. The file has no objects, and names a variable in place of each secret. The URL of a webhook counts as a secret.`
+	return `Prints the buckets, users, groups, roles, policies, event targets and limits of the root account. ` +
+		`The file has no objects, and names a variable in place of each secret. The URL of a webhook counts as a secret.`
 }
 
 // Run is called by kong.

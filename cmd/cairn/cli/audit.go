@@ -27,7 +27,7 @@ type auditCmd struct {
 
 type auditStartCmd struct {
 	Flags    adminFlags  `embed:""`
-	Bucket   string      `name:"bucket" placeholder:"BUCKET" help:"Write records to this bucket, in the layout of CloudTrail: one file per minute from each node."`
+	Bucket   string      `name:"bucket" placeholder:"BUCKET" help:"Write records to this bucket, in the layout of CloudTrail: one file per minute from each node."` //nolint:lll // a tag cannot be wrapped
 	Prefix   string      `name:"prefix" placeholder:"TEXT" help:"Prefix of the object keys in the bucket."`
 	Target   string      `name:"target" placeholder:"NAME" help:"Send records to this event target instead: see 'cairn events target'."`
 	File     bool        `name:"file" help:"Write records to the file audit.log in each node's data directory instead, one per line."`

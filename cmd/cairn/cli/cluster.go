@@ -39,7 +39,7 @@ type tokenCmd struct {
 	Valid time.Duration `name:"valid" default:"1h" placeholder:"DURATION" help:"How long a token is valid (1h)."`
 	Count *int          `name:"count" placeholder:"N" help:"Number of tokens to create (1)."`
 	Wait  time.Duration `name:"timeout" aliases:"wait" placeholder:"DURATION" help:"How long to retry until the server responds. Also: --wait."`
-	Out   []string      `name:"output" aliases:"out" short:"o" placeholder:"FILE" help:"Write a token to this file, readable only by you, instead of printing it. A file that contains a token is not changed. Repeat it for more tokens. Also: --out."`
+	Out   []string      `name:"output" aliases:"out" short:"o" placeholder:"FILE" help:"Write a token to this file, readable only by you, instead of printing it. A file that contains a token is not changed. Repeat it for more tokens. Also: --out."` //nolint:lll // a tag cannot be wrapped
 
 	messageFlag `embed:""`
 }

@@ -37,7 +37,7 @@ Without the flag and the variable, commands always use the local server.`
 type contextAddCmd struct {
 	Name        string       `arg:"" name:"name" help:"A name for the store, such as prod."`
 	Admin       adminAddress `name:"admin" placeholder:"HOST:PORT|URL" help:"The store's admin address. Most commands need it."`
-	Endpoint    string       `name:"endpoint" placeholder:"URL" help:"The store's S3 URL. By default, commands ask the admin address for the public URL."`
+	Endpoint    string       `name:"endpoint" placeholder:"URL" help:"The store's S3 URL. By default, commands ask the admin address for the public URL."` //nolint:lll // a tag cannot be wrapped
 	AccessKey   string       `name:"access-key" required:"" placeholder:"KEY" help:"The access key of root or of a user."`
 	SecretFile  string       `name:"secret-key-file" required:"" placeholder:"FILE" help:"A text file with the secret key, or - for the standard input. The context stores a copy."`
 	CA          string       `name:"ca" placeholder:"FILE" help:"The certificate (PEM) of the authority that signed the store's certificates. By default, the system's authorities."`

@@ -35,11 +35,11 @@ type oldStoreFlags struct {
 	Buckets     []string `name:"bucket" placeholder:"BUCKET" help:"Import only this bucket. Can be repeated. By default, all buckets."`
 	NoUsers     bool     `name:"no-users" help:"Do not import users, groups, policies and access keys."`
 	NoWriteBack bool     `name:"no-write-back" help:"Do not send new writes to the old store. If you go back to it, they are missing there."`
-	CA          string   `name:"ca" placeholder:"FILE" help:"The certificate (PEM) of the authority that signed the old store's certificate. By default, the system's authorities."`
+	CA          string   `name:"ca" placeholder:"FILE" help:"The certificate (PEM) of the authority that signed the old store's certificate. By default, the system's authorities."` //nolint:lll // a tag cannot be wrapped
 	Region      string   `name:"region" placeholder:"REGION" help:"The old store's region (default us-east-1)."`
 	NoTLS       bool     `name:"no-tls" help:"Allow an http:// endpoint. Anyone on the network can then read the objects and the users' secret keys."`
 	VirtualHost bool     `name:"virtual-host" help:"Put the bucket into the host name instead of the path."`
-	Limit       string   `name:"bandwidth" aliases:"limit" placeholder:"RATE" help:"The most bandwidth that the import uses, such as 100MB/s. By default, there is no limit. Also: --limit."`
+	Limit       string   `name:"bandwidth" aliases:"limit" placeholder:"RATE" help:"The most bandwidth that the import uses, such as 100MB/s. By default, there is no limit. Also: --limit."` //nolint:lll // a tag cannot be wrapped
 }
 
 func (f *oldStoreFlags) options() (*importer.Options, error) {

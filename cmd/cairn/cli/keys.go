@@ -299,10 +299,10 @@ type keysServiceAddCmd struct {
 	URL       string     `arg:"" name:"url" help:"The URL of the service, such as https://vault.example.com:8200 ."`
 	Mount     string     `name:"mount" placeholder:"PATH" help:"Mount path of the transit engine (default transit)."`
 	Namespace string     `name:"namespace" placeholder:"NAME" help:"The namespace in Vault or OpenBao."`
-	Region    string     `name:"region" placeholder:"NAME" help:"The region for signing requests to the AWS KMS API (default: the region in the URL, or us-east-1)."`
-	CA        string     `name:"ca" placeholder:"FILE" help:"File with the CA that signed the service's certificate (PEM), if the system does not trust it."`
+	Region    string     `name:"region" placeholder:"NAME" help:"The region for signing requests to the AWS KMS API (default: the region in the URL, or us-east-1)."` //nolint:lll // a tag cannot be wrapped
+	CA        string     `name:"ca" placeholder:"FILE" help:"File with the CA that signed the service's certificate (PEM), if the system does not trust it."`         //nolint:lll // a tag cannot be wrapped
 	Secret    []string   `name:"secret" sep:"none" placeholder:"NAME=@FILE|-|env:VAR" help:"Credentials for the service. vault: token, or role-id and secret-id. aws: access-key and secret-key, with session-token if they are temporary. Repeat it for more."`
-	Try       string     `name:"try" placeholder:"KEY" help:"A key in the service, to test encryption and decryption before the service is added."`
+	Try       string     `name:"try" placeholder:"KEY" help:"A key in the service, to test encryption and decryption before the service is added."` //nolint:lll // a tag cannot be wrapped
 
 	messageFlag `embed:""`
 }

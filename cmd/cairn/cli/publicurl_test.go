@@ -57,7 +57,8 @@ func TestUnknownAuthorityGetsTheAdviceThatHelps(t *testing.T) {
 	reporting.status.Version, reporting.status.S3 = "v1", endpoint
 	dir, address := runningAs(t, reporting)
 	s.want(ExitFailed, "export -d "+dir+" --admin "+address, "authority with --ca")
-	for _, command := range []string{"export -d " + store.dir, "try --region eu-north-1 -d " + store.dir, "context add prod" + store.keyFlags(t)} {
+	local := " -d " + store.dir
+	for _, command := range []string{"export" + local, "try --region eu-north-1" + local, "context add prod" + store.keyFlags(t)} {
 		s.want(ExitFailed, command+" --endpoint "+endpoint, "authority with --ca")
 		s.want(ExitOK, command+" --endpoint "+endpoint+ca, "")
 	}

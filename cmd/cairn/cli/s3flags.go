@@ -20,7 +20,7 @@ import (
 // s3Flags find both the admin API and the S3 API of a store.
 type s3Flags struct {
 	adminFlags `embed:""`
-	Endpoint   string `name:"endpoint" locates:"" placeholder:"URL" help:"The store's S3 URL. By default, its public URL, or the server's own address."`
+	Endpoint   string `name:"endpoint" locates:"" placeholder:"URL" help:"The store's S3 URL. By default, its public URL, or the server's own address."` //nolint:lll // a tag cannot be wrapped
 	CA         string `name:"ca" placeholder:"FILE" help:"The certificate (PEM) of the authority that signed the S3 certificate, or the S3 certificate itself. By default, the system's authorities."`
 }
 

@@ -30,14 +30,14 @@ type siteAddCmd struct {
 	AccessKey   string     `name:"access-key" required:"" placeholder:"KEY" help:"The access key of a user at the site."`
 	SecretFile  string     `name:"secret-key-file" required:"" placeholder:"FILE" help:"A text file with that user's secret key, or - for the standard input."`
 	Kind        string     `name:"kind" enum:"cairn,s3" default:"cairn" help:"cairn, or s3 for any other S3 store."`
-	Bucket      string     `name:"bucket" placeholder:"BUCKET" help:"For --kind s3: a bucket at the site, in which cairn writes and deletes test objects."`
-	CA          string     `name:"ca" placeholder:"FILE" help:"The certificate (PEM) of the authority that signed the site's certificate. By default, the system's authorities."`
+	Bucket      string     `name:"bucket" placeholder:"BUCKET" help:"For --kind s3: a bucket at the site, in which cairn writes and deletes test objects."`                       //nolint:lll // a tag cannot be wrapped
+	CA          string     `name:"ca" placeholder:"FILE" help:"The certificate (PEM) of the authority that signed the site's certificate. By default, the system's authorities."` //nolint:lll // a tag cannot be wrapped
 	Region      string     `name:"region" placeholder:"REGION" help:"The site's region. By default, cairn asks the site."`
 	NoTLS       bool       `name:"no-tls" help:"Allow an http:// endpoint. Anyone on the network can then read the replicated objects."`
 	VirtualHost bool       `name:"virtual-host" help:"Put the bucket into the host name instead of the path."`
 	Unencrypted bool       `name:"allow-unencrypted" help:"For --kind s3: if the site cannot encrypt, store encrypted objects there without encryption. By default, they fail."`
-	Without     []string   `name:"without" placeholder:"FEATURE" help:"For --kind s3: do without a feature, such as object-lock, if the site denies it to this user."`
-	Limit       string     `name:"bandwidth" aliases:"limit" placeholder:"RATE" help:"The most that the whole store sends to the site, such as 10MB/s. By default, there is no limit. Also: --limit."`
+	Without     []string   `name:"without" placeholder:"FEATURE" help:"For --kind s3: do without a feature, such as object-lock, if the site denies it to this user."`                                 //nolint:lll // a tag cannot be wrapped
+	Limit       string     `name:"bandwidth" aliases:"limit" placeholder:"RATE" help:"The most that the whole store sends to the site, such as 10MB/s. By default, there is no limit. Also: --limit."` //nolint:lll // a tag cannot be wrapped
 	Replace     bool       `name:"replace" help:"Replace all settings and keys of an existing site of that name. Its rules and queues stay."`
 	JSON        bool       `name:"json" help:"Print JSON, for programs."`
 }
@@ -165,7 +165,7 @@ func (l *siteListCmd) Run(ctx context.Context, d Deps) error {
 type siteTestCmd struct {
 	Flags  adminFlags `embed:""`
 	Name   string     `arg:"" name:"name" help:"The site."`
-	Bucket string     `name:"bucket" placeholder:"BUCKET" help:"For a site of kind s3: the bucket to test with. By default, the destination of a rule."`
+	Bucket string     `name:"bucket" placeholder:"BUCKET" help:"For a site of kind s3: the bucket to test with. By default, the destination of a rule."` //nolint:lll // a tag cannot be wrapped
 	JSON   bool       `name:"json" help:"Print JSON, for programs."`
 }
 

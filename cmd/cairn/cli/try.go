@@ -24,7 +24,7 @@ type tryCmd struct {
 	Listen      string        `name:"listen" short:"l" env:"CAIRN_LISTEN" default:"${listen}" placeholder:"HOST:PORT" help:"The server's S3 address (default ${listen})."`
 	TLSCert     string        `name:"tls-cert" env:"CAIRN_TLS_CERT" placeholder:"FILE" help:"The server's certificate, if it has one. The command then uses HTTPS."`
 	Region      string        `name:"region" env:"CAIRN_REGION" default:"${region}" placeholder:"NAME" help:"The server's region (default ${region})."`
-	Endpoint    string        `name:"endpoint" locates:"" placeholder:"URL" help:"The URL that clients use, such as that of a proxy or load balancer, instead of the public URL or the server's own address."`
+	Endpoint    string        `name:"endpoint" locates:"" placeholder:"URL" help:"The URL that clients use, such as that of a proxy or load balancer, instead of the public URL or the server's own address."` //nolint:lll // a tag cannot be wrapped
 	CA          string        `name:"ca" placeholder:"FILE" help:"The authority (PEM) that signed the certificate of that URL."`
 	Wait        time.Duration `name:"timeout" aliases:"wait" placeholder:"DURATION" help:"How long to retry until the test succeeds. Also: --wait."`
 

@@ -31,7 +31,9 @@ type userCmd struct {
 
 // Help is shown under the usage line.
 func (userCmd) Help() string {
-	return `Each user has its own access keys, and permissions from policies. 'cairn user create' creates a user for a program that needs a few buckets. For groups, roles and other policies, use 'aws iam' with the root credentials and the S3 address. Both tools show the same users.`
+	return `Each user has its own access keys, and permissions from policies. ` +
+		`'cairn user create' creates a user for a program that needs a few buckets. ` +
+		`For groups, roles and other policies, use 'aws iam' with the root credentials and the S3 address. Both tools show the same users.`
 }
 
 type userCreateCmd struct {
@@ -42,8 +44,8 @@ type userCreateCmd struct {
 	ReadOnly   bool       `name:"read-only" xor:"access" required:"" help:"Allow the user to list and read."`
 	ReadWrite  bool       `name:"read-write" xor:"access" required:"" help:"Allow the user to list, read, write and delete."`
 	Versions   bool       `name:"delete-versions" help:"With --read-write: also allow the user to delete versions permanently. A server of rclone 1.60 needs this to rename its own uploads in a bucket with versioning."`
-	AccessKey  string     `name:"access-key" and:"key" placeholder:"KEY" help:"Use this access key, which clients have from another store. By default, cairn generates one."`
-	SecretFile string     `name:"secret-key-file" and:"key" placeholder:"FILE" help:"A text file with the secret key for --access-key, or - for the standard input."`
+	AccessKey  string     `name:"access-key" and:"key" placeholder:"KEY" help:"Use this access key, which clients have from another store. By default, cairn generates one."` //nolint:lll // a tag cannot be wrapped
+	SecretFile string     `name:"secret-key-file" and:"key" placeholder:"FILE" help:"A text file with the secret key for --access-key, or - for the standard input."`         //nolint:lll // a tag cannot be wrapped
 	JSON       bool       `name:"json" help:"Print JSON, for programs."`
 }
 
