@@ -191,7 +191,8 @@ func (c *bucketPublicCmd) Run(ctx context.Context, d Deps) error {
 	if strings.HasPrefix(c.Prefix, "/") {
 		fmt.Fprintln(d.Stderr, "note: keys rarely begin with a slash. Unless yours do, run the command again without it")
 	}
-	_, err = terminal.Fprintf(d.Stdout, "the policy now lets everyone download %s/%s/%s*\n", c.Flags.urlForOthers(ctx, d, b.s3), b.name, c.Prefix)
+	address := c.Flags.urlForOthers(ctx, d, b.s3)
+	_, err = terminal.Fprintf(d.Stdout, "the policy now lets everyone download %s/%s/%s*\n", address, b.name, c.Prefix)
 	return err
 }
 
