@@ -54,12 +54,14 @@ func TestExportOfEverySettingSurvivesAnEmptyStore(t *testing.T) {
 		t.Setenv(variable, testSecret)
 	}
 	t.Setenv("SECRET__KEY__old_2Dkey", "secret-in-a-file")
+	t.Setenv("SECRET__TARGET__hook__url", hook.URL)
 	second.apply(exported)
 	if again := second.export().YAML(); again != exported {
 		t.Errorf("the second export is\n%s\nwant\n%s", again, exported)
 	}
 	// Two equal exports could both lack something.
-	second.wantUnchanged(regexp.MustCompile(`(?m)^(name| *initialPassword):.*`).ReplaceAllString(file, ""))
+	withSecretURL := strings.Replace(file, "secrets: {secret:", "secrets: {url: {env: SECRET__TARGET__hook__url}, secret:", 1)
+	second.wantUnchanged(regexp.MustCompile(`(?m)^(name:| *initialPassword:| *settings: \{url:).*`).ReplaceAllString(withSecretURL, ""))
 
 	t.Setenv("SECRET", "another-secret")
 	if got := compactJSON(first.plan(file).Changes); strings.Count(got, `.secret"`) != 3 || !strings.Contains(got, "hook.secrets") {
@@ -140,8 +142,8 @@ users: {ann: {policies: [AdministratorAccess], keys: {annkey: {secret: {env: SEC
 	if after := s.export().YAML(); after != before {
 		t.Errorf("the store has changed to\n%s", after)
 	}
-	s.apply(expires + ", confirm: [expiration]}}")
-	s.wantUnchanged(expires + "}}")
+	s.apply("name: other\n" + expires + ", confirm: [expiration]}}")
+	s.wantUnchanged("name: other\n" + expires + "}}")
 }
 
 func TestChangesThatMakeAnOldRuleDeleteNeedConfirmation(t *testing.T) {
@@ -233,7 +235,7 @@ users: {ci: {groups: [admins], policies: [own], boundary: limit, keys: {cikey: {
 	for _, name := range []string{"own", "shared", "limit"} {
 		ci.wantRejected("policies: {"+name+": {document: "+less+"}}", ownPermissions)
 	}
-	ci.apply("policies: {unused: {document: " + less + "}}")
+	ci.apply("name: other\npolicies: {unused: {document: " + less + "}}")
 }
 
 func TestPolicyThatRequiresTLSCannotStopARunOverHTTP(t *testing.T) {
@@ -247,7 +249,7 @@ func TestPolicyThatRequiresTLSCannotStopARunOverHTTP(t *testing.T) {
 
 func TestPolicyOfTheStoreDoesNotReplaceABuiltinName(t *testing.T) {
 	s := startStore(t)
-	const file = "users: {u: {boundary: ReadOnlyAccess, policies: [ReadOnlyAccess]}}"
+	const file = "name: first\nusers: {u: {boundary: ReadOnlyAccess, policies: [ReadOnlyAccess]}}"
 	s.apply(file)
 	s.apply(`policies: {ReadOnlyAccess: {document: {Statement: {Effect: Allow, Action: "*", Resource: "*"}}}}
 users: {v: {policies: [ReadOnlyAccess]}}`)
@@ -270,12 +272,12 @@ func TestProbableMistakesGiveWarnings(t *testing.T) {
 	}
 }
 
-func TestExportHasTheOwnershipAndWarnsAboutURLs(t *testing.T) {
+func TestExportHasTheOwnershipAndNoURLOfAWebhook(t *testing.T) {
 	s, hook := startStore(t), httptest.NewServer(http.NotFoundHandler())
 	defer hook.Close()
 	s.apply(fmt.Sprintf("buckets: {data: {}}\neventTargets: {hook: {kind: webhook, settings: {url: %q}}}", hook.URL+"?token=x"))
-	if e := s.export(); !strings.Contains(e.YAML(), ownerEnforced) || !strings.Contains(fmt.Sprint(e.Notes), "token") {
-		t.Errorf("the export is %s%q, want the ownership and a note about tokens", e.YAML(), e.Notes)
+	if e := s.export(); !strings.Contains(e.YAML(), ownerEnforced) || strings.Contains(e.YAML(), "token") {
+		t.Errorf("the export is %s%q, want the ownership and no token", e.YAML(), e.Notes)
 	}
 }
 
@@ -285,8 +287,14 @@ func TestURLWithATokenCanBecomeASecret(t *testing.T) {
 	defer hook.Close()
 	t.Setenv("URL", hook.URL+"/?"+testSecret)
 	s.apply(fmt.Sprintf("eventTargets: {hook: {kind: webhook, settings: {url: %q}}}", os.Getenv("URL")))
-	s.wantRejected("eventTargets: {hook: {kind: webhook, secrets: {url: {env: URL}}}}", "remove the setting")
-	s.apply("eventTargets: {hook: {kind: webhook, settings: {}, secrets: {url: {env: URL}}}}")
+	exported := s.export().YAML()
+	if strings.Contains(exported, hook.URL) || !strings.Contains(exported, "SECRET__TARGET__hook__url") {
+		t.Errorf("want a variable in place of the URL:\n%s", exported)
+	}
+	s.wantUnchanged(exported)
+	s.apply(exported + "    whenFull: hold\n") // keeps the URL
+	s.wantRejected("eventTargets: {hook: {kind: webhook, secrets: {url: {env: UNSET}}}}", "UNSET")
+	s.apply("eventTargets: {hook: {kind: webhook, secrets: {url: {env: URL}}}}")
 	if exported := s.export().YAML(); strings.Contains(exported, testSecret) {
 		t.Errorf("the export contains the token:\n%s", exported)
 	}
@@ -296,7 +304,7 @@ func TestURLWithATokenCanBecomeASecret(t *testing.T) {
 	}
 }
 
-func TestPruneDisablesOnlyTheUsersOfItsFile(t *testing.T) {
+func TestFileDisablesOnlyItsOwnRemovedUsers(t *testing.T) {
 	s := startStore(t)
 	user := func(name string) string {
 		return fmt.Sprintf("users: {%s: {policies: [ReadOnlyAccess], keys: {%[1]s: {secret: {env: SECRET}}}}}", name)
@@ -305,7 +313,7 @@ func TestPruneDisablesOnlyTheUsersOfItsFile(t *testing.T) {
 		s.apply(file)
 	}
 	t.Setenv("SECRET", "another-secret") // a new secret must not enable the user
-	s.apply(user("ann"))
+	s.apply("name: c\n" + user("ann"))
 	if s.as("ann", "another-secret").allowed("GET", "data", "") || !s.as("bob", testSecret).allowed("GET", "data", "") || !s.as("own", testSecret).allowed("GET", "data", "") {
 		t.Errorf("want only ann to be disabled:\n%s", s.export().YAML())
 	}
