@@ -44,7 +44,9 @@ func (people) ConfiguredKeyRevoked(context.Context, *policy.ConfiguredKey) (bool
 	return false, nil
 }
 
-func (people) OriginRevoked(context.Context, string) (bool, error) { return false, nil }
+func (people) OriginState(context.Context, string) (iam.OriginState, error) {
+	return iam.OriginValid, nil
+}
 
 func (people) IdentityKey(context.Context) (seal.Key, error) { return seal.Key{1}, nil }
 

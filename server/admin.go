@@ -28,7 +28,7 @@ func AdminOperations() []admin.Handler { return (&Server{core: &core.Core{}}).ad
 func (s *Server) adminHandlers() []admin.Handler {
 	return slices.Concat(s.monitoringHandlers(), s.clusterHandlers(), s.recoveryHandlers(), s.lifecycleHandlers(), s.eventHandlers(),
 		s.replicationHandlers(), admin.ImportHandlers(callersImports{s.core.Imports, s}), s.ldapHandlers(),
-		groupMappings{s: s}.handlers(), s.historyKeeperHandlers(), s.restoreHandlers(),
+		groupMappings{s: s}.handlers(), s.historyKeeperHandlers(), s.restoreHandlers(), s.linkHandlers(),
 		s.userHandlers(), s.applyHandlers(), s.limitHandlers(), s.auditHandlers(), s.keyHandlers())
 }
 

@@ -13,7 +13,6 @@ import (
 	adminapi "cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/console"
-	"cairn/server/console/links"
 	"cairn/server/netutil/conns"
 )
 
@@ -40,7 +39,7 @@ func (s *Server) consoleServer(l net.Listener, api, admin http.Handler) (*http.S
 	users := people{s.finder, s.core.Identities, s.core.Directory, s.env.Now, s.rootKeys, &outageSessions{}, s.isLeaderless}
 	h, err := console.New(console.Config{S3: signedHere(api), Admin: signedHere(admin), Rights: consoleRights{s}, People: users,
 		Region: s.cfg.Region, Now: s.env.Now, Logger: s.env.Logger, Logins: logins,
-		Links:  heldLinks{links.New(links.Config{Meta: s.core.Meta, Sessions: s.finder, Now: s.env.Now, Time: s.core.Groups.Time}), s},
+		Links:  heldLinks{s.newLinkStore(), s},
 		Record: s.recordConsole, ArchiveBytesMax: s.memory.Archives, DocumentBytesMax: s.memory.Admin,
 		About: func(host string) console.About {
 			return console.About{

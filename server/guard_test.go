@@ -71,6 +71,7 @@ POST/v1/cluster/finalize POST/v1/cluster/rotate-ca POST/v1/cluster/moves
 		POST/v1/drives/replace POST/v1/drives/retire POST/v1/ranges/split GET/v1/lifecycle POST/v1/lifecycle/simulate GET/v1/usage GET/v1/inventory GET/v1/auth/explain GET/v1/encrypt POST/v1/encrypt
 		GET/v1/cluster/zone POST/v1/cluster/zone GET/v1/drives/zone POST/v1/drives/zone POST/v1/aside/free GET/v1/workers
 		GET/v1/limits POST/v1/limits GET/v1/bucket/history POST/v1/bucket/history GET/v1/bucket/purge POST/v1/bucket/purge
+		GET/v1/bucket/links DELETE/v1/bucket/links
 		GET/v1/usage/report GET/v1/usage/csv GET/v1/trace POST/v1/doctor
 		GET/v1/alarms PUT/v1/alarms POST/v1/alarms/acknowledge POST/v1/alarms/silence GET/v1/traffic GET/v1/users GET/v1/users/{name} GET/v1/audit PUT/v1/audit DELETE/v1/audit POST/v1/audit/records
 		GET/v1/events/targets PUT/v1/events/targets DELETE/v1/events/targets/{name} POST/v1/events/targets/{name}/test GET/v1/events/status GET/v1/events/stream GET/v1/events/dead POST/v1/events/replay

@@ -69,7 +69,7 @@ func TestRevokingAFormerRootSecretEndsWhatItCreated(t *testing.T) {
 		for _, name := range []string{"by-iam", "further", "added", "by-mc", "by-console"} {
 			l.wants(status, name, "GET", "/team/a", nil)
 		}
-		l.visits(status, link, "a")
+		l.visits(403, link, "a")
 		l.wants(200, "kept", "GET", "/team/a", nil)
 	}
 	request := admin.RevokeRequest{AccessKey: "ROOTKEY", Plan: true}
@@ -77,8 +77,9 @@ func TestRevokingAFormerRootSecretEndsWhatItCreated(t *testing.T) {
 		t.Errorf("got %+v and %v, want the plan to show the seven keys and the link that depend on the present secret", out, err)
 	}
 
+	l.visits(200, link, "a")
 	replace("the-new-secret")
-	check(200) // a rotation breaks nothing
+	check(200) // a rotation breaks no program
 	later, err := admin.AddUser.Call(ctx, l.admin, &admin.UserSpec{Name: "later", Bucket: "team"})
 	l.must(nil, err)
 	l.keys["later"] = [2]string{later.AccessKey, later.SecretKey}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/server/admin"
 	"cairn/test/testkit/tier"
@@ -151,13 +152,6 @@ func TestDisablingAUserEndsEverything(t *testing.T) {
 		check(401, 403, "InvalidTokenId")
 		l.wants(200, "zoe", "GET", "/team/a", nil)
 	}
-
-	// Earlier versions disabled only the keys.
-	link := l.browserOf("zoe").shares(200, "team", "")
-	l.must(nil, admin.DisableUser.Call(ctx, l.admin, admin.UserSelector{Name: "zoe", AccessKey: l.keys["zoe"][0]}))
-	l.visits(200, link, "a")
-	l.iam("DeleteLoginProfile", "UserName", "zoe")
-	l.visits(403, link, "a")
 }
 
 func TestSignInsAndShareLinksAreRecorded(t *testing.T) {
@@ -247,4 +241,80 @@ func TestDenyOfSharingOnABucketCoversItsObjects(t *testing.T) {
 		zoe.shares(want, "team", "in/")
 		l.visits(want, link, "a")
 	}
+}
+
+func TestLinkEndsWithTheKeyOrPasswordOfItsSignIn(t *testing.T) {
+	l, ctx := newLab(t), t.Context()
+	l.wants(200, "root", "PUT", "/team/a", nil)
+	l.user("zoe", allOwn)
+	l.secondKey("second", "zoe")
+	text := l.iam("CreateAccessKey")
+	l.keys["further"] = [2]string{element(t, text, "AccessKeyId"), element(t, text, "SecretAccessKey")}
+	kept := l.browserOf("second").shares(200, "team", "")
+	counts := func(want admin.BucketLinks) {
+		t.Helper()
+		if got, err := admin.CountLinks.Call(ctx, l.admin, "team"); err != nil || got != want {
+			t.Errorf("got %+v and %v, want %+v", got, err, want)
+		}
+	}
+	for key, user := range map[string]string{"zoe": "zoe", "further": admin.AccountName} {
+		link, which := l.browserOf(key).shares(200, "team", ""), admin.UserSelector{Name: user, AccessKey: l.keys[key][0]}
+		l.visits(200, link, "a")
+		l.must(nil, admin.DisableUser.Call(ctx, l.admin, which))
+		l.visits(403, link, "a")
+		counts(admin.BucketLinks{Links: 2, Suspended: 1})
+		l.must(nil, admin.RemoveUser.Call(ctx, l.admin, which))
+		l.visits(403, link, "a")
+		counts(admin.BucketLinks{Links: 1})
+	}
+	l.secondKey("third", "zoe")
+	l.iam("CreateLoginProfile", "UserName", "zoe", "Password", "Correct-horse 1")
+	byPassword, _ := l.signIn("zoe", "Correct-horse 1")
+	link := byPassword.shares(200, "team", "")
+	l.visits(200, link, "a")
+	l.must(admin.ResetUserPassword.Call(ctx, l.admin, "zoe"))
+	l.visits(403, link, "a")
+	l.visits(200, kept, "a")
+	counts(admin.BucketLinks{Links: 1})
+}
+
+func TestPublicAccessBlockStopsLinks(t *testing.T) {
+	l := newLab(t)
+	l.wants(200, "root", "PUT", "/team/a", nil)
+	l.user("zoe", allOwn)
+	for _, user := range []string{"root", "zoe"} {
+		b := l.browserOf(user)
+		link := b.shares(200, "team", "")
+		for _, c := range []struct {
+			block types.PublicAccessBlockConfiguration
+			want  int
+		}{
+			{types.PublicAccessBlockConfiguration{BlockPublicPolicy: new(true)}, 403},
+			{types.PublicAccessBlockConfiguration{RestrictPublicBuckets: new(true)}, 403},
+			{types.PublicAccessBlockConfiguration{BlockPublicAcls: new(true), IgnorePublicAcls: new(true)}, 200},
+		} {
+			l.must(l.root.PutPublicAccessBlock(t.Context(), &s3.PutPublicAccessBlockInput{Bucket: new("team"), PublicAccessBlockConfiguration: &c.block}))
+			l.visits(c.want, link, "a")
+			b.shares(c.want, "team", "")
+			b.expects(200, "GET", "/api/file?bucket=team&key=a", "")
+		}
+	}
+}
+
+func TestOwnerOfABucketEndsTheLinksOfAllUsers(t *testing.T) {
+	l, ctx := newLab(t), t.Context()
+	l.wants(200, "root", "PUT", "/team/a", nil)
+	l.wants(200, "other", "PUT", "/theirs", nil)
+	l.wants(200, "other", "PUT", "/theirs/a", nil)
+	l.user("zoe", allOwn)
+	ours, theirs := l.browserOf("zoe").shares(200, "team", ""), l.browserOf("other").shares(200, "theirs", "")
+	for _, c := range [][2]string{{"zoe", "team"}, {"other", "team"}, {"root", ""}, {"root", "missing"}} {
+		if _, err := admin.RevokeLinks.Call(ctx, l.adminOf(c[0]), c[1]); err == nil {
+			t.Errorf("%s has ended the links to %q, want an error", c[0], c[1])
+		}
+	}
+	l.visits(200, theirs, "a")
+	l.must(admin.RevokeLinks.Call(ctx, l.adminOf("other"), "theirs"))
+	l.visits(404, theirs, "a")
+	l.visits(200, ours, "a")
 }

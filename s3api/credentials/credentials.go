@@ -4,7 +4,7 @@
 //
 // A session refers to its user or role by the unique ID. It ends when that user or role is deleted, even if another one
 // with the same name is created. It also ends when the user behind it is disabled or deleted, or expires, and when the
-// key from which it came is revoked.
+// key or password from which it came is disabled, deleted, replaced or revoked.
 //
 // The token is encrypted with a key that is derived from the identity key and the
 // session's access key. So a token works only with its own access key, and no nonce is ever used twice.
@@ -44,7 +44,7 @@ type Identities interface {
 // Revocations provides the records that end sessions early. *iam.Service describes the methods.
 type Revocations interface {
 	Mark() (mark uint64, leased bool)
-	OriginRevoked(ctx context.Context, origin string) (bool, error)
+	OriginState(ctx context.Context, origin string) (iam.OriginState, error)
 	ConfiguredKeyRevoked(ctx context.Context, k *policy.ConfiguredKey) (bool, error)
 	LastSignIn(ctx context.Context, person string) (*iam.ProviderSignIn, error)
 	PutSignIn(ctx context.Context, person string, in iam.ProviderSignIn) error

@@ -77,6 +77,8 @@ func TestRevocationEndsExactlyWhatCameFromTheKey(t *testing.T) {
 				record, err := credentials.EncodeIdentity(by.id)
 				f.must(err)
 				c.try = func() error { _, err := f.ResolveIdentity(ctx, record); return err }
+			case f.hasEnded(by.id): // a deleted key begins no session
+				continue
 			case by.id.Context != nil:
 				c.id, c.try = f.issue(by.id, role)
 			default:
@@ -154,8 +156,8 @@ func TestRevokingAnOldKeyEndsSessionsOfUnknownOrigin(t *testing.T) {
 	_, ofOld := f.issue(f.user("old"), credentials.Session{})
 	f.meta.Format = cluster.Format5
 	_, ofOther := f.issue(f.user("ann"), credentials.Session{})
+	f.must(ofOld())
 	f.must(f.DeleteKey(ctx, "ann", "old"))
-	f.must(ofOld()) // as at AWS
 	leak := f.revoke("old")
 	_, unknown := f.Finder.Identity(ctx, &credentials.Session{Account: "root-id", From: f.user("ann").UserID})
 	if f.must(ofOther()); unknown == nil || ofOld() == nil || !leak.Incomplete {
@@ -236,7 +238,68 @@ type lookupCounter struct {
 	n int
 }
 
-func (c *lookupCounter) OriginRevoked(ctx context.Context, origin string) (bool, error) {
+func (c *lookupCounter) OriginState(ctx context.Context, origin string) (iam.OriginState, error) {
 	c.n++
-	return c.Service.OriginRevoked(ctx, origin)
+	return c.Service.OriginState(ctx, origin)
+}
+
+func (f *family) hasEnded(id *policy.Identity) bool {
+	state, err := f.service.OriginState(f.Context(), id.Origin)
+	f.must(err)
+	return state != iam.OriginValid
+}
+
+func TestSessionsAndLinksEndWithTheirKeyButRulesDoNot(t *testing.T) {
+	ctx, same := t.Context(), iam.ChosenKey{ID: "second", Secret: "second-secret"}
+	for name, c := range map[string]struct {
+		end     func(f *family) error
+		returns bool
+	}{
+		"disabled": {func(f *family) error { return f.SetKey(ctx, "ann", same.ID, false) }, true},
+		"deleted":  {func(f *family) error { return f.DeleteKey(ctx, "ann", same.ID) }, false},
+		"replaced": {func(f *family) error { return f.PutKey(ctx, "ann", iam.ChosenKey{ID: same.ID, Secret: "other-secret"}) }, false},
+	} {
+		f := newFamily(t)
+		f.must(f.PutKey(ctx, "ann", same))
+		who, role := f.user(same.ID), f.roleSession()
+		rule, err := credentials.EncodeIdentity(who)
+		f.must(err)
+		_, ofOtherKey := f.issue(f.user("ann"), link(f.now))
+		inRole, ofRole := f.issue(who, role)
+		_, chained := f.issue(inRole, role)
+		_, ofLink := f.issue(who, link(f.now))
+		_, ofSession := f.issue(who, credentials.Session{})
+		joinToken := func() error { return f.CheckCreatorsKey(ctx, rule) }
+		check := func(when string, works bool) {
+			for i, try := range []func() error{ofRole, chained, ofLink, ofSession, joinToken} {
+				if err := try(); (err == nil) != works {
+					t.Errorf("%s, %s, credentials %d: got %v, want works to be %v", name, when, i, err, works)
+				}
+			}
+			_, err := f.ResolveIdentity(ctx, rule)
+			f.must(errors.Join(err, ofOtherKey()))
+		}
+		check("at first", true)
+		f.must(c.end(f))
+		check("after the change", false)
+		f.must(f.PutKey(ctx, "ann", same))
+		check("with the same key and secret", c.returns)
+	}
+}
+
+func TestLinkOfUnknownOriginDoesNotReturnWithANewKey(t *testing.T) {
+	f, ctx := newFamily(t), t.Context()
+	f.meta.Format = cluster.Format4
+	f.must(f.Adopt(ctx, iam.Adoption{Kind: iam.KindUser, Name: "bob", Key: &iam.ChosenKey{ID: "old", Secret: "old-secret"}}))
+	old := link(f.now)
+	old.Account, old.From = "root-id", f.user("old").UserID
+	f.meta.Format = cluster.Format5
+	f.must(f.PutKey(ctx, "bob", iam.ChosenKey{ID: "new", Secret: "new-secret"}))
+	_, before := f.Finder.Identity(ctx, &old)
+	f.must(f.SetKey(ctx, "bob", "old", false))
+	_, disabled := f.Finder.Identity(ctx, &old)
+	f.must(f.DeleteKey(ctx, "bob", "old"))
+	if _, deleted := f.Finder.Identity(ctx, &old); before != nil || !errs.Is(disabled, errs.AccessDenied) || !errs.Is(deleted, errs.NotFound) {
+		t.Errorf("got %v, %v and %v, want the link to work, to pause and to end with the old key", before, disabled, deleted)
+	}
 }

@@ -161,6 +161,7 @@ type opened struct {
 // checked is the identity of a session that was valid at a mark of the identities.
 type checked struct {
 	mark     uint64
+	keys     *map[string]*accountKey // of the configuration
 	identity *policy.Identity
 }
 
@@ -209,12 +210,13 @@ func (f *Finder) session(ctx context.Context, accessKey, token string, at time.T
 // current is identity for each request of a session. It looks nothing up while no identity changes.
 func (f *Finder) current(ctx context.Context, o *opened) (*policy.Identity, error) {
 	mark, leased := f.cfg.Identities.Mark()
-	if c := o.checked.Load(); leased && c != nil && c.mark == mark && !f.expired(c.identity) {
+	keys := f.keys.Load()
+	if c := o.checked.Load(); leased && c != nil && c.mark == mark && c.keys == keys && !f.expired(c.identity) {
 		return c.identity, nil
 	}
 	id, err := f.identity(ctx, o)
 	if err == nil && leased {
-		o.checked.Store(&checked{mark, id})
+		o.checked.Store(&checked{mark, keys, id})
 	}
 	return id, err
 }
@@ -264,8 +266,8 @@ func (f *Finder) open(ctx context.Context, accessKey, token string) (*opened, er
 }
 
 // Session returns the content of a session's token, so that other credentials can be issued for the same user or role.
-// These credentials do not end with the access key or password of the sign-in. Errors are those of package errs:
-// InvalidArgument means that the token is not valid.
+// These credentials continue when the user chooses a new password. Errors are those of package errs: InvalidArgument
+// means that the token is not valid.
 func (f *Finder) Session(ctx context.Context, accessKey, token string) (Session, error) {
 	o, err := f.open(ctx, accessKey, token)
 	if err != nil {

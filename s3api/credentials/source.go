@@ -126,12 +126,8 @@ func (s *Session) RevocableOrigin() string {
 // checkSource returns the active user behind a session or, if there is no user, of, which is the result of owner.
 // NotFound: the session has ended permanently. AccessDenied: it may become valid again.
 func (f *Finder) checkSource(ctx context.Context, o *opened, of *policy.Identity) (_ *policy.Identity, err error) {
-	if origin := o.RevocableOrigin(); origin != "" {
-		if revoked, err := f.cfg.Identities.OriginRevoked(ctx, origin); err != nil {
-			return nil, err
-		} else if revoked {
-			return nil, errs.New(errs.NotFound, "session", of.Name, "the key or password from which it came was revoked")
-		}
+	if err := f.checkOrigin(ctx, o); err != nil {
+		return nil, err
 	}
 	source, user := o.source(), of
 	if source.UserID == "" {
@@ -145,13 +141,71 @@ func (f *Finder) checkSource(ctx context.Context, o *opened, of *policy.Identity
 	switch {
 	case user.Source.Epoch != source.Epoch && !o.resumes:
 		return nil, errs.New(errs.NotFound, "session", user.Name, "the user was disabled")
-	// Earlier versions disabled a user by its keys alone, and links can be older than the upgrade.
-	case user.Disabled, user.Locked && !o.linkTime().IsZero():
+	case user.Disabled:
 		return nil, errs.New(errs.AccessDenied, "session", user.Name, "the user is disabled")
 	case f.expired(user):
 		return nil, errs.New(errs.AccessDenied, "session", user.Name, "the service account has expired")
 	}
 	return user, nil
+}
+
+// checkOrigin makes a session end with the key or password from which it came. For errors, see checkSource.
+func (f *Finder) checkOrigin(ctx context.Context, o *opened) error {
+	origin := o.RevocableOrigin()
+	if origin == "" {
+		return nil
+	}
+	state, err := f.cfg.Identities.OriginState(ctx, origin)
+	switch {
+	case err != nil:
+		return err
+	case state == iam.OriginRevoked:
+		return errs.New(errs.NotFound, "session", "", "the key or password from which it came was revoked")
+	case o.resumes: // the rotation of a key must not stop a replication
+		return nil
+	case iam.IsConfiguredOrigin(origin):
+		return f.checkStillConfigured(ctx, origin)
+	case iam.IsUnknownOrigin(origin) && o.linkTime().IsZero(): // it expires within hours
+		return nil
+	}
+	return errorOf(state)
+}
+
+func errorOf(state iam.OriginState) error {
+	switch state {
+	case iam.OriginValid:
+		return nil
+	case iam.OriginInactive:
+		return errs.New(errs.AccessDenied, "session", "", "the key from which it came is disabled")
+	default:
+		return errs.New(errs.NotFound, "session", "", "the key or password from which it came was deleted or replaced")
+	}
+}
+
+// checkStillConfigured returns AccessDenied for a key that this node does not have. Another node may still have it.
+func (f *Finder) checkStillConfigured(ctx context.Context, origin string) error {
+	for _, a := range *f.keys.Load() {
+		if present, err := f.ConfiguredOrigin(ctx, &a.ConfiguredKey); present == origin || err != nil {
+			return err
+		}
+	}
+	return errs.New(errs.AccessDenied, "session", "", "the key from which it came is no longer in the configuration")
+}
+
+// CheckCreatorsKey returns an error if the stored key or password behind a result of EncodeIdentity no longer works.
+func (f *Finder) CheckCreatorsKey(ctx context.Context, record json.RawMessage) error {
+	var s Session
+	if err := json.Unmarshal(record, &s); err != nil {
+		return errs.Wrap(errs.Corrupt, "session", "", err)
+	}
+	if s.origin() == "" {
+		return nil
+	}
+	state, err := f.cfg.Identities.OriginState(ctx, s.origin())
+	if err != nil {
+		return err
+	}
+	return errorOf(state)
 }
 
 func (f *Finder) expired(id *policy.Identity) bool {
@@ -194,7 +248,8 @@ func (f *Finder) ResolveIdentity(ctx context.Context, record json.RawMessage) (*
 
 // OriginRevoked reports whether 'cairn user revoke' has ended an origin.
 func (f *Finder) OriginRevoked(ctx context.Context, origin string) (bool, error) {
-	return f.cfg.Identities.OriginRevoked(ctx, origin)
+	state, err := f.cfg.Identities.OriginState(ctx, origin)
+	return state == iam.OriginRevoked, err
 }
 
 // withContext returns a copy of an identity and its parents that has the condition keys of a session.

@@ -91,16 +91,15 @@ func (s *Service) addState(t *rows.Tx, u *Entity, id *policy.Identity) error {
 		return err
 	}
 	id.Source, id.Disabled = policy.Source{Account: id.Account, UserID: u.ID, Epoch: u.Epoch}, u.Disabled || blocked != ""
-	active, expires, err := keysState(t, u)
-	switch {
-	case err != nil:
-	case u.Service != nil: // it stands for its key
+	if u.Service != nil { // it stands for its key
+		active, expires, err := keysState(t, u)
+		if err != nil {
+			return err
+		}
 		id.Expires, id.Disabled = expires, id.Disabled || !active
-		err = s.inherit(t, u, id)
-	case !active && u.dependsOnKeys():
-		var password bool
-		password, err = t.Has(loginKey(u.ID))
-		id.Locked = !password
+		if err := s.inherit(t, u, id); err != nil {
+			return err
+		}
 	}
 	if id.Disabled {
 		name := "user " + u.Name + ", who is " + cmp.Or(blocked, "disabled")
@@ -109,5 +108,5 @@ func (s *Service) addState(t *rows.Tx, u *Entity, id *policy.Identity) error {
 		}
 		id.Policies = []*policy.Policy{s.policyOf(name, `{"Statement":{"Effect":"Deny","Action":"*","Resource":"*"}}`)}
 	}
-	return err
+	return nil
 }

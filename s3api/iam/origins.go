@@ -2,9 +2,9 @@ package iam
 
 import (
 	"cmp"
-	"context"
 	"crypto/rand"
 	"crypto/subtle"
+	"strings"
 
 	"cairn/cluster"
 	"cairn/cluster/seal"
@@ -36,6 +36,9 @@ func (k *keyRow) origin(accessKey string) string {
 
 // UnknownOrigin stands for the origin of a user's sessions, links and rules from releases that did not record it.
 func UnknownOrigin(userID string) string { return originOf(userID, "", "unknown") }
+
+// IsUnknownOrigin reports whether an origin is a result of UnknownOrigin.
+func IsUnknownOrigin(origin string) bool { return strings.HasSuffix(origin, UnknownOrigin("")) }
 
 // As returns the directory for the requests of a caller, who becomes the origin of new keys and passwords.
 // nil: they have none.
@@ -134,24 +137,6 @@ func removeOrigins(t *rows.Tx, userID string) error {
 func isRevokedOrigin(t *rows.Tx, origin string) (bool, error) {
 	row, err := rows.Get[originRow](t, originsPrefix+origin)
 	return row != nil && row.Revoked, err
-}
-
-// OriginRevoked reports whether RevokeKey has ended an origin. Corrupt: that is unknown, and it must grant nothing.
-func (s *Service) OriginRevoked(ctx context.Context, origin string) (bool, error) {
-	key := originsPrefix + origin
-	row, err := remember(ctx, s, key, func(t *rows.Tx) (*originRow, error) { return rows.GetOrNew[originRow](t, key) })
-	return row != nil && row.Revoked, err
-}
-
-// HadAccountKeys reports whether the account itself has ever had a stored key in format 5. The sessions of such a key
-// outlive its deletion.
-func (d *Directory) HadAccountKeys(ctx context.Context) (had bool, err error) {
-	err = d.s.view(ctx, func(t *rows.Tx) error {
-		page, _, err := t.Reader.IdentityPage(originsPrefix+d.number+"/", "", 1)
-		had = len(page) > 0
-		return err
-	})
-	return had, err
 }
 
 // Mark returns a number that stays the same while no user, permission or revocation changes. It counts only if leased.

@@ -51,6 +51,8 @@ func (s *Store) checkAccess(ctx context.Context, acct Account, b *Bucket, key st
 		return nil
 	case acct.Request.Owner != "" && acct.Request.Owner != b.Owner && acct.Request.Owner != policy.AccountNumber(b.Owner):
 		return denied(&acct, b, key, "the bucket does not belong to whom the request expects")
+	case acct.Identity != nil && !acct.Identity.Linked.IsZero() && b.Forbids().StopsLinks():
+		return denied(&acct, b, key, "the public access block of the bucket or of its owner's account stops share links")
 	case b.Policy == nil && !b.aclsCount() && acct.itself(b.Owner):
 		acct.Request.Seen.allow(b)
 		return nil

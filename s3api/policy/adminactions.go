@@ -41,6 +41,7 @@ GetKeys
 GetLifecycle
 GetLimits
 GetReplication
+GetShareLinks
 GetSites
 GetStatus
 GetUsage
@@ -57,6 +58,7 @@ ReadEvents
 Recover
 ReplayEvents
 RestoreBucket
+RevokeShareLinks
 RotateAuthority
 RunDoctor
 SimulateLifecycle

@@ -47,7 +47,6 @@ type Identity struct {
 	Source   Source
 	Origin   string    // the access key or password from which the caller's credentials come, see package iam; "": none
 	Disabled bool      // the user is disabled, or the parent of the service account is
-	Locked   bool      // the user has no password, and has keys that are all inactive
 	Expires  time.Time // of a service account, also in the roles that it assumes; zero: never
 	Encoded  []byte    // the content of the session's token; nil: the caller has no session
 

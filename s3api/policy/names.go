@@ -54,7 +54,7 @@ func identityOnlyActions(service string) (names string, known bool) {
 			RetireGrant RevokeGrant RotateKeyOnDemand ScheduleKeyDeletion Sign SynchronizeMultiRegionKey TagResource UntagResource UpdateAlias UpdateCustomKeyStore UpdateKeyDescription
 			UpdatePrimaryRegion Verify VerifyMac`, true
 	case "cairn":
-		return adminActions + "CreateShareLink GetShareLinks RevokeShareLinks UseSite", true
+		return adminActions + "CreateShareLink UseSite", true
 	case "sts":
 		return `AssumeRole AssumeRoleWithSAML AssumeRoleWithWebIdentity AssumeRoot DecodeAuthorizationMessage GetAccessKeyInfo GetCallerIdentity GetDelegatedAccessToken GetFederationToken
 			GetServiceBearerToken GetSessionToken GetWebIdentityToken SetContext SetSourceIdentity TagGetWebIdentityToken TagSession`, true

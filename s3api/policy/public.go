@@ -51,6 +51,9 @@ type PublicAccessBlock struct {
 	BlockPublicAcls, IgnorePublicAcls, BlockPublicPolicy, RestrictPublicBuckets bool
 }
 
+// StopsLinks reports whether share links open nothing. Like a public policy, they admit clients without credentials.
+func (p PublicAccessBlock) StopsLinks() bool { return p.BlockPublicPolicy || p.RestrictPublicBuckets }
+
 // With returns the combined restrictions of two configurations; nil restricts nothing.
 func (p *PublicAccessBlock) With(q *PublicAccessBlock) (both PublicAccessBlock) {
 	for _, one := range [...]*PublicAccessBlock{p, q} {

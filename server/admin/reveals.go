@@ -83,7 +83,8 @@ func disclosureOf(name string, query url.Values) (d Disclosure, known bool) {
 		"cairn:ChangeProtection", "cairn:Recover", "cairn:FreeSetAside", "cairn:GetEvents", "cairn:ChangeEventTargets",
 		"cairn:TestEventTarget", "cairn:ReplayEvents", "cairn:GetSites", "cairn:TestSite", "cairn:ChangeReplication",
 		"cairn:GetDirectory", "cairn:ChangeDirectory", "cairn:ChangeGroupMappings", "cairn:GetBucketHistory", "cairn:ChangeBucketHistory",
-		"cairn:ChangeUsers", "cairn:ChangeLimits", "cairn:GetAudit", "cairn:ChangeAudit", "cairn:ChangeKeys", "cairn:EncryptBucket":
+		"cairn:ChangeUsers", "cairn:ChangeLimits", "cairn:GetAudit", "cairn:ChangeAudit", "cairn:ChangeKeys", "cairn:EncryptBucket",
+		"cairn:GetShareLinks", "cairn:RevokeShareLinks":
 	default:
 		return d, false
 	}

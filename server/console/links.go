@@ -97,7 +97,8 @@ func (c *console) createLink(w http.ResponseWriter, r *http.Request, p *Person) 
 			why = "This file or its bucket does not exist. Reload the page."
 		}
 		if err.Status == http.StatusForbidden && c.checkReadable(r, p, &l) == nil {
-			why = "You can’t share this, because a policy denies cairn:CreateShareLink or presigned URLs. Ask an administrator."
+			why = "You can’t share this, because public access is blocked, or a policy denies cairn:CreateShareLink or presigned URLs. " +
+				"Ask an administrator."
 		}
 		refuse(w, err.Status, why)
 		return

@@ -77,6 +77,9 @@ func (c *Core) checkTokenCreator(ctx context.Context, creator []byte) error {
 	if _, err := c.authors().ResolveIdentity(ctx, creator); err != nil {
 		return err
 	}
+	if err := c.authors().CheckCreatorsKey(ctx, creator); err != nil {
+		return err
+	}
 	if !c.made.Load() {
 		return errs.New(errs.Unavailable, "", "", "the node is starting")
 	}

@@ -101,6 +101,8 @@ func bodies() map[string]body {
 		"PUT /v1/keyservices": {admin.KeyServiceSpec{}, nil},
 		"PUT /v1/keysbackup":  {nil, admin.KeysImported{}},
 
+		"GET /v1/bucket/links":           {nil, admin.BucketLinks{}},
+		"DELETE /v1/bucket/links":        {nil, admin.BucketLinks{}},
 		"GET /v1/bucket/history":         {nil, status.History{}},
 		"POST /v1/bucket/history":        {admin.PurgeToken{}, status.History{}},
 		"GET /v1/bucket/changes":         {nil, changesLine{}},

@@ -24,7 +24,11 @@ func useBucketCommands(c *call) error {
 	if _, err := c.site.send(download); codeOf(err) == "AccessDenied" {
 		c.refute(WrongBucketAccess, "an anonymous download is denied after 'cairn bucket public %s'", bucket)
 	}
-	if c.do("bucket private", bucket) == nil {
+	linkWorks := c.shareBucket(bucket)
+	if c.do("bucket private", bucket, "--yes") == nil {
+		if linkWorks() {
+			c.refute(WrongBucketAccess, "a share link works after 'cairn bucket private %s'", bucket)
+		}
 		if _, err := c.site.send(download); err == nil {
 			c.refute(WrongBucketAccess, "an anonymous download succeeds after 'cairn bucket private %s'", bucket)
 		}

@@ -19,8 +19,8 @@ type leakedKey struct {
 	revoked fact[bool]
 }
 
-// leakKey gives a user another key, begins a session with it, and revokes it. Sometimes, it deletes the key first.
-// The user's grant must not change.
+// leakKey gives a user another key, begins a session with it, and revokes it. Sometimes, it deletes the key first,
+// which must end the session too. The user's grant must not change.
 func leakKey(c *call) error {
 	g, ok := c.pickUser(accessRevoked)
 	if !ok || c.site.format <= format4 {
@@ -36,9 +36,10 @@ func leakKey(c *call) error {
 		return err
 	}
 	leak.keys, g.leaks = append(leak.keys, session), append(g.leaks, leak)
-	c.site.acceptsAny(g.bucket, leak.keys) // so that the nodes remember them
-	if c.choose(2) == 0 {
-		_ = c.do("user delete", g.user, "--key", key.AccessKey) // the revocation works either way
+	c.site.acceptsAny(g.bucket, leak.keys)                                              // so that the nodes remember them
+	if c.choose(2) == 0 && c.do("user delete", g.user, "--key", key.AccessKey) == nil { // the revocation works either way
+		leak.revoked = known(true)
+		c.site.auditLeaks(g)
 	}
 	if err = c.do("user revoke", key.AccessKey, "--yes"); err == nil {
 		leak.revoked = known(true)

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/cookiejar"
+	"slices"
 	"strings"
 	"time"
 )
@@ -16,6 +17,7 @@ import (
 const (
 	shareOperation  = "share"
 	signInOperation = "sign-in-without-majority"
+	bucketCommandsOperation = "bucket-commands"
 )
 
 func (m *machine) consoleAddress() string {
@@ -143,6 +145,26 @@ func revokeLink(c *call) error {
 		link.ended = known(true)
 	}
 	return err
+}
+
+// shareBucket lets root create a link to a bucket that the reference does not know. It returns a function that reports
+// whether any node serves it.
+func (c *call) shareBucket(bucket string) (works func() bool) {
+	var link shareLink
+	if c.site.format >= format4 {
+		if b, err := c.signIn(c.site.root.AccessKey, c.site.root.SecretKey); err == nil {
+			until := time.Now().AddDate(0, 6, 0).Format(time.RFC3339)
+			if text, err := b.send(http.MethodPost, "api/links", fmt.Sprintf(`{"bucket":%q,"folder":true,"until":%q}`, bucket, until)); err == nil {
+				must(json.Unmarshal(text, &link))
+			}
+		}
+	}
+	return func() bool {
+		return link.Path != "" && slices.ContainsFunc(c.site.running(), func(m *machine) bool {
+			_, err := m.newBrowser().send(http.MethodGet, link.Path, "")
+			return err == nil
+		})
+	}
 }
 
 // auditLinks checks that no machine serves a link that has ended, or whose creator is revoked.

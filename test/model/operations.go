@@ -192,7 +192,7 @@ func operatorOperations() []operation {
 		{name: "rotate-ca", feature: administration, weight: 1, commands: "cluster rotate-ca", run: rotateAuthority},
 		{name: "usage", feature: administration, weight: 1, run: checkUsage},
 		{name: "try", feature: administration, weight: 1, commands: "try", run: try},
-		{name: "bucket-commands", feature: administration, weight: 2, commands: "bucket create,bucket public,bucket private,bucket delete", run: useBucketCommands},
+		{name: bucketCommandsOperation, feature: administration, weight: 2, commands: "bucket create,bucket public,bucket private,bucket delete", run: useBucketCommands},
 		{name: "audit-trail", feature: administration, weight: 2, commands: "audit start,audit stop", run: switchAuditTrail},
 		{name: "alarms", feature: administration, weight: 2, commands: "alarms tell,alarms acknowledge,alarms silence", run: handleAlarms},
 		{name: "put-minio-rule", feature: administration, weight: 2, run: putWithMinIORule, commands: "events target add"},

@@ -102,7 +102,7 @@ func Run(script Script, dir string, serverLog io.Writer, report func(Event), out
 	w := &world{dir: dir, report: report, began: time.Now(), sim: netsim.New(script.networkSeed()), ref: newReference(), failed: map[Check]bool{}}
 	w.limits, w.outsideBubble = script.Limits, outsideBubble
 	w.consoles = slices.ContainsFunc(script.Steps, func(s Step) bool {
-		return s.Operation == shareOperation || s.Operation == signInOperation
+		return s.Operation == shareOperation || s.Operation == signInOperation || s.Operation == bucketCommandsOperation
 	})
 	w.network, w.logger = memnet.New(w.sim), slog.New(slog.DiscardHandler)
 	if serverLog != nil {

@@ -22,7 +22,7 @@ type bucketCmd struct {
 	Show    bucketShowCmd    `cmd:"" effect:"reads" help:"Show the access, versioning and encryption of a bucket."`
 	Delete  bucketDeleteCmd  `cmd:"" effect:"removes" help:"Delete an empty bucket."`
 	Public  bucketPublicCmd  `cmd:"" effect:"changes" help:"Let everyone download the objects of a bucket, without credentials."`
-	Private bucketPrivateCmd `cmd:"" effect:"removes" help:"End public access to a bucket."`
+	Private bucketPrivateCmd `cmd:"" effect:"removes" help:"End public access to a bucket, its website and its share links."`
 
 	History bucketHistoryCmd `cmd:"" effect:"changes" help:"Show or choose for how long a bucket keeps removed versions."`
 	Changes bucketChangesCmd `cmd:"" effect:"reads" help:"Show a bucket's writes and deletes over time."`
@@ -182,6 +182,8 @@ type shownBucket struct {
 	Name       string `json:"name" xml:"-"`
 	URL        string `json:"url" xml:"-"`
 	Access     string `json:"access" xml:"-"`
+	Website    bool   `json:"website" xml:"-"`
+	ShareLinks *int   `json:"share_links,omitempty" xml:"-"` // nil: unknown
 	Versioning string `json:"versioning" xml:"Status"`
 	ObjectLock string `json:"object_lock" xml:"ObjectLockEnabled"`
 	Encryption string `json:"encryption" xml:"Rule>ApplyServerSideEncryptionByDefault>SSEAlgorithm"`
@@ -193,7 +195,7 @@ func (c *bucketShowCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	access, err := b.access(ctx)
+	ways, err := c.ways(ctx, d, b)
 	if err != nil {
 		return err
 	}
@@ -209,8 +211,11 @@ func (c *bucketShowCmd) Run(ctx context.Context, d Deps) error {
 	}
 	s.Versioning, s.ObjectLock = strings.ToLower(cmp.Or(s.Versioning, "disabled")), strings.ToLower(cmp.Or(s.ObjectLock, "disabled"))
 	s.Encryption = cmp.Or(s.Encryption, "none")
+	if s.Website = ways.website != ""; ways.uncounted == nil {
+		s.ShareLinks = &ways.links.Links
+	}
 	var meaning string
-	if s.Access, meaning = access.summary(accountBlock); c.JSON {
+	if s.Access, meaning = ways.summary(accountBlock); c.JSON {
 		return printJSON(d.Stdout, s)
 	}
 	table := tabwriter.NewWriter(d.Stdout, 0, 0, 2, ' ', 0)

@@ -1,13 +1,18 @@
 package cli
 
 import (
+	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
+	"net/http/cookiejar"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"cairn/s3api/client"
+	"cairn/s3api/sigv4"
 	"cairn/server/config"
 	"cairn/test/testkit"
 	"cairn/test/testkit/ports"
@@ -105,6 +110,65 @@ func TestPublicAndPrivateChangeOnlyAnonymousAccess(t *testing.T) {
 	s.want(ExitFailed, "bucket public photos", "public access block")
 }
 
+// share creates a link to the bucket photos, and returns a function that returns the status of a visit.
+func share(t *testing.T, console string, keys sigv4.Keys) (visit func() int) {
+	jar, err := cookiejar.New(nil)
+	testkit.Must(t, err)
+	send := func(method, path, body string, out any) int {
+		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+console+"/"+path, strings.NewReader(body))
+		testkit.Must(t, err)
+		r.Header.Set("X-Cairn-Console", "1")
+		resp, err := (&http.Client{Jar: jar}).Do(r)
+		testkit.Must(t, err)
+		defer resp.Body.Close()
+		if out != nil {
+			testkit.Must(t, json.NewDecoder(resp.Body).Decode(out))
+		}
+		return resp.StatusCode
+	}
+	var link struct{ Path string }
+	send("POST", "api/session", fmt.Sprintf(`{"name":%q,"secret":%q}`, keys.AccessKey, keys.SecretKey), nil)
+	send("POST", "api/links", fmt.Sprintf(`{"bucket":"photos","folder":true,"until":%q}`, time.Now().Add(time.Hour).Format(time.RFC3339)), &link)
+	return func() int { return send("GET", link.Path, "", nil) }
+}
+
+func TestPrivateClosesEveryWayThatShowCounts(t *testing.T) {
+	console := ports.Reserve(t)
+	store, s := startLiveStore(t, func(c *config.Config) { c.ConsoleListen = console }), newSession(t)
+	t.Setenv("CAIRN_DATA_DIR", store.dir)
+	s.want(ExitOK, "bucket create photos", "")
+	store.send(t, client.Request{Method: "PUT", Query: "website",
+		Body: []byte("<WebsiteConfiguration><IndexDocument><Suffix>index.html</Suffix></IndexDocument></WebsiteConfiguration>")})
+	s.want(ExitOK, "bucket show photos --json", `"access": "website"`)
+	visit := share(t, console, store.root.Keys)
+	s.want(ExitOK, "bucket show photos", "shared: it has 1 share link; its website")
+	s.want(ExitUsage, "bucket private photos", "ends 1 share link")
+	before := visit()
+	s.want(ExitOK, "bucket private photos --yes", "is private")
+	s.want(ExitOK, "bucket show photos", "private: all requests need credentials")
+	if after := visit(); before != http.StatusOK || after != http.StatusNotFound {
+		t.Errorf("a visitor gets %d and then %d, want 200 and 404", before, after)
+	}
+}
+
+func TestBucketIsNotCalledPrivateWhileItsLinksAreUnknown(t *testing.T) {
+	store, s := startLiveStore(t), newSession(t)
+	t.Setenv("CAIRN_DATA_DIR", store.dir)
+	s.want(ExitOK, "bucket create photos", "")
+	store.send(t, client.Request{Method: "PUT", Key: "a"})
+	s.want(ExitOK, "bucket public photos", "")
+	s.want(ExitOK, "context add s3 --access-key "+store.root.Keys.AccessKey+" --secret-key-file "+secretFile(t, store.root.Keys.SecretKey)+
+		" --endpoint "+store.root.Endpoint.String(), "")
+	const onlyS3 = " --context s3"
+	s.want(ExitFailed, "bucket private photos"+onlyS3, "share links may still open")
+	store.wantPublic(t, "a", false)
+	s.want(ExitOK, "bucket show photos --json"+onlyS3, `"access": "unknown"`)
+	store.send(t, client.Request{Method: "PUT", Query: "publicAccessBlock",
+		Body: []byte("<PublicAccessBlockConfiguration><RestrictPublicBuckets>true</RestrictPublicBuckets></PublicAccessBlockConfiguration>")})
+	s.want(ExitOK, "bucket private photos"+onlyS3, "is private")
+	s.want(ExitOK, "bucket show photos --json"+onlyS3, `"access": "private"`)
+}
+
 func TestBucketCommandsConsiderTheAccountsBlock(t *testing.T) {
 	store, s := startLiveStore(t), newSession(t)
 	t.Setenv("CAIRN_DATA_DIR", store.dir)
@@ -135,6 +199,8 @@ func publicBuckets(t *testing.T, changed func()) string {
 			w.WriteHeader(http.StatusNotFound)
 		case r.Method != http.MethodGet:
 			changed()
+		case r.URL.Query().Has("website"):
+			http.Error(w, "<Error><Code>NoSuchWebsiteConfiguration</Code></Error>", http.StatusNotFound)
 		case r.URL.Query().Has("policy"):
 			io.WriteString(w, `{"Statement": {"Effect": "Allow", "Principal": "*"}}`)
 		case r.URL.Query().Has("continuation-token"):

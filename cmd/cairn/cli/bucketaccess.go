@@ -102,20 +102,6 @@ func allowsEveryone(statement json.RawMessage) bool {
 	return s.Effect == "Allow" && (s.NotPrincipal != nil || strings.Contains(string(principal), `"*"`))
 }
 
-func (a *bucketAccess) summary(account policy.PublicAccessBlock) (word, meaning string) {
-	switch {
-	case len(a.anonymous) > 0 && a.block.RestrictPublicBuckets:
-		return "restricted", "the policy allows requests without credentials, but a public access block limits it"
-	case len(a.anonymous) > 0 && account.RestrictPublicBuckets:
-		return "restricted", "the policy allows requests without credentials, but the account's public access block limits it"
-	case len(a.anonymous) > 0:
-		return "public", "the policy allows some requests without credentials"
-	case a.acls && !account.IgnorePublicAcls:
-		return "acl", "the ACLs of the bucket and of each object decide"
-	}
-	return "private", "all requests need credentials"
-}
-
 func (b *s3Bucket) setPolicy(ctx context.Context, p bucketPolicy) error {
 	if len(p.Statement) == 0 {
 		_, err := b.do(ctx, client.Request{Method: http.MethodDelete, Query: "policy"})
@@ -193,71 +179,4 @@ func (c *bucketPublicCmd) Run(ctx context.Context, d Deps) error {
 	}
 	_, err = terminal.Fprintf(d.Stdout, "the policy now lets everyone download %s/%s/%s*\n", b.s3.Endpoint, b.name, c.Prefix)
 	return err
-}
-
-type bucketPrivateCmd struct {
-	bucketArg   `embed:""`
-	yesFlag     `embed:""`
-	messageFlag `embed:""`
-
-	bucket *s3Bucket
-	shown  []string // see bucketAccess.anonymous
-}
-
-// Help is shown under the usage line.
-func (bucketPrivateCmd) Help() string {
-	return `Removes each statement of the bucket's policy that allows something to everyone. It asks first, unless the statement is from 'cairn bucket public'. If the bucket uses ACLs, it also makes cairn ignore the public ones. Presigned URLs and share links keep working.`
-}
-
-func (c *bucketPrivateCmd) showPlan(ctx context.Context, d Deps) (err error) {
-	if c.bucket, err = c.open(ctx, d); err != nil {
-		return err
-	}
-	a, err := c.bucket.access(ctx)
-	c.shown = a.anonymous
-	return err
-}
-
-func (c *bucketPrivateCmd) removal() string {
-	others := slices.DeleteFunc(slices.Clone(c.shown), func(s string) bool { return isOwnStatement([]byte(s)) })
-	if len(others) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("This removes these statements from the policy of bucket %s: %s", c.name(), strings.Join(strings.Fields(strings.Join(others, ", ")), " "))
-}
-
-// Run is called by kong.
-func (c *bucketPrivateCmd) Run(ctx context.Context, d Deps) error {
-	b := c.bucket
-	a, err := b.access(ctx) // the policy may have changed while the question was open
-	if err != nil {
-		return err
-	}
-	if !slices.Equal(a.anonymous, c.shown) {
-		return errors.New("another client has just changed the policy, so nothing was changed: run the command again")
-	}
-	if len(a.anonymous) > 0 {
-		a.policy.Statement = slices.DeleteFunc(a.policy.Statement, allowsEveryone)
-		if err := b.setPolicy(ctx, a.policy); err != nil {
-			return fmt.Errorf("bucket %s may still be public: %w", b.name, err)
-		}
-	}
-	if a.acls {
-		a.block.IgnorePublicAcls = true
-		doc, err := xml.Marshal(struct {
-			XMLName xml.Name `xml:"PublicAccessBlockConfiguration"`
-			policy.PublicAccessBlock
-		}{PublicAccessBlock: a.block})
-		if err == nil {
-			err = b.put(ctx, "publicAccessBlock", doc)
-		}
-		if err != nil {
-			return fmt.Errorf("ACLs may still make bucket %s public: %w", b.name, err)
-		}
-		fmt.Fprintln(d.Stdout, "set IgnorePublicAcls in the bucket's public access block")
-	}
-	if _, err := terminal.Fprintf(d.Stdout, "bucket %s is private\n", b.name); err != nil {
-		return err
-	}
-	return c.Flags.awaitSecondary(ctx, d)
 }

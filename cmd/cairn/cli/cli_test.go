@@ -59,6 +59,7 @@ func (b *backend) handlers() []admin.Handler {
 	return []admin.Handler{
 		admin.GetStatus.Handle(b.Status),
 		admin.Verify.Handle(b.Verify),
+		admin.CountLinks.Handle(func(context.Context, string) (admin.BucketLinks, error) { return admin.BucketLinks{}, nil }),
 	}
 }
 

@@ -123,7 +123,7 @@ const access = (bucket) => Promise.all([seen('Bucket policy', () => policy(bucke
 async function policy(bucket) {
   const resource = setting({ bucket }, 'policy');
   const now = await resource.load();
-  return [publicSwitch(bucket, resource, now), card('Bucket policy', changeForm('policy', resource, [field('Policy in the JSON format of AWS', 'policy', {
+  return [publicSwitch(bucket, resource, now, await otherWays(bucket)), card('Bucket policy', changeForm('policy', resource, [field('Policy in the JSON format of AWS', 'policy', {
     rows: now ? 14 : 6, class: 'code', value: now && JSON.stringify(JSON.parse(now), null, 2), placeholder: '{"Version": "2012-10-17", "Statement": […]}', help: 'Without a policy, only the owner and users with their own permissions have access.',
   })], {
     policy: (_, v) => {
@@ -133,8 +133,25 @@ async function policy(bucket) {
   }, { done: redraw }))];
 }
 
+// otherWays describes how clients without a key can reach a bucket, apart from its policy, as 'cairn bucket show' does.
+async function otherWays(bucket) {
+  const read = (sub, root) => setting({ bucket }, sub, root).load().catch(() => null); // null: unknown
+  const [block, ownership, site, shared] = await Promise.all([
+    read('publicAccessBlock', 'PublicAccessBlockConfiguration'), read('ownershipControls', 'OwnershipControls'), read('website', 'WebsiteConfiguration'),
+    can('cairn:GetShareLinks', { bucket }).then((yes) => (yes ? admin('GET', 'bucket/links?' + query({ bucket })) : null)).catch(() => null)]);
+  const blocked = (name) => !!block && one(block, name)?.textContent === 'true';
+  const unknown = [!ownership && 'ACLs', !site && 'website', !shared && 'share links'].filter(Boolean);
+  return [
+    ownership && one(ownership, 'ObjectOwnership')?.textContent !== 'BucketOwnerEnforced' && !blocked('IgnorePublicAcls') && 'ACLs are enabled, so the ACL of the bucket or of an object can make it public.',
+    site && (one(site, 'IndexDocument') || one(site, 'RedirectAllRequestsTo')) && 'The bucket’s website serves redirects and public objects.',
+    shared?.links > 0 && (blocked('BlockPublicPolicy') || blocked('RestrictPublicBuckets') ? `The public access block stops ${plural(shared.links, 'share link')}.`
+      : `The bucket has ${plural(shared.links, 'share link')}. Its menu lists and revokes them.`),
+    unknown.length > 0 && `You can’t view these other ways to reach the bucket: ${unknown.join(', ')}.`,
+  ].filter(Boolean);
+}
+
 // publicSwitch adds and removes the statement of 'cairn bucket public', and leaves the others as they are.
-function publicSwitch(bucket, resource, source) {
+function publicSwitch(bucket, resource, source, others) {
   const doc = JSON.parse(source || '{"Version":"2012-10-17"}');
   const statements = [doc.Statement || []].flat();
   const open = statements.filter((s) => s.Effect === 'Allow' && (s.NotPrincipal || JSON.stringify(s.Principal).includes('"*"')));
@@ -151,12 +168,13 @@ function publicSwitch(bucket, resource, source) {
     else ask(`Make ${bucket} public?`, 'Anyone who can reach this store can then download every object whose name they know, without a key. That includes objects that you upload later.', 'Make public', change);
   } });
   can(...resource.needs).then((yes) => { control.firstChild.disabled = !yes; });
-  return card('Public access', control, open.some((s) => s !== own) && h('p', { class: 'note' }, icon('alarm'), 'Other statements of the policy below also allow requests without a key.'));
+  const notes = open.some((s) => s !== own) ? ['Other statements of the policy below also allow requests without a key.', ...others] : others;
+  return card('Public access', control, ...notes.map((note) => h('p', { class: 'note' }, icon('alarm'), note)));
 }
 
 const blocks = [
-  ['BlockPublicPolicy', 'Reject public bucket policies', 'Policies that grant access to everyone can’t be saved.'],
-  ['RestrictPublicBuckets', 'Ignore public bucket policies', 'An existing public policy grants access only to users of this account.'],
+  ['BlockPublicPolicy', 'Reject public bucket policies', 'Policies that grant access to everyone can’t be saved, and share links stop working.'],
+  ['RestrictPublicBuckets', 'Ignore public bucket policies', 'An existing public policy grants access only to users of this account, and share links stop working.'],
   ['BlockPublicAcls', 'Reject public ACLs', 'Uploads and ACLs that grant access to everyone are rejected.'],
   ['IgnorePublicAcls', 'Ignore public ACLs', 'Existing ACLs that grant access to everyone have no effect.'],
 ];

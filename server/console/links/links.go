@@ -3,8 +3,9 @@
 //
 // Presigned URLs expire with the session that signs them, so a link is a record of its own. It contains the session of
 // its creator, and each access gets short-lived credentials of that session. S3 checks them like any others, so a link
-// permits what its creator may read at that moment: it stops working when the creator is disabled or deleted, or
-// loses the permission. Policies see its requests as presigned, and can deny policy.ShareAction. The credentials never
+// permits what its creator may read at that moment: it stops working with the creator, with the key or password
+// of the sign-in, with the permission, and under a public access block.
+// Policies see its requests as presigned, and can deny policy.ShareAction. The credentials never
 // leave the server.
 //
 // Records are rows of the system group, next to those of users, alarms and the audit trail (package rows). Such rows

@@ -352,3 +352,20 @@ func TestOldLinksOfAProvidersUserBeginTheirWeekAfterTheUpgrade(t *testing.T) {
 		}
 	}
 }
+
+func TestAllLinksToABucketEndTogether(t *testing.T) {
+	s, ctx := newStage(t), t.Context()
+	s.Store = links.New(links.Config{Meta: s.meta, Sessions: s.finder, Now: func() time.Time { return s.now }})
+	ann := s.signIn("ann")
+	for range 101 { // more than one transaction removes
+		s.create(ann, "a", time.Hour)
+	}
+	_, kept, err := s.Create(ctx, ann, links.Link{Bucket: "other", Key: "a"}, time.Hour)
+	if err = errors.Join(err, s.RevokeBucket(ctx, "b")); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := s.OfBucket(ctx, "b"); len(left) > 0 || err != nil {
+		t.Errorf("got %d links and %v, want none", len(left), err)
+	}
+	s.opens("to another bucket", kept, true)
+}

@@ -86,10 +86,6 @@ func (s *Service) describeAccount(ctx context.Context, a iam.Account, limit int)
 		return nil, err
 	} else if keys != "" {
 		lines = append(lines, fmt.Sprintf("Account %s has access%s.", a.Name, keys))
-	} else if had, err := d.HadAccountKeys(ctx); err != nil {
-		return nil, err
-	} else if had {
-		lines = append(lines, fmt.Sprintf("Account %s has inactive or deleted keys, whose sessions work unless 'cairn user revoke KEY' has ended them.", a.Name))
 	}
 	for _, kind := range []iam.Kind{iam.KindUser, iam.KindRole} {
 		list, next, err := d.List(ctx, kind, iam.Page{Max: limit})

@@ -125,7 +125,6 @@ func untold() map[string]string {
 		"'cairn replication failover --force'": sites, "the store cannot take KMS keys until": upgrade,
 		"'cairn confirm'":                         sites,
 		"Only if all these deletes were intended": "TestResyncSendsOldDeletesOnlyOnRequest in test/integration/failover follows it",
-		"has inactive or deleted keys":            "TestDeletedKeyOfRootKeepsTheHold in test/integration/failover follows it",
 		"If that site rejects the release":        "TestAdviceForADeleteThatAHoldStopsCanBeFollowed in test/integration/failover follows it",
 		"If that site is lost, run":               sites, "on the site that is to be its home": sites, "'cairn replication home %s'": sites, "'cairn replication mirror --stop'": sites, "'cairn replication failover --cancel'": sites,
 		"does not replicate, because it has no versioning": sites, "merge both by repeating": sites, "To merge it, create it here": sites, "After the return, run": upgrade,

@@ -157,17 +157,3 @@ func (s *store) listKMSKeys(c client) string {
 	testkit.Must(s.T, err)
 	return string(body)
 }
-
-// Its sessions may have been revoked after the backup.
-func TestDeletedKeyOfRootKeepsTheHold(t *testing.T) {
-	tier.Integration(t)
-	twoSites(t, func(w *world) {
-		s := w.west
-		id := s.addRootKey().link.Site.AccessKey
-		s.root.signerFor("iam").PostForm(s.T, s.httpClient(), s.root.link.Site.Endpoint+"/", "Version", "2010-05-08", "Action", "DeleteAccessKey", "AccessKeyId", id)
-		s.restore(s.backUp())
-		time.Sleep(time.Minute)
-		s.do("confirm --plan", "has inactive or deleted keys")
-		s.do("user revoke " + id + " --yes")
-	})
-}

@@ -18,8 +18,10 @@ func (NoRevocations) ConfiguredKeyRevoked(context.Context, *policy.ConfiguredKey
 	return false, nil
 }
 
-// OriginRevoked reports false.
-func (NoRevocations) OriginRevoked(context.Context, string) (bool, error) { return false, nil }
+// OriginState reports that the origin is valid.
+func (NoRevocations) OriginState(context.Context, string) (iam.OriginState, error) {
+	return iam.OriginValid, nil
+}
 
 // LastSignIn reports that the store keeps no such records.
 func (NoRevocations) LastSignIn(context.Context, string) (*iam.ProviderSignIn, error) {
