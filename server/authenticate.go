@@ -19,10 +19,11 @@ func (s *Server) acceptsBasic(ctx context.Context) bool {
 }
 
 // Root implements admin.Guard.
-func (g guard) Root(ctx context.Context, accessKey, secretKey string) {
+func (g guard) Root(ctx context.Context, accessKey, secretKey string) error {
 	id := config.AccountID(config.RootName)
 	key := &policy.ConfiguredKey{Number: policy.AccountNumber(id), AccessKey: accessKey, Secret: secretKey}
 	setAdminCaller(ctx, objects.Account{ID: id, DisplayName: config.RootName, ConfiguredKey: key})
+	return g.finder.CheckOperator(ctx, accessKey)
 }
 
 // Delay implements admin.Guard.

@@ -27,6 +27,7 @@ func (s *Server) revokeKey(ctx context.Context, in admin.RevokeRequest) (out adm
 		}
 		return nil
 	}
+	s.recordKeys(ctx)
 	configured, err := s.finder.ConfiguredOrigins(ctx)
 	if err != nil {
 		return out, err

@@ -44,8 +44,7 @@ func (p people) SignIn(ctx context.Context, remote string, in console.SignIn) (t
 	}
 	var who *policy.Identity
 	var by string
-	_, _, onlyKey := p.finder.Account(in.Name)
-	onlyKey = onlyKey || regexp.MustCompile(userKeyPattern).MatchString(in.Name)
+	onlyKey := p.finder.IsConfigured(in.Name) || regexp.MustCompile(userKeyPattern).MatchString(in.Name)
 	_, noKey := p.identities.Credential(ctx, in.Name)
 	if onlyKey || noKey == nil {
 		who, err = p.finder.SignIn(ctx, in.Name, in.Secret, remote)

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"cairn/cluster"
+	"cairn/s3api/policy"
+	"cairn/server/config"
 	"cairn/storage/pulse"
 	"cairn/storage/worker"
 )
@@ -20,8 +23,11 @@ func (s *Server) watchRevoked(ctx context.Context) {
 			known = accounts
 			s.core.SetRevokedAccounts(accounts)
 			for _, name := range accounts {
-				s.env.Logger.Error("revoked credentials are configured, and work again: replace them on every node", "account", name)
+				s.env.Logger.Error("configured credentials were revoked, rejecting them: set new ones on every node", "account", name)
 			}
+		}
+		if err == nil {
+			s.recordKeys(ctx)
 		}
 		select {
 		case <-ctx.Done():
@@ -29,4 +35,32 @@ func (s *Server) watchRevoked(ctx context.Context) {
 		case <-tick.C:
 		}
 	}
+}
+
+// noteKey notes a configured key for recordKeys.
+func (s *Server) noteKey(account string, keys config.Credentials) {
+	s.unrecorded.Store(policy.ConfiguredKey{Number: policy.AccountNumber(account), AccessKey: keys.AccessKey, Secret: keys.SecretKey}, true)
+}
+
+// recordKeys records the keys that this process has had, so that each can be revoked later. The next call repeats what
+// fails; the status reports the causes, such as a full disk or a missing key file.
+func (s *Server) recordKeys(ctx context.Context) {
+	for noted := range s.unrecorded.Range {
+		k := noted.(policy.ConfiguredKey)
+		if s.core.Format() < cluster.Format5 || s.core.Identities.RecordConfiguredKey(ctx, &k) != nil {
+			return
+		}
+		s.unrecorded.Delete(k)
+	}
+}
+
+// retireStoredRoot ends the root credentials of the data directory, because the configuration has others. It runs only
+// when the store is open, so that a failed start changes nothing.
+func (s *Server) retireStoredRoot(stored config.Credentials) {
+	s.noteKey(config.AccountID(config.RootName), stored)
+	if err := config.RetireCredentials(s.cfg.DataDir, stored); err != nil {
+		s.env.Logger.Error("cannot remove replaced root credentials: revoke them with 'cairn user revoke'", "key", stored.AccessKey, "err", err)
+		return
+	}
+	s.env.Logger.Info("removed replaced root credentials", "key", stored.AccessKey, "file", config.CredentialsFile)
 }

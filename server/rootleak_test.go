@@ -29,10 +29,11 @@ func labWithNewSecret(t *testing.T, more ...func(*config.Config)) (l *lab, repla
 	write("secret-key", "root-secret-key")
 	l = newLab(t, append(more, compat, func(c *config.Config) { c.RootDir = dir })...)
 	return l, func(secret string) {
+		before := l.keys["root"]
 		write("secret-key", secret)
 		l.keys["root"], l.admin.SecretKey = [2]string{"ROOTKEY", secret}, secret
 		l.root = l.as("ROOTKEY", secret)
-		wait.Until(t, time.Minute, "the new secret to work", func() bool { return l.adminStatus(l.keys["root"], "/v1/workers") == 200 })
+		wait.Until(t, time.Minute, "the new secret", func() bool { return l.adminStatus(before, "/v1/workers") == 401 })
 	}
 }
 
@@ -164,7 +165,7 @@ func TestOnlyRootChangesItsFurtherKeys(t *testing.T) {
 	}
 }
 
-func TestRevokedRootCredentialsThatReturnAreReported(t *testing.T) {
+func TestRevokedRootCredentialsThatReturnAreRejected(t *testing.T) {
 	tier.CI(t)
 	l, replace := labWithNewSecret(t, firstNode(t))
 	ctx := t.Context()
@@ -172,7 +173,7 @@ func TestRevokedRootCredentialsThatReturnAreReported(t *testing.T) {
 		return l.ask("sts", "ROOTKEY", l.keys["root"][1], "", "Action", "GetSessionToken", "Version", "2011-06-15")
 	}
 	reported := func() bool {
-		st, err := admin.GetStatus.Call(ctx, l.admin, 0)
+		st, err := admin.GetStatus.Call(ctx, l.adminOf("watcher"), 0)
 		l.must(nil, err)
 		return slices.ContainsFunc(st.Conditions, func(c status.Condition) bool { return c.Name == "credentials-revoked" })
 	}
@@ -184,8 +185,14 @@ func TestRevokedRootCredentialsThatReturnAreReported(t *testing.T) {
 	l.sessionGets(200, session, "/team/a") // without a revocation, a rollback is harmless
 	replace("the-new-secret")
 	l.must(admin.RevokeKey.Call(ctx, l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY"}))
+	l.user("watcher", everything)
 
 	replace("root-secret-key")
+	l.wants(403, "root", "GET", "/team/a", nil)
+	console.expects(401, "POST", "/api/session", `{"name":"ROOTKEY","secret":"root-secret-key"}`)
+	if _, err := admin.GetStatus.Call(ctx, l.admin, 0); err == nil || !strings.Contains(err.Error(), "CAIRN_ROOT_SECRET_KEY") {
+		t.Errorf("got %v, want a refusal with the remedy", err)
+	}
 	l.sessionGets(403, session, "/team/a")
 	l.wantsJoin(false, "second", token)
 	console.expects(401, "GET", "/api/s3", "")
@@ -195,7 +202,7 @@ func TestRevokedRootCredentialsThatReturnAreReported(t *testing.T) {
 	}
 	wait.Until(t, time.Minute, "the condition", reported)
 	wait.Until(t, time.Minute, "the alarm", func() bool {
-		all, err := admin.GetAlarms.Call(ctx, l.admin, admin.None{})
+		all, err := admin.GetAlarms.Call(ctx, l.adminOf("watcher"), admin.None{})
 		return err == nil && slices.ContainsFunc(all.Alarms, func(a status.Alarm) bool { return a.ID == "credentials-revoked:first" })
 	})
 
@@ -245,4 +252,44 @@ func TestNewKeyGetsNoLeakedSecret(t *testing.T) {
 	m := l.mc("ROOTKEY", "root-secret-key")
 	m.call(http.StatusBadRequest, "PUT add-service-account", `!{"accessKey":"svc","secretKey":"leaked-secret"}`)
 	m.call(http.StatusBadRequest, "PUT add-user?accessKey=leaked", `!{"secretKey":"leaked-secret","status":"enabled"}`)
+}
+
+func TestRootSecretThatCreatedNothingCanBeRevoked(t *testing.T) {
+	tier.CI(t)
+	l, replace := labWithNewSecret(t)
+	l.must(admin.AddUser.Call(t.Context(), l.admin, &admin.UserSpec{Name: "app", Bucket: "team", AccessKey: "app", SecretKey: "secret-of-app"}))
+	replace("an-idle-secret")
+	replace("the-new-secret")
+	for _, key := range []string{"app", "ROOTKEY"} {
+		l.must(admin.RevokeKey.Call(t.Context(), l.admin, admin.RevokeRequest{AccessKey: key}))
+	}
+	for _, c := range []struct {
+		secret string
+		want   int
+	}{{"an-idle-secret", 403}, {"secret-of-app", 403}, {"a-fresh-secret", 200}} {
+		replace(c.secret)
+		l.wants(c.want, "root", "PUT", "/team/a", nil)
+		if got := l.adminStatus(l.keys["root"], "/v1/workers"); got != c.want {
+			t.Errorf("the admin API responds to %s with %d, want %d", c.secret, got, c.want)
+		}
+	}
+}
+
+func TestGeneratedRootCredentialsEndWhenOthersAreConfigured(t *testing.T) {
+	var dir string
+	var generated config.Credentials
+	l := newLab(t, func(c *config.Config) {
+		var err error
+		dir = c.DataDir
+		generated, _, err = config.EnsureCredentials(dir)
+		testkit.Must(t, err)
+	})
+	if _, err := config.ReadCredentials(dir); err == nil || !strings.Contains(err.Error(), "have ended") {
+		t.Errorf("got %v, want commands to learn that the file has no credentials", err)
+	}
+	l.must(admin.RevokeKey.Call(t.Context(), l.admin, admin.RevokeRequest{AccessKey: generated.AccessKey}))
+	next, created, err := config.EnsureCredentials(dir) // as a start without the variables does
+	if again, _ := config.ReadCredentials(dir); err != nil || !created || next.SecretKey == generated.SecretKey || again != next {
+		t.Errorf("got created %v and %v, want new credentials in the file", created, err)
+	}
 }

@@ -22,6 +22,7 @@ func (s *Server) watchRoot(ctx context.Context) {
 		case err == nil && keys != s.core.Root():
 			logged = ""
 			s.finder.SetKeys(config.AccountID(config.RootName), keys.AccessKey, keys.SecretKey)
+			s.noteKey(config.AccountID(config.RootName), keys)
 			s.core.SetRoot(keys)
 			s.env.Logger.Info("root credentials reloaded", "directory", s.cfg.RootDir)
 		}

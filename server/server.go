@@ -52,7 +52,9 @@ type Server struct {
 	sockets  *conns.Memory // nil: the kernel's limits suffice
 	refusals s3api.Refusals
 	ownToken string // see secureOwnRequests
-	state    struct {
+	// unrecorded contains the policy.ConfiguredKey values for recordKeys.
+	unrecorded sync.Map
+	state      struct {
 		sync.Mutex
 		s3Addr, adminAddr net.Addr // nil: the server is still starting
 		now               string
@@ -149,6 +151,8 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	go func() { failed <- adminServer.Serve(s.withAdminTLS(adminConns)) }()
 	clients := listeners{s3Listener, websites, consoles}
 	stopRejecting := s.rejectWhileStarting(ctx, &clients)
+	stored, unreadable := config.ReadCredentials(s.cfg.DataDir) // the operator may edit the file while the start waits
+	replaced := unreadable == nil && stored != s.root
 	s.core, err = s.openStore(ctx, startup)
 	stopRejecting()
 	if errors.Is(err, stoppedWaiting{}) {
@@ -156,7 +160,9 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	} else if err != nil {
 		return err
 	}
-	s.root = s.core.Root()
+	if s.root = s.core.Root(); replaced && stored != s.root {
+		s.retireStoredRoot(stored)
+	}
 	s.endFounding()
 	if s.env.SaveAddresses {
 		s.saveAddresses(identity.Directory, s3Listener.Addr(), adminListener.Addr())
@@ -375,7 +381,13 @@ func (s *Server) s3Config() s3api.Config {
 	for _, a := range s.cfg.Accounts {
 		accounts = append(accounts, credentials.Account{ID: a.ID, DisplayName: a.Name, AccessKey: a.AccessKey, SecretKey: a.SecretKey})
 	}
-	finder := credentials.New(credentials.Config{Accounts: accounts, Identities: s.core.Identities, Now: s.env.Now, Time: s.core.Groups.Time, Logger: s.env.Logger})
+	for _, a := range accounts {
+		s.noteKey(a.ID, config.Credentials{AccessKey: a.AccessKey, SecretKey: a.SecretKey})
+	}
+	finder := credentials.New(credentials.Config{
+		Accounts: accounts, Identities: s.core.Identities, RevokedHere: s.core.IsRevokedHere,
+		Now: s.env.Now, Time: s.core.Groups.Time, Logger: s.env.Logger,
+	})
 	s.finder = finder
 	queryAPI, jsonAPI := services(s.core, finder, s.cfg.Compat == config.CompatMinIO, s.env.Logger)
 	return s3api.Config{

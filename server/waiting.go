@@ -95,7 +95,7 @@ func (s *Server) recoveryAPI(requests chan<- *recoveryRequest, ended <-chan stru
 type rootOnlyGuard struct{ *credentials.Finder }
 
 // Root implements admin.Guard.
-func (rootOnlyGuard) Root(context.Context, string, string) {}
+func (rootOnlyGuard) Root(context.Context, string, string) error { return nil }
 
 // Allow implements admin.Guard.
 func (g rootOnlyGuard) Allow(ctx context.Context, c admin.Caller) (routing.Caller, error) {

@@ -145,7 +145,7 @@ groups:
         expr: max by (job, subject) (cairn_condition{condition="credentials-revoked"}) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Node {{ $labels.subject }} accepts revoked credentials"
+          summary: "Node {{ $labels.subject }} is configured with revoked credentials"
           action: "Configure a new secret key for root, or the account that status names, on every node. Restart the nodes that do not reload it"
       - alert: CairnSettings
         expr: max by (job, subject) (cairn_condition{condition="settings"}) > 0

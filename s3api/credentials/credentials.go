@@ -78,6 +78,8 @@ type Config struct {
 	// nil or the time is unknown, only the clock counts.
 	Time   func() cluster.Time
 	Logger *slog.Logger // default none
+	// RevokedHere reports whether this node's copy of the metadata has the revocation of a key; nil: it has no copy.
+	RevokedHere func(*policy.ConfiguredKey) bool
 }
 
 // Finder finds the owners of access keys. It is safe for concurrent use.
@@ -144,14 +146,25 @@ func (f *Finder) Latest(now time.Time) time.Time {
 	return now
 }
 
-// Account returns the account of the configuration that has an access key.
+// Account returns the account of the configuration that has an access key, without any lookup. It omits a key that was
+// revoked, or of which that is not known yet. Find decides about those.
 func (f *Finder) Account(accessKey string) (secret string, acct objects.Account, ok bool) {
 	a := f.configured(accessKey)
 	if a == nil {
 		return "", acct, false
 	}
-	return a.Secret, objects.Account{ID: a.account, DisplayName: a.name, ConfiguredKey: &a.ConfiguredKey}, true
+	if c := a.checked.Load(); c == nil && f.cfg.Identities != nil || c != nil && c.revoked {
+		return "", acct, false
+	}
+	return a.Secret, a.holder(), true
 }
+
+func (a *accountKey) holder() objects.Account {
+	return objects.Account{ID: a.account, DisplayName: a.name, ConfiguredKey: &a.ConfiguredKey}
+}
+
+// IsConfigured reports whether an access key is in the configuration, even if it was revoked.
+func (f *Finder) IsConfigured(accessKey string) bool { return f.configured(accessKey) != nil }
 
 // AccountExists reports whether the configuration has an account with this canonical user ID.
 func (f *Finder) AccountExists(id string) bool {
@@ -178,6 +191,9 @@ type Holder struct {
 func (f *Finder) Find(ctx context.Context, accessKey, token string, at time.Time) (Holder, error) {
 	if token != "" {
 		return f.session(ctx, accessKey, token, at)
+	}
+	if a := f.configured(accessKey); a != nil {
+		return f.findConfigured(ctx, a)
 	}
 	unknown := s3err.New(s3err.InvalidAccessKeyId, "", s3err.Field{Name: "AWSAccessKeyId", Value: accessKey})
 	if f.cfg.Identities == nil {

@@ -303,3 +303,27 @@ func TestLinkOfUnknownOriginDoesNotReturnWithANewKey(t *testing.T) {
 		t.Errorf("got %v, %v and %v, want the link to work, to pause and to end with the old key", before, disabled, deleted)
 	}
 }
+
+func TestConfiguredKeyIsCheckedBeforeItsFirstUse(t *testing.T) {
+	f, ctx := newFamily(t), t.Context()
+	old := credentials.Account{ID: "root-id", AccessKey: "OLD", SecretKey: "old-secret"}
+	f.must(f.service.RecordConfiguredKey(ctx, &policy.ConfiguredKey{Number: f.Directory.Number(), AccessKey: "OLD", Secret: old.SecretKey}))
+	f.revoke("OLD")
+	renamed, fresh := old, old
+	renamed.AccessKey, fresh.SecretKey = "RENAMED", "new-secret"
+	for a, works := range map[credentials.Account]bool{old: false, renamed: false, fresh: true} {
+		finder := credentials.New(credentials.Config{Accounts: []credentials.Account{a}, Identities: f.service,
+			RevokedHere: func(*policy.ConfiguredKey) bool { return !works }})
+		f.meta.CutOff(true)
+		_, _, unchecked := finder.Account(a.AccessKey)
+		_, inOutage := finder.Find(ctx, a.AccessKey, "", f.now)
+		if err := finder.CheckOperator(ctx, a.AccessKey); unchecked || inOutage == nil || (err == nil) != works {
+			t.Errorf("%+v without a majority: got %v, %v and %v, want no S3, and the local copy to decide", a, unchecked, inOutage, err)
+		}
+		f.meta.CutOff(false)
+		_, err := finder.Find(ctx, a.AccessKey, "", f.now)
+		if _, _, withoutLookup := finder.Account(a.AccessKey); (err == nil) != works || withoutLookup != works {
+			t.Errorf("%+v: got %v and %v, want works to be %v", a, err, withoutLookup, works)
+		}
+	}
+}

@@ -21,7 +21,7 @@ const (
 )
 
 // SignIn returns the owner of an access key and its secret, for users who sign in with them. Sign-ins with a password
-// use iam.Service. AccessDenied: there is no such key, or the secret is wrong. Busy: there were too many wrong keys
+// use iam.Service. AccessDenied: there is no such key, the secret is wrong, or it was revoked. Busy: there were too many wrong keys
 // from this address. remote is the RemoteAddr of an http.Request.
 func (f *Finder) SignIn(ctx context.Context, accessKey, secret, remote string) (*policy.Identity, error) {
 	return f.SignInWithProof(ctx, accessKey, remote, func(right string) bool { return subtle.ConstantTimeCompare([]byte(secret), []byte(right)) == 1 })
@@ -34,8 +34,8 @@ func (f *Finder) SignInWithProof(ctx context.Context, accessKey, remote string, 
 	}
 	var h Holder
 	var err error
-	if own, acct, ok := f.Account(accessKey); ok {
-		h = Holder{Secret: own, Account: acct}
+	if a := f.configured(accessKey); a != nil {
+		h = Holder{Secret: a.Secret, Account: a.holder()}
 	} else {
 		h, err = f.Find(ctx, accessKey, "", time.Time{})
 	}
@@ -45,6 +45,9 @@ func (f *Finder) SignInWithProof(ctx context.Context, accessKey, remote string, 
 	if err != nil || !proves(h.Secret) {
 		f.wrong.Count(remote, accessKey)
 		return nil, errs.New(errs.AccessDenied, "sign in", "", "The access key or its secret is wrong")
+	}
+	if err := f.CheckOperator(ctx, accessKey); err != nil {
+		return nil, err
 	}
 	if h.Used != nil {
 		h.Used("sts")
@@ -151,8 +154,10 @@ func (f *Finder) holdsStill(ctx context.Context, s *Session) error {
 		return err
 	}
 	accessKey, _, _ := strings.Cut(proof, " ")
-	secret, _, known := f.Account(accessKey)
-	if !known {
+	var secret string
+	if a := f.configured(accessKey); a != nil {
+		secret = a.Secret
+	} else {
 		c, err := f.cfg.Identities.Credential(ctx, accessKey)
 		if err != nil {
 			return err

@@ -9,14 +9,42 @@ import (
 	"strings"
 
 	"cairn/cluster/seal"
+	"cairn/cluster/sysstate"
 	"cairn/s3api/policy"
 	"cairn/s3api/rows"
+	"cairn/storage/errs"
 )
 
 // A key of the servers' configuration has no row in which to keep a serial, and nodes can have different ones for a
 // while. So its origin is computed: configured-ACCOUNT/ACCESSKEY:STORE-SECRET. Both parts of the serial are digests
-// under the identity key, so that a stolen drive does not help to guess the secret. A row exists only once the origin
+// under the identity key, so that a stolen drive does not help to guess the secret. It has an originRow only once it
 // has created a key or password, or was revoked.
+
+// configuredPrefix begins an empty row for each origin that a server has had, so that it can be revoked even if it has
+// created nothing. A primary does not replace these rows: each store has its own configuration.
+const configuredPrefix = "configured/"
+
+// IsAutomaticRow reports whether a server writes a row without any request.
+func IsAutomaticRow(key string) bool {
+	return key == identityKeyRow || strings.HasPrefix(key, configuredPrefix)
+}
+
+// RecordConfiguredKey records that a server has, or has had, a key in its configuration.
+func (s *Service) RecordConfiguredKey(ctx context.Context, k *policy.ConfiguredKey) error {
+	key, err := s.IdentityKey(ctx)
+	if err != nil {
+		return err
+	}
+	row, exists := configuredPrefix+ConfiguredOrigin(&key, k), false
+	err = s.view(ctx, func(t *rows.Tx) error {
+		exists, err = t.Has(row)
+		return err
+	})
+	if exists || err != nil {
+		return err
+	}
+	return s.changeLocal(ctx, func(t *rows.Tx) error { return t.Put(row, &originRow{}) })
+}
 
 // ConfiguredOrigin returns the origin of a configured key. identityKey is the result of IdentityKey.
 func ConfiguredOrigin(identityKey *seal.Key, k *policy.ConfiguredKey) string {
@@ -35,21 +63,35 @@ func IsConfiguredOrigin(origin string) bool {
 	return strings.HasPrefix(origin, policy.ConfiguredOriginPrefix)
 }
 
-// ConfiguredKeyRevoked reports whether RevokeKey has ended a key that is in the configuration nevertheless. It writes
-// nothing. Corrupt: that is unknown.
+// ConfiguredKeyRevoked reports whether RevokeKey has ended the secret of a key that is in the configuration nevertheless.
+// It writes nothing.
 func (s *Service) ConfiguredKeyRevoked(ctx context.Context, k *policy.ConfiguredKey) (revoked bool, err error) {
-	err = s.view(ctx, func(t *rows.Tx) error {
-		revoked = false
-		if page, _, err := t.Reader.IdentityPage(originsPrefix+policy.ConfiguredOriginPrefix+k.Number+"/", "", 1); len(page) == 0 {
-			return err // the identity key may not exist yet
-		}
-		key, err := s.identityKey(t)
-		if err == nil {
-			revoked, err = isRevokedOrigin(t, ConfiguredOrigin(&key, k))
-		}
+	err = s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) error {
+		revoked, err = s.ConfiguredKeyRevokedIn(r, k)
 		return err
 	})
 	return revoked, err
+}
+
+// ConfiguredKeyRevokedIn is ConfiguredKeyRevoked for one copy of the rows.
+func (s *Service) ConfiguredKeyRevokedIn(r sysstate.Reader, k *policy.ConfiguredKey) (bool, error) {
+	t := rows.New(r, operation)
+	key, err := s.identityKey(t)
+	if err == nil {
+		return s.isLeaked(t, &key, k.Secret, "")
+	}
+	// Without the identity key, secrets cannot be compared. Root must still be able to repair the store.
+	suspect := false
+	err = eachOfAll(t, originsPrefix+policy.ConfiguredOriginPrefix+k.Number+"/"+k.AccessKey+":", func(name string, value []byte) error {
+		var row originRow
+		suspect = suspect || decode(name, value, &row) != nil || row.Revoked
+		return nil
+	})
+	if suspect {
+		return false, errs.New(errs.Unavailable, "", k.AccessKey,
+			"a secret of this access key was revoked, and the store lacks the key to tell which: restore its key files, or configure another access key")
+	}
+	return false, err
 }
 
 // callerOrigin returns the origin of what the caller creates, or "". The identity key must exist.

@@ -60,9 +60,6 @@ const (
 	originsPerChange    = 200 // below sysstate.IdentityKeysMax
 )
 
-// checkEarlier is the advice for a configured key without any record, for which RevokeKey can end nothing.
-const checkEarlier = "For what it has created before, check the keys in 'cairn user list', and the share links in the console"
-
 // RevokeKey deletes an access key of any account, and ends everything that came from it, directly or not. Keys are only
 // deactivated, because the operator may recognize some. allow must accept what is found before it is changed. After an
 // error, another call completes the work. InvalidArgument: the key is in the configuration. For other errors,
@@ -77,8 +74,8 @@ func (s *Service) RevokeKey(ctx context.Context, q LeakQuery, allow func(*Leak) 
 		}
 		if err == nil && leak.InUse {
 			err = errs.New(errs.InvalidArgument, "", q.AccessKey,
-				"this key is in the configuration of the servers: replace it on every node, and then run this command again. "+
-					"If you have replaced its secret already, the old one has left nothing since the upgrade to 0.6.0. "+checkEarlier)
+				"this key is in the configuration of the servers, and there is no record of an earlier secret: "+
+					"replace it on every node, and then run this command again")
 		}
 		if err != nil {
 			return nil, err
@@ -144,8 +141,8 @@ func (s *Service) FindLeak(ctx context.Context, q LeakQuery) (leak *Leak, err er
 			return err
 		} else if len(leak.origins) == 0 {
 			return errs.New(errs.NotFound, "", errs.Clip(q.AccessKey), "there is no record of this access key: 'cairn user list' shows "+
-				"the present ones. If it is temporary, or was deleted before the upgrade to 0.5.0 was finalized, disable its user to end "+
-				"its sessions. If it was in the configuration, nothing is left that it has created since the upgrade to 0.6.0. "+checkEarlier)
+				"the present ones. To end temporary credentials, revoke the key from which they came. "+
+				"If the key was removed in an earlier release, check that list and the console's share links for what it has created")
 		}
 		if err := leak.follow(t, q, created); err != nil || !leak.Configured {
 			return err
@@ -190,6 +187,10 @@ func (l *Leak) findSecrets(t *rows.Tx, q LeakQuery) (created map[string][]string
 		add(origin)
 		return nil
 	})
+	err = errors.Join(err, eachOfAll(t, configuredPrefix, func(origin string, _ []byte) error {
+		add(origin)
+		return nil
+	}))
 	for _, origin := range q.Used {
 		if IsConfiguredOrigin(origin) {
 			add(origin)

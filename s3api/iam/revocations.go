@@ -134,21 +134,32 @@ func (d *Directory) checkNotLeaked(ctx context.Context, k ChosenKey, seals *seal
 				return nil
 			}
 		}
-		leaked, err := wasConfigured(t, seals, k.Secret)
-		for number := range d.s.accounts {
-			if err != nil || number == d.number && replayOf(ctx).Source != "" {
-				continue
-			}
-			var list []revocationEntry
-			key, own := locateRevocation(number, RevocableSecret(k.ID, k.Secret))
-			list, err = (&revocationRows{s: d.s, t: t, seals: seals}).read(key)
-			leaked = leaked || slices.ContainsFunc(list, func(e revocationEntry) bool { return e.Leaked && e.Subject == own.Subject })
+		except := ""
+		if replayOf(ctx).Source != "" {
+			except = d.number
 		}
+		leaked, err := d.s.isLeaked(t, seals, k.Secret, except)
 		if leaked {
 			return refuse(InvalidInput, "This secret key has leaked, and was revoked: choose a new one")
 		}
 		return err
 	})
+}
+
+// isLeaked reports whether RevokeKey has ended a secret, of whichever access key. It ignores the stored keys of the
+// account with the number except.
+func (s *Service) isLeaked(t *rows.Tx, seals *seal.Key, secret, except string) (bool, error) {
+	leaked, err := wasConfigured(t, seals, secret)
+	for number := range s.accounts {
+		if err != nil || number == except {
+			continue
+		}
+		var list []revocationEntry
+		key, own := locateRevocation(number, RevocableSecret("", secret))
+		list, err = (&revocationRows{s: s, t: t, seals: seals}).read(key)
+		leaked = leaked || slices.ContainsFunc(list, func(e revocationEntry) bool { return e.Leaked && e.Subject == own.Subject })
+	}
+	return leaked, err
 }
 
 // RecordsRevocations reports whether the store's format has records of revocations.

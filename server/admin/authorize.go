@@ -15,8 +15,8 @@ import (
 type Guard interface {
 	// Allow returns the caller's account and name. Errors: *KeysError; AccessDenied names the missing permission.
 	Allow(ctx context.Context, c Caller) (routing.Caller, error)
-	// Root is called for each request with the root credentials, which need no permission.
-	Root(ctx context.Context, accessKey, secretKey string)
+	// Root is called for each request with the root credentials, which need no permission. AccessDenied: they were revoked.
+	Root(ctx context.Context, accessKey, secretKey string) error
 	// Delay is called before root's secret is compared. If the address has sent too many wrong ones, it waits, and then
 	// returns Busy.
 	Delay(ctx context.Context, accessKey, remote string) error
@@ -133,7 +133,9 @@ func (a *authorizer) allow(r *http.Request, route *routing.Route, presented *cre
 	}
 	if isRoot && presented.proves(rootSecret) {
 		if a.cfg.Guard != nil {
-			a.cfg.Guard.Root(r.Context(), rootKey, rootSecret)
+			if err := a.cfg.Guard.Root(r.Context(), rootKey, rootSecret); err != nil {
+				return routing.Caller{}, err
+			}
 		}
 		return routing.Caller{Account: "root", User: "root"}, nil // not the account's ID, so that its users cannot use up root's share
 	}

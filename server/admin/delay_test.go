@@ -15,7 +15,7 @@ type delayingGuard struct {
 }
 
 func (g delayingGuard) Delay(context.Context, string, string) error { return g.result }
-func (delayingGuard) Root(context.Context, string, string)          {}
+func (delayingGuard) Root(context.Context, string, string) error    { return nil }
 
 func TestRootSecretIsComparedOnlyAfterTheDelay(t *testing.T) {
 	for result, admitted := range map[error]bool{nil: true, errs.New(errs.Busy, "", "", ""): true, context.Canceled: false} {

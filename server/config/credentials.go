@@ -36,6 +36,16 @@ type credentialsFile struct {
 	Format    int    `json:"format"` // 1
 	AccessKey string `json:"access_key"`
 	SecretKey string `json:"secret_key"`
+	// Retired means that the configuration has replaced the credentials of this file. Its keys are then random ones that
+	// only keep it valid for earlier releases. The file stays, because a missing one is restored from the drives.
+	Retired bool `json:"retired,omitempty"`
+}
+
+// RetiredError reports a CredentialsFile whose credentials the configuration has replaced.
+type RetiredError struct{ Path string }
+
+func (e *RetiredError) Error() string {
+	return "the credentials in " + e.Path + " have ended, because the server was started with others from its variables or configuration file"
 }
 
 // AccountID is the canonical user id of an account that was configured without
@@ -76,15 +86,15 @@ func (c *Config) RootFrom() string {
 // then). It creates the file so that only its owner can read it: see MakePrivate.
 func EnsureCredentials(dir string) (keys Credentials, created bool, err error) {
 	keys, err = ReadCredentials(dir)
-	if !errors.Is(err, fs.ErrNotExist) {
+	_, retired := errors.AsType[*RetiredError](err)
+	if !retired && !errors.Is(err, fs.ErrNotExist) {
 		return keys, false, err
 	}
-	keys = Credentials{}
-	if keys.AccessKey, err = draw(20, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"); err != nil {
+	if keys, err = generateCredentials(); err != nil {
 		return Credentials{}, false, err
 	}
-	if keys.SecretKey, err = draw(40, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"); err != nil {
-		return Credentials{}, false, err
+	if retired {
+		return keys, true, PutCredentials(dir, keys)
 	}
 	if err := vfsx.MakeDir(vfsx.OS(), dir); err != nil {
 		return Credentials{}, false, fmt.Errorf("create the data directory: %w", err)
@@ -100,7 +110,27 @@ func EnsureCredentials(dir string) (keys Credentials, created bool, err error) {
 	return keys, true, nil
 }
 
-// ReadCredentials reads the root keys kept in dir. The error is fs.ErrNotExist if there are none.
+func generateCredentials() (keys Credentials, err error) {
+	if keys.AccessKey, err = draw(20, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"); err != nil {
+		return Credentials{}, err
+	}
+	keys.SecretKey, err = draw(40, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789")
+	return keys, err
+}
+
+// RetireCredentials removes old from the file in dir, unless that has other credentials by now.
+func RetireCredentials(dir string, old Credentials) error {
+	if there, err := ReadCredentials(dir); err != nil || there != old {
+		return err
+	}
+	unused, err := generateCredentials()
+	if err != nil {
+		return err
+	}
+	return putCredentials(dir, credentialsFile{Format: 1, AccessKey: unused.AccessKey, SecretKey: unused.SecretKey, Retired: true})
+}
+
+// ReadCredentials reads the root keys kept in dir. The error is fs.ErrNotExist or a *RetiredError if there are none.
 func ReadCredentials(dir string) (Credentials, error) {
 	path := filepath.Join(dir, CredentialsFile)
 	f, err := os.Open(path)
@@ -115,25 +145,34 @@ func ReadCredentials(dir string) (Credentials, error) {
 	if err != nil {
 		return Credentials{}, err
 	}
-	return ParseCredentials(path, data)
+	in, err := parseCredentials(path, data)
+	if err == nil && in.Retired {
+		return Credentials{}, &RetiredError{path}
+	}
+	return Credentials{in.AccessKey, in.SecretKey}, err
 }
 
 // ParseCredentials parses the content of a CredentialsFile. Its errors name path.
 func ParseCredentials(path string, data []byte) (Credentials, error) {
+	in, err := parseCredentials(path, data)
+	return Credentials{in.AccessKey, in.SecretKey}, err
+}
+
+func parseCredentials(path string, data []byte) (credentialsFile, error) {
 	text, err := textfile.Decode(data) // an operator may have edited it
 	if err != nil {
-		return Credentials{}, fmt.Errorf("%s: %w", path, err)
+		return credentialsFile{}, fmt.Errorf("%s: %w", path, err)
 	}
 	var in credentialsFile
 	err = json.Unmarshal([]byte(text), &in)
 	if syntax := (*json.SyntaxError)(nil); errors.As(err, &syntax) { // its message could quote a part of the secret
-		return Credentials{}, fmt.Errorf("%s is not valid JSON at line %d: check the commas and quotes before that place, or restore it from a backup",
+		return credentialsFile{}, fmt.Errorf("%s is not valid JSON at line %d: check the commas and quotes before that place, or restore it from a backup",
 			path, textfile.LineOf(text, max(int(syntax.Offset)-1, 0)))
 	}
 	if err != nil || in.Format != 1 || in.AccessKey == "" || in.SecretKey == "" {
-		return Credentials{}, fmt.Errorf("%s is not a credentials file of this version: restore it from a backup, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY", path)
+		return credentialsFile{}, fmt.Errorf("%s is not a credentials file of this version: restore it from a backup, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY", path)
 	}
-	return Credentials{in.AccessKey, in.SecretKey}, nil
+	return in, nil
 }
 
 // PutCredentials saves keys as the root credentials in dir, replacing any existing ones.
@@ -141,7 +180,11 @@ func PutCredentials(dir string, keys Credentials) error {
 	if there, err := ReadCredentials(dir); err == nil && there == keys {
 		return nil
 	}
-	data, err := keys.encode()
+	return putCredentials(dir, keys.file())
+}
+
+func putCredentials(dir string, file credentialsFile) error {
+	data, err := file.encode()
 	if err == nil {
 		err = vfsx.MakeDir(vfsx.OS(), dir)
 	}
@@ -154,16 +197,19 @@ func PutCredentials(dir string, keys Credentials) error {
 	return nil
 }
 
-// encode is what CredentialsFile holds.
-func (c Credentials) encode() ([]byte, error) {
-	data, err := json.MarshalIndent(credentialsFile{Format: 1, AccessKey: c.AccessKey, SecretKey: c.SecretKey}, "", "  ")
+func (c Credentials) file() credentialsFile {
+	return credentialsFile{Format: 1, AccessKey: c.AccessKey, SecretKey: c.SecretKey}
+}
+
+func (f credentialsFile) encode() ([]byte, error) {
+	data, err := json.MarshalIndent(f, "", "  ")
 	return append(data, '\n'), err
 }
 
 // createCredentials creates CredentialsFile, or returns fs.ErrExist. The file appears complete or not at all, because
 // link gives a finished file its name. On a file system without hard links, createUnderLock does the same.
 func createCredentials(dir string, keys Credentials, link func(from, to string) error) error {
-	data, err := keys.encode()
+	data, err := keys.file().encode()
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,12 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/cockroachdb/pebble/v2"
+
+	"cairn/cluster"
+	"cairn/cluster/sysstate"
 	"cairn/proto/nodepb"
+	"cairn/s3api/policy"
 	"cairn/server/config"
 )
 
@@ -25,12 +30,22 @@ func (c *Core) SetRoot(keys config.Credentials) { c.reloadedRoot.Store(&keys) }
 // SetRevokedAccounts sets the accounts whose configured credentials were revoked, for the condition credentials-revoked.
 func (c *Core) SetRevokedAccounts(names []string) { c.revoked.Store(&names) }
 
+// IsRevokedHere reports whether this node's copy of the system group has the revocation of a configured key. It needs
+// no majority. The copy may be outdated, but a revocation is never undone.
+func (c *Core) IsRevokedHere(k *policy.ConfiguredKey) (revoked bool) {
+	err := c.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) (err error) {
+		revoked, err = c.Identities.ConfiguredKeyRevokedIn(sysstate.NewView(r), k)
+		return err
+	})
+	return err == nil && revoked
+}
+
 func (c *Core) revokedTrouble() string {
 	names := c.revoked.Load()
 	if names == nil || len(*names) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("Anyone who has the leaked secret can use the store again. Configure a new secret key for %s on every node, "+
+	return fmt.Sprintf("Clients that use them are rejected. Configure a new secret key for %s on every node, "+
 		"and restart the nodes that do not reload it", strings.Join(*names, ", "))
 }
 

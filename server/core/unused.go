@@ -12,6 +12,7 @@ import (
 
 	"cairn/cluster/controller"
 	"cairn/cluster/sysstate"
+	"cairn/s3api/iam"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
 	"cairn/storage/drive"
@@ -136,7 +137,7 @@ func (c *Core) storeUse(ctx context.Context) (proof string, err error) {
 	automatic := []string{"kms/b/", "kms/gone/", "usage/", "usagebatch/"} // rows that 'cairn try' leaves behind
 	err = sole.Meta.SysRead(ctx, func(r pebble.Reader) (err error) {
 		proof, err = sysstate.Use(r, func(key string) bool {
-			return key == "alarms" || key == "kms/ring" || key == "kms/k/store" ||
+			return key == "alarms" || key == "kms/ring" || key == "kms/k/store" || iam.IsAutomaticRow(key) ||
 				slices.ContainsFunc(automatic, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 		})
 		return err

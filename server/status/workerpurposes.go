@@ -44,7 +44,7 @@ func WorkerPurposes() map[string]string {
 		"node certificate":      "renews the node's certificate",
 		"certificate authority": "replaces the certificate authority",
 		"root credentials":      "reloads the root credentials",
-		"revoked credentials":   "checks that no configured key was revoked",
+		"revoked credentials":   "records the configured keys, and checks that none was revoked",
 		"TLS certificate":       "reloads the S3 certificate",
 		"keys":                  "rotates and deletes encryption keys",
 		"key services":          "checks external key services",

@@ -4,12 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
+	"strings"
 	"time"
 
 	"cairn/s3api/sigv4"
 	"cairn/server/admin"
-	"cairn/server/status"
 )
 
 // leakedKey is a key with the credentials that came from it. It is a part of the reference.
@@ -49,7 +48,7 @@ func leakKey(c *call) error {
 }
 
 // leakRoot gives a single machine other root credentials, creates a user with them, and replaces them again. The user
-// must work until the old credentials are revoked, and no longer. If these then return, status must say so.
+// must work until the old credentials are revoked, and no longer. If these then return, they must be rejected.
 func leakRoot(c *call) error {
 	s := c.site
 	if len(c.sites) > 1 || s.layout.cluster || s.format <= format4 || !s.calm() {
@@ -79,15 +78,14 @@ func leakRoot(c *call) error {
 	if c.count(AccessReturned); s.acceptsAny(c.Bucket, append(created, leaked)) {
 		c.violate(AccessReturned, "the revoked root credentials, or the key of %s that they created, can list %s", name, c.Bucket)
 	}
-	restartWith(leaked)
-	if s.acceptsAny(c.Bucket, append(created, session)) {
-		c.violate(AccessReturned, "a key or session of the revoked root credentials has returned with them, and can list %s", c.Bucket)
+	s.machines[0].stop()
+	s.root = leaked
+	s.machines[0].start() // awaitService would need root
+	if !eventually(time.Minute, func() bool { _, err := s.status(); return err != nil && strings.Contains(err.Error(), "were revoked") }) {
+		c.violate(AccessReturned, "the revoked root credentials have returned, and status does not reject them")
 	}
-	if !eventually(time.Minute, func() bool {
-		st, err := s.status()
-		return err == nil && slices.ContainsFunc(st.Conditions, func(c status.Condition) bool { return c.Name == "credentials-revoked" })
-	}) {
-		c.violate(AccessReturned, "the revoked root credentials work again, and status does not say so")
+	if s.acceptsAny(c.Bucket, append(created, session, leaked)) {
+		c.violate(AccessReturned, "the revoked root credentials have returned, and they, their key or their session can list %s", c.Bucket)
 	}
 	restartWith(own)
 	return settle(c) // it checks that the users of the present credentials still work

@@ -15,8 +15,8 @@ import (
 
 // The names of the operations that need the console, which otherwise would only slow down each start.
 const (
-	shareOperation  = "share"
-	signInOperation = "sign-in-without-majority"
+	shareOperation          = "share"
+	signInOperation         = "sign-in-without-majority"
 	bucketCommandsOperation = "bucket-commands"
 )
 

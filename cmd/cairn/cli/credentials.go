@@ -53,6 +53,9 @@ func (c *credentialsCmd) Run(ctx context.Context, d Deps) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("no root credentials in %s: the server generates them on its first start. Specify its data directory with --data-dir, or its configuration file with --config%s", filepath.Dir(from), elsewhere(&cfg))
 		}
+		if _, retired := errors.AsType[*config.RetiredError](err); retired {
+			return fmt.Errorf("%w: run this command with the same variables or --config", err)
+		}
 		if err != nil {
 			return err
 		}
@@ -66,7 +69,7 @@ func (c *credentialsCmd) Run(ctx context.Context, d Deps) error {
 	// All but the lines for aws-cli is a comment, so that a shell can take in the whole.
 	terminal.Fprintf(d.Stdout, "# The root credentials, from %s%s\n#\n#     access key  %s\n#     secret key  %s\n#\n", from, elsewhere(&cfg), keys.AccessKey, keys.SecretKey)
 	if err == nil && kept != keys {
-		terminal.Fprintf(d.Stdout, "# %s contains different credentials. A server with the credentials above ignores them.\n", filepath.Join(cfg.DataDir, config.CredentialsFile))
+		terminal.Fprintf(d.Stdout, "# %s contains different credentials. A server with the credentials above removes them.\n", filepath.Join(cfg.DataDir, config.CredentialsFile))
 	}
 	terminal.Fprintf(d.Stdout, "%s", exports("", endpoint(&cfg), cfg.Region, keys))
 	return nil

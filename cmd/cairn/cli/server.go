@@ -87,6 +87,10 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 	if cfg.RootAccessKey == "" {
 		show = credentialsCommand(&cfg)
 	}
+	_, err = config.ReadCredentials(cfg.DataDir)
+	if _, retired := errors.AsType[*config.RetiredError](err); retired && cfg.RootAccessKey == "" {
+		logger.Warn("root credentials no longer configured, generating new ones: to use your own, set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY")
+	}
 	keys, generated, err := cfg.Root()
 	if err != nil {
 		return err

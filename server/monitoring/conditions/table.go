@@ -148,7 +148,7 @@ func ofKeys() []Row {
 	}, {
 		Name: "credentials-revoked", Severity: status.Critical,
 		When:  "the configuration has credentials that were revoked, as after the rollback of a deployment",
-		Title: "Node %s accepts revoked credentials",
+		Title: "Node %s is configured with revoked credentials",
 		Do:    "Configure a new secret key for root, or the account that status names, on every node. Restart the nodes that do not reload it",
 		find:  reported("credentials-revoked"),
 	}, {

@@ -50,7 +50,7 @@ func unadvised() map[string]string {
 		"class-weaker": "it needs a full store of an earlier release: TestUpgradeProtectsColderClassesWhereTheyFit in test/integration/background follows its advice",
 		"cold-drives":  "TestArchivesStaySafeOnTooFewOrFullColdDrives in test/integration/background follows its advice",
 
-		"credentials-revoked": "TestRevokedRootCredentialsThatReturnAreReported in server follows its advice",
+		"credentials-revoked": "TestRevokedRootCredentialsThatReturnAreRejected in server follows its advice",
 
 		"lifecycle-late": "it needs days: TestLateRuleIsReportedUntilItsCauseEnds in test/integration/background",
 	}
