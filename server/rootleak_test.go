@@ -179,16 +179,18 @@ func TestRevokedRootCredentialsThatReturnAreRejected(t *testing.T) {
 	}
 	l.wants(200, "root", "PUT", "/team/a", nil)
 	l.user("created", allOwn)
+	l.user("watcher", everything)
 	session, console, token := l.sessionIn(newSession()), l.browserOf("root"), l.joinToken("root")
 	replace("the-new-secret")
 	replace("root-secret-key")
 	l.sessionGets(200, session, "/team/a") // without a revocation, a rollback is harmless
 	replace("the-new-secret")
-	l.must(admin.RevokeKey.Call(ctx, l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY"}))
-	l.user("watcher", everything)
+	l.must(admin.RevokeKey.Call(ctx, l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY", Keep: []string{l.keys["watcher"][0]}}))
 
 	replace("root-secret-key")
-	l.wants(403, "root", "GET", "/team/a", nil)
+	if got := get(ctx, l.root, "team", "a"); got != "InvalidAccessKeyId" {
+		t.Errorf("root gets %q, want InvalidAccessKeyId", got)
+	}
 	console.expects(401, "POST", "/api/session", `{"name":"ROOTKEY","secret":"root-secret-key"}`)
 	if _, err := admin.GetStatus.Call(ctx, l.admin, 0); err == nil || !strings.Contains(err.Error(), "CAIRN_ROOT_SECRET_KEY") {
 		t.Errorf("got %v, want a refusal with the remedy", err)
@@ -196,9 +198,11 @@ func TestRevokedRootCredentialsThatReturnAreRejected(t *testing.T) {
 	l.sessionGets(403, session, "/team/a")
 	l.wantsJoin(false, "second", token)
 	console.expects(401, "GET", "/api/s3", "")
-	l.wants(403, "created", "GET", "/team/a", nil)
-	if text := newSession(); !strings.Contains(text, "were revoked: replace them") {
-		t.Errorf("got %s, want a refusal with the remedy", text)
+	if got := get(ctx, l.as(l.keys["created"][0], l.keys["created"][1]), "team", "a"); got != "InvalidAccessKeyId" {
+		t.Errorf("the key that root has created gets %q, want InvalidAccessKeyId", got)
+	}
+	if text := newSession(); !strings.Contains(text, "InvalidClientTokenId") {
+		t.Errorf("got %s, want STS to reject the key", text)
 	}
 	wait.Until(t, time.Minute, "the condition", reported)
 	wait.Until(t, time.Minute, "the alarm", func() bool {
@@ -268,7 +272,9 @@ func TestRootSecretThatCreatedNothingCanBeRevoked(t *testing.T) {
 		want   int
 	}{{"an-idle-secret", 403}, {"secret-of-app", 403}, {"a-fresh-secret", 200}} {
 		replace(c.secret)
-		l.wants(c.want, "root", "PUT", "/team/a", nil)
+		if _, err := l.root.ListBuckets(t.Context(), &s3.ListBucketsInput{}); (err == nil) != (c.want == 200) {
+			t.Errorf("S3 responds to %s with %v, want %d", c.secret, err, c.want)
+		}
 		if got := l.adminStatus(l.keys["root"], "/v1/workers"); got != c.want {
 			t.Errorf("the admin API responds to %s with %d, want %d", c.secret, got, c.want)
 		}

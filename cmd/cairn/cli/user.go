@@ -432,7 +432,7 @@ func (f *keyFlags) printEffects(d Deps, u *admin.User, enabled bool) {
 	}
 	switch {
 	case f.Key != "" && !enabled && !u.Disabled:
-		terminal.Fprintf(d.Stdout, sessionsRemain, quote(f.Key))
+		terminal.Fprintf(d.Stdout, keyEnded, quote(f.Key))
 	case f.Key != "" && enabled && u.Disabled:
 		terminal.Fprintf(d.Stdout, "The user is disabled, so the key works only after 'cairn user enable %s'.\n", f.Name)
 	case f.Key == "" && !enabled:
@@ -448,7 +448,8 @@ func (f *keyFlags) printEffects(d Deps, u *admin.User, enabled bool) {
 
 const suspendedByParent = "The service account is suspended, because its user %s is deleted, is disabled or has only inactive keys.\n"
 
-const sessionsRemain = "This does not end STS sessions and share links that were created with the key. If it has leaked, run 'cairn user revoke %s'.\n"
+const keyEnded = "The key's sessions and share links stop with it. " +
+	"If it has leaked, end the keys that it has created too: cairn user revoke %s\n"
 
 const rulesStop = "If the user has written replication rules, they send nothing more. To take them over, put them again unchanged."
 
@@ -477,7 +478,7 @@ func (c *userDeleteCmd) Run(ctx context.Context, d Deps) error {
 	if c.Which.Key == "" {
 		terminal.Fprintln(d.Stdout, rulesStop)
 	} else {
-		terminal.Fprintf(d.Stdout, sessionsRemain, quote(c.Which.Key))
+		terminal.Fprintf(d.Stdout, keyEnded, quote(c.Which.Key))
 	}
 	return err
 }
