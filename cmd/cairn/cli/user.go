@@ -60,6 +60,9 @@ If the bucket has versioning, the user cannot delete old versions: you can resto
 // Run is called by kong.
 func (a *userCreateCmd) Run(ctx context.Context, d Deps) error {
 	spec := &admin.UserSpec{Name: a.Name, Bucket: a.Bucket, Prefix: a.Prefix, Write: a.ReadWrite, DeleteVersions: a.Versions}
+	if a.Prefix != "" && !strings.HasSuffix(a.Prefix, "/") {
+		return usage(fmt.Errorf("--prefix %q would also allow keys such as %q: end it with a slash", a.Prefix, a.Prefix+"-private/file"))
+	}
 	if a.Versions && !a.ReadWrite {
 		return usage(errors.New("--delete-versions needs --read-write"))
 	}
@@ -80,9 +83,6 @@ func (a *userCreateCmd) Run(ctx context.Context, d Deps) error {
 	}
 	if k.Warning != "" {
 		terminal.Fprintf(d.Stderr, "warning: %s\n", k.Warning)
-	}
-	if a.Prefix != "" && !strings.HasSuffix(a.Prefix, "/") {
-		terminal.Fprintf(d.Stderr, "warning: the prefix does not end with a slash, so it also allows keys such as %s2/file\n", a.Prefix)
 	}
 	return printKey(d.Stdout, client, &k, a.JSON, fmt.Sprintf("aws s3 ls %s", quote("s3://"+a.Bucket+"/"+a.Prefix)))
 }

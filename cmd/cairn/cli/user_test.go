@@ -159,11 +159,14 @@ func (*suspendedKeeper) User(_ context.Context, name string) (*admin.User, error
 	return &admin.User{Name: name, Parent: "ann", Suspended: true}, nil
 }
 
+func TestPrefixOfAUserMustBeAFolder(t *testing.T) {
+	dir, addr := runningAs(t, &suspendedKeeper{})
+	newSession(t).want(ExitUsage, "user create backup --bucket photos --read-only --prefix logs -d "+dir+" --admin "+addr, "end it with a slash")
+}
+
 func TestUserCommandsWarnOfSurprises(t *testing.T) {
 	dir, addr := runningAs(t, &suspendedKeeper{})
 	for command, want := range map[string]string{
-		"add backup --bucket photos --read-only --prefix client-01": "client-012/file",
-
 		"disable backup --key AKIAB":      "sessions and share links",
 		"disable (account) --key AKIAB":   "sessions and share links",
 		"remove backup --key AKIAB --yes": "sessions and share links",
