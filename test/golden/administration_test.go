@@ -66,6 +66,8 @@ func (o *observer) history(s *store) {
 		{do: "POST /v1/bucket/history?bucket=files&days=many"},
 		{do: "GET /v1/bucket/history?bucket=files", varies: true},
 		{do: "GET /v1/bucket/history?bucket=missing"},
+		{do: "GET /v1/bucket/links?bucket=files"},
+		{do: "DELETE /v1/bucket/links?bucket=files"},
 		{do: "GET /v1/bucket/changes?bucket=files&since=$THEN", varies: true, sends: []string{"changes"}},
 		{do: "GET /v1/bucket/past?bucket=files&at=$THEN", varies: true, until: "^200"},
 		{do: "GET /v1/bucket/restore/plan?bucket=files&at=$THEN&examples=1", varies: true, sends: []string{"plan"}},

@@ -142,7 +142,7 @@ async function otherWays(bucket) {
   const blocked = (name) => !!block && one(block, name)?.textContent === 'true';
   const unknown = [!ownership && 'ACLs', !site && 'website', !shared && 'share links'].filter(Boolean);
   return [
-    ownership && one(ownership, 'ObjectOwnership')?.textContent !== 'BucketOwnerEnforced' && !blocked('IgnorePublicAcls') && 'ACLs are enabled, so the ACL of the bucket or of an object can make it public.',
+    ownership && one(ownership, 'Rule/ObjectOwnership')?.textContent !== 'BucketOwnerEnforced' && !blocked('IgnorePublicAcls') && 'ACLs are enabled, so the ACL of the bucket or of an object can make it public.',
     site && (one(site, 'IndexDocument') || one(site, 'RedirectAllRequestsTo')) && 'The bucket’s website serves redirects and public objects.',
     shared?.links > 0 && (blocked('BlockPublicPolicy') || blocked('RestrictPublicBuckets') ? `The public access block stops ${plural(shared.links, 'share link')}.`
       : `The bucket has ${plural(shared.links, 'share link')}. Its menu lists and revokes them.`),
