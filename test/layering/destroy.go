@@ -107,6 +107,8 @@ func destroyers() map[string]proof {
 		// Share links.
 		"server/console/links.add":    {"links that have ended", "the store's own time has reached their expiration date, or their creator was deleted or disabled", "server/console/links TestLinksAreLimited"},
 		"server/console/links.Revoke": {"a link", "its creator or an administrator asks for it", "server/console/links TestManagingLinksNeedsOwnershipOrPermission"},
+		"server/console/links.RevokeBucket": {"the links to a bucket", "its owner or an administrator asks for it",
+			"server TestOwnerOfABucketEndsTheLinksOfAllUsers"},
 
 		// Restored metadata.
 		"cluster/controller.swapDrive": {"the directory in which the restored stores were built", "they have left it, for names that aside.Move has just vacated", "test/integration/backup TestPowerCutsWhileRestoring, TestRestoreDeletesNoMetadata"},
@@ -160,12 +162,12 @@ func destroyers() map[string]proof {
 		"cluster/raftlog.repairManifest": {"a damaged manifest", "its mirror is intact, and has every record that Pebble has acted on", "cluster/raftlog TestStoreSurvivesDamageOfItsManifestOrMirror"},
 		"cluster/raftlog.replace": {"a damaged copy of a table", "the other copy was just read and is intact, and the new file is durable",
 			"cluster/raftlog TestDamageOfBothCopiesIsReported, cluster/raftlog TestDuplicatedLogSurvivesAnyLostSector"},
-		"cluster/raftlog.activate": {"an incomplete copy of a table", scratch, ""},
-		"cluster/raftlog.remove":         {"a file", fileSystem, ""},
-		"cluster/raftlog.Remove":         {"a file", fileSystem, ""},
-		"cluster/raftlog.RemoveAll":      {"files", fileSystem, ""},
-		"cluster/raftlog.Rename":         {"a file", fileSystem, ""},
-		"cluster/raftlog.ReuseForWrite":  {"a file", fileSystem, ""},
+		"cluster/raftlog.activate":      {"an incomplete copy of a table", scratch, ""},
+		"cluster/raftlog.remove":        {"a file", fileSystem, ""},
+		"cluster/raftlog.Remove":        {"a file", fileSystem, ""},
+		"cluster/raftlog.RemoveAll":     {"files", fileSystem, ""},
+		"cluster/raftlog.Rename":        {"a file", fileSystem, ""},
+		"cluster/raftlog.ReuseForWrite": {"a file", fileSystem, ""},
 
 		// Keys and certificates.
 		"storage/vfsx.replaceSeen": {"a file that may hold the only copy of a key", "the caller has read that very file",
@@ -184,13 +186,15 @@ func destroyers() map[string]proof {
 		"server/core.made":                   {"the sealed certificate authority of a store that was being created", "the store exists, and has it in its metadata", "server/core TestInterruptedInit"},
 		"server/core.makeAuthority":          {"the certificate authority of a store that is being created", "there is no certificate with its key, or that is of a store that was never completed", "server/core TestInterruptedInit, TestInterruptedAdoptionKeepsItsKey, TestNewClusterOverwritesNoCertificate"},
 		"server/keys/escrow.WriteIdentity":   {"the certificate of a node, with the cluster's key", "the new one was signed by the cluster for this node; or the node belongs to no cluster, and an operator has it join one; or as for makeAuthority", "test/integration/cores TestTheAuthorityIsReplaced"},
-		"server/config.PutCredentials":       {"the root credentials of a node", "they are those of the cluster that the node joins, or that cairn dev starts; they encrypt nothing", ""},
-		"s3api/kms.remove":                   {"a master key", "its deletion is still scheduled and due by the store's time, in the same transaction", "s3api/kms TestCancelledWhileItIsDeleted"},
-		"s3api/iam.*":                        {"users, groups, roles, policies and records of sign-outs and join tokens", "a caller with the permission named it, the primary site has removed it, or the record has expired or is damaged; the transaction fails if the row has changed", "cluster/sysstate TestIdentities"},
-		"cluster/sysstate.changeIdentities":  {"a row of users, keys or the audit trail", "it has the generation that the caller read, unless the command waives that", "cluster/sysstate TestIdentities"},
-		"cluster/sysstate.rotateCA":          {"unused join tokens, and the private key of the old authority", "the caller has read that very authority, no earlier replacement is under way, and the new row has its certificate", "cluster/sysstate TestRotateCA"},
-		"cluster/sysstate.firstNode":         {"the node and the certificate authority of an interrupted attempt", "no process has acted as that node, and the same command records the new one", "cluster/sysstate TestFirstNode"},
-		"cluster/sysstate.putToken":          {"join tokens", "they have expired", "cluster/sysstate TestJoin"},
+		"server/config.putCredentials": {"the root credentials of a node",
+			"the node joins a cluster, cairn dev starts one, or the store has opened with others; they encrypt nothing",
+			"server TestGeneratedRootCredentialsEndWhenOthersAreConfigured"},
+		"s3api/kms.remove":                  {"a master key", "its deletion is still scheduled and due by the store's time, in the same transaction", "s3api/kms TestCancelledWhileItIsDeleted"},
+		"s3api/iam.*":                       {"users, groups, roles, policies and records of sign-outs and join tokens", "a caller with the permission named it, the primary site has removed it, or the record has expired or is damaged; the transaction fails if the row has changed", "cluster/sysstate TestIdentities"},
+		"cluster/sysstate.changeIdentities": {"a row of users, keys or the audit trail", "it has the generation that the caller read, unless the command waives that", "cluster/sysstate TestIdentities"},
+		"cluster/sysstate.rotateCA":         {"unused join tokens, and the private key of the old authority", "the caller has read that very authority, no earlier replacement is under way, and the new row has its certificate", "cluster/sysstate TestRotateCA"},
+		"cluster/sysstate.firstNode":        {"the node and the certificate authority of an interrupted attempt", "no process has acted as that node, and the same command records the new one", "cluster/sysstate TestFirstNode"},
+		"cluster/sysstate.putToken":         {"join tokens", "they have expired", "cluster/sysstate TestJoin"},
 
 		// Buckets, objects and events.
 		"cluster/sysstate.removeBucket":                 {"a bucket", "it is being deleted, and the proposer has dropped it in every range, each of which was empty and fenced", "test/store TestDeleteBucketAgainstWriters"},
