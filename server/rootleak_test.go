@@ -261,7 +261,8 @@ func TestNewKeyGetsNoLeakedSecret(t *testing.T) {
 func TestRootSecretThatCreatedNothingCanBeRevoked(t *testing.T) {
 	tier.CI(t)
 	l, replace := labWithNewSecret(t)
-	l.must(admin.AddUser.Call(t.Context(), l.admin, &admin.UserSpec{Name: "app", Bucket: "team", AccessKey: "app", SecretKey: "secret-of-app"}))
+	app := &admin.UserSpec{Name: "app", Bucket: "team", AccessKey: "app", SecretKey: "secret-of-app"}
+	l.must(admin.AddUser.Call(t.Context(), l.admin, app))
 	replace("an-idle-secret")
 	replace("the-new-secret")
 	for _, key := range []string{"app", "ROOTKEY"} {

@@ -293,7 +293,8 @@ func TestPublicAccessBlockStopsLinks(t *testing.T) {
 			{types.PublicAccessBlockConfiguration{RestrictPublicBuckets: new(true)}, 403},
 			{types.PublicAccessBlockConfiguration{BlockPublicAcls: new(true), IgnorePublicAcls: new(true)}, 200},
 		} {
-			l.must(l.root.PutPublicAccessBlock(t.Context(), &s3.PutPublicAccessBlockInput{Bucket: new("team"), PublicAccessBlockConfiguration: &c.block}))
+			in := &s3.PutPublicAccessBlockInput{Bucket: new("team"), PublicAccessBlockConfiguration: &c.block}
+			l.must(l.root.PutPublicAccessBlock(t.Context(), in))
 			l.visits(c.want, link, "a")
 			b.shares(c.want, "team", "")
 			b.expects(200, "GET", "/api/file?bucket=team&key=a", "")

@@ -89,7 +89,8 @@ func (s *Service) ConfiguredKeyRevokedIn(r sysstate.Reader, k *policy.Configured
 	})
 	if suspect {
 		return false, errs.New(errs.Unavailable, "", k.AccessKey,
-			"a secret of this access key was revoked, and the store lacks the key to tell which: restore its key files, or configure another access key")
+			"a secret of this access key was revoked, and the store lacks the key to tell which: "+
+				"restore its key files, or configure another access key")
 	}
 	return false, err
 }

@@ -166,11 +166,13 @@ func parseCredentials(path string, data []byte) (credentialsFile, error) {
 	var in credentialsFile
 	err = json.Unmarshal([]byte(text), &in)
 	if syntax := (*json.SyntaxError)(nil); errors.As(err, &syntax) { // its message could quote a part of the secret
-		return credentialsFile{}, fmt.Errorf("%s is not valid JSON at line %d: check the commas and quotes before that place, or restore it from a backup",
+		return credentialsFile{}, fmt.Errorf("%s is not valid JSON at line %d: "+
+			"check the commas and quotes before that place, or restore it from a backup",
 			path, textfile.LineOf(text, max(int(syntax.Offset)-1, 0)))
 	}
 	if err != nil || in.Format != 1 || in.AccessKey == "" || in.SecretKey == "" {
-		return credentialsFile{}, fmt.Errorf("%s is not a credentials file of this version: restore it from a backup, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY", path)
+		return credentialsFile{}, fmt.Errorf("%s is not a credentials file of this version: "+
+			"restore it from a backup, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY", path)
 	}
 	return in, nil
 }

@@ -128,7 +128,8 @@ func share(t *testing.T, console string, keys sigv4.Keys) (visit func() int) {
 	}
 	var link struct{ Path string }
 	send("POST", "api/session", fmt.Sprintf(`{"name":%q,"secret":%q}`, keys.AccessKey, keys.SecretKey), nil)
-	send("POST", "api/links", fmt.Sprintf(`{"bucket":"photos","folder":true,"until":%q}`, time.Now().Add(time.Hour).Format(time.RFC3339)), &link)
+	until := time.Now().Add(time.Hour).Format(time.RFC3339)
+	send("POST", "api/links", fmt.Sprintf(`{"bucket":"photos","folder":true,"until":%q}`, until), &link)
 	return func() int { return send("GET", link.Path, "", nil) }
 }
 

@@ -50,7 +50,8 @@ func (c *bucketPrivateCmd) removal() string {
 	}
 	others := slices.DeleteFunc(slices.Clone(c.shown.anonymous), func(s string) bool { return isOwnStatement([]byte(s)) })
 	if len(others) > 0 {
-		all = append(all, fmt.Sprintf("This removes these statements from the policy of bucket %s: %s", c.name(), oneLine(strings.Join(others, ", "))))
+		statements := oneLine(strings.Join(others, ", "))
+		all = append(all, fmt.Sprintf("This removes these statements from the policy of bucket %s: %s", c.name(), statements))
 	}
 	return strings.Join(all, " ")
 }

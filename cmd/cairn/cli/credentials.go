@@ -69,7 +69,8 @@ func (c *credentialsCmd) Run(ctx context.Context, d Deps) error {
 	// All but the lines for aws-cli is a comment, so that a shell can take in the whole.
 	terminal.Fprintf(d.Stdout, "# The root credentials, from %s%s\n#\n#     access key  %s\n#     secret key  %s\n#\n", from, elsewhere(&cfg), keys.AccessKey, keys.SecretKey)
 	if err == nil && kept != keys {
-		terminal.Fprintf(d.Stdout, "# %s contains different credentials. A server with the credentials above removes them.\n", filepath.Join(cfg.DataDir, config.CredentialsFile))
+		terminal.Fprintf(d.Stdout, "# %s contains different credentials. A server with the credentials above removes them.\n",
+			filepath.Join(cfg.DataDir, config.CredentialsFile))
 	}
 	terminal.Fprintf(d.Stdout, "%s", exports("", endpoint(&cfg), cfg.Region, keys))
 	return nil

@@ -89,7 +89,8 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 	}
 	_, err = config.ReadCredentials(cfg.DataDir)
 	if _, retired := errors.AsType[*config.RetiredError](err); retired && cfg.RootAccessKey == "" {
-		logger.Warn("root credentials no longer configured, generating new ones: to use your own, set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY")
+		logger.Warn("root credentials no longer configured, generating new ones: " +
+			"to use your own, set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY")
 	}
 	keys, generated, err := cfg.Root()
 	if err != nil {

@@ -161,7 +161,8 @@ func (*suspendedKeeper) User(_ context.Context, name string) (*admin.User, error
 
 func TestPrefixOfAUserMustBeAFolder(t *testing.T) {
 	dir, addr := runningAs(t, &suspendedKeeper{})
-	newSession(t).want(ExitUsage, "user create backup --bucket photos --read-only --prefix logs -d "+dir+" --admin "+addr, "end it with a slash")
+	const create = "user create backup --bucket photos --read-only --prefix logs"
+	newSession(t).want(ExitUsage, create+" -d "+dir+" --admin "+addr, "end it with a slash")
 }
 
 func TestUserCommandsWarnOfSurprises(t *testing.T) {
