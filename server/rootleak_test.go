@@ -29,10 +29,11 @@ func labWithNewSecret(t *testing.T, more ...func(*config.Config)) (l *lab, repla
 	write("secret-key", "root-secret-key")
 	l = newLab(t, append(more, compat, func(c *config.Config) { c.RootDir = dir })...)
 	return l, func(secret string) {
+		before := l.keys["root"]
 		write("secret-key", secret)
 		l.keys["root"], l.admin.SecretKey = [2]string{"ROOTKEY", secret}, secret
 		l.root = l.as("ROOTKEY", secret)
-		wait.Until(t, time.Minute, "the new secret to work", func() bool { return l.adminStatus(l.keys["root"], "/v1/workers") == 200 })
+		wait.Until(t, time.Minute, "the new secret", func() bool { return l.adminStatus(before, "/v1/workers") == 401 })
 	}
 }
 
@@ -69,7 +70,7 @@ func TestRevokingAFormerRootSecretEndsWhatItCreated(t *testing.T) {
 		for _, name := range []string{"by-iam", "further", "added", "by-mc", "by-console"} {
 			l.wants(status, name, "GET", "/team/a", nil)
 		}
-		l.visits(status, link, "a")
+		l.visits(403, link, "a")
 		l.wants(200, "kept", "GET", "/team/a", nil)
 	}
 	request := admin.RevokeRequest{AccessKey: "ROOTKEY", Plan: true}
@@ -77,8 +78,9 @@ func TestRevokingAFormerRootSecretEndsWhatItCreated(t *testing.T) {
 		t.Errorf("got %+v and %v, want the plan to show the seven keys and the link that depend on the present secret", out, err)
 	}
 
+	l.visits(200, link, "a")
 	replace("the-new-secret")
-	check(200) // a rotation breaks nothing
+	check(200) // a rotation breaks no program
 	later, err := admin.AddUser.Call(ctx, l.admin, &admin.UserSpec{Name: "later", Bucket: "team"})
 	l.must(nil, err)
 	l.keys["later"] = [2]string{later.AccessKey, later.SecretKey}
@@ -163,7 +165,7 @@ func TestOnlyRootChangesItsFurtherKeys(t *testing.T) {
 	}
 }
 
-func TestRevokedRootCredentialsThatReturnAreReported(t *testing.T) {
+func TestRevokedRootCredentialsThatReturnAreRejected(t *testing.T) {
 	tier.CI(t)
 	l, replace := labWithNewSecret(t, firstNode(t))
 	ctx := t.Context()
@@ -171,30 +173,40 @@ func TestRevokedRootCredentialsThatReturnAreReported(t *testing.T) {
 		return l.ask("sts", "ROOTKEY", l.keys["root"][1], "", "Action", "GetSessionToken", "Version", "2011-06-15")
 	}
 	reported := func() bool {
-		st, err := admin.GetStatus.Call(ctx, l.admin, 0)
+		st, err := admin.GetStatus.Call(ctx, l.adminOf("watcher"), 0)
 		l.must(nil, err)
 		return slices.ContainsFunc(st.Conditions, func(c status.Condition) bool { return c.Name == "credentials-revoked" })
 	}
 	l.wants(200, "root", "PUT", "/team/a", nil)
 	l.user("created", allOwn)
+	l.user("watcher", everything)
 	session, console, token := l.sessionIn(newSession()), l.browserOf("root"), l.joinToken("root")
 	replace("the-new-secret")
 	replace("root-secret-key")
 	l.sessionGets(200, session, "/team/a") // without a revocation, a rollback is harmless
 	replace("the-new-secret")
-	l.must(admin.RevokeKey.Call(ctx, l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY"}))
+	l.must(admin.RevokeKey.Call(ctx, l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY", Keep: []string{l.keys["watcher"][0]}}))
 
 	replace("root-secret-key")
+	if got := get(ctx, l.root, "team", "a"); got != "InvalidAccessKeyId" {
+		t.Errorf("root gets %q, want InvalidAccessKeyId", got)
+	}
+	console.expects(401, "POST", "/api/session", `{"name":"ROOTKEY","secret":"root-secret-key"}`)
+	if _, err := admin.GetStatus.Call(ctx, l.admin, 0); err == nil || !strings.Contains(err.Error(), "CAIRN_ROOT_SECRET_KEY") {
+		t.Errorf("got %v, want a refusal with the remedy", err)
+	}
 	l.sessionGets(403, session, "/team/a")
 	l.wantsJoin(false, "second", token)
 	console.expects(401, "GET", "/api/s3", "")
-	l.wants(403, "created", "GET", "/team/a", nil)
-	if text := newSession(); !strings.Contains(text, "were revoked: replace them") {
-		t.Errorf("got %s, want a refusal with the remedy", text)
+	if got := get(ctx, l.as(l.keys["created"][0], l.keys["created"][1]), "team", "a"); got != "InvalidAccessKeyId" {
+		t.Errorf("the key that root has created gets %q, want InvalidAccessKeyId", got)
+	}
+	if text := newSession(); !strings.Contains(text, "InvalidClientTokenId") {
+		t.Errorf("got %s, want STS to reject the key", text)
 	}
 	wait.Until(t, time.Minute, "the condition", reported)
 	wait.Until(t, time.Minute, "the alarm", func() bool {
-		all, err := admin.GetAlarms.Call(ctx, l.admin, admin.None{})
+		all, err := admin.GetAlarms.Call(ctx, l.adminOf("watcher"), admin.None{})
 		return err == nil && slices.ContainsFunc(all.Alarms, func(a status.Alarm) bool { return a.ID == "credentials-revoked:first" })
 	})
 
@@ -244,4 +256,47 @@ func TestNewKeyGetsNoLeakedSecret(t *testing.T) {
 	m := l.mc("ROOTKEY", "root-secret-key")
 	m.call(http.StatusBadRequest, "PUT add-service-account", `!{"accessKey":"svc","secretKey":"leaked-secret"}`)
 	m.call(http.StatusBadRequest, "PUT add-user?accessKey=leaked", `!{"secretKey":"leaked-secret","status":"enabled"}`)
+}
+
+func TestRootSecretThatCreatedNothingCanBeRevoked(t *testing.T) {
+	tier.CI(t)
+	l, replace := labWithNewSecret(t)
+	app := &admin.UserSpec{Name: "app", Bucket: "team", AccessKey: "app", SecretKey: "secret-of-app"}
+	l.must(admin.AddUser.Call(t.Context(), l.admin, app))
+	replace("an-idle-secret")
+	replace("the-new-secret")
+	for _, key := range []string{"app", "ROOTKEY"} {
+		l.must(admin.RevokeKey.Call(t.Context(), l.admin, admin.RevokeRequest{AccessKey: key}))
+	}
+	for _, c := range []struct {
+		secret string
+		want   int
+	}{{"an-idle-secret", 403}, {"secret-of-app", 403}, {"a-fresh-secret", 200}} {
+		replace(c.secret)
+		if _, err := l.root.ListBuckets(t.Context(), &s3.ListBucketsInput{}); (err == nil) != (c.want == 200) {
+			t.Errorf("S3 responds to %s with %v, want %d", c.secret, err, c.want)
+		}
+		if got := l.adminStatus(l.keys["root"], "/v1/workers"); got != c.want {
+			t.Errorf("the admin API responds to %s with %d, want %d", c.secret, got, c.want)
+		}
+	}
+}
+
+func TestGeneratedRootCredentialsEndWhenOthersAreConfigured(t *testing.T) {
+	var dir string
+	var generated config.Credentials
+	l := newLab(t, func(c *config.Config) {
+		var err error
+		dir = c.DataDir
+		generated, _, err = config.EnsureCredentials(dir)
+		testkit.Must(t, err)
+	})
+	if _, err := config.ReadCredentials(dir); err == nil || !strings.Contains(err.Error(), "have ended") {
+		t.Errorf("got %v, want commands to learn that the file has no credentials", err)
+	}
+	l.must(admin.RevokeKey.Call(t.Context(), l.admin, admin.RevokeRequest{AccessKey: generated.AccessKey}))
+	next, created, err := config.EnsureCredentials(dir) // as a start without the variables does
+	if again, _ := config.ReadCredentials(dir); err != nil || !created || next.SecretKey == generated.SecretKey || again != next {
+		t.Errorf("got created %v and %v, want new credentials in the file", created, err)
+	}
 }

@@ -4,7 +4,7 @@
 //
 // A session refers to its user or role by the unique ID. It ends when that user or role is deleted, even if another one
 // with the same name is created. It also ends when the user behind it is disabled or deleted, or expires, and when the
-// key from which it came is revoked.
+// key or password from which it came is disabled, deleted, replaced or revoked.
 //
 // The token is encrypted with a key that is derived from the identity key and the
 // session's access key. So a token works only with its own access key, and no nonce is ever used twice.
@@ -44,7 +44,7 @@ type Identities interface {
 // Revocations provides the records that end sessions early. *iam.Service describes the methods.
 type Revocations interface {
 	Mark() (mark uint64, leased bool)
-	OriginRevoked(ctx context.Context, origin string) (bool, error)
+	OriginState(ctx context.Context, origin string) (iam.OriginState, error)
 	ConfiguredKeyRevoked(ctx context.Context, k *policy.ConfiguredKey) (bool, error)
 	LastSignIn(ctx context.Context, person string) (*iam.ProviderSignIn, error)
 	PutSignIn(ctx context.Context, person string, in iam.ProviderSignIn) error
@@ -78,6 +78,8 @@ type Config struct {
 	// nil or the time is unknown, only the clock counts.
 	Time   func() cluster.Time
 	Logger *slog.Logger // default none
+	// RevokedHere reports whether this node's copy of the metadata has the revocation of a key; nil: it has no copy.
+	RevokedHere func(*policy.ConfiguredKey) bool
 }
 
 // Finder finds the owners of access keys. It is safe for concurrent use.
@@ -144,14 +146,25 @@ func (f *Finder) Latest(now time.Time) time.Time {
 	return now
 }
 
-// Account returns the account of the configuration that has an access key.
+// Account returns the account of the configuration that has an access key, without any lookup. It omits a key that was
+// revoked, or of which that is not known yet. Find decides about those.
 func (f *Finder) Account(accessKey string) (secret string, acct objects.Account, ok bool) {
 	a := f.configured(accessKey)
 	if a == nil {
 		return "", acct, false
 	}
-	return a.Secret, objects.Account{ID: a.account, DisplayName: a.name, ConfiguredKey: &a.ConfiguredKey}, true
+	if c := a.checked.Load(); c == nil && f.cfg.Identities != nil || c != nil && c.revoked {
+		return "", acct, false
+	}
+	return a.Secret, a.holder(), true
 }
+
+func (a *accountKey) holder() objects.Account {
+	return objects.Account{ID: a.account, DisplayName: a.name, ConfiguredKey: &a.ConfiguredKey}
+}
+
+// IsConfigured reports whether an access key is in the configuration, even if it was revoked.
+func (f *Finder) IsConfigured(accessKey string) bool { return f.configured(accessKey) != nil }
 
 // AccountExists reports whether the configuration has an account with this canonical user ID.
 func (f *Finder) AccountExists(id string) bool {
@@ -178,6 +191,9 @@ type Holder struct {
 func (f *Finder) Find(ctx context.Context, accessKey, token string, at time.Time) (Holder, error) {
 	if token != "" {
 		return f.session(ctx, accessKey, token, at)
+	}
+	if a := f.configured(accessKey); a != nil {
+		return f.findConfigured(ctx, a)
 	}
 	unknown := s3err.New(s3err.InvalidAccessKeyId, "", s3err.Field{Name: "AWSAccessKeyId", Value: accessKey})
 	if f.cfg.Identities == nil {

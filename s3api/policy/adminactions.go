@@ -42,6 +42,7 @@ GetKeys
 GetLifecycle
 GetLimits
 GetReplication
+GetShareLinks
 GetSites
 GetStatus
 GetUsage
@@ -58,6 +59,7 @@ ReadEvents
 Recover
 ReplayEvents
 RestoreBucket
+RevokeShareLinks
 RotateAuthority
 RunDoctor
 SimulateLifecycle

@@ -4,12 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
+	"strings"
 	"time"
 
 	"cairn/s3api/sigv4"
 	"cairn/server/admin"
-	"cairn/server/status"
 )
 
 // leakedKey is a key with the credentials that came from it. It is a part of the reference.
@@ -19,8 +18,8 @@ type leakedKey struct {
 	revoked fact[bool]
 }
 
-// leakKey gives a user another key, begins a session with it, and revokes it. Sometimes, it deletes the key first.
-// The user's grant must not change.
+// leakKey gives a user another key, begins a session with it, and revokes it. Sometimes, it deletes the key first,
+// which must end the session too. The user's grant must not change.
 func leakKey(c *call) error {
 	g, ok := c.pickUser(accessRevoked)
 	if !ok || c.site.format <= format4 {
@@ -36,9 +35,10 @@ func leakKey(c *call) error {
 		return err
 	}
 	leak.keys, g.leaks = append(leak.keys, session), append(g.leaks, leak)
-	c.site.acceptsAny(g.bucket, leak.keys) // so that the nodes remember them
-	if c.choose(2) == 0 {
-		_ = c.do("user delete", g.user, "--key", key.AccessKey) // the revocation works either way
+	c.site.acceptsAny(g.bucket, leak.keys)                                              // so that the nodes remember them
+	if c.choose(2) == 0 && c.do("user delete", g.user, "--key", key.AccessKey) == nil { // the revocation works either way
+		leak.revoked = known(true)
+		c.site.auditLeaks(g)
 	}
 	if err = c.do("user revoke", key.AccessKey, "--yes"); err == nil {
 		leak.revoked = known(true)
@@ -48,7 +48,7 @@ func leakKey(c *call) error {
 }
 
 // leakRoot gives a single machine other root credentials, creates a user with them, and replaces them again. The user
-// must work until the old credentials are revoked, and no longer. If these then return, status must say so.
+// must work until the old credentials are revoked, and no longer. If these then return, they must be rejected.
 func leakRoot(c *call) error {
 	s := c.site
 	if len(c.sites) > 1 || s.layout.cluster || s.format <= format4 || !s.calm() {
@@ -78,15 +78,14 @@ func leakRoot(c *call) error {
 	if c.count(AccessReturned); s.acceptsAny(c.Bucket, append(created, leaked)) {
 		c.violate(AccessReturned, "the revoked root credentials, or the key of %s that they created, can list %s", name, c.Bucket)
 	}
-	restartWith(leaked)
-	if s.acceptsAny(c.Bucket, append(created, session)) {
-		c.violate(AccessReturned, "a key or session of the revoked root credentials has returned with them, and can list %s", c.Bucket)
+	s.machines[0].stop()
+	s.root = leaked
+	s.machines[0].start() // awaitService would need root
+	if !eventually(time.Minute, func() bool { _, err := s.status(); return err != nil && strings.Contains(err.Error(), "were revoked") }) {
+		c.violate(AccessReturned, "the revoked root credentials have returned, and status does not reject them")
 	}
-	if !eventually(time.Minute, func() bool {
-		st, err := s.status()
-		return err == nil && slices.ContainsFunc(st.Conditions, func(c status.Condition) bool { return c.Name == "credentials-revoked" })
-	}) {
-		c.violate(AccessReturned, "the revoked root credentials work again, and status does not say so")
+	if s.acceptsAny(c.Bucket, append(created, session, leaked)) {
+		c.violate(AccessReturned, "the revoked root credentials have returned, and they, their key or their session can list %s", c.Bucket)
 	}
 	restartWith(own)
 	return settle(c) // it checks that the users of the present credentials still work

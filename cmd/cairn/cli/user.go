@@ -63,6 +63,9 @@ If the bucket has versioning, the user cannot delete old versions: you can resto
 func (a *userCreateCmd) Run(ctx context.Context, d Deps) error {
 	spec := &admin.UserSpec{Name: a.Name, Bucket: a.Buckets[0], MoreBuckets: a.Buckets[1:], Prefix: a.Prefix,
 		Write: a.ReadWrite, DeleteVersions: a.Versions}
+	if a.Prefix != "" && !strings.HasSuffix(a.Prefix, "/") {
+		return usage(fmt.Errorf("--prefix %q would also allow keys such as %q: end it with a slash", a.Prefix, a.Prefix+"-private/file"))
+	}
 	if a.Versions && !a.ReadWrite {
 		return usage(errors.New("--delete-versions needs --read-write"))
 	}
@@ -83,9 +86,6 @@ func (a *userCreateCmd) Run(ctx context.Context, d Deps) error {
 	}
 	if k.Warning != "" {
 		terminal.Fprintf(d.Stderr, "warning: %s\n", k.Warning)
-	}
-	if a.Prefix != "" && !strings.HasSuffix(a.Prefix, "/") {
-		terminal.Fprintf(d.Stderr, "warning: the prefix does not end with a slash, so it also allows keys such as %s2/file\n", a.Prefix)
 	}
 	return printKey(d, client, &k, a.JSON, fmt.Sprintf("aws s3 ls %s", quote("s3://"+spec.Bucket+"/"+a.Prefix)))
 }
@@ -436,7 +436,7 @@ func (f *keyFlags) printEffects(d Deps, u *admin.User, enabled bool) {
 	}
 	switch {
 	case f.Key != "" && !enabled && !u.Disabled:
-		terminal.Fprintf(d.Stdout, sessionsRemain, quote(f.Key))
+		terminal.Fprintf(d.Stdout, keyEnded, quote(f.Key))
 	case f.Key != "" && enabled && u.Disabled:
 		terminal.Fprintf(d.Stdout, "The user is disabled, so the key works only after 'cairn user enable %s'.\n", f.Name)
 	case f.Key == "" && !enabled:
@@ -452,7 +452,8 @@ func (f *keyFlags) printEffects(d Deps, u *admin.User, enabled bool) {
 
 const suspendedByParent = "The service account is suspended, because its user %s is deleted, is disabled or has only inactive keys.\n"
 
-const sessionsRemain = "This does not end STS sessions and share links that were created with the key. If it has leaked, run 'cairn user revoke %s'.\n"
+const keyEnded = "The key's sessions and share links stop with it. " +
+	"If it has leaked, end the keys that it has created too: cairn user revoke %s\n"
 
 const rulesStop = "If the user has written replication rules, they send nothing more. To take them over, put them again unchanged."
 
@@ -481,7 +482,7 @@ func (c *userDeleteCmd) Run(ctx context.Context, d Deps) error {
 	if c.Which.Key == "" {
 		terminal.Fprintln(d.Stdout, rulesStop)
 	} else {
-		terminal.Fprintf(d.Stdout, sessionsRemain, quote(c.Which.Key))
+		terminal.Fprintf(d.Stdout, keyEnded, quote(c.Which.Key))
 	}
 	return err
 }
