@@ -11,6 +11,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
+	"cairn/s3api/policy"
 	"cairn/s3api/s3err"
 	"cairn/storage/errs"
 )
@@ -172,7 +173,10 @@ func (q *request) checkCustomerKey(prefix string) error {
 // private reports whether the request can contain a secret: others cannot read the connection, or the operator has
 // decided that this does not matter.
 func (q *request) private() bool {
-	return q.r.TLS != nil || q.h.cfg.CustomerKeysOverHTTP || q.fromLoopback()
+	if q.h.cfg.CustomerKeysOverHTTP {
+		return true
+	}
+	return (q.r.TLS != nil || q.fromLoopback()) && !slices.Contains(policy.Claims(q.r.Context()), policy.ClaimPlainHTTP)
 }
 
 // fromLoopback reports whether the request comes from a client or a proxy on this machine.

@@ -28,7 +28,8 @@ type Verdict struct {
 //   - If the resource's policy names an account, the policies of its users decide.
 //   - A role can be assumed only by callers that its trust policy allows.
 //
-// Service accounts, federated users and share links are also limited by their source: see derived.go.
+// Service accounts, federated users and share links are also limited by their source: see derived.go. Forwarding headers
+// can take access away: see forwarded.go.
 func Decide(id *Identity, owner string, ofResource *Policy, r *Request) Verdict {
 	v, within := decide(id, owner, ofResource, r)
 	if id == nil || v.Decided == Deny {
@@ -48,14 +49,13 @@ func Decide(id *Identity, owner string, ofResource *Policy, r *Request) Verdict 
 	return v
 }
 
-// decide is Decide for the caller's own name. within reports whether its boundaries and session policies allow the
-// request.
-func decide(id *Identity, owner string, ofResource *Policy, r *Request) (v Verdict, within bool) {
+// decideFrom is decide for one origin of the request.
+func decideFrom(from *origin, id *Identity, owner string, ofResource *Policy, r *Request) (v Verdict, within bool) {
 	var action [actionBytes]byte
 	var arn [resourceBytes]byte
 	var value [1]string
 	e := newEvaluation(id, owner, r)
-	e.value = &value
+	e.value, e.origin = &value, from
 	e.action, e.resource = appendLower(action[:0], r.Action), r.appendARN(arn[:0])
 	var given answer
 	if ofResource != nil {

@@ -24,6 +24,7 @@ type evaluation struct {
 	action   []byte    // in lower case
 	resource []byte    // ARN
 	ofS3     bool      // the ARN begins with arnPrefix
+	origin   *origin   // nil: the evaluation decides nothing
 	named    string    // Request.Named, while policies that grant are evaluated
 
 	number   [numberDigits]byte // of the account, if numbered
@@ -119,6 +120,9 @@ func (e *evaluation) given(key string) []string {
 	}
 	if e.r.Keys == nil {
 		return nil
+	}
+	if v, known := e.ofOrigin(key); known {
+		return v
 	}
 	return e.r.Keys.Condition(key)
 }

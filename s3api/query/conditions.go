@@ -23,6 +23,8 @@ func (c *Call) Condition(name string) []string {
 		if c.SourceIP != "" {
 			return []string{c.SourceIP}
 		}
+	case policy.ClaimsKey:
+		return policy.Claims(c.Context)
 	case "aws:securetransport":
 		return []string{strconv.FormatBool(c.Secure)}
 	case "aws:useragent":

@@ -41,6 +41,8 @@ func (a *author) Condition(name string) []string {
 		return []string{a.now.UTC().Format(time.RFC3339)}
 	case "aws:epochtime":
 		return []string{strconv.FormatInt(a.now.Unix(), 10)}
+	case policy.ClaimsKey:
+		return strings.Fields(a.Keys[name])
 	}
 	if v, ok := a.Keys[name]; ok {
 		return []string{v}
@@ -95,6 +97,9 @@ func (c Checker) encodeAuthor(ctx context.Context, by objects.Account) ([]byte, 
 		if v := by.Request.Keys.Condition(name); len(v) == 1 {
 			a.Keys[name] = v[0][:min(len(v[0]), valueBytesMax)]
 		}
+	}
+	if claims := by.Request.Keys.Condition(policy.ClaimsKey); len(claims) > 0 {
+		a.Keys[policy.ClaimsKey] = strings.Join(claims, " ")
 	}
 	return json.Marshal(a)
 }
