@@ -128,6 +128,9 @@ func TestValuesReachTheObjects(t *testing.T) {
 			t.Errorf("%s is no setting of the server", v.Name)
 		}
 	}
+	if want := (corev1.EnvVar{Name: "CAIRN_TRUSTED_PROXIES", Value: "10.42.7.0/24,fd00::1"}); !slices.Contains(env, want) {
+		t.Errorf("want %v among the variables, got %v", want, env)
+	}
 	routes := map[string]string{}
 	for _, rule := range objects["Ingress/cairn"].(*networkingv1.Ingress).Spec.Rules {
 		routes[rule.Host] = rule.HTTP.Paths[0].Backend.Service.Port.Name
@@ -194,6 +197,9 @@ func TestMistakesInValuesAreRejected(t *testing.T) {
 		{"cairn", "apply: {file: {buckets: {}}}", "want string"},
 		{"cairn", "ingress: {consoleHost: a}", "console.enabled"},
 		{"cairn", "console: {enabled: true}\ningress: {hosts: [a], consoleHost: a}", "its own host"},
+		{"cairn", "ingress: {hosts: [a]}", "set ingress.trustedProxies"},
+		{"cairn", "ingress: {hosts: [a], trustedProxies: [traefik]}", "trustedProxies"},
+		{"cairn", "ingress: {hosts: [a], trustedProxies: [10.0.0.1]}\nenv: [{name: CAIRN_TRUSTED_PROXIES, value: 10.0.0.2}]", "move the value"},
 		{"cairn", "adminTLS: true", "set tlsSecret"},
 		{"cairn", "fullnameOverride: my.store", "host name"},
 		{"my.store", "", "host name"},

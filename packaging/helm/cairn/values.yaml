@@ -49,6 +49,7 @@ service:
 ingress:
   hosts: [] # for S3
   consoleHost: ""
+  trustedProxies: [] # required with a host: the addresses or networks of the Ingress controller's pods
   className: ""
   tlsSecret: ""
   annotations: {}

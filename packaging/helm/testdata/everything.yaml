@@ -12,6 +12,7 @@ service: {type: LoadBalancer, annotations: {a: b}}
 ingress:
   hosts: [s3.example.com, "*.s3.example.com"]
   consoleHost: console.example.com
+  trustedProxies: [10.42.7.0/24, "fd00::1"]
   className: traefik
   tlsSecret: outer
   annotations: {a: b}

@@ -8,6 +8,9 @@
 {{- $_ := set $ports . "console" }}
 {{- end }}
 {{- if $ports }}
+{{- /* There is no default: every pod in a trusted network could choose its address. */}}
+{{- if not $ingress.trustedProxies }}{{ fail "policies cannot tell the clients of an Ingress apart unless cairn trusts its controller: set ingress.trustedProxies to the addresses or the network of the controller's pods" }}{{ end }}
+{{- range .Values.env }}{{ if eq .name "CAIRN_TRUSTED_PROXIES" }}{{ fail "env would override ingress.trustedProxies: move the value of CAIRN_TRUSTED_PROXIES there" }}{{ end }}{{ end }}
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:

@@ -80,6 +80,9 @@ spec:
             {{- if .Values.tlsSecret }}
             - {name: CAIRN_TLS_KEY, value: /etc/cairn/tls/tls.key}
             {{- end }}
+            {{- with .Values.ingress.trustedProxies }}
+            - {name: CAIRN_TRUSTED_PROXIES, value: {{ join "," . | quote }}}
+            {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
