@@ -216,6 +216,7 @@ func (q *request) known(acct objects.Account) {
 		Action: q.op.actionOf(version), Also: q.alsoAsks(), GrantsTo: q.grantsTo(), SourceAction: q.op.sourceAction, ID: q.id, HostID: q.h.cfg.HostID, SourceIP: ip, AccessKey: q.auditInfo.accessKey,
 		Owner: q.hdr("X-Amz-Expected-Bucket-Owner"), SourceOwner: q.hdr("X-Amz-Source-Expected-Bucket-Owner"), VersionID: version, UploadID: upload, Keys: q,
 	}
+	q.acct.Request.ContinuesUpload = upload != "" && q.continuesUpload()
 	q.acct.Request.ReadersSeeMissing = q.hasMinIOErrors() && q.op.name != "GetObjectAttributes"
 	if q.h.cfg.Audit != nil || q.h.cfg.Usage != nil {
 		q.acct.Request.Seen, q.acct.Request.SourceSeen = &q.auditInfo.seen, &q.auditInfo.source
@@ -238,8 +239,8 @@ func (q *request) token() string {
 	return ""
 }
 
-// hoist treats the x-amz-* parameters of a presigned URL as the headers that they replace. It omits checksums, as S3
-// does, because SDKs put the checksum of an empty body into the URL when they sign it.
+// hoist treats the x-amz-* parameters of a presigned URL as the headers that they replace. It omits the checksum of an
+// empty body, which SDKs put into the URL if they sign it without knowing the body.
 func (q *request) hoist() error {
 	q.hoisted = true
 	for _, p := range q.params {
@@ -252,7 +253,7 @@ func (q *request) hoist() error {
 			"X-Amz-Content-Sha256", "X-Amz-Security-Token", "X-Amz-Sdk-Checksum-Algorithm":
 			continue
 		}
-		if strings.HasPrefix(name, "X-Amz-Checksum-") && checksumOfHeader(name) != 0 {
+		if strings.HasPrefix(name, "X-Amz-Checksum-") && isEmptyChecksum(checksumOfHeader(name), p.value) {
 			continue
 		}
 		if err := checkAsHeader(p.name, p.value); err != nil {

@@ -144,7 +144,10 @@ func createBucket(q *request) (*response, error) {
 	// region expects the conflict, and so does one of MinIO.
 	legacy := q.h.cfg.Region == DefaultRegion && cmp.Or(q.wants.location, DefaultRegion) == DefaultRegion && !q.hasMinIOErrors()
 	if legacy && errs.Is(err, errs.BucketAlreadyOwned) {
-		if b, headErr := q.h.backend.HeadBucket(q.r.Context(), q.acct, q.bucket); headErr != nil || b.Lock.Enabled || !opt.ObjectLock {
+		b, headErr := q.h.backend.HeadBucket(q.r.Context(), q.acct, q.bucket)
+		switch {
+		case errs.Is(headErr, errs.AccessDenied): // a user who cannot create the bucket gets no success
+		case headErr != nil || b.Lock.Enabled || !opt.ObjectLock:
 			err = headErr
 		}
 	}
@@ -201,6 +204,7 @@ func malformedDocument(code s3err.Code, err error) error {
 }
 
 func headBucket(q *request) (*response, error) {
+	q.acct.Request.OnlyLocates = true
 	b, err := q.h.backend.HeadBucket(q.r.Context(), q.acct, q.bucket)
 	if err != nil {
 		return nil, err

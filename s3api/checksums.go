@@ -109,3 +109,9 @@ func parseChecksum(a metapb.ChecksumAlgorithm, s string, composite bool) (*metap
 	c.Value = v
 	return c, true
 }
+
+// isEmptyChecksum reports whether a value is the checksum of an empty body.
+func isEmptyChecksum(a metapb.ChecksumAlgorithm, value string) bool {
+	h := checksum.New(a)
+	return h != nil && value == base64.StdEncoding.EncodeToString(h.Sum(nil))
+}

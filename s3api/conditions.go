@@ -56,6 +56,8 @@ func (q *request) Condition(name string) []string {
 		}
 	case "aws:sourceip":
 		return some(q.acct.Request.SourceIP)
+	case policy.ClaimsKey:
+		return policy.Claims(q.r.Context())
 	case "aws:securetransport":
 		return []string{strconv.FormatBool(q.r.TLS != nil)}
 	case "aws:useragent":
@@ -137,6 +139,11 @@ func (q *request) createsObject() []string {
 		return []string{"false"}
 	}
 	return nil
+}
+
+// continuesUpload reports whether the request writes to a multipart upload that another request has begun.
+func (q *request) continuesUpload() bool {
+	return q.op.name == "UploadPart" || q.op.name == "UploadPartCopy" || q.op.name == "CompleteMultipartUpload"
 }
 
 // lockAsked returns the condition keys about the retention and the legal hold that the request specifies for an object.

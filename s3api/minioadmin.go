@@ -66,6 +66,9 @@ func (q *request) serveMinIO() (*response, error) {
 		return nil, err
 	}
 	status, reply, err := call.Respond(q.r.Context())
+	if warning := call.Warning(); warning != "" && err == nil {
+		q.set(minioapi.WarningHeader, warning)
+	}
 	params := paramList{}
 	for name, value := range call.Params() {
 		params = append(params, param{name, value})

@@ -43,3 +43,20 @@ func TestSignedHopByHopHeadersMayBeRemoved(t *testing.T) {
 			"Authorization", fmt.Sprintf("%s Credential=%s/%s, SignedHeaders=%s, Signature=%x", sigv4.Algorithm, h.key, scope, names, signature)), status, "")
 	}
 }
+
+func TestWrongSignatureNamesTheHeadersThatAProxyRemoved(t *testing.T) {
+	h := newHarness(t)
+	h.bucket("bucket")
+	for _, name := range []string{"Accept-Language", "X-Amz-Meta-Note"} {
+		r := h.request("PUT", "/bucket/key", nil, name, "value")
+		r.Header.Del(name)
+		if a := h.want(h.send(r), 403, "SignatureDoesNotMatch"); !strings.Contains(a.body, "empty: "+strings.ToLower(name)+". ") {
+			t.Errorf("without %s: %s", name, a.body)
+		}
+		r = h.request("PUT", "/bucket/key", nil, name, "value")
+		r.Header.Set(name, "another")
+		if a := h.want(h.send(r), 403, "SignatureDoesNotMatch"); strings.Contains(a.body, "proxy") {
+			t.Errorf("with another %s: %s", name, a.body)
+		}
+	}
+}

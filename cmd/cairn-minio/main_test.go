@@ -136,6 +136,8 @@ func TestImageCommandsWorkAsProcesses(t *testing.T) {
 	c.run(ownSteps()...)
 	c.run(settingSteps()...)
 	c.run(adminSteps()...)
+	const unknownElement = `{"Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*","Colour":1}]}`
+	c.run(step{`echo '` + unknownElement + `' >q.json && mc admin policy create s odd q.json 2>&1`, 0, "allows less than at MinIO.*Colour"})
 	log, err := stop()
 	if !regexp.MustCompile(`event target not defined.*MINIO_NOTIFY_NSQ_ENABLE_q`).MatchString(log) {
 		t.Errorf("want the log to report the target of an unsupported kind:\n%s", log)

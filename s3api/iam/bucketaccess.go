@@ -43,6 +43,7 @@ func bucketStatements(bucket, prefix string, write bool, also []string) []statem
 		arn + bucket + "/" + literal(prefix) + "*", nil}
 	objects.Action = append(objects.Action, "s3:ListObjectAnnotations", "s3:ListObjectVersionAnnotations") // aws s3 cp --copy-props all
 	if write {
+		list.Action = append(list.Action, "s3:ListBucketMultipartUploads") // programs resume and clean up their uploads
 		objects.Action = append(objects.Action, "s3:PutObject", "s3:PutObjectTagging", "s3:DeleteObject", "s3:DeleteObjectTagging", "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts", "s3:RestoreObject")
 	}
 	objects.Action = append(objects.Action, also...)

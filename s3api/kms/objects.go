@@ -24,6 +24,23 @@ type bucketKey struct {
 }
 
 // BucketKey returns the key that seals the data keys of new objects of a bucket, and creates it if there is none.
+// OtherNames returns the ID and the aliases of a master key, with "" if it is the one for requests that name none.
+func (s *Service) OtherNames(ctx context.Context, arn string) ([]string, error) {
+	m, err := s.master(ctx, "", arn)
+	if err != nil {
+		return nil, err
+	}
+	aliases, _, err := s.Aliases(ctx, m.row.Account, m.id, "", aliasesMax)
+	names := []string{m.id}
+	for _, a := range aliases {
+		names = append(names, a.Name, a.ARN)
+		if a.Name == managedAlias {
+			names = append(names, "")
+		}
+	}
+	return names, err
+}
+
 // OpenBucketKey returns it again by its id, which has at most 32 letters and digits.
 //
 // An empty master means the store's own key (SSE-S3). Otherwise, master is the ID or ARN of a key (SSE-KMS with a

@@ -275,9 +275,27 @@ func formatStatus(disabled bool, on, off string) string {
 }
 
 // logTranslationNotes tells the operator where a policy has lost something in its translation. MinIO's protocol has no
-// warnings.
+// warnings, so only cairn's own mc shows them: see Warning.
 func (c *Call) logTranslationNotes(name string, notes []string) {
 	if text := c.auditParam("notes", strings.Join(notes, "; ")); text != "" {
 		c.h.cfg.Logger.Warn("policy allows less than at MinIO", "name", name, "differences", text)
 	}
+}
+
+// WarningHeader is the header of a response that contains Call.Warning.
+const WarningHeader = "X-Cairn-Warning"
+
+// warningBytesMax keeps the headers of a response within the buffer of a proxy.
+const warningBytesMax = 1000
+
+// Warning returns a sentence for the caller after Respond, escaped like a query; "": there is none.
+func (c *Call) Warning() string {
+	notes := c.params["notes"]
+	if notes == "" {
+		return ""
+	}
+	if len(notes) > warningBytesMax {
+		notes = strings.ToValidUTF8(notes[:warningBytesMax], "") + "..."
+	}
+	return url.QueryEscape("The policy allows less than at MinIO: " + notes)
 }

@@ -58,6 +58,16 @@ func (s *Store) checkAccess(ctx context.Context, acct Account, b *Bucket, key st
 		return nil
 	}
 	keys := &requestKeys{ctx: ctx, s: s, acct: &acct, b: b, key: key}
+	err := s.judge(keys)
+	if keys.upload.encryption != nil && errs.Is(err, errs.AccessDenied) {
+		return s.judgeOtherHeaders(keys, err)
+	}
+	return err
+}
+
+// judge evaluates the policies and ACLs for the request with these condition keys.
+func (s *Store) judge(keys *requestKeys) error {
+	ctx, acct, b, key := keys.ctx, keys.acct, keys.b, keys.key
 	r := policy.Request{Principal: acct.ID, Action: acct.Request.Action, Bucket: b.Name, Key: string(key), Keys: keys}
 	if f := acct.Request.allBelow; f != nil {
 		r.AllBelow, keys.read, keys.tags = true, true, f.Tags
@@ -66,7 +76,7 @@ func (s *Store) checkAccess(ctx context.Context, acct Account, b *Bucket, key st
 		other := r
 		other.Action = action
 		if v := policy.Decide(acct.Identity, b.Owner, b.Policy, &other); v.Decided == policy.Deny && keys.err == nil {
-			return denied(&acct, b, key, other.Action+" is denied by "+v.By)
+			return denied(acct, b, key, other.Action+" is denied by "+v.By)
 		}
 	}
 	also := acct.Request.Also
@@ -77,22 +87,22 @@ func (s *Store) checkAccess(ctx context.Context, acct Account, b *Bucket, key st
 		if i >= 0 {
 			r.Action = also[i]
 		}
-		owner, granted, err := s.byACL(ctx, &acct, b, key, r.Action)
+		owner, granted, err := s.byACL(ctx, acct, b, key, r.Action)
 		if err != nil {
 			return err
 		}
 		r.Granted, r.Foreign, r.Named = granted, owner != b.Owner, namedAs(r.Action)
-		why := refusal(&acct, b, owner, &r)
+		why := refusal(acct, b, owner, &r)
 		switch {
 		case keys.err != nil:
 			return keys.err
 		case why == ofOthers:
-			return &ForeignPolicyError{denied(&acct, b, key, why)}
+			return &ForeignPolicyError{denied(acct, b, key, why)}
 		case why != "":
 			if namedAs(acct.Request.Action) != "" { // the other site shows the action to its operator
 				acct.Request.Action = r.Action
 			}
-			return denied(&acct, b, key, why)
+			return denied(acct, b, key, why)
 		}
 	}
 	acct.Request.Seen.allow(b)
@@ -191,6 +201,22 @@ func (s *Store) mayReadAnyAt(ctx context.Context, acct Account, b *Bucket, key s
 	return refusal(&acct, b, b.Owner, &r) == "" && !keys.read
 }
 
+// mayLocate reports whether a request got a denial only for lack of an Allow, and its user can learn with
+// GetBucketLocation that the bucket exists. Programs check their bucket with HeadBucket or CreateBucket, and a user
+// who is limited to a prefix has the permission for neither.
+func (s *Store) mayLocate(ctx context.Context, acct Account, b *Bucket, denial error) bool {
+	if !errs.Is(denial, errs.AccessDenied) || acct.Identity == nil || acct.ID != b.Owner {
+		return false
+	}
+	keys := &requestKeys{ctx: ctx, s: s, acct: &acct, b: b}
+	r := policy.Request{Principal: acct.ID, Action: acct.Request.Action, Bucket: b.Name, Keys: keys}
+	if policy.Decide(acct.Identity, b.Owner, b.Policy, &r).Decided == policy.Deny {
+		return false
+	}
+	acct.Request.Action, acct.Request.Also = "s3:GetBucketLocation", nil
+	return s.authorize(ctx, acct, b, "") == nil
+}
+
 // MayInOwnBucket reports whether the request would be allowed in a bucket of the caller's account that has no policy.
 func (a *Account) MayInOwnBucket(bucket string, key storage.Key) bool {
 	if a.ID == "" || a.Identity == nil {
@@ -224,7 +250,7 @@ func (l listed) Condition(name string) []string {
 // of the copy.
 func (a Account) atSource(version string) Account {
 	a.Request.Action, a.Request.Also, a.Request.GrantsTo, a.Request.Owner, a.Request.VersionID = a.Request.SourceAction, nil, nil, a.Request.SourceOwner, version
-	a.Request.Seen, a.Request.copySource = a.Request.SourceSeen, true
+	a.Request.Seen, a.Request.copySource, a.Request.ContinuesUpload = a.Request.SourceSeen, true, false
 	if version != "" && a.Request.Action == "s3:GetObject" {
 		a.Request.Action = "s3:GetObjectVersion"
 	}
@@ -262,13 +288,20 @@ type requestKeys struct {
 	key  storage.Key
 	tags []*metapb.KV
 	read bool
-	err  error // why the object's tags are unknown; without them, nothing is decided
+	err  error // why the object's tags or the upload are unknown; without them, nothing is decided
+
+	upload uploadKeys
 }
 
 const existingTag = "s3:existingobjecttag/"
 
 // Condition implements policy.Keys.
 func (k *requestKeys) Condition(name string) []string {
+	if k.acct.Request.ContinuesUpload && k.key != "" {
+		if values, known := k.ofUpload(name); known {
+			return values
+		}
+	}
 	if tag, is := cutTag(name); is {
 		if k.b.TagsCount {
 			return policy.TagValue(k.b.Tags, TagOf, tag)

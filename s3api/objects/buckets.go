@@ -108,7 +108,11 @@ func (s *Store) HeadBucket(ctx context.Context, acct Account, name string) (Buck
 	if err != nil {
 		return b, err
 	}
-	return b, s.authorize(ctx, acct, &b, "")
+	err = s.authorize(ctx, acct, &b, "")
+	if acct.Request.OnlyLocates && s.mayLocate(ctx, acct, &b, err) {
+		return b, nil
+	}
+	return b, err
 }
 
 // ListBuckets returns up to max of acct's buckets, ordered by name and starting after the given name. If policies allow
@@ -172,6 +176,9 @@ func (s *Store) someBuckets(ctx context.Context, acct Account, prefix, after str
 // completes creations that a crash has interrupted.
 func (s *Store) CreateBucket(ctx context.Context, acct Account, name string, opt BucketOptions) error {
 	if err := s.authorize(ctx, acct, &Bucket{Name: name, Owner: acct.ID}, ""); err != nil {
+		if b, missing := s.lookupBucket(ctx, name); missing == nil && s.mayLocate(ctx, acct, &b, err) {
+			return errs.New(errs.BucketAlreadyOwned, "bucket", name, "")
+		}
 		return err
 	}
 	if err := s.mayCreate(ctx, acct, name); err != nil {

@@ -27,6 +27,9 @@ type Keys interface {
 	// Find returns the ARN of the master key that a request or a bucket names, if the caller is allowed to use it for the
 	// action, kms:GenerateDataKey or kms:Decrypt. "" is the account's alias/aws/s3.
 	Find(ctx context.Context, who Account, action, master string) (arn string, err error)
+	// OtherNames returns the names besides its ARN by which a request can specify a master key. They include "" for
+	// alias/aws/s3.
+	OtherNames(ctx context.Context, arn string) ([]string, error)
 	// BucketKey returns the key that seals the data keys of new objects of a bucket, and its ID for OpenBucketKey. master
 	// is "" for the store's own key, otherwise an ARN.
 	BucketKey(ctx context.Context, bucket storage.BucketID, master string) (key *[32]byte, id, arn string, err error)

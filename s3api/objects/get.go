@@ -199,10 +199,14 @@ func (s *Store) resolve(v rangestate.Reader, b Bucket, in *GetInput, row *metapb
 	switch {
 	case in.PartNumber > 0:
 		o.Partial = true
-		o.Offset, o.Length, err = v.PartExtent(b.ID, in.Key, row, in.PartNumber)
+		var number int
+		if number, err = partNumberAt(v, b, in.Key, row, in.PartNumber); err != nil {
+			return nil, err
+		}
+		o.Offset, o.Length, err = v.PartExtent(b.ID, in.Key, row, number)
 		switch {
 		case err == nil:
-			o.PartChecksums, err = partChecksums(v, b, in, row)
+			o.PartChecksums, err = partChecksums(v, b, in.Key, row, number)
 		case errs.Is(err, errs.InvalidRange):
 			err = &PartError{Parts: max(1, o.Parts), Err: err}
 		}
@@ -218,18 +222,15 @@ func (s *Store) resolve(v rangestate.Reader, b Bucket, in *GetInput, row *metapb
 }
 
 // partChecksums returns the checksums of a part that have the object's algorithm. Clients use them to verify the part.
-func partChecksums(v rangestate.Reader, b Bucket, in *GetInput, row *metapb.ObjectRow) ([]*metapb.Checksum, error) {
+func partChecksums(v rangestate.Reader, b Bucket, key storage.Key, row *metapb.ObjectRow, number int) ([]*metapb.Checksum, error) {
 	switch {
 	case row.GetData().GetParts() == 0: // the one part is the whole object
 		return row.Checksums, nil
 	case len(row.Checksums) == 0:
 		return nil, nil
 	}
-	parts, _, err := v.ObjectParts(b.ID, in.Key, row, in.PartNumber-1, 1)
-	if errs.Is(err, errs.NotFound) { // as in ObjectParts
-		err = errs.New(errs.Unavailable, "get", string(in.Key), "the version was removed while it was read")
-	}
-	if err != nil || len(parts) == 0 || int(parts[0].Number) != in.PartNumber {
+	parts, _, err := partsAfter(v, b, key, row, number-1, 1)
+	if err != nil || len(parts) == 0 || int(parts[0].Number) != number {
 		return nil, err
 	}
 	alg := row.Checksums[0].Algorithm

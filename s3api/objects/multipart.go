@@ -503,7 +503,23 @@ func (s *Store) ListParts(ctx context.Context, acct Account, in *ListPartsInput)
 }
 
 // ListUploads returns one page of the bucket's uploads in progress.
-func (s *Store) ListUploads(ctx context.Context, acct Account, in *ListUploadsInput) (out *ListUploadsOutput, err error) {
+//
+// rclone names a folder without its slash. A caller that may list only that folder gets its uploads.
+func (s *Store) ListUploads(ctx context.Context, acct Account, in *ListUploadsInput) (*ListUploadsOutput, error) {
+	out, err := s.listUploads(ctx, acct, in)
+	if !errs.Is(err, errs.AccessDenied) || in.Prefix == "" || strings.HasSuffix(in.Prefix, "/") || in.Delimiter != "" {
+		return out, err
+	}
+	folder := *in
+	folder.Prefix += "/"
+	acct.Request.Keys = listed{acct.Request.Keys, storage.Key(folder.Prefix)}
+	if out, folderErr := s.listUploads(ctx, acct, &folder); !errs.Is(folderErr, errs.AccessDenied) {
+		return out, folderErr
+	}
+	return nil, err
+}
+
+func (s *Store) listUploads(ctx context.Context, acct Account, in *ListUploadsInput) (out *ListUploadsOutput, err error) {
 	err = s.withBucket(ctx, acct, in.Bucket, "", func(b Bucket) error {
 		out = &ListUploadsOutput{}
 		keyAfter, idAfter := in.KeyMarker, storage.UploadID{}

@@ -60,6 +60,10 @@ type Request struct {
 	VersionID    string      // of the requested version, or ""
 	UploadID     string      // of the requested upload, or ""
 	Keys         policy.Keys // condition keys, without those of the existing object; only valid while the request is served
+	// ContinuesUpload means that the request adds a part to the upload UploadID, or completes it: see uploadKeys.
+	ContinuesUpload bool
+	// OnlyLocates means that the response shows only that the bucket exists, and its region: see mayLocate.
+	OnlyLocates bool
 	// ReadersSeeMissing means that the permission to read a key is enough to learn that it does not exist, as at MinIO.
 	ReadersSeeMissing bool
 	ID                string      // x-amz-request-id
@@ -362,7 +366,7 @@ type GetInput struct {
 	Key        storage.Key
 	VersionID  string // "" is the current version
 	Range      *Range
-	PartNumber int // 0 is none; excludes Range
+	PartNumber int // the position of a part; 0 is none; excludes Range
 	Conditions Conditions
 	Customer   *CustomerKey // key that the object was encrypted with; nil: none
 }

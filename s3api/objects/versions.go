@@ -84,9 +84,9 @@ func (s *Store) ObjectParts(ctx context.Context, acct Account, in *GetInput, aft
 			if o, err = s.resolve(v, b, in, row, of); err != nil || o.NotModified {
 				return err
 			}
-			rows, more, err = v.ObjectParts(b.ID, in.Key, row, after, max)
-			if errs.Is(err, errs.NotFound) { // removed after the row was read: a retry finds its replacement
-				err = errs.New(errs.Unavailable, "parts", string(in.Key), "the version was removed while it was read")
+			number, err := partNumberAt(v, b, in.Key, row, after)
+			if err == nil {
+				rows, more, err = partsAfter(v, b, in.Key, row, number, max)
 			}
 			return err
 		})
@@ -96,8 +96,8 @@ func (s *Store) ObjectParts(ctx context.Context, acct Account, in *GetInput, aft
 		if err != nil {
 			return err
 		}
-		for _, r := range rows {
-			parts = append(parts, Part{Number: int(r.Number), ETag: r.Etag, Size: int64(r.Size), Checksums: r.Checksums})
+		for i, r := range rows {
+			parts = append(parts, Part{Number: after + i + 1, ETag: r.Etag, Size: int64(r.Size), Checksums: r.Checksums})
 		}
 		return nil
 	})

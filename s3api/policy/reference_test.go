@@ -63,10 +63,11 @@ func keyOf(name string) string {
 func (r *reference) has(action, key string) bool { return r.with[keyOf(key)][strings.ToLower(action)] }
 
 // more returns actions that have a condition key in cairn but not in the reference: one call to STS needs permission
-// for several actions, by one statement of the trust policy.
+// for several actions, by one statement of the trust policy. Listings of uploads can be limited to a prefix.
 func more() map[string]string {
 	const session = "sts:AssumeRole sts:AssumeRoleWithWebIdentity sts:AssumeRoleWithSAML sts:TagSession sts:SetSourceIdentity"
-	return map[string]string{"sts:ExternalId": "sts:TagSession sts:SetSourceIdentity", "sts:RoleSessionName": session, "sts:SourceIdentity": session, "sts:TransitiveTagKeys": session, "sts:DurationSeconds": session}
+	return map[string]string{"s3:prefix": "s3:ListBucketMultipartUploads",
+		"sts:ExternalId": "sts:TagSession sts:SetSourceIdentity", "sts:RoleSessionName": session, "sts:SourceIdentity": session, "sts:TransitiveTagKeys": session, "sts:DurationSeconds": session}
 }
 
 // ofResource reports whether a key describes the resource and so does not depend on the action.

@@ -31,7 +31,9 @@ func actionsWith(key string) string {
 func s3ActionsWith(key string) string {
 	const made = "bypassgovernanceretention putobject"
 	switch key {
-	case "prefix", "delimiter", "max-keys":
+	case "prefix": // unlike at AWS, so that a user of one prefix can find its uploads without seeing those of others
+		return "listbucket listbucketmultipartuploads listbucketversions"
+	case "delimiter", "max-keys":
 		return "listbucket listbucketversions"
 	case "versionid":
 		return "deleteobjectversion deleteobjectversionannotation deleteobjectversiontagging getobjectversion getobjectversionacl getobjectversionannotation getobjectversionattributes " +

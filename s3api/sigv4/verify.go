@@ -135,7 +135,27 @@ func (v *Verifier) Check(r *Request, a *Auth, secret string) (Seed, *Error) {
 	toSign := string(s.stringToSign(a, []byte(canonical)))
 	refusal := mismatch(a.AccessKey, toSign, a.Signature)
 	refusal.Fields = append(refusal.Fields, Field{"CanonicalRequest", canonical}, Field{"CanonicalRequestBytes", spaced(canonical)})
+	if lacking := lackingHeaders(r, a.SignedHeaders); lacking != "" {
+		refusal.Detail = "These signed headers are missing or empty: " + lacking + ". If the client sent them, a proxy has removed them. " +
+			"Let the proxy pass them on, or do not sign them."
+	}
 	return Seed{}, refusal
+}
+
+// lackingHeaders lists the first signed headers that have no value in a request.
+func lackingHeaders(r *Request, signed string) string {
+	const namesMax = 10
+	var lacking []string
+	for name := range strings.SplitSeq(signed, ";") {
+		line := appendHeaders(nil, r, name, variant{hopByHop: true})
+		if len(line) == len(name)+len(":\n") {
+			lacking = append(lacking, name)
+		}
+		if len(lacking) == namesMax {
+			break
+		}
+	}
+	return strings.Join(lacking, ", ")
 }
 
 // mismatch returns the error for a wrong signature, with the text that should have been signed.

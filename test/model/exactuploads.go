@@ -76,14 +76,14 @@ func (x *exactClient) prepareParts(u *exactUpload) []int {
 
 func (x *exactClient) complete(u *exactUpload, numbers []int) bool {
 	v, sums := &exactVersion{attributes: u.attributes, written: u.begun, parts: map[int][]byte{}}, md5.New()
-	for _, n := range numbers {
+	for i, n := range numbers { // readers name a part by its position
 		sum := md5.Sum(u.parts[n])
 		sums.Write(sum[:])
-		v.parts[n], v.data = u.parts[n], append(v.data, u.parts[n]...)
+		v.parts[i+1], v.data = u.parts[n], append(v.data, u.parts[n]...)
 	}
 	v.etag = fmt.Sprintf(`"%x-%d"`, sums.Sum(nil), len(numbers))
 	r, stale := u.completionOf(numbers), u.completionOf(numbers)
-	stale.body = bytes.ReplaceAll(stale.body, []byte(etagOf(v.parts[draw(x.call, numbers...)])), []byte(wrongETag))
+	stale.body = bytes.ReplaceAll(stale.body, []byte(etagOf(u.parts[draw(x.call, numbers...)])), []byte(wrongETag))
 	x.expect(draw(x.call, stale, u.completionOf([]int{7})), http.StatusBadRequest)
 	return x.create(r, v, x.addCondition(r))
 }

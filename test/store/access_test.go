@@ -281,6 +281,9 @@ func withKey(t *testing.T, key string) map[string]bool {
 	if len(with) == 0 {
 		t.Fatalf("no action has the key %s", key)
 	}
+	if key == "s3:prefix" {
+		with["s3:ListBucketMultipartUploads"] = true // only in cairn
+	}
 	return with
 }
 
@@ -377,7 +380,8 @@ func TestTagsCount(t *testing.T) {
 // requests returns the requests in asked, with the ID of an existing upload.
 func requests(t *testing.T, c *core.Core) []string {
 	t.Helper()
-	up, err := c.Objects.CreateUpload(t.Context(), objects.Account{ID: "ann-id"}, &objects.CreateUploadInput{Bucket: "shared", Key: "new"})
+	up, err := c.Objects.CreateUpload(t.Context(), objects.Account{ID: "ann-id"}, &objects.CreateUploadInput{Bucket: "shared", Key: "new",
+		Encryption: &objects.EncryptionInput{Mode: metapb.Encryption_SSE_S3}}) // its parts are judged by this
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -134,12 +134,19 @@ func (c *Client) send(ctx context.Context, r Request) (*http.Response, error) {
 
 // Read returns the body of a successful response.
 func (c *Client) Read(ctx context.Context, r Request) ([]byte, error) {
-	body, _, err := c.Open(ctx, r)
+	data, _, err := c.ReadWithHeader(ctx, r)
+	return data, err
+}
+
+// ReadWithHeader is like Read, but also returns the headers of the response.
+func (c *Client) ReadWithHeader(ctx context.Context, r Request) ([]byte, http.Header, error) {
+	body, header, err := c.Open(ctx, r)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer body.Close()
-	return s3client.ReadBody(body, documentMax)
+	data, err := s3client.ReadBody(body, documentMax)
+	return data, header, err
 }
 
 // Do sends a request and ignores the body of the response.

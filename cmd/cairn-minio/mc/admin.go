@@ -2,11 +2,14 @@ package mc
 
 import (
 	"encoding/json"
+	"net/url"
 	"slices"
 	"strings"
 
 	"cairn/cmd/cairn-minio/client"
+	"cairn/s3api/minioapi"
 	"cairn/s3api/miniocrypt"
+	"cairn/storage/terminal"
 )
 
 func adminCommands() []command {
@@ -51,8 +54,11 @@ func (c *call) admin(r adminRequest) error {
 			return err
 		}
 	}
-	body, err = p.server.Read(c.ctx, client.Request{Method: r.method, Path: "minio/admin/v3/" + r.name, Query: r.query, Body: body,
-		RawQuery: r.rawQuery, Header: client.Map{"Content-Type": "application/octet-stream"}})
+	body, header, err := p.server.ReadWithHeader(c.ctx, client.Request{Method: r.method, Path: "minio/admin/v3/" + r.name, Query: r.query,
+		Body: body, RawQuery: r.rawQuery, Header: client.Map{"Content-Type": "application/octet-stream"}})
+	if warning, _ := url.QueryUnescape(header.Get(minioapi.WarningHeader)); warning != "" {
+		terminal.Fprintf(c.Stderr, "mc: %s\n", warning)
+	}
 	if err != nil || r.out == nil {
 		return err
 	}

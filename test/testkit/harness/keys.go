@@ -75,6 +75,12 @@ func (k *Keys) Find(_ context.Context, _ objects.Account, _, master string) (str
 	return master, k.use(idOf(master))
 }
 
+// OtherNames implements objects.Keys.
+func (k *Keys) OtherNames(_ context.Context, arn string) ([]string, error) {
+	_, id, _ := strings.Cut(arn, ":key/")
+	return []string{id}, nil
+}
+
 // BucketKey implements objects.Keys.
 func (k *Keys) BucketKey(ctx context.Context, b storage.BucketID, master string) (*[32]byte, string, string, error) {
 	key, err := k.OpenBucketKey(ctx, b, idOf(master))
