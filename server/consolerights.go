@@ -56,7 +56,7 @@ func (r consoleRights) Allowed(ctx context.Context, by console.Caller, questions
 // account returns the account of the signed-in user, with the condition keys of the connection.
 func (r consoleRights) account(ctx context.Context, by console.Caller) (objects.Account, error) {
 	h, err := r.finder.Find(ctx, by.Keys.AccessKey, by.Keys.Token, r.env.Now())
-	h.Account.Request.Keys = r.guard().conditionKeys(by.Remote, by.UserAgent, by.Secure)
+	h.Account.Request.Keys = r.guard().conditionKeys(ctx, by.Remote, by.UserAgent, by.Secure)
 	if id := h.Account.Identity; id != nil && !id.Linked.IsZero() { // as in S3, a link is a URL that was signed at its creation
 		age := strconv.FormatInt(r.env.Now().Sub(id.Linked).Milliseconds(), 10)
 		signature := conditions{"s3:authtype": {"REST-QUERY-STRING"}, "s3:signatureversion": {"AWS4-HMAC-SHA256"}, "s3:signatureage": {age}}

@@ -49,7 +49,7 @@ func (s *Server) explainAccess(ctx context.Context, q admin.ExplainQuery) (statu
 	}
 	for _, name := range []string{"aws:epochtime", "aws:requestedregion", "aws:viaawsservice", "aws:principalisawsservice"} { // the same for every client
 		if keys[name] == nil {
-			keys[name] = s.guard().conditionKeys("", "", false).Condition(name)
+			keys[name] = s.guard().conditionKeys(ctx, "", "", false).Condition(name)
 		}
 	}
 	acct.Request = objects.Request{Action: q.Action, Keys: keys}
@@ -87,9 +87,9 @@ func doubts(list []*policy.Policy) (says string) {
 }
 
 func (s *Server) explainRefusal(ctx context.Context, id string) (status.Explanation, error) {
-	r, ok := s.refusals.Find(id)
-	if !ok {
-		return status.Explanation{}, errs.New(errs.NotFound, "explain", id, "this node has denied no such request, or has denied a thousand since: ask the node that handled it")
+	r, err := s.core.FindRefusal(ctx, id)
+	if err != nil {
+		return status.Explanation{}, err
 	}
 	if r.Bucket != "" {
 		if err := s.maySeeNames(ctx, r.Bucket); err != nil {

@@ -4,12 +4,17 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"cairn/server/admin"
+	"cairn/server/config"
+	"cairn/test/testkit/ports"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
 )
 
 // TestExplain: the deciding policy is named, both for the permissions of a principal and for a denied request.
@@ -37,7 +42,7 @@ func TestExplain(t *testing.T) {
 		{admin.ExplainQuery{As: "nobody", Action: "s3:GetObject", Resource: "photos/a"}, false, "!nobody"},
 		{admin.ExplainQuery{As: "viewer", Action: "s3:GetObject", Resource: "other/a"}, false, `!bucket "other" does not exist`},
 		{admin.ExplainQuery{As: "viewer", Action: "s3:GetObject", Resource: "photos/a", Context: []string{"x"}}, false, "!KEY=VALUE"},
-		{admin.ExplainQuery{Request: "0123456789ABCDEF"}, false, "!ask the node that handled"},
+		{admin.ExplainQuery{Request: "0123456789ABCDEF"}, false, "!no node remembers"},
 	} {
 		out, err := admin.ExplainAccess.Call(t.Context(), r.admin, c.q)
 		if want, is := strings.CutPrefix(c.why, "!"); is {
@@ -56,5 +61,22 @@ func TestExplain(t *testing.T) {
 	out, err := admin.ExplainAccess.Call(t.Context(), r.admin, admin.ExplainQuery{Request: refused.ServiceRequestID()})
 	if err != nil || out.Allowed || !strings.HasSuffix(out.Who, ":user/viewer") || out.Action != "s3:PutObject" || out.Resource != "photos/2027/a" || !strings.Contains(out.Why, "no statement allows") || out.Request.Operation != "PutObject" {
 		t.Errorf("%+v %v", out, err)
+	}
+}
+
+func TestAnyNodeExplainsADeniedRequest(t *testing.T) {
+	tier.CI(t)
+	l := newLab(t, firstNode(t))
+	token, err := admin.CreateJoinToken.Call(t.Context(), l.admin, time.Hour)
+	l.must(nil, err)
+	second := run(t, func(c *config.Config) { c.Node, c.JoinToken, c.ClusterListen = "second", token.Token, ports.Reserve(t) })
+	id := element(t, l.wants(403, "zoe", "GET", "/team/a", nil), "RequestId")
+	wait.Until(t, time.Minute, "the explanation at the second node", func() bool {
+		out, err := admin.ExplainAccess.Call(t.Context(), second.admin, admin.ExplainQuery{Request: id})
+		return err == nil && out.Resource == "team/a" && strings.Contains(out.Why, "no statement allows s3:GetObject")
+	})
+	_, err = admin.ExplainAccess.Call(t.Context(), second.admin, admin.ExplainQuery{Request: "0123456789ABCDEF"})
+	if err == nil || !strings.Contains(err.Error(), "no node remembers") {
+		t.Errorf("an unknown request: %v", err)
 	}
 }

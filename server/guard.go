@@ -44,7 +44,7 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Caller, error
 		return routing.Caller{}, err
 	}
 	name := cmp.Or(who.Name, g.finder.AccountName(who.Account), who.ARN)
-	keys := g.conditionKeys(c.Remote, c.UserAgent, c.Secure)
+	keys := g.conditionKeys(ctx, c.Remote, c.UserAgent, c.Secure)
 	caller := objects.Account{ID: who.Account, DisplayName: name, Identity: who, Request: objects.Request{Keys: keys}}
 	setAdminCaller(ctx, caller)
 	ask := policy.Request{Principal: who.Account, Action: c.Action, Resource: storeARN, Keys: keys}
@@ -95,9 +95,9 @@ func (g guard) checkHold(ctx context.Context, caller objects.Account, action str
 
 // conditionKeys returns the global condition keys of a request. IAM, STS and KMS have the same source, so that a Deny
 // holds in every API.
-func (g guard) conditionKeys(remote, userAgent string, secure bool) policy.Keys {
+func (g guard) conditionKeys(ctx context.Context, remote, userAgent string, secure bool) policy.Keys {
 	host, _, _ := net.SplitHostPort(remote)
-	return &query.Call{SourceIP: cmp.Or(host, remote), Secure: secure, UserAgent: userAgent, Region: g.region, Time: g.now()}
+	return &query.Call{Context: ctx, SourceIP: cmp.Or(host, remote), Secure: secure, UserAgent: userAgent, Region: g.region, Time: g.now()}
 }
 
 // ownerOf returns the account of a bucket. It returns "" if the bucket does not exist. The handler reports this, but

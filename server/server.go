@@ -26,7 +26,6 @@ import (
 	"cairn/server/monitoring/metrics"
 	"cairn/server/monitoring/traces"
 	"cairn/server/netutil/conns"
-	"cairn/server/netutil/forwarded"
 	"cairn/server/netutil/tlsreload"
 	"cairn/server/status"
 )
@@ -50,13 +49,14 @@ type Server struct {
 	files    conns.FileLimits
 	memory   core.Memory
 	sockets  *conns.Memory // nil: the kernel's limits suffice
-	refusals s3api.Refusals
-	ownToken string // see secureOwnRequests
+	ownToken string        // see secureOwnRequests
 	state    struct {
 		sync.Mutex
 		s3Addr, adminAddr net.Addr // nil: the server is still starting
 		now               string
 	}
+
+	untrustedProxy atomic.Pointer[proxyRequest] // the last one
 }
 
 // New checks everything that can be checked before the server starts. It writes nothing except the data directory and
@@ -137,12 +137,14 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	startup := &admin.StartupHandler{}
 	identity := admin.Identity{Directory: directoryID(s.cfg.DataDir)}
 	s.env.Waiting = startup.SetWaitReason
+	s.env.UntrustedProxy = s.untrustedProxyNotice
 	if len(s.cfg.Peers) > 0 {
 		s.env.FindCluster = func(ctx context.Context, mayNotCreate error) (string, bool, error) {
 			return s.findCluster(ctx, startup, mayNotCreate)
 		}
 	}
-	adminServer := &http.Server{Handler: forwarded.Handler(s.cfg.ProxyNetworks(), routing.Deadlines(identity.Handler(startup))), MaxHeaderBytes: headerBytesMax, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, ConnState: watch(adminConns),
+	adminServer := &http.Server{Handler: s.behindProxies(routing.Deadlines(identity.Handler(startup))), MaxHeaderBytes: headerBytesMax,
+		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, ConnState: watch(adminConns),
 		ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
 	defer adminServer.Close()
 	failed := make(chan error, 4) // one for each server
@@ -306,7 +308,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 // transfers, so s3api ends stalled ones itself. For HTTP/2, s3api handles the streams, and this function the
 // connection.
 func (s *Server) clientServer(h http.Handler, l *conns.Listener) *http.Server {
-	h = forwarded.Handler(s.cfg.ProxyNetworks(), makeRoom(l, h))
+	h = s.behindProxies(makeRoom(l, h))
 	return &http.Server{Handler: h, ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
 		HTTP2:     narrowHTTP2(s.memory.Unsent),
 		ConnState: watch(l), ConnContext: s3api.ConnContext, MaxHeaderBytes: headerBytesMax, ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
@@ -384,7 +386,8 @@ func (s *Server) s3Config() s3api.Config {
 		RequestsMax: s.memory.Requests, InProgressMax: s.memory.InProgress,
 		XMLBytesMax: s.memory.Documents, DecodedBytesMax: s.memory.Decoded, PageBytesMax: s.memory.Pages,
 		Logger: s.env.Logger, Metrics: s.metrics, Usage: s.core.Usage,
-		Accounts: finder.Account, AccountExists: finder.AccountExists, Principal: s.core.Identities.Principal, PolicyNow: s.core.Identities.PolicyNow, Credentials: finder, Query: queryAPI, JSON: jsonAPI, Refusals: &s.refusals, Audit: s.core.Audit,
+		Accounts: finder.Account, AccountExists: finder.AccountExists, Principal: s.core.Identities.Principal, PolicyNow: s.core.Identities.PolicyNow, Credentials: finder, Query: queryAPI, JSON: jsonAPI,
+		Refusals: &s.core.Refusals, Audit: s.core.Audit,
 		AccountName: finder.AccountName, ObjectOwnership: s.cfg.ObjectOwnership, StandardSHA256: s.core.StandardCrypto(),
 		EncryptBuckets: s.cfg.DefaultEncryption == config.EncryptAES256, CustomerKeysOverHTTP: s.cfg.CustomerKeysOverHTTP,
 		Admit:        s.core.AdmitClient,

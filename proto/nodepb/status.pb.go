@@ -706,6 +706,7 @@ type LookRequest struct {
 	TrafficSeconds uint32 `protobuf:"varint,220,opt,name=traffic_seconds,json=trafficSeconds,proto3" json:"traffic_seconds,omitempty"`
 	AcceptsGzip    bool   `protobuf:"varint,2,opt,name=accepts_gzip,json=acceptsGzip,proto3" json:"accepts_gzip,omitempty"`
 	DictionaryId   []byte `protobuf:"bytes,3,opt,name=dictionary_id,json=dictionaryId,proto3" json:"dictionary_id,omitempty"` // identifies the last report that the caller has received, and allows a delta
+	RefusalId      []byte `protobuf:"bytes,230,opt,name=refusal_id,json=refusalId,proto3" json:"refusal_id,omitempty"`        // the ID of a denied request: only that is looked up
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -768,12 +769,20 @@ func (x *LookRequest) GetDictionaryId() []byte {
 	return nil
 }
 
+func (x *LookRequest) GetRefusalId() []byte {
+	if x != nil {
+		return x.RefusalId
+	}
+	return nil
+}
+
 type LookAnswer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`     // server/core's local look: names may be added, unknown ones are ignored
-	Gzip          bool                   `protobuf:"varint,2,opt,name=gzip,proto3" json:"gzip,omitempty"`    // json is compressed
-	Delta         []byte                 `protobuf:"bytes,3,opt,name=delta,proto3" json:"delta,omitempty"`   // instead of json: the same with DEFLATE and the caller's dictionary (overview.ReportDeltas)
-	Audit         []byte                 `protobuf:"bytes,210,opt,name=audit,proto3" json:"audit,omitempty"` // as JSON; empty: the release knows of none
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`         // server/core's local look: names may be added, unknown ones are ignored
+	Gzip          bool                   `protobuf:"varint,2,opt,name=gzip,proto3" json:"gzip,omitempty"`        // json is compressed
+	Delta         []byte                 `protobuf:"bytes,3,opt,name=delta,proto3" json:"delta,omitempty"`       // instead of json: the same with DEFLATE and the caller's dictionary (overview.ReportDeltas)
+	Audit         []byte                 `protobuf:"bytes,210,opt,name=audit,proto3" json:"audit,omitempty"`     // as JSON; empty: the release knows of none
+	Refusal       []byte                 `protobuf:"bytes,230,opt,name=refusal,proto3" json:"refusal,omitempty"` // s3api.Refusal as JSON, without an ID if the node does not have it; empty: the release knows of none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -836,6 +845,13 @@ func (x *LookAnswer) GetAudit() []byte {
 	return nil
 }
 
+func (x *LookAnswer) GetRefusal() []byte {
+	if x != nil {
+		return x.Refusal
+	}
+	return nil
+}
+
 var File_proto_nodepb_status_proto protoreflect.FileDescriptor
 
 const file_proto_nodepb_status_proto_rawDesc = "" +
@@ -875,18 +891,21 @@ const file_proto_nodepb_status_proto_rawDesc = "" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x12\x14\n" +
 	"\x05where\x18\x03 \x01(\tR\x05where\x12'\n" +
 	"\x05error\x18\x04 \x01(\v2\x11.cairn.node.ErrorR\x05error\x12\x12\n" +
-	"\x04next\x18\x05 \x01(\x04R\x04next\"\x96\x01\n" +
+	"\x04next\x18\x05 \x01(\x04R\x04next\"\xb6\x01\n" +
 	"\vLookRequest\x12\x15\n" +
 	"\x05audit\x18\xd2\x01 \x01(\fR\x05audit\x12(\n" +
 	"\x0ftraffic_seconds\x18\xdc\x01 \x01(\rR\x0etrafficSeconds\x12!\n" +
 	"\faccepts_gzip\x18\x02 \x01(\bR\vacceptsGzip\x12#\n" +
-	"\rdictionary_id\x18\x03 \x01(\fR\fdictionaryId\"a\n" +
+	"\rdictionary_id\x18\x03 \x01(\fR\fdictionaryId\x12\x1e\n" +
+	"\n" +
+	"refusal_id\x18\xe6\x01 \x01(\fR\trefusalId\"|\n" +
 	"\n" +
 	"LookAnswer\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x12\n" +
 	"\x04gzip\x18\x02 \x01(\bR\x04gzip\x12\x14\n" +
 	"\x05delta\x18\x03 \x01(\fR\x05delta\x12\x15\n" +
-	"\x05audit\x18\xd2\x01 \x01(\fR\x05audit2\xaf\x04\n" +
+	"\x05audit\x18\xd2\x01 \x01(\fR\x05audit\x12\x19\n" +
+	"\arefusal\x18\xe6\x01 \x01(\fR\arefusal2\xaf\x04\n" +
 	"\x06Status\x127\n" +
 	"\x04Look\x12\x17.cairn.node.LookRequest\x1a\x16.cairn.node.LookAnswer\x127\n" +
 	"\x04Scan\x12\x17.cairn.node.ScanRequest\x1a\x14.cairn.node.ScanPage0\x01\x12H\n" +

@@ -667,6 +667,15 @@ func (m *LookRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.RefusalId) > 0 {
+		i -= len(m.RefusalId)
+		copy(dAtA[i:], m.RefusalId)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.RefusalId)))
+		i--
+		dAtA[i] = 0xe
+		i--
+		dAtA[i] = 0xb2
+	}
 	if m.TrafficSeconds != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.TrafficSeconds))
 		i--
@@ -732,6 +741,15 @@ func (m *LookAnswer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if len(m.Refusal) > 0 {
+		i -= len(m.Refusal)
+		copy(dAtA[i:], m.Refusal)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Refusal)))
+		i--
+		dAtA[i] = 0xe
+		i--
+		dAtA[i] = 0xb2
 	}
 	if len(m.Audit) > 0 {
 		i -= len(m.Audit)
@@ -1007,6 +1025,10 @@ func (m *LookRequest) SizeVT() (n int) {
 	if m.TrafficSeconds != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.TrafficSeconds))
 	}
+	l = len(m.RefusalId)
+	if l > 0 {
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -1029,6 +1051,10 @@ func (m *LookAnswer) SizeVT() (n int) {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	l = len(m.Audit)
+	if l > 0 {
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	l = len(m.Refusal)
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
@@ -2451,6 +2477,40 @@ func (m *LookRequest) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 230:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RefusalId", wireType)
+			}
+			var byteLen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				byteLen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if byteLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + byteLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.RefusalId = append(m.RefusalId[:0], dAtA[iNdEx:postIndex]...)
+			if m.RefusalId == nil {
+				m.RefusalId = []byte{}
+			}
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -2622,6 +2682,40 @@ func (m *LookAnswer) UnmarshalVT(dAtA []byte) error {
 			m.Audit = append(m.Audit[:0], dAtA[iNdEx:postIndex]...)
 			if m.Audit == nil {
 				m.Audit = []byte{}
+			}
+			iNdEx = postIndex
+		case 230:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Refusal", wireType)
+			}
+			var byteLen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				byteLen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if byteLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + byteLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Refusal = append(m.Refusal[:0], dAtA[iNdEx:postIndex]...)
+			if m.Refusal == nil {
+				m.Refusal = []byte{}
 			}
 			iNdEx = postIndex
 		default:

@@ -39,6 +39,9 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	}
 	add("credentials-revoked", "", c.revokedTrouble())
 	add("audit", "", auditTrouble(c.Audit.Here()))
+	if c.env.UntrustedProxy != nil {
+		add("proxy-untrusted", "", c.env.UntrustedProxy())
+	}
 	if text := c.applyProblem.Load(); text != nil {
 		add("file-not-applied", "", *text)
 	}

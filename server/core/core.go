@@ -24,6 +24,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/cluster/splitter"
 	"cairn/proto/metapb"
+	"cairn/s3api"
 	"cairn/s3api/directory"
 	"cairn/s3api/iam"
 	"cairn/s3api/kms"
@@ -71,6 +72,9 @@ import (
 // Env contains what a process gets from outside in addition to its configuration. Zero values stand for the real
 // environment.
 type Env struct {
+	// UntrustedProxy returns the text of the condition proxy-untrusted, or "". nil: the node serves no clients.
+	UntrustedProxy func() string
+
 	FS      vfsx.FS // nil is the operating system's
 	Now     func() time.Time
 	Rand    io.Reader // for IDs and keys
@@ -172,6 +176,9 @@ func (e *Env) SetDefaults() {
 // Core is a running store without its network interfaces: the metadata plane and the data plane, the meaning of S3, and
 // the background workers.
 type Core struct {
+	// Refusals contains the requests that this node has denied: see FindRefusal.
+	Refusals s3api.Refusals
+
 	zone cluster.Zone // as configured for a node of a cluster; may be empty
 
 	Memory Memory

@@ -164,6 +164,9 @@ func (s lookServer) Look(ctx context.Context, ask *nodepb.LookRequest) (*nodepb.
 		b, err := s.c.searchHere(ask.Audit)
 		return &nodepb.LookAnswer{Audit: b}, err
 	}
+	if len(ask.RefusalId) > 0 {
+		return s.c.refusalHere(string(ask.RefusalId))
+	}
 	l := &overview.NodeReport{}
 	if ask.TrafficSeconds > 0 {
 		l.Traffic = s.c.trafficHere(time.Duration(ask.TrafficSeconds) * time.Second)

@@ -47,7 +47,7 @@ func TestFound(t *testing.T) {
 	}
 	for _, name := range []string{
 		"second-cluster", "keys-missing", "archive-unreadable", "quota", "quota-unknown", "history-shortened", "history-key",
-		"bucket-restore", "key-service", "data-directory-full", "credentials", "settings", "audit", "users-partly-disabled",
+		"bucket-restore", "key-service", "data-directory-full", "credentials", "settings", "audit", "proxy-untrusted", "users-partly-disabled",
 		"credentials-revoked",
 		"directory", "crypto-fault", "old-key-shares", "node-cloned", "node-excluded", "link-failing", "file-not-applied",
 	} {

@@ -380,6 +380,12 @@ func ofDisks() []Row {
 		Do:    "'cairn status' and the node's log show the cause. cairn retries temporary failures. Otherwise, correct the file and restart the node",
 		find:  reported("file-not-applied"),
 	}, {
+		Name: "proxy-untrusted", Severity: status.Notice,
+		When:  "a request of the last hour had forwarding headers from an address that is not in --trusted-proxies",
+		Title: "Node %s gets requests through a proxy that it does not trust",
+		Do:    "If the address in 'cairn status' is your proxy, add it to --trusted-proxies and restart the node",
+		find:  reported("proxy-untrusted"),
+	}, {
 		Name: "drive-retired", Severity: status.Notice,
 		When:  "the configuration still names a drive that was retired",
 		Title: "Drive %s was retired",

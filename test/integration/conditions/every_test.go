@@ -35,6 +35,7 @@ func unadvised() map[string]string {
 		"quota-unknown":         "it ends with the outage: TestLastSumAppliesWhileCountersCannotBeRead",
 		"bucket-restore":        "TestFailedRestoreIsReportedUntilOneSucceeds in test/integration/failover follows its advice",
 		"file-not-applied":      "TestStatusShowsAFileThatWasNotApplied follows its advice",
+		"proxy-untrusted":       "TestStatusNamesTheFlagForAnUntrustedProxy in server follows its advice",
 		"metadata-behind":       "it ends without a command: TestVoterThatIsBehindKeepsOtherNodesFromStopping in server/monitoring/overview",
 		"node-excluded":         "it ends without a command: TestExclusionIsReportedAndEndsWhenAnotherZoneFails in test/integration/cores",
 		"link-failing":          "it ends without a command: TestLinksThatNoExclusionCoversAreReported in test/integration/cores",
