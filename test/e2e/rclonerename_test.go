@@ -9,7 +9,7 @@ func TestRcloneRenamesInAVersionedBucket(t *testing.T) {
 	s, addr := newRecipeShell(t, start(t)), freePorts(t, 1)[0]
 	s.run(t, `cairn bucket create files --versioning
 cairn user create webdav --bucket files --prefix team/ --read-write --delete-versions > webdav.env
-rclone config create store s3 provider=Other env_auth=true no_check_bucket=true endpoint=http://`+s.server.host)
+rclone config create store s3 provider=Other env_auth=true endpoint=http://`+s.server.host)
 	s.serve(t, ". ./webdav.env; rclone serve webdav store:files/team --addr "+addr)
 	waitPort(t, addr)
 	s.writeFile(t, "report", []byte("text"))

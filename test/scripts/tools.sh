@@ -4,6 +4,7 @@
 #
 #   test/scripts/tools.sh compiler   what the race detector needs
 #   test/scripts/tools.sh clients    what the end-to-end tests need
+#   test/scripts/tools.sh programs   what the tests with a registry and backup programs need
 #   test/scripts/tools.sh brokers    what the tests with real brokers need
 #   test/scripts/tools.sh filesystems   what the tests on real file systems need
 #   test/scripts/tools.sh install    what the tests of the packages need, beside Docker
@@ -51,8 +52,8 @@ works() { # TOOL
   aws1 | aws2) aws_cli "${1#aws}" ;;
   aws) any --version -- aws /usr/bin/aws "$venv/bin/aws" ;;
   boto3) any -c 'import boto3' -- python3 /usr/bin/python3 "$venv/bin/python3" ;;
-  git | curl | s3cmd | rpm | promtool) "$1" --version ;;
-  rclone | restic) "$1" version ;;
+  git | curl | s3cmd | rpm | promtool | docker-registry) "$1" --version ;;
+  rclone | restic | pgbackrest) "$1" version ;;
   nginx) any -v -- nginx /usr/sbin/nginx ;;
   slapd) /usr/sbin/slapd -VV ;;
   389-ds-base) /usr/sbin/dscreate --help && found /usr/sbin/ns-slapd ;;
@@ -116,7 +117,7 @@ install() (
     $sudo chmod +x $policy
   fi
   new=()
-  for service in slapd smbd nmbd winbind samba-ad-dc; do
+  for service in slapd smbd nmbd winbind samba-ad-dc docker-registry; do
     [ -e /etc/init.d/$service ] || new+=("$service")
   done
   status=0
@@ -130,13 +131,14 @@ install() (
 case ${1:-all} in
 compiler) tools=(gcc) ;;
 clients) tools=(git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium promtool slapd sftp htpasswd fuse3 certbot pebble) ;;
+programs) tools=(docker-registry pgbackrest postgresql restic rclone nginx) ;;
 brokers) tools=(rabbitmq-server postgresql redis-server mosquitto exim4) ;;
 filesystems) tools=(e2fsprogs xfsprogs btrfs-progs mergerfs) ;;
 install) tools=(git mmdebstrap rpm promtool) ;;
 all) tools=(gcc git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium rabbitmq-server postgresql redis-server mosquitto exim4 mmdebstrap rpm promtool slapd sftp htpasswd fuse3 certbot pebble samba 389-ds-base
-  e2fsprogs xfsprogs btrfs-progs mergerfs) ;;
+  e2fsprogs xfsprogs btrfs-progs mergerfs docker-registry pgbackrest) ;;
 *)
-  echo "usage: test/scripts/tools.sh [compiler|clients|brokers|filesystems|install]" >&2
+  echo "usage: test/scripts/tools.sh [compiler|clients|programs|brokers|filesystems|install]" >&2
   exit 2
   ;;
 esac
