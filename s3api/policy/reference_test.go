@@ -67,7 +67,8 @@ func (r *reference) has(action, key string) bool { return r.with[keyOf(key)][str
 func more() map[string]string {
 	const session = "sts:AssumeRole sts:AssumeRoleWithWebIdentity sts:AssumeRoleWithSAML sts:TagSession sts:SetSourceIdentity"
 	return map[string]string{"s3:prefix": "s3:ListBucketMultipartUploads",
-		"sts:ExternalId": "sts:TagSession sts:SetSourceIdentity", "sts:RoleSessionName": session, "sts:SourceIdentity": session, "sts:TransitiveTagKeys": session, "sts:DurationSeconds": session}
+		"sts:ExternalId": "sts:TagSession sts:SetSourceIdentity", "sts:RoleSessionName": session,
+		"sts:SourceIdentity": session, "sts:TransitiveTagKeys": session, "sts:DurationSeconds": session}
 }
 
 // ofResource reports whether a key describes the resource and so does not depend on the action.

@@ -178,8 +178,14 @@ func (c *proxyClient) clientAddress(t *testing.T) {
 		if _, err := c.PutBucketPolicy(t.Context(), &s3.PutBucketPolicyInput{Bucket: &c.bucket, Policy: &policy}); err != nil {
 			t.Fatal(err)
 		}
-		if got, _ := c.fetch(t, c.url+"/guarded", http.Header{"X-Forwarded-For": {"192.0.2.1"}, "X-Forwarded-Proto": {"http"}}); got != want {
+		if got, _ := c.fetch(t, c.url+"/guarded", http.Header{}); got != want {
 			t.Errorf("with a policy for %s: %d, want %d", ip, got, want)
+		}
+		if c.bucket == "direct" { // no proxy replaces forged headers, so they take access away
+			want = http.StatusForbidden
+		}
+		if got, _ := c.fetch(t, c.url+"/guarded", http.Header{"X-Forwarded-For": {"192.0.2.1"}, "X-Forwarded-Proto": {"http"}}); got != want {
+			t.Errorf("with forged headers and a policy for %s: %d, want %d", ip, got, want)
 		}
 	}
 }

@@ -29,7 +29,8 @@ func (authExplainCmd) Help() string {
 
 With --as, it shows the policy statement that decides, or the missing permission: cairn auth explain --as ann s3:GetObject photos/2026/a.jpg
 
-With a request ID (RequestId in the response, x-amz-request-id in its headers), it shows why the request was denied. Each node remembers its last thousand denied requests, and any node finds them.`
+With a request ID (RequestId in the response, x-amz-request-id in its headers), it shows why the request was denied.` +
+		" Each node remembers its last thousand denied requests, and any node finds them."
 }
 
 // Run is called by kong.
