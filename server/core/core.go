@@ -246,6 +246,7 @@ type Core struct {
 
 	metadataScrub *checker.MetadataScrub
 	metadataCheck *checker.MetadataCheck
+	wasClear      clearMetadata
 	keysRotated   atomic.Bool // of the metadata, since the last step of metadataEncrypter
 }
 

@@ -139,7 +139,7 @@ func (c *Core) encryptBucket(ctx context.Context, name string, off bool) error {
 func (c *Core) encryptingHere() (out []status.Encrypting) {
 	for _, s := range c.Encrypt.Status() {
 		here := &status.EncryptingNode{Ranges: s.Ranges, Uploads: s.Uploads, Erasing: s.Erasing}
-		if c.cfg.EncryptMetadata {
+		if c.encryptsMetadata() {
 			here.Metadata = string(c.encrypted.Clear())
 		}
 		out = append(out, status.Encrypting{

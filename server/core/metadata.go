@@ -35,11 +35,13 @@ func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error 
 	plain := c.env.FS
 	ready := &c.formats
 	ready.fs, ready.drives = plain, drives
-	may := ready.of
+	may := func(dir string) bool { return ready.of(dir) && c.encryptsMetadata() }
 	if !c.serves {
 		may = func(dir string) bool { return vfsx.HasFileKeys(plain, dir) && ready.of(dir) }
 	}
-	cfg := vfsx.EncryptedConfig{Dirs: dirs, Write: c.cfg.EncryptMetadata || !c.serves, Ready: may, Seals: c.metadataSeals}
+	c.wasClear.fs, c.wasClear.drives = plain, drives
+	off := c.serves && c.cfg.EncryptMetadata != nil && !*c.cfg.EncryptMetadata
+	cfg := vfsx.EncryptedConfig{Dirs: dirs, Write: !off, Ready: may, Seals: c.metadataSeals}
 	fs, err := vfsx.NewEncrypted(plain, cfg)
 	if err != nil && c.cfg.InCluster() {
 		// No drive opens. If they are those of other nodes, this node must still start: only it can replace them.
@@ -54,6 +56,34 @@ func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error 
 	}
 	c.encrypted, c.env.FS = fs, fs
 	return nil
+}
+
+// encryptsMetadata reports whether this node encrypts new metadata files. Without a setting, it does unless it has
+// only metadata in clear text: converting that takes space and makes the start depend on a key, so an operator decides.
+func (c *Core) encryptsMetadata() bool {
+	if setting := c.cfg.EncryptMetadata; setting != nil {
+		return *setting
+	}
+	return c.encrypted.Begun() || !c.wasClear.get()
+}
+
+// clearMetadata finds out whether a node's drives had metadata in clear text before this process wrote any.
+type clearMetadata struct {
+	fs     vfsx.FS
+	drives []config.DriveSpec
+	found  atomic.Pointer[bool]
+}
+
+// get looks at the drives when the first file is written, not at the start, because they may be mounted late. A crash
+// cannot make a new node look old: its keys are durable before its first file exists.
+func (m *clearMetadata) get() bool {
+	if m.found.Load() == nil {
+		found := slices.ContainsFunc(m.drives, func(d config.DriveSpec) bool {
+			return drive.HasIndex(m.fs, d.Path) && !vfsx.HasFileKeys(m.fs, d.Path)
+		})
+		m.found.CompareAndSwap(nil, &found)
+	}
+	return *m.found.Load()
 }
 
 // metadataSeals returns the operator's seal keys, followed by the node's own key, if it has one. That is generated only
@@ -125,7 +155,7 @@ func (c *Core) hideNames(d *drive.Config) {
 
 // RotateMetadataKeys makes this node encrypt new metadata files with new keys. The old files follow.
 func (c *Core) RotateMetadataKeys() error {
-	if !c.cfg.EncryptMetadata {
+	if !c.encryptsMetadata() {
 		return errs.New(errs.InvalidState, "", "metadata", "this node does not encrypt its metadata: start it with --encrypt-metadata")
 	}
 	c.Controller.WakeDrives(context.Background(), storage.WakeKeys)

@@ -117,6 +117,13 @@ func Inspect(fs vfsx.FS, dir string) (State, Identity, error) {
 	return state, Identity{}, nil
 }
 
+// HasIndex reports whether the drive in dir has ever stored an index. The lock and the directories of a drive that was
+// only created do not count.
+func HasIndex(fs vfsx.FS, dir string) bool {
+	names, _ := fs.List(fs.PathJoin(dir, indexName)) // none after an error
+	return slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "MANIFEST") })
+}
+
 // isKeyFile reports whether a file belongs to the copies of keys that every drive keeps. If a disk is unmounted while
 // cairn writes such a file, the file is created in the mount point directory, which still counts as empty.
 func isKeyFile(name string) bool {

@@ -107,8 +107,15 @@ func (m *machine) configure() {
 		"data-dir: " + m.dataDir(), "listen: " + m.host + ":9000", "admin-listen: " + m.host + ":9001", "console-listen: " + m.consoleAddress(),
 		"root-access-key: " + s.root.AccessKey, "root-secret-key: " + s.root.SecretKey,
 		fmt.Sprint("reserve: ", reserveBytes), "cache-bytes: 4MiB", "buffer-bytes: 32MiB",
-		fmt.Sprint("lifecycle-day: ", lifecycleDay), fmt.Sprint("encrypt-metadata: ", s.encryptedMetadata), "drives:",
+		fmt.Sprint("lifecycle-day: ", lifecycleDay),
 	}
+	switch {
+	case !s.encryptedMetadata: // like a store of an earlier release
+		lines = append(lines, "encrypt-metadata: false")
+	case s.format == int(cluster.Format1): // it begins in clear text, so the default would keep it that way
+		lines = append(lines, "encrypt-metadata: true")
+	}
+	lines = append(lines, "drives:")
 	for _, d := range m.drives {
 		label := d.label
 		if m.witness {

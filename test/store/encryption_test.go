@@ -37,7 +37,7 @@ func openEncrypting(t *testing.T) *encrypting {
 	e := &encrypting{T: t, fs: memfs.New(), keys: &harness.Keys{Secret: "of the test"}}
 	e.Core = harness.MustOpen(t, harness.Options{FS: e.fs, Dir: "/data", Zones: 3, DrivesPerZone: 1,
 		Tune: func(tune *core.Tuning) { tune.Keys = e.keys }, Config: func(c *config.Config) {
-			c.EncryptMetadata = false // it would hide plain text in rows from the search
+			c.EncryptMetadata = new(false) // it would hide plain text in rows from the search
 		}})
 	t.Cleanup(func() {
 		if err := e.Close(); err != nil {

@@ -46,6 +46,7 @@ type salvageFlags struct {
 	Since  string   `name:"since" placeholder:"TIME" help:"Only objects that were written at this time or later, such as '2026-12-21 09:00' or '2h ago'."`
 
 	File        config.FileFlag `name:"config" short:"c" env:"CAIRN_CONFIG" placeholder:"FILE" help:"The server's configuration file, to find its keys."`
+	DataDir     string          `name:"data-dir" short:"d" env:"CAIRN_DATA_DIR" default:"${data_dir}" placeholder:"DIR" help:"A data directory of the store (default ${data_dir}). It contains the seal key, unless you configured your own."`
 	SealKeyFile string          `name:"seal-key-file" env:"CAIRN_SEAL_KEY_FILE" placeholder:"FILE" help:"For encrypted objects: the file with your own seal key, if you configured one."`
 	MetadataKey string          `name:"metadata-key" placeholder:"FILE" help:"For encrypted object names: metadata.key from the node's data directory."`
 
@@ -54,7 +55,6 @@ type salvageFlags struct {
 
 // salvageKeyFlags say where the keys of objects are.
 type salvageKeyFlags struct {
-	DataDir    string `name:"data-dir" short:"d" env:"CAIRN_DATA_DIR" default:"${data_dir}" placeholder:"DIR" help:"A data directory of the store (default ${data_dir}). It contains the seal key, unless you configured your own."`
 	Keys       string `name:"keys" placeholder:"FILE" help:"If the seal key is lost: a backup of all keys, created by 'cairn keys export'."`
 	Passphrase string `name:"passphrase" placeholder:"@FILE|-|env:VAR" help:"Where to read the passphrase of --keys."`
 }
@@ -80,7 +80,7 @@ func (g *salvageGetCmd) objectKeys(d Deps) (kms.SalvageKeys, error) {
 		if err != nil {
 			return nil, err
 		}
-		own, err := escrow.OwnSealKeys(vfsx.OS(), g.From.DataDir, storeID)
+		own, err := escrow.OwnSealKeys(vfsx.OS(), g.What.DataDir, storeID)
 		return append(keys, own...), err
 	}
 	for _, dir := range g.What.Drives {
@@ -110,7 +110,7 @@ func (f *salvageFlags) fileSystem(dirs []string) (vfsx.FS, error) {
 	}
 	encrypted, err := vfsx.NewEncrypted(plain, cfg)
 	if err != nil {
-		return nil, usage(fmt.Errorf("%w (--seal-key-file or --metadata-key)", err))
+		return nil, usage(fmt.Errorf("%w. For salvage, name more drives, or use --data-dir, --seal-key-file or --metadata-key", err))
 	}
 	return encrypted, nil
 }
@@ -123,7 +123,7 @@ func (f *salvageFlags) seals() ([]seal.Key, error) {
 	}
 	saved := f.exported
 	saved.SealKeys = append(keys, saved.SealKeys...)
-	keys = escrow.SealKeysOfDrives(vfsx.OS(), f.Drives, saved)
+	keys = escrow.SealKeysOfNode(vfsx.OS(), f.DataDir, f.Drives, saved)
 	if f.MetadataKey == "" {
 		return keys, nil
 	}

@@ -179,6 +179,17 @@ func SealKeysOfDrives(fs vfsx.FS, dirs []string, saved StartKeys) []seal.Key {
 	return keys
 }
 
+// SealKeysOfNode is SealKeysOfDrives with the secrets in a data directory, which may be missing. It changes nothing.
+func SealKeysOfNode(fs vfsx.FS, dataDir string, dirs []string, saved StartKeys) []seal.Key {
+	secrets := secretsIn(fs, dataDir)
+	saved.Secrets = slices.Concat(saved.Secrets, secrets)
+	keys := SealKeysOfDrives(fs, dirs, saved)
+	for _, secret := range secrets {
+		keys = append(keys, seal.Key(secret), DeriveKey(secret, UsersKeyLabel))
+	}
+	return keys
+}
+
 // missingFiles returns the names that the newest copies have and the data directory lacks.
 func missingFiles(fs vfsx.FS, dataDir string, files []*shareFile) (missing []string, err error) {
 	for _, f := range files {

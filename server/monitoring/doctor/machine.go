@@ -89,6 +89,8 @@ func Settings(cfg *config.Config) map[string]string {
 		case name == "":
 		case value.CanInt() || value.Kind() == reflect.Bool:
 			all[name] = fmt.Sprint(value.Interface())
+		case value.Kind() == reflect.Pointer && value.Elem().Kind() == reflect.Bool:
+			all[name] = fmt.Sprint(value.Elem().Bool())
 		case !value.IsZero():
 			all[name] = redacted
 		}

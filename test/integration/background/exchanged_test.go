@@ -36,7 +36,7 @@ func exchange(t *testing.T, encrypt bool, after int) {
 	open := func() *core.Core {
 		t.Helper()
 		return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true,
-			Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
+			Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(encrypt) }})
 	}
 	c := open()
 	b := harness.MustMakeBucket(t, c, "bucket")

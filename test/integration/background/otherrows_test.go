@@ -36,7 +36,7 @@ func otherRows(t *testing.T, key string, drive int) {
 	fs := memfs.New()
 	begin := func() *core.Core {
 		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 5, DrivesPerZone: 1, Workers: true,
-			Config: func(c *config.Config) { c.EncryptMetadata = false }}) // the test opens the files of a replica itself
+			Config: func(c *config.Config) { c.EncryptMetadata = new(false) }}) // the test opens the files of a replica itself
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -59,7 +59,7 @@ func (d *damaged) open() error {
 	d.c, err = harness.Open(d.Context(), harness.Options{
 		FS: d.fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(), Config: func(c *config.Config) {
 			c.LifecycleDay = time.Hour
-			c.EncryptMetadata = false // the tests open the state's database themselves
+			c.EncryptMetadata = new(false) // the tests open the state's database themselves
 		},
 		Tune: func(t *core.Tuning) {
 			t.OpenTarget = func(*metapb.SysTarget) (target.Target, error) { return picky{}, nil }

@@ -44,8 +44,12 @@ func keysOf(w int) (keys []string) {
 func open(t *testing.T, fs *memfs.Mem, tune func(*core.Tuning)) (*core.Core, harness.Bucket) {
 	t.Helper()
 	c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 2, Workers: true, Log: testing.Verbose(),
-		Tune:   tune,
-		Config: func(cfg *config.Config) { cfg.EncryptMetadata = tune != nil || harness.Encrypted() }})
+		Tune: tune,
+		Config: func(cfg *config.Config) {
+			if tune != nil {
+				cfg.EncryptMetadata = new(true)
+			}
+		}})
 	b := harness.MustMakeBucket(t, c, "bucket")
 	return c, b
 }

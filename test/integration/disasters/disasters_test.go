@@ -118,7 +118,7 @@ func (l *life) must(err error) {
 
 func (l *life) config(c *config.Config) {
 	c.Zones, c.DrivesPerZone, c.Drives = 0, 0, l.drives
-	c.LifecycleDay, c.EncryptMetadata = day, l.hide
+	c.LifecycleDay, c.EncryptMetadata = day, new(l.hide)
 }
 
 // open starts the store. Like a service manager it starts it again if it ends.

@@ -25,7 +25,7 @@ const lateDrive = "/data/zone-a/drive-1"
 func threeDrives(t *testing.T, fs *memfs.Mem, encrypt bool) *core.Core {
 	t.Helper()
 	return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true,
-		Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
+		Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(encrypt) }})
 }
 
 // waitRebuilt waits until a store uses its three drives, and none of them lacks data.

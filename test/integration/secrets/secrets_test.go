@@ -35,7 +35,7 @@ const name = "Nadelimheuhaufen"
 func open(t *testing.T, fs *memfs.Mem, encrypt bool) *core.Core {
 	t.Helper()
 	return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true,
-		Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
+		Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(encrypt) }})
 }
 
 // write puts objects of all forms: in their rows, copied and in stripes.
@@ -154,7 +154,7 @@ func TestLostKey(t *testing.T) {
 			}
 		}
 		for range 2 {
-			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Config: func(cfg *config.Config) { cfg.EncryptMetadata = true }})
+			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(true) }})
 			if err == nil || !strings.Contains(err.Error(), "metadata.key: the key of the encrypted metadata is not in the data directory") {
 				t.Fatal("without its key:", c, err)
 			}

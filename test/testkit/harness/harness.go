@@ -27,8 +27,8 @@ import (
 // Account is the account that the harness uses.
 var Account = objects.Account{ID: "tester", DisplayName: "tester"}
 
-// UnencryptedVariable is an environment variable. By default, the stores of the harness encrypt objects, like the
-// product, and also their metadata. If it is set, they encrypt nothing unless a test specifies otherwise.
+// UnencryptedVariable is an environment variable. By default, the stores of the harness encrypt objects and
+// metadata, like the product. If it is set, they encrypt nothing unless a test specifies otherwise.
 const UnencryptedVariable = "CAIRN_TEST_UNENCRYPTED"
 
 // Encrypted reports whether stores encrypt by default, which they do unless UnencryptedVariable is set.
@@ -70,7 +70,9 @@ func Open(ctx context.Context, o Options) (*core.Core, error) {
 	cfg.Zones, cfg.DrivesPerZone = o.Zones, o.DrivesPerZone
 	cfg.CacheBytes, cfg.BufferBytes = 4<<20, 32<<20
 	cfg.Reserve = 1
-	cfg.EncryptMetadata = Encrypted()
+	if !Encrypted() {
+		cfg.EncryptMetadata = new(false)
+	}
 	env := core.Env{FS: o.FS, Tune: func(t *core.Tuning) {
 		t.Workers = o.Workers
 		Small(t)
