@@ -15,6 +15,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
+	"cairn/storage/vfsx"
 )
 
 // spoolDir is the subdirectory of a drive's directory for streams that were received but not installed yet.
@@ -92,7 +93,7 @@ func (r *replica) spool(ctx context.Context, args *raft.InstallSnapshotRequest, 
 	}
 	name := fmt.Sprintf("%s-%d-%d", r.id, args.LastLogIndex, r.h.spools.Add(1))
 	p := &pendingInstall{id: installPrefix + name, spool: name}
-	if err := errors.Join(fs.MkdirAll(r.ds.path(spoolDir), 0o755), syncDir(fs, r.ds.d.Dir)); err != nil {
+	if err := errors.Join(fs.MkdirAll(r.ds.path(spoolDir), vfsx.PrivateDir), syncDir(fs, r.ds.d.Dir)); err != nil {
 		return nil, errs.Wrap(errs.DriveFailed, "multiraft.spool", r.ds.d.Dir, err)
 	}
 	path := r.ds.path(spoolDir, name)

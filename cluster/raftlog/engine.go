@@ -405,7 +405,7 @@ func (l engineLogger) Fatalf(format string, args ...any) {
 // mkdirSynced creates dir, so that it survives a crash. It syncs the name of dir even if dir exists, because the
 // process that created it may have been killed before the sync.
 func mkdirSynced(fs vfs.FS, dir string) error {
-	if err := fs.MkdirAll(dir, 0o755); err != nil {
+	if err := fs.MkdirAll(dir, vfsx.PrivateDir); err != nil {
 		return err
 	}
 	return vfsx.SyncDir(fs, fs.PathDir(dir))

@@ -210,6 +210,9 @@ func (d *Drive) open() (err error) {
 	if err := d.recordPresence(); err != nil {
 		return failed("drive.open", d.dir, err)
 	}
+	if vfsx.MakeDrivePrivate(d.cfg.FS, d.dir) {
+		d.log.Warn("drive is open to other users, and its mode cannot be changed; limit access to the file system")
+	}
 	d.cfg.Btrfs = d.cfg.Btrfs || onBtrfs(d.fs, d.proofAt)
 	d.ballast.open()
 	d.patience.Store(time.Now().Add(d.cfg.CloseWait).UnixNano())

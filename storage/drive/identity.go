@@ -170,7 +170,7 @@ func Format(fs vfsx.FS, dir string, id Identity) error {
 	err = vfsx.MakeDir(fs, dir)
 	for _, sub := range []string{extentsName, indexName} {
 		if err == nil {
-			err = fs.MkdirAll(fs.PathJoin(dir, sub), 0o755)
+			err = fs.MkdirAll(fs.PathJoin(dir, sub), vfsx.PrivateDir)
 		}
 	}
 	if err != nil {

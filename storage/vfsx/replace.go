@@ -59,7 +59,7 @@ func createPrivate(fs FS, name string) (File, error) {
 // process that created them may have been killed before it synced them. It ignores parents that this user may not read,
 // because this user did not create them. It stops at the mount point, above which directories may have no fsync.
 func MakeDir(fs FS, dir string) error {
-	if err := fs.MkdirAll(dir, 0o755); err != nil {
+	if err := fs.MkdirAll(dir, PrivateDir); err != nil {
 		return err
 	}
 	mounts := ReadMounts(fs)

@@ -206,7 +206,7 @@ func (dc *devCluster) start(ctx context.Context) error {
 	client := first.client(dc.deps)
 	client.AccessKey, client.SecretKey = dc.keys.AccessKey, dc.keys.SecretKey
 	for _, n := range later {
-		if err := os.MkdirAll(n.dir, 0o755); err != nil {
+		if err := os.MkdirAll(n.dir, 0o700); err != nil {
 			return err
 		}
 		err := tokenFile(n.tokenFile(), func() (string, error) {
