@@ -160,6 +160,7 @@ func (s *Server) recoveryHandlers() []admin.Handler {
 			return s.core.Recovery.Rejoin(ctx, cluster.NodeID(in.Node), in.Path)
 		}),
 		admin.BackupRows.Handle(s.core.BackupRows),
+		admin.BackupKey.Handle(admin.NoRequest(s.core.BackupKey)),
 		admin.Relink.Handle(admin.NoRequest(s.core.Relinker.Relink)),
 		admin.ReleaseUnnamed.Handle(func(ctx context.Context, force bool) (admin.ReleaseResponse, error) {
 			release := s.core.Relinker.ReleaseUnnamed

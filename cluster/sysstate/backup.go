@@ -36,9 +36,9 @@ func (d *Described) Topology() *cluster.Topology {
 	return t
 }
 
-// Clocked is Row for callers that need only the group's time.
-func (d *Described) Clocked(k, value []byte) error {
-	if len(k) != 2 || k[1] != kindClock {
+// Summarized is Row for callers that need only the group's time and the row of the store.
+func (d *Described) Summarized(k, value []byte) error {
+	if len(k) != 2 || k[1] != kindClock && k[1] != kindStore {
 		return nil
 	}
 	return d.Row(k, value)

@@ -44,6 +44,10 @@ var (
 		contentType: "application/octet-stream", result: "X-Cairn-Backup", request: backupParams,
 		doc: "The rows of the range that begins at `bucket` and `key` (the first: `bucket=0`), or with `system=true` of the system group.",
 	}
+	BackupKey = Endpoint[None, backup.Key]{
+		pattern: "POST /v1/backup/key", action: "cairn:BackupMetadata",
+		doc: "A new key for one backup, and that key encrypted with those of the store.",
+	}
 	Relink = Endpoint[None, status.RelinkResult]{
 		pattern: "POST /v1/backup/relink", action: "cairn:BackupMetadata", errors: salvageErrors,
 		doc: "`cairn salvage relink`.",

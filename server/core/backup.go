@@ -46,7 +46,7 @@ func (c *Core) BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, re
 	err = c.eachRow(ctx, cluster.GroupID(ans.Group), func(key, value []byte) error {
 		var err error
 		if from == nil {
-			err = system.Clocked(key, value)
+			err = system.Summarized(key, value)
 		} else {
 			_, err = of.Row(key, value)
 		}
@@ -66,7 +66,7 @@ func (c *Core) BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, re
 		return ans, err
 	}
 	if from == nil {
-		ans.AtMS = system.Clock.TimeMs
+		ans.AtMS, ans.Protection = system.Clock.TimeMs, new(system.Topology().Protection)
 		return ans, nil
 	}
 	g := of.Group()

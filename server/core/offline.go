@@ -42,6 +42,13 @@ func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *back
 	if err != nil {
 		return backup.Restored{}, err
 	}
+	var drives []string
+	for _, s := range tune.Controller.Slots {
+		drives = append(drives, s.Path)
+	}
+	if err := c.unlockBackup(from, drives); err != nil {
+		return backup.Restored{}, err
+	}
 	if env.Tune != nil {
 		env.Tune(&tune)
 	}

@@ -141,7 +141,7 @@ type backupMetadataCmd struct {
 
 // Help is shown under the usage line.
 func (backupMetadataCmd) Help() string {
-	return `Backs up the metadata of a running server: buckets with their settings, versions, tags, locks, the location of the data, and objects of up to 1 KiB. The data of larger objects stays on the drives. The backup contains everything that was acknowledged before it started. Later changes of a key may be included or not. When the backup is complete, it replaces an older one of the same store in the same place.
+	return `Backs up the metadata of a running server: buckets with their settings, versions, tags, locks, the location of the data, and objects of up to 1 KiB. The data of larger objects stays on the drives. The backup is encrypted with a key of the store. The backup contains everything that was acknowledged before it started. Later changes of a key may be included or not. When the backup is complete, it replaces an older one of the same store in the same place.
 
   cairn backup metadata --output /backup/monday
   cairn restore metadata --from /backup/monday`
@@ -154,6 +154,18 @@ type backedUp struct{ client *admin.Client }
 type answerError struct{ error }
 
 func (e *answerError) Unwrap() error { return e.error }
+
+// BackupKey implements backup.Source.
+func (s backedUp) BackupKey(ctx context.Context) (backup.Key, error) {
+	key, err := admin.BackupKey.Call(ctx, s.client, admin.None{})
+	if refused, ok := errors.AsType[*admin.RefusedError](err); ok && refused.Status == http.StatusNotFound {
+		return key, errors.New("the server runs a release before 0.7.0, which cannot encrypt backups: upgrade it, or use the cairn program of that release")
+	}
+	if err != nil {
+		err = &answerError{err}
+	}
+	return key, err
+}
 
 // Rows implements backup.Source.
 func (s backedUp) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup.Answer, error) {

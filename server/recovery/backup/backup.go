@@ -10,6 +10,11 @@
 // (uvarint), key, length of the value (uvarint), value. The manifest names every piece with its
 // length and SHA-256, and has a checksum of itself.
 //
+// # Encryption
+//
+// From format 2 on, each backup has a random key, which seals its pieces after their compression. The
+// manifest has that key, sealed with keys of the store. See key.go.
+//
 // # Consistency
 //
 // Each range is read from one snapshot, one after the other in the order of the key space, and the
@@ -29,11 +34,12 @@ import (
 	"io"
 	"time"
 
+	"cairn/cluster"
 	"cairn/storage/errs"
 )
 
 // Format is the newest format of a backup that this version of cairn reads and writes.
-const Format = 1
+const Format = 2
 
 // ManifestName is the file that makes a backup complete.
 const ManifestName = "backup.json"
@@ -49,7 +55,9 @@ type Manifest struct {
 	Rows        int64     `json:"rows"`
 	Bytes       int64     `json:"bytes"` // of the rows, uncompressed
 	Groups      []Group   `json:"groups"`
-	Sum         string    `json:"sha256"` // of this document with an empty sha256 field
+	Keys        [][]byte  `json:"keys,omitempty"`      // Key.Sealed; none in format 1
+	Signature   []byte    `json:"signature,omitempty"` // see sign
+	Sum         string    `json:"sha256"`              // of this document with an empty sha256 field
 }
 
 // Group describes the rows of a range, or of the system group.
@@ -71,9 +79,11 @@ type Answer struct {
 	Bytes       int64  `json:"bytes"`
 	// Next is the group of the range that began at End at that moment; 0: not known. Manifests do not contain it.
 	Next uint64 `json:"next,omitempty"`
+	// Protection is set for the system group, so that a restore can show the levels before it has the key.
+	Protection *cluster.Protection `json:"protection,omitempty"`
 }
 
-// Pos is a position in the key space.
+// Pos is a position in the key space. From format 2 on, a manifest has a digest in place of its Key.
 type Pos struct {
 	Bucket uint64 `json:"bucket"`
 	Key    []byte `json:"key,omitempty"`
@@ -88,6 +98,8 @@ type Piece struct {
 
 // Source is a running store.
 type Source interface {
+	// BackupKey returns a new key for one backup.
+	BackupKey(ctx context.Context) (Key, error)
 	// Rows writes the rows of the range that begins at from, or of the system group if from is nil. After an error, the
 	// data written so far is not usable.
 	Rows(ctx context.Context, from *Pos, w io.Writer) (Answer, error)

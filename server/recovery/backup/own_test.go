@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster/seal"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/memfs"
 )
@@ -32,6 +33,8 @@ func (b *bucket) Remove(_ context.Context, name string) error {
 
 // rowsOf is a store with one group that sends its rows in small writes.
 type rowsOf struct{ text func() string }
+
+func (rowsOf) BackupKey(context.Context) (Key, error) { return NewKey([]seal.Key{{1}}), nil }
 
 func (s rowsOf) Rows(_ context.Context, _ *Pos, w io.Writer) (a Answer, err error) {
 	for _, c := range s.text() {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"cairn/cluster/seal"
 	"cairn/storage/errs"
 )
 
@@ -19,10 +20,11 @@ const (
 	rowBytesMax      = 64 << 20
 )
 
-// Backup is a complete backup that can be read.
+// Backup is a complete backup that can be read, after Unlock if it is encrypted.
 type Backup struct {
 	Manifest
 	from Location
+	key  *seal.Key // nil: the backup is locked, or not encrypted
 }
 
 // Open reads the manifest. Errors: NotFound (there is no backup, or it was interrupted), Corrupt, NotImplemented
@@ -49,12 +51,11 @@ func damaged(from Location, err error) error {
 	return err
 }
 
-// Verify reads all pieces and compares them with the manifest.
+// Verify reads all pieces and compares them with the manifest. It needs no key.
 func (b *Backup) Verify(ctx context.Context, progress func(Progress)) error {
 	p := Progress{Of: b.Bytes}
 	for i := range b.Groups {
-		err := b.Rows(ctx, i, func(k, v []byte) error { return nil })
-		if err != nil {
+		if err := b.verifyGroup(ctx, i); err != nil {
 			return err
 		}
 		p.Groups, p.Bytes = i+1, p.Bytes+b.Groups[i].Bytes
@@ -65,11 +66,26 @@ func (b *Backup) Verify(ctx context.Context, progress func(Progress)) error {
 	return nil
 }
 
+func (b *Backup) verifyGroup(ctx context.Context, group int) error {
+	if !b.isLocked() {
+		return b.Rows(ctx, group, func(k, v []byte) error { return nil })
+	}
+	for _, piece := range b.Groups[group].Pieces {
+		if _, err := piece.read(ctx, b.from); err != nil {
+			return damaged(b.from, err)
+		}
+	}
+	return nil
+}
+
 // Rows calls fn with the rows of a group, which is given by its index in Groups. The rows are valid only within fn. The
 // first error from fn ends the call.
 func (b *Backup) Rows(ctx context.Context, group int, fn func(key, value []byte) error) error {
+	if b.isLocked() {
+		return errs.New(errs.InvalidState, "backup", b.from.String(), "the backup is encrypted, and was not unlocked")
+	}
 	g := &b.Groups[group]
-	pieces := &pieceReader{ctx: ctx, from: b.from, left: g.Pieces}
+	pieces := &pieceReader{ctx: ctx, from: b.from, key: b.key, left: g.Pieces}
 	defer pieces.close()
 	in := bufio.NewReaderSize(pieces, 64<<10)
 	var buf []byte
@@ -114,6 +130,7 @@ func (b *Backup) Rows(ctx context.Context, group int, fn func(key, value []byte)
 type pieceReader struct {
 	ctx  context.Context
 	from Location
+	key  *seal.Key // nil: the pieces are not encrypted
 	left []Piece
 	now  []byte
 	zstd *zstd.Decoder
@@ -140,21 +157,35 @@ func (r *pieceReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func (r *pieceReader) next() (err error) {
+// read returns the file, if it is as it was written.
+func (p Piece) read(ctx context.Context, from Location) ([]byte, error) {
+	if !isPiece(p.Name) {
+		return nil, errs.Newf(errs.Corrupt, "", "", "%q is not the name of a piece", p.Name)
+	}
+	b, err := from.Get(ctx, p.Name, p.Bytes+1)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, errs.Newf(errs.Corrupt, "", "", "%s is missing", p.Name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if int64(len(b)) != p.Bytes || sum(b) != p.Sum {
+		return nil, errs.Newf(errs.Corrupt, "", "", "%s is not as it was written", p.Name)
+	}
+	return b, nil
+}
+
+func (r *pieceReader) next() error {
 	piece := r.left[0]
 	r.left = r.left[1:]
-	if !isPiece(piece.Name) {
-		return errs.Newf(errs.Corrupt, "", "", "%q is not the name of a piece", piece.Name)
-	}
-	b, err := r.from.Get(r.ctx, piece.Name, piece.Bytes+1)
-	if errors.Is(err, fs.ErrNotExist) {
-		return errs.Newf(errs.Corrupt, "", "", "%s is missing", piece.Name)
-	}
+	b, err := piece.read(r.ctx, r.from)
 	if err != nil {
 		return err
 	}
-	if int64(len(b)) != piece.Bytes || sum(b) != piece.Sum {
-		return errs.Newf(errs.Corrupt, "", "", "%s is not as it was written", piece.Name)
+	if r.key != nil {
+		if b, err = r.key.Open(b, piece.Name); err != nil {
+			return errs.Newf(errs.Corrupt, "", "", "%s %v", piece.Name, err)
+		}
 	}
 	if strings.HasSuffix(piece.Name, zstdSuffix) {
 		if r.zstd == nil {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster/seal"
 	"cairn/test/testkit/memfs"
 )
 
@@ -16,6 +17,8 @@ type oneRow struct {
 	store  string
 	during func() error
 }
+
+func (oneRow) BackupKey(context.Context) (Key, error) { return NewKey([]seal.Key{{1}}), nil }
 
 func (s oneRow) Rows(_ context.Context, from *Pos, w io.Writer) (Answer, error) {
 	if from == nil && s.during != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"cairn/cluster/seal"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
 )
@@ -44,12 +45,20 @@ func Write(ctx context.Context, from Source, to Location, o Options) (*Manifest,
 	if err != nil {
 		return nil, err
 	}
+	key, err := from.BackupKey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	plain, err := key.usable()
+	if err != nil {
+		return nil, err
+	}
 	own, err := createOwnStoreProbe(ctx, to)
 	if err != nil {
 		return nil, err
 	}
-	w := &writer{ctx: ctx, to: to, o: &o, own: own, before: before, began: o.Now().UTC(), label: rand.Text()[:8], names: map[string]bool{}}
-	m, err := w.write(from)
+	w := &writer{ctx: ctx, to: to, o: &o, key: plain, own: own, before: before, began: o.Now().UTC(), label: rand.Text()[:8], names: map[string]bool{}}
+	m, err := w.write(from, key.Sealed)
 	old := before.files
 	switch {
 	case err != nil && w.sealed: // the new manifest may have been written anyway: the next backup finds the files that are left over
@@ -63,7 +72,7 @@ func Write(ctx context.Context, from Source, to Location, o Options) (*Manifest,
 	return m, err
 }
 
-func (w *writer) write(from Source) (*Manifest, error) {
+func (w *writer) write(from Source, sealedKeys [][]byte) (*Manifest, error) {
 	if w.o.Compress {
 		var err error
 		if w.zstd, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1)); err != nil {
@@ -71,7 +80,7 @@ func (w *writer) write(from Source) (*Manifest, error) {
 		}
 		defer w.zstd.Close()
 	}
-	m := &Manifest{Format: Format, Software: w.o.Software, Began: w.began}
+	m := &Manifest{Format: Format, Software: w.o.Software, Began: w.began, Keys: sealedKeys}
 	for next, backs := (&Pos{}), 0; ; {
 		g, err := w.group(from, next)
 		if err == nil && next != nil && len(m.Groups) > 0 {
@@ -100,6 +109,10 @@ func (w *writer) write(from Source) (*Manifest, error) {
 	}
 	m.Ended = w.o.Now().UTC()
 	if err := m.check(); err != nil {
+		return nil, err
+	}
+	m.hideBounds(w.key)
+	if err := m.sign(w.key); err != nil {
 		return nil, err
 	}
 	b, err := m.encode()
@@ -156,6 +169,7 @@ func (w *writer) complete() error {
 type writer struct {
 	ctx    context.Context
 	to     Location
+	key    *seal.Key
 	own    *own
 	before *older
 	began  time.Time
@@ -236,6 +250,7 @@ func (w *writer) flush() error {
 		w.packed = w.zstd.EncodeAll(w.buf, w.packed[:0])
 		data, name = w.packed, name+zstdSuffix
 	}
+	data = w.key.Seal(data, name)
 	w.names[name] = true
 	if w.err = w.to.Put(w.ctx, name, data); w.err != nil {
 		return w.err

@@ -34,6 +34,8 @@ import (
 
 type backupSource struct{ c *core.Core }
 
+func (s backupSource) BackupKey(ctx context.Context) (backup.Key, error) { return s.c.BackupKey(ctx) }
+
 func (s backupSource) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup.Answer, error) {
 	return s.c.BackupRows(ctx, from, w, func() {})
 }

@@ -44,6 +44,8 @@ import (
 // source asks a store of this process as the admin API does.
 type source struct{ c *core.Core }
 
+func (s source) BackupKey(ctx context.Context) (backup.Key, error) { return s.c.BackupKey(ctx) }
+
 func (s source) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup.Answer, error) {
 	return s.c.BackupRows(ctx, from, w, func() {})
 }

@@ -335,6 +335,8 @@ func (l *life) powerCut() {
 
 type source struct{ c *core.Core }
 
+func (s source) BackupKey(ctx context.Context) (backup.Key, error) { return s.c.BackupKey(ctx) }
+
 func (s source) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup.Answer, error) {
 	return s.c.BackupRows(ctx, from, w, func() {})
 }
