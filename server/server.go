@@ -249,7 +249,8 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	windows := newHTTP2Windows(s.memory.HTTP2)
 	windows.widen(s3Server)
 	adminAPI := s.audited(admin.New(s.adminHandlers(), admin.Config{
-		Ready: s.probeReady, Admit: s.core.AwaitTopology, Metrics: s.metrics.Handler(), Guard: s.guard(), Logger: s.env.Logger,
+		Ready: s.probeReady, Admit: s.core.AwaitTopology, Guard: s.guard(), Logger: s.env.Logger,
+		Metrics: s.metrics.Handler(), Buckets: s.metrics.BucketHandler(),
 		Root: s.rootKeys, SendSettings: s.core.Failover.SendSettings, AcceptsBasic: s.acceptsBasic, Now: s.env.Now,
 		DocumentBytesMax: s.memory.Admin,
 	}))

@@ -31,6 +31,7 @@ type Config struct {
 	SecretKey string       // of root; must not be empty
 	Ready     func() error // returns why the process does not serve reads and writes; must be fast
 	Metrics   http.Handler // serves /metrics; nil serves none
+	Buckets   http.Handler // serves /metrics/buckets; likewise
 	Guard     Guard        // authorizes callers other than root; nil rejects them all
 	Logger    *slog.Logger // nil logs nothing
 	// DocumentBytesMax is routing.MuxConfig.BytesMax.
@@ -126,6 +127,9 @@ func processHandlers(cfg Config) []Handler {
 	if cfg.Metrics == nil {
 		cfg.Metrics = http.NotFoundHandler()
 	}
+	if cfg.Buckets == nil {
+		cfg.Buckets = http.NotFoundHandler()
+	}
 	return []Handler{
 		handle("GET /health/live", routing.Public, "", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "live\n") }),
 		handle("GET /health/ready", routing.Public, "", func(w http.ResponseWriter, _ *http.Request) {
@@ -136,6 +140,7 @@ func processHandlers(cfg Config) []Handler {
 			io.WriteString(w, "ready\n")
 		}),
 		handle("GET /metrics", routing.Public, "", cfg.Metrics.ServeHTTP),
+		handle("GET /metrics/buckets", routing.ByPolicy, "cairn:GetUsage", cfg.Buckets.ServeHTTP),
 		handle("GET /debug/pprof/", routing.ByPolicy, "cairn:Profile", pprof.Index),
 		handle("GET /debug/pprof/cmdline", routing.ByPolicy, "cairn:Profile", pprof.Cmdline),
 		handle("GET /debug/pprof/profile", routing.ByPolicy, "cairn:Profile", pprof.Profile),

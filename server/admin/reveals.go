@@ -63,6 +63,8 @@ func disclosureOf(name string, query url.Values) (d Disclosure, known bool) {
 		d = Disclosure{Actions: []string{"s3:GetReplicationConfiguration", "s3:ListAllMyBuckets"}, InHandler: ListActions(), Bucket: bucket}
 	case "cairn:GetUsage", UsageReportAction:
 		d = Disclosure{Actions: []string{"s3:ListAllMyBuckets"}, Bucket: bucket}
+	case "GET /metrics/buckets":
+		d.Actions = []string{"s3:ListAllMyBuckets"}
 	case LimitsAction:
 		d = Disclosure{Actions: []string{"s3:ListAllMyBuckets"}, InHandler: []string{"iam:ListUsers", "iam:ListRoles"}, Bucket: bucket}
 	case "cairn:GetEncryption":

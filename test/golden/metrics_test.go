@@ -84,6 +84,7 @@ func scrapeFilled(t *testing.T, truth bool) string {
 	}, time.Now)
 	w := httptest.NewRecorder()
 	m.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	m.BucketHandler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics/buckets", nil))
 	if w.Code != http.StatusOK {
 		t.Fatalf("metrics of a filled status: got %d, want 200: %s", w.Code, w.Body)
 	}
@@ -119,6 +120,7 @@ func parseMetrics(text string, labelValues bool) facts {
 // scrape reads the metrics of a server. Some appear only after background work, so it waits for the recorded ones.
 func (o *observer) scrape(s *store) {
 	markServed(o.metrics, o.run(s, step{do: "GET /metrics"}))
+	markServed(o.metrics, o.run(s, step{do: "GET /metrics/buckets"}))
 	if os.Getenv(recordVariable) != "" {
 		return
 	}
@@ -130,6 +132,7 @@ func (o *observer) scrape(s *store) {
 		}
 		wait.Met(patience, func() bool {
 			markServed(o.metrics, s.sendAdmin(keys{}, "GET /metrics", "").text)
+			markServed(o.metrics, s.sendAdmin(rootKeys(), "GET /metrics/buckets", "").text)
 			return !slices.ContainsFunc(want.subjects(), pending)
 		})
 	}

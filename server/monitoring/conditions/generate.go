@@ -49,6 +49,10 @@ func (r *Row) Alerts() []Rule {
 		if r.After > 0 {
 			rule.For = cmp.Or(rule.For, duration(r.After))
 		}
+		if r.OfBucket {
+			rule.Summary = cmp.Or(rule.Summary, fill(r.Title, "NAME")+"; 'cairn status' shows the name")
+			rule.Action = cmp.Or(rule.Action, fill(r.Do, "NAME"))
+		}
 		rule.Summary = cmp.Or(rule.Summary, fill(r.Title, placeLabel))
 		rule.Action = cmp.Or(rule.Action, fill(r.Do, placeLabel))
 	}

@@ -281,7 +281,7 @@ func ofNodes() []Row {
 // ofBuckets returns the conditions of quotas and history.
 func ofBuckets() []Row {
 	return []Row{{
-		Name: "quota", Severity: status.Warning,
+		Name: "quota", Severity: status.Warning, OfBucket: true,
 		When:  "a bucket or an account has used 90% of its quota",
 		Title: "The quota of %s is at least 90% full",
 		Do:    "Uploads above the quota are rejected. Delete objects, or raise the quota: see 'cairn limits set --help'",
@@ -299,19 +299,19 @@ func ofBuckets() []Row {
 		Do:    "Quotas can be exceeded, and some uploads get 503. Bring back the nodes and drives that 'cairn status' shows as down or slow",
 		find:  reported("quota-unknown"),
 	}, {
-		Name: "history-shortened", Severity: status.Warning,
+		Name: "history-shortened", Severity: status.Warning, OfBucket: true,
 		When:  "a shorter period of a bucket's history is waiting to begin",
 		Title: "The history of bucket %s will become shorter",
 		Do:    "'cairn bucket history %s' shows when the period changes. If that is not intended, set the previous period again with --days before then",
 		find:  reported("history-shortened"),
 	}, {
-		Name: "history-key", Severity: status.Warning,
+		Name: "history-key", Severity: status.Warning, OfBucket: true,
 		When:  "the deletion of a KMS key is scheduled, and a bucket's history needs the key",
 		Title: "The history of bucket %s needs a KMS key whose deletion is scheduled",
 		Do:    "cairn keeps the key until that history has ended. 'cairn status' names the key, and the command that cancels its deletion",
 		find:  reported("history-key"),
 	}, {
-		Name: "bucket-restore", Severity: status.Warning, After: 2 * time.Minute,
+		Name: "bucket-restore", Severity: status.Warning, After: 2 * time.Minute, OfBucket: true,
 		When:  "a bucket's latest restore is stuck, has failed in the last 24 hours, or may be undone by unsent writes of another site",
 		Title: "The restore of bucket %s is incomplete",
 		Do:    "'cairn bucket restore %s --status' shows the cause. Remove it, and repeat the restore if it has failed",

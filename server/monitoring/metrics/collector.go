@@ -199,10 +199,16 @@ func nodeLabel(d *status.Drive) string {
 // conditions exports a metric for every kind of condition, so that an alert on a condition that has never occurred is
 // valid.
 func (c *statusCollector) conditions(ch chan<- prometheus.Metric, all []status.Condition) {
-	there := map[string]bool{}
+	there, rows := map[string]bool{}, conditions.ByName()
 	for i := range all {
-		there[all[i].Name] = true
-		ch <- prometheus.MustNewConstMetric(c.condition, prometheus.GaugeValue, 1, all[i].Name, all[i].Subject)
+		name, subject := all[i].Name, all[i].Subject
+		if rows[name].OfBucket {
+			if subject = ""; there[name] {
+				continue
+			}
+		}
+		there[name] = true
+		ch <- prometheus.MustNewConstMetric(c.condition, prometheus.GaugeValue, 1, name, subject)
 	}
 	for _, r := range conditions.Table() {
 		if !there[r.Name] && r.Seen() {

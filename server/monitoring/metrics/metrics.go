@@ -7,13 +7,16 @@ package metrics
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
 
 	"cairn/server/status"
 )
@@ -82,9 +85,24 @@ func New(look func(context.Context) (status.Status, error)) *Metrics {
 	return m
 }
 
-// Handler serves the metrics.
-func (m *Metrics) Handler() http.Handler {
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4})
+// Handler serves the metrics that name no bucket, because it needs no credentials.
+func (m *Metrics) Handler() http.Handler { return m.handler(false) }
+
+// BucketHandler serves the others.
+func (m *Metrics) BucketHandler() http.Handler { return m.handler(true) }
+
+// handler chooses by the labels, so that a new metric cannot get to the wrong side.
+func (m *Metrics) handler(ofBuckets bool) http.Handler {
+	gather := func() ([]*dto.MetricFamily, error) {
+		all, err := m.registry.Gather()
+		return slices.DeleteFunc(all, func(f *dto.MetricFamily) bool { return namesBuckets(f) != ofBuckets }), err
+	}
+	return promhttp.HandlerFor(prometheus.GathererFunc(gather), promhttp.HandlerOpts{MaxRequestsInFlight: 4})
+}
+
+func namesBuckets(f *dto.MetricFamily) bool {
+	isBucket := func(l *dto.LabelPair) bool { return strings.HasSuffix(l.GetName(), "bucket") }
+	return slices.ContainsFunc(f.GetMetric(), func(m *dto.Metric) bool { return slices.ContainsFunc(m.GetLabel(), isBucket) })
 }
 
 // Register adds a collector of another part of the process.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
@@ -13,10 +14,16 @@ import (
 	"cairn/server/status"
 )
 
+// scrape returns the metrics of both handlers.
 func scrape(t *testing.T, m *Metrics) string {
 	t.Helper()
+	return scrapeFrom(t, m.Handler()) + scrapeFrom(t, m.BucketHandler())
+}
+
+func scrapeFrom(t *testing.T, h http.Handler) string {
+	t.Helper()
 	w := httptest.NewRecorder()
-	m.Handler().ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	h.ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	if w.Code != 200 {
 		t.Fatalf("status %d: %s", w.Code, w.Body)
 	}

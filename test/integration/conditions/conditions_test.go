@@ -128,6 +128,9 @@ func (w *world) reports(id string) (told bool, mistakes []string) {
 	all, err := w.alarms.Alarms(w.Context())
 	w.must(err)
 	s, _ := w.status(w.Context())
+	if r.OfBucket {
+		subject = ""
+	}
 	line := fmt.Sprintf("cairn_condition{condition=%q,subject=%q} 1\n", name, subject)
 	m := metrics.New(w.status)
 	answer := httptest.NewRecorder()
