@@ -1,6 +1,9 @@
 package status
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // Replication is the state of replication from one bucket to one destination.
 type Replication struct {
@@ -38,6 +41,8 @@ type Replication struct {
 	Omitted   uint64 `json:"omitted,omitempty"` // changes that no enabled rule selected
 	// OmittedKMS is an upper bound of the versions that the rules leave out for their SSE-KMS. A resync counts again.
 	OmittedKMS uint64 `json:"omitted_kms,omitempty"`
+	// LacksKMS means that there are such versions, and a rule does not say that it leaves them out on purpose.
+	LacksKMS bool `json:"lacks_kms,omitempty"`
 	Held       bool   `json:"held,omitempty"` // some failed changes wait for a confirmation: see HoldPlan
 
 	Error      string               `json:"error,omitempty"` // why nothing can be sent at present
@@ -65,6 +70,14 @@ type ReplicationComparison struct {
 // Drained reports whether everything that was queued has arrived. A paused destination may still lack changes.
 func (r *Replication) Drained() bool {
 	return r.Pending == 0 && r.Failed == 0 && !r.Walking && !r.Importing
+}
+
+// LacksKMSText says what to do about LacksKMS.
+func (r *Replication) LacksKMSText() string {
+	return fmt.Sprintf("versions of %[1]s with SSE-KMS do not reach %[2]s, because its rule names no key there. "+
+		"To send them, run 'cairn replication add %[1]s %[2]s --kms-key KEY'. "+
+		"To leave them out, set SseKmsEncryptedObjects to Disabled with PutBucketReplication. "+
+		"If you have deleted them, run 'cairn replication resync %[1]s'", r.Bucket, r.Destination())
 }
 
 // ReplicationGap is a reason why two sites are not equal that the queues of this store do not show.

@@ -88,7 +88,7 @@ type replicationStatusCmd struct {
 func (replicationStatusCmd) Help() string {
 	return `Any node reports for the whole store. The lag is the age of the oldest change that has not arrived. Every change that was acknowledged before the time "complete until" has arrived, if an enabled rule selected it.
 
---wait also waits for the writes that another site has not sent for a bucket with a home, and for a primary's users and settings. It fails if a destination is paused, or a bucket of a whole store does not replicate.`
+--wait also waits for the writes that another site has not sent for a bucket with a home, and for a primary's users and settings. It fails if a destination is paused or lacks objects with SSE-KMS, or a bucket of a whole store does not replicate.`
 }
 
 // Pauses between the requests of --wait.
@@ -191,7 +191,7 @@ func (s *replicationStatusCmd) wait(ctx context.Context, d Deps, client *admin.C
 		}
 		behind := slices.DeleteFunc(slices.Clone(all), func(r status.Replication) bool { return r.Drained() || r.CompleteUntil.After(goal) })
 		if len(behind) == 0 {
-			return all, nil
+			return all, lackingKMS(all)
 		}
 		if s.Timeout > 0 && time.Since(began) >= s.Timeout {
 			return all, fmt.Errorf("changes of %s have not arrived at %s after %s", behind[0].Bucket, behind[0].Destination(), s.Timeout)
@@ -214,6 +214,16 @@ func (s *replicationStatusCmd) wait(ctx context.Context, d Deps, client *admin.C
 		}
 		all = next
 	}
+}
+
+// lackingKMS returns an error for each destination that has an empty queue only because its rules omit SSE-KMS.
+func lackingKMS(all []status.Replication) (err error) {
+	for _, r := range all {
+		if r.LacksKMS {
+			err = errors.Join(err, errors.New(r.LacksKMSText()))
+		}
+	}
+	return err
 }
 
 type replicationVerifyCmd struct {

@@ -174,6 +174,7 @@ func summarizeQueues(b *metapb.SysBucket, destination string, queues []*metapb.Q
 			r.Failures = append(r.Failures, status.ReplicationFailure{Key: string(e.Key), Changed: at(e.TimeMs), Attempts: e.Attempts, Error: e.Error, LockedDelete: strings.HasSuffix(e.Error, lockedDelete)})
 		}
 	}
+	r.LacksKMS = r.OmittedKMS > 0 && slices.ContainsFunc(rules, func(r *metapb.ReplicationRule) bool { return r.KmsObjects == nil })
 	// A disabled rule queues nothing, so its queue does not tell since when changes are missing.
 	if r.LagSeconds = float64(nowMS-oldest) / 1000; !backfill && !r.Paused {
 		r.CompleteUntil = at(oldest)

@@ -251,7 +251,7 @@ func TestVerifyFailsForObjectsWithKMSThatNoRuleSends(t *testing.T) {
 		w.west.root.do("PUT docs?encryption", settings("docs")[7][1])
 		w.west.root.do("PUT docs/k", "data")
 		w.west.do("replication add docs east")
-		w.west.do("replication status --wait", "WITHOUT SSE-KMS")
+		w.west.fails("replication status --wait", "WITHOUT SSE-KMS", "--kms-key")
 		w.west.fails("replication verify docs", "omitted", `"k"`)
 		w.west.condition("replication-differs", true)
 	})

@@ -103,11 +103,30 @@ func TestStatusCountsVersionsWithKMSUntilTheRuleHasAKey(t *testing.T) {
 		w.west.drain()
 		w.west.root.putWithKey("docs/new", "data", "alias/west")
 		w.west.do("replication status", "WITHOUT SSE-KMS", "left out: up to 2.")
+		w.west.fails("replication status --wait", "cairn replication add docs east/docs --kms-key KEY")
+		w.west.condition("replication-failed", true)
 		w.west.fails("replication add docs east --kms-key alias/missing", "KMS")
-		w.west.do("replication add docs east --kms-key alias/east")
+		w.west.do("replication add docs east/docs --kms-key alias/east")
 		w.west.do("replication add docs east") // keeps the key
 		w.west.do("replication status --wait", "up to date")
 		w.west.do("replication verify docs", "are equal: 2 versions")
+		w.west.condition("replication-failed", false)
+	})
+}
+
+func TestRuleThatExcludesKMSOnPurposeDoesNotFail(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.west.root.makeBucket("docs")
+		w.east.root.makeBucket("docs")
+		w.west.createKey("west")
+		w.west.root.do("PUT docs?replication", "<ReplicationConfiguration><Role>r</Role><Rule><Status>Enabled</Status><Priority>1</Priority><Filter/>"+
+			"<DeleteMarkerReplication><Status>Disabled</Status></DeleteMarkerReplication>"+
+			"<SourceSelectionCriteria><SseKmsEncryptedObjects><Status>Disabled</Status></SseKmsEncryptedObjects></SourceSelectionCriteria>"+
+			"<Destination><Bucket>arn:aws:s3:east::docs</Bucket></Destination></Rule></ReplicationConfiguration>")
+		w.west.root.putWithKey("docs/new", "data", "alias/west")
+		w.west.do("replication status --wait", "WITHOUT SSE-KMS")
+		w.west.condition("replication-failed", false)
 	})
 }
 
