@@ -82,7 +82,7 @@ func TestRunningStoreImportsWithoutItsGeneratedSealKey(t *testing.T) {
 	for _, earlier := range []bool{false, true} {
 		t.Run(fmt.Sprintf("export of an earlier release %t", earlier), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				d := newDisks(t, 2, false)
+				d := newDisks(t, 3, false) // one of two would have the whole key
 				c := d.open()
 				d.fill(c)
 				export, err := c.Keys.Export(t.Context())
@@ -94,6 +94,7 @@ func TestRunningStoreImportsWithoutItsGeneratedSealKey(t *testing.T) {
 				key := d.read(dataDir + "/identities.key")
 				d.remove(dataDir)
 				d.remove(d.drive(0) + "/keys.share")
+				d.remove(d.drive(1) + "/keys.share")
 				c = d.open()
 				if s, err := c.Escrow.Safety(t.Context()); err != nil || s.Missing == "" || len(s.Risks) > 0 {
 					t.Errorf("lost keys must be reported as missing, not as at risk: %+v, %v", s, err)
