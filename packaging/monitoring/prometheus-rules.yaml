@@ -272,7 +272,7 @@ groups:
         expr: max by (job, subject) (cairn_condition{condition="quota"}) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The quota of {{ $labels.subject }} is at least 90% full"
+          summary: "The quota of NAME is at least 90% full; 'cairn status' shows the name"
           action: "Uploads above the quota are rejected. Delete objects, or raise the quota: see 'cairn limits set --help'"
       - alert: CairnArchiveUnreadable
         expr: max by (job, subject) (cairn_condition{condition="archive-unreadable"}) > 0
@@ -291,21 +291,21 @@ groups:
         expr: max by (job, subject) (cairn_condition{condition="history-shortened"}) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The history of bucket {{ $labels.subject }} will become shorter"
-          action: "'cairn bucket history {{ $labels.subject }}' shows when the period changes. If that is not intended, set the previous period again with --days before then"
+          summary: "The history of bucket NAME will become shorter; 'cairn status' shows the name"
+          action: "'cairn bucket history NAME' shows when the period changes. If that is not intended, set the previous period again with --days before then"
       - alert: CairnHistoryKey
         expr: max by (job, subject) (cairn_condition{condition="history-key"}) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The history of bucket {{ $labels.subject }} needs a KMS key whose deletion is scheduled"
+          summary: "The history of bucket NAME needs a KMS key whose deletion is scheduled; 'cairn status' shows the name"
           action: "cairn keeps the key until that history has ended. 'cairn status' names the key, and the command that cancels its deletion"
       - alert: CairnBucketRestore
         expr: max by (job, subject) (cairn_condition{condition="bucket-restore"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "The restore of bucket {{ $labels.subject }} is incomplete"
-          action: "'cairn bucket restore {{ $labels.subject }} --status' shows the cause. Remove it, and repeat the restore if it has failed"
+          summary: "The restore of bucket NAME is incomplete; 'cairn status' shows the name"
+          action: "'cairn bucket restore NAME --status' shows the cause. Remove it, and repeat the restore if it has failed"
       - alert: CairnDriveAway
         expr: max by (job, subject) (cairn_condition{condition="drive-failing"}) > 0
         for: 2m

@@ -66,7 +66,7 @@ func (c *Core) BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, re
 		return ans, err
 	}
 	if from == nil {
-		ans.AtMS, ans.Protection = system.Clock.TimeMs, new(system.Topology().Protection)
+		ans.AtMS, ans.Levels = system.Clock.TimeMs, new(backup.LevelsOf(system.Topology().Protection))
 		return ans, nil
 	}
 	g := of.Group()

@@ -496,7 +496,7 @@ func (c *nodes) leader(role string) *process {
 func TestClusterDisksNotMounted(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
-	c := startNodes(t, 3, 2)
+	c := startNodes(t, 3, 2, "--encrypt-metadata=false") // holdersOf searches the extents for names
 	// With this level, small objects have only two copies.
 	if code, out, why := c.all[0].admins("protect", "zone", "--class", "STANDARD_IA", "--yes"); code != 0 {
 		t.Fatalf("protect exits with %d, want 0: %s%s", code, out, why)

@@ -283,7 +283,7 @@ func (r *restoreMetadataCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	protection, err := b.Protection(ctx)
+	levels, err := b.Levels(ctx)
 	if err != nil {
 		return err
 	}
@@ -294,7 +294,7 @@ func (r *restoreMetadataCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	s := restoreSummary{b.Store, b.Ended, done.Buckets, done.Drives, done.Copies, done.Missing, done.Aside, newRestoredLevels(protection)}
+	s := restoreSummary{b.Store, b.Ended, done.Buckets, done.Drives, done.Copies, done.Missing, done.Aside, restoredLevels(levels)}
 	if r.JSON {
 		return terminal.NewEncoder(d.Stdout).Encode(s)
 	}

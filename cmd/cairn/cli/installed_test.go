@@ -129,7 +129,7 @@ func TestSalvageFindsKeys(t *testing.T) {
 	if _, err := parser.Parse([]string{"salvage", "get", "/mnt/disk1", "--to", "found"}); err != nil {
 		t.Fatal(err)
 	}
-	if get := all.Salvage.Get; get.From.DataDir != "/srv/cairn" || get.What.SealKeyFile != "/srv/seal.key" {
-		t.Errorf("the data directory is %s, the seal key %q", get.From.DataDir, get.What.SealKeyFile)
+	if get := all.Salvage.Get; get.What.DataDir != "/srv/cairn" || get.What.SealKeyFile != "/srv/seal.key" {
+		t.Errorf("the data directory is %s, the seal key %q", get.What.DataDir, get.What.SealKeyFile)
 	}
 }

@@ -7,25 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
 	"cairn/server/recovery/backup"
-	"cairn/storage"
 	"cairn/storage/terminal"
 )
 
-// restoredLevels is the protection levels in a backup, in the words of 'cairn protect'.
-type restoredLevels struct {
-	Level       string                          `json:"level,omitempty"` // empty if the store had none
-	ClassLevels map[storage.StorageClass]string `json:"class_levels,omitempty"`
-}
-
-func newRestoredLevels(p cluster.Protection) restoredLevels {
-	l := restoredLevels{Level: p.Store.String(), ClassLevels: map[storage.StorageClass]string{}}
-	for class, level := range p.Classes {
-		l.ClassLevels[class] = level.String()
-	}
-	return l
-}
+// restoredLevels is the protection levels in a backup.
+type restoredLevels backup.Levels
 
 // text warns that a restore undoes later changes of levels, zones and permissions. cairn cannot know those changes:
 // they were in the metadata that was lost.
@@ -53,8 +40,8 @@ func (r *restoreMetadataCmd) showPlan(ctx context.Context, d Deps) error {
 	}
 	if from, err := r.Elsewhere.place(r.From, d.Now); err == nil {
 		if b, err := backup.Open(ctx, from); err == nil {
-			if p, err := b.Protection(ctx); err == nil {
-				terminal.Fprintf(d.Stderr, "%s", terminal.Formatted(newRestoredLevels(p).text()))
+			if levels, err := b.Levels(ctx); err == nil {
+				terminal.Fprintf(d.Stderr, "%s", terminal.Formatted(restoredLevels(levels).text()))
 			}
 		}
 	}

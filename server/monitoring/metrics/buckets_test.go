@@ -24,7 +24,7 @@ func TestMetricsWithoutCredentialsNameNoBucket(t *testing.T) {
 		return []status.BucketUsage{{Bucket: name, Classes: []status.ClassUsage{{Class: "STANDARD", Objects: 1}}}}, true, nil
 	}, time.Now)
 	m.WatchEvents(func(context.Context) ([]status.EventLoad, []status.BucketLoad, error) {
-		return nil, []status.BucketLoad{{Bucket: name, EventLoad: status.EventLoad{Target: "hooks"}}}, nil
+		return nil, []status.BucketLoad{{Bucket: name, Target: "hooks"}}, nil
 	}, time.Now)
 
 	public := scrapeFrom(t, m.Handler())

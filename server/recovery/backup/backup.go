@@ -34,7 +34,6 @@ import (
 	"io"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage/errs"
 )
 
@@ -79,8 +78,8 @@ type Answer struct {
 	Bytes       int64  `json:"bytes"`
 	// Next is the group of the range that began at End at that moment; 0: not known. Manifests do not contain it.
 	Next uint64 `json:"next,omitempty"`
-	// Protection is set for the system group, so that a restore can show the levels before it has the key.
-	Protection *cluster.Protection `json:"protection,omitempty"`
+	// Levels is set for the system group, so that a restore can show them before it has the key.
+	Levels *Levels `json:"levels,omitempty"`
 }
 
 // Pos is a position in the key space. From format 2 on, a manifest has a digest in place of its Key.

@@ -84,7 +84,7 @@ func (b *Backup) Unlock(storeKeys []seal.Key) error {
 	key := b.findKey(storeKeys)
 	if key == nil {
 		return errs.Newf(errs.InvalidArgument, "backup", b.from.String(),
-			"the backup is encrypted, and no key of this node opens it, so nothing was restored. It is of store %s: if this is another store, choose another backup. "+
+			"the backup is encrypted, and no key of this node opens it, so nothing was restored. It is of store %s: if this is another store, take the right backup. "+
 				"Otherwise, mount all drives, or run 'cairn keys import keys.json --passphrase @passphrase.txt' first. "+
 				"In a cluster, restore on the node that has made the backup, or on another one from that time", b.Store)
 	}

@@ -5,18 +5,34 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
+	"cairn/storage"
 	"cairn/storage/errs"
 )
 
-// Protection returns the protection levels that the store had at the time of the backup.
-func (b *Backup) Protection(ctx context.Context) (cluster.Protection, error) {
+// Levels are the protection levels of a store, in the words of 'cairn protect'.
+type Levels struct {
+	Level       string                          `json:"level,omitempty"` // empty if the store had none
+	ClassLevels map[storage.StorageClass]string `json:"class_levels,omitempty"`
+}
+
+// LevelsOf returns the levels in p.
+func LevelsOf(p cluster.Protection) Levels {
+	l := Levels{Level: p.Store.String(), ClassLevels: map[storage.StorageClass]string{}}
+	for class, level := range p.Classes {
+		l.ClassLevels[class] = level.String()
+	}
+	return l
+}
+
+// Levels returns the protection levels that the store had at the time of the backup. It needs no key.
+func (b *Backup) Levels(ctx context.Context) (Levels, error) {
 	if len(b.Groups) == 0 {
-		return cluster.Protection{}, errs.New(errs.Corrupt, "backup", b.from.String(), "the backup has no rows: choose another one")
+		return Levels{}, errs.New(errs.Corrupt, "backup", b.from.String(), "the backup has no rows: choose another one")
 	}
-	if p := b.Groups[len(b.Groups)-1].Protection; p != nil {
-		return *p, nil
+	if l := b.Groups[len(b.Groups)-1].Levels; l != nil {
+		return *l, nil
 	}
-	var system sysstate.Described
+	var system sysstate.Described // format 1 has them only in its rows
 	err := b.Rows(ctx, len(b.Groups)-1, system.Row)
-	return system.Topology().Protection, err
+	return LevelsOf(system.Topology().Protection), err
 }
