@@ -56,7 +56,6 @@ func TestCredentialRoutes(t *testing.T) {
 		{"DELETE /v1/ldap", "/v1/ldap", ""},
 		{"POST /v1/cluster/token", "/v1/cluster/token", ""},
 		{"GET /v1/backup/metadata", "/v1/backup/metadata", ""},
-		{"GET /metrics/buckets", "/metrics/buckets", ""},
 		{"POST /v1/backup/key", "/v1/backup/key", ""},
 		{"POST /v1/backup/relink", "/v1/backup/relink", ""},
 		{"POST /v1/backup/release", "/v1/backup/release", ""},

@@ -43,7 +43,7 @@ type Replication struct {
 	OmittedKMS uint64 `json:"omitted_kms,omitempty"`
 	// LacksKMS means that there are such versions, and a rule does not say that it leaves them out on purpose.
 	LacksKMS bool `json:"lacks_kms,omitempty"`
-	Held       bool   `json:"held,omitempty"` // some failed changes wait for a confirmation: see HoldPlan
+	Held     bool `json:"held,omitempty"` // some failed changes wait for a confirmation: see HoldPlan
 
 	Error      string               `json:"error,omitempty"` // why nothing can be sent at present
 	ErrorSince time.Time            `json:"error_since,omitzero"`

@@ -27,6 +27,7 @@ import (
 	"cairn/server/status"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/tier"
@@ -138,7 +139,9 @@ func lineOf(text, word string) string {
 func (s *advisedStore) loseRow(key string) {
 	s.Helper()
 	for _, zone := range []string{"a", "b", "c"} {
-		db, err := pebble.Open(s.drive(zone, 1)+"/state", &pebble.Options{FS: s.fs, Logger: quiet{}})
+		fs, err := harness.Readable(s.fs, s.dir, []string{s.drive(zone, 1)})
+		s.must(err)
+		db, err := pebble.Open(s.drive(zone, 1)+"/state", &pebble.Options{FS: fs, Logger: quiet{}})
 		s.must(err)
 		it, err := db.NewIter(nil)
 		s.must(err)

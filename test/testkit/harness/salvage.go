@@ -13,7 +13,7 @@ import (
 )
 
 // Readable returns a file system through which package salvage can read the drives of a store, as the salvage command
-// does. It decrypts the names that encrypted metadata hides.
+// does. It decrypts the names that encrypted metadata hides, and the state for tests that open it themselves.
 func Readable(fs vfsx.FS, dataDir string, drives []string) (vfsx.FS, error) {
 	cfg := vfsx.EncryptedConfig{Seals: func() ([]seal.Key, error) {
 		f, err := fs.Open(fs.PathJoin(dataDir, "metadata.key"))
@@ -30,7 +30,7 @@ func Readable(fs vfsx.FS, dataDir string, drives []string) (vfsx.FS, error) {
 		return []seal.Key{seal.Key(b)}, nil
 	}}
 	for _, dir := range drives {
-		cfg.Dirs = append(cfg.Dirs, vfsx.EncryptedDir{Path: dir, Drive: true})
+		cfg.Dirs = append(cfg.Dirs, vfsx.EncryptedDir{Path: dir, DirPrefixes: []string{"state"}, Drive: true})
 	}
 	return vfsx.NewEncrypted(fs, cfg)
 }
