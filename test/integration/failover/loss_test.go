@@ -100,7 +100,7 @@ func TestStatusCountsVersionsWithKMSUntilTheRuleHasAKey(t *testing.T) {
 		}
 		w.west.root.putWithKey("docs/old", "data", "alias/west")
 		w.west.do("replication add docs east")
-		w.west.drain()
+		w.west.fails("replication status --wait", "left out: up to 1.")
 		w.west.root.putWithKey("docs/new", "data", "alias/west")
 		w.west.do("replication status", "WITHOUT SSE-KMS", "left out: up to 2.")
 		w.west.fails("replication status --wait", "cairn replication add docs east/docs --kms-key KEY")
