@@ -109,6 +109,8 @@ func untold() map[string]string {
 		"which the restore may need":                "TestQuotaStopsOnlyCopies raises the quota and restores again",
 		"that this node lacks: run":                 "TestRecoverOnARolledBackNodeNamesTheNodeWithTheMetadata follows it",
 		"before the cluster CA was replaced, so it": "TestDataDirectoriesFromBeforeANewCAGetTheirKeysBack follows it",
+		"needs a new join token or 'cairn restore":  restore,
+		"If you have deleted them, run":             "TestResyncEndsTheFailureForDeletedVersionsWithKMS in test/integration/failover follows it",
 		"send dead letters again with":              "it needs a target that refuses events: TestDeadLetters",
 		"no replica has its row":                    salvage, "shards are from before the metadata was restored": salvage, "the metadata was restored from a backup or recovered": salvage, "run the same 'cairn restore metadata' again": salvage,
 		"which searches again and lists them":        "it needs a restore: the model follows it in testdata/release-after-lost-data.txt",

@@ -114,6 +114,18 @@ func TestStatusCountsVersionsWithKMSUntilTheRuleHasAKey(t *testing.T) {
 	})
 }
 
+func TestResyncEndsTheFailureForDeletedVersionsWithKMS(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.both("docs")
+		w.west.root.putWithKey("docs/k", "data", "alias/aws/s3")
+		w.west.root.erase("docs", "k")
+		w.west.fails("replication status --wait", "cairn replication resync docs")
+		w.west.do("replication resync docs")
+		w.west.drain()
+	})
+}
+
 func TestRuleThatExcludesKMSOnPurposeDoesNotFail(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
