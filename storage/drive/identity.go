@@ -124,6 +124,13 @@ func Inspect(fs vfsx.FS, dir string) (State, Identity, error) {
 	return state, Identity{}, nil
 }
 
+// HasIndex reports whether the drive in dir has ever stored an index. The lock and the directories of a drive that was
+// only created do not count.
+func HasIndex(fs vfsx.FS, dir string) bool {
+	names, _ := fs.List(fs.PathJoin(dir, indexName)) // none after an error
+	return slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "MANIFEST") })
+}
+
 // isKeyFile reports whether a file belongs to the copies of keys that every drive keeps. If a disk is unmounted while
 // cairn writes such a file, the file is created in the mount point directory, which still counts as empty.
 func isKeyFile(name string) bool {
@@ -170,7 +177,7 @@ func Format(fs vfsx.FS, dir string, id Identity) error {
 	err = vfsx.MakeDir(fs, dir)
 	for _, sub := range []string{extentsName, indexName} {
 		if err == nil {
-			err = fs.MkdirAll(fs.PathJoin(dir, sub), 0o755)
+			err = fs.MkdirAll(fs.PathJoin(dir, sub), vfsx.PrivateDir)
 		}
 	}
 	if err != nil {

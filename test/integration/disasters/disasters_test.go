@@ -118,7 +118,7 @@ func (l *life) must(err error) {
 
 func (l *life) config(c *config.Config) {
 	c.Zones, c.DrivesPerZone, c.Drives = 0, 0, l.drives
-	c.LifecycleDay, c.EncryptMetadata = day, l.hide
+	c.LifecycleDay, c.EncryptMetadata = day, new(l.hide)
 }
 
 // open starts the store. Like a service manager it starts it again if it ends.
@@ -334,6 +334,8 @@ func (l *life) powerCut() {
 }
 
 type source struct{ c *core.Core }
+
+func (s source) BackupKey(ctx context.Context) (backup.Key, error) { return s.c.BackupKey(ctx) }
 
 func (s source) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup.Answer, error) {
 	return s.c.BackupRows(ctx, from, w, func() {})

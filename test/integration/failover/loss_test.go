@@ -100,14 +100,45 @@ func TestStatusCountsVersionsWithKMSUntilTheRuleHasAKey(t *testing.T) {
 		}
 		w.west.root.putWithKey("docs/old", "data", "alias/west")
 		w.west.do("replication add docs east")
-		w.west.drain()
+		w.west.fails("replication status --wait", "left out: up to 1.")
 		w.west.root.putWithKey("docs/new", "data", "alias/west")
 		w.west.do("replication status", "WITHOUT SSE-KMS", "left out: up to 2.")
+		w.west.fails("replication status --wait", "cairn replication add docs east/docs --kms-key KEY")
+		w.west.condition("replication-failed", true)
 		w.west.fails("replication add docs east --kms-key alias/missing", "KMS")
-		w.west.do("replication add docs east --kms-key alias/east")
+		w.west.do("replication add docs east/docs --kms-key alias/east")
 		w.west.do("replication add docs east") // keeps the key
 		w.west.do("replication status --wait", "up to date")
 		w.west.do("replication verify docs", "are equal: 2 versions")
+		w.west.condition("replication-failed", false)
+	})
+}
+
+func TestResyncEndsTheFailureForDeletedVersionsWithKMS(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.both("docs")
+		w.west.root.putWithKey("docs/k", "data", "alias/aws/s3")
+		w.west.root.erase("docs", "k")
+		w.west.fails("replication status --wait", "cairn replication resync docs")
+		w.west.do("replication resync docs")
+		w.west.drain()
+	})
+}
+
+func TestRuleThatExcludesKMSOnPurposeDoesNotFail(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.west.root.makeBucket("docs")
+		w.east.root.makeBucket("docs")
+		w.west.createKey("west")
+		w.west.root.do("PUT docs?replication", "<ReplicationConfiguration><Role>r</Role><Rule><Status>Enabled</Status><Priority>1</Priority><Filter/>"+
+			"<DeleteMarkerReplication><Status>Disabled</Status></DeleteMarkerReplication>"+
+			"<SourceSelectionCriteria><SseKmsEncryptedObjects><Status>Disabled</Status></SseKmsEncryptedObjects></SourceSelectionCriteria>"+
+			"<Destination><Bucket>arn:aws:s3:east::docs</Bucket></Destination></Rule></ReplicationConfiguration>")
+		w.west.root.putWithKey("docs/new", "data", "alias/west")
+		w.west.do("replication status --wait", "WITHOUT SSE-KMS")
+		w.west.condition("replication-failed", false)
 	})
 }
 
