@@ -321,7 +321,10 @@ func advisedStates() []advised {
 			other.halt()
 			s.exchange(drive1(s), other.fs, drive1(&advisedStore{machine: other}))
 		}),
-		{name: "seal key lost", before: ownKey, id: "keys-missing:node-1", from: "no seal key of this node opens the store's keys", cause: func(s *advisedStore) {
+		{name: "seal key lost", before: func(m *machine) {
+			m.setting("encrypt-metadata", "false") // otherwise, it does not start: TestLostOrWrongKeyChangesNothingAndSaysHowToBringItBack
+			ownKey(m)
+		}, id: "keys-missing:node-1", from: "no seal key of this node opens the store's keys", cause: func(s *advisedStore) {
 			s.export()
 			s.halt()
 			ownKey(s.machine)
