@@ -31,7 +31,8 @@ func (c *Config) SealKeys() ([]seal.Key, error) {
 	if path != "" {
 		read, err := textfile.Read(path)
 		if err != nil {
-			return nil, fmt.Errorf("the seal key: %w. Put the file back, or restore it from an export with 'cairn keys import keys.json --passphrase @passphrase.txt'", err)
+			return nil, fmt.Errorf("the seal key: %w. Put the file back, "+
+				"or restore it from an export with 'cairn keys import keys.json --passphrase @passphrase.txt'", err)
 		}
 		text, from = read, path
 	}

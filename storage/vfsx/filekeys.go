@@ -299,7 +299,8 @@ func openFileKey(j *fileKeyJSON, seals []seal.Key) (k *fileKey, by int, err erro
 	return nil, 0, errors.New("the metadata in this directory is encrypted, and no seal key opens its keys, so nothing was changed. " +
 		"If you have your own seal key, also give the one that was last used here, with --seal-key-file. " +
 		"Otherwise, move metadata.key out of the data directory, and start with all drives mounted, which restores it. " +
-		"'cairn keys import keys.json --passphrase @passphrase.txt' restores either key from an export. See 'A key file is damaged' in docs/failures.md")
+		"'cairn keys import keys.json --passphrase @passphrase.txt' restores either key from an export. " +
+		"See 'A key file is damaged' in docs/failures.md")
 }
 
 // writeLocked writes ring to the file, encrypted with the first seal key. beside is a file or directory that must exist

@@ -30,7 +30,8 @@ func NewKey(storeKeys []seal.Key) Key {
 // usable returns the key, unless a backup that it encrypts could never be restored.
 func (k *Key) usable() (*seal.Key, error) {
 	if len(k.Plain) != len(seal.Key{}) || len(k.Sealed) == 0 {
-		return nil, errs.New(errs.InvalidState, "backup", "", "the server has sent no key for the backup: run 'cairn keys list' to check its keys")
+		return nil, errs.New(errs.InvalidState, "backup", "",
+			"the server has sent no key for the backup: run 'cairn keys list' to check its keys")
 	}
 	return (*seal.Key)(k.Plain), nil
 }
@@ -84,7 +85,8 @@ func (b *Backup) Unlock(storeKeys []seal.Key) error {
 	key := b.findKey(storeKeys)
 	if key == nil {
 		return errs.Newf(errs.InvalidArgument, "backup", b.from.String(),
-			"the backup is encrypted, and no key of this node opens it, so nothing was restored. It is of store %s: if this is another store, take the right backup. "+
+			"the backup is encrypted, and no key of this node opens it, so nothing was restored. "+
+				"It is of store %s: if this is another store, take the right backup. "+
 				"Otherwise, mount all drives, or run 'cairn keys import keys.json --passphrase @passphrase.txt' first. "+
 				"In a cluster, restore on the node that has made the backup, or on another one from that time", b.Store)
 	}

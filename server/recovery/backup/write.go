@@ -57,7 +57,10 @@ func Write(ctx context.Context, from Source, to Location, o Options) (*Manifest,
 	if err != nil {
 		return nil, err
 	}
-	w := &writer{ctx: ctx, to: to, o: &o, key: plain, own: own, before: before, began: o.Now().UTC(), label: rand.Text()[:8], names: map[string]bool{}}
+	w := &writer{
+		ctx: ctx, to: to, o: &o, key: plain, own: own, before: before,
+		began: o.Now().UTC(), label: rand.Text()[:8], names: map[string]bool{},
+	}
 	m, err := w.write(from, key.Sealed)
 	old := before.files
 	switch {
