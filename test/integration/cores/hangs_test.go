@@ -48,7 +48,8 @@ func awaitDrive(t *testing.T, n *netcluster.Node) {
 }
 
 func nodeHangs(t *testing.T, ops memfs.Op, encrypt bool) {
-	c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(encrypt) }})
+	c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true,
+		Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(encrypt) }})
 	defer end(t, c)
 	n := c.Nodes[2]
 	store := func() linear.Gateway {

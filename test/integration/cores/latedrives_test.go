@@ -30,7 +30,8 @@ func TestDrivesAreMountedLate(t *testing.T) {
 
 func mountedLate(t *testing.T, encrypted string) {
 	encrypt := encrypted != "never"
-	c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(encrypt) }})
+	c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true,
+		Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(encrypt) }})
 	defer end(t, c)
 	store := func(n *netcluster.Node) linear.Gateway {
 		return linear.Gateway{Objects: n.Process().(cores.Node).Core.Objects, Bucket: cores.Bucket}

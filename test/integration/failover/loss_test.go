@@ -132,7 +132,8 @@ func TestRuleThatExcludesKMSOnPurposeDoesNotFail(t *testing.T) {
 		w.west.root.makeBucket("docs")
 		w.east.root.makeBucket("docs")
 		w.west.createKey("west")
-		w.west.root.do("PUT docs?replication", "<ReplicationConfiguration><Role>r</Role><Rule><Status>Enabled</Status><Priority>1</Priority><Filter/>"+
+		w.west.root.do("PUT docs?replication", "<ReplicationConfiguration><Role>r</Role>"+
+			"<Rule><Status>Enabled</Status><Priority>1</Priority><Filter/>"+
 			"<DeleteMarkerReplication><Status>Disabled</Status></DeleteMarkerReplication>"+
 			"<SourceSelectionCriteria><SseKmsEncryptedObjects><Status>Disabled</Status></SseKmsEncryptedObjects></SourceSelectionCriteria>"+
 			"<Destination><Bucket>arn:aws:s3:east::docs</Bucket></Destination></Rule></ReplicationConfiguration>")

@@ -154,7 +154,8 @@ func TestLostKey(t *testing.T) {
 			}
 		}
 		for range 2 {
-			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(true) }})
+			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2,
+				Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(true) }})
 			if err == nil || !strings.Contains(err.Error(), "metadata.key: the key of the encrypted metadata is not in the data directory") {
 				t.Fatal("without its key:", c, err)
 			}

@@ -544,7 +544,8 @@ func (y *years) events(first, next string) []event {
 					y.until("with a seal key: "+s.name, time.Minute, y.troubled)
 				}
 				a.sh("cairn keys rotate seal; cairn keys export /srv/keys.json")
-				c.sh("mv /etc/cairn/seal.key /srv; sed -i /seal-key-file/d /etc/cairn/cairn.yaml; systemctl restart cairn || true") // it needs the key for its metadata
+				c.sh("mv /etc/cairn/seal.key /srv; sed -i /seal-key-file/d /etc/cairn/cairn.yaml")
+				c.sh("systemctl restart cairn || true") // it needs the key for its metadata
 			},
 			told:     []string{"node-away:c1"},
 			repaired: func() { c.sh("mv /srv/seal.key /etc/cairn"); c.configure("") },
