@@ -111,7 +111,7 @@ func TestAddressRulesFailClosedBehindAnUntrustedProxy(t *testing.T) {
 		"console's admin": func(p addedHeaders) int { return console(p, "/api/admin/v1/status") },
 	}
 	for name, get := range ways {
-		if code := get(addedHeaders{"X-Forwarded-For": "127.0.0.9"}); code != http.StatusOK {
+		if code := get(addedHeaders{}); code != http.StatusOK {
 			t.Errorf("%s: an insider gets %d", name, code)
 		}
 		for _, proxy := range []addedHeaders{
@@ -119,6 +119,8 @@ func TestAddressRulesFailClosedBehindAnUntrustedProxy(t *testing.T) {
 			{"X-Forwarded-For": "127.0.0.9, 203.0.113.7, 127.0.0.8"},
 			{"X-Forwarded-For": "127.0.0.9", "X-Real-IP": "203.0.113.7"},
 			{"Forwarded": "for=_hidden"},
+			{"X-Forwarded-Proto": "https"},
+			{"X-Forwarded-Proto": "https", "X-Forwarded-For": "127.0.0.9"}, // the client has added the second one
 		} {
 			if code := get(proxy); code != http.StatusForbidden && code != http.StatusNotFound {
 				t.Errorf("%s with %v: an outsider gets %d", name, proxy, code)

@@ -24,7 +24,7 @@ type claims struct {
 	list    []string
 	sender  netip.Addr     // policies test this address anyway
 	proxies []netip.Prefix // they are no clients
-	named   bool           // a header has an entry for a client
+	named   bool           // a trusted proxy has named the client. Any other entry may be forged, and must not lift a denial
 }
 
 // read adds the claims of all headers. unproven is the part of X-Forwarded-For that no trusted proxy has written.
@@ -74,7 +74,6 @@ func (c *claims) addElement(element string) {
 }
 
 func (c *claims) addClient(entry string) {
-	c.named = true
 	switch addr, ok := parseAddress(entry); {
 	case !ok:
 		c.add(policy.ClaimUnknown)

@@ -49,10 +49,10 @@ func TestUnprovenHeadersBecomeClaims(t *testing.T) {
 	proxies := []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")}
 	for _, c := range []struct{ peer, headers, claims, reported string }{
 		{other, "", "", ""},
-		{other, "X-Forwarded-For: 192.0.2.9|X-Forwarded-Proto: https", "192.0.2.9", "10.9.0.1"},
-		{other, "X-Forwarded-For: 10.0.0.7, 192.0.2.9:80|X-Forwarded-For: 10.9.0.1", "192.0.2.9 10.0.0.7", "10.9.0.1"},
-		{other, "X-Forwarded-For: 10.0.0.7|X-Real-IP: ::ffff:192.0.2.9", "10.0.0.7 192.0.2.9", "10.9.0.1"},
-		{other, `Forwarded: for=192.0.2.9;proto=HTTP, by=a; For="[2001:db8::1]"`, "2001:db8::1 http 192.0.2.9", "10.9.0.1"},
+		{other, "X-Forwarded-For: 192.0.2.9|X-Forwarded-Proto: https", "192.0.2.9 unknown", "10.9.0.1"},
+		{other, "X-Forwarded-For: 10.0.0.7, 192.0.2.9:80|X-Forwarded-For: 10.9.0.1", "192.0.2.9 10.0.0.7 unknown", "10.9.0.1"},
+		{other, "X-Forwarded-For: 10.0.0.7|X-Real-IP: ::ffff:192.0.2.9", "10.0.0.7 192.0.2.9 unknown", "10.9.0.1"},
+		{other, `Forwarded: for=192.0.2.9;proto=HTTP, by=a; For="[2001:db8::1]"`, "2001:db8::1 http 192.0.2.9 unknown", "10.9.0.1"},
 		{other, "Forwarded: for=10.0.0.7;for=192.0.2.9", "unknown 10.0.0.7", "10.9.0.1"},
 		{other, "X-Forwarded-For: 10.0.0.0/8", "unknown", "10.9.0.1"},
 		{other, "X-Forwarded-For: ", "unknown", "10.9.0.1"},
@@ -63,7 +63,7 @@ func TestUnprovenHeadersBecomeClaims(t *testing.T) {
 		{trusted, "X-Forwarded-For: 192.0.2.9, 10.0.0.2|X-Real-IP: 10.0.0.2|X-Forwarded-Proto: https", "", ""},
 		{trusted, "X-Forwarded-For: 192.0.2.9, 10.9.0.1", "192.0.2.9", "10.9.0.1"},
 		{trusted, "X-Forwarded-For: 192.0.2.9, unknown", "unknown 192.0.2.9", ""},
-		{trusted, "X-Real-IP: 192.0.2.9", "192.0.2.9", ""},
+		{trusted, "X-Real-IP: 192.0.2.9", "192.0.2.9 unknown", ""},
 	} {
 		r := httptest.NewRequest(http.MethodGet, "/", nil)
 		r.RemoteAddr = c.peer
