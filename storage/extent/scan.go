@@ -73,9 +73,6 @@ func (s *Scanner) take(h Header, raw []byte) Frame {
 	return f
 }
 
-// ErrCutOff is the ErrDamaged of a frame that continues beyond the end of the scan.
-var ErrCutOff = fmt.Errorf("%w: cut off", ErrDamaged)
-
 // blockError means that a block cannot be read. The scan continues after it.
 type blockError struct{ err error }
 
@@ -101,10 +98,10 @@ func (s *Scanner) parse(off int64) (h Header, raw []byte, err error) {
 		h, err = ParseHeader(w, s.salt, off)
 	}
 	if errors.Is(err, ErrShort) {
-		err = ErrCutOff
+		err = fmt.Errorf("%w: cut off", ErrDamaged)
 	}
 	if err == nil && off+int64(h.Bytes+h.PayloadLen) > s.end {
-		err = ErrCutOff
+		err = fmt.Errorf("%w: payload cut off", ErrDamaged)
 	}
 	if err != nil {
 		return h, nil, err

@@ -197,11 +197,8 @@ func (s *scan) extent(ctx context.Context, path string) error {
 		if err != nil {
 			return err
 		}
-		if fr.Damage != nil {
-			// A crash leaves a last frame that is cut off. A last frame without its header may have been acknowledged.
-			if !errors.Is(fr.Damage, extent.ErrCutOff) {
-				s.damaged(path, fr.Off, fr.Bytes)
-			}
+		if fr.Damage != nil { // even a last frame may have been acknowledged, as in a copy of the file that was interrupted
+			s.damaged(path, fr.Off, fr.Bytes)
 			continue
 		}
 		if err := s.frame(f, path, &fr); err != nil {

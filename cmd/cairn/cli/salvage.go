@@ -46,7 +46,7 @@ type salvageFlags struct {
 	Since  string   `name:"since" placeholder:"TIME" help:"Only objects that were written at this time or later, such as '2026-12-21 09:00' or '2h ago'."`
 
 	File        config.FileFlag `name:"config" short:"c" env:"CAIRN_CONFIG" placeholder:"FILE" help:"The server's configuration file, to find its keys."`
-	DataDir     string          `name:"data-dir" short:"d" env:"CAIRN_DATA_DIR" default:"${data_dir}" placeholder:"DIR" help:"A data directory of the store (default ${data_dir}). It contains the seal key, unless you configured your own."`
+	DataDir     string          `name:"data-dir" short:"d" env:"CAIRN_DATA_DIR" default:"${data_dir}" placeholder:"DIR" help:"A data directory of the store (default ${data_dir}). It contains the seal key, unless you configured your own."` //nolint:lll // a tag cannot be wrapped
 	SealKeyFile string          `name:"seal-key-file" env:"CAIRN_SEAL_KEY_FILE" placeholder:"FILE" help:"For encrypted objects: the file with your own seal key, if you configured one."`
 	MetadataKey string          `name:"metadata-key" placeholder:"FILE" help:"For encrypted object names: metadata.key from the node's data directory."`
 
@@ -326,6 +326,7 @@ func (g *salvageGetCmd) Run(ctx context.Context, d Deps) (err error) {
 	}
 	d.setResult(map[string]any{"files": written, "bytes": size})
 	terminal.Fprintf(d.Stdout, "%d files, %s, in %s\n", written, status.Bytes(size), g.To)
+	terminal.Fprintf(d.Stderr, "Deletes and objects of up to 1 KiB exist only in the metadata, so a file can be an outdated version.\n")
 	var all []string
 	if problems > 0 {
 		all = append(all, fmt.Sprintf("%d could not be read as whole objects", problems))

@@ -117,12 +117,15 @@ func TestOnlyAWholeObjectGetsItsNameAndExitCodeZero(t *testing.T) {
 			d.addText(object(3, 20), "new")
 			clear(d.extent[at : at+64])
 		}, "1-key", "old", ExitProblems},
-		"hole and torn end": {func(d *salvageDrive) {
-			d.addText(object(3, 10), "put")
+		"hole": {func(d *salvageDrive) {
 			d.extent = append(d.extent, make([]byte, 8192)...)
+			d.addText(object(3, 10), "put")
+		}, "1-key", "put", ExitOK},
+		"newest version cut off": {func(d *salvageDrive) {
+			d.addText(object(3, 10), "put")
 			d.add(object(storage.StripeBytes, 20), 0, storage.StripeBytes, bytes.Repeat([]byte{1}, storage.StripeBytes))
 			d.extent = d.extent[:len(d.extent)-5000]
-		}, "1-key", "put", ExitOK},
+		}, "1-key", "put", ExitProblems},
 		"old parts with a list": {func(d *salvageDrive) {
 			d.addText(old(2), "two")
 			d.addText(old(1), "one")
