@@ -70,6 +70,7 @@ func run(ctx context.Context, releaseSignals func(), args []string, stdout, stde
 	if err := p.createDrives(); err != nil {
 		return err
 	}
+	p.markOwnRoot()
 	if len(p.buckets) > 0 || len(p.targets) > 0 {
 		if err := p.prepareStore(ctx, cairn, logger, stderr); err != nil {
 			return err

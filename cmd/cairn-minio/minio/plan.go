@@ -88,6 +88,9 @@ func (p *plan) setCredentials() error {
 			return fmt.Errorf("the default credentials would override %s: set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD", file)
 		}
 	}
+	if err := p.checkDefaultRoot(); user == "" && err != nil {
+		return err
+	}
 	p.settings["CAIRN_ROOT_ACCESS_KEY"], p.settings["CAIRN_ROOT_SECRET_KEY"] = cmp.Or(user, defaultKey), cmp.Or(password, defaultKey)
 	return nil
 }
