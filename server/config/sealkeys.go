@@ -3,6 +3,7 @@ package config
 import (
 	"encoding/base64"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -27,6 +28,9 @@ func (c *Config) SealKeys() ([]seal.Key, error) {
 		if there := filepath.Join(dir, SealCredential); exists(there) {
 			path = there
 		}
+	}
+	if _, set := os.LookupEnv("CAIRN_SEAL_KEY"); set && text == "" && path == "" { // the store would generate a key, and keep it on its drives
+		return nil, errors.New("CAIRN_SEAL_KEY is empty: set it to the seal key, or unset it")
 	}
 	if path != "" {
 		read, err := textfile.Read(path)

@@ -52,3 +52,11 @@ func TestSealKeys(t *testing.T) {
 		t.Error("a file that is not there")
 	}
 }
+
+func TestEmptySealKeyIsNotTakenForNone(t *testing.T) {
+	t.Setenv("CAIRN_SEAL_KEY", "")
+	cfg := Default()
+	if keys, err := cfg.SealKeys(); err == nil {
+		t.Errorf("got %d keys, want an error", len(keys))
+	}
+}
