@@ -16,6 +16,7 @@ func compactScript(text []byte) []byte {
 	for line := range bytes.Lines(text) {
 		out = append(appendCompactLine(out, bytes.TrimSpace(line)), '\n')
 	}
+	out = regexp.MustCompile(`(?m)^(export )?const\b`).ReplaceAll(out, []byte("${1}let")) // it only forbids assignments
 	// A word or a closing brace cannot continue the previous statement, so the line break ends it. No list needs its last comma.
 	return regexp.MustCompile(`;(\n+[a-zA-Z}])|,(\n+[})\]])`).ReplaceAll(out, []byte("$1$2"))
 }

@@ -133,21 +133,15 @@ async function policy(bucket) {
   }, { done: redraw }))];
 }
 
-// otherWays describes how clients without a key can reach a bucket, apart from its policy, as 'cairn bucket show' does.
+// otherWays names how clients without a key can reach a bucket, apart from its policy, as 'cairn bucket show' does.
 async function otherWays(bucket) {
-  const read = (sub, root) => setting({ bucket }, sub, root).load().catch(() => null); // null: unknown
-  const [block, ownership, site, shared] = await Promise.all([
-    read('publicAccessBlock', 'PublicAccessBlockConfiguration'), read('ownershipControls', 'OwnershipControls'), read('website', 'WebsiteConfiguration'),
-    can('cairn:GetShareLinks', { bucket }).then((yes) => (yes ? admin('GET', 'bucket/links?' + query({ bucket })) : null)).catch(() => null)]);
-  const blocked = (name) => !!block && one(block, name)?.textContent === 'true';
-  const unknown = [!ownership && 'ACLs', !site && 'website', !shared && 'share links'].filter(Boolean);
-  return [
-    ownership && one(ownership, 'Rule/ObjectOwnership')?.textContent !== 'BucketOwnerEnforced' && !blocked('IgnorePublicAcls') && 'ACLs are enabled, so the ACL of the bucket or of an object can make it public.',
-    site && (one(site, 'IndexDocument') || one(site, 'RedirectAllRequestsTo')) && 'The bucket’s website serves redirects and public objects.',
-    shared?.links > 0 && (blocked('BlockPublicPolicy') || blocked('RestrictPublicBuckets') ? `The public access block stops ${plural(shared.links, 'share link')}.`
-      : `The bucket has ${plural(shared.links, 'share link')}. Its menu lists and revokes them.`),
-    unknown.length > 0 && `You can’t view these other ways to reach the bucket: ${unknown.join(', ')}.`,
-  ].filter(Boolean);
+  const way = (name, found) => found.then((yes) => yes && name, () => `${name} (unknown)`);
+  const text = async (sub) => await setting({ bucket }, sub).load() || '';
+  return (await Promise.all([
+    way('ACLs', text('ownershipControls').then((xml) => !xml.includes('BucketOwnerEnforced'))),
+    way('website', text('website')),
+    way('share links', can('cairn:GetShareLinks', { bucket }).then(async (yes) => (yes ? (await admin('GET', 'bucket/links?' + query({ bucket }))).links : Promise.reject()))),
+  ])).filter(Boolean).join(', ');
 }
 
 // publicSwitch adds and removes the statement of 'cairn bucket public', and leaves the others as they are.
@@ -168,13 +162,14 @@ function publicSwitch(bucket, resource, source, others) {
     else ask(`Make ${bucket} public?`, 'Anyone who can reach this store can then download every object whose name they know, without a key. That includes objects that you upload later.', 'Make public', change);
   } });
   can(...resource.needs).then((yes) => { control.firstChild.disabled = !yes; });
-  const notes = open.some((s) => s !== own) ? ['Other statements of the policy below also allow requests without a key.', ...others] : others;
-  return card('Public access', control, ...notes.map((note) => h('p', { class: 'note' }, icon('alarm'), note)));
+  const note = (text) => h('p', { class: 'note' }, icon('alarm'), text);
+  return card('Public access', control, open.some((s) => s !== own) && note('Other statements of the policy below also allow requests without a key.'),
+    others && note(`These can also allow requests without a key: ${others}.`));
 }
 
 const blocks = [
-  ['BlockPublicPolicy', 'Reject public bucket policies', 'Policies that grant access to everyone can’t be saved, and share links stop working.'],
-  ['RestrictPublicBuckets', 'Ignore public bucket policies', 'An existing public policy grants access only to users of this account, and share links stop working.'],
+  ['BlockPublicPolicy', 'Reject public bucket policies', 'Policies that grant access to everyone can’t be saved, and share links stop.'],
+  ['RestrictPublicBuckets', 'Ignore public bucket policies', 'An existing public policy grants access only to users of this account, and share links stop.'],
   ['BlockPublicAcls', 'Reject public ACLs', 'Uploads and ACLs that grant access to everyone are rejected.'],
   ['IgnorePublicAcls', 'Ignore public ACLs', 'Existing ACLs that grant access to everyone have no effect.'],
 ];

@@ -44,10 +44,11 @@ export function share(bucket, key, folder) {
       const until = v.seconds === '0' ? new Date(v.date + 'T23:59:59') : new Date(Date.now() + v.seconds * 1000);
       if (isNaN(until)) throw new Error('Choose an expiration date.');
       const made = await ask('POST', 'links', { bucket, key, folder: !!folder, until });
-      const url = new URL(made.path, location.href.split(/[?#]/)[0]).href; // includes the path prefix of a proxy
+      // It includes the path prefix of a proxy.
+      const url = new URL(made.path, location.href.split(/[?#]/)[0]).href;
       const box = h('input', { readonly: true, value: url, id: 'share-link', aria: { label: 'Share link' }, onfocus: (e) => e.target.select() });
       fill(result, h('div', { class: 'row link-row' }, box, button('Copy link', () => copy(url, 'Link copied'), { icon: 'copy', kind: 'main' })), h('p', { class: 'help' }, `Expires ${when(made.until)}.`,
-        made.renewed ? ' It pauses if you do not sign in for 7 days.' : ' It ends earlier if the key or password of your sign-in is deleted or reset.',
+        made.renewed ? ' It pauses if you do not sign in for 7 days.' : ' It also ends with your key or password.',
         local.test(location.hostname) && ` Only this computer can open it, because the address is ${location.hostname}. To share with others, open the console by the name of the server.`));
       newest = made.id;
       emphasize(false);
@@ -61,7 +62,7 @@ function active(links, refresh, title) {
   if (!links.length) return title ? null : remark('There are no active links. To create one, select a file or folder and choose Share.');
   return [title && h('h3', null, title), h('ul', { class: 'plain-list' }, links.map((l) => h('li', null,
     titled(h('strong', null, shown(l.bucket + '/' + l.key)), `Expires ${when(l.until)} · created ${when(l.created)} by ${l.by.split(/[:/]/).at(-1)}`,
-      l.suspended && ` · suspended: its creator ${l.renewed ? 'has not signed in for 7 days' : 'or their key is disabled, replaced or expired'}`),
+      l.suspended && ` · suspended: its creator ${l.renewed ? 'has not signed in for 7 days' : 'or their key is disabled or has expired'}`),
     button('Revoke', async () => {
       try { await ask('DELETE', 'links/' + l.id); say('Link revoked'); refresh(); } catch (err) { oops(err); }
     }, { small: true, kind: 'danger' }))))];

@@ -72,7 +72,7 @@ function invitation(login) {
 export function showKeys(k, { title = `Keys of ${k.user}`, use, next } = {}) {
   dialog(title, (d) => [h('p', null, 'Copy the secret key now. It is never shown again.'),
     factList([['Access key', copyable(k.access_key)], ['Secret key', copyable(k.secret_key)], ['Endpoint', copyable(k.endpoint)], ['Region', k.region]]),
-    /\/\/(localhost\b|127\.|\[::1\])/.test(k.endpoint) && remark('This endpoint works only on the server itself: to give keys the public address, set it with \'cairn public-url\'.'),
+    /\/\/(localhost\b|127\.|\[::1\])/.test(k.endpoint) && remark('This endpoint works only on the server itself: set the public address with cairn public-url.'),
     use || remark(k.disabled ? `This key is disabled, because ${k.user} is.` : `${k.user} can sign in at ${consoleAddress()} with the same keys.`),
     h('footer', null, next && button(next[0], () => { d.close(); next[1](); }), button('Done', () => d.close(), { kind: 'main' }))]);
 }
