@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
@@ -511,8 +512,8 @@ func (ds *driveStore) prepareAll(inLog, inState map[cluster.GroupID]record) (rea
 // settle handles the error with which a replica did not start. If the replica is lost, settle records that and returns
 // nil, so that the others can start.
 func (ds *driveStore) settle(g cluster.GroupID, id cluster.ReplicaID, err error) error {
-	if ds.state.Err() != nil || ds.log.Err() != nil {
-		return errors.Join(err, errs.New(errs.DriveFailed, "multiraft.start", ds.d.Dir, "a store failed"))
+	if failure := cmp.Or(ds.state.Err(), ds.log.Err()); failure != nil { // it tells a full drive from a broken one
+		return errors.Join(err, errs.Wrap(errs.DriveFailed, "multiraft.start", ds.d.Dir, failure))
 	}
 	if errs.Is(err, errs.Corrupt) {
 		ds.setLost(g, id, err)
