@@ -230,9 +230,11 @@ func TestCallsOfOtherServicesWaitForAPageUnlessTheyReadFewRows(t *testing.T) {
 	}
 	h = newHarness(t, func(c *Config) {
 		c.PageBytesMax = budget
-		c.Credentials = credentials.New(credentials.Config{Identities: people{}, Accounts: []credentials.Account{{ID: "alice-id", AccessKey: "ALICE", SecretKey: "alice-secret"}}})
+		c.Credentials = credentials.New(credentials.Config{Identities: people{}, Accounts: []credentials.Account{{ID: "alice-id",
+			AccessKey: "ALICE", SecretKey: "alice-secret"}}})
 		c.Query = query.New(query.Config{},
-			query.Service{Name: "iam", Version: "iam", Actions: []query.Action{{Name: "Unforeseen", Handle: note}, {Name: "CreateUser", Handle: note}}},
+			query.Service{Name: "iam", Version: "iam", Actions: []query.Action{{Name: "Unforeseen", Handle: note}, {Name: "CreateUser",
+				Handle: note}}},
 			query.Service{Name: "sts", Version: "sts", Actions: []query.Action{{Name: "AssumeRole", Handle: note}}})
 	})
 	for action, want := range map[string]bool{"iam:Unforeseen": true, "iam:CreateUser": false, "sts:AssumeRole": false} {
@@ -242,7 +244,8 @@ func TestCallsOfOtherServicesWaitForAPageUnlessTheyReadFewRows(t *testing.T) {
 			t.Errorf("%s: got status %d, with a page: %t; want 200, %t", action, status, held.Load(), want)
 		}
 	}
-	for action, want := range map[string]bool{"kms:GenerateDataKey": true, "kms:Decrypt": true, "kms:ListKeys": false, "minio:ListPolicies": false} {
+	for action, want := range map[string]bool{"kms:GenerateDataKey": true, "kms:Decrypt": true, "kms:ListKeys": false,
+		"minio:ListPolicies": false} {
 		if readsFewRows(action) != want {
 			t.Errorf("%s: want readsFewRows to be %t", action, want)
 		}

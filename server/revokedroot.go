@@ -59,7 +59,7 @@ func (s *Server) recordKeys(ctx context.Context) {
 func (s *Server) retireStoredRoot(stored config.Credentials) {
 	s.noteKey(config.AccountID(config.RootName), stored)
 	if err := config.RetireCredentials(s.cfg.DataDir, stored); err != nil {
-		s.env.Logger.Error("cannot remove replaced root credentials: revoke them with 'cairn user revoke'", "key", stored.AccessKey, "err", err)
+		s.env.Logger.Error("cannot remove replaced root credentials: revoke them with 'cairn user revoke KEY'", "key", stored.AccessKey, "err", err)
 		return
 	}
 	s.env.Logger.Info("removed replaced root credentials", "key", stored.AccessKey, "file", config.CredentialsFile)

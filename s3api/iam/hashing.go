@@ -23,7 +23,8 @@ func (s *Service) Hash(ctx context.Context, bytes int64, compute func()) error {
 		return nil
 	}
 	if !s.cfg.MakeRoom(bytes) {
-		return errs.Newf(errs.Busy, "iam", "", "this request needs %d MiB of memory, which the server does not have now: try again, or give it more memory", bytes>>20)
+		return errs.Newf(errs.Busy, "iam", "", "this request needs %d MiB of memory, which the server does not have now: try again, or "+
+			"give it more memory", bytes>>20)
 	}
 	compute()
 	s.cfg.MakeRoom(0) // the garbage may exceed the heap's limit

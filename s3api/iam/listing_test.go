@@ -11,7 +11,8 @@ import (
 func TestPagesOfLargeEntriesEndEarlyAndMissNothing(t *testing.T) {
 	const count = 250
 	b := newBench(t)
-	text := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::b/` + strings.Repeat("x", 5900) + `"}]}`
+	text := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::b/` +
+		strings.Repeat("x", 5900) + `"}]}`
 	var tags []iam.Tag
 	for i := range 25 {
 		tags = append(tags, iam.Tag{Key: fmt.Sprint("k", i), Value: strings.Repeat("v", 250)})

@@ -42,7 +42,8 @@ const entryBytes = 128
 // checkList returns an error if a list with this many entries and bytes of documents is too large.
 func (m Directory) checkList(entries, documentBytes int) error {
 	if m.listBytesMax > 0 && int64(entries*entryBytes+documentBytes) > m.listBytesMax {
-		return errs.New(errs.Busy, "", "", "the list is too large for this server's memory: use IAM, which returns it in pages, or give the server more memory")
+		return errs.New(errs.Busy, "", "", "the list is too large for this server's memory: use IAM, which returns it in pages, or give "+
+			"the server more memory")
 	}
 	return nil
 }

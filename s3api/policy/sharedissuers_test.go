@@ -12,7 +12,9 @@ func TestRolesMustNameTheirCustomerOfASharedIssuer(t *testing.T) {
 		allow  = `{"Effect":"Allow",` + web + `}`
 	)
 	when := func(condition string) string { return `{"Effect":"Allow",` + web + `,"Condition":{` + condition + `}}` }
-	unless := func(condition string) string { return allow + "," + strings.Replace(when(condition), "Allow", "Deny", 1) }
+	unless := func(condition string) string {
+		return allow + "," + strings.Replace(when(condition), "Allow", "Deny", 1)
+	}
 	like := func(values string) string { return when(`"StringLike":{"ISSUER:sub":` + values + `}`) }
 	for _, c := range []struct {
 		issuer, statements string

@@ -149,7 +149,8 @@ func TestBodyBeyondTheServersMemoryIsRejectedUnread(t *testing.T) {
 func TestListingsOfAMuxWaitForAPage(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := NewMux(MuxConfig{
-			Routes:   []Route{{Pattern: "GET /list", Access: SignedIn, Pool: Requests()}, {Pattern: "GET /status", Access: SignedIn, Pool: Requests(), NoPage: true}},
+			Routes: []Route{{Pattern: "GET /list", Access: SignedIn, Pool: Requests()}, {Pattern: "GET /status", Access: SignedIn,
+				Pool: Requests(), NoPage: true}},
 			BytesMax: 1 << 20,
 			Authorize: func(_ http.ResponseWriter, r *http.Request, _ *Route) (*http.Request, Caller) {
 				return r, Caller{Account: "a"}

@@ -455,7 +455,8 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	}
 	c.makeKeys(tune.OpenKeyService)
 	share := c.Memory.Transfers / 4
-	bodies := compress.Config{Chunks: c.Chunks, WriteBytesMax: share, ReadBytesMax: share, Encoders: 1 + int(c.Memory.Encoders), Backlog: tune.Chunks.Backlog}
+	bodies := compress.Config{Chunks: c.Chunks, WriteBytesMax: share, ReadBytesMax: share, Encoders: 1 + int(c.Memory.Encoders),
+		Backlog: tune.Chunks.Backlog}
 	if c.Bodies, err = compress.New(bodies); err != nil {
 		return err
 	}

@@ -215,7 +215,8 @@ func (w *writer) cutSmall(c *chunk) bool {
 // for the drives, so one moment of overload would otherwise slow down the entire chunk. Every return takes twice as
 // long as the one before, which keeps the number of chunks low.
 func (w *writer) resumeLarge() {
-	if w.pace != slow || w.quick < quickStripes<<w.resumed || w.req.Size-w.read < storage.StripeBytes || !w.mayAddChunks(storage.ObjectChunksMax/2) {
+	if w.pace != slow || w.quick < quickStripes<<w.resumed || w.req.Size-w.read < storage.StripeBytes ||
+		!w.mayAddChunks(storage.ObjectChunksMax/2) {
 		return
 	}
 	c := w.chunks[len(w.chunks)-1]

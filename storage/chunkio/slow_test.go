@@ -233,7 +233,8 @@ func TestWriteReturnsToLargeStripesWhenThereIsMemoryAgain(t *testing.T) {
 		rest := &hookReader{bytes.NewReader(data[1<<20:]), sync.OnceFunc(held.release)}
 		refs, err := c.plane.Write(context.Background(), WriteRequest{Owner: testOwner, Class: storage.Standard, Size: int64(len(data)),
 			Body: io.MultiReader(bytes.NewReader(data[:1<<20]), rest), BirthMS: func() int64 { return 1 }})
-		if err != nil || len(refs) != 2 || refs[0].StripeBytes != smallStripeBytes || refs[0].Length > 2<<20 || refs[1].StripeBytes != storage.StripeBytes {
+		if err != nil || len(refs) != 2 || refs[0].StripeBytes != smallStripeBytes || refs[0].Length > 2<<20 ||
+			refs[1].StripeBytes != storage.StripeBytes {
 			t.Fatalf("got %v and %v, want small stripes only while memory is scarce", refs, err)
 		}
 		c.mustRead(refs, data, 0, int64(len(data)))

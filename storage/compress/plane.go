@@ -119,7 +119,8 @@ type Plane struct {
 func New(cfg Config) (*Plane, error) {
 	n := min(runtime.GOMAXPROCS(0), ParallelMax)
 	encoders := min(n, cmp.Or(cfg.Encoders, n))
-	enc, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedBetterCompression), zstd.WithWindowSize(frameBytes), zstd.WithEncoderConcurrency(encoders), zstd.WithEncoderCRC(true))
+	enc, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedBetterCompression), zstd.WithWindowSize(frameBytes),
+		zstd.WithEncoderConcurrency(encoders), zstd.WithEncoderCRC(true))
 	if err != nil {
 		return nil, errs.Wrap(errs.Other, "compress", "encoder", err)
 	}

@@ -68,7 +68,8 @@ type identityJSON struct {
 }
 
 func (id Identity) toJSON() identityJSON {
-	return identityJSON{id.Format, id.StoreID, id.DriveID.String(), id.Node, id.Zone, id.Path, id.Starts, id.Era, id.DataDir, id.DataDirMount, ""}
+	return identityJSON{id.Format, id.StoreID, id.DriveID.String(), id.Node, id.Zone, id.Path, id.Starts, id.Era, id.DataDir,
+		id.DataDirMount, ""}
 }
 
 // State is the state of a directory, as found by Inspect.
@@ -248,7 +249,8 @@ func readIdentity(fs vfsx.FS, dir, path string) (storedIdentity, error) {
 	if err != nil || id.IsZero() {
 		return storedIdentity{}, errs.New(errs.Corrupt, op, dir, identityName+" names no drive id")
 	}
-	return storedIdentity{Identity{j.Format, j.StoreID, id, j.Node, j.Zone, j.Path, j.Starts, j.Era, j.DataDir, j.DataDirMount}, j.Checksum != ""}, nil
+	return storedIdentity{Identity{j.Format, j.StoreID, id, j.Node, j.Zone, j.Path, j.Starts, j.Era, j.DataDir, j.DataDirMount},
+		j.Checksum != ""}, nil
 }
 
 // extentPath returns the path of an extent.

@@ -22,7 +22,7 @@ func excerptSources() []source {
 		{page: "docs/cluster.md", with: "--peers ", reason: input},
 		{page: "docs/cluster.md", with: "label=meta", reason: input},
 		{page: "docs/minio-image.md", with: "mc event add", reason: input},
-		{page: "docs/minio-image.md", with: "docker exec NAME cairn recover", reason: input},
+		{page: "docs/minio-image.md", with: "NAME cairn recover", reason: input},
 		{page: "docs/operations.md", with: "0 3 * * *", reason: input},
 		{page: "docs/recipes.md", with: "rclone serve nfs", reason: input},
 		{page: "docs/events.md", with: "ObjectCreated:Put inbox", reason: "the page's own program prints it"},

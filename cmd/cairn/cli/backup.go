@@ -141,7 +141,10 @@ type backupMetadataCmd struct {
 
 // Help is shown under the usage line.
 func (backupMetadataCmd) Help() string {
-	return `Backs up the metadata of a running server: buckets with their settings, versions, tags, locks, the location of the data, and objects of up to 1 KiB. The data of larger objects stays on the drives. The backup is encrypted with a key of the store. The backup contains everything that was acknowledged before it started. Later changes of a key may be included or not. When the backup is complete, it replaces an older one of the same store in the same place.
+	return `Backs up the metadata of a running server: buckets with their settings, versions, tags, locks, the location of the data, ` +
+		`and objects of up to 1 KiB. The data of larger objects stays on the drives. The backup is encrypted with a key of the store. ` +
+		`The backup contains everything that was acknowledged before it started. Later changes of a key may be included or not. When ` +
+		`the backup is complete, it replaces an older one of the same store in the same place.
 
   cairn backup metadata --output /backup/monday
   cairn restore metadata --from /backup/monday`

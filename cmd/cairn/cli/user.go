@@ -453,7 +453,7 @@ func (f *keyFlags) printEffects(d Deps, u *admin.User, enabled bool) {
 const suspendedByParent = "The service account is suspended, because its user %s is deleted, is disabled or has only inactive keys.\n"
 
 const keyEnded = "The key's sessions and share links stop with it. " +
-	"If it has leaked, end the keys that it has created too: cairn user revoke %s\n"
+	"If it has leaked, end the keys that it has created too with 'cairn user revoke %s'.\n"
 
 const rulesStop = "If the user has written replication rules, they send nothing more. To take them over, put them again unchanged."
 

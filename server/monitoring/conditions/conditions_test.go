@@ -49,7 +49,8 @@ func TestFound(t *testing.T) {
 		"second-cluster", "keys-missing", "archive-unreadable", "quota", "quota-unknown", "history-shortened", "history-key",
 		"bucket-restore", "key-service", "data-directory-full", "credentials", "settings", "audit", "proxy-untrusted", "users-partly-disabled",
 		"credentials-revoked",
-		"directory", "data-directory-unusable", "crypto-fault", "old-key-shares", "node-cloned", "node-excluded", "link-failing", "file-not-applied",
+		"directory", "data-directory-unusable", "crypto-fault", "old-key-shares", "node-cloned", "node-excluded", "link-failing",
+		"file-not-applied",
 	} {
 		ill.Troubles = append(ill.Troubles, status.Trouble{Name: name, Node: "x", Text: "why"})
 	}

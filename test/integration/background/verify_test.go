@@ -371,7 +371,8 @@ func tryBase(t *testing.T) (fs *memfs.Mem, rows map[string][]stateRow) {
 		}
 		d.last()
 		time.Sleep(200 * time.Millisecond)
-		caughtUp(t, d.c) // a replica that lags would write rows again that are damaged below
+		caughtUp(t, d.c)  // a replica that lags would write rows again that are damaged below
+		d.c.Garbage = nil // a stop would collect the garbage, whose rows are damaged below
 		d.close()
 		rows = map[string][]stateRow{}
 		for _, r := range d.rows("a") {
