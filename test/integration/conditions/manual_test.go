@@ -136,7 +136,7 @@ func (r *reader) loseDrive() {
 	b.halt()
 	b.exchange("/mnt/disk1", nil, "")
 	b.write("/mnt/disk1/notes.txt", "mine")
-	b.start()
+	b.launch() // it is not ready while its voter is missing
 	r.condition("drive-failing:b1:/mnt/disk1", true)
 	time.Sleep(time.Minute)
 	r.alarm("drive-failing:b1:/mnt/disk1")
