@@ -164,7 +164,7 @@ func TestBackupRefusals(t *testing.T) {
 		{[]string{"backup", "metadata", "--to", dir, "--data-dir", p.data, "--admin", p.admin}, 1, "it contains other files (b): choose an empty directory"},
 		{[]string{"restore", "metadata", "--from", to, "--data-dir", p.data}, 1, "stop that one first"},
 		{[]string{"restore", "metadata", "--from", dir, "--data-dir", p.data}, 1, "this is not a backup"},
-		{[]string{"restore", "metadata", "--from", to, "--data-dir", filepath.Join(dir, "none")}, 2, "there is no drive of store"},
+		{[]string{"restore", "metadata", "--from", to, "--data-dir", filepath.Join(dir, "none")}, 2, "mount all drives"},
 		{[]string{"salvage", "list", dir}, 2, "name the directories of the drives"},
 	} {
 		if code, out := ask(x.args...); code != x.code || !strings.Contains(out, x.words) {

@@ -124,12 +124,12 @@ func TestUsersAndSessions(t *testing.T) {
 	}
 	boto(t, p, s)
 
-	root.does(nil, "iam", "update-access-key", "--user-name", "ann", "--access-key-id", key.AccessKey.AccessKeyId, "--status", "Inactive")
-	ann.refused("InvalidAccessKeyId", read...)
 	root.does(nil, "iam", "delete-role-policy", "--role-name", "writer", "--policy-name", "writes")
 	writer.refused("AccessDenied", write...)
 	root.does(nil, "iam", "delete-role", "--role-name", "writer")
 	writer.refused("InvalidToken", write...)
+	root.does(nil, "iam", "update-access-key", "--user-name", "ann", "--access-key-id", key.AccessKey.AccessKeyId, "--status", "Inactive")
+	ann.refused("InvalidAccessKeyId", read...)
 	root.does(nil, "iam", "delete-access-key", "--user-name", "ann", "--access-key-id", key.AccessKey.AccessKeyId)
 	root.does(nil, "iam", "delete-user-policy", "--user-name", "ann", "--policy-name", "reads")
 	root.does(nil, "iam", "delete-user", "--user-name", "ann")

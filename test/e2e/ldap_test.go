@@ -55,6 +55,13 @@ func (s *ldapStore) setCommand(urls string) string {
 		urls, s.server.dir, personDN("cairn"), ldaptest.Base)
 }
 
+// withFlag returns a command with another value for one of its flags.
+func withFlag(command, flag, value string) string {
+	words := strings.Fields(command)
+	words[slices.Index(words, flag)+1] = value
+	return strings.Join(words, " ")
+}
+
 func (s *ldapStore) docs(mark string) string {
 	s.t.Helper()
 	bin, err := build()
@@ -202,7 +209,7 @@ func TestSlapdDoesNotLockTheServiceAccountAfterANewPassword(t *testing.T) {
 		s.signIn(503, "ann")
 	}
 	s.expect(1, "ldap sync", "pauses its binds")
-	s.expect(0, set+" --password-file "+d.write("new.password", "another"))
+	s.expect(0, withFlag(set, "--password-file", d.write("new.password", "another")))
 	s.lists(200, s.signIn(200, "ann"))
 }
 
@@ -232,9 +239,9 @@ func (s *ldapStore) followDirectory() sdktest.Signer {
 	set := s.setCommand("ldap://" + d.plain)
 	otherCA, _ := ldaptest.Certificate()
 	s.expect(1, s.setCommand("ldaps://"+freePorts(t, 1)[0]), "FAILED  connect", "not saved")
-	s.expect(1, set+" --ca "+d.write("other.pem", string(otherCA)), "FAILED  TLS")
-	s.expect(1, set+" --password-file "+d.write("wrong", "wrong"), "FAILED  bind")
-	s.expect(1, set+" --user-base ou=none,"+ldaptest.Base, "FAILED  users")
+	s.expect(1, withFlag(set, "--ca", d.write("other.pem", string(otherCA))), "FAILED  TLS")
+	s.expect(1, withFlag(set, "--password-file", d.write("wrong", "wrong")), "FAILED  bind")
+	s.expect(1, withFlag(set, "--user-base", "ou=none,"+ldaptest.Base), "FAILED  users")
 	s.expect(0, set, d.either("LDAP", "Active Directory"))
 	s.setOutput = s.docs("ldap set")
 	if out := s.docs("ldap use"); !strings.Contains(out, "<SessionToken>") {
