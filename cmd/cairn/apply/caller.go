@@ -41,6 +41,9 @@ func (p *planner) keepOwnPermissions(at location, subject string, does effect) {
 type plainHTTP struct{ tested, incomplete bool }
 
 func (k *plainHTTP) Condition(name string) []string {
+	if name == policy.ClaimsKey { // the run sends no forwarding headers
+		return nil
+	}
 	if name != "aws:securetransport" {
 		k.incomplete = true
 		return nil
