@@ -259,7 +259,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	if s.tracer != nil {
 		traced = s.tracer.Wrap(api)
 	}
-	identity := admin.Identity{Store: admin.StoreHash(s.core.Controller.StoreID()), Region: s.cfg.Region}
+	identity := admin.Identity{Store: admin.StoreHash(s.core.Controller.StoreID()), Region: s.cfg.Region, Process: s.core.Process}
 	s3Server := s.clientServer(identity.Handler(s.secureOwnRequests(traced)), s3Conns)
 	windows := newHTTP2Windows(s.memory.HTTP2)
 	windows.widen(s3Server)

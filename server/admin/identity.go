@@ -19,6 +19,7 @@ type Identity struct {
 	Directory string // at the admin address: config.Addresses.ID
 	Store     string // at the S3 address: see StoreHash
 	Region    string // at the S3 address
+	Process   string // at the S3 address: status.Status.Process
 }
 
 // StoreHash identifies a store without revealing its ID to anonymous clients.
@@ -37,7 +38,7 @@ func IdentityRoutes() (routes []routing.Route) {
 
 // Handler responds to Identify, and passes all other requests to next.
 func (id Identity) Handler(next http.Handler) http.Handler {
-	text := url.Values{"directory": {id.Directory}, "store": {id.Store}, "region": {id.Region}}.Encode()
+	text := url.Values{"directory": {id.Directory}, "store": {id.Store}, "region": {id.Region}, "process": {id.Process}}.Encode()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodHead || r.URL.Path != "/" || r.ContentLength != 0 || r.Header.Get(identityHeader) == "" {
 			next.ServeHTTP(w, r)
@@ -62,5 +63,5 @@ func Identify(ctx context.Context, transport http.RoundTripper, base string) (Id
 		return Identity{}, err
 	}
 	v, _ := url.ParseQuery(resp.Header.Get(identityHeader)) // malformed fields are empty
-	return Identity{Directory: v.Get("directory"), Store: v.Get("store"), Region: v.Get("region")}, resp.Body.Close()
+	return Identity{Directory: v.Get("directory"), Store: v.Get("store"), Region: v.Get("region"), Process: v.Get("process")}, resp.Body.Close()
 }

@@ -31,6 +31,7 @@ func (c *Core) addLocalStatus(s *status.Status) {
 		s.Retrieved[string(class)] = n
 	}
 	s.Assembly = c.assemblyInUse()
+	s.Process = c.Process
 	s.Forecast = c.room.TimeToFull()
 	s.Warnings = c.Relinker.Warnings(c.Controller.Topology())
 	s.Load.Writes, s.Load.Reads = c.meter.Totals()

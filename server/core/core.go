@@ -181,6 +181,9 @@ type Core struct {
 	// Refusals contains the requests that this node has denied: see FindRefusal.
 	Refusals s3api.Refusals
 
+	// Process is random for each start. Unlike the store's ID, no copy of the store shares it.
+	Process string
+
 	zone cluster.Zone // as configured for a node of a cluster; may be empty
 
 	Memory Memory
@@ -305,7 +308,7 @@ func (c *Core) hasLearnedOfDrives() bool {
 // openKnownDrives is Open with the drives that the configuration and the data directory name.
 func openKnownDrives(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	env.SetDefaults()
-	c := &Core{cfg: cfg, env: env, Pins: pins.New(), serves: !env.MustExist}
+	c := &Core{cfg: cfg, env: env, Pins: pins.New(), serves: !env.MustExist, Process: rand.Text()}
 	c.Runner = worker.New(worker.Config{Logger: env.Logger, Yield: c.yield, Context: chunkio.Background(context.Background())})
 	if err := c.chooseCryptography(); err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ import (
 // lookHere returns the state of this node.
 func (c *Core) lookHere() *overview.NodeReport {
 	l := &overview.NodeReport{Drives: c.drivesHere(), Version: c.env.Version, Format: cluster.FormatNewest, Clock: c.Groups.ClockTrouble(), Certificates: c.certificatesHere(), Root: c.rootMark(), Assembly: c.assemblyInUse()}
-	l.Settings = c.cfg.Shared()
+	l.Settings, l.Process = c.cfg.Shared(), c.Process
 	if err := c.served(); err != nil {
 		l.NotReady = err.Error()
 	}

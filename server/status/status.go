@@ -16,11 +16,12 @@ type Status struct {
 	StoreID    string            `json:"store_id"`
 	Node       string            `json:"node"`
 	Started    time.Time         `json:"started"`
-	S3         string            `json:"s3"`               // address of the S3 API, with scheme
-	Ready      bool              `json:"ready"`            // serves reads and writes
-	NotReady   string            `json:"why,omitempty"`    // why not, for operators
-	Topology   uint64            `json:"topology"`         // version; rises with every change
-	Unsure     string            `json:"unsure,omitempty"` // why the information about other nodes may be outdated: this node has no contact with them
+	Process    string            `json:"process,omitempty"` // random for each start of the node, so a copy of the store has another one
+	S3         string            `json:"s3"`                // address of the S3 API, with scheme
+	Ready      bool              `json:"ready"`             // serves reads and writes
+	NotReady   string            `json:"why,omitempty"`     // why not, for operators
+	Topology   uint64            `json:"topology"`          // version; rises with every change
+	Unsure     string            `json:"unsure,omitempty"`  // why the information about other nodes may be outdated: this node has no contact with them
 	Format     Format            `json:"format"`
 	Usage      Usage             `json:"usage"`                // of the whole store
 	Nodes      []Node            `json:"nodes,omitempty"`      // of a cluster, by zone and name
@@ -114,6 +115,7 @@ type Node struct {
 	DownSince *time.Time `json:"down_since,omitempty"`
 	Addresses []string   `json:"addresses"`
 	Version   string     `json:"version,omitempty"`
+	Process   string     `json:"process,omitempty"`         // see Status; missing if it does not respond
 	Format    uint32     `json:"format,omitempty"`          // the newest that its software version can read and write; missing if it does not respond
 	Assembly  []string   `json:"crypto_assembly,omitempty"` // see Status; also missing if it does not respond, or runs 420e29bb or an earlier release
 

@@ -107,12 +107,15 @@ func openPublicS3(ctx context.Context, d Deps, server *admin.Client, public, ca 
 	}
 	ctx, cancel := context.WithTimeout(ctx, publicURLTimeout)
 	defer cancel()
-	s3, store, err := openS3(ctx, d, public, ca, keysOf(server))
+	s3, id, err := openS3(ctx, d, public, ca, keysOf(server))
 	if err != nil {
 		return nil, withAdvice(err, certificateAdvice(d, err))
 	}
-	if store != admin.StoreHash(st.StoreID) {
+	if id.Store != admin.StoreHash(st.StoreID) {
 		return nil, fmt.Errorf("%s does not identify itself as this store", public)
+	}
+	if !isNodeOf(id, &st) {
+		return nil, fmt.Errorf("%s leads to another copy of this store, or to a node that this one cannot reach", public)
 	}
 	return s3, nil
 }

@@ -4,10 +4,14 @@ import (
 	"encoding/pem"
 	"io"
 	"log"
+	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"testing"
 
+	"cairn/server/admin"
+	"cairn/server/status"
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -61,5 +65,30 @@ func TestUnknownAuthorityGetsTheAdviceThatHelps(t *testing.T) {
 	for _, command := range []string{"export" + local, "try --region eu-north-1" + local, "context add prod" + store.keyFlags(t)} {
 		s.want(ExitFailed, command+" --endpoint "+endpoint, "authority with --ca")
 		s.want(ExitOK, command+" --endpoint "+endpoint+ca, "")
+	}
+}
+
+func TestCommandsForACopyOfAStoreDoNotReachTheOriginal(t *testing.T) {
+	tier.CI(t)
+	copied, s := startLiveStore(t), newSession(t)
+	id, err := admin.Identify(t.Context(), &http.Transport{}, copied.endpoint)
+	testkit.Must(t, err)
+	id.Process = "original"
+	original := httptest.NewServer(id.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("the original got %s %s", r.Method, r.URL)
+	})))
+	defer original.Close()
+	s.want(ExitOK, "public-url "+original.URL+" -d "+copied.dir, "")
+	s.want(ExitOK, "context add copy --admin "+copied.admin+copied.keyFlags(t), "saved")
+	s.want(ExitOK, "bucket create photos -d "+copied.dir, "another copy of this store")
+	s.want(ExitOK, "bucket public photos --context copy", "another copy of this store")
+}
+
+func TestPublicURLMayLeadToAnyRunningNode(t *testing.T) {
+	st := status.Status{Process: "a", Nodes: []status.Node{{Process: "a"}, {Process: "b"}, {Silent: true}}}
+	for process, want := range map[string]bool{"a": true, "b": true, "copy": false, "": false} {
+		if got := isNodeOf(admin.Identity{Process: process}, &st); got != want {
+			t.Errorf("process %q: got %t, want %t", process, got, want)
+		}
 	}
 }

@@ -9,12 +9,14 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 
 	"cairn/s3api/client"
 	"cairn/s3api/sigv4"
 	"cairn/server/admin"
 	"cairn/server/config"
+	"cairn/server/status"
 )
 
 // s3Flags find both the admin API and the S3 API of a store.
@@ -103,16 +105,26 @@ func findS3(ctx context.Context, d Deps, server *admin.Client, named, ca string)
 	if named == "" && strings.HasPrefix(server.Base, "https:") && !strings.HasPrefix(base, "https:") {
 		return nil, fmt.Errorf("%s uses TLS, but the server's own S3 address does not. %s", server.Base, advice)
 	}
-	s3, store, err := openS3(ctx, d, base, ca, keysOf(server))
+	s3, id, err := openS3(ctx, d, base, ca, keysOf(server))
 	switch {
 	case err != nil && named == "":
 		return nil, withAdvice(err, cmp.Or(certificateAdvice(d, err), advice))
 	case err != nil:
 		return nil, withAdvice(err, certificateAdvice(d, err))
-	case store == admin.StoreHash(st.StoreID), store == "" && named != "": // earlier releases have no identity
+	case id.Store == "" && named != "": // earlier releases have no identity
+		return s3, nil
+	case id.Store != admin.StoreHash(st.StoreID):
+	case named != "", id.Process == st.Process, isNodeOf(id, &st): // before 0.7.0, both lack the process
 		return s3, nil
 	}
 	return nil, fmt.Errorf("%s does not identify itself as the store at %s. %s", base, server.Base, advice)
+}
+
+// isNodeOf reports whether an S3 address leads to a running node of the store. The store's ID cannot prove that,
+// because a copy of the store has the same one.
+func isNodeOf(id admin.Identity, st *status.Status) bool {
+	same := func(n status.Node) bool { return n.Process == id.Process }
+	return id.Process != "" && (id.Process == st.Process || slices.ContainsFunc(st.Nodes, same))
 }
 
 // certificateAdvice returns what helps if an error comes from the certificate of an S3 URL, and otherwise "".
@@ -150,26 +162,26 @@ func isLoopback(base string) bool {
 	return err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
 }
 
-// openS3 returns a client for an S3 URL, and the admin.StoreHash of its store. It does not use the keys yet.
-func openS3(ctx context.Context, d Deps, base, ca string, keys sigv4.Keys) (s3 *client.Client, store string, err error) {
+// openS3 returns a client for an S3 URL, and the identity of its server. It does not use the keys yet.
+func openS3(ctx context.Context, d Deps, base, ca string, keys sigv4.Keys) (s3 *client.Client, id admin.Identity, err error) {
 	target, err := parseEndpoint(base)
 	if err != nil {
-		return nil, "", err
+		return nil, id, err
 	}
 	transport, err := trustingTransport(d, ca)
 	if err != nil {
-		return nil, "", err
+		return nil, id, err
 	}
-	id, err := admin.Identify(ctx, transport, target.String())
+	id, err = admin.Identify(ctx, transport, target.String())
 	if pinned := pinnedTLS(ca, err); pinned != nil {
 		transport = newTransport(d)
 		transport.TLSClientConfig = pinned
 		id, err = admin.Identify(ctx, transport, target.String())
 	}
 	if err != nil {
-		return nil, "", fmt.Errorf("cannot reach S3 at %s: %w", target, err)
+		return nil, id, fmt.Errorf("cannot reach S3 at %s: %w", target, err)
 	}
-	return client.New(target, cmp.Or(id.Region, config.Default().Region), keys, transport.RoundTrip, d.Now), id.Store, nil
+	return client.New(target, cmp.Or(id.Region, config.Default().Region), keys, transport.RoundTrip, d.Now), id, nil
 }
 
 func parseEndpoint(text string) (*url.URL, error) {

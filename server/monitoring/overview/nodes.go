@@ -21,7 +21,7 @@ func Nodes(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, unsure b
 		row := status.Node{Name: string(id), Zone: string(n.Zone), State: n.State.String(), Addresses: n.Addresses, Version: n.Version}
 		if l := reports[id]; l != nil {
 			row.Trouble, row.NotReady, row.Format = l.NotReady, l.NotReady, uint32(max(cluster.Format1, l.Format))
-			row.Assembly = l.Assembly
+			row.Assembly, row.Process = l.Assembly, l.Process
 			if l.Lost != "" {
 				row.Trouble, row.Format, row.Silent = "no answer: "+l.Lost, 0, true
 				if unsure || n.State == cluster.NodeActive {

@@ -26,6 +26,7 @@ type NodeReport struct {
 	NotReady  string            `json:"not_ready,omitempty"`
 	Clock     string            `json:"clock,omitempty"` // what is wrong with its clock, and what to do
 	Lifecycle *status.Lifecycle `json:"lifecycle,omitempty"`
+	Process   string            `json:"process,omitempty"` // see status.Status
 
 	Events   []status.EventWorker `json:"events,omitempty"`
 	Damage   *DamageReport        `json:"damage,omitempty"`

@@ -14,7 +14,7 @@ import (
 func TestIdentityHasItsRowsAndRevealsNoNames(t *testing.T) {
 	withStore(t, func(s *store) {
 		const header = "X-Cairn-Identity"
-		rows, want := 0, regexp.MustCompile(`^directory=\w*&region=(us-east-1)?&store=\w*$`)
+		rows, want := 0, regexp.MustCompile(`^directory=\w*&process=\w*&region=(us-east-1)?&store=\w*$`)
 		for _, r := range server.Routes() {
 			if r.Header[header] == "" {
 				continue
