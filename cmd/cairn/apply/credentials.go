@@ -31,7 +31,7 @@ func sessionsNote(user entity) string {
 	if user.after().isTrue("disabled") {
 		return ""
 	}
-	return "existing sessions stay valid; if the key has leaked, revoke it"
+	return "its sessions and share links end too; if the key has leaked, revoke it"
 }
 
 // secretCheck is the comparison of a secret key with the store's.

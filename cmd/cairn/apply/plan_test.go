@@ -195,13 +195,13 @@ func TestOmittedOptionsReturnToTheirDefaults(t *testing.T) {
 	}
 }
 
-func TestPlanNotesThatSessionsOutliveAKey(t *testing.T) {
+func TestPlanNotesThatSessionsEndWithAKey(t *testing.T) {
 	s := startStore(t)
 	s.apply("users: {ann: {keys: {annkey: {secret: {env: SECRET}}}}}")
 	t.Setenv("NEW", "another-secret")
 	for _, keys := range []string{"", "annkey: {secret: {env: NEW}}", "annkey: {secret: {env: SECRET}, disabled: true}"} {
-		s.wantNote("users: {ann: {keys: {"+keys+"}}}", "sessions stay valid", true)
-		s.wantNote("users: {ann: {disabled: true, keys: {"+keys+"}}}", "sessions stay valid", false)
+		s.wantNote("users: {ann: {keys: {"+keys+"}}}", "sessions and share links end", true)
+		s.wantNote("users: {ann: {disabled: true, keys: {"+keys+"}}}", "sessions and share links end", false)
 	}
 	for _, disabled := range []bool{true, false} { // the manual's steps for a leaked key
 		s.apply(fmt.Sprintf("users: {ann: {disabled: %t, policies: [ReadOnlyAccess], keys: {newkey: {secret: {env: NEW}}}}}", disabled))
