@@ -25,6 +25,9 @@ func (s *Server) countLinks(ctx context.Context, bucket string) (out admin.Bucke
 	if err != nil {
 		return out, err
 	}
+	if out.OtherSite, _, err = s.core.Failover.MirrorPeer(ctx); err != nil {
+		return out, err
+	}
 	all, err := s.newLinkStore().OfBucket(ctx, bucket)
 	for _, l := range all {
 		out.Links++

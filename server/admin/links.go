@@ -18,4 +18,6 @@ var (
 type BucketLinks struct {
 	Links     int `json:"links"`
 	Suspended int `json:"suspended"` // those of them that do not work because of their creator, but may work again
+	// OtherSite is the secondary of this store, or its primary. It has its own links, which are neither counted nor ended.
+	OtherSite string `json:"other_site,omitempty"`
 }

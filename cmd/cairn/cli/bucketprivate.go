@@ -70,7 +70,12 @@ func (c *bucketPrivateCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if _, err := terminal.Fprintf(d.Stdout, "bucket %s is private\n", c.name()); err != nil {
+	if note := w.otherSiteNote(c.name()); note != "" {
+		_, err = terminal.Fprintf(d.Stdout, "bucket %s is private at this site\n%s\n", c.name(), note)
+	} else {
+		_, err = terminal.Fprintf(d.Stdout, "bucket %s is private\n", c.name())
+	}
+	if err != nil {
 		return err
 	}
 	return c.Flags.awaitSecondary(ctx, d)

@@ -86,8 +86,20 @@ func (w *bucketWays) summary(account policy.PublicAccessBlock) (word, meaning st
 	if w.website != "" {
 		add("website", "its website serves redirects and public objects")
 	}
+	if len(open)+len(limited) == 0 && w.links.OtherSite != "" {
+		return "private", "all requests to this site need credentials"
+	}
 	if len(open)+len(limited) == 0 {
 		return "private", "all requests need credentials"
 	}
 	return append(words, "restricted")[0], strings.Join(append(open, limited...), "; ")
+}
+
+// otherSiteNote returns the line that limits a claim about a bucket to this site, or "" if there is no other one.
+func (w *bucketWays) otherSiteNote(bucket string) string {
+	if w.links.OtherSite == "" {
+		return ""
+	}
+	return fmt.Sprintf("Site %s has its own share links, which may open the bucket. To end them, run 'cairn bucket private %s' there.",
+		w.links.OtherSite, bucket)
 }

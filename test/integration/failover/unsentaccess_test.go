@@ -20,6 +20,10 @@ func TestCommandsThatTakeAccessAwayWaitForTheSecondary(t *testing.T) {
 		ann, bob := w.west.addUser("ann", "docs"), w.west.addUser("bob", "docs")
 		w.west.drain()
 		w.east.as(ann.AccessKey, ann.SecretKey).gets("GET docs/k", "data")
+		for _, command := range []string{"bucket private docs", "bucket show docs"} {
+			w.west.do(command+" --endpoint http://west:9000", "this site", "Site east has its own share links")
+		}
+		w.east.do("bucket private docs --endpoint http://east:9000", "Site west has its own share links")
 		w.west.do("user disable ann")
 		w.cut() // immediately, so that only the command can have sent it
 		w.east.as(ann.AccessKey, ann.SecretKey).rejects("GET docs/k", "", "InvalidAccessKeyId")
