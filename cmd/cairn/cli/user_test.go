@@ -4,13 +4,17 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
 	"cairn/server/admin"
+	"cairn/server/config"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 )
 
 // keeper has one user, backup, and notes what it is asked for.
@@ -226,5 +230,24 @@ func TestUserGetsEveryNamedBucketOrNothing(t *testing.T) {
 	s.want(ExitOK, create+"thumbs"+store, "")
 	for key, want := range map[string]bool{"photos/in/a": true, "thumbs/in/a": true, "thumbs/out/a": false, "other/in/a": false} {
 		s.want(ExitOK, "auth explain --json --as app s3:PutObject "+key+store, fmt.Sprintf(`"allowed":%t`, want))
+	}
+}
+
+func TestSeveralBucketsForAnOlderServerGiveAdvice(t *testing.T) {
+	t.Setenv("CAIRN_LEGACY_AUTH", "send") // this server cannot seal its responses
+	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(r.Header.Get("Authorization"), "/cairn/admin/") {
+			http.Error(w, "keys are needed (HTTP Basic)", http.StatusUnauthorized)
+			return
+		}
+		http.Error(w, `the user: json: unknown field "more_buckets"`, http.StatusBadRequest)
+	}))
+	defer older.Close()
+	dir := t.TempDir()
+	_, _, err := config.EnsureCredentials(dir)
+	testkit.Must(t, err)
+	code, _, errOut := run(t, Deps{}, "user", "create", "app", "--bucket", "a", "--bucket", "b", "--read-only", "-d", dir, "--admin", older.URL)
+	if code != ExitFailed || !strings.Contains(errOut, "only one --bucket") {
+		t.Errorf("got the exit code %d and %q, want advice", code, errOut)
 	}
 }
