@@ -16,7 +16,7 @@ import (
 func setHistory(c *call) error {
 	run, args := c.do, []string{c.Bucket, "--days", oneOf(c, "3650", "30", "90", "3", "0")}
 	if c.choose(4) == 3 {
-		run, args = c.doWithPurgeToken, append(args, "--now")
+		run, args = c.doWithPurgeToken, append(args, "--now", "--yes")
 	}
 	if err := run("bucket history", args...); err != nil {
 		return err

@@ -24,7 +24,7 @@ type bucketCmd struct {
 	Public  bucketPublicCmd  `cmd:"" effect:"changes" help:"Let everyone download the objects of a bucket, without credentials."`
 	Private bucketPrivateCmd `cmd:"" effect:"removes" help:"End public access to a bucket, its website and its share links."`
 
-	History bucketHistoryCmd `cmd:"" effect:"changes" help:"Show or choose for how long a bucket keeps removed versions."`
+	History bucketHistoryCmd `cmd:"" effect:"removes" help:"Show or choose for how long a bucket keeps removed versions."`
 	Changes bucketChangesCmd `cmd:"" effect:"reads" help:"Show a bucket's writes and deletes over time."`
 	Restore bucketRestoreCmd `cmd:"" effect:"removes" help:"Make a bucket or a folder look as it did at an earlier time."`
 	Purge   bucketPurgeCmd   `cmd:"" effect:"removes" help:"Delete versions from a bucket's history before their end."`
@@ -184,6 +184,7 @@ type shownBucket struct {
 	Access     string `json:"access" xml:"-"`
 	Website    bool   `json:"website" xml:"-"`
 	ShareLinks *int   `json:"share_links,omitempty" xml:"-"` // nil: unknown
+	OtherSite  string `json:"other_site,omitempty" xml:"-"`  // has its own share links
 	Versioning string `json:"versioning" xml:"Status"`
 	ObjectLock string `json:"object_lock" xml:"ObjectLockEnabled"`
 	Encryption string `json:"encryption" xml:"Rule>ApplyServerSideEncryptionByDefault>SSEAlgorithm"`
@@ -212,7 +213,7 @@ func (c *bucketShowCmd) Run(ctx context.Context, d Deps) error {
 	s.Versioning, s.ObjectLock = strings.ToLower(cmp.Or(s.Versioning, "disabled")), strings.ToLower(cmp.Or(s.ObjectLock, "disabled"))
 	s.Encryption = cmp.Or(s.Encryption, "none")
 	if s.Website = ways.website != ""; ways.uncounted == nil {
-		s.ShareLinks = &ways.links.Links
+		s.ShareLinks, s.OtherSite = &ways.links.Links, ways.links.OtherSite
 	}
 	var meaning string
 	if s.Access, meaning = ways.summary(accountBlock); c.JSON {
@@ -220,6 +221,9 @@ func (c *bucketShowCmd) Run(ctx context.Context, d Deps) error {
 	}
 	table := tabwriter.NewWriter(d.Stdout, 0, 0, 2, ' ', 0)
 	terminal.Fprintf(table, "URL\t%s\naccess\t%s: %s\nversioning\t%s\nobject lock\t%s\nencryption\t%s\n", s.URL, s.Access, meaning, s.Versioning, s.ObjectLock, s.Encryption)
+	if note := ways.otherSiteNote(b.name); note != "" {
+		terminal.Fprintf(table, "\n%s\n", note)
+	}
 	terminal.Fprintf(table, "\nFor its size, run 'cairn usage %s'. For its history, run 'cairn bucket history %s'.\n", b.name, b.name)
 	return table.Flush()
 }

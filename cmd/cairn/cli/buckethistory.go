@@ -16,11 +16,12 @@ import (
 )
 
 type bucketHistoryCmd struct {
-	Flags  adminFlags `embed:""`
-	Days   *int       `name:"days" placeholder:"N" help:"Keep removed versions for N days. 0 turns history off."`
-	Now    bool       `name:"now" help:"Begin a shorter period immediately. Needs the data directory of the node."`
-	JSON   bool       `name:"json" help:"Print JSON, for programs."`
-	Bucket string     `arg:"" name:"bucket" help:"The bucket."`
+	yesFlag `embed:""`
+	Flags   adminFlags `embed:""`
+	Days    *int       `name:"days" placeholder:"N" help:"Keep removed versions for N days. 0 turns history off."`
+	Now     bool       `name:"now" help:"Begin a shorter period immediately. Needs the data directory of the node."`
+	JSON    bool       `name:"json" help:"Print JSON, for programs."`
+	Bucket  string     `arg:"" name:"bucket" help:"The bucket."`
 }
 
 // Help is shown under the usage line.
@@ -28,6 +29,17 @@ func (bucketHistoryCmd) Help() string {
 	return `History keeps deleted, overwritten and expired versions, even without versioning. No S3 request can read or delete them, and the deletion of their KMS key waits for them. A shorter period begins only after the present one has passed.
 
   cairn bucket history photos --days 30`
+}
+
+func (c *bucketHistoryCmd) removal() string {
+	if !c.Now || c.Days == nil {
+		return ""
+	}
+	if *c.Days == 0 {
+		return fmt.Sprintf("This permanently deletes the whole history of bucket %s.", trimBucketURL(c.Bucket))
+	}
+	return fmt.Sprintf("This permanently deletes the versions that were removed more than %s ago from the history of bucket %s.",
+		count(*c.Days, "day"), trimBucketURL(c.Bucket))
 }
 
 // Run is called by kong.

@@ -56,6 +56,7 @@ func TestConfirm(t *testing.T) {
 		"cluster set-zone": {"cluster set-zone b1 c"}, "drive set-zone": {"drive set-zone /mnt/disk1 c"}, "aside delete": {"aside delete b1:/mnt/disk1/state.corrupt"},
 		"protect": {"protect none"}, "media": {"media ssd"}, "import finish": {"import finish --no-wait"}, "import cancel": {"import cancel --no-wait"},
 		"bucket restore": {"bucket restore b --at now"},
+		"bucket history": {"bucket history b --days 0 --now", "bucket history b --days 3 --now"},
 		"bucket purge":   {"bucket purge b --all"},
 		"user revoke":    {"user revoke OLDKEY"}, "replication confirm": {"replication confirm"}, "confirm": {"confirm"},
 		"rejoin":             {"rejoin a1"},
@@ -135,7 +136,8 @@ func TestConfirm(t *testing.T) {
 			})
 		}
 	}
-	for _, line := range []string{"cluster leave b1 --plan", "cluster leave b1 --cancel", "cluster leave", "drive retire /d --plan", "drive replace /d --plan", "recover", "recover --lost b1 --plan", "events target add ops log", "alarms tell ops", "replication home b", "replication failover --force --plan", "replication failover --cancel", "protect", "protect none --plan", "cluster set-zone b1 c --plan", "status"} {
+	for _, line := range []string{"cluster leave b1 --plan", "cluster leave b1 --cancel", "cluster leave", "drive retire /d --plan", "drive replace /d --plan", "recover", "recover --lost b1 --plan", "events target add ops log", "alarms tell ops", "replication home b", "replication failover --force --plan", "replication failover --cancel", "protect", "protect none --plan", "cluster set-zone b1 c --plan", "status",
+		"bucket history b", "bucket history b --days 0"} {
 		if _, errOut := try(line, "", true); strings.Contains(errOut, "[y/N]") {
 			t.Errorf("%s asks for confirmation:\n%s", line, errOut)
 		}

@@ -37,12 +37,12 @@ func TestPrimaryCannotEndTheHistoryOfTheSecondary(t *testing.T) {
 		w.west.root.rejects("DELETE photos", "", "BucketNotEmpty", "history still keeps")
 
 		w.west.useTokenOf(w.west)
-		w.west.do("bucket history photos --days 0 --now", "History is off")
+		w.west.do("bucket history photos --days 0 --now --yes", "History is off")
 		w.west.do("bucket purge photos --all --yes", "Purged 1 version")
 		w.east.shows("bucket history photos", "30 days", "History ends on", "1 version (5 B)")
 		w.east.useTokenOf(w.west)
 		w.east.fails("bucket purge photos --all --yes", history.TokenFile)
-		w.east.fails("bucket history photos --days 0 --now", history.TokenFile)
+		w.east.fails("bucket history photos --days 0 --now --yes", history.TokenFile)
 
 		w.west.root.do("DELETE photos", "")
 		w.east.shows("bucket history photos --days 31", "31 days", "1 version (5 B)") // it has become a local bucket
@@ -120,7 +120,7 @@ func TestHistoryAndAnImportExcludeEachOther(t *testing.T) {
 		plan, _ := s.run("import plan --no-users " + w.east.keyFlags()) // its exit code reports the problem
 		testkit.Must(t, says(plan, "keeps history"))
 		s.useTokenOf(s)
-		s.do("bucket history photos --days 0 --now")
+		s.do("bucket history photos --days 0 --now --yes")
 		s.do(start)
 		s.fails("bucket history photos --days 7", "being imported")
 	})
@@ -195,7 +195,7 @@ func TestHistoryDoesNotEndEarlyWithoutAnAuditRecord(t *testing.T) {
 		s.useTokenOf(s)
 		repair := s.fs.Inject(memfs.Fault{Path: filepath.Join(s.dir, "audit"), Err: os.ErrPermission})
 		s.fails("bucket purge team --all --yes", "audit journal")
-		s.fails("bucket history team --days 0 --now", "audit journal")
+		s.fails("bucket history team --days 0 --now --yes", "audit journal")
 		s.do("bucket history team", "7 days", "1 version")
 		repair()
 		s.do("bucket purge team --all --yes", "Purged 1 version")
