@@ -51,7 +51,11 @@ func (s testStore) as(key, secret string) testStore {
 	return testStore{Store{&s3, &api, false, s.Progress}, s.t}
 }
 
+// tryPlan treats the texts with a name as other files than those without one.
 func (s testStore) tryPlan(text string) (*Plan, error) {
+	if strings.HasPrefix(text, "name: ") {
+		return s.tryPlanOf("named.yaml", text, false)
+	}
 	return s.tryPlanOf("store.yaml", text, false)
 }
 

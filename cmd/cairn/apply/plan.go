@@ -89,8 +89,8 @@ type planner struct {
 	admissions     []*admission
 }
 
-// NewPlan compares a file with a store, and checks every change. prune says that a file without a name is the one that
-// has created the users that it lacks. Errors: *InvalidError, ErrReadOnly, ErrBusy.
+// NewPlan compares a file with a store, and checks every change. prune says that this is the unnamed file that
+// has listed the users that it lacks. Errors: *InvalidError, ErrReadOnly, ErrBusy.
 func NewPlan(ctx context.Context, s Store, f *File, prune bool) (_ *Plan, err error) {
 	p := &planner{Plan: Plan{Changes: []Change{}, store: s, file: f}, want: f.content.with(nil), invalid: InvalidError{path: f.path},
 		format: fileShape(), exchanges: map[string]int{}}

@@ -12,38 +12,57 @@ import (
 // unnamedPrefix begins the mark of a file without a name. No name has a space.
 const unnamedPrefix = "unnamed "
 
-// unnamedMark returns the ownerTag of the users that the file creates while it has no name. It is a hash, because tags
-// allow fewer characters than file names.
+// unnamedMark returns the ownerTag that the file gives its users while it has no name. It has hashes, because tags
+// allow fewer characters than paths.
 func (f *File) unnamedMark() string {
+	path, err := filepath.Abs(f.path)
+	if err != nil { // the working directory is gone
+		path = f.path
+	}
+	sum := sha256.Sum256([]byte(path))
+	return fmt.Sprintf("%s %x", f.fileNameMark(), sum[:6])
+}
+
+// fileNameMark returns the beginning of unnamedMark, which is the same in every directory.
+func (f *File) fileNameMark() string {
 	sum := sha256.Sum256([]byte(filepath.Base(f.path)))
 	return fmt.Sprintf("%s%x", unnamedPrefix, sum[:6])
 }
 
+// isPiped reports whether the path is one that all piped files share.
+func (f *File) isPiped() bool {
+	return f.path == "-" || strings.HasPrefix(f.path, "/dev/") || strings.HasPrefix(f.path, "/proc/")
+}
+
 // planRemovedUsers disables the users that came from this file, and are no longer in it.
 //
-// A file without a name is recognized by two signs: its file name, and the other users that it has created. With only
-// one of them, a guess would either lock out the users of another file or leave access open. So prune must decide.
+// A file without a name is recognized by two signs: its path, and the other users that have its mark. With less, a
+// guess would either lock out the users of another file or leave access open. So prune must decide. That also holds
+// when the file gets a name, because its earlier users still have the old mark.
 func (p *planner) planRemovedUsers(prune bool) {
 	users, listed := p.have.child("users"), map[string]bool{}
 	for name := range p.want.child("users") {
 		listed[users.child(name).text(ownerField)] = true
 	}
+	knownByName := p.want.has("name") && listed[p.want.text("name")]
 	for _, name := range users.keys() {
 		e := p.entity(iam.KindUser, name)
 		mark := e.have.text(ownerField)
 		if mark == "" || e.want != nil || e.have.isTrue("disabled") {
 			continue
 		}
-		sameFileName := mark == p.file.unnamedMark()
-		certain := mark == p.want.text("name") || sameFileName && listed[mark]
-		possible := !p.want.has("name") && strings.HasPrefix(mark, unnamedPrefix) && (sameFileName || listed[mark])
+		samePath := mark == p.file.unnamedMark()
+		sameFileName := strings.HasPrefix(mark, p.file.fileNameMark())
+		certain := mark == p.want.text("name") || samePath && listed[mark] && !p.file.isPiped()
+		possible := sameFileName && !knownByName || strings.HasPrefix(mark, unnamedPrefix) && listed[mark]
 		switch {
 		case certain || possible && prune:
 			p.report(Change{Action: "change", Path: e.at.in("disabled").String(), Before: false, After: true, Note: RemovedUserNote})
 			p.disableUser(e)
 		case possible:
-			p.reject(e.at, "a file without a name has created this user, and cairn cannot tell whether it was this one. "+
-				"If so, add --prune, or run 'cairn user disable %s'. Otherwise, add a line like 'name: production'", name)
+			p.reject(e.at, "a file without a name has listed this user, and cairn cannot tell whether it was this one. "+
+				"If so, add --prune, or run 'cairn user disable %s'. Otherwise, give the file that lists the user a line like "+
+				"'name: production', and apply it first", name)
 		}
 	}
 }

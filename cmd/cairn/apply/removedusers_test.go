@@ -24,7 +24,12 @@ func TestFileWithoutANameDisablesItsRemovedUsersAndNeverGuesses(t *testing.T) {
 		{"renamed.yaml", "users: {bob: {}}", false, "rejected"},
 		{"renamed.yaml", "users: {bob: {}}", true, "disabled"},
 		{"other.yaml", "users: {eve: {}}", true, "kept"},
-		{"store.yaml", "name: other", true, "kept"},
+		{"other.yaml", "name: other", true, "kept"},
+		{"store.yaml", "name: new\nusers: {dan: {}}", false, "rejected"},
+		{"moved/store.yaml", "name: new\nusers: {dan: {}}", false, "rejected"},
+		{"renamed.yaml", "name: new\nusers: {bob: {}}", false, "rejected"},
+		{"b/store.yaml", "users: {bob: {}, fay: {}}", false, "rejected"},
+		{"moved/store.yaml", "users: {bob: {}}", true, "disabled"},
 		{"store.yaml", "name: new\nusers: {bob: {}}", false, "disabled"},
 	} {
 		s.apply(both) // enables the users again
@@ -41,5 +46,32 @@ func TestFileWithoutANameDisablesItsRemovedUsersAndNeverGuesses(t *testing.T) {
 		if shown == works || works != (c.want == "kept") {
 			t.Errorf("%+v: the plan shows the user: %t, and its key works: %t", c, shown, works)
 		}
+	}
+}
+
+func TestFileWithoutANameLearnsTheUsersThatItDidNotCreate(t *testing.T) {
+	s := startStore(t)
+	for _, name := range []string{"ann", "bob", "manual"} {
+		_, err := s.iam(t.Context(), "CreateUser", "UserName", name)
+		testkit.Must(t, err)
+	}
+	s.apply("users: {ann: {}, bob: {}}")
+	if got := s.plan("users: {bob: {}}").Changes; len(got) != 1 || got[0].Path != "users.ann.disabled" {
+		t.Errorf("the plan is %s, want it to disable only ann", compactJSON(got))
+	}
+}
+
+func TestPipedFilesWithACommonUserDoNotDisableEachOthersUsers(t *testing.T) {
+	s := startStore(t)
+	plan := func(text string) (*Plan, error) {
+		f, err := Parse("-", []byte(text))
+		testkit.Must(t, err)
+		return NewPlan(t.Context(), s.Store, f, false)
+	}
+	first, err := plan("users: {eve: {}, mon: {}}")
+	testkit.Must(t, err)
+	testkit.Must(t, first.Run(t.Context()))
+	if _, err := plan("users: {fay: {}, mon: {}}"); !strings.Contains(fmt.Sprint(err), "add --prune") {
+		t.Errorf("got the error %v, want a rejection", err)
 	}
 }

@@ -22,7 +22,7 @@ type applyCmd struct {
 	Flags   s3Flags       `embed:""`
 	Path    string        `arg:"" name:"file" help:"The file (YAML or JSON), or - for the standard input."`
 	Plan    bool          `name:"plan" help:"Only show the differences. The exit code is 3 if there are any."`
-	Prune   bool          `name:"prune" help:"For a file without a name: disable missing users even if cairn is not sure that this file has created them."` //nolint:lll // a tag cannot be wrapped
+	Prune   bool          `name:"prune" help:"Disable missing users that came from a file without a name, even if cairn is not sure that it was this file."` //nolint:lll // a tag cannot be wrapped
 	Timeout time.Duration `name:"timeout" placeholder:"DURATION" help:"How long to try again while the store is unreachable or not ready."`
 	JSON    bool          `name:"json" help:"Print JSON, for programs."`
 }
