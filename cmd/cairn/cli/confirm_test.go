@@ -136,8 +136,13 @@ func TestConfirm(t *testing.T) {
 			})
 		}
 	}
-	for _, line := range []string{"cluster leave b1 --plan", "cluster leave b1 --cancel", "cluster leave", "drive retire /d --plan", "drive replace /d --plan", "recover", "recover --lost b1 --plan", "events target add ops log", "alarms tell ops", "replication home b", "replication failover --force --plan", "replication failover --cancel", "protect", "protect none --plan", "cluster set-zone b1 c --plan", "status",
-		"bucket history b", "bucket history b --days 0"} {
+	for _, line := range []string{
+		"cluster leave b1 --plan", "cluster leave b1 --cancel", "cluster leave", "drive retire /d --plan",
+		"drive replace /d --plan", "recover", "recover --lost b1 --plan", "events target add ops log",
+		"alarms tell ops", "replication home b", "replication failover --force --plan", "replication failover --cancel",
+		"protect", "protect none --plan", "cluster set-zone b1 c --plan", "status",
+		"bucket history b", "bucket history b --days 0",
+	} {
 		if _, errOut := try(line, "", true); strings.Contains(errOut, "[y/N]") {
 			t.Errorf("%s asks for confirmation:\n%s", line, errOut)
 		}

@@ -246,7 +246,8 @@ func TestSeveralBucketsForAnOlderServerGiveAdvice(t *testing.T) {
 	dir := t.TempDir()
 	_, _, err := config.EnsureCredentials(dir)
 	testkit.Must(t, err)
-	code, _, errOut := run(t, Deps{}, "user", "create", "app", "--bucket", "a", "--bucket", "b", "--read-only", "-d", dir, "--admin", older.URL)
+	code, _, errOut := run(t, Deps{}, "user", "create", "app", "--bucket", "a", "--bucket", "b", "--read-only",
+		"-d", dir, "--admin", older.URL)
 	if code != ExitFailed || !strings.Contains(errOut, "only one --bucket") {
 		t.Errorf("got the exit code %d and %q, want advice", code, errOut)
 	}
