@@ -97,7 +97,7 @@ func TestHistoryTakesSpaceUntilAnAuditedPurge(t *testing.T) {
 		s.fails("bucket purge team --all --yes", "files of the node")
 		s.useTokenOf(s)
 		s.fails("bucket purge team --yes", "either --all")
-		s.fails("bucket purge team --prefix= --yes", "must not be empty")
+		s.fails("bucket purge team --prefix= --yes", "is empty, so nothing was changed")
 		s.fails("bucket purge team --all", "--yes", "2 versions (10 B)")
 		s.fails("bucket purge team --prefix b --yes", "no versions or history")
 		s.fails("bucket purge team --key b --key a --yes", "only one value")
