@@ -210,7 +210,7 @@ func (e *encrypting) check(rnd *mrand.Rand, key storage.Key, o *sealed) {
 	}
 	if len(o.parts) > 0 {
 		part := *in
-		part.PartNumber = 2
+		part.PartNumber = 1 // the position of the part that was uploaded as number 2
 		got, err = e.Objects.GetObject(ctx, acct, &part)
 		e.wantBytes(got, err, o.body[:o.parts[0]])
 	}
