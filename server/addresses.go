@@ -10,11 +10,13 @@ import (
 
 // directoryID returns the ID by which commands recognize the server of a data directory. It survives restarts, so that
 // they also reach a server that is still opening its store.
-func directoryID(dirs ...string) string {
-	for _, dir := range dirs {
-		if old := config.ReadAddresses(dir); dir != "" && old != nil {
-			return old.ID
-		}
+func directoryID(cfg *config.Config) string {
+	dir := cfg.DataDir
+	if in := cfg.StandIn; in.Dir != "" && !in.Hangs {
+		dir = in.For // commands of other users do not look in the stand-in
+	}
+	if old := config.ReadAddresses(dir); old != nil {
+		return old.ID
 	}
 	return rand.Text()
 }

@@ -58,9 +58,17 @@ func (s *Server) recordKeys(ctx context.Context) {
 // when the store is open, so that a failed start changes nothing.
 func (s *Server) retireStoredRoot(stored config.Credentials) {
 	s.noteKey(config.AccountID(config.RootName), stored)
+	if in := s.cfg.StandIn; in.Dir != "" { // they would return with the data directory
+		s.env.Logger.Warn("replaced root credentials are rejected, but stay stored until a start with the data directory",
+			"key", stored.AccessKey, "directory", in.For)
+		return
+	}
 	if err := config.RetireCredentials(s.cfg.DataDir, stored); err != nil {
 		s.env.Logger.Error("cannot remove replaced root credentials: revoke them with 'cairn user revoke'", "key", stored.AccessKey, "err", err)
 		return
+	}
+	if keeper := s.core.Runner.Handle(s.core.Escrow.Name()); keeper != nil {
+		keeper.Wake() // the drives still have a copy
 	}
 	s.env.Logger.Info("removed replaced root credentials", "key", stored.AccessKey, "file", config.CredentialsFile)
 }

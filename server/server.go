@@ -3,7 +3,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -66,7 +65,9 @@ type Server struct {
 // the root credentials.
 func New(cfg config.Config, env core.Env) (*Server, error) {
 	env.SetDefaults()
-	cfg.UseStandIn(env.FS)
+	if err := cfg.UseStandIn(env.FS); err != nil {
+		return nil, err
+	}
 	s := &Server{cfg: cfg, env: env, recent: newRecent(), ownToken: rand.Text()}
 	s.env.Traffic, s.env.Ready = s.trafficHere, s.Ready
 	var err error
@@ -107,6 +108,7 @@ func (s *Server) Addrs() (s3, admin net.Addr) {
 // Run opens the store and serves requests until ctx ends. Then it stops within ShutdownBound, in this order: listeners,
 // requests in progress, workers, planes, drives.
 func (s *Server) Run(ctx context.Context) (err error) {
+	defer s.cfg.RemoveStandIn(s.env.FS)
 	if s.memory, err = divideMemory(&s.cfg); err != nil {
 		return err
 	}
@@ -139,10 +141,10 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	// The admin API responds from the start, because opening the store may take minutes.
 	adminConns := conns.Limit(adminListener, s.files.Admin, "admin", s.env.Logger).Within(s.sockets)
 	startup := &admin.StartupHandler{}
-	identity := admin.Identity{Directory: directoryID(s.cfg.StandIn.For, s.cfg.DataDir)}
+	identity := admin.Identity{Directory: directoryID(&s.cfg)}
 	if s.env.SaveAddresses {
 		s.env.DataDirIsBack = func() {
-			s.saveAddresses(cmp.Or(s.cfg.StandIn.For, s.cfg.DataDir), identity.Directory, s3Listener.Addr(), adminListener.Addr())
+			s.saveAddresses(s.cfg.DataDir, identity.Directory, s3Listener.Addr(), adminListener.Addr())
 		}
 	}
 	s.env.Waiting = startup.SetWaitReason

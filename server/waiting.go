@@ -57,20 +57,21 @@ func (s *Server) openStore(ctx context.Context, startup *admin.StartupHandler) (
 			case request = <-requests:
 				giveUp()
 			default:
-				if s.cfg.StandIn.IsNeedless(s.env.FS) {
+				if s.cfg.StandIn.IsNeedless() {
 					giveUp()
 				}
 			}
 		}
 		c, err := core.Open(attempt, s.cfg, env)
 		giveUp()
-		if request == nil && ctx.Err() == nil && s.cfg.LeaveStandIn(s.env.FS) { // its disk was mounted late
-			s.env.Logger.Info("data directory is usable again", "directory", s.cfg.DataDir)
+		if request == nil && ctx.Err() == nil && s.cfg.StandIn.IsNeedless() { // its disk was mounted late
 			if err == nil {
 				if err := c.Close(); err != nil {
 					return nil, err
 				}
 			}
+			s.cfg.LeaveStandIn(s.env.FS)
+			s.env.Logger.Info("data directory is usable again", "directory", s.cfg.DataDir)
 			continue
 		}
 		if request == nil || err == nil {
@@ -85,8 +86,8 @@ func (s *Server) openStore(ctx context.Context, startup *admin.StartupHandler) (
 	}
 }
 
-// withStandIn adds the cause of a stand-in to the reason why the start waits. A command finds the root credentials by the
-// drives in the configuration file, so without that file it must be given the stand-in.
+// withStandIn adds the cause of a stand-in to the reason why the start waits. A command of another user, such as root, finds
+// the root credentials only by the drives in the configuration file, so without that file it must be given the stand-in.
 func (s *Server) withStandIn(why string) string {
 	in := s.cfg.StandIn
 	if in.Dir == "" {

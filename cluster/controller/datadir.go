@@ -22,10 +22,20 @@ func unmountedAt(fsys vfsx.FS, point string) string {
 	return "nothing is mounted at " + point
 }
 
-// CheckDataDirMount returns an error if the disk that had the data directory at the start is not mounted.
-func (e *env) CheckDataDirMount() error {
+// CheckDataDir returns an error if the disk that had the data directory at the start is not mounted, or if the data
+// directory of another store has taken its place.
+func (c *Controller) CheckDataDir() error { return c.checkDataDir(c.Topology().StoreID) }
+
+func (e *env) checkDataDir(storeID string) error {
+	if e.dataDirMount == "" {
+		return nil
+	}
 	if why := unmountedAt(e.cfg.FS, e.dataDirMount); why != "" {
 		return errs.New(errs.DriveFailed, "write", e.cfg.DataDir, why)
+	}
+	reg, _ := readRegistry(e.cfg.FS, e.cfg.DataDir) // an unreadable one is written again
+	if reg != nil && reg.StoreID != "" && storeID != "" && reg.StoreID != storeID {
+		return errs.New(errs.DriveFailed, "write", e.cfg.DataDir, "it belongs to another store: mount the right disk, or an empty one")
 	}
 	return nil
 }
@@ -65,7 +75,7 @@ func (c *Controller) RelockDataDir() (bool, error) {
 	}
 	id, err := c.cfg.FS.StatID(filepath.Join(c.cfg.DataDir, lockName))
 	isNew := errors.Is(err, fs.ErrNotExist)
-	if !isNew && (err != nil || id.Same(c.lockID)) || c.CheckDataDirMount() != nil || !c.isDiskOfDataDir() {
+	if !isNew && (err != nil || id.Same(c.lockID)) || c.CheckDataDir() != nil || !c.isDiskOfDataDir() {
 		return false, nil
 	}
 	c.dataDirIsNew.Store(isNew)

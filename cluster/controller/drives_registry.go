@@ -161,7 +161,7 @@ func (ld *localDrives) writeRegistry() error {
 	reg.Heard = ld.generations.Generation().Heard
 	ld.regDirty = false
 	ld.mu.Unlock()
-	err := ld.CheckDataDirMount()
+	err := ld.checkDataDir(reg.StoreID)
 	if err == nil {
 		err = writeRegistry(ld.cfg.FS, ld.cfg.DataDir, reg)
 	}

@@ -1,69 +1,115 @@
 package controller
 
 import (
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
 
 	"cairn/cluster/situation"
 	"cairn/storage/drive"
+	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )
 
 // The drives of a single-node store can restore its data directory. So if that is read-only, dead or unmounted at a
-// start, a directory on a working drive stands in for it, and the start continues as after the loss of the data
-// directory. Each drive records the data directory and its mount point, so a mistyped path gets no stand-in. The locks
-// of the drives keep a second server out.
+// start, an empty directory in memory stands in for it, and the start continues as after the loss of the data directory.
+// Nothing that must last may be created there. Each drive records the data directory and its mount point, so a mistyped
+// path gets no stand-in. The locks of the drives keep a second server out.
 
-// StandInName is the directory on a drive that stands in for the data directory.
-const StandInName = "stand-in"
+// MemoryDir is the file system in memory that contains the stand-ins.
+const MemoryDir = "/dev/shm"
 
 // StandIn is a directory that takes the place of an unusable data directory.
 type StandIn struct {
-	Dir   string // "": there is none
-	For   string // the data directory, absolute
-	Why   string // that is unusable
-	mount string // where its file system belongs
+	Dir   string  // "": there is none
+	For   string  // the data directory, absolute
+	Why   string  // that is unusable
+	Hangs bool    // so that even a read of it may never return
+	mount string  // where its file system belongs
+	disk  vfsx.FS // leads to it with timeouts, and leaves at most one call hanging
 }
 
-// FindStandIn returns a stand-in if the data directory needs one, and one of the drives in dirs can have it.
-func FindStandIn(fsys vfsx.FS, dataDir string, dirs []string) StandIn {
-	if names, _ := fsys.List(dataDir); hasOwnFiles(names) && dataDirProblem(fsys, dataDir, "") == "" {
-		return StandIn{} // without a look at the drives, which may be asleep
+// StandInPath returns the path of this user's stand-in for an absolute data directory.
+func StandInPath(dataDir string) string {
+	sum := sha256.Sum256([]byte(dataDir))
+	return filepath.Join(MemoryDir, fmt.Sprintf("cairn-%d-%x", os.Geteuid(), sum[:8]))
+}
+
+// MakeStandIn creates an empty stand-in if the data directory of the drives in dirs needs one. In any case, it removes
+// the one that a killed server has left, whose credentials may be outdated.
+func MakeStandIn(fsys vfsx.FS, dataDir string, dirs []string) (StandIn, error) {
+	dir := StandInPath(dataDir)
+	err := RemoveStandIn(fsys, dir)
+	s := StandIn{Dir: dir, For: dataDir, disk: vfsx.WithTimeouts(fsys, []string{dataDir})}
+	if s.findProblem(fsys, dirs); s.Why == "" {
+		return StandIn{}, nil
+	}
+	if errs.Is(err, errs.Busy) {
+		return StandIn{}, err
+	}
+	if err == nil {
+		err = makeMemoryDir(fsys, dir)
+	}
+	if err != nil {
+		return StandIn{}, fmt.Errorf("the data directory %s cannot be used (%s), and no directory in memory can stand in for it (%w). "+
+			"Mount its disk, put an empty one in its place, or choose another --data-dir", dataDir, s.Why, err)
+	}
+	_, err = s.disk.List(dataDir)
+	s.Hangs = errs.Is(err, errs.Timeout)
+	return s, nil
+}
+
+// findProblem sets Why if the data directory is unusable, and one of the drives in dirs has recorded it.
+func (s *StandIn) findProblem(fsys vfsx.FS, dirs []string) {
+	if names, _ := s.disk.List(s.For); hasOwnFiles(names) && dataDirProblem(s.disk, s.For, "") == "" {
+		return // without a look at the drives, which may be asleep
 	}
 	fsys = vfsx.WithTimeouts(fsys, dirs)
-	var found StandIn
 	for _, dir := range dirs {
 		id, err := drive.ReadIdentity(fsys, dir)
-		if err != nil || id.DataDir != dataDir {
+		if err != nil || id.DataDir != s.For {
 			continue
 		}
-		s := StandIn{Dir: filepath.Join(dir, StandInName), For: dataDir, mount: id.DataDirMount}
-		if s.Why = dataDirProblem(fsys, dataDir, s.mount); s.Why == "" {
-			continue
-		}
-		lock, err := fsys.Lock(filepath.Join(dir, lockName))
-		if err != nil && vfsx.IsLockHeld(err) {
-			return StandIn{} // a server runs, and must not find keys on its drive
-		}
-		if err != nil || errors.Join(probe(fsys, dir), lock.Close()) != nil {
-			continue
-		}
-		if _, err := fsys.Stat(filepath.Join(s.Dir, lockName)); err == nil { // an earlier start has used it
-			return s
-		}
-		if found.Dir == "" {
-			found = s
+		s.mount = id.DataDirMount
+		if s.Why = dataDirProblem(s.disk, s.For, s.mount); s.Why != "" {
+			return
 		}
 	}
-	return found
+}
+
+func makeMemoryDir(fsys vfsx.FS, dir string) error {
+	if _, err := fsys.Stat(MemoryDir); err != nil { // or it would be created on a disk
+		return err
+	}
+	if err := fsys.MkdirAll(dir, vfsx.PrivateDir); err != nil {
+		return err
+	}
+	if !vfsx.IsOwnPrivateDir(fsys, dir) {
+		return fmt.Errorf("%s is not a private directory of this user", dir)
+	}
+	return nil
+}
+
+// RemoveStandIn removes the stand-in at dir, if this user has one there. Errors: Busy (a process uses it), or that of fsys.
+func RemoveStandIn(fsys vfsx.FS, dir string) error {
+	if dir == "" || !vfsx.IsOwnPrivateDir(fsys, dir) {
+		return nil
+	}
+	lock, err := lockDir(fsys, dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(fsys.RemoveAll(dir), lock.Close())
 }
 
 // IsNeedless reports whether there is a stand-in, although the data directory is usable by now.
-func (s StandIn) IsNeedless(fsys vfsx.FS) bool {
-	return s.Dir != "" && dataDirProblem(fsys, s.For, s.mount) == ""
+func (s StandIn) IsNeedless() bool {
+	return s.Dir != "" && dataDirProblem(s.disk, s.For, s.mount) == ""
 }
 
 // hasOwnFiles reports whether a server has used a directory, or an operator has restored the keys there.
@@ -73,9 +119,13 @@ func hasOwnFiles(names []string) bool {
 
 // dataDirProblem returns why the disk of a data directory is unusable, or "". The start reports all other problems.
 func dataDirProblem(fsys vfsx.FS, dir, mount string) string {
+	const noResponse = "its disk does not respond"
 	names, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrPermission) || slices.Contains(names, restoreName) {
 		return "" // the wrong user, or an interrupted restore, which a stand-in would hide
+	}
+	if errs.Is(err, errs.Timeout) {
+		return noResponse
 	}
 	if why := unmountedAt(fsys, mount); why != "" && !hasOwnFiles(names) {
 		return why
@@ -89,6 +139,8 @@ func dataDirProblem(fsys vfsx.FS, dir, mount string) string {
 	switch {
 	case err == nil, errors.Is(err, fs.ErrNotExist), vfsx.IsNoSpace(err), vfsx.IsShortage(err):
 		return ""
+	case errs.Is(err, errs.Timeout):
+		return noResponse
 	case errors.Is(err, syscall.EROFS):
 		return "its file system is read-only"
 	case errors.Is(err, fs.ErrPermission) && hasOwnFiles(names):

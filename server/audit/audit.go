@@ -74,6 +74,7 @@ type Config struct {
 	Dir        string       // of the journal
 	File       string       // to which a trail to files appends
 	Reserve    func() int64 // bytes that must stay free on the file system of Dir; nil: none
+	Unusable   error        // see journal.Config; may be nil
 
 	Account string // canonical ID of the root account, which owns the trail
 	Region  string
@@ -118,7 +119,9 @@ func New(cfg Config) (*Audit, error) {
 	if cfg.AccessEvery == 0 {
 		cfg.AccessEvery = 5 * time.Minute
 	}
-	j, err := journal.Open(journal.Config{FS: cfg.FS, Dir: cfg.Dir, Now: cfg.Now, Logger: cfg.Logger, Reserve: cfg.Reserve})
+	j, err := journal.Open(journal.Config{
+		FS: cfg.FS, Dir: cfg.Dir, Now: cfg.Now, Logger: cfg.Logger, Reserve: cfg.Reserve, Unusable: cfg.Unusable,
+	})
 	if err != nil {
 		return nil, err
 	}

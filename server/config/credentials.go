@@ -61,7 +61,14 @@ func (c *Config) Root() (keys Credentials, created bool, err error) {
 	if c.RootAccessKey != "" {
 		return Credentials{c.RootAccessKey, c.RootSecretKey}, false, nil
 	}
-	return EnsureCredentials(c.DataDir)
+	if c.StandIn.Dir == "" {
+		return EnsureCredentials(c.DataDir)
+	}
+	if keys, err = ReadCredentials(c.DataDir); err != nil { // new ones would end with the stand-in
+		err = fmt.Errorf("the data directory %s cannot be used (%s), and the drives have no valid root credentials. "+
+			"Mount or replace its disk, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY", c.StandIn.For, c.StandIn.Why)
+	}
+	return keys, false, err
 }
 
 // RootFrom says where the keys of Root are from: the names of the variables, or the path of a file.
@@ -145,6 +152,11 @@ func ReadCredentials(dir string) (Credentials, error) {
 	if err != nil {
 		return Credentials{}, err
 	}
+	return ParseValidCredentials(path, data)
+}
+
+// ParseValidCredentials is ParseCredentials, but returns a *RetiredError for credentials that have ended.
+func ParseValidCredentials(path string, data []byte) (Credentials, error) {
 	in, err := parseCredentials(path, data)
 	if err == nil && in.Retired {
 		return Credentials{}, &RetiredError{path}

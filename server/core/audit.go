@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -53,6 +54,9 @@ func (c *Core) makeAudit(open func(*metapb.SysTarget) (target.Target, error)) (e
 			}
 			return open(row)
 		},
+	}
+	if in := c.cfg.StandIn; in.Dir != "" { // records in memory would end with the server
+		cfg.Unusable = fmt.Errorf("the data directory %s cannot be used (%s)", in.For, in.Why)
 	}
 	if c.node != nil {
 		cfg.Others, cfg.Departing = c.searchOthers, c.departing

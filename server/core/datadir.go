@@ -3,12 +3,9 @@ package core
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"sync/atomic"
 
-	"cairn/server/keys/escrow"
 	"cairn/server/status"
-	"cairn/storage"
 )
 
 // dirWatch is the worker that checks the disk of the data directory. Nothing else waits for that disk, because it may
@@ -18,8 +15,7 @@ type dirWatch struct {
 	low atomic.Pointer[string]
 	out atomic.Bool // of space
 
-	isBack  atomic.Bool              // the configured data directory is usable, but a stand-in is still in use
-	cleared map[storage.DriveID]bool // of stand-ins; only Step uses it
+	isBack atomic.Bool // the configured data directory is usable, but a stand-in is still in use
 }
 
 // recordSpace is the space that the next audit records need.
@@ -30,6 +26,10 @@ func (*dirWatch) Name() string { return "data directory" }
 
 // Step implements worker.Worker.
 func (w *dirWatch) Step(context.Context) (int64, bool, error) {
+	if in := w.c.cfg.StandIn; in.Dir != "" {
+		w.isBack.Store(w.isBack.Load() || in.IsNeedless())
+		return 0, false, nil
+	}
 	low, dir, out := "", w.c.cfg.DataDir, false
 	if u, err := w.c.env.FS.GetDiskUsage(dir); err != nil {
 		low = fmt.Sprintf("The file system of %s does not respond: %v", dir, err)
@@ -42,7 +42,6 @@ func (w *dirWatch) Step(context.Context) (int64, bool, error) {
 	if !w.c.serves || w.c.cfg.InCluster() {
 		return 0, false, nil
 	}
-	w.clearStandIns()
 	return 0, false, w.followDisk()
 }
 
@@ -55,31 +54,10 @@ func (w *dirWatch) followDisk() error {
 		c.env.Logger.Info("data directory was exchanged, writing its files again", "directory", c.cfg.DataDir)
 		c.Escrow.CheckFiles()
 	}
-	if !w.isBack.Load() && c.cfg.StandIn.IsNeedless(c.env.FS) {
-		isBack = true
-		w.isBack.Store(true)
-	}
 	if isBack && c.env.DataDirIsBack != nil {
 		c.env.DataDirIsBack()
 	}
 	return err
-}
-
-// clearStandIns removes the former stand-ins for the data directory, once from each drive.
-func (w *dirWatch) clearStandIns() {
-	c := w.c
-	if w.cleared == nil {
-		w.cleared = map[storage.DriveID]bool{}
-	}
-	for _, d := range c.Controller.Drives() {
-		if w.cleared[d.ID()] || d.Dir() == filepath.Dir(c.cfg.StandIn.Dir) {
-			continue
-		}
-		w.cleared[d.ID()] = true
-		if kept := escrow.ClearStandIn(c.env.FS, d.Dir(), c.cfg.DataDir, auditFile); len(kept) > 0 {
-			c.env.Logger.Warn("files left in former stand-in for the data directory; move them off the drive", "files", kept)
-		}
-	}
 }
 
 // standInText returns the warning of a server that uses a stand-in for its data directory, or "".
@@ -89,10 +67,11 @@ func (w *dirWatch) standInText() string {
 	case s.Dir == "":
 		return ""
 	case w.isBack.Load():
-		return fmt.Sprintf("%s works again, but the server still keeps its keys and records in %s. Restart the server", s.For, s.Dir)
+		return s.For + " works again, but the server still runs without it. Restart the server"
 	}
-	return fmt.Sprintf("%s cannot be used (%s), so the server keeps its keys and records in %s. "+
-		"Mount, repair or replace that disk, let the server's user write to it, and restart the server", s.For, s.Why, s.Dir)
+	return fmt.Sprintf("%s cannot be used (%s), so the server keeps its keys in memory, and cannot write audit records. "+
+		"Mount, repair or replace that disk, let the server's user write to it, and restart the server. "+
+		"If the mount is gone on purpose, run 'cairn restore keys' before the restart", s.For, s.Why)
 }
 
 func (w *dirWatch) text() string {

@@ -22,7 +22,12 @@ func RecoverStopped(
 		return first, errs.New(errs.InvalidRequest, "recover", "", "a node of a cluster is recovered while it runs: start all nodes that are left, and ask one of them")
 	}
 	env.SetDefaults()
-	cfg.UseStandIn(env.FS)
+	if cfg.StandIn.Dir == "" { // otherwise, it belongs to a waiting server
+		if err := cfg.UseStandIn(env.FS); err != nil {
+			return first, err
+		}
+		defer cfg.RemoveStandIn(env.FS)
+	}
 	c := &Core{cfg: cfg, env: env}
 	tune, err := c.tuning()
 	if err != nil {

@@ -180,3 +180,9 @@ func (o osFS) Pin(dir string) (alias string, handle any, err error) {
 	}
 	return alias, f, nil
 }
+
+// isOwn reports whether a file belongs to the user of this process.
+func isOwn(info os.FileInfo) bool {
+	st, ok := info.Sys().(*syscall.Stat_t)
+	return ok && int(st.Uid) == os.Geteuid()
+}

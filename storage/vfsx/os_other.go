@@ -77,3 +77,6 @@ func discardPages([]byte)                    {}
 func unmapPages([]byte)                      {}
 
 func syncData(f vfs.File) error { return f.SyncData() }
+
+// isOwn is false, because only stand-ins for the data directory need it, and they exist only on Linux.
+func isOwn(os.FileInfo) bool { return false }

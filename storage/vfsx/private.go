@@ -48,6 +48,17 @@ func MakeDataDirPrivate(fs FS, dir string, own, isDrive func(name string) bool) 
 	})
 }
 
+// IsOwnPrivateDir reports whether dir is a directory, not a link, that belongs to this user and is closed to others.
+func IsOwnPrivateDir(fs FS, dir string) bool {
+	if _, err := fs.Stat(dir); err != nil {
+		return false
+	}
+	return !onOS(fs, dir, func(dir string) bool {
+		info, err := os.Lstat(dir)
+		return err != nil || !info.IsDir() || isOpenMode(info.Mode()) || !isOwn(info)
+	})
+}
+
 // onOS runs fn with the operating system's path of dir. It returns false for a file system without users, and for a
 // drive that hangs.
 func onOS(fs FS, dir string, fn func(dir string) bool) bool {

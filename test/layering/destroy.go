@@ -58,9 +58,9 @@ func destroyers() map[string]proof {
 		"storage/drive.replaceBad": {"the record of a skipped range",
 			"its frames are in the index, or its file is gone and the store was told",
 			"storage/drive TestSkippedRangeIsReadAgainWhileTheDriveRuns"},
-		"server/keys/escrow.ClearStandIn": {"a former stand-in for the data directory",
-			"this process has locked its drive and uses another directory, which has the same keys; audit records stay",
-			"server/keys/escrow TestStandInLosesItsSecretsButNoOnlyCopy"},
+		"cluster/controller.RemoveStandIn": {"a stand-in for the data directory",
+			"it is this user's, this process has locked it, and it has only keys from the drives and no audit records",
+			"cluster/controller TestStandInIsRemovedOnlyIfItIsOwnAndUnused"},
 		"server/keys/escrow.repairSecretFile": {"a secret file", "that very file is unreadable, or a remnant of the one that replaces it",
 			"server/keys/escrow TestStartRepairsDamagedSecretFilesButKeepsReplacedOnes"},
 

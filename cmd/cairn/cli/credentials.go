@@ -91,7 +91,7 @@ const credentialsOnDrives = "The drives have a copy: specify the server's config
 // storedCredentials returns the root credentials in the data directory. If its disk is broken or missing, they come
 // from the configured drives.
 func storedCredentials(cfg *config.Config) (config.Credentials, error) {
-	keys, err := config.ReadCredentials(cfg.DataDir)
+	keys, err := config.ReadCredentials(cfg.ServerDir())
 	if len(cfg.Drives) > 0 && (isDiskError(err) || errors.Is(err, fs.ErrNotExist)) {
 		if copied, found := escrow.CredentialsOfDrives(vfsx.OS(), cfg); found {
 			return copied, nil

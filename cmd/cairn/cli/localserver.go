@@ -16,7 +16,7 @@ func localServer(d Deps, cfg *config.Config) *config.Addresses {
 	if d.selected.defaulted["data-dir"] && cfg.RootAccessKey != "" {
 		return nil
 	}
-	return config.ReadAddresses(cfg.DataDir)
+	return config.ReadAddresses(cfg.ServerDir())
 }
 
 // adminDefaulted reports whether nothing names the admin address.

@@ -80,7 +80,10 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 	}
 	logger := newLogger(d.Stderr, &cfg)
 	warnOfMinIOVariables(logger, &cfg)
-	cfg.UseStandIn(vfsx.OS())
+	if err := cfg.UseStandIn(vfsx.OS()); err != nil {
+		return err
+	}
+	defer cfg.RemoveStandIn(vfsx.OS())
 	keyFiles, err := bringBackKeys(ctx, &cfg, logger)
 	if err != nil {
 		return err
@@ -90,7 +93,7 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 		show = credentialsCommand(&cfg)
 	}
 	_, err = config.ReadCredentials(cfg.DataDir)
-	if _, retired := errors.AsType[*config.RetiredError](err); retired && cfg.RootAccessKey == "" {
+	if _, retired := errors.AsType[*config.RetiredError](err); retired && cfg.RootAccessKey == "" && cfg.StandIn.Dir == "" {
 		logger.Warn("root credentials no longer configured, generating new ones: " +
 			"to use your own, set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY")
 	}

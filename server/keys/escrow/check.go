@@ -54,7 +54,7 @@ func (k *Keeper) CheckFiles() (dataDir bool, drives []storage.DriveID) {
 	defer k.checking.Lock(struct{}{})()
 	found := k.cfg.Controller.RepairFiles()
 	names := k.secretNames()
-	if k.cfg.Controller.CheckDataDirMount() != nil { // RepairFiles has reported it
+	if k.cfg.Controller.CheckDataDir() != nil { // RepairFiles has reported it
 		names = nil
 	}
 	for _, name := range names {

@@ -83,6 +83,10 @@ func (k *Keeper) sharePlan() (*sharePlan, error) {
 			p.saved.Keys[authorityName] = [][]byte{r.Sealed}
 		}
 	}
+	if k.cfg.Controller.CheckDataDir() != nil { // the files at its path are not ours, so the drives keep their copies
+		p.addKeysInUse(k.cfg.InUse)
+		return p, nil
+	}
 	return p, p.readFiles(k.cfg.InUse, k.cfg.FS, k.cfg.Settings.DataDir)
 }
 
@@ -147,14 +151,26 @@ func (p *sharePlan) readFiles(inUse *KeysInUse, fs vfsx.FS, dataDir string) erro
 		if err != nil {
 			return errs.Wrap(errs.Other, "key shares", filepath.Join(dataDir, name), err)
 		}
-		if slices.Contains(p.names, name) {
-			p.saved.Files[name] = b
-		}
-		if len(b) == len(seal.Key{}) {
-			p.saved.Keys[name] = [][]byte{b}
-		}
+		p.addFile(name, b)
 	}
 	return nil
+}
+
+// addKeysInUse is readFiles without a data directory.
+func (p *sharePlan) addKeysInUse(inUse *KeysInUse) {
+	defer inUse.lock()()
+	for name, b := range inUse.files {
+		p.addFile(name, b)
+	}
+}
+
+func (p *sharePlan) addFile(name string, b []byte) {
+	if slices.Contains(p.names, name) {
+		p.saved.Files[name] = b
+	}
+	if len(b) == len(seal.Key{}) {
+		p.saved.Keys[name] = [][]byte{b}
+	}
 }
 
 // sum returns a checksum that changes whenever the drives should have something else.

@@ -79,6 +79,10 @@ func loadKey(fs vfsx.FS, cfg *config.Config, log *slog.Logger, of KeyFile, creat
 	if err := checkNeverCreated(fs, cfg, of.Name); err != nil {
 		return k, err
 	}
+	if in := cfg.StandIn; in.Dir != "" { // the key would be lost if the server ended before the drives had their copies
+		return k, errs.Newf(errs.DriveFailed, "keys", of.Name,
+			"the data directory %s cannot be used (%s), so no key can be created. Mount or replace its disk, and restart the server", in.For, in.Why)
+	}
 	rand.Read(k[:]) // never fails
 	if err := CreateKeyFile(fs, cfg.DataDir, of.Name, k[:]); err != nil {
 		return k, err

@@ -228,7 +228,7 @@ func ofNodes() []Row {
 		find:  dataDirsFull,
 	}, {
 		Name: "data-directory-unusable", Severity: status.Warning,
-		When:  "the data directory of a single-node store was read-only, broken or not mounted at the start, so a directory on a drive stands in for it",
+		When:  "the data directory of a single-node store was read-only, broken or not mounted at the start, so a directory in memory stands in for it",
 		Title: "The data directory of node %s is not in use",
 		Do:    "Mount, repair or replace its disk, let the server's user write to it, and restart the server",
 		find:  reported("data-directory-unusable"),

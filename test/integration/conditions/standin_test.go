@@ -3,9 +3,8 @@
 package conditions
 
 import (
-	"errors"
-	"io/fs"
-	"path/filepath"
+	"bytes"
+	"io"
 	"slices"
 	"strings"
 	"syscall"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"cairn/cluster/controller"
+	"cairn/storage/vfsx"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
@@ -45,6 +45,10 @@ func TestStartSurvivesEitherOfTwoDisks(t *testing.T) {
 					recovered := s.startWithAtMostOneCommand()
 					s.wantFilled()
 					s.store(2)
+					s.halt() // the next stand-in knows nothing of this one, or of a recovery
+					s.wantNoStandIn()
+					s.start()
+					s.wantFilled()
 					if out := s.do("cairn status"); strings.Contains(out, "and restart the server") != (l.failing == 0) {
 						s.Errorf("want a warning about the data directory only if its disk has failed, got:\n%s", out)
 					}
@@ -73,6 +77,9 @@ func TestStartWithoutTheMountOfTheDataDirectoryWritesNothingThere(t *testing.T) 
 		time.Sleep(time.Minute)
 		s.wantFilled()
 		s.wantEmptyMountPoint()
+		if out := s.do("cairn status"); !strings.Contains(out, "run 'cairn restore keys'") {
+			s.Errorf("want advice for a mount that is gone on purpose, got:\n%s", out)
+		}
 		s.remount()
 		s.until("the status asks for a restart", func() bool { return strings.Contains(s.do("cairn status"), "works again") })
 		s.halt()
@@ -119,6 +126,66 @@ func TestDataDirectoryReturnsOnADiskThatIsExchangedUnderTheServer(t *testing.T) 
 			if !slices.Contains(names, name) {
 				s.Errorf("the new data directory has %v, want %s", names, name)
 			}
+		}
+	})
+}
+
+func TestStandInAcknowledgesNoRequestThatTheTrailMustRecord(t *testing.T) {
+	withStore(t, dataDirBesideADrive("/one", "/two", "/three"), func(s *faultyStore) {
+		s.do("cairn audit start --file")
+		s.halt()
+		s.unmount()
+		s.launch()
+		time.Sleep(time.Minute)
+		if _, err := s.s3("PUT", "/photos/unrecorded", []byte("x")); err == nil {
+			s.Errorf("a request has succeeded without a durable record")
+		}
+		if out, _ := s.run("cairn audit status"); !strings.Contains(out, "nothing is mounted at") {
+			s.Errorf("want the cause in the status of the trail, got:\n%s", out)
+		}
+		s.do("cairn audit stop")
+		time.Sleep(time.Minute)
+		s.wantFilled()
+	})
+}
+
+func TestStartWithoutMemoryForAStandInNamesTheStep(t *testing.T) {
+	withStore(t, dataDirBesideADrive("/one", "/two", "/three"), func(s *faultyStore) {
+		s.halt()
+		s.unmount()
+		s.must(s.fs.RemoveTree(controller.MemoryDir))
+		if said := s.refusal(); !strings.Contains(said, "Mount its disk") {
+			s.Errorf("got %q, want the advice to mount the disk", said)
+		}
+		s.wantEmptyMountPoint()
+	})
+}
+
+func TestDataDirectoryOfAnotherStoreIsNeitherTakenNorCopied(t *testing.T) {
+	withStore(t, dataDirBesideADrive("/one", "/two", "/three"), func(s *faultyStore) {
+		read := func(path string) []byte {
+			f, err := s.fs.Open(path)
+			s.must(err)
+			defer f.Close()
+			b, err := io.ReadAll(f)
+			s.must(err)
+			return b
+		}
+		time.Sleep(time.Minute)
+		s.unmount()
+		time.Sleep(time.Minute)
+		shares := read(s.disks.points[1] + "/a/keys.share")
+		registry := []byte(`{"format": 1, "store_id": "another"}`)
+		s.must(s.fs.MkdirAll(s.dir, 0o700))
+		s.must(vfsx.ReplaceFile(s.fs, s.dir+"/drives.json", registry))
+		s.must(vfsx.ReplaceFile(s.fs, s.dir+"/credentials.json", []byte(`{"format": 1, "access_key": "OTHER", "secret_key": "other"}`)))
+		s.disks.unmounted.Store(false)
+		time.Sleep(time.Minute)
+		if got := read(s.dir + "/drives.json"); !bytes.Equal(got, registry) {
+			s.Errorf("the other store's drives.json has become %s", got)
+		}
+		if !bytes.Equal(read(s.disks.points[1]+"/a/keys.share"), shares) {
+			s.Errorf("the copy of the secret files on a drive has changed")
 		}
 	})
 }
@@ -177,10 +244,7 @@ func (s *faultyStore) wantEmptyMountPoint() {
 
 func (s *faultyStore) wantNoStandIn() {
 	s.Helper()
-	time.Sleep(time.Minute)
-	for _, d := range s.status().Drives {
-		if names, err := s.fs.List(filepath.Join(d.Path, controller.StandInName)); !errors.Is(err, fs.ErrNotExist) {
-			s.Errorf("drive %s has a stand-in with %v (%v), want none", d.Path, names, err)
-		}
+	if names, err := s.fs.List(controller.MemoryDir); err != nil || len(names) > 0 {
+		s.Errorf("%s has %v (%v), want no stand-in", controller.MemoryDir, names, err)
 	}
 }

@@ -155,6 +155,7 @@ func (s *faultyStore) addMachine(name string) *machine {
 func (s *faultyStore) equip(m *machine) *machine {
 	disks := newMounts(m.fs, 100<<30)
 	m.env = func(e *core.Env) { e.FS = disks }
+	m.must(m.fs.MkdirAll("/dev/shm", 0o755))
 	m.setting("reserve", "1GiB")
 	m.setting("drives-per-zone", "")
 	m.setting("drives", s.layout.driveSetting())
