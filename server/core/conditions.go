@@ -119,6 +119,9 @@ func (c *Core) refusing() error {
 	if err == nil && c.dataDir.out.Load() && c.Audit.Holds() { // otherwise, only the first request would notice
 		err = errors.New("no space left")
 	}
+	if err != nil && c.cfg.StandIn.Dir != "" {
+		return fmt.Errorf("requests are rejected because they cannot be recorded: %w. Mount or replace its disk, and restart the server", err)
+	}
 	if err != nil {
 		return fmt.Errorf("requests are rejected because they cannot be recorded: %w. Free space in the data directory %s, or see 'cairn audit status'", err, c.cfg.DataDir)
 	}
