@@ -113,6 +113,7 @@ func untold() map[string]string {
 		"that this node lacks: run":                 "TestRecoverOnARolledBackNodeNamesTheNodeWithTheMetadata follows it",
 		"before the cluster CA was replaced, so it": "TestDataDirectoriesFromBeforeANewCAGetTheirKeysBack follows it",
 		"needs a new join token or 'cairn restore":  restore,
+		"If the mount is gone on purpose, run":      "the command is that of TestDataDirectoriesAreLost",
 		"If you have deleted them, run":             "TestResyncEndsTheFailureForDeletedVersionsWithKMS in test/integration/failover follows it",
 		"send dead letters again with":              "it needs a target that refuses events: TestDeadLetters",
 		"no replica has its row":                    salvage, "shards are from before the metadata was restored": salvage, "the metadata was restored from a backup or recovered": salvage, "run the same 'cairn restore metadata' again": salvage,

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"cairn/cluster/controller"
+	"cairn/server/config"
+	"cairn/server/keys/escrow"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
@@ -174,7 +176,14 @@ func TestDataDirectoryOfAnotherStoreIsNeitherTakenNorCopied(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.unmount()
 		time.Sleep(time.Minute)
-		shares := read(s.disks.points[1] + "/a/keys.share")
+		isCopied := func() bool {
+			cfg := config.Config{DataDir: s.dir}
+			for _, disk := range s.disks.points {
+				cfg.Drives = append(cfg.Drives, config.DriveSpec{Path: disk + "/a"})
+			}
+			keys, _ := escrow.CredentialsOfDrives(s.fs, &cfg)
+			return keys.AccessKey == "OTHER"
+		}
 		registry := []byte(`{"format": 1, "store_id": "another"}`)
 		s.must(s.fs.MkdirAll(s.dir, 0o700))
 		s.must(vfsx.ReplaceFile(s.fs, s.dir+"/drives.json", registry))
@@ -184,9 +193,11 @@ func TestDataDirectoryOfAnotherStoreIsNeitherTakenNorCopied(t *testing.T) {
 		if got := read(s.dir + "/drives.json"); !bytes.Equal(got, registry) {
 			s.Errorf("the other store's drives.json has become %s", got)
 		}
-		if !bytes.Equal(read(s.disks.points[1]+"/a/keys.share"), shares) {
-			s.Errorf("the copy of the secret files on a drive has changed")
+		if isCopied() {
+			s.Errorf("the drives have the other store's root credentials")
 		}
+		s.must(s.fs.Remove(s.dir + "/drives.json"))
+		s.until("the credentials of a directory without a store are copied", isCopied)
 	})
 }
 
