@@ -225,7 +225,8 @@ func (s *faultyStore) startWithAtMostOneCommand() bool {
 func (s *faultyStore) awaitCommand() (command string) {
 	s.until("the start ends or names a command", func() bool {
 		_, reason := s.run("cairn health")
-		_, command, _ = strings.Cut(reason, "run: ")
+		_, command, _ = strings.Cut(reason, "To give up that drive, run '")
+		command, _, _ = strings.Cut(command, "'")
 		return reason == "" || command != "" || s.hasEnded()
 	})
 	if s.hasEnded() {
