@@ -64,7 +64,8 @@ func (s *Server) retireStoredRoot(stored config.Credentials) {
 		return
 	}
 	if err := config.RetireCredentials(s.cfg.DataDir, stored); err != nil {
-		s.env.Logger.Error("cannot remove replaced root credentials: revoke them with 'cairn user revoke KEY'", "key", stored.AccessKey, "err", err)
+		s.env.Logger.Error("cannot remove replaced root credentials: revoke them with 'cairn user revoke KEY'",
+			"key", stored.AccessKey, "err", err)
 		return
 	}
 	if keeper := s.core.Runner.Handle(s.core.Escrow.Name()); keeper != nil {

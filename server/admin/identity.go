@@ -63,5 +63,6 @@ func Identify(ctx context.Context, transport http.RoundTripper, base string) (Id
 		return Identity{}, err
 	}
 	v, _ := url.ParseQuery(resp.Header.Get(identityHeader)) // malformed fields are empty
-	return Identity{Directory: v.Get("directory"), Store: v.Get("store"), Region: v.Get("region"), Process: v.Get("process")}, resp.Body.Close()
+	id := Identity{Directory: v.Get("directory"), Store: v.Get("store"), Region: v.Get("region"), Process: v.Get("process")}
+	return id, resp.Body.Close()
 }

@@ -21,7 +21,7 @@ type Status struct {
 	Ready      bool              `json:"ready"`             // serves reads and writes
 	NotReady   string            `json:"why,omitempty"`     // why not, for operators
 	Topology   uint64            `json:"topology"`          // version; rises with every change
-	Unsure     string            `json:"unsure,omitempty"`  // why the information about other nodes may be outdated: this node has no contact with them
+	Unsure     string            `json:"unsure,omitempty"`  // why the facts about other nodes may be outdated: this node cannot reach them
 	Format     Format            `json:"format"`
 	Usage      Usage             `json:"usage"`                // of the whole store
 	Nodes      []Node            `json:"nodes,omitempty"`      // of a cluster, by zone and name
