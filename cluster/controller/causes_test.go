@@ -113,9 +113,12 @@ func (o outage) run(t *testing.T, atStart bool) {
 	if image := o.cause == "other copy"; image != (n.drive(2).RolledBackMS != 0) {
 		t.Errorf("%+v: want it to be readmitted as an old image: %v", n.drive(2), image)
 	}
-	if err := n.append(2); err != nil {
-		t.Error(err)
-	}
+	n.eventually("taking shards", func() string { // a drive can learn a new epoch before the topology is published
+		if err := n.append(2); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
 }
 
 // TestReopenBackoffGrows checks when a drive is tried again that fails again and again.
