@@ -304,6 +304,21 @@ func TestLinkOfUnknownOriginDoesNotReturnWithANewKey(t *testing.T) {
 	}
 }
 
+func TestOldLinkOfAnAccountEndsWhenItsConfiguredKeyIsReplaced(t *testing.T) {
+	f, ctx := newFamily(t), t.Context()
+	old := link(f.now)
+	old.Account = "root-id"
+	for _, c := range []struct {
+		secret string
+		works  bool
+	}{{"first-secret", true}, {"first-secret", true}, {"second-secret", false}, {"first-secret", false}} {
+		f.must(f.service.RecordConfiguredKey(ctx, &policy.ConfiguredKey{Number: f.Directory.Number(), AccessKey: "ROOT", Secret: c.secret}))
+		if _, err := f.Finder.Identity(ctx, &old); (err == nil) != c.works {
+			t.Errorf("with %s: got %v, want the link to work: %t", c.secret, err, c.works)
+		}
+	}
+}
+
 func TestConfiguredKeyIsCheckedBeforeItsFirstUse(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
 	old := credentials.Account{ID: "root-id", AccessKey: "OLD", SecretKey: "old-secret"}

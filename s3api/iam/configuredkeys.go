@@ -5,6 +5,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"slices"
 	"strings"
 
@@ -43,8 +44,21 @@ func (s *Service) RecordConfiguredKey(ctx context.Context, k *policy.ConfiguredK
 	if exists || err != nil {
 		return err
 	}
-	return s.changeLocal(ctx, func(t *rows.Tx) error { return t.Put(row, &originRow{}) })
+	return s.changeLocal(ctx, func(t *rows.Tx) error {
+		ofAccount := configuredPrefix + policy.ConfiguredOriginPrefix + k.Number + "/"
+		err := eachOfAll(t, ofAccount, func(rest string, _ []byte) error {
+			if ofAccount+rest == row { // another node was faster
+				return nil
+			}
+			return t.Put(keyReplacedRow(k.Number), &originRow{})
+		})
+		return errors.Join(err, t.Put(row, &originRow{}))
+	})
 }
+
+// keyReplacedRow names an empty row that exists once an account has had a second configured key. Its links of an
+// UnknownOrigin then end, because they may come from the first one.
+func keyReplacedRow(number string) string { return configuredPrefix + UnknownOrigin(number) }
 
 // ConfiguredOrigin returns the origin of a configured key. identityKey is the result of IdentityKey.
 func ConfiguredOrigin(identityKey *seal.Key, k *policy.ConfiguredKey) string {

@@ -62,6 +62,9 @@ func stateOfSecret(t *rows.Tx, origin string) (OriginState, error) {
 // stateOfOldSecrets returns the state of an UnknownOrigin. That can only be a key or password from before format 5, so
 // a newer one does not keep it valid.
 func stateOfOldSecrets(t *rows.Tx, userID string) (OriginState, error) {
+	if replaced, err := t.Has(keyReplacedRow(userID)); replaced || err != nil {
+		return OriginGone, err
+	}
 	u, err := rows.Get[Entity](t, entityKey(userID))
 	if u == nil || u.LDAP != nil { // an account itself, or a user whose secret the directory has
 		return OriginValid, err
