@@ -12,6 +12,8 @@ type sharedIssuer struct {
 	example string // a value of sub for one customer
 }
 
+// findSharedIssuer omits providers that put the customer into the audience, such as Pulumi and Cognito, because every
+// token must have one of the provider's client IDs anyway.
 func findSharedIssuer(name string) (issuer sharedIssuer, found bool) {
 	example, found := map[string]string{
 		"token.actions.githubusercontent.com": "repo:OWNER/REPOSITORY:*",
@@ -21,8 +23,15 @@ func findSharedIssuer(name string) (issuer sharedIssuer, found bool) {
 		"agent.buildkite.com":                 "organization:NAME:*",
 		"oidc.codefresh.io":                   "account:ID:*",
 		"scalr.io":                            "account:NAME:*",
+		"oidc.vercel.com":                     "owner:TEAM:*",
+		"studio.datachain.ai/api":             "credentials:TEAM/*",
+		"tokens.cloud.shisho.dev":             "job:ORGANIZATION:*",
+		"proidc.upbound.io":                   "mcp:ORGANIZATION/*",
 		"accounts.google.com":                 "ID",
 		"appleid.apple.com":                   "ID",
+		// These belong to GitHub, too.
+		"vstoken.actions.githubusercontent.com":              "repo:OWNER/REPOSITORY:*",
+		"oidc-configuration.audit-log.githubusercontent.com": "https://github.com/ENTERPRISE",
 		// Personal Microsoft accounts share this tenant.
 		"login.microsoftonline.com/9188040d-6c67-4c5b-b112-36a304b66dad/v2.0": "ID",
 	}[strings.TrimRight(strings.ToLower(name), "/")]
@@ -109,7 +118,16 @@ func namesCustomer(claim, pattern string) bool {
 	case "groups":
 		return strings.Index(pattern[:first], "/") > 0
 	case "email":
-		return strings.Contains(pattern[strings.LastIndexAny(pattern, wild):], "@")
+		_, domain, whole := strings.Cut(pattern[strings.LastIndexAny(pattern, wild):], "@")
+		return whole && !isPublicMailDomain(domain)
 	}
 	return false
+}
+
+// isPublicMailDomain reports whether anyone can get an address in a domain.
+func isPublicMailDomain(domain string) bool {
+	return slices.Contains([]string{
+		"gmail.com", "googlemail.com", "icloud.com", "me.com", "privaterelay.appleid.com", "outlook.com", "hotmail.com", "live.com",
+		"yahoo.com", "aol.com", "proton.me", "protonmail.com", "gmx.com", "gmx.de", "gmx.net", "web.de", "mail.ru", "qq.com", "163.com",
+	}, strings.ToLower(domain))
 }

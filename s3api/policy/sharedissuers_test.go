@@ -51,6 +51,10 @@ func TestRolesMustNameTheirCustomerOfASharedIssuer(t *testing.T) {
 		{"accounts.google.com", when(`"StringEqualsIfExists":{"ISSUER:hd":"example.com"}`), false},
 		{"accounts.google.com", when(`"StringLike":{"ISSUER:email":"*@example.com"}`), true},
 		{"accounts.google.com", when(`"StringLike":{"ISSUER:email":"*example.com"}`), false},
+		{"accounts.google.com", when(`"StringLike":{"ISSUER:email":"*@gmail.com"}`), false},
+		{"accounts.google.com", when(`"StringEquals":{"ISSUER:email":"ann@gmail.com"}`), true},
+		{"oidc.vercel.com", allow, false},
+		{"oidc.vercel.com", like(`"owner:example:*"`), true},
 	} {
 		arn := "arn:aws:iam::123456789012:oidc-provider/" + c.issuer
 		statements := strings.NewReplacer("PROVIDER", arn, "ISSUER", c.issuer).Replace(c.statements)
