@@ -43,10 +43,13 @@ func (c Change) Lines() []string {
 type Plan struct {
 	Changes  []Change
 	Warnings []string // probable mistakes that do not prevent the run
-	file     *File
-	store    Store
-	steps    []*step
-	lease    *lease
+	// Unclaimed names the enabled users that no file has marked, and that this one does not list. They were created by
+	// hand, or by a file of a release that did not mark its users, so they may be meant to have no access.
+	Unclaimed []string
+	file      *File
+	store     Store
+	steps     []*step
+	lease     *lease
 }
 
 // step is one request.

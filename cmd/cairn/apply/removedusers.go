@@ -48,7 +48,11 @@ func (p *planner) planRemovedUsers(prune bool) {
 	for _, name := range users.keys() {
 		e := p.entity(iam.KindUser, name)
 		mark := e.have.text(ownerField)
-		if mark == "" || e.want != nil || e.have.isTrue("disabled") {
+		if e.want != nil || e.have.isTrue("disabled") || isExternal(e.have) {
+			continue
+		}
+		if mark == "" {
+			p.Unclaimed = append(p.Unclaimed, name)
 			continue
 		}
 		samePath := mark == p.file.unnamedMark()

@@ -44,32 +44,40 @@ func (a *applyCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return usage(err)
 	}
-	var changes []apply.Change
+	var first *apply.Plan
 	end, endIfBusy := d.Now().Add(a.Timeout), d.Now().Add(3*admin.ApplyLeaseTerm) // outlasts a run that was killed
 	err = retry.Do(ctx, retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}, func(int) (bool, error) {
-		err := a.attempt(ctx, d, file, &changes)
+		err := a.attempt(ctx, d, file, &first)
 		again := err != nil && mayPass(err) && d.Now().Before(end)
 		if errors.Is(err, apply.ErrBusy) {
-			changes, again = nil, again || d.Now().Before(endIfBusy) // the next plan can have other changes
+			first, again = nil, again || d.Now().Before(endIfBusy) // the next plan can have other changes
 		}
 		if again {
 			terminal.Fprintf(d.Stderr, "trying again: %v\n", err)
 		}
 		return again, err
 	})
-	switch _, invalid := errors.AsType[*apply.InvalidError](err); {
-	case invalid:
+	if _, invalid := errors.AsType[*apply.InvalidError](err); invalid {
 		return usage(err)
-	case err != nil:
+	} else if err != nil {
 		return err
+	}
+	changes := first.Changes
+	switch {
 	case a.JSON:
 		err = printJSON(d.Stdout, map[string]any{"changes": changes, "applied": !a.Plan})
+	case len(changes) == 0 && len(first.Unclaimed) > 0:
+		terminal.Fprintln(d.Stdout, "No changes.")
 	case len(changes) == 0:
 		terminal.Fprintln(d.Stdout, "No changes: the store matches the file.")
 	case a.Plan:
 		terminal.Fprintf(d.Stdout, "Found %s. Nothing was changed.\n", count(len(changes), "difference"))
 	default:
 		terminal.Fprintf(d.Stdout, "Applied %s.\n", count(len(changes), "change"))
+	}
+	if len(first.Unclaimed) > 0 {
+		terminal.Fprintf(d.Stderr, "note: these users are in no file, and keep their access until you run 'cairn user disable NAME': %s\n",
+			strings.Join(first.Unclaimed, ", "))
 	}
 	if err == nil && a.Plan && len(changes) > 0 {
 		return &codedError{code: ExitProblems}
@@ -85,8 +93,8 @@ func (a *applyCmd) Run(ctx context.Context, d Deps) error {
 	return err
 }
 
-// attempt sets and prints the changes of the first plan. Those of later plans are their remainder.
-func (a *applyCmd) attempt(ctx context.Context, d Deps, file *apply.File, changes *[]apply.Change) error {
+// attempt sets the first plan, and prints its changes. Those of later plans are their remainder.
+func (a *applyCmd) attempt(ctx context.Context, d Deps, file *apply.File, first **apply.Plan) error {
 	store, err := a.Flags.store(ctx, d)
 	if err != nil {
 		return err
@@ -95,11 +103,11 @@ func (a *applyCmd) attempt(ctx context.Context, d Deps, file *apply.File, change
 	if err != nil {
 		return explainStore(store, err)
 	}
-	if *changes == nil {
+	if *first == nil {
 		for _, warning := range plan.Warnings {
 			terminal.Fprintf(d.Stderr, "warning: %s\n", warning)
 		}
-		if *changes = plan.Changes; !a.JSON {
+		if *first = plan; !a.JSON {
 			for _, c := range plan.Changes {
 				terminal.Fprintln(d.Stdout, terminal.Join(c.Lines(), "\n"))
 			}

@@ -128,3 +128,20 @@ func TestApplyAtStartCountsAsSecureTransport(t *testing.T) {
 		t.Errorf("another client on this machine gets %q, want AccessDenied", stderr)
 	}
 }
+
+func TestApplyClaimsNoMatchWhileUsersOfNoFileHaveAccess(t *testing.T) {
+	tier.CI(t)
+	t.Chdir(t.TempDir())
+	serveUntilLogged(t, "msg=serving", "server")
+	testkit.Must(t, os.WriteFile("store.yaml", []byte("buckets: {docs: {}}"), 0o600))
+	wantExit(t, cli.ExitOK, "apply", "store.yaml")
+	wantExit(t, cli.ExitOK, "user", "create", "ann", "--bucket", "docs", "--read-only") // unmarked, like the users of 0.6.0
+	_, stdout, stderr := clitest.Run(t.Context(), cli.Deps{Now: time.Now}, "apply", "store.yaml")
+	if strings.Contains(stdout, "matches") || !strings.HasSuffix(stderr, ": ann\n") {
+		t.Errorf("got %q and %q, want no match, and the name of the user", stdout, stderr)
+	}
+	wantExit(t, cli.ExitOK, "user", "disable", "ann")
+	if out := wantExit(t, cli.ExitOK, "apply", "store.yaml"); !strings.Contains(out, "matches") {
+		t.Errorf("got %q, want a match when the user is disabled", out)
+	}
+}
