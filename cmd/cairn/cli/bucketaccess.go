@@ -125,6 +125,14 @@ func isOwnStatement(statement json.RawMessage) bool {
 	return json.Unmarshal(statement, &s) == nil && s.Sid == publicSid && s.Condition == nil && allowsEveryone(statement)
 }
 
+// checkGrantedPrefix rejects a --prefix that would open more than one folder.
+func checkGrantedPrefix(prefix string) error {
+	if prefix != "" && !strings.HasSuffix(prefix, "/") {
+		return usage(fmt.Errorf("--prefix %q would also allow keys such as %q: end it with a slash", prefix, prefix+"-private/file"))
+	}
+	return nil
+}
+
 type bucketPublicCmd struct {
 	bucketArg   `embed:""`
 	Prefix      string `name:"prefix" placeholder:"PREFIX" help:"Only objects whose keys begin with this, such as downloads/."`
@@ -140,6 +148,9 @@ func (bucketPublicCmd) Help() string {
 func (c *bucketPublicCmd) Run(ctx context.Context, d Deps) error {
 	if strings.ContainsAny(c.Prefix, "*?$") {
 		return usage(errors.New("--prefix cannot contain *, ? or $, which have a special meaning in policies: specify only the beginning of the keys"))
+	}
+	if err := checkGrantedPrefix(c.Prefix); err != nil {
+		return err
 	}
 	b, err := c.open(ctx, d)
 	if err != nil {

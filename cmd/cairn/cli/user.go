@@ -63,8 +63,8 @@ If the bucket has versioning, the user cannot delete old versions: you can resto
 func (a *userCreateCmd) Run(ctx context.Context, d Deps) error {
 	spec := &admin.UserSpec{Name: a.Name, Bucket: a.Buckets[0], MoreBuckets: a.Buckets[1:], Prefix: a.Prefix,
 		Write: a.ReadWrite, DeleteVersions: a.Versions}
-	if a.Prefix != "" && !strings.HasSuffix(a.Prefix, "/") {
-		return usage(fmt.Errorf("--prefix %q would also allow keys such as %q: end it with a slash", a.Prefix, a.Prefix+"-private/file"))
+	if err := checkGrantedPrefix(a.Prefix); err != nil {
+		return err
 	}
 	if a.Versions && !a.ReadWrite {
 		return usage(errors.New("--delete-versions needs --read-write"))
