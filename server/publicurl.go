@@ -94,5 +94,7 @@ func isOrigin(u *url.URL) bool {
 	const hostCharacters = "abcdefghijklmnopqrstuvwxyz0123456789._-:"
 	host := strings.ToLower(u.Hostname())
 	usable := host != "" && strings.Trim(host, hostCharacters) == "" && !net.ParseIP(host).IsUnspecified()
-	return usable && (u.Scheme == "http" || u.Scheme == "https") && u.User == nil && u.Path+u.RawQuery+u.Fragment == ""
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	onlyHost := u.User == nil && u.Path+u.RawQuery+u.Fragment == ""
+	return usable && isHTTP && onlyHost
 }

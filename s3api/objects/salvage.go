@@ -72,8 +72,11 @@ func (s *Store) storePartList(ctx context.Context, b *Bucket, key storage.Key, i
 
 func (s *Store) tryStorePartList(ctx context.Context, b *Bucket, key storage.Key, id storage.UploadID) error {
 	row, parts, err := s.partsWithoutList(ctx, b, key, id)
-	if err != nil || len(parts) == 0 || len(parts) == 1 && s.isInline(int(parts[0].Number), int64(parts[0].Size)) {
+	if err != nil || len(parts) == 0 {
 		return err
+	}
+	if len(parts) == 1 && s.isInline(int(parts[0].Number), int64(parts[0].Size)) {
+		return nil
 	}
 	list := storage.PartList{Upload: storage.WriteID(row.WriteId).UploadTag()}
 	for _, p := range parts {

@@ -149,7 +149,9 @@ func (s *Store) remembered(acct *Account, name string) (b Bucket, ok bool) {
 func (c *bucketCache) put(b Bucket, mark uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if have, ok := c.byName.get(b.Name); ok && have.ID == b.ID && (have.Generation > b.Generation || have.mark > mark) {
+	have, ok := c.byName.get(b.Name)
+	newer := have.Generation > b.Generation || have.mark > mark
+	if ok && have.ID == b.ID && newer {
 		return
 	}
 	c.byName.put(b.Name, cachedBucket{b.brief(), mark}, b.briefBytes())

@@ -199,7 +199,10 @@ func (w *writer) readOnce(p []byte, n int) (int, error) {
 // cutSmall makes the write continue in small stripes, after the existing stripes of its chunk. It reports whether this
 // is possible, because a row can contain only a limited number of chunks.
 func (w *writer) cutSmall(c *chunk) bool {
-	if c.layout.StripeLen(c.stripes) <= smallStripeBytes || c.stripes > 0 && !w.mayAddChunks(storage.ObjectChunksMax-8) {
+	if c.layout.StripeLen(c.stripes) <= smallStripeBytes {
+		return false
+	}
+	if c.stripes > 0 && !w.mayAddChunks(storage.ObjectChunksMax-8) {
 		return false
 	}
 	w.scarce = true

@@ -116,13 +116,15 @@ func (c *copier) place(ctx context.Context, chunk *Chunk) {
 	case at >= c.limit() || chunk.Layout.Length == size && at+size > c.limit():
 		at = 0
 	}
+	end := at + got.length
+	isAnchored := got.hasHead() || got.where.Stream != 0
 	switch {
 	case len(got.parts) == 0:
-	case at+got.length > c.limit():
+	case end > c.limit():
 		c.opaque = true
 	case got.why == nil:
 		c.placeWhole(got.parts[0].data, at)
-	case got.isCut(chunk, at), at+got.length == size, at+got.length > size && (got.hasHead() || got.where.Stream != 0):
+	case got.isCut(chunk, at), end == size, end > size && isAnchored:
 		c.fillGaps(&got, at) // any other length means compressed bytes, or encrypted ones that seem plain
 	}
 }

@@ -82,7 +82,9 @@ func (w *Write) endEarly() {
 	for i := range len(w.Chunks) - 1 {
 		l, next := &w.Chunks[i].Layout, w.Chunks[i+1].Layout.Length
 		kept := l.Length - next
-		if kept <= 0 || kept%int64(l.StripeBytes) != 0 || l.Length == storage.ChunkBytesMax && i+2 == len(w.Chunks) {
+		wholeStripes := kept > 0 && kept%int64(l.StripeBytes) == 0
+		fullBeforeLast := l.Length == storage.ChunkBytesMax && i+2 == len(w.Chunks)
+		if !wholeStripes || fullBeforeLast {
 			continue
 		}
 		if s, _ := w.Chunks[i].lacking(); int64(s) >= kept/int64(l.StripeBytes) {
