@@ -207,7 +207,7 @@ func (w *workplace) seesTextAsText() {
 func (w *workplace) readsStoreAndSettings() {
 	w.starts("#/store")
 	w.see("There is one copy")
-	w.shows("store", "including other files")
+	w.shows("store", "for objects")
 	w.starts("#/settings/wording")
 	w.fill("Encrypt new objects with", "aws:kms")
 	w.see("Use a bucket key")

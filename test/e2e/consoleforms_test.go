@@ -154,7 +154,8 @@ func formTests() map[string]formTest {
 		}, ""},
 		"iam-policy": {"#/users/ann", []string{"Policy bucket-full", "Edit policy bucket-full"}, []edit{
 			{"policy", `{"Statement":[{"Effect":"Maybe"}]}`, nil},
-			{"policy", `{"Version":"2012-10-17","Statement":[{"Sid":"List","Effect":"Allow","Action":"s3:ListBucket","Resource":"*"}]}`, []string{"-user statement=Bucket", "-user statement=Objects"}},
+			{"policy", `{"Version":"2012-10-17","Statement":[{"Sid":"List","Effect":"Allow","Action":"s3:ListBucket","Resource":"*"}]}`,
+				[]string{"-user statement=Bucket", "-user statement=DefaultKey", "-user statement=Objects"}},
 		}, ""},
 		"user-permissions": {"#/users/ann", nil, []edit{
 			{"add", "arn:aws:iam::aws:policy/PowerUserAccess", []string{"+user policy=arn:aws:iam::aws:policy/PowerUserAccess"}},
