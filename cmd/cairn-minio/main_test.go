@@ -171,7 +171,8 @@ func TestEitherOfTwoVolumesIsReplacedWithOneCommand(t *testing.T) {
 		c.run(step{`rm -r ` + volume + ` && mkdir ` + volume, 0, ""})
 		stop = c.start(server)
 		c.run(
-			step{`until command=$(cairn health 2>&1 | sed -n 's/.*run: //p' | grep .); do sleep 1; done; eval "$command"`, 0, "done: "},
+			step{`until command=$(cairn health 2>&1 | sed -n "s/.*that drive, run '\(.*\)'.*/\1/p" | grep .); do sleep 1; done
+				eval "$command --yes"`, 0, "done: "},
 			redundant,
 			step{`mc cat local/photos/photo | cmp - photo`, 0, ""},
 		)
