@@ -29,12 +29,13 @@ func NewLocal(cfg Config, b Backend, acct objects.Account) (*Local, error) {
 		return nil, err
 	}
 	cfg = h.(*handler).cfg // with its defaults
-	return &Local{client.New(&url.URL{Host: "localhost"}, cfg.Region, keys, client.HandlerTransport(h), cfg.Now)}, nil
+	c := client.New(&url.URL{Host: "localhost"}, cfg.Region, keys, client.HandlerTransport(h), cfg.Now)
+	return &Local{c.WithPatience(0)}, nil
 }
 
 // Do makes a request and returns the body of the response. An error response is a *client.Error.
 func (l *Local) Do(ctx context.Context, r *client.Request) ([]byte, error) {
-	_, body, err := l.client.Do(SignedHere(ctx), r.WithMD5(), client.RecordedBytesMax)
+	_, body, err := l.client.Do(SignedHere(ctx), r, client.RecordedBytesMax)
 	return body, err
 }
 

@@ -50,7 +50,6 @@ func (r refusal) send(store *running) (result string, header http.Header, body s
 	path, query, _ := strings.Cut(target, "?")
 	request := &client.Request{Method: method, Query: query, Header: http.Header{}, Body: []byte(r.body)}
 	request.Bucket, request.Key, _ = strings.Cut(path, "/")
-	request = request.WithMD5()
 	for line := range strings.SplitSeq(r.headers, "|") {
 		if name, value, ok := strings.Cut(line, ":"); ok {
 			request.Header.Set(name, value)

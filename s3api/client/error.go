@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
+	"time"
 )
 
 const errorBytesMax = 64 << 10
@@ -21,6 +23,9 @@ type Error struct {
 	Header  http.Header `xml:"-"`
 	Body    []byte      `xml:"-"`
 	Text    string      `xml:"-"` // if set, Error returns it instead of the wording for replication and import
+	// Repeated means that an earlier attempt of the request may have taken effect. This response then does not prove that
+	// a write has failed: a conflict may be one with that attempt.
+	Repeated bool `xml:"-"`
 }
 
 // ParseError returns the error in a response with a status of 300 or above.
@@ -41,13 +46,47 @@ func (e *Error) Error() string {
 
 // Temporary reports whether an error response usually ends by itself.
 func (e *Error) Temporary() bool {
-	return e.Status >= http.StatusInternalServerError && e.Status != http.StatusNotImplemented ||
-		e.Status == http.StatusTooManyRequests || e.Status == http.StatusRequestTimeout
+	serverFault := e.Status >= http.StatusInternalServerError && e.Status != http.StatusNotImplemented
+	return serverFault || e.throttled() || e.timedOut()
 }
 
 // Overloaded reports whether the server is too busy or too full for any request of this kind.
-func (e *Error) Overloaded() bool {
-	return e.Code == "SlowDown" || e.Status == http.StatusTooManyRequests || e.Status == http.StatusInsufficientStorage
+func (e *Error) Overloaded() bool { return e.throttled() || e.Status == http.StatusInsufficientStorage }
+
+// throttled reports whether the server has turned a request away because it gets too many. Wasabi says so with a 403.
+func (e *Error) throttled() bool {
+	return e.Status == http.StatusTooManyRequests || e.Code == "SlowDown" || e.Code == "RequestRateLimitExceeded"
+}
+
+// timedOut reports whether the server has stopped waiting for the rest of a request. AWS says so with a 400.
+func (e *Error) timedOut() bool {
+	return e.Status == http.StatusRequestTimeout || e.Status == http.StatusBadRequest && e.Code == "RequestTimeout"
+}
+
+// retryAfter returns how long the server wants no repetition, or 0.
+func (e *Error) retryAfter() time.Duration {
+	text := e.Header.Get("Retry-After")
+	if seconds, err := strconv.ParseUint(text, 10, 32); err == nil {
+		return time.Duration(seconds) * time.Second
+	}
+	until, err := http.ParseTime(text)
+	if err != nil {
+		return 0
+	}
+	now, err := http.ParseTime(e.Header.Get("Date")) // the server's clock may differ
+	if err != nil {
+		now = time.Now()
+	}
+	return max(until.Sub(now), 0)
+}
+
+// OtherRegion returns the region of a bucket that has another endpoint, or "". A caller gets such an error only if the
+// client does not know the endpoints of that provider.
+func (e *Error) OtherRegion() string {
+	if e.Status == http.StatusMovedPermanently || e.Status == http.StatusTemporaryRedirect {
+		return e.Region
+	}
+	return ""
 }
 
 // AsError returns the error response in err, or nil.

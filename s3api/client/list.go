@@ -13,6 +13,10 @@ import (
 
 const pageEntriesMax = 1000 // S3's limit
 
+// ErrNoVersions means that a server has responded to ListObjectVersions with another kind of listing. Some stores ignore
+// the parameter, and Google Cloud Storage has its own format. It does not mean that the bucket has no versions.
+var ErrNoVersions = errors.New("the store does not list versions as S3 does")
+
 var errNoProgress = errors.New("the listing does not advance")
 
 // ListQuery selects a page of ListObjectsV2 or ListObjectVersions.

@@ -42,6 +42,9 @@ func (doc *ListResult) Page(q ListQuery) (Page, error) {
 	if name := doc.XMLName.Local; !strings.HasPrefix(name, "List") {
 		return Page{}, fmt.Errorf("the listing begins with <%s>", name)
 	}
+	if q.Versions && doc.XMLName.Local == "ListBucketResult" {
+		return Page{}, ErrNoVersions
+	}
 	entries, err := doc.versions()
 	if err != nil {
 		return Page{}, err

@@ -4,11 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/md5"
-	"encoding/base64"
 	"encoding/hex"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -30,19 +27,26 @@ type Request struct {
 	// Stream writes a body of exactly Size bytes instead, which is signed chunk by chunk. It has returned when Do does.
 	Stream func(w io.Writer) error
 	Size   int64
-	// SHA256 is the hash of the stream, if it is known. The stream is then signed as a whole, which every store accepts.
-	SHA256 []byte
+	// SHA256 and MD5 are the hashes of the body, if they are known. A Stream with SHA256 is signed as a whole, which every
+	// store accepts, and must write the same bytes if it is called again. Any other Stream is called at most once.
+	SHA256, MD5 []byte
+	// Idempotent allows repeating a write that may have arrived. In a bucket with versioning, that can add a second
+	// version, and a conditional write can fail against itself: see Error.Repeated.
+	Idempotent bool
 }
 
-// WithMD5 returns a copy of r with the Content-Md5 of its body, which S3 requires for settings and with object lock.
-func (r Request) WithMD5() *Request {
-	if len(r.Body) > 0 {
-		sum, header := md5.Sum(r.Body), http.Header{}
-		maps.Copy(header, r.Header)
-		header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum[:]))
-		r.Header = header
+func (r *Request) reads() bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
+
+// canResend reports whether the body is available for another attempt.
+func (r *Request) canResend() bool { return r.Stream == nil || r.SHA256 != nil }
+
+// bodySHA256 returns the hash of a body that is signed as a whole, in hex.
+func (r *Request) bodySHA256() string {
+	if r.SHA256 != nil {
+		return hex.EncodeToString(r.SHA256)
 	}
-	return &r
+	sum := sha256.Sum256(r.Body)
+	return hex.EncodeToString(sum[:])
 }
 
 // Path returns the escaped path of the service, a bucket or an object.
@@ -54,8 +58,8 @@ func Path(bucket, key string) string {
 }
 
 // sign returns the signed request. finish ends its stream, and returns a *StreamError if that has failed by itself.
-func (c *Client) sign(ctx context.Context, r *Request) (req *http.Request, finish func() error) {
-	host, path := c.Endpoint.Host, Path(r.Bucket, r.Key)
+func (c *Client) sign(ctx context.Context, r *Request, at place) (req *http.Request, finish func() error) {
+	host, path := at.host, Path(r.Bucket, r.Key)
 	if c.VirtualHost && r.Bucket != "" {
 		host, path = r.Bucket+"."+host, "/"+sigv4.EscapePath(r.Key)
 	}
@@ -65,13 +69,13 @@ func (c *Client) sign(ctx context.Context, r *Request) (req *http.Request, finis
 	if req.Header == nil {
 		req.Header = http.Header{}
 	}
+	addMD5(req.Header, r)
 	signed := &sigv4.Request{Method: r.Method, Path: path, Query: r.Query, Header: req.Header, Host: host, ContentLength: -1, SignAll: true}
 	switch {
 	case r.Stream == nil || r.Size == 0:
 		if c.Keys.AccessKey != "" {
-			sum := sha256.Sum256(r.Body)
-			signed.BodySHA256 = hex.EncodeToString(sum[:])
-			c.signer.Sign(signed, c.Keys, c.Region, cmp.Or(r.Service, "s3"), c.Now())
+			signed.BodySHA256 = r.bodySHA256()
+			c.signer.Sign(signed, c.Keys, at.region, cmp.Or(r.Service, "s3"), c.Now())
 		}
 		if req.ContentLength = int64(len(r.Body)); len(r.Body) > 0 {
 			req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(r.Body)), nil }
@@ -79,14 +83,14 @@ func (c *Client) sign(ctx context.Context, r *Request) (req *http.Request, finis
 		}
 		return req, func() error { return nil }
 	case r.SHA256 != nil:
-		signed.BodySHA256 = hex.EncodeToString(r.SHA256)
-		c.signer.Sign(signed, c.Keys, c.Region, "s3", c.Now())
+		signed.BodySHA256 = r.bodySHA256()
+		c.signer.Sign(signed, c.Keys, at.region, "s3", c.Now())
 		req.ContentLength = r.Size
 		req.Body, finish = pipeBody(r.Stream)
 		return req, finish
 	}
 	var encoder func(io.Writer) *sigv4.ChunkWriter
-	req.ContentLength, encoder = c.signer.SignChunks(signed, c.Keys, c.Region, c.Now(), r.Size)
+	req.ContentLength, encoder = c.signer.SignChunks(signed, c.Keys, at.region, c.Now(), r.Size)
 	req.Body, finish = pipeBody(func(w io.Writer) error {
 		chunks := encoder(w)
 		if err := r.Stream(chunks); err != nil {

@@ -181,7 +181,8 @@ type SiteSpec struct {
 	Region           string `json:"region,omitempty"` // empty: the site is asked
 	AccessKey        string `json:"access_key"`
 	SecretKey        string `json:"secret_key"`
-	CA               string `json:"ca,omitempty"` // PEM
+	SessionToken     string `json:"session_token,omitempty"` // of temporary credentials
+	CA               string `json:"ca,omitempty"`            // PEM
 	NoTLS            bool   `json:"no_tls,omitempty"`
 	VirtualHost      bool   `json:"virtual_host,omitempty"`
 	AllowUnencrypted bool   `json:"allow_unencrypted,omitempty"`

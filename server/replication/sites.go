@@ -36,7 +36,7 @@ func (s *service) putSite(ctx context.Context, in admin.PutSiteRequest) (status.
 	at := site.Site{
 		Name: name, Kind: cmp.Or(site.Kind(spec.Kind), site.Cairn), Endpoint: strings.TrimSuffix(spec.Endpoint, "/"), Region: cmp.Or(spec.Region, site.DefaultRegion),
 		AccessKey: spec.AccessKey, SecretKey: spec.SecretKey, CA: spec.CA, Plaintext: spec.NoTLS, VirtualHost: spec.VirtualHost, BytesPerSecond: spec.BytesPerSecond,
-		AllowUnencrypted: spec.AllowUnencrypted, Added: s.Now().UTC(), Rejects: spec.Without,
+		AllowUnencrypted: spec.AllowUnencrypted, Added: s.Now().UTC(), Rejects: spec.Without, SessionToken: spec.SessionToken,
 	}
 	for _, feature := range spec.Without {
 		if at.Kind != site.S3 || !slices.Contains(s3dest.Features(), feature) {

@@ -58,11 +58,11 @@ func newCrowd(p *process) crowd {
 	}}
 	transport := &http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true}
 	keys := sigv4.Keys{AccessKey: p.access, SecretKey: p.secret}
-	return crowd{p.t, client.New(&url.URL{Scheme: "http", Host: p.host}, region, keys, transport.RoundTrip, time.Now)}
+	return crowd{p.t, client.New(&url.URL{Scheme: "http", Host: p.host}, region, keys, transport.RoundTrip, time.Now).WithPatience(0)}
 }
 
 func (c crowd) must(r *client.Request) {
-	_, _, err := c.c.Do(c.t.Context(), r.WithMD5(), 1<<20)
+	_, _, err := c.c.Do(c.t.Context(), r, 1<<20)
 	testkit.Must(c.t, err)
 }
 
@@ -119,7 +119,7 @@ func (c crowd) loads(buckets int) map[string]func() int {
 		"ListBuckets":    atOnce(400, 0, &client.Request{Method: "GET"}),
 		"listings":       atOnce(200, 0, &client.Request{Method: "GET", Bucket: "bucket", Query: "versions="}),
 		"rules":          atOnce(200, 0, &client.Request{Method: "GET", Bucket: "bucket", Query: "lifecycle="}),
-		"deletes":        atOnce(50, 0, (&client.Request{Method: "POST", Bucket: "bucket", Query: "delete=", Body: keys}).WithMD5()),
+		"deletes":        atOnce(50, 0, &client.Request{Method: "POST", Bucket: "bucket", Query: "delete=", Body: keys}),
 		"uploads":        atOnce(40, 0, &client.Request{Method: "PUT", Bucket: "bucket", Key: "upload", Body: file}),
 		"slow downloads": atOnce(1000, 3*time.Second, &client.Request{Method: "GET", Bucket: "bucket", Key: "file"}),
 	}

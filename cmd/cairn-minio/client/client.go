@@ -50,7 +50,8 @@ func New(endpoint string, keys sigv4.Keys, secure *tls.Config) (*Client, error) 
 		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext, TLSClientConfig: secure,
 		TLSHandshakeTimeout: 10 * time.Second, ResponseHeaderTimeout: 5 * time.Minute, DisableCompression: true,
 	}
-	return &Client{Keys: keys, s3: s3client.New(base, "us-east-1", sigv4.Keys{}, transport.RoundTrip, time.Now), transport: transport}, nil
+	s3 := s3client.New(base, "us-east-1", sigv4.Keys{}, transport.RoundTrip, time.Now).WithPatience(0) // see RetryTimeout
+	return &Client{Keys: keys, s3: s3, transport: transport}, nil
 }
 
 // Close closes idle connections.
@@ -123,7 +124,7 @@ func (c *Client) send(ctx context.Context, r Request) (*http.Response, error) {
 	if !r.Anonymous {
 		s3.Keys = c.Keys
 	}
-	response, err := s3.Open(ctx, request.WithMD5())
+	response, err := s3.Open(ctx, &request)
 	if e := s3client.AsError(err); e != nil {
 		return nil, withText(e)
 	} else if err != nil {

@@ -18,7 +18,6 @@ import (
 	"cairn/s3api/sigv4"
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/retry"
 )
 
 // Store contains the clients of a store. Their credentials must belong to the root account.
@@ -50,10 +49,7 @@ func iamARN(resource string) string {
 func (s Store) send(ctx context.Context, r *client.Request) (h header, body []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	err = retry.Do(ctx, retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}, func(int) (bool, error) {
-		h, body, err = s.S3.Do(ctx, r.WithMD5(), responseBytesMax)
-		return client.HasCode(err, "SlowDown"), err
-	})
+	h, body, err = s.S3.WithPatience(client.LongPatience).Do(ctx, r, responseBytesMax)
 	return h, body, reword(err)
 }
 

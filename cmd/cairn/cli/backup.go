@@ -33,6 +33,7 @@ type backupCmd struct {
 // elsewhereFlags specify where a backup is.
 type elsewhereFlags struct {
 	Endpoint string `name:"endpoint" env:"AWS_ENDPOINT_URL" placeholder:"URL" help:"S3 endpoint of the store with the bucket of s3://BUCKET/PREFIX. Set its credentials with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, only for temporary ones, AWS_SESSION_TOKEN. Set its region with AWS_REGION."`
+	NoTLS    bool   `name:"no-tls" help:"Allow an http:// endpoint on another machine."`
 }
 
 func (f *elsewhereFlags) place(name string, now func() time.Time) (backup.Location, error) {
@@ -49,6 +50,10 @@ func (f *elsewhereFlags) place(name string, now func() time.Time) (backup.Locati
 	if u.User != nil || strings.ContainsAny(f.Endpoint, "?#") {
 		return nil, errors.New("--endpoint must not contain credentials, a query or a fragment: use a URL like https://s3.example.com")
 	}
+	if u.Scheme == "http" && !f.NoTLS && !isLoopback(f.Endpoint) {
+		return nil, errors.New("without TLS, anyone on the network can read or change the requests: " +
+			"use an https endpoint, or allow that with --no-tls")
+	}
 	keys := sigv4.Keys{
 		AccessKey: os.Getenv("AWS_ACCESS_KEY_ID"), SecretKey: os.Getenv("AWS_SECRET_ACCESS_KEY"), Token: os.Getenv("AWS_SESSION_TOKEN"),
 	}
@@ -59,7 +64,8 @@ func (f *elsewhereFlags) place(name string, now func() time.Time) (backup.Locati
 	if prefix = strings.Trim(prefix, "/"); prefix != "" {
 		prefix += "/"
 	}
-	return remotePlace{client.New(u, region, keys, http.DefaultTransport.RoundTrip, now), bucket, prefix}, nil
+	s3 := client.New(u, region, keys, http.DefaultTransport.RoundTrip, now).WithPatience(client.LongPatience)
+	return remotePlace{s3, bucket, prefix}, nil
 }
 
 // remotePlace is a part of a bucket.
@@ -97,13 +103,13 @@ func (p remotePlace) List(ctx context.Context) (names []string, err error) {
 func (p remotePlace) Put(ctx context.Context, name string, data []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, pieceTimeout)
 	defer cancel()
-	_, err := callS3(ctx, p.s3, &client.Request{Method: http.MethodPut, Bucket: p.bucket, Key: p.prefix + name, Body: data})
+	_, err := callS3(ctx, p.s3, &client.Request{Method: http.MethodPut, Bucket: p.bucket, Key: p.prefix + name, Body: data, Idempotent: true})
 	return err
 }
 
 // Remove implements backup.Location.
 func (p remotePlace) Remove(ctx context.Context, name string) error {
-	_, err := callS3(ctx, p.s3, &client.Request{Method: http.MethodDelete, Bucket: p.bucket, Key: p.prefix + name})
+	_, err := callS3(ctx, p.s3, &client.Request{Method: http.MethodDelete, Bucket: p.bucket, Key: p.prefix + name, Idempotent: true})
 	return err
 }
 

@@ -42,6 +42,9 @@ func TestBackupToS3SignsLikeTheAWSSDK(t *testing.T) {
 				hash := r.Header.Get("X-Amz-Content-Sha256")
 				sdk := httptest.NewRequest(r.Method, "http://"+r.Host+path+"?"+r.URL.RawQuery, nil)
 				sdk.Header.Set("X-Amz-Content-Sha256", hash)
+				if r.Method == http.MethodPut {
+					sdk.Header.Set("Content-Md5", "ndTkYSaMgDT1yFZOFVxnpg==")
+				}
 				err := signer.SignHTTP(r.Context(), keys, sdk, hash, "s3", "eu-west-1", now)
 				if got, want := r.Header.Get("Authorization"), sdk.Header.Get("Authorization"); err != nil || got != want {
 					t.Errorf("%s %s is signed with %q, want %q (%v)", r.Method, r.URL, got, want, err)

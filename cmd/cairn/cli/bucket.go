@@ -62,7 +62,7 @@ func (b *s3Bucket) do(ctx context.Context, r client.Request) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	r.Bucket = b.name
-	body, err := callS3(ctx, b.s3, r.WithMD5())
+	body, err := callS3(ctx, b.s3, &r)
 	if client.HasCode(err, "NoSuchBucket") {
 		return nil, fmt.Errorf("bucket %s does not exist: 'cairn bucket list' shows the buckets", b.name)
 	}

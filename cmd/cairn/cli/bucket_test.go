@@ -21,7 +21,7 @@ import (
 func (s *liveStore) send(t *testing.T, r client.Request) string {
 	t.Helper()
 	r.Bucket = "photos"
-	body, err := callS3(t.Context(), s.root, r.WithMD5())
+	body, err := callS3(t.Context(), s.root, &r)
 	testkit.Must(t, err)
 	return string(body)
 }

@@ -32,6 +32,7 @@ type oldStoreFlags struct {
 	Endpoint    string   `name:"endpoint" required:"" placeholder:"URL" help:"The old store's S3 address, such as https://minio.example.com:9000."`
 	AccessKey   string   `name:"access-key" required:"" placeholder:"KEY" help:"The old store's root access key."`
 	SecretFile  string   `name:"secret-key-file" required:"" placeholder:"FILE" help:"A text file with its secret key, or - for the standard input."`
+	TokenFile   string   `name:"session-token-file" placeholder:"FILE" help:"A text file with the session token of temporary credentials."`
 	Buckets     []string `name:"bucket" placeholder:"BUCKET" help:"Import only this bucket. Can be repeated. By default, all buckets."`
 	NoUsers     bool     `name:"no-users" help:"Do not import users, groups, policies and access keys."`
 	NoWriteBack bool     `name:"no-write-back" help:"Do not send new writes to the old store. If you go back to it, they are missing there."`
@@ -43,13 +44,13 @@ type oldStoreFlags struct {
 }
 
 func (f *oldStoreFlags) options() (*importer.Options, error) {
-	spec, err := (&siteAddCmd{AccessKey: f.AccessKey, SecretFile: f.SecretFile, CA: f.CA, Limit: f.Limit}).spec()
+	spec, err := (&siteAddCmd{AccessKey: f.AccessKey, SecretFile: f.SecretFile, TokenFile: f.TokenFile, CA: f.CA, Limit: f.Limit}).spec()
 	if err != nil {
 		return nil, usage(err)
 	}
 	return &importer.Options{
 		Site:      site.Site{Endpoint: f.Endpoint, Region: f.Region, AccessKey: spec.AccessKey, CA: spec.CA, Plaintext: f.NoTLS, VirtualHost: f.VirtualHost, BytesPerSecond: spec.BytesPerSecond},
-		SecretKey: spec.SecretKey, Buckets: f.Buckets, NoUsers: f.NoUsers, NoWriteBack: f.NoWriteBack,
+		SecretKey: spec.SecretKey, SessionToken: spec.SessionToken, Buckets: f.Buckets, NoUsers: f.NoUsers, NoWriteBack: f.NoWriteBack,
 	}, nil
 }
 

@@ -29,6 +29,7 @@ type siteAddCmd struct {
 	Endpoint    string     `name:"endpoint" required:"" placeholder:"URL" help:"The site's S3 address, such as https://s3.east.example.com."`
 	AccessKey   string     `name:"access-key" required:"" placeholder:"KEY" help:"The access key of a user at the site."`
 	SecretFile  string     `name:"secret-key-file" required:"" placeholder:"FILE" help:"A text file with that user's secret key, or - for the standard input."`
+	TokenFile   string     `name:"session-token-file" placeholder:"FILE" help:"A text file with the session token of temporary credentials."`
 	Kind        string     `name:"kind" enum:"cairn,s3" default:"cairn" help:"cairn, or s3 for any other S3 store."`
 	Bucket      string     `name:"bucket" placeholder:"BUCKET" help:"For --kind s3: a bucket at the site, in which cairn writes and deletes test objects."`                       //nolint:lll // a tag cannot be wrapped
 	CA          string     `name:"ca" placeholder:"FILE" help:"The certificate (PEM) of the authority that signed the site's certificate. By default, the system's authorities."` //nolint:lll // a tag cannot be wrapped
@@ -102,23 +103,31 @@ func (a *siteAddCmd) spec() (*admin.SiteSpec, error) {
 	if spec.SecretKey, err = readSecretKey(a.SecretFile); err != nil {
 		return nil, err
 	}
-	return spec, nil
+	if a.TokenFile != "" {
+		spec.SessionToken, err = readSecretFile("--session-token-file", "session token", a.TokenFile)
+	}
+	return spec, err
 }
 
 // readSecretKey reads the file of the flag --secret-key-file.
 func readSecretKey(file string) (string, error) {
+	return readSecretFile("--secret-key-file", "secret key", file)
+}
+
+// readSecretFile reads the one line of a file that a flag names.
+func readSecretFile(flag, content, file string) (string, error) {
 	if file != "-" {
 		file = "@" + file
 	}
 	secret, err := readSecret(file, os.Stdin)
 	if errors.Is(err, fs.ErrNotExist) { // the flag's value may be the secret itself
-		return "", errors.New("--secret-key-file: the file does not exist. Specify a file that contains the secret key, or - for the standard input")
+		return "", fmt.Errorf("%s: the file does not exist. Specify a file that contains the %s, or - for the standard input", flag, content)
 	}
 	if err == nil {
 		secret, err = textfile.Line(secret)
 	}
 	if err != nil {
-		return "", fmt.Errorf("--secret-key-file: %w", err)
+		return "", fmt.Errorf("%s: %w", flag, err)
 	}
 	return secret, nil
 }

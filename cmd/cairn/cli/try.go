@@ -181,7 +181,9 @@ func callS3(ctx context.Context, s3 *client.Client, r *client.Request) ([]byte, 
 
 // s3RequestError names the request that has failed. It quotes a response that does not come from S3.
 func s3RequestError(r *client.Request, err error) error {
-	if e := client.AsError(err); e != nil && e.Code != "" {
+	if e := client.AsError(err); e != nil && e.OtherRegion() != "" {
+		e.Text = fmt.Sprintf("the bucket is in region %s: specify the endpoint of that region with --endpoint", e.OtherRegion())
+	} else if e != nil && e.Code != "" {
 		e.Text = fmt.Sprintf("%d %s: %s", e.Status, e.Code, e.Message)
 	} else if e != nil {
 		e.Text = fmt.Sprintf("%d %s: %s", e.Status, http.StatusText(e.Status), bytes.TrimSpace(e.Body[:min(len(e.Body), 1000)]))

@@ -271,7 +271,7 @@ func (src *source) usage(ctx context.Context) (*minioUsage, error) {
 	}
 	u := &minioUsage{}
 	if !src.link.Site.VirtualHost {
-		_, body, err := src.link.DoWithRetry(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/datausageinfo"}, documentBytesMax)
+		_, body, err := src.link.Do(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/datausageinfo"}, documentBytesMax)
 		if err != nil && client.AsError(err) == nil {
 			return nil, wrapSourceError(err)
 		}

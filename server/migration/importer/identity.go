@@ -57,7 +57,7 @@ func (src *source) deploymentID(ctx context.Context) (string, error) {
 	if src.product != settings.MinIO || src.link.Site.VirtualHost {
 		return "", nil
 	}
-	_, body, err := src.link.DoWithRetry(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/info"}, documentBytesMax)
+	_, body, err := src.link.Do(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/info"}, documentBytesMax)
 	if err = wrapSourceError(err); isTemporary(err) && !isUnsupported(err) && !client.HasStatus(err, http.StatusBadGateway) { // a proxy may hide the admin API
 		return "", err
 	}

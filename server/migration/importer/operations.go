@@ -27,33 +27,30 @@ func invalid(format string, args ...any) error {
 func (s *Service) connect(ctx context.Context, o Options) (*source, []string, error) {
 	at := o.Site
 	at.Name, at.Kind, at.SecretKey = SiteName, site.S3, cmp.Or(o.SecretKey, at.SecretKey)
+	at.SessionToken = cmp.Or(o.SessionToken, at.SessionToken)
 	at.Endpoint, at.Region = strings.TrimSuffix(at.Endpoint, "/"), cmp.Or(at.Region, site.DefaultRegion)
 	if len(o.Buckets) > namesMax {
 		return nil, nil, invalid("name at most %d buckets, or none to import all", namesMax)
 	}
-	for try := 0; ; try++ {
-		link, err := s.cfg.Sites.TemporaryLink(at)
-		if e, ok := errors.AsType[*errs.Error](err); ok && e.Kind == errs.InvalidArgument { // the operator has named no site
-			return nil, nil, errs.New(e.Kind, "import", "", strings.NewReplacer("the site", "the old store", "replicated objects", "objects").Replace(e.Detail))
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-		src := newSource(link, "", s.cfg.Meta.NowMS)
-		names, err := s.inspect(ctx, src, o.Buckets)
-		if err == nil {
-			return src, names, nil
-		}
-		link.Close()
-		if e := client.AsError(err); e != nil && e.Region != "" && e.Region != at.Region && try == 0 {
-			at.Region = e.Region
-			continue
-		}
-		if isSourceError(err) {
-			err = explainOptions(err)
-		}
+	link, err := s.cfg.Sites.TemporaryLink(at)
+	if e, ok := errors.AsType[*errs.Error](err); ok && e.Kind == errs.InvalidArgument { // the operator has named no site
+		wording := strings.NewReplacer("the site", "the old store", "replicated objects", "objects")
+		return nil, nil, errs.New(e.Kind, "import", "", wording.Replace(e.Detail))
+	}
+	if err != nil {
 		return nil, nil, err
 	}
+	src := newSource(link, "", s.cfg.Meta.NowMS)
+	names, err := s.inspect(ctx, src, o.Buckets)
+	if err == nil {
+		link.AdoptRegion(append([]string{""}, names...)...)
+		return src, names, nil
+	}
+	link.Close()
+	if isSourceError(err) {
+		err = explainOptions(err)
+	}
+	return nil, nil, err
 }
 
 // inspect finds out what the old store is, and returns the buckets to import: all, or the wanted ones.

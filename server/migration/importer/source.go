@@ -113,13 +113,10 @@ func (src *source) open(ctx context.Context, r *site.Request) (resp *http.Respon
 	if err := src.stillReplaced(ctx); err != nil {
 		return nil, err
 	}
-	err = site.Retry(ctx, func() (err error) {
-		began := time.Now()
-		if resp, err = src.link.Open(ctx, r); err == nil {
-			src.observeDate(resp.Header, began)
-		}
-		return err
-	})
+	began := time.Now()
+	if resp, err = src.link.Open(ctx, r); err == nil {
+		src.observeDate(resp.Header, began)
+	}
 	if r.Method == http.MethodHead && bareNotFound(err) { // only the response to a GET has an error code
 		get := *r
 		get.Method = http.MethodGet
@@ -139,7 +136,7 @@ func (src *source) getXML(ctx context.Context, r *site.Request, out any) error {
 	}
 	r.Method = http.MethodGet
 	began := time.Now()
-	header, body, err := src.link.DoWithRetry(ctx, r, documentBytesMax)
+	header, body, err := src.link.Do(ctx, r, documentBytesMax)
 	if err != nil {
 		return wrapSourceError(err)
 	}

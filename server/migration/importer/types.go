@@ -40,11 +40,13 @@ type Operations interface {
 type Options struct {
 	// Site is the old store: its endpoint, credentials, CA and bandwidth limit. Name and Kind are ignored, and the default
 	// region is us-east-1.
-	Site        site.Site `json:"site"`
-	SecretKey   string    `json:"secret_key,omitempty"`    // of Site.AccessKey; never in a response
-	Buckets     []string  `json:"buckets,omitempty"`       // empty: all, including those that are created during the import
-	NoUsers     bool      `json:"no_users,omitempty"`      // leave out users, groups, policies and access keys
-	NoWriteBack bool      `json:"no_write_back,omitempty"` // do not send new writes to the old store
+	Site      site.Site `json:"site"`
+	SecretKey string    `json:"secret_key,omitempty"` // of Site.AccessKey; never in a response
+	// SessionToken belongs to temporary credentials, and is never in a response.
+	SessionToken string   `json:"session_token,omitempty"`
+	Buckets      []string `json:"buckets,omitempty"`       // empty: all, including those that are created during the import
+	NoUsers      bool     `json:"no_users,omitempty"`      // leave out users, groups, policies and access keys
+	NoWriteBack  bool     `json:"no_write_back,omitempty"` // do not send new writes to the old store
 	// ResetOptions makes a repeated start use the defaults for omitted options, instead of those of the running import.
 	ResetOptions bool `json:"reset_options,omitempty"`
 	// Creator is the policy.Identity.Origin of the caller, which only the server sets.

@@ -211,7 +211,9 @@ func (s *Service) mayOverwrite(ctx context.Context, src *source, b *objects.Buck
 // conditions for writes. It only starts an upload and aborts it, so no object appears there.
 func (src *source) probe(ctx context.Context, bucket string) (encrypts, conditions bool, err error) {
 	send := func(method, query string, header http.Header, body string) (http.Header, []byte, error) {
-		got, doc, err := src.link.DoWithRetry(ctx, &site.Request{Method: method, Bucket: bucket, Key: "cairn-import-test", Query: query, Header: header, Body: []byte(body)}, documentBytesMax)
+		r := &site.Request{Method: method, Bucket: bucket, Key: "cairn-import-test", Query: query, Header: header, Body: []byte(body)}
+		r.Idempotent = true
+		got, doc, err := src.link.Do(ctx, r, documentBytesMax)
 		return got, doc, wrapSourceError(err)
 	}
 	got, doc, err := send(http.MethodPost, "uploads=", http.Header{encryptionHeader: {"AES256"}}, "")

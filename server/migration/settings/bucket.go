@@ -186,7 +186,7 @@ func isAbsent(err error) bool {
 
 // read returns the document of a setting in the old store, or nil if there is none.
 func (b *bucketImport) read(ctx context.Context, s *setting) ([]byte, error) {
-	_, doc, err := b.link.DoWithRetry(ctx, &site.Request{Method: "GET", Bucket: b.name, Query: s.query + "="}, documentBytesMax)
+	_, doc, err := b.link.Do(ctx, &site.Request{Method: "GET", Bucket: b.name, Query: s.query + "="}, documentBytesMax)
 	switch {
 	case isAbsent(err):
 		return nil, nil

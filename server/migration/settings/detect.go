@@ -33,7 +33,7 @@ type bucketList struct {
 
 // listBuckets returns the buckets of the link's key, or none if it is not allowed to list them.
 func listBuckets(ctx context.Context, link *site.Link) (list bucketList, header func(string) string, err error) {
-	h, body, err := link.DoWithRetry(ctx, &site.Request{Method: "GET"}, bytesMax)
+	h, body, err := link.Do(ctx, &site.Request{Method: "GET"}, bytesMax)
 	if e := client.AsError(err); e != nil && e.Code == "AccessDenied" {
 		return list, e.Header.Get, nil
 	} else if err != nil {
@@ -92,7 +92,7 @@ func adminGet(ctx context.Context, link *site.Link, path, query string) (body []
 		return nil, "the admin API cannot be reached with virtual-hosted addresses", nil
 	}
 	first, rest, _ := strings.Cut(path, "/")
-	_, body, err = link.DoWithRetry(ctx, &site.Request{Method: "GET", Bucket: first, Key: rest, Query: query}, bytesMax)
+	_, body, err = link.Do(ctx, &site.Request{Method: "GET", Bucket: first, Key: rest, Query: query}, bytesMax)
 	switch e := client.AsError(err); {
 	case err == nil:
 		return body, "", nil

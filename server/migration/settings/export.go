@@ -53,7 +53,7 @@ func readExport(ctx context.Context, link *site.Link, prefix string) (*accounts,
 	e.convert(a)
 	// The export does not contain root. Any other key that may export it is in the export, or needs a session token.
 	key := link.Site.AccessKey
-	if _, isUser := e.users[key]; isUser || e.services[key] != nil {
+	if _, isUser := e.users[key]; isUser || e.services[key] != nil || link.Site.SessionToken != "" {
 		a.skip(kindUser, "root", "the old store does not export its root key: import with that key if clients use it")
 	} else {
 		a.users = append(a.users, miniopolicy.User{Name: key, Secret: link.Site.SecretKey, Policies: []string{administrator}})

@@ -29,6 +29,9 @@ func readOwnKey(ctx context.Context, link *site.Link, product string) (*accounts
 	a, key := newAccounts(), link.Site.AccessKey
 	a.guessed = true
 	a.skip(kindUsers, "others", where+": "+addByHand)
+	if link.Site.SessionToken != "" { // a temporary key must not become a permanent one
+		return a, nil
+	}
 	name := "imported-" + key
 	a.policies[name] = bucketsPolicy(list.Names, "s3:*")
 	a.remarks[key] = []string{"its permissions in the old store are unknown: in cairn, it has full access to the buckets that it can list there"}

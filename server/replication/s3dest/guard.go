@@ -74,7 +74,7 @@ func (t *transfer) guarded(ctx context.Context, k *keyState, step func() error) 
 		}
 		k.describe = w.Describe
 		err := step()
-		rejected := statusOf(err) >= http.StatusBadRequest && statusOf(err) < http.StatusInternalServerError
+		rejected := statusOf(err) >= http.StatusBadRequest && statusOf(err) < http.StatusInternalServerError && !wasRepeated(err)
 		switch {
 		case w.Done != nil && err == nil:
 			return w.Done(k.created)

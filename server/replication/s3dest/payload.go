@@ -53,9 +53,12 @@ func (p *payload) checksum() string { return base64.StdEncoding.EncodeToString(p
 
 // request returns a PUT with the payload as its body.
 func (p *payload) request(key, query string, header http.Header) *site.Request {
-	h := http.Header{"Content-Md5": {base64.StdEncoding.EncodeToString(p.md5)}}
+	h := http.Header{}
 	maps.Copy(h, header)
-	return &site.Request{Method: http.MethodPut, Key: key, Query: query, Header: h, Body: p.body, Stream: p.stream, Size: p.size, SHA256: p.sha256}
+	r := &site.Request{Method: http.MethodPut, Key: key, Query: query, Header: h, Body: p.body, Stream: p.stream, Size: p.size}
+	r.SHA256, r.MD5 = p.sha256, p.md5
+	r.Idempotent = query != "" // a part or a property replaces itself, but an object may get a second version
+	return r
 }
 
 // putPayload sends an object or a part, and returns the headers of the response.

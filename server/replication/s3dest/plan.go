@@ -58,14 +58,11 @@ func (b *bucket) Plan(ctx context.Context, src *replicate.Source, found func(key
 // keysAfter returns the next planBatchSize keys of the destination.
 func (b *bucket) keysAfter(ctx context.Context, after string) (names []string, err error) {
 	query := client.ListQuery{After: client.Position{Key: after}}
-	err = retryOnDisconnect(ctx, func() error {
-		names = nil
-		return b.list(ctx, query, func(name string) bool {
-			if name > after {
-				names = append(names, name)
-			}
-			return len(names) < planBatchSize
-		})
+	err = b.list(ctx, query, func(name string) bool {
+		if name > after {
+			names = append(names, name)
+		}
+		return len(names) < planBatchSize
 	})
 	return names, err
 }

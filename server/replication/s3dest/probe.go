@@ -24,11 +24,11 @@ const (
 	probePrefix = "cairn-probe-"
 	// probeRetention replaces a bucket's default retention, so that the probe can remove its objects.
 	probeRetention = 5 * time.Second
-	cleanupTimeout = 30 * time.Second
+	cleanupTimeout = 2 * client.LongPatience
 	wrongETag      = `"00000000000000000000000000000000"`
 )
 
-// Features that only the habits of some stores have made necessary. See the profiles in test/integration/sites.
+// Features that only the habits of some stores have made necessary. See test/testkit/provider.
 const (
 	featureUnlisted = "unlisted-parts"  // an upload can be completed without one of its parts
 	featureHeader   = "header:"         // followed by its name: an object keeps this header
@@ -52,7 +52,6 @@ type prober struct {
 
 	created []object // to remove
 	uploads []*multipart
-	lost    bool // a response was lost, so made may lack something
 }
 
 // object is a version or delete marker at the destination.
@@ -63,7 +62,8 @@ type object struct{ key, version string }
 // destination at all, or if the credentials lack a permission: that says nothing about a feature, unless the
 // link's site already lists it as rejected.
 func Probe(ctx context.Context, link *site.Link, name string) (rejects []string, err error) {
-	p := &prober{bucket: bucket{link: link, name: name}, root: probePrefix + strings.ToLower(rand.Text()) + "/", data: payloadOf([]byte("cairn tests this store"))}
+	b := bucket{link: link.WithPatience(client.LongPatience), name: name, scratch: true}
+	p := &prober{bucket: b, root: probePrefix + strings.ToLower(rand.Text()) + "/", data: payloadOf([]byte("cairn tests this store"))}
 	if _, err := p.checkReachable(ctx); err != nil {
 		return nil, fmt.Errorf("cannot list bucket %s: %w", name, err)
 	}
@@ -137,14 +137,12 @@ func (p *prober) tryUploads(ctx context.Context) error {
 
 // try records whether the store has a feature. It returns an error if the response does not show that.
 func (p *prober) try(ctx context.Context, feature string, run func(context.Context) error) error {
-	err := p.retryOnDisconnect(ctx, func() error {
-		p.trials++
-		p.prefix = fmt.Sprint(p.root, p.trials, "-")
-		return run(ctx)
-	})
+	p.trials++
+	p.prefix = fmt.Sprint(p.root, p.trials, "-")
+	err := run(ctx)
 	e := client.AsError(err)
 	// A store or proxy that shortens a path computes another signature.
-	denied := e != nil && e.Status == http.StatusForbidden && feature != featurePathKeys
+	denied := e != nil && e.Status == http.StatusForbidden && !e.Temporary() && feature != featurePathKeys
 	switch {
 	case err == nil:
 	case errors.Is(err, errIgnored), e != nil && !denied && !isTemporary(err), denied && slices.Contains(p.link.Site.Rejects, feature):
@@ -157,14 +155,9 @@ func (p *prober) try(ctx context.Context, feature string, run func(context.Conte
 	return nil
 }
 
-// retryOnDisconnect is the function of that name, and notes whether a response was lost.
-func (p *prober) retryOnDisconnect(ctx context.Context, run func() error) error {
-	return retryOnDisconnect(ctx, func() error {
-		err := run()
-		p.lost = p.lost || errors.As(err, &linkError{})
-		return err
-	})
-}
+// conflictsWithItself reports whether a write has failed because its own earlier attempt had arrived. No other client
+// writes the probe's keys.
+func conflictsWithItself(err error) bool { return wasRepeated(err) && isWriteConflict(err) }
 
 func expect(ok bool, err error) error {
 	if err == nil && !ok {
@@ -239,7 +232,7 @@ func (p *prober) storeParts(ctx context.Context, name string, checksums bool, co
 	if err == nil {
 		_, err = b.complete(ctx, u, []part{first}, condition)
 	}
-	if err != nil {
+	if completed := wasRepeated(err) && client.HasCode(err, "NoSuchUpload"); err != nil && !completed {
 		return nil, err
 	}
 	r, err := p.head(ctx, key)
@@ -333,25 +326,30 @@ func (p *prober) testPathKeys(ctx context.Context) error {
 // testConditions tries both conditions with a kind of write, each when it is true and when it is false.
 func (p *prober) testConditions(ctx context.Context, name string, write func(http.Header) (*remoteObject, error)) error {
 	absent := http.Header{"If-None-Match": {"*"}}
-	r, err := write(absent)
+	succeed := func(condition http.Header) (*remoteObject, error) {
+		r, err := write(condition)
+		if conflictsWithItself(err) {
+			r, err = p.head(ctx, p.prefix+name)
+		}
+		return r, expect(r != nil, err)
+	}
+	r, err := succeed(absent)
 	if err == nil {
-		_, err = write(http.Header{"If-Match": {r.etag}})
+		_, err = succeed(http.Header{"If-Match": {r.etag}})
 	}
 	if err != nil {
 		return err
 	}
 	for _, condition := range []http.Header{absent, {"If-Match": {wrongETag}}} {
-		if err := p.retryOnDisconnect(ctx, func() error {
-			_, err := write(condition)
-			return expectRefused(err)
-		}); err != nil {
+		_, err := write(condition)
+		if err := expectRefused(err); err != nil {
 			return err
 		}
 	}
-	if err := p.retryOnDisconnect(ctx, func() error { return p.delete(ctx, name, nil) }); err != nil {
+	if err := p.delete(ctx, name, nil); err != nil {
 		return err
 	}
-	_, err = write(absent) // a delete marker must count as no object
+	_, err = succeed(absent) // a delete marker must count as no object
 	return err
 }
 
@@ -374,7 +372,11 @@ func (p *prober) testConditionalDelete(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return p.delete(ctx, "if-delete", http.Header{"If-Match": {r.etag}})
+	if err := p.delete(ctx, "if-delete", http.Header{"If-Match": {r.etag}}); !conflictsWithItself(err) {
+		return err
+	}
+	r, err = p.head(ctx, p.prefix+"if-delete")
+	return expect(r == nil, err)
 }
 
 func (p *prober) delete(ctx context.Context, name string, condition http.Header) error {
@@ -385,17 +387,28 @@ func (p *prober) delete(ctx context.Context, name string, condition http.Header)
 	return err
 }
 
-// findLost notes the probe's versions and delete markers that a listing shows. Not every store or user can list them.
+// findLost notes the versions, delete markers and uploads that attempts without a response have created, as far as
+// listings show them. Not every store or user can list them.
 func (p *prober) findLost(ctx context.Context) {
 	type listed struct {
-		Key string
-		ID  string `xml:"VersionId"`
+		Key    string
+		ID     string `xml:"VersionId"`
+		Upload string `xml:"UploadId"`
 	}
-	var out struct{ Version, DeleteMarker []listed }
-	_, _ = p.doXML(ctx, &site.Request{Method: http.MethodGet, Query: "versions=&prefix=" + sigv4.EscapeQuery(p.root)}, &out)
+	var out struct{ Version, DeleteMarker, Upload []listed }
+	for _, listing := range []string{"versions=", "uploads="} {
+		_, _ = p.doXML(ctx, &site.Request{Method: http.MethodGet, Query: listing + "&prefix=" + sigv4.EscapeQuery(p.root)}, &out)
+	}
 	for _, v := range append(out.Version, out.DeleteMarker...) {
-		if strings.HasPrefix(v.Key, p.root) {
+		known := v.ID == "null" && slices.Contains(p.created, object{key: v.Key}) // its ID would need another permission
+		if strings.HasPrefix(v.Key, p.root) && !known {
 			p.recordCreated(v.Key, http.Header{"X-Amz-Version-Id": {v.ID}})
+		}
+	}
+	for _, u := range out.Upload {
+		known := slices.ContainsFunc(p.uploads, func(own *multipart) bool { return own.id == u.Upload })
+		if strings.HasPrefix(u.Key, p.root) && !known {
+			p.uploads = append(p.uploads, &multipart{key: u.Key, id: u.Upload})
 		}
 	}
 }
@@ -405,13 +418,11 @@ func (p *prober) cleanUp(ctx context.Context) (first error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	failed := func(err error) bool { return err != nil && statusOf(err) != http.StatusNotFound }
+	p.findLost(ctx)
 	for _, u := range p.uploads {
-		if err := retryOnDisconnect(ctx, func() error { return p.abort(ctx, u) }); failed(err) {
+		if err := p.abort(ctx, u); failed(err) {
 			first = cmp.Or(first, err)
 		}
-	}
-	if p.lost {
-		p.findLost(ctx)
 	}
 	if p.locked && len(p.created) > 0 {
 		time.Sleep(probeRetention + time.Second)
@@ -421,13 +432,11 @@ func (p *prober) cleanUp(ctx context.Context) (first error) {
 		if o.version != "" {
 			r.Query = "versionId=" + sigv4.EscapeQuery(o.version)
 		}
-		if err := retryOnDisconnect(ctx, func() (err error) {
-			// Cloudflare R2 returns version IDs, but has no versions and accepts none.
-			if _, _, err = p.do(ctx, r); statusOf(err) == http.StatusNotImplemented && r.Query != "" {
-				_, _, err = p.do(ctx, &site.Request{Method: http.MethodDelete, Key: o.key})
-			}
-			return err
-		}); failed(err) {
+		_, _, err := p.do(ctx, r)
+		if statusOf(err) == http.StatusNotImplemented && r.Query != "" { // Cloudflare R2 returns version IDs, but accepts none
+			_, _, err = p.do(ctx, &site.Request{Method: http.MethodDelete, Key: o.key})
+		}
+		if failed(err) {
 			first = cmp.Or(first, err)
 		}
 	}

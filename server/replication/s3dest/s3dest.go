@@ -28,8 +28,6 @@ import (
 const (
 	keyConcurrency   = 8       // of one batch or page
 	documentBytesMax = 8 << 20 // a page of 1,000 encoded keys has up to half of this
-	reconnectTries   = 3
-	reconnectWindow  = 5 * time.Second
 )
 
 // Features that a store may reject. The names are stored in site.Site.Rejects.
@@ -56,11 +54,13 @@ type bucket struct {
 
 	allowUnencrypted bool  // see site.Site
 	guard            Guard // may be nil
+	// scratch means that only the probe's own objects are written, of which a second version does no harm.
+	scratch bool
 }
 
 // Open returns a bucket of an S3 store as a destination.
 func Open(link *site.Link, name string) replicate.Destination {
-	return &bucket{link, name, link.Site.Rejects, link.Site.AllowUnencrypted, nil}
+	return &bucket{link: link, name: name, rejects: link.Site.Rejects, allowUnencrypted: link.Site.AllowUnencrypted}
 }
 
 func (b *bucket) supports(feature string) bool { return !slices.Contains(b.rejects, feature) }
@@ -115,19 +115,10 @@ type linkError struct{ error }
 
 func (e linkError) Unwrap() error { return e.error }
 
-// retryOnDisconnect repeats an operation that has lost its connection at an early stage. Some stores close a connection
-// without notice after they have rejected a request, and that hits the next one.
-func retryOnDisconnect(ctx context.Context, run func() error) error {
-	for try, began := 1, time.Now(); ; try++ {
-		if err := run(); !errors.As(err, &linkError{}) || try == reconnectTries || time.Since(began) > reconnectWindow || ctx.Err() != nil {
-			return err
-		}
-	}
-}
-
 // do sends a request to the bucket.
 func (b *bucket) do(ctx context.Context, r *site.Request) (http.Header, []byte, error) {
 	r.Bucket = b.name
+	r.Idempotent = r.Idempotent || b.scratch
 	header, body, err := b.link.Do(ctx, r, documentBytesMax)
 	if own := (*client.StreamError)(nil); err != nil && client.AsError(err) == nil && !errors.As(err, &own) {
 		err = linkError{err}
@@ -158,7 +149,13 @@ func statusOf(err error) int {
 // isTemporary reports whether the store has responded with an error that usually ends by itself.
 func isTemporary(err error) bool {
 	e := client.AsError(err)
-	return e != nil && (e.Temporary() || e.Code == "RequestTimeout")
+	return e != nil && e.Temporary()
+}
+
+// wasRepeated reports whether an earlier attempt of a request may have taken effect in spite of the response in err.
+func wasRepeated(err error) bool {
+	e := client.AsError(err)
+	return e != nil && e.Repeated
 }
 
 // isWriteConflict reports whether a write has failed because another one came first.

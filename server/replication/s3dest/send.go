@@ -38,7 +38,7 @@ func (b *bucket) Send(ctx context.Context, src *replicate.Source, changes []*rep
 	for _, name := range names {
 		sends.Go(func() error {
 			t := &transfer{bucket: b, src: src, key: name}
-			err := retryOnDisconnect(sending, func() error { return t.run(sending, byKey[name]) })
+			err := t.run(sending, byKey[name])
 			if e := client.AsError(err); errors.As(err, &linkError{}) || e != nil && e.Overloaded() {
 				return err
 			}
@@ -124,9 +124,11 @@ func (t *transfer) converge(ctx context.Context) error {
 		default:
 			return errs.New(errs.Busy, "replicate", "", "the copy still differs after several writes: either the key changes constantly, or the site does not keep its tags, locks or deletion")
 		}
-		if err := step(); errors.Is(err, ErrLeave) {
+		switch err := step(); {
+		case errors.Is(err, ErrLeave):
 			return nil
-		} else if err != nil && !isWriteConflict(err) {
+		case writes == 0 && errors.As(err, &linkError{}): // only the next look shows whether it has arrived
+		case err != nil && !isWriteConflict(err):
 			return err
 		}
 	}

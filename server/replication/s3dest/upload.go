@@ -239,17 +239,9 @@ func (b *bucket) complete(ctx context.Context, u *multipart, parts []part, heade
 	if err != nil {
 		return "", err
 	}
-	var out struct{ ETag, Code, Message string }
-	if u.completed, err = b.doXML(ctx, &site.Request{Method: http.MethodPost, Key: u.key, Query: u.query(), Header: header, Body: body}, &out); err != nil {
-		return "", err
-	}
-	switch out.Code { // S3 sends its status before it knows the result
-	case "":
-		return out.ETag, nil
-	case "PreconditionFailed":
-		return "", &site.Error{Status: http.StatusPreconditionFailed, Code: out.Code}
-	}
-	return "", &site.Error{Status: http.StatusInternalServerError, Code: out.Code, Message: out.Message}
+	var out struct{ ETag string }
+	u.completed, err = b.doXML(ctx, &site.Request{Method: http.MethodPost, Key: u.key, Query: u.query(), Header: header, Body: body}, &out)
+	return out.ETag, err
 }
 
 // findUpload returns the upload of a key that has one of these labels, or nil. It aborts the key's other uploads that
@@ -308,7 +300,7 @@ func (b *bucket) listParts(ctx context.Context, u *multipart) error {
 }
 
 func (b *bucket) abort(ctx context.Context, u *multipart) error {
-	_, _, err := b.do(ctx, &site.Request{Method: http.MethodDelete, Key: u.key, Query: u.query()})
+	_, _, err := b.do(ctx, &site.Request{Method: http.MethodDelete, Key: u.key, Query: u.query(), Idempotent: true})
 	return err
 }
 

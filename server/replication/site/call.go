@@ -8,10 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptrace"
 	"strings"
-	"sync/atomic"
-	"syscall"
 
 	"cairn/proto/sitepb"
 )
@@ -74,20 +71,8 @@ func (l *Link) encode(ctx context.Context, c *Call) ([]byte, error) {
 	return sitepb.WithFence(message, fence)
 }
 
-// doWithReconnect repeats a request that has failed on an idle connection, because a site that was reset has forgotten
-// all of them. Every call may be repeated. A stream is left to its sender.
-func (l *Link) doWithReconnect(ctx context.Context, r *Request) (http.Header, []byte, error) {
-	var idle atomic.Bool
-	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) { idle.Store(c.WasIdle) }})
-	header, out, err := l.Do(traced, r, sitepb.BatchBytesMax)
-	if r.Stream != nil || !idle.Load() || !errors.Is(err, syscall.ECONNRESET) {
-		return header, out, err
-	}
-	l.transport.CloseIdleConnections()
-	return l.Do(ctx, r, sitepb.BatchBytesMax)
-}
-
-// Call makes a call and decodes the response into c.Out.
+// Call makes a call and decodes the response into c.Out. Every call may be repeated, but only a lost connection causes
+// that here. After an error response, the caller's queue or schedule decides, and gets a new fence.
 func (l *Link) Call(ctx context.Context, c *Call) error {
 	message, err := l.encode(ctx, c)
 	if err != nil {
@@ -101,7 +86,7 @@ func (l *Link) Call(ctx context.Context, c *Call) error {
 	for _, data := range c.Data {
 		body = append(body, data...)
 	}
-	r := &Request{Method: http.MethodPost, Bucket: c.Bucket, Query: "replica=" + c.Name, Body: body}
+	r := &Request{Method: http.MethodPost, Bucket: c.Bucket, Query: "replica=" + c.Name, Body: body, Idempotent: true}
 	if c.Stream != nil {
 		r.Body, r.Size, r.Stream = nil, int64(len(body))+c.Size, func(w io.Writer) error {
 			if _, err := w.Write(body); err != nil {
@@ -110,7 +95,7 @@ func (l *Link) Call(ctx context.Context, c *Call) error {
 			return c.Stream(w)
 		}
 	}
-	header, out, err := l.doWithReconnect(ctx, r)
+	header, out, err := l.WithPatience(0).Do(ctx, r, sitepb.BatchBytesMax)
 	var e *Error
 	switch {
 	case errors.As(err, &e) && (e.Status == http.StatusPreconditionFailed || e.Status == http.StatusMethodNotAllowed || e.Code == "MalformedPOSTRequest" || e.Code == "RequestIsNotMultiPartContent"):

@@ -12,6 +12,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/sitepb"
+	"cairn/s3api/client"
 )
 
 const (
@@ -34,11 +35,7 @@ type TestResult struct {
 // Test checks that a site is reachable, accepts its keys, is another store than own, and has about the same time. It
 // changes nothing. A site of kind S3 is asked about a bucket. Explain turns an error into advice.
 func (r *Registry) Test(ctx context.Context, s Site, own, bucket string) (TestResult, error) {
-	t, err := r.testOnce(ctx, s, bucket)
-	if e := (*Error)(nil); errors.As(err, &e) && wrongRegion(e) && e.Region != s.Region {
-		s.Region = e.Region
-		t, err = r.testOnce(ctx, s, bucket)
-	}
+	t, err := r.contact(ctx, s, bucket)
 	switch {
 	case err != nil:
 		return t, err
@@ -50,17 +47,21 @@ func (r *Registry) Test(ctx context.Context, s Site, own, bucket string) (TestRe
 	return t, nil
 }
 
-func (r *Registry) testOnce(ctx context.Context, s Site, bucket string) (TestResult, error) {
+func (r *Registry) contact(ctx context.Context, s Site, bucket string) (TestResult, error) {
 	l, err := r.TemporaryLink(s)
 	if err != nil {
 		return TestResult{}, err
 	}
 	defer l.Close()
-	t := TestResult{Region: s.Region}
-	if s.Kind == S3 {
-		return t, l.testS3(ctx, bucket, &t)
+	var t TestResult
+	if l = l.WithPatience(client.LongPatience); s.Kind == S3 {
+		err = l.testS3(ctx, bucket, &t)
+	} else {
+		err = l.testCairn(ctx, &t)
 	}
-	return t, l.testCairn(ctx, &t)
+	l.AdoptRegion(bucket, "")
+	t.Region = l.Site.Region
+	return t, err
 }
 
 // doTimed sends a request without a body, and records how long it took.

@@ -37,21 +37,16 @@ func causeOfResponse(e *Error) string {
 		return "the user at the site lacks a permission: give it the policy from docs/replication.md"
 	case e.Code == "NoSuchBucket":
 		return "the destination bucket does not exist: create it there, with versioning"
-	case e.Status == http.StatusMovedPermanently && e.Region != "":
+	case e.OtherRegion() != "":
 		return "the bucket is in region " + e.Region + ", which has another endpoint: at AWS, use https://s3." + e.Region + ".amazonaws.com"
-	case wrongRegion(e):
-		return "the site is in region " + e.Region + ": register it again with --replace"
 	case e.Status == http.StatusInsufficientStorage:
 		return "the site is full: add drives there, or delete objects"
+	case e.Overloaded() && e.Status < http.StatusInternalServerError:
+		return "the site limits the rate of requests: try again later, or raise its limit"
 	case e.Status >= http.StatusInternalServerError && e.Status != http.StatusNotImplemented:
 		return "the site is unavailable: check its status"
 	}
 	return ""
-}
-
-// wrongRegion reports whether the site has rejected the region of the signature, and named the right one.
-func wrongRegion(e *Error) bool {
-	return e.Region != "" && (e.Code == "AuthorizationHeaderMalformed" || e.Code == "InvalidRegion" || e.Code == "PermanentRedirect")
 }
 
 // hasDottedBucket reports whether a wildcard of the certificate would match the host if it could include dots.

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"syscall"
 	"time"
 
 	"golang.org/x/net/http/httpproxy"
@@ -67,7 +68,7 @@ func NewLink(s Site, dial Dial, now func() time.Time) (*Link, error) {
 		t.TLSClientConfig.RootCAs = x509.NewCertPool()
 		t.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(s.CA))
 	}
-	c := client.New(endpoint, s.Region, sigv4.Keys{AccessKey: s.AccessKey, SecretKey: s.SecretKey}, nil, now)
+	c := client.New(endpoint, s.Region, sigv4.Keys{AccessKey: s.AccessKey, SecretKey: s.SecretKey, Token: s.SessionToken}, nil, now)
 	c.VirtualHost = s.VirtualHost
 	return &Link{Site: s, client: *c, transport: t, limit: newRateLimit(s.BytesPerSecond)}, nil
 }
@@ -104,6 +105,24 @@ func (l *Link) roundTrip(req *http.Request, r *Request) (*http.Response, error) 
 	return l.transport.RoundTrip(req)
 }
 
+// WithPatience returns a link that shares everything with l, except its client.Client.Patience.
+func (l *Link) WithPatience(patience time.Duration) *Link {
+	other := *l
+	other.client.Patience = patience
+	return &other
+}
+
+// AdoptRegion sets the region of a site that is about to be registered, if its endpoint has asked for another one in a
+// request for one of these buckets. The link must not be in concurrent use.
+func (l *Link) AdoptRegion(buckets ...string) {
+	for _, bucket := range buckets {
+		if region := l.client.EndpointRegion(bucket); region != l.client.Region {
+			l.Site.Region, l.client.Region = region, region
+			return
+		}
+	}
+}
+
 // Close closes the idle connections. Requests in progress continue.
 func (l *Link) Close() { l.transport.CloseIdleConnections() }
 
@@ -130,10 +149,15 @@ func checkGuard(ctx context.Context) error {
 
 // Do is client.Client.Do within the guard of ctx. Only the body of the request counts against the bandwidth limit.
 func (l *Link) Do(ctx context.Context, r *Request, bytesMax int64) (http.Header, []byte, error) {
-	if err := checkGuard(ctx); err != nil {
-		return nil, nil, err
+	c := l.clientFor(r, false)
+	send := c.Transport
+	c.Transport = func(req *http.Request) (*http.Response, error) {
+		if err := checkGuard(ctx); err != nil { // for each attempt: it may have changed during a pause
+			return nil, err
+		}
+		return send(req)
 	}
-	return l.clientFor(r, false).Do(ctx, r, bytesMax)
+	return c.Do(ctx, r, bytesMax)
 }
 
 // Open is client.Client.Open. The body of the response counts against the bandwidth limit.
@@ -160,6 +184,9 @@ func (l *Link) clientFor(r *Request, limitResponse bool) *client.Client {
 		resp, err := l.roundTrip(req, r)
 		if err != nil {
 			defer cancel(nil)
+			if errors.Is(err, syscall.ECONNRESET) { // a site that was reset has forgotten all connections
+				l.transport.CloseIdleConnections()
+			}
 			return nil, cmp.Or(context.Cause(ctx), err)
 		}
 		body := &responseBody{ReadCloser: resp.Body, ctx: ctx, cancel: cancel, stall: stall}

@@ -45,9 +45,13 @@ type Registry struct {
 type row struct {
 	Site   Site   `json:"site"`
 	Sealed []byte `json:"sealed"` // Site.SecretKey
+	// SealedToken is Site.SessionToken, if there is one. Format 7.
+	SealedToken []byte `json:"sealed_token,omitempty"`
 }
 
 func secretPurpose(name string) string { return "secret key of site " + name }
+
+func tokenPurpose(name string) string { return "session token of site " + name }
 
 // New returns a Registry.
 func New(cfg Config) *Registry { return &Registry{cfg: cfg, links: map[string]*Link{}} }
@@ -62,6 +66,10 @@ func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 		return err
 	}
 	s.Added = r.cfg.Now().UTC().Truncate(time.Second)
+	stored := &row{Site: s, Sealed: key.Seal([]byte(s.SecretKey), secretPurpose(s.Name))}
+	if s.SessionToken != "" {
+		stored.SealedToken = key.Seal([]byte(s.SessionToken), tokenPurpose(s.Name))
+	}
 	return rows.Change(ctx, r.cfg.Meta, "site", func(t *rows.Tx) error {
 		store, err := t.Reader.Store()
 		if err != nil {
@@ -76,12 +84,15 @@ func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 			return err
 		case store.GetStoreFormat() < uint32(cluster.Format3):
 			return errs.New(errs.NotImplemented, "site", s.Name, "the store is not ready for replication: finish its upgrade with 'cairn cluster finalize'")
+		case s.SessionToken != "" && store.GetStoreFormat() < uint32(cluster.Format7):
+			const why = "the store cannot keep a session token yet: finish its upgrade with 'cairn cluster finalize'"
+			return errs.New(errs.NotImplemented, "site", s.Name, why)
 		case exists && !replace:
 			return errs.New(errs.InvalidState, "site", s.Name, "the site exists: add --replace to change it")
 		case !exists && len(all) >= SitesMax:
 			return errs.Newf(errs.EntityTooLarge, "site", s.Name, "a store has at most %d sites: remove one first", SitesMax)
 		}
-		return t.Put(prefix+s.Name, &row{Site: s, Sealed: key.Seal([]byte(s.SecretKey), secretPurpose(s.Name))})
+		return t.Put(prefix+s.Name, stored)
 	})
 }
 
@@ -144,10 +155,14 @@ func (r *Registry) Get(ctx context.Context, name string) (Site, error) {
 		return Site{}, err
 	}
 	secret, err := key.Open(stored.Sealed, secretPurpose(name))
+	var token []byte
+	if err == nil && stored.SealedToken != nil {
+		token, err = key.Open(stored.SealedToken, tokenPurpose(name))
+	}
 	if err != nil {
 		return Site{}, errs.New(errs.Corrupt, "site", name, "its secret key cannot be decrypted: register the site again with --replace")
 	}
-	stored.Site.SecretKey = string(secret)
+	stored.Site.SecretKey, stored.Site.SessionToken = string(secret), string(token)
 	return stored.Site, nil
 }
 

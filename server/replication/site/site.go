@@ -3,7 +3,7 @@
 //
 // Sites are rows of the system group (package rows), and so are part of backups:
 //
-//	sites/NAME    Site, with its secret key sealed like the secrets of users
+//	sites/NAME    Site, with its secret key and session token sealed like the secrets of users
 package site
 
 import (
@@ -32,8 +32,10 @@ type Site struct {
 	Region    string `json:"region"`
 	AccessKey string `json:"access_key"`
 	SecretKey string `json:"-"`
-	CA        string `json:"ca,omitempty"`        // PEM; empty: the system's authorities
-	Plaintext bool   `json:"plaintext,omitempty"` // the operator has allowed an endpoint without TLS
+	// SessionToken belongs to temporary credentials. It is secret.
+	SessionToken string `json:"-"`
+	CA           string `json:"ca,omitempty"`        // PEM; empty: the system's authorities
+	Plaintext    bool   `json:"plaintext,omitempty"` // the operator has allowed an endpoint without TLS
 	// VirtualHost puts the bucket into the host name instead of the path.
 	VirtualHost bool `json:"virtual_host,omitempty"`
 	// AllowUnencrypted lets an S3 store that cannot encrypt get encrypted versions without encryption.
@@ -47,9 +49,10 @@ type Site struct {
 
 // Limits of sites.
 const (
-	nameBytesMax = 32
-	textBytesMax = 1024
-	caBytesMax   = 64 << 10
+	nameBytesMax  = 32
+	textBytesMax  = 1024
+	caBytesMax    = 64 << 10
+	tokenBytesMax = 16 << 10
 	// BytesPerSecondMin is the lowest limit. S3 stores disconnect clients that are much slower.
 	BytesPerSecondMin = 16 << 10
 )
@@ -84,6 +87,8 @@ func (s *Site) Check() error {
 		return invalid("specify the region, and the access key and secret key of a user at the site")
 	case strings.ContainsFunc(s.AccessKey+s.Region, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == '/' || r == ',' }):
 		return invalid("the access key or the region contains a space or another invalid character")
+	case len(s.SessionToken) > tokenBytesMax || strings.ContainsFunc(s.SessionToken, func(r rune) bool { return r <= ' ' || r >= 0x7f }):
+		return invalid("the session token has more than %d bytes, or contains a space or another invalid character", tokenBytesMax)
 	case s.CA != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(s.CA)):
 		return invalid("the CA file contains no certificate in PEM format")
 	case s.BytesPerSecond != 0 && s.BytesPerSecond < BytesPerSecondMin:

@@ -5,7 +5,6 @@ package imports
 import (
 	"context"
 	"crypto/md5"
-	"encoding/base64"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -34,7 +33,7 @@ func newClient(t *testing.T, at site.Site, dial site.Dial) client {
 		t.Fatal(err)
 	}
 	t.Cleanup(link.Close)
-	return client{t, link}
+	return client{t, link.WithPatience(0)}
 }
 
 // statusOf returns the status of an error response, or 0.
@@ -51,10 +50,6 @@ func request(method, path, query string, body []byte, headers ...string) *site.R
 	r := &site.Request{Method: method, Bucket: bucket, Key: key, Query: query, Body: body, Header: http.Header{}}
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
-	}
-	if len(body) > 0 {
-		sum := md5.Sum(body)
-		r.Header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum[:]))
 	}
 	return r
 }

@@ -5,11 +5,8 @@ package sites
 import (
 	"bytes"
 	"cmp"
-	"crypto/md5"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -66,11 +63,6 @@ func (m *mirror) rules() *metapb.ReplicationConfig { return everything(&place{na
 
 func (m *mirror) try(r *site.Request) (http.Header, []byte, error) {
 	r.Bucket = cmp.Or(r.Bucket, bucket)
-	sum, header := md5.Sum(r.Body), http.Header{}
-	if maps.Copy(header, r.Header); len(r.Body) > 0 {
-		header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum[:]))
-	}
-	r.Header = header
 	return m.link.Do(m.Context(), r, 100<<20)
 }
 

@@ -3,14 +3,10 @@
 package sites
 
 import (
-	"bytes"
-	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,154 +14,67 @@ import (
 	"time"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/sigv4"
 	"cairn/server/replication/s3dest"
 	"cairn/server/replication/site"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/provider"
 	"cairn/test/testkit/tier"
 )
 
-// profile makes a cairn store behave like another one. None of these stores was run: each habit is taken from the
-// source next to it.
-type profile struct {
-	// refuses returns the error for a request, or 0.
-	refuses func(*http.Request) (status int, code string)
-	// completes reports whether an upload can be completed with these parts. It has uploaded parts in all.
-	completes func(sizes []int64, uploaded int) bool
-	// head changes the response to HEAD for an object.
-	head func(*http.Request, http.Header)
-
-	rejects string // what the probe must find, apart from onlyRejected
+// wantRejects returns what the probe must find at a provider, apart from onlyRejected.
+func wantRejects(p provider.Profile) string {
+	return map[string]string{
+		provider.Cloudflare().Name: "sha256-checksums tags",
+		provider.Backblaze().Name:  "tags conditional-put conditional-multipart conditional-delete without-header:Cache-Control",
+		provider.Google().Name: "conditional-put conditional-multipart conditional-delete " +
+			"without-header:Cache-Control header:Expires without-header:Expires",
+		provider.Ceph().Name: "unlisted-parts",
+	}[p.Name]
 }
 
-func profiles() map[string]profile {
-	return map[string]profile{
-		"Cloudflare R2": {
-			// A PUT returns a version ID (github.com/rustfs/rustfs/issues/7999), which no request may use.
-			refuses: func(r *http.Request) (int, string) {
-				if r.URL.Query().Has("versionId") {
-					return http.StatusNotImplemented, "NotImplemented"
-				}
-				return 0, ""
-			},
-			head: func(_ *http.Request, h http.Header) { h.Del("X-Amz-Version-Id") },
-			// developers.cloudflare.com/r2/objects/multipart-objects
-			completes: func(sizes []int64, _ int) bool {
-				last := len(sizes) - 1
-				return sizes[last] <= sizes[0] && len(slices.Compact(sizes[:last])) <= 1
-			},
-		},
-		"Backblaze B2": {
-			// backblaze.com/apidocs/s3-head-object
-			head: func(_ *http.Request, h http.Header) {
-				if h["Cache-Control"] == nil {
-					h.Set("Cache-Control", "max-age=0, no-cache, no-store")
-				}
-			},
-			rejects: "without-header:Cache-Control",
-		},
-		"Google Cloud Storage": {
-			head: func(r *http.Request, h http.Header) {
-				// github.com/googleapis/google-cloud-node/issues/1087 and github.com/GoogleCloudPlatform/gsutil/issues/21 show
-				// these for public objects. That private ones get them too is an assumption.
-				if h["Cache-Control"] == nil {
-					h.Set("Cache-Control", "private, max-age=0")
-				}
-				h.Set("Expires", time.Now().UTC().Format(http.TimeFormat))
-				// cloud.google.com/storage/docs/transcoding
-				if h.Get("Content-Encoding") == "gzip" && !strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
-					h.Del("Content-Encoding")
-					h.Del("Content-Length")
-				}
-			},
-			rejects: "without-header:Cache-Control header:Expires without-header:Expires",
-		},
-		"Ceph": {
-			// RadosMultipartUpload::complete in src/rgw/driver/rados/rgw_sal_rados.cc of github.com/ceph/ceph, commit 0059d5b9
-			completes: func(sizes []int64, uploaded int) bool { return len(sizes) == uploaded },
-			rejects:   "unlisted-parts",
-		},
-	}
-}
-
-// mock serves a store with a profile.
+// mock serves a store as a provider, and counts the data that arrives.
 type mock struct {
-	profile
+	*provider.Server
 	store *place
-	fails atomic.Pointer[func(*http.Request) bool] // the requests that get a 500
 
-	mu    sync.Mutex
-	parts map[string]map[int]int64 // sizes by upload and number
-	puts  map[string]int           // of data, by key
+	mu   sync.Mutex
+	puts map[string]int // by key
 }
 
-func newMock(store *place, p profile) *mock {
-	m := &mock{profile: p, store: store, parts: map[string]map[int]int64{}, puts: map[string]int{}}
+func newMock(store *place, p provider.Profile) *mock {
+	keys := sigv4.Keys{AccessKey: "replicator", SecretKey: store.secret}
+	m := &mock{Server: provider.New(p, keys), store: store, puts: map[string]int{}}
 	store.intercept(m.intercept)
 	return m
 }
 
 func (m *mock) intercept(w http.ResponseWriter, r *http.Request) bool {
-	if _, passed := w.(*httptest.ResponseRecorder); passed {
-		return false
-	}
-	if status, code := m.refusal(r); status != 0 {
-		_, _ = io.Copy(io.Discard, r.Body)
-		w.WriteHeader(status)
-		_, _ = io.WriteString(w, "<Error><Code>"+code+"</Code></Error>")
+	if _, passed := w.(*httptest.ResponseRecorder); !passed {
+		m.Serve(w, r, m.store)
 		return true
 	}
-	if r.Method != http.MethodHead || m.head == nil {
-		return false
+	if r.Method == http.MethodPut && (r.URL.RawQuery == "" || r.ContentLength > 1<<20) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.puts[strings.TrimPrefix(r.URL.Path, "/"+bucket+"/")]++
 	}
-	got := httptest.NewRecorder()
-	m.store.ServeHTTP(got, r)
-	for name, values := range got.Result().Header {
-		w.Header()[http.CanonicalHeaderKey(name)] = values
-	}
-	if got.Code == http.StatusOK {
-		m.head(r, w.Header())
-	}
-	w.WriteHeader(got.Code)
-	return true
+	return false
 }
 
-func (m *mock) refusal(r *http.Request) (status int, code string) {
-	if fails := m.fails.Load(); fails != nil && (*fails)(r) {
-		return http.StatusInternalServerError, "InternalError"
-	}
-	if m.refuses != nil {
-		if status, code = m.refuses(r); status != 0 {
-			return status, code
+// refuse gives a response to the requests that match.
+func (m *mock) refuse(with provider.Refusal, matches func(*http.Request) bool) {
+	m.SetFault(func(r *http.Request) *provider.Refusal {
+		if matches(r) {
+			return &with
 		}
-	}
-	var body []byte
-	if r.Method == http.MethodPost {
-		body, _ = io.ReadAll(r.Body)
-		r.Body = io.NopCloser(bytes.NewReader(body))
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	id := r.URL.Query().Get("uploadId")
-	if m.parts[id] == nil {
-		m.parts[id] = map[int]int64{}
-	}
-	switch number, _ := strconv.Atoi(r.URL.Query().Get("partNumber")); {
-	case r.Method == http.MethodPut:
-		if m.parts[id][number] = r.ContentLength; r.URL.RawQuery == "" || r.ContentLength > 1<<20 {
-			m.puts[strings.TrimPrefix(r.URL.Path, "/"+bucket+"/")]++
-		}
-	case r.Method == http.MethodPost && id != "" && m.completes != nil:
-		var sizes []int64
-		for _, listed := range regexp.MustCompile(`<PartNumber>(\d+)`).FindAllSubmatch(body, -1) {
-			number, _ = strconv.Atoi(string(listed[1]))
-			sizes = append(sizes, m.parts[id][number])
-		}
-		if !m.completes(sizes, len(m.parts[id])) {
-			return http.StatusBadRequest, "InvalidPart"
-		}
-	}
-	return 0, ""
+		return nil
+	})
+}
+
+func internalError() provider.Refusal {
+	return provider.Refusal{Status: http.StatusInternalServerError, Code: "InternalError"}
 }
 
 func (m *mock) sent() map[string]int {
@@ -176,24 +85,24 @@ func (m *mock) sent() map[string]int {
 
 // failing makes the requests fail whose query contains a text, until the result is called.
 func (m *mock) failing(method, query string) (stop func()) {
-	m.fails.Store(new(func(r *http.Request) bool {
+	m.refuse(internalError(), func(r *http.Request) bool {
 		fails := r.Method == method && strings.Contains(r.URL.RawQuery, query)
 		if fails {
 			time.Sleep(5 * time.Second) // other parts arrive meanwhile
 		}
 		return fails
-	}))
-	return func() { m.fails.Store(nil) }
+	})
+	return func() { m.SetFault(nil) }
 }
 
 // profileWorld runs a test with a registered store that has a profile.
-func profileWorld(t *testing.T, p profile, test func(*mirror, *mock)) {
+func profileWorld(t *testing.T, p provider.Profile, test func(*mirror, *mock)) {
 	plainWorld(t, func(w *world, m *mirror) {
 		store := newMock(w.west, p)
 		rejects, err := s3dest.Probe(m.Context(), m.link, bucket)
 		m.must(err)
-		if got := strings.Join(slices.DeleteFunc(slices.Clone(rejects), func(f string) bool { return f == onlyRejected }), " "); got != p.rejects {
-			t.Errorf("rejects %q, want %q", got, p.rejects)
+		if got := strings.Join(slices.DeleteFunc(slices.Clone(rejects), func(f string) bool { return f == onlyRejected }), " "); got != wantRejects(p) {
+			t.Errorf("rejects %q, want %q", got, wantRejects(p))
 		}
 		if m.count("", "list-type=2", "<Key>")+m.uploads() != 0 {
 			t.Error("the probe has left something")
@@ -208,8 +117,8 @@ func profileWorld(t *testing.T, p profile, test func(*mirror, *mock)) {
 // sends nothing, and real differences still show.
 func TestEveryStoreProfileGetsEqualCopies(t *testing.T) {
 	tier.Integration(t)
-	for name, p := range profiles() {
-		t.Run(name, func(t *testing.T) {
+	for _, p := range provider.All() {
+		t.Run(p.Name, func(t *testing.T) {
 			profileWorld(t, p, func(m *mirror, store *mock) {
 				headers := func(name, value string) *metapb.Attributes {
 					return &metapb.Attributes{Headers: []*metapb.KV{{Name: name, Value: value}}}
@@ -251,7 +160,7 @@ func TestEveryStoreProfileGetsEqualCopies(t *testing.T) {
 // removed with its version.
 func TestUploadsResumeWithoutUnlistedParts(t *testing.T) {
 	tier.Integration(t)
-	profileWorld(t, profiles()["Ceph"], func(m *mirror, store *mock) {
+	profileWorld(t, provider.Ceph(), func(m *mirror, store *mock) {
 		parts := [][]byte{testkit.Content(1, 5<<20), testkit.Content(2, 5<<20), []byte("end")}
 		for key, step := range map[string][2]string{"part": {"PUT", "partNumber=2&"}, "completion": {"POST", "uploadId="}} {
 			stop := store.failing(step[0], step[1])
@@ -271,11 +180,11 @@ func TestUploadsResumeWithoutUnlistedParts(t *testing.T) {
 // TestUploadWithEvenPartsResumes: after the store has refused a version's own parts, they are not sent again.
 func TestUploadWithEvenPartsResumes(t *testing.T) {
 	tier.Integration(t)
-	profileWorld(t, profiles()["Cloudflare R2"], func(m *mirror, store *mock) {
+	profileWorld(t, provider.Cloudflare(), func(m *mirror, store *mock) {
 		var completions atomic.Int32
-		store.fails.Store(new(func(r *http.Request) bool {
+		store.refuse(internalError(), func(r *http.Request) bool {
 			return r.Method == http.MethodPost && r.URL.Query().Has("uploadId") && completions.Add(1) == 2
-		}))
+		})
 		m.putParts("uneven", nil, testkit.Content(1, 5<<20), testkit.Content(2, 5<<20+1))
 		m.drain()
 		if m.wantDifferences(); store.sent()["uneven"] != 3 || m.uploads() != 0 {
@@ -288,12 +197,10 @@ func TestUploadWithEvenPartsResumes(t *testing.T) {
 func TestDeniedFeatureIsLeftOutOnlyOnRequest(t *testing.T) {
 	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
-		newMock(w.west, profile{refuses: func(r *http.Request) (int, string) {
-			if r.URL.Query().Has("object-lock") || r.Header.Get("X-Amz-Server-Side-Encryption") == "AES256" {
-				return http.StatusForbidden, "AccessDenied"
-			}
-			return 0, ""
-		}})
+		denied := provider.Refusal{Status: http.StatusForbidden, Code: "AccessDenied"}
+		newMock(w.west, provider.Profile{}).refuse(denied, func(r *http.Request) bool {
+			return r.URL.Query().Has("object-lock") || r.Header.Get("X-Amz-Server-Side-Encryption") == "AES256"
+		})
 		for _, feature := range []string{"object-lock", "encryption"} {
 			if _, err := s3dest.Probe(m.Context(), m.link, bucket); err == nil || !strings.Contains(err.Error(), "--without "+feature) {
 				t.Fatalf("want an error that recommends --without %s, got %v", feature, err)

@@ -1,0 +1,126 @@
+package provider
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Profile is what a provider does differently from cairn. The zero value changes nothing. None of the providers was run:
+// each habit comes from the source next to it, or is marked as an assumption.
+type Profile struct {
+	Name   string
+	Server string // the value of that header
+
+	// Redirect is the status for a bucket of another region; 0: an account has only one region.
+	Redirect int
+	// KeyWriteInterval is the least time between two writes of a key. An earlier one gets 429.
+	KeyWriteInterval time.Duration
+	// Hiccups are the responses, in turn, to every HiccupEvery-th request.
+	Hiccups     []Refusal
+	HiccupEvery int
+
+	LockNeedsChecksum bool // an object or part with a retention, even the bucket's default, needs a checksum
+	OneChecksum       bool // Content-MD5 together with another checksum is an error
+	Generations       bool // versions are called generations, and have a listing of their own
+
+	UnknownParameters []string // of the query; they get 501
+	UnknownWrites     []string // headers of writes that get 501
+	IgnoredWrites     []string // headers of writes that have no effect
+
+	// Completes reports whether an upload can be completed with parts of these sizes. It has uploaded parts in all.
+	Completes func(sizes []int64, uploaded int) bool
+	// Head changes the successful response to a HEAD request for an object.
+	Head func(*http.Request, http.Header)
+}
+
+// All returns the profiles of all providers.
+func All() []Profile { return []Profile{AWS(), Backblaze(), Cloudflare(), Google(), Wasabi(), Ceph()} }
+
+// AWS returns the profile of Amazon S3, from its API reference (PutObject, error responses).
+func AWS() Profile {
+	return Profile{Name: "AWS", Server: "AmazonS3", Redirect: http.StatusMovedPermanently, LockNeedsChecksum: true}
+}
+
+// Backblaze returns the profile of Backblaze B2.
+func Backblaze() Profile {
+	return Profile{
+		Name: "Backblaze B2", Server: "nginx",
+		// Its article "What To Do When You Get a B2 503" calls both normal. Their frequency is exaggerated.
+		Hiccups: []Refusal{
+			{Status: http.StatusServiceUnavailable, Code: "ServiceUnavailable"},
+			{Status: http.StatusInternalServerError, Code: "InternalError"},
+		},
+		HiccupEvery: 17,
+		// Assumptions: it has AWS's rule for locks, and neither tags nor conditional writes.
+		LockNeedsChecksum: true,
+		UnknownWrites:     []string{"X-Amz-Tagging", "If-Match", "If-None-Match"},
+		// backblaze.com/apidocs/s3-head-object
+		Head: func(_ *http.Request, h http.Header) {
+			if h["Cache-Control"] == nil {
+				h.Set("Cache-Control", "max-age=0, no-cache, no-store")
+			}
+		},
+	}
+}
+
+// Cloudflare returns the profile of Cloudflare R2. Its buckets must not have versioning.
+func Cloudflare() Profile {
+	return Profile{
+		Name: "Cloudflare R2", Server: "cloudflare",
+		KeyWriteInterval: time.Second, // developers.cloudflare.com/r2/platform/limits
+		OneChecksum:      true,        // github.com/vectordotdev/vector/issues/23029
+		// developers.cloudflare.com/r2/api/s3/api. A PUT still returns a version ID (github.com/rustfs/rustfs/issues/7999).
+		UnknownParameters: []string{"versionId", "versions", "tagging"},
+		UnknownWrites:     []string{"X-Amz-Tagging"},
+		Head:              func(_ *http.Request, h http.Header) { h.Del("X-Amz-Version-Id") },
+		// developers.cloudflare.com/r2/objects/multipart-objects
+		Completes: func(sizes []int64, _ int) bool {
+			last := len(sizes) - 1
+			return sizes[last] <= sizes[0] && len(slices.Compact(sizes[:last])) <= 1
+		},
+	}
+}
+
+// Google returns the profile of the XML API of Google Cloud Storage.
+func Google() Profile {
+	return Profile{
+		Name: "Google Cloud Storage", Server: "UploadServer",
+		KeyWriteInterval: time.Second, // cloud.google.com/storage/quotas
+		Generations:      true,        // cloud.google.com/storage/docs/xml-api/get-bucket-list
+		// An assumption: for writes, it has conditions on generations instead.
+		IgnoredWrites: []string{"If-Match", "If-None-Match"},
+		Head: func(r *http.Request, h http.Header) {
+			// github.com/googleapis/google-cloud-node/issues/1087 and github.com/GoogleCloudPlatform/gsutil/issues/21 show
+			// these for public objects. That private ones get them too is an assumption.
+			if h["Cache-Control"] == nil {
+				h.Set("Cache-Control", "private, max-age=0")
+			}
+			h.Set("Expires", time.Now().UTC().Format(http.TimeFormat))
+			// cloud.google.com/storage/docs/transcoding
+			if h.Get("Content-Encoding") == "gzip" && !strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
+				h.Del("Content-Encoding")
+				h.Del("Content-Length")
+			}
+		},
+	}
+}
+
+// Wasabi returns the profile of Wasabi.
+func Wasabi() Profile {
+	return Profile{
+		Name: "Wasabi", Server: "WasabiS3",
+		// docs.wasabi.com/docs/rest-api-introduction. The frequency is exaggerated.
+		Hiccups:     []Refusal{{Status: http.StatusForbidden, Code: "RequestRateLimitExceeded"}},
+		HiccupEvery: 23,
+		// Assumptions:
+		Redirect: http.StatusTemporaryRedirect, LockNeedsChecksum: true,
+	}
+}
+
+// Ceph returns the profile of Ceph's gateway.
+func Ceph() Profile {
+	// RadosMultipartUpload::complete in src/rgw/driver/rados/rgw_sal_rados.cc of github.com/ceph/ceph, commit 0059d5b9
+	return Profile{Name: "Ceph", Server: "Ceph Object Gateway", Completes: func(sizes []int64, uploaded int) bool { return len(sizes) == uploaded }}
+}
