@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"encoding/json"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -31,8 +32,11 @@ type Error struct {
 // ParseError returns the error in a response with a status of 300 or above.
 func ParseError(status int, header http.Header, body []byte) *Error {
 	e := &Error{Status: status, Header: header, Body: body}
-	_ = xml.Unmarshal(body, e) // proxies and responses to HEAD have no such document
-	e.Region = cmp.Or(e.Region, header.Get("X-Amz-Bucket-Region"))
+	var admin struct{ Region string }
+	if xml.Unmarshal(body, e) != nil { // proxies and responses to HEAD have no such document
+		_ = json.Unmarshal(body, &admin) // MinIO's admin API responds with JSON
+	}
+	e.Region = cmp.Or(e.Region, admin.Region, header.Get("X-Amz-Bucket-Region"))
 	return e
 }
 

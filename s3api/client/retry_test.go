@@ -53,7 +53,8 @@ func (s *script) roundTrip(r *http.Request) (*http.Response, error) {
 
 func scripted(host string, responses ...string) (*Client, *script) {
 	s := &script{responses: responses}
-	return New(&url.URL{Scheme: "https", Host: host}, "us-east-1", sigv4.Keys{AccessKey: "key", SecretKey: "secret"}, s.roundTrip, time.Now), s
+	keys := sigv4.Keys{AccessKey: "key", SecretKey: "secret"}
+	return New(&url.URL{Scheme: "https", Host: host}, "us-east-1", keys, s.roundTrip, time.Now), s
 }
 
 func write(data string) func(io.Writer) error {

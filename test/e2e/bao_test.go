@@ -66,8 +66,10 @@ func TestVault(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	cairn("keys", "service", "add", "bao", "vault", "http://"+b.addr, "--secret", "token=@token", "--try", "payments")
-	cairn("keys", "service", "add", "role", "vault", "http://"+b.addr, "--secret", "role-id=@role", "--secret", "secret-id=@secret", "--try", "photos")
+	cairn("keys", "service", "add", "bao", "vault", "http://"+b.addr, "--no-tls",
+		"--secret", "token=@token", "--try", "payments")
+	cairn("keys", "service", "add", "role", "vault", "http://"+b.addr, "--no-tls",
+		"--secret", "role-id=@role", "--secret", "secret-id=@secret", "--try", "photos")
 	cairn("keys", "create", "--service", "bao", "--remote", "payments", "--alias", "payments")
 	cairn("keys", "create", "--service", "role", "--remote", "photos", "--alias", "photos")
 

@@ -1,5 +1,5 @@
-// Package client adds what the image cairn-minio needs to s3api/client: waiting for the server, finding its region,
-// uploads in parts, and policies for anonymous access.
+// Package client adds what the image cairn-minio needs to s3api/client: waiting for the server to start, uploads in
+// parts, and policies for anonymous access.
 package client
 
 import (
@@ -76,8 +76,8 @@ type Request struct {
 
 // withText gives an error response the wording of the image's commands.
 func withText(e *s3client.Error) error {
-	if admin := (struct{ Code, Message, Region string }{}); json.Unmarshal(e.Body, &admin) == nil { // the admin API's form
-		e.Code, e.Message, e.Region = admin.Code, admin.Message, cmp.Or(admin.Region, e.Region)
+	if admin := (struct{ Code, Message string }{}); json.Unmarshal(e.Body, &admin) == nil { // the admin API's form
+		e.Code, e.Message = admin.Code, admin.Message
 	}
 	if e.Text = fmt.Sprintf("%s (%s)", strings.TrimSpace(e.Message+" "+e.Detail), e.Code); e.Code == "" {
 		e.Text = fmt.Sprintf("the server returned %d %s", e.Status, http.StatusText(e.Status))
@@ -89,16 +89,12 @@ func withText(e *s3client.Error) error {
 func (c *Client) Open(ctx context.Context, r Request) (io.ReadCloser, http.Header, error) {
 	retryCtx, cancel := context.WithTimeout(ctx, c.RetryTimeout)
 	defer cancel()
-	for redirected := false; ; {
+	for {
 		response, err := c.send(ctx, r)
 		if err == nil {
 			return response.Body, response.Header, nil
 		}
 		refusal, responded := errors.AsType[*s3client.Error](err)
-		if responded && refusal.Region != "" && refusal.Region != c.s3.Region && !redirected && refusal.Status < http.StatusForbidden {
-			c.s3.Region, redirected = refusal.Region, true
-			continue
-		}
 		// Only requests that had no effect are repeated.
 		network, _ := errors.AsType[*net.OpError](err)
 		if again := responded && refusal.Status == http.StatusServiceUnavailable || network != nil && network.Op == "dial"; !again {

@@ -301,6 +301,7 @@ type keysServiceAddCmd struct {
 	Namespace string     `name:"namespace" placeholder:"NAME" help:"The namespace in Vault or OpenBao."`
 	Region    string     `name:"region" placeholder:"NAME" help:"The region for signing requests to the AWS KMS API (default: the region in the URL, or us-east-1)."` //nolint:lll // a tag cannot be wrapped
 	CA        string     `name:"ca" placeholder:"FILE" help:"File with the CA that signed the service's certificate (PEM), if the system does not trust it."`         //nolint:lll // a tag cannot be wrapped
+	NoTLS     bool       `name:"no-tls" help:"Allow an http:// URL. Anyone on the network can then read the credentials and the keys."`
 	Secret    []string   `name:"secret" sep:"none" placeholder:"NAME=@FILE|-|env:VAR" help:"Credentials for the service. vault: token, or role-id and secret-id. aws: access-key and secret-key, with session-token if they are temporary. Repeat it for more."`
 	Try       string     `name:"try" placeholder:"KEY" help:"A key in the service, to test encryption and decryption before the service is added."` //nolint:lll // a tag cannot be wrapped
 
@@ -317,6 +318,10 @@ func (keysServiceAddCmd) Help() string {
 
 // Run is called by kong.
 func (a *keysServiceAddCmd) Run(ctx context.Context, d Deps) error {
+	if strings.HasPrefix(strings.ToLower(a.URL), "http:") && !a.NoTLS {
+		return usage(errors.New("without TLS, anyone on the network can read the service's credentials and the keys that it protects: " +
+			"use an https URL, or allow that with --no-tls"))
+	}
 	spec := &admin.KeyServiceSpec{KeyServiceRow: admin.KeyServiceRow{Name: a.Name, Kind: a.Kind, URL: a.URL, Mount: a.Mount, Namespace: a.Namespace, Region: a.Region}, Probe: a.Try}
 	if a.CA != "" {
 		pem, err := textfile.ReadPEM(a.CA)

@@ -153,7 +153,8 @@ func commandArguments(t *testing.T) map[string][]string {
 		"apply": {secretFile(t, "{}"), "--endpoint", empty.URL}, "export": {"--endpoint", empty.URL},
 		"try": nil, "plan": {"4T"}, "protect": {"auto"}, "media": {"any"}, "completion": {"bash"}, "manual": {t.TempDir()},
 		"keys list": {}, "keys show": {"x"}, "keys create": {}, "keys rotate": {"x"}, "keys disable": {"x"}, "keys enable": {"x"}, "keys delete": {"x"}, "keys cancel-deletion": {"x"},
-		"keys export": {filepath.Join(t.TempDir(), "new")}, "keys import": {savedIn(t), "--passphrase", "env:PASSPHRASE"}, "keys service add": {"x", "vault", "http://127.0.0.1:1"}, "keys service remove": {"x"},
+		"keys export": {filepath.Join(t.TempDir(), "new")}, "keys import": {savedIn(t), "--passphrase", "env:PASSPHRASE"},
+		"keys service add": {"x", "vault", "https://127.0.0.1:1"}, "keys service remove": {"x"},
 	}
 	return arguments
 }

@@ -187,7 +187,7 @@ func checkTraffic(t *testing.T, n *recordedNetwork, trust string) {
 func runEveryAdminCommand(t *testing.T, n *recordedNetwork, cfg *config.Config, secret string) {
 	arguments := commandArguments(t)
 	arguments["backup metadata"] = []string{"--to", filepath.Join(t.TempDir(), "backup")}
-	arguments["keys service add"] = []string{"x", "vault", "http://" + ports.Reserve(t)}
+	arguments["keys service add"] = []string{"x", "vault", "http://" + ports.Reserve(t), "--no-tls"}
 	arguments["cluster split"] = []string{"999"}
 	parser, err := newParser(t.Context(), Deps{}, &commands{})
 	testkit.Must(t, err)

@@ -403,6 +403,8 @@ func explain(err error) string {
 	case isMalformed(err), isReplaced(err):
 	case e == nil:
 		return "the connection to the old store fails: " + ofOldStore(err)
+	case e.Code == "ExpiredToken":
+		return "the temporary credentials for the old store have expired: repeat the command that has started the import, with new ones"
 	case e.Code == "RequestTimeTooSkewed":
 		return "the clocks of the two stores differ too much: correct the wrong one"
 	case e.Status == http.StatusForbidden && e.Code != "InvalidObjectState":

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"cairn/proto/metapb"
 	"cairn/s3api/iam"
@@ -56,7 +57,7 @@ func (b *bench) old(product string, docs map[string]string) *oldStore {
 		}
 	}))
 	b.Cleanup(server.Close)
-	o.Link = b.link(server.URL, oldRoot)
+	o.Link = b.link(server.URL, oldRoot).WithPatience(100 * time.Millisecond) // a failure here lasts
 	return o
 }
 
@@ -214,6 +215,18 @@ func TestUsersOfOtherProductsAreImportedOrReported(t *testing.T) {
 	b.gets(oldRoot, "GET other", 403)
 	if _, err := settings.Detect(ctx, b.old("nginx", map[string]string{"/": "<html></html>"}).Link); err == nil || !strings.Contains(err.Error(), "console") {
 		t.Error(err)
+	}
+}
+
+func TestTemporaryKeyBecomesNoUser(t *testing.T) {
+	tier.CI(t)
+	b := newBench(t)
+	for product, docs := range map[string]map[string]string{"MinIO": {"/minio/admin/v3/export-iam": zipped(exported())}, "SeaweedFS": nil} {
+		link := b.old(product, docs).Link
+		link.Site.SessionToken = "token"
+		_, err := b.Users(t.Context(), link, true)
+		b.must(err)
+		b.gets(oldRoot, "GET ", 403)
 	}
 }
 

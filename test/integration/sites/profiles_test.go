@@ -101,7 +101,8 @@ func profileWorld(t *testing.T, p provider.Profile, test func(*mirror, *mock)) {
 		store := newMock(w.west, p)
 		rejects, err := s3dest.Probe(m.Context(), m.link, bucket)
 		m.must(err)
-		if got := strings.Join(slices.DeleteFunc(slices.Clone(rejects), func(f string) bool { return f == onlyRejected }), " "); got != wantRejects(p) {
+		found := slices.DeleteFunc(slices.Clone(rejects), func(f string) bool { return f == onlyRejected })
+		if got := strings.Join(found, " "); got != wantRejects(p) {
 			t.Errorf("rejects %q, want %q", got, wantRejects(p))
 		}
 		if m.count("", "list-type=2", "<Key>")+m.uploads() != 0 {

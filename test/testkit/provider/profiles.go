@@ -122,5 +122,6 @@ func Wasabi() Profile {
 // Ceph returns the profile of Ceph's gateway.
 func Ceph() Profile {
 	// RadosMultipartUpload::complete in src/rgw/driver/rados/rgw_sal_rados.cc of github.com/ceph/ceph, commit 0059d5b9
-	return Profile{Name: "Ceph", Server: "Ceph Object Gateway", Completes: func(sizes []int64, uploaded int) bool { return len(sizes) == uploaded }}
+	needsAllParts := func(sizes []int64, uploaded int) bool { return len(sizes) == uploaded }
+	return Profile{Name: "Ceph", Server: "Ceph Object Gateway", Completes: needsAllParts}
 }
