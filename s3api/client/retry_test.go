@@ -12,10 +12,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"cairn/s3api/sigv4"
+	"cairn/test/testkit/bubble"
 )
 
 // script is a server that gives its responses in turn, and then repeats the last one. A response is "lost", "refused",
@@ -95,7 +95,7 @@ func TestRequestIsRepeatedOnlyIfThatIsHarmless(t *testing.T) {
 		{complete, "200 InternalError,200", 2, true},
 		{complete, "200 PreconditionFailed,200", 1, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			client, server := scripted("host", strings.Split(c.responses, ",")...)
 			_, _, err := client.Do(t.Context(), &c.request, 100)
 			if got := len(server.requests); got != c.attempts || (err == nil) != c.succeeds {
@@ -107,7 +107,7 @@ func TestRequestIsRepeatedOnlyIfThatIsHarmless(t *testing.T) {
 
 func TestConflictSaysWhetherItMayBeWithAnEarlierAttempt(t *testing.T) {
 	for first, want := range map[string]bool{"412": false, "429": false, "refused": false, "500": true, "503 SlowDown": true, "lost": true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			client, _ := scripted("host", first, "412")
 			_, _, err := client.Do(t.Context(), &Request{Method: "PUT", Key: "k", Idempotent: true}, 0)
 			if !HasStatus(err, http.StatusPreconditionFailed) || AsError(err).Repeated != want {
@@ -119,7 +119,7 @@ func TestConflictSaysWhetherItMayBeWithAnEarlierAttempt(t *testing.T) {
 
 func TestPauseIsAsLongAsTheServerNeeds(t *testing.T) {
 	for first, want := range map[string]time.Duration{"429": time.Second, "503 SlowDown Retry-After=3": 3 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			client, _ := scripted("host", first, "200")
 			began := time.Now()
 			_, _, err := client.Do(t.Context(), &Request{Method: "PUT", Key: "k"}, 0)
@@ -135,7 +135,7 @@ func TestPauseIsAsLongAsTheServerNeeds(t *testing.T) {
 }
 
 func TestRequestsAreSentOnceDuringAnOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		client, server := scripted("host")
 		attempts := func(responses ...string) int {
 			server.responses, server.requests = responses, nil
@@ -160,7 +160,7 @@ func TestRequestsAreSentOnceDuringAnOutage(t *testing.T) {
 }
 
 func TestDeadlineDoesNotHideTheResponse(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		client, _ := scripted("host", "429 Retry-After=2")
