@@ -107,7 +107,7 @@ type Config struct {
 	Reserve         Size          `name:"reserve" env:"CAIRN_RESERVE" default:"${reserve}" placeholder:"SIZE" group:"safety" help:"Free space to reserve on every drive, so that deletes, metadata and restarts work on a full drive. 0 reserves 1 GiB or 5% of the file system, whichever is less."`
 	DriveRest       string        `name:"drive-rest" env:"CAIRN_DRIVE_REST" default:"${drive_rest}" placeholder:"MODE" group:"safety" help:"Leave idle hard disks alone, so that the operating system can stop them: on, off or auto (default ${drive_rest}). A resting disk is checked once a day. auto is on, except in stores that 0.4.0 or earlier has created."`
 	SealKeyFile     string        `name:"seal-key-file" env:"CAIRN_SEAL_KEY_FILE" placeholder:"FILE" group:"safety" help:"File with the seal key, which encrypts all other keys of the store: 64 hex digits. Older seal keys can follow, one per line. Use the same file on every node. You can instead put the key itself in CAIRN_SEAL_KEY or the systemd credential cairn.seal-key. Otherwise, cairn uses a key in the data directory."`
-	EncryptMetadata *bool         `name:"encrypt-metadata" env:"CAIRN_ENCRYPT_METADATA" group:"safety" help:"Encrypt object keys, tags and all other metadata on a node that an earlier release has created. New nodes need no flag. cairn converts the existing metadata."` //nolint:lll // a tag cannot be wrapped
+	EncryptMetadata *bool         `name:"encrypt-metadata" env:"CAIRN_ENCRYPT_METADATA" group:"safety" help:"Encrypt the metadata of an upgraded node without waiting until the upgrade is final, or your own seal key is exported. Otherwise, it is not needed. Encryption of metadata cannot be turned off."` //nolint:lll // a tag cannot be wrapped
 	StandardCrypto  bool          `name:"standard-crypto" env:"CAIRN_STANDARD_CRYPTO" group:"safety" help:"Turn off cairn's own assembly for AES-GCM, MD5 and SHA-256, and use Go's standard library instead. Large transfers then need more CPU time. You can change this at any start."`
 	MaxRequests     int           `name:"max-requests" env:"CAIRN_MAX_REQUESTS" default:"${max_requests}" placeholder:"N" group:"limits" help:"Maximum number of S3 requests that are processed at the same time (default ${max_requests}); more get 503 SlowDown. Eight times as many can wait for slow clients. With little memory, fewer can wait, and the default shrinks."` //nolint:lll // a tag cannot be wrapped
 	SplitLoad       int           `name:"split-load" env:"CAIRN_SPLIT_LOAD" default:"${split_load}" placeholder:"N" group:"limits" help:"Metadata writes per second that one node leads before its ranges split (default ${split_load}); four reads count as one write. With 0, ranges do not split, move or merge because of load. Use the same value on every node."`
@@ -246,6 +246,11 @@ func (c *Config) DriveList() ([]DriveSpec, error) {
 	return list, nil
 }
 
+// AsksForEncryptedMetadata reports whether --encrypt-metadata is set.
+func (c *Config) AsksForEncryptedMetadata() bool {
+	return c.EncryptMetadata != nil && *c.EncryptMetadata
+}
+
 // ReserveFor is the space in bytes to keep free on a file system of total bytes.
 func (c *Config) ReserveFor(total int64) int64 {
 	if c.Reserve > 0 {
@@ -355,6 +360,9 @@ func (c *Config) Validate() error {
 	c.checkKeys(bad)
 	if _, err := c.SealKeys(); err != nil {
 		bad("%w", err)
+	}
+	if c.EncryptMetadata != nil && !*c.EncryptMetadata {
+		bad("encrypt-metadata is false, but cairn always encrypts its metadata: remove the flag, the key or CAIRN_ENCRYPT_METADATA")
 	}
 	if !slices.Contains([]int{0, 1, 3, 5}, c.MetaVoters) {
 		bad("meta-voters is %d: use 1, 3 or 5, or 0 for the most that the drives can carry", c.MetaVoters)

@@ -228,7 +228,9 @@ func (f *FileFlag) set(key string, pair *ast.MappingValueNode) error {
 	switch key {
 	case "drives":
 		drives, err := driveNodes(pair.Value)
-		f.drives = drives
+		if f.drives = drives; err == nil && len(drives) == 0 {
+			f.values["drive"] = "" // for RejectEmpty
+		}
 		return err
 	case "accounts":
 		accounts, err := accountNodes(pair.Value, before)
@@ -247,7 +249,7 @@ func (f *FileFlag) set(key string, pair *ast.MappingValueNode) error {
 		if key == "domains" {
 			key = "domain" // the name of the flag
 		}
-		if text := strings.Join(list, ","); text != "" {
+		if text := strings.Join(list, ","); text != "" || !mayBeEmpty(key) {
 			f.values[key] = text
 		}
 	case "root-access-key":

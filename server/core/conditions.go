@@ -125,7 +125,7 @@ func (c *Core) refusing() error {
 	if err != nil {
 		return fmt.Errorf("requests are rejected because they cannot be recorded: %w. Free space in the data directory %s, or see 'cairn audit status'", err, c.cfg.DataDir)
 	}
-	if !c.serves || c.cfg.DefaultEncryption != config.EncryptAES256 && !c.encryptsMetadata() {
+	if !c.serves || c.cfg.DefaultEncryption != config.EncryptAES256 && !c.encrypted.Begun() {
 		return nil // data that is not encrypted can be read and written
 	}
 	if why := c.keysMissing(); why != "" {

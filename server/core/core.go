@@ -259,6 +259,7 @@ type Core struct {
 	metadataScrub *checker.MetadataScrub
 	metadataCheck *checker.MetadataCheck
 	wasClear      clearMetadata
+	mayConvert    atomic.Bool // metadataEncrypter has found it safe to encrypt metadata that is in clear text
 	keysRotated   atomic.Bool // of the metadata, since the last step of metadataEncrypter
 }
 
@@ -748,8 +749,12 @@ func (c *Core) watch() {
 func (c *Core) wakeOnChange(ctx context.Context) {
 	changed, end := c.Controller.Subscribe()
 	defer end()
-	paused := false
+	paused, format := false, c.Controller.Topology().Format
 	for {
+		if now := c.Controller.Topology().Format; now != format {
+			format = now
+			c.Runner.Handle(new(metadataEncrypter).Name()).Wake()
+		}
 		if now := c.Controller.Topology().Paused; now != paused {
 			paused = now
 			c.pauseLift(now)

@@ -16,6 +16,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/vfsx"
 	"cairn/storage/worker"
 )
 
@@ -139,8 +140,12 @@ func (c *Core) encryptBucket(ctx context.Context, name string, off bool) error {
 func (c *Core) encryptingHere() (out []status.Encrypting) {
 	for _, s := range c.Encrypt.Status() {
 		here := &status.EncryptingNode{Ranges: s.Ranges, Uploads: s.Uploads, Erasing: s.Erasing}
-		if c.encryptsMetadata() {
-			here.Metadata = string(c.encrypted.Clear())
+		switch left := c.clearMetadataHere(); left {
+		case overview.ClearAll:
+		case vfsx.ClearUnknown: // earlier releases would take it for none
+			here.Metadata = string(vfsx.ClearTables)
+		default:
+			here.Metadata = string(left)
 		}
 		out = append(out, status.Encrypting{
 			Bucket: s.Bucket, Versions: s.Done, Bytes: s.Bytes, Failed: s.Failed, Why: s.Why, Walking: s.Walking, Node: here,

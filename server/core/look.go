@@ -52,7 +52,7 @@ func (c *Core) lookHere() *overview.NodeReport {
 		l.Found, l.Keys = c.found.Latest(), c.keysMissing()
 		l.Problems = c.troublesHere(l.Keys)
 		l.Reencode = c.liftHere()
-		l.Encrypting = c.encryptingHere()
+		l.Encrypting, l.ClearMetadata = c.encryptingHere(), c.clearMetadataHere()
 		l.Links = c.Controller.LinkFaults()
 		l.Audit = c.Audit.Here()
 		l.Workers = c.localWorkers()

@@ -10,6 +10,7 @@ import (
 	"cairn/cluster/seal"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
+	"cairn/server/monitoring/overview"
 	"cairn/storage"
 	"cairn/storage/aside"
 	"cairn/storage/drive"
@@ -21,9 +22,8 @@ import (
 // metadata, and snapshots in transit. Extents contain such names, too: see hideNames.
 func metadataFolders() []string { return []string{"state", "raftlog", "raftspool", "index"} }
 
-// encryptMetadata adds encryption below everything that stores metadata. It does so even if nothing is to be encrypted:
-// a drive from before this setting was changed may be mounted at any time, and without decryption it would look
-// damaged.
+// encryptMetadata adds encryption below everything that stores metadata. It does so even if nothing is to be encrypted
+// yet: a drive with encrypted files may be mounted at any time, and without decryption it would look damaged.
 func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error {
 	if c.encrypted != nil {
 		return nil
@@ -35,13 +35,12 @@ func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error 
 	plain := c.env.FS
 	ready := &c.formats
 	ready.fs, ready.drives = plain, drives
-	may := func(dir string) bool { return ready.of(dir) && c.encryptsMetadata() }
+	may := c.mayEncrypt
 	if !c.serves {
-		may = func(dir string) bool { return vfsx.HasFileKeys(plain, dir) && ready.of(dir) }
+		may = func(dir string) bool { return vfsx.HasFileKeys(plain, dir) && ready.reached(dir, cluster.Format2) }
 	}
 	c.wasClear.fs, c.wasClear.drives = plain, drives
-	off := c.serves && c.cfg.EncryptMetadata != nil && !*c.cfg.EncryptMetadata
-	cfg := vfsx.EncryptedConfig{Dirs: dirs, Write: !off, Ready: may, Seals: c.metadataSeals}
+	cfg := vfsx.EncryptedConfig{Dirs: dirs, Write: true, Ready: may, Seals: c.metadataSeals}
 	fs, err := vfsx.NewEncrypted(plain, cfg)
 	if err != nil && c.cfg.InCluster() {
 		// No drive opens. If they are those of other nodes, this node must still start: only it can replace them.
@@ -58,13 +57,22 @@ func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error 
 	return nil
 }
 
-// encryptsMetadata reports whether this node encrypts new metadata files. Without a setting, it does unless it has
-// only metadata in clear text: converting that takes space and makes the start depend on a key, so an operator decides.
-func (c *Core) encryptsMetadata() bool {
-	if setting := c.cfg.EncryptMetadata; setting != nil {
-		return *setting
+// mayEncrypt reports whether a server encrypts new metadata files in a directory. Existing metadata must not depend on
+// a key before that is safe, so a node that has any waits for metadataEncrypter.
+func (c *Core) mayEncrypt(dir string) bool {
+	if c.encrypted.Begun() {
+		return c.formats.reached(dir, cluster.Format2)
 	}
-	return c.encrypted.Begun() || !c.wasClear.get()
+	return c.formats.reached(dir, c.formatOfEncryption()) && (!c.wasClear.get() || c.mayConvert.Load())
+}
+
+// formatOfEncryption returns the format from which this node begins to encrypt its metadata. Releases of format 1 cannot
+// read it. Those up to format 6 would go back to clear text without the flag.
+func (c *Core) formatOfEncryption() cluster.Format {
+	if c.cfg.AsksForEncryptedMetadata() {
+		return cluster.Format2
+	}
+	return cluster.Format7
 }
 
 // clearMetadata finds out whether a node's drives had metadata in clear text before this process wrote any.
@@ -74,8 +82,8 @@ type clearMetadata struct {
 	found  atomic.Pointer[bool]
 }
 
-// get looks at the drives when the first file is written, not at the start, because they may be mounted late. A crash
-// cannot make a new node look old: its keys are durable before its first file exists.
+// get looks at the drives when the format first allows an encrypted file, not at the start, because they may be mounted
+// late. A crash cannot make a new node look old: its keys are durable before its first file exists.
 func (m *clearMetadata) get() bool {
 	if m.found.Load() == nil {
 		found := slices.ContainsFunc(m.drives, func(d config.DriveSpec) bool {
@@ -101,30 +109,30 @@ func (c *Core) metadataSeals() ([]seal.Key, error) {
 	return append(keys, own), err
 }
 
-// formats knows which drives may contain data that a release of format 1 cannot read.
+// formats knows which releases can no longer open a directory.
 type formats struct {
 	fs     vfsx.FS
 	drives []config.DriveSpec
 	mu     sync.Mutex
-	ready  map[string]bool
+	known  map[string]cluster.Format // by directory; each is the highest that was read
 
 	// topology is nil until the store has started. An atomic.Pointer to the controller itself would make each package
 	// that sees a Core compile wrappers for all of the controller's methods.
 	topology atomic.Pointer[func() *cluster.Topology]
 }
 
-// of reports whether older releases cannot open a directory any longer. That is so if the format of the store is 2 or
-// higher, or if the drive in the directory records such a format. For the data directory, one drive that does is
-// enough. A store whose format is raised while it runs need not wait for the next start, when its drives record the
-// format.
-func (f *formats) of(dir string) bool {
-	if topology := f.topology.Load(); topology != nil && (*topology)().Format >= cluster.Format2 {
-		return true
+// reached reports whether the store has at least a format. Until it has started, the drive in the directory must record
+// that format. For the data directory, one drive that does is enough.
+func (f *formats) reached(dir string, format cluster.Format) bool {
+	if topology := f.topology.Load(); topology != nil {
+		if current := (*topology)().Format; current >= cluster.Format2 {
+			return current >= format
+		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.ready[dir] {
-		return true
+	if f.known == nil {
+		f.known = map[string]cluster.Format{}
 	}
 	look := []string{dir}
 	if !slices.ContainsFunc(f.drives, func(d config.DriveSpec) bool { return f.fs.PathJoin(d.Path) == dir }) {
@@ -133,17 +141,15 @@ func (f *formats) of(dir string) bool {
 			look = append(look, d.Path)
 		}
 	}
-	ready := slices.ContainsFunc(look, func(dir string) bool {
-		id, err := drive.ReadIdentity(f.fs, dir)
-		return err == nil && id.Format >= int(cluster.Format2)
-	})
-	if ready {
-		if f.ready == nil {
-			f.ready = map[string]bool{}
+	for _, path := range look {
+		if f.known[dir] >= format {
+			break
 		}
-		f.ready[dir] = true
+		if id, err := drive.ReadIdentity(f.fs, path); err == nil {
+			f.known[dir] = max(f.known[dir], cluster.Format(id.Format))
+		}
 	}
-	return ready
+	return f.known[dir] >= format
 }
 
 // hideNames makes a drive hide the keys of objects that its extents contain.
@@ -155,32 +161,18 @@ func (c *Core) hideNames(d *drive.Config) {
 
 // RotateMetadataKeys makes this node encrypt new metadata files with new keys. The old files follow.
 func (c *Core) RotateMetadataKeys() error {
-	if !c.encryptsMetadata() {
-		return errs.New(errs.InvalidState, "", "metadata", "this node does not encrypt its metadata: start it with --encrypt-metadata")
+	if !c.encrypted.Begun() {
+		return errs.New(errs.InvalidState, "", "metadata", "this node does not encrypt its metadata yet: 'cairn status' says why")
 	}
 	c.Controller.WakeDrives(context.Background(), storage.WakeKeys)
 	defer c.keysRotated.Store(true)
 	return c.encrypted.Rotate()
 }
 
-// rewriteRate is the maximum number of tables that are rewritten per second. A table has up to some tens of megabytes.
-const rewriteRate = 4
-
-// metadataEncrypter is the worker that rewrites existing metadata tables in the form that new ones have.
-type metadataEncrypter struct {
-	c       *Core
-	settled bool       // the last step found nothing to do, so resting drives are skipped
-	seals   []seal.Key // of the operator, in that step
-}
-
-func (*metadataEncrypter) Name() string { return "metadata-encryption" }
-
-func (m *metadataEncrypter) Step(ctx context.Context) (int64, bool, error) {
-	seals, _ := m.c.operatorSealKeys() // the rewrite reports an error if it needs them
-	if m.c.keysRotated.Swap(false) || !m.settled || !slices.Equal(seals, m.seals) {
-		m.c.Controller.WakeDrives(ctx, storage.WakeKeys)
+// clearMetadataHere returns overview.NodeReport.ClearMetadata.
+func (c *Core) clearMetadataHere() vfsx.Clear {
+	if !c.encrypted.Begun() {
+		return overview.ClearAll
 	}
-	n, err := m.c.encrypted.RewriteExcept(m.c.restsAt)
-	m.settled, m.seals = n == 0 && err == nil, seals
-	return int64(n), n > 0, err
+	return c.encrypted.Clear()
 }

@@ -50,6 +50,9 @@ func SumEncrypting(all []Encrypting) (out []Encrypting) {
 
 // encrypting writes the progress of encryption.
 func (s *Status) encrypting(line func(what, format string, args ...any)) {
+	for _, sentence := range s.ClearMetadata {
+		line("encrypting", "%s", sentence)
+	}
 	for i, e := range s.Encrypting {
 		if i == encryptingPrinted {
 			line("encrypting", "and %d more buckets: 'cairn encrypt status'", len(s.Encrypting)-i)

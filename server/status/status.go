@@ -67,6 +67,8 @@ type Status struct {
 	SetAside   []SetAside  `json:"set_aside,omitempty"`       // of all nodes that respond, by node
 	Assembly   []string    `json:"crypto_assembly,omitempty"` // algorithms for which this node uses cairn's own assembly instead of the standard library
 
+	ClearMetadata []string `json:"clear_metadata,omitempty"` // sentences about the nodes that have metadata in clear text
+
 	Clocks       []string      `json:"clocks,omitempty"`        // nodes whose clocks are wrong, each with what to do; also among the warnings
 	Certificates []Certificate `json:"certificates,omitempty"`  // by purpose and node
 	NewAuthority string        `json:"new_authority,omitempty"` // progress of replacing the cluster CA, for operators; absent if it is not being replaced

@@ -239,3 +239,23 @@ func TestClearNamesTheUnencryptedFilesThatAreLeft(t *testing.T) {
 		}
 	}
 }
+
+func TestRewriteEncryptsClosedManifestsOnceThereIsSpace(t *testing.T) {
+	m := memfs.New()
+	do(t, m.MkdirAll("/d/state", 0o755))
+	writeFile(t, m, "/d/state/MANIFEST-1", []byte("a name"))
+	e := encryptedOver(t, m, true, seal.Key{1})
+	m.SetCapacity(m.Used() + 1<<20)
+	if n, err := e.Rewrite(); n != 0 || err != nil || e.Clear() != vfsx.ClearTables {
+		t.Errorf("on a nearly full drive: got %d files, %q and %v, want the manifest to wait", n, e.Clear(), err)
+	}
+	m.SetCapacity(1 << 30)
+	for _, want := range []int{1, 0} {
+		if n, err := e.Rewrite(); n != want || err != nil {
+			t.Errorf("got %d files and %v, want %d", n, err, want)
+		}
+	}
+	if e.Clear() != vfsx.ClearNone {
+		t.Errorf("got %q, want no clear text", e.Clear())
+	}
+}

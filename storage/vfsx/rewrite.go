@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -14,17 +15,19 @@ import (
 )
 
 const (
-	rewriteMax    = 16 // tables per drive in one call of Rewrite
-	depthMax      = 6  // of directories with metadata below a drive
+	rewriteMax    = 16       // files per drive in one call of Rewrite
+	rewriteSpare  = 32 << 20 // bytes that a copy leaves free, because a log that cannot grow stops its store
+	depthMax      = 6        // of directories with metadata below a drive
 	rewriteSuffix = ".rewritten"
 	hangPatience  = 30 * time.Second
 	extentsFolder = "extents" // subdirectory of a drive with many files, but no metadata
 )
 
-// Rewrite converts some tables on all drives in use to the form of new files, encrypted or not, and returns their
-// number. 0 means that all tables have this form. Tables never change after they were written, so a copy can replace
-// them while they are being read. Logs and similar files are soon replaced anyway. When all tables are converted,
-// Rewrite removes keys that are no longer used by any file. It skips a drive that hangs until the drive responds.
+// Rewrite converts some files on all drives in use to the form of new files, encrypted or not, and returns their
+// number. It converts tables, and all other files in clear text except logs and those that are being written. These
+// never change, so a copy can replace them while they are being read. The next start replaces the rest. When all files
+// are converted, Rewrite removes keys that are no longer used by any file. It skips a drive that hangs until the drive
+// responds, and a file until there is space for its copy.
 func (e *Encrypted) Rewrite() (done int, err error) {
 	return e.RewriteExcept(func(string) bool { return false })
 }
@@ -49,10 +52,11 @@ type Clear string
 
 // Values of Clear, in the order in which they end.
 const (
-	ClearTables Clear = "tables" // Rewrite has not converted or checked all tables yet
-	ClearLogs   Clear = "logs"   // only their owner replaces them
-	ClearAside  Clear = "aside"  // files that were set aside, which nothing changes
-	ClearNone   Clear = "none"
+	ClearTables  Clear = "tables"  // Rewrite has found files that it has yet to convert
+	ClearUnknown Clear = "unknown" // Rewrite has not checked all files yet
+	ClearLogs    Clear = "logs"    // and other files that are being written: the next start replaces them
+	ClearAside   Clear = "aside"   // files that were set aside, which nothing changes
+	ClearNone    Clear = "none"
 )
 
 // Clear returns what the last passes of Rewrite have found on the drives in use. It does no I/O.
@@ -62,14 +66,14 @@ func (e *Encrypted) Clear() Clear {
 		if c := k.clear.Load(); c != nil {
 			found = append(found, *c)
 		} else if k.dir.Drive {
-			found = append(found, ClearTables)
+			found = append(found, ClearUnknown)
 		}
 	}
 	return firstClear(found)
 }
 
 func firstClear(found []Clear) Clear {
-	for _, c := range []Clear{ClearTables, ClearLogs, ClearAside} {
+	for _, c := range []Clear{ClearTables, ClearUnknown, ClearLogs, ClearAside} {
 		if slices.Contains(found, c) {
 			return c
 		}
@@ -151,7 +155,7 @@ func (e *Encrypted) rewriteSome(keys *fileKeys) (done int, err error) {
 	keys.mu.Unlock()
 	err = p.folder(keys.dir.Path, 0)
 	if err != nil || p.done == rewriteMax { // it has not seen all files
-		p.clear = append(p.clear, ClearTables)
+		p.clear = append(p.clear, ClearUnknown)
 	}
 	keys.clear.Store(new(firstClear(p.clear)))
 	if err == nil && p.done == 0 && p.quiet {
@@ -204,8 +208,8 @@ func (p *pass) folder(dir string, depth int) error {
 	return nil
 }
 
-// file records the key that a file needs. If the file is a table whose form differs from new files, it also rewrites
-// the file.
+// file records the key that a file needs. If the file never changes and its form differs from new files, it also
+// rewrites the file.
 func (p *pass) file(name string, size int64) error {
 	_, rest := p.dirOf(name)
 	metadata := p.keys.dir.has(rest)
@@ -224,14 +228,18 @@ func (p *pass) file(name string, size int64) error {
 	if err != nil {
 		return err
 	}
+	isClear := kind == isPlain && size > 0
+	changes := isLog(name) || p.keys.files.isWritten(name)
 	switch {
-	case kind != isPlain || size == 0 || !isTable(name) && !isLog(name): // the others contain no rows
+	case !isClear:
 	case !metadata:
-		p.clear = append(p.clear, ClearAside)
-	case isTable(name):
-		p.clear = append(p.clear, ClearTables)
-	default:
+		if isTable(name) || isLog(name) { // the others need not be metadata
+			p.clear = append(p.clear, ClearAside)
+		}
+	case changes && !isTable(name):
 		p.clear = append(p.clear, ClearLogs)
+	default:
+		p.clear = append(p.clear, ClearTables)
 	}
 	var by *fileKey
 	if kind == isEncrypted {
@@ -242,7 +250,7 @@ func (p *pass) file(name string, size int64) error {
 			return err
 		}
 	}
-	if !isTable(name) || !metadata || kind == isLost {
+	if converts := isTable(name) || isClear && !changes; !converts || !metadata || kind == isLost {
 		p.logs = append(p.logs, name)
 		return nil
 	}
@@ -254,7 +262,7 @@ func (p *pass) file(name string, size int64) error {
 	if p.knows = true; by == p.want {
 		return nil
 	}
-	did, err := p.rewrite(name)
+	did, err := p.rewrite(name, size)
 	if errors.Is(err, errHeaderDamaged) { // it only looked like a table in clear text
 		p.quiet = false
 		return nil
@@ -265,10 +273,14 @@ func (p *pass) file(name string, size int64) error {
 	return err
 }
 
-// rewrite replaces a table with a copy that has the form of new files.
-func (p *pass) rewrite(name string) (bool, error) {
+// rewrite replaces a file with a copy that has the form of new files.
+func (p *pass) rewrite(name string, size int64) (bool, error) {
 	files := &p.keys.files
-	if files.isWritten(name) {
+	original, err := p.FS.StatID(name)
+	if err != nil || files.isWritten(name) {
+		return false, err
+	}
+	if usage, err := p.FS.GetDiskUsage(p.keys.dir.Path); err == nil && usage.AvailBytes < uint64(size)+rewriteSpare {
 		return false, nil
 	}
 	from, err := p.Open(name, vfs.SequentialReadsOption)
@@ -290,7 +302,9 @@ func (p *pass) rewrite(name string) (bool, error) {
 	}
 	files.Lock()
 	defer files.Unlock()
-	if _, err := p.FS.Stat(name); err != nil || !p.keys.held() { // the table was removed in the meantime and must not reappear
+	now, err := p.FS.StatID(name)
+	unchanged := err == nil && now.Same(original) && files.writing[filepath.Clean(name)] == 0
+	if !unchanged || !p.keys.held() { // a file that was removed or replaced in the meantime must not reappear
 		return true, p.FS.Remove(tmp)
 	}
 	if err := p.FS.Rename(tmp, name); err != nil {

@@ -496,7 +496,7 @@ func (c *nodes) leader(role string) *process {
 func TestClusterDisksNotMounted(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
-	c := startNodes(t, 3, 2, "--encrypt-metadata=false") // holdersOf searches the extents for names
+	c := startNodes(t, 3, 2, "--default-encryption=none") // holdersOf searches the extents for contents
 	// With this level, small objects have only two copies.
 	if code, out, why := c.all[0].admins("protect", "zone", "--class", "STANDARD_IA", "--yes"); code != 0 {
 		t.Fatalf("protect exits with %d, want 0: %s%s", code, out, why)
@@ -517,8 +517,8 @@ func TestClusterDisksNotMounted(t *testing.T) {
 		if i == objects {
 			t.Fatal("want an object with two copies, neither of them on the first node")
 		}
-		key, _ := object(i)
-		gone = c.holdersOf(t, key)
+		_, data := object(i)
+		gone = c.holdersOf(t, data[:64])
 	}
 	folder := func(name string) string { return filepath.Join(gone[name].data, "zone-"+name[:1], "drive-1") }
 	for name, p := range gone {
@@ -561,8 +561,8 @@ func TestClusterDisksNotMounted(t *testing.T) {
 	}
 }
 
-// holdersOf returns the nodes whose extents name a key.
-func (c *nodes) holdersOf(t *testing.T, key string) map[string]*process {
+// holdersOf returns the nodes whose extents have a content.
+func (c *nodes) holdersOf(t *testing.T, content []byte) map[string]*process {
 	t.Helper()
 	holders := map[string]*process{}
 	for i, p := range c.all {
@@ -571,7 +571,7 @@ func (c *nodes) holdersOf(t *testing.T, key string) map[string]*process {
 				return err
 			}
 			data, err := os.ReadFile(path)
-			if bytes.Contains(data, []byte(key)) {
+			if bytes.Contains(data, content) {
 				holders[c.names[i]] = p
 			}
 			return err

@@ -109,10 +109,7 @@ func (m *machine) configure() {
 		fmt.Sprint("reserve: ", reserveBytes), "cache-bytes: 4MiB", "buffer-bytes: 32MiB",
 		fmt.Sprint("lifecycle-day: ", lifecycleDay),
 	}
-	switch {
-	case !s.encryptedMetadata: // like a store of an earlier release
-		lines = append(lines, "encrypt-metadata: false")
-	case s.format == int(cluster.Format1): // it begins in clear text, so the default would keep it that way
+	if s.encryptedMetadata && s.firstFormat < newestFormat {
 		lines = append(lines, "encrypt-metadata: true")
 	}
 	lines = append(lines, "drives:")

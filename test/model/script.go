@@ -35,7 +35,7 @@ type SiteSetup struct {
 	Name              string // one of siteNames, or oldStore
 	Layout            string // a key of layouts
 	Format            int    // of the data, until the step "finalize"
-	EncryptedMetadata bool   // objects and connections between nodes are always encrypted
+	EncryptedMetadata bool   // before the step "finalize"; the newest format always encrypts it
 }
 
 // Step is one operation with its arguments. Every argument is valid in every state, so any subset of a script's steps

@@ -94,9 +94,10 @@ type site struct {
 
 func (w *world) newSite(setup SiteSetup, network *memnet.Network) *site {
 	return &site{
-		world: w, name: setup.Name, layout: layouts()[setup.Layout], format: setup.Format, encryptedMetadata: setup.EncryptedMetadata,
-		root:    sigv4.Keys{AccessKey: "ROOT" + strings.ToUpper(setup.Name), SecretKey: "secret-of-" + setup.Name},
-		network: network, clientHost: network.Host(netsim.Place{Node: "client", Zone: "clients"}), balancer: &loadBalancer{},
+		world: w, name: setup.Name, layout: layouts()[setup.Layout], format: setup.Format,
+		encryptedMetadata: setup.EncryptedMetadata || setup.Format == newestFormat,
+		root:              sigv4.Keys{AccessKey: "ROOT" + strings.ToUpper(setup.Name), SecretKey: "secret-of-" + setup.Name},
+		network:           network, clientHost: network.Host(netsim.Place{Node: "client", Zone: "clients"}), balancer: &loadBalancer{},
 		damage: damage{affected: map[*disk]bool{}, rotten: map[*disk]bool{}}, succeeded: map[string]time.Time{},
 		subscriptions: map[string]*subscription{}, firstFormat: setup.Format,
 	}

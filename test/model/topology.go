@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -166,6 +167,7 @@ func finalize(c *call) (err error) {
 	}
 	for _, s := range old {
 		err = errors.Join(err, s.finalize())
+		s.checkConversion()
 	}
 	return err
 }
@@ -176,6 +178,20 @@ func (s *site) finalize() error {
 		s.format = newestFormat
 	}
 	return err
+}
+
+// checkConversion checks that an upgraded store encrypts all metadata that it can without a restart.
+func (s *site) checkConversion() {
+	if s.format < newestFormat || !s.calm() || s.hasFullDrive() {
+		return
+	}
+	s.require(NoProgress, func() error {
+		st, err := s.status()
+		if err == nil && slices.ContainsFunc(st.ClearMetadata, func(left string) bool { return !strings.Contains(left, "one restart") }) {
+			return fmt.Errorf("%s does not encrypt its metadata after the upgrade: %q", s.name, st.ClearMetadata)
+		}
+		return err
+	})
 }
 
 // restartNodes restarts one node after the other, as an upgrade does. docs/operations.md promises that clients behind a

@@ -40,7 +40,6 @@ func (a *aged) open(fs *memfs.Mem) {
 	a.Core = harness.MustOpen(a, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1,
 		Tune: func(tune *core.Tuning) { tune.Keys = a.keys }, Config: func(c *config.Config) {
 			c.LifecycleDay = time.Second
-			c.EncryptMetadata = new(false) // it would hide plain text in rows from the search
 		}})
 }
 

@@ -14,7 +14,6 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -36,9 +35,7 @@ type encrypting struct {
 func openEncrypting(t *testing.T) *encrypting {
 	e := &encrypting{T: t, fs: memfs.New(), keys: &harness.Keys{Secret: "of the test"}}
 	e.Core = harness.MustOpen(t, harness.Options{FS: e.fs, Dir: "/data", Zones: 3, DrivesPerZone: 1,
-		Tune: func(tune *core.Tuning) { tune.Keys = e.keys }, Config: func(c *config.Config) {
-			c.EncryptMetadata = new(false) // it would hide plain text in rows from the search
-		}})
+		Tune: func(tune *core.Tuning) { tune.Keys = e.keys }})
 	t.Cleanup(func() {
 		if err := e.Close(); err != nil {
 			t.Error(err)
@@ -57,6 +54,15 @@ func known(rnd *mrand.Rand, n int) []byte {
 		b = fmt.Appendf(b, "what nobody may read %d ", rnd.Uint32())
 	}
 	return b[:n]
+}
+
+// readable returns the files of the store with their metadata decrypted, which would hide plain text in rows.
+func (e *encrypting) readable() vfsx.FS {
+	fs, err := harness.Readable(e.fs, "/data", []string{"/data/zone-a/drive-1", "/data/zone-b/drive-1", "/data/zone-c/drive-1"})
+	if err != nil {
+		e.Fatal(err)
+	}
+	return fs
 }
 
 // findText returns the files of a file system that contain a text, whether they were synced or not.
@@ -278,7 +284,7 @@ func TestEncryptedObjects(t *testing.T) {
 	if rep, err := e.Checker.Verify(t.Context(), false, nil); err != nil || rep.Found != 0 {
 		t.Errorf("%v %v", err, rep.Problems)
 	}
-	if found := findText(t, e.fs, "/data", "nobody may read"); len(found) > 0 {
+	if found := findText(t, e.readable(), "/data", "nobody may read"); len(found) > 0 {
 		t.Errorf("plain text in %v", found)
 	}
 	if err := put(e.Objects, t.Context(), "none", "x", objects.Conditions{}); err != nil { // the search finds text that exists
@@ -290,7 +296,7 @@ func TestEncryptedObjects(t *testing.T) {
 	if err := put(e.Objects, t.Context(), "plain", "what everybody may read", objects.Conditions{}); err != nil {
 		t.Fatal(err)
 	}
-	if found := findText(t, e.fs, "/data", "everybody may read"); len(found) == 0 {
+	if found := findText(t, e.readable(), "/data", "everybody may read"); len(found) == 0 {
 		t.Error("nothing finds plain text")
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/alecthomas/kong"
+
+	"cairn/server/config"
 )
 
 // rejectEmpty rejects empty flags and arguments. They usually come from an unset shell variable, and the command would
@@ -32,7 +34,7 @@ func rejectEmpty(parsed *kong.Context) error {
 			return fmt.Errorf("%s is empty, so nothing was changed: specify a value, or leave it out", value.ShortSummary())
 		}
 	}
-	return nil
+	return config.RejectEmpty(parsed)
 }
 
 // valueOfFlag returns the value in "--name value" or "--name=value".

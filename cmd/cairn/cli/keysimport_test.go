@@ -26,7 +26,7 @@ func TestImportOfKeysNeedsNoServer(t *testing.T) {
 	tier.CI(t)
 	dir := t.TempDir()
 	cfg := config.Default()
-	cfg.DataDir, cfg.SealKeyFile, cfg.Reserve, cfg.EncryptMetadata = filepath.Join(dir, "data"), filepath.Join(dir, "seal.key"), 1, new(true)
+	cfg.DataDir, cfg.SealKeyFile, cfg.Reserve = filepath.Join(dir, "data"), filepath.Join(dir, "seal.key"), 1
 	file := filepath.Join(dir, "keys.json")
 	args := []string{"keys", "import", file, "--passphrase", "@" + filepath.Join(dir, "passphrase"), "--data-dir", cfg.DataDir}
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "passphrase"), []byte("secret"), 0o600))

@@ -24,5 +24,5 @@ func rejectRepeated(parsed *kong.Context) error {
 }
 
 // isSetting reports whether a flag can also come from a variable or the configuration file. Wrappers supply such
-// flags, and users override them with a later or an empty one.
+// flags, and users override them with a later or an empty one. For those of a server, see config.RejectEmpty.
 func isSetting(f *kong.Flag) bool { return f.Group != nil || len(f.Envs) > 0 }

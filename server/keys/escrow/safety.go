@@ -101,6 +101,12 @@ func (k *Keeper) isExported(use *keyUse, fingerprint string) bool {
 	return slices.Contains(use.export.Secrets, fingerprint)
 }
 
+// IsSealKeyExported reports whether the latest export contains the seal key that the operator has given this node.
+func (k *Keeper) IsSealKeyExported(ctx context.Context) (bool, error) {
+	use, err := k.readUse(ctx)
+	return err == nil && use.sealKey != "" && k.isSealKeyExported(use), err
+}
+
 // isSealKeyExported also considers an older seal key that still seals the master keys.
 func (k *Keeper) isSealKeyExported(use *keyUse) bool {
 	return k.isExported(use, use.sealKey) && (!use.root.Operators || k.isExported(use, use.root.Fingerprint))

@@ -70,6 +70,7 @@ func (c *Collector) Status(ctx context.Context) (status.Status, overview.Evidenc
 	})
 	overview.AddMoves(t, looks, &s)
 	s.Encrypting = overview.Encrypting(looks)
+	s.ClearMetadata = overview.ClearMetadata(t, looks)
 	s.SetAside = overview.SetAside(looks, c.InCluster)
 	within(func(ctx context.Context) {
 		evidence.Unrewritten = overview.Unrewritten(t, old, looks, func(pg *cluster.PG) bool { return c.HoldsNothing(ctx, pg) })

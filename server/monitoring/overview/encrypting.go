@@ -101,7 +101,7 @@ func (c *clearText) sentences(bucket string) (lines []string) {
 	}
 	const tiny = " can contain objects of up to 1 KiB. "
 	onNodes(c.old, "An earlier release cannot check for clear text. Upgrade %s.")
-	onNodes(c.metadata[""], "Old metadata files"+tiny+"To encrypt these files, restart %s with --encrypt-metadata.")
+	onNodes(c.metadata[""], "Old metadata files"+tiny+"'cairn status' says when cairn encrypts these files on %s.")
 	onNodes(c.metadata[vfsx.ClearTables], "Old metadata files"+tiny+"cairn is encrypting these files on %s.")
 	onNodes(c.metadata[vfsx.ClearLogs], "Old logs of the metadata"+tiny+"To replace these logs, restart %s once more.")
 	onNodes(c.metadata[vfsx.ClearAside], "Metadata that was set aside on %s"+tiny+"'cairn status --all' shows how to delete it.")

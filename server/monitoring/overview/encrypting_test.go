@@ -17,19 +17,19 @@ func TestEncryptionIsCompleteOnlyWithoutClearText(t *testing.T) {
 		buckets map[string]bool
 	}
 	for want, change := range map[string]func(state){
-		"; complete":                        func(state) {},
-		"restart b with --encrypt-metadata": func(s state) { s.node.Metadata = "" },
-		"encrypting these files on b":       func(s state) { s.node.Metadata = "tables" },
-		"restart b once more":               func(s state) { s.node.Metadata = "logs" },
-		"set aside on b":                    func(s state) { s.node.Metadata = "aside" },
-		"uploads without encryption: 2":     func(s state) { s.node.Uploads = 2 },
-		"erasing the old shards":            func(s state) { s.node.Erasing = true },
-		"Node b does not respond":           func(s state) { *s.b = NodeReport{Lost: "timeout"} },
-		"Upgrade b":                         func(s state) { s.b.Encrypting[0].Node = nil },
-		"no longer encrypts":                func(s state) { s.buckets["docs"] = false },
-		"in progress":                       func(s state) { s.node.Ranges = nil }, // the range has no leader
-		"encrypted; in progress":            func(s state) { s.b.Encrypting = nil },
-		"Drive /d of node b is down":        func(s state) { s.t.Drives = downDrive() },
+		"; complete":                           func(state) {},
+		"when cairn encrypts these files on b": func(s state) { s.node.Metadata = "" },
+		"encrypting these files on b":          func(s state) { s.node.Metadata = "tables" },
+		"restart b once more":                  func(s state) { s.node.Metadata = "logs" },
+		"set aside on b":                       func(s state) { s.node.Metadata = "aside" },
+		"uploads without encryption: 2":        func(s state) { s.node.Uploads = 2 },
+		"erasing the old shards":               func(s state) { s.node.Erasing = true },
+		"Node b does not respond":              func(s state) { *s.b = NodeReport{Lost: "timeout"} },
+		"Upgrade b":                            func(s state) { s.b.Encrypting[0].Node = nil },
+		"no longer encrypts":                   func(s state) { s.buckets["docs"] = false },
+		"in progress":                          func(s state) { s.node.Ranges = nil }, // the range has no leader
+		"encrypted; in progress":               func(s state) { s.b.Encrypting = nil },
+		"Drive /d of node b is down":           func(s state) { s.t.Drives = downDrive() },
 	} {
 		node := &status.EncryptingNode{Ranges: []cluster.GroupID{cluster.FirstRange}, Metadata: "none"}
 		a := &NodeReport{Encrypting: []status.Encrypting{{Bucket: "docs", Node: &status.EncryptingNode{Metadata: "none"}}}}

@@ -8,6 +8,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/repair"
+	"cairn/storage/vfsx"
 )
 
 // ReportTimeout is how long another node may take to report its state.
@@ -53,6 +54,8 @@ type NodeReport struct {
 	Checked *verify.NodeFiles `json:"checked,omitempty"` // for a verification; absent before 0.6.0
 
 	Settings map[string]string `json:"settings,omitempty"` // see config.Config.Shared
+
+	ClearMetadata vfsx.Clear `json:"clear_metadata,omitempty"` // or ClearAll; absent before 0.7.0
 
 	Missed repair.Missed `json:"missed,omitzero"`
 

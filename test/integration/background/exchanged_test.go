@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage/aside"
 	"cairn/test/testkit/harness"
@@ -36,7 +35,7 @@ func exchange(t *testing.T, encrypt bool, after int) {
 	open := func() *core.Core {
 		t.Helper()
 		return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true,
-			Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(encrypt) }})
+			Tune: harness.EncryptMetadata(encrypt)})
 	}
 	c := open()
 	b := harness.MustMakeBucket(t, c, "bucket")

@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/server/config"
 	"cairn/storage"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -38,8 +37,8 @@ func TestOrphansOfLostRows(t *testing.T) {
 				time.Sleep(3 * storage.OrphanAge)
 				scrub := func() int64 {
 					var err error
-					d.c, err = harness.Open(t.Context(), harness.Options{FS: d.fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Log: testing.Verbose(),
-						Config: func(c *config.Config) { c.EncryptMetadata = new(false) }})
+					d.c, err = harness.Open(t.Context(), harness.Options{FS: d.fs, Dir: "/data", Zones: 3, DrivesPerZone: 1,
+						Log: testing.Verbose()})
 					d.must(err)
 					d.c.Groups.ClientAgrees(time.Now())
 					d.put("plain", "new", 10, nil) // by the time of the range, the data is old now

@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/verify"
 	"cairn/test/testkit/bubble"
@@ -35,8 +34,7 @@ func TestReplicaWithOtherRowsIsReportedByVerify(t *testing.T) {
 func otherRows(t *testing.T, key string, drive int) {
 	fs := memfs.New()
 	begin := func() *core.Core {
-		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 5, DrivesPerZone: 1, Workers: true,
-			Config: func(c *config.Config) { c.EncryptMetadata = new(false) }}) // the test opens the files of a replica itself
+		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 5, DrivesPerZone: 1, Workers: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,8 +56,13 @@ func otherRows(t *testing.T, key string, drive int) {
 	time.Sleep(time.Minute)
 	caughtUp(t, c)
 	end(c)
-	db, err := pebble.Open(fmt.Sprintf("/data/zone-%c/drive-1/state", 'a'+drive), &pebble.Options{
-		FS: fs, DisableWAL: true, FormatMajorVersion: pebble.FormatWALSyncChunks, Logger: quiet{},
+	dir := fmt.Sprintf("/data/zone-%c/drive-1", 'a'+drive)
+	readable, err := harness.Readable(fs, "/data", []string{dir})
+	if err != nil {
+		t.Fatal(err)
+	}
+	db, err := pebble.Open(dir+"/state", &pebble.Options{
+		FS: readable, DisableWAL: true, FormatMajorVersion: pebble.FormatWALSyncChunks, Logger: quiet{},
 	})
 	if err == nil {
 		err = errors.Join(db.Set([]byte(key), []byte("12345678"), pebble.NoSync), db.Flush(), db.Close())

@@ -297,9 +297,7 @@ func TestRestOfArchivesPostponesDeletesAndMovesButNotKeys(t *testing.T) {
 		if _, shards := s.coldDrive().Held(); shards > 1 {
 			s.Errorf("a cold drive has %d shards after the window, want only that of the moved object", shards)
 		}
-		if harness.Encrypted() {
-			s.fromStandby("the rotation", spinUp+time.Second, func() { testkit.Must(s.T, s.RotateMetadataKeys()) })
-		}
+		s.fromStandby("the rotation", spinUp+time.Second, func() { testkit.Must(s.T, s.RotateMetadataKeys()) })
 	})
 }
 

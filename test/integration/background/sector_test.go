@@ -331,7 +331,9 @@ func TestExtentWithoutItsFirstSectorIsIndexedAndSalvaged(t *testing.T) {
 		}
 		s.close()
 		c.lose(s)
-		found, err := salvage.Scan(s.Context(), s.fs, c.dirs, salvage.Filter{}, nil, nil)
+		readable, err := harness.Readable(s.fs, "/data", c.dirs)
+		testkit.Must(s, err)
+		found, err := salvage.Scan(s.Context(), readable, c.dirs, salvage.Filter{}, nil, nil)
 		if testkit.Must(s, err); len(found.Objects) != len(s.want) {
 			s.Errorf("a salvage finds %d objects, want %d", len(found.Objects), len(s.want))
 		}

@@ -124,7 +124,7 @@ func (damage fileDamage) run(s *store, dirs []string, stopped bool) {
 		var err error
 		s.Core, err = harness.Open(ctx, harness.Options{
 			FS: s.fs, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true,
-			Config: func(c *config.Config) { c.Drives, c.EncryptMetadata = drives, new(true) },
+			Config: func(c *config.Config) { c.Drives = drives },
 			Tune:   func(t *core.Tuning) { t.Controller.PGsMax = 4 },
 			Env: func(e *core.Env) {
 				e.DisksOf = func(dir string) cluster.Disks { return cluster.DisksOf(dir) }

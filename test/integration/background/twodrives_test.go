@@ -286,8 +286,7 @@ func TestTwoDrivesForbiddenOrder(t *testing.T) {
 		s.close()
 		s.loseDataDir()
 		s.lose(1)
-		// If its metadata is encrypted, it can't even be read: both drives together restore the key.
-		if err := s.tryOpen(); err == nil || !harness.Encrypted() && (!strings.Contains(err.Error(), driveDir(1)) || !strings.Contains(err.Error(), "cairn recover")) {
+		if err := s.tryOpen(); err == nil || !strings.Contains(err.Error(), driveDir(1)) || !strings.Contains(err.Error(), "cairn recover") {
 			t.Fatalf("a start with one drive and without the data directory: %v", err)
 		} else {
 			t.Log(err)

@@ -59,7 +59,6 @@ func (d *damaged) open() error {
 	d.c, err = harness.Open(d.Context(), harness.Options{
 		FS: d.fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(), Config: func(c *config.Config) {
 			c.LifecycleDay = time.Hour
-			c.EncryptMetadata = new(false) // the tests open the state's database themselves
 		},
 		Tune: func(t *core.Tuning) {
 			t.OpenTarget = func(*metapb.SysTarget) (target.Target, error) { return picky{}, nil }
@@ -187,7 +186,10 @@ type stateRow struct{ kind, key, value string }
 // state opens the state store of a drive, while the store is closed.
 func (d *damaged) state(zone string, fn func(db *pebble.DB)) {
 	d.Helper()
-	db, err := pebble.Open("/data/zone-"+zone+"/drive-1/state", &pebble.Options{FS: d.fs, Logger: quiet{}})
+	dir := "/data/zone-" + zone + "/drive-1"
+	readable, err := harness.Readable(d.fs, "/data", []string{dir})
+	d.must(err)
+	db, err := pebble.Open(dir+"/state", &pebble.Options{FS: readable, Logger: quiet{}})
 	d.must(err)
 	fn(db)
 	d.must(errors.Join(db.Flush(), db.Close()))

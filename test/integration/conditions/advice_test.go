@@ -322,7 +322,7 @@ func advisedStates() []advised {
 			s.exchange(drive1(s), other.fs, drive1(&advisedStore{machine: other}))
 		}),
 		{name: "seal key lost", before: func(m *machine) {
-			m.setting("encrypt-metadata", "false") // otherwise, it does not start: TestLostOrWrongKeyChangesNothingAndSaysHowToBringItBack
+			m.env = withClearMetadata // otherwise, it does not start: TestLostOrWrongKeyChangesNothingAndSaysHowToBringItBack
 			ownKey(m)
 		}, id: "keys-missing:node-1", from: "no seal key of this node opens the store's keys", cause: func(s *advisedStore) {
 			s.export()

@@ -267,6 +267,7 @@ func states() []state {
 	}, {
 		id:      "keys-missing:node-1",
 		keyless: true,
+		setup:   func(o *harness.Options) { o.Tune = harness.EncryptMetadata(false) }, // otherwise, it does not start
 		cause: func(w *world) {
 			use(w, own)
 			w.close()

@@ -123,6 +123,15 @@ func (m *machine) setting(key, value string) {
 func (m *machine) now() time.Time { return time.Now().Add(time.Duration(m.ahead.Load())) }
 
 // environment returns the environment of a process on this machine.
+// withClearMetadata is a machine.env for a store of the previous release.
+func withClearMetadata(env *core.Env) {
+	tune := env.Tune
+	env.Tune = func(t *core.Tuning) {
+		tune(t)
+		harness.EncryptMetadata(false)(t)
+	}
+}
+
 func (m *machine) environment() core.Env {
 	listen := func(_ context.Context, addr string) (net.Listener, error) { return m.host.Listen(addr) }
 	env := core.Env{FS: m.fs, Now: m.now, Kinds: kinds.All(), Version: "v1.2.3", Listen: listen, ListenClients: listen, Dial: m.host.Dial, DialSite: m.host.Dial, Tune: func(t *core.Tuning) {

@@ -110,7 +110,6 @@ func TestWaitingStartContinuesWhenTheDiskOfTheDataDirectoryIsMounted(t *testing.
 func TestDataDirectoryReturnsOnADiskThatIsExchangedUnderTheServer(t *testing.T) {
 	withStore(t, dataDirBesideADrive("/one", "/two"), func(s *faultyStore) {
 		s.halt()
-		s.setting("encrypt-metadata", "true")
 		s.start()
 		time.Sleep(time.Minute)
 		s.unmount()

@@ -14,6 +14,7 @@ import (
 
 	"cairn/server/status"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
 )
 
@@ -37,10 +38,12 @@ func (m *machine) lostKeys() (keys []string) {
 	return keys
 }
 
-// eachRow calls fn for the rows of a state that is not encrypted, if their keys contain a text.
+// eachRow calls fn for the rows of a state, if their keys contain a text.
 func (m *machine) eachRow(dir, text string, fn func(db *pebble.DB, key []byte)) {
 	m.Helper()
-	db, err := pebble.Open(filepath.Join(dir, "state"), &pebble.Options{FS: m.fs, Logger: quiet{}})
+	readable, err := harness.Readable(m.fs, m.dir, []string{dir})
+	m.must(err)
+	db, err := pebble.Open(filepath.Join(dir, "state"), &pebble.Options{FS: readable, Logger: quiet{}})
 	m.must(err)
 	it, err := db.NewIter(nil)
 	m.must(err)
@@ -63,9 +66,6 @@ func TestDifferingReplicaIsSetAside(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				s := threeNodes(t)
 				b1 := s.nodes["b1"]
-				b1.halt()
-				b1.setting("encrypt-metadata", "false")
-				b1.start()
 				_, err := s.s3("PUT", "/photos/needle", []byte("x"))
 				s.must(err)
 				time.Sleep(5 * time.Minute)

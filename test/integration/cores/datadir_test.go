@@ -104,8 +104,7 @@ func restoreKeys(t *testing.T, n *netcluster.Node, plaintext bool, shares ...[]b
 func TestDataDirectoriesAreLost(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true,
-			Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(true) }})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true})
 		body := bytes.Repeat([]byte("secret"), 10_000)
 		put := func(key string) {
 			t.Helper()
@@ -172,8 +171,7 @@ func TestDataDirectoriesAreLost(t *testing.T) {
 func TestPlaintextNodesReturn(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true,
-			Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(true) }})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true})
 		if err := c.Stores()[0].Put(t.Context(), "k", []byte("body"), linear.Condition{}); err != nil {
 			t.Fatal(err)
 		}

@@ -77,9 +77,8 @@ type doomedBackup struct {
 
 func newDoomed(t *testing.T, from uint64) *doomed {
 	d := &doomed{T: t, rnd: rand.New(rand.NewPCG(from, 5)), wall: &clocks{ahead: map[string]time.Duration{}}, want: map[string][]byte{}, unsure: map[string]bool{}, at: map[string]int{}}
-	encrypt := d.rnd.IntN(2) == 0
 	d.c = begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: from, Workers: true, Ahead: d.wall.of, Config: func(c *config.Config) {
-		c.LifecycleDay, c.EncryptMetadata = disasterDay, new(encrypt)
+		c.LifecycleDay = disasterDay
 	}})
 	return d
 }

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/server/config"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
+	"cairn/test/testkit/harness"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/netcluster"
@@ -49,7 +49,7 @@ func awaitDrive(t *testing.T, n *netcluster.Node) {
 
 func nodeHangs(t *testing.T, ops memfs.Op, encrypt bool) {
 	c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true,
-		Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(encrypt) }})
+		Tune: harness.EncryptMetadata(encrypt)})
 	defer end(t, c)
 	n := c.Nodes[2]
 	store := func() linear.Gateway {

@@ -235,9 +235,7 @@ func TestMasterKeysRotateWhileNodesDie(t *testing.T) {
 		if len(k.made) < 50 || rotations < 5 {
 			t.Error("too little happened")
 		}
-		if harness.Encrypted() { // docs/keys.md: all nodes are started with both keys before the old one goes
-			k.again(0)
-		}
+		k.again(0) // docs/keys.md: all nodes are started with both keys before the old one goes
 		t.Setenv("CAIRN_SEAL_KEY", now)
 		if _, err := k.any(rnd).Keys.ScheduleDeletion(t.Context(), ids[1], 7); err != nil {
 			t.Fatal(err)

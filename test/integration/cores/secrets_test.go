@@ -16,7 +16,7 @@ import (
 // An export of 0.4.0 has only the master keys, with which no node starts.
 func TestExportOfAnEarlierReleaseDoesNotSaveACluster(t *testing.T) {
 	tier.Integration(t)
-	harness.Unencrypted(t) // with encrypted metadata, no store can use such an export
+	harness.Unencrypted(t)
 	for _, format := range []cluster.Format{cluster.Format4, cluster.Format5} {
 		bubble.Test(t, func(t *testing.T) {
 			c := startInFormat(t, format, 1)

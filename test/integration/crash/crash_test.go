@@ -15,7 +15,6 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
-	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/checker"
@@ -44,12 +43,7 @@ func keysOf(w int) (keys []string) {
 func open(t *testing.T, fs *memfs.Mem, tune func(*core.Tuning)) (*core.Core, harness.Bucket) {
 	t.Helper()
 	c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 2, Workers: true, Log: testing.Verbose(),
-		Tune: tune,
-		Config: func(cfg *config.Config) {
-			if tune != nil {
-				cfg.EncryptMetadata = new(true)
-			}
-		}})
+		Tune: tune})
 	b := harness.MustMakeBucket(t, c, "bucket")
 	return c, b
 }
@@ -92,7 +86,7 @@ func TestPowerCuts(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) { rounds(t, seed, *roundsFlag, nil) })
 }
 
-// TestPowerCutsUnencrypted is one round of TestPowerCuts on a store that encrypts nothing. make unencrypted repeats
+// TestPowerCutsUnencrypted is one round of TestPowerCuts on a store that encrypts no objects. make unencrypted repeats
 // all suites that way.
 func TestPowerCutsUnencrypted(t *testing.T) {
 	harness.Unencrypted(t)
@@ -100,8 +94,7 @@ func TestPowerCutsUnencrypted(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) { rounds(t, seed, 1, nil) })
 }
 
-// TestPowerCutsWhileRangesSplit is TestPowerCuts of a store whose ranges split all the time, and whose metadata is
-// encrypted.
+// TestPowerCutsWhileRangesSplit is TestPowerCuts of a store whose ranges split all the time.
 func TestPowerCutsWhileRangesSplit(t *testing.T) {
 	tier.Integration(t)
 	seed := seed.Of(t)

@@ -68,7 +68,6 @@ type life struct {
 	core   *core.Core
 	drives []config.DriveSpec
 	clock  bubble.Clock
-	hide   bool // metadata is encrypted
 	log    []string
 
 	want    map[string][]byte // acknowledged, and not touched since
@@ -88,7 +87,6 @@ type saved struct {
 func newLife(t *testing.T, seed uint64) *life {
 	l := &life{T: t, rnd: rand.New(rand.NewPCG(seed, 0)), fs: memfs.New(), want: map[string][]byte{}, unsure: map[string]bool{},
 		at: map[string]int{}}
-	l.hide = l.rnd.IntN(2) == 0
 	for i := range 3 + l.rnd.IntN(2)*3 {
 		l.drives = append(l.drives, config.DriveSpec{Path: fmt.Sprintf("/disk/%d", i), Zone: string(rune('a' + i%3))})
 		l.must(vfsx.MakeDir(l.fs, l.drives[i].Path))
@@ -118,7 +116,7 @@ func (l *life) must(err error) {
 
 func (l *life) config(c *config.Config) {
 	c.Zones, c.DrivesPerZone, c.Drives = 0, 0, l.drives
-	c.LifecycleDay, c.EncryptMetadata = day, new(l.hide)
+	c.LifecycleDay = day
 }
 
 // open starts the store. Like a service manager it starts it again if it ends.

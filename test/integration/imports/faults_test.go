@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -415,7 +416,6 @@ func TestConflictingWritesHaveADefinedWinner(t *testing.T) {
 // an import.
 func TestLostAliasIsReportedByVerify(t *testing.T) {
 	tier.Integration(t)
-	harness.Unencrypted(t) // the test opens the metadata database itself
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 15, 1)
 		w.old.makeBucket("history", unversioned)
@@ -427,9 +427,11 @@ func TestLostAliasIsReportedByVerify(t *testing.T) {
 		w.copied()
 		w.sound()
 		n := w.new.cluster.Nodes[0]
-		dir := w.new.core().Controller.Drives()[0].Dir() + "/state"
+		dir := w.new.core().Controller.Drives()[0].Dir()
 		testkit.Must(t, n.Stop())
-		db, err := pebble.Open(dir, &pebble.Options{FS: n.FS()})
+		readable, err := harness.Readable(n.FS(), filepath.Dir(filepath.Dir(dir)), []string{dir})
+		testkit.Must(t, err)
+		db, err := pebble.Open(dir+"/state", &pebble.Options{FS: readable})
 		testkit.Must(t, err)
 		it, err := db.NewIter(nil)
 		testkit.Must(t, err)

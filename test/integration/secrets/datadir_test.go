@@ -55,8 +55,9 @@ func newDisks(t *testing.T, n int, encrypt bool) *disks {
 func (d *disks) drive(i int) string { return fmt.Sprintf("/mnt/disk%d", i) }
 
 func (d *disks) try() (*core.Core, error) {
-	return harness.Open(d.Context(), harness.Options{FS: d.fs, Dir: dataDir, Workers: true, Config: func(cfg *config.Config) {
-		cfg.EncryptMetadata, cfg.SealKeyFile = new(d.encrypt), d.sealKeyFile
+	tune := harness.EncryptMetadata(d.encrypt)
+	return harness.Open(d.Context(), harness.Options{FS: d.fs, Dir: dataDir, Workers: true, Tune: tune, Config: func(cfg *config.Config) {
+		cfg.SealKeyFile = d.sealKeyFile
 		for i := range d.n {
 			cfg.Drives = append(cfg.Drives, config.DriveSpec{Path: d.drive(i), Zone: "a"})
 		}
@@ -230,7 +231,7 @@ func TestRestoredKeysStay(t *testing.T) {
 					d.remove(d.drive(i) + "/keys.share")
 				}
 				c = harness.MustOpen(t, harness.Options{FS: d.fs, Dir: dataDir, Zones: 1, DrivesPerZone: 1, Workers: true,
-					Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(false) }})
+					Tune: harness.EncryptMetadata(false)})
 				time.Sleep(time.Minute)
 				closed(t, c)
 				if err := vfsx.ReplacePrivateFile(d.fs, name, saved); err != nil {

@@ -11,25 +11,16 @@ import (
 	"testing"
 	"time"
 
-	"cairn/server/config"
-	"cairn/server/core"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
-	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
 )
-
-func openByDefault(t *testing.T, fs *memfs.Mem) *core.Core {
-	t.Helper()
-	return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true,
-		Config: func(cfg *config.Config) { cfg.EncryptMetadata = config.Default().EncryptMetadata }})
-}
 
 // writesClearText starts a store without a setting, and reports whether the names of new objects can be found.
 func writesClearText(t *testing.T, fs *memfs.Mem, what string) bool {
 	t.Helper()
-	c := openByDefault(t, fs)
+	c := open(t, fs, true)
 	write(t, c, what)
 	time.Sleep(2 * time.Minute)
 	read(t, c, what)
@@ -44,20 +35,6 @@ func TestNewStoreEncryptsItsMetadataWithoutAFlag(t *testing.T) {
 			if writesClearText(t, fs, start) {
 				t.Errorf("the %s start has written names in clear text", start)
 			}
-		}
-	})
-}
-
-func TestOlderStoreEncryptsItsMetadataOnceItHasHadTheFlag(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		fs := memfs.New()
-		testkit.Must(t, open(t, fs, false).Close())
-		if !writesClearText(t, fs, "before") {
-			t.Error("an older store has converted its metadata, want it to wait for the flag")
-		}
-		testkit.Must(t, open(t, fs, true).Close())
-		if writesClearText(t, fs, "after") {
-			t.Error("a start without the flag has written names in clear text again")
 		}
 	})
 }

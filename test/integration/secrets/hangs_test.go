@@ -66,7 +66,7 @@ func hangs(t *testing.T, h hang) {
 	open := func() *core.Core {
 		t.Helper()
 		return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 5, Workers: true,
-			Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(h.encrypt) }})
+			Tune: harness.EncryptMetadata(h.encrypt)})
 	}
 	c := open()
 	write(t, c, "new")

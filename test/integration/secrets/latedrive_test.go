@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"cairn/cluster/seal"
-	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
@@ -25,7 +24,7 @@ const lateDrive = "/data/zone-a/drive-1"
 func threeDrives(t *testing.T, fs *memfs.Mem, encrypt bool) *core.Core {
 	t.Helper()
 	return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true,
-		Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(encrypt) }})
+		Tune: harness.EncryptMetadata(encrypt)})
 }
 
 // waitRebuilt waits until a store uses its three drives, and none of them lacks data.
@@ -39,11 +38,11 @@ func waitRebuilt(t *testing.T, c *core.Core) {
 	})
 }
 
-// TestDriveComesLate: a drive that is mounted after the server has started keeps its metadata, also if encryption was
-// turned off before, and an empty disk in its place is rebuilt.
+// TestDriveComesLate: a drive that is mounted after the server has started keeps its metadata, and an
+// empty disk in its place is rebuilt.
 func TestDriveComesLate(t *testing.T) {
 	tier.Integration(t)
-	for _, encrypt := range []string{"never", "always", "until then"} {
+	for _, encrypt := range []string{"never", "always"} {
 		for _, empty := range []bool{false, true} {
 			t.Run(fmt.Sprintf("encrypted %s, empty disk %v", encrypt, empty), func(t *testing.T) {
 				bubble.Test(t, func(t *testing.T) { comesLate(t, encrypt, empty) })

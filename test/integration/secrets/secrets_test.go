@@ -35,7 +35,7 @@ const name = "Nadelimheuhaufen"
 func open(t *testing.T, fs *memfs.Mem, encrypt bool) *core.Core {
 	t.Helper()
 	return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true,
-		Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(encrypt) }})
+		Tune: harness.EncryptMetadata(encrypt)})
 }
 
 // write puts objects of all forms: in their rows, copied and in stripes.
@@ -101,8 +101,7 @@ func find(t *testing.T, fs *memfs.Mem, dir string, texts ...[]byte) (found []str
 	return found
 }
 
-// TestNoNames: with encrypted metadata nothing on the drives tells what objects are called and what is said of them,
-// also not what was there before; but for the extents of before.
+// TestNoNames: with encrypted metadata nothing on the drives tells what objects are called and what is said of them.
 func TestNoNames(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := memfs.New()
@@ -112,25 +111,6 @@ func TestNoNames(t *testing.T) {
 		closed(t, c)
 		if found := find(t, fs, "/data", []byte(name)); len(found) > 0 {
 			t.Errorf("a store that was always encrypted: %q", found)
-		}
-		c = open(t, fs, false) // turned off: all is readable, and new files are plain
-		read(t, c, "new")
-		write(t, c, "plain")
-		closed(t, c)
-		if len(find(t, fs, "/data", []byte(name))) == 0 {
-			t.Fatal("the search finds nothing where there is something")
-		}
-		for range 3 { // the log of before is there until the next start
-			c = open(t, fs, true)
-			read(t, c, "new")
-			read(t, c, "plain")
-			time.Sleep(10 * time.Minute)
-			closed(t, c)
-		}
-		for _, path := range find(t, fs, "/data", []byte(name)) {
-			if !strings.HasSuffix(path, ".extent") {
-				t.Errorf("after it was turned on again: %s", path)
-			}
 		}
 	})
 }
@@ -154,8 +134,7 @@ func TestLostKey(t *testing.T) {
 			}
 		}
 		for range 2 {
-			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2,
-				Config: func(cfg *config.Config) { cfg.EncryptMetadata = new(true) }})
+			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2})
 			if err == nil || !strings.Contains(err.Error(), "metadata.key: the key of the encrypted metadata is not in the data directory") {
 				t.Fatal("without its key:", c, err)
 			}

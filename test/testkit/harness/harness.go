@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/config"
@@ -27,8 +28,8 @@ import (
 // Account is the account that the harness uses.
 var Account = objects.Account{ID: "tester", DisplayName: "tester"}
 
-// UnencryptedVariable is an environment variable. By default, the stores of the harness encrypt objects and
-// metadata, like the product. If it is set, they encrypt nothing unless a test specifies otherwise.
+// UnencryptedVariable is an environment variable. By default, the stores of the harness encrypt objects, like
+// the product. If it is set, they encrypt none unless a test specifies otherwise. For metadata, see EncryptMetadata.
 const UnencryptedVariable = "CAIRN_TEST_UNENCRYPTED"
 
 // Encrypted reports whether stores encrypt by default, which they do unless UnencryptedVariable is set.
@@ -63,6 +64,18 @@ func Small(t *core.Tuning) {
 	}
 }
 
+// EncryptMetadata returns an Options.Tune. With false, a new store gets format 6 and keeps it, so its metadata is in clear
+// text. With true, such a store finalizes its upgrade, which converts the metadata.
+func EncryptMetadata(encrypt bool) func(*core.Tuning) {
+	return func(t *core.Tuning) {
+		if encrypt {
+			t.Controller.FinalizeAfter = -1
+		} else {
+			t.Controller.Format, t.Controller.KeepFormat = cluster.Format6, true
+		}
+	}
+}
+
 // Open opens a store with the settings of Small.
 func Open(ctx context.Context, o Options) (*core.Core, error) {
 	cfg := config.Default()
@@ -70,9 +83,6 @@ func Open(ctx context.Context, o Options) (*core.Core, error) {
 	cfg.Zones, cfg.DrivesPerZone = o.Zones, o.DrivesPerZone
 	cfg.CacheBytes, cfg.BufferBytes = 4<<20, 32<<20
 	cfg.Reserve = 1
-	if !Encrypted() {
-		cfg.EncryptMetadata = new(false)
-	}
 	env := core.Env{FS: o.FS, Tune: func(t *core.Tuning) {
 		t.Workers = o.Workers
 		Small(t)

@@ -30,7 +30,7 @@ func Readable(fs vfsx.FS, dataDir string, drives []string) (vfsx.FS, error) {
 		return []seal.Key{seal.Key(b)}, nil
 	}}
 	for _, dir := range drives {
-		cfg.Dirs = append(cfg.Dirs, vfsx.EncryptedDir{Path: dir, DirPrefixes: []string{"state"}, Drive: true})
+		cfg.Dirs = append(cfg.Dirs, vfsx.EncryptedDir{Path: dir, DirPrefixes: []string{"state", "raftlog"}, Drive: true})
 	}
 	return vfsx.NewEncrypted(fs, cfg)
 }
