@@ -25,7 +25,8 @@ func TestNotHealthyWithoutKeys(t *testing.T) {
 		fs := memfs.New()
 		start := func() *core.Core {
 			t.Helper()
-			return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true})
+			return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true,
+				Tune: harness.EncryptMetadata(false)}) // otherwise, it does not start without the key
 		}
 		check := func(c *core.Core, healthy bool) {
 			t.Helper()
