@@ -38,10 +38,10 @@ func (m *machine) lostKeys() (keys []string) {
 	return keys
 }
 
-// eachRow calls fn for the rows of a state, if their keys contain a text.
-func (m *machine) eachRow(dir, text string, fn func(db *pebble.DB, key []byte)) {
+// eachRow calls fn for the rows of the state in dir, which is on drive, if their keys contain a text.
+func (m *machine) eachRow(drive, dir, text string, fn func(db *pebble.DB, key []byte)) {
 	m.Helper()
-	readable, err := harness.Readable(m.fs, m.dir, []string{dir})
+	readable, err := harness.Readable(m.fs, m.dir, []string{drive})
 	m.must(err)
 	db, err := pebble.Open(filepath.Join(dir, "state"), &pebble.Options{FS: readable, Logger: quiet{}})
 	m.must(err)
@@ -72,7 +72,7 @@ func TestDifferingReplicaIsSetAside(t *testing.T) {
 				b1.halt()
 				dir := ""
 				for n := 1; n <= 2 && dir == ""; n++ {
-					b1.eachRow(b1.drive("b", n), "needle", func(db *pebble.DB, key []byte) {
+					b1.eachRow(b1.drive("b", n), b1.drive("b", n), "needle", func(db *pebble.DB, key []byte) {
 						dir = b1.drive("b", n)
 						value, closer, err := db.Get(key)
 						s.must(err)
@@ -91,7 +91,7 @@ func TestDifferingReplicaIsSetAside(t *testing.T) {
 					t.Fatalf("set aside: %+v, want one directory in %s", kept, dir)
 				}
 				found := false
-				b1.eachRow(filepath.Join(kept[0].Path, "state.copy"), "unique", func(*pebble.DB, []byte) { found = true })
+				b1.eachRow(dir, filepath.Join(kept[0].Path, "state.copy"), "unique", func(*pebble.DB, []byte) { found = true })
 				if !found {
 					t.Error("the copy lacks the row that only this replica had")
 				}
