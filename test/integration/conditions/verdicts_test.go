@@ -14,6 +14,7 @@ import (
 
 	"cairn/server/status"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
 )
 
@@ -37,10 +38,12 @@ func (m *machine) lostKeys() (keys []string) {
 	return keys
 }
 
-// eachRow calls fn for the rows of a state that is not encrypted, if their keys contain a text.
-func (m *machine) eachRow(dir, text string, fn func(db *pebble.DB, key []byte)) {
+// eachRow calls fn for the rows of the state in dir, which is on drive, if their keys contain a text.
+func (m *machine) eachRow(drive, dir, text string, fn func(db *pebble.DB, key []byte)) {
 	m.Helper()
-	db, err := pebble.Open(filepath.Join(dir, "state"), &pebble.Options{FS: m.fs, Logger: quiet{}})
+	readable, err := harness.Readable(m.fs, m.dir, []string{drive})
+	m.must(err)
+	db, err := pebble.Open(filepath.Join(dir, "state"), &pebble.Options{FS: readable, Logger: quiet{}})
 	m.must(err)
 	it, err := db.NewIter(nil)
 	m.must(err)
@@ -63,16 +66,13 @@ func TestDifferingReplicaIsSetAside(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				s := threeNodes(t)
 				b1 := s.nodes["b1"]
-				b1.halt()
-				b1.setting("encrypt-metadata", "false")
-				b1.start()
 				_, err := s.s3("PUT", "/photos/needle", []byte("x"))
 				s.must(err)
 				time.Sleep(5 * time.Minute)
 				b1.halt()
 				dir := ""
 				for n := 1; n <= 2 && dir == ""; n++ {
-					b1.eachRow(b1.drive("b", n), "needle", func(db *pebble.DB, key []byte) {
+					b1.eachRow(b1.drive("b", n), b1.drive("b", n), "needle", func(db *pebble.DB, key []byte) {
 						dir = b1.drive("b", n)
 						value, closer, err := db.Get(key)
 						s.must(err)
@@ -91,7 +91,7 @@ func TestDifferingReplicaIsSetAside(t *testing.T) {
 					t.Fatalf("set aside: %+v, want one directory in %s", kept, dir)
 				}
 				found := false
-				b1.eachRow(filepath.Join(kept[0].Path, "state.copy"), "unique", func(*pebble.DB, []byte) { found = true })
+				b1.eachRow(dir, filepath.Join(kept[0].Path, "state.copy"), "unique", func(*pebble.DB, []byte) { found = true })
 				if !found {
 					t.Error("the copy lacks the row that only this replica had")
 				}
