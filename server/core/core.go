@@ -301,14 +301,18 @@ func (c *Core) hasLearnedOfDrives() bool {
 	for _, d := range c.Controller.DriveStatus() {
 		slots = append(slots, controller.Slot{Path: d.Path})
 	}
-	dir, _ := filepath.Abs(c.cfg.DataDir)                                        // it has succeeded in tuning
-	more, _ := controller.UnlistedSlots(c.env.FS, dir, c.cfg.StandIn.For, slots) // after an error, the store serves without them
+	more, _ := controller.UnlistedSlots(c.env.FS, c.cfg.DataDir, c.cfg.StandIn.For, slots) // after an error, the store serves without them
 	return len(more) > 0
 }
 
 // openKnownDrives is Open with the drives that the configuration and the data directory name.
 func openKnownDrives(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	env.SetDefaults()
+	dataDir, err := filepath.Abs(cfg.DataDir)
+	if err != nil {
+		return nil, err
+	}
+	cfg.DataDir = dataDir // the layers of the file system know a file by one name only
 	c := &Core{cfg: cfg, env: env, Pins: pins.New(), serves: !env.MustExist, Process: rand.Text()}
 	c.Runner = worker.New(worker.Config{Logger: env.Logger, Yield: c.yield, Context: chunkio.Background(context.Background())})
 	if err := c.chooseCryptography(); err != nil {
