@@ -481,10 +481,8 @@ func advisedStates() []advised {
 				})
 				s.halt()
 				s.must(s.fs.RemoveTree(s.drive("a", 2)))
-			}, text: func(s *advisedStore) string { return s.refusal() }, last: func(s *advisedStore) {
-				s.goOn()
-				s.start()
-			}},
+			}, other: []string{"cairn recover"}, text: func(s *advisedStore) string { return s.refusal() },
+			last: func(s *advisedStore) { s.start() }},
 		{name: "majority of the nodes lost", nodes: []string{"a1", "b1", "c1"}, id: "metadata:1", from: "After a permanent loss, 'cairn recover' shows", lost: true, cause: func(s *advisedStore) {
 			s.nodes["b1"].halt()
 			s.nodes["c1"].halt()

@@ -138,6 +138,9 @@ func TestStandInAcknowledgesNoRequestThatTheTrailMustRecord(t *testing.T) {
 		s.unmount()
 		s.launch()
 		time.Sleep(time.Minute)
+		if _, ready := s.run("cairn health"); !strings.Contains(ready, "cannot be recorded") {
+			s.Errorf("got %q before the first request, want the node not to be ready", ready)
+		}
 		if _, err := s.s3("PUT", "/photos/unrecorded", []byte("x")); err == nil {
 			s.Errorf("a request has succeeded without a durable record")
 		}
@@ -147,6 +150,9 @@ func TestStandInAcknowledgesNoRequestThatTheTrailMustRecord(t *testing.T) {
 		s.do("cairn audit stop")
 		time.Sleep(time.Minute)
 		s.wantFilled()
+		if _, err := s.s3("GET", "/photos/unrecorded", nil); err == nil {
+			s.Errorf("the rejected request has taken effect")
+		}
 	})
 }
 
