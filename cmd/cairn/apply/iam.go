@@ -261,7 +261,7 @@ func (p *planner) planEntity(e entity) {
 		p.reject(e.at, "a service account or directory user has this name: choose another one")
 	}
 	after, owner := e.after(), object{}
-	if e.kind == iam.KindUser && !p.want.has("name") && e.have.text(ownerField) == "" {
+	if e.kind == iam.KindUser && !p.want.has("name") && p.file.takesOver(e.have.text(ownerField)) {
 		owner[ownerTag] = p.file.unnamedMark()
 		if e.have != nil { // not reported, so that an export still matches its store
 			p.call(configuring, e, "Tag*", tagParams(owner)...)

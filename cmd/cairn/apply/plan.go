@@ -43,13 +43,13 @@ func (c Change) Lines() []string {
 type Plan struct {
 	Changes  []Change
 	Warnings []string // probable mistakes that do not prevent the run
-	// Unclaimed names the enabled users that no file has marked, and that this one does not list. They were created by
-	// hand, or by a file of a release that did not mark its users, so they may be meant to have no access.
-	Unclaimed []string
-	file      *File
-	store     Store
-	steps     []*step
-	lease     *lease
+	// Unlisted names the users that the file lacks, and that stay enabled. They may come from another file, or from this
+	// one under a name or a release by which it is not recognized.
+	Unlisted []string
+	file     *File
+	store    Store
+	steps    []*step
+	lease    *lease
 }
 
 // step is one request.

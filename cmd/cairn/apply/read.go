@@ -29,7 +29,7 @@ const (
 	versionsField  = "-versions"  // of a policy: the versions besides the default, oldest first
 )
 
-// ownerTag has the name of the file that lists a user, or the unnamedMark of the first one that has listed it.
+// ownerTag has the name of the file that lists a user, or the unnamedMark of the last one that has listed it.
 const ownerTag = "cairn:apply"
 
 // read describes the store like a file, with the ARNs of policies. Of buckets, it reads only the settings that matter

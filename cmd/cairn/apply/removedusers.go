@@ -29,6 +29,12 @@ func (f *File) fileNameMark() string {
 	return fmt.Sprintf("%s%x", unnamedPrefix, sum[:6])
 }
 
+// takesOver reports whether a file without a name gives a listed user its own mark. It replaces that of another unnamed
+// file, which is usually this one before it was renamed or moved.
+func (f *File) takesOver(mark string) bool {
+	return mark == "" || strings.HasPrefix(mark, unnamedPrefix) && mark != f.unnamedMark()
+}
+
 // isPiped reports whether the path is one that all piped files share.
 func (f *File) isPiped() bool {
 	return f.path == "-" || strings.HasPrefix(f.path, "/dev/") || strings.HasPrefix(f.path, "/proc/")
@@ -52,7 +58,7 @@ func (p *planner) planRemovedUsers(prune bool) {
 			continue
 		}
 		if mark == "" {
-			p.Unclaimed = append(p.Unclaimed, name)
+			p.Unlisted = append(p.Unclaimed, name)
 			continue
 		}
 		samePath := mark == p.file.unnamedMark()
@@ -67,6 +73,8 @@ func (p *planner) planRemovedUsers(prune bool) {
 			p.reject(e.at, "a file without a name has listed this user, and cairn cannot tell whether it was this one. "+
 				"If so, add --prune, or run 'cairn user disable %s'. Otherwise, give the file that lists the user a line like "+
 				"'name: production', and apply it first", name)
+		default:
+			p.Unlisted = append(p.Unlisted, name)
 		}
 	}
 }

@@ -75,3 +75,24 @@ func TestPipedFilesWithACommonUserDoNotDisableEachOthersUsers(t *testing.T) {
 		t.Errorf("got the error %v, want a rejection", err)
 	}
 }
+
+func TestRenamedFileStillDisablesItsRemovedUsers(t *testing.T) {
+	s := startStore(t)
+	s.apply("users: {ann: {}}")
+	renamed, err := s.tryPlanOf("prod.yaml", "users: {ann: {}, bob: {}}", false)
+	testkit.Must(t, err)
+	testkit.Must(t, renamed.Run(t.Context()))
+	plan, err := s.tryPlanOf("prod.yaml", "users: {bob: {}}", false)
+	testkit.Must(t, err)
+	if got := compactJSON(plan.Changes); !strings.Contains(got, "users.ann.disabled") {
+		t.Errorf("the plan is %s, want it to disable ann", got)
+	}
+}
+
+func TestPlanNamesUsersWhoseFileItCannotRecognize(t *testing.T) {
+	s := startStore(t)
+	s.apply("name: before\nusers: {ann: {}, bob: {}}")
+	if got := s.plan("name: after\nusers: {bob: {}}").Unlisted; fmt.Sprint(got) != "[ann]" {
+		t.Errorf("the plan names %v, want ann", got)
+	}
+}

@@ -66,7 +66,7 @@ func (a *applyCmd) Run(ctx context.Context, d Deps) error {
 	switch {
 	case a.JSON:
 		err = printJSON(d.Stdout, map[string]any{"changes": changes, "applied": !a.Plan})
-	case len(changes) == 0 && len(first.Unclaimed) > 0:
+	case len(changes) == 0 && len(first.Unlisted) > 0:
 		terminal.Fprintln(d.Stdout, "No changes.")
 	case len(changes) == 0:
 		terminal.Fprintln(d.Stdout, "No changes: the store matches the file.")
@@ -75,9 +75,9 @@ func (a *applyCmd) Run(ctx context.Context, d Deps) error {
 	default:
 		terminal.Fprintf(d.Stdout, "Applied %s.\n", count(len(changes), "change"))
 	}
-	if len(first.Unclaimed) > 0 {
-		terminal.Fprintf(d.Stderr, "note: these users are in no file, and keep their access until you run 'cairn user disable NAME': %s\n",
-			strings.Join(first.Unclaimed, ", "))
+	if len(first.Unlisted) > 0 {
+		terminal.Fprintf(d.Stderr, "note: these users are not in the file, and keep their access until you run 'cairn user disable NAME': %s\n",
+			strings.Join(first.Unlisted, ", "))
 	}
 	if err == nil && a.Plan && len(changes) > 0 {
 		return &codedError{code: ExitProblems}

@@ -12,7 +12,10 @@ func rejectRepeated(parsed *kong.Context) error {
 	seen := map[*kong.Flag]bool{}
 	for _, p := range parsed.Path {
 		f := p.Flag
-		if f == nil || p.Resolved || isSetting(f) || f.IsBool() || f.IsCumulative() {
+		if f == nil || p.Resolved || f.IsBool() || f.IsCumulative() {
+			continue
+		}
+		if isSetting(f) && f.Name != "apply" { // a second file looks like an addition
 			continue
 		}
 		if seen[f] {

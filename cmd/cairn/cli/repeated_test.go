@@ -29,3 +29,7 @@ func TestNoCommandDropsARepeatedValue(t *testing.T) {
 		}
 	}
 }
+
+func TestServerDropsNoFileToApply(t *testing.T) {
+	newSession(t).want(ExitUsage, "server --apply a.yaml --apply b.yaml", "takes only one value")
+}
