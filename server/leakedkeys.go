@@ -15,6 +15,11 @@ import (
 // revokeKey serves admin.RevokeKey. Even a plan needs the permissions of IAM for each change, because it names the
 // keys.
 func (s *Server) revokeKey(ctx context.Context, in admin.RevokeRequest) (out admin.RevokedCredentials, err error) {
+	s.recordKeys(ctx)
+	configured, err := s.finder.ConfiguredOrigins(ctx)
+	if err != nil {
+		return out, err
+	}
 	allow := func(leak *iam.Leak) error {
 		for _, c := range slices.Concat(leak.Credentials, leak.Kept, leak.Untraced) {
 			arn, user := ownerOfCredential(c)
@@ -23,14 +28,11 @@ func (s *Server) revokeKey(ctx context.Context, in admin.RevokeRequest) (out adm
 			}
 		}
 		if len(leak.Credentials) == 0 || leak.Credentials[0].AccessKey != in.AccessKey { // a deleted key can be of any user
-			return mayChangeARN(ctx, "*", &iam.Entity{}, "iam:DeleteAccessKey")
+			if err := mayChangeARN(ctx, "*", &iam.Entity{}, "iam:DeleteAccessKey"); err != nil {
+				return err
+			}
 		}
-		return nil
-	}
-	s.recordKeys(ctx)
-	configured, err := s.finder.ConfiguredOrigins(ctx)
-	if err != nil {
-		return out, err
+		return leak.CheckSecretUnused(configured)
 	}
 	uses, err := s.usesOfOrigins(ctx)
 	if err != nil {

@@ -300,3 +300,27 @@ func TestGeneratedRootCredentialsEndWhenOthersAreConfigured(t *testing.T) {
 		t.Errorf("got created %v and %v, want new credentials in the file", created, err)
 	}
 }
+
+func TestGeneratedRootCredentialsEndWhenTheirCopyIsRotated(t *testing.T) {
+	tier.CI(t)
+	var dir string
+	_, replace := labWithNewSecret(t, func(c *config.Config) {
+		dir = c.DataDir
+		testkit.Must(t, config.PutCredentials(dir, config.Credentials{AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}))
+	})
+	replace("the-new-secret")
+	wait.Until(t, 10*time.Second, "the stored credentials end", func() bool {
+		_, err := config.ReadCredentials(dir)
+		return err != nil
+	})
+}
+
+func TestRevokingAFormerRootKeyDoesNotLockOutItsSecret(t *testing.T) {
+	l := newLab(t, func(c *config.Config) {
+		testkit.Must(t, config.PutCredentials(c.DataDir, config.Credentials{AccessKey: "FORMER", SecretKey: "root-secret-key"}))
+	})
+	_, err := admin.RevokeKey.Call(t.Context(), l.admin, admin.RevokeRequest{AccessKey: "FORMER"})
+	if err == nil || !strings.Contains(err.Error(), "has the same secret") {
+		t.Errorf("got %v, want a refusal that names the shared secret", err)
+	}
+}

@@ -24,6 +24,9 @@ func (s *Server) watchRoot(ctx context.Context) {
 			s.finder.SetKeys(config.AccountID(config.RootName), keys.AccessKey, keys.SecretKey)
 			s.noteKey(config.AccountID(config.RootName), keys)
 			s.core.SetRoot(keys)
+			if stored, err := config.ReadCredentials(s.cfg.DataDir); err == nil && stored != keys {
+				s.retireStoredRoot(stored)
+			}
 			s.env.Logger.Info("root credentials reloaded", "directory", s.cfg.RootDir)
 		}
 	}

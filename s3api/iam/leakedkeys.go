@@ -45,6 +45,20 @@ type Leak struct {
 // Origins returns the origins that end.
 func (l *Leak) Origins() []string { return l.origins }
 
+// CheckSecretUnused returns InvalidArgument if a former configured key has passed its secret on to a present one, which
+// the revocation would lock out. configured has the present origins by access key.
+func (l *Leak) CheckSecretUnused(configured map[string]string) error {
+	for accessKey, present := range configured {
+		_, _, secret := splitOrigin(present)
+		hasSecret := func(origin string) bool { return origin != present && strings.HasSuffix(origin, ":"+secret) }
+		if slices.ContainsFunc(l.origins, hasSecret) {
+			return errs.Newf(errs.InvalidArgument, "", "", "the configured key %s has the same secret, so nothing was revoked: "+
+				"replace that secret on every node, and then run this command again", accessKey)
+		}
+	}
+	return nil
+}
+
 // LeakedCredential is the leaked key, or a key or password that came from it.
 type LeakedCredential struct {
 	Account   string  // 12 digits
