@@ -43,11 +43,16 @@ func Rank(seq uint64, modifiedMS int64) uint64 {
 
 // assignDatedNumber gives a row that is counted the number of its date.
 func assignDatedNumber(row *metapb.ObjectRow) {
-	id := IDOf(row)
 	syncOf(row).Counter, row.Seq = row.Seq, datedNumber(row)
 	if !row.NullVersion {
-		row.Origin = &metapb.Origin{VersionId: id.String(), Described: true, Proof: metapb.Origin_MD5}
+		row.Origin = counterOrigin(row.Sync.Counter, row.Nonce)
 	}
+}
+
+// counterOrigin returns the origin by which a version with the number of its date keeps the ID of its counter.
+func counterOrigin(counter, nonce uint64) *metapb.Origin {
+	id := storage.VersionID{Seq: storage.Seq(counter), Nonce: nonce}
+	return &metapb.Origin{VersionId: id.String(), Described: true, Proof: metapb.Origin_MD5}
 }
 
 // alignNumber gives a row from another site the number that it has or needs here. It orders the key by date if the row
@@ -93,9 +98,11 @@ func (m *Machine) alignNumber(b *metapb.BucketRow, key []byte, row *metapb.Objec
 }
 
 // contradictsDateOrder reports whether the number of a new version would contradict the date of one of its neighbors.
-// Of two null versions only one stays, so they are no neighbors.
+// Before format 7, only one of two null versions stays, so they are no neighbors.
 func (m *Machine) contradictsDateOrder(bucket uint64, key []byte, row *metapb.ObjectRow) (bool, error) {
-	rival := func(other *metapb.ObjectRow) bool { return row.NullVersion && other.GetNullVersion() }
+	rival := func(other *metapb.ObjectRow) bool {
+		return !m.keepsBothNulls() && row.NullVersion && other.GetNullVersion()
+	}
 	older, err := m.current(bucket, key)
 	if err == nil && (older == nil || older.Seq >= row.Seq) {
 		older, err = newestBelow(m.b, bucket, key, row.Seq)

@@ -158,13 +158,11 @@
 //     rights, and a retention only if its client has asked for a bypass. Otherwise, the longer one gets a new number.
 //   - A tombstone removes its version, unless a lock protects that here: then the command is rejected, and the sender
 //     repeats it. Tombstones stay as long as their bucket, so no absence of a site is too long.
-//   - The marker of a lifecycle rule is directly above the version that it expires, or above the later ones that were
-//     deleted here if a destination keeps those. The tombstone of a rule has its condition. A site at which that is
-//     false keeps the version, and sends it back with a number that overrules the tombstone. Nothing overrules the
-//     tombstone of a client.
+//   - The marker of a lifecycle rule is directly above the version that it expires. The tombstone of a rule has its
+//     condition. A site at which that is false keeps the version, and sends it back with a number that overrules the
+//     tombstone. Nothing overrules the tombstone of a client. Senders pass both on only within a mirror.
 //   - If the counters of earlier formats contradict the dates, the versions get new numbers (see bydate.go).
-//   - Of two null versions, the later one stays, and the other one gets a tombstone. If that is the one that arrives,
-//     only a whole store sends the tombstone back.
+//   - Of two null versions, the earlier one gets an ID (see nullversions.go). Before format 7, it gets a tombstone.
 //
 // Replicas are not queued again, except by a walk. Removals always are, which ends at the first site that knows them.
 //

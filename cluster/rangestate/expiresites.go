@@ -14,14 +14,17 @@ import (
 // expiryNumber returns the number for the delete marker that expires a version, or 0 for an ordinary new number. It is
 // directly above the version. So a later write of another site is above the marker, whenever it arrives.
 //
-// A destination that gets markers but no deletes of versions still has the newer versions that were deleted here. For
-// such a bucket, the marker is directly above those.
+// Senders recognize the marker by that: see replication.IsExpiry.
+//
+// Before format 7, a destination may get the marker but no deletes of versions, and so still have the newer versions that
+// were deleted here. For such a bucket, the marker is directly above those.
 func (m *Machine) expiryNumber(b *metapb.BucketRow, key []byte, cur *metapb.ObjectRow) (uint64, error) {
 	if m.format < cluster.Format4 || b.Versioning != metapb.Versioning_VERSIONING_ENABLED {
 		return 0, nil
 	}
 	seq := rank(cur)
-	if slices.ContainsFunc(b.GetReplication().GetRules(), func(r *metapb.ReplicationRule) bool { return r.GetDeleteMarkers() && !r.GetVersionDeletes() }) {
+	onlyMarkers := func(r *metapb.ReplicationRule) bool { return r.GetDeleteMarkers() && !r.GetVersionDeletes() }
+	if m.format < cluster.Format7 && slices.ContainsFunc(b.GetReplication().GetRules(), onlyMarkers) {
 		// The tombstone of another site may have overtaken a write that its delete has made current there.
 		undone, err := m.tombstoneAbove(b.Id, key, cur.Seq, func(t *metapb.ObjectRow) bool {
 			at := t.GetSync().GetRemovedAt()

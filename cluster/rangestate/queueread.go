@@ -245,3 +245,21 @@ func (m *Machine) unsent(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow)
 	}
 	return false, nil
 }
+
+// awaited reports whether a version must not expire yet: it is unsent, or status asks for the KMS key that would send it.
+func (m *Machine) awaited(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) (bool, error) {
+	unsent, err := m.unsent(b, key, row)
+	if unsent || err != nil || m.format < cluster.Format7 {
+		return unsent, err
+	}
+	for _, destination := range m.destinations(b) {
+		if !replication.LacksKMSKey(b.Replication, destination, key, row) {
+			continue
+		}
+		q, err := m.readQueue(queueID{b.Id, destination})
+		if err != nil || q.GetOmittedKms() > 0 || q.GetWalk() != nil { // a walk counts them again
+			return err == nil, err
+		}
+	}
+	return false, nil
+}

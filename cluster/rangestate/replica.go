@@ -251,7 +251,8 @@ func (m *Machine) updateReplica(b *metapb.BucketRow, key []byte, have *metapb.Ob
 	changed := mergeProperties(b, have, row, rights)
 	locks := m.mergeLocks(have, row, rights)
 	res := replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN)
-	if changed = changed || locks.changed || locks.overruled; changed {
+	getsID := m.keepsBothNulls() && have.NullVersion && !row.NullVersion && m.mustStayNull(b, have) == nil
+	if changed = changed || locks.changed || locks.overruled || getsID; changed {
 		res.Replica = metapb.ReplicaOutcome_REPLICA_STORED
 		nameVersion(res, b, have)
 	}
@@ -267,6 +268,11 @@ func (m *Machine) updateReplica(b *metapb.BucketRow, key []byte, have *metapb.Ob
 			return refused, err
 		}
 		if err := m.tell(&e, b.Id, key, have, res); err != nil {
+			return nil, err
+		}
+	}
+	if getsID {
+		if err := m.assignIDToStored(b, key, have, isCurrent); err != nil {
 			return nil, err
 		}
 	}
@@ -320,14 +326,19 @@ func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.Obj
 			return nil, false, err
 		}
 	}
-	switch {
-	case null != nil && cmp.Or(cmp.Compare(null.ModifiedMs, row.ModifiedMs), cmp.Compare(null.Seq, row.Seq)) > 0:
+	isEarlierNull := null != nil && isLaterNull(null, row)
+	if isEarlierNull && !m.keepsBothNulls() {
 		syncOf(row).Replica = true
 		// Its source may have the only copy. Only the plan of a whole store lists the losses of both sites.
 		send := m.format < cluster.Format4 || rights.GetExact()
 		return replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN), false, m.putTombstone(b.Id, key, row, send)
-	case null != nil && (m.locked(null, false) || m.format >= cluster.Format4 && mayBeLocked(b, null)):
-		return refuse(errs.ObjectLocked, "a lock protects the null version that this one would replace at the destination"), false, nil
+	}
+	if null != nil && !isEarlierNull {
+		if refused := m.mustStayNull(b, null); refused != nil {
+			return refused, false, nil
+		}
+	}
+	switch {
 	case row.DeleteMarker:
 		created = notification.ObjectRemovedDeleteMarkerCreated
 	case len(row.WriteId) == 0:
@@ -337,15 +348,21 @@ func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.Obj
 	if refused != nil || err != nil {
 		return refused, false, err
 	}
-	if null != nil {
-		if err := m.erase(b, key, null, nullIsCurrent); err != nil {
+	if isEarlierNull {
+		assignID(row)
+	} else if null != nil {
+		if err := m.displaceNull(b, key, null, nullIsCurrent); err != nil {
 			return nil, false, err
 		}
 	}
-	if m.localizeReplica(b, row, rights); revived {
-		if err := m.revive(b, key, row); err != nil {
-			return nil, false, err
-		}
+	switch m.localizeReplica(b, row, rights); {
+	case revived:
+		err = m.revive(b, key, row)
+	case isEarlierNull: // its source must learn of the ID, even if the later null version is deleted before it is sent
+		err = m.queueDecision(b, key, row)
+	}
+	if err != nil {
+		return nil, false, err
 	}
 	if err := m.restoreMarker(b, key, row); err != nil {
 		return nil, false, err

@@ -346,6 +346,7 @@ type RoleRequest struct {
 	Hash          []byte                 `protobuf:"bytes,3,opt,name=hash,proto3" json:"hash,omitempty"`
 	Config        uint64                 `protobuf:"varint,4,opt,name=config,proto3" json:"config,omitempty"` // the caller's count of configuration changes before it read the items
 	Ticket        uint64                 `protobuf:"varint,5,opt,name=ticket,proto3" json:"ticket,omitempty"` // with which it has just sent all that differed at that count; 0: none
+	Local         []string               `protobuf:"bytes,6,rep,name=local,proto3" json:"local,omitempty"`    // from a primary: the buckets of the called store that stay out of the mirror
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -413,6 +414,13 @@ func (x *RoleRequest) GetTicket() uint64 {
 		return x.Ticket
 	}
 	return 0
+}
+
+func (x *RoleRequest) GetLocal() []string {
+	if x != nil {
+		return x.Local
+	}
+	return nil
 }
 
 type RoleResponse struct {
@@ -1120,13 +1128,14 @@ const file_proto_sitepb_failover_proto_rawDesc = "" +
 	"\aprimary\x18\x02 \x01(\tR\aprimary\x12\x1e\n" +
 	"\n" +
 	"versioning\x18\x03 \x01(\bR\n" +
-	"versioning\"\x90\x01\n" +
+	"versioning\"\xa6\x01\n" +
 	"\vRoleRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12'\n" +
 	"\x04role\x18\x02 \x01(\v2\x13.cairn.site.v1.RoleR\x04role\x12\x12\n" +
 	"\x04hash\x18\x03 \x01(\fR\x04hash\x12\x16\n" +
 	"\x06config\x18\x04 \x01(\x04R\x06config\x12\x16\n" +
-	"\x06ticket\x18\x05 \x01(\x04R\x06ticket\"u\n" +
+	"\x06ticket\x18\x05 \x01(\x04R\x06ticket\x12\x14\n" +
+	"\x05local\x18\x06 \x03(\tR\x05local\"u\n" +
 	"\fRoleResponse\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12'\n" +
 	"\x04role\x18\x02 \x01(\v2\x13.cairn.site.v1.RoleR\x04role\x12\x12\n" +

@@ -366,8 +366,8 @@ type Version struct {
 	WithData  bool              `protobuf:"varint,3,opt,name=with_data,json=withData,proto3" json:"with_data,omitempty"`   // row.size bytes follow the request, in the order of the versions
 	Parts     uint32            `protobuf:"varint,4,opt,name=parts,proto3" json:"parts,omitempty"`                         // of a multipart object, whose data is sent with the calls "part" and "complete"
 	SourceKey string            `protobuf:"bytes,8,opt,name=source_key,json=sourceKey,proto3" json:"source_key,omitempty"` // in a whole store: ARN of the KMS key at the source, for a row that names none
-	// merge_store is the ID of the only store that may choose between this null version and a different one of its own. It is
-	// empty if none may, and absent if all may.
+	// merge_store is for releases up to 0.6.0, which remove one of two null versions. It is the ID of the only store that may
+	// do so, empty if none may, and absent if all may. Later releases send it empty, and ignore it.
 	MergeStore    *string `protobuf:"bytes,9,opt,name=merge_store,json=mergeStore,proto3,oneof" json:"merge_store,omitempty"`
 	Undelete      bool    `protobuf:"varint,10,opt,name=undelete,proto3" json:"undelete,omitempty"` // see ReplicaRights
 	unknownFields protoimpl.UnknownFields
@@ -920,6 +920,7 @@ type Digest struct {
 	AclAt         uint64 `protobuf:"varint,18,opt,name=acl_at,json=aclAt,proto3" json:"acl_at,omitempty"`
 	HoldAt        uint64 `protobuf:"varint,19,opt,name=hold_at,json=holdAt,proto3" json:"hold_at,omitempty"`
 	RetentionAt   uint64 `protobuf:"varint,20,opt,name=retention_at,json=retentionAt,proto3" json:"retention_at,omitempty"`
+	Expired       bool   `protobuf:"varint,21,opt,name=expired,proto3" json:"expired,omitempty"` // a lifecycle rule has added this delete marker, or left this tombstone. Not in any hash
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1094,6 +1095,13 @@ func (x *Digest) GetRetentionAt() uint64 {
 	return 0
 }
 
+func (x *Digest) GetExpired() bool {
+	if x != nil {
+		return x.Expired
+	}
+	return false
+}
+
 var File_proto_sitepb_site_proto protoreflect.FileDescriptor
 
 const file_proto_sitepb_site_proto_rawDesc = "" +
@@ -1164,7 +1172,7 @@ const file_proto_sitepb_site_proto_rawDesc = "" +
 	"\adigests\x18\x02 \x03(\v2\x15.cairn.site.v1.DigestR\adigests\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12-\n" +
 	"\x06detail\x18\x04 \x01(\x0e2\x15.cairn.site.v1.DetailR\x06detail\x12!\n" +
-	"\fignores_acls\x18\x05 \x01(\bR\vignoresAcls\"\x9d\x04\n" +
+	"\fignores_acls\x18\x05 \x01(\bR\vignoresAcls\"\xb7\x04\n" +
 	"\x06Digest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +
@@ -1189,7 +1197,8 @@ const file_proto_sitepb_site_proto_rawDesc = "" +
 	"\atags_at\x18\x11 \x01(\x04R\x06tagsAt\x12\x15\n" +
 	"\x06acl_at\x18\x12 \x01(\x04R\x05aclAt\x12\x17\n" +
 	"\ahold_at\x18\x13 \x01(\x04R\x06holdAt\x12!\n" +
-	"\fretention_at\x18\x14 \x01(\x04R\vretentionAt*=\n" +
+	"\fretention_at\x18\x14 \x01(\x04R\vretentionAt\x12\x18\n" +
+	"\aexpired\x18\x15 \x01(\bR\aexpired*=\n" +
 	"\x06Detail\x12\x10\n" +
 	"\fDETAIL_BASIC\x10\x00\x12\x0f\n" +
 	"\vDETAIL_FULL\x10\x01\x12\x10\n" +

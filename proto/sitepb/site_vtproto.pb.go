@@ -897,6 +897,18 @@ func (m *Digest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Expired {
+		i--
+		if m.Expired {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa8
+	}
 	if m.RetentionAt != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RetentionAt))
 		i--
@@ -1449,6 +1461,9 @@ func (m *Digest) SizeVT() (n int) {
 	}
 	if m.RetentionAt != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.RetentionAt))
+	}
+	if m.Expired {
+		n += 3
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3975,6 +3990,26 @@ func (m *Digest) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 21:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Expired", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Expired = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -123,7 +123,7 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 	acct.Request.Keys = replicaKeys{acct.Request.Keys, v.Row, s.cfg.Meta.NowMS()}
 	acct.Request.VersionID = rangestate.IDOf(v.Row).String()
 	return s.withBucket(ctx, acct.toReplicate(v.Row), bucket, key, func(b Bucket) error {
-		if err := s.mayReplaceNull(ctx, acct, b, v); err != nil {
+		if err := s.checkNullConflict(ctx, b, v); err != nil {
 			return err
 		}
 		if v.Row.GetOrigin().GetVersionId() != "" && v.Row.RemovedMs == 0 && !b.ForeignIDs {
@@ -163,11 +163,11 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 	})
 }
 
-// mayReplaceNull returns an error if a null version meets another one, and the caller may not delete versions, or data
-// would be lost without consent. The check is here because there are many ways to make two buckets meet.
-func (s *Store) mayReplaceNull(ctx context.Context, acct Account, b Bucket, v *sitepb.Version) error {
+// checkNullConflict returns an error if a null version meets another one before format 7, whose ranges would remove one
+// of them.
+func (s *Store) checkNullConflict(ctx context.Context, b Bucket, v *sitepb.Version) error {
 	key, row := storage.Key(v.Key), v.Row
-	if !row.NullVersion || row.RemovedMs != 0 {
+	if !row.NullVersion || row.RemovedMs != 0 || s.cfg.Meta.CommandVersion() >= uint32(cluster.Format7) {
 		return nil
 	}
 	var have *metapb.ObjectRow
@@ -180,16 +180,8 @@ func (s *Store) mayReplaceNull(ctx context.Context, acct Account, b Bucket, v *s
 	if err != nil || have == nil || replication.Portable(have).Seq == row.Seq && have.Nonce == row.Nonce {
 		return err
 	}
-	if err := s.authorize(ctx, acct.toDelete(&DeleteItem{VersionID: "null"}), &b, key); err != nil {
-		return err
-	}
-	if have.ModifiedMs > row.ModifiedMs && !acct.internal && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
-		return nil // each site keeps its own
-	}
-	if v.MergeStore != nil && *v.MergeStore != s.cfg.Meta.StoreID() && !have.DeleteMarker && have.Etag != row.Etag {
-		return errs.New(errs.InvalidState, "replica", "", "the sites have different null versions of this key, and only one can stay. See Conflicts in docs/replication.md")
-	}
-	return nil
+	return errs.New(errs.InvalidState, "replica", "",
+		"the sites have different null versions of this key, and both can stay only after the upgrade: run 'cairn cluster finalize' there")
 }
 
 // replicaEncryption returns the encryption that a version from another site asks for. A version that is encrypted at

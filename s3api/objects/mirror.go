@@ -18,12 +18,15 @@ const MirrorSetting = "mirror"
 // MirrorRule is the ID of the replication rule of such a bucket.
 const MirrorRule = replication.MirrorRule
 
+// LocalBucketSetting marks a bucket that stays out of its store's mirror.
+const LocalBucketSetting = "local"
+
 // EncryptAllSetting is the setting of a bucket whose existing objects are being encrypted.
 const EncryptAllSetting = "encrypt-all"
 
 // LocalSetting reports whether each store has its own value of a setting.
 func LocalSetting(name string) bool {
-	return name == LoggingSetting || name == EncryptAllSetting || name == ForeignIDsSetting
+	return name == LoggingSetting || name == EncryptAllSetting || name == ForeignIDsSetting || name == LocalBucketSetting
 }
 
 // Internal returns the account with which the store itself acts for a bucket's owner. No policy applies to it.

@@ -62,6 +62,11 @@ func OmitsKMS(cfg *metapb.ReplicationConfig, destination string, key []byte, row
 	return rule != nil && !rule.GetKmsObjects()
 }
 
+// LacksKMSKey is OmitsKMS for a rule that does not leave such versions out on purpose.
+func LacksKMSKey(cfg *metapb.ReplicationConfig, destination string, key []byte, row *metapb.ObjectRow) bool {
+	return OmitsKMS(cfg, destination, key, row) && matchingRule(cfg, destination, key, row, false).KmsObjects == nil
+}
+
 // matchingRule returns the rule with the highest priority among those whose filter matches, or nil.
 func matchingRule(cfg *metapb.ReplicationConfig, destination string, key []byte, row *metapb.ObjectRow, disabledToo bool) (best *metapb.ReplicationRule) {
 	site, bucket := Split(destination)

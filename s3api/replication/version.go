@@ -117,7 +117,7 @@ const digestBytes = 16
 // DigestOf returns what sites compare of a version. The hashed encoding is part of the protocol between sites.
 func DigestOf(key []byte, row *metapb.ObjectRow) *sitepb.Digest {
 	d := &sitepb.Digest{Key: key, Seq: row.Seq, Nonce: row.Nonce, NullVersion: row.NullVersion, Removed: row.RemovedMs != 0}
-	if d.Removed {
+	if d.Expired = IsExpiry(row); d.Removed {
 		return d
 	}
 	a, s := row.GetAttributes(), row.GetSync()

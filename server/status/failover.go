@@ -1,6 +1,10 @@
 package status
 
-import "time"
+import (
+	"fmt"
+	"strings"
+	"time"
+)
 
 // Home is the home site of a bucket, as one store knows it.
 type Home struct {
@@ -22,7 +26,7 @@ type Mirror struct {
 	Error      string    `json:"error,omitempty"` // why the last contact has failed
 	ErrorSince time.Time `json:"error_since,omitzero"`
 	Problems   []string  `json:"problems,omitempty"` // on the primary: why buckets do not replicate; the first ones
-	Local      []string  `json:"local,omitempty"`    // on the secondary: buckets that only it has; the first ones
+	Local      []string  `json:"local,omitempty"`    // buckets that only this store has; the first ones
 }
 
 // Homes contains the homes of all buckets that have one, and the role of the store.
@@ -31,6 +35,23 @@ type Homes struct {
 	Mirror *Mirror  `json:"mirror,omitempty"`
 	Closed string   `json:"closed,omitempty"` // why the homes that are here accept no writes: the store was restored
 	Held   []string `json:"held,omitempty"`   // what waits for a confirmation, in whole sentences
+	// WithoutCopy contains the buckets that have no enabled replication rule, if others have one.
+	WithoutCopy *BucketNames `json:"without_copy,omitempty"`
+}
+
+// BucketNames is a list of buckets that may be too long to show.
+type BucketNames struct {
+	Count int      `json:"count"`
+	First []string `json:"first"`
+}
+
+// Text returns up to limit names, and the number of the others.
+func (n *BucketNames) Text(limit int) string {
+	shown := n.First[:min(len(n.First), limit)]
+	if more := n.Count - len(shown); more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(shown, ", "), more)
+	}
+	return strings.Join(shown, ", ")
 }
 
 // Actions of a Failover. Those that take a bucket apply to the whole store without one, except for the first two.

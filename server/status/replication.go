@@ -103,7 +103,7 @@ const (
 	DiffersMissing    = "missing"     // the destination does not have the version
 	DiffersExtra      = "extra"       // only the destination has the version
 	DiffersContent    = "content"     // date, size, ETag, checksum, headers or parts
-	DiffersProperties = "properties"  // tags, legal hold or retention
+	DiffersProperties = "properties"  // tags, legal hold, retention, or whether it is the null version
 	DiffersAccess     = "access"      // owner, ACL or KMS key
 	DiffersOmitted    = "omitted"     // the destination does not have the version, and no rule sends it
 	DiffersDeleted    = "deleted"     // the version was deleted at the destination, and is sent again only on request
@@ -126,11 +126,14 @@ type ReplicationReport struct {
 	Compared     uint64 `json:"compared"` // versions and delete markers
 	Bytes        uint64 `json:"bytes"`    // their size
 	Skipped      uint64 `json:"skipped"`  // versions and delete markers that no rule selects
-	Differing    uint64 `json:"differing"`
-	Lacking      uint64 `json:"lacking"`          // of Differing: all except Older, and versions that only the destination has and no rule removes
-	Older        uint64 `json:"older,omitempty"`  // of Differing: missing versions from before a rule for new objects
-	Behind       bool   `json:"behind,omitempty"` // changes that had not arrived yet may explain all of Lacking
-	Basic        bool   `json:"basic,omitempty"`  // the site's release compares no owners, ACLs and parts
+	// Kept counts intended differences: versions that lifecycle rules have expired at only one site, and deleted objects
+	// that a destination without versioning keeps.
+	Kept      uint64 `json:"kept,omitempty"`
+	Differing uint64 `json:"differing"`
+	Lacking   uint64 `json:"lacking"`          // of Differing: all except Older, and versions that only the destination has and no rule removes
+	Older     uint64 `json:"older,omitempty"`  // of Differing: missing versions from before a rule for new objects
+	Behind    bool   `json:"behind,omitempty"` // changes that had not arrived yet may explain all of Lacking
+	Basic     bool   `json:"basic,omitempty"`  // the site's release compares no owners, ACLs and parts
 
 	Gaps        []string                `json:"gaps,omitempty"`        // see ReplicationGap. Without RemoteBucket, they are why nothing was compared
 	Differences []ReplicationDifference `json:"differences,omitempty"` // the first ones
@@ -151,7 +154,7 @@ type MergePlan struct {
 
 // Effects of a merge on a key.
 const (
-	MergeLost     = "lost"     // its null version is permanently replaced or deleted
+	MergeLost     = "lost"     // a site of kind s3 without versioning permanently loses its object
 	MergeReplaced = "replaced" // another version becomes current
 	MergeHidden   = "hidden"   // a delete marker becomes current
 	MergeReturns  = "returns"  // it is deleted now, and a version becomes current

@@ -185,11 +185,14 @@ func (r *ReplicationReport) Print(w io.Writer) {
 	if r.Skipped > 0 {
 		compared += fmt.Sprintf(", %d selected by no rule", r.Skipped)
 	}
+	if r.Kept > 0 {
+		compared += fmt.Sprintf(", %d expired or deleted at one site and kept at the other", r.Kept)
+	}
 	if r.Basic {
 		compared += ", without owners, ACLs and parts, because the site runs an older release"
 	}
 	switch {
-	case r.Equal && r.Skipped > 0:
+	case r.Equal && r.Skipped+r.Kept > 0:
 		terminal.Fprintf(w, "%s are equal in what the rules select: %s\n", pair, compared)
 		return
 	case r.Equal:
@@ -230,6 +233,9 @@ func (r *ReplicationReport) Print(w io.Writer) {
 	}
 }
 
+// namesInLine is the number of buckets that fit into a line of the status.
+const namesInLine = 3
+
 // printReplication writes the line about replication, if the store has rules.
 func (s *Status) printReplication(line func(what, format string, args ...any)) {
 	if len(s.Replication) == 0 {
@@ -265,6 +271,9 @@ func (s *Status) printReplication(line func(what, format string, args ...any)) {
 	case sum.OmitsExisting:
 		state = upToDateNew
 	}
+	if s.WithoutCopy != nil {
+		state += "; no copy of " + s.WithoutCopy.Text(namesInLine)
+	}
 	if troubled > 0 {
 		state += "; see 'cairn replication status'"
 	}
@@ -288,10 +297,8 @@ func (p *MergePlan) Print(w io.Writer) {
 	for _, why := range p.Unknown {
 		terminal.Fprintf(w, "! %s\n", why)
 	}
-	if p.Lost > 0 && p.Overwrites {
+	if p.Lost > 0 {
 		terminal.Fprintf(w, "! Objects that are permanently overwritten or deleted, even if they are newer: %d. To keep them, enable versioning at the destination, and allow the site's user s3:GetBucketVersioning and s3:GetObject.\n", p.Lost)
-	} else if p.Lost > 0 {
-		terminal.Fprintf(w, "! Keys that permanently lose a version: %d. Both sites have a version from before versioning, and only the later one is kept. To keep both, first enable versioning, and copy the earlier one to another key.\n", p.Lost)
 	}
 	if p.Changed > 0 {
 		terminal.Fprintf(w, "! Keys that get another current version: %d. The present one becomes noncurrent, so lifecycle rules may expire it.\n", p.Changed)

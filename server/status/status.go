@@ -56,6 +56,7 @@ type Status struct {
 	MovesKnown bool `json:"-"` // a node reports Moves; if none does, their metrics are left out
 
 	Replication         []Replication `json:"replication,omitempty"`          // of the whole store, each with only its first failure
+	WithoutCopy         *BucketNames  `json:"without_copy,omitempty"`         // as in Homes
 	ReplicationOutdated bool          `json:"replication_outdated,omitempty"` // some queues cannot be read now: Replication is the last known state
 	Import              *Import       `json:"import,omitempty"`               // nil: none is running
 	Failover            *Homes        `json:"failover,omitempty"`             // the role of the store, and only the homes that are moving

@@ -138,6 +138,9 @@ func printHomes(ctx context.Context, d Deps, client *admin.Client, bucket string
 	if err != nil {
 		return explain(client, err)
 	}
+	if names := homes.WithoutCopy; names != nil {
+		terminal.Fprintf(d.Stdout, "\nBuckets that have no copy, because no enabled rule replicates them: %s\n", names.Text(gapsShown))
+	}
 	if len(homes.Homes) > 0 || homes.Mirror != nil || len(homes.Held) > 0 {
 		fmt.Fprintln(d.Stdout)
 		homes.Print(d.Stdout)
@@ -199,7 +202,7 @@ func (f *failoverCmd) Run(ctx context.Context, d Deps) error {
 type mirrorCmd struct {
 	failoverFlags `embed:""`
 	Site          string `arg:"" optional:"" name:"site" help:"The site that becomes the secondary."`
-	Versioning    bool   `name:"enable-versioning" help:"Enable versioning on all present and future buckets. Without versioning, a bucket does not replicate."`
+	Versioning    *bool  `name:"enable-versioning" help:"Enable versioning on all present and future buckets. This is the default."`
 	Stop          bool   `name:"stop" help:"Make both stores independent again. Run it on either one."`
 	Force         bool   `name:"force" help:"Replace the users of the site although this store is empty."`
 
@@ -212,7 +215,11 @@ func (mirrorCmd) Help() string {
 }
 
 func (m *mirrorCmd) request() status.Failover {
-	return status.Failover{Site: m.Site, Versioning: m.Versioning, Force: m.Force, Action: action(map[string]bool{status.FailoverMirror: m.Site != "" || m.Versioning && m.Stop, status.FailoverStop: m.Stop})}
+	starts := m.Site != "" || m.Versioning != nil && m.Stop
+	return status.Failover{
+		Site: m.Site, Versioning: starts && (m.Versioning == nil || *m.Versioning), Force: m.Force,
+		Action: action(map[string]bool{status.FailoverMirror: starts, status.FailoverStop: m.Stop}),
+	}
 }
 
 func (m *mirrorCmd) removal() string { return m.confirmed(m.request()) }

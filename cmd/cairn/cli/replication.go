@@ -30,9 +30,9 @@ type replicationAddCmd struct {
 	Flags   adminFlags `embed:""`
 	Bucket  string     `arg:"" name:"bucket" help:"The bucket. It must have versioning enabled."`
 	To      string     `arg:"" name:"site" help:"SITE, or SITE/BUCKET if the destination bucket has another name."`
-	Deletes bool       `name:"deletes" help:"Also replicate permanent deletes of versions."`
+	Deletes bool       `name:"deletes" help:"Also replicate deletes that destroy data at the destination."`
 	Plan    bool       `name:"plan" help:"Only list the keys of the destination that would change."`
-	Loss    bool       `name:"allow-loss" help:"Add the rule even if keys of the destination permanently lose a version."`
+	Loss    bool       `name:"allow-loss" help:"Let a site of kind s3 without versioning lose its own objects."`
 	KMSKey  string     `name:"kms-key" placeholder:"KEY" help:"Also replicate objects with SSE-KMS, and encrypt them with this key of the destination."`
 
 	messageFlag `embed:""`
@@ -64,7 +64,7 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 	case a.Plan:
 		return nil
 	case plan.Lost > 0 && !a.Loss:
-		return errors.New("nothing was changed, because the destination would lose versions: copy them to other keys there, or add --allow-loss")
+		return errors.New("nothing was changed, because the destination would lose objects: enable versioning there, or add --allow-loss")
 	}
 	if err := admin.AddReplication.Call(ctx, client, rule); err != nil {
 		return explain(client, err)
@@ -322,7 +322,9 @@ type replicationDeletesCmd struct {
 
 // Help is shown under the usage line.
 func (replicationDeletesCmd) Help() string {
-	return `With on, a version that is permanently deleted here is also deleted at the destinations, which then no longer protect it against mistakes or attackers. This applies to all rules of the bucket that have no tag filter. The user at the destination needs s3:DeleteObjectVersion.`
+	return `With on, a version that is permanently deleted here is also deleted at the destinations, which then no longer protect it against mistakes or attackers. This applies to all rules of the bucket that have no tag filter. The user at the destination needs s3:DeleteObjectVersion.
+
+A destination without versioning then also gets ordinary deletes. What lifecycle rules expire is never deleted at a destination.`
 }
 
 // Run is called by kong.

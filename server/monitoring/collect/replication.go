@@ -32,7 +32,11 @@ func (c *Collector) replicationStatus(ctx context.Context, wait time.Duration) f
 		if last := c.replicated.Load(); last != nil && len(*last) > 0 {
 			s.Replication, s.ReplicationOutdated = *last, !fresh
 		}
-		if last := c.homes.Load(); last != nil && (last.Mirror != nil || len(last.Homes) > 0 || last.Closed != "" || len(last.Held) > 0) {
+		last := c.homes.Load()
+		if last != nil {
+			s.WithoutCopy = last.WithoutCopy
+		}
+		if last != nil && (last.Mirror != nil || len(last.Homes) > 0 || last.Closed != "" || len(last.Held) > 0) {
 			s.Failover = last
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"cairn/proto/metapb"
@@ -127,9 +126,13 @@ func (c *command) planIdentities(snap *snapshot, theirs map[string]*sitepb.ItemD
 
 // planBuckets returns the buckets of the secondary that become one with those of this store.
 func (c *command) planBuckets(snap *snapshot, theirs map[string]*sitepb.ItemDigest) (merges []*sitepb.Item, err error) {
-	var unversioned, merged, local, keyed []string
+	var unversioned, merged, ownLocal, keyed []string
 	for _, key := range slices.Sorted(maps.Keys(snap.buckets)) {
 		b, other := snap.buckets[key], theirs[key].GetBucket()
+		if isLocal(b) {
+			ownLocal = append(ownLocal, b.Name)
+			continue
+		}
 		if b.Versioning != metapb.Versioning_VERSIONING_ENABLED {
 			if unversioned = append(unversioned, b.Name); !c.Versioning {
 				continue
@@ -146,22 +149,23 @@ func (c *command) planBuckets(snap *snapshot, theirs map[string]*sitepb.ItemDige
 		}
 		merged, merges = append(merged, b.Name), append(merges, &sitepb.Item{Key: b.Name, Value: []byte(c.origin(b))})
 	}
-	for key, item := range theirs {
-		if item.Bucket != nil && snap.buckets[key] == nil {
-			local = append(local, printable(strings.TrimPrefix(key, bucketPrefix)))
-		}
+	local := secondaryOnly(snap, theirs)
+	for i, name := range local {
+		local[i] = printable(name)
 	}
-	slices.Sort(local)
 	switch {
 	case c.Versioning && len(unversioned) == 0:
 		c.addStep("Enable versioning on all future buckets.")
 	case c.Versioning:
-		c.addStep("Enable versioning on all future buckets, and on: %s.", joinNames(unversioned))
+		c.addStep("Enable versioning on all future buckets, and on: %s. Deletes then free no space without lifecycle rules.", joinNames(unversioned))
 	case len(unversioned) > 0:
-		c.warn("Buckets without versioning do not replicate: %s. To enable it on these and on all future buckets, add --enable-versioning.", joinNames(unversioned))
+		c.warn("Buckets without versioning do not replicate: %s.", joinNames(unversioned))
 	}
 	if len(local) > 0 {
 		c.addStep("Leave the buckets that only site %s has as they are: %s.", c.Site, joinNames(local))
+	}
+	if len(ownLocal) > 0 {
+		c.addStep("Leave the local buckets of this store as they are: %s.", joinNames(ownLocal))
 	}
 	if len(merged) > 0 {
 		c.warn("Both stores have these buckets: %s. Their objects are merged, and the settings of this store replace those of site %s, including lifecycle rules.", joinNames(merged), c.Site)

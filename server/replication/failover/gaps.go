@@ -8,49 +8,20 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/iam"
 	"cairn/s3api/objects"
-	"cairn/s3api/rows"
 	"cairn/server/status"
 	"cairn/storage/retry"
 )
 
 const (
-	localKey = "mirror/local"
-	// localMax keeps the row small. Further buckets count as not replicated.
-	localMax = 500
-
 	timeoutPerBucket = 50 * time.Millisecond // added to announceTimeout
 	// requeueDelay is how long a site may take to send what it has just queued. It queues the deletes that it receives.
 	requeueDelay       = time.Second
 	keyPropagationTime = 2 * pollInterval // for a new KMS key to reach the other store
 )
-
-// localRow contains the buckets that only the secondary had when an operator confirmed the plan of 'mirror'. Any other
-// bucket that only the secondary has was meant to replicate, and may be left over from a forced failover.
-type localRow struct {
-	Buckets []string `json:"buckets,omitempty"`
-}
-
-// confirmLocal records the buckets of the secondary that the plan has left as they are.
-func (s *Service) confirmLocal(ctx context.Context, snap *snapshot, theirs map[string]*sitepb.ItemDigest) error {
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format4) {
-		return nil
-	}
-	row := &localRow{}
-	for key, item := range theirs {
-		if item.Bucket != nil && snap.buckets[key] == nil {
-			row.Buckets = append(row.Buckets, strings.TrimPrefix(key, bucketPrefix))
-		}
-	}
-	slices.Sort(row.Buckets)
-	row.Buckets = row.Buckets[:min(len(row.Buckets), localMax)]
-	return rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) error { return t.Put(localKey, row) })
-}
 
 // Gaps returns the reasons why another site differs from a bucket, or for "" from the store, although the queues here
 // may be empty. It asks the other sites.
@@ -72,11 +43,8 @@ func (s *Service) Gaps(ctx context.Context, bucket string) (gaps []status.Replic
 	if err != nil {
 		return nil, err
 	}
-	var local *localRow
-	if err := s.cfg.Meta.System(ctx, func(r sysstate.Reader) (err error) {
-		local, err = rows.GetOrNew[localRow](rows.New(r, operation), localKey)
-		return err
-	}); err != nil {
+	local, err := s.peerLocalBuckets(ctx)
+	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout+keyPropagationTime+time.Duration(len(buckets))*timeoutPerBucket)
@@ -143,7 +111,7 @@ func mirrored(b *metapb.SysBucket) bool {
 // rules of its own count, too.
 func (s *Service) unreplicatedGaps(role *roleRow, state *stateRow, buckets []*metapb.SysBucket, named bool) (gaps []status.ReplicationGap) {
 	for _, b := range buckets {
-		if mirrored(b) || b.State != metapb.BucketState_BUCKET_ACTIVE {
+		if mirrored(b) || isLocal(b) || b.State != metapb.BucketState_BUCKET_ACTIVE {
 			continue
 		}
 		g := status.ReplicationGap{Bucket: b.Name, Site: role.Site}
@@ -166,11 +134,11 @@ func (s *Service) unreplicatedGaps(role *roleRow, state *stateRow, buckets []*me
 }
 
 func withoutVersioning(b *metapb.SysBucket, role *roleRow) string {
-	return fmt.Sprintf("bucket %s does not replicate, because it has no versioning: enable that, or run 'cairn replication mirror %s --enable-versioning'", b.Name, role.Site)
+	return fmt.Sprintf("bucket %s does not replicate, because it has no versioning: enable that, or run 'cairn replication mirror %s'", b.Name, role.Site)
 }
 
 // secondaryOnlyGaps returns the buckets that only the secondary has, unless an operator has confirmed that.
-func (s *Service) secondaryOnlyGaps(ctx context.Context, role *roleRow, mine []*metapb.SysBucket, local *localRow) (gaps []status.ReplicationGap) {
+func (s *Service) secondaryOnlyGaps(ctx context.Context, role *roleRow, mine []*metapb.SysBucket, local []string) (gaps []status.ReplicationGap) {
 	known := map[string]bool{}
 	for _, b := range mine {
 		known[b.Name] = true
@@ -186,7 +154,7 @@ func (s *Service) secondaryOnlyGaps(ctx context.Context, role *roleRow, mine []*
 			if !ok || item.Key <= in.After {
 				return gaps
 			}
-			if in.After, more = item.Key, out.More; known[name] || item.Bucket == nil || slices.Contains(local.Buckets, name) {
+			if in.After, more = item.Key, out.More; known[name] || item.Bucket == nil || slices.Contains(local, name) {
 				continue
 			}
 			g := status.ReplicationGap{Bucket: printable(name), Site: role.Site, Pending: originOf(item.Bucket) != ""}

@@ -112,6 +112,9 @@ func (s *Service) detachAllBuckets(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := s.unmarkLocal(ctx, buckets); err != nil {
+		return err
+	}
 	return forEachParallel(slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool { return originOf(b) == "" }), func(_ int, b *metapb.SysBucket) error { return s.detachBucket(ctx, b) })
 }
 
@@ -127,6 +130,9 @@ func (s *Service) syncAsPrimary(ctx context.Context, role *roleRow, equal bool) 
 	var problems []string
 	keys := s.keyProblems(ctx, role, buckets)
 	buckets = slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool {
+		if isLocal(b) {
+			return true
+		}
 		if b.Versioning != metapb.Versioning_VERSIONING_ENABLED && !role.Versioning {
 			problems = append(problems, withoutVersioning(b, role))
 			return true

@@ -168,6 +168,11 @@ func (s *Service) contactAfterPush(ctx context.Context, role *roleRow, sent push
 		return contactResult{}, err
 	}
 	in, out := &sitepb.RoleRequest{Store: s.self(), Role: role.toProto(), Hash: sum.hash, Config: cmp.Or(sent.config, sum.config), Ticket: sent.ticket}, &sitepb.RoleResponse{}
+	if role.Primary == s.self() {
+		if in.Local, err = s.peerLocalBuckets(ctx); err != nil {
+			return contactResult{}, err
+		}
+	}
 	reply, err := s.callWithFence(ctx, role.Site, sitepb.CallRole, in, out)
 	switch {
 	case err != nil:
@@ -217,6 +222,9 @@ func (s *Service) serveRole(ctx context.Context, in *sitepb.RoleRequest) (*sitep
 	}
 	sum, err := s.summary(ctx)
 	if out.Role, out.Hash = role.toProto(), sum.hash; err != nil || !role.isSecondaryOf(in.Store) {
+		return out, err
+	}
+	if err := s.markLocal(ctx, in.Local); err != nil {
 		return out, err
 	}
 	equal, synced := string(out.Hash) == string(in.Hash), false

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/server/status"
 )
@@ -41,6 +40,7 @@ func (s *Service) Status(ctx context.Context, bucket string) (out status.Homes, 
 		out.Homes = append(out.Homes, h)
 	}
 	slices.SortFunc(out.Homes, func(a, b status.Home) int { return strings.Compare(a.Bucket, b.Bucket) })
+	out.WithoutCopy = withoutCopy(buckets)
 	if out.Mirror, err = s.mirrorStatus(ctx, buckets); err != nil {
 		return out, err
 	}
@@ -56,22 +56,37 @@ func (s *Service) ProblemStatus(ctx context.Context) (out status.Homes, err erro
 		_, out.Held, err = s.closedStatus(ctx)
 		return out, err
 	}
-	if err := s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) error {
-		out.Homes = nil
-		return s.eachListed(r, func(b *metapb.SysBucket) error {
-			if s.isMoving(b) && len(out.Homes) < listedMax {
-				out.Homes = append(out.Homes, status.Home{Bucket: b.Name, Here: true, Moving: true})
-			}
-			return nil
-		})
-	}); err != nil {
+	buckets, err := s.buckets(ctx)
+	if err != nil {
 		return out, err
 	}
+	for _, b := range buckets {
+		if s.isMoving(b) && len(out.Homes) < listedMax {
+			out.Homes = append(out.Homes, status.Home{Bucket: b.Name, Here: true, Moving: true})
+		}
+	}
+	out.WithoutCopy = withoutCopy(buckets)
 	if out.Mirror, err = s.mirrorStatus(ctx, nil); err != nil {
 		return out, err
 	}
 	out.Closed, out.Held, err = s.closedStatus(ctx)
 	return out, err
+}
+
+// withoutCopy returns the buckets that have no enabled rule, or nil if there are none or no bucket has one.
+func withoutCopy(buckets []*metapb.SysBucket) *status.BucketNames {
+	enabled := func(r *metapb.ReplicationRule) bool { return !r.Disabled }
+	var names []string
+	for _, b := range buckets {
+		if !slices.ContainsFunc(b.Replication.GetRules(), enabled) {
+			names = append(names, b.Name)
+		}
+	}
+	if len(names) == 0 || len(names) == len(buckets) {
+		return nil
+	}
+	slices.Sort(names)
+	return &status.BucketNames{Count: len(names), First: names[:min(len(names), listedMax)]}
 }
 
 // mirrorStatus returns nil unless the store replicates as a whole.
@@ -83,10 +98,10 @@ func (s *Service) mirrorStatus(ctx context.Context, buckets []*metapb.SysBucket)
 	m := &status.Mirror{Site: role.Site, Primary: role.Primary == s.self(), Moving: role.Moving, EqualAt: state.Equal, Error: state.Error, ErrorSince: state.Since}
 	if m.Primary {
 		m.Problems = state.Problems
-		return m, nil
 	}
 	for _, b := range buckets {
-		if originOf(b) == "" && len(m.Local) < listedMax {
+		onlyHere := isLocal(b) || !m.Primary && originOf(b) == ""
+		if onlyHere && len(m.Local) < listedMax {
 			m.Local = append(m.Local, b.Name)
 		}
 	}

@@ -3,6 +3,7 @@ package replicate
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"cairn/cluster/metaclient"
 	"cairn/cluster/rangestate"
@@ -59,21 +60,40 @@ type Page struct {
 	Only []*metapb.VersionPos
 	// Exact means that clients must see no difference at all, as in a whole store. Versions count even if no rule selects
 	// them, and so does what an ordinary destination may choose for itself. Only cairn sites support it.
+	// Outside a mirror, each site still has its own expiries.
 	Exact bool
 	// Basic is a result: the site's release compares no owners, ACLs and parts.
 	Basic bool
 
 	// otherKeys is a result: the rows whose replicas do not have the same KMS key, by their index.
 	otherKeys map[int]keyPair
+	kept      uint64 // a result: the number of differences of the kind Kept
 }
+
+// rowAt returns the row at a position, or nil.
+func (p *Page) rowAt(at *metapb.VersionPos) *metapb.ObjectRow {
+	n, found := slices.BinarySearchFunc(p.Rows, at, func(r *metapb.KeyedRow, at *metapb.VersionPos) int {
+		return rangestate.ComparePos(posOf(r), at)
+	})
+	if !found {
+		return nil
+	}
+	return p.Rows[n].Row
+}
+
+// Kept is the kind of a Difference that is intended, and so is only counted: one site keeps what a lifecycle rule has
+// expired at the other one, or a destination without versioning keeps a deleted object.
+const Kept = "kept"
 
 // Difference is a version that differs between a bucket and a destination.
 type Difference struct {
 	Key       []byte
 	Seq       uint64 // 0: only the destination has the key, and it has no version numbers
 	VersionID string
-	Kind      string // one of status.Differs*; "": only the numbers of the last changes differ
+	Kind      string // one of status.Differs*, or Kept; "": only the numbers of the last changes differ
 	Fixable   bool   // sending the version may remove the difference
+	// Permanent means that the row is a delete marker that would destroy the destination's only version of the key.
+	Permanent bool
 
 	changes []byte // see sitepb.Digest
 	older   bool   // the version is missing because it is from before a rule for new objects
@@ -124,13 +144,18 @@ func (s *Source) Open(ctx context.Context, key []byte, seq uint64) (*Version, er
 	if err != nil {
 		return nil, err
 	}
+	rule := replication.SendingRule(o.Rules, s.Destination, key, o.Row)
+	if rule == nil && replication.IsExpiry(o.Row) { // it stays here, even if a disabled rule is enabled again
+		o.Close()
+		return nil, nil
+	}
 	if o.Row.RemovedMs != 0 { // the entry may be that of an earlier change of the version
 		if sends, err := s.SendsDelete(ctx, key, o.Row); !sends {
 			o.Close()
 			return nil, err
 		}
 	}
-	if rule := replication.RuleFor(o.Rules, s.Destination, key, o.Row); rule != nil {
+	if rule != nil {
 		if err := s.access.MaySend(ctx, s.Name, rule, &metapb.KeyedRow{Key: key, Row: o.Row}); err != nil {
 			o.Close()
 			return nil, err
@@ -167,9 +192,9 @@ func (s *Source) Rows(ctx context.Context, after, through *metapb.VersionPos, li
 	return s.meta.Versions(ctx, s.Bucket, after, through, limit)
 }
 
-// RuleFor returns the rule that selects a row of a page, or nil.
+// RuleFor returns the rule that sends a row of a page, or nil.
 func (s *Source) RuleFor(page *Page, r *metapb.KeyedRow) *metapb.ReplicationRule {
-	return replication.RuleFor(page.Rules, s.Destination, r.Key, r.Row)
+	return replication.SendingRule(page.Rules, s.Destination, r.Key, r.Row)
 }
 
 // VersionID returns the ID by which clients know a version.

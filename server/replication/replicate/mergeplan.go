@@ -53,7 +53,7 @@ func (s *Service) planMerge(ctx context.Context, m *mergePlanner, bucket, destin
 	}
 	switch {
 	case errors.As(err, &refused) && refused.Code == "AccessDenied":
-		plan.Unknown = append(plan.Unknown, fmt.Sprintf("The keys of %s cannot be listed. Of a key that both sites have, the later version becomes current, and the earlier one is lost if both are from before versioning. The reason: %s.", destination, errorText(err)))
+		plan.Unknown = append(plan.Unknown, fmt.Sprintf("The keys of %s cannot be listed. Of a key that both sites have, the later version becomes current. The reason: %s.", destination, errorText(err)))
 		return nil
 	case err != nil || first.Equal: // it is empty
 		return err
@@ -105,10 +105,10 @@ type mergePlanner struct {
 
 // mergeSide is what a site has of a key, and what it will get.
 type mergeSide struct {
-	site, bucket      string
-	current, null     *sitepb.Digest
-	newest, otherNull *sitepb.Digest // of the versions that it gets
-	lock, acl, tags   bool           // it gets a later change of these for a version that it has
+	site, bucket    string
+	current         *sitepb.Digest
+	newest          *sitepb.Digest // of the versions that it gets
+	lock, acl, tags bool           // it gets a later change of these for a version that it has
 }
 
 func (m *mergePlanner) run(ctx context.Context, src *Source, call CompareCall) error {
@@ -134,7 +134,8 @@ func (m *mergePlanner) run(ctx context.Context, src *Source, call CompareCall) e
 			if i < 0 {
 				m.add(nil, theirs, false)
 			} else {
-				m.add(pairs.mine[i], theirs, m.both || !replication.OmitsKMS(m.rules, src.Destination, rows[i].Key, rows[i].Row))
+				omitted := replication.IsExpiry(rows[i].Row) || replication.OmitsKMS(m.rules, src.Destination, rows[i].Key, rows[i].Row)
+				m.add(pairs.mine[i], theirs, m.both || !omitted)
 			}
 			return true
 		}
@@ -184,15 +185,11 @@ func (s *mergeSide) update(own, other *sitepb.Digest, unknown bool) {
 
 func (s *mergeSide) add(own, other *sitepb.Digest, gets bool) {
 	if own != nil && !own.Removed {
-		if s.current = cmp.Or(s.current, own); own.NullVersion {
-			s.null = own
-		}
+		s.current = cmp.Or(s.current, own)
 	}
 	switch {
 	case !gets || other == nil || other.Removed:
 	case own != nil && own.Nonce == other.Nonce && (own.Removed || bytes.Equal(own.Content, other.Content)): // the same version
-	case other.NullVersion:
-		s.otherNull = other
 	default:
 		s.newest = cmp.Or(s.newest, other)
 	}
@@ -204,11 +201,6 @@ func hasLegacyNumber(d *sitepb.Digest) bool { return storage.Seq(d.Seq) < storag
 // isNewer reports whether a version is above another one after the merge.
 func isNewer(a, b *sitepb.Digest) bool {
 	return rangestate.Rank(a.Seq, a.ModifiedMs) > rangestate.Rank(b.Seq, b.ModifiedMs)
-}
-
-// laterDate reports whether a null version replaces another one.
-func laterDate(a, b *sitepb.Digest) bool {
-	return cmp.Or(cmp.Compare(a.ModifiedMs, b.ModifiedMs), cmp.Compare(a.Seq, b.Seq)) > 0
 }
 
 // endKey adds the effects on the present key to the plan.
@@ -236,15 +228,6 @@ func (m *mergePlanner) classifyKey(s *mergeSide) {
 		return !m.undated && a.Etag == b.Etag && a.DeleteMarker == b.DeleteMarker
 	}
 	next := s.current
-	if null := s.otherNull; null != nil && (s.null == nil || m.undated || laterDate(null, s.null)) {
-		if s.null != nil && !s.null.DeleteMarker && !same(null, s.null) {
-			m.recordEffect(s, status.MergeLost)
-			return
-		}
-		if s.null == next || m.undated || isNewer(null, next) {
-			next = null
-		}
-	}
 	if s.newest != nil && (isNewer(s.newest, next) || m.undated && (hasLegacyNumber(next) || hasLegacyNumber(s.newest))) {
 		next = s.newest
 	}

@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/client"
@@ -76,8 +75,9 @@ func (s *Source) wireVersion(v *Version) *sitepb.Version {
 	out := &sitepb.Version{Key: []byte(v.Key), Row: row, Parts: v.Row.GetData().GetParts()}
 	if wholeStore {
 		row.Owner = v.Row.Owner
-	} else if row.NullVersion && s.meta.CommandVersion() >= uint32(cluster.Format4) {
-		out.MergeStore = new(v.Rule.MergeStore)
+	}
+	if row.NullVersion { // a site of an earlier release would otherwise remove one of two null versions
+		out.MergeStore = new("")
 	}
 	if !row.DeleteMarker && row.RemovedMs == 0 {
 		row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})

@@ -83,7 +83,12 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 	if pairs.mine, err = src.objects.Digests(ctx, src.Bucket, src.Name, page.Rows, in.Detail); err != nil {
 		return nil, err
 	}
+	rules, extras := replication.RulesTo(page.Rules, src.Destination), 0
+	ownExpiries := !slices.ContainsFunc(rules, isMirrorRule)
 	expected := func(r *metapb.KeyedRow) bool {
+		if ownExpiries && replication.IsExpiry(r.Row) {
+			return false
+		}
 		return page.Exact || src.RuleFor(page, r) != nil || replication.OmitsKMS(page.Rules, src.Destination, r.Key, r.Row)
 	}
 	var hashed []*sitepb.Digest
@@ -93,11 +98,11 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 		}
 	}
 	in.Hash = replication.PageHash(hashed)
-	rules, extras := replication.RulesTo(page.Rules, src.Destination), 0
 	page.otherKeys = map[int]keyPair{}
 	pairs.pair = func(i int, theirs *sitepb.Digest) bool {
 		if i < 0 {
-			if !theirs.Removed && extras < extrasMax && (page.Exact || covers(rules, theirs.Key)) {
+			isExtra := !theirs.Removed && !(ownExpiries && theirs.Expired)
+			if isExtra && extras < extrasMax && (page.Exact || covers(rules, theirs.Key)) {
 				diffs, extras = append(diffs, difference(theirs, status.DiffersExtra, false)), extras+1
 			}
 			return extras < extrasMax
@@ -107,6 +112,10 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 			return true
 		}
 		sync := page.Rows[i].Row.GetSync()
+		if ownExpiries && isKeptCopy(mine, theirs, sync.GetReplica()) {
+			diffs = append(diffs, difference(mine, Kept, false))
+			return true
+		}
 		if theirs.GetKmsKey() != mine.KmsKey && (theirs != nil || rule.GetKmsKey() != "") {
 			page.otherKeys[i] = keyPair{mine.KmsKey, theirs.GetKmsKey()}
 		}
@@ -130,12 +139,27 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 	return diffs, nil
 }
 
+// isKeptCopy reports whether one site has a version that a lifecycle rule has removed at the other one. It is a gap
+// instead if the destination has expired its copy of a version that was written here.
+func isKeptCopy(mine, theirs *sitepb.Digest, mineIsReplica bool) bool {
+	switch {
+	case theirs == nil || mine.Removed == theirs.Removed:
+		return false
+	case mine.Removed:
+		return mine.Expired
+	}
+	return theirs.Expired && mineIsReplica
+}
+
 // ignoreUnsentDetails gives the destination's digest the details of mine that the destination need not have, or cannot
 // report.
 func ignoreUnsentDetails(mine, theirs *sitepb.Digest, rule *metapb.ReplicationRule, from *sitepb.CompareResponse, exact bool) {
 	basic := from.Detail == sitepb.Detail_DETAIL_BASIC
 	if basic {
 		theirs.Parts, theirs.DefaultRetention = mine.Parts, mine.DefaultRetention
+	}
+	if mine.NullVersion && !exact { // it has an ID there if the destination has a later null version
+		theirs.NullVersion = true
 	}
 	if basic || rule.GetKmsKey() != "" {
 		theirs.KmsKey = mine.KmsKey
@@ -169,10 +193,12 @@ func differenceOf(mine, theirs *sitepb.Digest, selected bool) (d Difference, dif
 		return difference(mine, status.DiffersMissing, true), true
 	case theirs.Removed:
 		return difference(mine, status.DiffersDeleted, false), true
-	case mine.NullVersion != theirs.NullVersion || !bytes.Equal(mine.Content, theirs.Content) || !bytes.Equal(mine.Parts, theirs.Parts):
+	case !bytes.Equal(mine.Content, theirs.Content) || !bytes.Equal(mine.Parts, theirs.Parts):
 		return difference(mine, status.DiffersContent, false), true
 	case !bytes.Equal(mine.Properties, theirs.Properties) || !bytes.Equal(mine.DefaultRetention, theirs.DefaultRetention):
 		return difference(mine, status.DiffersProperties, selected), true
+	case mine.NullVersion != theirs.NullVersion: // sending passes an ID on
+		return difference(mine, status.DiffersProperties, selected && theirs.NullVersion), true
 	case mine.Owner != theirs.Owner || !bytes.Equal(mine.Acl, theirs.Acl) || mine.KmsKey != theirs.KmsKey:
 		return difference(mine, status.DiffersAccess, selected), true
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
@@ -16,7 +15,7 @@ import (
 // RuleOptions are the choices for AddRule.
 type RuleOptions struct {
 	Deletes   bool   // of versions
-	AllowLoss bool   // of the objects that PlanRule lists as lost
+	AllowLoss bool   // of the objects at a site of kind s3 that PlanRule lists as lost
 	KMSKey    string // of the destination; "": objects with SSE-KMS are left out, unless an earlier call has named one
 }
 
@@ -24,15 +23,10 @@ type RuleOptions struct {
 // call has added one, it is replaced. by is the account that changes the bucket; without an ID, its owner.
 func (s *Service) AddRule(ctx context.Context, by objects.Account, bucket, destination string, opt RuleOptions) error {
 	name, _ := replication.Split(destination)
-	at, err := s.cfg.Sites.Get(ctx, name)
-	if err != nil {
+	if _, err := s.cfg.Sites.Get(ctx, name); err != nil {
 		return err
 	}
-	var mergeStore string
-	if opt.AllowLoss && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
-		mergeStore = at.Store
-	}
-	by, cfg, err := s.changedRules(ctx, by, bucket, addRuleChange(bucket, destination, mergeStore, opt))
+	by, cfg, err := s.changedRules(ctx, by, bucket, addRuleChange(bucket, destination, opt))
 	if err == nil && opt.AllowLoss {
 		err = s.AllowLoss(ctx, bucket, destination)
 	}
@@ -49,7 +43,7 @@ func (s *Service) PlanRule(ctx context.Context, by objects.Account, bucket, dest
 	if err != nil {
 		return plan, err
 	}
-	_, rules, err := s.changedRules(ctx, by, bucket, addRuleChange(bucket, destination, "", RuleOptions{KMSKey: kmsKey}))
+	_, rules, err := s.changedRules(ctx, by, bucket, addRuleChange(bucket, destination, RuleOptions{KMSKey: kmsKey}))
 	switch {
 	case err != nil:
 	case at.Kind == site.Cairn:
@@ -61,11 +55,11 @@ func (s *Service) PlanRule(ctx context.Context, by objects.Account, bucket, dest
 }
 
 // addRuleChange returns the change of AddRule.
-func addRuleChange(bucket, destination, mergeStore string, opt RuleOptions) func(*metapb.ReplicationConfig) error {
+func addRuleChange(bucket, destination string, opt RuleOptions) func(*metapb.ReplicationConfig) error {
 	name, remote := replication.Split(destination)
 	rule := &metapb.ReplicationRule{
 		Id: "all-to-" + name + "-" + remote, Filter: &metapb.LifecycleFilter{}, Site: name, Bucket: remote, Arn: replication.ARN(name, remote),
-		DeleteMarkers: new(true), Existing: new(true), ReplicaChanges: new(true), MergeStore: mergeStore,
+		DeleteMarkers: new(true), Existing: new(true), ReplicaChanges: new(true),
 	}
 	if opt.KMSKey != "" {
 		rule.KmsKey, rule.KmsObjects = opt.KMSKey, new(true)

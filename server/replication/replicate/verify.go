@@ -10,7 +10,6 @@ import (
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
-	"cairn/s3api/objects"
 	"cairn/s3api/replication"
 	"cairn/server/status"
 	"cairn/storage/retry"
@@ -99,7 +98,7 @@ func (s *Service) verifier(ctx context.Context, bucket, destination string) (*ve
 		return nil, err
 	}
 	v := &verifier{svc: s, src: s.source(b, destination), bucket: b, testedKeys: map[keyPair]bool{}}
-	v.exact = slices.ContainsFunc(replication.RulesTo(b.Replication, destination), func(r *metapb.ReplicationRule) bool { return r.Id == objects.MirrorRule })
+	v.exact = slices.ContainsFunc(replication.RulesTo(b.Replication, destination), isMirrorRule)
 	v.report.Bucket = bucket
 	v.report.Site, v.report.RemoteBucket = replication.Split(destination)
 	return v, nil
@@ -139,13 +138,11 @@ func (v *verifier) scan(ctx context.Context, fn func([]Difference)) (err error) 
 // markOlder marks the missing versions of a page that were never queued, because their rule is only for new objects.
 func (v *verifier) markOlder(ctx context.Context, page *Page, diffs []Difference) error {
 	for i, d := range diffs {
-		n, found := slices.BinarySearchFunc(page.Rows, &metapb.VersionPos{Key: d.Key, Seq: d.Seq}, func(r *metapb.KeyedRow, at *metapb.VersionPos) int {
-			return rangestate.ComparePos(posOf(r), at)
-		})
-		if !found || v.exact || d.Kind != status.DiffersMissing || v.src.RuleFor(page, page.Rows[n]).GetExisting() {
+		r := &metapb.KeyedRow{Key: d.Key, Row: page.rowAt(&metapb.VersionPos{Key: d.Key, Seq: d.Seq})}
+		if r.Row == nil || v.exact || d.Kind != status.DiffersMissing || v.src.RuleFor(page, r).GetExisting() {
 			continue
 		}
-		change := page.Rows[n].Row.GetSync().GetChange()
+		change := r.Row.GetSync().GetChange()
 		if diffs[i].older = change == 0; change != 0 { // it may have been queued for another destination
 			q, err := v.src.queueOf(ctx, d.Key)
 			if err != nil {
@@ -159,9 +156,10 @@ func (v *verifier) markOlder(ctx context.Context, page *Page, diffs []Difference
 
 func (v *verifier) count(page *Page) {
 	v.report.Basic = v.basic.Load()
+	v.report.Kept += page.kept
 	for _, r := range page.Rows {
 		switch {
-		case r.Row.RemovedMs != 0:
+		case r.Row.RemovedMs != 0, replication.IsExpiry(r.Row) && v.src.RuleFor(page, r) == nil:
 		case !v.exact && v.src.RuleFor(page, r) == nil:
 			v.report.Skipped++
 		default:
@@ -188,7 +186,12 @@ func (v *verifier) compare(ctx context.Context, page *Page) ([]Difference, error
 		if _, cairn := to.(peer); !cairn {
 			diffs = append(diffs, v.omittedVersions(page)...)
 		}
-		return slices.DeleteFunc(diffs, func(d Difference) bool { return d.Kind == "" }), err
+		for _, d := range diffs {
+			if d.Kind == Kept {
+				page.kept++
+			}
+		}
+		return slices.DeleteFunc(diffs, func(d Difference) bool { return d.Kind == "" || d.Kind == Kept }), err
 	}
 }
 

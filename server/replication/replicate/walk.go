@@ -125,7 +125,11 @@ func (d *sender) missingVersions(ctx context.Context, q *metapb.QueueRow, page *
 	diffs, err := to.Compare(ctx, src, page)
 	for _, diff := range diffs {
 		at := &metapb.VersionPos{Key: bytes.Clone(diff.Key), Seq: diff.Seq}
-		if _, found := slices.BinarySearchFunc(selected, at, rangestate.ComparePos); found && diff.Fixable {
+		if _, found := slices.BinarySearchFunc(selected, at, rangestate.ComparePos); !found || !diff.Fixable {
+			continue
+		}
+		// Like a tombstone, an old marker must not destroy a copy only because a rule has since begun to send deletes.
+		if !diff.Permanent || q.Walk.Deletes || rangestate.WalkKeeps(q, page.rowAt(at)) {
 			all = append(all, at)
 		}
 	}

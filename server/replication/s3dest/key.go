@@ -38,6 +38,8 @@ type keyState struct {
 	// Of the rows before want: the first one, and whether any is not a tombstone.
 	first *metapb.ObjectRow
 	live  bool
+	// permanent means that want is a delete marker, and that the destination would keep no version of its object.
+	permanent bool
 
 	created *metapb.WriteBackCopy // by the last write
 
@@ -67,7 +69,13 @@ func (b *bucket) readKeyState(ctx context.Context, src *replicate.Source, name s
 	if err != nil {
 		return nil, err
 	}
-	return readKey(ctx, src, name, r, now)
+	k, err := readKey(ctx, src, name, r, now)
+	if err != nil || r == nil || !k.want.GetDeleteMarker() || b.guard != nil { // a guard decides for itself
+		return k, err
+	}
+	survives, err := b.survives(ctx, k)
+	k.permanent = !survives
+	return k, err
 }
 
 // isKeyRejected reports whether a store may have rejected the name of a key.
@@ -93,7 +101,7 @@ func readKey(ctx context.Context, src *replicate.Source, name string, r *remoteO
 			return nil, err
 		}
 		for _, keyed := range rows {
-			row, rule := keyed.Row, replication.RuleFor(rules, src.Destination, raw, keyed.Row)
+			row, rule := keyed.Row, replication.SendingRule(rules, src.Destination, raw, keyed.Row)
 			if rule != nil && row.RemovedMs == 0 {
 				k.want, k.rule = row, rule
 				return k, nil
@@ -135,10 +143,14 @@ func (b *bucket) decide(k *keyState) (action, string) {
 		return actionNone, status.DiffersExtra
 	case ahead && k.newer.RemovedMs == 0: // a rule selected it when it was sent
 		return actionNone, ""
+	case ahead && !k.revoked && replication.IsExpiry(k.newer):
+		return actionNone, replicate.Kept
 	case ahead && !k.revoked:
 		return actionNone, status.DiffersNotDeleted
 	case k.remote == nil && (k.want == nil || k.want.DeleteMarker):
 		return actionNone, ""
+	case k.permanent && !k.rule.GetVersionDeletes():
+		return actionNone, replicate.Kept
 	case k.want.GetDeleteMarker(), k.want == nil && ahead:
 		return actionRemove, status.DiffersNotDeleted
 	case k.want == nil && k.live:

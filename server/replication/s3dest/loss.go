@@ -27,9 +27,8 @@ func (t *transfer) checkLoss(ctx context.Context, k *keyState) error {
 	if err := t.checkHeldDelete(ctx, k); err != nil {
 		return err
 	}
-	folder := strings.HasSuffix(k.name, "/") // stores with directories have no versions of these
 	switch {
-	case folder && r.size == 0, !folder && r.version != "" && r.version != "null":
+	case k.isFolder() && r.size == 0, k.hasVersionID():
 		return nil
 	case t.holdsWritten(k), k.want != nil && r.hasData(k.want):
 		return nil
@@ -41,10 +40,27 @@ func (t *transfer) checkLoss(ctx context.Context, k *keyState) error {
 	if allowed, err := t.src.AllowsLoss(ctx, t.link.Site.Endpoint, modified); allowed || err != nil {
 		return err
 	}
-	if versioning, err := t.versioning(ctx); err != nil || !folder && versioning.Covers(k.name) {
+	if survives, err := t.survives(ctx, k); survives || err != nil {
 		return err
 	}
 	return errLoss
+}
+
+// isFolder reports whether a store with directories has no versions of the key.
+func (k *keyState) isFolder() bool { return strings.HasSuffix(k.name, "/") }
+
+// hasVersionID reports whether the destination's object is a version that no write or delete marker replaces.
+func (k *keyState) hasVersionID() bool {
+	return !k.isFolder() && k.remote.version != "" && k.remote.version != "null"
+}
+
+// survives reports whether versioning keeps the data of the destination's object when its key is written or deleted.
+func (b *bucket) survives(ctx context.Context, k *keyState) (bool, error) {
+	if k.hasVersionID() {
+		return true, nil
+	}
+	versioning, err := b.versioning(ctx)
+	return versioning.Covers(k.name) && (!k.isFolder() || k.remote.size == 0), err
 }
 
 // versioning returns the bucket's versioning. A store that does not report it counts as one without it.
