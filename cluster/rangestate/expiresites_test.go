@@ -5,6 +5,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/s3api/replication"
 	"cairn/storage"
 	"cairn/test/testkit"
 )
@@ -101,6 +102,26 @@ func TestExpiryMarkerStaysBelowALaterWrite(t *testing.T) {
 	converge(a, b)
 	a.wantVersions(later, marker, old)
 	b.wantVersions(later, marker, old)
+}
+
+func TestOnlyTheChangesOfLifecycleRulesCountAsExpiries(t *testing.T) {
+	a, b := pair(t)
+	erased, expired := a.written(), a.written()
+	converge(a, b)
+	passTime(1000, a, b)
+	a.erase(erased, false)
+	ruleMarker := a.mustExpire(expired)
+	converge(a, b)
+	a.mustExpire(expired)
+	clientMarker := mName{"k", a.on("k", a.delete(1, "k")).Entries[0].VersionSeq}
+	converge(a, b)
+	for n, want := range map[mName]bool{erased: false, clientMarker: false, expired: true, ruleMarker: true} {
+		for _, s := range []*mSite{a, b} {
+			if got := replication.IsExpiry(s.row(n)); got != want {
+				t.Errorf("IsExpiry is %t for %v at %s, want %t", got, s.row(n), s.name, want)
+			}
+		}
+	}
 }
 
 // The other site gets the delete, so nothing else hides its write.

@@ -7,6 +7,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/s3api/replication"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/testkit"
@@ -172,15 +173,16 @@ func TestClosedHomeAcceptsReplicasButNoClientWrites(t *testing.T) {
 }
 
 // A site that is behind must not expire a version at the home, where a client may have restored it.
-func TestOnlyTheHomeExpires(t *testing.T) {
+func TestOnlyTheHomeOfAMirrorExpires(t *testing.T) {
 	a, b := twoSites(t)
 	old := a.row(mName{"k", a.write("k").VersionSeq})
 	b.receive("k", old)
 	b.receive("k", a.row(mName{"k", a.write("k").VersionSeq}))
-	expire := func(deletes bool) *metapb.RangeResult {
+	expire := func(ruleID string) *metapb.RangeResult {
 		b.configure(func(row *metapb.BucketRow) {
 			row.Home = &metapb.BucketHome{Number: 1, Store: "a", Closed: true}
-			row.Replication = &metapb.ReplicationConfig{Rules: []*metapb.ReplicationRule{{Site: a.name, Bucket: "b", VersionDeletes: &deletes}}}
+			rule := &metapb.ReplicationRule{Id: ruleID, Site: a.name, Bucket: "b", VersionDeletes: new(true)}
+			row.Replication = &metapb.ReplicationConfig{Rules: []*metapb.ReplicationRule{rule}}
 		})
 		row, err := b.view().Bucket(1)
 		testkit.Must(t, err)
@@ -188,8 +190,8 @@ func TestOnlyTheHomeExpires(t *testing.T) {
 			{What: metapb.ExpireEntry_NONCURRENT, Key: []byte("k"), VersionSeq: old.Seq, VersionNonce: old.Nonce},
 		}}).Entries[0]
 	}
-	wantRejected(t, "the delete would replicate", expire(true), errs.ObjectLocked)
-	if res := expire(false); !res.Ok {
+	wantRejected(t, "the delete would replicate", expire(replication.MirrorRule), errs.ObjectLocked)
+	if res := expire("backup"); !res.Ok {
 		t.Fatalf("got %v, want success for an expiry that does not replicate", res)
 	}
 }

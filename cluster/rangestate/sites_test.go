@@ -212,7 +212,6 @@ type mesh struct {
 	deleted  map[mName]bool // by any client
 	expired  map[mName]bool // on any site; another one may have kept it
 	seen     map[string]int
-	null     mWrite // the latest null version
 }
 
 func (w *mesh) site(destination string) *mSite {
@@ -470,9 +469,7 @@ func runMesh(t *testing.T, seed uint64, seen map[string]int) {
 		for range 10 * i {
 			s.ok(&metapb.CreateUploadOp{Bucket: 1, Key: []byte("u"), Row: &metapb.UploadRow{WriteId: s.id16()}}) // counters of two sites must not meet
 		}
-		if res := s.ok(s.put(1, "a", 10)); res.TimeMs >= w.null.ms {
-			w.null = mWrite{mName{"a", res.VersionSeq}, res.TimeMs}
-		}
+		s.writes = append(s.writes, mWrite{mName{"a", s.ok(s.put(1, "a", 10)).VersionSeq}, s.now})
 		s.bucket(1, metapb.Versioning_VERSIONING_ENABLED)
 		s.writes = append(s.writes, mWrite{mName{"b", s.ok(s.put(1, "b", 10)).VersionSeq}, s.now})
 		s.chunks += 2
@@ -517,14 +514,11 @@ func (w *mesh) compare() {
 		first := w.sites[0]
 		for _, r := range append(first.live(), s.live()...) {
 			n := nameOf(r)
-			if r.Row.NullVersion && n != w.null.mName && !s.rights.Exact && s.row(w.null.mName).GetRemovedMs() != 0 {
-				continue // the later null version may have been deleted before it could replace this one
-			}
 			if a, b := first.row(n), s.row(n); a == nil || b == nil || digestText(r.Key, a) != digestText(r.Key, b) {
 				w.t.Fatalf("%v on %s:\n%v\nand on %s:\n%v", n, first.name, a, s.name, b)
 			}
 		}
-		for _, write := range append(slices.Clone(s.writes), w.null) {
+		for _, write := range s.writes {
 			if removed := s.row(write.mName).RemovedMs != 0; removed != w.deleted[write.mName] && (!removed || !w.expired[write.mName]) {
 				w.t.Fatalf("%s: %v was deleted by a client: %v; is deleted: %v", s.name, write, !removed, removed)
 			}

@@ -2,6 +2,7 @@ package model
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"net/http"
 	"slices"
@@ -59,6 +60,7 @@ func (s *site) auditKey(bucket string, entries []entry, found listing) {
 		case v == nil && !r.hasRule(bucket, func(rule *lifecycleRule) bool { return rule.current > 0 }):
 			w.violate(Hidden, "%s lists a delete marker for %s/%s that no client and no rule has made", s.name, bucket, e.Key)
 		case v == nil:
+			s.checkExpiryMarker(bucket, e)
 			expired = true
 			continue
 		case found.has(v) && v.id != nullID:
@@ -75,6 +77,9 @@ func (s *site) auditKey(bucket string, entries []entry, found listing) {
 		if p := v.on(s.name); p.seen.IsZero() {
 			p.seen = time.Now()
 		}
+		if v.on(s.name).otherID = ""; e.VersionID != v.id {
+			v.on(s.name).otherID = e.VersionID
+		}
 		found[v], newer, expired = e, v, false
 	}
 }
@@ -83,6 +88,7 @@ func (s *site) auditKey(bucket string, entries []entry, found listing) {
 func (s *site) auditMissing(v *version, found listing) {
 	w, r := s.world, s.world.ref
 	if !r.required(v, s.name) {
+		s.checkCopyRemoval(v)
 		return
 	}
 	if !v.marker || !r.hasRule(v.bucket, func(rule *lifecycleRule) bool { return rule.markers || rule.current > 0 }) {
@@ -124,8 +130,11 @@ func (r *reference) identify(bucket string, e entry, site string) *version {
 		r.versions = append(r.versions, &saved)
 		return &saved
 	}
-	return nil
+	return r.formerNull(candidates, e, site)
 }
+
+// idAt returns the ID by which a site knows a version.
+func (v *version) idAt(site string) string { return cmp.Or(v.on(site).otherID, v.id) }
 
 // properties is what a read shows of a version besides its data.
 type properties struct {
@@ -139,13 +148,13 @@ var errArchived = errors.New("the version cannot be read on purpose")
 
 // read reads a version, and checks its bytes.
 func (s *site) read(v *version) (response, error) {
-	resp, err := s.send(request{method: http.MethodGet, bucket: v.bucket, key: v.key, query: query("versionId", v.id)})
+	resp, err := s.send(request{method: http.MethodGet, bucket: v.bucket, key: v.key, query: query("versionId", v.idAt(s.name))})
 	switch code := codeOf(err); {
 	case code == "InvalidObjectState" || v.kms && (code == "KMS.DisabledException" || code == "KMS.KMSInvalidStateException"):
 		return resp, errArchived
 	case err != nil:
 		return resp, err
-	case v.id == nullID && len(resp.body) != v.size && !s.world.ref.required(v, s.name):
+	case v.idAt(s.name) == nullID && len(resp.body) != v.size && !s.world.ref.required(v, s.name):
 		return resp, errArchived // replaced since the listing
 	case !bytes.Equal(resp.body, content(v.size)):
 		s.world.violate(WrongData, "%s returns %d other bytes for %v", s.name, len(resp.body), v)
@@ -166,7 +175,8 @@ func (s *site) auditVersion(v *version) (properties, error) {
 		var tags struct {
 			Value string `xml:"TagSet>Tag>Value"`
 		}
-		if err := s.sendXML(request{method: http.MethodGet, bucket: v.bucket, key: v.key, query: query("tagging", "", "versionId", v.id)}, &tags); err != nil {
+		tagging := query("tagging", "", "versionId", v.idAt(s.name))
+		if err := s.sendXML(request{method: http.MethodGet, bucket: v.bucket, key: v.key, query: tagging}, &tags); err != nil {
 			return got, err
 		}
 		got.tag = tags.Value

@@ -16,6 +16,7 @@ const (
 	AccessReturned  Check = "access-returned"  // revoked access works
 	AccessLost      Check = "access-lost"      // granted access does not work
 	NoService       Check = "no-service"       // a store does not serve although its operator has followed the manual
+	CopyRemoved     Check = "copy-removed"     // another store has removed or hidden a version that no client has deleted
 	CopyDestroyed   Check = "copy-destroyed"   // a restore has deleted metadata instead of setting it aside
 	NotFreed        Check = "not-freed"        // what was set aside remains after the command that frees it
 	NotLinearizable Check = "not-linearizable" // no order of concurrent requests explains their responses

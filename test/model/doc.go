@@ -11,6 +11,7 @@
 //	operations.go            the table of everything that can happen; most other files implement its rows
 //	reference.go, grants.go  what each site must and must not have; they import nothing of cairn
 //	audit.go, claims.go      the checks of invariants and of claims; checks.go names them
+//	copies.go                no store removes a version from another one on its own
 //	responses.go, events.go  predicted responses and events; forms.go varies the requests
 //	bursts.go, races.go      concurrent clients; interleavings.go holds one activity while another one runs
 //	interruptions.go         faults inside a step; outages.go checks what clusters promise during faults

@@ -67,6 +67,7 @@ type presence struct {
 	bucketEnded  time.Time // its bucket was last deleted there, which frees its data even if another site sends it again
 	lastDelete   time.Time // of the latest request to delete it
 	deleteSent   bool      // another site may replicate its delete to this one
+	otherID      string    // under which the site has last listed a null version that has met another one
 	noTombstone  bool      // the site has gone back to before the rule that sent it, so its delete there may not be final
 	damaged      bool      // its data may be lost, because faults have exceeded the promise
 	tags         fact[int] // index of the oldest tag change that it may still show
@@ -146,7 +147,8 @@ func (r *reference) recordWrite(v *version, id string) {
 	if id == nullID || id == "" {
 		for _, old := range r.versionsOf(v.bucket, v.key) {
 			if old.id == nullID {
-				r.recordDelete(old, v.origin, v.acknowledged && !old.on(v.origin).seen.IsZero())
+				certain := v.acknowledged && !old.on(v.origin).seen.IsZero() && !r.mayHaveAssignedID(old, v.origin)
+				r.recordDelete(old, v.origin, certain)
 			}
 		}
 	}
@@ -261,7 +263,7 @@ func (r *reference) removable(v *version, site string) bool {
 	if v.locked(site, false) {
 		return false
 	}
-	// Of the null versions of different sites, only the later one is kept. So is a late write without a response.
+	// An import or a late write without a response replaces a null version. checkCopyRemoval excuses only these two.
 	replaced := v.id == nullID && slices.ContainsFunc(r.versionsOf(v.bucket, v.key), func(o *version) bool {
 		return o != v && (o.id == nullID || o.id == "") && (!o.acknowledged || o.origin != v.origin && !r.precedes(o, v))
 	})
@@ -299,6 +301,7 @@ func (r *reference) rollBack(site string, t time.Time, dataKept bool) {
 		if !p.deleted.Before(t) {
 			p.deleted = time.Time{}
 		}
+		p.otherID = ""
 		p.tags.forgetSince(t)
 		p.retention.forgetSince(t)
 		p.hold.forgetSince(t)
@@ -356,6 +359,7 @@ func (p *period) covers(due, last time.Time) bool {
 // lifecycleRule is a rule for all keys of the buckets with a name, at any site. A duration of 0 is no action.
 type lifecycleRule struct {
 	period
+	site       string // at which it was set
 	bucket     string
 	current    time.Duration // after which a current version expires
 	noncurrent time.Duration // after which a noncurrent version is removed

@@ -45,7 +45,7 @@ func (s *site) replicateTo(other *site, bucket string, deletes bool) error {
 	if err := s.register(other); err != nil {
 		return err
 	}
-	args := []string{bucket, other.name, "--allow-loss"}
+	args := []string{bucket, other.name}
 	if deletes {
 		args = append(args, "--deletes")
 	}
@@ -131,7 +131,7 @@ func mirror(c *call) error {
 	r.addFlow(c.site.name, other.name, "", true)
 	r.addFlow(other.name, c.site.name, "", true)
 	r.everMirrored = true
-	err := c.do("replication mirror", other.name, "--enable-versioning")
+	err := c.do("replication mirror", other.name)
 	r.setRoles(c.site.name, other.name, err == nil)
 	return err
 }

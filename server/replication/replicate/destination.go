@@ -65,6 +65,7 @@ type Page struct {
 	// Basic is a result: the site's release compares no owners, ACLs and parts.
 	Basic bool
 
+	strict bool // a version that only one cairn site has expired is an ordinary difference
 	// otherKeys is a result: the rows whose replicas do not have the same KMS key, by their index.
 	otherKeys map[int]keyPair
 	kept      uint64 // a result: the number of differences of the kind Kept

@@ -112,7 +112,7 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 			return true
 		}
 		sync := page.Rows[i].Row.GetSync()
-		if ownExpiries && isKeptCopy(mine, theirs, sync.GetReplica()) {
+		if ownExpiries && !page.strict && isKeptCopy(mine, theirs, sync.GetReplica()) {
 			diffs = append(diffs, difference(mine, Kept, false))
 			return true
 		}

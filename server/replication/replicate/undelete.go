@@ -19,6 +19,7 @@ func (s *Service) Undelete(ctx context.Context, bucket, destination string) (sen
 	if err != nil {
 		return 0, err
 	}
+	v.strict = true // it also brings back what the destination has expired
 	var failed error
 	err = v.scan(ctx, func(diffs []Difference) {
 		diffs = slices.DeleteFunc(diffs, func(d Difference) bool { return d.Kind != status.DiffersDeleted })

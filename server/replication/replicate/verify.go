@@ -83,6 +83,7 @@ type verifier struct {
 	src    *Source
 	bucket *metapb.SysBucket
 	exact  bool // see Page
+	strict bool // see Page
 	basic  atomic.Bool
 	report status.ReplicationReport
 
@@ -105,7 +106,7 @@ func (s *Service) verifier(ctx context.Context, bucket, destination string) (*ve
 }
 
 func (v *verifier) page(after, through *metapb.VersionPos) *Page {
-	return &Page{After: after, Through: through, Rules: v.bucket.Replication, Exact: v.exact}
+	return &Page{After: after, Through: through, Rules: v.bucket.Replication, Exact: v.exact, strict: v.strict}
 }
 
 // scan compares the whole bucket, and calls fn with the differences of each page.

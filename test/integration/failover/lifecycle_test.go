@@ -92,8 +92,8 @@ func TestHomeExpiresOnBothSitesAfterAnOutage(t *testing.T) {
 	})
 }
 
-// Without a home, both sites run their rules during an outage.
-func TestExpiredVersionReturnsIfItIsCurrentAtTheOtherSite(t *testing.T) {
+// Outside a mirror, both sites run their rules during an outage.
+func TestExpiredVersionStaysAtTheOtherSite(t *testing.T) {
 	twoSites(t, func(w *world) {
 		w.shortenDays()
 		w.both("docs")
@@ -108,8 +108,9 @@ func TestExpiredVersionReturnsIfItIsCurrentAtTheOtherSite(t *testing.T) {
 		w.heal()
 		w.west.drain()
 		w.east.drain()
-		w.west.wantsCurrent("docs/k", "good")
 		w.east.wantsCurrent("docs/k", "good")
+		w.east.do("replication resync docs --undelete")
+		w.west.wantsCurrent("docs/k", "good")
 		w.west.do("replication verify docs", "are equal")
 	})
 }

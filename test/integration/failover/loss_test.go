@@ -31,14 +31,15 @@ func TestSenderDestroysNoForeignObjectWithoutConsent(t *testing.T) {
 			w.west.root.do("PUT docs/own", body)
 			w.east.root.gets("GET docs/own", body)
 		}
-		w.west.shows("replication status", "2 FAILED", "would permanently lose")
-		w.west.fails("replication resync docs", "nothing was changed", `"gone" "over"`)
+		w.west.shows("replication status", "1 FAILED", "would permanently lose")
+		w.west.fails("replication resync docs", "nothing was changed", `["over"]`)
 		w.east.wantsCurrent("docs/over", "theirs")
 		w.east.wantsCurrent("docs/gone", "theirs")
 
 		w.west.do("replication resync docs --allow-loss")
 		w.west.drain()
 		w.east.wantsCurrent("docs/over", "mine")
+		w.east.wantsCurrent("docs/gone", "theirs")
 
 		// The consent covers neither later objects, nor older ones after its walk.
 		time.Sleep(2 * time.Second)

@@ -42,12 +42,11 @@ func TestMirrorPlanListsKeysThatChange(t *testing.T) {
 			put(east, "covered", "newest"), put(west, "gone", "west"), put(east, "gone", "east"), remove(east, "gone"),
 			put(east, "back", "east"), remove(east, "back"), put(west, "back", "west"), put(west, "west", ""), put(east, "zeast", ""),
 		)
-		plan := w.west.do("replication mirror east --plan", "permanently lose a version: 2", "another current version: 3", "same data on both sites")
-		if got, want := listedKeys(plan), `lost east "docs/covered"
-lost this store "docs/null"
-returns east "docs/back"
+		plan := w.west.do("replication mirror east --plan", "another current version: 4", "same data on both sites")
+		if got, want := listedKeys(plan), `returns east "docs/back"
 replaced this store "docs/covered"
-hidden this store "docs/gone"`; got != want {
+hidden this store "docs/gone"
+replaced this store "docs/null"`; got != want {
 			w.Fatalf("the plan lists:\n%s", plan)
 		}
 
@@ -61,7 +60,7 @@ hidden this store "docs/gone"`; got != want {
 	})
 }
 
-func TestNewRuleDestroysNothingWithoutConsent(t *testing.T) {
+func TestNewRuleKeepsTheNullVersionOfItsDestination(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		for _, s := range []*store{w.east, w.west} {
@@ -72,17 +71,17 @@ func TestNewRuleDestroysNothingWithoutConsent(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		w.east.do("replication add docs west --plan", "no version at the destination")
-		if plan := w.west.do("replication add docs east --plan"); listedKeys(plan) != "lost east \"docs/k\"\nreplaced east \"docs/versioned\"" {
-			w.Fatalf("want a plan that loses docs/k and replaces docs/versioned in the east, got:\n%s", plan)
+		if plan := w.west.do("replication add docs east --plan"); listedKeys(plan) != "replaced east \"docs/k\"\nreplaced east \"docs/versioned\"" {
+			w.Fatalf("want a plan that replaces docs/k and docs/versioned in the east, got:\n%s", plan)
 		}
-		w.west.fails("replication add docs east", "nothing was changed", "--allow-loss")
-		w.west.root.rejects("GET docs?replication", "", "404")
-		w.west.do("replication add docs east --allow-loss")
-		w.east.root.gets("GET docs/k", "from the west")
+		w.west.do("replication add docs east")
+		w.west.drain()
+		w.east.wantsCurrent("docs/k?versionId=null", "from the west")
+		w.east.wantsCurrent("docs/k?versionId="+w.east.root.ids("docs", "k")[1], "from the east")
 	})
 }
 
-func TestRuleWithoutAPlanReplacesNoNullVersion(t *testing.T) {
+func TestRuleWithoutAPlanRemovesNoNullVersion(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		for _, s := range []*store{w.east, w.west} {
@@ -93,14 +92,10 @@ func TestRuleWithoutAPlanReplacesNoNullVersion(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		w.switchRule("Enabled")
-		w.west.fails("replication status --wait --timeout 20s", "different null versions")
-		w.west.do("replication resync docs")
-		w.west.fails("replication status --wait --timeout 20s", "different null versions")
-		w.east.root.gets("GET docs/k?versionId=null", "from the east")
-
-		w.east.root.do("DELETE docs/k?versionId=null", "")
-		w.west.do("replication status --wait --timeout 10m")
-		w.east.root.gets("GET docs/k", "from the west")
+		w.west.drain()
+		w.east.wantsCurrent("docs/k", "from the west")
+		w.east.wantsVersions("k", 2)
+		w.east.wantsVersions("same", 2)
 	})
 }
 
@@ -153,7 +148,7 @@ func TestPlanForAnS3SiteListsWhatItOverwrites(t *testing.T) {
 				w.Fatalf("the plan lists:\n%s\nwant:\n%s", got, want)
 			}
 		}
-		lists("lost east \"docs/gone\"\nlost east \"docs/over\"")
+		lists(`lost east "docs/over"`)
 		w.west.fails("replication add docs east", "nothing was changed", "--allow-loss")
 		east.do("PUT docs?versioning", versioned)
 		lists("hidden east \"docs/gone\"\nreplaced east \"docs/over\"")
@@ -163,7 +158,7 @@ func TestPlanForAnS3SiteListsWhatItOverwrites(t *testing.T) {
 	})
 }
 
-func TestOlderNullVersionStaysAtItsSource(t *testing.T) {
+func TestOlderNullVersionArrivesUnderAnID(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		for _, s := range []*store{w.west, w.east} {
@@ -178,13 +173,13 @@ func TestOlderNullVersionStaysAtItsSource(t *testing.T) {
 		w.west.do("replication add docs east")
 		w.west.drain()
 		w.east.drain()
-		w.west.fails("replication verify docs", "deleted")
 		w.west.wantsCurrent("docs/k", "only at west")
 		w.east.wantsCurrent("docs/k", "only at east")
+		w.east.wantsCurrent("docs/k?versionId="+w.east.root.ids("docs", "k")[1], "only at west")
 	})
 }
 
-func TestEmptyPlanAllowsNoLaterLoss(t *testing.T) {
+func TestImportedNullVersionRemovesNoneAtTheDestination(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		old := w.third("old")
@@ -200,12 +195,9 @@ func TestEmptyPlanAllowsNoLaterLoss(t *testing.T) {
 		w.west.do("import switched")
 		w.west.do("import status --wait")
 		w.west.do("import finish --yes")
-		w.west.fails("replication status --wait --timeout 20s", "different null versions")
-		w.east.wantsCurrent("docs/k?versionId=null", "only at east")
-
-		w.west.do("replication add docs east --allow-loss")
-		w.west.do("replication status --wait --timeout 10m")
+		w.west.drain()
 		w.east.wantsCurrent("docs/k", "only at old")
+		w.east.wantsCurrent("docs/k?versionId="+w.east.root.ids("docs", "k")[1], "only at east")
 	})
 }
 

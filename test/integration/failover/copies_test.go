@@ -1,0 +1,212 @@
+//go:build integration
+
+package failover
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"cairn/test/testkit/tier"
+)
+
+// expireEverything removes an object after two days, and then its delete marker.
+const expireEverything = "<Expiration><Days>1</Days></Expiration>" +
+	"<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>"
+
+func TestExpiryKeepsTheCopiesAtOtherStores(t *testing.T) {
+	tier.Integration(t)
+	for name, prepare := range map[string]func(*world){
+		"cairn":                 func(w *world) { w.west.root.makeBucket("docs"); w.east.root.makeBucket("docs") },
+		"s3 without versioning": (*world).plainEast,
+		"s3 with versioning":    func(w *world) { w.plainEast(); w.east.root.do("PUT docs?versioning", versioned) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoSites(t, func(w *world) {
+				w.shortenDays()
+				prepare(w)
+				w.west.do("replication add docs east --deletes")
+				w.west.root.do("PUT docs/k", "cold")
+				w.west.root.do("PUT docs?lifecycle", lifecycleRule("<Expiration><Days>1</Days></Expiration>"))
+				time.Sleep(4 * lifecycleDay)
+				w.west.root.rejects("GET docs/k", "", "NoSuchKey")
+				w.west.do("replication verify docs", "are equal: 1 version")
+
+				w.west.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
+				time.Sleep(6 * lifecycleDay)
+				w.west.wantsVersions("k", 0)
+				w.west.do("replication resync docs --deletes")
+				w.west.drain()
+				w.east.wantsCurrent("docs/k", "cold")
+				w.west.do("replication verify docs", "1 expired or deleted at one site and kept at the other")
+
+				w.west.root.do("DELETE docs?lifecycle", "")
+				w.west.root.do("PUT docs/gap", "warm")
+				w.west.drain()
+				w.east.root.erase("docs", "gap")
+				w.west.fails("replication verify docs", "1 difference", `"gap"`)
+			})
+		})
+	}
+}
+
+func TestSecondaryPassesNoExpiryOnToItsBackup(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.shortenDays()
+		w.mirrored("docs")
+		vault := w.third("vault")
+		vault.root.makeBucket("docs")
+		w.east.register(vault, vault.root)
+		w.east.do("replication add docs vault --deletes")
+		w.west.root.do("PUT docs/k", "cold")
+		w.west.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
+		time.Sleep(10 * lifecycleDay)
+		w.east.wantsVersions("k", 0)
+		vault.wantsCurrent("docs/k", "cold")
+		w.east.do("replication verify docs")
+	})
+}
+
+func TestEachSiteOfAHomeRunsItsOwnLifecycleRules(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.shortenDays()
+		w.both("docs")
+		w.west.do("replication home docs --here --yes")
+		w.west.root.do("PUT docs/k", "cold")
+		w.west.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
+		time.Sleep(10 * lifecycleDay)
+		w.west.wantsVersions("k", 0)
+		w.east.wantsCurrent("docs/k", "cold")
+		w.east.do("replication verify docs", "kept at the other")
+		w.west.do("replication failover docs --to east --yes")
+		w.east.do("replication failover docs --to west --yes")
+
+		w.east.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
+		time.Sleep(10 * lifecycleDay)
+		w.east.wantsVersions("k", 0)
+	})
+}
+
+func TestVerifyFindsACopyThatTheDestinationHasExpired(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.shortenDays()
+		w.backedUp("", "k")
+		w.east.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
+		time.Sleep(10 * lifecycleDay)
+		w.west.fails("replication verify docs", "deleted", "only copy")
+	})
+}
+
+func TestDestinationWithoutVersioningGetsDeletesOnlyOnRequest(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.plainEast()
+		w.west.do("replication add docs east")
+		w.west.root.do("PUT docs/early", "last copy")
+		w.west.root.do("PUT docs/late", "last copy")
+		w.west.drain()
+		w.west.root.do("DELETE docs/early", "")
+		w.west.drain()
+		w.west.do("replication verify docs", "1 expired or deleted at one site and kept at the other")
+
+		w.west.do("replication deletes docs on")
+		w.west.root.do("DELETE docs/late", "")
+		w.west.do("replication resync docs")
+		w.west.drain()
+		w.east.root.rejects("GET docs/late", "", "NoSuchKey")
+		w.east.wantsCurrent("docs/early", "last copy")
+
+		w.west.do("replication resync docs --deletes")
+		w.west.drain()
+		w.east.root.rejects("GET docs/early", "", "NoSuchKey")
+	})
+}
+
+func TestVersionThatLacksAKMSKeyExpiresOnlyAfterItsCopy(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.shortenDays()
+		w.backedUp("")
+		w.east.createKey("east")
+		w.west.root.putWithKey("docs/k", "only copy", "alias/aws/s3")
+		w.west.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
+		time.Sleep(10 * lifecycleDay)
+		w.west.fails("status --check", "SSE-KMS")
+		w.west.do("replication add docs east --kms-key alias/east")
+		time.Sleep(10 * lifecycleDay)
+		w.west.wantsVersions("k", 0)
+		w.east.wantsCurrent("docs/k", "only copy")
+	})
+}
+
+func TestMirrorKeepsBothNullVersions(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		for _, s := range []*store{w.west, w.east} {
+			s.root.do("PUT docs", "")
+			s.root.do("PUT docs/k", "only at "+s.name)
+			time.Sleep(time.Second)
+		}
+		w.west.do("replication mirror east --yes", "Enable versioning on all future buckets, and on: docs")
+		w.west.drain()
+		w.west.do("replication verify", "are equal: 2 versions")
+		earlier := w.west.root.ids("docs", "k")[1]
+		for _, s := range []*store{w.west, w.east} {
+			s.wantsCurrent("docs/k?versionId=null", "only at east")
+			s.wantsCurrent("docs/k?versionId="+earlier, "only at west")
+			s.do("verify")
+		}
+	})
+}
+
+func TestLocalBucketStaysLocalThroughFailovers(t *testing.T) {
+	tier.Integration(t)
+	for name, failOver := range map[string]func(*world){
+		"planned": func(w *world) { w.west.do("replication failover --to east --yes") },
+		"forced":  func(w *world) { w.east.do("replication failover --force --yes") },
+		"replaced": func(w *world) {
+			w.west.startEmpty()
+			w.east.do("replication failover --force --yes")
+			w.west.register(w.east, w.east.root)
+			w.east.register(w.west, w.west.root)
+			w.east.do("replication mirror west --yes", "local buckets of this store as they are: own")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoSites(t, func(w *world) {
+				w.east.root.do("PUT own", "")
+				w.mirrored("docs")
+				failOver(w)
+				w.east.drain()
+				w.east.do("replication status", "only this store has: own")
+				w.east.condition("replication-store", false)
+				w.east.do("replication failover --to west --yes")
+				w.east.drain()
+				w.west.root.rejects("GET own", "", "NoSuchBucket")
+				w.east.root.do("PUT own/k", "stays here")
+				if got := w.east.root.do("GET own?versioning", ""); strings.Contains(got, "Enabled") {
+					w.Errorf("the local bucket has got versioning: %s", got)
+				}
+
+				w.east.do("replication mirror --stop --yes")
+				w.east.do("replication mirror west --yes")
+				w.west.root.gets("GET own/k", "stays here")
+			})
+		})
+	}
+}
+
+func TestStatusNamesBucketsWithoutACopy(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.backedUp("")
+		for _, name := range []string{"aaa", "bbb", "ccc", "ddd"} {
+			w.west.root.do("PUT "+name, "")
+		}
+		w.west.do("replication status --wait", "no enabled rule replicates them: aaa, bbb, ccc, ddd\n")
+		w.west.do("status", "no copy of aaa, bbb, ccc and 1 more")
+	})
+}

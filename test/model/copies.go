@@ -1,0 +1,71 @@
+package model
+
+import (
+	"slices"
+	"time"
+)
+
+// No default operation of one store removes a version from another, unless a client has deleted it. The reference lets
+// the lifecycle rules and null versions of any site excuse a missing version. These checks ask whose they were.
+
+// checkCopyRemoval checks that a site has its own reason, or a client's delete, for no longer listing a version.
+func (s *site) checkCopyRemoval(v *version) {
+	r, p := s.world.ref, v.on(s.name)
+	clientDeleted := !p.deleted.IsZero() || !p.mayBeDeleted.IsZero() || p.deleteSent
+	if v.marker || p.seen.IsZero() || clientDeleted {
+		return
+	}
+	removes := func(rule *lifecycleRule) bool { return rule.noncurrent > 0 || rule.current > 0 && v.id == nullID }
+	unanswered := func(o *version) bool { return o != v && !o.acknowledged }
+	mayBeOverwritten := v.id == nullID && (v.bucket == importedBucket || slices.ContainsFunc(r.versionsOf(v.bucket, v.key), unanswered))
+	if !r.runsRule(s.name, v.bucket, removes) && !mayBeOverwritten {
+		s.world.violate(CopyRemoved, "%s no longer lists %v, which no client has deleted and no rule of its own has expired", s.name, v)
+	}
+}
+
+// checkExpiryMarker checks that a delete marker that no client has made is that of the site's own lifecycle rule.
+func (s *site) checkExpiryMarker(bucket string, e entry) {
+	w, r := s.world, s.world.ref
+	if r.runsRule(s.name, bucket, func(rule *lifecycleRule) bool { return rule.current > 0 }) {
+		return
+	}
+	// Senders recognize such a marker by its number. A day of the model is shorter than the lead of restored numbers.
+	unnumbered := bucket == importedBucket || slices.ContainsFunc(w.sites, func(s *site) bool { return s.firstFormat < format4 }) ||
+		slices.ContainsFunc(r.versionsOf(bucket, e.Key), func(v *version) bool { return v.id == nullID })
+	if !w.excused(CopyRemoved, "the number of a marker may not show its cause", unnumbered || r.clocksWrong || len(r.rolledBackAt) > 0) {
+		w.violate(CopyRemoved, "the lifecycle rule of another site has hidden %s/%s at %s", bucket, e.Key, s.name)
+	}
+}
+
+// runsRule reports whether a site has ever had a lifecycle rule with some property, or been in a mirror that had one.
+func (r *reference) runsRule(site, bucket string, property func(*lifecycleRule) bool) bool {
+	mirrored := func(site string) bool {
+		return slices.ContainsFunc(r.flows, func(f *flow) bool { return f.bucket == "" && f.from == site })
+	}
+	return r.hasRule(bucket, func(rule *lifecycleRule) bool {
+		return (rule.site == site || mirrored(site) && mirrored(rule.site)) && property(rule)
+	})
+}
+
+// mayHaveAssignedID reports whether a site may list a null version under an ID, because it has met another one.
+func (r *reference) mayHaveAssignedID(v *version, site string) bool {
+	receives := slices.ContainsFunc(r.flows, func(f *flow) bool { return f.to == site && f.carries(v.bucket) })
+	isRival := func(o *version) bool { return o != v && (o.id == nullID || !o.acknowledged) }
+	hasRival := slices.ContainsFunc(r.versionsOf(v.bucket, v.key), isRival)
+	// The marker of a lifecycle rule can be a null version, too.
+	return receives && (hasRival || r.hasRule(v.bucket, anyRule))
+}
+
+// formerNull returns the write that an entry shows under another ID than the known one, or nil. candidates are the writes
+// that look like it.
+func (r *reference) formerNull(candidates []*version, e entry, site string) *version {
+	for _, v := range candidates {
+		otherKind := v.id == nullID && r.mayHaveAssignedID(v, site) || e.VersionID == nullID && !v.acknowledged && len(r.flows) > 0
+		// Markers have no size by which to tell them apart.
+		sameDate := !v.marker || r.clocksWrong || e.LastModified.Sub(v.at).Abs() < 2*time.Second
+		if otherKind && sameDate {
+			return v
+		}
+	}
+	return nil
+}
