@@ -241,7 +241,9 @@ func TestReplicaSparesAnUndescribedNullVersion(t *testing.T) {
 	later := &metapb.ObjectRow{Seq: have.Seq + 1, Nonce: 1, NullVersion: true, DeleteMarker: true, ModifiedMs: have.ModifiedMs + 1}
 	wantRejected(t, "a later null version", w.receive("a", later.CloneVT()), errs.ObjectLocked)
 	w.must("a", &metapb.AmendImportOp{Bucket: 1, Key: []byte("a"), VersionSeq: have.Seq, WriteId: have.WriteId, Describe: &metapb.Attributes{ContentType: "a/b"}})
-	if res := w.receive("a", later); !res.Ok {
-		t.Error("without a lock:", res)
+	wantRejected(t, "without a lock, during the import", w.receive("a", later.CloneVT()), errs.InvalidState)
+	w.must("", &metapb.PutBucketOp{Row: &metapb.BucketRow{Id: 1, Generation: w.id(), Versioning: metapb.Versioning_VERSIONING_ENABLED}})
+	if res := w.receive("a", later); !res.Ok || len(w.live()) != 2 {
+		t.Errorf("after the import, got %v and the versions %v, want both", res, w.live())
 	}
 }

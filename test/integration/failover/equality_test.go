@@ -262,7 +262,7 @@ func TestBucketThatDoesNotReplicateIsNotEqual(t *testing.T) {
 	twoSites(t, func(w *world) {
 		w.east.root.do("PUT own", "")
 		w.west.root.do("PUT plain", "")
-		w.west.do("replication mirror east --yes")
+		w.west.do("replication mirror east --enable-versioning=false --yes")
 		w.west.fails("replication verify", "bucket plain does not replicate")
 		w.west.root.makeBucket("docs")
 		w.west.fails("replication status --wait", "bucket plain does not replicate", "east/docs")
@@ -272,7 +272,8 @@ func TestBucketThatDoesNotReplicateIsNotEqual(t *testing.T) {
 		w.west.root.do("PUT plain?versioning", versioned)
 		w.west.drain() // the plan has left the bucket own where it is
 		w.west.do("replication verify")
-		w.east.fails("replication verify", "bucket own does not replicate")
+		w.east.do("replication status --wait", "no enabled rule replicates them: own")
+		w.east.fails("replication verify own", "no enabled replication rule")
 
 		w.west.root.makeBucket("own")
 		w.west.fails("replication status --wait", "another bucket of this name")

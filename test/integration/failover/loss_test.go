@@ -32,7 +32,7 @@ func TestSenderDestroysNoForeignObjectWithoutConsent(t *testing.T) {
 			w.east.root.gets("GET docs/own", body)
 		}
 		w.west.shows("replication status", "1 FAILED", "would permanently lose")
-		w.west.fails("replication resync docs", "nothing was changed", `["over"]`)
+		w.west.fails("replication resync docs", "nothing was changed", `"gone" "over"`)
 		w.east.wantsCurrent("docs/over", "theirs")
 		w.east.wantsCurrent("docs/gone", "theirs")
 
