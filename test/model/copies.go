@@ -47,13 +47,22 @@ func (r *reference) runsRule(site, bucket string, property func(*lifecycleRule) 
 	})
 }
 
+// mayHaveReached reports whether a version was written at a site, or may have been sent there.
+func (r *reference) mayHaveReached(v *version, site string) bool {
+	return v.origin == site || v.bucket == importedBucket || r.receives(site, v.bucket)
+}
+
+// receives reports whether another site has ever sent a bucket to a site.
+func (r *reference) receives(site, bucket string) bool {
+	return slices.ContainsFunc(r.flows, func(f *flow) bool { return f.to == site && f.carries(bucket) })
+}
+
 // mayHaveAssignedID reports whether a site may list a null version under an ID, because it has met another one.
 func (r *reference) mayHaveAssignedID(v *version, site string) bool {
-	receives := slices.ContainsFunc(r.flows, func(f *flow) bool { return f.to == site && f.carries(v.bucket) })
 	isRival := func(o *version) bool { return o != v && (o.id == nullID || !o.acknowledged) }
 	hasRival := slices.ContainsFunc(r.versionsOf(v.bucket, v.key), isRival)
 	// The marker of a lifecycle rule can be a null version, too.
-	return receives && (hasRival || r.hasRule(v.bucket, anyRule))
+	return r.receives(site, v.bucket) && (hasRival || r.hasRule(v.bucket, anyRule))
 }
 
 // formerNull returns the write that an entry shows under another ID than the known one, or nil. candidates are the writes

@@ -146,7 +146,7 @@ func (r *reference) recordWrite(v *version, id string) {
 	}
 	if id == nullID || id == "" {
 		for _, old := range r.versionsOf(v.bucket, v.key) {
-			if old.id == nullID {
+			if old.id == nullID && r.mayHaveReached(old, v.origin) {
 				certain := v.acknowledged && !old.on(v.origin).seen.IsZero() && !r.mayHaveAssignedID(old, v.origin)
 				r.recordDelete(old, v.origin, certain)
 			}

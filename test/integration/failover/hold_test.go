@@ -59,7 +59,7 @@ func TestRestoredRuleDeletesNothingAtAnS3Site(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.plainEast()
-		w.west.do("replication add docs east")
+		w.west.do("replication add docs east --deletes")
 		w.west.root.do("PUT docs/k", "last copy")
 		w.west.drain()
 		w.west.restore(w.west.backUp())
