@@ -126,14 +126,15 @@ type ReplicationReport struct {
 	Compared     uint64 `json:"compared"` // versions and delete markers
 	Bytes        uint64 `json:"bytes"`    // their size
 	Skipped      uint64 `json:"skipped"`  // versions and delete markers that no rule selects
+	Differing    uint64 `json:"differing"`
+	Lacking      uint64 `json:"lacking"`          // of Differing: all except Older, and versions that only the destination has and no rule removes
+	Older        uint64 `json:"older,omitempty"`  // of Differing: missing versions from before a rule for new objects
+	Behind       bool   `json:"behind,omitempty"` // changes that had not arrived yet may explain all of Lacking
+	Basic        bool   `json:"basic,omitempty"`  // the site's release compares no owners, ACLs and parts
+
 	// Kept counts intended differences: versions that lifecycle rules have expired at only one site, and deleted objects
 	// that a destination without versioning keeps.
-	Kept      uint64 `json:"kept,omitempty"`
-	Differing uint64 `json:"differing"`
-	Lacking   uint64 `json:"lacking"`          // of Differing: all except Older, and versions that only the destination has and no rule removes
-	Older     uint64 `json:"older,omitempty"`  // of Differing: missing versions from before a rule for new objects
-	Behind    bool   `json:"behind,omitempty"` // changes that had not arrived yet may explain all of Lacking
-	Basic     bool   `json:"basic,omitempty"`  // the site's release compares no owners, ACLs and parts
+	Kept uint64 `json:"kept,omitempty"`
 
 	Gaps        []string                `json:"gaps,omitempty"`        // see ReplicationGap. Without RemoteBucket, they are why nothing was compared
 	Differences []ReplicationDifference `json:"differences,omitempty"` // the first ones

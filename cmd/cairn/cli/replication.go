@@ -322,7 +322,9 @@ type replicationDeletesCmd struct {
 
 // Help is shown under the usage line.
 func (replicationDeletesCmd) Help() string {
-	return `With on, a version that is permanently deleted here is also deleted at the destinations, which then no longer protect it against mistakes or attackers. This applies to all rules of the bucket that have no tag filter. The user at the destination needs s3:DeleteObjectVersion.
+	return `With on, a version that a client permanently deletes here is also deleted at the destinations, ` +
+		`which then no longer protect it against mistakes or attackers. This applies to all rules of the bucket that have no tag filter. ` +
+		`The user at the destination needs s3:DeleteObjectVersion.
 
 A destination without versioning then also gets ordinary deletes. What lifecycle rules expire is never deleted at a destination.`
 }

@@ -157,7 +157,8 @@ func (c *command) planBuckets(snap *snapshot, theirs map[string]*sitepb.ItemDige
 	case c.Versioning && len(unversioned) == 0:
 		c.addStep("Enable versioning on all future buckets.")
 	case c.Versioning:
-		c.addStep("Enable versioning on all future buckets, and on: %s. Deletes then free no space without lifecycle rules.", joinNames(unversioned))
+		c.addStep("Enable versioning on all future buckets, and on: %s. Deletes then free no space without lifecycle rules.",
+			joinNames(unversioned))
 	case len(unversioned) > 0:
 		c.warn("Buckets without versioning do not replicate: %s.", joinNames(unversioned))
 	}

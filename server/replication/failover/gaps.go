@@ -134,11 +134,13 @@ func (s *Service) unreplicatedGaps(role *roleRow, state *stateRow, buckets []*me
 }
 
 func withoutVersioning(b *metapb.SysBucket, role *roleRow) string {
-	return fmt.Sprintf("bucket %s does not replicate, because it has no versioning: enable that, or run 'cairn replication mirror %s'", b.Name, role.Site)
+	return fmt.Sprintf("bucket %s does not replicate, because it has no versioning: enable that, or run 'cairn replication mirror %s'",
+		b.Name, role.Site)
 }
 
 // secondaryOnlyGaps returns the buckets that only the secondary has, unless an operator has confirmed that.
-func (s *Service) secondaryOnlyGaps(ctx context.Context, role *roleRow, mine []*metapb.SysBucket, local []string) (gaps []status.ReplicationGap) {
+func (s *Service) secondaryOnlyGaps(ctx context.Context, role *roleRow, mine []*metapb.SysBucket, local []string) []status.ReplicationGap {
+	var gaps []status.ReplicationGap
 	known := map[string]bool{}
 	for _, b := range mine {
 		known[b.Name] = true

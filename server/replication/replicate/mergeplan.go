@@ -53,7 +53,8 @@ func (s *Service) planMerge(ctx context.Context, m *mergePlanner, bucket, destin
 	}
 	switch {
 	case errors.As(err, &refused) && refused.Code == "AccessDenied":
-		plan.Unknown = append(plan.Unknown, fmt.Sprintf("The keys of %s cannot be listed. Of a key that both sites have, the later version becomes current. The reason: %s.", destination, errorText(err)))
+		plan.Unknown = append(plan.Unknown, fmt.Sprintf("The keys of %s cannot be listed. "+
+			"Of a key that both sites have, the later version becomes current. The reason: %s.", destination, errorText(err)))
 		return nil
 	case err != nil || first.Equal: // it is empty
 		return err

@@ -71,7 +71,8 @@ func TestNewRuleKeepsTheNullVersionOfItsDestination(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		w.east.do("replication add docs west --plan", "no version at the destination")
-		if plan := w.west.do("replication add docs east --plan"); listedKeys(plan) != "replaced east \"docs/k\"\nreplaced east \"docs/versioned\"" {
+		plan := w.west.do("replication add docs east --plan")
+		if listedKeys(plan) != "replaced east \"docs/k\"\nreplaced east \"docs/versioned\"" {
 			w.Fatalf("want a plan that replaces docs/k and docs/versioned in the east, got:\n%s", plan)
 		}
 		w.west.do("replication add docs east")

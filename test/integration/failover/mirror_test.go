@@ -52,7 +52,8 @@ func TestMirrorShowsItsPlanAndNeedsConsent(t *testing.T) {
 		w.east.register(w.west, w.west.root)
 		w.west.fails("replication failover --to east --yes", "does not replicate as a whole")
 
-		w.west.fails("replication mirror east --enable-versioning=false", "loses its own: user bob", "without versioning do not replicate: plain", "Both stores have these buckets: shared", "as they are: own", "add --yes")
+		w.west.fails("replication mirror east --enable-versioning=false", "loses its own: user bob",
+			"without versioning do not replicate: plain", "Both stores have these buckets: shared", "as they are: own", "add --yes")
 		w.east.do("user list", "bob")
 		w.west.do("replication mirror east --enable-versioning=false --yes", "this store is the primary")
 		w.east.as(bob.AccessKey, bob.SecretKey).rejects("GET own", "", "InvalidAccessKeyId")
