@@ -8,7 +8,7 @@ source test/scripts/without.sh
 r=cluster/rangestate
 without 'the higher number is current' $r TestSitesConverge $r/replica.go 'newest.GetSeq() > row.Seq' 'newest.GetSeq() > row.Seq && false'
 without 'a new number is above all received ones' $r TestSitesConverge $r/number.go 'm.clock.Version, m.clockDirty = n, true' ''
-without 'of two null versions, the later one is kept' $r TestSitesConverge $r/replica.go 'cmp.Compare(null.Seq, row.Seq)) > 0:' 'cmp.Compare(null.Seq, row.Seq)) > 1:'
+without 'of two null versions, the later one stays null' $r TestEarlierNullVersionGetsTheSameIDAtBothSites $r/nullversions.go 'y.Seq)) > 0' 'y.Seq)) > 1'
 without 'a tombstone rejects its version' $r TestSitesConverge $r/replica.go 'have, isCurrent, err := m.versionOrTombstone(' 'have, isCurrent, err := m.versionBySeq('
 without 'a repeated version changes nothing' $r TestSitesConverge $r/replica.go 'case have == nil:' 'case have == nil || have.RemovedMs == 0 && row.RemovedMs == 0:'
 without 'the later change of a property wins' $r TestSitesConverge $r/replica.go 'at.GetTagsAt() > s.TagsAt' 'at.GetTagsAt() != 0'
