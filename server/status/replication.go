@@ -103,7 +103,7 @@ const (
 	DiffersMissing    = "missing"     // the destination does not have the version
 	DiffersExtra      = "extra"       // only the destination has the version
 	DiffersContent    = "content"     // date, size, ETag, checksum, headers or parts
-	DiffersProperties = "properties"  // tags, legal hold or retention
+	DiffersProperties = "properties"  // tags, legal hold, retention, or whether it is the null version
 	DiffersAccess     = "access"      // owner, ACL or KMS key
 	DiffersOmitted    = "omitted"     // the destination does not have the version, and no rule sends it
 	DiffersDeleted    = "deleted"     // the version was deleted at the destination, and is sent again only on request
@@ -132,6 +132,10 @@ type ReplicationReport struct {
 	Behind       bool   `json:"behind,omitempty"` // changes that had not arrived yet may explain all of Lacking
 	Basic        bool   `json:"basic,omitempty"`  // the site's release compares no owners, ACLs and parts
 
+	// Kept counts intended differences: versions that lifecycle rules have expired at only one site, and deleted objects
+	// that a destination without versioning keeps.
+	Kept uint64 `json:"kept,omitempty"`
+
 	Gaps        []string                `json:"gaps,omitempty"`        // see ReplicationGap. Without RemoteBucket, they are why nothing was compared
 	Differences []ReplicationDifference `json:"differences,omitempty"` // the first ones
 }
@@ -151,7 +155,7 @@ type MergePlan struct {
 
 // Effects of a merge on a key.
 const (
-	MergeLost     = "lost"     // its null version is permanently replaced or deleted
+	MergeLost     = "lost"     // a site of kind s3 without versioning permanently loses its object
 	MergeReplaced = "replaced" // another version becomes current
 	MergeHidden   = "hidden"   // a delete marker becomes current
 	MergeReturns  = "returns"  // it is deleted now, and a version becomes current

@@ -213,13 +213,15 @@ func destroyers() map[string]proof {
 		"cluster/sysstate.putToken": {"join tokens", "they have expired", "cluster/sysstate TestJoin"},
 
 		// Buckets, objects and events.
+		"cluster/rangestate.delNull": {"the row that leads to a noncurrent null version",
+			"the same command removes that version, makes it the current one, gives it an ID, or puts another one in its place",
+			"cluster/rangestate TestLockedNullVersion"},
 		"cluster/sysstate.removeBucket":                 {"a bucket", "it is being deleted, and the proposer has dropped it in every range, each of which was empty and fenced", "test/store TestDeleteBucketAgainstWriters"},
 		"cluster/sysstate.removeMerged":                 {"the record of a range", "another range has committed the merge with it", "cluster/sysstate TestRangesOfMerges"},
 		"cluster/rangestate.takeOver":                   {"the group rows of a frozen range", "the same command adds counters, garbage, children and queues to the range that takes over its keys; the others describe events that are all gone, or the range itself", "cluster/rangestate TestMergeTakesRowsOver"},
 		"cluster/sysstate.removePGs":                    {"placement groups", "they are closed, at the epoch at which all their drives were found empty", "cluster/sysstate TestClosedGroups"},
 		"cluster/sysstate.removeTarget":                 {"an event target", "no bucket names it, unless the operator forces it", "test/store TestTargetWithEventsToCome"},
 		"cluster/rangestate.del":                        {"a row", "whoever calls it is in this table", ""},
-		"cluster/rangestate.delNull":                    {"the row that leads to a noncurrent null version", "the same command removes that version, makes it the current one, or puts another one in its place", "cluster/rangestate TestLockedNullVersion"},
 		"cluster/rangestate.remove":                     {"a version's data, and the row of a noncurrent one", "as for erase; or a write replaces it in a bucket whose versioning is off or suspended; or it still is as the rule that expires it requires. No lock protects it", "cluster/rangestate TestExpireNoncurrent, test/integration/background TestVersionsThatARuleKeeps"},
 		"cluster/rangestate.removeNewest":               {"the row of the current version", "the same command makes it a noncurrent version, or as for remove", "cluster/rangestate TestExpireCurrent"},
 		"cluster/rangestate.erase":                      {"a version", "a client or the tombstone of another site named it, a later null version replaces it, or an operator discards its import; no lock protects it. Or an import forgets a version that never had data here, whatever its lock", "cluster/rangestate TestRetention, TestDefaultRetentionProtectsReplicas, TestReplicaSparesAnUndescribedNullVersion, test/integration/imports TestEmptiedOldStoreDeletesNoCopy"},

@@ -31,7 +31,7 @@ func TestSenderDestroysNoForeignObjectWithoutConsent(t *testing.T) {
 			w.west.root.do("PUT docs/own", body)
 			w.east.root.gets("GET docs/own", body)
 		}
-		w.west.shows("replication status", "2 FAILED", "would permanently lose")
+		w.west.shows("replication status", "1 FAILED", "would permanently lose")
 		w.west.fails("replication resync docs", "nothing was changed", `"gone" "over"`)
 		w.east.wantsCurrent("docs/over", "theirs")
 		w.east.wantsCurrent("docs/gone", "theirs")
@@ -39,6 +39,7 @@ func TestSenderDestroysNoForeignObjectWithoutConsent(t *testing.T) {
 		w.west.do("replication resync docs --allow-loss")
 		w.west.drain()
 		w.east.wantsCurrent("docs/over", "mine")
+		w.east.wantsCurrent("docs/gone", "theirs")
 
 		// The consent covers neither later objects, nor older ones after its walk.
 		time.Sleep(2 * time.Second)
