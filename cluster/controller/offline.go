@@ -387,6 +387,14 @@ func (s *OfflineStore) Awaited() map[cluster.GroupID][]cluster.Drive {
 	return awaited
 }
 
+// CouldCommitWithout reports whether drives.json shows that a group had a majority without a drive.
+func (s *OfflineStore) CouldCommitWithout(id cluster.GroupID, d storage.DriveID) bool {
+	return s.reg != nil && slices.ContainsFunc(s.reg.Groups, func(g groupRecord) bool {
+		isOutside := len(g.Voters) > 0 && !slices.Contains(g.Voters, d.String())
+		return g.ID == id && (isOutside || len(g.Voters) > 2)
+	})
+}
+
 // Forget removes the voters of a group from drives.json, because the drives have shown that they are outdated. The next
 // start records them again.
 func (s *OfflineStore) Forget(g cluster.GroupID) error {

@@ -64,6 +64,7 @@ type Ancestor struct {
 	Cuts map[cluster.GroupID]Cut `json:"cuts"`
 	// Images are the IDs of the drives that were known to be rolled back. Only status tells them from other lost drives.
 	Images []string `json:"images,omitempty"`
+	Waits  Waits    `json:"waits,omitempty"` // for a confirmation of the next generation
 }
 
 // Cut is the end of the log with which a group has continued.

@@ -248,7 +248,7 @@ func (c *Coordinator) beginGeneration(ctx context.Context, from *survivors, r *a
 		}
 	}
 	ancestor := generation.Ancestor{Era: s.own.Era, Mirrored: s.own.Mirrored && stopped.lacksOnlyOneMachine(), Cuts: stopped.cuts()}
-	ancestor.Images = r.images
+	ancestor.Images, ancestor.Waits = r.images, r.waits
 	for _, id := range others {
 		ancestor.Mirrored = ancestor.Mirrored && s.nodes[id].Mirrored
 	}

@@ -124,7 +124,9 @@ func (c *Coordinator) describe(ctx context.Context, r *assessment, s *survey) st
 			plan.Obstacles = append(plan.Obstacles, fmt.Sprintf("node %s runs an earlier release. Restart it with this version of cairn", id))
 		}
 	}
-	return c.withDrives(ctx, r, plan)
+	plan = c.withDrives(ctx, r, plan)
+	plan.ConfirmsAccess = s.own.State != generation.Superseded && len(plan.Rejected) == 0 && c.isSecondMachine(r)
+	return plan
 }
 
 // oldImageFault is how releases before 0.5.0 report status.Drive.OldImage.
@@ -231,6 +233,7 @@ func (c *Coordinator) recoverAll(caller context.Context, source string, lost []s
 			return first, err
 		}
 		if !begun || !r.isPermittedBy(c.Controller.Generation().Generation, cluster.GroupID(g.ID)) {
+			r.waits = waitsAfter(first.ConfirmsAccess)
 			if err := c.beginGeneration(ctx, from, r, s, r.eraToReach(c.Controller.Generation().Era)); err != nil {
 				return first, err
 			}
@@ -308,6 +311,7 @@ type assessment struct {
 	begun    bool     // this call has begun a generation
 	givenUp  []string // running nodes of other generations, which need not be named as lost
 	images   []string // see generation.Ancestor
+	waits    generation.Waits
 }
 
 // mergeEvidence adds what the drives of all nodes remember, so that nothing is counted or assigned twice.

@@ -69,6 +69,7 @@ func RecoverStopped(
 		if round == 0 {
 			first = plan
 			first.Generations, first.Second, first.Interrupted = table, state == generation.Superseded, state == generation.Promised
+			first.ConfirmsAccess = len(plan.Lost) > 0 && r.isSecondDrive(s)
 			if abandons {
 				first.From = s.Generation.ID.String()
 			}
@@ -79,7 +80,10 @@ func RecoverStopped(
 		if planOnly {
 			return first, nil
 		}
-		begin := func() error { return s.Begin(0, generation.Ancestor{Cuts: r.cuts()}) }
+		var era cluster.Era
+		begin := func() error {
+			return s.Begin(era, generation.Ancestor{Cuts: r.cuts(), Waits: waitsAfter(first.ConfirmsAccess)})
+		}
 		if len(plan.Groups) == 0 {
 			named := len(r.checkLostNames(plan.Lost, lost, false)) == 0
 			if round == 0 && len(plan.Images) > 0 && !named {
@@ -102,7 +106,7 @@ func RecoverStopped(
 		g := cluster.GroupID(next.ID)
 		if round == 0 && abandons {
 			s.Memory.Era = eraBeyondAbandoned(s.Memory.Era)
-			begin = func() error { return s.Begin(s.Memory.Era+1, generation.Ancestor{Cuts: r.cuts()}) }
+			era = s.Memory.Era + 1
 		}
 		if round == 0 || !r.isPermittedBy(s.Generation.Generation, g) {
 			if err := begin(); err != nil {

@@ -66,7 +66,7 @@ type FailoverPlan struct {
 type HoldPlan struct {
 	Token   string       `json:"token,omitempty"`   // identifies the holds; empty: nothing waits
 	Reasons []string     `json:"reasons,omitempty"` // whole sentences
-	Changes []HeldChange `json:"changes,omitempty"` // the first ones
+	Changes []HeldChange `json:"changes,omitempty"` // all that a confirmation releases
 	Queued  uint64       `json:"queued,omitempty"`  // all changes in the queues that have held ones
 }
 
@@ -76,6 +76,7 @@ type HeldChange struct {
 	Destination string `json:"destination"`
 	Key         string `json:"key"`
 	Effect      string `json:"effect"` // one of Held*
+	Seq         uint64 `json:"-"`      // of the version
 }
 
 // Effects of held changes at their destination. Queues store them.
@@ -83,4 +84,5 @@ const (
 	HeldDelete = "delete"
 	HeldLock   = "weaker lock"
 	HeldACL    = "ACL"
+	HeldBoth   = HeldLock + " and " + HeldACL
 )

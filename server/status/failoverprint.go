@@ -34,9 +34,6 @@ func (h *Homes) Print(w io.Writer) {
 	for _, text := range h.Held {
 		terminal.Fprintf(w, "! %s\n", text)
 	}
-	if len(h.Held) > 0 {
-		fmt.Fprintln(w, "To list what waits and to release it, run 'cairn confirm'.")
-	}
 	if len(h.Homes) == 0 {
 		return
 	}
@@ -73,9 +70,6 @@ func (p *HoldPlan) Print(w io.Writer) {
 		terminal.Fprintf(t, "  %s\t%s\t%q\n", c.Effect, c.Destination, c.Bucket+"/"+c.Key)
 	}
 	t.Flush()
-	if more := int(p.Queued) - len(p.Changes); more > 0 {
-		terminal.Fprintf(w, "  and up to %d more\n", more)
-	}
 	fmt.Fprintln(w, "To reject deletes, first run 'cairn replication deletes BUCKET off' here or, in a whole store, 'cairn replication resync BUCKET --undelete' at the other site. For a site of kind s3, remove the rule. To keep a lock or ACL, set it again there.")
 }
 

@@ -123,7 +123,11 @@ func (s *Status) printAlarm(w io.Writer, all bool) {
 			terminal.Fprintf(w, "  ! LOST %s/%q\n", o.Bucket, o.Key)
 		}
 	}
-	if r.Unreadable > 0 && slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == s.Node && n.State == "down" }) {
+	isDown := slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == s.Node && n.State == "down" })
+	if r.Unreadable > 0 && isDown && s.NotReady != "" { // the next line has the cause, which need not be the network
+		return
+	}
+	if r.Unreadable > 0 && isDown {
 		terminal.Fprintf(w, "UNAVAILABLE: some objects cannot be read (503), and the others count this node as down; check its network\n")
 	} else if r.Unreadable > 0 {
 		terminal.Fprintf(w, "UNAVAILABLE: some objects cannot be read (503); bring back %s\n", s.down())

@@ -31,6 +31,8 @@ type RecoverPlan struct {
 	Second bool `json:"second,omitempty"`
 	// Interrupted means that an earlier command has stopped the drives, and has not let them continue.
 	Interrupted bool `json:"interrupted,omitempty"`
+	// ConfirmsAccess means that the recovery continues with the second of two copies, whose permissions need no other confirmation.
+	ConfirmsAccess bool `json:"confirms_access,omitempty"`
 	// From is the generation to continue with, if the command must name it.
 	From string `json:"from,omitempty"`
 	// Generations are those on the drives that could be read, the latest first.
@@ -116,6 +118,7 @@ func (p *RecoverPlan) Print(w io.Writer) {
 		fmt.Fprintln(w, "all metadata groups have a quorum, but drives.json in the data directory is outdated")
 		terminal.Fprintf(w, "It lists voters on these missing drives: %s\n", strings.Join(p.Lost, ", "))
 		fmt.Fprintln(w, "If you can, bring them back. Otherwise, the recovery corrects that file, and changes no metadata.")
+		p.printWaiting(w)
 		return
 	}
 	if len(p.Groups) == 0 && len(p.Images) == 0 && p.From == "" {
@@ -189,12 +192,23 @@ func (p *RecoverPlan) Print(w io.Writer) {
 	case len(present) > 0:
 		fmt.Fprintln(w, "Otherwise, cairn recovers the groups from the replicas shown above.")
 	case len(p.Unreadable) > 0:
-		fmt.Fprintln(w, "If the loss is permanent, cairn recovers the groups from the newest replicas, and the store cannot return to 0.5.0.")
+		fmt.Fprintln(w, "If the loss is permanent, cairn recovers the groups from the newest replicas.")
 		fmt.Fprintln(w, "The last writes before the loss may then be missing.")
 	default:
-		fmt.Fprintln(w, "If the loss is permanent, cairn recovers the groups from the newest replicas, and the store cannot return to 0.5.0.")
+		fmt.Fprintln(w, "If the loss is permanent, cairn recovers the groups from the newest replicas.")
 		fmt.Fprintln(w, "The last writes before the loss may then be missing. Everything up to the last changes shown above is kept.")
 	}
+	p.printWaiting(w)
+}
+
+// printWaiting says what waits for a confirmation after the recovery.
+func (p *RecoverPlan) printWaiting(w io.Writer) {
+	if !p.ConfirmsAccess {
+		fmt.Fprintln(w, "After the recovery, users, public access and automatic deletions wait for 'cairn confirm'. The root credentials work.")
+		return
+	}
+	fmt.Fprintln(w, "This is the second of two copies, so the recovery also confirms its users, keys and public access.")
+	fmt.Fprintln(w, "If you have revoked any of them while this copy was down, revoke them again. Automatic deletions wait for 'cairn confirm'.")
 }
 
 // printImages says which writes are at stake if drives were put back from snapshots.

@@ -26,6 +26,16 @@ func TestNodeDoesNotAskForItsOwnReturn(t *testing.T) {
 	}
 }
 
+func TestStatusOfAWaitingPrimaryBeginsWithTheCause(t *testing.T) {
+	s := Status{Node: "a1", NotReady: "this node waits for b1", Nodes: []Node{{Name: "a1", State: "down"}}}
+	s.Redundancy.Unreadable = 1
+	var out strings.Builder
+	s.Print(&out, s.Started)
+	if first, _, _ := strings.Cut(out.String(), "\n"); !strings.Contains(first, s.NotReady) {
+		t.Errorf("the status begins with %q, want the cause", first)
+	}
+}
+
 func TestDownNamesNodesAndOtherDrives(t *testing.T) {
 	s := Status{
 		Nodes:  []Node{{Name: "a1", State: "active"}, {Name: "b1", State: "down"}},

@@ -23,9 +23,8 @@ func destroyers() map[string]proof {
 			"server/history TestResultIsKeptFor90Days"},
 
 		// The hold of restored permissions.
-		"server/replication/failover.ConfirmHold": {"the mark of a restore", "an operator has confirmed the plan of this era",
-			"test/integration/failover TestRestoredStoreWithoutSitesHoldsItsPermissions"},
-		"server/replication/failover.removeNeedlessMark": {"the mark of a restore or recovery", "no old setting grants or deletes anything",
+		"server/replication/failover.releaseSettings": {"the mark of a restore or recovery",
+			"an operator has confirmed the plan of this era, or no old setting grants or deletes anything",
 			"test/integration/failover TestRestoredStoreWithoutSitesHoldsItsPermissions"},
 
 		// The public URL.

@@ -49,6 +49,7 @@ const (
 	SlowMetadata      Check = "slow-metadata"     // everything has settled, but metadata is on a hard disk that an SSD could replace
 	UnseenUnmount     Check = "unseen-unmount"    // status counts a resting drive that is no longer mounted
 	UnheldRule        Check = "unheld-rule"       // a recovered lifecycle rule does not wait for a confirmation
+	UnlistedRelease   Check = "unlisted-release"  // a confirmation releases a delete that it has not listed
 	FailedSpinUp      Check = "failed-spin-up"    // a request or a drive has failed only because disks had stopped
 	WrongQuota        Check = "wrong-quota"       // a quota rejects a write that fits, or admits one that does not
 	UpgradeOutage     Check = "upgrade-outage"    // clients notice a rolling restart

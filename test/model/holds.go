@@ -1,6 +1,7 @@
 package model
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -9,14 +10,56 @@ import (
 
 	"cairn/cluster"
 	"cairn/s3api/sigv4"
+	"cairn/server/admin"
 )
 
 func confirmHold(c *call) error {
 	if len(c.ref.flows) == 0 {
 		return errSkip
 	}
+	if f := c.ref.flows[0]; c.Variant%2 == 1 && len(c.ref.flows) == 1 && f.held && f.deletes && f.from == c.site.name {
+		return c.confirmEarlierPlan(f)
+	}
 	_, err := c.site.confirmHold()
 	return err
+}
+
+// confirmEarlierPlan deletes a version between the list of what waits and its confirmation. The destination must keep its copy.
+func (c *call) confirmEarlierPlan(f *flow) error {
+	s, to := c.site, c.world.site(f.to)
+	here, err := s.auditBucket(f.bucket)
+	if err != nil {
+		return err
+	}
+	there, err := to.auditBucket(f.bucket)
+	if err != nil {
+		return err
+	}
+	isShared := func(v *version) bool { return v.id != nullID && there.has(v) && c.ref.required(v, f.to) }
+	v, ok := pick(c, filter(here.sorted(c.ref), isShared))
+	m, running := pick(c, s.running())
+	if !ok || !running {
+		return errSkip
+	}
+	plan, err := admin.GetReplicationHold.Call(context.Background(), m.adminClient(), admin.None{})
+	if err != nil || plan.Token == "" {
+		return err
+	}
+	if err := c.removeVersion(v, false); err != nil {
+		return err
+	}
+	c.ref.holdDeletes(s.name, false)
+	if err := admin.ConfirmReplicationHold.Call(context.Background(), m.adminClient(), plan.Token); err != nil {
+		return err
+	}
+	time.Sleep(catchUpTime)
+	if there, err = to.auditBucket(f.bucket); err != nil || !c.ref.quiet(s.name, f.bucket) {
+		return err
+	}
+	if c.count(UnlistedRelease); !there.has(v) {
+		c.refute(UnlistedRelease, "%s has sent the delete of %v, which its confirmation has not listed", s.name, v)
+	}
+	return nil
 }
 
 func (s *site) confirmHold() (released bool, err error) {
@@ -26,11 +69,8 @@ func (s *site) confirmHold() (released bool, err error) {
 	return strings.Contains(out, "confirmed"), err
 }
 
-// checkAccessHeld checks that a store serves neither users nor the public right after a restore.
+// checkAccessHeld checks that a store serves neither users nor the public right after a restore or recovery.
 func (s *site) checkAccessHeld() {
-	if s.backupFormat < uint32(cluster.Format3) {
-		return
-	}
 	for _, g := range filter(s.world.ref.grants, func(g *grant) bool { return g.mapping == nil }) {
 		keys := &sigv4.Keys{AccessKey: g.accessKey, SecretKey: g.secretKey}
 		if _, err := s.send(request{method: http.MethodGet, bucket: g.bucket, query: query("list-type", "2"), keys: keys}); err == nil {
@@ -39,7 +79,29 @@ func (s *site) checkAccessHeld() {
 	}
 }
 
-// checkRulesHeld checks that the lifecycle rules of a bucket wait right after a recovery of the system group.
+// checkAccessConfirmed checks that the recovery of two drives or machines is all that their users need.
+func (s *site) checkAccessConfirmed() {
+	for _, g := range filter(s.world.ref.grants, func(g *grant) bool { return g.mapping == nil }) {
+		keys := &sigv4.Keys{AccessKey: g.accessKey, SecretKey: g.secretKey}
+		_, err := s.send(request{method: http.MethodGet, bucket: g.bucket, query: query("list-type", "2"), keys: keys})
+		if s.world.count(AccessLost); codeOf(err) == "InvalidBucketState" {
+			s.world.violate(AccessLost, "%v cannot list %s at %s after the recovery of two copies: %v", g, g.bucket, s.name, err)
+		}
+	}
+}
+
+// checkRecoveryHolds checks what waits after a recovery of a store without sites, and confirms the permissions of a majority.
+func (s *site) checkRecoveryHolds(bucket string, pair bool) error {
+	s.checkRulesHeld(bucket)
+	if pair {
+		s.checkAccessConfirmed()
+		return nil
+	}
+	s.checkAccessHeld()
+	return s.confirmAccess()
+}
+
+// checkRulesHeld checks that the lifecycle rules of a bucket wait right after a recovery.
 func (s *site) checkRulesHeld(bucket string) {
 	if _, err := s.send(request{method: http.MethodGet, bucket: bucket, query: query("lifecycle", "")}); err != nil {
 		return

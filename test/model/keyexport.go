@@ -10,14 +10,19 @@ import (
 	"cairn/server/keys/escrow"
 )
 
-// exportKeys returns the unencrypted result of 'cairn keys export'.
-func (m *machine) exportKeys() ([]byte, error) {
-	client := admin.Client{Base: "http://" + m.host + ":9001", AccessKey: m.site.root.AccessKey, SecretKey: m.site.root.SecretKey}
+// adminClient calls the admin API of a machine with the root credentials.
+func (m *machine) adminClient() *admin.Client {
+	client := &admin.Client{Base: "http://" + m.host + ":9001", AccessKey: m.site.root.AccessKey, SecretKey: m.site.root.SecretKey}
 	client.HTTP = &http.Client{Timeout: commandTimeout, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return m.site.clientHost.Dial(ctx, addr) },
 	}}
-	export, _, err := client.ExportKeys(context.Background(), nil, nil)
+	return client
+}
+
+// exportKeys returns the unencrypted result of 'cairn keys export'.
+func (m *machine) exportKeys() ([]byte, error) {
+	export, _, err := m.adminClient().ExportKeys(context.Background(), nil, nil)
 	return export, err
 }
 

@@ -104,7 +104,9 @@ func restoreMetadata(c *call) error {
 	err := s.restoreBackup(args...)
 	c.ref.holdDeletes(s.name, err == nil)
 	if err == nil {
-		s.checkAccessHeld()
+		if s.backupFormat >= uint32(cluster.Format3) {
+			s.checkAccessHeld()
+		}
 		_ = s.confirmAccess() // the next audit tries again
 	}
 	return err
@@ -251,8 +253,9 @@ func loseMajority(c *call) error {
 	}
 	err = s.recoverMetadata(draw(c, false, true))
 	s.startAndWait()
-	if err == nil && lost == 2 && st.Format.Store >= uint32(cluster.Format5) && len(c.ref.flows) == 0 {
-		s.checkRulesHeld(c.Bucket)
+	hasHolds := s.restored && st.Format.Store >= uint32(cluster.Format3) // a primary continues without a recovery
+	if err == nil && hasHolds && len(c.ref.flows) == 0 {
+		return s.checkRecoveryHolds(c.Bucket, pair)
 	}
 	return err
 }

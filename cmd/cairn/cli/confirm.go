@@ -118,7 +118,9 @@ func (r *recoverCmd) removal() string {
 	if r.Plan || len(r.Lost) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("This permanently gives up the metadata on %s. The newest changes may be lost. Keep lost drives disconnected, and never start lost nodes without the others.", strings.Join(r.Lost, ", "))
+	return fmt.Sprintf("This permanently gives up the metadata on %s. The newest changes may be lost. "+
+		"If one of two copies is left, that includes revocations of access while it was down. "+
+		"Keep lost drives disconnected, and never start lost nodes without the others.", strings.Join(r.Lost, ", "))
 }
 
 func (r *restoreMetadataCmd) removal() string {

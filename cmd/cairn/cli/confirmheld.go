@@ -28,7 +28,7 @@ func (c *confirmCmd) removal() string {
 	if c.Plan || c.token == "" {
 		return ""
 	}
-	return "This releases everything in the list. Deletes at other sites are permanent."
+	return "This releases everything in the list, and nothing else. Deletes at other sites are permanent."
 }
 
 func (c *confirmCmd) showPlan(ctx context.Context, d Deps) error {

@@ -36,6 +36,9 @@ The last writes before the loss may then be missing, but no older ones. ` +
 		`If any of the lost nodes or drives may come back, bring them back instead: then no data is lost. ` +
 		`Never restart a lost majority where it cannot reach the others.
 
+Afterwards, whatever could delete or expose data waits for 'cairn confirm'. With two drives or two machines, this command ` +
+		`confirms the permissions of the remaining one, unless that is known to be outdated.
+
 The primary of two machines waits at its start for the other one. With --lost, it continues alone.
 
 A single-node store accepts the command while its start waits for drives, and then starts. ` +
@@ -100,7 +103,7 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 		}
 	case len(plan.Groups) == 0 && len(plan.Images) > 0:
 		if !planned {
-			told = "done: the store continues with the old images. Start the server, then run 'cairn verify'"
+			told = "done: the store continues with the old images. Start the server, then run 'cairn confirm' and 'cairn verify'"
 		}
 	case len(plan.Groups) > 0 && plan.Groups[0].ID == uint64(cluster.SystemGroup) && len(plan.Groups[0].Left) == 0:
 		if len(plan.GivenUp) > 0 { // the plan has the advice
@@ -115,7 +118,7 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 		told = "nothing was changed. Correct that, and run 'cairn recover' again"
 	case !planned:
 		told = "done: the metadata continues from the newest replicas, and cairn creates new replicas automatically. " +
-			"To check for lost data, run 'cairn verify'. If lifecycle rules or history wait, 'cairn confirm' resumes them"
+			"Run 'cairn confirm' to see and release what waits, and 'cairn verify' to check for lost data"
 	}
 	_, err = terminal.Fprintln(d.Stdout, told)
 	return err

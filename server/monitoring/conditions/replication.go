@@ -3,6 +3,7 @@ package conditions
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"cairn/server/status"
@@ -65,8 +66,10 @@ func replicationConditions() []Row {
 		Title: "Changes wait for your confirmation",
 		Do:    "'cairn confirm' lists what waits and how to reject it, and asks before it releases anything",
 		find: func(v *View) []found {
-			f := v.Status.Failover
-			return one(f != nil && len(f.Held) > 0 || slices.ContainsFunc(v.Status.Replication, func(r status.Replication) bool { return r.Held && !r.Paused }))
+			if f := v.Status.Failover; f != nil && len(f.Held) > 0 {
+				return []found{{text: strings.TrimSuffix(f.Held[0], "."), warning: f.Held[0]}}
+			}
+			return one(slices.ContainsFunc(v.Status.Replication, func(r status.Replication) bool { return r.Held && !r.Paused }))
 		},
 	}, {
 		Name: "replication-moving", Severity: status.Critical, After: 5 * time.Minute,

@@ -5,10 +5,10 @@ import (
 	"context"
 	"encoding/hex"
 	"slices"
-	"strconv"
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/generation"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/rows"
@@ -48,13 +48,16 @@ type stalenessRow struct {
 // authority is the state that decides whether this store may act on its role and its homes.
 type authority struct {
 	stalenessRow
-	role       *roleRow
-	hold       *holdRow
-	era        cluster.Era
-	recorded   bool // there is a stalenessRow
-	supported  bool // the store's format has it
-	marked     bool // there is a restoreMark, so expiry waits
-	fromBackup bool // it is that of a restore, so permissions wait too
+	role      *roleRow
+	hold      *holdRow
+	era       cluster.Era
+	recorded  bool // there is a stalenessRow
+	supported bool // the store's format has it
+
+	confirmed   *generation.ID // the last one that an operator has confirmed; nil: the store's format has no holds
+	generation  generation.ID  // of this node; set by withRecoveries
+	expiryWaits bool           // nothing is deleted or moved automatically
+	accessWaits bool           // only the keys in the configuration work; implies expiryWaits
 }
 
 func readAuthority(t *rows.Tx) (*authority, error) {
@@ -69,11 +72,10 @@ func readAuthority(t *rows.Tx) (*authority, error) {
 	if st.role, err = rows.GetOrNew[roleRow](t, roleKey); err != nil {
 		return nil, err
 	}
-	if err := t.Load(sysstate.RestoreMarkKey, stalenessKey, holdKey); err != nil {
+	if err := t.Load(sysstate.RestoreMarkKey, confirmedKey, stalenessKey, holdKey); err != nil {
 		return nil, err
 	}
-	mark, err := rows.Get[restoreMark](t, sysstate.RestoreMarkKey)
-	if st.marked, st.fromBackup = mark != nil, mark != nil && !mark.Recovered; err != nil {
+	if err := st.readMarks(t); err != nil {
 		return nil, err
 	}
 	row, err := rows.Get[stalenessRow](t, stalenessKey)
@@ -123,7 +125,7 @@ type cachedAuthority struct {
 func (s *Service) authority(ctx context.Context) (st *authority, err error) {
 	mark, leased := s.cfg.Meta.ConfigMark()
 	if last := s.cachedAuthority.Load(); last != nil && (!leased || last.mark == mark && last.era >= s.cfg.Meta.Era()) {
-		return last.authority, nil
+		return s.withRecoveries(last.authority), nil
 	}
 	if err := s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
 		st, err = readAuthority(rows.New(r, operation))
@@ -131,6 +133,7 @@ func (s *Service) authority(ctx context.Context) (st *authority, err error) {
 	}); err != nil {
 		return nil, err
 	}
+	st = s.withRecoveries(st)
 	s.cachedAuthority.Store(&cachedAuthority{st, mark})
 	return st, nil
 }
@@ -141,7 +144,10 @@ func (s *Service) freshAuthority(ctx context.Context) (st *authority, err error)
 		st, err = readAuthority(rows.New(r, operation))
 		return err
 	})
-	return st, err
+	if err != nil {
+		return nil, err
+	}
+	return s.withRecoveries(st), nil
 }
 
 // changeStaleness calls fn, possibly more than once, and stores the stalenessRow that it leaves.
@@ -236,8 +242,7 @@ func (s *Service) closedStatus(ctx context.Context) (closed string, held []strin
 	if err != nil {
 		return "", nil, err
 	}
-	// Whoever may see the status need not be allowed to list users.
-	held, err = s.holdReasons(ctx, st, func(all []string) string { return strconv.Itoa(len(all)) + " in all" })
+	held, err = s.summarizeHold(ctx, st)
 	return st.whyClosed(), held, err
 }
 
@@ -403,11 +408,11 @@ func (s *Service) takeOver(ctx context.Context, role *roleRow) (*roleRow, error)
 // store's doubts. It accepts the loss of another site's changes only if the store knows of them, and the plan says so.
 func (c *command) overrule(ctx context.Context) error {
 	st, err := c.freshAuthority(ctx)
-	if err == nil && st.marked && (c.Action == status.FailoverMirror || c.Action == status.FailoverMove) { // the other site would act on them
+	if err == nil && st.expiryWaits && (c.Action == status.FailoverMirror || c.Action == status.FailoverMove) { // the other site would act on them
 		return refuse("this store was restored or recovered, so its permissions and rules may be outdated: first run 'cairn confirm'")
 	}
-	if err == nil && st.fromBackup && c.Action == status.FailoverForce {
-		c.warn("This store was restored from a backup, so its users also wait for 'cairn confirm'.")
+	if err == nil && st.accessWaits && c.Action == status.FailoverForce {
+		c.warn("This store was restored or recovered, so its users also wait for 'cairn confirm'.")
 	}
 	if err == nil && len(st.hold.Dropped) > 0 && c.Bucket == "" && (c.Action == status.FailoverForce || c.Action == status.FailoverStop) {
 		c.warn("This store then serves all its objects, although site %s has replaced its last changes of permissions: "+

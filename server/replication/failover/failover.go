@@ -45,6 +45,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"cairn/cluster"
+	"cairn/cluster/generation"
 	"cairn/cluster/metaclient"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
@@ -76,7 +77,8 @@ type Config struct {
 	UsagePage func(ctx context.Context, after string, hash []byte) ([]*sitepb.Item, error)
 	// Replication compares buckets with other sites. It is created after this service.
 	Replication func() *replicate.Service
-	Leads       func() bool // reports whether this node does the periodic work of the store
+	Generation  func() generation.Record // of this node
+	Leads       func() bool              // reports whether this node does the periodic work of the store
 	Now         func() time.Time
 	Logger      *slog.Logger
 	Runner      *worker.Runner // lists the loops; may be nil
@@ -110,8 +112,9 @@ type Service struct {
 
 	startupDone     chan struct{} // is closed when contactPeersAtStartup has ended
 	cachedAuthority atomic.Pointer[cachedAuthority]
-	stamping        chan struct{} // has an element while a stamp is written
-	stamped         bool          // this process has begun a run; guarded by stamping
+	shownPlan       atomic.Pointer[status.HoldPlan] // the last result of PlanHold; read-only
+	stamping        chan struct{}                   // has an element while a stamp is written
+	stamped         bool                            // this process has begun a run; guarded by stamping
 
 	mu            sync.Mutex
 	nonMembers    map[string]time.Time // see Reconcile
@@ -139,7 +142,7 @@ func (s *Service) runCleanup(ctx context.Context) {
 	moves, holds := &moveTask{Service: s}, &holdTask{Service: s}
 	s.runPeriodically(ctx, "failover cleanup", cleanupInterval, func(ctx context.Context) error {
 		st, err := s.authority(ctx)
-		if err == nil && st.marked {
+		if err == nil && st.expiryWaits {
 			err = s.removeNeedlessMark(ctx)
 		}
 		if err != nil || !st.recorded && st.supported && !st.hold.Restored { // the store never had a site

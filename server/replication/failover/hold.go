@@ -6,11 +6,9 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"cairn/cluster"
-	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
@@ -25,10 +23,10 @@ import (
 // layout of data, a restore begins a hold by itself: the store is then in another era than the row.
 //
 //	After                        This waits                              And ends by itself
-//	a restore or a known loss    outgoing deletes, weaker locks, ACLs    if no rule can delete, and none waits
-//	                             in a pair, all requests but the owner's when the primary's settings have arrived
-//	the restore of a backup      those requests                          if nobody else has access (oldaccess.go)
-//	that, or a recovery          lifecycle, expiry of history and keys   if no setting asks for it (oldexpiry.go)
+//	a restore or a recovery      lifecycle, expiry of history and keys   if no setting asks for it (oldexpiry.go)
+//	                             all requests but the owner's            if nobody else has access (oldaccess.go)
+//	that, or a known loss        outgoing deletes, weaker locks, ACLs    if no rule can delete, and none waits
+//	                             in a pair, those requests               when the primary's settings have arrived
 //	another site has taken over  unsent deletes, weaker locks, ACLs      if there are none
 //	                             unsent objects, and those requests      if no unsent setting is replaced (unsent.go)
 //	a site was replaced          queued deletes that name no store       if there are none
@@ -43,13 +41,20 @@ type holdRow struct {
 	Restored   bool             `json:"restored,omitempty"`
 	ReturnedMS int64            `json:"returned_ms,omitempty"`
 	ReplacedMS map[string]int64 `json:"replaced_ms,omitempty"` // by site
-	// Unlisted contains, by site, what a confirmation has not released, because its plan could not list it.
+	// Unlisted contains, by site, what goes on after a confirmation for the changes that it has not listed.
 	Unlisted map[string]unlistedHold `json:"unlisted,omitempty"`
 
 	Outdated bool `json:"outdated,omitempty"` // the other store of the pair may have later permissions
 	// Unsent contains the slots in which this former primary has unsent changes, until it has the new one's settings.
 	Unsent  []int    `json:"unsent,omitempty"`
 	Dropped []string `json:"dropped,omitempty"` // the first of these changes that the new primary has replaced
+}
+
+// unlistedHold is the part of a hold that outlasts a confirmation, until the queues of a site have no earlier change. See
+// replicate.Hold for the fields.
+type unlistedHold struct {
+	RestoredMS int64 `json:"restored_ms,omitempty"`
+	ReturnedMS int64 `json:"returned_ms,omitempty"`
 }
 
 // readHold reads the hold of a store whose other rows are in st.
@@ -82,7 +87,7 @@ func (h *holdRow) token() string { return fmt.Sprintf("%d-%d", h.Era, h.Count) }
 // editHold calls fn, and stores the hold that it leaves.
 func editHold(t *rows.Tx, fn func(*authority) error) error {
 	st, err := readAuthority(t)
-	if err != nil || !st.supported && !st.recorded && !st.marked {
+	if err != nil || !st.supported && !st.recorded && !st.expiryWaits {
 		return err
 	}
 	before, err := readHold(t, st)
@@ -118,7 +123,10 @@ func (s *Service) Hold(ctx context.Context, at string) (replicate.Hold, error) {
 		return replicate.Hold{}, err
 	}
 	h, kept := st.hold, st.hold.Unlisted[at]
-	return replicate.Hold{Restored: h.Restored, RestoredMS: kept.RestoredMS, ReturnedMS: max(h.ReturnedMS, kept.ReturnedMS), ReplacedMS: h.ReplacedMS[at]}, nil
+	return replicate.Hold{
+		Restored: h.Restored, RestoredMS: kept.RestoredMS, ReturnedMS: max(h.ReturnedMS, kept.ReturnedMS), ReplacedMS: h.ReplacedMS[at],
+		Count: h.Count,
+	}, nil
 }
 
 // PrepareSite must precede the registration of a site. replaced means that its name has stood for another store.
@@ -157,8 +165,8 @@ func (s *Service) MayServe(ctx context.Context) error {
 	switch st, err := s.authority(ctx); {
 	case err != nil:
 		return err
-	case st.fromBackup:
-		return refuse("this store was restored, and its permissions may be outdated: requests wait for 'cairn confirm'")
+	case st.accessWaits:
+		return refuse("this store was restored or recovered, and its permissions may be outdated: requests wait for 'cairn confirm'")
 	case st.hasOldPermissions():
 		return refuse("this store was restored, and its permissions may be outdated: requests wait for the other site, or for 'cairn confirm'")
 	case st.whyUnsent() != "":
@@ -181,8 +189,8 @@ func (s *Service) CheckCaller(ctx context.Context, caller objects.Account) error
 }
 
 // checkSiteCall is MayServe for a call of failover.proto. The other store of a pair may be registered with a stored
-// key, so the calls pass with which it brings its role and its permissions. They do not after the restore of a backup,
-// whose keys may have been revoked long ago.
+// key, so the calls pass with which it brings its role and its permissions. They do not after a restore or recovery,
+// because that key may have been revoked.
 func (s *Service) checkSiteCall(ctx context.Context, caller objects.Account, call string, message []byte) error {
 	if caller.HasConfiguredKey() {
 		return nil
@@ -199,7 +207,7 @@ func (s *Service) checkSiteCall(ctx context.Context, caller objects.Account, cal
 	var items sitepb.ItemsRequest
 	var apply sitepb.ApplyRequest
 	switch {
-	case st.fromBackup:
+	case st.accessWaits:
 	case call == sitepb.CallRole && role.UnmarshalVT(message) == nil && st.role.active() && st.role.Peer == role.Store,
 		call == sitepb.CallItems && items.UnmarshalVT(message) == nil && st.role.isSecondaryOf(items.Store) && !items.Plan,
 		call == sitepb.CallApply && apply.UnmarshalVT(message) == nil && st.role.isSecondaryOf(apply.Store):
@@ -222,110 +230,11 @@ func (s *Service) deletingRules(ctx context.Context) (all []string, err error) {
 			if !slices.ContainsFunc(rules, isMirrorRule) && slices.ContainsFunc(rules, func(r *metapb.ReplicationRule) bool {
 				return r.GetVersionDeletes() || siteDirectory(d).store(r.Site) == ""
 			}) {
-				all = append(all, b.Name+" to "+destination)
+				all = append(all, queueName(b.Name, destination))
 			}
 		}
 	}
 	return all, err
-}
-
-// holdReasons returns what waits even if no change is queued. join makes a text of a list.
-func (s *Service) holdReasons(ctx context.Context, st *authority, join func([]string) string) (reasons []string, err error) {
-	if st.hold.Restored {
-		rules, err := s.deletingRules(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if len(rules) > 0 {
-			reasons = append(reasons, fmt.Sprintf("This store was restored, so deletes and weaker locks wait. Repeat any later changes of the replication rules that can delete: %s.", join(rules)))
-		}
-	}
-	if st.fromBackup {
-		reasons = append(reasons, "This store was restored, so only the keys in its configuration work. Before you confirm, revoke again what was revoked after the backup.")
-	}
-	if st.marked {
-		expiry, err := s.describeExpiry(ctx, 1)
-		if err != nil {
-			return nil, err
-		}
-		if len(expiry) > 0 {
-			reasons = append(reasons, "Lifecycle rules, history and deletions of KMS keys may be outdated after the restore or recovery, and delete nothing yet. Repeat any later changes of them.")
-		}
-	}
-	if st.hasOldPermissions() {
-		reasons = append(reasons, fmt.Sprintf("This store was restored, and site %s may have later permissions. If you confirm before it responds, access that was revoked since works again here. If it is lost, first run 'cairn replication failover --force'.", st.role.Site))
-		if st.fromBackup {
-			reasons = append(reasons, fmt.Sprintf("If site %s uses another key for this store, it waits too. Confirm, or register this store there with its root credentials.", st.role.Site))
-		}
-	}
-	if len(st.hold.Dropped) > 0 {
-		reasons = append(reasons, fmt.Sprintf("Site %s took over without the last changes of this store, which may have revoked access. Repeat them at the primary: %s.", st.role.Site, join(st.hold.Dropped)))
-	}
-	return reasons, nil
-}
-
-// PlanHold lists what waits for a confirmation.
-func (s *Service) PlanHold(ctx context.Context) (status.HoldPlan, error) {
-	plan, _, err := s.planHold(ctx)
-	return plan, err
-}
-
-func (s *Service) planHold(ctx context.Context) (plan status.HoldPlan, scope holdScope, err error) {
-	st, err := s.freshAuthority(ctx)
-	if err != nil {
-		return plan, scope, err
-	}
-	h := st.hold
-	plan.Reasons, err = s.holdReasons(ctx, st, func(all []string) string { return strings.Join(all, ", ") })
-	if err == nil && st.fromBackup {
-		var access []string
-		access, err = s.describeAccess(ctx, accessShown)
-		plan.Reasons = append(plan.Reasons, access...)
-	}
-	if err == nil && st.marked {
-		var expiry []string
-		expiry, err = s.describeExpiry(ctx, accessShown)
-		plan.Reasons = append(plan.Reasons, expiry...)
-	}
-	if err == nil && h.holdsChanges() {
-		err = s.cfg.Replication().ListHeld(ctx, &plan)
-	}
-	if err != nil || len(plan.Reasons)+len(plan.Changes) == 0 {
-		return plan, scope, err
-	}
-	if h.Restored || len(plan.Changes) > 0 {
-		queues, err := s.cfg.Queues(ctx, "")
-		if err != nil {
-			return plan, scope, err
-		}
-		scope = scopeOf(plan.Changes, queues)
-		plan.Reasons = append(plan.Reasons, scope.warnings()...)
-	}
-	plan.Token = fmt.Sprintf("%s-%d-%d", h.token(), len(scope.listed), len(scope.released))
-	return plan, scope, nil
-}
-
-// ConfirmHold releases what the plan with a token has listed. InvalidState: more is held now.
-func (s *Service) ConfirmHold(ctx context.Context, token string) error {
-	plan, scope, err := s.planHold(ctx)
-	if err != nil {
-		return err
-	}
-	return rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error {
-		return editHold(t, func(st *authority) error {
-			h := st.hold
-			if token != plan.Token || !strings.HasPrefix(token, h.token()+"-") {
-				return refuse("nothing was changed, because the list of what waits has changed: repeat the command")
-			}
-			h.confirmSites(scope, s.cfg.Meta.NowMS())
-			// While all objects wait, the senders have not found the deletes among them for the plan.
-			if len(plan.Changes) > 0 && st.whyUnsent() == "" {
-				h.ReturnedMS = 0
-			}
-			h.Count, h.Restored, h.Outdated, h.Dropped = h.Count+1, false, false, nil
-			return t.Remove(sysstate.RestoreMarkKey)
-		})
-	})
 }
 
 // holdTask ends the holds that have nothing to hold.

@@ -3,53 +3,33 @@ package failover
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 
-	"cairn/cluster/sysstate"
 	"cairn/s3api/iam"
-	"cairn/s3api/rows"
 	"cairn/server/console/links"
 	"cairn/storage/errs"
 )
 
-// accessShown limits the users and the roles of an account that a plan names.
-const accessShown = 1000
+// How many of an account's users and roles describeAccess names.
+const (
+	oneEntity   = 1 // enough to know whether there is any
+	everyEntity = math.MaxInt
 
-// restoreMark is the row sysstate.RestoreMarkKey.
-type restoreMark struct {
-	// Recovered means that only expiry waits. A recovery usually loses nothing, and must bring the service back.
-	Recovered bool `json:"recovered,omitempty"`
-}
+	entitiesPage = 1000
+)
 
-// removeNeedlessMark removes the restoreMark if nothing would wait for it. The other store of a pair cannot replace
-// the confirmation, because it may have been restored too.
-func (s *Service) removeNeedlessMark(ctx context.Context) error {
-	st, err := s.freshAuthority(ctx)
-	if err != nil || !st.marked || st.hasOldPermissions() {
-		return err
-	}
-	if expiry, err := s.describeExpiry(ctx, 1); err != nil || len(expiry) > 0 {
-		return err
-	}
-	if st.fromBackup {
-		if access, err := s.describeAccess(ctx, 1); err != nil || len(access) > 0 {
-			return err
-		}
-	}
-	return rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error { return t.Remove(sysstate.RestoreMarkKey) })
-}
-
-// holdsAccess reports whether any user or public access waits for the confirmation of a backup.
+// holdsAccess reports whether any user or public access waits for a confirmation.
 func (s *Service) holdsAccess(ctx context.Context) (bool, error) {
-	if st, err := s.authority(ctx); err != nil || !st.fromBackup {
+	if st, err := s.authority(ctx); err != nil || !st.accessWaits {
 		return false, err
 	}
-	access, err := s.describeAccess(ctx, 1)
+	access, err := s.describeAccess(ctx, oneEntity)
 	return len(access) > 0, err
 }
 
-// describeAccess returns sentences about all that gives access to others than the accounts of the configuration. Each
-// list ends after limit entries.
+// describeAccess returns sentences about all that gives access to others than the accounts of the configuration. The lists
+// of users and roles end after limit entries.
 func (s *Service) describeAccess(ctx context.Context, limit int) (lines []string, err error) {
 	for _, a := range s.cfg.Accounts {
 		some, err := s.describeAccount(ctx, a, limit)
@@ -67,13 +47,10 @@ func (s *Service) describeAccess(ctx context.Context, limit int) (lines []string
 	if err != nil {
 		return nil, err
 	}
-	for _, l := range all[:min(len(all), limit)] {
+	for _, l := range all {
 		lines = append(lines, fmt.Sprintf("Share link %s opens %q. You can revoke it in the console.", l.ID, l.Bucket+"/"+l.Key))
 	}
-	if len(all) > limit {
-		lines = append(lines, "There are further share links, which this list omits.")
-	}
-	shared, err := s.describeSharedBuckets(ctx, limit)
+	shared, err := s.describeSharedBuckets(ctx)
 	return append(lines, shared...), err
 }
 
@@ -88,7 +65,7 @@ func (s *Service) describeAccount(ctx context.Context, a iam.Account, limit int)
 		lines = append(lines, fmt.Sprintf("Account %s has access%s.", a.Name, keys))
 	}
 	for _, kind := range []iam.Kind{iam.KindUser, iam.KindRole} {
-		list, next, err := d.List(ctx, kind, iam.Page{Max: limit})
+		list, err := listEntities(ctx, d, kind, limit)
 		if err != nil {
 			return nil, err
 		}
@@ -103,11 +80,18 @@ func (s *Service) describeAccount(ctx context.Context, a iam.Account, limit int)
 			}
 			lines = append(lines, fmt.Sprintf("%s %s of account %s %s%s.", kind.Title(), e.Name, a.Name, state, keys))
 		}
-		if next != "" {
-			lines = append(lines, fmt.Sprintf("Account %s has further %ss, which this list omits.", a.Name, kind))
-		}
 	}
 	return lines, nil
+}
+
+func listEntities(ctx context.Context, d *iam.Directory, kind iam.Kind, limit int) (all []*iam.Entity, err error) {
+	for page := (iam.Page{Max: min(limit, entitiesPage)}); ; {
+		list, next, err := d.List(ctx, kind, page)
+		if all = append(all, list...); err != nil || next == "" || len(all) >= limit {
+			return all, err
+		}
+		page.After = next
+	}
 }
 
 // describeKeys returns a phrase with the active keys of a user, or for "" of the account. It may be empty.
@@ -128,7 +112,7 @@ func describeKeys(ctx context.Context, d *iam.Directory, user string) (string, e
 	return " with these active keys: " + strings.Join(active, ", "), err
 }
 
-func (s *Service) describeSharedBuckets(ctx context.Context, limit int) (lines []string, err error) {
+func (s *Service) describeSharedBuckets(ctx context.Context) (lines []string, err error) {
 	buckets, err := s.bucketsOfAnyAccount(ctx)
 	for _, b := range buckets {
 		var how string
@@ -143,9 +127,6 @@ func (s *Service) describeSharedBuckets(ctx context.Context, limit int) (lines [
 			how = "has a policy, which may give access to others"
 		default:
 			continue
-		}
-		if len(lines) == limit {
-			return append(lines, "Further buckets have policies or ACLs, which this list omits."), nil
 		}
 		lines = append(lines, fmt.Sprintf("Bucket %s %s.", b.Name, how))
 	}

@@ -15,15 +15,15 @@ func (s *Service) MayExpire(ctx context.Context) error {
 	if err == nil && st.era < s.cfg.Meta.Era() { // a node without a lease has kept it from before a recovery
 		st, err = s.freshAuthority(ctx)
 	}
-	if err == nil && st.marked {
+	if err == nil && st.expiryWaits {
 		return errs.New(errs.Unavailable, "", "", "the metadata was restored or recovered, so nothing expires or moves yet: "+
 			"see 'cairn confirm --plan'")
 	}
 	return err
 }
 
-// describeExpiry returns a sentence for each setting that deletes or moves data automatically, up to limit.
-func (s *Service) describeExpiry(ctx context.Context, limit int) (lines []string, err error) {
+// describeExpiry returns a sentence for each setting that deletes or moves data automatically.
+func (s *Service) describeExpiry(ctx context.Context) (lines []string, err error) {
 	keys, err := s.cfg.Keys.PendingKeys(ctx)
 	if err != nil {
 		return nil, err
@@ -45,9 +45,6 @@ func (s *Service) describeExpiry(ctx context.Context, limit int) (lines []string
 		} else if h != nil {
 			lines = append(lines, fmt.Sprintf("The history of bucket %s has a period of %d days.", b.Name, b.History.Days))
 		}
-	}
-	if len(lines) > limit {
-		lines = append(lines[:limit], "This list omits further settings that delete data.")
 	}
 	return lines, err
 }

@@ -13,7 +13,6 @@ import (
 	"cairn/s3api/replication"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
 )
 
 // Hold says which deletes, weaker locks and ACLs for a site wait for an operator. They stay in their queues as failed
@@ -22,24 +21,21 @@ type Hold struct {
 	// Restored holds all of them, because the rules may have changed since the backup. The stores of a pair settle that
 	// between themselves.
 	Restored bool
-	// RestoredMS is when Restored was confirmed without a list for this site. It goes on for the earlier ones.
+	// RestoredMS is when Restored was confirmed. It goes on for the earlier ones, except those that were listed (release.go).
 	RestoredMS int64
 	// ReturnedMS is when this store learned that another site has taken over. It holds the earlier ones.
 	ReturnedMS int64
 	// ReplacedMS is when the site became another store. It holds the earlier deletes that name no store.
 	ReplacedMS int64
+	// Count rises with each confirmation, so that the senders try the released ones immediately.
+	Count uint64
 }
 
 const (
 	// A held entry is recognized by its error: heldPrefix, the effect, and heldSuffix.
 	heldPrefix = "the "
 	heldSuffix = " waits for 'cairn confirm'"
-
-	heldShown = 1000
 )
-
-// HeldError returns the result of a held change with one of the effects status.Held*.
-func HeldError(effect string) error { return errors.New(heldPrefix + effect + heldSuffix) }
 
 func isHeld(e *metapb.QueueEntry) bool { return strings.HasSuffix(e.Error, heldSuffix) }
 
@@ -51,10 +47,21 @@ func (s *Service) hold(ctx context.Context, destination string) (Hold, error) {
 	return s.cfg.Hold(ctx, at)
 }
 
-// Holds reports whether a row must not destroy or weaken anything at the destination.
-func (s *Source) Holds(ctx context.Context, key []byte, row *metapb.ObjectRow) (bool, error) {
+// CheckHold returns an error if the changes of a key must wait, because row has one of the effects status.Held*.
+func (s *Source) CheckHold(ctx context.Context, changes []*Change, row *metapb.ObjectRow, effect string) error {
+	if held, err := s.holds(ctx, changes, row); !held {
+		return err
+	}
+	if slices.ContainsFunc(changes, func(c *Change) bool { return s.hold.isReleased(c, effect) }) {
+		return nil
+	}
+	return errors.New(heldPrefix + effect + heldSuffix)
+}
+
+// holds reports whether a row must not destroy or weaken anything at the destination without a release.
+func (s *Source) holds(ctx context.Context, changes []*Change, row *metapb.ObjectRow) (bool, error) {
 	h, sync := s.hold, row.GetSync()
-	if h == (Hold{}) {
+	if h == (Hold{Count: h.Count}) {
 		return false, nil
 	}
 	changed := storage.Seq(max(row.Seq, sync.GetHoldAt(), sync.GetBypassAt(), sync.GetAclAt()))
@@ -62,7 +69,9 @@ func (s *Source) Holds(ctx context.Context, key []byte, row *metapb.ObjectRow) (
 	if row.RemovedMs == 0 && storage.NumberSite(changed) == storage.SiteOf(s.Store) { // another site may have dragged the numbers along
 		aheadMS = datedAheadMaxMS(s.meta)
 	}
-	restored := h.Restored || h.RestoredMS != 0 && changedMS <= h.RestoredMS
+	// The numbers of a restored store can be ahead of its time, so changedMS alone could let an earlier change pass.
+	queuedBefore := slices.ContainsFunc(changes, func(c *Change) bool { return c.TimeMs <= h.RestoredMS })
+	restored := h.Restored || h.RestoredMS != 0 && (changedMS <= h.RestoredMS || queuedBefore)
 	switch {
 	case restored && !slices.ContainsFunc(replication.RulesTo(s.row.Replication, s.Destination), isMirrorRule):
 		return true, nil
@@ -73,7 +82,7 @@ func (s *Source) Holds(ctx context.Context, key []byte, row *metapb.ObjectRow) (
 	case row.RemovedMs == 0 || row.RemovedMs > h.ReplacedMS:
 		return false, nil
 	}
-	q, err := s.queueOf(ctx, key)
+	q, err := s.queueOf(ctx, changes[0].Key)
 	return err == nil && rangestate.SendsDeleteToAnyStore(s.Destination, q, row), err
 }
 
@@ -87,17 +96,17 @@ func (s *Source) queueOf(ctx context.Context, key []byte) (q *metapb.QueueRow, e
 	return q, err
 }
 
-// checkHold returns a HeldError if a row must wait. It asks the destination, so a change without such an effect passes.
-func (p peer) checkHold(ctx context.Context, src *Source, key []byte, row *metapb.ObjectRow) error {
-	effect := heldEffect(row, &sitepb.Digest{})
+// checkHold is Source.CheckHold for a cairn site. It asks the destination, so a change without such an effect passes.
+func (p peer) checkHold(ctx context.Context, src *Source, c *Change, row *metapb.ObjectRow) error {
+	key, changes, effect := c.Key, []*Change{c}, heldEffect(row, &sitepb.Digest{})
 	if effect == "" {
 		return nil
 	}
-	if held, err := src.Holds(ctx, key, row); !held {
+	if held, err := src.holds(ctx, changes, row); !held || src.hold.isReleased(c, effect) {
 		return err
 	}
 	if row.GetSync().GetCounter() != 0 || storage.Seq(row.Seq) < storage.CounterLimit { // it may have another number there
-		return HeldError(effect)
+		return src.CheckHold(ctx, changes, row, effect)
 	}
 	there, err := p.compare(ctx, &sitepb.CompareRequest{
 		After: &metapb.VersionPos{Key: key, Seq: row.Seq + 1}, Through: &metapb.VersionPos{Key: key, Seq: row.Seq}, Detail: sitepb.Detail_DETAIL_FULL,
@@ -111,53 +120,23 @@ func (p peer) checkHold(ctx context.Context, src *Source, key []byte, row *metap
 			return nil
 		}
 	}
-	return HeldError(effect)
+	return src.CheckHold(ctx, changes, row, effect)
 }
 
 // heldEffect returns one of status.Held* if a row has that effect on a destination's version, or "".
 func heldEffect(row *metapb.ObjectRow, theirs *sitepb.Digest) string {
-	switch sync, a := row.GetSync(), row.GetAttributes(); {
+	sync, a := row.GetSync(), row.GetAttributes()
+	weaker := sync.GetHoldAt() > theirs.HoldAt && !a.GetLegalHold() || sync.GetBypassAt() > theirs.RetentionAt
+	shared := slices.ContainsFunc(a.GetAcl().GetGrants(), func(g *metapb.Grant) bool { return g.GetGrantee() != metapb.Grant_OWNER })
+	switch wider := sync.GetAclAt() > theirs.AclAt && shared; {
 	case row.RemovedMs != 0:
 		return status.HeldDelete
-	case sync.GetHoldAt() > theirs.HoldAt && !a.GetLegalHold(), sync.GetBypassAt() > theirs.RetentionAt:
+	case weaker && wider:
+		return status.HeldBoth
+	case weaker:
 		return status.HeldLock
-	case sync.GetAclAt() > theirs.AclAt && slices.ContainsFunc(a.GetAcl().GetGrants(), func(g *metapb.Grant) bool { return g.GetGrantee() != metapb.Grant_OWNER }):
+	case wider:
 		return status.HeldACL
 	}
 	return ""
-}
-
-// ListHeld adds the held changes of all queues to a plan.
-func (s *Service) ListHeld(ctx context.Context, plan *status.HoldPlan) error {
-	all, err := s.Status(ctx, "")
-	if err != nil {
-		return err
-	}
-	for _, r := range all {
-		if r.Failed == 0 {
-			continue
-		}
-		b, err := s.bucket(ctx, 0, r.Bucket)
-		if errs.Is(err, errs.NoSuchBucket) {
-			continue
-		} else if err != nil {
-			return err
-		}
-		queues, err := s.allQueues(ctx, &metapb.QueuesQuery{Bucket: b.Id, Failed: heldShown})
-		if err != nil {
-			return err
-		}
-		for _, q := range queues[queueID{bucket: storage.BucketID(b.Id), destination: r.Destination()}] {
-			if slices.ContainsFunc(q.Failed, isHeld) {
-				plan.Queued += q.Row.Waiting + q.Row.Failed
-			}
-			for _, e := range q.Failed {
-				if isHeld(e) && len(plan.Changes) < heldShown {
-					effect := strings.TrimSuffix(strings.TrimPrefix(e.Error, heldPrefix), heldSuffix)
-					plan.Changes = append(plan.Changes, status.HeldChange{Bucket: r.Bucket, Destination: r.Destination(), Key: string(e.Key), Effect: effect})
-				}
-			}
-		}
-	}
-	return nil
 }

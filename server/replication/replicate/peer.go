@@ -155,7 +155,7 @@ func (p peer) open(ctx context.Context, src *Source, t *transfer) {
 	if t.v, t.Err = src.Open(ctx, t.Key, t.VersionSeq); t.v == nil {
 		return
 	}
-	if t.Err = p.checkHold(ctx, src, t.Key, t.v.Row); t.Err != nil {
+	if t.Err = p.checkHold(ctx, src, t.Change, t.v.Row); t.Err != nil {
 		return
 	}
 	t.wire = src.wireVersion(t.v)

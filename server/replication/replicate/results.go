@@ -45,6 +45,12 @@ func (s *resultBuffer) claim(seq uint64) bool {
 	return !was
 }
 
+func (s *resultBuffer) unclaim(seq uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.busy, seq)
+}
+
 // isFlushed reports whether everything is recorded.
 func (s *resultBuffer) isFlushed() bool {
 	s.mu.Lock()
@@ -68,11 +74,15 @@ func (s *resultBuffer) add(ctx context.Context, one func(*metapb.SettleEntriesOp
 // finish records the results of changes.
 func (s *resultBuffer) finish(ctx context.Context, changes []*Change) {
 	for _, c := range changes {
+		if c.Err != nil && isHeld(c.QueueEntry) && failureText(c) == c.Error { // recording it again could undo a release
+			s.unclaim(c.seq)
+			continue
+		}
 		s.add(ctx, func(op *metapb.SettleEntriesOp) {
 			if c.Err == nil {
 				op.Done = append(op.Done, c.seq)
 			} else {
-				op.Failed = append(op.Failed, &metapb.FailedEntry{Seq: c.seq, Error: errorText(c.Err)})
+				op.Failed = append(op.Failed, &metapb.FailedEntry{Seq: c.seq, Error: failureText(c)})
 			}
 		})
 	}

@@ -249,15 +249,6 @@ func (d *sender) test(ctx context.Context) (*sitepb.BucketState, error) {
 	return d.svc.testDestination(ctx, src.row, d.id.destination, d.rules)
 }
 
-// entries reads a page of the queue's entries.
-func (d *sender) entries(ctx context.Context, failed bool, after uint64) (page *metapb.EntriesPage, err error) {
-	err = d.svc.cfg.Meta.ReadGroup(ctx, d.id.group, func(v rangestate.Reader) (err error) {
-		page, err = v.Entries(&metapb.EntriesQuery{Bucket: uint64(d.id.bucket), Destination: d.id.destination, Failed: failed, After: after, Limit: rangestate.EntriesMax})
-		return err
-	})
-	return page, err
-}
-
 // watchThreshold reports the entries that are older than a threshold of the rules, which causes their events.
 func (d *sender) watchThreshold(ctx context.Context, wake chan struct{}) {
 	var thresholds []uint32
@@ -282,7 +273,7 @@ func (d *sender) watchThreshold(ctx context.Context, wake chan struct{}) {
 // sequence after which to continue next time.
 func (d *sender) reportLate(ctx context.Context, minutes uint32, failed bool, after uint64) uint64 {
 	for {
-		page, err := d.entries(ctx, failed, after)
+		page, err := d.svc.entries(ctx, d.id, failed, after)
 		if err != nil || len(page.Seqs) == 0 {
 			return after
 		}

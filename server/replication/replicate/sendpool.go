@@ -72,7 +72,7 @@ func (d *sender) sendWaiting(ctx context.Context, wake chan struct{}, l sendPool
 	var after, rewinds uint64
 	var rewound time.Time
 	for more := true; more || d.await(ctx, wake, func(q *metapb.QueueRow) bool { return q.Waiting > 0 }); {
-		page, err := d.entries(ctx, false, after)
+		page, err := d.svc.entries(ctx, d.id, false, after)
 		if err != nil {
 			more = retry.Sleep(ctx, time.Second)
 			continue
@@ -124,7 +124,7 @@ func (d *sender) sendFailed(ctx context.Context, wake chan struct{}) {
 			return
 		}
 		for after := uint64(0); ; {
-			page, err := d.entries(ctx, true, after)
+			page, err := d.svc.entries(ctx, d.id, true, after)
 			if err != nil || len(page.Seqs) == 0 {
 				break
 			}

@@ -9,7 +9,6 @@ import (
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
-	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/server/status"
 )
@@ -79,9 +78,9 @@ func (t *transfer) isCopy(ctx context.Context, k *keyState) (bool, error) {
 func (t *transfer) checkHeldDelete(ctx context.Context, k *keyState) error {
 	switch {
 	case k.revoked:
-		return t.checkHold(ctx, k.newer, status.HeldDelete)
+		return t.src.CheckHold(ctx, t.changes, k.newer, status.HeldDelete)
 	case k.want.GetDeleteMarker():
-		return t.checkHold(ctx, k.want, status.HeldDelete)
+		return t.src.CheckHold(ctx, t.changes, k.want, status.HeldDelete)
 	}
 	return nil
 }
@@ -91,14 +90,7 @@ func (t *transfer) checkHeldLocks(ctx context.Context, k *keyState, updates []*s
 	if t.guard == nil && slices.ContainsFunc(updates, func(r *site.Request) bool {
 		return r.Header.Get(bypassHeader) != "" || strings.Contains(r.Query, "legal-hold=") && !k.want.GetAttributes().GetLegalHold()
 	}) {
-		return t.checkHold(ctx, k.want, status.HeldLock)
+		return t.src.CheckHold(ctx, t.changes, k.want, status.HeldLock)
 	}
 	return nil
-}
-
-func (t *transfer) checkHold(ctx context.Context, row *metapb.ObjectRow, effect string) error {
-	if held, err := t.src.Holds(ctx, []byte(t.key), row); !held {
-		return err
-	}
-	return replicate.HeldError(effect)
 }

@@ -37,7 +37,7 @@ func (b *bucket) Send(ctx context.Context, src *replicate.Source, changes []*rep
 	sends.SetLimit(keyConcurrency)
 	for _, name := range names {
 		sends.Go(func() error {
-			t := &transfer{bucket: b, src: src, key: name}
+			t := &transfer{bucket: b, src: src, key: name, changes: byKey[name]}
 			err := retryOnDisconnect(sending, func() error { return t.run(sending, byKey[name]) })
 			if e := client.AsError(err); errors.As(err, &linkError{}) || e != nil && e.Overloaded() {
 				return err
@@ -70,6 +70,8 @@ type transfer struct {
 	key   string
 	quick bool // see replicate.Change
 	lock  *replicate.KeyLock
+
+	changes []*replicate.Change // of the key; at least one
 
 	uploads bool              // an upload of the key may be left at the destination
 	absent  bool              // the last look found no copy

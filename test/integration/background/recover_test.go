@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster"
+	"cairn/cluster/plan"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/verify"
@@ -253,7 +254,9 @@ func TestRecoveredRuleWaitsForTheConfirmation(t *testing.T) {
 		if time.Sleep(s.day); !s.is("logs/a") {
 			t.Fatal("a rule that was removed has deleted the object, want it to wait")
 		}
-		testkit.Must(t, s.Failover.MayServe(t.Context()))
+		if s.Failover.MayServe(t.Context()) == nil {
+			t.Error("the recovered permissions apply, want them to wait")
+		}
 		plan, err := s.Failover.PlanHold(t.Context())
 		testkit.Must(t, err)
 		testkit.Must(t, s.Failover.ConfirmHold(t.Context(), plan.Token))
@@ -261,4 +264,47 @@ func TestRecoveredRuleWaitsForTheConfirmation(t *testing.T) {
 			t.Error("the object still exists, want the confirmed rule to delete it")
 		}
 	})
+}
+
+func TestRulesWaitAfterTheRecoveryOfOnlyARange(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		s := newFew(t, 6)
+		s.config = func(cfg *config.Config) { cfg.MetaVoters = 3 }
+		s.mustOpen()
+		defer s.close()
+		s.rules(expiring("logs/", 1))
+		s.waitHealthy(3)
+		gone := s.separateRange()
+		s.close()
+		for _, dir := range gone {
+			testkit.Must(t, errors.Join(s.fs.RemoveTree(dir), s.fs.MkdirAll(dir, 0o755)))
+		}
+		plan := s.recover()
+		if len(plan.Groups) == 0 || plan.Groups[0].ID == uint64(cluster.SystemGroup) {
+			t.Fatalf("the plan is %+v, want one for ranges only", plan)
+		}
+		s.recover(plan.Lost...)
+		s.mustOpen()
+		if s.Failover.MayExpire(t.Context()) == nil {
+			t.Error("the lifecycle rule runs, although the range may have lost legal holds")
+		}
+	})
+}
+
+// separateRange moves a voter, and returns two drives that are a majority of the first range, but not of the system group.
+func (s *few) separateRange() []string {
+	t := s.Controller.Topology()
+	voters := t.Groups[cluster.FirstRange].Replicas
+	swap := plan.Swap{From: voters[0].Drive}
+	for _, d := range t.SortedDrives() {
+		isHere := func(r cluster.Replica) bool { return r.Drive == d.ID }
+		if !slices.ContainsFunc(slices.Concat(voters, t.Groups[cluster.SystemGroup].Replicas), isHere) {
+			swap.To = d.ID
+		}
+	}
+	s.Controller.MoveVoter(cluster.FirstRange, swap)
+	time.Sleep(30 * time.Second)
+	return []string{s.Controller.DriveDir(t.Drives[swap.To]), s.Controller.DriveDir(t.Drives[voters[1].Drive])}
 }

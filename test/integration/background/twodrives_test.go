@@ -677,3 +677,25 @@ func TestTwoDrivesPowerCutWhileOneJoins(t *testing.T) {
 		})
 	}
 }
+
+func TestRecoveryOfADriveThatIsKnownToBeBehindHoldsPermissions(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		s := newFew(t, 2)
+		s.mustOpen()
+		defer s.close()
+		s.waitHealthy(2)
+		s.rules(expiring("logs/", 1)) // a store without rules or users needs no confirmation
+		s.failMetadata(2)
+		s.close()
+		s.lose(1)
+		if plan := s.recover(s.recover().Lost...); plan.ConfirmsAccess {
+			t.Error("the recovery confirms the permissions of a drive that drives.json shows to be behind")
+		}
+		s.mustOpen()
+		if s.Failover.MayServe(t.Context()) == nil {
+			t.Error("the outdated permissions apply, want them to wait")
+		}
+	})
+}

@@ -12,6 +12,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/tier"
 )
@@ -209,5 +210,95 @@ func TestRestoredLifecycleRuleWaitsForTheConfirmation(t *testing.T) {
 		w.west.do("confirm --yes")
 		time.Sleep(2 * day)
 		w.west.root.rejects("GET docs/k", "", "NoSuchKey")
+	})
+}
+
+func (s *store) admin() *admin.Client {
+	root := s.root.link.Site
+	return &admin.Client{Base: "http://" + s.node + ":9001", AccessKey: root.AccessKey, SecretKey: root.SecretKey, HTTP: s.httpClient()}
+}
+
+func (s *store) holdToken() string {
+	plan, err := admin.GetReplicationHold.Call(s.Context(), s.admin(), admin.None{})
+	testkit.Must(s.T, err)
+	return plan.Token
+}
+
+func TestConfirmationReleasesNoDeleteThatFollowsItsList(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	for name, kind := range map[string]struct {
+		setUp  func(*world)
+		delete func(w *world, key string)
+	}{
+		"cairn": {
+			func(w *world) { w.backedUp("--deletes") },
+			func(w *world, key string) { w.west.root.erase("docs", key) },
+		},
+		"s3": {
+			func(w *world) { w.plainEast(); w.west.do("replication add docs east") },
+			func(w *world, key string) { w.west.root.do("DELETE docs/"+key, "") },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoSites(t, func(w *world) {
+				kind.setUp(w)
+				for _, key := range []string{"listed", "held", "unexamined", "later"} {
+					w.west.root.do("PUT docs/"+key, "last copy")
+				}
+				w.west.drain()
+				w.west.restore(w.west.backUp())
+				kind.delete(w, "listed")
+				w.west.shows("confirm --plan", `"docs/listed"`)
+				token := w.west.holdToken()
+				kind.delete(w, "held")
+				time.Sleep(10 * time.Second)
+				w.cut() // so the release must also outlast failed attempts
+				kind.delete(w, "unexamined")
+				testkit.Must(w.T, admin.ConfirmReplicationHold.Call(w.Context(), w.west.admin(), token))
+				time.Sleep(time.Second)
+				kind.delete(w, "later")
+				w.west.restart()
+				w.heal()
+				time.Sleep(3 * time.Minute)
+				w.east.root.rejects("GET docs/listed", "", "NoSuchKey")
+				w.east.root.rejects("GET docs/later", "", "NoSuchKey")
+				w.east.wantsCurrent("docs/held", "last copy")
+				w.east.wantsCurrent("docs/unexamined", "last copy")
+				w.west.do("confirm --yes", `"docs/held"`, `"docs/unexamined"`)
+				w.west.drain()
+				w.east.root.rejects("GET docs/held", "", "NoSuchKey")
+			})
+		})
+	}
+}
+
+func TestConfirmationReleasesNoSettingThatFollowsItsList(t *testing.T) {
+	storeAt(t, 1, 12, 0, func(s *store, _ *memnet.Network) {
+		s.root.makeBucket("docs")
+		s.addUser("ann", "docs")
+		s.restore(s.backUp())
+		token := s.holdToken()
+		s.root.do("PUT docs?lifecycle", lifecycleRule("<Expiration><Days>1</Days></Expiration>"))
+		testkit.Must(s.T, says(admin.ConfirmReplicationHold.Call(s.Context(), s.admin(), token), "nothing was changed"))
+		s.do("confirm --yes", "Bucket docs has lifecycle rules")
+	})
+}
+
+func TestReleasedDeleteWaitsAgainAfterAnotherRestore(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.backedUp("--deletes", "k")
+		w.west.restore(w.west.backUp())
+		w.west.root.erase("docs", "k")
+		w.west.shows("confirm --plan", `"docs/k"`)
+		w.east.halt()
+		w.west.do("confirm --yes", `"docs/k"`)
+		w.west.restore(w.west.backUp())
+		w.west.do("confirm --yes", "another confirmation")
+		w.east.start()
+		time.Sleep(3 * time.Minute)
+		w.east.wantsCurrent("docs/k", "last copy")
+		w.west.do("confirm --plan", `"docs/k"`)
 	})
 }
