@@ -21,9 +21,9 @@ import (
 func (c *Core) makeReplication(pageRows int) {
 	c.Sites = site.New(site.Config{Meta: c.Meta, Key: c.Identities.IdentityKey, Now: c.env.Now, Dial: c.env.DialSite, StoreID: c.Meta.StoreID})
 	c.Failover = failover.New(failover.Config{
-		Runner: c.Runner, Generation: c.Controller.Generation,
-		Meta: c.Meta, Objects: c.Objects, Identities: c.Identities, Sites: c.Sites, Region: c.cfg.Region, Accounts: Accounts(&c.cfg), Leads: c.leadsSystem, Now: c.env.Now, Logger: c.env.Logger,
-		Keys: c.Keys, MaySendSecrets: c.cfg.LegacyAuth == config.LegacySend,
+		Runner: c.Runner,
+		Meta:   c.Meta, Objects: c.Objects, Identities: c.Identities, Sites: c.Sites, Region: c.cfg.Region, Accounts: Accounts(&c.cfg), Leads: c.leadsSystem, Now: c.env.Now, Logger: c.env.Logger,
+		Keys: c.Keys, MaySendSecrets: c.cfg.LegacyAuth == config.LegacySend, Generation: c.Controller.Generation,
 		Queues: func(ctx context.Context, bucket string) ([]status.Replication, error) {
 			return c.Replication.Status(ctx, bucket)
 		},

@@ -208,7 +208,8 @@ func (p *RecoverPlan) printWaiting(w io.Writer) {
 		return
 	}
 	fmt.Fprintln(w, "This is the second of two copies, so the recovery also confirms its users, keys and public access.")
-	fmt.Fprintln(w, "If you have revoked any of them while this copy was down, revoke them again. Automatic deletions wait for 'cairn confirm'.")
+	fmt.Fprintln(w, "If you have revoked any of them while this copy was down, revoke them again.")
+	fmt.Fprintln(w, "Lifecycle rules and other automatic deletions wait for 'cairn confirm'.")
 }
 
 // printImages says which writes are at stake if drives were put back from snapshots.

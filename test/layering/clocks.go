@@ -118,6 +118,7 @@ func clockDecisions() map[string]string {
 		"server/replication/failover.holdReturned":     "it only saves writes of a hold that exists",
 		"server/replication/failover.step":             "both times are by the clock of this node, and a held change keeps its queue behind",
 		"server/replication/replicate.EndConsents":     "a consent that ends early makes changes fail visibly, and one that ends late covers no newer object",
+		"server/replication/replicate.isReleased":      "a release is never dated before its own holds, and an operator has confirmed it",
 		"server/replication/replicate.summarizeQueues": shown,
 		"server/replication/s3dest.*":                  "it takes the destination's clock, by which that store itself ends a retention",
 		"server/replication/replicate.testDestination": "it reports the difference, and the changes stay queued",

@@ -408,7 +408,8 @@ func (s *Service) takeOver(ctx context.Context, role *roleRow) (*roleRow, error)
 // store's doubts. It accepts the loss of another site's changes only if the store knows of them, and the plan says so.
 func (c *command) overrule(ctx context.Context) error {
 	st, err := c.freshAuthority(ctx)
-	if err == nil && st.expiryWaits && (c.Action == status.FailoverMirror || c.Action == status.FailoverMove) { // the other site would act on them
+	sendsSettings := c.Action == status.FailoverMirror || c.Action == status.FailoverMove
+	if err == nil && st.expiryWaits && sendsSettings { // the other site would act on them
 		return refuse("this store was restored or recovered, so its permissions and rules may be outdated: first run 'cairn confirm'")
 	}
 	if err == nil && st.accessWaits && c.Action == status.FailoverForce {

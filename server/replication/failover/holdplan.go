@@ -188,14 +188,13 @@ func (s *Service) ConfirmHold(ctx context.Context, token string) error {
 	if token != listed.Token || !strings.HasPrefix(token, plan.settings) {
 		return changed
 	}
-	var nowMS int64
+	var releasedMS int64
 	if err := rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error {
-		nowMS = s.cfg.Meta.NowMS()
 		if err := editHold(t, func(st *authority) error {
 			if st.hold.token() != plan.st.hold.token() {
 				return changed
 			}
-			st.hold.confirm(plan.sites, nowMS)
+			releasedMS = st.hold.confirm(plan.sites, s.cfg.Meta.NowMS())
 			return nil
 		}); err != nil {
 			return err
@@ -204,11 +203,13 @@ func (s *Service) ConfirmHold(ctx context.Context, token string) error {
 	}); err != nil {
 		return err
 	}
-	return s.cfg.Replication().Release(ctx, listed.Changes, nowMS)
+	return s.cfg.Replication().Release(ctx, listed.Changes, releasedMS)
 }
 
-// confirm ends the holds of the whole store. They go on for the earlier changes in the queues of each site.
-func (h *holdRow) confirm(sites []string, nowMS int64) {
+// confirm ends the holds of the whole store. They go on for the earlier changes in the queues of each site. It returns
+// the time for the releases, which is not before any of these holds, even if a clock was ahead.
+func (h *holdRow) confirm(sites []string, nowMS int64) (releasedMS int64) {
+	releasedMS = nowMS
 	if h.Unlisted == nil {
 		h.Unlisted = map[string]unlistedHold{}
 	}
@@ -219,7 +220,9 @@ func (h *holdRow) confirm(sites []string, nowMS int64) {
 		}
 		kept.ReturnedMS = max(kept.ReturnedMS, h.ReturnedMS)
 		h.Unlisted[at] = kept
+		releasedMS = max(releasedMS, kept.RestoredMS, kept.ReturnedMS, h.ReplacedMS[at])
 	}
 	h.Count++
 	h.Restored, h.ReturnedMS, h.Outdated, h.Dropped = false, 0, false, nil
+	return releasedMS
 }

@@ -82,8 +82,8 @@ func (s *Service) ListHeld(ctx context.Context) (all []status.HeldChange, err er
 	return all[:min(len(all), heldListedMax)], err
 }
 
-// Release lets the senders carry out changes from ListHeld. nowMS is the range time of their confirmation.
-func (s *Service) Release(ctx context.Context, changes []status.HeldChange, nowMS int64) error {
+// Release lets the senders carry out changes from ListHeld. atMS is the range time of their confirmation.
+func (s *Service) Release(ctx context.Context, changes []status.HeldChange, atMS int64) error {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (s *Service) Release(ctx context.Context, changes []status.HeldChange, nowM
 		op := &metapb.SettleEntriesOp{Bucket: uint64(page.queue.bucket), Destination: page.queue.destination, Error: page.problem}
 		for i, c := range page.changes {
 			if listed[c] {
-				op.Failed = append(op.Failed, &metapb.FailedEntry{Seq: page.seqs[i], Error: release{c.Effect, nowMS}.String()})
+				op.Failed = append(op.Failed, &metapb.FailedEntry{Seq: page.seqs[i], Error: release{c.Effect, atMS}.String()})
 			}
 		}
 		if len(op.Failed) == 0 {
