@@ -115,6 +115,7 @@ func clockDecisions() map[string]string {
 		"cluster/rangestate.expiryNumber":              "it reads only the site from the number of a delete",
 		"server/migration/importer.observeDate":        "it measures clocks",
 		"server/replication/failover.catchUp":          "it only chooses when to compare again, and empty queues end a move",
+		"server/replication/failover.confirm":          "it takes the latest time, so that a release is not dated before its holds",
 		"server/replication/failover.holdReturned":     "it only saves writes of a hold that exists",
 		"server/replication/failover.step":             "both times are by the clock of this node, and a held change keeps its queue behind",
 		"server/replication/replicate.EndConsents":     "a consent that ends early makes changes fail visibly, and one that ends late covers no newer object",
