@@ -59,6 +59,7 @@ func (m *Machine) amendImport(cmd *metapb.RangeCommand, op *metapb.AmendImportOp
 // amend applies op to the version that has its number, which may be nil.
 func (m *Machine) amend(b *metapb.BucketRow, op *metapb.AmendImportOp, have *metapb.ObjectRow, isCurrent bool) (*metapb.RangeResult, error) {
 	said := cmp.Or(op.Describe, op.Fill.GetAttributes(), &metapb.Attributes{})
+	recordsFailure := op.Failure != nil && op.Fill == nil && m.format >= cluster.Format7
 	switch {
 	case b.Import == nil:
 		return refuse(errs.InvalidState, "the import of the bucket has ended"), nil
@@ -69,8 +70,12 @@ func (m *Machine) amend(b *metapb.BucketRow, op *metapb.AmendImportOp, have *met
 		return &metapb.RangeResult{Ok: true}, m.store(b.Id, op.Key, have, isCurrent)
 	case have.GetOrigin() == nil || string(have.WriteId) != string(op.WriteId),
 		op.Fill != nil && (!Remote(have) || op.Fill.Size != have.Size),
-		op.Forget && !Remote(have) && !have.DeleteMarker:
+		op.Forget && !Remote(have) && !have.DeleteMarker,
+		recordsFailure && !Remote(have):
 		return refuse(errs.Conflict, "the version was changed meanwhile"), nil
+	case recordsFailure:
+		have.Origin.Failure = op.Failure
+		return &metapb.RangeResult{Ok: true}, m.store(b.Id, op.Key, have, isCurrent)
 	case op.Discard && m.locked(have, false):
 		return refuse(errs.ObjectLocked, ""), nil
 	case op.Forget || op.Discard:
@@ -155,6 +160,7 @@ func (m *Machine) attachImportedData(b *metapb.BucketRow, key []byte, row, with 
 	}
 	countRemote(c, row, -1)
 	row.Origin.Remote, row.Origin.Proof = false, with.GetOrigin().GetProof()
+	row.Origin.Failure = nil
 	row.WriteId, row.Data, row.Checksums = with.WriteId, cmp.Or(with.Data, &metapb.Data{}), with.Checksums
 	row.Attributes.Encryption = with.GetAttributes().GetEncryption()
 	m.initData(row.Data)

@@ -33,12 +33,21 @@ func (c *Core) makeReplication(pageRows int) {
 		Replication: func() *replicate.Service { return c.Replication },
 	})
 	c.Replication = replicate.New(replicate.Config{
-		Reconcile: c.Failover.Reconcile, Fence: c.Failover.Fence, Hold: c.Failover.Hold, Access: c.ruleAccess(), WalkRows: uint32(pageRows),
+		Reconcile: c.Failover.Reconcile, Fence: c.Failover.Fence, Hold: c.replicationHold, Access: c.ruleAccess(), WalkRows: uint32(pageRows),
 		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Led: ranges{c.Meta, c.Groups}.Ranges, Open: c.openDestination, Now: c.env.Now, Logger: c.env.Logger,
 	})
 	c.Imports = importer.New(importer.Config{
 		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Settings: sync.OnceValue(c.settingsImporter), Queues: c.Replication.Status, Leads: c.leadsSystem, Now: c.env.Now, Logger: c.env.Logger,
 	})
+}
+
+// replicationHold returns which changes for a site wait for an operator.
+func (c *Core) replicationHold(ctx context.Context, at string) (replicate.Hold, error) {
+	hold, err := c.Failover.Hold(ctx, at)
+	if err == nil && at == importer.SiteName {
+		hold.WriteBack, err = c.Imports.DefersWriteBack(ctx)
+	}
+	return hold, err
 }
 
 // openDestination returns a bucket at a site, for the kind of that site.

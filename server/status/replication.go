@@ -12,6 +12,8 @@ type Replication struct {
 	RemoteBucket string `json:"remote_bucket"`
 	Paused       bool   `json:"paused,omitempty"`     // all rules for the destination are disabled
 	WriteBack    bool   `json:"write_back,omitempty"` // the destination is the old store of an import
+	// Deferred means that the write-back waits for 'cairn import switched'. It counts as paused while it has changes.
+	Deferred bool `json:"deferred,omitempty"`
 
 	Pending      uint64  `json:"pending"`       // changes in the queues that have not failed
 	Failed       uint64  `json:"failed"`        // changes that have failed; they are retried

@@ -32,6 +32,9 @@ func (r *Replication) Differs() bool {
 
 // PausedText returns why a paused destination counts neither as complete nor as equal.
 func (r *Replication) PausedText() string {
+	if r.Deferred {
+		return fmt.Sprintf("new writes to bucket %s stay in cairn until you run 'cairn import switched'", r.Bucket)
+	}
 	return fmt.Sprintf("bucket %s does not replicate to %s, because its rules are disabled: enable one with PutBucketReplication", r.Bucket, r.Destination())
 }
 
@@ -40,6 +43,8 @@ const upToDateNew = "up to date (new objects)"
 
 func (r *Replication) state() string {
 	switch {
+	case r.Deferred:
+		return "not switched"
 	case r.Paused:
 		return "paused"
 	case r.Error != "":
@@ -110,6 +115,9 @@ func PrintReplication(w io.Writer, all []Replication) {
 
 // limits returns what the rules leave out on purpose. It needs no attention, but the table does not cover it.
 func (r *Replication) limits() (lines []string) {
+	if r.Deferred && r.Paused {
+		lines = append(lines, "New writes stay in cairn until you run 'cairn import switched'.")
+	}
 	if r.DisabledRules > 0 && !r.Paused {
 		lines = append(lines, fmt.Sprintf("Disabled rules: %d. Changes that only they select are not sent, and the table does not cover them.", r.DisabledRules))
 	}
@@ -126,6 +134,7 @@ func (r *Replication) limits() (lines []string) {
 func (r *Replication) problems() (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	switch {
+	case r.Deferred:
 	case r.Paused:
 		add("All rules for this destination are disabled, so new changes are neither sent nor queued. To continue, enable one with PutBucketReplication.")
 	case r.Error != "":

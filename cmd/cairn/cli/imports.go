@@ -20,12 +20,16 @@ type importCmd struct {
 	Plan     importPlanCmd     `cmd:"" effect:"reads" help:"Count what an import would bring, and list what it cannot."`
 	Start    importStartCmd    `cmd:"" effect:"changes" help:"Import users, buckets and objects from another S3 store."`
 	Status   importStatusCmd   `cmd:"" effect:"reads" help:"Show the progress of the import."`
-	Switched importSwitchedCmd `cmd:"" effect:"changes" help:"Declare that no client writes to the old store any more."`
+	Switched importSwitchedCmd `cmd:"" effect:"removes" help:"Declare that all clients use cairn, and send new writes to the old store."`
 	Compare  importCompareCmd  `cmd:"" effect:"reads" help:"Compare both stores without changing them."`
 	Finish   importFinishCmd   `cmd:"" effect:"removes" help:"Copy the rest, compare both stores, and end the import."`
 	Report   importReportCmd   `cmd:"" effect:"reads" help:"Show how the imported objects were verified."`
 	Cancel   importCancelCmd   `cmd:"" effect:"removes" help:"End the import without copying the rest."`
 }
+
+// writeBackEffect is what an operator chooses with 'cairn import switched'. Each text that names it supplies the subject.
+const writeBackEffect = "sends all that clients have written in cairn to the old store, where it overwrites objects and tags " +
+	"with the same keys"
 
 // oldStoreFlags describe an import.
 type oldStoreFlags struct {
@@ -34,7 +38,7 @@ type oldStoreFlags struct {
 	SecretFile  string   `name:"secret-key-file" required:"" placeholder:"FILE" help:"A text file with its secret key, or - for the standard input."`
 	Buckets     []string `name:"bucket" placeholder:"BUCKET" help:"Import only this bucket. Can be repeated. By default, all buckets."`
 	NoUsers     bool     `name:"no-users" help:"Do not import users, groups, policies and access keys."`
-	NoWriteBack bool     `name:"no-write-back" help:"Do not send new writes to the old store. If you go back to it, they are missing there."`
+	NoWriteBack bool     `name:"no-write-back" help:"Never send new writes to the old store. If you go back to it, they are missing there."`
 	CA          string   `name:"ca" placeholder:"FILE" help:"The certificate (PEM) of the authority that signed the old store's certificate. By default, the system's authorities."` //nolint:lll // a tag cannot be wrapped
 	Region      string   `name:"region" placeholder:"REGION" help:"The old store's region (default us-east-1)."`
 	NoTLS       bool     `name:"no-tls" help:"Allow an http:// endpoint. Anyone on the network can then read the objects and the users' secret keys."`
@@ -100,7 +104,7 @@ func (p *importPlanCmd) Run(ctx context.Context, d Deps) error {
 	if p.JSON {
 		err = printJSON(d.Stdout, plan)
 	} else {
-		printImportPlan(d.Stdout, plan)
+		printImportPlan(d.Stdout, plan, !o.NoWriteBack)
 	}
 	return cmp.Or(err, problemsCode(&plan.Problems))
 }
@@ -223,7 +227,7 @@ type importStartCmd struct {
 
 // Help is shown under the usage line.
 func (importStartCmd) Help() string {
-	return `Creates the users and buckets of the old store, and returns when clients can switch to cairn. cairn then copies the objects in the background, and reads those that it does not have yet from the old store. Until 'cairn import finish', new writes also go to the old store, so that you can go back. See docs/migration.md.
+	return `Creates the users and buckets of the old store, and returns when clients can switch to cairn. cairn then copies the objects in the background, and reads those that it does not have yet from the old store. It changes nothing in the old store until you run 'cairn import switched'. See docs/migration.md.
 
   cairn import start --endpoint https://minio.example.com:9000 --access-key KEY --secret-key-file minio.secret
 
@@ -259,7 +263,7 @@ type importStatusCmd struct {
 
 // Help is shown under the usage line.
 func (importStatusCmd) Help() string {
-	return `Any node reports for the whole store. With --wait, the exit code is 3 if some versions could not be copied.`
+	return `Any node reports for the whole store. With --wait, the exit code is 3 if some buckets or versions could not be copied.`
 }
 
 // isCopied reports whether the import has nothing left that it can copy.
@@ -283,21 +287,50 @@ func (c *importStatusCmd) Run(ctx context.Context, d Deps) error {
 	switch err := c.Wait.print(d, s); {
 	case err != nil || !c.Until:
 		return err
-	case s.Failed > 0 && !s.Phase.Ended():
+	case (s.Failed > 0 || len(s.Skipped) > 0) && !s.Phase.Ended():
 		return &codedError{code: ExitProblems}
 	}
 	return interrupted(s)
 }
 
 type importSwitchedCmd struct {
-	Flags adminFlags `embed:""`
+	yesFlag `embed:""`
+	Flags   adminFlags `embed:""`
 
 	messageFlag `embed:""`
+
+	startsWriteBack bool // showPlan sets it
+}
+
+// showPlan implements planner. The question is the whole plan.
+func (c *importSwitchedCmd) showPlan(ctx context.Context, d Deps) error {
+	client, err := c.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	s, err := admin.GetImport.Call(ctx, client, admin.None{})
+	if err != nil {
+		return explainImport(client, err)
+	}
+	c.startsWriteBack = s.Deferred
+	return nil
+}
+
+func (c *importSwitchedCmd) removal() string {
+	if !c.startsWriteBack {
+		return ""
+	}
+	return "This " + writeBackEffect + ". If this is only a rehearsal, first repeat the start of the import with --no-write-back."
 }
 
 // Help is shown under the usage line.
 func (importSwitchedCmd) Help() string {
-	return `Until then, cairn checks the old store for changes before it responds to a request, which makes requests slower. Afterwards, cairn lists the old store once more and stops checking. Later changes there appear only in the report, unless you finish with --merge-late. Only changes of tags and locks have no date: that last listing still follows them.`
+	return `Until then, cairn checks the old store for changes before it responds to a request, which makes requests slower. Afterwards, cairn lists the old store once more and stops checking. Later changes there appear only in the report, unless you finish with --merge-late. Only changes of tags and locks have no date: that last listing still follows them.
+
+Unless the import has --no-write-back, the command also starts the write-back, so that you can go back. That ` +
+		writeBackEffect + "."
 }
 
 // Run is called by kong.
@@ -309,7 +342,11 @@ func (c *importSwitchedCmd) Run(ctx context.Context, d Deps) error {
 	if err := admin.MarkImportSwitched.Call(ctx, client, admin.None{}); err != nil {
 		return explainImport(client, err)
 	}
-	_, err = fmt.Fprintln(d.Stdout, "recorded that all clients have switched: when you no longer need to go back, run 'cairn import finish'")
+	text := "recorded that all clients have switched: when you no longer need to go back, run 'cairn import finish'"
+	if c.startsWriteBack {
+		text += ". Until then, cairn " + writeBackEffect
+	}
+	_, err = fmt.Fprintln(d.Stdout, text)
 	return err
 }
 
@@ -328,7 +365,7 @@ type importFinishCmd struct {
 func (importFinishCmd) Help() string {
 	return `Waits until everything is copied, compares both stores, and prints the report. Then cairn no longer uses the old store, and applies the imported lifecycle rules.
 
-If the comparison finds problems, the import continues, and the exit code is 3. In any case, the command implies 'cairn import switched'. To see the report first, run 'cairn import compare'.`
+If the comparison finds problems, the import continues, and the exit code is 3. In any case, the command implies 'cairn import switched', but it does not start the write-back. To see the report first, run 'cairn import compare'.`
 }
 
 func (c *importFinishCmd) removal() string {
@@ -428,7 +465,9 @@ type importCancelCmd struct {
 
 // Help is shown under the usage line.
 func (importCancelCmd) Help() string {
-	return `To go back to the old store, first point your clients at it, and wait until 'cairn import status' shows that it has all new writes.`
+	return `Before 'cairn import switched', this ends a rehearsal, and leaves the old store as it was.
+
+To go back with the new writes, first point your clients at the old store, and run 'cairn import switched' if you have not yet. Then wait until 'cairn import status' shows that the old store has all new writes.`
 }
 
 func (*importCancelCmd) removal() string {

@@ -96,14 +96,33 @@ func printOmitted(w io.Writer, sentences string) {
 	}
 }
 
-func printImportPlan(w io.Writer, p *importer.Plan) {
+// printPublicBuckets names all public buckets, even those for which the table has no room.
+func printPublicBuckets(w io.Writer, buckets []importer.BucketPlan) {
+	var names []string
+	for _, b := range buckets {
+		if b.Public {
+			names = append(names, b.Name)
+		}
+	}
+	if len(names) > 0 {
+		terminal.Fprintf(w, "\nThese buckets will be public, as they are in the old store: %s.\n", strings.Join(names, ", "))
+	}
+}
+
+func printImportPlan(w io.Writer, p *importer.Plan, writeBack bool) {
 	terminal.Fprintf(w, "The import from the old store (%s) includes %s with %s.\n", p.Product, count(len(p.Buckets), "bucket"), versions(p.Total))
 	printRows(w, "BUCKET|VERSIONS|SIZE|DELETE MARKERS", p.Buckets, 0, func(b *importer.BucketPlan) []any {
 		return []any{b.Name, b.Versions, status.Bytes(b.Bytes), b.Markers}
 	})
+	printPublicBuckets(w, p.Buckets)
 	printImportNotes(w, &p.Notes)
 	printImportProblems(w, &p.Problems)
 	printOmitted(w, p.LeftOut)
+	if writeBack {
+		fmt.Fprintln(w, "\nThe import changes nothing in the old store until you run 'cairn import switched', which "+writeBackEffect+".")
+	} else {
+		fmt.Fprintln(w, "\nThe import changes nothing in the old store.")
+	}
 	fmt.Fprintln(w, "\nNothing was changed. To begin, repeat the command with start instead of plan.")
 }
 
@@ -159,12 +178,16 @@ func printImportStatus(w io.Writer, s *importer.Status) {
 	line(s.Doing != "", "now", s.Doing)
 	line(s.Phase != importer.Preparing && s.Phase != importer.Canceled, "copied", formatCopied(s.Listed, s.Left))
 	line(active && s.Left.Versions > 0, "speed", importSpeed(s))
-	line(active && s.Failed > 0, "FAILED", count(int(s.Failed), "version")+"; cairn retries them")
+	line(active && s.Failed > 0, "FAILED", count(int(s.Failed), "version")+"; cairn retries them, and 'cairn import compare' lists them")
+	line(active && s.Failed > 0 && s.FirstFailure != "", "such as", s.FirstFailure)
+	line(len(s.Skipped) > 0, "SKIPPED", count(len(s.Skipped), "bucket")+": "+strings.Join(s.Skipped, ", "))
 	line(s.Problems > 0, "PROBLEMS", fmt.Sprintf("%d: see 'cairn import report'", s.Problems))
 	line(active && !s.WriteBack, "new writes", "stay in cairn only")
-	line(active && s.WriteBack && s.Unsent == 0, "new writes", "the old store has all")
-	line(active && s.WriteBack && s.Unsent > 0, "new writes", fmt.Sprintf("%d not in the old store yet", s.Unsent))
-	line(s.Phase == importer.Canceled && s.Unsent > 0, "NOT SENT", count(int(s.Unsent), "new write")+" had not reached the old store: copy these objects from cairn yourself")
+	line(s.Deferred, "new writes", fmt.Sprintf("stay in cairn until 'cairn import switched' (%d so far)", s.Unsent))
+	sending := active && s.WriteBack && !s.Deferred
+	line(sending && s.Unsent == 0, "new writes", "the old store has all")
+	line(sending && s.Unsent > 0, "new writes", fmt.Sprintf("%d not in the old store yet", s.Unsent))
+	line(s.Phase == importer.Canceled && s.Unsent > 0, "NOT SENT", count(int(s.Unsent), "new write")+" had not reached the old store: if you need these objects, copy them from cairn")
 	_ = t.Flush() // see output
 	if active {
 		printRows(w, "BUCKET|LISTED|COPIED", s.Buckets, 0, func(b *importer.BucketStatus) []any {
@@ -181,6 +204,9 @@ func nextImportStep(s *importer.Status) string {
 	switch {
 	case s.Phase == importer.Preparing:
 		return "Do not switch clients yet: cairn is creating users and buckets."
+	case s.Phase == importer.Running && !s.Switched && s.Deferred:
+		return "Point your clients at cairn now. When none writes to the old store any more, run 'cairn import switched'.\n" +
+			"That " + writeBackEffect + "."
 	case s.Phase == importer.Running && !s.Switched:
 		return "Point your clients at cairn now. When none writes to the old store any more, run 'cairn import switched'."
 	case s.Phase == importer.Running:

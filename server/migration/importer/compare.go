@@ -110,7 +110,9 @@ func (s *Service) compareAll(ctx context.Context, j *job, compare func(*bucketRo
 		report.Limits = append(report.Limits, noID)
 	}
 	for _, row := range begun {
-		others = append(others, row.Name)
+		if row.Skipped == "" {
+			others = append(others, row.Name)
+		}
 	}
 	report.LeftOut, err = src.leftOut(ctx, others, proven)
 	return report, err
@@ -358,15 +360,17 @@ func (c *comparison) compareKnown(ctx context.Context, src *source, e *entry, ro
 		return "", "", nil
 	case rangestate.Remote(row):
 		found.NotCopied.add(e.size)
+		failure := row.Origin.Failure
+		unknown := &metapb.CopyFailure{Kind: ProblemMissing, Why: "its data has not been copied yet"}
+		if c.copies != nil {
+			last := c.copies.failures[copyID{c.bucket.ID, storage.Key(e.key), row.Seq}]
+			found.unsettled = last == nil && len(c.copies.failures) < failuresKept
+			failure = cmp.Or(last, failure)
+			unknown = &metapb.CopyFailure{Kind: ProblemUnreadable, Why: "it could not be copied"}
+		}
+		failure = cmp.Or(failure, unknown)
 		kind, why = e.listedProblem(src)
-		if c.copies == nil {
-			return cmp.Or(kind, ProblemMissing), cmp.Or(why, "its data has not been copied yet"), nil
-		}
-		id := copyID{c.bucket.ID, storage.Key(e.key), row.Seq}
-		if found.unsettled = c.copies.why[id] == nil && len(c.copies.why) < failuresKept; kind == "" {
-			kind, why = c.copies.problemOf(id)
-		}
-		return kind, why, nil
+		return cmp.Or(kind, failure.Kind), cmp.Or(why, failure.Why), nil
 	}
 	if e.reported == nil || propertiesOutdated(row, e.reported) || hasPropertyConflict(row, e.reported) {
 		if kind, why, err = c.compareProperties(ctx, src, e, row, found); err != nil {

@@ -1,9 +1,9 @@
 package importer
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"net/http"
+	"fmt"
 	"sync"
 	"time"
 
@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -24,7 +23,7 @@ const (
 	copyWeight   = 48
 	largeWeight  = 6
 	weightBytes  = 1 << 20
-	copyPauseMax = 10 * time.Minute // between two attempts to copy versions that have failed
+	copyPauseMax = 10 * time.Minute // between two looks at versions that have failed
 	roundsMax    = 6                // of attempts for an end of the import
 	failuresKept = 4 * ProblemsMax
 )
@@ -34,8 +33,23 @@ type copyRound struct {
 	mu        sync.Mutex
 	copied    int64
 	failed    int64
-	temporary bool             // another attempt may help with some of those
-	why       map[copyID]error // for up to failuresKept of them
+	temporary bool                           // another attempt may help with some of those
+	failures  map[copyID]*metapb.CopyFailure // of up to failuresKept of them
+	first     string                         // names one of them, with the reason
+}
+
+// addFailure counts a version that is not copied.
+func (r *copyRound) addFailure(b *objects.Bucket, v *metapb.KeyedRow, f *metapb.CopyFailure, temporary bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failed++
+	r.temporary = r.temporary || temporary
+	if r.first == "" {
+		r.first = fmt.Sprintf("%s/%q: %s", b.Name, v.Key, f.Why)
+	}
+	if len(r.failures) < failuresKept {
+		r.failures[copyID{b.ID, storage.Key(v.Key), v.Row.Seq}] = f
+	}
 }
 
 // copyLoop copies versions as passes find them, until ctx ends.
@@ -56,26 +70,32 @@ func (w *jobRunner) copyLoop(ctx context.Context) error {
 	}
 }
 
-// copyAll tries once to copy every version that has no data yet.
+// copyAll tries once to copy every version that has no data yet, and is due. An inaccessible bucket does not stop the others.
 func (w *jobRunner) copyAll(ctx context.Context) (*copyRound, error) {
-	r := &copyRound{why: map[copyID]error{}}
+	r := &copyRound{failures: map[copyID]*metapb.CopyFailure{}}
 	left, err := w.countUncopied(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
 	buckets, err := w.importingBuckets(ctx)
-	for i := 0; i < len(buckets) && err == nil; i++ {
-		if left[buckets[i].ID].Versions != 0 {
-			err = w.copyBucket(ctx, buckets[i], r)
-		}
-	}
 	if err != nil {
 		return nil, err
 	}
+	var inaccessible error
+	for _, b := range buckets {
+		if left[b.ID].Versions == 0 {
+			continue
+		}
+		if err := w.copyBucket(ctx, b, r); whyInaccessible(err) != "" {
+			inaccessible = err
+		} else if err != nil {
+			return nil, err
+		}
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.progress.Failed = r.failed
-	return r, nil
+	w.progress.Failed, w.progress.FirstFailure = r.failed, r.first
+	return r, inaccessible
 }
 
 // copyBucket is copyAll for one bucket.
@@ -84,6 +104,10 @@ func (w *jobRunner) copyBucket(ctx context.Context, b *objects.Bucket, r *copyRo
 	copies, ctx := errgroup.WithContext(ctx)
 	capacity := semaphore.NewWeighted(copyWeight)
 	err := w.eachRemote(ctx, b, func(v *metapb.KeyedRow) error {
+		if last := v.Row.Origin.Failure; !w.isDue(last) {
+			r.addFailure(b, v, last, !last.Refused)
+			return nil
+		}
 		weight := min(1+int64(v.Row.Size/weightBytes), largeWeight)
 		if err := capacity.Acquire(ctx, weight); err != nil {
 			return err
@@ -94,43 +118,36 @@ func (w *jobRunner) copyBucket(ctx context.Context, b *objects.Bucket, r *copyRo
 		})
 		return nil
 	})
-	return errors.Join(copies.Wait(), err)
+	return cmp.Or(copies.Wait(), err)
 }
 
 // copyOne copies a version, and records in r if that fails for a reason of its own. While either store as a whole
 // fails, it waits.
 func (w *jobRunner) copyOne(ctx context.Context, b *objects.Bucket, v *metapb.KeyedRow, r *copyRound) error {
 	var failure error
-	err := w.retryStep(ctx, func(ctx context.Context) error {
+	err := w.retryPage(ctx, func(ctx context.Context) error {
 		switch failure = w.copy(ctx, b, storage.Key(v.Key), v.Row, nil); {
-		case failure == nil, errs.Is(failure, errs.InvalidRequest), errs.Is(failure, errs.InvalidState), client.HasStatus(failure, http.StatusBadRequest):
+		case failure == nil, errs.Is(failure, errs.InvalidRequest), errs.Is(failure, errs.InvalidState), isArchived(failure):
 			return nil
 		case !isSourceError(failure):
 			return failure
 		}
 		src, err := w.source(ctx)
 		if err == nil {
-			err = src.checkReachable(ctx, b.Name)
+			err = src.confirmReachable(ctx, b.Name)
 		}
-		if bucketGone(err) {
-			return nil
-		}
-		return err
+		return aboutBucket(b.Name, err)
 	})
-	if err != nil {
+	if err != nil && !bucketGone(err) {
 		return err
 	}
-	w.succeeded()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if failure == nil {
-		r.copied++
+	if failure != nil {
+		r.addFailure(b, v, w.recordFailure(ctx, b, v, failure), isTemporary(failure))
 		return nil
 	}
-	r.failed, r.temporary = r.failed+1, r.temporary || isTemporary(failure)
-	if len(r.why) < failuresKept {
-		r.why[copyID{b.ID, storage.Key(v.Key), v.Row.Seq}] = failure
-	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.copied++
 	return nil
 }
 
@@ -145,20 +162,4 @@ func (w *jobRunner) copyRemaining(ctx context.Context) (*copyRound, error) {
 			retry.Sleep(ctx, waitMin)
 		}
 	}
-}
-
-// problemOf returns why a version was not copied.
-func (r *copyRound) problemOf(id copyID) (kind, why string) {
-	err := r.why[id]
-	switch e := client.AsError(err); {
-	case err == nil:
-		return ProblemUnreadable, "it could not be copied"
-	case needsKey(err):
-		return ProblemCustomerKey, whyCustomerKey
-	case e != nil && e.Code == "InvalidObjectState":
-		return ProblemUnreadable, whyArchived
-	case e == nil && isSourceError(err):
-		return ProblemUnreadable, ofOldStore(err)
-	}
-	return ProblemUnreadable, explain(err)
 }

@@ -6,10 +6,10 @@
 //
 // Until the operator says that all clients have switched, some may still write to the old store. So every request first
 // looks there for its key, or for its page of a listing (lookup.go). Data that has not been copied is read from the old
-// store, and copied next. New writes go back to the old store by a replication rule, with a guard that checks
-// each of them (writeback.go).
+// store, and copied next. New writes wait in the queue of a replication rule, so the old store stays unchanged.
 //
-// After that, one last pass imports what was written before the cutoff. Later changes in the old store are reported,
+// The same command lets the queue send, through a guard that checks each write (writebackconsent.go, writeback.go).
+// One last pass imports what was written before the cutoff. Later changes in the old store are reported,
 // and merged only on request. The report comes from a comparison that changes nothing (compare.go). It does not trust
 // the listing that the passes use, and checks it against other sources (crosscheck.go).
 //
@@ -19,6 +19,7 @@
 // The state of an import is in the system group (package rows):
 //
 //	import/job           job: what the operator has asked for, and the phase
+//	import/consent       consentRow: the write-back may send
 //	import/progress      progress, for the status
 //	import/notes         Notes on users and settings
 //	import/report        Report, without its buckets and problems

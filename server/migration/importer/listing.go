@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/url"
@@ -41,6 +40,7 @@ type query struct {
 	max                       int
 	metadata                  bool // include entry.reported, if the store can
 	objects                   bool // list the current objects instead of the versions
+	recheck                   bool // ask for versions even if the bucket had none
 }
 
 // page is the result of a query.
@@ -62,9 +62,10 @@ func (p *page) last() (last string) {
 	return last
 }
 
-// list returns a page of versions. A store without versions lists its objects instead.
+// list returns a page of versions. A bucket without versions lists its objects instead.
 func (src *source) list(ctx context.Context, q query) (*page, error) {
-	plain := q.objects || src.noVersions.Load()
+	unversioned := &src.traitsOf(q.bucket).unversioned
+	plain := q.objects || unversioned.Load() && !q.recheck
 	q.metadata = q.metadata && src.product == settings.MinIO
 	p, doc := &page{listedMS: src.nowMS()}, &client.ListResult{}
 	list := client.ListQuery{
@@ -77,14 +78,16 @@ func (src *source) list(ctx context.Context, q query) (*page, error) {
 		q.metadata = false
 		return src.list(ctx, q)
 	case !plain && (isUnsupported(err) || err == nil && doc.XMLName.Local == "ListBucketResult"):
-		// With a store that has versions, its objects would pass for null versions, and the others for deleted.
-		if state, failed := src.versioning(ctx, q.bucket); failed != nil || state != metapb.Versioning_VERSIONING_NEVER || src.product == settings.MinIO {
-			return nil, cmp.Or(failed, err, wrapSourceError(&malformedError{errors.New("it lists no versions")}))
+		if err := src.checkUnversioned(ctx, q.bucket, doc, err); err != nil {
+			return nil, err
 		}
-		src.noVersions.Store(true)
+		unversioned.Store(true)
+		q.recheck = false
 		return src.list(ctx, q)
 	case err != nil:
 		return nil, err
+	case !plain:
+		unversioned.Store(false)
 	}
 	if err := p.fill(doc, list); err != nil {
 		return nil, sourceError{&malformedError{err}}

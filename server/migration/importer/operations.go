@@ -72,7 +72,7 @@ func (s *Service) inspect(ctx context.Context, src *source, wanted []string) (na
 		if err := src.checkReachable(ctx, name); client.HasStatus(err, http.StatusNotFound) {
 			return nil, invalid("the old store has no bucket %q", name)
 		} else if err != nil {
-			return nil, err
+			return nil, aboutBucket(name, err)
 		}
 	}
 	store := src.link.StoreID(ctx)
@@ -116,6 +116,9 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 	if err := s.mayImportAgain(ctx, names); err != nil {
 		return err
 	}
+	if names, err = src.accessibleBuckets(ctx, names); err != nil { // the import names the others
+		return explainOptions(err)
+	}
 	if i := slices.IndexFunc(names, func(name string) bool { return src.hidesLocks(ctx, name) }); i >= 0 {
 		return invalid("the credentials cannot read the retentions and legal holds in the bucket %q, which would be lost: use the root credentials of the old store", names[i])
 	}
@@ -143,6 +146,11 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 			return err
 		}
 	}
+	if o.NoWriteBack || last.lacks(o.Buckets) { // the operator has not chosen it for the import that follows
+		if err := s.deferWriteBack(ctx); err != nil {
+			return err
+		}
+	}
 	if err := s.cfg.Sites.Put(ctx, at, true); err != nil {
 		return err
 	}
@@ -153,14 +161,13 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 		if j.Generation == 0 || j.Phase.Ended() {
 			*j = job{Generation: j.Generation, Store: s.storeNumber(j, src), StartedMS: src.nowMS(), Started: s.cfg.Now().UTC().Truncate(time.Second)}
 		}
-		if len(j.Buckets) > 0 && (len(o.Buckets) == 0 || slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(j.Buckets, name) })) {
+		if j.lacks(o.Buckets) {
 			j.Switched, j.CutoffMS = false, 0 // the clients of the added buckets still have to switch
 		}
-		j.Phase, j.Endpoint, j.Product, j.Users, j.WriteBack, j.Buckets = Preparing, at.Endpoint, src.product, !o.NoUsers, !o.NoWriteBack, nil
+		j.Phase, j.Endpoint, j.Product, j.Users, j.WriteBack = Preparing, at.Endpoint, src.product, !o.NoUsers, !o.NoWriteBack
 		j.StoreID, j.Creator = cmp.Or(j.StoreID, src.id), o.Creator
-		if len(o.Buckets) > 0 {
-			j.Buckets = names
-		}
+		j.RetryMS = s.cfg.Meta.NowMS()
+		j.Buckets = slices.Compact(slices.Sorted(slices.Values(o.Buckets)))
 		return true, nil
 	})
 }
@@ -269,10 +276,15 @@ func (s *Service) Switched(ctx context.Context) error {
 		cutoffMS = j.CutoffMS
 		return !was, nil
 	})
-	if err == nil { // everything that is written after the response is late
-		retry.Sleep(ctx, time.Duration(min(cutoffMS-s.cfg.Meta.NowMS(), 2*skewMinMS))*time.Millisecond)
+	if err != nil {
+		return err
 	}
-	return err
+	if err := s.allowWriteBack(ctx); err != nil {
+		return err
+	}
+	// Everything that is written after the response is late.
+	retry.Sleep(ctx, time.Duration(min(cutoffMS-s.cfg.Meta.NowMS(), 2*skewMinMS))*time.Millisecond)
+	return nil
 }
 
 // Finish implements Operations.
@@ -291,7 +303,7 @@ func (s *Service) Finish(ctx context.Context, o FinishOptions) error {
 			return false, nil
 		}
 		j.switchOver(s.cfg.Meta.NowMS())
-		j.Phase, j.Finish = Finishing, o
+		j.Phase, j.Finish, j.RetryMS = Finishing, o, s.cfg.Meta.NowMS()
 		return true, nil
 	})
 }

@@ -23,10 +23,22 @@ const (
 
 // listLoop runs passes over all buckets, until one that began after all clients had switched is complete.
 func (w *jobRunner) listLoop(ctx context.Context) error {
+	resume := func() {} // ends the wait for an inaccessible bucket, which lasts through the passes over the others
+	defer func() { resume() }()
 	for {
 		began := time.Now()
-		if err := w.listAll(ctx); err != nil || w.job.Switched {
+		err := w.listAll(ctx)
+		resume()
+		resume = func() {}
+		switch {
+		case whyInaccessible(err) != "":
+			resume = w.setWaiting(err)
+		case err != nil:
 			return err
+		default:
+			if w.succeeded(); w.job.Switched {
+				return nil
+			}
 		}
 		if !retry.Sleep(ctx, max(pauseMin, 9*time.Since(began))) {
 			return ctx.Err()
@@ -34,7 +46,8 @@ func (w *jobRunner) listLoop(ctx context.Context) error {
 	}
 }
 
-// listAll runs a pass over each bucket that has not had its last one, first over those that never had one.
+// listAll runs a pass over each bucket that has not had its last one, first over those that never had one. An
+// inaccessible bucket does not stop the others.
 func (w *jobRunner) listAll(ctx context.Context) error {
 	src, err := w.confirmedSource(ctx)
 	if err != nil {
@@ -47,16 +60,19 @@ func (w *jobRunner) listAll(ctx context.Context) error {
 	w.succeeded()
 	begun = slices.DeleteFunc(begun, func(b *bucketRow) bool { return b.Skipped != "" })
 	slices.SortStableFunc(begun, func(a, b *bucketRow) int { return int(min(a.Listed.Versions, 1) - min(b.Listed.Versions, 1)) })
+	var inaccessible error
 	for _, row := range begun {
 		b, err := w.syncBucketState(ctx, src, row.Name, false)
 		if err == nil && shared(b) {
 			err = w.pass(ctx, b, row)
 		}
-		if err != nil && !bucketGone(err) { // the comparison reports that
+		if err = aboutBucket(row.Name, err); whyInaccessible(err) != "" {
+			inaccessible = err
+		} else if err != nil && !bucketGone(err) { // the comparison reports that
 			return err
 		}
 	}
-	return nil
+	return inaccessible
 }
 
 // followDeletes looks for the last deletes of clients, just before they count as switched. Deletes have no date, so
@@ -78,11 +94,11 @@ func (s *Service) followDeletes(ctx context.Context) {
 	}
 }
 
-// retryPage is persist for a step that concerns a bucket. It gives up if one of the stores no longer has that.
+// retryPage is retryStep for a step that concerns a bucket. It gives up if that is gone or inaccessible.
 func (w *jobRunner) retryPage(ctx context.Context, step func(context.Context) error) error {
 	var gone error
 	err := w.retryStep(ctx, func(ctx context.Context) (err error) {
-		if err = step(ctx); bucketGone(err) {
+		if err = step(ctx); bucketGone(err) || whyInaccessible(err) != "" {
 			gone, err = err, nil
 		}
 		return err
@@ -197,9 +213,10 @@ func (p *scan) next(ctx context.Context) (*merge, error) {
 	if err != nil {
 		return nil, err
 	}
-	page, err := src.list(ctx, query{bucket: p.bucket.Name, after: p.at.After, max: pageMax, metadata: p.metadata})
+	first := p.at.After == position{}
+	page, err := src.list(ctx, query{bucket: p.bucket.Name, after: p.at.After, max: pageMax, metadata: p.metadata, recheck: first})
 	if err != nil {
-		return nil, err
+		return nil, aboutBucket(p.bucket.Name, err)
 	}
 	m := p.s.newMerge(src, p.bucket, page, 0)
 	if len(page.entries) > 0 && page.entries[0].key == p.at.Key {

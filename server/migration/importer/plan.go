@@ -27,7 +27,11 @@ func (s *Service) Plan(ctx context.Context, o Options, progress func(Count)) (*P
 		err = s.planBucket(ctx, src, names[i], p, progress)
 	}
 	if err == nil {
-		p.LeftOut, err = src.leftOut(ctx, names, src.id != "")
+		var included []string
+		for _, b := range p.Buckets {
+			included = append(included, b.Name)
+		}
+		p.LeftOut, err = src.leftOut(ctx, included, src.id != "")
 	}
 	if isSourceError(err) {
 		err = explainOptions(err)
@@ -79,6 +83,15 @@ func (s *Service) noteBucketSettings(ctx context.Context, src *source, name stri
 		notes.add(settings.Item{Kind: settings.KindBucket, Name: name, Outcome: settings.Skipped, Why: why})
 		return nil, why, false, nil
 	}
+	if b.Import == nil {
+		err := src.checkAccessible(ctx, name)
+		if why := whyInaccessible(err); why != "" {
+			notes.add(settings.Item{Kind: settings.KindBucket, Name: name, Outcome: settings.Skipped, Why: why})
+			return nil, why, false, nil
+		} else if err != nil {
+			return nil, "", false, err
+		}
+	}
 	if exposes, err := s.wouldExpose(ctx, src, name); err != nil {
 		return nil, "", false, err
 	} else if exposes {
@@ -117,7 +130,7 @@ func (s *Service) planBucket(ctx context.Context, src *source, name string, plan
 	if src.getXML(ctx, &site.Request{Bucket: name, Query: "max-uploads=1&uploads="}, &uploads) == nil && len(uploads.Upload) > 0 {
 		plan.Notes.add(settings.Item{Kind: "multipart uploads", Name: name, Outcome: settings.Skipped, Why: "uploads that are in progress when their client switches must be started again"})
 	}
-	b, tried := BucketPlan{Name: name}, false
+	b, tried := BucketPlan{Name: name, Public: settings.MakesPublic(items)}, false
 	for q := (query{bucket: name, max: pageMax, metadata: true}); ; {
 		p, err := src.list(ctx, q)
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -42,12 +43,11 @@ type source struct {
 	identity identity
 	nowMS    func() int64
 
-	skewMS     atomic.Int64              // how far its clock is ahead
-	cutoffMS   atomic.Int64              // see job
-	switched   atomic.Bool               // see job
-	noVersions atomic.Bool               // it cannot list versions
-	noTags     atomic.Bool               // it has no tags
-	failed     atomic.Pointer[time.Time] // when a request last found it unreachable
+	skewMS   atomic.Int64              // how far its clock is ahead
+	cutoffMS atomic.Int64              // see job
+	switched atomic.Bool               // see job
+	traits   sync.Map                  // *traits by bucket
+	failed   atomic.Pointer[time.Time] // when a request last found it unreachable
 }
 
 func newSource(link *site.Link, product string, nowMS func() int64) *source {
@@ -207,7 +207,7 @@ type versionRef struct {
 // refOf returns the name of an imported version in the old store.
 func (src *source) refOf(bucket, key string, row *metapb.ObjectRow) versionRef {
 	r := versionRef{bucket, key, row.Origin.VersionId}
-	if row.NullVersion && !src.noVersions.Load() {
+	if row.NullVersion && !src.traitsOf(bucket).unversioned.Load() {
 		r.id = "null"
 	}
 	return r
@@ -361,7 +361,7 @@ func (src *source) tags(ctx context.Context, a *objectResponse) (tags []*metapb.
 	count := a.header.Get("X-Amz-Tagging-Count")
 	// Other stores may leave out the count although there are tags.
 	counts := src.product == settings.MinIO || src.product == settings.AWS || strings.HasPrefix(a.header.Get("Server"), "cairn")
-	if count == "0" || count == "" && (counts || src.noTags.Load()) {
+	if count == "0" || count == "" && (counts || src.traitsOf(a.bucket).untagged.Load()) {
 		return nil, nil
 	}
 	var doc struct {
@@ -381,7 +381,7 @@ func (src *source) tags(ctx context.Context, a *objectResponse) (tags []*metapb.
 		return nil, nil
 	}
 	if count == "" && isUnsupported(err) {
-		src.noTags.Store(true)
+		src.traitsOf(a.bucket).untagged.Store(true)
 		return nil, nil
 	}
 	for _, t := range doc.Tags {
@@ -403,7 +403,7 @@ func explain(err error) string {
 	switch e := client.AsError(err); {
 	case !isSourceError(err):
 		return err.Error()
-	case isMalformed(err), isReplaced(err):
+	case isMalformed(err), isReplaced(err), whyInaccessible(err) != "":
 	case e == nil:
 		return "the connection to the old store fails: " + ofOldStore(err)
 	case e.Code == "RequestTimeTooSkewed":

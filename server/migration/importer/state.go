@@ -57,6 +57,14 @@ type job struct {
 	Unsent int64 `json:"unsent,omitempty" since:"4"`
 	// Creator is Options.Creator of the last start.
 	Creator string `json:"creator,omitempty" since:"5"`
+	// RetryMS is the range time of the last start or finish. After these commands, all failed copies get another attempt.
+	RetryMS int64 `json:"retry_ms,omitempty" since:"7"`
+}
+
+// lacks reports whether an import of these buckets, or of all if there are none, includes more than the job.
+func (j *job) lacks(buckets []string) bool {
+	isNew := func(name string) bool { return !slices.Contains(j.Buckets, name) }
+	return len(j.Buckets) > 0 && (len(buckets) == 0 || slices.ContainsFunc(buckets, isNew))
 }
 
 // switchOver records that all clients have switched at a range time. Their last writes may be dated a little later,
@@ -74,6 +82,7 @@ type progress struct {
 	Error          string    `json:"error,omitempty"`
 	ErrorSince     time.Time `json:"error_since,omitzero"`
 	Failed         int64     `json:"failed,omitempty"`
+	FirstFailure   string    `json:"first_failure,omitempty" since:"7"`
 	PerSecond      float64   `json:"per_second,omitempty"`
 	BytesPerSecond float64   `json:"bytes_per_second,omitempty"`
 }

@@ -57,7 +57,13 @@ func (s *Service) addProgress(ctx context.Context, out *Status) error {
 	}
 	if p != nil {
 		out.Doing, out.Error, out.ErrorSince, out.Failed, out.PerSecond, out.BytesPerSecond = p.Doing, p.Error, p.ErrorSince, p.Failed, p.PerSecond, p.BytesPerSecond
+		out.FirstFailure = p.FirstFailure
 	}
+	deferred, err := s.DefersWriteBack(ctx)
+	if err != nil {
+		return err
+	}
+	out.Deferred = out.WriteBack && deferred
 	unsent, err := s.countUnsent(ctx)
 	out.Unsent = max(out.Unsent, unsent)
 	return err
@@ -81,6 +87,7 @@ func (s *Service) addBuckets(ctx context.Context, out *Status, left map[storage.
 	}
 	for _, row := range begun {
 		if row.Skipped != "" {
+			out.Skipped = append(out.Skipped, row.Name)
 			continue
 		}
 		b, err := s.cfg.Objects.ImportedBucket(ctx, row.Name)

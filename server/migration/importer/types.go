@@ -22,12 +22,13 @@ type Operations interface {
 	Status(ctx context.Context) (*Status, error)
 	// Switched records that no client writes to the old store any more. After one more pass, requests no longer look there
 	// for changes. What is written there after Switched has returned is imported only with FinishOptions.MergeLate.
+	// Only this call starts the write-back, which replaces objects in the old store.
 	Switched(ctx context.Context) error
 	// Compare compares the stores as Finish does, and changes nothing. progress, if not nil, is called with the totals so
 	// far.
 	Compare(ctx context.Context, progress func(Count)) (*Report, error)
-	// Finish implies Switched and returns within seconds. When everything is copied, the stores are compared. Then the
-	// phase becomes Finished, or Blocked if there are problems that o does not accept.
+	// Finish implies Switched, without its write-back, and returns within seconds. When everything is copied, the stores are
+	// compared. Then the phase becomes Finished, or Blocked if there are problems that o does not accept.
 	Finish(ctx context.Context, o FinishOptions) error
 	// Report returns the result of the last comparison. NotFound: there is none yet.
 	Report(ctx context.Context) (*Report, error)
@@ -100,6 +101,7 @@ type BucketPlan struct {
 	Name string `json:"name"`
 	Count
 	Markers int64 `json:"delete_markers"`
+	Public  bool  `json:"public,omitempty"` // its imported policy or ACL admits everyone
 }
 
 // Phase is how far an import has come.
@@ -129,6 +131,8 @@ type Status struct {
 	Switched  bool      `json:"switched"`
 	WriteBack bool      `json:"write_back"`
 	Doing     string    `json:"doing,omitempty"` // for people, such as "listing photos"
+	// Deferred means that the write-back waits for Switched, so the old store is unchanged.
+	Deferred bool `json:"write_back_deferred,omitempty"`
 
 	// Error is why the import waits, since ErrorSince; "": it does not. It continues without help when the cause is gone.
 	Error      string    `json:"error,omitempty"`
@@ -141,6 +145,10 @@ type Status struct {
 	PerSecond      float64 `json:"versions_per_second"`
 	Unsent         int64   `json:"unsent"`   // new writes that the old store does not have yet, or lacked at Cancel
 	Problems       int64   `json:"problems"` // in the last report
+	// FirstFailure names one of the failed versions, with the reason.
+	FirstFailure string `json:"first_failure,omitempty"`
+	// Skipped names the buckets that the import cannot bring. Notes has the reasons.
+	Skipped []string `json:"skipped_buckets,omitempty"`
 
 	Buckets []BucketStatus `json:"buckets"`
 	Notes   Notes          `json:"notes"`

@@ -75,7 +75,7 @@ func (c *comparison) compareCopy(ctx context.Context, src *source, key string, r
 		return "", "", nil
 	case err != nil:
 		why = "its copy in the old store cannot be compared: " + explain(err)
-	case src.copyHasChanged(row, reported, allSent):
+	case src.copyHasChanged(c.row.Name, row, reported, allSent):
 		why = "it was written in cairn, and its copy in the old store has other tags or locks: make them equal"
 	default:
 		return "", "", nil
@@ -92,12 +92,12 @@ func (c *comparison) compareCopy(ctx context.Context, src *source, key string, r
 
 // copyHasChanged reports whether a copy has other tags or locks than its original. Unless all changes of clients have
 // been sent, it ignores the properties that they have changed.
-func (src *source) copyHasChanged(row *metapb.ObjectRow, reported *metapb.Attributes, allSent bool) bool {
+func (src *source) copyHasChanged(bucket string, row *metapb.ObjectRow, reported *metapb.Attributes, allSent bool) bool {
 	here, there := rangestate.PropertiesOf(row.Attributes), rangestate.PropertiesOf(reported)
 	for i, changed := range rangestate.ChangedByClients(row) {
 		switch {
 		case here[i] == there[i], changed && !allSent:
-		case i == rangestate.PropertyTags && src.noTags.Load():
+		case i == rangestate.PropertyTags && src.traitsOf(bucket).untagged.Load():
 		case i == rangestate.PropertyRetention && !src.retainsLonger(reported, row.Attributes): // an expired one is not sent
 		default:
 			return true

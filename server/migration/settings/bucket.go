@@ -23,11 +23,12 @@ type bucketImport struct {
 	product string
 	apply   bool
 
-	exists    bool // in cairn
-	used      bool // it has objects in cairn
-	unguarded bool // the policy of the old store is not in force
-	exposed   bool // it is public in cairn by a setting that the old store does not have
-	items     []Item
+	exists      bool // in cairn
+	used        bool // it has objects in cairn
+	unguarded   bool // the policy of the old store is not in force
+	exposed     bool // it is public in cairn by a setting that the old store does not have
+	policyLists bool // the policy lets everyone list it, so a listing proves nothing about the ACL
+	items       []Item
 }
 
 // setting describes how a setting is imported.
@@ -48,6 +49,8 @@ type change struct {
 	differences []string
 	state       []byte // the document for Item.State; nil: doc
 	former      *formerImport
+	public      bool // it admits everyone
+	denied      bool // it lacks grants to everyone, because the old store denies their requests
 	// requests sets it; nil: a PUT of doc. The last one makes it count as present.
 	requests []*site.Request
 	// present reports whether cairn's document is a setting of the bucket, and the same one; nil: they are compared.
@@ -234,7 +237,7 @@ func (b *bucketImport) importSetting(ctx context.Context, s setting) error {
 	if s.query == "policy" && (item.Outcome == Skipped || item.Outcome == Kept) {
 		b.unguarded = true
 	}
-	item.former = c.former
+	item.former, item.public, item.denied = c.former, c.public, c.denied
 	if c.state != nil {
 		c.doc = c.state
 	}

@@ -155,6 +155,12 @@ func changes(recorded, items []Item, has func(Item) (bool, error)) (found []Chan
 			found = append(found, Change{Item: Item{Kind: it.Kind, Name: it.Name, Outcome: Kept, Why: why}})
 			continue
 		}
+		if it.denied && it.Excess != "" && was.agrees() && it.State != was.State {
+			const why = "the old store denies requests without credentials, and cairn may admit them: remove the grants to everyone in cairn"
+			found = append(found, Change{Item: Item{Kind: it.Kind, Name: it.Name, Outcome: Kept, Why: why}})
+			delete(left, it.id())
+			continue
+		}
 		if it.State == "" {
 			continue
 		}

@@ -46,6 +46,8 @@ type Item struct {
 	missing   bool   // cairn does not have it, and would get it with apply
 	lacksDeny bool   // the group has an LDAP mapping, although cairn lacks the Deny of a directory group
 	own       string // like State, for a bucket policy that cairn has instead
+	public    bool   // see change
+	denied    bool   // see change
 	quota     int64  // in bytes
 
 	former *formerImport // only for notifications

@@ -81,9 +81,9 @@ func convertEncryption(_ context.Context, doc []byte) (c change, _ error) {
 	return c, nil
 }
 
-func (b *bucketImport) convertPolicy(_ context.Context, doc []byte) (change, error) {
+func (b *bucketImport) convertPolicy(ctx context.Context, doc []byte) (change, error) {
 	if b.product != MinIO {
-		return change{doc: doc}, nil
+		return b.limitToHonored(ctx, change{doc: doc})
 	}
 	t, err := miniopolicy.TranslateBucket(b.name, doc)
 	switch {
@@ -92,7 +92,7 @@ func (b *bucketImport) convertPolicy(_ context.Context, doc []byte) (change, err
 	case t.Text == "":
 		return change{differences: t.Notes}, nil
 	}
-	return change{doc: []byte(t.Text), differences: append(t.Notes, t.TagNotes(false)...)}, nil
+	return b.limitToHonored(ctx, change{doc: []byte(t.Text), differences: append(t.Notes, t.TagNotes(false)...)})
 }
 
 // publicGrants returns the grants of an ACL to all users or to all authenticated users, as headers. others names the
@@ -113,7 +113,7 @@ func publicGrants(acl *s3xml.Element) (header map[string][]string, others []stri
 	return header, slices.Compact(others)
 }
 
-func (b *bucketImport) convertACL(_ context.Context, doc []byte) (c change, _ error) {
+func (b *bucketImport) convertACL(ctx context.Context, doc []byte) (c change, _ error) {
 	header, others := publicGrants(parseElement(doc))
 	if len(others) > 0 {
 		c.differences = append(c.differences, "the grants to "+strings.Join(others, ", ")+" are left out: give those users policies")
@@ -125,13 +125,14 @@ func (b *bucketImport) convertACL(_ context.Context, doc []byte) (c change, _ er
 		c.differences = append(c.differences, "the public grants are left out, because the bucket policy was not imported and may have limited them")
 		return c, nil
 	}
+	private := change{differences: slices.Clone(c.differences)}
 	ownership := s3xml.NewElement("OwnershipControls", "", s3xml.NewElement("Rule", "", s3xml.NewElement("ObjectOwnership", "ObjectWriter")))
 	c.doc, c.requests = doc, []*site.Request{{Query: "ownershipControls=", Body: ownership.Encode()}, {Query: "acl=", Header: header}}
 	c.present = func(own *s3xml.Element) (there, same bool) {
 		public, others := publicGrants(own)
 		return len(public)+len(others) > 0, fmt.Sprint(public) == fmt.Sprint(header)
 	}
-	return c, nil
+	return b.ifHonored(ctx, "acl", c, private, b.aclProbes(header))
 }
 
 // sameRules returns a change.present that ignores the IDs of rules, because cairn generates those that are missing.

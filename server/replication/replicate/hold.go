@@ -28,6 +28,8 @@ type Hold struct {
 	ReturnedMS int64
 	// ReplacedMS is when the site became another store. It holds the earlier deletes that name no store.
 	ReplacedMS int64
+	// WriteBack holds every change that the rule of an import sends to its old store. These entries wait, and do not fail.
+	WriteBack bool
 }
 
 const (

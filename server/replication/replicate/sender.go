@@ -115,7 +115,9 @@ func (d *sender) run() {
 			_ = d.holdLease(ctx) // it stops the sender itself
 		}
 	})
-	if len(d.rules) == 0 { // all are disabled: the entries wait
+	disabled := len(d.rules) == 0
+	deferred := d.hold.WriteBack && slices.ContainsFunc(d.rules, (*metapb.ReplicationRule).GetWriteBack)
+	if disabled || deferred { // the entries wait
 		d.recordProblem(nil)
 		d.ready.Store(true)
 		return

@@ -75,6 +75,9 @@ func (s *Service) status(ctx context.Context, query *metapb.QueuesQuery, uncopie
 				r.Importing, r.CompleteUntil = true, time.Time{}
 			}
 		}
+		if err := s.markDeferred(ctx, &r); err != nil {
+			return nil, false, err
+		}
 		r.Homeless, r.OmitsReplicas = b.Home.GetStore() == "", s.omitsReplicas(ctx, r.Site, queues[id])
 		r.At, r.Comparison = now.UTC(), compared[comparisonKey(b, id.destination)]
 		all = append(all, r)
@@ -83,6 +86,18 @@ func (s *Service) status(ctx context.Context, query *metapb.QueuesQuery, uncopie
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Site, b.Site), cmp.Compare(a.RemoteBucket, b.RemoteBucket))
 	})
 	return all, importing, nil
+}
+
+// markDeferred marks a write-back that waits for the operator. Its changes are not late, and waiting for them is useless.
+func (s *Service) markDeferred(ctx context.Context, r *status.Replication) error {
+	if !r.WriteBack {
+		return nil
+	}
+	hold, err := s.hold(ctx, r.Destination())
+	if hold.WriteBack {
+		r.Deferred, r.Paused, r.LagSeconds = true, !r.Drained(), 0
+	}
+	return err
 }
 
 // omitsReplicas reports whether the queues have left out replicas that another site than their destination has written.
