@@ -5,14 +5,20 @@ import (
 	"time"
 )
 
+// OldStoreChanged means that an import has removed, replaced or hidden a version in the old store before the operator has
+// chosen that.
+const OldStoreChanged Check = "old-store-changed"
+
 // importState is the state of the import of the old store into the first site.
 type importState struct {
-	started  bool
-	protects bool // it has begun in a format in which no marker hides a write
-	running  bool
-	switched bool       // the operator has declared that no client writes to the old store
-	late     []*version // written there after that, and not merged
-	merging  bool       // a finish with --merge-late may still be under way
+	started    bool
+	protects   bool // it has begun in a format in which no marker hides a write
+	running    bool
+	switched   bool       // the operator has declared that no client writes to the old store
+	chosen     bool       // the operator has run the command that starts a write-back, even if it has failed
+	writesBack bool       // the import has begun without --no-write-back
+	late       []*version // written there after that, and not merged
+	merging    bool       // a finish with --merge-late may still be under way
 }
 
 func startImport(c *call) error {
@@ -24,7 +30,10 @@ func startImport(c *call) error {
 	c.imports.protects = to.format > format4
 	c.ref.addFlow(oldStore, to.name, importedBucket, true)
 	args := append(old.credentialFlags(), "--no-users", "--timeout", "30s")
-	_, err := to.run("import start", append(args, oneOf(c, nil, []string{"--no-write-back"})...)...)
+	if c.imports.writesBack = oneOf(c, true, false); !c.imports.writesBack {
+		args = append(args, "--no-write-back")
+	}
+	_, err := to.run("import start", args...)
 	return err
 }
 
@@ -32,9 +41,43 @@ func switchImport(c *call) error {
 	if !c.imports.running || c.imports.switched {
 		return errSkip
 	}
+	c.checkOldStoreUnchanged()
+	c.imports.chosen = c.imports.writesBack
 	_, err := c.sites[0].run("import switched")
 	c.imports.switched = err == nil
 	return err
+}
+
+// checkOldStoreUnchanged checks that the old store has all that its own clients have written, and nothing above it.
+func (w *world) checkOldStoreUnchanged() {
+	if !w.imports.started || w.imports.chosen {
+		return
+	}
+	byKey, err := w.site(oldStore).listVersions(importedBucket)
+	if err != nil {
+		return
+	}
+	w.count(OldStoreChanged)
+	own := filter(w.ref.versions, func(v *version) bool { return v.origin == oldStore && v.bucket == importedBucket })
+	for _, key := range sortedKeys(byKey) {
+		for _, e := range byKey[key] {
+			if !slices.ContainsFunc(own, e.mayShow) {
+				w.refute(OldStoreChanged, "the old store lists version %s of %s, which none of its clients has written", e.VersionID, key)
+			}
+		}
+	}
+	for _, v := range own {
+		listed := slices.ContainsFunc(byKey[v.key], func(e entry) bool { return e.mayShow(v) })
+		if !listed && w.ref.required(v, oldStore) {
+			w.refute(OldStoreChanged, "the old store no longer lists %v", v)
+		}
+	}
+}
+
+// mayShow reports whether an entry can be that of a version. A write without a response has no known ID.
+func (e entry) mayShow(v *version) bool {
+	sameID := v.id == "" || v.id == e.VersionID
+	return sameID && v.key == e.Key && v.marker == e.marker() && (v.marker || v.size == e.Size)
 }
 
 // compareImport checks the claim of a comparison that finds no problem.
@@ -42,6 +85,7 @@ func compareImport(c *call) error {
 	if !c.imports.running {
 		return errSkip
 	}
+	c.checkOldStoreUnchanged()
 	if _, err := c.sites[0].run("import compare"); err != nil {
 		return err
 	}
@@ -91,6 +135,7 @@ func endImport(c *call) error {
 	if !c.imports.running {
 		return errSkip
 	}
+	defer c.checkOldStoreUnchanged()
 	if c.choose(8) == 0 {
 		c.imports.running = false
 		for _, s := range c.sites { // the versions that were not copied disappear

@@ -42,6 +42,7 @@ func (w *world) settle() {
 		time.Sleep(catchUpTime)
 		w.confirmHolds()
 		w.learnSecondaryAccess()
+		w.checkOldStoreUnchanged()
 	}
 	for _, s := range w.stores() {
 		var err error

@@ -16,6 +16,8 @@ import (
 // importing is an import that goes through its phases, one for each request for its status. "" is a server that is not
 // ready.
 type importing struct {
+	deferred bool
+	skipped  []string
 	backend
 	mu       sync.Mutex
 	phases   []importer.Phase
@@ -59,6 +61,7 @@ func (f fakeImports) Status(context.Context) (*importer.Status, error) {
 		return nil, errs.New(errs.NotFound, "", "", "there is no import")
 	}
 	s := &importer.Status{Phase: f.phases[0], Failed: f.failed, Left: importer.Count{Versions: f.failed}}
+	s.Deferred, s.Skipped = f.deferred, f.skipped
 	if len(f.phases) > 1 {
 		f.phases = f.phases[1:]
 	}
@@ -107,7 +110,11 @@ func TestImportCommandsWaitAndSetTheExitCode(t *testing.T) {
 		{"status", phases(), ExitFailed, "no import"},
 		{"status --timeout 1m", phases(), ExitUsage, "--timeout"},
 		{"status --wait", &importing{phases: []importer.Phase{importer.Preparing, importer.Running}, failed: 1}, ExitProblems, "FAILED"},
-		{"switched", phases(), ExitOK, "recorded"},
+		{"status --wait", &importing{phases: []importer.Phase{importer.Running}, skipped: []string{"logs"}}, ExitProblems, "1 bucket: logs"},
+		{"plan" + old, phases(), ExitOK, "until you run 'cairn import switched', which sends"},
+		{"switched", phases(importer.Running), ExitOK, "recorded"},
+		{"switched", &importing{phases: []importer.Phase{importer.Running}, deferred: true}, ExitUsage, "overwrites objects"},
+		{"switched --yes", &importing{phases: []importer.Phase{importer.Running}, deferred: true}, ExitOK, "overwrites objects"},
 		{"compare", phases(), ExitOK, "No listing finds it."},
 		{"compare", &importing{problems: problems}, ExitProblems, "2 problems"},
 		{"start --reset-options" + old, phases(importer.Running), ExitOK, "Point your clients at cairn now"},
@@ -136,7 +143,7 @@ func TestImportCommandsWaitAndSetTheExitCode(t *testing.T) {
 			t.Errorf("%s: the server got %+v", c.line, o)
 		}
 		c.server.mu.Unlock()
-		if c.line != "switched" && out != "" {
+		if !strings.HasPrefix(c.line, "switched") && out != "" {
 			if _, out, _ := run(t, Deps{}, append(args, "--json")...); !json.Valid([]byte(out)) {
 				t.Errorf("%s --json: %s", c.line, out)
 			}

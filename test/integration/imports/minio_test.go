@@ -6,11 +6,13 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/md5"
+	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -374,6 +376,39 @@ func TestMinIOImportCanBeCanceled(t *testing.T) {
 			w.checkAll(m.new)
 		}
 	}
+}
+
+// TestMinIORehearsalLeavesOriginalsUnchanged changes objects of all kinds in cairn, and cancels the import. It compares
+// MinIO's files, which contain its data, metadata and tags.
+func TestMinIORehearsalLeavesOriginalsUnchanged(t *testing.T) {
+	m := newMigration(t, 1, false)
+	m.old.fill()
+	files, views := m.minioFiles(), m.old.views()
+	m.step("cairn import plan", 0)
+	m.step("cairn import start", 0)
+	m.step("cairn import status --wait", 0)
+	m.new.changeSamples()
+	time.Sleep(5 * time.Second) // a write-back would take less than a second
+	m.run("cairn replication status --wait", 1)
+	m.run("cairn import cancel --yes", 0)
+	same(t, "the files of MinIO", m.minioFiles(), files)
+	same(t, "the objects of MinIO", m.old.views(), views)
+}
+
+// minioFiles returns the name and the hash of each file in the buckets that fill creates.
+func (m *migration) minioFiles() (all []string) {
+	drive := os.DirFS(m.minioDrives[0])
+	for _, bucket := range samples() {
+		testkit.Must(m.T, fs.WalkDir(drive, bucket, func(name string, file fs.DirEntry, err error) error {
+			if err != nil || file.IsDir() {
+				return err
+			}
+			data, err := fs.ReadFile(drive, name)
+			all = append(all, fmt.Sprintf("%s %x", name, sha256.Sum256(data)))
+			return err
+		}))
+	}
+	return all
 }
 
 // TestMinIOSpeed prints the rate of the copy. For large objects, it is next to the rate at which clients can write them

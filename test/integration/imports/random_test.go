@@ -49,7 +49,7 @@ func keepWorking(t *testing.T, seed uint64) {
 		}
 	}
 	time.Sleep(30 * time.Second)
-	w.start()
+	w.rehearse()
 	for _, writer := range ws.all {
 		trouble()
 		writer.at.Store(&w.new.client)

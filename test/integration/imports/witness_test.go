@@ -132,7 +132,7 @@ func witness(t *testing.T, product string, startOld func(addr string) *program, 
 	script("write")
 	g.delay(func(*http.Request) bool { return false })
 	wait.Until(t, 5*time.Minute, "the first pass is complete", func() bool { s := m.status(); return indexed(&s) })
-	restartDuring("cairn import switched")
+	restartDuring("cairn import switched --yes")
 	m.step("cairn import status --wait", 0)
 	// Neither store can have an object logs next to the folder logs/.
 	wait.Until(t, 5*time.Minute, "the old store has the other writes", func() bool { return m.status().Unsent <= 1 })

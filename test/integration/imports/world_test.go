@@ -14,6 +14,7 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/s3api"
 	"cairn/s3api/objects"
+	"cairn/s3api/rows"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/migration/importer"
@@ -101,7 +102,7 @@ func (p *place) serve(w http.ResponseWriter, r *http.Request, ahead time.Duratio
 	}
 	h, faults := p.handlers[c], p.faults
 	p.mu.Unlock()
-	if faults != nil && strings.Contains(r.Header.Get("Authorization"), "=importer/") {
+	if auth := r.Header.Get("Authorization"); faults != nil && (auth == "" || strings.Contains(auth, "=importer/")) {
 		faults(w, r, h)
 	} else {
 		h.ServeHTTP(w, r)
@@ -150,8 +151,21 @@ func (w *world) persist(command func(*importer.Service) error) {
 	wait.NoError(w, 5*time.Minute, func() error { return command(w.new.core().Imports) })
 }
 
-// start starts the import and waits until clients can switch.
+// start is rehearse, but lets the write-back send while the buckets are still shared. It so prolongs the state between
+// 'cairn import switched' and the last pass, in which writes to both stores can meet.
 func (w *world) start(change ...func(*importer.Options)) {
+	w.Helper()
+	w.rehearse(change...)
+	wait.NoError(w, 5*time.Minute, func() error {
+		return rows.Change(w.Context(), w.new.core().Meta, "test", func(t *rows.Tx) error { return t.Put(consentKey, struct{}{}) })
+	})
+}
+
+// consentKey is the row that 'cairn import switched' writes.
+const consentKey = "import/consent"
+
+// rehearse starts the import and waits until clients can switch.
+func (w *world) rehearse(change ...func(*importer.Options)) {
 	w.Helper()
 	o := options()
 	for _, c := range change {

@@ -1,0 +1,224 @@
+//go:build integration
+
+package imports
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"cairn/s3api/sigv4"
+	"cairn/server/migration/importer"
+	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/provider"
+	"cairn/test/testkit/tier"
+)
+
+// hostAt makes the old store behave like a provider towards the import.
+func (w *world) hostAt(profile provider.Profile) *provider.Server {
+	server := provider.New(profile, sigv4.Keys{AccessKey: "importer", SecretKey: "secret"})
+	w.old.intercept(server.Serve)
+	return server
+}
+
+func (w *world) plan() *importer.Plan {
+	w.Helper()
+	plan, err := w.new.core().Imports.Plan(w.Context(), options(), nil)
+	testkit.Must(w.T, err)
+	return plan
+}
+
+// refusing returns a fault of a provider for the requests whose path has a prefix.
+func refusing(prefix string, status int, code string) func(*http.Request) *provider.Refusal {
+	return func(r *http.Request) *provider.Refusal {
+		if !strings.HasPrefix(r.URL.Path, prefix) {
+			return nil
+		}
+		return &provider.Refusal{Status: status, Code: code}
+	}
+}
+
+func TestBucketThatCannotBeImportedIsSkippedAndNamed(t *testing.T) {
+	tier.Integration(t)
+	for reason, host := range map[string]func(*world){
+		"eu-central-1": func(w *world) { w.hostAt(provider.AWS()).MoveBucket("odd", "eu-central-1") },
+		"denies access": func(w *world) {
+			w.hostAt(provider.AWS()).SetFault(refusing("/odd", http.StatusForbidden, "AccessDenied"))
+		},
+		"have versions": func(w *world) { w.hostAt(provider.Google()) },
+	} {
+		t.Run(reason, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				w := newWorld(t, 120, 1)
+				for bucket, kind := range map[string]int{"first": unversioned, "odd": versioned, "plain": unversioned} {
+					w.old.makeBucket(bucket, kind)
+					w.old.put(bucket+"/k", []byte("draft"))
+					w.old.put(bucket+"/k", []byte("data"))
+				}
+				host(w)
+				problems := w.plan().Problems
+				if wantProblems(t, problems, "unsupported odd/"); !strings.Contains(problems.First[0].Why, reason) {
+					t.Errorf("got the reason %q, want %q", problems.First[0].Why, reason)
+				}
+				w.rehearse()
+				w.copied()
+				if skipped := w.status().Skipped; !slices.Equal(skipped, []string{"odd"}) {
+					t.Errorf("got the skipped buckets %q, want odd", skipped)
+				}
+				w.finish(importer.FinishOptions{}, importer.Blocked, "unsupported odd/")
+				report := w.finish(importer.FinishOptions{AcceptProblems: true}, importer.Finished, "unsupported odd/")
+				if !strings.Contains(report.LeftOut, "not imported: odd.") {
+					t.Errorf("got %q, want the report to name the bucket as left out", report.LeftOut)
+				}
+				w.new.want("first/k", "", "data")
+				w.new.want("plain/k", "", "data")
+			})
+		})
+	}
+}
+
+func TestBucketThatBecomesInaccessibleStopsNoOther(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 121, 1)
+		w.old.makeBucket("first", unversioned)
+		w.old.makeBucket("second", unversioned)
+		w.hostAt(provider.Google())
+		w.rehearse()
+		w.copied()
+		w.old.versioning("first", "Enabled")
+		w.old.put("second/k", []byte("data"))
+		w.until("waiting", func(s *importer.Status) bool {
+			return strings.Contains(s.Error, `"first" cannot be imported`) && s.Listed.Versions == 1 && s.Left.Versions == 0
+		})
+	})
+}
+
+func TestPublicGrantIsImportedOnlyIfTheOldStoreHonorsIt(t *testing.T) {
+	tier.Integration(t)
+	const deny = `{"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteBucket", "Resource": "arn:aws:s3:::files"}`
+	policy := func(action, resource string) func(client) {
+		allow := fmt.Sprintf(`{"Effect": "Allow", "Principal": "*", "Action": %q, "Resource": "arn:aws:s3:::files%s"}`, action, resource)
+		return func(c client) {
+			c.do("PUT", "files", "policy=", []byte(`{"Version": "2012-10-17", "Statement": [`+allow+","+deny+"]}"))
+		}
+	}
+	acl := func(c client) {
+		const ownership = "<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></OwnershipControls>"
+		c.do("PUT", "files", "ownershipControls=", []byte(ownership))
+		c.do("PUT", "files", "acl=", nil, "X-Amz-Acl", "public-read")
+	}
+	for _, c := range []struct {
+		name, method, path string
+		grant              func(client)
+		untestable         bool
+	}{
+		{name: "reads", method: "GET", path: "files/pub/k", grant: policy("s3:GetObject", "/*")},
+		{name: "reads of a folder", method: "GET", path: "files/pub/k", grant: policy("s3:GetObject", "/pub/*")},
+		{name: "listings", method: "GET", path: "files", grant: policy("s3:ListBucket", "")},
+		{name: "ACL", method: "GET", path: "files", grant: acl},
+		{name: "writes", method: "PUT", path: "files/new", grant: policy("s3:PutObject", "/*"), untestable: true},
+	} {
+		for _, blocked := range []bool{false, true} {
+			t.Run(fmt.Sprint(c.name, " blocked=", blocked), func(t *testing.T) {
+				bubble.Test(t, func(t *testing.T) {
+					w := newWorld(t, 122, 1)
+					w.old.makeBucket("files", unversioned)
+					w.old.put("files/a", []byte("data"))
+					w.old.put("files/pub/k", []byte("data"))
+					c.grant(w.old.client)
+					if server := w.hostAt(provider.AWS()); blocked {
+						server.BlockPublicAccess()
+					}
+					public := !blocked && !c.untestable
+					if plan := w.plan(); plan.Buckets[0].Public != public || public == strings.Contains(fmt.Sprint(plan.Notes), "to everyone") {
+						t.Errorf("got the plan %+v, want public=%v, or a note", plan, public)
+					}
+					w.rehearse()
+					w.finish(importer.FinishOptions{}, importer.Finished)
+					_, _, err := client{t, w.new.link.Anonymous()}.try(c.method, c.path, "", nil)
+					if public && err != nil || !public && statusOf(err) != http.StatusForbidden {
+						t.Errorf("a request without credentials got %v, want public=%v", err, public)
+					}
+					if c.name != "ACL" {
+						if _, doc := w.new.do("GET", "files", "policy=", nil); !strings.Contains(string(doc), "s3:DeleteBucket") {
+							t.Errorf("got the policy %s, want it to keep its Deny", doc)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+// An earlier release has imported public grants without a test.
+func TestImportedGrantThatTheOldStoreDeniesIsAProblem(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 123, 1)
+		w.old.makeBucket("files", unversioned)
+		w.old.put("files/k", []byte("data"))
+		const allow = `{"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::files/*"}`
+		w.old.do("PUT", "files", "policy=", []byte(`{"Version": "2012-10-17", "Statement": `+allow+"}"))
+		server := w.hostAt(provider.AWS())
+		w.rehearse()
+		server.BlockPublicAccess()
+		report := w.finish(importer.FinishOptions{}, importer.Blocked, "setting files/")
+		if why := report.Problems.First[0].Why; !strings.Contains(why, "without credentials") {
+			t.Errorf("got the reason %q, want the denial", why)
+		}
+		w.new.do("DELETE", "files", "policy=", nil)
+		w.finish(importer.FinishOptions{}, importer.Finished)
+	})
+}
+
+func TestUnreadableObjectsCostFewRequests(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 124, 1)
+		w.old.makeBucket("files", unversioned)
+		for _, key := range []string{"archived", "denied", "fine"} {
+			w.old.put("files/"+key, []byte("data"))
+		}
+		server := w.hostAt(provider.AWS())
+		server.SetArchived("files", "archived", true)
+		server.SetFault(refusing("/files/denied", http.StatusForbidden, "AccessDenied"))
+		w.rehearse()
+		w.switched()
+		w.until("failed", func(s *importer.Status) bool { return s.Failed == 2 && s.Left.Versions == 2 })
+		time.Sleep(time.Minute)
+		node := w.new.cluster.Nodes[0]
+		var reads atomic.Int64
+		server.SetFault(func(r *http.Request) *provider.Refusal {
+			if strings.HasPrefix(r.URL.Path, "/files/") {
+				reads.Add(1)
+			}
+			return refusing("/files/denied", http.StatusForbidden, "AccessDenied")(r)
+		})
+		for range 3 {
+			node.Kill()
+			testkit.Must(t, node.Start(t.Context()))
+			time.Sleep(20 * time.Minute)
+		}
+		if n := reads.Load(); n != 0 {
+			t.Errorf("got %d reads within an hour after the refusals, want none", n)
+		}
+		if s := w.status(); s.Failed != 2 || !strings.Contains(s.FirstFailure, `files/"archived": it is archived`) {
+			t.Errorf("got the status %+v, want two failures, and the name of the first", s)
+		}
+		report, err := w.new.core().Imports.Compare(t.Context(), nil)
+		testkit.Must(t, err)
+		wantProblems(t, report.Problems, "unreadable files/archived", "unreadable files/denied")
+
+		server.SetArchived("files", "archived", false)
+		w.rehearse()
+		w.until("retried", func(s *importer.Status) bool { return s.Left.Versions == 1 })
+		server.SetFault(nil)
+		w.finish(importer.FinishOptions{}, importer.Finished)
+	})
+}

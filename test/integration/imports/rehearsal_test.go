@@ -1,0 +1,159 @@
+//go:build integration
+
+package imports
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"cairn/s3api/rows"
+	"cairn/server/migration/importer"
+	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
+)
+
+// views returns the view of each bucket that fill creates.
+func (c client) views() (all []string) {
+	for _, bucket := range samples() {
+		all = append(append(all, bucket), c.view(bucket)...)
+	}
+	return all
+}
+
+// changeSamples overwrites, copies, tags, locks and deletes objects in each kind of bucket that fill creates.
+func (c client) changeSamples() {
+	c.Helper()
+	for _, path := range []string{"plain/a", "plain/new", "history/k", "history/gone/k", "history/new", "suspended/k"} {
+		c.put(path, []byte("only a test"))
+	}
+	c.putParts("plain/parts", nil, []byte("only a test"))
+	c.put("plain/dir/b", nil, "X-Amz-Copy-Source", "plain/z")
+	c.put("plain/secret", nil, "X-Amz-Copy-Source", "plain/secret", "X-Amz-Metadata-Directive", "REPLACE", "X-Amz-Meta-Color", "green")
+	c.put("history/k", nil, "X-Amz-Copy-Source", "history/k?versionId=null")
+	for _, path := range []string{"plain/z", "locked/held"} {
+		c.tag(path, "", "only a test")
+	}
+	c.do("DELETE", "plain/rich", "tagging=", nil)
+	c.do("PUT", "locked/held", "legal-hold=", []byte("<LegalHold><Status>OFF</Status></LegalHold>"))
+	c.delete("plain/dir/sub/c", "")
+	c.delete("locked/free", "")
+	c.delete("history/k", "null")
+}
+
+// wantChangedSamples checks that a store has the latest states that changeSamples leaves, except permanent deletes.
+func (c client) wantChangedSamples() {
+	c.Helper()
+	for _, path := range []string{"plain/a", "plain/new", "plain/parts", "history/gone/k", "history/new", "suspended/k"} {
+		c.want(path, "", "only a test")
+	}
+	c.want("history/k", "", "null")
+	c.want("locked/free", "", absent)
+}
+
+func TestCanceledRehearsalLeavesTheOldStoreAsItWas(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 110, 1)
+		w.old.fill()
+		originals := w.old.views()
+		w.rehearse()
+		w.copied()
+		w.new.changeSamples()
+		time.Sleep(time.Hour)
+		queues, err := w.new.core().Replication.Status(t.Context(), "plain")
+		testkit.Must(t, err)
+		if q := queues[0]; !q.Deferred || q.Pending == 0 || q.Failed > 0 || q.Error != "" || q.Late() {
+			t.Errorf("got the queue %+v, want changes that wait without a problem", q)
+		}
+		w.goBackNow()
+		same(t, "the old store", w.old.views(), originals)
+	})
+}
+
+// goBackNow cancels the import without waiting for the write-back.
+func (w *world) goBackNow() {
+	w.Helper()
+	w.persist(func(s *importer.Service) error { return s.Cancel(w.Context()) })
+	w.until("canceled", func(s *importer.Status) bool { return s.Phase == importer.Canceled })
+	time.Sleep(time.Minute)
+}
+
+func TestSwitchSendsEarlierWritesBack(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 111, 1)
+		w.old.fill()
+		w.rehearse()
+		w.new.changeSamples()
+		time.Sleep(time.Minute)
+		w.switched()
+		w.new.put("plain/z", []byte("after the switch"))
+		w.copied()
+		w.goBackNow()
+		w.old.wantChangedSamples()
+		w.old.want("plain/z", "", "after the switch")
+	})
+}
+
+func TestFinishDoesNotStartTheWriteBack(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 112, 1)
+		w.old.fill()
+		originals := w.old.views()
+		w.rehearse()
+		w.new.changeSamples()
+		w.finish(importer.FinishOptions{}, importer.Finished)
+		same(t, "the old store", w.old.views(), originals)
+		w.new.wantChangedSamples()
+	})
+}
+
+func TestWriteBackWaitsUnlessItWasChosenForThisImport(t *testing.T) {
+	tier.Integration(t)
+	only := func(bucket string) func(*importer.Options) {
+		return func(o *importer.Options) { o.Buckets = []string{bucket} }
+	}
+	for name, history := range map[string]func(*world){
+		"an earlier release has switched": func(w *world) {
+			w.rehearse()
+			w.switched()
+			forget := func(t *rows.Tx) error { return t.Remove(consentKey) }
+			testkit.Must(w.T, rows.Change(context.Background(), w.new.core().Meta, "test", forget))
+		},
+		"the bucket is added after the switch": func(w *world) {
+			w.rehearse(only("other"))
+			w.switched()
+			w.rehearse(only("plain"))
+		},
+		"the write-back is turned on after the switch": func(w *world) {
+			w.rehearse(func(o *importer.Options) { o.NoWriteBack = true })
+			w.switched()
+			w.rehearse(func(o *importer.Options) { o.ResetOptions = true })
+		},
+		"an earlier import has switched": func(w *world) {
+			w.rehearse()
+			w.switched()
+			w.goBackNow()
+			w.rehearse()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				w := newWorld(t, 113, 1)
+				w.old.makeBucket("other", unversioned)
+				w.old.makeBucket("plain", unversioned)
+				w.old.put("plain/k", []byte("original"))
+				history(w)
+				w.new.put("plain/k", []byte("new"))
+				time.Sleep(5 * time.Minute)
+				w.old.want("plain/k", "", "original")
+				w.switched()
+				w.copied()
+				w.old.want("plain/k", "", "new")
+			})
+		})
+	}
+}
