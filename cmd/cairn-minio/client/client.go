@@ -1,5 +1,5 @@
-// Package client adds what the image cairn-minio needs to s3api/client: waiting for the server, finding its region,
-// uploads in parts, and policies for anonymous access.
+// Package client adds what the image cairn-minio needs to s3api/client: waiting for the server to start, uploads in
+// parts, and policies for anonymous access.
 package client
 
 import (
@@ -50,7 +50,8 @@ func New(endpoint string, keys sigv4.Keys, secure *tls.Config) (*Client, error) 
 		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext, TLSClientConfig: secure,
 		TLSHandshakeTimeout: 10 * time.Second, ResponseHeaderTimeout: 5 * time.Minute, DisableCompression: true,
 	}
-	return &Client{Keys: keys, s3: s3client.New(base, "us-east-1", sigv4.Keys{}, transport.RoundTrip, time.Now), transport: transport}, nil
+	s3 := s3client.New(base, "us-east-1", sigv4.Keys{}, transport.RoundTrip, time.Now).WithPatience(0) // see RetryTimeout
+	return &Client{Keys: keys, s3: s3, transport: transport}, nil
 }
 
 // Close closes idle connections.
@@ -75,8 +76,8 @@ type Request struct {
 
 // withText gives an error response the wording of the image's commands.
 func withText(e *s3client.Error) error {
-	if admin := (struct{ Code, Message, Region string }{}); json.Unmarshal(e.Body, &admin) == nil { // the admin API's form
-		e.Code, e.Message, e.Region = admin.Code, admin.Message, cmp.Or(admin.Region, e.Region)
+	if admin := (struct{ Code, Message string }{}); json.Unmarshal(e.Body, &admin) == nil { // the admin API's form
+		e.Code, e.Message = admin.Code, admin.Message
 	}
 	if e.Text = fmt.Sprintf("%s (%s)", strings.TrimSpace(e.Message+" "+e.Detail), e.Code); e.Code == "" {
 		e.Text = fmt.Sprintf("the server returned %d %s", e.Status, http.StatusText(e.Status))
@@ -88,16 +89,12 @@ func withText(e *s3client.Error) error {
 func (c *Client) Open(ctx context.Context, r Request) (io.ReadCloser, http.Header, error) {
 	retryCtx, cancel := context.WithTimeout(ctx, c.RetryTimeout)
 	defer cancel()
-	for redirected := false; ; {
+	for {
 		response, err := c.send(ctx, r)
 		if err == nil {
 			return response.Body, response.Header, nil
 		}
 		refusal, responded := errors.AsType[*s3client.Error](err)
-		if responded && refusal.Region != "" && refusal.Region != c.s3.Region && !redirected && refusal.Status < http.StatusForbidden {
-			c.s3.Region, redirected = refusal.Region, true
-			continue
-		}
 		// Only requests that had no effect are repeated.
 		network, _ := errors.AsType[*net.OpError](err)
 		if again := responded && refusal.Status == http.StatusServiceUnavailable || network != nil && network.Op == "dial"; !again {
@@ -123,7 +120,7 @@ func (c *Client) send(ctx context.Context, r Request) (*http.Response, error) {
 	if !r.Anonymous {
 		s3.Keys = c.Keys
 	}
-	response, err := s3.Open(ctx, request.WithMD5())
+	response, err := s3.Open(ctx, &request)
 	if e := s3client.AsError(err); e != nil {
 		return nil, withText(e)
 	} else if err != nil {

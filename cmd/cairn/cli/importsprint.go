@@ -205,7 +205,7 @@ func nextImportStep(s *importer.Status) string {
 	case s.Phase == importer.Preparing:
 		return "Do not switch clients yet: cairn is creating users and buckets."
 	case s.Phase == importer.Running && !s.Switched && s.Deferred:
-		return "Point your clients at cairn now. When none writes to the old store any more, run 'cairn import switched'.\n" +
+		return "Point your clients at cairn now. When none writes to the old store any more, run 'cairn import switched'. " +
 			"That " + writeBackEffect + "."
 	case s.Phase == importer.Running && !s.Switched:
 		return "Point your clients at cairn now. When none writes to the old store any more, run 'cairn import switched'."

@@ -57,7 +57,7 @@ func (src *source) confirmReachable(ctx context.Context, bucket string) error {
 // inaccessibleError means that the old store works, but does not let the import read one bucket completely.
 type inaccessibleError struct {
 	bucket, why string
-	cause       error // may be nil
+	cause       error
 }
 
 func (e *inaccessibleError) Error() string {
@@ -100,12 +100,15 @@ func (src *source) checkAccessible(ctx context.Context, bucket string) error {
 	return aboutBucket(bucket, err)
 }
 
-// accessibleBuckets returns the buckets that pass checkAccessible.
-func (src *source) accessibleBuckets(ctx context.Context, names []string) (accessible []string, err error) {
+// accessibleBuckets returns the buckets that pass checkAccessible. A new import fails if one hides its versions: nothing
+// that the operator could repair would let it finish.
+func (src *source) accessibleBuckets(ctx context.Context, names []string, isNew bool) (accessible []string, err error) {
 	for _, name := range names {
 		switch err := src.checkAccessible(ctx, name); {
 		case err == nil:
 			accessible = append(accessible, name)
+		case isNew && errors.Is(err, client.ErrNoVersions):
+			return nil, err
 		case whyInaccessible(err) == "" && !bucketGone(err):
 			return nil, err
 		}
@@ -125,6 +128,7 @@ func (src *source) checkUnversioned(ctx context.Context, bucket string, doc *cli
 	if state == metapb.Versioning_VERSIONING_NEVER && !showsVersions && src.product != settings.MinIO {
 		return nil
 	}
-	const why = "it may have versions, and the old store does not list them as S3 does: copy it with another tool"
-	return sourceError{&inaccessibleError{bucket, why, rejection}}
+	const why = "it may have versions, and the old store does not list them as S3 does: " +
+		"copy it with another tool, and select the other buckets with --bucket"
+	return sourceError{&inaccessibleError{bucket, why, errors.Join(client.ErrNoVersions, rejection)}}
 }

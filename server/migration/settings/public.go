@@ -52,13 +52,10 @@ func (b *bucketImport) tryAnonymously(ctx context.Context, probes []*site.Reques
 	link := b.link.Anonymous()
 	for _, r := range probes {
 		r.Method, r.Bucket = http.MethodGet, b.name
-		err := site.Retry(ctx, func() error {
-			resp, err := link.Open(ctx, r)
-			if err == nil {
-				_ = resp.Body.Close() // only the status matters
-			}
-			return err
-		})
+		resp, err := link.Open(ctx, r)
+		if err == nil {
+			_ = resp.Body.Close() // only the status matters
+		}
 		needsCustomerKey := b.product == MinIO && client.HasStatus(err, http.StatusBadRequest)
 		switch e := client.AsError(err); {
 		case err == nil, client.HasStatus(err, http.StatusRequestedRangeNotSatisfiable):

@@ -145,7 +145,7 @@ func (b *bucketImport) policyProbes(ctx context.Context, p *policy.Policy, prefi
 // firstKeys returns the keys on the first page of a listing in the old store, or none if that rejects the listing.
 func (b *bucketImport) firstKeys(ctx context.Context, prefix string) (keys []string, err error) {
 	q := client.ListQuery{Prefix: prefix}
-	_, body, err := b.link.DoWithRetry(ctx, &site.Request{Method: http.MethodGet, Bucket: b.name, Query: q.Encode()}, documentBytesMax)
+	_, body, err := b.link.Do(ctx, &site.Request{Method: http.MethodGet, Bucket: b.name, Query: q.Encode()}, documentBytesMax)
 	if e := client.AsError(err); err != nil && (e == nil || e.Temporary()) {
 		return nil, fmt.Errorf("cannot list bucket %s in the old store: %w", b.name, err)
 	}

@@ -50,7 +50,6 @@ func TestBucketThatCannotBeImportedIsSkippedAndNamed(t *testing.T) {
 		"denies access": func(w *world) {
 			w.hostAt(provider.AWS()).SetFault(refusing("/odd", http.StatusForbidden, "AccessDenied"))
 		},
-		"have versions": func(w *world) { w.hostAt(provider.Google()) },
 	} {
 		t.Run(reason, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -80,6 +79,26 @@ func TestBucketThatCannotBeImportedIsSkippedAndNamed(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestUnversionedBucketDoesNotHideTheVersionsOfAnother(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 125, 1)
+		w.old.makeBucket("assets", unversioned)
+		w.old.makeBucket("documents", versioned)
+		for _, path := range []string{"assets/k", "documents/k", "documents/k"} {
+			w.old.put(path, []byte("data"))
+		}
+		w.hostAt(provider.Google())
+		wantProblems(t, w.plan().Problems, "unsupported documents/")
+		if err := w.new.core().Imports.Start(t.Context(), options()); err == nil || !strings.Contains(err.Error(), `"documents"`) {
+			t.Fatalf("got %v, want a refusal that names the bucket", err)
+		}
+		w.rehearse(func(o *importer.Options) { o.Buckets = []string{"assets"} })
+		w.finish(importer.FinishOptions{}, importer.Finished)
+		w.new.want("assets/k", "", "data")
+	})
 }
 
 func TestBucketThatBecomesInaccessibleStopsNoOther(t *testing.T) {
