@@ -22,6 +22,10 @@ import (
 // noID is the limit of a report on a store that confirm cannot recognize.
 const noID = "The old store shows no ID, so cairn cannot prove that its address still leads to the same store."
 
+// idPatience is short, because this store responds with 503 if it has taken the old store's address. A command must find
+// that out within lookupTimeout, even after it has waited for the same request of a pass.
+const idPatience = lookupTimeout / 5
+
 // identity is the result of the last look at the ID of the store that responds at the old store's address.
 type identity struct {
 	lock      *semaphore.Weighted // guards shown and answered
@@ -57,7 +61,8 @@ func (src *source) deploymentID(ctx context.Context) (string, error) {
 	if src.product != settings.MinIO || src.link.Site.VirtualHost {
 		return "", nil
 	}
-	_, body, err := src.link.Do(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/info"}, documentBytesMax)
+	link := src.link.WithPatience(idPatience)
+	_, body, err := link.Do(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/info"}, documentBytesMax)
 	if err = wrapSourceError(err); isTemporary(err) && !isUnsupported(err) && !client.HasStatus(err, http.StatusBadGateway) { // a proxy may hide the admin API
 		return "", err
 	}

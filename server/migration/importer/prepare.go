@@ -39,6 +39,10 @@ func (w *jobRunner) prepare(ctx context.Context) error {
 	if err := w.putRow(ctx, w.job.Generation, notesKey, notes); err != nil {
 		return err
 	}
+	// The failed copies get another attempt, so a command that waits must not count them as failed.
+	if err := w.putRow(ctx, w.job.Generation, progressKey, nil); err != nil {
+		return err
+	}
 	return w.advance(ctx, func(j *job) { j.Phase = Running })
 }
 

@@ -238,6 +238,7 @@ func settingsOf(bucket string) map[string]string {
 		return "<QueueConfiguration><Id></Id><Event>s3:ObjectCreated:*</Event><Filter><S3Key></S3Key></Filter><Queue>arn:minio:sqs::" + name + ":webhook</Queue></QueueConfiguration>"
 	}
 	docs := map[string]string{"/minio/admin/v3/get-bucket-quota?bucket=" + bucket: `{"quota":1000}`}
+	docs["/"+bucket+"?encoding-type=url&max-keys=1&list-type=2&prefix"] = "<ListBucketResult/>" // it honors the ACL
 	for query, doc := range map[string]string{
 		"versioning":  `<VersioningConfiguration><Status>Enabled</Status><ExcludeFolders>true</ExcludeFolders></VersioningConfiguration>`,
 		"object-lock": `<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>`,
