@@ -55,10 +55,11 @@ func TestConfirm(t *testing.T) {
 		"replication home": {"replication home b --here", "replication home b --none"}, "replication failover": {"replication failover b --to east", "replication failover --force"},
 		"cluster set-zone": {"cluster set-zone b1 c"}, "drive set-zone": {"drive set-zone /mnt/disk1 c"}, "aside delete": {"aside delete b1:/mnt/disk1/state.corrupt"},
 		"protect": {"protect none"}, "media": {"media ssd"}, "import finish": {"import finish --no-wait"}, "import cancel": {"import cancel --no-wait"},
-		"bucket restore": {"bucket restore b --at now"},
-		"bucket history": {"bucket history b --days 0 --now", "bucket history b --days 3 --now"},
-		"bucket purge":   {"bucket purge b --all"},
-		"user revoke":    {"user revoke OLDKEY"}, "replication confirm": {"replication confirm"}, "confirm": {"confirm"},
+		"import switched": {"import switched"},
+		"bucket restore":  {"bucket restore b --at now"},
+		"bucket history":  {"bucket history b --days 0 --now", "bucket history b --days 3 --now"},
+		"bucket purge":    {"bucket purge b --all"},
+		"user revoke":     {"user revoke OLDKEY"}, "replication confirm": {"replication confirm"}, "confirm": {"confirm"},
 		"rejoin":             {"rejoin a1"},
 		"ldap remove":        {"ldap remove"},
 		"replication mirror": {"replication mirror east", "replication mirror --stop"},
@@ -77,6 +78,10 @@ func TestConfirm(t *testing.T) {
 		}
 		if r.Method != http.MethodGet && (r.URL.Path != "/v1/userkeys/revoke" || !r.URL.Query().Has("plan")) {
 			changed++
+		}
+		if r.URL.Path == "/v1/import" {
+			_, _ = w.Write([]byte(`{"write_back_deferred": true}`))
+			return
 		}
 		if r.URL.Path == "/v1/bucket/purge" || r.URL.Path == "/v1/bucket/restore/plan" {
 			_, _ = w.Write([]byte(`{"plan": {"versions": 1}, "purged": {"versions": 1}}`))

@@ -49,7 +49,11 @@ func isReplaced(err error) bool { return errors.As(err, new(*replacedError)) }
 func (src *source) identify(ctx context.Context) (string, error) {
 	id, err := src.deploymentID(ctx)
 	if id == "" && (err == nil || client.AsError(err) != nil) { // this store itself rejects every other request
-		if id = src.link.StoreID(ctx); id != "" {
+		link := src.link
+		if err != nil {
+			link = link.WithPatience(0) // otherwise, the Retry-After of that rejection would hold this request back
+		}
+		if id = link.StoreID(ctx); id != "" {
 			return id, nil
 		}
 	}
