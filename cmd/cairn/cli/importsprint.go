@@ -187,7 +187,8 @@ func printImportStatus(w io.Writer, s *importer.Status) {
 	sending := active && s.WriteBack && !s.Deferred
 	line(sending && s.Unsent == 0, "new writes", "the old store has all")
 	line(sending && s.Unsent > 0, "new writes", fmt.Sprintf("%d not in the old store yet", s.Unsent))
-	line(s.Phase == importer.Canceled && s.Unsent > 0, "NOT SENT", count(int(s.Unsent), "new write")+" had not reached the old store: if you need these objects, copy them from cairn")
+	line(s.Phase == importer.Canceled && s.Unsent > 0, "NOT SENT",
+		count(int(s.Unsent), "new write")+" had not reached the old store: if you need these objects, copy them from cairn")
 	_ = t.Flush() // see output
 	if active {
 		printRows(w, "BUCKET|LISTED|COPIED", s.Buckets, 0, func(b *importer.BucketStatus) []any {
