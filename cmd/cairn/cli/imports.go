@@ -347,8 +347,8 @@ func (c *importSwitchedCmd) Run(ctx context.Context, d Deps) error {
 	if c.startsWriteBack {
 		text += ". Until then, cairn " + writeBackEffect
 	}
-	_, err = fmt.Fprintln(d.Stdout, text)
-	return err
+	terminal.Fprintln(d.Stdout, text)
+	return nil
 }
 
 type importFinishCmd struct {

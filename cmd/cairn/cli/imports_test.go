@@ -88,6 +88,14 @@ func (f fakeImports) Compare(ctx context.Context, _ func(importer.Count)) (*impo
 func (fakeImports) Switched(context.Context) error { return nil }
 func (fakeImports) Cancel(context.Context) error   { return nil }
 
+func TestImportPlanNamesPublicBuckets(t *testing.T) {
+	var out strings.Builder
+	printImportPlan(&out, &importer.Plan{Buckets: []importer.BucketPlan{{Name: "payroll"}, {Name: "site", Public: true}}}, true)
+	if want := "will be public, as they are in the old store: site.\n"; !strings.Contains(out.String(), want) {
+		t.Errorf("got %s, want %q", &out, want)
+	}
+}
+
 // Each command waits for its result, and its exit code tells a script whether to continue.
 func TestImportCommandsWaitAndSetTheExitCode(t *testing.T) {
 	tier.CI(t)

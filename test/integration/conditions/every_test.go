@@ -186,6 +186,8 @@ func untold() map[string]string {
 
 		"or restore an export with": "TestImportOfKeysNeedsNoServer in cmd/cairn/cli follows it",
 
+		"stay in cairn until you run": "TestSwitchSendsEarlierWritesBack in test/integration/imports follows it",
+
 		"message format needs the new data format": upgrade,
 		"and set the rule again":                   "TestRulesOfFormat4KeepTheirMeaningUntilTheyAreReplaced in server/migration/settings follows it",
 		"If it fails while the server is stopped":  "TestLayoutsHoldWhatPlanPredicts follows it for two drives",
