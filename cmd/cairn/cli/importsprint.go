@@ -119,7 +119,8 @@ func printImportPlan(w io.Writer, p *importer.Plan, writeBack bool) {
 	printImportProblems(w, &p.Problems)
 	printOmitted(w, p.LeftOut)
 	if writeBack {
-		terminal.Fprintf(w, "\nThe import changes nothing in the old store until you run 'cairn import switched', which %s.\n", writeBackEffect)
+		terminal.Fprintf(w, "\nThe import changes nothing in the old store until you run 'cairn import switched', which %s.\n",
+			writeBackEffect)
 	} else {
 		fmt.Fprintln(w, "\nThe import changes nothing in the old store.")
 	}
