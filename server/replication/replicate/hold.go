@@ -29,6 +29,8 @@ type Hold struct {
 	ReplacedMS int64
 	// Count rises with each confirmation, so that the senders try the released ones immediately.
 	Count uint64
+	// WriteBack holds every change that the rule of an import sends to its old store. These entries wait, and do not fail.
+	WriteBack bool
 }
 
 const (
