@@ -58,7 +58,7 @@ func (p *planner) planRemovedUsers(prune bool) {
 			continue
 		}
 		if mark == "" {
-			p.Unlisted = append(p.Unclaimed, name)
+			p.Unlisted = append(p.Unlisted, name)
 			continue
 		}
 		samePath := mark == p.file.unnamedMark()
