@@ -116,8 +116,9 @@
 // all later ones wait in order of their sequence. AckEvents moves the cursor of one target and
 // names its previous position, so that acknowledgements of two leaders cannot overtake each other.
 // A leader that believes that its last acknowledgement was lost delivers again: at least once, in
-// order for each key. An event that a target permanently rejects becomes a dead letter. The newest
-// [DeadMax] are kept.
+// order for each key. An event that keeps failing becomes a dead letter, so that the cursor can pass
+// it. It stays until DropDeadEvents counts it as delivered or dropped. For earlier formats, see
+// [Format6DeadLetters].
 //
 // TrimEvents removes events up to a position (EventLogRow.trimmed), except those that a target
 // waits for. Such an event is removed with the AckEvents of its last target. So a target that is

@@ -390,6 +390,15 @@ func (m *Machine) keepTold(bucket uint64) error {
 	return err
 }
 
+// handOnIfDropped calls handOnTold if the counter's bucket was dropped.
+func (m *Machine) handOnIfDropped(id toldID) error {
+	b, err := m.bucketRow(id.bucket)
+	if err != nil || !b.GetDropped() {
+		return err
+	}
+	return m.handOnTold(id)
+}
+
 // handOnTold adds a counter of a dropped bucket to that of bucket 0, unless events that it counts are still queued.
 func (m *Machine) handOnTold(id toldID) error {
 	from, err := m.toldCounter(id)

@@ -412,7 +412,7 @@ func (s *store) puts(bucket uint64, n int) {
 	}
 }
 
-// One AckEvents reads a limited number of rows, and the oldest dead letters are deleted when there are too many.
+// One AckEvents reads a limited number of rows.
 func TestAckBounds(t *testing.T) {
 	s := newStore(t)
 	s.notified(1, metapb.Versioning_VERSIONING_NEVER, everything())
@@ -429,24 +429,6 @@ func TestAckBounds(t *testing.T) {
 	res = s.ok(&metapb.AckEventsOp{Target: "q", From: res.VersionSeq, To: newest})
 	if row := s.targetRow("q"); res.More || row.Queued != 0 || row.Cursor != newest {
 		t.Fatal(res, row)
-	}
-	s.puts(1, DeadMax+20)
-	for {
-		row := s.targetRow("q")
-		if row.Queued == 0 {
-			break
-		}
-		page := got(s.view().Events(&EventQuery{After: row.Cursor, Target: "q", Limit: AckDeadMax}))
-		op := &metapb.AckEventsOp{Target: "q", From: row.Cursor, To: page.Next}
-		for _, e := range page.Items {
-			op.Dead = append(op.Dead, &metapb.DeadEvent{Seq: e.Seq, Error: "no"})
-		}
-		s.ok(op)
-	}
-	dead := got(s.view().DeadEvents("q", 0, math.MaxInt))
-	last := s.outboxLog().Newest
-	if row := s.targetRow("q"); len(dead) != DeadMax || row.Dead != DeadMax || dead[len(dead)-1].Seq != last || s.eventCounter(1, "q").Dead != DeadMax+20 {
-		t.Error(len(dead), row)
 	}
 }
 

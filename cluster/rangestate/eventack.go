@@ -11,13 +11,11 @@ import (
 
 // Limits of the commands on the outbox.
 const (
-	AckRowsMax   = 5000        // rows of the outbox that one AckEvents reads, including those of other targets
-	AckDeadMax   = 1000        // dead letters in one AckEvents, or sequences in one DropDeadEvents
-	DeadMax      = 10000       // dead letters that are kept for a target; the oldest are deleted first
-	TrimRowsMax  = 5 * RowsMax // rows that one TrimEvents reads
-	targetMax    = 256         // bytes of a target's name
-	deadErrorMax = 1024        // bytes of the error in a dead letter
-	peekMax      = 16          // rows after the acknowledged ones that are read to find the target's next event
+	AckRowsMax  = 5000        // rows of the outbox that one AckEvents reads, including those of other targets
+	AckDeadMax  = 1000        // dead letters in one AckEvents, or sequences in one DropDeadEvents
+	TrimRowsMax = 5 * RowsMax // rows that one TrimEvents reads
+	targetMax   = 256         // bytes of a target's name
+	peekMax     = 16          // rows after the acknowledged ones that are read to find the target's next event
 )
 
 // checkTarget checks the name of a target in a command. It returns what is wrong, or "" if nothing is.
@@ -158,15 +156,11 @@ func (a *ack) run() error {
 		a.t.OldestMs = 0
 	}
 	for _, id := range a.over {
-		if b, err := a.m.bucketRow(id.bucket); err != nil {
+		if err := a.m.handOnIfDropped(id); err != nil {
 			return err
-		} else if b.GetDropped() {
-			if err := a.m.handOnTold(id); err != nil {
-				return err
-			}
 		}
 	}
-	return a.m.buryOldest(a.op.Target, a.t)
+	return a.m.limitDeadOfFormat6(a.op.Target, a.t)
 }
 
 // row processes the next row after the cursor. It returns false to end the iteration.
@@ -233,32 +227,9 @@ func (a *ack) take(g *glance, raw, value []byte) error {
 	return a.m.forget(g, raw)
 }
 
-// bury stores an event as a dead letter.
-func (a *ack) bury(seq uint64, why string, raw, value []byte) error {
-	row := &metapb.DeadEventRow{Format: 1, Event: &metapb.EventRow{}, Error: cutText(why, deadErrorMax), AtMs: a.m.now()}
-	if err := row.Event.UnmarshalVT(value); err != nil {
-		return corrupt(raw, err)
-	}
-	a.t.Dead++
-	a.m.key = binary.BigEndian.AppendUint64(appendDead(a.m.key[:0], a.m.group, a.op.Target), seq)
-	return a.m.put(a.m.key, row)
-}
-
 // cutText returns at most the first bytesMax bytes of s, without invalid UTF-8.
 func cutText(s string, bytesMax int) string {
 	return strings.ToValidUTF8(s[:min(len(s), bytesMax)], "")
-}
-
-// buryOldest deletes the oldest dead letters of a target if there are more than DeadMax.
-func (m *Machine) buryOldest(target string, t *metapb.EventTargetRow) error {
-	if t.Dead <= DeadMax {
-		return nil
-	}
-	start := appendDead(nil, m.group, target)
-	return m.iterate(start, prefixEnd(slices.Clone(start)), func(raw []byte, _ func() ([]byte, error)) (bool, error) {
-		t.Dead--
-		return t.Dead > DeadMax, m.del(raw)
-	})
 }
 
 // ---- the other commands ----
@@ -355,34 +326,4 @@ func (m *Machine) forget(g *glance, raw []byte) error {
 	log.Rows--
 	log.Bytes -= g.size
 	return m.del(raw)
-}
-
-// dropDeadEvents deletes dead letters of a target. Those that do not exist are skipped.
-func (m *Machine) dropDeadEvents(op *metapb.DropDeadEventsOp) (*metapb.RangeResult, error) {
-	if detail := checkTarget(op.GetTarget()); detail != "" {
-		return refuse(errs.InvalidArgument, detail), nil
-	}
-	if len(op.Seqs) > AckDeadMax {
-		return refuse(errs.InvalidArgument, "too many dead letters"), nil
-	}
-	for _, seq := range op.Seqs {
-		var row metapb.DeadEventRow
-		key := binary.BigEndian.AppendUint64(appendDead(nil, m.group, op.Target), seq)
-		ok, err := m.get(key, &row)
-		if err != nil {
-			return nil, err
-		}
-		if !ok {
-			continue
-		}
-		t, err := m.changeTarget(op.Target)
-		if err != nil {
-			return nil, err
-		}
-		t.Dead--
-		if err := m.del(key); err != nil {
-			return nil, err
-		}
-	}
-	return &metapb.RangeResult{Ok: true}, nil
 }

@@ -63,7 +63,7 @@ type EventCounter struct {
 	Row    *metapb.EventCounterRow
 }
 
-// DeadEvent is an event that its target rejected permanently.
+// DeadEvent is a dead letter: an undelivered event that the cursor of its target has passed.
 type DeadEvent struct {
 	Seq uint64
 	Row *metapb.DeadEventRow

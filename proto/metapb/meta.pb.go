@@ -6622,6 +6622,7 @@ type EventTargetRow struct {
 	Held          bool                   `protobuf:"varint,5,opt,name=held,proto3" json:"held,omitempty"`                                  // what would make another one is refused
 	OldestMs      int64                  `protobuf:"varint,6,opt,name=oldest_ms,json=oldestMs,proto3" json:"oldest_ms,omitempty"`          // at most the time of the oldest event behind the cursor; with queued
 	Dead          uint64                 `protobuf:"varint,7,opt,name=dead,proto3" json:"dead,omitempty"`                                  // dead letters kept
+	DeadBytes     uint64                 `protobuf:"varint,8,opt,name=dead_bytes,json=deadBytes,proto3" json:"dead_bytes,omitempty"`       // the sum of their counted_bytes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6705,13 +6706,20 @@ func (x *EventTargetRow) GetDead() uint64 {
 	return 0
 }
 
+func (x *EventTargetRow) GetDeadBytes() uint64 {
+	if x != nil {
+		return x.DeadBytes
+	}
+	return 0
+}
+
 // EventCounterRow counts the events of a bucket for a target, in one range. A row of the group.
 type EventCounterRow struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Queued        int64                  `protobuf:"varint,1,opt,name=queued,proto3" json:"queued,omitempty"`
 	QueuedBytes   int64                  `protobuf:"varint,2,opt,name=queued_bytes,json=queuedBytes,proto3" json:"queued_bytes,omitempty"`
 	Delivered     int64                  `protobuf:"varint,3,opt,name=delivered,proto3" json:"delivered,omitempty"`
-	Dead          int64                  `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`       // refused by the target for good
+	Dead          int64                  `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`       // became dead letters; from format 7 on, these count again when they are delivered or dropped
 	Dropped       int64                  `protobuf:"varint,5,opt,name=dropped,proto3" json:"dropped,omitempty"` // given up undelivered: the queue was full, or there is no such target
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6990,6 +6998,7 @@ type DeadEventRow struct {
 	Event         *EventRow              `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
 	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	AtMs          int64                  `protobuf:"varint,4,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	CountedBytes  uint64                 `protobuf:"varint,5,opt,name=counted_bytes,json=countedBytes,proto3" json:"counted_bytes,omitempty"` // of the event and the error. From format 7 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7048,6 +7057,13 @@ func (x *DeadEventRow) GetError() string {
 func (x *DeadEventRow) GetAtMs() int64 {
 	if x != nil {
 		return x.AtMs
+	}
+	return 0
+}
+
+func (x *DeadEventRow) GetCountedBytes() uint64 {
+	if x != nil {
+		return x.CountedBytes
 	}
 	return 0
 }
@@ -10730,7 +10746,7 @@ type AckEventsOp struct {
 	Target        string                 `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
 	From          uint64                 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"` // the cursor as it was read
 	To            uint64                 `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`
-	Dead          []*DeadEvent           `protobuf:"bytes,4,rep,name=dead,proto3" json:"dead,omitempty"`        // of those in between: refused by the target for good; in order, at most 1000
+	Dead          []*DeadEvent           `protobuf:"bytes,4,rep,name=dead,proto3" json:"dead,omitempty"`        // of those in between: they become dead letters; in order, at most 1000
 	Dropped       bool                   `protobuf:"varint,5,opt,name=dropped,proto3" json:"dropped,omitempty"` // all in between were given up, not delivered
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11072,7 +11088,8 @@ func (x *EventTimerID) GetVersionSeq() uint64 {
 type DropDeadEventsOp struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Target        string                 `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
-	Seqs          []uint64               `protobuf:"varint,2,rep,packed,name=seqs,proto3" json:"seqs,omitempty"`
+	Seqs          []uint64               `protobuf:"varint,2,rep,packed,name=seqs,proto3" json:"seqs,omitempty"` // of dead letters; at most 1000
+	Dropped       bool                   `protobuf:"varint,3,opt,name=dropped,proto3" json:"dropped,omitempty"`  // they were given up, not delivered. From format 7 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11119,6 +11136,13 @@ func (x *DropDeadEventsOp) GetSeqs() []uint64 {
 		return x.Seqs
 	}
 	return nil
+}
+
+func (x *DropDeadEventsOp) GetDropped() bool {
+	if x != nil {
+		return x.Dropped
+	}
+	return false
 }
 
 type EventsReadyOp struct {
@@ -20731,7 +20755,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x17\n" +
 	"\ahost_id\x18\x04 \x01(\tR\x06hostId\x12\x12\n" +
-	"\x04user\x18\x05 \x01(\tR\x04user\"\xc0\x01\n" +
+	"\x04user\x18\x05 \x01(\tR\x04user\"\xdf\x01\n" +
 	"\x0eEventTargetRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\x04R\x06cursor\x12\x16\n" +
@@ -20739,7 +20763,9 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\fqueued_bytes\x18\x04 \x01(\x04R\vqueuedBytes\x12\x12\n" +
 	"\x04held\x18\x05 \x01(\bR\x04held\x12\x1b\n" +
 	"\toldest_ms\x18\x06 \x01(\x03R\boldestMs\x12\x12\n" +
-	"\x04dead\x18\a \x01(\x04R\x04dead\"\x98\x01\n" +
+	"\x04dead\x18\a \x01(\x04R\x04dead\x12\x1d\n" +
+	"\n" +
+	"dead_bytes\x18\b \x01(\x04R\tdeadBytes\"\x98\x01\n" +
 	"\x0fEventCounterRow\x12\x16\n" +
 	"\x06queued\x18\x01 \x01(\x03R\x06queued\x12!\n" +
 	"\fqueued_bytes\x18\x02 \x01(\x03R\vqueuedBytes\x12\x1c\n" +
@@ -20760,12 +20786,13 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06ranges\x18\x01 \x03(\v2\x1b.cairn.meta.v1.MergedOutboxR\x06ranges\"<\n" +
 	"\fMergedOutbox\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x16\n" +
-	"\x06newest\x18\x02 \x01(\x04R\x06newest\"\x80\x01\n" +
+	"\x06newest\x18\x02 \x01(\x04R\x06newest\"\xa5\x01\n" +
 	"\fDeadEventRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12-\n" +
 	"\x05event\x18\x02 \x01(\v2\x17.cairn.meta.v1.EventRowR\x05event\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x13\n" +
-	"\x05at_ms\x18\x04 \x01(\x03R\x04atMs\"\xa4\x01\n" +
+	"\x05at_ms\x18\x04 \x01(\x03R\x04atMs\x12#\n" +
+	"\rcounted_bytes\x18\x05 \x01(\x04R\fcountedBytes\"\xa4\x01\n" +
 	"\rEventTimerRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1f\n" +
 	"\vversion_seq\x18\x02 \x01(\x04R\n" +
@@ -21118,10 +21145,11 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x1f\n" +
 	"\vversion_seq\x18\x03 \x01(\x04R\n" +
-	"versionSeq\">\n" +
+	"versionSeq\"X\n" +
 	"\x10DropDeadEventsOp\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x12\n" +
-	"\x04seqs\x18\x02 \x03(\x04R\x04seqs\"[\n" +
+	"\x04seqs\x18\x02 \x03(\x04R\x04seqs\x12\x18\n" +
+	"\adropped\x18\x03 \x01(\bR\adropped\"[\n" +
 	"\rEventsReadyOp\x12\x19\n" +
 	"\bwait_seq\x18\x01 \x01(\x04R\awaitSeq\x12/\n" +
 	"\x05waits\x18\x02 \x03(\v2\x19.cairn.meta.v1.EventsWaitR\x05waits\"\x1f\n" +

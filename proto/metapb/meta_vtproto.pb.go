@@ -1701,6 +1701,7 @@ func (m *EventTargetRow) CloneVT() *EventTargetRow {
 	r.Held = m.Held
 	r.OldestMs = m.OldestMs
 	r.Dead = m.Dead
+	r.DeadBytes = m.DeadBytes
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -1813,6 +1814,7 @@ func (m *DeadEventRow) CloneVT() *DeadEventRow {
 	r.Event = m.Event.CloneVT()
 	r.Error = m.Error
 	r.AtMs = m.AtMs
+	r.CountedBytes = m.CountedBytes
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -3413,6 +3415,7 @@ func (m *DropDeadEventsOp) CloneVT() *DropDeadEventsOp {
 	}
 	r := new(DropDeadEventsOp)
 	r.Target = m.Target
+	r.Dropped = m.Dropped
 	if rhs := m.Seqs; rhs != nil {
 		tmpContainer := make([]uint64, len(rhs))
 		copy(tmpContainer, rhs)
@@ -9428,6 +9431,9 @@ func (this *EventTargetRow) EqualVT(that *EventTargetRow) bool {
 	if this.Dead != that.Dead {
 		return false
 	}
+	if this.DeadBytes != that.DeadBytes {
+		return false
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -9594,6 +9600,9 @@ func (this *DeadEventRow) EqualVT(that *DeadEventRow) bool {
 		return false
 	}
 	if this.AtMs != that.AtMs {
+		return false
+	}
+	if this.CountedBytes != that.CountedBytes {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -12363,6 +12372,9 @@ func (this *DropDeadEventsOp) EqualVT(that *DropDeadEventsOp) bool {
 		if vx != vy {
 			return false
 		}
+	}
+	if this.Dropped != that.Dropped {
+		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
@@ -22854,6 +22866,11 @@ func (m *EventTargetRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.DeadBytes != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.DeadBytes))
+		i--
+		dAtA[i] = 0x40
+	}
 	if m.Dead != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Dead))
 		i--
@@ -23152,6 +23169,11 @@ func (m *DeadEventRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.CountedBytes != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.CountedBytes))
+		i--
+		dAtA[i] = 0x28
 	}
 	if m.AtMs != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.AtMs))
@@ -27327,6 +27349,16 @@ func (m *DropDeadEventsOp) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Dropped {
+		i--
+		if m.Dropped {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x18
 	}
 	if len(m.Seqs) > 0 {
 		var pksize2 int
@@ -38737,6 +38769,9 @@ func (m *EventTargetRow) SizeVT() (n int) {
 	if m.Dead != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Dead))
 	}
+	if m.DeadBytes != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.DeadBytes))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -38854,6 +38889,9 @@ func (m *DeadEventRow) SizeVT() (n int) {
 	}
 	if m.AtMs != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.AtMs))
+	}
+	if m.CountedBytes != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.CountedBytes))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -40682,6 +40720,9 @@ func (m *DropDeadEventsOp) SizeVT() (n int) {
 			l += protohelpers.SizeOfVarint(uint64(e))
 		}
 		n += 1 + protohelpers.SizeOfVarint(uint64(l)) + l
+	}
+	if m.Dropped {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -57831,6 +57872,25 @@ func (m *EventTargetRow) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DeadBytes", wireType)
+			}
+			m.DeadBytes = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.DeadBytes |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -58522,6 +58582,25 @@ func (m *DeadEventRow) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.AtMs |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field CountedBytes", wireType)
+			}
+			m.CountedBytes = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.CountedBytes |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -67671,6 +67750,26 @@ func (m *DropDeadEventsOp) UnmarshalVT(dAtA []byte) error {
 			} else {
 				return fmt.Errorf("proto: wrong wireType = %d for field Seqs", wireType)
 			}
+		case 3:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Dropped", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Dropped = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

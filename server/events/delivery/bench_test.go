@@ -24,6 +24,8 @@ type longQueue struct {
 
 func (longQueue) Led() []cluster.GroupID { return []cluster.GroupID{1} }
 
+func (longQueue) Format() cluster.Format { return cluster.FormatNewest }
+
 func (q longQueue) Read(_ context.Context, _ cluster.GroupID, fn func(rangestate.Reader) error) error {
 	return fn(q)
 }

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/test/testkit/bubble"
 )
@@ -32,27 +31,6 @@ func TestReceiverThatStopsDuringASlowRequestCausesNoDeadLetter(t *testing.T) {
 		h.start()
 		h.wantSettled(10, 0, 7*time.Minute)
 	})
-}
-
-func TestDeadLetterThatDisplacesAnotherIsReportedAsALoss(t *testing.T) {
-	for _, full := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
-			h := newHook(t, rejectBad)
-			h.upload(1, "bad", 1)
-			h.upload(1, "good", 20)
-			h.look(1, func(r *outboxRows) {
-				if r.targets["a"].Dead = rangestate.DeadMax - 1; full {
-					r.targets["a"].Dead++
-				}
-			})
-			worker := h.start()
-			h.wantSettled(20, 1, 3*time.Minute)
-			time.Sleep(time.Second)
-			if why := worker.Status()[0].DropReason; (why != "") != full {
-				t.Errorf("the reason for drops is %q, want one: %v", why, full)
-			}
-		})
-	}
 }
 
 func TestSuccessBeforeTheFirstFailureMakesNoDeadLetter(t *testing.T) {
@@ -89,15 +67,12 @@ func TestEmptyQueueHasNoNextAttempt(t *testing.T) {
 func TestEventThatManyHavePassedEndsAlthoughTheLastOfThemNeededARetry(t *testing.T) {
 	for passed, wantDead := range map[int]bool{deadPassed: true, 2: false} {
 		var f flow
+		f.configure(&hook{size: 1}, 0)
 		now := time.Now()
 		send := func(h history, acked int) history {
-			c := &call{history: h, acked: acked}
-			if f.begin(c, now); acked > 0 {
-				f.noteAccepted(c)
-			} else {
-				f.noteFailed(c, now, 0)
-			}
-			f.forget(c)
+			c := &call{entries: make([]*entry, max(acked, 1)), history: h, acked: acked, err: failIf(acked == 0)}
+			f.begin(c, now)
+			f.end(c, now)
 			now = now.Add(10 * time.Second)
 			return c.history
 		}

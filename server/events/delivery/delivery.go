@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -28,6 +26,8 @@ type Meta interface {
 	Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.Reader) error) error
 	// Propose commits a command in a range. If the range rejects it, the error has the kind of the rejection.
 	Propose(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error)
+	// Format returns the store's format. Later commands have at least that version.
+	Format() cluster.Format
 	// Targets returns all targets.
 	Targets(ctx context.Context) ([]*metapb.SysTarget, error)
 }
@@ -44,7 +44,6 @@ type Config struct {
 	QueueMax    uint64         // events that may be queued for a target in one range, unless the target has its own limit; default 10 million
 	QueueBytes  uint64         // of their rows; default 2 GiB
 	WindowBytes int            // of the events in memory for one target; default 16 MiB
-	AgeMax      time.Duration  // that an event may be queued, unless the target has its own limit; default 7 days
 	// Time returns the time that determines the age of events and when timers fire (multiraft.Host.Time). nil: the time is
 	// never known, so no event is dropped for its age and no timer fires.
 	Time func() cluster.Time
@@ -62,7 +61,6 @@ func (c *Config) setDefaults() {
 	c.QueueMax = cmp.Or(c.QueueMax, 10_000_000)
 	c.QueueBytes = cmp.Or(c.QueueBytes, 2<<30)
 	c.WindowBytes = cmp.Or(c.WindowBytes, 16<<20)
-	c.AgeMax = cmp.Or(c.AgeMax, 7*24*time.Hour)
 }
 
 // Limits for concurrent work.
@@ -107,8 +105,8 @@ func New(cfg Config) (*Worker, error) {
 	if cfg.Meta == nil || cfg.Open == nil {
 		return nil, errs.New(errs.InvalidArgument, "delivery", "", "there must be a metadata plane, and a way to open targets")
 	}
-	if cfg.Retention < 0 || cfg.RetainBytes < 0 || cfg.AgeMax < 0 {
-		return nil, errs.New(errs.InvalidArgument, "delivery", "", "retention and ages must not be negative")
+	if cfg.Retention < 0 || cfg.RetainBytes < 0 {
+		return nil, errs.New(errs.InvalidArgument, "delivery", "", "the retention must not be negative")
 	}
 	cfg.setDefaults()
 	w := &Worker{
@@ -123,10 +121,23 @@ func New(cfg Config) (*Worker, error) {
 }
 
 // Poke reports that there may be new events in a range that is led here. It never blocks.
-func (w *Worker) Poke() {
+func (w *Worker) Poke() { signal(w.poked) }
+
+// signal leaves an element in a channel, unless it has one.
+func signal(c chan<- struct{}) {
 	select {
-	case w.poked <- struct{}{}:
+	case c <- struct{}{}:
 	default:
+	}
+}
+
+// received reports whether a channel has an element, which it takes, or is closed.
+func received(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
 	}
 }
 
@@ -134,14 +145,7 @@ func (w *Worker) Poke() {
 func (w *Worker) Close() {
 	w.cancel()
 	w.wg.Wait()
-	w.dests.closeAll()
-}
-
-// Status returns the local status of each target, sorted by name.
-func (w *Worker) Status() []TargetStatus {
-	all := w.dests.status()
-	slices.SortFunc(all, func(a, b TargetStatus) int { return strings.Compare(a.Name, b.Name) })
-	return all
+	w.dests.tidy(true)
 }
 
 // TargetStatus is what one process knows about a target.
@@ -183,7 +187,7 @@ func (w *Worker) watch() {
 			timer.Reset(pulse.After(followEvery))
 		case <-w.poked:
 			for _, o := range w.ranges {
-				o.poke()
+				signal(o.poked)
 			}
 			if !retry.Sleep(w.ctx, pokeLinger) {
 				return
@@ -207,23 +211,26 @@ func (w *Worker) follow() {
 		if !led[g] {
 			o.cancel()
 		}
-		select {
-		case <-o.done:
+		if received(o.done) {
 			delete(w.ranges, g)
-		default:
 		}
 	}
 }
 
-// chore waits for permission to read a page for a purpose other than sending. The caller must call end afterwards. If
-// ctx ends first, ok is false.
-func (w *Worker) chore(ctx context.Context) (end func(), ok bool) {
+// chorePage is like page, for a purpose other than sending. Only a few of these are read at the same time.
+func (w *Worker) chorePage(ctx context.Context, g cluster.GroupID, q *rangestate.EventQuery) (rangestate.EventPage, error) {
 	select {
 	case w.chores <- struct{}{}:
-		return func() { <-w.chores }, true
+		defer func() { <-w.chores }()
+		return w.page(ctx, g, q)
 	case <-ctx.Done():
-		return nil, false
+		return rangestate.EventPage{}, ctx.Err()
 	}
+}
+
+// pageOf returns the query for up to limit events of a target after a sequence.
+func pageOf(name string, after uint64, limit int) *rangestate.EventQuery {
+	return &rangestate.EventQuery{After: after, Target: name, Limit: limit, LookMax: pageRows, BytesMax: pageBytes}
 }
 
 // state reads the state of a range's events.

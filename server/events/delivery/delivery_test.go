@@ -1161,7 +1161,7 @@ func TestMemoryIsBounded(t *testing.T) {
 		}
 		w.look(1, func(*outboxRows) {
 			for _, limit := range w.bounds {
-				if limit > dropEvents {
+				if limit > trimRows {
 					t.Errorf("asked for %d events", limit)
 				}
 			}

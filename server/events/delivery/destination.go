@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -94,7 +95,7 @@ func (ds *destinations) find(ctx context.Context, name string) (*destination, er
 	ds.mu.Unlock()
 	if d != nil {
 		if old {
-			ds.refresh()
+			signal(ds.stale)
 		}
 		return d, nil
 	}
@@ -111,17 +112,9 @@ func (ds *destinations) peek(name string) *destination {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	if time.Since(ds.at) > catalogAge {
-		ds.refresh()
+		signal(ds.stale)
 	}
 	return ds.byName[name]
-}
-
-// refresh makes keep read the targets soon.
-func (ds *destinations) refresh() {
-	select {
-	case ds.stale <- struct{}{}:
-	default:
-	}
 }
 
 // read ensures that the known targets are from the read with that number or a later one.
@@ -184,7 +177,7 @@ func newDestination(t *metapb.SysTarget) *destination {
 // wake makes all target queues that wait for a change check again. The caller holds ds.mu.
 func (d *destination) wake() {
 	for l := range d.queues {
-		l.wake()
+		signal(l.woken)
 	}
 }
 
@@ -228,8 +221,7 @@ func (ds *destinations) keep(ctx context.Context) {
 				ds.log.Debug("cannot read event targets", "err", err)
 			}
 		}
-		ds.close(ds.idle())
-		ds.tellLosses(false)
+		ds.tidy(false)
 		if !retry.Sleep(ctx, catalogAge) {
 			return
 		}
@@ -242,31 +234,31 @@ func (ds *destinations) keep(ctx context.Context) {
 	}
 }
 
-// idle retires targets that have not been used for a long time.
-func (ds *destinations) idle() (over []*opened) {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	for _, d := range ds.byName {
-		if d.cur != nil && d.cur.users == 0 && time.Since(d.used) > idleClose {
-			over = append(over, ds.retire(d)...)
-		}
-	}
-	return over
-}
-
-// closeAll closes all targets. No target queue may be sending any longer.
-func (ds *destinations) closeAll() {
+// tidy closes the targets that have not been used for a long time, logs the losses that are due, and forgets those that
+// are older than lossShown. With all, which requires that no target queue sends any longer, it waits for no time.
+func (ds *destinations) tidy(all bool) {
 	ds.mu.Lock()
 	var over []*opened
 	for _, d := range ds.byName {
-		over = append(over, ds.retire(d)...)
+		if all || d.cur != nil && d.cur.users == 0 && time.Since(d.used) > idleClose {
+			over = append(over, ds.retire(d)...)
+		}
+	}
+	for name, l := range ds.losses {
+		if all || time.Since(l.logged) >= lossEvery {
+			ds.tellLoss(name, l)
+		}
+		if time.Since(l.at) >= lossShown {
+			delete(ds.losses, name)
+		}
 	}
 	ds.mu.Unlock()
 	ds.close(over)
-	ds.tellLosses(true)
 }
 
-func (ds *destinations) status() []TargetStatus {
+// Status returns the local status of each target, sorted by name.
+func (w *Worker) Status() []TargetStatus {
+	ds := w.dests
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	all := make([]TargetStatus, 0, len(ds.byName))
@@ -275,7 +267,7 @@ func (ds *destinations) status() []TargetStatus {
 		if d.failures > 0 {
 			s.LastError, s.LastAt = d.lastErr, d.lastAt
 			if len(d.queues) > 0 {
-				s.Retry = d.retry
+				s.Retry = latest(d.retry, time.Now())
 			}
 		}
 		for _, e := range d.queues {
@@ -293,6 +285,7 @@ func (ds *destinations) status() []TargetStatus {
 			all = append(all, TargetStatus{Name: name, DropReason: l.why})
 		}
 	}
+	slices.SortFunc(all, func(a, b TargetStatus) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 
@@ -301,20 +294,6 @@ func (ds *destinations) failing(d *destination) bool {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	return d.failures >= downAfter
-}
-
-// suspects reports whether an event fails although its target works.
-func (ds *destinations) suspects(d *destination, e *entry) bool {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	return d.suspects(&e.history)
-}
-
-// outlasted reports whether an event has still failed long after its target's last success.
-func (ds *destinations) outlasted(d *destination, e *entry) bool {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	return d.acceptedAt.After(e.firstAt) && e.failedAt.Sub(d.acceptedAt) >= deadAfter
 }
 
 // lost counts events dropped for a target, and logs them once a minute.
@@ -338,22 +317,6 @@ func (ds *destinations) lost(name, why string, events uint64) {
 	l.events += events
 	l.at, l.why = time.Now(), why
 	if time.Since(l.logged) >= lossEvery {
-		ds.tellLoss(name, l)
-	}
-}
-
-// tellLosses logs losses that have not been logged yet, and forgets targets without losses for lossShown. With all, it
-// does so regardless of when a target was last logged.
-func (ds *destinations) tellLosses(all bool) {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	for name, l := range ds.losses {
-		if !all && time.Since(l.logged) < lossEvery {
-			continue
-		}
-		if time.Since(l.at) >= lossShown {
-			delete(ds.losses, name)
-		}
 		ds.tellLoss(name, l)
 	}
 }

@@ -24,8 +24,8 @@ func (l *targetQueue) dispatch() (next time.Time, wantsMore bool) {
 	defer ds.mu.Unlock()
 	now := time.Now()
 	troubled := d.troubled(now)
-	for l.sending < d.queueCallsMax {
-		first, at := l.window.choose(&d.flow, now, l.explore && troubled)
+	for l.sending < d.queueCallsMax || d.hasSpare(now) {
+		c, first, at := l.choose(now, troubled)
 		if first == nil {
 			d.leaveLine(l)
 			return now.Add(idlePoll), true
@@ -37,12 +37,18 @@ func (l *targetQueue) dispatch() (next time.Time, wantsMore bool) {
 		if !slices.Contains(d.line, l) {
 			d.line = append(d.line, l)
 		}
-		if d.free(now) <= slices.Index(d.line, l) {
-			return now.Add(latencyFloor), troubled // calls stall without a signal
+		free := l.sending < d.queueCallsMax && d.free(now) > slices.Index(d.line, l)
+		if !free && !(c.ahead && d.hasSpare(now)) {
+			break
 		}
-		c := &call{entries: l.window.take(first, d.page), history: first.history}
-		if troubled {
-			l.explore = !l.explore || rand.N(2) == 0 // a fixed pattern could match that of the failures
+		if c.history = first.history; c.dead {
+			c.entries = l.lane.take(first, min(d.page, l.lane.streak+1))
+			l.lane.sending++
+		} else {
+			c.entries = l.window.take(first, d.page)
+		}
+		if c.ahead && first != l.window.probe {
+			l.window.ahead = first.Seq
 		}
 		d.begin(c, now)
 		d.leaveLine(l)
@@ -55,14 +61,31 @@ func (l *targetQueue) dispatch() (next time.Time, wantsMore bool) {
 			l.results <- c
 		}()
 	}
-	return now.Add(idlePoll), troubled
+	return now.Add(latencyFloor), troubled // calls stall without a signal
+}
+
+// choose returns the next call, its first event or nil, and its earliest time. Choices are random, because a fixed
+// pattern could match that of the failures. The caller holds destinations.mu.
+func (l *targetQueue) choose(now time.Time, troubled bool) (c *call, first *entry, at time.Time) {
+	f := &l.dest.flow
+	if troubled || l.window.probe != nil {
+		if first = l.window.lookAhead(); first != nil {
+			return &call{ahead: true}, first, f.due(&first.history)
+		}
+	}
+	first, at = l.window.choose(f, now, troubled && rand.N(2) == 0)
+	letter, due := l.lane.next(f.queueCallsMax), latest(now, latest(l.lane.due, f.notBefore))
+	if letter != nil && (first == nil || due.Before(at) || due.Equal(at) && rand.N(2) == 0) {
+		return &call{dead: true}, letter, due
+	}
+	return &call{}, first, at
 }
 
 // leaveLine ends the wait of a target queue for a free call. The caller holds destinations.mu.
 func (d *destination) leaveLine(l *targetQueue) {
 	if i := slices.Index(d.line, l); i >= 0 {
 		if d.line = slices.Delete(d.line, i, i+1); len(d.line) > 0 {
-			d.line[0].wake()
+			signal(d.line[0].woken)
 		}
 	}
 }
@@ -106,7 +129,7 @@ func (ds *destinations) finish(ctx context.Context, d *destination, c *call) {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	if len(d.line) > 0 {
-		d.line[0].wake()
+		signal(d.line[0].woken)
 	}
 	d.delivered += int64(c.acked)
 	if ctx.Err() != nil {

@@ -2,15 +2,11 @@
 //
 // # Guarantees
 //
-// Every event reaches its target at least once, and the events of a key arrive in order: when one
-// arrives for the first time, all earlier ones have arrived. An event is repeated if it was sent
-// and that was not recorded, because the response was lost, the range got another leader, or it was
-// a probe. Such a repetition may come after later events. Its ID and its sequencer are always the same.
-//
-// An event is not delivered if it keeps failing while others succeed (it becomes a dead letter), if the
-// target does not exist when its turn comes, or if it is dropped because the queue is too long or
-// too old, according to the target's settings. The range counts all of these, and dropped events
-// are logged.
+// Every event reaches its target at least once, unless the target does not exist or a limit drops
+// it. The range counts drops, and they are logged. Except for dead letters, the events of a key
+// arrive in order: when one arrives for the first time, all earlier ones have arrived. An event is
+// repeated if its response was lost, the range got another leader, or it was a probe. Such a
+// repetition may come after later events. Its ID and its sequencer are always the same.
 //
 // # Loops and target queues
 //
@@ -28,11 +24,12 @@
 //
 // # Targets that fail
 //
-// An event that fails is retried alone, and holds back only its key. deadletter.go decides when it is
-// given up. If events fail in a row at their first attempt for 10 s, the target counts as down. It
-// then gets one call at a time from all ranges here, with pauses that grow to 2 s while some events
-// are untried, and to 60 s afterwards. A target can ask for up to 10 minutes. flow.go adapts the
-// number and the size of calls. Targets share no capacity, so that none can delay another.
+// An event that fails is retried alone, and holds back only its key. If others succeed, it becomes a
+// dead letter (deadletter.go), which the cursor passes and slowlane.go retries. If events fail in a
+// row at their first attempt for 10 s, the target counts as down. It then gets one call at a time
+// from all ranges here, with pauses that grow to 2 s while some events are untried, and to 60 s
+// afterwards. A target can ask for up to 10 minutes. flow.go adapts the number and the size of
+// calls. Targets share no capacity, so that none can delay another.
 //
 // # Ranges that were split off
 //
@@ -53,8 +50,9 @@
 //
 // # Limits
 //
-// If a queue in a range has too many events or bytes (Config.QueueBytes), there are two
-// possibilities. With DROP_OLDEST, the oldest events are dropped until nine tenths are left. With
+// If a queue in a range has too many events or bytes (Config.QueueBytes), including its dead
+// letters, there are two possibilities.
+// With DROP_OLDEST, the oldest events are dropped until nine tenths are left. With
 // HOLD_WRITES, commands that would write another one are rejected until nine tenths are left.
 // DROP_OLDEST also drops events that are older than the target allows, but only while the target
 // fails, so that a store that was off for long tries first. HOLD_WRITES drops nothing for its age.

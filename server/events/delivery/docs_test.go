@@ -41,7 +41,7 @@ func TestDocumentedDeliveryLimitsMatchTheDefaults(t *testing.T) {
 	manual := strings.Join(paragraphs(filepath.Join("docs", "events.md")), "\n")
 	for _, bound := range []string{
 		fmt.Sprintf("`--queue-max` events (%d million), or %d GiB", c.QueueMax/1_000_000, c.QueueBytes>>30),
-		fmt.Sprintf("`--max-age` (%.0fh)", c.AgeMax.Hours()),
+		"`--max-age` (none by default)",
 	} {
 		if !strings.Contains(manual, bound) {
 			t.Errorf("docs/events.md does not say %q", bound)

@@ -33,6 +33,7 @@ type store struct {
 	unsure   int                      // number of further acks that take effect without a response
 	lag      func() time.Duration     // of responses, if not nil
 	commands map[string]int
+	format   cluster.Format // 0: the newest
 }
 
 // outboxRows is the outbox of one range.
@@ -41,8 +42,9 @@ type outboxRows struct {
 	rows    []rangestate.EventItem
 	targets map[string]*metapb.EventTargetRow
 	log     *metapb.EventLogRow
-	fate    map[string]map[uint64]string // by target and event: delivered, dead, dropped
-	dead    map[uint64]string            // errors
+	fate    map[string]map[uint64]string      // by target and event: delivered, dead, dropped
+	dead    map[uint64]string                 // errors
+	letters map[string][]rangestate.DeadEvent // by target
 	timers  []rangestate.EventTimer
 	fired   map[uint64]time.Time // version_seq
 }
@@ -63,7 +65,7 @@ func (s *store) add(g cluster.GroupID) *outboxRows {
 	defer s.mu.Unlock()
 	r := &outboxRows{
 		targets: map[string]*metapb.EventTargetRow{}, log: &metapb.EventLogRow{Format: 1}, fate: map[string]map[uint64]string{}, dead: map[uint64]string{},
-		fired: map[uint64]time.Time{},
+		fired: map[uint64]time.Time{}, letters: map[string][]rangestate.DeadEvent{},
 	}
 	s.ranges[g], s.leader[g] = r, 1
 	return r
@@ -216,6 +218,12 @@ func (v view) Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.Re
 	return err
 }
 
+func (v view) Format() cluster.Format {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return cmp.Or(v.format, cluster.FormatNewest)
+}
+
 func (v view) hangs(g cluster.GroupID) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -274,6 +282,25 @@ func (r reader) Events(q *rangestate.EventQuery) (rangestate.EventPage, error) {
 	return page, nil
 }
 
+func (r reader) DeadEvents(name string, after uint64, limit int) ([]rangestate.DeadEvent, error) {
+	r.s.mu.Lock()
+	defer r.s.mu.Unlock()
+	all := r.r.letters[name]
+	i, _ := slices.BinarySearchFunc(all, after+1, func(d rangestate.DeadEvent, seq uint64) int { return cmp.Compare(d.Seq, seq) })
+	return slices.Clone(all[i:min(i+limit, len(all))]), nil
+}
+
+func (r *outboxRows) dropDead(op *metapb.DropDeadEventsOp) {
+	fate := map[bool]string{true: "dropped", false: "delivered"}[op.Dropped]
+	for _, seq := range op.Seqs {
+		if i := slices.IndexFunc(r.letters[op.Target], func(d rangestate.DeadEvent) bool { return d.Seq == seq }); i >= 0 {
+			r.targets[op.Target].Dead--
+			r.targets[op.Target].DeadBytes -= r.letters[op.Target][i].Row.CountedBytes
+			r.letters[op.Target], r.fate[op.Target][seq] = slices.Delete(r.letters[op.Target], i, i+1), fate
+		}
+	}
+}
+
 func (r *outboxRows) behind(seq uint64) []rangestate.EventItem {
 	i, _ := slices.BinarySearchFunc(r.rows, seq+1, func(it rangestate.EventItem, seq uint64) int { return cmp.Compare(it.Seq, seq) })
 	return r.rows[i:]
@@ -313,6 +340,8 @@ func (v view) Propose(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeC
 			return nil, err
 		}
 		return &metapb.RangeResult{Ok: true, More: r.targets[op.AckEvents.Target].Cursor < op.AckEvents.To}, nil
+	case *metapb.RangeCommand_DropDeadEvents:
+		r.dropDead(op.DropDeadEvents)
 	case *metapb.RangeCommand_HoldEvents:
 		r.targets[op.HoldEvents.Target].Held = op.HoldEvents.Held
 	case *metapb.RangeCommand_TrimEvents:
@@ -365,6 +394,9 @@ func (r *outboxRows) ack(op *metapb.AckEventsOp) error {
 		switch {
 		case len(dead) > 0 && dead[0].Seq == it.Seq:
 			fates[it.Seq], r.dead[it.Seq], dead = "dead", dead[0].Error, dead[1:]
+			row := &metapb.DeadEventRow{Event: it.Row, CountedBytes: uint64(it.Row.SizeVT())}
+			r.letters[op.Target] = append(r.letters[op.Target], rangestate.DeadEvent{Seq: it.Seq, Row: row})
+			t.Dead, t.DeadBytes = t.Dead+1, t.DeadBytes+row.CountedBytes
 		case op.Dropped:
 			fates[it.Seq] = "dropped"
 		default:
@@ -633,13 +665,13 @@ func (w *world) settle(name string, most time.Duration) {
 }
 
 // check compares the messages that a target received with the results of its events: all events that count as delivered
-// were received, no others were, and the first copies of each key's events came in order. It returns the number of
-// repetitions.
+// were received, no others were, and the first copies of each key's events came in order, unless they were dead
+// letters. It returns the number of repetitions.
 func (w *world) check(name string) (repeats int) {
 	w.t.Helper()
 	seen, last := map[string]bool{}, map[string]string{}
 	want := map[string]string{} // result by ID
-	place := map[string]string{}
+	place, wasDead := map[string]string{}, map[string]bool{}
 	w.mu.Lock()
 	for _, g := range slices.Sorted(maps.Keys(w.ranges)) {
 		r := w.ranges[g]
@@ -647,6 +679,7 @@ func (w *world) check(name string) (repeats int) {
 			if slices.Contains(targetsOf(it.Row), name) {
 				m := Message(it, &metapb.SysTarget{Name: name})
 				want[m.ID], place[m.ID] = r.fate[name][it.Seq], fmt.Sprintf("%020d", it.Seq)
+				wasDead[m.ID] = r.dead[it.Seq] != ""
 			}
 		}
 	}
@@ -660,7 +693,7 @@ func (w *world) check(name string) (repeats int) {
 		if _, ok := want[m.ID]; !ok {
 			w.t.Errorf("%s got an event that is not for it: %s", name, m.Key)
 		}
-		if at := place[m.ID]; at < last[m.Key] {
+		if at := place[m.ID]; at < last[m.Key] && !wasDead[m.ID] {
 			w.t.Errorf("%s: events of %s come out of order: %s behind %s", name, m.Key, at, last[m.Key])
 		}
 		last[m.Key] = max(last[m.Key], place[m.ID])

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -18,6 +19,7 @@ const (
 	stallFloor    = 1500 * time.Millisecond // a younger call never counts as stalled
 	downAfter     = 3                       // events that fail at their first attempt, with no success in between
 	exploreMin    = 25 * time.Millisecond   // after a failure in a row, while some events are untried
+	spareCalls    = 8                       // beyond the default concurrency, while calls hang
 	timeoutMemory = 10 * time.Minute
 	exploreMax    = 2 * time.Second
 	downFor       = 10 * time.Second // until then, failures in a row are more likely bad events than an outage
@@ -28,6 +30,7 @@ const (
 type flow struct {
 	callsMax      int           // concurrent calls
 	queueCallsMax int           // of them from one range
+	spareMax      int           // concurrent calls, including those that look ahead past hanging ones
 	pageMax       int           // events in a call
 	pageTime      time.Duration // that a call of several events should take
 
@@ -40,12 +43,20 @@ type flow struct {
 	calls     []*call // in progress
 	started   uint64  // number of the latest call
 
-	evidence
+	accepted     uint64    // the latest call that succeeded
+	recovered    uint64    // the latest call that had begun when an event succeeded after a failure
+	passed       uint64    // events that were accepted
+	newFailures  int       // events that have begun to fail since the last success
+	failingSince time.Time // when the first of them did
+	down         bool      // they have failed for so long that the target seems to accept nothing
+
 	acceptedAt time.Time
 	failures   int       // calls since the last success that failed, other than those of suspects
 	retry      time.Time // with failures: time of the next retry
 	exploreAt  time.Time // replaces retry for untried events while the target fails in a row
-	notBefore  time.Time // as requested by the target
+	notBefore  time.Time // as requested by the target; only calls that look ahead ignore it
+	askedUntil time.Time // end of the pauses that it has requested for any event
+	earlyAt    time.Time // when it last accepted an event during such a pause, which thus concerned only some events
 }
 
 // call is one call of Target.Send. Its goroutine owns it until it hands it back to the target queue.
@@ -55,6 +66,9 @@ type call struct {
 	number  uint64
 	began   time.Time
 	alone   bool // no other call was in progress at its start
+	early   bool // it began before flow.askedUntil
+	ahead   bool // see window.lookAhead
+	dead    bool // it has dead letters, whose failures say nothing about the target
 
 	acked  int
 	err    error
@@ -66,6 +80,7 @@ func (f *flow) configure(to target.Target, concurrency int) {
 	f.callsMax, f.queueCallsMax, f.pageMax, f.pageTime = targetSends, 1, pageEvents, slice
 	if r, ok := to.(target.RequestTarget); ok {
 		f.callsMax, f.queueCallsMax = target.DefaultConcurrency, target.DefaultConcurrency
+		f.spareMax = cmp.Or(concurrency, target.DefaultConcurrency+spareCalls)
 		f.pageMax, f.pageTime = min(r.RequestSize(), pageEvents), 4*slice
 	}
 	if concurrency > 0 {
@@ -91,6 +106,26 @@ func (f *flow) free(now time.Time) int {
 	return min(free, f.callsMax-len(f.calls))
 }
 
+// hasSpare reports whether calls hang, and one more may look ahead past them.
+func (f *flow) hasSpare(now time.Time) bool {
+	looking := func(c *call) bool { return c.ahead && !f.stalled(c, now) }
+	return len(f.calls) > 0 && len(f.calls) < f.spareMax && f.stalled(f.calls[0], now) && !slices.ContainsFunc(f.calls, looking)
+}
+
+// failsInARow reports whether the latest failures are either a run of bad events or the beginning of an outage.
+func (f *flow) failsInARow() bool { return f.newFailures >= downAfter }
+
+// due returns the earliest time for the next attempt of an event.
+func (f *flow) due(h *history) time.Time {
+	switch {
+	case h.attempts == 0 && f.failsInARow():
+		return f.exploreAt
+	case h.attempts > 0 && !f.suspects(h):
+		return latest(h.due, f.retry)
+	}
+	return h.due
+}
+
 // mayRetryHung reports whether an event for which the receiver has hung may be sent again now. Such retries get a quarter
 // of the calls, because they would otherwise occupy all of them.
 func (f *flow) mayRetryHung() bool {
@@ -114,7 +149,7 @@ func (f *flow) stalled(c *call, now time.Time) bool {
 
 func (f *flow) begin(c *call, now time.Time) {
 	f.started++
-	c.number, c.began, c.alone = f.started, now, len(f.calls) == 0
+	c.number, c.began, c.alone, c.early = f.started, now, len(f.calls) == 0, now.Before(f.askedUntil)
 	f.calls = append(f.calls, c)
 }
 
@@ -122,12 +157,18 @@ func (f *flow) begin(c *call, now time.Time) {
 func (f *flow) end(c *call, now time.Time) {
 	if c.acked > 0 {
 		f.adapt(c, now)
-		f.noteAccepted(c)
-		f.acceptedAt = now
+		f.accepted, f.acceptedAt, f.newFailures, f.down = max(f.accepted, c.number), now, 0, false
+		f.passed += uint64(c.acked)
+		if c.history.attempts > 0 {
+			f.recovered = f.started
+		}
+		if c.early {
+			f.notBefore, f.earlyAt = time.Time{}, now
+		}
 		f.failures, f.retry, c.history = 0, time.Time{}, history{}
 	}
 	f.forget(c)
-	if c.err == nil {
+	if c.err == nil || c.dead {
 		return
 	}
 	if errors.Is(c.err, context.DeadlineExceeded) {
@@ -136,12 +177,13 @@ func (f *flow) end(c *call, now time.Time) {
 		}
 	}
 	requested := target.Wait(c.err, laterMax)
+	f.askedUntil = latest(f.askedUntil, now.Add(requested))
 	if c.blamed = c.acked > 0 || len(c.entries) == 1; !c.blamed {
 		f.page = max(1, min(f.page, len(c.entries)/4)) // the call was too large, or any of its events is the cause
-	} else if f.noteFailed(c, now, requested) {
+	} else if f.noteFailed(c, now, requested); f.suspects(&c.history) {
 		f.grow(now.Sub(c.began), now) // or the retries of many bad events would take all calls
 		return
-	} else if !f.failsInARow() {
+	} else if !f.failsInARow() || now.Sub(f.earlyAt) < laterMax {
 		requested = 0 // so far, it concerns only this key
 	}
 	f.pause(now, requested)
@@ -165,6 +207,7 @@ func (f *flow) pause(now time.Time, requested time.Duration) {
 		f.exploreAt = now.Add(retry.Delay(exploreMin, exploreMax, max(1, f.failures-downAfter)))
 		f.limit = 1
 	}
+	f.exploreAt = latest(f.exploreAt, earliest(f.notBefore, now.Add(idlePoll)))
 }
 
 // adapt changes the limits after a success. The number of calls doubles with each round trip until responses become

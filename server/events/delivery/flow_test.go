@@ -72,7 +72,7 @@ func TestShareOfRejectedKeysDelaysNoOthers(t *testing.T) {
 }
 
 func TestGoodKeysArriveAfterARunOfHangingOnes(t *testing.T) {
-	for after, within := range map[time.Duration]time.Duration{time.Second: 15 * time.Second, time.Minute: 45 * time.Second} {
+	for after, within := range map[time.Duration]time.Duration{time.Second: 5 * time.Second, time.Minute: 5 * time.Second} {
 		bubble.Test(t, func(t *testing.T) {
 			h := newHook(t, func(key string) error {
 				if rejectBad(key) != nil {
@@ -119,5 +119,59 @@ func TestFailingEventDoesNotHoldWritesOfAWorkingTarget(t *testing.T) {
 			h.upload(1, "good", 10)
 		}
 		h.wantSettled(50, 1, 3*time.Second)
+	})
+}
+
+func TestGoodKeysArriveWhileAllCallsHang(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		h := newHook(t, func(key string) error {
+			if rejectBad(key) != nil {
+				retry.Sleep(t.Context(), time.Minute)
+			}
+			time.Sleep(100 * time.Millisecond)
+			return rejectBad(key)
+		})
+		h.upload(1, "first", 300) // so that the hanging events find all calls allowed
+		h.upload(1, "bad", 300)
+		h.start()
+		h.wantArrived(300, 4*time.Second)
+		for i := range 20 {
+			h.upload(1, fmt.Sprint("good", i, "-"), 5)
+			h.wantArrived(300+5*(i+1), 5*time.Second)
+		}
+	})
+}
+
+func askToWait(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &target.Later{Err: err, After: 2 * time.Minute}
+}
+
+func TestRetryAfterOfManyKeysDelaysNoOthers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		h := newHook(t, func(key string) error { return askToWait(rejectBad(key)) })
+		h.start()
+		for i := range 30 {
+			h.upload(1, fmt.Sprint("bad", i, "-"), 20)
+			time.Sleep(3 * time.Second)
+			h.upload(1, fmt.Sprint("good", i, "-"), 10)
+			h.wantArrived(10*(i+1), 5*time.Second)
+		}
+	})
+}
+
+func TestRetryAfterForAllEventsPausesTheTarget(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		repaired := time.Now().Add(time.Minute)
+		h := newHook(t, func(string) error { return askToWait(failIf(time.Now().Before(repaired))) })
+		h.upload(1, "k", 300)
+		h.start()
+		h.wantArrived(0, 110*time.Second)
+		if n := h.failed.Load(); n > 2*downAfter {
+			t.Errorf("the receiver got %d requests, want at most %d", n, 2*downAfter)
+		}
+		h.wantSettled(300, 0, time.Minute)
 	})
 }

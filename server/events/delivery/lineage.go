@@ -211,9 +211,7 @@ func (o *outbox) addKeys(b *backlog, g cluster.GroupID, t rangestate.EventTarget
 	}
 	ctx, cancel := context.WithTimeout(o.ctx, readyTimeout)
 	defer cancel()
-	limit := int(min(t.Row.Queued, pageEvents))
-	q := &rangestate.EventQuery{After: t.Row.Cursor, Target: t.Name, Limit: limit, LookMax: pageRows, BytesMax: pageBytes}
-	page, err := o.w.page(ctx, g, q)
+	page, err := o.w.page(ctx, g, pageOf(t.Name, t.Row.Cursor, int(min(t.Row.Queued, pageEvents))))
 	if err != nil {
 		return err
 	}

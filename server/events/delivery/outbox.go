@@ -66,13 +66,6 @@ func newOutbox(w *Worker, g cluster.GroupID) *outbox {
 	return o
 }
 
-func (o *outbox) poke() {
-	select {
-	case o.poked <- struct{}{}:
-	default:
-	}
-}
-
 func (o *outbox) run() {
 	defer close(o.done)
 	defer o.wg.Wait()
@@ -121,7 +114,7 @@ func (o *outbox) look() error {
 	default:
 	}
 	for _, t := range st.Targets {
-		if t.Row.Queued > 0 {
+		if pending(t.Row) > 0 {
 			o.notify(t, o.line.gate(st.Log, t.Name))
 		}
 	}
@@ -148,7 +141,7 @@ func (o *outbox) note(st *rangestate.EventState) {
 // none.
 func (o *outbox) notify(t rangestate.EventTarget, g gate) {
 	l := o.queues[t.Name]
-	if l != nil && !l.ended() {
+	if l != nil && !received(l.done) {
 		l.notify(t.Row, g)
 		return
 	}
@@ -167,7 +160,7 @@ func (o *outbox) notify(t rangestate.EventTarget, g gate) {
 // covers only targets that the range knows. No event has been queued for others yet.
 func (o *outbox) hold(st *rangestate.EventState) error {
 	for _, t := range st.Targets {
-		if t.Row.Queued == 0 && !t.Row.Held {
+		if pending(t.Row) == 0 && !t.Row.Held {
 			continue
 		}
 		d := o.w.dests.peek(t.Name)
@@ -190,7 +183,8 @@ func (o *outbox) hold(st *rangestate.EventState) error {
 			return err
 		}
 		if held {
-			o.w.cfg.Logger.Error("event queue full, rejecting writes that cause events until the target accepts some", "target", t.Name, "range", o.g, "queued", t.Row.Queued, "bytes", t.Row.QueuedBytes)
+			o.w.cfg.Logger.Error("event queue full, rejecting writes that cause events until the target accepts some",
+				"target", t.Name, "range", o.g, "queued", t.Row.Queued, "bytes", t.Row.QueuedBytes, "dead", t.Row.Dead)
 		} else {
 			o.w.cfg.Logger.Info("accepting writes that cause events again", "target", t.Name, "range", o.g, "queued", t.Row.Queued)
 		}
@@ -208,18 +202,14 @@ func (w *Worker) roomFor(t *metapb.SysTarget) room {
 
 // exceededBy reports whether more is queued than the limits allow.
 func (r room) exceededBy(row *metapb.EventTargetRow) bool {
-	return row.Queued > r.events || row.QueuedBytes > r.bytes
+	return pending(row) > r.events || row.QueuedBytes+row.DeadBytes > r.bytes
 }
+
+// pending returns the number of a target's queued events and dead letters.
+func pending(row *metapb.EventTargetRow) uint64 { return row.Queued + row.Dead }
 
 // low returns the limits below which a full queue no longer counts as full.
 func (r room) low() room { return room{lowWater(r.events), lowWater(r.bytes)} }
-
-func (w *Worker) ageMax(t *metapb.SysTarget) time.Duration {
-	if t.AgeMaxMs > 0 {
-		return time.Duration(t.AgeMaxMs) * time.Millisecond
-	}
-	return w.cfg.AgeMax
-}
 
 // lowWater returns nine tenths, rounded down.
 func lowWater(most uint64) uint64 { return most - (most+9)/10 }
@@ -266,12 +256,7 @@ func (o *outbox) trim(st *rangestate.EventState) error {
 // trimmable returns the sequence up to which a page of events after from can be removed, and the number of excess bytes
 // that are left then. waiting contains the cursors of targets with queued events.
 func (o *outbox) trimmable(from uint64, waiting map[string]uint64, over int64) (to uint64, left int64, err error) {
-	end, ok := o.w.chore(o.ctx)
-	if !ok {
-		return from, over, o.ctx.Err()
-	}
-	defer end()
-	page, err := o.w.page(o.ctx, o.g, &rangestate.EventQuery{After: from, Limit: trimRows, LookMax: trimRows, BytesMax: pageBytes})
+	page, err := o.w.chorePage(o.ctx, o.g, &rangestate.EventQuery{After: from, Limit: trimRows, LookMax: trimRows, BytesMax: pageBytes})
 	if err != nil {
 		return from, over, err
 	}

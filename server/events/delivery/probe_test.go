@@ -65,3 +65,21 @@ func TestOutageWithAFullWindowMakesNoDeadLetter(t *testing.T) {
 		h.wantSettled(1200, 0, 33*time.Minute)
 	})
 }
+
+func TestGoodEventWaitsOnlySecondsBehindSeveralWindowsOfRejectedOnes(t *testing.T) {
+	tier.CI(t)
+	bubble.Test(t, func(t *testing.T) {
+		h := newHookWithSmallWindow(t, rejectBad)
+		h.upload(1, "bad", 1500)
+		h.upload(1, "good", 3000)
+		h.start()
+		time.Sleep(5 * time.Second)
+		if len(h.places["a"].messages()) == 0 {
+			t.Error("no good event has arrived after 5 s")
+		}
+		time.Sleep(25 * time.Second)
+		if n := len(h.places["a"].messages()); n < 3000 {
+			t.Errorf("%d good events have arrived after 30 s, want 3000", n)
+		}
+	})
+}

@@ -156,6 +156,8 @@ func (p *plane) Propose(ctx context.Context, g cluster.GroupID, cmd *metapb.Rang
 	return res, err
 }
 
+func (p *plane) Format() cluster.Format { return cluster.Format1 }
+
 func (p *plane) Targets(context.Context) ([]*metapb.SysTarget, error) { return p.targets, nil }
 
 // state returns the state of a range's outbox.

@@ -98,6 +98,19 @@ func (h *hook) wantSettled(delivered, dead int, within time.Duration) {
 	if f := h.fates("a"); f["delivered"] != delivered || f["dead"] != dead || f["dropped"] != 0 {
 		h.t.Errorf("got %v, want %d delivered, %d dead and none dropped", f, delivered, dead)
 	}
+	if buried := h.buried(); buried != dead {
+		h.t.Errorf("%d events have ever been dead letters, want %d", buried, dead)
+	}
+}
+
+// buried returns how many events have ever been dead letters.
+func (h *hook) buried() (n int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, r := range h.ranges {
+		n += len(r.dead)
+	}
+	return n
 }
 
 func needs(d time.Duration) func(string) error {
@@ -346,10 +359,11 @@ func TestDropIsReportedForADay(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		ds := newDestinations(nil, nil, slog.New(slog.DiscardHandler))
 		ds.lost("a", "the queue was full", 1)
+		w := &Worker{dests: ds}
 		for _, want := range []int{1, 0} {
 			time.Sleep(23 * time.Hour)
-			if ds.tellLosses(false); len(ds.status()) != want {
-				t.Errorf("the status is %+v, want %d targets with a loss", ds.status(), want)
+			if ds.tidy(false); len(w.Status()) != want {
+				t.Errorf("the status is %+v, want %d targets with a loss", w.Status(), want)
 			}
 		}
 	})

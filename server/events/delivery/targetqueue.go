@@ -2,10 +2,10 @@ package delivery
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
+	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
@@ -13,14 +13,15 @@ import (
 	"cairn/storage/worker"
 )
 
-// Limits for dropping events and for retries.
+// Limits for retries.
 const (
-	dropEvents = 1000 // dropped by one command
 	troubleMax = 5 * time.Second
 	troubleLog = 5 // consecutive failures before they are logged
 )
 
-// targetQueue delivers the events of one range to one target, as long as events are queued.
+var errNoEvent = errs.New(errs.Conflict, "delivery", "", "no event follows the cursor, although some are pending")
+
+// targetQueue delivers the events of one range to one target, as long as it has queued events or dead letters.
 type targetQueue struct {
 	o        *outbox
 	w        *Worker
@@ -37,13 +38,15 @@ type targetQueue struct {
 
 	// The remaining fields are used only by run.
 	row          *metapb.EventTargetRow
-	ageAt        time.Time    // no event is too old before this time
+	oldestMS     int64        // no queued event is older; more exact than the row after a drop
 	dest         *destination // nil: not known yet, or removed
 	window       window
+	lane         slowLane
 	search       probeSearch
 	counted      int       // bytes of window that dest.buffered includes
 	sending      int       // calls in progress
-	explore      bool      // see window.choose
+	crowded      bool      // the window is full, and hides further events
+	shrinking    bool      // the queue was too full, and is still above its low limits
 	unread       bool      // the outbox may have events after the window
 	readAt       time.Time // earliest time of the next read
 	ackAt        time.Time // earliest time of the next ack, while events are left
@@ -54,7 +57,7 @@ type targetQueue struct {
 // newTargetQueue returns a target queue that follows one that has ended, or nil.
 func newTargetQueue(o *outbox, name string, before *targetQueue) *targetQueue {
 	l := &targetQueue{o: o, w: o.w, name: name, ctx: o.ctx, notified: make(chan struct{}, 1), done: make(chan struct{})}
-	l.woken, l.results, l.window.newest = make(chan struct{}, 1), make(chan *call), map[objectName]*entry{}
+	l.woken, l.results = make(chan struct{}, 1), make(chan *call)
 	if before != nil {
 		l.readAt = before.readAt
 	}
@@ -66,26 +69,7 @@ func (l *targetQueue) notify(row *metapb.EventTargetRow, g gate) {
 	l.mu.Lock()
 	l.newest, l.gate = row, g
 	l.mu.Unlock()
-	select {
-	case l.notified <- struct{}{}:
-	default:
-	}
-}
-
-func (l *targetQueue) wake() {
-	select {
-	case l.woken <- struct{}{}:
-	default:
-	}
-}
-
-func (l *targetQueue) ended() bool {
-	select {
-	case <-l.done:
-		return true
-	default:
-		return false
-	}
+	signal(l.notified)
 }
 
 func (l *targetQueue) run() {
@@ -95,38 +79,26 @@ func (l *targetQueue) run() {
 		l.window = window{} // the outbox keeps a target queue that has ended
 	}()
 	l.take()
-	for l.row.Queued > 0 && l.ctx.Err() == nil {
+	for pending(l.row) > 0 && l.ctx.Err() == nil {
 		err := l.step()
 		if !l.recoverFromFailure(err) {
 			return
 		}
 	}
-	select {
-	case <-l.notified:
-		l.o.poke() // events may have been added after the queue was found empty
-	default:
+	if received(l.notified) {
+		signal(l.o.poked) // events may have been added after the queue was found empty
 	}
 }
 
 // take adopts the progress from the last call of notify, unless the target queue has newer information.
 func (l *targetQueue) take() {
-	select {
-	case <-l.notified:
-	default:
-	}
+	received(l.notified)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.unread = true
 	if l.newest.Cursor >= l.row.GetCursor() {
 		l.row = l.newest
 	}
-}
-
-// newestGate returns the gate from the last call of notify.
-func (l *targetQueue) newestGate() gate {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.gate
 }
 
 // recoverFromFailure waits after a failure and then reads the target's progress again. It returns false if the target
@@ -175,18 +147,20 @@ func (l *targetQueue) step() error {
 	}
 	l.attach(d)
 	l.collectEnded()
-	l.window.gate = l.newestGate()
+	l.mu.Lock()
+	l.window.gate = l.gate
+	l.mu.Unlock()
 	l.window.advance(l.row.Cursor)
-	to, dead := l.window.progress(l.row.Cursor)
+	to, dead := l.progress()
 	if to <= l.row.Cursor {
-		if d == nil {
-			return l.giveUp()
-		}
-		if did, err := l.bound(d); did || err != nil {
+		if did, err := l.bound(); did || err != nil {
 			return err
 		}
-	} else if d == nil || l.overfull(d) {
+	} else if d == nil || l.overfull() {
 		return l.record(to, dead)
+	}
+	if did, err := l.tendLane(); did || err != nil {
+		return err
 	}
 	next, wantsMore := l.dispatch()
 	space := l.publish()
@@ -196,17 +170,34 @@ func (l *targetQueue) step() error {
 		}
 		next = earliest(next, l.ackAt)
 	}
-	if wantsMore && l.unread && space > 0 && l.window.read < l.window.gate.until {
+	hidden := l.unread && l.row.Queued > 0 && l.window.read < l.window.gate.until
+	if l.crowded = hidden && space <= 0; wantsMore && hidden && !l.crowded {
 		if !time.Now().Before(l.readAt) {
 			return l.fetch(space)
 		}
 		next = earliest(next, l.readAt)
 	}
-	if space <= 0 && l.needsProbe() {
+	if l.crowded && !time.Now().Before(l.search.next) && l.window.needsProbe() {
 		return l.findProbe()
 	}
 	l.await(next)
 	return nil
+}
+
+// progress returns the sequence to which the cursor can move, and the dead letters on the way.
+func (l *targetQueue) progress() (to uint64, dead []*metapb.DeadEvent) {
+	if l.row.Queued == 0 {
+		return l.row.Cursor, nil
+	}
+	w := &l.window
+	// Events that have overtaken a failing one count as queued, so it must not wait for deadAfter if room is short.
+	heldInVain := l.row.Held && w.complete && 2*uint64(len(w.entries)) <= l.row.Queued
+	w.buryEarly(l.crowded, func(e *entry) bool { return l.overfull() || heldInVain && e.attempts > deadStrikes })
+	room := pageEvents
+	if l.w.cfg.Meta.Format() < cluster.Format7 {
+		room = min(room, rangestate.Format6DeadLetters-int(l.row.Dead))
+	}
+	return w.progress(l.row.Cursor, room)
 }
 
 // attach switches to another configuration of the target, or to none, once the calls in progress have ended. Earlier
@@ -222,6 +213,7 @@ func (l *targetQueue) attach(d *destination) {
 	for _, e := range l.window.entries {
 		e.history = history{}
 	}
+	l.lane, l.shrinking = slowLane{accepted: l.lane.accepted}, false
 	l.w.dests.mu.Lock()
 	defer l.w.dests.mu.Unlock()
 	if l.dest != nil {
@@ -277,20 +269,26 @@ func (l *targetQueue) collectEnded() {
 
 func (l *targetQueue) collect(c *call) {
 	l.sending--
+	if c.dead {
+		l.lane.finish(c)
+		return
+	}
 	l.window.finish(c)
+	if c.acked > 0 {
+		l.search.next = time.Now().Add(probeEvery)
+	}
 }
 
 // fetch adds up to limit events to the window. After the end of the outbox, it lets events gather, because each page
 // costs a request to the target and a command in the range.
 func (l *targetQueue) fetch(limit int) error {
 	l.yield()
-	q := &rangestate.EventQuery{After: l.window.read, Target: l.name, Limit: limit, LookMax: pageRows, BytesMax: pageBytes}
-	page, err := l.w.page(l.ctx, l.o.g, q)
+	page, err := l.w.page(l.ctx, l.o.g, pageOf(l.name, l.window.read, limit))
 	if err != nil {
 		return err
 	}
 	if page.Next == l.row.Cursor {
-		return errs.Newf(errs.Conflict, "delivery", l.name, "no event follows the cursor, although some are pending")
+		return errNoEvent
 	}
 	until := l.window.gate.until
 	for _, it := range page.Items {
@@ -320,158 +318,10 @@ func (l *targetQueue) record(to uint64, dead []*metapb.DeadEvent) error {
 		l.deadLoggedAt = time.Now()
 		l.w.cfg.Logger.Warn("events became dead letters", "target", l.name, "err", dead[0].Error)
 	}
-	if kept := uint64(l.row.Dead) + uint64(len(dead)); kept > rangestate.DeadMax && !res.More {
-		l.w.dests.lost(l.name, "there were too many dead letters", kept-rangestate.DeadMax)
+	if len(dead) > 0 && l.row.Dead == 0 {
+		l.lane.due = latest(time.Now().Add(roundPause), l.window.entries[0].due)
 	}
 	// No call begins during an ack, so slow commits must be rare.
 	l.trouble, l.ackAt = 0, time.Now().Add(min(max(sendEvery, 8*time.Since(began)), slice))
 	return l.reread()
-}
-
-// ack moves the cursor forward. Conflict: the cursor was at another position, or did not reach the new one.
-func (l *targetQueue) ack(op *metapb.AckEventsOp) error {
-	res, err := l.w.propose(l.ctx, l.o.g, &metapb.RangeCommand{Op: &metapb.RangeCommand_AckEvents{AckEvents: op}})
-	if err == nil && res.More {
-		err = errs.New(errs.Conflict, "delivery", l.name, "the cursor is between")
-	}
-	return err
-}
-
-// ---- dropping events ----
-
-// giveUp drops the events of a target that does not exist. Events that go there only because of a bucket's EventBridge
-// configuration do not count as lost: the bucket's owner asked for them to be offered, and no target accepts them.
-func (l *targetQueue) giveUp() error {
-	dropped, err := l.drop(dropEvents, func(items []rangestate.EventItem) (n int, offered bool) {
-		if len(items) == 0 {
-			return 0, true
-		}
-		offered = items[0].Row.Target != l.name
-		for n < len(items) && (items[n].Row.Target != l.name) == offered {
-			n++
-		}
-		return n, offered
-	})
-	l.w.dests.lost(l.name, "there is no such target", dropped)
-	return err
-}
-
-// overfull reports whether events must be dropped because of their number or size.
-func (l *targetQueue) overfull(d *destination) bool {
-	return d.cfg.WhenFull == metapb.WhenFull_DROP_OLDEST && l.w.roomFor(d.cfg).exceededBy(l.row)
-}
-
-// blocksFullQueue reports whether the oldest event must become a dead letter early. Events that have overtaken it
-// still count as queued, and a queue that rejects writes gets no further events that could show whose fault it is.
-func (l *targetQueue) blocksFullQueue(d *destination) bool {
-	all := l.window.entries
-	if len(all) == 0 || all[0].attempts == 0 || all[0].dead {
-		return false
-	}
-	if l.row.Held {
-		mostlyDelivered := l.window.complete && 2*uint64(len(all)) <= l.row.Queued
-		return mostlyDelivered && (all[0].strikes > 1 && l.w.dests.suspects(d, all[0]) ||
-			all[0].attempts > deadStrikes && l.w.dests.outlasted(d, all[0]))
-	}
-	return l.overfull(d) && l.w.dests.suspects(d, all[0])
-}
-
-// bound drops events if too many are queued, or if they have been queued for too long.
-func (l *targetQueue) bound(d *destination) (did bool, err error) {
-	if l.blocksFullQueue(d) {
-		l.window.entries[0].dead = true
-		return true, nil
-	}
-	if d.cfg.WhenFull != metapb.WhenFull_DROP_OLDEST {
-		return false, nil
-	}
-	if l.overfull(d) {
-		return true, l.dropOldest(l.w.roomFor(d.cfg).low())
-	}
-	age := l.w.ageMax(d.cfg)
-	now := l.w.cfg.Time()
-	if !now.Reached(l.ageAt) || !now.Reached(time.UnixMilli(l.row.OldestMs).Add(age)) || !l.w.dests.failing(d) {
-		return false, nil
-	}
-	return true, l.dropAged(age)
-}
-
-// dropOldest drops events until the queue fits into left.
-func (l *targetQueue) dropOldest(left room) error {
-	for left.exceededBy(l.row) {
-		if to, dead := l.window.progress(l.row.Cursor); to > l.row.Cursor {
-			if err := l.record(to, dead); err != nil {
-				return err
-			}
-			continue
-		}
-		dropped, err := l.drop(dropEvents, func(items []rangestate.EventItem) (n int, _ bool) {
-			row := metapb.EventTargetRow{Queued: l.row.Queued, QueuedBytes: l.row.QueuedBytes}
-			for n < len(items) && left.exceededBy(&row) {
-				row.Queued--
-				row.QueuedBytes -= min(row.QueuedBytes, uint64(items[n].Row.SizeVT()))
-				n++
-			}
-			return n, false
-		})
-		l.w.dests.lost(l.name, "the queue was full", dropped)
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// dropAged drops events that are older than age.
-func (l *targetQueue) dropAged(age time.Duration) error {
-	dropped, err := l.drop(dropEvents, func(items []rangestate.EventItem) (n int, _ bool) {
-		now := l.w.cfg.Time()
-		for n < len(items) {
-			if old := time.UnixMilli(items[n].Row.TimeMs).Add(age); !now.Reached(old) {
-				l.ageAt = old
-				break
-			}
-			n++
-		}
-		return n, false
-	})
-	l.w.dests.lost(l.name, "they had waited for too long", dropped)
-	return err
-}
-
-// drop reads up to most events after the cursor. It moves the cursor past those that choose selects, which are thereby
-// dropped, or were offered but not accepted. Then it reads row again.
-func (l *targetQueue) drop(most int, choose func([]rangestate.EventItem) (n int, offered bool)) (dropped uint64, err error) {
-	l.yield()
-	end, ok := l.w.chore(l.ctx)
-	if !ok {
-		return 0, l.ctx.Err()
-	}
-	defer end()
-	cursor := l.row.Cursor
-	page, err := l.w.page(l.ctx, l.o.g, &rangestate.EventQuery{After: cursor, Target: l.name, Limit: most, LookMax: pageRows, BytesMax: pageBytes})
-	if err != nil {
-		return 0, err
-	}
-	n, offered := choose(page.Items)
-	if i := slices.IndexFunc(page.Items[:n], func(it rangestate.EventItem) bool { return l.window.settled(it.Seq) }); i >= 0 {
-		n, l.ageAt = i, time.Time{}
-	}
-	to := page.Next
-	switch {
-	case n == 0 && len(page.Items) > 0:
-		return 0, l.reread()
-	case n < len(page.Items):
-		to = page.Items[n-1].Seq
-	}
-	if to == cursor {
-		return 0, errs.Newf(errs.Conflict, "delivery", l.name, "no event follows the cursor, although some are pending")
-	}
-	if err := l.ack(&metapb.AckEventsOp{Target: l.name, From: cursor, To: to, Dropped: !offered}); err != nil {
-		return 0, err
-	}
-	if l.trouble = 0; !offered {
-		dropped = uint64(n)
-	}
-	return dropped, l.reread()
 }

@@ -42,6 +42,10 @@ type window struct {
 	bytes    int
 	gate     gate
 	probe    *entry // a copy of an event after read, or nil; see probe.go
+	probed   bool   // the target has accepted a probe, and nothing from the window since
+	refusals int    // failures since then
+	accepted uint64 // the latest call that succeeded
+	ahead    uint64 // the event that lookAhead last led to, unless that has succeeded
 }
 
 // ready reports whether the order of its key allows an attempt for an event.
@@ -52,6 +56,9 @@ func (w *window) ready(e *entry) bool {
 func (w *window) add(it rangestate.EventItem) {
 	e := &entry{EventItem: it}
 	name := e.object()
+	if w.newest == nil {
+		w.newest = map[objectName]*entry{}
+	}
 	if e.prev = w.newest[name]; e.prev != nil {
 		e.prev.next = e
 	}
@@ -70,8 +77,8 @@ func (w *window) remove(e *entry) {
 	}
 	switch {
 	case e.next != nil:
-		if e.next.prev = e.prev; e.dead {
-			e.next.history = e.inherited()
+		if e.next.prev = e.prev; e.dead && !e.next.dead { // if each took deadAfter, a busy key would hold back the cursor for ever
+			e.next.history = history{first: e.first, last: e.last, passedThen: e.passedThen, strikes: e.strikes, struckAt: e.struckAt}
 		}
 	case e.prev != nil:
 		w.newest[e.object()] = e.prev
@@ -103,81 +110,75 @@ func (w *window) settled(seq uint64) bool {
 	return seq <= w.read && (!found || w.entries[i].dead)
 }
 
-// progress returns the sequence to which the cursor can move, and the dead letters on the way.
-func (w *window) progress(cursor uint64) (to uint64, dead []*metapb.DeadEvent) {
+// buryEarly makes the oldest events dead letters if they are in the way. crowded: the window hides further events.
+func (w *window) buryEarly(crowded bool, blocksQueue func(*entry) bool) {
+	all := crowded && w.refusals >= probeRefusals
+	if all {
+		w.probed, w.refusals = false, 0
+	}
+	for _, e := range w.entries {
+		overtaken := e.attempts > 0 && !e.sending && w.accepted > e.first
+		if e.dead = e.dead || all || overtaken && (crowded && e.strikes > 1 || blocksQueue(e)); !e.dead {
+			return
+		}
+	}
+}
+
+// progress returns the sequence to which the cursor can move, and up to room dead letters on the way. Without any room,
+// such events stay in the queue.
+func (w *window) progress(cursor uint64, room int) (to uint64, dead []*metapb.DeadEvent) {
+	for i := 0; room <= 0 && i < len(w.entries); i++ {
+		w.entries[i].dead = false
+	}
 	for _, e := range w.entries {
 		if e.Seq <= cursor {
 			continue
 		}
-		if !e.dead || len(dead) == pageEvents {
+		if !e.dead || len(dead) == room {
 			return e.Seq - 1, dead
 		}
-		dead = append(dead, &metapb.DeadEvent{Seq: e.Seq, Error: e.err})
+		dead = append(dead, &metapb.DeadEvent{Seq: e.Seq, Error: cmp.Or(e.err, "it was queued among events that all failed")})
 	}
 	return w.read, dead
 }
 
-// choose returns the event with which the next call begins, and the earliest time for it. It returns nil if no event is
-// ready.
-//
-// A target that seems down gets either the oldest event or, with explore, one of those with the fewest attempts: the
-// newest of all if it is among them, or else a random one. The oldest keeps a rate limit from starving an event, and the
-// others find good events after or between runs of bad ones. Any other target gets the oldest event that is due or, with
-// explore, the newest untried one.
-func (w *window) choose(f *flow, now time.Time, explore bool) (best *entry, at time.Time) {
+// needsProbe reports whether the oldest event fails, and no probe is waiting or being sent.
+func (w *window) needsProbe() bool {
+	waiting := w.probe != nil && (w.probe.sending || w.probe.Seq > w.read && w.ready(w.probe))
+	return !waiting && len(w.entries) > 0 && w.entries[0].attempts > 0
+}
+
+// lookAhead returns the probe or the newest untried event, or nil. While events fail or hang, these are the least likely
+// to be of the same kind. It returns older ones only as long as that leads to successes.
+func (w *window) lookAhead() *entry {
 	if p := w.probe; p != nil && p.Seq > w.read && w.ready(p) {
-		return p, latest(f.exploreAt, f.notBefore)
+		return p
 	}
-	if f.down {
-		at = f.retry
-		var newest *entry
-		candidates := 0
-		for _, e := range w.entries {
-			if !w.ready(e) {
-				continue
-			}
-			if e.attempts == 0 {
-				at = f.exploreAt
-			}
-			if newest = e; best == nil || explore && e.attempts < best.attempts {
-				best, candidates = e, 1
-			} else if explore && e.attempts == best.attempts {
-				if candidates++; rand.N(candidates) == 0 {
-					best = e
-				}
-			}
-		}
-		if explore && best != nil && newest.attempts == best.attempts {
-			best = newest
-		}
-		return best, latest(at, f.notBefore)
-	}
-	untriedAt := now
-	if f.failsInARow() {
-		untriedAt = latest(now, f.exploreAt)
-	}
-	if explore {
-		for _, e := range slices.Backward(w.entries) {
-			if e.attempts == 0 && w.ready(e) {
-				return e, latest(untriedAt, f.notBefore)
-			}
+	for i := len(w.entries) - 1; i >= 0 && w.entries[i].Seq > w.ahead; i-- {
+		if e := w.entries[i]; e.attempts == 0 && w.ready(e) {
+			return e
 		}
 	}
-	retryHung := f.mayRetryHung()
-	for _, e := range w.entries {
+	return nil
+}
+
+// choose returns the oldest of the events that are due first, and its time. It returns nil if no event is ready. With
+// explore, it takes a random one of those with the fewest attempts instead, to find good events between bad ones.
+func (w *window) choose(f *flow, now time.Time, explore bool) (best *entry, at time.Time) {
+	start, retryHung := 0, f.mayRetryHung()
+	if explore && len(w.entries) > 0 {
+		start = rand.N(len(w.entries))
+	}
+	for i := range w.entries {
+		e := w.entries[(start+i)%len(w.entries)]
 		if !w.ready(e) || e.hung && !retryHung {
 			continue
 		}
-		due := latest(e.due, now)
-		if e.attempts > 0 && !f.suspects(&e.history) {
-			due = latest(due, f.retry)
-		} else if e.attempts == 0 {
-			due = untriedAt
-		}
+		due := latest(f.due(&e.history), now)
 		if best == nil || due.Before(at) || explore && due.Equal(at) && e.attempts < best.attempts {
 			best, at = e, due
 		}
-		if at.Equal(now) && (!explore || best.attempts <= 1) {
+		if at.Equal(now) && (!explore || best.attempts == 0) {
 			break
 		}
 	}
@@ -208,9 +209,20 @@ func (w *window) take(first *entry, limit int) []*entry {
 
 // finish applies the result of a call.
 func (w *window) finish(c *call) {
-	if c.entries[0] == w.probe {
-		w.probe = nil
+	if c.acked > 0 {
+		w.accepted = max(w.accepted, c.number)
+	}
+	switch {
+	case c.entries[0] == w.probe:
+		w.probe, w.probed = nil, w.probed || c.acked > 0
 		return
+	case c.acked > 0:
+		w.probed, w.refusals = false, 0
+	case w.probed:
+		w.refusals++
+	}
+	if c.ahead && c.err == nil {
+		w.ahead = 0
 	}
 	for i, e := range c.entries {
 		e.sending = false
