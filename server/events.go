@@ -33,6 +33,7 @@ func (s *Server) eventHandlers() []admin.Handler {
 		admin.ListDeadEvents.Handle(func(ctx context.Context, q admin.DeadEventsQuery, send func(*status.DeadEvent) error) error {
 			return s.core.Events.DeadEvents(ctx, q.Target, q.Limit, send)
 		}),
+		admin.DiscardDeadEvents.Handle(s.core.Events.DiscardDead),
 		admin.ReplayEvents.Handle(func(
 			ctx context.Context, q admin.ReplayQuery, fn func(status.ReplayProgress),
 		) (status.ReplayProgress, error) {

@@ -76,6 +76,7 @@ POST/v1/cluster/finalize POST/v1/cluster/rotate-ca POST/v1/cluster/moves
 		GET/v1/public-url PUT/v1/public-url GET/v1/usage/report GET/v1/usage/csv GET/v1/trace POST/v1/doctor
 		GET/v1/alarms PUT/v1/alarms POST/v1/alarms/acknowledge POST/v1/alarms/silence GET/v1/traffic GET/v1/users GET/v1/users/{name} GET/v1/audit PUT/v1/audit DELETE/v1/audit POST/v1/audit/records
 		GET/v1/events/targets PUT/v1/events/targets DELETE/v1/events/targets/{name} POST/v1/events/targets/{name}/test GET/v1/events/status GET/v1/events/stream GET/v1/events/dead POST/v1/events/replay
+		DELETE/v1/events/targets/{name}/dead
 		GET/v1/sites POST/v1/sites/{name}/test GET/v1/replication GET/v1/replication/gaps GET/v1/replication/plan GET/v1/replication/hold POST/v1/replication/hold POST/v1/replication/rules POST/v1/replication/deletes POST/v1/replication/resync POST/v1/replication/verify
 		GET/v1/bucket/changes GET/v1/bucket/past GET/v1/bucket/restore/plan GET/v1/bucket/restore POST/v1/bucket/restore POST/v1/bucket/restore/cancel
 		GET/v1/mappings DELETE/v1/mappings GET/v1/caller PUT/v1/apply/lease POST/v1/events/compare POST/v1/replication/check

@@ -54,6 +54,10 @@ var (
 			c.require(ok, "limit is %s: want a number up to %d", text, DeadEventsMax)
 		},
 	}
+	DiscardDeadEvents = Endpoint[string, status.DiscardedEvents]{
+		pattern: "DELETE /v1/events/targets/{name}/dead", action: "cairn:ChangeEventTargets", errors: eventErrors, request: nameInPath,
+		doc: "`cairn events discard`.",
+	}
 	ReplayEvents = Job[ReplayQuery, status.ReplayProgress, status.ReplayProgress]{
 		pattern: "POST /v1/events/replay", action: "cairn:ReplayEvents", errors: eventErrors, result: "done", options: partialResult,
 		doc: "`cairn events replay`. `dead=true` sends the dead letters again.",
@@ -75,7 +79,7 @@ type TargetSpec struct {
 	Secrets     map[string]string `json:"secrets,omitempty"`
 	WhenFull    string            `json:"when_full,omitempty"` // drop (also if empty) or hold
 	QueueMax    uint64            `json:"queue_max,omitempty"` // 0: the default
-	MaxAge      string            `json:"max_age,omitempty"`   // a duration; empty: the default
+	MaxAge      string            `json:"max_age,omitempty"`   // a duration; empty: no limit
 	CloudEvents bool              `json:"cloudevents,omitempty"`
 	MinIOFormat bool              `json:"minio_format,omitempty"`
 	Replace     bool              `json:"replace,omitempty"`

@@ -467,77 +467,74 @@ func TestRemoveDefault(t *testing.T) {
 	})
 }
 
-// TestDeadLettersOfGone: dead letters prevent the removal of a target, still exist after a forced one, and can be
-// removed with force.
-func TestDeadLettersOfGone(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		s := openEvents(t, memfs.New(), true)
-		defer func() { s.must(s.Close()) }()
-		ctx, mine := t.Context(), s.inboxes["mine"]
-		remove := func() error {
-			_, err := s.Meta.Sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_RemoveTarget{RemoveTarget: &metapb.RemoveTargetOp{Name: "mine"}}})
-			return err
-		}
-		letters := func(name string) (n int) {
-			t.Helper()
-			s.must(s.Events.DeadEvents(ctx, name, 1000, func(d *status.DeadEvent) error {
-				if n++; d.Target != "mine" {
-					t.Errorf("%+v", d)
-				}
-				return nil
-			}))
-			return n
-		}
-		s.must(s.Events.AddTarget(ctx, webhook("mine"), nil, false))
-		s.bucket("one", "mine", false)
-		mine.set(nil, "bad")
-		const many = 205 // more than are read in one step
-		for range many {
-			s.put("one", "bad")
-		}
-		time.Sleep(time.Second) // only a success after a failure counts against an event
-		s.put("one", "good")
-		time.Sleep(time.Minute)
-		s.must(s.Objects.PutBucketNotification(ctx, s.acct, "one", nil))
-		err := s.Events.RemoveTarget(ctx, "mine", false)
-		if !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), fmt.Sprint(many, " dead letters are kept for it")) {
-			t.Error(err)
-		}
-		s.must(remove()) // after the check
-		if n, all := letters("mine"), letters(""); n != many || all != many {
-			t.Errorf("%d and %d dead letters of a target that is gone", n, all)
-		}
-		if err := s.Events.RemoveTarget(ctx, "mine", false); !errs.Is(err, errs.NotFound) || !strings.Contains(err.Error(), "--force") {
-			t.Error(err)
-		}
-		s.must(s.Events.RemoveTarget(ctx, "mine", true))
-		if l, n := s.load("mine"), letters(""); l.DeadKept != 0 || l.Dead != many || n != 0 {
-			t.Errorf("%+v, %d dead letters", l, n)
-		}
-		for _, force := range []bool{true, false} {
-			if err := s.Events.RemoveTarget(ctx, "mine", force); !errs.Is(err, errs.NotFound) {
-				t.Error("nothing is left of it:", err)
-			}
-		}
-		if err := s.Events.DeadEvents(ctx, "mine", 10, nil); !errs.Is(err, errs.NotFound) {
-			t.Error(err)
-		}
+// withDeadLetters returns a store in which the target "mine" has dead letters of the key "bad" in the bucket "one".
+func withDeadLetters(t *testing.T, n int) *eventStore {
+	s := openEvents(t, memfs.New(), true)
+	s.must(s.Events.AddTarget(t.Context(), webhook("mine"), nil, false))
+	s.bucket("one", "mine", false)
+	s.inboxes["mine"].set(nil, "bad")
+	for range n {
+		s.put("one", "bad")
+	}
+	time.Sleep(time.Second) // only a success after a failure counts against an event
+	s.put("one", "good")
+	time.Sleep(time.Minute)
+	if l := s.load("mine"); l.DeadKept != int64(n) {
+		t.Errorf("got %+v, want %d dead letters", l, n)
+	}
+	return s
+}
 
-		// An existing target is removed together with its dead letters.
-		s.must(s.Events.AddTarget(ctx, webhook("mine"), nil, false))
-		s.bucket("two", "mine", false)
-		s.put("two", "bad")
-		time.Sleep(5 * time.Second) // until delivery uses the new target
-		s.put("two", "good")
-		time.Sleep(time.Minute)
-		if n := letters("mine"); n != 1 {
-			t.Errorf("%d dead letters", n)
-		}
-		s.must(s.Events.RemoveTarget(ctx, "mine", true))
-		if n := letters(""); n != 0 {
-			t.Errorf("%d dead letters", n)
+func TestDeadLettersAreDeliveredWithoutAnOperator(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := withDeadLetters(t, 3)
+		defer func() { s.must(s.Close()) }()
+		s.inboxes["mine"].set(nil, "")
+		time.Sleep(65 * time.Second)
+		if l := s.load("mine"); l.DeadKept != 0 || l.Delivered != 4 || l.Dropped != 0 {
+			t.Errorf("got %+v, want all four events delivered", l)
 		}
 	})
+}
+
+func TestDeadLettersThatAreGivenUpCountAsDropped(t *testing.T) {
+	const many = 205 // more than are read in one step
+	for name, giveUp := range map[string]func(context.Context, *eventStore) error{
+		"discard": func(ctx context.Context, s *eventStore) error {
+			result, err := s.Events.DiscardDead(ctx, "mine")
+			if result.Discarded != many {
+				return fmt.Errorf("%d were discarded, want %d: %w", result.Discarded, many, err)
+			}
+			return err
+		},
+		"forced removal": func(ctx context.Context, s *eventStore) error { return s.Events.RemoveTarget(ctx, "mine", true) },
+		"interrupted removal": func(ctx context.Context, s *eventStore) error {
+			op := &metapb.RemoveTargetOp{Name: "mine"}
+			_, err := s.Meta.Sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_RemoveTarget{RemoveTarget: op}})
+			time.Sleep(5 * time.Second)
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				s := withDeadLetters(t, many)
+				defer func() { s.must(s.Close()) }()
+				ctx := t.Context()
+				s.must(s.Objects.PutBucketNotification(ctx, s.acct, "one", nil))
+				err := s.Events.RemoveTarget(ctx, "mine", false)
+				if !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), fmt.Sprint(many, " dead letters are kept for it")) {
+					t.Errorf("the removal returns %v, want a conflict that counts the dead letters", err)
+				}
+				if _, err := s.Events.DiscardDead(ctx, "unknown"); !errs.Is(err, errs.NotFound) {
+					t.Errorf("got %v for an unknown target, want NotFound", err)
+				}
+				s.must(giveUp(ctx, s))
+				if l := s.load("mine"); l.DeadKept != 0 || l.Dead != many || l.Dropped != many {
+					t.Errorf("got %+v, want %d dropped and none kept", l, many)
+				}
+			})
+		})
+	}
 }
 
 func TestStatusSaysThatAReceiverIsSlow(t *testing.T) {

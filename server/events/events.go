@@ -82,6 +82,9 @@ var _ delivery.Meta = meta{}
 // Led returns the ranges whose leaders are in this process.
 func (m meta) Led() []cluster.GroupID { return m.led() }
 
+// Format returns the store's format, as far as this node knows it.
+func (m meta) Format() cluster.Format { return cluster.Format(m.client.CommandVersion()) }
+
 // AllRanges returns all ranges, wherever they are led.
 func (m meta) AllRanges() (ids []cluster.GroupID) {
 	for _, g := range m.client.AllRanges() {
@@ -186,76 +189,63 @@ func (e *Events) HasSecrets(ctx context.Context, name string, secrets map[string
 }
 
 // RemoveTarget removes a target. Without force, it returns Conflict while events are queued for the target, dead
-// letters are kept for it, or a bucket's configuration sends events to it. With force, those events and dead letters
-// are dropped, and so are later events for the target from rules that still name it. If the target was removed earlier,
-// force drops its remaining dead letters. NotFound: neither the target nor any dead letters exist.
+// letters are kept for it, or a bucket's configuration sends events to it. With force, delivery drops those events and
+// dead letters, and later events for the target from rules that still name it. NotFound: the target does not exist.
 func (e *Events) RemoveTarget(ctx context.Context, name string, force bool) error {
-	_, err := e.target(ctx, name)
-	gone := errs.Is(err, errs.NotFound)
-	switch {
-	case err != nil && !gone:
+	if _, err := e.target(ctx, name); err != nil {
 		return err
-	case gone && !force:
-		return e.leftOf(ctx, name, err)
-	case gone:
-		return e.dropDead(ctx, name, err)
-	case !force:
+	}
+	if !force {
 		if err := e.unused(ctx, name); err != nil {
 			return err
 		}
 	}
-	_, err = e.meta.client.Sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_RemoveTarget{RemoveTarget: &metapb.RemoveTargetOp{Name: name, Force: force}}})
+	op := &metapb.RemoveTargetOp{Name: name, Force: force}
+	_, err := e.meta.client.Sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_RemoveTarget{RemoveTarget: op}})
 	e.Poke()
-	if err != nil || !force {
-		return err
+	if err == nil && force {
+		// A new target of that name must not get them. Delivery drops those that are left after an error.
+		_, _ = e.discardDead(ctx, name)
 	}
-	return e.dropDead(ctx, name, nil)
+	return err
 }
 
-// leftOf returns the NotFound error for a removed target. It mentions remaining dead letters.
-func (e *Events) leftOf(ctx context.Context, name string, none error) error {
-	_, dead, err := e.waiting(ctx, name)
-	switch {
-	case err != nil:
-		return err
-	case dead == 0:
-		return none
+// DiscardDead drops the dead letters of a target, and returns their number. NotFound: the target does not exist.
+func (e *Events) DiscardDead(ctx context.Context, name string) (status.DiscardedEvents, error) {
+	if _, err := e.target(ctx, name); err != nil {
+		return status.DiscardedEvents{}, err
 	}
-	return errs.Newf(errs.NotFound, "events", name, "the target no longer exists, but %d dead letters are kept for it: --force drops them", dead)
+	n, err := e.discardDead(ctx, name)
+	if n > 0 {
+		e.cfg.Logger.Warn("dead letters discarded", "target", name, "events", n)
+	}
+	if err != nil {
+		err = fmt.Errorf("cannot discard all dead letters of target %s, so repeat the command: %w", name, err)
+	}
+	return status.DiscardedEvents{Discarded: n}, err
 }
 
-// dropDead drops a target's dead letters in all ranges. It returns none if there are no dead letters. Another error
-// means that the rest still exists.
-func (e *Events) dropDead(ctx context.Context, name string, none error) error {
-	dropped := 0
+func (e *Events) discardDead(ctx context.Context, name string) (n int64, err error) {
 	for _, g := range e.meta.AllRanges() {
-		n, err := e.dropDeadIn(ctx, g, name)
-		if dropped += n; err != nil {
-			return fmt.Errorf("range %d still has dead letters of target %s, or may have some: repeat target remove --force: %w", g, name, err)
+		for after := uint64(0); ; {
+			page, err := e.deadPage(ctx, g, name, after, deadPage)
+			if err != nil {
+				return n, err
+			}
+			if len(page) == 0 {
+				break
+			}
+			op := &metapb.DropDeadEventsOp{Target: name, Dropped: true}
+			for _, d := range page {
+				op.Seqs, after = append(op.Seqs, d.Seq), d.Seq
+			}
+			if _, err := e.meta.Propose(ctx, g, &metapb.RangeCommand{Op: &metapb.RangeCommand_DropDeadEvents{DropDeadEvents: op}}); err != nil {
+				return n, err
+			}
+			n += int64(len(page))
 		}
 	}
-	if dropped == 0 {
-		return none
-	}
-	return nil
-}
-
-// dropDeadIn drops them in one range and returns their number.
-func (e *Events) dropDeadIn(ctx context.Context, g cluster.GroupID, name string) (n int, err error) {
-	for after := uint64(0); ; {
-		page, err := e.deadPage(ctx, g, name, after, deadPage)
-		if err != nil || len(page) == 0 {
-			return n, err
-		}
-		op := &metapb.DropDeadEventsOp{Target: name}
-		for _, d := range page {
-			op.Seqs, after = append(op.Seqs, d.Seq), d.Seq
-		}
-		if _, err := e.meta.Propose(ctx, g, &metapb.RangeCommand{Op: &metapb.RangeCommand_DropDeadEvents{DropDeadEvents: op}}); err != nil {
-			return n, err
-		}
-		n += len(page)
-	}
+	return n, nil
 }
 
 // unused returns a Conflict that names the reason why the target is needed, or nil.
@@ -288,8 +278,8 @@ func (e *Events) unused(ctx context.Context, name string) error {
 	if len(why) == 0 {
 		return nil
 	}
-	return errs.Newf(errs.Conflict, "events", name, "%s: take it out of those configurations, wait until all is delivered, and send dead letters again with 'cairn events replay %s --dead'; "+
-		"or remove it with --force, which drops its pending events and dead letters", strings.Join(why, "; "), name)
+	return errs.Newf(errs.Conflict, "events", name, "%s: take it out of those configurations, and wait until all is delivered; "+
+		"or remove it with --force, which drops its pending events and dead letters", strings.Join(why, "; "))
 }
 
 // settled returns a Conflict while the configuration of a bucket has not reached all of its ranges: they may still

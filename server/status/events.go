@@ -23,7 +23,7 @@ type EventTarget struct {
 	Secrets     []string          `json:"secrets,omitempty"`
 	WhenFull    string            `json:"when_full"`              // drop or hold
 	QueueMax    uint64            `json:"queue_max,omitempty"`    // events that can be pending in one range; 0: the default
-	MaxAge      string            `json:"max_age,omitempty"`      // empty: the default
+	MaxAge      string            `json:"max_age,omitempty"`      // empty: no limit
 	CloudEvents bool              `json:"cloudevents,omitempty"`  // CloudEvents instead of S3's records
 	MinIOFormat bool              `json:"minio_format,omitempty"` // MinIO's messages instead of S3's records
 	Created     time.Time         `json:"created"`
@@ -50,7 +50,7 @@ type EventLoad struct {
 	OldestSeconds float64 `json:"oldest_seconds"` // how long the oldest of them has been pending
 	Delivered     int64   `json:"delivered"`      // in total
 	Dead          int64   `json:"dead"`           // dead letters, in total
-	DeadKept      int64   `json:"dead_kept"`      // how many of those can be sent again
+	DeadKept      int64   `json:"dead_kept"`      // how many of those are still retried
 	Dropped       int64   `json:"dropped"`        // dropped without a delivery, in total
 	Held          bool    `json:"held,omitempty"` // its queue is full in some range: writes that would add an event are rejected
 
@@ -119,6 +119,11 @@ type DeadEvent struct {
 	At     time.Time       `json:"at"` // when it was rejected
 	Error  string          `json:"error"`
 	Event  json.RawMessage `json:"event"` // S3's record
+}
+
+// DiscardedEvents is the result of discarding dead letters.
+type DiscardedEvents struct {
+	Discarded int64 `json:"discarded"`
 }
 
 // ReplayProgress is the progress of a replay.
@@ -207,7 +212,7 @@ func PrintEventLoads(w io.Writer, loads []EventLoad) {
 			}
 			dead := strconv.FormatInt(t.Dead, 10)
 			if t.DeadKept > 0 {
-				dead += fmt.Sprintf(" (%d stored)", t.DeadKept)
+				dead += fmt.Sprintf(" (%d still retried)", t.DeadKept)
 			}
 			terminal.Fprintf(w, "  %s\t%s\t%s\t%s\t%d\t%s\t%d\t%s\n", t.Target, kind, queuedText(t.Queued, t.QueuedBytes), oldest, t.Delivered, dead, t.Dropped, note)
 		}

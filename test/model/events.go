@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
 	"cairn/server/status"
@@ -40,7 +41,7 @@ type eventSink struct {
 	sends    int
 	events   []objectEvent
 	attempts map[string]int // by event
-	rejects  string         // if set, the events of this key always fail, and no others
+	rejects  []string       // if set, the events of these keys always fail, and no others
 }
 
 func (s *site) openEventTarget(t *metapb.SysTarget) (target.Target, error) {
@@ -56,7 +57,7 @@ func (*eventSink) RequestSize() int { return 4 }
 // acceptable returns how many messages succeed. Every fourth batch fails in the middle, and the events of some keys
 // fail twice. Tests of new rules never fail. The caller holds k.mu.
 func (k *eventSink) acceptable(batch []target.Message) int {
-	if k.sends++; k.sends%4 == 0 && batch[0].Key != "" && k.rejects == "" {
+	if k.sends++; k.sends%4 == 0 && batch[0].Key != "" && len(k.rejects) == 0 {
 		return len(batch) / 2
 	}
 	if k.attempts == nil {
@@ -64,17 +65,17 @@ func (k *eventSink) acceptable(batch []target.Message) int {
 	}
 	for i, m := range batch {
 		k.attempts[m.ID]++
-		if m.Key != "" && (m.Key == k.rejects || k.rejects == "" && len(m.Key)%3 == 0 && k.attempts[m.ID] <= 2) {
+		if m.Key != "" && (slices.Contains(k.rejects, m.Key) || len(k.rejects) == 0 && len(m.Key)%3 == 0 && k.attempts[m.ID] <= 2) {
 			return i
 		}
 	}
 	return len(batch)
 }
 
-func (k *eventSink) reject(key string) {
+func (k *eventSink) reject(keys ...string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.rejects = key
+	k.rejects = keys
 }
 
 // Send takes up to a quarter of a second, so that concurrent calls overtake each other.
@@ -183,10 +184,12 @@ func (s *site) checkEvents() {
 	}
 }
 
-// checkDeadLetters lets the receiver reject one key. Other keys must arrive, and its event must become a dead letter
-// that raises an alarm and can be replayed. On one machine, which sees the successes of all ranges, they split in between.
+// checkDeadLetters lets the receiver reject two keys. Other keys must arrive, and the two events must become dead letters
+// that raise an alarm. One must then arrive without an operator, and the other is discarded. On one machine, which sees
+// the successes of all ranges, they split in between.
 func (s *site) checkDeadLetters() {
 	const bad, good = "~rejected" + probeSuffix, "~rejected-not" + probeSuffix // after most keys, so that a child gets them
+	const hopeless = "~rejected-always" + probeSuffix
 	if len(s.subscriptions) == 0 {
 		return
 	}
@@ -201,10 +204,10 @@ func (s *site) checkDeadLetters() {
 		}
 		return nil
 	}
-	s.sink.reject(bad)
+	s.sink.reject(hopeless, bad)
 	rules, _ := s.send(request{method: http.MethodGet, bucket: bucket, query: query("notification", "")})
-	if !bytes.Contains(rules.body, []byte(recordedTarget)) || upload(bad) != nil { // checkWrites judges rejected writes
-		return
+	if !bytes.Contains(rules.body, []byte(recordedTarget)) || upload(hopeless) != nil || upload(bad) != nil {
+		return // checkWrites judges rejected writes
 	}
 	if len(s.machines) == 1 {
 		for _, g := range s.ranges() {
@@ -213,16 +216,50 @@ func (s *site) checkDeadLetters() {
 	}
 	s.require(WrongEvent, func() error {
 		var all status.Alarms
-		err := errors.Join(upload(good), arrived(good), s.runJSON(&all, "alarms list"))
+		err := errors.Join(upload(good), arrived(good), s.runJSON(&all, "alarms list"), s.wantDeadLetters(2))
 		if err == nil && !slices.ContainsFunc(all.Alarms, func(a status.Alarm) bool { return a.ID == "events-dead:"+recordedTarget }) {
 			return errors.New("no alarm reports the dead letter")
 		}
 		return err
 	})
-	s.sink.reject("")
+	s.sink.reject(hopeless)
+	s.require(WrongEvent, func() error { return errors.Join(arrived(bad), s.wantDeadLetters(1)) })
+	s.checkDiscard()
+}
+
+func (s *site) recordedLoad() (status.EventLoad, error) {
+	var events status.Events
+	err := s.runJSON(&events, "events status")
+	for _, l := range events.Targets {
+		if l.Target == recordedTarget && events.Partial == "" {
+			return l, err
+		}
+	}
+	return status.EventLoad{}, errors.Join(err, errors.New("the status has no complete figures for the target"))
+}
+
+func (s *site) wantDeadLetters(want int64) error {
+	l, err := s.recordedLoad()
+	if err == nil && l.DeadKept != want {
+		return fmt.Errorf("the target has %d dead letters instead of %d", l.DeadKept, want)
+	}
+	return err
+}
+
+// checkDiscard requires that the operator can discard the only dead letter, and that it counts as dropped once.
+func (s *site) checkDiscard() {
+	var before status.EventLoad
+	s.require(WrongEvent, func() (err error) {
+		before, err = s.recordedLoad()
+		return err
+	})
 	s.require(WrongEvent, func() error {
-		_, err := s.run("events replay", "--dead", recordedTarget)
-		return errors.Join(err, arrived(bad))
+		_, discardErr := s.run("events discard", recordedTarget)
+		after, err := s.recordedLoad()
+		if err == nil && s.format >= int(cluster.Format7) && after.Dropped != before.Dropped+1 {
+			err = fmt.Errorf("discarding one dead letter has changed the dropped events from %d to %d", before.Dropped, after.Dropped)
+		}
+		return errors.Join(discardErr, err, s.wantDeadLetters(0))
 	})
 }
 

@@ -198,7 +198,7 @@ func operatorOperations() []operation {
 		{name: "alarms", feature: administration, weight: 2, commands: "alarms tell,alarms acknowledge,alarms silence", run: handleAlarms},
 		{name: "put-minio-rule", feature: administration, weight: 2, run: putWithMinIORule, commands: "events target add"},
 		{name: "events", feature: administration, weight: 4, run: changeEvents,
-			commands: "events target add,events target test,events replay,events target remove"},
+			commands: "events target add,events target test,events replay,events discard,events target remove"},
 	}
 }
 

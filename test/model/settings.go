@@ -115,7 +115,8 @@ func (c *call) addEventTarget(name string) error {
 func changeEvents(c *call) error {
 	switch c.choose(4) {
 	case 0:
-		return errors.Join(c.do("events target test", eventTarget), c.do("events replay", eventTarget, "--from", "begin"))
+		return errors.Join(c.do("events target test", eventTarget), c.do("events replay", eventTarget, "--from", "begin"),
+			c.do("events discard", eventTarget))
 	case 1:
 		_, err := c.site.send(request{method: http.MethodPut, bucket: c.Bucket, query: query("notification", ""), body: []byte("<NotificationConfiguration/>")})
 		return errors.Join(err, c.do("alarms tell"), c.do("events target remove", eventTarget, "--force"))

@@ -60,6 +60,7 @@ func TestConfirm(t *testing.T) {
 		"bucket purge":   {"bucket purge b --all"},
 		"user revoke":    {"user revoke OLDKEY"}, "replication confirm": {"replication confirm"}, "confirm": {"confirm"},
 		"rejoin":             {"rejoin a1"},
+		"events discard":     {"events discard ops"},
 		"ldap remove":        {"ldap remove"},
 		"replication mirror": {"replication mirror east", "replication mirror --stop"},
 		"events target add":  {"events target add ops log --replace"}, "events target remove": {"events target remove ops", "events target remove ops --force"}, "alarms tell": {"alarms tell", "alarms tell --room-days 5"},

@@ -15,11 +15,12 @@ import (
 )
 
 type eventsCmd struct {
-	Target eventTargetCmd `cmd:"" help:"Manage event targets."`
-	Tail   eventTailCmd   `cmd:"" effect:"reads" help:"Print a bucket's events as they occur."`
-	Replay eventReplayCmd `cmd:"" effect:"changes" help:"Send stored events or dead letters to a target again."`
-	Dead   eventDeadCmd   `cmd:"" effect:"reads" help:"List events that a target kept rejecting."`
-	Status eventStatusCmd `cmd:"" effect:"reads" help:"Show queued and delivered events, and delivery errors."`
+	Target  eventTargetCmd  `cmd:"" help:"Manage event targets."`
+	Tail    eventTailCmd    `cmd:"" effect:"reads" help:"Print a bucket's events as they occur."`
+	Replay  eventReplayCmd  `cmd:"" effect:"changes" help:"Send stored events or dead letters to a target again."`
+	Dead    eventDeadCmd    `cmd:"" effect:"reads" help:"List events that a target kept rejecting."`
+	Discard eventDiscardCmd `cmd:"" effect:"removes" help:"Delete the dead letters of a target without delivering them."`
+	Status  eventStatusCmd  `cmd:"" effect:"reads" help:"Show queued and delivered events, and delivery errors."`
 }
 
 type eventStatusCmd struct {
@@ -200,7 +201,8 @@ type eventDeadCmd struct {
 
 // Help is shown under the usage line.
 func (eventDeadCmd) Help() string {
-	return `Prints lines of JSON: the target, the time and reason of the rejection, and the S3 record. To send them again, run 'cairn events replay TARGET --dead'.`
+	return "Prints lines of JSON: the target, the time and reason of the rejection, and the S3 record. " +
+		"cairn retries these dead letters automatically. To give them up, run 'cairn events discard TARGET'."
 }
 
 // Run is called by kong.
@@ -223,4 +225,36 @@ func (l *eventDeadCmd) Run(ctx context.Context, d Deps) error {
 		return explain(client, err)
 	}
 	return nil
+}
+
+type eventDiscardCmd struct {
+	yesFlag `embed:""`
+	Flags   adminFlags `embed:""`
+	Target  string     `arg:"" name:"target" help:"The name of the target."`
+
+	messageFlag `embed:""`
+}
+
+// Help is shown under the usage line.
+func (eventDiscardCmd) Help() string {
+	return "Use this for events that the receiver will never accept. List them first with 'cairn events dead TARGET'. " +
+		"'cairn events status' counts them as dropped. Queued events are not affected."
+}
+
+func (c *eventDiscardCmd) removal() string {
+	return fmt.Sprintf("This permanently deletes all dead letters of event target %s. cairn will not deliver these events.", c.Target)
+}
+
+// Run is called by kong.
+func (c *eventDiscardCmd) Run(ctx context.Context, d Deps) error {
+	client, err := c.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	result, err := admin.DiscardDeadEvents.Call(ctx, client, c.Target)
+	if err != nil {
+		return explain(client, err)
+	}
+	_, err = terminal.Fprintf(d.Stdout, "discarded dead letters of target %s: %d\n", c.Target, result.Discarded)
+	return err
 }

@@ -43,6 +43,9 @@ func (s *sending) handlers() []admin.Handler {
 		admin.StreamEvents.Handle(s.StreamEvents),
 		admin.ReplayEvents.Handle(s.ReplayEvents),
 		admin.ListDeadEvents.Handle(s.DeadEvents),
+		admin.DiscardDeadEvents.Handle(func(context.Context, string) (status.DiscardedEvents, error) {
+			return status.DiscardedEvents{Discarded: 3}, s.fail
+		}),
 	)
 }
 
@@ -322,6 +325,9 @@ func TestEventsReplay(t *testing.T) {
 	}
 	s.fail = nil
 	if code, out, _ := ask("events", "dead", "hooks"); code != ExitOK || !strings.Contains(out, `"too large"`) {
+		t.Errorf("exit %d\n%s", code, out)
+	}
+	if code, out, _ := ask("events", "discard", "hooks", "--yes"); code != ExitOK || !strings.Contains(out, "target hooks: 3") {
 		t.Errorf("exit %d\n%s", code, out)
 	}
 	if code, _, _ := ask("events", "dead", "--limit", "0"); code != ExitUsage {

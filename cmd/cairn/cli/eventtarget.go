@@ -34,8 +34,8 @@ type targetAddCmd struct {
 	Set         []string      `name:"set" sep:"none" placeholder:"NAME=VALUE" help:"A setting. Repeat it for more."`
 	Secret      []string      `name:"secret" sep:"none" placeholder:"NAME=@FILE|-|env:VAR" help:"A secret setting, read from a text file, the standard input or an environment variable. Surrounding spaces and empty lines are removed. Repeat it for more."`
 	WhenFull    string        `name:"when-full" enum:"drop,hold" default:"drop" help:"What to do when the queue is full. drop: discard the oldest events. hold: reject requests that would create another event (503 SlowDown)."`
-	QueueMax    uint64        `name:"queue-max" placeholder:"N" help:"Maximum number of queued events in each metadata range (10 million)."`
-	MaxAge      time.Duration `name:"max-age" placeholder:"DURATION" help:"Discard events that have been queued for this long (168h)."`
+	QueueMax    uint64        `name:"queue-max" placeholder:"N" help:"Maximum of queued events and dead letters in each range (10 million)."`
+	MaxAge      time.Duration `name:"max-age" placeholder:"DURATION" help:"Drop events that still fail at this age. The default is no limit."`
 	CloudEvents bool          `name:"cloudevents" help:"Send CloudEvents 1.0 instead of S3's records."`
 	MinIOFormat bool          `name:"minio-format" help:"Send MinIO's messages instead of S3's records."`
 	Replace     bool          `name:"replace" help:"Replace an existing target of that name, with all its settings and secrets."`
@@ -229,7 +229,7 @@ type targetRemoveCmd struct {
 	yesFlag `embed:""`
 	Flags   adminFlags `embed:""`
 	Name    string     `arg:"" name:"name" help:"The target."`
-	Force   bool       `name:"force" help:"Remove the target even if it has queued events or dead letters, or if buckets refer to it. These events and all later ones for it are lost. This also deletes the dead letters of a target that no longer exists."`
+	Force   bool       `name:"force" help:"Remove the target even if it has queued events or dead letters, or if buckets refer to it. These events and all later ones for it are lost."`
 
 	messageFlag `embed:""`
 }

@@ -253,13 +253,3 @@ func (w *Worker) page(ctx context.Context, g cluster.GroupID, q *rangestate.Even
 	})
 	return p, err
 }
-
-// propose commits a command. It returns a rejection by the range as an error, even if Meta reports it only in the
-// result.
-func (w *Worker) propose(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
-	res, err := w.cfg.Meta.Propose(ctx, g, cmd)
-	if err == nil && !res.GetOk() {
-		err = errs.New(errs.Kind(res.GetKind()), "delivery", "", res.GetDetail())
-	}
-	return res, err
-}

@@ -146,32 +146,24 @@ func (ds *destinations) read(ctx context.Context, number uint64) error {
 // take replaces the known targets with those that were read, and returns the open targets to close. The caller holds
 // ds.mu.
 func (ds *destinations) take(all []*metapb.SysTarget) (over []*opened) {
-	now := make(map[string]*metapb.SysTarget, len(all))
+	before := ds.byName
+	ds.byName = make(map[string]*destination, len(all))
 	for _, t := range all {
-		now[t.Name] = t
-	}
-	for name, d := range ds.byName {
-		if t := now[name]; t == nil || t.Generation != d.cfg.Generation || t.CreatedMs != d.cfg.CreatedMs {
-			over = append(over, ds.retire(d)...)
-			d.gone = true
-			d.wake()
-			delete(ds.byName, name)
-			if t != nil {
-				ds.byName[name] = newDestination(t)
-				ds.byName[name].delivered, ds.byName[name].failed = d.delivered, d.failed
-			}
+		d := &destination{cfg: t, queues: map[*targetQueue]*FailingEvent{}}
+		if old := before[t.Name]; old != nil && t.Generation == old.cfg.Generation && t.CreatedMs == old.cfg.CreatedMs {
+			d = old
+			delete(before, t.Name)
+		} else if old != nil {
+			d.delivered, d.failed = old.delivered, old.failed
 		}
+		ds.byName[t.Name] = d
 	}
-	for name, t := range now {
-		if ds.byName[name] == nil {
-			ds.byName[name] = newDestination(t)
-		}
+	for _, d := range before {
+		over = append(over, ds.retire(d)...)
+		d.gone = true
+		d.wake()
 	}
 	return over
-}
-
-func newDestination(t *metapb.SysTarget) *destination {
-	return &destination{cfg: t, queues: map[*targetQueue]*FailingEvent{}}
 }
 
 // wake makes all target queues that wait for a change check again. The caller holds ds.mu.
@@ -183,16 +175,12 @@ func (d *destination) wake() {
 
 // retire marks the open target of d for closing, and returns it if it is unused. The caller holds ds.mu.
 func (ds *destinations) retire(d *destination) (over []*opened) {
-	if d.cur == nil {
-		return nil
+	if o := d.cur; o != nil {
+		if d.cur, o.retired = nil, true; o.users == 0 {
+			over = append(over, o)
+		}
 	}
-	o := d.cur
-	d.cur = nil
-	o.retired = true
-	if o.users == 0 {
-		return []*opened{o}
-	}
-	return nil
+	return over
 }
 
 // close closes targets that are no longer used. The caller must not hold ds.mu, because this may take a moment.

@@ -68,12 +68,13 @@ func (l *targetQueue) dispatch() (next time.Time, wantsMore bool) {
 // pattern could match that of the failures. The caller holds destinations.mu.
 func (l *targetQueue) choose(now time.Time, troubled bool) (c *call, first *entry, at time.Time) {
 	f := &l.dest.flow
-	if troubled || l.window.probe != nil {
+	explore := troubled && l.window.oldestWasTried()
+	if explore || l.window.probe != nil {
 		if first = l.window.lookAhead(); first != nil {
 			return &call{ahead: true}, first, f.due(&first.history)
 		}
 	}
-	first, at = l.window.choose(f, now, troubled && rand.N(2) == 0)
+	first, at = l.window.choose(f, now, explore && rand.N(2) == 0)
 	letter, due := l.lane.next(f.queueCallsMax), latest(now, latest(l.lane.due, f.notBefore))
 	if letter != nil && (first == nil || due.Before(at) || due.Equal(at) && rand.N(2) == 0) {
 		return &call{dead: true}, letter, due

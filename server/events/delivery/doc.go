@@ -50,12 +50,10 @@
 //
 // # Limits
 //
-// If a queue in a range has too many events or bytes (Config.QueueBytes), including its dead
-// letters, there are two possibilities.
-// With DROP_OLDEST, the oldest events are dropped until nine tenths are left. With
-// HOLD_WRITES, commands that would write another one are rejected until nine tenths are left.
-// DROP_OLDEST also drops events that are older than the target allows, but only while the target
-// fails, so that a store that was off for long tries first. HOLD_WRITES drops nothing for its age.
+// Queued events and dead letters share the limits of a queue. Above them, DROP_OLDEST drops the
+// oldest ones, and HOLD_WRITES rejects commands that would write another event, until nine tenths
+// are left. DROP_OLDEST also drops events that are older than the target allows, but only after
+// failures, so that a store that was off for long tries first.
 //
 // The windows of a target share Config.WindowBytes, in addition to windowReserve events for each range
 // and the pages that are being read. Events after a full window wait, whatever their keys. If the

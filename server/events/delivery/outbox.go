@@ -80,6 +80,10 @@ func (o *outbox) run() {
 	}
 }
 
+func (o *outbox) propose(cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
+	return o.w.cfg.Meta.Propose(o.ctx, o.g, cmd)
+}
+
 // wait waits until the next pass is due.
 func (o *outbox) wait() {
 	linger := busyPoll
@@ -179,7 +183,7 @@ func (o *outbox) hold(st *rangestate.EventState) error {
 			continue
 		}
 		op := &metapb.HoldEventsOp{Target: t.Name, Held: held}
-		if _, err := o.w.propose(o.ctx, o.g, &metapb.RangeCommand{Op: &metapb.RangeCommand_HoldEvents{HoldEvents: op}}); err != nil {
+		if _, err := o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_HoldEvents{HoldEvents: op}}); err != nil {
 			return err
 		}
 		if held {
@@ -208,11 +212,8 @@ func (r room) exceededBy(row *metapb.EventTargetRow) bool {
 // pending returns the number of a target's queued events and dead letters.
 func pending(row *metapb.EventTargetRow) uint64 { return row.Queued + row.Dead }
 
-// low returns the limits below which a full queue no longer counts as full.
-func (r room) low() room { return room{lowWater(r.events), lowWater(r.bytes)} }
-
-// lowWater returns nine tenths, rounded down.
-func lowWater(most uint64) uint64 { return most - (most+9)/10 }
+// low returns the limits below which a full queue no longer counts as full: nine tenths, rounded down.
+func (r room) low() room { return room{r.events - (r.events+9)/10, r.bytes - (r.bytes+9)/10} }
 
 // ---- retention ----
 
@@ -244,7 +245,7 @@ func (o *outbox) trim(st *rangestate.EventState) error {
 			return err
 		}
 		op := &metapb.TrimEventsOp{To: to, RowsMax: trimRows}
-		if _, err := o.w.propose(o.ctx, o.g, &metapb.RangeCommand{Op: &metapb.RangeCommand_TrimEvents{TrimEvents: op}}); err != nil {
+		if _, err := o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_TrimEvents{TrimEvents: op}}); err != nil {
 			return err
 		}
 		from, over = to, excess
@@ -295,7 +296,11 @@ func (o *outbox) timers(st *rangestate.EventState) error {
 	defer func() { o.scanMin = time.Now().Add(max(time.Second, scanPatience*time.Since(now))) }()
 	var after *metapb.EventTimerID
 	for {
-		page, err := o.timerPage(after)
+		var page []rangestate.EventTimer
+		err := o.w.cfg.Meta.Read(o.ctx, o.g, func(r rangestate.Reader) (err error) {
+			page, err = r.EventTimers(after, timerPage)
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -307,14 +312,6 @@ func (o *outbox) timers(st *rangestate.EventState) error {
 		}
 		after = page[len(page)-1].ID
 	}
-}
-
-func (o *outbox) timerPage(after *metapb.EventTimerID) (page []rangestate.EventTimer, err error) {
-	err = o.w.cfg.Meta.Read(o.ctx, o.g, func(r rangestate.Reader) error {
-		page, err = r.EventTimers(after, timerPage)
-		return err
-	})
-	return page, err
 }
 
 // fire fires the timers of a page that are due by the store's time, and updates the time of the next scan.
@@ -338,7 +335,7 @@ func (o *outbox) fire(page []rangestate.EventTimer, now time.Time, sure cluster.
 	for len(due) > 0 {
 		n := min(len(due), timersFired)
 		op := &metapb.FireTimersOp{Ids: due[:n]}
-		if _, err := o.w.propose(o.ctx, o.g, &metapb.RangeCommand{Op: &metapb.RangeCommand_FireTimers{FireTimers: op}}); err != nil {
+		if _, err := o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_FireTimers{FireTimers: op}}); err != nil {
 			return err
 		}
 		due = due[n:]

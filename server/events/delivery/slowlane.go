@@ -129,6 +129,6 @@ func (l *targetQueue) deadPage(after uint64, limit int) (items []rangestate.Even
 func (l *targetQueue) deleteDead(seqs []uint64, dropped bool) error {
 	l.yield()
 	op := &metapb.DropDeadEventsOp{Target: l.name, Seqs: seqs, Dropped: dropped}
-	_, err := l.w.propose(l.ctx, l.o.g, &metapb.RangeCommand{Op: &metapb.RangeCommand_DropDeadEvents{DropDeadEvents: op}})
+	_, err := l.o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_DropDeadEvents{DropDeadEvents: op}})
 	return err
 }

@@ -108,8 +108,11 @@ func TestDeadLettersArriveInOrderSoonAfterAnHourOfFailures(t *testing.T) {
 			if n := h.failed.Load(); n < 50*60/(roundsPerPass+2) || n > 60*(2+50/roundsPerPass) {
 				t.Errorf("50 dead letters were sent %d times in an hour, want each about every five minutes", n)
 			}
+			for before := int64(0); before != h.failed.Load(); time.Sleep(time.Second) { // a repair inside a round keeps no order
+				before = h.failed.Load()
+			}
 			h.repaired.Store(true)
-			h.wantFates(roundPause+time.Second, map[string]int{"delivered": 50})
+			h.wantFates(roundPause+2*time.Second, map[string]int{"delivered": 50})
 			got := slices.DeleteFunc(h.places["a"].messages(), func(m target.Message) bool { return m.Key != "photo3" })
 			if !slices.IsSortedFunc(got, func(a, b target.Message) int { return strings.Compare(sequencer(t, a), sequencer(t, b)) }) {
 				t.Error("the dead letters of a key have arrived out of order")

@@ -57,7 +57,7 @@ type targetQueue struct {
 // newTargetQueue returns a target queue that follows one that has ended, or nil.
 func newTargetQueue(o *outbox, name string, before *targetQueue) *targetQueue {
 	l := &targetQueue{o: o, w: o.w, name: name, ctx: o.ctx, notified: make(chan struct{}, 1), done: make(chan struct{})}
-	l.woken, l.results = make(chan struct{}, 1), make(chan *call)
+	l.woken, l.results = make(chan struct{}, 1), make(chan *call, targetSends)
 	if before != nil {
 		l.readAt = before.readAt
 	}
@@ -80,10 +80,7 @@ func (l *targetQueue) run() {
 	}()
 	l.take()
 	for pending(l.row) > 0 && l.ctx.Err() == nil {
-		err := l.step()
-		if !l.recoverFromFailure(err) {
-			return
-		}
+		l.recoverFromFailure(l.step())
 	}
 	if received(l.notified) {
 		signal(l.o.poked) // events may have been added after the queue was found empty
@@ -101,25 +98,17 @@ func (l *targetQueue) take() {
 	}
 }
 
-// recoverFromFailure waits after a failure and then reads the target's progress again. It returns false if the target
-// queue must end.
-func (l *targetQueue) recoverFromFailure(err error) bool {
-	for err != nil {
-		if l.ctx.Err() != nil {
-			return false
-		}
-		l.trouble++
-		if l.trouble == troubleLog {
+// recoverFromFailure waits after a failure, and then reads the target's progress again.
+func (l *targetQueue) recoverFromFailure(err error) {
+	for ; err != nil && l.ctx.Err() == nil; err = l.reread() {
+		if l.trouble++; l.trouble == troubleLog {
 			worker.Fail(l.ctx, err)
 			l.w.cfg.Logger.Warn("cannot process queued events", "target", l.name, "range", l.o.g, "err", err)
 		}
-		// A first conflict is expected: another target queue has moved the cursor.
-		if (!errs.Is(err, errs.Conflict) || l.trouble > 1) && !retry.Sleep(l.ctx, retry.Delay(busyPoll, troubleMax, l.trouble)) {
-			return false
+		if !errs.Is(err, errs.Conflict) || l.trouble > 1 { // a first conflict is expected: another leader has moved the cursor
+			retry.Sleep(l.ctx, retry.Delay(busyPoll, troubleMax, l.trouble))
 		}
-		err = l.reread()
 	}
-	return true
 }
 
 // reread reads the target's progress.
@@ -146,7 +135,9 @@ func (l *targetQueue) step() error {
 		return err
 	}
 	l.attach(d)
-	l.collectEnded()
+	for len(l.results) > 0 {
+		l.collect(<-l.results)
+	}
 	l.mu.Lock()
 	l.window.gate = l.gate
 	l.mu.Unlock()
@@ -255,18 +246,6 @@ func (l *targetQueue) await(until time.Time) {
 	}
 }
 
-// collectEnded applies the results of the calls that have ended, without waiting.
-func (l *targetQueue) collectEnded() {
-	for {
-		select {
-		case c := <-l.results:
-			l.collect(c)
-		default:
-			return
-		}
-	}
-}
-
 func (l *targetQueue) collect(c *call) {
 	l.sending--
 	if c.dead {
@@ -310,7 +289,7 @@ func (l *targetQueue) record(to uint64, dead []*metapb.DeadEvent) error {
 	l.yield()
 	began := time.Now()
 	op := &metapb.AckEventsOp{Target: l.name, From: l.row.Cursor, To: to, Dead: dead}
-	res, err := l.w.propose(l.ctx, l.o.g, &metapb.RangeCommand{Op: &metapb.RangeCommand_AckEvents{AckEvents: op}})
+	res, err := l.o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_AckEvents{AckEvents: op}})
 	if err != nil {
 		return err
 	}

@@ -142,6 +142,11 @@ func (w *window) progress(cursor uint64, room int) (to uint64, dead []*metapb.De
 	return w.read, dead
 }
 
+// oldestWasTried reports whether the oldest event has had its turn. Only later successes of others count against it.
+func (w *window) oldestWasTried() bool {
+	return len(w.entries) > 0 && (w.entries[0].attempts > 0 || !w.ready(w.entries[0]))
+}
+
 // needsProbe reports whether the oldest event fails, and no probe is waiting or being sent.
 func (w *window) needsProbe() bool {
 	waiting := w.probe != nil && (w.probe.sending || w.probe.Seq > w.read && w.ready(w.probe))

@@ -375,6 +375,9 @@ func events(v *View) (all []found) {
 			if why == "" {
 				why = "'cairn events status' shows the reason"
 			}
+			if t.DeadKept > 0 {
+				why += fmt.Sprintf(". Its dead letters take room in the queue: 'cairn events dead %s' shows their errors", t.Target)
+			}
 			f.severity, f.text = status.Critical, "The queue of the target is full, and writes that would add an event fail. "+why
 		}
 		all = append(all, f)

@@ -274,8 +274,9 @@ func ofNodes() []Row {
 		Name: "events-dead", Severity: status.Warning,
 		When:  "events kept failing while their target accepted others, and are stored as dead letters",
 		Title: "Target %s has dead letters",
-		Do:    "'cairn events dead %s' shows their errors. Repair the receiver, then run 'cairn events replay --dead %s'",
-		find:  deadLetters,
+		Do: "'cairn events dead %s' shows their errors. Repair the receiver: cairn retries them automatically. " +
+			"If the receiver will never accept them, run 'cairn events discard %s'",
+		find: deadLetters,
 	}, {
 		Name: "events-dropped", Severity: status.Warning, Lasts: 24 * time.Hour,
 		When:  "events were dropped within the last day, because their queue was full or too old, or their target was removed",

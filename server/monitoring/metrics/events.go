@@ -67,11 +67,11 @@ func (m *Metrics) WatchEvents(look EventSource, now func() time.Time) {
 		look: look, now: now,
 		told:         d("event_metrics", "1 if what became of events could be read from all ranges."),
 		delivered:    d("events_delivered_total", "Events that the target accepted, in total for the whole store.", "target"),
-		dead:         d("events_dead_total", "Events that the target rejected permanently, in total for the whole store.", "target"),
+		dead:         d("events_dead_total", "Events that have become dead letters, in total for the whole store.", "target"),
 		dropped:      d("events_dropped_total", "Events that were dropped undelivered, in total for the whole store.", "target"),
 		bucketQueued: d("bucket_events_queued", "Events of the bucket that wait for the target, in the whole store.", "bucket", "target"),
 		bucketSent:   d("bucket_events_delivered_total", "Events of the bucket that the target took.", "bucket", "target"),
-		bucketDead:   d("bucket_events_dead_total", "Events of the bucket that the target rejected permanently.", "bucket", "target"),
+		bucketDead:   d("bucket_events_dead_total", "Events of the bucket that have become dead letters.", "bucket", "target"),
 		bucketNot:    d("bucket_events_dropped_total", "Events of the bucket that were dropped undelivered.", "bucket", "target"),
 	})
 }

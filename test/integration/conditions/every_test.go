@@ -115,7 +115,6 @@ func untold() map[string]string {
 		"needs a new join token or 'cairn restore":  restore,
 		"If the mount is gone on purpose, run":      "the command is that of TestDataDirectoriesAreLost",
 		"If you have deleted them, run":             "TestResyncEndsTheFailureForDeletedVersionsWithKMS in test/integration/failover follows it",
-		"send dead letters again with":              "it needs a target that refuses events: TestDeadLetters",
 		"no replica has its row":                    salvage, "shards are from before the metadata was restored": salvage, "the metadata was restored from a backup or recovered": salvage, "run the same 'cairn restore metadata' again": salvage,
 		"which searches again and lists them":        "it needs a restore: the model follows it in testdata/release-after-lost-data.txt",
 		"continues with that copy, which loses less": salvage,

@@ -123,7 +123,8 @@ func storeSentences(t *testing.T, told func(*machine, string)) {
 		"cairn keys create --service vault --remote payments --alias payments", "cairn keys rotate alias/payments",
 		"cairn events target add hooks log", "cairn events target add ops log", "cairn alarms tell ops --room-days 30", "cairn alarms --json",
 		"cairn events target kinds webhook", "cairn events target list", "cairn events target list --json", "cairn events status --json",
-		"cairn events dead", "cairn events dead hooks", "cairn events replay hooks --dead", "cairn events target remove hooks --force",
+		"cairn events dead", "cairn events dead hooks", "cairn events replay hooks --dead", "cairn events discard hooks",
+		"cairn events target remove hooks --force",
 	} {
 		told(r.machine, line)
 		time.Sleep(time.Second)
