@@ -252,7 +252,7 @@ func destroyers() map[string]proof {
 		"cluster/rangestate.sweep":                      {"the position of a walk", derived, ""},
 		"cluster/rangestate.sweepRow":                   {"outcomes of commands", "they are older than a repeat can be", "cluster/rangestate TestOutcomeTimes"},
 		"cluster/rangestate.forget":                     {"an event", "no target waits for it", "cluster/rangestate TestTrimAroundWaiting"},
-		"cluster/rangestate.limitDeadOfFormat6":         {"old dead letters", "an older release did so", "cluster/rangestate TestDeadLetterLimit"},
+		"cluster/rangestate.limitDeadOfFormat6":         {"old dead letters", "format 6 did so", "cluster/rangestate TestDeadLetterLimit"},
 		"cluster/rangestate.dropDeadEvents":             {"dead letters", "they were delivered or given up", "server/core TestDeadLetters"},
 		"cluster/rangestate.endTimer":                   {"a timer", "its version was removed or changed by the same command", "cluster/rangestate TestTimerFollows"},
 		"cluster/rangestate.fireTimer":                  {"a timer", "the same command writes its event", "cluster/rangestate TestTimersOfARestore"},

@@ -229,7 +229,7 @@ type targetRemoveCmd struct {
 	yesFlag `embed:""`
 	Flags   adminFlags `embed:""`
 	Name    string     `arg:"" name:"name" help:"The target."`
-	Force   bool       `name:"force" help:"Remove the target even if it has queued events or dead letters, or if buckets refer to it. These events and all later ones for it are lost."`
+	Force   bool       `name:"force" help:"Remove it even if it is in use. Its queued events, dead letters and future events are lost."`
 
 	messageFlag `embed:""`
 }

@@ -147,7 +147,8 @@ func commandArguments(t *testing.T) map[string][]string {
 		"user create": {"x", "--bucket", "b", "--read-only"}, "user list": {}, "user show": {"x"}, "user rotate": {"x"}, "user password": {"x"}, "user disable": {"x"}, "user enable": {"x"}, "user delete": {"x"}, "events target add": {"x", "log"}, "events target list": {},
 		"events target test": {"x"}, "events target remove": {"x"}, "events target kinds": nil, "events tail": {"--no-follow"}, "events replay": {"x"},
 		"events discard": {"x"},
-		"events dead":    {}, "events status": {}, "audit start": {"--file"}, "audit stop": {}, "audit status": {}, "audit find": {}, "alarms list": {}, "alarms acknowledge": {"x"}, "alarms silence": {"x"}, "alarms tell": {"x"}, "credentials": nil, "dev": nil, "health": nil, "help": nil, "version": nil,
+
+		"events dead": {}, "events status": {}, "audit start": {"--file"}, "audit stop": {}, "audit status": {}, "audit find": {}, "alarms list": {}, "alarms acknowledge": {"x"}, "alarms silence": {"x"}, "alarms tell": {"x"}, "credentials": nil, "dev": nil, "health": nil, "help": nil, "version": nil,
 		"salvage release": {}, "salvage relink": {}, "backup metadata": nil, "restore metadata": nil, "restore keys": {}, "salvage list": nil, "salvage get": nil,
 		"bucket create": bucket, "bucket list": bucket[1:], "bucket show": bucket, "bucket delete": bucket, "bucket public": bucket, "bucket private": bucket,
 		"drive list": {}, "context add": nil, "context list": {}, "context remove": {"x"},
