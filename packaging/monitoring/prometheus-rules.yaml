@@ -267,7 +267,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Target {{ $labels.subject }} has dead letters"
-          action: "'cairn events dead {{ $labels.subject }}' shows their errors. Repair the receiver, then run 'cairn events replay --dead {{ $labels.subject }}'"
+          action: "'cairn events dead {{ $labels.subject }}' shows their errors. Repair the receiver: cairn retries them automatically. If the receiver will never accept them, run 'cairn events discard {{ $labels.subject }}'"
       - alert: CairnEventsDropped
         expr: max by (job, subject) (cairn_condition{condition="events-dropped"}) > 0
         labels: {severity: warning}
