@@ -57,11 +57,13 @@ func (f *flow) noteFailed(c *call, now time.Time, requested time.Duration) {
 	h.attempts++
 	h.last, h.failedAt, h.hung = c.number, now, f.stalled(c, now)
 	leftBehind := f.passed-h.passedThen >= deadPassed && !f.failsInARow()
-	pause := backoff(min(h.attempts, 4))
 	if f.suspects(h) || leftBehind {
 		if h.strikes++; h.strikes == 1 {
 			h.struckAt = now
 		}
+	}
+	pause := backoff(min(h.attempts, 4))
+	if f.suspects(h) {
 		pause = retry.Delay(latencyFloor, deadAfter, h.strikes)
 	}
 	h.due = now.Add(max(pause, requested))

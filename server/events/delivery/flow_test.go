@@ -175,3 +175,17 @@ func TestRetryAfterForAllEventsPausesTheTarget(t *testing.T) {
 		h.wantSettled(300, 0, time.Minute)
 	})
 }
+
+func TestGoodKeysAreFoundAlthoughTheNewestEventAlwaysGetsRetryAfter(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		h := newHook(t, func(key string) error { return askToWait(rejectBad(key)) })
+		h.upload(1, "bad", 10)
+		h.start()
+		for i := range 150 {
+			time.Sleep(200 * time.Millisecond)
+			h.upload(1, fmt.Sprint("good", i, "-"), 2)
+			h.upload(1, fmt.Sprint("bad", i, "-"), 1)
+		}
+		h.wantArrived(300, 5*time.Second)
+	})
+}

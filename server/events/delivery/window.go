@@ -153,18 +153,20 @@ func (w *window) needsProbe() bool {
 	return !waiting && len(w.entries) > 0 && w.entries[0].attempts > 0
 }
 
-// lookAhead returns the probe or the newest untried event, or nil. While events fail or hang, these are the least likely
-// to be of the same kind. It returns older ones only as long as that leads to successes.
-func (w *window) lookAhead() *entry {
+// lookAhead returns the probe or a recent untried event, or nil. While events fail or hang, these are the least likely
+// to be of the same kind. It takes the newest one as long as that succeeds, and otherwise any that has arrived since.
+func (w *window) lookAhead() (found *entry) {
 	if p := w.probe; p != nil && p.Seq > w.read && w.ready(p) {
 		return p
 	}
-	for i := len(w.entries) - 1; i >= 0 && w.entries[i].Seq > w.ahead; i-- {
+	for i, seen := len(w.entries)-1, 0; i >= 0 && w.entries[i].Seq > w.ahead && (found == nil || w.ahead != 0); i-- {
 		if e := w.entries[i]; e.attempts == 0 && w.ready(e) {
-			return e
+			if seen++; rand.N(seen) == 0 {
+				found = e
+			}
 		}
 	}
-	return nil
+	return found
 }
 
 // choose returns the oldest of the events that are due first, and its time. It returns nil if no event is ready. With
