@@ -12,7 +12,7 @@
 //
 // Each range that is led here has one loop (outbox), which checks the progress of each target: ten
 // times a second while something happens, once a second otherwise, and immediately when it is
-// poked. For each target with queued events, it has a target queue. Only that target queue moves this target's
+// poked. Each target with queued events or dead letters has a target queue, which alone moves its
 // cursor in this range. A target queue reads events into its window, sends those of different keys
 // concurrently, and moves the cursor through Raft up to the oldest one that is left. Only the cursor
 // is durable, so another leader repeats the events that have overtaken that one.

@@ -91,7 +91,7 @@ func (l *targetQueue) dropQueued(keep keeper) (dropped int, err error) {
 		}
 	}
 	if op.To > op.From {
-		_, err = l.o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_AckEvents{AckEvents: op}})
+		err = l.o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_AckEvents{AckEvents: op}})
 	}
 	return dropped, err
 }

@@ -121,7 +121,7 @@ func (o *outbox) ready(st *rangestate.EventState) error {
 	if waits, any := o.line.over(st.Log); any {
 		o.readyAt = time.Now().Add(readyEvery)
 		op := &metapb.EventsReadyOp{WaitSeq: st.Log.WaitSeq, Waits: waits}
-		_, err := o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_EventsReady{EventsReady: op}})
+		err := o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_EventsReady{EventsReady: op}})
 		if errs.Is(err, errs.Conflict) {
 			return nil
 		}

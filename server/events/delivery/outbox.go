@@ -80,8 +80,9 @@ func (o *outbox) run() {
 	}
 }
 
-func (o *outbox) propose(cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
-	return o.w.cfg.Meta.Propose(o.ctx, o.g, cmd)
+func (o *outbox) propose(cmd *metapb.RangeCommand) error {
+	_, err := o.w.cfg.Meta.Propose(o.ctx, o.g, cmd)
+	return err
 }
 
 // wait waits until the next pass is due.
@@ -183,7 +184,7 @@ func (o *outbox) hold(st *rangestate.EventState) error {
 			continue
 		}
 		op := &metapb.HoldEventsOp{Target: t.Name, Held: held}
-		if _, err := o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_HoldEvents{HoldEvents: op}}); err != nil {
+		if err := o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_HoldEvents{HoldEvents: op}}); err != nil {
 			return err
 		}
 		if held {
@@ -245,7 +246,7 @@ func (o *outbox) trim(st *rangestate.EventState) error {
 			return err
 		}
 		op := &metapb.TrimEventsOp{To: to, RowsMax: trimRows}
-		if _, err := o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_TrimEvents{TrimEvents: op}}); err != nil {
+		if err := o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_TrimEvents{TrimEvents: op}}); err != nil {
 			return err
 		}
 		from, over = to, excess
@@ -335,7 +336,7 @@ func (o *outbox) fire(page []rangestate.EventTimer, now time.Time, sure cluster.
 	for len(due) > 0 {
 		n := min(len(due), timersFired)
 		op := &metapb.FireTimersOp{Ids: due[:n]}
-		if _, err := o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_FireTimers{FireTimers: op}}); err != nil {
+		if err := o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_FireTimers{FireTimers: op}}); err != nil {
 			return err
 		}
 		due = due[n:]

@@ -129,6 +129,5 @@ func (l *targetQueue) deadPage(after uint64, limit int) (items []rangestate.Even
 func (l *targetQueue) deleteDead(seqs []uint64, dropped bool) error {
 	l.yield()
 	op := &metapb.DropDeadEventsOp{Target: l.name, Seqs: seqs, Dropped: dropped}
-	_, err := l.o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_DropDeadEvents{DropDeadEvents: op}})
-	return err
+	return l.o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_DropDeadEvents{DropDeadEvents: op}})
 }

@@ -37,21 +37,20 @@ type targetQueue struct {
 	gate   gate                   // likewise
 
 	// The remaining fields are used only by run.
-	row          *metapb.EventTargetRow
-	oldestMS     int64        // no queued event is older; more exact than the row after a drop
-	dest         *destination // nil: not known yet, or removed
-	window       window
-	lane         slowLane
-	search       probeSearch
-	counted      int       // bytes of window that dest.buffered includes
-	sending      int       // calls in progress
-	crowded      bool      // the window is full, and hides further events
-	shrinking    bool      // the queue was too full, and is still above its low limits
-	unread       bool      // the outbox may have events after the window
-	readAt       time.Time // earliest time of the next read
-	ackAt        time.Time // earliest time of the next ack, while events are left
-	deadLoggedAt time.Time
-	trouble      int // consecutive failures of the range
+	row       *metapb.EventTargetRow
+	oldestMS  int64        // no queued event is older; more exact than the row after a drop
+	dest      *destination // nil: not known yet, or removed
+	window    window
+	lane      slowLane
+	search    probeSearch
+	counted   int       // bytes of window that dest.buffered includes
+	sending   int       // calls in progress
+	crowded   bool      // the window is full, and hides further events
+	shrinking bool      // the queue was too full, and is still above its low limits
+	unread    bool      // the outbox may have events after the window
+	readAt    time.Time // earliest time of the next read
+	ackAt     time.Time // earliest time of the next ack, while events are left
+	trouble   int       // consecutive failures of the range
 }
 
 // newTargetQueue returns a target queue that follows one that has ended, or nil.
@@ -289,16 +288,12 @@ func (l *targetQueue) record(to uint64, dead []*metapb.DeadEvent) error {
 	l.yield()
 	began := time.Now()
 	op := &metapb.AckEventsOp{Target: l.name, From: l.row.Cursor, To: to, Dead: dead}
-	res, err := l.o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_AckEvents{AckEvents: op}})
-	if err != nil {
+	if err := l.o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_AckEvents{AckEvents: op}}); err != nil {
 		return err
-	}
-	if len(dead) > 0 && !res.More && time.Since(l.deadLoggedAt) >= lossEvery {
-		l.deadLoggedAt = time.Now()
-		l.w.cfg.Logger.Warn("events became dead letters", "target", l.name, "err", dead[0].Error)
 	}
 	if len(dead) > 0 && l.row.Dead == 0 {
 		l.lane.due = latest(time.Now().Add(roundPause), l.window.entries[0].due)
+		l.w.cfg.Logger.Warn("events became dead letters", "target", l.name, "err", dead[0].Error)
 	}
 	// No call begins during an ack, so slow commits must be rare.
 	l.trouble, l.ackAt = 0, time.Now().Add(min(max(sendEvery, 8*time.Since(began)), slice))

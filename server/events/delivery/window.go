@@ -154,13 +154,17 @@ func (w *window) needsProbe() bool {
 }
 
 // lookAhead returns the probe or a recent untried event, or nil. While events fail or hang, these are the least likely
-// to be of the same kind. It takes the newest one as long as that succeeds, and otherwise any that has arrived since.
+// to be of the same kind. It takes the newest one while that succeeds, and otherwise any that came within the same second.
 func (w *window) lookAhead() (found *entry) {
 	if p := w.probe; p != nil && p.Seq > w.read && w.ready(p) {
 		return p
 	}
-	for i, seen := len(w.entries)-1, 0; i >= 0 && w.entries[i].Seq > w.ahead && (found == nil || w.ahead != 0); i-- {
-		if e := w.entries[i]; e.attempts == 0 && w.ready(e) {
+	for i, seen := len(w.entries)-1, 0; i >= 0 && w.entries[i].Seq > w.ahead; i-- {
+		e := w.entries[i]
+		if ageMS := w.entries[len(w.entries)-1].Row.TimeMs - e.Row.TimeMs; found != nil && (w.ahead == 0 || ageMS > 1000) {
+			break
+		}
+		if e.attempts == 0 && w.ready(e) {
 			if seen++; rand.N(seen) == 0 {
 				found = e
 			}
