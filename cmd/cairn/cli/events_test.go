@@ -43,6 +43,9 @@ func (s *sending) handlers() []admin.Handler {
 		admin.StreamEvents.Handle(s.StreamEvents),
 		admin.ReplayEvents.Handle(s.ReplayEvents),
 		admin.ListDeadEvents.Handle(s.DeadEvents),
+		admin.DiscardDeadEvents.Handle(func(context.Context, string) (status.DiscardedEvents, error) {
+			return status.DiscardedEvents{Discarded: 3}, s.fail
+		}),
 	)
 }
 
@@ -217,7 +220,7 @@ func TestEventsStatus(t *testing.T) {
 	s := &sending{}
 	ask := s.asks(t)
 	code, out, errOut := ask("events", "status")
-	for _, want := range []string{"NO SUCH TARGET", "2 (500 B)", "1m30s", "2 (1 stored)", "BLOCKS WRITES", "photos", "! node n1, target hooks, 1m", "connection refused", "9 events"} {
+	for _, want := range []string{"NO SUCH TARGET", "2 (500 B)", "1m30s", "2 (1 still retried)", "BLOCKS WRITES", "photos", "! node n1, target hooks, 1m", "connection refused", "9 events"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("exit %d, no %q in\n%s%s", code, want, out, errOut)
 		}
@@ -322,6 +325,9 @@ func TestEventsReplay(t *testing.T) {
 	}
 	s.fail = nil
 	if code, out, _ := ask("events", "dead", "hooks"); code != ExitOK || !strings.Contains(out, `"too large"`) {
+		t.Errorf("exit %d\n%s", code, out)
+	}
+	if code, out, _ := ask("events", "discard", "hooks", "--yes"); code != ExitOK || !strings.Contains(out, "target hooks: 3") {
 		t.Errorf("exit %d\n%s", code, out)
 	}
 	if code, _, _ := ask("events", "dead", "--limit", "0"); code != ExitUsage {

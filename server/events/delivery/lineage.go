@@ -121,7 +121,7 @@ func (o *outbox) ready(st *rangestate.EventState) error {
 	if waits, any := o.line.over(st.Log); any {
 		o.readyAt = time.Now().Add(readyEvery)
 		op := &metapb.EventsReadyOp{WaitSeq: st.Log.WaitSeq, Waits: waits}
-		_, err := o.w.propose(o.ctx, o.g, &metapb.RangeCommand{Op: &metapb.RangeCommand_EventsReady{EventsReady: op}})
+		err := o.propose(&metapb.RangeCommand{Op: &metapb.RangeCommand_EventsReady{EventsReady: op}})
 		if errs.Is(err, errs.Conflict) {
 			return nil
 		}
@@ -211,9 +211,7 @@ func (o *outbox) addKeys(b *backlog, g cluster.GroupID, t rangestate.EventTarget
 	}
 	ctx, cancel := context.WithTimeout(o.ctx, readyTimeout)
 	defer cancel()
-	limit := int(min(t.Row.Queued, pageEvents))
-	q := &rangestate.EventQuery{After: t.Row.Cursor, Target: t.Name, Limit: limit, LookMax: pageRows, BytesMax: pageBytes}
-	page, err := o.w.page(ctx, g, q)
+	page, err := o.w.page(ctx, g, pageOf(t.Name, t.Row.Cursor, int(min(t.Row.Queued, pageEvents))))
 	if err != nil {
 		return err
 	}
