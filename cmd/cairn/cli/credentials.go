@@ -67,7 +67,7 @@ func (c *credentialsCmd) Run(ctx context.Context, d Deps) error {
 	}
 	address := endpoint(&cfg)
 	if server := localAdmin(d, &cfg, keys); server != nil {
-		address = cmp.Or(storedPublicURL(ctx, server), address)
+		address = cmp.Or(printedPublicURL(ctx, d, server), address)
 	}
 	if c.JSON {
 		enc := terminal.NewEncoder(d.Stdout)

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"strings"
@@ -132,8 +133,33 @@ func (d Deps) contextEndpoint() string {
 func (f *s3Flags) urlForOthers(ctx context.Context, d Deps, s3 *client.Client) string {
 	if d.contextEndpoint() == "" && f.Endpoint == "" {
 		if server, err := f.client(d); err == nil {
-			return cmp.Or(storedPublicURL(ctx, server), s3.Endpoint.String())
+			return cmp.Or(printedPublicURL(ctx, d, server), s3.Endpoint.String())
 		}
 	}
 	return s3.Endpoint.String()
+}
+
+// printedPublicURL is storedPublicURL for a URL that others will use. If that leads to another copy of the store, it
+// returns the node's own address, because the same keys would work there.
+func printedPublicURL(ctx context.Context, d Deps, server *admin.Client) string {
+	public := storedPublicURL(ctx, server)
+	if public == "" {
+		return ""
+	}
+	probe, cancel := context.WithTimeout(ctx, publicURLTimeout)
+	defer cancel()
+	transport := newTransport(d)
+	// Clients may trust an authority that this command lacks. The request is anonymous, and can only withhold the URL.
+	transport.TLSClientConfig = &tls.Config{InsecureSkipVerify: true}
+	id, err := admin.Identify(probe, transport, public)
+	if err != nil || id.Process == "" {
+		return public
+	}
+	st, err := admin.GetStatus.Call(ctx, server, 0)
+	if err != nil || id.Store != admin.StoreHash(st.StoreID) || isNodeOf(id, &st) {
+		return public
+	}
+	terminal.Fprintf(d.Stderr, "warning: the public URL %s leads to another copy of this store, or to a node that this one cannot reach, "+
+		"so the command prints the node's own address\n", public)
+	return seenFrom(server.Base, st.S3)
 }

@@ -82,6 +82,9 @@ func TestCommandsForACopyOfAStoreDoNotReachTheOriginal(t *testing.T) {
 	s.want(ExitOK, "context add copy --admin "+copied.admin+copied.keyFlags(t), "saved")
 	s.want(ExitOK, "bucket create photos -d "+copied.dir, "another copy of this store")
 	s.want(ExitOK, "bucket public photos --context copy", "another copy of this store")
+	for _, line := range []string{"credentials", "user create app --bucket photos --read-write", "user rotate app"} {
+		s.want(ExitOK, line+" -d "+copied.dir, "AWS_ENDPOINT_URL="+copied.endpoint)
+	}
 }
 
 func TestPublicURLMayLeadToAnyRunningNode(t *testing.T) {

@@ -19,7 +19,7 @@ func rejectRepeated(parsed *kong.Context) error {
 			continue
 		}
 		if seen[f] {
-			return fmt.Errorf("--%s takes only one value, so nothing was changed: run the command once for each value", f.Name)
+			return fmt.Errorf("--%s takes only one value, so nothing was changed: specify it only once", f.Name)
 		}
 		seen[f] = true
 	}

@@ -90,13 +90,17 @@ func (a *userCreateCmd) Run(ctx context.Context, d Deps) error {
 	if k.Warning != "" {
 		terminal.Fprintf(d.Stderr, "warning: %s\n", k.Warning)
 	}
-	return printKey(d, client, &k, a.JSON, fmt.Sprintf("aws s3 ls %s", quote("s3://"+spec.Bucket+"/"+a.Prefix)))
+	return printKey(ctx, d, client, &k, a.JSON, fmt.Sprintf("aws s3 ls %s", quote("s3://"+spec.Bucket+"/"+a.Prefix)))
 }
 
 // printKey shows a new key. All but the lines for aws-cli is a comment, so that a shell can take in the whole.
-func printKey(d Deps, c *admin.Client, k *admin.UserKey, asJSON bool, try string) error {
+func printKey(ctx context.Context, d Deps, c *admin.Client, k *admin.UserKey, asJSON bool, try string) error {
 	w := d.Stdout
-	k.Endpoint = cmp.Or(d.contextEndpoint(), reachable(k.Endpoint, c.Base))
+	if named := d.contextEndpoint(); named != "" {
+		k.Endpoint = named
+	} else {
+		k.Endpoint = cmp.Or(printedPublicURL(ctx, d, c), reachable(k.Endpoint, c.Base))
+	}
 	if asJSON {
 		return printJSON(w, k)
 	}
@@ -332,7 +336,7 @@ func (r *userRotateCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return explain(client, err)
 	}
-	return printKey(d, client, &k, r.JSON, "")
+	return printKey(ctx, d, client, &k, r.JSON, "")
 }
 
 type userPasswordCmd struct {
