@@ -1,50 +1,49 @@
 package client
 
 import (
-	"sync/atomic"
-	"time"
+	"hash/maphash"
+	"sync"
 )
 
-// holdBackMax limits what one Retry-After can cost, because a proxy may name hours.
-const holdBackMax = time.Minute
+// exhaustedMax limits the memory of a breaker to a few MiB.
+const exhaustedMax = 100_000
 
-// breaker keeps the client's repetitions from multiplying those of its callers' queues. It opens when a request has
-// used up its patience. Requests are then sent only once, and not before the time in Retry-After, until the server
-// responds to one without a temporary error. A nil breaker never opens.
+// breaker keeps the client's repetitions from multiplying those of its callers' queues. A request that has used up its
+// patience is sent only once each time, until it gets a response without a temporary error. Other requests are not
+// affected: a response does not show whether it is about one object or the whole store.
 type breaker struct {
-	outage atomic.Pointer[outage] // nil: closed
+	seed maphash.Seed
+
+	mu        sync.RWMutex
+	exhausted map[uint64]bool // by id
 }
 
-// outage is the response that has opened a breaker. It does not change.
-type outage struct {
-	response Error
-	retryAt  time.Time
+func newBreaker() *breaker { return &breaker{seed: maphash.MakeSeed(), exhausted: map[uint64]bool{}} }
+
+func (b *breaker) id(r *Request) uint64 {
+	return maphash.Comparable(b.seed, [...]string{r.Method, r.Bucket, r.Key, r.Query})
 }
 
-func (b *breaker) isOpen() bool { return b != nil && b.outage.Load() != nil }
-
-func (b *breaker) open(e *Error) {
-	if b != nil {
-		b.outage.Store(&outage{response: *e, retryAt: time.Now().Add(min(e.retryAfter(), holdBackMax))})
-	}
+func (b *breaker) isOpen(r *Request) bool {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	return len(b.exhausted) > 0 && b.exhausted[b.id(r)]
 }
 
-func (b *breaker) reset() {
-	if b.isOpen() {
-		b.outage.Store(nil)
+func (b *breaker) open(r *Request) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.exhausted) >= exhaustedMax {
+		clear(b.exhausted)
 	}
+	b.exhausted[b.id(r)] = true
 }
 
-// holdBack returns the server's last response while its Retry-After lasts, and otherwise nil.
-func (b *breaker) holdBack() error {
-	if b == nil {
-		return nil
+func (b *breaker) reset(r *Request) {
+	if !b.isOpen(r) {
+		return
 	}
-	last := b.outage.Load()
-	if last == nil || !time.Now().Before(last.retryAt) {
-		return nil
-	}
-	response := last.response // callers may change their copy
-	response.Repeated = false
-	return &response
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.exhausted, b.id(r))
 }

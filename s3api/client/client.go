@@ -34,16 +34,16 @@ type Client struct {
 	// Patience is how long a request is repeated after its first temporary error response; 0: not at all.
 	Patience time.Duration
 
-	signer        *sigv4.Verifier
-	places        *places
-	reads, writes *breaker // apart, because stores often throttle only one of them
+	signer  *sigv4.Verifier
+	places  *places
+	breaker *breaker
 }
 
 // New returns a client with ShortPatience. It does not connect yet.
 func New(endpoint *url.URL, region string, keys sigv4.Keys, transport Transport, now func() time.Time) *Client {
 	return &Client{
 		Endpoint: endpoint, Region: region, Keys: keys, Transport: transport, Now: now, Patience: ShortPatience,
-		signer: sigv4.NewVerifier(), places: &places{}, reads: &breaker{}, writes: &breaker{},
+		signer: sigv4.NewVerifier(), places: &places{}, breaker: newBreaker(),
 	}
 }
 

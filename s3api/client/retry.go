@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"math"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -25,6 +26,9 @@ const (
 	pauseMax      = time.Second           // before jitter
 	// keyWriteInterval is how often Cloudflare R2 and Google Cloud Storage accept a write of one key.
 	keyWriteInterval = time.Second
+	// retryAfterDivisor limits Retry-After to a part of the remaining time, so that it never prevents a repetition. MinIO
+	// asks for a minute with every 503, even if only one object is damaged.
+	retryAfterDivisor = 4
 
 	// Some stores close a connection without notice, and that hits the next request. A failure that has taken longer than
 	// reconnectWindow is a timeout, which a repetition would only double.
@@ -40,16 +44,14 @@ const (
 // A read is repeated after any temporary error. A write is repeated only if the server has turned it away, unless it
 // is Idempotent. So the caller of a write that may have arrived gets that error, and can look at the result.
 func (c *Client) repeat(ctx context.Context, r *Request, attempt func(place) error) error {
-	s := series{request: r, patience: c.Patience, breaker: c.breakerFor(r), began: time.Now()}
-	if err := s.breaker.holdBack(); err != nil {
-		return err
-	}
+	s := series{request: r, patience: c.Patience, breaker: c.breaker, began: time.Now()}
+	s.deadline, _ = ctx.Deadline()
 	at := c.placeOf(r.Bucket)
 	for redirects := 0; ; {
 		err := attempt(at)
 		e := AsError(err)
 		if err == nil {
-			s.breaker.reset()
+			s.breaker.reset(r)
 			return nil
 		}
 		if e != nil {
@@ -65,27 +67,10 @@ func (c *Client) repeat(ctx context.Context, r *Request, attempt func(place) err
 			continue
 		}
 		pause, again := s.next(err)
-		if !again || !endsAfter(ctx, pause) || !retry.Sleep(ctx, pause) {
+		if !again || pause >= s.untilDeadline() || !retry.Sleep(ctx, pause) {
 			return err
 		}
 	}
-}
-
-// breakerFor returns nil for a client without patience, whose caller has a schedule of its own.
-func (c *Client) breakerFor(r *Request) *breaker {
-	switch {
-	case c.Patience == 0:
-		return nil
-	case r.reads():
-		return c.reads
-	}
-	return c.writes
-}
-
-// endsAfter reports whether the deadline of ctx leaves time for a pause.
-func endsAfter(ctx context.Context, pause time.Duration) bool {
-	deadline, limited := ctx.Deadline()
-	return !limited || time.Until(deadline) > pause
 }
 
 // series is the state of the attempts of one request.
@@ -94,11 +79,19 @@ type series struct {
 	patience time.Duration
 	breaker  *breaker
 	began    time.Time
+	deadline time.Time // of the caller; zero: none
 
 	firstResponse  time.Time // with a temporary error
 	responses      int       // with a temporary error
 	connections    int       // that have failed
 	mayHaveArrived bool      // a failed attempt may have taken effect
+}
+
+func (s *series) untilDeadline() time.Duration {
+	if s.deadline.IsZero() {
+		return math.MaxInt64
+	}
+	return time.Until(s.deadline)
 }
 
 // next counts a failed attempt, and returns whether and when to make another.
@@ -121,7 +114,7 @@ func (s *series) next(err error) (pause time.Duration, again bool) {
 
 func (s *series) afterResponse(e *Error) (pause time.Duration, again bool) {
 	if !e.Temporary() || e.Status == http.StatusInsufficientStorage { // space does not return within seconds
-		s.breaker.reset()
+		s.breaker.reset(s.request)
 		return 0, false
 	}
 	if s.responses++; s.responses == 1 {
@@ -129,11 +122,15 @@ func (s *series) afterResponse(e *Error) (pause time.Duration, again bool) {
 	}
 	// No manual promises that a status of 500 or above has no effect, not even for SlowDown.
 	s.mayHaveArrived = s.mayHaveArrived || e.Status >= http.StatusInternalServerError
-	pause = s.pauseAfter(e)
-	outOfTime := time.Since(s.firstResponse)+pause > s.patience
+	if s.patience == 0 || s.breaker.isOpen(s.request) {
+		return 0, false
+	}
+	left := s.patience - time.Since(s.firstResponse)
+	asked := min(e.retryAfter(), left/retryAfterDivisor, s.untilDeadline()/retryAfterDivisor)
+	pause = max(s.pauseAfter(e), asked)
 	outOfAttempts := s.responses >= attemptsMax && !e.throttled()
-	if outOfTime || outOfAttempts || s.breaker.isOpen() {
-		s.breaker.open(e)
+	if pause > left || outOfAttempts {
+		s.breaker.open(s.request)
 		return 0, false
 	}
 	return pause, s.mayResend(e.throttled() || e.timedOut())
@@ -145,7 +142,7 @@ func (s *series) mayResend(turnedAway bool) bool {
 	return r.canResend() && (turnedAway || r.reads() || r.Idempotent)
 }
 
-// pauseAfter returns a pause that doubles with each response, and is at least as long as the server needs.
+// pauseAfter returns a pause that doubles with each response.
 func (s *series) pauseAfter(e *Error) time.Duration {
 	shortest := errorPauseMin
 	if e.throttled() || e.Status == http.StatusServiceUnavailable {
@@ -157,5 +154,5 @@ func (s *series) pauseAfter(e *Error) time.Duration {
 		pause = max(pause, keyWriteInterval)
 	}
 	jitter := rand.N(pause / 2) // requests that have failed together must not return together
-	return max(pause+jitter, e.retryAfter())
+	return pause + jitter
 }

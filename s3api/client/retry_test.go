@@ -121,6 +121,7 @@ func TestPauseIsAsLongAsTheServerNeeds(t *testing.T) {
 	for first, want := range map[string]time.Duration{"429": time.Second, "503 SlowDown Retry-After=3": 3 * time.Second} {
 		bubble.Test(t, func(t *testing.T) {
 			client, _ := scripted("host", first, "200")
+			client.Patience = LongPatience
 			began := time.Now()
 			_, _, err := client.Do(t.Context(), &Request{Method: "PUT", Key: "k"}, 0)
 			if got := time.Since(began); err != nil || got < want || got > 2*want {
@@ -134,27 +135,50 @@ func TestPauseIsAsLongAsTheServerNeeds(t *testing.T) {
 	}
 }
 
-func TestRequestsAreSentOnceDuringAnOutage(t *testing.T) {
+func TestLongRetryAfterNeverPreventsARepetition(t *testing.T) {
+	for _, c := range []struct{ patience, timeout time.Duration }{
+		{ShortPatience, time.Hour}, {LongPatience, time.Hour}, {LongPatience, 10 * time.Second},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
+			defer cancel()
+			client, _ := scripted("host", "503 SlowDownRead Retry-After=60", "200")
+			began := time.Now()
+			_, _, err := client.WithPatience(c.patience).Do(ctx, &Request{Method: "GET"}, 0)
+			if limit := min(c.patience, c.timeout) / 4; err != nil || time.Since(began) > limit {
+				t.Errorf("%+v: got %v after %s, want success within %s", c, err, time.Since(began), limit)
+			}
+		})
+	}
+}
+
+func TestOnlyTheRequestThatKeepsFailingLosesItsRepetitions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
+		const damaged = "503 SlowDownRead Retry-After=60"
 		client, server := scripted("host")
-		attempts := func(responses ...string) int {
+		attempts := func(r Request, responses ...string) int {
 			server.responses, server.requests = responses, nil
-			_, _, _ = client.Do(t.Context(), &Request{Method: "GET"}, 0)
+			_, _, _ = client.Do(t.Context(), &r, 0)
 			return len(server.requests)
 		}
+		bad := Request{Method: "GET", Bucket: "b", Key: "bad"}
 		began := time.Now()
-		if got := attempts("503 SlowDown"); got < 5 || got > 10 || time.Since(began) > ShortPatience {
+		if got := attempts(bad, damaged); got < 5 || got > 10 || time.Since(began) > ShortPatience {
 			t.Errorf("got %d attempts in %s, want 5 to 10 within the patience", got, time.Since(began))
 		}
-		if got := attempts("503 SlowDown Retry-After=86400"); got != 1 {
-			t.Errorf("got %d attempts during the outage, want 1", got)
+		for _, other := range []Request{
+			{Method: "GET", Bucket: "b", Key: "good"}, {Method: "GET", Bucket: "other", Key: "bad"}, {Method: "HEAD", Bucket: "b", Key: "bad"},
+			{Method: "GET", Bucket: "b", Key: "bad", Query: "versionId=1"},
+		} {
+			if got := attempts(other, "500", "200"); got != 2 {
+				t.Errorf("%+v: got %d attempts, want 2", other, got)
+			}
+			if got := attempts(bad, damaged); got != 1 {
+				t.Errorf("got %d attempts of the failing request after %+v, want 1", got, other)
+			}
 		}
-		if got := attempts("200"); got != 0 {
-			t.Errorf("got %d attempts before the time in Retry-After, want none", got)
-		}
-		time.Sleep(holdBackMax)
-		if first, second := attempts("200"), attempts("500", "200"); first != 1 || second != 2 {
-			t.Errorf("got %d and %d attempts after the outage, want 1 and 2", first, second)
+		if first, second := attempts(bad, "200"), attempts(bad, "500", "200"); first != 1 || second != 2 {
+			t.Errorf("got %d and %d attempts after the repair, want 1 and 2", first, second)
 		}
 	})
 }

@@ -96,6 +96,14 @@ func TestImportPlanNamesPublicBuckets(t *testing.T) {
 	}
 }
 
+// An import that has switched under an earlier release is in this state.
+func TestImportWithDeferredWriteBackAdvisesSwitched(t *testing.T) {
+	got := nextImportStep(&importer.Status{Phase: importer.Running, Switched: true, WriteBack: true, Deferred: true})
+	if !strings.Contains(got, "'cairn import switched'") || strings.Contains(got, "finish") {
+		t.Errorf("got %q, want the advice to repeat switched", got)
+	}
+}
+
 // Each command waits for its result, and its exit code tells a script whether to continue.
 func TestImportCommandsWaitAndSetTheExitCode(t *testing.T) {
 	tier.CI(t)

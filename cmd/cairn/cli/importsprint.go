@@ -211,6 +211,8 @@ func nextImportStep(s *importer.Status) string {
 			"That " + writeBackEffect + "."
 	case s.Phase == importer.Running && !s.Switched:
 		return "Point your clients at cairn now. When none writes to the old store any more, run 'cairn import switched'."
+	case s.Phase == importer.Running && s.Deferred:
+		return "You cannot go back without losing new writes until you repeat 'cairn import switched'. That " + writeBackEffect + "."
 	case s.Phase == importer.Running:
 		return "When you no longer need to go back to the old store, run 'cairn import finish'."
 	case s.Phase == importer.Blocked:

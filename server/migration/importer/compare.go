@@ -91,13 +91,17 @@ func (s *Service) compareAll(ctx context.Context, j *job, compare func(*bucketRo
 			continue
 		}
 		found, err := compare(row)
+		if why := whyInaccessible(aboutBucket(row.Name, err)); why != "" {
+			found, err = s.uncompared(ctx, Problem{Kind: ProblemUnsupported, Bucket: row.Name, Why: "it cannot be compared, because " + why})
+		} else if err == nil {
+			counts.check(row.Name, found, cmp.Or(row.CutoffMS, j.CutoffMS), report)
+		}
 		if err != nil {
 			return nil, err
 		}
 		report.Buckets = append(report.Buckets, BucketReport{row.Name, found.Verified})
 		report.Total.addAll(&found.Verified)
 		report.Problems.addAll(&found.problems)
-		counts.check(row.Name, found, cmp.Or(row.CutoffMS, j.CutoffMS), report)
 	}
 	if limit := counts.limit(); limit != "" {
 		report.Limits = append(report.Limits, limit)
@@ -210,10 +214,20 @@ func (c *comparison) run(ctx context.Context) (*findings, error) {
 	if err != nil && !bucketGone(err) {
 		return nil, err
 	}
-	left, err := c.s.countUncopied(ctx, 0)
-	c.found = findings{Verified: Verified{NotCopied: left[b.ID]}}
-	c.found.problems.add(Problem{Kind: ProblemDiffers, Bucket: c.row.Name, Why: "the bucket was deleted in one of the stores, so they cannot be compared"})
-	return &c.found, err
+	const why = "the bucket was deleted in one of the stores, so they cannot be compared"
+	return c.s.uncompared(ctx, Problem{Kind: ProblemDiffers, Bucket: c.row.Name, Why: why})
+}
+
+// uncompared returns the findings for a bucket that cannot be compared because of p.
+func (s *Service) uncompared(ctx context.Context, p Problem) (*findings, error) {
+	b, err := s.cfg.Objects.ImportedBucket(ctx, p.Bucket)
+	if err != nil && !bucketGone(err) {
+		return nil, err
+	}
+	left, err := s.countUncopied(ctx, 0)
+	found := &findings{Verified: Verified{NotCopied: left[b.ID]}}
+	found.problems.add(p)
+	return found, err
 }
 
 func (c *comparison) compare(ctx context.Context) error {
@@ -234,7 +248,7 @@ func (c *comparison) compare(ctx context.Context) error {
 		if err == nil && c.row.lateRules(hash) {
 			c.found.problems.add(Problem{Kind: ProblemLate, Bucket: c.row.Name, Why: whyLateRules})
 		}
-		return err
+		return aboutBucket(c.row.Name, err)
 	})
 }
 

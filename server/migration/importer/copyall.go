@@ -155,6 +155,9 @@ func (w *jobRunner) copyOne(ctx context.Context, b *objects.Bucket, v *metapb.Ke
 func (w *jobRunner) copyRemaining(ctx context.Context) (*copyRound, error) {
 	for n := 1; ; n++ {
 		r, err := w.copyAll(ctx)
+		if whyInaccessible(err) != "" { // the comparison reports that bucket, or the versions that it lacks
+			err = nil
+		}
 		if err != nil || n == roundsMax || r.copied == 0 && !r.temporary {
 			return r, err
 		}

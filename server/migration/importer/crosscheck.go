@@ -125,7 +125,7 @@ func (c *comparison) fetch(ctx context.Context, q query) (p *page, err error) {
 		if isListingRejected(err) {
 			refused, err = err, nil
 		}
-		return err
+		return aboutBucket(q.bucket, err)
 	})
 	if err == nil {
 		err = refused

@@ -25,7 +25,7 @@ func (w *jobRunner) finish(ctx context.Context) error {
 	if w.job.Verified {
 		return w.releaseBuckets(ctx, Finished)
 	}
-	if err := w.listAll(ctx); err != nil {
+	if err := w.listAll(ctx); err != nil && whyInaccessible(err) == "" { // the comparison reports such a bucket
 		return err
 	}
 	report, err := w.verify(ctx)
@@ -96,6 +96,9 @@ func (w *jobRunner) verify(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	return w.compareAll(ctx, w.job, func(row *bucketRow) (found *findings, err error) {
+		if err := w.completeLastPass(ctx, row); err != nil {
+			return nil, err
+		}
 		var keys, entries int64 // the old store's counts may still include what an earlier comparison has removed
 		for n := 1; ; n++ {
 			c := &comparison{s: w.Service, job: w.job, row: row, retryStep: w.retryPage, copies: last}
@@ -120,6 +123,19 @@ func (w *jobRunner) verify(ctx context.Context) (*Report, error) {
 			}
 		}
 	})
+}
+
+// completeLastPass runs the last pass of a bucket that listAll has found inaccessible. No bucket may pass its comparison
+// without one.
+func (w *jobRunner) completeLastPass(ctx context.Context, row *bucketRow) error {
+	b, err := w.cfg.Objects.ImportedBucket(ctx, row.Name)
+	if err == nil && b.Import != nil && shared(&b) {
+		err = w.listBucket(ctx, row)
+	}
+	if bucketGone(err) { // the comparison reports that
+		return nil
+	}
+	return err
 }
 
 // closeBuckets keeps further versions of the old store out of all buckets, and returns these.

@@ -51,7 +51,7 @@ func (src *source) identify(ctx context.Context) (string, error) {
 	if id == "" && (err == nil || client.AsError(err) != nil) { // this store itself rejects every other request
 		link := src.link
 		if err != nil {
-			link = link.WithPatience(0) // otherwise, the Retry-After of that rejection would hold this request back
+			link = link.WithPatience(0) // the first request has used up idPatience
 		}
 		if id = link.StoreID(ctx); id != "" {
 			return id, nil

@@ -122,6 +122,14 @@ func (w *jobRunner) importLifecycle(ctx context.Context, b *objects.Bucket) erro
 	if err != nil {
 		return err
 	}
+	if w.job.Finish.AcceptProblems {
+		if why := whyInaccessible(src.checkAccessible(ctx, b.Name)); why != "" {
+			return w.updateNotes(ctx, func(notes *Notes) error {
+				notes.add(settings.Item{Kind: kindLifecycle, Name: b.Name, Outcome: settings.Skipped, Why: "it cannot be read, because " + why})
+				return nil
+			})
+		}
+	}
 	hash, err := src.lifecycle(ctx, b.Name)
 	if bucketGone(err) {
 		return nil

@@ -128,16 +128,14 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 			return invalid("the bucket %q cannot be imported, because %s", name, whyPublic)
 		}
 	}
-	encrypts, conditions := true, true
+	writes := &writeSupport{encrypts: true, conditions: true}
 	if !o.NoWriteBack && len(names) > 0 {
-		if encrypts, conditions, err = src.probe(ctx, names[0]); client.HasStatus(err, http.StatusForbidden) {
-			return invalid("the credentials cannot write to the old store: use its root credentials, or add --no-write-back")
-		} else if err != nil {
-			return invalid("%s", explain(err))
+		if writes, err = src.probeWrites(ctx, names); err != nil {
+			return err
 		}
 	}
 	// Clients could not have asked such a store for encryption, so what they write now may go there without it.
-	at.Rejects, at.AllowUnencrypted = s3dest.AssumedRejects(encrypts, conditions), !encrypts
+	at.Rejects, at.AllowUnencrypted = s3dest.AssumedRejects(writes.encrypts, writes.conditions), !writes.encrypts
 	if last.Phase.Ended() {
 		if err := s.clearRows(ctx, last.Generation, rowPrefix); err != nil {
 			return err
@@ -147,6 +145,9 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 		if err := s.deferWriteBack(ctx); err != nil {
 			return err
 		}
+	}
+	if err := s.recordUnwritable(ctx, &writes.unwritable); err != nil {
+		return err
 	}
 	if err := s.cfg.Sites.Put(ctx, at, true); err != nil {
 		return err

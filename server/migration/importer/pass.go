@@ -62,17 +62,26 @@ func (w *jobRunner) listAll(ctx context.Context) error {
 	slices.SortStableFunc(begun, func(a, b *bucketRow) int { return int(min(a.Listed.Versions, 1) - min(b.Listed.Versions, 1)) })
 	var inaccessible error
 	for _, row := range begun {
-		b, err := w.syncBucketState(ctx, src, row.Name, false)
-		if err == nil && shared(b) {
-			err = w.pass(ctx, b, row)
-		}
-		if err = aboutBucket(row.Name, err); whyInaccessible(err) != "" {
+		if err := w.listBucket(ctx, row); whyInaccessible(err) != "" {
 			inaccessible = err
 		} else if err != nil && !bucketGone(err) { // the comparison reports that
 			return err
 		}
 	}
 	return inaccessible
+}
+
+// listBucket is listAll for one bucket.
+func (w *jobRunner) listBucket(ctx context.Context, row *bucketRow) error {
+	src, err := w.source(ctx)
+	if err != nil {
+		return err
+	}
+	b, err := w.syncBucketState(ctx, src, row.Name, false)
+	if err == nil && shared(b) {
+		err = w.pass(ctx, b, row)
+	}
+	return aboutBucket(row.Name, err)
 }
 
 // followDeletes looks for the last deletes of clients, just before they count as switched. Deletes have no date, so

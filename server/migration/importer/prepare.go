@@ -24,8 +24,14 @@ func (w *jobRunner) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	notes, err := getRow[Notes](ctx, w.Service, unwritableKey)
+	if err != nil {
+		return err
+	}
+	if notes == nil {
+		notes = &Notes{}
+	}
 	// Users are imported only here. Later, a missing one may have been deleted in cairn on purpose.
-	notes := &Notes{}
 	if w.job.Users {
 		if err := w.importUsers(ctx, src, notes); err != nil {
 			return err

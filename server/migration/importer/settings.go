@@ -102,6 +102,10 @@ func (s *Service) compareSettings(ctx context.Context, src *source, j *job, buck
 				return c.BucketChanges(ctx, src.link, b.Name, recorded)
 			})
 		}
+		if why := whyInaccessible(aboutBucket(buckets[i].Name, err)); why != "" {
+			report.Problems.add(Problem{Kind: ProblemSetting, Bucket: buckets[i].Name, Why: "its settings cannot be compared, because " + why})
+			err = nil
+		}
 		if bucketGone(err) { // the comparison of its objects reports that
 			err = nil
 		}

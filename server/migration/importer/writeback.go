@@ -3,7 +3,6 @@ package importer
 import (
 	"cmp"
 	"context"
-	"encoding/xml"
 	"errors"
 	"net/http"
 	"slices"
@@ -14,7 +13,6 @@ import (
 	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
-	"cairn/s3api/sigv4"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/s3dest"
 	"cairn/server/replication/site"
@@ -205,36 +203,4 @@ func (s *Service) mayOverwrite(ctx context.Context, src *source, b *objects.Buck
 		return errs.New(errs.Conflict, "import", "", "the old store has a write of this key that cairn has not imported, so it keeps that one: the comparison of the import reports it")
 	}
 	return nil
-}
-
-// probe checks that the credentials may write. It reports whether the old store can encrypt, and whether it accepts
-// conditions for writes. It only starts an upload and aborts it, so no object appears there.
-func (src *source) probe(ctx context.Context, bucket string) (encrypts, conditions bool, err error) {
-	send := func(method, query string, header http.Header, body string) (http.Header, []byte, error) {
-		r := &site.Request{Method: method, Bucket: bucket, Key: "cairn-import-test", Query: query, Header: header, Body: []byte(body)}
-		r.Idempotent = true
-		got, doc, err := src.link.Do(ctx, r, documentBytesMax)
-		return got, doc, wrapSourceError(err)
-	}
-	got, doc, err := send(http.MethodPost, "uploads=", http.Header{encryptionHeader: {"AES256"}}, "")
-	// Some stores ignore the header. Of the others, MinIO does not confirm it in all releases.
-	encrypts = err == nil && (got.Get(encryptionHeader) != "" || src.product == settings.MinIO)
-	if isListingRejected(err) {
-		_, doc, err = send(http.MethodPost, "uploads=", nil, "")
-	}
-	var upload struct{ UploadId string }
-	if err != nil || xml.Unmarshal(doc, &upload) != nil || upload.UploadId == "" {
-		return encrypts, false, err
-	}
-	id := "uploadId=" + sigv4.EscapeQuery(upload.UploadId)
-	// The upload has no such part, so this fails in any case. A store that ignores conditions can get them, too.
-	if conditions = src.product == settings.MinIO; !conditions { // MinIO would log an internal error
-		_, _, err = send(http.MethodPost, id, http.Header{"If-None-Match": {"*"}},
-			`<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"00000000000000000000000000000000"</ETag></Part></CompleteMultipartUpload>`)
-		conditions = !isUnsupported(err)
-	}
-	if _, _, err = send(http.MethodDelete, id, nil, ""); client.HasStatus(err, http.StatusNotFound) {
-		err = nil
-	}
-	return encrypts, conditions, err
 }

@@ -20,6 +20,7 @@ const (
 	probedPrefixesMax = 20 // of one policy
 	// Several objects are read for each prefix, because the ACL of one may make it public without the policy.
 	probedObjects = 3
+	absentKey     = "cairn-import-test"
 )
 
 // policyStatement is a statement of a bucket policy, as far as it shows what is public.
@@ -123,6 +124,7 @@ func (b *bucketImport) policyProbes(ctx context.Context, p *policy.Policy, prefi
 	secure := []string{strconv.FormatBool(strings.HasPrefix(b.link.Site.Endpoint, "https:"))}
 	allows := func(action, key string, keys probeKeys) bool {
 		keys["aws:securetransport"] = secure
+		keys["aws:principaltype"] = []string{"Anonymous"} // every statement of a translated policy asks for it
 		return policy.Decide(nil, b.cfg.Account, p, &policy.Request{Action: action, Bucket: b.name, Key: key, Keys: keys}).Allowed
 	}
 	for _, prefix := range prefixes {
@@ -133,6 +135,9 @@ func (b *bucketImport) policyProbes(ctx context.Context, p *policy.Policy, prefi
 		keys, err := b.firstKeys(ctx, prefix)
 		if err != nil {
 			return nil, err
+		}
+		if len(keys) == 0 && b.product == MinIO { // unlike AWS, it says NoSuchKey to all who may read, so a denial is a proxy's
+			keys = []string{prefix + absentKey}
 		}
 		keys = slices.DeleteFunc(keys, func(key string) bool { return !allows("s3:GetObject", key, probeKeys{}) })
 		for _, key := range keys[:min(len(keys), probedObjects)] {

@@ -135,11 +135,13 @@ func TestPublicGrantIsImportedOnlyIfTheOldStoreHonorsIt(t *testing.T) {
 	for _, c := range []struct {
 		name, method, path string
 		grant              func(client)
-		untestable         bool
+		untestable, minio  bool
 	}{
 		{name: "reads", method: "GET", path: "files/pub/k", grant: policy("s3:GetObject", "/*")},
 		{name: "reads of a folder", method: "GET", path: "files/pub/k", grant: policy("s3:GetObject", "/pub/*")},
 		{name: "listings", method: "GET", path: "files", grant: policy("s3:ListBucket", "")},
+		{name: "reads at MinIO", method: "GET", path: "files/pub/k", grant: policy("s3:GetObject", "/*"), minio: true},
+		{name: "listings at MinIO", method: "GET", path: "files", grant: policy("s3:ListBucket", ""), minio: true},
 		{name: "ACL", method: "GET", path: "files", grant: acl},
 		{name: "writes", method: "PUT", path: "files/new", grant: policy("s3:PutObject", "/*"), untestable: true},
 	} {
@@ -151,7 +153,11 @@ func TestPublicGrantIsImportedOnlyIfTheOldStoreHonorsIt(t *testing.T) {
 					w.old.put("files/a", []byte("data"))
 					w.old.put("files/pub/k", []byte("data"))
 					c.grant(w.old.client)
-					if server := w.hostAt(provider.AWS()); blocked {
+					profile := provider.AWS()
+					if c.minio {
+						profile = provider.MinIO()
+					}
+					if server := w.hostAt(profile); blocked {
 						server.BlockPublicAccess()
 					}
 					public := !blocked && !c.untestable
@@ -239,5 +245,129 @@ func TestUnreadableObjectsCostFewRequests(t *testing.T) {
 		w.until("retried", func(s *importer.Status) bool { return s.Left.Versions == 1 })
 		server.SetFault(nil)
 		w.finish(importer.FinishOptions{}, importer.Finished)
+	})
+}
+
+func TestEmptyBucketOfMinIOStaysPrivateBehindAProxyThatDeniesEveryone(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 126, 1)
+		w.old.makeBucket("files", unversioned)
+		const allow = `{"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::files/*"}`
+		w.old.do("PUT", "files", "policy=", []byte(`{"Version": "2012-10-17", "Statement": [`+allow+"]}"))
+		w.hostAt(provider.MinIO()).BlockPublicAccess()
+		if plan := w.plan(); plan.Buckets[0].Public || !strings.Contains(fmt.Sprint(plan.Notes), "denies requests without credentials") {
+			t.Errorf("got the plan %+v, want a private bucket and a note", plan)
+		}
+	})
+}
+
+func TestDamagedObjectStopsNothingAndCostsFewRequests(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 127, 1)
+		for _, bucket := range []string{"data", "other"} {
+			w.old.makeBucket(bucket, unversioned)
+			w.old.put(bucket+"/good", []byte("data"))
+		}
+		w.old.put("data/bad", []byte("data"))
+		var reads atomic.Int64
+		w.hostAt(provider.MinIO()).SetFault(func(r *http.Request) *provider.Refusal {
+			if r.URL.Path != "/data/bad" || !isRead(r) {
+				return nil
+			}
+			reads.Add(1)
+			return &provider.Refusal{Status: http.StatusServiceUnavailable, Code: "SlowDownRead"}
+		})
+		w.rehearse()
+		time.Sleep(time.Minute)
+		if s := w.status(); s.Left.Versions != 1 || s.Error != "" || !strings.Contains(s.FirstFailure, `data/"bad"`) {
+			t.Errorf("got the status %+v, want only the damaged object to fail", s)
+		}
+		w.new.want("other/good", "", "data")
+		time.Sleep(10 * time.Minute)
+		if n := reads.Load(); n > 15 {
+			t.Errorf("got %d reads of the damaged object, want at most 15", n)
+		}
+		w.finish(importer.FinishOptions{AcceptProblems: true}, importer.Finished, "unreadable data/bad")
+	})
+}
+
+func TestBucketThatBecomesDeniedIsAProblemThatCanBeAccepted(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 128, 1)
+		for _, bucket := range []string{"denied", "fine"} {
+			w.old.makeBucket(bucket, unversioned)
+			w.old.put(bucket+"/k", []byte("data"))
+		}
+		w.old.put("denied/uncopied", []byte("data"))
+		server := w.hostAt(provider.AWS())
+		server.SetArchived("denied", "uncopied", true)
+		w.rehearse()
+		w.until("failed", func(s *importer.Status) bool { return indexed(s) && s.Failed == 1 && s.Left.Versions == 1 })
+		server.SetFault(refusing("/denied", http.StatusForbidden, "AccessDenied"))
+		problems := []string{"setting denied/", "unsupported denied/"}
+		report, err := w.new.core().Imports.Compare(t.Context(), nil)
+		testkit.Must(t, err)
+		wantProblems(t, report.Problems, problems...)
+		w.finish(importer.FinishOptions{}, importer.Blocked, problems...)
+		report = w.finish(importer.FinishOptions{AcceptProblems: true}, importer.Finished, problems...)
+		if report.Total.NotCopied.Versions != 1 {
+			t.Errorf("got %+v, want one version that was not copied", report.Total)
+		}
+		w.new.want("denied/k", "", "data")
+		w.new.want("fine/k", "", "data")
+	})
+}
+
+func TestWriteTestOfOneBucketDecidesNothingForOthers(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 129, 1)
+		for _, bucket := range []string{"archive", "basic", "normal"} {
+			w.old.makeBucket(bucket, unversioned)
+		}
+		w.hostAt(provider.AWS()).SetFault(func(r *http.Request) *provider.Refusal {
+			if r.Header.Get("X-Amz-Server-Side-Encryption")+r.Header.Get("If-None-Match") != "" && strings.HasPrefix(r.URL.Path, "/basic/") {
+				return &provider.Refusal{Status: http.StatusNotImplemented, Code: "NotImplemented"}
+			}
+			return refusing("/archive/", http.StatusForbidden, "AccessDenied")(r)
+		})
+		only := options()
+		only.Buckets = []string{"archive"}
+		if err := w.new.core().Imports.Start(t.Context(), only); err == nil || !strings.Contains(err.Error(), `"archive"`) {
+			t.Errorf("got %v, want a refusal that names the bucket", err)
+		}
+		w.rehearse()
+		if notes := fmt.Sprint(w.status().Notes); !strings.Contains(notes, "write-back archive") || strings.Count(notes, "write-back") != 1 {
+			t.Errorf("got the notes %s, want them to name the read-only bucket", notes)
+		}
+		at, err := w.new.core().Sites.Get(t.Context(), importer.SiteName)
+		testkit.Must(t, err)
+		if at.AllowUnencrypted || slices.Contains(at.Rejects, "conditional-put") {
+			t.Errorf("got AllowUnencrypted=%t and the rejects %q, want encryption and conditions", at.AllowUnencrypted, at.Rejects)
+		}
+	})
+}
+
+func TestWriteTestLeavesNoUploadAfterALostResponse(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 130, 1)
+		w.old.makeBucket("files", unversioned)
+		var lost atomic.Bool
+		w.hostAt(provider.AWS()).SetFault(func(r *http.Request) *provider.Refusal {
+			if r.Method != http.MethodPost || lost.Swap(true) {
+				return nil
+			}
+			return &provider.Refusal{Status: http.StatusInternalServerError, Code: "InternalError", Applied: true}
+		})
+		w.rehearse()
+		for _, listing := range []string{"uploads=", "versions="} {
+			if _, doc := w.old.do("GET", "files", listing, nil); !lost.Load() || strings.Contains(string(doc), "<Key>") {
+				t.Errorf("got %s, want nothing", doc)
+			}
+		}
 	})
 }

@@ -88,3 +88,17 @@ func TestQueueAndClientDoNotMultiplyTheirAttempts(t *testing.T) {
 		m.wantCopy("key", []byte("data"))
 	})
 }
+
+func TestRetryAfterForOneKeyDelaysNoOther(t *testing.T) {
+	tier.Integration(t)
+	profileWorld(t, provider.MinIO(), func(m *mirror, store *mock) {
+		store.refuse(provider.Refusal{Status: http.StatusServiceUnavailable, Code: "SlowDownWrite"}, func(r *http.Request) bool {
+			return r.Method == http.MethodPut && r.URL.Path == "/"+bucket+"/bad"
+		})
+		m.put("bad", []byte("data"))
+		time.Sleep(3 * time.Second)
+		m.put("good", []byte("data"))
+		time.Sleep(5 * time.Second)
+		m.wantCopy("good", []byte("data"))
+	})
+}

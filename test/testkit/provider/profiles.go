@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Profile is what a provider does differently from cairn. The zero value changes nothing. None of the providers was run:
-// each habit comes from the source next to it, or is marked as an assumption.
+// Profile is what a provider does differently from cairn. The zero value changes nothing. Only MinIO was run:
+// each other habit comes from the source next to it, or is marked as an assumption.
 type Profile struct {
 	Name   string
 	Server string // the value of that header
@@ -20,6 +20,7 @@ type Profile struct {
 	// Hiccups are the responses, in turn, to every HiccupEvery-th request.
 	Hiccups     []Refusal
 	HiccupEvery int
+	RetryAfter  string // the value of that header in every 503
 
 	LockNeedsChecksum bool // an object or part with a retention, even the bucket's default, needs a checksum
 	OneChecksum       bool // Content-MD5 together with another checksum is an error
@@ -36,7 +37,9 @@ type Profile struct {
 }
 
 // All returns the profiles of all providers.
-func All() []Profile { return []Profile{AWS(), Backblaze(), Cloudflare(), Google(), Wasabi(), Ceph()} }
+func All() []Profile {
+	return []Profile{AWS(), Backblaze(), Cloudflare(), Google(), Wasabi(), Ceph(), MinIO()}
+}
 
 // AWS returns the profile of Amazon S3, from its API reference (PutObject, error responses).
 func AWS() Profile {
@@ -125,3 +128,6 @@ func Ceph() Profile {
 	needsAllParts := func(sizes []int64, uploaded int) bool { return len(sizes) == uploaded }
 	return Profile{Name: "Ceph", Server: "Ceph Object Gateway", Completes: needsAllParts}
 }
+
+// MinIO returns the profile of MinIO, without its admin API. A read of a damaged object gets 503 SlowDownRead there.
+func MinIO() Profile { return Profile{Name: "MinIO", Server: "MinIO", RetryAfter: "60"} }

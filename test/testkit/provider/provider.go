@@ -111,6 +111,9 @@ func (s *Server) Serve(w http.ResponseWriter, r *http.Request, store http.Handle
 		s.forward(q)
 	}
 	_, _ = io.Copy(io.Discard, r.Body) // the client may still be sending
+	if refusal.Status == http.StatusServiceUnavailable && s.profile.RetryAfter != "" {
+		w.Header().Set("Retry-After", s.profile.RetryAfter)
+	}
 	maps.Copy(w.Header(), refusal.Header)
 	w.WriteHeader(refusal.Status)
 	fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", refusal.Code)
