@@ -94,12 +94,13 @@ func (s *Service) compareAll(ctx context.Context, j *job, compare func(*bucketRo
 		if why := whyInaccessible(aboutBucket(row.Name, err)); why != "" {
 			found, err = s.uncompared(ctx, Problem{Kind: ProblemUnsupported, Bucket: row.Name, Why: "it cannot be compared, because " + why})
 		} else if err == nil {
+			others = append(others, row.Name)
+			report.Buckets = append(report.Buckets, BucketReport{row.Name, found.Verified})
 			counts.check(row.Name, found, cmp.Or(row.CutoffMS, j.CutoffMS), report)
 		}
 		if err != nil {
 			return nil, err
 		}
-		report.Buckets = append(report.Buckets, BucketReport{row.Name, found.Verified})
 		report.Total.addAll(&found.Verified)
 		report.Problems.addAll(&found.problems)
 	}
@@ -112,11 +113,6 @@ func (s *Service) compareAll(ctx context.Context, j *job, compare func(*bucketRo
 	}
 	if !proven {
 		report.Limits = append(report.Limits, noID)
-	}
-	for _, row := range begun {
-		if row.Skipped == "" {
-			others = append(others, row.Name)
-		}
 	}
 	report.LeftOut, err = src.leftOut(ctx, others, proven)
 	return report, err

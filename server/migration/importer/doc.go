@@ -20,6 +20,7 @@
 //
 //	import/job           job: what the operator has asked for, and the phase
 //	import/consent       consentRow: the write-back may send
+//	import/unwritable    Notes on the buckets that have rejected the write test of the last start
 //	import/progress      progress, for the status
 //	import/notes         Notes on users and settings
 //	import/report        Report, without its buckets and problems

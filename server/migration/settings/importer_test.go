@@ -52,6 +52,8 @@ func (b *bench) old(product string, docs map[string]string) *oldStore {
 			fmt.Fprint(w, doc)
 		case r.RequestURI == "/":
 			fmt.Fprint(w, buckets)
+		case strings.HasPrefix(r.URL.Path, "/photos/"):
+			fail(404, "NoSuchKey")
 		default:
 			fail(404, "NoSuchConfiguration")
 		}

@@ -313,8 +313,8 @@ func TestBucketThatBecomesDeniedIsAProblemThatCanBeAccepted(t *testing.T) {
 		wantProblems(t, report.Problems, problems...)
 		w.finish(importer.FinishOptions{}, importer.Blocked, problems...)
 		report = w.finish(importer.FinishOptions{AcceptProblems: true}, importer.Finished, problems...)
-		if report.Total.NotCopied.Versions != 1 {
-			t.Errorf("got %+v, want one version that was not copied", report.Total)
+		if report.Total.NotCopied.Versions != 1 || !strings.Contains(report.LeftOut, "not imported: denied.") {
+			t.Errorf("got %+v, want one version that was not copied, and the bucket as left out", report)
 		}
 		w.new.want("denied/k", "", "data")
 		w.new.want("fine/k", "", "data")
