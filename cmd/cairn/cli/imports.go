@@ -472,7 +472,8 @@ To go back with the new writes, first point your clients at the old store, and r
 }
 
 func (*importCancelCmd) removal() string {
-	return "This ends the import. Versions that were not copied yet disappear from cairn. New writes that the old store does not have yet never reach it, and stay only in cairn: 'cairn import status' counts them."
+	return "This ends the import. Versions that were not copied yet disappear from cairn. " +
+		"New writes that the old store does not have yet never reach it, and stay only in cairn."
 }
 
 // Run is called by kong.

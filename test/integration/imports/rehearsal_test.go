@@ -4,6 +4,7 @@ package imports
 
 import (
 	"context"
+	"net/http"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"cairn/server/migration/importer"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/provider"
 	"cairn/test/testkit/tier"
 )
 
@@ -127,6 +129,14 @@ func TestWriteBackWaitsUnlessItWasChosenForThisImport(t *testing.T) {
 			w.rehearse(only("other"))
 			w.switched()
 			w.rehearse(only("plain"))
+		},
+		"the bucket was skipped at the switch": func(w *world) {
+			host := w.hostAt(provider.AWS())
+			host.SetFault(refusing("/plain", http.StatusForbidden, "AccessDenied"))
+			w.rehearse()
+			w.switched()
+			host.SetFault(nil)
+			w.rehearse()
 		},
 		"the write-back is turned on after the switch": func(w *world) {
 			w.rehearse(func(o *importer.Options) { o.NoWriteBack = true })
