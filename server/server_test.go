@@ -6,9 +6,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"cairn/server/config"
+	"cairn/server/status"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/wait"
 )
 
 // lines is a log that calls then when a line contains until.
@@ -39,7 +42,13 @@ func TestStoreWithOneDriveHasNoWarning(t *testing.T) {
 	log := &lines{until: "msg=serving", then: func() {
 		go func() {
 			defer cancel()
-			if st, err := s.Status(ctx); err != nil || len(st.Warnings) > 0 || !strings.HasPrefix(st.Protection.Text, "There is one copy") {
+			var st status.Status
+			var err error
+			wait.Met(10*time.Second, func() bool { // the drive gets its copy of the keys in the background
+				st, err = s.Status(ctx)
+				return len(st.Warnings) == 0
+			})
+			if err != nil || len(st.Warnings) > 0 || !strings.HasPrefix(st.Protection.Text, "There is one copy") {
 				t.Errorf("want no warning and one copy, got %q, %+v and %v", st.Warnings, st.Protection, err)
 			}
 		}()

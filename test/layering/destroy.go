@@ -236,6 +236,7 @@ func destroyers() map[string]proof {
 		"cluster/rangestate.dropQueue":                  {"a replication queue", "no rule names its destination, its bucket is dropped and had sent all its changes, or the child of a split has a walk for it", "cluster/rangestate TestRemovedRuleDropsItsQueue, TestQueueFollowsItsBucket"},
 		"cluster/rangestate.dropRows":                   {"tombstones, aliases and what an import remembers", "the bucket is dropped and had sent all its changes, or its import has ended", "cluster/rangestate TestBucketWaitsForReplication"},
 		"cluster/rangestate.delAlias":                   {"the alias of a version ID", "the same command removes its version", "test/integration/imports TestCancelLeavesNoVersionWithoutData"},
+		"server/migration/importer.deferWriteBack":      {"the consent to the write-back", "'cairn import switched' gives it again", ""},
 		"server/migration/importer.putRow":              {"the progress or report of an import", "a later import or comparison replaces it", ""},
 		"server/replication/failover.recordHomeTimes":   {"what is known about the home of a bucket that is gone", derived, ""},
 		"server/replication/replicate.ResetDestination": {"the result of a comparison whose site has another endpoint", derived, ""},

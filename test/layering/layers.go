@@ -182,7 +182,14 @@ func layers() map[string]string {
 // choice of library stays in one place. A library without an entry is free.
 func libraries() map[string][]string {
 	return map[string][]string{
-		"net/http":                           {"s3api", "s3api/client", "s3api/routing", "s3api/sigv4", "s3api/s3err", "s3api/s3xml", "s3api/query", "s3api/awsjson", "s3api/sts", "s3api/minioapi", "server", "server/admin", "server/netutil/forwarded", "server/replication/site", "server/migration/importer", "server/replication/s3dest", "server/console", "server/monitoring/metrics", "server/events/target/aws", "server/events/target/webhook", "server/events/target/mail", "server/keys/keyservice", "server/monitoring/traces", "cmd/cairn/cli", "cmd/cairn-minio/client", "cmd/cairn-minio/curl", "cmd/cairn-minio/mc"},
+		"net/http": {
+			"s3api", "s3api/client", "s3api/routing", "s3api/sigv4", "s3api/s3err", "s3api/s3xml", "s3api/query", "s3api/awsjson",
+			"s3api/sts", "s3api/minioapi", "server", "server/admin", "server/netutil/forwarded", "server/replication/site",
+			"server/migration/importer", "server/migration/settings", "server/replication/s3dest", "server/console",
+			"server/monitoring/metrics", "server/events/target/aws", "server/events/target/webhook", "server/events/target/mail",
+			"server/keys/keyservice", "server/monitoring/traces", "cmd/cairn/cli", "cmd/cairn-minio/client", "cmd/cairn-minio/curl",
+			"cmd/cairn-minio/mc",
+		},
 		"github.com/hashicorp/raft":          {"cluster/multiraft", "cluster/raftlog", "cluster/raftrpc"},
 		"github.com/alecthomas/kong":         {"server/config", "cmd/cairn/cli"},
 		"github.com/go-ldap/ldap":            {"s3api/directory"},

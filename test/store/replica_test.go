@@ -198,8 +198,8 @@ func TestReplicaCallsNeedExactlyTheirPermissions(t *testing.T) {
 		{version("c", asMarker), "", "ReplicateDelete", "c written=false marker=true id=false "},
 		{version("a", asTombstone), "", "ReplicateDelete+DeleteObjectVersion", "a written=false marker=false id=true "},
 		{version("n", null(7)), "abc", "ReplicateObject", "n written=true marker=false id=true "},
-		{version("n", null(8)), "xyz", "ReplicateObject+DeleteObjectVersion", "n written=true marker=false id=true "}, // it replaces the other one
-		{version("n", null(8), sameCounterLater), "xyz", "ReplicateObject+DeleteObjectVersion", "n written=true marker=false id=true "},
+		{version("n", null(8)), "xyz", "ReplicateObject", "n written=true marker=false id=true "}, // the other one gets an ID, and stays
+		{version("n", null(8), sameCounterLater), "xyz", "ReplicateObject", "n written=true marker=false id=true "},
 	} {
 		before, lacking := r.state(), []string{"bob"}
 		for need := range strings.SplitSeq(c.needs, "+") {

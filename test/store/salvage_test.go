@@ -286,10 +286,13 @@ func TestSalvageIgnoresRewrites(t *testing.T) {
 			}
 			return false
 		})
+		download := s.core.Pins.Begin() // it keeps the former chunks
+		download.Hold(first.Owner.Write, first.Writes[0].Owner.Write)
 		for owner, ref := range chunks {
 			testkit.Must(s, s.core.Repair.Reencoder.Rewrite(s.Context(), owner, ref))
 		}
 		found := s.salvage(salvage.Filter{}, nil)
+		download.Release()
 		if s.wantVersions(found, old, current); len(found[0].Writes[0].Chunks) != 2 {
 			s.Errorf("the part has %d chunks, want the former and the new one", len(found[0].Writes[0].Chunks))
 		}

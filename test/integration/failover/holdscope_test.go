@@ -46,7 +46,7 @@ func TestReturningPrimaryKeepsTheDeletesThatItCannotList(t *testing.T) {
 		vault := w.third("vault")
 		vault.root.do("PUT books", "")
 		w.west.register(vault, vault.root, "--kind s3 --bucket books")
-		w.west.do("replication add books vault")
+		w.west.do("replication add books vault --deletes")
 		w.west.root.do("PUT docs/k", "x")
 		w.west.root.do("PUT books/k", "copy")
 		w.west.drain()
@@ -120,7 +120,7 @@ func TestQueuedDeleteMarkerWaitsWhenAnS3SiteGetsAnotherEndpoint(t *testing.T) {
 		w.west.root.do("PUT docs/k", "copy")
 		w.west.drain()
 		w.west.root.do("DELETE docs?replication", "")
-		w.west.do("replication add docs east")
+		w.west.do("replication add docs east --deletes")
 		w.west.drain()
 		w.east.halt()
 		w.west.root.do("DELETE docs/k", "")
@@ -236,7 +236,7 @@ func TestConfirmationReleasesNoDeleteThatFollowsItsList(t *testing.T) {
 			func(w *world, key string) { w.west.root.erase("docs", key) },
 		},
 		"s3": {
-			func(w *world) { w.plainEast(); w.west.do("replication add docs east") },
+			func(w *world) { w.plainEast(); w.west.do("replication add docs east --deletes") },
 			func(w *world, key string) { w.west.root.do("DELETE docs/"+key, "") },
 		},
 	} {

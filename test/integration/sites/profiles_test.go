@@ -150,7 +150,7 @@ func TestEveryStoreProfileGetsEqualCopies(t *testing.T) {
 				maps.DeleteFunc(same, func(name string, _ []string) bool {
 					return !slices.Contains([]string{"Cache-Control", "Content-Type", "X-Amz-Meta-Cairn-Version"}, name)
 				})
-				m.send(&site.Request{Method: http.MethodPut, Key: "cached", Header: same, Body: []byte("data")})
+				m.send(&site.Request{Method: http.MethodPut, Key: "cached", Header: same, Body: []byte("data"), Idempotent: true})
 				m.wantDifferences("content cached")
 			})
 		})
