@@ -231,7 +231,7 @@ func (p *plan) report(logger *slog.Logger) {
 	}
 }
 
-// environ returns the environment of the server, with some settings changed.
+// environ returns the environment of the server, with some settings changed. An empty value removes a setting.
 func (p *plan) environ(changed map[string]string) (environ []string) {
 	all := maps.Clone(p.vars.values)
 	if isPublished(all["CAIRN_CONFIG"]) {
@@ -240,6 +240,9 @@ func (p *plan) environ(changed map[string]string) (environ []string) {
 	maps.Copy(all, p.settings)
 	maps.Copy(all, changed)
 	for name, value := range all {
+		if _, isChanged := changed[name]; isChanged && value == "" { // cairn rejects empty settings
+			continue
+		}
 		environ = append(environ, name+"="+value)
 	}
 	return environ
