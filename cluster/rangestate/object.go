@@ -652,7 +652,10 @@ func (m *Machine) erase(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, 
 	}
 	// In 'v', only a delete marker that is the newest version of the key has no noncurrent time.
 	if isCurrent && b.Versioning != metapb.Versioning_VERSIONING_NEVER || !isCurrent && row.NoncurrentMs == 0 {
-		return m.promote(b.Id, key, row.Seq)
+		if err := m.promote(b.Id, key, row.Seq); err != nil {
+			return err
+		}
+		return m.replicatePromoted(b, key, row.Seq)
 	}
 	return nil
 }

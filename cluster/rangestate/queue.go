@@ -142,6 +142,38 @@ func (m *Machine) replicateChange(b *metapb.BucketRow, key []byte, row *metapb.O
 	return nil
 }
 
+// replicatePromoted queues the version or delete marker that has become the newest of its key by the removal of the
+// one with this number, unless the tombstone tells all destinations. A site of kind s3 keeps only the latest state of a
+// key, and so needs it again. Ranges do not know the kinds of sites, but a cairn site that has the version takes no data.
+func (m *Machine) replicatePromoted(b *metapb.BucketRow, key []byte, removed uint64) error {
+	if m.format < cluster.Format7 || b.GetReplication() == nil {
+		return nil
+	}
+	row, err := m.current(b.Id, key)
+	if err == nil && row == nil {
+		row, err = newestBelow(m.b, b.Id, key, removed)
+	}
+	if err != nil || row == nil || Remote(row) { // an import queues a version when it has copied its data
+		return err
+	}
+	tomb, err := m.tombstone(b.Id, key, removed)
+	if err != nil || tomb == nil { // without one, no site has had the removed version
+		return err
+	}
+	missesRemoval := func(destination string) bool {
+		rule := replication.RuleFor(b.Replication, destination, key, row)
+		return rule != nil && !rule.WriteBack && replication.RuleFor(b.Replication, destination, key, tomb) == nil
+	}
+	if !slices.ContainsFunc(m.destinations(b), missesRemoval) {
+		return nil
+	}
+	// All queues get it, because a version has one sequence for its entries in all of them.
+	if err := m.queueDecision(b, key, row); err != nil {
+		return err
+	}
+	return m.store(b.Id, key, row, !row.DeleteMarker)
+}
+
 // forwardReplica is replicateChange for a replica that has arrived or changed. The other store of a pair gets it unless
 // it has sent it. Third sites get it if the bucket has a home, or they would miss everything that is written while the
 // home is elsewhere. Nothing circulates, because a replica that changes nothing here is not forwarded.

@@ -122,7 +122,7 @@ func (r *Replication) limits() (lines []string) {
 		lines = append(lines, fmt.Sprintf("Disabled rules: %d. Changes that only they select are not sent, and the table does not cover them.", r.DisabledRules))
 	}
 	if r.Omitted > 0 {
-		lines = append(lines, fmt.Sprintf("Changes that no rule has selected, and that were not sent: %d.", r.Omitted))
+		lines = append(lines, fmt.Sprintf("Changes that the rules keep local, such as expiries or deletes of versions: %d.", r.Omitted))
 	}
 	if r.OmitsExisting {
 		lines = append(lines, "A rule has no ExistingObjectReplication, so it does not send the versions from before it was enabled. "+

@@ -96,6 +96,9 @@ func (b *bucket) compareKey(ctx context.Context, src *replicate.Source, name []b
 		}
 	}
 	row := cmp.Or(k.newer, k.want, k.first, &metapb.ObjectRow{})
+	if kind == status.DiffersMissing {
+		row = k.want
+	}
 	return replicate.Difference{
 		Key: name, Seq: row.Seq, VersionID: replicate.VersionID(row.Seq, row.Nonce, row.NullVersion), Kind: kind, Fixable: act != actionNone,
 		Permanent: k.permanent,

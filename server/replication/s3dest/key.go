@@ -136,6 +136,7 @@ const (
 // decide returns what a key needs, and how the sites differ; "": in nothing except perhaps properties.
 func (b *bucket) decide(k *keyState) (action, string) {
 	ahead := k.remote != nil && !k.remote.mark.IsNull() && uint64(k.remote.mark.Seq) > k.want.GetSeq()
+	stays := ahead && !k.revoked && !b.isUndone(k)
 	switch {
 	case ahead && k.newer == nil && k.want != nil:
 		return actionConflict, status.DiffersContent
@@ -143,9 +144,9 @@ func (b *bucket) decide(k *keyState) (action, string) {
 		return actionNone, status.DiffersExtra
 	case ahead && k.newer.RemovedMs == 0: // a rule selected it when it was sent
 		return actionNone, ""
-	case ahead && !k.revoked && replication.IsExpiry(k.newer):
+	case stays && replication.IsExpiry(k.newer):
 		return actionNone, replicate.Kept
-	case ahead && !k.revoked:
+	case stays:
 		return actionNone, status.DiffersNotDeleted
 	case k.remote == nil && (k.want == nil || k.want.DeleteMarker):
 		return actionNone, ""
@@ -157,12 +158,19 @@ func (b *bucket) decide(k *keyState) (action, string) {
 		return actionNone, ""
 	case k.want == nil: // nothing shows that the object came from here
 		return actionNone, status.DiffersExtra
-	case k.remote == nil:
+	case k.remote == nil, b.isUndone(k):
 		return actionWrite, status.DiffersMissing
 	case !b.sameContent(k) && !b.isOrigin(k):
 		return actionWrite, status.DiffersContent
 	}
 	return actionProperties, ""
+}
+
+// isUndone reports whether the copy is that of a removed version, whose place the wanted row has taken here. That row is
+// then sent like a new one, even if no rule sends deletes of versions. The old store of an import follows only deletes.
+func (b *bucket) isUndone(k *keyState) bool {
+	isNewest := k.want != nil && k.want.NoncurrentMs == 0
+	return isNewest && k.newer.GetRemovedMs() != 0 && b.guard == nil
 }
 
 // encryptionOf returns how the copy of the wanted version must be encrypted.

@@ -95,7 +95,7 @@ func (b *bucket) effect(ctx context.Context, src *replicate.Source, name string,
 	case act == actionWrite && strings.Trim(k.remote.etag, `"`) == k.want.Etag:
 		return status.MergeSame, nil
 	}
-	if !versioned {
+	if !versioned && !b.isUndone(k) {
 		if kept, err := hasOriginal(ctx, src, k); err != nil || !kept {
 			return status.MergeLost, err
 		}

@@ -437,8 +437,7 @@ func TestPlainLargeVersionBlocksNothing(t *testing.T) {
 	})
 }
 
-// TestPlainDeletesNeedARule: without rules for deletions, and without proof, nothing is deleted or replaced by older
-// data.
+// TestPlainDeletesNeedARule: without rules for deletions, and without proof, nothing is deleted.
 func TestPlainDeletesNeedARule(t *testing.T) {
 	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
@@ -446,18 +445,20 @@ func TestPlainDeletesNeedARule(t *testing.T) {
 		rules.Rules[0].DeleteMarkers, rules.Rules[0].VersionDeletes = nil, nil
 		m.replicate(rules)
 		first, second := m.put("undone", []byte("1")), m.put("undone", []byte("2"))
-		theirs := m.put("theirs", []byte("1"))
+		theirs, erased := m.put("theirs", []byte("1")), m.put("erased", []byte("1"))
 		m.settle()
 		w.setLink(netsim.Rule{Partition: true})
 		m.put("marked", []byte("1"))
 		m.delete("marked", "")
 		m.delete("undone", second)
+		m.delete("erased", erased)
 		w.setLink()
 		m.settle()
 		m.must(other.send(m.Context(), "undone", first))
 		m.wantCopy("marked", []byte("1"))
-		m.wantCopy("undone", []byte("2"))
-		m.wantDifferences("not-deleted undone")
+		m.wantCopy("undone", []byte("1"))
+		m.wantCopy("erased", []byte("1"))
+		m.wantDifferences("not-deleted erased")
 
 		m.must(m.core().Replication.SetDeletes(m.Context(), harness.Account, bucket, true))
 		m.settle()
@@ -467,10 +468,10 @@ func TestPlainDeletesNeedARule(t *testing.T) {
 		m.wantCopy("theirs", []byte("written there"))
 		m.resync()
 		m.settle()
-		m.wantCopy("undone", []byte("2"))
+		m.wantCopy("erased", []byte("1"))
 		m.must(m.core().Replication.Resync(m.Context(), bucket, m.store.Name+"/"+bucket, true))
 		m.settle()
-		m.wantCopy("undone", []byte("1"))
+		m.wantNone("erased")
 		m.wantDifferences("extra theirs")
 	})
 }
