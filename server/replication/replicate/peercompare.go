@@ -112,7 +112,7 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 			return true
 		}
 		sync := page.Rows[i].Row.GetSync()
-		if ownExpiries && !page.strict && isKeptCopy(mine, theirs) {
+		if ownExpiries && !page.strict && isKeptCopy(mine, theirs, sync.GetReplica()) {
 			diffs = append(diffs, difference(mine, Kept, false))
 			return true
 		}
@@ -139,15 +139,16 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 	return diffs, nil
 }
 
-// isKeptCopy reports whether one site has a version that a lifecycle rule has removed at the other one.
-func isKeptCopy(mine, theirs *sitepb.Digest) bool {
+// isKeptCopy reports whether one site has a version that a lifecycle rule has removed at the other one. It is a gap
+// instead if the destination has expired its copy of a version that was written here.
+func isKeptCopy(mine, theirs *sitepb.Digest, mineIsReplica bool) bool {
 	switch {
 	case theirs == nil || mine.Removed == theirs.Removed:
 		return false
 	case mine.Removed:
 		return mine.Expired
 	}
-	return theirs.Expired
+	return theirs.Expired && mineIsReplica
 }
 
 // ignoreUnsentDetails gives the destination's digest the details of mine that the destination need not have, or cannot

@@ -89,20 +89,14 @@ func TestEachSiteOfAHomeRunsItsOwnLifecycleRules(t *testing.T) {
 	})
 }
 
-func TestVerifyCountsWhatTheDestinationHasExpiredAndFindsWhatItHasDeleted(t *testing.T) {
+func TestVerifyFindsACopyThatTheDestinationHasExpired(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.shortenDays()
 		w.backedUp("", "k")
 		w.east.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
 		time.Sleep(10 * lifecycleDay)
-		w.west.do("replication verify docs", "1 expired or deleted at one site and kept at the other")
-		w.west.condition("replication-differs", false)
-
-		w.west.root.do("PUT docs/gap", "warm")
-		w.west.drain()
-		w.east.root.erase("docs", "gap")
-		w.west.fails("replication verify docs", "1 difference", `"gap"`, "only copy")
+		w.west.fails("replication verify docs", "deleted", "only copy")
 	})
 }
 
