@@ -161,7 +161,7 @@
 //     repeats it. Tombstones stay as long as their bucket, so no absence of a site is too long.
 //   - The marker of a lifecycle rule is directly above the version that it expires. The tombstone of a rule has its
 //     condition. A site at which that is false keeps the version, and sends it back with a number that overrules the
-//     tombstone. Nothing overrules the tombstone of a client. Senders pass both on only within a mirror.
+//     tombstone. Nothing overrules the tombstone of a client. Senders pass both on only to sites that share a home.
 //   - If the counters of earlier formats contradict the dates, the versions get new numbers (see bydate.go).
 //   - Of two null versions, the earlier one gets an ID (see nullversions.go). Before format 7, it gets a tombstone.
 //

@@ -116,7 +116,7 @@ func (m *Machine) expireCurrent(b *metapb.BucketRow, bucket uint64, e *metapb.Ex
 	if err != nil {
 		return nil, err
 	}
-	if h.cur == nil || !names(e, h.cur) || m.leavesMarkersToHome(b) {
+	if h.cur == nil || !names(e, h.cur) || b.GetHome().GetClosed() { // the home site adds the delete marker
 		return changedSince(), nil
 	}
 	if gone := h.replaced(b); gone != nil && m.locked(gone, false) {
@@ -160,7 +160,7 @@ func (m *Machine) expireOther(b *metapb.BucketRow, bucket uint64, e *metapb.Expi
 	if awaited, err := m.awaited(b, e.Key, row); awaited || err != nil {
 		return refuse(errs.ObjectLocked, "the version has not been replicated yet"), err
 	}
-	if m.deletesAtHome(b) {
+	if deletesAtHome(b) {
 		return refuse(errs.ObjectLocked, "the bucket's home site expires the version"), nil
 	}
 	condition, waits, err := m.expiryCondition(b, e, row)

@@ -16,15 +16,16 @@ import (
 //
 // Senders recognize the marker by that: see replication.IsExpiry.
 //
-// Before format 7, a destination may get the marker but no deletes of versions, and so still have the newer versions that
-// were deleted here. For such a bucket, the marker is directly above those.
+// In a bucket with a home, and before format 7, a destination may get the marker but no deletes of versions, and so still
+// have the newer versions that were deleted here. For such a bucket, the marker is directly above those.
 func (m *Machine) expiryNumber(b *metapb.BucketRow, key []byte, cur *metapb.ObjectRow) (uint64, error) {
 	if m.format < cluster.Format4 || b.Versioning != metapb.Versioning_VERSIONING_ENABLED {
 		return 0, nil
 	}
 	seq := rank(cur)
 	onlyMarkers := func(r *metapb.ReplicationRule) bool { return r.GetDeleteMarkers() && !r.GetVersionDeletes() }
-	if m.format < cluster.Format7 && slices.ContainsFunc(b.GetReplication().GetRules(), onlyMarkers) {
+	mayBeSent := m.format < cluster.Format7 || b.GetHome().GetStore() != ""
+	if mayBeSent && slices.ContainsFunc(b.GetReplication().GetRules(), onlyMarkers) {
 		// The tombstone of another site may have overtaken a write that its delete has made current there.
 		undone, err := m.tombstoneAbove(b.Id, key, cur.Seq, func(t *metapb.ObjectRow) bool {
 			at := t.GetSync().GetRemovedAt()

@@ -6,7 +6,6 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
-	"cairn/s3api/replication"
 	"cairn/storage/errs"
 )
 
@@ -35,17 +34,10 @@ func rejectIfClosed(b *metapb.BucketRow) *metapb.RangeResult {
 	return nil
 }
 
-// leavesMarkersToHome reports whether this site's lifecycle rules add no delete markers, because it gets those of the
-// bucket's home. From format 7 on, only a mirror sends them.
-func (m *Machine) leavesMarkersToHome(b *metapb.BucketRow) bool {
-	isMirror := func(r *metapb.ReplicationRule) bool { return r.Id == replication.MirrorRule }
-	return b.GetHome().GetClosed() && (m.format < cluster.Format7 || slices.ContainsFunc(b.GetReplication().GetRules(), isMirror))
-}
-
-// deletesAtHome reports whether a version that this site's lifecycle rules remove would also be removed at the bucket's
-// home, which is another site. This site may be behind: at the home, the version may be current again.
-func (m *Machine) deletesAtHome(b *metapb.BucketRow) bool {
-	return m.leavesMarkersToHome(b) && slices.ContainsFunc(b.GetReplication().GetRules(), (*metapb.ReplicationRule).GetVersionDeletes)
+// deletesAtHome reports whether a version that this site removes would also be removed at the bucket's home, which is
+// another site. This site may be behind: at the home, the version may be current again.
+func deletesAtHome(b *metapb.BucketRow) bool {
+	return b.GetHome().GetClosed() && slices.ContainsFunc(b.GetReplication().GetRules(), (*metapb.ReplicationRule).GetVersionDeletes)
 }
 
 // liveForReplica is like live, for replicas. A call of the other store of a pair may have been admitted before the

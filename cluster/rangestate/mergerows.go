@@ -225,6 +225,7 @@ func (m *Machine) takeQueue(raw, value []byte) error {
 	q.Sent, q.SentBytes, q.Overflows = q.Sent+row.Sent, q.SentBytes+row.SentBytes, q.Overflows+row.Overflows
 	q.Omitted += row.Omitted
 	q.OmittedKms += row.OmittedKms
+	q.Older = mergedOlder(q.Older, row.Older)
 	addUnforwarded(q, row.UnforwardedSites...)
 	return nil
 }

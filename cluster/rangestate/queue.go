@@ -264,8 +264,11 @@ func (m *Machine) configureQueues(old, row *metapb.BucketRow) error {
 			m.queues[id], m.dirtyQueues = &cachedQueue{row: q, dirty: true}, append(m.dirtyQueues, id)
 		}
 		m.queued = true
-		before := replication.RulesTo(old.GetReplication(), destination)
-		if slices.ContainsFunc(replication.RulesTo(row.Replication, destination), func(r *metapb.ReplicationRule) bool {
+		before, rules := replication.RulesTo(old.GetReplication(), destination), replication.RulesTo(row.Replication, destination)
+		if !slices.EqualFunc(before, rules, (*metapb.ReplicationRule).EqualVT) {
+			m.checkOlder(q, rules)
+		}
+		if slices.ContainsFunc(rules, func(r *metapb.ReplicationRule) bool {
 			return r.GetExisting() && !slices.ContainsFunc(before, r.EqualVT)
 		}) {
 			m.requestWalk(q, &metapb.ReplicationWalk{Existing: true}, m.now())
@@ -322,7 +325,7 @@ func (m *Machine) splitQueues(child cluster.GroupID, childBounds bounds) error {
 			continue
 		}
 		id, q := queueID{s.Bucket, s.Destination}, s.Row
-		its := &metapb.QueueRow{Format: 1, Since: q.Since, Mark: q.Mark, Backfill: s.Backfill}
+		its := &metapb.QueueRow{Format: 1, Since: q.Since, Mark: q.Mark, Backfill: s.Backfill, Older: q.Older}
 		if q.Walk != nil {
 			m.requestWalk(its, q.Walk, s.OldestMs)
 		}

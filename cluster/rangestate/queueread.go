@@ -193,7 +193,7 @@ func entryStatus(r pebble.Reader, group cluster.GroupID, id queueID, q *metapb.Q
 // unqueuedStatus returns the status of a version that has no entry in a queue.
 func unqueuedStatus(q *metapb.QueueRow, rule *metapb.ReplicationRule, key []byte, row *metapb.ObjectRow) metapb.ReplicationStatus {
 	s, w := row.GetSync(), q.Walk
-	queued := s.GetChange() > q.Since && !s.Existing
+	queued := wasQueued(q, row)
 	passed := w.GetAfter() != nil && w.Running == w.Id && ComparePos(&metapb.VersionPos{Key: key, Seq: row.Seq}, w.After) <= 0
 	switch {
 	case !passed && (isLeftToWalk(q, row) || !queued && WalkSelects(q, rule, row)):
@@ -246,13 +246,16 @@ func (m *Machine) unsent(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow)
 	return false, nil
 }
 
-// awaited reports whether a version must not expire yet: it is unsent, or status asks for the KMS key that would send it.
+// awaited reports whether a version must not expire yet: it is unsent, or status asks for the KMS key or resync that would send it.
 func (m *Machine) awaited(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) (bool, error) {
 	unsent, err := m.unsent(b, key, row)
 	if unsent || err != nil || m.format < cluster.Format7 {
 		return unsent, err
 	}
 	for _, destination := range m.destinations(b) {
+		if leftOut, err := m.mayBeLeftOut(b, destination, key, row); leftOut || err != nil {
+			return leftOut, err
+		}
 		if !replication.LacksKMSKey(b.Replication, destination, key, row) {
 			continue
 		}

@@ -92,6 +92,10 @@ func (m *Machine) applyWalkPage(op *metapb.WalkedOp) (*metapb.RangeResult, error
 	if m.format >= cluster.Format5 {
 		q.OmittedKms += uint64(op.OmittedKms)
 	}
+	isLastPass := q.Walk.Running == q.Walk.Id // an earlier one may have used other rules
+	if op.LacksOlder && isLastPass && q.Older == metapb.QueueRow_OLDER_CHECKING {
+		q.Older = metapb.QueueRow_OLDER_LEFT_OUT
+	}
 	switch w := q.Walk; {
 	case op.To != nil:
 		w.After, w.Examined = op.To, w.Examined+uint64(op.Examined)
@@ -99,6 +103,9 @@ func (m *Machine) applyWalkPage(op *metapb.WalkedOp) (*metapb.RangeResult, error
 		w.Running, w.After, w.Examined, q.OmittedKms = w.Id, nil, 0, 0
 	default:
 		q.Walk = nil
+		if q.Older == metapb.QueueRow_OLDER_CHECKING {
+			q.Older = metapb.QueueRow_OLDER_COMPLETE
+		}
 	}
 	return &metapb.RangeResult{Ok: true}, m.advanceQueueHead(id, q)
 }
@@ -172,6 +179,9 @@ func (m *Machine) resync(cmd *metapb.RangeCommand, op *metapb.ResyncOp) ([]byte,
 		}
 		m.requestWalk(q, &metapb.ReplicationWalk{All: true, Deletes: op.Deletes && m.format >= cluster.Format4}, m.now())
 		q.Backfill = true
+		if m.format >= cluster.Format7 { // the walk leaves nothing out
+			q.Older = metapb.QueueRow_OLDER_CHECKING
+		}
 		return &metapb.RangeResult{Ok: true}, nil
 	})
 }

@@ -7,7 +7,6 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
-	"cairn/s3api/replication"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/testkit"
@@ -173,15 +172,15 @@ func TestClosedHomeAcceptsReplicasButNoClientWrites(t *testing.T) {
 }
 
 // A site that is behind must not expire a version at the home, where a client may have restored it.
-func TestOnlyTheHomeOfAMirrorExpires(t *testing.T) {
+func TestOnlyTheHomeExpires(t *testing.T) {
 	a, b := twoSites(t)
 	old := a.row(mName{"k", a.write("k").VersionSeq})
 	b.receive("k", old)
 	b.receive("k", a.row(mName{"k", a.write("k").VersionSeq}))
-	expire := func(ruleID string) *metapb.RangeResult {
+	expire := func(deletes bool) *metapb.RangeResult {
 		b.configure(func(row *metapb.BucketRow) {
 			row.Home = &metapb.BucketHome{Number: 1, Store: "a", Closed: true}
-			rule := &metapb.ReplicationRule{Id: ruleID, Site: a.name, Bucket: "b", VersionDeletes: new(true)}
+			rule := &metapb.ReplicationRule{Site: a.name, Bucket: "b", VersionDeletes: &deletes}
 			row.Replication = &metapb.ReplicationConfig{Rules: []*metapb.ReplicationRule{rule}}
 		})
 		row, err := b.view().Bucket(1)
@@ -190,8 +189,8 @@ func TestOnlyTheHomeOfAMirrorExpires(t *testing.T) {
 			{What: metapb.ExpireEntry_NONCURRENT, Key: []byte("k"), VersionSeq: old.Seq, VersionNonce: old.Nonce},
 		}}).Entries[0]
 	}
-	wantRejected(t, "the delete would replicate", expire(replication.MirrorRule), errs.ObjectLocked)
-	if res := expire("backup"); !res.Ok {
+	wantRejected(t, "the delete would replicate", expire(true), errs.ObjectLocked)
+	if res := expire(false); !res.Ok {
 		t.Fatalf("got %v, want success for an expiry that does not replicate", res)
 	}
 }

@@ -791,6 +791,59 @@ func (Tiering_Tier) EnumDescriptor() ([]byte, []int) {
 	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{30, 0}
 }
 
+// Older says whether the destination lacks versions from before a rule that says nothing about existing objects.
+type QueueRow_Older int32
+
+const (
+	QueueRow_OLDER_UNKNOWN  QueueRow_Older = 0 // there is no such rule, or it is from before format 7
+	QueueRow_OLDER_CHECKING QueueRow_Older = 1 // the walk finds out
+	QueueRow_OLDER_COMPLETE QueueRow_Older = 2
+	QueueRow_OLDER_LEFT_OUT QueueRow_Older = 3
+)
+
+// Enum value maps for QueueRow_Older.
+var (
+	QueueRow_Older_name = map[int32]string{
+		0: "OLDER_UNKNOWN",
+		1: "OLDER_CHECKING",
+		2: "OLDER_COMPLETE",
+		3: "OLDER_LEFT_OUT",
+	}
+	QueueRow_Older_value = map[string]int32{
+		"OLDER_UNKNOWN":  0,
+		"OLDER_CHECKING": 1,
+		"OLDER_COMPLETE": 2,
+		"OLDER_LEFT_OUT": 3,
+	}
+)
+
+func (x QueueRow_Older) Enum() *QueueRow_Older {
+	p := new(QueueRow_Older)
+	*p = x
+	return p
+}
+
+func (x QueueRow_Older) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (QueueRow_Older) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_metapb_meta_proto_enumTypes[14].Descriptor()
+}
+
+func (QueueRow_Older) Type() protoreflect.EnumType {
+	return &file_proto_metapb_meta_proto_enumTypes[14]
+}
+
+func (x QueueRow_Older) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use QueueRow_Older.Descriptor instead.
+func (QueueRow_Older) EnumDescriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{51, 0}
+}
+
 type ExpireEntry_What int32
 
 const (
@@ -830,11 +883,11 @@ func (x ExpireEntry_What) String() string {
 }
 
 func (ExpireEntry_What) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_metapb_meta_proto_enumTypes[14].Descriptor()
+	return file_proto_metapb_meta_proto_enumTypes[15].Descriptor()
 }
 
 func (ExpireEntry_What) Type() protoreflect.EnumType {
-	return &file_proto_metapb_meta_proto_enumTypes[14]
+	return &file_proto_metapb_meta_proto_enumTypes[15]
 }
 
 func (x ExpireEntry_What) Number() protoreflect.EnumNumber {
@@ -883,11 +936,11 @@ func (x ImportEntry_Writer) String() string {
 }
 
 func (ImportEntry_Writer) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_metapb_meta_proto_enumTypes[15].Descriptor()
+	return file_proto_metapb_meta_proto_enumTypes[16].Descriptor()
 }
 
 func (ImportEntry_Writer) Type() protoreflect.EnumType {
-	return &file_proto_metapb_meta_proto_enumTypes[15]
+	return &file_proto_metapb_meta_proto_enumTypes[16]
 }
 
 func (x ImportEntry_Writer) Number() protoreflect.EnumNumber {
@@ -935,11 +988,11 @@ func (x NotificationRule_Kind) String() string {
 }
 
 func (NotificationRule_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_metapb_meta_proto_enumTypes[16].Descriptor()
+	return file_proto_metapb_meta_proto_enumTypes[17].Descriptor()
 }
 
 func (NotificationRule_Kind) Type() protoreflect.EnumType {
-	return &file_proto_metapb_meta_proto_enumTypes[16]
+	return &file_proto_metapb_meta_proto_enumTypes[17]
 }
 
 func (x NotificationRule_Kind) Number() protoreflect.EnumNumber {
@@ -984,11 +1037,11 @@ func (x IdentityChange_Change) String() string {
 }
 
 func (IdentityChange_Change) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_metapb_meta_proto_enumTypes[17].Descriptor()
+	return file_proto_metapb_meta_proto_enumTypes[18].Descriptor()
 }
 
 func (IdentityChange_Change) Type() protoreflect.EnumType {
-	return &file_proto_metapb_meta_proto_enumTypes[17]
+	return &file_proto_metapb_meta_proto_enumTypes[18]
 }
 
 func (x IdentityChange_Change) Number() protoreflect.EnumNumber {
@@ -5644,6 +5697,7 @@ type QueueRow struct {
 	Omitted          uint64                 `protobuf:"varint,18,opt,name=omitted,proto3" json:"omitted,omitempty"`                                                  // changes that no enabled rule selected; only rises. From format 4 on
 	OmittedKms       uint64                 `protobuf:"varint,19,opt,name=omitted_kms,json=omittedKms,proto3" json:"omitted_kms,omitempty"`                          // versions that the rules leave out for their SSE-KMS: an upper bound, which each pass of a walk counts again. From format 5 on
 	UnforwardedSites []uint32               `protobuf:"varint,20,rep,packed,name=unforwarded_sites,json=unforwardedSites,proto3" json:"unforwarded_sites,omitempty"` // up to two sites (storage.Site) whose replicas were left out since the last resync, because the bucket has no home. From format 6 on
+	Older            QueueRow_Older         `protobuf:"varint,21,opt,name=older,proto3,enum=cairn.meta.v1.QueueRow_Older" json:"older,omitempty"`                    // from format 7 on
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -5816,6 +5870,13 @@ func (x *QueueRow) GetUnforwardedSites() []uint32 {
 		return x.UnforwardedSites
 	}
 	return nil
+}
+
+func (x *QueueRow) GetOlder() QueueRow_Older {
+	if x != nil {
+		return x.Older
+	}
+	return QueueRow_OLDER_UNKNOWN
 }
 
 // ReplicationWalk is a pass over a range's versions in a bucket. It queues those that any of its first four fields selects.
@@ -11560,6 +11621,7 @@ type WalkedOp struct {
 	Versions      []*VersionPos          `protobuf:"bytes,6,rep,name=versions,proto3" json:"versions,omitempty"` // at most 1000
 	Examined      uint32                 `protobuf:"varint,7,opt,name=examined,proto3" json:"examined,omitempty"`
 	OmittedKms    uint32                 `protobuf:"varint,8,opt,name=omitted_kms,json=omittedKms,proto3" json:"omitted_kms,omitempty"` // of the examined versions: see QueueRow
+	LacksOlder    bool                   `protobuf:"varint,9,opt,name=lacks_older,json=lacksOlder,proto3" json:"lacks_older,omitempty"` // the destination lacks one of them: see QueueRow.Older. From format 7 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11648,6 +11710,13 @@ func (x *WalkedOp) GetOmittedKms() uint32 {
 		return x.OmittedKms
 	}
 	return 0
+}
+
+func (x *WalkedOp) GetLacksOlder() bool {
+	if x != nil {
+		return x.LacksOlder
+	}
+	return false
 }
 
 // ResyncOp starts a walk over all versions. It goes to every range of the bucket, like PutBucketOp. NotFound: no rule has this destination.
@@ -20759,7 +20828,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"request_ms\x18\x03 \x01(\x03R\trequestMs\x12+\n" +
 	"\x11threshold_minutes\x18\x04 \x01(\rR\x10thresholdMinutes\x12\x18\n" +
 	"\afailure\x18\x05 \x01(\tR\afailure\x12\x1c\n" +
-	"\toperation\x18\x06 \x01(\tR\toperation\"\xb1\x04\n" +
+	"\toperation\x18\x06 \x01(\tR\toperation\"\xbe\x05\n" +
 	"\bQueueRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12\x12\n" +
@@ -20783,7 +20852,13 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\aomitted\x18\x12 \x01(\x04R\aomitted\x12\x1f\n" +
 	"\vomitted_kms\x18\x13 \x01(\x04R\n" +
 	"omittedKms\x12+\n" +
-	"\x11unforwarded_sites\x18\x14 \x03(\rR\x10unforwardedSites\"\xf8\x01\n" +
+	"\x11unforwarded_sites\x18\x14 \x03(\rR\x10unforwardedSites\x123\n" +
+	"\x05older\x18\x15 \x01(\x0e2\x1d.cairn.meta.v1.QueueRow.OlderR\x05older\"V\n" +
+	"\x05Older\x12\x11\n" +
+	"\rOLDER_UNKNOWN\x10\x00\x12\x12\n" +
+	"\x0eOLDER_CHECKING\x10\x01\x12\x12\n" +
+	"\x0eOLDER_COMPLETE\x10\x02\x12\x12\n" +
+	"\x0eOLDER_LEFT_OUT\x10\x03\"\xf8\x01\n" +
 	"\x0fReplicationWalk\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x1a\n" +
 	"\bexisting\x18\x02 \x01(\bR\bexisting\x12\x10\n" +
@@ -21272,7 +21347,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x04site\x18\b \x01(\rR\x04site\"5\n" +
 	"\vFailedEntry\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"\xac\x02\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"\xcd\x02\n" +
 	"\bWalkedOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x18\n" +
@@ -21282,7 +21357,9 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bversions\x18\x06 \x03(\v2\x19.cairn.meta.v1.VersionPosR\bversions\x12\x1a\n" +
 	"\bexamined\x18\a \x01(\rR\bexamined\x12\x1f\n" +
 	"\vomitted_kms\x18\b \x01(\rR\n" +
-	"omittedKms\"\x92\x01\n" +
+	"omittedKms\x12\x1f\n" +
+	"\vlacks_older\x18\t \x01(\bR\n" +
+	"lacksOlder\"\x92\x01\n" +
 	"\bResyncOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -22109,7 +22186,7 @@ func file_proto_metapb_meta_proto_rawDescGZIP() []byte {
 	return file_proto_metapb_meta_proto_rawDescData
 }
 
-var file_proto_metapb_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 18)
+var file_proto_metapb_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 19)
 var file_proto_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 233)
 var file_proto_metapb_meta_proto_goTypes = []any{
 	(Compression)(0),                      // 0: cairn.meta.v1.Compression
@@ -22126,590 +22203,592 @@ var file_proto_metapb_meta_proto_goTypes = []any{
 	(Origin_Proof)(0),                     // 11: cairn.meta.v1.Origin.Proof
 	(BucketImport_State)(0),               // 12: cairn.meta.v1.BucketImport.State
 	(Tiering_Tier)(0),                     // 13: cairn.meta.v1.Tiering.Tier
-	(ExpireEntry_What)(0),                 // 14: cairn.meta.v1.ExpireEntry.What
-	(ImportEntry_Writer)(0),               // 15: cairn.meta.v1.ImportEntry.Writer
-	(NotificationRule_Kind)(0),            // 16: cairn.meta.v1.NotificationRule.Kind
-	(IdentityChange_Change)(0),            // 17: cairn.meta.v1.IdentityChange.Change
-	(*ChunkRef)(nil),                      // 18: cairn.meta.v1.ChunkRef
-	(*Data)(nil),                          // 19: cairn.meta.v1.Data
-	(*Footprint)(nil),                     // 20: cairn.meta.v1.Footprint
-	(*Seal)(nil),                          // 21: cairn.meta.v1.Seal
-	(*Encryption)(nil),                    // 22: cairn.meta.v1.Encryption
-	(*BucketEncryption)(nil),              // 23: cairn.meta.v1.BucketEncryption
-	(*Checksum)(nil),                      // 24: cairn.meta.v1.Checksum
-	(*KV)(nil),                            // 25: cairn.meta.v1.KV
-	(*Tags)(nil),                          // 26: cairn.meta.v1.Tags
-	(*Attributes)(nil),                    // 27: cairn.meta.v1.Attributes
-	(*ACL)(nil),                           // 28: cairn.meta.v1.ACL
-	(*Grant)(nil),                         // 29: cairn.meta.v1.Grant
-	(*ObjectRow)(nil),                     // 30: cairn.meta.v1.ObjectRow
-	(*VersionHistory)(nil),                // 31: cairn.meta.v1.VersionHistory
-	(*WithheldACL)(nil),                   // 32: cairn.meta.v1.WithheldACL
-	(*HistoryGap)(nil),                    // 33: cairn.meta.v1.HistoryGap
-	(*BucketHistory)(nil),                 // 34: cairn.meta.v1.BucketHistory
-	(*HistoryPurge)(nil),                  // 35: cairn.meta.v1.HistoryPurge
-	(*HistoryQuery)(nil),                  // 36: cairn.meta.v1.HistoryQuery
-	(*HistoryDue)(nil),                    // 37: cairn.meta.v1.HistoryDue
-	(*HistoryPage)(nil),                   // 38: cairn.meta.v1.HistoryPage
-	(*Origin)(nil),                        // 39: cairn.meta.v1.Origin
-	(*CopyFailure)(nil),                   // 40: cairn.meta.v1.CopyFailure
-	(*AliasRow)(nil),                      // 41: cairn.meta.v1.AliasRow
-	(*ImportKeyRow)(nil),                  // 42: cairn.meta.v1.ImportKeyRow
-	(*BucketImport)(nil),                  // 43: cairn.meta.v1.BucketImport
-	(*VersionSync)(nil),                   // 44: cairn.meta.v1.VersionSync
-	(*ExpiryCondition)(nil),               // 45: cairn.meta.v1.ExpiryCondition
-	(*ReplicaRights)(nil),                 // 46: cairn.meta.v1.ReplicaRights
-	(*OrderByDateOp)(nil),                 // 47: cairn.meta.v1.OrderByDateOp
-	(*Tiering)(nil),                       // 48: cairn.meta.v1.Tiering
-	(*Restore)(nil),                       // 49: cairn.meta.v1.Restore
-	(*UploadRow)(nil),                     // 50: cairn.meta.v1.UploadRow
-	(*PartRow)(nil),                       // 51: cairn.meta.v1.PartRow
-	(*ManifestPart)(nil),                  // 52: cairn.meta.v1.ManifestPart
-	(*ManifestRow)(nil),                   // 53: cairn.meta.v1.ManifestRow
-	(*CompletedUploadRow)(nil),            // 54: cairn.meta.v1.CompletedUploadRow
-	(*BucketRow)(nil),                     // 55: cairn.meta.v1.BucketRow
-	(*BucketEvents)(nil),                  // 56: cairn.meta.v1.BucketEvents
-	(*EventsWait)(nil),                    // 57: cairn.meta.v1.EventsWait
-	(*OutcomeRow)(nil),                    // 58: cairn.meta.v1.OutcomeRow
-	(*DoomedRow)(nil),                     // 59: cairn.meta.v1.DoomedRow
-	(*GarbageRow)(nil),                    // 60: cairn.meta.v1.GarbageRow
-	(*RepairRow)(nil),                     // 61: cairn.meta.v1.RepairRow
-	(*RangeDescriptor)(nil),               // 62: cairn.meta.v1.RangeDescriptor
-	(*Frozen)(nil),                        // 63: cairn.meta.v1.Frozen
-	(*PosPB)(nil),                         // 64: cairn.meta.v1.PosPB
-	(*GroupClock)(nil),                    // 65: cairn.meta.v1.GroupClock
-	(*CounterRow)(nil),                    // 66: cairn.meta.v1.CounterRow
-	(*EventRow)(nil),                      // 67: cairn.meta.v1.EventRow
-	(*ReplicationEvent)(nil),              // 68: cairn.meta.v1.ReplicationEvent
-	(*QueueRow)(nil),                      // 69: cairn.meta.v1.QueueRow
-	(*ReplicationWalk)(nil),               // 70: cairn.meta.v1.ReplicationWalk
-	(*QueueEntry)(nil),                    // 71: cairn.meta.v1.QueueEntry
-	(*VersionPos)(nil),                    // 72: cairn.meta.v1.VersionPos
-	(*VersionsQuery)(nil),                 // 73: cairn.meta.v1.VersionsQuery
-	(*VersionsPage)(nil),                  // 74: cairn.meta.v1.VersionsPage
-	(*KeyedRow)(nil),                      // 75: cairn.meta.v1.KeyedRow
-	(*QueuesQuery)(nil),                   // 76: cairn.meta.v1.QueuesQuery
-	(*QueuesPage)(nil),                    // 77: cairn.meta.v1.QueuesPage
-	(*QueueState)(nil),                    // 78: cairn.meta.v1.QueueState
-	(*EntriesQuery)(nil),                  // 79: cairn.meta.v1.EntriesQuery
-	(*EntriesPage)(nil),                   // 80: cairn.meta.v1.EntriesPage
-	(*Requester)(nil),                     // 81: cairn.meta.v1.Requester
-	(*EventTargetRow)(nil),                // 82: cairn.meta.v1.EventTargetRow
-	(*EventCounterRow)(nil),               // 83: cairn.meta.v1.EventCounterRow
-	(*EventLogRow)(nil),                   // 84: cairn.meta.v1.EventLogRow
-	(*MergedOutboxes)(nil),                // 85: cairn.meta.v1.MergedOutboxes
-	(*MergedOutbox)(nil),                  // 86: cairn.meta.v1.MergedOutbox
-	(*DeadEventRow)(nil),                  // 87: cairn.meta.v1.DeadEventRow
-	(*EventTimerRow)(nil),                 // 88: cairn.meta.v1.EventTimerRow
-	(*Conditions)(nil),                    // 89: cairn.meta.v1.Conditions
-	(*RangeCommand)(nil),                  // 90: cairn.meta.v1.RangeCommand
-	(*PutBucketOp)(nil),                   // 91: cairn.meta.v1.PutBucketOp
-	(*FenceBucketOp)(nil),                 // 92: cairn.meta.v1.FenceBucketOp
-	(*DropBucketOp)(nil),                  // 93: cairn.meta.v1.DropBucketOp
-	(*SplitOp)(nil),                       // 94: cairn.meta.v1.SplitOp
-	(*FreezeOp)(nil),                      // 95: cairn.meta.v1.FreezeOp
-	(*MergeOp)(nil),                       // 96: cairn.meta.v1.MergeOp
-	(*SettleMergeOp)(nil),                 // 97: cairn.meta.v1.SettleMergeOp
-	(*ThawOp)(nil),                        // 98: cairn.meta.v1.ThawOp
-	(*ChildReplica)(nil),                  // 99: cairn.meta.v1.ChildReplica
-	(*ChildRow)(nil),                      // 100: cairn.meta.v1.ChildRow
-	(*CheckBoundsOp)(nil),                 // 101: cairn.meta.v1.CheckBoundsOp
-	(*JudgeBoundsOp)(nil),                 // 102: cairn.meta.v1.JudgeBoundsOp
-	(*CheckRow)(nil),                      // 103: cairn.meta.v1.CheckRow
-	(*PutObjectOp)(nil),                   // 104: cairn.meta.v1.PutObjectOp
-	(*DeleteObjectsOp)(nil),               // 105: cairn.meta.v1.DeleteObjectsOp
-	(*DeleteEntry)(nil),                   // 106: cairn.meta.v1.DeleteEntry
-	(*CreateUploadOp)(nil),                // 107: cairn.meta.v1.CreateUploadOp
-	(*PutPartOp)(nil),                     // 108: cairn.meta.v1.PutPartOp
-	(*CompleteUploadOp)(nil),              // 109: cairn.meta.v1.CompleteUploadOp
-	(*AbortUploadOp)(nil),                 // 110: cairn.meta.v1.AbortUploadOp
-	(*UpdateVersionOp)(nil),               // 111: cairn.meta.v1.UpdateVersionOp
-	(*SetACL)(nil),                        // 112: cairn.meta.v1.SetACL
-	(*Retention)(nil),                     // 113: cairn.meta.v1.Retention
-	(*RewriteDataOp)(nil),                 // 114: cairn.meta.v1.RewriteDataOp
-	(*ChangeTier)(nil),                    // 115: cairn.meta.v1.ChangeTier
-	(*TouchOp)(nil),                       // 116: cairn.meta.v1.TouchOp
-	(*TouchEntry)(nil),                    // 117: cairn.meta.v1.TouchEntry
-	(*ExpireOp)(nil),                      // 118: cairn.meta.v1.ExpireOp
-	(*ExpireEntry)(nil),                   // 119: cairn.meta.v1.ExpireEntry
-	(*Judged)(nil),                        // 120: cairn.meta.v1.Judged
-	(*DropGarbageOp)(nil),                 // 121: cairn.meta.v1.DropGarbageOp
-	(*GarbageID)(nil),                     // 122: cairn.meta.v1.GarbageID
-	(*ExpandDoomedOp)(nil),                // 123: cairn.meta.v1.ExpandDoomedOp
-	(*DoomedID)(nil),                      // 124: cairn.meta.v1.DoomedID
-	(*SweepOp)(nil),                       // 125: cairn.meta.v1.SweepOp
-	(*DropRepairOp)(nil),                  // 126: cairn.meta.v1.DropRepairOp
-	(*RepairID)(nil),                      // 127: cairn.meta.v1.RepairID
-	(*TickOp)(nil),                        // 128: cairn.meta.v1.TickOp
-	(*AckEventsOp)(nil),                   // 129: cairn.meta.v1.AckEventsOp
-	(*DeadEvent)(nil),                     // 130: cairn.meta.v1.DeadEvent
-	(*HoldEventsOp)(nil),                  // 131: cairn.meta.v1.HoldEventsOp
-	(*TrimEventsOp)(nil),                  // 132: cairn.meta.v1.TrimEventsOp
-	(*FireTimersOp)(nil),                  // 133: cairn.meta.v1.FireTimersOp
-	(*EventTimerID)(nil),                  // 134: cairn.meta.v1.EventTimerID
-	(*DropDeadEventsOp)(nil),              // 135: cairn.meta.v1.DropDeadEventsOp
-	(*EventsReadyOp)(nil),                 // 136: cairn.meta.v1.EventsReadyOp
-	(*RecoveredOp)(nil),                   // 137: cairn.meta.v1.RecoveredOp
-	(*PutReplicaOp)(nil),                  // 138: cairn.meta.v1.PutReplicaOp
-	(*SettleEntriesOp)(nil),               // 139: cairn.meta.v1.SettleEntriesOp
-	(*FailedEntry)(nil),                   // 140: cairn.meta.v1.FailedEntry
-	(*WalkedOp)(nil),                      // 141: cairn.meta.v1.WalkedOp
-	(*ResyncOp)(nil),                      // 142: cairn.meta.v1.ResyncOp
-	(*ImportOp)(nil),                      // 143: cairn.meta.v1.ImportOp
-	(*ImportKey)(nil),                     // 144: cairn.meta.v1.ImportKey
-	(*ImportEntry)(nil),                   // 145: cairn.meta.v1.ImportEntry
-	(*AmendImportOp)(nil),                 // 146: cairn.meta.v1.AmendImportOp
-	(*WriteBackStep)(nil),                 // 147: cairn.meta.v1.WriteBackStep
-	(*WriteBackCopy)(nil),                 // 148: cairn.meta.v1.WriteBackCopy
-	(*RestoreKeysOp)(nil),                 // 149: cairn.meta.v1.RestoreKeysOp
-	(*RestoreEntry)(nil),                  // 150: cairn.meta.v1.RestoreEntry
-	(*VersionState)(nil),                  // 151: cairn.meta.v1.VersionState
-	(*FreeHistoryOp)(nil),                 // 152: cairn.meta.v1.FreeHistoryOp
-	(*RangeResult)(nil),                   // 153: cairn.meta.v1.RangeResult
-	(*SysDrive)(nil),                      // 154: cairn.meta.v1.SysDrive
-	(*SysHardware)(nil),                   // 155: cairn.meta.v1.SysHardware
-	(*SysPG)(nil),                         // 156: cairn.meta.v1.SysPG
-	(*SysGroup)(nil),                      // 157: cairn.meta.v1.SysGroup
-	(*SysReplica)(nil),                    // 158: cairn.meta.v1.SysReplica
-	(*SysNode)(nil),                       // 159: cairn.meta.v1.SysNode
-	(*SysLinkFault)(nil),                  // 160: cairn.meta.v1.SysLinkFault
-	(*SysToken)(nil),                      // 161: cairn.meta.v1.SysToken
-	(*SysCA)(nil),                         // 162: cairn.meta.v1.SysCA
-	(*SysTopology)(nil),                   // 163: cairn.meta.v1.SysTopology
-	(*SysBucket)(nil),                     // 164: cairn.meta.v1.SysBucket
-	(*ReplicationConfig)(nil),             // 165: cairn.meta.v1.ReplicationConfig
-	(*ReplicationRule)(nil),               // 166: cairn.meta.v1.ReplicationRule
-	(*BucketHome)(nil),                    // 167: cairn.meta.v1.BucketHome
-	(*FormerHome)(nil),                    // 168: cairn.meta.v1.FormerHome
-	(*SysGone)(nil),                       // 169: cairn.meta.v1.SysGone
-	(*BucketSetting)(nil),                 // 170: cairn.meta.v1.BucketSetting
-	(*SysTarget)(nil),                     // 171: cairn.meta.v1.SysTarget
-	(*SealedKV)(nil),                      // 172: cairn.meta.v1.SealedKV
-	(*TieringConfig)(nil),                 // 173: cairn.meta.v1.TieringConfig
-	(*LifecycleConfig)(nil),               // 174: cairn.meta.v1.LifecycleConfig
-	(*LifecycleRule)(nil),                 // 175: cairn.meta.v1.LifecycleRule
-	(*LifecycleFilter)(nil),               // 176: cairn.meta.v1.LifecycleFilter
-	(*LifecycleTransition)(nil),           // 177: cairn.meta.v1.LifecycleTransition
-	(*LifecycleExpiration)(nil),           // 178: cairn.meta.v1.LifecycleExpiration
-	(*LifecycleNoncurrentExpiration)(nil), // 179: cairn.meta.v1.LifecycleNoncurrentExpiration
-	(*NotificationConfig)(nil),            // 180: cairn.meta.v1.NotificationConfig
-	(*NotificationRule)(nil),              // 181: cairn.meta.v1.NotificationRule
-	(*PublicAccessBlock)(nil),             // 182: cairn.meta.v1.PublicAccessBlock
-	(*BucketLock)(nil),                    // 183: cairn.meta.v1.BucketLock
-	(*SysStore)(nil),                      // 184: cairn.meta.v1.SysStore
-	(*SysLevel)(nil),                      // 185: cairn.meta.v1.SysLevel
-	(*SysLayout)(nil),                     // 186: cairn.meta.v1.SysLayout
-	(*SysShared)(nil),                     // 187: cairn.meta.v1.SysShared
-	(*SysIdentity)(nil),                   // 188: cairn.meta.v1.SysIdentity
-	(*SysCommand)(nil),                    // 189: cairn.meta.v1.SysCommand
-	(*InitStoreOp)(nil),                   // 190: cairn.meta.v1.InitStoreOp
-	(*PutDriveOp)(nil),                    // 191: cairn.meta.v1.PutDriveOp
-	(*SetDriveStateOp)(nil),               // 192: cairn.meta.v1.SetDriveStateOp
-	(*ReplaceDriveOp)(nil),                // 193: cairn.meta.v1.ReplaceDriveOp
-	(*ReturnDriveOp)(nil),                 // 194: cairn.meta.v1.ReturnDriveOp
-	(*ReadmitImageOp)(nil),                // 195: cairn.meta.v1.ReadmitImageOp
-	(*LeaveDriveOp)(nil),                  // 196: cairn.meta.v1.LeaveDriveOp
-	(*RemoveDriveOp)(nil),                 // 197: cairn.meta.v1.RemoveDriveOp
-	(*ClosePGsOp)(nil),                    // 198: cairn.meta.v1.ClosePGsOp
-	(*RemovePGsOp)(nil),                   // 199: cairn.meta.v1.RemovePGsOp
-	(*PGAt)(nil),                          // 200: cairn.meta.v1.PGAt
-	(*FirstNodeOp)(nil),                   // 201: cairn.meta.v1.FirstNodeOp
-	(*RotateCAOp)(nil),                    // 202: cairn.meta.v1.RotateCAOp
-	(*StepCAOp)(nil),                      // 203: cairn.meta.v1.StepCAOp
-	(*SetZoneOp)(nil),                     // 204: cairn.meta.v1.SetZoneOp
-	(*SetHardwareOp)(nil),                 // 205: cairn.meta.v1.SetHardwareOp
-	(*DriveDisks)(nil),                    // 206: cairn.meta.v1.DriveDisks
-	(*SetProtectionOp)(nil),               // 207: cairn.meta.v1.SetProtectionOp
-	(*PauseMovesOp)(nil),                  // 208: cairn.meta.v1.PauseMovesOp
-	(*PutPGsOp)(nil),                      // 209: cairn.meta.v1.PutPGsOp
-	(*UpdatePGOp)(nil),                    // 210: cairn.meta.v1.UpdatePGOp
-	(*LostOne)(nil),                       // 211: cairn.meta.v1.LostOne
-	(*PutGroupOp)(nil),                    // 212: cairn.meta.v1.PutGroupOp
-	(*CreateBucketOp)(nil),                // 213: cairn.meta.v1.CreateBucketOp
-	(*SetBucketStateOp)(nil),              // 214: cairn.meta.v1.SetBucketStateOp
-	(*RemoveBucketOp)(nil),                // 215: cairn.meta.v1.RemoveBucketOp
-	(*SetBucketConfigOp)(nil),             // 216: cairn.meta.v1.SetBucketConfigOp
-	(*SetImport)(nil),                     // 217: cairn.meta.v1.SetImport
-	(*ChangeTags)(nil),                    // 218: cairn.meta.v1.ChangeTags
-	(*SetSetting)(nil),                    // 219: cairn.meta.v1.SetSetting
-	(*SetNotification)(nil),               // 220: cairn.meta.v1.SetNotification
-	(*SetTiering)(nil),                    // 221: cairn.meta.v1.SetTiering
-	(*SetLifecycle)(nil),                  // 222: cairn.meta.v1.SetLifecycle
-	(*SetPublicAccessBlock)(nil),          // 223: cairn.meta.v1.SetPublicAccessBlock
-	(*SetOwnershipControls)(nil),          // 224: cairn.meta.v1.SetOwnershipControls
-	(*BucketRowsDoneOp)(nil),              // 225: cairn.meta.v1.BucketRowsDoneOp
-	(*DriveStartedOp)(nil),                // 226: cairn.meta.v1.DriveStartedOp
-	(*AddNodeOp)(nil),                     // 227: cairn.meta.v1.AddNodeOp
-	(*NodeStartedOp)(nil),                 // 228: cairn.meta.v1.NodeStartedOp
-	(*NodesDownOp)(nil),                   // 229: cairn.meta.v1.NodesDownOp
-	(*NodeRef)(nil),                       // 230: cairn.meta.v1.NodeRef
-	(*ExcludeNodesOp)(nil),                // 231: cairn.meta.v1.ExcludeNodesOp
-	(*ExcludedNode)(nil),                  // 232: cairn.meta.v1.ExcludedNode
-	(*LeaveNodeOp)(nil),                   // 233: cairn.meta.v1.LeaveNodeOp
-	(*RemoveNodeOp)(nil),                  // 234: cairn.meta.v1.RemoveNodeOp
-	(*PutTokenOp)(nil),                    // 235: cairn.meta.v1.PutTokenOp
-	(*PutCAOp)(nil),                       // 236: cairn.meta.v1.PutCAOp
-	(*SetReplicasOp)(nil),                 // 237: cairn.meta.v1.SetReplicasOp
-	(*OutdoEpochsOp)(nil),                 // 238: cairn.meta.v1.OutdoEpochsOp
-	(*AdoptPGsOp)(nil),                    // 239: cairn.meta.v1.AdoptPGsOp
-	(*RelinkedOp)(nil),                    // 240: cairn.meta.v1.RelinkedOp
-	(*ReplicaLostOp)(nil),                 // 241: cairn.meta.v1.ReplicaLostOp
-	(*PutTargetOp)(nil),                   // 242: cairn.meta.v1.PutTargetOp
-	(*RemoveTargetOp)(nil),                // 243: cairn.meta.v1.RemoveTargetOp
-	(*RaiseFormatOp)(nil),                 // 244: cairn.meta.v1.RaiseFormatOp
-	(*ChangeIdentitiesOp)(nil),            // 245: cairn.meta.v1.ChangeIdentitiesOp
-	(*IdentityChange)(nil),                // 246: cairn.meta.v1.IdentityChange
-	(*ReleaseUnnamedOp)(nil),              // 247: cairn.meta.v1.ReleaseUnnamedOp
-	(*NewGroupOp)(nil),                    // 248: cairn.meta.v1.NewGroupOp
-	(*PutRangesOp)(nil),                   // 249: cairn.meta.v1.PutRangesOp
-	(*SysResult)(nil),                     // 250: cairn.meta.v1.SysResult
+	(QueueRow_Older)(0),                   // 14: cairn.meta.v1.QueueRow.Older
+	(ExpireEntry_What)(0),                 // 15: cairn.meta.v1.ExpireEntry.What
+	(ImportEntry_Writer)(0),               // 16: cairn.meta.v1.ImportEntry.Writer
+	(NotificationRule_Kind)(0),            // 17: cairn.meta.v1.NotificationRule.Kind
+	(IdentityChange_Change)(0),            // 18: cairn.meta.v1.IdentityChange.Change
+	(*ChunkRef)(nil),                      // 19: cairn.meta.v1.ChunkRef
+	(*Data)(nil),                          // 20: cairn.meta.v1.Data
+	(*Footprint)(nil),                     // 21: cairn.meta.v1.Footprint
+	(*Seal)(nil),                          // 22: cairn.meta.v1.Seal
+	(*Encryption)(nil),                    // 23: cairn.meta.v1.Encryption
+	(*BucketEncryption)(nil),              // 24: cairn.meta.v1.BucketEncryption
+	(*Checksum)(nil),                      // 25: cairn.meta.v1.Checksum
+	(*KV)(nil),                            // 26: cairn.meta.v1.KV
+	(*Tags)(nil),                          // 27: cairn.meta.v1.Tags
+	(*Attributes)(nil),                    // 28: cairn.meta.v1.Attributes
+	(*ACL)(nil),                           // 29: cairn.meta.v1.ACL
+	(*Grant)(nil),                         // 30: cairn.meta.v1.Grant
+	(*ObjectRow)(nil),                     // 31: cairn.meta.v1.ObjectRow
+	(*VersionHistory)(nil),                // 32: cairn.meta.v1.VersionHistory
+	(*WithheldACL)(nil),                   // 33: cairn.meta.v1.WithheldACL
+	(*HistoryGap)(nil),                    // 34: cairn.meta.v1.HistoryGap
+	(*BucketHistory)(nil),                 // 35: cairn.meta.v1.BucketHistory
+	(*HistoryPurge)(nil),                  // 36: cairn.meta.v1.HistoryPurge
+	(*HistoryQuery)(nil),                  // 37: cairn.meta.v1.HistoryQuery
+	(*HistoryDue)(nil),                    // 38: cairn.meta.v1.HistoryDue
+	(*HistoryPage)(nil),                   // 39: cairn.meta.v1.HistoryPage
+	(*Origin)(nil),                        // 40: cairn.meta.v1.Origin
+	(*CopyFailure)(nil),                   // 41: cairn.meta.v1.CopyFailure
+	(*AliasRow)(nil),                      // 42: cairn.meta.v1.AliasRow
+	(*ImportKeyRow)(nil),                  // 43: cairn.meta.v1.ImportKeyRow
+	(*BucketImport)(nil),                  // 44: cairn.meta.v1.BucketImport
+	(*VersionSync)(nil),                   // 45: cairn.meta.v1.VersionSync
+	(*ExpiryCondition)(nil),               // 46: cairn.meta.v1.ExpiryCondition
+	(*ReplicaRights)(nil),                 // 47: cairn.meta.v1.ReplicaRights
+	(*OrderByDateOp)(nil),                 // 48: cairn.meta.v1.OrderByDateOp
+	(*Tiering)(nil),                       // 49: cairn.meta.v1.Tiering
+	(*Restore)(nil),                       // 50: cairn.meta.v1.Restore
+	(*UploadRow)(nil),                     // 51: cairn.meta.v1.UploadRow
+	(*PartRow)(nil),                       // 52: cairn.meta.v1.PartRow
+	(*ManifestPart)(nil),                  // 53: cairn.meta.v1.ManifestPart
+	(*ManifestRow)(nil),                   // 54: cairn.meta.v1.ManifestRow
+	(*CompletedUploadRow)(nil),            // 55: cairn.meta.v1.CompletedUploadRow
+	(*BucketRow)(nil),                     // 56: cairn.meta.v1.BucketRow
+	(*BucketEvents)(nil),                  // 57: cairn.meta.v1.BucketEvents
+	(*EventsWait)(nil),                    // 58: cairn.meta.v1.EventsWait
+	(*OutcomeRow)(nil),                    // 59: cairn.meta.v1.OutcomeRow
+	(*DoomedRow)(nil),                     // 60: cairn.meta.v1.DoomedRow
+	(*GarbageRow)(nil),                    // 61: cairn.meta.v1.GarbageRow
+	(*RepairRow)(nil),                     // 62: cairn.meta.v1.RepairRow
+	(*RangeDescriptor)(nil),               // 63: cairn.meta.v1.RangeDescriptor
+	(*Frozen)(nil),                        // 64: cairn.meta.v1.Frozen
+	(*PosPB)(nil),                         // 65: cairn.meta.v1.PosPB
+	(*GroupClock)(nil),                    // 66: cairn.meta.v1.GroupClock
+	(*CounterRow)(nil),                    // 67: cairn.meta.v1.CounterRow
+	(*EventRow)(nil),                      // 68: cairn.meta.v1.EventRow
+	(*ReplicationEvent)(nil),              // 69: cairn.meta.v1.ReplicationEvent
+	(*QueueRow)(nil),                      // 70: cairn.meta.v1.QueueRow
+	(*ReplicationWalk)(nil),               // 71: cairn.meta.v1.ReplicationWalk
+	(*QueueEntry)(nil),                    // 72: cairn.meta.v1.QueueEntry
+	(*VersionPos)(nil),                    // 73: cairn.meta.v1.VersionPos
+	(*VersionsQuery)(nil),                 // 74: cairn.meta.v1.VersionsQuery
+	(*VersionsPage)(nil),                  // 75: cairn.meta.v1.VersionsPage
+	(*KeyedRow)(nil),                      // 76: cairn.meta.v1.KeyedRow
+	(*QueuesQuery)(nil),                   // 77: cairn.meta.v1.QueuesQuery
+	(*QueuesPage)(nil),                    // 78: cairn.meta.v1.QueuesPage
+	(*QueueState)(nil),                    // 79: cairn.meta.v1.QueueState
+	(*EntriesQuery)(nil),                  // 80: cairn.meta.v1.EntriesQuery
+	(*EntriesPage)(nil),                   // 81: cairn.meta.v1.EntriesPage
+	(*Requester)(nil),                     // 82: cairn.meta.v1.Requester
+	(*EventTargetRow)(nil),                // 83: cairn.meta.v1.EventTargetRow
+	(*EventCounterRow)(nil),               // 84: cairn.meta.v1.EventCounterRow
+	(*EventLogRow)(nil),                   // 85: cairn.meta.v1.EventLogRow
+	(*MergedOutboxes)(nil),                // 86: cairn.meta.v1.MergedOutboxes
+	(*MergedOutbox)(nil),                  // 87: cairn.meta.v1.MergedOutbox
+	(*DeadEventRow)(nil),                  // 88: cairn.meta.v1.DeadEventRow
+	(*EventTimerRow)(nil),                 // 89: cairn.meta.v1.EventTimerRow
+	(*Conditions)(nil),                    // 90: cairn.meta.v1.Conditions
+	(*RangeCommand)(nil),                  // 91: cairn.meta.v1.RangeCommand
+	(*PutBucketOp)(nil),                   // 92: cairn.meta.v1.PutBucketOp
+	(*FenceBucketOp)(nil),                 // 93: cairn.meta.v1.FenceBucketOp
+	(*DropBucketOp)(nil),                  // 94: cairn.meta.v1.DropBucketOp
+	(*SplitOp)(nil),                       // 95: cairn.meta.v1.SplitOp
+	(*FreezeOp)(nil),                      // 96: cairn.meta.v1.FreezeOp
+	(*MergeOp)(nil),                       // 97: cairn.meta.v1.MergeOp
+	(*SettleMergeOp)(nil),                 // 98: cairn.meta.v1.SettleMergeOp
+	(*ThawOp)(nil),                        // 99: cairn.meta.v1.ThawOp
+	(*ChildReplica)(nil),                  // 100: cairn.meta.v1.ChildReplica
+	(*ChildRow)(nil),                      // 101: cairn.meta.v1.ChildRow
+	(*CheckBoundsOp)(nil),                 // 102: cairn.meta.v1.CheckBoundsOp
+	(*JudgeBoundsOp)(nil),                 // 103: cairn.meta.v1.JudgeBoundsOp
+	(*CheckRow)(nil),                      // 104: cairn.meta.v1.CheckRow
+	(*PutObjectOp)(nil),                   // 105: cairn.meta.v1.PutObjectOp
+	(*DeleteObjectsOp)(nil),               // 106: cairn.meta.v1.DeleteObjectsOp
+	(*DeleteEntry)(nil),                   // 107: cairn.meta.v1.DeleteEntry
+	(*CreateUploadOp)(nil),                // 108: cairn.meta.v1.CreateUploadOp
+	(*PutPartOp)(nil),                     // 109: cairn.meta.v1.PutPartOp
+	(*CompleteUploadOp)(nil),              // 110: cairn.meta.v1.CompleteUploadOp
+	(*AbortUploadOp)(nil),                 // 111: cairn.meta.v1.AbortUploadOp
+	(*UpdateVersionOp)(nil),               // 112: cairn.meta.v1.UpdateVersionOp
+	(*SetACL)(nil),                        // 113: cairn.meta.v1.SetACL
+	(*Retention)(nil),                     // 114: cairn.meta.v1.Retention
+	(*RewriteDataOp)(nil),                 // 115: cairn.meta.v1.RewriteDataOp
+	(*ChangeTier)(nil),                    // 116: cairn.meta.v1.ChangeTier
+	(*TouchOp)(nil),                       // 117: cairn.meta.v1.TouchOp
+	(*TouchEntry)(nil),                    // 118: cairn.meta.v1.TouchEntry
+	(*ExpireOp)(nil),                      // 119: cairn.meta.v1.ExpireOp
+	(*ExpireEntry)(nil),                   // 120: cairn.meta.v1.ExpireEntry
+	(*Judged)(nil),                        // 121: cairn.meta.v1.Judged
+	(*DropGarbageOp)(nil),                 // 122: cairn.meta.v1.DropGarbageOp
+	(*GarbageID)(nil),                     // 123: cairn.meta.v1.GarbageID
+	(*ExpandDoomedOp)(nil),                // 124: cairn.meta.v1.ExpandDoomedOp
+	(*DoomedID)(nil),                      // 125: cairn.meta.v1.DoomedID
+	(*SweepOp)(nil),                       // 126: cairn.meta.v1.SweepOp
+	(*DropRepairOp)(nil),                  // 127: cairn.meta.v1.DropRepairOp
+	(*RepairID)(nil),                      // 128: cairn.meta.v1.RepairID
+	(*TickOp)(nil),                        // 129: cairn.meta.v1.TickOp
+	(*AckEventsOp)(nil),                   // 130: cairn.meta.v1.AckEventsOp
+	(*DeadEvent)(nil),                     // 131: cairn.meta.v1.DeadEvent
+	(*HoldEventsOp)(nil),                  // 132: cairn.meta.v1.HoldEventsOp
+	(*TrimEventsOp)(nil),                  // 133: cairn.meta.v1.TrimEventsOp
+	(*FireTimersOp)(nil),                  // 134: cairn.meta.v1.FireTimersOp
+	(*EventTimerID)(nil),                  // 135: cairn.meta.v1.EventTimerID
+	(*DropDeadEventsOp)(nil),              // 136: cairn.meta.v1.DropDeadEventsOp
+	(*EventsReadyOp)(nil),                 // 137: cairn.meta.v1.EventsReadyOp
+	(*RecoveredOp)(nil),                   // 138: cairn.meta.v1.RecoveredOp
+	(*PutReplicaOp)(nil),                  // 139: cairn.meta.v1.PutReplicaOp
+	(*SettleEntriesOp)(nil),               // 140: cairn.meta.v1.SettleEntriesOp
+	(*FailedEntry)(nil),                   // 141: cairn.meta.v1.FailedEntry
+	(*WalkedOp)(nil),                      // 142: cairn.meta.v1.WalkedOp
+	(*ResyncOp)(nil),                      // 143: cairn.meta.v1.ResyncOp
+	(*ImportOp)(nil),                      // 144: cairn.meta.v1.ImportOp
+	(*ImportKey)(nil),                     // 145: cairn.meta.v1.ImportKey
+	(*ImportEntry)(nil),                   // 146: cairn.meta.v1.ImportEntry
+	(*AmendImportOp)(nil),                 // 147: cairn.meta.v1.AmendImportOp
+	(*WriteBackStep)(nil),                 // 148: cairn.meta.v1.WriteBackStep
+	(*WriteBackCopy)(nil),                 // 149: cairn.meta.v1.WriteBackCopy
+	(*RestoreKeysOp)(nil),                 // 150: cairn.meta.v1.RestoreKeysOp
+	(*RestoreEntry)(nil),                  // 151: cairn.meta.v1.RestoreEntry
+	(*VersionState)(nil),                  // 152: cairn.meta.v1.VersionState
+	(*FreeHistoryOp)(nil),                 // 153: cairn.meta.v1.FreeHistoryOp
+	(*RangeResult)(nil),                   // 154: cairn.meta.v1.RangeResult
+	(*SysDrive)(nil),                      // 155: cairn.meta.v1.SysDrive
+	(*SysHardware)(nil),                   // 156: cairn.meta.v1.SysHardware
+	(*SysPG)(nil),                         // 157: cairn.meta.v1.SysPG
+	(*SysGroup)(nil),                      // 158: cairn.meta.v1.SysGroup
+	(*SysReplica)(nil),                    // 159: cairn.meta.v1.SysReplica
+	(*SysNode)(nil),                       // 160: cairn.meta.v1.SysNode
+	(*SysLinkFault)(nil),                  // 161: cairn.meta.v1.SysLinkFault
+	(*SysToken)(nil),                      // 162: cairn.meta.v1.SysToken
+	(*SysCA)(nil),                         // 163: cairn.meta.v1.SysCA
+	(*SysTopology)(nil),                   // 164: cairn.meta.v1.SysTopology
+	(*SysBucket)(nil),                     // 165: cairn.meta.v1.SysBucket
+	(*ReplicationConfig)(nil),             // 166: cairn.meta.v1.ReplicationConfig
+	(*ReplicationRule)(nil),               // 167: cairn.meta.v1.ReplicationRule
+	(*BucketHome)(nil),                    // 168: cairn.meta.v1.BucketHome
+	(*FormerHome)(nil),                    // 169: cairn.meta.v1.FormerHome
+	(*SysGone)(nil),                       // 170: cairn.meta.v1.SysGone
+	(*BucketSetting)(nil),                 // 171: cairn.meta.v1.BucketSetting
+	(*SysTarget)(nil),                     // 172: cairn.meta.v1.SysTarget
+	(*SealedKV)(nil),                      // 173: cairn.meta.v1.SealedKV
+	(*TieringConfig)(nil),                 // 174: cairn.meta.v1.TieringConfig
+	(*LifecycleConfig)(nil),               // 175: cairn.meta.v1.LifecycleConfig
+	(*LifecycleRule)(nil),                 // 176: cairn.meta.v1.LifecycleRule
+	(*LifecycleFilter)(nil),               // 177: cairn.meta.v1.LifecycleFilter
+	(*LifecycleTransition)(nil),           // 178: cairn.meta.v1.LifecycleTransition
+	(*LifecycleExpiration)(nil),           // 179: cairn.meta.v1.LifecycleExpiration
+	(*LifecycleNoncurrentExpiration)(nil), // 180: cairn.meta.v1.LifecycleNoncurrentExpiration
+	(*NotificationConfig)(nil),            // 181: cairn.meta.v1.NotificationConfig
+	(*NotificationRule)(nil),              // 182: cairn.meta.v1.NotificationRule
+	(*PublicAccessBlock)(nil),             // 183: cairn.meta.v1.PublicAccessBlock
+	(*BucketLock)(nil),                    // 184: cairn.meta.v1.BucketLock
+	(*SysStore)(nil),                      // 185: cairn.meta.v1.SysStore
+	(*SysLevel)(nil),                      // 186: cairn.meta.v1.SysLevel
+	(*SysLayout)(nil),                     // 187: cairn.meta.v1.SysLayout
+	(*SysShared)(nil),                     // 188: cairn.meta.v1.SysShared
+	(*SysIdentity)(nil),                   // 189: cairn.meta.v1.SysIdentity
+	(*SysCommand)(nil),                    // 190: cairn.meta.v1.SysCommand
+	(*InitStoreOp)(nil),                   // 191: cairn.meta.v1.InitStoreOp
+	(*PutDriveOp)(nil),                    // 192: cairn.meta.v1.PutDriveOp
+	(*SetDriveStateOp)(nil),               // 193: cairn.meta.v1.SetDriveStateOp
+	(*ReplaceDriveOp)(nil),                // 194: cairn.meta.v1.ReplaceDriveOp
+	(*ReturnDriveOp)(nil),                 // 195: cairn.meta.v1.ReturnDriveOp
+	(*ReadmitImageOp)(nil),                // 196: cairn.meta.v1.ReadmitImageOp
+	(*LeaveDriveOp)(nil),                  // 197: cairn.meta.v1.LeaveDriveOp
+	(*RemoveDriveOp)(nil),                 // 198: cairn.meta.v1.RemoveDriveOp
+	(*ClosePGsOp)(nil),                    // 199: cairn.meta.v1.ClosePGsOp
+	(*RemovePGsOp)(nil),                   // 200: cairn.meta.v1.RemovePGsOp
+	(*PGAt)(nil),                          // 201: cairn.meta.v1.PGAt
+	(*FirstNodeOp)(nil),                   // 202: cairn.meta.v1.FirstNodeOp
+	(*RotateCAOp)(nil),                    // 203: cairn.meta.v1.RotateCAOp
+	(*StepCAOp)(nil),                      // 204: cairn.meta.v1.StepCAOp
+	(*SetZoneOp)(nil),                     // 205: cairn.meta.v1.SetZoneOp
+	(*SetHardwareOp)(nil),                 // 206: cairn.meta.v1.SetHardwareOp
+	(*DriveDisks)(nil),                    // 207: cairn.meta.v1.DriveDisks
+	(*SetProtectionOp)(nil),               // 208: cairn.meta.v1.SetProtectionOp
+	(*PauseMovesOp)(nil),                  // 209: cairn.meta.v1.PauseMovesOp
+	(*PutPGsOp)(nil),                      // 210: cairn.meta.v1.PutPGsOp
+	(*UpdatePGOp)(nil),                    // 211: cairn.meta.v1.UpdatePGOp
+	(*LostOne)(nil),                       // 212: cairn.meta.v1.LostOne
+	(*PutGroupOp)(nil),                    // 213: cairn.meta.v1.PutGroupOp
+	(*CreateBucketOp)(nil),                // 214: cairn.meta.v1.CreateBucketOp
+	(*SetBucketStateOp)(nil),              // 215: cairn.meta.v1.SetBucketStateOp
+	(*RemoveBucketOp)(nil),                // 216: cairn.meta.v1.RemoveBucketOp
+	(*SetBucketConfigOp)(nil),             // 217: cairn.meta.v1.SetBucketConfigOp
+	(*SetImport)(nil),                     // 218: cairn.meta.v1.SetImport
+	(*ChangeTags)(nil),                    // 219: cairn.meta.v1.ChangeTags
+	(*SetSetting)(nil),                    // 220: cairn.meta.v1.SetSetting
+	(*SetNotification)(nil),               // 221: cairn.meta.v1.SetNotification
+	(*SetTiering)(nil),                    // 222: cairn.meta.v1.SetTiering
+	(*SetLifecycle)(nil),                  // 223: cairn.meta.v1.SetLifecycle
+	(*SetPublicAccessBlock)(nil),          // 224: cairn.meta.v1.SetPublicAccessBlock
+	(*SetOwnershipControls)(nil),          // 225: cairn.meta.v1.SetOwnershipControls
+	(*BucketRowsDoneOp)(nil),              // 226: cairn.meta.v1.BucketRowsDoneOp
+	(*DriveStartedOp)(nil),                // 227: cairn.meta.v1.DriveStartedOp
+	(*AddNodeOp)(nil),                     // 228: cairn.meta.v1.AddNodeOp
+	(*NodeStartedOp)(nil),                 // 229: cairn.meta.v1.NodeStartedOp
+	(*NodesDownOp)(nil),                   // 230: cairn.meta.v1.NodesDownOp
+	(*NodeRef)(nil),                       // 231: cairn.meta.v1.NodeRef
+	(*ExcludeNodesOp)(nil),                // 232: cairn.meta.v1.ExcludeNodesOp
+	(*ExcludedNode)(nil),                  // 233: cairn.meta.v1.ExcludedNode
+	(*LeaveNodeOp)(nil),                   // 234: cairn.meta.v1.LeaveNodeOp
+	(*RemoveNodeOp)(nil),                  // 235: cairn.meta.v1.RemoveNodeOp
+	(*PutTokenOp)(nil),                    // 236: cairn.meta.v1.PutTokenOp
+	(*PutCAOp)(nil),                       // 237: cairn.meta.v1.PutCAOp
+	(*SetReplicasOp)(nil),                 // 238: cairn.meta.v1.SetReplicasOp
+	(*OutdoEpochsOp)(nil),                 // 239: cairn.meta.v1.OutdoEpochsOp
+	(*AdoptPGsOp)(nil),                    // 240: cairn.meta.v1.AdoptPGsOp
+	(*RelinkedOp)(nil),                    // 241: cairn.meta.v1.RelinkedOp
+	(*ReplicaLostOp)(nil),                 // 242: cairn.meta.v1.ReplicaLostOp
+	(*PutTargetOp)(nil),                   // 243: cairn.meta.v1.PutTargetOp
+	(*RemoveTargetOp)(nil),                // 244: cairn.meta.v1.RemoveTargetOp
+	(*RaiseFormatOp)(nil),                 // 245: cairn.meta.v1.RaiseFormatOp
+	(*ChangeIdentitiesOp)(nil),            // 246: cairn.meta.v1.ChangeIdentitiesOp
+	(*IdentityChange)(nil),                // 247: cairn.meta.v1.IdentityChange
+	(*ReleaseUnnamedOp)(nil),              // 248: cairn.meta.v1.ReleaseUnnamedOp
+	(*NewGroupOp)(nil),                    // 249: cairn.meta.v1.NewGroupOp
+	(*PutRangesOp)(nil),                   // 250: cairn.meta.v1.PutRangesOp
+	(*SysResult)(nil),                     // 251: cairn.meta.v1.SysResult
 }
 var file_proto_metapb_meta_proto_depIdxs = []int32{
 	0,   // 0: cairn.meta.v1.ChunkRef.compression:type_name -> cairn.meta.v1.Compression
-	18,  // 1: cairn.meta.v1.Data.chunks:type_name -> cairn.meta.v1.ChunkRef
-	21,  // 2: cairn.meta.v1.Data.seal:type_name -> cairn.meta.v1.Seal
-	20,  // 3: cairn.meta.v1.Data.parts_footprint:type_name -> cairn.meta.v1.Footprint
+	19,  // 1: cairn.meta.v1.Data.chunks:type_name -> cairn.meta.v1.ChunkRef
+	22,  // 2: cairn.meta.v1.Data.seal:type_name -> cairn.meta.v1.Seal
+	21,  // 3: cairn.meta.v1.Data.parts_footprint:type_name -> cairn.meta.v1.Footprint
 	8,   // 4: cairn.meta.v1.Encryption.mode:type_name -> cairn.meta.v1.Encryption.Mode
-	25,  // 5: cairn.meta.v1.Encryption.context:type_name -> cairn.meta.v1.KV
+	26,  // 5: cairn.meta.v1.Encryption.context:type_name -> cairn.meta.v1.KV
 	8,   // 6: cairn.meta.v1.BucketEncryption.mode:type_name -> cairn.meta.v1.Encryption.Mode
 	1,   // 7: cairn.meta.v1.Checksum.algorithm:type_name -> cairn.meta.v1.ChecksumAlgorithm
-	25,  // 8: cairn.meta.v1.Tags.tags:type_name -> cairn.meta.v1.KV
-	25,  // 9: cairn.meta.v1.Attributes.headers:type_name -> cairn.meta.v1.KV
-	25,  // 10: cairn.meta.v1.Attributes.user:type_name -> cairn.meta.v1.KV
-	25,  // 11: cairn.meta.v1.Attributes.tags:type_name -> cairn.meta.v1.KV
+	26,  // 8: cairn.meta.v1.Tags.tags:type_name -> cairn.meta.v1.KV
+	26,  // 9: cairn.meta.v1.Attributes.headers:type_name -> cairn.meta.v1.KV
+	26,  // 10: cairn.meta.v1.Attributes.user:type_name -> cairn.meta.v1.KV
+	26,  // 11: cairn.meta.v1.Attributes.tags:type_name -> cairn.meta.v1.KV
 	1,   // 12: cairn.meta.v1.Attributes.checksum_algorithm:type_name -> cairn.meta.v1.ChecksumAlgorithm
-	22,  // 13: cairn.meta.v1.Attributes.encryption:type_name -> cairn.meta.v1.Encryption
-	28,  // 14: cairn.meta.v1.Attributes.acl:type_name -> cairn.meta.v1.ACL
-	29,  // 15: cairn.meta.v1.ACL.grants:type_name -> cairn.meta.v1.Grant
+	23,  // 13: cairn.meta.v1.Attributes.encryption:type_name -> cairn.meta.v1.Encryption
+	29,  // 14: cairn.meta.v1.Attributes.acl:type_name -> cairn.meta.v1.ACL
+	30,  // 15: cairn.meta.v1.ACL.grants:type_name -> cairn.meta.v1.Grant
 	9,   // 16: cairn.meta.v1.Grant.grantee:type_name -> cairn.meta.v1.Grant.Grantee
 	10,  // 17: cairn.meta.v1.Grant.permission:type_name -> cairn.meta.v1.Grant.Permission
-	27,  // 18: cairn.meta.v1.ObjectRow.attributes:type_name -> cairn.meta.v1.Attributes
-	24,  // 19: cairn.meta.v1.ObjectRow.checksums:type_name -> cairn.meta.v1.Checksum
-	19,  // 20: cairn.meta.v1.ObjectRow.data:type_name -> cairn.meta.v1.Data
-	49,  // 21: cairn.meta.v1.ObjectRow.restore:type_name -> cairn.meta.v1.Restore
-	48,  // 22: cairn.meta.v1.ObjectRow.tiering:type_name -> cairn.meta.v1.Tiering
-	44,  // 23: cairn.meta.v1.ObjectRow.sync:type_name -> cairn.meta.v1.VersionSync
-	39,  // 24: cairn.meta.v1.ObjectRow.origin:type_name -> cairn.meta.v1.Origin
-	31,  // 25: cairn.meta.v1.ObjectRow.history:type_name -> cairn.meta.v1.VersionHistory
-	33,  // 26: cairn.meta.v1.VersionHistory.gaps:type_name -> cairn.meta.v1.HistoryGap
-	32,  // 27: cairn.meta.v1.VersionHistory.withheld:type_name -> cairn.meta.v1.WithheldACL
-	28,  // 28: cairn.meta.v1.WithheldACL.acl:type_name -> cairn.meta.v1.ACL
-	35,  // 29: cairn.meta.v1.BucketHistory.purges:type_name -> cairn.meta.v1.HistoryPurge
-	72,  // 30: cairn.meta.v1.HistoryQuery.after:type_name -> cairn.meta.v1.VersionPos
-	37,  // 31: cairn.meta.v1.HistoryQuery.due:type_name -> cairn.meta.v1.HistoryDue
-	75,  // 32: cairn.meta.v1.HistoryPage.rows:type_name -> cairn.meta.v1.KeyedRow
-	72,  // 33: cairn.meta.v1.HistoryPage.next:type_name -> cairn.meta.v1.VersionPos
-	55,  // 34: cairn.meta.v1.HistoryPage.bucket:type_name -> cairn.meta.v1.BucketRow
+	28,  // 18: cairn.meta.v1.ObjectRow.attributes:type_name -> cairn.meta.v1.Attributes
+	25,  // 19: cairn.meta.v1.ObjectRow.checksums:type_name -> cairn.meta.v1.Checksum
+	20,  // 20: cairn.meta.v1.ObjectRow.data:type_name -> cairn.meta.v1.Data
+	50,  // 21: cairn.meta.v1.ObjectRow.restore:type_name -> cairn.meta.v1.Restore
+	49,  // 22: cairn.meta.v1.ObjectRow.tiering:type_name -> cairn.meta.v1.Tiering
+	45,  // 23: cairn.meta.v1.ObjectRow.sync:type_name -> cairn.meta.v1.VersionSync
+	40,  // 24: cairn.meta.v1.ObjectRow.origin:type_name -> cairn.meta.v1.Origin
+	32,  // 25: cairn.meta.v1.ObjectRow.history:type_name -> cairn.meta.v1.VersionHistory
+	34,  // 26: cairn.meta.v1.VersionHistory.gaps:type_name -> cairn.meta.v1.HistoryGap
+	33,  // 27: cairn.meta.v1.VersionHistory.withheld:type_name -> cairn.meta.v1.WithheldACL
+	29,  // 28: cairn.meta.v1.WithheldACL.acl:type_name -> cairn.meta.v1.ACL
+	36,  // 29: cairn.meta.v1.BucketHistory.purges:type_name -> cairn.meta.v1.HistoryPurge
+	73,  // 30: cairn.meta.v1.HistoryQuery.after:type_name -> cairn.meta.v1.VersionPos
+	38,  // 31: cairn.meta.v1.HistoryQuery.due:type_name -> cairn.meta.v1.HistoryDue
+	76,  // 32: cairn.meta.v1.HistoryPage.rows:type_name -> cairn.meta.v1.KeyedRow
+	73,  // 33: cairn.meta.v1.HistoryPage.next:type_name -> cairn.meta.v1.VersionPos
+	56,  // 34: cairn.meta.v1.HistoryPage.bucket:type_name -> cairn.meta.v1.BucketRow
 	11,  // 35: cairn.meta.v1.Origin.proof:type_name -> cairn.meta.v1.Origin.Proof
-	40,  // 36: cairn.meta.v1.Origin.failure:type_name -> cairn.meta.v1.CopyFailure
+	41,  // 36: cairn.meta.v1.Origin.failure:type_name -> cairn.meta.v1.CopyFailure
 	12,  // 37: cairn.meta.v1.BucketImport.state:type_name -> cairn.meta.v1.BucketImport.State
-	166, // 38: cairn.meta.v1.BucketImport.write_back:type_name -> cairn.meta.v1.ReplicationRule
+	167, // 38: cairn.meta.v1.BucketImport.write_back:type_name -> cairn.meta.v1.ReplicationRule
 	2,   // 39: cairn.meta.v1.VersionSync.status:type_name -> cairn.meta.v1.ReplicationStatus
-	45,  // 40: cairn.meta.v1.VersionSync.expiry:type_name -> cairn.meta.v1.ExpiryCondition
-	148, // 41: cairn.meta.v1.VersionSync.written_back:type_name -> cairn.meta.v1.WriteBackCopy
+	46,  // 40: cairn.meta.v1.VersionSync.expiry:type_name -> cairn.meta.v1.ExpiryCondition
+	149, // 41: cairn.meta.v1.VersionSync.written_back:type_name -> cairn.meta.v1.WriteBackCopy
 	13,  // 42: cairn.meta.v1.Tiering.tier:type_name -> cairn.meta.v1.Tiering.Tier
-	27,  // 43: cairn.meta.v1.UploadRow.attributes:type_name -> cairn.meta.v1.Attributes
-	183, // 44: cairn.meta.v1.UploadRow.default_lock:type_name -> cairn.meta.v1.BucketLock
-	24,  // 45: cairn.meta.v1.PartRow.checksums:type_name -> cairn.meta.v1.Checksum
-	19,  // 46: cairn.meta.v1.PartRow.data:type_name -> cairn.meta.v1.Data
-	52,  // 47: cairn.meta.v1.ManifestRow.parts:type_name -> cairn.meta.v1.ManifestPart
-	24,  // 48: cairn.meta.v1.CompletedUploadRow.checksums:type_name -> cairn.meta.v1.Checksum
+	28,  // 43: cairn.meta.v1.UploadRow.attributes:type_name -> cairn.meta.v1.Attributes
+	184, // 44: cairn.meta.v1.UploadRow.default_lock:type_name -> cairn.meta.v1.BucketLock
+	25,  // 45: cairn.meta.v1.PartRow.checksums:type_name -> cairn.meta.v1.Checksum
+	20,  // 46: cairn.meta.v1.PartRow.data:type_name -> cairn.meta.v1.Data
+	53,  // 47: cairn.meta.v1.ManifestRow.parts:type_name -> cairn.meta.v1.ManifestPart
+	25,  // 48: cairn.meta.v1.CompletedUploadRow.checksums:type_name -> cairn.meta.v1.Checksum
 	3,   // 49: cairn.meta.v1.BucketRow.versioning:type_name -> cairn.meta.v1.Versioning
-	56,  // 50: cairn.meta.v1.BucketRow.events:type_name -> cairn.meta.v1.BucketEvents
-	165, // 51: cairn.meta.v1.BucketRow.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	167, // 52: cairn.meta.v1.BucketRow.home:type_name -> cairn.meta.v1.BucketHome
-	43,  // 53: cairn.meta.v1.BucketRow.import:type_name -> cairn.meta.v1.BucketImport
-	34,  // 54: cairn.meta.v1.BucketRow.history:type_name -> cairn.meta.v1.BucketHistory
-	180, // 55: cairn.meta.v1.BucketEvents.config:type_name -> cairn.meta.v1.NotificationConfig
-	57,  // 56: cairn.meta.v1.BucketEvents.after:type_name -> cairn.meta.v1.EventsWait
-	18,  // 57: cairn.meta.v1.GarbageRow.chunks:type_name -> cairn.meta.v1.ChunkRef
-	64,  // 58: cairn.meta.v1.RangeDescriptor.start:type_name -> cairn.meta.v1.PosPB
-	64,  // 59: cairn.meta.v1.RangeDescriptor.end:type_name -> cairn.meta.v1.PosPB
-	63,  // 60: cairn.meta.v1.RangeDescriptor.frozen:type_name -> cairn.meta.v1.Frozen
-	65,  // 61: cairn.meta.v1.Frozen.clock:type_name -> cairn.meta.v1.GroupClock
-	81,  // 62: cairn.meta.v1.EventRow.requester:type_name -> cairn.meta.v1.Requester
-	68,  // 63: cairn.meta.v1.EventRow.replication:type_name -> cairn.meta.v1.ReplicationEvent
-	27,  // 64: cairn.meta.v1.EventRow.attributes:type_name -> cairn.meta.v1.Attributes
-	70,  // 65: cairn.meta.v1.QueueRow.walk:type_name -> cairn.meta.v1.ReplicationWalk
-	72,  // 66: cairn.meta.v1.ReplicationWalk.after:type_name -> cairn.meta.v1.VersionPos
-	72,  // 67: cairn.meta.v1.VersionsQuery.after:type_name -> cairn.meta.v1.VersionPos
-	72,  // 68: cairn.meta.v1.VersionsQuery.through:type_name -> cairn.meta.v1.VersionPos
-	75,  // 69: cairn.meta.v1.VersionsPage.rows:type_name -> cairn.meta.v1.KeyedRow
-	30,  // 70: cairn.meta.v1.KeyedRow.row:type_name -> cairn.meta.v1.ObjectRow
-	78,  // 71: cairn.meta.v1.QueuesPage.queues:type_name -> cairn.meta.v1.QueueState
-	69,  // 72: cairn.meta.v1.QueueState.row:type_name -> cairn.meta.v1.QueueRow
-	71,  // 73: cairn.meta.v1.QueueState.failed:type_name -> cairn.meta.v1.QueueEntry
-	69,  // 74: cairn.meta.v1.EntriesPage.queue:type_name -> cairn.meta.v1.QueueRow
-	71,  // 75: cairn.meta.v1.EntriesPage.entries:type_name -> cairn.meta.v1.QueueEntry
-	57,  // 76: cairn.meta.v1.EventLogRow.waits:type_name -> cairn.meta.v1.EventsWait
-	86,  // 77: cairn.meta.v1.MergedOutboxes.ranges:type_name -> cairn.meta.v1.MergedOutbox
-	67,  // 78: cairn.meta.v1.DeadEventRow.event:type_name -> cairn.meta.v1.EventRow
-	151, // 79: cairn.meta.v1.Conditions.if_unchanged:type_name -> cairn.meta.v1.VersionState
-	81,  // 80: cairn.meta.v1.RangeCommand.requester:type_name -> cairn.meta.v1.Requester
-	91,  // 81: cairn.meta.v1.RangeCommand.put_bucket:type_name -> cairn.meta.v1.PutBucketOp
-	92,  // 82: cairn.meta.v1.RangeCommand.fence_bucket:type_name -> cairn.meta.v1.FenceBucketOp
-	93,  // 83: cairn.meta.v1.RangeCommand.drop_bucket:type_name -> cairn.meta.v1.DropBucketOp
-	104, // 84: cairn.meta.v1.RangeCommand.put_object:type_name -> cairn.meta.v1.PutObjectOp
-	105, // 85: cairn.meta.v1.RangeCommand.delete_objects:type_name -> cairn.meta.v1.DeleteObjectsOp
-	107, // 86: cairn.meta.v1.RangeCommand.create_upload:type_name -> cairn.meta.v1.CreateUploadOp
-	108, // 87: cairn.meta.v1.RangeCommand.put_part:type_name -> cairn.meta.v1.PutPartOp
-	109, // 88: cairn.meta.v1.RangeCommand.complete_upload:type_name -> cairn.meta.v1.CompleteUploadOp
-	110, // 89: cairn.meta.v1.RangeCommand.abort_upload:type_name -> cairn.meta.v1.AbortUploadOp
-	114, // 90: cairn.meta.v1.RangeCommand.rewrite_data:type_name -> cairn.meta.v1.RewriteDataOp
-	111, // 91: cairn.meta.v1.RangeCommand.update_version:type_name -> cairn.meta.v1.UpdateVersionOp
-	118, // 92: cairn.meta.v1.RangeCommand.expire:type_name -> cairn.meta.v1.ExpireOp
-	116, // 93: cairn.meta.v1.RangeCommand.touch:type_name -> cairn.meta.v1.TouchOp
-	121, // 94: cairn.meta.v1.RangeCommand.drop_garbage:type_name -> cairn.meta.v1.DropGarbageOp
-	123, // 95: cairn.meta.v1.RangeCommand.expand_doomed:type_name -> cairn.meta.v1.ExpandDoomedOp
-	125, // 96: cairn.meta.v1.RangeCommand.sweep:type_name -> cairn.meta.v1.SweepOp
-	126, // 97: cairn.meta.v1.RangeCommand.drop_repair:type_name -> cairn.meta.v1.DropRepairOp
-	128, // 98: cairn.meta.v1.RangeCommand.tick:type_name -> cairn.meta.v1.TickOp
-	94,  // 99: cairn.meta.v1.RangeCommand.split:type_name -> cairn.meta.v1.SplitOp
-	101, // 100: cairn.meta.v1.RangeCommand.check_bounds:type_name -> cairn.meta.v1.CheckBoundsOp
-	102, // 101: cairn.meta.v1.RangeCommand.judge_bounds:type_name -> cairn.meta.v1.JudgeBoundsOp
-	129, // 102: cairn.meta.v1.RangeCommand.ack_events:type_name -> cairn.meta.v1.AckEventsOp
-	131, // 103: cairn.meta.v1.RangeCommand.hold_events:type_name -> cairn.meta.v1.HoldEventsOp
-	132, // 104: cairn.meta.v1.RangeCommand.trim_events:type_name -> cairn.meta.v1.TrimEventsOp
-	133, // 105: cairn.meta.v1.RangeCommand.fire_timers:type_name -> cairn.meta.v1.FireTimersOp
-	135, // 106: cairn.meta.v1.RangeCommand.drop_dead_events:type_name -> cairn.meta.v1.DropDeadEventsOp
-	136, // 107: cairn.meta.v1.RangeCommand.events_ready:type_name -> cairn.meta.v1.EventsReadyOp
-	137, // 108: cairn.meta.v1.RangeCommand.recovered:type_name -> cairn.meta.v1.RecoveredOp
-	138, // 109: cairn.meta.v1.RangeCommand.put_replica:type_name -> cairn.meta.v1.PutReplicaOp
-	139, // 110: cairn.meta.v1.RangeCommand.settle_entries:type_name -> cairn.meta.v1.SettleEntriesOp
-	141, // 111: cairn.meta.v1.RangeCommand.walked:type_name -> cairn.meta.v1.WalkedOp
-	142, // 112: cairn.meta.v1.RangeCommand.resync:type_name -> cairn.meta.v1.ResyncOp
-	143, // 113: cairn.meta.v1.RangeCommand.import:type_name -> cairn.meta.v1.ImportOp
-	146, // 114: cairn.meta.v1.RangeCommand.amend_import:type_name -> cairn.meta.v1.AmendImportOp
-	47,  // 115: cairn.meta.v1.RangeCommand.order_by_date:type_name -> cairn.meta.v1.OrderByDateOp
-	95,  // 116: cairn.meta.v1.RangeCommand.freeze:type_name -> cairn.meta.v1.FreezeOp
-	96,  // 117: cairn.meta.v1.RangeCommand.merge:type_name -> cairn.meta.v1.MergeOp
-	97,  // 118: cairn.meta.v1.RangeCommand.settle_merge:type_name -> cairn.meta.v1.SettleMergeOp
-	98,  // 119: cairn.meta.v1.RangeCommand.thaw:type_name -> cairn.meta.v1.ThawOp
-	149, // 120: cairn.meta.v1.RangeCommand.restore_keys:type_name -> cairn.meta.v1.RestoreKeysOp
-	152, // 121: cairn.meta.v1.RangeCommand.free_history:type_name -> cairn.meta.v1.FreeHistoryOp
-	55,  // 122: cairn.meta.v1.PutBucketOp.row:type_name -> cairn.meta.v1.BucketRow
-	64,  // 123: cairn.meta.v1.SplitOp.at:type_name -> cairn.meta.v1.PosPB
-	99,  // 124: cairn.meta.v1.SplitOp.replicas:type_name -> cairn.meta.v1.ChildReplica
-	55,  // 125: cairn.meta.v1.MergeOp.bucket:type_name -> cairn.meta.v1.BucketRow
-	78,  // 126: cairn.meta.v1.MergeOp.queues:type_name -> cairn.meta.v1.QueueState
-	64,  // 127: cairn.meta.v1.ChildRow.start:type_name -> cairn.meta.v1.PosPB
-	64,  // 128: cairn.meta.v1.ChildRow.end:type_name -> cairn.meta.v1.PosPB
-	99,  // 129: cairn.meta.v1.ChildRow.replicas:type_name -> cairn.meta.v1.ChildReplica
-	102, // 130: cairn.meta.v1.CheckRow.found:type_name -> cairn.meta.v1.JudgeBoundsOp
-	30,  // 131: cairn.meta.v1.PutObjectOp.row:type_name -> cairn.meta.v1.ObjectRow
-	89,  // 132: cairn.meta.v1.PutObjectOp.conditions:type_name -> cairn.meta.v1.Conditions
-	106, // 133: cairn.meta.v1.DeleteObjectsOp.entries:type_name -> cairn.meta.v1.DeleteEntry
-	89,  // 134: cairn.meta.v1.DeleteEntry.conditions:type_name -> cairn.meta.v1.Conditions
-	50,  // 135: cairn.meta.v1.CreateUploadOp.row:type_name -> cairn.meta.v1.UploadRow
-	51,  // 136: cairn.meta.v1.PutPartOp.row:type_name -> cairn.meta.v1.PartRow
-	52,  // 137: cairn.meta.v1.CompleteUploadOp.parts:type_name -> cairn.meta.v1.ManifestPart
-	24,  // 138: cairn.meta.v1.CompleteUploadOp.checksums:type_name -> cairn.meta.v1.Checksum
-	89,  // 139: cairn.meta.v1.CompleteUploadOp.conditions:type_name -> cairn.meta.v1.Conditions
-	30,  // 140: cairn.meta.v1.CompleteUploadOp.replica:type_name -> cairn.meta.v1.ObjectRow
-	46,  // 141: cairn.meta.v1.CompleteUploadOp.replica_rights:type_name -> cairn.meta.v1.ReplicaRights
-	146, // 142: cairn.meta.v1.CompleteUploadOp.imported:type_name -> cairn.meta.v1.AmendImportOp
-	26,  // 143: cairn.meta.v1.UpdateVersionOp.tags:type_name -> cairn.meta.v1.Tags
-	113, // 144: cairn.meta.v1.UpdateVersionOp.retention:type_name -> cairn.meta.v1.Retention
-	49,  // 145: cairn.meta.v1.UpdateVersionOp.restore:type_name -> cairn.meta.v1.Restore
-	112, // 146: cairn.meta.v1.UpdateVersionOp.acl:type_name -> cairn.meta.v1.SetACL
-	28,  // 147: cairn.meta.v1.SetACL.acl:type_name -> cairn.meta.v1.ACL
-	19,  // 148: cairn.meta.v1.RewriteDataOp.data:type_name -> cairn.meta.v1.Data
-	18,  // 149: cairn.meta.v1.RewriteDataOp.release:type_name -> cairn.meta.v1.ChunkRef
-	115, // 150: cairn.meta.v1.RewriteDataOp.tier:type_name -> cairn.meta.v1.ChangeTier
-	22,  // 151: cairn.meta.v1.RewriteDataOp.encryption:type_name -> cairn.meta.v1.Encryption
-	120, // 152: cairn.meta.v1.RewriteDataOp.judged:type_name -> cairn.meta.v1.Judged
-	13,  // 153: cairn.meta.v1.ChangeTier.to:type_name -> cairn.meta.v1.Tiering.Tier
-	117, // 154: cairn.meta.v1.TouchOp.entries:type_name -> cairn.meta.v1.TouchEntry
-	119, // 155: cairn.meta.v1.ExpireOp.entries:type_name -> cairn.meta.v1.ExpireEntry
-	14,  // 156: cairn.meta.v1.ExpireEntry.what:type_name -> cairn.meta.v1.ExpireEntry.What
-	120, // 157: cairn.meta.v1.ExpireEntry.judged:type_name -> cairn.meta.v1.Judged
-	122, // 158: cairn.meta.v1.DropGarbageOp.ids:type_name -> cairn.meta.v1.GarbageID
-	124, // 159: cairn.meta.v1.ExpandDoomedOp.only:type_name -> cairn.meta.v1.DoomedID
-	127, // 160: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
-	130, // 161: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
-	134, // 162: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
-	49,  // 163: cairn.meta.v1.FireTimersOp.found:type_name -> cairn.meta.v1.Restore
-	57,  // 164: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
-	30,  // 165: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
-	46,  // 166: cairn.meta.v1.PutReplicaOp.rights:type_name -> cairn.meta.v1.ReplicaRights
-	140, // 167: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
-	72,  // 168: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
-	72,  // 169: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
-	72,  // 170: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
-	144, // 171: cairn.meta.v1.ImportOp.keys:type_name -> cairn.meta.v1.ImportKey
-	145, // 172: cairn.meta.v1.ImportKey.entries:type_name -> cairn.meta.v1.ImportEntry
-	30,  // 173: cairn.meta.v1.ImportEntry.row:type_name -> cairn.meta.v1.ObjectRow
-	15,  // 174: cairn.meta.v1.ImportEntry.writer:type_name -> cairn.meta.v1.ImportEntry.Writer
-	27,  // 175: cairn.meta.v1.AmendImportOp.describe:type_name -> cairn.meta.v1.Attributes
-	30,  // 176: cairn.meta.v1.AmendImportOp.fill:type_name -> cairn.meta.v1.ObjectRow
-	147, // 177: cairn.meta.v1.AmendImportOp.write_back:type_name -> cairn.meta.v1.WriteBackStep
-	40,  // 178: cairn.meta.v1.AmendImportOp.failure:type_name -> cairn.meta.v1.CopyFailure
-	148, // 179: cairn.meta.v1.WriteBackStep.copy:type_name -> cairn.meta.v1.WriteBackCopy
-	150, // 180: cairn.meta.v1.RestoreKeysOp.entries:type_name -> cairn.meta.v1.RestoreEntry
-	151, // 181: cairn.meta.v1.RestoreEntry.if_unchanged:type_name -> cairn.meta.v1.VersionState
-	72,  // 182: cairn.meta.v1.FreeHistoryOp.versions:type_name -> cairn.meta.v1.VersionPos
-	24,  // 183: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
-	153, // 184: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
-	157, // 185: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
-	57,  // 186: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
-	4,   // 187: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
-	5,   // 188: cairn.meta.v1.RangeResult.imported:type_name -> cairn.meta.v1.ImportOutcome
-	55,  // 189: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
-	155, // 190: cairn.meta.v1.SysDrive.hardware:type_name -> cairn.meta.v1.SysHardware
-	64,  // 191: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
-	64,  // 192: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
-	158, // 193: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
-	160, // 194: cairn.meta.v1.SysNode.excluded_for:type_name -> cairn.meta.v1.SysLinkFault
-	184, // 195: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
-	159, // 196: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
-	154, // 197: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
-	156, // 198: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
-	157, // 199: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
-	162, // 200: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
-	6,   // 201: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
-	3,   // 202: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
-	183, // 203: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
-	25,  // 204: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
-	182, // 205: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
-	174, // 206: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
-	173, // 207: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
-	180, // 208: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
-	170, // 209: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
-	28,  // 210: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
-	57,  // 211: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
-	165, // 212: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	167, // 213: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
-	43,  // 214: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
-	34,  // 215: cairn.meta.v1.SysBucket.history:type_name -> cairn.meta.v1.BucketHistory
-	168, // 216: cairn.meta.v1.SysBucket.former_homes:type_name -> cairn.meta.v1.FormerHome
-	166, // 217: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
-	176, // 218: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	57,  // 219: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
-	25,  // 220: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
-	172, // 221: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
-	7,   // 222: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
-	176, // 223: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	175, // 224: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
-	176, // 225: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	177, // 226: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	177, // 227: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	178, // 228: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
-	179, // 229: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
-	25,  // 230: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
-	181, // 231: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
-	16,  // 232: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
-	185, // 233: cairn.meta.v1.SysStore.protection:type_name -> cairn.meta.v1.SysLevel
-	186, // 234: cairn.meta.v1.SysLevel.layout:type_name -> cairn.meta.v1.SysLayout
-	187, // 235: cairn.meta.v1.SysLayout.hosts:type_name -> cairn.meta.v1.SysShared
-	187, // 236: cairn.meta.v1.SysLayout.disks:type_name -> cairn.meta.v1.SysShared
-	190, // 237: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
-	191, // 238: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
-	192, // 239: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
-	193, // 240: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
-	209, // 241: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
-	210, // 242: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
-	212, // 243: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
-	213, // 244: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
-	214, // 245: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
-	215, // 246: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
-	216, // 247: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
-	225, // 248: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
-	226, // 249: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
-	248, // 250: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
-	249, // 251: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
-	227, // 252: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
-	228, // 253: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
-	229, // 254: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
-	231, // 255: cairn.meta.v1.SysCommand.exclude_nodes:type_name -> cairn.meta.v1.ExcludeNodesOp
-	233, // 256: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
-	234, // 257: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
-	235, // 258: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
-	236, // 259: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
-	237, // 260: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
-	241, // 261: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
-	242, // 262: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
-	243, // 263: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
-	244, // 264: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
-	194, // 265: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
-	196, // 266: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
-	197, // 267: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
-	198, // 268: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
-	199, // 269: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
-	201, // 270: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
-	202, // 271: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
-	203, // 272: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
-	208, // 273: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
-	247, // 274: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
-	245, // 275: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
-	238, // 276: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
-	239, // 277: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
-	240, // 278: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
-	207, // 279: cairn.meta.v1.SysCommand.set_protection:type_name -> cairn.meta.v1.SetProtectionOp
-	204, // 280: cairn.meta.v1.SysCommand.set_zone:type_name -> cairn.meta.v1.SetZoneOp
-	195, // 281: cairn.meta.v1.SysCommand.readmit_image:type_name -> cairn.meta.v1.ReadmitImageOp
-	205, // 282: cairn.meta.v1.SysCommand.set_hardware:type_name -> cairn.meta.v1.SetHardwareOp
-	154, // 283: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
-	156, // 284: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
-	157, // 285: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
-	159, // 286: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
-	185, // 287: cairn.meta.v1.InitStoreOp.protection:type_name -> cairn.meta.v1.SysLevel
-	154, // 288: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
-	154, // 289: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
-	200, // 290: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	159, // 291: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	171, // 292: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
-	162, // 293: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
-	171, // 294: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
-	155, // 295: cairn.meta.v1.SetHardwareOp.hardware:type_name -> cairn.meta.v1.SysHardware
-	206, // 296: cairn.meta.v1.SetHardwareOp.drives:type_name -> cairn.meta.v1.DriveDisks
-	185, // 297: cairn.meta.v1.SetProtectionOp.protection:type_name -> cairn.meta.v1.SysLevel
-	185, // 298: cairn.meta.v1.SetProtectionOp.if_protection:type_name -> cairn.meta.v1.SysLevel
-	156, // 299: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	156, // 300: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
-	211, // 301: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
-	157, // 302: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
-	164, // 303: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
-	6,   // 304: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
-	6,   // 305: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
-	57,  // 306: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
-	3,   // 307: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
-	183, // 308: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
-	26,  // 309: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
-	223, // 310: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
-	224, // 311: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
-	222, // 312: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
-	221, // 313: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
-	220, // 314: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
-	219, // 315: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
-	112, // 316: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
-	218, // 317: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
-	165, // 318: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	167, // 319: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
-	217, // 320: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
-	34,  // 321: cairn.meta.v1.SetBucketConfigOp.history:type_name -> cairn.meta.v1.BucketHistory
-	43,  // 322: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
-	25,  // 323: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
-	180, // 324: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
-	173, // 325: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
-	174, // 326: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
-	182, // 327: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
-	159, // 328: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	230, // 329: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
-	232, // 330: cairn.meta.v1.ExcludeNodesOp.nodes:type_name -> cairn.meta.v1.ExcludedNode
-	160, // 331: cairn.meta.v1.ExcludedNode.faults:type_name -> cairn.meta.v1.SysLinkFault
-	158, // 332: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
-	200, // 333: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	156, // 334: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	171, // 335: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
-	246, // 336: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
-	17,  // 337: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
-	157, // 338: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
-	164, // 339: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
-	340, // [340:340] is the sub-list for method output_type
-	340, // [340:340] is the sub-list for method input_type
-	340, // [340:340] is the sub-list for extension type_name
-	340, // [340:340] is the sub-list for extension extendee
-	0,   // [0:340] is the sub-list for field type_name
+	57,  // 50: cairn.meta.v1.BucketRow.events:type_name -> cairn.meta.v1.BucketEvents
+	166, // 51: cairn.meta.v1.BucketRow.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	168, // 52: cairn.meta.v1.BucketRow.home:type_name -> cairn.meta.v1.BucketHome
+	44,  // 53: cairn.meta.v1.BucketRow.import:type_name -> cairn.meta.v1.BucketImport
+	35,  // 54: cairn.meta.v1.BucketRow.history:type_name -> cairn.meta.v1.BucketHistory
+	181, // 55: cairn.meta.v1.BucketEvents.config:type_name -> cairn.meta.v1.NotificationConfig
+	58,  // 56: cairn.meta.v1.BucketEvents.after:type_name -> cairn.meta.v1.EventsWait
+	19,  // 57: cairn.meta.v1.GarbageRow.chunks:type_name -> cairn.meta.v1.ChunkRef
+	65,  // 58: cairn.meta.v1.RangeDescriptor.start:type_name -> cairn.meta.v1.PosPB
+	65,  // 59: cairn.meta.v1.RangeDescriptor.end:type_name -> cairn.meta.v1.PosPB
+	64,  // 60: cairn.meta.v1.RangeDescriptor.frozen:type_name -> cairn.meta.v1.Frozen
+	66,  // 61: cairn.meta.v1.Frozen.clock:type_name -> cairn.meta.v1.GroupClock
+	82,  // 62: cairn.meta.v1.EventRow.requester:type_name -> cairn.meta.v1.Requester
+	69,  // 63: cairn.meta.v1.EventRow.replication:type_name -> cairn.meta.v1.ReplicationEvent
+	28,  // 64: cairn.meta.v1.EventRow.attributes:type_name -> cairn.meta.v1.Attributes
+	71,  // 65: cairn.meta.v1.QueueRow.walk:type_name -> cairn.meta.v1.ReplicationWalk
+	14,  // 66: cairn.meta.v1.QueueRow.older:type_name -> cairn.meta.v1.QueueRow.Older
+	73,  // 67: cairn.meta.v1.ReplicationWalk.after:type_name -> cairn.meta.v1.VersionPos
+	73,  // 68: cairn.meta.v1.VersionsQuery.after:type_name -> cairn.meta.v1.VersionPos
+	73,  // 69: cairn.meta.v1.VersionsQuery.through:type_name -> cairn.meta.v1.VersionPos
+	76,  // 70: cairn.meta.v1.VersionsPage.rows:type_name -> cairn.meta.v1.KeyedRow
+	31,  // 71: cairn.meta.v1.KeyedRow.row:type_name -> cairn.meta.v1.ObjectRow
+	79,  // 72: cairn.meta.v1.QueuesPage.queues:type_name -> cairn.meta.v1.QueueState
+	70,  // 73: cairn.meta.v1.QueueState.row:type_name -> cairn.meta.v1.QueueRow
+	72,  // 74: cairn.meta.v1.QueueState.failed:type_name -> cairn.meta.v1.QueueEntry
+	70,  // 75: cairn.meta.v1.EntriesPage.queue:type_name -> cairn.meta.v1.QueueRow
+	72,  // 76: cairn.meta.v1.EntriesPage.entries:type_name -> cairn.meta.v1.QueueEntry
+	58,  // 77: cairn.meta.v1.EventLogRow.waits:type_name -> cairn.meta.v1.EventsWait
+	87,  // 78: cairn.meta.v1.MergedOutboxes.ranges:type_name -> cairn.meta.v1.MergedOutbox
+	68,  // 79: cairn.meta.v1.DeadEventRow.event:type_name -> cairn.meta.v1.EventRow
+	152, // 80: cairn.meta.v1.Conditions.if_unchanged:type_name -> cairn.meta.v1.VersionState
+	82,  // 81: cairn.meta.v1.RangeCommand.requester:type_name -> cairn.meta.v1.Requester
+	92,  // 82: cairn.meta.v1.RangeCommand.put_bucket:type_name -> cairn.meta.v1.PutBucketOp
+	93,  // 83: cairn.meta.v1.RangeCommand.fence_bucket:type_name -> cairn.meta.v1.FenceBucketOp
+	94,  // 84: cairn.meta.v1.RangeCommand.drop_bucket:type_name -> cairn.meta.v1.DropBucketOp
+	105, // 85: cairn.meta.v1.RangeCommand.put_object:type_name -> cairn.meta.v1.PutObjectOp
+	106, // 86: cairn.meta.v1.RangeCommand.delete_objects:type_name -> cairn.meta.v1.DeleteObjectsOp
+	108, // 87: cairn.meta.v1.RangeCommand.create_upload:type_name -> cairn.meta.v1.CreateUploadOp
+	109, // 88: cairn.meta.v1.RangeCommand.put_part:type_name -> cairn.meta.v1.PutPartOp
+	110, // 89: cairn.meta.v1.RangeCommand.complete_upload:type_name -> cairn.meta.v1.CompleteUploadOp
+	111, // 90: cairn.meta.v1.RangeCommand.abort_upload:type_name -> cairn.meta.v1.AbortUploadOp
+	115, // 91: cairn.meta.v1.RangeCommand.rewrite_data:type_name -> cairn.meta.v1.RewriteDataOp
+	112, // 92: cairn.meta.v1.RangeCommand.update_version:type_name -> cairn.meta.v1.UpdateVersionOp
+	119, // 93: cairn.meta.v1.RangeCommand.expire:type_name -> cairn.meta.v1.ExpireOp
+	117, // 94: cairn.meta.v1.RangeCommand.touch:type_name -> cairn.meta.v1.TouchOp
+	122, // 95: cairn.meta.v1.RangeCommand.drop_garbage:type_name -> cairn.meta.v1.DropGarbageOp
+	124, // 96: cairn.meta.v1.RangeCommand.expand_doomed:type_name -> cairn.meta.v1.ExpandDoomedOp
+	126, // 97: cairn.meta.v1.RangeCommand.sweep:type_name -> cairn.meta.v1.SweepOp
+	127, // 98: cairn.meta.v1.RangeCommand.drop_repair:type_name -> cairn.meta.v1.DropRepairOp
+	129, // 99: cairn.meta.v1.RangeCommand.tick:type_name -> cairn.meta.v1.TickOp
+	95,  // 100: cairn.meta.v1.RangeCommand.split:type_name -> cairn.meta.v1.SplitOp
+	102, // 101: cairn.meta.v1.RangeCommand.check_bounds:type_name -> cairn.meta.v1.CheckBoundsOp
+	103, // 102: cairn.meta.v1.RangeCommand.judge_bounds:type_name -> cairn.meta.v1.JudgeBoundsOp
+	130, // 103: cairn.meta.v1.RangeCommand.ack_events:type_name -> cairn.meta.v1.AckEventsOp
+	132, // 104: cairn.meta.v1.RangeCommand.hold_events:type_name -> cairn.meta.v1.HoldEventsOp
+	133, // 105: cairn.meta.v1.RangeCommand.trim_events:type_name -> cairn.meta.v1.TrimEventsOp
+	134, // 106: cairn.meta.v1.RangeCommand.fire_timers:type_name -> cairn.meta.v1.FireTimersOp
+	136, // 107: cairn.meta.v1.RangeCommand.drop_dead_events:type_name -> cairn.meta.v1.DropDeadEventsOp
+	137, // 108: cairn.meta.v1.RangeCommand.events_ready:type_name -> cairn.meta.v1.EventsReadyOp
+	138, // 109: cairn.meta.v1.RangeCommand.recovered:type_name -> cairn.meta.v1.RecoveredOp
+	139, // 110: cairn.meta.v1.RangeCommand.put_replica:type_name -> cairn.meta.v1.PutReplicaOp
+	140, // 111: cairn.meta.v1.RangeCommand.settle_entries:type_name -> cairn.meta.v1.SettleEntriesOp
+	142, // 112: cairn.meta.v1.RangeCommand.walked:type_name -> cairn.meta.v1.WalkedOp
+	143, // 113: cairn.meta.v1.RangeCommand.resync:type_name -> cairn.meta.v1.ResyncOp
+	144, // 114: cairn.meta.v1.RangeCommand.import:type_name -> cairn.meta.v1.ImportOp
+	147, // 115: cairn.meta.v1.RangeCommand.amend_import:type_name -> cairn.meta.v1.AmendImportOp
+	48,  // 116: cairn.meta.v1.RangeCommand.order_by_date:type_name -> cairn.meta.v1.OrderByDateOp
+	96,  // 117: cairn.meta.v1.RangeCommand.freeze:type_name -> cairn.meta.v1.FreezeOp
+	97,  // 118: cairn.meta.v1.RangeCommand.merge:type_name -> cairn.meta.v1.MergeOp
+	98,  // 119: cairn.meta.v1.RangeCommand.settle_merge:type_name -> cairn.meta.v1.SettleMergeOp
+	99,  // 120: cairn.meta.v1.RangeCommand.thaw:type_name -> cairn.meta.v1.ThawOp
+	150, // 121: cairn.meta.v1.RangeCommand.restore_keys:type_name -> cairn.meta.v1.RestoreKeysOp
+	153, // 122: cairn.meta.v1.RangeCommand.free_history:type_name -> cairn.meta.v1.FreeHistoryOp
+	56,  // 123: cairn.meta.v1.PutBucketOp.row:type_name -> cairn.meta.v1.BucketRow
+	65,  // 124: cairn.meta.v1.SplitOp.at:type_name -> cairn.meta.v1.PosPB
+	100, // 125: cairn.meta.v1.SplitOp.replicas:type_name -> cairn.meta.v1.ChildReplica
+	56,  // 126: cairn.meta.v1.MergeOp.bucket:type_name -> cairn.meta.v1.BucketRow
+	79,  // 127: cairn.meta.v1.MergeOp.queues:type_name -> cairn.meta.v1.QueueState
+	65,  // 128: cairn.meta.v1.ChildRow.start:type_name -> cairn.meta.v1.PosPB
+	65,  // 129: cairn.meta.v1.ChildRow.end:type_name -> cairn.meta.v1.PosPB
+	100, // 130: cairn.meta.v1.ChildRow.replicas:type_name -> cairn.meta.v1.ChildReplica
+	103, // 131: cairn.meta.v1.CheckRow.found:type_name -> cairn.meta.v1.JudgeBoundsOp
+	31,  // 132: cairn.meta.v1.PutObjectOp.row:type_name -> cairn.meta.v1.ObjectRow
+	90,  // 133: cairn.meta.v1.PutObjectOp.conditions:type_name -> cairn.meta.v1.Conditions
+	107, // 134: cairn.meta.v1.DeleteObjectsOp.entries:type_name -> cairn.meta.v1.DeleteEntry
+	90,  // 135: cairn.meta.v1.DeleteEntry.conditions:type_name -> cairn.meta.v1.Conditions
+	51,  // 136: cairn.meta.v1.CreateUploadOp.row:type_name -> cairn.meta.v1.UploadRow
+	52,  // 137: cairn.meta.v1.PutPartOp.row:type_name -> cairn.meta.v1.PartRow
+	53,  // 138: cairn.meta.v1.CompleteUploadOp.parts:type_name -> cairn.meta.v1.ManifestPart
+	25,  // 139: cairn.meta.v1.CompleteUploadOp.checksums:type_name -> cairn.meta.v1.Checksum
+	90,  // 140: cairn.meta.v1.CompleteUploadOp.conditions:type_name -> cairn.meta.v1.Conditions
+	31,  // 141: cairn.meta.v1.CompleteUploadOp.replica:type_name -> cairn.meta.v1.ObjectRow
+	47,  // 142: cairn.meta.v1.CompleteUploadOp.replica_rights:type_name -> cairn.meta.v1.ReplicaRights
+	147, // 143: cairn.meta.v1.CompleteUploadOp.imported:type_name -> cairn.meta.v1.AmendImportOp
+	27,  // 144: cairn.meta.v1.UpdateVersionOp.tags:type_name -> cairn.meta.v1.Tags
+	114, // 145: cairn.meta.v1.UpdateVersionOp.retention:type_name -> cairn.meta.v1.Retention
+	50,  // 146: cairn.meta.v1.UpdateVersionOp.restore:type_name -> cairn.meta.v1.Restore
+	113, // 147: cairn.meta.v1.UpdateVersionOp.acl:type_name -> cairn.meta.v1.SetACL
+	29,  // 148: cairn.meta.v1.SetACL.acl:type_name -> cairn.meta.v1.ACL
+	20,  // 149: cairn.meta.v1.RewriteDataOp.data:type_name -> cairn.meta.v1.Data
+	19,  // 150: cairn.meta.v1.RewriteDataOp.release:type_name -> cairn.meta.v1.ChunkRef
+	116, // 151: cairn.meta.v1.RewriteDataOp.tier:type_name -> cairn.meta.v1.ChangeTier
+	23,  // 152: cairn.meta.v1.RewriteDataOp.encryption:type_name -> cairn.meta.v1.Encryption
+	121, // 153: cairn.meta.v1.RewriteDataOp.judged:type_name -> cairn.meta.v1.Judged
+	13,  // 154: cairn.meta.v1.ChangeTier.to:type_name -> cairn.meta.v1.Tiering.Tier
+	118, // 155: cairn.meta.v1.TouchOp.entries:type_name -> cairn.meta.v1.TouchEntry
+	120, // 156: cairn.meta.v1.ExpireOp.entries:type_name -> cairn.meta.v1.ExpireEntry
+	15,  // 157: cairn.meta.v1.ExpireEntry.what:type_name -> cairn.meta.v1.ExpireEntry.What
+	121, // 158: cairn.meta.v1.ExpireEntry.judged:type_name -> cairn.meta.v1.Judged
+	123, // 159: cairn.meta.v1.DropGarbageOp.ids:type_name -> cairn.meta.v1.GarbageID
+	125, // 160: cairn.meta.v1.ExpandDoomedOp.only:type_name -> cairn.meta.v1.DoomedID
+	128, // 161: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
+	131, // 162: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
+	135, // 163: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
+	50,  // 164: cairn.meta.v1.FireTimersOp.found:type_name -> cairn.meta.v1.Restore
+	58,  // 165: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
+	31,  // 166: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
+	47,  // 167: cairn.meta.v1.PutReplicaOp.rights:type_name -> cairn.meta.v1.ReplicaRights
+	141, // 168: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
+	73,  // 169: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
+	73,  // 170: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
+	73,  // 171: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
+	145, // 172: cairn.meta.v1.ImportOp.keys:type_name -> cairn.meta.v1.ImportKey
+	146, // 173: cairn.meta.v1.ImportKey.entries:type_name -> cairn.meta.v1.ImportEntry
+	31,  // 174: cairn.meta.v1.ImportEntry.row:type_name -> cairn.meta.v1.ObjectRow
+	16,  // 175: cairn.meta.v1.ImportEntry.writer:type_name -> cairn.meta.v1.ImportEntry.Writer
+	28,  // 176: cairn.meta.v1.AmendImportOp.describe:type_name -> cairn.meta.v1.Attributes
+	31,  // 177: cairn.meta.v1.AmendImportOp.fill:type_name -> cairn.meta.v1.ObjectRow
+	148, // 178: cairn.meta.v1.AmendImportOp.write_back:type_name -> cairn.meta.v1.WriteBackStep
+	41,  // 179: cairn.meta.v1.AmendImportOp.failure:type_name -> cairn.meta.v1.CopyFailure
+	149, // 180: cairn.meta.v1.WriteBackStep.copy:type_name -> cairn.meta.v1.WriteBackCopy
+	151, // 181: cairn.meta.v1.RestoreKeysOp.entries:type_name -> cairn.meta.v1.RestoreEntry
+	152, // 182: cairn.meta.v1.RestoreEntry.if_unchanged:type_name -> cairn.meta.v1.VersionState
+	73,  // 183: cairn.meta.v1.FreeHistoryOp.versions:type_name -> cairn.meta.v1.VersionPos
+	25,  // 184: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
+	154, // 185: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
+	158, // 186: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
+	58,  // 187: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
+	4,   // 188: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
+	5,   // 189: cairn.meta.v1.RangeResult.imported:type_name -> cairn.meta.v1.ImportOutcome
+	56,  // 190: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
+	156, // 191: cairn.meta.v1.SysDrive.hardware:type_name -> cairn.meta.v1.SysHardware
+	65,  // 192: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
+	65,  // 193: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
+	159, // 194: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
+	161, // 195: cairn.meta.v1.SysNode.excluded_for:type_name -> cairn.meta.v1.SysLinkFault
+	185, // 196: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
+	160, // 197: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
+	155, // 198: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
+	157, // 199: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
+	158, // 200: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
+	163, // 201: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
+	6,   // 202: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
+	3,   // 203: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
+	184, // 204: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
+	26,  // 205: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
+	183, // 206: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
+	175, // 207: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
+	174, // 208: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
+	181, // 209: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
+	171, // 210: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
+	29,  // 211: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
+	58,  // 212: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
+	166, // 213: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	168, // 214: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
+	44,  // 215: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
+	35,  // 216: cairn.meta.v1.SysBucket.history:type_name -> cairn.meta.v1.BucketHistory
+	169, // 217: cairn.meta.v1.SysBucket.former_homes:type_name -> cairn.meta.v1.FormerHome
+	167, // 218: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
+	177, // 219: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	58,  // 220: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
+	26,  // 221: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
+	173, // 222: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
+	7,   // 223: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
+	177, // 224: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	176, // 225: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
+	177, // 226: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	178, // 227: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	178, // 228: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	179, // 229: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
+	180, // 230: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
+	26,  // 231: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
+	182, // 232: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
+	17,  // 233: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
+	186, // 234: cairn.meta.v1.SysStore.protection:type_name -> cairn.meta.v1.SysLevel
+	187, // 235: cairn.meta.v1.SysLevel.layout:type_name -> cairn.meta.v1.SysLayout
+	188, // 236: cairn.meta.v1.SysLayout.hosts:type_name -> cairn.meta.v1.SysShared
+	188, // 237: cairn.meta.v1.SysLayout.disks:type_name -> cairn.meta.v1.SysShared
+	191, // 238: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
+	192, // 239: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
+	193, // 240: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
+	194, // 241: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
+	210, // 242: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
+	211, // 243: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
+	213, // 244: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
+	214, // 245: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
+	215, // 246: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
+	216, // 247: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
+	217, // 248: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
+	226, // 249: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
+	227, // 250: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
+	249, // 251: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
+	250, // 252: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
+	228, // 253: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
+	229, // 254: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
+	230, // 255: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
+	232, // 256: cairn.meta.v1.SysCommand.exclude_nodes:type_name -> cairn.meta.v1.ExcludeNodesOp
+	234, // 257: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
+	235, // 258: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
+	236, // 259: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
+	237, // 260: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
+	238, // 261: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
+	242, // 262: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
+	243, // 263: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
+	244, // 264: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
+	245, // 265: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
+	195, // 266: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
+	197, // 267: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
+	198, // 268: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
+	199, // 269: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
+	200, // 270: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
+	202, // 271: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
+	203, // 272: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
+	204, // 273: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
+	209, // 274: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
+	248, // 275: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
+	246, // 276: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
+	239, // 277: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
+	240, // 278: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
+	241, // 279: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
+	208, // 280: cairn.meta.v1.SysCommand.set_protection:type_name -> cairn.meta.v1.SetProtectionOp
+	205, // 281: cairn.meta.v1.SysCommand.set_zone:type_name -> cairn.meta.v1.SetZoneOp
+	196, // 282: cairn.meta.v1.SysCommand.readmit_image:type_name -> cairn.meta.v1.ReadmitImageOp
+	206, // 283: cairn.meta.v1.SysCommand.set_hardware:type_name -> cairn.meta.v1.SetHardwareOp
+	155, // 284: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
+	157, // 285: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
+	158, // 286: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
+	160, // 287: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
+	186, // 288: cairn.meta.v1.InitStoreOp.protection:type_name -> cairn.meta.v1.SysLevel
+	155, // 289: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
+	155, // 290: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
+	201, // 291: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	160, // 292: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	172, // 293: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
+	163, // 294: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
+	172, // 295: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
+	156, // 296: cairn.meta.v1.SetHardwareOp.hardware:type_name -> cairn.meta.v1.SysHardware
+	207, // 297: cairn.meta.v1.SetHardwareOp.drives:type_name -> cairn.meta.v1.DriveDisks
+	186, // 298: cairn.meta.v1.SetProtectionOp.protection:type_name -> cairn.meta.v1.SysLevel
+	186, // 299: cairn.meta.v1.SetProtectionOp.if_protection:type_name -> cairn.meta.v1.SysLevel
+	157, // 300: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	157, // 301: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
+	212, // 302: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
+	158, // 303: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
+	165, // 304: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
+	6,   // 305: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
+	6,   // 306: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
+	58,  // 307: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
+	3,   // 308: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
+	184, // 309: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
+	27,  // 310: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
+	224, // 311: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
+	225, // 312: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
+	223, // 313: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
+	222, // 314: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
+	221, // 315: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
+	220, // 316: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
+	113, // 317: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
+	219, // 318: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
+	166, // 319: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	168, // 320: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
+	218, // 321: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
+	35,  // 322: cairn.meta.v1.SetBucketConfigOp.history:type_name -> cairn.meta.v1.BucketHistory
+	44,  // 323: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
+	26,  // 324: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
+	181, // 325: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
+	174, // 326: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
+	175, // 327: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
+	183, // 328: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
+	160, // 329: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	231, // 330: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
+	233, // 331: cairn.meta.v1.ExcludeNodesOp.nodes:type_name -> cairn.meta.v1.ExcludedNode
+	161, // 332: cairn.meta.v1.ExcludedNode.faults:type_name -> cairn.meta.v1.SysLinkFault
+	159, // 333: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
+	201, // 334: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	157, // 335: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	172, // 336: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
+	247, // 337: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
+	18,  // 338: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
+	158, // 339: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
+	165, // 340: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
+	341, // [341:341] is the sub-list for method output_type
+	341, // [341:341] is the sub-list for method input_type
+	341, // [341:341] is the sub-list for extension type_name
+	341, // [341:341] is the sub-list for extension extendee
+	0,   // [0:341] is the sub-list for field type_name
 }
 
 func init() { file_proto_metapb_meta_proto_init() }
@@ -22823,7 +22902,7 @@ func file_proto_metapb_meta_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_metapb_meta_proto_rawDesc), len(file_proto_metapb_meta_proto_rawDesc)),
-			NumEnums:      18,
+			NumEnums:      19,
 			NumMessages:   233,
 			NumExtensions: 0,
 			NumServices:   0,

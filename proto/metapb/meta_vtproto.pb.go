@@ -1404,6 +1404,7 @@ func (m *QueueRow) CloneVT() *QueueRow {
 	r.Mark = m.Mark
 	r.Omitted = m.Omitted
 	r.OmittedKms = m.OmittedKms
+	r.Older = m.Older
 	if rhs := m.UnforwardedSites; rhs != nil {
 		tmpContainer := make([]uint32, len(rhs))
 		copy(tmpContainer, rhs)
@@ -3587,6 +3588,7 @@ func (m *WalkedOp) CloneVT() *WalkedOp {
 	r.To = m.To.CloneVT()
 	r.Examined = m.Examined
 	r.OmittedKms = m.OmittedKms
+	r.LacksOlder = m.LacksOlder
 	if rhs := m.Versions; rhs != nil {
 		tmpContainer := make([]*VersionPos, len(rhs))
 		for k, v := range rhs {
@@ -9032,6 +9034,9 @@ func (this *QueueRow) EqualVT(that *QueueRow) bool {
 			return false
 		}
 	}
+	if this.Older != that.Older {
+		return false
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -12656,6 +12661,9 @@ func (this *WalkedOp) EqualVT(that *WalkedOp) bool {
 		return false
 	}
 	if this.OmittedKms != that.OmittedKms {
+		return false
+	}
+	if this.LacksOlder != that.LacksOlder {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -22016,6 +22024,13 @@ func (m *QueueRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Older != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Older))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa8
+	}
 	if len(m.UnforwardedSites) > 0 {
 		var pksize2 int
 		for _, num := range m.UnforwardedSites {
@@ -27870,6 +27885,16 @@ func (m *WalkedOp) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.LacksOlder {
+		i--
+		if m.LacksOlder {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x48
 	}
 	if m.OmittedKms != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.OmittedKms))
@@ -38596,6 +38621,9 @@ func (m *QueueRow) SizeVT() (n int) {
 		}
 		n += 2 + protohelpers.SizeOfVarint(uint64(l)) + l
 	}
+	if m.Older != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.Older))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -41063,6 +41091,9 @@ func (m *WalkedOp) SizeVT() (n int) {
 	}
 	if m.OmittedKms != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.OmittedKms))
+	}
+	if m.LacksOlder {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -56016,6 +56047,25 @@ func (m *QueueRow) UnmarshalVT(dAtA []byte) error {
 			} else {
 				return fmt.Errorf("proto: wrong wireType = %d for field UnforwardedSites", wireType)
 			}
+		case 21:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Older", wireType)
+			}
+			m.Older = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Older |= QueueRow_Older(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -69249,6 +69299,26 @@ func (m *WalkedOp) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LacksOlder", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.LacksOlder = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -5,9 +5,9 @@ import (
 	"cairn/storage"
 )
 
-// Expiry is local. What a lifecycle rule adds or removes reaches only the other store of a mirrored pair, which has the
-// same rules. Ranges queue these changes like all others, and senders leave them out. So this holds in every format,
-// and also for changes that an earlier release has queued.
+// Expiry is local. What a lifecycle rule adds or removes reaches only the sites that can take over the bucket: the other
+// store of a mirrored pair, and those that share its home. Ranges queue these changes like all others, and senders leave
+// them out. So this holds in every format, and also for changes that an earlier release has queued.
 
 // IsExpiry reports whether a row is a delete marker that a lifecycle rule has added, or the tombstone of a version that
 // a rule has removed.
@@ -26,10 +26,13 @@ func isExpiryNumber(seq uint64, modifiedMS int64) bool {
 	return number >= storage.CounterLimit && storage.NumberMS(number) < modifiedMS-1
 }
 
-// SendingRule is RuleFor for senders and comparisons: only the rule of a mirror sends an expiry.
-func SendingRule(cfg *metapb.ReplicationConfig, destination string, key []byte, row *metapb.ObjectRow) *metapb.ReplicationRule {
+// SendingRule is RuleFor for senders and comparisons: an expiry goes only to a mirror, or to a site that shares the
+// bucket's home.
+func SendingRule(
+	cfg *metapb.ReplicationConfig, destination string, sharesHome bool, key []byte, row *metapb.ObjectRow,
+) *metapb.ReplicationRule {
 	rule := RuleFor(cfg, destination, key, row)
-	if rule.GetId() != MirrorRule && IsExpiry(row) {
+	if rule.GetId() != MirrorRule && !sharesHome && IsExpiry(row) {
 		return nil
 	}
 	return rule

@@ -67,6 +67,11 @@ func LacksKMSKey(cfg *metapb.ReplicationConfig, destination string, key []byte, 
 	return OmitsKMS(cfg, destination, key, row) && matchingRule(cfg, destination, key, row, false).KmsObjects == nil
 }
 
+// OverlooksExisting reports whether a rule leaves out existing objects without saying so. r may be nil.
+func OverlooksExisting(r *metapb.ReplicationRule) bool {
+	return r != nil && r.Existing == nil && !r.WriteBack
+}
+
 // matchingRule returns the rule with the highest priority among those whose filter matches, or nil.
 func matchingRule(cfg *metapb.ReplicationConfig, destination string, key []byte, row *metapb.ObjectRow, disabledToo bool) (best *metapb.ReplicationRule) {
 	site, bucket := Split(destination)

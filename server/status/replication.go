@@ -35,6 +35,9 @@ type Replication struct {
 	OmitsReplicas bool `json:"omits_replicas,omitempty"`
 	// OmitsExisting means that a rule does not send the versions from before it was enabled. There may be none.
 	OmitsExisting bool `json:"omits_existing,omitempty"`
+	// LacksExisting means that the destination lacks such versions, and a rule does not say that it leaves them out on purpose.
+	LacksExisting bool `json:"lacks_existing,omitempty"`
+	CurrentOnly   bool `json:"current_only,omitempty"`   // the site is of kind s3, so it gets no noncurrent versions
 	DisabledRules int  `json:"disabled_rules,omitempty"` // for this destination
 
 	Sent      uint64 `json:"sent"` // changes since the destination was added
@@ -74,8 +77,27 @@ func (r *Replication) Drained() bool {
 	return r.Pending == 0 && r.Failed == 0 && !r.Walking && !r.Importing
 }
 
-// LacksKMSText says what to do about LacksKMS.
-func (r *Replication) LacksKMSText() string {
+// CurrentOnlyText says what a site of kind s3 does not get.
+const CurrentOnlyText = "A site of kind s3 gets only the current version of each key. Noncurrent versions may exist only here."
+
+// LeftOut returns what to do about each kind of version that the rules leave out without saying so.
+func (r *Replication) LeftOut() (texts []string) {
+	if r.LacksKMS {
+		texts = append(texts, r.lacksKMSText())
+	}
+	if r.LacksExisting {
+		texts = append(texts, r.lacksExistingText())
+	}
+	return texts
+}
+
+func (r *Replication) lacksExistingText() string {
+	return fmt.Sprintf("existing versions of %[1]s do not reach %[2]s, because its rule has no ExistingObjectReplication. "+
+		"To send them, run 'cairn replication resync %[1]s'. "+
+		"To leave them out, set ExistingObjectReplication to Disabled with PutBucketReplication", r.Bucket, r.Destination())
+}
+
+func (r *Replication) lacksKMSText() string {
 	return fmt.Sprintf("versions of %[1]s with SSE-KMS do not reach %[2]s, because its rule names no key there. "+
 		"To send them, run 'cairn replication add %[1]s %[2]s --kms-key KEY'. "+
 		"To leave them out, set SseKmsEncryptedObjects to Disabled with PutBucketReplication. "+
@@ -137,6 +159,10 @@ type ReplicationReport struct {
 	// Kept counts intended differences: versions that lifecycle rules have expired at only one site, and deleted objects
 	// that a destination without versioning keeps.
 	Kept uint64 `json:"kept,omitempty"`
+	// CurrentOnly means that the site is of kind s3. Noncurrent counts the versions and delete markers that are therefore
+	// not compared, and that it may never have got.
+	CurrentOnly bool   `json:"current_only,omitempty"`
+	Noncurrent  uint64 `json:"noncurrent,omitempty"`
 
 	Gaps        []string                `json:"gaps,omitempty"`        // see ReplicationGap. Without RemoteBucket, they are why nothing was compared
 	Differences []ReplicationDifference `json:"differences,omitempty"` // the first ones

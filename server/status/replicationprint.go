@@ -63,6 +63,8 @@ func (r *Replication) state() string {
 		return fmt.Sprintf("importing (%d)", r.Uncopied)
 	case r.OmitsKMS || r.OmittedKMS > 0:
 		return "WITHOUT SSE-KMS"
+	case r.LacksExisting:
+		return "WITHOUT EXISTING"
 	case r.OmitsReplicas:
 		return "WITHOUT REPLICAS"
 	case r.OmitsExisting:
@@ -124,8 +126,11 @@ func (r *Replication) limits() (lines []string) {
 	if r.Omitted > 0 {
 		lines = append(lines, fmt.Sprintf("Changes that no rule has selected, and that were not sent: %d.", r.Omitted))
 	}
-	if r.OmitsExisting {
-		lines = append(lines, "A rule has no ExistingObjectReplication, so it does not send the versions from before it was enabled. "+
+	if r.CurrentOnly {
+		lines = append(lines, CurrentOnlyText)
+	}
+	if r.OmitsExisting && !r.LacksExisting {
+		lines = append(lines, "A rule does not enable ExistingObjectReplication, so it does not send the versions from before it was enabled. "+
 			fmt.Sprintf("To send any that are missing, run 'cairn replication resync %s'.", r.Bucket))
 	}
 	return lines
@@ -168,6 +173,9 @@ func (r *Replication) problems() (lines []string) {
 	if r.OmittedKMS > 0 {
 		add("! Versions with SSE-KMS that the rules have left out: up to %d. To send them, name a key of the destination with 'cairn replication add BUCKET SITE --kms-key KEY'. A resync counts them again.", r.OmittedKMS)
 	}
+	if r.LacksExisting {
+		add("! Some %s.", r.lacksExistingText())
+	}
 	if r.OmitsReplicas {
 		add("! Replicas that arrived here from another site were not passed on, because the bucket had no home. "+
 			"Send them with 'cairn replication resync %s'.", r.Bucket)
@@ -191,6 +199,12 @@ func (r *ReplicationReport) Print(w io.Writer) {
 	}
 	pair := fmt.Sprintf("%s and %s/%s", r.Bucket, r.Site, r.RemoteBucket)
 	compared := fmt.Sprintf("%s (%s) compared", count(int(r.Compared), "version"), Bytes(int64(r.Bytes)))
+	if r.Noncurrent > 0 {
+		compared += fmt.Sprintf(", %d noncurrent and not compared", r.Noncurrent)
+	}
+	if r.CurrentOnly {
+		defer fmt.Fprintln(w, CurrentOnlyText)
+	}
 	if r.Skipped > 0 {
 		compared += fmt.Sprintf(", %d selected by no rule", r.Skipped)
 	}
@@ -201,6 +215,9 @@ func (r *ReplicationReport) Print(w io.Writer) {
 		compared += ", without owners, ACLs and parts, because the site runs an older release"
 	}
 	switch {
+	case r.Equal && r.Noncurrent > 0:
+		terminal.Fprintf(w, "%s are equal in their current versions: %s\n", pair, compared)
+		return
 	case r.Equal && r.Skipped+r.Kept > 0:
 		terminal.Fprintf(w, "%s are equal in what the rules select: %s\n", pair, compared)
 		return

@@ -37,13 +37,18 @@ func (s *site) checkExpiryMarker(bucket string, e entry) {
 	}
 }
 
-// runsRule reports whether a site has ever had a lifecycle rule with some property, or been in a mirror that had one.
+// runsRule reports whether a site has ever had a lifecycle rule with some property, or may have shared the home of a site
+// that had one.
 func (r *reference) runsRule(site, bucket string, property func(*lifecycleRule) bool) bool {
 	mirrored := func(site string) bool {
 		return slices.ContainsFunc(r.flows, func(f *flow) bool { return f.bucket == "" && f.from == site })
 	}
+	sends := func(site string) bool {
+		return slices.ContainsFunc(r.flows, func(f *flow) bool { return f.from == site && f.carries(bucket) })
+	}
 	return r.hasRule(bucket, func(rule *lifecycleRule) bool {
-		return (rule.site == site || mirrored(site) && mirrored(rule.site)) && property(rule)
+		mayShareHome := r.everHomed && sends(site) && sends(rule.site) // a site without a rule back cannot share one
+		return (rule.site == site || mirrored(site) && mirrored(rule.site) || mayShareHome) && property(rule)
 	})
 }
 

@@ -42,7 +42,12 @@ func (c *confirmCmd) showPlan(ctx context.Context, d Deps) error {
 	}
 	d.setResult(plan)
 	plan.Print(d.Stdout)
-	if c.token = plan.Token; c.token == "" {
+	switch c.token = plan.Token; {
+	case c.token != "":
+	case len(plan.Reasons) > 0:
+		_, err = fmt.Fprintln(d.Stdout, "Nothing can be confirmed yet, because cairn lists a change only after it has reached its site. "+
+			"Repeat the command when 'cairn replication status' says HELD.")
+	default:
 		_, err = fmt.Fprintln(d.Stdout, "Nothing waits for a confirmation.")
 	}
 	return err

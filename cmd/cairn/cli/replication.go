@@ -70,6 +70,9 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "replicating %s to %s, including existing objects: 'cairn replication status %[1]s' shows the progress\n", a.Bucket, a.To)
+	if err == nil && plan.Overwrites {
+		_, err = fmt.Fprintln(d.Stdout, status.CurrentOnlyText)
+	}
 	if err == nil && a.KMSKey == "" {
 		_, err = fmt.Fprintln(d.Stdout, "This rule leaves out objects with SSE-KMS, unless you have named a key of the destination with --kms-key.")
 	}
@@ -89,7 +92,7 @@ func (replicationStatusCmd) Help() string {
 	return `Any node reports for the whole store. The lag is the age of the oldest change that has not arrived. Every change that was acknowledged before the time "complete until" has arrived, if an enabled rule selected it.
 
 --wait also waits for the writes that another site has not sent for a bucket with a home, and for a primary's users and settings. ` +
-		`It fails if a destination is paused or lacks objects with SSE-KMS, or a bucket of a whole store does not replicate.`
+		`It fails if a destination is paused or lacks existing objects or those with SSE-KMS, or a bucket of a whole store does not replicate.`
 }
 
 // Pauses between the requests of --wait.
@@ -192,7 +195,7 @@ func (s *replicationStatusCmd) wait(ctx context.Context, d Deps, client *admin.C
 		}
 		behind := slices.DeleteFunc(slices.Clone(all), func(r status.Replication) bool { return r.Drained() || r.CompleteUntil.After(goal) })
 		if len(behind) == 0 {
-			return all, lackingKMS(all)
+			return all, leftOut(all)
 		}
 		if s.Timeout > 0 && time.Since(began) >= s.Timeout {
 			return all, fmt.Errorf("changes of %s have not arrived at %s after %s", behind[0].Bucket, behind[0].Destination(), s.Timeout)
@@ -217,11 +220,11 @@ func (s *replicationStatusCmd) wait(ctx context.Context, d Deps, client *admin.C
 	}
 }
 
-// lackingKMS returns an error for each destination that has an empty queue only because its rules omit SSE-KMS.
-func lackingKMS(all []status.Replication) (err error) {
+// leftOut returns an error for each destination that has an empty queue only because its rules overlook versions.
+func leftOut(all []status.Replication) (err error) {
 	for _, r := range all {
-		if r.LacksKMS {
-			err = errors.Join(err, errors.New(r.LacksKMSText()))
+		for _, text := range r.LeftOut() {
+			err = errors.Join(err, errors.New(text))
 		}
 	}
 	return err
@@ -326,7 +329,8 @@ func (replicationDeletesCmd) Help() string {
 		`which then no longer protect it against mistakes or attackers. This applies to all rules of the bucket that have no tag filter. ` +
 		`The user at the destination needs s3:DeleteObjectVersion.
 
-A destination without versioning then also gets ordinary deletes. What lifecycle rules expire is never deleted at a destination.`
+A destination without versioning then also gets ordinary deletes. ` +
+		`What lifecycle rules expire is deleted only at destinations that share the bucket's home.`
 }
 
 // Run is called by kong.

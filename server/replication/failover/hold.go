@@ -82,6 +82,12 @@ func (h *holdRow) holdsChanges() bool {
 	return h.Restored || h.ReturnedMS != 0 || len(h.ReplacedMS)+len(h.Unlisted) > 0
 }
 
+// holdsChangesFor is holdsChanges for the queues of one site.
+func (h *holdRow) holdsChangesFor(at string) bool {
+	_, unlisted := h.Unlisted[at]
+	return h.Restored || h.ReturnedMS != 0 || h.ReplacedMS[at] != 0 || unlisted
+}
+
 func (h *holdRow) token() string { return fmt.Sprintf("%d-%d", h.Era, h.Count) }
 
 // editHold calls fn, and stores the hold that it leaves.

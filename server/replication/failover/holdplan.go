@@ -41,19 +41,19 @@ func (s *Service) planHold(ctx context.Context) (plan *holdPlan, err error) {
 		return nil, err
 	}
 	plan.settings = fmt.Sprintf("%s-%s-%s-", plan.st.hold.token(), plan.st.generation, hashOfList(plan.Reasons))
+	var queues []status.Replication
 	if plan.st.hold.holdsChanges() {
 		if plan.Changes, err = s.cfg.Replication().ListHeld(ctx); err != nil {
 			return nil, err
 		}
-		queues, err := s.cfg.Queues(ctx, "")
-		if err != nil {
+		if queues, err = s.cfg.Queues(ctx, ""); err != nil {
 			return nil, err
 		}
-		plan.addQueues(queues)
 	}
 	if len(plan.Reasons)+len(plan.Changes) > 0 {
 		plan.Token = plan.settings + hashOfList(plan.Changes)
 	}
+	plan.addQueues(queues) // its warning is nothing that could be confirmed
 	return plan, nil
 }
 
@@ -79,11 +79,11 @@ func (p *holdPlan) addQueues(queues []status.Replication) {
 		if listed[name] > 0 {
 			p.Queued += queued
 		}
-		if queued > listed[name] || q.Walking {
+		if p.st.hold.holdsChangesFor(q.Site) && (queued > listed[name] || q.Walking) {
 			incomplete = append(incomplete, name)
 		}
 	}
-	if len(incomplete) > 0 && len(p.Reasons)+len(p.Changes) > 0 {
+	if len(incomplete) > 0 {
 		p.Reasons = append(p.Reasons, fmt.Sprintf("These queues have changes that are not listed. "+
 			"Any deletes among them need another confirmation: %s.", strings.Join(incomplete, ", ")))
 	}

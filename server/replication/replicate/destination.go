@@ -60,7 +60,6 @@ type Page struct {
 	Only []*metapb.VersionPos
 	// Exact means that clients must see no difference at all, as in a whole store. Versions count even if no rule selects
 	// them, and so does what an ordinary destination may choose for itself. Only cairn sites support it.
-	// Outside a mirror, each site still has its own expiries.
 	Exact bool
 	// Basic is a result: the site's release compares no owners, ACLs and parts.
 	Basic bool
@@ -113,6 +112,7 @@ type Source struct {
 	planned *metapb.ReplicationConfig // replaces the stored rules in Rules; may be nil
 	mark    string                    // of the destination as its sender has last heard it; may be ""
 	hold    Hold                      // of its sender
+	standby bool                      // the destination shares the home, so one site expires objects for both
 	keys    *keyLocks
 	objects *objects.Store
 	access  ruleauth.Checker
@@ -145,8 +145,8 @@ func (s *Source) Open(ctx context.Context, key []byte, seq uint64) (*Version, er
 	if err != nil {
 		return nil, err
 	}
-	rule := replication.SendingRule(o.Rules, s.Destination, key, o.Row)
-	if rule == nil && replication.IsExpiry(o.Row) { // it stays here, even if a disabled rule is enabled again
+	rule := s.SendingRule(o.Rules, key, o.Row)
+	if rule == nil && !s.standby && replication.IsExpiry(o.Row) { // it stays here, even if a disabled rule is enabled again
 		o.Close()
 		return nil, nil
 	}
@@ -195,7 +195,42 @@ func (s *Source) Rows(ctx context.Context, after, through *metapb.VersionPos, li
 
 // RuleFor returns the rule that sends a row of a page, or nil.
 func (s *Source) RuleFor(page *Page, r *metapb.KeyedRow) *metapb.ReplicationRule {
-	return replication.SendingRule(page.Rules, s.Destination, r.Key, r.Row)
+	return s.SendingRule(page.Rules, r.Key, r.Row)
+}
+
+// SendingRule returns the rule that sends a row, or nil.
+func (s *Source) SendingRule(rules *metapb.ReplicationConfig, key []byte, row *metapb.ObjectRow) *metapb.ReplicationRule {
+	return replication.SendingRule(rules, s.Destination, s.standby, key, row)
+}
+
+// sharesHome reports whether a destination in this state has the bucket's home too. During a failover, each of the two
+// stores can take itself or the other one for the home. state may be nil.
+func (s *Source) sharesHome(state *sitepb.BucketState) bool {
+	mine, theirs := s.Home.GetStore(), state.GetHome().GetStore()
+	if mine == "" || theirs == "" {
+		return false
+	}
+	pair := []string{s.Store, state.Store}
+	return mine == theirs || slices.Contains(pair, mine) && slices.Contains(pair, theirs)
+}
+
+// WasSent reports whether a version has reached the destination at some time. It misses the entry of a version that a
+// walk has queued again, so a sender must also look at its own changes.
+func (s *Source) WasSent(ctx context.Context, key []byte, rule *metapb.ReplicationRule, row *metapb.ObjectRow) (sent bool, err error) {
+	change := row.GetSync().GetChange()
+	err = s.meta.Read(ctx, s.Bucket, storage.Key(key), func(v rangestate.Reader) error {
+		for _, failed := range []bool{false, true} { // entries move in this order
+			page, err := v.Entries(&metapb.EntriesQuery{
+				Bucket: uint64(s.Bucket), Destination: s.Destination, Failed: failed, After: max(change, 1) - 1, Limit: 1,
+			})
+			sent = page.GetQueue() != nil && !slices.Contains(page.Seqs, change) && rangestate.WasSent(page.Queue, rule, row)
+			if err != nil || !sent {
+				return err
+			}
+		}
+		return nil
+	})
+	return sent, err
 }
 
 // VersionID returns the ID by which clients know a version.

@@ -84,7 +84,9 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 		return nil, err
 	}
 	rules, extras := replication.RulesTo(page.Rules, src.Destination), 0
-	ownExpiries := !slices.ContainsFunc(rules, isMirrorRule)
+	ownExpiries := !page.Exact && !src.standby && !slices.ContainsFunc(rules, isMirrorRule)
+	sendsDeletes := slices.ContainsFunc(rules, (*metapb.ReplicationRule).GetVersionDeletes)
+	keepsCopies := !page.strict && (ownExpiries || !page.Exact && !sendsDeletes)
 	expected := func(r *metapb.KeyedRow) bool {
 		if ownExpiries && replication.IsExpiry(r.Row) {
 			return false
@@ -112,7 +114,7 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 			return true
 		}
 		sync := page.Rows[i].Row.GetSync()
-		if ownExpiries && !page.strict && isKeptCopy(mine, theirs, sync.GetReplica()) {
+		if keepsCopies && isKeptCopy(mine, theirs, sync.GetReplica()) {
 			diffs = append(diffs, difference(mine, Kept, false))
 			return true
 		}

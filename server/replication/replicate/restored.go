@@ -196,7 +196,7 @@ func (c *currentComparison) currentObjectsMatch(k *currentKey) bool {
 		return true
 	case here && there: // a version can return under another number. The hash has its date, so no other write matches
 		return bytes.Equal(replication.DigestOf(k.key, k.mine).Content, k.theirs.Content)
-	case !c.exact && replication.IsExpiry(k.mine): // the destination keeps its copy
+	case !c.exact && !c.src.standby && replication.IsExpiry(k.mine): // the destination keeps its copy
 		return true
 	case here:
 		return !c.exact && replication.RuleFor(c.bucket.Replication, c.src.Destination, k.key, k.mine) == nil

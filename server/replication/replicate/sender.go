@@ -213,7 +213,7 @@ func (d *sender) connect(ctx context.Context) (*Source, Destination, error) {
 	src := d.svc.source(b, d.id.destination)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	src.mark, src.hold = d.state.GetMark(), d.hold
+	src.mark, src.hold, src.standby = d.state.GetMark(), d.hold, src.sharesHome(d.state)
 	return src, to, err
 }
 

@@ -14,6 +14,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
+	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -80,12 +81,25 @@ func (s *Service) status(ctx context.Context, query *metapb.QueuesQuery, uncopie
 		}
 		r.Homeless, r.OmitsReplicas = b.Home.GetStore() == "", s.omitsReplicas(ctx, r.Site, queues[id])
 		r.At, r.Comparison = now.UTC(), compared[comparisonKey(b, id.destination)]
+		r.LacksExisting = lacksExisting(replication.RulesTo(b.Replication, id.destination), queues[id], r.Comparison)
+		if to, err := s.cfg.Sites.Get(ctx, r.Site); err == nil { // the queue reports an unknown site
+			r.CurrentOnly = to.Kind != site.Cairn
+		}
 		all = append(all, r)
 	}
 	slices.SortFunc(all, func(a, b status.Replication) int {
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Site, b.Site), cmp.Compare(a.RemoteBucket, b.RemoteBucket))
 	})
 	return all, importing, nil
+}
+
+// lacksExisting reports whether a destination lacks versions from before a rule that does not leave them out on purpose.
+// For a queue that has not checked that, the last comparison decides. It may be nil.
+func lacksExisting(rules []*metapb.ReplicationRule, queues []*metapb.QueueState, last *status.ReplicationComparison) bool {
+	foundOlder := last != nil && last.Older > 0
+	return slices.ContainsFunc(rules, replication.OverlooksExisting) && slices.ContainsFunc(queues, func(q *metapb.QueueState) bool {
+		return q.Row.Older == metapb.QueueRow_OLDER_LEFT_OUT || q.Row.Older == metapb.QueueRow_OLDER_UNKNOWN && foundOlder
+	})
 }
 
 // markDeferred marks a write-back that waits for the operator. Its changes are not late, and waiting for them is useless.

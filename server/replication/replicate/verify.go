@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/replication"
+	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage/retry"
 )
@@ -88,6 +90,7 @@ type verifier struct {
 	report status.ReplicationReport
 
 	testedKeys map[keyPair]bool
+	countedKey []byte // of the last version that counts as compared
 }
 
 func (s *Service) verifier(ctx context.Context, bucket, destination string) (*verifier, error) {
@@ -102,6 +105,18 @@ func (s *Service) verifier(ctx context.Context, bucket, destination string) (*ve
 	v.exact = slices.ContainsFunc(replication.RulesTo(b.Replication, destination), isMirrorRule)
 	v.report.Bucket = bucket
 	v.report.Site, v.report.RemoteBucket = replication.Split(destination)
+	to, err := s.cfg.Sites.Get(ctx, v.report.Site)
+	if err != nil {
+		return nil, err
+	}
+	v.report.CurrentOnly = to.Kind != site.Cairn
+	if to.Kind == site.Cairn && !v.exact && b.Home.GetStore() != "" {
+		state, err := s.State(ctx, b, destination)
+		if err != nil {
+			return nil, err
+		}
+		v.src.standby = v.src.sharesHome(state)
+	}
 	return v, nil
 }
 
@@ -163,7 +178,10 @@ func (v *verifier) count(page *Page) {
 		case r.Row.RemovedMs != 0, replication.IsExpiry(r.Row) && v.src.RuleFor(page, r) == nil:
 		case !v.exact && v.src.RuleFor(page, r) == nil:
 			v.report.Skipped++
+		case v.report.CurrentOnly && bytes.Equal(r.Key, v.countedKey):
+			v.report.Noncurrent++
 		default:
+			v.countedKey = bytes.Clone(r.Key)
 			v.report.Compared++
 			v.report.Bytes += r.Row.Size
 		}

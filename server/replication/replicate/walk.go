@@ -9,6 +9,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/replication"
+	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
 )
@@ -61,6 +62,9 @@ func (d *sender) walkPage(ctx context.Context) (more bool, err error) {
 		}
 	}
 	if op.Versions, err = d.missingVersions(ctx, q, page); err != nil {
+		return true, err
+	}
+	if op.LacksOlder, err = d.lacksOlder(ctx, q, page); err != nil {
 		return true, err
 	}
 	_, err = d.svc.cfg.Meta.DoGroup(ctx, d.id.group, &metapb.RangeCommand{Op: &metapb.RangeCommand_Walked{Walked: op}})
@@ -134,4 +138,31 @@ func (d *sender) missingVersions(ctx context.Context, q *metapb.QueueRow, page *
 		}
 	}
 	return all, err
+}
+
+// lacksOlder reports whether the destination lacks a version of a page that is not sent because it is older than its rule.
+func (d *sender) lacksOlder(ctx context.Context, q *metapb.QueueRow, page *Page) (bool, error) {
+	if q.Older != metapb.QueueRow_OLDER_CHECKING {
+		return false, nil
+	}
+	src, to, err := d.connect(ctx)
+	if err != nil {
+		return false, err
+	}
+	var older []*metapb.VersionPos
+	for _, r := range page.Rows {
+		rule := src.RuleFor(page, r)
+		if rangestate.IsOlder(q, rule, r.Row) && !rangestate.WalkSelects(q, rule, r.Row) && !rangestate.Remote(r.Row) {
+			older = append(older, posOf(r))
+		}
+	}
+	if len(older) == 0 {
+		return false, nil
+	}
+	page.Only = older
+	diffs, err := to.Compare(ctx, src, page)
+	return slices.ContainsFunc(diffs, func(diff Difference) bool {
+		_, isOlder := slices.BinarySearchFunc(older, &metapb.VersionPos{Key: diff.Key, Seq: diff.Seq}, rangestate.ComparePos)
+		return isOlder && diff.Fixable && (diff.Kind == status.DiffersMissing || diff.Kind == status.DiffersContent)
+	}), err
 }

@@ -40,6 +40,8 @@ type keyState struct {
 	live  bool
 	// permanent means that want is a delete marker, and that the destination would keep no version of its object.
 	permanent bool
+	// gone means that want was sent, has expired here, and has no copy any more. Sending it again would undo an expiry there.
+	gone bool
 
 	created *metapb.WriteBackCopy // by the last write
 
@@ -95,17 +97,22 @@ func readKey(ctx context.Context, src *replicate.Source, name string, r *remoteO
 		return nil, err
 	}
 	after, through := rangestate.Before(raw), &metapb.VersionPos{Key: raw}
+	expired := false // a lifecycle rule's marker hides the remaining rows
 	for limit, more := firstRows, true; more; limit = moreRows {
 		var rows []*metapb.KeyedRow
 		if rows, more, err = src.Rows(ctx, after, through, limit); err != nil {
 			return nil, err
 		}
 		for _, keyed := range rows {
-			row, rule := keyed.Row, replication.SendingRule(rules, src.Destination, raw, keyed.Row)
+			row, rule := keyed.Row, src.SendingRule(rules, raw, keyed.Row)
 			if rule != nil && row.RemovedMs == 0 {
 				k.want, k.rule = row, rule
-				return k, nil
+				if expired && r == nil {
+					k.gone, err = src.WasSent(ctx, raw, rule, row)
+				}
+				return k, err
 			}
+			expired = expired || row.RemovedMs == 0 && replication.IsExpiry(row)
 			if r != nil && r.mark == idOf(row) {
 				if k.newer = row; rule != nil {
 					if k.revoked, err = src.SendsDelete(ctx, raw, row); err != nil {
@@ -147,7 +154,7 @@ func (b *bucket) decide(k *keyState) (action, string) {
 		return actionNone, replicate.Kept
 	case ahead && !k.revoked:
 		return actionNone, status.DiffersNotDeleted
-	case k.remote == nil && (k.want == nil || k.want.DeleteMarker):
+	case k.remote == nil && (k.want == nil || k.want.DeleteMarker || k.gone):
 		return actionNone, ""
 	case k.permanent && !k.rule.GetVersionDeletes():
 		return actionNone, replicate.Kept

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -116,6 +117,8 @@ func (t *transfer) converge(ctx context.Context) error {
 			return err
 		}
 		t.absent = k.remote == nil
+		isQueued := slices.ContainsFunc(t.changes, func(c *replicate.Change) bool { return c.VersionSeq == k.want.GetSeq() })
+		k.gone = k.gone && !isQueued
 		step, err := t.next(ctx, k)
 		switch {
 		case err != nil, step == nil:

@@ -68,24 +68,197 @@ func TestSecondaryPassesNoExpiryOnToItsBackup(t *testing.T) {
 	})
 }
 
-func TestEachSiteOfAHomeRunsItsOwnLifecycleRules(t *testing.T) {
+func TestHomeExpiresForItsStandbyButNotForABackup(t *testing.T) {
+	tier.Integration(t)
+	for _, deletes := range []string{"on", "off"} {
+		t.Run("deletes "+deletes, func(t *testing.T) {
+			twoSites(t, func(w *world) {
+				w.shortenDays()
+				w.both("docs")
+				vault := w.third("vault")
+				vault.root.makeBucket("docs")
+				w.west.register(vault, vault.root)
+				w.west.do("replication add docs vault")
+				w.west.do("replication deletes docs " + deletes)
+				w.west.do("replication home docs --here --yes")
+				w.west.root.do("PUT docs/k", "cold")
+				w.west.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
+				time.Sleep(10 * lifecycleDay)
+				w.west.wantsVersions("k", 0)
+				w.east.root.rejects("GET docs/k", "", "NoSuchKey")
+				vault.wantsCurrent("docs/k", "cold")
+				w.west.do("replication verify docs")
+				if deletes == "on" {
+					w.west.do("replication failover docs --to east --yes")
+					w.east.wantsVersions("k", 0)
+				}
+			})
+		})
+	}
+}
+
+func TestRulesOfAStandbyExpireNoCurrentObject(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.shortenDays()
 		w.both("docs")
 		w.west.do("replication home docs --here --yes")
-		w.west.root.do("PUT docs/k", "cold")
+		w.west.root.do("PUT docs/k", "live")
+		w.west.drain()
+		w.east.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
+		time.Sleep(10 * lifecycleDay)
+		w.east.wantsCurrent("docs/k", "live")
+		w.west.do("replication verify docs", "are equal: 1 version")
+	})
+}
+
+func TestMoveStopsAtAMarkerThatOnlyTheDestinationHas(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.shortenDays()
+		w.both("docs")
+		w.west.root.do("PUT docs/k", "live")
+		w.east.root.do("PUT docs?lifecycle", lifecycleRule("<Expiration><Days>1</Days></Expiration>"))
+		time.Sleep(6 * lifecycleDay)
+		w.west.do("replication home docs --here --yes")
+		w.west.fails("replication verify docs", "extra", `"k"`)
+		w.west.fails("replication failover docs --to east --yes", "differs", `"k"`)
+	})
+}
+
+func TestS3SiteClaimsOnlyCurrentVersions(t *testing.T) {
+	twoSites(t, func(w *world) {
+		const limit = "gets only the current version of each key"
+		w.plainEast()
+		w.west.root.do("PUT docs/k", "first")
+		w.west.root.do("PUT docs/k", "second")
+		w.west.do("replication add docs east", limit)
+		w.west.do("replication status --wait", limit)
+		w.west.do("replication verify", limit, "equal in their current versions: 1 version (6 B) compared, 1 noncurrent and not compared")
+	})
+}
+
+func TestObjectThatHasExpiredAtBothSitesIsNotSentAgain(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.shortenDays()
+		w.plainEast()
+		w.west.root.do("PUT docs/existing", "cold")
+		w.west.do("replication add docs east")
+		w.west.root.do("PUT docs/new", "cold")
+		w.west.drain()
+		for _, s := range []*store{w.east, w.west} {
+			s.root.do("PUT docs?lifecycle", lifecycleRule("<Expiration><Days>1</Days></Expiration>"))
+			time.Sleep(4 * lifecycleDay)
+		}
+		w.east.root.do("DELETE docs?lifecycle", "")
+		w.west.do("replication verify docs", "are equal")
+		w.west.do("replication resync docs")
+		w.west.drain()
+		w.east.root.rejects("GET docs/existing", "", "NoSuchKey")
+		w.east.root.rejects("GET docs/new", "", "NoSuchKey")
+	})
+}
+
+func TestObjectThatExpiresBeforeItIsSentStillReachesAnS3Site(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.shortenDays()
+		w.plainEast()
+		w.west.root.do("PUT docs?lifecycle", lifecycleRule("<Expiration><Days>1</Days></Expiration>"))
+		w.west.root.do("PUT docs/existing", "cold")
+		time.Sleep(4 * lifecycleDay)
+		w.west.do("replication add docs east")
+		w.west.drain()
+		w.cut()
+		w.west.root.do("PUT docs/queued", "cold")
+		time.Sleep(4 * lifecycleDay)
+		w.heal()
+		w.west.drain()
+		w.east.wantsCurrent("docs/existing", "cold")
+		w.east.wantsCurrent("docs/queued", "cold")
+	})
+}
+
+// ruleToEast returns a configuration with one rule for the bucket docs, which also has the elements in more.
+func ruleToEast(more string) string {
+	return "<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><Rule><Priority>1</Priority><Filter></Filter>" +
+		"<Status>Enabled</Status><DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>" + more +
+		"<Destination><Bucket>arn:aws:s3:east::docs</Bucket></Destination></Rule></ReplicationConfiguration>"
+}
+
+func TestObjectFromBeforeItsRuleExpiresOnlyAfterItsCopy(t *testing.T) {
+	tier.Integration(t)
+	for name, prepare := range map[string]func(*world){
+		"cairn": func(w *world) { w.west.root.makeBucket("docs"); w.east.root.makeBucket("docs") },
+		"s3":    (*world).plainEast,
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoSites(t, func(w *world) {
+				w.shortenDays()
+				prepare(w)
+				w.west.root.do("PUT docs/k", "only copy")
+				w.west.root.do("PUT docs?replication", ruleToEast(""))
+				w.west.fails("replication status --wait", "WITHOUT EXISTING", "cairn replication resync docs")
+				w.west.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
+				time.Sleep(10 * lifecycleDay)
+				w.west.fails("status --check", "cairn replication resync docs")
+				w.west.do("replication resync docs")
+				w.west.drain()
+				time.Sleep(10 * lifecycleDay)
+				w.west.wantsVersions("k", 0)
+				w.east.wantsCurrent("docs/k", "only copy")
+			})
+		})
+	}
+}
+
+func TestRuleForNewObjectsIsCompleteIfItOverlooksNothing(t *testing.T) {
+	tier.Integration(t)
+	for name, prepare := range map[string]func(*world) (more string){
+		"empty bucket": func(*world) string { return "" },
+		"copied by an earlier rule": func(w *world) string {
+			w.west.root.do("PUT docs/old", "data")
+			w.west.do("replication add docs east")
+			w.west.drain()
+			w.west.root.do("DELETE docs?replication", "")
+			return ""
+		},
+		"left out on purpose": func(w *world) string {
+			w.west.root.do("PUT docs/old", "data")
+			return "<ExistingObjectReplication><Status>Disabled</Status></ExistingObjectReplication>"
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoSites(t, func(w *world) {
+				w.shortenDays()
+				w.west.root.makeBucket("docs")
+				w.east.root.makeBucket("docs")
+				w.west.root.do("PUT docs?replication", ruleToEast(prepare(w)))
+				w.west.root.do("PUT docs/new", "data")
+				w.west.do("replication status --wait", "up to date (new objects)")
+				w.west.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
+				time.Sleep(10 * lifecycleDay)
+				w.west.wantsVersions("old", 0)
+			})
+		})
+	}
+}
+
+func TestExpiredObjectReturnsAsTheManualSays(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.shortenDays()
+		w.backedUp("", "k")
 		w.west.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
 		time.Sleep(10 * lifecycleDay)
 		w.west.wantsVersions("k", 0)
-		w.east.wantsCurrent("docs/k", "cold")
-		w.east.do("replication verify docs", "kept at the other")
-		w.west.do("replication failover docs --to east --yes")
-		w.east.do("replication failover docs --to west --yes")
-
-		w.east.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
-		time.Sleep(10 * lifecycleDay)
-		w.east.wantsVersions("k", 0)
+		w.west.root.do("DELETE docs?lifecycle", "")
+		w.east.do("replication add docs west")
+		w.east.do("replication resync docs --undelete")
+		w.east.drain()
+		w.west.root.do("DELETE docs/k?versionId="+w.west.root.ids("docs", "k")[0], "")
+		w.west.wantsCurrent("docs/k", "last copy")
 	})
 }
 

@@ -78,6 +78,7 @@ func TestRestoredStoreKeepsTheDeletesThatItCannotList(t *testing.T) {
 		w.west.do("confirm --yes", "another confirmation")
 		w.west.restart()
 		time.Sleep(time.Minute)
+		w.west.do("confirm --yes", "another confirmation: docs to east/docs", "Nothing can be confirmed yet")
 		w.west.root.erase("docs", "later")
 		w.east.start()
 		time.Sleep(2 * time.Minute)

@@ -43,14 +43,14 @@ func TestStatusSaysWhatTheRulesLeaveOut(t *testing.T) {
 		const to = "<Destination><Bucket>arn:aws:s3:east::docs</Bucket></Destination>"
 		w.west.root.do("PUT docs?replication", "<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role>"+
 			"<Rule><Prefix>in/</Prefix><Status>Enabled</Status>"+to+"</Rule><Rule><Prefix>out/</Prefix><Status>Disabled</Status>"+to+"</Rule></ReplicationConfiguration>")
-		w.west.do("replication status --wait", "up to date (new objects)", "no ExistingObjectReplication", "cairn replication resync docs", "Disabled rules: 1")
-		w.west.shows("status", "up to date (new objects)")
+		w.west.fails("replication status --wait", "no ExistingObjectReplication", "cairn replication resync docs", "Disabled rules: 1")
 		w.west.fails("replication verify", "missing", `"in/old"`)
 		w.west.do("replication status", "1 older missing")
 		w.west.condition("replication-differs", false)
 		w.west.do("replication resync docs")
 		w.west.drain()
 		w.west.do("replication verify", "are equal")
+		w.west.shows("status", "up to date (new objects)")
 	})
 }
 
