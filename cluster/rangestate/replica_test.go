@@ -136,7 +136,7 @@ func TestRemovedRuleDropsItsQueue(t *testing.T) {
 	a, b := twoSites(t)
 	a.write("k")
 	a.configure(nil)
-	a.configure(func(row *metapb.BucketRow) { row.Replication.Rules[0].Existing = nil }, b)
+	a.configure(func(row *metapb.BucketRow) { row.Replication.Rules[0].Existing = new(false) }, b)
 	row, err := a.view().Object(1, "k", nil)
 	testkit.Must(t, err)
 	if q := a.queues(testGroup); len(q) != 1 || q[0].OldestMs != 0 || row.Sync.Status != metapb.ReplicationStatus_NOT_REPLICATED {

@@ -170,6 +170,7 @@ func TestOlderNullVersionArrivesUnderAnID(t *testing.T) {
 		}
 		w.east.root.do("PUT docs?replication", "<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><Rule><ID>r</ID><Priority>1</Priority><Status>Enabled</Status><Filter/>"+
 			"<DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>"+
+			"<ExistingObjectReplication><Status>Disabled</Status></ExistingObjectReplication>"+
 			"<DeleteReplication><Status>Enabled</Status></DeleteReplication><Destination><Bucket>arn:aws:s3:west::docs</Bucket></Destination></Rule></ReplicationConfiguration>")
 		w.west.do("replication add docs east")
 		w.west.drain()
