@@ -91,6 +91,9 @@ func (r *Replication) LeftOut() (texts []string) {
 	return texts
 }
 
+// HasUnsendable reports whether some versions do not reach the destination without an operator.
+func (r *Replication) HasUnsendable() bool { return r.Failed > 0 || len(r.LeftOut()) > 0 }
+
 func (r *Replication) lacksExistingText() string {
 	return fmt.Sprintf("existing versions of %[1]s do not reach %[2]s, because its rule has no ExistingObjectReplication. "+
 		"To send them, run 'cairn replication resync %[1]s'. "+

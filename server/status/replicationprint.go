@@ -130,7 +130,8 @@ func (r *Replication) limits() (lines []string) {
 		lines = append(lines, CurrentOnlyText)
 	}
 	if r.OmitsExisting && !r.LacksExisting {
-		lines = append(lines, "A rule does not enable ExistingObjectReplication, so it does not send the versions from before it was enabled. "+
+		lines = append(lines, "A rule does not enable ExistingObjectReplication, "+
+			"so it does not send the versions from before it was enabled. "+
 			fmt.Sprintf("To send any that are missing, run 'cairn replication resync %s'.", r.Bucket))
 	}
 	return lines

@@ -92,7 +92,8 @@ func (replicationStatusCmd) Help() string {
 	return `Any node reports for the whole store. The lag is the age of the oldest change that has not arrived. Every change that was acknowledged before the time "complete until" has arrived, if an enabled rule selected it.
 
 --wait also waits for the writes that another site has not sent for a bucket with a home, and for a primary's users and settings. ` +
-		`It fails if a destination is paused or lacks existing objects or those with SSE-KMS, or a bucket of a whole store does not replicate.`
+		`It fails if a destination is paused or lacks existing objects or those with SSE-KMS, ` +
+		`or a bucket of a whole store does not replicate.`
 }
 
 // Pauses between the requests of --wait.

@@ -29,10 +29,11 @@ func replicationConditions() []Row {
 		}),
 	}, {
 		Name: "replication-failed", Severity: status.Warning, After: 10 * time.Minute,
-		When:  "a site has rejected some versions, they cannot be read, they have SSE-KMS and the rule names no key, or they are older than the rule",
+		When: "a site has rejected some versions, they cannot be read, they have SSE-KMS and the rule names no key, " +
+			"or they are older than the rule",
 		Title: "Some versions cannot be replicated to site %s",
 		Do:    "'cairn replication status' lists them with the reasons. cairn retries them: remove the cause. This store may have their only copy",
-		find: findSites(func(r *status.Replication) bool { return r.Failed > 0 || len(r.LeftOut()) > 0 }, func(r *status.Replication, f *found) {
+		find: findSites((*status.Replication).HasUnsendable, func(r *status.Replication, f *found) {
 			f.text = fmt.Sprintf("'cairn replication status %s' lists them with the reasons. cairn retries them: remove the cause. This store may have their only copy", r.Bucket)
 			if r.Held {
 				f.text = fmt.Sprintf("Changes wait for your confirmation. 'cairn replication status %s' lists them with the reasons, and any that have failed", r.Bucket)
