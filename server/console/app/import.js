@@ -86,8 +86,9 @@ function nextSteps(s, draw) {
       tick('Accept the problems', 'accept', { help: 'Versions that could not be copied disappear from cairn, and stay only in the old store.' })],
   ], 'Finish', (v) => post(`finish?remove-deleted=${!!v.deleted}&merge-late=${!!v.late}&accept-problems=${!!v.accept}`), { dialog: d, kind: 'danger' }));
   return [advice && h('p', null, advice), h('div', { class: 'row' },
-    open && !s.switched && step('Clients have switched', () => ask('Have all clients switched?',
-      'cairn lists the old store once more, and then stops checking it for changes. Later changes there appear only in the report.', 'Confirm', () => post('switched'), { kind: 'main' }), 'main'),
+    open && (!s.switched || s.write_back_deferred) && step('Clients have switched', () => ask('Have all clients switched?',
+      'Later changes in the old store appear only in the report.'
+      + (s.write_back ? ' New writes then replace or delete objects in the old store.' : ''), 'Confirm', () => post('switched'), { kind: 'main' }), 'main'),
     open && step('Finish', finish, s.switched ? 'main' : ''),
     !ended(s) && s.phase !== 'canceling' && [
       step('Change settings', () => plan(draw, s)),
@@ -149,7 +150,7 @@ function plan(draw, running) {
     field('Secret key', 'secret', { type: 'password', required: true, autocomplete: 'new-password' }),
     field('Buckets', 'buckets', { value: running?.buckets?.map((b) => b.name).join(', ') || '', help: 'Names, separated by commas. Leave it empty for all buckets.' }),
     tick('Import users, groups, policies and access keys', 'users', { checked: !running }),
-    tick('Also send new writes to the old store', 'back', { checked: running?.write_back ?? true, help: 'Until you finish, you can then go back to it.' }),
+    tick('Also send new writes to the old store', 'back', { checked: running?.write_back ?? true, help: 'After the switch, so that you can go back.' }),
     tick('Allow an endpoint without TLS', 'plain', { checked: running?.endpoint.startsWith('http:'), help: 'Anyone on the network can then read the objects and the users’ secret keys.' }),
     h('details', null, h('summary', null, 'Region and certificate'), field('Region', 'region', { placeholder: 'us-east-1' }),
       field('Certificate authority', 'ca', { rows: 3, help: 'In PEM format. Leave it empty to trust the system’s authorities.' })),
