@@ -113,6 +113,9 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 	if err := s.mayImportAgain(ctx, names); err != nil {
 		return err
 	}
+	if err := s.checkNoRehearsalData(ctx, last, names); err != nil {
+		return err
+	}
 	if names, err = src.accessibleBuckets(ctx, names, last.Phase.Ended()); err != nil { // the import names the others
 		return explainOptions(err)
 	}
@@ -141,11 +144,7 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 			return err
 		}
 	}
-	resumes, err := s.resumesSkipped(ctx, names)
-	if err != nil {
-		return err
-	}
-	if o.NoWriteBack || resumes || last.lacks(o.Buckets) { // the operator has not chosen it for the import that follows
+	if o.NoWriteBack || last.lacks(o.Buckets) { // the operator has not chosen it for the import that follows
 		if err := s.deferWriteBack(ctx); err != nil {
 			return err
 		}
@@ -163,7 +162,7 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 		if j.Generation == 0 || j.Phase.Ended() {
 			*j = job{Generation: j.Generation, Store: s.storeNumber(j, src), StartedMS: src.nowMS(), Started: s.cfg.Now().UTC().Truncate(time.Second)}
 		}
-		if resumes || j.lacks(o.Buckets) {
+		if j.lacks(o.Buckets) {
 			j.Switched, j.CutoffMS = false, 0 // the clients of the added buckets still have to switch
 		}
 		j.Phase, j.Endpoint, j.Product, j.Users, j.WriteBack = Preparing, at.Endpoint, src.product, !o.NoUsers, !o.NoWriteBack
@@ -172,12 +171,6 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 		j.Buckets = slices.Compact(slices.Sorted(slices.Values(o.Buckets)))
 		return true, nil
 	})
-}
-
-// resumesSkipped reports whether the import has skipped one of these buckets, which it would now add.
-func (s *Service) resumesSkipped(ctx context.Context, names []string) (bool, error) {
-	begun, err := listRows[bucketRow](ctx, s, bucketPrefix)
-	return slices.ContainsFunc(begun, func(b *bucketRow) bool { return b.Skipped != "" && slices.Contains(names, b.Name) }), err
 }
 
 // keepOptions returns o with the options of a running import that it omits. Named buckets are added to its buckets.

@@ -5,6 +5,7 @@ package imports
 import (
 	"context"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -166,4 +167,34 @@ func TestWriteBackWaitsUnlessItWasChosenForThisImport(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRepeatedStartKeepsTheWriteBackIfNoBucketIsAdded(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 114, 1)
+		w.old.makeBucket("plain", unversioned)
+		w.old.makeBucket("odd", unversioned)
+		w.hostAt(provider.AWS()).SetFault(refusing("/odd", http.StatusForbidden, "AccessDenied"))
+		w.rehearse()
+		w.switched()
+		if w.rehearse(); w.status().Deferred {
+			t.Error("the write-back waits again, although the bucket is still skipped")
+		}
+	})
+}
+
+func TestTestDataOfARehearsalHidesNoOriginalFromTheNextImport(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 115, 1)
+		w.old.makeBucket("plain", unversioned)
+		w.old.put("plain/k", []byte("original"))
+		w.rehearse()
+		w.new.put("plain/k", []byte("test"))
+		w.goBackNow()
+		if err := w.new.core().Imports.Start(t.Context(), options()); err == nil || !strings.Contains(err.Error(), "test data") {
+			t.Errorf("got %v, want a refusal that names the test data", err)
+		}
+	})
 }
