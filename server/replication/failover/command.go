@@ -210,6 +210,7 @@ func (c *command) firstHome(ctx context.Context, b *metapb.SysBucket) error {
 	c.addStep("Stop writes to bucket %s on all sites.", b.Name)
 	c.addStep("Wait until the writes of the other sites have arrived here.")
 	c.addStep("Accept writes on this site only.")
+	c.addStep("Let the lifecycle rules of the home expire objects on these sites too.")
 	c.plan.Result = fmt.Sprintf("this site is the home of bucket %s", b.Name)
 	c.run = func(ctx context.Context) error {
 		defer c.announceHomes(ctx, b)

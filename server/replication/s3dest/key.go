@@ -155,7 +155,9 @@ func (b *bucket) decide(k *keyState) (action, string) {
 		return actionNone, replicate.Kept
 	case stays:
 		return actionNone, status.DiffersNotDeleted
-	case k.remote == nil && (k.want == nil || k.want.DeleteMarker || k.gone):
+	case k.gone:
+		return actionNone, replicate.Kept
+	case k.remote == nil && (k.want == nil || k.want.DeleteMarker):
 		return actionNone, ""
 	case k.permanent && !k.rule.GetVersionDeletes():
 		return actionNone, replicate.Kept

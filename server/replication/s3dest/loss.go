@@ -16,6 +16,9 @@ import (
 var errLoss = errors.New("the destination would permanently lose an object that did not come from this store: move it to another key there, " +
 	"enable versioning there and allow s3:GetBucketVersioning, or run 'cairn replication resync BUCKET --allow-loss'")
 
+var errLastCopy = errors.New("this version would replace the last copy of a newer one that was deleted here: " +
+	"enable versioning at the destination, or run 'cairn replication deletes BUCKET on'")
+
 // checkLoss returns an error unless the destination's object may be replaced or deleted. The check is here because
 // there are many ways to make a rule, and because the endpoint may lead to another store at any time.
 func (t *transfer) checkLoss(ctx context.Context, k *keyState) error {
@@ -31,6 +34,12 @@ func (t *transfer) checkLoss(ctx context.Context, k *keyState) error {
 		return nil
 	case t.holdsWritten(k), k.want != nil && r.hasData(k.want):
 		return nil
+	}
+	if t.isUndone(k) && !k.rule.GetVersionDeletes() { // the write would carry out a delete that the rule does not send
+		if survives, err := t.survives(ctx, k); survives || err != nil {
+			return err
+		}
+		return errLastCopy
 	}
 	if copied, err := t.isCopy(ctx, k); copied || err != nil {
 		return err

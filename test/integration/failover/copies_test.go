@@ -152,7 +152,7 @@ func TestObjectThatHasExpiredAtBothSitesIsNotSentAgain(t *testing.T) {
 			time.Sleep(4 * lifecycleDay)
 		}
 		w.east.root.do("DELETE docs?lifecycle", "")
-		w.west.do("replication verify docs", "are equal")
+		w.west.do("replication verify docs", "2 expired or deleted at one site and kept at the other")
 		w.west.do("replication resync docs")
 		w.west.drain()
 		w.east.root.rejects("GET docs/existing", "", "NoSuchKey")

@@ -8,20 +8,14 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// forBothPlainStores runs a test in which east is a site of kind s3, with and without versioning.
-func forBothPlainStores(t *testing.T, test func(*world)) {
-	for name, hasVersioning := range map[string]bool{"with versioning": true, "without versioning": false} {
-		t.Run(name, func(t *testing.T) {
-			twoSites(t, func(w *world) {
-				w.plainEast()
-				if hasVersioning {
-					w.east.root.do("PUT docs?versioning", versioned)
-				}
-				w.west.do("replication add docs east")
-				test(w)
-			})
-		})
-	}
+// withVersionedPlainStore runs a test with a rule to a site of kind s3 that has versioning.
+func withVersionedPlainStore(t *testing.T, test func(*world)) {
+	twoSites(t, func(w *world) {
+		w.plainEast()
+		w.east.root.do("PUT docs?versioning", versioned)
+		w.west.do("replication add docs east")
+		test(w)
+	})
 }
 
 // sendAndWait makes a request at west, and waits for its replication.
@@ -37,7 +31,7 @@ func (w *world) undo() {
 
 func TestVersionThatIsCurrentAgainReachesAPlainStore(t *testing.T) {
 	tier.Integration(t)
-	forBothPlainStores(t, func(w *world) {
+	withVersionedPlainStore(t, func(w *world) {
 		w.sendAndWait("PUT docs/k", "good")
 		for _, mistake := range []struct{ request, body string }{{"PUT docs/k", "bad"}, {"DELETE docs/k", ""}} {
 			w.sendAndWait(mistake.request, mistake.body)
@@ -74,7 +68,7 @@ func TestDeleteMarkerThatIsCurrentAgainRemovesNoLastCopy(t *testing.T) {
 
 func TestUnsentUndoIsMissingUntilAResync(t *testing.T) {
 	tier.Integration(t)
-	forBothPlainStores(t, func(w *world) {
+	withVersionedPlainStore(t, func(w *world) {
 		w.sendAndWait("PUT docs/k", "good")
 		w.sendAndWait("PUT docs/k", "bad")
 		w.west.root.do("DELETE docs?replication", "")
@@ -99,5 +93,21 @@ func TestUndoDeletesNothingAtACairnSite(t *testing.T) {
 		w.west.drain()
 		w.east.wantsVersions("k", 2)
 		w.east.wantsCurrent("docs/k", "bad")
+	})
+}
+
+func TestUndoReplacesTheLastCopyOnlyWithDeletes(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.plainEast()
+		w.west.do("replication add docs east")
+		w.sendAndWait("PUT docs/k", "old")
+		w.sendAndWait("PUT docs/k", "last copy")
+		w.undo()
+		w.west.shows("replication status", "would replace the last copy")
+		w.east.wantsCurrent("docs/k", "last copy")
+		w.west.do("replication deletes docs on")
+		w.west.drain()
+		w.east.wantsCurrent("docs/k", "old")
 	})
 }
