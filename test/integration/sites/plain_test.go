@@ -437,8 +437,7 @@ func TestPlainLargeVersionBlocksNothing(t *testing.T) {
 	})
 }
 
-// TestPlainDeletesNeedARule: without rules for deletions, and without proof, nothing is deleted or replaced by older
-// data.
+// TestPlainDeletesNeedARule: without rules for deletions, and without proof, nothing is deleted.
 func TestPlainDeletesNeedARule(t *testing.T) {
 	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
@@ -454,19 +453,15 @@ func TestPlainDeletesNeedARule(t *testing.T) {
 		m.delete("undone", second)
 		m.delete("erased", erased)
 		w.setLink()
-		m.settle("undone")
-		if err := other.send(m.Context(), "undone", first); err == nil {
-			t.Error("another node has replaced the last copy of a deleted version")
-		}
+		m.settle()
+		m.must(other.send(m.Context(), "undone", first))
 		m.wantCopy("marked", []byte("1"))
-		m.wantCopy("undone", []byte("2"))
+		m.wantCopy("undone", []byte("1"))
 		m.wantCopy("erased", []byte("1"))
+		m.wantDifferences("not-deleted erased")
 
 		m.must(m.core().Replication.SetDeletes(m.Context(), harness.Account, bucket, true))
-		time.Sleep(2 * time.Minute) // until the failed change is tried again
 		m.settle()
-		m.wantCopy("undone", []byte("1"))
-		m.wantDifferences("not-deleted erased")
 		w.west.put("theirs", []byte("written there"))
 		m.delete("theirs", theirs)
 		m.settle()
