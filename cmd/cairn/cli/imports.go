@@ -228,7 +228,9 @@ type importStartCmd struct {
 
 // Help is shown under the usage line.
 func (importStartCmd) Help() string {
-	return `Creates the users and buckets of the old store, and returns when clients can switch to cairn. cairn then copies the objects in the background, and reads those that it does not have yet from the old store. It changes nothing in the old store until you run 'cairn import switched'. See docs/migration.md.
+	return `Creates the users and buckets of the old store, and returns when clients can switch to cairn. ` +
+		`cairn then copies the objects in the background, and reads those that it does not have yet from the old store. ` +
+		`It changes nothing in the old store until you run 'cairn import switched'. See docs/migration.md.
 
   cairn import start --endpoint https://minio.example.com:9000 --access-key KEY --secret-key-file minio.secret
 
@@ -328,7 +330,10 @@ func (c *importSwitchedCmd) removal() string {
 
 // Help is shown under the usage line.
 func (importSwitchedCmd) Help() string {
-	return `Until then, cairn checks the old store for changes before it responds to a request, which makes requests slower. Afterwards, cairn lists the old store once more and stops checking. Later changes there appear only in the report, unless you finish with --merge-late. Only changes of tags and locks have no date: that last listing still follows them.
+	return `Until then, cairn checks the old store for changes before it responds to a request, which makes requests slower. ` +
+		`Afterwards, cairn lists the old store once more and stops checking. ` +
+		`Later changes there appear only in the report, unless you finish with --merge-late. ` +
+		`Only changes of tags and locks have no date: that last listing still follows them.
 
 Unless the import has --no-write-back, the command also starts the write-back, so that you can go back. That ` +
 		writeBackEffect + "."
@@ -366,7 +371,9 @@ type importFinishCmd struct {
 func (importFinishCmd) Help() string {
 	return `Waits until everything is copied, compares both stores, and prints the report. Then cairn no longer uses the old store, and applies the imported lifecycle rules.
 
-If the comparison finds problems, the import continues, and the exit code is 3. In any case, the command implies 'cairn import switched', but it does not start the write-back. To see the report first, run 'cairn import compare'.`
+If the comparison finds problems, the import continues, and the exit code is 3. ` +
+		`In any case, the command implies 'cairn import switched', but it does not start the write-back. ` +
+		`To see the report first, run 'cairn import compare'.`
 }
 
 func (c *importFinishCmd) removal() string {
@@ -468,7 +475,8 @@ type importCancelCmd struct {
 func (importCancelCmd) Help() string {
 	return `Before 'cairn import switched', this ends a rehearsal, and leaves the old store as it was.
 
-To go back with the new writes, first point your clients at the old store, and run 'cairn import switched' if you have not yet. Then wait until 'cairn import status' shows that the old store has all new writes.`
+To go back with the new writes, first point your clients at the old store, and run 'cairn import switched' if you have ` +
+		`not yet. Then wait until 'cairn import status' shows that the old store has all new writes.`
 }
 
 func (*importCancelCmd) removal() string {

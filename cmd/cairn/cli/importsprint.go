@@ -186,7 +186,8 @@ func printImportStatus(w io.Writer, s *importer.Status) {
 	line(active && !s.WriteBack, "new writes", "stay in cairn only")
 	line(s.Deferred, "new writes", fmt.Sprintf("stay in cairn until 'cairn import switched' (%d so far)", s.Unsent))
 	sending := active && s.WriteBack && !s.Deferred
-	line(sending && s.Unsent == 0, "new writes", "the old store has all that this import sends: the latest state of keys, without permanent deletes")
+	line(sending && s.Unsent == 0, "new writes",
+		"the old store has all that this import sends: the latest state of keys, without permanent deletes")
 	line(sending && s.Unsent > 0, "new writes", fmt.Sprintf("%d not in the old store yet", s.Unsent))
 	line(s.Phase == importer.Canceled && s.Unsent > 0, "NOT SENT",
 		count(int(s.Unsent), "new write")+" had not reached the old store: if you need these objects, copy them from cairn")

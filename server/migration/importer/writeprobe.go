@@ -36,7 +36,8 @@ func (src *source) probeWrites(ctx context.Context, buckets []string) (*writeSup
 		p := &writeProbe{src: src, bucket: bucket}
 		rejection := p.run(ctx)
 		if err := p.cleanUp(ctx); err != nil {
-			return nil, invalid("a test has left an empty upload of %q in the bucket %q of the old store, because %s", probeKey, bucket, explain(err))
+			return nil, invalid("a test has left an empty upload of %q in the bucket %q of the old store, because %s",
+				probeKey, bucket, explain(err))
 		}
 		switch {
 		case isTemporary(rejection):
