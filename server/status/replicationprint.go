@@ -204,7 +204,7 @@ func (r *ReplicationReport) Print(w io.Writer) {
 		compared += fmt.Sprintf(", %d noncurrent and not compared", r.Noncurrent)
 	}
 	if r.CurrentOnly {
-		defer fmt.Fprintln(w, CurrentOnlyText)
+		defer terminal.Fprintln(w, CurrentOnlyText)
 	}
 	if r.Skipped > 0 {
 		compared += fmt.Sprintf(", %d selected by no rule", r.Skipped)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"cairn/server/admin"
+	"cairn/storage/terminal"
 )
 
 type confirmCmd struct {
@@ -45,7 +46,7 @@ func (c *confirmCmd) showPlan(ctx context.Context, d Deps) error {
 	switch c.token = plan.Token; {
 	case c.token != "":
 	case len(plan.Reasons) > 0:
-		_, err = fmt.Fprintln(d.Stdout, "Nothing can be confirmed yet, because cairn lists a change only after it has reached its site. "+
+		_, err = terminal.Fprintln(d.Stdout, "Nothing can be confirmed yet, because cairn lists a change only after it has reached its site. "+
 			"Repeat the command when 'cairn replication status' says HELD.")
 	default:
 		_, err = fmt.Fprintln(d.Stdout, "Nothing waits for a confirmation.")

@@ -71,7 +71,7 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 	}
 	_, err = terminal.Fprintf(d.Stdout, "replicating %s to %s, including existing objects: 'cairn replication status %[1]s' shows the progress\n", a.Bucket, a.To)
 	if err == nil && plan.Overwrites {
-		_, err = fmt.Fprintln(d.Stdout, status.CurrentOnlyText)
+		_, err = terminal.Fprintln(d.Stdout, status.CurrentOnlyText)
 	}
 	if err == nil && a.KMSKey == "" {
 		_, err = fmt.Fprintln(d.Stdout, "This rule leaves out objects with SSE-KMS, unless you have named a key of the destination with --kms-key.")
