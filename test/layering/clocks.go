@@ -247,7 +247,7 @@ func clockDecisions() map[string]string {
 		"server/events/delivery.grow":                  inMemory,
 		"server/events/delivery.pause":                 inMemory,
 		"server/events/delivery.tendLane":              inMemory,
-		"s3api/client.endsAfter":                       inMemory,
+		"s3api/client.untilDeadline":                   inMemory,
 		"s3api/client.retryAfter":                      "it only chooses a pause, which is limited",
 		"server/migration/importer.isDue":              "it only chooses when a failed copy is tried again",
 		"server/events/delivery.timers":                inMemory,
