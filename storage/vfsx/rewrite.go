@@ -225,6 +225,11 @@ func (p *pass) file(name string, size int64) error {
 		p.quiet = false // the file may be repaired manually
 		return nil
 	}
+	if err != nil && !metadata && IsLoss(err) { // that is often why it was set aside, and it must not stop the pass
+		p.quiet = false
+		p.clear = append(p.clear, ClearAside)
+		return nil
+	}
 	if err != nil {
 		return err
 	}
