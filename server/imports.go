@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 
 	"cairn/cluster"
 	"cairn/server/migration/importer"
@@ -27,14 +28,14 @@ func (c callersImports) Start(ctx context.Context, o importer.Options) (err erro
 	return c.Operations.Start(ctx, o)
 }
 
-// checkNoRollback rejects a new import while the store can still be rolled back, because earlier releases start the
-// write-back without the operator's consent.
+// checkNoRollback lets no bucket get a write-back while the store can still be rolled back, because earlier releases start
+// it without the operator's consent.
 func (c callersImports) checkNoRollback(ctx context.Context, o importer.Options, format cluster.Format) error {
 	if o.NoWriteBack || format >= cluster.Format7 {
 		return nil
 	}
 	last, err := c.Status(ctx)
-	if err == nil && !last.Phase.Ended() {
+	if err == nil && !addsWriteBack(o, last) {
 		return nil
 	}
 	if err != nil && !errs.Is(err, errs.NotFound) {
@@ -42,4 +43,16 @@ func (c callersImports) checkNoRollback(ctx context.Context, o importer.Options,
 	}
 	return errs.New(errs.NotImplemented, "import", "",
 		"the previous release would overwrite objects in the old store after a rollback: first end the upgrade with 'cairn cluster finalize'")
+}
+
+// addsWriteBack reports whether a start without NoWriteBack may give a write-back to a bucket that has none in the last
+// import.
+func addsWriteBack(o importer.Options, last *importer.Status) bool {
+	if last.Phase.Ended() || o.ResetOptions {
+		return true
+	}
+	isNew := func(name string) bool {
+		return !slices.ContainsFunc(last.Buckets, func(b importer.BucketStatus) bool { return b.Name == name })
+	}
+	return last.WriteBack && slices.ContainsFunc(o.Buckets, isNew)
 }

@@ -8,29 +8,38 @@ import (
 	"cairn/server/migration/importer"
 )
 
-// importInPhase has only a status.
-type importInPhase struct {
+// lastImport has only a status.
+type lastImport struct {
 	importer.Operations
-	phase importer.Phase
+	status importer.Status
 }
 
-func (i importInPhase) Status(context.Context) (*importer.Status, error) {
-	return &importer.Status{Phase: i.phase}, nil
-}
+func (i lastImport) Status(context.Context) (*importer.Status, error) { return &i.status, nil }
 
-func TestNewImportHasNoWriteBackThatARollbackWouldStart(t *testing.T) {
+func TestNoBucketGetsAWriteBackThatARollbackWouldStart(t *testing.T) {
+	canceled := importer.Status{Phase: importer.Canceled}
+	rehearsing := importer.Status{Phase: importer.Running, Buckets: []importer.BucketStatus{{Name: "photos"}}}
+	writingBack := rehearsing
+	writingBack.WriteBack = true
 	for _, c := range []struct {
-		last    importer.Phase
+		last    importer.Status
 		options importer.Options
 		format  cluster.Format
 		allowed bool
 	}{
-		{importer.Canceled, importer.Options{}, cluster.Format6, false},
-		{importer.Canceled, importer.Options{NoWriteBack: true}, cluster.Format6, true},
-		{importer.Running, importer.Options{}, cluster.Format6, true},
-		{importer.Canceled, importer.Options{}, cluster.Format7, true},
+		{canceled, importer.Options{}, cluster.Format6, false},
+		{canceled, importer.Options{NoWriteBack: true}, cluster.Format6, true},
+		{canceled, importer.Options{}, cluster.Format7, true},
+		{rehearsing, importer.Options{Buckets: []string{"docs"}}, cluster.Format6, true},
+		{rehearsing, importer.Options{ResetOptions: true}, cluster.Format6, false},
+		{rehearsing, importer.Options{ResetOptions: true}, cluster.Format7, true},
+		{writingBack, importer.Options{}, cluster.Format6, true},
+		{writingBack, importer.Options{Buckets: []string{"photos"}}, cluster.Format6, true},
+		{writingBack, importer.Options{Buckets: []string{"docs"}}, cluster.Format6, false},
+		{writingBack, importer.Options{ResetOptions: true}, cluster.Format6, false},
+		{writingBack, importer.Options{NoWriteBack: true}, cluster.Format6, true},
 	} {
-		imports := callersImports{Operations: importInPhase{phase: c.last}}
+		imports := callersImports{Operations: lastImport{status: c.last}}
 		if err := imports.checkNoRollback(t.Context(), c.options, c.format); (err == nil) != c.allowed {
 			t.Errorf("%+v: got %v", c, err)
 		}
