@@ -263,9 +263,11 @@ func (r *ReplicationReport) Print(w io.Writer) {
 // namesInLine is the number of buckets that fit into a line of the status.
 const namesInLine = 3
 
-// printReplication writes the line about replication, if the store has rules.
+// printReplication writes the line about replication, if the store has rules. The write-back of an import counts only
+// while it has a problem: it makes no complete copy, and sends nothing before the operator has chosen that.
 func (s *Status) printReplication(line func(what, format string, args ...any)) {
-	if len(s.Replication) == 0 {
+	shown := slices.DeleteFunc(slices.Clone(s.Replication), func(r Replication) bool { return r.WriteBack && len(r.problems()) == 0 })
+	if len(shown) == 0 {
 		return
 	}
 	var (
@@ -273,8 +275,8 @@ func (s *Status) printReplication(line func(what, format string, args ...any)) {
 		sum            Replication
 		troubled       int
 	)
-	for i := range s.Replication {
-		r := &s.Replication[i]
+	for i := range shown {
+		r := &shown[i]
 		buckets[r.Bucket], sites[r.Site] = true, true
 		sum.Pending, sum.PendingBytes = sum.Pending+r.Pending+r.Failed, sum.PendingBytes+r.PendingBytes
 		sum.LagSeconds, sum.Walking = max(sum.LagSeconds, r.LagSeconds), sum.Walking || r.Walking
