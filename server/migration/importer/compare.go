@@ -122,7 +122,7 @@ func (s *Service) compareAll(ctx context.Context, j *job, compare func(*bucketRo
 type findings struct {
 	Verified
 	problems Problems
-	listed   Count // versions that the old store has, without delete markers
+	listed   Count // versions that the old store has, or has lost before their copy, without delete markers
 	// As MinIO counts them: keys, and versions or delete markers. Both include what a read has found, or what
 	// the old store may have counted before it was deleted.
 	keys, entries int64
@@ -337,6 +337,7 @@ func (c *comparison) checkEntries(ctx context.Context, m *merge, t *sharedFindin
 func (c *comparison) compareDeleted(ctx context.Context, src *source, key string, row *metapb.ObjectRow, found *findings) (kind, why string, err error) {
 	switch {
 	case rangestate.Remote(row):
+		found.listed.add(int64(row.Size)) // the status subtracts what was not copied from this count
 		found.NotCopied.add(int64(row.Size))
 		return ProblemUnreadable, "it has disappeared from the old store before it was copied", nil
 	case c.copies == nil || !c.job.Finish.RemoveDeleted:

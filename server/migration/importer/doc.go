@@ -26,4 +26,6 @@
 //	import/report        Report, without its buckets and problems
 //	import/problems/N    a page of the report's problems
 //	import/buckets/NAME  bucketRow
+//
+// The rows import/rehearsals/NAME (rehearsalRow) stay when the next import starts.
 package importer

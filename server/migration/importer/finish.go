@@ -177,6 +177,9 @@ func (w *jobRunner) releaseBuckets(ctx context.Context, phase Phase) error {
 				return err
 			}
 		}
+		if err := w.recordRehearsal(ctx, b.Name); err != nil {
+			return err
+		}
 		if err := w.setImport(ctx, b, nil); err != nil {
 			return err
 		}

@@ -113,8 +113,10 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 	if err := s.mayImportAgain(ctx, names); err != nil {
 		return err
 	}
-	if err := s.checkNoRehearsalData(ctx, last, names); err != nil {
-		return err
+	for _, name := range names {
+		if err := s.checkNoRehearsalData(ctx, name); err != nil {
+			return err
+		}
 	}
 	if names, err = src.accessibleBuckets(ctx, names, last.Phase.Ended()); err != nil { // the import names the others
 		return explainOptions(err)

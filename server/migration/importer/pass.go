@@ -303,18 +303,27 @@ func (p *scan) matchRows(ctx context.Context, m *merge) error {
 
 // eachRemote calls fn for the versions of a bucket that have not been copied.
 func (w *jobRunner) eachRemote(ctx context.Context, b *objects.Bucket, fn func(*metapb.KeyedRow) error) error {
+	return w.eachRow(ctx, b, func(r *metapb.KeyedRow) error {
+		if !rangestate.Remote(r.Row) {
+			return nil
+		}
+		return fn(r)
+	})
+}
+
+// eachRow calls fn for the versions, delete markers and tombstones of a bucket, until it fails.
+func (s *Service) eachRow(ctx context.Context, b *objects.Bucket, fn func(*metapb.KeyedRow) error) error {
 	var after *metapb.VersionPos
 	for more := true; more; {
 		var rows []*metapb.KeyedRow
 		var err error
-		if rows, more, err = w.cfg.Meta.Versions(ctx, b.ID, after, nil, pageMax); err != nil {
+		if rows, more, err = s.cfg.Meta.Versions(ctx, b.ID, after, nil, pageMax); err != nil {
 			return err
 		}
 		for _, r := range rows {
-			if after = (&metapb.VersionPos{Key: r.Key, Seq: r.Row.Seq}); rangestate.Remote(r.Row) {
-				if err := fn(r); err != nil {
-					return err
-				}
+			after = &metapb.VersionPos{Key: r.Key, Seq: r.Row.Seq}
+			if err := fn(r); err != nil {
+				return err
 			}
 		}
 	}

@@ -83,26 +83,6 @@ func (s *Service) mayImportAgain(ctx context.Context, names []string) error {
 	return nil
 }
 
-// checkNoRehearsalData rejects buckets that may have the writes of a canceled rehearsal. These would hide the originals
-// from the next import, whose comparison takes them for the work of clients.
-func (s *Service) checkNoRehearsalData(ctx context.Context, last *job, names []string) error {
-	if last.Phase != Canceled || last.Switched || last.Unsent == 0 {
-		return nil
-	}
-	for _, name := range names {
-		_, err := s.cfg.Objects.ImportedBucket(ctx, name)
-		if errs.Is(err, errs.NoSuchBucket) {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		return invalid("the bucket %q may have test data of the canceled rehearsal, which would hide objects of the old store: "+
-			"delete that bucket in cairn, or use a new store", name)
-	}
-	return nil
-}
-
 // selectBuckets returns the buckets of the old store that the job includes.
 func (j *job) selectBuckets(ctx context.Context, src *source) ([]string, error) {
 	if len(j.Buckets) > 0 {

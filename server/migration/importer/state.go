@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"cairn/cluster/sysstate"
@@ -112,6 +113,10 @@ type cursor struct {
 func (c *Count) add(bytes int64) { c.Versions, c.Bytes = c.Versions+1, c.Bytes+bytes }
 
 func (c *Count) addAll(o Count) { c.Versions, c.Bytes = c.Versions+o.Versions, c.Bytes+o.Bytes }
+
+func (c *Count) atLeast(o Count) Count {
+	return Count{max(c.Versions, o.Versions), max(c.Bytes, o.Bytes)}
+}
 
 func (v *Verified) addAll(o *Verified) {
 	v.ByHash.addAll(o.ByHash)
@@ -251,7 +256,7 @@ func (s *Service) putRow(ctx context.Context, generation int64, key string, valu
 	})
 }
 
-// clearRows removes the rows with a prefix, except the job.
+// clearRows removes the rows with a prefix, except the job and the records of rehearsals.
 func (s *Service) clearRows(ctx context.Context, generation int64, prefix string) error {
 	for after, more := "", true; more; {
 		var page []sysstate.Identity
@@ -260,7 +265,8 @@ func (s *Service) clearRows(ctx context.Context, generation int64, prefix string
 			return err
 		})
 		for i := 0; i < len(page) && err == nil; i++ {
-			if after = page[i].Key; after != jobKey {
+			after = page[i].Key
+			if after != jobKey && !strings.HasPrefix(after, rehearsalPrefix) {
 				err = s.putRow(ctx, generation, after, nil)
 			}
 		}

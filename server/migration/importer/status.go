@@ -29,9 +29,11 @@ func (s *Service) Status(ctx context.Context) (*Status, error) {
 	} else if notes != nil {
 		out.Notes = *notes
 	}
-	if report, err := getRow[Report](ctx, s, reportKey); err != nil {
+	report, err := getRow[Report](ctx, s, reportKey)
+	if err != nil {
 		return nil, err
-	} else if report != nil {
+	}
+	if report != nil {
 		out.Problems = report.Problems.count()
 	}
 	var left map[storage.BucketID]Count
@@ -45,6 +47,10 @@ func (s *Service) Status(ctx context.Context) (*Status, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if j.Phase == Finished && report != nil { // its total includes the buckets that could not be compared
+		out.Left = report.Total.NotCopied
+		out.Listed = out.Listed.atLeast(out.Left)
 	}
 	return out, nil
 }
@@ -101,8 +107,10 @@ func (s *Service) addBuckets(ctx context.Context, out *Status, left map[storage.
 		if row.Pass != nil && row.Pass.Count.Versions > one.Listed.Versions {
 			one.Listed = row.Pass.Count
 		}
-		// The counters are newer than the last checkpoint.
-		one.Listed = Count{max(one.Listed.Versions, one.Left.Versions), max(one.Listed.Bytes, one.Left.Bytes)}
+		if out.Phase == Finished && row.Verified != nil { // the end has removed the versions without data from the counters
+			one.Left = row.Verified.NotCopied
+		}
+		one.Listed = one.Listed.atLeast(one.Left) // the counters are newer than the last checkpoint
 		out.Listed.addAll(one.Listed)
 		out.Left.addAll(one.Left)
 		out.Buckets = append(out.Buckets, one)

@@ -141,7 +141,7 @@ type Status struct {
 	ErrorSince time.Time `json:"error_since,omitzero"`
 
 	Listed         Count   `json:"listed"` // found in the old store so far
-	Left           Count   `json:"left"`   // of those, not copied yet
+	Left           Count   `json:"left"`   // of those, not copied yet, or given up by Finish
 	Failed         int64   `json:"failed"` // versions of Left that could not be copied in the last attempt
 	BytesPerSecond float64 `json:"bytes_per_second"`
 	PerSecond      float64 `json:"versions_per_second"`

@@ -112,6 +112,7 @@ func TestUnlistedVersionWithoutDataIsReported(t *testing.T) {
 		if v := w.finish(importer.FinishOptions{AcceptProblems: true}, importer.Finished, "unreadable plain/k").Total; v.NotCopied.Versions != 1 {
 			t.Errorf("report %+v", v)
 		}
+		w.wantCopied(0, 1)
 	})
 }
 

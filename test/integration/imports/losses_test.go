@@ -12,6 +12,7 @@ import (
 	"cairn/server/migration/importer"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/provider"
 	"cairn/test/testkit/tier"
 )
 
@@ -120,5 +121,21 @@ func TestCancelCountsUnsentWrites(t *testing.T) {
 		if s := w.until("canceled", func(s *importer.Status) bool { return s.Phase == importer.Canceled }); s.Unsent != 1 {
 			t.Errorf("%d unsent writes, want 1", s.Unsent)
 		}
+	})
+}
+
+func TestStatusCountsAVersionThatWasLostBeforeItsCopyAsLeft(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 74, 1)
+		w.old.makeBucket("plain", unversioned)
+		w.old.put("plain/kept", []byte("data"))
+		w.old.put("plain/lost", []byte("data"))
+		w.hostAt(provider.AWS()).SetArchived("plain", "lost", true)
+		w.rehearse()
+		w.switched()
+		w.old.delete("plain/lost", "")
+		w.finish(importer.FinishOptions{AcceptProblems: true}, importer.Finished, "unreadable plain/lost")
+		w.wantCopied(1, 2)
 	})
 }

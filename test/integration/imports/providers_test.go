@@ -290,6 +290,9 @@ func TestDamagedObjectStopsNothingAndCostsFewRequests(t *testing.T) {
 			t.Errorf("got %d reads of the damaged object, want at most 15", n)
 		}
 		w.finish(importer.FinishOptions{AcceptProblems: true}, importer.Finished, "unreadable data/bad")
+		if s := w.wantCopied(2, 3); s.Buckets[0].Left.Versions != 1 {
+			t.Errorf("got the status %+v, want the bucket to lack one version", s)
+		}
 	})
 }
 
@@ -316,6 +319,7 @@ func TestBucketThatBecomesDeniedIsAProblemThatCanBeAccepted(t *testing.T) {
 		if report.Total.NotCopied.Versions != 1 || !strings.Contains(report.LeftOut, "not imported: denied.") {
 			t.Errorf("got %+v, want one version that was not copied, and the bucket as left out", report)
 		}
+		w.wantCopied(2, 3)
 		w.new.want("denied/k", "", "data")
 		w.new.want("fine/k", "", "data")
 	})

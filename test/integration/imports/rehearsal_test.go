@@ -184,17 +184,153 @@ func TestRepeatedStartKeepsTheWriteBackIfNoBucketIsAdded(t *testing.T) {
 	})
 }
 
+// rehearsals returns the ways to run and end an import that writes nothing back. Each calls test while clients can work.
+func rehearsals() map[string]func(w *world, test func()) {
+	noWriteBack := func(o *importer.Options) { o.Buckets, o.NoWriteBack = []string{"plain", "history"}, true }
+	return map[string]func(*world, func()){
+		"canceled": func(w *world, test func()) {
+			w.rehearse()
+			w.copied()
+			test()
+			w.goBackNow()
+		},
+		"finished without the switch": func(w *world, test func()) {
+			w.rehearse()
+			w.copied()
+			test()
+			w.finish(importer.FinishOptions{}, importer.Finished)
+		},
+		"switched without a write-back": func(w *world, test func()) {
+			w.rehearse(noWriteBack)
+			w.switched()
+			w.copied()
+			test()
+			w.goBackNow()
+		},
+		"tested after the end and another import": func(w *world, test func()) {
+			w.rehearse(noWriteBack)
+			w.finish(importer.FinishOptions{}, importer.Finished)
+			w.old.makeBucket("other", unversioned)
+			w.rehearse(func(o *importer.Options) { o.Buckets = []string{"other"} })
+			w.switched()
+			w.finish(importer.FinishOptions{}, importer.Finished)
+			test()
+		},
+	}
+}
+
+// newRehearsalWorld returns a world whose old store has the objects plain/k and history/k.
+func newRehearsalWorld(t *testing.T) *world {
+	w := newWorld(t, 115, 1)
+	w.old.makeBucket("plain", unversioned)
+	w.old.makeBucket("history", versioned)
+	w.old.put("plain/k", []byte("original"))
+	w.old.put("history/k", []byte("original"))
+	return w
+}
+
+func (w *world) wantTestDataRejected() {
+	w.Helper()
+	err := w.new.core().Imports.Start(w.Context(), options())
+	if err == nil || !strings.Contains(err.Error(), "test data") {
+		w.Errorf("got %v, want a refusal that names the test data", err)
+	}
+}
+
 func TestTestDataOfARehearsalHidesNoOriginalFromTheNextImport(t *testing.T) {
 	tier.Integration(t)
-	bubble.Test(t, func(t *testing.T) {
-		w := newWorld(t, 115, 1)
-		w.old.makeBucket("plain", unversioned)
-		w.old.put("plain/k", []byte("original"))
-		w.rehearse()
-		w.new.put("plain/k", []byte("test"))
-		w.goBackNow()
-		if err := w.new.core().Imports.Start(t.Context(), options()); err == nil || !strings.Contains(err.Error(), "test data") {
-			t.Errorf("got %v, want a refusal that names the test data", err)
+	for name, rehearse := range rehearsals() {
+		for kind, change := range map[string]func(client){
+			"write":         func(c client) { c.put("plain/k", []byte("test")) },
+			"delete marker": func(c client) { c.delete("history/k", "") },
+			"tag":           func(c client) { c.tag("history/k", "", "test") },
+		} {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				bubble.Test(t, func(t *testing.T) {
+					w := newRehearsalWorld(t)
+					rehearse(w, func() { change(w.new.client) })
+					w.wantTestDataRejected()
+				})
+			})
 		}
-	})
+	}
+}
+
+func TestImportCanBeRepeatedIfItHasLeftNoTestData(t *testing.T) {
+	tier.Integration(t)
+	for name, history := range map[string]func(*world){
+		"the objects in cairn are older than the rehearsal": func(w *world) {
+			w.new.makeBucket("plain", unversioned)
+			w.new.put("plain/own", []byte("data"))
+			time.Sleep(time.Minute)
+			w.rehearse()
+			w.copied()
+			w.goBackNow()
+		},
+		"the import after the rehearsal has written back": func(w *world) {
+			w.rehearse()
+			w.goBackNow()
+			w.rehearse()
+			w.switched()
+			w.new.put("plain/own", []byte("data"))
+			w.settle()
+			w.goBackNow()
+		},
+		"the bucket with test data was deleted": func(w *world) {
+			w.rehearse()
+			w.new.put("plain/k", []byte("test"))
+			w.goBackNow()
+			w.new.delete("plain/k", "")
+			w.new.do("DELETE", "plain", "", nil)
+			w.new.makeBucket("plain", unversioned)
+			w.new.put("plain/own", []byte("data"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				w := newRehearsalWorld(t)
+				history(w)
+				w.rehearse()
+				w.finish(importer.FinishOptions{}, importer.Finished)
+				w.new.want("plain/k", "", "original")
+				w.new.want("plain/own", "", "data")
+			})
+		})
+	}
+}
+
+// deleteHalf permanently deletes every second version or delete marker in the buckets of fill that have no locks.
+func (c client) deleteHalf() {
+	c.Helper()
+	for _, bucket := range []string{"plain", "history", "suspended"} {
+		for i, e := range c.list(bucket, true, "", 1000) {
+			if i%2 == 0 {
+				c.delete(bucket+"/"+e.Key, e.VersionId)
+			}
+		}
+	}
+}
+
+// With a write-back, the deletes leave tombstones, which would change the order of versions that have the same date.
+func TestDeletesOfARehearsalAreRejectedOrUndoneByTheNextImport(t *testing.T) {
+	tier.Integration(t)
+	for name, noWriteBack := range map[string]bool{"rejected": false, "undone": true} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				w := newWorld(t, 116, 1)
+				w.old.fill()
+				w.rehearse(func(o *importer.Options) { o.NoWriteBack = noWriteBack })
+				w.copied()
+				w.new.deleteHalf()
+				w.goBackNow()
+				if !noWriteBack {
+					w.wantTestDataRejected()
+					return
+				}
+				w.rehearse()
+				w.finish(importer.FinishOptions{}, importer.Finished)
+				same(t, "after the second import", w.new.views(), w.old.views())
+			})
+		})
+	}
 }

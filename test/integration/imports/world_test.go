@@ -225,6 +225,16 @@ func (w *world) finish(o importer.FinishOptions, phase importer.Phase, problems 
 	return report
 }
 
+// wantCopied checks how many of the listed versions the status counts as copied, and returns it.
+func (w *world) wantCopied(copied, listed int64) *importer.Status {
+	w.Helper()
+	s := w.status()
+	if s.Listed.Versions != listed || s.Left.Versions != listed-copied {
+		w.Errorf("got the status %+v, want %d of %d versions as copied", s, copied, listed)
+	}
+	return s
+}
+
 func wantProblems(t *testing.T, found importer.Problems, want ...string) {
 	t.Helper()
 	var got []string
