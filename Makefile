@@ -46,8 +46,9 @@ pictures: ## regenerate the pictures of the console in docs
 screenshots: ## every page of the console in both themes and three widths, in bin/screenshots
 	mkdir -p bin/screenshots && CAIRN_E2E_PICTURES=$(CURDIR)/bin/screenshots .ci/run e2e/screens
 
-bench: ## cairn compared with MinIO (MINIO=binary) or the last release. ARGS=--help lists the variables
-	test/bench/compare.py $(ARGS)
+bench: build ## cairn compared with MinIO (MINIO=binary) or the last release; needs root. ARGS=--help lists the flags
+	$(if $(MINIO),,test/bench/last.sh $(or $(LAST),c1615c98) go build -trimpath -o $(CURDIR)/bin/cairn-last ./cmd/cairn)
+	$(GO) run ./test/bench/compare run --cairn bin/cairn --peer $(or $(MINIO),bin/cairn-last) $(ARGS)
 
 bench-disks: ## cairn and MinIO (MINIO=binary) on simulated hard disks; needs root. ARGS=--help lists the variables
 	$(GO) run ./test/bench/disks $(ARGS)

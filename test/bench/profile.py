@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Says where a server's time goes: the shares in docs/benchmarks.md.
 
-  perf record -g -F 499 -p PID -o p.data -- sleep 3        # while test/bench/load runs
-  perf script -i p.data -F comm,pid,ip,sym | test/bench/profile.py
+  make bench ARGS='--rows "^PUT 16 MiB" --layouts six-drives --profiles .'
+  perf script -i FILE.perf -F comm,pid,ip,sym | test/bench/profile.py
 
 Each sample counts once, for the first that fits: the system call, the runtime's own work, then the innermost package that is named here.
 """
