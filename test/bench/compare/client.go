@@ -165,12 +165,16 @@ func (c *client) compare(head *http.Response, want span) error {
 		c.buffer = make([]byte, size)
 	}
 	for piece := range c.store.content.pieces(want, readBytes) {
-		got := c.buffer[:len(piece)]
-		if _, err := io.ReadFull(head.Body, got); err != nil {
-			return err
-		}
-		if !bytes.Equal(got, piece) {
-			return errors.New("the body has wrong bytes")
+		for len(piece) > 0 { // each read is compared while it is in the processor's cache
+			got := c.buffer[:len(piece)]
+			n, err := io.ReadAtLeast(head.Body, got, 1)
+			if err != nil {
+				return err
+			}
+			if !bytes.Equal(got[:n], piece[:n]) {
+				return errors.New("the body has wrong bytes")
+			}
+			piece = piece[n:]
 		}
 	}
 	return nil

@@ -22,7 +22,7 @@ type job struct {
 	op     operation
 	finish func(c *client, done int) // waits for the effects of all operations so far, and is measured
 
-	batch     int             // the number of operations in a run, which then needs no warm-up
+	batch     int             // the number of operations in a run
 	before    func(c *client) // prepares a batch, and is not measured
 	coldBytes int             // that an operation must read from the disk. A run then repeats batches for its length
 }
@@ -60,7 +60,8 @@ func (s *side) prepare() {
 }
 
 func (s *side) warmUp(length time.Duration) {
-	if s.err == nil && s.job.batch == 0 {
+	repeatable := s.job.batch == 0 || s.job.coldBytes > 0
+	if s.err == nil && repeatable {
 		s.err = s.runBatch(length, &totals{})
 	}
 }
