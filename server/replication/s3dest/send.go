@@ -40,7 +40,7 @@ func (b *bucket) Send(ctx context.Context, src *replicate.Source, changes []*rep
 		sends.Go(func() error {
 			t := &transfer{bucket: b, src: src, key: name, changes: byKey[name]}
 			err := t.run(sending, byKey[name])
-			if e := client.AsError(err); errors.As(err, &linkError{}) || e != nil && e.Overloaded() {
+			if b.concernsAllKeys(sending, err) {
 				return err
 			}
 			if t.absent || client.AsError(err) != nil {
@@ -62,6 +62,19 @@ func (b *bucket) Send(ctx context.Context, src *replicate.Source, changes []*rep
 		_, err = b.checkReachable(ctx)
 	}
 	return nil, err
+}
+
+// concernsAllKeys reports whether the error of one key is a reason to give up its batch. Stores also throttle single
+// keys. Such a key must fail alone, or its batch would be repeated without end, and hold up the queue.
+func (b *bucket) concernsAllKeys(ctx context.Context, err error) bool {
+	if errors.As(err, &linkError{}) || statusOf(err) == http.StatusInsufficientStorage {
+		return true
+	}
+	if e := client.AsError(err); e == nil || !e.Overloaded() {
+		return false
+	}
+	_, err = b.checkReachable(ctx)
+	return err != nil
 }
 
 // transfer is one attempt to make the copy of a key equal to its latest state.

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"cairn/server/status"
 	"cairn/test/testkit/provider"
 	"cairn/test/testkit/tier"
 )
@@ -100,5 +102,56 @@ func TestRetryAfterForOneKeyDelaysNoOther(t *testing.T) {
 		m.put("good", []byte("data"))
 		time.Sleep(5 * time.Second)
 		m.wantCopy("good", []byte("data"))
+	})
+}
+
+func TestKeysThatStayThrottledHoldUpNoOthers(t *testing.T) {
+	tier.Integration(t)
+	tooMany := provider.Refusal{Status: http.StatusTooManyRequests, Code: "TooManyRequests"}
+	isHot := func(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/"+bucket+"/hot") }
+	for name, write := range map[string]func(*mirror){
+		"in their batch": func(m *mirror) {
+			for i := range 10 {
+				m.put(fmt.Sprint("hot", i), []byte("data"))
+			}
+		},
+		"in batches of their own": func(m *mirror) {
+			for range 5 {
+				m.put("hot0", []byte("data"))
+				time.Sleep(time.Second)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			profileWorld(t, provider.AWS(), func(m *mirror, store *mock) {
+				store.refuse(tooMany, isHot)
+				write(m)
+				m.put("good", []byte("data"))
+				s := m.until("settled", func(s status.Replication) bool { return s.Pending == 0 })
+				if m.wantCopy("good", []byte("data")); s.Sent != 1 {
+					t.Errorf("got %+v, want one change sent and the others failed", s)
+				}
+				store.SetFault(nil)
+				m.drain()
+				m.wantDifferences()
+			})
+		})
+	}
+}
+
+func TestProviderThatThrottlesEverythingFailsNoChange(t *testing.T) {
+	tier.Integration(t)
+	profileWorld(t, provider.AWS(), func(m *mirror, store *mock) {
+		m.put("first", []byte("data"))
+		m.drain()
+		store.refuse(slowDown(), every(1))
+		m.put("key", []byte("data"))
+		time.Sleep(5 * time.Minute)
+		if s := m.status(); s.Failed != 0 || s.Error == "" {
+			t.Errorf("got %+v, want an error of the destination and no failed change", s)
+		}
+		store.SetFault(nil)
+		m.drain()
+		m.wantCopy("key", []byte("data"))
 	})
 }
