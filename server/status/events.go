@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"slices"
 	"sort"
-	"strconv"
 	"strings"
 	"time"
 
@@ -154,9 +153,9 @@ func (e *Events) Print(w io.Writer, now time.Time) {
 	}
 	if len(e.Buckets) > 0 {
 		table(w, "BUCKETS", func(w io.Writer) {
-			fmt.Fprintln(w, "  bucket\ttarget\tqueued\tdelivered\tdead\tdropped")
+			fmt.Fprintln(w, "  bucket\ttarget\tqueued\tdelivered\tdropped")
 			for _, b := range e.Buckets {
-				terminal.Fprintf(w, "  %s\t%s\t%s\t%d\t%d\t%d\n", b.Bucket, b.Target, queuedText(b.Queued, b.QueuedBytes), b.Delivered, b.Dead, b.Dropped)
+				terminal.Fprintf(w, "  %s\t%s\t%s\t%d\t%d\n", b.Bucket, b.Target, queuedText(b.Queued, b.QueuedBytes), b.Delivered, b.Dropped)
 			}
 			if e.More {
 				fmt.Fprintln(w, "  (and more buckets)")
@@ -210,11 +209,8 @@ func PrintEventLoads(w io.Writer, loads []EventLoad) {
 			if t.Kind == "" && t.Target == defaultBus {
 				kind = "(not configured)"
 			}
-			dead := strconv.FormatInt(t.Dead, 10)
-			if t.DeadKept > 0 {
-				dead += fmt.Sprintf(" (%d still retried)", t.DeadKept)
-			}
-			terminal.Fprintf(w, "  %s\t%s\t%s\t%s\t%d\t%s\t%d\t%s\n", t.Target, kind, queuedText(t.Queued, t.QueuedBytes), oldest, t.Delivered, dead, t.Dropped, note)
+			queued := queuedText(t.Queued, t.QueuedBytes)
+			terminal.Fprintf(w, "  %s\t%s\t%s\t%s\t%d\t%d\t%d\t%s\n", t.Target, kind, queued, oldest, t.Delivered, t.DeadKept, t.Dropped, note)
 		}
 	})
 }

@@ -30,7 +30,9 @@ type eventStatusCmd struct {
 
 // Help is shown under the usage line.
 func (eventStatusCmd) Help() string {
-	return `Connects to the server's admin address with the root credentials. Any node reports for the whole store. Delivered, dead and dropped events are counted from the beginning.`
+	return `Connects to the server's admin address with the root credentials. Any node reports for the whole store. ` +
+		`Delivered and dropped events are counted from the beginning. ` +
+		`The column "dead" shows the dead letters that cairn still retries.`
 }
 
 // Run is called by kong.

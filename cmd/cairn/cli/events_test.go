@@ -220,7 +220,7 @@ func TestEventsStatus(t *testing.T) {
 	s := &sending{}
 	ask := s.asks(t)
 	code, out, errOut := ask("events", "status")
-	for _, want := range []string{"NO SUCH TARGET", "2 (500 B)", "1m30s", "2 (1 still retried)", "BLOCKS WRITES", "photos",
+	for _, want := range []string{"NO SUCH TARGET", "2 (500 B)", "1m30s", "BLOCKS WRITES", "photos",
 		"! node n1, target hooks, 1m", "connection refused", "9 events"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("exit %d, no %q in\n%s%s", code, want, out, errOut)
