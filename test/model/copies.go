@@ -15,9 +15,14 @@ func (s *site) checkCopyRemoval(v *version) {
 	if v.marker || p.seen.IsZero() || clientDeleted {
 		return
 	}
-	removes := func(rule *lifecycleRule) bool { return rule.noncurrent > 0 || rule.current > 0 && v.id == nullID }
+	isNull := v.id == nullID
+	removes := func(rule *lifecycleRule) bool {
+		markerMayReplace := rule.current > 0 && isNull
+		return rule.noncurrent > 0 || markerMayReplace
+	}
 	unanswered := func(o *version) bool { return o != v && !o.acknowledged }
-	mayBeOverwritten := v.id == nullID && (v.bucket == importedBucket || slices.ContainsFunc(r.versionsOf(v.bucket, v.key), unanswered))
+	mayHaveUnknownWrite := v.bucket == importedBucket || slices.ContainsFunc(r.versionsOf(v.bucket, v.key), unanswered)
+	mayBeOverwritten := isNull && mayHaveUnknownWrite
 	if !r.runsRule(s.name, v.bucket, removes) && !mayBeOverwritten {
 		s.world.violate(CopyRemoved, "%s no longer lists %v, which no client has deleted and no rule of its own has expired", s.name, v)
 	}
@@ -74,7 +79,9 @@ func (r *reference) mayHaveAssignedID(v *version, site string) bool {
 // that look like it.
 func (r *reference) formerNull(candidates []*version, e entry, site string) *version {
 	for _, v := range candidates {
-		otherKind := v.id == nullID && r.mayHaveAssignedID(v, site) || e.VersionID == nullID && !v.acknowledged && len(r.flows) > 0
+		mayHaveGotID := v.id == nullID && r.mayHaveAssignedID(v, site)
+		mayBeNull := e.VersionID == nullID && !v.acknowledged && len(r.flows) > 0
+		otherKind := mayHaveGotID || mayBeNull
 		// Markers have no size by which to tell them apart.
 		sameDate := !v.marker || r.clocksWrong || e.LastModified.Sub(v.at).Abs() < 2*time.Second
 		if otherKind && sameDate {

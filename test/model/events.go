@@ -65,7 +65,11 @@ func (k *eventSink) acceptable(batch []target.Message) int {
 	}
 	for i, m := range batch {
 		k.attempts[m.ID]++
-		if m.Key != "" && (slices.Contains(k.rejects, m.Key) || len(k.rejects) == 0 && len(m.Key)%3 == 0 && k.attempts[m.ID] <= 2) {
+		isRuleTest := m.Key == ""
+		isRejected := slices.Contains(k.rejects, m.Key)
+		isFlaky := len(k.rejects) == 0 && len(m.Key)%3 == 0
+		failsForNow := isFlaky && k.attempts[m.ID] <= 2
+		if !isRuleTest && (isRejected || failsForNow) {
 			return i
 		}
 	}

@@ -70,7 +70,7 @@ func (l *targetQueue) choose(now time.Time, troubled bool) (c *call, first *entr
 	f := &l.dest.flow
 	explore := troubled && l.window.oldestWasTried()
 	if explore || l.window.probe != nil {
-		if first = l.window.lookAhead(); first != nil {
+		if first = l.window.probeOrRecent(); first != nil {
 			return &call{ahead: true}, first, f.due(&first.history)
 		}
 	}

@@ -67,7 +67,7 @@ type call struct {
 	began   time.Time
 	alone   bool // no other call was in progress at its start
 	early   bool // it began before flow.askedUntil
-	ahead   bool // see window.lookAhead
+	ahead   bool // see window.probeOrRecent
 	dead    bool // it has dead letters, whose failures say nothing about the target
 
 	acked  int

@@ -142,7 +142,7 @@ func TestGoodKeysArriveWhileAllCallsHang(t *testing.T) {
 	})
 }
 
-func askToWait(err error) error {
+func withRetryAfter(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -151,7 +151,7 @@ func askToWait(err error) error {
 
 func TestRetryAfterOfManyKeysDelaysNoOthers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		h := newHook(t, func(key string) error { return askToWait(rejectBad(key)) })
+		h := newHook(t, func(key string) error { return withRetryAfter(rejectBad(key)) })
 		h.start()
 		for i := range 30 {
 			h.upload(1, fmt.Sprint("bad", i, "-"), 20)
@@ -165,7 +165,7 @@ func TestRetryAfterOfManyKeysDelaysNoOthers(t *testing.T) {
 func TestRetryAfterForAllEventsPausesTheTarget(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		repaired := time.Now().Add(time.Minute)
-		h := newHook(t, func(string) error { return askToWait(failIf(time.Now().Before(repaired))) })
+		h := newHook(t, func(string) error { return withRetryAfter(failIf(time.Now().Before(repaired))) })
 		h.upload(1, "k", 300)
 		h.start()
 		h.wantArrived(0, 110*time.Second)
@@ -178,7 +178,7 @@ func TestRetryAfterForAllEventsPausesTheTarget(t *testing.T) {
 
 func TestGoodKeysAreFoundAlthoughTheNewestEventAlwaysGetsRetryAfter(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		h := newHook(t, func(key string) error { return askToWait(rejectBad(key)) })
+		h := newHook(t, func(key string) error { return withRetryAfter(rejectBad(key)) })
 		h.upload(1, "bad", 10)
 		h.start()
 		for i := range 150 {

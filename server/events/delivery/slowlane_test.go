@@ -170,7 +170,7 @@ func TestManyDeadLettersDelayNoNewEvent(t *testing.T) {
 
 func TestDeadLettersObeyRetryAfter(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		h := newHook(t, func(key string) error { return askToWait(rejectBad(key)) })
+		h := newHook(t, func(key string) error { return withRetryAfter(rejectBad(key)) })
 		h.upload(1, "bad", 1)
 		h.storeDead()
 		h.start()

@@ -45,7 +45,7 @@ type window struct {
 	probed   bool   // the target has accepted a probe, and nothing from the window since
 	refusals int    // failures since then
 	accepted uint64 // the latest call that succeeded
-	ahead    uint64 // the event that lookAhead last led to, unless that has succeeded
+	ahead    uint64 // the event that probeOrRecent last led to, unless that has succeeded
 }
 
 // ready reports whether the order of its key allows an attempt for an event.
@@ -153,9 +153,10 @@ func (w *window) needsProbe() bool {
 	return !waiting && len(w.entries) > 0 && w.entries[0].attempts > 0
 }
 
-// lookAhead returns the probe or a recent untried event, or nil. While events fail or hang, these are the least likely
-// to be of the same kind. It takes the newest one while that succeeds, and otherwise any that came within the same second.
-func (w *window) lookAhead() (found *entry) {
+// probeOrRecent returns the probe or a recent untried event, or nil. While events fail or hang, these are the least
+// likely to be of the same kind. It takes the newest one while that succeeds, and otherwise any that came within the
+// same second.
+func (w *window) probeOrRecent() (found *entry) {
 	if p := w.probe; p != nil && p.Seq > w.read && w.ready(p) {
 		return p
 	}
