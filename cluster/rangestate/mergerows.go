@@ -226,6 +226,7 @@ func (m *Machine) takeQueue(raw, value []byte) error {
 	q.Omitted += row.Omitted
 	q.OmittedKms += row.OmittedKms
 	q.Older = mergedOlder(q.Older, row.Older)
+	q.SharedUntil = max(q.SharedUntil, row.SharedUntil)
 	addUnforwarded(q, row.UnforwardedSites...)
 	return nil
 }

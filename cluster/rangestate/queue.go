@@ -277,8 +277,8 @@ func (m *Machine) addEntry(id queueID, q *metapb.QueueRow, seq uint64, e *metapb
 // configureQueues creates and drops the queues of a bucket when its row changes from old to row. A new or changed rule
 // for existing objects starts a walk.
 func (m *Machine) configureQueues(old, row *metapb.BucketRow) error {
-	now := replication.Destinations(row.GetReplication())
-	for _, destination := range replication.Destinations(old.GetReplication()) {
+	former, now := replication.Destinations(old.GetReplication()), replication.Destinations(row.GetReplication())
+	for _, destination := range former {
 		if !slices.Contains(now, destination) {
 			if err := m.dropQueue(queueID{old.Id, destination}); err != nil {
 				return err
@@ -297,7 +297,13 @@ func (m *Machine) configureQueues(old, row *metapb.BucketRow) error {
 		}
 		m.queued = true
 		before, rules := replication.RulesTo(old.GetReplication(), destination), replication.RulesTo(row.Replication, destination)
-		if !slices.EqualFunc(before, rules, (*metapb.ReplicationRule).EqualVT) {
+		changed := !slices.EqualFunc(before, rules, (*metapb.ReplicationRule).EqualVT)
+		wasShared := len(former) > 1
+		isAlone := len(now) == 1 // a later change of its rules could not tell that it was shared
+		if wasShared && (changed || isAlone) {
+			m.distrustChanges(q, rules)
+		}
+		if changed {
 			m.checkOlder(q, rules)
 		}
 		if slices.ContainsFunc(rules, func(r *metapb.ReplicationRule) bool {
@@ -357,7 +363,7 @@ func (m *Machine) splitQueues(child cluster.GroupID, childBounds bounds) error {
 			continue
 		}
 		id, q := queueID{s.Bucket, s.Destination}, s.Row
-		its := &metapb.QueueRow{Format: 1, Since: q.Since, Mark: q.Mark, Backfill: s.Backfill, Older: q.Older}
+		its := &metapb.QueueRow{Format: 1, Since: q.Since, Mark: q.Mark, Backfill: s.Backfill, Older: q.Older, SharedUntil: q.SharedUntil}
 		if q.Walk != nil {
 			m.requestWalk(its, q.Walk, s.OldestMs)
 		}

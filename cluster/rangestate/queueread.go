@@ -194,11 +194,12 @@ func entryStatus(r pebble.Reader, group cluster.GroupID, id queueID, q *metapb.Q
 func unqueuedStatus(q *metapb.QueueRow, rule *metapb.ReplicationRule, key []byte, row *metapb.ObjectRow) metapb.ReplicationStatus {
 	s, w := row.GetSync(), q.Walk
 	queued := wasQueued(q, row)
+	confirmed := MayBeQueued(q, row) && replication.OverlooksExisting(rule) && q.Older == metapb.QueueRow_OLDER_COMPLETE
 	passed := w.GetAfter() != nil && w.Running == w.Id && ComparePos(&metapb.VersionPos{Key: key, Seq: row.Seq}, w.After) <= 0
 	switch {
 	case !passed && (isLeftToWalk(q, row) || !queued && WalkSelects(q, rule, row)):
 		return metapb.ReplicationStatus_PENDING
-	case queued || rule.GetExisting() || s.GetExisting() && s.Change > q.Since:
+	case queued, confirmed, rule.GetExisting(), s.GetExisting() && s.Change > q.Since:
 		return metapb.ReplicationStatus_COMPLETED
 	}
 	return metapb.ReplicationStatus_NOT_REPLICATED

@@ -50,14 +50,13 @@ func WalkSelects(q *metapb.QueueRow, rule *metapb.ReplicationRule, row *metapb.O
 // WalkKeeps reports whether the walk of a queue has to queue a row whose rule is disabled. Its change would be in the
 // queue if that had not been full or split, and a disabled rule keeps its queued changes.
 func WalkKeeps(q *metapb.QueueRow, row *metapb.ObjectRow) bool {
-	s := row.GetSync()
-	return isLeftToWalk(q, row) && s.Change > q.Since && !s.Existing
+	return isLeftToWalk(q, row) && MayBeQueued(q, row)
 }
 
 // isLeftToWalk reports whether a change of a row is left to the queue's walk.
 func isLeftToWalk(q *metapb.QueueRow, row *metapb.ObjectRow) bool {
 	from, s := q.GetWalk().GetFrom(), row.GetSync()
-	return from != 0 && s.GetChange() >= from && (q.Backfill || s.Change > q.Since && !s.Existing)
+	return from != 0 && s.GetChange() >= from && (q.Backfill || MayBeQueued(q, row))
 }
 
 // ComparePos compares two positions among the versions of a bucket.

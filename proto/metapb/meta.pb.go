@@ -5698,6 +5698,7 @@ type QueueRow struct {
 	OmittedKms       uint64                 `protobuf:"varint,19,opt,name=omitted_kms,json=omittedKms,proto3" json:"omitted_kms,omitempty"`                          // versions that the rules leave out for their SSE-KMS: an upper bound, which each pass of a walk counts again. From format 5 on
 	UnforwardedSites []uint32               `protobuf:"varint,20,rep,packed,name=unforwarded_sites,json=unforwardedSites,proto3" json:"unforwarded_sites,omitempty"` // up to two sites (storage.Site) whose replicas were left out since the last resync, because the bucket has no home. From format 6 on
 	Older            QueueRow_Older         `protobuf:"varint,21,opt,name=older,proto3,enum=cairn.meta.v1.QueueRow_Older" json:"older,omitempty"`                    // from format 7 on
+	SharedUntil      uint64                 `protobuf:"varint,22,opt,name=shared_until,json=sharedUntil,proto3" json:"shared_until,omitempty"`                       // range sequence up to which a change may have gone only to other destinations, under other rules. From format 7 on
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -5877,6 +5878,13 @@ func (x *QueueRow) GetOlder() QueueRow_Older {
 		return x.Older
 	}
 	return QueueRow_OLDER_UNKNOWN
+}
+
+func (x *QueueRow) GetSharedUntil() uint64 {
+	if x != nil {
+		return x.SharedUntil
+	}
+	return 0
 }
 
 // ReplicationWalk is a pass over a range's versions in a bucket. It queues those that any of its first four fields selects.
@@ -20828,7 +20836,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"request_ms\x18\x03 \x01(\x03R\trequestMs\x12+\n" +
 	"\x11threshold_minutes\x18\x04 \x01(\rR\x10thresholdMinutes\x12\x18\n" +
 	"\afailure\x18\x05 \x01(\tR\afailure\x12\x1c\n" +
-	"\toperation\x18\x06 \x01(\tR\toperation\"\xbe\x05\n" +
+	"\toperation\x18\x06 \x01(\tR\toperation\"\xe1\x05\n" +
 	"\bQueueRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12\x12\n" +
@@ -20853,7 +20861,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\vomitted_kms\x18\x13 \x01(\x04R\n" +
 	"omittedKms\x12+\n" +
 	"\x11unforwarded_sites\x18\x14 \x03(\rR\x10unforwardedSites\x123\n" +
-	"\x05older\x18\x15 \x01(\x0e2\x1d.cairn.meta.v1.QueueRow.OlderR\x05older\"V\n" +
+	"\x05older\x18\x15 \x01(\x0e2\x1d.cairn.meta.v1.QueueRow.OlderR\x05older\x12!\n" +
+	"\fshared_until\x18\x16 \x01(\x04R\vsharedUntil\"V\n" +
 	"\x05Older\x12\x11\n" +
 	"\rOLDER_UNKNOWN\x10\x00\x12\x12\n" +
 	"\x0eOLDER_CHECKING\x10\x01\x12\x12\n" +

@@ -1405,6 +1405,7 @@ func (m *QueueRow) CloneVT() *QueueRow {
 	r.Omitted = m.Omitted
 	r.OmittedKms = m.OmittedKms
 	r.Older = m.Older
+	r.SharedUntil = m.SharedUntil
 	if rhs := m.UnforwardedSites; rhs != nil {
 		tmpContainer := make([]uint32, len(rhs))
 		copy(tmpContainer, rhs)
@@ -9035,6 +9036,9 @@ func (this *QueueRow) EqualVT(that *QueueRow) bool {
 		}
 	}
 	if this.Older != that.Older {
+		return false
+	}
+	if this.SharedUntil != that.SharedUntil {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -22023,6 +22027,13 @@ func (m *QueueRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.SharedUntil != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SharedUntil))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xb0
 	}
 	if m.Older != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Older))
@@ -38623,6 +38634,9 @@ func (m *QueueRow) SizeVT() (n int) {
 	}
 	if m.Older != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.Older))
+	}
+	if m.SharedUntil != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.SharedUntil))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -56062,6 +56076,25 @@ func (m *QueueRow) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Older |= QueueRow_Older(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 22:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SharedUntil", wireType)
+			}
+			m.SharedUntil = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.SharedUntil |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

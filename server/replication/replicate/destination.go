@@ -64,10 +64,11 @@ type Page struct {
 	// Basic is a result: the site's release compares no owners, ACLs and parts.
 	Basic bool
 
-	strict bool // a version that only one cairn site has expired is an ordinary difference
+	strict bool // a version that only one cairn site has expired is an ordinary difference, and so is one that is Gone
 	// otherKeys is a result: the rows whose replicas do not have the same KMS key, by their index.
 	otherKeys map[int]keyPair
 	kept      uint64 // a result: the number of differences of the kind Kept
+	gone      uint64 // the same for Gone
 }
 
 // rowAt returns the row at a position, or nil.
@@ -85,12 +86,16 @@ func (p *Page) rowAt(at *metapb.VersionPos) *metapb.ObjectRow {
 // expired at the other one, or a destination without versioning keeps a deleted object.
 const Kept = "kept"
 
+// Gone is the kind of a Difference that may be intended, and so is only counted: a version has expired here, and a site
+// of kind s3 no longer has its copy. Such a site does not tell whether it has expired or lost that.
+const Gone = "gone"
+
 // Difference is a version that differs between a bucket and a destination.
 type Difference struct {
 	Key       []byte
 	Seq       uint64 // 0: only the destination has the key, and it has no version numbers
 	VersionID string
-	Kind      string // one of status.Differs*, or Kept; "": only the numbers of the last changes differ
+	Kind      string // one of status.Differs*, Kept or Gone; "": only the numbers of the last changes differ
 	Fixable   bool   // sending the version may remove the difference
 	// Permanent means that the row is a delete marker that would destroy the destination's only version of the key.
 	Permanent bool
@@ -216,21 +221,27 @@ func (s *Source) sharesHome(state *sitepb.BucketState) bool {
 
 // WasSent reports whether a version has reached the destination at some time. It misses the entry of a version that a
 // walk has queued again, so a sender must also look at its own changes.
-func (s *Source) WasSent(ctx context.Context, key []byte, rule *metapb.ReplicationRule, row *metapb.ObjectRow) (sent bool, err error) {
+func (s *Source) WasSent(ctx context.Context, key []byte, rule *metapb.ReplicationRule, row *metapb.ObjectRow) (bool, error) {
+	q, waits, err := s.findEntry(ctx, key, row)
+	return err == nil && q != nil && !waits && rangestate.WasSent(q, rule, row), err
+}
+
+// findEntry returns the queue of a key, or nil, and whether it has an entry under the last change of a version.
+func (s *Source) findEntry(ctx context.Context, key []byte, row *metapb.ObjectRow) (q *metapb.QueueRow, found bool, err error) {
 	change := row.GetSync().GetChange()
 	err = s.meta.Read(ctx, s.Bucket, storage.Key(key), func(v rangestate.Reader) error {
 		for _, failed := range []bool{false, true} { // entries move in this order
 			page, err := v.Entries(&metapb.EntriesQuery{
 				Bucket: uint64(s.Bucket), Destination: s.Destination, Failed: failed, After: max(change, 1) - 1, Limit: 1,
 			})
-			sent = page.GetQueue() != nil && !slices.Contains(page.Seqs, change) && rangestate.WasSent(page.Queue, rule, row)
-			if err != nil || !sent {
+			q, found = page.GetQueue(), slices.Contains(page.GetSeqs(), change)
+			if err != nil || found {
 				return err
 			}
 		}
 		return nil
 	})
-	return sent, err
+	return q, found, err
 }
 
 // VersionID returns the ID by which clients know a version.

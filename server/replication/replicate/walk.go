@@ -149,20 +149,42 @@ func (d *sender) lacksOlder(ctx context.Context, q *metapb.QueueRow, page *Page)
 	if err != nil {
 		return false, err
 	}
-	var older []*metapb.VersionPos
-	for _, r := range page.Rows {
-		rule := src.RuleFor(page, r)
-		if rangestate.IsOlder(q, rule, r.Row) && !rangestate.WalkSelects(q, rule, r.Row) && !rangestate.Remote(r.Row) {
-			older = append(older, posOf(r))
-		}
-	}
-	if len(older) == 0 {
-		return false, nil
+	older, err := olderVersions(ctx, src, q, page)
+	if err != nil || len(older) == 0 {
+		return false, err
 	}
 	page.Only = older
 	diffs, err := to.Compare(ctx, src, page)
 	return slices.ContainsFunc(diffs, func(diff Difference) bool {
-		_, isOlder := slices.BinarySearchFunc(older, &metapb.VersionPos{Key: diff.Key, Seq: diff.Seq}, rangestate.ComparePos)
-		return isOlder && diff.Fixable && (diff.Kind == status.DiffersMissing || diff.Kind == status.DiffersContent)
+		at := &metapb.VersionPos{Key: diff.Key, Seq: diff.Seq}
+		if _, isOlder := slices.BinarySearchFunc(older, at, rangestate.ComparePos); !isOlder {
+			return false
+		}
+		row := page.rowAt(at)
+		// A site of kind s3 compares the latest state of the key, which may be a newer version on its way.
+		isSuperseded := diff.VersionID != "" && diff.VersionID != VersionID(row.Seq, row.Nonce, row.NullVersion)
+		lacksData := diff.Kind == status.DiffersMissing || diff.Kind == status.DiffersContent
+		return lacksData && diff.Fixable && !isSuperseded
 	}), err
+}
+
+// olderVersions returns the versions of a page that may be older than their rule, and that neither the walk nor an entry
+// will send. Call it before the comparison, or an entry could be sent in between.
+func olderVersions(ctx context.Context, src *Source, q *metapb.QueueRow, page *Page) (older []*metapb.VersionPos, err error) {
+	for _, r := range page.Rows {
+		rule := src.RuleFor(page, r)
+		if !rangestate.IsOlder(q, rule, r.Row) || rangestate.WalkSelects(q, rule, r.Row) || rangestate.Remote(r.Row) {
+			continue
+		}
+		hasEntry := false
+		if q.Waiting+q.Failed > 0 && rangestate.MayBeQueued(q, r.Row) {
+			if _, hasEntry, err = src.findEntry(ctx, r.Key, r.Row); err != nil {
+				return nil, err
+			}
+		}
+		if !hasEntry {
+			older = append(older, posOf(r))
+		}
+	}
+	return older, nil
 }
