@@ -53,6 +53,8 @@ type Replication struct {
 	Error      string               `json:"error,omitempty"` // why nothing can be sent at present
 	ErrorSince time.Time            `json:"error_since,omitzero"`
 	Failures   []ReplicationFailure `json:"failures,omitempty"` // the first ones
+	// UnreadableKey is the key of a failed version that can never be sent because of its SSE-C. There may be others.
+	UnreadableKey string `json:"unreadable_key,omitempty"`
 
 	Marks []string `json:"-"` // of the destination, as the queues know it: see sitepb.BucketState
 
@@ -93,6 +95,12 @@ func (r *Replication) LeftOut() (texts []string) {
 
 // HasUnsendable reports whether some versions do not reach the destination without an operator.
 func (r *Replication) HasUnsendable() bool { return r.Failed > 0 || len(r.LeftOut()) > 0 }
+
+// UnreadableText says why waiting for UnreadableKey is useless, and what to do.
+func (r *Replication) UnreadableText() string {
+	return fmt.Sprintf("a version of %q in %s is encrypted with a customer key (SSE-C), so it can never reach %s. "+
+		"Write the object again without SSE-C, and delete that version", r.UnreadableKey, r.Bucket, r.Destination())
+}
 
 func (r *Replication) lacksExistingText() string {
 	return fmt.Sprintf("existing versions of %[1]s do not reach %[2]s, because its rule has no ExistingObjectReplication. "+
@@ -162,6 +170,8 @@ type ReplicationReport struct {
 	// Kept counts intended differences: versions that lifecycle rules have expired at only one site, and deleted objects
 	// that a destination without versioning keeps.
 	Kept uint64 `json:"kept,omitempty"`
+	// Gone counts the versions that have expired here, and whose copies a site of kind s3 has expired too, or lost.
+	Gone uint64 `json:"gone,omitempty"`
 	// CurrentOnly means that the site is of kind s3. Noncurrent counts the versions and delete markers that are therefore
 	// not compared, and that it may never have got.
 	CurrentOnly bool   `json:"current_only,omitempty"`

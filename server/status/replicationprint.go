@@ -212,6 +212,11 @@ func (r *ReplicationReport) Print(w io.Writer) {
 	if r.Kept > 0 {
 		compared += fmt.Sprintf(", %d expired or deleted at one site and kept at the other", r.Kept)
 	}
+	if r.Gone > 0 {
+		compared += fmt.Sprintf(", %d expired here and no longer at the destination", r.Gone)
+		terminal.Fprintf(w, "If no lifecycle rule of site %s has removed the copies of expired objects, it has lost them: "+
+			"run 'cairn replication resync %s --undelete'.\n", r.Site, r.Bucket)
+	}
 	if r.Basic {
 		compared += ", without owners, ACLs and parts, because the site runs an older release"
 	}
@@ -219,7 +224,7 @@ func (r *ReplicationReport) Print(w io.Writer) {
 	case r.Equal && r.Noncurrent > 0:
 		terminal.Fprintf(w, "%s are equal in their current versions: %s\n", pair, compared)
 		return
-	case r.Equal && r.Skipped+r.Kept > 0:
+	case r.Equal && r.Skipped+r.Kept+r.Gone > 0:
 		terminal.Fprintf(w, "%s are equal in what the rules select: %s\n", pair, compared)
 		return
 	case r.Equal:

@@ -92,7 +92,7 @@ func (replicationStatusCmd) Help() string {
 	return `Any node reports for the whole store. The lag is the age of the oldest change that has not arrived. Every change that was acknowledged before the time "complete until" has arrived, if an enabled rule selected it.
 
 --wait also waits for the writes that another site has not sent for a bucket with a home, and for a primary's users and settings. ` +
-		`It fails if a destination is paused or lacks existing objects or those with SSE-KMS, ` +
+		`It fails if a destination is paused or lacks existing objects or those with SSE-KMS or SSE-C, ` +
 		`or a bucket of a whole store does not replicate.`
 }
 
@@ -198,6 +198,9 @@ func (s *replicationStatusCmd) wait(ctx context.Context, d Deps, client *admin.C
 		if len(behind) == 0 {
 			return all, leftOut(all)
 		}
+		if i := slices.IndexFunc(behind, func(r status.Replication) bool { return r.UnreadableKey != "" }); i >= 0 {
+			return all, errors.New(behind[i].UnreadableText())
+		}
 		if s.Timeout > 0 && time.Since(began) >= s.Timeout {
 			return all, fmt.Errorf("changes of %s have not arrived at %s after %s", behind[0].Bucket, behind[0].Destination(), s.Timeout)
 		}
@@ -284,7 +287,7 @@ type replicationResyncCmd struct {
 	Bucket   string     `arg:"" name:"bucket" help:"The bucket."`
 	Site     string     `name:"site" placeholder:"SITE" help:"Only destinations at this site."`
 	Deletes  bool       `name:"deletes" help:"Also send the deletes of versions that no rule sent at their time. The destination may have the last copies."`
-	Undelete bool       `name:"undelete" help:"First send the versions again that were deleted at a cairn destination, and wait for them."`
+	Undelete bool       `name:"undelete" help:"First send the versions again that the destination has removed, and wait for them."`
 	Loss     bool       `name:"allow-loss" help:"Permanently replace the present objects of a site of kind s3 that did not come from this store."`
 
 	messageFlag `embed:""`

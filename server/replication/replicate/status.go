@@ -85,6 +85,7 @@ func (s *Service) status(ctx context.Context, query *metapb.QueuesQuery, uncopie
 		if to, err := s.cfg.Sites.Get(ctx, r.Site); err == nil { // the queue reports an unknown site
 			r.CurrentOnly = to.Kind != site.Cairn
 		}
+		r.UnreadableKey = unreadableKey(ctx, s.source(b, id.destination), queues[id], r.CurrentOnly)
 		all = append(all, r)
 	}
 	slices.SortFunc(all, func(a, b status.Replication) int {
@@ -98,8 +99,37 @@ func (s *Service) status(ctx context.Context, query *metapb.QueuesQuery, uncopie
 func lacksExisting(rules []*metapb.ReplicationRule, queues []*metapb.QueueState, last *status.ReplicationComparison) bool {
 	foundOlder := last != nil && last.Older > 0
 	return slices.ContainsFunc(rules, replication.OverlooksExisting) && slices.ContainsFunc(queues, func(q *metapb.QueueState) bool {
-		return q.Row.Older == metapb.QueueRow_OLDER_LEFT_OUT || q.Row.Older == metapb.QueueRow_OLDER_UNKNOWN && foundOlder
+		if q.Row.Older == metapb.QueueRow_OLDER_UNKNOWN {
+			return foundOlder
+		}
+		return q.Row.Older == metapb.QueueRow_OLDER_LEFT_OUT
 	})
+}
+
+// unreadableKey returns the key of a failed entry whose version only a client can decrypt, or "". It reads the version,
+// because an entry keeps its error until its next attempt, even if the version was deleted since.
+func unreadableKey(ctx context.Context, src *Source, queues []*metapb.QueueState, currentOnly bool) string {
+	for _, q := range queues {
+		for _, e := range q.Failed {
+			if !strings.Contains(e.Error, "SSE-C") {
+				continue
+			}
+			seq := e.VersionSeq
+			if currentOnly {
+				seq = objects.Newest
+			}
+			v, err := src.Open(ctx, e.Key, seq)
+			if err != nil || v == nil { // the status shows the entry's own error
+				continue
+			}
+			unreadable := v.Row.RemovedMs == 0 && errs.Is(v.Readable(), errs.NotImplemented)
+			v.Close()
+			if unreadable {
+				return string(e.Key)
+			}
+		}
+	}
+	return ""
 }
 
 // markDeferred marks a write-back that waits for the operator. Its changes are not late, and waiting for them is useless.

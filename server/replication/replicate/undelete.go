@@ -12,7 +12,7 @@ import (
 	"cairn/storage/errs"
 )
 
-// Undelete sends the versions again that a cairn destination has deleted, and returns how many have arrived. It uses no
+// Undelete sends the versions again that a destination has deleted, and returns how many have arrived. It uses no
 // queue, so that the request ends with its command, and cannot undo later deletes.
 func (s *Service) Undelete(ctx context.Context, bucket, destination string) (sent uint64, err error) {
 	v, err := s.verifier(ctx, bucket, destination)

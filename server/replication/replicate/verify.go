@@ -173,6 +173,7 @@ func (v *verifier) markOlder(ctx context.Context, page *Page, diffs []Difference
 func (v *verifier) count(page *Page) {
 	v.report.Basic = v.basic.Load()
 	v.report.Kept += page.kept
+	v.report.Gone += page.gone
 	for _, r := range page.Rows {
 		switch {
 		case r.Row.RemovedMs != 0, replication.IsExpiry(r.Row) && v.src.RuleFor(page, r) == nil:
@@ -205,12 +206,17 @@ func (v *verifier) compare(ctx context.Context, page *Page) ([]Difference, error
 		if _, cairn := to.(peer); !cairn {
 			diffs = append(diffs, v.omittedVersions(page)...)
 		}
-		for _, d := range diffs {
-			if d.Kind == Kept {
+		for i, d := range diffs {
+			switch {
+			case d.Kind == Kept:
 				page.kept++
+			case d.Kind == Gone && page.strict:
+				diffs[i].Kind = status.DiffersDeleted
+			case d.Kind == Gone:
+				page.gone++
 			}
 		}
-		return slices.DeleteFunc(diffs, func(d Difference) bool { return d.Kind == "" || d.Kind == Kept }), err
+		return slices.DeleteFunc(diffs, func(d Difference) bool { return d.Kind == "" || d.Kind == Kept || d.Kind == Gone }), err
 	}
 }
 

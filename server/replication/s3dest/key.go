@@ -156,7 +156,7 @@ func (b *bucket) decide(k *keyState) (action, string) {
 	case stays:
 		return actionNone, status.DiffersNotDeleted
 	case k.gone:
-		return actionNone, replicate.Kept
+		return actionNone, replicate.Gone
 	case k.remote == nil && (k.want == nil || k.want.DeleteMarker):
 		return actionNone, ""
 	case k.permanent && !k.rule.GetVersionDeletes():

@@ -138,7 +138,7 @@ func TestS3SiteClaimsOnlyCurrentVersions(t *testing.T) {
 	})
 }
 
-func TestObjectThatHasExpiredAtBothSitesIsNotSentAgain(t *testing.T) {
+func TestObjectThatHasExpiredAtBothSitesIsSentAgainOnlyOnRequest(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.shortenDays()
@@ -152,11 +152,15 @@ func TestObjectThatHasExpiredAtBothSitesIsNotSentAgain(t *testing.T) {
 			time.Sleep(4 * lifecycleDay)
 		}
 		w.east.root.do("DELETE docs?lifecycle", "")
-		w.west.do("replication verify docs", "2 expired or deleted at one site and kept at the other")
+		w.west.do("replication verify docs", "2 expired here and no longer at the destination", "--undelete")
 		w.west.do("replication resync docs")
 		w.west.drain()
 		w.east.root.rejects("GET docs/existing", "", "NoSuchKey")
 		w.east.root.rejects("GET docs/new", "", "NoSuchKey")
+
+		w.west.do("replication resync docs --undelete", "sent again: 2")
+		w.east.wantsCurrent("docs/existing", "cold")
+		w.east.wantsCurrent("docs/new", "cold")
 	})
 }
 
@@ -211,6 +215,69 @@ func TestObjectFromBeforeItsRuleExpiresOnlyAfterItsCopy(t *testing.T) {
 			})
 		})
 	}
+}
+
+// rulesToEastAndVault returns a configuration that sends a prefix of the bucket docs to east, and everything to vault.
+func rulesToEastAndVault(prefix string) string {
+	rule := func(priority, prefix, site string) string {
+		return "<Rule><Priority>" + priority + "</Priority><Filter><Prefix>" + prefix + "</Prefix></Filter><Status>Enabled</Status>" +
+			"<DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>" +
+			"<Destination><Bucket>arn:aws:s3:" + site + "::docs</Bucket></Destination></Rule>"
+	}
+	rules := rule("1", prefix, "east") + rule("2", "", "vault")
+	return "<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role>" + rules + "</ReplicationConfiguration>"
+}
+
+// eastAndVault runs a test with each kind of site for east. That gets the keys that begin with "a", and vault gets all.
+func eastAndVault(t *testing.T, test func(*world)) {
+	for name, prepare := range map[string]func(*world){
+		"cairn": func(w *world) { w.west.root.makeBucket("docs"); w.east.root.makeBucket("docs") },
+		"s3":    (*world).plainEast,
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoSites(t, func(w *world) {
+				w.shortenDays()
+				prepare(w)
+				vault := w.third("vault")
+				vault.root.makeBucket("docs")
+				w.west.register(vault, vault.root)
+				w.west.root.do("PUT docs?replication", rulesToEastAndVault("a"))
+				test(w)
+			})
+		})
+	}
+}
+
+func TestObjectThatOnlyAnotherSiteGotIsMissedByAWidenedRule(t *testing.T) {
+	tier.Integration(t)
+	eastAndVault(t, func(w *world) {
+		w.west.root.do("PUT docs/k", "only in the vault")
+		w.west.drain()
+		w.west.root.do("PUT docs?replication", rulesToEastAndVault(""))
+		w.west.fails("replication status --wait --timeout 1m", "WITHOUT EXISTING", "cairn replication resync docs")
+		w.west.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
+		time.Sleep(10 * lifecycleDay)
+		w.west.do("replication resync docs")
+		w.west.drain()
+		w.east.wantsCurrent("docs/k", "only in the vault")
+		time.Sleep(10 * lifecycleDay)
+		w.west.wantsVersions("k", 0)
+	})
+}
+
+func TestWidenedRuleMissesNoObjectThatWasSentOrIsQueued(t *testing.T) {
+	tier.Integration(t)
+	eastAndVault(t, func(w *world) {
+		w.west.root.do("PUT docs/a", "sent")
+		w.west.drain()
+		w.west.root.putWithCustomerKey("docs/a") // it stays in the queues
+		w.west.root.do("PUT docs?replication", rulesToEastAndVault(""))
+		time.Sleep(time.Minute)
+		got := w.west.do("replication status --json")
+		if strings.Contains(got, "lacks_existing") || strings.Contains(got, "walking") {
+			w.Errorf("got the status %s, want a finished check that misses nothing", got)
+		}
+	})
 }
 
 func TestRuleForNewObjectsIsCompleteIfItOverlooksNothing(t *testing.T) {
@@ -313,6 +380,28 @@ func TestVersionThatLacksAKMSKeyExpiresOnlyAfterItsCopy(t *testing.T) {
 		w.west.wantsVersions("k", 0)
 		w.east.wantsCurrent("docs/k", "only copy")
 	})
+}
+
+func TestWaitFailsWhileAnObjectCanNeverReplicate(t *testing.T) {
+	tier.Integration(t)
+	for name, c := range map[string]struct{ prepare, resolve func(*world) }{
+		"cairn": {
+			func(w *world) { w.west.root.makeBucket("docs"); w.east.root.makeBucket("docs") },
+			func(w *world) { w.west.root.erase("docs", "k") },
+		},
+		"s3": {(*world).plainEast, func(w *world) { w.west.root.do("PUT docs/k", "readable") }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoSites(t, func(w *world) {
+				c.prepare(w)
+				w.west.do("replication add docs east")
+				w.west.root.putWithCustomerKey("docs/k")
+				w.west.fails("replication status --wait --timeout 1m", `"k" in docs is encrypted with a customer key (SSE-C), so it can never`)
+				c.resolve(w)
+				w.west.drain()
+			})
+		})
+	}
 }
 
 func TestMirrorKeepsBothNullVersions(t *testing.T) {

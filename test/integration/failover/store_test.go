@@ -169,6 +169,7 @@ func (s *store) start() {
 	cfg := config.Default()
 	cfg.DataDir, cfg.Listen, cfg.AdminListen, cfg.ConsoleListen = s.dir, s.node+":9000", s.node+":9001", "off"
 	cfg.CacheBytes, cfg.BufferBytes, cfg.Reserve = 4<<20, 32<<20, 1
+	cfg.CustomerKeysOverHTTP = true
 	other := s.other().link.Site
 	cfg.Accounts = []config.Account{{Name: "other", ID: config.AccountID("other"), AccessKey: other.AccessKey, SecretKey: other.SecretKey}}
 	if s.cluster != nil {
@@ -300,6 +301,15 @@ func (c client) do(request, body string, header ...string) string {
 		c.Fatalf("%s: %s: got %v, want success", c.link.Site.Name, request, err)
 	}
 	return out
+}
+
+// putWithCustomerKey writes an object with SSE-C, which cannot replicate.
+func (c client) putWithCustomerKey(path string) {
+	c.Helper()
+	const prefix = "X-Amz-Server-Side-Encryption-Customer-"
+	key := bytes.Repeat([]byte{1}, 32)
+	sum, encode := md5.Sum(key), base64.StdEncoding.EncodeToString
+	c.do("PUT "+path, "secret", prefix+"Algorithm", "AES256", prefix+"Key", encode(key), prefix+"Key-Md5", encode(sum[:]))
 }
 
 // gets waits until the response to a request, or its error, contains the parts.
