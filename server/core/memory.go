@@ -13,6 +13,7 @@ import (
 	"cairn/s3api/miniocrypt"
 	"cairn/s3api/routing"
 	"cairn/server/config"
+	"cairn/storage/chunkio"
 	"cairn/storage/compress"
 )
 
@@ -64,9 +65,9 @@ const (
 	writeBufferMin, writeBufferMax = 512 * kib, 8 * mib
 	driveBytes                     = 9 // for each byte of Memory.WriteBuffer
 
-	// A transfer with a slow client costs this much beyond Memory.Transfers: its stack, a buffer for encryption, and
-	// socketBytes in the kernel.
-	requestBytes = 192 * kib
+	// A transfer with a slow client costs this much beyond Memory.Transfers: its stack, a buffer for encryption,
+	// socketBytes in the kernel, and a small stripe.
+	requestBytes = 192*kib + chunkio.SmallStripeBytes
 	socketBytes  = 96 * kib
 	unsentMin    = 16 * kib
 
@@ -129,7 +130,7 @@ func DivideMemory(cfg *config.Config, drives int, root fs.FS) (Memory, error) {
 		// Background work, encryption, compression and free buffers add as much again.
 		{units: &m.Transfers, least: 8 * mib, most: buffers, weight: 16, unitBytes: 2, flag: cfg.BufferBytes != defaults.BufferBytes},
 		{units: &m.HardDisks, most: lowerLimit(4*buffers, usable/8), weight: 5, unitBytes: 1},
-		{units: &inProgress, least: 48, most: inProgressMax, weight: 24, unitBytes: requestBytes},
+		{units: &inProgress, least: 36, most: inProgressMax, weight: 24, unitBytes: requestBytes},
 		{units: &m.Pages, least: 4 * mib, most: requests * s3api.PageBytes, weight: 5, unitBytes: 1},
 		{units: &m.Documents, least: 3 * mib, most: documents, weight: 5, unitBytes: 2},
 		{units: &m.Decoded, least: 4 * mib, most: max(documents, s3api.DefaultXMLBytesMax), weight: 3, unitBytes: 1},

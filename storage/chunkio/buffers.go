@@ -19,7 +19,7 @@ type buffers struct {
 	wait time.Duration // how long get waits for other requests to release memory
 	mu   struct {
 		sync.Mutex
-		lanes     [lagLane + 1]lane
+		lanes     [reserveLane + 1]lane
 		free      [sizes][]*buffer
 		freeBytes int64
 		freeLow   int64 // the lowest value of freeBytes since the last trim: this much was not needed
@@ -87,6 +87,8 @@ const (
 	burstLane   direction = 4 // for writes to hard disks; see adaptLane
 	rebuildLane direction = 5 // for runs that are rebuilt
 	lagLane     direction = 6 // for what hanging drives hold; see chargeAsLag
+	gatherLane  direction = 7 // for the first SmallStripeBytes that a write collects; only the number of writes limits it
+	reserveLane direction = 8 // for small stripes that are complete, so that it is held only by drives, and never by clients
 )
 
 // workKey is the context key of a bool: whether the work is done in the background.
@@ -138,8 +140,17 @@ func newBuffers(max int64, wait time.Duration) *buffers {
 	p.mu.lanes[background+inbound].max = max / 8
 	p.mu.lanes[background+outbound].max = max / 8
 	p.mu.lanes[lagLane].max = max / 2
+	p.mu.lanes[reserveLane] = lane{max: max / 16, flat: true}
 	p.mu.lanes[burstLane].flat, p.mu.lanes[rebuildLane].flat = true, true
 	return p
+}
+
+// slowBytesMax returns how much slow bodies may collect for large stripes: three quarters of the memory for such
+// stripes. On average, they hold half of that.
+func (p *buffers) slowBytesMax() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.lanes[inbound].limit(2) / 4 * 3
 }
 
 // get waits until n bytes of the budget are free. A request that exceeds the entire budget succeeds when the budget is

@@ -10,7 +10,8 @@ import (
 
 // pace is the speed of an incoming body. A fast body is read directly into the buffer in which it is encoded. A slow
 // body would occupy this buffer for a long time. So its data is collected in memory that grows with it, and a buffer
-// for encoding is taken only when the data is complete. If a slow body is large, it is written in small stripes.
+// for encoding is taken only when the data is complete. The pace does not decide the size of stripes: they are small only
+// if there is no memory for large ones.
 type pace int
 
 const (
@@ -20,13 +21,16 @@ const (
 	steady // the body comes from drives (see Copying) and is never treated as slow
 )
 
+// SmallStripeBytes is the size of a stripe if there is little memory. Each write may collect this much outside the budget.
+const SmallStripeBytes = 64 << 10
+
 const (
-	smallStripeBytes = 64 << 10               // data bytes of a stripe if there is little memory or time
-	paceBytes        = 4 << 10                // the speed is measured with this many bytes at the beginning of a body
-	paceTime         = 200 * time.Millisecond // a slow body needs longer for paceBytes, counted from its first byte
-	stallTime        = 2 * time.Second        // a body is slow if one of its stripes takes longer
-	quickStripes     = 8                      // a write returns to large stripes after this many small ones that have arrived quickly
-	growthMax        = 256 << 10              // maximum growth of the memory for a slow body in one step
+	paceBytes       = 4 << 10                // the speed is measured with this many bytes at the beginning of a body
+	paceTime        = 200 * time.Millisecond // a slow body needs longer for paceBytes, counted from its first byte
+	stallTime       = 2 * time.Second        // a body is slow if one of its stripes takes longer
+	quickTime       = 100 * time.Millisecond // a slow body is fast again if SmallStripeBytes take no longer
+	smallRunStripes = 32                     // after this many small stripes, a write tries to return to large ones
+	growthMax       = 256 << 10              // maximum growth of the memory for a slow body in one step
 )
 
 // gathered contains data of a slow body that is not in a stripe yet: buf.b[at:end].
@@ -65,8 +69,7 @@ func (w *writer) filledStripe() (*stripe, error) {
 			return nil, err
 		}
 		s, err := w.emptyStripe(whole)
-		if errs.Is(err, errs.Busy) && w.lane < background && w.ctx.Err() == nil && w.cutSmall(w.chunks[len(w.chunks)-1]) {
-			w.pace = slow // treat the body as slow: small stripes are filled before they take a buffer
+		if errs.Is(err, errs.Busy) && w.useLessMemory(whole) {
 			continue
 		}
 		if err != nil {
@@ -75,17 +78,36 @@ func (w *writer) filledStripe() (*stripe, error) {
 		p := s.buf.b[:s.length]
 		n, err := w.readFast(p, w.early.take(p))
 		if n == s.length || err != nil {
+			if !whole {
+				w.releaseSlowShare()
+			}
 			w.window = append(w.window, s)
 			return s, err
 		}
 		// The client became slow. Keep the received data in memory of the same length, and release the larger buffer.
-		w.pace = slow
-		w.early = gathered{buf: w.plane.buffers.force(w.lane, n), end: n} // replaces the larger buffer
+		w.pace, w.quick = slow, false
+		w.early = gathered{buf: w.plane.buffers.force(w.laneToGather(n), n), end: n} // replaces the larger buffer
 		copy(w.early.buf.b, p[:n])
 		s.chunk.stripes--
 		s.buf.release()
-		w.cutSmall(s.chunk)
 	}
+}
+
+// useLessMemory reports whether a write that got no buffer has another way: small stripes, which are filled before they
+// take a buffer. whole means that the stripe was filled already.
+func (w *writer) useLessMemory(whole bool) bool {
+	if w.lane >= background || w.ctx.Err() != nil || len(w.chunks) == 0 {
+		return false
+	}
+	c := w.chunks[len(w.chunks)-1]
+	if c.stripes == c.layout.Stripes() { // it is the next chunk that could not begin
+		return false
+	}
+	w.pace = slow
+	if c.layout.StripeLen(c.stripes) <= SmallStripeBytes {
+		return !whole
+	}
+	return w.cutSmall(c)
 }
 
 // gather reads the beginning of the next stripe if the speed of the body is not known yet, and the entire stripe if the
@@ -94,34 +116,86 @@ func (w *writer) gather() (whole bool, err error) {
 	if w.pace == fast || w.pace == steady || w.pace == unknown && w.req.Size-w.read <= tinyMax {
 		return false, nil
 	}
-	c, err := w.fillingChunk()
-	if err != nil {
-		return false, err
-	}
 	if w.pace == unknown {
+		if _, err := w.fillingChunk(); err != nil { // a write that has no place fails before the client sends its body
+			return false, err
+		}
 		if err := w.measure(); err != nil || w.pace == fast {
 			return false, err
 		}
-		w.cutSmall(c)
 	}
 	for len(w.window) > 0 { // data that the drives have stored does not need to stay in memory while the client is slow
 		if err := w.settleFirst(); err != nil {
 			return false, err
 		}
 	}
-	if c, err = w.fillingChunk(); err != nil { // the write may have moved to another chunk
+	return w.gatherSlow()
+}
+
+// gatherSlow reads the next stripe of a slow body, or only its beginning if the body turns out to be fast again.
+func (w *writer) gatherSlow() (whole bool, err error) {
+	c, err := w.fillingChunk()
+	if err != nil {
 		return false, err
 	}
-	began := time.Now()
-	for n := c.layout.StripeLen(c.stripes); w.early.len() < n; {
+	n := c.layout.StripeLen(c.stripes)
+	if err := w.gatherSmall(min(n, SmallStripeBytes)); err != nil || w.early.len() >= n {
+		return true, err
+	}
+	if w.quick {
+		w.pace = w.fastPace()
+		return false, nil
+	}
+	if !w.takeSlowShare(n) && w.cutSmall(c) {
+		return w.gatherSlow()
+	}
+	for w.early.len() < n {
+		err := w.growEarly(n)
+		if err != nil && w.useLessMemory(true) {
+			return w.gatherSlow()
+		}
+		if err != nil {
+			return false, err
+		}
 		if err := w.readEarly(n); err != nil {
 			return false, err
 		}
 	}
-	if w.quick++; time.Since(began) > paceTime/2 {
-		w.quick = 0
-	}
 	return true, nil
+}
+
+// gatherSmall collects n bytes, at most SmallStripeBytes, and notes how quickly the missing ones arrive.
+func (w *writer) gatherSmall(n int) error {
+	for began := time.Now(); w.early.len() < n; w.quick = time.Since(began) <= quickTime {
+		if err := w.readEarly(n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fastPace returns the pace of a body that has stopped being slow.
+func (w *writer) fastPace() pace {
+	if copying(w.ctx) {
+		return steady
+	}
+	return fast
+}
+
+// takeSlowShare reports whether this write may collect stripes of n bytes. It keeps its share from one stripe to the next.
+// Otherwise, slow bodies would take turns, and each turn would begin a chunk.
+func (w *writer) takeSlowShare(n int) bool {
+	if more := int64(n) - w.slowShare; more > 0 && w.plane.slowShares.TryAcquire(more) {
+		w.slowShare += more
+	}
+	return w.slowShare >= int64(n)
+}
+
+func (w *writer) releaseSlowShare() {
+	if w.slowShare > 0 {
+		w.plane.slowShares.Release(w.slowShare)
+		w.slowShare = 0
+	}
 }
 
 // measure reads the first bytes and determines their speed.
@@ -144,20 +218,44 @@ func (w *writer) measure() error {
 
 // readEarly reads once. It collects up to most bytes, in memory that grows with the data.
 func (w *writer) readEarly(most int) error {
-	g := &w.early
-	if g.buf == nil || g.end == len(g.buf.b) {
-		n := g.len()
-		buf, err := w.plane.buffers.get(w.ctx, w.lane, min(most, max(paceBytes, n+min(3*n, growthMax))))
-		if err != nil {
-			return err
-		}
-		g.take(buf.b)
-		*g = gathered{buf: buf, end: n}
+	if err := w.growEarly(most); err != nil {
+		return err
 	}
+	g := &w.early
 	n, err := w.readOnce(g.buf.b[g.end:min(len(g.buf.b), g.at+most)], g.len())
 	g.end += n
 	return err
 }
+
+// growEarly makes room for more of a stripe of most bytes, unless there is some. Error: Busy.
+func (w *writer) growEarly(most int) (err error) {
+	g, pool := &w.early, w.plane.buffers
+	if g.buf != nil && g.end < len(g.buf.b) {
+		return nil
+	}
+	n := g.len()
+	size := min(most, max(paceBytes, n+min(3*n, growthMax)))
+	var buf *buffer
+	if lane := w.laneToGather(size); lane == gatherLane {
+		buf = pool.force(lane, size) // at most SmallStripeBytes for each write
+	} else if buf, err = pool.getWithin(w.ctx, lane, size, w.largeStripeWait()); err != nil {
+		return err
+	}
+	g.take(buf.b)
+	*g = gathered{buf: buf, end: n}
+	return nil
+}
+
+// laneToGather returns the budget for n bytes that are collected before their stripe has a buffer.
+func (w *writer) laneToGather(n int) direction {
+	if n <= SmallStripeBytes {
+		return gatherLane
+	}
+	return w.lane
+}
+
+// largeStripeWait is how long a client's write waits for the memory of a large stripe before it uses small ones.
+func (w *writer) largeStripeWait() time.Duration { return w.plane.cfg.BufferWait / 5 }
 
 // readFast reads the rest of a stripe of which n bytes are available. If this takes so long that the body counts as
 // slow, it returns early without an error.
@@ -168,7 +266,7 @@ func (w *writer) readFast(p []byte, n int) (int, error) {
 		if n += m; err != nil {
 			return n, err
 		}
-		if len(p)-n <= smallStripeBytes || w.pace == steady {
+		if len(p)-n <= SmallStripeBytes || w.pace == steady {
 			continue
 		}
 		if began.IsZero() {
@@ -199,40 +297,45 @@ func (w *writer) readOnce(p []byte, n int) (int, error) {
 // cutSmall makes the write continue in small stripes, after the existing stripes of its chunk. It reports whether this
 // is possible, because a row can contain only a limited number of chunks.
 func (w *writer) cutSmall(c *chunk) bool {
-	if c.layout.StripeLen(c.stripes) <= smallStripeBytes {
+	if c.layout.StripeLen(c.stripes) <= SmallStripeBytes {
 		return false
 	}
 	if c.stripes > 0 && !w.mayAddChunks(storage.ObjectChunksMax-8) {
 		return false
 	}
 	w.scarce = true
+	w.releaseSlowShare()
 	if c.stripes > 0 {
 		c.layout.Length = int64(c.stripes) * int64(c.layout.StripeBytes)
 	} else {
-		c.layout.StripeBytes = smallStripeBytes
+		c.layout.StripeBytes = SmallStripeBytes
 	}
 	return true
 }
 
-// resumeLarge ends a chunk of small stripes if the body is fast and there is memory again. Each of these stripes waits
-// for the drives, so one moment of overload would otherwise slow down the entire chunk. Every return takes twice as
-// long as the one before, which keeps the number of chunks low.
+// resumeLarge ends a chunk of small stripes if there is memory for large ones again. Small stripes slow down every later
+// read, so one moment of overload must not decide about an entire chunk. Every return takes twice as long as the one
+// before, because a row can contain only a limited number of chunks.
 func (w *writer) resumeLarge() {
-	if w.pace != slow || w.quick < quickStripes<<w.resumed || w.req.Size-w.read < storage.StripeBytes ||
-		!w.mayAddChunks(storage.ObjectChunksMax/2) {
+	if !w.scarce || w.req.Size-w.read < storage.StripeBytes || !w.mayAddChunks(storage.ObjectChunksMax*3/4) {
 		return
 	}
 	c := w.chunks[len(w.chunks)-1]
-	if c.layout.StripeBytes != smallStripeBytes || c.stripes < quickStripes {
+	due := c.stripes >= smallRunStripes<<w.resumed && c.stripes%smallRunStripes == 0
+	if c.layout.StripeBytes != SmallStripeBytes || !due {
 		return
 	}
-	buf := w.plane.buffers.tryGet(w.lane, c.codec.BufferLen(storage.StripeBytes))
-	if buf == nil {
+	if !w.quick && !w.takeSlowShare(storage.StripeBytes) {
+		return
+	}
+	buf, err := w.plane.buffers.getWithin(w.ctx, w.lane, c.codec.BufferLen(storage.StripeBytes), w.largeStripeWait()/5)
+	if err != nil {
+		w.releaseSlowShare()
 		return
 	}
 	buf.release()
-	c.layout.Length = int64(c.stripes) * smallStripeBytes
-	w.pace, w.scarce, w.quick = fast, false, 0
+	c.layout.Length = int64(c.stripes) * SmallStripeBytes
+	w.scarce = false
 	w.resumed++
 }
 

@@ -37,9 +37,11 @@
 // # Slow clients
 //
 // A client holds buffers only for bytes that move. The data of a slow client is collected in memory
-// that grows with it, and goes to the drives in small stripes. Data that a client does not accept
-// is dropped, and read again when it does. The fuller the memory is, the smaller are the buffers
-// that are still available. So small requests always find some.
+// that grows with it. Slow bodies together may use three quarters of the memory for large stripes.
+// A write that finds none continues in small stripes, and tries again after 2 MiB. It collects these
+// outside the budget and encodes them in a reserve, so clients that stall cannot stop it. Data that
+// a client does not accept is dropped, and read again when it does. The fuller the memory is, the
+// smaller are the buffers that are still available. So small requests always find some.
 //
 // # Slow drives
 //
@@ -84,6 +86,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -125,7 +129,9 @@ type Config struct {
 	// free space. If Spaces or its result is nil, nothing is known. It is called often and must be fast.
 	Spaces func() *placement.Spaces
 
-	BufferBytesMax   int64         // memory for writes and reads of clients, one half for each; background work has another quarter of it, and hanging drives a half; 0 means 256 MiB
+	// BufferBytesMax is the memory for writes and reads of clients, one half for each; 0 means 256 MiB. In addition,
+	// background work has a quarter of it, hanging drives a half, and the reserve for small stripes a sixteenth.
+	BufferBytesMax   int64
 	HardDiskBytesMax int64         // additional memory for writes to hard disks; rebuilding them has another sixth of it
 	BufferWait       time.Duration // how long to wait for buffers before returning Busy; 0 means 5 s
 	HedgeAfter       time.Duration // how long a read waits for a shard before it reads others; 0 means 300 ms
@@ -173,6 +179,8 @@ type Plane struct {
 	reporting chan struct{}
 	staged    stagedChunks
 
+	slowShares *semaphore.Weighted // bytes of the large stripes that slow bodies may collect
+
 	began        time.Time
 	burstWriters atomic.Int64 // writes that share the memory for bursts
 	smallWriters atomic.Int64 // writes of clients in progress whose chunks are copied: see sharedGroup
@@ -212,6 +220,8 @@ func New(cfg Config) *Plane {
 		lagMax:    max(cfg.BufferBytesMax/16, 2*storage.StripeBytes),
 		reporting: make(chan struct{}, reportsMax),
 		staged:    stagedChunks{chunks: map[storage.ChunkID]*stagedChunk{}},
+
+		slowShares: semaphore.NewWeighted(buffers.slowBytesMax()),
 	}
 }
 

@@ -66,7 +66,7 @@ func TestSlowBodiesHoldLittle(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		if n := c.plane.BytesInUse(); n > 120*smallStripeBytes {
+		if n := c.plane.BytesInUse(); n > 120*SmallStripeBytes {
 			t.Errorf("120 slow bodies hold %d bytes", n)
 		}
 		began := time.Now()
@@ -121,7 +121,7 @@ func TestScarceMemory(t *testing.T) {
 		data := randomBytes(rand.New(rand.NewPCG(2, 2)), 5<<20)
 		held := c.plane.buffers.force(inbound, 10<<20)
 		refs := c.mustWrite(data)
-		if refs[0].StripeBytes != smallStripeBytes {
+		if refs[0].StripeBytes != SmallStripeBytes {
 			t.Errorf("stripes of %d bytes", refs[0].StripeBytes)
 		}
 		held.release()
@@ -233,7 +233,7 @@ func TestWriteReturnsToLargeStripesWhenThereIsMemoryAgain(t *testing.T) {
 		rest := &hookReader{bytes.NewReader(data[1<<20:]), sync.OnceFunc(held.release)}
 		refs, err := c.plane.Write(context.Background(), WriteRequest{Owner: testOwner, Class: storage.Standard, Size: int64(len(data)),
 			Body: io.MultiReader(bytes.NewReader(data[:1<<20]), rest), BirthMS: func() int64 { return 1 }})
-		if err != nil || len(refs) != 2 || refs[0].StripeBytes != smallStripeBytes || refs[0].Length > 2<<20 ||
+		if err != nil || len(refs) != 2 || refs[0].StripeBytes != SmallStripeBytes || refs[0].Length > 2<<20 ||
 			refs[1].StripeBytes != storage.StripeBytes {
 			t.Fatalf("got %v and %v, want small stripes only while memory is scarce", refs, err)
 		}

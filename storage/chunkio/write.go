@@ -58,16 +58,17 @@ type writer struct {
 	window []*stripe // stripes on their way to the drives, in order
 	read   int64     // bytes of the body in stripes so far
 	pace   pace      // speed of the body
-	scarce bool      // the next chunk has small stripes, because there is not enough memory or time for larger ones
+	scarce bool      // the next chunk has small stripes, because there is not enough memory for larger ones
 
-	quick   int // small stripes in a row that have arrived quickly
-	resumed int // how often the write has returned to large stripes
-	early   gathered
-	lane    direction
-	moves   int   // number of placement groups given up since the last stripe was settled
-	why     error // error of the last shard that failed; written with mu held, so shipments may read it
-	timer   *time.Timer
-	wake    chan struct{} // see poke
+	quick     bool  // the bytes that gatherSmall has read last arrived quickly
+	resumed   int   // how often the write has returned to large stripes
+	slowShare int64 // bytes of Plane.slowShares that the write holds
+	early     gathered
+	lane      direction
+	moves     int   // number of placement groups given up since the last stripe was settled
+	why       error // error of the last shard that failed; written with mu held, so shipments may read it
+	timer     *time.Timer
+	wake      chan struct{} // see poke
 
 	stalledAt time.Time // since when the write lacks a quorum; zero if it does not
 	bursting  bool      // counted in Plane.burstWriters
@@ -149,7 +150,7 @@ func (w *writer) nextStripe() (*stripe, error) {
 		return nil, err
 	}
 	w.read += int64(s.length)
-	if c := s.chunk; c.stripes == c.layout.Stripes() && c.layout.StripeBytes == smallStripeBytes {
+	if c := s.chunk; c.stripes == c.layout.Stripes() && c.layout.StripeBytes == SmallStripeBytes {
 		w.scarce = false // decide again for the next chunk
 		if w.pace = unknown; copying(w.ctx) {
 			w.pace = steady
@@ -180,9 +181,12 @@ func (w *writer) emptyStripe(whole bool) (*stripe, error) {
 		}
 		n := c.layout.StripeLen(c.stripes)
 		var buf *buffer
-		if size := c.codec.BufferLen(n); whole {
-			buf = w.plane.buffers.force(w.lane, size) // replaces the memory that contains the data, and has about the same size
-		} else if buf, err = w.buffer(c, size); err != nil {
+		if whole && n <= SmallStripeBytes {
+			buf, err = w.reserveBuffer(c.codec.BufferLen(n))
+		} else {
+			buf, err = w.buffer(c, n)
+		}
+		if err != nil {
 			return nil, err
 		}
 		if c == w.chunks[len(w.chunks)-1] {
@@ -193,9 +197,29 @@ func (w *writer) emptyStripe(whole bool) (*stripe, error) {
 	}
 }
 
-// buffer gets n bytes for a stripe of c. It waits for other writers only if this write holds no buffers. Otherwise,
-// writers could wait for each other.
-func (w *writer) buffer(c *chunk, n int) (*buffer, error) {
+// reserveBuffer gets n bytes for a small stripe whose data has arrived. Stalled clients cannot keep it waiting.
+func (w *writer) reserveBuffer(n int) (*buffer, error) {
+	if buf := w.plane.buffers.tryGet(w.lane, n); buf != nil {
+		return buf, nil
+	}
+	return w.plane.buffers.get(w.ctx, reserveLane, n)
+}
+
+// bufferWait returns how long a stripe of length bytes waits for a buffer before useLessMemory applies.
+func (w *writer) bufferWait(length int) time.Duration {
+	switch {
+	case w.pace == steady:
+		return w.plane.cfg.BufferWait
+	case length <= SmallStripeBytes:
+		return 0 // it keeps its size
+	}
+	return w.largeStripeWait()
+}
+
+// buffer gets the memory for a stripe of c with length bytes. It waits for other writers only if this write holds no
+// buffers. Otherwise, writers could wait for each other.
+func (w *writer) buffer(c *chunk, length int) (*buffer, error) {
+	n := c.codec.BufferLen(length)
 	for {
 		if err := w.ctx.Err(); err != nil {
 			return nil, err
@@ -207,11 +231,7 @@ func (w *writer) buffer(c *chunk, n int) (*buffer, error) {
 			}
 		}
 		if len(w.window) == 0 {
-			wait := w.plane.cfg.BufferWait
-			if n > smallMax && w.pace != steady {
-				wait /= 5 // after that, smaller buffers are used
-			}
-			return w.plane.buffers.getWithin(w.ctx, w.lane, n, wait)
+			return w.plane.buffers.getWithin(w.ctx, w.lane, n, w.bufferWait(length))
 		}
 		if len(w.window)-inBursts < windowStripes {
 			if buf := w.plane.buffers.tryGet(w.lane, n); buf != nil {
@@ -274,7 +294,7 @@ func (w *writer) fillingChunk() (*chunk, error) {
 	}
 	length, stripeBytes := min(w.req.Size-w.read, storage.ChunkBytesMax), storage.StripeBytes
 	if w.scarce && length >= placement.CopiedBelow(w.req.Class) {
-		stripeBytes = smallStripeBytes
+		stripeBytes = SmallStripeBytes
 	}
 	c, err := w.newChunk(w.read, length, stripeBytes)
 	if err != nil {
@@ -647,6 +667,7 @@ func (w *writer) close() {
 		s.buf.release()
 	}
 	w.early.drop()
+	w.releaseSlowShare()
 	if w.bursting {
 		w.plane.burstWriters.Add(-1)
 	}

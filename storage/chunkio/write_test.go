@@ -513,7 +513,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, []int{1, 1, 1}, standard, withClock, withConfig(func(cfg *Config) { cfg.BufferBytesMax = 2 << 20 }))
-		all := c.plane.buffers.force(inbound, 1<<20)
+		all, reserve := c.plane.buffers.force(inbound, 1<<20), c.plane.buffers.force(reserveLane, 1<<20)
 		start := time.Now()
 		_, err := c.write(context.Background(), make([]byte, 1000), storage.Standard)
 		if took := time.Since(start); !errs.Is(err, errs.Busy) || took != 5*time.Second {
@@ -525,6 +525,7 @@ func TestMemoryIsBounded(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 		all.release()
+		reserve.release()
 		c.mustWrite(make([]byte, 1000))
 		if n := c.plane.BytesInUse(); n != 0 {
 			t.Errorf("%d bytes in use", n)
