@@ -3,6 +3,7 @@ package compress
 import (
 	"bytes"
 	"context"
+	"encoding/base64"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -240,25 +241,25 @@ func (idle) Read(context.Context, io.Writer, storage.Owner, []*metapb.ChunkRef, 
 }
 func (idle) Rebuild(context.Context, storage.Owner, *metapb.ChunkRef, []int) error { return nil }
 
-// TestSampling checks that bodies that cannot be compressed are only sampled after a while.
+// TestSampling checks which parts of a body are compressed after an estimate.
 func TestSampling(t *testing.T) {
-	noise := testkit.RandomBytes
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 0))
 	p := newPlane(t, newFake())
-	p.pieces = 3 * frameBytes
-	piece := func(first, rest func(*rand.Rand, int) []byte) []byte {
-		return slices.Concat(first(rnd, frameBytes), rest(rnd, 2*frameBytes))
-	}
-	late := piece(noise, text)
-	for i, c := range []struct {
+	p.pieces = 6 * frameBytes
+	noise := func(frames int) []byte { return testkit.RandomBytes(rnd, frames*frameBytes) }
+	words := func(frames int) []byte { return text(rnd, frames*frameBytes) }
+	for name, c := range map[string]struct {
 		body []byte
 		want []bool
 	}{
-		{late, []bool{true}},
-		{slices.Concat(piece(noise, noise), late, late), []bool{false, true, true}},
-		{slices.Concat(piece(noise, noise), piece(noise, noise), late, piece(text, text), late), []bool{false, false, false, true, true}},
-		{slices.Concat(piece(noise, noise), piece(noise, noise), noise(rnd, 1000)), []bool{false, false, false}},
-		{slices.Concat(piece(noise, noise), piece(noise, noise), text(rnd, 50_000)), []bool{false, false, true}},
+		"noise":                   {noise(7), []bool{false, false}},
+		"short noise before text": {slices.Concat(noise(1)[:200_000], words(1)), []bool{true}},
+		"noise before text":       {slices.Concat(noise(3), words(2)), []bool{false, true}},
+		"long noise before text":  {slices.Concat(noise(4), words(3)), []bool{false, true}},
+		"long noise after text":   {slices.Concat(words(6), noise(5), words(1)), []bool{true, true}},
+		"text before noise":       {slices.Concat(words(1)[:100_000], noise(1)), []bool{true}},
+		"repeated noise":          {bytes.Repeat(noise(1)[:8192], 64), []bool{true}},
+		"noise in base64":         {base64.StdEncoding.AppendEncode(nil, noise(1)), []bool{true}},
 	} {
 		refs, _, _ := mustWrite(t, p, rnd, c.body)
 		var got []bool
@@ -266,7 +267,23 @@ func TestSampling(t *testing.T) {
 			got = append(got, compressed(ref))
 		}
 		if !slices.Equal(got, c.want) {
-			t.Errorf("%d: pieces are compressed: %v, want %v", i, got, c.want)
+			t.Errorf("%s: chunks are compressed: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestNoiseNeverReachesTheEncoder(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(seed.Of(t), 0))
+	p := newPlane(t, newFake())
+	p.pieces = 6 * frameBytes
+	for _, n := range []int{100_000, aheadBytes, 8*frameBytes + 5000} {
+		body := testkit.RandomBytes(rnd, n)
+		w := &writer{plane: p, ctx: t.Context(), pieceMax: p.pieces, req: chunkio.WriteRequest{Size: int64(n), Body: bytes.NewReader(body)}}
+		for w.read < w.req.Size {
+			testkit.Must(t, w.skipNoise(min(w.req.Size-w.read, w.pieceMax)))
+			if w.promising {
+				t.Fatalf("%d random bytes would be compressed from %d on", n, w.read)
+			}
 		}
 	}
 }

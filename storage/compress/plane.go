@@ -26,9 +26,9 @@
 //
 // A body is divided into pieces, each of which becomes a chunk. The length of a chunk must be known
 // before its first stripe is written, so a piece is first compressed in memory. If that saves too
-// little, it is stored as it came. After dullMax such pieces in a row, only the first frame of each
-// further one is tried. Each frame is decoded and compared before it is stored, because
-// acknowledged data must be readable.
+// little, it is stored as it came. At the beginning of a body, and after such a piece, a cheap
+// estimate comes first: if the next MiB looks like noise, the piece is passed on without an attempt.
+// Each frame is decoded and compared before it is stored, because acknowledged data must be readable.
 //
 // # Memory
 //
@@ -52,6 +52,7 @@ import (
 	"context"
 	"io"
 	"runtime"
+	"sync"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -70,7 +71,6 @@ const (
 	pieceBytesMin = 16 << 20  // object bytes compressed together; for bodies above 64 times that size, a 64th of the body, up to storage.ChunkBytesMax
 	piecesWanted  = 64
 	chunksSpare   = 16 // reserve out of a row's storage.ObjectChunksMax, for chunks that end early because their placement group lost its quorum
-	dullMax       = 2  // after this many consecutive pieces without enough savings, only the first frame of further pieces is tried
 	triesMax      = 2  // attempts to write a piece as one chunk
 	savedMin      = 256
 	budgetMin     = 8 << 20 // more than one write or read needs
@@ -109,7 +109,8 @@ type Plane struct {
 	moving  *semaphore.Weighted // for background reads, because clients that receive slowly can hold the other budget
 	wait    time.Duration
 	backlog func() int64
-	pieces  int64 // pieceBytesMin
+	pieces  int64      // pieceBytesMin
+	aheads  *sync.Pool // *[aheadBytes]byte
 
 	enc *zstd.Encoder // both are used only for single frames, which may be processed concurrently
 	dec *zstd.Decoder
@@ -132,6 +133,7 @@ func New(cfg Config) (*Plane, error) {
 	return &Plane{
 		chunks: cfg.Chunks, enc: enc, dec: dec, pieces: pieceBytesMin, backlog: cfg.Backlog,
 		writing: budget(cfg.WriteBytesMax), reading: budget(cfg.ReadBytesMax), moving: budget(budgetMin), wait: cmp.Or(cfg.Wait, 5*time.Second),
+		aheads: &sync.Pool{New: func() any { return new([aheadBytes]byte) }},
 	}, nil
 }
 

@@ -21,7 +21,7 @@ func (p *Plane) Write(ctx context.Context, req chunkio.WriteRequest) ([]*metapb.
 	}
 	unit := int(min(req.Size, frameBytes))
 	coded := p.enc.MaxEncodedSize(unit)
-	memory := int64(2*unit + 2*coded) // for the writer itself and the first frame of a piece
+	memory := int64(2*unit + 2*coded) // for the writer itself and the first frame of a piece, or for skipNoise
 	if err := p.acquire(ctx, p.writing, memory, p.wait/5); err != nil {
 		if ctx.Err() != nil {
 			return nil, err
@@ -31,7 +31,6 @@ func (p *Plane) Write(ctx context.Context, req chunkio.WriteRequest) ([]*metapb.
 	defer p.writing.Release(memory)
 	w := &writer{
 		plane: p, ctx: ctx, req: req,
-		raw: make([]byte, unit), back: make([]byte, unit), coded: make([]byte, 0, coded),
 		pieceMax: min(max((req.Size/piecesWanted+frameBytes)/frameBytes*frameBytes, p.pieces), storage.ChunkBytesMax),
 	}
 	if err := w.run(); err != nil {
@@ -51,8 +50,9 @@ type writer struct {
 	back  []byte // the same frame after encoding and decoding
 	coded []byte // scratch
 	read  int64  // bytes read from the body so far
-	dull  int    // consecutive pieces without enough savings
 	refs  []*metapb.ChunkRef
+
+	promising bool // the last piece had enough savings, or the next frame may have them
 }
 
 func (w *writer) run() error {
@@ -61,20 +61,31 @@ func (w *writer) run() error {
 		if !w.mayCut(rest) {
 			return w.passOn(nil, rest)
 		}
-		if err := w.nextPiece(min(rest, w.pieceMax)); err != nil {
+		next := w.skipNoise
+		if w.promising {
+			next = w.nextPiece
+		}
+		if err := next(min(rest, w.pieceMax)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// put writes data through the layer below.
-func (w *writer) put(body io.Reader, size int64, tee func([]byte)) ([]*metapb.ChunkRef, error) {
+// request returns the request for the layer below that continues the write.
+func (w *writer) request(body io.Reader, size int64) chunkio.WriteRequest {
 	req := w.req
-	req.Body, req.Size, req.Tee, req.Digest = body, size, tee, nil
+	req.Body, req.Size = body, size
 	for _, ref := range w.refs {
 		req.At += int64(ref.ObjectBytes())
 	}
+	return req
+}
+
+// put writes data that Tee and Digest have already received.
+func (w *writer) put(body io.Reader, size int64) ([]*metapb.ChunkRef, error) {
+	req := w.request(body, size)
+	req.Tee, req.Digest = nil, nil
 	return w.plane.chunks.Write(w.ctx, req)
 }
 
@@ -94,6 +105,10 @@ func (w *writer) mayCut(rest int64) bool {
 
 // nextPiece writes the next piece of the body, at most max bytes.
 func (w *writer) nextPiece(max int64) error {
+	if w.raw == nil {
+		unit := int(min(w.req.Size, frameBytes))
+		w.raw, w.back, w.coded = make([]byte, unit), make([]byte, unit), make([]byte, 0, w.plane.enc.MaxEncodedSize(unit))
+	}
 	pc := &piece{plane: w.plane}
 	defer pc.release()
 	for pc.raw < max {
@@ -107,15 +122,10 @@ func (w *writer) nextPiece(max int64) error {
 		if err := w.frame(pc, n); err != nil {
 			return err
 		}
-		if pc.raw == int64(n) && w.dull >= dullMax && !pays(pc.raw, pc.length) {
-			return w.passOn(w.raw[:n], max)
-		}
 	}
-	if !pays(pc.raw, pc.stored()) {
-		w.dull++
+	if w.promising = pays(pc.raw, pc.stored()); !w.promising {
 		return w.chunk(&decoding{piece: pc, mem: w.back}, pc.raw)
 	}
-	w.dull = 0
 	return w.compressed(pc)
 }
 
@@ -157,26 +167,19 @@ func (w *writer) frame(pc *piece, n int) error {
 
 // chunk writes n bytes uncompressed. Tee has already received them.
 func (w *writer) chunk(from io.Reader, n int64) error {
-	refs, err := w.put(from, n, nil)
+	refs, err := w.put(from, n)
 	w.refs = append(w.refs, refs...)
 	return err
 }
 
-// passOn writes n bytes of the body uncompressed. head was already read and passed to Tee.
+// passOn writes n bytes of the body uncompressed. They begin with head, which was taken from the body, but neither
+// counted in read nor passed to Tee and Digest.
 func (w *writer) passOn(head []byte, n int64) error {
-	seen := len(head)
-	rest := n - int64(seen)
-	body := io.LimitReader(w.req.Body, rest)
-	if w.read += rest; w.read == w.req.Size && rest > 0 {
-		body = w.req.Body // including its end
+	body := w.req.Body // including its end
+	if w.read += n; w.read < w.req.Size {
+		body = io.LimitReader(body, n-int64(len(head)))
 	}
-	refs, err := w.put(io.MultiReader(bytes.NewReader(head), body), n, func(p []byte) {
-		skip := min(seen, len(p))
-		seen -= skip
-		if skip < len(p) {
-			w.req.Show(p[skip:])
-		}
-	})
+	refs, err := w.plane.chunks.Write(w.ctx, w.request(io.MultiReader(bytes.NewReader(head), body), n))
 	w.refs = append(w.refs, refs...)
 	return err
 }
@@ -186,7 +189,7 @@ func (w *writer) passOn(head []byte, n int64) error {
 // entire piece again and, after a few attempts, uncompressed. The request's staging discards the unused chunks.
 func (w *writer) compressed(pc *piece) error {
 	for range triesMax {
-		refs, err := w.put(pc.reader(), pc.stored(), nil)
+		refs, err := w.put(pc.reader(), pc.stored())
 		if err != nil {
 			return err
 		}
