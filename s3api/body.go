@@ -64,6 +64,8 @@ type body struct {
 	sums    []*metapb.Checksum
 	digests []digest
 
+	shaLater bool // Read leaves sha to the result of ProveLater
+
 	q     *request
 	idle  time.Duration
 	armed time.Time // when the read deadline was last moved
@@ -252,14 +254,20 @@ func (b *body) VerifyMD5(sum [md5.Size]byte) error {
 		s3err.Field{Name: "CalculatedDigest", Value: base64.StdEncoding.EncodeToString(sum[:])})))
 }
 
-// ProveLater defers the verification of chunk signatures to the function that it returns. That function must receive
-// everything that Read returns, in order, before the end of the body is read. ProveLater returns nil if there is
-// nothing to defer. Verifying many chunks at the same time costs a fraction.
+// ProveLater defers the hashing of a signed body to the function that it returns. That function must receive everything
+// that Read returns, in order, before the end of the body is read. ProveLater returns nil if there is nothing to defer.
+// Verifying many chunks at the same time costs a fraction, and a single SHA-256 no longer delays the slower MD5.
 func (b *body) ProveLater() func([]byte) {
-	if b.chunks == nil || b.left != b.size || !b.chunks.Later() {
+	switch {
+	case b.left != b.size:
 		return nil
+	case b.chunks != nil && b.chunks.Later():
+		return b.chunks.Saw
+	case b.sha != nil && b.sha != b.sum && b.size >= checksum.MD5AsideMin:
+		b.shaLater = true
+		return func(p []byte) { b.sha.Write(p) }
 	}
-	return b.chunks.Saw
+	return nil
 }
 
 // Read reads decoded bytes into p and hashes them there.
@@ -321,7 +329,7 @@ func (b *body) hash(p []byte) {
 	if b.sum != nil {
 		b.sum.Write(p)
 	}
-	if b.sha != nil && b.sha != b.sum {
+	if b.sha != nil && b.sha != b.sum && !b.shaLater {
 		b.sha.Write(p)
 	}
 	for _, d := range b.digests {

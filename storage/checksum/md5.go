@@ -9,9 +9,11 @@ import (
 	"sync"
 )
 
+// MD5AsideMin is the minimum size of a body whose hash gets a goroutine if there are no others to wait for.
+const MD5AsideMin = 128 << 10
+
 const (
 	md5LargeMin   = 32 << 10 // minimum size of a body whose hash waits for others
-	md5AsideMin   = 4 << 20  // minimum size of a body whose hash gets a goroutine if there are no others to wait for
 	lanesMax      = 16       // hashes computed in parallel
 	laneBlocksMax = 1024     // per lane and call, because nothing can interrupt the goroutine during a call
 )
@@ -36,7 +38,7 @@ type MD5 struct {
 	sum   hash.Hash
 	size  int64 // bytes in sum
 	large bool
-	aside bool // see md5AsideMin
+	aside bool // see MD5AsideMin
 
 	// Guarded by from.mu. While busy is true, sum and size belong to the goroutine that computes the hash.
 	queue [][]byte // added, but not in sum yet
@@ -47,7 +49,7 @@ type MD5 struct {
 
 // New returns the hash of a body of about size bytes.
 func (m *MD5s) New(size int64) *MD5 {
-	h := &MD5{from: m, sum: md5.New(), large: size >= md5LargeMin && !m.Standard, aside: size >= md5AsideMin}
+	h := &MD5{from: m, sum: md5.New(), large: size >= md5LargeMin && !m.Standard, aside: size >= MD5AsideMin}
 	if h.large {
 		m.mu.Lock()
 		defer m.mu.Unlock()

@@ -110,7 +110,7 @@ func BenchmarkMD5s(b *testing.B) {
 
 func TestLongBodyIsHashedCorrectlyWhileOthersComeAndGo(t *testing.T) {
 	var all MD5s
-	h, want := all.New(md5AsideMin), md5.New()
+	h, want := all.New(MD5AsideMin), md5.New()
 	defer h.Release()
 	var others []*MD5
 	var buffers [3][70_001]byte

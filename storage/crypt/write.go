@@ -154,10 +154,10 @@ func (s *sealing) show() {
 		s.req.Show(s.plain)
 		return
 	}
+	s.lent, s.upTo = true, s.req.Digest.Add(s.plain) // first, because it may work on another core while Tee runs
 	if s.req.Tee != nil {
 		s.req.Tee(s.plain)
 	}
-	s.lent, s.upTo = true, s.req.Digest.Add(s.plain)
 }
 
 // turn provides a buffer in buf that the digest does not need. While the limits allow it, this is another buffer from

@@ -1,9 +1,12 @@
 package store
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"crypto/sha512"
 	"encoding/base64"
+	"fmt"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
@@ -12,6 +15,8 @@ import (
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/test/testkit"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/sdktest"
 )
 
 func sha256Of(text string) string {
@@ -55,6 +60,35 @@ func TestDigestHeadersAreVerifiedOrRejected(t *testing.T) {
 	d.refuses(501, "content-digest", "POST", "/data", "--b--", "Content-Type:multipart/form-data; boundary=b", "Content-Length:5",
 		"Content-Digest:sha-256=:"+wrong+":")
 	m.holds("right")
+}
+
+// The store hashes larger bodies itself, in each of its layers that may be the first to see them.
+func TestSignedSHA256IsVerifiedOnEveryPath(t *testing.T) {
+	for _, layers := range []string{"default", "unencrypted"} {
+		if layers == "unencrypted" {
+			harness.Unencrypted(t)
+		}
+		m := openModes(t)
+		for _, class := range []string{"STANDARD", "GLACIER"} {
+			noise := testkit.Content(1, 1<<20+1)
+			for _, body := range [][]byte{noise[:100], noise[:5000], noise, append(noise[:300_000:300_000], make([]byte, 300_000)...)} {
+				for key, signed := range map[string][]byte{"right": body, "wrong": body[:len(body)-1]} {
+					r := httptest.NewRequest("PUT", "http://s3.test/data/"+key, bytes.NewReader(body))
+					r.Header.Set("X-Amz-Storage-Class", class)
+					sdktest.Signer{Key: "ann", Secret: "secret"}.Sign(t, r, fmt.Sprintf("%x", sha256.Sum256(signed)))
+					r.RequestURI = r.URL.Path
+					w := httptest.NewRecorder()
+					m.plain.h.ServeHTTP(w, r)
+					accepted := w.Code == 200 && strings.Contains(fmt.Sprint(w.Result().Header), etagOfBytes(body))
+					rejected := strings.Contains(w.Body.String(), "XAmzContentSHA256Mismatch")
+					if accepted != (key == "right") || rejected == accepted {
+						t.Errorf("%s, %s, %d bytes with the %s hash: got %d %s", layers, class, len(body), key, w.Code, w.Body)
+					}
+				}
+			}
+		}
+		m.holds("right")
+	}
 }
 
 func TestChecksumsOfCopiesAreVerified(t *testing.T) {
