@@ -19,6 +19,7 @@ import (
 
 // source opens the source object of a copy, with the errors of GetObject. The caller closes it.
 func (s *Store) source(ctx context.Context, acct Account, in *GetInput) (*Object, error) {
+	in.forCopy = true
 	o, err := s.GetObject(chunkio.Copying(ctx), acct.atSource(in.VersionID), in)
 	if err != nil {
 		return nil, err
@@ -61,7 +62,7 @@ func (r verifyingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// copyBytes writes the bytes of a source again. It computes their checksum unless alg is NONE, and verifies expected
+// copyBytes writes the bytes of a source again. It returns their checksum unless alg is NONE, and verifies expected
 // unless that is nil. Copies never share chunks (design rule 14).
 func (s *Store) copyBytes(
 	ctx context.Context, acct *Account, b *Bucket, to target, src *Object, alg metapb.ChecksumAlgorithm, expected *metapb.Checksum,
@@ -71,21 +72,28 @@ func (s *Store) copyBytes(
 			return nil, nil, err
 		}
 	}
+	var sum hash.Hash
 	var tee func([]byte)
-	sum := checksum.New(alg)
-	if sum != nil {
+	known := src.known.checksum(alg)
+	if known == nil && alg != metapb.ChecksumAlgorithm_CHECKSUM_NONE {
+		if sum = checksum.New(alg); sum == nil {
+			return nil, nil, errs.Newf(errs.NotImplemented, "copy", string(to.owner.Key), "checksum algorithm %v", alg)
+		}
 		tee = func(p []byte) { sum.Write(p) }
-	} else if alg != metapb.ChecksumAlgorithm_CHECKSUM_NONE {
-		return nil, nil, errs.Newf(errs.NotImplemented, "copy", string(to.owner.Key), "checksum algorithm %v", alg)
+		s.hashed.Add(src.Length)
 	}
 	body, stop := pipe(src)
 	defer stop()
 	if expected != nil {
 		body = verifyingReader{body, checksum.New(expected.Algorithm), expected}
+		s.hashed.Add(src.Length)
 	}
-	st, err := s.writeBody(chunkio.Copying(ctx), acct, b, to, body, src.Length, tee)
-	if err != nil || sum == nil {
+	st, err := s.writeBody(chunkio.Copying(ctx), acct, b, to, hashedBody{body, src.known.md5}, src.Length, tee)
+	switch {
+	case err != nil || alg == metapb.ChecksumAlgorithm_CHECKSUM_NONE:
 		return st, nil, err
+	case known != nil:
+		return st, []*metapb.Checksum{known.CloneVT()}, nil
 	}
 	return st, []*metapb.Checksum{{Algorithm: alg, Value: sum.Sum(nil)}}, nil
 }

@@ -88,6 +88,9 @@ func (s *Store) getObject(ctx context.Context, acct Account, in *GetInput, pin *
 				return archived("get", in.Key, row, "the version is archived; it can be read after a restore")
 			}
 			segs, err = v.Segments(b.ID, in.Key, row, o.Offset, o.Length, segmentBytes)
+			if err == nil && in.forCopy {
+				o.known, err = digestsOfSource(v, b, row, o, segs)
+			}
 			return err
 		})
 		if err != nil {

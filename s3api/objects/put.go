@@ -99,6 +99,9 @@ func (s *Store) storeBody(ctx context.Context, to target, body io.Reader, late L
 		sum, known = s.newETag(body, size)
 	}
 	defer sum.release()
+	if sum.MD5 != nil {
+		s.hashed.Add(size)
+	}
 	var key *crypt.Key
 	var spare *crypt.RecoveryKey
 	if to.seal != nil {

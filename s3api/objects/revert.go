@@ -3,6 +3,7 @@ package objects
 import (
 	"cmp"
 	"context"
+	"crypto/md5"
 	"io"
 	"slices"
 	"time"
@@ -200,6 +201,7 @@ func (c *reversion) copyData(ctx context.Context, info storage.WriteInfo, offset
 	from := &Object{Length: info.Size, send: func(w io.Writer) error {
 		return c.src.Send(chunkio.Copying(ctx), w, offset, info.Size)
 	}}
+	from.known.md5 = make([]byte, md5.Size) // none is needed, because the copy keeps the ETag
 	st, _, err := c.s.copyBytes(ctx, &c.owner, &c.Bucket, to, from, metapb.ChecksumAlgorithm_CHECKSUM_NONE, nil)
 	return to.owner, st, err
 }

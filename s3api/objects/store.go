@@ -85,6 +85,7 @@ type Store struct {
 	decoded   decodedBuckets
 	accesses  accesses
 	md5s      checksum.MD5s
+	hashed    atomic.Int64 // see BytesHashed
 	retrieved retrieved
 	pending   atomic.Pointer[map[pendingBucket]int] // used by FinishBuckets: how often it has found each one
 	// lifecycle serializes the creation, deletion and configuration of one bucket on this gateway, so that FinishBuckets

@@ -369,6 +369,8 @@ type GetInput struct {
 	PartNumber int // the position of a part; 0 is none; excludes Range
 	Conditions Conditions
 	Customer   *CustomerKey // key that the object was encrypted with; nil: none
+
+	forCopy bool // the object gets its known digests
 }
 
 // Object is a version's metadata and, from GetObject, access to its data.
@@ -400,7 +402,8 @@ type Object struct {
 	// Send. It is nil for HeadObject and for 304.
 	send  func(w io.Writer) error
 	close func()
-	pin   *pins.Pin // nil if the object does not depend on a session
+	pin   *pins.Pin    // nil if the object does not depend on a session
+	known knownDigests // only of the source of a copy
 }
 
 // Lost reports whether the session in which the object was found has ended. Then Send writes no more data, and another
