@@ -15,11 +15,15 @@ func RunStripes(shardLen int) int {
 	return min(max(1, (RunBytes+shardLen/2)/max(1, shardLen)), 64)
 }
 
+// PrefetchStripes is how many stripes an SSD loads ahead of a reader. That keeps it busy, and wastes little if the client
+// stops. Readers renew the read-ahead after half of them.
+const PrefetchStripes = 8
+
 type readAheadKey struct{}
 
 // WithReadAhead marks the read of a shard: the caller will also read the shards with the same index in this many
-// following stripes. A hard disk then loads the rest of the shard's run and the next run. Callers mark only their first
-// read and the first read of each run, so that a cache that is too small cannot multiply the work.
+// following stripes. A hard disk then loads the rest of the shard's run and the next run, and an SSD up to PrefetchStripes.
+// Callers mark only a few of their reads, so that a cache that is too small cannot multiply the work.
 func WithReadAhead(ctx context.Context, stripes int) context.Context {
 	if stripes <= 0 {
 		return ctx
@@ -43,7 +47,7 @@ type RunVerifier interface {
 }
 
 // CachedRunReader is an optional capability of a ShardStore in this process. It reads shards from the page cache in the
-// caller's goroutine, which saves a goroutine and two wake-ups for each, and never waits for the disk.
+// caller's goroutine, which saves a goroutine and two wake-ups for each. Only other goroutines access the disk.
 type CachedRunReader interface {
 	// ReadCachedRun begins to read a shard, and those with the same index in the following count-1 stripes. Each call of
 	// next fills p with the beginning of the next shard, and takes at most about the time within. If unverified is true,
@@ -52,3 +56,13 @@ type CachedRunReader interface {
 	// If next is nil or has failed, the caller must use ReadAt. Its errors are Timeout, and Closed for any other reason.
 	ReadCachedRun(id ShardID, count int, unverified bool) (next func(p []byte, within time.Duration) error)
 }
+
+// Trust says how much of the protection of a run its reader can do without. The run's first shard always has all of it.
+type Trust int
+
+// The levels of Trust. Each includes those before it.
+const (
+	Protected     Trust = iota
+	Authenticated       // the reader authenticates every byte, so shards may be corrupt
+	Encrypted           // the shards are ciphertext, so the network may see and change them
+)

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"os"
 	"time"
 )
 
@@ -129,6 +130,20 @@ type MediumReader interface {
 type UnverifiedReader interface {
 	// ReadUnverified is like ReadAt, but does not verify checksums. So p may contain corrupt bytes.
 	ReadUnverified(ctx context.Context, id ShardID, off int, p []byte) error
+}
+
+// RunOpener is an optional capability of a ShardStore whose shards are in files of the operating system.
+type RunOpener interface {
+	// OpenRun returns where a shard begins, and those with the same index in the following count-1 stripes, and starts to
+	// load them. Each has at least n bytes, which are not verified. The files stay valid until release, whatever happens to
+	// the store. If OpenRun returns no places, the caller must use ReadAt, and not call release.
+	OpenRun(id ShardID, count, n int) (places []FilePlace, release func())
+}
+
+// FilePlace is an offset in a file.
+type FilePlace struct {
+	File *os.File
+	Off  int64
 }
 
 // AsyncAppender is an optional capability of a ShardStore that queues appends anyway. It saves the caller one goroutine

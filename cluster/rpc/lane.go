@@ -44,9 +44,11 @@ const (
 //	head     one piece, at most LaneHeadBytes
 //	payloads each in pieces of LanePieceBytes, the last one shorter
 //
-// The division into payloads follows from the head, which both ends understand. Only one goroutine may read, and only
-// one at a time may write. A message without a head is a sign of life. The caller asks for one with one, and Next
-// handles both.
+// The division into payloads follows from the head, which both ends understand. A head may also announce payloads
+// without any protection: see AddFile.
+//
+// Only one goroutine may read, and only one at a time may write. A message without a head is a sign of life. The caller
+// asks for one with one, and Next handles both.
 type Lane struct {
 	Peer Peer
 	// OnPayload, if not nil, is called by the reading goroutine whenever bytes of a payload arrive. It must not block.
@@ -73,6 +75,9 @@ type Lane struct {
 	box     *[]byte       // from buffers, while something is being written
 	buffers *sync.Pool
 
+	files       fileSender  // nil if the connection cannot send files
+	sendingFile atomic.Bool // AddFile is in progress
+
 	heard  atomic.Int64 // when data last arrived, by the client's clock; 0 at the called end
 	closed atomic.Bool
 	done   func() // called once, at the end
@@ -88,6 +93,7 @@ func NewLane(conn net.Conn, secrets []byte, dialled bool) (*Lane, error) {
 func newLane(conn net.Conn, secrets []byte, dialled bool, wide *widegcm.Guard) (*Lane, error) {
 	l := &Lane{conn: conn, buffers: &sync.Pool{}, in: sealer{wide: wide}, out: sealer{wide: wide}}
 	l.turn, l.window = make(chan struct{}, 1), newSendWindow(sendQueueOf(conn))
+	l.files, _ = l.window.queue.(fileSender)
 	var there, back []byte
 	if secrets != nil {
 		there, back = secrets[:secretBytes], secrets[secretBytes:]
@@ -123,6 +129,9 @@ func laneOver(raw, conn net.Conn, dialled bool, wide *widegcm.Guard) (*Lane, err
 func (l *Lane) Close() {
 	if l.closed.Swap(true) {
 		return
+	}
+	if l.sendingFile.Load() {
+		l.files.shutdown() // the sender has its own descriptor, and may be waiting for a disk
 	}
 	_ = l.conn.Close()
 	if l.done != nil {
@@ -352,13 +361,7 @@ func (l *Lane) fill(n, most int) error {
 		l.to, l.from = copy(l.buf, l.buf[l.from:l.to]), 0
 	}
 	for l.to-l.from < n {
-		got, err := l.conn.Read(l.buf[l.to:min(len(l.buf), l.from+most)])
-		if got > 0 && l.watch != nil {
-			l.heard.Store(l.watch.clock())
-		}
-		if got > 0 && l.left > 0 && l.OnPayload != nil {
-			l.OnPayload(got)
-		}
+		got, err := l.receive(l.buf[l.to:min(len(l.buf), l.from+most)])
 		if l.to += got; err != nil && l.to-l.from < n {
 			if err == io.EOF && l.to > l.from {
 				err = io.ErrUnexpectedEOF
@@ -367,6 +370,18 @@ func (l *Lane) fill(n, most int) error {
 		}
 	}
 	return nil
+}
+
+// receive reads from the connection, and records that something has arrived.
+func (l *Lane) receive(p []byte) (int, error) {
+	got, err := l.conn.Read(p)
+	if got > 0 && l.watch != nil {
+		l.heard.Store(l.watch.clock())
+	}
+	if got > 0 && l.left > 0 && l.OnPayload != nil {
+		l.OnPayload(got)
+	}
+	return got, err
 }
 
 // Write adds a message, whose head must not be empty, to what Flush sends. The payloads may be reused when it returns.
@@ -455,16 +470,24 @@ func (l *Lane) send() error {
 	return nil
 }
 
-// write fails if it makes no progress for laneStall. It tries several times within that period, because the kernel
-// wakes a writer only when a large part of its buffer is free.
 func (l *Lane) write(p []byte) error {
+	return l.persist(func() (int, error) {
+		n, err := l.conn.Write(p)
+		p = p[n:]
+		return n, err
+	})
+}
+
+// persist repeats a write that has missed its deadline, and fails if it makes no progress for laneStall. It tries
+// several times within that period, because the kernel wakes a writer only when a large part of its buffer is free.
+func (l *Lane) persist(writeRest func() (int, error)) error {
 	const attempts = 10
 	for stalled, written := 0, 0; ; {
 		if err := l.conn.SetWriteDeadline(time.Now().Add(laneStall / attempts)); err != nil {
 			return err
 		}
-		n, err := l.conn.Write(p)
-		if p, stalled, written = p[n:], stalled+1, written+n; written >= laneProgress {
+		n, err := writeRest()
+		if stalled, written = stalled+1, written+n; written >= laneProgress {
 			stalled, written = 0, 0
 		}
 		if !errors.Is(err, os.ErrDeadlineExceeded) || stalled == attempts {

@@ -642,7 +642,10 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 	if err != nil {
 		return err
 	}
-	n.shards = shardrpc.NewClient(shardrpc.Config{Conn: n.client.ConnOf(rpc.Bulk), Reachable: n.client.Reachable, Lane: n.client.Lane, RoundTrip: n.client.RoundTrip, Resting: c.restsElsewhere})
+	n.shards = shardrpc.NewClient(shardrpc.Config{
+		Conn: n.client.ConnOf(rpc.Bulk), Reachable: n.client.Reachable, Lane: n.client.Lane, Format: format,
+		RoundTrip: n.client.RoundTrip, Resting: c.restsElsewhere,
+	})
 	n.pins = pinrpc.New(pinrpc.Config{Self: n.self, Registry: c.Pins, Nodes: n.readers, Conn: n.client.ConnOf(rpc.Meta)})
 	cfg.Cluster.StoreID, cfg.Cluster.SealedCA = n.storeID, n.sealed
 	return nil
@@ -695,6 +698,7 @@ func (n *node) serve() {
 	c := n.c
 	n.drives = shardrpc.NewServer(shardrpc.ServerConfig{
 		Drives: c.Controller.Store, Draining: n.server.Draining(), BytesMax: c.Memory.Peers, Arena: c.arena,
+		ReservedBytes: c.Memory.Peers / 4,
 	})
 	n.raft.Register(n.server, c.Groups.Transport())
 	metarpc.Register(n.server, metarpc.ServerConfig{

@@ -406,6 +406,7 @@ func (s *stripeRead) took(f *fetch) {
 	s.degraded, s.chunk.byShard = true, false
 	s.chunk.replaced, s.chunk.standIns, s.chunk.far = 0, 0, 0
 	s.chunk.failed.add(f.index)
+	s.r.shardFailed = true
 	s.failures[f.index] = f.err
 	switch kind := errs.KindOf(f.err); {
 	case s.r.ctx.Err() != nil:

@@ -64,7 +64,7 @@ func (r *reader) preferNearest(c *readChunk) {
 		}
 		i, j := slices.Index(data, worst), k+slices.Index(parity, best)
 		all[j] = costs
-		if worst <= otherZone && c.group.drives[j].reading.Load() >= substituteReadsMax {
+		if worst <= otherZone && p.readsOf(c.group.drives[j]) >= substituteReadsMax {
 			continue
 		}
 		if data[i] = best; worst < costs { // otherwise, the shard is computed anyway
@@ -72,6 +72,21 @@ func (r *reader) preferNearest(c *readChunk) {
 		}
 	}
 	c.far = r.farShards(c, data)
+}
+
+// runWaiter is an optional capability of a storage.CachedRunReader.
+type runWaiter interface {
+	// WaitingRuns returns the number of runs that wait for the disk.
+	WaitingRuns() int
+}
+
+// readsOf returns the number of reads that occupy a drive now.
+func (p *Plane) readsOf(d *drive) int {
+	reads := int(d.reading.Load())
+	if store, ok := p.cfg.Store(d.id).(runWaiter); ok {
+		reads += store.WaitingRuns()
+	}
+	return reads
 }
 
 // farShards returns the replaced shards that are much farther away than all sources, which have these costs. It

@@ -159,19 +159,20 @@ type BadShard struct {
 // Plane is the data path of one process. All methods are safe for concurrent use. It has no goroutines while no
 // operation is in progress.
 type Plane struct {
-	cfg       Config
-	codecs    erasure.Codecs
-	buffers   *buffers
-	lagMax    int64
-	hedges    hedgeBudget
-	latest    atomic.Pointer[view]
-	preparing sync.Mutex // held while a view is built
-	weighing  sync.Mutex // guards weigh; calls only try to lock it and never wait
-	rewrites  rewritePacer
-	left      atomic.Int64 // bytes that clients may still store on all drives together; valid if view.weighed is not nil
-	drives    sync.Map     // storage.DriveID -> *drive
-	reporting chan struct{}
-	staged    stagedChunks
+	cfg         Config
+	codecs      erasure.Codecs
+	buffers     *buffers
+	lagMax      int64
+	hedges      hedgeBudget
+	latest      atomic.Pointer[view]
+	preparing   sync.Mutex // held while a view is built
+	weighing    sync.Mutex // guards weigh; calls only try to lock it and never wait
+	rewrites    rewritePacer
+	left        atomic.Int64 // bytes that clients may still store on all drives together; valid if view.weighed is not nil
+	drives      sync.Map     // storage.DriveID -> *drive
+	reporting   chan struct{}
+	unexplained atomic.Uint64 // see noteUnexplained
+	staged      stagedChunks
 
 	began        time.Time
 	burstWriters atomic.Int64 // writes that share the memory for bursts

@@ -3,6 +3,7 @@ package chunkio
 import (
 	"context"
 	"io"
+	"math/bits"
 	"time"
 
 	"cairn/cluster"
@@ -31,6 +32,9 @@ func (p *Plane) Read(ctx context.Context, dst io.Writer, owner storage.Owner, re
 	ctx, cancel := context.WithCancel(ctx) // ends the remaining reads that are no longer needed
 	defer cancel()
 	r := &reader{plane: p, ctx: ctx, owner: owner, refs: refs, off: off, left: n, lane: laneOf(ctx, outbound), pieceMax: storage.StripeBytes, copying: copying(ctx)}
+	if ctx.Value(fastKey{}) != nil {
+		r.accepted = provenBytes
+	}
 	r.authenticating = n > storage.StripeBytes && ctx.Value(authenticatingKey{}) != nil
 	defer r.close()
 	for r.left > 0 || len(r.ahead) > 0 {
@@ -38,17 +42,41 @@ func (p *Plane) Read(ctx context.Context, dst io.Writer, owner storage.Owner, re
 			return err
 		}
 	}
+	if !r.shardFailed && ctx.Value(repeatingKey{}) != nil {
+		p.noteUnexplained()
+	}
 	return nil
+}
+
+type repeatingKey struct{}
+
+// Repeating marks the read that follows an Authenticating one whose dst has found wrong bytes.
+func Repeating(ctx context.Context) context.Context {
+	return context.WithValue(ctx, repeatingKey{}, true)
+}
+
+// noteUnexplained counts wrong bytes for which no shard is to blame. It logs less and less often.
+func (p *Plane) noteUnexplained() {
+	if n := p.unexplained.Add(1); bits.OnesCount64(n) == 1 {
+		p.cfg.Logger.Warn("read wrong bytes from intact shards, repeated the read; if this recurs, check the network and memory", "count", n)
+	}
 }
 
 type authenticatingKey struct{}
 
 // Authenticating marks reads whose dst authenticates every byte before it uses it. They skip the checksums of most
-// data shards after the first stripe. If dst finds wrong bytes, the caller must read them again without the mark: only
-// then is the corrupt shard found, reported and replaced by others. Parity is always verified, because the second read
-// may not need it.
+// data shards after the first stripe. If the chunk is encrypted, these shards also cross the network as they are stored.
+// If dst finds wrong bytes, the caller must read them again without the mark: only then is a corrupt shard found,
+// reported and replaced by others. Parity is always verified, because the second read may not need it.
 func Authenticating(ctx context.Context) context.Context {
 	return context.WithValue(ctx, authenticatingKey{}, true)
+}
+
+type fastKey struct{}
+
+// ToFastClient marks reads whose dst has already proven fast, so that they begin with large writes.
+func ToFastClient(ctx context.Context) context.Context {
+	return context.WithValue(ctx, fastKey{}, true)
 }
 
 // reader is one call of Read. Only one goroutine uses it.
@@ -75,6 +103,7 @@ type reader struct {
 	timer    *time.Timer
 
 	authenticating bool // see Authenticating
+	shardFailed    bool // a drive has returned an error
 }
 
 // readChunk is a chunk that is being read.
@@ -177,6 +206,9 @@ const (
 	slowTaker = 200 * time.Millisecond // a slow dst needs longer for slowPiece bytes
 	largeWait = 20 * time.Millisecond  // how long to wait for the memory of an entire piece before using a smaller one
 )
+
+// provenBytes is how much dst must have accepted in time to get the largest writes.
+const provenBytes = 4 * fastPiece
 
 // step returns how many bytes to pass to dst at a time. Larger writes to a connection need fewer packets and wake-ups,
 // but a slow dst is noticed only when a write returns. The buffers of a connection make every dst seem fast at first,
@@ -308,15 +340,20 @@ func (r *reader) nextPiece() (piece, error) {
 	return piece{r.chunk, i, from, min(end, from+int(min(r.left, int64(r.pieceMax)))), r.authenticating && r.begun, r.stripesAhead(i)}, nil
 }
 
-// stripesAhead returns how many following stripes the reads of a stripe announce to hard disks. The first stripe may
+// stripesAhead returns how many following stripes the reads of a stripe announce to drives. The first stripe may
 // involve only some of the drives, so the second one counts as a beginning, too. A slow client gets no read-ahead,
 // because the data might leave the cache before it is needed.
 func (r *reader) stripesAhead(stripe int) int {
 	c := r.chunk
-	if c.group.rotating == 0 || r.pieceMax < storage.StripeBytes || stripe > c.firstStripe+1 && stripe%storage.RunStripes(c.layout.ShardLen(0)) != 0 {
+	end, stripeBytes := min(r.off+r.left, c.layout.Length), int64(c.layout.StripeBytes)
+	every, last := storage.RunStripes(c.layout.ShardLen(0)), int((end-1)/stripeBytes)
+	if c.group.rotating == 0 { // an SSD saves no seek, so it loads only stripes that are needed entirely
+		every, last = storage.PrefetchStripes/2, int(end/stripeBytes)-1
+	}
+	if r.pieceMax < storage.StripeBytes || stripe > c.firstStripe+1 && stripe%every != 0 {
 		return 0
 	}
-	return int((min(r.off+r.left, c.layout.Length)-1)/int64(c.layout.StripeBytes)) - stripe
+	return max(0, last-stripe)
 }
 
 func (r *reader) advance(n int) {

@@ -15,11 +15,11 @@ type runReader interface {
 	// ReadRun begins to read n bytes of a shard, and the same number from the shard with the same index in each of the
 	// following count-1 stripes. next fills p with the next data, which must be whole blocks of storage.BlockBytes or
 	// extend to the end of a shard's bytes. It waits at most for the time within. end must be called. After an error of
-	// next, only end may be called. If unverified is true, shards after the first may be corrupt.
+	// next, only end may be called.
 	//
 	// If ReadRun returns nil, it is not possible now, and ReadAt must be used. The error Closed means that the stream
 	// ended, and that ReadAt returns the reason.
-	ReadRun(id storage.ShardID, n, count int, unverified bool) (next func(p []byte, within time.Duration) error, end func())
+	ReadRun(id storage.ShardID, n, count int, trust storage.Trust) (next func(p []byte, within time.Duration) error, end func())
 }
 
 // run delivers one shard of a chunk, stripe after stripe. The reader takes the data when it would wait for it
@@ -35,7 +35,8 @@ type run struct {
 }
 
 // runFor returns the run that delivers a wanted part of a piece, which begins at the current offset of the read, or nil
-// if there is none. Runs consist of entire shards in entire stripes.
+// if there is none. Runs consist of entire shards in entire stripes. Local ones include a shorter last stripe, if the
+// read needs all of it.
 func (r *reader) runFor(pc *piece, w *wanted) *run {
 	l := pc.chunk.layout
 	stripes, shardLen := int(l.Length/int64(l.StripeBytes)), l.ShardLen(0)
@@ -43,7 +44,10 @@ func (r *reader) runFor(pc *piece, w *wanted) *run {
 	if w.index < int(l.Scheme.K) {
 		shardLen = upTo - w.index*shardLen
 	}
-	if r.runless || r.lane >= background || r.copying || pc.chunk.replaced&(1<<w.index) != 0 || pc.stripe >= stripes || w.lo != 0 || w.hi != shardLen {
+	if r.runless || r.lane >= background || r.copying || pc.chunk.replaced&(1<<w.index) != 0 || w.lo != 0 {
+		return nil
+	}
+	if pc.stripe < stripes && w.hi != shardLen {
 		return nil
 	}
 	for at, n := range r.runs {
@@ -59,20 +63,23 @@ func (r *reader) runFor(pc *piece, w *wanted) *run {
 		break
 	}
 	now, before := placement.DriveAt(&pc.chunk.group.pg, w.index)
-	if !before.IsZero() && before != now {
+	if !before.IsZero() && before != now || pc.stripe >= stripes {
 		return nil
 	}
 	behind := r.off + r.left - int64(upTo) // number of wanted bytes after this shard of the chunk's first stripe
 	until := min(stripes, int(behind/int64(l.StripeBytes))+1)
 	id := storage.ShardID{PG: pc.chunk.group.pg.ID, Chunk: pc.chunk.id, Stripe: uint16(pc.stripe), Index: uint8(w.index)}
 	n := &run{chunk: pc.chunk.id, index: w.index, stripe: pc.stripe + 1, until: until}
-	unverified := r.authenticating && w.index < int(l.Scheme.K)
+	trust := r.trustFor(pc.chunk, w.index)
 	switch store := r.plane.cfg.Store(now).(type) {
 	case runReader:
-		n.next, n.end = store.ReadRun(id, w.hi, until-pc.stripe, unverified)
+		n.next, n.end = store.ReadRun(id, w.hi, until-pc.stripe, trust)
 	case storage.CachedRunReader:
+		if r.off+r.left >= l.Length {
+			n.until = l.Stripes()
+		}
 		if !pc.chunk.uncached {
-			n.next, n.end, n.local = store.ReadCachedRun(id, until-pc.stripe, unverified), func() {}, true
+			n.next, n.end, n.local = store.ReadCachedRun(id, n.until-pc.stripe, trust >= storage.Authenticated), func() {}, true
 		}
 	}
 	if n.next == nil {
@@ -82,6 +89,17 @@ func (r *reader) runFor(pc *piece, w *wanted) *run {
 	r.runs = slices.DeleteFunc(r.runs, func(old *run) bool { return old.local && old.chunk != n.chunk })
 	r.runs = append(r.runs, n)
 	return n
+}
+
+// trustFor returns how much protection a run of shard i can do without. Parity keeps all of it: see Authenticating.
+func (r *reader) trustFor(c *readChunk, i int) storage.Trust {
+	switch {
+	case !r.authenticating || i >= int(c.layout.Scheme.K):
+		return storage.Protected
+	case c.ref.Encrypted() && !c.group.rotating.has(i): // a hard disk would need another seek for the first shard
+		return storage.Encrypted
+	}
+	return storage.Authenticated
 }
 
 func (r *reader) endRuns() {

@@ -45,7 +45,7 @@ func (p *Plane) Read(ctx context.Context, dst io.Writer, owner storage.Owner, re
 	// corrupt, so that other shards replace it. The repeated read uses only the standard library.
 	o, err := p.read(chunkio.Authenticating(ctx), aead, dst, owner, refs, off, n)
 	if o.rejected {
-		_, err = p.read(ctx, p.key.aead, dst, owner, refs, off+n-o.left, o.left)
+		_, err = p.read(chunkio.Repeating(ctx), p.key.aead, dst, owner, refs, off+n-o.left, o.left)
 	}
 	return err
 }

@@ -24,30 +24,67 @@ var _ storage.CachedRunReader = (*Drive)(nil)
 // the shards up. A location can become outdated, but an extent is never reused: it then has the same bytes or zeros,
 // which fail the checksum or the caller's authentication.
 func (d *Drive) ReadCachedRun(id storage.ShardID, count int, unverified bool) (next func(p []byte, within time.Duration) error) {
-	if d.cfg.Rotating || count < 2 || count > cachedRunMax { // hard disks read ahead instead
+	if d.cfg.Rotating || count < 2 || count > cachedRunMax { // hard disks have the loader instead
 		return nil
 	}
-	located := make(chan []locatedShard, 1)
-	go func() { located <- d.locateShards(id, count) }()
-	var run []locatedShard
-	started := false
-	return func(p []byte, within time.Duration) error {
-		verify := !unverified || !started
-		if !started {
-			started = true
-			select {
-			case run = <-located:
-			case <-time.After(within):
-				return errs.New(errs.Timeout, "drive.read", d.dir, "the index does not respond")
-			}
+	r := &cachedRun{drive: d, located: make(chan []locatedShard, 1), unverified: unverified}
+	go func() {
+		shards := d.locateShards(id, count)
+		r.located <- shards
+		d.prefetch(shards[:min(len(shards), storage.PrefetchStripes)])
+	}()
+	return r.next
+}
+
+// cachedRun is a call of ReadCachedRun.
+type cachedRun struct {
+	drive      *Drive
+	located    chan []locatedShard
+	unverified bool
+	shards     []locatedShard // those that are left
+	taken      int
+}
+
+func (r *cachedRun) next(p []byte, within time.Duration) error {
+	err := r.read(p, within)
+	if r.taken++; err != nil {
+		r.shards = nil
+		return err
+	}
+	r.shards = r.shards[1:]
+	const half = storage.PrefetchStripes / 2
+	if r.taken%half == 0 && len(r.shards) > half {
+		r.drive.startPrefetch(r.shards[half:min(len(r.shards), storage.PrefetchStripes)])
+	}
+	return nil
+}
+
+// read fills p from the first shard that is left.
+func (r *cachedRun) read(p []byte, within time.Duration) error {
+	d, deadline := r.drive, time.Now().Add(within)
+	if r.taken == 0 {
+		select {
+		case r.shards = <-r.located:
+		case <-time.After(within):
+			return errs.New(errs.Timeout, "drive.read", d.dir, "the index does not respond")
 		}
-		if len(run) == 0 || !d.readCached(run[0], p, verify) {
-			run = nil
-			return errs.New(errs.Closed, "drive.read", d.dir, "the shard is not in the page cache")
-		}
-		run = run[1:]
+	}
+	if len(r.shards) == 0 {
+		return errs.New(errs.Closed, "drive.read", d.dir, "the run has no further shard")
+	}
+	shard, verify := r.shards[0], !r.unverified || r.taken == 0
+	if d.readCached(shard, p, verify) {
 		return nil
 	}
+	select {
+	case <-d.startLoad(shard.at):
+	case <-time.After(time.Until(deadline)):
+		return errs.New(errs.Timeout, "drive.read", d.dir, "the disk does not respond")
+	}
+	if !d.readCached(shard, p, verify) {
+		return errs.New(errs.Closed, "drive.read", d.dir, "the shard is not in the page cache")
+	}
+	return nil
 }
 
 // locateShards returns the rows of count shards from id on, up to the first one that it cannot read.
@@ -84,14 +121,10 @@ func (d *Drive) readCached(s locatedShard, p []byte, verify bool) bool {
 	if e == nil {
 		return false
 	}
-	defer func() {
-		if last := d.extents.unreference(e); last != nil {
-			go closeFiles(last) // this frees the blocks of a deleted file
-		}
-	}()
+	defer d.extents.releaseLater(e)
 	d.counters.calls.Add(1)
 	if !verify {
-		return vfsx.ReadCached(e.file, p, int64(s.at.off)+int64(s.at.header))
+		return vfsx.ReadCached(e.file, p, s.at.payloadOff())
 	}
 	scratch := d.scratch.Get().(*scratch)
 	defer d.scratch.Put(scratch)

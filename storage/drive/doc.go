@@ -86,6 +86,12 @@
 // most half of its time (share.go). On a drive whose probes read as fast as an SSD, reads and appends are
 // paced separately. So the latencies of clients do not have to be watched.
 //
+// # Read-ahead on SSDs
+//
+// Long reads load exactly their next shards (prefetch.go), into pages of 4 KiB. Huge pages would make
+// cached reads cheaper. But they need a mapping, in which a failing disk can hold up the whole
+// process, and one bad sector would make 2 MiB unreadable.
+//
 // # Hard disks
 //
 // With Config.Rotating, the drive avoids seeks. A batch waits briefly for the rest of a run

@@ -141,7 +141,10 @@ type Drive struct {
 
 	patience atomic.Int64 // time until which to wait for file descriptors or memory, Unix ns; 0: no limit
 
-	share  share
+	share       share
+	prefetches  atomic.Int32 // calls of prefetch in progress
+	waitingRuns atomic.Int32 // loads of startLoad in progress
+
 	loader loader
 	head   chan struct{} // see acquireHead
 

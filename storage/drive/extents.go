@@ -259,6 +259,13 @@ func closeFiles(files []vfsx.File) {
 
 func (t *extents) release(e *extentState) { closeFiles(t.unreference(e)) }
 
+// releaseLater is release for callers that must not wait for the disk. Closing a deleted file frees its blocks.
+func (t *extents) releaseLater(e *extentState) {
+	if last := t.unreference(e); last != nil {
+		go closeFiles(last)
+	}
+}
+
 // unreference is release without I/O. The caller must close the returned files.
 func (t *extents) unreference(e *extentState) []vfsx.File {
 	if e.refs.Add(-1) > 0 {

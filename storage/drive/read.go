@@ -121,10 +121,13 @@ func (d *Drive) readOnce(s *scratch, id *storage.ShardID, off int, p []byte) err
 	return nil
 }
 
+// payloadOff returns where the payload begins in the extent.
+func (l location) payloadOff() int64 { return int64(l.off) + int64(l.header) }
+
 // checkInFile returns io.EOF if f ends before a shard does. It reads nothing from the medium.
 func checkInFile(f vfsx.File, at location) error {
 	id, err := f.ID()
-	if err == nil && id.Bytes < int64(at.off)+int64(at.header)+int64(at.payload) {
+	if err == nil && id.Bytes < at.payloadOff()+int64(at.payload) {
 		return io.EOF
 	}
 	return err
@@ -150,7 +153,7 @@ func readBlocks(s *scratch, f vfsx.File, at location, sums []byte, off int, p []
 			}
 			blocks = s.buf[:min(payload-begin, storage.BlockBytes)]
 		}
-		from := int64(at.off) + int64(at.header) + int64(begin)
+		from := at.payloadOff() + int64(begin)
 		if s.mode == fromMedium {
 			f.Forget(from, int64(len(blocks)))
 		}

@@ -42,8 +42,10 @@ type span struct {
 }
 
 // readAhead starts to load as many runs as ctx announces, but at most runsMax, and waits for the one with the shard.
+// An SSD needs no runs.
 func (d *Drive) readAhead(ctx context.Context, id storage.ShardID, runsMax int) {
 	if !d.cfg.Rotating {
+		d.prefetchAfter(id, storage.ReadAhead(ctx))
 		return
 	}
 	if ahead := storage.ReadAhead(ctx); ahead > 0 {
@@ -118,11 +120,13 @@ func spansOf(run []location) (spans []span) {
 	return spans
 }
 
-// cached examines the middle of a frame, because it shares the pages at its ends with other frames.
 func (d *Drive) cached(at location) (cached bool) {
-	d.withExtent(at.extent, func(f vfsx.File) { cached = vfsx.Cached(f, int64(at.off)+at.frameBytes()/2) })
+	d.withExtent(at.extent, func(f vfsx.File) { cached = cachedIn(f, at) })
 	return cached
 }
+
+// cachedIn examines the middle of a frame, because it shares the pages at its ends with other frames.
+func cachedIn(f vfsx.File, at location) bool { return vfsx.Cached(f, int64(at.off)+at.frameBytes()/2) }
 
 // withExtent calls fn if the extent can be opened.
 func (d *Drive) withExtent(number uint32, fn func(vfsx.File)) {

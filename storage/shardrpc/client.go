@@ -28,6 +28,8 @@ type Config struct {
 	// Lane opens a connection for payloads to a node. Use the method of rpc.Client. If it is nil or fails, payloads use
 	// Conn, too.
 	Lane func(ctx context.Context, node cluster.NodeID, service string, owes func() bool) (*rpc.Lane, error)
+	// Format returns the format of the store. If it is nil, the client uses no messages that depend on it.
+	Format func() cluster.Format
 	// RoundTrip returns the round-trip time to a node without waiting. It may be nil. The result is cached.
 	RoundTrip func(cluster.NodeID) (time.Duration, bool)
 	// Resting reports whether a drive is known to rest. It must be fast, and may be nil.

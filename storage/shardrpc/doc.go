@@ -68,4 +68,8 @@
 // goroutine and no wake-up. The connection's own window limits the sender. If the read stops
 // accepting data, the node holds one shard in memory and closes the lane after five seconds. If a
 // run fails or is late, its shard is requested separately.
+//
+// Shards that the reader authenticates and that are ciphertext (storage.Encrypted) go from their
+// files to the socket, without the lane's cipher. Their heads stay protected, and repeat the
+// request. docs/security.md says what the network learns.
 package shardrpc

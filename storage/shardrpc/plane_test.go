@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"log/slog"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -22,6 +23,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/placement"
 	"cairn/storage/storagetest"
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -32,6 +34,7 @@ type six struct {
 	shards *Client
 	nodes  map[cluster.NodeID]*sixNode
 	order  []*sixNode
+	log    testkit.LogBuffer // of the data path
 }
 
 type sixNode struct {
@@ -134,7 +137,7 @@ func (s *six) open(t *testing.T, client *Client, ids map[storage.DriveID]cluster
 	zone := top.Drives[s.order[0].drive.ID].Zone
 	s.shards = client
 	s.plane = chunkio.New(chunkio.Config{
-		Topology: s.Topology, Backlog: client.Backlog, BufferBytesMax: 96 << 20,
+		Topology: s.Topology, Backlog: client.Backlog, BufferBytesMax: 96 << 20, Logger: slog.New(slog.NewTextHandler(&s.log, nil)),
 		Store: func(d storage.DriveID) storage.ShardStore {
 			if d == s.order[0].drive.ID {
 				return s.order[0].drive

@@ -1,6 +1,7 @@
 package shardrpc
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"cairn/cluster"
 	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
 	"cairn/storage"
@@ -25,6 +27,11 @@ const (
 	runAsked   = 'r' // 2 bytes: number of shards; nodepb.ShardReadRequest of the first one. The others are in the following stripes
 	runFollows = 'd' // all shards follow, each as a payload
 	runRefused = 'n' // rejected; a read of the first shard returns the reason
+
+	// From format 7 on. Both answers repeat the rest of the request.
+	runAskedPlain    = 'p' // like runAsked, for shards that are storage.Encrypted
+	runFollowsPlain  = 'f' // all shards follow, without protection
+	runFollowsSealed = 's' // the node has chosen to answer as for runAsked
 )
 
 const (
@@ -176,19 +183,23 @@ func (r *runLanes) drop(forGood bool) {
 // ReadRun makes the node send n bytes of a shard, and the same number from the shard with the same index in each of the
 // following count-1 stripes. next fills p with the next data. p must end at the end of a shard's bytes or consist of
 // whole blocks of storage.BlockBytes. next waits at most for the time within and a few round trips. If ReadRun
-// returns nil, it is not possible now, and ReadAt must be used. If unverified is true, shards after the first may be
-// corrupt.
+// returns nil, it is not possible now, and ReadAt must be used.
 //
 // Errors of next, after which only end may be called: Timeout; Unavailable (the data was damaged during the transfer);
 // Closed, which provides no information about the node or its drive, so ReadAt must be used.
-func (s *store) ReadRun(id storage.ShardID, n, count int, unverified bool) (next func(p []byte, within time.Duration) error, end func()) {
+func (s *store) ReadRun(
+	id storage.ShardID, n, count int, trust storage.Trust,
+) (next func(p []byte, within time.Duration) error, end func()) {
 	l := s.peer.runs.get()
 	if l == nil {
 		return nil, nil
 	}
-	r := &run{lane: l, store: s, id: id, bytes: n, ask: count, left: int64(n) * int64(count), unverified: unverified}
+	if format := s.peer.client.cfg.Format; format == nil || format() < cluster.Format7 {
+		trust = min(trust, storage.Authenticated)
+	}
+	r := &run{lane: l, store: s, id: id, bytes: n, ask: count, left: int64(n) * int64(count), trust: trust}
 	l.OnPayload = r.onPayload
-	if r.question() != nil {
+	if r.askAhead() != nil {
 		s.peer.runs.drop(false)
 		r.end()
 		return nil, nil
@@ -207,7 +218,11 @@ type run struct {
 	rest  int64           // part of asked that belongs to the current message
 	left  int64           // total number of remaining bytes
 
-	unverified bool // see ReadRun
+	trust   storage.Trust
+	pending [][]byte // the requests whose answers have not begun, oldest first
+	begun   bool     // a request was sent
+	plain   bool     // the payloads of the current message are not protected
+	refused bool
 
 	// Payload during the current call of next: the times of the first and last bytes, and the bytes in between.
 	first, last time.Time
@@ -232,7 +247,7 @@ func (r *run) next(p []byte, within time.Duration) error {
 		link.measure(r.arrived, r.last.Sub(r.first)) // if the link has become slow, that ends the use of runs
 	}
 	if err != nil && r.asked > 0 {
-		if errs.Is(err, errs.Closed) {
+		if errs.Is(err, errs.Closed) && !r.refused {
 			r.store.peer.runs.drop(false) // the node may have restarted
 		}
 		r.end()
@@ -246,35 +261,65 @@ func (r *run) next(p []byte, within time.Duration) error {
 }
 
 func (r *run) take(p []byte, within time.Duration) error {
-	if r.ask > 0 && r.asked <= int64(r.bytes)*runMax/2 {
-		if err := r.question(); err != nil {
-			return closed(err)
-		}
+	if err := r.askAhead(); err != nil {
+		return closed(err)
 	}
 	r.lane.Until(time.Now().Add(within + slowStartTrips*r.store.peer.roundTrip()))
 	if r.rest == 0 {
-		head, err := r.lane.Next()
-		if err != nil {
-			return closed(err)
+		if err := r.beginAnswer(); err != nil {
+			return err
 		}
-		if len(head) != runPrefix || head[0] != runFollows {
-			if len(head) == 1 && head[0] == runRefused {
-				r.asked = 0 // the next request is sent only after half of this one was received, so no other response is pending
-			}
-			return errs.New(errs.Closed, "shardrpc.run", r.id.String(), "")
-		}
-		r.rest = int64(binary.LittleEndian.Uint16(head[1:])) * int64(r.bytes)
 	}
-	sound, err := r.lane.Fill(p)
+	if err := r.fill(p); err != nil {
+		return err
+	}
+	r.store.peer.read.add(len(p), false)
+	r.rest -= int64(len(p))
+	r.asked -= int64(len(p))
+	return nil
+}
+
+// beginAnswer reads the head of the answer to the oldest request.
+func (r *run) beginAnswer() error {
+	head, err := r.lane.Next()
+	if err != nil {
+		return closed(err)
+	}
+	request := r.pending[0]
+	r.pending = r.pending[1:]
+	if !answersRun(head, request) {
+		if r.refused = len(head) == 1 && head[0] == runRefused; r.refused && len(r.pending) == 0 {
+			r.asked = 0 // no other response is pending, so the next read can use the lane
+		}
+		return errs.New(errs.Closed, "shardrpc.run", r.id.String(), "")
+	}
+	r.plain = head[0] == runFollowsPlain
+	r.rest = int64(binary.LittleEndian.Uint16(head[1:])) * int64(r.bytes)
+	return nil
+}
+
+// answersRun reports whether a head announces the shards of this request, in a form that the request allows.
+func answersRun(head, request []byte) bool {
+	if request[0] == runAsked {
+		return head[0] == runFollows && bytes.Equal(head[1:], request[1:runPrefix])
+	}
+	return (head[0] == runFollowsPlain || head[0] == runFollowsSealed) && bytes.Equal(head[1:], request[1:])
+}
+
+// fill reads payload of the current message.
+func (r *run) fill(p []byte) (err error) {
+	sound := true
+	if r.plain {
+		err = r.lane.FillPlain(p)
+	} else {
+		sound, err = r.lane.Fill(p)
+	}
 	if err != nil {
 		return closed(err)
 	}
 	if !sound {
 		return damaged("what was read")
 	}
-	r.store.peer.read.add(len(p), false)
-	r.rest -= int64(len(p))
-	r.asked -= int64(len(p))
 	return nil
 }
 
@@ -287,18 +332,38 @@ func closed(err error) error {
 	return errs.Wrap(errs.Closed, "shardrpc.run", "", err)
 }
 
-// question requests the next shards.
+// askAhead requests the next shards if few are on their way.
+func (r *run) askAhead() error {
+	needsMore := func() bool { return r.ask > 0 && r.asked <= int64(r.bytes)*runMax/2 }
+	if !needsMore() {
+		return nil
+	}
+	var err error
+	for err == nil && needsMore() {
+		err = r.question()
+	}
+	return errors.Join(err, r.lane.Flush())
+}
+
+// question writes a request for the next shards.
 func (r *run) question() error {
-	n := min(r.ask, runMax)
-	req := &nodepb.ShardReadRequest{Drive: r.store.drive[:], Id: toID(r.id), Bytes: uint32(r.bytes), Unverified: r.unverified}
+	kind, n := byte(runAsked), min(r.ask, runMax)
+	if r.trust == storage.Encrypted && r.begun {
+		kind = runAskedPlain
+	} else if r.trust == storage.Encrypted {
+		n = 1 // the first shard is verified and protected
+	}
+	unverified := r.trust >= storage.Authenticated
+	req := &nodepb.ShardReadRequest{Drive: r.store.drive[:], Id: toID(r.id), Bytes: uint32(r.bytes), Unverified: unverified}
 	head := make([]byte, runPrefix+req.SizeVT())
-	head[0] = runAsked
+	head[0] = kind
 	binary.LittleEndian.PutUint16(head[1:], uint16(n))
 	if _, err := req.MarshalToSizedBufferVT(head[runPrefix:]); err != nil {
 		return err
 	}
 	r.ask, r.asked, r.id.Stripe = r.ask-n, r.asked+int64(n)*int64(r.bytes), r.id.Stripe+uint16(n)
-	return errors.Join(r.lane.Write(head), r.lane.Flush())
+	r.pending, r.begun = append(r.pending, head), true
+	return r.lane.Write(head)
 }
 
 // end closes the lane if data is still pending.

@@ -13,6 +13,7 @@ import (
 	"cairn/cluster/rpc"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -38,9 +39,16 @@ func fillRun(t *testing.T, s storage.ShardStore, stripes int) (storage.ShardID, 
 // begin starts a run as soon as there is a lane for it.
 func begin(t *testing.T, s storage.ShardStore, id storage.ShardID, count int) (next func([]byte, time.Duration) error, end func()) {
 	t.Helper()
+	return beginWith(t, s, id, count, storage.Protected)
+}
+
+func beginWith(
+	t *testing.T, s storage.ShardStore, id storage.ShardID, count int, trust storage.Trust,
+) (next func([]byte, time.Duration) error, end func()) {
+	t.Helper()
 	s.(*store).peer.in.measure(1, 0)
 	for range 100 {
-		if next, end = s.(*store).ReadRun(id, runBytes, count, false); next != nil {
+		if next, end = s.(*store).ReadRun(id, runBytes, count, trust); next != nil {
 			return next, end
 		}
 		time.Sleep(10 * time.Millisecond)
@@ -160,7 +168,7 @@ func TestEarlierNodeWithoutRuns(t *testing.T) {
 		id, all := fillRun(t, f.stores[1], 2)
 		for range 600 {
 			f.client.peer("n1").in.measure(1, 0)
-			if next, _ := f.stores[1].(*store).ReadRun(id, runBytes, 2, false); next != nil {
+			if next, _ := f.stores[1].(*store).ReadRun(id, runBytes, 2, storage.Protected); next != nil {
 				t.Fatal("a run of a node that doesn't know them")
 			}
 			time.Sleep(100 * time.Millisecond)
@@ -237,4 +245,62 @@ func TestNodeFailsDuringGet(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRunAcceptsOnlyTheAnswerToItsRequest(t *testing.T) {
+	for _, c := range []struct {
+		request, head string
+		want          bool
+	}{
+		{"r\x02\x00shard", "d\x02\x00", true},
+		{"r\x02\x00shard", "d\x03\x00", false},
+		{"r\x02\x00shard", "f\x02\x00shard", false},
+		{"r\x02\x00shard", "f\x02\x00", false},
+		{"p\x02\x00shard", "f\x02\x00shard", true},
+		{"p\x02\x00shard", "s\x02\x00shard", true},
+		{"p\x02\x00shard", "f\x02\x00other", false},
+		{"p\x02\x00shard", "d\x02\x00", false},
+		{"p\x02\x00shard", "n", false},
+	} {
+		if got := answersRun([]byte(c.head), []byte(c.request)); got != c.want {
+			t.Errorf("%q answers %q: %t, want %t", c.head, c.request, got, c.want)
+		}
+	}
+}
+
+// A run of encrypted shards begins with two requests. The next read must not get the answer to the second one.
+func TestRefusedRunLeavesNoAnswerOnItsLane(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFaulty(t, byLanes, ServerConfig{}, Config{Format: func() cluster.Format { return cluster.Format7 }})
+		id, all := fillRun(t, f.stores[1], 2*runMax)
+		read := func() ([]byte, error) {
+			next, end := beginWith(t, f.stores[1], id, 2*runMax, storage.Encrypted)
+			defer end()
+			return takeRun(next, len(all))
+		}
+		if got, err := read(); err != nil || !bytes.Equal(got, all) {
+			t.Fatalf("a node without files sent %d bytes and %v, want all", len(got), err)
+		}
+		f.drives[1].Drop(id)
+		if _, err := read(); !errs.Is(err, errs.Closed) || f.client.peer("n1").runs.lanes() != 0 {
+			t.Errorf("got %v and %d lanes, want a refusal that closes the lane", err, f.client.peer("n1").runs.lanes())
+		}
+	})
+}
+
+func TestReadsOfAHangingDriveLeaveMemoryForOthers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const size = 1 << 20
+		f := newFaulty(t, byLanes, ServerConfig{BytesMax: 16 * size, ReservedBytes: 4 * size}, Config{})
+		h, p := shard(1, size)
+		testkit.Must(t, f.stores[1].Append(t.Context(), h, p, nil))
+		f.hang = make(chan struct{})
+		for range 16 {
+			go func() { _ = f.stores[0].ReadAt(t.Context(), h.ID, 0, make([]byte, size)) }()
+		}
+		synctest.Wait()
+		testkit.Must(t, f.stores[1].ReadAt(t.Context(), h.ID, 0, p))
+		f.release()
+		f.idle(t)
+	})
 }

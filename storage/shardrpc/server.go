@@ -24,6 +24,8 @@ type ServerConfig struct {
 	Draining <-chan struct{}
 	// Arena provides the buffers of large appends while it has space; nil: they are in the heap.
 	Arena *vfsx.Arena
+	// ReservedBytes is the part of BytesMax that the reads of one drive leave to others, in case that drive hangs.
+	ReservedBytes int64
 
 	BytesMax      int64         // total bytes of appends and reads in progress, including responses that are not written yet; 0 means 256 MiB
 	DriveBytesMax int64         // per drive; 0 means 64 MiB
@@ -39,6 +41,8 @@ type Server struct {
 	drives  sync.Map // storage.DriveID -> *gate
 	closing chan struct{}
 	close   sync.Once
+
+	plainSends sync.Map // the *gate of a drive -> its *gate for openPlain
 
 	nodepb.UnimplementedShardsServer
 }
@@ -107,6 +111,14 @@ func (s *Server) admit(g *gate, n int64) (leave func(), err error) {
 	return func() { s.all.leave(n); g.leave(n) }, nil
 }
 
+// admitRead is admit for reads: see ServerConfig.ReservedBytes.
+func (s *Server) admitRead(g *gate, n int64) (leave func(), err error) {
+	if calls, bytes := g.inside(); calls > 0 && bytes+n > s.cfg.BytesMax-s.cfg.ReservedBytes {
+		return nil, busy()
+	}
+	return s.admit(g, n)
+}
+
 // admitBehind is admit for background work. Since background work may wait for clients on the drive, it can use only
 // half of the drive's limits.
 func (s *Server) admitBehind(g *gate, n int64) (leave func(), err error) {
@@ -152,7 +164,7 @@ func (s *Server) load(ctx context.Context, req *nodepb.ShardReadRequest, unverif
 	if err != nil {
 		return nil, nil, err
 	}
-	admit := s.admit
+	admit := s.admitRead
 	if req.Behind {
 		store, admit = storage.Behind(store), s.admitBehind
 	}

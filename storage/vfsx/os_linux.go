@@ -41,6 +41,14 @@ func (f *osFile) readExactly() {
 	_ = unix.Fadvise(int(f.fd), 0, 0, unix.FADV_RANDOM) // this is only advice
 }
 
+func (f *osFile) ownDescriptor() (*os.File, error) {
+	fd, err := unix.FcntlInt(f.fd, unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return nil, &os.PathError{Op: "dup", Path: f.Name(), Err: err}
+	}
+	return os.NewFile(uintptr(fd), f.Name()), nil
+}
+
 func (f *osFile) Forget(off, n int64) {
 	_ = unix.Fadvise(int(f.fd), off, n, unix.FADV_DONTNEED) // this is only advice
 }

@@ -27,6 +27,22 @@ func ReadAhead(f File, off, n int64) {
 	}
 }
 
+// Load reads n bytes at off into the page cache, and waits for them. It gives up at the first error, which a read will
+// report.
+func Load(f File, off, n int64) {
+	if f.Fd() == vfs.InvalidFd {
+		return
+	}
+	ReadAhead(f, off, n)
+	var one [1]byte
+	for at, end := off, off+n; at < end; { // the disk completes its requests in any order
+		at = min(at+windowBytes/2, end)
+		if _, err := f.ReadAt(one[:], at-1); err != nil {
+			return
+		}
+	}
+}
+
 // Cached reports whether the byte at off is known to be in the page cache, which needs Linux 6.5. It does not access
 // the disk.
 func Cached(f File, off int64) bool {
