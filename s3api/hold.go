@@ -11,6 +11,7 @@ import (
 // holder is a connection that can delay written data until more follows (server/netutil/conns).
 type holder interface {
 	Hold()
+	Collect(n int)
 	Release() error
 }
 
@@ -19,8 +20,10 @@ type holderKey struct{}
 // gathered is the size up to which net/http always sends a body in one piece with the headers.
 const gathered = 3 << 10
 
-// ConnContext is for http.Server. It allows small responses to be sent in one piece.
+// ConnContext is for http.Server. It allows small responses to be sent in one piece, and fast clients to get large
+// pieces from the beginning.
 func ConnContext(ctx context.Context, c net.Conn) context.Context {
+	ctx = context.WithValue(ctx, lastDownloadKey{}, &lastDownload{})
 	if t, ok := c.(*tls.Conn); ok {
 		c = t.NetConn()
 	}
@@ -47,4 +50,22 @@ func (q *request) inOnePiece(bytes int64) func(whole bool) error {
 		}
 		return h.Release()
 	}
+}
+
+// bufferedMax is more than net/http keeps of a write in its buffers.
+const bufferedMax = 8 << 10
+
+// writePiece writes a piece of the body. TLS makes a system call for each record of 16 KiB, so those of a large piece
+// are collected. Only fast clients get such pieces, and so occupy the memory for that.
+func (q *request) writePiece(p []byte) (int, error) {
+	if q.r.TLS == nil || len(p) <= pieceBytes || q.r.ProtoMajor != 1 {
+		return q.w.Write(p)
+	}
+	h, ok := q.r.Context().Value(holderKey{}).(holder)
+	if !ok {
+		return q.w.Write(p)
+	}
+	h.Collect(len(p) - bufferedMax)
+	n, err := q.w.Write(p)
+	return n, errors.Join(err, h.Release())
 }

@@ -152,7 +152,7 @@ func getObject(q *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	o, err := q.h.backend.GetObject(q.r.Context(), q.acct, in)
+	o, err := q.h.backend.GetObject(q.downloadContext(), q.acct, in)
 	if err != nil {
 		return nil, noPart(in, err)
 	}
@@ -329,6 +329,7 @@ func (s *stream) send() error {
 	err := s.o.Send(s)
 	if err == nil && s.q.bytesOut == s.o.Length {
 		if err = release(true); err == nil {
+			s.q.noteDownload()
 			return nil
 		}
 	} else if !s.begun {

@@ -287,10 +287,14 @@ const (
 // first. So a piece is at most a quarter of what was sent. A client that has filled large buffers must drain a large
 // part of them anyway before the kernel wakes the writer.
 func (q *request) piece() int {
-	if q.bytesOut < 8*pieceBytes || float64(q.bytesOut) < fastRate*time.Since(q.began).Seconds() {
+	sent := q.bytesOut
+	if q.provenFast {
+		sent += 4 * fastPieceBytes
+	}
+	if sent < 8*pieceBytes || !isFast(sent, q.began) {
 		return pieceBytes
 	}
-	return int(min(q.bytesOut/4/pieceBytes*pieceBytes, fastPieceBytes))
+	return int(min(sent/4/pieceBytes*pieceBytes, fastPieceBytes))
 }
 
 // write sends bytes of the response's body, piece by piece. It disconnects a client that receives nothing for
@@ -304,7 +308,7 @@ func (q *request) write(p []byte) (n int, err error) {
 				break
 			}
 		}
-		m, err = q.w.Write(p[n:min(n+q.piece(), len(p))])
+		m, err = q.writePiece(p[n:min(n+q.piece(), len(p))])
 		n, q.bytesOut = n+m, q.bytesOut+int64(m)
 	}
 	return n, err

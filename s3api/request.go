@@ -54,6 +54,7 @@ type request struct {
 	hoisted       bool   // the x-amz-* parameters have become headers, see hoist
 	aclDropped    bool   // the ACL in the headers is ignored, see dropACL
 	isSubrequest  bool   // it is part of another request, see runSubrequest
+	provenFast    bool   // see downloadContext
 	verified      bool   // it is a step, and a digest of the other request has covered its body
 
 	resp      response

@@ -53,6 +53,8 @@ type Listener struct {
 		logged time.Time
 		closed int // since then
 	}
+
+	largeBufs sync.Pool // like bufs, for Collect
 }
 
 // host is a client as the network identifies it: an IPv4 address or an IPv6 network of 64 bits. Guarded by Listener.mu.
@@ -76,7 +78,10 @@ type conn struct {
 	silent atomic.Bool  // no request has come yet
 	once   sync.Once
 	memory *connMemory // may be nil
-	held   *[]byte     // data that waits for Release; nil: none. Only for the goroutine that writes
+
+	writing sync.Mutex // TLS also writes from the goroutine that reads
+	held    *[]byte    // data that waits for Release; nil: none
+	due     int        // data waits only until this many more bytes are written
 
 	// Guarded by Listener.mu: the bytes that had been moved at a certain time, and the speed until then, in bytes per
 	// second.
@@ -96,12 +101,14 @@ func (c *conn) Read(p []byte) (n int, err error) {
 }
 
 func (c *conn) Write(p []byte) (int, error) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
 	if c.held == nil {
 		n, err := c.Conn.Write(p)
 		c.moved.Add(int64(n))
 		return n, err
 	}
-	if len(*c.held)+len(p) <= heldMax {
+	if c.due -= len(p); c.due > 0 && len(*c.held)+len(p) <= cap(*c.held) {
 		*c.held = append(*c.held, p...)
 		return len(p), nil
 	}
@@ -117,31 +124,54 @@ func (c *conn) Write(p []byte) (int, error) {
 // system in one call with the rest.
 const heldMax = 8 << 10
 
-// Hold makes written data wait for more, until Release. Only the goroutine that writes may call them.
-func (c *conn) Hold() {
+// collectedMax is how much data Collect collects: eight records of TLS.
+const collectedMax = 8 * (16<<10 + 64)
+
+// Hold makes written data wait for more, until Release.
+func (c *conn) Hold() { c.hold(heldMax, math.MaxInt) }
+
+// Collect is Hold for large amounts. It sends everything with the write that completes n bytes, so that Release need not
+// wait for the client.
+func (c *conn) Collect(n int) { c.hold(collectedMax, n) }
+
+func (c *conn) hold(size, due int) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
 	if c.held != nil {
 		return
 	}
-	b, _ := c.l.bufs.Get().(*[]byte)
+	b, _ := c.l.pool(size).Get().(*[]byte)
 	if b == nil {
 		b = new([]byte)
-		*b = make([]byte, 0, heldMax)
+		*b = make([]byte, 0, size)
 	}
-	c.held = b
+	c.held, c.due = b, due
 }
 
-// Release writes the data that Hold has kept back. It returns the error of the connection.
+// pool returns the unused buffers of a size.
+func (l *Listener) pool(size int) *sync.Pool {
+	if size == collectedMax {
+		return &l.largeBufs
+	}
+	return &l.bufs
+}
+
+// Release writes the data that Hold or Collect has kept back. It returns the error of the connection.
 func (c *conn) Release() (err error) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
 	b := c.held
 	if b == nil {
 		return nil
 	}
 	c.held = nil
 	if len(*b) > 0 {
-		_, err = c.Write(*b)
+		var n int
+		n, err = c.Conn.Write(*b)
+		c.moved.Add(int64(n))
 	}
 	*b = (*b)[:0]
-	c.l.bufs.Put(b)
+	c.l.pool(cap(*b)).Put(b)
 	return err
 }
 

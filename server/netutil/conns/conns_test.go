@@ -202,3 +202,39 @@ func TestHold(t *testing.T) {
 		client.Close()
 	}
 }
+
+// recording is a connection that keeps what is written.
+type recording struct {
+	net.Conn
+	got []byte
+}
+
+func (r *recording) Write(p []byte) (int, error) {
+	r.got = append(r.got, p...)
+	return len(p), nil
+}
+
+func TestCollectSendsEverythingWithTheLastWrite(t *testing.T) {
+	const record, records = 16 << 10, 20
+	var peer recording
+	c := &conn{Conn: &peer, l: &Listener{}}
+	c.Collect(records*record - 100)
+	var want []byte
+	sends := 0
+	for i := range records {
+		before := len(peer.got)
+		want = append(want, bytes.Repeat([]byte{byte(i)}, record)...)
+		if n, err := c.Write(want[i*record:]); n != record || err != nil {
+			t.Fatalf("wrote %d bytes: %v", n, err)
+		}
+		if len(peer.got) > before {
+			sends++
+		}
+	}
+	if sends != 3 || !bytes.Equal(peer.got, want) {
+		t.Errorf("%d sends with %d bytes before Release, want 3 with all %d in order", sends, len(peer.got), len(want))
+	}
+	if err := c.Release(); err != nil || len(peer.got) != len(want) {
+		t.Errorf("Release returned %v, and %d bytes have arrived, want %d", err, len(peer.got), len(want))
+	}
+}
