@@ -144,10 +144,14 @@ var tappedOwner = storage.Owner{Bucket: 1, Key: "k", Write: storage.WriteID{1}}
 func (s *tapped) store(t *testing.T, plane crypt.Chunks) tappedObject {
 	t.Helper()
 	data := testkit.Content(2, 4<<20)
-	refs, err := plane.Write(t.Context(), chunkio.WriteRequest{Owner: tappedOwner, Class: storage.Standard,
-		Size: int64(len(data)), Body: bytes.NewReader(data), BirthMS: func() int64 { return 1000 }})
-	testkit.Must(t, err)
-	wait.Until(t, time.Minute, "all shards are stored", func() bool { return s.Missing(refs[0]) == 0 })
+	var refs []*metapb.ChunkRef
+	wait.Until(t, time.Minute, "a write stores all shards", func() bool { // on a busy machine, a write gives up on late ones
+		var err error
+		refs, err = plane.Write(t.Context(), chunkio.WriteRequest{Owner: tappedOwner, Class: storage.Standard,
+			Size: int64(len(data)), Body: bytes.NewReader(data), BirthMS: func() int64 { return 1000 }})
+		testkit.Must(t, err)
+		return refs[0].Missing == 0 && wait.Met(time.Second, func() bool { return s.Missing(refs[0]) == 0 })
+	})
 	return tappedObject{plane, refs, data}
 }
 
@@ -248,7 +252,8 @@ func TestTamperedShardsReachNoClientAndBlameNoDrive(t *testing.T) {
 				earlier = bytes.Clone(p)
 				return change(p, before)
 			}
-			s.readUntil(t.Context(), t, o, "a rejection is logged", func() bool { return strings.Contains(s.log.String(), "check the network") })
+			logged := func() bool { return strings.Contains(s.log.String(), "check the network") }
+			s.readUntil(t.Context(), t, o, "a rejection is logged", logged)
 			if log := s.log.String(); strings.Contains(log, "corrupt shard") {
 				t.Errorf("a drive was blamed: %s", log)
 			}
