@@ -3,6 +3,7 @@ package raftlog
 import (
 	"errors"
 	"strings"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -12,16 +13,19 @@ import (
 // prefillBytes is how far a WAL is filled ahead of its records. A hard disk writes this in a fraction of a seek's time.
 const prefillBytes = 256 << 10
 
-// prefillFS fills WALs ahead of their records, for rotating drives. The sync of a file that has grown must commit the
-// file system's journal, which costs two seeks and a second flush. Preallocation does not prevent that.
+// prefillFS fills WALs ahead of their records. The sync of a file that has grown must commit the file system's journal,
+// which costs a hard disk two seeks and a second flush. Preallocation does not prevent that. On an SSD, only duplicated
+// WALs are filled. They grow in two places, which would make each sync up to 40 % slower than with one copy.
 //
-// To a reader, including earlier releases, the filler is like the old contents of a recycled WAL. Recycled WALs are
-// filled, too: their pages may have left the cache, and the first record in each would have to wait for a read.
+// To a reader, including earlier releases, the filler is like the old contents of a recycled WAL. On a hard disk, these
+// are replaced, too: their pages may have left the cache, and the first record in each would have to wait for a read.
 //
 // It belongs below guardFS, which handles its errors, and which recycles a WAL with OpenReadWrite.
 type prefillFS struct {
 	vfs.FS
-	space func() (free, reserve int64, err error) // nil: no reserve
+	space     func() (free, reserve int64, err error) // nil: no reserve
+	ssd       bool
+	duplicate *atomic.Bool // whether new WALs are duplicated; required for an SSD
 }
 
 func (fs prefillFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
@@ -46,7 +50,14 @@ func (fs prefillFS) wrap(name string, f vfs.File) vfs.File {
 	if !strings.HasSuffix(name, ".log") {
 		return f
 	}
-	return &prefilledWAL{File: f, fs: fs, filled: walHeader} // a log that is closed without records needs no filler
+	filled := int64(walHeader) // a log that is closed without records needs no filler
+	if fs.ssd {
+		if !fs.duplicate.Load() {
+			return f
+		}
+		filled = max(filled, vfsx.DuplicatedBytes(f))
+	}
+	return &prefilledWAL{File: f, fs: fs, filled: filled}
 }
 
 // hasSpace reports whether filler would stay clear of the reserve.

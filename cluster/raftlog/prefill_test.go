@@ -16,6 +16,7 @@ import (
 	"cairn/cluster/seal"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -61,11 +62,17 @@ func TestPrefilledWALRarelyGrows(t *testing.T) {
 	const commits = 1500 // of 1 KiB, in several WALs
 	plainAndEncrypted(t, func(t *testing.T, over func(*memfs.Mem) vfs.FS) {
 		for _, c := range []struct {
-			rotating, filled bool
-			free             int64
-		}{{true, true, 2 << 30}, {false, false, 2 << 30}, {true, false, 1<<30 + prefillBytes}} {
+			rotating, duplicate, filled bool
+			free                        int64
+		}{
+			{rotating: true, filled: true, free: 2 << 30},
+			{duplicate: true, filled: true, free: 2 << 30},
+			{free: 2 << 30},
+			{rotating: true, free: 1<<30 + prefillBytes},
+		} {
 			fs := memfs.New()
-			s := open(t, over(fs), Options{Rotating: c.rotating, Space: func() (int64, int64, error) { return c.free, 1 << 30, nil }})
+			space := func() (int64, int64, error) { return c.free, 1 << 30, nil }
+			s := open(t, over(fs), Options{Rotating: c.rotating, Duplicate: c.duplicate, Space: space})
 			v, sizes := view(t, s, "a"), []int64{}
 			for i := range uint64(commits) {
 				storeData(t, v, i+1, make([]byte, 1<<10))
@@ -77,6 +84,33 @@ func TestPrefilledWALRarelyGrows(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestRecycledWALIsFilledAgainOnlyOnAHardDisk(t *testing.T) {
+	for _, ssd := range []bool{false, true} {
+		mem, duplicate := memfs.New(), new(atomic.Bool)
+		duplicate.Store(true)
+		fs := prefillFS{FS: duplicateFS{mem, duplicate}, ssd: ssd, duplicate: duplicate}
+		writes := 0
+		mem.SetHook(func(op memfs.Op, _ string) error {
+			if op == memfs.OpWrite {
+				writes++
+			}
+			return nil
+		})
+		for _, recycled := range []bool{false, true} {
+			f, err := fs.OpenReadWrite("000001.log", vfs.WriteCategoryUnspecified)
+			testkit.Must(t, err)
+			_, err = f.Write(make([]byte, 1<<10))
+			testkit.Must(t, err)
+			writes = 0
+			testkit.Must(t, f.SyncData())
+			testkit.Must(t, f.Close())
+			if filled, want := writes > 0, !ssd || !recycled; filled != want {
+				t.Errorf("with ssd %v and recycled %v, filled is %v", ssd, recycled, filled)
+			}
+		}
+	}
 }
 
 // A lack of space or memory for the filler does not fail the store. An error of the drive does.

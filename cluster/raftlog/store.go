@@ -100,9 +100,7 @@ func Open(o Options) (*Store, error) {
 			return nil, err
 		}
 	}
-	if o.Rotating {
-		options.FS = prefillFS{o.FS, o.Space}
-	}
+	options.FS = prefillFS{FS: o.FS, space: o.Space, ssd: !o.Rotating, duplicate: &s.duplicate}
 	e, err := OpenEngine(options)
 	if err != nil {
 		return nil, err

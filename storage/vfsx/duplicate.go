@@ -53,6 +53,16 @@ func Duplicate(f vfs.File) (vfs.File, error) {
 	return newDuplicatedLog(f, nil)
 }
 
+// DuplicatedBytes returns the length of each copy in a result of Duplicate, including the old contents of a recycled
+// log. It returns 0 if that is unknown.
+func DuplicatedBytes(f vfs.File) int64 {
+	info, err := f.Stat()
+	if err != nil {
+		return 0
+	}
+	return max(0, info.Size()-copyOffset)
+}
+
 // duplicatedLog is a duplicated log that is being written. Its methods must not be called concurrently.
 type duplicatedLog struct {
 	vfs.File
