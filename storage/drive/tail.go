@@ -6,7 +6,8 @@ import (
 
 const (
 	sectorBytes     = 4096
-	alignedBatchMin = 256 << 10 // bytes from which vfsx bypasses the page cache
+	alignedBatchMin = 256 << 10 // bytes from which a batch has its sectors to itself, so that it bypasses the page cache
+	alignedSSDMin   = 64 << 10  // the same on an SSD
 	smallBatchMax   = 2 << 20   // up to this size, writing a batch twice takes less time than a commit of the journal
 	prefillMin      = 256 << 10
 	prefillMax      = 8 << 20 // takes 40 ms
@@ -20,7 +21,8 @@ const (
 //
 // A partial sector is written separately, and may have to be read first. So every write ends at a sector boundary. A
 // large batch has its sectors to itself, which wastes at most 3% and usually 0.1%. Small batches share them through the
-// page cache. Other drives align only large batches, which then need one direct write.
+// page cache. Other drives align only large batches, which then need one direct write. That takes half the CPU time of a
+// write through the cache, so smaller batches count as large there. A series of the smallest ones wastes up to 6%.
 type tail struct {
 	next       int64 // the earliest offset of the next batch
 	written    int64 // end of the file
@@ -29,10 +31,18 @@ type tail struct {
 
 func roundUp(n, multiple int64) int64 { return (n + multiple - 1) / multiple * multiple }
 
+// isLarge reports whether a batch of this size has its sectors to itself.
+func (w *writer) isLarge(bytes int64) bool {
+	if w.d.cfg.Rotating {
+		return bytes >= alignedBatchMin
+	}
+	return bytes >= alignedSSDMin
+}
+
 // batchStart returns the offset for a batch of this size.
 func (w *writer) batchStart(bytes int64) int64 {
 	start := max(w.writtenEnd(), w.tail.next)
-	if bytes >= alignedBatchMin {
+	if w.isLarge(bytes) {
 		return roundUp(start, sectorBytes)
 	}
 	return start
@@ -41,7 +51,7 @@ func (w *writer) batchStart(bytes int64) int64 {
 // writeBatch writes w.bufs, which contain the frames from start to end. It does not sync them.
 func (w *writer) writeBatch(start, end int64) error {
 	t, padded := &w.tail, roundUp(end, sectorBytes)
-	large := end-start >= alignedBatchMin
+	large := w.isLarge(end - start)
 	if (w.d.cfg.Rotating || large) && padded > end {
 		w.bufs = append(w.bufs, padding[:padded-end])
 	}

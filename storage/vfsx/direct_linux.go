@@ -17,10 +17,21 @@ import (
 // if at all. Reads use the cache, because most of them are repeated. Bypassing it for the first few reads of a location
 // nearly doubled the CPU time of a 16 MiB GET.
 const (
-	directMin   = 256 << 10 // minimum size of a direct write
-	directPiece = hugePage  // bytes written at a time
-	piecesKept  = 32        // number of buffers kept for reuse
+	directMin       = 256 << 10 // minimum size of a direct write ...
+	directBlocksMin = 64 << 10  // ... and of one that consists of whole blocks, and so needs only one system call
+	directPiece     = hugePage  // bytes written at a time
+	piecesKept      = 32        // number of buffers kept for reuse
 )
+
+func isWholeBlocks(off, n int64) bool { return off%directAlign == 0 && n%directAlign == 0 }
+
+// bypassesCache reports whether a write of n bytes is cheaper without the page cache.
+func bypassesCache(off, n int64) bool {
+	if isWholeBlocks(off, n) {
+		return n >= directBlocksMin
+	}
+	return n >= directMin
+}
 
 // directFile is a second handle of a file. It is opened with O_DIRECT when it is first needed.
 type directFile struct {
@@ -143,7 +154,7 @@ func (f *osFile) writeDirect(off int64, bufs [][]byte, total int64) (written int
 		return 0, nil
 	}
 	defer f.direct.release()
-	if off%directAlign == 0 && total%directAlign == 0 && f.writeBlocks(fd, off, bufs) {
+	if isWholeBlocks(off, total) && f.writeBlocks(fd, off, bufs) {
 		return total, nil
 	}
 	p, err := f.direct.shared.get()

@@ -65,7 +65,7 @@ func fileID(st *unix.Stat_t) FileID {
 }
 
 func (f *osFile) WriteV(off int64, bufs [][]byte) (written int64, err error) {
-	if total := totalBytes(bufs); total >= directMin {
+	if total := totalBytes(bufs); bypassesCache(off, total) {
 		written, err = f.writeDirect(off, bufs, total)
 		if err != nil || written == total {
 			return written, err
