@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"math"
+	"sync"
 	"time"
 
 	"cairn/cluster"
@@ -14,7 +15,7 @@ const (
 	probePings = 3               // the fastest counts: queues and busy processors only add time
 )
 
-// RoundTrip returns the round-trip time to a node, and false if none was measured yet. It never blocks. If the last
+// RoundTrip returns the round-trip time to a node without load, and false if none was measured yet. It never blocks. If the last
 // measurement is older than two seconds, it starts another one for later calls.
 func (c *Client) RoundTrip(node cluster.NodeID) (time.Duration, bool) {
 	co, err := c.conn(node, Raft) // the one on which no data waits
@@ -45,7 +46,37 @@ func (co *conn) probe() {
 		}
 		best = min(best, max(time.Since(start), 1))
 	}
-	if best != math.MaxInt64 {
-		co.rtt.Store(int64(best))
+	if w := co.wire.Load(); w != nil && best != math.MaxInt64 {
+		co.rtt.Store(int64(w.trips.withoutLoad(best)))
 	}
+}
+
+// tripFilter removes the time that a connection's round trips have waited for busy processors. Under load, even the
+// fastest of several pings takes tens of milliseconds, and a neighbor would pass for a distant node.
+//
+// The kernel's round trip does not include that wait, but it ends at a proxy. So the result is the kernel's, plus the
+// least that any ping of the connection has taken beyond it.
+type tripFilter struct {
+	queue SendQueue // nil: the system does not show its round trip
+
+	mu      sync.Mutex
+	sampled bool
+	beyond  time.Duration
+}
+
+// withoutLoad takes the time of a ping.
+func (f *tripFilter) withoutLoad(ping time.Duration) time.Duration {
+	if f.queue == nil {
+		return ping
+	}
+	kernel := f.queue.RoundTrip()
+	if kernel == 0 {
+		return ping
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if beyond := max(0, ping-kernel); !f.sampled || beyond < f.beyond {
+		f.sampled, f.beyond = true, beyond
+	}
+	return min(ping, kernel+f.beyond)
 }

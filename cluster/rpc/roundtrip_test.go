@@ -40,3 +40,31 @@ func TestRoundTripFollowsTheLink(t *testing.T) {
 		}
 	})
 }
+
+// fixedTrip is the queue of a socket whose kernel has measured this round trip.
+type fixedTrip struct {
+	SendQueue
+	trip time.Duration
+}
+
+func (q *fixedTrip) RoundTrip() time.Duration { return q.trip }
+
+func TestRoundTripOmitsLoadButNotTheWayBehindAProxy(t *testing.T) {
+	type sample struct{ kernel, ping, want time.Duration }
+	for name, samples := range map[string][]sample{
+		"busy later":     {{1, 2, 2}, {1, 60, 2}},
+		"busy at first":  {{1, 60, 60}, {1, 2, 2}, {1, 60, 2}},
+		"behind a proxy": {{1, 40, 40}, {1, 90, 40}},
+		"a longer route": {{1, 2, 2}, {30, 90, 31}},
+		"no measurement": {{0, 2, 2}, {0, 60, 60}},
+	} {
+		queue := &fixedTrip{}
+		filter := tripFilter{queue: queue}
+		for _, s := range samples {
+			queue.trip = s.kernel
+			if got := filter.withoutLoad(s.ping); got != s.want {
+				t.Errorf("%s: the round trip is %v, want %v", name, got, s.want)
+			}
+		}
+	}
+}
