@@ -61,20 +61,27 @@ func newShipment(w *writer, s *stripe) *shipment {
 	return ship
 }
 
-// send starts the append of every shard in try.
+// send starts the append of every shard in try. Those for other nodes come first, because a local drive computes its
+// checksums in this goroutine. So the shards for one node are queued together, and can share a message.
 func (s *shipment) send(try shardSet) {
 	w := s.w
 	w.mu.Lock()
-	var ready shardSet
+	var ready, remote shardSet
 	for i := range s.slots {
 		if !try.has(i) {
 			s.answered.add(i)
 		} else if s.slots[i].readyLocked() {
 			ready.add(i)
+			if _, ok := s.slots[i].store.(storage.Remote); ok {
+				remote.add(i)
+			}
 		}
 	}
 	w.mu.Unlock()
-	for i := range ready.indexes() {
+	for i := range remote.indexes() {
+		s.slots[i].start()
+	}
+	for i := range ready.without(remote).indexes() {
 		s.slots[i].start()
 	}
 }
