@@ -3,6 +3,7 @@ package shardrpc
 import (
 	"context"
 	"io"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -305,6 +306,9 @@ func (l *appender) sendAll(s appendStream, ended chan error) (any bool, err erro
 			if closed {
 				return any, errs.New(errs.Closed, "shardrpc", string(l.peer.node), "")
 			}
+			if l.expectsMore() {
+				runtime.Gosched() // a goroutine that was woken runs next, ahead of the requests that could share its message
+			}
 		case <-idle.C:
 			if l.idle() {
 				return any, nil
@@ -317,6 +321,13 @@ func (l *appender) sendAll(s appendStream, ended chan error) (any bool, err erro
 			return any, err
 		}
 	}
+}
+
+// expectsMore reports whether a small append waits while others are in progress, so that more are likely to follow.
+func (l *appender) expectsMore() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.sent) > 0 && len(l.queue) > 0 && !l.queue[0].transfer.large()
 }
 
 // idle reports whether the stream is not needed.

@@ -62,7 +62,7 @@ type arrivalStream interface {
 }
 
 // serve processes appends until the caller ends the stream or the server stops. One goroutine receives, one
-// goroutine per append waits for its drive (a gate limits their number), and this one sends.
+// goroutine per large append waits for its drive (a gate limits their number), and this one sends.
 func (a *appends) serve() error {
 	s, stream := a.server, a.stream
 	// The transport of the caller keeps all sent data until it receives the first response.
@@ -167,17 +167,42 @@ func (a *appends) receive() {
 	}
 }
 
-// start passes an append to its drive.
+// start passes an append to its drive. For a small one, a goroutine would cost more than the append. A large one has
+// one, so that its checksums do not delay the lane, and its memory is free before the sync.
 func (a *appends) start(r *arrival) {
 	if r.err != nil {
 		a.answer(r.number, r.err)
 		return
 	}
-	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), r.timeout)
-		defer cancel()
-		a.answer(r.number, r.store.Append(ctx, r.header, *r.payload, func() { r.drop(a.server) }))
-	}()
+	if async, ok := r.store.(storage.AsyncAppender); ok && len(*r.payload) <= inlineBytesMax {
+		a.appendAsync(async, r)
+		return
+	}
+	go a.appendAndWait(r)
+}
+
+func (a *appends) appendAndWait(r *arrival) {
+	ctx, cancel := context.WithTimeout(context.Background(), r.timeout)
+	defer cancel()
+	a.answer(r.number, r.store.Append(ctx, r.header, *r.payload, func() { r.drop(a.server) }))
+}
+
+// appendAsync responds once: with the drive's result if that stops the timer, and otherwise with Timeout.
+func (a *appends) appendAsync(store storage.AsyncAppender, r *arrival) {
+	timer := time.AfterFunc(r.timeout, func() {
+		a.answer(r.number, errs.New(errs.Timeout, "shardrpc.append", r.header.ID.String(), "the drive does not respond"))
+	})
+	store.AppendAsync(r.header, *r.payload, func(err error) {
+		inTime := timer.Stop()
+		if inTime && errs.Is(err, errs.Busy) {
+			go a.appendAndWait(r) // for room in the drive's queue
+			return
+		}
+		r.drop(a.server)
+		if inTime {
+			a.answer(r.number, err)
+		}
+	})
 }
 
 func (a *appends) answer(number uint64, err error) {
