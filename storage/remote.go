@@ -23,5 +23,6 @@ type LinkState struct {
 	Progress  time.Time
 	RoundTrip time.Duration // without load; 0 if unknown
 	Slow      bool          // the link limits transfers, or carries them and was not measured yet
+	Unproven  bool          // it is Slow, but was not measured yet, or was also fast lately: busy processors look like that
 	Backlog   time.Duration // how long a new request would wait for a slow link, in addition to RoundTrip
 }

@@ -24,7 +24,9 @@ func (w *writer) mayDeferSyncs(c *chunk) bool {
 		return false
 	}
 	for i := range c.try.indexes() {
-		if link := w.plane.link(c.group.drives[i].id, w.lane); link.Slow || link.RoundTrip > deferredTripMax {
+		link := w.plane.link(c.group.drives[i].id, w.lane)
+		provenSlow := link.Slow && !link.Unproven
+		if provenSlow || link.RoundTrip > deferredTripMax {
 			return false
 		}
 	}

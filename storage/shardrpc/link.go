@@ -20,6 +20,14 @@ const (
 	usualBytes  = 64 << 10               // the size of a request for which Backlog is estimated
 )
 
+// A sprint is a sample that a slow link cannot produce, unless the receiver was late. The average rate cannot tell a
+// slow link from busy processors, because each wait for one counts as time on the link.
+const (
+	sprintBytes  = 128 << 10
+	sprintRate   = 4 * fastRate
+	sprintExpiry = 2 * time.Second
+)
+
 // link is one direction of the payloads between this node and another one. It measures their rate and progress, and
 // sets the windows of the drives.
 type link struct {
@@ -30,6 +38,7 @@ type link struct {
 	unlimited bool // there are no lanes, and so no measurements
 
 	measured      time.Time // of the latest sample; zero if there is none since the lane was opened
+	sprinted      time.Time // of the latest sprint
 	bytes, during float64   // decaying sums of the samples; during is in seconds
 }
 
@@ -137,6 +146,9 @@ func (l *link) measure(bytes int, during time.Duration) {
 	}
 	l.bytes, l.during = l.bytes*keep+float64(bytes), l.during*keep+during.Seconds()
 	l.measured, l.unlimited = now, false
+	if bytes >= sprintBytes && float64(bytes) >= sprintRate*during.Seconds() {
+		l.sprinted = now
+	}
 	l.resizeLocked()
 }
 
@@ -213,6 +225,7 @@ func (f *flow) state(roundTrip time.Duration) storage.LinkState {
 	defer l.mu.Unlock()
 	s := storage.LinkState{Progress: f.progress, RoundTrip: roundTrip}
 	if rate := l.rateLocked(); rate < fastRate && (l.pending > 0 || time.Since(l.measured) <= rateExpiry) {
+		s.Unproven = rate == 0 || l.measured.Sub(l.sprinted) <= sprintExpiry
 		if rate == 0 {
 			rate = assumedRate
 		}
