@@ -195,7 +195,7 @@ func (co *conn) dialOne(ctx context.Context, addr string) (_ *link, err error) {
 
 // handshake verifies the peer on a raw connection, which it closes after an error.
 func (co *conn) handshake(ctx context.Context, raw net.Conn, addr string) (*link, error) {
-	w := &wire{Conn: raw, co: co, trips: tripFilter{queue: sendQueueOf(raw)}}
+	w := &wire{Conn: raw, co: co}
 	w.quiet.Store(1)
 	w.read.Store(co.c.clock())
 	cfg := &co.c.cfg
@@ -216,7 +216,8 @@ func (co *conn) handshake(ctx context.Context, raw net.Conn, addr string) (*link
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
 	w.arrival = co.c.of(co.key.node)
-	l := &link{conn: conn, wire: w, peer: p, rtt: w.trips.withoutLoad(max(rtt, 1))}
+	rtt = co.c.sockets.withoutLoad(co.key.node, sendQueueOf(raw), rtt)
+	l := &link{conn: conn, wire: w, peer: p, rtt: max(rtt, 1)}
 	if tc, ok := conn.(*tls.Conn); ok {
 		l.conn = &abrupt{Conn: tc, raw: w}
 	}
@@ -454,7 +455,6 @@ type wire struct {
 	owed   atomic.Int64 // time of the first write since then, or 0
 	quiet  atomic.Int64 // after this multiple of Silence, the peer is pinged for a call that is only waiting
 	closed atomic.Bool
-	trips  tripFilter
 
 	authority pki.Authority // of this node's certificate when the connection began
 	arrival   *arrival      // nil during the greeting

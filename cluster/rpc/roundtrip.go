@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"math"
-	"sync"
 	"time"
 
 	"cairn/cluster"
@@ -28,7 +27,9 @@ func (c *Client) RoundTrip(node cluster.NodeID) (time.Duration, bool) {
 	rtt := co.rtt.Load()
 	if rtt == 0 {
 		for _, other := range c.all(node) {
-			rtt = max(rtt, other.rtt.Load())
+			if greeted := other.rtt.Load(); greeted > 0 && (rtt == 0 || greeted < rtt) {
+				rtt = greeted
+			}
 		}
 	}
 	return time.Duration(rtt), rtt > 0
@@ -47,36 +48,28 @@ func (co *conn) probe() {
 		best = min(best, max(time.Since(start), 1))
 	}
 	if w := co.wire.Load(); w != nil && best != math.MaxInt64 {
-		co.rtt.Store(int64(w.trips.withoutLoad(best)))
+		co.rtt.Store(int64(co.c.sockets.withoutLoad(co.key.node, sendQueueOf(w.Conn), best)))
 	}
 }
 
-// tripFilter removes the time that a connection's round trips have waited for busy processors. Under load, even the
-// fastest of several pings takes tens of milliseconds, and a neighbor would pass for a distant node.
+// withoutLoad removes from a ping or greeting the time that it has waited for busy processors. Under load, even the
+// fastest of several takes tens of milliseconds, and a neighbor would pass for a distant node.
 //
 // The kernel's round trip does not include that wait, but it ends at a proxy. So the result is the kernel's, plus the
-// least that any ping of the connection has taken beyond it.
-type tripFilter struct {
-	queue SendQueue // nil: the system does not show its round trip
-
-	mu      sync.Mutex
-	sampled bool
-	beyond  time.Duration
-}
-
-// withoutLoad takes the time of a ping.
-func (f *tripFilter) withoutLoad(ping time.Duration) time.Duration {
-	if f.queue == nil {
-		return ping
+// least that any connection to the node has needed beyond it. queue is nil if the system does not show its round trip.
+func (st *socketTable) withoutLoad(node cluster.NodeID, queue SendQueue, took time.Duration) time.Duration {
+	if queue == nil {
+		return took
 	}
-	kernel := f.queue.RoundTrip()
+	kernel := queue.RoundTrip()
 	if kernel == 0 {
-		return ping
+		return took
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if beyond := max(0, ping-kernel); !f.sampled || beyond < f.beyond {
-		f.sampled, f.beyond = true, beyond
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	p := st.peerLocked(node)
+	if beyond := max(0, took-kernel); !p.knowsBeyond || beyond < p.beyond {
+		p.knowsBeyond, p.beyond = true, beyond
 	}
-	return min(ping, kernel+f.beyond)
+	return min(took, kernel+p.beyond)
 }

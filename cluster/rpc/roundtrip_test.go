@@ -58,11 +58,9 @@ func TestRoundTripOmitsLoadButNotTheWayBehindAProxy(t *testing.T) {
 		"a longer route": {{1, 2, 2}, {30, 90, 31}},
 		"no measurement": {{0, 2, 2}, {0, 60, 60}},
 	} {
-		queue := &fixedTrip{}
-		filter := tripFilter{queue: queue}
+		var sockets socketTable
 		for _, s := range samples {
-			queue.trip = s.kernel
-			if got := filter.withoutLoad(s.ping); got != s.want {
+			if got := sockets.withoutLoad("b", &fixedTrip{trip: s.kernel}, s.ping); got != s.want {
 				t.Errorf("%s: the round trip is %v, want %v", name, got, s.want)
 			}
 		}

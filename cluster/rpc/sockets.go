@@ -24,6 +24,9 @@ type peerSockets struct {
 	address string // of the newest connection
 	unread  cluster.LinkTraffic
 	fastest time.Duration // of all round trips; 0 before the first
+
+	beyond      time.Duration // see withoutLoad
+	knowsBeyond bool
 }
 
 type socket struct {
