@@ -216,6 +216,7 @@ func (co *conn) handshake(ctx context.Context, raw net.Conn, addr string) (*link
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
 	w.arrival = co.c.of(co.key.node)
+	rtt = co.c.sockets.withoutLoad(co.key.node, sendQueueOf(raw), rtt)
 	l := &link{conn: conn, wire: w, peer: p, rtt: max(rtt, 1)}
 	if tc, ok := conn.(*tls.Conn); ok {
 		l.conn = &abrupt{Conn: tc, raw: w}
