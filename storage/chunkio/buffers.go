@@ -153,6 +153,13 @@ func (p *buffers) slowBytesMax() int64 {
 	return p.mu.lanes[inbound].limit(2) / 4 * 3
 }
 
+// slowBytesSpare returns how much of slowBytesMax must stay unused, so that slow bodies leave room for a buffer of n bytes.
+func (p *buffers) slowBytesSpare(n int) int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return max(0, int64(sizeFor(n))-p.mu.lanes[inbound].limit(2)/4)
+}
+
 // get waits until n bytes of the budget are free. A request that exceeds the entire budget succeeds when the budget is
 // not used otherwise. If ctx ends or the wait takes too long, get returns Busy.
 func (p *buffers) get(ctx context.Context, d direction, n int) (*buffer, error) {
@@ -229,6 +236,21 @@ func (p *buffers) tryGet(d direction, n int) *buffer {
 	p.mu.Lock()
 	l := &p.mu.lanes[d]
 	if len(l.queue[weightOf(size)]) > 0 || !l.fits(size) {
+		p.mu.Unlock()
+		return nil
+	}
+	l.add(size, 1)
+	p.mu.Unlock()
+	return p.take(d, n)
+}
+
+// tryGetAhead is tryGet regardless of waiting requests and of the buffer's weight: it may fill the lane. The caller must
+// not hold the buffer while it waits for a client.
+func (p *buffers) tryGetAhead(d direction, n int) *buffer {
+	size := int64(sizeFor(n))
+	p.mu.Lock()
+	l := &p.mu.lanes[d]
+	if l.used+size > l.max {
 		p.mu.Unlock()
 		return nil
 	}

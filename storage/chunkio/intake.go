@@ -33,6 +33,14 @@ const (
 	growthMax       = 256 << 10              // maximum growth of the memory for a slow body in one step
 )
 
+// A row can contain only storage.ObjectChunksMax chunks, and each change of the size of stripes begins one. These are the
+// numbers of chunks up to which a write may do something. The gaps between them are left for moves.
+const (
+	chunksToResume = storage.ObjectChunksMax * 3 / 4 // return to large stripes within a chunk
+	chunksToBegin  = storage.ObjectChunksMax - 12    // begin a chunk with large stripes, which it may have to cut
+	chunksToCut    = storage.ObjectChunksMax - 8     // change to small stripes within a chunk
+)
+
 // gathered contains data of a slow body that is not in a stripe yet: buf.b[at:end].
 type gathered struct {
 	buf     *buffer // nil if there is no data
@@ -146,7 +154,7 @@ func (w *writer) gatherSlow() (whole bool, err error) {
 		w.pace = w.fastPace()
 		return false, nil
 	}
-	if !w.takeSlowShare(n) && w.cutSmall(c) {
+	if !w.takeSlowShare(c, n) && w.cutSmall(c) {
 		return w.gatherSlow()
 	}
 	for w.early.len() < n {
@@ -184,11 +192,18 @@ func (w *writer) fastPace() pace {
 
 // takeSlowShare reports whether this write may collect stripes of n bytes. It keeps its share from one stripe to the next.
 // Otherwise, slow bodies would take turns, and each turn would begin a chunk.
-func (w *writer) takeSlowShare(n int) bool {
-	if more := int64(n) - w.slowShare; more > 0 && w.plane.slowShares.TryAcquire(more) {
-		w.slowShare += more
+func (w *writer) takeSlowShare(c *chunk, n int) bool {
+	more := int64(n) - w.slowShare
+	if more <= 0 {
+		return true
 	}
-	return w.slowShare >= int64(n)
+	spare := w.plane.buffers.slowBytesSpare(c.codec.BufferLen(storage.StripeBytes))
+	if !w.plane.slowShares.TryAcquire(more + spare) {
+		return false
+	}
+	w.plane.slowShares.Release(spare)
+	w.slowShare += more
+	return true
 }
 
 func (w *writer) releaseSlowShare() {
@@ -300,7 +315,7 @@ func (w *writer) cutSmall(c *chunk) bool {
 	if c.layout.StripeLen(c.stripes) <= SmallStripeBytes {
 		return false
 	}
-	if c.stripes > 0 && !w.mayAddChunks(storage.ObjectChunksMax-8) {
+	if c.stripes > 0 && !w.mayAddChunks(chunksToCut) {
 		return false
 	}
 	w.scarce = true
@@ -317,7 +332,7 @@ func (w *writer) cutSmall(c *chunk) bool {
 // read, so one moment of overload must not decide about an entire chunk. Every return takes twice as long as the one
 // before, because a row can contain only a limited number of chunks.
 func (w *writer) resumeLarge() {
-	if !w.scarce || w.req.Size-w.read < storage.StripeBytes || !w.mayAddChunks(storage.ObjectChunksMax*3/4) {
+	if !w.scarce || w.req.Size-w.read < storage.StripeBytes || !w.mayAddChunks(chunksToResume) {
 		return
 	}
 	c := w.chunks[len(w.chunks)-1]
@@ -325,21 +340,37 @@ func (w *writer) resumeLarge() {
 	if c.layout.StripeBytes != SmallStripeBytes || !due {
 		return
 	}
-	if !w.quick && !w.takeSlowShare(storage.StripeBytes) {
+	if !w.quick && !w.takeSlowShare(c, storage.StripeBytes) {
 		return
 	}
-	buf, err := w.plane.buffers.getWithin(w.ctx, w.lane, c.codec.BufferLen(storage.StripeBytes), w.largeStripeWait()/5)
-	if err != nil {
+	if !w.findsLargeBuffer(c) {
 		w.releaseSlowShare()
 		return
 	}
-	buf.release()
 	c.layout.Length = int64(c.stripes) * SmallStripeBytes
 	w.scarce = false
 	w.resumed++
 }
 
-// mayAddChunks reports whether the write needs at most this many chunks if it begins a new one now.
+// findsLargeBuffer reports whether there is memory for a large stripe after the small ones of c. The first attempt of a
+// chunk waits for its turn among busy writes. Later ones do not, because paused clients can hold the memory for long, and
+// the waits would then limit the speed of this write.
+func (w *writer) findsLargeBuffer(c *chunk) bool {
+	pool, n := w.plane.buffers, c.codec.BufferLen(storage.StripeBytes)
+	buf := pool.tryGet(w.lane, n)
+	if isFirst := c.stripes == smallRunStripes<<w.resumed; buf == nil && isFirst {
+		var err error
+		if buf, err = pool.getWithin(w.ctx, w.lane, n, w.largeStripeWait()/5); err != nil {
+			return false
+		}
+	}
+	if buf != nil {
+		buf.release()
+	}
+	return buf != nil
+}
+
+// mayAddChunks reports whether the row needs at most this many chunks if it begins a new one now.
 func (w *writer) mayAddChunks(most int64) bool {
-	return int64(len(w.chunks))+(w.req.Size-w.read)/storage.ChunkBytesMax <= most
+	return int64(w.req.OtherChunks+len(w.chunks))+(w.req.Size-w.read)/storage.ChunkBytesMax <= most
 }

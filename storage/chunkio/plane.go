@@ -37,7 +37,8 @@
 // # Slow clients
 //
 // A client holds buffers only for bytes that move. The data of a slow client is collected in memory
-// that grows with it. Slow bodies together may use three quarters of the memory for large stripes.
+// that grows with it. Slow bodies together may use three quarters of the memory for large stripes,
+// as far as that leaves room to encode one.
 // A write that finds none continues in small stripes, and tries again after 2 MiB. It collects these
 // outside the budget and encodes them in a reserve, so clients that stall cannot stop it. Data that
 // a client does not accept is dropped, and read again when it does. The fuller the memory is, the
@@ -271,6 +272,8 @@ type WriteRequest struct {
 	Tee func([]byte)
 	// At is the offset of the body in the object or part. Layers above may use it for encryption.
 	At int64
+	// OtherChunks is how many chunks the row needs besides those of this write, as far as that is known.
+	OtherChunks int
 	// Coded means that the body consists of stored bytes of another chunk, which no layer above may compress or encrypt
 	// again.
 	Coded bool

@@ -181,10 +181,13 @@ func (w *writer) emptyStripe(whole bool) (*stripe, error) {
 		}
 		n := c.layout.StripeLen(c.stripes)
 		var buf *buffer
-		if whole && n <= SmallStripeBytes {
-			buf, err = w.reserveBuffer(c.codec.BufferLen(n))
-		} else {
+		switch {
+		case !whole:
 			buf, err = w.buffer(c, n)
+		case n <= SmallStripeBytes:
+			buf, err = w.reserveBuffer(c.codec.BufferLen(n))
+		default:
+			buf, err = w.replacingBuffer(c, n)
 		}
 		if err != nil {
 			return nil, err
@@ -203,6 +206,15 @@ func (w *writer) reserveBuffer(n int) (*buffer, error) {
 		return buf, nil
 	}
 	return w.plane.buffers.get(w.ctx, reserveLane, n)
+}
+
+// replacingBuffer gets the memory for a large stripe whose data has arrived. It goes ahead of writes that wait, because
+// they may wait for the memory that contains this data.
+func (w *writer) replacingBuffer(c *chunk, length int) (*buffer, error) {
+	if buf := w.plane.buffers.tryGetAhead(w.lane, c.codec.BufferLen(length)); buf != nil {
+		return buf, nil
+	}
+	return w.buffer(c, length)
 }
 
 // bufferWait returns how long a stripe of length bytes waits for a buffer before useLessMemory applies.
@@ -293,7 +305,9 @@ func (w *writer) fillingChunk() (*chunk, error) {
 		return w.chunks[last], nil
 	}
 	length, stripeBytes := min(w.req.Size-w.read, storage.ChunkBytesMax), storage.StripeBytes
-	if w.scarce && length >= placement.CopiedBelow(w.req.Class) {
+	// A client's write would fail if memory became scarce during a chunk of large stripes that it may not cut.
+	lacksChunks := w.lane < background && !w.mayAddChunks(chunksToBegin)
+	if (w.scarce || lacksChunks) && length >= placement.CopiedBelow(w.req.Class) {
 		stripeBytes = SmallStripeBytes
 	}
 	c, err := w.newChunk(w.read, length, stripeBytes)

@@ -72,10 +72,11 @@ func (w *writer) run() error {
 	return nil
 }
 
-// request returns the request for the layer below that continues the write.
+// request returns the request for the layer below that continues the write. Its bytes are counted in read.
 func (w *writer) request(body io.Reader, size int64) chunkio.WriteRequest {
 	req := w.req
 	req.Body, req.Size = body, size
+	req.OtherChunks += len(w.refs) + chunksFor(w.req.Size-w.read)
 	for _, ref := range w.refs {
 		req.At += int64(ref.ObjectBytes())
 	}
@@ -100,8 +101,11 @@ func (w *writer) done() ([]*metapb.ChunkRef, error) {
 // mayCut reports whether the rest of the body fits into the chunks that a row may contain if another piece is cut from
 // it, because pieces may be shorter than the chunks of chunkio.
 func (w *writer) mayCut(rest int64) bool {
-	return int64(len(w.refs))+1+(rest+storage.ChunkBytesMax-1)/storage.ChunkBytesMax <= storage.ObjectChunksMax-chunksSpare
+	return w.req.OtherChunks+len(w.refs)+1+chunksFor(rest) <= storage.ObjectChunksMax-chunksSpare
 }
+
+// chunksFor returns the smallest number of chunks for n bytes.
+func chunksFor(n int64) int { return int((n + storage.ChunkBytesMax - 1) / storage.ChunkBytesMax) }
 
 // nextPiece writes the next piece of the body, at most max bytes.
 func (w *writer) nextPiece(max int64) error {
