@@ -54,7 +54,7 @@ func hasOwnDigests(b *Bucket, row *metapb.ObjectRow) bool {
 	case row.Origin != nil: // an import does not verify the checksum of a multipart object
 		return row.Origin.Proof == metapb.Origin_MD5 && row.GetData().GetParts() == 0
 	}
-	return !b.ForeignIDs // a restore keeps the ETag of an imported version, but not its origin
+	return !b.ForeignIDs // a restore keeps the ETag of an imported version or a replica, but not where it came from
 }
 
 // checksum returns the known checksum with an algorithm, or nil.

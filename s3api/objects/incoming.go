@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/md5"
 	"hash"
 	"io"
 	"math"
@@ -126,9 +125,8 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 		if err := s.checkNullConflict(ctx, b, v); err != nil {
 			return err
 		}
-		if v.Row.GetOrigin().GetVersionId() != "" && v.Row.RemovedMs == 0 && !b.ForeignIDs {
-			op := &metapb.SetBucketConfigOp{Setting: &metapb.SetSetting{Name: ForeignIDsSetting, Value: []byte{1}}}
-			if err := s.configure(ctx, Internal(b.Owner), b.Name, op); err != nil {
+		if v.Row.GetOrigin().GetVersionId() != "" && v.Row.RemovedMs == 0 {
+			if err := s.markForeign(ctx, &b); err != nil {
 				return err
 			}
 		}
@@ -244,7 +242,7 @@ func (s *Store) writeReplica(ctx context.Context, acct Account, b *Bucket, v *si
 	if err != nil {
 		return nil, err
 	}
-	to := target{owner: s.newOwner(b, key, receivedWrite(row)), class: putClass(row.Attributes), seal: seal, replica: row}
+	to := target{owner: s.newOwner(b, key, receivedWrite(row)), class: putClass(row.Attributes), seal: seal, keepsETag: true, replica: row}
 	st, err := s.writeBody(ctx, &acct, b, to, newReplicaBody(body, row.Checksums), int64(row.Size), nil)
 	if err != nil {
 		return nil, err
@@ -267,9 +265,6 @@ func newReplicaBody(r io.Reader, sums []*metapb.Checksum) *replicaBody {
 	}
 	return b
 }
-
-// ContentMD5 keeps writeBody from computing an MD5: a replica has the ETag of its source.
-func (*replicaBody) ContentMD5() []byte { return make([]byte, md5.Size) }
 
 func (b *replicaBody) Read(p []byte) (int, error) {
 	n, err := b.r.Read(p)

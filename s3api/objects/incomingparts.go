@@ -95,6 +95,7 @@ func (s *Store) PutReplicaPart(ctx context.Context, acct Account, bucket string,
 		if err != nil {
 			return err
 		}
+		to.keepsETag = true
 		st, err := s.writeBody(ctx, &acct, &b, to, newReplicaBody(body, part.Checksums), int64(part.Size), nil)
 		if err != nil {
 			return err

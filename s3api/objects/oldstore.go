@@ -60,7 +60,7 @@ type FetchResult struct {
 	Body           io.ReadCloser // nil without FetchRequest.Data. It ends with an error if it is not complete
 }
 
-// ForeignIDsSetting marks a bucket that may have versions with IDs of another store.
+// ForeignIDsSetting marks a bucket that may have versions with IDs of another store, or with its ETags and checksums.
 const ForeignIDsSetting = "foreign-ids"
 
 const (
@@ -71,6 +71,15 @@ const (
 // oldStoreWritable reports whether clients may still write to the bucket's old store.
 func (b *Bucket) oldStoreWritable() bool {
 	return b.Import != nil && b.Import.State == metapb.BucketImport_SHARED
+}
+
+// markForeign gives a bucket ForeignIDsSetting, unless it has that. b may be outdated.
+func (s *Store) markForeign(ctx context.Context, b *Bucket) error {
+	if b.ForeignIDs || s.current(ctx, *b).ForeignIDs {
+		return nil
+	}
+	op := &metapb.SetBucketConfigOp{Setting: &metapb.SetSetting{Name: ForeignIDsSetting, Value: []byte{1}}}
+	return s.configure(ctx, Internal(b.Owner), b.Name, op)
 }
 
 // HasForeignIDs reports whether a bucket may have versions with IDs of another store. If that cannot be determined, the

@@ -51,6 +51,8 @@ type target struct {
 	part  int     // part number; 0: an object
 	seal  *sealer // nil: they are not encrypted
 
+	keepsETag bool // the caller has the ETag of an earlier copy of the bytes, so no MD5 is computed
+
 	// These identify the part or version that a repeated write replaces.
 	upload  storage.Seq
 	replica *metapb.ObjectRow
@@ -90,12 +92,13 @@ func (s *Store) writeBody(ctx context.Context, acct *Account, b *Bucket, to targ
 // storeBody is writeBody after its checks. late is the body if its length is not known yet.
 func (s *Store) storeBody(ctx context.Context, to target, body io.Reader, late LateBody, size int64, tee func([]byte)) (st *stored, _ error) {
 	owner, class := to.owner, to.class
+	showsMD5 := to.seal == nil || !to.seal.opaque || size == 0 // that an object is empty is no secret
 	var sum etag
 	var known []byte
 	var unverified MD5Body // a small body verifies itself, so that none of it reaches a drive if it is damaged
 	if b, ok := body.(MD5Body); ok && size >= storage.ReplicateBelow && b.DeferMD5() {
 		sum, unverified = etag{s.md5s.New(size)}, b
-	} else if to.seal == nil || !to.seal.opaque || size == 0 { // that an object is empty is no secret
+	} else if showsMD5 && !to.keepsETag {
 		sum, known = s.newETag(body, size)
 	}
 	defer sum.release()
@@ -132,7 +135,7 @@ func (s *Store) storeBody(ctx context.Context, to target, body io.Reader, late L
 	write := func(body io.Reader, size int64) error {
 		more, err := plane.Write(ctx, chunkio.WriteRequest{
 			Owner: owner, Class: class, Size: size, Body: body, BirthMS: s.cfg.Meta.NowMS, At: at, Tee: tee, Digest: sum.digest(),
-			Staging: staging,
+			Staging: staging, OtherChunks: len(refs),
 		})
 		refs, at = append(refs, more...), at+size
 		return err

@@ -3,7 +3,6 @@ package objects
 import (
 	"cmp"
 	"context"
-	"crypto/md5"
 	"io"
 	"slices"
 	"time"
@@ -133,6 +132,11 @@ func (r *Reverter) Copy(ctx context.Context, in *RevertInput) error {
 	if err := src.Readable(); err != nil {
 		return err
 	}
+	if src.Row.GetSync().GetReplica() { // the copy is no replica, but keeps the sender's digests: see hasOwnDigests
+		if err := s.markForeign(ctx, b); err != nil {
+			return err
+		}
+	}
 	c := &reversion{Reverter: r, in: in, src: src, owner: Account{ID: b.Owner}}
 	if err := c.setAttributes(ctx); err != nil {
 		return err
@@ -197,11 +201,10 @@ func (c *reversion) commit(ctx context.Context, held reservation, cmd *metapb.Ra
 }
 
 func (c *reversion) copyData(ctx context.Context, info storage.WriteInfo, offset int64) (storage.Owner, *stored, error) {
-	to := target{owner: c.s.newOwner(&c.Bucket, c.in.Key, info), class: putClass(c.attrs), part: info.Part, seal: c.seal}
+	to := target{owner: c.s.newOwner(&c.Bucket, c.in.Key, info), class: putClass(c.attrs), part: info.Part, seal: c.seal, keepsETag: true}
 	from := &Object{Length: info.Size, send: func(w io.Writer) error {
 		return c.src.Send(chunkio.Copying(ctx), w, offset, info.Size)
 	}}
-	from.known.md5 = make([]byte, md5.Size) // none is needed, because the copy keeps the ETag
 	st, _, err := c.s.copyBytes(ctx, &c.owner, &c.Bucket, to, from, metapb.ChecksumAlgorithm_CHECKSUM_NONE, nil)
 	return to.owner, st, err
 }

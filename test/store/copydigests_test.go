@@ -156,6 +156,24 @@ func TestCopyOfAReplicaDoesNotTrustItsETag(t *testing.T) {
 	}
 }
 
+func TestCopyOfARestoredReplicaDoesNotTrustItsETag(t *testing.T) {
+	r := newReceiving(t)
+	r.put("ann", version("replica", func(v *sitepb.Version) { v.Row.Etag = etagOfBytes([]byte("other")) }), "abc")
+	reverter, err := r.core.Objects.Reverter(t.Context(), "copy")
+	testkit.Must(t, err)
+	id, err := storage.ParseVersionID(r.send("ann", "HEAD", "/copy/replica", "").Header().Get("X-Amz-Version-Id"))
+	testkit.Must(t, err)
+	before := r.core.Objects.BytesHashed()
+	testkit.Must(t, reverter.Copy(t.Context(), &objects.RevertInput{Key: "replica", Seq: id.Seq}))
+	if n := r.core.Objects.BytesHashed() - before; n != 0 {
+		t.Errorf("the restore has hashed %d bytes, although it keeps the ETag", n)
+	}
+	got := r.want(200, "ann", "PUT", "/copy/again", "", "X-Amz-Copy-Source:/copy/replica")
+	if want := etagOfBytes([]byte("abc")); !bytes.Contains([]byte(got), []byte(want)) {
+		t.Errorf("got %s, want the ETag %s", got, want)
+	}
+}
+
 // duringCopy is a throttle that runs after a copy has opened its source, and before it reads the bytes.
 type duringCopy func()
 
