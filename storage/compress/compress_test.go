@@ -256,6 +256,8 @@ func TestSampling(t *testing.T) {
 		"short noise before text": {slices.Concat(noise(1)[:200_000], words(1)), []bool{true}},
 		"noise before text":       {slices.Concat(noise(3), words(2)), []bool{false, true}},
 		"long noise before text":  {slices.Concat(noise(4), words(3)), []bool{false, true}},
+		"noise before short text": {slices.Concat(noise(5), words(1)), []bool{false, true}},
+		"text in a third piece":   {slices.Concat(noise(17), words(2)), []bool{false, false, false, true}},
 		"long noise after text":   {slices.Concat(words(6), noise(5), words(1)), []bool{true, true}},
 		"text before noise":       {slices.Concat(words(1)[:100_000], noise(1)), []bool{true}},
 		"repeated noise":          {bytes.Repeat(noise(1)[:8192], 64), []bool{true}},

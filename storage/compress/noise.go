@@ -3,6 +3,7 @@ package compress
 import (
 	"bytes"
 	"io"
+	"net"
 	"slices"
 
 	estimate "github.com/klauspost/compress"
@@ -12,39 +13,71 @@ import (
 )
 
 const (
-	aheadBytes  = 4 * frameBytes // so much must look like noise before the rest of a piece is given up
+	aheadBytes  = 4 * frameBytes // a body is read ahead in blocks of this size
 	sampleBytes = 4 << 10        // at the end of a frame, for the frequencies of its bytes
+	dullMax     = 2              // after this many pieces of noise in a row, only the first block of each further one is examined
 )
 
-// skipNoise writes the body uncompressed up to the first frame that may shrink. If there is none in aheadBytes, it
-// writes most bytes. It uses the memory that is reserved for compression.
+// skipNoise writes the body uncompressed up to the first frame that may shrink, and at most most bytes. It keeps what it
+// has examined in memory. If that runs out, it takes the rest of the piece for noise, too.
 func (w *writer) skipNoise(most int64) error {
-	w.raw, w.back, w.coded = nil, nil, nil
-	var ahead []byte
-	if w.req.Size < frameBytes {
-		ahead = make([]byte, most)
-	} else {
-		mem := w.plane.aheads.Get().(*[aheadBytes]byte)
-		defer w.plane.aheads.Put(mem)
-		ahead = mem[:min(most, aheadBytes)]
+	w.raw, w.back, w.coded = nil, nil, nil // the first block takes their place in the budget
+	examined := most
+	if w.dull >= dullMax {
+		examined = min(most, aheadBytes)
 	}
-	unseen := chunkio.WriteRequest{Owner: w.req.Owner, Size: w.req.Size, Body: w.req.Body} // Tee and Digest get the bytes later
-	var noise int64
-	for frame := range slices.Chunk(ahead, frameBytes) {
-		if err := unseen.ReadNext(frame, w.read+noise); err != nil {
+	var noise net.Buffers
+	var length int64
+	for length < examined && !w.promising {
+		if length > 0 {
+			if !w.plane.writing.TryAcquire(aheadBytes) {
+				break
+			}
+			defer w.plane.writing.Release(aheadBytes)
+		}
+		block, free := w.newBlock(min(examined-length, aheadBytes))
+		defer free()
+		n, err := w.readNoise(block, w.read+length)
+		if err != nil {
 			return err
 		}
-		if w.promising = mayShrink(frame); w.promising {
-			w.req.Body = io.MultiReader(bytes.NewReader(bytes.Clone(frame)), w.req.Body)
-			most = noise
-			break
-		}
-		noise += int64(len(frame))
+		noise = append(noise, block[:n])
+		length += int64(n)
+	}
+	w.dull++
+	if w.promising {
+		w.dull, most = 0, length
 	}
 	if most == 0 {
 		return nil
 	}
-	return w.passOn(ahead[:noise], most)
+	return w.passOn(io.MultiReader(&noise, w.req.Body), most)
+}
+
+// newBlock returns memory for n bytes, at most aheadBytes.
+func (w *writer) newBlock(n int64) (block []byte, free func()) {
+	if w.req.Size < frameBytes { // the writer has reserved less than a whole block
+		return make([]byte, n), func() {}
+	}
+	mem := w.plane.aheads.Get().(*[aheadBytes]byte)
+	return mem[:n], func() { w.plane.aheads.Put(mem) }
+}
+
+// readNoise reads frames into block, from the offset at of the body on, and returns how many bytes of them are noise. It
+// stops at a frame that may shrink, and returns that to the body.
+func (w *writer) readNoise(block []byte, at int64) (n int, err error) {
+	unseen := chunkio.WriteRequest{Owner: w.req.Owner, Size: w.req.Size, Body: w.req.Body} // Tee and Digest get the bytes later
+	for frame := range slices.Chunk(block, frameBytes) {
+		if err := unseen.ReadNext(frame, at+int64(n)); err != nil {
+			return 0, err
+		}
+		if w.promising = mayShrink(frame); w.promising {
+			w.req.Body = io.MultiReader(bytes.NewReader(bytes.Clone(frame)), w.req.Body)
+			break
+		}
+		n += len(frame)
+	}
+	return n, nil
 }
 
 // mayShrink estimates whether compressing a frame pays, at a small fraction of the cost. Like zstd, it looks for uneven

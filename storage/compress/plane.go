@@ -27,7 +27,7 @@
 // A body is divided into pieces, each of which becomes a chunk. The length of a chunk must be known
 // before its first stripe is written, so a piece is first compressed in memory. If that saves too
 // little, it is stored as it came. At the beginning of a body, and after such a piece, a cheap
-// estimate comes first: if the next MiB looks like noise, the piece is passed on without an attempt.
+// estimate comes first: frames that look like noise are passed on without an attempt (noise.go).
 // Each frame is decoded and compared before it is stored, because acknowledged data must be readable.
 //
 // # Memory

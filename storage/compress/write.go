@@ -53,13 +53,14 @@ type writer struct {
 	refs  []*metapb.ChunkRef
 
 	promising bool // the last piece had enough savings, or the next frame may have them
+	dull      int  // pieces in a row that were passed on as noise
 }
 
 func (w *writer) run() error {
 	for w.read < w.req.Size {
 		rest := w.req.Size - w.read
 		if !w.mayCut(rest) {
-			return w.passOn(nil, rest)
+			return w.passOn(w.req.Body, rest)
 		}
 		next := w.skipNoise
 		if w.promising {
@@ -176,14 +177,13 @@ func (w *writer) chunk(from io.Reader, n int64) error {
 	return err
 }
 
-// passOn writes n bytes of the body uncompressed. They begin with head, which was taken from the body, but neither
-// counted in read nor passed to Tee and Digest.
-func (w *writer) passOn(head []byte, n int64) error {
-	body := w.req.Body // including its end
+// passOn writes the next n bytes uncompressed. rest has all bytes of the body that were neither counted in read nor
+// passed to Tee and Digest, and its end.
+func (w *writer) passOn(rest io.Reader, n int64) error {
 	if w.read += n; w.read < w.req.Size {
-		body = io.LimitReader(body, n-int64(len(head)))
+		rest = io.LimitReader(rest, n)
 	}
-	refs, err := w.plane.chunks.Write(w.ctx, w.request(io.MultiReader(bytes.NewReader(head), body), n))
+	refs, err := w.plane.chunks.Write(w.ctx, w.request(rest, n))
 	w.refs = append(w.refs, refs...)
 	return err
 }
