@@ -29,11 +29,18 @@ func (x *exactClient) continueUpload(key string) {
 		r, header := u.part(number, data), map[string]string{}
 		if _, source := x.drawSource(header); source != nil && !source.archived() && len(source.data) > 0 && draw(x.call, true, false) {
 			first, last := x.drawRange(len(source.data))
+			if first%2 == 0 { // a copy of the whole source takes over its digests
+				first, last = 0, len(source.data)-1
+			}
 			header["X-Amz-Copy-Source-Range"] = fmt.Sprintf("bytes=%d-%d", first, last)
 			r.header, r.body, data = header, nil, source.data[first:last+1]
 		}
-		if _, ok := x.expect(r, http.StatusOK); ok {
+		resp, ok := x.expect(r, http.StatusOK)
+		if ok {
 			u.parts[number] = data
+		}
+		if ok && r.header["X-Amz-Copy-Source"] != "" {
+			x.checkCopied(resp, data)
 		}
 	}
 }

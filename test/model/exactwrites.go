@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/md5"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"net/http"
@@ -89,11 +90,31 @@ func (x *exactClient) addCondition(r request) int {
 func (x *exactClient) create(r request, v *exactVersion, status int) bool {
 	sent := time.Now()
 	resp, ok := x.expect(r, status)
+	if ok && r.header["X-Amz-Copy-Source"] != "" {
+		x.require(x.checkCopied(resp, v.data) > 0, "the copy to %q returns no checksum: %s", r.key, resp.body)
+	}
 	if ok {
 		v.id = resp.versionID()
 		x.recordVersion(r.eventName(), r.key, v, sent)
 	}
 	return ok
+}
+
+// checkCopied compares the digests in the result of a copy with the bytes, because a copy may take them over from its
+// source. It returns the number of checksums.
+func (x *exactClient) checkCopied(resp response, data []byte) (found int) {
+	result := string(resp.body)
+	x.require(strings.Contains(result, strings.Trim(etagOf(data), `"`)), "a copy returns %s, want the ETag %s", result, etagOf(data))
+	for header, h := range checksums() {
+		name := "Checksum" + strings.ToUpper(strings.TrimPrefix(header, "x-amz-checksum-"))
+		if _, value, ok := strings.Cut(result, "<"+name+">"); ok {
+			h.Write(data)
+			want := base64.StdEncoding.EncodeToString(h.Sum(nil))
+			x.require(strings.HasPrefix(value, want+"<"), "a copy returns %s, want the %s %s", result, name, want)
+			found++
+		}
+	}
+	return found
 }
 
 func (x *exactClient) recordVersion(event, key string, v *exactVersion, sent time.Time) {
