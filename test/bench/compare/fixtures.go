@@ -69,10 +69,11 @@ func reads(prefix string, size, n int, template request) operation {
 	}
 }
 
-// cache calls read with each of n numbers through each node, because nodes may read different shards.
+// cache calls read with each of n numbers twice through each node. Nodes may read different shards, and a store may
+// cache only what is read again.
 func (c *client) cache(n int, read operation) {
 	c.parallel(n, func(c *client, i int) {
-		for range c.store.endpoints {
+		for range 2 * len(c.store.endpoints) {
 			read(c, i)
 		}
 	})

@@ -25,6 +25,7 @@ type job struct {
 	batch     int             // the number of operations in a run
 	before    func(c *client) // prepares a batch, and is not measured
 	coldBytes int             // that an operation must read from the disk. A run then repeats batches for its length
+	renew     func(c *client) // stores new objects for a run, which then has only one batch. It is neither measured nor profiled
 }
 
 // method says how each row is measured.
@@ -59,8 +60,15 @@ func (s *side) prepare() {
 	s.withClient(func(c *client) { s.job = s.workload(c) })
 }
 
+func (s *side) renew() {
+	if s.job.renew != nil {
+		s.withClient(s.job.renew)
+	}
+}
+
 func (s *side) warmUp(length time.Duration) {
 	repeatable := s.job.batch == 0 || s.job.coldBytes > 0
+	s.renew()
 	if s.err == nil && repeatable {
 		s.err = s.runBatch(length, &totals{})
 	}
@@ -75,6 +83,7 @@ type totals struct {
 
 // run adds a sample. If profile is not empty, it names a file for perf.
 func (s *side) run(length time.Duration, profile string) {
+	s.renew()
 	if s.err != nil {
 		return
 	}
@@ -86,7 +95,8 @@ func (s *side) run(length time.Duration, profile string) {
 		defer func() { s.err = errors.Join(s.err, stop()) }()
 	}
 	var t totals
-	for more := true; more && s.err == nil; more = s.job.coldBytes > 0 && t.elapsed < length {
+	repeats := s.job.coldBytes > 0 && s.job.renew == nil
+	for more := true; more && s.err == nil; more = repeats && t.elapsed < length {
 		if s.job.before != nil {
 			s.withClient(s.job.before)
 		}

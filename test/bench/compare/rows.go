@@ -81,7 +81,8 @@ func sizeName(n int) string {
 
 func coldRows() []row {
 	return []row{
-		newRow("Cold GET 16 MiB", 1, coldGets(16*mib, 24)),
+		newRow("Cold GET 16 MiB", 1, firstGets(16*mib, 24)),
+		newRow("Repeated cold GET 16 MiB", 1, coldGets(16*mib, 24)),
 		newRow("Cold GET 1 MiB", 16, coldGets(mib, 128)),
 		newRow("Cold GET 64 KiB", 16, coldGets(64*kib, 400)),
 	}

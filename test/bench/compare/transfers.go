@@ -40,6 +40,23 @@ func coldGets(size, n int) workload {
 	}
 }
 
+// firstGets reads n new objects in each run, because a store may treat an object differently if it was read before.
+func firstGets(size, n int) workload {
+	return func(*client) job {
+		var prefix string
+		return job{
+			op:    func(c *client, i int) { reads(prefix, size, n, request{})(c, i) },
+			batch: n,
+			renew: func(c *client) {
+				prefix = c.store.newFolder()
+				c.parallel(n, c.writes(prefix, size, request{}))
+			},
+			before:    func(c *client) { c.check(c.store.dropCache()) },
+			coldBytes: size,
+		}
+	}
+}
+
 // restoredGets reads objects of 1 MiB that were stored in an archive class.
 func restoredGets(archive request) workload {
 	const restore = "<RestoreRequest><Days>1</Days><GlacierJobParameters><Tier>Expedited</Tier></GlacierJobParameters></RestoreRequest>"
