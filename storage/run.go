@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -36,6 +37,21 @@ func ReadAhead(ctx context.Context) int {
 	stripes, _ := ctx.Value(readAheadKey{}).(int)
 	return stripes
 }
+
+// ErrFirstRead is the cause with which a CachedRunReader declines a long run that is not cached and was not read lately.
+// The caller should read the shards WithoutCache, and start several reads ahead.
+var ErrFirstRead = errors.New("the shards are read for the first time")
+
+type withoutCacheKey struct{}
+
+// WithoutCache marks reads that follow ErrFirstRead. An SSD in this process then loads nothing ahead, and does not put
+// large shards into the page cache.
+func WithoutCache(ctx context.Context) context.Context {
+	return context.WithValue(ctx, withoutCacheKey{}, true)
+}
+
+// IsWithoutCache reports whether ctx was marked by WithoutCache.
+func IsWithoutCache(ctx context.Context) bool { return ctx.Value(withoutCacheKey{}) != nil }
 
 // RunVerifier is an optional capability of a ShardStore, for background work.
 type RunVerifier interface {

@@ -170,6 +170,9 @@ func (s *stripeRead) launch(f *fetch) {
 // contextFor returns the context for a read of shard i.
 func (s *stripeRead) contextFor(i int) context.Context {
 	if s.r.plane.cfg.Distance(s.chunk.group.drives[i].id) == 0 {
+		if s.chunk.firstRead {
+			return storage.WithoutCache(s.r.ctx)
+		}
 		return s.r.ctx
 	}
 	if s.remote == nil {
@@ -228,10 +231,20 @@ func (f *fetch) covers() bool { return f.lo <= f.s.lo && f.hi+f.pad >= f.s.hi }
 
 // gather waits until the requested bytes are available, and returns them in order. They are valid until close.
 func (s *stripeRead) gather() ([][]byte, error) {
+	s.begin()
+	return s.finish()
+}
+
+// begin is the first part of gather. It takes the data that runs deliver.
+func (s *stripeRead) begin() {
 	s.beginToWait()
 	if s.byRuns {
 		s.take()
 	}
+}
+
+// finish is the rest of gather.
+func (s *stripeRead) finish() ([][]byte, error) {
 	for !s.complete() {
 		if s.degraded {
 			if s.decodable() {

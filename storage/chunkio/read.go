@@ -126,6 +126,7 @@ type readChunk struct {
 	failed             shardSet // shards that this read could not get
 	firstStripe        int      // where the read has entered the chunk
 	uncached           bool     // a local run has failed: start no others
+	firstRead          bool     // the reason was storage.ErrFirstRead
 }
 
 // piece is the range [from, to) of one stripe: all of it or a part of one data shard.
@@ -155,9 +156,16 @@ func (r *reader) copyPiece(dst io.Writer) error {
 		return err
 	}
 	s := r.ahead[0]
+	known := s.chunk.firstRead
+	s.begin()
+	if s.chunk.firstRead && !known { // the drives load nothing ahead on their own
+		if err := r.startAhead(); err != nil {
+			return err
+		}
+	}
 	r.ahead = r.ahead[1:]
 	pc := s.piece
-	parts, err := s.gather()
+	parts, err := s.finish()
 	if err != nil {
 		s.close()
 		if s, parts, err = r.tryAgain(s.piece, err); err != nil {
@@ -283,11 +291,20 @@ func (r *reader) memoryFor(pc *piece) (*buffer, error) {
 	return b.get(r.ctx, r.lane, pc.bufferLen())
 }
 
+// firstReadAhead is the number of stripes to start ahead if they bypass the page cache.
+const firstReadAhead = 3
+
 // aheadMax returns the number of pieces to start ahead. If pieces are shards, all k drives are kept busy. With more
 // pieces, the data would no longer be in the processor's cache when it is sent.
 func (r *reader) aheadMax() int {
 	if r.pieceMax < storage.StripeBytes {
 		return 0
+	}
+	if r.chunk != nil && r.chunk.firstRead && r.plane.buffers.plentiful(r.lane) {
+		if r.chunk.byShard {
+			return firstReadAhead * int(r.chunk.layout.Scheme.K)
+		}
+		return firstReadAhead
 	}
 	// Runs deliver only when they are asked, so reading ahead would merely use more buffers. The last stripe is the time to
 	// begin the runs of the next chunk.

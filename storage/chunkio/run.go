@@ -1,6 +1,7 @@
 package chunkio
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -129,6 +130,7 @@ func (s *stripeRead) take() {
 		}
 		if local {
 			s.chunk.uncached = true
+			s.chunk.firstRead = s.chunk.firstRead || errors.Is(err, storage.ErrFirstRead)
 		} else {
 			s.r.runless = true
 		}

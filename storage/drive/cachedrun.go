@@ -2,6 +2,7 @@ package drive
 
 import (
 	"io"
+	"sync/atomic"
 	"time"
 
 	"cairn/storage"
@@ -30,6 +31,10 @@ func (d *Drive) ReadCachedRun(id storage.ShardID, count int, unverified bool) (n
 	r := &cachedRun{drive: d, located: make(chan []locatedShard, 1), unverified: unverified}
 	go func() {
 		shards := d.locateShards(id, count)
+		if d.isFirstRead(id, shards) {
+			r.declined.Store(true)
+			shards = nil
+		}
 		r.located <- shards
 		d.prefetch(shards[:min(len(shards), storage.PrefetchStripes)])
 	}()
@@ -40,6 +45,7 @@ func (d *Drive) ReadCachedRun(id storage.ShardID, count int, unverified bool) (n
 type cachedRun struct {
 	drive      *Drive
 	located    chan []locatedShard
+	declined   atomic.Bool // see storage.ErrFirstRead
 	unverified bool
 	shards     []locatedShard // those that are left
 	taken      int
@@ -68,6 +74,9 @@ func (r *cachedRun) read(p []byte, within time.Duration) error {
 		case <-time.After(within):
 			return errs.New(errs.Timeout, "drive.read", d.dir, "the index does not respond")
 		}
+	}
+	if r.declined.Load() {
+		return errs.Wrap(errs.Closed, "drive.read", d.dir, storage.ErrFirstRead)
 	}
 	if len(r.shards) == 0 {
 		return errs.New(errs.Closed, "drive.read", d.dir, "the run has no further shard")

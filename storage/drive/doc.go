@@ -92,6 +92,10 @@
 // cached reads cheaper. But they need a mapping, in which a failing disk can hold up the whole
 // process, and one bad sector would make 2 MiB unreadable.
 //
+// Filling the page cache costs more than the read itself, and a restore of a backup would displace
+// hot data. So the first long read by this process bypasses the cache, and the second one fills it
+// (firstread.go). Runs that are sent to other nodes always use the cache.
+//
 // # Hard disks
 //
 // With Config.Rotating, the drive avoids seeks. A batch waits briefly for the rest of a run

@@ -144,6 +144,7 @@ type Drive struct {
 	share       share
 	prefetches  atomic.Int32 // calls of prefetch in progress
 	waitingRuns atomic.Int32 // loads of startLoad in progress
+	lately      readLately
 
 	loader loader
 	head   chan struct{} // see acquireHead

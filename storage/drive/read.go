@@ -19,7 +19,8 @@ type scratch struct {
 	key []byte
 	buf []byte // a block of which the caller needs only a part
 
-	mode readMode
+	mode   readMode
+	direct bool // bypass the page cache, unless the shard is there
 }
 
 type readMode int
@@ -37,12 +38,19 @@ var errMoved = errors.New("drive: the shard was moved")
 // ReadAt implements storage.ShardStore. It does one lookup, one pread of all whole blocks directly into p, and one
 // pread for each partial block at the ends.
 func (d *Drive) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byte) error {
+	return d.readForClient(ctx, id, off, p, verified)
+}
+
+func (d *Drive) readForClient(ctx context.Context, id storage.ShardID, off int, p []byte, mode readMode) error {
 	if err := d.awaitWake(ctx); err != nil {
 		return err
 	}
 	d.counters.calls.Add(1)
-	d.readAhead(ctx, id, 2)
-	return d.read(&id, off, p, verified)
+	direct := !d.cfg.Rotating && len(p) >= firstReadBytes && storage.IsWithoutCache(ctx)
+	if !direct {
+		d.readAhead(ctx, id, 2)
+	}
+	return d.readShard(&id, off, p, mode, direct)
 }
 
 var _ storage.MediumReader = (*Drive)(nil)
@@ -59,21 +67,20 @@ var _ storage.UnverifiedReader = (*Drive)(nil)
 
 // ReadUnverified implements storage.UnverifiedReader.
 func (d *Drive) ReadUnverified(ctx context.Context, id storage.ShardID, off int, p []byte) error {
-	if err := d.awaitWake(ctx); err != nil {
-		return err
-	}
-	d.counters.calls.Add(1)
-	d.readAhead(ctx, id, 2)
-	return d.read(&id, off, p, unverified)
+	return d.readForClient(ctx, id, off, p, unverified)
 }
 
 func (d *Drive) read(id *storage.ShardID, off int, p []byte, mode readMode) error {
+	return d.readShard(id, off, p, mode, false)
+}
+
+func (d *Drive) readShard(id *storage.ShardID, off int, p []byte, mode readMode, direct bool) error {
 	if err := d.enter(); err != nil {
 		return err
 	}
 	defer d.gate.Leave()
 	s := d.scratch.Get().(*scratch)
-	s.key, s.mode = appendShardKey(s.key[:0], id), mode
+	s.key, s.mode, s.direct = appendShardKey(s.key[:0], id), mode, direct
 	err := d.readOnce(s, id, off, p)
 	for tries := 0; err == errMoved && tries < 10; tries++ {
 		err = d.readOnce(s, id, off, p)
@@ -104,11 +111,15 @@ func (d *Drive) readOnce(s *scratch, id *storage.ShardID, off int, p []byte) err
 		return d.unreadable(s, id, at, err)
 	}
 	defer d.extents.release(e)
-	bad := -1
+	file, bad := e.file, -1
+	if s.direct && !cachedIn(file, at) {
+		d.lately.add(s.key)
+		file = directFile{file}
+	}
 	if len(p) == 0 {
 		err = checkInFile(e.file, at)
 	} else {
-		bad, err = readBlocks(s, e.file, at, sums, off, p)
+		bad, err = readBlocks(s, file, at, sums, off, p)
 	}
 	if errors.Is(err, io.EOF) {
 		e.truncated.Store(true)
@@ -141,7 +152,7 @@ func readBlocks(s *scratch, f vfsx.File, at location, sums []byte, off int, p []
 		first := off / storage.BlockBytes
 		begin := first * storage.BlockBytes
 		blocks, n := p, len(p)
-		if off+n != payload {
+		if off+n != payload && s.mode != unverified {
 			n -= n % storage.BlockBytes // the partial last block is read in the next iteration
 		}
 		whole := off == begin && n > 0

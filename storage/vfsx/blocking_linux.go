@@ -36,13 +36,23 @@ func blockingFdatasync(fd int) error {
 	return nil
 }
 
-// blockingPwritev needs at least one buffer, and none may be empty.
 func blockingPwritev(fd int, bufs [][]byte, off int64) (int, error) {
-	vector := make([]syscall.Iovec, len(bufs))
-	for i, b := range bufs {
-		vector[i] = syscall.Iovec{Base: &b[0], Len: uint64(len(b))}
+	return blockingTransfer(syscall.SYS_PWRITEV, fd, bufs, off)
+}
+
+func blockingPreadv(fd int, bufs [][]byte, off int64) (int, error) {
+	return blockingTransfer(syscall.SYS_PREADV, fd, bufs, off)
+}
+
+// blockingTransfer needs at least one buffer that is not empty.
+func blockingTransfer(trap uintptr, fd int, bufs [][]byte, off int64) (int, error) {
+	vector := make([]syscall.Iovec, 0, len(bufs))
+	for _, b := range bufs {
+		if len(b) > 0 {
+			vector = append(vector, syscall.Iovec{Base: &b[0], Len: uint64(len(b))})
+		}
 	}
-	n, errno := blockingSyscall(syscall.SYS_PWRITEV, uintptr(fd), uintptr(unsafe.Pointer(&vector[0])), uintptr(len(vector)), uintptr(off))
+	n, errno := blockingSyscall(trap, uintptr(fd), uintptr(unsafe.Pointer(&vector[0])), uintptr(len(vector)), uintptr(off))
 	if errno != 0 {
 		return 0, errno
 	}

@@ -14,8 +14,7 @@ import (
 // Large writes bypass the page cache (O_DIRECT). New pages in a cache cost more than copying the data to a reusable
 // buffer. On virtual machines, where each new page may also cause a fault in the hypervisor, writing 32 MiB took 64 ms
 // of CPU time through the cache, and 6 ms without it, including the copy. Data that a drive appends is read much later,
-// if at all. Reads use the cache, because most of them are repeated. Bypassing it for the first few reads of a location
-// nearly doubled the CPU time of a 16 MiB GET.
+// if at all. ReadAt uses the cache, because a repeated read then costs less than a direct one (see ReadDirect).
 const (
 	directMin       = 256 << 10 // minimum size of a direct write ...
 	directBlocksMin = 64 << 10  // ... and of one that consists of whole blocks, and so needs only one system call
@@ -42,7 +41,8 @@ type directFile struct {
 
 // directShared is shared by all files of an FS. It is safe for concurrent use.
 type directShared struct {
-	free chan piece // for reuse
+	free      chan piece // for reuse
+	overflows sync.Pool  // *overflow
 }
 
 // piece is a buffer for direct writes. The disk accesses one huge page as a single memory segment, instead of 512
@@ -52,7 +52,11 @@ type piece struct {
 	mapped []byte // the mapping that contains b
 }
 
-func newDirectShared() *directShared { return &directShared{free: make(chan piece, piecesKept)} }
+func newDirectShared() *directShared {
+	s := &directShared{free: make(chan piece, piecesKept)}
+	s.overflows.New = func() any { return new(overflow) }
+	return s
+}
 
 func (d *directFile) close() {
 	d.mu.Lock()
