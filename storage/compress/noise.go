@@ -15,15 +15,15 @@ import (
 const (
 	aheadBytes  = 4 * frameBytes // a body is read ahead in blocks of this size
 	sampleBytes = 4 << 10        // at the end of a frame, for the frequencies of its bytes
-	dullMax     = 2              // after this many pieces of noise in a row, only the first block of each further one is examined
+	dullPieces  = 2              // after as much noise in a row as this many pieces have, only the first block of a piece is examined
 )
 
 // skipNoise writes the body uncompressed up to the first frame that may shrink, and at most most bytes. It keeps what it
-// has examined in memory. If that runs out, it takes the rest of the piece for noise, too.
+// has examined in memory. If that runs out, the piece ends early.
 func (w *writer) skipNoise(most int64) error {
 	w.raw, w.back, w.coded = nil, nil, nil // the first block takes their place in the budget
 	examined := most
-	if w.dull >= dullMax {
+	if w.dull >= dullPieces*w.pieceMax {
 		examined = min(most, aheadBytes)
 	}
 	var noise net.Buffers
@@ -31,6 +31,7 @@ func (w *writer) skipNoise(most int64) error {
 	for length < examined && !w.promising {
 		if length > 0 {
 			if !w.plane.writing.TryAcquire(aheadBytes) {
+				most = length
 				break
 			}
 			defer w.plane.writing.Release(aheadBytes)
@@ -44,7 +45,7 @@ func (w *writer) skipNoise(most int64) error {
 		noise = append(noise, block[:n])
 		length += int64(n)
 	}
-	w.dull++
+	w.dull += most
 	if w.promising {
 		w.dull, most = 0, length
 	}

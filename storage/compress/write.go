@@ -52,8 +52,8 @@ type writer struct {
 	read  int64  // bytes read from the body so far
 	refs  []*metapb.ChunkRef
 
-	promising bool // the last piece had enough savings, or the next frame may have them
-	dull      int  // pieces in a row that were passed on as noise
+	promising bool  // the last piece had enough savings, or the next frame may have them
+	dull      int64 // bytes in a row that were passed on as noise
 }
 
 func (w *writer) run() error {
