@@ -49,6 +49,8 @@ type gathered struct {
 
 func (g *gathered) len() int { return g.end - g.at }
 
+func (g *gathered) bytes() []byte { return g.buf.b[g.at:g.end] }
+
 // take moves bytes to p.
 func (g *gathered) take(p []byte) int {
 	if g.buf == nil {
@@ -75,6 +77,12 @@ func (w *writer) filledStripe() (*stripe, error) {
 		whole, err := w.gather()
 		if err != nil {
 			return nil, err
+		}
+		if whole && int64(w.early.len()) == w.req.Size-w.read {
+			// The client can still stall before its trailer, and must not hold a stripe's buffer meanwhile.
+			if err := w.endBody(w.early.bytes()); err != nil {
+				return nil, err
+			}
 		}
 		s, err := w.emptyStripe(whole)
 		if errs.Is(err, errs.Busy) && w.useLessMemory(whole) {
@@ -124,16 +132,16 @@ func (w *writer) gather() (whole bool, err error) {
 	if w.pace == fast || w.pace == steady || w.pace == unknown && w.req.Size-w.read <= tinyMax {
 		return false, nil
 	}
+	for len(w.window) > 0 { // data that the drives have stored does not need to stay in memory while the client is slow
+		if err := w.settleFirst(); err != nil {
+			return false, err
+		}
+	}
 	if w.pace == unknown {
 		if _, err := w.fillingChunk(); err != nil { // a write that has no place fails before the client sends its body
 			return false, err
 		}
 		if err := w.measure(); err != nil || w.pace == fast {
-			return false, err
-		}
-	}
-	for len(w.window) > 0 { // data that the drives have stored does not need to stay in memory while the client is slow
-		if err := w.settleFirst(); err != nil {
 			return false, err
 		}
 	}

@@ -60,6 +60,7 @@ type writer struct {
 	pace   pace      // speed of the body
 	scarce bool      // the next chunk has small stripes, because there is not enough memory for larger ones
 
+	ended     bool  // Tee has got all bytes, and the end of the body was read
 	quick     bool  // the bytes that gatherSmall has read last arrived quickly
 	resumed   int   // how often the write has returned to large stripes
 	slowShare int64 // bytes of Plane.slowShares that the write holds
@@ -156,13 +157,27 @@ func (w *writer) nextStripe() (*stripe, error) {
 			w.pace = steady
 		}
 	}
-	if w.req.Tee != nil {
-		w.req.Tee(s.buf.b[:s.length])
-	}
 	if w.read == w.req.Size {
-		err = w.req.ExpectEnd()
+		return s, w.endBody(s.buf.b[:s.length])
 	}
-	return s, err
+	w.tee(s.buf.b[:s.length])
+	return s, nil
+}
+
+// endBody passes the last bytes of the body to Tee, and then reads its end, unless that has been done.
+func (w *writer) endBody(last []byte) error {
+	if w.ended {
+		return nil
+	}
+	w.tee(last)
+	w.ended = true
+	return w.req.ExpectEnd()
+}
+
+func (w *writer) tee(p []byte) {
+	if w.req.Tee != nil && !w.ended {
+		w.req.Tee(p)
+	}
 }
 
 // settleDigest must be called before the stripe's buffer is released.
