@@ -17,7 +17,8 @@ func TestReimportedVersionIsReadableAtAnEqualSite(t *testing.T) {
 			time.Sleep(5 * time.Second)
 		}
 		importAll := func() {
-			w.west.do("import start --no-users --no-write-back " + old.keyFlags())
+			w.west.do("import start --no-users " + old.keyFlags())
+			w.west.do("import switched --yes") // otherwise it is a rehearsal, whose changes prevent another import
 			w.west.do("import finish --yes")
 		}
 		path := "docs/k?versionId=" + old.root.ids("docs", "k")[1]
