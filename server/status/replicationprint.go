@@ -214,8 +214,8 @@ func (r *ReplicationReport) Print(w io.Writer) {
 	}
 	if r.Gone > 0 {
 		compared += fmt.Sprintf(", %d expired here and no longer at the destination", r.Gone)
-		terminal.Fprintf(w, "If no lifecycle rule of site %s has removed the copies of expired objects, it has lost them: "+
-			"run 'cairn replication resync %s --undelete'.\n", r.Site, r.Bucket)
+		terminal.Fprintf(w, "If no lifecycle rule of site %s has removed the copies of expired objects, "+
+			"it has lost them: run 'cairn replication resync %s --undelete'.\n", r.Site, r.Bucket)
 	}
 	if r.Basic {
 		compared += ", without owners, ACLs and parts, because the site runs an older release"

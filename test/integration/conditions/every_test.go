@@ -194,7 +194,7 @@ func untold() map[string]string {
 		"message format needs the new data format": upgrade,
 		"and set the rule again":                   "TestRulesOfFormat4KeepTheirMeaningUntilTheyAreReplaced in server/migration/settings follows it",
 		"If it fails while the server is stopped":  "TestLayoutsHoldWhatPlanPredicts follows it for two drives",
-		"removed the copies of expired objects":    "TestObjectThatHasExpiredAtBothSitesIsSentAgainOnlyOnRequest follows it",
+		"it has lost them":                         "TestObjectThatHasExpiredAtBothSitesIsSentAgainOnlyOnRequest follows it",
 		"After a failure while the server":         "TestSetupsSurviveExactlyWhatStatusSays in test/model follows it",
 		"you may need your export of the keys":     "TestSetupsSurviveExactlyWhatStatusSays in test/model follows it",
 	}
