@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"cairn/cluster"
-	"cairn/cluster/plan"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
+	"cairn/storage/placement"
 )
 
 // A successor inherits the records of its predecessor's drives. If it is not configured with the directory of one, that
@@ -75,7 +75,7 @@ func (w *slotWatcher) recordToInherit(t *cluster.Topology, s *slot) (best cluste
 	defer w.mu.Unlock()
 	for _, d := range drives {
 		switch {
-		case !w.isInherited(t, &d) || plan.IsLeaving(t, d.ID):
+		case !w.isInherited(t, &d) || placement.IsLeaving(t, d.ID):
 		case slices.ContainsFunc(w.drives.slots, func(o *slot) bool { return o.name == d.Path || o.id == d.ID }):
 		case d.HoldsShards() != (s.Label != cluster.MetaLabel), inDataDir && filepath.IsAbs(d.Path):
 		case d.Label == s.Label:

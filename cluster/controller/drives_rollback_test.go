@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster"
-	"cairn/cluster/plan"
 	"cairn/storage"
+	"cairn/storage/placement"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 )
@@ -202,7 +202,7 @@ func TestRemovedMachineStaysOutWhenItsNameIsReused(t *testing.T) {
 			m.clear()
 			time.Sleep(time.Second)
 			if top := ctl.Topology(); top.Nodes["c2"].State != cluster.NodeRemoved {
-				return fmt.Sprintf("%d drives stay", len(plan.RemainingDrives(top)))
+				return fmt.Sprintf("%d drives stay", len(placement.RemainingDrives(top)))
 			}
 			return ""
 		})

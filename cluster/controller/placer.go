@@ -81,7 +81,7 @@ const pgsPerCommand = 1000
 // store was made by a release that did not know them.
 func (pl *placer) growPGs(ctx context.Context) (ok bool) {
 	t := pl.view.Topology()
-	drives := plan.ShardDrives(t)
+	drives := placement.ShardDrives(t)
 	if pl.cfg.Cluster != nil && !pl.mayGrow(drives) {
 		return true
 	}

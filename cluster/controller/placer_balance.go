@@ -187,7 +187,7 @@ func (pl *placer) redirect(ctx context.Context, t *cluster.Topology, spaces plac
 	}
 	most := min(max(load[host(from.Node)], int(pg.Scheme.M)), placement.NodeLimit(t, pg))
 	var best cluster.Drive
-	for _, d := range plan.ShardDrives(t) {
+	for _, d := range placement.ShardDrives(t) {
 		space, known := spaces[d.ID]
 		if !known || space.NearlyFull() || d.State != cluster.DriveActive || d.Leaving || d.Zone != from.Zone || !plan.SamePool(t, d, from) ||
 			!placement.MayTake(t.Protection.Layout, pg, i, d.ID) || host(d.Node) != host(from.Node) && load[host(d.Node)] >= most {
@@ -289,7 +289,7 @@ func (pl *placer) addGroupsOnFreeDrives(ctx context.Context, t *cluster.Topology
 		return
 	}
 	var pgs []cluster.PG
-	drives := plan.ShardDrives(t)
+	drives := placement.ShardDrives(t)
 	for _, class := range pl.cfg.Classes {
 		for _, small := range []bool{false, true} {
 			on := pl.drivesWithCapacity(t.Protection, class, small, drives)

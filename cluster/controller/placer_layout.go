@@ -35,7 +35,7 @@ func (pl *placer) reviewLayout(ctx context.Context, t *cluster.Topology, spaces 
 	if len(r.newDrives) > 0 && pl.drives.anyJoining(t) { // they are reviewed together
 		return false
 	}
-	r.input = fmt.Sprint(plan.RemainingDrives(t), r.newDrives, t.Relink)
+	r.input = fmt.Sprint(placement.RemainingDrives(t), r.newDrives, t.Relink)
 	if recent && last.input == r.input && last.protection.Equal(t.Protection) {
 		r.at = last.at
 		pl.reviewed.Store(r)

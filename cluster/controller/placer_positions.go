@@ -11,6 +11,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 )
 
 // fillVacant gives positions that were left vacant to drives that have come since.
@@ -74,7 +75,7 @@ func (pl *placer) holdsOnlyUncommitted(ctx context.Context, t *cluster.Topology,
 	defer cancel()
 	stay, gone, needed := 0, 0, false
 	for i, id := range pg.Drives {
-		if d := t.Drives[id]; plan.IsLeaving(t, id) && d.State != cluster.DriveRemoved {
+		if d := t.Drives[id]; placement.IsLeaving(t, id) && d.State != cluster.DriveRemoved {
 			gone++
 			needed = needed || d.State == cluster.DriveActive || !pl.view.isLongDown(id)
 		}
@@ -85,7 +86,7 @@ func (pl *placer) holdsOnlyUncommitted(ctx context.Context, t *cluster.Topology,
 		if store := pl.drives.anyStore(id); store == nil || store.SetEpochs(ctx, map[storage.PGID]storage.Epoch{pg.ID: pg.Epoch}) != nil {
 			return false
 		}
-		if !plan.IsLeaving(t, id) && pg.DirtySince[i] == 0 {
+		if !placement.IsLeaving(t, id) && pg.DirtySince[i] == 0 {
 			stay++
 		}
 	}

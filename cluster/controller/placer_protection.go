@@ -48,7 +48,7 @@ func (pl *placer) adaptToSizes(ctx context.Context, last *sizeReview, t *cluster
 	if t.Format < cluster.Format4 {
 		return
 	}
-	sizes, known := spaces.Sizes(plan.ShardDrives(t))
+	sizes, known := spaces.Sizes(placement.ShardDrives(t))
 	if !known {
 		return
 	}
@@ -64,7 +64,7 @@ func (pl *placer) adaptToSizes(ctx context.Context, last *sizeReview, t *cluster
 			pl.adaptLevel(ctx, t.Protection, next)
 			return
 		}
-		down := slices.ContainsFunc(plan.ShardDrives(t), func(d cluster.Drive) bool { return d.State == cluster.DriveDown })
+		down := slices.ContainsFunc(placement.ShardDrives(t), func(d cluster.Drive) bool { return d.State == cluster.DriveDown })
 		if decided || down { // otherwise, a drive that has just joined will respond soon
 			*last = sizeReview{sizes: sizes, at: time.Now()}
 		}

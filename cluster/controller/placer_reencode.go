@@ -13,6 +13,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 	"cairn/storage/pulse"
 	"cairn/storage/worker"
 )
@@ -58,16 +59,16 @@ func (q *reencodeState) update(t *cluster.Topology) {
 	var drives, leavers strings.Builder
 	busy := false
 	for _, d := range t.SortedDrives() {
-		if plan.IsLeaving(t, d.ID) {
+		if placement.IsLeaving(t, d.ID) {
 			leavers.WriteString(d.ID.String())
 		}
-		fmt.Fprintf(&drives, "%s %s %s %v,", d.ID, d.Zone, d.Label, plan.IsLeaving(t, d.ID)) // without its state: a drive that repeatedly goes down must not delay all others
-		busy = busy || d.State != cluster.DriveActive && !plan.IsLeaving(t, d.ID)
+		fmt.Fprintf(&drives, "%s %s %s %v,", d.ID, d.Zone, d.Label, placement.IsLeaving(t, d.ID)) // without its state: a drive that repeatedly goes down must not delay all others
+		busy = busy || d.State != cluster.DriveActive && !placement.IsLeaving(t, d.ID)
 	}
 	for _, pg := range t.PGs {
 		for i, since := range pg.DirtySince {
 			moves := since == 1 && !pg.Previous[i].IsZero() // moved between working drives
-			busy = busy || since != 0 && !moves && !plan.IsLeaving(t, pg.Drives[i]) && plan.IsUp(t, pg.Drives[i])
+			busy = busy || since != 0 && !moves && !placement.IsLeaving(t, pg.Drives[i]) && plan.IsUp(t, pg.Drives[i])
 		}
 	}
 	if q.since.IsZero() || drives.String() != q.drives {
@@ -208,7 +209,7 @@ func (pl *placer) isDrained(ctx context.Context, t *cluster.Topology, pg *cluste
 	mayReturn := 0
 	for i, id := range slices.Concat(pg.Drives, pg.Previous) {
 		d := t.Drives[id]
-		lost := d.State != cluster.DriveActive && (d.State != cluster.DriveDown || plan.IsLeaving(t, id)) // or there is no drive
+		lost := d.State != cluster.DriveActive && (d.State != cluster.DriveDown || placement.IsLeaving(t, id)) // or there is no drive
 		if i < len(pg.Drives) && (lost && !retired(t, id) || plan.Replaced(t, &d)) {
 			mayReturn++
 		}

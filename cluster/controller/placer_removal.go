@@ -12,6 +12,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 	"cairn/storage/pulse"
 	"cairn/storage/worker"
 )
@@ -116,7 +117,7 @@ func (pl *placer) beginTransfers(ctx context.Context, t *cluster.Topology, facts
 	if spaces := pl.view.Spaces(); spaces != nil {
 		facts.Load, busy = pl.querySizes(ctx, t, *spaces)
 	}
-	if slices.ContainsFunc(busy, func(id storage.DriveID) bool { return !plan.IsLeaving(t, id) || plan.UnreplicatedOn(t, id) > 0 }) {
+	if slices.ContainsFunc(busy, func(id storage.DriveID) bool { return !placement.IsLeaving(t, id) || plan.UnreplicatedOn(t, id) > 0 }) {
 		pl.logOnce("removal counts", slog.LevelInfo, "removal waits until the drives have counted their data")
 		return
 	}

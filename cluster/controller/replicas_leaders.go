@@ -14,6 +14,7 @@ import (
 	"cairn/cluster/plan"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 )
 
 // swapRequestTTL is how long a requested swap of voters may wait for its start. Later, the load may be different.
@@ -98,7 +99,7 @@ func (rm *replicaManager) leaderCandidates(t *cluster.Topology, g cluster.GroupI
 // or a node that comes and goes or has faulty links. If this node has them, the excluder hands its groups over.
 func (rm *replicaManager) mayLead(t *cluster.Topology, r cluster.Replica) bool {
 	d := t.Drives[r.Drive]
-	return r.Voter && !r.Lost && d.State == cluster.DriveActive && !plan.IsLeaving(t, d.ID) && !rm.view.isSlowDrive(d.ID) && rm.view.isStable(d.Node) &&
+	return r.Voter && !r.Lost && d.State == cluster.DriveActive && !placement.IsLeaving(t, d.ID) && !rm.view.isSlowDrive(d.ID) && rm.view.isStable(d.Node) &&
 		(d.HoldsShards() || !plan.IsWitness(t, d.Node)) && (d.Node == rm.cfg.Node || !rm.view.isUnreachable(d.Node))
 }
 

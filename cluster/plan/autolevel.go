@@ -17,7 +17,7 @@ const autoFillMax = 0.8
 // An automatic level rises if the data fits, and never falls. But while no shard is stored, it is that of a new store
 // on these drives, so that it does not depend on the order in which machines join. The same holds for ClassDrives.
 func AdaptToDrives(t *cluster.Topology, sizes map[storage.DriveID]int64, load func() placement.Load) (next cluster.Protection, ok bool) {
-	now, drives := t.Protection.Store, ShardDrives(t)
+	now, drives := t.Protection.Store, placement.ShardDrives(t)
 	fresh := freshLevel(t.Protection, drives, sizes)
 	if fresh == now && ClassDrives(t, t.Protection) == t.Protection.ClassDrives {
 		return t.Protection, true

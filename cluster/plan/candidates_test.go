@@ -124,7 +124,7 @@ func TestNoMoveCostsTheQuorum(t *testing.T) {
 			need := len(voters)/2 + 1
 			return len(slices.DeleteFunc(voters, func(d cluster.Drive) bool { return d.State != cluster.DriveActive })) - need
 		}
-		if spare(top.Groups[cluster.FirstRange].Replicas) < 0 || len(RemainingDrives(top)) <= len(down) {
+		if spare(top.Groups[cluster.FirstRange].Replicas) < 0 || len(placement.RemainingDrives(top)) <= len(down) {
 			continue
 		}
 		check := func(before, after []cluster.Replica) {
@@ -141,7 +141,7 @@ func TestNoMoveCostsTheQuorum(t *testing.T) {
 			}
 			top.Drives[id] = d
 		}
-		if left := moveVoters(t, top, check); slices.ContainsFunc(left, func(r cluster.Replica) bool { return IsLeaving(top, r.Drive) }) {
+		if left := moveVoters(t, top, check); slices.ContainsFunc(left, func(r cluster.Replica) bool { return placement.IsLeaving(top, r.Drive) }) {
 			t.Fatalf("seed %d: drives %v: want no replica on a leaving drive, got %v", seed, top.SortedDrives(), left)
 		}
 	}

@@ -36,7 +36,7 @@ func promisedDrives(t *cluster.Topology, p cluster.Protection) int {
 	}
 	spare := spareVoters(t, p)
 	p.Classes = nil
-	standard, _ := placement.PromiseOf(p, storage.Standard, ShardDrives(t)) // without drives, it survives nothing
+	standard, _ := placement.PromiseOf(p, storage.Standard, placement.ShardDrives(t)) // without drives, it survives nothing
 	return max(1, min(standard.Shards.Drives, spare))
 }
 
@@ -55,7 +55,7 @@ func spareVoters(t *cluster.Topology, p cluster.Protection) int {
 
 // limitingClass returns a class that would have to leave its medium to survive so many drives, or "".
 func limitingClass(t *cluster.Topology, p cluster.Protection, classDrives int) storage.StorageClass {
-	raised, drives := p, ShardDrives(t)
+	raised, drives := p, placement.ShardDrives(t)
 	raised.ClassDrives = classDrives
 	for _, class := range colderClasses() {
 		if p.MediumOf(class) != "" && suitsMedium(p, class, drives) && !suitsMedium(raised, class, drives) {
@@ -80,7 +80,7 @@ type RewriteSpace struct {
 
 // ShortfallOf returns what keeps AdaptToDrives from protecting the colder classes like STANDARD.
 func ShortfallOf(t *cluster.Topology, load placement.Load) (s Shortfall) {
-	raised, drives := t.Protection, ShardDrives(t)
+	raised, drives := t.Protection, placement.ShardDrives(t)
 	if raised.ClassDrives >= placement.VotersWanted/2 { // no store survives more
 		return s
 	}
@@ -109,12 +109,14 @@ const uploadShare = 25
 // RewriteAwaitsSpace reports whether a group that has less parity than ClassDrives must keep its data for now. The plan
 // assumed that originals are freed, but a download or a snapshot can retain them. Repairs never wait.
 func RewriteAwaitsSpace(t *cluster.Topology, spaces placement.Spaces, pg *cluster.PG) bool {
-	needsRepair := func(id storage.DriveID) bool { return IsLeaving(t, id) || t.Drives[id].State == cluster.DriveRemoved }
+	needsRepair := func(id storage.DriveID) bool {
+		return placement.IsLeaving(t, id) || t.Drives[id].State == cluster.DriveRemoved
+	}
 	if !placement.IsColder(pg.Class) || pg.Temporary || pg.Scheme.M == 0 || int(pg.Scheme.M) >= t.Protection.ClassDrives ||
 		slices.ContainsFunc(pg.Drives, needsRepair) {
 		return false
 	}
-	drives := ShardDrives(t)
+	drives := placement.ShardDrives(t)
 	p, err := placement.PlanFor(t.Protection, pg.Class, drives, pg.Scheme.K == 1)
 	if err != nil || p.Scheme.M <= pg.Scheme.M {
 		return false
@@ -160,7 +162,7 @@ type plannedRewrite struct {
 
 func rewriteFor(t *cluster.Topology, next cluster.Protection, load placement.Load) *plannedRewrite {
 	r := &plannedRewrite{
-		next: next, drives: ShardDrives(t), plans: map[storage.StorageClass]placement.Plan{},
+		next: next, drives: placement.ShardDrives(t), plans: map[storage.StorageClass]placement.Plan{},
 		moving: map[storage.StorageClass]placement.Stored{}, staying: map[storage.DriveID]int64{},
 	}
 	r.space = shardSpace(r.drives, load)

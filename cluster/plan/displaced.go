@@ -14,7 +14,7 @@ import (
 // returns only if its data fits. load and ok are as for AdaptToDrives.
 func AdaptToMedia(t *cluster.Topology, load func() placement.Load) (next cluster.Protection, ok bool) {
 	next, ok = t.Protection, true
-	drives := ShardDrives(t)
+	drives := placement.ShardDrives(t)
 	for _, class := range slices.Sorted(maps.Keys(next.Media)) {
 		switch {
 		case !suitsMedium(next, class, drives):
@@ -44,7 +44,7 @@ func suitsMedium(p cluster.Protection, class storage.StorageClass, drives []clus
 // that uploads have filled keeps its classes.
 func overfillsMedium(t *cluster.Topology, p cluster.Protection, class storage.StorageClass, load func() placement.Load) (over, known bool) {
 	medium, stays := p.Media[class], map[storage.DriveID]bool{}
-	drives := placement.Plan{Medium: medium}.OnMedium(ShardDrives(t))
+	drives := placement.Plan{Medium: medium}.OnMedium(placement.ShardDrives(t))
 	for _, d := range drives {
 		stays[d.ID] = true
 	}

@@ -18,7 +18,7 @@ const layerRounds = 3
 
 // LayerPGs returns the placement groups that the classes lack to use unequal drives fully.
 func LayerPGs(t *cluster.Topology, classes []storage.StorageClass, spaces placement.Spaces) (all []cluster.PG) {
-	homes := ShardDrives(t)
+	homes := placement.ShardDrives(t)
 	for _, class := range classes {
 		p, err := placement.PlanFor(t.Protection, class, homes, false)
 		if err != nil {
@@ -86,7 +86,7 @@ func usableBytes(pgs []*cluster.PG, sizes map[storage.DriveID]int64) (sum float6
 
 // OutagePGs returns the temporary placement groups that the classes need now: see placement.OutagePGs.
 func OutagePGs(t *cluster.Topology, classes []storage.StorageClass) (all []cluster.PG) {
-	drives := ShardDrives(t)
+	drives := placement.ShardDrives(t)
 	if !slices.ContainsFunc(drives, func(d cluster.Drive) bool { return d.State == cluster.DriveDown }) {
 		return nil
 	}

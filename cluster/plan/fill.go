@@ -9,7 +9,7 @@ import (
 // MediumFill returns the share of the usable space of a medium that its classes take with the setting p, when all data
 // has moved to the drives that stay. known is false if the load lacks a drive of the medium.
 func MediumFill(t *cluster.Topology, p cluster.Protection, medium cluster.Label, load placement.Load) (share float64, known bool) {
-	drives := ShardDrives(t)
+	drives := placement.ShardDrives(t)
 	if !countsAll(load, placement.Plan{Medium: medium}.OnMedium(drives)) {
 		return 0, false
 	}
@@ -54,7 +54,7 @@ func storedByClass(t *cluster.Topology, load placement.Load) map[storage.Storage
 		data[class] = d
 	}
 	for class, d := range data {
-		if now, err := placement.PlanFor(t.Protection, class, ShardDrives(t), false); err != nil || now.Scheme.K == 1 {
+		if now, err := placement.PlanFor(t.Protection, class, placement.ShardDrives(t), false); err != nil || now.Scheme.K == 1 {
 			data[class] = placement.Stored{Bytes: d.Bytes}
 		}
 	}

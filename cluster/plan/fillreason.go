@@ -5,6 +5,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/placement"
 )
 
 // FillReason is the reason why a position of a placement group is being filled.
@@ -25,7 +26,7 @@ func FillReasonOf(t *cluster.Topology, pg *cluster.PG, i int) FillReason {
 		return NotFilling
 	case !IsVoluntaryMove(t, pg, i):
 		return FillMissing
-	case IsLeaving(t, pg.Previous[i]):
+	case placement.IsLeaving(t, pg.Previous[i]):
 		return FillLeaving
 	}
 	return FillBalance

@@ -20,7 +20,7 @@ func NewDrives(t *cluster.Topology) (ids []storage.DriveID) {
 			used[id] = used[id] || !pg.Temporary
 		}
 	}
-	for _, d := range ShardDrives(t) {
+	for _, d := range placement.ShardDrives(t) {
 		if !used[d.ID] {
 			ids = append(ids, d.ID)
 		}
@@ -35,14 +35,14 @@ func ConfirmedLayout(t *cluster.Topology) cluster.Layout {
 	}
 	now := t.Protection.Layout
 	accepted := cluster.Layout{Hosts: now.Hosts, Disks: now.Disks, Confirmed: slices.Concat(now.Confirmed, now.Waiting), Era: cluster.EraOf(t.Version)}
-	return detectSharing(accepted, RemainingDrives(t))
+	return detectSharing(accepted, placement.RemainingDrives(t))
 }
 
 // ReviewLayout returns the levels with the layout that a store of format 5 should record unasked. It accepts
 // new drives and newly detected sharing, unless the store has data and they would shrink it, overfill it or lower its
 // protection. ok is false while an active drive has not reported its size and hardware.
 func ReviewLayout(t *cluster.Topology, classes []storage.StorageClass, spaces placement.Spaces, load func() placement.Load) (next cluster.Protection, ok bool) {
-	r := review{t: t, classes: classes, drives: ShardDrives(t), sizes: map[storage.DriveID]int64{}, load: load, before: t.Protection}
+	r := review{t: t, classes: classes, drives: placement.ShardDrives(t), sizes: map[storage.DriveID]int64{}, load: load, before: t.Protection}
 	now, fresh := t.Protection.Layout, NewDrives(t)
 	kept := cluster.Layout{Hosts: now.Hosts, Disks: InheritedSharing(t), Era: now.Era, Confirmed: fresh}
 	if t.Relink == 0 && len(HeldRewrites(t)) == 0 {
@@ -51,7 +51,7 @@ func ReviewLayout(t *cluster.Topology, classes []storage.StorageClass, spaces pl
 	r.before.Layout = kept
 	r.before.Layout.Confirmed = slices.DeleteFunc(slices.Clone(fresh), func(id storage.DriveID) bool { return !slices.Contains(now.Confirmed, id) })
 	r.before.Layout.Waiting = slices.DeleteFunc(slices.Clone(fresh), func(id storage.DriveID) bool { return slices.Contains(now.Confirmed, id) })
-	detected := detectSharing(kept, RemainingDrives(t))
+	detected := detectSharing(kept, placement.RemainingDrives(t))
 	if detected.Equal(r.before.Layout) {
 		return r.before, true
 	}
@@ -126,7 +126,7 @@ func (r *review) adapted(l cluster.Layout) cluster.Protection {
 // onlyNewDrivesShare reports whether the recorded sharing is right for the drives that are in use.
 func (r *review) onlyNewDrivesShare() bool {
 	l := r.before.Layout
-	return l.SameSharing(detectSharing(l, slices.DeleteFunc(RemainingDrives(r.t), func(d cluster.Drive) bool { return l.Waits(d.ID) })))
+	return l.SameSharing(detectSharing(l, slices.DeleteFunc(placement.RemainingDrives(r.t), func(d cluster.Drive) bool { return l.Waits(d.ID) })))
 }
 
 // lowers reports whether next gives a class a lower level than before, or, because of its sharing, fewer parity shards.
@@ -196,7 +196,7 @@ func HeldRewrites(t *cluster.Topology) (ids []storage.PGID) {
 	outgrown, plans := WillNeedReencoding(&confirmed), map[storage.StorageClass][]placement.Plan{}
 	for id, pg := range t.PGs {
 		if plans[pg.Class] == nil {
-			plans[pg.Class] = plansOf(t, pg.Class, ShardDrives(t))
+			plans[pg.Class] = plansOf(t, pg.Class, placement.ShardDrives(t))
 		}
 		if _, now := slices.BinarySearch(outgrown, id); (now || wastesSpace(&pg, plans[pg.Class], 0)) && isRewriteHeld(t, &pg, plans[pg.Class]) {
 			ids = append(ids, id)

@@ -87,7 +87,7 @@ func HasUnusedDrives(t *cluster.Topology, classes []storage.StorageClass) bool {
 		class  storage.StorageClass
 		medium cluster.Label
 	}
-	drives, media, homes := map[storage.DriveID]bool{}, map[use]bool{}, ShardDrives(t)
+	drives, media, homes := map[storage.DriveID]bool{}, map[use]bool{}, placement.ShardDrives(t)
 	for _, pg := range t.PGs {
 		for _, id := range pg.Drives {
 			drives[id] = true

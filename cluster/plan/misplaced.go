@@ -8,22 +8,18 @@ import (
 	"cairn/storage/placement"
 )
 
-// Misplaced reports whether a chunk of some bytes must be rewritten in the class of its object, although its group is
-// not outgrown. It is not safe for concurrent use.
-type Misplaced func(group storage.PGID, class storage.StorageClass, bytes int64) bool
-
 // MisplacedIn returns the Misplaced of a topology. There are two kinds of such chunks:
 //
 //   - Those in a group of another class that lacks the level or medium of their own, as after a restore of metadata.
 //   - Large ones that were stored as copies, because a drive was late or full.
 //
 // No operator has asked for these rewrites, so they wait until the drives of the class work and have space to spare.
-func MisplacedIn(t *cluster.Topology, spaces placement.Spaces) Misplaced {
+func MisplacedIn(t *cluster.Topology, spaces placement.Spaces) placement.Misplaced {
 	type target struct {
 		placement.Plan
 		ready, encodes bool
 	}
-	drives, targets := ShardDrives(t), map[storage.StorageClass]target{}
+	drives, targets := placement.ShardDrives(t), map[storage.StorageClass]target{}
 	return func(group storage.PGID, class storage.StorageClass, bytes int64) bool {
 		pg, exists := t.PGs[group]
 		foreign, copied := placement.SameTarget(pg.Class) != placement.SameTarget(class), pg.Scheme.K == 1 && bytes >= placement.CopiedBelow(class)

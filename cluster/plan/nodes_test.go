@@ -109,7 +109,7 @@ func TestVotersSpreadOverNodes(t *testing.T) {
 			}
 		}
 		ideal, _ := votersOf(top, IdealReplicas(top, 0))
-		primary := Primary(top, RemainingDrives(top))
+		primary := Primary(top, placement.RemainingDrives(top))
 		for id, g := range top.Groups {
 			voters, onNode := votersOf(top, g.Replicas)
 			got := majoritySurvives(voters)
@@ -190,7 +190,7 @@ func TestVoterMovesOverNodesKeepTheQuorum(t *testing.T) {
 func TestVotersIgnoreNodesBeforeFormat4(t *testing.T) {
 	for want, top := range map[int]*cluster.Topology{5: machines(1, 4, 1, 1), 1: machines(1, 1, 1)} {
 		top.Format = cluster.Format3
-		if got := IdealReplicas(top, 0); len(got) != want || Primary(top, RemainingDrives(top)) != "" {
+		if got := IdealReplicas(top, 0); len(got) != want || Primary(top, placement.RemainingDrives(top)) != "" {
 			t.Errorf("%d drives get the replicas %v, want %d and no primary", len(top.Drives), got, want)
 		}
 	}

@@ -160,7 +160,7 @@ func replacements(t *cluster.Topology, pg *cluster.PG, i int) (all []replacement
 	}
 	limit := placement.NodeLimit(t, pg)
 	for _, d := range t.Drives {
-		if d.Zone != from.Zone || d.State != cluster.DriveActive || IsLeaving(t, d.ID) ||
+		if d.Zone != from.Zone || d.State != cluster.DriveActive || placement.IsLeaving(t, d.ID) ||
 			!SamePool(t, d, from) && from.State == cluster.DriveActive || !placement.MayTake(t.Protection.Layout, pg, i, d.ID) {
 			continue
 		}

@@ -25,7 +25,7 @@ func needReencoding(t *cluster.Topology, soon bool) (ids []storage.PGID) {
 		class := placement.SameTarget(pg.Class)
 		byClass[class] = append(byClass[class], pg)
 	}
-	drives := ShardDrives(t)
+	drives := placement.ShardDrives(t)
 	for class, pgs := range byClass {
 		old, served := needReencodingInClass(t, class, drives, pgs)
 		for _, pg := range old {
@@ -118,7 +118,7 @@ func oldestOf(pgs []cluster.PG, matches func(*cluster.PG) bool) storage.PGID {
 // LacksReplacementDrive reports whether a group has a position on a leaving drive and there is no other drive for it.
 func LacksReplacementDrive(t *cluster.Topology, pg *cluster.PG) bool {
 	for i, id := range pg.Drives {
-		if IsLeaving(t, id) && ReplacementDrive(t, pg, i).ID.IsZero() {
+		if placement.IsLeaving(t, id) && ReplacementDrive(t, pg, i).ID.IsZero() {
 			return true
 		}
 	}

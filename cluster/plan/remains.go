@@ -75,7 +75,7 @@ func (p *RemovalPlan) overheads() func(*cluster.PG) float64 {
 		k := kind{pg.Class, pg.Scheme.K == 1}
 		if known[k] == 0 {
 			known[k] = 1
-			if next, err := placement.PlanFor(p.t.Protection, k.class, ShardDrives(p.t), k.small); err == nil {
+			if next, err := placement.PlanFor(p.t.Protection, k.class, placement.ShardDrives(p.t), k.small); err == nil {
 				known[k] = float64(next.Scheme.Shards()) / float64(next.Scheme.K)
 			}
 		}

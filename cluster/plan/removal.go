@@ -113,12 +113,6 @@ func MayRetire(t *cluster.Topology) error {
 	return nil
 }
 
-// IsLeaving reports whether a drive or its node was asked to leave.
-func IsLeaving(t *cluster.Topology, id storage.DriveID) bool {
-	d := t.Drives[id]
-	return d.Leaving || t.Nodes[d.Node].Leaving
-}
-
 // Replaced reports whether a drive's slot previously contained another drive that may return. A drive that left on
 // request does not return.
 func Replaced(t *cluster.Topology, d *cluster.Drive) bool {
@@ -128,16 +122,6 @@ func Replaced(t *cluster.Topology, d *cluster.Drive) bool {
 		}
 	}
 	return false
-}
-
-// RemainingDrives returns all drives except leaving drives and drives of leaving nodes.
-func RemainingDrives(t *cluster.Topology) []cluster.Drive {
-	return placement.Staying(t, t.SortedDrives())
-}
-
-// ShardDrives returns the drives that can receive shards.
-func ShardDrives(t *cluster.Topology) []cluster.Drive {
-	return slices.DeleteFunc(RemainingDrives(t), func(d cluster.Drive) bool { return !d.HoldsShards() })
 }
 
 // drivesOf returns the drives of a node that are not removed.

@@ -6,6 +6,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/placement"
 )
 
 // A drive is listed with its node if both were asked to leave.
@@ -25,7 +26,7 @@ func TestRemovedDriveIsListedWithItsNode(t *testing.T) {
 	if want := "node a (cairn cluster leave a): 2 drives; drive b:/d3 (cairn drive retire b:/d3): 1 drives; "; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
-	if homes := ShardDrives(top); len(homes) != 1 || homes[0].ID != testID(4) {
+	if homes := placement.ShardDrives(top); len(homes) != 1 || homes[0].ID != testID(4) {
 		t.Errorf("new data goes to %v", homes)
 	}
 }

@@ -94,7 +94,7 @@ func PlanRemovals(t *cluster.Topology, facts RemovalFacts) *RemovalPlan {
 
 // leaves reports whether a drive is leaving, and has not left yet.
 func (p *RemovalPlan) leaves(id storage.DriveID) bool {
-	return IsLeaving(p.t, id) && p.t.Drives[id].State != cluster.DriveRemoved
+	return placement.IsLeaving(p.t, id) && p.t.Drives[id].State != cluster.DriveRemoved
 }
 
 // planGroup adds the steps of a group. Each one sees the result of those before it.

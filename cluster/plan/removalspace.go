@@ -104,7 +104,7 @@ func (p *RemovalPlan) FillPercent(drives []storage.DriveID) (percent int) {
 
 // fillAfterRewrites returns the least percentage of each drive that has space for all rewritten data beside the rest.
 func (p *RemovalPlan) fillAfterRewrites() int {
-	drives, staying := ShardDrives(p.t), map[storage.DriveID]int64{}
+	drives, staying := placement.ShardDrives(p.t), map[storage.DriveID]int64{}
 	for _, d := range drives {
 		if _, known := p.size[d.ID]; !known {
 			return 0

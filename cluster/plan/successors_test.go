@@ -6,12 +6,13 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/placement"
 )
 
 // viewOf returns a group on machines with one drive each. The drives beyond them are leaving.
 func viewOf(nodes int, voters ...int) *View {
 	top := machines(1, slices.Repeat([]int{1}, nodes)...)
-	v := &View{Drives: RemainingDrives(top), ByNode: true, Usable: func(storage.DriveID) bool { return true }}
+	v := &View{Drives: placement.RemainingDrives(top), ByNode: true, Usable: func(storage.DriveID) bool { return true }}
 	for _, r := range groupOn(voters...).Replicas {
 		v.Members = append(v.Members, Member{Replica: r})
 	}

@@ -23,7 +23,7 @@ func (c *Core) makeLift(m ranges, complete repair.Complete) *repair.Reencoder {
 		AwaitsSpace: func(pg *cluster.PG) bool {
 			return plan.RewriteAwaitsSpace(c.Controller.Topology(), *cmp.Or(c.Controller.Spaces(), &placement.Spaces{}), pg)
 		},
-		Misplaced: func() plan.Misplaced {
+		Misplaced: func() placement.Misplaced {
 			return plan.MisplacedIn(c.Controller.Topology(), *cmp.Or(c.Controller.Spaces(), &placement.Spaces{}))
 		},
 		Rewriter: &rewrite.Rewriter{Plane: c.Bodies, Propose: m.Rewrite, BirthMS: c.Meta.NowMS, Topology: c.Controller.Topology},

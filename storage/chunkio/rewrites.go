@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster/plan"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 )
 
 // A rewrite stores its copy before the original is freed. These rules keep it from filling a store, and let it proceed
@@ -36,7 +36,7 @@ func (v *view) original(id storage.PGID) *original {
 	if g == nil {
 		return nil
 	}
-	return &original{group: g, leaving: slices.ContainsFunc(g.pg.Drives, func(d storage.DriveID) bool { return plan.IsLeaving(v.topology, d) })}
+	return &original{group: g, leaving: slices.ContainsFunc(g.pg.Drives, func(d storage.DriveID) bool { return placement.IsLeaving(v.topology, d) })}
 }
 
 // excludes reports whether the copy must not put the given bytes on a drive of g.

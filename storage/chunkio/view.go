@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/cluster/plan"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -312,7 +311,7 @@ func (v *view) choiceFor(class storage.StorageClass, small bool) *choice {
 // others that are as safe. If the drives of a store changed, there may be no such group yet. Then it takes any groups
 // of the class or, if there are none, those of STANDARD, provided that both have the same protection level.
 func (v *view) rankGroups(c *choice, class storage.StorageClass, small bool) {
-	homes := plan.ShardDrives(v.topology) // as the controller plans, or its new groups would not fit while a drive leaves
+	homes := placement.ShardDrives(v.topology) // as the controller plans, or its new groups would not fit while a drive leaves
 	if len(homes) == 0 {
 		homes = v.topology.SortedDrives()
 	}

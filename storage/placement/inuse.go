@@ -54,3 +54,23 @@ func unreviewed(t *cluster.Topology) map[storage.DriveID]bool {
 	}
 	return fresh
 }
+
+// IsLeaving reports whether a drive or its node was asked to leave.
+func IsLeaving(t *cluster.Topology, id storage.DriveID) bool {
+	d := t.Drives[id]
+	return d.Leaving || t.Nodes[d.Node].Leaving
+}
+
+// RemainingDrives returns all drives except leaving drives and drives of leaving nodes.
+func RemainingDrives(t *cluster.Topology) []cluster.Drive {
+	return Staying(t, t.SortedDrives())
+}
+
+// ShardDrives returns the drives that can receive shards.
+func ShardDrives(t *cluster.Topology) []cluster.Drive {
+	return slices.DeleteFunc(RemainingDrives(t), func(d cluster.Drive) bool { return !d.HoldsShards() })
+}
+
+// Misplaced reports whether a chunk of some bytes must be rewritten in the class of its object, although its group is
+// not outgrown. It is not safe for concurrent use.
+type Misplaced func(group storage.PGID, class storage.StorageClass, bytes int64) bool

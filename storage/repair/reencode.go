@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/cluster/plan"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -45,7 +44,7 @@ type ReencoderConfig struct {
 	// AwaitsSpace is plan.RewriteAwaitsSpace for the present topology and space; nil: no group waits.
 	AwaitsSpace func(*cluster.PG) bool
 	// Misplaced returns plan.MisplacedIn for the present topology and space. Only Review needs it.
-	Misplaced func() plan.Misplaced
+	Misplaced func() placement.Misplaced
 	Stores    Stores
 	Complete  Complete                   // called before an orphan is removed
 	Local     func(storage.DriveID) bool // reports whether a drive is on this node; nil: all are. The node with the first active drive of a group is responsible for it

@@ -22,7 +22,7 @@ import (
 type hardware struct {
 	topology  cluster.Topology          // every drive that is not removed is active
 	status    status.Status             // nodes, drives and voters, which all work
-	homes     []cluster.Drive           // see plan.ShardDrives
+	homes     []cluster.Drive           // see placement.ShardDrives
 	sizes     map[storage.DriveID]int64 // from which the automatic level follows
 	available map[storage.DriveID]int64 // bytes for shards, including those that are stored
 	usage     status.Usage
@@ -38,7 +38,7 @@ func hardwareOf(t *cluster.Topology, s *status.Status, spaces placement.Spaces) 
 			h.topology.Drives[id] = d
 		}
 	}
-	h.homes = plan.ShardDrives(&h.topology)
+	h.homes = placement.ShardDrives(&h.topology)
 	var known bool
 	if h.sizes, known = spaces.Sizes(h.homes); !known {
 		return nil, errors.New("not all drives have reported their size: try again when 'cairn status' shows that all drives are up")
@@ -308,7 +308,7 @@ func (e Evidence) withComingGroups() Evidence {
 		class  storage.StorageClass
 		scheme storage.Scheme
 	}
-	open, last, homes := map[kind]bool{}, storage.PGID(math.MaxUint32), plan.ShardDrives(t)
+	open, last, homes := map[kind]bool{}, storage.PGID(math.MaxUint32), placement.ShardDrives(t)
 	for _, pg := range t.PGs {
 		medium := t.Protection.MediumOf(placement.SameTarget(pg.Class))
 		elsewhere := func(id storage.DriveID) bool { return medium != "" && t.Drives[id].Label.Medium() != medium }

@@ -15,7 +15,7 @@ import (
 // Media returns what status says about the kinds of drives. full reports whether the write path finds no placement
 // group with space for a class.
 func Media(t *cluster.Topology, spaces placement.Spaces, drives []status.Drive, full func(storage.StorageClass) bool) *status.Media {
-	homes, free := plan.ShardDrives(t), map[storage.DriveID]int64(nil)
+	homes, free := placement.ShardDrives(t), map[storage.DriveID]int64(nil)
 	if _, known := spaces.Sizes(homes); known {
 		free = freeBytes(homes, spaces, drives)
 	}
@@ -90,7 +90,7 @@ func mediaHints(t *cluster.Topology, spaces placement.Spaces, drives []status.Dr
 	if hint := metadataHint(t, spaces); hint != "" {
 		hints = append(hints, hint)
 	}
-	homes := plan.ShardDrives(t)
+	homes := placement.ShardDrives(t)
 	has := func(label cluster.Label) bool {
 		return slices.ContainsFunc(homes, func(d cluster.Drive) bool { return d.Label == label })
 	}
@@ -120,7 +120,7 @@ func metadataHint(t *cluster.Topology, spaces placement.Spaces) string {
 	if majority == 0 {
 		return ""
 	}
-	for _, d := range plan.RemainingDrives(t) {
+	for _, d := range placement.RemainingDrives(t) {
 		switch space := spaces[d.ID]; {
 		case !d.Label.Fast():
 		case d.State == cluster.DriveDown:

@@ -42,8 +42,8 @@ func newMediaStore(machines, level, media string, ssdFill float64) mediaStore {
 	if t.Protection.Store, err = cluster.ParseLevel(level); err != nil {
 		panic(err)
 	}
-	if sizes, _ := w.l.Spaces.Sizes(plan.ShardDrives(t)); level == "auto" {
-		t.Protection.Store = placement.AutoLevel(cluster.Layout{}, plan.ShardDrives(t), sizes)
+	if sizes, _ := w.l.Spaces.Sizes(placement.ShardDrives(t)); level == "auto" {
+		t.Protection.Store = placement.AutoLevel(cluster.Layout{}, placement.ShardDrives(t), sizes)
 	}
 	a, _ := ParseAssignment(media)
 	t.Protection = a.applyTo(t.Protection)
@@ -54,7 +54,7 @@ func newMediaStore(machines, level, media string, ssdFill float64) mediaStore {
 
 func (w mediaStore) grow() {
 	for _, small := range []bool{false, true} {
-		for _, pg := range placement.BuildPGs(w.plan(small), plan.ShardDrives(w.t), 16) {
+		for _, pg := range placement.BuildPGs(w.plan(small), placement.ShardDrives(w.t), 16) {
 			pg.ID, pg.DirtySince, pg.Previous = storage.PGID(len(w.t.PGs)+1), make([]storage.Epoch, len(pg.Drives)), make([]storage.DriveID, len(pg.Drives))
 			w.t.PGs[pg.ID] = pg
 		}
@@ -62,7 +62,7 @@ func (w mediaStore) grow() {
 }
 
 func (w mediaStore) plan(small bool) placement.Plan {
-	p, _ := placement.PlanFor(w.t.Protection, storage.Standard, plan.ShardDrives(w.t), small)
+	p, _ := placement.PlanFor(w.t.Protection, storage.Standard, placement.ShardDrives(w.t), small)
 	return p
 }
 
@@ -73,8 +73,8 @@ func (w mediaStore) edit(n int, f func(*cluster.Drive)) {
 }
 
 func (w mediaStore) capacity() int64 {
-	sizes, _ := w.l.Spaces.Sizes(plan.ShardDrives(w.t))
-	return placement.UsableBytes(placement.Capacity(w.t.Protection, storage.Standard, plan.ShardDrives(w.t), sizes))
+	sizes, _ := w.l.Spaces.Sizes(placement.ShardDrives(w.t))
+	return placement.UsableBytes(placement.Capacity(w.t.Protection, storage.Standard, placement.ShardDrives(w.t), sizes))
 }
 
 func TestRetirementCannotOverfillAMedium(t *testing.T) {
@@ -124,8 +124,8 @@ func TestAutoLevelRespectsTheMedium(t *testing.T) {
 
 func TestClassWithoutMediumFitsInWhatIsLeft(t *testing.T) {
 	w := newMediaStore("assshhhhhhhhh", "drives=2", "hdd,STANDARD=ssd", 0.7)
-	ia, _ := placement.PlanFor(w.t.Protection, "STANDARD_IA", plan.ShardDrives(w.t), false)
-	pg := placement.BuildPGs(ia, plan.ShardDrives(w.t), 1)[0]
+	ia, _ := placement.PlanFor(w.t.Protection, "STANDARD_IA", placement.ShardDrives(w.t), false)
+	pg := placement.BuildPGs(ia, placement.ShardDrives(w.t), 1)[0]
 	pg.ID, pg.DirtySince, pg.Previous = 99, make([]storage.Epoch, len(pg.Drives)), make([]storage.DriveID, len(pg.Drives))
 	w.t.PGs[99] = pg
 	for _, id := range pg.Drives {

@@ -12,6 +12,7 @@ import (
 	"cairn/cluster/plan"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/placement"
 )
 
 // MoveTracker is the worker that determines which data is moved, why and for how long, and what is at risk meanwhile.
@@ -217,7 +218,7 @@ func (w *MoveTracker) reencodedGroups(ctx context.Context, t *cluster.Topology, 
 // needsMovement reports whether a position of a group is on a drive that is not up, lacks data or is being removed.
 func needsMovement(t *cluster.Topology, pg *cluster.PG) bool {
 	for i, id := range pg.Drives {
-		if pg.DirtySince[i] != 0 || t.Drives[id].State != cluster.DriveActive || plan.IsLeaving(t, id) {
+		if pg.DirtySince[i] != 0 || t.Drives[id].State != cluster.DriveActive || placement.IsLeaving(t, id) {
 			return true
 		}
 	}
@@ -330,7 +331,7 @@ func (w *MoveTracker) addPositions(t *cluster.Topology, pg *cluster.PG, removals
 		case plan.FillBalance:
 			add(status.MoveEven, "", lacks)
 		}
-		if plan.IsLeaving(t, id) && t.Drives[id].State != cluster.DriveRemoved { // else it has left, and its place is vacant
+		if placement.IsLeaving(t, id) && t.Drives[id].State != cluster.DriveRemoved { // else it has left, and its place is vacant
 			add(status.MoveRemove, who(id), whole)
 			onRemovedDrive = true
 		}

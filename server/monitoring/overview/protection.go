@@ -9,7 +9,6 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/loss"
-	"cairn/cluster/plan"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"
@@ -341,7 +340,7 @@ func oneCopyByChoice(t *cluster.Topology, class storage.StorageClass) string {
 	case cluster.LevelNone:
 		return "There is one copy of each object: if a drive fails, you need your backup."
 	case cluster.LevelRedundant:
-		if p, err := placement.PlanFor(t.Protection, class, plan.ShardDrives(t), false); err == nil && p.Scheme.M == 0 {
+		if p, err := placement.PlanFor(t.Protection, class, placement.ShardDrives(t), false); err == nil && p.Scheme.M == 0 {
 			return "cairn keeps one copy and relies on your RAID."
 		}
 	}

@@ -113,11 +113,11 @@ func PlanRemoval(t *cluster.Topology, s *status.Status, load placement.Load, vot
 			after.Drives[id] = d
 		}
 	}
-	if len(plan.RemainingDrives(&after)) == 0 {
+	if len(placement.RemainingDrives(&after)) == 0 {
 		p.Refused, p.Final = []string{"no drive would be left to hold anything: add another one first"}, true
 		return p
 	}
-	if len(plan.ShardDrives(&after)) == 0 {
+	if len(placement.ShardDrives(&after)) == 0 {
 		p.Refused, p.Final = []string{"only drives with the label meta would be left, and they hold no object data: add another drive first"}, true
 		return p
 	}
@@ -173,7 +173,7 @@ func addSums(t *cluster.Topology, s *status.Status, load placement.Load, steps *
 	r := steps.RemainsOn(drives)
 	p.Bytes, p.Moved, p.Rewritten, p.Seconds = r.Written, r.Positions-r.Rewritten, r.Groups, float64(r.Written)/status.RepairRate
 	spaces := unsharedSpaces(t, s, load.Spaces)
-	for _, d := range plan.ShardDrives(t) {
+	for _, d := range placement.ShardDrives(t) {
 		if !t.Protection.Layout.Waits(d.ID) {
 			p.Free += spaces[d.ID].Free
 		}

@@ -29,7 +29,7 @@ func AddRemovals(t *cluster.Topology, from RemovalSources, s *status.Status) {
 	load := from.Load()
 	steps := planOn(t, s, load, nil)
 	// Rewritten data counts twice until its old chunks are deleted, so the figure counts only when space really is short.
-	short := slices.ContainsFunc(plan.ShardDrives(t), func(d cluster.Drive) bool { return load.Spaces[d.ID].NearlyFull() })
+	short := slices.ContainsFunc(placement.ShardDrives(t), func(d cluster.Drive) bool { return load.Spaces[d.ID].NearlyFull() })
 	for i := range all {
 		l := &all[i]
 		r := steps.RemainsOn(l.Drives)
@@ -92,7 +92,7 @@ func unsharedSpaces(t *cluster.Topology, s *status.Status, spaces placement.Spac
 	sharing := map[string][]storage.DriveID{}
 	for i := range s.Drives {
 		d, fs := t.Drives[DriveID(t, s.Drives[i].ID)], fileSystemOf(&s.Drives[i])
-		if fs != "" && d.HoldsShards() && !plan.IsLeaving(t, d.ID) {
+		if fs != "" && d.HoldsShards() && !placement.IsLeaving(t, d.ID) {
 			sharing[fs] = append(sharing[fs], d.ID)
 		}
 	}

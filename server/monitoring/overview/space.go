@@ -18,7 +18,7 @@ import (
 // the write path finds no placement group with space.
 func Space(t *cluster.Topology, spaces placement.Spaces, drives []status.Drive, shardsFull bool) *status.Space {
 	ranges, _ := FullRanges(t, spaces)
-	homes, out := plan.ShardDrives(t), &status.Space{Full: shardsFull || ranges > 0}
+	homes, out := placement.ShardDrives(t), &status.Space{Full: shardsFull || ranges > 0}
 	sizes, known := spaces.Sizes(homes)
 	switch {
 	case !known && out.Full:
