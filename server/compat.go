@@ -22,7 +22,7 @@ func (s *Server) minio(console net.Listener) *s3api.MinIO {
 	m := &s3api.MinIO{Origins: s.cfg.DefaultOrigins(), Ready: s.probeReady, MayStop: s.maintenanceCheck()}
 	owner := config.AccountID(config.RootName)
 	m.Admin = minioapi.New(minioapi.Config{
-		Identities: s.core.Identities, AccessKey: s.finder.AccessKeyOf, Owner: owner, Status: s.Status, Logger: s.env.Logger,
+		Identities: s.core.Identities, AccessKey: s.finder.AccessKeyOf, Owner: owner, Describe: s.describeForMinIO, Logger: s.env.Logger,
 		Quotas:       s.core.Limits(),
 		ListBytesMax: s.memory.Usable / 48, // a response takes about five times as much while it is built
 	})
@@ -33,6 +33,39 @@ func (s *Server) minio(console net.Listener) *s3api.MinIO {
 		m.Console = func(host string) string { return s.consoleURL(console, host) }
 	}
 	return m
+}
+
+// describeForMinIO returns the part of the status that mc admin info shows.
+func (s *Server) describeForMinIO(ctx context.Context) (minioapi.Store, error) {
+	st, err := s.Status(ctx)
+	if err != nil {
+		return minioapi.Store{}, err
+	}
+	store := minioapi.Store{ID: st.StoreID, Ready: st.Ready, Buckets: st.Usage.Buckets, Objects: st.Usage.Objects, Bytes: st.Usage.Bytes}
+	for _, class := range st.Usage.Classes {
+		store.NoncurrentVersions += class.Versions
+		store.DeleteMarkers += class.Markers
+	}
+	nodes := st.Nodes
+	if len(nodes) == 0 {
+		nodes = []status.Node{{Name: st.Node, State: "active", Version: st.Version}}
+	}
+	drives := slices.DeleteFunc(slices.Clone(st.Drives), func(d status.Drive) bool { return d.State == "removed" || d.Retired })
+	for _, n := range nodes {
+		node := minioapi.Node{Name: n.Name, Version: n.Version, Online: n.State == "active" && !n.Silent}
+		if n.Name == st.Node { // the status does not contain the start of other nodes
+			node.Started = st.Started
+		}
+		for i, d := range drives {
+			if d.Node == n.Name || len(st.Nodes) == 0 {
+				node.Drives = append(node.Drives, minioapi.Drive{
+					ID: d.ID, Path: d.Path, Online: d.State == "active", Index: i, BytesTotal: d.BytesTotal, BytesFree: d.BytesFree,
+				})
+			}
+		}
+		store.Nodes = append(store.Nodes, node)
+	}
+	return store, nil
 }
 
 // maintenancePause precedes each maintenance check, because anonymous clients must not keep all nodes busy with status.

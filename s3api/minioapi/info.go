@@ -1,10 +1,31 @@
 package minioapi
 
-import (
-	"slices"
+import "time"
 
-	"cairn/server/status"
-)
+// Store describes the store for mc admin info.
+type Store struct {
+	ID    string
+	Ready bool
+	Nodes []Node
+
+	Buckets, Objects, NoncurrentVersions, DeleteMarkers, Bytes int64
+}
+
+// Node is one node of a Store.
+type Node struct {
+	Name, Version string
+	Online        bool
+	Started       time.Time // zero if it is unknown
+	Drives        []Drive
+}
+
+// Drive is one drive of a Node.
+type Drive struct {
+	ID, Path              string
+	Online                bool
+	Index                 int // among all drives of the store
+	BytesTotal, BytesFree int64
+}
 
 type jsonObject = map[string]any
 
@@ -13,50 +34,46 @@ func serverInfo(c *Call) (any, error) {
 	if err := c.authorizeForOwner(c.h.cfg.Owner, resource{arn: storeARN}, "cairn:GetStatus"); err != nil {
 		return nil, err
 	}
-	st, err := c.h.cfg.Status(c.ctx)
+	store, err := c.h.cfg.Describe(c.ctx)
 	if err != nil {
 		return nil, err
 	}
-	nodes := st.Nodes
-	if len(nodes) == 0 {
-		nodes = []status.Node{{Name: st.Node, State: "active", Version: st.Version}}
-	}
 	network := map[string]string{}
-	for _, n := range nodes {
-		network[n.Name] = formatStatus(n.State != "active" || n.Silent, "online", "offline")
+	for _, n := range store.Nodes {
+		network[n.Name] = formatStatus(!n.Online, "online", "offline")
 	}
-	all := slices.DeleteFunc(slices.Clone(st.Drives), func(d status.Drive) bool { return d.State == "removed" || d.Retired })
 	var servers []jsonObject
-	online := 0
-	for _, n := range nodes {
+	online, total := 0, 0
+	for _, n := range store.Nodes {
 		var drives []jsonObject
-		for i, d := range all {
-			if d.Node != n.Name && len(st.Nodes) > 0 {
-				continue
-			}
-			if d.State == "active" {
+		for _, d := range n.Drives {
+			total++
+			if d.Online {
 				online++
 			}
 			drives = append(drives, jsonObject{
-				"endpoint": d.Path, "path": d.Path, "uuid": d.ID, "state": formatStatus(d.State != "active", "ok", "offline"), "pool_index": 0, "set_index": 0, "disk_index": i,
+				"endpoint": d.Path, "path": d.Path, "uuid": d.ID, "state": formatStatus(!d.Online, "ok", "offline"),
+				"pool_index": 0, "set_index": 0, "disk_index": d.Index,
 				"totalspace": d.BytesTotal, "usedspace": d.BytesTotal - d.BytesFree, "availspace": d.BytesFree,
 			})
 		}
-		server := jsonObject{"endpoint": n.Name, "state": network[n.Name], "version": "cairn " + n.Version, "network": network, "drives": drives, "poolNumber": 1, "poolNumbers": []int{1}}
-		if n.Name == st.Node { // the status does not contain the start of other nodes
-			server["uptime"] = max(0, int64(c.h.cfg.Identities.Now().Sub(st.Started).Seconds()))
+		server := jsonObject{
+			"endpoint": n.Name, "state": network[n.Name], "version": "cairn " + n.Version, "network": network, "drives": drives,
+			"poolNumber": 1, "poolNumbers": []int{1},
+		}
+		if !n.Started.IsZero() {
+			server["uptime"] = max(0, int64(c.h.cfg.Identities.Now().Sub(n.Started).Seconds()))
 		}
 		servers = append(servers, server)
 	}
-	var versions, markers int64
-	for _, class := range st.Usage.Classes {
-		versions, markers = versions+class.Versions, markers+class.Markers
-	}
 	return jsonObject{
-		"mode": formatStatus(!st.Ready, "online", "offline"), "deploymentID": st.StoreID, "servers": servers,
-		"buckets": jsonObject{"count": st.Usage.Buckets}, "objects": jsonObject{"count": st.Usage.Objects},
-		"usage":    jsonObject{"size": st.Usage.Bytes},
-		"versions": jsonObject{"count": versions}, "deletemarkers": jsonObject{"count": markers},
-		"backend": jsonObject{"backendType": "Erasure", "onlineDisks": online, "offlineDisks": len(all) - online, "totalSets": []int{1}, "totalDrivesPerSet": []int{len(all)}},
+		"mode": formatStatus(!store.Ready, "online", "offline"), "deploymentID": store.ID, "servers": servers,
+		"buckets": jsonObject{"count": store.Buckets}, "objects": jsonObject{"count": store.Objects},
+		"usage":    jsonObject{"size": store.Bytes},
+		"versions": jsonObject{"count": store.NoncurrentVersions}, "deletemarkers": jsonObject{"count": store.DeleteMarkers},
+		"backend": jsonObject{
+			"backendType": "Erasure", "onlineDisks": online, "offlineDisks": total - online,
+			"totalSets": []int{1}, "totalDrivesPerSet": []int{total},
+		},
 	}, nil
 }

@@ -23,7 +23,6 @@ import (
 	"cairn/s3api/miniopolicy"
 	"cairn/s3api/policy"
 	"cairn/s3api/routing"
-	"cairn/server/status"
 	"cairn/storage/errs"
 )
 
@@ -36,7 +35,7 @@ type Config struct {
 	// AccessKey returns the access key of an account itself, which is MinIO's name for it.
 	AccessKey func(account string) string
 	Owner     string // canonical user ID of the account that owns the store
-	Status    func(context.Context) (status.Status, error)
+	Describe  func(context.Context) (Store, error)
 	Quotas    Quotas
 	Logger    *slog.Logger
 	// ListBytesMax limits a list of all users or policies; 0: no limit.
