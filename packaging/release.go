@@ -153,7 +153,7 @@ func compile(ctx context.Context, tree, work, toolchain, goos, goarch string) (b
 func sizeFlags() []string {
 	flags := []string{"-ldflags=-s -w"}
 	for _, pattern := range []string{
-		"./cmd/...", "./server/admin", "./server/console", "./server/migration/settings", "./server/monitoring/overview",
+		"./cmd/...", "./server/admin", "./server/console", "./server/migration/settings", "./server/status/overview",
 		"./server/recovery/...", "./server/replication/failover", "./server/status",
 		"github.com/alecthomas/...", "github.com/aws/...", "github.com/go-ldap/...", "github.com/goccy/...",
 		"github.com/gogo/...", "github.com/jackc/...", "github.com/nats-io/...", "github.com/twmb/...",

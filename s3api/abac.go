@@ -3,8 +3,8 @@ package s3api
 import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 )
 
 // Attribute-based access control (ABAC): whether the tags of a bucket are used for authorization.

@@ -7,8 +7,8 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 )
 
 // Groups that can get permissions, as URIs.

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/s3api/iam"
-	"cairn/s3api/routing"
-	"cairn/s3api/s3err"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/wire/routing"
+	"cairn/s3api/wire/s3err"
 )
 
 // partyID identifies an address, an account or a user. It is a hash with a random seed, and too long to collide.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 )
 
 // No object has annotations, because PutObjectAnnotation is rejected. So the other operations have true responses.

@@ -40,16 +40,16 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/awsjson"
-	"cairn/s3api/credentials"
-	"cairn/s3api/iam"
-	"cairn/s3api/lifecycle"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/objects"
-	"cairn/s3api/query"
-	"cairn/s3api/routing"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/rules/lifecycle"
+	"cairn/s3api/wire/awsjson"
+	"cairn/s3api/wire/query"
+	"cairn/s3api/wire/routing"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Backend implements the operations: objects.Store, or a fake in tests. It checks existence, ownership (AccessDenied)

@@ -15,11 +15,11 @@ import (
 	"testing"
 	"time"
 
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
-	"cairn/s3api/s3err"
-	"cairn/s3api/sigv4"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 )
 
 // TestEveryErrorCode checks that every code reaches the client as status, code and message, and is counted.

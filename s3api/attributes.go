@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 )
 
 // attributeSet contains the attributes that a GetObjectAttributes requests.

@@ -11,8 +11,8 @@ import (
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
-	"cairn/s3api/query"
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/query"
+	"cairn/s3api/wire/s3err"
 	"cairn/storage"
 )
 

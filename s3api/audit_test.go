@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // auditor records the calls that it receives.

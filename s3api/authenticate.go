@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/credentials"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/sigv4"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 )
 
 // authenticate identifies the caller by the signature in the request's headers or query, and verifies it. A request

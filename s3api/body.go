@@ -19,12 +19,12 @@ import (
 	"github.com/minio/sha256-simd"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/objects"
-	"cairn/s3api/routing"
-	"cairn/s3api/s3err"
-	"cairn/s3api/sigv4"
-	"cairn/storage/checksum"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/routing"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/checksum"
 )
 
 // xmlBodyMax limits one XML body. It allows 1000 keys of 1024 bytes with every byte escaped.

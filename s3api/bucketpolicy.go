@@ -4,9 +4,9 @@ import (
 	"errors"
 	"strings"
 
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 )
 
 func putBucketPolicy(q *request) (*response, error) {

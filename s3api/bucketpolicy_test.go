@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // TestPrincipals checks that a bucket's policy can name only principals that exist.

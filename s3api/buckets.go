@@ -9,9 +9,9 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/errs"
 )
 
 const bucketsMax = 10000 // S3: of one ListBuckets page

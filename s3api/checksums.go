@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 	"cairn/storage"
-	"cairn/storage/checksum"
+	"cairn/storage/codec/checksum"
 )
 
 // algorithm contains the names of a checksum algorithm in S3's protocol (checksum.Name returns the name itself).

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"cairn/proto/metapb"
-	"cairn/storage/checksum"
+	"cairn/storage/codec/checksum"
 )
 
 // TestChecksumNames checks the names of each algorithm in an entire multipart upload: header, elements, listings.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
 )
 
 // wants contains what a request's document specifies, as far as conditions of policies can refer to it.

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/s3err"
-	"cairn/storage/checksum"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/codec/checksum"
 )
 
 // digestHeaders lists HTTP's own headers for checksums (RFC 9530 and 3230). They mean the same here, because a request

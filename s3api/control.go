@@ -5,10 +5,10 @@ import (
 	"strings"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/policy"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/errs"
 )
 
 // S3 Control is the second API of S3, for settings of an account: aws s3control. Its paths begin with its version, and

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 )
 
 // control sends an S3 Control request and checks its status and code.

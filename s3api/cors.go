@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/errs"
 )
 
 // A browser lets a page read responses from another origin only if their headers allow that. The bucket's CORS rules

@@ -2,7 +2,7 @@ package s3api
 
 import (
 	"cairn/s3api/objects"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/wire/s3xml"
 	"cairn/storage"
 )
 

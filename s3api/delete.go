@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 	"cairn/storage"
 )
 

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
-	"cairn/s3api/s3err"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 )
 
 // Headers for server-side encryption.

@@ -3,7 +3,7 @@ package s3api
 import (
 	"strings"
 
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 )
 
 // refuseExtension rejects a read that uses an extension of MinIO that cairn does not have. Otherwise, the client would

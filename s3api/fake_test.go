@@ -15,11 +15,11 @@ import (
 	"time"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
 	"cairn/storage"
-	"cairn/storage/checksum"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/checksum"
 )
 
 // fake is a Backend in memory: the smallest one that behaves like S3.

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
+	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
-	"cairn/s3api/notification"
 	"cairn/s3api/objects"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 const nullVersion = "null"

@@ -5,11 +5,11 @@ import (
 	"strings"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // forceHeader is MinIO's request to delete a bucket with its contents, or a key with all versions and everything below

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 
 	"cairn/s3api/objects"
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 )
 
 // setFullHead sets the headers of routing.WithFullHead, if the caller wants them.

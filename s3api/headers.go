@@ -8,11 +8,11 @@ import (
 	"unicode/utf8"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/wire/s3err"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Limits on what is stored with an object.

@@ -1,8 +1,8 @@
 package s3api
 
 import (
-	"cairn/s3api/s3err"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
+	"cairn/s3api/wire/s3err"
 )
 
 // authenticateHeaderV2 authenticates a request with an Authorization header of Signature Version 2. It accepts only

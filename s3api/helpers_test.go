@@ -12,7 +12,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage"
-	"cairn/storage/checksum"
+	"cairn/storage/codec/checksum"
 )
 
 func hmac256(key []byte, data string) []byte {

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"strings"
 
-	"cairn/s3api/awsjson"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
+	"cairn/s3api/wire/awsjson"
 )
 
 // asksJSON reports whether a request uses AWS's JSON protocol. Requests to KMS and similar services are POST / with an

@@ -4,12 +4,12 @@ import (
 	"time"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/lifecycle"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/rules/lifecycle"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // minimumSizeHeader specifies below which size objects are not moved, if a rule's filter does not mention sizes.

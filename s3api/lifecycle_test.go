@@ -13,10 +13,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/lifecycle"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/rules/lifecycle"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 )
 
 const lifecycleTarget = "/bucket?lifecycle"

@@ -10,11 +10,11 @@ import (
 	"unicode/utf16"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/lifecycle"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/rules/lifecycle"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Limits of S3's lifecycle rules.

@@ -3,7 +3,7 @@ package s3api
 import (
 	"cairn/s3api/objects"
 	"cairn/storage"
-	"cairn/storage/checksum"
+	"cairn/storage/codec/checksum"
 )
 
 const listMax = 1000 // S3: entries of one listing page

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 )
 
 // listsMetadata reports whether a listing includes metadata and tags, as MinIO's does with metadata=true. Without the

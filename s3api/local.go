@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
 	"cairn/s3api/objects"
-	"cairn/s3api/sigv4"
 )
 
 // Local makes requests about buckets within the process, so that settings from other sources pass the same checks as

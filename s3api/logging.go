@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/errs"
 )
 
 // AccessLog is the destination of a bucket's access logs, as objects.LoggingSetting stores it.

@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"strings"
 
-	"cairn/s3api/minioapi"
+	"cairn/s3api/minio/minioapi"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 )
 
 // MinIO contains the settings of the mode for programs that were written for MinIO. In this mode, cairn accepts

@@ -9,10 +9,10 @@ import (
 	"net/url"
 	"strings"
 
-	"cairn/s3api/minioapi"
-	"cairn/s3api/s3err"
-	"cairn/s3api/sigv4"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/sigv4"
+	"cairn/s3api/minio/minioapi"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 )
 
 // isMinIORequest reports whether a request is for MinIO's admin API or metrics. Without the mode, such a path may be a

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 )
 
 // hasMinIOErrors reports whether a request gets MinIO's refusals, to which programs react. cairn's own requests, such as

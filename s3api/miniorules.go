@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
+	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
-	"cairn/s3api/miniolifecycle"
-	"cairn/s3api/notification"
-	"cairn/s3api/s3err"
+	"cairn/s3api/minio/miniolifecycle"
+	"cairn/s3api/wire/s3err"
 )
 
 // lifecycleRules reads the LifecycleConfiguration of a request. The mode for MinIO's programs translates the rules

@@ -8,11 +8,11 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 	"cairn/storage"
-	"cairn/storage/checksum"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/checksum"
 )
 
 // uploadID returns the upload that the request names. The store knows whether it exists.

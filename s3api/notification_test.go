@@ -24,8 +24,8 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3xml"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit"
 )
 

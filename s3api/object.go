@@ -10,8 +10,8 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 )
 
 // defaultContentType is the type that S3 gives to objects without one.

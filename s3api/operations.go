@@ -3,10 +3,10 @@ package s3api
 import (
 	"net/http"
 
-	"cairn/s3api/awsjson"
-	"cairn/s3api/minioapi"
-	"cairn/s3api/query"
-	"cairn/s3api/routing"
+	"cairn/s3api/minio/minioapi"
+	"cairn/s3api/wire/awsjson"
+	"cairn/s3api/wire/query"
+	"cairn/s3api/wire/routing"
 	"cairn/storage"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/routing"
-	"cairn/s3api/s3err"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/routing"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 )
 
 // Estimates of the memory for the rows that a request decodes and the response that it builds from them. They assume

@@ -3,8 +3,8 @@ package s3api
 import (
 	"strings"
 
-	"cairn/s3api/s3err"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 )
 
 func notImplementedParam(name string) error {

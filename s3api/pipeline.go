@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"cairn/s3api/objects"
-	"cairn/s3api/routing"
-	"cairn/s3api/s3err"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/routing"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 )
 
 // ServeHTTP processes a request in the pipeline.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 	"cairn/storage"
 )
 

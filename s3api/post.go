@@ -7,12 +7,12 @@ import (
 	"net/url"
 	"strings"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // postObject stores the file of an HTML form (POST Object). The request's own headers do not authenticate the sender.

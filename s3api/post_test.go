@@ -19,7 +19,7 @@ import (
 	"testing/iotest"
 	"time"
 
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 	"cairn/storage"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"

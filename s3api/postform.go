@@ -7,8 +7,8 @@ import (
 	"mime"
 	"strings"
 
-	"cairn/s3api/s3err"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/s3err"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 )
 
 // postPolicy is a form's policy document: its expiry, and what the form can contain.

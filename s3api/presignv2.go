@@ -1,8 +1,8 @@
 package s3api
 
 import (
-	"cairn/s3api/s3err"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
+	"cairn/s3api/wire/s3err"
 )
 
 // authenticateV2 authenticates a URL presigned with Signature Version 2, which boto3 and aws-cli 1 still create by

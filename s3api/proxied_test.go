@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 func TestLocationFollowsOnlyLocalProxies(t *testing.T) {

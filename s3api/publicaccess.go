@@ -4,9 +4,9 @@ import (
 	"strings"
 
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/errs"
 )
 
 // Package objects applies a public access block, except BlockPublicPolicy. That is applied here, when a policy is set.

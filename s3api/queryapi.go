@@ -6,10 +6,10 @@ import (
 	"net/http"
 	"strings"
 
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
-	"cairn/s3api/query"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/wire/query"
 )
 
 // asksQuery reports whether a request uses AWS's query protocol. Requests to IAM and STS are POST / without a bucket,

@@ -15,13 +15,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
-	"cairn/cluster/seal"
-	"cairn/s3api/credentials"
-	"cairn/s3api/iam"
-	"cairn/s3api/policy"
-	"cairn/s3api/query"
-	"cairn/s3api/routing"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/wire/query"
+	"cairn/s3api/wire/routing"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
 	"cairn/test/testkit/tier"
 )
 

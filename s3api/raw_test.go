@@ -15,9 +15,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/objects"
-	"cairn/s3api/sigv4"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"cairn/s3api/query"
-	"cairn/s3api/s3err"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/query"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 )
 
 // Refusal is a request that was denied because of its sender. Why is for the operator: the client gets no more

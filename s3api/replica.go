@@ -15,10 +15,10 @@ import (
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
-	"cairn/s3api/routing"
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/routing"
+	"cairn/s3api/wire/s3err"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Replicas receives what other sites send: *objects.Store.

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"strings"
 
-	"cairn/cluster"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
-	"cairn/s3api/replication"
-	"cairn/s3api/ruleauth"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/ruleauth"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // RemoteSites gives PutBucketReplication access to the sites that rules can name. Its methods are called concurrently.
@@ -22,7 +22,7 @@ type RemoteSites interface {
 	// Owner returns the ID of the account whose policies decide who is allowed to use a site.
 	Owner() string
 	// Format returns the format of the store.
-	Format() cluster.Format
+	Format() topology.Format
 	// CheckRules contacts the destinations of a configuration that a bucket is about to get. InvalidArgument, with the
 	// reason as its detail: one of them would not work.
 	CheckRules(ctx context.Context, bucket string, cfg *metapb.ReplicationConfig) error

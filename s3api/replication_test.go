@@ -9,13 +9,13 @@ import (
 	"sync"
 	"testing"
 
-	"cairn/cluster"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/s3api/replication"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // fakeSites implements RemoteSites. The sites belong to Alice.
@@ -28,7 +28,7 @@ type fakeSites struct {
 
 func (s *fakeSites) Names(context.Context) ([]string, error) { return s.names, nil }
 func (s *fakeSites) Owner() string                           { return alice().ID }
-func (s *fakeSites) Format() cluster.Format                  { return cluster.FormatNewest }
+func (s *fakeSites) Format() topology.Format                 { return topology.FormatNewest }
 func (s *fakeSites) CheckRules(context.Context, string, *metapb.ReplicationConfig) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

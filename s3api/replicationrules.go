@@ -6,12 +6,12 @@ import (
 	"strings"
 	"unicode/utf16"
 
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
-	"cairn/s3api/replication"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Limits of a replication configuration.

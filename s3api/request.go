@@ -8,13 +8,13 @@ import (
 	"unicode/utf8"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/objects"
-	"cairn/s3api/routing"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/wire/routing"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // paramsMax limits the query parameters of a request.

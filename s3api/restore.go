@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"cairn/s3api/objects"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/wire/s3xml"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"cairn/proto/sitepb"
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 )
 
 // Routes returns the rows of S3, the calls of other sites, and websites.

@@ -11,10 +11,10 @@ import (
 	"strings"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
-	"cairn/storage/errs"
-	"cairn/storage/textfile"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/textfile"
 )
 
 // LifecycleRules reads lifecycle rules from a text file (see textfile), without a request but with the checks and

@@ -7,8 +7,8 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 )
 
 // setting is a configuration of a bucket that affects only its own requests, and perhaps a check in this package.

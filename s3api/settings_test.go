@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"testing"
 
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 )
 
 // TestOneMoreSetting checks that one declaration adds a setting for buckets. Nothing else needs to know it, down to the

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 )
 
 // A signature must cover everything that a request means. Otherwise, an attacker who sees a request could send one with

@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
-	"cairn/s3api/website"
+	"cairn/s3api/rules/website"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/terminal"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/terminal"
 )
 
 // sites serves buckets as websites to browsers, according to their website configuration. These requests have no

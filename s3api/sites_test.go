@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"cairn/s3api/objects"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // siteHarness serves websites of a fake store, in which a bucket without an owner is public.

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"sync"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 	"cairn/storage"
 )
 

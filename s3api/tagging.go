@@ -11,9 +11,9 @@ import (
 	"unicode/utf8"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/errs"
 )
 
 // Limits of S3's tags. Lengths are in UTF-16 code units, as S3 counts.

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"cairn/s3api/limit"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/s3api/rules/limit"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 )
 
 // RateLimiter enforces rate limits: *ratelimit.Limiter.

@@ -11,7 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/wire/s3xml"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 )
 
 // joinUnread counts a call of IAM, STS or KMS until its body, which the signature covers, has been read. Calls with a

@@ -3,7 +3,7 @@ package s3api
 import (
 	"net/http"
 
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 )
 
 // Usage counts requests for the owners of buckets: *usage.Service. in and out are as in Metrics.

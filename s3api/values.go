@@ -7,9 +7,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // All values in requests are text. Each kind of value is read by one function here, for all operations. So an invalid

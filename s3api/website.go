@@ -6,9 +6,9 @@ import (
 	"strconv"
 
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
-	"cairn/s3api/s3xml"
-	"cairn/s3api/website"
+	"cairn/s3api/rules/website"
+	"cairn/s3api/wire/s3err"
+	"cairn/s3api/wire/s3xml"
 )
 
 // websiteBytesMax limits the stored website configuration of a bucket.

@@ -6,11 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/server/admin"
 	"cairn/server/core"
 	"cairn/server/keys"
@@ -19,6 +18,7 @@ import (
 	"cairn/server/replication"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // AdminOperations describes the operations of the admin API. They belong to no store, and cannot serve requests.
@@ -111,16 +111,16 @@ func (s *Server) clusterHandlers() []admin.Handler {
 		admin.RotateCA.Handle(func(ctx context.Context, _ admin.None) error { return s.core.RotateAuthority(ctx) }),
 		admin.PauseMoves.Handle(func(ctx context.Context, paused bool) error { return s.core.Controller.PauseMoves(ctx, paused) }),
 		admin.SplitRange.Handle(func(ctx context.Context, group uint64) (admin.SplitResponse, error) {
-			child, err := s.core.Splits.Split(ctx, cluster.GroupID(group), cluster.Pos{})
+			child, err := s.core.Splits.Split(ctx, topology.GroupID(group), topology.Pos{})
 			return admin.SplitResponse{Group: uint64(child)}, err
 		}),
 		admin.RemoveNodes.Handle(s.remove),
 		admin.RemoveDrive.Handle(s.remove),
 		admin.ReplaceDrive.Handle(func(ctx context.Context, in admin.ReplaceRequest) (out admin.ReplaceResponse, err error) {
 			if in.Plan {
-				out.Done, err = s.core.PlanReplace(ctx, cluster.NodeID(in.Node), in.Path)
+				out.Done, err = s.core.PlanReplace(ctx, topology.NodeID(in.Node), in.Path)
 			} else {
-				out.Done, err = s.core.Controller.ReplaceDrive(ctx, cluster.NodeID(in.Node), in.Path, in.Force)
+				out.Done, err = s.core.Controller.ReplaceDrive(ctx, topology.NodeID(in.Node), in.Path, in.Force)
 			}
 			return out, err
 		}),
@@ -157,7 +157,7 @@ func (s *Server) recoveryHandlers() []admin.Handler {
 			return s.core.Recovery.Recover(ctx, in.From, in.Lost)
 		}),
 		admin.Rejoin.Handle(func(ctx context.Context, in admin.RejoinRequest) error {
-			return s.core.Recovery.Rejoin(ctx, cluster.NodeID(in.Node), in.Path)
+			return s.core.Recovery.Rejoin(ctx, topology.NodeID(in.Node), in.Path)
 		}),
 		admin.BackupRows.Handle(s.core.BackupRows),
 		admin.BackupKey.Handle(admin.NoRequest(s.core.BackupKey)),
@@ -171,7 +171,7 @@ func (s *Server) recoveryHandlers() []admin.Handler {
 			return admin.ReleaseResponse{Released: released}, err
 		}),
 		admin.FreeAside.Handle(func(ctx context.Context, in admin.AsideRequest) error {
-			return s.core.Aside.FreeDir(ctx, cluster.NodeID(in.Node), in.Path)
+			return s.core.Aside.FreeDir(ctx, topology.NodeID(in.Node), in.Path)
 		}),
 	}
 }

@@ -6,12 +6,12 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/server/monitoring/alarms"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/server/status/alarms"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // recent is the status as last read.
@@ -49,7 +49,7 @@ const statusAge = 1500 * time.Millisecond
 func (s *Server) makeAlarms() *alarms.Alarms {
 	return alarms.New(alarms.Config{
 		Status: func(ctx context.Context) (status.Status, error) { return s.RecentStatus(ctx, statusAge) },
-		Events: s.core.Events.Status, Leads: s.core.Controller.LeadsSystem, Store: alarmRow{s}, Format: func() cluster.Format { return s.core.Controller.Topology().Format }, Notify: s.core.Events.Notify, Now: s.env.Now, Time: s.core.Groups.Time, Logger: s.env.Logger,
+		Events: s.core.Events.Status, Leads: s.core.Controller.LeadsSystem, Store: alarmRow{s}, Format: func() topology.Format { return s.core.Controller.Topology().Format }, Notify: s.core.Events.Notify, Now: s.env.Now, Time: s.core.Groups.Time, Logger: s.env.Logger,
 	})
 }
 
@@ -75,7 +75,7 @@ func (s *Server) configureAlarms(ctx context.Context, in status.Alarms) error {
 type alarmRow struct{ s *Server }
 
 // formatOfAlarms is the first format with such rows.
-const formatOfAlarms = cluster.Format2
+const formatOfAlarms = topology.Format2
 
 // Load implements alarms.Store.
 func (a alarmRow) Load(ctx context.Context) (text []byte, generation uint64, err error) {

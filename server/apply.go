@@ -7,11 +7,11 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api"
-	"cairn/s3api/iam"
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 func (s *Server) applyHandlers() []admin.Handler {

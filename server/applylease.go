@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"cairn/cluster/sysstate"
-	"cairn/s3api/iam"
-	"cairn/s3api/rows"
+	"cairn/cluster/meta/sysstate"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/objects/rows"
 	"cairn/server/admin"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 const (

@@ -5,12 +5,12 @@ import (
 	"errors"
 
 	"cairn/s3api"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // acceptsBasic is admin.Config.AcceptsBasic. The requests of the console never leave this process.

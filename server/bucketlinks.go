@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/server/admin"
 	"cairn/server/console/links"
 )

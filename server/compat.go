@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"cairn/s3api"
-	"cairn/s3api/minioapi"
+	"cairn/s3api/minio/minioapi"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 // minio returns the settings of --compat minio, or nil without it. console is nil if there is no console.

@@ -7,9 +7,9 @@ import (
 	"net/url"
 
 	"cairn/s3api"
-	"cairn/s3api/credentials"
-	"cairn/s3api/routing"
-	"cairn/s3api/sts"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/sts"
+	"cairn/s3api/wire/routing"
 	adminapi "cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/console"

@@ -3,9 +3,9 @@ package server
 import (
 	"context"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 	"cairn/server/console/links"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // heldLinks keeps users from managing share links while their access may have been revoked. Unlike the other requests of

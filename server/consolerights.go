@@ -7,15 +7,15 @@ import (
 	"strconv"
 	"strings"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
 	"cairn/server/admin"
 	"cairn/server/console"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // consoleRights informs the console of its users' permissions. It uses the same decisions as the requests themselves.

@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/server/admin"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // creatorFinder describes the creators in one list of users.

@@ -5,15 +5,15 @@ import (
 	"errors"
 	"strings"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // checkDisclosure returns AccessDenied if a policy denies the caller one of d.Actions. No policy locks out an account

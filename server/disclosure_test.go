@@ -16,11 +16,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 	"cairn/server"
 	"cairn/server/admin"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )

@@ -8,7 +8,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/events"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 func (s *Server) eventHandlers() []admin.Handler {

@@ -8,15 +8,15 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 func (s *Server) explainAccess(ctx context.Context, q admin.ExplainQuery) (status.Explanation, error) {

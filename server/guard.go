@@ -7,18 +7,18 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/s3api"
-	"cairn/s3api/credentials"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
-	"cairn/s3api/query"
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/query"
+	"cairn/s3api/wire/routing"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // guard uses policies to decide which callers other than root are allowed to use the admin API. The store belongs to

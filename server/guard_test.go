@@ -11,7 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 	"cairn/server"
 )
 

@@ -7,8 +7,8 @@ import (
 	"net/http"
 
 	"cairn/s3api"
-	"cairn/s3api/iam"
-	"cairn/s3api/routing"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/wire/routing"
 )
 
 // Flow control of HTTP/2. The window of a connection holds those of several streams, so an upload that cairn does not

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/server/migration/importer"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // callersImports makes the caller who starts an import the origin of the keys that it creates.
@@ -30,8 +30,8 @@ func (c callersImports) Start(ctx context.Context, o importer.Options) (err erro
 
 // checkNoRollback lets no bucket get a write-back while the store can still be rolled back, because earlier releases start
 // it without the operator's consent.
-func (c callersImports) checkNoRollback(ctx context.Context, o importer.Options, format cluster.Format) error {
-	if o.NoWriteBack || format >= cluster.Format7 {
+func (c callersImports) checkNoRollback(ctx context.Context, o importer.Options, format topology.Format) error {
+	if o.NoWriteBack || format >= topology.Format7 {
 		return nil
 	}
 	last, err := c.Status(ctx)

@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/server/migration/importer"
+	"cairn/storage/topology"
 )
 
 // lastImport has only a status.
@@ -24,20 +24,20 @@ func TestNoBucketGetsAWriteBackThatARollbackWouldStart(t *testing.T) {
 	for _, c := range []struct {
 		last    importer.Status
 		options importer.Options
-		format  cluster.Format
+		format  topology.Format
 		allowed bool
 	}{
-		{canceled, importer.Options{}, cluster.Format6, false},
-		{canceled, importer.Options{NoWriteBack: true}, cluster.Format6, true},
-		{canceled, importer.Options{}, cluster.Format7, true},
-		{rehearsing, importer.Options{Buckets: []string{"docs"}}, cluster.Format6, true},
-		{rehearsing, importer.Options{ResetOptions: true}, cluster.Format6, false},
-		{rehearsing, importer.Options{ResetOptions: true}, cluster.Format7, true},
-		{writingBack, importer.Options{}, cluster.Format6, true},
-		{writingBack, importer.Options{Buckets: []string{"photos"}}, cluster.Format6, true},
-		{writingBack, importer.Options{Buckets: []string{"docs"}}, cluster.Format6, false},
-		{writingBack, importer.Options{ResetOptions: true}, cluster.Format6, false},
-		{writingBack, importer.Options{NoWriteBack: true}, cluster.Format6, true},
+		{canceled, importer.Options{}, topology.Format6, false},
+		{canceled, importer.Options{NoWriteBack: true}, topology.Format6, true},
+		{canceled, importer.Options{}, topology.Format7, true},
+		{rehearsing, importer.Options{Buckets: []string{"docs"}}, topology.Format6, true},
+		{rehearsing, importer.Options{ResetOptions: true}, topology.Format6, false},
+		{rehearsing, importer.Options{ResetOptions: true}, topology.Format7, true},
+		{writingBack, importer.Options{}, topology.Format6, true},
+		{writingBack, importer.Options{Buckets: []string{"photos"}}, topology.Format6, true},
+		{writingBack, importer.Options{Buckets: []string{"docs"}}, topology.Format6, false},
+		{writingBack, importer.Options{ResetOptions: true}, topology.Format6, false},
+		{writingBack, importer.Options{NoWriteBack: true}, topology.Format6, true},
 	} {
 		imports := callersImports{Operations: lastImport{status: c.last}}
 		if err := imports.checkNoRollback(t.Context(), c.options, c.format); (err == nil) != c.allowed {

@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/pki"
-	"cairn/cluster/rpc"
+	"cairn/cluster/net/pki"
+	"cairn/cluster/net/rpc"
 	"cairn/proto/nodepb"
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/ports"
 	"cairn/test/testkit/tier"
@@ -34,7 +34,7 @@ func (l *lab) joinToken(user string) pki.Token {
 	return token
 }
 
-func (l *lab) wantsJoin(admitted bool, node cluster.NodeID, token pki.Token) {
+func (l *lab) wantsJoin(admitted bool, node topology.NodeID, token pki.Token) {
 	l.Helper()
 	ctx, cancel := context.WithTimeout(l.Context(), time.Minute)
 	defer cancel()
@@ -54,7 +54,7 @@ func TestJoinTokenEndsWithItsCreator(t *testing.T) {
 	l.must(admin.RevokeKey.Call(t.Context(), l.admin, admin.RevokeRequest{AccessKey: l.keys["revoked"][0]}))
 	l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "disabled"}))
 	for name, token := range tokens {
-		l.wantsJoin(name == "kept", cluster.NodeID(name), token)
+		l.wantsJoin(name == "kept", topology.NodeID(name), token)
 	}
 }
 

@@ -5,11 +5,11 @@ import (
 	"strconv"
 	"strings"
 
-	"cairn/s3api/directory"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/directory"
+	"cairn/s3api/auth/iam"
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 func (s *Server) ldapHandlers() []admin.Handler {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/server/admin"
 	"cairn/test/testkit/ldaptest"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/iam"
-	"cairn/s3api/ruleauth"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/ruleauth"
 	"cairn/server/admin"
 	"cairn/server/console/links"
 )

@@ -5,11 +5,11 @@ import (
 	"context"
 	"slices"
 
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // groupMappings serves the admin operations for group mappings.

@@ -14,7 +14,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"cairn/s3api/miniocrypt"
+	"cairn/s3api/minio/miniocrypt"
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/test/testkit"

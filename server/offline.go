@@ -9,7 +9,7 @@ import (
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/storage/aside"
+	"cairn/storage/drive/aside"
 )
 
 // offlineAttemptsMax limits the rounds, of about a second each, in which VerifyOffline tries to open enough drives.

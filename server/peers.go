@@ -17,7 +17,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 // peerTimeout limits one request to a peer.

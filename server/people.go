@@ -7,15 +7,15 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/credentials"
-	"cairn/s3api/directory"
-	"cairn/s3api/iam"
-	"cairn/s3api/policy"
-	"cairn/s3api/s3err"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/directory"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/auth/sigv4"
+	"cairn/s3api/wire/s3err"
 	"cairn/server/config"
 	"cairn/server/console"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // people manages the users of the console.

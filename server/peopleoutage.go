@@ -8,12 +8,12 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/s3api/credentials"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/sigv4"
 	"cairn/server/config"
 	"cairn/server/console"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 // outageSessions are the sessions of root at the console of a node without a majority. Ordinary sessions need a key
@@ -40,7 +40,7 @@ const (
 // isLeaderless reports whether this is a single-node store that lacks the drives to read its users. Such a store needs
 // no lease, so iam.Service.Leased is always true there, and cached answers prove nothing.
 func (s *Server) isLeaderless() bool {
-	_, leads := s.core.Groups.Leads(cluster.SystemGroup)
+	_, leads := s.core.Groups.Leads(topology.SystemGroup)
 	return !leads && !s.cfg.InCluster()
 }
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/credentials"
+	"cairn/s3api/auth/credentials"
 	"cairn/server/console"
 )
 

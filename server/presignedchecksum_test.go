@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"cairn/proto/metapb"
-	"cairn/storage/checksum"
+	"cairn/storage/codec/checksum"
 )
 
 func TestPresignedChecksumIsVerifiedUnlessItIsThatOfAnEmptyBody(t *testing.T) {

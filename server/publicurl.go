@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
-	"cairn/s3api/rows"
+	"cairn/cluster/meta/sysstate"
+	"cairn/s3api/objects/rows"
 	"cairn/server/admin"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 const (
@@ -67,7 +67,7 @@ func (s *Server) setPublicURL(ctx context.Context, in *admin.PublicURL) (out adm
 			return err
 		case out.URL == "":
 			return t.Remove(publicURLKey)
-		case cluster.Format(store.GetStoreFormat()) < cluster.Format7:
+		case topology.Format(store.GetStoreFormat()) < topology.Format7:
 			return errs.New(errs.NotImplemented, "", "", "the store is not ready for this: finish its upgrade with 'cairn cluster finalize'")
 		}
 		return t.Put(publicURLKey, &publicURLRow{out.URL})

@@ -8,7 +8,7 @@ import (
 	"cairn/s3api"
 	"cairn/server/admin"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 func (s *Server) historyKeeperHandlers() []admin.Handler {

@@ -3,10 +3,10 @@ package server
 import (
 	"context"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/storage/topology"
 )
 
 // remoteSites implements s3api.RemoteSites.
@@ -25,7 +25,7 @@ func (r remoteSites) Names(ctx context.Context) (names []string, err error) {
 func (remoteSites) Owner() string { return config.AccountID(config.RootName) }
 
 // Format implements s3api.RemoteSites.
-func (r remoteSites) Format() cluster.Format { return r.core.Format() }
+func (r remoteSites) Format() topology.Format { return r.core.Format() }
 
 // CheckRules implements s3api.RemoteSites.
 func (r remoteSites) CheckRules(ctx context.Context, bucket string, cfg *metapb.ReplicationConfig) error {

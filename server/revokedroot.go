@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 	"cairn/server/config"
-	"cairn/storage/pulse"
-	"cairn/storage/worker"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // watchRevoked reports the accounts whose configured credentials were revoked. It reads only after a change of the
@@ -47,7 +47,7 @@ func (s *Server) noteKey(account string, keys config.Credentials) {
 func (s *Server) recordKeys(ctx context.Context) {
 	for noted := range s.unrecorded.Range {
 		k := noted.(policy.ConfiguredKey)
-		if s.core.Format() < cluster.Format5 || s.core.Identities.RecordConfiguredKey(ctx, &k) != nil {
+		if s.core.Format() < topology.Format5 || s.core.Identities.RecordConfiguredKey(ctx, &k) != nil {
 			return
 		}
 		s.unrecorded.Delete(k)

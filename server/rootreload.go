@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"cairn/server/config"
-	"cairn/storage/retry"
-	"cairn/storage/worker"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
 )
 
 const rootReloadEvery = time.Second

@@ -5,18 +5,18 @@ import (
 	"slices"
 
 	"cairn/s3api"
-	"cairn/s3api/awsjson"
-	"cairn/s3api/credentials"
-	"cairn/s3api/iamapi"
-	"cairn/s3api/kmsapi"
-	"cairn/s3api/minioapi"
-	"cairn/s3api/query"
-	"cairn/s3api/routing"
-	"cairn/s3api/sts"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/iamapi"
+	"cairn/s3api/auth/sts"
+	"cairn/s3api/kms/kmsapi"
+	"cairn/s3api/minio/minioapi"
+	"cairn/s3api/wire/awsjson"
+	"cairn/s3api/wire/query"
+	"cairn/s3api/wire/routing"
 	"cairn/server/admin"
-	"cairn/server/audit"
 	"cairn/server/console"
 	"cairn/server/core"
+	"cairn/server/monitoring/audit"
 )
 
 // Routes returns the table of all entry points for clients. Its rows are the ones by which the APIs dispatch requests.

@@ -17,17 +17,17 @@ import (
 	"time"
 
 	"cairn/s3api"
-	"cairn/s3api/credentials"
-	"cairn/s3api/routing"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/wire/routing"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/server/monitoring/alarms"
 	"cairn/server/monitoring/metrics"
 	"cairn/server/monitoring/traces"
 	"cairn/server/netutil/conns"
 	"cairn/server/netutil/tlsreload"
 	"cairn/server/status"
+	"cairn/server/status/alarms"
 )
 
 // Server is one node. Create it with New and run it once.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"cairn/server/netutil/conns"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // usageReport returns a report. Callers outside the root account see only their own account.

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"slices"
 
-	"cairn/cluster/sysstate"
-	"cairn/s3api/iam"
+	"cairn/cluster/meta/sysstate"
+	"cairn/s3api/auth/iam"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 func (s *Server) userHandlers() []admin.Handler {

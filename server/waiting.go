@@ -6,14 +6,14 @@ import (
 	"net/http"
 	"strings"
 
-	"cairn/cluster"
-	"cairn/s3api/credentials"
-	"cairn/s3api/routing"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/wire/routing"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // A single-node store that lacks a majority of its metadata waits at its start, and only a recovery of the stopped store
@@ -94,7 +94,7 @@ func (s *Server) withStandIn(why string) string {
 		return why
 	}
 	if s.cfg.File.Path() == "" {
-		why = strings.Replace(why, " --lost ", " --data-dir "+cluster.ShellArgument(in.Dir)+" --lost ", 1)
+		why = strings.Replace(why, " --lost ", " --data-dir "+topology.ShellArgument(in.Dir)+" --lost ", 1)
 	}
 	return fmt.Sprintf("the data directory %s cannot be used (%s), and %s", in.For, in.Why, why)
 }

@@ -1,5 +1,5 @@
 // Package storage defines the basic types of cairn's data: IDs, storage classes, shards, and the small interfaces
-// between its layers. It imports only the standard library and storage/errs, so that every other package can use its
+// between its layers. It imports only the standard library and storage/base/errs, so that every other package can use its
 // types.
 package storage
 
@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Limits of S3 and of cairn's data layout.

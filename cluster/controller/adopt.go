@@ -10,12 +10,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // A store of one process becomes the first node of a cluster when it is started as one with Cluster.Init. The steps, of
@@ -30,7 +30,7 @@ import (
 //     node's names (inspect, inspectSlot).
 
 // singleNodeID is the name of the node of a single-node store.
-const singleNodeID cluster.NodeID = "node-1"
+const singleNodeID topology.NodeID = "node-1"
 
 // SingleNodeStoreID returns the ID of the single-node store that a data directory belongs to, or "" if it belongs to
 // none.
@@ -88,7 +88,7 @@ func checkAdoptable(cfg *Config, reg *registry) error {
 	var flags []string
 	all := true
 	for _, r := range reg.Drives {
-		if r.State != cluster.DriveRemoved && !r.Unrecorded {
+		if r.State != topology.DriveRemoved && !r.Unrecorded {
 			flags = append(flags, "--drive path="+cfg.slotPath(r.Path))
 			all = all && configured[r.Path]
 		}
@@ -144,7 +144,7 @@ func Adopt(ctx context.Context, cfg Config, reseal func([]*metapb.SysTarget) ([]
 	if err := c.recordFirstNode(ctx, &node, sealed, reseal); err != nil {
 		return err
 	}
-	return WriteNode(cfg.FS, c.cfg.DataDir, NodeIdentity{StoreID: reg.StoreID, Node: cluster.NodeID(node.Id), Zone: cluster.Zone(node.Zone)})
+	return WriteNode(cfg.FS, c.cfg.DataDir, NodeIdentity{StoreID: reg.StoreID, Node: topology.NodeID(node.Id), Zone: topology.Zone(node.Zone)})
 }
 
 // slotsInRecordedZones are the slots in the zones that the store of one process has for them: they may have other names
@@ -154,12 +154,12 @@ func slotsInRecordedZones(cfg *Config, reg *registry) []Slot {
 	for i := range slots {
 		s := &slots[i]
 		if r := slices.IndexFunc(reg.Drives, func(r driveRecord) bool {
-			return r.Path == cfg.slotName(s.Path) && r.State != cluster.DriveRemoved && !r.Unrecorded
+			return r.Path == cfg.slotName(s.Path) && r.State != topology.DriveRemoved && !r.Unrecorded
 		}); r >= 0 {
 			s.Zone = reg.Drives[r].Zone
 		}
 		if st, ident, err := drive.Inspect(cfg.FS, s.Path); err == nil && st == drive.Formatted && ident.StoreID == reg.StoreID {
-			s.Zone = cluster.Zone(ident.Zone)
+			s.Zone = topology.Zone(ident.Zone)
 		}
 	}
 	return slots
@@ -171,7 +171,7 @@ const secretsMax = 32
 // recordFirstNode records the first node in the system group. Secrets that do not fit into one command follow in
 // further commands: they are not used before the start has finished, and an interrupted start is repeated.
 func (c *Controller) recordFirstNode(ctx context.Context, node *metapb.SysNode, sealed []byte, reseal func([]*metapb.SysTarget) ([]*metapb.SysTarget, error)) error {
-	var t *cluster.Topology
+	var t *topology.Topology
 	var targets []*metapb.SysTarget
 	err := c.clusterView.meta.SysRead(ctx, func(r pebble.Reader) (err error) {
 		if t, err = sysstate.Topology(r); err == nil {
@@ -197,7 +197,7 @@ func (c *Controller) recordFirstNode(ctx context.Context, node *metapb.SysNode, 
 		targets = targets[n:]
 	}
 	c.log.Info("converted single-node store to cluster", "node", node.Id, "zone", node.Zone, "drives", len(c.localDrives.slots))
-	zones := map[cluster.Zone]bool{}
+	zones := map[topology.Zone]bool{}
 	for _, d := range t.SortedDrives() {
 		zones[d.Zone] = true
 	}
@@ -208,7 +208,7 @@ func (c *Controller) recordFirstNode(ctx context.Context, node *metapb.SysNode, 
 }
 
 // checkNotAdopted refuses to run a store as a single-node store after it was converted to the first node of a cluster.
-func checkNotAdopted(t *cluster.Topology) error {
+func checkNotAdopted(t *topology.Topology) error {
 	for _, n := range t.SortedNodes() {
 		return errs.Newf(errs.InvalidArgument, "start", "", "an interrupted start was converting the store to node %s of a cluster: continue that (--node %s --zone %s --cluster-init)", n.ID, n.ID, n.Zone)
 	}

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
+	"cairn/storage/drive/vfsx"
 	"cairn/storage/placement"
-	"cairn/storage/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 )
@@ -81,8 +81,8 @@ func TestAdopt(t *testing.T) {
 		}
 		a1.mustStart()
 		a1.cfg.Cluster = nil
-		for _, id := range []cluster.NodeID{"b1", "c1"} {
-			n := m.node(id, cluster.Zone(id[:1]), 1)
+		for _, id := range []topology.NodeID{"b1", "c1"} {
+			n := m.node(id, topology.Zone(id[:1]), 1)
 			if err := m.join(n, a1); err != nil {
 				t.Fatal(err)
 			}
@@ -112,7 +112,7 @@ func TestAdoptZones(t *testing.T) {
 		m.within(time.Minute, "a drive is away", func() string {
 			down := 0
 			for _, d := range a1.p.ctl.Topology().SortedDrives() {
-				if d.State == cluster.DriveDown {
+				if d.State == topology.DriveDown {
 					down++
 				}
 			}
@@ -129,7 +129,7 @@ func TestAdoptZones(t *testing.T) {
 				return why
 			}
 			for _, d := range a1.p.ctl.Topology().SortedDrives() {
-				if d.State != cluster.DriveActive || d.Node != "a1" || d.Zone != "a" {
+				if d.State != topology.DriveActive || d.Node != "a1" || d.Zone != "a" {
 					return d.Path + " is " + d.State.String() + " in zone " + string(d.Zone)
 				}
 			}
@@ -196,7 +196,7 @@ func TestAdoptNeedsFormat(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMesh(t)
 		one := newNode(t, 1)
-		one.cfg.Format, one.cfg.KeepFormat = cluster.Format1, true
+		one.cfg.Format, one.cfg.KeepFormat = topology.Format1, true
 		one.mustStart()
 		one.stop()
 		a1 := m.node("a1", "a", 0)

@@ -7,16 +7,16 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/plan"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // What state machines may leave out, these have.
@@ -26,8 +26,8 @@ var (
 )
 
 // NewStateMachine makes the state machine of a group, for multiraft.Config.
-func NewStateMachine(g cluster.GroupID) multiraft.StateMachine {
-	if g == cluster.SystemGroup {
+func NewStateMachine(g topology.GroupID) multiraft.StateMachine {
+	if g == topology.SystemGroup {
 		return sysstate.New()
 	}
 	return rangestate.New(g)
@@ -98,7 +98,7 @@ func (c *Controller) newIntent() (*bootstrapIntent, error) {
 	if cl := c.cfg.Cluster; cl != nil && cl.StoreID != "" {
 		in.StoreID = cl.StoreID
 	}
-	var drives []cluster.Drive
+	var drives []topology.Drive
 	for _, s := range c.localDrives.slots {
 		id, err := c.newID()
 		if err != nil {
@@ -111,14 +111,14 @@ func (c *Controller) newIntent() (*bootstrapIntent, error) {
 		c.localDrives.detectMedium(s)
 		drives = append(drives, c.localDrives.newDrive(s, id))
 		in.Drives = append(in.Drives, intentDrive{ID: hex16(id), Path: s.name, Zone: s.Zone, Label: s.Label})
-		if c.cfg.Format >= cluster.Format5 {
+		if c.cfg.Format >= topology.Format5 {
 			in.Drives[s.index].Disks = s.disks
 		}
 	}
 	layout := in.layout(drives)
-	if c.cfg.Format >= cluster.Format4 {
+	if c.cfg.Format >= topology.Format4 {
 		in.AutoDrives = placement.AutoLevel(layout, drives, c.firstSizes(drives)).Drives
-		t := &cluster.Topology{Format: c.cfg.Format, Protection: in.protection(), Drives: map[storage.DriveID]cluster.Drive{}}
+		t := &topology.Topology{Format: c.cfg.Format, Protection: in.protection(), Drives: map[storage.DriveID]topology.Drive{}}
 		for _, d := range drives {
 			t.Drives[d.ID] = d
 		}
@@ -126,7 +126,7 @@ func (c *Controller) newIntent() (*bootstrapIntent, error) {
 		in.ClassDrives = plan.ClassDrives(t, t.Protection)
 	}
 	voters := plan.ChooseVoters(placement.VoterDrives(layout, drives), c.cfg.Voters, allowsPairs(c.cfg.Format))
-	for _, g := range []cluster.GroupID{cluster.SystemGroup, cluster.FirstRange} {
+	for _, g := range []topology.GroupID{topology.SystemGroup, topology.FirstRange} {
 		for _, d := range voters {
 			id, err := c.newReplicaID(g)
 			if err != nil {
@@ -139,18 +139,18 @@ func (c *Controller) newIntent() (*bootstrapIntent, error) {
 }
 
 // layout returns which of a new store's drives, in the order of the intent, share disks.
-func (in *bootstrapIntent) layout(drives []cluster.Drive) cluster.Layout {
-	t := cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}}
+func (in *bootstrapIntent) layout(drives []topology.Drive) topology.Layout {
+	t := topology.Topology{Drives: map[storage.DriveID]topology.Drive{}}
 	for i, d := range drives {
 		d.Hardware.Disks = in.Drives[i].Disks
 		t.Drives[d.ID] = d
 	}
-	return placement.WithSharing(cluster.Layout{}, t.SortedDrives())
+	return placement.WithSharing(topology.Layout{}, t.SortedDrives())
 }
 
 // firstSizes returns the sizes of a new store's drives, which are in the order of the slots. If a file system does not
 // report its size, all drives count as equal.
-func (c *Controller) firstSizes(drives []cluster.Drive) map[storage.DriveID]int64 {
+func (c *Controller) firstSizes(drives []topology.Drive) map[storage.DriveID]int64 {
 	sizes, equal := map[storage.DriveID]int64{}, map[storage.DriveID]int64{}
 	for i, d := range drives {
 		equal[d.ID] = 1 << 40
@@ -173,7 +173,7 @@ func (c *Controller) createFirstGroups(in *bootstrapIntent) error {
 	}
 	for _, g := range groups {
 		err := c.cfg.Groups.Birth(g, func(b *pebble.Batch) error {
-			if g.ID == cluster.SystemGroup {
+			if g.ID == topology.SystemGroup {
 				return sysstate.Birth(b, op, in.CreatedMS)
 			}
 			return rangestate.Birth(b, &metapb.RangeDescriptor{Format: 1, Group: uint64(g.ID)})
@@ -186,29 +186,29 @@ func (c *Controller) createFirstGroups(in *bootstrapIntent) error {
 }
 
 // initStoreOp is the first content of the system group. The same intent gives the same op.
-func (c *Controller) initStoreOp(in *bootstrapIntent) (*metapb.InitStoreOp, []cluster.Group, error) {
+func (c *Controller) initStoreOp(in *bootstrapIntent) (*metapb.InitStoreOp, []topology.Group, error) {
 	protection := in.protection()
 	op := &metapb.InitStoreOp{StoreId: in.StoreID, StoreFormat: uint32(in.Format)}
 	if cl := c.cfg.Cluster; cl != nil {
 		// No more than the intent knows: a birth that is repeated must write the same.
 		op.Nodes = []*metapb.SysNode{{Id: string(c.cfg.Node), Zone: string(cl.Zone)}}
 	}
-	var drives []cluster.Drive
+	var drives []topology.Drive
 	for _, d := range in.Drives {
 		id, err := storage.ParseDriveID(d.ID)
 		if err != nil {
 			return nil, nil, err
 		}
-		drives = append(drives, cluster.Drive{ID: id, Node: c.cfg.Node, Zone: d.Zone, Path: d.Path, State: cluster.DriveActive, Label: d.Label})
+		drives = append(drives, topology.Drive{ID: id, Node: c.cfg.Node, Zone: d.Zone, Path: d.Path, State: topology.DriveActive, Label: d.Label})
 	}
 	protection.Layout = in.layout(drives)
 	op.Protection = sysstate.ProtectionToRows(protection)
 	for i := range drives {
 		op.Drives = append(op.Drives, sysstate.DriveToRow(&drives[i], 0))
 	}
-	var groups []cluster.Group
-	for _, g := range []cluster.GroupID{cluster.SystemGroup, cluster.FirstRange} {
-		group := cluster.Group{ID: g}
+	var groups []topology.Group
+	for _, g := range []topology.GroupID{topology.SystemGroup, topology.FirstRange} {
+		group := topology.Group{ID: g}
 		for _, r := range in.Replicas {
 			if r.Group != g {
 				continue
@@ -217,7 +217,7 @@ func (c *Controller) initStoreOp(in *bootstrapIntent) (*metapb.InitStoreOp, []cl
 			if err != nil {
 				return nil, nil, err
 			}
-			group.Replicas = append(group.Replicas, cluster.Replica{ID: r.ID, Drive: id, Voter: true})
+			group.Replicas = append(group.Replicas, topology.Replica{ID: r.ID, Drive: id, Voter: true})
 		}
 		groups = append(groups, group)
 		op.Groups = append(op.Groups, sysstate.GroupToRow(&group))

@@ -5,10 +5,10 @@ import (
 	"io/fs"
 	"time"
 
-	"cairn/cluster/situation"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
-	"cairn/storage/vfsx"
+	"cairn/cluster/controller/situation"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/drive/vfsx"
 )
 
 // A drive goes out of use at the first error that makes its contents uncertain. Most causes are temporary, so the drive

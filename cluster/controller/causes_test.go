@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 )
@@ -94,7 +94,7 @@ func (o outage) run(t *testing.T, atStart bool) {
 	}
 	if o.fault.Err != nil {
 		n.eventually("out of use", func() string {
-			if d := n.drive(2); d.State != cluster.DriveDown {
+			if d := n.drive(2); d.State != topology.DriveDown {
 				return fmt.Sprintf("%+v", d)
 			}
 			return ""

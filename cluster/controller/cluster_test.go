@@ -19,16 +19,16 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/pki"
+	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/net/pki"
 	"cairn/cluster/plan"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
@@ -41,22 +41,22 @@ import (
 type mesh struct {
 	t     *testing.T
 	mu    sync.Mutex
-	at    map[string]*process          // who listens at an address
-	dark  map[[2]cluster.NodeID]string // links that refuse, or swallow everything ("hole")
-	nodes map[cluster.NodeID]*member1
+	at    map[string]*process           // who listens at an address
+	dark  map[[2]topology.NodeID]string // links that refuse, or swallow everything ("hole")
+	nodes map[topology.NodeID]*member1
 	store string
 	token byte
 	base  Config                                   // what nodes are configured with beside their own
 	hold  atomic.Pointer[func(*metapb.SysCommand)] // called before a command of the system group is proposed; may sleep
 
-	network func(cluster.NodeID) Network // nil: nodes do not watch their links
+	network func(topology.NodeID) Network // nil: nodes do not watch their links
 }
 
 // member1 is a node that can be started and stopped; its disks stay.
 type member1 struct {
 	m    *mesh
-	id   cluster.NodeID
-	zone cluster.Zone
+	id   topology.NodeID
+	zone topology.Zone
 	addr string
 	fs   *memfs.Mem
 	cfg  Config
@@ -102,7 +102,7 @@ func carry(from, to any) error {
 // line is a connection from one process to a node.
 type line struct {
 	from *process
-	to   cluster.NodeID
+	to   topology.NodeID
 }
 
 func (l line) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
@@ -135,7 +135,7 @@ func (m *mesh) reach(ctx context.Context, l line) (*process, error) {
 	}
 	how := ""
 	if p != nil {
-		how = m.dark[[2]cluster.NodeID{l.from.n.id, p.n.id}]
+		how = m.dark[[2]topology.NodeID{l.from.n.id, p.n.id}]
 	}
 	m.mu.Unlock()
 	if how == "hole" { // what was sent is lost; the sender waits for an answer as long as it will
@@ -154,13 +154,13 @@ func (m *mesh) reach(ctx context.Context, l line) (*process, error) {
 }
 
 // cut darkens all links between two sets of nodes, how "" lights them again.
-func (m *mesh) cut(how string, a, b []cluster.NodeID) {
+func (m *mesh) cut(how string, a, b []topology.NodeID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, x := range a {
 		for _, y := range b {
 			if x != y {
-				m.dark[[2]cluster.NodeID{x, y}], m.dark[[2]cluster.NodeID{y, x}] = how, how
+				m.dark[[2]topology.NodeID{x, y}], m.dark[[2]topology.NodeID{y, x}] = how, how
 			}
 		}
 	}
@@ -207,16 +207,16 @@ func (e raftEnd) RequestPreVote(ctx context.Context, env multiraft.Envelope, req
 }
 
 // Propose and CreateReplica stand for the metadata plane's way over the network.
-func (p *process) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+func (p *process) Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error) {
 	m := p.n.m
 	cmd := &metapb.SysCommand{}
-	if hold := m.hold.Load(); hold != nil && g == cluster.SystemGroup && cmd.UnmarshalVT(data) == nil {
+	if hold := m.hold.Load(); hold != nil && g == topology.SystemGroup && cmd.UnmarshalVT(data) == nil {
 		(*hold)(cmd)
 	}
 	m.mu.Lock()
 	var ps []*process
 	for _, q := range m.at {
-		if m.dark[[2]cluster.NodeID{p.n.id, q.n.id}] == "" {
+		if m.dark[[2]topology.NodeID{p.n.id, q.n.id}] == "" {
 			ps = append(ps, q)
 		}
 	}
@@ -231,7 +231,7 @@ func (p *process) Propose(ctx context.Context, g cluster.GroupID, data []byte) (
 	return nil, errs.New(errs.NotLeader, "propose", "", "nobody leads")
 }
 
-func (p *process) CreateReplica(ctx context.Context, node cluster.NodeID, g cluster.GroupID, r cluster.Replica) error {
+func (p *process) CreateReplica(ctx context.Context, node topology.NodeID, g topology.GroupID, r topology.Replica) error {
 	q, err := p.n.m.reach(ctx, line{from: p, to: node})
 	if err != nil {
 		return err
@@ -239,12 +239,12 @@ func (p *process) CreateReplica(ctx context.Context, node cluster.NodeID, g clus
 	return q.host.CreateReplica(g, r)
 }
 
-func (p *process) LeaderStatus(_ context.Context, g cluster.GroupID) (multiraft.GroupStatus, error) {
+func (p *process) LeaderStatus(_ context.Context, g topology.GroupID) (multiraft.GroupStatus, error) {
 	m := p.n.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, q := range m.at {
-		if m.dark[[2]cluster.NodeID{p.n.id, q.n.id}] != "" {
+		if m.dark[[2]topology.NodeID{p.n.id, q.n.id}] != "" {
 			continue
 		}
 		for _, st := range q.host.Status() {
@@ -257,11 +257,11 @@ func (p *process) LeaderStatus(_ context.Context, g cluster.GroupID) (multiraft.
 }
 
 func newMesh(t *testing.T) *mesh {
-	return &mesh{t: t, at: map[string]*process{}, dark: map[[2]cluster.NodeID]string{}, nodes: map[cluster.NodeID]*member1{}, store: strings.Repeat("5", 32)}
+	return &mesh{t: t, at: map[string]*process{}, dark: map[[2]topology.NodeID]string{}, nodes: map[topology.NodeID]*member1{}, store: strings.Repeat("5", 32)}
 }
 
 // node makes a node with so many drives, which is not started yet.
-func (m *mesh) node(id cluster.NodeID, zone cluster.Zone, drives int) *member1 {
+func (m *mesh) node(id topology.NodeID, zone topology.Zone, drives int) *member1 {
 	n := &member1{m: m, id: id, zone: zone, addr: string(id) + ":9002", fs: memfs.New(), log: &testkit.LogBuffer{}, cfg: m.base}
 	for i := range drives {
 		n.cfg.Slots = append(n.cfg.Slots, Slot{Path: fmt.Sprintf("/data/d%d", i+1), Zone: zone})
@@ -284,9 +284,9 @@ func (n *member1) config(p *process) Config {
 		cl.Network = n.m.network(n.id)
 	}
 	cl.StoreID, cl.SealedCA = n.m.store, []byte("ca")
-	cl.Conn = func(id cluster.NodeID) (grpc.ClientConnInterface, error) { return line{from: p, to: id}, nil }
-	cl.Caller = func(ctx context.Context) (cluster.NodeID, error) {
-		id, _ := ctx.Value(callerKey{}).(cluster.NodeID)
+	cl.Conn = func(id topology.NodeID) (grpc.ClientConnInterface, error) { return line{from: p, to: id}, nil }
+	cl.Caller = func(ctx context.Context) (topology.NodeID, error) {
+		id, _ := ctx.Value(callerKey{}).(topology.NodeID)
 		return id, nil
 	}
 	cfg.Cluster = &cl
@@ -350,14 +350,14 @@ func (n *member1) end(sudden bool) {
 	}
 	if sudden {
 		unplug()
-		n.m.cut("gone", []cluster.NodeID{n.id}, slices.Collect(maps.Keys(n.m.nodes)))
+		n.m.cut("gone", []topology.NodeID{n.id}, slices.Collect(maps.Keys(n.m.nodes)))
 	}
 	if err := n.p.ctl.Close(); err != nil {
 		n.m.t.Errorf("%s: close: %v", n.id, err)
 	}
 	unplug()
 	if sudden {
-		n.m.cut("", []cluster.NodeID{n.id}, slices.Collect(maps.Keys(n.m.nodes)))
+		n.m.cut("", []topology.NodeID{n.id}, slices.Collect(maps.Keys(n.m.nodes)))
 	}
 	n.p = nil
 }
@@ -383,7 +383,7 @@ func (m *mesh) join(n *member1, through *member1) error {
 	if err != nil {
 		return err
 	}
-	peers := map[cluster.NodeID][]string{}
+	peers := map[topology.NodeID][]string{}
 	for _, p := range nodes {
 		if p.ID != n.id {
 			peers[p.ID] = p.Addresses
@@ -396,21 +396,21 @@ func (m *mesh) join(n *member1, through *member1) error {
 func (m *mesh) up(names ...string) {
 	m.t.Helper()
 	for i, name := range names {
-		n := m.node(cluster.NodeID(name), cluster.Zone(name[:1]), 1)
+		n := m.node(topology.NodeID(name), topology.Zone(name[:1]), 1)
 		if i == 0 {
 			n.cfg.Cluster = &Cluster{Init: true}
 			n.mustStart()
 			n.cfg.Cluster = nil
 			continue
 		}
-		if err := m.join(n, m.nodes[cluster.NodeID(names[0])]); err != nil {
+		if err := m.join(n, m.nodes[topology.NodeID(names[0])]); err != nil {
 			m.t.Fatal(err)
 		}
 		n.mustStart()
 	}
 }
 
-func (m *mesh) n(id cluster.NodeID) *member1 { return m.nodes[id] }
+func (m *mesh) n(id topology.NodeID) *member1 { return m.nodes[id] }
 
 // within waits until ok answers "", at most so long.
 func (m *mesh) within(d time.Duration, what string, ok func() string) time.Duration {
@@ -447,12 +447,12 @@ func (m *mesh) settled(voters int, zonesMax int) string {
 			return fmt.Sprintf("%s is at version %d, %s at %d", p.n.id, t.Version, m.alive()[0].n.id, m.alive()[0].ctl.Topology().Version)
 		}
 		for _, n := range t.SortedNodes() {
-			if n.State != cluster.NodeActive {
+			if n.State != topology.NodeActive {
 				return fmt.Sprintf("%s sees %s %s", p.n.id, n.ID, n.State)
 			}
 		}
 		for _, d := range t.SortedDrives() {
-			if d.State != cluster.DriveActive {
+			if d.State != topology.DriveActive {
 				return fmt.Sprintf("%s sees the drive of %s %s", p.n.id, d.Node, d.State)
 			}
 		}
@@ -460,7 +460,7 @@ func (m *mesh) settled(voters int, zonesMax int) string {
 			return fmt.Sprintf("%d drives", n)
 		}
 		for _, g := range t.Groups {
-			perZone, perNode, v := map[cluster.Zone]int{}, map[cluster.NodeID]int{}, 0
+			perZone, perNode, v := map[topology.Zone]int{}, map[topology.NodeID]int{}, 0
 			for _, r := range g.Replicas {
 				d := t.Drives[r.Drive]
 				if perNode[d.Node]++; perNode[d.Node] > 1 {
@@ -476,14 +476,14 @@ func (m *mesh) settled(voters int, zonesMax int) string {
 			if v != voters {
 				return fmt.Sprintf("group %d has %d voters", g.ID, v)
 			}
-			if g.ID == cluster.SystemGroup && len(g.Replicas) != len(m.nodes) {
+			if g.ID == topology.SystemGroup && len(g.Replicas) != len(m.nodes) {
 				return fmt.Sprintf("the system group has %d replicas", len(g.Replicas))
 			}
 			want := voters
 			if len(m.nodes) == 2 { // the second node has a copy of every range
 				want = 2
 			}
-			if g.ID != cluster.SystemGroup && len(g.Replicas) != want {
+			if g.ID != topology.SystemGroup && len(g.Replicas) != want {
 				return fmt.Sprintf("group %d has %d replicas", g.ID, len(g.Replicas))
 			}
 		}
@@ -545,7 +545,7 @@ func TestSixNodes(t *testing.T) {
 		})
 		time.Sleep(2 * time.Minute) // until leaders may move to the new nodes
 		m.within(2*time.Minute, "both leaders at the home of the system group", func() string {
-			leads := map[cluster.NodeID]int{}
+			leads := map[topology.NodeID]int{}
 			for _, p := range m.alive() {
 				for _, st := range p.host.Status() {
 					if st.Local {
@@ -554,8 +554,8 @@ func TestSixNodes(t *testing.T) {
 				}
 			}
 			t := m.n("a1").p.ctl.Topology()
-			voters := slices.DeleteFunc(slices.Clone(t.Groups[cluster.SystemGroup].Replicas), func(r cluster.Replica) bool { return !r.Voter })
-			slices.SortFunc(voters, func(a, b cluster.Replica) int { return slices.Compare(a.Drive[:], b.Drive[:]) })
+			voters := slices.DeleteFunc(slices.Clone(t.Groups[topology.SystemGroup].Replicas), func(r topology.Replica) bool { return !r.Voter })
+			slices.SortFunc(voters, func(a, b topology.Replica) int { return slices.Compare(a.Drive[:], b.Drive[:]) })
 			if leads[t.Drives[voters[1].Drive].Node] != 2 {
 				return fmt.Sprint(leads)
 			}
@@ -583,19 +583,19 @@ func TestSixNodes(t *testing.T) {
 }
 
 // states are how the nodes stand in the eyes of the living ones.
-func (m *mesh) states(want map[cluster.NodeID]cluster.NodeState) string {
+func (m *mesh) states(want map[topology.NodeID]topology.NodeState) string {
 	for _, p := range m.alive() {
 		t := p.ctl.Topology()
 		for _, n := range t.SortedNodes() {
 			w, ok := want[n.ID]
 			if !ok {
-				w = cluster.NodeActive
+				w = topology.NodeActive
 			}
 			if n.State != w {
 				return fmt.Sprintf("%s sees %s %s", p.n.id, n.ID, n.State)
 			}
 			for _, d := range t.SortedDrives() {
-				if d.Node == n.ID && (d.State == cluster.DriveActive) != (w == cluster.NodeActive) {
+				if d.Node == n.ID && (d.State == topology.DriveActive) != (w == topology.NodeActive) {
 					return fmt.Sprintf("%s sees the drive of %s %s", p.n.id, n.ID, d.State)
 				}
 			}
@@ -608,11 +608,11 @@ func TestZoneLostAndBack(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.six()
 		for _, zone := range []string{"a", "b", "c"} { // one of them has the leader of the system group
-			one, two := m.n(cluster.NodeID(zone+"1")), m.n(cluster.NodeID(zone+"2"))
+			one, two := m.n(topology.NodeID(zone+"1")), m.n(topology.NodeID(zone+"2"))
 			one.kill()
 			two.kill()
 			took := m.within(20*time.Second, "zone "+zone+" is down", func() string {
-				return m.states(map[cluster.NodeID]cluster.NodeState{one.id: cluster.NodeDown, two.id: cluster.NodeDown})
+				return m.states(map[topology.NodeID]topology.NodeState{one.id: topology.NodeDown, two.id: topology.NodeDown})
 			})
 			t.Logf("zone %s was recorded as down everywhere after %v", zone, took)
 			one.mustStart()
@@ -629,7 +629,7 @@ func TestBlackHoleAndGoodbye(t *testing.T) {
 		all := slices.Collect(maps.Keys(m.nodes))
 		var ended, forgotten time.Time
 		m.n("b2").p.ctl.cfg.Cluster.SessionEnded = func() { ended = time.Now() }
-		m.cut("hole", []cluster.NodeID{"b2"}, all)
+		m.cut("hole", []topology.NodeID{"b2"}, all)
 		m.within(20*time.Second, "b2 is not asked for its reads any more", func() string {
 			nodes, err := m.n("a1").p.ctl.Readers(t.Context())
 			if err != nil || slices.Contains(nodes, "b2") {
@@ -643,7 +643,7 @@ func TestBlackHoleAndGoodbye(t *testing.T) {
 		}
 		m.within(20*time.Second, "b2 is down", func() string {
 			for _, p := range m.alive() {
-				if n := p.ctl.Topology().Nodes["b2"]; p.n.id != "b2" && n.State != cluster.NodeDown {
+				if n := p.ctl.Topology().Nodes["b2"]; p.n.id != "b2" && n.State != topology.NodeDown {
 					return fmt.Sprintf("%s sees it %s", p.n.id, n.State)
 				}
 			}
@@ -656,7 +656,7 @@ func TestBlackHoleAndGoodbye(t *testing.T) {
 		if m.n("b2").p.ctl.Informed() || !m.n("a1").p.ctl.Informed() {
 			t.Error("a node that was cut off for long commits writes by its old topology, or one of the others does not by its own")
 		}
-		m.cut("", []cluster.NodeID{"b2"}, all)
+		m.cut("", []topology.NodeID{"b2"}, all)
 		m.within(time.Minute, "b2 is back", func() string { return m.settled(5, 2) })
 		if !m.n("b2").p.ctl.Informed() {
 			t.Error("b2 is back, and commits nothing")
@@ -664,7 +664,7 @@ func TestBlackHoleAndGoodbye(t *testing.T) {
 
 		m.n("c2").stop()
 		took := m.within(10*time.Second, "c2 said goodbye", func() string {
-			return m.states(map[cluster.NodeID]cluster.NodeState{"c2": cluster.NodeDown})
+			return m.states(map[topology.NodeID]topology.NodeState{"c2": topology.NodeDown})
 		})
 		if took > 1500*time.Millisecond {
 			t.Errorf("it took %v", took)
@@ -799,7 +799,7 @@ func TestNodeRefusals(t *testing.T) {
 		m.within(time.Minute, "b1 is back", func() string { return m.settled(3, 1) })
 
 		// A copy of a living node's data folder, with other drives.
-		if err := WriteNode(twin.fs, "/data", NodeIdentity{StoreID: m.store, Node: "b1", Zone: "b", Peers: map[cluster.NodeID][]string{"a1": {"a1:9002"}, "c1": {"c1:9002"}}}); err != nil {
+		if err := WriteNode(twin.fs, "/data", NodeIdentity{StoreID: m.store, Node: "b1", Zone: "b", Peers: map[topology.NodeID][]string{"a1": {"a1:9002"}, "c1": {"c1:9002"}}}); err != nil {
 			t.Fatal(err)
 		}
 		if err := twin.start(); err != nil {
@@ -818,7 +818,7 @@ func TestNodeRefusals(t *testing.T) {
 		// A node of another store, and making a store where one is.
 		foreign := &member1{m: m, id: "c1", zone: "c", addr: "foreign:9002", fs: memfs.New(), log: &testkit.LogBuffer{}}
 		foreign.cfg.Slots = m.n("c1").cfg.Slots
-		if err := WriteNode(foreign.fs, "/data", NodeIdentity{StoreID: strings.Repeat("7", 32), Node: "c1", Zone: "c", Peers: map[cluster.NodeID][]string{"a1": {"a1:9002"}, "b1": {"b1:9002"}}}); err != nil {
+		if err := WriteNode(foreign.fs, "/data", NodeIdentity{StoreID: strings.Repeat("7", 32), Node: "c1", Zone: "c", Peers: map[topology.NodeID][]string{"a1": {"a1:9002"}, "b1": {"b1:9002"}}}); err != nil {
 			t.Fatal(err)
 		}
 		if err := foreign.start(); err != nil {
@@ -924,7 +924,7 @@ func TestConfigLease(t *testing.T) {
 			})
 		}
 		// Cut off, it may act on what it has until its lease is over, and nothing is acknowledged before.
-		m.cut("hole", []cluster.NodeID{follower.n.id}, slices.Collect(maps.Keys(m.nodes)))
+		m.cut("hole", []topology.NodeID{follower.n.id}, slices.Collect(maps.Keys(m.nodes)))
 		old, done := time.Time{}, make(chan time.Time)
 		go func() { create("late"); done <- time.Now() }()
 		for range 400 {
@@ -949,7 +949,7 @@ func TestNodeLeaves(t *testing.T) {
 		if err := ctl.Leave(t.Context(), "c1", true); err != nil {
 			t.Fatal(err)
 		}
-		for began := time.Now(); ctl.Topology().Nodes["c1"].State != cluster.NodeRemoved; time.Sleep(200 * time.Millisecond) {
+		for began := time.Now(); ctl.Topology().Nodes["c1"].State != topology.NodeRemoved; time.Sleep(200 * time.Millisecond) {
 			if time.Since(began) > 5*time.Minute {
 				t.Fatalf("it does not leave\n%s", m.n("a1").log)
 			}
@@ -999,7 +999,7 @@ func TestSilentWhileAnotherLeaves(t *testing.T) {
 			}
 		}))
 		leader := m.systemLeader()
-		leaves, silent := cluster.NodeID("c1"), cluster.NodeID("b1")
+		leaves, silent := topology.NodeID("c1"), topology.NodeID("b1")
 		if leader.n.id == leaves {
 			leaves = "c2"
 		}
@@ -1012,7 +1012,7 @@ func TestSilentWhileAnotherLeaves(t *testing.T) {
 		m.within(10*time.Second, "a shard is moved", func() string { return map[bool]string{true: "none"}[held.Load() == 0] })
 		m.n(silent).kill()
 		took := m.within(time.Minute, "it is down", func() string {
-			return string(map[bool]cluster.NodeID{true: silent}[leader.ctl.Topology().Nodes[silent].State == cluster.NodeActive])
+			return string(map[bool]topology.NodeID{true: silent}[leader.ctl.Topology().Nodes[silent].State == topology.NodeActive])
 		})
 		if took > 5*time.Second {
 			t.Errorf("it took %v", took)
@@ -1025,7 +1025,7 @@ func TestSilentWhileAnotherLeaves(t *testing.T) {
 func TestDriveReplacedOnNode(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.six()
-		for _, name := range []cluster.NodeID{"b1", "c2", "a1"} {
+		for _, name := range []topology.NodeID{"b1", "c2", "a1"} {
 			n := m.n(name)
 			before := plan.NodeRemoval(n.p.ctl.Topology(), name).Drives[0]
 			n.kill() // a drive that dies under a process leaves goroutines for ever, which no bubble likes
@@ -1068,9 +1068,9 @@ func TestRandomChurn(t *testing.T) {
 					case what == 1:
 						n.stop()
 					case what == 2:
-						m.cut([]string{"hole", "cut"}[rng.IntN(2)], []cluster.NodeID{id}, all)
+						m.cut([]string{"hole", "cut"}[rng.IntN(2)], []topology.NodeID{id}, all)
 					case what == 3:
-						m.cut("hole", []cluster.NodeID{id}, []cluster.NodeID{all[rng.IntN(len(all))]})
+						m.cut("hole", []topology.NodeID{id}, []topology.NodeID{all[rng.IntN(len(all))]})
 					case what == 4:
 						m.cut("", all, all)
 					}
@@ -1083,11 +1083,11 @@ func TestRandomChurn(t *testing.T) {
 					}
 				}
 				m.within(3*time.Minute, "all is well again", func() string { return m.settled(5, 2) })
-				contents := map[string]cluster.NodeID{}
+				contents := map[string]topology.NodeID{}
 				m.within(time.Minute, "all copies are the same", func() string {
 					clear(contents)
 					for _, p := range m.alive() {
-						_ = p.host.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) error {
+						_ = p.host.ReadLocal(topology.SystemGroup, func(r pebble.Reader) error {
 							u, err := sysstate.ReadUpdate(r, nil)
 							data, _ := u.Rows.MarshalVT()
 							contents[string(data)] = p.n.id
@@ -1198,7 +1198,7 @@ func TestJoinService(t *testing.T) {
 			return ""
 		})
 		m.within(10*time.Second, "c1 gets its next certificate", func() string {
-			if _, err := s.Renew(context.WithValue(t.Context(), callerKey{}, cluster.NodeID("c1")), &nodepb.RenewRequest{Csr: csr}); err != nil {
+			if _, err := s.Renew(context.WithValue(t.Context(), callerKey{}, topology.NodeID("c1")), &nodepb.RenewRequest{Csr: csr}); err != nil {
 				return err.Error()
 			}
 			return ""

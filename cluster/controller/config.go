@@ -12,22 +12,22 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/raft/multiraft"
 	"cairn/storage"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/worker"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
-	"cairn/storage/worker"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // Slot is a configured place for one drive.
 type Slot struct {
-	Path  string        // absolute
-	Zone  cluster.Zone  // of a new drive here; a recorded drive keeps the zone that the system group has for it
-	Label cluster.Label // if empty, the controller fills in the detected one whenever it opens a drive
-	Named bool          // an operator chose the directory: a missing one may be an unmounted disk, so it is never created
+	Path  string         // absolute
+	Zone  topology.Zone  // of a new drive here; a recorded drive keeps the zone that the system group has for it
+	Label topology.Label // if empty, the controller fills in the detected one whenever it opens a drive
+	Named bool           // an operator chose the directory: a missing one may be an unmounted disk, so it is never created
 
 	DefaultZone bool // the operator has not chosen Zone
 }
@@ -37,34 +37,34 @@ type Groups interface {
 	AddDrive(d multiraft.Drive) error
 	DropDrive(id storage.DriveID) <-chan struct{}
 	BeginDuplicating(id storage.DriveID)
-	Birth(g cluster.Group, birth func(b *pebble.Batch) error) error
-	AddReplica(ctx context.Context, g cluster.GroupID, r cluster.Replica) error
-	DemoteReplica(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID) error
-	RemoveReplica(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID) error
-	Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error)
-	Read(ctx context.Context, g cluster.GroupID, fn func(r pebble.Reader) error) error
-	ReadSnapshot(ctx context.Context, g cluster.GroupID, fn func(r pebble.Reader, cut <-chan struct{}) error) error
-	ReadLocal(g cluster.GroupID, fn func(r pebble.Reader) error) error
-	EachReplica(g cluster.GroupID, fn func(cluster.ReplicaID, pebble.Reader) error) error
-	Distrust(id cluster.ReplicaID, why error)
-	WaitLeader(ctx context.Context, g cluster.GroupID) error
-	Subscribe(g cluster.GroupID) (<-chan struct{}, func())
+	Birth(g topology.Group, birth func(b *pebble.Batch) error) error
+	AddReplica(ctx context.Context, g topology.GroupID, r topology.Replica) error
+	DemoteReplica(ctx context.Context, g topology.GroupID, id topology.ReplicaID) error
+	RemoveReplica(ctx context.Context, g topology.GroupID, id topology.ReplicaID) error
+	Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error)
+	Read(ctx context.Context, g topology.GroupID, fn func(r pebble.Reader) error) error
+	ReadSnapshot(ctx context.Context, g topology.GroupID, fn func(r pebble.Reader, cut <-chan struct{}) error) error
+	ReadLocal(g topology.GroupID, fn func(r pebble.Reader) error) error
+	EachReplica(g topology.GroupID, fn func(topology.ReplicaID, pebble.Reader) error) error
+	Distrust(id topology.ReplicaID, why error)
+	WaitLeader(ctx context.Context, g topology.GroupID) error
+	Subscribe(g topology.GroupID) (<-chan struct{}, func())
 	DestroyReplica(out multiraft.Removal) error
-	TransferLeader(ctx context.Context, g cluster.GroupID, to cluster.ReplicaID) error
-	LeaderOf(g cluster.GroupID) (cluster.ReplicaID, bool)
-	Leads(g cluster.GroupID) (term uint64, ok bool)
+	TransferLeader(ctx context.Context, g topology.GroupID, to topology.ReplicaID) error
+	LeaderOf(g topology.GroupID) (topology.ReplicaID, bool)
+	Leads(g topology.GroupID) (term uint64, ok bool)
 	Status() []multiraft.GroupStatus
-	Members(g cluster.GroupID) ([]cluster.Replica, error)
-	Ends() map[cluster.ReplicaID]multiraft.End
-	PreviewState(id cluster.ReplicaID, matters func(command []byte) bool, fn func(pebble.Reader) error) error
-	PutOut(g cluster.GroupID, ids []cluster.ReplicaID)
-	Out(g cluster.GroupID) []cluster.ReplicaID
+	Members(g topology.GroupID) ([]topology.Replica, error)
+	Ends() map[topology.ReplicaID]multiraft.End
+	PreviewState(id topology.ReplicaID, matters func(command []byte) bool, fn func(pebble.Reader) error) error
+	PutOut(g topology.GroupID, ids []topology.ReplicaID)
+	Out(g topology.GroupID) []topology.ReplicaID
 	ForgetBans()
 	SetReadOnly()
 	Stored(id storage.DriveID, reader multiraft.StateReader) ([]generation.Replica, error)
 	Inspect(d multiraft.Drive, reader multiraft.StateReader) ([]generation.Replica, error)
 	HasMirror() bool
-	SetTopology(t *cluster.Topology)
+	SetTopology(t *topology.Topology)
 	HoldWrites(why string)
 	WritesHeld() string
 	SetSuspended(suspended bool)
@@ -78,12 +78,12 @@ type Groups interface {
 	IsVouchedFor(storage.DriveID) bool
 	IsIntact(storage.DriveID) bool
 	ContinueAlone()
-	Waiting(g cluster.GroupID) multiraft.Waiting
+	Waiting(g topology.GroupID) multiraft.Waiting
 	Close() error
-	NoteClock(node cluster.NodeID, offset time.Duration)
-	Clocks() map[cluster.NodeID]time.Time
+	NoteClock(node topology.NodeID, offset time.Duration)
+	Clocks() map[topology.NodeID]time.Time
 	Now() time.Time
-	Time() cluster.Time
+	Time() topology.Time
 }
 
 // Values of Config.Rest.
@@ -98,8 +98,8 @@ type Config struct {
 	// StandsInFor is the configured data directory if DataDir is a StandIn, and otherwise "".
 	StandsInFor string
 	Slots       []Slot
-	Node        cluster.NodeID // "" is "node-1"
-	Cluster     *Cluster       // nil: this process is the whole store
+	Node        topology.NodeID // "" is "node-1"
+	Cluster     *Cluster        // nil: this process is the whole store
 	FS          vfsx.FS
 	Now         func() time.Time
 	Rand        io.Reader      // of ids; must not fail (crypto/rand.Reader)
@@ -114,19 +114,19 @@ type Config struct {
 	// identity and OnFail. May be nil.
 	Drive func(*drive.Config)
 	// Medium returns the label that suits the disks of a device number, or "". May be nil.
-	Medium func(dev uint64) cluster.Label
+	Medium func(dev uint64) topology.Label
 	// DisksOf returns the disks below a directory. May be nil.
-	DisksOf func(dir string) cluster.Disks
-	// Machine and Boot are those of cluster.Hardware.
+	DisksOf func(dir string) topology.Disks
+	// Machine and Boot are those of topology.Hardware.
 	Machine, Boot string
 	// HoldsOnlyUncommitted reports whether all data in a closed placement group belongs to interrupted writes; see package
 	// repair. nil always reports false.
-	HoldsOnlyUncommitted func(context.Context, *cluster.Topology, *cluster.PG) bool
+	HoldsOnlyUncommitted func(context.Context, *topology.Topology, *topology.PG) bool
 	// Unreferenced reports whether the metadata proves that no object has data in these placement groups. nil always
 	// reports false. While Topology.KeepMS is set, they may still have data without rows, which can be salvaged.
 	Unreferenced func(context.Context, []storage.PGID) bool
 
-	Format cluster.Format // of a new store; 0 is the newest
+	Format topology.Format // of a new store; 0 is the newest
 	// FinalizeAfter is how long all nodes must run versions that support a newer format before the store adopts it. Until
 	// then, each node can roll back. Negative: immediately; 0 is 24 h.
 	FinalizeAfter time.Duration
@@ -170,7 +170,7 @@ func (c *Config) complete() error {
 		c.Classes = []storage.StorageClass{storage.Standard}
 	}
 	setDefault(&c.PGsMax, 64)
-	setDefault(&c.Format, cluster.FormatNewest)
+	setDefault(&c.Format, topology.FormatNewest)
 	setDefault(&c.FinalizeAfter, 24*time.Hour)
 	setDefault(&c.Tick, time.Second)
 	setDefault(&c.ProbeEvery, 2*time.Second)

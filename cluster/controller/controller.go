@@ -6,8 +6,8 @@ import (
 	"io"
 	"time"
 
-	"cairn/cluster"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // Controller assembles, starts and stops the parts that the package documentation lists. It offers the exported methods
@@ -67,10 +67,10 @@ func New(cfg Config) (*Controller, error) {
 		linkWatcher: sessions.links, excluder: sessions.excluder, histories: sessions.histories,
 		placer:         &placer{env: e, view: view, drives: drives},
 		replicaManager: newReplicaManager(e, view, lease, drives, sessions.histories),
-		membership:     &membership{env: e, view: view, drives: drives, sessions: sessions, successors: map[cluster.NodeID]successor{}},
+		membership:     &membership{env: e, view: view, drives: drives, sessions: sessions, successors: map[topology.NodeID]successor{}},
 		watcher:        &slotWatcher{env: e, view: view, lease: lease, drives: drives, inheriting: make(chan struct{}, 1)},
 		reconciler:     &reconciler{env: e, view: view, lease: lease, drives: drives, hardware: hardware, refreshed: make(chan struct{}, 1)},
-		witnesses:      &witnesses{env: e, view: view, lease: lease, sessions: sessions, nodes: map[cluster.NodeID]*witness{}},
+		witnesses:      &witnesses{env: e, view: view, lease: lease, sessions: sessions, nodes: map[topology.NodeID]*witness{}},
 		cancel:         func() {},
 	}, nil
 }

@@ -16,14 +16,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
@@ -47,11 +47,11 @@ type node struct {
 // faults is a metadata plane that fails what it is told to. A hook that answers false lets the call through.
 type faults struct {
 	*multiraft.Host
-	add     func(ctx context.Context, g cluster.GroupID, r cluster.Replica) (error, bool)
-	propose func(ctx context.Context, g cluster.GroupID, cmd *metapb.SysCommand) ([]byte, error, bool) // of the system group
+	add     func(ctx context.Context, g topology.GroupID, r topology.Replica) (error, bool)
+	propose func(ctx context.Context, g topology.GroupID, cmd *metapb.SysCommand) ([]byte, error, bool) // of the system group
 }
 
-func (f *faults) AddReplica(ctx context.Context, g cluster.GroupID, r cluster.Replica) error {
+func (f *faults) AddReplica(ctx context.Context, g topology.GroupID, r topology.Replica) error {
 	if f.add != nil {
 		if err, done := f.add(ctx, g, r); done {
 			return err
@@ -60,9 +60,9 @@ func (f *faults) AddReplica(ctx context.Context, g cluster.GroupID, r cluster.Re
 	return f.Host.AddReplica(ctx, g, r)
 }
 
-func (f *faults) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+func (f *faults) Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error) {
 	cmd := &metapb.SysCommand{}
-	if f.propose != nil && g == cluster.SystemGroup && cmd.UnmarshalVT(data) == nil {
+	if f.propose != nil && g == topology.SystemGroup && cmd.UnmarshalVT(data) == nil {
 		if b, err, done := f.propose(ctx, g, cmd); done {
 			return b, err
 		}
@@ -154,7 +154,7 @@ func (n *node) eventually(what string, ok func() string) {
 func (n *node) path(i int) string { return n.cfg.Slots[i-1].Path }
 
 // drive is the drive recorded in slot i.
-func (n *node) drive(i int) cluster.Drive {
+func (n *node) drive(i int) topology.Drive {
 	n.t.Helper()
 	d, ok := n.ctl.recordedDrive(n.ctl.Topology(), n.ctl.slots[i-1])
 	if !ok {
@@ -180,7 +180,7 @@ func (n *node) writable() {
 	n.eventually("writable", func() string {
 		ctx, cancel := context.WithTimeout(n.t.Context(), 10*time.Second)
 		defer cancel()
-		if _, err := n.ctl.meta.DoGroup(ctx, cluster.FirstRange, &metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}}); err != nil {
+		if _, err := n.ctl.meta.DoGroup(ctx, topology.FirstRange, &metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}}); err != nil {
 			return fmt.Sprint("range: ", err)
 		}
 		if _, err := n.ctl.readTopology(ctx); err != nil {
@@ -215,7 +215,7 @@ func (n *node) settled() string {
 	t := n.ctl.Topology()
 	for i := range n.cfg.Slots {
 		d, ok := n.ctl.recordedDrive(t, n.ctl.slots[i])
-		if !ok || d.State != cluster.DriveActive || n.ctl.Store(d.ID) == nil {
+		if !ok || d.State != topology.DriveActive || n.ctl.Store(d.ID) == nil {
 			return fmt.Sprintf("slot %d: %+v", i+1, d)
 		}
 	}
@@ -225,12 +225,12 @@ func (n *node) settled() string {
 			return fmt.Sprintf("group %d: %+v, recorded %+v", g.Group, g, rec)
 		}
 		for _, r := range rec.Replicas { // a successor runs before the replica on a replaced drive is removed
-			if t.Drives[r.Drive].State != cluster.DriveActive {
+			if t.Drives[r.Drive].State != topology.DriveActive {
 				return fmt.Sprintf("group %d: recorded %+v", g.Group, r)
 			}
 		}
 		for _, r := range g.Replicas {
-			if r.State != multiraft.ReplicaRunning || !r.Voter || t.Drives[r.Drive].State != cluster.DriveActive {
+			if r.State != multiraft.ReplicaRunning || !r.Voter || t.Drives[r.Drive].State != topology.DriveActive {
 				return fmt.Sprintf("group %d: %+v", g.Group, r)
 			}
 		}
@@ -325,7 +325,7 @@ func TestLostDriveReturns(t *testing.T) {
 	}
 	n.eventually("recorded as down", func() string {
 		d := n.ctl.Topology().Drives[before.ID]
-		if d.State != cluster.DriveDown || n.ctl.Store(before.ID) != nil {
+		if d.State != topology.DriveDown || n.ctl.Store(before.ID) != nil {
 			return fmt.Sprintf("%+v", d)
 		}
 		return ""
@@ -384,7 +384,7 @@ func TestEmptiedDriveIsReplaced(t *testing.T) {
 	before := n.drive(2)
 	n.empty(2)
 	n.eventually("settled", func() string {
-		if n.ctl.Topology().Drives[before.ID].State != cluster.DriveRemoved {
+		if n.ctl.Topology().Drives[before.ID].State != topology.DriveRemoved {
 			return "the old one is not removed"
 		}
 		return n.settled()
@@ -397,7 +397,7 @@ func TestEmptiedDriveIsReplaced(t *testing.T) {
 		}
 	}
 	for id, g := range n.ctl.Topology().Groups {
-		if len(g.Replicas) != 3 || !slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool { return r.Drive == after.ID }) {
+		if len(g.Replicas) != 3 || !slices.ContainsFunc(g.Replicas, func(r topology.Replica) bool { return r.Drive == after.ID }) {
 			t.Errorf("group %d: %+v", id, g)
 		}
 	}
@@ -406,7 +406,7 @@ func TestEmptiedDriveIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.eventually("down", func() string {
-		if d := n.drive(1); d.State != cluster.DriveDown {
+		if d := n.drive(1); d.State != topology.DriveDown {
 			return fmt.Sprintf("%+v", d)
 		}
 		return ""
@@ -424,7 +424,7 @@ func TestEmptiedWhileStopped(t *testing.T) {
 	n.empty(3)
 	n.mustStart()
 	n.eventually("settled", n.settled)
-	if n.drive(3).ID == before.ID || n.ctl.Topology().Drives[before.ID].State != cluster.DriveRemoved {
+	if n.drive(3).ID == before.ID || n.ctl.Topology().Drives[before.ID].State != topology.DriveRemoved {
 		t.Fatalf("%+v", n.ctl.Topology().Drives)
 	}
 }
@@ -439,7 +439,7 @@ func TestMissingWhileStopped(t *testing.T) {
 	}
 	n.mustStart()
 	n.eventually("recorded as down", func() string {
-		if d := n.drive(3); d.State != cluster.DriveDown || d.ID != before.ID {
+		if d := n.drive(3); d.State != topology.DriveDown || d.ID != before.ID {
 			return fmt.Sprintf("%+v", d)
 		}
 		return ""
@@ -462,7 +462,7 @@ func TestMissingDriveHasAFaultBeforeItsFirstCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.cfg.Tick = time.Minute
-	if s := n.mustStart().ctl.DriveStatus()[2]; s.Fault == "" && s.Drive.State == cluster.DriveActive {
+	if s := n.mustStart().ctl.DriveStatus()[2]; s.Fault == "" && s.Drive.State == topology.DriveActive {
 		t.Errorf("got %+v, want a fault or the state down", s)
 	}
 }
@@ -654,7 +654,7 @@ func TestOldImageIsReplaced(t *testing.T) {
 	t.Parallel()
 	for _, forgot := range []bool{false, true} {
 		n := newNode(t, 1, 1, 1)
-		n.cfg.Format, n.cfg.KeepFormat = cluster.Format3, true
+		n.cfg.Format, n.cfg.KeepFormat = topology.Format3, true
 		n.mustStart()
 		old := n.drive(2)
 		n.stop()
@@ -874,7 +874,7 @@ func TestVotersOfLongLostDrivesAreReplaced(t *testing.T) {
 	n := newNode(t, 2, 2, 2)
 	n.cfg.VoterGrace = 300 * time.Millisecond
 	n.mustStart()
-	lost := cluster.Drive{}
+	lost := topology.Drive{}
 	for _, g := range n.ctl.Topology().Groups {
 		lost = n.ctl.Topology().Drives[g.Replicas[4].Drive]
 	}
@@ -883,7 +883,7 @@ func TestVotersOfLongLostDrivesAreReplaced(t *testing.T) {
 	}
 	n.eventually("replaced", func() string {
 		for _, g := range n.ctl.Topology().Groups {
-			if len(g.Replicas) != 5 || slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool { return r.Drive == lost.ID || !r.Voter }) {
+			if len(g.Replicas) != 5 || slices.ContainsFunc(g.Replicas, func(r topology.Replica) bool { return r.Drive == lost.ID || !r.Voter }) {
 				return fmt.Sprintf("%+v", g)
 			}
 		}
@@ -895,7 +895,7 @@ func TestVotersOfLongLostDrivesAreReplaced(t *testing.T) {
 func TestCorruptMetadataIsReplaced(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1, 1, 1).mustStart()
-	before := n.ctl.Topology().Groups[cluster.SystemGroup]
+	before := n.ctl.Topology().Groups[topology.SystemGroup]
 	n.stop()
 	if err := n.fs.RemoveTree(n.path(2) + "/raftlog"); err != nil {
 		t.Fatal(err)
@@ -995,7 +995,7 @@ func TestFormattedAndNotRecorded(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.faults = &faults{}
-	n.faults.propose = func(ctx context.Context, g cluster.GroupID, cmd *metapb.SysCommand) ([]byte, error, bool) {
+	n.faults.propose = func(ctx context.Context, g topology.GroupID, cmd *metapb.SysCommand) ([]byte, error, bool) {
 		if _, ok := cmd.Op.(*metapb.SysCommand_ReplaceDrive); !ok {
 			return nil, nil, false
 		}
@@ -1035,7 +1035,7 @@ func TestNeverRecorded(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.faults = &faults{}
-	n.faults.propose = func(_ context.Context, _ cluster.GroupID, cmd *metapb.SysCommand) ([]byte, error, bool) {
+	n.faults.propose = func(_ context.Context, _ topology.GroupID, cmd *metapb.SysCommand) ([]byte, error, bool) {
 		_, ok := cmd.Op.(*metapb.SysCommand_ReplaceDrive)
 		return nil, errs.New(errs.Timeout, "test", "", "no answer"), ok
 	}
@@ -1093,7 +1093,7 @@ func TestRecordedTooLate(t *testing.T) {
 			var off, tries atomic.Int64
 			n.now = func() time.Time { return time.Now().Add(time.Duration(off.Load())) }
 			n.faults = &faults{}
-			n.faults.propose = func(ctx context.Context, g cluster.GroupID, cmd *metapb.SysCommand) ([]byte, error, bool) {
+			n.faults.propose = func(ctx context.Context, g topology.GroupID, cmd *metapb.SysCommand) ([]byte, error, bool) {
 				if off.Load() != 0 || !c.holds(cmd, before.ID) {
 					return nil, nil, false
 				}
@@ -1130,7 +1130,7 @@ func TestLeaderChangesWhileReplacing(t *testing.T) {
 	n.faults = &faults{}
 	var calls atomic.Int64
 	var left atomic.Pointer[memfs.Mem]
-	n.faults.add = func(_ context.Context, g cluster.GroupID, r cluster.Replica) (error, bool) {
+	n.faults.add = func(_ context.Context, g topology.GroupID, r topology.Replica) (error, bool) {
 		if calls.Add(1) > 1 {
 			return nil, false
 		}
@@ -1164,8 +1164,8 @@ func TestSlowCopyDelaysNoOtherGroup(t *testing.T) {
 	n.faults = &faults{}
 	var slow atomic.Int64
 	release := make(chan struct{})
-	n.faults.add = func(ctx context.Context, g cluster.GroupID, _ cluster.Replica) (error, bool) {
-		if g != cluster.SystemGroup {
+	n.faults.add = func(ctx context.Context, g topology.GroupID, _ topology.Replica) (error, bool) {
+		if g != topology.SystemGroup {
 			return nil, false
 		}
 		slow.Add(1)
@@ -1179,19 +1179,19 @@ func TestSlowCopyDelaysNoOtherGroup(t *testing.T) {
 	n.mustStart()
 	before := n.drive(2)
 	n.empty(2)
-	voters := func(g cluster.GroupID) string {
+	voters := func(g topology.GroupID) string {
 		d := n.drive(2)
 		if d.ID == before.ID {
 			return "not replaced"
 		}
-		if rs := n.ctl.Topology().Groups[g].Replicas; !slices.ContainsFunc(rs, func(r cluster.Replica) bool { return r.Drive == d.ID && r.Voter }) {
+		if rs := n.ctl.Topology().Groups[g].Replicas; !slices.ContainsFunc(rs, func(r topology.Replica) bool { return r.Drive == d.ID && r.Voter }) {
 			return fmt.Sprintf("group %d: %+v", g, rs)
 		}
 		return ""
 	}
 	n.eventually("the slow one is under way", func() string { return map[bool]string{true: "not yet"}[slow.Load() == 0] })
-	n.eventually("the other group is well", func() string { return voters(cluster.FirstRange) })
-	if voters(cluster.SystemGroup) == "" {
+	n.eventually("the other group is well", func() string { return voters(topology.FirstRange) })
+	if voters(topology.SystemGroup) == "" {
 		t.Error("the copy did not wait")
 	}
 	if got := slow.Load(); got != 1 {
@@ -1208,7 +1208,7 @@ func TestPublication(t *testing.T) {
 	ch, stop := n.ctl.Subscribe()
 	defer stop()
 	if _, err := n.ctl.meta.Sys(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_SetDriveState{SetDriveState: &metapb.SetDriveStateOp{
-		Drive: slices.Clone(idBytes(n.drive(1).ID)), State: uint32(cluster.DriveDown)}}}); err != nil {
+		Drive: slices.Clone(idBytes(n.drive(1).ID)), State: uint32(topology.DriveDown)}}}); err != nil {
 		t.Fatal(err)
 	}
 	<-ch
@@ -1263,7 +1263,7 @@ func TestHungDrive(t *testing.T) {
 		return nil
 	})
 	n.eventually("recorded as down", func() string {
-		if d := n.drive(6); d.State != cluster.DriveDown || n.ctl.Store(d.ID) != nil {
+		if d := n.drive(6); d.State != topology.DriveDown || n.ctl.Store(d.ID) != nil {
 			return fmt.Sprintf("%+v", d)
 		}
 		return ""
@@ -1300,7 +1300,7 @@ func TestHungDataDirectory(t *testing.T) {
 	}
 	down := func(i int) func() string {
 		return func() string {
-			if d := n.drive(i); d.State != cluster.DriveDown {
+			if d := n.drive(i); d.State != topology.DriveDown {
 				return fmt.Sprintf("%+v", d)
 			}
 			return ""
@@ -1312,11 +1312,11 @@ func TestHungDataDirectory(t *testing.T) {
 	v := n.ctl.Topology().Version
 	id := n.drive(2).ID
 	if _, err := n.ctl.meta.Sys(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_SetDriveState{SetDriveState: &metapb.SetDriveStateOp{
-		Drive: slices.Clone(id[:]), State: uint32(cluster.DriveDown)}}}); err != nil {
+		Drive: slices.Clone(id[:]), State: uint32(topology.DriveDown)}}}); err != nil {
 		t.Fatal(err)
 	}
 	n.eventually("published", func() string {
-		if n.ctl.Topology().Version < v+2 || n.drive(2).State != cluster.DriveActive {
+		if n.ctl.Topology().Version < v+2 || n.drive(2).State != topology.DriveActive {
 			return "not yet"
 		}
 		return ""
@@ -1327,7 +1327,7 @@ func TestHungDataDirectory(t *testing.T) {
 		if err != nil {
 			return err.Error()
 		}
-		if r := reg.find(n.drive(1).ID); r == nil || r.State != cluster.DriveDown {
+		if r := reg.find(n.drive(1).ID); r == nil || r.State != topology.DriveDown {
 			return fmt.Sprintf("%+v", r)
 		}
 		return ""
@@ -1345,7 +1345,7 @@ func TestForeignContentsOfASlotAreNotUsed(t *testing.T) {
 	trouble := func(want string) {
 		t.Helper()
 		n.eventually("trouble", func() string {
-			if s := n.ctl.DriveStatus()[5]; s.Open || !strings.Contains(s.Trouble, want) || s.Drive.State != cluster.DriveDown {
+			if s := n.ctl.DriveStatus()[5]; s.Open || !strings.Contains(s.Trouble, want) || s.Drive.State != topology.DriveDown {
 				return fmt.Sprintf("%q, want %q", s.Trouble, want)
 			}
 			return ""
@@ -1354,7 +1354,7 @@ func TestForeignContentsOfASlotAreNotUsed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	n.eventually("down", func() string { return map[bool]string{false: "not yet"}[n.drive(6).State == cluster.DriveDown] })
+	n.eventually("down", func() string { return map[bool]string{false: "not yet"}[n.drive(6).State == topology.DriveDown] })
 	foreign := drive.Identity{StoreID: "0707", DriveID: testID(9), Zone: "c", Path: "x"}
 	if err := drive.Format(n.fs, n.path(6), foreign); err != nil {
 		t.Fatal(err)
@@ -1394,7 +1394,7 @@ func TestOnlyVoterEmptied(t *testing.T) {
 	n.cfg.Voters = 1
 	n.mustStart()
 	voter := 1
-	if n.ctl.Topology().Groups[cluster.SystemGroup].Replicas[0].Drive != n.drive(1).ID {
+	if n.ctl.Topology().Groups[topology.SystemGroup].Replicas[0].Drive != n.drive(1).ID {
 		voter = 2
 	}
 	n.empty(voter)

@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"slices"
 
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // The disk of a single-node store's data directory can be exchanged under the running server, like that of any drive.

@@ -3,8 +3,8 @@ package controller
 import (
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // DirtySlot is a shard position of a placement group whose drive lacks shards.
@@ -33,12 +33,12 @@ func (ld *localDrives) Dirty() []DirtySlot {
 	for _, pg := range t.PGs {
 		known := true
 		for _, id := range pg.Drives {
-			if d := t.Drives[id]; d.State == cluster.DriveActive && d.Node == ld.cfg.Node && epochs[id][pg.ID] < pg.Epoch {
+			if d := t.Drives[id]; d.State == topology.DriveActive && d.Node == ld.cfg.Node && epochs[id][pg.ID] < pg.Epoch {
 				known = false
 			}
 		}
 		for i, since := range pg.DirtySince {
-			if since != 0 && known && t.Drives[pg.Drives[i]].State == cluster.DriveActive {
+			if since != 0 && known && t.Drives[pg.Drives[i]].State == topology.DriveActive {
 				out = append(out, DirtySlot{PG: pg.ID, Index: i, Drive: pg.Drives[i], Since: since, Epoch: pg.Epoch})
 			}
 		}

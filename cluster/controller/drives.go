@@ -11,12 +11,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/drive"
+	"cairn/storage/topology"
 )
 
 // localDrives opens and closes the drives of this node, and keeps drives.json. It also publishes each topology, because
@@ -50,7 +50,7 @@ type localDrives struct {
 	reg            registry
 	regDirty       bool
 	bootstrapping  bool                   // a new store, not complete yet
-	sealed         cluster.Format         // that drives.json names on disk
+	sealed         topology.Format        // that drives.json names on disk
 	promisedDrives map[*slot]*drive.Drive // that were open at the last promise
 }
 
@@ -78,7 +78,7 @@ type slot struct {
 	poke            chan struct{} // wakes the slot's loop
 	replaceRequests chan replaceRequest
 
-	configured cluster.Label // the label that the operator has given
+	configured topology.Label // the label that the operator has given
 
 	lostWithDataDir bool // its drive shared a disk with a data directory that may be lost; set before the loops start
 
@@ -104,8 +104,8 @@ type slot struct {
 	drv           *drive.Drive    // open; nil if not
 	id            storage.DriveID // of drv, or of the drive that was open here last
 	ident         drive.Identity
-	medium        cluster.Label // detected below drv
-	disks         cluster.Disks // detected below drv
+	medium        topology.Label // detected below drv
+	disks         topology.Disks // detected below drv
 	lock          io.Closer
 	raft          bool                           // drv was handed to the metadata plane
 	start         *metapb.SysCommand             // DriveStarted that is not recorded yet
@@ -154,7 +154,7 @@ func (ld *localDrives) StoreID() string {
 }
 
 // DriveDir returns the directory of a drive of this process, even if the drive is lost.
-func (ld *localDrives) DriveDir(d cluster.Drive) string { return ld.cfg.slotPath(d.Path) }
+func (ld *localDrives) DriveDir(d topology.Drive) string { return ld.cfg.slotPath(d.Path) }
 
 // slotOf is the slot in which a drive is open.
 func (ld *localDrives) slotOf(id storage.DriveID) (*slot, bool) {
@@ -176,13 +176,13 @@ func (ld *localDrives) isStartRecorded(s *slot) bool {
 }
 
 // recordedDrive is the drive that the topology has in the slot, and that is not open in another one.
-func (ld *localDrives) recordedDrive(t *cluster.Topology, s *slot) (cluster.Drive, bool) {
+func (ld *localDrives) recordedDrive(t *topology.Topology, s *slot) (topology.Drive, bool) {
 	for _, d := range ld.localPartOf(t).drives {
-		if d.State != cluster.DriveRemoved && d.Path == s.name && !ld.openElsewhere(d.ID, s) {
+		if d.State != topology.DriveRemoved && d.Path == s.name && !ld.openElsewhere(d.ID, s) {
 			return d, true
 		}
 	}
-	return cluster.Drive{}, false
+	return topology.Drive{}, false
 }
 
 func (ld *localDrives) openElsewhere(id storage.DriveID, s *slot) bool {
@@ -206,7 +206,7 @@ func (ld *localDrives) isStillInPlace(id storage.DriveID) bool {
 func (ld *localDrives) reachable(id storage.DriveID) bool {
 	t := ld.view.Topology()
 	if d := t.Drives[id]; d.Node != ld.cfg.Node {
-		return d.State == cluster.DriveActive
+		return d.State == topology.DriveActive
 	}
 	_, open := ld.slotOf(id)
 	return open
@@ -224,7 +224,7 @@ func (ld *localDrives) anyStore(id storage.DriveID) storage.ShardStore {
 }
 
 // anyJoining reports whether a drive of this node is about to be recorded.
-func (ld *localDrives) anyJoining(t *cluster.Topology) bool {
+func (ld *localDrives) anyJoining(t *topology.Topology) bool {
 	for _, s := range ld.slots {
 		_, known := ld.recordedDrive(t, s)
 		ld.mu.Lock()
@@ -247,14 +247,14 @@ func (ld *localDrives) setPending(s *slot, cmd *metapb.SysCommand) {
 // (startCommand). The caller holds mu.
 func (ld *localDrives) driveRow(s *slot, ident drive.Identity) *metapb.SysDrive {
 	d := ld.newDrive(s, ident.DriveID)
-	d.Zone = cmp.Or(ld.zoneOfDriveLocked(s, d.ID), cluster.Zone(ident.Zone))
+	d.Zone = cmp.Or(ld.zoneOfDriveLocked(s, d.ID), topology.Zone(ident.Zone))
 	d.Label = ld.labelOfDriveLocked(s, d.ID)
 	return sysstate.DriveToRow(&d, max(ident.Starts, 1)-1)
 }
 
 // newDrive is a slot's drive as it is recorded first.
-func (ld *localDrives) newDrive(s *slot, id storage.DriveID) cluster.Drive {
-	return cluster.Drive{ID: id, Node: ld.cfg.Node, Zone: s.Zone, Path: s.name, State: cluster.DriveActive, Label: s.Label}
+func (ld *localDrives) newDrive(s *slot, id storage.DriveID) topology.Drive {
+	return topology.Drive{ID: id, Node: ld.cfg.Node, Zone: s.Zone, Path: s.name, State: topology.DriveActive, Label: s.Label}
 }
 
 func (ld *localDrives) setProblem(s *slot, err error, format string, args ...any) {

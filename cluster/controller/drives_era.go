@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"log/slog"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // After a restore or a recovery, the metadata is older than the epochs that the drives have received. So the node that
@@ -19,10 +19,10 @@ import (
 // and the placement groups advance beyond its epochs (advanceEpochs).
 
 // storedMemory returns the state of the store in which this node's drives have taken part.
-func (ld *localDrives) storedMemory() (m cluster.Memory) {
+func (ld *localDrives) storedMemory() (m topology.Memory) {
 	for _, d := range ld.Drives() {
 		if epochs, bornMS, err := d.Memory(); err == nil {
-			m = m.Join(cluster.MemoryOf(epochs, bornMS))
+			m = m.Join(topology.MemoryOf(epochs, bornMS))
 		}
 	}
 	return m
@@ -30,7 +30,7 @@ func (ld *localDrives) storedMemory() (m cluster.Memory) {
 
 // readEpochHistory opens drives whose server does not run, and returns what they remember. The caller holds their
 // locks. A drive that does not open remembers nothing; it is an error if none does.
-func readEpochHistory(cfg *Config, found []SlotState) (m cluster.Memory, err error) {
+func readEpochHistory(cfg *Config, found []SlotState) (m topology.Memory, err error) {
 	opened := false
 	for _, f := range found {
 		epochs, bornMS, derr := readDriveEpochs(cfg, &f)
@@ -39,7 +39,7 @@ func readEpochHistory(cfg *Config, found []SlotState) (m cluster.Memory, err err
 			err = derr
 			continue
 		}
-		m, opened = m.Join(cluster.MemoryOf(epochs, bornMS)), true
+		m, opened = m.Join(topology.MemoryOf(epochs, bornMS)), true
 	}
 	if opened {
 		err = nil
@@ -67,21 +67,21 @@ func readDriveEpochs(cfg *Config, f *SlotState) (map[storage.PGID]storage.Epoch,
 // epochCheck is a drive whose memory was compared with the table, and the era of then.
 type epochCheck struct {
 	drv    *drive.Drive
-	era    cluster.Era
+	era    topology.Era
 	lastPG storage.PGID // a recovery that knew nothing of another one issues its IDs again
 }
 
 // advanceEpochs advances placement groups beyond the epochs that this node's drives remember. It returns false if not
 // everything could be recorded.
 func (rc *reconciler) advanceEpochs(ctx context.Context) bool {
-	era := cluster.EraOf(rc.view.Topology().Version)
+	era := topology.EraOf(rc.view.Topology().Version)
 	var lastPG storage.PGID
 	if era > 0 {
 		for id := range rc.view.Topology().PGs {
 			lastPG = max(lastPG, id)
 		}
 	}
-	var table *cluster.Topology // read linearizably: this node's topology may be older than the drives' epochs
+	var table *topology.Topology // read linearizably: this node's topology may be older than the drives' epochs
 	for _, s := range rc.drives.slots {
 		rc.mu.Lock()
 		d, done := s.drv, s.epochsChecked
@@ -106,7 +106,7 @@ func (rc *reconciler) advanceEpochs(ctx context.Context) bool {
 	return true
 }
 
-func (rc *reconciler) advanceEpochsFor(ctx context.Context, t *cluster.Topology, d *drive.Drive) error {
+func (rc *reconciler) advanceEpochsFor(ctx context.Context, t *topology.Topology, d *drive.Drive) error {
 	epochs, _, err := d.Memory()
 	if err != nil {
 		return err
@@ -120,7 +120,7 @@ func (rc *reconciler) advanceEpochsFor(ctx context.Context, t *cluster.Topology,
 	if len(op.Pgs) == 0 {
 		return nil
 	}
-	if t.Format < cluster.Format3 {
+	if t.Format < topology.Format3 {
 		return errs.Newf(errs.Unavailable, "record", d.Dir(), "the drive remembers later epochs of %d placement groups than the metadata, and takes no writes there until the upgrade is final ('cairn cluster finalize')", len(op.Pgs))
 	}
 	if _, err := rc.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_OutdoEpochs{OutdoEpochs: op}}); err != nil {

@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"maps"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // hardwareReporter records the machine of this node, and the disks of its drives and its data directory.
@@ -16,13 +16,13 @@ type hardwareReporter struct {
 	view   *clusterView
 	drives *localDrives
 
-	node     cluster.Hardware // without Disks; guarded by mu
-	recorded bool             // by this process; only recordLoop uses it
+	node     topology.Hardware // without Disks; guarded by mu
+	recorded bool              // by this process; only recordLoop uses it
 }
 
 // detectNodeHardware runs once, when the data directory exists: later, nothing may wait for its disk.
 func (hr *hardwareReporter) detectNodeHardware() {
-	h := cluster.Hardware{Machine: hr.cfg.Machine}
+	h := topology.Hardware{Machine: hr.cfg.Machine}
 	if hr.cfg.Cluster != nil {
 		h.Boot = hr.cfg.Boot
 	}
@@ -35,10 +35,10 @@ func (hr *hardwareReporter) detectNodeHardware() {
 }
 
 // localHardware returns the hardware of this node, and the disks of its open drives.
-func (hr *hardwareReporter) localHardware() (cluster.Hardware, map[storage.DriveID]cluster.Disks) {
+func (hr *hardwareReporter) localHardware() (topology.Hardware, map[storage.DriveID]topology.Disks) {
 	hr.mu.Lock()
 	defer hr.mu.Unlock()
-	open := map[storage.DriveID]cluster.Disks{}
+	open := map[storage.DriveID]topology.Disks{}
 	for _, s := range hr.drives.slots {
 		if s.drv != nil {
 			open[s.id] = s.disks
@@ -49,19 +49,19 @@ func (hr *hardwareReporter) localHardware() (cluster.Hardware, map[storage.Drive
 
 // WithHardware returns a copy of t whose drives also have the hardware that this node knows, but that is not recorded.
 // Before format 5, that is its own, and the disks that other nodes report with their space.
-func (hr *hardwareReporter) WithHardware(t *cluster.Topology) *cluster.Topology {
+func (hr *hardwareReporter) WithHardware(t *topology.Topology) *topology.Topology {
 	node, open := hr.localHardware()
 	next, spaces := *t, hr.view.Spaces()
 	next.Drives = maps.Clone(t.Drives)
 	for id, d := range next.Drives {
-		if d.Hardware != (cluster.Hardware{}) {
+		if d.Hardware != (topology.Hardware{}) {
 			continue
 		}
 		if d.Node == hr.cfg.Node {
 			d.Hardware = node
 		}
 		if d.Hardware.Disks = open[id]; d.Hardware.Disks == "" && spaces != nil {
-			d.Hardware.Disks = cluster.Disks((*spaces)[id].Disk)
+			d.Hardware.Disks = topology.Disks((*spaces)[id].Disk)
 		}
 		next.Drives[id] = d
 	}
@@ -71,7 +71,7 @@ func (hr *hardwareReporter) WithHardware(t *cluster.Topology) *cluster.Topology 
 // recordHardware records the hardware of this node if it has changed. It returns false if that remains to be done.
 func (hr *hardwareReporter) recordHardware(ctx context.Context) bool {
 	t := hr.view.Topology()
-	if t.Format < cluster.Format5 || hr.cfg.StandsInFor != "" { // markLostWithDataDir needs the disks of the real data directory
+	if t.Format < topology.Format5 || hr.cfg.StandsInFor != "" { // markLostWithDataDir needs the disks of the real data directory
 		return true
 	}
 	node, open := hr.localHardware()
@@ -80,7 +80,7 @@ func (hr *hardwareReporter) recordHardware(ctx context.Context) bool {
 		want := node
 		want.Disks = disks
 		d := t.Drives[id]
-		changed = changed || d.Node == hr.cfg.Node && d.State != cluster.DriveRemoved && d.Hardware != want
+		changed = changed || d.Node == hr.cfg.Node && d.State != topology.DriveRemoved && d.Hardware != want
 	}
 	if changed {
 		if _, err := hr.view.propose(ctx, sysstate.HardwareOp(hr.cfg.Node, node, open, !hr.recorded)); err != nil {

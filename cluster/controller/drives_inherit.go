@@ -5,10 +5,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // A successor inherits the records of its predecessor's drives. If it is not configured with the directory of one, that
@@ -16,9 +16,9 @@ import (
 // the same directories apply, and a drive that turns up in another slot takes its record along (detectMove).
 
 // isInherited reports whether a drive of this node has been down since before this machine took the node's place.
-func (w *slotWatcher) isInherited(t *cluster.Topology, d *cluster.Drive) bool {
+func (w *slotWatcher) isInherited(t *topology.Topology, d *topology.Drive) bool {
 	joined := w.view.joinedMS.Load()
-	return d.State == cluster.DriveDown && d.DownSinceMS < joined && joined == t.Nodes[w.cfg.Node].JoinedMS
+	return d.State == topology.DriveDown && d.DownSinceMS < joined && joined == t.Nodes[w.cfg.Node].JoinedMS
 }
 
 // mayReplaceInherited reports whether a slot has a drive of this machine's predecessor, and no disk seems to be missing
@@ -36,7 +36,7 @@ func (w *slotWatcher) mayLackMount(s *slot) bool {
 
 // inheritRecord moves the record of an inherited drive to an empty slot that has none. It returns false if there is no
 // such drive, so that the slot gets an additional one. Otherwise, the next check of the slot continues.
-func (w *slotWatcher) inheritRecord(ctx context.Context, t *cluster.Topology, s *slot) bool {
+func (w *slotWatcher) inheritRecord(ctx context.Context, t *topology.Topology, s *slot) bool {
 	if _, ok := w.recordToInherit(t, s); !ok {
 		return false
 	}
@@ -64,12 +64,12 @@ func (w *slotWatcher) inheritRecord(ctx context.Context, t *cluster.Topology, s 
 }
 
 // recordToInherit returns the inherited drive without a slot that suits an empty slot best.
-func (w *slotWatcher) recordToInherit(t *cluster.Topology, s *slot) (best cluster.Drive, found bool) {
+func (w *slotWatcher) recordToInherit(t *topology.Topology, s *slot) (best topology.Drive, found bool) {
 	drives := w.drives.localPartOf(t).drives
 	// If the operator has forgotten --drive, the default directory must not take the place of a disk.
 	inDataDir := isBelow(s.Path, w.cfg.DataDir) && !isOnOwnDisk(&w.cfg, s.Path)
 	isFree := func(o *slot) bool {
-		return !slices.ContainsFunc(drives, func(d cluster.Drive) bool { return d.State != cluster.DriveRemoved && d.Path == o.name })
+		return !slices.ContainsFunc(drives, func(d topology.Drive) bool { return d.State != topology.DriveRemoved && d.Path == o.name })
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -77,7 +77,7 @@ func (w *slotWatcher) recordToInherit(t *cluster.Topology, s *slot) (best cluste
 		switch {
 		case !w.isInherited(t, &d) || placement.IsLeaving(t, d.ID):
 		case slices.ContainsFunc(w.drives.slots, func(o *slot) bool { return o.name == d.Path || o.id == d.ID }):
-		case d.HoldsShards() != (s.Label != cluster.MetaLabel), inDataDir && filepath.IsAbs(d.Path):
+		case d.HoldsShards() != (s.Label != topology.MetaLabel), inDataDir && filepath.IsAbs(d.Path):
 		case d.Label == s.Label:
 			return d, true
 		case d.Label != "" && slices.ContainsFunc(w.drives.slots, func(o *slot) bool { return o.Label == d.Label && o.drv == nil && isFree(o) }):

@@ -3,21 +3,21 @@ package controller
 import (
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
-// The label cluster.MetaLabel is checked here and not by the system group, because replicas of an earlier version
+// The label topology.MetaLabel is checked here and not by the system group, because replicas of an earlier version
 // accept any label, and all replicas must apply a command in the same way.
 
 // checkLabel returns Conflict if a slot must not have its label in a store of some format. hasShards is set if the
 // drive, or the one that it replaces, is recorded as a drive for shards.
-func checkLabel(s *slot, format cluster.Format, hasShards bool) error {
+func checkLabel(s *slot, format topology.Format, hasShards bool) error {
 	switch {
-	case s.configured != cluster.MetaLabel:
+	case s.configured != topology.MetaLabel:
 		return nil
-	case format < cluster.Format4:
+	case format < topology.Format4:
 		return errs.Newf(errs.Conflict, "drive", s.Path, "the label meta needs format 4, and the store has format %d: first upgrade all nodes and run 'cairn cluster finalize'", format)
 	case hasShards:
 		return errs.New(errs.Conflict, "drive", s.Path, "this drive holds shards, so it cannot get the label meta: remove the label, or retire the drive and add an empty one")
@@ -27,7 +27,7 @@ func checkLabel(s *slot, format cluster.Format, hasShards bool) error {
 
 // checkFirstLabels checks the labels of a new store.
 func (ld *localDrives) checkFirstLabels() error {
-	if !slices.ContainsFunc(ld.slots, func(s *slot) bool { return s.configured != cluster.MetaLabel }) {
+	if !slices.ContainsFunc(ld.slots, func(s *slot) bool { return s.configured != topology.MetaLabel }) {
 		return errs.New(errs.InvalidArgument, "start", "", "all drives have the label meta, so the store could hold no objects: add a drive without it, or join an existing cluster as a witness")
 	}
 	for _, s := range ld.slots {
@@ -47,13 +47,13 @@ func (ld *localDrives) checkLabelsAtStart() error {
 	}
 	for _, s := range ld.slots {
 		hasShards := slices.ContainsFunc(reg.Drives, func(r driveRecord) bool {
-			return r.Path == s.name && r.State != cluster.DriveRemoved && !r.Unrecorded && r.Label != cluster.MetaLabel
+			return r.Path == s.name && r.State != topology.DriveRemoved && !r.Unrecorded && r.Label != topology.MetaLabel
 		})
-		if err := checkLabel(s, cluster.Format(reg.Format), hasShards); err != nil {
+		if err := checkLabel(s, topology.Format(reg.Format), hasShards); err != nil {
 			return err
 		}
-		if s.configured != cluster.MetaLabel && slices.ContainsFunc(reg.Drives, func(r driveRecord) bool {
-			return r.Path == s.name && r.State != cluster.DriveRemoved && !r.Retired && r.Label == cluster.MetaLabel
+		if s.configured != topology.MetaLabel && slices.ContainsFunc(reg.Drives, func(r driveRecord) bool {
+			return r.Path == s.name && r.State != topology.DriveRemoved && !r.Retired && r.Label == topology.MetaLabel
 		}) {
 			ld.log.Warn("drive keeps its recorded label meta: add label=meta to its configuration, or, to store shards there, retire the drive and add an empty one",
 				"path", s.Path, "configured", s.configured)
@@ -64,20 +64,20 @@ func (ld *localDrives) checkLabelsAtStart() error {
 
 // labelOfDriveLocked returns the label to record for a drive in a slot. A drive keeps the label meta whatever is
 // configured: otherwise one start without it would put shards on a witness, which could then not get the label back.
-func (ld *localDrives) labelOfDriveLocked(s *slot, id storage.DriveID) cluster.Label {
+func (ld *localDrives) labelOfDriveLocked(s *slot, id storage.DriveID) topology.Label {
 	rec, known := ld.view.Topology().Drives[id]
 	if !known && ld.reg.has(id) {
 		rec.Label = ld.reg.find(id).Label
 	}
 	if !rec.HoldsShards() {
-		return cluster.MetaLabel
+		return topology.MetaLabel
 	}
 	return s.Label
 }
 
 // checkSlotLabel checks a label before it is recorded. This covers nodes that join and drives that have moved.
 func (ld *localDrives) checkSlotLabel(s *slot) error {
-	if s.configured != cluster.MetaLabel {
+	if s.configured != topology.MetaLabel {
 		return nil
 	}
 	t := ld.view.Topology()
@@ -87,7 +87,7 @@ func (ld *localDrives) checkSlotLabel(s *slot) error {
 	ld.mu.Lock()
 	id := s.id
 	ld.mu.Unlock()
-	return checkLabel(s, t.Format, slices.ContainsFunc(t.SortedDrives(), func(d cluster.Drive) bool {
+	return checkLabel(s, t.Format, slices.ContainsFunc(t.SortedDrives(), func(d topology.Drive) bool {
 		return d.HoldsShards() && (d.ID == id || d.Node == ld.cfg.Node && d.Path == s.name)
 	}))
 }
@@ -99,7 +99,7 @@ func (ld *localDrives) detectMedium(s *slot) {
 	if err != nil || ld.cfg.Medium == nil {
 		return // opening the drive reports the error
 	}
-	medium, disks := ld.cfg.Medium(id.Dev), cluster.Disks("")
+	medium, disks := ld.cfg.Medium(id.Dev), topology.Disks("")
 	if ld.cfg.DisksOf != nil {
 		disks = ld.cfg.DisksOf(s.Path)
 	}

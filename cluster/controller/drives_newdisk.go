@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
 	"cairn/storage/drive"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // A missing directory usually means a missing disk, so cairn does not create it. But a new disk has no directories
@@ -22,7 +22,7 @@ import (
 // Both only provide an empty directory. handleEmpty still decides whether the store can do without the former drive.
 
 // markLostWithDataDir sets slot.lostWithDataDir in a single-node store. t must have the hardware from before this start.
-func (ld *localDrives) markLostWithDataDir(state *StartupState, t *cluster.Topology) {
+func (ld *localDrives) markLostWithDataDir(state *StartupState, t *topology.Topology) {
 	left := slices.DeleteFunc(slices.Clone(state.Slots), func(f SlotState) bool { return f.Err != nil || f.State != drive.Formatted })
 	if ld.cfg.Cluster != nil || ld.cfg.StandsInFor != "" || len(left) == len(state.Slots) {
 		return
@@ -40,7 +40,7 @@ func (ld *localDrives) markLostWithDataDir(state *StartupState, t *cluster.Topol
 
 // dataDirMayLackMount reports whether a container seems to have got a bare mount point of its host for the data
 // directory, in place of the former disks. Its own record is lost, so the drives that are left serve as the pattern.
-func (ld *localDrives) dataDirMayLackMount(left []SlotState, former cluster.Disks) bool {
+func (ld *localDrives) dataDirMayLackMount(left []SlotState, former topology.Disks) bool {
 	mount := vfsx.MountOf(ld.cfg.FS, ld.cfg.DataDir)
 	if mount.Point == "/" || ld.cfg.DisksOf != nil && ld.cfg.DisksOf(ld.cfg.DataDir).Overlaps(former) {
 		return false

@@ -3,7 +3,7 @@ package controller
 import (
 	"testing"
 
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 )

@@ -12,13 +12,13 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // fence returns the file system with which a drive is opened, and ends all changes through the one that it had before.
@@ -40,11 +40,11 @@ func (ld *localDrives) openFound(state *StartupState) error {
 		return err
 	}
 	ld.mu.Lock() // other nodes may ask already
-	ld.reg.Format, ld.reg.StoreID, ld.bootstrapping = int(cluster.Format1), state.StoreID, state.intent != nil
+	ld.reg.Format, ld.reg.StoreID, ld.bootstrapping = int(topology.Format1), state.StoreID, state.intent != nil
 	if state.registry != nil {
 		ld.reg = *state.registry
-		ld.sealed = cluster.Format(state.registry.Format)
-		if state.registry.Tried == int(cluster.FormatNewest) {
+		ld.sealed = topology.Format(state.registry.Format)
+		if state.registry.Tried == int(topology.FormatNewest) {
 			ld.priorTrialTime = time.Duration(state.registry.TriedS) * time.Second
 		}
 	}
@@ -412,7 +412,7 @@ const firstEpochTimeout = 5 * time.Second
 
 // addToGroups passes the drive to the metadata plane, which sets damaged stores aside automatically. The group loop
 // replaces their replicas.
-func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive, keep []cluster.GroupID) error {
+func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive, keep []topology.GroupID) error {
 	s.rolledBack.Store(nil)
 	return ld.cfg.Groups.AddDrive(multiraft.Drive{
 		ID: ident.DriveID, FS: d.FS(), Dir: s.Path, Rotating: s.Label.Rotating(),

@@ -6,15 +6,15 @@ import (
 	"slices"
 	"sync"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // localPart is the part of a topology that concerns this node. The loops need it for each drive in each tick, so it is
 // extracted once for each version.
 type localPart struct {
-	topology *cluster.Topology
-	drives   []cluster.Drive // including removed ones, sorted by zone and path
+	topology *topology.Topology
+	drives   []topology.Drive // including removed ones, sorted by zone and path
 
 	duties func() map[storage.DriveID]driveDuties // computed at the first call
 
@@ -22,7 +22,7 @@ type localPart struct {
 	epochs map[storage.DriveID]map[storage.PGID]storage.Epoch
 }
 
-func (ld *localDrives) localPartOf(t *cluster.Topology) *localPart {
+func (ld *localDrives) localPartOf(t *topology.Topology) *localPart {
 	if p := ld.part.Load(); p != nil && p.topology == t {
 		return p
 	}
@@ -33,7 +33,7 @@ func (ld *localDrives) localPartOf(t *cluster.Topology) *localPart {
 			p.drives = append(p.drives, d)
 		}
 	}
-	slices.SortFunc(p.drives, func(a, b cluster.Drive) int { return cmp.Or(cmp.Compare(a.Zone, b.Zone), cmp.Compare(a.Path, b.Path)) })
+	slices.SortFunc(p.drives, func(a, b topology.Drive) int { return cmp.Or(cmp.Compare(a.Zone, b.Zone), cmp.Compare(a.Path, b.Path)) })
 	ld.part.Store(p)
 	return p
 }

@@ -10,16 +10,16 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/storage"
-	"cairn/storage/worker"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // refresh publishes the topology if there is a newer one.
 func (ld *localDrives) refresh(ctx context.Context) {
 	t := ld.view.Topology()
-	err := ld.cfg.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) error {
+	err := ld.cfg.Groups.ReadLocal(topology.SystemGroup, func(r pebble.Reader) error {
 		st, err := sysstate.Store(r)
 		if err == nil && st.Version > t.Version {
 			t, err = ld.view.localCache.Read(r)
@@ -61,7 +61,7 @@ func (ld *localDrives) Renew(ctx context.Context) error {
 // Latest returns the topology with every change that was recorded before the call, for answers to operators. Topology
 // lags by up to a session's interval on a node without a copy of the system group, so it may lack a node that is ready
 // already. If the leader does not respond within a second, Latest returns the same as Topology.
-func (ld *localDrives) Latest(ctx context.Context) *cluster.Topology {
+func (ld *localDrives) Latest(ctx context.Context) *topology.Topology {
 	if ld.cfg.Cluster != nil && ld.lease.connected() {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
@@ -76,7 +76,7 @@ func (ld *localDrives) Latest(ctx context.Context) *cluster.Topology {
 // time, because they accept appends only with exactly their epoch: in between, writers are rejected and wait for the
 // new topology. So publish does not wait for a slow drive, which gets the epochs again at the next tick. Until a drive
 // has persisted an epoch, workers that move or compare shards must not rely on it.
-func (ld *localDrives) publish(t *cluster.Topology) {
+func (ld *localDrives) publish(t *topology.Topology) {
 	ld.publishing <- struct{}{}
 	defer func() { <-ld.publishing }()
 	wait := ld.cfg.EpochWait
@@ -88,7 +88,7 @@ func (ld *localDrives) publish(t *cluster.Topology) {
 }
 
 // pushEpochs sends the drives in the slots the epochs that they have not persisted yet, and waits at most for wait.
-func (ld *localDrives) pushEpochs(t *cluster.Topology, slots []*slot, wait time.Duration) {
+func (ld *localDrives) pushEpochs(t *topology.Topology, slots []*slot, wait time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
 	var wg sync.WaitGroup

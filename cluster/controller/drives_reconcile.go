@@ -10,16 +10,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/situation"
+	"cairn/cluster/controller/situation"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/pulse"
-	"cairn/storage/retry"
-	"cairn/storage/vfsx"
-	"cairn/storage/worker"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // reconciler keeps the drives of this node and the system group's records of them consistent, in both directions.
@@ -42,7 +42,7 @@ const refreshIntervalMin = 20 * time.Millisecond
 // topologyLoop publishes the topology. It waits for no leader of the system group: others may have one, and store what
 // names placement groups that are new here.
 func (rc *reconciler) topologyLoop(ctx context.Context) {
-	changed, stop := rc.cfg.Groups.Subscribe(cluster.SystemGroup)
+	changed, stop := rc.cfg.Groups.Subscribe(topology.SystemGroup)
 	defer stop()
 	ticker := pulse.NewTicker(rc.cfg.Tick)
 	defer ticker.Stop()
@@ -155,18 +155,18 @@ func (rc *reconciler) reconcile(ctx context.Context) (all bool) {
 	}
 	t := rc.view.Topology()
 	self, known := t.Nodes[rc.cfg.Node]
-	down := known && self.State != cluster.NodeActive // then its drives are down as well, until its next session begins
+	down := known && self.State != topology.NodeActive // then its drives are down as well, until its next session begins
 	for _, d := range rc.drives.localPartOf(t).drives {
 		if ctx.Err() != nil {
 			continue
 		}
 		s, open := rc.drives.slotOf(d.ID)
-		var to cluster.DriveState
+		var to topology.DriveState
 		switch {
-		case !open && d.State == cluster.DriveActive:
-			to = cluster.DriveDown
-		case open && d.State == cluster.DriveDown && !down && rc.drives.isStartRecorded(s):
-			to = cluster.DriveActive
+		case !open && d.State == topology.DriveActive:
+			to = topology.DriveDown
+		case open && d.State == topology.DriveDown && !down && rc.drives.isStartRecorded(s):
+			to = topology.DriveActive
 		default:
 			continue
 		}
@@ -300,7 +300,7 @@ func (rc *reconciler) recordUnknownDrive(s *slot) error {
 	if _, known := t.Drives[s.id]; known {
 		return nil // recorded just now: its start comes next
 	}
-	if ok && old.State != cluster.DriveDown {
+	if ok && old.State != topology.DriveDown {
 		return nil // to be recorded as down first
 	}
 	row := rc.drives.driveRow(s, s.ident)
@@ -340,5 +340,5 @@ func (rc *reconciler) namesOldZone(ctx context.Context, s *slot, cmd *metapb.Sys
 		return false
 	}
 	rc.drives.updateRegistry()
-	return cluster.Zone(row.Zone) != rc.drives.zoneOfDrive(s, storage.DriveID(row.Id))
+	return topology.Zone(row.Zone) != rc.drives.zoneOfDrive(s, storage.DriveID(row.Id))
 }

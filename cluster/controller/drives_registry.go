@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/base/worker"
 	"cairn/storage/drive"
-	"cairn/storage/worker"
+	"cairn/storage/topology"
 )
 
 // recordLocally writes a drive's start counter into the registry, before the
@@ -24,7 +24,7 @@ func (ld *localDrives) recordLocally(s *slot, ident drive.Identity) {
 	reg := registry{Drives: slices.Clone(ld.reg.Drives)}
 	r := reg.find(ident.DriveID)
 	if r == nil {
-		reg.Drives = append(reg.Drives, driveRecord{ID: ident.DriveID, IDText: ident.DriveID.String(), Zone: cluster.Zone(ident.Zone), State: cluster.DriveActive, Unrecorded: true})
+		reg.Drives = append(reg.Drives, driveRecord{ID: ident.DriveID, IDText: ident.DriveID.String(), Zone: topology.Zone(ident.Zone), State: topology.DriveActive, Unrecorded: true})
 		r = &reg.Drives[len(reg.Drives)-1]
 	}
 	r.Starts, r.Path = max(r.Starts, ident.Starts), s.name
@@ -63,13 +63,13 @@ func (ld *localDrives) setRejoinedMS(id storage.DriveID, ms int64) {
 }
 
 // isComparedForRejoin reports whether the last readmission of a drive of this node was only part of its rejoin.
-func (ld *localDrives) isComparedForRejoin(d cluster.Drive) bool {
+func (ld *localDrives) isComparedForRejoin(d topology.Drive) bool {
 	ms := ld.rejoinedMS(d.ID)
 	return ms == rejoinUnrecorded || d.RolledBackMS <= ms
 }
 
 // recordsOf are a topology's drives of this node.
-func (ld *localDrives) recordsOf(t *cluster.Topology) []driveRecord {
+func (ld *localDrives) recordsOf(t *topology.Topology) []driveRecord {
 	var recs []driveRecord
 	for _, d := range ld.localPartOf(t).drives {
 		recs = append(recs, driveRecord{ID: d.ID, IDText: d.ID.String(), Zone: d.Zone, Path: d.Path, Label: d.Label, State: d.State, Retired: retired(t, d.ID)})
@@ -104,7 +104,7 @@ func (ld *localDrives) updateRegistry() {
 	}
 	taken := map[string]bool{}
 	for _, r := range recs {
-		taken[r.Path] = taken[r.Path] || r.State == cluster.DriveActive
+		taken[r.Path] = taken[r.Path] || r.State == topology.DriveActive
 	}
 	for _, r := range old.Drives { // opened, and not recorded yet
 		_, known := t.Drives[r.ID]
@@ -115,8 +115,8 @@ func (ld *localDrives) updateRegistry() {
 		}
 	}
 	next := registry{Format: max(old.Format, int(t.Format)), StoreID: t.StoreID, Drives: recs, Groups: groups}
-	if t.Format < cluster.FormatNewest {
-		next.Tried, next.TriedS = int(cluster.FormatNewest), int64(ld.trialTimeLocked().Truncate(ld.cfg.trialSaveInterval()).Seconds())
+	if t.Format < topology.FormatNewest {
+		next.Tried, next.TriedS = int(topology.FormatNewest), int64(ld.trialTimeLocked().Truncate(ld.cfg.trialSaveInterval()).Seconds())
 	}
 	ld.regDirty = ld.regDirty || !next.equal(&old)
 	ld.reg = next
@@ -173,7 +173,7 @@ func (ld *localDrives) writeRegistry() error {
 		return err
 	}
 	ld.mu.Lock()
-	ld.sealed = max(ld.sealed, cluster.Format(reg.Format))
+	ld.sealed = max(ld.sealed, topology.Format(reg.Format))
 	ld.mu.Unlock()
 	ld.logOnce("registry", slog.LevelInfo, "")
 	return nil
@@ -186,16 +186,16 @@ func (r *registry) equal(o *registry) bool {
 
 // lostItsVote reports whether a group of a single-node store has taken the vote from a replica. The topology records
 // that later, and a start must not wait for such a replica.
-func (ld *localDrives) lostItsVote(g cluster.GroupID, id cluster.ReplicaID) bool {
+func (ld *localDrives) lostItsVote(g topology.GroupID, id topology.ReplicaID) bool {
 	if _, led := ld.cfg.Groups.LeaderOf(g); ld.cfg.Cluster != nil || !led {
 		return false
 	}
 	members, _ := ld.cfg.Groups.Members(g) // none after an error
-	return len(members) > 0 && !slices.ContainsFunc(members, func(m cluster.Replica) bool { return m.ID == id && m.Voter })
+	return len(members) > 0 && !slices.ContainsFunc(members, func(m topology.Replica) bool { return m.ID == id && m.Voter })
 }
 
 func (ld *localDrives) localFormatSupport() formatSupport {
-	a := formatSupport{newest: cluster.FormatNewest}
+	a := formatSupport{newest: topology.FormatNewest}
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
 	a.sealed, a.trialTime = ld.sealed, ld.trialTimeLocked()
@@ -209,10 +209,10 @@ func (ld *localDrives) trialTimeLocked() time.Duration {
 }
 
 // sealFormat has this node's files name a format. It waits for no disk: once they do, localFormatSupport says so.
-func (ld *localDrives) sealFormat(f cluster.Format) {
+func (ld *localDrives) sealFormat(f topology.Format) {
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
-	if ld.sealed >= f || f > cluster.FormatNewest {
+	if ld.sealed >= f || f > topology.FormatNewest {
 		return
 	}
 	ld.reg.Format, ld.regDirty = max(ld.reg.Format, int(f)), true

@@ -7,20 +7,20 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/topology"
 )
 
 // readmitReplaced readmits a replaced drive, because it may have the last copies of some data. The drive takes back its
 // slot and its positions, and resync compares it with the others. The drive that had them meanwhile may return in the
 // same way. Its metadata replicas are no longer members of their groups, and are removed like all such replicas.
-func (w *slotWatcher) readmitReplaced(ctx context.Context, s *slot, t *cluster.Topology, ident drive.Identity) {
-	if t.Format < cluster.Format2 {
+func (w *slotWatcher) readmitReplaced(ctx context.Context, s *slot, t *topology.Topology, ident drive.Identity) {
+	if t.Format < topology.Format2 {
 		w.drives.setProblem(s, nil, "holds a drive that was replaced: leave it there, it is readmitted once the upgrade is finalized")
 		return
 	}
@@ -31,7 +31,7 @@ func (w *slotWatcher) readmitReplaced(ctx context.Context, s *slot, t *cluster.T
 	}
 	op := &metapb.ReturnDriveOp{Drive: ident.DriveID[:], Path: s.name}
 	if other, ok := w.drives.recordedDrive(t, s); ok {
-		if other.State != cluster.DriveDown {
+		if other.State != topology.DriveDown {
 			poke(w.poked) // recorded as down first
 			return
 		}
@@ -123,7 +123,7 @@ func (w *slotWatcher) handleReplace(ctx context.Context, s *slot, r replaceReque
 		return bad(errs.Conflict, nodeLeavingFormat, node)
 	}
 	old, replaces := w.drives.recordedDrive(t, s)
-	if replaces && old.State != cluster.DriveDown {
+	if replaces && old.State != topology.DriveDown {
 		poke(w.poked)
 		return bad(errs.Busy, "the previous drive is not recorded as down yet")
 	}
@@ -167,7 +167,7 @@ func (w *slotWatcher) handleReplace(ctx context.Context, s *slot, r replaceReque
 }
 
 // planText describes the effect of replacing a drive.
-func planText(t *cluster.Topology, s *slot, old cluster.Drive, obstacle string) string {
+func planText(t *topology.Topology, s *slot, old topology.Drive, obstacle string) string {
 	places := 0
 	for _, pg := range t.PGs {
 		for _, id := range pg.Drives {
@@ -187,7 +187,7 @@ func planText(t *cluster.Topology, s *slot, old cluster.Drive, obstacle string) 
 }
 
 // describeDataLoss says what may be lost if a new drive takes the place of old, the one recorded in the slot.
-func (w *slotWatcher) describeDataLoss(ctx context.Context, t *cluster.Topology, s *slot, old cluster.Drive, found drive.State) string {
+func (w *slotWatcher) describeDataLoss(ctx context.Context, t *topology.Topology, s *slot, old topology.Drive, found drive.State) string {
 	pgs, groups := plan.LastCopies(t, old.ID)
 	if found != drive.Empty {
 		pgs += plan.UnreplicatedOn(t, old.ID)
@@ -210,18 +210,18 @@ func (w *slotWatcher) describeDataLoss(ctx context.Context, t *cluster.Topology,
 
 // isDispensable is onlyEmptyGroups for the drive that a slot had. After a recovery or restore, that may also have data
 // without rows. The operator has done without such data only by putting this machine in the place of its predecessor.
-func (w *slotWatcher) isDispensable(ctx context.Context, t *cluster.Topology, old *cluster.Drive) bool {
+func (w *slotWatcher) isDispensable(ctx context.Context, t *topology.Topology, old *topology.Drive) bool {
 	return (t.KeepMS == 0 || w.isInherited(t, old)) && w.onlyEmptyGroups(ctx, t, old.ID)
 }
 
 // onlyEmptyGroups reports whether no row refers to the placement groups that depend on one of some drives.
-func (e *env) onlyEmptyGroups(ctx context.Context, t *cluster.Topology, ids ...storage.DriveID) bool {
+func (e *env) onlyEmptyGroups(ctx context.Context, t *topology.Topology, ids ...storage.DriveID) bool {
 	ctx, cancel := context.WithTimeout(ctx, replaceWait/2)
 	defer cancel()
 	var pgs []storage.PGID
 	for _, pg := range t.PGs {
 		one := *t
-		one.PGs, one.Groups = map[storage.PGID]cluster.PG{pg.ID: pg}, nil
+		one.PGs, one.Groups = map[storage.PGID]topology.PG{pg.ID: pg}, nil
 		for _, id := range ids {
 			if last, _ := plan.LastCopies(&one, id); last+plan.UnreplicatedOn(&one, id) > 0 {
 				pgs = append(pgs, pg.ID)

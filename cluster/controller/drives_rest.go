@@ -7,13 +7,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/storage"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
 	"cairn/storage/placement"
-	"cairn/storage/retry"
+	"cairn/storage/topology"
 )
 
 // restManager decides which hard disks may rest, and when they wake. The drive itself knows whether it is in use.
@@ -59,7 +59,7 @@ type driveDuties struct {
 
 func (d driveDuties) onlyArchives() bool { return !d.replicas && !d.warm }
 
-func dutiesOf(t *cluster.Topology) map[storage.DriveID]driveDuties {
+func dutiesOf(t *topology.Topology) map[storage.DriveID]driveDuties {
 	all := map[storage.DriveID]driveDuties{}
 	down := func(id storage.DriveID) bool { return !plan.IsUp(t, id) }
 	for _, pg := range t.PGs {
@@ -70,7 +70,7 @@ func dutiesOf(t *cluster.Topology) map[storage.DriveID]driveDuties {
 		}
 	}
 	for _, g := range t.Groups {
-		degraded := slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool { return r.Lost || down(r.Drive) })
+		degraded := slices.ContainsFunc(g.Replicas, func(r topology.Replica) bool { return r.Lost || down(r.Drive) })
 		for _, r := range g.Replicas {
 			all[r.Drive] = driveDuties{replicas: true, warm: all[r.Drive].warm, degraded: all[r.Drive].degraded || degraded}
 		}
@@ -88,9 +88,9 @@ func (rm *restManager) restObstacle(id storage.DriveID) string {
 	switch d := t.Drives[id]; {
 	case rm.cfg.Rest == RestOff || rm.cfg.Rest != RestOn && !t.RestByDefault:
 		return "Resting is off. To allow it, start the node with --drive-rest on."
-	case t.Format < cluster.Format5:
+	case t.Format < topology.Format5:
 		return "The upgrade is not finalized."
-	case d.State != cluster.DriveActive || d.Leaving:
+	case d.State != topology.DriveActive || d.Leaving:
 		return "It is joining or leaving."
 	case d.Hardware.Disks.Overlaps(d.Hardware.DataDir):
 		return "The data directory is on its disk. Move that to an SSD."

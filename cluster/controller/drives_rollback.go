@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/proto/metapb"
-	"cairn/storage/aside"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // A drive turns out to be an old image if drives.json or the system group knows more of its starts, or if another drive
@@ -20,11 +20,11 @@ import (
 
 // readmitImage brings an old image back into use. why says how it was recognized. current reports whether t is the
 // word of the system group's leader.
-func (w *slotWatcher) readmitImage(ctx context.Context, s *slot, t *cluster.Topology, current bool, ident drive.Identity, why string) {
+func (w *slotWatcher) readmitImage(ctx context.Context, s *slot, t *topology.Topology, current bool, ident drive.Identity, why string) {
 	const without = "If the drives with the latest metadata are permanently lost, 'cairn recover' shows how to continue"
 	_, groups := plan.LastCopies(t, ident.DriveID)
 	switch {
-	case t.Format < cluster.Format4:
+	case t.Format < topology.Format4:
 		w.drives.setProblem(s, nil, "%s. Bring back the drive in its latest state. If that is lost, %s sets the image aside and rebuilds the drive there", why, replaceCommand(&w.cfg, s.Path))
 		return
 	case !current || groups > 0:
@@ -32,7 +32,7 @@ func (w *slotWatcher) readmitImage(ctx context.Context, s *slot, t *cluster.Topo
 		return
 	}
 	w.drives.setProblem(s, nil, "%s. cairn lets it catch up", why)
-	if t.Drives[ident.DriveID].State != cluster.DriveDown {
+	if t.Drives[ident.DriveID].State != topology.DriveDown {
 		poke(w.poked) // recorded as down first
 		return
 	}
@@ -112,7 +112,7 @@ func (rc *reconciler) recordRollback(ctx context.Context, s *slot, d *drive.Driv
 	}
 	id := d.ID()
 	switch {
-	case t.Format >= cluster.Format4:
+	case t.Format >= topology.Format4:
 		if _, err := rc.view.propose(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true, MetadataLost: found.lost})); err != nil {
 			return err
 		}
@@ -142,7 +142,7 @@ func (rc *reconciler) recordRejoin(ctx context.Context, d *drive.Drive) error {
 		return err
 	}
 	id := d.ID()
-	if rec, known := t.Drives[id]; known && rec.State != cluster.DriveRemoved && t.Format >= cluster.Format4 {
+	if rec, known := t.Drives[id]; known && rec.State != topology.DriveRemoved && t.Format >= topology.Format4 {
 		if _, err := rc.view.propose(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true})); err != nil {
 			return err
 		}
@@ -164,7 +164,7 @@ func (rc *reconciler) recordSkippedData(ctx context.Context, d *drive.Drive) err
 		return nil
 	}
 	t, err := rc.view.readTopology(ctx)
-	if err != nil || t.Format < cluster.Format4 {
+	if err != nil || t.Format < topology.Format4 {
 		return err
 	}
 	id := d.ID()

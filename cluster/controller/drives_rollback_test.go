@@ -9,9 +9,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 )
@@ -39,7 +39,7 @@ func (n *member1) clone(address string) *member1 {
 }
 
 // replicasOn returns the recorded replicas of a node.
-func replicasOn(t *cluster.Topology, node cluster.NodeID) (ids []cluster.ReplicaID) {
+func replicasOn(t *topology.Topology, node topology.NodeID) (ids []topology.ReplicaID) {
 	for _, g := range t.Groups {
 		for _, r := range g.Replicas {
 			if t.Drives[r.Drive].Node == node {
@@ -51,7 +51,7 @@ func replicasOn(t *cluster.Topology, node cluster.NodeID) (ids []cluster.Replica
 }
 
 // wantDirty checks that all positions of a drive are compared from the beginning.
-func wantDirty(t *testing.T, top *cluster.Topology, id storage.DriveID) {
+func wantDirty(t *testing.T, top *topology.Topology, id storage.DriveID) {
 	t.Helper()
 	for _, pg := range top.PGs {
 		if i := slices.Index(pg.Drives, id); i >= 0 && pg.DirtySince[i] != 1 {
@@ -61,7 +61,7 @@ func wantDirty(t *testing.T, top *cluster.Topology, id storage.DriveID) {
 }
 
 func TestRolledBackNodeCatchesUpWithNewReplicas(t *testing.T) {
-	for _, name := range []cluster.NodeID{"a1", "b1", "c1"} {
+	for _, name := range []topology.NodeID{"a1", "b1", "c1"} {
 		t.Run(string(name), func(t *testing.T) {
 			inMesh(t, func(t *testing.T, m *mesh) {
 				m.three()
@@ -86,7 +86,7 @@ func TestRolledBackNodeCatchesUpWithNewReplicas(t *testing.T) {
 					return ""
 				})
 				after := replicasOn(n.p.ctl.Topology(), name)
-				if len(after) != len(before) || slices.ContainsFunc(after, func(id cluster.ReplicaID) bool { return slices.Contains(before, id) }) {
+				if len(after) != len(before) || slices.ContainsFunc(after, func(id topology.ReplicaID) bool { return slices.Contains(before, id) }) {
 					t.Errorf("replicas %v, want new ones for %v", after, before)
 				}
 				m.within(time.Minute, "three voters", func() string { return m.settled(3, 1) })
@@ -141,7 +141,7 @@ func TestOldImageIsNotCalledUnusedWithoutALeader(t *testing.T) {
 }
 
 func TestRejectedCloneStaysOut(t *testing.T) {
-	for name, address := range map[cluster.NodeID]string{"a1": "clone:9002", "b1": "clone:9002", "c1": "c1:9002"} {
+	for name, address := range map[topology.NodeID]string{"a1": "clone:9002", "b1": "clone:9002", "c1": "c1:9002"} {
 		t.Run(string(name), func(t *testing.T) {
 			inMesh(t, func(t *testing.T, m *mesh) {
 				m.three()
@@ -201,7 +201,7 @@ func TestRemovedMachineStaysOutWhenItsNameIsReused(t *testing.T) {
 		m.within(30*time.Minute, "c2 is removed", func() string {
 			m.clear()
 			time.Sleep(time.Second)
-			if top := ctl.Topology(); top.Nodes["c2"].State != cluster.NodeRemoved {
+			if top := ctl.Topology(); top.Nodes["c2"].State != topology.NodeRemoved {
 				return fmt.Sprintf("%d drives stay", len(placement.RemainingDrives(top)))
 			}
 			return ""

@@ -8,13 +8,13 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/nodepb"
 	"cairn/storage"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/worker"
 	"cairn/storage/drive"
 	"cairn/storage/placement"
-	"cairn/storage/pulse"
-	"cairn/storage/worker"
+	"cairn/storage/topology"
 )
 
 // speedMonitor finds the slow drives of this node. It keeps its measurements in the slots.
@@ -328,9 +328,9 @@ func (sm *speedMonitor) neighborsOf(id storage.DriveID, local []probeTarget) (ne
 }
 
 // isPeer reports whether another drive should be as fast as the drive id: it is active and has the same label.
-func isPeer(t *cluster.Topology, id, other storage.DriveID) bool {
+func isPeer(t *topology.Topology, id, other storage.DriveID) bool {
 	d := t.Drives[other]
-	return other != id && d.State == cluster.DriveActive && d.Label == t.Drives[id].Label
+	return other != id && d.State == topology.DriveActive && d.Label == t.Drives[id].Label
 }
 
 // peersOf returns the speeds of a drive's peers on all nodes.
@@ -366,7 +366,7 @@ func clampLargeLatencies(s placement.Speed) placement.Speed {
 func (sm *speedMonitor) mayMarkSlow(id storage.DriveID) bool {
 	t, slow, all := sm.view.Topology(), 0, 0
 	for o, s := range *sm.view.Spaces() {
-		if t.Drives[o].Zone == t.Drives[id].Zone && t.Drives[o].State == cluster.DriveActive {
+		if t.Drives[o].Zone == t.Drives[id].Zone && t.Drives[o].State == topology.DriveActive {
 			all++
 			if s.Slow && o != id {
 				slow++

@@ -4,24 +4,24 @@ import (
 	"cmp"
 	"time"
 
-	"cairn/cluster"
+	"cairn/cluster/controller/situation"
 	"cairn/cluster/plan"
-	"cairn/cluster/situation"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // DriveStatus is one drive of this node for people.
 type DriveStatus struct {
-	Drive   cluster.Drive // as recorded; zero ID if nothing is recorded in the slot
-	Path    string        // the directory
+	Drive   topology.Drive // as recorded; zero ID if nothing is recorded in the slot
+	Path    string         // the directory
 	Open    bool
 	Trouble string // the problem and advice; empty if there is none
 	Fault   string // Trouble with the whole error; empty if the drive works and is only slow
 	Retired bool   // that is why there is none
-	Zone    cluster.Zone
+	Zone    topology.Zone
 	Starts  uint64      // start counter
 	Stats   drive.Stats // if Open
 	Speed   placement.Speed
@@ -30,11 +30,11 @@ type DriveStatus struct {
 	Situation   situation.Drive // if it has a Fault
 	Replaceable bool            // 'cairn drive replace' leads out of the situation, and would be accepted
 
-	Detected   cluster.Label // the medium that the system reports, whatever the label is
-	OldImage   bool          // it is rejected as an old image or a copy, and not readmitted yet
-	RolledBack time.Time     // when it was readmitted as an old image; zero: never, or long ago
-	CatchingUp bool          // since then, it lacks shards, or the metadata lacks replicas
-	Rest       *RestStatus   // nil unless it is an open hard disk
+	Detected   topology.Label // the medium that the system reports, whatever the label is
+	OldImage   bool           // it is rejected as an old image or a copy, and not readmitted yet
+	RolledBack time.Time      // when it was readmitted as an old image; zero: never, or long ago
+	CatchingUp bool           // since then, it lacks shards, or the metadata lacks replicas
+	Rest       *RestStatus    // nil unless it is an open hard disk
 }
 
 // DriveStatus returns the state of every slot, in the configured order.
@@ -62,7 +62,7 @@ func (ld *localDrives) DriveStatus() []DriveStatus {
 			st.Trouble = cmp.Or(trouble, slow)
 		} else if rec, ok := ld.recordedDrive(t, s); ok {
 			st.Drive = rec
-			if trouble == "" && rec.State == cluster.DriveActive { // after a start, until the slot's check has a result
+			if trouble == "" && rec.State == topology.DriveActive { // after a start, until the slot's check has a result
 				why.Kind = situation.Opening
 				st.Situation, st.Fault, st.Trouble = why.Drive, why.text(), why.text()
 			}
@@ -81,7 +81,7 @@ const rollbackReportPeriod = 24 * time.Hour
 
 // recentRollback returns when a drive was readmitted as an old image, or zero if that was long ago, and whether it
 // still lacks shards, or its zone lacks replicas.
-func (ld *localDrives) recentRollback(t *cluster.Topology, id storage.DriveID) (at time.Time, catchingUp bool) {
+func (ld *localDrives) recentRollback(t *topology.Topology, id storage.DriveID) (at time.Time, catchingUp bool) {
 	ms := t.Drives[id].RolledBackMS
 	if ms == 0 {
 		return time.Time{}, false
@@ -107,7 +107,7 @@ func (ld *localDrives) recentRollback(t *cluster.Topology, id storage.DriveID) (
 			}
 			v.Members = append(v.Members, plan.Member{Replica: r, Lost: r.Lost})
 		}
-		if next := v.Next(g.ID == cluster.SystemGroup && ld.cfg.Cluster != nil); t.Drives[next.Add].Zone == t.Drives[id].Zone {
+		if next := v.Next(g.ID == topology.SystemGroup && ld.cfg.Cluster != nil); t.Drives[next.Add].Zone == t.Drives[id].Zone {
 			return at, true
 		}
 	}

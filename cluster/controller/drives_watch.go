@@ -7,15 +7,15 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
+	"cairn/cluster/controller/situation"
 	"cairn/cluster/plan"
-	"cairn/cluster/situation"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/pulse"
 	"cairn/storage/drive"
+	"cairn/storage/drive/vfsx"
 	"cairn/storage/placement"
-	"cairn/storage/pulse"
-	"cairn/storage/vfsx"
+	"cairn/storage/topology"
 )
 
 // slotWatcher runs one loop for each slot, which decides what to do with the contents of its directory.
@@ -181,7 +181,7 @@ func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
 	if !replaces && w.inheritRecord(ctx, t, s) {
 		return
 	}
-	if replaces && old.State != cluster.DriveDown {
+	if replaces && old.State != topology.DriveDown {
 		poke(w.poked) // recorded first, replaced then
 		return
 	}
@@ -214,7 +214,7 @@ func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
 
 // retiredHere returns a drive that was retired from a slot. Its directory may be a mount point on the system disk now.
 // The drives of an earlier node with the same name do not count: this data directory has never started them.
-func (w *slotWatcher) retiredHere(t *cluster.Topology, s *slot) (storage.DriveID, bool) {
+func (w *slotWatcher) retiredHere(t *topology.Topology, s *slot) (storage.DriveID, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, r := range w.drives.reg.Drives {
@@ -227,7 +227,7 @@ func (w *slotWatcher) retiredHere(t *cluster.Topology, s *slot) (storage.DriveID
 
 // isDispensableThrottled is isDispensable for a slot that waits. That reads all metadata, so it is tried only now
 // and then.
-func (w *slotWatcher) isDispensableThrottled(ctx context.Context, t *cluster.Topology, s *slot, old *cluster.Drive) bool {
+func (w *slotWatcher) isDispensableThrottled(ctx context.Context, t *topology.Topology, s *slot, old *topology.Drive) bool {
 	const every = 10 * time.Minute
 	if time.Since(s.rowsRead) < every {
 		return false
@@ -246,7 +246,7 @@ func (w *slotWatcher) mountAwaited(s *slot) bool {
 const nodeLeavingFormat = "node %s is leaving the cluster, so it gets no new drive. To keep the node, run 'cairn cluster leave %[1]s --cancel'"
 
 // createDrive creates a new drive in an empty directory, in place of the one recorded there.
-func (w *slotWatcher) createDrive(s *slot, t *cluster.Topology) {
+func (w *slotWatcher) createDrive(s *slot, t *topology.Topology) {
 	if t.Nodes[w.cfg.Node].Leaving {
 		w.drives.setProblem(s, nil, nodeLeavingFormat, w.cfg.Node)
 		return
@@ -293,11 +293,11 @@ func (w *slotWatcher) handleFormatted(ctx context.Context, s *slot, ident drive.
 	reg := registry{Drives: slices.Clone(w.drives.reg.Drives)}
 	w.mu.Unlock()
 	local := reg.find(ident.DriveID)
-	path, zone := cmp.Or(rec.Path, ident.Path), cmp.Or(rec.Zone, cluster.Zone(ident.Zone))
+	path, zone := cmp.Or(rec.Path, ident.Path), cmp.Or(rec.Zone, topology.Zone(ident.Zone))
 	switch {
 	case ident.StoreID == t.StoreID && retired(t, ident.DriveID):
 		w.drives.release(s, ident.DriveID)
-	case ident.StoreID == t.StoreID && known && rec.State == cluster.DriveRemoved && rec.Node == w.cfg.Node:
+	case ident.StoreID == t.StoreID && known && rec.State == topology.DriveRemoved && rec.Node == w.cfg.Node:
 		w.readmitReplaced(ctx, s, t, ident)
 	case stays && !known:
 		return // its problem is reported already
@@ -324,14 +324,14 @@ func (w *slotWatcher) handleFormatted(ctx context.Context, s *slot, ident drive.
 	case !known && err != nil && local.holdReason(ident) != "":
 		w.drives.setProblem(s, nil, "%s", local.holdReason(ident))
 	case !known && err == nil:
-		if old, ok := w.drives.recordedDrive(t, s); ok && old.State != cluster.DriveDown {
+		if old, ok := w.drives.recordedDrive(t, s); ok && old.State != topology.DriveDown {
 			poke(w.poked)
 			return
 		}
 		w.addNewDrive(s, t, ident)
 	default:
 		_, groups := plan.LastCopies(t, ident.DriveID)
-		s.replaceable.Store(err == nil && groups == 0 && rec.State == cluster.DriveDown && w.lease.peerStatesSettled())
+		s.replaceable.Store(err == nil && groups == 0 && rec.State == topology.DriveDown && w.lease.peerStatesSettled())
 		defer s.replaceable.Store(false)
 		w.reopen(s, ident)
 	}
@@ -348,7 +348,7 @@ func (w *slotWatcher) reopen(s *slot, ident drive.Identity) {
 }
 
 // addNewDrive opens a formatted drive that the system group does not know and has it recorded.
-func (w *slotWatcher) addNewDrive(s *slot, t *cluster.Topology, ident drive.Identity) {
+func (w *slotWatcher) addNewDrive(s *slot, t *topology.Topology, ident drive.Identity) {
 	if err := w.drives.openSlot(s, ident); err != nil {
 		w.failOpen(s, err)
 		return
@@ -389,7 +389,7 @@ func (w *slotWatcher) updateUsage(s *slot, d *drive.Drive) {
 	}
 	if usage, err := d.DiskUsage(); err == nil {
 		space, t := placement.Space{Total: int64(usage.TotalBytes), Free: max(0, free-reserve), Speed: s.speedOf(d.ID()), Resting: d.Resting()}, w.view.Topology()
-		if t.Format >= cluster.Format4 {
+		if t.Format >= topology.Format4 {
 			w.mu.Lock()
 			space.Disk = string(s.disks)
 			w.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 )
 
 // env is what all parts of a controller share. It refers to none of them.
@@ -63,12 +63,12 @@ func (e *env) newID() (id [16]byte, err error) {
 	return id, nil
 }
 
-func (e *env) newReplicaID(g cluster.GroupID) (cluster.ReplicaID, error) {
+func (e *env) newReplicaID(g topology.GroupID) (topology.ReplicaID, error) {
 	var b [8]byte
 	if err := e.cfg.random(b[:]); err != nil {
 		return "", err
 	}
-	return cluster.MakeReplicaID(g, bigEndian64(b[:])), nil
+	return topology.MakeReplicaID(g, bigEndian64(b[:])), nil
 }
 
 // waitBounded waits for done, but not for ever on a hung drive.

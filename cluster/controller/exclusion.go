@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/links"
+	"cairn/cluster/net/links"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // excluder excludes nodes while this one leads the system group, and hands over groups while it is unreachable itself.
@@ -42,13 +42,13 @@ func (s *sessionTable) exchangeFindings(row *metapb.SysNode, req *nodepb.Session
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !req.Finalize { // such a request has no findings
-		s.links.Add(time.Now(), cluster.NodeID(row.Id), linkReportFromWire(req.Links))
+		s.links.Add(time.Now(), topology.NodeID(row.Id), linkReportFromWire(req.Links))
 	}
-	return s.links.Advice(cluster.Zone(row.Zone))
+	return s.links.Advice(topology.Zone(row.Zone))
 }
 
-func exclusionText(e *cluster.Exclusion) string {
-	return "this node is excluded until its links work again. " + cluster.DescribeLinkFaults(e.Faults)
+func exclusionText(e *topology.Exclusion) string {
+	return "this node is excluded until its links work again. " + topology.DescribeLinkFaults(e.Faults)
 }
 
 // reviewLinks excludes and readmits nodes. The silent ones are about to be recorded as down. It reports whether
@@ -56,12 +56,12 @@ func exclusionText(e *cluster.Exclusion) string {
 func (ex *excluder) reviewLinks(ctx context.Context, silent []*metapb.NodeRef) (handOver bool) {
 	t, failing := ex.view.Topology(), links.Nodes{}
 	for _, n := range silent {
-		failing[cluster.NodeID(n.Node)] = true
+		failing[topology.NodeID(n.Node)] = true
 	}
 	ex.grants.mu.Lock()
 	d, faults := ex.grants.links.Review(time.Now(), t, ex.cfg.Node, failing)
 	ex.grants.mu.Unlock()
-	if t.Format >= cluster.Format5 && !maps.Equal(d.Excluded, links.Excluded(t)) && ex.view.isCurrent() {
+	if t.Format >= topology.Format5 && !maps.Equal(d.Excluded, links.Excluded(t)) && ex.view.isCurrent() {
 		if err := ex.recordExclusions(ctx, t, d.Excluded, faults); err != nil && ctx.Err() == nil && !errs.Is(err, errs.Conflict) {
 			ex.logOnce("exclusion", slog.LevelWarn, fmt.Sprintf("cannot exclude or readmit nodes: %v", err))
 		}
@@ -70,7 +70,7 @@ func (ex *excluder) reviewLinks(ctx context.Context, silent []*metapb.NodeRef) (
 }
 
 // recordExclusions commits a decision, unless the topology has changed since t.
-func (ex *excluder) recordExclusions(ctx context.Context, t *cluster.Topology, excluded links.Nodes, faults []cluster.LinkFault) error {
+func (ex *excluder) recordExclusions(ctx context.Context, t *topology.Topology, excluded links.Nodes, faults []topology.LinkFault) error {
 	op := &metapb.ExcludeNodesOp{IfVersion: t.Version}
 	var names []string
 	for _, id := range slices.Sorted(maps.Keys(excluded)) {
@@ -79,7 +79,7 @@ func (ex *excluder) recordExclusions(ctx context.Context, t *cluster.Topology, e
 			reasons = e.Faults
 		}
 		for _, f := range reasons {
-			if f.Touches(id) && len(node.Faults) < cluster.ExclusionFaultsMax {
+			if f.Touches(id) && len(node.Faults) < topology.ExclusionFaultsMax {
 				node.Faults = append(node.Faults, &metapb.SysLinkFault{From: string(f.From), To: string(f.To), State: uint32(f.State)})
 			}
 		}
@@ -93,11 +93,11 @@ func (ex *excluder) recordExclusions(ctx context.Context, t *cluster.Topology, e
 	}
 	before := links.Excluded(t)
 	if len(excluded) > len(before) {
-		ex.log.Warn("nodes excluded", "nodes", names, "why", cluster.DescribeLinkFaults(faults))
+		ex.log.Warn("nodes excluded", "nodes", names, "why", topology.DescribeLinkFaults(faults))
 		ex.notify(ctx, res.Version, names)
 		return nil
 	}
-	maps.DeleteFunc(before, func(id cluster.NodeID, _ bool) bool { return excluded[id] })
+	maps.DeleteFunc(before, func(id topology.NodeID, _ bool) bool { return excluded[id] })
 	ex.log.Info("nodes readmitted", "nodes", slices.Sorted(maps.Keys(before)))
 	return nil
 }

@@ -7,12 +7,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"cairn/cluster"
-	"cairn/cluster/links"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/net/links"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Raft only needs a leader to call its followers. Requests also need the other direction, so a leader that other nodes
@@ -26,7 +26,7 @@ func (ex *excluder) isUnreachableLeader() bool {
 	t := ex.view.Topology()
 	ex.grants.mu.Lock()
 	defer ex.grants.mu.Unlock()
-	return links.HasMajority(t.Groups[cluster.SystemGroup], func(id storage.DriveID) bool {
+	return links.HasMajority(t.Groups[topology.SystemGroup], func(id storage.DriveID) bool {
 		node := t.Drives[id].Node
 		// Sessions that broke together expire one after the other, so half the timeout counts.
 		return node != ex.cfg.Node && time.Since(ex.grants.calledAt[node]) > ex.cfg.Cluster.SessionTimeout/2
@@ -40,14 +40,14 @@ const lossyLeaderTimeouts = 3
 // that node still sends, and the links to most voters of the system group lose packets. A node that is recorded as down
 // misses writes, which also delays the exclusion of this one. So another leader must judge it. That one does not hand
 // over again, because the node must have had a session in the present term.
-func (ex *excluder) isLossyLeader(silent cluster.NodeID) bool {
+func (ex *excluder) isLossyLeader(silent topology.NodeID) bool {
 	t, cl := ex.view.Topology(), ex.cfg.Cluster
 	ex.grants.mu.Lock()
 	s := ex.grants.nodes[silent]
 	recent := s != nil && time.Since(s.renewedAt) < lossyLeaderTimeouts*cl.SessionTimeout
 	ex.grants.mu.Unlock()
 	return recent && cl.Network != nil && cl.Network.Heard(silent, cl.SessionTimeout/2) &&
-		links.HasMajority(t.Groups[cluster.SystemGroup], func(id storage.DriveID) bool {
+		links.HasMajority(t.Groups[topology.SystemGroup], func(id storage.DriveID) bool {
 			return ex.view.isNodeUp(t.Drives[id].Node) && ex.links.losesPackets(t.Drives[id].Node)
 		})
 }
@@ -55,7 +55,7 @@ func (ex *excluder) isLossyLeader(silent cluster.NodeID) bool {
 // spareForLoss returns the silent nodes that isLossyLeader does not excuse, and whether to hand over because of the
 // others. That continues for a while after they have called, because a handover through such links often fails.
 func (ex *excluder) spareForLoss(silent []*metapb.NodeRef) (rest []*metapb.NodeRef, handOver bool) {
-	rest = slices.DeleteFunc(slices.Clone(silent), func(n *metapb.NodeRef) bool { return ex.isLossyLeader(cluster.NodeID(n.Node)) })
+	rest = slices.DeleteFunc(slices.Clone(silent), func(n *metapb.NodeRef) bool { return ex.isLossyLeader(topology.NodeID(n.Node)) })
 	if len(rest) < len(silent) {
 		ex.lossyAt = time.Now()
 	}
@@ -96,7 +96,7 @@ func (ex *excluder) handOver(ctx context.Context, st multiraft.GroupStatus) {
 		if err == nil {
 			node := t.Drives[to.Drive].Node
 			ex.log.Warn("group handed over, because other nodes cannot reach this one", "group", st.Group, "node", node)
-			if st.Group == cluster.SystemGroup {
+			if st.Group == topology.SystemGroup {
 				ex.view.peers.setLeader(node) // it may be unable to tell this node
 			}
 		}
@@ -107,30 +107,30 @@ func (ex *excluder) handOver(ctx context.Context, st multiraft.GroupStatus) {
 }
 
 // successors returns the voters to which this node can hand a group, best first. There are none if the group needs it.
-func (ex *excluder) successors(t *cluster.Topology, g cluster.GroupID) []cluster.Replica {
+func (ex *excluder) successors(t *topology.Topology, g topology.GroupID) []topology.Replica {
 	self := ex.cfg.Node
 	eligible := func(id storage.DriveID) bool {
 		d := t.Drives[id]
 		// The drives of a node that is down may work: this node may be the reason why it has no session.
-		failed := d.State != cluster.DriveActive && t.Nodes[d.Node].State == cluster.NodeActive
-		gone := d.State != cluster.DriveActive && ex.view.isUnreachable(self) && ex.view.systemLeader() != self
+		failed := d.State != topology.DriveActive && t.Nodes[d.Node].State == topology.NodeActive
+		gone := d.State != topology.DriveActive && ex.view.isUnreachable(self) && ex.view.systemLeader() != self
 		return d.Node != self && t.Nodes[d.Node].Exclusion == nil && !failed && !gone
 	}
 	if !links.HasMajority(t.Groups[g], eligible) {
 		return nil
 	}
-	rank := func(r cluster.Replica) int {
+	rank := func(r topology.Replica) int {
 		switch d := t.Drives[r.Drive]; {
-		case d.State != cluster.DriveActive:
+		case d.State != topology.DriveActive:
 			return 2
 		case d.Zone == t.Nodes[self].Zone: // probably behind the same firewall
 			return 1
 		}
 		return 0
 	}
-	voters := slices.DeleteFunc(slices.Clone(t.Groups[g].Replicas), func(r cluster.Replica) bool {
+	voters := slices.DeleteFunc(slices.Clone(t.Groups[g].Replicas), func(r topology.Replica) bool {
 		return !r.Voter || r.Lost || !eligible(r.Drive) || ex.view.isUnreachable(t.Drives[r.Drive].Node)
 	})
-	slices.SortStableFunc(voters, func(a, b cluster.Replica) int { return rank(a) - rank(b) })
+	slices.SortStableFunc(voters, func(a, b topology.Replica) int { return rank(a) - rank(b) })
 	return voters
 }

@@ -8,31 +8,31 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/nodepb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 )
 
 // measuredNetwork reports the same about all links of a node. Its probes find nothing.
 type measuredNetwork struct{ lossy, deaf atomic.Bool }
 
-func (n *measuredNetwork) LinkTraffic(cluster.NodeID) cluster.LinkTraffic {
+func (n *measuredNetwork) LinkTraffic(topology.NodeID) topology.LinkTraffic {
 	if n.lossy.Load() {
-		return cluster.LinkTraffic{Bytes: 1000, Retransmits: 5}
+		return topology.LinkTraffic{Bytes: 1000, Retransmits: 5}
 	}
-	return cluster.LinkTraffic{Bytes: 1000}
+	return topology.LinkTraffic{Bytes: 1000}
 }
 
-func (*measuredNetwork) Probe(context.Context, cluster.NodeID) cluster.LinkState {
-	return cluster.LinkWorks
+func (*measuredNetwork) Probe(context.Context, topology.NodeID) topology.LinkState {
+	return topology.LinkWorks
 }
 
-func (*measuredNetwork) ProbeTransfer(context.Context, cluster.NodeID) cluster.LinkState {
-	return cluster.LinkWorks
+func (*measuredNetwork) ProbeTransfer(context.Context, topology.NodeID) topology.LinkState {
+	return topology.LinkWorks
 }
-func (*measuredNetwork) Ping(context.Context, cluster.NodeID) error { return nil }
-func (n *measuredNetwork) Heard(cluster.NodeID, time.Duration) bool { return !n.deaf.Load() }
+func (*measuredNetwork) Ping(context.Context, topology.NodeID) error { return nil }
+func (n *measuredNetwork) Heard(topology.NodeID, time.Duration) bool { return !n.deaf.Load() }
 
 // systemLeader returns the process that leads the system group.
 func (m *mesh) systemLeader() (leader *process) {
@@ -48,7 +48,7 @@ func (m *mesh) systemLeader() (leader *process) {
 }
 
 // dropSessions keeps the renewals of one node from reaching a process.
-func (m *mesh) dropSessions(at *process, from cluster.NodeID) {
+func (m *mesh) dropSessions(at *process, from topology.NodeID) {
 	p := *at
 	session := p.rpc[nodepb.Member_Session_FullMethodName]
 	p.rpc = maps.Clone(p.rpc)
@@ -71,11 +71,11 @@ func TestLeaderThatLosesPacketsHandsOverInsteadOfRecordingANodeAsDown(t *testing
 	} {
 		t.Run(name, func(t *testing.T) {
 			inMesh(t, func(t *testing.T, m *mesh) {
-				networks := map[cluster.NodeID]*measuredNetwork{"a1": {}, "b1": {}, "c1": {}}
-				m.network = func(id cluster.NodeID) Network { return networks[id] }
+				networks := map[topology.NodeID]*measuredNetwork{"a1": {}, "b1": {}, "c1": {}}
+				m.network = func(id topology.NodeID) Network { return networks[id] }
 				m.three()
 				time.Sleep(30 * time.Second) // until the leader is at home
-				leader, late := m.systemLeader(), cluster.NodeID("b1")
+				leader, late := m.systemLeader(), topology.NodeID("b1")
 				if leader.n.id == late {
 					late = "c1"
 				}
@@ -97,7 +97,7 @@ func TestLeaderRecordsASilentNodeBeforeAPlannedHandover(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.six()
 		time.Sleep(70 * time.Second) // until the leader is at home, and may be moved again
-		leader, silent := m.systemLeader(), cluster.NodeID("b1")
+		leader, silent := m.systemLeader(), topology.NodeID("b1")
 		if leader.n.id == silent {
 			silent = "b2"
 		}

@@ -15,13 +15,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
+	"cairn/cluster/controller/generation"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/mirrored"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/mirrored"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 const (
@@ -30,21 +30,21 @@ const (
 	registryName = "drives.json"
 	intentName   = "bootstrap.json"
 
-	// fileFormat is the newest format (cluster.Format) of a JSON file that this release can read. drives.json contains the
+	// fileFormat is the newest format (topology.Format) of a JSON file that this release can read. drives.json contains the
 	// format that this node writes, so that a release that would misinterpret the data does not start with it.
-	fileFormat = int(cluster.FormatNewest)
+	fileFormat = int(topology.FormatNewest)
 )
 
 // driveRecord contains the information about a drive that is available without the metadata plane.
 type driveRecord struct {
-	ID     storage.DriveID    `json:"-"`
-	IDText string             `json:"id"` // 32 hex digits
-	Zone   cluster.Zone       `json:"zone"`
-	Path   string             `json:"path"` // as recorded: see Config.slotName
-	Label  cluster.Label      `json:"label,omitempty"`
-	State  cluster.DriveState `json:"state"`
-	Starts uint64             `json:"starts"`          // the highest start counter seen
-	Mount  bool               `json:"mount,omitempty"` // the directory was a mount point
+	ID     storage.DriveID     `json:"-"`
+	IDText string              `json:"id"` // 32 hex digits
+	Zone   topology.Zone       `json:"zone"`
+	Path   string              `json:"path"` // as recorded: see Config.slotName
+	Label  topology.Label      `json:"label,omitempty"`
+	State  topology.DriveState `json:"state"`
+	Starts uint64              `json:"starts"`          // the highest start counter seen
+	Mount  bool                `json:"mount,omitempty"` // the directory was a mount point
 	// MountedAt is the directory at which the file system of the drive's directory was mounted. It is "/" if no disk needs
 	// to be mounted for it, and empty if it is not known.
 	MountedAt string `json:"mounted_at,omitempty"`
@@ -53,7 +53,7 @@ type driveRecord struct {
 	Retired   bool   `json:"retired,omitempty"`    // it was removed on request
 	// Unrecorded is true if the drive was opened but the system group may not know it. Only its start counter is used.
 	Unrecorded bool `json:"unrecorded,omitempty"`
-	// RejoinedMS is the cluster.Drive.RolledBackMS that the drive's last rejoin has caused, or one of the constants below.
+	// RejoinedMS is the topology.Drive.RolledBackMS that the drive's last rejoin has caused, or one of the constants below.
 	RejoinedMS int64 `json:"rejoined_ms,omitempty"`
 }
 
@@ -65,13 +65,13 @@ const (
 
 // groupRecord contains the drives of a group's voters.
 type groupRecord struct {
-	ID     cluster.GroupID `json:"id"`
-	Voters []string        `json:"voters"` // drive IDs
+	ID     topology.GroupID `json:"id"`
+	Voters []string         `json:"voters"` // drive IDs
 }
 
 // registry is the content of drives.json.
 type registry struct {
-	Format  int           `json:"format"` // cluster.Format that may be written here, now or soon
+	Format  int           `json:"format"` // topology.Format that may be written here, now or soon
 	StoreID string        `json:"store_id"`
 	Drives  []driveRecord `json:"drives"`
 	Groups  []groupRecord `json:"groups"`
@@ -106,39 +106,39 @@ func (r *registry) has(id storage.DriveID) bool {
 
 // intentDrive and intentReplica contain the IDs that bootstrap has generated.
 type intentDrive struct {
-	ID    string        `json:"id"`
-	Path  string        `json:"path"`
-	Zone  cluster.Zone  `json:"zone"`
-	Label cluster.Label `json:"label,omitempty"`
-	Disks cluster.Disks `json:"disks,omitempty"` // from format 5 on
+	ID    string         `json:"id"`
+	Path  string         `json:"path"`
+	Zone  topology.Zone  `json:"zone"`
+	Label topology.Label `json:"label,omitempty"`
+	Disks topology.Disks `json:"disks,omitempty"` // from format 5 on
 }
 
 type intentReplica struct {
-	Group cluster.GroupID   `json:"group"`
-	ID    cluster.ReplicaID `json:"id"`
-	Drive string            `json:"drive"`
+	Group topology.GroupID   `json:"group"`
+	ID    topology.ReplicaID `json:"id"`
+	Drive string             `json:"drive"`
 }
 
 // bootstrapIntent is the content of bootstrap.json.
 type bootstrapIntent struct {
-	Format    int             `json:"format"` // the initial format of the store (cluster.Format)
+	Format    int             `json:"format"` // the initial format of the store (topology.Format)
 	StoreID   string          `json:"store_id"`
-	Node      cluster.NodeID  `json:"node,omitempty"`
+	Node      topology.NodeID `json:"node,omitempty"`
 	CreatedMS int64           `json:"created_ms"`
 	Drives    []intentDrive   `json:"drives"`
 	Replicas  []intentReplica `json:"replicas"`
 	Formatted bool            `json:"formatted"` // all drives are formatted; from now on, an empty one has lost data
 
-	AutoDrives  int `json:"auto_drives,omitempty"`  // cluster.Level.Drives of the first level; 0 before format 4
-	ClassDrives int `json:"class_drives,omitempty"` // see cluster.Protection
+	AutoDrives  int `json:"auto_drives,omitempty"`  // topology.Level.Drives of the first level; 0 before format 4
+	ClassDrives int `json:"class_drives,omitempty"` // see topology.Protection
 }
 
 // protection returns the first levels of the store.
-func (in *bootstrapIntent) protection() cluster.Protection {
+func (in *bootstrapIntent) protection() topology.Protection {
 	if in.AutoDrives == 0 {
-		return cluster.Protection{}
+		return topology.Protection{}
 	}
-	return cluster.Protection{Store: cluster.Level{Mode: cluster.LevelAuto, Drives: in.AutoDrives}, ClassDrives: in.ClassDrives}
+	return topology.Protection{Store: topology.Level{Mode: topology.LevelAuto, Drives: in.AutoDrives}, ClassDrives: in.ClassDrives}
 }
 
 // readJSON reads a file, or its mirror, into v and reports whether it exists. It returns Corrupt if both are damaged,
@@ -189,8 +189,8 @@ func readRegistry(fsys vfsx.FS, dir string) (*registry, error) {
 }
 
 func writeRegistry(fsys vfsx.FS, dir string, r registry) error {
-	if r.Heard != (generation.ID{}) && r.Format < int(cluster.Format6) {
-		r.Format, r.Sealed = int(cluster.Format6), max(r.Format, int(cluster.Format1))
+	if r.Heard != (generation.ID{}) && r.Format < int(topology.Format6) {
+		r.Format, r.Sealed = int(topology.Format6), max(r.Format, int(topology.Format1))
 	}
 	return writeJSON(fsys, filepath.Join(dir, registryName), &r)
 }

@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"path/filepath"
 
-	"cairn/storage/mirrored"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/mirrored"
+	"cairn/storage/drive/vfsx"
 )
 
 // repairFile repairs a file that must exist, or its mirror.

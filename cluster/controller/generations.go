@@ -11,11 +11,11 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
+	"cairn/cluster/controller/generation"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // A node belongs to the latest generation on its drives, and opens only drives of that one (package generation).
@@ -101,7 +101,7 @@ func readGeneration(cfg *Config, fsys vfsx.FS, dir string, ident drive.Identity,
 
 func writeGeneration(fsys vfsx.FS, dir string, r generation.Record) error {
 	return errs.Wrap(errs.DriveFailed, "record", dir, writeJSON(fsys, filepath.Join(dir, generationName),
-		generationFile{int(cluster.Format6), r}))
+		generationFile{int(topology.Format6), r}))
 }
 
 // foundGenerations is what the directories of a node that does not run say about generations.

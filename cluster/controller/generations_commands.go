@@ -6,21 +6,21 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
+	"cairn/storage/topology"
 )
 
 // stateReader implements multiraft.StateReader.
 type stateReader struct{}
 
-func (stateReader) Bounds(state pebble.Reader, g cluster.GroupID) (cluster.Bounds, error) {
+func (stateReader) Bounds(state pebble.Reader, g topology.GroupID) (topology.Bounds, error) {
 	return storedBounds(state, g)
 }
 
 // IsHousekeeping lists the commands that the store repeats or no longer needs. A new command therefore counts as a change.
-func (stateReader) IsHousekeeping(g cluster.GroupID, command []byte) bool {
-	if g == cluster.SystemGroup {
+func (stateReader) IsHousekeeping(g topology.GroupID, command []byte) bool {
+	if g == topology.SystemGroup {
 		return isSystemHousekeeping(command)
 	}
 	var cmd metapb.RangeCommand

@@ -3,8 +3,8 @@ package controller
 import (
 	"testing"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/storage/topology"
 )
 
 func TestOnlyHousekeepingIsUndoneWithoutAnOperator(t *testing.T) {
@@ -13,17 +13,17 @@ func TestOnlyHousekeepingIsUndoneWithoutAnOperator(t *testing.T) {
 		return &metapb.SysCommand{Op: &metapb.SysCommand_ChangeIdentities{ChangeIdentities: op}}
 	}
 	for name, c := range map[string]struct {
-		group   cluster.GroupID
+		group   topology.GroupID
 		command interface{ MarshalVT() ([]byte, error) }
 		want    bool
 	}{
-		"tick":          {cluster.FirstRange, &metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}}, true},
-		"part":          {cluster.FirstRange, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutPart{PutPart: &metapb.PutPartOp{}}}, false},
-		"unknown":       {cluster.FirstRange, &metapb.RangeCommand{}, false},
-		"LDAP settings": {cluster.SystemGroup, identity("ldap/settings"), false},
-		"audit trail":   {cluster.SystemGroup, identity("audit/trail"), false},
-		"unknown row":   {cluster.SystemGroup, identity("new/setting"), false},
-		"usage":         {cluster.SystemGroup, identity("usage/1"), true},
+		"tick":          {topology.FirstRange, &metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}}, true},
+		"part":          {topology.FirstRange, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutPart{PutPart: &metapb.PutPartOp{}}}, false},
+		"unknown":       {topology.FirstRange, &metapb.RangeCommand{}, false},
+		"LDAP settings": {topology.SystemGroup, identity("ldap/settings"), false},
+		"audit trail":   {topology.SystemGroup, identity("audit/trail"), false},
+		"unknown row":   {topology.SystemGroup, identity("new/setting"), false},
+		"usage":         {topology.SystemGroup, identity("usage/1"), true},
 	} {
 		data, err := c.command.MarshalVT()
 		if got := (stateReader{}).IsHousekeeping(c.group, data); err != nil || got != c.want {

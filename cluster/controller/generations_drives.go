@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
-	"cairn/cluster/multiraft"
-	"cairn/storage/aside"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/raft/multiraft"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // supersededError says why a drive of another generation stays closed.
@@ -44,7 +44,7 @@ type permit struct {
 // empty, the caller must write the record once the drive has its bans. Errors: supersededError, DriveFailed.
 func (ld *localDrives) enterDrive(
 	fsys vfsx.FS, s *slot, ident drive.Identity, node *generation.Record,
-) (keep []cluster.GroupID, err error) {
+) (keep []topology.GroupID, err error) {
 	g := ld.generations
 	own, err := readGeneration(&ld.cfg, fsys, s.Path, ident, g.earlier.Load())
 	if err != nil {
@@ -76,7 +76,7 @@ func (g *generations) needsRecord(ident drive.Identity) bool {
 // rejoinDrive is enterDrive for a drive of another generation.
 func (ld *localDrives) rejoinDrive(
 	fsys vfsx.FS, s *slot, ident drive.Identity, own generation.Record, node *generation.Record,
-) ([]cluster.GroupID, error) {
+) ([]topology.GroupID, error) {
 	held := s.superseded.Load()
 	if held == nil || held.ident != ident || held.Generation != own.ID {
 		replicas, err := ld.cfg.Groups.Inspect(multiraft.Drive{ID: ident.DriveID, FS: fsys, Dir: s.Path, Pair: ld.cfg.isPair()}, stateReader{})
@@ -101,7 +101,7 @@ func (ld *localDrives) rejoinDrive(
 		verdict = p.verdict
 	case !verdict.Covered:
 		return nil, &supersededError{fmt.Sprintf("it has changes that a recovery or restore lacks. To give them up, run 'cairn rejoin %s'. "+
-			"'cairn recover' shows both sides", cluster.ShellArgument(ld.driveName(s)))}
+			"'cairn recover' shows both sides", topology.ShellArgument(ld.driveName(s)))}
 	case len(held.Replicas) > 0 && (proof == nil || verdict.Strands(held.Holding, proof.unserved)):
 		poke(ld.prover.wanted)
 		return nil, &supersededError{"the store was recovered without it. It rejoins once all metadata is available. " +

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // Releases up to 0.5.0 have no generations. Their stores are in the first one, however often they were recovered. Only
@@ -26,9 +26,9 @@ const (
 
 // earlierRecovery is the member "recovery" of drives.json.
 type earlierRecovery struct {
-	Number  int64       `json:"number"`
-	Drives  []string    `json:"drives"`            // that took part, or have rejoined since
-	Yielded cluster.Era `json:"yielded,omitempty"` // in which this node has last rejoined
+	Number  int64        `json:"number"`
+	Drives  []string     `json:"drives"`            // that took part, or have rejoined since
+	Yielded topology.Era `json:"yielded,omitempty"` // in which this node has last rejoined
 
 	Survivors   json.RawMessage `json:"survivors,omitempty"`
 	Unrecovered json.RawMessage `json:"unrecovered,omitempty"`
@@ -38,8 +38,8 @@ type earlierRecovery struct {
 
 // lostNodes is the member "lost_nodes" of drives.json.
 type lostNodes struct {
-	Bans        []cluster.ReplicaID `json:"bans,omitempty"`         // see lostIn
-	SuspendedIn cluster.Era         `json:"suspended_in,omitempty"` // in which this node was given up
+	Bans        []topology.ReplicaID `json:"bans,omitempty"`         // see lostIn
+	SuspendedIn topology.Era         `json:"suspended_in,omitempty"` // in which this node was given up
 }
 
 // earlierRecoveries is all that a node has of them. It is never changed, only replaced.
@@ -63,7 +63,7 @@ func findEarlierRecoveries(slots []SlotState, reg *registry, marker *restoreMark
 	return e
 }
 
-func (e *earlierRecoveries) yielded() cluster.Era {
+func (e *earlierRecoveries) yielded() topology.Era {
 	if e.last == nil {
 		return 0
 	}
@@ -79,7 +79,7 @@ func (e *earlierRecoveries) hasGivenUp(cfg *Config, fsys vfsx.FS, dir string, id
 		return true, nil
 	case e.last == nil, slices.Contains(e.last.Drives, ident.DriveID.String()):
 		return false, nil
-	case cfg.isPair() && ident.Format >= int(cluster.Format5): // drives.json may be old, so the bans on the drives decide
+	case cfg.isPair() && ident.Format >= int(topology.Format5): // drives.json may be old, so the bans on the drives decide
 		return false, nil
 	}
 	var stamp struct{ Number int64 }
@@ -91,7 +91,7 @@ func (e *earlierRecoveries) hasGivenUp(cfg *Config, fsys vfsx.FS, dir string, id
 }
 
 // lostIn returns the node and the era that an entry among the bans of the system group names, or zero values.
-func lostIn(ban cluster.ReplicaID) (node cluster.NodeID, era cluster.Era) {
+func lostIn(ban topology.ReplicaID) (node topology.NodeID, era topology.Era) {
 	var nonce uint64
 	if strings.HasPrefix(string(ban), "node/") {
 		_, _ = fmt.Sscanf(string(ban), "node/%d/%x/%s", &era, &nonce, &node)
@@ -100,9 +100,9 @@ func lostIn(ban cluster.ReplicaID) (node cluster.NodeID, era cluster.Era) {
 }
 
 // recordedEra returns the era of a topology. Before format 3, only its bans show that.
-func recordedEra(t *cluster.Topology) cluster.Era {
-	era := cluster.EraOf(t.Version)
-	for _, ban := range t.Groups[cluster.SystemGroup].Out {
+func recordedEra(t *topology.Topology) topology.Era {
+	era := topology.EraOf(t.Version)
+	for _, ban := range t.Groups[topology.SystemGroup].Out {
 		_, lost := lostIn(ban)
 		era = max(era, lost)
 	}

@@ -10,14 +10,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
-	"cairn/cluster/pki"
-	"cairn/cluster/rpc"
-	"cairn/storage/errs"
-	"cairn/storage/pulse"
-	"cairn/storage/retry"
-	"cairn/storage/worker"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/net/pki"
+	"cairn/cluster/net/rpc"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // A node with a majority of its own cannot tell from its drives that the store was recovered without it. So it commits
@@ -42,24 +42,24 @@ type histories struct {
 	lease  *lease
 	drives *localDrives
 
-	peers       atomic.Pointer[map[cluster.NodeID]peerGeneration] // at most peersMax; replaced under holdMu
-	needsChoice atomic.Bool                                       // this node is superseded, and has changes that the store lacks
-	driveEra    atomic.Uint64                                     // that the drives remembered at the start
-	wake        chan struct{}                                     // wakes rejoinLoop
+	peers       atomic.Pointer[map[topology.NodeID]peerGeneration] // at most peersMax; replaced under holdMu
+	needsChoice atomic.Bool                                        // this node is superseded, and has changes that the store lacks
+	driveEra    atomic.Uint64                                      // that the drives remembered at the start
+	wake        chan struct{}                                      // wakes rejoinLoop
 
-	holdMu   sync.Mutex                 // guards the rest
-	start    startHold                  // see awaitSecondary
-	stop     string                     // why the process must stop
-	refusals map[cluster.NodeID]refusal // the latest of each node that this one calls
-	laterCA  time.Time                  // when one of them last showed a pki.LaterAuthorityError
+	holdMu   sync.Mutex                  // guards the rest
+	start    startHold                   // see awaitSecondary
+	stop     string                      // why the process must stop
+	refusals map[topology.NodeID]refusal // the latest of each node that this one calls
+	laterCA  time.Time                   // when one of them last showed a pki.LaterAuthorityError
 }
 
 func newHistories(e *env, view *clusterView, l *lease, drives *localDrives) *histories {
 	h := &histories{
 		env: e, view: view, lease: l, drives: drives,
-		wake: make(chan struct{}, 1), refusals: map[cluster.NodeID]refusal{}, start: startHold{ended: e.cfg.Cluster == nil},
+		wake: make(chan struct{}, 1), refusals: map[topology.NodeID]refusal{}, start: startHold{ended: e.cfg.Cluster == nil},
 	}
-	h.peers.Store(&map[cluster.NodeID]peerGeneration{})
+	h.peers.Store(&map[topology.NodeID]peerGeneration{})
 	if e.cfg.ReadGeneration {
 		e.cfg.Groups.SetReadOnly()
 	}
@@ -77,7 +77,7 @@ func (h *histories) historyLoop(ctx context.Context, announce announceFunc) {
 	h.awaitSecondary(ctx, announce)
 	h.updateHold(func() { h.start.ended = h.start.ended || ctx.Err() == nil })
 	for worker.Report(ctx, nil); retry.Sleep(ctx, pulse.Within(h.cfg.Cluster.SessionEvery)); worker.Report(ctx, nil) {
-		ask := slices.DeleteFunc(h.view.OtherNodes(), func(id cluster.NodeID) bool {
+		ask := slices.DeleteFunc(h.view.OtherNodes(), func(id topology.NodeID) bool {
 			if h.drives.generations.GenerationState() != generation.Current { // other superseded nodes may not know yet
 				return false
 			}
@@ -90,7 +90,7 @@ func (h *histories) historyLoop(ctx context.Context, announce announceFunc) {
 			announce(ctx, ask, callTimeout)
 		}
 		h.updateHold(func() {
-			maps.DeleteFunc(h.refusals, func(_ cluster.NodeID, r refusal) bool { return time.Since(r.at) > refusalLifetime })
+			maps.DeleteFunc(h.refusals, func(_ topology.NodeID, r refusal) bool { return time.Since(r.at) > refusalLifetime })
 		})
 	}
 }
@@ -122,7 +122,7 @@ func (h *histories) rejoinLoop(ctx context.Context, announce func(context.Contex
 }
 
 // announceFunc is sessions.announceToAll.
-type announceFunc func(context.Context, []cluster.NodeID, time.Duration)
+type announceFunc func(context.Context, []topology.NodeID, time.Duration)
 
 // updateHold changes what is known, and then decides whether this node may commit.
 func (h *histories) updateHold(change func()) {
@@ -135,7 +135,7 @@ func (h *histories) updateHold(change func()) {
 // applyHoldLocked passes the decision to the replicas. The caller holds holdMu.
 func (h *histories) applyHoldLocked() {
 	t, why := h.view.Topology(), ""
-	own := cluster.EraOf(t.Version)
+	own := topology.EraOf(t.Version)
 	for id, r := range h.refusals {
 		switch {
 		case t.Version == 0:
@@ -143,7 +143,7 @@ func (h *histories) applyHoldLocked() {
 			h.stop = forkedReason
 		case r.Era > own:
 			why = fmt.Sprintf("node %s has metadata from a later recovery, and rejects this node: %v", id, r.Err)
-		case own > 0 && r.Removed && t.Nodes[id].State != cluster.NodeRemoved && h.view.LeadsSystem():
+		case own > 0 && r.Removed && t.Nodes[id].State != topology.NodeRemoved && h.view.LeadsSystem():
 			why = fmt.Sprintf("the store has two histories: node %s has removed this node, which was recovered without it. Shut one of them down permanently", id)
 		}
 	}

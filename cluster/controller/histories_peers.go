@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
+	"cairn/cluster/controller/generation"
 	"cairn/proto/nodepb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Nodes exchange votes, metadata and shards only within a generation. Each announcement carries that of its sender.
@@ -28,8 +28,8 @@ type summary struct {
 type peerGeneration struct {
 	summary
 	at      time.Time
-	givenUp cluster.Era // by a release without generations; 0: it was not
-	process string      // its incarnation
+	givenUp topology.Era // by a release without generations; 0: it was not
+	process string       // its incarnation
 }
 
 // isOvertakenBy reports whether another announcement was sent later. Requests and responses arrive in any order, but the
@@ -72,16 +72,16 @@ func HeardBy(resp *nodepb.AnnounceResponse) generation.ID { return parseSummary(
 
 // meet takes the announcement of another node.
 func (h *histories) meet(from announcement) {
-	g, id, peer := h.drives.generations, cluster.NodeID(from.GetHello().GetNode()), peerGeneration{summary: parseSummary(from), at: time.Now()}
+	g, id, peer := h.drives.generations, topology.NodeID(from.GetHello().GetNode()), peerGeneration{summary: parseSummary(from), at: time.Now()}
 	if peer.Starting || !h.drives.opened.Load() { // the later of the two nodes announces itself when it has started
 		return
 	}
 	peer.process = string(from.GetHello().GetIncarnation())
 	if peer.ID == (generation.ID{}) && !peer.Stamped {
-		peer.givenUp = h.givenUpIn(id, cluster.Era(from.GetEra()), from.GetReplicas())
+		peer.givenUp = h.givenUpIn(id, topology.Era(from.GetEra()), from.GetReplicas())
 	}
 	if from.GetQuarantined() {
-		h.noteGivenUp(max(cluster.Era(from.GetEra()), h.ownEra()+1))
+		h.noteGivenUp(max(topology.Era(from.GetEra()), h.ownEra()+1))
 	}
 	g.hear(peer.Heard) // before the hold of the start ends
 	h.holdMu.Lock()
@@ -98,7 +98,7 @@ func (h *histories) meet(from announcement) {
 }
 
 // CheckGeneration returns Unavailable unless a node is in the generation of this one. It is quick enough for every call.
-func (h *histories) CheckGeneration(id cluster.NodeID) error {
+func (h *histories) CheckGeneration(id topology.NodeID) error {
 	g := h.drives.generations
 	peer, known := (*h.peers.Load())[id]
 	own := g.record.Load().ID
@@ -111,8 +111,8 @@ func (h *histories) CheckGeneration(id cluster.NodeID) error {
 }
 
 // OtherGenerations returns the running nodes of other generations, and whether each waits for an operator.
-func (h *histories) OtherGenerations() map[cluster.NodeID]bool {
-	all := map[cluster.NodeID]bool{}
+func (h *histories) OtherGenerations() map[topology.NodeID]bool {
+	all := map[topology.NodeID]bool{}
 	for id, peer := range *h.peers.Load() {
 		if time.Since(peer.at) <= refusalLifetime && h.CheckGeneration(id) != nil {
 			all[id] = peer.Choice
@@ -122,24 +122,24 @@ func (h *histories) OtherGenerations() map[cluster.NodeID]bool {
 }
 
 // peersIn returns the nodes that are in a generation, the one that was heard last first.
-func (h *histories) peersIn(g generation.ID) []cluster.NodeID {
+func (h *histories) peersIn(g generation.ID) []topology.NodeID {
 	peers := maps.Clone(*h.peers.Load())
-	maps.DeleteFunc(peers, func(_ cluster.NodeID, p peerGeneration) bool { return p.ID != g || time.Since(p.at) > refusalLifetime })
-	return slices.SortedFunc(maps.Keys(peers), func(a, b cluster.NodeID) int { return peers[b].at.Compare(peers[a].at) })
+	maps.DeleteFunc(peers, func(_ topology.NodeID, p peerGeneration) bool { return p.ID != g || time.Since(p.at) > refusalLifetime })
+	return slices.SortedFunc(maps.Keys(peers), func(a, b topology.NodeID) int { return peers[b].at.Compare(peers[a].at) })
 }
 
 // nodeBans returns the bans of nodes by releases without generations.
-func (h *histories) nodeBans() []cluster.ReplicaID {
+func (h *histories) nodeBans() []topology.ReplicaID {
 	if h.drives.generations.Generation().ID != (generation.ID{}) || !h.drives.opened.Load() {
 		return nil
 	}
-	bans := slices.Concat(h.cfg.Groups.Out(cluster.SystemGroup), h.drives.generations.earlier.Load().lost.Bans)
-	return slices.DeleteFunc(bans, func(ban cluster.ReplicaID) bool { _, era := lostIn(ban); return era == 0 })
+	bans := slices.Concat(h.cfg.Groups.Out(topology.SystemGroup), h.drives.generations.earlier.Load().lost.Bans)
+	return slices.DeleteFunc(bans, func(ban topology.ReplicaID) bool { _, era := lostIn(ban); return era == 0 })
 }
 
 // givenUpIn returns the era in which a release without generations has given up a node, or 0 if the node has reached that.
 // Before 0.5.0, only the ban of its replica of the system group shows that.
-func (h *histories) givenUpIn(id cluster.NodeID, reached cluster.Era, replicas []*nodepb.HelloReplica) (missed cluster.Era) {
+func (h *histories) givenUpIn(id topology.NodeID, reached topology.Era, replicas []*nodepb.HelloReplica) (missed topology.Era) {
 	if h.drives.generations.Generation().ID != (generation.ID{}) {
 		return 0
 	}
@@ -148,8 +148,8 @@ func (h *histories) givenUpIn(id cluster.NodeID, reached cluster.Era, replicas [
 			missed = max(missed, era)
 		}
 	}
-	out := h.cfg.Groups.Out(cluster.SystemGroup)
-	if slices.ContainsFunc(replicas, func(r *nodepb.HelloReplica) bool { return slices.Contains(out, cluster.ReplicaID(r.Id)) }) {
+	out := h.cfg.Groups.Out(topology.SystemGroup)
+	if slices.ContainsFunc(replicas, func(r *nodepb.HelloReplica) bool { return slices.Contains(out, topology.ReplicaID(r.Id)) }) {
 		missed = max(missed, recordedEra(h.view.Topology()))
 	}
 	if missed <= reached {
@@ -159,10 +159,10 @@ func (h *histories) givenUpIn(id cluster.NodeID, reached cluster.Era, replicas [
 }
 
 // tellsGivenUp returns AnnounceRequest.Quarantined.
-func (h *histories) tellsGivenUp(id cluster.NodeID) bool { return (*h.peers.Load())[id].givenUp != 0 }
+func (h *histories) tellsGivenUp(id topology.NodeID) bool { return (*h.peers.Load())[id].givenUp != 0 }
 
 // noteGivenUp stops this node, which a release without generations has given up.
-func (h *histories) noteGivenUp(era cluster.Era) {
+func (h *histories) noteGivenUp(era topology.Era) {
 	g := h.drives.generations
 	h.mu.Lock()
 	r := g.Generation()
@@ -181,12 +181,12 @@ func (h *histories) noteGivenUp(era cluster.Era) {
 }
 
 // ownEra returns the era for the announcements of this node.
-func (h *histories) ownEra() cluster.Era {
-	return max(h.drives.generations.earlier.Load().yielded(), cluster.Era(h.driveEra.Load()), recordedEra(h.view.Topology()))
+func (h *histories) ownEra() topology.Era {
+	return max(h.drives.generations.earlier.Load().yielded(), topology.Era(h.driveEra.Load()), recordedEra(h.view.Topology()))
 }
 
 // Memory returns the state of the store that this node's drives remember, and the last era that it has heard of.
-func (h *histories) Memory() cluster.Memory {
+func (h *histories) Memory() topology.Memory {
 	heard := max(recordedEra(h.view.Topology()), h.drives.generations.earlier.Load().lost.SuspendedIn)
-	return h.drives.storedMemory().Join(cluster.Memory{Era: heard})
+	return h.drives.storedMemory().Join(topology.Memory{Era: heard})
 }

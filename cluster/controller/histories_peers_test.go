@@ -3,7 +3,7 @@ package controller
 import (
 	"testing"
 
-	"cairn/cluster/generation"
+	"cairn/cluster/controller/generation"
 )
 
 func TestLateAnnouncementDoesNotTakeANodeOutOfItsGeneration(t *testing.T) {

@@ -11,11 +11,11 @@ import (
 
 	"google.golang.org/grpc"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
+	"cairn/cluster/controller/generation"
 	"cairn/proto/nodepb"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
+	"cairn/storage/topology"
 )
 
 // generationTimeout bounds a call of Member.Generation, which may write to drives or read from all ranges.
@@ -42,7 +42,7 @@ type GenerationPromise struct {
 type GenerationReport struct {
 	Record   generation.Record `json:"record"`
 	State    generation.State  `json:"state"`
-	Era      cluster.Era       `json:"era,omitempty"`
+	Era      topology.Era      `json:"era,omitempty"`
 	Mirrored bool              `json:"mirrored,omitempty"` // see generation.Ancestor
 	Drives   []DriveGeneration `json:"drives,omitempty"`
 	Unserved []generation.Keys `json:"unserved,omitempty"` // after Admit
@@ -59,7 +59,7 @@ type DriveGeneration struct {
 
 // CallGeneration makes a call at a node, which may be this one. It works across generations, and needs no quorum. Errors:
 // Conflict, NotFound, Unavailable, also from a release without generations (rpc.IsUnknownMethod).
-func (h *histories) CallGeneration(ctx context.Context, node cluster.NodeID, call GenerationCall) (GenerationReport, error) {
+func (h *histories) CallGeneration(ctx context.Context, node topology.NodeID, call GenerationCall) (GenerationReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, generationTimeout)
 	defer cancel()
 	if h.cfg.Cluster == nil || node == h.cfg.Node || node == "" {
@@ -102,7 +102,7 @@ func (s memberServer) Generation(ctx context.Context, req *nodepb.GenerationMess
 	return &nodepb.GenerationMessage{Json: data}, err
 }
 
-func (h *histories) serveGeneration(ctx context.Context, caller cluster.NodeID, call GenerationCall) (report GenerationReport, err error) {
+func (h *histories) serveGeneration(ctx context.Context, caller topology.NodeID, call GenerationCall) (report GenerationReport, err error) {
 	g := h.drives.generations
 	switch {
 	case !h.drives.opened.Load():

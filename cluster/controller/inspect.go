@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
-	"cairn/cluster/situation"
+	"cairn/cluster/controller/situation"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
+	"cairn/storage/topology"
 )
 
 const identityFile = "drive.json" // of package drive, for people
@@ -113,7 +113,7 @@ func (s *StartupState) MustExist() error {
 // recorded reports whether the registry exists and has a drive in that slot.
 func (s *StartupState) recorded(name string) bool {
 	return s.registry != nil && slices.ContainsFunc(s.registry.Drives, func(r driveRecord) bool {
-		return r.Path == name && r.State != cluster.DriveRemoved
+		return r.Path == name && r.State != topology.DriveRemoved
 	})
 }
 
@@ -206,7 +206,7 @@ func (r *registry) driveDirs(cfg *Config) (where []string) {
 
 // isUsed reports whether the store counts on the drive.
 func (r *driveRecord) isUsed() bool {
-	return r.State != cluster.DriveRemoved && !r.Retired && !r.Unrecorded
+	return r.State != topology.DriveRemoved && !r.Retired && !r.Unrecorded
 }
 
 // hasSlot reports whether a drive is or was in that slot.
@@ -340,13 +340,13 @@ func (s *StartupState) checkIdentity(cfg *Config, f *SlotState) {
 		f.HoldReason = (&diagnosis{Drive: situation.Drive{Kind: situation.OtherStore}}).text()
 	case otherNodeText(cfg, f.Path, id) != "":
 		f.HoldReason = otherNodeText(cfg, f.Path, id)
-	case (s.registry == nil || !s.registry.has(id.DriveID)) && movedToOtherZone(cfg, f.Slot, id.Path, cluster.Zone(id.Zone), nil):
-		f.HoldReason = otherZoneText(cfg, f.Zone, cluster.Zone(id.Zone), id.Path)
+	case (s.registry == nil || !s.registry.has(id.DriveID)) && movedToOtherZone(cfg, f.Slot, id.Path, topology.Zone(id.Zone), nil):
+		f.HoldReason = otherZoneText(cfg, f.Zone, topology.Zone(id.Zone), id.Path)
 	}
 }
 
 // otherZoneText says what to do with a drive that was made for another zone than that of its slot.
-func otherZoneText(cfg *Config, here, zone cluster.Zone, path string) string {
+func otherZoneText(cfg *Config, here, zone topology.Zone, path string) string {
 	return fmt.Sprintf("is in zone %q, but holds a drive of zone %q (slot %s): put it back, or configure it with zone=%s",
 		here, zone, cfg.slotPath(path), zone)
 }
@@ -361,7 +361,7 @@ func sameDir(cfg *Config, a, b string) bool {
 
 // replaceCommand returns the command that creates a new drive in the directory of a slot.
 func replaceCommand(cfg *Config, path string, flags ...string) string {
-	return "'" + strings.Join(append([]string{"cairn drive replace " + cluster.ShellArgument(string(cfg.Node)+":"+path)}, flags...), " ") + "'"
+	return "'" + strings.Join(append([]string{"cairn drive replace " + topology.ShellArgument(string(cfg.Node)+":"+path)}, flags...), " ") + "'"
 }
 
 // missingDirText returns advice for a drive directory that an operator configured and that does not exist.
@@ -431,7 +431,7 @@ func (s *StartupState) checkRecords(cfg *Config, recs []driveRecord) {
 		switch {
 		case r != nil && r.Unrecorded && id.Starts >= r.Starts:
 			delete(byID, id.DriveID) // nothing else is known of it
-		case r != nil && !r.Retired && r.State != cluster.DriveRemoved && movedToOtherZone(cfg, f.Slot, r.Path, r.Zone, recs):
+		case r != nil && !r.Retired && r.State != topology.DriveRemoved && movedToOtherZone(cfg, f.Slot, r.Path, r.Zone, recs):
 			f.HoldReason = otherZoneText(cfg, slotZone(cfg, f.Slot, recs), r.Zone, r.Path)
 		default:
 			f.HoldReason = r.holdReason(id)
@@ -447,7 +447,7 @@ func (r *driveRecord) holdReason(found drive.Identity) string {
 		return ""
 	case r.Retired:
 		return retiredText(found.DriveID)
-	case r.State == cluster.DriveRemoved:
+	case r.State == topology.DriveRemoved:
 		return fmt.Sprintf("holds drive %s, which was replaced by another one: it is readmitted once the system group has a leader", found.DriveID.Short())
 	case found.Starts < r.Starts:
 		return oldImageText(found, r.Starts) + ", so its metadata cannot be trusted"
@@ -499,7 +499,7 @@ func (s *StartupState) checkQuorum(cfg *Config, here map[string]bool) {
 				}
 			}
 			if len(g.Voters) == 2 && len(missing) == 1 && len(dirs) == 1 { // with more drives, other groups may lack other ones
-				s.Waits += fmt.Sprintf(". To give up that drive, run 'cairn recover --lost %s'", cluster.ShellArgument(dirs[0]))
+				s.Waits += fmt.Sprintf(". To give up that drive, run 'cairn recover --lost %s'", topology.ShellArgument(dirs[0]))
 			}
 			return // the other groups say the same
 		}

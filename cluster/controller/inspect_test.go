@@ -11,12 +11,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/mirrored"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/mirrored"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 )
@@ -32,7 +32,7 @@ func testID(n int) (id storage.DriveID) {
 func slotsIn(perZone ...int) (slots []Slot) {
 	for z, n := range perZone {
 		for i := range n {
-			slots = append(slots, Slot{Path: fmt.Sprintf("/data/zone-%c/drive-%d", 'a'+z, i+1), Zone: cluster.Zone(rune('a' + z))})
+			slots = append(slots, Slot{Path: fmt.Sprintf("/data/zone-%c/drive-%d", 'a'+z, i+1), Zone: topology.Zone(rune('a' + z))})
 		}
 	}
 	return slots
@@ -66,7 +66,7 @@ func (s *scene) format(ns ...int) {
 	}
 }
 
-func (s *scene) drive(path string, n int, zone cluster.Zone, store string, starts uint64) {
+func (s *scene) drive(path string, n int, zone topology.Zone, store string, starts uint64) {
 	s.t.Helper()
 	s.must(s.fs.MkdirAll(path, 0o755))
 	s.must(drive.Format(s.fs, path, drive.Identity{StoreID: store, DriveID: testID(n), Node: "n", Zone: string(zone), Path: s.cfg.slotName(path), Starts: starts}))
@@ -76,7 +76,7 @@ func (s *scene) drive(path string, n int, zone cluster.Zone, store string, start
 func (s *scene) record(voters []int, ns ...int) {
 	for _, n := range ns {
 		slot := s.cfg.Slots[n-1]
-		s.reg.Drives = append(s.reg.Drives, driveRecord{ID: testID(n), IDText: testID(n).String(), Zone: slot.Zone, Path: s.cfg.slotName(slot.Path), State: cluster.DriveActive, Starts: 5})
+		s.reg.Drives = append(s.reg.Drives, driveRecord{ID: testID(n), IDText: testID(n).String(), Zone: slot.Zone, Path: s.cfg.slotName(slot.Path), State: topology.DriveActive, Starts: 5})
 	}
 	g := groupRecord{ID: 1}
 	for _, n := range voters {
@@ -88,7 +88,7 @@ func (s *scene) record(voters []int, ns ...int) {
 
 // unrecorded has the registry know of a drive that the store never recorded.
 func (s *scene) unrecorded(n int, path string, starts uint64) {
-	s.reg.Drives = append(s.reg.Drives, driveRecord{ID: testID(n), IDText: testID(n).String(), Zone: "c", Path: s.cfg.slotName(path), State: cluster.DriveActive, Starts: starts, Unrecorded: true})
+	s.reg.Drives = append(s.reg.Drives, driveRecord{ID: testID(n), IDText: testID(n).String(), Zone: "c", Path: s.cfg.slotName(path), State: topology.DriveActive, Starts: starts, Unrecorded: true})
 	s.write()
 }
 
@@ -303,7 +303,7 @@ func TestInspectHolds(t *testing.T) {
 		"a drive that was replaced returns": {func(s *scene) {
 			s.format(1, 2, 3)
 			s.record([]int{1, 2}, 1, 2, 3)
-			s.reg.Drives[2].State = cluster.DriveRemoved
+			s.reg.Drives[2].State = topology.DriveRemoved
 			s.write()
 		}, []string{"was replaced", "readmitted"}},
 		"an old image of a drive": {func(s *scene) {

@@ -8,12 +8,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/nodepb"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 // lease is what this node's session allows it to do, and until when. The type sessions renews it.
@@ -138,7 +138,7 @@ func isBefore(now, end time.Time) bool {
 
 // localConfig is the configuration that the copy here has reached; 0 if there is none.
 func (l *lease) localConfig() (n uint64) {
-	_ = l.cfg.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) error {
+	_ = l.cfg.Groups.ReadLocal(topology.SystemGroup, func(r pebble.Reader) error {
 		st, err := sysstate.Store(r)
 		if err == nil {
 			n = st.Config
@@ -194,7 +194,7 @@ func (l *lease) ConfigRead(fn func(r pebble.Reader) error) error {
 		return err
 	}
 	var answer error
-	err = l.cfg.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) error {
+	err = l.cfg.Groups.ReadLocal(topology.SystemGroup, func(r pebble.Reader) error {
 		view := multiraft.Snapshot(r)
 		defer view.Close()
 		st, err := sysstate.Store(view)

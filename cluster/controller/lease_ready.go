@@ -3,7 +3,7 @@ package controller
 import (
 	"cmp"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 )
 
 // markReady opens the store for requests. A node's copy of the topology may date from two starts ago, so the node is
@@ -47,7 +47,7 @@ func (l *lease) NotReady() string {
 	if why := l.cfg.Groups.WritesHeld(); why != "" {
 		return why
 	}
-	leads := map[cluster.GroupID]bool{}
+	leads := map[topology.GroupID]bool{}
 	for _, g := range l.cfg.Groups.Status() {
 		leads[g.Group] = g.Leader != ""
 	}

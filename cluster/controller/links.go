@@ -7,20 +7,20 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/links"
+	"cairn/cluster/net/links"
 	"cairn/proto/nodepb"
-	"cairn/storage/pulse"
-	"cairn/storage/worker"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // Network measures the links to other nodes: *rpc.Client.
 type Network interface {
-	LinkTraffic(cluster.NodeID) cluster.LinkTraffic
-	Probe(context.Context, cluster.NodeID) cluster.LinkState
-	ProbeTransfer(context.Context, cluster.NodeID) cluster.LinkState
-	Ping(context.Context, cluster.NodeID) error
-	Heard(node cluster.NodeID, within time.Duration) bool
+	LinkTraffic(topology.NodeID) topology.LinkTraffic
+	Probe(context.Context, topology.NodeID) topology.LinkState
+	ProbeTransfer(context.Context, topology.NodeID) topology.LinkState
+	Ping(context.Context, topology.NodeID) error
+	Heard(node topology.NodeID, within time.Duration) bool
 }
 
 // linkWatcher runs a links.Monitor for each other node.
@@ -29,7 +29,7 @@ type linkWatcher struct {
 	view *clusterView
 
 	peersMu   sync.Mutex
-	peers     map[cluster.NodeID]*watchedPeer
+	peers     map[topology.NodeID]*watchedPeer
 	advice    links.Advice
 	advisedAt time.Time
 }
@@ -60,7 +60,7 @@ func (lw *linkWatcher) observe(ctx context.Context) {
 		lw.advice = links.Advice{}
 		lw.view.unreachable.Store(nil)
 	}
-	maps.DeleteFunc(lw.peers, func(id cluster.NodeID, p *watchedPeer) bool { return t.Nodes[id].Incarnation != p.incarnation })
+	maps.DeleteFunc(lw.peers, func(id topology.NodeID, p *watchedPeer) bool { return t.Nodes[id].Incarnation != p.incarnation })
 	for id, n := range t.Nodes {
 		if id == lw.cfg.Node || n.Incarnation == "" { // it was removed, or has never run
 			continue
@@ -70,7 +70,7 @@ func (lw *linkWatcher) observe(ctx context.Context) {
 			p = &watchedPeer{incarnation: n.Incarnation}
 			lw.peers[id] = p
 		}
-		suspect := n.State == cluster.NodeDown || slices.Contains(lw.advice.Suspects, string(id)) || slices.Contains(lw.advice.Suspects, string(lw.cfg.Node))
+		suspect := n.State == topology.NodeDown || slices.Contains(lw.advice.Suspects, string(id)) || slices.Contains(lw.advice.Suspects, string(lw.cfg.Node))
 		switch action := p.Observe(now, network.LinkTraffic(id), suspect, slices.Contains(lw.advice.Busy, string(n.Zone))); action {
 		case links.Probe, links.ProbeTransfer:
 			probe := network.Probe
@@ -103,7 +103,7 @@ func (lw *linkWatcher) findings() (out []*nodepb.LinkFinding) {
 }
 
 // losesPackets is links.Monitor.LosesPackets for the link to a node.
-func (lw *linkWatcher) losesPackets(id cluster.NodeID) bool {
+func (lw *linkWatcher) losesPackets(id topology.NodeID) bool {
 	lw.peersMu.Lock()
 	defer lw.peersMu.Unlock()
 	p := lw.peers[id]
@@ -113,7 +113,7 @@ func (lw *linkWatcher) losesPackets(id cluster.NodeID) bool {
 func linkReportFromWire(findings []*nodepb.LinkFinding) links.Report {
 	report := links.Report{}
 	for _, f := range findings[:min(len(findings), peersMax)] {
-		report[cluster.NodeID(f.Peer)] = links.Finding{State: cluster.LinkState(f.State), Suspected: f.Suspected, Reached: f.Reached, Bytes: f.Bytes}
+		report[topology.NodeID(f.Peer)] = links.Finding{State: topology.LinkState(f.State), Suspected: f.Suspected, Reached: f.Reached, Bytes: f.Bytes}
 	}
 	return report
 }
@@ -126,16 +126,16 @@ func (lw *linkWatcher) takeAdvice(resp *nodepb.SessionResponse) {
 }
 
 // isUnreachable reports whether a node must lead no group because of its links, although it is not excluded.
-func (cv *clusterView) isUnreachable(id cluster.NodeID) bool {
+func (cv *clusterView) isUnreachable(id topology.NodeID) bool {
 	nodes := cv.unreachable.Load()
 	return nodes != nil && slices.Contains(*nodes, string(id))
 }
 
 // LinkFaults returns the links from this node that fail now, including those to stopped nodes.
-func (lw *linkWatcher) LinkFaults() (out []cluster.LinkFault) {
+func (lw *linkWatcher) LinkFaults() (out []topology.LinkFault) {
 	for _, f := range lw.findings() {
-		if state := cluster.LinkState(f.State); state != cluster.LinkWorks {
-			out = append(out, cluster.LinkFault{From: lw.cfg.Node, To: cluster.NodeID(f.Peer), State: state})
+		if state := topology.LinkState(f.State); state != topology.LinkWorks {
+			out = append(out, topology.LinkFault{From: lw.cfg.Node, To: topology.NodeID(f.Peer), State: state})
 		}
 	}
 	return out

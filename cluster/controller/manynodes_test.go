@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
+	"cairn/storage/topology"
 	"cairn/test/testkit/tier"
 )
 
@@ -23,7 +23,7 @@ func TestHundredNodesReplaceTwoVoters(t *testing.T) {
 		m.within(5*time.Minute, "100 nodes", func() string { return m.settled(5, 2) })
 		voters := func() (running []*member1, all int) {
 			top := m.alive()[0].ctl.Topology()
-			for _, r := range top.Groups[cluster.SystemGroup].Replicas {
+			for _, r := range top.Groups[topology.SystemGroup].Replicas {
 				if !r.Voter {
 					continue
 				}
@@ -67,7 +67,7 @@ func TestMessagesDoNotGrowWithTheCluster(t *testing.T) {
 			t.Errorf("got %v, %v, want only the changes", next, err)
 		}
 		for i := range 100 {
-			p.host.NoteClock(cluster.NodeID(fmt.Sprint("n", i)), 0)
+			p.host.NoteClock(topology.NodeID(fmt.Sprint("n", i)), 0)
 		}
 		if n := len(p.ctl.knownClocks()); n != clocksMax+1 {
 			t.Errorf("a session has %d clocks, want %d", n, clocksMax+1)

@@ -6,12 +6,12 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // membership carries out requests that change which nodes and drives belong to the store, and whom they trust.
@@ -21,7 +21,7 @@ type membership struct {
 	drives   *localDrives
 	sessions *sessions
 
-	successors map[cluster.NodeID]successor // by recorded node; guarded by mu
+	successors map[topology.NodeID]successor // by recorded node; guarded by mu
 }
 
 // NewToken records a join token under its ID (16 to 64 bytes, a hash of the secret that the joining node will present).
@@ -35,8 +35,8 @@ func (ms *membership) NewToken(ctx context.Context, id []byte, life time.Duratio
 type JoinRequest struct {
 	Token     []byte // the token's ID
 	Key       []byte // identifies the key that the node will use, so that a repetition is recognized: a hash, at most 255 bytes
-	Node      cluster.NodeID
-	Zone      cluster.Zone // empty: the cluster's only zone
+	Node      topology.NodeID
+	Zone      topology.Zone // empty: the cluster's only zone
 	Addresses []string
 	Version   string
 	Drives    []storage.DriveID // of that node, which the machine still has
@@ -46,7 +46,7 @@ type JoinRequest struct {
 
 // Admit adds a node to the cluster, once for each token. A repetition by the same node with the same key succeeds. It
 // returns all members. Errors are AccessDenied (the token), Conflict (the name), InvalidArgument and Unavailable.
-func (ms *membership) Admit(ctx context.Context, j JoinRequest) ([]cluster.Node, error) {
+func (ms *membership) Admit(ctx context.Context, j JoinRequest) ([]topology.Node, error) {
 	if strings.ContainsAny(string(j.Node), "/\\ \t\r\n") || strings.ContainsAny(string(j.Zone), "/\\ \t\r\n") {
 		return nil, errs.Newf(errs.InvalidArgument, "join", string(j.Node), "names of nodes and zones have no spaces and slashes")
 	}
@@ -76,13 +76,13 @@ func (ms *membership) Admit(ctx context.Context, j JoinRequest) ([]cluster.Node,
 
 // Leave requests that a node leaves the cluster, or cancels this. Its data is moved to other nodes as far as they have
 // space. Then the node is removed, which Topology.Nodes shows.
-func (ms *membership) Leave(ctx context.Context, node cluster.NodeID, leaving bool) error {
+func (ms *membership) Leave(ctx context.Context, node topology.NodeID, leaving bool) error {
 	_, err := ms.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_LeaveNode{LeaveNode: &metapb.LeaveNodeOp{Node: string(node), Leaving: leaving}}})
 	return err
 }
 
 // zoneOfJoining returns the zone that a node joins.
-func (ms *membership) zoneOfJoining(ctx context.Context, j JoinRequest) (cluster.Zone, error) {
+func (ms *membership) zoneOfJoining(ctx context.Context, j JoinRequest) (topology.Zone, error) {
 	if j.Zone != "" {
 		return j.Zone, nil
 	}
@@ -90,7 +90,7 @@ func (ms *membership) zoneOfJoining(ctx context.Context, j JoinRequest) (cluster
 	if err != nil {
 		return "", err
 	}
-	var zones []cluster.Zone
+	var zones []topology.Zone
 	for _, n := range t.SortedNodes() {
 		if n.ID == j.Node { // a repetition, or a name that the system group rejects
 			return n.Zone, nil
@@ -106,8 +106,8 @@ func (ms *membership) zoneOfJoining(ctx context.Context, j JoinRequest) (cluster
 
 // SetZone changes the zone of a node, or of a drive of a single-node store, if the topology still has the given
 // version. Errors: Conflict (it has not, or the store's format is older than 4), NotFound, Unavailable.
-func (ms *membership) SetZone(ctx context.Context, node cluster.NodeID, id storage.DriveID, zone cluster.Zone, version uint64) error {
-	if ms.view.Topology().Format < cluster.Format4 { // an older replica would not know the command
+func (ms *membership) SetZone(ctx context.Context, node topology.NodeID, id storage.DriveID, zone topology.Zone, version uint64) error {
+	if ms.view.Topology().Format < topology.Format4 { // an older replica would not know the command
 		return errs.New(errs.Conflict, "set-zone", "", "a zone cannot be changed until the upgrade is finalized: 'cairn status' shows what it waits for")
 	}
 	op := &metapb.SetZoneOp{Node: string(node), Zone: string(zone), IfVersion: version}
@@ -138,21 +138,21 @@ func (ms *membership) RetireDrive(ctx context.Context, id storage.DriveID, leavi
 //
 // Errors: NotFound (no such node or slot), Conflict (the drive there works; or, without force, something would or may
 // be lost: the text says what), Unavailable.
-func (ms *membership) ReplaceDrive(ctx context.Context, node cluster.NodeID, path string, force bool) (string, error) {
+func (ms *membership) ReplaceDrive(ctx context.Context, node topology.NodeID, path string, force bool) (string, error) {
 	return ms.replaceDrive(ctx, node, path, replaceRequest{force: force})
 }
 
 // PlanReplace describes the effect of ReplaceDrive and any obstacles. It changes nothing. It returns the errors of
 // ReplaceDrive that force cannot override.
-func (ms *membership) PlanReplace(ctx context.Context, node cluster.NodeID, path string) (string, error) {
+func (ms *membership) PlanReplace(ctx context.Context, node topology.NodeID, path string) (string, error) {
 	return ms.replaceDrive(ctx, node, path, replaceRequest{dryRun: true})
 }
 
-func (ms *membership) replaceDrive(ctx context.Context, node cluster.NodeID, path string, r replaceRequest) (string, error) {
+func (ms *membership) replaceDrive(ctx context.Context, node topology.NodeID, path string, r replaceRequest) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, replaceWait)
 	defer cancel()
 	if node != "" && node != ms.cfg.Node {
-		if n, ok := ms.view.Topology().Nodes[node]; !ok || n.State == cluster.NodeRemoved || ms.cfg.Cluster == nil {
+		if n, ok := ms.view.Topology().Nodes[node]; !ok || n.State == topology.NodeRemoved || ms.cfg.Cluster == nil {
 			return "", errs.Newf(errs.NotFound, "replace", "", "there is no node %q", node)
 		}
 		conn, err := ms.cfg.Cluster.Conn(node)

@@ -5,16 +5,16 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/pki"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/net/pki"
 	"cairn/proto/metapb"
+	"cairn/storage/topology"
 )
 
 // Authority returns the cluster's certificate authority from this node's copy of the system group. It returns NotFound
 // if there is none, and Unavailable if this node has no copy, in which case another node can be asked.
 func (ms *membership) Authority() (row *metapb.SysCA, err error) {
-	err = ms.cfg.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) (err error) {
+	err = ms.cfg.Groups.ReadLocal(topology.SystemGroup, func(r pebble.Reader) (err error) {
 		row, err = sysstate.CARow(r)
 		return err
 	})
@@ -54,7 +54,7 @@ func (ms *membership) ReplaceCA(ctx context.Context, sealed, old []byte) error {
 // CA returns the sealed certificate authority of the cluster from this node's copy of the system group. It returns
 // NotFound if there is none, and Unavailable if this node has no copy, in which case another node can be asked.
 func (ms *membership) CA() (sealed []byte, err error) {
-	err = ms.cfg.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) (err error) {
+	err = ms.cfg.Groups.ReadLocal(topology.SystemGroup, func(r pebble.Reader) (err error) {
 		sealed, err = sysstate.CA(r)
 		return err
 	})

@@ -9,12 +9,12 @@ import (
 
 	"google.golang.org/grpc"
 
-	"cairn/cluster"
-	"cairn/cluster/pki"
-	"cairn/cluster/rpc"
+	"cairn/cluster/net/pki"
+	"cairn/cluster/net/rpc"
 	"cairn/proto/nodepb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // joinSkewMax is the maximum clock skew of a joining node. With more, its certificate and its commands would be
@@ -64,7 +64,7 @@ func (s joinServer) authority() (*pki.Signer, error) {
 
 func (s joinServer) Join(ctx context.Context, req *nodepb.JoinRequest) (*nodepb.JoinResponse, error) {
 	n, now := req.Node, s.cfg.Now()
-	node := cluster.NodeID(n.GetNode())
+	node := topology.NodeID(n.GetNode())
 	if err := pki.CheckNodeName(node); err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (s joinServer) Join(ctx context.Context, req *nodepb.JoinRequest) (*nodepb.
 		resp.Certificate, resp.Ca, resp.SealKey, resp.Authority = is.Certificate, is.CA, is.Seal[:], rpc.AuthorityRecord(is.Record)
 		resp.Root = s.root()
 	}
-	j := JoinRequest{Key: key[:], Node: node, Zone: cluster.Zone(n.GetZone()), Addresses: n.GetAddresses(), Version: n.GetSoftware()}
+	j := JoinRequest{Key: key[:], Node: node, Zone: topology.Zone(n.GetZone()), Addresses: n.GetAddresses(), Version: n.GetSoftware()}
 	for _, id := range req.DriveIds {
 		if len(id) != len(storage.DriveID{}) {
 			return nil, errs.New(errs.InvalidArgument, "join", string(node), "the request has an invalid drive ID")
@@ -104,7 +104,7 @@ func (s joinServer) Join(ctx context.Context, req *nodepb.JoinRequest) (*nodepb.
 }
 
 // admitBySecret is Admit for each ID that a token may have.
-func (s joinServer) admitBySecret(ctx context.Context, secret []byte, j JoinRequest) ([]cluster.Node, error) {
+func (s joinServer) admitBySecret(ctx context.Context, secret []byte, j JoinRequest) ([]topology.Node, error) {
 	ids, refusal := s.tokenIDs(ctx, secret)
 	for _, j.Token = range ids {
 		nodes, err := s.Admit(ctx, j)
@@ -143,14 +143,14 @@ func (s joinServer) Renew(ctx context.Context, req *nodepb.RenewRequest) (*nodep
 
 // Member returns Foreign if a node is not, or no longer, a member of this cluster. A node that does not know the others
 // yet accepts every node with a valid certificate.
-func (ms *membership) Member(id cluster.NodeID) error {
+func (ms *membership) Member(id topology.NodeID) error {
 	t := ms.view.Topology()
 	if t.Version == 0 {
 		return nil
 	}
 	// One that this node does not know yet may have joined a moment ago.
-	if n, ok := t.Nodes[id]; ok && n.State == cluster.NodeRemoved {
-		op := fmt.Sprintf(removalOpFormat, cluster.EraOf(t.Version))
+	if n, ok := t.Nodes[id]; ok && n.State == topology.NodeRemoved {
+		op := fmt.Sprintf(removalOpFormat, topology.EraOf(t.Version))
 		return removedNodeError(op, string(id))
 	}
 	return nil

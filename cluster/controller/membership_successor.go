@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
+	"cairn/cluster/net/rpc"
 	"cairn/cluster/plan"
-	"cairn/cluster/rpc"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // A machine with an empty data directory and a valid token succeeds the node of its name that is down. It inherits the
@@ -35,17 +35,17 @@ type successor struct {
 
 // admitSuccessor is Admit for a valid token and a name that is in use. It returns Conflict if that node runs, and
 // Unavailable while the machine must wait.
-func (ms *membership) admitSuccessor(ctx context.Context, j JoinRequest, conflict error) ([]cluster.Node, error) {
+func (ms *membership) admitSuccessor(ctx context.Context, j JoinRequest, conflict error) ([]topology.Node, error) {
 	t, err := ms.view.readTopology(ctx)
 	if err != nil {
 		return nil, err
 	}
 	n, known := t.Nodes[j.Node]
-	if known && !n.Leaving && n.State == cluster.NodeActive {
+	if known && !n.Leaving && n.State == topology.NodeActive {
 		return nil, errs.Newf(errs.Conflict, "join", string(j.Node), "there is a node %q already, and it counts as up. If this machine "+
 			"replaces it, start this one again when 'cairn status' shows that node as down. Otherwise, choose another name", n.ID)
 	}
-	if !n.Leaving && (n.State != cluster.NodeDown || n.Exclusion != nil) {
+	if !n.Leaving && (n.State != topology.NodeDown || n.Exclusion != nil) {
 		return nil, conflict
 	}
 	if why := ms.successorObstacle(ctx, t, &n, &j); why != "" {
@@ -64,17 +64,17 @@ func (ms *membership) admitSuccessor(ctx context.Context, j JoinRequest, conflic
 
 // successorObstacle returns why a machine cannot take the place of a node yet, or "". A machine that waits also joins
 // once the node has been removed.
-func (ms *membership) successorObstacle(ctx context.Context, t *cluster.Topology, n *cluster.Node, j *JoinRequest) string {
+func (ms *membership) successorObstacle(ctx context.Context, t *topology.Topology, n *topology.Node, j *JoinRequest) string {
 	switch {
 	case n.Leaving && len(j.Drives) > 0: // after the removal, checkKeptDrives would reject it
 		return fmt.Sprintf("node %s is being removed, but this machine has its drives. To keep their data, run '%s --cancel' on another node",
 			n.ID, plan.NodeRemoval(t, n.ID).Command)
 	case n.Leaving:
 		return fmt.Sprintf("the former node %s is still being removed: this one joins when that is done", n.ID)
-	case t.Format < cluster.Format6 && len(j.Drives) > 0:
+	case t.Format < topology.Format6 && len(j.Drives) > 0:
 		return fmt.Sprintf("the upgrade is not finalized, so a join token cannot restore the data directory of node %s. "+
 			"Stop this machine, and run 'cairn restore keys' (docs/recovery.md)", n.ID)
-	case t.Format < cluster.Format6:
+	case t.Format < topology.Format6:
 		return fmt.Sprintf("node %s exists and is down, and the upgrade is not finalized, so no machine can take its place. "+
 			"Choose another name", n.ID)
 	case j.Zone != "" && j.Zone != n.Zone:
@@ -110,7 +110,7 @@ func (ms *membership) checkKeptDrives(ctx context.Context, j *JoinRequest) error
 	}
 	t, err := ms.view.readTopology(ctx)
 	if err != nil || slices.ContainsFunc(j.Drives, func(id storage.DriveID) bool {
-		return t.Drives[id].Node == j.Node && t.Drives[id].State != cluster.DriveRemoved
+		return t.Drives[id].Node == j.Node && t.Drives[id].State != topology.DriveRemoved
 	}) {
 		return err
 	}
@@ -120,7 +120,7 @@ func (ms *membership) checkKeptDrives(ctx context.Context, j *JoinRequest) error
 
 // mayHaveLastCopies reports whether objects could be lost if no drive of a node that is down ever returns. Data
 // that a recovery has left without rows does not count: it stays on those drives, where it can still be salvaged.
-func (ms *membership) mayHaveLastCopies(ctx context.Context, t *cluster.Topology, node cluster.NodeID) bool {
+func (ms *membership) mayHaveLastCopies(ctx context.Context, t *topology.Topology, node topology.NodeID) bool {
 	var needed []storage.DriveID
 	for _, id := range plan.NodeRemoval(t, node).Drives {
 		pgs, groups := plan.LastCopies(t, id)
@@ -146,7 +146,7 @@ func (ms *membership) mayHaveLastCopies(ctx context.Context, t *cluster.Topology
 	return true
 }
 
-func (ms *membership) updateSuccessor(node cluster.NodeID, change func(*successor)) {
+func (ms *membership) updateSuccessor(node topology.NodeID, change func(*successor)) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	s := ms.successors[node]
@@ -155,7 +155,7 @@ func (ms *membership) updateSuccessor(node cluster.NodeID, change func(*successo
 }
 
 // Successors returns the addresses of the machines that are asking this node for the place of another one.
-func (ms *membership) Successors() map[cluster.NodeID][]string {
+func (ms *membership) Successors() map[topology.NodeID][]string {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	return recentAddresses(ms.successors, successorMemory)

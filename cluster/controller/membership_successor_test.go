@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"cairn/cluster/plan"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit"
 )
 

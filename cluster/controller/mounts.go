@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"cairn/cluster"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // If a disk is not mounted at boot, an empty directory remains: its mount point, or a directory below it that was
@@ -89,7 +89,7 @@ func (r *driveRecord) unmounted(cfg *Config, dir string) (why string, known bool
 // unmounted is like record.unmounted, for the drive that was in a slot.
 func (r *registry) unmounted(cfg *Config, name, dir string) (why string, known bool) {
 	for i := range r.Drives {
-		if d := &r.Drives[i]; d.State != cluster.DriveRemoved && !d.Unrecorded && d.Path == name {
+		if d := &r.Drives[i]; d.State != topology.DriveRemoved && !d.Unrecorded && d.Path == name {
 			if why, known = d.unmounted(cfg, dir); why != "" {
 				break
 			}

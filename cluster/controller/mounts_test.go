@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 )

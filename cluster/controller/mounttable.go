@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // mountTable notices that a file system was mounted or unmounted, without touching a disk. The zero value is ready.

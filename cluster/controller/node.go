@@ -9,12 +9,12 @@ import (
 
 	"google.golang.org/grpc"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/raft/multiraft"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 const nodeName = "node.json"
@@ -22,31 +22,31 @@ const nodeName = "node.json"
 // Replicas makes replicas on the drives of other nodes.
 type Replicas interface {
 	// CreateReplica makes an empty replica on a drive of node; one that exists under its id stays as it is.
-	CreateReplica(ctx context.Context, node cluster.NodeID, g cluster.GroupID, r cluster.Replica) error
+	CreateReplica(ctx context.Context, node topology.NodeID, g topology.GroupID, r topology.Replica) error
 	// LeaderStatus returns a group as the node that leads it sees it.
-	LeaderStatus(ctx context.Context, g cluster.GroupID) (multiraft.GroupStatus, error)
+	LeaderStatus(ctx context.Context, g topology.GroupID) (multiraft.GroupStatus, error)
 }
 
 // Proposer commits commands in groups that may be led on other nodes. Errors are those of multiraft.Host.Propose.
 type Proposer interface {
-	Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error)
+	Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error)
 }
 
 // Cluster makes a controller one of several. Zone, Conn, Caller, Proposer and Replicas are required.
 type Cluster struct {
-	Zone      cluster.Zone // of a new node; afterwards, the system group's record counts (Controller.Zone)
-	Advertise []string     // host:port where the other nodes reach this one, best first
-	Peers     []string     // addresses to try in addition to the known ones, of any nodes
-	Version   string       // of the software, for people
+	Zone      topology.Zone // of a new node; afterwards, the system group's record counts (Controller.Zone)
+	Advertise []string      // host:port where the other nodes reach this one, best first
+	Peers     []string      // addresses to try in addition to the known ones, of any nodes
+	Version   string        // of the software, for people
 
 	Init     bool   // make a new store if nothing is here
 	StoreID  string // of the store that Init creates: 32 hex digits; "" generates one
 	SealedCA []byte // the certificate authority of the store that Init makes; opaque
 
 	// Conn is the way to a node's Member service. It never blocks.
-	Conn func(cluster.NodeID) (grpc.ClientConnInterface, error)
+	Conn func(topology.NodeID) (grpc.ClientConnInterface, error)
 	// Caller is the authenticated node that a call came from.
-	Caller   func(context.Context) (cluster.NodeID, error)
+	Caller   func(context.Context) (topology.NodeID, error)
 	Proposer Proposer
 	Replicas Replicas
 	Network  Network // nil: this node reports nothing about its links
@@ -54,14 +54,14 @@ type Cluster struct {
 	// nothing.
 	Store func(storage.DriveID) storage.ShardStore
 	// ReadBounds reads the bounds of a range from its leader, wherever that is. It is needed after a recovery.
-	ReadBounds func(context.Context, cluster.GroupID) (cluster.Bounds, error)
+	ReadBounds func(context.Context, topology.GroupID) (topology.Bounds, error)
 	// SessionEnded is called when this node's session is over, before other nodes rely on that (see Readers): reads in
 	// progress must end (design rule 17). It must be fast, and may be nil.
 	SessionEnded func()
 	// RemovalWaits returns what a node without data must still do before it is removed, or "". It may be nil.
-	RemovalWaits func(context.Context, cluster.NodeID) string
+	RemovalWaits func(context.Context, topology.NodeID) string
 	// ChooseLeader returns the node that should lead a group whose leader is here and fit to stay. nil: always home.
-	ChooseLeader func(g cluster.GroupID, term uint64, home cluster.NodeID) cluster.NodeID
+	ChooseLeader func(g topology.GroupID, term uint64, home topology.NodeID) topology.NodeID
 
 	SessionEvery   time.Duration // between renewals of this node's session; 0 is 1 s
 	SessionTimeout time.Duration // a node silent for so long is recorded as down, and a gateway's configuration lease is over; 0 is 3 s
@@ -106,11 +106,11 @@ func (c *Config) completeCluster() error {
 
 // NodeIdentity is node.json: which node of which store a data directory belongs to.
 type NodeIdentity struct {
-	Format  int                         `json:"format"` // 1
-	StoreID string                      `json:"store_id"`
-	Node    cluster.NodeID              `json:"node"`
-	Zone    cluster.Zone                `json:"zone"`
-	Peers   map[cluster.NodeID][]string `json:"peers,omitempty"` // addresses of the other nodes, as known last
+	Format  int                          `json:"format"` // 1
+	StoreID string                       `json:"store_id"`
+	Node    topology.NodeID              `json:"node"`
+	Zone    topology.Zone                `json:"zone"`
+	Peers   map[topology.NodeID][]string `json:"peers,omitempty"` // addresses of the other nodes, as known last
 	// JoinedMS tells this machine from a later one with the same name. It is learned with the first session.
 	JoinedMS int64 `json:"joined_ms,omitempty"`
 }

@@ -7,22 +7,22 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/raft/multiraft"
 	"cairn/storage"
-	"cairn/storage/aside"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // OfflineStore is the metadata of a store of one process that does not run: it cannot, without a majority. Everything
 // that is open is held as a running server holds it.
 type OfflineStore struct {
 	Host     *multiraft.Host
-	Topology *cluster.Topology // by a copy that may not be the newest
-	Memory   cluster.Memory    // of the drives
+	Topology *topology.Topology // by a copy that may not be the newest
+	Memory   topology.Memory    // of the drives
 
 	Generation generation.Record // of the open drives
 	Drives     []DriveGeneration // all that could be read
@@ -175,7 +175,7 @@ func (s *OfflineStore) chooseGeneration(state *StartupState) (slots []SlotState,
 			return nil, nil, err
 		}
 		slots, s.Drives = append(slots, f), append(s.Drives, DriveGeneration{Name: f.Path, Generation: own.ID, Replicas: replicas})
-		hasSystem := slices.ContainsFunc(replicas, func(r generation.Replica) bool { return r.Group == cluster.SystemGroup })
+		hasSystem := slices.ContainsFunc(replicas, func(r generation.Replica) bool { return r.Group == topology.SystemGroup })
 		eligible[f.Path] = s.from == "" && hasSystem || s.from == own.ID.String()
 		// The command may be a repetition, after its generation has begun.
 		isFrom := func(a generation.Ancestor) bool { return a.ID.String() == s.from }
@@ -211,7 +211,7 @@ func inspectDrive(cfg *Config, host *multiraft.Host, f SlotState) ([]generation.
 
 // Begin moves the drives that take part into a new generation. It must precede all changes of their metadata. Error:
 // DriveFailed.
-func (s *OfflineStore) Begin(era cluster.Era, from generation.Ancestor) error {
+func (s *OfflineStore) Begin(era topology.Era, from generation.Ancestor) error {
 	for _, f := range s.rejected {
 		from.Images = append(from.Images, f.Identity.DriveID.String())
 	}
@@ -352,10 +352,10 @@ func (s *OfflineStore) lock(dir string) error {
 }
 
 // DriveDir returns the directory of a drive, even if the drive is lost.
-func (s *OfflineStore) DriveDir(d cluster.Drive) string { return s.cfg.slotPath(d.Path) }
+func (s *OfflineStore) DriveDir(d topology.Drive) string { return s.cfg.slotPath(d.Path) }
 
 // Recovered notes, for the next start, on which drive a group has its only voter.
-func (s *OfflineStore) Recovered(g cluster.GroupID, sole storage.DriveID) error {
+func (s *OfflineStore) Recovered(g topology.GroupID, sole storage.DriveID) error {
 	if s.reg == nil {
 		return nil // the start asks the system group alone
 	}
@@ -368,8 +368,8 @@ func (s *OfflineStore) Recovered(g cluster.GroupID, sole storage.DriveID) error 
 }
 
 // Awaited returns the groups for which a start waits, according to drives.json, each with its missing drives.
-func (s *OfflineStore) Awaited() map[cluster.GroupID][]cluster.Drive {
-	awaited := map[cluster.GroupID][]cluster.Drive{}
+func (s *OfflineStore) Awaited() map[topology.GroupID][]topology.Drive {
+	awaited := map[topology.GroupID][]topology.Drive{}
 	if s.reg == nil {
 		return awaited
 	}
@@ -380,7 +380,7 @@ func (s *OfflineStore) Awaited() map[cluster.GroupID][]cluster.Drive {
 		awaited[g.ID] = nil
 		for _, d := range s.reg.Drives {
 			if slices.Contains(g.Voters, d.IDText) && !s.usableDrives[d.IDText] {
-				awaited[g.ID] = append(awaited[g.ID], cluster.Drive{ID: d.ID, Path: d.Path})
+				awaited[g.ID] = append(awaited[g.ID], topology.Drive{ID: d.ID, Path: d.Path})
 			}
 		}
 	}
@@ -388,7 +388,7 @@ func (s *OfflineStore) Awaited() map[cluster.GroupID][]cluster.Drive {
 }
 
 // CouldCommitWithout reports whether drives.json shows that a group had a majority without a drive.
-func (s *OfflineStore) CouldCommitWithout(id cluster.GroupID, d storage.DriveID) bool {
+func (s *OfflineStore) CouldCommitWithout(id topology.GroupID, d storage.DriveID) bool {
 	return s.reg != nil && slices.ContainsFunc(s.reg.Groups, func(g groupRecord) bool {
 		isOutside := len(g.Voters) > 0 && !slices.Contains(g.Voters, d.String())
 		return g.ID == id && (isOutside || len(g.Voters) > 2)
@@ -397,7 +397,7 @@ func (s *OfflineStore) CouldCommitWithout(id cluster.GroupID, d storage.DriveID)
 
 // Forget removes the voters of a group from drives.json, because the drives have shown that they are outdated. The next
 // start records them again.
-func (s *OfflineStore) Forget(g cluster.GroupID) error {
+func (s *OfflineStore) Forget(g topology.GroupID) error {
 	s.reg.Groups = slices.DeleteFunc(s.reg.Groups, func(r groupRecord) bool { return r.ID == g })
 	return s.writeRegistry()
 }

@@ -9,12 +9,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
+	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/plan"
-	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // placer creates, moves, closes and removes placement groups. In a cluster, its loops act only on the node that leads
@@ -39,18 +39,18 @@ type placer struct {
 }
 
 // groupsOf returns the existing placement groups that a plan could have created.
-func groupsOf(t *cluster.Topology, p placement.Plan) (have []cluster.PG) {
+func groupsOf(t *topology.Topology, p placement.Plan) (have []topology.PG) {
 	for _, pg := range t.PGs {
 		if pg.Class == p.Class && pg.Scheme == p.Scheme && !pg.Closed && !pg.Temporary && p.Fits(t, &pg) && !p.Overflows(t, &pg) {
 			have = append(have, pg)
 		}
 	}
-	slices.SortFunc(have, func(a, b cluster.PG) int { return int(int64(a.ID) - int64(b.ID)) })
+	slices.SortFunc(have, func(a, b topology.PG) int { return int(int64(a.ID) - int64(b.ID)) })
 	return have
 }
 
 // groupsFor returns the placement groups that a plan should have. For a small store, some of them may exist already.
-func (pl *placer) groupsFor(p placement.Plan, on []cluster.Drive) []cluster.PG {
+func (pl *placer) groupsFor(p placement.Plan, on []topology.Drive) []topology.PG {
 	if want, large := placement.GroupsFor(p, len(p.OnMedium(on))); large {
 		return placement.MorePGs(p, on, groupsOf(pl.view.Topology(), p), want)
 	}
@@ -58,7 +58,7 @@ func (pl *placer) groupsFor(p placement.Plan, on []cluster.Drive) []cluster.PG {
 }
 
 // hasTooFewGroups reports whether a class has fewer placement groups than it should have on this number of drives.
-func (pl *placer) hasTooFewGroups(t *cluster.Topology, drives []cluster.Drive) bool {
+func (pl *placer) hasTooFewGroups(t *topology.Topology, drives []topology.Drive) bool {
 	for _, class := range pl.cfg.Classes {
 		for _, small := range []bool{false, true} {
 			p, err := placement.PlanFor(t.Protection, class, drives, small)
@@ -125,7 +125,7 @@ func (pl *placer) growPGs(ctx context.Context) (ok bool) {
 
 // mayGrow reports whether this node should create placement groups for drives that joined. It must lead the system
 // group, and no further drives may have joined for some time, so that they are planned together.
-func (pl *placer) mayGrow(drives []cluster.Drive) bool {
+func (pl *placer) mayGrow(drives []topology.Drive) bool {
 	var set strings.Builder
 	for _, d := range drives {
 		set.WriteString(d.ID.String())
@@ -139,7 +139,7 @@ func (pl *placer) mayGrow(drives []cluster.Drive) bool {
 
 // planPGs are the placement groups worth having for the classes in use on these drives. Full drives count too,
 // because the layout outlasts their lack of space. Until they have some, see addGroupsOnFreeDrives.
-func (pl *placer) planPGs(protection cluster.Protection, drives []cluster.Drive) ([]*metapb.SysPG, error) {
+func (pl *placer) planPGs(protection topology.Protection, drives []topology.Drive) ([]*metapb.SysPG, error) {
 	var rows []*metapb.SysPG
 	for _, class := range pl.cfg.Classes {
 		for _, small := range []bool{false, true} {
@@ -157,12 +157,12 @@ func (pl *placer) planPGs(protection cluster.Protection, drives []cluster.Drive)
 
 // drivesWithCapacity returns the drives for additional placement groups of a class. Drives that are full or nearly
 // full are omitted, unless the class would be less safe without them, or would have to leave its medium.
-func (pl *placer) drivesWithCapacity(protection cluster.Protection, class storage.StorageClass, small bool, drives []cluster.Drive) []cluster.Drive {
+func (pl *placer) drivesWithCapacity(protection topology.Protection, class storage.StorageClass, small bool, drives []topology.Drive) []topology.Drive {
 	spaces := pl.view.Spaces()
 	if spaces == nil {
 		return drives
 	}
-	notFull := slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return (*spaces)[d.ID].NearlyFull() })
+	notFull := slices.DeleteFunc(slices.Clone(drives), func(d topology.Drive) bool { return (*spaces)[d.ID].NearlyFull() })
 	if len(notFull) < len(drives) {
 		all, err := placement.PlanFor(protection, class, drives, small)
 		some, err2 := placement.PlanFor(protection, class, notFull, small)

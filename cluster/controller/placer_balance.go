@@ -7,14 +7,14 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/worker"
 	"cairn/storage/placement"
-	"cairn/storage/pulse"
-	"cairn/storage/worker"
+	"cairn/storage/topology"
 )
 
 const (
@@ -61,7 +61,7 @@ func (pl *placer) balanceLoop(ctx context.Context) {
 			}
 		}
 		t, spaces := pl.view.Topology(), pl.view.Spaces()
-		if t.Format < cluster.Format2 {
+		if t.Format < topology.Format2 {
 			continue
 		}
 		pl.addOutageGroups(ctx, t)
@@ -79,14 +79,14 @@ func (pl *placer) balanceLoop(ctx context.Context) {
 
 // hasUrgentWork reports whether there is more urgent work than evening out: positions that lack redundancy and can be
 // filled, or leaving nodes and drives.
-func hasUrgentWork(t *cluster.Topology) bool {
+func hasUrgentWork(t *topology.Topology) bool {
 	for _, n := range t.Nodes {
-		if n.Leaving && n.State != cluster.NodeRemoved {
+		if n.Leaving && n.State != topology.NodeRemoved {
 			return true
 		}
 	}
 	for _, d := range t.Drives {
-		if d.Leaving && d.State != cluster.DriveRemoved {
+		if d.Leaving && d.State != topology.DriveRemoved {
 			return true
 		}
 	}
@@ -101,11 +101,11 @@ func hasUrgentWork(t *cluster.Topology) bool {
 }
 
 // balance moves some positions to emptier drives, if necessary.
-func (pl *placer) balance(ctx context.Context, b *balanceState, t *cluster.Topology, spaces placement.Spaces) {
+func (pl *placer) balance(ctx context.Context, b *balanceState, t *topology.Topology, spaces placement.Spaces) {
 	if time.Now().Before(b.idleUntil) && t.Version == b.version {
 		return
 	}
-	filling := map[cluster.NodeID]int{}
+	filling := map[topology.NodeID]int{}
 	for _, pg := range t.PGs {
 		for i, since := range pg.DirtySince {
 			switch {
@@ -167,7 +167,7 @@ func (b *balanceState) tolerance() float64 {
 
 // planBalance plans the moves that even out the drives, up to the maximum number most. It plans none if, counting only
 // data that can be moved, the drives differ by less than within.
-func (pl *placer) planBalance(ctx context.Context, t *cluster.Topology, spaces placement.Spaces, within float64, most int) []placement.Move {
+func (pl *placer) planBalance(ctx context.Context, t *topology.Topology, spaces placement.Spaces, within float64, most int) []placement.Move {
 	load := pl.queryLoad(ctx, t, spaces)
 	if within > balanceTarget && len(placement.Balance(t, load, within, 1)) == 0 {
 		return nil // they only looked uneven because of data that has been moved but not deleted yet
@@ -177,19 +177,19 @@ func (pl *placer) planBalance(ctx context.Context, t *cluster.Topology, spaces p
 
 // redirect handles a position whose new drive became full before it had all data. It moves the position to the emptiest
 // suitable drive, which may be the one from which it came.
-func (pl *placer) redirect(ctx context.Context, t *cluster.Topology, spaces placement.Spaces, pg *cluster.PG, i int) {
+func (pl *placer) redirect(ctx context.Context, t *topology.Topology, spaces placement.Spaces, pg *topology.PG, i int) {
 	if !plan.IsVoluntaryMove(t, pg, i) {
 		return
 	}
-	from, load, host := t.Drives[pg.Drives[i]], map[cluster.NodeID]int{}, t.Protection.Layout.Host
+	from, load, host := t.Drives[pg.Drives[i]], map[topology.NodeID]int{}, t.Protection.Layout.Host
 	for _, id := range pg.Drives {
 		load[host(t.Drives[id].Node)]++
 	}
 	most := min(max(load[host(from.Node)], int(pg.Scheme.M)), placement.NodeLimit(t, pg))
-	var best cluster.Drive
+	var best topology.Drive
 	for _, d := range placement.ShardDrives(t) {
 		space, known := spaces[d.ID]
-		if !known || space.NearlyFull() || d.State != cluster.DriveActive || d.Leaving || d.Zone != from.Zone || !plan.SamePool(t, d, from) ||
+		if !known || space.NearlyFull() || d.State != topology.DriveActive || d.Leaving || d.Zone != from.Zone || !plan.SamePool(t, d, from) ||
 			!placement.MayTake(t.Protection.Layout, pg, i, d.ID) || host(d.Node) != host(from.Node) && load[host(d.Node)] >= most {
 			continue
 		}
@@ -218,13 +218,13 @@ func (b *balanceState) finish(log *slog.Logger) {
 }
 
 // queryLoad queries the drives for the sizes of their placement groups. Drives that do not respond are omitted.
-func (pl *placer) queryLoad(ctx context.Context, t *cluster.Topology, spaces placement.Spaces) placement.Load {
+func (pl *placer) queryLoad(ctx context.Context, t *topology.Topology, spaces placement.Spaces) placement.Load {
 	l, _ := pl.querySizes(ctx, t, spaces)
 	return l
 }
 
 // querySizes is queryLoad, and also returns the drives that will respond later. After a start, they first count their data.
-func (pl *placer) querySizes(ctx context.Context, t *cluster.Topology, spaces placement.Spaces) (_ placement.Load, busy []storage.DriveID) {
+func (pl *placer) querySizes(ctx context.Context, t *topology.Topology, spaces placement.Spaces) (_ placement.Load, busy []storage.DriveID) {
 	store := pl.drives.Store
 	if pl.cfg.Cluster != nil {
 		store = pl.cfg.Cluster.Store
@@ -265,10 +265,10 @@ func (pl *placer) querySizes(ctx context.Context, t *cluster.Topology, spaces pl
 // addGroupsOnFreeDrives creates placement groups on drives with free space for classes whose groups all contain a full
 // drive, if the class is as safe on these drives. Without such groups, large data would be stored as copies, or not at
 // all.
-func (pl *placer) addGroupsOnFreeDrives(ctx context.Context, t *cluster.Topology, spaces placement.Spaces) {
+func (pl *placer) addGroupsOnFreeDrives(ctx context.Context, t *topology.Topology, spaces placement.Spaces) {
 	// All cold drives fill together, so archives need their other groups before the first upload is refused.
 	full := func(id storage.DriveID) bool {
-		return spaces[id].Refuses() || t.Drives[id].Label == cluster.ColdLabel && spaces[id].NearlyFull()
+		return spaces[id].Refuses() || t.Drives[id].Label == topology.ColdLabel && spaces[id].NearlyFull()
 	}
 	type kind struct {
 		class storage.StorageClass
@@ -288,13 +288,13 @@ func (pl *placer) addGroupsOnFreeDrives(ctx context.Context, t *cluster.Topology
 	if !any {
 		return
 	}
-	var pgs []cluster.PG
+	var pgs []topology.PG
 	drives := placement.ShardDrives(t)
 	for _, class := range pl.cfg.Classes {
 		for _, small := range []bool{false, true} {
 			on := pl.drivesWithCapacity(t.Protection, class, small, drives)
 			plan, err := placement.PlanFor(t.Protection, class, on, small)
-			if err != nil || open[kind{class, plan.Scheme.K == 1}] || len(on) == len(drives) || slices.ContainsFunc(on, func(d cluster.Drive) bool { return full(d.ID) }) {
+			if err != nil || open[kind{class, plan.Scheme.K == 1}] || len(on) == len(drives) || slices.ContainsFunc(on, func(d topology.Drive) bool { return full(d.ID) }) {
 				continue
 			}
 			pgs = append(pgs, placement.BuildPGs(plan, on, freeDriveGroupsMax)...)
@@ -304,7 +304,7 @@ func (pl *placer) addGroupsOnFreeDrives(ctx context.Context, t *cluster.Topology
 }
 
 // Load asks the drives what they hold. The result lacks those that are down or do not respond.
-func (pl *placer) Load(ctx context.Context, t *cluster.Topology) placement.Load {
+func (pl *placer) Load(ctx context.Context, t *topology.Topology) placement.Load {
 	spaces := pl.view.Spaces()
 	if spaces == nil {
 		return placement.Load{}
@@ -316,7 +316,7 @@ func (pl *placer) Load(ctx context.Context, t *cluster.Topology) placement.Load 
 // setting survives restarts and leader changes. Errors: Conflict (an earlier version would not understand it),
 // Unavailable.
 func (pl *placer) PauseMoves(ctx context.Context, paused bool) error {
-	if pl.view.Topology().Format < cluster.Format2 {
+	if pl.view.Topology().Format < topology.Format2 {
 		return errs.New(errs.Conflict, "pause", "", "data movement cannot be paused until the upgrade is finalized: 'cairn status' shows what it waits for")
 	}
 	_, err := pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PauseMoves{PauseMoves: &metapb.PauseMovesOp{Paused: paused}}})
@@ -329,7 +329,7 @@ func (pl *placer) BytesToBalance(ctx context.Context) (sum int64) {
 	if pl.balancePending.Load() {
 		within = balanceTarget
 	}
-	if t.Format < cluster.Format2 || spaces == nil || !placement.Uneven(t, *spaces, within) {
+	if t.Format < topology.Format2 || spaces == nil || !placement.Uneven(t, *spaces, within) {
 		return 0
 	}
 	for _, m := range pl.planBalance(ctx, t, *spaces, within, len(t.PGs)) {

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // giveUpRounds limits how often GiveUp rereads groups that changed concurrently.
@@ -52,11 +52,11 @@ func (pl *placer) GiveUp(ctx context.Context, who ...plan.Removal) error {
 
 // giveUpRest removes a drive or node whose positions no other drive can take. They stay vacant until one can, and the
 // data that is still readable is rewritten.
-func (pl *placer) giveUpRest(ctx context.Context, t *cluster.Topology, l *plan.Removal, p *plan.RemovalPlan) error {
+func (pl *placer) giveUpRest(ctx context.Context, t *topology.Topology, l *plan.Removal, p *plan.RemovalPlan) error {
 	switch r := p.RemainsOn(l.Drives); {
 	case r.Obstacle == plan.NoWayBack:
 		return errs.New(errs.Conflict, "leave", "", plan.NoWayBackText(t, l.Name, r.Awaits))
-	case r.Positions == 0 || t.Format < cluster.Format2:
+	case r.Positions == 0 || t.Format < topology.Format2:
 		return nil // it is removed automatically
 	case r.Replicas > 0:
 		return errs.Newf(errs.Unavailable, "leave", "",
@@ -91,8 +91,8 @@ func isEmptySearchDue(elapsed time.Duration, earlier, now []plan.RemovalStep) bo
 
 // giveUpEmpty ends the wait for lost drives in placement groups that depend on them, if the metadata proves that these
 // groups have no data. So operators need --lost only if they do give up something. It reports whether it has searched.
-func (pl *placer) giveUpEmpty(ctx context.Context, t *cluster.Topology, l *plan.Removal, p *plan.RemovalPlan) (searched bool) {
-	if pl.cfg.Unreferenced == nil || t.Format < cluster.Format2 || t.KeepMS != 0 ||
+func (pl *placer) giveUpEmpty(ctx context.Context, t *topology.Topology, l *plan.Removal, p *plan.RemovalPlan) (searched bool) {
+	if pl.cfg.Unreferenced == nil || t.Format < topology.Format2 || t.KeepMS != 0 ||
 		slices.ContainsFunc(l.Drives, func(id storage.DriveID) bool { return !pl.view.isLongDown(id) }) {
 		return false
 	}

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // layoutReview is the latest review whose result is recorded. It is immutable.
@@ -20,15 +20,15 @@ type layoutReview struct {
 	version    uint64 // of the topology
 	input      string // what it depended on, apart from the space
 	at         time.Time
-	protection cluster.Protection
+	protection topology.Protection
 	newDrives  []storage.DriveID
 }
 
 // reviewLayout records the result of plan.ReviewLayout. It reports whether t has that already, so that data may move.
-func (pl *placer) reviewLayout(ctx context.Context, t *cluster.Topology, spaces placement.Spaces) bool {
+func (pl *placer) reviewLayout(ctx context.Context, t *topology.Topology, spaces placement.Spaces) bool {
 	last := pl.reviewed.Load()
 	recent := last != nil && time.Since(last.at) < sizeReviewEvery
-	if t.Format < cluster.Format5 || recent && last.version == t.Version {
+	if t.Format < topology.Format5 || recent && last.version == t.Version {
 		return true
 	}
 	r := &layoutReview{version: t.Version, at: time.Now(), protection: t.Protection, newDrives: plan.NewDrives(t)}
@@ -63,10 +63,10 @@ func (pl *placer) reviewLayout(ctx context.Context, t *cluster.Topology, spaces 
 }
 
 // isReviewed reports whether t says of each new drive whether it must wait, and of each replacement which disk it shares.
-func (pl *placer) isReviewed(t *cluster.Topology) bool {
+func (pl *placer) isReviewed(t *topology.Topology) bool {
 	if !maps.Equal(plan.InheritedSharing(t), t.Protection.Layout.Disks) {
 		return false
 	}
 	fresh, last := plan.NewDrives(t), pl.reviewed.Load()
-	return t.Format < cluster.Format5 || len(fresh) == 0 || last != nil && last.protection.Equal(t.Protection) && slices.Equal(last.newDrives, fresh)
+	return t.Format < topology.Format5 || len(fresh) == 0 || last != nil && last.protection.Equal(t.Protection) && slices.Equal(last.newDrives, fresh)
 }

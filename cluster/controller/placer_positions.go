@@ -5,20 +5,20 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
+	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/plan"
-	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // fillVacant gives positions that were left vacant to drives that have come since.
-func (pl *placer) fillVacant(ctx context.Context, t *cluster.Topology) {
+func (pl *placer) fillVacant(ctx context.Context, t *topology.Topology) {
 	for _, pg := range t.PGs {
 		for i, id := range pg.Drives {
-			if t.Drives[id].State != cluster.DriveRemoved {
+			if t.Drives[id].State != topology.DriveRemoved {
 				continue
 			}
 			if to := plan.ReplacementDrive(t, &pg, i).ID; !to.IsZero() && ctx.Err() == nil {
@@ -35,7 +35,7 @@ func (pl *placer) fillVacant(ctx context.Context, t *cluster.Topology) {
 // created when there were more drives, so no other drive can take their positions. They are closed by then (see
 // reencodeLoop), because clients may write to an open one. emptyBlockingGroups returns nil if the drives have
 // other positions.
-func (pl *placer) emptyBlockingGroups(ctx context.Context, t *cluster.Topology, l *plan.Removal, p *plan.RemovalPlan) (idle []uint32) {
+func (pl *placer) emptyBlockingGroups(ctx context.Context, t *topology.Topology, l *plan.Removal, p *plan.RemovalPlan) (idle []uint32) {
 	steps := slices.DeleteFunc(slices.Clone(p.Steps), func(s plan.RemovalStep) bool { return !s.Concerns(l.Drives) })
 	moves := func(s plan.RemovalStep) bool {
 		if s.Obstacle == plan.DriveDown && s.Action == plan.Wait {
@@ -43,7 +43,7 @@ func (pl *placer) emptyBlockingGroups(ctx context.Context, t *cluster.Topology, 
 		}
 		return s.Action != plan.Rewrite && s.Obstacle != plan.LastCopy
 	}
-	if t.Format < cluster.Format2 || slices.ContainsFunc(steps, moves) {
+	if t.Format < topology.Format2 || slices.ContainsFunc(steps, moves) {
 		return nil
 	}
 	for _, s := range slices.CompactFunc(steps, func(a, b plan.RemovalStep) bool { return a.PG == b.PG }) {
@@ -67,7 +67,7 @@ const (
 //
 // It is as safe if it can be read without them, and without drives that have been down for a while: no write that needs
 // those is acknowledged now. But they must be too few to hold anything alone, because their contents are unknown.
-func (pl *placer) holdsOnlyUncommitted(ctx context.Context, t *cluster.Topology, pg *cluster.PG) bool {
+func (pl *placer) holdsOnlyUncommitted(ctx context.Context, t *topology.Topology, pg *topology.PG) bool {
 	if pl.cfg.HoldsOnlyUncommitted == nil {
 		return false
 	}
@@ -75,9 +75,9 @@ func (pl *placer) holdsOnlyUncommitted(ctx context.Context, t *cluster.Topology,
 	defer cancel()
 	stay, gone, needed := 0, 0, false
 	for i, id := range pg.Drives {
-		if d := t.Drives[id]; placement.IsLeaving(t, id) && d.State != cluster.DriveRemoved {
+		if d := t.Drives[id]; placement.IsLeaving(t, id) && d.State != topology.DriveRemoved {
 			gone++
-			needed = needed || d.State == cluster.DriveActive || !pl.view.isLongDown(id)
+			needed = needed || d.State == topology.DriveActive || !pl.view.isLongDown(id)
 		}
 		if !plan.IsUp(t, id) {
 			continue
@@ -95,7 +95,7 @@ func (pl *placer) holdsOnlyUncommitted(ctx context.Context, t *cluster.Topology,
 
 // movePosition gives position i of a group to another drive. Resynchronisation fills it, and readers ask the drive
 // before it until that is done.
-func (pl *placer) movePosition(ctx context.Context, pg *cluster.PG, i int, to plan.Position) error {
+func (pl *placer) movePosition(ctx context.Context, pg *topology.PG, i int, to plan.Position) error {
 	op := &metapb.UpdatePGOp{Pg: sysstate.PGToRow(pg), IfEpoch: uint64(pg.Epoch)}
 	setPosition(op.Pg, i, to)
 	_, err := pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_UpdatePg{UpdatePg: op}})

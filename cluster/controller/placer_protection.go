@@ -8,13 +8,13 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
+	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/plan"
-	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // sizeReviewEvery is the interval of adaptToSizes while the topology stays the same: file systems can grow, and data
@@ -24,8 +24,8 @@ const sizeReviewEvery = time.Minute
 // SetProtection replaces the levels from with those of to. Groups that do not reach them are closed afterwards, and
 // their data is rewritten. Errors: Conflict (the levels are no longer from, or the store's format is older than 4),
 // Unavailable.
-func (pl *placer) SetProtection(ctx context.Context, from, to cluster.Protection) error {
-	if pl.view.Topology().Format < cluster.Format4 {
+func (pl *placer) SetProtection(ctx context.Context, from, to topology.Protection) error {
+	if pl.view.Topology().Format < topology.Format4 {
 		return errs.New(errs.Conflict, "protect", "", "the protection cannot be chosen until the upgrade is finalized: 'cairn status' shows what it waits for")
 	}
 	op := &metapb.SetProtectionOp{Protection: sysstate.ProtectionToRows(to), IfProtection: sysstate.ProtectionToRows(from)}
@@ -44,8 +44,8 @@ type sizeReview struct {
 }
 
 // adaptToSizes adapts the automatic level, the use of media and the placement groups to the sizes of the drives.
-func (pl *placer) adaptToSizes(ctx context.Context, last *sizeReview, t *cluster.Topology, spaces placement.Spaces) {
-	if t.Format < cluster.Format4 {
+func (pl *placer) adaptToSizes(ctx context.Context, last *sizeReview, t *topology.Topology, spaces placement.Spaces) {
+	if t.Format < topology.Format4 {
 		return
 	}
 	sizes, known := spaces.Sizes(placement.ShardDrives(t))
@@ -64,7 +64,7 @@ func (pl *placer) adaptToSizes(ctx context.Context, last *sizeReview, t *cluster
 			pl.adaptLevel(ctx, t.Protection, next)
 			return
 		}
-		down := slices.ContainsFunc(placement.ShardDrives(t), func(d cluster.Drive) bool { return d.State == cluster.DriveDown })
+		down := slices.ContainsFunc(placement.ShardDrives(t), func(d topology.Drive) bool { return d.State == topology.DriveDown })
 		if decided || down { // otherwise, a drive that has just joined will respond soon
 			*last = sizeReview{sizes: sizes, at: time.Now()}
 		}
@@ -75,7 +75,7 @@ func (pl *placer) adaptToSizes(ctx context.Context, last *sizeReview, t *cluster
 	}
 }
 
-func (pl *placer) adaptLevel(ctx context.Context, from, to cluster.Protection) {
+func (pl *placer) adaptLevel(ctx context.Context, from, to topology.Protection) {
 	if err := pl.SetProtection(ctx, from, to); err != nil {
 		if ctx.Err() == nil {
 			pl.logOnce("protection", slog.LevelWarn, "cannot adapt the protection to the drives yet: "+err.Error())
@@ -87,12 +87,12 @@ func (pl *placer) adaptLevel(ctx context.Context, from, to cluster.Protection) {
 }
 
 // addOutageGroups creates the temporary placement groups that writers need while a drive is down.
-func (pl *placer) addOutageGroups(ctx context.Context, t *cluster.Topology) {
+func (pl *placer) addOutageGroups(ctx context.Context, t *topology.Topology) {
 	pl.addGroups(ctx, "writes while a drive is down", plan.OutagePGs(t, pl.cfg.Classes))
 }
 
 // addGroups records new placement groups, if there are any. After a failure, the caller finds them missing again.
-func (pl *placer) addGroups(ctx context.Context, purpose string, pgs []cluster.PG) {
+func (pl *placer) addGroups(ctx context.Context, purpose string, pgs []topology.PG) {
 	if len(pgs) == 0 {
 		return
 	}

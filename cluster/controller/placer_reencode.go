@@ -8,14 +8,14 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/worker"
 	"cairn/storage/placement"
-	"cairn/storage/pulse"
-	"cairn/storage/worker"
+	"cairn/storage/topology"
 )
 
 // A placement group keeps the form with which it was created. A group from the time when there was only one drive has a
@@ -51,7 +51,7 @@ type reencodeState struct {
 }
 
 // update processes a topology.
-func (q *reencodeState) update(t *cluster.Topology) {
+func (q *reencodeState) update(t *topology.Topology) {
 	if t.Version == q.version && !q.since.IsZero() {
 		return
 	}
@@ -63,7 +63,7 @@ func (q *reencodeState) update(t *cluster.Topology) {
 			leavers.WriteString(d.ID.String())
 		}
 		fmt.Fprintf(&drives, "%s %s %s %v,", d.ID, d.Zone, d.Label, placement.IsLeaving(t, d.ID)) // without its state: a drive that repeatedly goes down must not delay all others
-		busy = busy || d.State != cluster.DriveActive && !placement.IsLeaving(t, d.ID)
+		busy = busy || d.State != topology.DriveActive && !placement.IsLeaving(t, d.ID)
 	}
 	for _, pg := range t.PGs {
 		for i, since := range pg.DirtySince {
@@ -125,7 +125,7 @@ func (pl *placer) reencodeLoop(ctx context.Context) {
 		case <-ticker.C:
 		}
 		t := pl.view.Topology()
-		if t.Format < cluster.Format2 || t.Paused {
+		if t.Format < topology.Format2 || t.Paused {
 			continue
 		}
 		if pl.cfg.Cluster != nil {
@@ -159,13 +159,13 @@ func (pl *placer) closePGs(ctx context.Context, q *reencodeState, pgs []uint32) 
 	pl.log.Info("placement groups no longer fit the store, rewriting their data", "groups", len(pgs))
 	pl.drives.refresh(ctx)
 	// Groups for unequal drives may be among them. Until they have successors, large chunks would be rewritten as copies.
-	if t, spaces := pl.view.Topology(), pl.view.Spaces(); spaces != nil && t.Format >= cluster.Format4 {
+	if t, spaces := pl.view.Topology(), pl.view.Spaces(); spaces != nil && t.Format >= topology.Format4 {
 		pl.addGroups(ctx, "unequal drives", plan.LayerPGs(t, pl.cfg.Classes, *spaces))
 	}
 }
 
 // removeEmpty removes closed groups of which no drive contains data.
-func (pl *placer) removeEmpty(ctx context.Context, t *cluster.Topology, q *reencodeState) {
+func (pl *placer) removeEmpty(ctx context.Context, t *topology.Topology, q *reencodeState) {
 	op := &metapb.RemovePGsOp{}
 	for range min(emptyChecksMax, len(q.closed)) {
 		q.next = (q.next + 1) % len(q.closed)
@@ -195,7 +195,7 @@ func (pl *placer) removeEmpty(ctx context.Context, t *cluster.Topology, q *reenc
 // tolerates, or fewer than are needed to read anything, the chunk must also have had shards on one of the other drives.
 // If there are more, the group remains, closed and empty, until it is given up by an administrator. A drive that left
 // on request contained no data at that time, and never returns.
-func (pl *placer) isDrained(ctx context.Context, t *cluster.Topology, pg *cluster.PG) bool {
+func (pl *placer) isDrained(ctx context.Context, t *topology.Topology, pg *topology.PG) bool {
 	ctx, cancel := context.WithTimeout(ctx, groupCheckTimeout)
 	defer cancel()
 	storeOf := pl.drives.Store
@@ -209,7 +209,7 @@ func (pl *placer) isDrained(ctx context.Context, t *cluster.Topology, pg *cluste
 	mayReturn := 0
 	for i, id := range slices.Concat(pg.Drives, pg.Previous) {
 		d := t.Drives[id]
-		lost := d.State != cluster.DriveActive && (d.State != cluster.DriveDown || placement.IsLeaving(t, id)) // or there is no drive
+		lost := d.State != topology.DriveActive && (d.State != topology.DriveDown || placement.IsLeaving(t, id)) // or there is no drive
 		if i < len(pg.Drives) && (lost && !retired(t, id) || plan.Replaced(t, &d)) {
 			mayReturn++
 		}
@@ -217,7 +217,7 @@ func (pl *placer) isDrained(ctx context.Context, t *cluster.Topology, pg *cluste
 			continue
 		}
 		store := storeOf(id)
-		if d.State != cluster.DriveActive || store == nil || !holdsNoneOf(ctx, store, pg.ID) {
+		if d.State != topology.DriveActive || store == nil || !holdsNoneOf(ctx, store, pg.ID) {
 			return false
 		}
 		stores = append(stores, store)

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -14,13 +14,13 @@ import (
 // rewritten, and delays other data only for a limited time.
 func TestFlappingDriveDoesNotBlockUrgentRewrites(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}, NextPG: 1}
+		top := &topology.Topology{Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}, NextPG: 1}
 		// Each round adds drives, and groups for all drives. Only the last groups are not outgrown. The first ones have no
 		// redundancy.
 		for _, zones := range []string{"a", "bc", "abc"} {
 			for _, z := range zones {
 				id := storage.DriveID{byte(len(top.Drives) + 1)}
-				top.Drives[id] = cluster.Drive{ID: id, Zone: cluster.Zone(string(z)), Path: id.String(), State: cluster.DriveActive}
+				top.Drives[id] = topology.Drive{ID: id, Zone: topology.Zone(string(z)), Path: id.String(), State: topology.DriveActive}
 			}
 			for _, small := range []bool{false, true} {
 				p, err := placement.PlanFor(top.Protection, storage.Standard, top.SortedDrives(), small)
@@ -38,7 +38,7 @@ func TestFlappingDriveDoesNotBlockUrgentRewrites(t *testing.T) {
 		var bare, all time.Duration
 		for n := 0; all == 0 && n < 1000; n++ {
 			flapping := top.Drives[storage.DriveID{2}]
-			flapping.State = []cluster.DriveState{cluster.DriveActive, cluster.DriveDown}[n%2]
+			flapping.State = []topology.DriveState{topology.DriveActive, topology.DriveDown}[n%2]
 			top.Drives[storage.DriveID{2}] = flapping
 			top.Version++
 			q.update(top)

@@ -6,15 +6,15 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
+	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/plan"
-	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/worker"
 	"cairn/storage/placement"
-	"cairn/storage/pulse"
-	"cairn/storage/worker"
+	"cairn/storage/topology"
 )
 
 // removalDelayTicks is how long after the last request for a removal data begins to move. Operators name several drives
@@ -87,7 +87,7 @@ func (pl *placer) Undecided(l *plan.Removal) bool {
 }
 
 // advanceRemovals carries out the plan for the drives and nodes that are being removed, and removes the empty ones.
-func (pl *placer) advanceRemovals(ctx context.Context, t *cluster.Topology, all []plan.Removal) {
+func (pl *placer) advanceRemovals(ctx context.Context, t *topology.Topology, all []plan.Removal) {
 	if len(all) == 0 {
 		return
 	}
@@ -112,7 +112,7 @@ func (pl *placer) advanceRemovals(ctx context.Context, t *cluster.Topology, all 
 // beginTransfers measures the drives, and moves the positions that have space. It waits for drives that are still counting
 // their data: all positions would seem empty, or go to the few drives that have responded. A leaving drive may be failing,
 // so it is awaited only if no other one knows the size of its groups.
-func (pl *placer) beginTransfers(ctx context.Context, t *cluster.Topology, facts plan.RemovalFacts) {
+func (pl *placer) beginTransfers(ctx context.Context, t *topology.Topology, facts plan.RemovalFacts) {
 	var busy []storage.DriveID
 	if spaces := pl.view.Spaces(); spaces != nil {
 		facts.Load, busy = pl.querySizes(ctx, t, *spaces)
@@ -137,7 +137,7 @@ func (pl *placer) mayMove(p *plan.RemovalPlan) bool {
 
 // carryOut proposes the steps with an action, in one command for each placement group. It reports whether there were
 // any. A group that has changed meanwhile is left to the next plan, and one that fails does not hold up the others.
-func (pl *placer) carryOut(ctx context.Context, t *cluster.Topology, steps []plan.RemovalStep, action plan.Action,
+func (pl *placer) carryOut(ctx context.Context, t *topology.Topology, steps []plan.RemovalStep, action plan.Action,
 	lost *metapb.LostOne) (tried bool, failure error) {
 	var ops []*metapb.UpdatePGOp
 	for _, s := range steps {
@@ -163,7 +163,7 @@ func (pl *placer) carryOut(ctx context.Context, t *cluster.Topology, steps []pla
 }
 
 // finish removes a drive or node if it is empty, or has only positions in groups without data.
-func (pl *placer) finish(ctx context.Context, t *cluster.Topology, l *plan.Removal, p *plan.RemovalPlan) {
+func (pl *placer) finish(ctx context.Context, t *topology.Topology, l *plan.Removal, p *plan.RemovalPlan) {
 	left := p.RemainsOn(l.Drives)
 	if left.Rewritten > 0 {
 		pl.logOnce("rewrite for "+l.Name, slog.LevelInfo,
@@ -193,9 +193,9 @@ func (pl *placer) finish(ctx context.Context, t *cluster.Topology, l *plan.Remov
 }
 
 // retired reports whether a drive left on request: it was not replaced, and never returns under its id.
-func retired(t *cluster.Topology, id storage.DriveID) bool {
+func retired(t *topology.Topology, id storage.DriveID) bool {
 	d := t.Drives[id]
-	return d.State == cluster.DriveRemoved && d.Leaving
+	return d.State == topology.DriveRemoved && d.Leaving
 }
 
 // keepRemovedData is the advice for removed drives and nodes. The topology does not record whether their data was moved

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
@@ -27,7 +27,7 @@ func (n *node) gone(id storage.DriveID) string {
 			n.t.Fatal(err)
 		}
 	}
-	if d := n.ctl.Topology().Drives[id]; d.State != cluster.DriveRemoved || n.ctl.Store(id) != nil {
+	if d := n.ctl.Topology().Drives[id]; d.State != topology.DriveRemoved || n.ctl.Store(id) != nil {
 		return fmt.Sprintf("%+v", d)
 	}
 	return ""
@@ -54,7 +54,7 @@ func TestDriveRetires(t *testing.T) {
 	id := n.drive(1).ID
 	kept := n.without(1, n.fs.CrashClone(1)).mustStart()
 	kept.eventually("a drive that did not leave counts as down", func() string {
-		if d := kept.ctl.Topology().Drives[id]; d.State != cluster.DriveDown {
+		if d := kept.ctl.Topology().Drives[id]; d.State != topology.DriveDown {
 			return fmt.Sprintf("%+v", d)
 		}
 		return ""
@@ -171,7 +171,7 @@ func TestLostDriveIsGivenUp(t *testing.T) {
 		if err := n.ctl.GiveUp(t.Context(), who); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "is not down") {
 			t.Errorf("%s: %v", when, err)
 		}
-		if at := n.ctl.Topology().Drives[id]; at.State == cluster.DriveRemoved {
+		if at := n.ctl.Topology().Drives[id]; at.State == topology.DriveRemoved {
 			t.Fatalf("%s: it is removed", when)
 		}
 	}
@@ -184,7 +184,7 @@ func TestLostDriveIsGivenUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.eventually("it is down", func() string {
-		if d := n.ctl.Topology().Drives[id]; d.State == cluster.DriveActive {
+		if d := n.ctl.Topology().Drives[id]; d.State == topology.DriveActive {
 			return fmt.Sprintf("%+v", d)
 		}
 		return ""
@@ -328,7 +328,7 @@ func TestGivingUpTheOnlyTargetOfAMoveReturnsItToALeavingNode(t *testing.T) {
 		m.n("b2").mustStart()
 		m.within(2*time.Minute, "six nodes", func() string { return m.settled(5, 2) })
 		ctl := m.n("a1").p.ctl
-		var target cluster.Drive
+		var target topology.Drive
 		var group storage.PGID
 		var source storage.DriveID
 		m.within(time.Minute, "a position moves to its only possible target", func() string {
@@ -390,11 +390,11 @@ func TestRemovalChoosesNoDrivesWhileTheyCountTheirData(t *testing.T) {
 		ctl := first.mustStart().p.ctl
 		time.Sleep(30 * time.Second) // until there are placement groups without the successor
 		// A leader that leaves can count as down for a moment. Its positions would then wait for a repair, which is not run here.
-		leaving := cluster.NodeID("b1")
+		leaving := topology.NodeID("b1")
 		if m.n(leaving).p.ctl.LeadsSystem() {
 			leaving = "c1"
 		}
-		successor := m.node("successor", cluster.Zone(leaving[:1]), 1)
+		successor := m.node("successor", topology.Zone(leaving[:1]), 1)
 		testkit.Must(t, m.join(successor, first))
 		successor.mustStart()
 		testkit.Must(t, ctl.Leave(t.Context(), leaving, true))

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
-	"cairn/storage/worker"
+	"cairn/cluster/controller/generation"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // The primary of two machines has a majority alone, so only the other machine can tell it that the store was recovered
@@ -26,36 +26,36 @@ const aloneName = "alone.json"
 
 // aloneRecord has the outages in which an operator has named nodes as lost.
 type aloneRecord struct {
-	Format      int                      `json:"format"`
-	DownSinceMS map[cluster.NodeID]int64 `json:"down_since_ms"` // cluster.Node.DownSinceMS, which identifies an outage
+	Format      int                       `json:"format"`
+	DownSinceMS map[topology.NodeID]int64 `json:"down_since_ms"` // topology.Node.DownSinceMS, which identifies an outage
 }
 
 // covers reports whether a node has not returned since it was named as lost.
-func (r *aloneRecord) covers(n cluster.Node) bool {
+func (r *aloneRecord) covers(n topology.Node) bool {
 	since, named := r.DownSinceMS[n.ID]
-	return named && n.State == cluster.NodeDown && n.DownSinceMS == since
+	return named && n.State == topology.NodeDown && n.DownSinceMS == since
 }
 
 // secondariesOf returns the nodes that may have been recovered without a node whose machine needs no other one for a
 // majority.
-func secondariesOf(t *cluster.Topology, node cluster.NodeID) []cluster.NodeID {
+func secondariesOf(t *topology.Topology, node topology.NodeID) []topology.NodeID {
 	// Release 0.4.0 gives new replicas to the nodes that its recovery has just given up, until it records them as down.
-	if t.Format < cluster.Format5 && t.Relink != 0 && len(t.Groups[cluster.SystemGroup].Out) > 0 {
+	if t.Format < topology.Format5 && t.Relink != 0 && len(t.Groups[topology.SystemGroup].Out) > 0 {
 		return nil
 	}
-	domains, replicas := cluster.NewDomains(t.SortedDrives()), t.Groups[cluster.SystemGroup].Replicas
-	for _, isOwn := range []func(cluster.NodeID) bool{
-		func(n cluster.NodeID) bool { return domains.Machine(n) == domains.Machine(node) },
-		func(n cluster.NodeID) bool { return n == node }, // all nodes may be on one machine
+	domains, replicas := topology.NewDomains(t.SortedDrives()), t.Groups[topology.SystemGroup].Replicas
+	for _, isOwn := range []func(topology.NodeID) bool{
+		func(n topology.NodeID) bool { return domains.Machine(n) == domains.Machine(node) },
+		func(n topology.NodeID) bool { return n == node }, // all nodes may be on one machine
 	} {
 		votes := map[bool]int{}
-		var others []cluster.NodeID
+		var others []topology.NodeID
 		for _, r := range replicas {
 			n := t.Drives[r.Drive].Node
 			if r.Voter {
 				votes[isOwn(n)]++
 			}
-			if state := t.Nodes[n].State; !isOwn(n) && (state == cluster.NodeActive || state == cluster.NodeDown) {
+			if state := t.Nodes[n].State; !isOwn(n) && (state == topology.NodeActive || state == topology.NodeDown) {
 				others = append(others, n)
 			}
 		}
@@ -70,9 +70,9 @@ func secondariesOf(t *cluster.Topology, node cluster.NodeID) []cluster.NodeID {
 // startHold is the state of the hold with which a node of a cluster starts.
 type startHold struct {
 	ended      bool
-	examined   bool             // the next two are known
-	awaited    []cluster.NodeID // see secondariesOf
-	noTopology bool             // no open drive has it, so a disk that is mounted later may show that this node is a primary
+	examined   bool              // the next two are known
+	awaited    []topology.NodeID // see secondariesOf
+	noTopology bool              // no open drive has it, so a disk that is mounted later may show that this node is a primary
 }
 
 // forbidsReads reports whether this node may be a former primary, whose replicas could serve the past without any other.
@@ -113,7 +113,7 @@ func (h *histories) awaitSecondary(ctx context.Context, announce announceFunc) {
 
 // examineStart finds the nodes for which the start must wait.
 func (h *histories) examineStart() {
-	var awaited []cluster.NodeID
+	var awaited []topology.NodeID
 	t, err := readLoggedTopology(h.cfg.Groups)
 	known := err == nil && t != nil && t.Version > 0
 	if known {
@@ -121,7 +121,7 @@ func (h *histories) examineStart() {
 		if _, err := readJSON(h.cfg.FS, filepath.Join(h.cfg.DataDir, aloneName), &alone); err != nil {
 			alone = aloneRecord{}
 		}
-		awaited = slices.DeleteFunc(secondariesOf(t, h.cfg.Node), func(id cluster.NodeID) bool { return alone.covers(t.Nodes[id]) })
+		awaited = slices.DeleteFunc(secondariesOf(t, h.cfg.Node), func(id topology.NodeID) bool { return alone.covers(t.Nodes[id]) })
 	}
 	noTopology := !known && len(h.view.OtherNodes()) > 0
 	h.updateHold(func() { h.start.examined, h.start.awaited, h.start.noTopology = true, awaited, noTopology })
@@ -148,7 +148,7 @@ func (h *histories) mayEndStart() bool {
 }
 
 // AwaitedNodes returns the nodes of the other machine while the start of this node waits for them.
-func (h *histories) AwaitedNodes() []cluster.NodeID {
+func (h *histories) AwaitedNodes() []topology.NodeID {
 	h.holdMu.Lock()
 	defer h.holdMu.Unlock()
 	if h.start.ended {
@@ -167,12 +167,12 @@ func (h *histories) RecordLostSecondaries(ctx context.Context, lost []string) er
 	if err != nil {
 		return err
 	}
-	alone := aloneRecord{Format: 1, DownSinceMS: map[cluster.NodeID]int64{}}
+	alone := aloneRecord{Format: 1, DownSinceMS: map[topology.NodeID]int64{}}
 	for _, id := range secondariesOf(t, h.cfg.Node) {
 		returned := time.Since((*h.peers.Load())[id].at) <= refusalLifetime
 		switch n := t.Nodes[id]; {
 		case returned || !slices.Contains(lost, string(id)):
-		case n.State != cluster.NodeDown:
+		case n.State != topology.NodeDown:
 			return errs.Newf(errs.Unavailable, "recover", "", "node %s is not recorded as down yet", id)
 		default:
 			alone.DownSinceMS[id] = n.DownSinceMS

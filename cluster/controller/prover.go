@@ -9,14 +9,14 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"golang.org/x/sync/errgroup"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 const (
@@ -64,8 +64,8 @@ func (pr *prover) proofLoop(ctx context.Context) {
 	}
 }
 
-func (pr *prover) lacksEra(t *cluster.Topology) bool {
-	return (t.Version == 0 || t.Format >= cluster.Format3) && cluster.EraOf(t.Version) < pr.generations.Generation().Era
+func (pr *prover) lacksEra(t *topology.Topology) bool {
+	return (t.Version == 0 || t.Format >= topology.Format3) && topology.EraOf(t.Version) < pr.generations.Generation().Era
 }
 
 // ReachEra begins the era of this generation, unless the recovery of the system group has done so. Even a group that has
@@ -78,8 +78,8 @@ func (pr *prover) ReachEra(ctx context.Context) error {
 	return pr.beginEra(ctx, t, pr.generations.Generation().Era)
 }
 
-func (pr *prover) beginEra(ctx context.Context, t *cluster.Topology, era cluster.Era) error {
-	system := t.Groups[cluster.SystemGroup]
+func (pr *prover) beginEra(ctx context.Context, t *topology.Topology, era topology.Era) error {
+	system := t.Groups[topology.SystemGroup]
 	op := &metapb.SetReplicasOp{
 		Group: uint64(system.ID), IfMembers: system.Members, Replicas: sysstate.ReplicasToRow(system.Replicas), Recovered: true, Era: uint64(era),
 	}
@@ -88,7 +88,7 @@ func (pr *prover) beginEra(ctx context.Context, t *cluster.Topology, era cluster
 }
 
 // LeapRange moves the counters of a range that has kept its majority into an era. Errors: Unavailable, Timeout.
-func (pr *prover) LeapRange(ctx context.Context, g cluster.GroupID, era cluster.Era) error {
+func (pr *prover) LeapRange(ctx context.Context, g topology.GroupID, era topology.Era) error {
 	op := &metapb.RangeCommand_Recovered{Recovered: &metapb.RecoveredOp{Era: uint64(era)}}
 	_, err := pr.view.meta.DoGroup(ctx, g, &metapb.RangeCommand{Op: op})
 	return err
@@ -96,9 +96,9 @@ func (pr *prover) LeapRange(ctx context.Context, g cluster.GroupID, era cluster.
 
 // admission asks to let a node or drive rejoin.
 type admission struct {
-	node    cluster.NodeID // "" for a drive
-	Version uint64         `json:"version,omitempty"` // of the node's topology, which only a later one replaces
-	Lossy   []string       `json:"lossy,omitempty"`   // drives with changes that the store lacks
+	node    topology.NodeID // "" for a drive
+	Version uint64          `json:"version,omitempty"` // of the node's topology, which only a later one replaces
+	Lossy   []string        `json:"lossy,omitempty"`   // drives with changes that the store lacks
 }
 
 // admit prepares the store for a rejoin, and returns the keys that it cannot serve. It may be repeated. Errors: Conflict,
@@ -112,12 +112,12 @@ func (pr *prover) admit(ctx context.Context, a admission) (terms GenerationRepor
 	if err != nil {
 		return terms, err
 	}
-	if n, known := t.Nodes[a.node]; a.node != "" && (!known || n.State == cluster.NodeRemoved) {
+	if n, known := t.Nodes[a.node]; a.node != "" && (!known || n.State == topology.NodeRemoved) {
 		return terms, errs.Newf(errs.Conflict, "rejoin", "", "the store does not know node %s, which has joined after its metadata ends. "+
 			"Keep its drives until 'cairn verify' passes. Then empty it, and let it join again", a.node)
 	}
-	era := cluster.EraOf(a.Version)
-	if a.Version >= t.Version || a.Version != 0 && t.Format >= cluster.Format3 && era >= cluster.EraOf(t.Version) {
+	era := topology.EraOf(a.Version)
+	if a.Version >= t.Version || a.Version != 0 && t.Format >= topology.Format3 && era >= topology.EraOf(t.Version) {
 		if err := pr.beginEra(ctx, t, era+1); err != nil {
 			return terms, err
 		}
@@ -125,7 +125,7 @@ func (pr *prover) admit(ctx context.Context, a admission) (terms GenerationRepor
 	// The other generation may have deleted shards that this one names, and its own data must outlast the scrub.
 	for _, text := range a.Lossy {
 		id, err := storage.ParseDriveID(text)
-		if _, known := t.Drives[id]; err != nil || !known || t.Format < cluster.Format4 {
+		if _, known := t.Drives[id]; err != nil || !known || t.Format < topology.Format4 {
 			continue
 		}
 		if _, err := pr.view.propose(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true,
@@ -162,7 +162,7 @@ func (pr *prover) ProveRecovery(ctx context.Context) error {
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(proofReadsMax)
 	for id, g := range t.Groups {
-		if id == cluster.SystemGroup {
+		if id == topology.SystemGroup {
 			continue
 		}
 		reads.Go(func() error {
@@ -184,10 +184,10 @@ func (pr *prover) ProveRecovery(ctx context.Context) error {
 }
 
 // checkServes returns an error unless the leader of a range has the recorded bounds.
-func (pr *prover) checkServes(ctx context.Context, g cluster.Group) (err error) {
+func (pr *prover) checkServes(ctx context.Context, g topology.Group) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, proofReadTimeout)
 	defer cancel()
-	var bounds cluster.Bounds
+	var bounds topology.Bounds
 	if pr.cfg.Cluster != nil {
 		bounds, err = pr.cfg.Cluster.ReadBounds(ctx, g.ID)
 	} else {
@@ -202,10 +202,10 @@ func (pr *prover) checkServes(ctx context.Context, g cluster.Group) (err error) 
 	return err
 }
 
-func storedBounds(state pebble.Reader, g cluster.GroupID) (cluster.Bounds, error) {
+func storedBounds(state pebble.Reader, g topology.GroupID) (topology.Bounds, error) {
 	v, err := rangestate.NewView(state, g)
 	if err != nil {
-		return cluster.Bounds{}, err
+		return topology.Bounds{}, err
 	}
 	return rangestate.Bounds(v.Descriptor().Start, v.Descriptor().End), nil
 }

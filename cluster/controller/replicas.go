@@ -13,16 +13,16 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/plan"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/pulse"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // replicaManager places the replicas and leaders of the metadata groups that are led here, and reports or removes the
@@ -34,29 +34,29 @@ type replicaManager struct {
 	drives    *localDrives
 	histories *histories
 
-	swaps   map[cluster.GroupID]swapRequest // see MoveVoter; guarded by mu
-	results chan moveResult                 // the results of moves
+	swaps   map[topology.GroupID]swapRequest // see MoveVoter; guarded by mu
+	results chan moveResult                  // the results of moves
 
 	voterCheck voterCheck
 
 	// Only groupLoop uses these.
-	moving        map[cluster.GroupID]plan.Move     // moves in progress
-	avoided       map[groupDrive]time.Time          // drives on which no replica could be created, and when
-	stopped       map[cluster.ReplicaID]time.Time   // replicas that stopped on working drives, and when
-	missing       map[cluster.ReplicaID]time.Time   // replicas that are recorded on drives here but do not exist, and since when
-	strays        map[cluster.ReplicaID]int         // how many times in a row a replica here was not recorded
-	leading       map[cluster.GroupID]leaderTerm    // groups whose leader is here
-	transferredAt map[cluster.GroupID]time.Time     // see moveLeaderOffSlowDrive
-	settled       map[cluster.GroupID]*plan.Settled // of groups whose leader is here
-	paired        bool                              // see allowPairs
+	moving        map[topology.GroupID]plan.Move     // moves in progress
+	avoided       map[groupDrive]time.Time           // drives on which no replica could be created, and when
+	stopped       map[topology.ReplicaID]time.Time   // replicas that stopped on working drives, and when
+	missing       map[topology.ReplicaID]time.Time   // replicas that are recorded on drives here but do not exist, and since when
+	strays        map[topology.ReplicaID]int         // how many times in a row a replica here was not recorded
+	leading       map[topology.GroupID]leaderTerm    // groups whose leader is here
+	transferredAt map[topology.GroupID]time.Time     // see moveLeaderOffSlowDrive
+	settled       map[topology.GroupID]*plan.Settled // of groups whose leader is here
+	paired        bool                               // see allowPairs
 }
 
 func newReplicaManager(e *env, view *clusterView, l *lease, drives *localDrives, h *histories) *replicaManager {
 	return &replicaManager{
-		env: e, view: view, lease: l, drives: drives, histories: h, swaps: map[cluster.GroupID]swapRequest{},
-		moving: map[cluster.GroupID]plan.Move{}, results: make(chan moveResult, movesMax), avoided: map[groupDrive]time.Time{},
-		stopped: map[cluster.ReplicaID]time.Time{}, missing: map[cluster.ReplicaID]time.Time{}, strays: map[cluster.ReplicaID]int{},
-		leading: map[cluster.GroupID]leaderTerm{}, transferredAt: map[cluster.GroupID]time.Time{}, settled: map[cluster.GroupID]*plan.Settled{},
+		env: e, view: view, lease: l, drives: drives, histories: h, swaps: map[topology.GroupID]swapRequest{},
+		moving: map[topology.GroupID]plan.Move{}, results: make(chan moveResult, movesMax), avoided: map[groupDrive]time.Time{},
+		stopped: map[topology.ReplicaID]time.Time{}, missing: map[topology.ReplicaID]time.Time{}, strays: map[topology.ReplicaID]int{},
+		leading: map[topology.GroupID]leaderTerm{}, transferredAt: map[topology.GroupID]time.Time{}, settled: map[topology.GroupID]*plan.Settled{},
 	}
 }
 
@@ -70,7 +70,7 @@ const (
 
 // moveResult is the outcome of a group's move.
 type moveResult struct {
-	group      cluster.GroupID
+	group      topology.GroupID
 	add        storage.DriveID // where a replica was to be made, or zero
 	failed     bool
 	avoidDrive bool // it could not be made, and is better tried on another drive
@@ -78,7 +78,7 @@ type moveResult struct {
 
 // groupDrive is a drive as a place for a group's replica.
 type groupDrive struct {
-	group cluster.GroupID
+	group topology.GroupID
 	drive storage.DriveID
 }
 
@@ -89,7 +89,7 @@ func (rm *replicaManager) groupLoop(ctx context.Context) {
 	defer ticker.Stop()
 	burst := 0 // moves that followed each other since the last tick
 	for ; ; worker.Report(ctx, nil) {
-		only := cluster.GroupID(0) // the group to look at; 0: all
+		only := topology.GroupID(0) // the group to look at; 0: all
 		select {
 		case <-ctx.Done():
 			return
@@ -125,7 +125,7 @@ func (rm *replicaManager) groupLoop(ctx context.Context) {
 				rm.moveLeaderOffSlowDrive(ctx, st)
 			}
 		}
-		maps.DeleteFunc(rm.settled, func(g cluster.GroupID, _ *plan.Settled) bool {
+		maps.DeleteFunc(rm.settled, func(g topology.GroupID, _ *plan.Settled) bool {
 			_, leads := rm.cfg.Groups.Leads(g)
 			return !leads
 		})
@@ -134,7 +134,7 @@ func (rm *replicaManager) groupLoop(ctx context.Context) {
 }
 
 // withRecordedDrives returns the members of a group with their drives: Raft knows ids only, the topology the drives.
-func withRecordedDrives(recorded, members []cluster.Replica) []cluster.Replica {
+func withRecordedDrives(recorded, members []topology.Replica) []topology.Replica {
 	out, records := slices.Clone(members), replicasByID(recorded)
 	for i, m := range out {
 		out[i].Drive, out[i].Lost = cmp.Or(m.Drive, records[m.ID].Drive), m.Lost || records[m.ID].Lost
@@ -143,8 +143,8 @@ func withRecordedDrives(recorded, members []cluster.Replica) []cluster.Replica {
 }
 
 // replicasByID indexes replicas, of which the system group has one on every node.
-func replicasByID(replicas []cluster.Replica) map[cluster.ReplicaID]cluster.Replica {
-	byID := make(map[cluster.ReplicaID]cluster.Replica, len(replicas))
+func replicasByID(replicas []topology.Replica) map[topology.ReplicaID]topology.Replica {
+	byID := make(map[topology.ReplicaID]topology.Replica, len(replicas))
 	for _, r := range replicas {
 		byID[r.ID] = r
 	}
@@ -170,10 +170,10 @@ func (rm *replicaManager) reconcileGroup(ctx context.Context, st multiraft.Group
 	v := rm.view.replicaView(t, members, func(id storage.DriveID) bool {
 		if d := t.Drives[id]; d.Node != rm.cfg.Node {
 			// A lost node is still recorded as up after a recovery.
-			return d.State == cluster.DriveActive && t.Nodes[d.Node].State == cluster.NodeActive && rm.histories.CheckGeneration(d.Node) == nil
+			return d.State == topology.DriveActive && t.Nodes[d.Node].State == topology.NodeActive && rm.histories.CheckGeneration(d.Node) == nil
 		}
 		s, open := rm.drives.slotOf(id)
-		return open && t.Drives[id].State == cluster.DriveActive && rm.drives.isStartRecorded(s)
+		return open && t.Drives[id].State == topology.DriveActive && rm.drives.isStartRecorded(s)
 	})
 	v.Swap = rm.requestedSwap(g)
 	for k := range rm.avoided {
@@ -181,11 +181,11 @@ func (rm *replicaManager) reconcileGroup(ctx context.Context, st multiraft.Group
 			v.Avoid[k.drive] = true
 		}
 	}
-	state, current := map[cluster.ReplicaID]multiraft.ReplicaState{}, map[cluster.ReplicaID]bool{}
+	state, current := map[topology.ReplicaID]multiraft.ReplicaState{}, map[topology.ReplicaID]bool{}
 	for _, r := range st.Replicas {
 		state[r.ID], current[r.ID] = rm.effectiveState(&r), !r.CatchingUp && !r.Unreachable
-		if r.State != multiraft.ReplicaAway && !slices.ContainsFunc(members, func(m cluster.Replica) bool { return m.ID == r.ID }) {
-			v.Strays = append(v.Strays, cluster.Replica{ID: r.ID, Drive: r.Drive})
+		if r.State != multiraft.ReplicaAway && !slices.ContainsFunc(members, func(m topology.Replica) bool { return m.ID == r.ID }) {
+			v.Strays = append(v.Strays, topology.Replica{ID: r.ID, Drive: r.Drive})
 		}
 	}
 	if len(v.Strays) > 0 && rm.cfg.Cluster == nil {
@@ -194,7 +194,7 @@ func (rm *replicaManager) reconcileGroup(ctx context.Context, st multiraft.Group
 			return
 		}
 		now, err := rm.cfg.Groups.Members(g)
-		if err != nil || !slices.EqualFunc(now, members, func(a, b cluster.Replica) bool { return a.ID == b.ID }) {
+		if err != nil || !slices.EqualFunc(now, members, func(a, b topology.Replica) bool { return a.ID == b.ID }) {
 			return
 		}
 	}
@@ -218,12 +218,12 @@ func (rm *replicaManager) reconcileGroup(ctx context.Context, st multiraft.Group
 }
 
 // nextMove returns the next move of a group. It measures the group only if that is about to be copied.
-func (rm *replicaManager) nextMove(v *plan.View, g cluster.GroupID) plan.Move {
+func (rm *replicaManager) nextMove(v *plan.View, g topology.GroupID) plan.Move {
 	if rm.settled[g] == nil {
 		rm.settled[g] = &plan.Settled{}
 	}
-	next := rm.settled[g].Next(v, g == cluster.SystemGroup && rm.cfg.Cluster != nil)
-	if !v.ByMedium || next.Add.IsZero() || g == cluster.SystemGroup {
+	next := rm.settled[g].Next(v, g == topology.SystemGroup && rm.cfg.Cluster != nil)
+	if !v.ByMedium || next.Add.IsZero() || g == topology.SystemGroup {
 		return next
 	}
 	_ = rm.cfg.Groups.ReadLocal(g, func(r pebble.Reader) error { // without a size, the drive itself rejects a copy that does not fit
@@ -249,7 +249,7 @@ func (rm *replicaManager) copiesInProgress() (n int) {
 }
 
 // runMove makes a move of a group and has its replicas recorded, in a goroutine of its own.
-func (rm *replicaManager) runMove(ctx context.Context, rec cluster.Group, members []cluster.Replica, next plan.Move) {
+func (rm *replicaManager) runMove(ctx context.Context, rec topology.Group, members []topology.Replica, next plan.Move) {
 	subject := fmt.Sprintf("group %d", rec.ID)
 	aside, err := rm.doMove(ctx, rec, members, next)
 	if err == nil {
@@ -267,7 +267,7 @@ func (rm *replicaManager) runMove(ctx context.Context, rec cluster.Group, member
 
 // isLost reports whether a member will not work again under its id: it says so;
 // or its drive is in use here, but for a while it is not there, or stopped (its rows are damaged).
-func (rm *replicaManager) isLost(m cluster.Replica, state multiraft.ReplicaState, usable bool) bool {
+func (rm *replicaManager) isLost(m topology.Replica, state multiraft.ReplicaState, usable bool) bool {
 	off := state == multiraft.ReplicaFailed || state == multiraft.ReplicaAway || state == ""
 	if !off || !usable {
 		delete(rm.stopped, m.ID)
@@ -291,7 +291,7 @@ func (rm *replicaManager) isLost(m cluster.Replica, state multiraft.ReplicaState
 }
 
 // doMove makes a move; aside says that a replica could not be made, and that it is better tried on another drive.
-func (rm *replicaManager) doMove(ctx context.Context, rec cluster.Group, members []cluster.Replica, m plan.Move) (aside bool, err error) {
+func (rm *replicaManager) doMove(ctx context.Context, rec topology.Group, members []topology.Replica, m plan.Move) (aside bool, err error) {
 	if m.Demote != "" {
 		ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 		defer cancel()
@@ -306,14 +306,14 @@ func (rm *replicaManager) doMove(ctx context.Context, rec cluster.Group, members
 	}
 	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)
 	defer cancel()
-	replica := cluster.Replica{ID: m.As, Drive: m.Add, Voter: !m.Follow}
+	replica := topology.Replica{ID: m.As, Drive: m.Add, Voter: !m.Follow}
 	if m.As == "" {
 		if replica.ID, err = rm.newReplicaID(rec.ID); err != nil {
 			return false, err
 		}
 		rm.log.Info("creating metadata replica", "group", rec.ID, "replica", replica.ID, "drive", m.Add.Short(), "why", m.Why)
 		// Record it first: only the topology says which drive a replica is on.
-		if err := rm.putReplicas(ctx, rec, append(slices.Clone(members), cluster.Replica{ID: replica.ID, Drive: m.Add})); err != nil {
+		if err := rm.putReplicas(ctx, rec, append(slices.Clone(members), topology.Replica{ID: replica.ID, Drive: m.Add})); err != nil {
 			return false, err
 		}
 		if err := rm.createRemoteReplica(ctx, rec.ID, replica); err != nil {
@@ -348,8 +348,8 @@ func (rm *replicaManager) doMove(ctx context.Context, rec cluster.Group, members
 }
 
 // recordReplicas has a group's replicas recorded if the topology says otherwise.
-func (rm *replicaManager) recordReplicas(ctx context.Context, rec cluster.Group, members []cluster.Replica, subject string) {
-	if sameReplicas(rec.Replicas, members) && len(rm.unrecordedBans(rec)) == 0 || slices.ContainsFunc(members, func(r cluster.Replica) bool { return r.Drive.IsZero() }) {
+func (rm *replicaManager) recordReplicas(ctx context.Context, rec topology.Group, members []topology.Replica, subject string) {
+	if sameReplicas(rec.Replicas, members) && len(rm.unrecordedBans(rec)) == 0 || slices.ContainsFunc(members, func(r topology.Replica) bool { return r.Drive.IsZero() }) {
 		return
 	}
 	if err := rm.putReplicas(ctx, rec, members); err != nil && ctx.Err() == nil && !errs.Is(err, errs.Conflict) {
@@ -358,7 +358,7 @@ func (rm *replicaManager) recordReplicas(ctx context.Context, rec cluster.Group,
 }
 
 // putReplicas records replicas of a group if they are still recorded as in rec.
-func (rm *replicaManager) putReplicas(ctx context.Context, rec cluster.Group, replicas []cluster.Replica) error {
+func (rm *replicaManager) putReplicas(ctx context.Context, rec topology.Group, replicas []topology.Replica) error {
 	_, err := rm.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: &metapb.SetReplicasOp{
 		Group: uint64(rec.ID), IfMembers: rec.Members, Replicas: sysstate.ReplicasToRow(replicas), Out: rm.unrecordedBans(rec),
 	}}})
@@ -368,7 +368,7 @@ func (rm *replicaManager) putReplicas(ctx context.Context, rec cluster.Group, re
 	return err
 }
 
-func sameReplicas(a, b []cluster.Replica) bool { return maps.Equal(replicasByID(a), replicasByID(b)) }
+func sameReplicas(a, b []topology.Replica) bool { return maps.Equal(replicasByID(a), replicasByID(b)) }
 
 // A group that was recovered (multiraft.Host.Recover) continues without some replicas that may return. At first, these
 // are known only on the node on which the group was recovered. The group's leader has them recorded together with the
@@ -376,7 +376,7 @@ func sameReplicas(a, b []cluster.Replica) bool { return maps.Equal(replicasByID(
 // as they report their replicas.
 
 // unrecordedBans returns the replicas that are known to be banned and are not recorded as such.
-func (rm *replicaManager) unrecordedBans(rec cluster.Group) (news []string) {
+func (rm *replicaManager) unrecordedBans(rec topology.Group) (news []string) {
 	for _, id := range rm.cfg.Groups.Out(rec.ID) {
 		if !slices.Contains(rec.Out, id) {
 			news = append(news, string(id))

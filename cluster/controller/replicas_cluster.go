@@ -9,11 +9,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // leaderTerm is since when a group is led here.
@@ -38,7 +38,7 @@ func (rm *replicaManager) reconcileClusterGroup(ctx context.Context, st multiraf
 				rm.reportLost(ctx, st.Group, r.ID, r.Err)
 			}
 		} else if !ok && r.Member && r.State == multiraft.ReplicaRunning && st.Leader != "" && !st.Local {
-			rm.recordOwnReplica(ctx, st.Group, cluster.Replica{ID: r.ID, Drive: r.Drive, Voter: r.Voter})
+			rm.recordOwnReplica(ctx, st.Group, topology.Replica{ID: r.ID, Drive: r.Drive, Voter: r.Voter})
 		}
 	}
 	if !st.Local {
@@ -71,15 +71,15 @@ func (rm *replicaManager) reconcileClusterGroup(ctx context.Context, st multiraf
 
 // recordOwnReplica adds a member of a range that a recovered system group has missed. Its leader does not know the
 // drive, and could change no replica without that.
-func (rm *replicaManager) recordOwnReplica(ctx context.Context, g cluster.GroupID, r cluster.Replica) {
+func (rm *replicaManager) recordOwnReplica(ctx context.Context, g topology.GroupID, r topology.Replica) {
 	t := rm.view.Topology()
-	if rec, ok := t.Groups[g]; ok && g != cluster.SystemGroup && recordedEra(t) > 0 {
+	if rec, ok := t.Groups[g]; ok && g != topology.SystemGroup && recordedEra(t) > 0 {
 		_ = rm.putReplicas(ctx, rec, append(slices.Clone(rec.Replicas), r)) // the next tick repeats it
 	}
 }
 
 // createRemoteReplica makes an empty replica on another node's drive; on one of this node AddReplica does.
-func (rm *replicaManager) createRemoteReplica(ctx context.Context, g cluster.GroupID, r cluster.Replica) error {
+func (rm *replicaManager) createRemoteReplica(ctx context.Context, g topology.GroupID, r topology.Replica) error {
 	node := rm.view.Topology().Drives[r.Drive].Node
 	if node == rm.cfg.Node || rm.cfg.Cluster == nil {
 		return nil
@@ -96,7 +96,7 @@ const missingAfter = 5 * time.Minute
 // drive has lost them. One that was recorded lately may be on its way: about to be
 // made, or, in a range that was split off, not born before its parent here has passed the split.
 func (rm *replicaManager) reportMissing(ctx context.Context, groups []multiraft.GroupStatus) {
-	here := map[cluster.ReplicaID]bool{}
+	here := map[topology.ReplicaID]bool{}
 	for _, st := range groups {
 		for _, r := range st.Replicas {
 			here[r.ID] = here[r.ID] || !r.Drive.IsZero()
@@ -131,7 +131,7 @@ func (rm *replicaManager) reportMissing(ctx context.Context, groups []multiraft.
 }
 
 // reportLost has it recorded that a replica here never acts again.
-func (rm *replicaManager) reportLost(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, why error) {
+func (rm *replicaManager) reportLost(ctx context.Context, g topology.GroupID, id topology.ReplicaID, why error) {
 	_, err := rm.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_ReplicaLost{ReplicaLost: &metapb.ReplicaLostOp{Group: uint64(g), Replica: string(id)}}})
 	if err != nil {
 		if ctx.Err() == nil {
@@ -143,13 +143,13 @@ func (rm *replicaManager) reportLost(ctx context.Context, g cluster.GroupID, id 
 	rm.drives.refresh(ctx)
 }
 
-func recordedReplica(t *cluster.Topology, g cluster.GroupID, id cluster.ReplicaID) (cluster.Replica, bool) {
+func recordedReplica(t *topology.Topology, g topology.GroupID, id topology.ReplicaID) (topology.Replica, bool) {
 	for _, r := range t.Groups[g].Replicas {
 		if r.ID == id {
 			return r, true
 		}
 	}
-	return cluster.Replica{}, false
+	return topology.Replica{}, false
 }
 
 // straysAfter is how many looks in a row must find a replica unrecorded.
@@ -159,7 +159,7 @@ const straysAfter = 3
 // so for as long as it is a member. But the record alone proves nothing: after 'cairn recover', it may come from an old
 // copy of the system group, and the replica may be the last one of its range.
 func (rm *replicaManager) sweepStrays(ctx context.Context, st multiraft.GroupStatus) {
-	var members []cluster.Replica
+	var members []topology.Replica
 	if st.Leader != "" {
 		var err error
 		if members, err = rm.cfg.Groups.Members(st.Group); err != nil {
@@ -172,7 +172,7 @@ func (rm *replicaManager) sweepStrays(ctx context.Context, st multiraft.GroupSta
 		}
 		t := rm.view.Topology()
 		_, recorded := recordedReplica(t, st.Group, r.ID)
-		member := slices.ContainsFunc(members, func(m cluster.Replica) bool { return m.ID == r.ID })
+		member := slices.ContainsFunc(members, func(m topology.Replica) bool { return m.ID == r.ID })
 		// A replica that is alone here and still hears from a leader is a member, regardless of the records.
 		if _, known := t.Groups[st.Group]; !known || recorded || member {
 			delete(rm.strays, r.ID)
@@ -203,14 +203,14 @@ func (rm *replicaManager) sweepStrays(ctx context.Context, st multiraft.GroupSta
 }
 
 // proveRemoval has a group confirm that it continues without a replica.
-func (rm *replicaManager) proveRemoval(ctx context.Context, g cluster.Group, id cluster.ReplicaID) (multiraft.Removal, error) {
+func (rm *replicaManager) proveRemoval(ctx context.Context, g topology.Group, id topology.ReplicaID) (multiraft.Removal, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
 	status := func(ctx context.Context) (multiraft.GroupStatus, error) {
 		return rm.cfg.Cluster.Replicas.LeaderStatus(ctx, g.ID)
 	}
 	return multiraft.ProveRemoval(ctx, g.ID, id, status, func(ctx context.Context) error {
-		if g.ID != cluster.SystemGroup {
+		if g.ID != topology.SystemGroup {
 			_, err := rm.view.meta.DoGroup(ctx, g.ID, &metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}})
 			return err
 		}

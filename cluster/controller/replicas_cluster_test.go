@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/storage/topology"
 )
 
 // TestLastCopyIsNoStray recovers the system group from a copy that is older than the last change of a range's replicas,
@@ -17,25 +17,25 @@ func TestLastCopyIsNoStray(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.up("a1", "b1", "c1")
 		m.within(2*time.Minute, "three nodes", func() string { return m.settled(3, 1) })
-		replicas := func(g cluster.GroupID, here bool) (out []cluster.Replica) {
+		replicas := func(g topology.GroupID, here bool) (out []topology.Replica) {
 			tp := m.n("c1").p.ctl.Topology()
-			return slices.DeleteFunc(slices.Clone(tp.Groups[g].Replicas), func(r cluster.Replica) bool { return (tp.Drives[r.Drive].Node == "c1") != here })
+			return slices.DeleteFunc(slices.Clone(tp.Groups[g].Replicas), func(r topology.Replica) bool { return (tp.Drives[r.Drive].Node == "c1") != here })
 		}
-		ids := func(rs []cluster.Replica) (out []cluster.ReplicaID) {
+		ids := func(rs []topology.Replica) (out []topology.ReplicaID) {
 			for _, r := range rs {
 				out = append(out, r.ID)
 			}
 			return out
 		}
-		sys, left, others := replicas(cluster.SystemGroup, true), replicas(cluster.FirstRange, true), replicas(cluster.FirstRange, false)
-		out := ids(replicas(cluster.SystemGroup, false))
+		sys, left, others := replicas(topology.SystemGroup, true), replicas(topology.FirstRange, true), replicas(topology.FirstRange, false)
+		out := ids(replicas(topology.SystemGroup, false))
 		ctl, host := m.n("c1").p.ctl, m.n("c1").p.host
 		m.n("a1").kill()
 		m.n("b1").kill()
 		time.Sleep(10 * time.Second)
 
 		// As in server/recovery/recover.go, the system group comes first.
-		op := &metapb.SetReplicasOp{Group: uint64(cluster.SystemGroup), Recovered: true, Replicas: []*metapb.SysReplica{{Id: string(sys[0].ID), Drive: sys[0].Drive[:], Voter: true}}}
+		op := &metapb.SetReplicasOp{Group: uint64(topology.SystemGroup), Recovered: true, Replicas: []*metapb.SysReplica{{Id: string(sys[0].ID), Drive: sys[0].Drive[:], Voter: true}}}
 		for _, id := range out {
 			op.Out = append(op.Out, string(id))
 		}
@@ -43,13 +43,13 @@ func TestLastCopyIsNoStray(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := host.Recover(t.Context(), cluster.SystemGroup, sys[0].ID, out, cmd); err != nil {
+		if err := host.Recover(t.Context(), topology.SystemGroup, sys[0].ID, out, cmd); err != nil {
 			t.Fatal(err)
 		}
 		// The copy is too old to know that the range has a replica on c1.
 		var members uint64
 		for i := range 50 {
-			stale := &metapb.SetReplicasOp{Group: uint64(cluster.FirstRange), IfMembers: members}
+			stale := &metapb.SetReplicasOp{Group: uint64(topology.FirstRange), IfMembers: members}
 			for _, r := range others {
 				stale.Replicas = append(stale.Replicas, &metapb.SysReplica{Id: string(r.ID), Drive: r.Drive[:], Voter: true})
 			}
@@ -67,7 +67,7 @@ func TestLastCopyIsNoStray(t *testing.T) {
 				t.Fatalf("the last copy of the range was destroyed:\n%s", m.n("c1").log)
 			}
 		}
-		if err := host.Recover(t.Context(), cluster.FirstRange, left[0].ID, ids(others), nil); err != nil {
+		if err := host.Recover(t.Context(), topology.FirstRange, left[0].ID, ids(others), nil); err != nil {
 			t.Fatal(err)
 		}
 	})

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
 	"cairn/cluster/plan"
+	"cairn/cluster/raft/multiraft"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // swapRequestTTL is how long a requested swap of voters may wait for its start. Later, the load may be different.
@@ -29,16 +29,16 @@ type swapRequest struct {
 // MoveVoter asks to replace a voter of a group that is led here, or is about to be. It returns immediately. The request
 // is dropped if the group needs other changes, or if its voters would be less spread out afterwards. If the leader
 // changes in between, the next one removes any surplus voter.
-func (rm *replicaManager) MoveVoter(g cluster.GroupID, s plan.Swap) {
+func (rm *replicaManager) MoveVoter(g topology.GroupID, s plan.Swap) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
-	maps.DeleteFunc(rm.swaps, func(_ cluster.GroupID, w swapRequest) bool { return time.Since(w.since) > replicaTimeout })
+	maps.DeleteFunc(rm.swaps, func(_ topology.GroupID, w swapRequest) bool { return time.Since(w.since) > replicaTimeout })
 	rm.swaps[g] = swapRequest{s, time.Now()}
 }
 
 // requestedSwap returns the swap that is requested for a group. If it is too late to start it, only From is set, which
 // still selects the voter to remove.
-func (rm *replicaManager) requestedSwap(g cluster.GroupID) plan.Swap {
+func (rm *replicaManager) requestedSwap(g topology.GroupID) plan.Swap {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
 	w := rm.swaps[g]
@@ -52,7 +52,7 @@ func (rm *replicaManager) requestedSwap(g cluster.GroupID) plan.Swap {
 func (rm *replicaManager) MayLead(id storage.DriveID) bool {
 	t := rm.view.Topology()
 	_, known := t.Drives[id]
-	return known && rm.mayLead(t, cluster.Replica{Drive: id, Voter: true})
+	return known && rm.mayLead(t, topology.Replica{Drive: id, Voter: true})
 }
 
 // transferCooldown is how long a group is left alone after a try to hand it over.
@@ -71,7 +71,7 @@ func (rm *replicaManager) moveLeaderOffSlowDrive(ctx context.Context, st multira
 	if !slow || len(voters) == 0 || time.Since(rm.transferredAt[st.Group]) < transferCooldown {
 		return
 	}
-	slices.SortFunc(voters, func(a, b cluster.Replica) int { return bytes.Compare(a.Drive[:], b.Drive[:]) })
+	slices.SortFunc(voters, func(a, b topology.Replica) int { return bytes.Compare(a.Drive[:], b.Drive[:]) })
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	rm.transferredAt[st.Group] = time.Now()
@@ -82,13 +82,13 @@ func (rm *replicaManager) moveLeaderOffSlowDrive(ctx context.Context, st multira
 }
 
 // leaderCandidates returns the voters to which a group may be handed.
-func (rm *replicaManager) leaderCandidates(t *cluster.Topology, g cluster.GroupID) []cluster.Replica {
-	voters := slices.DeleteFunc(slices.Clone(t.Groups[g].Replicas), func(r cluster.Replica) bool { return !rm.mayLead(t, r) })
-	if t.Format < cluster.Format4 {
+func (rm *replicaManager) leaderCandidates(t *topology.Topology, g topology.GroupID) []topology.Replica {
+	voters := slices.DeleteFunc(slices.Clone(t.Groups[g].Replicas), func(r topology.Replica) bool { return !rm.mayLead(t, r) })
+	if t.Format < topology.Format4 {
 		return voters // an older node would hand the group back
 	}
 	if spaces := rm.view.Spaces(); spaces != nil { // a leader stores every entry, even those that a full follower is spared
-		if roomy := slices.DeleteFunc(slices.Clone(voters), func(r cluster.Replica) bool { return (*spaces)[r.Drive].Out() }); len(roomy) > 0 {
+		if roomy := slices.DeleteFunc(slices.Clone(voters), func(r topology.Replica) bool { return (*spaces)[r.Drive].Out() }); len(roomy) > 0 {
 			voters = roomy
 		}
 	}
@@ -97,18 +97,18 @@ func (rm *replicaManager) leaderCandidates(t *cluster.Topology, g cluster.GroupI
 
 // mayLead reports whether a group may be handed to a replica: not on a drive that is slow or leaves, nor to a witness
 // or a node that comes and goes or has faulty links. If this node has them, the excluder hands its groups over.
-func (rm *replicaManager) mayLead(t *cluster.Topology, r cluster.Replica) bool {
+func (rm *replicaManager) mayLead(t *topology.Topology, r topology.Replica) bool {
 	d := t.Drives[r.Drive]
-	return r.Voter && !r.Lost && d.State == cluster.DriveActive && !placement.IsLeaving(t, d.ID) && !rm.view.isSlowDrive(d.ID) && rm.view.isStable(d.Node) &&
+	return r.Voter && !r.Lost && d.State == topology.DriveActive && !placement.IsLeaving(t, d.ID) && !rm.view.isSlowDrive(d.ID) && rm.view.isStable(d.Node) &&
 		(d.HoldsShards() || !plan.IsWitness(t, d.Node)) && (d.Node == rm.cfg.Node || !rm.view.isUnreachable(d.Node))
 }
 
 // homeLeader returns the voter that leads a group unless load or distance objects. The voters take turns by the number
 // of the group, which spreads the leaders. But the only range of a store joins the system group: their heartbeats then
 // share packets, which halves the traffic of an idle cluster.
-func (rm *replicaManager) homeLeader(t *cluster.Topology, g cluster.GroupID, voters []cluster.Replica) cluster.Replica {
-	slices.SortFunc(voters, func(a, b cluster.Replica) int { return bytes.Compare(a.Drive[:], b.Drive[:]) })
-	if g != cluster.SystemGroup && len(t.Groups) == 2 && t.Format >= cluster.Format5 {
+func (rm *replicaManager) homeLeader(t *topology.Topology, g topology.GroupID, voters []topology.Replica) topology.Replica {
+	slices.SortFunc(voters, func(a, b topology.Replica) int { return bytes.Compare(a.Drive[:], b.Drive[:]) })
+	if g != topology.SystemGroup && len(t.Groups) == 2 && t.Format >= topology.Format5 {
 		if r, ok := voterOnNode(t, voters, rm.view.systemLeader()); ok {
 			return r
 		}
@@ -116,18 +116,18 @@ func (rm *replicaManager) homeLeader(t *cluster.Topology, g cluster.GroupID, vot
 	return voters[int(g)%len(voters)]
 }
 
-func voterOnNode(t *cluster.Topology, voters []cluster.Replica, node cluster.NodeID) (cluster.Replica, bool) {
+func voterOnNode(t *topology.Topology, voters []topology.Replica, node topology.NodeID) (topology.Replica, bool) {
 	for _, r := range voters {
 		if t.Drives[r.Drive].Node == node {
 			return r, true
 		}
 	}
-	return cluster.Replica{}, false
+	return topology.Replica{}, false
 }
 
 // mustKeepLeader reports whether a planned change of a group's leader has to wait. See clusterView.sessionOverdue.
-func (rm *replicaManager) mustKeepLeader(g cluster.GroupID) bool {
-	return g == cluster.SystemGroup && rm.view.sessionOverdue.Load()
+func (rm *replicaManager) mustKeepLeader(g topology.GroupID) bool {
+	return g == topology.SystemGroup && rm.view.sessionOverdue.Load()
 }
 
 // moveLeader hands a group to its home, or to the node that package balancer prefers.
@@ -138,7 +138,7 @@ func (rm *replicaManager) moveLeader(ctx context.Context, st multiraft.GroupStat
 	}
 	t := rm.view.Topology()
 	voters := rm.leaderCandidates(t, st.Group)
-	fit := slices.ContainsFunc(voters, func(r cluster.Replica) bool { return r.ID == st.Leader })
+	fit := slices.ContainsFunc(voters, func(r topology.Replica) bool { return r.ID == st.Leader })
 	if len(voters) == 0 || fit && st.SendsSnapshot {
 		return
 	}

@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
 	"cairn/cluster/plan"
+	"cairn/cluster/raft/multiraft"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // A tool that restarts one node after the other stops the next one when this one is ready. The groups then need the
@@ -28,7 +28,7 @@ type voterCheck struct {
 // MissingVoter returns a group with a voter on this node that neither runs nor has been replaced since the start. Call it
 // when the node has a session. After it has once found none, it never does: a failure must not take a running node out
 // of service. It also ignores a voter that nothing can replace, because the node could otherwise never be ready.
-func (rm *replicaManager) MissingVoter() (group cluster.GroupID, found bool) {
+func (rm *replicaManager) MissingVoter() (group topology.GroupID, found bool) {
 	check := &rm.voterCheck
 	if rm.cfg.Cluster == nil || check.passed.Load() {
 		return 0, false
@@ -50,9 +50,9 @@ func (rm *replicaManager) MissingVoter() (group cluster.GroupID, found bool) {
 }
 
 // awaitsVoter is MissingVoter for one group. With drivesMayCome, every voter is expected to be replaced.
-func (rm *replicaManager) awaitsVoter(t *cluster.Topology, g cluster.Group, running map[cluster.ReplicaID]bool, drivesMayCome bool) bool {
-	var voters []cluster.Replica
-	var broken []cluster.Drive
+func (rm *replicaManager) awaitsVoter(t *topology.Topology, g topology.Group, running map[topology.ReplicaID]bool, drivesMayCome bool) bool {
+	var voters []topology.Replica
+	var broken []topology.Drive
 	for _, r := range g.Replicas {
 		if !r.Voter {
 			continue
@@ -72,8 +72,8 @@ func (rm *replicaManager) awaitsVoter(t *cluster.Topology, g cluster.Group, runn
 	return len(voters) > 0 && v.AwaitsVoter(rm.cfg.Node, broken)
 }
 
-func runningReplicas(groups []multiraft.GroupStatus) map[cluster.ReplicaID]bool {
-	running := map[cluster.ReplicaID]bool{}
+func runningReplicas(groups []multiraft.GroupStatus) map[topology.ReplicaID]bool {
+	running := map[topology.ReplicaID]bool{}
 	for _, g := range groups {
 		for _, r := range g.Replicas {
 			if r.State == multiraft.ReplicaRunning {

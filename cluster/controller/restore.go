@@ -12,18 +12,18 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/aside"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/vfsx"
 	"cairn/storage/placement"
-	"cairn/storage/vfsx"
+	"cairn/storage/topology"
 )
 
 // If a store has lost all of its metadata, it is recreated from a backup, on drives that still have their extents:
@@ -34,7 +34,7 @@ import (
 //     to contain. A server that finds this file does not start: the restore must be repeated.
 //
 // The groups are created with new replicas and the rows of the backup. IDs that were issued after the backup are not
-// issued again, even after several restores: a restore begins an era after all that the drives remember (cluster.Era,
+// issued again, even after several restores: a restore begins an era after all that the drives remember (topology.Era,
 // drives_era.go). Data that no row names stays on the drives (Topology.KeepMS).
 //
 // In a cluster, one node does this while the others run and confirm that they have no majority of any group
@@ -62,17 +62,17 @@ type RestoreOptions struct {
 	Progress func(bytes int64)
 	// Others asks the other nodes of a cluster. t is the topology of the backup, plus the nodes that joined later, without
 	// a zone. An error explains why the metadata must not be restored. It is not called for a single-node store.
-	Others func(ctx context.Context, t *cluster.Topology) (PeerState, error)
+	Others func(ctx context.Context, t *topology.Topology) (PeerState, error)
 }
 
 // PeerState describes the old metadata on the other nodes of a cluster.
 type PeerState struct {
-	Gone   map[cluster.GroupID][]cluster.ReplicaID // replicas that must never act again
-	Memory cluster.Memory
-	Heard  generation.ID                          // the latest that they know
-	Copies map[cluster.NodeID]generation.Ancestor // of the nodes that respond
-	Lost   []cluster.NodeID                       // that do not respond, and that the operator has named
-	Joined []cluster.Node                         // those of t without a zone, with it
+	Gone   map[topology.GroupID][]topology.ReplicaID // replicas that must never act again
+	Memory topology.Memory
+	Heard  generation.ID                           // the latest that they know
+	Copies map[topology.NodeID]generation.Ancestor // of the nodes that respond
+	Lost   []topology.NodeID                       // that do not respond, and that the operator has named
+	Joined []topology.Node                         // those of t without a zone, with it
 	// Authority returns the certificate authority of the cluster, for a backup from before the store became one; nil if
 	// the nodes speak without TLS.
 	Authority func() (*metapb.SysCA, error)
@@ -92,7 +92,7 @@ type RestoreResult struct {
 type restoreMarker struct {
 	Format int    `json:"format"`
 	Aside  string `json:"aside"`          // the entry for the previous metadata of the drives
-	Era    uint64 `json:"era,omitempty"`  // cluster.Era that begins
+	Era    uint64 `json:"era,omitempty"`  // topology.Era that begins
 	Done   bool   `json:"done,omitempty"` // the file stays, because other drives may be mounted by the next start or restore
 
 	Generation generation.ID `json:"generation,omitzero"` // that begins
@@ -160,14 +160,14 @@ type restore struct {
 	system    sysstate.Described
 	ranges    []rangestate.Described
 	voters    []storage.DriveID
-	groups    []cluster.Group // the system group first, then the ranges in order
+	groups    []topology.Group // the system group first, then the ranges in order
 	others    PeerState
-	later     []cluster.Node // that are not in the backup
+	later     []topology.Node // that are not in the backup
 	removed   sysstate.Removed
-	authority *metapb.SysCA  // that the backup lacks
-	single    bool           // it is of a single-node store, which is a cluster now
-	memory    cluster.Memory // of the drives here, and of other nodes
-	era       cluster.Era    // that begins
+	authority *metapb.SysCA   // that the backup lacks
+	single    bool            // it is of a single-node store, which is a cluster now
+	memory    topology.Memory // of the drives here, and of other nodes
+	era       topology.Era    // that begins
 	begins    generation.Generation
 }
 
@@ -191,7 +191,7 @@ func (r *restore) findDrives() error {
 			bad = append(bad, fmt.Sprintf("drives %s and %s are copies of one drive (%s): name one of them", where[id.DriveID], s.Path, id.DriveID.Short()))
 		case otherNodeText(r.cfg, s.Path, id) != "":
 			bad = append(bad, fmt.Sprintf("drive %s %s", s.Path, otherNodeText(r.cfg, s.Path, id)))
-		case movedToOtherZone(r.cfg, s, id.Path, cluster.Zone(id.Zone), nil):
+		case movedToOtherZone(r.cfg, s, id.Path, topology.Zone(id.Zone), nil):
 			bad = append(bad, fmt.Sprintf("drive %s is configured in zone %q, but it was created for zone %q: configure it as the server was", s.Path, s.Zone, id.Zone))
 		default:
 			where[id.DriveID] = s.Path
@@ -256,7 +256,7 @@ func (r *restore) lock() error {
 	if err != nil {
 		return err
 	}
-	r.memory.Era = cluster.Era(before.Era)
+	r.memory.Era = topology.Era(before.Era)
 	if there && !before.Done {
 		r.before = &before
 		return nil
@@ -276,8 +276,8 @@ func (r *restore) plan(ctx context.Context) error {
 	if err := r.from.Rows(ctx, last, r.system.Row); err != nil {
 		return err
 	}
-	if f := cluster.Format(r.system.Store.StoreFormat); f > cluster.FormatNewest {
-		return errs.Newf(errs.NotImplemented, "restore", "", "the store has format %d, this version supports up to %d: restore it with the newer version", f, cluster.FormatNewest)
+	if f := topology.Format(r.system.Store.StoreFormat); f > topology.FormatNewest {
+		return errs.Newf(errs.NotImplemented, "restore", "", "the store has format %d, this version supports up to %d: restore it with the newer version", f, topology.FormatNewest)
 	}
 	if r.system.Store.Id != r.from.Store() {
 		return errs.Newf(errs.Corrupt, "restore", "", "the backup is of store %s by its manifest and of %s by its rows", r.from.Store(), r.system.Store.Id)
@@ -290,17 +290,17 @@ func (r *restore) plan(ctx context.Context) error {
 		here[f.Identity.DriveID] = true
 	}
 	// Without the file, the operator has to retire such drives again. Format 1 cannot retire any.
-	if reg, _ := readRegistry(r.cfg.FS, r.cfg.DataDir); reg != nil && cluster.Format(r.system.Store.StoreFormat) >= cluster.Format2 {
+	if reg, _ := readRegistry(r.cfg.FS, r.cfg.DataDir); reg != nil && topology.Format(r.system.Store.StoreFormat) >= topology.Format2 {
 		for _, d := range reg.Drives {
 			if d.Retired && !here[d.ID] {
 				r.removed.Drives = append(r.removed.Drives, d.ID)
 			}
 		}
 	}
-	var drives []cluster.Drive
+	var drives []topology.Drive
 	for _, d := range r.system.Drives {
-		if here[d.ID] && d.State != cluster.DriveRemoved { // a start does not use a retired or replaced drive
-			d.State = cluster.DriveActive
+		if here[d.ID] && d.State != topology.DriveRemoved { // a start does not use a retired or replaced drive
+			d.State = topology.DriveActive
 			drives = append(drives, d)
 		}
 	}
@@ -328,14 +328,14 @@ func (r *restore) checkPeers(ctx context.Context) (err error) {
 	if r.cfg.Cluster == nil {
 		return nil
 	}
-	t, self := r.system.Topology(), cluster.Node{ID: r.cfg.Node, Zone: r.cfg.Cluster.Zone, Addresses: r.cfg.Cluster.Advertise}
+	t, self := r.system.Topology(), topology.Node{ID: r.cfg.Node, Zone: r.cfg.Cluster.Zone, Addresses: r.cfg.Cluster.Advertise}
 	if r.single = len(t.Nodes) == 0; r.single {
-		if t.Format < cluster.Format2 {
+		if t.Format < topology.Format2 {
 			return errs.New(errs.InvalidArgument, "restore", "", "the backup is from before the store became a cluster, and of format 1, which clusters cannot use: take a newer backup; nothing has changed")
 		}
-		t.Nodes[self.ID], r.later = self, []cluster.Node{self}
+		t.Nodes[self.ID], r.later = self, []topology.Node{self}
 	}
-	if n, ok := t.Nodes[r.cfg.Node]; !ok || n.State == cluster.NodeRemoved {
+	if n, ok := t.Nodes[r.cfg.Node]; !ok || n.State == topology.NodeRemoved {
 		return errs.Newf(errs.InvalidArgument, "restore", r.cfg.DataDir, "node %s was not in the cluster when it was backed up: restore on another node, or take a newer backup", r.cfg.Node)
 	}
 	id, err := readNode(r.cfg.FS, r.cfg.DataDir)
@@ -344,12 +344,12 @@ func (r *restore) checkPeers(ctx context.Context) (err error) {
 	}
 	for peer, addresses := range id.Peers {
 		if _, known := t.Nodes[peer]; !known {
-			t.Nodes[peer] = cluster.Node{ID: peer, Addresses: addresses, State: cluster.NodeActive}
+			t.Nodes[peer] = topology.Node{ID: peer, Addresses: addresses, State: topology.NodeActive}
 		}
 	}
 	r.others, err = r.o.Others(ctx, t)
 	r.later = append(r.later, r.others.Joined...)
-	r.removed.Nodes = slices.DeleteFunc(slices.Clone(r.others.Lost), func(n cluster.NodeID) bool {
+	r.removed.Nodes = slices.DeleteFunc(slices.Clone(r.others.Lost), func(n topology.NodeID) bool {
 		_, member := id.Peers[n]
 		return member || len(id.Peers) == 0 // a restored data directory may know no peers
 	})
@@ -402,7 +402,7 @@ func (r *restore) build(ctx context.Context) error {
 func (r *restore) load(ctx context.Context, host *multiraft.Host) error {
 	done, message := int64(0), int64(0)
 	nowMS := max(r.cfg.Now().UnixMilli(), r.memory.BornMS) // the clock may be slow
-	r.era = max(cluster.EraOf(r.system.Store.Version), r.memory.Era) + 1
+	r.era = max(topology.EraOf(r.system.Store.Version), r.memory.Era) + 1
 	has := func(b storage.BucketID) bool { return r.system.Buckets[b] }
 	n := r.from.Groups() - 1
 	r.ranges = make([]rangestate.Described, n)
@@ -454,18 +454,18 @@ func (r *restore) load(ctx context.Context, host *multiraft.Host) error {
 
 // assignReplicas assigns new replicas to every group.
 func (r *restore) assignReplicas() error {
-	ids := []cluster.GroupID{cluster.SystemGroup}
+	ids := []topology.GroupID{topology.SystemGroup}
 	for i := range r.ranges {
-		ids = append(ids, cluster.GroupID(r.ranges[i].Descriptor.Group))
+		ids = append(ids, topology.GroupID(r.ranges[i].Descriptor.Group))
 	}
 	for _, id := range ids {
-		g := cluster.Group{ID: id}
+		g := topology.Group{ID: id}
 		for _, d := range r.voters {
 			var b [8]byte
 			if err := r.cfg.random(b[:]); err != nil {
 				return err
 			}
-			g.Replicas = append(g.Replicas, cluster.Replica{ID: cluster.MakeReplicaID(id, bigEndian64(b[:])), Drive: d, Voter: true})
+			g.Replicas = append(g.Replicas, topology.Replica{ID: topology.MakeReplicaID(id, bigEndian64(b[:])), Drive: d, Voter: true})
 		}
 		r.groups = append(r.groups, g)
 	}
@@ -544,7 +544,7 @@ func (r *restore) swap() error {
 	if r.before == nil {
 		r.before = &restoreMarker{Aside: aside.Name(aside.Restore, r.cfg.Now())}
 	}
-	r.before.Format, r.before.Era, r.before.Generation = int(cluster.Format6), uint64(r.era), r.begins.ID
+	r.before.Format, r.before.Era, r.before.Generation = int(topology.Format6), uint64(r.era), r.begins.ID
 	if err := writeJSON(fsys, marker, r.before); err != nil {
 		return errs.Wrap(errs.DriveFailed, "restore", marker, err)
 	}
@@ -594,8 +594,8 @@ func (r *restore) keepsOldFormat() bool {
 	for _, f := range r.found {
 		here[f.Identity.DriveID], format = true, max(format, f.Identity.Format)
 	}
-	away := slices.ContainsFunc(r.system.Drives, func(d cluster.Drive) bool { return !here[d.ID] && d.State != cluster.DriveRemoved })
-	return format < int(cluster.Format3) && r.cfg.Cluster == nil && !away && len(r.out.Missing) == 0
+	away := slices.ContainsFunc(r.system.Drives, func(d topology.Drive) bool { return !here[d.ID] && d.State != topology.DriveRemoved })
+	return format < int(topology.Format3) && r.cfg.Cluster == nil && !away && len(r.out.Missing) == 0
 }
 
 // recordGeneration tells a drive apart from those that were away.
@@ -603,6 +603,6 @@ func (r *restore) recordGeneration(f SlotState) error {
 	if r.begins.ID == (generation.ID{}) {
 		return nil
 	}
-	f.Identity.Format = max(f.Identity.Format, int(cluster.Format3))
+	f.Identity.Format = max(f.Identity.Format, int(topology.Format3))
 	return errors.Join(writeGeneration(r.cfg.FS, f.Path, generation.Entered(r.begins)), drive.WriteIdentity(r.cfg.FS, f.Path, f.Identity))
 }

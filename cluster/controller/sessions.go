@@ -9,13 +9,13 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/nodepb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
 	"cairn/storage/placement"
-	"cairn/storage/pulse"
-	"cairn/storage/retry"
-	"cairn/storage/worker"
+	"cairn/storage/topology"
 )
 
 // sessions renews this node's session, and grants those of all nodes while it leads the system group. The nodes also
@@ -37,15 +37,15 @@ type sessions struct {
 	histories   *histories
 	usageSent   *placement.Spaces // that the present leader has received; guarded by call
 
-	clones      map[cluster.NodeID]sighting // guarded by mu
-	cloneChecks sync.Map                    // cluster.NodeID -> true, while impostorRejection asks that node
+	clones      map[topology.NodeID]sighting // guarded by mu
+	cloneChecks sync.Map                     // topology.NodeID -> true, while impostorRejection asks that node
 }
 
 func newSessions(e *env, view *clusterView, l *lease, drives *localDrives, incarnation []byte) *sessions {
 	ss := &sessions{
 		env: e, view: view, lease: l, drives: drives, incarnation: incarnation,
-		links:    &linkWatcher{env: e, view: view, peers: map[cluster.NodeID]*watchedPeer{}},
-		rejected: make(chan error, 1), call: make(chan struct{}, 1), clones: map[cluster.NodeID]sighting{},
+		links:    &linkWatcher{env: e, view: view, peers: map[topology.NodeID]*watchedPeer{}},
+		rejected: make(chan error, 1), call: make(chan struct{}, 1), clones: map[topology.NodeID]sighting{},
 		histories: newHistories(e, view, l, drives),
 	}
 	ss.excluder = &excluder{env: e, view: view, lease: l, links: ss.links, grants: &ss.table, notify: ss.notifyAll}
@@ -54,18 +54,18 @@ func newSessions(e *env, view *clusterView, l *lease, drives *localDrives, incar
 
 // Readers returns the nodes that may be reading objects that were found before the call: nodes that are up, and nodes
 // whose session may not have expired although they are recorded as down or removed. Errors: Unavailable, ctx's.
-func (ss *sessions) Readers(ctx context.Context) ([]cluster.NodeID, error) {
+func (ss *sessions) Readers(ctx context.Context) ([]topology.NodeID, error) {
 	t, err := ss.view.readTopology(ctx)
 	if err != nil {
 		return nil, err
 	}
 	ss.drives.publish(t)
-	var out []cluster.NodeID
+	var out []topology.NodeID
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	for _, n := range t.Nodes {
 		since, ok := ss.view.nodeDownSince[n.ID]
-		if n.State == cluster.NodeActive || !ok || time.Since(since) < ss.cfg.Cluster.SessionTimeout {
+		if n.State == topology.NodeActive || !ok || time.Since(since) < ss.cfg.Cluster.SessionTimeout {
 			out = append(out, n.ID)
 		}
 	}
@@ -139,7 +139,7 @@ func (ss *sessions) renew(ctx context.Context) bool {
 			ss.handleRejection(resp.Rejected)
 			return true
 		}
-		next := cluster.NodeID(resp.SystemLeader)
+		next := topology.NodeID(resp.SystemLeader)
 		ss.view.peers.setLeader(next)
 		if next == to {
 			return false
@@ -149,7 +149,7 @@ func (ss *sessions) renew(ctx context.Context) bool {
 	return false
 }
 
-func (ss *sessions) requestSession(ctx context.Context, to cluster.NodeID, req *nodepb.SessionRequest) (*nodepb.SessionResponse, error) {
+func (ss *sessions) requestSession(ctx context.Context, to topology.NodeID, req *nodepb.SessionRequest) (*nodepb.SessionResponse, error) {
 	ctx, cancel := ss.withRenewalDeadline(ctx, to)
 	defer cancel()
 	if to == ss.cfg.Node {
@@ -169,10 +169,10 @@ func (ss *sessions) requestSession(ctx context.Context, to cluster.NodeID, req *
 
 // withRenewalDeadline limits a call for a session. After callTimeout, another node is worth asking, unless the local
 // replicas still follow this one. Then the link is only slow, and a response is useful until its session would be over.
-func (ss *sessions) withRenewalDeadline(ctx context.Context, to cluster.NodeID) (context.Context, func()) {
+func (ss *sessions) withRenewalDeadline(ctx context.Context, to topology.NodeID) (context.Context, func()) {
 	ctx, cancel := context.WithTimeout(ctx, max(callTimeout, ss.cfg.Cluster.SessionTimeout))
 	ctx, stop := retry.WithProgress(ctx, callTimeout, func() time.Duration {
-		if _, followed := ss.cfg.Groups.LeaderOf(cluster.SystemGroup); followed && ss.view.systemLeader() == to {
+		if _, followed := ss.cfg.Groups.LeaderOf(topology.SystemGroup); followed && ss.view.systemLeader() == to {
 			return callTimeout / 10
 		}
 		return 0
@@ -191,7 +191,7 @@ func (ss *sessions) compareClocks(asked time.Time, took time.Duration, clocks ma
 	}
 	for id, ms := range clocks {
 		if id != string(ss.cfg.Node) {
-			ss.cfg.Groups.NoteClock(cluster.NodeID(id), time.UnixMilli(ms).Sub(asked.Round(0).Add(took/2)))
+			ss.cfg.Groups.NoteClock(topology.NodeID(id), time.UnixMilli(ms).Sub(asked.Round(0).Add(took/2)))
 		}
 	}
 }
@@ -217,14 +217,14 @@ func (ss *sessions) sessionGranted(sent time.Time, resp *nodepb.SessionResponse)
 	ss.lease.extend(sent, resp)
 	ss.excluder.sessionResumed()
 	ss.view.joinedMS.CompareAndSwap(0, resp.JoinedMs)
-	ss.drives.sealFormat(cluster.Format(resp.Seal))
+	ss.drives.sealFormat(topology.Format(resp.Seal))
 	ss.logOnce("session", slog.LevelInfo, "")
 	ss.view.observeVersion(resp.Topology)
 	ss.storePeerUsage(resp)
 	ss.lease.markReady()
 }
 
-func (ss *sessions) sessionFailed(ctx context.Context, to cluster.NodeID, err error) {
+func (ss *sessions) sessionFailed(ctx context.Context, to topology.NodeID, err error) {
 	if ctx.Err() != nil {
 		return
 	}
@@ -278,7 +278,7 @@ func (ss *sessions) AwaitConfig(ctx context.Context, config uint64) error {
 	}
 }
 
-func (ss *sessions) awaitConfigAt(ctx context.Context, to cluster.NodeID, config uint64) error {
+func (ss *sessions) awaitConfigAt(ctx context.Context, to topology.NodeID, config uint64) error {
 	if to == ss.cfg.Node {
 		return ss.awaitConfig(ctx, config)
 	}

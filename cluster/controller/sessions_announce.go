@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"cairn/cluster"
 	"cairn/proto/nodepb"
+	"cairn/storage/topology"
 )
 
 func (ss *sessions) hello() *nodepb.Hello {
@@ -36,7 +36,7 @@ func (ss *sessions) announce(ctx context.Context) {
 	ss.announceToAll(ctx, ss.view.OtherNodes(), callTimeout)
 }
 
-func (ss *sessions) announceToAll(ctx context.Context, nodes []cluster.NodeID, timeout time.Duration) {
+func (ss *sessions) announceToAll(ctx context.Context, nodes []topology.NodeID, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	h, hello, replicas := ss.histories, ss.hello(), ss.localReplicas()
@@ -54,7 +54,7 @@ func (ss *sessions) announceToAll(ctx context.Context, nodes []cluster.NodeID, t
 	wg.Wait() // every call ends with ctx
 }
 
-func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterface, req *nodepb.AnnounceRequest, to cluster.NodeID) {
+func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterface, req *nodepb.AnnounceRequest, to topology.NodeID) {
 	resp, err := nodepb.NewMemberClient(conn).Announce(ctx, req)
 	if err != nil {
 		if ctx.Err() == nil && refused(err) {

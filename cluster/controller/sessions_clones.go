@@ -11,13 +11,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // A process that must not act as its node would get the name as soon as the rightful one restarts. So it records its
@@ -36,18 +36,18 @@ const formerMachineReason = "This machine was removed from the cluster, and anot
 // It is a clone if the process that is recorded for its node still responds. Every node checks this, because a clone of
 // the system group's leader cannot reach that leader.
 func (ss *sessions) impostorRejection(ctx context.Context, req *nodepb.AnnounceRequest) string {
-	h, id := req.Hello, cluster.NodeID(req.Hello.Node)
+	h, id := req.Hello, topology.NodeID(req.Hello.Node)
 	switch n := ss.view.Topology().Nodes[id]; {
 	case !ss.lease.connected():
 		return ""
 	case req.JoinedMs != 0 && req.JoinedMs < n.JoinedMS:
 		ss.log.Warn("replaced machine rejected", "node", id, "addresses", h.Addresses)
 		return formerMachineReason + h.Node
-	case n.State != cluster.NodeActive:
+	case n.State != topology.NodeActive:
 		return ""
 	}
 	var row *metapb.SysNode
-	err := ss.cfg.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) (err error) {
+	err := ss.cfg.Groups.ReadLocal(topology.SystemGroup, func(r pebble.Reader) (err error) {
 		row, err = sysstate.Node(r, id)
 		return err
 	})
@@ -70,7 +70,7 @@ func (ss *sessions) impostorRejection(ctx context.Context, req *nodepb.AnnounceR
 }
 
 // incarnationAt returns the incarnation of the process that responds at a node's addresses, or nil if none does.
-func (ss *sessions) incarnationAt(ctx context.Context, id cluster.NodeID) []byte {
+func (ss *sessions) incarnationAt(ctx context.Context, id topology.NodeID) []byte {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout/2)
 	defer cancel()
 	conn, err := ss.cfg.Cluster.Conn(id)
@@ -84,7 +84,7 @@ func (ss *sessions) incarnationAt(ctx context.Context, id cluster.NodeID) []byte
 }
 
 // formerMachineRejection returns why a machine that joined before the present one of its name must stay out, or "".
-func formerMachineRejection(t *cluster.Topology, req *nodepb.SessionRequest, row *metapb.SysNode) string {
+func formerMachineRejection(t *topology.Topology, req *nodepb.SessionRequest, row *metapb.SysNode) string {
 	former := req.JoinedMs < row.JoinedMs // the row may be from a backup
 	if req.JoinedMs == 0 {
 		former = hasOnlyRemovedDrives(t, req)
@@ -97,13 +97,13 @@ func formerMachineRejection(t *cluster.Topology, req *nodepb.SessionRequest, row
 
 // hasOnlyRemovedDrives reports whether all drives of a machine were removed, and its node has others now. That
 // identifies a machine that an earlier release has removed.
-func hasOnlyRemovedDrives(t *cluster.Topology, req *nodepb.SessionRequest) bool {
+func hasOnlyRemovedDrives(t *topology.Topology, req *nodepb.SessionRequest) bool {
 	for _, id := range req.DriveIds {
-		if len(id) != len(storage.DriveID{}) || t.Drives[storage.DriveID(id)].State != cluster.DriveRemoved {
+		if len(id) != len(storage.DriveID{}) || t.Drives[storage.DriveID(id)].State != topology.DriveRemoved {
 			return false
 		}
 	}
-	return len(req.DriveIds) > 0 && slices.ContainsFunc(t.SortedDrives(), func(d cluster.Drive) bool { return string(d.Node) == req.Hello.Node })
+	return len(req.DriveIds) > 0 && slices.ContainsFunc(t.SortedDrives(), func(d topology.Drive) bool { return string(d.Node) == req.Hello.Node })
 }
 
 // Rejected delivers the reason if the cluster rejects this machine. The process must then stop: its certificate still
@@ -111,7 +111,7 @@ func hasOnlyRemovedDrives(t *cluster.Topology, req *nodepb.SessionRequest) bool 
 func (ss *sessions) Rejected() <-chan error { return ss.rejected }
 
 // Clones returns the addresses of the clones that this node has recently rejected, by the name that they used.
-func (ss *sessions) Clones() map[cluster.NodeID][]string {
+func (ss *sessions) Clones() map[topology.NodeID][]string {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	return recentAddresses(ss.clones, cloneReportPeriod)

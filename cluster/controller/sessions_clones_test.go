@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/nodepb"
+	"cairn/storage/topology"
 )
 
 // After a recovery, each of two nodes can have an earlier process of the other one on record.
@@ -18,7 +18,7 @@ func TestNodesThatDoubtEachOtherAskOnlyOnce(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		const callsMax = 20
 		var calls atomic.Int32
-		for _, id := range []cluster.NodeID{"a1", "b1"} {
+		for _, id := range []topology.NodeID{"a1", "b1"} {
 			p := *m.n(id).p
 			announce := p.rpc[nodepb.Member_Announce_FullMethodName]
 			p.rpc = maps.Clone(p.rpc)

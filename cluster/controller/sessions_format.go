@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
-	"cairn/storage/errs"
-	"cairn/storage/pulse"
-	"cairn/storage/retry"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // trialSaveInterval is how often the trial time of a version is saved. A restart loses at most this much of it.
@@ -22,18 +22,18 @@ func (c *Config) trialSaveInterval() time.Duration { return max(c.FinalizeAfter/
 
 // formatSupport is which formats a node can read and write, from the first one on, as it says itself.
 type formatSupport struct {
-	newest    cluster.Format
-	sealed    cluster.Format // that its files name: no release that does not know it starts on them
-	trialTime time.Duration  // for how long it has run releases that know newest
+	newest    topology.Format
+	sealed    topology.Format // that its files name: no release that does not know it starts on them
+	trialTime time.Duration   // for how long it has run releases that know newest
 	release   string
 }
 
 // formatUpgrade is the state of the upgrade to the next format, on the node that leads the system group. Guarded by
 // sessionTable.mu.
 type formatUpgrade struct {
-	seal        cluster.Format // what all nodes' files have to name before it becomes final
-	requestedAt time.Time      // when an operator last asked to finalize the upgrade now; see requestFinalize
-	blocker     string         // why the newest format is not final yet, for people; empty: nothing is in the way
+	seal        topology.Format // what all nodes' files have to name before it becomes final
+	requestedAt time.Time       // when an operator last asked to finalize the upgrade now; see requestFinalize
+	blocker     string          // why the newest format is not final yet, for people; empty: nothing is in the way
 }
 
 // finalizeRequestTTL is how long the request of an operator counts. Finalize repeats it until it is done or rejected.
@@ -58,13 +58,13 @@ func (r *formatUpgrade) requestFinalize() (waits string) {
 
 // FormatStatus is how far the store and this node are with formats, for people.
 type FormatStatus struct {
-	Newest cluster.Format // that this node can read and write
-	Waits  string         // why it is not the store's yet; empty if it is, or becomes it now
+	Newest topology.Format // that this node can read and write
+	Waits  string          // why it is not the store's yet; empty if it is, or becomes it now
 }
 
 // Format returns the state of an upgrade. The store's own format is in the topology.
 func (ss *sessions) Format() FormatStatus {
-	f := FormatStatus{Newest: cluster.FormatNewest}
+	f := FormatStatus{Newest: topology.FormatNewest}
 	t := ss.view.Topology()
 	if t.Version == 0 || t.Format >= f.Newest {
 		return f
@@ -81,10 +81,10 @@ func (ss *sessions) Format() FormatStatus {
 
 // Finalize finalizes the newest format that all nodes support, without waiting for the end of the rollback period. It
 // returns when that is done. Conflict names the obstacle.
-func (ss *sessions) Finalize(ctx context.Context) (cluster.Format, error) {
+func (ss *sessions) Finalize(ctx context.Context) (topology.Format, error) {
 	for {
 		t := ss.view.Topology()
-		if t.Version != 0 && t.Format >= cluster.FormatNewest {
+		if t.Version != 0 && t.Format >= topology.FormatNewest {
 			return t.Format, nil
 		}
 		waits, err := ss.requestFinalize(ctx)
@@ -135,7 +135,7 @@ func (ss *sessions) requestFinalize(ctx context.Context) (waits string, err erro
 // formatBlocker returns why the newest format is not final, from a response of the system group's leader. A leader with
 // an older release knows nothing of that format, so it reports no obstacle.
 func formatBlocker(resp *nodepb.SessionResponse) string {
-	if newest := max(cluster.Format1, cluster.Format(resp.Newest)); newest < cluster.FormatNewest {
+	if newest := max(topology.Format1, topology.Format(resp.Newest)); newest < topology.FormatNewest {
 		return fmt.Sprintf("the node that leads the system group supports only format %d. Upgrade all nodes; 'cairn status --all' shows their versions", newest)
 	}
 	return resp.FormatWaits
@@ -166,7 +166,7 @@ func (ss *sessions) formatLoop(ctx context.Context) {
 // and all nodes begin to write it. So no node can misread data in the new format.
 func (ss *sessions) raiseFormat(ctx context.Context) {
 	t := ss.view.Topology()
-	if t.Version == 0 || t.Format >= cluster.FormatNewest {
+	if t.Version == 0 || t.Format >= topology.FormatNewest {
 		return
 	}
 	ss.table.mu.Lock()
@@ -202,8 +202,8 @@ func (ss *sessions) raiseFormat(ctx context.Context) {
 }
 
 // formatSupportByNode has an entry for every member, which is nil if the node is down.
-func (ss *sessions) formatSupportByNode(t *cluster.Topology) map[cluster.NodeID]*formatSupport {
-	out := map[cluster.NodeID]*formatSupport{}
+func (ss *sessions) formatSupportByNode(t *topology.Topology) map[topology.NodeID]*formatSupport {
+	out := map[topology.NodeID]*formatSupport{}
 	if ss.cfg.Cluster == nil {
 		a := ss.drives.localFormatSupport()
 		out[ss.cfg.Node] = &a
@@ -216,7 +216,7 @@ func (ss *sessions) formatSupportByNode(t *cluster.Topology) map[cluster.NodeID]
 			continue
 		}
 		out[n.ID] = nil
-		if s := ss.table.nodes[n.ID]; s != nil && n.State == cluster.NodeActive && time.Since(s.renewedAt) < ss.cfg.Cluster.SessionTimeout {
+		if s := ss.table.nodes[n.ID]; s != nil && n.State == topology.NodeActive && time.Since(s.renewedAt) < ss.cfg.Cluster.SessionTimeout {
 			a := s.formats
 			out[n.ID] = &a
 		}
@@ -227,15 +227,15 @@ func (ss *sessions) formatSupportByNode(t *cluster.Topology) map[cluster.NodeID]
 // isPresumedLost reports whether a node that is being removed has been down for so long that it is probably lost. No
 // format waits for it: its removal may need the newer one. Should it return with an older release, it gets no session
 // (see grantSession).
-func (ss *sessions) isPresumedLost(n *cluster.Node) bool {
-	return n.Leaving && n.State == cluster.NodeDown && ss.cfg.Groups.Time().ReachedMS(n.DownSinceMS+ss.cfg.VoterGrace.Milliseconds())
+func (ss *sessions) isPresumedLost(n *topology.Node) bool {
+	return n.Leaving && n.State == topology.NodeDown && ss.cfg.Groups.Time().ReachedMS(n.DownSinceMS+ss.cfg.VoterGrace.Milliseconds())
 }
 
 // nextFormat is the newest format that all nodes know, and why it cannot be made final now, for people. now: an
 // operator does not want to wait until the time to roll back is over.
-func (ss *sessions) nextFormat(t *cluster.Topology, now bool) (to cluster.Format, waits string) {
-	to = cluster.FormatNewest
-	tried, sealed := time.Duration(1<<62), cluster.Format1
+func (ss *sessions) nextFormat(t *topology.Topology, now bool) (to topology.Format, waits string) {
+	to = topology.FormatNewest
+	tried, sealed := time.Duration(1<<62), topology.Format1
 	var away, old []string
 	for id, a := range ss.formatSupportByNode(t) {
 		if a == nil {
@@ -261,7 +261,7 @@ func (ss *sessions) nextFormat(t *cluster.Topology, now bool) (to cluster.Format
 }
 
 // unsealedNodes are the nodes whose files do not name the format yet.
-func (ss *sessions) unsealedNodes(t *cluster.Topology, to cluster.Format) (out []cluster.NodeID) {
+func (ss *sessions) unsealedNodes(t *topology.Topology, to topology.Format) (out []topology.NodeID) {
 	for id, a := range ss.formatSupportByNode(t) {
 		if a == nil || a.sealed < to {
 			out = append(out, id)
@@ -280,15 +280,15 @@ func (ss *sessions) addFormatSupport(h *nodepb.Hello) *nodepb.Hello {
 // formatSupportOf returns the formats that a hello announces. The first release announces none.
 func formatSupportOf(h *nodepb.Hello) formatSupport {
 	return formatSupport{
-		newest: max(cluster.Format1, cluster.Format(h.Format)), sealed: max(cluster.Format1, cluster.Format(h.Sealed)),
+		newest: max(topology.Format1, topology.Format(h.Format)), sealed: max(topology.Format1, topology.Format(h.Sealed)),
 		trialTime: time.Duration(h.TriedMs) * time.Millisecond, release: h.Version,
 	}
 }
 
 // grantFormat completes the response to a granted session. The caller holds table.mu.
 func (s *sessionTable) grantFormat(req *nodepb.SessionRequest, resp *nodepb.SessionResponse) *nodepb.SessionResponse {
-	s.nodes[cluster.NodeID(req.Hello.Node)].formats = formatSupportOf(req.Hello)
-	resp.Newest, resp.Seal, resp.FormatWaits = uint32(cluster.FormatNewest), uint32(s.format.seal), s.format.blocker
+	s.nodes[topology.NodeID(req.Hello.Node)].formats = formatSupportOf(req.Hello)
+	resp.Newest, resp.Seal, resp.FormatWaits = uint32(topology.FormatNewest), uint32(s.format.seal), s.format.blocker
 	if req.Finalize {
 		resp.FormatWaits = s.format.requestFinalize()
 	}

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/memfs"
 )
 
@@ -21,17 +21,17 @@ import (
 // often they were restarted, and not while nobody knows what one of them runs.
 func TestFormatBecomesFinal(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
-		m.base = Config{Format: cluster.Format1, FinalizeAfter: 2 * time.Minute}
+		m.base = Config{Format: topology.Format1, FinalizeAfter: 2 * time.Minute}
 		m.up("a1", "b1", "c1")
 		all := []*member1{m.n("a1"), m.n("b1"), m.n("c1")}
-		format := func() cluster.Format { return all[0].p.ctl.Topology().Format }
+		format := func() topology.Format { return all[0].p.ctl.Topology().Format }
 		waits := func() (s string) {
 			for _, p := range m.alive() {
 				s += p.ctl.Format().Waits + "\n"
 			}
 			return s
 		}
-		drives := func(want cluster.Format) {
+		drives := func(want topology.Format) {
 			t.Helper()
 			for _, n := range all {
 				if ident, err := drive.ReadIdentity(n.fs, n.cfg.Slots[0].Path); err != nil || ident.Format != int(want) {
@@ -45,13 +45,13 @@ func TestFormatBecomesFinal(t *testing.T) {
 			n.mustStart()
 			time.Sleep(10 * time.Second)
 		}
-		if f, w := format(), waits(); f != cluster.Format1 || strings.Count(w, "cairn cluster finalize") != 3 {
+		if f, w := format(), waits(); f != topology.Format1 || strings.Count(w, "cairn cluster finalize") != 3 {
 			t.Fatalf("format %d while going back must be possible; it waits for %q", f, w)
 		}
-		drives(cluster.Format1)
+		drives(topology.Format1)
 		all[2].stop()
 		time.Sleep(2 * time.Minute)
-		if f, w := format(), waits(); f != cluster.Format1 || !strings.Contains(w, "c1") {
+		if f, w := format(), waits(); f != topology.Format1 || !strings.Contains(w, "c1") {
 			t.Fatalf("format %d while nobody knows what c1 runs; it waits for %q", f, w)
 		}
 		if _, err := all[0].p.ctl.Finalize(t.Context()); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "c1") {
@@ -59,19 +59,19 @@ func TestFormatBecomesFinal(t *testing.T) {
 		}
 		all[2].mustStart()
 		m.within(time.Minute, "the newest format", func() string {
-			if f := format(); f != cluster.FormatNewest {
+			if f := format(); f != topology.FormatNewest {
 				return fmt.Sprint(f, waits())
 			}
 			return ""
 		})
 		for _, n := range all {
-			if reg, err := readRegistry(n.fs, "/data"); err != nil || reg.Format != int(cluster.FormatNewest) {
+			if reg, err := readRegistry(n.fs, "/data"); err != nil || reg.Format != int(topology.FormatNewest) {
 				t.Errorf("the first release would start on the files of %s: %+v, %v", n.id, reg, err)
 			}
 			n.stop()
 			n.mustStart()
 		}
-		drives(cluster.FormatNewest)
+		drives(topology.FormatNewest)
 	})
 }
 
@@ -79,17 +79,17 @@ func TestFormatBecomesFinal(t *testing.T) {
 // again, which would misread what the others write.
 func TestFormatWaitsForFiles(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
-		m.base = Config{Format: cluster.Format1, FinalizeAfter: time.Minute}
+		m.base = Config{Format: topology.Format1, FinalizeAfter: time.Minute}
 		m.up("a1", "b1", "c1")
 		full := m.n("b1").fs.Inject(memfs.Fault{Ops: memfs.OpRename, Path: "/data/" + registryName, Err: syscall.ENOSPC})
-		format := func() cluster.Format { return m.n("a1").p.ctl.Topology().Format }
+		format := func() topology.Format { return m.n("a1").p.ctl.Topology().Format }
 		time.Sleep(5 * time.Minute)
-		if f := format(); f != cluster.Format1 {
+		if f := format(); f != topology.Format1 {
 			t.Fatalf("format %d, and b1 could not note it", f)
 		}
 		full()
 		m.within(time.Minute, "the newest format", func() string {
-			if f := format(); f != cluster.FormatNewest {
+			if f := format(); f != topology.FormatNewest {
 				return fmt.Sprint(f)
 			}
 			return ""
@@ -100,7 +100,7 @@ func TestFormatWaitsForFiles(t *testing.T) {
 // While a node of an older release is a member, nothing becomes final; the one that leads says which it is.
 func TestOldNodeHoldsFormat(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
-		m.base = Config{Format: cluster.Format1, FinalizeAfter: -1}
+		m.base = Config{Format: topology.Format1, FinalizeAfter: -1}
 		m.up("a1")
 		c := m.n("a1").p.ctl
 		m.within(time.Minute, "a session", func() string {
@@ -109,8 +109,8 @@ func TestOldNodeHoldsFormat(t *testing.T) {
 			}
 			return ""
 		})
-		row := &metapb.SysNode{Id: "b1", Zone: "b", State: uint32(cluster.NodeActive)}
-		top := &cluster.Topology{Version: 1, Format: cluster.Format1, Nodes: map[cluster.NodeID]cluster.Node{"a1": c.Topology().Nodes["a1"], "b1": sysstate.NodeFromRow(row)}}
+		row := &metapb.SysNode{Id: "b1", Zone: "b", State: uint32(topology.NodeActive)}
+		top := &topology.Topology{Version: 1, Format: topology.Format1, Nodes: map[topology.NodeID]topology.Node{"a1": c.Topology().Nodes["a1"], "b1": sysstate.NodeFromRow(row)}}
 		say := func(h *nodepb.Hello) string {
 			h.Node, h.Version = "b1", "old-1"
 			c.table.mu.Lock()
@@ -123,7 +123,7 @@ func TestOldNodeHoldsFormat(t *testing.T) {
 		if waits := say(&nodepb.Hello{}); !strings.Contains(waits, "b1 old-1") { // as the first release greets
 			t.Errorf("with a node of the first release: %q", waits)
 		}
-		if waits := say(&nodepb.Hello{Format: uint32(cluster.FormatNewest), TriedMs: 1}); waits != "" {
+		if waits := say(&nodepb.Hello{Format: uint32(topology.FormatNewest), TriedMs: 1}); waits != "" {
 			t.Errorf("with none any more: %q", waits)
 		}
 	})
@@ -134,18 +134,18 @@ func TestNewerCommandLosesNoReplica(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.up("a1", "b1", "c1")
 		m.within(time.Minute, "three nodes", func() string { return m.settled(3, 1) })
-		newer, err := (&metapb.RangeCommand{Version: uint32(cluster.FormatNewest) + 1, Id: make([]byte, 16)}).MarshalVT()
+		newer, err := (&metapb.RangeCommand{Version: uint32(topology.FormatNewest) + 1, Id: make([]byte, 16)}).MarshalVT()
 		if err != nil {
 			t.Fatal(err)
 		}
-		before := m.n("a1").p.ctl.Topology().Groups[cluster.FirstRange].Replicas
-		if _, err := m.n("a1").p.Propose(t.Context(), cluster.FirstRange, newer); err == nil {
+		before := m.n("a1").p.ctl.Topology().Groups[topology.FirstRange].Replicas
+		if _, err := m.n("a1").p.Propose(t.Context(), topology.FirstRange, newer); err == nil {
 			t.Fatal("it was answered")
 		}
 		time.Sleep(time.Minute)
 		stopped := 0 // at least the leader; the last one may never hear that the command is committed
 		for _, p := range m.alive() {
-			if after := p.ctl.Topology().Groups[cluster.FirstRange].Replicas; !sameReplicas(before, after) {
+			if after := p.ctl.Topology().Groups[topology.FirstRange].Replicas; !sameReplicas(before, after) {
 				t.Errorf("%s: the replicas were %v and are %v", p.n.id, before, after)
 			}
 			for _, st := range p.host.Status() {
@@ -169,16 +169,16 @@ func TestNewerCommandLosesNoReplica(t *testing.T) {
 func TestFinalizeByCommand(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1, 1, 1)
-	n.cfg.Format = cluster.Format1
+	n.cfg.Format = topology.Format1
 	n.mustStart()
-	if f := n.ctl.Topology().Format; f != cluster.Format1 {
+	if f := n.ctl.Topology().Format; f != topology.Format1 {
 		t.Fatalf("a store made with format 1 has format %d", f)
 	}
-	if f, err := n.ctl.Finalize(t.Context()); f != cluster.FormatNewest || err != nil || n.ctl.Topology().Format != f {
+	if f, err := n.ctl.Finalize(t.Context()); f != topology.FormatNewest || err != nil || n.ctl.Topology().Format != f {
 		t.Fatal(f, err)
 	}
 	n.restart()
-	if f := n.ctl.Topology().Format; f != cluster.FormatNewest {
+	if f := n.ctl.Topology().Format; f != topology.FormatNewest {
 		t.Fatalf("format %d after a restart", f)
 	}
 	n.writable()
@@ -194,7 +194,7 @@ func TestNewerStoreIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reg.Format = int(cluster.FormatNewest) + 1
+	reg.Format = int(topology.FormatNewest) + 1
 	if err := writeJSON(n.fs, "/data/"+registryName, reg); err != nil {
 		t.Fatal(err)
 	}
@@ -218,11 +218,11 @@ func TestOldReleaseGetsNoSession(t *testing.T) {
 		m.up("a1", "b1", "c1")
 		m.within(time.Minute, "three nodes", func() string { return m.settled(3, 1) })
 		leader := m.n(m.n("a1").p.ctl.systemLeader()).p.ctl
-		for _, format := range []cluster.Format{0, cluster.FormatNewest - 1, cluster.FormatNewest} { // the first release does not say which it knows
+		for _, format := range []topology.Format{0, topology.FormatNewest - 1, topology.FormatNewest} { // the first release does not say which it knows
 			h := m.n("b1").p.ctl.hello()
 			h.Format = uint32(format)
 			resp, err := leader.grantSession(t.Context(), &nodepb.SessionRequest{Hello: h})
-			if old := format < cluster.FormatNewest; old != errs.Is(err, errs.Conflict) || old == resp.GetGranted() {
+			if old := format < topology.FormatNewest; old != errs.Is(err, errs.Conflict) || old == resp.GetGranted() {
 				t.Errorf("a release that knows format %d: %+v, %v", format, resp, err)
 			}
 		}

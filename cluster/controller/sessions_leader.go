@@ -12,14 +12,14 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"google.golang.org/grpc"
 
-	"cairn/cluster"
-	"cairn/cluster/links"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/net/links"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
-	"cairn/storage/errs"
-	"cairn/storage/pulse"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // sessionTable is the leader's record of the nodes that are up. It is only in memory: a new leader first waits for all
@@ -28,11 +28,11 @@ type sessionTable struct {
 	mu    sync.Mutex
 	term  uint64    // that what follows belongs to
 	since time.Time // when this node began to lead; zero: it does not
-	nodes map[cluster.NodeID]*session
-	acked map[cluster.NodeID]uint64 // the oldest configuration that a node can still use
+	nodes map[topology.NodeID]*session
+	acked map[topology.NodeID]uint64 // the oldest configuration that a node can still use
 
-	awaited  uint64                       // the newest configuration that awaitConfig has waited for
-	calledAt map[cluster.NodeID]time.Time // the last request for a session, granted or not
+	awaited  uint64                        // the newest configuration that awaitConfig has waited for
+	calledAt map[topology.NodeID]time.Time // the last request for a session, granted or not
 	links    *links.Table
 	format   formatUpgrade
 }
@@ -50,8 +50,8 @@ func (s *sessionTable) beginTerm(term uint64) {
 	defer s.mu.Unlock()
 	if s.term != term || s.since.IsZero() {
 		s.term, s.since = term, time.Now()
-		s.nodes, s.acked = map[cluster.NodeID]*session{}, map[cluster.NodeID]uint64{}
-		s.awaited, s.calledAt, s.links = 0, map[cluster.NodeID]time.Time{}, links.NewTable()
+		s.nodes, s.acked = map[topology.NodeID]*session{}, map[topology.NodeID]uint64{}
+		s.awaited, s.calledAt, s.links = 0, map[topology.NodeID]time.Time{}, links.NewTable()
 		s.format = formatUpgrade{blocker: "the node that leads the system group does not know the versions of the other nodes yet"}
 	}
 }
@@ -77,7 +77,7 @@ func (s *sessionTable) shift(by time.Duration) {
 
 // grantLocked records a session that is granted now, with a lease that was requested earlier. A slow call may finish
 // after later ones, so it never shortens a lease.
-func (s *sessionTable) grantLocked(id cluster.NodeID, incarnation []byte, asked time.Time) {
+func (s *sessionTable) grantLocked(id topology.NodeID, incarnation []byte, asked time.Time) {
 	next := &session{incarnation: incarnation, renewedAt: time.Now(), leaseRequestedAt: asked}
 	if old := s.nodes[id]; old != nil {
 		if old.renewedAt.After(next.renewedAt) {
@@ -110,7 +110,7 @@ func (ss *sessions) grantSession(ctx context.Context, req *nodepb.SessionRequest
 	if err != nil {
 		return nil, err
 	}
-	id := cluster.NodeID(h.Node)
+	id := topology.NodeID(h.Node)
 	ss.table.mu.Lock()
 	ss.table.calledAt[id] = time.Now()
 	ss.table.mu.Unlock()
@@ -127,7 +127,7 @@ func (ss *sessions) grantSession(ctx context.Context, req *nodepb.SessionRequest
 		return nil, err
 	}
 	advice := ss.table.exchangeFindings(row, req)
-	returns := row.State != uint32(cluster.NodeActive) && len(row.ExcludedFor) == 0
+	returns := row.State != uint32(topology.NodeActive) && len(row.ExcludedFor) == 0
 	if returns || !bytes.Equal(row.Incarnation, h.Incarnation) || !slices.Equal(row.Addresses, h.Addresses) || row.Version != h.Version {
 		ss.table.mu.Lock()
 		ss.table.links.Started(time.Now(), id)
@@ -166,7 +166,7 @@ func (ss *sessions) grantSession(ctx context.Context, req *nodepb.SessionRequest
 func (ss *sessions) nodeRow(ctx context.Context, node string) (row *metapb.SysNode, st *metapb.SysStore, err error) {
 	err = ss.view.readAsLeader(ctx, func(r pebble.Reader) (err error) {
 		if st, err = sysstate.Store(r); err == nil {
-			row, err = sysstate.Node(r, cluster.NodeID(node))
+			row, err = sysstate.Node(r, topology.NodeID(node))
 		}
 		return err
 	})
@@ -176,13 +176,13 @@ func (ss *sessions) nodeRow(ctx context.Context, node string) (row *metapb.SysNo
 // checkSession refuses a node that must not act: one that left, or a second process under the name of one that lives.
 func (ss *sessions) checkSession(ctx context.Context, row *metapb.SysNode, h *nodepb.Hello) error {
 	switch {
-	case row.State == uint32(cluster.NodeRemoved):
+	case row.State == uint32(topology.NodeRemoved):
 		return removedNodeError("session", h.Node)
-	case len(row.Incarnation) == 0 || bytes.Equal(row.Incarnation, h.Incarnation) || row.State != uint32(cluster.NodeActive):
+	case len(row.Incarnation) == 0 || bytes.Equal(row.Incarnation, h.Incarnation) || row.State != uint32(topology.NodeActive):
 		return nil
 	}
 	ss.table.mu.Lock()
-	s := ss.table.nodes[cluster.NodeID(h.Node)]
+	s := ss.table.nodes[topology.NodeID(h.Node)]
 	lives := s != nil && bytes.Equal(s.incarnation, row.Incarnation) && time.Since(s.renewedAt) < ss.cfg.Cluster.SessionTimeout
 	awaited := s == nil && time.Since(ss.table.since) < ss.cfg.Cluster.LeaderGrace
 	ss.table.mu.Unlock()
@@ -197,7 +197,7 @@ func (ss *sessions) checkSession(ctx context.Context, row *metapb.SysNode, h *no
 	if !slices.Equal(row.Addresses, h.Addresses) {
 		return running // at one address there cannot be two
 	}
-	switch responds := ss.incarnationAt(ctx, cluster.NodeID(h.Node)); {
+	switch responds := ss.incarnationAt(ctx, topology.NodeID(h.Node)); {
 	case bytes.Equal(responds, row.Incarnation):
 		return running
 	case responds != nil && bytes.Equal(responds, h.Incarnation):
@@ -230,10 +230,10 @@ func (ss *sessions) awaitConfig(ctx context.Context, config uint64) error {
 	var wg sync.WaitGroup
 	failed := make([]error, len(nodes))
 	for i, n := range nodes {
-		if n.State == uint32(cluster.NodeRemoved) {
+		if n.State == uint32(topology.NodeRemoved) {
 			continue
 		}
-		id := cluster.NodeID(n.Id)
+		id := topology.NodeID(n.Id)
 		ss.table.mu.Lock()
 		// Leases granted from now on name config or a later one.
 		ss.table.awaited = max(ss.table.awaited, config)
@@ -257,7 +257,7 @@ func (ss *sessions) awaitConfig(ctx context.Context, config uint64) error {
 }
 
 // notifyNode sends a configuration to a node until the node has responded or its lease has expired.
-func (ss *sessions) notifyNode(ctx context.Context, id cluster.NodeID, config, version uint64, until time.Time) error {
+func (ss *sessions) notifyNode(ctx context.Context, id topology.NodeID, config, version uint64, until time.Time) error {
 	req := &nodepb.NotifyRequest{Config: config, Topology: version}
 	if id == ss.cfg.Node {
 		ss.lease.handleNotify(req)
@@ -294,7 +294,7 @@ func (ss *sessions) notifyNode(ctx context.Context, id cluster.NodeID, config, v
 }
 
 func (ss *sessions) readNodes() (nodes []*metapb.SysNode, err error) {
-	err = ss.cfg.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) (err error) {
+	err = ss.cfg.Groups.ReadLocal(topology.SystemGroup, func(r pebble.Reader) (err error) {
 		nodes, err = sysstate.Nodes(r)
 		return err
 	})
@@ -343,10 +343,10 @@ func (ss *sessions) expireSessions(ctx context.Context) {
 	ss.table.mu.Lock()
 	if !ss.table.since.IsZero() {
 		for _, n := range nodes {
-			if n.State != uint32(cluster.NodeActive) || n.Id == string(ss.cfg.Node) {
+			if n.State != uint32(topology.NodeActive) || n.Id == string(ss.cfg.Node) {
 				continue
 			}
-			s := ss.table.nodes[cluster.NodeID(n.Id)]
+			s := ss.table.nodes[topology.NodeID(n.Id)]
 			overdue = overdue || s != nil && time.Since(s.renewedAt) > ss.cfg.Cluster.SessionTimeout/2
 			switch {
 			case s != nil && time.Since(s.renewedAt) < ss.cfg.Cluster.SessionTimeout:
@@ -394,7 +394,7 @@ func (ss *sessions) notifyAll(ctx context.Context, version uint64, but []string)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, n := range ss.view.Topology().SortedNodes() {
-		if n.ID == ss.cfg.Node || n.State != cluster.NodeActive || slices.Contains(but, string(n.ID)) {
+		if n.ID == ss.cfg.Node || n.State != topology.NodeActive || slices.Contains(but, string(n.ID)) {
 			continue
 		}
 		wg.Go(func() {

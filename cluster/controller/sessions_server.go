@@ -6,10 +6,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"google.golang.org/grpc"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/nodepb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // memberServer serves the Member service.
@@ -60,7 +60,7 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 	h := s.sessions.histories
 	h.meet(req)
 	resp.Generation, resp.Era, resp.NodeBans = h.summary(), uint64(h.ownEra()), convertAll[string](h.nodeBans())
-	resp.Quarantined = h.tellsGivenUp(cluster.NodeID(req.Hello.Node))
+	resp.Quarantined = h.tellsGivenUp(topology.NodeID(req.Hello.Node))
 	for _, id := range s.view.OtherNodes() {
 		resp.Known = append(resp.Known, &nodepb.Hello{Node: string(id), Addresses: s.view.Addresses(id)})
 	}
@@ -85,7 +85,7 @@ func (s memberServer) Topology(ctx context.Context, req *nodepb.TopologyRequest)
 		return err
 	}
 	if req.Local {
-		err = s.cfg.Groups.ReadLocal(cluster.SystemGroup, encode)
+		err = s.cfg.Groups.ReadLocal(topology.SystemGroup, encode)
 	} else {
 		err = s.view.readAsLeader(ctx, encode)
 	}

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"syscall"
 
-	"cairn/cluster/situation"
+	"cairn/cluster/controller/situation"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // The drives of a single-node store can restore its data directory. So if that is read-only, dead or unmounted at a

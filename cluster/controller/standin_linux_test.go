@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/vfsx"
 )
 
 func TestStandInIsRemovedOnlyIfItIsOwnAndUnused(t *testing.T) {

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
+	"cairn/cluster/controller/generation"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // start brings the store up without any loop running.
@@ -124,7 +124,7 @@ func (c *Controller) startStore(ctx context.Context) error {
 // allowPairs lets groups with two voters continue with one. The drives must have been opened.
 func (c *Controller) allowPairs() {
 	c.mu.Lock()
-	onDisk := cluster.Format(c.localDrives.reg.Format) // by drives.json or a drive
+	onDisk := topology.Format(c.localDrives.reg.Format) // by drives.json or a drive
 	c.mu.Unlock()
 	c.replicaManager.allowPairs(onDisk)
 }
@@ -142,7 +142,7 @@ func (c *Controller) checkLoggedQuorum(state *StartupState) {
 	}
 	logged := *state
 	logged.registry = &registry{Drives: c.localDrives.recordsOf(t)}
-	for _, id := range []cluster.GroupID{cluster.SystemGroup, cluster.FirstRange} {
+	for _, id := range []topology.GroupID{topology.SystemGroup, topology.FirstRange} {
 		if c.cfg.Groups.Waiting(id).Why == "" {
 			continue
 		}
@@ -317,7 +317,7 @@ func (c *Controller) inspectAfterLateMounts(ctx context.Context) (*StartupState,
 
 // waitLeaders waits until the first two groups have leaders. If a drive came late, they may not have noticed it yet.
 func (c *Controller) waitLeaders(ctx context.Context, driveCameLate bool) error {
-	for _, g := range []cluster.GroupID{cluster.SystemGroup, cluster.FirstRange} {
+	for _, g := range []topology.GroupID{topology.SystemGroup, topology.FirstRange} {
 		var err error
 		waits := c.cfg.Groups.Waiting(g)
 		if !waits.Drive || driveCameLate {
@@ -332,7 +332,7 @@ func (c *Controller) waitLeaders(ctx context.Context, driveCameLate bool) error 
 }
 
 // noLeaderError says why a group has no leader at the start, and what to do.
-func (c *Controller) noLeaderError(g cluster.GroupID, why string, err error) error {
+func (c *Controller) noLeaderError(g topology.GroupID, why string, err error) error {
 	var bad []string
 	for _, s := range c.localDrives.slots {
 		if s.drv == nil {

@@ -6,11 +6,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/raft/multiraft"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // A store of one drive has no other replica of its metadata, so the drive keeps that twice. If both copies of a block are
@@ -19,10 +19,10 @@ import (
 
 // duplicateOnlyDrive has the metadata duplicated in the stores whose configuration does not show that they have a single
 // drive: a cluster of one node, and a store whose other drives were removed.
-func (ld *localDrives) duplicateOnlyDrive(t *cluster.Topology) {
+func (ld *localDrives) duplicateOnlyDrive(t *topology.Topology) {
 	var only []storage.DriveID
 	for id, d := range t.Drives {
-		if d.State != cluster.DriveRemoved {
+		if d.State != topology.DriveRemoved {
 			only = append(only, id)
 		}
 		if len(only) > 1 {
@@ -63,7 +63,7 @@ func (c *Controller) onlyCopyError() error {
 func (c *Controller) onlyCopyAdvice(dir, problem string) error {
 	return errs.New(errs.Corrupt, "start", dir, fmt.Sprintf("the only copy of the metadata %s restore your backup with "+
 		"'cairn restore metadata --replace --from BACKUP', or without one, save the objects with 'cairn salvage get --output DIRECTORY %s'",
-		problem, cluster.ShellArgument(dir)))
+		problem, topology.ShellArgument(dir)))
 }
 
 // isUnreadableMetadata reports whether the medium could not deliver a block of a drive's log or state.
@@ -75,15 +75,15 @@ func isUnreadableMetadata(err error) bool {
 
 // hasLostFirstGroups reports whether one of the groups that a start needs has no replica here, or only corrupt ones.
 func (c *Controller) hasLostFirstGroups() bool {
-	intact := map[cluster.GroupID]bool{}
+	intact := map[topology.GroupID]bool{}
 	for _, g := range c.cfg.Groups.Status() {
 		intact[g.Group] = slices.ContainsFunc(g.Replicas, func(r multiraft.ReplicaStatus) bool { return !errs.Is(r.Err, errs.Corrupt) })
 	}
-	return !intact[cluster.SystemGroup] || !intact[cluster.FirstRange]
+	return !intact[topology.SystemGroup] || !intact[topology.FirstRange]
 }
 
 // awaitLeader is WaitLeader, but gives up as soon as the only copy of the metadata turns out to be damaged.
-func (c *Controller) awaitLeader(ctx context.Context, g cluster.GroupID) error {
+func (c *Controller) awaitLeader(ctx context.Context, g topology.GroupID) error {
 	for {
 		if err := c.onlyCopyError(); err != nil {
 			return err

@@ -6,9 +6,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
-	"cairn/storage/errs"
+	"cairn/cluster/meta/sysstate"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // A disk or memory error can damage single rows of a metadata replica. Most are found when they are used, and the
@@ -20,12 +20,12 @@ import (
 // again.
 func (c *Controller) verifySystemReplicas(ctx context.Context) error {
 	type copied struct {
-		id  cluster.ReplicaID
-		t   *cluster.Topology
+		id  topology.ReplicaID
+		t   *topology.Topology
 		err error
 	}
 	var all []copied
-	err := c.cfg.Groups.EachReplica(cluster.SystemGroup, func(id cluster.ReplicaID, r pebble.Reader) error {
+	err := c.cfg.Groups.EachReplica(topology.SystemGroup, func(id topology.ReplicaID, r pebble.Reader) error {
 		t, err := sysstate.Topology(r)
 		all = append(all, copied{id, t, err})
 		return nil
@@ -63,7 +63,7 @@ func (c *Controller) verifySystemReplicas(ctx context.Context) error {
 }
 
 // stopDamagedReplica stops a copy of the system group in this process. Its group replaces it.
-func (c *Controller) stopDamagedReplica(id cluster.ReplicaID, why error) {
+func (c *Controller) stopDamagedReplica(id topology.ReplicaID, why error) {
 	c.log.Error("a copy of the metadata is damaged, and is replaced from the others", "replica", id, "err", why)
 	c.cfg.Groups.Distrust(id, why)
 }

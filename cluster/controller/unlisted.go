@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // UnlistedSlots returns slots for the drives that the store in a data directory has and slots do not name: a drive has
@@ -41,7 +41,7 @@ func UnlistedSlots(fsys vfsx.FS, dataDir, standsInFor string, slots []Slot) (mor
 		}) {
 			continue
 		}
-		if node != nil && r.Starts == 0 && r.State == cluster.DriveDown {
+		if node != nil && r.Starts == 0 && r.State == topology.DriveDown {
 			if _, err := drive.ReadIdentity(fsys, path); err != nil {
 				continue // this machine has never had it: it was a drive of its predecessor
 			}
@@ -75,7 +75,7 @@ func unrecordedSlots(fsys vfsx.FS, dataDir string, slots []Slot) (more []Slot) {
 		for _, name := range names {
 			path := filepath.Join(dataDir, zone, name)
 			if id, err := drive.ReadIdentity(fsys, path); err == nil && id.StoreID == store && !seen[id.DriveID] {
-				more = append(more, Slot{Path: path, Zone: cluster.Zone(id.Zone), Named: true})
+				more = append(more, Slot{Path: path, Zone: topology.Zone(id.Zone), Named: true})
 			}
 		}
 	}

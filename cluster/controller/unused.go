@@ -6,10 +6,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"cairn/storage/aside"
-	"cairn/storage/errs"
-	"cairn/storage/mirrored"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/mirrored"
+	"cairn/storage/drive/vfsx"
 )
 
 // IsArchived reports whether ArchiveUnusedStore has moved the drives of this store, the first of its names, so that

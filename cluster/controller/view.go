@@ -8,22 +8,22 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/plan"
-	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/syncx"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/syncx"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // clusterView is what this node knows about the store, and its client of the system group.
 type clusterView struct {
 	*env
 	meta     *metaclient.Client
-	topology atomic.Pointer[cluster.Topology]
+	topology atomic.Pointer[topology.Topology]
 	peers    peerTable
 	spaces   usageCache
 	reading  chan struct{} // full during a read of sharedTopology; not a mutex, because its holder waits for a leader
@@ -34,9 +34,9 @@ type clusterView struct {
 	localCache, leaderCache sysstate.TopologyCache
 	baseView                atomic.Pointer[topologyView] // see replicaView
 
-	identity  NodeIdentity                 // changed by the start and topologyLoop only
-	startZone atomic.Pointer[cluster.Zone] // that node.json named at the start; nil if there was none
-	joinedMS  atomic.Int64                 // see NodeIdentity.JoinedMS
+	identity  NodeIdentity                  // changed by the start and topologyLoop only
+	startZone atomic.Pointer[topology.Zone] // that node.json named at the start; nil if there was none
+	joinedMS  atomic.Int64                  // see NodeIdentity.JoinedMS
 
 	nodeFile syncx.KeyedMutex[struct{}] // held while node.json is written or repaired
 
@@ -50,8 +50,8 @@ type clusterView struct {
 	knownVersionAt time.Time // since when
 	subs           map[int]chan struct{}
 	nextSub        int
-	nodeDownSince  map[cluster.NodeID]time.Time  // nodes that are down, and when that was first seen here
-	nodeUpSince    map[cluster.NodeID]time.Time  // nodes that were down, and when they were seen to be back
+	nodeDownSince  map[topology.NodeID]time.Time // nodes that are down, and when that was first seen here
+	nodeUpSince    map[topology.NodeID]time.Time // nodes that were down, and when they were seen to be back
 	driveDownSince map[storage.DriveID]time.Time // drives that are not active, and when that was first seen here
 	nextRead       *sharedRead                   // that has not begun; nil: no caller waits for one
 }
@@ -59,10 +59,10 @@ type clusterView struct {
 func newClusterView(e *env) *clusterView {
 	cv := &clusterView{
 		env: e, reading: make(chan struct{}, 1), subs: map[int]chan struct{}{},
-		nodeDownSince: map[cluster.NodeID]time.Time{}, nodeUpSince: map[cluster.NodeID]time.Time{}, driveDownSince: map[storage.DriveID]time.Time{},
+		nodeDownSince: map[topology.NodeID]time.Time{}, nodeUpSince: map[topology.NodeID]time.Time{}, driveDownSince: map[storage.DriveID]time.Time{},
 	}
-	cv.peers.nodes, cv.peers.replicas = map[cluster.NodeID]*peer{}, map[cluster.ReplicaID]cluster.NodeID{}
-	cv.topology.Store(&cluster.Topology{})
+	cv.peers.nodes, cv.peers.replicas = map[topology.NodeID]*peer{}, map[topology.ReplicaID]topology.NodeID{}
+	cv.topology.Store(&topology.Topology{})
 	var groups metaclient.Groups = e.cfg.Groups
 	if e.cfg.Cluster != nil {
 		groups = leaderProposer{e.cfg.Groups, e.cfg.Cluster.Proposer}
@@ -83,12 +83,12 @@ type leaderProposer struct {
 	to Proposer
 }
 
-func (p leaderProposer) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+func (p leaderProposer) Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error) {
 	return p.to.Propose(ctx, g, data)
 }
 
 // Topology is the newest topology published; never nil. It is immutable.
-func (cv *clusterView) Topology() *cluster.Topology { return cv.topology.Load() }
+func (cv *clusterView) Topology() *topology.Topology { return cv.topology.Load() }
 
 // Local reports whether a drive is recorded as this node's.
 func (cv *clusterView) Local(id storage.DriveID) bool {
@@ -154,7 +154,7 @@ func (cv *clusterView) isCurrent() bool {
 }
 
 // setTopology makes t the current topology, if it is newer. Only localDrives.publish may call it.
-func (cv *clusterView) setTopology(t *cluster.Topology) {
+func (cv *clusterView) setTopology(t *topology.Topology) {
 	if t.Version <= cv.Topology().Version {
 		return
 	}
@@ -171,23 +171,23 @@ func (cv *clusterView) setTopology(t *cluster.Topology) {
 }
 
 // applyBans passes the replicas that are recorded as banned to the metadata plane.
-func (cv *clusterView) applyBans(t *cluster.Topology) {
+func (cv *clusterView) applyBans(t *topology.Topology) {
 	for id, g := range t.Groups {
 		cv.cfg.Groups.PutOut(id, g.Out)
 	}
 }
 
 // trackOutages keeps since when this process has seen nodes and drives that are not there. The caller holds mu.
-func (cv *clusterView) trackOutages(t *cluster.Topology) {
+func (cv *clusterView) trackOutages(t *topology.Topology) {
 	for id, d := range t.Drives {
-		if d.State == cluster.DriveActive {
+		if d.State == topology.DriveActive {
 			delete(cv.driveDownSince, id)
 		} else if _, ok := cv.driveDownSince[id]; !ok {
 			cv.driveDownSince[id] = time.Now()
 		}
 	}
 	for id, n := range t.Nodes {
-		if n.State == cluster.NodeActive {
+		if n.State == topology.NodeActive {
 			if _, was := cv.nodeDownSince[id]; was {
 				cv.nodeUpSince[id] = time.Now()
 			}
@@ -210,7 +210,7 @@ func (cv *clusterView) isLongDown(id storage.DriveID) bool {
 // stableCooldowns is for how many times LeaderCooldown a node must be up before groups are handed to it.
 const stableCooldowns = 6
 
-func (cv *clusterView) isStable(id cluster.NodeID) bool {
+func (cv *clusterView) isStable(id topology.NodeID) bool {
 	if cv.cfg.Cluster == nil || id == cv.cfg.Node {
 		return true
 	}
@@ -221,12 +221,12 @@ func (cv *clusterView) isStable(id cluster.NodeID) bool {
 }
 
 // isNodeUp reports whether a node is recorded as being there.
-func (cv *clusterView) isNodeUp(node cluster.NodeID) bool {
-	return cv.Topology().Nodes[node].State == cluster.NodeActive
+func (cv *clusterView) isNodeUp(node topology.NodeID) bool {
+	return cv.Topology().Nodes[node].State == topology.NodeActive
 }
 
 // hasLocalReplica reports whether a drive of this node contains a recorded replica of the group.
-func (cv *clusterView) hasLocalReplica(g cluster.GroupID) bool {
+func (cv *clusterView) hasLocalReplica(g topology.GroupID) bool {
 	t := cv.Topology()
 	for _, r := range t.Groups[g].Replicas {
 		if t.Drives[r.Drive].Node == cv.cfg.Node {
@@ -238,17 +238,17 @@ func (cv *clusterView) hasLocalReplica(g cluster.GroupID) bool {
 
 // topologyView is the plan.NewView of a topology, which all groups share.
 type topologyView struct {
-	topology *cluster.Topology
+	topology *topology.Topology
 	view     *plan.View
 }
 
 // VoterView returns the view of a new group.
-func (cv *clusterView) VoterView(t *cluster.Topology) *plan.View {
+func (cv *clusterView) VoterView(t *topology.Topology) *plan.View {
 	return cv.replicaView(t, nil, func(id storage.DriveID) bool { return plan.IsUp(t, id) })
 }
 
 // replicaView returns the view of a group with some replicas, without its members.
-func (cv *clusterView) replicaView(t *cluster.Topology, replicas []cluster.Replica, usable func(storage.DriveID) bool) *plan.View {
+func (cv *clusterView) replicaView(t *topology.Topology, replicas []topology.Replica, usable func(storage.DriveID) bool) *plan.View {
 	base := cv.baseView.Load()
 	if base == nil || base.topology != t {
 		base = &topologyView{t, plan.NewView(t, nil)}
@@ -265,8 +265,8 @@ func (cv *clusterView) replicaView(t *cluster.Topology, replicas []cluster.Repli
 }
 
 // Zone returns the zone of this node of a cluster.
-func (cv *clusterView) Zone() cluster.Zone {
-	if n, ok := cv.Topology().Nodes[cv.cfg.Node]; ok && n.State != cluster.NodeRemoved {
+func (cv *clusterView) Zone() topology.Zone {
+	if n, ok := cv.Topology().Nodes[cv.cfg.Node]; ok && n.State != topology.NodeRemoved {
 		return n.Zone
 	}
 	if zone := cv.startZone.Load(); zone != nil {
@@ -283,7 +283,7 @@ func (cv *clusterView) saveFirstNode(store string) error {
 
 // saveNode writes this node's zone and the other nodes' addresses down when they have changed.
 func (cv *clusterView) saveNode() {
-	peers := map[cluster.NodeID][]string{}
+	peers := map[topology.NodeID][]string{}
 	for _, n := range cv.Topology().SortedNodes() {
 		if n.ID != cv.cfg.Node {
 			peers[n.ID] = cv.Addresses(n.ID)

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/nodepb"
+	"cairn/storage/topology"
 )
 
 const (
@@ -20,9 +20,9 @@ const (
 // (design rule 4).
 type peerTable struct {
 	mu       sync.Mutex
-	nodes    map[cluster.NodeID]*peer
-	replicas map[cluster.ReplicaID]cluster.NodeID
-	leader   cluster.NodeID // reported leader of the system group
+	nodes    map[topology.NodeID]*peer
+	replicas map[topology.ReplicaID]topology.NodeID
+	leader   topology.NodeID // reported leader of the system group
 }
 
 type peer struct {
@@ -30,7 +30,7 @@ type peer struct {
 	indirect  []string // as reported by other nodes
 }
 
-func (p *peerTable) node(id cluster.NodeID) *peer {
+func (p *peerTable) node(id topology.NodeID) *peer {
 	n := p.nodes[id]
 	if n == nil {
 		n = &peer{}
@@ -42,7 +42,7 @@ func (p *peerTable) node(id cluster.NodeID) *peer {
 }
 
 // addSaved stores addresses from a file.
-func (p *peerTable) addSaved(addrs map[cluster.NodeID][]string) {
+func (p *peerTable) addSaved(addrs map[topology.NodeID][]string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, a := range addrs {
@@ -54,13 +54,13 @@ func (p *peerTable) addSaved(addrs map[cluster.NodeID][]string) {
 func (p *peerTable) addDirect(h *nodepb.Hello, replicas []*nodepb.HelloReplica) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	id := cluster.NodeID(h.Node)
+	id := topology.NodeID(h.Node)
 	n := p.node(id)
 	n.addresses = slices.Clone(h.Addresses)
-	maps.DeleteFunc(p.replicas, func(_ cluster.ReplicaID, n cluster.NodeID) bool { return n == id })
+	maps.DeleteFunc(p.replicas, func(_ topology.ReplicaID, n topology.NodeID) bool { return n == id })
 	for i, r := range replicas {
 		if i < replicasMax {
-			p.replicas[cluster.ReplicaID(r.Id)] = id
+			p.replicas[topology.ReplicaID(r.Id)] = id
 		}
 	}
 }
@@ -71,15 +71,15 @@ func (p *peerTable) addIndirect(known []*nodepb.Hello, leader string) {
 	defer p.mu.Unlock()
 	for _, h := range known {
 		if len(h.Addresses) > 0 {
-			p.node(cluster.NodeID(h.Node)).indirect = slices.Clone(h.Addresses)
+			p.node(topology.NodeID(h.Node)).indirect = slices.Clone(h.Addresses)
 		}
 	}
 	if leader != "" {
-		p.leader = cluster.NodeID(leader)
+		p.leader = topology.NodeID(leader)
 	}
 }
 
-func (p *peerTable) setLeader(leader cluster.NodeID) {
+func (p *peerTable) setLeader(leader topology.NodeID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.leader = leader
@@ -88,7 +88,7 @@ func (p *peerTable) setLeader(leader cluster.NodeID) {
 // Addresses returns the addresses at which a node may be reached, best first: the recorded ones, those reported by the
 // node itself, and those reported by others. They may change at run time. The node's own report is not the first,
 // because a second process may use its name.
-func (cv *clusterView) Addresses(id cluster.NodeID) []string {
+func (cv *clusterView) Addresses(id topology.NodeID) []string {
 	var out []string
 	add := func(addrs []string) {
 		for _, a := range addrs {
@@ -114,7 +114,7 @@ func (cv *clusterView) Addresses(id cluster.NodeID) []string {
 }
 
 // Resolve returns the node of a replica, as recorded or otherwise as reported by the nodes themselves.
-func (cv *clusterView) Resolve(g cluster.GroupID, id cluster.ReplicaID) (cluster.NodeID, bool) {
+func (cv *clusterView) Resolve(g topology.GroupID, id topology.ReplicaID) (topology.NodeID, bool) {
 	t := cv.Topology()
 	for _, r := range t.Groups[g].Replicas {
 		if r.ID == id {
@@ -131,14 +131,14 @@ func (cv *clusterView) Resolve(g cluster.GroupID, id cluster.ReplicaID) (cluster
 
 // OtherNodes returns the known nodes except this one: those of the topology, and those that an outdated or missing
 // topology lacks, but node.json or an announcement has named.
-func (cv *clusterView) OtherNodes() []cluster.NodeID {
-	set := map[cluster.NodeID]bool{}
+func (cv *clusterView) OtherNodes() []topology.NodeID {
+	set := map[topology.NodeID]bool{}
 	for _, n := range cv.Topology().SortedNodes() {
 		set[n.ID] = true
 	}
 	cv.peers.mu.Lock()
 	for id := range cv.peers.nodes {
-		if n, ok := cv.Topology().Nodes[id]; !ok || n.State != cluster.NodeRemoved {
+		if n, ok := cv.Topology().Nodes[id]; !ok || n.State != topology.NodeRemoved {
 			set[id] = true
 		}
 	}
@@ -148,13 +148,13 @@ func (cv *clusterView) OtherNodes() []cluster.NodeID {
 }
 
 // systemLeader returns the node that leads the system group, as far as this node knows, or "" if there is none.
-func (cv *clusterView) systemLeader() cluster.NodeID {
-	if l, ok := cv.cfg.Groups.LeaderOf(cluster.SystemGroup); ok {
-		if n, ok := cv.Resolve(cluster.SystemGroup, l); ok {
+func (cv *clusterView) systemLeader() topology.NodeID {
+	if l, ok := cv.cfg.Groups.LeaderOf(topology.SystemGroup); ok {
+		if n, ok := cv.Resolve(topology.SystemGroup, l); ok {
 			return n
 		}
 		for _, st := range cv.cfg.Groups.Status() {
-			if st.Group == cluster.SystemGroup && st.Local {
+			if st.Group == topology.SystemGroup && st.Local {
 				return cv.cfg.Node // at startup, before the topology is known
 			}
 		}
@@ -169,7 +169,7 @@ func (cv *clusterView) leadsSystem() (term uint64, ok bool) {
 	if cv.systemLeader() != cv.cfg.Node {
 		return 0, false
 	}
-	return cv.cfg.Groups.Leads(cluster.SystemGroup)
+	return cv.cfg.Groups.Leads(topology.SystemGroup)
 }
 
 // LeadsSystem reports whether this node leads the system group.

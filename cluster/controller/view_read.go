@@ -6,23 +6,23 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 // Table returns the data recorded by the system group, with a linearizable read. It is for callers that give something
 // up on the basis of this data. All others use Topology.
-func (cv *clusterView) Table(ctx context.Context) (*cluster.Topology, error) {
+func (cv *clusterView) Table(ctx context.Context) (*topology.Topology, error) {
 	return cv.readTopology(ctx)
 }
 
 // readTopology reads the topology from the system group, linearizably.
-func (cv *clusterView) readTopology(ctx context.Context) (t *cluster.Topology, err error) {
+func (cv *clusterView) readTopology(ctx context.Context) (t *topology.Topology, err error) {
 	if cv.cfg.Cluster != nil {
 		return cv.fetchTopology(ctx)
 	}
@@ -38,14 +38,14 @@ func (cv *clusterView) readTopology(ctx context.Context) (t *cluster.Topology, e
 // sharedRead is one read of the topology for all who asked before it began.
 type sharedRead struct {
 	done     chan struct{} // closed when t and err are set
-	t        *cluster.Topology
+	t        *topology.Topology
 	err      error
 	canceled bool // the caller that read for all was canceled, so the others must read again
 }
 
 // sharedTopology is readTopology for many concurrent callers. A topology is large compared with the data that a rebuilt
 // drive gets of a small group.
-func (cv *clusterView) sharedTopology(ctx context.Context) (*cluster.Topology, error) {
+func (cv *clusterView) sharedTopology(ctx context.Context) (*topology.Topology, error) {
 	cv.mu.Lock()
 	r := cv.nextRead
 	first := r == nil
@@ -84,7 +84,7 @@ func (cv *clusterView) sharedTopology(ctx context.Context) (*cluster.Topology, e
 
 // catchUp completes t and err, the result of reading this node's own copy of the system group. The copy may not exist
 // or may be outdated. If it remains outdated for more than a moment, or the node is not ready, the leader is asked.
-func (cv *clusterView) catchUp(ctx context.Context, t *cluster.Topology, err error, ready bool) (*cluster.Topology, error) {
+func (cv *clusterView) catchUp(ctx context.Context, t *topology.Topology, err error, ready bool) (*topology.Topology, error) {
 	cv.mu.Lock()
 	want, wantAt := cv.knownVersion, cv.knownVersionAt
 	cv.mu.Unlock()
@@ -111,7 +111,7 @@ func (cv *clusterView) catchUp(ctx context.Context, t *cluster.Topology, err err
 
 // readAsLeader reads the system group linearizably if its leader is on this node. Otherwise, it returns NotLeader.
 func (cv *clusterView) readAsLeader(ctx context.Context, fn func(r pebble.Reader) error) error {
-	return cv.cfg.Groups.Read(ctx, cluster.SystemGroup, func(r pebble.Reader) error {
+	return cv.cfg.Groups.Read(ctx, topology.SystemGroup, func(r pebble.Reader) error {
 		view := multiraft.Snapshot(r)
 		defer view.Close()
 		return fn(view)
@@ -119,7 +119,7 @@ func (cv *clusterView) readAsLeader(ctx context.Context, fn func(r pebble.Reader
 }
 
 // fetchTopology asks the system group's leader for the topology as it is now. Errors: Unavailable, Timeout.
-func (cv *clusterView) fetchTopology(ctx context.Context) (t *cluster.Topology, err error) {
+func (cv *clusterView) fetchTopology(ctx context.Context) (t *topology.Topology, err error) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	for {
@@ -141,7 +141,7 @@ func (cv *clusterView) fetchTopology(ctx context.Context) (t *cluster.Topology, 
 	}
 }
 
-func (cv *clusterView) requestTopology(ctx context.Context, to cluster.NodeID) (*cluster.Topology, error) {
+func (cv *clusterView) requestTopology(ctx context.Context, to topology.NodeID) (*topology.Topology, error) {
 	if to == "" {
 		return nil, errs.New(errs.Unavailable, "topology", "", "the system group has no leader now")
 	}
@@ -166,9 +166,9 @@ func (cv *clusterView) requestTopology(ctx context.Context, to cluster.NodeID) (
 
 // LoggedTopology is Topology, with the changes that the system group cannot apply because it has no leader. After a
 // power cut, these can be long committed, and name the drives that an operator must know.
-func (cv *clusterView) LoggedTopology() *cluster.Topology {
+func (cv *clusterView) LoggedTopology() *topology.Topology {
 	t := cv.Topology()
-	if _, led := cv.cfg.Groups.LeaderOf(cluster.SystemGroup); led {
+	if _, led := cv.cfg.Groups.LeaderOf(topology.SystemGroup); led {
 		return t
 	}
 	if logged, err := readLoggedTopology(cv.cfg.Groups); err == nil && logged.Version > t.Version {
@@ -178,13 +178,13 @@ func (cv *clusterView) LoggedTopology() *cluster.Topology {
 }
 
 // readLoggedTopology reads the topology as the newest local log of the system group has it.
-func readLoggedTopology(groups Groups) (t *cluster.Topology, err error) {
+func readLoggedTopology(groups Groups) (t *topology.Topology, err error) {
 	read := func(r pebble.Reader) (err error) {
 		t, err = sysstate.Topology(r)
 		return err
 	}
-	members, _ := groups.Members(cluster.SystemGroup) // none after an error
-	ends, newest := groups.Ends(), cluster.ReplicaID("")
+	members, _ := groups.Members(topology.SystemGroup) // none after an error
+	ends, newest := groups.Ends(), topology.ReplicaID("")
 	for _, m := range members {
 		if ends[newest].Before(ends[m.ID]) {
 			newest = m.ID
@@ -193,6 +193,6 @@ func readLoggedTopology(groups Groups) (t *cluster.Topology, err error) {
 	if groups.PreviewState(newest, func([]byte) bool { return true }, read) == nil {
 		return t, nil
 	}
-	err = groups.ReadLocal(cluster.SystemGroup, read) // another replica may still be of use
+	err = groups.ReadLocal(topology.SystemGroup, read) // another replica may still be of use
 	return t, err
 }

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/storage/topology"
 )
 
 // After a node was killed and restarted, its start cannot be recorded for some time, as if the system group had no
@@ -22,7 +22,7 @@ func TestTopologyIsFollowedWhileRecordingFails(t *testing.T) {
 		back := m.n("c1")
 		back.kill()
 		m.within(time.Minute, "c1 is recorded as down", func() string {
-			return m.states(map[cluster.NodeID]cluster.NodeState{"a1": cluster.NodeActive, "b1": cluster.NodeActive, "c1": cluster.NodeDown})
+			return m.states(map[topology.NodeID]topology.NodeState{"a1": topology.NodeActive, "b1": topology.NodeActive, "c1": topology.NodeDown})
 		})
 		m.hold.Store(new(func(cmd *metapb.SysCommand) {
 			if _, start := cmd.Op.(*metapb.SysCommand_DriveStarted); start {

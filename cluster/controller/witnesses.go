@@ -8,14 +8,14 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/rpc"
+	"cairn/cluster/net/rpc"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/nodepb"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/pulse"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // witnesses has other nodes record the checkpoints of this node's drives (see multiraft.Checkpoint).
@@ -27,7 +27,7 @@ type witnesses struct {
 
 	calls   sync.WaitGroup
 	nodesMu sync.Mutex
-	nodes   map[cluster.NodeID]*witness
+	nodes   map[topology.NodeID]*witness
 }
 
 const (
@@ -80,7 +80,7 @@ func (ws *witnesses) checkpoint(ctx context.Context) {
 	nodes := witnessNodes(ws.view.Topology(), ws.cfg.Node)
 	ws.nodesMu.Lock()
 	defer ws.nodesMu.Unlock()
-	maps.DeleteFunc(ws.nodes, func(id cluster.NodeID, _ *witness) bool { return !nodes[id] })
+	maps.DeleteFunc(ws.nodes, func(id topology.NodeID, _ *witness) bool { return !nodes[id] })
 	for id := range nodes {
 		if ws.nodes[id] == nil {
 			ws.nodes[id] = &witness{}
@@ -105,10 +105,10 @@ func (ws *witnesses) checkpoint(ctx context.Context) {
 // witnessNodes returns the other nodes that may have a newer copy of something than self: those with a replica of a
 // group in which self votes, and those with a voter of a group of which it has a replica. The system group's voters are
 // witnesses of all nodes.
-func witnessNodes(t *cluster.Topology, self cluster.NodeID) map[cluster.NodeID]bool {
-	nodes := map[cluster.NodeID]bool{}
+func witnessNodes(t *topology.Topology, self topology.NodeID) map[topology.NodeID]bool {
+	nodes := map[topology.NodeID]bool{}
 	for id, g := range t.Groups {
-		member, votes := id == cluster.SystemGroup, false
+		member, votes := id == topology.SystemGroup, false
 		for _, r := range g.Replicas {
 			if t.Drives[r.Drive].Node == self {
 				member, votes = true, votes || r.Voter
@@ -125,7 +125,7 @@ func witnessNodes(t *cluster.Topology, self cluster.NodeID) map[cluster.NodeID]b
 }
 
 // callWitness compares the drives with what a node has witnessed, and reports whether it has recorded latest.
-func (ws *witnesses) callWitness(ctx context.Context, id cluster.NodeID, latest, before []multiraft.Checkpoint) bool {
+func (ws *witnesses) callWitness(ctx context.Context, id topology.NodeID, latest, before []multiraft.Checkpoint) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	conn, err := ws.cfg.Cluster.Conn(id)
@@ -160,7 +160,7 @@ func (s memberServer) Witness(ctx context.Context, req *nodepb.WitnessRequest) (
 	t := s.view.Topology()
 	latest := slices.DeleteFunc(checkpointsFromWire(req.Latest), func(c multiraft.Checkpoint) bool {
 		d, known := t.Drives[c.Drive]
-		return known && d.Node != cluster.NodeID(req.Hello.Node) // a node speaks only for its own drives
+		return known && d.Node != topology.NodeID(req.Hello.Node) // a node speaks only for its own drives
 	})
 	earlier := s.cfg.Groups.Witness(latest, checkpointsFromWire(req.Compared), !req.AskOnly)
 	return &nodepb.WitnessResponse{Earlier: checkpointsToWire(earlier)}, nil

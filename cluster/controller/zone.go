@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/drive"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // The configuration chooses the zone of a new node or drive only. From then on, the system group's record counts.
@@ -18,13 +18,13 @@ import (
 
 // zoneOfDrive returns the zone that a drive in a slot has, or gets if it is new. It returns "" if the
 // operator must choose one.
-func (ld *localDrives) zoneOfDrive(s *slot, id storage.DriveID) cluster.Zone {
+func (ld *localDrives) zoneOfDrive(s *slot, id storage.DriveID) topology.Zone {
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
 	return ld.zoneOfDriveLocked(s, id)
 }
 
-func (ld *localDrives) zoneOfDriveLocked(s *slot, id storage.DriveID) cluster.Zone {
+func (ld *localDrives) zoneOfDriveLocked(s *slot, id storage.DriveID) topology.Zone {
 	if ld.cfg.Cluster != nil {
 		return ld.view.Zone()
 	}
@@ -33,7 +33,7 @@ func (ld *localDrives) zoneOfDriveLocked(s *slot, id storage.DriveID) cluster.Zo
 	}
 	recs := ld.reg.Drives
 	// An older release would reject a drive without a configured zone that is not in the default one.
-	if !s.DefaultZone || max(cluster.Format(ld.reg.Format), ld.view.Topology().Format) < cluster.Format4 {
+	if !s.DefaultZone || max(topology.Format(ld.reg.Format), ld.view.Topology().Format) < topology.Format4 {
 		return slotZone(&ld.cfg, s.Slot, recs)
 	}
 	return cmp.Or(recordedZone(&ld.cfg, s.Slot, recs), impliedZone(&ld.cfg, s.Zone, recs))
@@ -41,8 +41,8 @@ func (ld *localDrives) zoneOfDriveLocked(s *slot, id storage.DriveID) cluster.Zo
 
 // impliedZone returns the zone of an additional drive for which none is configured, or "" if several are possible. A
 // guess could create a zone, which changes the schemes of all data.
-func impliedZone(cfg *Config, defaultZone cluster.Zone, recs []driveRecord) cluster.Zone {
-	var all, unconfigured []cluster.Zone
+func impliedZone(cfg *Config, defaultZone topology.Zone, recs []driveRecord) topology.Zone {
+	var all, unconfigured []topology.Zone
 	for _, r := range recs {
 		if r.isUsed() {
 			all = append(all, r.Zone)
@@ -59,7 +59,7 @@ func impliedZone(cfg *Config, defaultZone cluster.Zone, recs []driveRecord) clus
 			all = append(all, s.Zone)
 		}
 	}
-	if slices.Equal(slices.Compact(unconfigured), []cluster.Zone{defaultZone}) { // the configuration relies on the default
+	if slices.Equal(slices.Compact(unconfigured), []topology.Zone{defaultZone}) { // the configuration relies on the default
 		return defaultZone
 	}
 	if all = slices.Compact(all); len(all) == 1 {
@@ -72,7 +72,7 @@ func impliedZone(cfg *Config, defaultZone cluster.Zone, recs []driveRecord) clus
 const needsZoneText = "the store has several zones, so a new drive needs one: add zone=NAME to its --drive setting and restart cairn"
 
 // recordedZone returns the zone of the drive that is recorded in a slot, or "" if there is none.
-func recordedZone(cfg *Config, s Slot, recs []driveRecord) cluster.Zone {
+func recordedZone(cfg *Config, s Slot, recs []driveRecord) topology.Zone {
 	if i := slices.IndexFunc(recs, func(r driveRecord) bool { return r.isUsed() && r.Path == cfg.slotName(s.Path) }); i >= 0 {
 		return recs[i].Zone
 	}
@@ -80,13 +80,13 @@ func recordedZone(cfg *Config, s Slot, recs []driveRecord) cluster.Zone {
 }
 
 // slotZone returns the recorded zone of a slot of a single-node store, or else the configured one.
-func slotZone(cfg *Config, s Slot, recs []driveRecord) cluster.Zone {
+func slotZone(cfg *Config, s Slot, recs []driveRecord) topology.Zone {
 	return cmp.Or(recordedZone(cfg, s, recs), s.Zone)
 }
 
 // movedToOtherZone reports whether a drive that belongs to a path and a zone was put into a slot of another zone. It
 // would then fail with other drives than its shards were placed for.
-func movedToOtherZone(cfg *Config, s Slot, path string, zone cluster.Zone, recs []driveRecord) bool {
+func movedToOtherZone(cfg *Config, s Slot, path string, zone topology.Zone, recs []driveRecord) bool {
 	if cfg.Cluster != nil || path == cfg.slotName(s.Path) || zone == s.Zone {
 		return false
 	}
@@ -112,11 +112,11 @@ func (ld *localDrives) warnOfConfiguredZones() {
 // LocalZone returns the zone that the files in a data directory name: that of its node, or the only one of its
 // single-node store or of a store whose creation was interrupted. It returns "" if there is none, and if the files
 // cannot be read, which the start reports.
-func LocalZone(fsys vfsx.FS, dataDir string) cluster.Zone {
+func LocalZone(fsys vfsx.FS, dataDir string) topology.Zone {
 	if id, err := readNode(fsys, dataDir); err == nil && id != nil {
 		return id.Zone
 	}
-	var zones []cluster.Zone
+	var zones []topology.Zone
 	if reg, err := readRegistry(fsys, dataDir); err == nil && reg != nil {
 		for _, r := range reg.Drives {
 			if r.isUsed() {
@@ -136,7 +136,7 @@ func LocalZone(fsys vfsx.FS, dataDir string) cluster.Zone {
 
 // DirectoryZones returns each NAME for which a node has a drive at zone-NAME/drive-1 in its data directory. Such
 // directories keep their names when the zone changes.
-func DirectoryZones(fsys vfsx.FS, dataDir string, node cluster.NodeID) (names []string) {
+func DirectoryZones(fsys vfsx.FS, dataDir string, node topology.NodeID) (names []string) {
 	add := func(path string) {
 		if name, ok := strings.CutPrefix(filepath.Dir(path), "zone-"); ok && filepath.Base(path) == "drive-1" {
 			names = append(names, name)

@@ -3,13 +3,13 @@ package plan
 import (
 	"slices"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 )
 
 // AwaitsVoter reports whether a group will regain a voter that it lacks because of a node, without help from an
 // operator. v.Members must be the voters. broken has the drives of those that are on the node and do not run.
-func (v *View) AwaitsVoter(node cluster.NodeID, broken []cluster.Drive) bool {
-	mayReturn := func(d cluster.Drive) bool { return d.State != cluster.DriveRemoved && !v.isOverdue(&d) }
+func (v *View) AwaitsVoter(node topology.NodeID, broken []topology.Drive) bool {
+	mayReturn := func(d topology.Drive) bool { return d.State != topology.DriveRemoved && !v.isOverdue(&d) }
 	if slices.ContainsFunc(broken, mayReturn) {
 		return true
 	}

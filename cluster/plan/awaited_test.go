@@ -3,7 +3,7 @@ package plan
 import (
 	"testing"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 )
 
 func TestNodeAwaitsOnlyAVoterThatCanReturnOrBeReplaced(t *testing.T) {
@@ -23,11 +23,11 @@ func TestNodeAwaitsOnlyAVoterThatCanReturnOrBeReplaced(t *testing.T) {
 	} {
 		drives := zoned(1, 1, c.drivesOfC)
 		for i := range drives {
-			drives[i].Node = cluster.NodeID(drives[i].Zone)
+			drives[i].Node = topology.NodeID(drives[i].Zone)
 		}
-		var broken []cluster.Drive
+		var broken []topology.Drive
 		if c.downSinceMS != 0 {
-			drives[2].State, drives[2].DownSinceMS = cluster.DriveDown, c.downSinceMS
+			drives[2].State, drives[2].DownSinceMS = topology.DriveDown, c.downSinceMS
 			broken = drives[2:3]
 		}
 		if got := newWorld(t, drives, c.voters...).v.AwaitsVoter("c", broken); got != c.want {

@@ -5,32 +5,32 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // moveVoters makes the moves of a range as the controller does, and calls check after each one.
-func moveVoters(t *testing.T, top *cluster.Topology, check func(before, after []cluster.Replica)) []cluster.Replica {
+func moveVoters(t *testing.T, top *topology.Topology, check func(before, after []topology.Replica)) []topology.Replica {
 	t.Helper()
 	for range 40 {
-		before := top.Groups[cluster.FirstRange].Replicas
-		if step(top, cluster.FirstRange) == (Move{}) {
+		before := top.Groups[topology.FirstRange].Replicas
+		if step(top, topology.FirstRange) == (Move{}) {
 			return before
 		}
-		check(before, top.Groups[cluster.FirstRange].Replicas)
+		check(before, top.Groups[topology.FirstRange].Replicas)
 	}
 	t.Fatalf("the voters on %v should stop moving", top.SortedDrives())
 	return nil
 }
 
 // withVoters gives a store a range with its ideal replicas.
-func withVoters(top *cluster.Topology) {
-	g := cluster.Group{Replicas: IdealReplicas(top, 0)}
+func withVoters(top *topology.Topology) {
+	g := topology.Group{Replicas: IdealReplicas(top, 0)}
 	for i, r := range g.Replicas {
-		g.Replicas[i].ID = cluster.ReplicaID(r.Drive.String())
+		g.Replicas[i].ID = topology.ReplicaID(r.Drive.String())
 	}
-	top.Groups = map[cluster.GroupID]cluster.Group{cluster.FirstRange: g}
+	top.Groups = map[topology.GroupID]topology.Group{topology.FirstRange: g}
 }
 
 func TestNewDrivesGetNoMetadataUntilTheyAreAccepted(t *testing.T) {
@@ -47,14 +47,14 @@ func TestNewDrivesGetNoMetadataUntilTheyAreAccepted(t *testing.T) {
 		for _, id := range NewDrives(s.Topology) {
 			s.spaces[id] = placement.Space{Total: 60e9, Free: 60e9}
 		}
-		stay := func(_, after []cluster.Replica) { t.Fatalf("%v: want no move, got %v", c, after) }
+		stay := func(_, after []topology.Replica) { t.Fatalf("%v: want no move, got %v", c, after) }
 		moveVoters(t, s.Topology, stay)
 		if s.review(t); len(s.Protection.Layout.Waiting) == 0 {
 			t.Fatalf("%v: want the new drives to wait", c)
 		}
 		was := moveVoters(t, s.Topology, stay)
 		s.Protection.Layout = ConfirmedLayout(s.Topology)
-		if is := moveVoters(t, s.Topology, func(_, _ []cluster.Replica) {}); slices.Equal(is, was) {
+		if is := moveVoters(t, s.Topology, func(_, _ []topology.Replica) {}); slices.Equal(is, was) {
 			t.Errorf("%v: want a move after the confirmation", c)
 		}
 	}
@@ -66,7 +66,7 @@ func TestAcceptedDrivesGetVotersBeforeTheyHaveShards(t *testing.T) {
 	withVoters(s.Topology)
 	s.add("aB1a aC1a")
 	s.review(t)
-	if got := moveVoters(t, s.Topology, func(_, _ []cluster.Replica) {}); len(got) != 3 {
+	if got := moveVoters(t, s.Topology, func(_, _ []topology.Replica) {}); len(got) != 3 {
 		t.Errorf("got %v, want three voters", got)
 	}
 }
@@ -78,10 +78,10 @@ func TestDrivesForMetadataCostNoVotersWithoutAGain(t *testing.T) {
 		s.add(joining)
 		for _, id := range NewDrives(s.Topology) {
 			d := s.Drives[id]
-			d.Label = cluster.MetaLabel
+			d.Label = topology.MetaLabel
 			s.Drives[id] = d
 		}
-		moveVoters(t, s.Topology, func(_, after []cluster.Replica) {
+		moveVoters(t, s.Topology, func(_, after []topology.Replica) {
 			if voters, _ := votersOf(s.Topology, after); len(voters) < 5 {
 				t.Fatalf("%s: got %v, want five voters", joining, after)
 			}
@@ -94,7 +94,7 @@ func TestVotersAvoidSharedDisksWhileTheShardsWait(t *testing.T) {
 	s.storedGB = 1
 	withVoters(s.Topology)
 	s.review(t)
-	if got := moveVoters(t, s.Topology, func(_, _ []cluster.Replica) {}); len(got) != 2 || s.Drives[got[0].Drive].Hardware == s.Drives[got[1].Drive].Hardware {
+	if got := moveVoters(t, s.Topology, func(_, _ []topology.Replica) {}); len(got) != 2 || s.Drives[got[0].Drive].Hardware == s.Drives[got[1].Drive].Hardware {
 		t.Errorf("got %v, want a voter on each disk", got)
 	}
 }
@@ -113,21 +113,21 @@ func TestNoMoveCostsTheQuorum(t *testing.T) {
 		for _, d := range top.SortedDrives() {
 			switch rng.IntN(5) {
 			case 0:
-				d.State, d.DownSinceMS, down = cluster.DriveDown, 999*int64(rng.IntN(2)), append(down, d.ID)
+				d.State, d.DownSinceMS, down = topology.DriveDown, 999*int64(rng.IntN(2)), append(down, d.ID)
 			case 1:
 				d.Leaving = true
 			}
 			top.Drives[d.ID] = d
 		}
-		spare := func(replicas []cluster.Replica) int {
+		spare := func(replicas []topology.Replica) int {
 			voters, _ := votersOf(top, replicas)
 			need := len(voters)/2 + 1
-			return len(slices.DeleteFunc(voters, func(d cluster.Drive) bool { return d.State != cluster.DriveActive })) - need
+			return len(slices.DeleteFunc(voters, func(d topology.Drive) bool { return d.State != topology.DriveActive })) - need
 		}
-		if spare(top.Groups[cluster.FirstRange].Replicas) < 0 || len(placement.RemainingDrives(top)) <= len(down) {
+		if spare(top.Groups[topology.FirstRange].Replicas) < 0 || len(placement.RemainingDrives(top)) <= len(down) {
 			continue
 		}
-		check := func(before, after []cluster.Replica) {
+		check := func(before, after []topology.Replica) {
 			ideal, _ := votersOf(top, IdealReplicas(top, 0))
 			if spare(after) < min(spare(before), (len(ideal)-1)/2) {
 				t.Fatalf("seed %d: drives %v: a move leads from %v to %v", seed, top.SortedDrives(), before, after)
@@ -137,11 +137,11 @@ func TestNoMoveCostsTheQuorum(t *testing.T) {
 		for _, id := range down {
 			d := top.Drives[id]
 			if d.Leaving = seed%2 == 0; !d.Leaving {
-				d.State = cluster.DriveActive
+				d.State = topology.DriveActive
 			}
 			top.Drives[id] = d
 		}
-		if left := moveVoters(t, top, check); slices.ContainsFunc(left, func(r cluster.Replica) bool { return placement.IsLeaving(top, r.Drive) }) {
+		if left := moveVoters(t, top, check); slices.ContainsFunc(left, func(r topology.Replica) bool { return placement.IsLeaving(top, r.Drive) }) {
 			t.Fatalf("seed %d: drives %v: want no replica on a leaving drive, got %v", seed, top.SortedDrives(), left)
 		}
 	}

@@ -5,19 +5,19 @@ import (
 	"slices"
 	"sort"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
-// colderClasses returns the keys of cluster.Protection.Classes for which placement.IsColder is true.
+// colderClasses returns the keys of topology.Protection.Classes for which placement.IsColder is true.
 func colderClasses() []storage.StorageClass {
 	return []storage.StorageClass{storage.StandardIA, storage.Glacier}
 }
 
-// ClassDrives returns the cluster.Protection.ClassDrives that the drives of t allow with the levels p, regardless of
+// ClassDrives returns the topology.Protection.ClassDrives that the drives of t allow with the levels p, regardless of
 // space. As in LimitToMedium, it does not rise if a class would have to leave its medium.
-func ClassDrives(t *cluster.Topology, p cluster.Protection) int {
+func ClassDrives(t *topology.Topology, p topology.Protection) int {
 	want := promisedDrives(t, p)
 	if want > p.ClassDrives && limitingClass(t, p, want) != "" {
 		return max(1, p.ClassDrives)
@@ -27,11 +27,11 @@ func ClassDrives(t *cluster.Topology, p cluster.Protection) int {
 
 // promisedDrives returns how many drives both STANDARD and the metadata survive at the store's level. More parity in
 // the colder classes would not let the store survive more.
-func promisedDrives(t *cluster.Topology, p cluster.Protection) int {
+func promisedDrives(t *topology.Topology, p topology.Protection) int {
 	switch {
-	case t.Format < cluster.Format5:
+	case t.Format < topology.Format5:
 		return 0
-	case p.Store.Mode != cluster.LevelAuto && p.Store.Mode != cluster.LevelUnset:
+	case p.Store.Mode != topology.LevelAuto && p.Store.Mode != topology.LevelUnset:
 		return 1 // a chosen level applies to all classes
 	}
 	spare := spareVoters(t, p)
@@ -41,10 +41,10 @@ func promisedDrives(t *cluster.Topology, p cluster.Protection) int {
 }
 
 // spareVoters returns how many voters a group can lose when they are where the levels p want them.
-func spareVoters(t *cluster.Topology, p cluster.Protection) int {
+func spareVoters(t *topology.Topology, p topology.Protection) int {
 	t = new(*t)
 	t.Protection = p
-	var voters []cluster.Drive
+	var voters []topology.Drive
 	for _, replica := range IdealReplicas(t, 0) {
 		if replica.Voter {
 			voters = append(voters, t.Drives[replica.Drive])
@@ -54,7 +54,7 @@ func spareVoters(t *cluster.Topology, p cluster.Protection) int {
 }
 
 // limitingClass returns a class that would have to leave its medium to survive so many drives, or "".
-func limitingClass(t *cluster.Topology, p cluster.Protection, classDrives int) storage.StorageClass {
+func limitingClass(t *topology.Topology, p topology.Protection, classDrives int) storage.StorageClass {
 	raised, drives := p, placement.ShardDrives(t)
 	raised.ClassDrives = classDrives
 	for _, class := range colderClasses() {
@@ -79,7 +79,7 @@ type RewriteSpace struct {
 }
 
 // ShortfallOf returns what keeps AdaptToDrives from protecting the colder classes like STANDARD.
-func ShortfallOf(t *cluster.Topology, load placement.Load) (s Shortfall) {
+func ShortfallOf(t *topology.Topology, load placement.Load) (s Shortfall) {
 	raised, drives := t.Protection, placement.ShardDrives(t)
 	if raised.ClassDrives >= placement.VotersWanted/2 { // no store survives more
 		return s
@@ -108,9 +108,9 @@ const uploadShare = 25
 
 // RewriteAwaitsSpace reports whether a group that has less parity than ClassDrives must keep its data for now. The plan
 // assumed that originals are freed, but a download or a snapshot can retain them. Repairs never wait.
-func RewriteAwaitsSpace(t *cluster.Topology, spaces placement.Spaces, pg *cluster.PG) bool {
+func RewriteAwaitsSpace(t *topology.Topology, spaces placement.Spaces, pg *topology.PG) bool {
 	needsRepair := func(id storage.DriveID) bool {
-		return placement.IsLeaving(t, id) || t.Drives[id].State == cluster.DriveRemoved
+		return placement.IsLeaving(t, id) || t.Drives[id].State == topology.DriveRemoved
 	}
 	if !placement.IsColder(pg.Class) || pg.Temporary || pg.Scheme.M == 0 || int(pg.Scheme.M) >= t.Protection.ClassDrives ||
 		slices.ContainsFunc(pg.Drives, needsRepair) {
@@ -128,7 +128,7 @@ func RewriteAwaitsSpace(t *cluster.Topology, spaces placement.Spaces, pg *cluste
 	usable := func(bytes map[storage.DriveID]int64) int64 { // no stripe can use the excess of one large drive
 		return placement.UsableBytes(placement.Capacity(t.Protection, pg.Class, drives, bytes))
 	}
-	almostFull := func(d cluster.Drive) bool { return free[d.ID] < total[d.ID]/uploadShare } // much cheaper than usable
+	almostFull := func(d topology.Drive) bool { return free[d.ID] < total[d.ID]/uploadShare } // much cheaper than usable
 	return slices.ContainsFunc(drives, almostFull) && usable(free) < usable(total)/uploadShare
 }
 
@@ -137,7 +137,7 @@ const fillPercentMax = 1000
 
 // spaceForColderClasses returns the space of the colder class that lacks the most if the store changes to the levels
 // next. It counts only the drives that a class prefers, so that archives do not overflow their cold drives unasked.
-func spaceForColderClasses(t *cluster.Topology, next cluster.Protection, load placement.Load) (worst RewriteSpace) {
+func spaceForColderClasses(t *topology.Topology, next topology.Protection, load placement.Load) (worst RewriteSpace) {
 	r := rewriteFor(t, next, load)
 	for _, class := range colderClasses() {
 		if r.moving[class].Bytes == 0 {
@@ -153,14 +153,14 @@ func spaceForColderClasses(t *cluster.Topology, next cluster.Protection, load pl
 // plannedRewrite divides the stored data into that which other levels rewrite, and the rest. The rest counts with its
 // real size, because an older scheme can take more space than the planned one.
 type plannedRewrite struct {
-	next           cluster.Protection
-	drives         []cluster.Drive
+	next           topology.Protection
+	drives         []topology.Drive
 	plans          map[storage.StorageClass]placement.Plan
 	moving         map[storage.StorageClass]placement.Stored
 	space, staying map[storage.DriveID]int64 // bytes for all shards, and of those that stay
 }
 
-func rewriteFor(t *cluster.Topology, next cluster.Protection, load placement.Load) *plannedRewrite {
+func rewriteFor(t *topology.Topology, next topology.Protection, load placement.Load) *plannedRewrite {
 	r := &plannedRewrite{
 		next: next, drives: placement.ShardDrives(t), plans: map[storage.StorageClass]placement.Plan{},
 		moving: map[storage.StorageClass]placement.Stored{}, staying: map[storage.DriveID]int64{},
@@ -175,7 +175,7 @@ func rewriteFor(t *cluster.Topology, next cluster.Protection, load placement.Loa
 			for _, d := range pg.Drives {
 				r.staying[d] += load.Sizes[d][id]
 			}
-		} else if bytes := load.ObjectBytes(&cluster.Topology{PGs: map[storage.PGID]cluster.PG{id: pg}}); bytes > 0 {
+		} else if bytes := load.ObjectBytes(&topology.Topology{PGs: map[storage.PGID]topology.PG{id: pg}}); bytes > 0 {
 			data := r.moving[class]
 			if data.Bytes += bytes; pg.Scheme.K == 1 {
 				data.Small += bytes

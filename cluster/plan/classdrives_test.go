@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 func equalDrives(machines, drives int) [][]int64 {
@@ -17,7 +17,7 @@ func equalDrives(machines, drives int) [][]int64 {
 func TestStoreDecidesSafetyAndClassDecidesWidth(t *testing.T) {
 	for _, c := range []struct {
 		machines, drives int
-		format           cluster.Format
+		format           topology.Format
 		level, want      string // large and small chunks of STANDARD_IA, then of GLACIER
 	}{
 		{1, 4, 5, "", "[3+1 1+1 3+1 1+1]"}, // three voters survive only one drive
@@ -36,7 +36,7 @@ func TestStoreDecidesSafetyAndClassDecidesWidth(t *testing.T) {
 	} {
 		top, _ := newStoreOn(t, equalDrives(c.machines, c.drives)...)
 		if top.Format = c.format; c.level != "" {
-			top.Protection.Store, _ = cluster.ParseLevel(c.level)
+			top.Protection.Store, _ = topology.ParseLevel(c.level)
 		}
 		top.Protection.ClassDrives = ClassDrives(top, top.Protection)
 		var got []storage.Scheme
@@ -52,13 +52,13 @@ func TestStoreDecidesSafetyAndClassDecidesWidth(t *testing.T) {
 }
 
 // addGroup adds a group for large or small chunks of a class.
-func addGroup(top *cluster.Topology, class storage.StorageClass, small bool) cluster.PG {
+func addGroup(top *topology.Topology, class storage.StorageClass, small bool) topology.PG {
 	p, _ := placement.PlanFor(top.Protection, class, top.SortedDrives(), small)
 	recordPGs(top, placement.BuildPGs(p, top.SortedDrives(), 1))
 	return top.PGs[storage.PGID(len(top.PGs))]
 }
 
-func labelFirst(top *cluster.Topology, n int, label cluster.Label) {
+func labelFirst(top *topology.Topology, n int, label topology.Label) {
 	for _, d := range top.SortedDrives()[:n] {
 		d.Label = label
 		top.Drives[d.ID] = d
@@ -69,7 +69,7 @@ func TestColderClassesRiseOnlyWhereTheirDataFits(t *testing.T) {
 	for name, c := range map[string]struct {
 		cold                  int   // of eight drives
 		standardGB, glacierGB int64 // on each drive of the class
-		change                func(*cluster.Protection)
+		change                func(*topology.Protection)
 		drives, percent       int
 		limiting              storage.StorageClass
 	}{
@@ -80,16 +80,16 @@ func TestColderClassesRiseOnlyWhereTheirDataFits(t *testing.T) {
 		"nothing to rewrite":            {standardGB: 950, drives: 2},
 		"only other drives are full":    {cold: 4, standardGB: 950, glacierGB: 300, drives: 2},
 		"the cold drives would be full": {cold: 4, glacierGB: 610, percent: 92},
-		"no level":                      {glacierGB: 500, drives: 2, change: func(p *cluster.Protection) { p.Store = cluster.Level{} }},
-		"the old layout is accepted": {glacierGB: 950, drives: 2, change: func(p *cluster.Protection) {
-			*p = p.With(storage.Glacier, cluster.Level{Mode: cluster.LevelDrives, Drives: 1})
+		"no level":                      {glacierGB: 500, drives: 2, change: func(p *topology.Protection) { p.Store = topology.Level{} }},
+		"the old layout is accepted": {glacierGB: 950, drives: 2, change: func(p *topology.Protection) {
+			*p = p.With(storage.Glacier, topology.Level{Mode: topology.LevelDrives, Drives: 1})
 		}},
-		"a medium of two drives": {cold: 2, glacierGB: 1, drives: 1, limiting: storage.Glacier, change: func(p *cluster.Protection) {
-			*p = p.WithMedium(storage.Glacier, cluster.HDDLabel)
+		"a medium of two drives": {cold: 2, glacierGB: 1, drives: 1, limiting: storage.Glacier, change: func(p *topology.Protection) {
+			*p = p.WithMedium(storage.Glacier, topology.HDDLabel)
 		}},
 	} {
 		top, spaces := newStoreOn(t, equalDrives(1, 8)...)
-		if labelFirst(top, c.cold, cluster.ColdLabel); c.change != nil {
+		if labelFirst(top, c.cold, topology.ColdLabel); c.change != nil {
 			c.change(&top.Protection)
 		}
 		load := placement.Load{Spaces: spaces, Sizes: map[storage.DriveID]map[storage.PGID]int64{}}
@@ -163,12 +163,12 @@ func TestChunksAreMisplacedIfTheirClassWantsMoreOrEncodesThem(t *testing.T) {
 func TestOutageOfAMediumGetsRedundancyOnOtherDrives(t *testing.T) {
 	top, _ := newStoreOn(t, equalDrives(1, 4)...)
 	clear(top.PGs)
-	labelFirst(top, 3, cluster.SSDLabel)
-	top.Protection = top.Protection.WithMedium(storage.Standard, cluster.SSDLabel)
+	labelFirst(top, 3, topology.SSDLabel)
+	top.Protection = top.Protection.WithMedium(storage.Standard, topology.SSDLabel)
 	pg := addGroup(top, storage.Standard, false)
 	for _, id := range pg.Drives[:2] {
 		d := top.Drives[id]
-		d.State = cluster.DriveDown
+		d.State = topology.DriveDown
 		top.Drives[d.ID] = d
 	}
 	if pgs := OutagePGs(top, []storage.StorageClass{storage.Standard}); placement.Durable(top, &pg, 0b011) || len(pgs) == 0 || pgs[0].Scheme.M != 1 {

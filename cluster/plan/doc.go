@@ -7,7 +7,7 @@
 //
 // # Positions
 //
-// The state of position i of a placement group has three parts (cluster.PG):
+// The state of position i of a placement group has three parts (topology.PG):
 //
 //   - Drives[i] stores shard i of every chunk.
 //   - DirtySince[i] is the epoch since which this drive has lacked shards. 0 means that it has all of them.

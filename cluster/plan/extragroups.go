@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // layerGainMin is the factor by which groups for layers must increase the usable space. Without it, every move of a
@@ -17,7 +17,7 @@ const layerGainMin = 1.02
 const layerRounds = 3
 
 // LayerPGs returns the placement groups that the classes lack to use unequal drives fully.
-func LayerPGs(t *cluster.Topology, classes []storage.StorageClass, spaces placement.Spaces) (all []cluster.PG) {
+func LayerPGs(t *topology.Topology, classes []storage.StorageClass, spaces placement.Spaces) (all []topology.PG) {
 	homes := placement.ShardDrives(t)
 	for _, class := range classes {
 		p, err := placement.PlanFor(t.Protection, class, homes, false)
@@ -30,7 +30,7 @@ func LayerPGs(t *cluster.Topology, classes []storage.StorageClass, spaces placem
 		}
 		sizes, _ := spaces.Sizes(drives)
 		have := permanentGroups(t, p)
-		if !slices.ContainsFunc(have, func(pg *cluster.PG) bool { return pg.Scheme == p.Scheme }) {
+		if !slices.ContainsFunc(have, func(pg *topology.PG) bool { return pg.Scheme == p.Scheme }) {
 			continue // groups that are older than those of the plan would count as outgrown
 		}
 		all = append(all, layerPGs(t.Protection, class, drives, sizes, have)...)
@@ -39,8 +39,8 @@ func LayerPGs(t *cluster.Topology, classes []storage.StorageClass, spaces placem
 }
 
 // layerPGs adds groups for the layers of the drives, and then for the space that the groups would leave unused.
-func layerPGs(protection cluster.Protection, class storage.StorageClass, drives []cluster.Drive, sizes map[storage.DriveID]int64, have []*cluster.PG) (best []cluster.PG) {
-	var more []cluster.PG
+func layerPGs(protection topology.Protection, class storage.StorageClass, drives []topology.Drive, sizes map[storage.DriveID]int64, have []*topology.PG) (best []topology.PG) {
+	var more []topology.PG
 	most, left := layerGainMin*usableBytes(have, sizes), sizes
 	for range layerRounds {
 		for _, layer := range placement.Capacity(protection, class, drives, left) {
@@ -66,18 +66,18 @@ func layerPGs(protection cluster.Protection, class storage.StorageClass, drives 
 }
 
 // permanentGroups returns the open groups that are as safe as those of a plan and not temporary, in order.
-func permanentGroups(t *cluster.Topology, p placement.Plan) (pgs []*cluster.PG) {
+func permanentGroups(t *topology.Topology, p placement.Plan) (pgs []*topology.PG) {
 	for _, pg := range t.PGs {
 		if !pg.Closed && !pg.Temporary && p.Fits(t, &pg) {
 			pgs = append(pgs, &pg)
 		}
 	}
-	slices.SortFunc(pgs, func(a, b *cluster.PG) int { return int(int64(a.ID) - int64(b.ID)) })
+	slices.SortFunc(pgs, func(a, b *topology.PG) int { return int(int64(a.ID) - int64(b.ID)) })
 	return pgs
 }
 
 // usableBytes returns how many bytes of objects some groups can store on drives of these sizes.
-func usableBytes(pgs []*cluster.PG, sizes map[storage.DriveID]int64) (sum float64) {
+func usableBytes(pgs []*topology.PG, sizes map[storage.DriveID]int64) (sum float64) {
 	for _, bytes := range placement.Weights(pgs, sizes) {
 		sum += float64(bytes)
 	}
@@ -85,9 +85,9 @@ func usableBytes(pgs []*cluster.PG, sizes map[storage.DriveID]int64) (sum float6
 }
 
 // OutagePGs returns the temporary placement groups that the classes need now: see placement.OutagePGs.
-func OutagePGs(t *cluster.Topology, classes []storage.StorageClass) (all []cluster.PG) {
+func OutagePGs(t *topology.Topology, classes []storage.StorageClass) (all []topology.PG) {
 	drives := placement.ShardDrives(t)
-	if !slices.ContainsFunc(drives, func(d cluster.Drive) bool { return d.State == cluster.DriveDown }) {
+	if !slices.ContainsFunc(drives, func(d topology.Drive) bool { return d.State == topology.DriveDown }) {
 		return nil
 	}
 	for _, class := range classes {

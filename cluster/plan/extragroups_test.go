@@ -6,26 +6,26 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit/tier"
 )
 
 // newStoreOn returns a store with the automatic level and its planned groups of STANDARD. Each machine is a list of
 // sizes in GB.
-func newStoreOn(t *testing.T, machines ...[]int64) (*cluster.Topology, placement.Spaces) {
+func newStoreOn(t *testing.T, machines ...[]int64) (*topology.Topology, placement.Spaces) {
 	t.Helper()
-	top := &cluster.Topology{Format: cluster.FormatNewest, Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}}
+	top := &topology.Topology{Format: topology.FormatNewest, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}}
 	spaces := placement.Spaces{}
 	for m, sizes := range machines {
 		for i, size := range sizes {
-			d := cluster.Drive{ID: storage.DriveID{byte(m + 1), byte(i + 1)}, Node: cluster.NodeID(fmt.Sprint("n", m)), Zone: "a", Path: fmt.Sprint("/d", i), State: cluster.DriveActive}
+			d := topology.Drive{ID: storage.DriveID{byte(m + 1), byte(i + 1)}, Node: topology.NodeID(fmt.Sprint("n", m)), Zone: "a", Path: fmt.Sprint("/d", i), State: topology.DriveActive}
 			top.Drives[d.ID], spaces[d.ID] = d, placement.Space{Total: size * 1e9, Free: size * 1e9}
 		}
 	}
 	sizes, _ := spaces.Sizes(top.SortedDrives())
-	top.Protection.Store = placement.AutoLevel(cluster.Layout{}, top.SortedDrives(), sizes)
+	top.Protection.Store = placement.AutoLevel(topology.Layout{}, top.SortedDrives(), sizes)
 	for _, small := range []bool{false, true} {
 		p, err := placement.PlanFor(top.Protection, storage.Standard, top.SortedDrives(), small)
 		if err != nil {
@@ -36,7 +36,7 @@ func newStoreOn(t *testing.T, machines ...[]int64) (*cluster.Topology, placement
 	return top, spaces
 }
 
-func recordPGs(top *cluster.Topology, pgs []cluster.PG) {
+func recordPGs(top *topology.Topology, pgs []topology.PG) {
 	for _, pg := range pgs {
 		pg.ID = storage.PGID(len(top.PGs) + 1)
 		top.PGs[pg.ID] = pg
@@ -75,10 +75,10 @@ func TestTemporaryGroupsLastAsLongAsTheOutage(t *testing.T) {
 			t.Errorf("three %s: %d temporary groups without an outage, want none", name, len(pgs))
 		}
 		down := away
-		down.State = cluster.DriveDown
+		down.State = topology.DriveDown
 		top.Drives[away.ID] = down
 		pgs := OutagePGs(top, classes)
-		if len(pgs) == 0 || slices.ContainsFunc(pgs, func(pg cluster.PG) bool { return pg.Scheme.String() != "1+1" || slices.Contains(pg.Drives, away.ID) }) {
+		if len(pgs) == 0 || slices.ContainsFunc(pgs, func(pg topology.PG) bool { return pg.Scheme.String() != "1+1" || slices.Contains(pg.Drives, away.ID) }) {
 			t.Fatalf("three %s: temporary groups %v, want 1+1 on the active drives", name, pgs)
 		}
 		recordPGs(top, pgs)
@@ -108,11 +108,11 @@ func TestPositionsNeverGatherOnOneNode(t *testing.T) {
 func TestLayersKeepOffColdDrives(t *testing.T) {
 	top, spaces := newStoreOn(t, []int64{1000, 2000, 4000})
 	for i := range byte(3) {
-		d := cluster.Drive{ID: storage.DriveID{9, i}, Node: "n0", Zone: "a", Label: cluster.ColdLabel, State: cluster.DriveActive}
+		d := topology.Drive{ID: storage.DriveID{9, i}, Node: "n0", Zone: "a", Label: topology.ColdLabel, State: topology.DriveActive}
 		top.Drives[d.ID], spaces[d.ID] = d, placement.Space{Total: 16e12, Free: 16e12}
 	}
 	for _, pg := range LayerPGs(top, []storage.StorageClass{storage.Standard}, spaces) {
-		if slices.ContainsFunc(pg.Drives, func(id storage.DriveID) bool { return top.Drives[id].Label == cluster.ColdLabel }) {
+		if slices.ContainsFunc(pg.Drives, func(id storage.DriveID) bool { return top.Drives[id].Label == topology.ColdLabel }) {
 			t.Fatalf("a %s group of STANDARD has a cold drive, want only the others", pg.Scheme)
 		}
 	}

@@ -1,14 +1,14 @@
 package plan
 
 import (
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // MediumFill returns the share of the usable space of a medium that its classes take with the setting p, when all data
 // has moved to the drives that stay. known is false if the load lacks a drive of the medium.
-func MediumFill(t *cluster.Topology, p cluster.Protection, medium cluster.Label, load placement.Load) (share float64, known bool) {
+func MediumFill(t *topology.Topology, p topology.Protection, medium topology.Label, load placement.Load) (share float64, known bool) {
 	drives := placement.ShardDrives(t)
 	if !countsAll(load, placement.Plan{Medium: medium}.OnMedium(drives)) {
 		return 0, false
@@ -17,7 +17,7 @@ func MediumFill(t *cluster.Topology, p cluster.Protection, medium cluster.Label,
 }
 
 // fillWith estimates how full the drives would be with other levels or media. It errs on the high side.
-func fillWith(t *cluster.Topology, next cluster.Protection, drives []cluster.Drive, load placement.Load) placement.FillShares {
+func fillWith(t *topology.Topology, next topology.Protection, drives []topology.Drive, load placement.Load) placement.FillShares {
 	data := storedByClass(t, load)
 	for class, d := range data {
 		large, _ := placement.PlanFor(next, class, drives, false) // it fails only without drives
@@ -31,7 +31,7 @@ func fillWith(t *cluster.Topology, next cluster.Protection, drives []cluster.Dri
 }
 
 // shardSpace returns the bytes that shards could use on each drive: other programs may share a file system.
-func shardSpace(drives []cluster.Drive, load placement.Load) map[storage.DriveID]int64 {
+func shardSpace(drives []topology.Drive, load placement.Load) map[storage.DriveID]int64 {
 	space := map[storage.DriveID]int64{}
 	for _, d := range drives {
 		space[d.ID] = load.Spaces[d.ID].ForClients()
@@ -43,10 +43,10 @@ func shardSpace(drives []cluster.Drive, load placement.Load) map[storage.DriveID
 }
 
 // storedByClass returns the data of each class. Copies count as small chunks unless large ones are copied as well.
-func storedByClass(t *cluster.Topology, load placement.Load) map[storage.StorageClass]placement.Stored {
+func storedByClass(t *topology.Topology, load placement.Load) map[storage.StorageClass]placement.Stored {
 	data := map[storage.StorageClass]placement.Stored{}
 	for id, pg := range t.PGs {
-		bytes, class := load.ObjectBytes(&cluster.Topology{PGs: map[storage.PGID]cluster.PG{id: pg}}), placement.SameTarget(pg.Class)
+		bytes, class := load.ObjectBytes(&topology.Topology{PGs: map[storage.PGID]topology.PG{id: pg}}), placement.SameTarget(pg.Class)
 		d := data[class]
 		if d.Bytes += bytes; pg.Scheme.K == 1 {
 			d.Small += bytes

@@ -3,9 +3,9 @@ package plan
 import (
 	"maps"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // FillReason is the reason why a position of a placement group is being filled.
@@ -20,7 +20,7 @@ const (
 )
 
 // FillReasonOf returns the reason why position i of a group is being filled.
-func FillReasonOf(t *cluster.Topology, pg *cluster.PG, i int) FillReason {
+func FillReasonOf(t *topology.Topology, pg *topology.PG, i int) FillReason {
 	switch {
 	case pg.DirtySince[i] == 0 || !IsUp(t, pg.Drives[i]):
 		return NotFilling
@@ -34,13 +34,13 @@ func FillReasonOf(t *cluster.Topology, pg *cluster.PG, i int) FillReason {
 
 // IsVoluntaryMove reports whether a position is being filled only because it was moved from one working drive to
 // another.
-func IsVoluntaryMove(t *cluster.Topology, pg *cluster.PG, i int) bool {
+func IsVoluntaryMove(t *topology.Topology, pg *topology.PG, i int) bool {
 	return pg.DirtySince[i] == 1 && IsUp(t, pg.Previous[i])
 }
 
 // RepairTopology returns the topology that repair uses. While data movement is paused, placement groups in it need
 // filling only if they lack redundancy.
-func RepairTopology(t *cluster.Topology) *cluster.Topology {
+func RepairTopology(t *topology.Topology) *topology.Topology {
 	if !t.Paused {
 		return t
 	}

@@ -3,17 +3,17 @@ package plan
 import (
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // fillings returns a topology with placement groups whose first positions are in different states. Drive 1 is active, 2
 // is down, 3 is leaving, and 4 is active.
-func fillings() *cluster.Topology {
-	t := &cluster.Topology{Paused: true, Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}}
-	for i, state := range []cluster.DriveState{cluster.DriveActive, cluster.DriveDown, cluster.DriveActive, cluster.DriveActive} {
+func fillings() *topology.Topology {
+	t := &topology.Topology{Paused: true, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}}
+	for i, state := range []topology.DriveState{topology.DriveActive, topology.DriveDown, topology.DriveActive, topology.DriveActive} {
 		id := testID(i + 1)
-		t.Drives[id] = cluster.Drive{ID: id, State: state, Leaving: i == 2}
+		t.Drives[id] = topology.Drive{ID: id, State: state, Leaving: i == 2}
 	}
 	for i, p := range []Position{
 		{Drive: testID(1)},
@@ -25,7 +25,7 @@ func fillings() *cluster.Topology {
 		{Drive: testID(1), Before: testID(4), Since: 1},
 	} {
 		id := storage.PGID(i + 1)
-		t.PGs[id] = cluster.PG{
+		t.PGs[id] = topology.PG{
 			ID: id, Scheme: storage.Scheme{K: 1, M: 1}, Epoch: 9,
 			Drives: []storage.DriveID{p.Drive, testID(5)}, Previous: []storage.DriveID{p.Before, {}}, DirtySince: []storage.Epoch{p.Since, 0},
 		}

@@ -3,9 +3,9 @@ package plan
 import (
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // shrinkMax is the share of the usable space that a change of the hardware may cost without a confirmation. Disks of
@@ -13,7 +13,7 @@ import (
 const shrinkMax = 0.1
 
 // NewDrives returns the drives for shards that are in no permanent placement group.
-func NewDrives(t *cluster.Topology) (ids []storage.DriveID) {
+func NewDrives(t *topology.Topology) (ids []storage.DriveID) {
 	used := map[storage.DriveID]bool{}
 	for _, pg := range t.PGs {
 		for _, id := range pg.Drives {
@@ -29,24 +29,24 @@ func NewDrives(t *cluster.Topology) (ids []storage.DriveID) {
 }
 
 // ConfirmedLayout returns the layout in which nothing waits for an operator.
-func ConfirmedLayout(t *cluster.Topology) cluster.Layout {
-	if t.Format < cluster.Format5 {
+func ConfirmedLayout(t *topology.Topology) topology.Layout {
+	if t.Format < topology.Format5 {
 		return t.Protection.Layout
 	}
 	now := t.Protection.Layout
-	accepted := cluster.Layout{Hosts: now.Hosts, Disks: now.Disks, Confirmed: slices.Concat(now.Confirmed, now.Waiting), Era: cluster.EraOf(t.Version)}
+	accepted := topology.Layout{Hosts: now.Hosts, Disks: now.Disks, Confirmed: slices.Concat(now.Confirmed, now.Waiting), Era: topology.EraOf(t.Version)}
 	return detectSharing(accepted, placement.RemainingDrives(t))
 }
 
 // ReviewLayout returns the levels with the layout that a store of format 5 should record unasked. It accepts
 // new drives and newly detected sharing, unless the store has data and they would shrink it, overfill it or lower its
 // protection. ok is false while an active drive has not reported its size and hardware.
-func ReviewLayout(t *cluster.Topology, classes []storage.StorageClass, spaces placement.Spaces, load func() placement.Load) (next cluster.Protection, ok bool) {
+func ReviewLayout(t *topology.Topology, classes []storage.StorageClass, spaces placement.Spaces, load func() placement.Load) (next topology.Protection, ok bool) {
 	r := review{t: t, classes: classes, drives: placement.ShardDrives(t), sizes: map[storage.DriveID]int64{}, load: load, before: t.Protection}
 	now, fresh := t.Protection.Layout, NewDrives(t)
-	kept := cluster.Layout{Hosts: now.Hosts, Disks: InheritedSharing(t), Era: now.Era, Confirmed: fresh}
+	kept := topology.Layout{Hosts: now.Hosts, Disks: InheritedSharing(t), Era: now.Era, Confirmed: fresh}
 	if t.Relink == 0 && len(HeldRewrites(t)) == 0 {
-		kept.Era = cluster.EraOf(t.Version)
+		kept.Era = topology.EraOf(t.Version)
 	}
 	r.before.Layout = kept
 	r.before.Layout.Confirmed = slices.DeleteFunc(slices.Clone(fresh), func(id storage.DriveID) bool { return !slices.Contains(now.Confirmed, id) })
@@ -55,10 +55,10 @@ func ReviewLayout(t *cluster.Topology, classes []storage.StorageClass, spaces pl
 	if detected.Equal(r.before.Layout) {
 		return r.before, true
 	}
-	reports := slices.ContainsFunc(r.drives, func(d cluster.Drive) bool { return d.Hardware != cluster.Hardware{} })
+	reports := slices.ContainsFunc(r.drives, func(d topology.Drive) bool { return d.Hardware != topology.Hardware{} })
 	for _, d := range r.drives {
 		space, known := spaces[d.ID]
-		if d.State == cluster.DriveActive && (!known || reports && d.Hardware == cluster.Hardware{}) {
+		if d.State == topology.DriveActive && (!known || reports && d.Hardware == topology.Hardware{}) {
 			return t.Protection, false
 		}
 		r.sizes[d.ID] = space.Total
@@ -76,11 +76,11 @@ func ReviewLayout(t *cluster.Topology, classes []storage.StorageClass, spaces pl
 
 // InheritedSharing returns Layout.Disks with each replaced drive exchanged for its successor. Otherwise, the drives on a
 // new disk would count as separate, and their sharing as a new discovery that waits for an operator.
-func InheritedSharing(t *cluster.Topology) map[storage.DriveID]storage.DriveID {
+func InheritedSharing(t *topology.Topology) map[storage.DriveID]storage.DriveID {
 	successor := func(id storage.DriveID) storage.DriveID {
-		if old := t.Drives[id]; old.State == cluster.DriveRemoved {
+		if old := t.Drives[id]; old.State == topology.DriveRemoved {
 			for _, d := range t.Drives {
-				if d.State != cluster.DriveRemoved && d.Node == old.Node && d.Path == old.Path {
+				if d.State != topology.DriveRemoved && d.Node == old.Node && d.Path == old.Path {
 					return d.ID
 				}
 			}
@@ -96,9 +96,9 @@ func InheritedSharing(t *cluster.Topology) map[storage.DriveID]storage.DriveID {
 
 // detectSharing is placement.WithSharing, but keeps what is recorded until the drives concerned have reported. A new
 // store records its shared disks before that. The report of a drive that is down may name a disk that was replaced.
-func detectSharing(l cluster.Layout, drives []cluster.Drive) cluster.Layout {
+func detectSharing(l topology.Layout, drives []topology.Drive) topology.Layout {
 	for _, d := range drives {
-		if _, shares := l.Disks[d.ID]; shares && (d.Hardware == (cluster.Hardware{}) || d.State == cluster.DriveDown) {
+		if _, shares := l.Disks[d.ID]; shares && (d.Hardware == (topology.Hardware{}) || d.State == topology.DriveDown) {
 			return l
 		}
 	}
@@ -107,16 +107,16 @@ func detectSharing(l cluster.Layout, drives []cluster.Drive) cluster.Layout {
 
 // review compares possible layouts with the one that the stored data has.
 type review struct {
-	t       *cluster.Topology
+	t       *topology.Topology
 	classes []storage.StorageClass
-	drives  []cluster.Drive
+	drives  []topology.Drive
 	sizes   map[storage.DriveID]int64 // 0 if a drive has been down since this node started
 	load    func() placement.Load
-	before  cluster.Protection // all new drives wait
+	before  topology.Protection // all new drives wait
 }
 
 // adapted returns the levels that the store would have with a layout.
-func (r *review) adapted(l cluster.Layout) cluster.Protection {
+func (r *review) adapted(l topology.Layout) topology.Protection {
 	t := *r.t
 	t.Protection.Layout = l
 	next, _ := AdaptToDrives(&t, r.sizes, r.load) // if it cannot decide, shrinks expects the level to rise later
@@ -126,16 +126,16 @@ func (r *review) adapted(l cluster.Layout) cluster.Protection {
 // onlyNewDrivesShare reports whether the recorded sharing is right for the drives that are in use.
 func (r *review) onlyNewDrivesShare() bool {
 	l := r.before.Layout
-	return l.SameSharing(detectSharing(l, slices.DeleteFunc(placement.RemainingDrives(r.t), func(d cluster.Drive) bool { return l.Waits(d.ID) })))
+	return l.SameSharing(detectSharing(l, slices.DeleteFunc(placement.RemainingDrives(r.t), func(d topology.Drive) bool { return l.Waits(d.ID) })))
 }
 
 // lowers reports whether next gives a class a lower level than before, or, because of its sharing, fewer parity shards.
-func (r *review) lowers(next, unshared cluster.Protection) bool {
+func (r *review) lowers(next, unshared topology.Protection) bool {
 	sameLevel := r.before // only plans for the same levels can be compared
 	sameLevel.Layout = next.Layout
 	for _, class := range r.classes {
 		for _, small := range []bool{false, true} {
-			planOf := func(p cluster.Protection) placement.Plan {
+			planOf := func(p topology.Protection) placement.Plan {
 				plan, _ := placement.PlanFor(p, class, r.drives, small) // without drives, it has no parity
 				return plan
 			}
@@ -151,14 +151,14 @@ func (r *review) lowers(next, unshared cluster.Protection) bool {
 
 // costsVoters reports whether the new drives would let the metadata survive the loss of fewer drives than the store
 // does now. Another zone or node can do that, because it must not leave a majority in one place.
-func (r *review) costsVoters(next cluster.Protection) bool {
+func (r *review) costsVoters(next topology.Protection) bool {
 	was, _ := placement.PlanFor(r.before, storage.Standard, r.drives, false) // without drives, it has no parity
 	return len(r.before.Layout.Waiting) > 0 && spareVoters(r.t, next) < min(spareVoters(r.t, r.before), int(was.Scheme.M))
 }
 
 // shrinks reports whether next leaves much less space than before, or too little for the stored data.
-func (r *review) shrinks(next cluster.Protection) bool {
-	usable := func(p cluster.Protection) float64 {
+func (r *review) shrinks(next topology.Protection) bool {
+	usable := func(p topology.Protection) float64 {
 		return float64(placement.UsableBytes(placement.Capacity(p, storage.Standard, r.drives, r.sizes)))
 	}
 	least := (1 - shrinkMax) * usable(r.before)
@@ -169,11 +169,11 @@ func (r *review) shrinks(next cluster.Protection) bool {
 }
 
 // overfills reports whether the stored data would hardly fit with next. The load must count all drives.
-func (r *review) overfills(next cluster.Protection) bool {
+func (r *review) overfills(next topology.Protection) bool {
 	const noise = 1.02 // equal drives differ a little in their metadata
 	t := *r.t
 	t.Protection = r.before
-	fill := func(p cluster.Protection) float64 {
+	fill := func(p topology.Protection) float64 {
 		return placement.FillOf(p, r.drives, shardSpace(r.drives, r.load()), storedByClass(&t, r.load())).Max()
 	}
 	return fill(next) > max(autoFillMax, noise*fill(r.before))
@@ -181,18 +181,18 @@ func (r *review) overfills(next cluster.Protection) bool {
 
 // settingsMayBeOld reports whether the levels, media and zones come from a restore or recovery, and are not confirmed.
 // Earlier formats cannot record a confirmation, so there it lasts until the operator releases the data without rows.
-func settingsMayBeOld(t *cluster.Topology) bool {
-	return cluster.EraOf(t.Version) > t.Protection.Layout.Era && (t.Format >= cluster.Format5 || t.KeepMS != 0)
+func settingsMayBeOld(t *topology.Topology) bool {
+	return topology.EraOf(t.Version) > t.Protection.Layout.Era && (t.Format >= topology.Format5 || t.KeepMS != 0)
 }
 
 // HeldRewrites returns the placement groups whose data could be rewritten to less protection if an operator confirmed
 // the settings: now, or to save space when the next drive joins.
-func HeldRewrites(t *cluster.Topology) (ids []storage.PGID) {
+func HeldRewrites(t *topology.Topology) (ids []storage.PGID) {
 	if !settingsMayBeOld(t) {
 		return nil
 	}
 	confirmed := *t
-	confirmed.Protection.Layout.Era = cluster.EraOf(t.Version)
+	confirmed.Protection.Layout.Era = topology.EraOf(t.Version)
 	outgrown, plans := WillNeedReencoding(&confirmed), map[storage.StorageClass][]placement.Plan{}
 	for id, pg := range t.PGs {
 		if plans[pg.Class] == nil {
@@ -207,7 +207,7 @@ func HeldRewrites(t *cluster.Topology) (ids []storage.PGID) {
 }
 
 // isRewriteHeld reports whether an outgrown group stays open for now. plans are those for large and small chunks.
-func isRewriteHeld(t *cluster.Topology, pg *cluster.PG, plans []placement.Plan) bool {
+func isRewriteHeld(t *topology.Topology, pg *topology.PG, plans []placement.Plan) bool {
 	if !settingsMayBeOld(t) || pg.Closed || pg.Temporary || LacksReplacementDrive(t, pg) {
 		return false
 	}

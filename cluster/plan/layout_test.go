@@ -7,15 +7,15 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit/tier"
 )
 
 // physicalStore is a store whose drives report their hardware.
 type physicalStore struct {
-	*cluster.Topology
+	*topology.Topology
 	spaces   placement.Spaces
 	storedGB int64
 }
@@ -23,10 +23,10 @@ type physicalStore struct {
 // newPhysicalStore returns a store whose groups ignore shared hardware, as after an upgrade.
 func newPhysicalStore(drives string) *physicalStore {
 	s := &physicalStore{spaces: placement.Spaces{}}
-	s.Topology = &cluster.Topology{Format: cluster.Format5, Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}}
+	s.Topology = &topology.Topology{Format: topology.Format5, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}}
 	s.add(drives)
 	sizes, _ := s.spaces.Sizes(s.SortedDrives())
-	s.Protection.Store = placement.AutoLevel(cluster.Layout{}, s.SortedDrives(), sizes)
+	s.Protection.Store = placement.AutoLevel(topology.Layout{}, s.SortedDrives(), sizes)
 	recordPGs(s.Topology, placement.BuildPGs(s.plan(), s.SortedDrives(), 8))
 	return s
 }
@@ -35,9 +35,9 @@ func newPhysicalStore(drives string) *physicalStore {
 func (s *physicalStore) add(drives string) {
 	for _, w := range strings.Fields(drives) {
 		n := len(s.Drives) + 1
-		d := cluster.Drive{
-			ID: storage.DriveID{byte(n)}, Zone: cluster.Zone(w[:1]), Node: cluster.NodeID(w[1:3]), Path: fmt.Sprint("/d", n), State: cluster.DriveActive,
-			Hardware: cluster.Hardware{Machine: w[1:2], Disks: cluster.Disks(w[3:])},
+		d := topology.Drive{
+			ID: storage.DriveID{byte(n)}, Zone: topology.Zone(w[:1]), Node: topology.NodeID(w[1:3]), Path: fmt.Sprint("/d", n), State: topology.DriveActive,
+			Hardware: topology.Hardware{Machine: w[1:2], Disks: topology.Disks(w[3:])},
 		}
 		s.Drives[d.ID], s.spaces[d.ID] = d, placement.Space{Total: 100e9, Free: 100e9}
 	}
@@ -138,7 +138,7 @@ func TestRecordedSharingStaysUntilTheDrivesHaveReported(t *testing.T) {
 	s := newPhysicalStore("aA1x aA1x aA1x aA1y")
 	s.review(t)
 	for id, d := range s.Drives {
-		d.Hardware = cluster.Hardware{}
+		d.Hardware = topology.Hardware{}
 		s.Drives[id] = d
 	}
 	if got := s.review(t); got != "1+1" {
@@ -149,11 +149,11 @@ func TestRecordedSharingStaysUntilTheDrivesHaveReported(t *testing.T) {
 func TestRestoredSettingsNeedConfirmationOnlyIfDataIsSafer(t *testing.T) {
 	for _, safer := range []bool{false, true} {
 		s := newPhysicalStore("aA1x aA1y aA1z")
-		s.Version = cluster.Era(1).Count(0)
+		s.Version = topology.Era(1).Count(0)
 		if safer { // as the search of the drives records it
 			pg := s.PGs[1]
 			pg.Scheme = storage.Scheme{K: 1, M: 2}
-			recordPGs(s.Topology, []cluster.PG{pg})
+			recordPGs(s.Topology, []topology.PG{pg})
 		}
 		if s.review(t); settingsMayBeOld(s.Topology) != safer {
 			t.Errorf("want a need for confirmation only with safer data; safer: %v", safer)
@@ -175,7 +175,7 @@ func TestGroupsAndVotersSurviveEachDiskAndMachine(t *testing.T) {
 		s.review(t)
 		drives := s.SortedDrives()
 		check := func(ids []storage.DriveID, spare int, byMachine bool) {
-			disks, hosts := map[cluster.Hardware]int{}, map[string]int{}
+			disks, hosts := map[topology.Hardware]int{}, map[string]int{}
 			for _, id := range ids {
 				h := s.Drives[id].Hardware
 				disks[h]++
@@ -184,7 +184,7 @@ func TestGroupsAndVotersSurviveEachDiskAndMachine(t *testing.T) {
 				}
 			}
 		}
-		s.PGs = map[storage.PGID]cluster.PG{}
+		s.PGs = map[storage.PGID]topology.PG{}
 		recordPGs(s.Topology, placement.BuildPGs(s.plan(), drives, 8))
 		if len(s.PGs) == 0 || s.plan().Scheme.M == 0 {
 			t.Fatalf("%s: want groups with redundancy, got %d for %s", words, len(s.PGs), s.plan())
@@ -214,7 +214,7 @@ func (s *physicalStore) settleVoters(t *testing.T) (voters []storage.DriveID) {
 		Pairs: !manyNodes(drives), ByNode: manyNodes(drives), Primary: Primary(s.Topology, drives),
 	}
 	add := func(id storage.DriveID) {
-		v.Members = append(v.Members, Member{Replica: cluster.Replica{ID: cluster.ReplicaID(id.String()), Drive: id, Voter: true}})
+		v.Members = append(v.Members, Member{Replica: topology.Replica{ID: topology.ReplicaID(id.String()), Drive: id, Voter: true}})
 	}
 	for _, d := range drives[:min(3, len(drives))] {
 		add(d.ID)

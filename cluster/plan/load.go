@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // ReadLoad is the load of a read. A write has the load 1: it costs its leader a log entry, a message to each follower
@@ -34,8 +34,8 @@ const (
 
 // RangeLoad is a range with its load.
 type RangeLoad struct {
-	cluster.Group
-	Leader        cluster.NodeID
+	topology.Group
+	Leader        topology.NodeID
 	Writes, Reads float64  // per second
 	Divisible     bool     // see SplitKey
 	Fill          float64  // size as a share of the limit at which it splits
@@ -55,17 +55,17 @@ func (r *RangeLoad) load() float64 { return Load(r.Writes, r.Reads) }
 func (l *Loads) changing(r *RangeLoad) bool {
 	n := len(r.Replicas)
 	follows := l.TwoNodes && n == 2
-	return n > 2 && n%2 == 0 || slices.ContainsFunc(r.Replicas, func(m cluster.Replica) bool { return !m.Voter && !follows || m.Lost })
+	return n > 2 && n%2 == 0 || slices.ContainsFunc(r.Replicas, func(m topology.Replica) bool { return !m.Voter && !follows || m.Lost })
 }
 
 func (r *RangeLoad) on(id storage.DriveID) bool {
-	return slices.ContainsFunc(r.Replicas, func(m cluster.Replica) bool { return m.Drive == id })
+	return slices.ContainsFunc(r.Replicas, func(m topology.Replica) bool { return m.Drive == id })
 }
 
 // Loads contains everything on which the distribution of load depends.
 type Loads struct {
 	Ranges    []RangeLoad // all of them, in the order of their bounds
-	Drives    map[storage.DriveID]cluster.Drive
+	Drives    map[storage.DriveID]topology.Drive
 	MayLead   func(storage.DriveID) bool // reports whether a drive may get a leader or a voter now
 	Threshold float64                    // the load that one node leads before ranges split
 	Swapping  bool                       // a Swap was requested that the ranges may not show yet
@@ -81,11 +81,11 @@ type Swap struct{ From, To storage.DriveID }
 
 // Step is one change of a range. Only Lead and Swap occur together: the leader first leaves the voter that is replaced.
 type Step struct {
-	Group cluster.GroupID
-	Split float64         // the range splits and keeps this share of its load
-	Lead  cluster.Replica // this voter becomes the leader
+	Group topology.GroupID
+	Split float64          // the range splits and keeps this share of its load
+	Lead  topology.Replica // this voter becomes the leader
 	Swap  Swap
-	Merge cluster.GroupID // this range, which is the following one, joins the range
+	Merge topology.GroupID // this range, which is the following one, joins the range
 }
 
 // Steps returns what to do next: at most one step per range, and one Swap in total. Cheap remedies come first.
@@ -117,20 +117,20 @@ func (l *Loads) TooManySmallRanges() bool { return newLoadPlanner(l).splitsLeft 
 // loadPlanner is the load of the nodes after the steps that are planned so far.
 type loadPlanner struct {
 	*Loads
-	nodes        []cluster.NodeID                   // that may lead, sorted
-	leaderDrives map[cluster.NodeID][]cluster.Drive // their drives that may
-	led          map[cluster.NodeID]float64         // load of the ranges that a node leads
-	applied      map[cluster.NodeID]float64         // writes per second that its replicas apply
-	written      map[storage.DriveID]float64        // the same by drive
-	mean         float64                            // of led
-	splitsLeft   int                                // for more small ranges
+	nodes        []topology.NodeID                    // that may lead, sorted
+	leaderDrives map[topology.NodeID][]topology.Drive // their drives that may
+	led          map[topology.NodeID]float64          // load of the ranges that a node leads
+	applied      map[topology.NodeID]float64          // writes per second that its replicas apply
+	written      map[storage.DriveID]float64          // the same by drive
+	mean         float64                              // of led
+	splitsLeft   int                                  // for more small ranges
 	steps        []Step
 }
 
 func newLoadPlanner(l *Loads) *loadPlanner {
 	b := &loadPlanner{
-		Loads: l, leaderDrives: map[cluster.NodeID][]cluster.Drive{},
-		led: map[cluster.NodeID]float64{}, applied: map[cluster.NodeID]float64{}, written: map[storage.DriveID]float64{},
+		Loads: l, leaderDrives: map[topology.NodeID][]topology.Drive{},
+		led: map[topology.NodeID]float64{}, applied: map[topology.NodeID]float64{}, written: map[storage.DriveID]float64{},
 	}
 	for _, d := range l.Drives {
 		if l.MayLead(d.ID) {
@@ -154,7 +154,7 @@ func newLoadPlanner(l *Loads) *loadPlanner {
 }
 
 // overloaded reports whether a node leads at least floor, and clearly more than its share.
-func (b *loadPlanner) overloaded(n cluster.NodeID, floor float64) bool {
+func (b *loadPlanner) overloaded(n topology.NodeID, floor float64) bool {
 	return b.led[n] >= floor && b.led[n] > uneven*b.mean
 }
 
@@ -164,13 +164,13 @@ func (b *loadPlanner) movable(r *RangeLoad) bool {
 }
 
 // successors returns the voters on other nodes that can take over the leadership of a range.
-func (b *loadPlanner) successors(r *RangeLoad) (out []cluster.Replica) {
+func (b *loadPlanner) successors(r *RangeLoad) (out []topology.Replica) {
 	for _, m := range r.Replicas {
 		if m.Voter && !m.Lost && b.MayLead(m.Drive) {
 			out = append(out, m)
 		}
 	}
-	return slices.DeleteFunc(FastLeaders(b.Drives, out), func(m cluster.Replica) bool {
+	return slices.DeleteFunc(FastLeaders(b.Drives, out), func(m topology.Replica) bool {
 		n := b.Drives[m.Drive].Node
 		return n == r.Leader || slices.Contains(r.Distant, string(n))
 	})
@@ -201,7 +201,7 @@ func (b *loadPlanner) splitDominant() {
 func peakReduction(from, to, amount float64) float64 { return from - max(from-amount, to+amount) }
 
 // zoneLoad returns the mean load of the nodes in a zone.
-func (b *loadPlanner) zoneLoad(z cluster.Zone) float64 {
+func (b *loadPlanner) zoneLoad(z topology.Zone) float64 {
 	var sum, nodes float64
 	for _, n := range b.nodes {
 		if b.leaderDrives[n][0].Zone == z {
@@ -215,7 +215,7 @@ func (b *loadPlanner) zoneLoad(z cluster.Zone) float64 {
 // below the threshold. Among targets with similar load, the one in the least busy zone wins.
 func (b *loadPlanner) moveLeader() bool {
 	var best *RangeLoad
-	var to cluster.Replica
+	var to topology.Replica
 	bestScore := math.Inf(-1)
 	for i := range b.Ranges {
 		r := &b.Ranges[i]
@@ -247,7 +247,7 @@ func (b *loadPlanner) copying() bool {
 // keepsSpread reports whether the voters of a range are distributed over zones and nodes at least as well after a swap,
 // and are on drives that are as fast.
 func (b *loadPlanner) keepsSpread(r *RangeLoad, s Swap) bool {
-	var before, after []cluster.Drive
+	var before, after []topology.Drive
 	for _, m := range r.Replicas {
 		before = append(before, b.Drives[m.Drive])
 		if m.Drive != s.From {
@@ -259,11 +259,11 @@ func (b *loadPlanner) keepsSpread(r *RangeLoad, s Swap) bool {
 
 // swapTo returns how a node without a voter of the range can get one: from the follower whose node applies the most
 // writes, to the fastest drive that applies the fewest.
-func (b *loadPlanner) swapTo(r *RangeLoad, n cluster.NodeID) (best Swap, ok bool) {
-	if slices.ContainsFunc(r.Replicas, func(m cluster.Replica) bool { return b.Drives[m.Drive].Node == n }) {
+func (b *loadPlanner) swapTo(r *RangeLoad, n topology.NodeID) (best Swap, ok bool) {
+	if slices.ContainsFunc(r.Replicas, func(m topology.Replica) bool { return b.Drives[m.Drive].Node == n }) {
 		return best, false
 	}
-	to := slices.MinFunc(b.leaderDrives[n], func(x, y cluster.Drive) int {
+	to := slices.MinFunc(b.leaderDrives[n], func(x, y topology.Drive) int {
 		return cmp.Or(x.Label.MetadataRank()-y.Label.MetadataRank(), cmp.Compare(b.written[x.ID], b.written[y.ID]), slices.Compare(x.ID[:], y.ID[:]))
 	})
 	for _, m := range r.Replicas {
@@ -276,7 +276,7 @@ func (b *loadPlanner) swapTo(r *RangeLoad, n cluster.NodeID) (best Swap, ok bool
 }
 
 // bestSwap plans the swap with the greatest gain, if that is at least floor.
-func (b *loadPlanner) bestSwap(floor float64, gain func(r *RangeLoad, from, to cluster.NodeID) float64) bool {
+func (b *loadPlanner) bestSwap(floor float64, gain func(r *RangeLoad, from, to topology.NodeID) float64) bool {
 	if b.copying() {
 		return false
 	}
@@ -287,7 +287,7 @@ func (b *loadPlanner) bestSwap(floor float64, gain func(r *RangeLoad, from, to c
 			continue
 		}
 		for _, n := range b.nodes {
-			if !slices.ContainsFunc(r.Replicas, func(m cluster.Replica) bool { return gain(r, b.Drives[m.Drive].Node, n) > floor }) {
+			if !slices.ContainsFunc(r.Replicas, func(m topology.Replica) bool { return gain(r, b.Drives[m.Drive].Node, n) > floor }) {
 				continue // the usual case, and much cheaper than swapTo
 			}
 			if s, ok := b.swapTo(r, n); ok {
@@ -304,17 +304,17 @@ func (b *loadPlanner) bestSwap(floor float64, gain func(r *RangeLoad, from, to c
 }
 
 // tooSlowToLead reports whether a node would not lead a range even if it had a voter: see FastLeaders and Distant.
-func (b *loadPlanner) tooSlowToLead(r *RangeLoad, n cluster.NodeID) bool {
+func (b *loadPlanner) tooSlowToLead(r *RangeLoad, n topology.NodeID) bool {
 	if slices.Contains(r.Distant, string(n)) {
 		return true
 	}
-	return !slices.ContainsFunc(b.leaderDrives[n], func(d cluster.Drive) bool { return !d.Label.Rotating() }) &&
-		slices.ContainsFunc(r.Replicas, func(m cluster.Replica) bool { return !b.Drives[m.Drive].Label.Rotating() && b.MayLead(m.Drive) })
+	return !slices.ContainsFunc(b.leaderDrives[n], func(d topology.Drive) bool { return !d.Label.Rotating() }) &&
+		slices.ContainsFunc(r.Replicas, func(m topology.Replica) bool { return !b.Drives[m.Drive].Label.Rotating() && b.MayLead(m.Drive) })
 }
 
 // moveVoterToLead gives a voter to a node that should lead a range, but cannot without one.
 func (b *loadPlanner) moveVoterToLead() bool {
-	return b.bestSwap(gainMin*b.mean, func(r *RangeLoad, _, to cluster.NodeID) float64 {
+	return b.bestSwap(gainMin*b.mean, func(r *RangeLoad, _, to topology.NodeID) float64 {
 		if !b.overloaded(r.Leader, b.Threshold) || b.tooSlowToLead(r, to) {
 			return 0
 		}
@@ -329,7 +329,7 @@ func (b *loadPlanner) moveVoter() bool {
 	for _, n := range b.nodes {
 		mean += b.applied[n] / float64(len(b.nodes))
 	}
-	return b.bestSwap(gainMin*mean, func(r *RangeLoad, from, to cluster.NodeID) float64 {
+	return b.bestSwap(gainMin*mean, func(r *RangeLoad, from, to topology.NodeID) float64 {
 		if b.applied[from] < b.Threshold || b.applied[from] <= unevenVoters*mean {
 			return 0
 		}
@@ -393,7 +393,7 @@ func (b *loadPlanner) merge() {
 		if left.InCooldown || right.InCooldown || b.changing(left) || b.changing(right) || len(left.Replicas) != len(right.Replicas) {
 			continue
 		}
-		if !slices.ContainsFunc(left.Replicas, func(m cluster.Replica) bool { return !right.on(m.Drive) }) {
+		if !slices.ContainsFunc(left.Replicas, func(m topology.Replica) bool { return !right.on(m.Drive) }) {
 			b.steps = append(b.steps, Step{Group: left.ID, Merge: right.ID})
 			continue
 		}

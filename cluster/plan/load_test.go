@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // loadModel carries out steps on a store whose ranges have a known load.
@@ -15,20 +15,20 @@ type loadModel struct {
 	Loads
 	t      *testing.T
 	rnd    *rand.Rand
-	drives []cluster.Drive
-	last   cluster.GroupID
+	drives []topology.Drive
+	last   topology.GroupID
 }
 
 // newLoadModel returns nodes in three zones, with two drives each, and one range with the given load.
 func newLoadModel(t *testing.T, nodes int, writes, reads float64) *loadModel {
-	m := &loadModel{t: t, rnd: rand.New(rand.NewPCG(uint64(nodes), 1)), last: cluster.FirstRange}
-	m.Loads = Loads{Drives: map[storage.DriveID]cluster.Drive{}, MayLead: func(storage.DriveID) bool { return true }, Threshold: 1000}
+	m := &loadModel{t: t, rnd: rand.New(rand.NewPCG(uint64(nodes), 1)), last: topology.FirstRange}
+	m.Loads = Loads{Drives: map[storage.DriveID]topology.Drive{}, MayLead: func(storage.DriveID) bool { return true }, Threshold: 1000}
 	for i := range 2 * nodes {
 		n := i % nodes
-		d := cluster.Drive{ID: storage.DriveID{byte(i + 1)}, Node: cluster.NodeID(fmt.Sprint("n", n)), Zone: cluster.Zone(fmt.Sprint(n % 3)), State: cluster.DriveActive}
+		d := topology.Drive{ID: storage.DriveID{byte(i + 1)}, Node: topology.NodeID(fmt.Sprint("n", n)), Zone: topology.Zone(fmt.Sprint(n % 3)), State: topology.DriveActive}
 		m.Drives[d.ID], m.drives = d, append(m.drives, d)
 	}
-	r := RangeLoad{Group: cluster.Group{ID: m.last}, Writes: writes, Reads: reads, Divisible: true, Sustained: true}
+	r := RangeLoad{Group: topology.Group{ID: m.last}, Writes: writes, Reads: reads, Divisible: true, Sustained: true}
 	for _, id := range ChooseVoters(m.drives, 0, false) {
 		r.Replicas, r.Leader = append(r.Replicas, voterOn(id)), m.Drives[id].Node
 	}
@@ -36,8 +36,8 @@ func newLoadModel(t *testing.T, nodes int, writes, reads float64) *loadModel {
 	return m
 }
 
-func voterOn(id storage.DriveID) cluster.Replica {
-	return cluster.Replica{ID: cluster.ReplicaID(id.String()), Drive: id, Voter: true}
+func voterOn(id storage.DriveID) topology.Replica {
+	return topology.Replica{ID: topology.ReplicaID(id.String()), Drive: id, Voter: true}
 }
 
 // settle carries out steps until there are none, and returns their number.
@@ -45,7 +45,7 @@ func (m *loadModel) settle() (done int) {
 	m.t.Helper()
 	for {
 		for i := range m.Ranges { // only the order of bounds matters
-			m.Ranges[i].Bounds = cluster.Bounds{Start: cluster.Pos{Bucket: storage.BucketID(i)}, End: cluster.Pos{Bucket: storage.BucketID(i + 1)}}
+			m.Ranges[i].Bounds = topology.Bounds{Start: topology.Pos{Bucket: storage.BucketID(i)}, End: topology.Pos{Bucket: storage.BucketID(i + 1)}}
 		}
 		steps := m.Steps()
 		if len(steps) == 0 {
@@ -79,7 +79,7 @@ func (m *loadModel) do(s Step) {
 	case s.Swap != Swap{}:
 		m.swap(r, s.Swap)
 	case s.Merge != 0:
-		if next := &m.Ranges[i+1]; next.ID != s.Merge || slices.ContainsFunc(r.Replicas, func(v cluster.Replica) bool { return !next.on(v.Drive) }) {
+		if next := &m.Ranges[i+1]; next.ID != s.Merge || slices.ContainsFunc(r.Replicas, func(v topology.Replica) bool { return !next.on(v.Drive) }) {
 			m.t.Fatalf("%+v: the ranges cannot merge", s)
 		}
 		r.Fill += m.Ranges[i+1].Fill
@@ -107,7 +107,7 @@ func (m *loadModel) swap(r *RangeLoad, s Swap) {
 }
 
 // peak returns the greatest value as a multiple of the mean of all nodes.
-func peak(values map[cluster.NodeID]float64, nodes int) float64 {
+func peak(values map[topology.NodeID]float64, nodes int) float64 {
 	var most, sum float64
 	for _, v := range values {
 		most, sum = max(most, v), sum+v
@@ -186,7 +186,7 @@ func TestBusyHeldOrLargeRangesDoNotMerge(t *testing.T) {
 	} {
 		m := newLoadModel(t, 6, 0, 0)
 		m.Ranges[0].Unused = true
-		m.do(Step{Group: cluster.FirstRange, Split: 0.5})
+		m.do(Step{Group: topology.FirstRange, Split: 0.5})
 		change(&m.Ranges[0], &m.Ranges[1])
 		if merged := m.settle() > 0; merged != (name == "") {
 			t.Errorf("%q: merged is %v", name, merged)
@@ -202,8 +202,8 @@ func TestLeaderMovesToTheQuietZone(t *testing.T) {
 		r.Replicas = append(r.Replicas, voterOn(d.ID))
 	}
 	m.Ranges = nil
-	for i, leader := range []cluster.NodeID{"n0", "n0", "n4"} { // zones 0 and 1
-		r.ID, r.Leader, r.Writes = cluster.GroupID(2+i), leader, 300
+	for i, leader := range []topology.NodeID{"n0", "n0", "n4"} { // zones 0 and 1
+		r.ID, r.Leader, r.Writes = topology.GroupID(2+i), leader, 300
 		m.Ranges = append(m.Ranges, r)
 	}
 	if steps := m.Steps(); len(steps) != 1 || m.Drives[steps[0].Lead.Drive].Zone != "2" {

@@ -6,22 +6,22 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // withMedia gives the drives of a world labels, one letter each, and free space.
 func (w *world) withMedia(letters string) *world {
 	w.v.ByMedium, w.v.Spaces = true, placement.Spaces{}
 	for i, letter := range letters {
-		w.v.Drives[i].Label = map[rune]cluster.Label{'s': "ssd", 'h': "hdd", 'm': "meta"}[letter]
+		w.v.Drives[i].Label = map[rune]topology.Label{'s': "ssd", 'h': "hdd", 'm': "meta"}[letter]
 		w.v.Spaces[w.v.Drives[i].ID] = placement.Space{Total: 1e9, Free: 5e8}
 	}
 	return w
 }
 
-func (w *world) voterDrives() (drives []cluster.Drive) {
+func (w *world) voterDrives() (drives []topology.Drive) {
 	for _, m := range w.v.Members {
 		drives = append(drives, w.v.drive(m.Drive))
 	}
@@ -64,7 +64,7 @@ func TestMediaNeverCostVotersTheirSpread(t *testing.T) {
 		drives, letters := zoned(1+rnd.IntN(5), rnd.IntN(5), rnd.IntN(5)), ""
 		for i := range drives {
 			if letters += string("shhm?"[rnd.IntN(5)]); seed%2 == 0 {
-				drives[i].Node = cluster.NodeID(fmt.Sprint(drives[i].Zone, rnd.IntN(3)))
+				drives[i].Node = topology.NodeID(fmt.Sprint(drives[i].Zone, rnd.IntN(3)))
 			}
 		}
 		w := newWorld(t, drives, 1)
@@ -79,7 +79,7 @@ func TestMediaNeverCostVotersTheirSpread(t *testing.T) {
 
 func TestFollowerOnAHardDiskIsNotPromotedInsteadOfAnSSD(t *testing.T) {
 	w := newWorld(t, zoned(2)).withMedia("hs")
-	if m := w.v.promote(Move{Add: testID(2)}, []Member{{Replica: cluster.Replica{ID: "f", Drive: testID(1)}}}); m.Add != testID(2) {
+	if m := w.v.promote(Move{Add: testID(2)}, []Member{{Replica: topology.Replica{ID: "f", Drive: testID(1)}}}); m.Add != testID(2) {
 		t.Errorf("got %+v, want the SSD", m)
 	}
 }
@@ -88,7 +88,7 @@ func TestLeadersPreferFastDrives(t *testing.T) {
 	for media, want := range map[string]string{"hhh": "[1 2 3]", "hsm": "[2 3]", "h?h": "[2]", "s??": "[1 3]"} {
 		w := newWorld(t, zoned(3)).withMedia(media)
 		w.v.Drives[2].Node = "other"
-		drives, voters, got := map[storage.DriveID]cluster.Drive{}, []cluster.Replica(nil), []byte(nil)
+		drives, voters, got := map[storage.DriveID]topology.Drive{}, []topology.Replica(nil), []byte(nil)
 		for _, d := range w.v.Drives {
 			drives[d.ID], voters = d, append(voters, voterOn(d.ID))
 		}
@@ -103,29 +103,29 @@ func TestLeadersPreferFastDrives(t *testing.T) {
 
 func TestOutageOfAMediumKeepsRedundancyOnTheOther(t *testing.T) {
 	drives := newWorld(t, zoned(5)).withMedia("sshhh").v.Drives
-	drives[0].State = cluster.DriveDown
-	top := &cluster.Topology{Format: cluster.Format4, Drives: map[storage.DriveID]cluster.Drive{}}
-	top.Protection = cluster.Protection{Store: cluster.Level{Mode: cluster.LevelDrives, Drives: 1}}.WithMedium(storage.Standard, "ssd")
+	drives[0].State = topology.DriveDown
+	top := &topology.Topology{Format: topology.Format4, Drives: map[storage.DriveID]topology.Drive{}}
+	top.Protection = topology.Protection{Store: topology.Level{Mode: topology.LevelDrives, Drives: 1}}.WithMedium(storage.Standard, "ssd")
 	for _, d := range drives {
 		top.Drives[d.ID] = d
 	}
 	p, _ := placement.PlanFor(top.Protection, storage.Standard, drives, false)
 	pgs := OutagePGs(top, []storage.StorageClass{storage.Standard})
-	if p.Medium != "ssd" || len(pgs) == 0 || slices.ContainsFunc(pgs, func(pg cluster.PG) bool { return !p.Fits(top, &pg) }) {
+	if p.Medium != "ssd" || len(pgs) == 0 || slices.ContainsFunc(pgs, func(pg topology.PG) bool { return !p.Fits(top, &pg) }) {
 		t.Errorf("the plan %v has the temporary groups %v, want some that fit", p, pgs)
 	}
 }
 
 func TestMetaDriveKeepsTheVotersOfEachNode(t *testing.T) {
 	for name, nodes := range map[string]string{"three nodes": "111123", "two nodes": "222111"} {
-		top := &cluster.Topology{Format: cluster.Format4, Drives: map[storage.DriveID]cluster.Drive{}}
-		top.Protection.Store = cluster.Level{Mode: cluster.LevelDrives, Drives: 2}
-		add := func(node cluster.NodeID, label cluster.Label) {
+		top := &topology.Topology{Format: topology.Format4, Drives: map[storage.DriveID]topology.Drive{}}
+		top.Protection.Store = topology.Level{Mode: topology.LevelDrives, Drives: 2}
+		add := func(node topology.NodeID, label topology.Label) {
 			id := storage.DriveID{byte(len(top.Drives) + 1)}
-			top.Drives[id] = cluster.Drive{ID: id, Node: node, Zone: "a", Label: label, State: cluster.DriveActive}
+			top.Drives[id] = topology.Drive{ID: id, Node: node, Zone: "a", Label: label, State: topology.DriveActive}
 		}
 		voters := func() string {
-			on := map[cluster.NodeID]int{}
+			on := map[topology.NodeID]int{}
 			for _, r := range IdealReplicas(top, 0) {
 				if r.Voter {
 					on[top.Drives[r.Drive].Node]++
@@ -134,9 +134,9 @@ func TestMetaDriveKeepsTheVotersOfEachNode(t *testing.T) {
 			return fmt.Sprint(on)
 		}
 		for _, n := range nodes {
-			add(cluster.NodeID(n), "hdd")
+			add(topology.NodeID(n), "hdd")
 		}
-		before, to := voters(), cluster.NodeID("1")
+		before, to := voters(), topology.NodeID("1")
 		if Primary(top, top.SortedDrives()) == "1" {
 			to = "2"
 		}
@@ -152,7 +152,7 @@ func TestMediaNeverGatherVotersOnOneDisk(t *testing.T) {
 		drives, letters := zoned(5+rnd.IntN(5)), ""
 		for i := range drives {
 			letters += string("shm"[rnd.IntN(3)])
-			drives[i].Node = cluster.NodeID(fmt.Sprint(uint64(i) % (1 + seed%2)))
+			drives[i].Node = topology.NodeID(fmt.Sprint(uint64(i) % (1 + seed%2)))
 		}
 		w := newWorld(t, drives, 1, 2, 3, 4, 5).withMedia(letters)
 		for _, d := range drives {
@@ -175,13 +175,13 @@ func TestMediaNeverGatherVotersOnOneDisk(t *testing.T) {
 func TestVoterLeavesAFullDriveAmongEqualMedia(t *testing.T) {
 	w := newWorld(t, zoned(6), 1, 2, 3, 4, 5).withMedia("hhhhhh")
 	for _, step := range []struct {
-		top  *cluster.Topology
+		top  *topology.Topology
 		free int64
 		want string
 	}{
-		{&cluster.Topology{Format: cluster.Format4}, 1e6, "[]"},
-		{&cluster.Topology{Format: cluster.Format5}, 1e6, "[+6 -r1]"},
-		{&cluster.Topology{Format: cluster.Format5}, 1e7, "[]"},
+		{&topology.Topology{Format: topology.Format4}, 1e6, "[]"},
+		{&topology.Topology{Format: topology.Format5}, 1e6, "[+6 -r1]"},
+		{&topology.Topology{Format: topology.Format5}, 1e7, "[]"},
 	} {
 		w.v.Spaces[testID(1)] = placement.Space{Total: 1e9, Free: step.free}
 		w.v.ByMedium = VotersByMedium(step.top, w.v.Drives, w.v.Spaces)

@@ -6,22 +6,22 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
-	"cairn/cluster/loss"
+	"cairn/cluster/plan/loss"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit/tier"
 )
 
 // machines returns a store with so many drives on the nodes n1, n2, ..., which take turns in some zones.
-func machines(zones int, perNode ...int) *cluster.Topology {
-	t := &cluster.Topology{Format: cluster.Format4, Drives: map[storage.DriveID]cluster.Drive{}, Groups: map[cluster.GroupID]cluster.Group{}}
-	t.Protection.Store = cluster.Level{Mode: cluster.LevelAuto, Drives: 1, Nodes: true}
+func machines(zones int, perNode ...int) *topology.Topology {
+	t := &topology.Topology{Format: topology.Format4, Drives: map[storage.DriveID]topology.Drive{}, Groups: map[topology.GroupID]topology.Group{}}
+	t.Protection.Store = topology.Level{Mode: topology.LevelAuto, Drives: 1, Nodes: true}
 	for n, count := range perNode {
 		for i := range count {
 			id := testID(len(t.Drives) + 1)
-			t.Drives[id] = cluster.Drive{
-				ID: id, Node: cluster.NodeID(fmt.Sprint("n", n+1)), Zone: cluster.Zone(rune('a' + n%zones)), Path: fmt.Sprint(i), State: cluster.DriveActive,
+			t.Drives[id] = topology.Drive{
+				ID: id, Node: topology.NodeID(fmt.Sprint("n", n+1)), Zone: topology.Zone(rune('a' + n%zones)), Path: fmt.Sprint(i), State: topology.DriveActive,
 			}
 		}
 	}
@@ -29,18 +29,18 @@ func machines(zones int, perNode ...int) *cluster.Topology {
 }
 
 // step makes the next move of a group as the controller does, and returns it.
-func step(t *cluster.Topology, id cluster.GroupID) Move {
+func step(t *topology.Topology, id topology.GroupID) Move {
 	g := t.Groups[id]
 	v := NewView(t, g.Replicas)
-	v.Now, v.GraceMS = cluster.TimeOf(1000), 1000
-	v.Usable = func(id storage.DriveID) bool { return t.Drives[id].State == cluster.DriveActive }
+	v.Now, v.GraceMS = topology.TimeOf(1000), 1000
+	v.Usable = func(id storage.DriveID) bool { return t.Drives[id].State == topology.DriveActive }
 	for _, r := range g.Replicas {
 		v.Members = append(v.Members, Member{Replica: r})
 	}
-	m := v.Next(id == cluster.SystemGroup)
-	g.Replicas = slices.DeleteFunc(slices.Clone(g.Replicas), func(r cluster.Replica) bool { return r.ID == m.Remove || r.ID == m.As })
+	m := v.Next(id == topology.SystemGroup)
+	g.Replicas = slices.DeleteFunc(slices.Clone(g.Replicas), func(r topology.Replica) bool { return r.ID == m.Remove || r.ID == m.As })
 	if !m.Add.IsZero() {
-		g.Replicas = append(g.Replicas, cluster.Replica{ID: cluster.ReplicaID(m.Add.String()), Drive: m.Add, Voter: !m.Follow})
+		g.Replicas = append(g.Replicas, topology.Replica{ID: topology.ReplicaID(m.Add.String()), Drive: m.Add, Voter: !m.Follow})
 	}
 	for i, r := range g.Replicas {
 		g.Replicas[i].Voter = r.Voter && r.ID != m.Demote
@@ -49,15 +49,15 @@ func step(t *cluster.Topology, id cluster.GroupID) Move {
 	return m
 }
 
-func groupOn(drives ...int) (g cluster.Group) {
+func groupOn(drives ...int) (g topology.Group) {
 	for _, n := range drives {
-		g.Replicas = append(g.Replicas, cluster.Replica{ID: cluster.ReplicaID(testID(n).String()), Drive: testID(n), Voter: true})
+		g.Replicas = append(g.Replicas, topology.Replica{ID: topology.ReplicaID(testID(n).String()), Drive: testID(n), Voter: true})
 	}
 	return g
 }
 
-func votersOf(t *cluster.Topology, replicas []cluster.Replica) (drives []cluster.Drive, perNode map[cluster.NodeID]int) {
-	perNode = map[cluster.NodeID]int{}
+func votersOf(t *topology.Topology, replicas []topology.Replica) (drives []topology.Drive, perNode map[topology.NodeID]int) {
+	perNode = map[topology.NodeID]int{}
 	for _, r := range replicas {
 		if d := t.Drives[r.Drive]; r.Voter {
 			drives = append(drives, d)
@@ -67,8 +67,8 @@ func votersOf(t *cluster.Topology, replicas []cluster.Replica) (drives []cluster
 	return drives, perNode
 }
 
-func nodesWithACopy(t *cluster.Topology, id cluster.GroupID) int {
-	nodes := map[cluster.NodeID]bool{}
+func nodesWithACopy(t *topology.Topology, id topology.GroupID) int {
+	nodes := map[topology.NodeID]bool{}
 	for _, r := range t.Groups[id].Replicas {
 		nodes[t.Drives[r.Drive].Node] = true
 	}
@@ -86,15 +86,15 @@ func TestVotersSpreadOverNodes(t *testing.T) {
 		}
 		top := machines(1+rng.IntN(3), perNode...)
 		const groups = 3
-		for id := range cluster.GroupID(groups) {
+		for id := range topology.GroupID(groups) {
 			on := rng.Perm(len(top.Drives))[:1+rng.IntN(min(5, len(top.Drives)))]
 			for i := range on {
 				on[i]++
 			}
-			top.Groups[cluster.SystemGroup+id] = groupOn(on...)
+			top.Groups[topology.SystemGroup+id] = groupOn(on...)
 		}
-		for quiet, steps := map[cluster.GroupID]bool{}, 0; len(quiet) < groups; steps++ {
-			id := cluster.SystemGroup + cluster.GroupID(rng.IntN(groups))
+		for quiet, steps := map[topology.GroupID]bool{}, 0; len(quiet) < groups; steps++ {
+			id := topology.SystemGroup + topology.GroupID(rng.IntN(groups))
 			before, _ := votersOf(top, top.Groups[id].Replicas)
 			nodesBefore := nodesWithACopy(top, id)
 			if quiet[id] = true; step(top, id) != (Move{}) {
@@ -113,7 +113,7 @@ func TestVotersSpreadOverNodes(t *testing.T) {
 		for id, g := range top.Groups {
 			voters, onNode := votersOf(top, g.Replicas)
 			got := majoritySurvives(voters)
-			second := slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool { return top.Drives[r.Drive].Node != primary })
+			second := slices.ContainsFunc(g.Replicas, func(r topology.Replica) bool { return top.Drives[r.Drive].Node != primary })
 			switch {
 			case len(voters) != len(ideal) || got != majoritySurvives(ideal):
 				t.Fatalf("seed %d: drives %v: group %d has the voters %v, want as good as %v", seed, perNode, id, voters, ideal)
@@ -127,8 +127,8 @@ func TestVotersSpreadOverNodes(t *testing.T) {
 }
 
 func TestVoterMovesOverNodesKeepTheQuorum(t *testing.T) {
-	change := func(fn func(*cluster.Drive), drives ...int) func(*cluster.Topology) {
-		return func(t *cluster.Topology) {
+	change := func(fn func(*topology.Drive), drives ...int) func(*topology.Topology) {
+		return func(t *topology.Topology) {
 			for _, n := range drives {
 				d := t.Drives[testID(n)]
 				fn(&d)
@@ -136,17 +136,17 @@ func TestVoterMovesOverNodesKeepTheQuorum(t *testing.T) {
 			}
 		}
 	}
-	down := func(sinceMS int64, drives ...int) func(*cluster.Topology) {
-		return change(func(d *cluster.Drive) { d.State, d.DownSinceMS = cluster.DriveDown, sinceMS }, drives...)
+	down := func(sinceMS int64, drives ...int) func(*topology.Topology) {
+		return change(func(d *topology.Drive) { d.State, d.DownSinceMS = topology.DriveDown, sinceMS }, drives...)
 	}
-	follower := func(t *cluster.Topology) {
+	follower := func(t *topology.Topology) {
 		g := groupOn(1, 2)
 		g.Replicas[1].Voter = false
-		t.Groups[cluster.FirstRange] = g
+		t.Groups[topology.FirstRange] = g
 	}
 	for name, c := range map[string]struct {
 		perNode, voters []int
-		change          func(*cluster.Topology)
+		change          func(*topology.Topology)
 		want            string
 	}{
 		"one node has most drives":               {[]int{4, 1, 1}, []int{1, 2, 3, 5, 6}, nil, "[-1 -2]"},
@@ -155,22 +155,22 @@ func TestVoterMovesOverNodesKeepTheQuorum(t *testing.T) {
 		"a second machine joins":                 {[]int{1, 1}, []int{1}, nil, "[follow 2]"},
 		"the majority stays after a recovery":    {[]int{1, 1}, []int{2}, nil, "[follow 1]"},
 		"a larger machine joins":                 {[]int{1, 2}, []int{1}, nil, "[+2 +3]"},
-		"a witness is not the primary":           {[]int{1, 2}, []int{1}, change(func(d *cluster.Drive) { d.Label = cluster.MetaLabel }, 2, 3), "[follow 2]"},
+		"a witness is not the primary":           {[]int{1, 2}, []int{1}, change(func(d *topology.Drive) { d.Label = topology.MetaLabel }, 2, 3), "[follow 2]"},
 		"the second machine keeps its only copy": {[]int{1, 1, 1}, []int{1}, follower, "[promote 2 +3]"},
-		"it also keeps it without a level":       {[]int{1, 1, 1}, []int{1}, func(t *cluster.Topology) { follower(t); t.Protection = cluster.Protection{} }, "[promote 2 +3]"},
+		"it also keeps it without a level":       {[]int{1, 1, 1}, []int{1}, func(t *topology.Topology) { follower(t); t.Protection = topology.Protection{} }, "[promote 2 +3]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			top := machines(1, c.perNode...)
-			top.Groups[cluster.SystemGroup], top.Groups[cluster.FirstRange] = groupOn(c.voters...), groupOn(c.voters...)
+			top.Groups[topology.SystemGroup], top.Groups[topology.FirstRange] = groupOn(c.voters...), groupOn(c.voters...)
 			if c.change != nil {
 				c.change(top)
 			}
 			var moves []string
 			for range 10 {
-				before := top.Groups[cluster.FirstRange].Replicas
-				switch m := step(top, cluster.FirstRange); {
+				before := top.Groups[topology.FirstRange].Replicas
+				switch m := step(top, topology.FirstRange); {
 				case m.Remove != "":
-					moves = append(moves, fmt.Sprint("-", before[slices.IndexFunc(before, func(r cluster.Replica) bool { return r.ID == m.Remove })].Drive[15]))
+					moves = append(moves, fmt.Sprint("-", before[slices.IndexFunc(before, func(r topology.Replica) bool { return r.ID == m.Remove })].Drive[15]))
 				case m.Follow:
 					moves = append(moves, fmt.Sprint("follow ", m.Add[15]))
 				case m.As != "":
@@ -188,8 +188,8 @@ func TestVoterMovesOverNodesKeepTheQuorum(t *testing.T) {
 
 // An earlier version would undo the moves.
 func TestVotersIgnoreNodesBeforeFormat4(t *testing.T) {
-	for want, top := range map[int]*cluster.Topology{5: machines(1, 4, 1, 1), 1: machines(1, 1, 1)} {
-		top.Format = cluster.Format3
+	for want, top := range map[int]*topology.Topology{5: machines(1, 4, 1, 1), 1: machines(1, 1, 1)} {
+		top.Format = topology.Format3
 		if got := IdealReplicas(top, 0); len(got) != want || Primary(top, placement.RemainingDrives(top)) != "" {
 			t.Errorf("%d drives get the replicas %v, want %d and no primary", len(top.Drives), got, want)
 		}
@@ -201,7 +201,7 @@ func TestRangesMergeWithFollowersOnlyOnTwoNodes(t *testing.T) {
 		l := Loads{Drives: machines(1, 1, 1).Drives, MayLead: func(storage.DriveID) bool { return true }, Threshold: 100, TwoNodes: two}
 		for i := range 2 {
 			g := groupOn(1, 2)
-			g.ID, g.Replicas[1].Voter = cluster.FirstRange+cluster.GroupID(i), false
+			g.ID, g.Replicas[1].Voter = topology.FirstRange+topology.GroupID(i), false
 			l.Ranges = append(l.Ranges, RangeLoad{Group: g, Leader: "n1", Unused: true})
 		}
 		if steps := l.Steps(); (len(steps) == 1 && steps[0].Merge != 0) != two {
@@ -213,17 +213,17 @@ func TestRangesMergeWithFollowersOnlyOnTwoNodes(t *testing.T) {
 func TestUpgradedStoreKeepsItsVotersUntilItHasALevel(t *testing.T) {
 	witness := machines(1, 3, 1, 1)
 	d := witness.Drives[testID(5)]
-	d.Label = cluster.MetaLabel
+	d.Label = topology.MetaLabel
 	witness.Drives[d.ID] = d
-	for want, top := range map[int]*cluster.Topology{5: machines(1, 3, 1, 1), 3: witness, 2: machines(1, 1, 1)} {
-		top.Protection = cluster.Protection{}
+	for want, top := range map[int]*topology.Topology{5: machines(1, 3, 1, 1), 3: witness, 2: machines(1, 1, 1)} {
+		top.Protection = topology.Protection{}
 		if got := IdealReplicas(top, 0); len(got) != want {
 			t.Errorf("%d drives get the replicas %v, want %d", len(top.Drives), got, want)
 		}
 	}
 }
 
-func majoritySurvives(voters []cluster.Drive) placement.Survival {
+func majoritySurvives(voters []topology.Drive) placement.Survival {
 	q := loss.Quorum{Need: len(voters)/2 + 1}
 	for _, d := range voters {
 		q.Copies = append(q.Copies, loss.Copy{{Disks: []string{d.ID.String()}, Machine: string(d.Node), Zone: d.Zone}})

@@ -6,18 +6,18 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // IsUp reports whether a drive is recorded as active. The zero ID is not.
-func IsUp(t *cluster.Topology, id storage.DriveID) bool {
-	return t.Drives[id].State == cluster.DriveActive
+func IsUp(t *topology.Topology, id storage.DriveID) bool {
+	return t.Drives[id].State == topology.DriveActive
 }
 
 // covers reports whether the shards of position i that were written at an epoch can be read now.
-func covers(t *cluster.Topology, pg *cluster.PG, i int, at storage.Epoch) bool {
+func covers(t *topology.Topology, pg *topology.PG, i int, at storage.Epoch) bool {
 	now, before, since := pg.Drives[i], pg.Previous[i], pg.DirtySince[i]
 	switch {
 	case before.IsZero():
@@ -29,7 +29,7 @@ func covers(t *cluster.Topology, pg *cluster.PG, i int, at storage.Epoch) bool {
 }
 
 // covering returns the number of positions of a group that cover an epoch.
-func covering(t *cluster.Topology, pg *cluster.PG, at storage.Epoch) (n int) {
+func covering(t *topology.Topology, pg *topology.PG, at storage.Epoch) (n int) {
 	for i := range pg.Drives {
 		if covers(t, pg, i, at) {
 			n++
@@ -44,7 +44,7 @@ func covering(t *cluster.Topology, pg *cluster.PG, at storage.Epoch) (n int) {
 //
 // BlockingDrive does not know what a drive received while it lacked shards itself, before it went down again. Other
 // drives have that data. When the drive returns, everything that it lists is compared again.
-func BlockingDrive(t *cluster.Topology, pg *cluster.PG, i int) storage.DriveID {
+func BlockingDrive(t *topology.Topology, pg *topology.PG, i int) storage.DriveID {
 	behind := pg.DirtySince[i]
 	if !pg.Previous[i].IsZero() {
 		behind = 1
@@ -56,7 +56,7 @@ func BlockingDrive(t *cluster.Topology, pg *cluster.PG, i int) storage.DriveID {
 			until = pg.Epoch + 1 // the time of the move is not known
 		}
 		for _, id := range []storage.DriveID{before, now} {
-			if t.Drives[id].State == cluster.DriveDown && until > behind && covering(t, pg, until-1) < int(pg.Scheme.K) {
+			if t.Drives[id].State == topology.DriveDown && until > behind && covering(t, pg, until-1) < int(pg.Scheme.K) {
 				return id
 			}
 		}
@@ -66,7 +66,7 @@ func BlockingDrive(t *cluster.Topology, pg *cluster.PG, i int) storage.DriveID {
 
 // IsNeededForRebuild reports whether an active drive is being filled and cannot have all shards before this drive
 // returns.
-func IsNeededForRebuild(t *cluster.Topology, id storage.DriveID) bool {
+func IsNeededForRebuild(t *topology.Topology, id storage.DriveID) bool {
 	for _, pg := range t.PGs {
 		for i, other := range pg.Drives {
 			if pg.DirtySince[i] != 0 && IsUp(t, other) && BlockingDrive(t, &pg, i) == id {
@@ -78,7 +78,7 @@ func IsNeededForRebuild(t *cluster.Topology, id storage.DriveID) bool {
 }
 
 // UnreplicatedOn returns the number of placement groups without redundancy whose only drive is this one.
-func UnreplicatedOn(t *cluster.Topology, id storage.DriveID) (pgs int) {
+func UnreplicatedOn(t *topology.Topology, id storage.DriveID) (pgs int) {
 	for _, pg := range t.PGs {
 		if pg.Scheme.M == 0 && slices.Contains(pg.Drives, id) {
 			pgs++
@@ -89,7 +89,7 @@ func UnreplicatedOn(t *cluster.Topology, id storage.DriveID) (pgs int) {
 
 // LastCopies returns the numbers of placement groups and of metadata groups that may permanently lose data if a drive
 // never returns, although they are meant to survive the loss of one drive.
-func LastCopies(t *cluster.Topology, id storage.DriveID) (pgs, groups int) {
+func LastCopies(t *topology.Topology, id storage.DriveID) (pgs, groups int) {
 	if id.IsZero() {
 		return 0, 0
 	}
@@ -130,10 +130,10 @@ func LastCopies(t *cluster.Topology, id storage.DriveID) (pgs, groups int) {
 // drive is in the same zone, not yet in the group, and on the node with the fewest drives of the group, within
 // placement.NodeLimit. Among equal drives, each group prefers another one, so that the data of one drive is spread over
 // all others. A drive of another pool is used only if the present drive is not active and its pool has no other drive.
-func ReplacementDrive(t *cluster.Topology, pg *cluster.PG, i int) cluster.Drive {
+func ReplacementDrive(t *topology.Topology, pg *topology.PG, i int) topology.Drive {
 	all, _ := replacements(t, pg, i)
 	if len(all) == 0 {
-		return cluster.Drive{}
+		return topology.Drive{}
 	}
 	return t.Drives[slices.MinFunc(all, compareReplacements).id]
 }
@@ -152,16 +152,16 @@ func compareReplacements(a, b replacement) int {
 }
 
 // replacements returns the drives that may take position i of a group, and the number of positions on its present host.
-func replacements(t *cluster.Topology, pg *cluster.PG, i int) (all []replacement, onOwnHost int) {
+func replacements(t *topology.Topology, pg *topology.PG, i int) (all []replacement, onOwnHost int) {
 	from := t.Drives[pg.Drives[i]]
-	load, host := map[cluster.NodeID]int{}, t.Protection.Layout.Host
+	load, host := map[topology.NodeID]int{}, t.Protection.Layout.Host
 	for _, id := range pg.Drives {
 		load[host(t.Drives[id].Node)]++
 	}
 	limit := placement.NodeLimit(t, pg)
 	for _, d := range t.Drives {
-		if d.Zone != from.Zone || d.State != cluster.DriveActive || placement.IsLeaving(t, d.ID) ||
-			!SamePool(t, d, from) && from.State == cluster.DriveActive || !placement.MayTake(t.Protection.Layout, pg, i, d.ID) {
+		if d.Zone != from.Zone || d.State != topology.DriveActive || placement.IsLeaving(t, d.ID) ||
+			!SamePool(t, d, from) && from.State == topology.DriveActive || !placement.MayTake(t.Protection.Layout, pg, i, d.ID) {
 			continue
 		}
 		if d.HoldsShards() && (host(d.Node) == host(from.Node) || load[host(d.Node)] < limit) {
@@ -181,7 +181,7 @@ func rendezvousHash(pg storage.PGID, id storage.DriveID) uint64 {
 	return x ^ x>>32
 }
 
-// Position is the new state of position i in a placement group: see cluster.PG.
+// Position is the new state of position i in a placement group: see topology.PG.
 type Position struct {
 	Drive, Before storage.DriveID // Drives[i] and Previous[i]
 	Since         storage.Epoch   // DirtySince[i]
@@ -190,18 +190,18 @@ type Position struct {
 // Relocate returns what happens to position i, whose drive is to be emptied, and its new state if that is Transfer. next is
 // the drive that should take it, or zero. Until that drive has all shards, they are also read from Position.Before. If
 // the present drive was lost while it was being filled, this is still the drive before it.
-func Relocate(t *cluster.Topology, pg *cluster.PG, i int, next storage.DriveID) (Position, Action, Obstacle) {
+func Relocate(t *topology.Topology, pg *topology.PG, i int, next storage.DriveID) (Position, Action, Obstacle) {
 	from, to := t.Drives[pg.Drives[i]], Position{next, pg.Previous[i], pg.DirtySince[i]}
 	switch {
-	case to.Drive.IsZero() && from.State != cluster.DriveActive && covering(t, pg, pg.Epoch) < int(pg.Scheme.K):
+	case to.Drive.IsZero() && from.State != topology.DriveActive && covering(t, pg, pg.Epoch) < int(pg.Scheme.K):
 		return Position{}, Rewrite, LastCopy
 	case to.Drive.IsZero():
 		return Position{}, Rewrite, NoObstacle
 	case to.Since == 0:
 		to.Before, to.Since = from.ID, 1
-	case from.State == cluster.DriveActive:
+	case from.State == topology.DriveActive:
 		return Position{}, Wait, NoObstacle // it moves when its drive has all shards
-	case to.Before.IsZero() || t.Drives[to.Before].State == cluster.DriveRemoved:
+	case to.Before.IsZero() || t.Drives[to.Before].State == topology.DriveRemoved:
 		to.Before, to.Since = from.ID, max(to.Since, 2)
 	case covering(t, pg, pg.Epoch) < int(pg.Scheme.K):
 		return Position{}, Wait, LastCopy
@@ -216,7 +216,7 @@ func Relocate(t *cluster.Topology, pg *cluster.PG, i int, next storage.DriveID) 
 // WithoutLost returns the state of position i after some drives are given up. It keeps every other drive that may have
 // shards of the position. Its Drive is zero if the position has no lost drive, or if no drive can take it. next is as
 // for Relocate.
-func WithoutLost(t *cluster.Topology, pg *cluster.PG, i int, lost []storage.DriveID, next storage.DriveID) Position {
+func WithoutLost(t *topology.Topology, pg *topology.PG, i int, lost []storage.DriveID, next storage.DriveID) Position {
 	now, before := pg.Drives[i], pg.Previous[i]
 	if !slices.Contains(lost, now) {
 		if slices.Contains(lost, before) {
@@ -225,7 +225,7 @@ func WithoutLost(t *cluster.Topology, pg *cluster.PG, i int, lost []storage.Driv
 		return Position{}
 	}
 	switch {
-	case before.IsZero() || slices.Contains(lost, before) || t.Drives[before].State == cluster.DriveRemoved || next == before:
+	case before.IsZero() || slices.Contains(lost, before) || t.Drives[before].State == topology.DriveRemoved || next == before:
 		return Position{Drive: next, Since: 1}
 	case next.IsZero():
 		return Position{Drive: before, Since: 2} // it lacks the newer data

@@ -10,10 +10,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // board is a real table with one placement group, on drives that are simulated as sets of chunks. Every node has one
@@ -22,15 +22,15 @@ type board struct {
 	t      *testing.T
 	db     *pebble.DB
 	m      *sysstate.Machine
-	n      int                      // number of commands and chunks so far
-	chunks map[int]int              // by number: the number of shards that the chunk needs
-	shards map[int]map[[2]int]bool  // for each drive: chunk and index
-	lives  map[cluster.NodeID]uint8 // incarnations
-	alone  bool                     // drives leave without their nodes
+	n      int                       // number of commands and chunks so far
+	chunks map[int]int               // by number: the number of shards that the chunk needs
+	shards map[int]map[[2]int]bool   // for each drive: chunk and index
+	lives  map[topology.NodeID]uint8 // incarnations
+	alone  bool                      // drives leave without their nodes
 }
 
 func newBoard(t *testing.T, k, m, spares int) *board {
-	b := &board{t: t, m: sysstate.New(), chunks: map[int]int{}, shards: map[int]map[[2]int]bool{}, lives: map[cluster.NodeID]uint8{}}
+	b := &board{t: t, m: sysstate.New(), chunks: map[int]int{}, shards: map[int]map[[2]int]bool{}, lives: map[topology.NodeID]uint8{}}
 	var err error
 	if b.db, err = pebble.Open("", &pebble.Options{FS: vfs.NewMem(), DisableWAL: true, Logger: quietLog{}}); err != nil {
 		t.Fatal(err)
@@ -86,7 +86,7 @@ func (b *board) do(cmd *metapb.SysCommand) {
 		b.t.Fatal(err)
 	}
 	batch := b.db.NewIndexedBatch()
-	out, err := b.m.Apply(batch, []cluster.Entry{{Index: uint64(b.n), TimeMS: 2000, Data: data}})
+	out, err := b.m.Apply(batch, []topology.Entry{{Index: uint64(b.n), TimeMS: 2000, Data: data}})
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func (b *board) do(cmd *metapb.SysCommand) {
 	}
 }
 
-func (b *board) top() (*cluster.Topology, *cluster.PG) {
+func (b *board) top() (*topology.Topology, *topology.PG) {
 	b.t.Helper()
 	t, err := sysstate.Topology(b.db)
 	if err != nil {
@@ -118,7 +118,7 @@ func (b *board) down(drives ...int) {
 }
 
 func (b *board) life(drive int) []byte {
-	if n := b.lives[cluster.NodeID(nodeOf(drive))]; n > 0 {
+	if n := b.lives[topology.NodeID(nodeOf(drive))]; n > 0 {
 		return append(make([]byte, 15), n)
 	}
 	return nil
@@ -126,10 +126,10 @@ func (b *board) life(drive int) []byte {
 
 func (b *board) up(drive int) {
 	was := b.life(drive)
-	b.lives[cluster.NodeID(nodeOf(drive))]++
+	b.lives[topology.NodeID(nodeOf(drive))]++
 	b.do(&metapb.SysCommand{Op: &metapb.SysCommand_NodeStarted{NodeStarted: &metapb.NodeStartedOp{Node: nodeOf(drive), Zone: "z", Incarnation: b.life(drive), IfIncarnation: was}}})
 	id := testID(drive)
-	b.do(&metapb.SysCommand{Op: &metapb.SysCommand_SetDriveState{SetDriveState: &metapb.SetDriveStateOp{Drive: id[:], State: uint32(cluster.DriveActive)}}})
+	b.do(&metapb.SysCommand{Op: &metapb.SysCommand_SetDriveState{SetDriveState: &metapb.SetDriveStateOp{Drive: id[:], State: uint32(topology.DriveActive)}}})
 }
 
 func (b *board) leave(drive int) {
@@ -179,7 +179,7 @@ func (b *board) move() bool {
 }
 
 // set records the new state of a position.
-func (b *board) set(pg *cluster.PG, i int, to Position) {
+func (b *board) set(pg *topology.PG, i int, to Position) {
 	row := sysstate.PGToRow(pg)
 	row.Drives[i], row.Previous[i], row.DirtySince[i] = to.Drive[:], nil, uint64(to.Since)
 	if !to.Before.IsZero() {
@@ -305,7 +305,7 @@ func TestPlacesGetWhole(t *testing.T) {
 					}
 					waits++
 					top, _ = b.top()
-					if r := PlanRemovals(top, RemovalFacts{}).RemainsOn(drivesOf(top, cluster.NodeID(nodeOf(gone)))); why == "" || r.Last == 0 {
+					if r := PlanRemovals(top, RemovalFacts{}).RemainsOn(drivesOf(top, topology.NodeID(nodeOf(gone)))); why == "" || r.Last == 0 {
 						t.Fatalf("it had the last copy and was given up: %+v", r)
 					}
 					b.up(gone)
@@ -327,17 +327,17 @@ func TestPlacesGetWhole(t *testing.T) {
 // forever.)
 func TestLostWhileItIsFilled(t *testing.T) {
 	leaving, target, other, spare := testID(1), testID(2), testID(3), testID(4)
-	topo := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{1: {
+	topo := &topology.Topology{Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{1: {
 		ID: 1, Scheme: storage.Scheme{K: 1, M: 1}, Epoch: 3,
 		Drives: []storage.DriveID{target, other}, Previous: []storage.DriveID{leaving, {}}, DirtySince: []storage.Epoch{1, 0},
 	}}}
 	for _, id := range []storage.DriveID{leaving, target, other, spare} {
-		topo.Drives[id] = cluster.Drive{ID: id, Zone: "z", State: cluster.DriveActive, Leaving: id == leaving}
+		topo.Drives[id] = topology.Drive{ID: id, Zone: "z", State: topology.DriveActive, Leaving: id == leaving}
 	}
 	const since, grace = 1000, 500 // ms
 	for nowMS, want := range map[int64]Position{since + grace: {}, since + grace + 1: {spare, leaving, 2}} {
 		d := topo.Drives[target]
-		d.State, d.DownSinceMS = cluster.DriveDown, since
+		d.State, d.DownSinceMS = topology.DriveDown, since
 		topo.Drives[target] = d
 		steps := PlanRemovals(topo, RemovalFacts{GoneMS: nowMS - grace}).Steps
 		if len(steps) != 1 || steps[0].To != want || steps[0].Obstacle != NoObstacle {

@@ -4,23 +4,23 @@ import (
 	"math"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // NeedReencoding returns the placement groups whose data is to be rewritten in others of their class, in order. These
 // are the closed groups. If there are better groups for both large and small data, they also include groups that
 // tolerate fewer failures than new groups would, that use much more space, that were made for an outage that is over,
 // or that have positions on leaving drives and no other drives for them.
-func NeedReencoding(t *cluster.Topology) []storage.PGID { return needReencoding(t, false) }
+func NeedReencoding(t *topology.Topology) []storage.PGID { return needReencoding(t, false) }
 
 // WillNeedReencoding is NeedReencoding as if the better groups existed already. Right after drives have joined, they do
 // not.
-func WillNeedReencoding(t *cluster.Topology) []storage.PGID { return needReencoding(t, true) }
+func WillNeedReencoding(t *topology.Topology) []storage.PGID { return needReencoding(t, true) }
 
-func needReencoding(t *cluster.Topology, soon bool) (ids []storage.PGID) {
-	byClass := map[storage.StorageClass][]cluster.PG{}
+func needReencoding(t *topology.Topology, soon bool) (ids []storage.PGID) {
+	byClass := map[storage.StorageClass][]topology.PG{}
 	for _, pg := range t.PGs {
 		class := placement.SameTarget(pg.Class)
 		byClass[class] = append(byClass[class], pg)
@@ -41,7 +41,7 @@ func needReencoding(t *cluster.Topology, soon bool) (ids []storage.PGID) {
 // needReencodingInClass returns the groups of a class that are closed or should be. served reports whether there are
 // other groups for all data of the class that are as safe as is possible with these drives, and, if the class uses
 // erasure coding for large data, groups with erasure coding.
-func needReencodingInClass(t *cluster.Topology, class storage.StorageClass, drives []cluster.Drive, pgs []cluster.PG) (old []cluster.PG, served bool) {
+func needReencodingInClass(t *topology.Topology, class storage.StorageClass, drives []topology.Drive, pgs []topology.PG) (old []topology.PG, served bool) {
 	plans := plansOf(t, class, drives)
 	var as [2]bool
 	var during []placement.Plan // for temporary groups; none without an outage
@@ -50,11 +50,11 @@ func needReencodingInClass(t *cluster.Topology, class storage.StorageClass, driv
 			during = append(during, p.ForOutage(t, drives))
 		}
 	}
-	firstCoded := oldestOf(pgs, func(pg *cluster.PG) bool { return pg.Scheme.K > 1 })
-	if firstCoded != math.MaxUint32 && !slices.ContainsFunc(pgs, func(pg cluster.PG) bool { return pg.Scheme.K == 1 && !pg.Temporary && pg.ID > firstCoded }) {
+	firstCoded := oldestOf(pgs, func(pg *topology.PG) bool { return pg.Scheme.K > 1 })
+	if firstCoded != math.MaxUint32 && !slices.ContainsFunc(pgs, func(pg topology.PG) bool { return pg.Scheme.K == 1 && !pg.Temporary && pg.ID > firstCoded }) {
 		firstCoded = 0 // only the coded groups were replaced, so the copies are those of small chunks, and have no successors
 	}
-	firstPlanned := oldestOf(pgs, func(pg *cluster.PG) bool { return !pg.Closed && len(plans) > 0 && pg.Scheme == plans[0].Scheme })
+	firstPlanned := oldestOf(pgs, func(pg *topology.PG) bool { return !pg.Closed && len(plans) > 0 && pg.Scheme == plans[0].Scheme })
 	for _, pg := range pgs {
 		// A costly group that is younger than the planned ones was created for the space that full drives leave.
 		fits, costly := false, pg.ID < firstPlanned && wastesSpace(&pg, plans, firstCoded)
@@ -75,7 +75,7 @@ func needReencodingInClass(t *cluster.Topology, class storage.StorageClass, driv
 }
 
 // plansOf returns the plans of a class for large and for small chunks, or none without drives.
-func plansOf(t *cluster.Topology, class storage.StorageClass, drives []cluster.Drive) (plans []placement.Plan) {
+func plansOf(t *topology.Topology, class storage.StorageClass, drives []topology.Drive) (plans []placement.Plan) {
 	for _, small := range []bool{false, true} {
 		if plan, err := placement.PlanFor(t.Protection, class, drives, small); err == nil {
 			plans = append(plans, plan)
@@ -91,7 +91,7 @@ const wasteFactorMin = 4.0 / 3
 // wastesSpace reports whether the data in a group uses much more space than it would in a new group. Either the group
 // has more parity than is needed now, or it may contain copies of large data, because all data was copied while there
 // were few drives. Such groups are older than all groups with erasure coding.
-func wastesSpace(pg *cluster.PG, plans []placement.Plan, firstCoded storage.PGID) bool {
+func wastesSpace(pg *topology.PG, plans []placement.Plan, firstCoded storage.PGID) bool {
 	takes := func(s storage.Scheme) float64 { return float64(s.Shards()) / float64(s.K) }
 	for _, plan := range plans {
 		switch coded := plan.Scheme.K > 1; {
@@ -105,7 +105,7 @@ func wastesSpace(pg *cluster.PG, plans []placement.Plan, firstCoded storage.PGID
 }
 
 // oldestOf returns the ID of the oldest group that matches, or the maximum if there is none.
-func oldestOf(pgs []cluster.PG, matches func(*cluster.PG) bool) storage.PGID {
+func oldestOf(pgs []topology.PG, matches func(*topology.PG) bool) storage.PGID {
 	first := storage.PGID(math.MaxUint32)
 	for i := range pgs {
 		if !pgs[i].Temporary && matches(&pgs[i]) {
@@ -116,7 +116,7 @@ func oldestOf(pgs []cluster.PG, matches func(*cluster.PG) bool) storage.PGID {
 }
 
 // LacksReplacementDrive reports whether a group has a position on a leaving drive and there is no other drive for it.
-func LacksReplacementDrive(t *cluster.Topology, pg *cluster.PG) bool {
+func LacksReplacementDrive(t *topology.Topology, pg *topology.PG) bool {
 	for i, id := range pg.Drives {
 		if placement.IsLeaving(t, id) && ReplacementDrive(t, pg, i).ID.IsZero() {
 			return true
@@ -126,9 +126,9 @@ func LacksReplacementDrive(t *cluster.Topology, pg *cluster.PG) bool {
 }
 
 // AllServed reports whether every class has groups that fit these drives for all of its data.
-func AllServed(t *cluster.Topology, classes []storage.StorageClass, drives []cluster.Drive) bool {
+func AllServed(t *topology.Topology, classes []storage.StorageClass, drives []topology.Drive) bool {
 	for _, class := range classes {
-		var pgs []cluster.PG
+		var pgs []topology.PG
 		for _, pg := range t.PGs {
 			if placement.SameTarget(pg.Class) == placement.SameTarget(class) {
 				pgs = append(pgs, pg)

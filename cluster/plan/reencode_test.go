@@ -4,19 +4,19 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // drawn is a simulated topology: drives are added, and groups are created for them as for a store.
 type drawn struct {
 	*testing.T
-	*cluster.Topology
+	*topology.Topology
 }
 
 func draw(t *testing.T) drawn {
-	return drawn{t, &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}, Nodes: map[cluster.NodeID]cluster.Node{}, NextPG: 1}}
+	return drawn{t, &topology.Topology{Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}, Nodes: map[topology.NodeID]topology.Node{}, NextPG: 1}}
 }
 
 // grow adds this number of drives to each zone, and creates groups for all drives.
@@ -25,11 +25,11 @@ func (d drawn) grow(zones string, each int) {
 	for _, z := range zones {
 		for range each {
 			id := storage.DriveID{byte(len(d.Drives) + 1)}
-			d.Drives[id] = cluster.Drive{ID: id, Zone: cluster.Zone(string(z)), Path: id.String(), State: cluster.DriveActive}
+			d.Drives[id] = topology.Drive{ID: id, Zone: topology.Zone(string(z)), Path: id.String(), State: topology.DriveActive}
 		}
 	}
 	for _, small := range []bool{false, true} {
-		plan, err := placement.PlanFor(cluster.Protection{}, storage.Standard, d.SortedDrives(), small)
+		plan, err := placement.PlanFor(topology.Protection{}, storage.Standard, d.SortedDrives(), small)
 		if err != nil {
 			d.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func TestGroupsForTheSpaceThatFullDrivesLeaveAreKept(t *testing.T) {
 	d := draw(t)
 	d.grow("a", 6)
 	withSpace := d.SortedDrives()[2:]
-	narrow, err := placement.PlanFor(cluster.Protection{}, storage.Standard, withSpace, false)
+	narrow, err := placement.PlanFor(topology.Protection{}, storage.Standard, withSpace, false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,9 +3,9 @@ package plan
 import (
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // Remains sums up the plan for some leaving drives.
@@ -59,19 +59,19 @@ func (p *RemovalPlan) RemainsOn(drives []storage.DriveID) (r Remains) {
 }
 
 // isMeasured reports whether the load has the size of a group, as far as its drives could report it.
-func (p *RemovalPlan) isMeasured(pg *cluster.PG) bool {
+func (p *RemovalPlan) isMeasured(pg *topology.PG) bool {
 	return !slices.ContainsFunc(pg.Drives, func(id storage.DriveID) bool { return IsUp(p.t, id) }) ||
 		slices.ContainsFunc(pg.Drives, func(id storage.DriveID) bool { _, reported := p.facts.Load.Sizes[id]; return reported })
 }
 
 // overheads returns a function that tells the bytes on drives for each byte of a group's data, after its rewrite.
-func (p *RemovalPlan) overheads() func(*cluster.PG) float64 {
+func (p *RemovalPlan) overheads() func(*topology.PG) float64 {
 	type kind struct {
 		class storage.StorageClass
 		small bool
 	}
 	known := map[kind]float64{}
-	return func(pg *cluster.PG) float64 {
+	return func(pg *topology.PG) float64 {
 		k := kind{pg.Class, pg.Scheme.K == 1}
 		if known[k] == 0 {
 			known[k] = 1
@@ -86,8 +86,8 @@ func (p *RemovalPlan) overheads() func(*cluster.PG) float64 {
 // addReplicas adds the copies of the metadata. One that works stays while its group needs it: see awaitSuccessors.
 func (p *RemovalPlan) addReplicas(drives []storage.DriveID, r *Remains) {
 	for _, g := range p.t.Groups {
-		down := slices.IndexFunc(g.Replicas, func(m cluster.Replica) bool {
-			return m.Voter && p.t.Drives[m.Drive].State == cluster.DriveDown && !p.leaves(m.Drive)
+		down := slices.IndexFunc(g.Replicas, func(m topology.Replica) bool {
+			return m.Voter && p.t.Drives[m.Drive].State == topology.DriveDown && !p.leaves(m.Drive)
 		})
 		for _, m := range g.Replicas {
 			if !slices.Contains(drives, m.Drive) {

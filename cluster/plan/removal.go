@@ -4,36 +4,35 @@ import (
 	"fmt"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/placement"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Removal is a node that is being removed with all its drives, or a single drive that is being removed from its node.
 type Removal struct {
 	Name    string // for texts: "node b1", "drive b1:/mnt/disk1"
 	Command string // the command that removes it
-	Node    cluster.NodeID
-	Zone    cluster.Zone
+	Node    topology.NodeID
+	Zone    topology.Zone
 	Drive   storage.DriveID   // zero for a node
 	Drives  []storage.DriveID // all drives that are removed with it
 }
 
 // NodeRemoval returns the Removal of a node.
-func NodeRemoval(t *cluster.Topology, n cluster.NodeID) Removal {
+func NodeRemoval(t *topology.Topology, n topology.NodeID) Removal {
 	return Removal{Name: "node " + string(n), Command: "cairn cluster leave " + string(n), Node: n, Zone: t.Nodes[n].Zone, Drives: drivesOf(t, n)}
 }
 
 // DriveRemoval returns the Removal of a single drive.
-func DriveRemoval(d cluster.Drive) Removal {
+func DriveRemoval(d topology.Drive) Removal {
 	where := fmt.Sprintf("%s:%s", d.Node, d.Path)
-	return Removal{Name: "drive " + where, Command: "cairn drive retire " + cluster.ShellArgument(where), Node: d.Node, Zone: d.Zone, Drive: d.ID, Drives: []storage.DriveID{d.ID}}
+	return Removal{Name: "drive " + where, Command: "cairn drive retire " + topology.ShellArgument(where), Node: d.Node, Zone: d.Zone, Drive: d.ID, Drives: []storage.DriveID{d.ID}}
 }
 
 // Removals returns the nodes that are being removed, and the drives that are being removed from other nodes.
-func Removals(t *cluster.Topology) (all []Removal) {
+func Removals(t *topology.Topology) (all []Removal) {
 	for _, n := range t.SortedNodes() {
 		if n.Leaving {
 			all = append(all, NodeRemoval(t, n.ID))
@@ -49,15 +48,15 @@ func Removals(t *cluster.Topology) (all []Removal) {
 
 // StillLost returns the current state of those of some lost drives or nodes whose removal has not ended. Errors:
 // Conflict if the data of one must not be given up, because it is not down or not being removed.
-func StillLost(t *cluster.Topology, all []Removal) (lost []Removal, err error) {
+func StillLost(t *topology.Topology, all []Removal) (lost []Removal, err error) {
 	for _, who := range all {
 		d, n := t.Drives[who.Drive], t.Nodes[who.Node]
-		if d.State == cluster.DriveRemoved && d.Leaving || n.State == cluster.NodeRemoved {
+		if d.State == topology.DriveRemoved && d.Leaving || n.State == topology.NodeRemoved {
 			continue
 		}
 		leaving, up, advice := d.Leaving, false, "so cairn can move its data"
 		if who.Drive.IsZero() {
-			who, leaving, up = NodeRemoval(t, who.Node), n.Leaving, n.State != cluster.NodeDown
+			who, leaving, up = NodeRemoval(t, who.Node), n.Leaving, n.State != topology.NodeDown
 			advice += ". If one of its drives is permanently lost, run 'cairn drive retire NODE:PATH', and then again with --lost"
 		}
 		switch {
@@ -72,7 +71,7 @@ func StillLost(t *cluster.Topology, all []Removal) (lost []Removal, err error) {
 }
 
 // NoWayBackText explains the obstacle NoWayBack for the drive or node with the name lost.
-func NoWayBackText(t *cluster.Topology, lost string, source storage.DriveID) string {
+func NoWayBackText(t *topology.Topology, lost string, source storage.DriveID) string {
 	from := DriveRemoval(t.Drives[source])
 	advice := "Add a drive in zone " + string(from.Zone)
 	if t.Drives[source].Leaving && IsUp(t, source) {
@@ -94,9 +93,9 @@ func (l *Removal) FinalCommand(idle []uint32, lost bool) *metapb.SysCommand {
 
 // Lost returns the node or drive for commands that give up its data. It returns nil if the store's format does not
 // support that.
-func (l *Removal) Lost(t *cluster.Topology) *metapb.LostOne {
+func (l *Removal) Lost(t *topology.Topology) *metapb.LostOne {
 	switch {
-	case t.Format < cluster.Format2:
+	case t.Format < topology.Format2:
 		return nil
 	case l.Drive.IsZero():
 		return &metapb.LostOne{Node: string(l.Node)}
@@ -106,8 +105,8 @@ func (l *Removal) Lost(t *cluster.Topology) *metapb.LostOne {
 
 // MayRetire returns nil if single drives can be removed from the store. Otherwise it returns Conflict: earlier versions
 // cannot do that.
-func MayRetire(t *cluster.Topology) error {
-	if t.Format < cluster.Format2 {
+func MayRetire(t *topology.Topology) error {
+	if t.Format < topology.Format2 {
 		return errs.New(errs.Conflict, "retire", "", "no drive can be removed until the upgrade is finalized: 'cairn status' shows what it waits for")
 	}
 	return nil
@@ -115,9 +114,9 @@ func MayRetire(t *cluster.Topology) error {
 
 // Replaced reports whether a drive's slot previously contained another drive that may return. A drive that left on
 // request does not return.
-func Replaced(t *cluster.Topology, d *cluster.Drive) bool {
+func Replaced(t *topology.Topology, d *topology.Drive) bool {
 	for _, o := range t.Drives {
-		if o.State == cluster.DriveRemoved && !o.Leaving && o.Node == d.Node && o.Path == d.Path {
+		if o.State == topology.DriveRemoved && !o.Leaving && o.Node == d.Node && o.Path == d.Path {
 			return true
 		}
 	}
@@ -125,7 +124,7 @@ func Replaced(t *cluster.Topology, d *cluster.Drive) bool {
 }
 
 // drivesOf returns the drives of a node that are not removed.
-func drivesOf(t *cluster.Topology, n cluster.NodeID) (ids []storage.DriveID) {
+func drivesOf(t *topology.Topology, n topology.NodeID) (ids []storage.DriveID) {
 	for _, d := range t.SortedDrives() {
 		if d.Node == n {
 			ids = append(ids, d.ID)

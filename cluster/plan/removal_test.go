@@ -4,19 +4,19 @@ import (
 	"fmt"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // A drive is listed with its node if both were asked to leave.
 func TestRemovedDriveIsListedWithItsNode(t *testing.T) {
-	top := &cluster.Topology{
-		Nodes:  map[cluster.NodeID]cluster.Node{"a": {ID: "a", Zone: "z", Leaving: true}, "b": {ID: "b", Zone: "z"}},
-		Drives: map[storage.DriveID]cluster.Drive{},
+	top := &topology.Topology{
+		Nodes:  map[topology.NodeID]topology.Node{"a": {ID: "a", Zone: "z", Leaving: true}, "b": {ID: "b", Zone: "z"}},
+		Drives: map[storage.DriveID]topology.Drive{},
 	}
-	for i, d := range []cluster.Drive{{Node: "a", Leaving: true}, {Node: "a"}, {Node: "b", Leaving: true}, {Node: "b"}} {
-		d.ID, d.Path, d.State = testID(i+1), fmt.Sprint("/d", i+1), cluster.DriveActive
+	for i, d := range []topology.Drive{{Node: "a", Leaving: true}, {Node: "a"}, {Node: "b", Leaving: true}, {Node: "b"}} {
+		d.ID, d.Path, d.State = testID(i+1), fmt.Sprint("/d", i+1), topology.DriveActive
 		top.Drives[d.ID] = d
 	}
 	got := ""
@@ -33,25 +33,25 @@ func TestRemovedDriveIsListedWithItsNode(t *testing.T) {
 
 // A drive has the last copies if the loss of another one has already used up the redundancy.
 func TestLastCopiesAreFoundOnceRedundancyIsUsedUp(t *testing.T) {
-	top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}}
+	top := &topology.Topology{Drives: map[storage.DriveID]topology.Drive{}}
 	var ids []storage.DriveID
-	var replicas []cluster.Replica
+	var replicas []topology.Replica
 	for i := range 3 {
 		id := testID(i + 1)
 		ids = append(ids, id)
-		replicas = append(replicas, cluster.Replica{Drive: id, Voter: true})
-		top.Drives[id] = cluster.Drive{ID: id, State: cluster.DriveActive}
+		replicas = append(replicas, topology.Replica{Drive: id, Voter: true})
+		top.Drives[id] = topology.Drive{ID: id, State: topology.DriveActive}
 	}
-	top.PGs = map[storage.PGID]cluster.PG{
+	top.PGs = map[storage.PGID]topology.PG{
 		1: {ID: 1, Epoch: 1, Scheme: storage.Scheme{K: 2, M: 1}, Drives: ids, Previous: make([]storage.DriveID, 3), DirtySince: make([]storage.Epoch, 3)},
 		2: {ID: 2, Epoch: 1, Scheme: storage.Scheme{K: 1}, Drives: ids[:1], Previous: make([]storage.DriveID, 1), DirtySince: make([]storage.Epoch, 1)},
 	}
-	top.Groups = map[cluster.GroupID]cluster.Group{1: {ID: 1, Replicas: replicas}}
+	top.Groups = map[topology.GroupID]topology.Group{1: {ID: 1, Replicas: replicas}}
 	if pgs, groups := LastCopies(top, ids[0]); pgs+groups != 0 {
 		t.Errorf("all drives are active, and one has the last copies of %d placement groups and %d metadata groups", pgs, groups)
 	}
 	down := top.Drives[ids[2]]
-	down.State = cluster.DriveDown
+	down.State = topology.DriveDown
 	top.Drives[ids[2]] = down
 	if pgs, groups := LastCopies(top, ids[0]); pgs != 1 || groups != 1 {
 		t.Errorf("last copies of %d placement groups and %d metadata groups, want 1 and 1", pgs, groups)

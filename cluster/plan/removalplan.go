@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // RemovalFacts is what a plan depends on, besides the topology. The zero value plans as if all data had space.
@@ -64,18 +64,18 @@ func (s *RemovalStep) Concerns(drives []storage.DriveID) bool {
 type RemovalPlan struct {
 	Steps []RemovalStep // those of one group are adjacent, and can be carried out in one command
 
-	t         *cluster.Topology
+	t         *topology.Topology
 	facts     RemovalFacts
-	size      map[storage.DriveID]int64   // bytes that a drive has for shards; absent if unknown
-	free      map[storage.DriveID]int64   // the part of them that is left after all moves; may be negative
-	rewritten map[storage.PGID]cluster.PG // in their state after the moves
+	size      map[storage.DriveID]int64    // bytes that a drive has for shards; absent if unknown
+	free      map[storage.DriveID]int64    // the part of them that is left after all moves; may be negative
+	rewritten map[storage.PGID]topology.PG // in their state after the moves
 }
 
 // PlanRemovals returns what happens next to each position that depends on a leaving drive.
-func PlanRemovals(t *cluster.Topology, facts RemovalFacts) *RemovalPlan {
-	p := &RemovalPlan{t: t, facts: facts, rewritten: map[storage.PGID]cluster.PG{}}
+func PlanRemovals(t *topology.Topology, facts RemovalFacts) *RemovalPlan {
+	p := &RemovalPlan{t: t, facts: facts, rewritten: map[storage.PGID]topology.PG{}}
 	p.measureSpace()
-	var groups []cluster.PG
+	var groups []topology.PG
 	bytes := map[storage.PGID]int64{}
 	for id, pg := range t.PGs {
 		if slices.ContainsFunc(pg.Drives, p.leaves) || slices.ContainsFunc(pg.Previous, p.leaves) {
@@ -83,7 +83,7 @@ func PlanRemovals(t *cluster.Topology, facts RemovalFacts) *RemovalPlan {
 		}
 	}
 	// The largest come first, so that the small ones can even out the drives.
-	slices.SortFunc(groups, func(a, b cluster.PG) int {
+	slices.SortFunc(groups, func(a, b topology.PG) int {
 		return cmp.Or(cmp.Compare(bytes[b.ID], bytes[a.ID]), cmp.Compare(a.ID, b.ID))
 	})
 	for _, pg := range groups {
@@ -94,11 +94,11 @@ func PlanRemovals(t *cluster.Topology, facts RemovalFacts) *RemovalPlan {
 
 // leaves reports whether a drive is leaving, and has not left yet.
 func (p *RemovalPlan) leaves(id storage.DriveID) bool {
-	return placement.IsLeaving(p.t, id) && p.t.Drives[id].State != cluster.DriveRemoved
+	return placement.IsLeaving(p.t, id) && p.t.Drives[id].State != topology.DriveRemoved
 }
 
 // planGroup adds the steps of a group. Each one sees the result of those before it.
-func (p *RemovalPlan) planGroup(pg cluster.PG) {
+func (p *RemovalPlan) planGroup(pg topology.PG) {
 	pg.Drives, pg.Previous, pg.DirtySince = slices.Clone(pg.Drives), slices.Clone(pg.Previous), slices.Clone(pg.DirtySince)
 	first, bytes := len(p.Steps), p.positionBytes(&pg)
 	for i := range pg.Drives {
@@ -134,19 +134,19 @@ func (p *RemovalPlan) planGroup(pg cluster.PG) {
 }
 
 // planPosition completes the step of a position whose data is kept.
-func (p *RemovalPlan) planPosition(pg *cluster.PG, s *RemovalStep) {
+func (p *RemovalPlan) planPosition(pg *topology.PG, s *RemovalStep) {
 	now := p.t.Drives[s.From.Drive]
 	next, fits := p.destination(pg, s)
 	switch {
-	case p.leaves(now.ID), now.State == cluster.DriveDown && now.DownSinceMS < p.facts.GoneMS && !next.IsZero():
+	case p.leaves(now.ID), now.State == topology.DriveDown && now.DownSinceMS < p.facts.GoneMS && !next.IsZero():
 		if s.To, s.Action, s.Obstacle = Relocate(p.t, pg, s.Index, next); s.Obstacle == LastCopy {
 			s.Awaits = now.ID
 		} else if s.Action != Rewrite {
 			p.reserve(s, next, fits)
 		}
-	case now.State == cluster.DriveDown && next.IsZero():
+	case now.State == topology.DriveDown && next.IsZero():
 		s.Obstacle, s.Awaits = DriveDown, now.ID
-	case now.State == cluster.DriveActive:
+	case now.State == topology.DriveActive:
 		s.target, s.lacks = now.ID, max(0, s.Bytes-p.facts.Load.Sizes[now.ID][pg.ID]) // measureSpace has reserved them
 		if space := p.facts.Load.Spaces[now.ID]; space.Full() && s.lacks > space.Free {
 			// Data written since the move is on the full drive, so the other positions must be able to rebuild it.
@@ -163,7 +163,7 @@ func (p *RemovalPlan) planPosition(pg *cluster.PG, s *RemovalStep) {
 	}
 	switch id := BlockingDrive(p.t, pg, s.Index); {
 	case id.IsZero():
-	case p.leaves(now.ID) && now.State != cluster.DriveActive:
+	case p.leaves(now.ID) && now.State != topology.DriveActive:
 		s.Obstacle, s.Awaits = LastCopy, now.ID
 	case p.leaves(s.From.Before) && !IsUp(p.t, s.From.Before):
 		s.Obstacle, s.Awaits = LastCopy, s.From.Before
@@ -184,7 +184,7 @@ func (p *RemovalPlan) reserve(s *RemovalStep, next storage.DriveID, fits bool) {
 }
 
 // planGiveUp completes the step of a position with a lost drive.
-func (p *RemovalPlan) planGiveUp(pg *cluster.PG, s *RemovalStep) {
+func (p *RemovalPlan) planGiveUp(pg *topology.PG, s *RemovalStep) {
 	next, _ := p.destination(pg, s) // even a full drive is better than a vacant position
 	switch to := WithoutLost(p.t, pg, s.Index, p.facts.Lost, next); {
 	case to.Drive.IsZero():
@@ -201,13 +201,13 @@ func (p *RemovalPlan) planGiveUp(pg *cluster.PG, s *RemovalStep) {
 
 // blocksRewrite returns a drive that stays and is down, if a group cannot be proven empty without it. The controller
 // needs enough complete drives to read any chunk, unless the leaving ones are down and too few to have one alone.
-func (p *RemovalPlan) blocksRewrite(pg *cluster.PG) (down storage.DriveID) {
+func (p *RemovalPlan) blocksRewrite(pg *topology.PG) (down storage.DriveID) {
 	complete, leaving, leavingUp := 0, 0, false
 	for i, id := range pg.Drives {
 		switch {
 		case p.leaves(id):
 			leaving, leavingUp = leaving+1, leavingUp || IsUp(p.t, id)
-		case p.t.Drives[id].State == cluster.DriveDown:
+		case p.t.Drives[id].State == topology.DriveDown:
 			down = id
 		case IsUp(p.t, id) && pg.DirtySince[i] == 0:
 			complete++

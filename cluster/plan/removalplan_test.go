@@ -5,25 +5,25 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 const yardDriveBytes = 1 << 40
 
 // yard is a store with data, whose nodes are in the zones that their names begin with.
 type yard struct {
-	*cluster.Topology
+	*topology.Topology
 	load placement.Load
 }
 
 // newYard fills the drives evenly to a share, with groups of different sizes.
-func newYard(t *testing.T, share float64, drivesEach int, nodes ...cluster.NodeID) *yard {
+func newYard(t *testing.T, share float64, drivesEach int, nodes ...topology.NodeID) *yard {
 	y := &yard{
-		&cluster.Topology{
-			Format: cluster.FormatNewest, Nodes: map[cluster.NodeID]cluster.Node{},
-			Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{},
+		&topology.Topology{
+			Format: topology.FormatNewest, Nodes: map[topology.NodeID]topology.Node{},
+			Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{},
 		},
 		placement.Load{Spaces: placement.Spaces{}, Sizes: map[storage.DriveID]map[storage.PGID]int64{}},
 	}
@@ -49,10 +49,10 @@ func newYard(t *testing.T, share float64, drivesEach int, nodes ...cluster.NodeI
 	return y
 }
 
-func (y *yard) join(node cluster.NodeID, drives int, bytes int64) {
-	y.Nodes[node] = cluster.Node{ID: node, Zone: cluster.Zone(node[:1]), State: cluster.NodeActive}
+func (y *yard) join(node topology.NodeID, drives int, bytes int64) {
+	y.Nodes[node] = topology.Node{ID: node, Zone: topology.Zone(node[:1]), State: topology.NodeActive}
 	for i := range drives {
-		d := cluster.Drive{ID: testID(len(y.Drives) + 1), Node: node, Zone: y.Nodes[node].Zone, State: cluster.DriveActive}
+		d := topology.Drive{ID: testID(len(y.Drives) + 1), Node: node, Zone: y.Nodes[node].Zone, State: topology.DriveActive}
 		d.Path = fmt.Sprint("/d", i)
 		y.Drives[d.ID], y.load.Spaces[d.ID], y.load.Sizes[d.ID] = d, placement.Space{Total: bytes, Free: bytes}, map[storage.PGID]int64{}
 	}
@@ -61,7 +61,7 @@ func (y *yard) join(node cluster.NodeID, drives int, bytes int64) {
 func (y *yard) fail(drives ...storage.DriveID) {
 	for _, id := range drives {
 		d := y.Drives[id]
-		d.State = cluster.DriveDown
+		d.State = topology.DriveDown
 		y.Drives[id] = d
 		delete(y.load.Spaces, id)
 		delete(y.load.Sizes, id)
@@ -69,7 +69,7 @@ func (y *yard) fail(drives ...storage.DriveID) {
 }
 
 // leave asks a node to leave, and returns its drives and their bytes.
-func (y *yard) leave(node cluster.NodeID) (drives []storage.DriveID, held int64) {
+func (y *yard) leave(node topology.NodeID) (drives []storage.DriveID, held int64) {
 	n := y.Nodes[node]
 	n.Leaving = true
 	y.Nodes[node], drives = n, drivesOf(y.Topology, node)
@@ -98,13 +98,13 @@ func (y *yard) carryOut(p *RemovalPlan, action Action) map[storage.DriveID]int64
 func TestReplacementUnderANewNameReceivesWhatTheLostMachineHeld(t *testing.T) {
 	for _, c := range []struct {
 		drives int
-		nodes  []cluster.NodeID
+		nodes  []topology.NodeID
 	}{
-		{1, []cluster.NodeID{"a1", "b1", "c1"}},
-		{2, []cluster.NodeID{"a1", "b1", "c1"}},
-		{12, []cluster.NodeID{"a1", "b1", "c1"}},
-		{4, []cluster.NodeID{"a1", "a2", "a3", "b1", "b2", "b3", "c1", "c2", "c3"}},
-		{4, []cluster.NodeID{"a1", "a2", "a3", "a4", "a5"}},
+		{1, []topology.NodeID{"a1", "b1", "c1"}},
+		{2, []topology.NodeID{"a1", "b1", "c1"}},
+		{12, []topology.NodeID{"a1", "b1", "c1"}},
+		{4, []topology.NodeID{"a1", "a2", "a3", "b1", "b2", "b3", "c1", "c2", "c3"}},
+		{4, []topology.NodeID{"a1", "a2", "a3", "a4", "a5"}},
 	} {
 		t.Run(fmt.Sprint(c.drives, c.nodes), func(t *testing.T) {
 			y := newYard(t, 0.85, c.drives, c.nodes...)
@@ -184,7 +184,7 @@ func TestColdDataDoesNotCountOnOtherDrives(t *testing.T) {
 	y.join("a3", 1, 10*yardDriveBytes)
 	for _, id := range []storage.DriveID{testID(1), testID(4)} {
 		d := y.Drives[id]
-		d.Label = cluster.ColdLabel
+		d.Label = topology.ColdLabel
 		y.Drives[id] = d
 	}
 	drives, _ := y.leave("a1")

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sort"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // measureSpace finds the space of each drive that is left when the positions that it is being filled with are complete.
@@ -34,7 +34,7 @@ func (p *RemovalPlan) measureSpace() {
 
 // positionBytes returns the size of a complete position of a group. All have the same, so the drives that work also
 // tell how much a dead one had.
-func (p *RemovalPlan) positionBytes(pg *cluster.PG) (bytes int64) {
+func (p *RemovalPlan) positionBytes(pg *topology.PG) (bytes int64) {
 	for i, id := range pg.Drives {
 		bytes = max(bytes, p.facts.Load.Sizes[id][pg.ID], p.facts.Load.Sizes[pg.Previous[i]][pg.ID])
 	}
@@ -57,7 +57,7 @@ const evenWithin = 0.01
 // destination returns the drive for the position of a step, or the zero ID if there is none, and whether the position
 // fits there. It is the emptiest of those that ReplacementDrive ranks equally. So the data of a lost machine goes to its
 // replacement, and balancing need not move it again.
-func (p *RemovalPlan) destination(pg *cluster.PG, s *RemovalStep) (id storage.DriveID, fits bool) {
+func (p *RemovalPlan) destination(pg *topology.PG, s *RemovalStep) (id storage.DriveID, fits bool) {
 	all, onOwnHost := replacements(p.t, pg, s.Index)
 	if len(all) == 0 {
 		return id, false

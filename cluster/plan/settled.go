@@ -3,8 +3,8 @@ package plan
 import (
 	"reflect"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Settled remembers the view in which a group last needed no move. Planning compares the voters with every drive of the
@@ -21,7 +21,7 @@ type inputs struct {
 // Next returns v.Next(followers). It retains the slices and maps of v.
 func (s *Settled) Next(v *View, followers bool) (m Move) {
 	in := &inputs{view: *v, followers: followers}
-	in.view.Usable, in.view.Now = nil, cluster.Time{}
+	in.view.Usable, in.view.Now = nil, topology.Time{}
 	if !v.ByMedium {
 		in.view.Spaces = nil
 	}
@@ -54,6 +54,6 @@ func (s *Settled) Next(v *View, followers bool) (m Move) {
 }
 
 // isOverdue reports whether a drive has been down for so long that its voters count as lost.
-func (v *View) isOverdue(d *cluster.Drive) bool {
-	return d.State == cluster.DriveDown && v.Now.ReachedMS(d.DownSinceMS+v.GraceMS)
+func (v *View) isOverdue(d *topology.Drive) bool {
+	return d.State == topology.DriveDown && v.Now.ReachedMS(d.DownSinceMS+v.GraceMS)
 }

@@ -4,13 +4,13 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 func TestSettledGroupIsPlannedOnlyAfterAChange(t *testing.T) {
 	m := newLoadModel(t, 60, 0, 0)
-	base := View{Drives: m.drives, Usable: m.MayLead, Now: cluster.TimeOf(1000), GraceMS: 5000}
+	base := View{Drives: m.drives, Usable: m.MayLead, Now: topology.TimeOf(1000), GraceMS: 5000}
 	for _, d := range m.drives[:5] {
 		base.Members = append(base.Members, Member{Replica: voterOn(d.ID)})
 	}
@@ -24,8 +24,8 @@ func TestSettledGroupIsPlannedOnlyAfterAChange(t *testing.T) {
 		"a drive leaves":    func(_, v *View) { v.Drives = v.Drives[1:] },
 		"the grace ends": func(before, after *View) {
 			before.Drives = slices.Clone(before.Drives)
-			before.Drives[0].State, before.Drives[0].DownSinceMS = cluster.DriveDown, 1000
-			after.Drives, after.Now = before.Drives, cluster.TimeOf(3600_000)
+			before.Drives[0].State, before.Drives[0].DownSinceMS = topology.DriveDown, 1000
+			after.Drives, after.Now = before.Drives, topology.TimeOf(3600_000)
 		},
 		"a drive becomes usable": func(before, after *View) {
 			before.Members, after.Members = base.Members[:4], base.Members[:4]

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // sizeChecksMax is the number of swaps after which spreadBySize begins no further range: some 50 ms of work.
@@ -26,7 +26,7 @@ func (b *loadPlanner) spreadBySize() {
 		}
 	}
 	targets := slices.Clone(b.View.Drives)
-	slices.SortStableFunc(targets, func(x, y cluster.Drive) int { return cmp.Compare(stored[x.ID], stored[y.ID]) })
+	slices.SortStableFunc(targets, func(x, y topology.Drive) int { return cmp.Compare(stored[x.ID], stored[y.ID]) })
 	for i, checks := 0, 0; i < len(b.Ranges) && checks < sizeChecksMax && len(b.steps) == 0; i++ {
 		r := &b.Ranges[(b.Turn+i)%len(b.Ranges)]
 		if r.Size > smallFill && r.Fill < 1 && !r.InCooldown { // at 1, it is being counted or about to split
@@ -37,16 +37,16 @@ func (b *loadPlanner) spreadBySize() {
 
 // moveToEmptierDrive plans a swap for a range if one helps, and returns how many it has checked. targets begins with
 // the drive that has the least metadata.
-func (b *loadPlanner) moveToEmptierDrive(r *RangeLoad, stored map[storage.DriveID]float64, targets []cluster.Drive) (checks int) {
+func (b *loadPlanner) moveToEmptierDrive(r *RangeLoad, stored map[storage.DriveID]float64, targets []topology.Drive) (checks int) {
 	v := *b.View
 	v.CopyBytes = CopySpace(int64(r.Size * float64(b.RangeBytes)))
-	var voters []cluster.Drive
+	var voters []topology.Drive
 	for _, m := range r.Replicas {
 		if m.Voter {
 			voters = append(voters, b.Drives[m.Drive])
 		}
 	}
-	slices.SortStableFunc(voters, func(x, y cluster.Drive) int { return cmp.Compare(stored[y.ID], stored[x.ID]) })
+	slices.SortStableFunc(voters, func(x, y topology.Drive) int { return cmp.Compare(stored[y.ID], stored[x.ID]) })
 	for i, from := range voters {
 		for _, to := range targets {
 			if stored[from.ID]-stored[to.ID] < r.Size+max(smallFill, stored[from.ID]/10) { // sizes are estimates
@@ -64,7 +64,7 @@ func (b *loadPlanner) moveToEmptierDrive(r *RangeLoad, stored map[storage.DriveI
 }
 
 // loadAllows reports whether a voter can move between two nodes without being moved back because of load.
-func (b *loadPlanner) loadAllows(r *RangeLoad, from, to cluster.NodeID) bool {
+func (b *loadPlanner) loadAllows(r *RangeLoad, from, to topology.NodeID) bool {
 	return from == to || Idle(r.load(), b.Threshold) || b.applied[to]+r.Writes < b.Threshold && b.led[r.Leader] < b.Threshold
 }
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // newGrownModel returns six nodes whose twelve ranges are all on the same five drives.
@@ -55,7 +55,7 @@ func TestSizeCausesNoHarmfulMove(t *testing.T) {
 			m.View.ByMedium = true
 			for i, d := range m.drives {
 				if !m.Ranges[0].on(d.ID) {
-					m.drives[i].Label = cluster.Label("hdd")
+					m.drives[i].Label = topology.Label("hdd")
 				}
 			}
 		},

@@ -4,12 +4,12 @@ import (
 	"math"
 	"slices"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 )
 
 // Sample is the key of one request, and the load that it represents.
 type Sample struct {
-	At   cluster.Pos
+	At   topology.Pos
 	Load float64
 }
 
@@ -22,7 +22,7 @@ const shareMin = 0.1
 // The candidates come from the earlier period and are judged by the later one, so a key counts only if it divides
 // requests that arrived after it was seen. This rejects a single hot key, and every key in one stream of increasing or
 // decreasing keys, where all later requests are on one side. Several such streams are divided between two of them.
-func SplitKey(earlier, later []Sample, share float64) (at cluster.Pos, ok bool) {
+func SplitKey(earlier, later []Sample, share float64) (at topology.Pos, ok bool) {
 	byKey := func(a, b Sample) int { return a.At.Compare(b.At) }
 	earlier, later = slices.SortedFunc(slices.Values(earlier), byKey), slices.SortedFunc(slices.Values(later), byKey)
 	var total, left float64

@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 func TestDivideBalancesLaterRequests(t *testing.T) {
@@ -34,7 +34,7 @@ func TestDivideBalancesLaterRequests(t *testing.T) {
 	} {
 		var all []Sample
 		for i := range 20 * n {
-			all = append(all, Sample{cluster.Pos{Bucket: 1, Key: storage.Key(c.key(i))}, 1})
+			all = append(all, Sample{topology.Pos{Bucket: 1, Key: storage.Key(c.key(i))}, 1})
 		}
 		at, ok := SplitKey(all[:n], all[n:2*n], c.share)
 		kept, future := 0.0, all[2*n:]

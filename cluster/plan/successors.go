@@ -3,11 +3,11 @@ package plan
 import (
 	"slices"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 )
 
 // isCurrent reports whether a member works and has caught up.
-func (v *View) isCurrent(id cluster.ReplicaID) bool {
+func (v *View) isCurrent(id topology.ReplicaID) bool {
 	return slices.ContainsFunc(v.Members, func(r Member) bool { return r.ID == id && !r.Lost && !r.CatchingUp && v.Usable(r.Drive) })
 }
 
@@ -21,7 +21,7 @@ func (v *View) awaitSuccessors(m Move) Move {
 	}
 	var voters, follow []Member
 	committing := 0
-	nodes := map[cluster.NodeID]bool{} // with a current copy; all leaving drives count as one node without a name
+	nodes := map[topology.NodeID]bool{} // with a current copy; all leaving drives count as one node without a name
 	for _, r := range slices.Concat(v.Members[:i], v.Members[i+1:]) {
 		if current(r) {
 			nodes[v.drive(r.Drive).Node] = true
@@ -50,7 +50,7 @@ func (v *View) mayContinueWith(current, voters int) bool {
 	spare := func(current, voters int) int { return current - voters/2 - 1 }
 	all := slices.Clone(v.Drives)
 	for i := range all {
-		all[i].State = cluster.DriveActive
+		all[i].State = topology.DriveActive
 	}
 	ideal := len(v.ideal(all))
 	return spare(current, voters) >= max(0, min(spare(current+1, voters+1), spare(ideal, ideal)))

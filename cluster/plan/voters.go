@@ -5,14 +5,14 @@ import (
 	"maps"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // Member is a replica in the Raft configuration of a metadata group.
 type Member struct {
-	cluster.Replica
+	topology.Replica
 	Lost       bool // it lost data and must not act again
 	CatchingUp bool // according to the leader; also if it cannot reach the member
 }
@@ -20,18 +20,18 @@ type Member struct {
 // View contains everything on which the next move of a metadata group depends.
 type View struct {
 	Members []Member                   // the Raft configuration, with the drives of the replicas
-	Strays  []cluster.Replica          // replicas on drives of this node that are not in the configuration
-	Drives  []cluster.Drive            // see VoterCandidates
+	Strays  []topology.Replica         // replicas on drives of this node that are not in the configuration
+	Drives  []topology.Drive           // see VoterCandidates
 	Usable  func(storage.DriveID) bool // reports whether a replica on this drive can work now
 	Avoid   map[storage.DriveID]bool   // drives that get no replica now
 	Want    int                        // number of voters; 0: as many as the drives allow
 	Pairs   bool                       // two voters can continue with one
 	ByNode  bool                       // nodes are failure domains: see VotersByNode
-	Primary cluster.NodeID             // see Primary
-	Now     cluster.Time               // the time of the store
+	Primary topology.NodeID            // see Primary
+	Now     topology.Time              // the time of the store
 	GraceMS int64                      // a drive that has been down for so many milliseconds counts as lost
 	Swap    Swap                       // requested because of load or size; zero: none
-	Layout  cluster.Layout
+	Layout  topology.Layout
 
 	ByMedium  bool // see VotersByMedium; the other two fields matter only if it is set
 	Spaces    placement.Spaces
@@ -40,12 +40,12 @@ type View struct {
 
 // Move is one change of a metadata group. The zero value changes nothing.
 type Move struct {
-	Add    storage.DriveID   // the drive that gets a voter,
-	As     cluster.ReplicaID // if not empty, the follower on this drive that becomes the voter
-	Follow bool              // the drive gets a follower instead
-	Remove cluster.ReplicaID
-	Demote cluster.ReplicaID // the voter that becomes a follower
-	Why    string            // for the log
+	Add    storage.DriveID    // the drive that gets a voter,
+	As     topology.ReplicaID // if not empty, the follower on this drive that becomes the voter
+	Follow bool               // the drive gets a follower instead
+	Remove topology.ReplicaID
+	Demote topology.ReplicaID // the voter that becomes a follower
+	Why    string             // for the log
 }
 
 // Next returns the next move of the group. With followers set, and on two nodes, every node without a voter gets one
@@ -84,8 +84,8 @@ func (v *View) next(followers bool) Move {
 }
 
 // isOnlyCopyOfItsNode reports whether id is an intact member on a remaining drive, and its node has no other one.
-func (v *View) isOnlyCopyOfItsNode(id cluster.ReplicaID) bool {
-	intact := map[cluster.NodeID][]cluster.ReplicaID{}
+func (v *View) isOnlyCopyOfItsNode(id topology.ReplicaID) bool {
+	intact := map[topology.NodeID][]topology.ReplicaID{}
 	for _, m := range v.Members {
 		if d := v.drive(m.Drive); !m.Lost && !d.ID.IsZero() {
 			intact[d.Node] = append(intact[d.Node], m.ID)
@@ -102,10 +102,10 @@ func (v *View) isOnlyCopyOfItsNode(id cluster.ReplicaID) bool {
 // rejoin returns the next move of a pair that has continued without a replica, which is now a non-voter. m is the move
 // of its only voter. The non-voter is the only other copy, so it stays until it votes again or has a successor.
 func (v *View) rejoin(m Move, out Member) Move {
-	zones := map[storage.DriveID]cluster.Zone{}
+	zones := map[storage.DriveID]topology.Zone{}
 	all := slices.Clone(v.Drives)
 	for i := range all {
-		zones[all[i].ID], all[i].State = all[i].Zone, cluster.DriveActive
+		zones[all[i].ID], all[i].State = all[i].Zone, topology.DriveActive
 	}
 	zone, stays := zones[out.Drive]
 	switch ideal := v.ideal(all); {
@@ -131,22 +131,22 @@ func (v *View) plan() Move {
 		return Move{Remove: s.ID, Why: "the group does not have it"}
 	}
 	all := slices.Clone(v.Drives)
-	down := map[storage.DriveID]cluster.Drive{}
+	down := map[storage.DriveID]topology.Drive{}
 	for i := range all {
-		if all[i].State == cluster.DriveDown {
+		if all[i].State == topology.DriveDown {
 			down[all[i].ID] = all[i]
-			all[i].State = cluster.DriveActive // a group does not get smaller because of an outage
+			all[i].State = topology.DriveActive // a group does not get smaller because of an outage
 		}
 	}
 	many := manyNodes(all)
 	ideal := v.ideal(all)
-	zoneOf := map[storage.DriveID]cluster.Zone{}
+	zoneOf := map[storage.DriveID]topology.Zone{}
 	for _, d := range all {
 		zoneOf[d.ID] = d.Zone
 	}
 
 	var good, lost []Member
-	used := map[cluster.Zone]int{}
+	used := map[topology.Zone]int{}
 	host := map[storage.DriveID]bool{}
 	for _, m := range v.Members {
 		zone, known := zoneOf[m.Drive]
@@ -203,13 +203,13 @@ func (v *View) plan() Move {
 
 // ideal returns the drives that a new group would get. Drives for metadata in other zones or nodes can cost voters. The
 // group does without them if it gains nothing that the shards survive.
-func (v *View) ideal(drives []cluster.Drive) []storage.DriveID {
+func (v *View) ideal(drives []topology.Drive) []storage.DriveID {
 	ids := v.choose(drives)
-	homes := slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !d.HoldsShards() })
+	homes := slices.DeleteFunc(slices.Clone(drives), func(d topology.Drive) bool { return !d.HoldsShards() })
 	if len(homes) == len(drives) {
 		return ids
 	}
-	zones, hosts := map[cluster.Zone]bool{}, map[cluster.NodeID]bool{}
+	zones, hosts := map[topology.Zone]bool{}, map[topology.NodeID]bool{}
 	for _, d := range homes {
 		zones[d.Zone], hosts[v.Layout.Host(d.Node)] = true, true
 	}
@@ -219,7 +219,7 @@ func (v *View) ideal(drives []cluster.Drive) []storage.DriveID {
 	return ids
 }
 
-func (v *View) choose(drives []cluster.Drive) []storage.DriveID {
+func (v *View) choose(drives []topology.Drive) []storage.DriveID {
 	drives = placement.VoterDrives(v.Layout, drives)
 	if v.ByNode && !v.Pairs {
 		return placement.NodeVoters(drives, v.Want, v.Primary)
@@ -232,8 +232,8 @@ func (v *View) choose(drives []cluster.Drive) []storage.DriveID {
 // majority that it need not have.
 func (v *View) candidate(ideal []storage.DriveID, host map[storage.DriveID]bool, good []Member) (best storage.DriveID, ok bool) {
 	zoneMax, nodeMax := 1, len(ideal)/2
-	idealInZone, inZone := map[cluster.Zone]int{}, map[cluster.Zone]int{}
-	idealOnNode, onNode := map[cluster.NodeID]int{}, map[cluster.NodeID]int{}
+	idealInZone, inZone := map[topology.Zone]int{}, map[topology.Zone]int{}
+	idealOnNode, onNode := map[topology.NodeID]int{}, map[topology.NodeID]int{}
 	for _, d := range v.Drives {
 		d.Node = v.Layout.Host(d.Node)
 		if slices.Contains(ideal, d.ID) {
@@ -265,7 +265,7 @@ func (v *View) candidate(ideal []storage.DriveID, host map[storage.DriveID]bool,
 
 // surplus returns the voter that is needed least: in the zone with the most voters, on a drive that is down, shares
 // its disk, is slow, is being swapped or is not ideal.
-func (v *View) surplus(good []Member, ideal []storage.DriveID, used map[cluster.Zone]int, zoneOf map[storage.DriveID]cluster.Zone) cluster.ReplicaID {
+func (v *View) surplus(good []Member, ideal []storage.DriveID, used map[topology.Zone]int, zoneOf map[storage.DriveID]topology.Zone) topology.ReplicaID {
 	worst, worstCost, set := good[0], []int(nil), v.drivesOf(good)
 	for i, m := range good {
 		cost := []int{used[zoneOf[m.Drive]], oneIf(!v.Usable(m.Drive)), v.onDiskOf(set[i], set), v.rank(set[i]), oneIf(m.Drive == v.Swap.From), oneIf(!slices.Contains(ideal, m.Drive))}
@@ -284,7 +284,7 @@ func oneIf(b bool) int {
 }
 
 // drive returns one of v.Drives, or the zero value.
-func (v *View) drive(id storage.DriveID) (d cluster.Drive) {
+func (v *View) drive(id storage.DriveID) (d topology.Drive) {
 	for i := range v.Drives {
 		if v.Drives[i].ID == id {
 			return v.Drives[i]
@@ -294,7 +294,7 @@ func (v *View) drive(id storage.DriveID) (d cluster.Drive) {
 }
 
 // drivesOf returns the drives of some members.
-func (v *View) drivesOf(members []Member) (set []cluster.Drive) {
+func (v *View) drivesOf(members []Member) (set []topology.Drive) {
 	for _, m := range members {
 		set = append(set, v.drive(m.Drive))
 	}
@@ -302,8 +302,8 @@ func (v *View) drivesOf(members []Member) (set []cluster.Drive) {
 }
 
 // imbalance returns how unevenly drives are distributed over zones and, with less weight, over nodes.
-func imbalance(ds []cluster.Drive) (n int) {
-	zones, nodes := map[cluster.Zone]int{}, map[cluster.NodeID]int{}
+func imbalance(ds []topology.Drive) (n int) {
+	zones, nodes := map[topology.Zone]int{}, map[topology.NodeID]int{}
 	for _, d := range ds {
 		zones[d.Zone]++
 		nodes[d.Node]++
@@ -319,7 +319,7 @@ func imbalance(ds []cluster.Drive) (n int) {
 
 // imbalance also counts the drives that are not on the primary node. That only decides which of two nodes has the
 // majority.
-func (v *View) imbalance(ds []cluster.Drive) int {
+func (v *View) imbalance(ds []topology.Drive) int {
 	n := imbalance(ds)
 	for _, d := range ds {
 		if v.Primary != "" && d.Node != v.Primary {
@@ -342,12 +342,12 @@ func (v *View) imbalance(ds []cluster.Drive) int {
 // adds a voter if that improves the set, and removes the voter that contributes least. There are at least want
 // voters.
 func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Move {
-	byID := map[storage.DriveID]cluster.Drive{}
+	byID := map[storage.DriveID]topology.Drive{}
 	for _, d := range v.Drives {
 		byID[d.ID] = d
 	}
 	set := v.drivesOf(good)
-	without := func(set []cluster.Drive) (at int) {
+	without := func(set []topology.Drive) (at int) {
 		var best []int
 		for i, d := range set {
 			// Among equal voters, remove one that does not work now.
@@ -361,7 +361,7 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 	if len(good) > want {
 		at := without(set)
 		rest := slices.Concat(set[:at], set[at+1:])
-		if working := slices.DeleteFunc(rest, func(d cluster.Drive) bool { return !v.Usable(d.ID) }); len(working) <= (len(set)-1)/2 {
+		if working := slices.DeleteFunc(rest, func(d topology.Drive) bool { return !v.Usable(d.ID) }); len(working) <= (len(set)-1)/2 {
 			return Move{} // the group would stop until the others are back
 		}
 		return Move{Remove: good[at].ID, Why: "there are more copies than needed"}
@@ -370,7 +370,7 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 		return Move{}
 	}
 	best, add := []int{v.imbalance(set), 0, 0}, storage.DriveID{}
-	outage := slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) })
+	outage := slices.ContainsFunc(set, func(d topology.Drive) bool { return !v.Usable(d.ID) })
 	for _, d := range v.Drives {
 		if host[d.ID] || !v.Usable(d.ID) || v.Avoid[d.ID] {
 			continue
@@ -402,8 +402,8 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 
 // beginSwap returns the move that adds the new voter of the requested swap, if all voters work and remain as spread out
 // and as fast as they are. spread then removes the old one.
-func (v *View) beginSwap(set []cluster.Drive, byID map[storage.DriveID]cluster.Drive, host map[storage.DriveID]bool) Move {
-	from := slices.IndexFunc(set, func(d cluster.Drive) bool { return d.ID == v.Swap.From })
+func (v *View) beginSwap(set []topology.Drive, byID map[storage.DriveID]topology.Drive, host map[storage.DriveID]bool) Move {
+	from := slices.IndexFunc(set, func(d topology.Drive) bool { return d.ID == v.Swap.From })
 	to, known := byID[v.Swap.To]
 	if from < 0 || !known || host[to.ID] || !v.allowsSwap(set, from, to) {
 		return Move{}
@@ -412,21 +412,21 @@ func (v *View) beginSwap(set []cluster.Drive, byID map[storage.DriveID]cluster.D
 }
 
 // allowsSwap reports whether a drive without a replica may replace set[from] among the drives of the voters.
-func (v *View) allowsSwap(set []cluster.Drive, from int, to cluster.Drive) bool {
+func (v *View) allowsSwap(set []topology.Drive, from int, to topology.Drive) bool {
 	if !v.Usable(to.ID) || v.Avoid[to.ID] || v.rankOfNew(to) > v.rank(set[from]) {
 		return false
 	}
 	after := slices.Clone(set)
 	after[from] = to
 	return v.imbalance(after) <= v.imbalance(set) && v.onDiskOf(to, after) <= v.onDiskOf(set[from], set) &&
-		!slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) })
+		!slices.ContainsFunc(set, func(d topology.Drive) bool { return !v.Usable(d.ID) })
 }
 
 // promote changes a move that adds a voter: if the same node has a follower, that becomes the voter, because it already
 // has the state. A follower on a slower drive does not: it would be the next voter to be removed.
 func (v *View) promote(m Move, follow []Member) Move {
 	to := v.drive(m.Add)
-	onNode := slices.DeleteFunc(slices.Clone(v.Drives), func(d cluster.Drive) bool { return d.Node != to.Node })
+	onNode := slices.DeleteFunc(slices.Clone(v.Drives), func(d topology.Drive) bool { return d.Node != to.Node })
 	for _, f := range follow {
 		for _, d := range onNode {
 			if d.ID == f.Drive && v.rank(d) <= v.rankOfNew(to) && !f.Lost && v.Usable(d.ID) && !v.Avoid[d.ID] {
@@ -439,11 +439,11 @@ func (v *View) promote(m Move, follow []Member) Move {
 
 // planFollowers returns the next move of the followers.
 func (v *View) planFollowers(voters, follow []Member) Move {
-	nodeOf := map[storage.DriveID]cluster.NodeID{}
+	nodeOf := map[storage.DriveID]topology.NodeID{}
 	for _, d := range v.Drives {
 		nodeOf[d.ID] = d.Node
 	}
-	served := map[cluster.NodeID]bool{}
+	served := map[topology.NodeID]bool{}
 	for _, m := range voters {
 		served[nodeOf[m.Drive]] = true
 	}
@@ -454,7 +454,7 @@ func (v *View) planFollowers(voters, follow []Member) Move {
 			return Move{Remove: m.ID, Why: "its drive is lost"}
 		case served[node]:
 			return Move{Remove: m.ID, Why: "its node has another copy"}
-		case !v.Usable(m.Drive) && slices.ContainsFunc(v.Drives, func(d cluster.Drive) bool { return d.Node == node && v.Usable(d.ID) }):
+		case !v.Usable(m.Drive) && slices.ContainsFunc(v.Drives, func(d topology.Drive) bool { return d.Node == node && v.Usable(d.ID) }):
 			return Move{Remove: m.ID, Why: "another drive of its node takes over"}
 		}
 		served[node] = true
@@ -473,28 +473,28 @@ func (v *View) planFollowers(voters, follow []Member) Move {
 // It is the node with more drives, because that allows more voters, but never a witness. Drives for metadata do not
 // count: adding one for speed must not change which node may fail. Between equal nodes, the majority stays where the
 // system group has it.
-func Primary(t *cluster.Topology, drives []cluster.Drive) cluster.NodeID {
+func Primary(t *topology.Topology, drives []topology.Drive) topology.NodeID {
 	type rank struct{ drives, voters, working int }
-	nodes := map[cluster.NodeID]rank{}
+	nodes := map[topology.NodeID]rank{}
 	for _, d := range drives {
 		n := nodes[d.Node]
 		if d.HoldsShards() {
 			n.drives++
 		}
-		for _, r := range t.Groups[cluster.SystemGroup].Replicas {
+		for _, r := range t.Groups[topology.SystemGroup].Replicas {
 			if r.Voter && r.Drive == d.ID {
 				n.voters++
-				if !r.Lost && d.State == cluster.DriveActive { // decides while a voter is being replaced
+				if !r.Lost && d.State == topology.DriveActive { // decides while a voter is being replaced
 					n.working++
 				}
 			}
 		}
 		nodes[d.Node] = n
 	}
-	if len(nodes) != 2 || t.Format < cluster.Format4 {
+	if len(nodes) != 2 || t.Format < topology.Format4 {
 		return ""
 	}
-	return slices.MaxFunc(slices.Sorted(maps.Keys(nodes)), func(x, y cluster.NodeID) int {
+	return slices.MaxFunc(slices.Sorted(maps.Keys(nodes)), func(x, y topology.NodeID) int {
 		a, b := nodes[x], nodes[y]
 		return cmp.Or(a.drives-b.drives, a.voters-b.voters, a.working-b.working)
 	})
@@ -503,23 +503,23 @@ func Primary(t *cluster.Topology, drives []cluster.Drive) cluster.NodeID {
 // VotersByNode reports whether a cluster with these drives spreads its voters over nodes. That can cost voters, and
 // gains nothing while the shards do not survive a node. So with three or more nodes, it needs a level that spreads the
 // shards over nodes or zones, or a witness.
-func VotersByNode(t *cluster.Topology, drives []cluster.Drive) bool {
-	nodes := map[cluster.NodeID]bool{} // true if it holds shards
+func VotersByNode(t *topology.Topology, drives []topology.Drive) bool {
+	nodes := map[topology.NodeID]bool{} // true if it holds shards
 	for _, d := range drives {
 		nodes[d.Node] = nodes[d.Node] || d.HoldsShards()
 	}
-	witness := slices.ContainsFunc(drives, func(d cluster.Drive) bool { return !nodes[d.Node] })
-	if t.Format < cluster.Format4 || len(nodes) < 3 || witness {
-		return t.Format >= cluster.Format4
+	witness := slices.ContainsFunc(drives, func(d topology.Drive) bool { return !nodes[d.Node] })
+	if t.Format < topology.Format4 || len(nodes) < 3 || witness {
+		return t.Format >= topology.Format4
 	}
 	p, err := placement.PlanFor(t.Protection, storage.Standard, drives, true)
 	return err == nil && placement.HasLevel(t, storage.Standard) && p.Domain != placement.NoDomain
 }
 
 // IsWitness reports whether a node has drives, but none for shards.
-func IsWitness(t *cluster.Topology, node cluster.NodeID) (witness bool) {
+func IsWitness(t *topology.Topology, node topology.NodeID) (witness bool) {
 	for _, d := range t.Drives {
-		if d.Node == node && d.State != cluster.DriveRemoved {
+		if d.Node == node && d.State != topology.DriveRemoved {
 			if d.HoldsShards() {
 				return false
 			}
@@ -531,7 +531,7 @@ func IsWitness(t *cluster.Topology, node cluster.NodeID) (witness bool) {
 
 // ChooseVoters returns the drives for a group's voters on one node, or in a cluster without VotersByNode. pairs is set
 // if two voters can continue with one.
-func ChooseVoters(drives []cluster.Drive, want int, pairs bool) (ids []storage.DriveID) {
+func ChooseVoters(drives []topology.Drive, want int, pairs bool) (ids []storage.DriveID) {
 	if pairs {
 		return placement.LocalVoters(drives, want)
 	}
@@ -539,6 +539,6 @@ func ChooseVoters(drives []cluster.Drive, want int, pairs bool) (ids []storage.D
 }
 
 // manyNodes reports whether drives are on more than one node.
-func manyNodes(ds []cluster.Drive) bool {
-	return slices.ContainsFunc(ds, func(d cluster.Drive) bool { return d.Node != ds[0].Node })
+func manyNodes(ds []topology.Drive) bool {
+	return slices.ContainsFunc(ds, func(d topology.Drive) bool { return d.Node != ds[0].Node })
 }

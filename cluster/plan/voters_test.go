@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 func testID(n int) (id storage.DriveID) {
@@ -19,12 +19,12 @@ func testID(n int) (id storage.DriveID) {
 }
 
 // zoned returns drives, so many in each of the zones a, b, ..., numbered from 1.
-func zoned(perZone ...int) (ds []cluster.Drive) {
+func zoned(perZone ...int) (ds []topology.Drive) {
 	for z, n := range perZone {
 		for i := range n {
-			ds = append(ds, cluster.Drive{
-				ID: testID(len(ds) + 1), Node: "n", Zone: cluster.Zone(rune('a' + z)),
-				Path: fmt.Sprintf("zone-%c/drive-%d", 'a'+z, i+1), State: cluster.DriveActive,
+			ds = append(ds, topology.Drive{
+				ID: testID(len(ds) + 1), Node: "n", Zone: topology.Zone(rune('a' + z)),
+				Path: fmt.Sprintf("zone-%c/drive-%d", 'a'+z, i+1), State: topology.DriveActive,
 			})
 		}
 	}
@@ -35,23 +35,23 @@ func zoned(perZone ...int) (ds []cluster.Drive) {
 type world struct {
 	t     *testing.T
 	v     View
-	state map[storage.DriveID]*cluster.Drive
+	state map[storage.DriveID]*topology.Drive
 	next  int
 }
 
-func newWorld(t *testing.T, drives []cluster.Drive, voters ...int) *world {
+func newWorld(t *testing.T, drives []topology.Drive, voters ...int) *world {
 	w := &world{t: t, next: 100}
-	w.v = View{Drives: drives, Now: cluster.TimeOf(1_000_000), GraceMS: time.Minute.Milliseconds()}
+	w.v = View{Drives: drives, Now: topology.TimeOf(1_000_000), GraceMS: time.Minute.Milliseconds()}
 	w.v.Usable = func(id storage.DriveID) bool {
 		for _, d := range w.v.Drives {
 			if d.ID == id {
-				return d.State == cluster.DriveActive
+				return d.State == topology.DriveActive
 			}
 		}
 		return false
 	}
 	for _, n := range voters {
-		w.v.Members = append(w.v.Members, Member{Replica: cluster.Replica{ID: cluster.ReplicaID(fmt.Sprint("r", n)), Drive: testID(n), Voter: true}})
+		w.v.Members = append(w.v.Members, Member{Replica: topology.Replica{ID: topology.ReplicaID(fmt.Sprint("r", n)), Drive: testID(n), Voter: true}})
 	}
 	return w
 }
@@ -59,7 +59,7 @@ func newWorld(t *testing.T, drives []cluster.Drive, voters ...int) *world {
 func (w *world) down(n int, sinceMS int64) {
 	for i := range w.v.Drives {
 		if w.v.Drives[i].ID == testID(n) {
-			w.v.Drives[i].State, w.v.Drives[i].DownSinceMS = cluster.DriveDown, sinceMS
+			w.v.Drives[i].State, w.v.Drives[i].DownSinceMS = topology.DriveDown, sinceMS
 		}
 	}
 }
@@ -68,19 +68,19 @@ func (w *world) down(n int, sinceMS int64) {
 func (w *world) leave(n int) {
 	usable := w.v.Usable
 	w.v.Usable = func(id storage.DriveID) bool { return id == testID(n) || usable(id) }
-	w.v.Drives = slices.DeleteFunc(w.v.Drives, func(d cluster.Drive) bool { return d.ID == testID(n) })
+	w.v.Drives = slices.DeleteFunc(w.v.Drives, func(d topology.Drive) bool { return d.ID == testID(n) })
 }
 
 // stray creates a replica on a drive without adding it to the group.
 func (w *world) stray(n int) {
-	w.v.Strays = append(w.v.Strays, cluster.Replica{ID: cluster.ReplicaID(fmt.Sprint("s", n)), Drive: testID(n)})
+	w.v.Strays = append(w.v.Strays, topology.Replica{ID: topology.ReplicaID(fmt.Sprint("s", n)), Drive: testID(n)})
 }
 
 // replace puts another drive in the slot of a drive.
 func (w *world) replace(n, by int) {
 	for i := range w.v.Drives {
 		if w.v.Drives[i].ID == testID(n) {
-			w.v.Drives[i].ID, w.v.Drives[i].State = testID(by), cluster.DriveActive
+			w.v.Drives[i].ID, w.v.Drives[i].State = testID(by), topology.DriveActive
 		}
 	}
 }
@@ -120,7 +120,7 @@ func (w *world) settle() (moves []string) {
 					w.t.Fatalf("the drive has a stray: %v", moves)
 				}
 			}
-			w.v.Members = append(w.v.Members, Member{Replica: cluster.Replica{ID: cluster.ReplicaID(fmt.Sprint("n", m.Add[15])), Drive: m.Add, Voter: true}})
+			w.v.Members = append(w.v.Members, Member{Replica: topology.Replica{ID: topology.ReplicaID(fmt.Sprint("n", m.Add[15])), Drive: m.Add, Voter: true}})
 		}
 	}
 	w.t.Fatalf("does not settle: %v", moves)
@@ -129,7 +129,7 @@ func (w *world) settle() (moves []string) {
 
 func TestGroupPlans(t *testing.T) {
 	cases := map[string]struct {
-		drives []cluster.Drive
+		drives []topology.Drive
 		voters []int
 		change func(*world)
 		want   string
@@ -181,18 +181,18 @@ func TestGroupPlans(t *testing.T) {
 }
 
 // onNodes is like zoned, with a node for each drive: a1, a2, ... in zone a.
-func onNodes(perZone ...int) (ds []cluster.Drive) {
+func onNodes(perZone ...int) (ds []topology.Drive) {
 	ds = zoned(perZone...)
-	n := map[cluster.Zone]int{}
+	n := map[topology.Zone]int{}
 	for i := range ds {
 		n[ds[i].Zone]++
-		ds[i].Node = cluster.NodeID(fmt.Sprint(ds[i].Zone, n[ds[i].Zone]))
+		ds[i].Node = topology.NodeID(fmt.Sprint(ds[i].Zone, n[ds[i].Zone]))
 	}
 	return ds
 }
 
 // sameNode moves drives to the node of the first one.
-func sameNode(ds []cluster.Drive, first int, more ...int) []cluster.Drive {
+func sameNode(ds []topology.Drive, first int, more ...int) []topology.Drive {
 	for _, n := range more {
 		ds[n-1].Node = ds[first-1].Node
 	}
@@ -201,7 +201,7 @@ func sameNode(ds []cluster.Drive, first int, more ...int) []cluster.Drive {
 
 func TestGroupPlansOverNodes(t *testing.T) {
 	cases := map[string]struct {
-		drives []cluster.Drive
+		drives []topology.Drive
 		voters []int
 		change func(*world)
 		want   string
@@ -254,7 +254,7 @@ func TestPlansSettle(t *testing.T) {
 		if len(w.v.Members) != len(ideal) {
 			t.Fatalf("seed %d: %v of %v: %d voters, want %d after %v", seed, voters, drives, len(w.v.Members), len(ideal), moves)
 		}
-		perZone, zoneMax := map[cluster.Zone]int{}, map[cluster.Zone]int{}
+		perZone, zoneMax := map[topology.Zone]int{}, map[topology.Zone]int{}
 		for _, d := range drives {
 			if slices.Contains(ideal, d.ID) {
 				zoneMax[d.Zone]++
@@ -274,10 +274,10 @@ func TestPlansSettle(t *testing.T) {
 // In a cluster, every node without a voter of the system group has one follower.
 func TestFollowers(t *testing.T) {
 	follower := func(drive int) Member {
-		return Member{Replica: cluster.Replica{ID: cluster.ReplicaID(fmt.Sprint("f", drive)), Drive: testID(drive)}}
+		return Member{Replica: topology.Replica{ID: topology.ReplicaID(fmt.Sprint("f", drive)), Drive: testID(drive)}}
 	}
 	cases := map[string]struct {
-		drives    []cluster.Drive
+		drives    []topology.Drive
 		followers []int
 		change    func(*world)
 		want      Move
@@ -311,7 +311,7 @@ func TestFollowers(t *testing.T) {
 // The replica without which a pair has continued is the only other copy. It stays until it votes again, or is replaced.
 func TestNonVoterOfAPairStays(t *testing.T) {
 	for name, c := range map[string]struct {
-		drives []cluster.Drive
+		drives []topology.Drive
 		change func(w *world)
 		want   Move
 	}{

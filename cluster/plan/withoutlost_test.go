@@ -4,22 +4,22 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 func TestGivingUpDrivesKeepsAllOthersInTheirPosition(t *testing.T) {
 	source, target, spare := storage.DriveID{1}, storage.DriveID{2}, storage.DriveID{3}
-	pg := cluster.PG{Scheme: storage.Scheme{K: 1}, Epoch: 5,
+	pg := topology.PG{Scheme: storage.Scheme{K: 1}, Epoch: 5,
 		Drives: []storage.DriveID{target}, Previous: []storage.DriveID{source}, DirtySince: []storage.Epoch{1}}
-	states := []cluster.Drive{{State: cluster.DriveActive}, {State: cluster.DriveActive, Leaving: true}, {State: cluster.DriveDown}}
+	states := []topology.Drive{{State: topology.DriveActive}, {State: topology.DriveActive, Leaving: true}, {State: topology.DriveDown}}
 	for _, lost := range [][]storage.DriveID{{source}, {target}, {source, target}} {
 		for _, survivorState := range states {
 			for _, spareState := range states {
-				top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}}
-				for id, d := range map[storage.DriveID]cluster.Drive{source: survivorState, target: survivorState, spare: spareState} {
+				top := &topology.Topology{Drives: map[storage.DriveID]topology.Drive{}}
+				for id, d := range map[storage.DriveID]topology.Drive{source: survivorState, target: survivorState, spare: spareState} {
 					if d.ID = id; slices.Contains(lost, id) {
-						d.State, d.Leaving = cluster.DriveDown, true
+						d.State, d.Leaving = topology.DriveDown, true
 					}
 					top.Drives[id] = d
 				}

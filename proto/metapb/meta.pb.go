@@ -25,7 +25,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Compression is how the bytes of a chunk are stored, see package storage/compress.
+// Compression is how the bytes of a chunk are stored, see package storage/chunkio/compress.
 type Compression int32
 
 const (
@@ -7408,7 +7408,7 @@ type RangeCommand struct {
 	IssuedMs     int64                  `protobuf:"varint,3,opt,name=issued_ms,json=issuedMs,proto3" json:"issued_ms,omitempty"`                 // range time the gateway knew when it first sent it
 	DayMs        int64                  `protobuf:"varint,6,opt,name=day_ms,json=dayMs,proto3" json:"day_ms,omitempty"`                          // how long a day is to minimum storage times; 0: 24 hours
 	Requester    *Requester             `protobuf:"bytes,7,opt,name=requester,proto3" json:"requester,omitempty"`                                // for events; absent where nobody asked, or nobody wants events of the bucket
-	SureMs       int64                  `protobuf:"varint,8,opt,name=sure_ms,json=sureMs,proto3" json:"sure_ms,omitempty"`                       // a time that has surely come (cluster.Time of the proposing node); from version 3 on, retention ends by it. 0: the node does not know the time
+	SureMs       int64                  `protobuf:"varint,8,opt,name=sure_ms,json=sureMs,proto3" json:"sure_ms,omitempty"`                       // a time that has surely come (topology.Time of the proposing node); from version 3 on, retention ends by it. 0: the node does not know the time
 	Site         uint32                 `protobuf:"varint,9,opt,name=site,proto3" json:"site,omitempty"`                                         // storage.SiteOf the store, for version numbers; from version 3 on
 	Mirrored     uint64                 `protobuf:"varint,100,opt,name=mirrored,proto3" json:"mirrored,omitempty"`                               // of a replica: the bucket that replicated with the whole store when its call was admitted; from version 4 on
 	HistoryDayMs int64                  `protobuf:"varint,101,opt,name=history_day_ms,json=historyDayMs,proto3" json:"history_day_ms,omitempty"` // how long a day is to the history of a bucket; 0: 24 hours
@@ -12949,7 +12949,7 @@ func (x *SysDrive) GetHardware() *SysHardware {
 	return nil
 }
 
-// SysHardware is a cluster.Hardware.
+// SysHardware is a topology.Hardware.
 type SysHardware struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Machine       string                 `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
@@ -13308,7 +13308,7 @@ type SysNode struct {
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Zone        string                 `protobuf:"bytes,2,opt,name=zone,proto3" json:"zone,omitempty"`
 	Addresses   []string               `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"` // host:port, best first
-	State       uint32                 `protobuf:"varint,4,opt,name=state,proto3" json:"state,omitempty"`        // cluster.NodeState
+	State       uint32                 `protobuf:"varint,4,opt,name=state,proto3" json:"state,omitempty"`        // topology.NodeState
 	DownSinceMs int64                  `protobuf:"varint,5,opt,name=down_since_ms,json=downSinceMs,proto3" json:"down_since_ms,omitempty"`
 	Version     string                 `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`         // of its software, for people
 	Incarnation []byte                 `protobuf:"bytes,7,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // 16 bytes that the process acting under the name drew at its start; empty before the first
@@ -15545,11 +15545,11 @@ type SysStore struct {
 	NextGroup     uint64                 `protobuf:"varint,6,opt,name=next_group,json=nextGroup,proto3" json:"next_group,omitempty"`
 	NextPg        uint32                 `protobuf:"varint,7,opt,name=next_pg,json=nextPg,proto3" json:"next_pg,omitempty"`
 	Config        uint64                 `protobuf:"varint,20,opt,name=config,proto3" json:"config,omitempty"`                                       // counts the changes of what gateways hold under a lease (design rule 9): buckets
-	StoreFormat   uint32                 `protobuf:"varint,21,opt,name=store_format,json=storeFormat,proto3" json:"store_format,omitempty"`          // cluster.Format: what the store's nodes may write; absent: the first
+	StoreFormat   uint32                 `protobuf:"varint,21,opt,name=store_format,json=storeFormat,proto3" json:"store_format,omitempty"`          // topology.Format: what the store's nodes may write; absent: the first
 	MovesPaused   bool                   `protobuf:"varint,40,opt,name=moves_paused,json=movesPaused,proto3" json:"moves_paused,omitempty"`          // see PauseMovesOp
 	RestByDefault bool                   `protobuf:"varint,120,opt,name=rest_by_default,json=restByDefault,proto3" json:"rest_by_default,omitempty"` // from format 5 on: the store was created with it, so its hard disks rest unless a node says otherwise
-	Merged        []uint64               `protobuf:"varint,80,rep,packed,name=merged,proto3" json:"merged,omitempty"`                                // cluster.GroupSet: the ranges that were merged into others; from format 3 on
-	Protection    []*SysLevel            `protobuf:"bytes,100,rep,name=protection,proto3" json:"protection,omitempty"`                               // from format 4 on: cluster.Protection; the level of the store first, then classes by name
+	Merged        []uint64               `protobuf:"varint,80,rep,packed,name=merged,proto3" json:"merged,omitempty"`                                // topology.GroupSet: the ranges that were merged into others; from format 3 on
+	Protection    []*SysLevel            `protobuf:"bytes,100,rep,name=protection,proto3" json:"protection,omitempty"`                               // from format 4 on: topology.Protection; the level of the store first, then classes by name
 	RelinkMs      int64                  `protobuf:"varint,60,opt,name=relink_ms,json=relinkMs,proto3" json:"relink_ms,omitempty"`                   // the metadata was restored from a backup, or recovered: chunks born since this time (unix ms) may have what its rows lack, and are being looked for; 0: no longer
 	KeepBeforeMs  int64                  `protobuf:"varint,22,opt,name=keep_before_ms,json=keepBeforeMs,proto3" json:"keep_before_ms,omitempty"`     // the metadata was restored from a backup, or recovered: chunks born before this time that no row names are kept; 0: it was not, or they may go
 	RecoveredMs   int64                  `protobuf:"varint,130,opt,name=recovered_ms,json=recoveredMs,proto3" json:"recovered_ms,omitempty"`         // of the last restore or recovery whose keep_before_ms was released. From format 5 on
@@ -15699,7 +15699,7 @@ func (x *SysStore) GetRecoveredMs() int64 {
 	return 0
 }
 
-// SysLevel is a cluster.Level.
+// SysLevel is a topology.Level.
 type SysLevel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	StorageClass  string                 `protobuf:"bytes,1,opt,name=storage_class,json=storageClass,proto3" json:"storage_class,omitempty"` // empty: the store
@@ -15710,7 +15710,7 @@ type SysLevel struct {
 	Medium        string                 `protobuf:"bytes,6,opt,name=medium,proto3" json:"medium,omitempty"`                               // if set, the row assigns its class to this medium, and contains no level
 	Displaced     bool                   `protobuf:"varint,7,opt,name=displaced,proto3" json:"displaced,omitempty"`                        // with medium: the class uses all drives until its medium can take it back
 	Layout        *SysLayout             `protobuf:"bytes,8,opt,name=layout,proto3" json:"layout,omitempty"`                               // from format 5 on: if set, the row contains nothing else
-	ClassDrives   uint32                 `protobuf:"varint,9,opt,name=class_drives,json=classDrives,proto3" json:"class_drives,omitempty"` // from format 5 on: cluster.Protection.ClassDrives; if set, the row contains nothing else
+	ClassDrives   uint32                 `protobuf:"varint,9,opt,name=class_drives,json=classDrives,proto3" json:"class_drives,omitempty"` // from format 5 on: topology.Protection.ClassDrives; if set, the row contains nothing else
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15808,7 +15808,7 @@ func (x *SysLevel) GetClassDrives() uint32 {
 	return 0
 }
 
-// SysLayout is a cluster.Layout.
+// SysLayout is a topology.Layout.
 type SysLayout struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hosts         []*SysShared           `protobuf:"bytes,1,rep,name=hosts,proto3" json:"hosts,omitempty"`
@@ -15945,7 +15945,7 @@ func (x *SysShared) GetFirst() []byte {
 	return nil
 }
 
-// SysIdentity is a row of who may do what: users, keys, roles, policies. What lies in value only package s3api/iam knows.
+// SysIdentity is a row of who may do what: users, keys, roles, policies. What lies in value only package s3api/auth/iam knows.
 type SysIdentity struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Generation    uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"` // another one after each change, never one that a row of this key had before
@@ -19537,7 +19537,7 @@ type SetReplicasOp struct {
 	Out       []string               `protobuf:"bytes,40,rep,name=out,proto3" json:"out,omitempty"`          // joins SysGroup.out
 	// The system group itself is recovered by this command and may have forgotten the last ones: if_members does not count, and what it counts leaps ahead.
 	Recovered     bool   `protobuf:"varint,41,opt,name=recovered,proto3" json:"recovered,omitempty"`
-	Era           uint64 `protobuf:"varint,42,opt,name=era,proto3" json:"era,omitempty"` // with recovered, from format 3 on: the cluster.Era that begins with it
+	Era           uint64 `protobuf:"varint,42,opt,name=era,proto3" json:"era,omitempty"` // with recovered, from format 3 on: the topology.Era that begins with it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

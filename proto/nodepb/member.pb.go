@@ -33,7 +33,7 @@ type Hello struct {
 	Incarnation []byte                 `protobuf:"bytes,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // 16 bytes drawn at its start
 	Addresses   []string               `protobuf:"bytes,5,rep,name=addresses,proto3" json:"addresses,omitempty"`     // host:port, best first
 	Version     string                 `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
-	// What a node can read and write: cluster.Format. A release that says nothing knows the first only.
+	// What a node can read and write: topology.Format. A release that says nothing knows the first only.
 	Format        uint32 `protobuf:"varint,20,opt,name=format,proto3" json:"format,omitempty"`                  // the newest
 	Sealed        uint32 `protobuf:"varint,21,opt,name=sealed,proto3" json:"sealed,omitempty"`                  // that its files name: no release that does not know it starts on them
 	TriedMs       int64  `protobuf:"varint,22,opt,name=tried_ms,json=triedMs,proto3" json:"tried_ms,omitempty"` // for how long it has run releases that know its newest

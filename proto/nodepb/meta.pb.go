@@ -4637,7 +4637,7 @@ type GroupStatusAnswer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Groups []*GroupState          `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
 	// What the node's drives remember of the store, if GroupStatusRequest.ends.
-	Era           uint64 `protobuf:"varint,40,opt,name=era,proto3" json:"era,omitempty"`                     // cluster.Era
+	Era           uint64 `protobuf:"varint,40,opt,name=era,proto3" json:"era,omitempty"`                     // topology.Era
 	BornMs        int64  `protobuf:"varint,41,opt,name=born_ms,json=bornMs,proto3" json:"born_ms,omitempty"` // the latest birth of a chunk, range time
 	Suspended     bool   `protobuf:"varint,60,opt,name=suspended,proto3" json:"suspended,omitempty"`         // a recovery has given up these replicas; with ends
 	unknownFields protoimpl.UnknownFields

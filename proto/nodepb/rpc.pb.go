@@ -35,7 +35,7 @@ type Greeting struct {
 	Software      string                 `protobuf:"bytes,7,opt,name=software,proto3" json:"software,omitempty"`                        // for people
 	Joining       bool                   `protobuf:"varint,8,opt,name=joining,proto3" json:"joining,omitempty"`                         // from the caller: it is no member yet and has no certificate
 	Refusal       *Error                 `protobuf:"bytes,9,opt,name=refusal,proto3" json:"refusal,omitempty"`                          // from the called: why it closes the connection now
-	Era           uint64                 `protobuf:"varint,60,opt,name=era,proto3" json:"era,omitempty"`                                // with refusal, to a caller that names the store: the cluster.Era of the called
+	Era           uint64                 `protobuf:"varint,60,opt,name=era,proto3" json:"era,omitempty"`                                // with refusal, to a caller that names the store: the topology.Era of the called
 	Removed       bool                   `protobuf:"varint,61,opt,name=removed,proto3" json:"removed,omitempty"`                        // likewise: the caller is recorded as removed
 	TimeMs        int64                  `protobuf:"varint,10,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`            // the sender's clock, unix ms
 	Renewing      bool                   `protobuf:"varint,11,opt,name=renewing,proto3" json:"renewing,omitempty"`                      // from the caller: its certificate, or the other's, may have expired

@@ -701,7 +701,7 @@ func (x *ScanFrame) GetNext() uint64 {
 
 type LookRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Audit []byte                 `protobuf:"bytes,210,opt,name=audit,proto3" json:"audit,omitempty"` // a query for audit records as JSON (server/audit): only they are answered
+	Audit []byte                 `protobuf:"bytes,210,opt,name=audit,proto3" json:"audit,omitempty"` // a query for audit records as JSON (server/monitoring/audit): only they are answered
 	// With it the answer is only what clients did in so many seconds before now. A release that does not know it answers as ever.
 	TrafficSeconds uint32 `protobuf:"varint,220,opt,name=traffic_seconds,json=trafficSeconds,proto3" json:"traffic_seconds,omitempty"`
 	AcceptsGzip    bool   `protobuf:"varint,2,opt,name=accepts_gzip,json=acceptsGzip,proto3" json:"accepts_gzip,omitempty"`

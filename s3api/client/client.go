@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 // Transport sends a signed request, as the method of http.RoundTripper does.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 func TestDoReportsErrorsRedirectsAndLargeResponses(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 const pageEntriesMax = 1000 // S3's limit

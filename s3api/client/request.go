@@ -13,7 +13,7 @@ import (
 
 	"github.com/minio/sha256-simd"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 // Request is an S3 request.

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 // Values of Client.Patience.

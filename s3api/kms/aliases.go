@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/policy"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/policy"
+	"cairn/storage/base/errs"
 )
 
 const (

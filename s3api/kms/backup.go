@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/seal"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
 )
 
 const backupFormat = 1

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"cairn/s3api/kms"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // opens checks that a new gateway can decrypt a text.

@@ -6,10 +6,10 @@ import (
 	"strconv"
 	"strings"
 
-	"cairn/cluster/seal"
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
 )
 
 // checking is one check of all keys.

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/cluster/seal"
 	"cairn/proto/metapb"
 	"cairn/s3api/kms"
 	"cairn/storage"
+	"cairn/storage/codec/seal"
 	"cairn/test/testkit/iamtest"
 )
 

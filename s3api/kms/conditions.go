@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 )
 
 // aliasesMax limits the aliases of a key that a condition sees. AWS allows 50 for each key.

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/kms"
-	"cairn/s3api/policy"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
 )
 

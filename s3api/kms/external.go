@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // ExternalService is a transit engine of Vault or OpenBao, or a service with the KMS API of

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"cairn/s3api/kms"
-	"cairn/s3api/s3err"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"strings"
 
-	"cairn/cluster"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
+	"cairn/storage/topology"
 )
 
 // setPolicy sets the policy of a key. The policy applies to the users and roles that have the names in it now.
@@ -44,7 +44,7 @@ func (s *Service) bindPolicy(ctx context.Context, id string) error {
 	err := s.change(ctx, func(t *tx) error {
 		missing = nil
 		store, err := t.r.Store()
-		if err != nil || store.GetStoreFormat() < uint32(cluster.Format3) {
+		if err != nil || store.GetStoreFormat() < uint32(topology.Format3) {
 			return err
 		}
 		row, err := get[masterRow](t, masterKey(id))

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/cluster"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/s3api/kms"
+	"cairn/storage/topology"
 	"cairn/test/testkit/iamtest"
 )
 
@@ -74,7 +74,7 @@ func TestKeyPolicyMeansTheUser(t *testing.T) {
 		p.make("alice", "mallory")
 		b.ok(p.PutInline(t.Context(), iam.KindUser, "mallory", "all", everything))
 		if before {
-			b.m.Format = cluster.Format2
+			b.m.Format = topology.Format2
 		}
 		k, err := s.Create(t.Context(), kms.Spec{Account: "root-id", Policy: p.allows()})
 		b.ok(err)
@@ -83,7 +83,7 @@ func TestKeyPolicyMeansTheUser(t *testing.T) {
 			if text := string(b.m.Rows()["kms/k/"+k.ID].Value); strings.Contains(text, "principals") {
 				t.Errorf("the release before cannot read %s", text)
 			}
-			b.m.Format = cluster.Format3
+			b.m.Format = topology.Format3
 			b.tend(s)
 		}
 		if !p.may("alice", k.ID) || p.may("mallory", k.ID) {
@@ -120,11 +120,11 @@ func TestOldPolicyOfADeletedUser(t *testing.T) {
 	b := newBench(t)
 	p, s := b.people(), b.gateway()
 	p.make("alice", "mallory")
-	b.m.Format = cluster.Format2
+	b.m.Format = topology.Format2
 	k, err := s.Create(t.Context(), kms.Spec{Account: "root-id", Policy: p.allows()})
 	b.ok(err)
 	b.ok(p.Delete(t.Context(), iam.KindUser, "alice"))
-	b.m.Format = cluster.Format3
+	b.m.Format = topology.Format3
 	b.tend(s)
 	p.make("alice")
 	if p.may("alice", k.ID) {

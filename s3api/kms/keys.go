@@ -8,8 +8,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"cairn/s3api/policy"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/policy"
+	"cairn/storage/base/errs"
 )
 
 // Limits. Where AWS has a limit, cairn uses the same.

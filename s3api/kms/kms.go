@@ -42,12 +42,12 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"cairn/cluster"
-	"cairn/cluster/seal"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/policy"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/policy"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
+	"cairn/storage/topology"
 )
 
 // Meta is the metadata plane: *metaclient.Client.
@@ -72,9 +72,9 @@ type Config struct {
 	Now    func() time.Time                        // nil: time.Now
 	// Time returns the store's time, by which keys are deleted and rotated. While it is nil or the time is unknown, no key
 	// is.
-	Time   func() cluster.Time
-	Logger *slog.Logger       // nil: slog.Default
-	Era    func() cluster.Era // of the metadata; nil: it never changes
+	Time   func() topology.Time
+	Logger *slog.Logger        // nil: slog.Default
+	Era    func() topology.Era // of the metadata; nil: it never changes
 	// Made is called after the ring key, the first key of the store, has been generated: the operator should save it. It
 	// may be nil.
 	Made func()
@@ -111,10 +111,10 @@ func New(cfg Config) *Service {
 		cfg.Now = time.Now
 	}
 	if cfg.Time == nil {
-		cfg.Time = func() cluster.Time { return cluster.Time{} }
+		cfg.Time = func() topology.Time { return topology.Time{} }
 	}
 	if cfg.Era == nil {
-		cfg.Era = func() cluster.Era { return 0 }
+		cfg.Era = func() topology.Era { return 0 }
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()

@@ -10,15 +10,15 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/seal"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/kms"
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 	"cairn/storage"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/chunkio/crypt"
+	"cairn/storage/codec/seal"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/iamtest"
 )
@@ -80,11 +80,11 @@ func (b *bench) gateway() *kms.Service {
 }
 
 // time returns the store's time. If now is zero, the time is unknown.
-func (b *bench) time() cluster.Time {
+func (b *bench) time() topology.Time {
 	if b.now.IsZero() {
-		return cluster.Time{}
+		return topology.Time{}
 	}
-	return cluster.TimeOf(b.now.UnixMilli())
+	return topology.TimeOf(b.now.UnixMilli())
 }
 
 func (b *bench) ok(err error) { b.Helper(); testkit.Must(b, err) }

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/seal"
-	"cairn/s3api/policy"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/s3api/auth/policy"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/chunkio/crypt"
+	"cairn/storage/codec/seal"
 )
 
 // master is a master key that is ready to seal and open. It does not change after its creation.

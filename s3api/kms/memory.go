@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 )
 
 // rememberFor is how long values made from rows and results of key services are remembered. For this time, objects can

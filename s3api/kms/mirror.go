@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/policy"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/policy"
+	"cairn/storage/base/errs"
 )
 
 // Two stores that replicate as a whole have the same keys, so that the same users can read an object on both. They

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"cairn/s3api/kms"
-	"cairn/s3api/s3err"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 )
 
 // follow gives a store the keys of its primary.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 )
 
 // bucketKeyFor is how long new objects use the same bucket key. So the amount of data that one bucket key seals stays

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/seal"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/chunkio/crypt"
+	"cairn/storage/codec/seal"
 )
 
 // RecoveryFileName is the name of a file on every drive. With its keys, the objects on the drive can be read after all
@@ -39,7 +39,7 @@ type recoveryOwner struct {
 type formerKeys struct {
 	Ring []byte          `json:"ring"`
 	Keys []recoveryOwner `json:"keys,omitempty"`
-	// KeepMS is the value of the store (cluster.Topology) whose metadata was restored without these keys. They are removed
+	// KeepMS is the value of the store (topology.Topology) whose metadata was restored without these keys. They are removed
 	// after 'cairn salvage release' has ended that state. 0: they stay.
 	KeepMS int64 `json:"keep_ms,omitempty"`
 }

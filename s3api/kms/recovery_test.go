@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/seal"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/kms"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/chunkio/crypt"
+	"cairn/storage/codec/seal"
 )
 
 // restored contains the rows of a backup, as 'cairn restore metadata' writes them.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/seal"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
 )
 
 // Every drive keeps a copy of the store's keys in the file RecoveryFileName. It may be the last copy: when the metadata

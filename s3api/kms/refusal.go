@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"cairn/s3api/s3err"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 )
 
 // Error codes of KMS.

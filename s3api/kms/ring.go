@@ -7,9 +7,9 @@ import (
 	"encoding/hex"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/seal"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
+	"cairn/storage/topology"
 )
 
 const ringPurpose = "kms ring key"
@@ -35,7 +35,7 @@ func (s *Service) roots() (keys []seal.Key, own int, err error) {
 // cachedRing is valid for one era. A node may rejoin a generation of the metadata that has created another ring key.
 type cachedRing struct {
 	key seal.Key
-	era cluster.Era
+	era topology.Era
 }
 
 // ringKey returns the key that seals the master keys, and creates it at first use. It never changes, so that a new seal

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"cairn/cluster/seal"
 	"cairn/proto/metapb"
 	"cairn/s3api/kms"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/chunkio/crypt"
+	"cairn/storage/codec/seal"
 	"cairn/test/testkit/bubble"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // sealsAs reports whether a master key still seals with the same version as before.

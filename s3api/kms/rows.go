@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 	"cairn/storage"
 )
 

@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"strings"
 
-	"cairn/s3api/rows"
-	"cairn/storage/errs"
+	"cairn/s3api/objects/rows"
+	"cairn/storage/base/errs"
 )
 
 // servicesMax is the maximum number of key services.

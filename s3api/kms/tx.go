@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/rows"
-	"cairn/storage/errs"
+	"cairn/s3api/objects/rows"
+	"cairn/storage/base/errs"
 )
 
 // operation is the Op of errors.

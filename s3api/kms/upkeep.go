@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // due is a key with work that is due.
@@ -61,7 +61,7 @@ func (s *Service) Tend(ctx context.Context) (done int64, err error) {
 	return done + swept, err
 }
 
-func (s *Service) tend(ctx context.Context, d due, now cluster.Time) error {
+func (s *Service) tend(ctx context.Context, d due, now topology.Time) error {
 	if d.remove {
 		return s.remove(ctx, d.id)
 	}
@@ -93,7 +93,7 @@ func (s *Service) PendingKeys(ctx context.Context) (all []PendingKey, err error)
 	return all, err
 }
 
-func deletionDue(row *masterRow, now cluster.Time) bool {
+func deletionDue(row *masterRow, now topology.Time) bool {
 	return !row.DeleteAt.IsZero() && now.Reached(row.DeleteAt)
 }
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // ServiceHealth is the availability of a key service.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"cairn/s3api/kms"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
 )
 

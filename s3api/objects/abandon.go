@@ -3,11 +3,11 @@ package objects
 import (
 	"context"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // abandonPage is how many uploads are read at a time to be aborted.
@@ -17,7 +17,7 @@ const abandonPage = 1000
 // uploads, and at S3 they do not prevent the deletion of a bucket either.
 func (s *Store) abandonUploads(ctx context.Context, b Bucket) error {
 	some := false
-	err := s.eachRange(ctx, b, "", "", "", func(v rangestate.Reader) (cluster.Bounds, error) {
+	err := s.eachRange(ctx, b, "", "", "", func(v rangestate.Reader) (topology.Bounds, error) {
 		page, err := v.ListVersions(b.ID, "", "", "", nil, 1)
 		some = some || len(page.Rows) > 0
 		return page.Bounds, err
@@ -27,7 +27,7 @@ func (s *Store) abandonUploads(ctx context.Context, b Bucket) error {
 	}
 	for more := true; more; {
 		var page []rangestate.UploadItem
-		err := s.eachRange(ctx, b, "", "", "", func(v rangestate.Reader) (cluster.Bounds, error) {
+		err := s.eachRange(ctx, b, "", "", "", func(v rangestate.Reader) (topology.Bounds, error) {
 			p, err := v.ListUploads(b.ID, "", "", "", 0, abandonPage)
 			page = p.Uploads
 			return p.Bounds, err

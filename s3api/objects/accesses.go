@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/s3api/lifecycle"
+	"cairn/s3api/rules/lifecycle"
 	"cairn/storage"
 )
 

@@ -3,10 +3,10 @@ package objects
 import (
 	"context"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // ACLInput is the ACL that a request specifies: either a canned ACL or a complete list of grants.

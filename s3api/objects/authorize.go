@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // authorize decides whether an account, or one of its users, is allowed to do what the request specifies in

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/rangestate/notification"
+	"cairn/cluster/meta/rangestate/replication"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/notification"
-	"cairn/s3api/replication"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 func bucketFromRow(r *metapb.SysBucket) Bucket {
@@ -77,7 +77,7 @@ func (s *Store) lookupBucket(ctx context.Context, name string) (Bucket, error) {
 }
 
 func (s *Store) accountBlock(ctx context.Context, account string) (*PublicAccessBlock, error) {
-	if s.cfg.Blocks == nil || s.cfg.Meta.CommandVersion() < uint32(cluster.Format2) { // nodes with the previous version have none
+	if s.cfg.Blocks == nil || s.cfg.Meta.CommandVersion() < uint32(topology.Format2) { // nodes with the previous version have none
 		return nil, nil
 	}
 	return s.cfg.Blocks.PublicAccessBlock(ctx, account)
@@ -185,7 +185,7 @@ func (s *Store) CreateBucket(ctx context.Context, acct Account, name string, opt
 		return err
 	}
 	want := &metapb.SysBucket{Format: 1, Name: name, Owner: acct.ID, Region: opt.Region, ObjectLock: opt.ObjectLock, Ownership: keptOwnership(opt.Ownership)}
-	if want.Tags = opt.Tags; len(want.Tags) > 0 && s.cfg.Meta.CommandVersion() < uint32(cluster.Format2) {
+	if want.Tags = opt.Tags; len(want.Tags) > 0 && s.cfg.Meta.CommandVersion() < uint32(topology.Format2) {
 		return notYet(name, "a new bucket's tags")
 	}
 	b := bucketFromRow(want)
@@ -198,10 +198,10 @@ func (s *Store) CreateBucket(ctx context.Context, acct Account, name string, opt
 		return err
 	}
 	want.Acl = acl
-	if want.Ownership != "" && s.cfg.Meta.CommandVersion() < uint32(cluster.Format2) {
+	if want.Ownership != "" && s.cfg.Meta.CommandVersion() < uint32(topology.Format2) {
 		return notYet(name, "the object ownership "+want.Ownership)
 	}
-	if opt.Encrypted && s.cfg.Keys != nil && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format2) {
+	if opt.Encrypted && s.cfg.Keys != nil && s.cfg.Meta.CommandVersion() >= uint32(topology.Format2) {
 		value, err := (&metapb.BucketEncryption{Mode: metapb.Encryption_SSE_S3}).MarshalVT()
 		if err != nil {
 			return errs.Wrap(errs.Other, "bucket", name, err)
@@ -391,7 +391,7 @@ func (s *Store) PutBucketTags(ctx context.Context, acct Account, name string, ta
 // ChangeBucketTags adds single tags, which replace those with the same keys, and removes others. InvalidArgument: the
 // bucket would have too many tags.
 func (s *Store) ChangeBucketTags(ctx context.Context, acct Account, name string, put []*metapb.KV, remove []string) error {
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format2) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format2) {
 		return notYet(name, "a single tag")
 	}
 	return s.configure(ctx, acct, name, &metapb.SetBucketConfigOp{ChangeTags: &metapb.ChangeTags{Put: put, Remove: remove}})
@@ -447,7 +447,7 @@ func (s *Store) DeleteBucketSetting(ctx context.Context, acct Account, bucket, n
 }
 
 func (s *Store) setting(ctx context.Context, acct Account, bucket string, op *metapb.SetSetting) error {
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format2) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format2) {
 		return notYet(bucket, op.Name)
 	}
 	return s.configure(ctx, acct, bucket, &metapb.SetBucketConfigOp{Setting: op})
@@ -468,7 +468,7 @@ func (s *Store) PutBucketLifecycle(ctx context.Context, acct Account, bucket str
 // After it returns, changes to objects cause events according to this configuration only. NotFound, with the ARN as its
 // detail: the configuration names a target that does not exist.
 func (s *Store) PutBucketNotification(ctx context.Context, acct Account, bucket string, cfg *metapb.NotificationConfig) error {
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format5) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format5) {
 		var ok bool
 		if cfg, ok = notification.WithoutMinIO(cfg); !ok {
 			return errs.New(errs.NotImplemented, "", "", "MinIO's filters, event types and overlapping rules need the new data format: finish the upgrade with 'cairn cluster finalize'")
@@ -581,7 +581,7 @@ func (s *Store) DeleteBucket(ctx context.Context, acct Account, name string) err
 // fencesUploads reports whether the store's format lets ranges fence a bucket that has uploads in progress. Before
 // that, uploads are aborted before the fence shows whether the bucket can be deleted at all, and are lost if an object
 // is put at the same moment.
-func (s *Store) fencesUploads() bool { return s.cfg.Meta.CommandVersion() >= uint32(cluster.Format3) }
+func (s *Store) fencesUploads() bool { return s.cfg.Meta.CommandVersion() >= uint32(topology.Format3) }
 
 // unsentChanges begins as package s3err expects it to.
 const unsentChanges = "changes of the bucket have not been replicated yet: wait until 'cairn replication status' shows that they have arrived, or remove its replication rules"

@@ -8,13 +8,13 @@ import (
 	"slices"
 	"strings"
 
+	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
-	"cairn/s3api/notification"
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 	"cairn/storage"
-	"cairn/storage/checksum"
+	"cairn/storage/base/errs"
 	"cairn/storage/chunkio"
-	"cairn/storage/errs"
+	"cairn/storage/codec/checksum"
 )
 
 // source opens the source object of a copy, with the errors of GetObject. The caller closes it.

@@ -5,9 +5,9 @@ import (
 	"encoding/hex"
 	"io"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // knownDigests are hashes of exactly the bytes that a copy reads. The copy takes them over, because each byte that it

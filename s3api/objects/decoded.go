@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Estimates of the memory of a cached bucket.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // DeleteObject deletes one object or version. It succeeds even if there is nothing to delete.

@@ -3,9 +3,9 @@ package objects
 import (
 	"context"
 
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // DeniedBy returns the first of the actions that a statement explicitly denies on a bucket or object, and that

@@ -3,7 +3,7 @@ package objects
 import (
 	"context"
 
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 	"cairn/storage"
 )
 

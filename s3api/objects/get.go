@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
-	"cairn/storage/pins"
+	"cairn/storage/base/errs"
+	"cairn/storage/chunkio/crypt"
+	"cairn/storage/chunkio/pins"
 )
 
 // segmentBytes bounds the part rows of a multipart object that a download holds at a time.

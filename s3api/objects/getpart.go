@@ -4,11 +4,11 @@ import (
 	"context"
 	"io"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/pins"
+	"cairn/storage/base/errs"
+	"cairn/storage/chunkio/pins"
 )
 
 // GetPart returns a part of an upload as GetObject returns an object, and whether the upload is completed.

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // No S3 request changes the history setting. The callers of the methods that change it check the permissions.
@@ -36,7 +36,7 @@ func (s *Store) KeepsHistory(ctx context.Context, acct Account, name string) (bo
 	if err != nil {
 		return false, err
 	}
-	if b.HistoryDays > 0 || s.cfg.Meta.CommandVersion() < uint32(cluster.Format4) {
+	if b.HistoryDays > 0 || s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
 		return b.HistoryDays > 0, nil
 	}
 	for q := (&metapb.HistoryQuery{Bucket: uint64(b.ID), Limit: rangestate.HistoryBatchMax}); ; {
@@ -109,7 +109,7 @@ func (s *Store) ChangeHistory(ctx context.Context, row *metapb.SysBucket, change
 }
 
 func (s *Store) changeHistory(ctx context.Context, acct Account, row *metapb.SysBucket, change func(*metapb.BucketHistory)) error {
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format4) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
 		return errs.New(errs.NotImplemented, "", "", "history needs the new data format: finish the upgrade with 'cairn cluster finalize'")
 	}
 	unlock, err := s.lockBucket(ctx, row.Name)

@@ -6,11 +6,11 @@ import (
 	"io"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // ImportWriter copies the data of an imported version into cairn: as a whole with Write, or with Parts and WritePart.
@@ -187,7 +187,7 @@ func (s *Store) AbortImportUploads(ctx context.Context, b *Bucket) error {
 	for more := true; more; {
 		var left []*ImportWriter
 		more = false
-		err := s.eachRange(ctx, *b, "", "", keyAfter, func(v rangestate.Reader) (_ cluster.Bounds, err error) {
+		err := s.eachRange(ctx, *b, "", "", keyAfter, func(v rangestate.Reader) (_ topology.Bounds, err error) {
 			page, err = v.ListUploads(b.ID, "", "", keyAfter, seqAfter, replicaUploadsMax)
 			return page.Bounds, err
 		}, func() (string, bool) {

@@ -12,15 +12,15 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/policy"
-	"cairn/s3api/replication"
+	"cairn/s3api/auth/policy"
 	"cairn/storage"
-	"cairn/storage/checksum"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/checksum"
+	"cairn/storage/topology"
 )
 
 // toReplicate returns the account with the request to store a row from another site. A permanent deletion also needs
@@ -144,7 +144,7 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 			return fn(b, row, rights)
 		}
 		row.Attributes = cmp.Or(s.storableAttributes(&b, row.Attributes), &metapb.Attributes{})
-		if rights.Exact && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
+		if rights.Exact && s.cfg.Meta.CommandVersion() >= uint32(topology.Format4) {
 			replication.CopyDefaultRetention(row, v.Row)
 		}
 		if a := row.Attributes; !rights.Exact && (!b.aclsCount() || publicACL(a.Acl) && b.Forbids().BlockPublicAcls) {
@@ -165,7 +165,7 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 // of them.
 func (s *Store) checkNullConflict(ctx context.Context, b Bucket, v *sitepb.Version) error {
 	key, row := storage.Key(v.Key), v.Row
-	if !row.NullVersion || row.RemovedMs != 0 || s.cfg.Meta.CommandVersion() >= uint32(cluster.Format7) {
+	if !row.NullVersion || row.RemovedMs != 0 || s.cfg.Meta.CommandVersion() >= uint32(topology.Format7) {
 		return nil
 	}
 	var have *metapb.ObjectRow
@@ -186,7 +186,7 @@ func (s *Store) checkNullConflict(ctx context.Context, b Bucket, v *sitepb.Versi
 // its source is always encrypted here.
 func (s *Store) replicaEncryption(acct Account, b *Bucket, v *sitepb.Version) *EncryptionInput {
 	switch enc := v.Row.GetAttributes().GetEncryption(); {
-	case enc.GetMode() == metapb.Encryption_SSE_KMS && acct.internal && v.SourceKey != "" && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4):
+	case enc.GetMode() == metapb.Encryption_SSE_KMS && acct.internal && v.SourceKey != "" && s.cfg.Meta.CommandVersion() >= uint32(topology.Format4):
 		// A whole store has the keys of its peer. Their policies may depend on the context.
 		return &EncryptionInput{Mode: enc.Mode, Master: v.SourceKey, Context: enc.Context, BucketKey: &enc.BucketKey}
 	case enc.GetMode() == metapb.Encryption_SSE_KMS:

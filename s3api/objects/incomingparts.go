@@ -5,13 +5,13 @@ import (
 	"io"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/replication"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // replicaUploadsMax is how many uploads of a key are searched for an interrupted transfer.
@@ -20,7 +20,7 @@ const replicaUploadsMax = 1000
 // hidesReplicaUploads reports whether the uploads of replicas do not exist for clients. Nodes of the previous release
 // would not find them either.
 func (s *Store) hidesReplicaUploads() bool {
-	return s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4)
+	return s.cfg.Meta.CommandVersion() >= uint32(topology.Format4)
 }
 
 // receivingUpload is Reader.Upload for the uploads of replicas.

@@ -4,16 +4,16 @@ import (
 	"context"
 	"fmt"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // checkReplicaFormat returns NotImplemented while some nodes could not store versions from other sites.
 func (s *Store) checkReplicaFormat(bucket string) error {
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
 		return errs.New(errs.NotImplemented, "replica", bucket, "the destination cannot receive replicas until its upgrade is final: run 'cairn cluster finalize' there")
 	}
 	return nil

@@ -1,8 +1,8 @@
 package objects
 
 import (
-	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/storage/topology"
 )
 
 // LegalHoldStatus returns ON or OFF, or "" if the version's legal hold was never set.
@@ -19,7 +19,7 @@ func (o *Object) LegalHoldStatus() string {
 // storableAttributes returns the attributes of a new version, without a legal hold of OFF that the bucket or the
 // store's format cannot have. It does not change a.
 func (s *Store) storableAttributes(b *Bucket, a *metapb.Attributes) *metapb.Attributes {
-	if a.GetLegalHoldOff() && (!b.Lock.Enabled || s.cfg.Meta.CommandVersion() < uint32(cluster.Format4)) {
+	if a.GetLegalHoldOff() && (!b.Lock.Enabled || s.cfg.Meta.CommandVersion() < uint32(topology.Format4)) {
 		a = a.CloneVT()
 		a.LegalHoldOff = false
 	}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"encoding/json"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
-	"cairn/s3api/limit"
+	"cairn/s3api/rules/limit"
+	"cairn/storage/topology"
 )
 
 // LimitsSetting contains a bucket's limit.Set as JSON. No S3 operation changes it.
@@ -23,7 +23,7 @@ func LimitsOf(row *metapb.SysBucket) (set *limit.Set) {
 }
 
 func (s *Store) accountLimits(ctx context.Context, account string) (*limit.Set, error) {
-	if s.cfg.AccountLimits == nil || s.cfg.Meta.CommandVersion() < uint32(cluster.Format2) { // older nodes cannot read such rows
+	if s.cfg.AccountLimits == nil || s.cfg.Meta.CommandVersion() < uint32(topology.Format2) { // older nodes cannot read such rows
 		return nil, nil
 	}
 	return s.cfg.AccountLimits(ctx, account)

@@ -4,9 +4,9 @@ import (
 	"context"
 	"strings"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // ListObjects returns one page of the bucket's current objects. It reads each range linearizably, one after another.
@@ -29,7 +29,7 @@ func (s *Store) listObjects(ctx context.Context, b Bucket, in *ListInput, out *L
 	after := in.After
 	var page rangestate.Page
 	full := false
-	return s.eachRange(ctx, b, in.Prefix, in.Delimiter, after, func(v rangestate.Reader) (_ cluster.Bounds, err error) {
+	return s.eachRange(ctx, b, in.Prefix, in.Delimiter, after, func(v rangestate.Reader) (_ topology.Bounds, err error) {
 		left := in.Max - len(out.Objects) - len(out.CommonPrefixes)
 		full = left == 0 && in.Max > 0 // the page was full exactly at the end of the last range: check whether more follows
 		page, err = v.ListCurrent(b.ID, in.Prefix, in.Delimiter, after, max(left, btoi(full)))
@@ -55,8 +55,8 @@ func (s *Store) listObjects(ctx context.Context, b Bucket, in *ListInput, out *L
 // another. read reads a page of a range and returns the range's bounds. It may be called more than once for a page.
 // Then took accepts the page, and returns the position after which to continue, and whether to continue. Ranges may
 // split meanwhile, so the bounds that came with a page determine where the next one begins.
-func (s *Store) eachRange(ctx context.Context, b Bucket, prefix, delimiter, after string, read func(rangestate.Reader) (cluster.Bounds, error), took func() (after string, more bool)) error {
-	at := cluster.Pos{Bucket: b.ID, Key: storage.Key(max(prefix, after))}
+func (s *Store) eachRange(ctx context.Context, b Bucket, prefix, delimiter, after string, read func(rangestate.Reader) (topology.Bounds, error), took func() (after string, more bool)) error {
+	at := topology.Pos{Bucket: b.ID, Key: storage.Key(max(prefix, after))}
 	for {
 		bounds, err := s.cfg.Meta.ReadFrom(ctx, at, read)
 		if err != nil {

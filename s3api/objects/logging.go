@@ -3,9 +3,9 @@ package objects
 import (
 	"context"
 
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // LoggingSetting is the setting with the destination of the bucket's access logs.

@@ -13,12 +13,12 @@ import (
 
 	"github.com/minio/sha256-simd"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/checksum"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/checksum"
+	"cairn/storage/topology"
 )
 
 // completeTries limits how often CompleteUpload reads the parts again because one was uploaded meanwhile.
@@ -531,7 +531,7 @@ func (s *Store) listUploads(ctx context.Context, acct Account, in *ListUploadsIn
 		}
 		var page rangestate.UploadPage
 		full := false
-		return s.eachRange(ctx, b, in.Prefix, in.Delimiter, keyAfter, func(v rangestate.Reader) (_ cluster.Bounds, err error) {
+		return s.eachRange(ctx, b, in.Prefix, in.Delimiter, keyAfter, func(v rangestate.Reader) (_ topology.Bounds, err error) {
 			left := in.Max - len(out.Uploads) - len(out.CommonPrefixes)
 			full = left == 0 && in.Max > 0
 			page, err = v.ListUploads(b.ID, in.Prefix, in.Delimiter, keyAfter, idAfter.Seq, max(left, btoi(full)))

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/storage/topology"
 )
 
 // Settings for the owner of a bucket's objects, with S3's names.
@@ -60,7 +60,7 @@ func (in *ACLInput) givesAll(bucketOwner string) bool {
 // their writers, as at S3. InvalidState: the bucket has an ACL, which BucketOwnerEnforced excludes.
 func (s *Store) PutBucketOwnershipControls(ctx context.Context, acct Account, name, ownership string) error {
 	op := &metapb.SetOwnershipControls{Deleted: ownership == "", Ownership: keptOwnership(cmp.Or(ownership, ObjectWriter))}
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format2) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format2) {
 		if !op.Deleted && op.Ownership != "" {
 			return notYet(name, "the object ownership "+ownership)
 		}

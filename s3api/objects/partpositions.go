@@ -1,10 +1,10 @@
 package objects
 
 import (
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // An uploader can skip part numbers. Readers know only how many parts an object has, so they name a part by its

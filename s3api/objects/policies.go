@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"strings"
 
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 )
 
 // PolicySetting is the setting with the bucket's policy, in the format of KeptPolicy.

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 )
 
 func TestKeptPolicy(t *testing.T) {

@@ -9,15 +9,15 @@ import (
 	"io"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
-	"cairn/s3api/notification"
 	"cairn/storage"
-	"cairn/storage/checksum"
+	"cairn/storage/base/errs"
 	"cairn/storage/chunkio"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
+	"cairn/storage/chunkio/crypt"
+	"cairn/storage/codec/checksum"
+	"cairn/storage/topology"
 )
 
 // stored is the result of writing a body: the location of its bytes, and its ETag.
@@ -377,7 +377,7 @@ func (s *Store) commitPut(ctx context.Context, b Bucket, owner storage.Owner, ow
 		return nil, err
 	}
 	var id []byte
-	if cluster.Format(s.cfg.Meta.CommandVersion()) >= cluster.Format3 {
+	if topology.Format(s.cfg.Meta.CommandVersion()) >= topology.Format3 {
 		id = owner.Write[:] // then the object's row also records the command's outcome
 	}
 	res, err := s.do(ctx, acct, b, owner.Key, st.quota, &metapb.RangeCommand{Id: id, Op: &metapb.RangeCommand_PutObject{PutObject: &metapb.PutObjectOp{

@@ -3,13 +3,13 @@ package objects
 import (
 	"context"
 
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/limit"
-	"cairn/s3api/s3err"
+	"cairn/s3api/rules/limit"
+	"cairn/s3api/wire/s3err"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Quotas enforces the quotas of buckets and accounts: *quota.Enforcer.

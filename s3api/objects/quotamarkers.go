@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/s3api/limit"
+	"cairn/s3api/rules/limit"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // markerQuotaWait limits how long a delete waits for the usage, which may depend on a range that is unavailable.

@@ -6,7 +6,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // RepeatedSettings contains the settings of an upload that a part or a completion names again. Only CreateUpload can

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 // RulesLease is how long a sender may act on replication rules after it began to read them from their range.
@@ -22,13 +22,13 @@ func (s *Store) PutBucketReplication(ctx context.Context, acct Account, bucket s
 	switch {
 	case err != nil:
 		return err
-	case s.cfg.Meta.CommandVersion() >= uint32(cluster.Format3):
+	case s.cfg.Meta.CommandVersion() >= uint32(topology.Format3):
 	case cfg == nil:
 		return nil
 	default:
 		return notYet(bucket, "replication")
 	}
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format4) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
 		cfg = cfg.CloneVT()
 		for _, r := range cfg.GetRules() {
 			r.Author = nil
@@ -50,7 +50,7 @@ func (s *Store) PutBucketReplication(ctx context.Context, acct Account, bucket s
 // PutBucketHome sets the bucket's home site. When it returns, all ranges of the bucket accept or reject writes
 // accordingly. Conflict: the bucket has a later home.
 func (s *Store) PutBucketHome(ctx context.Context, acct Account, bucket string, home *metapb.BucketHome) error {
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
 		return notYet(bucket, "a home site")
 	}
 	return s.configure(ctx, acct, bucket, &metapb.SetBucketConfigOp{Home: home})

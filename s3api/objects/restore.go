@@ -5,12 +5,12 @@ import (
 	"context"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/s3api/lifecycle"
+	"cairn/s3api/rules/lifecycle"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // restoreDaysMax limits the days of a restore: a hundred years.
@@ -120,7 +120,7 @@ func (s *Store) planRestore(row *metapb.ObjectRow, v VersionRef, r RestoreReques
 	}
 	days := int64(r.Days) * s.cfg.Day.Milliseconds()
 	asked := &metapb.Restore{ReadyMs: now + s.cfg.RestoreTimes(class, r.Tier).Milliseconds(), Tier: r.Tier}
-	asked.Unconfirmed = s.cfg.Meta.CommandVersion() >= uint32(cluster.Format5)
+	asked.Unconfirmed = s.cfg.Meta.CommandVersion() >= uint32(topology.Format5)
 	if tiered {
 		return asked, nil
 	}

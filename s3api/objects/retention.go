@@ -3,11 +3,11 @@ package objects
 import (
 	"context"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // retainedYet returns ObjectLocked if a version's retention has not expired by the store's proven time. There are two
@@ -16,7 +16,7 @@ import (
 // From format 3 on, the range checks this. Before that, the range has only its own time, which follows clocks that may
 // be ahead, so the gateway checks first. If a client sets a retention between the two checks, the range enforces it.
 func (s *Store) retainedYet(ctx context.Context, b Bucket, key storage.Key, version string, to *metapb.Retention, bypass bool) error {
-	if !b.Lock.Enabled || s.cfg.Meta.CommandVersion() >= uint32(cluster.Format3) {
+	if !b.Lock.Enabled || s.cfg.Meta.CommandVersion() >= uint32(topology.Format3) {
 		return nil
 	}
 	var a *metapb.Attributes

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // RetrievalLead is how long before the end of a restore's tier its data may be read. Most restores thus end on time,

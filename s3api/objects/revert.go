@@ -7,14 +7,14 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
-	"cairn/s3api/notification"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/chunkio"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
+	"cairn/storage/chunkio/crypt"
+	"cairn/storage/topology"
 )
 
 // AuthorizeRevert returns AccessDenied unless a user may do with S3 requests what a restore to a point in time does
@@ -241,7 +241,7 @@ func (r *Reverter) AbortUploads(ctx context.Context, key storage.Key, exact bool
 	var page rangestate.UploadPage
 	for {
 		keyAfter, seqAfter := page.NextKey, page.NextSeq
-		err := r.s.eachRange(ctx, r.Bucket, string(key), "", keyAfter, func(v rangestate.Reader) (_ cluster.Bounds, err error) {
+		err := r.s.eachRange(ctx, r.Bucket, string(key), "", keyAfter, func(v rangestate.Reader) (_ topology.Bounds, err error) {
 			page, err = v.ListUploads(r.Bucket.ID, string(key), "", keyAfter, seqAfter, abandonPage)
 			return page.Bounds, err
 		}, func() (string, bool) { return keyAfter, len(page.Uploads) == 0 && !exact })

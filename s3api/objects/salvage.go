@@ -5,11 +5,11 @@ import (
 	"context"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // This file leaves on the drives what package salvage needs to tell whole objects from fragments.
@@ -42,7 +42,9 @@ func partWrite(up *metapb.UploadRow, number int, size int64) storage.WriteInfo {
 	return storage.WriteInfo{Kind: storage.WritePart, Size: size, Upload: storage.WriteID(up.WriteId).UploadTag(), Part: number}
 }
 
-func (s *Store) storesPartLists() bool { return s.cfg.Meta.CommandVersion() >= uint32(cluster.Format7) }
+func (s *Store) storesPartLists() bool {
+	return s.cfg.Meta.CommandVersion() >= uint32(topology.Format7)
+}
 
 // isInline reports whether data is stored in its row. The small last part of a large object must be on the drives, like
 // its other parts. part is 0 for an object.

@@ -8,18 +8,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/s3api/limit"
+	"cairn/s3api/rules/limit"
 	"cairn/storage"
-	"cairn/storage/checksum"
-	"cairn/storage/compress"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
-	"cairn/storage/pins"
-	"cairn/storage/syncx"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/syncx"
+	"cairn/storage/chunkio/compress"
+	"cairn/storage/chunkio/crypt"
+	"cairn/storage/chunkio/pins"
+	"cairn/storage/codec/checksum"
+	"cairn/storage/topology"
 )
 
 // Config contains the settings of a Store. All fields are required, except those whose comment gives the meaning of
@@ -276,7 +276,7 @@ func (s *Store) requester(acct Account) *metapb.Requester {
 		principal = "AWS:" + acct.Identity.UserID
 	}
 	r := &metapb.Requester{Principal: principal, SourceIp: acct.Request.SourceIP, RequestId: acct.Request.ID, HostId: acct.Request.HostID}
-	if s.cfg.Meta.CommandVersion() >= uint32(cluster.Format5) {
+	if s.cfg.Meta.CommandVersion() >= uint32(topology.Format5) {
 		r.User = userName(acct)
 	}
 	return r
@@ -298,7 +298,7 @@ func (s *Store) do(ctx context.Context, acct Account, b Bucket, key storage.Key,
 		if err := s.mayWrite(ctx, &b); err != nil {
 			return nil, err
 		}
-	} else if s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
+	} else if s.cfg.Meta.CommandVersion() >= uint32(topology.Format4) {
 		cmd.Mirrored = uint64(acct.mirrored)
 	}
 	if err := s.checkClearText(ctx, &b, cmd); err != nil {

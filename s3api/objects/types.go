@@ -24,11 +24,11 @@ import (
 	"time"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/limit"
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/rules/limit"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/pins"
+	"cairn/storage/base/errs"
+	"cairn/storage/chunkio/pins"
 )
 
 // Account is the caller. authorize decides what it is allowed to do.

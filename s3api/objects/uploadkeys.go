@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Only the request that begins a multipart upload chooses its encryption. So policies judge the parts and the completion

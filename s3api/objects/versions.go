@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // ListVersions returns one page of the bucket's versions. It reads each range linearizably, one after another. All
@@ -41,7 +41,7 @@ func (s *Store) listVersions(ctx context.Context, b Bucket, in *ListVersionsInpu
 	keyAfter, idAfter := in.KeyMarker, marker
 	var page rangestate.VersionPage
 	full := false
-	return s.eachRange(ctx, b, in.Prefix, in.Delimiter, keyAfter, func(v rangestate.Reader) (_ cluster.Bounds, err error) {
+	return s.eachRange(ctx, b, in.Prefix, in.Delimiter, keyAfter, func(v rangestate.Reader) (_ topology.Bounds, err error) {
 		left := in.Max - len(out.Versions) - len(out.CommonPrefixes)
 		full = left == 0 && in.Max > 0 // as in ListObjects
 		page, err = v.ListVersions(b.ID, in.Prefix, in.Delimiter, keyAfter, idAfter, max(left, btoi(full)))

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"cairn/cluster/rpc"
+	"cairn/cluster/net/rpc"
 )
 
 // A node has several addresses, and users sometimes confuse them. The responses then name the correct one.

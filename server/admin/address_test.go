@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/cluster/rpc"
+	"cairn/cluster/net/rpc"
 )
 
 // TestOtherAddresses: if a request reaches the wrong kind of address, the error names that kind.

@@ -21,8 +21,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/routing"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
+	"cairn/s3api/wire/routing"
 )
 
 // Config is everything that the API needs in addition to its handlers.

@@ -3,7 +3,7 @@ package admin
 import (
 	"time"
 
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 )
 
 // Operations that 'cairn apply' needs in addition to those of other commands. Secrets cannot be read, so the server

@@ -10,8 +10,8 @@ import (
 	"net/http"
 	"time"
 
-	"cairn/cluster/seal"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
+	"cairn/storage/codec/seal"
 )
 
 // credentials are what a request presents: a signature, or the secret key itself. They belong to one goroutine.

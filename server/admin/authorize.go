@@ -6,9 +6,9 @@ import (
 	"errors"
 	"net/http"
 
-	"cairn/s3api/routing"
-	"cairn/s3api/sigv4"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/sigv4"
+	"cairn/s3api/wire/routing"
+	"cairn/storage/base/errs"
 )
 
 // Guard authorizes callers other than root: accounts, users and sessions whose policies allow cairn:* actions.

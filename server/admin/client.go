@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/rpc"
-	"cairn/cluster/seal"
-	"cairn/s3api/sigv4"
+	"cairn/cluster/net/rpc"
+	"cairn/s3api/auth/sigv4"
+	"cairn/storage/codec/seal"
 )
 
 // Client calls the admin API of a process.

@@ -7,7 +7,7 @@ import (
 	"encoding/pem"
 	"fmt"
 
-	"cairn/storage/textfile"
+	"cairn/storage/base/textfile"
 )
 
 // ClientTLS returns the settings for an admin address at host. They accept a certificate for that host from the

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Limits for the lifetime of a join token.

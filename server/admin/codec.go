@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/routing"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/routing"
+	"cairn/storage/base/errs"
 )
 
 // codec maps between a request's Go value and its HTTP form. An operation describes this once, by calling a method for

@@ -5,8 +5,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"cairn/s3api/routing"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/routing"
+	"cairn/storage/base/errs"
 )
 
 type delayingGuard struct {

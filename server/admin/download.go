@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Download is an operation that responds with bytes. A trailer contains the result as escaped JSON. Without it, the

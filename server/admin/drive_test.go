@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 type replacing struct{ fake }

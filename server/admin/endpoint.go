@@ -10,8 +10,8 @@ import (
 	"reflect"
 	"strings"
 
-	"cairn/s3api/routing"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/routing"
+	"cairn/storage/base/errs"
 )
 
 // operation is the declaration behind all kinds of operations. It needs at least pattern, action and doc.

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // sender is a backend with events.

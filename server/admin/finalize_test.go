@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 type finalizing struct {

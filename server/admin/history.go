@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 var historyErrors = userErrors.with(statuses{errs.InvalidRequest: 409, errs.Conflict: 409})

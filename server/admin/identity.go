@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 )
 
 // identityHeader asks for an Identity in a HEAD request, and contains it in the response.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/routing"
-	"cairn/storage/errs"
+	"cairn/s3api/wire/routing"
+	"cairn/storage/base/errs"
 )
 
 // Operations for backups of keys. Servers use them through KeyBackupHandlers, and clients through their methods.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Operations for encryption. A key is named by its ID, its ARN or an alias of the root account. "store" names the

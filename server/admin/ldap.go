@@ -1,8 +1,8 @@
 package admin
 
 import (
-	"cairn/s3api/directory"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/directory"
+	"cairn/s3api/auth/iam"
 )
 
 // Operations for the LDAP directory.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 type leaving struct {

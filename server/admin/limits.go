@@ -1,10 +1,10 @@
 package admin
 
 import (
-	"cairn/s3api/limit"
-	"cairn/s3api/routing"
+	"cairn/s3api/rules/limit"
+	"cairn/s3api/wire/routing"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // LimitsAction is the action of reading limits. Every account can allow it, for its own limits.

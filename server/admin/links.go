@@ -1,6 +1,6 @@
 package admin
 
-import "cairn/s3api/routing"
+import "cairn/s3api/wire/routing"
 
 // Operations for the share links to a bucket, whoever has created them.
 var (

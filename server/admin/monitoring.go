@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Operations for status and alarms.

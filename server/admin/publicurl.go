@@ -1,6 +1,6 @@
 package admin
 
-import "cairn/storage/errs"
+import "cairn/storage/base/errs"
 
 // Operations on the public URL.
 var (

@@ -5,7 +5,7 @@ import (
 
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Operations for verification, backups and recovery.

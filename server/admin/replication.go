@@ -5,7 +5,7 @@ import (
 	"context"
 	"strings"
 
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 	"cairn/server/status"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 	"cairn/server/status"
 )
 

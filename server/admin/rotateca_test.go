@@ -5,7 +5,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 type rotating struct {

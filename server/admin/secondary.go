@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // A change that takes access away is not safe from a failover until the secondary has it. So a client can ask any

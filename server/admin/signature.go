@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/seal"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
+	"cairn/storage/codec/seal"
 )
 
 // Requests use AWS Signature Version 4, with a scope that no other API accepts.

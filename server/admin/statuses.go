@@ -6,7 +6,7 @@ import (
 	"maps"
 	"net/http"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // statuses maps the kinds of errors that an operation expects to HTTP statuses. All other errors get 503, after which

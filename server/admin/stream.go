@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Stream is an operation that responds with lines of JSON: any number of items, and then a result or an error. It ends

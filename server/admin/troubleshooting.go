@@ -1,7 +1,7 @@
 package admin
 
 import (
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 	"cairn/server/status"
 )
 

@@ -5,8 +5,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"cairn/storage/textfile"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/textfile"
+	"cairn/storage/drive/vfsx"
 )
 
 // AddressesFile is the file in the data directory from which commands learn where its server listens. It stays when the

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/storage/textfile"
+	"cairn/storage/base/textfile"
 )
 
 // ClusterListenDefault is the address for other nodes where a cluster's node names none.

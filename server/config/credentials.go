@@ -15,8 +15,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"cairn/storage/textfile"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/textfile"
+	"cairn/storage/drive/vfsx"
 )
 
 // RootName is the name of the account that the process itself makes.

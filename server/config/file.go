@@ -15,7 +15,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
 
-	"cairn/storage/textfile"
+	"cairn/storage/base/textfile"
 )
 
 // FileFlag is the flag that names the configuration file. The file is read when the flag is parsed. Flags and variables

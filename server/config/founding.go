@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // FoundingFile is an empty file in the data directory that lets the next start create a cluster. Unlike the setting

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/storage/textfile"
+	"cairn/storage/base/textfile"
 )
 
 // LoginsMax bounds the buttons of the console's first page.

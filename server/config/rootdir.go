@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"cairn/storage/textfile"
+	"cairn/storage/base/textfile"
 )
 
 // RootDirVariable names a directory with the files access-key and secret-key, such as a mounted Secret of Kubernetes.

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"cairn/cluster/seal"
-	"cairn/storage/textfile"
+	"cairn/storage/base/textfile"
+	"cairn/storage/codec/seal"
 )
 
 // SealCredential is the name under which systemd hands a seal key over (LoadCredential=, LoadCredentialEncrypted=).

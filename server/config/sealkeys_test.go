@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/cluster/seal"
+	"cairn/storage/codec/seal"
 )
 
 func TestSealKeys(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"cairn/cluster/controller"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // UseStandIn replaces the data directory of a single-node store by a directory in memory, if its disk is unusable. The

@@ -58,9 +58,9 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/routing"
-	"cairn/s3api/sigv4"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/sigv4"
+	"cairn/s3api/wire/routing"
+	"cairn/storage/base/errs"
 )
 
 // People signs users in and finds their sessions.

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/sigv4"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/sigv4"
+	"cairn/storage/base/errs"
 )
 
 // stage is a console with a simulated store.

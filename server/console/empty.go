@@ -16,8 +16,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 )
 
 // EmptyRequest is the body of POST api/empty.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 // shown returns the types as which objects can be shown. None runs scripts at the console's origin: types that could

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 	"cairn/server/console/links"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // fakeLinks has one link for each token, with the keys of the stage's user.

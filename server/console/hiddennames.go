@@ -6,10 +6,10 @@ import (
 	"net/http"
 	"slices"
 
-	"cairn/cluster/seal"
 	"cairn/s3api/client"
 	"cairn/server/console/links"
 	"cairn/server/status"
+	"cairn/storage/codec/seal"
 )
 
 // omitUnshared removes the files that the visitor cannot open from a page, and the folders that are denied.

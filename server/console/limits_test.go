@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 
 	"cairn/s3api/client"
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 	"cairn/test/testkit/bubble"
 )
 

@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"time"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 	"cairn/server/console/links"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Links stores share links: *links.Store.

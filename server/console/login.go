@@ -19,10 +19,10 @@ import (
 	"strings"
 	"time"
 
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/credentials"
-	"cairn/s3api/sigv4"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Login is an OpenID Connect identity provider where users can sign in.

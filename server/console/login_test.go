@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/credentials"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/credentials"
+	"cairn/storage/base/errs"
 )
 
 // provider simulates an identity provider: it remembers the requests, and returns a token for the code "good".

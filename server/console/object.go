@@ -17,9 +17,9 @@ import (
 	"strconv"
 	"strings"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/routing"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/wire/routing"
 )
 
 // S3 has no call that renames an object or changes its headers: both are copies, and a copy keeps only what the request

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 )
 
 // Permissions knows what users are allowed to do. The pages ask it what to offer. The store still decides about every

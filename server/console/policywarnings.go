@@ -4,7 +4,7 @@ import (
 	"io"
 	"net/http"
 
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 )
 
 // policyWarnings responds with the parts of a policy that have no effect. IAM's protocol has no place for warnings.

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 )
 
 // host is the host of signed requests. The handlers are in this process, and no bucket has this name.

@@ -5,9 +5,9 @@ import (
 	"context"
 	"net/http"
 
-	"cairn/s3api/iam"
-	"cairn/s3api/query"
-	"cairn/s3api/routing"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/wire/query"
+	"cairn/s3api/wire/routing"
 )
 
 // Routes returns the table of the console and of share links. The rows have no actions, because the handlers act

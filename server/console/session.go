@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // cookieName is the name of the cookie with the ticket. The cookie has no path, so browsers send it only below api/,

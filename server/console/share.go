@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 // Share is the body of POST api/share.

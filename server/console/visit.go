@@ -13,13 +13,13 @@ import (
 	"strconv"
 	"strings"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/routing"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/wire/routing"
 	"cairn/server/console/links"
 	"cairn/server/status"
-	"cairn/storage/errs"
-	"cairn/storage/terminal"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/terminal"
 )
 
 // Pages of share links, for people without keys. They have no scripts and need none, and all their URLs are relative:

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"cairn/s3api/client"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 // Kinds of listings, as values of client.ListQuery.Versions.

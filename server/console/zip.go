@@ -15,9 +15,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/routing"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/wire/routing"
 	"cairn/storage"
 )
 

@@ -10,19 +10,19 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
+	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/net/rpc"
 	"cairn/cluster/plan"
-	"cairn/cluster/rpc"
-	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/s3api/objects"
-	"cairn/server/audit"
 	"cairn/server/config"
 	"cairn/server/events/target"
-	"cairn/server/monitoring/overview"
+	"cairn/server/monitoring/audit"
 	"cairn/server/status"
+	"cairn/server/status/overview"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Names in the data directory: of the journal's directory, and of the file that audit trails to a file append to.
@@ -77,9 +77,9 @@ func (c *Core) departing() bool {
 
 // undeliveredAudit returns why the removal of a node must wait for its audit records, or "". Only that node can deliver
 // them, so waiting for one that is down would not help.
-func (c *Core) undeliveredAudit(ctx context.Context, id cluster.NodeID) string {
+func (c *Core) undeliveredAudit(ctx context.Context, id topology.NodeID) string {
 	const unknown = "checking whether the node has delivered its audit records"
-	if c.Controller.Topology().Nodes[id].State != cluster.NodeActive {
+	if c.Controller.Topology().Nodes[id].State != topology.NodeActive {
 		return ""
 	}
 	if !c.made.Load() {
@@ -120,7 +120,7 @@ func (c *Core) searchOthers(ctx context.Context, q *audit.Query) (all []audit.Se
 		wg sync.WaitGroup
 	)
 	for id, n := range c.Controller.Topology().Nodes {
-		if id == c.node.self || n.State == cluster.NodeRemoved {
+		if id == c.node.self || n.State == topology.NodeRemoved {
 			continue
 		}
 		wg.Go(func() {
@@ -135,7 +135,7 @@ func (c *Core) searchOthers(ctx context.Context, q *audit.Query) (all []audit.Se
 	return all, nil
 }
 
-func (n *node) searchAt(ctx context.Context, id cluster.NodeID, q []byte) (out audit.SearchResult) {
+func (n *node) searchAt(ctx context.Context, id topology.NodeID, q []byte) (out audit.SearchResult) {
 	conn, err := n.client.Conn(id, rpc.Meta)
 	var answer *nodepb.LookAnswer
 	if err == nil {

@@ -7,14 +7,14 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
-	"cairn/cluster/pki"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/net/pki"
 	"cairn/proto/metapb"
 	"cairn/server/events/target/catalog"
-	"cairn/storage/errs"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // The cluster CA is replaced in steps that the system group records, so that a node that is killed finds what is left
@@ -75,7 +75,7 @@ func (n *node) changeover(ctx context.Context) {
 }
 
 // changeOver does one pass of changeover. It returns false if there is nothing to do until the topology changes.
-func (n *node) changeOver(ctx context.Context, t *cluster.Topology, done *time.Time) (more bool, err error) {
+func (n *node) changeOver(ctx context.Context, t *topology.Topology, done *time.Time) (more bool, err error) {
 	a, id := t.Authority, n.identity.Load()
 	known, err := id.Knowing(a)
 	if err != nil {
@@ -147,7 +147,7 @@ func (n *node) forgetBefore() error {
 }
 
 // renewed ensures that this node has a certificate of the current CA, uses it everywhere, and is recorded as renewed.
-func (n *node) renewed(ctx context.Context, a *cluster.Authority) error {
+func (n *node) renewed(ctx context.Context, a *topology.Authority) error {
 	if n.identity.Load().Replaced() {
 		n.needsAnother()
 		return nil
@@ -159,11 +159,11 @@ func (n *node) renewed(ctx context.Context, a *cluster.Authority) error {
 }
 
 // leadChangeover takes the steps that concern the whole cluster.
-func (n *node) leadChangeover(ctx context.Context, a *cluster.Authority, rested bool) error {
+func (n *node) leadChangeover(ctx context.Context, a *topology.Authority, rested bool) error {
 	t := n.c.Controller.Topology()
 	op := &metapb.StepCAOp{Certificate: a.Certificate}
 	if !a.OnlyRenews {
-		if slices.ContainsFunc(a.Waiting, func(id cluster.NodeID) bool { return t.Nodes[id].State == cluster.NodeActive }) {
+		if slices.ContainsFunc(a.Waiting, func(id topology.NodeID) bool { return t.Nodes[id].State == topology.NodeActive }) {
 			return nil
 		}
 		n.c.env.Logger.Info("all available nodes have certificates of the new authority, accepting old ones for renewal only", "waiting", a.Waiting)
@@ -263,7 +263,7 @@ func (c *Core) RotateAuthority(ctx context.Context) error {
 	switch {
 	case id == nil:
 		return refuse(errs.InvalidRequest, "the nodes of this cluster communicate without TLS (--cluster-plaintext): there is no certificate authority")
-	case t.Format < cluster.Format2:
+	case t.Format < topology.Format2:
 		return refuse(errs.Conflict, "the upgrade is not final yet: run 'cairn cluster finalize', then try again")
 	case t.Authority != nil && len(t.Authority.Before) > 0:
 		return errs.Newf(errs.Conflict, op, "", "the certificate authority is being replaced already, and waits for %v: 'cairn status' shows the progress. Start those nodes, or remove them ('cairn cluster leave NODE')", t.Authority.Waiting)

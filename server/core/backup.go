@@ -7,14 +7,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/metarpc"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/metarpc"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/server/recovery/backup"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // backupBuffer is the number of bytes of rows that are written at a time.
@@ -25,7 +25,7 @@ const backupBuffer = 64 << 10
 // BackupRows returns no error.
 func (c *Core) BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, ready func()) (ans backup.Answer, err error) {
 	t := c.Controller.Topology()
-	ans = backup.Answer{Store: t.StoreID, StoreFormat: int(t.Format), Group: uint64(cluster.SystemGroup)}
+	ans = backup.Answer{Store: t.StoreID, StoreFormat: int(t.Format), Group: uint64(topology.SystemGroup)}
 	if from != nil {
 		g, err := c.rangeFrom(ctx, from)
 		if err != nil {
@@ -43,7 +43,7 @@ func (c *Core) BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, re
 		buf = buf[:0]
 		return err
 	}
-	err = c.eachRow(ctx, cluster.GroupID(ans.Group), func(key, value []byte) error {
+	err = c.eachRow(ctx, topology.GroupID(ans.Group), func(key, value []byte) error {
 		var err error
 		if from == nil {
 			err = system.Summarized(key, value)
@@ -103,14 +103,14 @@ func errNoRangeBegins() error {
 }
 
 // rangeFrom returns the group of the range that begins at a position, or Conflict if there is none.
-func (c *Core) rangeFrom(ctx context.Context, from *backup.Pos) (cluster.GroupID, error) {
+func (c *Core) rangeFrom(ctx context.Context, from *backup.Pos) (topology.GroupID, error) {
 	d, err := c.descriptorFrom(ctx, from)
-	return cluster.GroupID(d.GetGroup()), err
+	return topology.GroupID(d.GetGroup()), err
 }
 
 // descriptorFrom is like rangeFrom, but returns the descriptor.
 func (c *Core) descriptorFrom(ctx context.Context, from *backup.Pos) (d *metapb.RangeDescriptor, err error) {
-	at := cluster.Pos{Bucket: storage.BucketID(from.Bucket), Key: storage.Key(from.Key)}
+	at := topology.Pos{Bucket: storage.BucketID(from.Bucket), Key: storage.Key(from.Key)}
 	err = c.Meta.Read(ctx, at.Bucket, at.Key, func(v rangestate.Reader) error {
 		if err := v.Check(at); err != nil {
 			return err
@@ -125,7 +125,7 @@ func (c *Core) descriptorFrom(ctx context.Context, from *backup.Pos) (d *metapb.
 }
 
 // eachRow calls fn with all rows of a group as of one moment, no matter which node leads the group.
-func (c *Core) eachRow(ctx context.Context, g cluster.GroupID, fn func(key, value []byte) error) error {
+func (c *Core) eachRow(ctx context.Context, g topology.GroupID, fn func(key, value []byte) error) error {
 	err := c.Groups.ReadSnapshot(ctx, g, func(r pebble.Reader, cut <-chan struct{}) error {
 		return metarpc.EachRow(r, g, func(key, value []byte) error {
 			select {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 
-	"cairn/cluster/seal"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
 	"cairn/server/recovery/backup"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
 )
 
 // BackupKey returns a new key for a backup. The key of the users' secrets opens it: every node has that one, an export

@@ -3,12 +3,12 @@ package core
 import (
 	"context"
 
-	"cairn/cluster"
-	"cairn/cluster/balancer"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/rpc"
-	"cairn/cluster/splitter"
+	"cairn/cluster/meta/balancer"
+	"cairn/cluster/meta/splitter"
+	"cairn/cluster/net/rpc"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/nodepb"
+	"cairn/storage/topology"
 )
 
 // meteredHost counts the commands that the leaders in this process commit.
@@ -17,7 +17,7 @@ type meteredHost struct {
 	meter *balancer.Meter
 }
 
-func (h meteredHost) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+func (h meteredHost) Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error) {
 	res, err := h.Host.Propose(ctx, g, data)
 	if err == nil {
 		h.meter.Wrote(g, data)
@@ -41,7 +41,7 @@ func (c *Core) makeRangeWorkers(tune *Tuning) {
 }
 
 // chooseLeader implements controller.Cluster.ChooseLeader. The controller starts before the balancer exists.
-func (c *Core) chooseLeader(g cluster.GroupID, term uint64, home cluster.NodeID) cluster.NodeID {
+func (c *Core) chooseLeader(g topology.GroupID, term uint64, home topology.NodeID) topology.NodeID {
 	if !c.made.Load() {
 		return c.nodeID()
 	}
@@ -49,7 +49,7 @@ func (c *Core) chooseLeader(g cluster.GroupID, term uint64, home cluster.NodeID)
 }
 
 // loadClient returns the service with which another node reports its load.
-func (n *node) loadClient(id cluster.NodeID) (nodepb.LoadClient, error) {
+func (n *node) loadClient(id topology.NodeID) (nodepb.LoadClient, error) {
 	conn, err := n.client.Conn(id, rpc.Meta)
 	if err != nil {
 		return nil, err

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"cairn/server/console/links"
-	"cairn/server/history"
-	"cairn/server/monitoring/overview"
+	"cairn/server/recovery/history"
+	"cairn/server/status/overview"
 	"cairn/storage"
 )
 

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"cairn/cluster/controller"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/raft/multiraft"
 	"cairn/server/keys/escrow"
 	"cairn/storage/drive"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // clockKeeper is the worker that saves the store's time, so that the next start knows from which point on the time must

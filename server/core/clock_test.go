@@ -5,8 +5,8 @@ import (
 	"reflect"
 	"testing"
 
-	"cairn/cluster/multiraft"
-	"cairn/storage/vfsx"
+	"cairn/cluster/raft/multiraft"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit/memfs"
 )
 

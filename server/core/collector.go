@@ -3,11 +3,11 @@ package core
 import (
 	"context"
 
-	"cairn/cluster"
-	"cairn/server/monitoring/collect"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
+	"cairn/server/status/collect"
+	"cairn/server/status/overview"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // makeCollector connects the status with the parts that it reads.
@@ -54,11 +54,11 @@ func (c *Core) Verify(ctx context.Context, repairs bool, progress func(status.Pr
 }
 
 // holdsNothing reports whether no drive of a group has a shard of it. It returns false if a drive cannot be asked.
-func (c *Core) holdsNothing(ctx context.Context, pg *cluster.PG) bool {
+func (c *Core) holdsNothing(ctx context.Context, pg *topology.PG) bool {
 	ctx, cancel := context.WithTimeout(ctx, overview.ReportTimeout)
 	defer cancel()
 	for _, id := range pg.Drives {
-		if c.Controller.Topology().Drives[id].State == cluster.DriveRemoved {
+		if c.Controller.Topology().Drives[id].State == topology.DriveRemoved {
 			continue // vacant: see sysstate, RemoveNode
 		}
 		store := c.store(id)

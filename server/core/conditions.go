@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/generation"
+	"cairn/cluster/controller/generation"
 	"cairn/s3api/kms"
 	"cairn/server/config"
 	"cairn/server/status"

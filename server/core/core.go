@@ -16,25 +16,22 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/balancer"
 	"cairn/cluster/controller"
-	"cairn/cluster/metaclient"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/splitter"
+	"cairn/cluster/meta/balancer"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/splitter"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/s3api"
-	"cairn/s3api/directory"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/directory"
+	"cairn/s3api/auth/iam"
 	"cairn/s3api/kms"
 	"cairn/s3api/objects"
-	"cairn/server/audit"
 	"cairn/server/config"
 	"cairn/server/events"
 	"cairn/server/events/target"
 	"cairn/server/events/target/catalog"
-	"cairn/server/history"
 	"cairn/server/keys/encrypt"
 	"cairn/server/keys/escrow"
 	"cairn/server/lifecycle"
@@ -43,30 +40,33 @@ import (
 	"cairn/server/limits/ratelimit"
 	"cairn/server/limits/usage"
 	"cairn/server/migration/importer"
-	"cairn/server/monitoring/collect"
+	"cairn/server/monitoring/audit"
 	"cairn/server/monitoring/doctor"
 	"cairn/server/monitoring/livetrace"
-	"cairn/server/monitoring/overview"
 	"cairn/server/monitoring/smart"
 	"cairn/server/recovery"
 	"cairn/server/recovery/checker"
+	"cairn/server/recovery/history"
 	"cairn/server/replication/failover"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/server/status"
+	"cairn/server/status/collect"
+	"cairn/server/status/overview"
 	"cairn/storage"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/worker"
 	"cairn/storage/chunkio"
-	"cairn/storage/compress"
-	"cairn/storage/crypt"
+	"cairn/storage/chunkio/compress"
+	"cairn/storage/chunkio/crypt"
+	"cairn/storage/chunkio/pins"
+	"cairn/storage/codec/widegcm"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/garbage"
-	"cairn/storage/pins"
+	"cairn/storage/drive/vfsx"
 	"cairn/storage/placement"
 	"cairn/storage/repair"
-	"cairn/storage/vfsx"
-	"cairn/storage/widegcm"
-	"cairn/storage/worker"
+	"cairn/storage/repair/garbage"
+	"cairn/storage/topology"
 )
 
 // Env contains what a process gets from outside in addition to its configuration. Zero values stand for the real
@@ -111,7 +111,7 @@ type Env struct {
 	// Disks returns the health of the disks below the file system of a device number; nil: sysfs and smartctl do.
 	Disks func(ctx context.Context, dev uint64) []status.Disk
 	// DisksOf returns the disks below a drive or the data directory; nil: doctor.DisksOf.
-	DisksOf func(dir string) cluster.Disks
+	DisksOf func(dir string) topology.Disks
 	// BallastBytesMax limits the ballast of each drive, which is otherwise half of its reserve; 0: drives keep none.
 	BallastBytesMax int64
 	// Tune may change the settings of the parts: tests need small extents and short intervals.
@@ -184,7 +184,7 @@ type Core struct {
 	// Process is random for each start. Unlike the store's ID, no copy of the store shares it.
 	Process string
 
-	zone cluster.Zone // as configured for a node of a cluster; may be empty
+	zone topology.Zone // as configured for a node of a cluster; may be empty
 
 	Memory Memory
 
@@ -522,9 +522,9 @@ func (c *Core) tuning() (Tuning, error) {
 	}
 	c.env.FS = vfsx.WithTimeouts(c.env.FS, dirs)
 	if fs := c.env.FS; c.env.DisksOf == nil {
-		c.env.DisksOf = func(dir string) cluster.Disks { return doctor.DisksOf(fs, dir) }
+		c.env.DisksOf = func(dir string) topology.Disks { return doctor.DisksOf(fs, dir) }
 	}
-	c.zone = cluster.Zone(c.cfg.NodeZone()) // before unlisted drives are added to the configuration
+	c.zone = topology.Zone(c.cfg.NodeZone()) // before unlisted drives are added to the configuration
 	slots := c.slots(drives)
 	more, err := c.unlisted(dir, slots)
 	if err != nil {
@@ -576,7 +576,7 @@ func (c *Core) tuning() (Tuning, error) {
 func (c *Core) slots(drives []config.DriveSpec) (slots []controller.Slot) {
 	for i, d := range drives {
 		named := len(c.cfg.Drives) > 0
-		slots = append(slots, controller.Slot{Path: d.Path, Zone: cluster.Zone(d.Zone), Label: cluster.Label(d.Label), Named: named, DefaultZone: named && c.cfg.Drives[i].Zone == ""})
+		slots = append(slots, controller.Slot{Path: d.Path, Zone: topology.Zone(d.Zone), Label: topology.Label(d.Label), Named: named, DefaultZone: named && c.cfg.Drives[i].Zone == ""})
 	}
 	return slots
 }
@@ -591,7 +591,7 @@ func (c *Core) unlisted(dir string, slots []controller.Slot) ([]controller.Slot,
 	for i := range more {
 		s := &more[i]
 		dirs = append(dirs, s.Path)
-		c.env.Logger.Warn("using a drive that is not configured, because the store has data there: add it to the configuration, or remove it with 'cairn drive retire "+cluster.ShellArgument(s.Path)+"'", "path", s.Path, "zone", s.Zone)
+		c.env.Logger.Warn("using a drive that is not configured, because the store has data there: add it to the configuration, or remove it with 'cairn drive retire "+topology.ShellArgument(s.Path)+"'", "path", s.Path, "zone", s.Zone)
 	}
 	c.env.FS = vfsx.WithTimeouts(c.env.FS, dirs)
 	return more, nil
@@ -798,7 +798,7 @@ func (b bucketFinisher) Step(ctx context.Context) (int64, bool, error) {
 // leadsSystem reports whether the system group's leader is in this process.
 func (c *Core) leadsSystem() bool {
 	for _, g := range c.Groups.Status() {
-		if g.Group == cluster.SystemGroup {
+		if g.Group == topology.SystemGroup {
 			return g.Local
 		}
 	}

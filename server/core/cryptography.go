@@ -4,9 +4,9 @@ import (
 	"crypto/fips140"
 	"fmt"
 
-	"cairn/storage/checksum"
-	"cairn/storage/errs"
-	"cairn/storage/widegcm"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/checksum"
+	"cairn/storage/codec/widegcm"
 )
 
 // chooseCryptography decides whether cairn's own assembly is used. FIPS 140 mode implies --standard-crypto.

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
+	"cairn/server/status/overview"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/repair"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"cairn/s3api"
-	"cairn/s3api/directory"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/directory"
+	"cairn/s3api/auth/iam"
 	"cairn/s3api/objects"
 	"cairn/server/config"
 )

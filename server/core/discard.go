@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"cairn/cluster/metaclient"
+	"cairn/cluster/meta/metaclient"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/repair"

@@ -7,13 +7,13 @@ import (
 	"runtime"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/nodepb"
 	"cairn/server/monitoring/doctor"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // driveNotWorking replaces the reason why a drive has failed, which may quote metadata: see status.Diagnosis.
@@ -103,7 +103,7 @@ func (c *Core) measureLink(ctx context.Context, t doctor.Task) (status.NodeDiagn
 	if t.Bytes > 0 {
 		probe = c.node.client.ProbeTransfer
 	}
-	if fault := doctor.FindFault(func() cluster.LinkState { return probe(ctx, cluster.NodeID(t.Peer)) }); fault != "" {
+	if fault := doctor.FindFault(func() topology.LinkState { return probe(ctx, topology.NodeID(t.Peer)) }); fault != "" {
 		return status.NodeDiagnosis{Links: []status.LinkDiagnosis{{To: t.Peer, Error: "the network fails", Fault: fault}}}, nil
 	}
 	link, err := doctor.MeasureLink(t, c.env.Now, func(payload []byte) (time.Time, error) {

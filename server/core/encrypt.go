@@ -6,18 +6,18 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/keys/encrypt"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
+	"cairn/server/status/overview"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/worker"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // encryptAllSetting is the setting of a bucket that is to be encrypted completely, including its existing objects.
@@ -46,7 +46,7 @@ func (m encryptMeta) ToEncrypt(ctx context.Context) (out []encrypt.Bucket, err e
 }
 
 // Garbage implements encrypt.Meta.
-func (m encryptMeta) Garbage(ctx context.Context, g cluster.GroupID) (out encrypt.Garbage, err error) {
+func (m encryptMeta) Garbage(ctx context.Context, g topology.GroupID) (out encrypt.Garbage, err error) {
 	err = m.meta.ReadGroup(ctx, g, func(v rangestate.Reader) error {
 		info, errInfo := v.Info()
 		rows, errRows := v.Garbage(0, 0, 1)
@@ -95,7 +95,7 @@ func (c *Core) makeEncrypt(m ranges, pageRows int) (*encrypt.Worker, worker.Opti
 // it stops this. If the bucket has no encryption setting yet, new objects are encrypted, too. EncryptAll returns the
 // number of buckets that this concerns. Errors: NoSuchBucket, NotImplemented before the store's format is 2.
 func (c *Core) EncryptAll(ctx context.Context, name string, off bool) (buckets int, err error) {
-	if c.Meta.CommandVersion() < uint32(cluster.Format2) {
+	if c.Meta.CommandVersion() < uint32(topology.Format2) {
 		return 0, errs.New(errs.NotImplemented, "encrypt", name, "nothing can be encrypted until the upgrade is finalized: see 'cairn status', and 'cairn cluster finalize'")
 	}
 	if name != "" {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/server/events/target/catalog"
 	"cairn/test/testkit"

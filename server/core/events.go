@@ -3,15 +3,15 @@ package core
 import (
 	"context"
 
-	"cairn/cluster"
-	"cairn/cluster/seal"
 	"cairn/proto/metapb"
 	"cairn/server/events"
 	"cairn/server/events/target"
 	"cairn/server/events/target/catalog"
 	"cairn/server/keys/escrow"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
+	"cairn/storage/topology"
 )
 
 // makeEvents creates the part that delivers events. open opens event targets; nil: as they are configured.
@@ -58,7 +58,7 @@ func (n *node) eventKeys() []seal.Key {
 	for i := range n.operatorKeys {
 		own = append(own, escrow.DeriveKey(n.operatorKeys[i][:], eventKeyLabel))
 	}
-	if len(own) == 0 || n.c.Controller == nil || n.c.Controller.Topology().Format < cluster.Format5 {
+	if len(own) == 0 || n.c.Controller == nil || n.c.Controller.Topology().Format < topology.Format5 {
 		return append(n.keysOf(eventKeyLabel), own...)
 	}
 	return append(own, n.keysOf(eventKeyLabel)...)

@@ -14,9 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/seal"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api"
 	"cairn/s3api/objects"
@@ -26,9 +24,11 @@ import (
 	"cairn/server/keys/escrow"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
@@ -294,7 +294,7 @@ func TestTailFromNowhere(t *testing.T) {
 		_, at, _ := s.tail(events.TailQuery{From: "begin"})
 		p, err := events.ParsePosition(at)
 		s.must(err)
-		p[cluster.FirstRange]++
+		p[topology.FirstRange]++
 		taken := func(*status.EventLine) error { return errors.New("it was taken") }
 		now := time.Now()
 		for from, says := range map[string]string{p.String(): "of another store", now.Add(2 * time.Minute).Format(time.RFC3339): "in the future"} {
@@ -346,7 +346,7 @@ func TestTailFollows(t *testing.T) {
 		s.put("one", "k")
 		b, err := s.Objects.HeadBucket(t.Context(), s.acct, "one")
 		s.must(err)
-		_, err = s.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: b.ID, Key: "b"})
+		_, err = s.Splits.Split(t.Context(), topology.FirstRange, topology.Pos{Bucket: b.ID, Key: "b"})
 		s.must(err)
 		s.put("one", "k")
 		s.put("one", "a")

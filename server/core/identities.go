@@ -6,17 +6,17 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/seal"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/server/config"
 	"cairn/server/events/target/catalog"
 	"cairn/server/keys/escrow"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
-	"cairn/storage/vfsx"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
+	"cairn/storage/codec/seal"
+	"cairn/storage/drive/vfsx"
 )
 
 // Accounts returns the accounts of a configuration, the root account first.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
 	"cairn/test/testkit/bubble"

@@ -6,13 +6,13 @@ import (
 	"crypto/sha256"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/pki"
-	"cairn/s3api/credentials"
-	"cairn/s3api/iam"
-	"cairn/s3api/policy"
+	"cairn/cluster/net/pki"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
 	"cairn/server/config"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // boundTokenID returns the ID of a join token from format 5 on. A joining node gets the root credentials, so the token
@@ -25,7 +25,7 @@ func (c *Core) boundTokenID(secret []byte, creator string) []byte {
 
 // recordToken makes a join token valid. For by, see NewToken.
 func (c *Core) recordToken(ctx context.Context, token pki.Token, valid time.Duration, by *policy.Identity) error {
-	if c.Controller.Topology().Format < cluster.Format5 { // a node of an earlier release may admit the new one
+	if c.Controller.Topology().Format < topology.Format5 { // a node of an earlier release may admit the new one
 		return c.Controller.NewToken(ctx, []byte(token.ID()), valid)
 	}
 	if by == nil || by.Root && !by.HasStoredOrigin() {
@@ -66,7 +66,7 @@ func (c *Core) tokenIDs(ctx context.Context, secret []byte) ([][]byte, error) {
 		return nil, errs.Newf(errs.Unavailable, "join", "", "the join token cannot be checked now: %v", err)
 	}
 	bound := c.boundTokenID(secret, record.Creator)
-	if c.Controller.Topology().Format < cluster.Format5 {
+	if c.Controller.Topology().Format < topology.Format5 {
 		return [][]byte{[]byte(plain), bound}, nil
 	}
 	return [][]byte{bound, []byte(plain)}, nil

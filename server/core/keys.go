@@ -3,12 +3,12 @@ package core
 import (
 	"context"
 
-	"cairn/cluster/loss"
-	"cairn/cluster/seal"
+	"cairn/cluster/plan/loss"
 	"cairn/s3api/kms"
 	"cairn/server/keys/escrow"
 	"cairn/server/keys/keyservice"
 	"cairn/server/monitoring/doctor"
+	"cairn/storage/codec/seal"
 	"cairn/storage/placement"
 )
 

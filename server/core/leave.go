@@ -4,13 +4,13 @@ import (
 	"context"
 	"strings"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/server/config"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/server/status/overview"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // PlanLeave returns the consequences of removing drives, a node or a zone now. Errors: NotFound (the name is unknown),
@@ -21,13 +21,13 @@ func (c *Core) PlanLeave(ctx context.Context, who status.RemovalTarget) (status.
 
 // PlanGiveUp returns the consequences of GiveUp now. Errors: those of PlanLeave.
 func (c *Core) PlanGiveUp(ctx context.Context, who status.RemovalTarget) (status.RemovalPlan, error) {
-	return c.planFor(ctx, who, func(ctx context.Context, t *cluster.Topology, all []plan.Removal) status.RemovalPlan {
+	return c.planFor(ctx, who, func(ctx context.Context, t *topology.Topology, all []plan.Removal) status.RemovalPlan {
 		return overview.PlanGiveUp(t, new(c.Status(ctx)), c.Controller.Load(ctx, t), all)
 	})
 }
 
 func (c *Core) planFor(ctx context.Context, who status.RemovalTarget,
-	judge func(context.Context, *cluster.Topology, []plan.Removal) status.RemovalPlan) (status.RemovalPlan, error) {
+	judge func(context.Context, *topology.Topology, []plan.Removal) status.RemovalPlan) (status.RemovalPlan, error) {
 	if why := c.unsure(); why != "" {
 		return status.RemovalPlan{}, errs.New(errs.Unavailable, "leave", "", "nothing can be planned now: "+why)
 	}
@@ -41,14 +41,14 @@ func (c *Core) planFor(ctx context.Context, who status.RemovalTarget,
 }
 
 // finishedRemoval returns a plan that is done if a name is unknown only because its removal has ended, and otherwise err.
-func (c *Core) finishedRemoval(t *cluster.Topology, who status.RemovalTarget, err error) (status.RemovalPlan, error) {
+func (c *Core) finishedRemoval(t *topology.Topology, who status.RemovalTarget, err error) (status.RemovalPlan, error) {
 	if errs.Is(err, errs.NotFound) && overview.IsRemoved(t, c.nodeID(), who) {
 		return status.RemovalPlan{Done: true}, nil
 	}
 	return status.RemovalPlan{}, err
 }
 
-func (c *Core) planRemoval(ctx context.Context, t *cluster.Topology, all []plan.Removal) status.RemovalPlan {
+func (c *Core) planRemoval(ctx context.Context, t *topology.Topology, all []plan.Removal) status.RemovalPlan {
 	return overview.PlanRemoval(c.Controller.WithHardware(t), new(c.Status(ctx)), c.Controller.Load(ctx, t), c.cfg.MetaVoters, all)
 }
 
@@ -101,16 +101,16 @@ func (c *Core) GiveUp(ctx context.Context, who status.RemovalTarget) error {
 }
 
 // addRemovals adds the progress of all removals.
-func (c *Core) addRemovals(ctx context.Context, t *cluster.Topology, s *status.Status) {
+func (c *Core) addRemovals(ctx context.Context, t *topology.Topology, s *status.Status) {
 	overview.AddRemovals(t, overview.RemovalSources{
 		Load:      func() placement.Load { return c.collector.Load(ctx, t, s.Drives) },
 		Undecided: c.Controller.Undecided,
-		NodeWaits: func(id cluster.NodeID) string { return c.undeliveredAudit(ctx, id) },
+		NodeWaits: func(id topology.NodeID) string { return c.undeliveredAudit(ctx, id) },
 	}, s)
 }
 
 // leavers returns the drives and nodes that an operator means.
-func (c *Core) leavers(t *cluster.Topology, drives []status.Drive, who status.RemovalTarget) ([]plan.Removal, error) {
+func (c *Core) leavers(t *topology.Topology, drives []status.Drive, who status.RemovalTarget) ([]plan.Removal, error) {
 	who.Zone = config.ZoneName(who.Zone)
 	return overview.ResolveRemovals(t, c.nodeID(), c.node != nil, drives, who)
 }

@@ -6,18 +6,18 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	rules "cairn/s3api/lifecycle"
 	"cairn/s3api/objects"
+	rules "cairn/s3api/rules/lifecycle"
 	"cairn/server/lifecycle"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/rewrite"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/worker"
+	"cairn/storage/chunkio/rewrite"
+	"cairn/storage/topology"
 )
 
 // lifecycleMeta provides the metadata plane to the lifecycle worker.
@@ -140,7 +140,7 @@ func (m lifecycleMeta) withRules(ctx context.Context) (out []lifecycle.Bucket, e
 	}
 }
 
-func (m lifecycleMeta) Scan(ctx context.Context, g cluster.GroupID, b storage.BucketID, after *rangestate.LifecyclePos, limit int,
+func (m lifecycleMeta) Scan(ctx context.Context, g topology.GroupID, b storage.BucketID, after *rangestate.LifecyclePos, limit int,
 	begin func(timeMS int64), row func(*rangestate.LifecycleRow) bool) (next *rangestate.LifecyclePos, err error) {
 	err = m.meta.ReadGroup(ctx, g, func(v rangestate.Reader) (err error) {
 		here, ok := v.(rangestate.LifecycleReader)
@@ -161,7 +161,7 @@ func (m lifecycleMeta) Scan(ctx context.Context, g cluster.GroupID, b storage.Bu
 	return next, err
 }
 
-func (m lifecycleMeta) Expire(ctx context.Context, g cluster.GroupID, op *metapb.ExpireOp) ([]*metapb.RangeResult, error) {
+func (m lifecycleMeta) Expire(ctx context.Context, g topology.GroupID, op *metapb.ExpireOp) ([]*metapb.RangeResult, error) {
 	res, err := m.meta.DoGroup(ctx, g, &metapb.RangeCommand{Op: &metapb.RangeCommand_Expire{Expire: op}})
 	if err == nil {
 		m.c.logExpired(ctx, op, res.GetEntries())

@@ -4,23 +4,23 @@ import (
 	"cmp"
 	"context"
 
-	"cairn/cluster"
+	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/plan"
-	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
-	"cairn/server/monitoring/overview"
+	"cairn/server/status/overview"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/chunkio/rewrite"
 	"cairn/storage/placement"
 	"cairn/storage/repair"
-	"cairn/storage/rewrite"
+	"cairn/storage/topology"
 )
 
 // makeLift creates the worker that rewrites the data in placement groups that the store has outgrown.
 func (c *Core) makeLift(m ranges, complete repair.Complete) *repair.Reencoder {
 	return repair.NewReencoder(repair.ReencoderConfig{
 		Meta: m, Plane: c.Chunks, Topology: c.Controller.Topology, NeedReencoding: plan.NeedReencoding, Stores: c.store, Complete: complete, Local: c.Controller.Local, Logger: c.env.Logger,
-		AwaitsSpace: func(pg *cluster.PG) bool {
+		AwaitsSpace: func(pg *topology.PG) bool {
 			return plan.RewriteAwaitsSpace(c.Controller.Topology(), *cmp.Or(c.Controller.Spaces(), &placement.Spaces{}), pg)
 		},
 		Misplaced: func() placement.Misplaced {
@@ -44,7 +44,7 @@ func (m ranges) Holder(ctx context.Context, owner storage.Owner, chunk storage.C
 }
 
 // forsaken implements controller.Config.Forsaken.
-func (c *Core) forsaken(ctx context.Context, t *cluster.Topology, pg *cluster.PG) bool {
+func (c *Core) forsaken(ctx context.Context, t *topology.Topology, pg *topology.PG) bool {
 	return c.made.Load() && repair.HoldsOnlyUncommitted(ctx, t, pg, c.store, ranges{c.Meta, c.Groups})
 }
 

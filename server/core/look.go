@@ -6,19 +6,19 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rpc"
+	"cairn/cluster/net/rpc"
 	"cairn/proto/nodepb"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
+	"cairn/server/status/overview"
+	"cairn/storage/base/errs"
 	"cairn/storage/chunkio"
-	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // lookHere returns the state of this node.
 func (c *Core) lookHere() *overview.NodeReport {
-	l := &overview.NodeReport{Drives: c.drivesHere(), Version: c.env.Version, Format: cluster.FormatNewest, Clock: c.Groups.ClockTrouble(), Certificates: c.certificatesHere(), Root: c.rootMark(), Assembly: c.assemblyInUse()}
+	l := &overview.NodeReport{Drives: c.drivesHere(), Version: c.env.Version, Format: topology.FormatNewest, Clock: c.Groups.ClockTrouble(), Certificates: c.certificatesHere(), Root: c.rootMark(), Assembly: c.assemblyInUse()}
 	l.Settings, l.Process = c.cfg.Shared(), c.Process
 	if err := c.served(); err != nil {
 		l.NotReady = err.Error()
@@ -109,11 +109,11 @@ func (c *Core) drivesHere() (out []status.Drive) {
 }
 
 // looks asks all nodes in parallel. For a node that does not respond in time, it returns a look with the reason.
-func (c *Core) looks(ctx context.Context, t *cluster.Topology) map[cluster.NodeID]*overview.NodeReport {
+func (c *Core) looks(ctx context.Context, t *topology.Topology) map[topology.NodeID]*overview.NodeReport {
 	if c.node == nil {
-		return map[cluster.NodeID]*overview.NodeReport{c.nodeID(): c.lookHere()}
+		return map[topology.NodeID]*overview.NodeReport{c.nodeID(): c.lookHere()}
 	}
-	all := map[cluster.NodeID]*overview.NodeReport{}
+	all := map[topology.NodeID]*overview.NodeReport{}
 	ctx, cancel := context.WithTimeout(ctx, overview.ReportTimeout)
 	defer cancel()
 	var (
@@ -121,7 +121,7 @@ func (c *Core) looks(ctx context.Context, t *cluster.Topology) map[cluster.NodeI
 		wg sync.WaitGroup
 	)
 	for id, n := range t.Nodes {
-		if id == c.node.self || n.State == cluster.NodeRemoved {
+		if id == c.node.self || n.State == topology.NodeRemoved {
 			continue
 		}
 		wg.Go(func() {
@@ -140,7 +140,7 @@ func (c *Core) looks(ctx context.Context, t *cluster.Topology) map[cluster.NodeI
 	return all
 }
 
-func (n *node) lookAt(ctx context.Context, id cluster.NodeID, ask *nodepb.LookRequest) (*overview.NodeReport, error) {
+func (n *node) lookAt(ctx context.Context, id topology.NodeID, ask *nodepb.LookRequest) (*overview.NodeReport, error) {
 	conn, err := n.client.Conn(id, rpc.Meta)
 	if err != nil {
 		return nil, err
@@ -185,6 +185,6 @@ func (s lookServer) Look(ctx context.Context, ask *nodepb.LookRequest) (*nodepb.
 }
 
 // driveStatus returns the status of all drives, see overview.Figures.Drives.
-func (c *Core) driveStatus(t *cluster.Topology, looks map[cluster.NodeID]*overview.NodeReport, unsure bool) []status.Drive {
+func (c *Core) driveStatus(t *topology.Topology, looks map[topology.NodeID]*overview.NodeReport, unsure bool) []status.Drive {
 	return c.figures.Drives(t, looks, unsure, c.env.Now())
 }

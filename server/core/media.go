@@ -4,9 +4,9 @@ import (
 	"context"
 	"strings"
 
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/server/status/overview"
+	"cairn/storage/base/errs"
 )
 
 // AssignMedia shows the media of the storage classes, plans a change, or records it. The controller then moves the

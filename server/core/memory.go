@@ -9,12 +9,12 @@ import (
 	"sort"
 
 	"cairn/s3api"
-	"cairn/s3api/iam"
-	"cairn/s3api/miniocrypt"
-	"cairn/s3api/routing"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/minio/miniocrypt"
+	"cairn/s3api/wire/routing"
 	"cairn/server/config"
 	"cairn/storage/chunkio"
-	"cairn/storage/compress"
+	"cairn/storage/chunkio/compress"
 )
 
 // Memory is how the usable memory of a process is divided. Sizes are in bytes.

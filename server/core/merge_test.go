@@ -5,20 +5,20 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/storage"
-	"cairn/storage/garbage"
+	"cairn/storage/repair/garbage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 )
 
-func (s *eventStore) splitAt(g cluster.GroupID, bucket storage.BucketID, key storage.Key) cluster.GroupID {
+func (s *eventStore) splitAt(g topology.GroupID, bucket storage.BucketID, key storage.Key) topology.GroupID {
 	s.Helper()
 	time.Sleep(time.Second) // the controller follows the topology by now, and it contains g
-	child, err := s.Splits.Split(s.Context(), g, cluster.Pos{Bucket: bucket, Key: key})
+	child, err := s.Splits.Split(s.Context(), g, topology.Pos{Bucket: bucket, Key: key})
 	s.must(err)
 	return child
 }
@@ -26,10 +26,10 @@ func (s *eventStore) splitAt(g cluster.GroupID, bucket storage.BucketID, key sto
 // mergeFirst merges the first two ranges, as soon as all their replicas have caught up.
 func (s *eventStore) mergeFirst() {
 	s.Helper()
-	err := s.Splits.Merge(s.Context(), cluster.FirstRange)
+	err := s.Splits.Merge(s.Context(), topology.FirstRange)
 	for try := 0; err != nil && try < 30; try++ {
 		time.Sleep(time.Second)
-		err = s.Splits.Merge(s.Context(), cluster.FirstRange)
+		err = s.Splits.Merge(s.Context(), topology.FirstRange)
 	}
 	if err != nil {
 		s.Fatal(err)
@@ -49,7 +49,7 @@ func TestGarbageOfAMergedParentStaysReferenced(t *testing.T) {
 		defer c.Close()
 		s, m := &eventStore{T: t, Core: c, acct: objects.Account{ID: "owner"}}, ranges{c.Meta, c.Groups}
 		s.must(c.Objects.CreateBucket(t.Context(), s.acct, "bucket", objects.BucketOptions{Region: "us-east-1"}))
-		parent := s.splitAt(cluster.FirstRange, 1, "m")
+		parent := s.splitAt(topology.FirstRange, 1, "m")
 		_, err = c.Objects.PutObject(t.Context(), s.acct, &objects.PutInput{
 			Bucket: "bucket", Key: "z", Body: eventBody{bytes.NewReader(make([]byte, 20_000))}, Attributes: &metapb.Attributes{},
 		})
@@ -73,7 +73,7 @@ func TestEventsThatWaitForAMergedRangeAreDelivered(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := openEvents(t, memfs.New(), true)
 		defer s.Close()
-		gone := s.splitAt(cluster.FirstRange, 1, "m")
+		gone := s.splitAt(topology.FirstRange, 1, "m")
 		s.mergeFirst()
 
 		_, err := s.Meta.Sys(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_PutTarget{PutTarget: &metapb.PutTargetOp{Target: webhook("mine")}}})
@@ -85,7 +85,7 @@ func TestEventsThatWaitForAMergedRangeAreDelivered(t *testing.T) {
 		row := &metapb.BucketRow{Id: 1, Generation: 100, Events: &metapb.BucketEvents{
 			Name: "bucket", Owner: "owner", Region: "us-east-1", Config: rules, After: []*metapb.EventsWait{{Group: uint64(gone), Seq: 5}},
 		}}
-		_, err = s.Meta.DoGroup(t.Context(), cluster.FirstRange, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutBucket{PutBucket: &metapb.PutBucketOp{Row: row}}})
+		_, err = s.Meta.DoGroup(t.Context(), topology.FirstRange, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutBucket{PutBucket: &metapb.PutBucketOp{Row: row}}})
 		s.must(err)
 		s.put("bucket", "z")
 		time.Sleep(time.Minute)

@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/events"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 )
@@ -20,7 +20,7 @@ func TestTailReportsEventsLostInAMerge(t *testing.T) {
 		_, err := s.Meta.Sys(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_PutTarget{PutTarget: &metapb.PutTargetOp{Target: webhook("mine")}}})
 		s.must(err)
 		s.bucket("bucket", "mine", false)
-		right := s.splitAt(cluster.FirstRange, 1, "m")
+		right := s.splitAt(topology.FirstRange, 1, "m")
 		s.put("bucket", "seen")
 		_, position, _ := s.tail(events.TailQuery{From: "begin"})
 		s.put("bucket", "unseen")

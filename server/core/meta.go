@@ -4,15 +4,15 @@ import (
 	"context"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/garbage"
+	"cairn/storage/base/errs"
 	"cairn/storage/repair"
+	"cairn/storage/repair/garbage"
+	"cairn/storage/topology"
 )
 
 // ranges is the metadata plane for the collector (garbage.Meta) and the repair workers (repair.Meta, repair.Referrer).
@@ -22,10 +22,10 @@ type ranges struct {
 }
 
 // Ranges returns the ranges whose leaders are in this process, which also does their background work.
-func (m ranges) Ranges() []cluster.GroupID {
-	var ids []cluster.GroupID
+func (m ranges) Ranges() []topology.GroupID {
+	var ids []topology.GroupID
 	for _, g := range m.groups.Status() {
-		if g.Local && g.Group != cluster.SystemGroup {
+		if g.Local && g.Group != topology.SystemGroup {
 			ids = append(ids, g.Group)
 		}
 	}
@@ -33,15 +33,15 @@ func (m ranges) Ranges() []cluster.GroupID {
 }
 
 // all returns all ranges, wherever they are led.
-func (m ranges) all() []cluster.GroupID {
-	var ids []cluster.GroupID
+func (m ranges) all() []topology.GroupID {
+	var ids []topology.GroupID
 	for _, g := range m.meta.AllRanges() {
 		ids = append(ids, g.ID)
 	}
 	return ids
 }
 
-func (m ranges) Garbage(ctx context.Context, g cluster.GroupID, after garbage.ID, rowsMax int) (rows []garbage.Row, err error) {
+func (m ranges) Garbage(ctx context.Context, g topology.GroupID, after garbage.ID, rowsMax int) (rows []garbage.Row, err error) {
 	err = m.meta.ReadGroup(ctx, g, func(v rangestate.Reader) error {
 		items, err := v.Garbage(after.Seq, after.N, rowsMax)
 		rows = rows[:0]
@@ -53,7 +53,7 @@ func (m ranges) Garbage(ctx context.Context, g cluster.GroupID, after garbage.ID
 	return rows, err
 }
 
-func (m ranges) DropGarbage(ctx context.Context, g cluster.GroupID, ids []garbage.ID) error {
+func (m ranges) DropGarbage(ctx context.Context, g topology.GroupID, ids []garbage.ID) error {
 	op := &metapb.DropGarbageOp{Ids: make([]*metapb.GarbageID, len(ids))}
 	for i, id := range ids {
 		op.Ids[i] = &metapb.GarbageID{Seq: uint64(id.Seq), N: id.N}
@@ -62,7 +62,7 @@ func (m ranges) DropGarbage(ctx context.Context, g cluster.GroupID, ids []garbag
 	return err
 }
 
-func (m ranges) Doomed(ctx context.Context, g cluster.GroupID, rowsMax int) (rows []garbage.Doomed, err error) {
+func (m ranges) Doomed(ctx context.Context, g topology.GroupID, rowsMax int) (rows []garbage.Doomed, err error) {
 	err = m.meta.ReadGroup(ctx, g, func(v rangestate.Reader) error {
 		items, err := v.Doomed(nil, rowsMax)
 		rows = rows[:0]
@@ -74,7 +74,7 @@ func (m ranges) Doomed(ctx context.Context, g cluster.GroupID, rowsMax int) (row
 	return rows, err
 }
 
-func (m ranges) ExpandDoomed(ctx context.Context, g cluster.GroupID, only []garbage.DoomedID, rowsMax int) (bool, error) {
+func (m ranges) ExpandDoomed(ctx context.Context, g topology.GroupID, only []garbage.DoomedID, rowsMax int) (bool, error) {
 	op := &metapb.ExpandDoomedOp{RowsMax: uint32(rowsMax)}
 	for _, id := range only {
 		op.Only = append(op.Only, &metapb.DoomedID{Bucket: uint64(id.Bucket), Key: []byte(id.Key), Seq: uint64(id.Seq)})
@@ -83,12 +83,12 @@ func (m ranges) ExpandDoomed(ctx context.Context, g cluster.GroupID, only []garb
 	return res.GetMore(), err
 }
 
-func (m ranges) Sweep(ctx context.Context, g cluster.GroupID, rowsMax int) (bool, error) {
+func (m ranges) Sweep(ctx context.Context, g topology.GroupID, rowsMax int) (bool, error) {
 	res, err := m.meta.DoGroup(ctx, g, &metapb.RangeCommand{Op: &metapb.RangeCommand_Sweep{Sweep: &metapb.SweepOp{RowsMax: uint32(rowsMax)}}})
 	return res.GetMore(), err
 }
 
-func (m ranges) Repairs(ctx context.Context, g cluster.GroupID, after repair.RowID, rowsMax int) (rows []repair.Row, err error) {
+func (m ranges) Repairs(ctx context.Context, g topology.GroupID, after repair.RowID, rowsMax int) (rows []repair.Row, err error) {
 	var from *metapb.RepairID
 	if after != (repair.RowID{}) {
 		from = &metapb.RepairID{Bucket: uint64(after.Bucket), Key: []byte(after.Key), Seq: uint64(after.Seq)}
@@ -140,7 +140,7 @@ func (m ranges) Rewrite(ctx context.Context, op *metapb.RewriteDataOp) error {
 }
 
 func (m ranges) DropRepair(ctx context.Context, ids []repair.RowID) error {
-	byGroup := map[cluster.GroupID]*metapb.DropRepairOp{}
+	byGroup := map[topology.GroupID]*metapb.DropRepairOp{}
 	for _, id := range ids {
 		g, err := m.meta.GroupOf(id.Bucket, id.Key)
 		if err != nil {
@@ -160,7 +160,7 @@ func (m ranges) DropRepair(ctx context.Context, ids []repair.RowID) error {
 }
 
 func (m ranges) Refers(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) (refers bool, timeMS int64, err error) {
-	var parent cluster.GroupID
+	var parent topology.GroupID
 	var merged bool
 	err = m.meta.Read(ctx, owner.Bucket, owner.Key, func(v rangestate.Reader) (err error) {
 		refers, err = v.Refers(owner, chunk)
@@ -168,7 +168,7 @@ func (m ranges) Refers(ctx context.Context, owner storage.Owner, chunk storage.C
 		if err == nil && !refers {
 			var info rangestate.Info
 			info, err = v.Info()
-			parent, merged = cluster.GroupID(info.Descriptor.GetParent()), info.Descriptor.GetAbsorbed() != 0
+			parent, merged = topology.GroupID(info.Descriptor.GetParent()), info.Descriptor.GetAbsorbed() != 0
 		}
 		return err
 	})
@@ -187,7 +187,7 @@ func (m ranges) Refers(ctx context.Context, owner storage.Owner, chunk storage.C
 
 // anyGarbageNames reports whether a garbage row of any range names the chunk.
 func (m ranges) anyGarbageNames(ctx context.Context, chunk storage.ChunkID) (names bool, err error) {
-	err = m.meta.ReadAll(ctx, 0, func() {}, func(g cluster.GroupID) (err error) {
+	err = m.meta.ReadAll(ctx, 0, func() {}, func(g topology.GroupID) (err error) {
 		if !names {
 			_, names, err = m.garbageNames(ctx, g, chunk)
 		}
@@ -197,13 +197,13 @@ func (m ranges) anyGarbageNames(ctx context.Context, chunk storage.ChunkID) (nam
 }
 
 // garbageNames reports whether a garbage row of the group names the chunk, and the group's parent.
-func (m ranges) garbageNames(ctx context.Context, g cluster.GroupID, chunk storage.ChunkID) (parent cluster.GroupID, names bool, err error) {
+func (m ranges) garbageNames(ctx context.Context, g topology.GroupID, chunk storage.ChunkID) (parent topology.GroupID, names bool, err error) {
 	err = m.meta.ReadGroup(ctx, g, func(v rangestate.Reader) error {
 		info, err := v.Info()
 		if err != nil {
 			return err
 		}
-		parent = cluster.GroupID(info.Descriptor.GetParent())
+		parent = topology.GroupID(info.Descriptor.GetParent())
 		if names, err = v.Refers(storage.Owner{}, chunk); !errs.Is(err, errs.WrongRange) {
 			return err
 		}

@@ -6,16 +6,16 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"cairn/cluster"
-	"cairn/cluster/seal"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
-	"cairn/server/monitoring/overview"
+	"cairn/server/status/overview"
 	"cairn/storage"
-	"cairn/storage/aside"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // metadataFolders returns the directories on a drive that contain names of objects: indexes, state and log of the
@@ -37,7 +37,7 @@ func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error 
 	ready.fs, ready.drives = plain, drives
 	may := c.mayEncrypt
 	if !c.serves {
-		may = func(dir string) bool { return vfsx.HasFileKeys(plain, dir) && ready.reached(dir, cluster.Format2) }
+		may = func(dir string) bool { return vfsx.HasFileKeys(plain, dir) && ready.reached(dir, topology.Format2) }
 	}
 	c.wasClear.fs, c.wasClear.drives = plain, drives
 	cfg := vfsx.EncryptedConfig{Dirs: dirs, Write: true, Ready: may, Seals: c.metadataSeals}
@@ -61,18 +61,18 @@ func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error 
 // a key before that is safe, so a node that has any waits for metadataEncrypter.
 func (c *Core) mayEncrypt(dir string) bool {
 	if c.encrypted.Begun() {
-		return c.formats.reached(dir, cluster.Format2)
+		return c.formats.reached(dir, topology.Format2)
 	}
 	return c.formats.reached(dir, c.formatOfEncryption()) && (!c.wasClear.get() || c.mayConvert.Load())
 }
 
 // formatOfEncryption returns the format from which this node begins to encrypt its metadata. Releases of format 1 cannot
 // read it. Those up to format 6 would go back to clear text without the flag.
-func (c *Core) formatOfEncryption() cluster.Format {
+func (c *Core) formatOfEncryption() topology.Format {
 	if c.cfg.AsksForEncryptedMetadata() {
-		return cluster.Format2
+		return topology.Format2
 	}
-	return cluster.Format7
+	return topology.Format7
 }
 
 // clearMetadata finds out whether a node's drives had metadata in clear text before this process wrote any.
@@ -114,25 +114,25 @@ type formats struct {
 	fs     vfsx.FS
 	drives []config.DriveSpec
 	mu     sync.Mutex
-	known  map[string]cluster.Format // by directory; each is the highest that was read
+	known  map[string]topology.Format // by directory; each is the highest that was read
 
 	// topology is nil until the store has started. An atomic.Pointer to the controller itself would make each package
 	// that sees a Core compile wrappers for all of the controller's methods.
-	topology atomic.Pointer[func() *cluster.Topology]
+	topology atomic.Pointer[func() *topology.Topology]
 }
 
 // reached reports whether the store has at least a format. Until it has started, the drive in the directory must record
 // that format. For the data directory, one drive that does is enough.
-func (f *formats) reached(dir string, format cluster.Format) bool {
-	if topology := f.topology.Load(); topology != nil {
-		if current := (*topology)().Format; current >= cluster.Format2 {
+func (f *formats) reached(dir string, format topology.Format) bool {
+	if source := f.topology.Load(); source != nil {
+		if current := (*source)().Format; current >= topology.Format2 {
 			return current >= format
 		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.known == nil {
-		f.known = map[string]cluster.Format{}
+		f.known = map[string]topology.Format{}
 	}
 	look := []string{dir}
 	if !slices.ContainsFunc(f.drives, func(d config.DriveSpec) bool { return f.fs.PathJoin(d.Path) == dir }) {
@@ -146,7 +146,7 @@ func (f *formats) reached(dir string, format cluster.Format) bool {
 			break
 		}
 		if id, err := drive.ReadIdentity(f.fs, path); err == nil {
-			f.known[dir] = max(f.known[dir], cluster.Format(id.Format))
+			f.known[dir] = max(f.known[dir], topology.Format(id.Format))
 		}
 	}
 	return f.known[dir] >= format

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"cairn/cluster/controller"
-	"cairn/cluster/seal"
 	"cairn/server/keys/escrow"
 	"cairn/storage"
+	"cairn/storage/codec/seal"
 )
 
 // rewriteRate is the maximum number of tables that are rewritten per second. A table has up to some tens of megabytes.

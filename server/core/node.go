@@ -17,27 +17,27 @@ import (
 
 	"google.golang.org/grpc"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
-	"cairn/cluster/metarpc"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/netsim"
-	"cairn/cluster/pki"
-	"cairn/cluster/raftrpc"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/rpc"
-	"cairn/cluster/seal"
+	"cairn/cluster/meta/metarpc"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/net/netsim"
+	"cairn/cluster/net/pinrpc"
+	"cairn/cluster/net/pki"
+	"cairn/cluster/net/rpc"
+	"cairn/cluster/net/shardrpc"
+	"cairn/cluster/raft/multiraft"
+	"cairn/cluster/raft/raftrpc"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 	"cairn/server/events/target/catalog"
 	"cairn/server/keys/escrow"
-	"cairn/server/monitoring/overview"
+	"cairn/server/status/overview"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/pinrpc"
-	"cairn/storage/shardrpc"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // sealedName is the file in the data directory with the CA of the store that this node is creating, until that exists.
@@ -59,7 +59,7 @@ type Dial func(ctx context.Context, addr string) (net.Conn, error)
 // them.
 type node struct {
 	c        *Core
-	self     cluster.NodeID
+	self     topology.NodeID
 	storeID  string
 	identity atomic.Pointer[pki.Identity] // nil in plaintext
 	saving   sync.Mutex                   // held while node.pem is written
@@ -89,7 +89,7 @@ type node struct {
 // process is no node yet, openNode joins a cluster or creates one. It adds what the controller needs to tune.
 func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 	cfg := &tune.Controller
-	n := &node{c: c, self: cluster.NodeID(c.cfg.Node), dial: c.env.Dial, replaced: make(chan struct{}, 1)}
+	n := &node{c: c, self: topology.NodeID(c.cfg.Node), dial: c.env.Dial, replaced: make(chan struct{}, 1)}
 	advertise, err := c.cfg.Advertise()
 	if err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 	cfg.Node = n.self
 	cfg.Cluster = &controller.Cluster{
 		Zone: c.startZone(), Advertise: []string{advertise}, Peers: c.cfg.Join, Version: c.env.Version, Init: c.cfg.ClusterInit,
-		Conn:   func(id cluster.NodeID) (grpc.ClientConnInterface, error) { return n.client.Conn(id, rpc.Meta) },
+		Conn:   func(id topology.NodeID) (grpc.ClientConnInterface, error) { return n.client.Conn(id, rpc.Meta) },
 		Caller: rpc.Caller, Proposer: n, Replicas: n, Store: n.store, ReadBounds: n.readBounds, SessionEnded: c.Pins.Abort,
 		LeaderCooldown: tune.LeadersRest,
 		RemovalWaits:   c.undeliveredAudit,
@@ -178,9 +178,9 @@ func (n *node) simulate(bg context.Context, cfg *controller.Config) error {
 			return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 		}
 	}
-	locate := netsim.Locator(func() *cluster.Topology {
+	locate := netsim.Locator(func() *topology.Topology {
 		if n.c.Controller == nil {
-			return &cluster.Topology{}
+			return &topology.Topology{}
 		}
 		return n.c.Controller.Topology()
 	})
@@ -272,7 +272,7 @@ func (n *node) begin(ctx context.Context, tune *Tuning) error {
 }
 
 // awaitCaller is rpc.AwaitCaller for the cluster address, on which it then listens again.
-func (n *node) awaitCaller(ctx context.Context, storeID string) (cluster.NodeID, error) {
+func (n *node) awaitCaller(ctx context.Context, storeID string) (topology.NodeID, error) {
 	caller, err := rpc.AwaitCaller(ctx, n.listener, storeID, n.c.cfg.ClusterPlaintext, n.now())
 	if err != nil {
 		return "", err
@@ -544,12 +544,12 @@ func (n *node) join(ctx context.Context, cfg *controller.Config, advertise, text
 		return err
 	}
 	n.storeID = joined.StoreID
-	identity := controller.NodeIdentity{StoreID: n.storeID, Node: n.self, Peers: map[cluster.NodeID][]string{}}
+	identity := controller.NodeIdentity{StoreID: n.storeID, Node: n.self, Peers: map[topology.NodeID][]string{}}
 	for _, o := range joined.Nodes {
 		if o.Node != string(n.self) {
-			identity.Peers[cluster.NodeID(o.Node)] = o.Addresses
+			identity.Peers[topology.NodeID(o.Node)] = o.Addresses
 		} else {
-			cfg.Cluster.Zone = cluster.Zone(o.Zone)
+			cfg.Cluster.Zone = topology.Zone(o.Zone)
 		}
 	}
 	identity.Zone = cfg.Cluster.Zone
@@ -611,33 +611,35 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 		identity = n.identity.Load
 	}
 	store := func() string { return n.storeID }
-	format := func() cluster.Format {
+	format := func() topology.Format {
 		if c.Controller.Generation().ID.Number > 0 { // an earlier release stops only if it is refused
-			return max(c.Controller.Topology().Format, cluster.Format6)
+			return max(c.Controller.Topology().Format, topology.Format6)
 		}
 		return c.Controller.Topology().Format
 	}
-	gate := func(id cluster.NodeID) error { return c.Controller.CheckGeneration(id) }
+	gate := func(id topology.NodeID) error { return c.Controller.CheckGeneration(id) }
 	n.client = rpc.NewClient(rpc.ClientConfig{
 		Self: n.self, StoreID: store, Format: format, Identity: identity, Dial: n.dial, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
-		Addresses:       func(id cluster.NodeID) []string { return c.Controller.Addresses(id) },
+		Addresses:       func(id topology.NodeID) []string { return c.Controller.Addresses(id) },
 		OnGreetingError: func(err error) { c.Controller.NoteRefusal(err) },
 		Gate:            gate,
 	})
 	cfg.Cluster.Network = n.client
 	n.server = rpc.NewServer(rpc.ServerConfig{
 		Self: n.self, StoreID: store, Format: format, Identity: identity, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
-		Admit: func(id cluster.NodeID) error { return c.Controller.Member(id) },
+		Admit: func(id topology.NodeID) error { return c.Controller.Member(id) },
 		Gate:  gate,
 		Alone: func() bool { return len(c.Controller.Topology().Nodes) == 1 },
-		Era:   func() cluster.Era { return cluster.EraOf(c.Controller.Topology().Version) },
+		Era:   func() topology.Era { return topology.EraOf(c.Controller.Topology().Version) },
 	})
-	resolve := func(g cluster.GroupID, r cluster.ReplicaID) (cluster.NodeID, bool) { return c.Controller.Resolve(g, r) }
+	resolve := func(g topology.GroupID, r topology.ReplicaID) (topology.NodeID, bool) {
+		return c.Controller.Resolve(g, r)
+	}
 	n.raft, err = raftrpc.New(raftrpc.Config{
 		Self: n.self, Conn: n.client.Conn, Resolve: resolve, Caller: rpc.Caller, Logger: c.env.Logger, Now: c.env.Now,
-		Clock:     func(id cluster.NodeID, off time.Duration) { c.Groups.NoteClock(id, off) },
-		Space:     func(id cluster.ReplicaID) multiraft.Space { return c.Groups.SpaceOf(id) },
-		NoteSpace: func(id cluster.ReplicaID, low multiraft.Space) { c.Groups.NoteSpace(id, low) },
+		Clock:     func(id topology.NodeID, off time.Duration) { c.Groups.NoteClock(id, off) },
+		Space:     func(id topology.ReplicaID) multiraft.Space { return c.Groups.SpaceOf(id) },
+		NoteSpace: func(id topology.ReplicaID, low multiraft.Space) { c.Groups.NoteSpace(id, low) },
 	})
 	if err != nil {
 		return err
@@ -652,28 +654,28 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 }
 
 // heard implements multiraft.Config.Heard.
-func (n *node) heard(g cluster.GroupID, from cluster.ReplicaID, within time.Duration) bool {
+func (n *node) heard(g topology.GroupID, from topology.ReplicaID, within time.Duration) bool {
 	id, ok := n.c.Controller.Resolve(g, from)
 	return ok && (n.server.Heard(id, within) || n.client.Heard(id, within))
 }
 
 // Propose commits a command, no matter which node leads the group.
-func (n *node) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+func (n *node) Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error) {
 	return n.router.Propose(ctx, g, data)
 }
 
 // CreateReplica creates an empty replica on a drive of another node.
-func (n *node) CreateReplica(ctx context.Context, at cluster.NodeID, g cluster.GroupID, r cluster.Replica) error {
+func (n *node) CreateReplica(ctx context.Context, at topology.NodeID, g topology.GroupID, r topology.Replica) error {
 	return n.router.CreateReplica(ctx, at, g, r)
 }
 
 // LeaderStatus returns a group as the node that leads it sees it.
-func (n *node) LeaderStatus(ctx context.Context, g cluster.GroupID) (multiraft.GroupStatus, error) {
+func (n *node) LeaderStatus(ctx context.Context, g topology.GroupID) (multiraft.GroupStatus, error) {
 	return n.router.LeaderStatus(ctx, g)
 }
 
 // readBounds implements controller.Cluster.ReadBounds.
-func (n *node) readBounds(ctx context.Context, g cluster.GroupID) (cluster.Bounds, error) {
+func (n *node) readBounds(ctx context.Context, g topology.GroupID) (topology.Bounds, error) {
 	var info rangestate.Info
 	err := n.c.Meta.ReadGroup(ctx, g, func(r rangestate.Reader) (err error) {
 		info, err = r.Info()
@@ -686,8 +688,8 @@ func (n *node) readBounds(ctx context.Context, g cluster.GroupID) (cluster.Bound
 func (n *node) setGroups(host metarpc.Host) {
 	n.router = metarpc.NewRouter(metarpc.Config{
 		Self: n.self, Host: host, Conn: n.client.ConnOf(rpc.Meta),
-		Topology: func() *cluster.Topology { return n.c.Controller.Topology() },
-		Resolve: func(g cluster.GroupID, r cluster.ReplicaID) (cluster.NodeID, bool) {
+		Topology: func() *topology.Topology { return n.c.Controller.Topology() },
+		Resolve: func(g topology.GroupID, r topology.ReplicaID) (topology.NodeID, bool) {
 			return n.c.Controller.Resolve(g, r)
 		},
 	})
@@ -774,7 +776,7 @@ func mergeAddresses(of ...[]string) (all []string) {
 }
 
 // readers returns the nodes that may be reading now.
-func (n *node) readers(ctx context.Context) ([]cluster.NodeID, error) {
+func (n *node) readers(ctx context.Context) ([]topology.NodeID, error) {
 	return n.c.Controller.Readers(ctx)
 }
 
@@ -785,7 +787,7 @@ func (n *node) store(id storage.DriveID) storage.ShardStore {
 		return ctl.Store(id)
 	}
 	d, ok := ctl.Topology().Drives[id]
-	if !ok || d.State == cluster.DriveRemoved {
+	if !ok || d.State == topology.DriveRemoved {
 		return nil
 	}
 	return n.shards.Store(d.Node, id)

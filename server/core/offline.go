@@ -3,15 +3,15 @@ package core
 import (
 	"context"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
-	"cairn/cluster/pki"
-	"cairn/cluster/rpc"
+	"cairn/cluster/net/pki"
+	"cairn/cluster/net/rpc"
 	"cairn/server/config"
 	"cairn/server/recovery"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // RecoverStopped runs recovery.RecoverStopped on the store of a configuration.
@@ -35,7 +35,7 @@ func RecoverStopped(
 	}
 	tune.Controller.Drive = c.openDrives(&tune)
 	if cfg.InCluster() {
-		tune.Controller.Node, tune.Controller.Cluster = cluster.NodeID(cfg.Node), &controller.Cluster{Zone: c.startZone()}
+		tune.Controller.Node, tune.Controller.Cluster = topology.NodeID(cfg.Node), &controller.Cluster{Zone: c.startZone()}
 	}
 	return recovery.RecoverStopped(ctx, tune.Controller, tune.Raft, from, lost, planOnly)
 }
@@ -68,8 +68,8 @@ func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *back
 
 // offlineClient returns a client for the other nodes, for a process that has the identity of a node of the cluster but
 // does not run as one.
-func (c *Core) offlineClient(t *cluster.Topology) (*rpc.Client, *pki.Identity, error) {
-	n := &node{c: c, self: cluster.NodeID(c.cfg.Node), storeID: t.StoreID}
+func (c *Core) offlineClient(t *topology.Topology) (*rpc.Client, *pki.Identity, error) {
+	n := &node{c: c, self: topology.NodeID(c.cfg.Node), storeID: t.StoreID}
 	if err := n.loadIdentity(); err != nil {
 		return nil, nil, err
 	}
@@ -78,9 +78,9 @@ func (c *Core) offlineClient(t *cluster.Topology) (*rpc.Client, *pki.Identity, e
 		identity = n.identity.Load
 	}
 	client := rpc.NewClient(rpc.ClientConfig{
-		Self: n.self, StoreID: func() string { return t.StoreID }, Format: func() cluster.Format { return t.Format }, Identity: identity,
+		Self: n.self, StoreID: func() string { return t.StoreID }, Format: func() topology.Format { return t.Format }, Identity: identity,
 		Dial: c.env.Dial, Software: c.env.Version, Logger: c.env.Logger, Now: c.env.Now,
-		Addresses: func(id cluster.NodeID) []string { return mergeAddresses(t.Nodes[id].Addresses, c.cfg.Join) },
+		Addresses: func(id topology.NodeID) []string { return mergeAddresses(t.Nodes[id].Addresses, c.cfg.Join) },
 	})
 	return client, n.identity.Load(), nil
 }

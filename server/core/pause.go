@@ -3,20 +3,20 @@ package core
 import (
 	"sync/atomic"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
 	"cairn/cluster/plan"
+	"cairn/storage/topology"
 )
 
 // degradedOnly is the controller for resynchronization. While data movement is paused, only positions that lack
 // redundancy must be filled.
 type degradedOnly struct {
 	*controller.Controller
-	seen atomic.Pointer[[2]*cluster.Topology] // the latest topology, and its urgent part
+	seen atomic.Pointer[[2]*topology.Topology] // the latest topology, and its urgent part
 }
 
 // Topology implements repair.Slots.
-func (u *degradedOnly) Topology() *cluster.Topology {
+func (u *degradedOnly) Topology() *topology.Topology {
 	t := u.Controller.Topology()
 	if !t.Paused {
 		return t
@@ -24,7 +24,7 @@ func (u *degradedOnly) Topology() *cluster.Topology {
 	if s := u.seen.Load(); s != nil && s[0] == t {
 		return s[1]
 	}
-	s := [2]*cluster.Topology{t, plan.RepairTopology(t)}
+	s := [2]*topology.Topology{t, plan.RepairTopology(t)}
 	u.seen.Store(&s)
 	return s[1]
 }

@@ -6,17 +6,17 @@ import (
 	"errors"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/cluster/rpc"
+	"cairn/cluster/net/rpc"
 	"cairn/proto/nodepb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // nodeNames returns the nodes of the store, sorted.
 func (c *Core) nodeNames() []string {
 	names := []string{string(c.nodeID())}
 	for id, n := range c.Controller.Topology().Nodes {
-		if c.node != nil && id != c.nodeID() && n.State != cluster.NodeRemoved {
+		if c.node != nil && id != c.nodeID() && n.State != topology.NodeRemoved {
 			names = append(names, string(id))
 		}
 	}
@@ -33,7 +33,7 @@ func (c *Core) checkNodeFilter(name string) error {
 
 // bulkStatusClient returns a client whose traffic does not delay that of the metadata.
 func (n *node) bulkStatusClient(peer string) (nodepb.StatusClient, error) {
-	conn, err := n.client.Conn(cluster.NodeID(peer), rpc.Bulk)
+	conn, err := n.client.Conn(topology.NodeID(peer), rpc.Bulk)
 	return nodepb.NewStatusClient(conn), peerError(err)
 }
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"cairn/cluster/controller"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // protectDataDir keeps other users out of the data directory. Each drive does that for itself when it opens.

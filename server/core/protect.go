@@ -4,9 +4,9 @@ import (
 	"context"
 	"strings"
 
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/server/status/overview"
+	"cairn/storage/base/errs"
 )
 
 // Protect shows the protection levels, plans a change of one, or records it. The controller then moves the data. A plan

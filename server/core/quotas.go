@@ -1,7 +1,7 @@
 package core
 
 import (
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 	"cairn/server/config"
 	"cairn/server/limits"
 	"cairn/server/limits/quota"

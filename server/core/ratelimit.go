@@ -3,11 +3,11 @@ package core
 import (
 	"context"
 
-	"cairn/cluster"
-	"cairn/cluster/rpc"
+	"cairn/cluster/net/rpc"
 	"cairn/proto/nodepb"
 	"cairn/server/limits/ratelimit"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // NewRateLimiter returns a limiter that shares its limits with the other nodes.
@@ -15,7 +15,7 @@ func (c *Core) NewRateLimiter(m ratelimit.Metrics) *ratelimit.Limiter {
 	return ratelimit.New(ratelimit.Cluster{Self: c.nodeID(), Topology: c.Controller.Topology, Ledger: &c.rateLedger, Reserve: c.reserveAt}, m)
 }
 
-func (c *Core) reserveAt(ctx context.Context, id cluster.NodeID, req *nodepb.ReserveRequest) (*nodepb.ReserveResponse, error) {
+func (c *Core) reserveAt(ctx context.Context, id topology.NodeID, req *nodepb.ReserveRequest) (*nodepb.ReserveResponse, error) {
 	if c.node == nil {
 		return nil, errs.New(errs.Unavailable, "rate limit", string(id), "this server is not part of a cluster")
 	}

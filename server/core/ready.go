@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 	"cairn/storage/placement"
-	"cairn/storage/retry"
+	"cairn/storage/topology"
 )
 
 // Ready returns nil if the request of a client would succeed on this node: every part of the metadata has a leader, on
@@ -24,7 +24,7 @@ func (c *Core) Ready() error {
 	if err := c.checkNotSecondCluster(); err != nil {
 		return err
 	}
-	t, here := c.Controller.Topology(), map[cluster.GroupID]bool{}
+	t, here := c.Controller.Topology(), map[topology.GroupID]bool{}
 	for _, g := range c.Groups.Status() {
 		if here[g.Group] = true; !g.Local && (c.node == nil || g.Leader == "") && !t.Merged(g.Group) {
 			return errors.New("the metadata has no leader")
@@ -78,7 +78,7 @@ type readiness struct {
 
 // led returns an error if a part of the metadata cannot have a leader. It checks only the groups that are on other
 // nodes alone: about them, this node knows no more than what is recorded.
-func led(t *cluster.Topology, here map[cluster.GroupID]bool) error {
+func led(t *topology.Topology, here map[topology.GroupID]bool) error {
 	for _, g := range t.Groups {
 		voters, down := 0, []string(nil)
 		for _, r := range g.Replicas {
@@ -86,7 +86,7 @@ func led(t *cluster.Topology, here map[cluster.GroupID]bool) error {
 				continue
 			}
 			voters++
-			if d := t.Drives[r.Drive]; d.State != cluster.DriveActive {
+			if d := t.Drives[r.Drive]; d.State != topology.DriveActive {
 				down = append(down, string(d.Node))
 			}
 		}
@@ -99,7 +99,7 @@ func led(t *cluster.Topology, here map[cluster.GroupID]bool) error {
 
 // writable returns an error if nothing can be stored durably, because no placement group of the default class has
 // enough drives.
-func writable(t *cluster.Topology) error {
+func writable(t *topology.Topology) error {
 	groups := 0
 	for _, pg := range t.PGs {
 		if pg.Class != storage.Standard || pg.Closed {
@@ -108,7 +108,7 @@ func writable(t *cluster.Topology) error {
 		groups++
 		down := uint64(0)
 		for i, id := range pg.Drives {
-			if t.Drives[id].State != cluster.DriveActive {
+			if t.Drives[id].State != topology.DriveActive {
 				down |= 1 << i
 			}
 		}
@@ -123,7 +123,7 @@ func writable(t *cluster.Topology) error {
 }
 
 // nodeID returns the name of this process among the nodes.
-func (c *Core) nodeID() cluster.NodeID {
+func (c *Core) nodeID() topology.NodeID {
 	if c.node == nil {
 		return "node-1"
 	}

@@ -5,14 +5,14 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
-	"cairn/storage/errs"
-	"cairn/storage/garbage"
+	"cairn/server/status/overview"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/worker"
 	"cairn/storage/placement"
 	"cairn/storage/repair"
-	"cairn/storage/worker"
+	"cairn/storage/repair/garbage"
+	"cairn/storage/topology"
 )
 
 // queueLook is how many rows of a queue the status counts. For a longer queue, it reports that there are more.
@@ -20,7 +20,7 @@ const queueLook = 1000
 
 // redundancy reads the state of the repair queues. missed is the most shards that a chunk in them lacks; it assumes the
 // worst if a queue cannot be read.
-func (c *Core) redundancy(ctx context.Context, t *cluster.Topology) (r status.Redundancy, missed int) {
+func (c *Core) redundancy(ctx context.Context, t *topology.Topology) (r status.Redundancy, missed int) {
 	for _, pg := range t.PGs {
 		for _, since := range pg.DirtySince {
 			if since != 0 {

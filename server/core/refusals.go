@@ -7,12 +7,12 @@ import (
 	"strings"
 	"sync"
 
-	"cairn/cluster"
-	"cairn/cluster/rpc"
+	"cairn/cluster/net/rpc"
 	"cairn/proto/nodepb"
 	"cairn/s3api"
-	"cairn/server/monitoring/overview"
-	"cairn/storage/errs"
+	"cairn/server/status/overview"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // FindRefusal returns a denied request, whichever node has handled it. NotFound: no node that responds remembers it.
@@ -42,7 +42,7 @@ func (c *Core) findRefusalAtOthers(ctx context.Context, id string) (found s3api.
 		wg sync.WaitGroup
 	)
 	for peer, n := range c.Controller.Topology().Nodes {
-		if peer == c.node.self || n.State == cluster.NodeRemoved {
+		if peer == c.node.self || n.State == topology.NodeRemoved {
 			continue
 		}
 		wg.Go(func() {
@@ -64,7 +64,7 @@ func (c *Core) findRefusalAtOthers(ctx context.Context, id string) (found s3api.
 }
 
 // refusalAt returns the zero value if the node does not remember the request.
-func (n *node) refusalAt(ctx context.Context, peer cluster.NodeID, id string) (found s3api.Refusal, err error) {
+func (n *node) refusalAt(ctx context.Context, peer topology.NodeID, id string) (found s3api.Refusal, err error) {
 	conn, err := n.client.Conn(peer, rpc.Meta)
 	if err != nil {
 		return found, err

@@ -6,17 +6,17 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // joinWithKeptDrives lets a machine that has lost only its data directory succeed its node. It receives the cluster's
 // key, which opens the copies of the other keys on its drives. So this must come before anything reads their metadata.
 func (c *Core) joinWithKeptDrives(ctx context.Context) error {
-	c.zone = cluster.Zone(c.cfg.NodeZone())
+	c.zone = topology.Zone(c.cfg.NodeZone())
 	cfg, kept := c.findKeptDrives()
 	if kept == nil {
 		return nil
@@ -64,7 +64,7 @@ func (c *Core) findKeptDrives() (controller.Config, *controller.KeptDrivesError)
 		dirs = append(dirs, d.Path)
 	}
 	cfg := controller.Config{
-		DataDir: dir, FS: vfsx.WithTimeouts(c.env.FS, dirs), Node: cluster.NodeID(c.cfg.Node), Slots: c.slots(drives),
+		DataDir: dir, FS: vfsx.WithTimeouts(c.env.FS, dirs), Node: topology.NodeID(c.cfg.Node), Slots: c.slots(drives),
 		Cluster: &controller.Cluster{Zone: c.startZone(), Init: c.cfg.ClusterInit},
 	}
 	_, err = controller.InspectNode(cfg)

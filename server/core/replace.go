@@ -6,13 +6,13 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
+	"cairn/server/status/overview"
+	"cairn/storage/topology"
 )
 
 // PlanReplace describes the effect of replacing a drive with a new one in its directory; see Controller.PlanReplace.
-func (c *Core) PlanReplace(ctx context.Context, node cluster.NodeID, path string) (string, error) {
+func (c *Core) PlanReplace(ctx context.Context, node topology.NodeID, path string) (string, error) {
 	text, err := c.Controller.PlanReplace(ctx, node, path)
 	if err != nil {
 		return "", err

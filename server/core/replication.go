@@ -4,10 +4,9 @@ import (
 	"context"
 	"sync"
 
-	"cairn/cluster"
 	"cairn/proto/sitepb"
-	"cairn/s3api/credentials"
-	"cairn/s3api/ruleauth"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/ruleauth"
 	"cairn/server/config"
 	"cairn/server/migration/importer"
 	"cairn/server/replication/failover"
@@ -15,6 +14,7 @@ import (
 	"cairn/server/replication/s3dest"
 	"cairn/server/replication/site"
 	"cairn/server/status"
+	"cairn/storage/topology"
 )
 
 // makeReplication creates the parts that exchange objects with other stores.
@@ -74,4 +74,4 @@ func (c *Core) authors() *credentials.Finder {
 }
 
 // Format returns the format in which this node writes.
-func (c *Core) Format() cluster.Format { return cluster.Format(c.Meta.CommandVersion()) }
+func (c *Core) Format() topology.Format { return topology.Format(c.Meta.CommandVersion()) }

@@ -8,9 +8,9 @@ import (
 	"cairn/cluster/controller"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/base/worker"
 	"cairn/storage/drive"
 	"cairn/storage/placement"
-	"cairn/storage/worker"
 )
 
 // groupRests reports whether a drive of a placement group rests.

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"time"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/lifecycle"
 	"cairn/storage"
-	"cairn/storage/worker"
+	"cairn/storage/base/worker"
 )
 
 // makeRetriever creates the worker that completes the restores of archived versions.

@@ -1,11 +1,11 @@
 package core
 
 import (
-	"cairn/cluster"
-	"cairn/server/monitoring/overview"
+	"cairn/server/status/overview"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // fullDrive reports whether a drive rejects uploads: according to its last known space or, if that is unknown, to its
@@ -28,7 +28,7 @@ func (c *Core) scarce(id storage.DriveID) bool {
 
 // rangeSpace caches whether all ranges are full, for one topology and one report of the drives' space.
 type rangeSpace struct {
-	topology *cluster.Topology
+	topology *topology.Topology
 	spaces   *placement.Spaces
 	full     bool
 }

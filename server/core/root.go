@@ -6,11 +6,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/nodepb"
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 	"cairn/server/config"
+	"cairn/storage/topology"
 )
 
 // Clients may ask any node, so all nodes of a cluster need the same root credentials. A node gets them when it joins;
@@ -33,7 +33,7 @@ func (c *Core) SetRevokedAccounts(names []string) { c.revoked.Store(&names) }
 // IsRevokedHere reports whether this node's copy of the system group has the revocation of a configured key. It needs
 // no majority. The copy may be outdated, but a revocation is never undone.
 func (c *Core) IsRevokedHere(k *policy.ConfiguredKey) (revoked bool) {
-	err := c.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) (err error) {
+	err := c.Groups.ReadLocal(topology.SystemGroup, func(r pebble.Reader) (err error) {
 		revoked, err = c.Identities.ConfiguredKeyRevokedIn(sysstate.NewView(r), k)
 		return err
 	})

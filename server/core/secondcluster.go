@@ -6,16 +6,16 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
+	"cairn/storage/topology"
 )
 
 // secondClusters returns the text of the condition second-cluster for each node name that another cluster uses too.
-func (c *Core) secondClusters() map[cluster.NodeID]string {
+func (c *Core) secondClusters() map[topology.NodeID]string {
 	if c.node == nil {
 		return nil
 	}
-	all := map[cluster.NodeID]string{}
+	all := map[topology.NodeID]string{}
 	for name, address := range c.node.client.Namesakes() {
 		all[name] = fmt.Sprintf("The node at %s belongs to another cluster", address)
 	}
@@ -44,7 +44,7 @@ func (c *Core) checkNotSecondCluster() error {
 
 // hasNoBuckets reports whether the copy of the system group on this node proves that the store is empty.
 func (c *Core) hasNoBuckets() (none bool) {
-	err := c.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) error {
+	err := c.Groups.ReadLocal(topology.SystemGroup, func(r pebble.Reader) error {
 		if _, err := sysstate.Store(r); err != nil { // a new copy is empty until it has caught up
 			return err
 		}

@@ -6,19 +6,19 @@ import (
 	"path/filepath"
 	"time"
 
-	"cairn/cluster"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/s3api/kms"
 	"cairn/s3api/objects"
-	"cairn/server/history"
 	"cairn/server/lifecycle/reports"
 	"cairn/server/limits/quota"
 	"cairn/server/recovery"
 	"cairn/server/recovery/checker"
+	"cairn/server/recovery/history"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/repair"
+	"cairn/storage/topology"
 )
 
 // makeReports creates the service for usage, inventories and simulations.
@@ -68,7 +68,7 @@ func (c *Core) makeRecovery(m ranges) {
 			ObjectKeys: func(s *kms.Service) objects.Keys { return objectKeys{s} },
 		},
 	}
-	c.Recovery = &recovery.Coordinator{Node: n, Drives: func(ctx context.Context, t *cluster.Topology) []status.Drive {
+	c.Recovery = &recovery.Coordinator{Node: n, Drives: func(ctx context.Context, t *topology.Topology) []status.Drive {
 		return c.driveStatus(t, c.looks(ctx, t), true)
 	}}
 	c.Aside = &recovery.Aside{

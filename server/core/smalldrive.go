@@ -3,8 +3,8 @@ package core
 import (
 	"path/filepath"
 
-	"cairn/cluster/multiraft"
-	"cairn/storage/vfsx"
+	"cairn/cluster/raft/multiraft"
+	"cairn/storage/drive/vfsx"
 )
 
 // A log takes a multiple of its write buffer on the drive: several recycled files, and the entries since its last marker. A

@@ -5,8 +5,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster/multiraft"
-	"cairn/storage/vfsx"
+	"cairn/cluster/raft/multiraft"
+	"cairn/storage/drive/vfsx"
 )
 
 // volumeFS has one file system of a given size, at /volume.

@@ -3,15 +3,15 @@ package core
 import (
 	"context"
 
-	"cairn/cluster"
 	"cairn/proto/nodepb"
 	"cairn/server/recovery/checker"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // SetAside implements nodepb.StatusServer.
 func (s lookServer) SetAside(_ context.Context, req *nodepb.SetAsideRequest) (*nodepb.SetAsideResponse, error) {
-	return &nodepb.SetAsideResponse{}, s.c.Groups.SetAside(cluster.ReplicaID(req.Replica))
+	return &nodepb.SetAsideResponse{}, s.c.Groups.SetAside(topology.ReplicaID(req.Replica))
 }
 
 // ScrubMetadata implements nodepb.StatusServer.

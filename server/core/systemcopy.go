@@ -6,8 +6,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 )
 
 // systemWait limits how long a read waits until this node's copy of the configuration has caught up.

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"time"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/nodepb"
 	"cairn/server/monitoring/livetrace"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Trace sends the matching requests of all nodes until ctx ends or send fails.

@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/nodepb"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
+	"cairn/server/status/overview"
+	"cairn/storage/topology"
 )
 
 func (c *Core) trafficHere(span time.Duration) *status.Traffic {
@@ -44,7 +44,7 @@ func (c *Core) addTraffic(ctx context.Context, span time.Duration, out *status.T
 		wg sync.WaitGroup
 	)
 	for id, n := range c.Controller.Topology().Nodes {
-		if id == c.node.self || n.State == cluster.NodeRemoved {
+		if id == c.node.self || n.State == topology.NodeRemoved {
 			continue
 		}
 		wg.Go(func() {

@@ -11,13 +11,13 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster/controller"
-	"cairn/cluster/sysstate"
-	"cairn/s3api/iam"
+	"cairn/cluster/meta/sysstate"
+	"cairn/s3api/auth/iam"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // The first start after the installation of a package creates a single-node store, before the operator can say what the

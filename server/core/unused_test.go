@@ -10,7 +10,7 @@ import (
 	"cairn/cluster/controller"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 )

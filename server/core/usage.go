@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/limits/usage"
+	"cairn/storage/topology"
 )
 
 // usageFlushTimeout limits how long the last counts may delay a stop.
@@ -15,7 +15,7 @@ func (c *Core) makeUsage() {
 	c.Usage = usage.New(usage.Config{
 		Meta: c.Meta, Node: c.nodeID(), StoreID: c.Meta.StoreID, Accounts: Accounts(&c.cfg), Leads: c.leadsSystem,
 		Now: c.Groups.Now, Time: c.Groups.Time, Sizes: c.Reports.EachBucket, Peer: c.Failover,
-		Format: func() cluster.Format { return cluster.Format(c.Meta.CommandVersion()) },
+		Format: func() topology.Format { return topology.Format(c.Meta.CommandVersion()) },
 	})
 }
 

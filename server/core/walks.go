@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
-	"cairn/server/monitoring/overview"
+	"cairn/cluster/meta/rangestate"
 	"cairn/server/status"
+	"cairn/server/status/overview"
 	"cairn/storage"
 	"cairn/storage/repair"
-	"cairn/storage/walker"
+	"cairn/storage/repair/walker"
+	"cairn/storage/topology"
 )
 
 // walkFileBytesMax is enough for the positions in all drives of a node, or in all parts of a census.
@@ -78,7 +78,7 @@ func (c *Core) estimateChunks(ctx context.Context) (n int64) {
 // censusSnapshots returns the positions of the census that the nodes know, if this node may have to continue it.
 func (c *Core) censusSnapshots(ctx context.Context) (all [][]byte) {
 	t := c.Controller.Topology()
-	if !slices.ContainsFunc(t.Groups[cluster.SystemGroup].Replicas, func(r cluster.Replica) bool { return r.Voter && c.Controller.Local(r.Drive) }) {
+	if !slices.ContainsFunc(t.Groups[topology.SystemGroup].Replicas, func(r topology.Replica) bool { return r.Voter && c.Controller.Local(r.Drive) }) {
 		return nil
 	}
 	for _, l := range c.looks(ctx, t) {

@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
+	"cairn/server/status/overview"
 )
 
 // Workers returns the background work of all nodes, sorted by node and name.

@@ -4,16 +4,16 @@ import (
 	"cmp"
 	"context"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
 	"cairn/server/config"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/server/status/overview"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // startZone returns the zone with which a node of a cluster starts. The cluster's record of the node replaces it.
-func (c *Core) startZone() cluster.Zone {
+func (c *Core) startZone() topology.Zone {
 	return cmp.Or(c.zone, controller.LocalZone(c.env.FS, c.cfg.DataDir), config.DefaultZone)
 }
 
@@ -45,7 +45,7 @@ func (c *Core) SetZone(ctx context.Context, change status.ZoneChange) (p status.
 	if err != nil {
 		return p, err
 	}
-	target, zone := named[0], cluster.Zone(change.Zone)
+	target, zone := named[0], topology.Zone(change.Zone)
 	if why := overview.ZoneChangeObstacle(t, &s); why != "" && target.Zone != zone {
 		return refuse(errs.Conflict, "%s", why)
 	}
@@ -60,7 +60,7 @@ func (c *Core) SetZone(ctx context.Context, change status.ZoneChange) (p status.
 	case p.Lowers && !change.Lower:
 		return refuse(errs.Conflict, "this lowers the protection, so it must be confirmed: add --yes, or lower=true in the admin API")
 	}
-	if err := c.Controller.SetZone(ctx, cluster.NodeID(change.Node), target.Drive, zone, t.Version); err != nil {
+	if err := c.Controller.SetZone(ctx, topology.NodeID(change.Node), target.Drive, zone, t.Version); err != nil {
 		return p, err
 	}
 	c.env.Logger.Info("zone changed", "of", target.Name, "from", target.Zone, "to", zone)

@@ -16,28 +16,28 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/seal"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/notification"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api"
-	"cairn/s3api/notification"
 	"cairn/server/events/delivery"
 	"cairn/server/events/target"
 	"cairn/server/events/target/catalog"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/worker"
+	"cairn/storage/codec/seal"
+	"cairn/storage/topology"
 )
 
 // Config contains everything from the store that events need. All fields are required unless their comment explains the
 // zero value.
 type Config struct {
 	Meta *metaclient.Client
-	Led  func() []cluster.GroupID // the ranges whose leaders are in this process
+	Led  func() []topology.GroupID // the ranges whose leaders are in this process
 	// Bucket returns the row of a bucket by its name. NoSuchBucket: it does not exist.
 	Bucket func(ctx context.Context, name string) (*metapb.SysBucket, error)
 	// Workers returns the result of WorkersHere of every node.
@@ -53,7 +53,7 @@ type Config struct {
 
 	Node        string // name of this process in the status of its work; may be ""
 	Now         func() time.Time
-	Time        func() cluster.Time // the store's proven time
+	Time        func() topology.Time // the store's proven time
 	Logger      *slog.Logger
 	Runner      *worker.Runner // lists the loops; may be nil
 	Retention   time.Duration  // how long events are kept
@@ -74,30 +74,30 @@ func New(cfg Config) *Events { return &Events{cfg: cfg, meta: meta{cfg.Meta, cfg
 // meta is the metadata plane for delivery and for readers of events.
 type meta struct {
 	client *metaclient.Client
-	led    func() []cluster.GroupID
+	led    func() []topology.GroupID
 }
 
 var _ delivery.Meta = meta{}
 
 // Led returns the ranges whose leaders are in this process.
-func (m meta) Led() []cluster.GroupID { return m.led() }
+func (m meta) Led() []topology.GroupID { return m.led() }
 
 // Format returns the store's format, as far as this node knows it.
-func (m meta) Format() cluster.Format { return cluster.Format(m.client.CommandVersion()) }
+func (m meta) Format() topology.Format { return topology.Format(m.client.CommandVersion()) }
 
 // AllRanges returns all ranges, wherever they are led.
-func (m meta) AllRanges() (ids []cluster.GroupID) {
+func (m meta) AllRanges() (ids []topology.GroupID) {
 	for _, g := range m.client.AllRanges() {
 		ids = append(ids, g.ID)
 	}
 	return ids
 }
 
-func (m meta) Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.Reader) error) error {
+func (m meta) Read(ctx context.Context, g topology.GroupID, fn func(rangestate.Reader) error) error {
 	return m.client.ReadGroup(ctx, g, fn)
 }
 
-func (m meta) Propose(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
+func (m meta) Propose(ctx context.Context, g topology.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
 	return m.client.DoGroup(ctx, g, cmd)
 }
 
@@ -144,14 +144,14 @@ func (e *Events) AddTarget(ctx context.Context, t *metapb.SysTarget, secrets map
 	if err := e.cfg.Kinds.Validate(t, secrets); err != nil {
 		return err
 	}
-	if t.MinioFormat && e.cfg.Meta.CommandVersion() < uint32(cluster.Format5) {
+	if t.MinioFormat && e.cfg.Meta.CommandVersion() < uint32(topology.Format5) {
 		return errs.New(errs.NotImplemented, "events", t.Name, "MinIO's message format needs the new data format: finish the upgrade with 'cairn cluster finalize'")
 	}
-	if secrets["url"] != "" && e.cfg.Meta.CommandVersion() < uint32(cluster.Format5) {
+	if secrets["url"] != "" && e.cfg.Meta.CommandVersion() < uint32(topology.Format5) {
 		return errs.New(errs.NotImplemented, "events", t.Name, "a secret URL needs the new data format: finish the upgrade with 'cairn cluster finalize'")
 	}
 	hasConcurrency := slices.ContainsFunc(t.Settings, func(kv *metapb.KV) bool { return kv.Name == target.ConcurrencySetting })
-	if hasConcurrency && e.cfg.Meta.CommandVersion() < uint32(cluster.Format6) { // older nodes could not open the target
+	if hasConcurrency && e.cfg.Meta.CommandVersion() < uint32(topology.Format6) { // older nodes could not open the target
 		return errs.New(errs.NotImplemented, "events", t.Name,
 			"the setting concurrency needs the new data format: finish the upgrade with 'cairn cluster finalize'")
 	}

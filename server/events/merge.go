@@ -6,17 +6,17 @@ import (
 	"maps"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
-	"cairn/storage/errs"
+	"cairn/cluster/meta/rangestate"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // outboxes is the part of the metadata plane that eventMerge uses.
 type outboxes interface {
 	// AllRanges returns all known ranges, wherever they are led.
-	AllRanges() []cluster.GroupID
+	AllRanges() []topology.GroupID
 	// Read calls fn with a linearizable reader of a range. It may call fn more than once.
-	Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.Reader) error) error
+	Read(ctx context.Context, g topology.GroupID, fn func(rangestate.Reader) error) error
 }
 
 // eventMerge reads the outboxes of all ranges as one stream that contains the events of each key in order.
@@ -47,7 +47,7 @@ const (
 
 // mergeLog is a page of a range's outbox.
 type mergeLog struct {
-	g     cluster.GroupID
+	g     topology.GroupID
 	items []rangestate.EventItem
 	next  uint64 // position after the last item
 	more  bool   // there are more events after next
@@ -57,7 +57,7 @@ type mergeLog struct {
 
 // round calls fn with the events whose order is certain now, and returns their number. 0 means that there are currently
 // no events after the position. The position moves past an event once fn has returned nil for it.
-func (m *eventMerge) round(ctx context.Context, fn func(cluster.GroupID, *rangestate.EventItem) error) (n int, err error) {
+func (m *eventMerge) round(ctx context.Context, fn func(topology.GroupID, *rangestate.EventItem) error) (n int, err error) {
 	if err := m.fill(ctx); err != nil {
 		return 0, err
 	}
@@ -114,7 +114,7 @@ func (m *eventMerge) state(r rangestate.Reader) (rangestate.EventState, error) {
 		m.merged = Position{}
 	}
 	for _, o := range st.Merged {
-		m.merged[cluster.GroupID(o.Group)] = o.Newest
+		m.merged[topology.GroupID(o.Group)] = o.Newest
 	}
 	return st, err
 }
@@ -137,7 +137,7 @@ func (m *eventMerge) know() {
 		}
 		return l.gone
 	})
-	known := make(map[cluster.GroupID]bool, len(m.logs))
+	known := make(map[topology.GroupID]bool, len(m.logs))
 	for _, l := range m.logs {
 		known[l.g] = true
 	}
@@ -211,7 +211,7 @@ func (m *eventMerge) page(ctx context.Context, l *mergeLog) error {
 }
 
 // behind returns the position after an event that round has returned.
-func (m *eventMerge) behind(g cluster.GroupID, it *rangestate.EventItem) Position {
+func (m *eventMerge) behind(g topology.GroupID, it *rangestate.EventItem) Position {
 	at := maps.Clone(m.at)
 	at[g] = it.Seq
 	return at

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // logs contains outboxes that split and grow while they are read.
@@ -21,12 +21,12 @@ type logs struct {
 	seqs   map[string]int   // events of each key so far
 	seen   map[string][]int // of each key, in the order of reading
 	shown  int              // number of ranges that readers know
-	next   cluster.GroupID
+	next   topology.GroupID
 	quiet  bool // no more changes
 }
 
 type fakeRange struct {
-	g          cluster.GroupID
+	g          topology.GroupID
 	from, to   int // keys
 	seq        uint64
 	ms         int64
@@ -41,7 +41,7 @@ func newLogs(seed uint64) *logs {
 	}
 }
 
-func (l *logs) AllRanges() (ids []cluster.GroupID) {
+func (l *logs) AllRanges() (ids []topology.GroupID) {
 	for _, r := range l.ranges[:l.shown] {
 		ids = append(ids, r.g)
 	}
@@ -78,7 +78,7 @@ func (l *logs) write(r *fakeRange) {
 	r.rows = append(r.rows, rangestate.EventItem{Seq: r.seq, Row: row})
 }
 
-func (l *logs) Read(_ context.Context, g cluster.GroupID, fn func(rangestate.Reader) error) error {
+func (l *logs) Read(_ context.Context, g topology.GroupID, fn func(rangestate.Reader) error) error {
 	l.change()
 	i := slices.IndexFunc(l.ranges, func(r *fakeRange) bool { return r.g == g })
 	if l.ranges[i].unreadable {
@@ -121,7 +121,7 @@ func (f *fakeReader) EventState() (rangestate.EventState, error) {
 }
 
 // take is a function for round that records the events.
-func (l *logs) take(_ cluster.GroupID, it *rangestate.EventItem) error {
+func (l *logs) take(_ topology.GroupID, it *rangestate.EventItem) error {
 	var n int
 	fmt.Sscan(it.Row.Etag, &n)
 	l.seen[string(it.Row.Key)] = append(l.seen[string(it.Row.Key)], n)
@@ -151,7 +151,7 @@ func TestMergeKeepsOrder(t *testing.T) {
 		stop := errors.New("stop")
 		m := &eventMerge{meta: l, at: Position{}, limit: 1 + l.rnd.IntN(7)}
 		for i := range 300 {
-			_, err := m.round(t.Context(), func(g cluster.GroupID, it *rangestate.EventItem) error {
+			_, err := m.round(t.Context(), func(g topology.GroupID, it *rangestate.EventItem) error {
 				if l.rnd.IntN(50) == 0 {
 					return stop
 				}
@@ -196,7 +196,7 @@ func TestMergeOldPage(t *testing.T) {
 	l := &logs{ranges: []*fakeRange{parent, other}, shown: 2, quiet: true}
 	m := &eventMerge{meta: l, at: Position{}, limit: 1}
 	var times []int64
-	take := func(_ cluster.GroupID, it *rangestate.EventItem) error {
+	take := func(_ topology.GroupID, it *rangestate.EventItem) error {
 		times = append(times, it.Row.TimeMs)
 		return nil
 	}
@@ -231,7 +231,7 @@ func grown(seed uint64) *logs {
 func drained(t *testing.T, m *eventMerge) (items []rangestate.EventItem) {
 	t.Helper()
 	for {
-		n, err := m.round(t.Context(), func(_ cluster.GroupID, it *rangestate.EventItem) error { items = append(items, *it); return nil })
+		n, err := m.round(t.Context(), func(_ topology.GroupID, it *rangestate.EventItem) error { items = append(items, *it); return nil })
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,13 +8,13 @@ import (
 	"maps"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Position is the progress of a reader of all events. For each range, it contains the sequence of the last row that the
 // reader has seen.
-type Position map[cluster.GroupID]uint64
+type Position map[topology.GroupID]uint64
 
 // positionVersion is the first byte of a position.
 const positionVersion = 1
@@ -26,7 +26,7 @@ const positionMax = 512 << 10
 func (p Position) String() string {
 	b := []byte{positionVersion}
 	last := uint64(0)
-	for _, g := range slices.SortedFunc(maps.Keys(p), func(a, b cluster.GroupID) int { return cmp.Compare(a, b) }) {
+	for _, g := range slices.SortedFunc(maps.Keys(p), func(a, b topology.GroupID) int { return cmp.Compare(a, b) }) {
 		b = binary.AppendUvarint(b, uint64(g)-last)
 		b = binary.AppendUvarint(b, p[g])
 		last = uint64(g)
@@ -66,7 +66,7 @@ func ParsePosition(text string) (Position, error) {
 			return bad("it is damaged")
 		}
 		b, last = b[n+m:], last+g
-		p[cluster.GroupID(last)] = seq
+		p[topology.GroupID(last)] = seq
 	}
 	return p, nil
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/cluster"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 func TestPosition(t *testing.T) {
@@ -25,7 +25,7 @@ func TestPosition(t *testing.T) {
 	}
 	many := Position{}
 	for g := range 10000 {
-		many[cluster.GroupID(g+2)] = 1 << 50
+		many[topology.GroupID(g+2)] = 1 << 50
 	}
 	if text := many.String(); len(text) > positionMax/4 {
 		t.Errorf("10,000 ranges take %d bytes", len(text))

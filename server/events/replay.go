@@ -9,15 +9,15 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/events/delivery"
 	"cairn/server/events/target"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 // ReplayQuery selects the events to send again.
@@ -113,7 +113,7 @@ func (r *replay) kept(ctx context.Context, m *eventMerge) (err error) {
 		return nil
 	}
 	for {
-		n, err := m.round(ctx, func(g cluster.GroupID, it *rangestate.EventItem) error {
+		n, err := m.round(ctx, func(g topology.GroupID, it *rangestate.EventItem) error {
 			batch = append(batch, r.message(*it))
 			if len(batch) < replayBatch {
 				return nil
@@ -230,7 +230,7 @@ func (r *replay) dead(ctx context.Context, bucket storage.BucketID) error {
 }
 
 // deadSome sends dead letters of one range.
-func (r *replay) deadSome(ctx context.Context, g cluster.GroupID, page []rangestate.DeadEvent, bucket storage.BucketID) error {
+func (r *replay) deadSome(ctx context.Context, g topology.GroupID, page []rangestate.DeadEvent, bucket storage.BucketID) error {
 	var seqs []uint64
 	var batch []target.Message
 	for _, d := range page {
@@ -257,7 +257,7 @@ func (r *replay) deadSome(ctx context.Context, g cluster.GroupID, page []rangest
 }
 
 // deadPage returns dead letters of a range that follow a sequence.
-func (e *Events) deadPage(ctx context.Context, g cluster.GroupID, name string, after uint64, limit int) (page []rangestate.DeadEvent, err error) {
+func (e *Events) deadPage(ctx context.Context, g topology.GroupID, name string, after uint64, limit int) (page []rangestate.DeadEvent, err error) {
 	err = e.meta.Read(ctx, g, func(v rangestate.Reader) (err error) {
 		page, err = v.DeadEvents(name, after, limit)
 		return err

@@ -5,7 +5,7 @@ package events
 import (
 	"testing"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/events/delivery"
 	"cairn/server/events/target"

@@ -9,13 +9,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Limits for the status of single buckets, and for the rows read in one step.
@@ -108,7 +108,7 @@ func (s *eventSums) addCounters(counters []rangestate.EventCounter) {
 }
 
 // read adds the numbers of a range. Without counters, it adds only the queues.
-func (s *eventSums) read(ctx context.Context, meta outboxes, g cluster.GroupID, counters bool) error {
+func (s *eventSums) read(ctx context.Context, meta outboxes, g topology.GroupID, counters bool) error {
 	var st rangestate.EventState
 	err := meta.Read(ctx, g, func(r rangestate.Reader) (err error) {
 		st, err = r.EventState()

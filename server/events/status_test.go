@@ -6,24 +6,24 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
 // mute contains the ranges 1 to n with one queued event each. Every tenth range never responds.
 type mute struct{ n int }
 
-func (m mute) AllRanges() (ids []cluster.GroupID) {
+func (m mute) AllRanges() (ids []topology.GroupID) {
 	for g := range m.n {
-		ids = append(ids, cluster.GroupID(g+1))
+		ids = append(ids, topology.GroupID(g+1))
 	}
 	return ids
 }
 
-func (m mute) Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.Reader) error) error {
+func (m mute) Read(ctx context.Context, g topology.GroupID, fn func(rangestate.Reader) error) error {
 	if g%10 == 0 {
 		<-ctx.Done()
 		return errs.Wrap(errs.Unavailable, "test", "", ctx.Err())

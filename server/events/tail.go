@@ -6,13 +6,13 @@ import (
 	"errors"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/server/events/delivery"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 // How often a tail at the end checks for new events, and how often it then reports its position.
@@ -61,7 +61,7 @@ func (e *Events) tail(ctx context.Context, m *eventMerge, follow bool, fn func(*
 	told, last := false, time.Now()
 	backoff := retry.Backoff{Min: tailPauseMin, Max: tailPauseMax}
 	for {
-		n, err := m.round(ctx, func(g cluster.GroupID, it *rangestate.EventItem) error {
+		n, err := m.round(ctx, func(g topology.GroupID, it *rangestate.EventItem) error {
 			if err := tellLost(m, &told, fn); err != nil {
 				return err
 			}
@@ -110,7 +110,7 @@ func tellLost(m *eventMerge, told *bool, fn func(*status.EventLine) error) error
 }
 
 // lineOf converts an event to a line.
-func lineOf(m *eventMerge, g cluster.GroupID, it *rangestate.EventItem) *status.EventLine {
+func lineOf(m *eventMerge, g topology.GroupID, it *rangestate.EventItem) *status.EventLine {
 	return &status.EventLine{Position: m.behind(g, it).String(), Target: it.Row.Target, Bridge: it.Row.Bridge, Event: recordOf(it)}
 }
 
@@ -186,7 +186,7 @@ func (m *eventMerge) known(ctx context.Context) error {
 }
 
 // newest returns the sequence of a range's newest event, unless reading it takes too long.
-func (m *eventMerge) newest(ctx context.Context, g cluster.GroupID) (seq uint64, err error) {
+func (m *eventMerge) newest(ctx context.Context, g topology.GroupID) (seq uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, sumsTimeout)
 	defer cancel()
 	err = m.meta.Read(ctx, g, func(r rangestate.Reader) error {

@@ -10,16 +10,16 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/kms"
-	"cairn/s3api/policy"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Config has the parts of a node that the operations use.
@@ -265,7 +265,7 @@ func (s *service) exportKeys(ctx context.Context, names []string, file *admin.Ex
 	case file == nil:
 		export, err = s.Escrow.Export(ctx)
 	default:
-		receipt = &admin.ExportReceipt{Endangered: s.Escrow.Endangers(file.Boot, cluster.Disks(file.Disks))}
+		receipt = &admin.ExportReceipt{Endangered: s.Escrow.Endangers(file.Boot, topology.Disks(file.Disks))}
 		export, receipt.At, receipt.Secrets, err = s.Escrow.Prepare(ctx)
 	}
 	return export, receipt, err

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	rules "cairn/s3api/lifecycle"
+	rules "cairn/s3api/rules/lifecycle"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // tally counts due actions.
@@ -26,7 +26,7 @@ func (t *tally) add(dueMS int64) {
 
 // section is the part of a bucket that is in one range.
 type section struct {
-	group  cluster.GroupID
+	group  topology.GroupID
 	bucket storage.BucketID
 }
 
@@ -88,10 +88,10 @@ func (b *board) pruneLocked(s section) {
 }
 
 // leads records the ranges that are led here. The backlogs and failures of others are for their leaders to report.
-func (b *board) leads(led []cluster.GroupID) {
+func (b *board) leads(led []topology.GroupID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	lost := func(g cluster.GroupID) bool { return !slices.Contains(led, g) }
+	lost := func(g topology.GroupID) bool { return !slices.Contains(led, g) }
 	if len(led) == 0 || slices.ContainsFunc(b.led, lost) {
 		maps.DeleteFunc(b.backlogs, func(s section, _ map[ruleID]*backlog) bool { return lost(s.group) })
 		b.LastErr, b.ErrSince = "", time.Time{}

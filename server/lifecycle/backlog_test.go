@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // stuckMove returns a worker that has failed to move one long overdue version in each range.
-func stuckMove(t *testing.T, change func(*Config), led ...cluster.GroupID) (*world, *Worker) {
+func stuckMove(t *testing.T, change func(*Config), led ...topology.GroupID) (*world, *Worker) {
 	w := newWorld()
 	w.put("a", 500)
 	w.rules(moving("r", "", 30))
@@ -42,7 +42,7 @@ func wantDue(t *testing.T, l *Worker, want int64) {
 func TestBacklogEndsWithTheLeadershipOfItsRange(t *testing.T) {
 	inDay(t, func(t *testing.T) {
 		w, l := stuckMove(t, nil, 2, 3)
-		w.led = []cluster.GroupID{3}
+		w.led = []topology.GroupID{3}
 		settle(t, l)
 		wantDue(t, l, 1)
 		w.led, w.unread = nil, errs.New(errs.Unavailable, "test", "", "cut off")
@@ -51,7 +51,7 @@ func TestBacklogEndsWithTheLeadershipOfItsRange(t *testing.T) {
 		if s := l.Status(); len(s.Rules) > 0 || s.LastErr != "" {
 			t.Fatalf("got %+v, want a former leader to report no rule and no error", s)
 		}
-		w.led, w.unread = []cluster.GroupID{2}, nil
+		w.led, w.unread = []topology.GroupID{2}, nil
 		settle(t, l)
 		wantDue(t, l, 1)
 	})
@@ -60,7 +60,7 @@ func TestBacklogEndsWithTheLeadershipOfItsRange(t *testing.T) {
 func TestBacklogEndsWhenASplitTakesTheBucket(t *testing.T) {
 	inDay(t, func(t *testing.T) {
 		w, l := stuckMove(t, nil, 2)
-		w.topo.Groups = map[cluster.GroupID]cluster.Group{2: {Bounds: cluster.Bounds{End: cluster.Pos{Key: "z"}}}}
+		w.topo.Groups = map[topology.GroupID]topology.Group{2: {Bounds: topology.Bounds{End: topology.Pos{Key: "z"}}}}
 		pass(t, l, 15*time.Minute)
 		wantDue(t, l, 0)
 	})

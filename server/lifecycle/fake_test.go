@@ -12,20 +12,20 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/chunkio"
-	"cairn/storage/errs"
-	"cairn/storage/pins"
+	"cairn/storage/chunkio/pins"
+	"cairn/storage/topology"
 )
 
 // world is a small model of one bucket's metadata and of a data plane. Its rows are versions, newest first for each
 // key, and uploads.
 type world struct {
 	mu     sync.Mutex
-	led    []cluster.GroupID
+	led    []topology.GroupID
 	config uint64
 	bucket *Bucket // nil: it has no rules
 	behind *Bucket // the result of Buckets, if not nil
@@ -33,7 +33,7 @@ type world struct {
 	seq    uint64
 	ids    uint64
 	chunks map[storage.ChunkID][]byte
-	topo   *cluster.Topology
+	topo   *topology.Topology
 	freed  int // chunks that became garbage
 	staged int // chunks that were written with a staging, which discards them unless a command names them
 
@@ -63,9 +63,9 @@ const (
 
 func newWorld() *world {
 	return &world{
-		led: []cluster.GroupID{2}, config: 1, chunks: map[storage.ChunkID][]byte{},
+		led: []topology.GroupID{2}, config: 1, chunks: map[storage.ChunkID][]byte{},
 		bucket: &Bucket{ID: 1, Name: "b", Owner: "o", Generation: 1, Rules: &metapb.LifecycleConfig{}},
-		topo: &cluster.Topology{Format: cluster.FormatNewest, PGs: map[storage.PGID]cluster.PG{
+		topo: &topology.Topology{Format: topology.FormatNewest, PGs: map[storage.PGID]topology.PG{
 			standardPG: {ID: standardPG, Class: storage.Standard}, infraPG: {ID: infraPG, Class: storage.StandardIA},
 		}},
 	}
@@ -125,7 +125,7 @@ func (w *world) keys() (out []storage.Key) {
 	return out
 }
 
-func (w *world) Ranges() []cluster.GroupID {
+func (w *world) Ranges() []topology.GroupID {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.led)
@@ -160,7 +160,7 @@ func (w *world) Tiered(context.Context) ([]storage.BucketID, error) {
 	return nil, nil
 }
 
-func (w *world) Scan(_ context.Context, g cluster.GroupID, _ storage.BucketID, after *rangestate.LifecyclePos, limit int,
+func (w *world) Scan(_ context.Context, g topology.GroupID, _ storage.BucketID, after *rangestate.LifecyclePos, limit int,
 	begin func(int64), row func(*rangestate.LifecycleRow) bool) (*rangestate.LifecyclePos, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -206,7 +206,7 @@ func (w *world) Scan(_ context.Context, g cluster.GroupID, _ storage.BucketID, a
 	return nil, nil
 }
 
-func (w *world) Expire(_ context.Context, _ cluster.GroupID, op *metapb.ExpireOp) (out []*metapb.RangeResult, err error) {
+func (w *world) Expire(_ context.Context, _ topology.GroupID, op *metapb.ExpireOp) (out []*metapb.RangeResult, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.expires++
@@ -370,12 +370,12 @@ func (w *world) Rebuild(_ context.Context, _ storage.Owner, _ *metapb.ChunkRef, 
 	return w.ask(w.fail, "rebuild")
 }
 
-func (w *world) Topology() *cluster.Topology { return w.topo }
+func (w *world) Topology() *topology.Topology { return w.topo }
 
 const aDay = 24 * time.Hour
 
 func (w *world) worker(change func(*Config)) *Worker {
-	cfg := Config{Meta: w, Plane: w, Pins: pins.New(), Topology: w.Topology, BirthMS: func() int64 { return 1 }, Time: func() cluster.Time { return cluster.TimeOf(time.Now().UnixMilli()) }}
+	cfg := Config{Meta: w, Plane: w, Pins: pins.New(), Topology: w.Topology, BirthMS: func() int64 { return 1 }, Time: func() topology.Time { return topology.TimeOf(time.Now().UnixMilli()) }}
 	if change != nil {
 		change(&cfg)
 	}

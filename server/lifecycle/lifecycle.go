@@ -1,5 +1,5 @@
 // Package lifecycle is the worker for the buckets' lifecycle rules. It removes versions, delete
-// markers and uploads, and moves versions to other storage classes. Package s3api/lifecycle
+// markers and uploads, and moves versions to other storage classes. Package s3api/rules/lifecycle
 // evaluates the rules, and this package finds the objects and carries out the actions.
 //
 // # Rounds
@@ -52,16 +52,16 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	rules "cairn/s3api/lifecycle"
 	"cairn/s3api/objects"
+	rules "cairn/s3api/rules/lifecycle"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/pins"
-	"cairn/storage/retry"
-	"cairn/storage/rewrite"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/chunkio/pins"
+	"cairn/storage/chunkio/rewrite"
+	"cairn/storage/topology"
 )
 
 // Bucket is a bucket with rules, or with versions of INTELLIGENT_TIERING.
@@ -79,7 +79,7 @@ type Bucket struct {
 // Meta is the part of the metadata plane that the worker uses. All calls can be repeated.
 type Meta interface {
 	// Ranges returns the ranges that this node works for: those whose leader is here.
-	Ranges() []cluster.GroupID
+	Ranges() []topology.GroupID
 	// Config returns a number that changes whenever the result of Buckets does. It is cheap.
 	Config(ctx context.Context) (uint64, error)
 	// Buckets returns the buckets with rules, and the existing ones of tiered, as this node knows them. If a generation
@@ -90,11 +90,11 @@ type Meta interface {
 	Tiered(ctx context.Context) ([]storage.BucketID, error)
 	// Scan calls rangestate.View.Lifecycle in a range that is led here. It calls begin with the range's time before the
 	// first row, and again if the scan starts over.
-	Scan(ctx context.Context, g cluster.GroupID, b storage.BucketID, after *rangestate.LifecyclePos, limit int,
+	Scan(ctx context.Context, g topology.GroupID, b storage.BucketID, after *rangestate.LifecyclePos, limit int,
 		begin func(timeMS int64), row func(*rangestate.LifecycleRow) (more bool)) (next *rangestate.LifecyclePos, err error)
 	// Expire proposes the command Expire. The results are in the order of its entries. Conflict: the configuration has
 	// changed.
-	Expire(ctx context.Context, g cluster.GroupID, op *metapb.ExpireOp) ([]*metapb.RangeResult, error)
+	Expire(ctx context.Context, g topology.GroupID, op *metapb.ExpireOp) ([]*metapb.RangeResult, error)
 	// Version reads a version linearizably. It returns nil if the version no longer exists. The caller owns the row.
 	Version(ctx context.Context, b storage.BucketID, key storage.Key, seq storage.Seq) (*metapb.ObjectRow, error)
 	// Parts returns the rows of a multipart version's parts with numbers above after, in order and with their data, or nil
@@ -120,11 +120,11 @@ type Config struct {
 	MayExpire func(context.Context) error
 	// Confirm returns an error if another site may have taken over a bucket. Then no version of it expires. nil: none can.
 	Confirm  func(ctx context.Context, bucket string) error
-	Topology func() *cluster.Topology
+	Topology func() *topology.Topology
 	BirthMS  func() int64 // the last known range time: the birth time of chunks
 	Day      time.Duration
 	// Time returns the time that determines when actions are due. nil: the time is never known, so nothing is due.
-	Time func() cluster.Time
+	Time func() topology.Time
 	// Youngest returns the latest time at which data may have been written whose row contains the time ms
 	// (multiraft.Host). nil: the times in rows are correct.
 	Youngest func(ms int64) int64
@@ -150,7 +150,7 @@ func (c *Config) setDefaults() {
 	c.RoundEvery, c.RoundMax = cmp.Or(c.RoundEvery, time.Minute), cmp.Or(c.RoundMax, 10*time.Minute)
 	c.BackoffMin, c.BackoffMax = cmp.Or(c.BackoffMin, 5*time.Second), cmp.Or(c.BackoffMax, 10*time.Minute)
 	if c.Time == nil {
-		c.Time = func() cluster.Time { return cluster.Time{} }
+		c.Time = func() topology.Time { return topology.Time{} }
 	}
 	if c.Youngest == nil {
 		c.Youngest = func(ms int64) int64 { return ms }
@@ -173,8 +173,8 @@ func (c *Config) setDefaults() {
 type Worker struct {
 	cfg     Config
 	buckets map[storage.BucketID]*bucket
-	led     []cluster.GroupID // ranges whose rows have been scanned, or will be
-	reach   cluster.BoundsTracker
+	led     []topology.GroupID // ranges whose rows have been scanned, or will be
+	reach   topology.BoundsTracker
 	config  uint64             // of the configuration in buckets
 	known   bool               // buckets have been read
 	tiered  []storage.BucketID // buckets with versions in INTELLIGENT_TIERING at the time of the last full scan
@@ -324,9 +324,9 @@ func (w *Worker) plan(ctx context.Context) error {
 
 // keepRanges leaves the work in all other ranges to their leaders. A multipart move that has begun continues, because
 // only this node would put its parts back.
-func (w *Worker) keepRanges(led []cluster.GroupID) {
+func (w *Worker) keepRanges(led []topology.GroupID) {
 	w.status.leads(led)
-	lost := func(g cluster.GroupID) bool { return !slices.Contains(led, g) }
+	lost := func(g topology.GroupID) bool { return !slices.Contains(led, g) }
 	lostScan := func(s *scan) bool { return lost(s.group) }
 	w.led, w.ends, w.moves = slices.DeleteFunc(w.led, lost), slices.DeleteFunc(w.ends, lostScan), slices.DeleteFunc(w.moves, lostScan)
 	w.queue = slices.DeleteFunc(w.queue, func(m *move) bool { return lostScan(m.scan) && m.part == 0 && !m.back })
@@ -393,7 +393,7 @@ func (w *Worker) read(ctx context.Context) error {
 }
 
 // scheduleScans adds scans, from the start, for every pair of bucket and range that which selects.
-func (w *Worker) scheduleScans(which func(*scan) bool, led []cluster.GroupID) {
+func (w *Worker) scheduleScans(which func(*scan) bool, led []topology.GroupID) {
 	fresh := false
 	for id := range w.buckets {
 		for _, g := range led {
@@ -421,13 +421,13 @@ func (w *Worker) scheduleScans(which func(*scan) bool, led []cluster.GroupID) {
 
 // mayHold reports whether a range may have rows of a bucket, according to the topology. The topology may show a range
 // as larger than it is. If it shows one as smaller, the range is scanned again when it shows the merge.
-func (w *Worker) mayHold(g cluster.GroupID, id storage.BucketID) bool {
+func (w *Worker) mayHold(g topology.GroupID, id storage.BucketID) bool {
 	group, ok := w.cfg.Topology().Groups[g]
 	if !ok {
 		return true
 	}
 	b := group.Bounds
-	return id >= b.Start.Bucket && (b.End == cluster.Pos{} || id <= b.End.Bucket)
+	return id >= b.Start.Bucket && (b.End == topology.Pos{} || id <= b.End.Bucket)
 }
 
 // nextDue returns the next midnight, or an earlier date in a rule.

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -60,10 +60,10 @@ func TestRounds(t *testing.T) {
 		w.config++ // another setting of some bucket
 		pass(t, l, time.Minute)
 		looks("another bucket changed", 3)
-		w.led = []cluster.GroupID{2, 3}
+		w.led = []topology.GroupID{2, 3}
 		pass(t, l, time.Minute)
 		looks("one more range", 4)
-		w.led = []cluster.GroupID{2}
+		w.led = []topology.GroupID{2}
 		pass(t, l, time.Minute)
 		looks("one range less", 4)
 		date := time.Now().Add(3 * time.Hour)
@@ -479,7 +479,7 @@ func TestMovesHoldNothingUp(t *testing.T) {
 func TestNotFinal(t *testing.T) {
 	inDay(t, func(t *testing.T) {
 		w := newWorld()
-		w.topo.Format = cluster.Format2
+		w.topo.Format = topology.Format2
 		w.put("a", 10)
 		w.put("a", 20)
 		w.put("b", 10)
@@ -497,7 +497,7 @@ func TestNotFinal(t *testing.T) {
 		if s := l.Status(); len(s.Rules) != 3 || s.Rules[0].Due+s.Rules[1].Due+s.Rules[2].Due != 2 || !strings.Contains(s.LastErr, "final") {
 			t.Errorf("%+v", s)
 		}
-		w.topo.Format = cluster.Format3
+		w.topo.Format = topology.Format3
 		pass(t, l, 20*time.Minute)
 		if got := w.keys(); len(got) != 3 {
 			t.Errorf("%v once the upgrade is final", got)
@@ -542,7 +542,7 @@ func TestRulesNotRead(t *testing.T) {
 		if st := l.Status(); st.LastErr != "" {
 			t.Fatalf("%+v", st)
 		}
-		w.led = []cluster.GroupID{2}
+		w.led = []topology.GroupID{2}
 		if _, _, err := l.Step(t.Context()); !errs.Is(err, errs.Unavailable) || !strings.Contains(l.Status().LastErr, "cut off") {
 			t.Fatal(err, l.Status())
 		}

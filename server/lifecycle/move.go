@@ -7,18 +7,18 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	rules "cairn/s3api/lifecycle"
 	"cairn/s3api/objects"
+	rules "cairn/s3api/rules/lifecycle"
 	"cairn/storage"
-	"cairn/storage/compress"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
+	"cairn/storage/chunkio/compress"
+	"cairn/storage/chunkio/crypt"
+	"cairn/storage/chunkio/rewrite"
 	"cairn/storage/placement"
-	"cairn/storage/retry"
-	"cairn/storage/rewrite"
-	"cairn/storage/worker"
 )
 
 // move is a version that must be moved to another class or tier.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	rules "cairn/s3api/lifecycle"
+	rules "cairn/s3api/rules/lifecycle"
 	"cairn/storage"
-	"cairn/storage/worker"
+	"cairn/storage/base/worker"
 )
 
 // A multipart object is moved to another class part by part, and its class changes last. If the rules change in the

@@ -9,13 +9,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage"
-	"cairn/storage/retry"
-	"cairn/storage/worker"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 const (
@@ -27,8 +27,8 @@ const (
 
 // RetrieverConfig configures a Retriever. All fields are required.
 type RetrieverConfig struct {
-	Ranges   func() []cluster.GroupID // those that are led here
-	Read     func(context.Context, cluster.GroupID, func(rangestate.Reader) error) error
+	Ranges   func() []topology.GroupID // those that are led here
+	Read     func(context.Context, topology.GroupID, func(rangestate.Reader) error) error
 	Retrieve func(context.Context, *metapb.EventTimerID, *objects.ReadPosition) (done bool, err error)
 	NowMS    func() int64
 	// BucketName returns the name of a bucket for messages.
@@ -104,7 +104,7 @@ func (r *Retriever) Step(ctx context.Context) (done int64, more bool, err error)
 	return round.done, round.more, err
 }
 
-func (r *Retriever) scanRange(ctx context.Context, g cluster.GroupID, round *retrievalRound) error {
+func (r *Retriever) scanRange(ctx context.Context, g topology.GroupID, round *retrievalRound) error {
 	for after := (*metapb.EventTimerID)(nil); ; {
 		var page []rangestate.EventTimer
 		if err := r.cfg.Read(ctx, g, func(v rangestate.Reader) (err error) {

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"sync"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	rules "cairn/s3api/lifecycle"
+	rules "cairn/s3api/rules/lifecycle"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // missesMax is the number of consecutive rows without a possible rule after which a scan jumps to the next row that a
@@ -220,7 +220,7 @@ func movable(class storage.StorageClass) bool {
 var errNotFinal = errs.New(errs.Unavailable, "lifecycle", "", "noncurrent versions are removed and moved once the upgrade of the store is final: 'cairn cluster finalize', or wait")
 
 // isFinal reports whether ranges verify the decisions of rules about noncurrent versions.
-func (w *Worker) isFinal() bool { return w.cfg.Topology().Format >= cluster.Format3 }
+func (w *Worker) isFinal() bool { return w.cfg.Topology().Format >= topology.Format3 }
 
 // ready returns the removals that can be carried out now. The others are at the end of the page.
 func (p *page) ready(ctx context.Context) []dueEnd {

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	rules "cairn/s3api/lifecycle"
+	rules "cairn/s3api/rules/lifecycle"
 	"cairn/storage"
 )
 

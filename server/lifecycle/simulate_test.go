@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	rules "cairn/s3api/lifecycle"
+	rules "cairn/s3api/rules/lifecycle"
 	"cairn/storage"
 	"cairn/test/testkit/seed"
 )

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
-	rules "cairn/s3api/lifecycle"
+	rules "cairn/s3api/rules/lifecycle"
+	"cairn/storage/topology"
 )
 
 // Status describes what the worker has done since the start of the process and which actions it knows to be due. It
@@ -59,7 +59,7 @@ type board struct {
 	mu  sync.Mutex
 	Status
 	done     map[ruleID]int64 // actions of each listed rule
-	led      []cluster.GroupID
+	led      []topology.GroupID
 	backlogs map[section]map[ruleID]*backlog
 	unread   bool // the rules could not be read the last time
 }

@@ -6,7 +6,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // TestTiersWithoutRules: a bucket without rules is scanned for versions in INTELLIGENT_TIERING as soon as the ranges

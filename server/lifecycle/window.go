@@ -3,7 +3,7 @@ package lifecycle
 import (
 	"time"
 
-	"cairn/storage/compress"
+	"cairn/storage/chunkio/compress"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/chunkio"
-	"cairn/storage/errs"
 )
 
 // slowPlane delays writes, and counts how many overlap.

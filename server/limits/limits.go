@@ -1,4 +1,4 @@
-// Package limits shows and changes quotas and rate limits, and reports quotas that are almost full. Package s3api/limit
+// Package limits shows and changes quotas and rate limits, and reports quotas that are almost full. Package s3api/rules/limit
 // explains how they are stored.
 package limits
 
@@ -9,14 +9,14 @@ import (
 	"strconv"
 	"strings"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
-	"cairn/s3api/iam"
-	"cairn/s3api/limit"
+	"cairn/cluster/meta/metaclient"
+	"cairn/s3api/auth/iam"
 	"cairn/s3api/objects"
+	"cairn/s3api/rules/limit"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Service contains the operations on limits. All fields are required. Its callers check the permissions.
@@ -115,7 +115,7 @@ func Parse(f limit.Field, text string) (n int64, err error) {
 
 // Change changes the limits of a subject, and returns them when every node applies them. It may call change repeatedly.
 func (s *Service) Change(ctx context.Context, of Subject, change func(*limit.Set)) (*status.Limits, error) {
-	if s.Meta.CommandVersion() < uint32(cluster.Format4) {
+	if s.Meta.CommandVersion() < uint32(topology.Format4) {
 		return nil, errs.New(errs.NotImplemented, "", "", "limits need the new data format: finish the upgrade with 'cairn cluster finalize'")
 	}
 	e, err := s.find(ctx, of)

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/s3api/limit"
+	"cairn/s3api/rules/limit"
 	"cairn/server/limits/quota"
 	"cairn/server/status"
+	"cairn/storage/topology"
 )
 
 const (
@@ -41,7 +41,7 @@ func (*Watcher) Name() string { return "quotas" }
 // Step implements worker.Worker.
 func (w *Watcher) Step(ctx context.Context) (_ int64, _ bool, err error) {
 	var full []status.Trouble
-	if w.LeadsSystem() && w.Service.Meta.CommandVersion() >= uint32(cluster.Format4) {
+	if w.LeadsSystem() && w.Service.Meta.CommandVersion() >= uint32(topology.Format4) {
 		full, err = w.findFull(ctx)
 	} else if w.loaded { // keep the alarms for one more step, until the new leader has found them
 		full, w.entries, w.loaded = w.full, nil, false
@@ -82,7 +82,7 @@ func (w *Watcher) findFull(ctx context.Context) (full []status.Trouble, err erro
 		f := quotas[at]
 		full = append(full, status.Trouble{Name: "quota", Subject: l.Kind + "/" + l.Name, Text: fmt.Sprintf(
 			"The usage is %s, and uploads above the quota are rejected. Delete objects, or raise it with 'cairn limits set --%s %s --%s LIMIT'",
-			l.Describe(f), l.Kind, cluster.ShellArgument(l.Name), f.Name)})
+			l.Describe(f), l.Kind, topology.ShellArgument(l.Name), f.Name)})
 		full[len(full)-1].Text = status.WithHistoryAdvice(full[len(full)-1].Text, l.Used["history"])
 	}
 	return full, nil

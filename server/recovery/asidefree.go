@@ -8,26 +8,26 @@ import (
 	"path/filepath"
 	"slices"
 
-	"cairn/cluster"
+	"cairn/cluster/net/rpc"
 	"cairn/cluster/plan"
-	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/aside"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/aside"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // FreeDir deletes a directory that a node has set aside, after that node has scrubbed and compared all replicas of
 // the metadata. node "" is this node. Errors: NotFound (no such node, or status does not list the path), Conflict (the
 // store may still need it), Unavailable.
-func (w *Aside) FreeDir(ctx context.Context, node cluster.NodeID, path string) error {
+func (w *Aside) FreeDir(ctx context.Context, node topology.NodeID, path string) error {
 	if node == "" || node == w.Self {
 		return w.freeLocal(ctx, filepath.Clean(path))
 	}
-	if n, ok := w.Controller.Topology().Nodes[node]; !ok || n.State == cluster.NodeRemoved || w.Peers == nil {
+	if n, ok := w.Controller.Topology().Nodes[node]; !ok || n.State == topology.NodeRemoved || w.Peers == nil {
 		return errs.Newf(errs.NotFound, "free", "", "there is no node %q", node)
 	}
 	conn, err := w.Peers.Conn(node, rpc.Meta)
@@ -74,7 +74,7 @@ func (w *Aside) checkReplicas(ctx context.Context) (why string, err error) {
 	}
 	// The scrub comes first, because a comparison that reads a damaged block fails its drive.
 	for _, g := range slices.Sorted(maps.Keys(t.Groups)) {
-		if slices.ContainsFunc(t.Groups[g].Replicas, func(r cluster.Replica) bool { return !intact[r.ID] }) {
+		if slices.ContainsFunc(t.Groups[g].Replicas, func(r topology.Replica) bool { return !intact[r.ID] }) {
 			return fmt.Sprintf("a replica of metadata group %d is damaged or unreachable", g), nil
 		}
 	}
@@ -105,7 +105,7 @@ func healthObstacle(s *status.Status, reason aside.Reason) string {
 }
 
 // replicaObstacle returns why these replicas do not prove that all metadata is fully replicated, or "".
-func replicaObstacle(t *cluster.Topology, voters int, replicas []verify.Replica) string {
+func replicaObstacle(t *topology.Topology, voters int, replicas []verify.Replica) string {
 	want := placement.Voters(plan.VoterCandidates(t), voters)
 	for _, g := range slices.Sorted(maps.Keys(t.Groups)) {
 		for _, rec := range t.Groups[g].Replicas {

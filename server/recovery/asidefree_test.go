@@ -4,18 +4,18 @@ import (
 	"errors"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/aside"
+	"cairn/storage/drive/aside"
+	"cairn/storage/topology"
 )
 
 func TestFreeingNeedsAllReplicasAlike(t *testing.T) {
-	top := &cluster.Topology{Groups: map[cluster.GroupID]cluster.Group{1: {ID: 1}}, Drives: map[storage.DriveID]cluster.Drive{}}
-	for i, zone := range []cluster.Zone{"a", "b", "c"} {
+	top := &topology.Topology{Groups: map[topology.GroupID]topology.Group{1: {ID: 1}}, Drives: map[storage.DriveID]topology.Drive{}}
+	for i, zone := range []topology.Zone{"a", "b", "c"} {
 		id := storage.DriveID{byte(i + 1)}
-		top.Drives[id] = cluster.Drive{ID: id, Zone: zone, State: cluster.DriveActive}
+		top.Drives[id] = topology.Drive{ID: id, Zone: zone, State: topology.DriveActive}
 	}
 	good := verify.Replica{Group: 1, Voter: true, Hash: []byte("rows")}
 	for name, third := range map[string]verify.Replica{
@@ -34,7 +34,7 @@ func TestFreeingNeedsAllReplicasAlike(t *testing.T) {
 
 // The comparison leaves out a replica that stops, and its group may have enough voters without it.
 func TestFreeingNeedsEveryRecordedReplica(t *testing.T) {
-	top := &cluster.Topology{Groups: map[cluster.GroupID]cluster.Group{1: {ID: 1, Replicas: []cluster.Replica{{ID: "left"}, {ID: "stopped"}}}}}
+	top := &topology.Topology{Groups: map[topology.GroupID]topology.Group{1: {ID: 1, Replicas: []topology.Replica{{ID: "left"}, {ID: "stopped"}}}}}
 	if replicaObstacle(top, 0, []verify.Replica{{Group: 1, ID: "left", Voter: true, Hash: []byte("rows")}}) == "" {
 		t.Error("a recorded replica was not compared, want a refusal")
 	}

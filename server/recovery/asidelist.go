@@ -11,8 +11,8 @@ import (
 	"cairn/server/recovery/checker"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
-	"cairn/storage/aside"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/vfsx"
 )
 
 // AsideInterval is how soon status shows what was set aside, or deleted by hand.

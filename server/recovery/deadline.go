@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 )
 
 // groupTimeout is how long a recovery may go without continuing another group. The whole has no limit, because its
@@ -16,18 +16,18 @@ type groupDeadline struct {
 	parent    context.Context
 	current   context.Context
 	cancel    context.CancelFunc // of current
-	continued map[cluster.GroupID]bool
+	continued map[topology.GroupID]bool
 }
 
 // withGroupDeadline returns the context for the first group.
 func withGroupDeadline(parent context.Context) (context.Context, *groupDeadline) {
-	d := &groupDeadline{parent: parent, continued: map[cluster.GroupID]bool{}}
+	d := &groupDeadline{parent: parent, continued: map[topology.GroupID]bool{}}
 	d.current, d.cancel = context.WithTimeout(parent, groupTimeout)
 	return d.current, d
 }
 
 // extend returns the context for the work after a group has continued. A group that keeps failing counts only once.
-func (d *groupDeadline) extend(continued cluster.GroupID) context.Context {
+func (d *groupDeadline) extend(continued topology.GroupID) context.Context {
 	if !d.continued[continued] {
 		d.continued[continued] = true
 		d.cancel()

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -12,7 +12,7 @@ func TestOnlyAnotherGroupExtendsTheDeadline(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		ctx, deadline := withGroupDeadline(t.Context())
 		defer deadline.stop()
-		for _, g := range []cluster.GroupID{1, 2, 3, 2} {
+		for _, g := range []topology.GroupID{1, 2, 3, 2} {
 			if time.Sleep(groupTimeout - time.Second); ctx.Err() != nil {
 				t.Fatalf("the recovery has ended before group %d, want it to continue", g)
 			}

@@ -10,13 +10,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
-	"cairn/cluster/generation"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/rpc"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/net/rpc"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // A recovery moves the survivors into a new generation before any group continues. So it may end anywhere: the lost nodes
@@ -27,20 +27,20 @@ import (
 const abandonedErasMax = 64
 
 // eraBeyondAbandoned returns the era after which such a recovery continues.
-func eraBeyondAbandoned(known cluster.Era) cluster.Era {
+func eraBeyondAbandoned(known topology.Era) topology.Era {
 	return (known/abandonedErasMax + 2) * abandonedErasMax
 }
 
 // survey is the generations of the nodes that respond.
 type survey struct {
 	own      controller.GenerationReport
-	nodes    map[cluster.NodeID]controller.GenerationReport // the others
-	outdated []cluster.NodeID                               // they run a release without generations
+	nodes    map[topology.NodeID]controller.GenerationReport // the others
+	outdated []topology.NodeID                               // they run a release without generations
 }
 
 func (c *Coordinator) survey(ctx context.Context) (s *survey, err error) {
 	c.Controller.AnnounceGeneration(ctx)
-	s = &survey{nodes: map[cluster.NodeID]controller.GenerationReport{}}
+	s = &survey{nodes: map[topology.NodeID]controller.GenerationReport{}}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	asking, cancel := context.WithTimeout(ctx, replicaStateTimeout)
@@ -62,7 +62,7 @@ func (c *Coordinator) survey(ctx context.Context) (s *survey, err error) {
 	return s, err
 }
 
-func (c *Coordinator) otherNodes() []cluster.NodeID {
+func (c *Coordinator) otherNodes() []topology.NodeID {
 	if c.Peers == nil {
 		return nil
 	}
@@ -108,7 +108,7 @@ func (s *survey) checkSource(from string, marked bool) error {
 }
 
 // table returns the generations on all drives.
-func (s *survey) table(self cluster.NodeID) []status.Generation {
+func (s *survey) table(self topology.NodeID) []status.Generation {
 	reports := maps.Clone(s.nodes)
 	reports[self] = s.own
 	heard := s.own.Record.Heard
@@ -156,8 +156,8 @@ func generationTable(drives []controller.DriveGeneration, heard generation.ID, r
 }
 
 // cuts returns where the groups continue. It omits those that cannot, so that lost drives may bring them back.
-func (r *assessment) cuts() map[cluster.GroupID]generation.Cut {
-	cuts := map[cluster.GroupID]generation.Cut{}
+func (r *assessment) cuts() map[topology.GroupID]generation.Cut {
+	cuts := map[topology.GroupID]generation.Cut{}
 	for _, id := range r.groups() {
 		if left, _, _, _ := r.examineGroup(id); len(left) > 0 {
 			cuts[id] = cutOf(left[0])
@@ -165,7 +165,7 @@ func (r *assessment) cuts() map[cluster.GroupID]generation.Cut {
 	}
 	for _, g := range r.plan().Groups {
 		if g.Refused != "" {
-			delete(cuts, cluster.GroupID(g.ID))
+			delete(cuts, topology.GroupID(g.ID))
 		}
 	}
 	return cuts
@@ -187,7 +187,7 @@ func cutOf(s replicaState) generation.Cut {
 // lacksOnlyOneMachine reports whether the survivors have all replicas except those of one machine. Any replica of the
 // secondary may have been the only one to confirm a write.
 func (r *assessment) lacksOnlyOneMachine() bool {
-	domains, lost := cluster.NewDomains(r.t.SortedDrives()), map[string]bool{}
+	domains, lost := topology.NewDomains(r.t.SortedDrives()), map[string]bool{}
 	for _, g := range r.t.Groups {
 		for _, rep := range g.Replicas {
 			node := r.t.Drives[rep.Drive].Node
@@ -202,20 +202,20 @@ func (r *assessment) lacksOnlyOneMachine() bool {
 }
 
 // isPermittedBy reports whether a group may continue within a generation.
-func (r *assessment) isPermittedBy(g generation.Generation, id cluster.GroupID) bool {
+func (r *assessment) isPermittedBy(g generation.Generation, id topology.GroupID) bool {
 	survivor, _ := r.chooseSurvivor(id)
 	cut := cutOf(survivor)
 	return g.Permits(id, cut.Keys.Bounds(), cut.End)
 }
 
 // beginGeneration stops all survivors, and lets them continue in a new generation, which must reach era.
-func (c *Coordinator) beginGeneration(ctx context.Context, from *survivors, r *assessment, s *survey, era cluster.Era) error {
+func (c *Coordinator) beginGeneration(ctx context.Context, from *survivors, r *assessment, s *survey, era topology.Era) error {
 	own := c.Controller.Generation()
 	next, err := c.Controller.NextGeneration(own.Heard)
 	if err != nil {
 		return err
 	}
-	var others []cluster.NodeID
+	var others []topology.NodeID
 	for id, n := range r.nodes {
 		if n.Err == nil && id != c.Self && c.Peers != nil {
 			others = append(others, id)
@@ -262,7 +262,7 @@ func (c *Coordinator) beginGeneration(ctx context.Context, from *survivors, r *a
 
 // Rejoin lets a superseded node, or its drive in dir, give up the changes that the store lacks. An empty node is this one.
 // Errors: NotFound, Conflict, Unavailable.
-func (c *Coordinator) Rejoin(ctx context.Context, node cluster.NodeID, dir string) error {
+func (c *Coordinator) Rejoin(ctx context.Context, node topology.NodeID, dir string) error {
 	if node != "" && node != c.Self && !slices.Contains(c.otherNodes(), node) {
 		return errs.Newf(errs.NotFound, "rejoin", "", "no node is called %q. "+
 			"'cairn recover' shows the command for each node or drive that waits", node)

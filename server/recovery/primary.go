@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 )
 
 // The primary of two machines waits at its start for the other one. It has a majority and every write of its generation,

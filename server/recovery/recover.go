@@ -14,17 +14,17 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
-	"cairn/cluster/metarpc"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/meta/metarpc"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/server/recovery/checker"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 const replicaStateTimeout = 3 * time.Second // for nodes to report the state of their replicas
@@ -32,7 +32,7 @@ const replicaStateTimeout = 3 * time.Second // for nodes to report the state of 
 // Coordinator recovers the metadata groups of a running store.
 type Coordinator struct {
 	checker.Node
-	Drives func(context.Context, *cluster.Topology) []status.Drive // as their nodes report them
+	Drives func(context.Context, *topology.Topology) []status.Drive // as their nodes report them
 
 	running atomic.Bool // a call of Recover
 }
@@ -40,14 +40,14 @@ type Coordinator struct {
 // survivors are the processes that a recovery can ask: the nodes of a cluster, or the only process of a single-node
 // store, running or stopped.
 type survivors struct {
-	self      cluster.NodeID // "" in a single-node store
-	topology  func() *cluster.Topology
+	self      topology.NodeID // "" in a single-node store
+	topology  func() *topology.Topology
 	renew     func(ctx context.Context) error // makes topology return everything that the system group has recorded
-	standings func(ctx context.Context) map[cluster.NodeID]metarpc.Standing
+	standings func(ctx context.Context) map[topology.NodeID]metarpc.Standing
 	// recover makes a replica its group's only voter; see multiraft.Host.Recover. With an empty ID, the node only learns
 	// which replicas never act again.
-	recover  func(ctx context.Context, node cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error
-	driveDir func(cluster.Drive) string // names a drive of a single-node store; nil in a cluster
+	recover  func(ctx context.Context, node topology.NodeID, g topology.GroupID, id topology.ReplicaID, out []topology.ReplicaID, commands ...[]byte) error
+	driveDir func(topology.Drive) string // names a drive of a single-node store; nil in a cluster
 }
 
 func (c *Coordinator) survivors() *survivors {
@@ -60,7 +60,7 @@ func (c *Coordinator) survivors() *survivors {
 		self:     c.Self,
 		topology: c.Controller.LoggedTopology,
 		renew:    c.Controller.Renew,
-		standings: func(ctx context.Context) map[cluster.NodeID]metarpc.Standing {
+		standings: func(ctx context.Context) map[topology.NodeID]metarpc.Standing {
 			return c.Router.Standings(ctx, c.Controller.OtherNodes(), replicaStateTimeout)
 		},
 		recover: c.Router.Recover,
@@ -68,13 +68,13 @@ func (c *Coordinator) survivors() *survivors {
 }
 
 // singleNodeSurvivors returns the only process of a single-node store.
-func singleNodeSurvivors(host *multiraft.Host, topology func() *cluster.Topology, driveDir func(cluster.Drive) string) *survivors {
+func singleNodeSurvivors(host *multiraft.Host, current func() *topology.Topology, driveDir func(topology.Drive) string) *survivors {
 	return &survivors{
-		topology: topology,
-		standings: func(context.Context) map[cluster.NodeID]metarpc.Standing {
-			return map[cluster.NodeID]metarpc.Standing{singleNodeID(topology()): metarpc.StandingHere(host)}
+		topology: current,
+		standings: func(context.Context) map[topology.NodeID]metarpc.Standing {
+			return map[topology.NodeID]metarpc.Standing{singleNodeID(current()): metarpc.StandingHere(host)}
 		},
-		recover: func(ctx context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
+		recover: func(ctx context.Context, _ topology.NodeID, g topology.GroupID, id topology.ReplicaID, out []topology.ReplicaID, commands ...[]byte) error {
 			return host.Recover(ctx, g, id, out, commands...)
 		},
 		driveDir: driveDir,
@@ -82,7 +82,7 @@ func singleNodeSurvivors(host *multiraft.Host, topology func() *cluster.Topology
 }
 
 // assess returns what the survivors know now.
-func (s *survivors) assess(ctx context.Context, evidence *cluster.Memory) *assessment {
+func (s *survivors) assess(ctx context.Context, evidence *topology.Memory) *assessment {
 	r := &assessment{t: s.topology(), self: s.self, nodes: s.standings(ctx), driveDir: s.driveDir, evidence: evidence}
 	for id, n := range r.nodes {
 		n.Suspended = false // the nodes of this generation take part, even if they do not act
@@ -102,7 +102,7 @@ func (c *Coordinator) Plan(ctx context.Context, from string) (status.RecoverPlan
 	if err != nil {
 		return status.RecoverPlan{}, err
 	}
-	r := c.survivors().assess(ctx, &cluster.Memory{})
+	r := c.survivors().assess(ctx, &topology.Memory{})
 	r.givenUp = s.others()
 	return c.describe(ctx, r, s), nil
 }
@@ -144,7 +144,7 @@ func (c *Coordinator) withDrives(ctx context.Context, r *assessment, plan status
 			continue
 		}
 		faulty[id] = d.Fault != ""
-		if d.OldImage || r.t.Format < cluster.Format5 && strings.Contains(d.Fault, oldImageFault) {
+		if d.OldImage || r.t.Format < topology.Format5 && strings.Contains(d.Fault, oldImageFault) {
 			plan.Rejected, r.images = append(plan.Rejected, r.driveName(id)), append(r.images, d.ID)
 		}
 	}
@@ -152,7 +152,7 @@ func (c *Coordinator) withDrives(ctx context.Context, r *assessment, plan status
 	plan.Unreadable = r.unreadableData(c.Groups, func(id storage.DriveID) bool {
 		n, known := r.nodes[r.t.Drives[id].Node]
 		runs := known && n.Err == nil && !faulty[id] || slices.Contains(r.givenUp, string(r.t.Drives[id].Node))
-		return runs && r.t.Drives[id].State != cluster.DriveRemoved
+		return runs && r.t.Drives[id].State != topology.DriveRemoved
 	})
 	return plan
 }
@@ -192,7 +192,7 @@ func (c *Coordinator) recoverAll(caller context.Context, source string, lost []s
 	abandons := s.own.State != generation.Current
 	// An interrupted call may have begun the generation that abandons another, without moving the counters of all ranges.
 	resumes := !abandons && source != "" && source != s.own.Record.ID.String() && s.own.Record.Era >= abandonedErasMax
-	continued, begun := map[cluster.GroupID]bool{}, false
+	continued, begun := map[topology.GroupID]bool{}, false
 	for {
 		r := from.assess(ctx, &evidence)
 		if begun || !abandons {
@@ -232,7 +232,7 @@ func (c *Coordinator) recoverAll(caller context.Context, source string, lost []s
 		if err != nil {
 			return first, err
 		}
-		if !begun || !r.isPermittedBy(c.Controller.Generation().Generation, cluster.GroupID(g.ID)) {
+		if !begun || !r.isPermittedBy(c.Controller.Generation().Generation, topology.GroupID(g.ID)) {
 			r.waits = waitsAfter(first.ConfirmsAccess)
 			if err := c.beginGeneration(ctx, from, r, s, r.eraToReach(c.Controller.Generation().Era)); err != nil {
 				return first, err
@@ -243,8 +243,8 @@ func (c *Coordinator) recoverAll(caller context.Context, source string, lost []s
 			begun = true
 			continue
 		}
-		id := cluster.GroupID(g.ID)
-		if id != cluster.SystemGroup { // ranges leap within the era
+		id := topology.GroupID(g.ID)
+		if id != topology.SystemGroup { // ranges leap within the era
 			if err := c.Controller.ReachEra(ctx); err != nil {
 				return first, errs.Newf(errs.Unavailable, "recover", "", "the recovery could not be recorded (%v). Repeat the command", err)
 			}
@@ -261,7 +261,7 @@ func (c *Coordinator) recoverAll(caller context.Context, source string, lost []s
 
 // eraToReach returns generation.Generation.Era, and prepares the evidence so that a recovery of the system group begins
 // that era. pending is the value of the present generation. The loss of drives alone needs no era.
-func (r *assessment) eraToReach(pending cluster.Era) cluster.Era {
+func (r *assessment) eraToReach(pending topology.Era) topology.Era {
 	if r.second {
 		r.evidence.Era = eraBeyondAbandoned(max(r.evidence.Era, pending))
 	} else if pending > 0 {
@@ -275,13 +275,13 @@ func (r *assessment) eraToReach(pending cluster.Era) cluster.Era {
 
 // finish returns an error until the store serves all keys. If the recovery abandons a generation, it moves the counters of
 // the ranges that it has not continued beyond those of that one.
-func (c *Coordinator) finish(ctx context.Context, r *assessment, abandons bool, continued map[cluster.GroupID]bool) error {
+func (c *Coordinator) finish(ctx context.Context, r *assessment, abandons bool, continued map[topology.GroupID]bool) error {
 	if waits := r.leaderless(); waits != 0 {
 		return errs.Newf(errs.Unavailable, "recover", "", "group %d of the metadata finds no leader yet: repeat the command to continue", waits)
 	}
 	err := c.Controller.ReachEra(ctx)
 	for id := range r.t.Groups {
-		if err == nil && abandons && id != cluster.SystemGroup && !continued[id] && r.t.Format >= cluster.Format3 {
+		if err == nil && abandons && id != topology.SystemGroup && !continued[id] && r.t.Format >= topology.Format3 {
 			err = c.Controller.LeapRange(ctx, id, c.Controller.Generation().Era)
 			continued[id] = err == nil
 		}
@@ -297,14 +297,14 @@ func (c *Coordinator) finish(ctx context.Context, r *assessment, abandons bool, 
 
 // assessment is what is known about the groups at one moment.
 type assessment struct {
-	t        *cluster.Topology
-	self     cluster.NodeID // that asks; "" in a single-node store
-	nodes    map[cluster.NodeID]metarpc.Standing
-	driveDir func(cluster.Drive) string // names a drive of a single-node store
-	evidence *cluster.Memory            // of all drives that were asked, and of what was recovered already
+	t        *topology.Topology
+	self     topology.NodeID // that asks; "" in a single-node store
+	nodes    map[topology.NodeID]metarpc.Standing
+	driveDir func(topology.Drive) string // names a drive of a single-node store
+	evidence *topology.Memory            // of all drives that were asked, and of what was recovered already
 	// blocked are groups that need a recovery even if they seem to have a majority, each with the drives that the
 	// operator must give up.
-	blocked map[cluster.GroupID][]string
+	blocked map[topology.GroupID][]string
 	// unplaced means that the last plan names replicas as lost, because it knows none of their drives.
 	unplaced bool
 	second   bool     // the generation does not act, so it needs a recovery even if all groups have a majority
@@ -316,7 +316,7 @@ type assessment struct {
 
 // mergeEvidence adds what the drives of all nodes remember, so that nothing is counted or assigned twice.
 func (r *assessment) mergeEvidence() {
-	*r.evidence = r.evidence.Join(cluster.Memory{Era: cluster.EraOf(r.t.Version)})
+	*r.evidence = r.evidence.Join(topology.Memory{Era: topology.EraOf(r.t.Version)})
 	for _, n := range r.nodes {
 		*r.evidence = r.evidence.Join(n.Memory)
 	}
@@ -331,8 +331,8 @@ type replicaState struct {
 }
 
 // groups returns the groups that are recorded or that any node has, except ranges that were merged into others.
-func (r *assessment) groups() []cluster.GroupID {
-	all := map[cluster.GroupID]bool{cluster.SystemGroup: true} // even if nothing is left to name it
+func (r *assessment) groups() []topology.GroupID {
+	all := map[topology.GroupID]bool{topology.SystemGroup: true} // even if nothing is left to name it
 	for id := range r.t.Groups {
 		all[id] = true
 	}
@@ -342,22 +342,22 @@ func (r *assessment) groups() []cluster.GroupID {
 		}
 	}
 	absorbed := r.absorbed()
-	maps.DeleteFunc(all, func(id cluster.GroupID, _ bool) bool { return r.t.Merged(id) || absorbed[id] })
+	maps.DeleteFunc(all, func(id topology.GroupID, _ bool) bool { return r.t.Merged(id) || absorbed[id] })
 	return slices.Sorted(maps.Keys(all))
 }
 
 // examineGroup examines a group. It returns the replicas that are left, the newest first, the voters according to the
 // newest one, how many of these are available, and whether the group has a leader.
-func (r *assessment) examineGroup(id cluster.GroupID) (left []replicaState, voters []cluster.ReplicaID, available int, led bool) {
-	state := map[cluster.ReplicaID]multiraft.ReplicaState{}
-	config := map[cluster.ReplicaID][]cluster.ReplicaID{} // voters, as the node of a replica has them
+func (r *assessment) examineGroup(id topology.GroupID) (left []replicaState, voters []topology.ReplicaID, available int, led bool) {
+	state := map[topology.ReplicaID]multiraft.ReplicaState{}
+	config := map[topology.ReplicaID][]topology.ReplicaID{} // voters, as the node of a replica has them
 	for _, n := range r.nodes {
 		for _, g := range n.Groups {
 			if g.Group != id {
 				continue
 			}
 			led = led || g.Local && !n.Suspended
-			var vs []cluster.ReplicaID
+			var vs []topology.ReplicaID
 			for _, rep := range g.Replicas {
 				if rep.Member && rep.Voter {
 					vs = append(vs, rep.ID)
@@ -398,7 +398,7 @@ func (r *assessment) examineGroup(id cluster.GroupID) (left []replicaState, vote
 }
 
 // leaderless returns a group that has a majority and no leader yet, or 0.
-func (r *assessment) leaderless() cluster.GroupID {
+func (r *assessment) leaderless() topology.GroupID {
 	for _, id := range r.groups() {
 		if _, _, _, led := r.examineGroup(id); !led {
 			return id
@@ -414,7 +414,7 @@ func (r *assessment) plan() (p status.RecoverPlan) {
 			gone[string(id)] = true
 		}
 	}
-	var unborn []cluster.GroupID // they enter the plan when their parent, which has a lower ID, has created them again
+	var unborn []topology.GroupID // they enter the plan when their parent, which has a lower ID, has created them again
 	for _, id := range r.groups() {
 		left, voters, available, led := r.examineGroup(id)
 		if (led || available > len(voters)/2) && r.blocked[id] == nil || slices.Contains(unborn, id) {
@@ -431,7 +431,7 @@ func (r *assessment) plan() (p status.RecoverPlan) {
 			gone[name] = true
 		}
 		g := status.RecoverGroup{ID: uint64(id), Voters: len(voters), Holds: "objects"}
-		if id == cluster.SystemGroup {
+		if id == topology.SystemGroup {
 			g.Holds = "buckets, nodes and drives"
 		}
 		for _, s := range left {
@@ -470,7 +470,7 @@ func (r *assessment) plan() (p status.RecoverPlan) {
 }
 
 // isUnborn reports whether the drive of a replica is in use, but has not created it yet.
-func (r *assessment) isUnborn(rep cluster.Replica) (inUse bool) {
+func (r *assessment) isUnborn(rep topology.Replica) (inUse bool) {
 	for _, g := range r.nodes[r.t.Drives[rep.Drive].Node].Groups {
 		for _, s := range g.Replicas {
 			if s.Drive == rep.Drive && s.ID == rep.ID {
@@ -483,7 +483,7 @@ func (r *assessment) isUnborn(rep cluster.Replica) (inUse bool) {
 }
 
 // obstacle returns why a group cannot continue with the newest of the replicas that are left, or "" if it can.
-func (r *assessment) obstacle(id cluster.GroupID, left []replicaState) string {
+func (r *assessment) obstacle(id topology.GroupID, left []replicaState) string {
 	if len(left) == 0 {
 		const elsewhere = "A backup has its data, and so may a node or drive of a superseded generation"
 		if drive := r.stoppedCopy(id); drive != "" {
@@ -502,7 +502,7 @@ func (r *assessment) obstacle(id cluster.GroupID, left []replicaState) string {
 	if _, known := r.t.Nodes[node]; !known && r.self != "" && node != r.self {
 		return fmt.Sprintf("node %s has a copy of the metadata that this node lacks: run 'cairn recover' there", node)
 	}
-	if id != cluster.SystemGroup {
+	if id != topology.SystemGroup {
 		return r.outdatedBounds(id, left[0])
 	}
 	return ""
@@ -530,13 +530,13 @@ func (r *assessment) checkLostNames(gone, named []string, first bool) (why []str
 		}
 	}
 	for _, name := range named {
-		if n := r.nodes[cluster.NodeID(name)]; n.Denies {
+		if n := r.nodes[topology.NodeID(name)]; n.Denies {
 			why = append(why, fmt.Sprintf("%s is running, but has no connection to this node (%v). Correct that, or shut %s down permanently", name, n.Err, name))
 		}
 		if slices.Contains(gone, name) || !first {
 			continue
 		}
-		if n, ok := r.nodes[cluster.NodeID(name)]; ok && n.Err == nil {
+		if n, ok := r.nodes[topology.NodeID(name)]; ok && n.Err == nil {
 			why = append(why, fmt.Sprintf("%s responds, so it is not lost: leave it out", name))
 		} else if !ok {
 			why = append(why, fmt.Sprintf("no missing node or drive is called %q: name %s", name, strings.Join(gone, ",")))
@@ -567,7 +567,7 @@ func (r *assessment) nextGroup(plan status.RecoverPlan, lost []string, first boo
 }
 
 // recoverGroup makes a replica the only voter of its group, and informs all nodes which replicas are banned.
-func (r *assessment) recoverGroup(ctx context.Context, to *survivors, id cluster.GroupID) error {
+func (r *assessment) recoverGroup(ctx context.Context, to *survivors, id topology.GroupID) error {
 	survivor, out := r.chooseSurvivor(id)
 	node := r.nodeOf(survivor.ID)
 	commands, err := r.toRecordedBounds(id, survivor)
@@ -599,7 +599,7 @@ func (r *assessment) recoverGroup(ctx context.Context, to *survivors, id cluster
 }
 
 // chooseSurvivor returns the replica with which a group continues, which is the newest, and all other known replicas.
-func (r *assessment) chooseSurvivor(id cluster.GroupID) (survivor replicaState, out []cluster.ReplicaID) {
+func (r *assessment) chooseSurvivor(id topology.GroupID) (survivor replicaState, out []topology.ReplicaID) {
 	left, voters, _, _ := r.examineGroup(id)
 	out = slices.Clone(voters)
 	for _, s := range left {
@@ -609,11 +609,11 @@ func (r *assessment) chooseSurvivor(id cluster.GroupID) (survivor replicaState, 
 		out = append(out, rep.ID)
 	}
 	slices.Sort(out)
-	return left[0], slices.DeleteFunc(slices.Compact(out), func(o cluster.ReplicaID) bool { return o == left[0].ID })
+	return left[0], slices.DeleteFunc(slices.Compact(out), func(o topology.ReplicaID) bool { return o == left[0].ID })
 }
 
 // nodeOf returns the node that has a replica.
-func (r *assessment) nodeOf(id cluster.ReplicaID) cluster.NodeID {
+func (r *assessment) nodeOf(id topology.ReplicaID) topology.NodeID {
 	for node, n := range r.nodes {
 		if _, ok := n.Ends[id]; ok {
 			return node
@@ -624,18 +624,18 @@ func (r *assessment) nodeOf(id cluster.ReplicaID) cluster.NodeID {
 
 // recoveryCommand returns the command that a group applies when it continues with one replica, or nil if there is none.
 // The system group begins an era with it, and ranges leap within that era.
-func (r *assessment) recoveryCommand(id cluster.GroupID, survivor replicaState, out []cluster.ReplicaID) ([]byte, error) {
-	format, command := uint32(max(cluster.Format1, r.t.Format)), make([]byte, len(storage.CommandID{}))
+func (r *assessment) recoveryCommand(id topology.GroupID, survivor replicaState, out []topology.ReplicaID) ([]byte, error) {
+	format, command := uint32(max(topology.Format1, r.t.Format)), make([]byte, len(storage.CommandID{}))
 	_, _ = rand.Read(command) // never fails
-	if id != cluster.SystemGroup {
-		if r.t.Format < cluster.Format3 {
+	if id != topology.SystemGroup {
+		if r.t.Format < topology.Format3 {
 			return nil, nil
 		}
 		op := &metapb.RecoveredOp{Era: uint64(r.evidence.Era)}
 		return (&metapb.RangeCommand{Version: format, Id: command, Op: &metapb.RangeCommand_Recovered{Recovered: op}}).MarshalVT()
 	}
 	r.evidence.Era++
-	op := &metapb.SetReplicasOp{Group: uint64(cluster.SystemGroup), Recovered: true, Era: uint64(r.evidence.Era)}
+	op := &metapb.SetReplicasOp{Group: uint64(topology.SystemGroup), Recovered: true, Era: uint64(r.evidence.Era)}
 	op.Replicas = []*metapb.SysReplica{{Id: string(survivor.ID), Drive: survivor.Drive[:], Voter: true}}
 	for _, o := range out {
 		op.Out = append(op.Out, string(o))
@@ -644,7 +644,7 @@ func (r *assessment) recoveryCommand(id cluster.GroupID, survivor replicaState, 
 }
 
 // stoppedCopy names a drive whose replica of a group may run again after a restart, or returns "".
-func (r *assessment) stoppedCopy(id cluster.GroupID) string {
+func (r *assessment) stoppedCopy(id topology.GroupID) string {
 	for _, n := range r.nodes {
 		for _, g := range n.Groups {
 			for _, rep := range g.Replicas {

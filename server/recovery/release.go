@@ -4,13 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/repair"
+	"cairn/storage/topology"
 )
 
 // ReleaseUnnamed ends the retention of chunks that no row names and that are from before the metadata was restored. It
@@ -67,14 +67,14 @@ func (r *Relinker) releaseUnnamed(ctx context.Context, check func() error) (bool
 }
 
 // checkReleasable returns the reason why the topology does not allow a release, if there is one.
-func checkReleasable(t *cluster.Topology) error {
+func checkReleasable(t *topology.Topology) error {
 	drives := t.SortedDrives()
-	switch i := slices.IndexFunc(drives, func(d cluster.Drive) bool { return d.State != cluster.DriveActive }); {
+	switch i := slices.IndexFunc(drives, func(d topology.Drive) bool { return d.State != topology.DriveActive }); {
 	case i >= 0:
 		return errs.Newf(errs.InvalidState, "release", "", "nothing was released, because the drive %s is down and cannot be searched: bring it back, or replace or retire it", drives[i].Path)
 	case t.Relink != 0:
 		return errs.New(errs.Conflict, "release", "", "cairn is still searching the drives for the data of restored objects: 'cairn status' shows when it is done")
-	case t.Format < cluster.Format2:
+	case t.Format < topology.Format2:
 		return errs.New(errs.Unavailable, "release", "", "the upgrade is not final yet: run 'cairn cluster finalize'")
 	}
 	return nil
@@ -98,7 +98,7 @@ func (r *Relinker) Relink(ctx context.Context) (status.RelinkResult, error) {
 }
 
 func (r *Relinker) search(ctx context.Context) (repair.RelinkStats, error) {
-	if r.Controller.Topology().Format < cluster.Format3 {
+	if r.Controller.Topology().Format < topology.Format3 {
 		return repair.RelinkStats{}, errs.New(errs.InvalidState, "relink", "", "the upgrade is not final yet: run 'cairn cluster finalize'")
 	}
 	return r.worker.Search(ctx)

@@ -7,18 +7,18 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
-	"cairn/cluster/metaclient"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/kms"
 	"cairn/s3api/objects"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
+	"cairn/server/status/overview"
 	"cairn/storage"
-	"cairn/storage/crypt"
+	"cairn/storage/chunkio/crypt"
 	"cairn/storage/repair"
+	"cairn/storage/topology"
 )
 
 // Relinker links restored objects to their data on the drives, and releases the data that is left over.
@@ -30,7 +30,7 @@ type Relinker struct {
 	Rows        Rows
 	Chunks      func() repair.Named // begins a walk over the chunks that rows name
 	Store       func(storage.DriveID) storage.ShardStore
-	NodeReports func(context.Context, *cluster.Topology) map[cluster.NodeID]*overview.NodeReport
+	NodeReports func(context.Context, *topology.Topology) map[topology.NodeID]*overview.NodeReport
 
 	worker *repair.Relink
 }
@@ -61,12 +61,12 @@ func (r *Relinker) drivesComplete(ctx context.Context) bool {
 	t := r.Controller.Topology()
 	all := r.NodeReports(ctx, t)
 	for id, n := range t.Nodes {
-		if l := all[id]; n.State != cluster.NodeRemoved && (l == nil || l.Lost != "") {
+		if l := all[id]; n.State != topology.NodeRemoved && (l == nil || l.Lost != "") {
 			return false
 		}
 	}
 	for _, l := range all {
-		if slices.ContainsFunc(l.Drives, func(d status.Drive) bool { return d.State != cluster.DriveActive.String() }) {
+		if slices.ContainsFunc(l.Drives, func(d status.Drive) bool { return d.State != topology.DriveActive.String() }) {
 			return false
 		}
 	}
@@ -106,7 +106,7 @@ func (m relinkMeta) Adopt(ctx context.Context, pg *metapb.SysPG) error {
 }
 
 // Move implements repair.RelinkMeta.
-func (m relinkMeta) Move(ctx context.Context, pg *cluster.PG, i int, drive, previous storage.DriveID) error {
+func (m relinkMeta) Move(ctx context.Context, pg *topology.PG, i int, drive, previous storage.DriveID) error {
 	next := *pg
 	next.Drives, next.Previous, next.DirtySince = slices.Clone(pg.Drives), slices.Clone(pg.Previous), slices.Clone(pg.DirtySince)
 	next.Drives[i], next.Previous[i], next.DirtySince[i] = drive, previous, 1
@@ -126,14 +126,14 @@ func (m relinkMeta) sys(ctx context.Context, cmd *metapb.SysCommand) error {
 }
 
 // progressText returns the progress of the search for data that restored objects lack, or "" if there is no search.
-func (r *Relinker) progressText(t *cluster.Topology) string {
+func (r *Relinker) progressText(t *topology.Topology) string {
 	s := r.worker.Stats()
 	if t.Relink == 0 && !s.Busy {
 		return ""
 	}
 	text := fmt.Sprintf("the metadata was restored from a backup or recovered: cairn is searching the drives for data that was moved or written again since (%d chunks checked, %d objects linked). Some objects may be unreadable until it is done", s.Checked, s.Linked)
 	switch p := r.worker.Progress(); {
-	case t.Format < cluster.Format3:
+	case t.Format < topology.Format3:
 		text += "; it begins when the upgrade is final ('cairn cluster finalize')"
 	case s.Waits:
 		text += "; it waits for drives that are down"
@@ -144,7 +144,7 @@ func (r *Relinker) progressText(t *cluster.Topology) string {
 }
 
 // Warnings returns what is left to do after a restore.
-func (r *Relinker) Warnings(t *cluster.Topology) []string {
+func (r *Relinker) Warnings(t *topology.Topology) []string {
 	if t.KeepMS == 0 {
 		return nil
 	}

@@ -8,21 +8,21 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
-	"cairn/cluster/generation"
-	"cairn/cluster/metarpc"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/pki"
-	"cairn/cluster/rpc"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/meta/metarpc"
+	"cairn/cluster/net/pki"
+	"cairn/cluster/net/rpc"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
 	"cairn/server/recovery/backup"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // peersTimeout is how long the other nodes of a cluster have to report which metadata they have.
@@ -34,8 +34,8 @@ type Restorer struct {
 	Settings   *config.Config
 	Controller controller.Config
 	Raft       multiraft.Config
-	Zone       func() cluster.Zone
-	Connect    func(*cluster.Topology) (*rpc.Client, *pki.Identity, error) // to the other nodes, as this node
+	Zone       func() topology.Zone
+	Connect    func(*topology.Topology) (*rpc.Client, *pki.Identity, error) // to the other nodes, as this node
 	Version    string
 	Now        func() time.Time
 }
@@ -49,10 +49,10 @@ func (rs *Restorer) Restore(
 	o := controller.RestoreOptions{Raft: rs.Raft, Replace: opts.Replace}
 	switch {
 	case rs.Settings.InCluster():
-		ctl.Node = cluster.NodeID(rs.Settings.Node)
+		ctl.Node = topology.NodeID(rs.Settings.Node)
 		ctl.Cluster = &controller.Cluster{Zone: rs.Zone()}
 		o.Raft.Node = ctl.Node
-		o.Others = func(ctx context.Context, t *cluster.Topology) (controller.PeerState, error) {
+		o.Others = func(ctx context.Context, t *topology.Topology) (controller.PeerState, error) {
 			return rs.queryPeers(ctx, t, opts)
 		}
 	case len(opts.Lost) > 0:
@@ -67,8 +67,8 @@ func (rs *Restorer) Restore(
 
 // queryPeers implements controller.RestoreOptions.Others. Errors: Conflict (with the solution), InvalidArgument (this
 // node has no certificate).
-func (rs *Restorer) queryPeers(ctx context.Context, t *cluster.Topology, opts backup.RestoreOptions) (others controller.PeerState, err error) {
-	host, err := multiraft.New(multiraft.Config{Node: cluster.NodeID(rs.Settings.Node), Now: rs.Now, NewStateMachine: controller.NewStateMachine}) // has nothing: what is here is judged by controller.Restore
+func (rs *Restorer) queryPeers(ctx context.Context, t *topology.Topology, opts backup.RestoreOptions) (others controller.PeerState, err error) {
+	host, err := multiraft.New(multiraft.Config{Node: topology.NodeID(rs.Settings.Node), Now: rs.Now, NewStateMachine: controller.NewStateMachine}) // has nothing: what is here is judged by controller.Restore
 	if err != nil {
 		return others, err
 	}
@@ -79,10 +79,10 @@ func (rs *Restorer) queryPeers(ctx context.Context, t *cluster.Topology, opts ba
 	}
 	defer client.Close()
 	others.Authority = func() (*metapb.SysCA, error) { return escrow.AuthorityOfDrives(rs.FS, rs.Settings, id) }
-	router := metarpc.NewRouter(metarpc.Config{Self: cluster.NodeID(rs.Settings.Node), Host: host, Conn: client.ConnOf(rpc.Meta), Topology: func() *cluster.Topology { return t }})
-	var nodes []cluster.NodeID
+	router := metarpc.NewRouter(metarpc.Config{Self: topology.NodeID(rs.Settings.Node), Host: host, Conn: client.ConnOf(rpc.Meta), Topology: func() *topology.Topology { return t }})
+	var nodes []topology.NodeID
 	for _, n := range t.SortedNodes() {
-		if string(n.ID) != rs.Settings.Node && n.State != cluster.NodeRemoved {
+		if string(n.ID) != rs.Settings.Node && n.State != topology.NodeRemoved {
 			nodes = append(nodes, n.ID)
 		}
 	}
@@ -94,7 +94,7 @@ func (rs *Restorer) queryPeers(ctx context.Context, t *cluster.Topology, opts ba
 		}
 	}
 	r.mergeEvidence()
-	others.Copies = map[cluster.NodeID]generation.Ancestor{}
+	others.Copies = map[topology.NodeID]generation.Ancestor{}
 	if others.Gone, err = r.checkRemainingReplicas(opts); err != nil {
 		return others, err
 	}
@@ -113,7 +113,7 @@ func (rs *Restorer) queryPeers(ctx context.Context, t *cluster.Topology, opts ba
 		others.Heard = generation.Latest(others.Heard, controller.HeardBy(resp))
 		others.Copies[n.ID] = generation.Discarded(copiesOn(ctx, client, n.ID))
 		if n.Zone == "" {
-			n.Zone, n.Version = cluster.Zone(resp.Hello.GetZone()), resp.Hello.GetVersion()
+			n.Zone, n.Version = topology.Zone(resp.Hello.GetZone()), resp.Hello.GetVersion()
 			others.Joined = append(others.Joined, n)
 		}
 	}
@@ -121,7 +121,7 @@ func (rs *Restorer) queryPeers(ctx context.Context, t *cluster.Topology, opts ba
 }
 
 // copiesOn returns the metadata on a node. One that does not report it waits for an operator after the restore.
-func copiesOn(ctx context.Context, client *rpc.Client, id cluster.NodeID) (held generation.Holding) {
+func copiesOn(ctx context.Context, client *rpc.Client, id topology.NodeID) (held generation.Holding) {
 	conn, err := client.Conn(id, rpc.Meta)
 	if err != nil {
 		return held
@@ -136,7 +136,7 @@ func copiesOn(ctx context.Context, client *rpc.Client, id cluster.NodeID) (held 
 }
 
 // announceTo asks a node for its zone, its software version and its generation.
-func (rs *Restorer) announceTo(ctx context.Context, client *rpc.Client, t *cluster.Topology, id cluster.NodeID) (*nodepb.AnnounceResponse, error) {
+func (rs *Restorer) announceTo(ctx context.Context, client *rpc.Client, t *topology.Topology, id topology.NodeID) (*nodepb.AnnounceResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, replicaStateTimeout)
 	defer cancel()
 	conn, err := client.Conn(id, rpc.Meta)
@@ -168,20 +168,20 @@ func (r *assessment) unreachableNodes(lost []string) (names []string) {
 
 // checkRemainingReplicas checks what the other nodes have of the metadata that is to be restored, and returns all
 // previous replicas.
-func (r *assessment) checkRemainingReplicas(opts backup.RestoreOptions) (map[cluster.GroupID][]cluster.ReplicaID, error) {
+func (r *assessment) checkRemainingReplicas(opts backup.RestoreOptions) (map[topology.GroupID][]topology.ReplicaID, error) {
 	var why []string
 	if names := r.unreachableNodes(opts.Lost); len(names) > 0 {
 		why = append(why, fmt.Sprintf("%s: unreachable, so it may still have the metadata. Start cairn there and leave it running, although it cannot serve clients yet. Name nodes that are permanently lost, or were removed after the backup, with --lost %s",
 			strings.Join(names, ", "), strings.Join(append(slices.Clone(opts.Lost), names...), ",")))
 	}
 	for _, name := range opts.Lost {
-		if n, ok := r.nodes[cluster.NodeID(name)]; !ok {
+		if n, ok := r.nodes[topology.NodeID(name)]; !ok {
 			why = append(why, fmt.Sprintf("the backup knows no other node %q: leave it out of --lost", name))
 		} else if n.Err == nil || n.Denies {
 			why = append(why, fmt.Sprintf("%s responds, so it is not lost: leave it out of --lost", name))
 		}
 	}
-	gone := map[cluster.GroupID][]cluster.ReplicaID{}
+	gone := map[topology.GroupID][]topology.ReplicaID{}
 	for _, id := range r.groups() {
 		left, voters, available, led := r.examineGroup(id)
 		if led || available > len(voters)/2 {

@@ -8,13 +8,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
-	"cairn/cluster/generation"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // RecoverStopped is Coordinator.Plan, if planOnly is set, or Recover for a single-node store, which does not start
@@ -38,16 +38,16 @@ func RecoverStopped(
 	}
 	ctx, deadline := withGroupDeadline(ctx)
 	defer deadline.stop()
-	from := singleNodeSurvivors(host, func() *cluster.Topology { return s.Topology }, s.DriveDir)
-	from.recover = func(_ context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
+	from := singleNodeSurvivors(host, func() *topology.Topology { return s.Topology }, s.DriveDir)
+	from.recover = func(_ context.Context, _ topology.NodeID, g topology.GroupID, id topology.ReplicaID, out []topology.ReplicaID, commands ...[]byte) error {
 		host.SetTopology(s.Topology)
 		return host.Overrule(g, id, out, commands...)
 	}
 	from.renew = func(ctx context.Context) error {
-		if err := host.WaitLeader(ctx, cluster.SystemGroup); err != nil {
+		if err := host.WaitLeader(ctx, topology.SystemGroup); err != nil {
 			return err
 		}
-		return host.Read(ctx, cluster.SystemGroup, func(r pebble.Reader) error {
+		return host.Read(ctx, topology.SystemGroup, func(r pebble.Reader) error {
 			t, err := sysstate.Topology(r)
 			if err == nil {
 				s.Topology = t
@@ -80,7 +80,7 @@ func RecoverStopped(
 		if planOnly {
 			return first, nil
 		}
-		var era cluster.Era
+		var era topology.Era
 		begin := func() error {
 			return s.Begin(era, generation.Ancestor{Cuts: r.cuts(), Waits: waitsAfter(first.ConfirmsAccess)})
 		}
@@ -103,7 +103,7 @@ func RecoverStopped(
 		if err != nil {
 			return first, err
 		}
-		g := cluster.GroupID(next.ID)
+		g := topology.GroupID(next.ID)
 		if round == 0 && abandons {
 			s.Memory.Era = eraBeyondAbandoned(s.Memory.Era)
 			era = s.Memory.Era + 1
@@ -158,10 +158,10 @@ const electionTimeout = 30 * time.Second
 // blockedGroups returns assessment.blocked. A majority by a replica's own configuration is not enough for a start in
 // two cases: drives.json knows of another voter, so those here may be from a snapshot, or are superseded; or the voters
 // disagree about their group, and elect no leader.
-func blockedGroups(ctx context.Context, s *controller.OfflineStore, from *survivors, superseded bool) map[cluster.GroupID][]string {
+func blockedGroups(ctx context.Context, s *controller.OfflineStore, from *survivors, superseded bool) map[topology.GroupID][]string {
 	electing, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
-	r, awaited, blocked := from.assess(ctx, &s.Memory), s.Awaited(), map[cluster.GroupID][]string{}
+	r, awaited, blocked := from.assess(ctx, &s.Memory), s.Awaited(), map[topology.GroupID][]string{}
 	for _, id := range r.groups() {
 		left, voters, available, _ := r.examineGroup(id)
 		switch {
@@ -203,7 +203,7 @@ func (r *assessment) recordVoters(s *controller.OfflineStore) error {
 }
 
 // singleNodeID returns the node of all drives of a single-node store.
-func singleNodeID(t *cluster.Topology) cluster.NodeID {
+func singleNodeID(t *topology.Topology) topology.NodeID {
 	for _, d := range t.Drives {
 		return d.Node
 	}

@@ -7,13 +7,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/loss"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/rangestate"
-	"cairn/server/monitoring/overview"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/plan/loss"
+	"cairn/cluster/raft/multiraft"
 	"cairn/server/status"
+	"cairn/server/status/overview"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // usage returns the classes in the replicas with which the ranges continue. It is partial unless host has all of these.
@@ -22,7 +22,7 @@ func (r *assessment) usage(host *multiraft.Host) status.Usage {
 	counts := map[storage.StorageClass]int64{} // only sums over all ranges are meaningful
 	own := host.Ends()
 	for _, id := range r.groups() {
-		if id == cluster.SystemGroup {
+		if id == topology.SystemGroup {
 			continue
 		}
 		count := func(state pebble.Reader) error {
@@ -52,7 +52,7 @@ func (r *assessment) usage(host *multiraft.Host) status.Usage {
 // lastObjectChangeMS returns the time of the last command in the replicas with which the ranges continue.
 func (r *assessment) lastObjectChangeMS() (last int64) {
 	for _, id := range r.groups() {
-		if left, _, _, _ := r.examineGroup(id); id != cluster.SystemGroup && len(left) > 0 {
+		if left, _, _, _ := r.examineGroup(id); id != topology.SystemGroup && len(left) > 0 {
 			last = max(last, cmp.Or(left[0].end.TimeMS, math.MaxInt64))
 		}
 	}

@@ -3,9 +3,9 @@ package recovery
 import (
 	"slices"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
-	"cairn/cluster/generation"
+	"cairn/cluster/controller/generation"
+	"cairn/storage/topology"
 )
 
 // After any recovery, whatever could delete or expose data waits for a confirmation. The second of two copies has every
@@ -23,7 +23,7 @@ func waitsAfter(confirmsAccess bool) generation.Waits {
 // isSecondMachine reports whether the survivors are one of two machines, and nothing shows that it was behind.
 func (c *Coordinator) isSecondMachine(r *assessment) bool {
 	for id, n := range r.nodes {
-		if n.Err == nil && r.t.Nodes[id].State == cluster.NodeDown {
+		if n.Err == nil && r.t.Nodes[id].State == topology.NodeDown {
 			return false
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Config has the parts of a node that the operations use.

@@ -12,7 +12,7 @@ import (
 	"cairn/server/replication/s3dest"
 	"cairn/server/replication/site"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 func (s *service) listSites(ctx context.Context, _ admin.None) ([]status.Site, error) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Severities of alarms.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Trail describes where records of requests go, and what happens if they cannot be delivered.

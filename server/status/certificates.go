@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Purposes of a Certificate.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 )
 
 // Encrypting is the progress of a bucket that is to be encrypted completely.
@@ -26,10 +26,10 @@ type Encrypting struct {
 
 // EncryptingNode is what one node knows about the clear text of a bucket.
 type EncryptingNode struct {
-	Ranges   []cluster.GroupID `json:"ranges,omitempty"`   // that it scans
-	Uploads  int64             `json:"uploads,omitempty"`  // unencrypted multipart uploads in them
-	Erasing  bool              `json:"erasing,omitempty"`  // the drives may still have their old shards
-	Metadata string            `json:"metadata,omitempty"` // a vfsx.Clear; "": the node does not encrypt its metadata
+	Ranges   []topology.GroupID `json:"ranges,omitempty"`   // that it scans
+	Uploads  int64              `json:"uploads,omitempty"`  // unencrypted multipart uploads in them
+	Erasing  bool               `json:"erasing,omitempty"`  // the drives may still have their old shards
+	Metadata string             `json:"metadata,omitempty"` // a vfsx.Clear; "": the node does not encrypt its metadata
 }
 
 // SumEncrypting combines what several nodes report about the same buckets. The result is sorted by name.

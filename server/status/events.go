@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // EventTarget describes the configuration of an event target. It contains only the names of its secrets.

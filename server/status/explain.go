@@ -4,7 +4,7 @@ import (
 	"io"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Explanation describes why a user or role is allowed to do something, or is not.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Print writes the steps and the warnings.

@@ -6,8 +6,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"cairn/cluster"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
+	"cairn/storage/topology"
 )
 
 // Generation is the metadata of a store since a recovery or restore, or since its beginning.
@@ -50,7 +50,7 @@ func printGenerations(w io.Writer, all []Generation) {
 	_ = table.Flush() // the caller checks w
 	for _, g := range all {
 		for _, name := range g.Rejoin {
-			terminal.Fprintf(w, "To give up the changes on %s, run 'cairn rejoin %s'.\n", name, cluster.ShellArgument(name))
+			terminal.Fprintf(w, "To give up the changes on %s, run 'cairn rejoin %s'.\n", name, topology.ShellArgument(name))
 		}
 		if len(g.Rejoin) > 0 {
 			terminal.Fprintf(w, "To continue with generation %s instead, run 'cairn recover --from %[1]s --plan' on one of its nodes.\n", g.ID)

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // History says for how long a bucket keeps removed versions, and how much space they take.

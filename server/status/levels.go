@@ -6,7 +6,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Outcome is what a protection level gives on some drives, when they all work and all data is where it belongs.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Lifecycle is what the lifecycle worker of one node has done and still has to do, in the ranges that are led there.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"cairn/s3api/limit"
+	"cairn/s3api/rules/limit"
 )
 
 // LimitSubject names a bucket, an account, a user or a role. For the last two, Account can say where to look.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Load is the load on the metadata of objects in the last five seconds.

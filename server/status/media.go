@@ -7,7 +7,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // AnyMedium is the medium of a storage class that uses all drives.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // NameFilter reports whether the reader of a report may not see the names of objects in a bucket or, for "", in at

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Prediction is what a new store on some drives would offer for STANDARD, before reserves and metadata. It is the

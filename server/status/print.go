@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Print writes what an operator who is woken at night needs first, as of now: whether clients are served, what to do,

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
+	"cairn/storage/topology"
 )
 
 // RecoverPlan lists the metadata groups that have no quorum, and what happens if they continue without it. It is valid
@@ -70,7 +70,7 @@ func (p *RecoverPlan) Next() *RecoverGroup {
 		if p.Groups[i].Refused == "" {
 			return &p.Groups[i]
 		}
-		if p.Groups[i].ID == uint64(cluster.SystemGroup) { // no range serves without it
+		if p.Groups[i].ID == uint64(topology.SystemGroup) { // no range serves without it
 			break
 		}
 	}
@@ -93,7 +93,7 @@ func (p *RecoverPlan) Command() string {
 		command += " --from " + p.From
 	}
 	if len(p.Lost) > 0 {
-		command += " --lost " + cluster.ShellArgument(strings.Join(p.Lost, ","))
+		command += " --lost " + topology.ShellArgument(strings.Join(p.Lost, ","))
 	}
 	return command
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // RemovalTarget names what is to be removed: a drive, a node or a whole zone.

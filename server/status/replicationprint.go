@@ -8,7 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // LagMinutes is the threshold for the lag of destinations whose rules have none.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // ProblemsMax is the maximum number of problems that a Report lists; others are only counted.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // DriveRest says whether cairn leaves a hard disk alone, so that the operating system can stop it.

@@ -8,7 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Print shows the selection, and its time in the zone of now, in UTC and as an age.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Simulation is what lifecycle rules would do in a bucket at a certain time, with the data that is stored now.

@@ -8,7 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Site is a remote store to which buckets can replicate. It has no secret.

@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 func table(w io.Writer, title string, rows func(w io.Writer)) {

@@ -6,7 +6,7 @@ import (
 	"math"
 	"strings"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // ClassUsage is what is stored in one storage class, and what was. The sums are approximately current: they may or may

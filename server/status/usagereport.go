@@ -11,7 +11,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // OtherBuckets stands for the buckets of an account that are not recorded separately.

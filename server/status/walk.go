@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Walk is a pass in progress of background work that visits everything, such as the scrub of a node.

@@ -1,6 +1,6 @@
 package status
 
-import "cairn/cluster"
+import "cairn/storage/topology"
 
 // HoldsShards reports whether the space of the drive is available for objects.
-func (d *Drive) HoldsShards() bool { return d.Label != cluster.MetaLabel }
+func (d *Drive) HoldsShards() bool { return d.Label != topology.MetaLabel }

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // ZoneChange is a request to change the zone of a node, or of a drive of a single-node store.

@@ -7,7 +7,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // ReadAllShards writes the stored bytes of a chunk to dst. Unlike Read, it reads every shard from its current drive and

@@ -5,7 +5,7 @@ import (
 	"io"
 	"testing"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 )

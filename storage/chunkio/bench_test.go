@@ -6,10 +6,10 @@ import (
 	"io"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // nullDrive accepts everything and responds immediately, so that only the plane is measured.
@@ -47,7 +47,7 @@ var benchSizes = []int64{4 << 10, 64 << 10, 1 << 20, 16 << 20}
 
 func benchCluster(b *testing.B, async bool) *testCluster {
 	c := newCluster(b, []int{2, 2, 2}, standard)
-	spaces := c.spaces(func(i int, _ cluster.Drive) int64 { return 50 + int64(i) })
+	spaces := c.spaces(func(i int, _ topology.Drive) int64 { return 50 + int64(i) })
 	c.plane.cfg.Spaces = func() *placement.Spaces { return spaces }
 	stores := map[storage.DriveID]storage.ShardStore{}
 	for id := range c.drives {

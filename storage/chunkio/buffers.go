@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/vfsx"
 )
 
 // buffers provides memory from several budgets: one for incoming and one for outgoing data, so that slow downloads

@@ -9,7 +9,7 @@ import (
 
 	"cairn/storage"
 	disk "cairn/storage/drive"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )

@@ -6,7 +6,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // CheckChunk reads every shard of every stripe, verifies its checksums, and checks that the parity matches the data.

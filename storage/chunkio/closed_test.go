@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -27,7 +27,7 @@ func TestClosedGroups(t *testing.T) {
 			open := all[len(all)-1]
 			closeOthers := func() {
 				epochs := map[storage.PGID]storage.Epoch{}
-				c.change(func(top *cluster.Topology) {
+				c.change(func(top *topology.Topology) {
 					for id, pg := range top.PGs {
 						if id != open {
 							pg.Epoch++
@@ -55,11 +55,11 @@ func TestClosedGroups(t *testing.T) {
 				c.mustRead(refs, data, 0, int64(len(data)))
 			}
 			c.mustRead(old, data, 0, int64(len(data)))
-			c.change(func(top *cluster.Topology) { delete(top.PGs, storage.PGID(old[0].Pg)) })
+			c.change(func(top *topology.Topology) { delete(top.PGs, storage.PGID(old[0].Pg)) })
 			if done, err := c.plane.Remove(context.Background(), old); done || err == nil {
 				t.Errorf("removal from a group that is not known yet: %v, %v", done, err)
 			}
-			c.change(func(top *cluster.Topology) { top.NextPG = all[len(all)-1] + 1 })
+			c.change(func(top *topology.Topology) { top.NextPG = all[len(all)-1] + 1 })
 			if done, err := c.plane.Remove(context.Background(), old); !done || err != nil {
 				t.Errorf("removal from a group that is gone: %v, %v", done, err)
 			}

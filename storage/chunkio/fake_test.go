@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 )
 
@@ -209,8 +209,8 @@ type testCluster struct {
 	t        testing.TB
 	plane    *Plane
 	drives   map[storage.DriveID]*fakeDrive
-	order    []cluster.Drive
-	topology atomic.Pointer[cluster.Topology]
+	order    []topology.Drive
+	topology atomic.Pointer[topology.Topology]
 	async    bool
 	gone     sync.Map // unreachable drives
 	bad      struct {
@@ -234,10 +234,10 @@ func withConfig(f func(*Config)) clusterOption { return func(_ *testCluster, cfg
 // newCluster creates counts[i] drives in zone i, and the groups of the given classes.
 func newCluster(t testing.TB, counts []int, classes []storage.StorageClass, options ...clusterOption) *testCluster {
 	c := &testCluster{t: t, drives: map[storage.DriveID]*fakeDrive{}}
-	top := &cluster.Topology{Version: 1, Format: cluster.FormatNewest, Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}}
+	top := &topology.Topology{Version: 1, Format: topology.FormatNewest, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}}
 	for z, n := range counts {
 		for i := range n {
-			d := cluster.Drive{ID: storage.DriveID{byte('a' + z), byte(i + 1)}, Zone: cluster.Zone(rune('a' + z)), Path: fmt.Sprint(i), State: cluster.DriveActive}
+			d := topology.Drive{ID: storage.DriveID{byte('a' + z), byte(i + 1)}, Zone: topology.Zone(rune('a' + z)), Path: fmt.Sprint(i), State: topology.DriveActive}
 			top.Drives[d.ID] = d
 			c.order = append(c.order, d)
 			c.drives[d.ID] = &fakeDrive{t: t, id: d.ID, shards: map[storage.ShardID]fakeShard{}, removed: map[storage.ChunkRemoval]bool{},
@@ -246,7 +246,7 @@ func newCluster(t testing.TB, counts []int, classes []storage.StorageClass, opti
 	}
 	for _, class := range classes {
 		for _, small := range []bool{false, true} {
-			plan, err := placement.PlanFor(cluster.Protection{}, class, c.order, small)
+			plan, err := placement.PlanFor(topology.Protection{}, class, c.order, small)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -287,11 +287,11 @@ func newCluster(t testing.TB, counts []int, classes []storage.StorageClass, opti
 }
 
 // change publishes a changed topology.
-func (c *testCluster) change(f func(*cluster.Topology)) {
+func (c *testCluster) change(f func(*topology.Topology)) {
 	old := c.topology.Load()
 	top := *old
 	top.Version++
-	top.Drives, top.PGs = map[storage.DriveID]cluster.Drive{}, map[storage.PGID]cluster.PG{}
+	top.Drives, top.PGs = map[storage.DriveID]topology.Drive{}, map[storage.PGID]topology.PG{}
 	for id, d := range old.Drives {
 		top.Drives[id] = d
 	}
@@ -307,10 +307,10 @@ func (c *testCluster) change(f func(*cluster.Topology)) {
 
 // recordDown marks drives as down, like the system group.
 func (c *testCluster) recordDown(ids ...storage.DriveID) {
-	c.change(func(t *cluster.Topology) {
+	c.change(func(t *topology.Topology) {
 		for _, id := range ids {
 			d := t.Drives[id]
-			d.State = cluster.DriveDown
+			d.State = topology.DriveDown
 			t.Drives[id] = d
 			for pgID, pg := range t.PGs {
 				for i := range pg.Drives {
@@ -375,7 +375,7 @@ func (c *testCluster) idle() {
 	c.t.Fatalf("%d bytes of buffers never came back", c.plane.BytesInUse())
 }
 
-func (c *testCluster) group(ref *metapb.ChunkRef) cluster.PG {
+func (c *testCluster) group(ref *metapb.ChunkRef) topology.PG {
 	return c.topology.Load().PGs[storage.PGID(ref.Pg)]
 }
 

@@ -3,8 +3,8 @@ package chunkio
 import (
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -16,8 +16,8 @@ func TestClassWithoutGroupsFallsBackOnlyToTheSameLevel(t *testing.T) {
 		if len(c.plane.view().choiceFor(storage.GlacierIR, false).ranks) == 0 {
 			t.Error("a class with the same level has no groups to write to")
 		}
-		c.change(func(t *cluster.Topology) {
-			t.Protection = t.Protection.With(storage.StandardIA, cluster.Level{Mode: cluster.LevelDrives, Drives: 2})
+		c.change(func(t *topology.Topology) {
+			t.Protection = t.Protection.With(storage.StandardIA, topology.Level{Mode: topology.LevelDrives, Drives: 2})
 		})
 		if len(c.plane.view().choiceFor(storage.GlacierIR, false).ranks) > 0 {
 			t.Error("a class with a higher level writes to the groups of STANDARD")

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
 )
 

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	disk "cairn/storage/drive"
-	"cairn/storage/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
@@ -26,9 +26,9 @@ const testBurstBytes = 128 << 20
 // withHardDisks labels all drives as hard disks.
 func withHardDisks(c *testCluster, cfg *Config) {
 	cfg.BufferBytesMax, cfg.HardDiskBytesMax = 96<<20, testBurstBytes
-	c.change(func(t *cluster.Topology) {
+	c.change(func(t *topology.Topology) {
 		for id, d := range t.Drives {
-			d.Label = cluster.HDDLabel
+			d.Label = topology.HDDLabel
 			t.Drives[id] = d
 		}
 	})

@@ -11,10 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -189,7 +189,7 @@ func TestSlowDriveIsNotWaitedFor(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, []int{2, 2, 2}, standard, withClock)
 		victim := c.order[1].ID
-		spaces := c.spaces(func(int, cluster.Drive) int64 { return 50 })
+		spaces := c.spaces(func(int, topology.Drive) int64 { return 50 })
 		s := (*spaces)[victim]
 		s.Slow = true
 		(*spaces)[victim] = s

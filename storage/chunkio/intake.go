@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // pace is the speed of an incoming body. A fast body is read directly into the buffer in which it is encoded. A slow

@@ -6,17 +6,17 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
 // protectOneDrive replaces all groups by those of a new store that survives one drive.
 func (c *testCluster) protectOneDrive() {
-	c.change(func(t *cluster.Topology) {
-		t.Protection.Store = cluster.Level{Mode: cluster.LevelAuto, Drives: 1}
+	c.change(func(t *topology.Topology) {
+		t.Protection.Store = topology.Level{Mode: topology.LevelAuto, Drives: 1}
 		clear(t.PGs)
 	})
 	for _, small := range []bool{false, true} {
@@ -32,8 +32,8 @@ func (c *testCluster) plan(small bool) placement.Plan {
 	return p
 }
 
-func (c *testCluster) addGroups(pgs []cluster.PG) {
-	c.change(func(t *cluster.Topology) {
+func (c *testCluster) addGroups(pgs []topology.PG) {
+	c.change(func(t *topology.Topology) {
 		for _, pg := range pgs {
 			pg.ID = storage.PGID(len(t.PGs) + 1)
 			t.PGs[pg.ID] = pg
@@ -105,7 +105,7 @@ func TestOutageNeverLeavesOneCopy(t *testing.T) {
 			c.protectOneDrive()
 			c.recordDown(c.order[0].ID)
 			if want == errs.DriveFull {
-				at.Store(c.spaces(func(i int, _ cluster.Drive) int64 { return []int64{50, 0, 50}[i] }))
+				at.Store(c.spaces(func(i int, _ topology.Drive) int64 { return []int64{50, 0, 50}[i] }))
 			} else {
 				c.drives[c.order[1].ID].failed = errs.New(errs.Unavailable, "test", "", "")
 			}

@@ -5,23 +5,23 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 func TestUploadMustFitTheDrivesOfItsClass(t *testing.T) {
-	for other, medium := range map[cluster.Label]cluster.Label{"hdd": "ssd", "meta": ""} {
+	for other, medium := range map[topology.Label]topology.Label{"hdd": "ssd", "meta": ""} {
 		var known atomic.Pointer[placement.Spaces]
 		c, large := newCluster(t, []int{6}, standard, withSpaces(&known)), storage.DriveID{9}
 		spaces := placement.Spaces{large: {Total: 1e12, Free: 1e12}}
-		c.change(func(top *cluster.Topology) {
+		c.change(func(top *topology.Topology) {
 			for id, d := range top.Drives {
 				d.Label = "ssd"
 				top.Drives[id], spaces[id] = d, placement.Space{Total: 1 << 30, Free: 100 << 20}
 			}
-			top.Drives[large] = cluster.Drive{ID: large, Zone: "a", Label: other, State: cluster.DriveActive}
+			top.Drives[large] = topology.Drive{ID: large, Zone: "a", Label: other, State: topology.DriveActive}
 			top.Protection = top.Protection.WithMedium(storage.Standard, medium)
 		})
 		known.Store(&spaces)

@@ -5,40 +5,40 @@ import (
 	"math/bits"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit/tier"
 )
 
 // TestWritesHaveRedundancyWheneverActiveDrivesAllowIt takes down every set of drives that leaves at least two.
 func TestWritesHaveRedundancyWheneverActiveDrivesAllowIt(t *testing.T) {
 	tier.CI(t)
-	auto := cluster.Protection{Store: cluster.Level{Mode: cluster.LevelAuto, Drives: 2, Nodes: true}}
+	auto := topology.Protection{Store: topology.Level{Mode: topology.LevelAuto, Drives: 2, Nodes: true}}
 	for name, layout := range map[string]struct {
 		machines   []int
 		zones      bool
-		protection cluster.Protection
+		protection topology.Protection
 	}{
 		"five drives":        {[]int{5}, false, auto},
 		"two machines":       {[]int{2, 2}, false, auto},
 		"three machines":     {[]int{2, 2, 2}, false, auto},
 		"unequal machines":   {[]int{3, 1, 1}, false, auto},
 		"three zones":        {[]int{2, 2, 2}, true, auto},
-		"no level":           {[]int{2, 2, 1}, true, cluster.Protection{}},
-		"three of five SSDs": {[]int{5}, false, auto.WithMedium(storage.Standard, cluster.SSDLabel)},
+		"no level":           {[]int{2, 2, 1}, true, topology.Protection{}},
+		"three of five SSDs": {[]int{5}, false, auto.WithMedium(storage.Standard, topology.SSDLabel)},
 	} {
 		classes := []storage.StorageClass{storage.Standard, storage.StandardIA, storage.OnezoneIA, storage.Glacier}
 		c := newCluster(t, layout.machines, nil)
-		c.change(func(top *cluster.Topology) {
+		c.change(func(top *topology.Topology) {
 			top.Protection = layout.protection
 			for i, d := range c.order {
-				if d.Node = cluster.NodeID(d.Zone); !layout.zones {
+				if d.Node = topology.NodeID(d.Zone); !layout.zones {
 					d.Zone = "a"
 				}
-				if d.Label = cluster.SSDLabel; i >= 3 {
-					d.Label = cluster.HDDLabel
+				if d.Label = topology.SSDLabel; i >= 3 {
+					d.Label = topology.HDDLabel
 				}
 				c.order[i], top.Drives[d.ID] = d, d
 			}

@@ -89,12 +89,12 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/erasure"
+	"cairn/storage/codec/erasure"
+	"cairn/storage/drive/vfsx"
 	"cairn/storage/placement"
-	"cairn/storage/vfsx"
+	"cairn/storage/topology"
 )
 
 // Limits of one operation.
@@ -114,7 +114,7 @@ type Config struct {
 	// Store returns the store of a drive, or nil if it is unreachable. It is called often and must be fast.
 	Store func(storage.DriveID) storage.ShardStore
 	// Topology returns the newest snapshot, which is never nil. It is called often and must be fast.
-	Topology func() *cluster.Topology
+	Topology func() *topology.Topology
 	// Renew updates Topology to the newest version. It is called when a chunk is in a placement group that Topology does
 	// not contain. It may take seconds. nil means that Topology is always up to date.
 	Renew func(context.Context) error

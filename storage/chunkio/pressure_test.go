@@ -8,7 +8,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"

@@ -6,12 +6,12 @@ import (
 	"math/bits"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/erasure"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/erasure"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // Read writes n bytes of the concatenation of refs, starting at off, to dst, in order and one stripe at a time. The
@@ -464,7 +464,7 @@ func (p *Plane) preference(c *readChunk, i int) int {
 	switch {
 	case !here && !there:
 		return unreachable
-	case c.view.topology.Drives[now].State != cluster.DriveActive && !there:
+	case c.view.topology.Drives[now].State != topology.DriveActive && !there:
 		return desperate
 	case !here || d.slow.Load() || d.slowReads.Load() > 0 || d.failedLately() || c.mayLack(i) && !there:
 		return doubtful
@@ -500,7 +500,7 @@ func (r *reader) readShard(ctx context.Context, pc piece, i, off int, mem []byte
 		return r.readAt(ctx, now, id, off, mem)
 	}
 	first, second := now, before
-	if c.view.topology.Drives[now].State != cluster.DriveActive {
+	if c.view.topology.Drives[now].State != topology.DriveActive {
 		first, second = before, now
 	}
 	err := r.readAt(ctx, first, id, off, mem)

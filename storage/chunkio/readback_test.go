@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -219,8 +219,8 @@ func TestMovesUnderWay(t *testing.T) {
 	refs := c.mustWrite(data)
 	fresh := storage.DriveID{'x'}
 	c.drives[fresh] = &fakeDrive{t: t, id: fresh}
-	c.change(func(top *cluster.Topology) {
-		top.Drives[fresh] = cluster.Drive{ID: fresh, Zone: "a", State: cluster.DriveActive}
+	c.change(func(top *topology.Topology) {
+		top.Drives[fresh] = topology.Drive{ID: fresh, Zone: "a", State: topology.DriveActive}
 		pg := top.PGs[storage.PGID(refs[0].Pg)]
 		for i := range 3 { // the first copies are lost, the last one is moving
 			if i < 2 {
@@ -330,10 +330,10 @@ func TestShunnedLongerEachTime(t *testing.T) {
 // grown still has its first groups.
 func TestGrownStore(t *testing.T) {
 	c := newCluster(t, []int{2, 2, 2}, standard)
-	c.change(func(top *cluster.Topology) {
+	c.change(func(top *topology.Topology) {
 		for i, d := range c.order {
 			id := storage.PGID(1000 + i)
-			top.PGs[id] = cluster.PG{ID: id, Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Epoch: 1, Drives: []storage.DriveID{d.ID}}
+			top.PGs[id] = topology.PG{ID: id, Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Epoch: 1, Drives: []storage.DriveID{d.ID}}
 		}
 	})
 	for range 50 {
@@ -344,7 +344,7 @@ func TestGrownStore(t *testing.T) {
 		}
 	}
 	// Until the new groups exist, the old ones are used.
-	c.change(func(top *cluster.Topology) {
+	c.change(func(top *topology.Topology) {
 		for id := range top.PGs {
 			if id < 1000 {
 				delete(top.PGs, id)

@@ -9,9 +9,9 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	disk "cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit/memfs"
 )
 

@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 const (
@@ -227,7 +227,7 @@ func (r *runRebuild) copyFromPrevious(ctx context.Context, stripe, i int) bool {
 	}
 	_, before := placement.DriveAt(&c.group.pg, i)
 	store := p.cfg.Store(before)
-	if store == nil || c.view.topology.Drives[before].State != cluster.DriveActive || p.drive(before).slow.Load() {
+	if store == nil || c.view.topology.Drives[before].State != topology.DriveActive || p.drive(before).slow.Load() {
 		return false
 	}
 	err := r.read(ctx, p.drive(before), storage.Behind(store), r.id(stripe, i), func(shard []byte) { r.add(stripe, i, shard) })

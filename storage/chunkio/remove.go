@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Remove notifies every drive that may have shards of the chunks, including the previous drives of moves in progress,
@@ -51,7 +51,7 @@ func (p *Plane) Remove(ctx context.Context, refs []*metapb.ChunkRef) (done bool,
 				continue
 			}
 			done = false
-			if v.topology.Drives[a.drive].State != cluster.DriveDown {
+			if v.topology.Drives[a.drive].State != topology.DriveDown {
 				err = a.err
 			}
 		case <-ctx.Done():
@@ -74,7 +74,7 @@ func removals(v *view, refs []*metapb.ChunkRef) (map[storage.DriveID][]storage.C
 		}
 		removal := storage.ChunkRemoval{PG: g.pg.ID, Chunk: storage.ChunkID(ref.Id)}
 		for _, d := range slices.Concat(g.pg.Drives, g.pg.Previous) {
-			if d.IsZero() || v.topology.Drives[d].State == cluster.DriveRemoved {
+			if d.IsZero() || v.topology.Drives[d].State == topology.DriveRemoved {
 				continue
 			}
 			if of := byDrive[d]; len(of) == 0 || of[len(of)-1] != removal { // a drive may be in both lists

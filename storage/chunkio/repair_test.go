@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -131,11 +131,11 @@ func TestRebuildOntoAReplacement(t *testing.T) {
 	old, fresh := c.holder(ref, 2).id, storage.DriveID{'x'}
 	c.drives[fresh] = &fakeDrive{t: t, id: fresh, shards: map[storage.ShardID]fakeShard{}}
 	delete(c.drives, old)
-	c.change(func(top *cluster.Topology) {
+	c.change(func(top *topology.Topology) {
 		d := top.Drives[old]
-		d.State = cluster.DriveRemoved
+		d.State = topology.DriveRemoved
 		top.Drives[old] = d
-		d.ID, d.State = fresh, cluster.DriveActive
+		d.ID, d.State = fresh, topology.DriveActive
 		top.Drives[fresh] = d
 		for id, pg := range top.PGs {
 			for i := range pg.Drives {
@@ -171,7 +171,7 @@ func TestRebuildCopiesWhatMoves(t *testing.T) {
 		c.holder(ref, i).bad[shardOf(ref, 0, i)] = true
 	}
 	c.drives[fresh] = &fakeDrive{t: t, id: fresh, shards: map[storage.ShardID]fakeShard{}}
-	c.change(func(top *cluster.Topology) {
+	c.change(func(top *topology.Topology) {
 		pg := top.PGs[storage.PGID(ref.Pg)]
 		pg.Drives, pg.Previous, pg.DirtySince = slices.Clone(pg.Drives), slices.Clone(pg.Previous), slices.Clone(pg.DirtySince)
 		d := top.Drives[pg.Drives[0]]
@@ -198,7 +198,7 @@ func TestRebuildWhereAllMoved(t *testing.T) {
 		data := randomBytes(rand.New(rand.NewPCG(5, 5)), size)
 		ref := c.mustWrite(data)[0]
 		var indexes []int
-		c.change(func(top *cluster.Topology) {
+		c.change(func(top *topology.Topology) {
 			pg := top.PGs[storage.PGID(ref.Pg)]
 			pg.Drives, pg.Previous, pg.DirtySince = slices.Clone(pg.Drives), slices.Clone(pg.Previous), slices.Clone(pg.DirtySince)
 			for i := range moves {
@@ -293,9 +293,9 @@ func TestRemovalNeedsEveryDrive(t *testing.T) {
 		t.Errorf("it is back: %v, %v", done, err)
 	}
 	c.gone.Store(victim.id, true)
-	c.change(func(top *cluster.Topology) {
+	c.change(func(top *topology.Topology) {
 		d := top.Drives[victim.id]
-		d.State = cluster.DriveRemoved
+		d.State = topology.DriveRemoved
 		top.Drives[victim.id] = d
 	})
 	if done, err := c.plane.Remove(ctx, refs); !done || err != nil {
@@ -304,8 +304,8 @@ func TestRemovalNeedsEveryDrive(t *testing.T) {
 	// The previous drive of a shard that moves must be notified, too.
 	other := storage.DriveID{'x'}
 	c.drives[other] = &fakeDrive{t: t, id: other, removed: map[storage.ChunkRemoval]bool{}}
-	c.change(func(top *cluster.Topology) {
-		top.Drives[other] = cluster.Drive{ID: other, State: cluster.DriveActive}
+	c.change(func(top *topology.Topology) {
+		top.Drives[other] = topology.Drive{ID: other, State: topology.DriveActive}
 		pg := top.PGs[storage.PGID(refs[0].Pg)]
 		pg.Previous[0] = other
 		top.PGs[pg.ID] = pg

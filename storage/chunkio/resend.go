@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 )
 
 // Pauses between attempts to reach drives that a write needs.

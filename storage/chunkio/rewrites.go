@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
 )
 

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 )
@@ -20,14 +20,14 @@ func rewriteFrom(t *testing.T, from storage.Scheme, freeMB [6]int64) (*testClust
 	var at atomic.Pointer[placement.Spaces]
 	c := newCluster(t, []int{6}, standard, withClock, withSpaces(&at))
 	spaces, n := placement.Spaces{}, from.Shards()
-	old := cluster.PG{ID: 999, Class: storage.Standard, Scheme: from, Closed: true, Previous: make([]storage.DriveID, n), DirtySince: make([]storage.Epoch, n)}
+	old := topology.PG{ID: 999, Class: storage.Standard, Scheme: from, Closed: true, Previous: make([]storage.DriveID, n), DirtySince: make([]storage.Epoch, n)}
 	for i, d := range c.order {
 		if spaces[d.ID] = (placement.Space{Total: 1e9, Free: freeMB[i] * 1e6}); i < n {
 			old.Drives = append(old.Drives, d.ID)
 		}
 	}
 	at.Store(&spaces)
-	c.change(func(top *cluster.Topology) { top.PGs[old.ID] = old })
+	c.change(func(top *topology.Topology) { top.PGs[old.ID] = old })
 	return c, func() error {
 		refs, err := c.plane.Write(Background(t.Context()), WriteRequest{
 			Owner: testOwner, Class: storage.Standard, Size: 200_000, Body: bytes.NewReader(make([]byte, 200_000)), BirthMS: func() int64 { return 1 }, Replaces: old.ID,

@@ -7,20 +7,20 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 )
 
 // writeOverlapping starts small writes one after the other while all earlier ones are in progress, and returns their
 // groups in that order.
-func (c *testCluster) writeOverlapping(t *testing.T, writes int) []cluster.PG {
+func (c *testCluster) writeOverlapping(t *testing.T, writes int) []topology.PG {
 	for _, d := range c.drives {
 		d.set(func(d *fakeDrive) { d.onAppend = time.Millisecond })
 	}
-	groups := make([]cluster.PG, writes)
+	groups := make([]topology.PG, writes)
 	var wg sync.WaitGroup
 	for i := range groups {
 		wg.Go(func() {
@@ -36,8 +36,8 @@ func (c *testCluster) writeOverlapping(t *testing.T, writes int) []cluster.PG {
 	return groups
 }
 
-func countTurns(groups []cluster.PG) int {
-	return len(slices.CompactFunc(slices.Clone(groups), func(a, b cluster.PG) bool { return a.ID == b.ID }))
+func countTurns(groups []topology.PG) int {
+	return len(slices.CompactFunc(slices.Clone(groups), func(a, b topology.PG) bool { return a.ID == b.ID }))
 }
 
 func TestConcurrentSmallWritesShareAGroupAndUseAllDrivesInTurn(t *testing.T) {
@@ -75,7 +75,7 @@ func TestSharedGroupEndsWhenOneOfItsDrivesIsFullOrFails(t *testing.T) {
 			c := newCluster(t, []int{2, 2, 2}, standard, withSpaces(&spaces))
 			bad := c.writeOverlapping(t, 5)[4].Drives[0]
 			if full {
-				spaces.Store(c.spaces(func(_ int, d cluster.Drive) int64 {
+				spaces.Store(c.spaces(func(_ int, d topology.Drive) int64 {
 					if d.ID == bad {
 						return 0
 					}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // shipment is one attempt to store a stripe in one placement group. It outlives the write if drives are late.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -21,7 +21,7 @@ func withSpaces(at *atomic.Pointer[placement.Spaces]) clusterOption {
 }
 
 // spaces returns drives of 1 TB. free returns their free space in percent.
-func (c *testCluster) spaces(free func(i int, d cluster.Drive) int64) *placement.Spaces {
+func (c *testCluster) spaces(free func(i int, d topology.Drive) int64) *placement.Spaces {
 	s := placement.Spaces{}
 	for i, d := range c.order {
 		s[d.ID] = placement.Space{Total: 1e12, Free: free(i, d) * 1e10}
@@ -47,12 +47,12 @@ func TestWritersPreferRoom(t *testing.T) {
 		}
 		return got
 	}
-	at.Store(c.spaces(func(i int, _ cluster.Drive) int64 { return []int64{90, 10}[i%2] }))
+	at.Store(c.spaces(func(i int, _ topology.Drive) int64 { return []int64{90, 10}[i%2] }))
 	got := writes(400)
 	if empty, fuller := got[c.order[0].ID], got[c.order[1].ID]; empty < fuller*3/2 || fuller == 0 {
 		t.Errorf("%d chunks on an empty drive, %d on a nearly full one", empty, fuller)
 	}
-	at.Store(c.spaces(func(i int, _ cluster.Drive) int64 { return int64(min(i, 1)) * 50 }))
+	at.Store(c.spaces(func(i int, _ topology.Drive) int64 { return int64(min(i, 1)) * 50 }))
 	if got := writes(100); got[c.order[0].ID] != 0 || got[c.order[1].ID] != 100 {
 		t.Errorf("%d chunks on a full drive, %d on the other one of its zone", got[c.order[0].ID], got[c.order[1].ID])
 	}
@@ -67,7 +67,7 @@ func TestFullDriveNeverExcusesAMissingShard(t *testing.T) {
 			full := c.order[0].ID
 			c.drives[full].failed = errs.New(errs.DriveFull, "test", "", "")
 			if known {
-				at.Store(c.spaces(func(i int, _ cluster.Drive) int64 { return int64(min(i, 1)) * 50 }))
+				at.Store(c.spaces(func(i int, _ topology.Drive) int64 { return int64(min(i, 1)) * 50 }))
 			}
 			for _, n := range []int{300_000, 3 << 20, 5000} {
 				for _, ref := range c.mustWrite(make([]byte, n)) {
@@ -91,7 +91,7 @@ func TestFullStoreSaysSo(t *testing.T) {
 		var at atomic.Pointer[placement.Spaces]
 		c := newCluster(t, []int{2, 2, 2}, standard, withClock, withSpaces(&at), withConfig(func(cfg *Config) { cfg.QuorumWait = 6 * time.Second }))
 		fullFrom := func(i int) { // marks the zones from index i on as full
-			at.Store(c.spaces(func(_ int, d cluster.Drive) int64 { return 50 * int64(min(1, max(0, i-int(d.Zone[0]-'a')))) }))
+			at.Store(c.spaces(func(_ int, d topology.Drive) int64 { return 50 * int64(min(1, max(0, i-int(d.Zone[0]-'a')))) }))
 		}
 		sizes := []int{5000, 3 << 20}
 		fullFrom(2)
@@ -156,7 +156,7 @@ func TestRefusedAsFull(t *testing.T) {
 			}
 		}
 		var at atomic.Pointer[placement.Spaces]
-		at.Store(c.spaces(func(int, cluster.Drive) int64 { return 50 }))
+		at.Store(c.spaces(func(int, topology.Drive) int64 { return 50 }))
 		c.plane.cfg.Spaces = at.Load
 		if err := c.plane.CheckCapacity(storage.Standard); !errs.Is(err, errs.DriveFull) {
 			t.Errorf("want no room for the smallest objects either, got %v", err)

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 )
@@ -24,14 +24,14 @@ func (c *testCluster) writeStaged(s *Staging, size int, body ...io.Reader) ([]*m
 }
 
 // setZone stops or starts the drives of a zone, and records that.
-func (c *testCluster) setZone(zone cluster.Zone, state cluster.DriveState) {
-	c.change(func(t *cluster.Topology) {
+func (c *testCluster) setZone(zone topology.Zone, state topology.DriveState) {
+	c.change(func(t *topology.Topology) {
 		for id, d := range t.Drives {
 			if d.Zone != zone {
 				continue
 			}
 			d.State = state
-			if t.Drives[id] = d; state == cluster.DriveActive {
+			if t.Drives[id] = d; state == topology.DriveActive {
 				c.gone.Delete(id)
 			} else {
 				c.gone.Store(id, true)
@@ -75,7 +75,7 @@ func TestWriteWaitsForTheRecordOfAnOutageButNeverAssumesIt(t *testing.T) {
 		if _, err := c.write(t.Context(), data, storage.Standard); !errs.Is(err, errs.Unavailable) {
 			t.Errorf("without the record: got %v, want Unavailable", err)
 		}
-		time.AfterFunc(2*time.Second, func() { c.setZone("a", cluster.DriveDown) })
+		time.AfterFunc(2*time.Second, func() { c.setZone("a", topology.DriveDown) })
 		c.checkPromise(c.mustWrite(data))
 		c.idle()
 	})
@@ -93,21 +93,21 @@ func TestOpenUploadSurvivesARollingRestart(t *testing.T) {
 		}
 		var s Staging
 		defer s.Close()
-		c.setZone("b", cluster.DriveDown)
+		c.setZone("b", topology.DriveDown)
 		first, err := c.writeStaged(&s, 1<<20, bytes.NewReader(data[:1<<20]))
 		testkit.Must(t, err)
 		rest, err := c.writeStaged(&s, 5<<20, bytes.NewReader(data[1<<20:5<<20]), &hookReader{bytes.NewReader(data[5<<20:]), func() {
 			wantLeft("b is down", 2)
-			c.setZone("b", cluster.DriveActive)
+			c.setZone("b", topology.DriveActive)
 			wantLeft("b is back", 2)
 			_, _, err := repair.Step(t.Context())
 			testkit.Must(t, err)
 			wantLeft("after the repair", 0)
-			c.setZone("c", cluster.DriveDown)
+			c.setZone("c", topology.DriveDown)
 		}})
 		testkit.Must(t, err)
 		refs := slices.Concat(first, rest)
-		for _, state := range []cluster.DriveState{cluster.DriveDown, cluster.DriveActive} {
+		for _, state := range []topology.DriveState{topology.DriveDown, topology.DriveActive} {
 			c.setZone("c", state)
 			_, err = c.plane.EnsureDurable(t.Context(), refs)
 			testkit.Must(t, err)
@@ -125,7 +125,7 @@ func TestStagedShardsFollowTheirPositions(t *testing.T) {
 		defer s.Close()
 		refs, err := c.writeStaged(&s, 100, bytes.NewReader(make([]byte, 100)))
 		testkit.Must(t, err)
-		c.change(func(top *cluster.Topology) {
+		c.change(func(top *topology.Topology) {
 			pg := top.PGs[storage.PGID(refs[0].Pg)]
 			copy(pg.Previous, pg.Drives)
 			slices.Reverse(pg.Drives)

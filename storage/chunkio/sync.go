@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 // deferredTripMax is the longest round trip at which a separate request for a sync costs less than the syncs it saves.
@@ -36,7 +36,7 @@ func (w *writer) mayDeferSyncs(c *chunk) bool {
 
 // needsEveryShardAfterLoss reports whether the loss of one drive, disk, node, machine or zone can leave exactly k of the
 // shards. With fewer, the write would fail even if they had been synced.
-func needsEveryShardAfterLoss(t *cluster.Topology, g *group, shards shardSet, k int) bool {
+func needsEveryShardAfterLoss(t *topology.Topology, g *group, shards shardSet, k int) bool {
 	spare, layout := shards.count()-k, &t.Protection.Layout
 	for i := range shards.indexes() {
 		var disk, node, machine, zone shardSet // the shards that fail together with this one

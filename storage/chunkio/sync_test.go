@@ -10,12 +10,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	disk "cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
@@ -151,14 +151,14 @@ func TestGroupsWithoutASpareShardSyncEachStripe(t *testing.T) {
 }
 
 func TestSharedMachinesAndDisksLeaveNoSpareShard(t *testing.T) {
-	g, top := &group{}, &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}}
+	g, top := &group{}, &topology.Topology{Drives: map[storage.DriveID]topology.Drive{}}
 	for i := range byte(6) {
-		d := cluster.Drive{ID: storage.DriveID{i + 1}, Node: cluster.NodeID(rune('a' + i))}
+		d := topology.Drive{ID: storage.DriveID{i + 1}, Node: topology.NodeID(rune('a' + i))}
 		top.Drives[d.ID], g.drives = d, append(g.drives, &drive{id: d.ID})
 	}
-	for shared, layout := range map[string]cluster.Layout{
+	for shared, layout := range map[string]topology.Layout{
 		"nothing":   {},
-		"a machine": {Hosts: map[cluster.NodeID]cluster.NodeID{"b": "a"}},
+		"a machine": {Hosts: map[topology.NodeID]topology.NodeID{"b": "a"}},
 		"a disk":    {Disks: map[storage.DriveID]storage.DriveID{{2}: {1}}},
 	} {
 		top.Protection.Layout = layout

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
 )
 

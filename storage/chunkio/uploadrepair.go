@@ -9,11 +9,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 	"cairn/storage/placement"
-	"cairn/storage/retry"
+	"cairn/storage/topology"
 )
 
 // uploadRepairsMax is the number of chunks that UploadRepair rebuilds at the same time.
@@ -119,7 +119,7 @@ func (p *Plane) restoreQuorum(ctx context.Context, v *view, c *stagedChunk) (mis
 // EnsureDurable makes sure that the staged ones of some chunks have their quorum in the newest topology, which it
 // returns, and updates the missing shards in their references. Like a write, it waits for drives to return or to be
 // recorded as down. Errors: Unavailable, errors of ctx.
-func (p *Plane) EnsureDurable(ctx context.Context, refs []*metapb.ChunkRef) (*cluster.Topology, error) {
+func (p *Plane) EnsureDurable(ctx context.Context, refs []*metapb.ChunkRef) (*topology.Topology, error) {
 	var failedAt time.Time
 	for {
 		v := p.view()

@@ -8,18 +8,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 	"cairn/storage/placement"
-	"cairn/storage/retry"
+	"cairn/storage/topology"
 )
 
 // view is a topology prepared for the data path. It is immutable, except for values that are computed once on demand.
 type view struct {
 	plane     *Plane
-	topology  *cluster.Topology
+	topology  *topology.Topology
 	groups    map[storage.PGID]*group
 	hardDisks int64
 	choices   [len(classes)][2]choice
@@ -48,7 +48,7 @@ type choice struct {
 
 // group is a placement group with the information that writes and reads need.
 type group struct {
-	pg       cluster.PG
+	pg       topology.PG
 	quorum   placement.Quorum
 	all      shardSet      // its shards
 	active   shardSet      // shards on drives that are recorded as active
@@ -188,7 +188,7 @@ func (p *Plane) view() *view {
 		g.quorum = quorumOf(&g.pg)
 		for i, id := range pg.Drives {
 			g.drives[i] = p.drive(id)
-			if t.Drives[id].State == cluster.DriveActive {
+			if t.Drives[id].State == topology.DriveActive {
 				g.active.add(i)
 			}
 			if t.Drives[id].Label.Rotating() {
@@ -198,7 +198,7 @@ func (p *Plane) view() *view {
 		v.groups[id] = g
 	}
 	for _, d := range t.Drives {
-		if d.State == cluster.DriveActive && d.Label.Rotating() {
+		if d.State == topology.DriveActive && d.Label.Rotating() {
 			v.hardDisks++
 		}
 	}

@@ -3,9 +3,9 @@ package chunkio
 import (
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // weightedDraws is the number of groups that a writer draws by weight before it takes any group that works.
@@ -59,7 +59,7 @@ func (c *choice) currentWeights(v *view, small bool) *groupWeights {
 	return w
 }
 
-func (c *choice) computeWeights(t *cluster.Topology, spaces *placement.Spaces, small bool) *groupWeights {
+func (c *choice) computeWeights(t *topology.Topology, spaces *placement.Spaces, small bool) *groupWeights {
 	w := &groupWeights{spaces: spaces}
 	drives := c.plan.Preferred(t.SortedDrives())
 	if !placement.NeedsWeights(t.Protection, c.plan.Class, drives, *spaces) {
@@ -72,7 +72,7 @@ func (c *choice) computeWeights(t *cluster.Topology, spaces *placement.Spaces, s
 		// Until the narrower codes have their groups, copies would seem to be the only use for the larger drives.
 		groups = slices.DeleteFunc(groups, func(g *group) bool { return g.pg.Scheme.K == 1 })
 	}
-	pgs, free := make([]*cluster.PG, len(groups)), map[storage.DriveID]int64{}
+	pgs, free := make([]*topology.PG, len(groups)), map[storage.DriveID]int64{}
 	for i, g := range groups {
 		pgs[i] = &g.pg
 	}

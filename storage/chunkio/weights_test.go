@@ -4,19 +4,19 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // A new store gets the groups of its narrower codes a moment after it knows the sizes of its drives.
 func TestLargeChunksAreCopiedOnlyIfNoCodeCanUseTheSpace(t *testing.T) {
 	for sizes, wantCopies := range map[[6]int64]bool{{1, 4, 4, 4, 4, 4}: false, {1, 1, 1, 4, 4, 4}: true} {
-		top, spaces := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}}, placement.Spaces{}
-		top.Protection.Store = cluster.Level{Mode: cluster.LevelDrives, Drives: 2}
+		top, spaces := &topology.Topology{Drives: map[storage.DriveID]topology.Drive{}}, placement.Spaces{}
+		top.Protection.Store = topology.Level{Mode: topology.LevelDrives, Drives: 2}
 		for i, size := range sizes {
 			id := storage.DriveID{byte(i + 1)}
-			top.Drives[id], spaces[id] = cluster.Drive{ID: id, State: cluster.DriveActive}, placement.Space{Total: size << 40, Free: size << 40}
+			top.Drives[id], spaces[id] = topology.Drive{ID: id, State: topology.DriveActive}, placement.Space{Total: size << 40, Free: size << 40}
 		}
 		var c choice
 		for _, small := range []bool{true, false} {

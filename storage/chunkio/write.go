@@ -10,8 +10,8 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/erasure"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/erasure"
 	"cairn/storage/placement"
 )
 

@@ -14,11 +14,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/seed"
 )
@@ -257,9 +257,9 @@ func TestHungZone(t *testing.T) {
 			c.recordDown(c.order[0].ID, c.order[1].ID)
 		}()
 		time.Sleep(2 * shunFor) // before that, the write would not even try
-		c.change(func(top *cluster.Topology) {
+		c.change(func(top *topology.Topology) {
 			for id, d := range top.Drives {
-				d.State = cluster.DriveActive
+				d.State = topology.DriveActive
 				top.Drives[id] = d
 			}
 		})
@@ -359,7 +359,7 @@ func testStaleEpoch(t *testing.T, async bool) {
 	data := randomBytes(rand.New(rand.NewPCG(2, 2)), 200_000)
 	raise := func(tell bool) {
 		all := map[storage.PGID]storage.Epoch{}
-		publish := func(top *cluster.Topology) {
+		publish := func(top *topology.Topology) {
 			for id, pg := range top.PGs {
 				pg.Epoch++
 				all[id] = pg.Epoch
@@ -369,7 +369,7 @@ func testStaleEpoch(t *testing.T, async bool) {
 		if tell {
 			c.change(publish)
 		} else {
-			publish(&cluster.Topology{PGs: map[storage.PGID]cluster.PG{}})
+			publish(&topology.Topology{PGs: map[storage.PGID]topology.PG{}})
 			for id, pg := range c.topology.Load().PGs {
 				all[id] = pg.Epoch + 1
 			}
@@ -424,8 +424,8 @@ func TestShardsOnReplacedDrivesAreMissing(t *testing.T) {
 	fresh := storage.DriveID{'x'}
 	body := errBody{bytes.NewReader(make([]byte, 100)), io.EOF}
 	hook := func() {
-		c.change(func(top *cluster.Topology) {
-			top.Drives[fresh] = cluster.Drive{ID: fresh, Zone: "a", State: cluster.DriveActive}
+		c.change(func(top *topology.Topology) {
+			top.Drives[fresh] = topology.Drive{ID: fresh, Zone: "a", State: topology.DriveActive}
 			for id, pg := range top.PGs {
 				for i := range pg.Drives {
 					if pg.Drives[i] == c.order[0].ID {
@@ -638,7 +638,7 @@ func TestPlaceMovesDuringWrite(t *testing.T) {
 			if h.ID.Stripe == 1 {
 				once.Do(func() {
 					moved = uint32(h.ID.PG)
-					c.change(func(top *cluster.Topology) {
+					c.change(func(top *topology.Topology) {
 						pg := top.PGs[h.ID.PG]
 						for _, d := range c.order {
 							if !slices.Contains(pg.Drives, d.ID) {

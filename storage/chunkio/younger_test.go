@@ -5,17 +5,17 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // TestGroupNotKnownYet reads an object that another node has stored in a placement group that was just created and is
 // not known to this node. The node must get the newest topology. It must not do so repeatedly for a group that was
 // permanently removed or that no node knows.
 func TestGroupNotKnownYet(t *testing.T) {
-	renewed, now := 0, (*cluster.Topology)(nil)
+	renewed, now := 0, (*topology.Topology)(nil)
 	var c *testCluster
 	c = newCluster(t, []int{2, 2, 2}, []storage.StorageClass{storage.Standard}, withConfig(func(cfg *Config) {
 		cfg.Renew = func(context.Context) error {
@@ -32,7 +32,7 @@ func TestGroupNotKnownYet(t *testing.T) {
 	newest := c.topology.Load()
 	behind := func() {
 		renewed, now = 0, newest
-		c.topology.Store(&cluster.Topology{Version: newest.Version, Format: newest.Format, Drives: newest.Drives, PGs: map[storage.PGID]cluster.PG{}, NextPG: storage.PGID(refs[0].Pg)})
+		c.topology.Store(&topology.Topology{Version: newest.Version, Format: newest.Format, Drives: newest.Drives, PGs: map[storage.PGID]topology.PG{}, NextPG: storage.PGID(refs[0].Pg)})
 	}
 	for name, ask := range map[string]func() error{
 		"read":    func() error { c.mustRead(refs, data, 0, int64(len(data))); return nil },
@@ -54,7 +54,7 @@ func TestGroupNotKnownYet(t *testing.T) {
 		t.Errorf("remove: %v, %v, after %d looks", done, err, renewed)
 	}
 	behind()
-	c.change(func(top *cluster.Topology) { top.NextPG = storage.PGID(refs[0].Pg) + 1 })
+	c.change(func(top *topology.Topology) { top.NextPG = storage.PGID(refs[0].Pg) + 1 })
 	if _, err := c.plane.Remove(t.Context(), []*metapb.ChunkRef{refs[0]}); err != nil || renewed != 0 {
 		t.Errorf("remove from a group that is gone: %v, after %d looks", err, renewed)
 	}

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/extent"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/extent"
 )
 
 const fileHeaderBytes = extent.FileHeaderBytes

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"cairn/storage/aside"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/vfsx"
 )
 
 // PutAside sets everything in a directory aside, so that Format can create a drive there. It returns the name of the

@@ -11,8 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/storage/retry"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/retry"
+	"cairn/storage/drive/vfsx"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"cairn/storage"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 )
 

@@ -1,7 +1,7 @@
 package drive
 
 import (
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"

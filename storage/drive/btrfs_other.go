@@ -2,6 +2,6 @@
 
 package drive
 
-import "cairn/storage/vfsx"
+import "cairn/storage/drive/vfsx"
 
 func onBtrfs(vfsx.FS, string) bool { return false }

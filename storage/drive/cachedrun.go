@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/vfsx"
 )
 
 // cachedRunMax is the maximum number of shards that one call of ReadCachedRun looks up: those of a chunk with full stripes.

@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"cairn/storage"
-	"cairn/storage/extent"
+	"cairn/storage/drive/extent"
 )
 
 // Mismatch is a difference between the index and the extents.

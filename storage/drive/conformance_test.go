@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"cairn/storage"
-	"cairn/storage/storagetest"
+	"cairn/test/testkit/storagetest"
 )
 
 func TestConformance(t *testing.T) {

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/seal"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"

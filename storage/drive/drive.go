@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/syncx"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/syncx"
+	"cairn/storage/drive/vfsx"
 
 	"github.com/cockroachdb/pebble/v2"
 )

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // extentState is the state of one extent file. number and salt never change.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 )

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"cairn/storage"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )

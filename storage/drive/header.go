@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/extent"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/extent"
 )
 
 var _ storage.HeaderReader = (*Drive)(nil)

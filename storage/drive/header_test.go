@@ -3,7 +3,7 @@ package drive
 import (
 	"testing"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/wait"

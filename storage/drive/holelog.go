@@ -8,7 +8,7 @@ import (
 	"os"
 	"slices"
 
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // A crash can leave a partly punched hole, which recovery would take for damage. A flush of the index prevents that,

@@ -9,13 +9,13 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/aside"
-	"cairn/storage/errs"
-	"cairn/storage/extent"
-	"cairn/storage/mirrored"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/extent"
+	"cairn/storage/drive/mirrored"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // Names of files in the directory of a drive.
@@ -32,19 +32,19 @@ const (
 
 	// FormatVersion is the newest drive format that this version can read. A drive records the format of its store, so
 	// that no version of cairn opens a drive that it would misread.
-	FormatVersion = int(cluster.FormatNewest)
+	FormatVersion = int(topology.FormatNewest)
 )
 
 // Identity identifies a drive. It is stored in drive.json, with IDs in hex.
 type Identity struct {
-	Format  int // a cluster.Format; Format replaces 0 with FormatVersion
+	Format  int // a topology.Format; Format replaces 0 with FormatVersion
 	StoreID string
 	DriveID storage.DriveID
 	Node    string
 	Zone    string
 	Path    string // as configured when the drive was formatted
 	Starts  uint64 // start counter (design rule 1); to count a start, write it with WriteIdentity before Open
-	Era     uint64 // the cluster.Era that began with the last restore of the store's metadata from a backup, as far as this drive knows; since format 3
+	Era     uint64 // the topology.Era that began with the last restore of the store's metadata from a backup, as far as this drive knows; since format 3
 
 	// DataDir is the data directory of the single-node store that has last opened the drive, and DataDirMount the mount point
 	// of its file system. Releases before 0.7.0 drop both.

@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/extent"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/extent"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"

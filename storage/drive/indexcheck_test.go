@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 )

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/storage/errs"
-	"cairn/storage/extent"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/extent"
+	"cairn/storage/drive/vfsx"
 
 	"github.com/cockroachdb/pebble/v2"
 )

@@ -9,9 +9,9 @@ import (
 	"os"
 	"time"
 
-	"cairn/storage/errs"
-	"cairn/storage/retry"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/drive/vfsx"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"os"
 
 	"cairn/storage"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 var _ storage.RunOpener = (*Drive)(nil)

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"cairn/storage"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // prefetchesMax limits the goroutines that ask an SSD for shards ahead of their reads. They need no time unless the

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"

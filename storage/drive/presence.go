@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"errors"
 
-	"cairn/storage/mirrored"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/mirrored"
+	"cairn/storage/drive/vfsx"
 )
 
 var errReplaced = errors.New("was replaced by another file")

@@ -3,7 +3,7 @@ package drive
 import (
 	"testing"
 
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 )
 

@@ -9,9 +9,9 @@ import (
 	"sync"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/extent"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/extent"
+	"cairn/storage/drive/vfsx"
 )
 
 // scratch contains temporary data of a read.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/retry"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/retry"
+	"cairn/storage/drive/vfsx"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"hash/crc32"
 	"testing"
 
-	"cairn/storage/extent"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/extent"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 )
 

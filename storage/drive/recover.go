@@ -10,9 +10,9 @@ import (
 	"syscall"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/extent"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/extent"
+	"cairn/storage/drive/vfsx"
 
 	"github.com/cockroachdb/pebble/v2"
 )

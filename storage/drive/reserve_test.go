@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 )

@@ -1,6 +1,6 @@
 package drive
 
-import "cairn/storage/vfsx"
+import "cairn/storage/drive/vfsx"
 
 // scanReadBytes is how much a scan reads at a time.
 const scanReadBytes = 1 << 20

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 
 	"github.com/cockroachdb/pebble/v2"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit"
 )
 

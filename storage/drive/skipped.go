@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"cairn/storage/errs"
-	"cairn/storage/extent"
-	"cairn/storage/retry"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/drive/extent"
+	"cairn/storage/drive/vfsx"
 
 	"github.com/cockroachdb/pebble/v2"
 )

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/extent"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/extent"
 )
 
 // Limits for deferred appends. Beyond any of them, the drive syncs without a request. They bound the memory, the

@@ -1,7 +1,7 @@
 package drive
 
 import (
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/extent"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/extent"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"

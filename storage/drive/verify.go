@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/extent"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/drive/extent"
 )
 
 // FrameInfo describes the frame of a shard in an extent, or a damaged range.

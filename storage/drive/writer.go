@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/extent"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/extent"
+	"cairn/storage/drive/vfsx"
 	"cairn/storage/placement"
-	"cairn/storage/vfsx"
 
 	"github.com/cockroachdb/pebble/v2"
 )

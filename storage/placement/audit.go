@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Report is the result of an audit of the placement groups.
@@ -20,11 +20,11 @@ type Report struct {
 // the current plan for its class with the available drives. Since every chunk is in a group, this proves the zone rule
 // for all data. A group that was created when there were fewer drives or zones is reported, because its data is less
 // safe than it could be.
-func Audit(t *cluster.Topology) Report { return AuditExcept(t, nil) }
+func Audit(t *topology.Topology) Report { return AuditExcept(t, nil) }
 
 // AuditExcept is like Audit, but ignores the problems of a group for which empty returns true. A store that has grown
 // keeps its first groups, but new data goes to better ones. AuditExcept calls empty only for groups with a problem.
-func AuditExcept(t *cluster.Topology, empty func(*cluster.PG) bool) Report {
+func AuditExcept(t *topology.Topology, empty func(*topology.PG) bool) Report {
 	a := auditor{topology: t, drives: t.SortedDrives(), plans: map[planKey]Plan{}}
 	ids := make([]storage.PGID, 0, len(t.PGs))
 	for id := range t.PGs {
@@ -49,14 +49,14 @@ type planKey struct {
 }
 
 type auditor struct {
-	topology   *cluster.Topology
-	drives     []cluster.Drive
+	topology   *topology.Topology
+	drives     []topology.Drive
 	plans      map[planKey]Plan
 	violations []string
 }
 
 // check returns the problem of a group, or "".
-func (a *auditor) check(pg *cluster.PG) string {
+func (a *auditor) check(pg *topology.PG) string {
 	s, why := shapeOf(a.topology, pg)
 	if why != "" || pg.Temporary { // a temporary group is the best that the drives allow during an outage
 		return why
@@ -65,7 +65,7 @@ func (a *auditor) check(pg *cluster.PG) string {
 }
 
 // shapeOf returns the layout of a group's shards, or the problem with its drives.
-func shapeOf(t *cluster.Topology, pg *cluster.PG) (s shape, why string) {
+func shapeOf(t *topology.Topology, pg *topology.PG) (s shape, why string) {
 	n := pg.Scheme.Shards()
 	if pg.Scheme.K == 0 || n > ShardsMax || len(pg.Drives) != n {
 		return s, fmt.Sprintf("%d drives for %d shards", len(pg.Drives), n)
@@ -73,7 +73,7 @@ func shapeOf(t *cluster.Topology, pg *cluster.PG) (s shape, why string) {
 	for i, id := range pg.Drives {
 		d, ok := t.Drives[id]
 		switch {
-		case !ok || d.State == cluster.DriveRemoved:
+		case !ok || d.State == topology.DriveRemoved:
 			return s, fmt.Sprintf("shard %d is on drive %s, which is removed or not known", i, id.Short())
 		case slices.Index(pg.Drives, id) != i:
 			return s, fmt.Sprintf("drive %s holds two shards", id.Short())
@@ -83,9 +83,9 @@ func shapeOf(t *cluster.Topology, pg *cluster.PG) (s shape, why string) {
 }
 
 // spreadOf returns the layout of a group's shards, whatever the states of its drives are.
-func spreadOf(t *cluster.Topology, pg *cluster.PG) shape {
+func spreadOf(t *topology.Topology, pg *topology.PG) shape {
 	s := shape{k: int(pg.Scheme.K), n: len(pg.Drives)}
-	zones, nodes := map[cluster.Zone]int{}, map[cluster.NodeID]int{}
+	zones, nodes := map[topology.Zone]int{}, map[topology.NodeID]int{}
 	layout, disks := t.Protection.Layout, map[storage.DriveID]int{}
 	for _, id := range pg.Drives {
 		d := t.Drives[id]
@@ -103,7 +103,7 @@ func spreadOf(t *cluster.Topology, pg *cluster.PG) shape {
 }
 
 // compare compares what a layout survives with what is possible.
-func (a *auditor) compare(pg *cluster.PG, s shape) string {
+func (a *auditor) compare(pg *topology.PG, s shape) string {
 	if _, ok := TargetOf(pg.Class); !ok {
 		return "no such storage class"
 	}

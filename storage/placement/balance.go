@@ -5,8 +5,8 @@ import (
 	"container/heap"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Load describes the data on the drives.
@@ -17,7 +17,7 @@ type Load struct {
 }
 
 // ObjectBytes returns the size of the stored data without parity and copies.
-func (l Load) ObjectBytes(t *cluster.Topology) (sum int64) {
+func (l Load) ObjectBytes(t *topology.Topology) (sum int64) {
 	for id, pg := range t.PGs {
 		var position int64
 		for _, d := range pg.Drives {
@@ -38,9 +38,9 @@ type Move struct {
 
 // Uneven reports whether the used shares of any two drives of the same kind differ by more than within. It is fast, but
 // does not check whether anything can be moved.
-func Uneven(t *cluster.Topology, s Spaces, within float64) bool {
+func Uneven(t *topology.Topology, s Spaces, within float64) bool {
 	type span struct{ least, most float64 }
-	kinds := map[cluster.Label]span{}
+	kinds := map[topology.Label]span{}
 	for id, space := range s {
 		d := t.Drives[id]
 		if space.Total == 0 || !settled(t, &d) {
@@ -61,8 +61,8 @@ func Uneven(t *cluster.Topology, s Spaces, within float64) bool {
 }
 
 // settled reports whether a drive holds shards, is active, is not being removed and does not wait.
-func settled(t *cluster.Topology, d *cluster.Drive) bool {
-	return d.HoldsShards() && d.State == cluster.DriveActive && !d.Leaving && !t.Nodes[d.Node].Leaving && !t.Protection.Layout.Waits(d.ID)
+func settled(t *topology.Topology, d *topology.Drive) bool {
+	return d.HoldsShards() && d.State == topology.DriveActive && !d.Leaving && !t.Nodes[d.Node].Leaving && !t.Protection.Layout.Waits(d.ID)
 }
 
 // Balance plans moves that bring the used shares of all drives of the same kind to within the given difference. It
@@ -70,7 +70,7 @@ func settled(t *cluster.Topology, d *cluster.Drive) bool {
 // the move, and no position moves twice. So repeated balancing comes to an end and never reverses a move. The chunks of
 // a group stay as safe as possible for its class. Groups that have a position that is being filled, or a drive that is
 // down, are not changed.
-func Balance(t *cluster.Topology, l Load, within float64, max int) []Move {
+func Balance(t *topology.Topology, l Load, within float64, max int) []Move {
 	b := newBalancer(t, l, within)
 	var moves []Move
 	for len(moves) < max && b.fullest.Len() > 0 {
@@ -92,7 +92,7 @@ func Balance(t *cluster.Topology, l Load, within float64, max int) []Move {
 // vessel is a drive as simulated by the balancer.
 type vessel struct {
 	id          storage.DriveID
-	node        cluster.NodeID // its host
+	node        topology.NodeID // its host
 	disk        storage.DriveID
 	pool        *vessels
 	at          int // index in pool.order
@@ -105,8 +105,8 @@ func (v *vessel) share() float64 { return v.used / v.total }
 
 // vessels contains the drives of one kind in a zone.
 type vessels struct {
-	zone        cluster.Zone
-	label       cluster.Label
+	zone        topology.Zone
+	label       topology.Label
 	order       []*vessel // emptiest first
 	total, used float64
 }
@@ -153,16 +153,16 @@ func (r *readings) Pop() any {
 }
 
 type balancer struct {
-	layout  cluster.Layout
+	layout  topology.Layout
 	within  float64
 	drives  map[storage.DriveID]*vessel
 	pools   []*vessels
-	kinds   map[cluster.Label]*vessels // sums over all drives of a label, in all zones
+	kinds   map[topology.Label]*vessels // sums over all drives of a label, in all zones
 	fullest readings
 }
 
-func newBalancer(t *cluster.Topology, l Load, within float64) *balancer {
-	b := &balancer{layout: t.Protection.Layout, within: within, drives: make(map[storage.DriveID]*vessel, len(l.Spaces)), kinds: map[cluster.Label]*vessels{}}
+func newBalancer(t *topology.Topology, l Load, within float64) *balancer {
+	b := &balancer{layout: t.Protection.Layout, within: within, drives: make(map[storage.DriveID]*vessel, len(l.Spaces)), kinds: map[topology.Label]*vessels{}}
 	drives := t.SortedDrives()
 	pools := map[vesselsKey]*vessels{}
 	for i := range drives {
@@ -202,11 +202,11 @@ func newBalancer(t *cluster.Topology, l Load, within float64) *balancer {
 }
 
 type vesselsKey struct {
-	zone  cluster.Zone
-	label cluster.Label
+	zone  topology.Zone
+	label topology.Label
 }
 
-func (b *balancer) addDrive(pools map[vesselsKey]*vessels, d *cluster.Drive, label cluster.Label, s Space) {
+func (b *balancer) addDrive(pools map[vesselsKey]*vessels, d *topology.Drive, label topology.Label, s Space) {
 	key := vesselsKey{d.Zone, label}
 	p := pools[key]
 	if p == nil {
@@ -220,7 +220,7 @@ func (b *balancer) addDrive(pools map[vesselsKey]*vessels, d *cluster.Drive, lab
 	p.order, b.drives[d.ID] = append(p.order, v), v
 }
 
-func sortedPGs(t *cluster.Topology) []storage.PGID {
+func sortedPGs(t *topology.Topology) []storage.PGID {
 	ids := make([]storage.PGID, 0, len(t.PGs))
 	for id := range t.PGs {
 		ids = append(ids, id)
@@ -230,7 +230,7 @@ func sortedPGs(t *cluster.Topology) []storage.PGID {
 }
 
 // levelsNow returns a function that returns the level that the groups of a class must reach with the available drives.
-func levelsNow(protection cluster.Protection, drives []cluster.Drive) func(storage.StorageClass, bool) (level, bool) {
+func levelsNow(protection topology.Protection, drives []topology.Drive) func(storage.StorageClass, bool) (level, bool) {
 	type found struct {
 		level
 		ok bool
@@ -249,7 +249,7 @@ func levelsNow(protection cluster.Protection, drives []cluster.Drive) func(stora
 }
 
 // addGroup adds a group, including data that is still being copied to a drive.
-func (b *balancer) addGroup(t *cluster.Topology, pg *cluster.PG, sizes map[storage.DriveID]map[storage.PGID]int64, levels func(storage.StorageClass, bool) (level, bool)) {
+func (b *balancer) addGroup(t *topology.Topology, pg *topology.PG, sizes map[storage.DriveID]map[storage.PGID]int64, levels func(storage.StorageClass, bool) (level, bool)) {
 	n := pg.Scheme.Shards()
 	if pg.Scheme.K == 0 || len(pg.Drives) != n {
 		return
@@ -366,7 +366,7 @@ func (g *lot) usesDisk(index int, to *vessel) bool {
 }
 
 // mayChangeZone reports whether the group stays as safe if one of its positions moves to another zone.
-func (g *lot) mayChangeZone(to cluster.Zone) bool {
+func (g *lot) mayChangeZone(to topology.Zone) bool {
 	there := 1
 	for _, v := range g.on {
 		if v.pool.zone == to {
@@ -378,7 +378,7 @@ func (g *lot) mayChangeZone(to cluster.Zone) bool {
 
 // mayChangeNode reports whether the loss of a node would be no worse if a position moved to another node: it must not
 // cost more shards than may be lost, or than it would now.
-func (g *lot) mayChangeNode(index int, to cluster.NodeID) bool {
+func (g *lot) mayChangeNode(index int, to topology.NodeID) bool {
 	from := g.on[index].node
 	if from == to {
 		return true

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 const tb = int64(1) << 40
@@ -15,14 +15,14 @@ const tb = int64(1) << 40
 // world simulates a store in which written and moved data arrives immediately.
 type world struct {
 	*testing.T
-	top   *cluster.Topology
+	top   *topology.Topology
 	total map[storage.DriveID]int64
 	bytes map[storage.PGID]int64 // size of each shard
 	rnd   *rand.Rand
 	moved int64
 }
 
-func newWorld(t *testing.T, drives []cluster.Drive, size func(i int) int64, groups ...[]cluster.PG) *world {
+func newWorld(t *testing.T, drives []topology.Drive, size func(i int) int64, groups ...[]topology.PG) *world {
 	w := &world{T: t, top: topologyOf(drives, groups...), total: map[storage.DriveID]int64{}, bytes: map[storage.PGID]int64{}, rnd: rand.New(rand.NewPCG(7, 7))}
 	for i, d := range drives {
 		w.total[d.ID] = size(i)
@@ -84,7 +84,7 @@ func (w *world) fill(to float64) {
 	}
 }
 
-func (w *world) add(d cluster.Drive, total int64) {
+func (w *world) add(d topology.Drive, total int64) {
 	w.top.Drives[d.ID], w.total[d.ID] = d, total
 }
 
@@ -131,7 +131,7 @@ func (w *world) spread(byZone bool) (points float64, need int64) {
 		least, most float64
 		total, used int64
 	}
-	l, sums := w.load(), map[cluster.Zone]*sum{}
+	l, sums := w.load(), map[topology.Zone]*sum{}
 	sumOf := func(id storage.DriveID) *sum {
 		zone := w.top.Drives[id].Zone
 		if !byZone {
@@ -154,15 +154,15 @@ func (w *world) spread(byZone bool) (points float64, need int64) {
 	return points, need
 }
 
-func groupsOf(t *testing.T, drives []cluster.Drive, max int) (out []cluster.PG) {
+func groupsOf(t *testing.T, drives []topology.Drive, max int) (out []topology.PG) {
 	for _, small := range []bool{false, true} {
 		out = append(out, BuildPGs(mustPlan(t, storage.Standard, drives, small), drives, max)...)
 	}
 	return out
 }
 
-func newDrive(zone cluster.Zone, i int) cluster.Drive {
-	return cluster.Drive{ID: storage.DriveID{200, byte(i)}, Zone: zone, State: cluster.DriveActive, Node: "new", Path: fmt.Sprint("/new", i)}
+func newDrive(zone topology.Zone, i int) topology.Drive {
+	return topology.Drive{ID: storage.DriveID{200, byte(i)}, Zone: zone, State: topology.DriveActive, Node: "new", Path: fmt.Sprint("/new", i)}
 }
 
 // TestBalanceEvensOut adds drives to a full store. Afterwards, all drives must be equally full, with little more data
@@ -174,15 +174,15 @@ func TestBalanceEvensOut(t *testing.T) {
 		name   string
 		counts []int
 		size   func(int) int64
-		add    []cluster.Zone
+		add    []topology.Zone
 		bytes  int64
 		byZone bool
 	}{
-		{"12 drives and one", []int{12}, equal, []cluster.Zone{"a"}, 4 * tb, false},
-		{"12 drives and a large one", []int{12}, equal, []cluster.Zone{"a"}, 8 * tb, false},
-		{"mixed sizes", []int{12, 12, 12}, mixed, []cluster.Zone{"a"}, 16 * tb, true},
-		{"one more in a zone", []int{6, 6, 6}, equal, []cluster.Zone{"b"}, 4 * tb, true},
-		{"one more zone", []int{4, 4, 4}, equal, []cluster.Zone{"d", "d", "d", "d"}, 4 * tb, false},
+		{"12 drives and one", []int{12}, equal, []topology.Zone{"a"}, 4 * tb, false},
+		{"12 drives and a large one", []int{12}, equal, []topology.Zone{"a"}, 8 * tb, false},
+		{"mixed sizes", []int{12, 12, 12}, mixed, []topology.Zone{"a"}, 16 * tb, true},
+		{"one more in a zone", []int{6, 6, 6}, equal, []topology.Zone{"b"}, 4 * tb, true},
+		{"one more zone", []int{4, 4, 4}, equal, []topology.Zone{"d", "d", "d", "d"}, 4 * tb, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			drives := drivesIn(c.counts...)
@@ -210,27 +210,27 @@ func TestBalanceEvensOut(t *testing.T) {
 func TestBalanceLeavesAlone(t *testing.T) {
 	drives := drivesIn(5)
 	groups := BuildPGs(mustPlan(t, storage.Standard, drives[:4], false), drives[:4], 4)
-	for name, change := range map[string]func(*cluster.Topology, *cluster.PG, *Load){
+	for name, change := range map[string]func(*topology.Topology, *topology.PG, *Load){
 		"nothing": nil,
-		"dirty":   func(_ *cluster.Topology, pg *cluster.PG, _ *Load) { pg.DirtySince = []storage.Epoch{0, 0, 1, 0} },
-		"closed":  func(_ *cluster.Topology, pg *cluster.PG, _ *Load) { pg.Closed = true },
-		"down": func(t *cluster.Topology, pg *cluster.PG, _ *Load) {
+		"dirty":   func(_ *topology.Topology, pg *topology.PG, _ *Load) { pg.DirtySince = []storage.Epoch{0, 0, 1, 0} },
+		"closed":  func(_ *topology.Topology, pg *topology.PG, _ *Load) { pg.Closed = true },
+		"down": func(t *topology.Topology, pg *topology.PG, _ *Load) {
 			d := t.Drives[pg.Drives[1]]
-			d.State = cluster.DriveDown
+			d.State = topology.DriveDown
 			t.Drives[d.ID] = d
 		},
-		"leaving": func(t *cluster.Topology, _ *cluster.PG, _ *Load) {
+		"leaving": func(t *topology.Topology, _ *topology.PG, _ *Load) {
 			d := t.Drives[drives[4].ID]
 			d.Leaving = true
 			t.Drives[d.ID] = d
 		},
-		"unknown": func(_ *cluster.Topology, _ *cluster.PG, l *Load) { delete(l.Spaces, drives[4].ID) },
-		"releasing": func(_ *cluster.Topology, _ *cluster.PG, l *Load) {
+		"unknown": func(_ *topology.Topology, _ *topology.PG, l *Load) { delete(l.Spaces, drives[4].ID) },
+		"releasing": func(_ *topology.Topology, _ *topology.PG, l *Load) {
 			l.Sizes[drives[4].ID][9], l.Spaces[drives[4].ID] = tb*9/10, Space{Total: tb, Free: tb / 10}
 		},
-		"cold": func(t *cluster.Topology, _ *cluster.PG, _ *Load) {
+		"cold": func(t *topology.Topology, _ *topology.PG, _ *Load) {
 			d := t.Drives[drives[4].ID]
-			d.Label = cluster.ColdLabel
+			d.Label = topology.ColdLabel
 			t.Drives[d.ID] = d
 		},
 	} {
@@ -259,9 +259,9 @@ func BenchmarkBalance(b *testing.B) {
 	var byZone [zones][]storage.DriveID
 	for i := range (nodes + 10) * perNode * zones {
 		z := i % zones
-		d := cluster.Drive{
-			ID: storage.DriveID{1, byte(i), byte(i >> 8), byte(i >> 16)}, Zone: cluster.Zone(fmt.Sprint("z", z)), State: cluster.DriveActive,
-			Node: cluster.NodeID(fmt.Sprint("n", i/perNode/zones, "-", z)), Path: fmt.Sprint("/d", i/zones%perNode),
+		d := topology.Drive{
+			ID: storage.DriveID{1, byte(i), byte(i >> 8), byte(i >> 16)}, Zone: topology.Zone(fmt.Sprint("z", z)), State: topology.DriveActive,
+			Node: topology.NodeID(fmt.Sprint("n", i/perNode/zones, "-", z)), Path: fmt.Sprint("/d", i/zones%perNode),
 		}
 		w.add(d, []int64{4 * tb, 16 * tb}[i/zones%2])
 		if i < nodes*perNode*zones {
@@ -269,7 +269,7 @@ func BenchmarkBalance(b *testing.B) {
 		}
 	}
 	for i := range 10 * nodes * zones * perNode / wide {
-		pg := cluster.PG{ID: storage.PGID(i + 1), Scheme: storage.Scheme{K: 9, M: 3}, Class: storage.Standard, Epoch: 1}
+		pg := topology.PG{ID: storage.PGID(i + 1), Scheme: storage.Scheme{K: 9, M: 3}, Class: storage.Standard, Epoch: 1}
 		for s := range wide {
 			in := byZone[(i+s)%zones]
 			for id := in[rnd.IntN(len(in))]; len(pg.Drives) == s; id = in[rnd.IntN(len(in))] {

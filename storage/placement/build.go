@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 const searchMax = 20_000 // maximum number of steps in the search for all sets of drives; beyond that, only some are chosen
@@ -14,8 +14,8 @@ const searchMax = 20_000 // maximum number of steps in the search for all sets o
 // many, a balanced selection. Each set is used in several rotations, so that the data shards, which reads use, are
 // distributed over all drives. The first data shards of a group are in different zones. IDs are 0, epochs 1. drives
 // must be the drives that were passed to PlanFor.
-func BuildPGs(p Plan, drives []cluster.Drive, max int) []cluster.PG {
-	var sets [][]cluster.Drive
+func BuildPGs(p Plan, drives []topology.Drive, max int) []topology.PG {
+	var sets [][]topology.Drive
 	for _, part := range p.parts(p.pool(drives)) {
 		all, complete := allSets(part, p, max)
 		if !complete {
@@ -23,7 +23,7 @@ func BuildPGs(p Plan, drives []cluster.Drive, max int) []cluster.PG {
 		}
 		sets = append(sets, all...)
 	}
-	var out []cluster.PG
+	var out []topology.PG
 	for _, order := range rotations(sets, p.Scheme.Shards(), max) {
 		out = append(out, p.group(order))
 	}
@@ -44,8 +44,8 @@ func (p Plan) parts(all pool) []pool {
 	return out
 }
 
-func (p Plan) group(order []cluster.Drive) cluster.PG {
-	pg := cluster.PG{
+func (p Plan) group(order []topology.Drive) topology.PG {
+	pg := topology.PG{
 		Scheme: p.Scheme, Class: p.Class, Epoch: 1,
 		Drives:     make([]storage.DriveID, len(order)),
 		Previous:   make([]storage.DriveID, len(order)),
@@ -59,13 +59,13 @@ func (p Plan) group(order []cluster.Drive) cluster.PG {
 
 // allSets returns all sets of n drives that follow the zone rule and are distributed as evenly as possible. complete is
 // false if there are more than max, or if the search would take too long.
-func allSets(p pool, plan Plan, max int) (sets [][]cluster.Drive, complete bool) {
-	var all []cluster.Drive
+func allSets(p pool, plan Plan, max int) (sets [][]topology.Drive, complete bool) {
+	var all []topology.Drive
 	for _, z := range p.zones {
 		all = append(all, z.drives...)
 	}
 	n, steps := plan.Scheme.Shards(), 0
-	var set []cluster.Drive
+	var set []topology.Drive
 	var walk func(from int) bool
 	walk = func(from int) bool {
 		if steps++; steps > searchMax || len(sets) > max {
@@ -96,7 +96,7 @@ func allSets(p pool, plan Plan, max int) (sets [][]cluster.Drive, complete bool)
 
 // spreadEvenly reports whether no zone has more than q drives of the set and no shard could move to a zone with at
 // least two fewer. Within each zone, the same must hold for nodes.
-func spreadEvenly(p pool, set []cluster.Drive, q int) bool {
+func spreadEvenly(p pool, set []topology.Drive, q int) bool {
 	var zones []bin
 	for _, z := range p.zones {
 		var nodes []bin
@@ -146,7 +146,7 @@ func even(bins []bin) bool {
 // someSets chooses different sets one after the other. Each drive is chosen from the zone and node with the fewest
 // drives in the set. Among these, it takes the least used drive, and then the one that shares the fewest sets with the
 // other drives. So when a drive is lost, many drives take part in the repair.
-func someSets(p pool, plan Plan, max int) (sets [][]cluster.Drive) {
+func someSets(p pool, plan Plan, max int) (sets [][]topology.Drive) {
 	n := plan.Scheme.Shards()
 	used := map[storage.DriveID]int{}
 	met := map[[2]storage.DriveID]int{}
@@ -171,10 +171,10 @@ func someSets(p pool, plan Plan, max int) (sets [][]cluster.Drive) {
 	return sets
 }
 
-func chooseSet(p pool, q, n int, used map[storage.DriveID]int, met map[[2]storage.DriveID]int) (set []cluster.Drive) {
-	inZone, inNode := map[cluster.Zone]int{}, map[string]int{}
+func chooseSet(p pool, q, n int, used map[storage.DriveID]int, met map[[2]storage.DriveID]int) (set []topology.Drive) {
+	inZone, inNode := map[topology.Zone]int{}, map[string]int{}
 	for len(set) < n {
-		var best cluster.Drive
+		var best topology.Drive
 		var bestCost []int
 		for _, z := range p.zones {
 			if inZone[z.name] >= q {
@@ -201,9 +201,9 @@ func chooseSet(p pool, q, n int, used map[storage.DriveID]int, met map[[2]storag
 	return set
 }
 
-func nodeKey(d cluster.Drive) string { return string(d.Zone) + "\x00" + string(d.Node) }
+func nodeKey(d topology.Drive) string { return string(d.Zone) + "\x00" + string(d.Node) }
 
-func setKey(set []cluster.Drive) string {
+func setKey(set []topology.Drive) string {
 	ids := make([]string, len(set))
 	for i, d := range set {
 		ids[i] = string(d.ID[:])
@@ -221,9 +221,9 @@ const (
 // rotations, and a single set also in further orders with other neighbors. The reason is that the data of a group on a
 // drive moves as a whole, so it would be impossible to balance a few groups. Otherwise, the sets alternate with
 // different rotations.
-func rotations(sets [][]cluster.Drive, n, max int) (out [][]cluster.Drive) {
+func rotations(sets [][]topology.Drive, n, max int) (out [][]topology.Drive) {
 	seen := map[string]bool{}
-	add := func(order []cluster.Drive) {
+	add := func(order []topology.Drive) {
 		key := ""
 		for _, d := range order {
 			key += string(d.ID[:])
@@ -252,8 +252,8 @@ func rotations(sets [][]cluster.Drive, n, max int) (out [][]cluster.Drive) {
 
 // interleave orders a set so that neighbors are in different zones. With a shift of 1, it rotates the drives of every
 // second zone, so that the neighbors change. Higher shifts produce all other orders.
-func interleave(set []cluster.Drive, shift int) (order []cluster.Drive) {
-	zones := newPool(set, func(cluster.Drive) bool { return true }).zones
+func interleave(set []topology.Drive, shift int) (order []topology.Drive) {
+	zones := newPool(set, func(topology.Drive) bool { return true }).zones
 	if nth := shift - 1; nth > 0 {
 		shift = 0
 		for z := range zones {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sort"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Layer is an amount of object data that is stored with one scheme.
@@ -22,14 +22,14 @@ type Layer struct {
 // Capacity returns how much data of a class's large objects fits into the free bytes of some drives. The first layer
 // has the scheme of the plan. When drives are used up, the others continue with a narrower scheme, as long as that is
 // as safe. The result assumes that data is distributed perfectly, and it ignores metadata.
-func Capacity(protection cluster.Protection, class storage.StorageClass, drives []cluster.Drive, free map[storage.DriveID]int64) (layers []Layer) {
+func Capacity(protection topology.Protection, class storage.StorageClass, drives []topology.Drive, free map[storage.DriveID]int64) (layers []Layer) {
 	whole, err := PlanFor(protection, class, drives, false)
 	if err != nil {
 		return nil
 	}
 	free = maps.Clone(free)
 	for before := len(drives) + 1; ; before = len(drives) {
-		drives = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return free[d.ID] <= 0 })
+		drives = slices.DeleteFunc(slices.Clone(drives), func(d topology.Drive) bool { return free[d.ID] <= 0 })
 		p, err := PlanFor(protection, class, drives, false)
 		if err != nil || !p.CanExtend(whole) || len(drives) == before { // a layer ends because drives are full
 			return layers
@@ -63,7 +63,7 @@ func (p Plan) fillDisks(on pool, free map[storage.DriveID]int64) (position int64
 	disks, before := pool{zones: make([]zonePool, len(on.zones))}, map[storage.DriveID]int64{}
 	for i, z := range on.zones {
 		for _, d := range onePerDisk(p.layout, z.drives) {
-			disks.zones[i].drives = append(disks.zones[i].drives, cluster.Drive{ID: p.layout.Disk(d.ID)})
+			disks.zones[i].drives = append(disks.zones[i].drives, topology.Drive{ID: p.layout.Disk(d.ID)})
 		}
 		for _, d := range z.drives {
 			before[p.layout.Disk(d.ID)] += free[d.ID]

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // TestCapacityIsWithinTheCutSetBound relies on this: what remains after the largest tolerated loss must hold all data.
@@ -24,7 +24,7 @@ func TestCapacityIsWithinTheCutSetBound(t *testing.T) {
 			sizes = append(sizes, free[d.ID])
 		}
 		slices.Sort(sizes)
-		p, err := PlanFor(cluster.Protection{}, storage.Standard, drives, false)
+		p, err := PlanFor(topology.Protection{}, storage.Standard, drives, false)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -32,7 +32,7 @@ func TestCapacityIsWithinTheCutSetBound(t *testing.T) {
 		for _, size := range sizes[:len(sizes)-min(p.survival.Drives, 2)] {
 			bound += size
 		}
-		for _, l := range Capacity(cluster.Protection{}, storage.Standard, drives, free) {
+		for _, l := range Capacity(topology.Protection{}, storage.Standard, drives, free) {
 			usable += l.Bytes
 		}
 		const rounding = 100 // bytes

@@ -3,22 +3,22 @@ package placement
 import (
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 func TestRewriteClassFollowsGroupAndObject(t *testing.T) {
-	top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}}
+	top := &topology.Topology{Drives: map[storage.DriveID]topology.Drive{}}
 	for _, d := range drivesIn(2, 2, 2) {
 		top.Drives[d.ID] = d
 	}
-	saferIA := cluster.Protection{Store: cluster.Level{Mode: cluster.LevelNone}}.With(storage.StandardIA, cluster.Level{Mode: cluster.LevelZone})
+	saferIA := topology.Protection{Store: topology.Level{Mode: topology.LevelNone}}.With(storage.StandardIA, topology.Level{Mode: topology.LevelZone})
 	for _, c := range []struct {
-		protection          cluster.Protection
+		protection          topology.Protection
 		group, object, want storage.StorageClass
 	}{
-		{cluster.Protection{}, storage.Standard, storage.StandardIA, storage.Standard},
-		{cluster.Protection{}, storage.OnezoneIA, storage.Glacier, storage.Glacier},
+		{topology.Protection{}, storage.Standard, storage.StandardIA, storage.Standard},
+		{topology.Protection{}, storage.OnezoneIA, storage.Glacier, storage.Glacier},
 		{saferIA, storage.Standard, storage.GlacierIR, storage.GlacierIR},
 		{saferIA, storage.StandardIA, storage.Standard, storage.StandardIA},
 	} {
@@ -30,10 +30,10 @@ func TestRewriteClassFollowsGroupAndObject(t *testing.T) {
 }
 
 func TestTwoVotersContinueWithOneIfAllDrivesAreOnOneNode(t *testing.T) {
-	voters := []cluster.Drive{{Node: "a"}, {Node: "a"}}
-	top := &cluster.Topology{Nodes: map[cluster.NodeID]cluster.Node{"a": {}}, Drives: map[storage.DriveID]cluster.Drive{{1}: voters[0], {2}: voters[1]}}
-	for state, want := range map[cluster.DriveState]int{cluster.DriveRemoved: 1, cluster.DriveDown: 2} {
-		top.Drives[storage.DriveID{3}] = cluster.Drive{Node: "b", State: state}
+	voters := []topology.Drive{{Node: "a"}, {Node: "a"}}
+	top := &topology.Topology{Nodes: map[topology.NodeID]topology.Node{"a": {}}, Drives: map[storage.DriveID]topology.Drive{{1}: voters[0], {2}: voters[1]}}
+	for state, want := range map[topology.DriveState]int{topology.DriveRemoved: 1, topology.DriveDown: 2} {
+		top.Drives[storage.DriveID{3}] = topology.Drive{Node: "b", State: state}
 		if got := VotersNeeded(top, voters); got != want {
 			t.Errorf("with a drive on another node that is %s, the group needs %d voters, want %d", state, got, want)
 		}

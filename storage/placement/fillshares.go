@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Stored is the data of a class, without parity and copies.
@@ -16,14 +16,14 @@ type Stored struct {
 
 // FillShares contains the share of the usable space that is taken on each medium. "" stands for all drives, as seen by
 // the classes without a medium.
-type FillShares map[cluster.Label]float64
+type FillShares map[topology.Label]float64
 
 // Max returns the largest share.
-func (f FillShares) Max() float64 { return max(f[""], f[cluster.SSDLabel], f[cluster.HDDLabel]) }
+func (f FillShares) Max() float64 { return max(f[""], f[topology.SSDLabel], f[topology.HDDLabel]) }
 
 // FillOf returns how full some drives would be with the data of some classes. space contains the bytes that each drive
 // has for shards. Classes with a medium are placed first, and the others get what is left.
-func FillOf(p cluster.Protection, drives []cluster.Drive, space map[storage.DriveID]int64, data map[storage.StorageClass]Stored) FillShares {
+func FillOf(p topology.Protection, drives []topology.Drive, space map[storage.DriveID]int64, data map[storage.StorageClass]Stored) FillShares {
 	usable := func(class storage.StorageClass, space map[storage.DriveID]int64) float64 {
 		return float64(max(1, UsableBytes(Capacity(p, class, drives, space))))
 	}

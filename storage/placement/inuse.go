@@ -3,33 +3,33 @@ package placement
 import (
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // DrivesInUse returns the drives that the store relies on, sorted. Voters, the wait for a second machine, key shares
 // and status all follow it. A new drive may have joined by mistake, so it is in use only when the layout has accepted
 // it for shards, or when no other drive for shards stays. A leaving drive is in use while it has a position or a
 // replica.
-func DrivesInUse(t *cluster.Topology) []cluster.Drive {
+func DrivesInUse(t *topology.Topology) []topology.Drive {
 	all, fresh := t.SortedDrives(), unreviewed(t)
-	accepted := slices.DeleteFunc(slices.Clone(all), func(d cluster.Drive) bool { return fresh[d.ID] || t.Protection.Layout.Waits(d.ID) })
-	if !slices.ContainsFunc(Staying(t, accepted), func(d cluster.Drive) bool { return d.HoldsShards() }) {
+	accepted := slices.DeleteFunc(slices.Clone(all), func(d topology.Drive) bool { return fresh[d.ID] || t.Protection.Layout.Waits(d.ID) })
+	if !slices.ContainsFunc(Staying(t, accepted), func(d topology.Drive) bool { return d.HoldsShards() }) {
 		return all
 	}
 	return accepted
 }
 
 // Staying returns those of some drives that were not asked to leave, alone or with their node.
-func Staying(t *cluster.Topology, drives []cluster.Drive) []cluster.Drive {
-	return slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return d.Leaving || t.Nodes[d.Node].Leaving })
+func Staying(t *topology.Topology, drives []topology.Drive) []topology.Drive {
+	return slices.DeleteFunc(slices.Clone(drives), func(d topology.Drive) bool { return d.Leaving || t.Nodes[d.Node].Leaving })
 }
 
 // unreviewed returns the drives that plan.ReviewLayout may still hold. A drive with a replica is in use already.
-func unreviewed(t *cluster.Topology) map[storage.DriveID]bool {
+func unreviewed(t *topology.Topology) map[storage.DriveID]bool {
 	fresh := map[storage.DriveID]bool{}
 	for id, d := range t.Drives {
-		if t.Format >= cluster.Format5 && d.State != cluster.DriveRemoved && d.HoldsShards() && !slices.Contains(t.Protection.Layout.Confirmed, id) {
+		if t.Format >= topology.Format5 && d.State != topology.DriveRemoved && d.HoldsShards() && !slices.Contains(t.Protection.Layout.Confirmed, id) {
 			fresh[id] = true
 		}
 	}
@@ -56,19 +56,19 @@ func unreviewed(t *cluster.Topology) map[storage.DriveID]bool {
 }
 
 // IsLeaving reports whether a drive or its node was asked to leave.
-func IsLeaving(t *cluster.Topology, id storage.DriveID) bool {
+func IsLeaving(t *topology.Topology, id storage.DriveID) bool {
 	d := t.Drives[id]
 	return d.Leaving || t.Nodes[d.Node].Leaving
 }
 
 // RemainingDrives returns all drives except leaving drives and drives of leaving nodes.
-func RemainingDrives(t *cluster.Topology) []cluster.Drive {
+func RemainingDrives(t *topology.Topology) []topology.Drive {
 	return Staying(t, t.SortedDrives())
 }
 
 // ShardDrives returns the drives that can receive shards.
-func ShardDrives(t *cluster.Topology) []cluster.Drive {
-	return slices.DeleteFunc(RemainingDrives(t), func(d cluster.Drive) bool { return !d.HoldsShards() })
+func ShardDrives(t *topology.Topology) []topology.Drive {
+	return slices.DeleteFunc(RemainingDrives(t), func(d topology.Drive) bool { return !d.HoldsShards() })
 }
 
 // Misplaced reports whether a chunk of some bytes must be rewritten in the class of its object, although its group is

@@ -3,8 +3,8 @@ package placement
 import (
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Domain is a kind of failure domain above the drive.
@@ -42,22 +42,22 @@ func (l level) String() string {
 
 // levels returns the levels for a class, best first. The last one can always be reached. They do not depend on the
 // drives, so that plans for different drives can be compared.
-func levels(p cluster.Protection, class storage.StorageClass) []level {
+func levels(p topology.Protection, class storage.StorageClass) []level {
 	t, _ := TargetOf(class)
 	l := p.Of(SameTarget(class))
 	switch l.Mode {
-	case cluster.LevelNone:
+	case topology.LevelNone:
 		return driveLevels(0)
-	case cluster.LevelRedundant:
+	case topology.LevelRedundant:
 		if !l.Nodes {
 			return []level{{domain: ZoneDomain, any: 1}, {}}
 		}
 		return []level{{domain: ZoneDomain, any: 1}, {domain: NodeDomain, any: 1}, {}}
-	case cluster.LevelDrives:
+	case topology.LevelDrives:
 		return driveLevels(l.Drives)
-	case cluster.LevelNode:
+	case topology.LevelNode:
 		return append(domainLevels(NodeDomain, l.ExtraDrive, 1), driveLevels(1)...)
-	case cluster.LevelZone:
+	case topology.LevelZone:
 		return append(domainLevels(ZoneDomain, l.ExtraDrive, 1), append(domainLevels(NodeDomain, l.ExtraDrive, 1), driveLevels(1)...)...)
 	}
 	if IsColder(class) {
@@ -73,7 +73,7 @@ func levels(p cluster.Protection, class storage.StorageClass) []level {
 	if !t.InZone {
 		all, drives = domainLevels(ZoneDomain, t.Drives > 0, 1), 1+t.Drives
 	}
-	if l.Mode == cluster.LevelAuto {
+	if l.Mode == topology.LevelAuto {
 		drives = min(drives, max(1, l.Drives))
 	}
 	if l.Nodes {
@@ -106,22 +106,22 @@ func driveLevels(drives int) (all []level) {
 	return all
 }
 
-// autoShareMin is the share of the raw space that must remain usable for cluster.LevelAuto to protect against a second
+// autoShareMin is the share of the raw space that must remain usable for topology.LevelAuto to protect against a second
 // drive.
 const autoShareMin = 0.4
 
-// AutoLevel returns cluster.LevelAuto for drives of these sizes in bytes: the strongest level that leaves autoShareMin
+// AutoLevel returns topology.LevelAuto for drives of these sizes in bytes: the strongest level that leaves autoShareMin
 // of the space, but at least one node, or one drive on a single machine. It ignores zones, because the levels for
 // several zones do not depend on sizes.
-func AutoLevel(layout cluster.Layout, drives []cluster.Drive, sizes map[storage.DriveID]int64) cluster.Level {
-	drives = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !d.HoldsShards() || layout.Waits(d.ID) })
+func AutoLevel(layout topology.Layout, drives []topology.Drive, sizes map[storage.DriveID]int64) topology.Level {
+	drives = slices.DeleteFunc(slices.Clone(drives), func(d topology.Drive) bool { return !d.HoldsShards() || layout.Waits(d.ID) })
 	nodes := false
 	for i := range drives {
 		drives[i].Zone, nodes = "", nodes || layout.Host(drives[i].Node) != layout.Host(drives[0].Node)
 	}
 	for _, extra := range []bool{true, false} {
-		l := cluster.Level{Mode: cluster.LevelAuto, Drives: 2, ExtraDrive: extra, Nodes: nodes}
-		p, err := PlanFor(cluster.Protection{Store: l, Layout: layout}, storage.Standard, drives, false)
+		l := topology.Level{Mode: topology.LevelAuto, Drives: 2, ExtraDrive: extra, Nodes: nodes}
+		p, err := PlanFor(topology.Protection{Store: l, Layout: layout}, storage.Standard, drives, false)
 		if err != nil || p.rule.any < 2 || extra && p.rule.extra == 0 {
 			continue
 		}
@@ -131,21 +131,21 @@ func AutoLevel(layout cluster.Layout, drives []cluster.Drive, sizes map[storage.
 				raw += sizes[d.ID]
 			}
 		}
-		if float64(UsableBytes(Capacity(cluster.Protection{Store: l, Layout: layout}, storage.Standard, drives, sizes))) >= autoShareMin*float64(raw) {
+		if float64(UsableBytes(Capacity(topology.Protection{Store: l, Layout: layout}, storage.Standard, drives, sizes))) >= autoShareMin*float64(raw) {
 			return l
 		}
 	}
-	return cluster.Level{Mode: cluster.LevelAuto, Drives: 1, Nodes: nodes}
+	return topology.Level{Mode: topology.LevelAuto, Drives: 1, Nodes: nodes}
 }
 
 // NodeLimit returns how many shards of a group one node may hold after a move. A group that relies on its nodes,
 // because it would not survive the loss of a zone, must stay as safe as it is. Other groups have no limit.
-func NodeLimit(t *cluster.Topology, pg *cluster.PG) int {
+func NodeLimit(t *topology.Topology, pg *topology.PG) int {
 	n, m := pg.Scheme.Shards(), int(pg.Scheme.M)
 	switch l := t.Protection.Of(SameTarget(pg.Class)); l.Mode {
-	case cluster.LevelUnset, cluster.LevelNone, cluster.LevelDrives:
+	case topology.LevelUnset, topology.LevelNone, topology.LevelDrives:
 		return n
-	case cluster.LevelAuto:
+	case topology.LevelAuto:
 		if !l.Nodes || pg.Class == storage.OnezoneIA && len(t.Zones()) > 1 {
 			return n
 		}

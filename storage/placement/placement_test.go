@@ -7,20 +7,20 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/tier"
 )
 
 // drivesIn returns counts[i] active drives in zone i, two per node.
-func drivesIn(counts ...int) (out []cluster.Drive) {
+func drivesIn(counts ...int) (out []topology.Drive) {
 	for z, n := range counts {
 		for i := range n {
 			zone := string(rune('a' + z))
-			out = append(out, cluster.Drive{
-				ID: storage.DriveID{byte(z + 1), byte(i + 1)}, Zone: cluster.Zone(zone), State: cluster.DriveActive,
-				Node: cluster.NodeID(fmt.Sprintf("%s%d", zone, i/2)), Path: fmt.Sprintf("/d%d", i),
+			out = append(out, topology.Drive{
+				ID: storage.DriveID{byte(z + 1), byte(i + 1)}, Zone: topology.Zone(zone), State: topology.DriveActive,
+				Node: topology.NodeID(fmt.Sprintf("%s%d", zone, i/2)), Path: fmt.Sprintf("/d%d", i),
 			})
 		}
 	}
@@ -36,8 +36,8 @@ func over(n, z int) []int {
 	return counts
 }
 
-func topologyOf(drives []cluster.Drive, groups ...[]cluster.PG) *cluster.Topology {
-	t := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}}
+func topologyOf(drives []topology.Drive, groups ...[]topology.PG) *topology.Topology {
+	t := &topology.Topology{Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}}
 	for _, d := range drives {
 		t.Drives[d.ID] = d
 	}
@@ -50,21 +50,21 @@ func topologyOf(drives []cluster.Drive, groups ...[]cluster.PG) *cluster.Topolog
 	return t
 }
 
-func withDown(t *cluster.Topology, down func(cluster.Drive) bool) *cluster.Topology {
+func withDown(t *topology.Topology, down func(topology.Drive) bool) *topology.Topology {
 	u := *t
-	u.Drives = map[storage.DriveID]cluster.Drive{}
+	u.Drives = map[storage.DriveID]topology.Drive{}
 	for id, d := range t.Drives {
 		if down(d) {
-			d.State = cluster.DriveDown
+			d.State = topology.DriveDown
 		}
 		u.Drives[id] = d
 	}
 	return &u
 }
 
-func mustPlan(t *testing.T, class storage.StorageClass, drives []cluster.Drive, small bool) Plan {
+func mustPlan(t *testing.T, class storage.StorageClass, drives []topology.Drive, small bool) Plan {
 	t.Helper()
-	p, err := PlanFor(cluster.Protection{}, class, drives, small)
+	p, err := PlanFor(topology.Protection{}, class, drives, small)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -143,12 +143,12 @@ func TestPlansAreSaidInWords(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	if _, err := PlanFor(cluster.Protection{}, "EXPRESS_ONEZONE", drivesIn(3), false); !errs.Is(err, errs.InvalidStorageClass) {
+	if _, err := PlanFor(topology.Protection{}, "EXPRESS_ONEZONE", drivesIn(3), false); !errs.Is(err, errs.InvalidStorageClass) {
 		t.Errorf("got %v", err)
 	}
 	gone := drivesIn(1)
-	gone[0].State = cluster.DriveRemoved
-	if _, err := PlanFor(cluster.Protection{}, storage.Standard, gone, false); !errs.Is(err, errs.Unavailable) {
+	gone[0].State = topology.DriveRemoved
+	if _, err := PlanFor(topology.Protection{}, storage.Standard, gone, false); !errs.Is(err, errs.Unavailable) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -157,15 +157,15 @@ func TestColdDrivesAreForArchives(t *testing.T) {
 	drives := drivesIn(4, 4, 4)
 	for i := range drives {
 		if drives[i].Path >= "/d2" {
-			drives[i].Label = cluster.ColdLabel
+			drives[i].Label = topology.ColdLabel
 		}
 	}
 	for _, class := range []storage.StorageClass{storage.Standard, storage.Glacier} {
 		p := mustPlan(t, class, drives, false)
 		for _, pg := range BuildPGs(p, drives, 16) {
 			for _, id := range pg.Drives {
-				i := slices.IndexFunc(drives, func(d cluster.Drive) bool { return d.ID == id })
-				if cold := drives[i].Label == cluster.ColdLabel; cold != (class == storage.Glacier) {
+				i := slices.IndexFunc(drives, func(d topology.Drive) bool { return d.ID == id })
+				if cold := drives[i].Label == topology.ColdLabel; cold != (class == storage.Glacier) {
 					t.Fatalf("%s uses drive %s", class, id.Short())
 				}
 			}
@@ -173,7 +173,7 @@ func TestColdDrivesAreForArchives(t *testing.T) {
 	}
 	// Too few cold drives must not reduce fault tolerance.
 	few := drivesIn(2, 2, 2)
-	few[0].Label = cluster.ColdLabel
+	few[0].Label = topology.ColdLabel
 	if p := mustPlan(t, storage.Glacier, few, false); !p.Reached {
 		t.Errorf("got %s", p)
 	}
@@ -205,7 +205,7 @@ func TestMatrix(t *testing.T) {
 	}
 }
 
-func checkPlan(t *testing.T, p Plan, drives []cluster.Drive, name string) {
+func checkPlan(t *testing.T, p Plan, drives []topology.Drive, name string) {
 	t.Helper()
 	const most = 24
 	pgs := BuildPGs(p, drives, most)
@@ -228,11 +228,11 @@ func checkPlan(t *testing.T, p Plan, drives []cluster.Drive, name string) {
 }
 
 // provePromise records every set of failures that the plan should survive.
-func provePromise(t *testing.T, top *cluster.Topology, pg *cluster.PG, p Plan, name string) {
+func provePromise(t *testing.T, top *topology.Topology, pg *topology.PG, p Plan, name string) {
 	t.Helper()
 	l := p.rule
 	n := pg.Scheme.Shards()
-	zoneOf := func(i int) cluster.Zone { return top.Drives[pg.Drives[i]].Zone }
+	zoneOf := func(i int) topology.Zone { return top.Drives[pg.Drives[i]].Zone }
 	lost := []uint64{0}
 	for set := uint64(0); set < 1<<n; set++ {
 		if bits.OnesCount64(set) == l.any {
@@ -257,7 +257,7 @@ func provePromise(t *testing.T, top *cluster.Topology, pg *cluster.PG, p Plan, n
 		if left := n - bits.OnesCount64(set); left < int(pg.Scheme.K) {
 			t.Fatalf("%s: losing shards %b leaves %d", name, set, left)
 		}
-		down := withDown(top, func(d cluster.Drive) bool {
+		down := withDown(top, func(d topology.Drive) bool {
 			i := slices.Index(pg.Drives, d.ID)
 			return i >= 0 && set&(1<<i) != 0
 		})
@@ -285,7 +285,7 @@ func TestEveryAcknowledgedWriteSurvivesAnyZone(t *testing.T) {
 	t.Logf("%d sets of acknowledged shards survive every zone", acks)
 }
 
-func proveZones(t *testing.T, top *cluster.Topology, pg *cluster.PG) (acks int) {
+func proveZones(t *testing.T, top *topology.Topology, pg *topology.PG) (acks int) {
 	t.Helper()
 	n := pg.Scheme.Shards()
 	all := uint64(1)<<n - 1
@@ -314,14 +314,14 @@ func proveZones(t *testing.T, top *cluster.Topology, pg *cluster.PG) (acks int) 
 
 // TestQuorum checks the exact quorum in common cases.
 func TestQuorum(t *testing.T) {
-	none := func(cluster.Drive) bool { return false }
-	zoneA := func(d cluster.Drive) bool { return d.Zone == "a" }
-	first := func(d cluster.Drive) bool { return d.Zone == "a" && d.Path == "/d0" }
+	none := func(topology.Drive) bool { return false }
+	zoneA := func(d topology.Drive) bool { return d.Zone == "a" }
+	first := func(d topology.Drive) bool { return d.Zone == "a" && d.Path == "/d0" }
 	for _, c := range []struct {
 		name   string
 		class  storage.StorageClass
 		counts []int
-		down   func(cluster.Drive) bool
+		down   func(topology.Drive) bool
 		need   int // number of shards on active drives that is always sufficient
 		least  int // number of shards that may be sufficient
 	}{
@@ -341,7 +341,7 @@ func TestQuorum(t *testing.T) {
 		{"3+3", storage.Standard, []int{2, 2, 2}, none, 5, 5},
 		{"3+3, a drive recorded down", storage.Standard, []int{2, 2, 2}, first, 5, 5},
 		{"3+3, a zone recorded down", storage.Standard, []int{2, 2, 2}, zoneA, 4, 4},
-		{"3+3, a zone and a drive recorded down", storage.Standard, []int{2, 2, 2}, func(d cluster.Drive) bool { return d.Zone == "a" || d.Zone == "b" && d.Path == "/d0" }, 3, 3},
+		{"3+3, a zone and a drive recorded down", storage.Standard, []int{2, 2, 2}, func(d topology.Drive) bool { return d.Zone == "a" || d.Zone == "b" && d.Path == "/d0" }, 3, 3},
 		{"4+2", storage.StandardIA, []int{2, 2, 2}, none, 6, 6},
 		{"4+2, a zone recorded down", storage.StandardIA, []int{2, 2, 2}, zoneA, 4, 4},
 		{"one zone of three", storage.OnezoneIA, []int{3, 3}, none, 3, 3},
@@ -395,7 +395,7 @@ func TestDataShardsAreSpread(t *testing.T) {
 	top := topologyOf(drives, pgs)
 	data := map[storage.DriveID]int{}
 	for _, pg := range pgs {
-		zones := map[cluster.Zone]bool{}
+		zones := map[topology.Zone]bool{}
 		for _, id := range pg.Drives[:3] {
 			data[id]++
 			zones[top.Drives[id].Zone] = true
@@ -448,7 +448,7 @@ func TestManyDrives(t *testing.T) {
 		ids := slices.Clone(pg.Drives)
 		slices.SortFunc(ids, func(a, b storage.DriveID) int { return slices.Compare(a[:], b[:]) })
 		sets[fmt.Sprint(ids)] = true
-		nodes := map[cluster.NodeID]int{}
+		nodes := map[topology.NodeID]int{}
 		for _, id := range pg.Drives {
 			used[id]++
 			nodes[topologyOf(drives).Drives[id].Node]++
@@ -472,7 +472,7 @@ func TestManyDrives(t *testing.T) {
 func TestAuditFindsViolations(t *testing.T) {
 	drives := drivesIn(2, 2, 2)
 	good := BuildPGs(mustPlan(t, storage.Standard, drives, false), drives, 1)[0]
-	breakIt := func(f func(*cluster.PG)) cluster.PG {
+	breakIt := func(f func(*topology.PG)) topology.PG {
 		pg := good
 		pg.Drives = slices.Clone(good.Drives)
 		f(&pg)
@@ -480,17 +480,17 @@ func TestAuditFindsViolations(t *testing.T) {
 	}
 	removed := drives[0].ID
 	for name, c := range map[string]struct {
-		pg   cluster.PG
+		pg   topology.PG
 		want string
 	}{
-		"too many data shards": {breakIt(func(pg *cluster.PG) { pg.Scheme = storage.Scheme{K: 5, M: 1} }), "survives any one drive, but"},
-		"doubled drive":        {breakIt(func(pg *cluster.PG) { pg.Drives[1] = pg.Drives[0] }), "holds two shards"},
-		"unknown drive":        {breakIt(func(pg *cluster.PG) { pg.Drives[2] = storage.DriveID{9} }), "removed or not known"},
-		"short":                {breakIt(func(pg *cluster.PG) { pg.Drives = pg.Drives[:4] }), "4 drives for 6 shards"},
-		"outgrown":             {cluster.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{removed}}, "survives nothing"},
-		"unknown class":        {breakIt(func(pg *cluster.PG) { pg.Class = "X" }), "no such storage class"},
+		"too many data shards": {breakIt(func(pg *topology.PG) { pg.Scheme = storage.Scheme{K: 5, M: 1} }), "survives any one drive, but"},
+		"doubled drive":        {breakIt(func(pg *topology.PG) { pg.Drives[1] = pg.Drives[0] }), "holds two shards"},
+		"unknown drive":        {breakIt(func(pg *topology.PG) { pg.Drives[2] = storage.DriveID{9} }), "removed or not known"},
+		"short":                {breakIt(func(pg *topology.PG) { pg.Drives = pg.Drives[:4] }), "4 drives for 6 shards"},
+		"outgrown":             {topology.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{removed}}, "survives nothing"},
+		"unknown class":        {breakIt(func(pg *topology.PG) { pg.Class = "X" }), "no such storage class"},
 	} {
-		r := Audit(topologyOf(drives, []cluster.PG{good, c.pg}))
+		r := Audit(topologyOf(drives, []topology.PG{good, c.pg}))
 		if r.OK || r.Groups != 2 || len(r.Violations) != 1 || !strings.Contains(r.Violations[0], c.want) || !strings.Contains(r.Summary, "FAILS for 1 of 2") {
 			t.Errorf("%s: %+v", name, r)
 		}
@@ -519,7 +519,7 @@ func TestVoters(t *testing.T) {
 	} {
 		drives := drivesIn(c.counts...)
 		ids := Voters(drives, c.want)
-		zones := map[cluster.Zone]int{}
+		zones := map[topology.Zone]int{}
 		for _, id := range ids {
 			zones[topologyOf(drives).Drives[id].Zone]++
 		}
@@ -534,7 +534,7 @@ func TestVoters(t *testing.T) {
 		}
 	}
 	down := drivesIn(1, 1, 1)
-	down[0].State = cluster.DriveDown
+	down[0].State = topology.DriveDown
 	if ids := Voters(down, 0); slices.Contains(ids, down[0].ID) {
 		t.Error("a drive that is down votes")
 	}

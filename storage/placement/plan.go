@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Plan is the layout of the chunks of a class on the available drives.
@@ -25,19 +25,19 @@ type Plan struct {
 	Why        string // the reason if the target is not reached
 
 	// Medium is that of all its drives. It is empty if the class has none, is displaced, or would be less safe there.
-	Medium cluster.Label
+	Medium topology.Label
 
-	layout   cluster.Layout
+	layout   topology.Layout
 	survival Survival
 	level    int   // index in levels
 	rule     level // levels[level]
-	drive    func(cluster.Drive) bool
+	drive    func(topology.Drive) bool
 }
 
 // PlanFor returns the plan of a class for the available drives. It ignores removed drives, but includes drives that are
 // down, because a plan outlives an outage. If small is true, it returns the plan for chunks shorter than CopiedBelow,
 // which are copied. Errors: InvalidStorageClass; Unavailable if there are no drives.
-func PlanFor(protection cluster.Protection, class storage.StorageClass, drives []cluster.Drive, small bool) (Plan, error) {
+func PlanFor(protection topology.Protection, class storage.StorageClass, drives []topology.Drive, small bool) (Plan, error) {
 	target, ok := TargetOf(class)
 	if !ok {
 		return Plan{}, errs.New(errs.InvalidStorageClass, "plan", string(class), "no such storage class")
@@ -45,10 +45,10 @@ func PlanFor(protection cluster.Protection, class storage.StorageClass, drives [
 	best, layout := Plan{level: -1}, protection.Layout
 	drives = onHosts(layout, drives)
 	for _, choice := range preferences(target, protection.MediumOf(SameTarget(class))) {
-		keep := func(d cluster.Drive) bool { return choice.keep(d) && !layout.Waits(d.ID) }
+		keep := func(d topology.Drive) bool { return choice.keep(d) && !layout.Waits(d.ID) }
 		disks := drives
 		if len(layout.Disks) > 0 {
-			disks = onePerDisk(layout, slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !keep(d) || d.State == cluster.DriveRemoved }))
+			disks = onePerDisk(layout, slices.DeleteFunc(slices.Clone(drives), func(d topology.Drive) bool { return !keep(d) || d.State == topology.DriveRemoved }))
 		}
 		p, ok := planOn(levels(protection, class), disks, keep, small, widthOf(protection, class))
 		p.Medium, p.layout = choice.medium, layout
@@ -70,7 +70,7 @@ func PlanFor(protection cluster.Protection, class storage.StorageClass, drives [
 
 // planOn returns the best level that the drives for which keep returns true can reach, with the layout that uses the
 // least space.
-func planOn(levels []level, drives []cluster.Drive, keep func(cluster.Drive) bool, small bool, w width) (Plan, bool) {
+func planOn(levels []level, drives []topology.Drive, keep func(topology.Drive) bool, small bool, w width) (Plan, bool) {
 	p := newPool(drives, keep)
 	if p.total == 0 {
 		return Plan{}, false
@@ -104,19 +104,19 @@ func planOn(levels []level, drives []cluster.Drive, keep func(cluster.Drive) boo
 
 // Preferred returns those of some drives that the plan uses. The others have the wrong label. They take data only when
 // these are full, and only if they are of the plan's medium.
-func (p Plan) Preferred(drives []cluster.Drive) []cluster.Drive {
-	return slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !p.drive(d) })
+func (p Plan) Preferred(drives []topology.Drive) []topology.Drive {
+	return slices.DeleteFunc(slices.Clone(drives), func(d topology.Drive) bool { return !p.drive(d) })
 }
 
 // pool returns the drives among which the plan chooses, grouped by its domain.
-func (p Plan) pool(drives []cluster.Drive) pool {
+func (p Plan) pool(drives []topology.Drive) pool {
 	keep := p.drive
 	if keep == nil {
-		keep = cluster.Drive.HoldsShards
+		keep = topology.Drive.HoldsShards
 	}
 	// After a change of zones, a disk can be in two of them. It counts for the first, as it did for the scheme.
-	zones := map[storage.DriveID]cluster.Zone{}
-	on := newPool(byDomain(onHosts(p.layout, drives), p.Domain), func(d cluster.Drive) bool {
+	zones := map[storage.DriveID]topology.Zone{}
+	on := newPool(byDomain(onHosts(p.layout, drives), p.Domain), func(d topology.Drive) bool {
 		disk, shared := p.layout.Disks[d.ID]
 		if !shared || !keep(d) {
 			return keep(d)
@@ -193,17 +193,17 @@ func overDrives(l level, drives int, small bool) shape {
 }
 
 // lack returns the reason why a plan does not reach the chosen level or the target of its class, or "" if it does.
-func (p Plan) lack(t Target, chosen cluster.Level) string {
+func (p Plan) lack(t Target, chosen topology.Level) string {
 	switch {
-	case p.level == 0, chosen.Mode == cluster.LevelAuto, chosen.Mode == cluster.LevelRedundant:
+	case p.level == 0, chosen.Mode == topology.LevelAuto, chosen.Mode == topology.LevelRedundant:
 		return "" // these modes ask only for what the drives can give
-	case chosen.Mode == cluster.LevelDrives && len(p.layout.Disks) > 0:
+	case chosen.Mode == topology.LevelDrives && len(p.layout.Disks) > 0:
 		return fmt.Sprintf("the level %s needs at least %s drives on separate disks", chosen, number(chosen.Drives+1))
-	case chosen.Mode == cluster.LevelDrives:
+	case chosen.Mode == topology.LevelDrives:
 		return fmt.Sprintf("the level %s needs at least %s drives", chosen, number(chosen.Drives+1))
 	case chosen.ExtraDrive:
 		return fmt.Sprintf("the level %s needs three %ss, or two with two drives each", chosen, chosen.Mode)
-	case chosen.Mode != cluster.LevelUnset:
+	case chosen.Mode != topology.LevelUnset:
 		return fmt.Sprintf("the level %s needs drives in at least two %ss", chosen, chosen.Mode)
 	case t.Drives == 0 && p.Domain == ZoneDomain:
 		return "" // the target of a colder class is the zone, and its second drive is optional
@@ -274,12 +274,12 @@ func (p Plan) CanExtend(o Plan) bool {
 // Fits reports whether an existing group is as good as a new one according to this plan: its class has the same target,
 // none of its drives is removed, and its layout reaches the level of the plan. It must also be on the plan's medium,
 // unless it is temporary: during an outage, redundancy on another medium is better than none.
-func (p Plan) Fits(t *cluster.Topology, pg *cluster.PG) bool {
+func (p Plan) Fits(t *topology.Topology, pg *topology.PG) bool {
 	return SameTarget(pg.Class) == SameTarget(p.Class) && p.Accepts(t, pg)
 }
 
 // Accepts is Fits for a group of any class.
-func (p Plan) Accepts(t *cluster.Topology, pg *cluster.PG) bool {
+func (p Plan) Accepts(t *topology.Topology, pg *topology.PG) bool {
 	if SameTarget(pg.Class) != SameTarget(p.Class) {
 		p.rule.inZone = false // more zones are no less safe
 	}
@@ -291,7 +291,7 @@ func (p Plan) Accepts(t *cluster.Topology, pg *cluster.PG) bool {
 }
 
 // Lowers reports whether an intact group survives a failure that the groups of the plan do not.
-func (p Plan) Lowers(t *cluster.Topology, pg *cluster.PG) bool {
+func (p Plan) Lowers(t *topology.Topology, pg *topology.PG) bool {
 	s, why := shapeOf(t, pg)
 	return why == "" && s.survival().And(p.survival) != s.survival()
 }

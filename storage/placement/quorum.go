@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Quorum defines which sets of durable shards are sufficient to acknowledge a write in one placement group, according
@@ -47,13 +47,13 @@ type Quorum struct {
 const ShardsMax = 32
 
 // NewQuorum returns the rule for a group.
-func NewQuorum(t *cluster.Topology, pg *cluster.PG) Quorum { return newQuorum(t, pg, t.ZoneDown) }
+func NewQuorum(t *topology.Topology, pg *topology.PG) Quorum { return newQuorum(t, pg, t.ZoneDown) }
 
 // QuorumsOf returns NewQuorum for many groups of one topology. It examines each zone once, because proving that a zone
 // is down takes a pass over all drives. The function is not safe for concurrent use.
-func QuorumsOf(t *cluster.Topology) func(*cluster.PG) Quorum {
-	known := map[cluster.Zone]bool{}
-	isDown := func(z cluster.Zone) bool {
+func QuorumsOf(t *topology.Topology) func(*topology.PG) Quorum {
+	known := map[topology.Zone]bool{}
+	isDown := func(z topology.Zone) bool {
 		down, ok := known[z]
 		if !ok {
 			down = t.ZoneDown(z)
@@ -61,10 +61,10 @@ func QuorumsOf(t *cluster.Topology) func(*cluster.PG) Quorum {
 		}
 		return down
 	}
-	return func(pg *cluster.PG) Quorum { return newQuorum(t, pg, isDown) }
+	return func(pg *topology.PG) Quorum { return newQuorum(t, pg, isDown) }
 }
 
-func newQuorum(t *cluster.Topology, pg *cluster.PG, isDown func(cluster.Zone) bool) Quorum {
+func newQuorum(t *topology.Topology, pg *topology.PG, isDown func(topology.Zone) bool) Quorum {
 	n := min(pg.Scheme.Shards(), len(pg.Drives), ShardsMax)
 	all := uint64(1)<<n - 1
 	q := Quorum{k: int(pg.Scheme.K), all: all}
@@ -91,7 +91,7 @@ func newQuorum(t *cluster.Topology, pg *cluster.PG, isDown func(cluster.Zone) bo
 
 // divide records which shards are active, and which share a domain. It reports whether one of their zones, or nodes, is
 // recorded as down.
-func (q *Quorum) divide(t *cluster.Topology, drives []storage.DriveID, by Domain, isDown func(cluster.Zone) bool) (down bool) {
+func (q *Quorum) divide(t *topology.Topology, drives []storage.DriveID, by Domain, isDown func(topology.Zone) bool) (down bool) {
 	q.count, q.zones = 0, [ShardsMax]uint64{}
 	var names [ShardsMax]string
 	for i, id := range drives {
@@ -99,7 +99,7 @@ func (q *Quorum) divide(t *cluster.Topology, drives []storage.DriveID, by Domain
 		if !ok {
 			continue
 		}
-		if d.State == cluster.DriveActive {
+		if d.State == topology.DriveActive {
 			q.alive |= 1 << i
 		}
 		name := string(d.Zone)
@@ -110,7 +110,7 @@ func (q *Quorum) divide(t *cluster.Topology, drives []storage.DriveID, by Domain
 		if z < 0 {
 			z, names[q.count] = q.count, name
 			q.count++
-			down = down || by == ZoneDomain && isDown(d.Zone) || by == NodeDomain && t.Nodes[d.Node].State == cluster.NodeDown
+			down = down || by == ZoneDomain && isDown(d.Zone) || by == NodeDomain && t.Nodes[d.Node].State == topology.NodeDown
 		}
 		q.zones[z] |= 1 << i
 	}
@@ -138,14 +138,14 @@ func (q *Quorum) Holds(durable uint64) bool {
 
 // Durable reports whether a chunk in pg without the shards in missing may be acknowledged according to the topology
 // (promise 1): see Quorum.
-func Durable(t *cluster.Topology, pg *cluster.PG, missing uint64) bool {
+func Durable(t *topology.Topology, pg *topology.PG, missing uint64) bool {
 	q := NewQuorum(t, pg)
 	return q.Holds(^missing)
 }
 
 // DriveAt returns the current drive of shard i, and the previous one that reads use as well during a move. Either may
 // be zero.
-func DriveAt(pg *cluster.PG, i int) (now, before storage.DriveID) {
+func DriveAt(pg *topology.PG, i int) (now, before storage.DriveID) {
 	if i < len(pg.Drives) {
 		now = pg.Drives[i]
 	}
@@ -161,7 +161,7 @@ func DriveAt(pg *cluster.PG, i int) (now, before storage.DriveID) {
 // Shards whose positions were assigned to other drives in the meantime count as missing, even while the previous drive
 // is still read: the rebuild of the new drive skips chunks without references, and then the previous drive is
 // forgotten. Recheck returns all missing shards. ok is false if the group no longer exists or has another scheme.
-func Recheck(was *cluster.PG, now *cluster.Topology, id storage.PGID, missing uint64) (lacks uint64, durable, ok bool) {
+func Recheck(was *topology.PG, now *topology.Topology, id storage.PGID, missing uint64) (lacks uint64, durable, ok bool) {
 	pg, ok := now.PGs[id]
 	known := len(was.Drives) > 0
 	if !ok || known && pg.Scheme != was.Scheme {

@@ -6,23 +6,23 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // WithSharing returns a layout with the hosts and disks that some sorted drives report.
 //
 // It ignores what no placement can avoid: a machine that has all drives for shards, and a disk that has all those of a
 // machine. Redundancy there still helps against damaged files and stopped processes, and simulations need it.
-func WithSharing(l cluster.Layout, drives []cluster.Drive) cluster.Layout {
-	dom := cluster.NewDomains(drives)
+func WithSharing(l topology.Layout, drives []topology.Drive) topology.Layout {
+	dom := topology.NewDomains(drives)
 	l.Hosts, l.Disks = sharedHosts(dom, drives), map[storage.DriveID]storage.DriveID{}
-	byHost := map[cluster.NodeID][]cluster.Drive{}
+	byHost := map[topology.NodeID][]topology.Drive{}
 	for _, d := range drives {
 		byHost[l.Host(d.Node)] = append(byHost[l.Host(d.Node)], d)
 	}
 	for _, drives := range byHost {
-		first := connect(drives, func(d cluster.Drive) []string { return dom.Disks(d.ID) })
+		first := connect(drives, func(d topology.Drive) []string { return dom.Disks(d.ID) })
 		unavoidable := soleComponent(drives, first)
 		for i, d := range drives {
 			for j, o := range drives[:i] {
@@ -37,33 +37,33 @@ func WithSharing(l cluster.Layout, drives []cluster.Drive) cluster.Layout {
 }
 
 // sharedHosts returns Layout.Hosts. Nodes fail together if they share a machine, or have all drives on one file server.
-func sharedHosts(dom cluster.Domains, drives []cluster.Drive) map[cluster.NodeID]cluster.NodeID {
-	disks := map[cluster.NodeID]cluster.Disks{}
+func sharedHosts(dom topology.Domains, drives []topology.Drive) map[topology.NodeID]topology.NodeID {
+	disks := map[topology.NodeID]topology.Disks{}
 	for _, d := range drives {
-		disks[d.Node] = cluster.DisksOf(append(disks[d.Node].Names(), cmp.Or(string(d.Hardware.Disks), "unknown"))...)
+		disks[d.Node] = topology.DisksOf(append(disks[d.Node].Names(), cmp.Or(string(d.Hardware.Disks), "unknown"))...)
 	}
-	first := connect(drives, func(d cluster.Drive) []string {
-		if names := disks[d.Node].Names(); len(names) == 1 && strings.HasPrefix(names[0], cluster.ServerPrefix) {
+	first := connect(drives, func(d topology.Drive) []string {
+		if names := disks[d.Node].Names(); len(names) == 1 && strings.HasPrefix(names[0], topology.ServerPrefix) {
 			return append(names, dom.Machine(d.Node))
 		}
 		return []string{dom.Machine(d.Node)}
 	})
 	if soleComponent(drives, first) >= 0 { // for example, all nodes use one file server
-		first = connect(drives, func(d cluster.Drive) []string { return []string{dom.Machine(d.Node)} })
+		first = connect(drives, func(d topology.Drive) []string { return []string{dom.Machine(d.Node)} })
 	}
 	if soleComponent(drives, first) >= 0 {
 		return nil
 	}
-	hosts := map[cluster.NodeID]cluster.NodeID{}
+	hosts := map[topology.NodeID]topology.NodeID{}
 	for i, d := range drives {
 		hosts[d.Node] = drives[first[i]].Node
 	}
-	maps.DeleteFunc(hosts, func(node, host cluster.NodeID) bool { return node == host })
+	maps.DeleteFunc(hosts, func(node, host topology.NodeID) bool { return node == host })
 	return hosts
 }
 
 // connect returns for each drive the index of the first one with which it shares a name, directly or through others.
-func connect(drives []cluster.Drive, names func(cluster.Drive) []string) (first []int) {
+func connect(drives []topology.Drive, names func(topology.Drive) []string) (first []int) {
 	root := func(i int) int {
 		for first[i] != i {
 			i = first[i]
@@ -88,7 +88,7 @@ func connect(drives []cluster.Drive, names func(cluster.Drive) []string) (first 
 }
 
 // soleComponent returns the result of connect that all drives for shards have, or -1.
-func soleComponent(drives []cluster.Drive, first []int) int {
+func soleComponent(drives []topology.Drive, first []int) int {
 	sole := -1
 	for i, d := range drives {
 		if !d.HoldsShards() {
@@ -103,7 +103,7 @@ func soleComponent(drives []cluster.Drive, first []int) int {
 }
 
 // onHosts returns the drives with their hosts in the place of their nodes.
-func onHosts(l cluster.Layout, drives []cluster.Drive) []cluster.Drive {
+func onHosts(l topology.Layout, drives []topology.Drive) []topology.Drive {
 	if len(l.Hosts) == 0 {
 		return drives
 	}
@@ -115,12 +115,12 @@ func onHosts(l cluster.Layout, drives []cluster.Drive) []cluster.Drive {
 }
 
 // onePerDisk returns the first of the drives on each disk.
-func onePerDisk(l cluster.Layout, drives []cluster.Drive) []cluster.Drive {
+func onePerDisk(l topology.Layout, drives []topology.Drive) []topology.Drive {
 	if len(l.Disks) == 0 {
 		return drives
 	}
 	seen := map[storage.DriveID]bool{}
-	return slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool {
+	return slices.DeleteFunc(slices.Clone(drives), func(d topology.Drive) bool {
 		again := seen[l.Disk(d.ID)]
 		seen[l.Disk(d.ID)] = true
 		return again
@@ -128,14 +128,14 @@ func onePerDisk(l cluster.Layout, drives []cluster.Drive) []cluster.Drive {
 }
 
 // usesDisk reports whether a set contains d, or another drive on its disk.
-func usesDisk(l cluster.Layout, set []cluster.Drive, d cluster.Drive) bool {
+func usesDisk(l topology.Layout, set []topology.Drive, d topology.Drive) bool {
 	disk := l.Disk(d.ID)
-	return slices.ContainsFunc(set, func(o cluster.Drive) bool { return l.Disk(o.ID) == disk })
+	return slices.ContainsFunc(set, func(o topology.Drive) bool { return l.Disk(o.ID) == disk })
 }
 
 // MayTake reports whether a drive may take position i of a group: it does not wait, is not in the group, and shares no
 // disk with another position.
-func MayTake(l cluster.Layout, pg *cluster.PG, i int, to storage.DriveID) bool {
+func MayTake(l topology.Layout, pg *topology.PG, i int, to storage.DriveID) bool {
 	for j, id := range pg.Drives {
 		if id == to || j != i && l.Disk(id) == l.Disk(to) {
 			return false
@@ -146,9 +146,9 @@ func MayTake(l cluster.Layout, pg *cluster.PG, i int, to storage.DriveID) bool {
 
 // VoterDrives returns the drives from which the number of voters follows: one for each disk, with hosts in the place of
 // nodes. Two hosts keep their nodes, because no majority survives both, and fewer voters would only survive less.
-func VoterDrives(l cluster.Layout, drives []cluster.Drive) []cluster.Drive {
+func VoterDrives(l topology.Layout, drives []topology.Drive) []topology.Drive {
 	drives = onePerDisk(l, drives)
-	hosts := map[cluster.NodeID]bool{}
+	hosts := map[topology.NodeID]bool{}
 	for _, d := range drives {
 		hosts[l.Host(d.Node)] = true
 	}

@@ -1,8 +1,8 @@
 package placement
 
 import (
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Space is the space and the speed of a drive. The zero value means that they are unknown.
@@ -67,7 +67,7 @@ func (s Space) Like(o Space) bool {
 }
 
 // Sizes returns the sizes in bytes of those drives that hold shards. known is false if one has not reported its size.
-func (s Spaces) Sizes(drives []cluster.Drive) (sizes map[storage.DriveID]int64, known bool) {
+func (s Spaces) Sizes(drives []topology.Drive) (sizes map[storage.DriveID]int64, known bool) {
 	sizes = make(map[storage.DriveID]int64, len(drives))
 	for _, d := range drives {
 		if !d.HoldsShards() {

@@ -3,8 +3,8 @@ package placement
 import (
 	"fmt"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Survival defines how much may be permanently lost at the same time while all the described data remains readable.
@@ -63,7 +63,7 @@ type Promise struct {
 }
 
 // PromiseOf returns the Promise of a class. The errors are those of PlanFor.
-func PromiseOf(protection cluster.Protection, class storage.StorageClass, drives []cluster.Drive) (Promise, error) {
+func PromiseOf(protection topology.Protection, class storage.StorageClass, drives []topology.Drive) (Promise, error) {
 	large, err := PlanFor(protection, class, drives, false)
 	if err != nil {
 		return Promise{}, err

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // TestPromisesHold checks the texts that status and the documentation print. A storage class once claimed to survive
@@ -45,17 +45,17 @@ func layoutsOf(n, zones int) [][]int {
 }
 
 // holds checks the promises of all classes on these drives.
-func holds(t *testing.T, name string, drives []cluster.Drive) (checked int) {
+func holds(t *testing.T, name string, drives []topology.Drive) (checked int) {
 	t.Helper()
 	byID := topologyOf(drives).Drives
 	// Each form of data, with its drives and the number of drives that it needs.
 	type form struct {
 		name  string
-		on    []cluster.Drive
+		on    []topology.Drive
 		needs int
 	}
 	for _, class := range allClasses {
-		p, err := PromiseOf(cluster.Protection{}, class, drives)
+		p, err := PromiseOf(topology.Protection{}, class, drives)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,11 +90,11 @@ func holds(t *testing.T, name string, drives []cluster.Drive) (checked int) {
 
 // promised returns all losses that are survived according to the text. It interprets the text like a reader, not like
 // the planner.
-func promised(t *testing.T, words string, drives []cluster.Drive) (losses []map[storage.DriveID]bool) {
+func promised(t *testing.T, words string, drives []topology.Drive) (losses []map[storage.DriveID]bool) {
 	t.Helper()
 	numbers := map[string]int{"one": 1, "two": 2, "three": 3, "four": 4, "five": 5, "six": 6, "seven": 7, "eight": 8}
-	var add func(lost []cluster.Drive, from, n int)
-	add = func(lost []cluster.Drive, from, n int) {
+	var add func(lost []topology.Drive, from, n int)
+	add = func(lost []topology.Drive, from, n int) {
 		if n == 0 || from == len(drives) {
 			set := map[storage.DriveID]bool{}
 			for _, d := range lost {
@@ -117,7 +117,7 @@ func promised(t *testing.T, words string, drives []cluster.Drive) (losses []map[
 				more = numbers[f[3]]
 			}
 			for _, z := range topologyOf(drives).Zones() {
-				var zone []cluster.Drive
+				var zone []topology.Drive
 				for _, d := range drives {
 					if d.Zone == z {
 						zone = append(zone, d)
@@ -127,7 +127,7 @@ func promised(t *testing.T, words string, drives []cluster.Drive) (losses []map[
 			}
 		case part == "any node":
 			for _, first := range drives {
-				add(slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return d.Node != first.Node }), 0, 0)
+				add(slices.DeleteFunc(slices.Clone(drives), func(d topology.Drive) bool { return d.Node != first.Node }), 0, 0)
 			}
 		case f[0] == "any" && numbers[f[1]] > 0:
 			add(nil, 0, numbers[f[1]])
@@ -154,7 +154,7 @@ func TestPromises(t *testing.T) {
 		{storage.Standard, []int{6}, "any two drives", false},
 	} {
 		drives := drivesIn(c.counts...)
-		p, err := PromiseOf(cluster.Protection{}, c.class, drives)
+		p, err := PromiseOf(topology.Protection{}, c.class, drives)
 		if err != nil || p.Shards.String() != c.shards || p.Reached != c.reached || p.Reached == (p.Why != "") {
 			t.Errorf("%s on %v: %+v (%s), %v", c.class, c.counts, p, p.Shards, err)
 		}

@@ -4,8 +4,8 @@ import (
 	"container/heap"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // In a store with few drives, a table with few groups is sufficient, because each drive is in many of them. In a large
@@ -33,7 +33,7 @@ func GroupsFor(p Plan, drives int) (groups int, large bool) {
 // MorePGs creates groups for a plan in addition to the existing ones, up to want in total. Drives that are in few
 // groups get more, and each drive is combined with different drives every time. IDs are 0, epochs 1. MorePGs is for
 // pools with many more drives than a group has. drives must be the drives that were passed to PlanFor.
-func MorePGs(p Plan, drives []cluster.Drive, have []cluster.PG, want int) (out []cluster.PG) {
+func MorePGs(p Plan, drives []topology.Drive, have []topology.PG, want int) (out []topology.PG) {
 	if len(have) >= want {
 		return nil
 	}
@@ -70,8 +70,8 @@ func MorePGs(p Plan, drives []cluster.Drive, have []cluster.PG, want int) (out [
 }
 
 // nextSet takes the next drives in turn. It takes the same number from each zone and each node, as far as possible.
-func nextSet(p Plan, zones []*turns) (set []cluster.Drive) {
-	n, inZone, inNode := p.Scheme.Shards(), map[cluster.Zone]int{}, map[string]int{}
+func nextSet(p Plan, zones []*turns) (set []topology.Drive) {
+	n, inZone, inNode := p.Scheme.Shards(), map[topology.Zone]int{}, map[string]int{}
 	var taken, skipped []turn
 	for len(set) < n {
 		var from *turns
@@ -107,7 +107,7 @@ func nextSet(p Plan, zones []*turns) (set []cluster.Drive) {
 
 // turn is a drive that waits for its next position.
 type turn struct {
-	drive  cluster.Drive
+	drive  topology.Drive
 	places int    // number of its positions
 	lot    uint64 // decides between equal drives; changes with each position
 }
@@ -121,7 +121,7 @@ func (t turn) before(o turn) bool {
 
 // turns is a heap with the drives of a zone.
 type turns struct {
-	zone cluster.Zone
+	zone topology.Zone
 	all  []turn
 }
 

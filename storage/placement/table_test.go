@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // TestSmallStoresKeepTheirGroups checks that the number of placement groups does not change for stores up to these
@@ -49,7 +49,7 @@ func TestTableGrows(t *testing.T) {
 		}
 		used, sets := map[storage.DriveID]int{}, map[string]bool{}
 		for _, pg := range all[len(have):] {
-			nodes := map[cluster.NodeID]int{}
+			nodes := map[topology.NodeID]int{}
 			for _, id := range pg.Drives {
 				used[id]++
 				nodes[top.Drives[id].Node]++
@@ -75,7 +75,7 @@ func TestTableGrows(t *testing.T) {
 	}
 }
 
-func drivesOf(t *cluster.Topology, ids []storage.DriveID) (out []cluster.Drive) {
+func drivesOf(t *topology.Topology, ids []storage.DriveID) (out []topology.Drive) {
 	for _, id := range ids {
 		out = append(out, t.Drives[id])
 	}

@@ -9,13 +9,13 @@
 // time. If the available drives cannot provide that, the best reachable level is used. levels lists
 // them for each class. A plan contains the level that it reached and what that survives.
 //
-// A store's cluster.Protection selects the levels. With one zone, nodes take the place of zones in everything below.
+// A store's topology.Protection selects the levels. With one zone, nodes take the place of zones in everything below.
 // It also says how many drives the colder classes survive. So the store decides how safe they are, and the class only
 // how wide its stripes may be: see widthOf.
 //
 // # Shared hardware
 //
-// A group has at most one shard on a disk, and the nodes of a machine count as one node. cluster.Layout says which
+// A group has at most one shard on a disk, and the nodes of a machine count as one node. topology.Layout says which
 // these are: see WithSharing.
 //
 // # The zone rule
@@ -59,8 +59,8 @@ import (
 	"fmt"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Target defines which simultaneous failures a class should survive.
@@ -153,31 +153,31 @@ func number(n int) string {
 type pool struct {
 	zones  []zonePool // zones with the most drives first, then by name
 	total  int
-	layout cluster.Layout
+	layout topology.Layout
 }
 
 type zonePool struct {
-	name   cluster.Zone
-	drives []cluster.Drive // by node, then path
+	name   topology.Zone
+	drives []topology.Drive // by node, then path
 }
 
 // byDomain returns the drives as a pool must see them. If nodes are the domain, each node takes the place of a zone.
-func byDomain(drives []cluster.Drive, d Domain) []cluster.Drive {
+func byDomain(drives []topology.Drive, d Domain) []topology.Drive {
 	if d != NodeDomain {
 		return drives
 	}
 	drives = slices.Clone(drives)
 	for i := range drives {
-		drives[i].Zone = cluster.Zone(drives[i].Node)
+		drives[i].Zone = topology.Zone(drives[i].Node)
 	}
 	return drives
 }
 
 // newPool groups the drives that are not removed and for which keep returns true.
-func newPool(drives []cluster.Drive, keep func(cluster.Drive) bool) pool {
+func newPool(drives []topology.Drive, keep func(topology.Drive) bool) pool {
 	var p pool
 	for _, d := range drives {
-		if d.State == cluster.DriveRemoved || !keep(d) {
+		if d.State == topology.DriveRemoved || !keep(d) {
 			continue
 		}
 		i := slices.IndexFunc(p.zones, func(z zonePool) bool { return z.name == d.Zone })
@@ -200,7 +200,7 @@ func newPool(drives []cluster.Drive, keep func(cluster.Drive) bool) pool {
 	return p
 }
 
-func compareDrives(a, b cluster.Drive) int {
+func compareDrives(a, b topology.Drive) int {
 	if c := cmp.Compare(a.Node, b.Node); c != 0 {
 		return c
 	}

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // VotersWanted is the default number of voters of a Raft group.
@@ -16,8 +16,8 @@ const VotersWanted = 5
 // maximum. With five voters, a zone has at most two of them. If that is impossible, Voters chooses three voters in
 // three zones, because these survive the loss of any zone and five would not. It prefers different zones, then
 // different nodes, then fast drives. Without active drives, there are no voters.
-func Voters(drives []cluster.Drive, want int) (ids []storage.DriveID) {
-	p := newPool(drives, func(d cluster.Drive) bool { return d.State != cluster.DriveDown })
+func Voters(drives []topology.Drive, want int) (ids []storage.DriveID) {
+	p := newPool(drives, func(d topology.Drive) bool { return d.State != topology.DriveDown })
 	if p.total == 0 {
 		return nil
 	}
@@ -36,7 +36,7 @@ func Voters(drives []cluster.Drive, want int) (ids []storage.DriveID) {
 		n, perZone = 3, 1
 	}
 	set := chooseSet(p, perZone, n, metadataRanks(drives), nil)
-	slices.SortStableFunc(set, func(a, b cluster.Drive) int { return cmp.Compare(a.Zone, b.Zone) })
+	slices.SortStableFunc(set, func(a, b topology.Drive) int { return cmp.Compare(a.Zone, b.Zone) })
 	for _, d := range set {
 		ids = append(ids, d.ID)
 	}
@@ -44,7 +44,7 @@ func Voters(drives []cluster.Drive, want int) (ids []storage.DriveID) {
 }
 
 // metadataRanks returns the costs with which chooseSet prefers fast drives.
-func metadataRanks(drives []cluster.Drive) map[storage.DriveID]int {
+func metadataRanks(drives []topology.Drive) map[storage.DriveID]int {
 	ranks := make(map[storage.DriveID]int, len(drives))
 	for _, d := range drives {
 		ranks[d.ID] = d.Label.MetadataRank()
@@ -55,12 +55,12 @@ func metadataRanks(drives []cluster.Drive) map[storage.DriveID]int {
 // NodeVoters chooses the drives of a group's voters in a cluster from format 4, where nodes are failure domains as
 // well. With three nodes or more, no node has a majority, even if that leaves three voters instead of five. With two
 // nodes, one of them must have it: that is primary. Unlike Voters, it also chooses drives that are down.
-func NodeVoters(drives []cluster.Drive, want int, primary cluster.NodeID) (ids []storage.DriveID) {
-	perNode, zones := map[cluster.NodeID]int{}, map[cluster.Zone]bool{}
+func NodeVoters(drives []topology.Drive, want int, primary topology.NodeID) (ids []storage.DriveID) {
+	perNode, zones := map[topology.NodeID]int{}, map[topology.Zone]bool{}
 	drives = slices.Clone(drives)
 	for i, d := range drives {
 		perNode[d.Node]++
-		zones[d.Zone], drives[i].State = true, cluster.DriveActive
+		zones[d.Zone], drives[i].State = true, topology.DriveActive
 	}
 	if len(perNode) < 2 || len(zones) >= 3 { // zones contain nodes, so no node has more voters than a zone may have
 		return Voters(drives, want)
@@ -82,8 +82,8 @@ func NodeVoters(drives []cluster.Drive, want int, primary cluster.NodeID) (ids [
 	for n > 1 && (n%2 == 0 || !fits(n)) {
 		n--
 	}
-	inZone, onNode := map[cluster.Zone]int{}, map[cluster.NodeID]int{}
-	cost := func(d cluster.Drive) []int {
+	inZone, onNode := map[topology.Zone]int{}, map[topology.NodeID]int{}
+	cost := func(d topology.Drive) []int {
 		secondary := 1
 		if d.Node == primary {
 			secondary = 0
@@ -91,8 +91,8 @@ func NodeVoters(drives []cluster.Drive, want int, primary cluster.NodeID) (ids [
 		return []int{inZone[d.Zone], onNode[d.Node], secondary, d.Label.MetadataRank()}
 	}
 	for range n {
-		d := slices.MinFunc(drives, func(a, b cluster.Drive) int { return slices.Compare(cost(a), cost(b)) })
-		drives = slices.DeleteFunc(drives, func(o cluster.Drive) bool { return o.ID == d.ID })
+		d := slices.MinFunc(drives, func(a, b topology.Drive) int { return slices.Compare(cost(a), cost(b)) })
+		drives = slices.DeleteFunc(drives, func(o topology.Drive) bool { return o.ID == d.ID })
 		ids = append(ids, d.ID)
 		inZone[d.Zone]++
 		onNode[d.Node]++
@@ -104,20 +104,20 @@ func NodeVoters(drives []cluster.Drive, want int, primary cluster.NodeID) (ids [
 // either (package multiraft, pairs). So there are two with two drives. There are also two, one in each zone, if all
 // drives are in two zones and want is 0: three could not survive the loss of the zone that has two of them. Otherwise
 // it is Voters.
-func LocalVoters(drives []cluster.Drive, want int) (ids []storage.DriveID) {
-	p := newPool(drives, func(d cluster.Drive) bool { return d.State != cluster.DriveDown })
+func LocalVoters(drives []topology.Drive, want int) (ids []storage.DriveID) {
+	p := newPool(drives, func(d topology.Drive) bool { return d.State != topology.DriveDown })
 	if want == 1 || p.total != 2 && (want != 0 || len(p.zones) != 2) {
 		return Voters(drives, want)
 	}
 	set := chooseSet(p, max(1, 3-len(p.zones)), 2, metadataRanks(drives), nil)
-	slices.SortStableFunc(set, func(a, b cluster.Drive) int { return cmp.Compare(a.Zone, b.Zone) })
+	slices.SortStableFunc(set, func(a, b topology.Drive) int { return cmp.Compare(a.Zone, b.Zone) })
 	return []storage.DriveID{set[0].ID, set[1].ID}
 }
 
 // VotersNeeded returns how many of its voters a group needs. Two voters can continue with either if all drives in use
 // are on their node, in a cluster or not.
-func VotersNeeded(t *cluster.Topology, voters []cluster.Drive) int {
-	elsewhere := func(d cluster.Drive) bool { return d.Node != voters[0].Node }
+func VotersNeeded(t *topology.Topology, voters []topology.Drive) int {
+	elsewhere := func(d topology.Drive) bool { return d.Node != voters[0].Node }
 	if len(voters) == 2 && !elsewhere(voters[1]) && !slices.ContainsFunc(DrivesInUse(t), elsewhere) {
 		return 1
 	}

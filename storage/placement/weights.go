@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Unequal drives are used fully only if all layers fill at the same rate, and if the larger drives of a layer are in
@@ -23,8 +23,8 @@ const (
 )
 
 // NeedsWeights reports whether the groups of a class cannot use the drives fully if all get the same amount of data.
-func NeedsWeights(protection cluster.Protection, class storage.StorageClass, drives []cluster.Drive, spaces Spaces) bool {
-	if protection.Of(SameTarget(class)).Mode == cluster.LevelUnset || len(drives) > weightedDrivesMax {
+func NeedsWeights(protection topology.Protection, class storage.StorageClass, drives []topology.Drive, spaces Spaces) bool {
+	if protection.Of(SameTarget(class)).Mode == topology.LevelUnset || len(drives) > weightedDrivesMax {
 		return false
 	}
 	sizes, known := spaces.Sizes(drives)
@@ -36,7 +36,7 @@ func NeedsWeights(protection cluster.Protection, class storage.StorageClass, dri
 }
 
 // CopiesLargeChunks reports whether a notable part of the capacity of some drives can only be used for copies.
-func CopiesLargeChunks(protection cluster.Protection, class storage.StorageClass, drives []cluster.Drive, spaces Spaces) bool {
+func CopiesLargeChunks(protection topology.Protection, class storage.StorageClass, drives []topology.Drive, spaces Spaces) bool {
 	sizes, _ := spaces.Sizes(drives)
 	layers := Capacity(protection, class, drives, sizes)
 	return slices.ContainsFunc(layers, func(l Layer) bool {
@@ -46,7 +46,7 @@ func CopiesLargeChunks(protection cluster.Protection, class storage.StorageClass
 
 // Weights returns how many bytes of objects each group should get, so that together they store the most in the free
 // bytes of their drives. It simulates that: each step fills the most economical group whose drives have the most space.
-func Weights(groups []*cluster.PG, free map[storage.DriveID]int64) []int64 {
+func Weights(groups []*topology.PG, free map[storage.DriveID]int64) []int64 {
 	sets, left := driveSets(groups, free)
 	var total int64
 	for _, bytes := range left {
@@ -81,7 +81,7 @@ type driveSet struct {
 }
 
 // driveSets returns the sets of some groups, the most economical first, and the free bytes of their drives.
-func driveSets(groups []*cluster.PG, free map[storage.DriveID]int64) (sets []driveSet, left []int64) {
+func driveSets(groups []*topology.PG, free map[storage.DriveID]int64) (sets []driveSet, left []int64) {
 	index := map[storage.DriveID]int{}
 	for g, pg := range groups {
 		drives := make([]int, len(pg.Drives))
@@ -125,13 +125,13 @@ func emptiestSet(sets []driveSet, left []int64) (best *driveSet, bestMinFree int
 }
 
 // PGs returns placement groups that can fill a layer. IDs are 0, epochs 1.
-func (l Layer) PGs() (out []cluster.PG) {
+func (l Layer) PGs() (out []topology.PG) {
 	if l.plan.InZone {
 		return nil // the layers of such a class span zones, which its groups must not
 	}
 	n, left := l.Scheme.Shards(), maps.Clone(l.free)
 	steps := max(layerSteps, 2*l.on.total)
-	var sets [][]cluster.Drive
+	var sets [][]topology.Drive
 	for range steps {
 		set := l.emptiestDrives(left)
 		if len(set) < n {
@@ -140,7 +140,7 @@ func (l Layer) PGs() (out []cluster.PG) {
 		for _, d := range set {
 			left[d.ID] -= l.Bytes / int64(l.Scheme.K) / int64(steps)
 		}
-		if !slices.ContainsFunc(sets, func(s []cluster.Drive) bool { return setKey(s) == setKey(set) }) {
+		if !slices.ContainsFunc(sets, func(s []topology.Drive) bool { return setKey(s) == setKey(set) }) {
 			sets = append(sets, set)
 		}
 	}
@@ -151,8 +151,8 @@ func (l Layer) PGs() (out []cluster.PG) {
 }
 
 // emptiestDrives returns the drives with the most free bytes that one group may have.
-func (l Layer) emptiestDrives(left map[storage.DriveID]int64) (set []cluster.Drive) {
-	byFreeSpace := func(a, b cluster.Drive) int { return cmp.Compare(left[b.ID], left[a.ID]) }
+func (l Layer) emptiestDrives(left map[storage.DriveID]int64) (set []topology.Drive) {
+	byFreeSpace := func(a, b topology.Drive) int { return cmp.Compare(left[b.ID], left[a.ID]) }
 	for _, z := range l.on.zones {
 		drives := onePerDisk(l.plan.layout, slices.SortedStableFunc(slices.Values(z.drives), byFreeSpace))
 		set = append(set, drives[:min(len(drives), l.plan.PerZoneMax)]...)

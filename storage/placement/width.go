@@ -1,8 +1,8 @@
 package placement
 
 import (
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Maximum numbers of shards in a stripe. A wider stripe uses less space, but each read and rebuild needs more disks.
@@ -21,7 +21,7 @@ const wideParityMin = 3
 type width struct {
 	shards int  // at most
 	widest bool // of the schemes that take the same space, use the widest
-	colder bool // the class follows cluster.Protection.ClassDrives
+	colder bool // the class follows topology.Protection.ClassDrives
 }
 
 // IsColder reports whether a class saves space with wider stripes than STANDARD. ONEZONE_IA saves it with less safety.
@@ -29,7 +29,7 @@ func IsColder(class storage.StorageClass) bool {
 	return SameTarget(class) == storage.StandardIA || SameTarget(class) == storage.Glacier
 }
 
-func widthOf(p cluster.Protection, class storage.StorageClass) width {
+func widthOf(p topology.Protection, class storage.StorageClass) width {
 	t, _ := TargetOf(class)
 	w := width{shards: widthHot, widest: t.Cold, colder: p.ClassDrives > 0 && IsColder(class)}
 	if t.Cold && w.colder {

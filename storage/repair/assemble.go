@@ -10,9 +10,9 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/compress"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/chunkio/compress"
+	"cairn/storage/chunkio/crypt"
 )
 
 // RelinkKeys provides the keys of encrypted objects.

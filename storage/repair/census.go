@@ -7,12 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/syncx"
-	"cairn/storage/walker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/syncx"
+	"cairn/storage/repair/walker"
+	"cairn/storage/topology"
 )
 
 // NamedChunk is a chunk with its owner.
@@ -44,7 +44,7 @@ type Cursor struct {
 type CensusConfig struct {
 	Damage   *DamageRegistry
 	Named    func() Named // returns a new iteration
-	Topology func() *cluster.Topology
+	Topology func() *topology.Topology
 	Stores   Stores
 	Refers   Referrer
 	Here     func() bool                    // whether this node runs the census for the entire store; nil means yes
@@ -147,11 +147,11 @@ func (c *Census) Snapshot() []byte {
 // DrivesOf returns a checksum of the drives of all placement groups. It changes if a drive was replaced, rolled
 // back, or removed without a replacement. It also changes with a restore or a recovery, whose rows may name shards
 // that these drives no longer have.
-func DrivesOf(t *cluster.Topology) uint64 {
+func DrivesOf(t *topology.Topology) uint64 {
 	ids := map[storage.DriveID]bool{}
 	for _, pg := range t.PGs {
 		for _, id := range pg.Drives {
-			if t.Drives[id].State != cluster.DriveRemoved {
+			if t.Drives[id].State != topology.DriveRemoved {
 				ids[id] = true
 			}
 		}
@@ -168,7 +168,7 @@ func DrivesOf(t *cluster.Topology) uint64 {
 }
 
 // filling reports whether active drives are still being filled.
-func filling(t *cluster.Topology) bool {
+func filling(t *topology.Topology) bool {
 	for _, pg := range t.PGs {
 		if slots, _ := dirtySlots(t, &pg); len(slots) > 0 {
 			return true
@@ -178,7 +178,7 @@ func filling(t *cluster.Topology) bool {
 }
 
 // searching reports whether Relink may still find data that rows lack.
-func searching(t *cluster.Topology) bool { return t.Relink != 0 && t.Format >= cluster.Format3 }
+func searching(t *topology.Topology) bool { return t.Relink != 0 && t.Format >= topology.Format3 }
 
 // Step implements worker.Worker.
 func (c *Census) Step(ctx context.Context) (int64, bool, error) {
@@ -215,7 +215,7 @@ func (c *Census) awaitsWindow() bool {
 // needsPass reports whether neither a pass nor a verification has checked the present drives within the period.
 func (c *Census) needsPass() bool {
 	t, l := c.cfg.Topology(), c.cfg.Damage.looked()
-	old := func(at time.Time) bool { return cluster.Ago(at, c.cfg.Now()) >= c.cfg.Every }
+	old := func(at time.Time) bool { return topology.Ago(at, c.cfg.Now()) >= c.cfg.Every }
 	return len(t.PGs) > 0 && (l.Drives != DrivesOf(t) || old(l.Verified) && (old(l.Counted) || c.walker.Due()))
 }
 
@@ -227,11 +227,11 @@ func (c *Census) ready() bool {
 // parts cuts the keys at the starts of ranges. Each part ends where the next one begins, so they cover all keys even if
 // the topology is outdated.
 func (c *Census) parts(ctx context.Context) ([]walker.Part[censusPosition], error) {
-	t, starts := c.cfg.Topology(), []cluster.Pos{{}}
+	t, starts := c.cfg.Topology(), []topology.Pos{{}}
 	for _, g := range t.Groups {
 		starts = append(starts, g.Bounds.Start)
 	}
-	slices.SortFunc(starts, cluster.Pos.Compare)
+	slices.SortFunc(starts, topology.Pos.Compare)
 	starts = slices.Compact(starts)
 	parts, drives := make([]walker.Part[censusPosition], min(len(starts), censusPartsMax)), DrivesOf(t)
 	var size int64

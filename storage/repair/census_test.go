@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -41,8 +41,8 @@ func (w *slowRows) Named(ctx context.Context, after Cursor) ([]NamedChunk, Curso
 }
 
 func (w *slowRows) splitAt(key storage.Key) {
-	w.Update(func(t *cluster.Topology) {
-		t.Groups = map[cluster.GroupID]cluster.Group{3: {Bounds: cluster.Bounds{Start: cluster.Pos{Bucket: 1, Key: key}}}}
+	w.Update(func(t *topology.Topology) {
+		t.Groups = map[topology.GroupID]topology.Group{3: {Bounds: topology.Bounds{Start: topology.Pos{Bucket: 1, Key: key}}}}
 	})
 }
 
@@ -86,7 +86,7 @@ func TestCensusContinuesWhenDrivesChangeButCountsOnlyTheNextPass(t *testing.T) {
 		w := newSlowRows()
 		c := w.census(nil)
 		interrupt(t, c, 30500*time.Millisecond)
-		w.Update(func(t *cluster.Topology) { t.KeepMS++ })
+		w.Update(func(t *topology.Topology) { t.KeepMS++ })
 		for _, want := range []int64{30, 60, 60} {
 			settle(t, c)
 			if counted := !c.cfg.Damage.Summary().Counted.IsZero(); w.headers.Load() != want || counted != (want == 60) {

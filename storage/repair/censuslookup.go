@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/walker"
+	"cairn/storage/repair/walker"
+	"cairn/storage/topology"
 )
 
 // lookup asks a drive for one shard.
@@ -68,7 +68,7 @@ func (c *Census) suspects(ctx context.Context, cursor *walker.Cursor[censusPosit
 
 // planLookups chooses the first k shards of each chunk that should exist, and the header on the drive with the fewest
 // seeks so far. It sorts them as the drives' indexes do.
-func planLookups(t *cluster.Topology, chunks []NamedChunk) map[storage.DriveID][]lookup {
+func planLookups(t *topology.Topology, chunks []NamedChunk) map[storage.DriveID][]lookup {
 	lookups, headers := map[storage.DriveID][]lookup{}, map[storage.DriveID]int{}
 	for at, n := range chunks {
 		pg := t.PGs[storage.PGID(n.Ref.Pg)]

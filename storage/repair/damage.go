@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Damage is a chunk with known damage that is recorded neither in a repair row nor by a dirty slot.
@@ -49,16 +49,16 @@ const (
 
 // DamageRegistryConfig is the configuration of a DamageRegistry. Topology, Stores, Plane and Refers are required.
 type DamageRegistryConfig struct {
-	Topology func() *cluster.Topology
+	Topology func() *topology.Topology
 	Stores   Stores
 	Plane    Plane
 	Refers   Referrer
 	Rewrite  func(context.Context, storage.Owner, *metapb.ChunkRef) error // is Reencoder.Rewrite; may be nil
 	File     Progress                                                     // nil: the records are lost on restart
 	Logger   *slog.Logger
-	Now      func() time.Time    // wall clock; default time.Now
-	Time     func() cluster.Time // the store's proven time, after which old corruption is forgotten; nil: always unknown
-	Max      int                 // maximum number of recorded chunks; default damageMax
+	Now      func() time.Time     // wall clock; default time.Now
+	Time     func() topology.Time // the store's proven time, after which old corruption is forgotten; nil: always unknown
+	Max      int                  // maximum number of recorded chunks; default damageMax
 }
 
 // DamageRegistry records the damage that reads, Scrub, Census and verifications find, until it is repaired or its
@@ -111,7 +111,7 @@ func NewDamageRegistry(cfg DamageRegistryConfig) *DamageRegistry {
 		cfg.Now = time.Now
 	}
 	if cfg.Time == nil {
-		cfg.Time = func() cluster.Time { return cluster.Time{} }
+		cfg.Time = func() topology.Time { return topology.Time{} }
 	}
 	k := &DamageRegistry{cfg: cfg, warner: warner{log: cfg.Logger}}
 	k.mu.damage, k.mu.rot = map[storage.ChunkID]*damageEntry{}, map[storage.DriveID]*Rot{}
@@ -236,7 +236,7 @@ func (k *DamageRegistry) Verified(began time.Time, drives uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.mu.looked.Verified, k.mu.looked.Drives = began, drives
-	if cluster.Ago(k.mu.more, began) > 0 {
+	if topology.Ago(k.mu.more, began) > 0 {
 		k.mu.more = time.Time{}
 	}
 	k.mu.change++
@@ -338,7 +338,7 @@ func (k *DamageRegistry) Step(ctx context.Context) (done int64, more bool, err e
 
 // rescope ends the backoff of all records if the drives have changed, or a search after a restore has ended. The
 // operator acts on the list of lost objects, so an outdated verdict must not stand for up to an hour.
-func (k *DamageRegistry) rescope(t *cluster.Topology) {
+func (k *DamageRegistry) rescope(t *topology.Topology) {
 	now := damageScope{DrivesOf(t), upDrives(t), t.Relink}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -373,7 +373,7 @@ func (k *DamageRegistry) forget() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for id, r := range k.mu.rot {
-		if d, ok := t.Drives[id]; ok && d.State == cluster.DriveRemoved || k.cfg.Time().Reached(r.Last.Add(rotForgotten)) {
+		if d, ok := t.Drives[id]; ok && d.State == topology.DriveRemoved || k.cfg.Time().Reached(r.Last.Add(rotForgotten)) {
 			delete(k.mu.rot, id)
 			k.mu.change++
 		}
@@ -421,7 +421,7 @@ func (k *DamageRegistry) suspect(ctx context.Context, owner storage.Owner, chunk
 
 // examiner checks the shards of a chunk.
 type examiner struct {
-	topology *cluster.Topology
+	topology *topology.Topology
 	stores   Stores
 	refers   Referrer
 	deep     bool // read entire shards; otherwise, read only the headers of the first stripe
@@ -515,7 +515,7 @@ func (x *examiner) examine(ctx context.Context, owner storage.Owner, ref *metapb
 }
 
 // shard checks one shard. During a move, the shard may still be on the previous drive.
-func (x *examiner) shard(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, pg *cluster.PG, stripe, i int) (health, error) {
+func (x *examiner) shard(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, pg *topology.PG, stripe, i int) (health, error) {
 	h, err := x.on(ctx, pg.Drives[i], owner, ref, stripe, i)
 	if h != good && i < len(pg.Previous) && !pg.Previous[i].IsZero() {
 		if before, _ := x.on(ctx, pg.Previous[i], owner, ref, stripe, i); before == good || before == silent {
@@ -526,7 +526,7 @@ func (x *examiner) shard(ctx context.Context, owner storage.Owner, ref *metapb.C
 }
 
 func (x *examiner) on(ctx context.Context, drive storage.DriveID, owner storage.Owner, ref *metapb.ChunkRef, stripe, i int) (health, error) {
-	if x.topology.Drives[drive].State == cluster.DriveRemoved {
+	if x.topology.Drives[drive].State == topology.DriveRemoved {
 		return bad, errs.New(errs.NotFound, "repair.examine", drive.Short(), "the drive was removed")
 	}
 	store := x.stores(drive)

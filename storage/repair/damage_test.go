@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -174,13 +174,13 @@ func TestVerdictIsCheckedWhenDrivesReturn(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(3, 1)
 		o := w.put("k", w.AddPG(storage.Scheme{K: 1, M: 1}, 1, 2), 5000, 0)
-		w.SetState(1, cluster.DriveDown)
-		w.SetState(2, cluster.DriveDown)
+		w.SetState(1, topology.DriveDown)
+		w.SetState(2, topology.DriveDown)
 		k := w.known(nil)
 		k.Found(Damage{Owner: storage.Owner{Bucket: 1, Key: "k", Write: o.write}, Chunk: storage.ChunkID(o.data.Chunks[0].Id), Lost: true})
 		_, _, _ = k.Step(t.Context())
-		w.SetState(1, cluster.DriveActive)
-		w.SetState(2, cluster.DriveActive)
+		w.SetState(1, topology.DriveActive)
+		w.SetState(2, topology.DriveActive)
 		if _, _, _ = k.Step(t.Context()); len(k.Summary().Damage) != 0 {
 			t.Errorf("the verdict stands: %+v", k.Summary())
 		}

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/storagetest"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
+	"cairn/test/testkit/storagetest"
 )
 
 // world is a small store: objects with one version each, in one range.
@@ -91,9 +91,9 @@ func (w *world) leave(call string) error {
 	return nil
 }
 
-func (w *world) Ranges() []cluster.GroupID { return []cluster.GroupID{cluster.FirstRange} }
+func (w *world) Ranges() []topology.GroupID { return []topology.GroupID{topology.FirstRange} }
 
-func (w *world) Repairs(_ context.Context, _ cluster.GroupID, after RowID, rowsMax int) (out []Row, err error) {
+func (w *world) Repairs(_ context.Context, _ topology.GroupID, after RowID, rowsMax int) (out []Row, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err := w.ask("repairs"); err != nil {

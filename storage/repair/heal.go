@@ -10,7 +10,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // BadShard is a shard that a read could not use. It has the same fields as chunkio.BadShard.

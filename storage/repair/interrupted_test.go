@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -42,7 +42,7 @@ func (n *crashingNode) start(t *testing.T) *Interrupted {
 		Stores: n.Store, Refers: n, File: n, Plane: n, Logger: slog.New(slog.DiscardHandler),
 		Complete:   func(context.Context) error { return n.incomplete },
 		Tick:       func(context.Context, storage.Owner) error { n.timeMS = time.Now().UnixMilli(); return nil },
-		Table:      func(context.Context) (*cluster.Topology, error) { return n.Topology(), nil },
+		Table:      func(context.Context) (*topology.Topology, error) { return n.Topology(), nil },
 		Staged:     func() (map[storage.ChunkID]storage.PGID, int64) { return maps.Clone(n.open), 0 },
 		Discarding: func() bool { return n.discarding },
 		NowMS:      func() int64 { return time.Now().UnixMilli() },

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // source is a drive whose list of shards in a placement group is read.
@@ -21,7 +21,7 @@ type source struct {
 
 // sources returns the drives that may have shards of a placement group, including previous ones, but without drives
 // that are down or unreachable.
-func sources(t *cluster.Topology, pg *cluster.PG, stores Stores) []*source {
+func sources(t *topology.Topology, pg *topology.PG, stores Stores) []*source {
 	var out []*source
 	for _, id := range slices.Concat(pg.Drives, pg.Previous) {
 		if id.IsZero() || !active(t, id) || slices.ContainsFunc(out, func(s *source) bool { return s.drive == id }) {

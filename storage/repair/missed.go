@@ -4,16 +4,16 @@ import (
 	"math/bits"
 	"sync"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Missed is what Rows has learned about the shards that writes have missed. A repair row says only how many a chunk
 // lacks. Those of drives that are down or being rebuilt are no further loss, and must not count twice against the
 // protection.
 type Missed struct {
-	Ranges []cluster.GroupID `json:"ranges,omitempty"` // in which every row has been tried; read-only
+	Ranges []topology.GroupID `json:"ranges,omitempty"` // in which every row has been tried; read-only
 	// AfterMS is LatestFailureMS of the topology at the start of those attempts.
 	AfterMS int64 `json:"after_ms,omitempty"`
 	// OnWorking is the most shards that one chunk may lack on drives that are up and complete.
@@ -21,9 +21,9 @@ type Missed struct {
 }
 
 // LatestFailureMS returns when the last of the drives that are down now was recorded so, or 0 if none is down.
-func LatestFailureMS(t *cluster.Topology) (ms int64) {
+func LatestFailureMS(t *topology.Topology) (ms int64) {
 	for _, d := range t.Drives {
-		if d.State == cluster.DriveDown {
+		if d.State == topology.DriveDown {
 			ms = max(ms, d.DownSinceMS)
 		}
 	}
@@ -59,7 +59,7 @@ type lacking struct {
 	most      int    // of one chunk
 }
 
-func (m *missedTracker) scanned(t *cluster.Topology, ranges []cluster.GroupID, rows int64) {
+func (m *missedTracker) scanned(t *topology.Topology, ranges []topology.GroupID, rows int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.scan = (Missed{Ranges: ranges, AfterMS: LatestFailureMS(t)}); rows == 0 {
@@ -73,7 +73,7 @@ func (m *missedTracker) allTried() {
 	m.done, m.repaired = m.scan, 0
 }
 
-func (m *missedTracker) tried(t *cluster.Topology, ref *metapb.ChunkRef, repaired bool) {
+func (m *missedTracker) tried(t *topology.Topology, ref *metapb.ChunkRef, repaired bool) {
 	pg := storage.PGID(ref.Pg)
 	positions := onWorking(t, pg, ref.Missing)
 	m.mu.Lock()
@@ -90,7 +90,7 @@ func (m *missedTracker) tried(t *cluster.Topology, ref *metapb.ChunkRef, repaire
 }
 
 // onWorking returns those positions of a group whose drives are not known to be down or being rebuilt.
-func onWorking(t *cluster.Topology, id storage.PGID, positions uint64) (working uint64) {
+func onWorking(t *topology.Topology, id storage.PGID, positions uint64) (working uint64) {
 	pg := t.PGs[id]
 	for _, i := range indexesOf(positions) {
 		rebuilding := i < len(pg.DirtySince) && pg.DirtySince[i] != 0 && (i >= len(pg.Previous) || !active(t, pg.Previous[i]))

@@ -3,9 +3,9 @@ package repair
 import (
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 func TestOnlyShardsOfWorkingDrivesCountAsMissed(t *testing.T) {
@@ -13,9 +13,9 @@ func TestOnlyShardsOfWorkingDrivesCountAsMissed(t *testing.T) {
 		w := newWorld(3, 2)
 		pg := w.AddPG(storage.Scheme{K: 3, M: 3}, 1, 2, 3, 4, 5, 6)
 		w.put("key", pg, 5000, missing)
-		w.Update(func(top *cluster.Topology) {
+		w.Update(func(top *topology.Topology) {
 			d := top.Drives[top.PGs[pg].Drives[0]]
-			d.State, d.DownSinceMS = cluster.DriveDown, 7
+			d.State, d.DownSinceMS = topology.DriveDown, 7
 			top.Drives[d.ID] = d
 		})
 		r := rowsWorker(w)
@@ -44,9 +44,9 @@ func TestAttemptBeforeAFailureIsRecordedDoesNotCountTheDriveTwice(t *testing.T) 
 			}
 		}
 		step()
-		w.Update(func(top *cluster.Topology) {
+		w.Update(func(top *topology.Topology) {
 			d := top.Drives[top.PGs[pg].Drives[0]]
-			d.State, d.DownSinceMS = cluster.DriveDown, 7
+			d.State, d.DownSinceMS = topology.DriveDown, 7
 			top.Drives[d.ID] = d
 		})
 		step()

@@ -4,13 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // shardsInPlace returns the shards of a chunk that are where the group's readers look for them.
-func (c *chunk) shardsInPlace(pg *cluster.PG) *chunk {
+func (c *chunk) shardsInPlace(pg *topology.PG) *chunk {
 	return &chunk{id: c.id, shards: slices.DeleteFunc(slices.Clone(c.shards), func(sh shard) bool {
 		i := int(sh.index)
 		return i >= len(pg.Drives) || sh.src.drive != pg.Drives[i] && sh.src.drive != pg.Previous[i]
@@ -57,7 +57,7 @@ func (r *Relink) gather(ctx context.Context, c *chunk, ref *metapb.ChunkRef) err
 
 // positionOn returns the current and the previous drive with which readers of position i also find the shards on
 // holder. ok is false if that would hide the shards of another active drive.
-func positionOn(t *cluster.Topology, pg *cluster.PG, i int, holder storage.DriveID) (drive, previous storage.DriveID, ok bool) {
+func positionOn(t *topology.Topology, pg *topology.PG, i int, holder storage.DriveID) (drive, previous storage.DriveID, ok bool) {
 	now, before := pg.Drives[i], pg.Previous[i]
 	fits := !slices.Contains(pg.Drives, holder) && !t.Drives[holder].Leaving && !t.Nodes[t.Drives[holder].Node].Leaving && t.Drives[holder].Zone == t.Drives[now].Zone
 	switch {
@@ -65,7 +65,7 @@ func positionOn(t *cluster.Topology, pg *cluster.PG, i int, holder storage.Drive
 		return holder, before, fits && !active(t, now)
 	case !fits:
 		return now, holder, true
-	case t.Drives[now].State == cluster.DriveRemoved:
+	case t.Drives[now].State == topology.DriveRemoved:
 		return holder, storage.DriveID{}, true
 	}
 	return holder, now, true

@@ -5,7 +5,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // ObserveRebuilds returns a wrapper of plane that reports its rebuilds to k. They return Gone only if no version or part

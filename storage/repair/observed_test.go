@@ -4,10 +4,10 @@ import (
 	"context"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -33,7 +33,7 @@ func TestChunkThatARowNamesIsGoneOnlyAfterItsRewrite(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			w := newWorld(2, 1)
 			o := w.put("k", w.AddPG(storage.Scheme{K: 1, M: 1}, 1, 2), 5000, 0)
-			top, rewrites := &cluster.Topology{Format: cluster.FormatNewest}, 0
+			top, rewrites := &topology.Topology{Format: topology.FormatNewest}, 0
 			if c.searches {
 				top.Relink = 1
 			}
@@ -41,7 +41,7 @@ func TestChunkThatARowNamesIsGoneOnlyAfterItsRewrite(t *testing.T) {
 				delete(w.rows, "k")
 			}
 			k := NewDamageRegistry(DamageRegistryConfig{
-				Topology: func() *cluster.Topology { return top }, Refers: w,
+				Topology: func() *topology.Topology { return top }, Refers: w,
 				Rewrite: func(context.Context, storage.Owner, *metapb.ChunkRef) error { rewrites++; return c.rewriteErr },
 			})
 			owner := storage.Owner{Bucket: 1, Key: "k", Write: o.write}

@@ -5,10 +5,10 @@ import (
 	"log/slog"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Complete returns an error if rows of objects are missing, or if that is unknown. In this case, a chunk without
@@ -29,7 +29,7 @@ type orphans struct {
 }
 
 // remove removes a chunk if it is old enough. The range of its owner contained no reference to it at timeMS.
-func (o orphans) remove(ctx context.Context, pg *cluster.PG, srcs []*source, c *chunk, h *storage.ShardHeader, timeMS int64) (removed bool, err error) {
+func (o orphans) remove(ctx context.Context, pg *topology.PG, srcs []*source, c *chunk, h *storage.ShardHeader, timeMS int64) (removed bool, err error) {
 	if timeMS-c.id.BirthMS() <= storage.OrphanAge.Milliseconds() {
 		return false, nil
 	}

@@ -3,8 +3,8 @@ package repair
 import (
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 func TestResyncRemovesOnlyChunksWithATombstoneAndNoRow(t *testing.T) {
@@ -23,8 +23,8 @@ func TestResyncRemovesOnlyChunksWithATombstoneAndNoRow(t *testing.T) {
 		if !c.row {
 			delete(w.rows, "key")
 		}
-		w.SetState(1, cluster.DriveDown)
-		w.SetState(1, cluster.DriveActive)
+		w.SetState(1, topology.DriveDown)
+		w.SetState(1, topology.DriveActive)
 		settle(t, resyncer(w))
 		if got := len(w.Drive(1).Shards()); got != c.shards {
 			t.Errorf("the drive that returned has %d shards, want %+v", got, c)

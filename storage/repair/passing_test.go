@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // During a rolling restart, nodes and drives briefly have different topologies. That must not look like lost data.

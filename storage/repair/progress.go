@@ -1,6 +1,6 @@
 package repair
 
-import "cairn/storage/walker"
+import "cairn/storage/repair/walker"
 
 // Progress stores a few bytes across restarts, in a small file. If they are lost, a pass starts over, without any other
 // effect.

@@ -9,14 +9,14 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/syncx"
+	"cairn/storage/chunkio/rewrite"
 	"cairn/storage/placement"
-	"cairn/storage/retry"
-	"cairn/storage/rewrite"
-	"cairn/storage/syncx"
+	"cairn/storage/topology"
 )
 
 // ReencoderMeta is the metadata plane as used by Reencoder. Reads are linearizable. All calls may be repeated.
@@ -37,12 +37,12 @@ type ReencoderConfig struct {
 	Meta     ReencoderMeta
 	Rewriter *rewrite.Rewriter
 	Plane    Plane
-	Topology func() *cluster.Topology
+	Topology func() *topology.Topology
 	// NeedReencoding returns the placement groups whose data must be rewritten. Reencoder rewrites the data of those that
 	// are closed.
-	NeedReencoding func(*cluster.Topology) []storage.PGID
+	NeedReencoding func(*topology.Topology) []storage.PGID
 	// AwaitsSpace is plan.RewriteAwaitsSpace for the present topology and space; nil: no group waits.
-	AwaitsSpace func(*cluster.PG) bool
+	AwaitsSpace func(*topology.PG) bool
 	// Misplaced returns plan.MisplacedIn for the present topology and space. Only Review needs it.
 	Misplaced func() placement.Misplaced
 	Stores    Stores
@@ -88,7 +88,7 @@ type ReencodeGroup struct {
 
 // reencodeState is a group for which this node is responsible.
 type reencodeState struct {
-	pg      cluster.PG
+	pg      topology.PG
 	left    ReencodeGroup
 	counted bool
 	passed  bool // since then, left contains only the chunks that failed
@@ -201,7 +201,7 @@ func (l *Reencoder) together(run *reencodePass) int {
 const reencodeBytesMax = 4 << 20
 
 // refreshGroups updates the groups from the topology.
-func (l *Reencoder) refreshGroups(t *cluster.Topology) {
+func (l *Reencoder) refreshGroups(t *topology.Topology) {
 	if t.Version == l.seen {
 		return
 	}
@@ -232,7 +232,7 @@ func (l *Reencoder) refreshGroups(t *cluster.Topology) {
 	l.publish()
 }
 
-func (l *Reencoder) mine(t *cluster.Topology, pg *cluster.PG) bool {
+func (l *Reencoder) mine(t *topology.Topology, pg *topology.PG) bool {
 	i := slices.IndexFunc(pg.Drives, func(id storage.DriveID) bool { return active(t, id) })
 	return i >= 0 && (l.cfg.Local == nil || l.cfg.Local(pg.Drives[i]))
 }

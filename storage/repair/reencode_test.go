@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/chunkio"
-	"cairn/storage/errs"
-	"cairn/storage/rewrite"
+	"cairn/storage/chunkio/rewrite"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -88,7 +88,7 @@ func TestLift(t *testing.T) {
 		young, old := w.orphan(one, time.Now().Add(-time.Hour)), w.orphan(one, time.Now().Add(-storage.OrphanAge-time.Hour))
 		var order []storage.Key
 		l := NewReencoder(ReencoderConfig{
-			Meta: w, Plane: w, Topology: w.Topology, Stores: w.Store, NeedReencoding: func(*cluster.Topology) []storage.PGID { return []storage.PGID{one, two} },
+			Meta: w, Plane: w, Topology: w.Topology, Stores: w.Store, NeedReencoding: func(*topology.Topology) []storage.PGID { return []storage.PGID{one, two} },
 			Rewriter: &rewrite.Rewriter{Plane: w, Topology: w.Topology, BirthMS: func() int64 { return time.Now().UnixMilli() }, Propose: func(ctx context.Context, op *metapb.RewriteDataOp) error {
 				w.mu.Lock()
 				order = append(order, storage.Key(op.Key))
@@ -106,7 +106,7 @@ func TestLift(t *testing.T) {
 		if got := left(); got.Chunks != 82 || got.Bytes != bytes+6000 || len(order) > 0 {
 			t.Fatalf("%+v left, %d proposed", got, len(order))
 		}
-		w.Update(func(t *cluster.Topology) {
+		w.Update(func(t *topology.Topology) {
 			for _, id := range []storage.PGID{one, two} {
 				pg := t.PGs[id]
 				pg.Closed, pg.Epoch = true, pg.Epoch+1

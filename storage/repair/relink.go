@@ -9,15 +9,15 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 	"cairn/storage/chunkio"
-	"cairn/storage/compress"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
-	"cairn/storage/walker"
+	"cairn/storage/chunkio/compress"
+	"cairn/storage/chunkio/crypt"
+	"cairn/storage/repair/walker"
+	"cairn/storage/topology"
 )
 
 // RelinkMeta is the metadata plane as used by Relink. Reads are linearizable. All calls may be repeated.
@@ -30,7 +30,7 @@ type RelinkMeta interface {
 	Adopt(ctx context.Context, pg *metapb.SysPG) error
 	// Move gives position i of a group other drives, and marks it as dirty. previous may be zero. When Move returns, the
 	// topology contains the change. It returns Conflict if the group has changed.
-	Move(ctx context.Context, pg *cluster.PG, i int, drive, previous storage.DriveID) error
+	Move(ctx context.Context, pg *topology.PG, i int, drive, previous storage.DriveID) error
 	// Rewrite proposes the command RewriteData. It returns Conflict if the data was changed since it was read.
 	Rewrite(ctx context.Context, op *metapb.RewriteDataOp) error
 	// Relinked ends the search that began with a restore.
@@ -54,7 +54,7 @@ type RelinkConfig struct {
 	Keys     RelinkKeys
 	Bodies   *compress.Plane
 	Crypt    *crypt.Crypt
-	Topology func() *cluster.Topology
+	Topology func() *topology.Topology
 	Stores   Stores
 	Here     func() bool // whether this node works for the entire store; nil means yes
 	// Complete reports whether the topology contains all existing drives. After a restore, the drives that joined after
@@ -107,12 +107,12 @@ type relinkScope struct {
 	recorded        int               // drives that are not removed
 }
 
-func scopeOf(t *cluster.Topology) relinkScope {
+func scopeOf(t *topology.Topology) relinkScope {
 	return relinkScope{t.KeepMS, t.Relink, upDrives(t), len(t.SortedDrives())}
 }
 
 // covers reports whether a search that began with s has seen all that one would see that begins now.
-func (s relinkScope) covers(t *cluster.Topology) bool {
+func (s relinkScope) covers(t *topology.Topology) bool {
 	now := scopeOf(t)
 	return s.keepMS == now.keepMS && (s.sinceMS == now.sinceMS || now.sinceMS == 0) && s.recorded == now.recorded && slices.Equal(s.drives, now.drives)
 }
@@ -206,7 +206,7 @@ func (r *Relink) count(fn func(*RelinkStats)) {
 // Step continues the search, up to the end of a pass.
 func (r *Relink) Step(ctx context.Context) (done int64, more bool, err error) {
 	t := r.cfg.Topology()
-	idle := t.Relink == 0 && t.KeepMS == 0 || t.Format < cluster.Format3 || r.cfg.Here != nil && !r.cfg.Here()
+	idle := t.Relink == 0 && t.KeepMS == 0 || t.Format < topology.Format3 || r.cfg.Here != nil && !r.cfg.Here()
 	searched := !idle && r.searched(t)
 	waits := !idle && len(upDrives(t)) != len(t.SortedDrives())
 	r.count(func(s *RelinkStats) { s.Busy, s.Waits = !idle && !searched, waits })
@@ -229,7 +229,7 @@ func (r *Relink) Step(ctx context.Context) (done int64, more bool, err error) {
 }
 
 // searched reports whether another round would find nothing new.
-func (r *Relink) searched(t *cluster.Topology) bool {
+func (r *Relink) searched(t *topology.Topology) bool {
 	return r.run == nil && r.clean != nil && r.clean.scope.covers(t)
 }
 
@@ -257,7 +257,7 @@ func (r *Relink) Search(ctx context.Context) (RelinkStats, error) {
 }
 
 // begin queries all active drives for the placement groups of which they have data.
-func (r *Relink) begin(ctx context.Context, t *cluster.Topology) (*relinkRun, error) {
+func (r *Relink) begin(ctx context.Context, t *topology.Topology) (*relinkRun, error) {
 	run := &relinkRun{since: t.Relink, drives: upDrives(t), holders: map[storage.PGID][]storage.DriveID{}, pending: map[storage.Owner][]*metapb.ChunkRef{}}
 	groupBytes := map[storage.PGID]int64{}
 	for _, id := range run.drives {
@@ -289,9 +289,9 @@ func (r *Relink) begin(ctx context.Context, t *cluster.Topology) (*relinkRun, er
 }
 
 // upDrives returns the active drives, in order.
-func upDrives(t *cluster.Topology) (ids []storage.DriveID) {
+func upDrives(t *topology.Topology) (ids []storage.DriveID) {
 	for _, d := range t.SortedDrives() {
-		if d.State == cluster.DriveActive {
+		if d.State == topology.DriveActive {
 			ids = append(ids, d.ID)
 		}
 	}
@@ -520,7 +520,7 @@ func (r *Relink) replace(ctx context.Context, owner storage.Owner, w *WrittenRow
 }
 
 // missingOf returns a bit mask of the shards that the drives of a group do not list for all stripes.
-func missingOf(pg *cluster.PG, c *chunk, stripes int) (missing uint64) {
+func missingOf(pg *topology.PG, c *chunk, stripes int) (missing uint64) {
 	for _, have := range c.shardsInPlace(pg).found(stripes, nil) {
 		missing |= (1<<len(pg.Drives) - 1) &^ have
 	}
@@ -529,7 +529,7 @@ func missingOf(pg *cluster.PG, c *chunk, stripes int) (missing uint64) {
 
 // forgotten reconstructs the row of a placement group from the lists of its drives. It returns nil if that is not
 // possible. A position without any data on a drive gets another drive, which is then filled.
-func (r *Relink) forgotten(t *cluster.Topology, pg storage.PGID, all []chunk, h *storage.ShardHeader) *metapb.SysPG {
+func (r *Relink) forgotten(t *topology.Topology, pg storage.PGID, all []chunk, h *storage.ShardHeader) *metapb.SysPG {
 	n := h.Layout.Scheme.Shards()
 	drives, latest := make([]storage.DriveID, n), make([]storage.ChunkID, n)
 	for i := range all {
@@ -540,7 +540,7 @@ func (r *Relink) forgotten(t *cluster.Topology, pg storage.PGID, all []chunk, h 
 		}
 	}
 	row := &metapb.SysPG{Id: uint32(pg), K: uint32(h.Layout.Scheme.K), M: uint32(h.Layout.Scheme.M), Previous: make([][]byte, n), DirtySince: make([]uint64, n)}
-	row.Epoch = cluster.EraOf(t.Version).Count(uint64(h.Epoch))
+	row.Epoch = topology.EraOf(t.Version).Count(uint64(h.Epoch))
 	for i := range drives {
 		if drives[i].IsZero() || slices.Contains(drives[:i], drives[i]) { // a drive may have had several positions
 			free := slices.IndexFunc(r.run.drives, func(id storage.DriveID) bool { return !slices.Contains(drives, id) })

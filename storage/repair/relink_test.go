@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/chunkio/crypt"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/seed"
 )
@@ -93,7 +93,7 @@ func TestRelinkSearchesGroupsAtOnceAndResumes(t *testing.T) {
 					w.put(storage.Key(fmt.Sprint(pg, i)), pg, 10, 0)
 				}
 			}
-			w.Update(func(t *cluster.Topology) { t.Format, t.KeepMS = cluster.Format3, 1 })
+			w.Update(func(t *topology.Topology) { t.Format, t.KeepMS = topology.Format3, 1 })
 			s := &slowRestore{err: c.failure}
 			cfg := RelinkConfig{Meta: s, Keys: s, File: s, Topology: w.Topology, Stores: w.Store, PageMax: 2}
 			ctx, cancel := context.WithTimeout(t.Context(), 15500*time.Millisecond)
@@ -102,7 +102,7 @@ func TestRelinkSearchesGroupsAtOnceAndResumes(t *testing.T) {
 				t.Fatal("want the search to be interrupted")
 			}
 			s.err = nil
-			w.Update(func(t *cluster.Topology) { t.KeepMS = c.keepMS })
+			w.Update(func(t *topology.Topology) { t.KeepMS = c.keepMS })
 			began, r := time.Now(), NewRelink(cfg)
 			if settle(t, r); r.Stats().Busy || time.Since(began) != time.Duration(c.seconds)*time.Second {
 				t.Errorf("%s: got %+v after %v, want the search to end after %d s", name, r.Stats(), time.Since(began), c.seconds)

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/walker"
+	"cairn/storage/base/errs"
+	"cairn/storage/repair/walker"
 )
 
 const (

@@ -37,10 +37,10 @@ package repair
 import (
 	"context"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Plane is the data plane as used by the workers: chunkio.Plane.
@@ -107,9 +107,9 @@ func stripesOf(ref *metapb.ChunkRef) int {
 }
 
 // active reports whether the system group has recorded the drive as active.
-func active(t *cluster.Topology, id storage.DriveID) bool {
+func active(t *topology.Topology, id storage.DriveID) bool {
 	d, ok := t.Drives[id]
-	return ok && d.State == cluster.DriveActive
+	return ok && d.State == topology.DriveActive
 }
 
 // indexesOf returns the set bits, in order.

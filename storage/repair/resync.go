@@ -10,15 +10,15 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Slots is the placement group table as used by Resync: cluster/controller.
 type Slots interface {
 	// Topology returns the newest snapshot.
-	Topology() *cluster.Topology
+	Topology() *topology.Topology
 	// ClearDirty records that the drive of slot index has all its shards: it clears DirtySince[index] and Previous[index]
 	// of the placement group. If the epoch of the group has changed, it returns Conflict.
 	ClearDirty(ctx context.Context, pg storage.PGID, index int, epoch storage.Epoch) error
@@ -96,7 +96,7 @@ type groupKey struct {
 	epoch storage.Epoch
 }
 
-func keyOf(pg *cluster.PG) groupKey { return groupKey{pg.ID, pg.Epoch} }
+func keyOf(pg *topology.PG) groupKey { return groupKey{pg.ID, pg.Epoch} }
 
 // ResyncStatus is the status for status pages.
 type ResyncStatus struct {
@@ -117,7 +117,7 @@ type chunkKey struct {
 // any change to the group, for example if a drive was briefly recorded as down. So Resync skips the group only for
 // passedFor.
 type passed struct {
-	pg    cluster.PG
+	pg    topology.PG
 	until time.Time
 }
 
@@ -125,7 +125,7 @@ const passedFor = 5 * time.Second // a topology is never older than this
 
 // resyncRun is one pass over a placement group.
 type resyncRun struct {
-	pg      cluster.PG
+	pg      topology.PG
 	slots   []int // dirty slots with an active drive
 	srcs    []*source
 	cursor  storage.ChunkID
@@ -178,7 +178,7 @@ func (r *Resync) Problems() []Problem { return r.bad.list() }
 
 // dirtySlots returns the dirty slots of the group with an active drive, and the number of dirty slots whose drive is
 // not active.
-func dirtySlots(t *cluster.Topology, pg *cluster.PG) (slots []int, waiting int) {
+func dirtySlots(t *topology.Topology, pg *topology.PG) (slots []int, waiting int) {
 	for i, since := range pg.DirtySince {
 		switch {
 		case since == 0:
@@ -192,7 +192,7 @@ func dirtySlots(t *cluster.Topology, pg *cluster.PG) (slots []int, waiting int) 
 }
 
 // mine reports whether this node is responsible for filling these slots of the group.
-func (r *Resync) mine(pg *cluster.PG, slots []int) bool {
+func (r *Resync) mine(pg *topology.PG, slots []int) bool {
 	return len(slots) > 0 && (r.cfg.Local == nil || r.cfg.Local(pg.Drives[slots[0]]))
 }
 
@@ -287,7 +287,7 @@ func (r *Resync) drop(at int) {
 }
 
 // changed reports whether the table has changed during a pass, so that the information in run may be outdated.
-func (run *resyncRun) changed(t *cluster.Topology) bool {
+func (run *resyncRun) changed(t *topology.Topology) bool {
 	pg, ok := t.PGs[run.pg.ID]
 	slots, _ := dirtySlots(t, &pg)
 	return !ok || pg.Epoch != run.pg.Epoch || !slices.Equal(slots, run.slots)
@@ -320,7 +320,7 @@ func (r *Resync) goOn(ctx context.Context, run *resyncRun, until time.Time) (don
 }
 
 // count updates the status.
-func (r *Resync) count(t *cluster.Topology) {
+func (r *Resync) count(t *topology.Topology) {
 	dirty, wait := 0, 0
 	for _, pg := range t.PGs {
 		s, w := dirtySlots(t, &pg)
@@ -344,8 +344,8 @@ func (r *Resync) count(t *cluster.Topology) {
 // in progress. Groups that did not fail at their current epoch come first, and among them the group with the least
 // remaining redundancy. Otherwise, it chooses the group that has waited longest. Second passes come last,
 // and do not begin while a first one uses the disks.
-func (r *Resync) pickLocked(t *cluster.Topology) *resyncRun {
-	spare := func(pg *cluster.PG) int { // number of further shards that may be lost
+func (r *Resync) pickLocked(t *topology.Topology) *resyncRun {
+	spare := func(pg *topology.PG) int { // number of further shards that may be lost
 		n := int(pg.Scheme.M)
 		for i, since := range pg.DirtySince {
 			if since != 0 || !active(t, pg.Drives[i]) {
@@ -388,7 +388,7 @@ func (r *Resync) pickLocked(t *cluster.Topology) *resyncRun {
 }
 
 // tellEpoch makes the drives of the group persist its epoch, and determines which of them are reachable.
-func (r *Resync) tellEpoch(ctx context.Context, t *cluster.Topology, run *resyncRun) error {
+func (r *Resync) tellEpoch(ctx context.Context, t *topology.Topology, run *resyncRun) error {
 	run.srcs = sources(t, &run.pg, r.cfg.Stores)
 	run.srcs = slices.DeleteFunc(run.srcs, func(s *source) bool {
 		s.err = s.store.SetEpochs(ctx, map[storage.PGID]storage.Epoch{run.pg.ID: run.pg.Epoch})

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/storagetest"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/storagetest"
 )
 
 func rot(s *storagetest.Shard) { s.Corrupt = true }
@@ -61,9 +61,9 @@ func TestResyncByNode(t *testing.T) {
 			Local: func(id storage.DriveID) bool { return (id[0]-1)/2 == n }}))
 	}
 	for _, n := range []byte{1, 4} {
-		w.SetState(n, cluster.DriveDown)
+		w.SetState(n, topology.DriveDown)
 		w.Drive(n).Reset()
-		w.SetState(n, cluster.DriveActive)
+		w.SetState(n, topology.DriveActive)
 	}
 	filled := int64(0)
 	for _, i := range []int{2, 1, 0, 1, 2} {
@@ -86,7 +86,7 @@ func TestResyncEmptiedDrives(t *testing.T) {
 	r := resyncer(w)
 	settle(t, r) // there are no dirty slots
 	for _, n := range []byte{1, 4} {
-		w.SetState(n, cluster.DriveDown)
+		w.SetState(n, topology.DriveDown)
 		w.Drive(n).Reset()
 	}
 	settle(t, r)
@@ -94,7 +94,7 @@ func TestResyncEmptiedDrives(t *testing.T) {
 		t.Fatalf("%+v", s)
 	}
 	for _, n := range []byte{1, 4} {
-		w.SetState(n, cluster.DriveActive)
+		w.SetState(n, topology.DriveActive)
 	}
 	settle(t, r)
 	w.wantWhole(t)
@@ -114,11 +114,11 @@ func TestResyncEmptiedDrives(t *testing.T) {
 // existing shards are probed.
 func TestResyncReturnedDrive(t *testing.T) {
 	w := fillWorld()
-	w.SetState(2, cluster.DriveDown)
+	w.SetState(2, topology.DriveDown)
 	shards := w.Drive(2).Shards()
 	w.Drive(2).Drop(shards[3].Header.ID)
 	w.Drive(2).Change(shards[40].Header.ID, rot)
-	w.SetState(2, cluster.DriveActive)
+	w.SetState(2, topology.DriveActive)
 	r := resyncer(w)
 	settle(t, r)
 	w.wantWhole(t)
@@ -136,9 +136,9 @@ func TestResyncTooFew(t *testing.T) {
 		w.put("good", pg, 4000, 0)
 		w.put("unfinished", pg, 4000, 0b111100)
 		delete(w.rows, "unfinished")
-		w.SetState(1, cluster.DriveDown)
+		w.SetState(1, topology.DriveDown)
 		w.Drive(1).Reset()
-		w.SetState(1, cluster.DriveActive)
+		w.SetState(1, topology.DriveActive)
 		r := resyncer(w)
 		settle(t, r)
 		w.wantWhole(t)
@@ -146,15 +146,15 @@ func TestResyncTooFew(t *testing.T) {
 			t.Fatalf("%d dirty, %+v", w.dirty(), r.Problems())
 		}
 		bad := w.put("bad", pg, 4000, 0b111100) // two of the three required shards are left
-		w.SetState(1, cluster.DriveDown)
-		w.SetState(1, cluster.DriveActive)
+		w.SetState(1, topology.DriveDown)
+		w.SetState(1, topology.DriveActive)
 		before := len(w.Drive(2).Shards())
 		settle(t, r) // slot 0 has its shard
 		if p := r.Problems(); w.dirty() != 0 || len(p) != 0 {
 			t.Fatalf("%d dirty, %+v", w.dirty(), p)
 		}
-		w.SetState(3, cluster.DriveDown)
-		w.SetState(3, cluster.DriveActive)
+		w.SetState(3, topology.DriveDown)
+		w.SetState(3, topology.DriveActive)
 		for range 100 {
 			_, _, _ = r.Step(t.Context())
 			time.Sleep(time.Minute)
@@ -181,9 +181,9 @@ func TestResyncNeedsTheOthers(t *testing.T) {
 		w := newWorld(2, 1)
 		pg := w.AddPG(storage.Scheme{K: 1, M: 1}, 1, 2)
 		w.put("a", pg, 100, 0)
-		w.SetState(1, cluster.DriveDown)
+		w.SetState(1, topology.DriveDown)
 		w.Drive(1).Reset()
-		w.SetState(1, cluster.DriveActive)
+		w.SetState(1, topology.DriveActive)
 		for _, method := range []string{"epochs", "list"} {
 			w.Drive(2).Fail = func(m string) error {
 				if m == method {
@@ -214,16 +214,16 @@ func TestResyncOneAfterTheOther(t *testing.T) {
 	w := newWorld(2, 1)
 	pg := w.AddPG(storage.Scheme{K: 1, M: 1}, 1, 2)
 	w.put("a", pg, 100, 0)
-	w.SetState(2, cluster.DriveDown)
-	w.SetState(1, cluster.DriveDown)
+	w.SetState(2, topology.DriveDown)
+	w.SetState(1, topology.DriveDown)
 	w.Drive(1).Reset()
-	w.SetState(1, cluster.DriveActive)
+	w.SetState(1, topology.DriveActive)
 	r := resyncer(w)
 	settle(t, r)
 	if w.dirty() != 1 {
 		t.Fatalf("%d dirty", w.dirty())
 	}
-	w.SetState(2, cluster.DriveActive)
+	w.SetState(2, topology.DriveActive)
 	settle(t, r)
 	w.wantWhole(t)
 	if w.dirty() != 0 {
@@ -244,9 +244,9 @@ func TestResyncManyCannotFinish(t *testing.T) {
 			pg := w.AddPG(storage.Scheme{K: 1, M: 2}, 3, 1, 4)
 			w.put(storage.Key(fmt.Sprint(i)), pg, 100, 0)
 		}
-		w.SetState(1, cluster.DriveDown)
+		w.SetState(1, topology.DriveDown)
 		w.Drive(1).Reset()
-		w.SetState(1, cluster.DriveActive)
+		w.SetState(1, topology.DriveActive)
 		var asked atomic.Int64
 		var well atomic.Bool
 		w.Drive(2).Fail = func(m string) error { // recorded as active, but does not respond
@@ -274,8 +274,8 @@ func TestResyncManyCannotFinish(t *testing.T) {
 		}
 		// The drive fails and returns: its groups do not have to wait for their backoff.
 		well.Store(true)
-		w.SetState(1, cluster.DriveDown)
-		w.SetState(1, cluster.DriveActive)
+		w.SetState(1, topology.DriveDown)
+		w.SetState(1, topology.DriveActive)
 		time.Sleep(10 * time.Second)
 		w.wantWhole(t)
 		if w.dirty() != 0 {
@@ -292,15 +292,15 @@ func TestResyncEpochChanges(t *testing.T) {
 	for i := range 40 {
 		w.put(storage.Key(fmt.Sprint(i)), pg, 100, 0)
 	}
-	w.SetState(1, cluster.DriveDown)
+	w.SetState(1, topology.DriveDown)
 	w.Drive(1).Reset()
-	w.SetState(1, cluster.DriveActive)
+	w.SetState(1, topology.DriveActive)
 	var n atomic.Int64
 	w.FailLate = func(method string) error {
 		if n.Add(1) == 39 && method == "rebuild" {
-			w.SetState(2, cluster.DriveDown) // another drive is lost and returns empty
+			w.SetState(2, topology.DriveDown) // another drive is lost and returns empty
 			w.Drive(2).Reset()
-			w.SetState(2, cluster.DriveActive)
+			w.SetState(2, topology.DriveActive)
 		}
 		return nil
 	}
@@ -317,8 +317,8 @@ func TestResyncTableLags(t *testing.T) {
 	w := newWorld(3, 1)
 	pg := w.AddPG(storage.Scheme{K: 1, M: 2}, 1, 2, 3)
 	w.put("a", pg, 100, 0)
-	w.SetState(1, cluster.DriveDown)
-	w.SetState(1, cluster.DriveActive)
+	w.SetState(1, topology.DriveDown)
+	w.SetState(1, topology.DriveActive)
 	tries := 0
 	w.Fail = func(method string) error {
 		if method != "clear" {
@@ -339,8 +339,8 @@ func TestResyncTableLags(t *testing.T) {
 		t.Fatalf("tried %d times, there is more to do: %v", tries, more)
 	}
 	w.Fail = nil
-	w.SetState(2, cluster.DriveDown) // the table is newer
-	w.SetState(2, cluster.DriveActive)
+	w.SetState(2, topology.DriveDown) // the table is newer
+	w.SetState(2, topology.DriveActive)
 	settle(t, r)
 	if w.dirty() != 0 {
 		t.Fatalf("%d dirty", w.dirty())
@@ -354,8 +354,8 @@ func TestResyncRefusedForAMoment(t *testing.T) {
 		w := newWorld(3, 1)
 		pg := w.AddPG(storage.Scheme{K: 1, M: 2}, 1, 2, 3)
 		w.put("a", pg, 100, 0)
-		w.SetState(1, cluster.DriveDown)
-		w.SetState(1, cluster.DriveActive)
+		w.SetState(1, topology.DriveDown)
+		w.SetState(1, topology.DriveActive)
 		w.Fail = func(method string) error {
 			if method != "clear" {
 				return nil
@@ -400,9 +400,9 @@ func TestResyncFailuresAnywhere(t *testing.T) {
 				case 1:
 					if w.dirty() == 0 { // never more drives than may be lost
 						n := byte(1 + rnd.IntN(6))
-						w.SetState(n, cluster.DriveDown)
+						w.SetState(n, topology.DriveDown)
 						w.Drive(n).Reset()
-						w.SetState(n, cluster.DriveActive)
+						w.SetState(n, topology.DriveActive)
 					}
 				case 2:
 					for key := range w.rows {
@@ -475,7 +475,7 @@ func TestResyncComparesOnlyTheDaysThatDiffer(t *testing.T) {
 		"an old shard vanished": {func(w *world, _ storage.PGID) { w.Drive(2).Drop(w.Drive(2).Shards()[30].Header.ID) }, 1},
 		"a file vanished":       {func(w *world, _ storage.PGID) { w.Drive(2).Change(w.Drive(2).Shards()[30].Header.ID, rot) }, days},
 		"rolled back or replaced": {func(w *world, pg storage.PGID) {
-			w.Update(func(t *cluster.Topology) { t.PGs[pg].DirtySince[1] = 1 })
+			w.Update(func(t *topology.Topology) { t.PGs[pg].DirtySince[1] = 1 })
 		}, days},
 	} {
 		bubble.Test(t, func(t *testing.T) {
@@ -484,9 +484,9 @@ func TestResyncComparesOnlyTheDaysThatDiffer(t *testing.T) {
 			for day := range days {
 				w.putBorn(storage.Key(fmt.Sprint(day)), pg, 10, 0, time.Now().AddDate(0, 0, -3-day))
 			}
-			w.SetState(2, cluster.DriveDown)
+			w.SetState(2, topology.DriveDown)
 			c.meanwhile(w, pg)
-			w.SetState(2, cluster.DriveActive)
+			w.SetState(2, topology.DriveActive)
 			// A second goroutine with an older topology may repeat a part of the pass, which is harmless but would count.
 			r := NewResync(ResyncConfig{Slots: w, Stores: w.Store, Plane: w, Refers: w, PageMax: 16, Parallel: 3, Groups: 1})
 			if compared, _, err := r.Step(t.Context()); err != nil || compared != c.compared || w.dirty() != 0 {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // sumsRetry is the time after which a pass asks again for checksums that it did not get. A large drive has them only

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // A hard disk that reads back each run moves every byte twice and seeks in between, while the data still lacks its
@@ -18,7 +18,7 @@ import (
 
 // rebuiltOnHardDisks returns those of the dirty slots that get all their shards anew, and are on hard disks. That
 // excludes moves, outages, and groups in which so many slots are in doubt that they must have most of their shards.
-func rebuiltOnHardDisks(t *cluster.Topology, pg *cluster.PG, dirty []int) []int {
+func rebuiltOnHardDisks(t *topology.Topology, pg *topology.PG, dirty []int) []int {
 	slots := slices.DeleteFunc(slices.Clone(dirty), func(i int) bool { return pg.DirtySince[i] != 1 || !pg.Previous[i].IsZero() })
 	if len(slots) > int(pg.Scheme.M) {
 		return nil
@@ -27,7 +27,7 @@ func rebuiltOnHardDisks(t *cluster.Topology, pg *cluster.PG, dirty []int) []int 
 }
 
 // planPassesLocked determines the slots of a new pass that need two.
-func (r *Resync) planPassesLocked(t *cluster.Topology, run *resyncRun) {
+func (r *Resync) planPassesLocked(t *topology.Topology, run *resyncRun) {
 	id := run.pg.ID
 	for _, i := range rebuiltOnHardDisks(t, &run.pg, run.slots) {
 		r.mu.unverified[slotKey{id, i}] = true

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 )
 
@@ -47,9 +47,9 @@ func TestRebuiltHardDiskIsVerifiedAfterAllGroupsAreRedundant(t *testing.T) {
 	for _, variant := range []string{"rebuild", "restart", "new label", "move"} {
 		w := fillWorld()
 		w.Drive(1).Reset()
-		w.Update(func(top *cluster.Topology) {
+		w.Update(func(top *topology.Topology) {
 			d := top.Drives[w.Drive(1).ID]
-			d.Label = cluster.HDDLabel
+			d.Label = topology.HDDLabel
 			top.Drives[d.ID] = d
 			for _, pg := range top.PGs {
 				i := slices.Index(pg.Drives, d.ID)
@@ -70,7 +70,7 @@ func TestRebuiltHardDiskIsVerifiedAfterAllGroupsAreRedundant(t *testing.T) {
 		case "restart":
 			r = NewResync(cfg)
 		case "new label":
-			w.Update(func(top *cluster.Topology) {
+			w.Update(func(top *topology.Topology) {
 				d := top.Drives[w.Drive(1).ID]
 				d.Label = ""
 				top.Drives[d.ID] = d

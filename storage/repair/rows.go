@@ -12,11 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 // RowID identifies a repair row. The rows of a range are ordered by bucket, key and sequence. The zero ID comes before
@@ -43,9 +43,9 @@ func (r *Row) String() string {
 // Meta is the metadata plane as used by Rows. Reads are linearizable. All calls may be repeated.
 type Meta interface {
 	// Ranges returns the ranges for which this node is responsible: those whose leader is on this node.
-	Ranges() []cluster.GroupID
+	Ranges() []topology.GroupID
 	// Repairs returns at most rowsMax repair rows after the given ID, in order.
-	Repairs(ctx context.Context, g cluster.GroupID, after RowID, rowsMax int) ([]Row, error)
+	Repairs(ctx context.Context, g topology.GroupID, after RowID, rowsMax int) ([]Row, error)
 	// Data returns the data of the version or part to which the repair row refers. It returns nil if the version or part
 	// no longer exists, or if it belongs to another write than the row. The caller owns the result.
 	Data(ctx context.Context, row Row) (*metapb.Data, error)
@@ -60,7 +60,7 @@ type Meta interface {
 type RowsConfig struct {
 	Meta       Meta
 	Plane      Plane
-	Topology   func() *cluster.Topology
+	Topology   func() *topology.Topology
 	Logger     *slog.Logger  // nil disables logging
 	Parallel   int           // objects repaired at the same time; default 8
 	QueueMax   int           // rows taken from one scan of all rows; default 4096
@@ -136,7 +136,7 @@ type Rows struct {
 // queuedRow is a row with its place in the order of byUrgency.
 type queuedRow struct {
 	Row
-	group cluster.GroupID
+	group topology.GroupID
 }
 
 func (r *queuedRow) lost() uint32 { return r.Row.Row.GetLost() }
@@ -190,7 +190,7 @@ type slots struct {
 }
 
 // blocked reports whether any of the drives is known to be inactive.
-func (s slots) blocked(t *cluster.Topology) bool {
+func (s slots) blocked(t *topology.Topology) bool {
 	pg, ok := t.PGs[s.pg]
 	return ok && slices.ContainsFunc(indexesOf(s.bits), func(i int) bool {
 		return i < len(pg.Drives) && !active(t, pg.Drives[i])
@@ -354,7 +354,7 @@ func (w *Rows) look(ctx context.Context) error {
 }
 
 // refill queues the rows that follow the last queued one and are as urgent.
-func (w *Rows) refill(ctx context.Context, t *cluster.Topology) error {
+func (w *Rows) refill(ctx context.Context, t *topology.Topology) error {
 	start, last, seen := time.Now(), w.round.last, map[RowID]bool{}
 	var found []queuedRow
 	for _, g := range slices.Sorted(slices.Values(w.cfg.Meta.Ranges())) {
@@ -381,7 +381,7 @@ func (w *Rows) refill(ctx context.Context, t *cluster.Topology) error {
 }
 
 // eachRow calls fn for the rows of a range after an ID, until fn returns false.
-func (w *Rows) eachRow(ctx context.Context, g cluster.GroupID, after RowID, fn func(queuedRow) bool) error {
+func (w *Rows) eachRow(ctx context.Context, g topology.GroupID, after RowID, fn func(queuedRow) bool) error {
 	pageRows := min(w.cfg.QueueMax, 1000)
 	for {
 		page, err := w.cfg.Meta.Repairs(ctx, g, after, pageRows)
@@ -401,7 +401,7 @@ func (w *Rows) eachRow(ctx context.Context, g cluster.GroupID, after RowID, fn f
 
 // newPlaces records the topology and reports whether rows that could not be repaired before should be tried again,
 // because a drive may be back or may have been replaced.
-func (w *Rows) newPlaces(t *cluster.Topology) bool {
+func (w *Rows) newPlaces(t *topology.Topology) bool {
 	if t.Version == w.version {
 		return false
 	}
@@ -410,7 +410,7 @@ func (w *Rows) newPlaces(t *cluster.Topology) bool {
 	for id, d := range t.Drives {
 		sum += maphash.Comparable(w.seed, struct {
 			id    storage.DriveID
-			state cluster.DriveState
+			state topology.DriveState
 		}{id, d.State})
 	}
 	for id, pg := range t.PGs { // a group gets a new epoch if one of its drives fails, returns or is replaced
@@ -430,7 +430,7 @@ func (w *Rows) newPlaces(t *cluster.Topology) bool {
 }
 
 // ready reports whether a row may be tried now. It adds rows that are in stuck to seen.
-func (w *Rows) ready(t *cluster.Topology, r *queuedRow, seen map[RowID]bool) bool {
+func (w *Rows) ready(t *topology.Topology, r *queuedRow, seen map[RowID]bool) bool {
 	if known, ok := w.stuck.ready(r.ID); known {
 		seen[r.ID] = true
 		return ok && !w.waits[r.ID].blocked(t)

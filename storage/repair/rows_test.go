@@ -11,11 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/seed"
 )
@@ -46,7 +46,7 @@ func TestRowsLeaveDirtySlotsToResyncForAWhile(t *testing.T) {
 		pg := w.AddPG(storage.Scheme{K: 3, M: 3}, 1, 2, 3, 4, 5, 6)
 		w.put("dirty", pg, 5000, 0b1)
 		w.put("late", pg, 5000, 0b10)
-		w.Update(func(top *cluster.Topology) {
+		w.Update(func(top *topology.Topology) {
 			g := top.PGs[pg]
 			g.DirtySince = []storage.Epoch{1, 0, 0, 0, 0, 0}
 			top.PGs[pg] = g
@@ -172,12 +172,12 @@ func TestRowsStuck(t *testing.T) {
 		w.repairs[0].Row.WriteId = lost.write[:]
 		lost.want = w.rows["tmp"].want
 		delete(w.rows, "tmp")
-		w.SetState(3, cluster.DriveDown)
+		w.SetState(3, topology.DriveDown)
 		settle(t, r)
 		if len(w.repairs) != 1 {
 			t.Fatal("an object that waits for its back-off was tried when a drive went down")
 		}
-		w.SetState(3, cluster.DriveActive)
+		w.SetState(3, topology.DriveActive)
 		settle(t, r)
 		w.wantWhole(t)
 		if len(r.Problems()) != 0 || len(w.repairs) != 0 {
@@ -191,7 +191,7 @@ func TestRowsDriveDown(t *testing.T) {
 	w := newWorld(3, 1)
 	pg := w.AddPG(storage.Scheme{K: 1, M: 2}, 1, 2, 3)
 	w.put("a", pg, 100, 0b10)
-	w.SetState(2, cluster.DriveDown)
+	w.SetState(2, topology.DriveDown)
 	w.Fail = func(method string) error { t.Errorf("%s while the drive is down", method); return nil }
 	r := rowsWorker(w)
 	settle(t, r)
@@ -199,7 +199,7 @@ func TestRowsDriveDown(t *testing.T) {
 	if p := r.Problems(); len(p) != 1 || !strings.Contains(p[0].Err, "down") {
 		t.Fatalf("%+v", p)
 	}
-	w.SetState(2, cluster.DriveActive)
+	w.SetState(2, topology.DriveActive)
 	settle(t, r)
 	w.wantWhole(t)
 }
@@ -229,7 +229,7 @@ func manyRows(t *testing.T, remembered int) (w *world, r *Rows, reads map[storag
 	for i := range remembered + 100 {
 		w.put(storage.Key(fmt.Sprint("down", i)), pg, 10, 0b10)
 	}
-	w.SetState(2, cluster.DriveDown)
+	w.SetState(2, topology.DriveDown)
 	r = rowsWorker(w)
 	logged = &bytes.Buffer{}
 	reads = map[storage.Key]int{}
@@ -290,7 +290,7 @@ func TestRowsMoreThanRemembered(t *testing.T) {
 		if reads["new"] != 1 || len(w.repairs) != remembered+100 {
 			t.Fatal("a new row waits for those that fail")
 		}
-		w.SetState(2, cluster.DriveActive)
+		w.SetState(2, topology.DriveActive)
 		settle(t, r)
 		w.wantWhole(t)
 		if len(w.repairs) != 0 || len(r.Problems()) != 0 {
@@ -304,7 +304,7 @@ func TestRowsFailMoreThanRemembered(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const remembered = 60
 		w, r, reads, _ := manyRows(t, remembered)
-		w.SetState(2, cluster.DriveActive)
+		w.SetState(2, topology.DriveActive)
 		w.Fail = func(string) error { return errs.New(errs.Unavailable, "", "", "too few shards") }
 		hour(t, r, 5*time.Second)
 		for key, n := range reads {
@@ -458,7 +458,7 @@ func TestRunnerShowsAFailedRepairUntilItSucceeds(t *testing.T) {
 		w, runner := newWorld(3, 1), worker.New(worker.Config{})
 		defer runner.Stop()
 		w.put("a", w.AddPG(storage.Scheme{K: 1, M: 2}, 1, 2, 3), 100, 0b10)
-		w.SetState(2, cluster.DriveDown)
+		w.SetState(2, topology.DriveDown)
 		if _, err := runner.Add(rowsWorker(w), worker.Options{Interval: 5 * time.Second}); err != nil {
 			t.Fatal(err)
 		}
@@ -468,7 +468,7 @@ func TestRunnerShowsAFailedRepairUntilItSucceeds(t *testing.T) {
 			if got := runner.Activities()[0]; got.State != want || !strings.Contains(got.LastError, "down") {
 				t.Fatalf("got %+v, want %s with the error of the repair", got, want)
 			}
-			w.SetState(2, cluster.DriveActive)
+			w.SetState(2, topology.DriveActive)
 		}
 	})
 }

@@ -9,18 +9,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
-	"cairn/storage/walker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/repair/walker"
+	"cairn/storage/topology"
 )
 
 // ScrubConfig is the configuration of a Scrub. Topology, Stores, Local, Plane and Refers are required. Zero values are
 // replaced by the defaults given here.
 type ScrubConfig struct {
-	Topology  func() *cluster.Topology
+	Topology  func() *topology.Topology
 	Stores    Stores
 	Local     func(storage.DriveID) bool // reports whether a drive is on this node: this node reads its frames
 	Plane     Plane
@@ -149,7 +149,7 @@ func (s *Scrub) Step(ctx context.Context) (int64, bool, error) {
 
 func (s *Scrub) awaitsStartDelay() bool {
 	w := s.Status()
-	return w.Began.IsZero() && !w.Ended.IsZero() && cluster.Ago(s.created, s.cfg.Now()) < s.cfg.StartDelay
+	return w.Began.IsZero() && !w.Ended.IsZero() && topology.Ago(s.created, s.cfg.Now()) < s.cfg.StartDelay
 }
 
 func msTime(ms int64) time.Time {
@@ -184,7 +184,7 @@ func (s *Scrub) Problems() []Problem {
 	t := s.cfg.Topology()
 	s.bad.prune(func(k scrubKey) bool { // no pass visits a removed drive again
 		d, recorded := t.Drives[k.drive]
-		return k.drive.IsZero() || recorded && d.State != cluster.DriveRemoved
+		return k.drive.IsZero() || recorded && d.State != topology.DriveRemoved
 	})
 	seen := map[string]bool{}
 	return slices.DeleteFunc(s.bad.list(), func(p Problem) bool {
@@ -236,7 +236,7 @@ func (s *Scrub) parts(context.Context) (parts []walker.Part[scrubPosition], _ er
 	t := s.cfg.Topology()
 	local, placed, groups := map[storage.DriveID]bool{}, map[storage.DriveID]bool{}, map[storage.PGID]bool{}
 	for id, d := range t.Drives {
-		if d.State != cluster.DriveRemoved && s.cfg.Local(id) {
+		if d.State != topology.DriveRemoved && s.cfg.Local(id) {
 			local[id] = true
 		}
 	}

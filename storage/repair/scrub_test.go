@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/storagetest"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/storagetest"
 )
 
 func scrubber(w *world) *Scrub {
@@ -118,7 +118,7 @@ func TestScrubOrphans(t *testing.T) {
 			}
 		}, 6, true},
 		"one drive does not answer": {day + time.Hour, func(w *world, id storage.ChunkID) {
-			w.SetState(4, cluster.DriveDown)
+			w.SetState(4, topology.DriveDown)
 		}, 1, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -361,7 +361,7 @@ func TestScrubForgetsTheProblemsOfARemovedDrive(t *testing.T) {
 		w.meta = func(string) error { return errs.New(errs.Unavailable, "", "", "no leader") }
 		settle(t, s)
 		before := len(s.Problems())
-		w.Update(func(t *cluster.Topology) { x := t.Drives[d.ID]; x.State = cluster.DriveRemoved; t.Drives[d.ID] = x })
+		w.Update(func(t *topology.Topology) { x := t.Drives[d.ID]; x.State = topology.DriveRemoved; t.Drives[d.ID] = x })
 		if settle(t, s); len(s.Problems()) != before-1 {
 			t.Errorf("got %d problems and then %v, want that of the drive to be gone", before, s.Problems())
 		}

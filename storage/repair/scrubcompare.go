@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // compareGroups compares the lists of all drives in the placement groups for which this drive is responsible.
@@ -26,7 +26,7 @@ func (d *driveScrub) compareGroups(ctx context.Context) error {
 
 // responsibleDrive returns the drive whose scrub compares a group. Otherwise, the drives and the ranges would get k+m
 // times as many queries. The choice rotates, so that it is not always in the same zone.
-func responsibleDrive(t *cluster.Topology, pg *cluster.PG) storage.DriveID {
+func responsibleDrive(t *topology.Topology, pg *topology.PG) storage.DriveID {
 	first := int(pg.ID) % max(1, len(pg.Drives))
 	for _, id := range slices.Concat(pg.Drives[first:], pg.Drives[:first], pg.Previous) {
 		if active(t, id) {
@@ -78,7 +78,7 @@ func (d *driveScrub) comparePage(ctx context.Context) error {
 
 // check rebuilds the missing shards of a chunk, or removes it if it is an orphan. Unless ctx has ended, an error
 // concerns only this chunk.
-func (d *driveScrub) check(ctx context.Context, pg *cluster.PG, srcs []*source, c *chunk) error {
+func (d *driveScrub) check(ctx context.Context, pg *topology.PG, srcs []*source, c *chunk) error {
 	missing := d.missing(pg, srcs, c, c.stripes())
 	old := d.cfg.Now().UnixMilli()-c.id.BirthMS() > storage.OrphanAge.Milliseconds()
 	if missing == 0 && !old {
@@ -117,7 +117,7 @@ func (d *driveScrub) check(ctx context.Context, pg *cluster.PG, srcs []*source, 
 
 // missing returns the slots that are not dirty and whose drive is reachable, but does not list the slot's shard for all
 // these stripes. It returns none for a chunk that may still be in the process of being written.
-func (s *Scrub) missing(pg *cluster.PG, srcs []*source, c *chunk, stripes int) (bits uint64) {
+func (s *Scrub) missing(pg *topology.PG, srcs []*source, c *chunk, stripes int) (bits uint64) {
 	if s.cfg.Now().UnixMilli()-c.id.BirthMS() <= writeTimeMax.Milliseconds() {
 		return 0
 	}
@@ -135,4 +135,4 @@ func (s *Scrub) missing(pg *cluster.PG, srcs []*source, c *chunk, stripes int) (
 	return bits
 }
 
-func isDirty(pg *cluster.PG, i int) bool { return i < len(pg.DirtySince) && pg.DirtySince[i] != 0 }
+func isDirty(pg *topology.PG, i int) bool { return i < len(pg.DirtySince) && pg.DirtySince[i] != 0 }

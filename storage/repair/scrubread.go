@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/worker"
 )
 
 // scrubPiece is the number of bytes read from a shard at a time.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/pulse"
-	"cairn/storage/retry"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/retry"
 )
 
 // RestSchedule says when the hard disks of this node rest.

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"cairn/storage/errs"
-	"cairn/storage/retry"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
 )
 
 // Problem is an item that could not be repaired yet.

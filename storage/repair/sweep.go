@@ -11,20 +11,20 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // SweepConfig is the configuration of a Sweep. All fields except the last ones are required. Zero values are replaced
 // by the defaults given here.
 type SweepConfig struct {
-	Table    func(context.Context) (*cluster.Topology, error) // returns the recorded topology, read linearizably
-	Topology func() *cluster.Topology                         // returns the topology that this node uses
-	Stores   Stores                                           // the drives of this node should implement storage.Sizer and storage.Releaser
-	Local    func(storage.DriveID) bool                       // drives of this node
+	Table    func(context.Context) (*topology.Topology, error) // returns the recorded topology, read linearizably
+	Topology func() *topology.Topology                         // returns the topology that this node uses
+	Stores   Stores                                            // the drives of this node should implement storage.Sizer and storage.Releaser
+	Local    func(storage.DriveID) bool                        // drives of this node
 	Refers   Referrer
 	Complete Complete // called before the last copy of data without references is released
 	Logger   *slog.Logger
@@ -136,7 +136,7 @@ func (s *Sweep) Stats() SweepStats {
 // Step releases some shards.
 func (s *Sweep) Step(ctx context.Context) (done int64, more bool, err error) {
 	t := s.cfg.Topology()
-	if t.Format < cluster.Format2 {
+	if t.Format < topology.Format2 {
 		return 0, false, nil // the first released version cannot read a drive that has released shards
 	}
 	due := s.look(ctx, t)
@@ -171,7 +171,7 @@ func (s *Sweep) Step(ctx context.Context) (done int64, more bool, err error) {
 
 // look finds the data on this node's drives that no longer belongs there, and returns the part that is due to be
 // released.
-func (s *Sweep) look(ctx context.Context, t *cluster.Topology) (due []held) {
+func (s *Sweep) look(ctx context.Context, t *topology.Topology) (due []held) {
 	now, left := time.Now(), int64(0)
 	seen := map[held]sighting{}
 	for id := range t.Drives {
@@ -227,13 +227,13 @@ func (s *Sweep) isDue(x *sighting, now time.Time, soon bool) bool {
 
 // takesPart reports whether the drive is a current drive of the group, or a previous one whose successor is not filled
 // yet.
-func takesPart(t *cluster.Topology, h held) bool {
+func takesPart(t *topology.Topology, h held) bool {
 	pg := t.PGs[h.pg]
 	return slices.Contains(pg.Drives, h.drive) || slices.Contains(pg.Previous, h.drive)
 }
 
 // without reports whether the group is healthy without the drive, and returns the epoch of the group.
-func without(t *cluster.Topology, h held) (storage.Epoch, bool) {
+func without(t *topology.Topology, h held) (storage.Epoch, bool) {
 	pg, ok := t.PGs[h.pg]
 	if !ok {
 		return epochGone, true
@@ -244,7 +244,7 @@ func without(t *cluster.Topology, h held) (storage.Epoch, bool) {
 }
 
 // begin starts a pass for the first due item that the table confirms. It returns nil if there is none.
-func (s *Sweep) begin(ctx context.Context, table *cluster.Topology, due *[]held) *sweepRun {
+func (s *Sweep) begin(ctx context.Context, table *topology.Topology, due *[]held) *sweepRun {
 	for len(*due) > 0 && ctx.Err() == nil {
 		h := (*due)[0]
 		*due = (*due)[1:]

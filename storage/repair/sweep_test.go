@@ -8,23 +8,23 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/storagetest"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/storagetest"
 )
 
 func sweeper(w *world) *Sweep {
 	return NewSweep(SweepConfig{
-		Table: func(context.Context) (*cluster.Topology, error) { return w.Topology(), nil }, Topology: w.Topology,
+		Table: func(context.Context) (*topology.Topology, error) { return w.Topology(), nil }, Topology: w.Topology,
 		Stores: w.Store, Local: func(storage.DriveID) bool { return true }, Refers: w, PageMax: 16,
 	})
 }
 
 // move assigns position i of a group to drive n, like the controller.
 func (w *world) move(id storage.PGID, i int, n byte) {
-	w.Update(func(t *cluster.Topology) {
+	w.Update(func(t *topology.Topology) {
 		pg := t.PGs[id]
 		pg.Epoch++
 		pg.Previous[i], pg.Drives[i], pg.DirtySince[i] = pg.Drives[i], w.Drive(n).ID, 1
@@ -63,18 +63,18 @@ func TestSweep(t *testing.T) {
 		s, all, others := sweeper(w), w.holds(1, pg), w.holds(1, other)
 		w.move(pg, 0, 7)
 		sweep(t, s, 2*time.Hour)
-		w.SetState(5, cluster.DriveDown)
+		w.SetState(5, topology.DriveDown)
 		settle(t, resyncer(w))
 		sweep(t, s, 2*time.Hour)
-		w.SetState(5, cluster.DriveActive)
+		w.SetState(5, topology.DriveActive)
 		sweep(t, s, 2*time.Hour)
 		if n := w.holds(1, pg); n != all {
 			t.Fatalf("%d of %d shards are left while the group lacks some", n, all)
 		}
 		settle(t, resyncer(w))
-		w.Update(func(t *cluster.Topology) { t.Format = cluster.Format1 })
+		w.Update(func(t *topology.Topology) { t.Format = topology.Format1 })
 		sweep(t, s, time.Hour)
-		w.Update(func(t *cluster.Topology) { t.Format = cluster.Format2 })
+		w.Update(func(t *topology.Topology) { t.Format = topology.Format2 })
 		sweep(t, s, 9*time.Minute)
 		if n := w.holds(1, pg); n != all || s.Stats().Left == 0 {
 			t.Fatalf("%d of %d shards are left at once, %+v", n, all, s.Stats())
@@ -98,7 +98,7 @@ func TestSweepAsItComesBack(t *testing.T) {
 		w.move(pg, 0, 7)
 		settle(t, resyncer(w))
 		s, back := sweeper(w), false
-		s.cfg.Table = func(context.Context) (*cluster.Topology, error) {
+		s.cfg.Table = func(context.Context) (*topology.Topology, error) {
 			before := w.Topology()
 			if !back {
 				back = true
@@ -165,7 +165,7 @@ func TestSweepGoneGroup(t *testing.T) {
 		pg := w.AddPG(storage.Scheme{K: 1, M: 2}, 1, 2, 3)
 		w.putBorn("named", pg, 3000, 0, time.Now().Add(-48*time.Hour))
 		w.orphan(pg, time.Now().Add(-48*time.Hour))
-		w.Update(func(t *cluster.Topology) { delete(t.PGs, pg) })
+		w.Update(func(t *topology.Topology) { delete(t.PGs, pg) })
 		sweep(t, sweeper(w), 3*time.Hour)
 		for n := range byte(3) {
 			if got := w.holds(n+1, pg); got != 3 {
@@ -286,7 +286,7 @@ func TestSweepSoonReleasesChunksThatWereRewrittenAfterAMove(t *testing.T) {
 				t.Fatalf("got %v, want a removal that misses the former drive", err)
 			}
 			clear(w.rows)
-			w.Update(func(t *cluster.Topology) {
+			w.Update(func(t *topology.Topology) {
 				pg := t.PGs[id]
 				pg.Closed, t.NextPG = true, id+1
 				if t.PGs[id] = pg; removed {

@@ -22,20 +22,22 @@ out=$(cd "$out" && pwd)
 # What each is: signature check and chunked decode, stripe encode, shard to another node and back, extent append and index get, Raft apply, index get and
 # list page of metadata.
 hot="
-s3api/sigv4:^(BenchmarkCheck|BenchmarkChunks)$
-storage/erasure:^BenchmarkEncode$
-storage/shardrpc:^(BenchmarkAppend|BenchmarkRead)$
-storage/drive:^(BenchmarkAppend|BenchmarkRead)$
-cluster/rangestate:^(BenchmarkApplyPut|BenchmarkObject|BenchmarkList1000)$
+sigv4:^(BenchmarkCheck|BenchmarkChunks)$
+erasure:^BenchmarkEncode$
+shardrpc:^(BenchmarkAppend|BenchmarkRead)$
+drive:^(BenchmarkAppend|BenchmarkRead)$
+rangestate:^(BenchmarkApplyPut|BenchmarkObject|BenchmarkList1000)$
 "
 hot=$(grep -E "${ONLY:-.}" <<<"$hot" | grep .)
 
+directory() { find ./cluster ./s3api ./storage -type d -name "$1"; } # a package may be elsewhere in another commit
+
 build() { # FOLDER: the test binaries of the tree we are in
   local packages
-  read -ra packages <<<"$(sed 's|:.*||; s|^|./|' <<<"$hot" | tr '\n' ' ')"
+  read -ra packages <<<"$(for line in $hot; do directory "${line%%:*}"; done | tr '\n' ' ')"
   go test -c -o "$1/" "${packages[@]}"
 }
-export -f build
+export -f build directory
 export hot
 build "$out/new"
 test/bench/last.sh "$last" bash -c 'build "$0"' "$out/old"
@@ -45,7 +47,7 @@ for _ in $(seq "$count"); do
     package=${line%%:*}
     for which in old new; do
       # In the package's folder, as go test does.
-      (cd "$package" && "$out/$which/${package##*/}.test" -test.run '^$' -test.bench "${line#*:}" -test.benchtime "$time" -test.benchmem) >>"$out/$which.txt"
+      (cd "$(directory "$package")" && "$out/$which/$package.test" -test.run '^$' -test.bench "${line#*:}" -test.benchtime "$time" -test.benchmem) >>"$out/$which.txt"
     done
   done
 done

@@ -23,7 +23,7 @@ import (
 
 	"cairn/s3api/kms"
 	"cairn/server/keys/keyservice"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )

@@ -20,8 +20,8 @@ import (
 	"testing"
 	"time"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 	"cairn/server/config"
 	"cairn/test/testkit/tier"
 )

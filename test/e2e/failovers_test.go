@@ -13,7 +13,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )

@@ -21,9 +21,9 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 
-	"cairn/s3api/miniocrypt"
-	"cairn/s3api/routing"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
+	"cairn/s3api/minio/miniocrypt"
+	"cairn/s3api/wire/routing"
 	table "cairn/test/integration/routes"
 	"cairn/test/testkit/tier"
 )

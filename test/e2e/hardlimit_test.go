@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 	"cairn/server"
 	table "cairn/test/integration/routes"
 	"cairn/test/testkit/tier"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/go-ldap/ldap/v3"
 
-	"cairn/s3api/miniocrypt"
+	"cairn/s3api/minio/miniocrypt"
 	"cairn/test/testkit"
 	"cairn/test/testkit/ldaptest"
 	"cairn/test/testkit/sdktest"

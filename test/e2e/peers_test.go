@@ -15,7 +15,7 @@ import (
 	"cairn/cluster/controller"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/linear/s3store"

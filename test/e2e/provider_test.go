@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 	"cairn/server/config"
 	"cairn/test/testkit/tier"
 )

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 )
 
@@ -41,7 +41,7 @@ func allReleases() []release {
 // lastWithOlderFormat returns the newest release from which an upgrade raises the format.
 func lastWithOlderFormat() (last release) {
 	for _, r := range allReleases() {
-		if r.format < uint32(cluster.FormatNewest) {
+		if r.format < uint32(topology.FormatNewest) {
 			last = r
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/server/status"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/linear/s3store"

@@ -23,8 +23,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit/seed"
 )
 
@@ -85,16 +85,16 @@ func (p *process) refuses(bin func() (string, error)) {
 // format.
 func (p *process) wantFormatOf(from release) {
 	p.t.Helper()
-	rises := from.format < uint32(cluster.FormatNewest)
+	rises := from.format < uint32(topology.FormatNewest)
 	for end := time.Now().Add(startTimeout); ; time.Sleep(100 * time.Millisecond) {
 		f := p.status().Format
-		same := f.Store == from.format && f.Newest == uint32(cluster.FormatNewest)
+		same := f.Store == from.format && f.Newest == uint32(topology.FormatNewest)
 		if same && strings.Contains(f.Waits, "finalize") == rises {
 			return
 		}
 		// After a restart, the reason changes until the versions of all nodes are known. The formats must not.
 		if !same || time.Now().After(end) {
-			p.t.Errorf("before the upgrade is final: %+v, want format %d of %d, waiting for finalization: %t", f, from.format, cluster.FormatNewest, rises)
+			p.t.Errorf("before the upgrade is final: %+v, want format %d of %d, waiting for finalization: %t", f, from.format, topology.FormatNewest, rises)
 			return
 		}
 	}
@@ -104,7 +104,7 @@ func (p *process) wantFormatOf(from release) {
 // format has risen, the release must refuse the store. Otherwise, it must read everything.
 func (e *everything) rollBackFinal(p *process, to release) {
 	e.t.Helper()
-	if to.format < uint32(cluster.FormatNewest) {
+	if to.format < uint32(topology.FormatNewest) {
 		p.refuses(to.binary)
 		return
 	}
@@ -316,7 +316,7 @@ func rollUpgrade(t *testing.T, from release, perZone int) {
 				up[i+n].Store(true)
 			}
 			c.all[(i+step)%len(c.all)].waitWhole(10 * time.Minute) // as docs/operations.md has it; the released binary repairs when clients leave it time
-			if i == 0 && when == firstUpgrade && from.format < uint32(cluster.FormatNewest) {
+			if i == 0 && when == firstUpgrade && from.format < uint32(topology.FormatNewest) {
 				if code, _, why := some[0].cairn("finalize"); code != 1 || !strings.Contains(why, "only format") {
 					t.Errorf("finalize with one upgraded node: got exit code %d and %q, want a refusal because of the older nodes", code, why)
 				}

@@ -5,8 +5,8 @@ package golden
 import (
 	"reflect"
 
-	"cairn/s3api/directory"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/directory"
+	"cairn/s3api/auth/iam"
 	"cairn/server/admin"
 	"cairn/server/migration/importer"
 	"cairn/server/status"

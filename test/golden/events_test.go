@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
+	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
-	"cairn/s3api/notification"
 	"cairn/test/testkit/wait"
 )
 

@@ -15,8 +15,8 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit/ports"
 	"cairn/test/testkit/wait"
 )
@@ -55,7 +55,7 @@ func (o *observer) scenario() {
 	o.offline(fresh)
 	o.rejoin(startStore(t, "drives-per-zone: 2"))
 	o.administration()
-	o.upgraded(startStoreOfFormat(t, cluster.Format3, "zones: 1"))
+	o.upgraded(startStoreOfFormat(t, topology.Format3, "zones: 1"))
 }
 
 // upgraded asks a store without a protection level. In one zone, it misses the targets of its classes, and says why.

@@ -22,13 +22,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
-	"cairn/cluster"
 	"cairn/cmd/cairn/cli"
 	"cairn/server"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/events/target/kinds"
 	"cairn/server/recovery/backup"
+	"cairn/storage/topology"
 	"cairn/test/testkit/ports"
 	"cairn/test/testkit/wait"
 )
@@ -44,11 +44,11 @@ const patience = time.Minute
 
 // cairn runs a command line in this process, with the same parts as the binary.
 func cairn(ctx context.Context, args ...string) (code int, stdout, stderr string) {
-	return cairnWithFormat(ctx, cluster.FormatNewest, args...)
+	return cairnWithFormat(ctx, topology.FormatNewest, args...)
 }
 
 // cairnWithFormat is cairn, but a server that it starts creates a store of the given format.
-func cairnWithFormat(ctx context.Context, format cluster.Format, args ...string) (code int, stdout, stderr string) {
+func cairnWithFormat(ctx context.Context, format topology.Format, args ...string) (code int, stdout, stderr string) {
 	var out, why strings.Builder
 	code = cli.Run(ctx, args, cli.Deps{
 		Version: "golden", Stdout: &out, Stderr: &why, Now: time.Now,
@@ -75,16 +75,16 @@ type store struct {
 	s3, admin string // addresses
 	client    *http.Client
 	stop      func()
-	format    cluster.Format
+	format    topology.Format
 }
 
 // startStore starts a server from a configuration file with some more lines.
 func startStore(t *testing.T, more string) *store {
 	t.Helper()
-	return startStoreOfFormat(t, cluster.FormatNewest, more)
+	return startStoreOfFormat(t, topology.FormatNewest, more)
 }
 
-func startStoreOfFormat(t *testing.T, format cluster.Format, more string) *store {
+func startStoreOfFormat(t *testing.T, format topology.Format, more string) *store {
 	t.Helper()
 	s := &store{t: t, format: format, dir: t.TempDir(), s3: ports.Reserve(t), admin: ports.Reserve(t)}
 	s.client = &http.Client{Transport: &http.Transport{}, Timeout: patience}

@@ -90,7 +90,7 @@ func TestMetadataIsSetAside(t *testing.T) {
 		"storage/drive.openIndex":          "the index of a drive's shards",
 		"server/recovery/verify.close":     "the files of a running check",
 		"server/recovery/verify.Cleanup":   "the files of a check that has crashed",
-		"cluster/multiraft.copyAside":      "an incomplete copy of stores that are still in place",
+		"cluster/raft/multiraft.copyAside": "an incomplete copy of stores that are still in place",
 		"cluster/controller.clear":         "the stores that a restore was building",
 		"cluster/controller.RemoveStandIn": "copies in memory of files that the drives have",
 		"cluster/controller.swapDrive":     "the empty directory in which a restore has built its stores",

@@ -40,7 +40,7 @@ func (p *goPackage) rel() string {
 	return strings.TrimPrefix(p.ImportPath, module+"/")
 }
 
-// isTest tells packages that only tests use: those below test, and conformance suites like storage/storagetest.
+// isTest tells packages that only tests use: those below test, and conformance suites like test/testkit/storagetest.
 func (p *goPackage) isTest() bool {
 	return p.rel() == "test" || strings.HasPrefix(p.rel(), "test/") || testPackage(p.rel())
 }

@@ -99,7 +99,7 @@ func TestLinksAndCitedPagesResolve(t *testing.T) {
 			t.Errorf("want a link to %s in %s", name, index)
 		}
 	}
-	for _, name := range []string{"README.md", "packaging/helm/cairn/values.yaml", "cluster/format.go"} {
+	for _, name := range []string{"README.md", "packaging/helm/cairn/values.yaml", "storage/topology/format.go"} {
 		if len(links[name]) == 0 {
 			t.Errorf("want references to the manual in %s, found none: the patterns do not fit", name)
 		}

@@ -22,7 +22,7 @@ func TestCommandsEscapeWhatTheyPrint(t *testing.T) {
 			switch what := called(call); what {
 			case "fmt.Fprint", "fmt.Fprintf", "fmt.Fprintln", "io.WriteString", "json.NewEncoder":
 				if what == "json.NewEncoder" || slices.ContainsFunc(call.Args[1:], variable) {
-					t.Errorf("%s: %s does not escape control characters: use package storage/terminal", f.pos(call), what)
+					t.Errorf("%s: %s does not escape control characters: use package storage/base/terminal", f.pos(call), what)
 				}
 			}
 			return true

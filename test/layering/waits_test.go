@@ -12,7 +12,7 @@ import (
 func heldAcrossCalls() map[string]string {
 	return map[string]string{
 		"server/replication/s3dest.run": "a replicate.KeyLock is not a mutex: waiting for it ends with the context",
-		"storage/shardrpc.enter":        "ended only reads the context's error",
+		"cluster/net/shardrpc.enter":    "ended only reads the context's error",
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"cairn/cmd/cairn/cli"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 )
 
 // writeUserFile writes a file that gives a grant its user and key.

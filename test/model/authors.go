@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 // authorRule lets a user replicate a new bucket with the user's name. The reference does not know this bucket, so a

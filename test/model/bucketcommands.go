@@ -3,7 +3,7 @@ package model
 import (
 	"net/http"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 // useBucketCommands takes a bucket of its own through the commands of 'cairn bucket'. The reference does not know that

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/server/status"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/memnet"

@@ -11,7 +11,7 @@ import (
 	"net/url"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 // request is an S3 request.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/server/status"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/test/testkit/memfs"
 )
 

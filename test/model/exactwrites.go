@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 func etagOf(data []byte) string { return fmt.Sprintf(`"%x"`, md5.Sum(data)) }

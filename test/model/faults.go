@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/test/testkit/memfs"
 )
 

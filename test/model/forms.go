@@ -17,7 +17,7 @@ import (
 
 	"github.com/minio/crc64nvme"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 // form is how a client signs a request and protects its body. It never changes the meaning of the request.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 )
 
 // fillLinks checks that slow links only make a cluster slow. Parallel clients of one node need far more time than any

@@ -3,7 +3,7 @@ package model
 import (
 	"slices"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 // accessState is whether a grant works at a site.

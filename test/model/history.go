@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"cairn/server/history"
+	"cairn/server/recovery/history"
 	"cairn/server/status"
 	"cairn/storage"
 )

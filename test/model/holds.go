@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 	"cairn/server/admin"
+	"cairn/storage/topology"
 )
 
 func confirmHold(c *call) error {
@@ -121,7 +121,7 @@ func (s *site) confirmAccess() error {
 	awaitsPeer := strings.Contains(plan, "works again here")
 	if !awaitsPeer && (strings.Contains(plan, "revoked after the backup") || strings.Contains(plan, "delete nothing yet")) {
 		_, err = s.confirmHold()
-	} else if s.backupFormat < uint32(cluster.Format3) { // it has no holds
+	} else if s.backupFormat < uint32(topology.Format3) { // it has no holds
 		return nil
 	}
 	return err
@@ -175,7 +175,7 @@ func (s *site) checkMovesEnd() {
 	}
 	s.require(NoProgress, func() error {
 		st, err := s.status()
-		if err != nil || st.Failover == nil || st.Failover.Closed != "" || st.Format.Store < uint32(cluster.Format5) {
+		if err != nil || st.Failover == nil || st.Failover.Closed != "" || st.Format.Store < uint32(topology.Format5) {
 			return err
 		}
 		if f := st.Failover; len(f.Homes) > 0 || f.Mirror != nil && f.Mirror.Moving {

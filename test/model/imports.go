@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 )
 
 // OldStoreChanged means that an import has removed, replaced or hidden a version in the old store before the operator has
@@ -32,7 +32,7 @@ func startImport(c *call) error {
 	c.imports.protects = to.format > format4
 	c.ref.addFlow(oldStore, to.name, importedBucket, true)
 	args := append(old.credentialFlags(), "--no-users", "--timeout", "30s")
-	if c.imports.writesBack = oneOf(c, true, false) && to.format >= int(cluster.Format7); !c.imports.writesBack {
+	if c.imports.writesBack = oneOf(c, true, false) && to.format >= int(topology.Format7); !c.imports.writesBack {
 		args = append(args, "--no-write-back")
 	}
 	_, err := to.run("import start", args...)

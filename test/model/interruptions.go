@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/netsim"
-	"cairn/cluster/rpc"
+	"cairn/cluster/net/netsim"
+	"cairn/cluster/net/rpc"
+	"cairn/storage/topology"
 	"cairn/test/testkit/memfs"
 )
 
@@ -171,7 +171,7 @@ func (c watchedConn) Write(p []byte) (int, error) {
 }
 
 // Traffic passes on the counters of the simulated connection.
-func (c watchedConn) Traffic() (cluster.LinkTraffic, bool) {
+func (c watchedConn) Traffic() (topology.LinkTraffic, bool) {
 	return c.Conn.(rpc.TrafficCounter).Traffic()
 }
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 	"cairn/server/admin"
 )
 

@@ -15,9 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/cmd/cairn/cli"
 	"cairn/server"
 	"cairn/server/config"
@@ -25,7 +24,8 @@ import (
 	"cairn/server/events/target/kinds"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/clitest"
 	"cairn/test/testkit/harness"
@@ -116,7 +116,7 @@ func (m *machine) configure() {
 	for _, d := range m.drives {
 		label := d.label
 		if m.witness {
-			label = cluster.MetaLabel
+			label = topology.MetaLabel
 		}
 		lines = append(lines, fmt.Sprintf("  - {path: %s, zone: %s, label: %q}", d.mountPoint, m.zone, label))
 	}
@@ -140,7 +140,7 @@ func (m *machine) configure() {
 func (m *machine) boot() *process {
 	p := &process{
 		mounts: &mountTable{FS: m.system.mem, system: volume{m.system.mem, m.system.device}, points: map[string]volume{}},
-		host:   m.site.network.Host(netsim.Place{Node: cluster.NodeID(m.host), Zone: cluster.Zone(m.site.name)}),
+		host:   m.site.network.Host(netsim.Place{Node: topology.NodeID(m.host), Zone: topology.Zone(m.site.name)}),
 		ended:  make(chan struct{}), disks: map[*disk]*memfs.Mem{},
 	}
 	p.changesLeft.Store(-1)
@@ -308,7 +308,7 @@ func (m *machine) environment(p *process) core.Env {
 	return core.Env{
 		FS: p.mounts, Now: m.clock.Now, Kinds: kinds.All(), Version: "model", Logger: w.logger.With("machine", m.host),
 		Listen: listenToNodes, ListenClients: listen, Dial: m.site.watchedDial(p.host.Dial), DialSite: m.site.watchedDial(w.dialSites(p.host)), Tune: m.tune,
-		DisksOf: func(dir string) cluster.Disks { return w.hardware.diskOf(p.mounts.at(dir).device) }, BallastBytesMax: m.ballastBytes,
+		DisksOf: func(dir string) topology.Disks { return w.hardware.diskOf(p.mounts.at(dir).device) }, BallastBytesMax: m.ballastBytes,
 	}
 }
 
@@ -318,7 +318,7 @@ func (m *machine) tune(t *core.Tuning) {
 	if m.site.layout.cluster {
 		t.Raft.HeartbeatTimeout, t.Raft.CommitTimeout = 0, 0 // as in production, because the network is slow at times
 	}
-	t.Controller.Format = cluster.Format(m.site.format)
+	t.Controller.Format = topology.Format(m.site.format)
 	t.Controller.PGsMax = placementGroupsMax
 	if m.site.rests {
 		t.Controller.Rest, t.Controller.Day = controller.RestOn, restDay

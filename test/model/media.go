@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage/topology"
 )
 
 // labelDrives restarts the machines with other labels. The last drives of each become SSDs, and the rest hard disks.
@@ -20,8 +20,8 @@ func relabel(s *site, ssds int) error {
 	for _, m := range s.machines {
 		m.stop()
 		for i, d := range m.drives {
-			if d.label = cluster.HDDLabel; len(m.drives)-i <= ssds {
-				d.label = cluster.SSDLabel
+			if d.label = topology.HDDLabel; len(m.drives)-i <= ssds {
+				d.label = topology.SSDLabel
 			}
 		}
 	}
@@ -69,8 +69,8 @@ func slowMetadata(st *status.Status) error {
 		for _, r := range filter(g.Replicas, func(r status.Replica) bool { return r.Voter }) {
 			voters[r.Drive] = r.State
 		}
-		for _, hdd := range labeled(cluster.HDDLabel) {
-			for _, ssd := range labeled(cluster.SSDLabel) {
+		for _, hdd := range labeled(topology.HDDLabel) {
+			for _, ssd := range labeled(topology.SSDLabel) {
 				if voters[hdd.ID] == "leader" && voters[ssd.ID] != "" ||
 					voters[hdd.ID] != "" && voters[ssd.ID] == "" && hdd.Node == ssd.Node && hdd.Zone == ssd.Zone {
 					return fmt.Errorf("group %d has a %s on the hard disk %s instead of the SSD %s", g.ID, voters[hdd.ID], hdd.Path, ssd.Path)

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 )
 
 // putWithMinIORule sets a notification rule with one of MinIO's wildcards, and writes an object. A store may reject the
@@ -28,7 +28,7 @@ func putWithMinIORule(c *call) error {
 	if err != nil {
 		return err
 	}
-	if st, err := c.site.status(); err == nil && st.Format.Store == uint32(cluster.Format4) {
+	if st, err := c.site.status(); err == nil && st.Format.Store == uint32(topology.Format4) {
 		c.refute(WrongEvent, "%s has stored a rule that nodes of its format would misread", c.site.name)
 	}
 	if err := c.putObject(&version{size: size}, nil); err != nil {

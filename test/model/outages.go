@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit/memfs"
 )
 
@@ -55,7 +55,7 @@ func failZone(c *call) error {
 		return err
 	}
 	name := oneOf(c, "power-cut", "isolation", "no-output", "no-input", "one-link", "slow-links", "firewall")
-	if s.format < int(cluster.Format5) && (name == "one-link" || name == "firewall") {
+	if s.format < int(topology.Format5) && (name == "one-link" || name == "firewall") {
 		name = "isolation" // older formats cannot exclude a node
 	}
 	begin, end := s.prepareFault(nodeFaults()[name], c.choose(len(s.machines)))

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 // postForm uploads an object as a browser does, with a signed policy.

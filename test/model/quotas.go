@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/s3api/limit"
+	"cairn/s3api/rules/limit"
 	"cairn/server/status"
+	"cairn/storage/topology"
 )
 
 const quotaExceeded = "QuotaExceeded"
@@ -152,7 +152,7 @@ func fillEntries(c *call) error {
 	}
 	expect("", request{method: http.MethodPost, query: query("delete", ""),
 		body: []byte("<Delete>" + strings.Repeat("<Object><Key>absent</Key></Object>", markers) + "</Delete>")})
-	if c.site.firstFormat >= int(cluster.Format6) {
+	if c.site.firstFormat >= int(topology.Format6) {
 		expect("", u.part(1, nil))
 		expect("", u.part(1, nil))
 		expect(quotaExceeded, u.part(2, nil))

@@ -11,11 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/keys/escrow"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/aside"
+	"cairn/storage/drive/aside"
+	"cairn/storage/topology"
 )
 
 func (s *site) backupDir() string { return filepath.Join(s.world.dir, s.name+"-backup") }
@@ -104,7 +104,7 @@ func restoreMetadata(c *call) error {
 	err := s.restoreBackup(args...)
 	c.ref.holdDeletes(s.name, err == nil)
 	if err == nil {
-		if s.backupFormat >= uint32(cluster.Format3) {
+		if s.backupFormat >= uint32(topology.Format3) {
 			s.checkAccessHeld()
 		}
 		_ = s.confirmAccess() // the next audit tries again
@@ -253,7 +253,7 @@ func loseMajority(c *call) error {
 	}
 	err = s.recoverMetadata(draw(c, false, true))
 	s.startAndWait()
-	hasHolds := s.restored && st.Format.Store >= uint32(cluster.Format3) // a primary continues without a recovery
+	hasHolds := s.restored && st.Format.Store >= uint32(topology.Format3) // a primary continues without a recovery
 	if err == nil && hasHolds && len(c.ref.flows) == 0 {
 		return s.checkRecoveryHolds(c.Bucket, pair)
 	}

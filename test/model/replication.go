@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage/topology"
 )
 
 func (c *call) pickOtherStore() (*site, bool) {
@@ -52,7 +52,7 @@ func (s *site) replicateTo(other *site, bucket string, deletes bool) error {
 	s.world.ref.addFlow(s.name, other.name, bucket, deletes) // before the command, which may work although it fails
 	added := s.world.ref.flows[len(s.world.ref.flows)-1]
 	_, err := s.run("replication add", args...)
-	if err == nil && !slices.ContainsFunc(s.world.sites, func(s *site) bool { return s.format < int(cluster.Format6) }) {
+	if err == nil && !slices.ContainsFunc(s.world.sites, func(s *site) bool { return s.format < int(topology.Format6) }) {
 		added.reportsReplicas = time.Now()
 	}
 	return err

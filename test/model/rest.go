@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit/standby"
 )
 
@@ -85,7 +85,7 @@ func (s *site) awaitStandby(spinUp time.Duration) bool {
 	resting := func() bool {
 		st, err := s.status()
 		return err == nil && !slices.ContainsFunc(st.Drives, func(d status.Drive) bool {
-			return d.State != cluster.DriveRemoved.String() && (d.Rest == nil || !d.Rest.Resting)
+			return d.State != topology.DriveRemoved.String() && (d.Rest == nil || !d.Rest.Resting)
 		})
 	}
 	if !eventually(3*time.Minute, resting) {

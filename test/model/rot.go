@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"cairn/server/status"
-	"cairn/storage/aside"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit/memfs"
 )
 

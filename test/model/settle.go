@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit/memfs"
 )
 
@@ -248,7 +248,7 @@ func (s *site) checkSettledStatus(st *status.Status) {
 		!strings.Contains(p.Text, "storage class") && !strings.Contains(p.Text, "previous layout") { // shards of a failed upload stay for a day
 		w.refute(TooCautious, "%s is healthy and has settled, but says %q, want %+v", s.name, p.Text, p.Planned)
 	}
-	if healthy(st) && !excused && !moving(st) && st.Format.Store >= uint32(cluster.Format4) {
+	if healthy(st) && !excused && !moving(st) && st.Format.Store >= uint32(topology.Format4) {
 		s.checkMetadataOnSSDs(st)
 	}
 	if st.Protection != nil { // otherwise, status has failed

@@ -10,13 +10,13 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/netsim"
-	"cairn/s3api/sigv4"
+	"cairn/cluster/net/netsim"
+	"cairn/s3api/auth/sigv4"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/memnet"
 )
@@ -36,11 +36,11 @@ type sharedHardware struct {
 	hosts map[string]string // by node
 }
 
-func (h sharedHardware) diskOf(device uint64) cluster.Disks {
+func (h sharedHardware) diskOf(device uint64) topology.Disks {
 	if first, shared := h.disks[device]; shared {
 		device = first
 	}
-	return cluster.DisksOf(fmt.Sprint("sd", device))
+	return topology.DisksOf(fmt.Sprint("sd", device))
 }
 
 // setup is a site on generated hardware, with all that its operator knows.

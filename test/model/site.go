@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster/netsim"
-	"cairn/s3api/sigv4"
+	"cairn/cluster/net/netsim"
+	"cairn/s3api/auth/sigv4"
 	"cairn/server/status"
 	"cairn/test/testkit/memnet"
 )

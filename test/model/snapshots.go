@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/memnet"
 )

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
+	"cairn/storage/topology"
 	"cairn/test/testkit/ldaptest"
 	"cairn/test/testkit/memnet"
 )
@@ -27,10 +27,10 @@ const (
 	reserveBytes       = 4 << 20
 )
 
-const newestFormat = int(cluster.FormatNewest)
+const newestFormat = int(topology.FormatNewest)
 
 // format4 is the first format with which a store keeps all promises about sites, imports and protection.
-const format4 = int(cluster.Format4)
+const format4 = int(topology.Format4)
 
 // Limits of simulated time.
 const (

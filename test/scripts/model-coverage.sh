@@ -29,9 +29,9 @@ reaches() { # NAME FILE TEXT
   fi
 }
 
-m=cluster/multiraft r=cluster/rangestate c=storage/chunkio
+m=cluster/raft/multiraft r=cluster/meta/rangestate c=storage/chunkio
 
-reaches 'a command has an unknown outcome' cluster/metaclient/client.go 'case errs.OutcomeUnknown:'
+reaches 'a command has an unknown outcome' cluster/meta/metaclient/client.go 'case errs.OutcomeUnknown:'
 reaches 'a replica gets a snapshot' $m/install.go ') replaceRows('
 reaches 'a group is recovered' $m/recover.go ') makeSole('
 reaches 'a replica is banned' $m/bans.go ') putOut('

@@ -5,14 +5,14 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 source test/scripts/without.sh
 
-c=cluster/controller k=s3api/kms m=cluster/multiraft j=server/audit/journal
+c=cluster/controller k=s3api/kms m=cluster/raft/multiraft j=server/monitoring/audit/journal
 
-without 'S1 a key file is replaced only if it was read' storage/vfsx TestReplaceSeen storage/vfsx/seen.go \
+without 'S1 a key file is replaced only if it was read' storage/drive/vfsx TestReplaceSeen storage/drive/vfsx/seen.go \
   'seen.check(fs, name); err != nil {' 'seen.check(fs, name); err != nil && false {'
 without 'S1 a restore keeps newer keys' test/integration/backup TestKeysSinceTheBackup server/keys/escrow/recoverykeys.go \
   'file, err := next(old)' 'file, err := next(nil)'
 
-without 'S2 lifecycle counts versions when it deletes' test/integration/background TestVersionsThatARuleKeeps cluster/rangestate/expire.go \
+without 'S2 lifecycle counts versions when it deletes' test/integration/background TestVersionsThatARuleKeeps cluster/meta/rangestate/expire.go \
   'kept.keeps(e.Key, e.Judged, row); keeps ||' 'kept.keeps(e.Key, e.Judged, row); keeps && false ||'
 without 'S2 a replica stays until its removal is committed' $m TestRemovalThatIsNotCommitted $m/members.go \
   'leave = func() raft.Future { return lead.raft.Barrier(0) }' 'return h.DestroyReplica(Removal{id, rid, 1})'
@@ -20,9 +20,9 @@ without 'S2 the last copy of a range stays' $c TestLastCopyIsNoStray $m/members.
   'before, err := leaderWithout(' 'if true { return Removal{id, rid, 1}, nil }; before, err := leaderWithout('
 
 without 'S3 lifecycle and locks follow the trusted time' test/integration/background TestServerIsNoWitnessOfItsClock $m/sure.go \
-  'cluster.TimeOf(v.sure + time.Since(h.clocks.start).Milliseconds())' 'cluster.TimeOf(h.cfg.Now().UnixMilli())'
+  'topology.TimeOf(v.sure + time.Since(h.clocks.start).Milliseconds())' 'topology.TimeOf(h.cfg.Now().UnixMilli())'
 without 'S3 key deletion follows the trusted time' $k TestDeletionGoesByTheStoresTime $k/kms.go \
-  'if cfg.Time == nil {' 'if cfg.Time = func() cluster.Time { return cluster.TimeOf(cfg.Now().UnixMilli()) }; false {'
+  'if cfg.Time == nil {' 'if cfg.Time = func() topology.Time { return topology.TimeOf(cfg.Now().UnixMilli()) }; false {'
 without 'S3 the server does not confirm its own clock' s3api TestOnlyClientsConfirmTheTime s3api/authenticate.go \
   ' && !IsSignedHere(q.r.Context()) {' ' {'
 without 'S3 a presigned URL does not confirm the clock' s3api TestOnlyClientsConfirmTheTime s3api/authenticate.go \
@@ -37,7 +37,7 @@ without 'S5 restored rows are linked to rewritten data' test/integration/backgro
   '{c.Repair.Relink, worker.Options{Interval: 2 * time.Second, BackoffMax: time.Minute}},' ''
 without 'S5 an import restores key versions' $k TestImportRestoresVersions $k/backup.go \
   'if versions == nil || now.Service != "" {' 'if true {'
-without 'S5 a second restore issues no number twice' cluster TestErasNeverMeet cluster/era.go \
+without 'S5 a second restore issues no number twice' storage/topology TestErasNeverMeet storage/topology/era.go \
   'max(n+eraCounts/eraPart, uint64(e)*eraCounts)' 'n + eraCounts'
 
 without 'S6 a drive returns when it has space again' test/integration/background TestOthersFillTheDisk $c/causes.go \
@@ -49,10 +49,10 @@ without 'S7 an upgrade does not wait for a lost node' test/integration/cores Tes
   'if ss.isPresumedLost(&n) {' 'if false {'
 without 'S7 a rejected finalize has no later effect' $c TestRejectedFinalizeHasNoEffect $c/sessions_format.go \
   'r.requestedAt = time.Time{}' 'r.requestedAt = time.Now().Add(24 * time.Hour)'
-without 'S7 rows have the format of the store' s3api/rows TestFormats s3api/rows/codec.go \
+without 'S7 rows have the format of the store' s3api/objects/rows TestFormats s3api/objects/rows/codec.go \
   'if hasLater(reflect.TypeOf(v), store) {' 'if false {'
 
-without 'S8 a key policy means users, not names' $k TestKeyPolicyMeansTheUser s3api/iam/principals.go \
+without 'S8 a key policy means users, not names' $k TestKeyPolicyMeansTheUser s3api/auth/iam/principals.go \
   'if now != arn {' 'if false {'
 without 'S8 a key service that hangs delays no other' $k TestHungServiceCostsNoOthers $k/external.go \
   'turns(service string) chan struct{} {' 'turns(service string) chan struct{} { service = ""'
@@ -64,25 +64,25 @@ without 'S9 a journal error ends with its cause' $j TestTroubleEnds $j/journal.g
 
 without 'S10 verify names a damaged row' test/integration/background TestDamagedRows server/recovery/verify/rows.go \
   'r.problem(r.about(KindMetadata, it.Bucket,' '_ = (r.about(KindMetadata, it.Bucket,'
-without 'S10 a store without its keys is not healthy' test/integration/secrets TestNotHealthyWithoutKeys server/monitoring/overview/damage.go \
+without 'S10 a store without its keys is not healthy' test/integration/secrets TestNotHealthyWithoutKeys server/status/overview/damage.go \
   'len(r.Faults) == 0 && ' ''
 
 without 'S11 two drives have two copies of the metadata' test/integration/background TestTwoDrivesLoseOne $c/replicas_pair.go \
-  'return f >= cluster.Format3' 'return false'
+  'return f >= topology.Format3' 'return false'
 
 without 'S12 an object gets the encryption of the new bucket' test/store TestRequestBelongsToOneBucket s3api/objects/put.go \
   's.encrypt(ctx, acct, &b, in.Key, in.Encryption)' 's.encrypt(ctx, acct, &b, in.Key, in.Encryption); if small != nil { enc, seal = nil, nil }'
-without 'S12 events of a new bucket wait for those of the old one' server/events/delivery TestBucketIsCreatedAgain cluster/rangestate/eventwait.go \
+without 'S12 events of a new bucket wait for those of the old one' server/events/delivery TestBucketIsCreatedAgain cluster/meta/rangestate/eventwait.go \
   'after := row.GetEvents().GetAfter()' 'after := row.GetEvents().GetAfter()[:0]'
-without 'S12 a new bucket learns which events to wait for' cluster/sysstate TestForgottenNames cluster/sysstate/gone.go \
+without 'S12 a new bucket learns which events to wait for' cluster/meta/sysstate TestForgottenNames cluster/meta/sysstate/gone.go \
   'bk.EventsAfter = row.EventsAfter' ''
 
 without 'S13 a lease ends while its machine sleeps' $c TestLeasesEndWhileAMachineSleeps $c/lease.go \
   ' && now.Round(0).Before(end.Round(0))' ''
 
-without 'S14 the scrub finds the rows of hidden versions' test/model TestRestoresGiveTheStateOfTheirTimes cluster/rangestate/find.go \
+without 'S14 the scrub finds the rows of hidden versions' test/model TestRestoresGiveTheStateOfTheirTimes cluster/meta/rangestate/find.go \
   '{kindVersion, kindPart, kindHidden}' '{kindVersion, kindPart}'
-without 'S14 the end of a history frees its chunks' test/model TestRestoresGiveTheStateOfTheirTimes cluster/rangestate/history.go \
+without 'S14 the end of a history frees its chunks' test/model TestRestoresGiveTheStateOfTheirTimes cluster/meta/rangestate/history.go \
   'm.free(op.Bucket, at.Key, row)' 'error(nil)'
 
 without 'S15 a response waits for the last sync' test/model TestSavedHistoriesPass storage/chunkio/sync.go \

@@ -13,10 +13,10 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
 	"cairn/server/core"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit"
 	"cairn/test/testkit/sdktest"
 )
@@ -266,7 +266,7 @@ s3:x-amz-server-side-encryption X-Amz-Server-Side-Encryption:AES256`
 
 // withKey returns the actions for which AWS's Service Authorization Reference lists a condition key of S3.
 func withKey(t *testing.T, key string) map[string]bool {
-	text, err := os.ReadFile(testkit.RepoPath("s3api/policy/testdata/reference.tsv"))
+	text, err := os.ReadFile(testkit.RepoPath("s3api/auth/policy/testdata/reference.tsv"))
 	if err != nil {
 		t.Fatal(err)
 	}

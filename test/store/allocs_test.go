@@ -19,7 +19,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/core"
 	"cairn/storage/drive"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/tier"

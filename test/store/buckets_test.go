@@ -5,13 +5,13 @@ import (
 	"sync"
 	"testing"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
+	"cairn/cluster/meta/metaclient"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/core"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 )
@@ -29,9 +29,9 @@ func newHolding(g metaclient.Groups, held func(*metapb.RangeCommand) bool) *hold
 	return &holding{Groups: g, held: held, at: make(chan struct{}), on: make(chan struct{})}
 }
 
-func (h *holding) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+func (h *holding) Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error) {
 	cmd := &metapb.RangeCommand{}
-	if g != cluster.SystemGroup && cmd.UnmarshalVT(data) == nil && h.held(cmd) {
+	if g != topology.SystemGroup && cmd.UnmarshalVT(data) == nil && h.held(cmd) {
 		h.once.Do(func() {
 			close(h.at)
 			<-h.on

@@ -13,13 +13,13 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
-	"cairn/cluster/metarpc"
-	"cairn/cluster/rpc"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/metarpc"
+	"cairn/cluster/net/rpc"
 	"cairn/s3api/objects"
 	"cairn/server/core"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/harness"
 )
 
@@ -40,15 +40,15 @@ func planes(t *testing.T, test func(t *testing.T, c *core.Core, b harness.Bucket
 // nothing is a host without replicas.
 type nothing struct{ metarpc.Host }
 
-func (nothing) Propose(context.Context, cluster.GroupID, []byte) ([]byte, error) {
+func (nothing) Propose(context.Context, topology.GroupID, []byte) ([]byte, error) {
 	return nil, errs.New(errs.NotLeader, "test", "", "nothing is here")
 }
 
-func (nothing) Read(context.Context, cluster.GroupID, func(pebble.Reader) error) error {
+func (nothing) Read(context.Context, topology.GroupID, func(pebble.Reader) error) error {
 	return errs.New(errs.NotLeader, "test", "", "nothing is here")
 }
 
-func (nothing) ReadSnapshot(context.Context, cluster.GroupID, func(pebble.Reader, <-chan struct{}) error) error {
+func (nothing) ReadSnapshot(context.Context, topology.GroupID, func(pebble.Reader, <-chan struct{}) error) error {
 	return errs.New(errs.NotLeader, "test", "", "nothing is here")
 }
 
@@ -59,7 +59,7 @@ func elsewhere(t *testing.T, c *core.Core) *objects.Store {
 	server := grpc.NewServer(rpc.ServerOptions()...)
 	metarpc.Register(server, metarpc.ServerConfig{
 		Self: "node-1", Host: c.Groups, Topology: c.Controller.Topology, AnswerBytesMax: 1000,
-		Caller: func(context.Context) (cluster.NodeID, error) { return "gateway", nil },
+		Caller: func(context.Context) (topology.NodeID, error) { return "gateway", nil },
 	})
 	lis := bufconn.Listen(1 << 20)
 	var served sync.WaitGroup
@@ -77,7 +77,7 @@ func elsewhere(t *testing.T, c *core.Core) *objects.Store {
 	})
 	router := metarpc.NewRouter(metarpc.Config{
 		Self: "gateway", Host: nothing{}, Topology: c.Controller.Topology,
-		Conn: func(cluster.NodeID) (grpc.ClientConnInterface, error) { return cc, nil },
+		Conn: func(topology.NodeID) (grpc.ClientConnInterface, error) { return cc, nil },
 	})
 	meta := metaclient.New(metaclient.Config{Staged: c.Chunks, Groups: router, Elsewhere: router, Topology: c.Controller.Topology, Now: time.Now, Time: c.Groups.Time, Rand: rand.Reader})
 	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins})

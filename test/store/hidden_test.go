@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/core"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 )
@@ -35,7 +35,7 @@ func TestRecoveredSystemGroupLearnsThePeriodOfHistoryAgain(t *testing.T) {
 }
 
 func TestHistoryWaitsForTheEndOfAnUpgrade(t *testing.T) {
-	c, b := openWith(t, harness.Options{Tune: func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = cluster.Format3, true }})
+	c, b := openWith(t, harness.Options{Tune: func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = topology.Format3, true }})
 	if err := c.Objects.SetHistory(t.Context(), b.Name, 1); !errs.Is(err, errs.NotImplemented) {
 		t.Fatal(err)
 	}

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"cairn/s3api"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
 )
 
 // client sends requests as ann for her bucket "shared", in a store with keys.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/server/core"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/iamtest"

@@ -15,12 +15,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
 )
@@ -46,21 +46,21 @@ type metered struct {
 	cost
 }
 
-func (m *metered) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+func (m *metered) Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error) {
 	m.commands++
 	return m.Groups.Propose(ctx, g, data)
 }
 
-func (m *metered) Read(ctx context.Context, g cluster.GroupID, fn func(pebble.Reader) error) error {
-	if g == cluster.SystemGroup {
+func (m *metered) Read(ctx context.Context, g topology.GroupID, fn func(pebble.Reader) error) error {
+	if g == topology.SystemGroup {
 		return m.Groups.Read(ctx, g, fn)
 	}
 	m.reads++
 	return m.Groups.Read(ctx, g, func(r pebble.Reader) error { return fn(meteredReader{r, &m.cost}) })
 }
 
-func (m *metered) ReadSnapshot(ctx context.Context, g cluster.GroupID, fn func(pebble.Reader, <-chan struct{}) error) error {
-	if g == cluster.SystemGroup {
+func (m *metered) ReadSnapshot(ctx context.Context, g topology.GroupID, fn func(pebble.Reader, <-chan struct{}) error) error {
+	if g == topology.SystemGroup {
 		return m.Groups.ReadSnapshot(ctx, g, fn)
 	}
 	m.reads++
@@ -357,7 +357,7 @@ func (q quiet) Fatalf(format string, a ...any) { panic(fmt.Sprintf(format, a...)
 func (a *applied) apply(cmds ...*metapb.RangeCommand) (res *metapb.RangeResult, rows, compared int) {
 	a.Helper()
 	const now = 1_700_000_000_000
-	entries := make([]cluster.Entry, len(cmds))
+	entries := make([]topology.Entry, len(cmds))
 	for i, cmd := range cmds {
 		a.ids++
 		cmd.Version, cmd.Id, cmd.IssuedMs = 1, fmt.Appendf(nil, "%016d", a.ids), now
@@ -365,7 +365,7 @@ func (a *applied) apply(cmds ...*metapb.RangeCommand) (res *metapb.RangeResult, 
 		if err != nil {
 			a.Fatal(err)
 		}
-		entries[i] = cluster.Entry{TimeMS: now, Data: data}
+		entries[i] = topology.Entry{TimeMS: now, Data: data}
 	}
 	before := a.compared.Load()
 	b := a.db.NewIndexedBatch()

@@ -9,7 +9,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // model is the expected content of a store in the simplest form: a list of versions per key, newest first. Its methods

@@ -7,15 +7,15 @@ import (
 	"sync"
 	"testing"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
-	"cairn/s3api/notification"
 	"cairn/s3api/objects"
 	"cairn/server/core"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/harness"
 )
 
@@ -52,7 +52,7 @@ func TestNotificationRows(t *testing.T) {
 		return bucket
 	}
 	id := head().ID
-	if _, err := c.Splits.Split(ctx, cluster.FirstRange, cluster.Pos{Bucket: id, Key: "m"}); err != nil {
+	if _, err := c.Splits.Split(ctx, topology.FirstRange, topology.Pos{Bucket: id, Key: "m"}); err != nil {
 		t.Fatal(err)
 	}
 	// everywhere checks the configuration of the bucket and of its ranges.
@@ -131,9 +131,9 @@ type noting struct {
 	seen []*metapb.RangeCommand
 }
 
-func (n *noting) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+func (n *noting) Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error) {
 	out, err := n.Groups.Propose(ctx, g, data)
-	if err != nil || g == cluster.SystemGroup {
+	if err != nil || g == topology.SystemGroup {
 		return out, err
 	}
 	cmd := &metapb.RangeCommand{}

@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
+	"cairn/cluster/meta/metaclient"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 )
@@ -22,9 +22,9 @@ type meanwhile struct {
 	do func()
 }
 
-func (m *meanwhile) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+func (m *meanwhile) Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error) {
 	cmd := &metapb.RangeCommand{}
-	if do := m.do; do != nil && g != cluster.SystemGroup && cmd.UnmarshalVT(data) == nil && cmd.GetPutObject() != nil {
+	if do := m.do; do != nil && g != topology.SystemGroup && cmd.UnmarshalVT(data) == nil && cmd.GetPutObject() != nil {
 		m.do = nil
 		do()
 	}

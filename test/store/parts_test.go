@@ -11,14 +11,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
+	"cairn/cluster/meta/metaclient"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/core"
 	"cairn/storage"
-	"cairn/storage/checksum"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/checksum"
+	"cairn/storage/topology"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
 )
@@ -29,7 +29,7 @@ type counting struct {
 	reads atomic.Int64
 }
 
-func (c *counting) Read(ctx context.Context, g cluster.GroupID, fn func(pebble.Reader) error) error {
+func (c *counting) Read(ctx context.Context, g topology.GroupID, fn func(pebble.Reader) error) error {
 	c.reads.Add(1)
 	return c.Groups.Read(ctx, g, fn)
 }
@@ -39,7 +39,7 @@ func (c *counting) Read(ctx context.Context, g cluster.GroupID, fn func(pebble.R
 func TestDownloadOfManyParts(t *testing.T) {
 	c, b := openWith(t, harness.Options{Workers: true, Tune: func(tune *core.Tuning) {
 		shareKeys(tune)
-		tune.Controller.Format = cluster.Format6 // all small parts are inline, so their rows are large
+		tune.Controller.Format = topology.Format6 // all small parts are inline, so their rows are large
 	}})
 	ctx := t.Context()
 	groups := &counting{Groups: c.Groups}

@@ -12,11 +12,11 @@ import (
 
 	"cairn/proto/sitepb"
 	"cairn/s3api"
-	"cairn/s3api/limit"
 	"cairn/s3api/objects"
+	"cairn/s3api/rules/limit"
 	"cairn/server/core"
 	"cairn/server/monitoring/metrics"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"

@@ -3,11 +3,11 @@ package store
 import (
 	"testing"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 )
@@ -58,8 +58,8 @@ func (s *behind) decided(ahead uint64, row *metapb.BucketRow) {
 // recover runs the command with which a recovered system group begins.
 func (s *behind) recover() {
 	s.Helper()
-	op := &metapb.SetReplicasOp{Group: uint64(cluster.SystemGroup), Recovered: true}
-	for _, r := range s.b.Core.Controller.Topology().Groups[cluster.SystemGroup].Replicas {
+	op := &metapb.SetReplicasOp{Group: uint64(topology.SystemGroup), Recovered: true}
+	for _, r := range s.b.Core.Controller.Topology().Groups[topology.SystemGroup].Replicas {
 		op.Replicas = append(op.Replicas, &metapb.SysReplica{Id: string(r.ID), Drive: r.Drive[:], Voter: r.Voter})
 	}
 	_, err := s.b.Core.Meta.Sys(s.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: op}})

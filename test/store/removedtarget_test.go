@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
-	"cairn/cluster/rangestate"
-	"cairn/storage/errs"
+	"cairn/cluster/meta/rangestate"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/harness"
 )
 

@@ -11,15 +11,15 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api"
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
-	"cairn/s3api/sigv4"
 	"cairn/server/core"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // receiving is a store with ann's versioned bucket "copy", to which tests send the calls of another site. Except for
@@ -317,4 +317,4 @@ func FuzzReplicaCall(f *testing.F) {
 	})
 }
 
-func (*oneSite) Format() cluster.Format { return cluster.FormatNewest }
+func (*oneSite) Format() topology.Format { return topology.FormatNewest }

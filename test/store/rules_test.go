@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"testing"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/checker"
 	"cairn/test/testkit/harness"
 )
@@ -34,7 +34,7 @@ func TestLifecycleRules(t *testing.T) {
 		}
 	}
 	id := head().ID
-	if _, err := c.Splits.Split(ctx, cluster.FirstRange, cluster.Pos{Bucket: id, Key: "m"}); err != nil {
+	if _, err := c.Splits.Split(ctx, topology.FirstRange, topology.Pos{Bucket: id, Key: "m"}); err != nil {
 		t.Fatal(err)
 	}
 	rules := func(n int) *metapb.LifecycleConfig {

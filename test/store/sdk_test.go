@@ -31,7 +31,7 @@ import (
 	"cairn/s3api"
 	"cairn/s3api/objects"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // sdkGateway performs the operations over HTTP: through the AWS SDK and the S3 handler in front of a backend. Values

@@ -11,7 +11,7 @@ import (
 
 	"cairn/s3api"
 	"cairn/s3api/objects"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit/harness"
 )
 

@@ -20,14 +20,14 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
+	"cairn/cluster/meta/metaclient"
 	"cairn/proto/metapb"
 	"cairn/s3api"
 	"cairn/s3api/objects"
 	"cairn/server/core"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
@@ -73,10 +73,10 @@ type losing struct {
 	metaclient.Groups
 	lose func() bool
 	mu   sync.Mutex
-	last map[cluster.GroupID][]byte // the latest command of each group
+	last map[topology.GroupID][]byte // the latest command of each group
 }
 
-func (l *losing) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+func (l *losing) Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error) {
 	l.mu.Lock()
 	l.last[g] = bytes.Clone(data)
 	l.mu.Unlock()
@@ -101,7 +101,7 @@ func put(s *objects.Store, ctx context.Context, key, body string, cond objects.C
 func TestLostAnswers(t *testing.T) {
 	c, b := openShared(t)
 	var n atomic.Int64
-	l := &losing{Groups: c.Groups, last: map[cluster.GroupID][]byte{}, lose: func() bool { return n.Add(1)%3 != 0 }}
+	l := &losing{Groups: c.Groups, last: map[topology.GroupID][]byte{}, lose: func() bool { return n.Add(1)%3 != 0 }}
 	s := over(c, l)
 	for i := range 30 {
 		// If the repeated command were applied again, it would find the result of its first attempt and return 412.
@@ -122,14 +122,14 @@ func TestLostAnswers(t *testing.T) {
 // nothing.
 func TestLateRepeat(t *testing.T) {
 	c, b := openShared(t)
-	l := &losing{Groups: c.Groups, last: map[cluster.GroupID][]byte{}, lose: func() bool { return false }}
+	l := &losing{Groups: c.Groups, last: map[topology.GroupID][]byte{}, lose: func() bool { return false }}
 	s := over(c, l)
 	ctx := t.Context()
 	big := strings.Repeat("x", 300<<10)
 	if err := put(s, ctx, "key", big, objects.Conditions{}); err != nil {
 		t.Fatal(err)
 	}
-	first := l.last[cluster.FirstRange]
+	first := l.last[topology.FirstRange]
 	if err := put(s, ctx, "key", "newer", objects.Conditions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func TestLateRepeat(t *testing.T) {
 		}
 		return r
 	}
-	r := decode(c.Groups.Propose(ctx, cluster.FirstRange, first))
+	r := decode(c.Groups.Propose(ctx, topology.FirstRange, first))
 	if !r.Ok {
 		t.Fatalf("the repeat was refused: %v", r)
 	}
@@ -154,7 +154,7 @@ func TestLateRepeat(t *testing.T) {
 	if err := b.Delete(ctx, "key"); err != nil {
 		t.Fatal(err)
 	}
-	decode(c.Groups.Propose(ctx, cluster.FirstRange, first))
+	decode(c.Groups.Propose(ctx, topology.FirstRange, first))
 	if _, err := b.Get(ctx, "key"); err == nil {
 		t.Fatal("the repeat brought the deleted object back")
 	}
@@ -239,7 +239,7 @@ type failing struct {
 
 var errDied = errors.New("the gateway died")
 
-func (f *failing) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+func (f *failing) Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error) {
 	if f.left.Add(-1) < 0 {
 		return nil, errDied
 	}
@@ -527,9 +527,9 @@ func TestNamedSettings(t *testing.T) {
 	harness.Unencrypted(t) // the bucket must have no other setting
 	c, _ := open(t)
 	ctx := t.Context()
-	old := objects.New(objects.Config{Meta: metaclient.New(metaclient.Config{Staged: c.Chunks, Groups: c.Groups, Now: time.Now, Rand: rand.Reader, Topology: func() *cluster.Topology {
+	old := objects.New(objects.Config{Meta: metaclient.New(metaclient.Config{Staged: c.Chunks, Groups: c.Groups, Now: time.Now, Rand: rand.Reader, Topology: func() *topology.Topology {
 		as := *c.Controller.Topology()
-		as.Format = cluster.Format1
+		as.Format = topology.Format1
 		return &as
 	}})})
 	if err := old.PutBucketSetting(ctx, acct, "bucket", "colour", []byte("red")); !errs.Is(err, errs.NotImplemented) {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"testing"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
+	"cairn/cluster/meta/metaclient"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/harness"
 )
 
@@ -18,9 +18,9 @@ type beforeFence struct {
 	do func()
 }
 
-func (m *beforeFence) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+func (m *beforeFence) Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error) {
 	cmd := &metapb.RangeCommand{}
-	if do := m.do; do != nil && g != cluster.SystemGroup && cmd.UnmarshalVT(data) == nil && cmd.GetFenceBucket() != nil {
+	if do := m.do; do != nil && g != topology.SystemGroup && cmd.UnmarshalVT(data) == nil && cmd.GetFenceBucket() != nil {
 		m.do = nil
 		do()
 	}

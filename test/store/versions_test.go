@@ -13,13 +13,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api"
 	"cairn/s3api/objects"
 	"cairn/server/core"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -196,11 +196,11 @@ func versionsModel(t *testing.T) {
 func (w *world) split() {
 	w.Helper()
 	g := pick(w, w.core.Meta.AllRanges()).ID
-	at := cluster.Pos{}
+	at := topology.Pos{}
 	if w.chance(50) {
 		b, err := w.core.Objects.HeadBucket(w.Context(), acct, pick(w, worldBuckets))
 		w.ok("head bucket", err)
-		at = cluster.Pos{Bucket: b.ID, Key: storage.Key(w.key())}
+		at = topology.Pos{Bucket: b.ID, Key: storage.Key(w.key())}
 		g, err = w.core.Meta.GroupOf(at.Bucket, at.Key)
 		w.ok("route", err)
 	}

@@ -19,9 +19,9 @@ import (
 	"strings"
 	"time"
 
+	"cairn/s3api/auth/sigv4"
 	s3client "cairn/s3api/client"
-	"cairn/s3api/sigv4"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 const (

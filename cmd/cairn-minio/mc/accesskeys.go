@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"cairn/cmd/cairn-minio/client"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // accessKeyCommands returns the commands for service accounts, which have two names.

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"cairn/cmd/cairn-minio/client"
-	"cairn/s3api/minioapi"
-	"cairn/s3api/miniocrypt"
-	"cairn/storage/terminal"
+	"cairn/s3api/minio/minioapi"
+	"cairn/s3api/minio/miniocrypt"
+	"cairn/storage/base/terminal"
 )
 
 func adminCommands() []command {

@@ -19,9 +19,9 @@ import (
 	"strings"
 
 	"cairn/cmd/cairn-minio/client"
+	"cairn/s3api/auth/sigv4"
 	s3client "cairn/s3api/client"
-	"cairn/s3api/sigv4"
-	"cairn/storage/textfile"
+	"cairn/storage/base/textfile"
 )
 
 // alias is a server with its keys.

@@ -17,7 +17,7 @@ import (
 	"strings"
 
 	"cairn/cmd/cairn-minio/client"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // mirrorMax limits the entries of a target that mirror keeps in memory.

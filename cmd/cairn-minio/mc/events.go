@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"cairn/cmd/cairn-minio/client"
-	"cairn/s3api/s3xml"
-	"cairn/storage/terminal"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/terminal"
 )
 
 const notificationRoot = "NotificationConfiguration"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"cairn/cmd/cairn-minio/client"
-	"cairn/storage/retry"
-	"cairn/storage/terminal"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/terminal"
 )
 
 const readyPause = 500 * time.Millisecond

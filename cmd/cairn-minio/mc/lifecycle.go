@@ -14,8 +14,8 @@ import (
 
 	"cairn/cmd/cairn-minio/cmdline"
 	s3client "cairn/s3api/client"
-	"cairn/s3api/s3xml"
-	"cairn/storage/terminal"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/terminal"
 )
 
 const lifecycleRoot = "LifecycleConfiguration"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/s3api/s3xml"
-	"cairn/storage/terminal"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/terminal"
 )
 
 // The JSON of lifecycle rules has the names of their XML. A repeated element is a list with its name in the plural.

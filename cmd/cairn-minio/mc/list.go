@@ -12,7 +12,7 @@ import (
 
 	"cairn/cmd/cairn-minio/client"
 	s3client "cairn/s3api/client"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 const dateLayout = "2006-01-02 15:04:05 MST"

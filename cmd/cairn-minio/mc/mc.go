@@ -14,8 +14,8 @@ import (
 
 	"cairn/cmd/cairn-minio/client"
 	"cairn/cmd/cairn-minio/cmdline"
-	"cairn/s3api/sigv4"
-	"cairn/storage/terminal"
+	"cairn/s3api/auth/sigv4"
+	"cairn/storage/base/terminal"
 )
 
 // Env contains the surroundings of a command.

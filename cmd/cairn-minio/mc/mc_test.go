@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 func TestPreserveWarnsAndStillCopies(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"cairn/cmd/cairn-minio/client"
 	s3client "cairn/s3api/client"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 func policyCommands() []command {

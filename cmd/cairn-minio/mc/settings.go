@@ -12,9 +12,9 @@ import (
 
 	"cairn/cmd/cairn-minio/client"
 	s3client "cairn/s3api/client"
-	"cairn/s3api/s3xml"
-	"cairn/storage/terminal"
-	"cairn/storage/textfile"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/terminal"
+	"cairn/storage/base/textfile"
 )
 
 // xmlElement returns an XML element with content that is XML already.

@@ -6,8 +6,8 @@ import (
 
 	"cairn/cmd/cairn-minio/client"
 	s3client "cairn/s3api/client"
-	"cairn/s3api/s3xml"
-	"cairn/storage/terminal"
+	"cairn/s3api/wire/s3xml"
+	"cairn/storage/base/terminal"
 )
 
 // tagCommand returns a command that calls do for a bucket or an object, or with --recursive for many objects.

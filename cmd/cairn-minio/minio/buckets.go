@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"cairn/cmd/cairn-minio/client"
+	"cairn/s3api/auth/sigv4"
 	s3client "cairn/s3api/client"
-	"cairn/s3api/sigv4"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 const bucketPattern = `^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 // publishedConfig is the configuration file by which other commands in the container find the server. JSON is a subset

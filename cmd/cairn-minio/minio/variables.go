@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/storage/textfile"
+	"cairn/storage/base/textfile"
 )
 
 // variables contains the environment, and remembers which variables were read.

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"cairn/s3api/policy"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/auth/sigv4"
 )
 
 // planAccess changes the settings that decide who can use a bucket. ofAccount is the result of planPublicAccess.

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
+	"cairn/cluster/meta/rangestate/notification"
 	"cairn/s3api"
 	"cairn/s3api/client"
-	"cairn/s3api/notification"
 	"cairn/s3api/objects"
 	"cairn/server/admin"
 	"cairn/server/config"

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/s3api/iam"
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
 )
 
 const ownPermissions = "this takes permissions from the user that applies the file, so the run might not finish: use other credentials"

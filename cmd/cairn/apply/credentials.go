@@ -3,8 +3,8 @@ package apply
 import (
 	"context"
 
-	"cairn/s3api/iam"
-	"cairn/s3api/iamapi"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/iamapi"
 	"cairn/server/admin"
 )
 

@@ -18,8 +18,8 @@ import (
 	"strings"
 
 	"cairn/server/config"
-	"cairn/storage/errs"
-	"cairn/storage/textfile"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/textfile"
 )
 
 // File is a file whose fields and types are valid. NewPlan checks its meaning.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/limit"
+	"cairn/s3api/rules/limit"
 	"cairn/server/limits"
 )
 

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/policy"
-	"cairn/s3api/sigv4"
 	"cairn/server"
 	"cairn/server/admin"
 	"cairn/server/config"

@@ -10,11 +10,11 @@ import (
 	"strconv"
 	"strings"
 
-	"cairn/s3api/iam"
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // entity is a resource of IAM.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/server/admin"
 	"cairn/server/config"
 )

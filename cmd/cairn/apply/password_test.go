@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"cairn/s3api/auth/iamapi"
 	"cairn/s3api/client"
-	"cairn/s3api/iamapi"
 	"cairn/server/config"
 )
 

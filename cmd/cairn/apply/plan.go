@@ -12,7 +12,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Change is a difference between a file and a store. It contains no secret.

@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/limit"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/rules/limit"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"

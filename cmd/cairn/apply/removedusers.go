@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 )
 
 // unnamedPrefix begins the mark of a file without a name. No name has a space.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"cairn/s3api/replication"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/server/admin"
 	"cairn/server/status"
 )

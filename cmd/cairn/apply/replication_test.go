@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/s3api/client"
-	"cairn/s3api/replication"
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/test/testkit"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/server/admin"
 )
 

@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/iam"
-	"cairn/s3api/policy"
-	"cairn/s3api/sigv4"
 	"cairn/server/admin"
 	"cairn/server/config"
 )

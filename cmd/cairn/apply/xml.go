@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/s3api/s3xml"
+	"cairn/s3api/wire/s3xml"
 )
 
 // element is an element of an XML response.

@@ -8,7 +8,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type alarmsCmd struct {

@@ -10,7 +10,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // alarming is a server with one alarm.

@@ -13,9 +13,9 @@ import (
 	"cairn/cmd/cairn/apply"
 	"cairn/s3api/client"
 	"cairn/server/admin"
-	"cairn/storage/retry"
-	"cairn/storage/terminal"
-	"cairn/storage/textfile"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/terminal"
+	"cairn/storage/base/textfile"
 )
 
 type applyCmd struct {

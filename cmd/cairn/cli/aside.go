@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"cairn/server/admin"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type asideCmd struct {

@@ -14,8 +14,8 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/retry"
-	"cairn/storage/terminal"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/terminal"
 )
 
 type auditCmd struct {

@@ -15,15 +15,15 @@ import (
 	"strings"
 	"time"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/storage/errs"
-	"cairn/storage/terminal"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/terminal"
+	"cairn/storage/drive/vfsx"
 )
 
 type backupCmd struct {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"cairn/s3api/client"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type bucketCmd struct {

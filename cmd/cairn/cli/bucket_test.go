@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 	"cairn/server/config"
 	"cairn/test/testkit"
 	"cairn/test/testkit/ports"

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/client"
-	"cairn/s3api/policy"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // bucketPolicy is a policy whose statements stay as their author wrote them.

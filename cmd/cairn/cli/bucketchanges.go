@@ -7,7 +7,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type bucketChangesCmd struct {

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"cairn/server/admin"
-	"cairn/server/history"
+	"cairn/server/recovery/history"
 	"cairn/server/status"
-	"cairn/storage/terminal"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/terminal"
+	"cairn/storage/drive/vfsx"
 )
 
 type bucketHistoryCmd struct {

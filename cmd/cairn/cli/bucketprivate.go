@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/client"
-	"cairn/s3api/policy"
 	"cairn/server/admin"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type bucketPrivateCmd struct {

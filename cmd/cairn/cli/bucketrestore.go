@@ -10,8 +10,8 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
-	"cairn/storage/retry"
-	"cairn/storage/terminal"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/terminal"
 )
 
 type bucketRestoreCmd struct {

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"strings"
 
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/client"
-	"cairn/s3api/policy"
 	"cairn/server/admin"
 )
 

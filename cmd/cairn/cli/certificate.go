@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"strings"
 
-	"cairn/storage/textfile"
+	"cairn/storage/base/textfile"
 )
 
 // leafOf returns the server's certificate, nil if it cannot be read: the commands then use the server's address.

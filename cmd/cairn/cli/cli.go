@@ -18,7 +18,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // Deps contains the dependencies of the commands.

@@ -11,9 +11,9 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/retry"
-	"cairn/storage/terminal"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/terminal"
+	"cairn/storage/drive/vfsx"
 )
 
 type clusterCmd struct {

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"cairn/server/config"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // nodeFile is in the data directory of every node of a cluster.

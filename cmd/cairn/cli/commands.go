@@ -10,7 +10,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // commands is the root of the command line. Each command that can run has the tag effect, the worst that it does to a

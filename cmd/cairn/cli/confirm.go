@@ -11,7 +11,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // remover is a command that empties, forgets or overwrites something.

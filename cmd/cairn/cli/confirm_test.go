@@ -13,8 +13,8 @@ import (
 	"github.com/alecthomas/kong"
 
 	"cairn/server/config"
-	"cairn/server/history"
 	"cairn/server/recovery/backup"
+	"cairn/server/recovery/history"
 	"cairn/server/status"
 	"cairn/test/testkit/tier"
 )

@@ -13,7 +13,7 @@ import (
 
 	"cairn/s3api/client"
 	"cairn/server/admin"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // contextCmd changes only the user's files, so the effect of its commands on a store is reads.

@@ -11,13 +11,13 @@ import (
 	"path/filepath"
 	"regexp"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/terminal"
-	"cairn/storage/textfile"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/terminal"
+	"cairn/storage/base/textfile"
+	"cairn/storage/drive/vfsx"
 )
 
 // storeContext contains the addresses and credentials of a remote store. Each one has its own file, so that concurrent

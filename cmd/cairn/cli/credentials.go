@@ -14,8 +14,8 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
-	"cairn/storage/terminal"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/terminal"
+	"cairn/storage/drive/vfsx"
 )
 
 type credentialsCmd struct {

@@ -19,7 +19,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type devCmd struct {

@@ -17,7 +17,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/monitoring/doctor"
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type doctorCmd struct {

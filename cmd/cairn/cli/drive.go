@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"cairn/server/admin"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type driveCmd struct {

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"cairn/server/admin"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type encryptCmd struct {

@@ -18,8 +18,8 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/errs"
-	"cairn/storage/textfile"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/textfile"
 	"cairn/test/testkit/tier"
 )
 

@@ -14,8 +14,8 @@ import (
 	"cairn/server/events/target/catalog"
 	"cairn/server/events/target/kinds"
 	"cairn/server/status"
-	"cairn/storage/terminal"
-	"cairn/storage/textfile"
+	"cairn/storage/base/terminal"
+	"cairn/storage/base/textfile"
 )
 
 type eventTargetCmd struct {

@@ -9,7 +9,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // failoverFlags are in every command that changes homes or roles.

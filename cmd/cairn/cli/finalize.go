@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"cairn/server/admin"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type finalizeCmd struct {

@@ -12,8 +12,8 @@ import (
 	"cairn/server/admin"
 	"cairn/server/migration/importer"
 	"cairn/server/replication/site"
-	"cairn/storage/retry"
-	"cairn/storage/terminal"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/terminal"
 )
 
 type importCmd struct {

@@ -9,7 +9,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/migration/importer"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/tier"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"cairn/server/migration/importer"
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // importLinesMax limits each list that is printed for people. JSON has more.

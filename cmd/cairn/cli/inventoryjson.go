@@ -7,7 +7,7 @@ import (
 	"io"
 	"net/url"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // inventoryJSON converts an inventory with a header from CSV to lines of JSON, as it arrives.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // jsonShape is what a command prints with --json.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"cairn/server/admin"
-	"cairn/storage/terminal"
-	"cairn/storage/textfile"
+	"cairn/storage/base/terminal"
+	"cairn/storage/base/textfile"
 )
 
 type keysCmd struct {

@@ -17,11 +17,11 @@ import (
 	"golang.org/x/crypto/argon2"
 	"golang.org/x/text/unicode/norm"
 
-	"cairn/cluster/seal"
 	"cairn/server/admin"
 	"cairn/server/monitoring/doctor"
-	"cairn/storage/terminal"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/terminal"
+	"cairn/storage/codec/seal"
+	"cairn/storage/drive/vfsx"
 )
 
 // savedKeys is a file of saved keys: sealed with what argon2id makes of a passphrase.

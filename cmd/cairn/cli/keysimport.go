@@ -13,8 +13,8 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
-	"cairn/storage/terminal"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/terminal"
+	"cairn/storage/drive/vfsx"
 )
 
 type keysImportCmd struct {

@@ -9,11 +9,11 @@ import (
 	"os"
 	"strings"
 
-	"cairn/s3api/directory"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/directory"
+	"cairn/s3api/auth/iam"
 	"cairn/server/admin"
-	"cairn/storage/terminal"
-	"cairn/storage/textfile"
+	"cairn/storage/base/terminal"
+	"cairn/storage/base/textfile"
 )
 
 type ldapCmd struct {

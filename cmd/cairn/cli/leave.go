@@ -8,7 +8,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // leaveFlags are the flags of all commands that remove drives or nodes.

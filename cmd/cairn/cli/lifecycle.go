@@ -5,7 +5,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type lifecycleCmd struct {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"io"
 
-	"cairn/s3api/limit"
+	"cairn/s3api/rules/limit"
 	"cairn/server/admin"
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type limitsCmd struct {

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 	"cairn/server"
 	"cairn/server/config"
 	"cairn/test/testkit"

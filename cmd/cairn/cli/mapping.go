@@ -6,7 +6,7 @@ import (
 	"text/tabwriter"
 
 	"cairn/server/admin"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type mappingCmd struct {

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"cairn/server/admin"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/server/status/overview"
+	"cairn/storage/base/terminal"
 )
 
 type mediaCmd struct {

@@ -10,7 +10,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 const timeExamples = "write it like '2026-12-26 18:00', '2026-12-26 18:00 +01:00', 'yesterday 18:00' or '2h ago'"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"cairn/server/admin"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type pauseCmd struct {

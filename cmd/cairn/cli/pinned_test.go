@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 	"cairn/test/testkit"
 )
 

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
 	"cairn/server/config"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/server/status/overview"
+	"cairn/storage/base/terminal"
+	"cairn/storage/topology"
 )
 
 type planCmd struct {
@@ -40,13 +40,13 @@ func (p *planCmd) Run(d Deps) error {
 	if err != nil {
 		return usage(err)
 	}
-	level, err := cluster.ParseLevel(p.Level)
+	level, err := topology.ParseLevel(p.Level)
 	if err != nil {
 		return usage(err)
 	}
 	for i := range machines {
 		if machines[i].Zone = "a"; p.Zones {
-			machines[i].Zone = cluster.Zone(machines[i].Name)
+			machines[i].Zone = topology.Zone(machines[i].Name)
 		}
 	}
 	media, err := overview.ParseAssignment(p.Media)
@@ -88,7 +88,7 @@ func parseMachines(text string) (machines []overview.Machine, err error) {
 		switch witness := written == "witness"; {
 		case slices.ContainsFunc(machines, func(m overview.Machine) bool { return m.Name == name }):
 			return nil, fmt.Errorf("machine %.40q occurs twice: list its drives together, as in a=4TB,4TB", name)
-		case !cluster.Label(label).Valid():
+		case !topology.Label(label).Valid():
 			return nil, fmt.Errorf("%.40q is not a label: use ssd, hdd, cold or meta", label)
 		case name == "" && (witness || n > 0 && machines[len(machines)-1].Witness):
 			return nil, errors.New("a witness is a machine of its own without other drives: write a=4TB b=4TB w=witness")

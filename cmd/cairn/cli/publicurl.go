@@ -12,7 +12,7 @@ import (
 	"cairn/s3api/client"
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type publicURLCmd struct {

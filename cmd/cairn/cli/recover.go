@@ -8,11 +8,11 @@ import (
 	"net/http"
 	"syscall"
 
-	"cairn/cluster"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
+	"cairn/storage/topology"
 )
 
 type recoverCmd struct {
@@ -105,7 +105,7 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 		if !planned {
 			told = "done: the store continues with the old images. Start the server, then run 'cairn confirm' and 'cairn verify'"
 		}
-	case len(plan.Groups) > 0 && plan.Groups[0].ID == uint64(cluster.SystemGroup) && len(plan.Groups[0].Left) == 0:
+	case len(plan.Groups) > 0 && plan.Groups[0].ID == uint64(topology.SystemGroup) && len(plan.Groups[0].Left) == 0:
 		if len(plan.GivenUp) > 0 { // the plan has the advice
 			return errors.New("no copy of the store's metadata is in use")
 		}

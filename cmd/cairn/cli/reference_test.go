@@ -13,7 +13,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 	"cairn/server"
 	"cairn/server/admin"
 	"cairn/test/testkit"
@@ -45,7 +45,7 @@ func TestReferencesAreCurrent(t *testing.T) {
 	checkGenerated(t, "docs/commands.md", pageMark, exitCodeReference()+commandIndex(parser)+commandReference(parser))
 	checkGenerated(t, "docs/configuration.md", pageMark, settingsReference(parser))
 	checkGenerated(t, "docs/admin-api.md", pageMark, routeReference(t, operations))
-	checkGenerated(t, "s3api/policy/adminactions.go", "= `\n", strings.Join(slices.Sorted(maps.Keys(actions)), "\n")+"\n`\n")
+	checkGenerated(t, "s3api/auth/policy/adminactions.go", "= `\n", strings.Join(slices.Sorted(maps.Keys(actions)), "\n")+"\n`\n")
 }
 
 // checkGenerated checks or updates the part of a file that follows mark.

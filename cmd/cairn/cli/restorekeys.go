@@ -12,9 +12,9 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/keys/escrow"
-	"cairn/storage/errs"
-	"cairn/storage/terminal"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/terminal"
+	"cairn/storage/drive/vfsx"
 )
 
 // shareFileName is the file on each drive with its share of the key to the copies of the data directory.

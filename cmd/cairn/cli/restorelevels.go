@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"cairn/server/recovery/backup"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // restoredLevels is the protection levels in a backup.

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"

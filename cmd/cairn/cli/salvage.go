@@ -17,18 +17,18 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/seal"
 	"cairn/s3api/kms"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
-	"cairn/storage/salvage"
-	"cairn/storage/terminal"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/terminal"
+	"cairn/storage/codec/seal"
+	"cairn/storage/drive/salvage"
+	"cairn/storage/drive/vfsx"
 )
 
 type salvageCmd struct {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/extent"
+	"cairn/storage/drive/extent"
 	"cairn/test/testkit"
 )
 

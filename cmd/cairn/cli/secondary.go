@@ -9,7 +9,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"cairn/server/admin"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // takesAccessAway is the table of the commands whose changes wait for the secondary, because a failover would otherwise

@@ -11,7 +11,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // contextVariable selects a context for all commands of a shell. No file stores a current context: it would redirect

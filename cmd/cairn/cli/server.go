@@ -16,8 +16,8 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage"
-	"cairn/storage/terminal"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/terminal"
+	"cairn/storage/drive/vfsx"
 )
 
 type serverCmd struct {

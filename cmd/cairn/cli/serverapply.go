@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"cairn/cmd/cairn/apply"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 	"cairn/server/config"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 // withApply returns dependencies whose server applies a file once it listens. A failure does not stop the server: the

@@ -10,8 +10,8 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
-	"cairn/storage/terminal"
-	"cairn/storage/textfile"
+	"cairn/storage/base/terminal"
+	"cairn/storage/base/textfile"
 )
 
 type lifecycleSimulateCmd struct {

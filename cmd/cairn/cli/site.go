@@ -11,8 +11,8 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/terminal"
-	"cairn/storage/textfile"
+	"cairn/storage/base/terminal"
+	"cairn/storage/base/textfile"
 )
 
 type siteCmd struct {

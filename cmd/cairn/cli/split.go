@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"cairn/server/admin"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type splitCmd struct {

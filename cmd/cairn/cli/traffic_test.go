@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/pki"
+	"cairn/cluster/net/pki"
 	"cairn/server"
 	"cairn/server/admin"
 	"cairn/server/config"

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 	"cairn/server/config"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type tryCmd struct {

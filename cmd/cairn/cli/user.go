@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"cairn/server/admin"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type userCmd struct {

@@ -13,7 +13,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"cairn/server/admin"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 type userRevokeCmd struct {

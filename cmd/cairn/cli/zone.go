@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"cairn/server/status"
-	"cairn/storage/terminal"
+	"cairn/storage/base/terminal"
 )
 
 // zoneFlags are the flags of the commands that change a zone.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 )
 
 // OfBucket returns the links of all accounts to a bucket that have not ended.

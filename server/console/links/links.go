@@ -29,13 +29,13 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
-	"cairn/s3api/credentials"
-	"cairn/s3api/policy"
-	"cairn/s3api/rows"
-	"cairn/s3api/sigv4"
-	"cairn/storage/errs"
+	"cairn/cluster/meta/sysstate"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/auth/sigv4"
+	"cairn/s3api/objects/rows"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Limits of links.
@@ -124,9 +124,9 @@ type Config struct {
 	Meta     rows.Meta
 	Sessions Sessions
 	Now      func() time.Time
-	Time     func() cluster.Time // the store's time, by which rows of expired links are removed; nil: they stay
-	OwnMax   int                 // links of one creator; default 1000
-	StoreMax int                 // links of the store; default 10,000
+	Time     func() topology.Time // the store's time, by which rows of expired links are removed; nil: they stay
+	OwnMax   int                  // links of one creator; default 1000
+	StoreMax int                  // links of the store; default 10,000
 }
 
 // Store stores the links. It is safe for concurrent use.

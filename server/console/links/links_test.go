@@ -8,14 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/s3api/credentials"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
-	"cairn/s3api/sigv4"
 	"cairn/server/console/links"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/iamtest"
 )
 
@@ -44,7 +44,7 @@ func newStage(t *testing.T) *stage {
 func (s *stage) serve(secret string) {
 	clock := func() time.Time { return s.now }
 	s.finder = credentials.New(credentials.Config{Accounts: []credentials.Account{{ID: "root-id", DisplayName: "root", AccessKey: "ROOT", SecretKey: secret}}, Identities: s.identities, Now: clock})
-	s.Store = links.New(links.Config{OwnMax: 20, Meta: s.meta, Sessions: s.finder, Now: clock, Time: func() cluster.Time { return cluster.TimeOf(s.proven.UnixMilli()) }})
+	s.Store = links.New(links.Config{OwnMax: 20, Meta: s.meta, Sessions: s.finder, Now: clock, Time: func() topology.Time { return topology.TimeOf(s.proven.UnixMilli()) }})
 }
 
 func (s *stage) directory() *iam.Directory {
@@ -338,13 +338,13 @@ func TestSignInDoesNotRenewALinkWithALostGroup(t *testing.T) {
 
 func TestOldLinksOfAProvidersUserBeginTheirWeekAfterTheUpgrade(t *testing.T) {
 	s := newStage(t)
-	s.meta.Format = cluster.Format3
+	s.meta.Format = topology.Format3
 	k, err := s.finder.Issue(t.Context(), &credentials.Session{Account: "root-id", Context: map[string][]string{"aws:federatedprovider": {"dex"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, token := s.create(sigv4.Keys{AccessKey: k.AccessKey, Token: k.Token}, "a", links.LifetimeMax)
-	s.meta.Format = cluster.FormatNewest
+	s.meta.Format = topology.FormatNewest
 	for i, days := range []int{30, 6, 1} {
 		s.now = s.now.AddDate(0, 0, days)
 		if _, _, err := s.Open(t.Context(), token); (err == nil) != (i < 2) {

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
-	"cairn/s3api/credentials"
-	"cairn/s3api/policy"
-	"cairn/s3api/rows"
-	"cairn/s3api/sigv4"
-	"cairn/storage/errs"
+	"cairn/cluster/meta/sysstate"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/auth/sigv4"
+	"cairn/s3api/objects/rows"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 const renewBatch = 25 // links in one transaction
@@ -26,7 +26,7 @@ func (l *Link) lacksRenewal(r sysstate.Reader) (bool, error) {
 		return false, nil
 	}
 	store, err := r.Store()
-	return cluster.Format(store.GetStoreFormat()) >= cluster.Format4, err
+	return topology.Format(store.GetStoreFormat()) >= topology.Format4, err
 }
 
 // Renew keeps the links of a person working, who has just signed in at an identity provider.

@@ -4,13 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
-	"cairn/s3api/rows"
+	"cairn/cluster/meta/sysstate"
+	"cairn/s3api/objects/rows"
+	"cairn/storage/topology"
 )
 
 // Unexpired returns the links of all accounts that have not expired, whatever the state of their creators.
-func Unexpired(ctx context.Context, meta rows.Meta, now cluster.Time) (all []Link, err error) {
+func Unexpired(ctx context.Context, meta rows.Meta, now topology.Time) (all []Link, err error) {
 	err = meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
 		all, err = readLinks(rows.New(r, operation))
 		return err
@@ -20,7 +20,7 @@ func Unexpired(ctx context.Context, meta rows.Meta, now cluster.Time) (all []Lin
 
 // SharedKeys returns a function that reports whether a link may open a key of a bucket. Links that do not work because
 // of their creators count too, because they may work again.
-func SharedKeys(ctx context.Context, meta rows.Meta, bucket string, now cluster.Time) (func(key string) bool, error) {
+func SharedKeys(ctx context.Context, meta rows.Meta, bucket string, now topology.Time) (func(key string) bool, error) {
 	all, err := Unexpired(ctx, meta, now)
 	files, folders := map[string]bool{}, map[string]bool{}
 	for _, l := range all {

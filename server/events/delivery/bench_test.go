@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/wait"
 )
@@ -22,15 +22,15 @@ type longQueue struct {
 	events uint64
 }
 
-func (longQueue) Led() []cluster.GroupID { return []cluster.GroupID{1} }
+func (longQueue) Led() []topology.GroupID { return []topology.GroupID{1} }
 
-func (longQueue) Format() cluster.Format { return cluster.FormatNewest }
+func (longQueue) Format() topology.Format { return topology.FormatNewest }
 
-func (q longQueue) Read(_ context.Context, _ cluster.GroupID, fn func(rangestate.Reader) error) error {
+func (q longQueue) Read(_ context.Context, _ topology.GroupID, fn func(rangestate.Reader) error) error {
 	return fn(q)
 }
 
-func (longQueue) Propose(context.Context, cluster.GroupID, *metapb.RangeCommand) (*metapb.RangeResult, error) {
+func (longQueue) Propose(context.Context, topology.GroupID, *metapb.RangeCommand) (*metapb.RangeResult, error) {
 	return nil, errors.New("the queue does not change")
 }
 

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -21,16 +21,16 @@ func TestBucketIsCreatedAgain(t *testing.T) {
 		cfg := &metapb.NotificationConfig{Rules: []*metapb.NotificationRule{{
 			Id: "r", Kind: metapb.NotificationRule_KIND_QUEUE, Arn: "arn:aws:sqs:eu:1:a", Events: []string{"s3:ObjectCreated:*", "s3:ObjectRemoved:*"},
 		}}}
-		bucket := func(g cluster.GroupID, id, generation uint64, after ...*metapb.EventsWait) {
+		bucket := func(g topology.GroupID, id, generation uint64, after ...*metapb.EventsWait) {
 			row := &metapb.BucketRow{Id: id, Generation: generation, Events: &metapb.BucketEvents{Name: "b", Owner: "o", Region: "eu", Config: cfg, After: after}}
 			p.must(g, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutBucket{PutBucket: &metapb.PutBucketOp{Row: row}}})
 		}
-		put := func(g cluster.GroupID, id uint64, key string) {
+		put := func(g topology.GroupID, id uint64, key string) {
 			p.must(g, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutObject{PutObject: &metapb.PutObjectOp{
 				Bucket: id, Key: []byte(key), Row: &metapb.ObjectRow{WriteId: fmt.Appendf(nil, "%016d", p.index), Data: &metapb.Data{}},
 			}}})
 		}
-		del := func(g cluster.GroupID, id uint64, key string) {
+		del := func(g topology.GroupID, id uint64, key string) {
 			p.must(g, &metapb.RangeCommand{Op: &metapb.RangeCommand_DeleteObjects{DeleteObjects: &metapb.DeleteObjectsOp{
 				Bucket: id, Entries: []*metapb.DeleteEntry{{Key: []byte(key)}},
 			}}})
@@ -52,7 +52,7 @@ func TestBucketIsCreatedAgain(t *testing.T) {
 		}
 		del(10, 1, "k")
 		p.must(10, &metapb.RangeCommand{Op: &metapb.RangeCommand_FenceBucket{FenceBucket: &metapb.FenceBucketOp{Bucket: 1, Generation: 3}}})
-		gone := p.must(10, &metapb.RangeCommand{Version: uint32(cluster.Format3), Op: &metapb.RangeCommand_DropBucket{DropBucket: &metapb.DropBucketOp{Bucket: 1, Generation: 3}}})
+		gone := p.must(10, &metapb.RangeCommand{Version: uint32(topology.Format3), Op: &metapb.RangeCommand_DropBucket{DropBucket: &metapb.DropBucketOp{Bucket: 1, Generation: 3}}})
 		bucket(11, 2, 1, gone.Waits...)
 		put(11, 2, "k")
 
@@ -76,7 +76,7 @@ func TestBucketIsCreatedAgain(t *testing.T) {
 	})
 }
 
-func (p *plane) generation(g cluster.GroupID) (generation uint64) {
+func (p *plane) generation(g topology.GroupID) (generation uint64) {
 	p.t.Helper()
 	err := p.Read(p.t.Context(), g, func(r rangestate.Reader) error {
 		info, err := r.Info()

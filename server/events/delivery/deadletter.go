@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"cairn/server/events/target"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 // The rule for dead letters. It is a guess, and a wrong one costs time and the order of one key. So it only has to keep

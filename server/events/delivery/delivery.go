@@ -8,26 +8,26 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
-	"cairn/storage/errs"
-	"cairn/storage/pulse"
-	"cairn/storage/retry"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // Meta is the part of the metadata plane that delivery uses. All reads are linearizable.
 type Meta interface {
 	// Led returns the ranges whose leader is in this process.
-	Led() []cluster.GroupID
+	Led() []topology.GroupID
 	// Read calls fn with a reader of a range, on whichever node leads it. It may call fn more than once.
-	Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.Reader) error) error
+	Read(ctx context.Context, g topology.GroupID, fn func(rangestate.Reader) error) error
 	// Propose commits a command in a range. If the range rejects it, the error has the kind of the rejection.
-	Propose(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error)
+	Propose(ctx context.Context, g topology.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error)
 	// Format returns the store's format. Later commands have at least that version.
-	Format() cluster.Format
+	Format() topology.Format
 	// Targets returns all targets.
 	Targets(ctx context.Context) ([]*metapb.SysTarget, error)
 }
@@ -46,7 +46,7 @@ type Config struct {
 	WindowBytes int            // of the events in memory for one target; default 16 MiB
 	// Time returns the time that determines the age of events and when timers fire (multiraft.Host.Time). nil: the time is
 	// never known, so no event is dropped for its age and no timer fires.
-	Time func() cluster.Time
+	Time func() topology.Time
 }
 
 func (c *Config) setDefaults() {
@@ -54,7 +54,7 @@ func (c *Config) setDefaults() {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	if c.Time == nil {
-		c.Time = func() cluster.Time { return cluster.Time{} }
+		c.Time = func() topology.Time { return topology.Time{} }
 	}
 	c.Retention = cmp.Or(c.Retention, 24*time.Hour)
 	c.RetainBytes = cmp.Or(c.RetainBytes, 1<<30)
@@ -96,8 +96,8 @@ type Worker struct {
 	wg     sync.WaitGroup
 	poked  chan struct{}
 	dests  *destinations
-	chores chan struct{}               // has an element for each chore in progress
-	ranges map[cluster.GroupID]*outbox // used only by watch
+	chores chan struct{}                // has an element for each chore in progress
+	ranges map[topology.GroupID]*outbox // used only by watch
 }
 
 // New starts a worker.
@@ -110,7 +110,7 @@ func New(cfg Config) (*Worker, error) {
 	}
 	cfg.setDefaults()
 	w := &Worker{
-		cfg: cfg, poked: make(chan struct{}, 1), chores: make(chan struct{}, choresMax), ranges: map[cluster.GroupID]*outbox{},
+		cfg: cfg, poked: make(chan struct{}, 1), chores: make(chan struct{}, choresMax), ranges: map[topology.GroupID]*outbox{},
 		dests: newDestinations(cfg.Meta, cfg.Open, cfg.Logger),
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
@@ -198,7 +198,7 @@ func (w *Worker) watch() {
 
 // follow starts and ends loops. If a range returns, its new loop waits until the old one has ended.
 func (w *Worker) follow() {
-	led := make(map[cluster.GroupID]bool, len(w.ranges))
+	led := make(map[topology.GroupID]bool, len(w.ranges))
 	for _, g := range w.cfg.Meta.Led() {
 		led[g] = true
 		if w.ranges[g] == nil {
@@ -218,7 +218,7 @@ func (w *Worker) follow() {
 }
 
 // chorePage is like page, for a purpose other than sending. Only a few of these are read at the same time.
-func (w *Worker) chorePage(ctx context.Context, g cluster.GroupID, q *rangestate.EventQuery) (rangestate.EventPage, error) {
+func (w *Worker) chorePage(ctx context.Context, g topology.GroupID, q *rangestate.EventQuery) (rangestate.EventPage, error) {
 	select {
 	case w.chores <- struct{}{}:
 		defer func() { <-w.chores }()
@@ -234,7 +234,7 @@ func pageOf(name string, after uint64, limit int) *rangestate.EventQuery {
 }
 
 // state reads the state of a range's events.
-func (w *Worker) state(ctx context.Context, g cluster.GroupID) (s rangestate.EventState, err error) {
+func (w *Worker) state(ctx context.Context, g topology.GroupID) (s rangestate.EventState, err error) {
 	err = w.cfg.Meta.Read(ctx, g, func(r rangestate.Reader) error {
 		s, err = r.EventState()
 		return err
@@ -246,7 +246,7 @@ func (w *Worker) state(ctx context.Context, g cluster.GroupID) (s rangestate.Eve
 }
 
 // page reads a part of a range's outbox.
-func (w *Worker) page(ctx context.Context, g cluster.GroupID, q *rangestate.EventQuery) (p rangestate.EventPage, err error) {
+func (w *Worker) page(ctx context.Context, g topology.GroupID, q *rangestate.EventQuery) (p rangestate.EventPage, err error) {
 	err = w.cfg.Meta.Read(ctx, g, func(r rangestate.Reader) error {
 		p, err = r.Events(q)
 		return err

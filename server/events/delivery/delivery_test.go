@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -29,7 +29,7 @@ func TestDelivers(t *testing.T) {
 		w.target(&metapb.SysTarget{Name: "b"})
 		worker := w.worker(1)
 		for i := range 5000 {
-			w.put(cluster.GroupID(1+i%7%3), key(i), "a")
+			w.put(topology.GroupID(1+i%7%3), key(i), "a")
 			if i%3 == 0 {
 				w.put(1, "other", "b")
 			}
@@ -130,7 +130,7 @@ func TestDownForAnHour(t *testing.T) {
 		total := 0
 		for minute := range 60 {
 			for i := range 50 {
-				w.put(cluster.GroupID(1+i%10), fmt.Sprint(i%10, "-", i%20), "a")
+				w.put(topology.GroupID(1+i%10), fmt.Sprint(i%10, "-", i%20), "a")
 				total++
 			}
 			w.put(1, "k", "fine")
@@ -161,9 +161,9 @@ func TestDownForAnHour(t *testing.T) {
 func TestProbesAlone(t *testing.T) {
 	tier.CI(t)
 	bubble.Test(t, func(t *testing.T) {
-		var groups []cluster.GroupID
+		var groups []topology.GroupID
 		for g := range 50 {
-			groups = append(groups, cluster.GroupID(g+1))
+			groups = append(groups, topology.GroupID(g+1))
 		}
 		w := newWorld(t, groups...)
 		p := w.target(&metapb.SysTarget{Name: "a"})
@@ -217,7 +217,7 @@ func TestHalfAcks(t *testing.T) {
 		}
 		w.worker(1)
 		for i := range 2000 {
-			w.put(cluster.GroupID(1+i%7%2), key(i), "a")
+			w.put(topology.GroupID(1+i%7%2), key(i), "a")
 		}
 		w.settle("a", time.Hour)
 		if n := w.check("a"); n != 0 {
@@ -577,7 +577,7 @@ func TestLeaderMoves(t *testing.T) {
 		w.worker(1)
 		w.worker(2)
 		for i := range 4000 {
-			w.put(cluster.GroupID(1+i%7%2), key(i), "a")
+			w.put(topology.GroupID(1+i%7%2), key(i), "a")
 			if i%200 == 0 {
 				w.look(1, func(*outboxRows) { w.leader[1], w.leader[2] = 1+moves.IntN(2), 1+moves.IntN(2) })
 				time.Sleep(time.Duration(moves.IntN(500)) * time.Millisecond)
@@ -648,7 +648,7 @@ func TestChildWaits(t *testing.T) {
 		w.settle("a", time.Minute)
 		w.check("a")
 		time.Sleep(5 * time.Second)
-		for g := cluster.GroupID(1); g <= 3; g++ {
+		for g := topology.GroupID(1); g <= 3; g++ {
 			w.look(g, func(r *outboxRows) {
 				if r.log.WaitGroup != 0 {
 					t.Errorf("range %d waits for ever", g)
@@ -723,7 +723,7 @@ func TestLongLineage(t *testing.T) {
 		w.target(&metapb.SysTarget{Name: "b"})
 		a.set(func(p *place) { p.down = true })
 		w.put(1, "k", "a")
-		for g := cluster.GroupID(1); g < last; g++ {
+		for g := topology.GroupID(1); g < last; g++ {
 			w.split(g, g+1)
 		}
 		w.worker(1)
@@ -983,11 +983,11 @@ func TestTimeNobodyProves(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		p := w.target(&metapb.SysTarget{Name: "a", AgeMaxMs: time.Hour.Milliseconds()})
-		var proven atomic.Pointer[cluster.Time]
+		var proven atomic.Pointer[topology.Time]
 		prove := func() { now := wallTime(); proven.Store(&now) }
 		prove()
 		w.worker(1, func(c *Config) {
-			c.Retention, c.Time = time.Hour, func() cluster.Time { return *proven.Load() }
+			c.Retention, c.Time = time.Hour, func() topology.Time { return *proven.Load() }
 		})
 		w.put(1, "delivered", "a")
 		w.settle("a", 5*time.Second)
@@ -1151,7 +1151,7 @@ func TestMemoryIsBounded(t *testing.T) {
 		p := w.target(&metapb.SysTarget{Name: "a"})
 		long := strings.Repeat("x", 4<<10)
 		for i := range 2000 {
-			w.putRow(cluster.GroupID(1+i%2), &metapb.EventRow{Key: []byte(long + fmt.Sprint(i%14)), Target: "a", Rule: "r"})
+			w.putRow(topology.GroupID(1+i%2), &metapb.EventRow{Key: []byte(long + fmt.Sprint(i%14)), Target: "a", Rule: "r"})
 		}
 		w.worker(1)
 		w.settle("a", time.Minute)
@@ -1213,7 +1213,7 @@ func TestCloseIsPrompt(t *testing.T) {
 		w := newWorld(t, 1, 2, 3)
 		p := w.target(&metapb.SysTarget{Name: "a"})
 		p.hang = true
-		for g := cluster.GroupID(1); g <= 3; g++ {
+		for g := topology.GroupID(1); g <= 3; g++ {
 			w.put(g, "k", "a")
 		}
 		worker := w.worker(1)

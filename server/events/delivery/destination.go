@@ -10,8 +10,8 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
-	"cairn/storage/pulse"
-	"cairn/storage/retry"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/retry"
 )
 
 // Limits of the back-off.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"cairn/server/events/target"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // dispatch begins all calls that the target allows now. It returns when to try again, and whether further events from

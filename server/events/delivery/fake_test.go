@@ -11,29 +11,29 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 // store is a metadata plane in memory. It has targets, and ranges whose outboxes behave as rangestate promises.
 type store struct {
 	t        *testing.T
 	mu       sync.Mutex
-	ranges   map[cluster.GroupID]*outboxRows
+	ranges   map[topology.GroupID]*outboxRows
 	targets  map[string]*metapb.SysTarget
-	leader   map[cluster.GroupID]int
-	down     map[cluster.GroupID]bool // reads and commands of these ranges fail
-	hung     cluster.GroupID          // reads of this range do not end; 0: none
-	sysDown  bool                     // the targets cannot be read
-	bounds   []int                    // requested page limits
-	unsure   int                      // number of further acks that take effect without a response
-	lag      func() time.Duration     // of responses, if not nil
+	leader   map[topology.GroupID]int
+	down     map[topology.GroupID]bool // reads and commands of these ranges fail
+	hung     topology.GroupID          // reads of this range do not end; 0: none
+	sysDown  bool                      // the targets cannot be read
+	bounds   []int                     // requested page limits
+	unsure   int                       // number of further acks that take effect without a response
+	lag      func() time.Duration      // of responses, if not nil
 	commands map[string]int
-	format   cluster.Format // 0: the newest
+	format   topology.Format // 0: the newest
 }
 
 // outboxRows is the outbox of one range.
@@ -49,10 +49,10 @@ type outboxRows struct {
 	fired   map[uint64]time.Time // version_seq
 }
 
-func newStore(t *testing.T, groups ...cluster.GroupID) *store {
+func newStore(t *testing.T, groups ...topology.GroupID) *store {
 	s := &store{
-		t: t, ranges: map[cluster.GroupID]*outboxRows{}, targets: map[string]*metapb.SysTarget{}, leader: map[cluster.GroupID]int{},
-		down: map[cluster.GroupID]bool{}, commands: map[string]int{},
+		t: t, ranges: map[topology.GroupID]*outboxRows{}, targets: map[string]*metapb.SysTarget{}, leader: map[topology.GroupID]int{},
+		down: map[topology.GroupID]bool{}, commands: map[string]int{},
 	}
 	for _, g := range groups {
 		s.add(g)
@@ -60,7 +60,7 @@ func newStore(t *testing.T, groups ...cluster.GroupID) *store {
 	return s
 }
 
-func (s *store) add(g cluster.GroupID) *outboxRows {
+func (s *store) add(g topology.GroupID) *outboxRows {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := &outboxRows{
@@ -72,7 +72,7 @@ func (s *store) add(g cluster.GroupID) *outboxRows {
 }
 
 // split creates a child that inherits its parent's sequence.
-func (s *store) split(parent, child cluster.GroupID) {
+func (s *store) split(parent, child topology.GroupID) {
 	c := s.add(child)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,11 +96,11 @@ func (s *store) remove(name string) {
 }
 
 // put writes an event. It returns false if the write was rejected because a target is full.
-func (s *store) put(g cluster.GroupID, key, name string) bool {
+func (s *store) put(g topology.GroupID, key, name string) bool {
 	return s.putRow(g, &metapb.EventRow{Key: []byte(key), Target: name, Rule: "r"})
 }
 
-func (s *store) putRow(g cluster.GroupID, row *metapb.EventRow) bool {
+func (s *store) putRow(g topology.GroupID, row *metapb.EventRow) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.ranges[g]
@@ -147,7 +147,7 @@ func (s *store) count(kind string) int {
 }
 
 // look calls fn with a range while no changes are possible.
-func (s *store) look(g cluster.GroupID, fn func(*outboxRows)) {
+func (s *store) look(g topology.GroupID, fn func(*outboxRows)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	fn(s.ranges[g])
@@ -181,10 +181,10 @@ type view struct {
 	id int
 }
 
-func (v view) Led() []cluster.GroupID {
+func (v view) Led() []topology.GroupID {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	var led []cluster.GroupID
+	var led []topology.GroupID
 	for g, id := range v.leader {
 		if id == v.id {
 			led = append(led, g)
@@ -193,7 +193,7 @@ func (v view) Led() []cluster.GroupID {
 	return led
 }
 
-func (v view) Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.Reader) error) error {
+func (v view) Read(ctx context.Context, g topology.GroupID, fn func(rangestate.Reader) error) error {
 	if !retry.Sleep(ctx, time.Millisecond) {
 		return errs.Wrap(errs.Unavailable, "fake", "", ctx.Err())
 	}
@@ -218,13 +218,13 @@ func (v view) Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.Re
 	return err
 }
 
-func (v view) Format() cluster.Format {
+func (v view) Format() topology.Format {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return cmp.Or(v.format, cluster.FormatNewest)
+	return cmp.Or(v.format, topology.FormatNewest)
 }
 
-func (v view) hangs(g cluster.GroupID) bool {
+func (v view) hangs(g topology.GroupID) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.hung == g
@@ -318,7 +318,7 @@ func (r reader) EventTimers(after *metapb.EventTimerID, limit int) ([]rangestate
 	return out, nil
 }
 
-func (v view) Propose(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
+func (v view) Propose(ctx context.Context, g topology.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
 	if !retry.Sleep(ctx, 5*time.Millisecond) {
 		return nil, errs.Wrap(errs.Unavailable, "fake", "", ctx.Err())
 	}
@@ -599,7 +599,7 @@ type world struct {
 	places map[string]*place
 }
 
-func newWorld(t *testing.T, groups ...cluster.GroupID) *world {
+func newWorld(t *testing.T, groups ...topology.GroupID) *world {
 	return &world{newStore(t, groups...), map[string]*place{}}
 }
 
@@ -615,7 +615,7 @@ func (w *world) target(t *metapb.SysTarget) *place {
 }
 
 // wallTime returns the store's time while all clocks are right.
-func wallTime() cluster.Time { return cluster.TimeOf(time.Now().UnixMilli()) }
+func wallTime() topology.Time { return topology.TimeOf(time.Now().UnixMilli()) }
 
 // worker starts a worker, which is closed at the end of the test at the latest.
 func (w *world) worker(id int, change ...func(*Config)) *Worker {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"cairn/server/events/target"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 // Limits of the flow control.

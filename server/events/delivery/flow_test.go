@@ -7,7 +7,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )

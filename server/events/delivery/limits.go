@@ -1,7 +1,7 @@
 package delivery
 
 import (
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 )
 

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // backlog describes the events for a target that other ranges must deliver first. Holding back only their keys matters
@@ -157,12 +157,12 @@ func (o *outbox) heard(l lineage) {
 
 // query asks the ranges that a range waits for. It may run concurrently with run.
 func (o *outbox) query(log *metapb.EventLogRow) (l lineage) {
-	states := map[cluster.GroupID]*rangestate.EventState{}
-	if l.back, l.err = o.backlogsOf(cluster.GroupID(log.WaitGroup), log.WaitSeq, states); l.err != nil {
+	states := map[topology.GroupID]*rangestate.EventState{}
+	if l.back, l.err = o.backlogsOf(topology.GroupID(log.WaitGroup), log.WaitSeq, states); l.err != nil {
 		return l
 	}
 	for _, w := range log.Waits {
-		back, err := o.backlogsOf(cluster.GroupID(w.Group), w.Seq, states)
+		back, err := o.backlogsOf(topology.GroupID(w.Group), w.Seq, states)
 		if err != nil {
 			return lineage{err: err}
 		}
@@ -173,7 +173,7 @@ func (o *outbox) query(log *metapb.EventLogRow) (l lineage) {
 
 // backlogsOf returns what a range has not delivered up to seq, including the events of the ancestors that it waits for.
 // states contains the ranges that were already read.
-func (o *outbox) backlogsOf(g cluster.GroupID, seq uint64, states map[cluster.GroupID]*rangestate.EventState) (backlogs, error) {
+func (o *outbox) backlogsOf(g topology.GroupID, seq uint64, states map[topology.GroupID]*rangestate.EventState) (backlogs, error) {
 	back := backlogs{}
 	for depth := 0; g != 0; depth++ {
 		if depth == waitDepth {
@@ -199,13 +199,13 @@ func (o *outbox) backlogsOf(g cluster.GroupID, seq uint64, states map[cluster.Gr
 				return nil, err
 			}
 		}
-		g, seq = cluster.GroupID(states[g].Log.WaitGroup), states[g].Log.WaitSeq
+		g, seq = topology.GroupID(states[g].Log.WaitGroup), states[g].Log.WaitSeq
 	}
 	return back, nil
 }
 
 // addKeys adds the events up to seq that a range has queued for a target, if one page contains all of them.
-func (o *outbox) addKeys(b *backlog, g cluster.GroupID, t rangestate.EventTarget, seq uint64) error {
+func (o *outbox) addKeys(b *backlog, g topology.GroupID, t rangestate.EventTarget, seq uint64) error {
 	if b.all {
 		return nil
 	}

@@ -3,10 +3,10 @@ package delivery
 import (
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
-	"cairn/s3api/notification"
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 	"cairn/server/events/target"
 	"cairn/storage"
 )

@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
-	"cairn/s3api/notification"
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 )
 
 func TestEventBridgeMessageHasTheAccountNumber(t *testing.T) {

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/storage/retry"
-	"cairn/storage/worker"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // Limits for a single pass of a range's loop.
@@ -34,7 +34,7 @@ const (
 // outbox is the loop of one range. Its fields are used only by run, except for the channels.
 type outbox struct {
 	w      *Worker
-	g      cluster.GroupID
+	g      topology.GroupID
 	ctx    context.Context
 	cancel context.CancelFunc
 	poked  chan struct{}
@@ -58,7 +58,7 @@ type outbox struct {
 	scanMin time.Time // earliest time of that scan
 }
 
-func newOutbox(w *Worker, g cluster.GroupID) *outbox {
+func newOutbox(w *Worker, g topology.GroupID) *outbox {
 	o := &outbox{
 		w: w, g: g, poked: make(chan struct{}, 1), done: make(chan struct{}), queues: map[string]*targetQueue{}, asked: make(chan lineage, 1), rest: busyPoll,
 	}
@@ -316,7 +316,7 @@ func (o *outbox) timers(st *rangestate.EventState) error {
 }
 
 // fire fires the timers of a page that are due by the store's time, and updates the time of the next scan.
-func (o *outbox) fire(page []rangestate.EventTimer, now time.Time, sure cluster.Time) error {
+func (o *outbox) fire(page []rangestate.EventTimer, now time.Time, sure topology.Time) error {
 	var due []*metapb.EventTimerID
 	for _, t := range page {
 		at := t.Row.ReadyMs

@@ -15,12 +15,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -30,7 +30,7 @@ type plane struct {
 	t       *testing.T
 	mu      sync.Mutex
 	db      *pebble.DB
-	ranges  map[cluster.GroupID]*rangestate.Machine
+	ranges  map[topology.GroupID]*rangestate.Machine
 	targets []*metapb.SysTarget
 	index   uint64
 }
@@ -45,7 +45,7 @@ func newPlane(t *testing.T, targets ...*metapb.SysTarget) *plane {
 			t.Error(err)
 		}
 	})
-	p := &plane{t: t, db: db, ranges: map[cluster.GroupID]*rangestate.Machine{10: rangestate.New(10)}, targets: targets}
+	p := &plane{t: t, db: db, ranges: map[topology.GroupID]*rangestate.Machine{10: rangestate.New(10)}, targets: targets}
 	b := db.NewBatch()
 	if err := rangestate.Birth(b, &metapb.RangeDescriptor{Group: 10}); err != nil {
 		t.Fatal(err)
@@ -67,7 +67,7 @@ func (q quiet) Infof(string, ...interface{})      {}
 func (q quiet) Errorf(f string, a ...interface{}) { q.t.Errorf(f, a...) }
 func (q quiet) Fatalf(f string, a ...interface{}) { q.t.Fatalf(f, a...) }
 
-func (p *plane) must(g cluster.GroupID, cmd *metapb.RangeCommand) *metapb.RangeResult {
+func (p *plane) must(g topology.GroupID, cmd *metapb.RangeCommand) *metapb.RangeResult {
 	p.t.Helper()
 	res, err := p.apply(g, cmd)
 	if err != nil || !res.Ok {
@@ -76,7 +76,7 @@ func (p *plane) must(g cluster.GroupID, cmd *metapb.RangeCommand) *metapb.RangeR
 	return res
 }
 
-func (p *plane) apply(g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
+func (p *plane) apply(g topology.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.index++
@@ -87,7 +87,7 @@ func (p *plane) apply(g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.Rang
 	}
 	b := p.db.NewIndexedBatch()
 	m := p.ranges[g]
-	out, err := m.Apply(b, []cluster.Entry{{Index: p.index, Term: 1, TimeMS: time.Now().UnixMilli(), Data: data, Config: 1, Birth: cmd.GetSplit() != nil}})
+	out, err := m.Apply(b, []topology.Entry{{Index: p.index, Term: 1, TimeMS: time.Now().UnixMilli(), Data: data, Config: 1, Birth: cmd.GetSplit() != nil}})
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (p *plane) apply(g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.Rang
 	return res, errors.Join(res.UnmarshalVT(out[0]), b.Commit(pebble.NoSync))
 }
 
-func (p *plane) put(g cluster.GroupID, key, class string) {
+func (p *plane) put(g topology.GroupID, key, class string) {
 	p.t.Helper()
 	p.mu.Lock()
 	w := fmt.Appendf(nil, "%016d", p.index)
@@ -109,7 +109,7 @@ func (p *plane) put(g cluster.GroupID, key, class string) {
 }
 
 // split moves the keys that start at from to a child.
-func (p *plane) split(g, child cluster.GroupID, from string) {
+func (p *plane) split(g, child topology.GroupID, from string) {
 	p.t.Helper()
 	var generation uint64
 	err := p.Read(p.t.Context(), g, func(r rangestate.Reader) error {
@@ -126,13 +126,13 @@ func (p *plane) split(g, child cluster.GroupID, from string) {
 	}}})
 }
 
-func (p *plane) Led() []cluster.GroupID {
+func (p *plane) Led() []topology.GroupID {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Collect(maps.Keys(p.ranges))
 }
 
-func (p *plane) Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.Reader) error) error {
+func (p *plane) Read(ctx context.Context, g topology.GroupID, fn func(rangestate.Reader) error) error {
 	if !retry.Sleep(ctx, time.Millisecond) {
 		return ctx.Err()
 	}
@@ -145,7 +145,7 @@ func (p *plane) Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.
 	return fn(v)
 }
 
-func (p *plane) Propose(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
+func (p *plane) Propose(ctx context.Context, g topology.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
 	if !retry.Sleep(ctx, 5*time.Millisecond) {
 		return nil, ctx.Err()
 	}
@@ -156,12 +156,12 @@ func (p *plane) Propose(ctx context.Context, g cluster.GroupID, cmd *metapb.Rang
 	return res, err
 }
 
-func (p *plane) Format() cluster.Format { return cluster.Format1 }
+func (p *plane) Format() topology.Format { return topology.Format1 }
 
 func (p *plane) Targets(context.Context) ([]*metapb.SysTarget, error) { return p.targets, nil }
 
 // state returns the state of a range's outbox.
-func (p *plane) state(g cluster.GroupID) (s rangestate.EventState) {
+func (p *plane) state(g topology.GroupID) (s rangestate.EventState) {
 	p.t.Helper()
 	err := p.Read(p.t.Context(), g, func(r rangestate.Reader) (err error) {
 		s, err = r.EventState()
@@ -245,7 +245,7 @@ func TestOnRangestate(t *testing.T) {
 		}
 		to.down = true
 		p.worker(to)
-		keys, owner := "abcdefghijklmnop", func(string) cluster.GroupID { return 10 }
+		keys, owner := "abcdefghijklmnop", func(string) topology.GroupID { return 10 }
 		wanted, refused := int64(0), int64(0)
 		writes := func(n int) {
 			for i := range n {
@@ -261,11 +261,13 @@ func TestOnRangestate(t *testing.T) {
 		}
 		writes(300)
 		p.split(10, 11, "f")
-		owner = func(k string) cluster.GroupID { return map[bool]cluster.GroupID{true: 11, false: 10}[k >= "f"] }
+		owner = func(k string) topology.GroupID { return map[bool]topology.GroupID{true: 11, false: 10}[k >= "f"] }
 		writes(300)
 		p.split(11, 12, "k")
 		before := owner
-		owner = func(k string) cluster.GroupID { return map[bool]cluster.GroupID{true: 12, false: before(k)}[k >= "k"] }
+		owner = func(k string) topology.GroupID {
+			return map[bool]topology.GroupID{true: 12, false: before(k)}[k >= "k"]
+		}
 		writes(300)
 		to.set(func(p *place) { p.down = false })
 		writes(300)

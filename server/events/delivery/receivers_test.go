@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -77,7 +77,7 @@ func (h *hook) start() *Worker {
 	})
 }
 
-func (h *hook) upload(g cluster.GroupID, prefix string, n int) {
+func (h *hook) upload(g topology.GroupID, prefix string, n int) {
 	for i := range n {
 		h.put(g, fmt.Sprint(prefix, i), "a")
 	}
@@ -321,7 +321,7 @@ func TestKeysStayInOrderAcrossLeadersAndASplit(t *testing.T) {
 			time.Sleep(rand.N(100 * time.Millisecond))
 			return failIf(key == "k3" && time.Now().Before(repaired) || rand.N(20) == 0)
 		})
-		g := cluster.GroupID(1)
+		g := topology.GroupID(1)
 		for round := range 10 {
 			if round == 5 {
 				g = 3

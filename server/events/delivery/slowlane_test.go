@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -57,7 +57,7 @@ func (h *hook) wantFates(after time.Duration, want map[string]int) {
 
 func TestPartialOutageDropsNoEvent(t *testing.T) {
 	tier.Integration(t)
-	for _, format := range []cluster.Format{cluster.Format6, cluster.Format7} {
+	for _, format := range []topology.Format{topology.Format6, topology.Format7} {
 		bubble.Test(t, func(t *testing.T) {
 			h := newBrokenHook(t, &metapb.SysTarget{WhenFull: metapb.WhenFull_HOLD_WRITES})
 			h.format = format
@@ -70,7 +70,7 @@ func TestPartialOutageDropsNoEvent(t *testing.T) {
 				h.put(1, fmt.Sprint("log", i), "a")
 				h.wantArrived(i+1, 3*time.Second)
 			}
-			want := map[cluster.Format]int{cluster.Format6: rangestate.Format6DeadLetters, cluster.Format7: 10500}[format]
+			want := map[topology.Format]int{topology.Format6: rangestate.Format6DeadLetters, topology.Format7: 10500}[format]
 			if dead := h.fates("a")["dead"]; dead != want {
 				t.Errorf("format %d: %d dead letters, want %d", format, dead, want)
 			}

@@ -5,12 +5,12 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // Limits for retries.
@@ -184,7 +184,7 @@ func (l *targetQueue) progress() (to uint64, dead []*metapb.DeadEvent) {
 	heldInVain := l.row.Held && w.complete && 2*uint64(len(w.entries)) <= l.row.Queued
 	w.buryEarly(l.crowded, func(e *entry) bool { return l.overfull() || heldInVain && e.attempts > deadStrikes })
 	room := pageEvents
-	if l.w.cfg.Meta.Format() < cluster.Format7 {
+	if l.w.cfg.Meta.Format() < topology.Format7 {
 		room = min(room, rangestate.Format6DeadLetters-int(l.row.Dead))
 	}
 	return w.progress(l.row.Cursor, room)

@@ -18,18 +18,18 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage"
-	"cairn/storage/compress"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
-	"cairn/storage/pins"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/worker"
+	"cairn/storage/chunkio/compress"
+	"cairn/storage/chunkio/crypt"
+	"cairn/storage/chunkio/pins"
+	"cairn/storage/chunkio/rewrite"
 	"cairn/storage/placement"
-	"cairn/storage/rewrite"
-	"cairn/storage/worker"
+	"cairn/storage/topology"
 )
 
 // Bucket is a bucket whose existing objects are to be encrypted.
@@ -42,16 +42,16 @@ type Bucket struct {
 
 // Meta is the part of the metadata plane that the worker uses, see lifecycle.Meta.
 type Meta interface {
-	Ranges() []cluster.GroupID
+	Ranges() []topology.GroupID
 	Config(ctx context.Context) (uint64, error)
 	// ToEncrypt returns the buckets whose existing objects are to be encrypted.
 	ToEncrypt(ctx context.Context) ([]Bucket, error)
-	Scan(ctx context.Context, g cluster.GroupID, b storage.BucketID, after *rangestate.LifecyclePos, limit int,
+	Scan(ctx context.Context, g topology.GroupID, b storage.BucketID, after *rangestate.LifecyclePos, limit int,
 		begin func(timeMS int64), row func(*rangestate.LifecycleRow) (more bool)) (next *rangestate.LifecyclePos, err error)
 	Version(ctx context.Context, b storage.BucketID, key storage.Key, seq storage.Seq) (*metapb.ObjectRow, error)
 	Parts(ctx context.Context, b storage.BucketID, key storage.Key, row *metapb.ObjectRow, after, limit int) ([]*metapb.PartRow, error)
 	Rewrite(ctx context.Context, op *metapb.RewriteDataOp) error
-	Garbage(ctx context.Context, g cluster.GroupID) (Garbage, error)
+	Garbage(ctx context.Context, g topology.GroupID) (Garbage, error)
 }
 
 // Keys is the part of objects.Store that the worker uses.
@@ -66,7 +66,7 @@ type Config struct {
 	Plane    rewrite.Plane
 	Pins     *pins.Registry
 	MayRead  func() bool // as in lifecycle.Config
-	Topology func() *cluster.Topology
+	Topology func() *topology.Topology
 	BirthMS  func() int64
 	Logger   *slog.Logger
 
@@ -82,8 +82,8 @@ type Worker struct {
 	rewriter rewrite.Rewriter
 	config   uint64
 	known    bool
-	led      []cluster.GroupID
-	reach    cluster.BoundsTracker
+	led      []topology.GroupID
+	reach    topology.BoundsTracker
 	buckets  []Bucket
 	walks    []*walk
 	erasing  []*erasure // one for each bucket and range whose scan has ended
@@ -103,14 +103,14 @@ type Status struct {
 	Uploads int64  // unencrypted multipart uploads that the latest scan has found
 	Erasing bool   // the drives may still have the old shards
 
-	Ranges []cluster.GroupID // that these figures cover
-	began  time.Time         // of the latest scan
+	Ranges []topology.GroupID // that these figures cover
+	began  time.Time          // of the latest scan
 	took   time.Duration
 }
 
 // walk is a scan of a bucket's rows in a range.
 type walk struct {
-	group  cluster.GroupID
+	group  topology.GroupID
 	bucket Bucket
 	after  *rangestate.LifecyclePos
 
@@ -198,7 +198,7 @@ func (w *Worker) plan(ctx context.Context) error {
 	w.erasing = slices.DeleteFunc(w.erasing, func(e *erasure) bool {
 		return !slices.Contains(led, e.group) || !slices.Contains(buckets, e.bucket)
 	})
-	was := func(g cluster.GroupID, b Bucket) bool {
+	was := func(g topology.GroupID, b Bucket) bool {
 		return slices.Contains(w.led, g) && slices.Contains(w.buckets, b)
 	}
 	w.walks = slices.DeleteFunc(w.walks, func(a *walk) bool { return !slices.Contains(led, a.group) || !slices.Contains(buckets, a.bucket) })
@@ -246,7 +246,7 @@ func (w *Worker) begin() {
 
 // countFailed sums up the latest scan of each range, so that the scan of one range hides nothing in another.
 func (w *Worker) countFailed(b Bucket) {
-	latest := map[cluster.GroupID]int64{}
+	latest := map[topology.GroupID]int64{}
 	for _, e := range w.erasing {
 		if e.bucket == b {
 			latest[e.group] = e.failed

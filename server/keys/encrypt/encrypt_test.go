@@ -6,22 +6,22 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/pins"
+	"cairn/storage/base/errs"
+	"cairn/storage/chunkio/pins"
+	"cairn/storage/topology"
 )
 
 // startingNode has one unencrypted version in its first range, and cannot read it.
 type startingNode struct {
 	Meta
-	led      []cluster.GroupID
+	led      []topology.GroupID
 	notReady int // scans that fail before the node serves its ranges
 }
 
-func (n *startingNode) Ranges() []cluster.GroupID { return slices.Clone(n.led) }
+func (n *startingNode) Ranges() []topology.GroupID { return slices.Clone(n.led) }
 
 func (*startingNode) Config(context.Context) (uint64, error) { return 1, nil }
 
@@ -29,7 +29,7 @@ func (*startingNode) ToEncrypt(context.Context) ([]Bucket, error) {
 	return []Bucket{{ID: 1, Name: "docs"}}, nil
 }
 
-func (*startingNode) Garbage(context.Context, cluster.GroupID) (Garbage, error) {
+func (*startingNode) Garbage(context.Context, topology.GroupID) (Garbage, error) {
 	return Garbage{}, nil
 }
 
@@ -39,12 +39,12 @@ func (*startingNode) Version(context.Context, storage.BucketID, storage.Key, sto
 	return nil, errors.New("unreadable")
 }
 
-func (n *startingNode) Scan(_ context.Context, g cluster.GroupID, _ storage.BucketID, _ *rangestate.LifecyclePos, _ int,
+func (n *startingNode) Scan(_ context.Context, g topology.GroupID, _ storage.BucketID, _ *rangestate.LifecyclePos, _ int,
 	_ func(int64), row func(*rangestate.LifecycleRow) bool) (*rangestate.LifecyclePos, error) {
 	if n.notReady--; n.notReady >= 0 {
 		return nil, errs.New(errs.NotLeader, "scan", "", "")
 	}
-	if g == cluster.FirstRange {
+	if g == topology.FirstRange {
 		row(&rangestate.LifecycleRow{Key: []byte("k"), Object: &metapb.ObjectRow{Seq: 1}})
 	}
 	return nil, nil
@@ -52,11 +52,11 @@ func (n *startingNode) Scan(_ context.Context, g cluster.GroupID, _ storage.Buck
 
 func TestClearTextStaysReportedWhileLeadersChange(t *testing.T) {
 	for name, notReady := range map[string]int{"another range is gained": 0, "a scan is interrupted": 1} {
-		node := &startingNode{led: []cluster.GroupID{cluster.FirstRange}, notReady: notReady}
-		w := New(Config{Meta: node, Pins: &pins.Registry{}, Topology: func() *cluster.Topology { return &cluster.Topology{} }})
+		node := &startingNode{led: []topology.GroupID{topology.FirstRange}, notReady: notReady}
+		w := New(Config{Meta: node, Pins: &pins.Registry{}, Topology: func() *topology.Topology { return &topology.Topology{} }})
 		for step := range 6 {
 			if step == 3 {
-				node.led = append(node.led, cluster.FirstRange+1)
+				node.led = append(node.led, topology.FirstRange+1)
 			}
 			if _, _, err := w.Step(t.Context()); err != nil {
 				t.Fatal(err)

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Garbage describes the chunks of a range that wait for their removal from the drives.
@@ -31,7 +31,7 @@ func (e *erasure) done() bool { return !e.removed.IsZero() && time.Since(e.remov
 
 // followErasures updates Status.Erasing.
 func (w *Worker) followErasures(ctx context.Context) error {
-	read := map[cluster.GroupID]Garbage{}
+	read := map[topology.GroupID]Garbage{}
 	for _, e := range w.erasing {
 		if !e.removed.IsZero() {
 			continue

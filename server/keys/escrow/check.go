@@ -8,13 +8,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster/seal"
 	"cairn/s3api/kms"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/mirrored"
-	"cairn/storage/textfile"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/textfile"
+	"cairn/storage/codec/seal"
+	"cairn/storage/drive/mirrored"
+	"cairn/storage/drive/vfsx"
 )
 
 // savedBytesMax limits the size of a secret file. node.json contains the addresses of all nodes.

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"cairn/cluster/pki"
-	"cairn/cluster/seal"
+	"cairn/cluster/net/pki"
 	"cairn/server/config"
-	"cairn/storage/vfsx"
+	"cairn/storage/codec/seal"
+	"cairn/storage/drive/vfsx"
 )
 
 // The secret files need no mirrors: the drives have a copy with a checksum, which earlier releases keep up to date too.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"cairn/server/config"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 )

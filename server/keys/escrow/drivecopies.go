@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"sync"
 
-	"cairn/storage/syncx"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/syncx"
+	"cairn/storage/drive/vfsx"
 )
 
 // driveCopies remembers the key files that this process has written to its drives. The zero value is ready to use.

@@ -7,30 +7,30 @@ import (
 	"log/slog"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
-	"cairn/cluster/metaclient"
-	"cairn/cluster/pki"
-	"cairn/cluster/seal"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/net/pki"
 	"cairn/s3api/kms"
 	"cairn/server/config"
-	"cairn/server/monitoring/overview"
-	"cairn/storage/vfsx"
+	"cairn/server/status/overview"
+	"cairn/storage/codec/seal"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // Config contains the dependencies of a Keeper.
 type Config struct {
 	FS         vfsx.FS
 	Settings   *config.Config
-	Self       cluster.NodeID
+	Self       topology.NodeID
 	Controller *controller.Controller
 	Meta       *metaclient.Client
 	Keys       *kms.Service
 	Now        func() time.Time
 	Logger     *slog.Logger
 
-	Boot    string                          // see cluster.Hardware
-	DisksOf func(path string) cluster.Disks // called only by NewKeeper; may be nil
+	Boot    string                           // see topology.Hardware
+	DisksOf func(path string) topology.Disks // called only by NewKeeper; may be nil
 
 	MetadataEncrypted func() bool                // whether this node has or had encrypted metadata files
 	CheckFileKeys     func() ([]error, []string) // vfsx.Encrypted.CheckKeys
@@ -39,5 +39,5 @@ type Config struct {
 	IdentityKeys func() ([]seal.Key, error) // the keys that seal the store's keys
 	ClusterKeys  func() [][]byte            // the keys that seal the cluster CA; called only in a cluster
 	Authority    func() pki.Record          // the cluster CA; called only in a cluster
-	NodeReports  func(context.Context, *cluster.Topology) map[cluster.NodeID]*overview.NodeReport
+	NodeReports  func(context.Context, *topology.Topology) map[topology.NodeID]*overview.NodeReport
 }

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/seal"
 	"cairn/s3api/kms"
 	"cairn/server/config"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/codec/seal"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // StartKeys are the part of an export that a start needs. They open the copy of the secret files on any one drive of
@@ -95,7 +95,7 @@ func (k *Keeper) Record(ctx context.Context, began time.Time, secrets []string) 
 
 // Endangers reports whether a file on some disks of a kernel would be lost with a drive or a secret, while another
 // drive remains. With several nodes, the others have the keys then.
-func (k *Keeper) Endangers(boot string, disks cluster.Disks) bool {
+func (k *Keeper) Endangers(boot string, disks topology.Disks) bool {
 	if boot == "" || boot != k.cfg.Boot {
 		return false
 	}

@@ -9,11 +9,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"cairn/cluster/seal"
 	"cairn/server/config"
+	"cairn/storage/base/syncx"
+	"cairn/storage/codec/seal"
 	"cairn/storage/drive"
-	"cairn/storage/syncx"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // KeysInUse has the key files of one data directory as this process has first read or last written them. They have no

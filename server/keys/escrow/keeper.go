@@ -12,18 +12,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/loss"
-	"cairn/cluster/pki"
-	"cairn/cluster/seal"
+	"cairn/cluster/net/pki"
+	"cairn/cluster/plan/loss"
 	"cairn/s3api/kms"
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/syncx"
+	"cairn/storage/codec/seal"
+	"cairn/storage/drive/vfsx"
 	"cairn/storage/placement"
-	"cairn/storage/syncx"
-	"cairn/storage/vfsx"
+	"cairn/storage/topology"
 )
 
 // sharePlan is what the drives of this process should have in their files sharesName.
@@ -52,7 +52,7 @@ const authorityName = "authority"
 func (k *Keeper) sharePlan() (*sharePlan, error) {
 	t := k.cfg.Controller.WithHardware(k.cfg.Controller.Topology())
 	p := &sharePlan{store: t.StoreID, saved: savedFiles{Files: map[string][]byte{}, Keys: map[string][][]byte{}}}
-	var holders []cluster.Drive
+	var holders []topology.Drive
 	for _, d := range placement.DrivesInUse(t) {
 		if here := !k.cfg.Settings.InCluster() || d.Node == k.cfg.Self; here || !k.isolated() {
 			holders, p.drives = append(holders, d), append(p.drives, d.ID)
@@ -341,7 +341,7 @@ func (p *sharePlan) write(fs vfsx.FS, copies *driveCopies, drives []Drive, have 
 type Keeper struct {
 	lost         atomic.Pointer[string] // see LostSecret
 	cfg          Config
-	sealKeyDisks cluster.Disks // below --seal-key-file
+	sealKeyDisks topology.Disks // below --seal-key-file
 	use          atomic.Pointer[keyUse]
 	recovery     atomic.Pointer[kms.RecoveryKeys] // written last, to all drives that accepted them
 	sum          [sha256.Size]byte                // of the plan that was carried out last
@@ -459,7 +459,7 @@ func (k *Keeper) remoteShares(ctx context.Context, split string) (have int) {
 func (k *Keeper) LostSecret() string { return *k.lost.Load() }
 
 // OldSharesWarning returns a warning if drives of this node must keep older shares until a drive that is down returns.
-func (k *Keeper) OldSharesWarning(t *cluster.Topology) string {
+func (k *Keeper) OldSharesWarning(t *topology.Topology) string {
 	if !k.state.Load().hasOld || t.AllDrivesUp() {
 		return ""
 	}

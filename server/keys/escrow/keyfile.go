@@ -12,10 +12,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster/seal"
 	"cairn/server/config"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
+	"cairn/storage/drive/vfsx"
 )
 
 // IdentityFile is the secret file in the data directory with a node's certificate and keys.

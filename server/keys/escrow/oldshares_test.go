@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/storage"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit/memfs"
 )
 
@@ -48,7 +48,7 @@ func TestOldSharesAreReportedWhileADriveIsDown(t *testing.T) {
 	}
 	m.step()
 	away := m.drives[2]
-	top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{away.id: {ID: away.id, State: cluster.DriveDown}}}
+	top := &topology.Topology{Drives: map[storage.DriveID]topology.Drive{away.id: {ID: away.id, State: topology.DriveDown}}}
 	expectWarning := func(when string, want bool) {
 		t.Helper()
 		m.step()

@@ -9,13 +9,13 @@ import (
 	"reflect"
 	"sync/atomic"
 
-	"cairn/cluster/pki"
-	"cairn/cluster/seal"
+	"cairn/cluster/net/pki"
 	"cairn/s3api/kms"
 	"cairn/storage"
+	"cairn/storage/base/worker"
+	"cairn/storage/codec/seal"
 	"cairn/storage/drive"
-	"cairn/storage/vfsx"
-	"cairn/storage/worker"
+	"cairn/storage/drive/vfsx"
 )
 
 // recoveryKeyWorker is the worker that stores, on every drive of this node, the sealed keys with which its objects can

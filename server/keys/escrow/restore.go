@@ -12,16 +12,16 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
-	"cairn/cluster/pki"
-	"cairn/cluster/seal"
+	"cairn/cluster/net/pki"
 	"cairn/proto/metapb"
 	"cairn/server/config"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/mirrored"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/mirrored"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // RestoreResult lists the secret files of a data directory that were missing, damaged or outdated, and what became of them.
@@ -141,7 +141,7 @@ func restorePlainNode(fs vfsx.FS, cfg *config.Config, dirs []string) (bool, erro
 	}
 	for _, dir := range dirs {
 		if state, id, err := drive.Inspect(fs, dir); err == nil && state == drive.Formatted && id.Node == cfg.Node {
-			return true, controller.WriteNode(fs, cfg.DataDir, controller.NodeIdentity{StoreID: id.StoreID, Node: cluster.NodeID(id.Node), Zone: cluster.Zone(id.Zone)})
+			return true, controller.WriteNode(fs, cfg.DataDir, controller.NodeIdentity{StoreID: id.StoreID, Node: topology.NodeID(id.Node), Zone: topology.Zone(id.Zone)})
 		}
 	}
 	return false, nil

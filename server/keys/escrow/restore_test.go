@@ -8,8 +8,8 @@ import (
 	"cairn/server/config"
 	"cairn/storage"
 	"cairn/storage/drive"
-	"cairn/storage/mirrored"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/mirrored"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 )

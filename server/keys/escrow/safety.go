@@ -4,13 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/cluster/loss"
+	"cairn/cluster/plan/loss"
 	"cairn/s3api/kms"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/server/status/overview"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // Safety returns how safe the store's encryption keys are, or nil if there are none. The only risk in it is the loss of
@@ -49,7 +49,7 @@ func (k *Keeper) Safety(ctx context.Context) (out *status.Keys, err error) {
 }
 
 // exposure returns how one stolen disk reveals a key that need of the drives restore, or "".
-func exposure(need int, drives []cluster.Drive) string {
+func exposure(need int, drives []topology.Drive) string {
 	const risk = ", so that the store survives the loss of other disks or a zone: a thief who takes one can read all encrypted objects. " +
 		"Use a seal key of your own (docs/keys.md)"
 	switch {
@@ -95,7 +95,7 @@ func (k *Keeper) readUse(ctx context.Context) (_ *keyUse, err error) {
 // isExported reports whether the latest export replaces the secret with this fingerprint. Before format 5, the store
 // cannot record what an export contains, so it counts as one that has only the master keys.
 func (k *Keeper) isExported(use *keyUse, fingerprint string) bool {
-	if k.cfg.Controller.Topology().Format < cluster.Format5 {
+	if k.cfg.Controller.Topology().Format < topology.Format5 {
 		return !use.export.At.IsZero() && len(use.export.Unsaved) == 0 && !k.cfg.MetadataEncrypted()
 	}
 	return slices.Contains(use.export.Secrets, fingerprint)

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/cluster"
-	"cairn/cluster/loss"
+	"cairn/cluster/plan/loss"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 func TestWarningAppearsWheneverOneOfSeveralDisksHasTheKey(t *testing.T) {
@@ -18,11 +18,11 @@ func TestWarningAppearsWheneverOneOfSeveralDisksHasTheKey(t *testing.T) {
 		"a/1 a/2 a/3 a/4 a/5 a/6 b/7": "each drive",
 		"a/1 a/2 a/3 a/4 b/5 b/6":     "",
 	} {
-		var drives []cluster.Drive
+		var drives []topology.Drive
 		for i, text := range strings.Fields(layout) {
 			zone, disk, _ := strings.Cut(text, "/")
-			d := cluster.Drive{ID: storage.DriveID{byte(i + 1)}, Node: "n", Zone: cluster.Zone(zone)}
-			d.Hardware.Disks = cluster.Disks(disk)
+			d := topology.Drive{ID: storage.DriveID{byte(i + 1)}, Node: "n", Zone: topology.Zone(zone)}
+			d.Hardware.Disks = topology.Disks(disk)
 			drives = append(drives, d)
 		}
 		if got := exposure(loss.SharesNeeded(drives), drives); !strings.HasPrefix(got, want) || (got == "") != (want == "") {

@@ -4,10 +4,10 @@ import (
 	"maps"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/s3api/kms"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
+	"cairn/server/status/overview"
+	"cairn/storage/topology"
 )
 
 // LocalSecrets returns where this node keeps the secrets that its start needs. It never waits: its knowledge of the
@@ -29,7 +29,7 @@ func (k *Keeper) LocalSecrets() (all []status.Secret) {
 	generated.Metadata = metadata && use.sealKey == ""
 	generated.Encrypts = use.root.Made && !use.root.Operators && !derived || generated.Metadata
 	// The export may be one of an earlier release, which needs a running server. A node cannot start without this secret.
-	mayLack := k.cfg.Settings.InCluster() && k.cfg.Controller.Topology().Format < cluster.Format5
+	mayLack := k.cfg.Settings.InCluster() && k.cfg.Controller.Topology().Format < topology.Format5
 	generated.Exported = k.isExported(use, generated.ID) && !mayLack
 	if generated.ID == "" { // not read yet
 		generated.ID = "node " + self
@@ -48,7 +48,7 @@ func (k *Keeper) LocalSecrets() (all []status.Secret) {
 func secretID(secret []byte) string { return kms.Fingerprint(copyKey(secret)) }
 
 // Secrets merges the secrets that the nodes have reported.
-func Secrets(reports map[cluster.NodeID]*overview.NodeReport) (all []status.Secret) {
+func Secrets(reports map[topology.NodeID]*overview.NodeReport) (all []status.Secret) {
 	nodes := slices.Sorted(maps.Keys(reports))
 	for _, node := range nodes {
 		for _, s := range reports[node].Secrets {
@@ -74,7 +74,7 @@ func Secrets(reports map[cluster.NodeID]*overview.NodeReport) (all []status.Secr
 }
 
 // addOlderNode adds a node of a release before 0.5.0, which reports only the split that all its drives have.
-func addOlderNode(all []status.Secret, node cluster.NodeID, r *overview.NodeReport) {
+func addOlderNode(all []status.Secret, node topology.NodeID, r *overview.NodeReport) {
 	for i := range all {
 		s := &all[i]
 		if at := slices.IndexFunc(s.Splits, func(o status.KeySplit) bool { return o.Name == r.Shares }); at >= 0 {

@@ -11,12 +11,12 @@ import (
 	"path/filepath"
 	"slices"
 
-	"cairn/cluster/pki"
-	"cairn/cluster/seal"
+	"cairn/cluster/net/pki"
 	"cairn/s3api/kms"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
+	"cairn/storage/drive/vfsx"
 )
 
 // The drives that keep a store's objects open it without any other file, and one stolen drive of three or more reveals

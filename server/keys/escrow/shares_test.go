@@ -7,12 +7,12 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
-	"cairn/cluster/loss"
-	"cairn/cluster/seal"
+	"cairn/cluster/plan/loss"
 	"cairn/server/config"
 	"cairn/storage"
-	"cairn/storage/vfsx"
+	"cairn/storage/codec/seal"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
@@ -102,7 +102,7 @@ func (m *shareModel) randomChange() {
 
 // sharesNeeded returns the number of shares that n drives on disks of their own need.
 func sharesNeeded(n int) int {
-	drives := make([]cluster.Drive, n)
+	drives := make([]topology.Drive, n)
 	for i := range drives {
 		drives[i].ID = storage.DriveID{byte(i + 1)}
 	}

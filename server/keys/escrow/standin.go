@@ -2,7 +2,7 @@ package escrow
 
 import (
 	"cairn/server/config"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // CredentialsOfDrives returns the root credentials that the drives have, for a command that cannot read the data

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"cairn/server/config"
-	"cairn/storage/aside"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/vfsx"
 )
 
 // WithoutRestoredKeys removes the secret files from names that an operator has put back for the configured drives. Such

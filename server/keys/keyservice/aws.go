@@ -15,7 +15,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"cairn/s3api/kms"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // awsKMS is a key service with the AWS KMS API. cairn needs only two of its actions, so it does not use the AWS SDK,

@@ -18,7 +18,7 @@ import (
 
 	"cairn/s3api/kms"
 	"cairn/server/netutil/dialtls"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 const (

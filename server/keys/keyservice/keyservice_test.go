@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/seal"
-	"cairn/s3api/awsjson"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/kms"
-	"cairn/s3api/kmsapi"
-	"cairn/s3api/policy"
+	"cairn/s3api/kms/kmsapi"
+	"cairn/s3api/wire/awsjson"
 	"cairn/server/keys/keyservice"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
 	"cairn/test/testkit/iamtest"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // token is the current token for requests to a Vault.

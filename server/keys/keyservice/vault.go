@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"cairn/s3api/kms"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // vault is a transit engine. Requests use either a fixed token, which Renew keeps from expiring, or an AppRole, which

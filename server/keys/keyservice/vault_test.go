@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"cairn/s3api/kms"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
 )
 

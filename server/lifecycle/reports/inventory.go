@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	rules "cairn/s3api/lifecycle"
-	"cairn/s3api/s3xml"
+	rules "cairn/s3api/rules/lifecycle"
+	"cairn/s3api/wire/s3xml"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // InventoryQuery selects the contents of an inventory.

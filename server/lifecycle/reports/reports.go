@@ -5,15 +5,15 @@ import (
 	"context"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
+	"cairn/cluster/meta/metaclient"
 	"cairn/server/status"
+	"cairn/storage/topology"
 )
 
 // Reporter computes the reports of one store.
 type Reporter struct {
 	Meta     *metaclient.Client
-	Topology func() *cluster.Topology
+	Topology func() *topology.Topology
 	Drives   func(context.Context) []status.Drive // of all nodes
 	Day      time.Duration                        // the length of a day for lifecycle rules
 	Now      func() time.Time

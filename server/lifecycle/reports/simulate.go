@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	rules "cairn/s3api/lifecycle"
+	rules "cairn/s3api/rules/lifecycle"
 	"cairn/server/lifecycle"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
 )
 

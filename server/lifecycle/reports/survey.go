@@ -5,11 +5,11 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 // surveyRows is how many rows of a bucket are read in one request.
@@ -41,13 +41,13 @@ func (rep *Reporter) Survey(ctx context.Context, q rangestate.SurveyQuery) (rows
 }
 
 func (rep *Reporter) surveyOnce(ctx context.Context, q rangestate.SurveyQuery) ([]rangestate.LifecycleRow, *rangestate.LifecyclePos, error) {
-	at := cluster.Pos{Bucket: q.Bucket, Key: storage.Key(q.Prefix)}
+	at := topology.Pos{Bucket: q.Bucket, Key: storage.Key(q.Prefix)}
 	if q.After != nil {
 		at.Key = max(at.Key, q.After.Key)
 	}
 	q.Limit = surveyRows
 	var page rangestate.SurveyPage
-	bounds, err := rep.Meta.ReadFrom(ctx, at, func(v rangestate.Reader) (_ cluster.Bounds, err error) {
+	bounds, err := rep.Meta.ReadFrom(ctx, at, func(v rangestate.Reader) (_ topology.Bounds, err error) {
 		page, err = v.Survey(&q)
 		return page.Bounds, err
 	})
@@ -55,7 +55,7 @@ func (rep *Reporter) surveyOnce(ctx context.Context, q rangestate.SurveyQuery) (
 		return page.Rows, page.Next, err
 	}
 	end := bounds.End
-	if end == (cluster.Pos{}) || end.Bucket != q.Bucket || !strings.HasPrefix(string(end.Key), q.Prefix) && string(end.Key) > q.Prefix {
+	if end == (topology.Pos{}) || end.Bucket != q.Bucket || !strings.HasPrefix(string(end.Key), q.Prefix) && string(end.Key) > q.Prefix {
 		return page.Rows, nil, nil
 	}
 	return page.Rows, &rangestate.LifecyclePos{Key: end.Key}, nil

@@ -6,11 +6,11 @@ import (
 	"math"
 	"slices"
 
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/server/monitoring/overview"
 	"cairn/server/status"
+	"cairn/server/status/overview"
 	"cairn/storage"
 )
 

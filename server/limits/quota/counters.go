@@ -4,15 +4,15 @@ import (
 	"context"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/limit"
 	"cairn/s3api/objects"
+	"cairn/s3api/rules/limit"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Counters is the Source that reads the metadata.
@@ -68,17 +68,17 @@ func (c Counters) Sums(ctx context.Context, first, last storage.BucketID) (sums 
 }
 
 type rangeVersion struct {
-	bounds     cluster.Bounds
+	bounds     topology.Bounds
 	generation uint64
 }
 
 // walk returns the ranges that can have counters of these buckets, and adds the counters to sums unless that is nil.
 func (c Counters) walk(ctx context.Context, first, last storage.BucketID, sums map[storage.BucketID]*metapb.CounterRow) ([]rangeVersion, error) {
 	var ranges []rangeVersion
-	for at := (cluster.Pos{}); ; {
+	for at := (topology.Pos{}); ; {
 		var info rangestate.Info
 		var counters []rangestate.Counter
-		_, err := c.ReadFrom(ctx, at, func(r rangestate.Reader) (_ cluster.Bounds, err error) {
+		_, err := c.ReadFrom(ctx, at, func(r rangestate.Reader) (_ topology.Bounds, err error) {
 			if info, err = r.Info(); err == nil && sums != nil {
 				counters, err = r.CountersOf(first, last)
 			}
@@ -94,7 +94,7 @@ func (c Counters) walk(ctx context.Context, first, last storage.BucketID, sums m
 			rangestate.AddCounters(sums[k.Bucket], k.Row)
 		}
 		ranges = append(ranges, rangeVersion{info.Bounds, info.Descriptor.GetGeneration()})
-		if at = info.Bounds.End; at == (cluster.Pos{}) || at.Bucket > last {
+		if at = info.Bounds.End; at == (topology.Pos{}) || at.Bucket > last {
 			return ranges, nil
 		}
 	}

@@ -19,12 +19,12 @@ import (
 	"sync"
 	"time"
 
-	"cairn/s3api/limit"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
+	"cairn/s3api/rules/limit"
+	"cairn/s3api/wire/s3err"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 )
 
 const (

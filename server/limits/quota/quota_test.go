@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/limit"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
+	"cairn/s3api/rules/limit"
+	"cairn/s3api/wire/s3err"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/seed"
 )

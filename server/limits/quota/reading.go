@@ -6,9 +6,9 @@ import (
 	"math"
 	"time"
 
-	"cairn/s3api/limit"
+	"cairn/s3api/rules/limit"
 	"cairn/storage"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/nodepb"
+	"cairn/storage/topology"
 )
 
 const (
@@ -22,7 +22,7 @@ type coordinators struct {
 	Cluster
 
 	mu     sync.Mutex
-	failed map[cluster.NodeID]time.Time
+	failed map[topology.NodeID]time.Time
 }
 
 // reserve returns how long this node must wait before it uses a batch. It cannot fail: the last resort is this node.
@@ -49,14 +49,14 @@ func (c *coordinators) reserve(ctx context.Context, name string, cost time.Durat
 }
 
 // candidates returns this node, followed by the active nodes that have not failed lately.
-func (c *coordinators) candidates() []cluster.NodeID {
+func (c *coordinators) candidates() []topology.NodeID {
 	all := c.Topology().Nodes
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.failed, func(_ cluster.NodeID, at time.Time) bool { return time.Since(at) > avoidFor })
-	nodes := []cluster.NodeID{c.Self}
+	maps.DeleteFunc(c.failed, func(_ topology.NodeID, at time.Time) bool { return time.Since(at) > avoidFor })
+	nodes := []topology.NodeID{c.Self}
 	for id, n := range all {
-		if id != c.Self && n.State == cluster.NodeActive && c.failed[id].IsZero() {
+		if id != c.Self && n.State == topology.NodeActive && c.failed[id].IsZero() {
 			nodes = append(nodes, id)
 		}
 	}
@@ -64,7 +64,7 @@ func (c *coordinators) candidates() []cluster.NodeID {
 }
 
 // choose returns the coordinator of a limit. All releases must choose the same one.
-func choose(nodes []cluster.NodeID, name string) (best cluster.NodeID) {
+func choose(nodes []topology.NodeID, name string) (best topology.NodeID) {
 	var highest uint64
 	for _, id := range nodes {
 		sum := sha256.Sum256([]byte(name + "\x00" + string(id)))

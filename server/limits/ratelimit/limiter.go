@@ -19,9 +19,9 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/nodepb"
-	"cairn/s3api/limit"
+	"cairn/s3api/rules/limit"
+	"cairn/storage/topology"
 )
 
 // Metrics counts what limits do to requests.
@@ -32,11 +32,11 @@ type Metrics interface {
 
 // Cluster is a node's view of the other nodes.
 type Cluster struct {
-	Self     cluster.NodeID
-	Topology func() *cluster.Topology
+	Self     topology.NodeID
+	Topology func() *topology.Topology
 	Ledger   *Ledger // of this node
 	// Reserve calls the Ledger of another node.
-	Reserve func(context.Context, cluster.NodeID, *nodepb.ReserveRequest) (*nodepb.ReserveResponse, error)
+	Reserve func(context.Context, topology.NodeID, *nodepb.ReserveRequest) (*nodepb.ReserveResponse, error)
 }
 
 // Limiter contains the meters of one node. It is safe for concurrent use.
@@ -55,7 +55,7 @@ const idleMax = time.Minute
 // New returns a Limiter.
 func New(c Cluster, m Metrics) *Limiter {
 	return &Limiter{
-		coordinators: coordinators{Cluster: c, failed: map[cluster.NodeID]time.Time{}},
+		coordinators: coordinators{Cluster: c, failed: map[topology.NodeID]time.Time{}},
 		metrics:      m, meters: map[limit.Key]*meter{},
 	}
 }

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/nodepb"
-	"cairn/s3api/limit"
-	"cairn/storage/errs"
+	"cairn/s3api/rules/limit"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -33,17 +33,17 @@ func (*world) RateLimitDelayed(limit.Key, time.Duration) {}
 func inWorld(t *testing.T, nodes int, test func(*world)) {
 	bubble.Test(t, func(t *testing.T) {
 		w := &world{T: t, cut: func(int, int) bool { return false }}
-		topology := &cluster.Topology{Nodes: map[cluster.NodeID]cluster.Node{"dead": {State: cluster.NodeDown}}}
-		var ids []cluster.NodeID
+		topo := &topology.Topology{Nodes: map[topology.NodeID]topology.Node{"dead": {State: topology.NodeDown}}}
+		var ids []topology.NodeID
 		for i := range nodes {
-			ids = append(ids, cluster.NodeID(fmt.Sprint("n", i)))
-			topology.Nodes[ids[i]] = cluster.Node{State: cluster.NodeActive}
+			ids = append(ids, topology.NodeID(fmt.Sprint("n", i)))
+			topo.Nodes[ids[i]] = topology.Node{State: topology.NodeActive}
 		}
 		first := slices.Index(ids, choose(ids, nameOf(testKey)))
 		ids[0], ids[first] = ids[first], ids[0]
 		ledgers := make([]Ledger, nodes)
 		for from, id := range ids {
-			reserve := func(ctx context.Context, id cluster.NodeID, req *nodepb.ReserveRequest) (*nodepb.ReserveResponse, error) {
+			reserve := func(ctx context.Context, id topology.NodeID, req *nodepb.ReserveRequest) (*nodepb.ReserveResponse, error) {
 				w.calls.Add(1)
 				to := slices.Index(ids, id)
 				if w.cut(from, to) {
@@ -53,7 +53,7 @@ func inWorld(t *testing.T, nodes int, test func(*world)) {
 				time.Sleep(time.Millisecond)
 				return ledgers[to].Reserve(ctx, req)
 			}
-			view := Cluster{Self: id, Topology: func() *cluster.Topology { return topology }, Ledger: &ledgers[from], Reserve: reserve}
+			view := Cluster{Self: id, Topology: func() *topology.Topology { return topo }, Ledger: &ledgers[from], Reserve: reserve}
 			w.nodes = append(w.nodes, New(view, w))
 		}
 		test(w)

@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"cairn/s3api/limit"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/s3api/rules/limit"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 )
 
 const (

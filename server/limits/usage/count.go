@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/rows"
-	"cairn/storage/errs"
+	"cairn/s3api/objects/rows"
+	"cairn/storage/base/errs"
 )
 
 const daySeconds = 24 * 60 * 60

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 const monthLayout = "2006-01"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Report returns the usage of a month. Unless onlyAccount is "", it is the ID of the only account that the caller may

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/sysstate"
-	"cairn/s3api/rows"
+	"cairn/cluster/meta/sysstate"
+	"cairn/s3api/objects/rows"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"reflect"
 	"strings"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/sitepb"
 )
 

@@ -21,25 +21,25 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"cairn/cluster"
-	"cairn/s3api/iam"
-	"cairn/s3api/rows"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/objects/rows"
 	"cairn/server/status"
-	"cairn/storage/pulse"
-	"cairn/storage/retry"
-	"cairn/storage/worker"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // Config configures a Service. All fields are required.
 type Config struct {
 	Meta     rows.Meta
-	Node     cluster.NodeID
+	Node     topology.NodeID
 	StoreID  func() string
-	Format   func() cluster.Format
+	Format   func() topology.Format
 	Accounts []iam.Account
 	Leads    func() bool      // reports whether this node does the periodic work of the store
 	Now      func() time.Time // dates requests
-	Time     func() cluster.Time
+	Time     func() topology.Time
 	// Sizes calls fn with the present usage of every bucket.
 	Sizes func(ctx context.Context, fn func(*status.BucketUsage) error) error
 	Peer  Peer
@@ -72,7 +72,7 @@ func New(cfg Config) *Service {
 	return &Service{cfg: cfg, pending: map[counterKey]*traffic{}, flushing: semaphore.NewWeighted(1)}
 }
 
-func (s *Service) enabled() bool { return s.cfg.Format() >= cluster.Format4 }
+func (s *Service) enabled() bool { return s.cfg.Format() >= topology.Format4 }
 
 // Run saves counts, measures sizes and reads the other store's rows until ctx ends. With many buckets, it pauses
 // longer. runner may be nil.

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/iamtest"
 	"cairn/test/testkit/seed"
@@ -40,7 +40,7 @@ type store struct {
 
 func newStore(t testing.TB, id string) *store {
 	s := &store{t: t, id: id, now: time.Date(2026, 12, 1, 0, 30, 0, 0, time.UTC), sizes: map[subject]int64{}}
-	s.Format = cluster.Format4
+	s.Format = topology.Format4
 	return s
 }
 
@@ -74,9 +74,9 @@ func (s *store) FetchUsage(ctx context.Context, _, after string, hash []byte) ([
 // node starts a process.
 func (s *store) node(n int) *Service {
 	return New(Config{
-		Meta: s, Node: cluster.NodeID(fmt.Sprint(n)), Accounts: iamtest.Accounts(), Peer: s,
-		StoreID: func() string { return s.id }, Format: func() cluster.Format { return s.Format },
-		Now: func() time.Time { return s.now.Add(s.ahead) }, Time: func() cluster.Time { return cluster.TimeOf(s.now.UnixMilli()) },
+		Meta: s, Node: topology.NodeID(fmt.Sprint(n)), Accounts: iamtest.Accounts(), Peer: s,
+		StoreID: func() string { return s.id }, Format: func() topology.Format { return s.Format },
+		Now: func() time.Time { return s.now.Add(s.ahead) }, Time: func() topology.Time { return topology.TimeOf(s.now.UnixMilli()) },
 		Sizes: func(_ context.Context, fn func(*status.BucketUsage) error) (err error) {
 			for b, n := range s.sizes {
 				classes := []status.ClassUsage{{Class: "STANDARD", UploadBytes: n - n/4}, {Class: "GLACIER", Bytes: n / 4}}
@@ -310,7 +310,7 @@ func TestLostSizeIsReportedUntilItIsMeasuredAgain(t *testing.T) {
 
 func TestOlderFormatGetsNoRows(t *testing.T) {
 	s := newStore(t, "west")
-	s.Format = cluster.Format3
+	s.Format = topology.Format3
 	n := s.node(0)
 	n.Count("root-id", "photos", true, 1, 1)
 	s.succeed(n.Flush)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
 )

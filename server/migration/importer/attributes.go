@@ -10,9 +10,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/storage/checksum"
+	"cairn/storage/codec/checksum"
 )
 
 const (

@@ -5,10 +5,10 @@ import (
 	"net/http"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/client"
 	"cairn/s3api/objects"
+	"cairn/storage/topology"
 )
 
 // Providers bill every request, so the row of a version records its last failure. That survives restarts and changes of
@@ -61,7 +61,7 @@ func (w *jobRunner) recordFailure(ctx context.Context, b *objects.Bucket, v *met
 	default:
 		f.Why = clip(explain(err))
 	}
-	if w.cfg.Meta.CommandVersion() >= uint32(cluster.Format7) {
+	if w.cfg.Meta.CommandVersion() >= uint32(topology.Format7) {
 		_ = w.amend(ctx, b, string(v.Key), v.Row, &metapb.AmendImportOp{Failure: f}) // otherwise, the next round tries it again
 	}
 	return f

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/client"
 	"cairn/server/migration/settings"

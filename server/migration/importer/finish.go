@@ -10,8 +10,8 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 )
 
 // comparisonsMax is how often a bucket is compared while it keeps changing.

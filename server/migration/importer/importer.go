@@ -7,12 +7,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster/metaclient"
+	"cairn/cluster/meta/metaclient"
 	"cairn/s3api/objects"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Config configures a Service. All fields are required.

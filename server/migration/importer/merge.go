@@ -7,15 +7,15 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/s3dest"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // headConcurrency is how many versions of one page are looked up in the old store at the same time.
@@ -71,10 +71,10 @@ func (s *Service) newMerge(src *source, b *objects.Bucket, p *page, newerSeq uin
 func shared(b *objects.Bucket) bool { return b.Import.GetState() == metapb.BucketImport_SHARED }
 
 // hasFormat4 reports whether the ranges can check entries, and the rows of the import can have all their fields.
-func (s *Service) hasFormat4() bool { return s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) }
+func (s *Service) hasFormat4() bool { return s.cfg.Meta.CommandVersion() >= uint32(topology.Format4) }
 
 // hasFormat5 reports whether the ranges record write-backs, and protect the data that cairn already has.
-func (s *Service) hasFormat5() bool { return s.cfg.Meta.CommandVersion() >= uint32(cluster.Format5) }
+func (s *Service) hasFormat5() bool { return s.cfg.Meta.CommandVersion() >= uint32(topology.Format5) }
 
 // matchRows matches rows with the page's entries. The old store may have deleted the others.
 func (m *merge) matchRows(ctx context.Context, rows []*metapb.KeyedRow) error {

@@ -10,13 +10,13 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/s3api/client"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/s3dest"
 	"cairn/server/replication/site"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 func invalid(format string, args ...any) error {
@@ -86,7 +86,7 @@ func (s *Service) inspect(ctx context.Context, src *source, wanted []string) (na
 
 // Start implements Operations.
 func (s *Service) Start(ctx context.Context, o Options) error {
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
 		return errs.New(errs.NotImplemented, "import", "", "the store is not ready for an import: finish its upgrade with 'cairn cluster finalize'")
 	}
 	last, err := s.job(ctx)

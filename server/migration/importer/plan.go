@@ -9,7 +9,7 @@ import (
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Plan implements Operations.

@@ -10,7 +10,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/client"
 	"cairn/s3api/objects"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // prepare imports the users and creates the buckets. After that, clients can switch.

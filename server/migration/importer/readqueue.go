@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/s3api/objects"
 	"cairn/storage"
 )

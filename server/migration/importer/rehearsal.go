@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // rehearsalPrefix begins the rows that outlast their import. Like the consent, they are written in every format.

@@ -20,9 +20,9 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
 	"cairn/s3api/objects"
-	"cairn/s3api/sigv4"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/s3dest"
 	"cairn/server/replication/site"

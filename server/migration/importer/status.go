@@ -6,12 +6,12 @@ import (
 	"math"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Status implements Operations. It reads only rows, so every node returns the same.
@@ -127,7 +127,7 @@ func (s *Service) countUncopied(ctx context.Context, bucket storage.BucketID) (m
 	}
 	sums := map[storage.BucketID]Count{}
 	// All ranges count: one that was split keeps the counts of the keys that it has handed on.
-	err := s.cfg.Meta.ReadAll(ctx, 0, func() { clear(sums) }, func(g cluster.GroupID) error {
+	err := s.cfg.Meta.ReadAll(ctx, 0, func() { clear(sums) }, func(g topology.GroupID) error {
 		var counters []rangestate.Counter
 		err := s.cfg.Meta.ReadGroup(ctx, g, func(v rangestate.Reader) (err error) {
 			counters, err = v.CountersOf(first, last)

@@ -8,16 +8,16 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/s3api/client"
 	"cairn/s3api/objects"
-	"cairn/s3api/replication"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/s3dest"
 	"cairn/server/replication/site"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // writeBackRule returns the rule that sends a bucket's new writes to the old store. Deletes go there only as delete

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 )
 
 // consentKey is the row that lets the write-back send. It is no field of the job, so that it can be written in every

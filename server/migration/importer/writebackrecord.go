@@ -4,13 +4,13 @@ import (
 	"context"
 	"net/http"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/server/replication/s3dest"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // recordWrite records that a write-back starts, and later its result. In this order, a listing cannot find a copy of

@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"slices"
 
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/rows"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/objects/rows"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
 )

@@ -8,17 +8,17 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api"
-	"cairn/s3api/credentials"
-	"cairn/s3api/directory"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/directory"
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -59,7 +59,7 @@ func newBench(t *testing.T, tunings ...func(*core.Tuning)) *bench {
 	}
 	b.cfg = settings.Config{Identities: b.core.Identities, Account: root, Do: local(b.core.Objects), Check: local(nil), Quotas: b.core.Limits(),
 		Root:   func() (string, string) { return ownRoot, ownSecret },
-		Format: func() cluster.Format { return cluster.Format(b.core.Meta.CommandVersion()) },
+		Format: func() topology.Format { return topology.Format(b.core.Meta.CommandVersion()) },
 		Target: func(ctx context.Context, name string) (t *metapb.SysTarget, err error) {
 			err = b.core.Meta.System(ctx, func(r sysstate.Reader) error { t, err = r.Target(name); return err })
 			return t, err

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"cairn/s3api/client"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/wire/s3xml"
 	"cairn/server/replication/site"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/s3api/miniopolicy"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
+	"cairn/s3api/minio/miniopolicy"
 	"cairn/server/replication/site"
 )
 

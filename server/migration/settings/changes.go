@@ -7,10 +7,10 @@ import (
 	"encoding/hex"
 	"slices"
 
-	"cairn/s3api/miniopolicy"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/minio/miniopolicy"
+	"cairn/s3api/wire/s3xml"
 	"cairn/server/replication/site"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 const (

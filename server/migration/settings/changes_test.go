@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/s3api/miniopolicy"
+	"cairn/s3api/minio/miniopolicy"
 	"cairn/server/migration/settings"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/s3api/s3xml"
+	"cairn/s3api/wire/s3xml"
 )
 
 // canonical returns a text that is equal for documents that differ only in order, or in elements that are empty or

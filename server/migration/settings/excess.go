@@ -5,9 +5,9 @@ import (
 	"context"
 	"slices"
 
-	"cairn/s3api/directory"
+	"cairn/s3api/auth/directory"
 	"cairn/server/replication/site"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 const (

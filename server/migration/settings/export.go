@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"cairn/s3api/auth/directory"
 	"cairn/s3api/client"
-	"cairn/s3api/directory"
-	"cairn/s3api/miniopolicy"
+	"cairn/s3api/minio/miniopolicy"
 	"cairn/server/replication/site"
 )
 

@@ -12,12 +12,12 @@ import (
 	"strings"
 	"sync"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
-	"cairn/s3api/directory"
-	"cairn/s3api/iam"
-	"cairn/s3api/minioapi"
+	"cairn/s3api/auth/directory"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/minio/minioapi"
 	"cairn/server/replication/site"
+	"cairn/storage/topology"
 )
 
 // Outcome is what happens to an item.
@@ -79,7 +79,7 @@ type Config struct {
 	Root func() (accessKey, secret string)
 	// Target returns the event target of cairn with this name, or NotFound.
 	Target func(ctx context.Context, name string) (*metapb.SysTarget, error)
-	Format func() cluster.Format // of the store
+	Format func() topology.Format // of the store
 	Quotas minioapi.Quotas
 }
 

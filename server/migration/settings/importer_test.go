@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/iam"
-	"cairn/s3api/miniopolicy"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/minio/miniopolicy"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
 	"cairn/test/testkit/tier"

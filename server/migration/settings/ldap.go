@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"cairn/s3api/directory"
-	"cairn/s3api/iam"
-	"cairn/s3api/miniopolicy"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/directory"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/minio/miniopolicy"
+	"cairn/storage/base/errs"
 )
 
 const resolveTimeout = 5 * time.Minute

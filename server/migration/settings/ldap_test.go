@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/s3api/directory"
-	"cairn/s3api/iam"
-	"cairn/s3api/miniopolicy"
+	"cairn/s3api/auth/directory"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/minio/miniopolicy"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
 	"cairn/test/testkit/ldaptest"

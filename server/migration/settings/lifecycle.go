@@ -5,8 +5,8 @@ import (
 	"context"
 	"strconv"
 
-	"cairn/s3api/miniolifecycle"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/minio/miniolifecycle"
+	"cairn/s3api/wire/s3xml"
 	"cairn/server/replication/site"
 )
 

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
+	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
-	"cairn/s3api/notification"
-	"cairn/s3api/policy"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/wire/s3xml"
 	"cairn/server/replication/site"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // destination is the event target of a rule in the old store.
@@ -119,7 +119,7 @@ func (b *bucketImport) convertNotification(rule *s3xml.Element, to destination) 
 	if rule.Find("Event") == nil && len(differences) > 0 {
 		return nil, nil, strings.Join(differences, ", ")
 	}
-	if b.cfg.Format() >= cluster.Format5 {
+	if b.cfg.Format() >= topology.Format5 {
 		return queueRule(rule, to.minioARN), differences, ""
 	}
 	const advice = "run 'cairn cluster finalize', and set the rule again"

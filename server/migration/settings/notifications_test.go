@@ -14,17 +14,17 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api"
-	"cairn/s3api/credentials"
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/policy"
 	"cairn/server/core"
 	"cairn/server/events"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -251,7 +251,7 @@ func TestImportReportsRulesThatWorkDifferently(t *testing.T) {
 
 func TestRulesOfFormat4KeepTheirMeaningUntilTheyAreReplaced(t *testing.T) {
 	tier.CI(t)
-	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = cluster.Format4 })
+	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = topology.Format4 })
 	own := b.compatible()
 	if err := b.core.Events.AddTarget(t.Context(), &metapb.SysTarget{Name: "hook", Kind: "log", MinioFormat: true}, nil, false); !errs.Is(err, errs.NotImplemented) {
 		t.Errorf("MinIO's format in format 4: got %v, want NotImplemented", err)
@@ -315,7 +315,7 @@ func TestEarlierFiltersSurviveARoundTripAndChangeWithMinIOsARN(t *testing.T) {
 
 func TestRepeatingEarlierRulesLosesNoEvents(t *testing.T) {
 	tier.CI(t)
-	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = cluster.Format4 })
+	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = topology.Format4 })
 	own := b.compatible()
 	b.addTarget(&metapb.SysTarget{Name: "hook", Kind: "log"})
 	b.addTarget(&metapb.SysTarget{Name: "two", Kind: "log"})
@@ -352,7 +352,7 @@ func TestRepeatingEarlierRulesLosesNoEvents(t *testing.T) {
 
 func TestImportOfAnEarlierReleaseReportsDifferencesAndOnlyRealChanges(t *testing.T) {
 	tier.CI(t)
-	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = cluster.Format4 })
+	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = topology.Format4 })
 	own := b.compatible()
 	b.addTarget(&metapb.SysTarget{Name: "hook", Kind: "log"})
 	star, reads := minioRule("hook", "", "*.jpg", created), minioRule("hook", "", "", created, "s3:ObjectAccessed:*")

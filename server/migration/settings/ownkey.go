@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"strings"
 
-	"cairn/s3api/miniopolicy"
+	"cairn/s3api/minio/miniopolicy"
 	"cairn/server/replication/site"
 )
 

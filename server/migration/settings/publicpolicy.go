@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/client"
-	"cairn/s3api/policy"
 	"cairn/server/replication/site"
 )
 

@@ -8,9 +8,9 @@ import (
 	"math"
 	"strings"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 	"cairn/server/replication/site"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 const kindQuota = "quota"

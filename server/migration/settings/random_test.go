@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/miniocrypt"
+	"cairn/s3api/minio/miniocrypt"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
 	"cairn/test/testkit/seed"

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/s3api/miniopolicy"
+	"cairn/s3api/minio/miniopolicy"
 	"cairn/server/migration/settings"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 func TestRepeatedImportBringsBackNothingThatWasDeleted(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/s3api/miniopolicy"
-	"cairn/s3api/s3xml"
+	"cairn/s3api/minio/miniopolicy"
+	"cairn/s3api/wire/s3xml"
 	"cairn/server/replication/site"
 )
 

@@ -8,12 +8,12 @@ import (
 	"maps"
 	"slices"
 
-	"cairn/s3api/directory"
-	"cairn/s3api/iam"
-	"cairn/s3api/miniopolicy"
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/directory"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
+	"cairn/s3api/minio/miniopolicy"
 	"cairn/server/replication/site"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // accounts contains the identities of the old store, in MinIO's terms.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 )

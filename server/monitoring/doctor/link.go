@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage/topology"
 )
 
 const (
@@ -19,8 +19,8 @@ const (
 )
 
 // FindFault returns advice if two probes of a link fail in a row, and otherwise "".
-func FindFault(probe func() cluster.LinkState) string {
-	if probe() == cluster.LinkWorks {
+func FindFault(probe func() topology.LinkState) string {
+	if probe() == topology.LinkWorks {
 		return ""
 	}
 	return probe().Advice()

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
 	"cairn/server/config"
 	"cairn/server/monitoring/smart"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // System returns the operating system and the architecture, and on Linux the version of the kernel.
@@ -28,7 +28,7 @@ func Machine(fs vfsx.FS) string {
 	const bootID = "/proc/sys/kernel/random/boot_id"
 	id := strings.TrimSpace(readText(fs, bootID))
 	if id != "" && vfsx.IsMountPoint(fs, bootID) {
-		return cluster.ContainerPrefix + id
+		return topology.ContainerPrefix + id
 	}
 	return id
 }
@@ -56,7 +56,7 @@ func DescribeMount(m vfsx.Mounts, dir string) status.Mount {
 }
 
 // DisksOf returns the disks below a directory, or none if it cannot be read. It waits for the directory's disk.
-func DisksOf(fs vfsx.FS, dir string) cluster.Disks {
+func DisksOf(fs vfsx.FS, dir string) topology.Disks {
 	id, err := fs.StatID(dir)
 	if err != nil {
 		return ""

@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"cairn/s3api"
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 	"cairn/server/config"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // CheckAction rejects a filter for an operation that does not exist, because its empty trace would suggest that no

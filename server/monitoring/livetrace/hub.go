@@ -10,7 +10,7 @@ import (
 
 	"cairn/s3api"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 const (

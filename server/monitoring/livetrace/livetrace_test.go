@@ -9,7 +9,7 @@ import (
 	"cairn/s3api"
 	"cairn/s3api/objects"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 )
 
 // refreshEvery is the interval at which new and missing nodes are tried, and an empty event keeps proxies from closing

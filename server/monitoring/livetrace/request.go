@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"cairn/s3api"
-	"cairn/server/audit"
+	"cairn/server/monitoring/audit"
 	"cairn/server/status"
 	"cairn/storage"
 )

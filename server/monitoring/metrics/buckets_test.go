@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/server/monitoring/conditions"
 	"cairn/server/status"
+	"cairn/server/status/conditions"
 )
 
 func TestMetricsWithoutCredentialsNameNoBucket(t *testing.T) {

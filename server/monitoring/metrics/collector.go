@@ -8,8 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"cairn/server/monitoring/conditions"
 	"cairn/server/status"
+	"cairn/server/status/conditions"
 )
 
 // statusCollector converts the status to gauges at each scrape, so that metrics and 'cairn status' always agree.

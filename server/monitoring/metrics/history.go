@@ -10,8 +10,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"cairn/server/status"
-	"cairn/storage/pulse"
-	"cairn/storage/worker"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/worker"
 )
 
 // History keeps a day of traffic by minute, in about 200 KB. It costs requests nothing, because it reads the existing

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"cairn/s3api/limit"
+	"cairn/s3api/rules/limit"
 )
 
 // registerRateLimits creates the counters of rate limits. They name no subject, because metrics need no credentials.

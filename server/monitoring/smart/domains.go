@@ -6,18 +6,18 @@ import (
 	"path"
 	"strings"
 
-	"cairn/cluster"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // DisksOf returns the disks below a directory with a device number (st_dev) on a mount. It reads only sysfs.
-func (r *Reader) DisksOf(dev uint64, m vfsx.Mount) cluster.Disks {
+func (r *Reader) DisksOf(dev uint64, m vfsx.Mount) topology.Disks {
 	switch m.Type {
 	case "zfs":
 		pool, _, _ := strings.Cut(m.Source, "/")
-		return cluster.DisksOf("zfs:" + pool)
+		return topology.DisksOf("zfs:" + pool)
 	case "nfs", "nfs4", "cifs", "smb3":
-		return cluster.DisksOf(cluster.ServerPrefix + serverOf(m))
+		return topology.DisksOf(topology.ServerPrefix + serverOf(m))
 	}
 	names := r.underlyingDisks(deviceDir(dev), 0)
 	if len(names) == 0 {
@@ -26,17 +26,17 @@ func (r *Reader) DisksOf(dev uint64, m vfsx.Mount) cluster.Disks {
 		}
 	}
 	if len(names) == 0 && m.Device != "" {
-		return cluster.DisksOf(m.Type + ":" + m.Device)
+		return topology.DisksOf(m.Type + ":" + m.Device)
 	}
 	if len(names) == 0 {
-		return cluster.DisksOf(deviceDir(dev))
+		return topology.DisksOf(deviceDir(dev))
 	}
 	for i, name := range names {
 		if device := "block/" + name + "/device/"; isVirtual(r.readSysfs(device+"vendor"), r.readSysfs(device+"model")) {
-			names[i] = cluster.VirtualPrefix + name
+			names[i] = topology.VirtualPrefix + name
 		}
 	}
-	return cluster.DisksOf(names...)
+	return topology.DisksOf(names...)
 }
 
 // serverOf returns the address of a file server, so that its different names do not matter, or else its name.

@@ -4,12 +4,12 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 )
 
 // Medium returns the label ssd or hdd if all disks below the file system of a device number are of that kind.
 // Otherwise, it returns "". It reads only sysfs, so it waits for no disk.
-func (r *Reader) Medium(dev uint64) (label cluster.Label) {
+func (r *Reader) Medium(dev uint64) (label topology.Label) {
 	for i, name := range r.underlyingDisks(deviceDir(dev), 0) {
 		medium := r.medium(name)
 		if i > 0 && medium != label {
@@ -22,15 +22,15 @@ func (r *Reader) Medium(dev uint64) (label cluster.Label) {
 
 // medium returns the kind of one disk. Linux reports that a disk rotates unless the disk denies it, which virtual disks
 // rarely do. Loop devices and virtio, Xen and network disks have no model, and say nothing about their storage.
-func (r *Reader) medium(name string) cluster.Label {
+func (r *Reader) medium(name string) topology.Label {
 	dir := "block/" + name
 	model := r.readSysfs(dir + "/device/model")
 	switch rotational := r.readSysfs(dir + "/queue/rotational"); {
 	case model == "":
 	case rotational == "0":
-		return cluster.SSDLabel
+		return topology.SSDLabel
 	case rotational == "1" && !misreportsRotation(r.readSysfs(dir+"/device/vendor")+" "+model):
-		return cluster.HDDLabel
+		return topology.HDDLabel
 	}
 	return ""
 }

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"cairn/cluster"
 	"cairn/server/monitoring/smart"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 func TestMediumIsDetected(t *testing.T) {
@@ -14,7 +14,7 @@ func TestMediumIsDetected(t *testing.T) {
 	for what, c := range map[string]struct {
 		dev               uint64
 		model, rotational string // of sda
-		want              cluster.Label
+		want              topology.Label
 	}{
 		"a partition of a hard disk": {partition, "WDC WD40", "1", "hdd"},
 		"a partition of an SSD":      {partition, "MZ7L3", "0", "ssd"},
@@ -50,7 +50,7 @@ func TestDirectoriesAreTracedToTheirDisks(t *testing.T) {
 	for name, c := range map[string]struct {
 		dev   uint64
 		mount vfsx.Mount
-		want  cluster.Disks
+		want  topology.Disks
 	}{
 		"a partition":                {8<<8 | 1, vfsx.Mount{Type: "ext4", Source: "/dev/root"}, "sda"},
 		"a logical volume":           {253 << 8, vfsx.Mount{}, "nvme0n1+sda"},

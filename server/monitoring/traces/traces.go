@@ -24,7 +24,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/storage/worker"
+	"cairn/storage/base/worker"
 )
 
 const serviceName = "service.name"

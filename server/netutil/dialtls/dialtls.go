@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"net"
 
-	"cairn/storage/textfile"
+	"cairn/storage/base/textfile"
 )
 
 // Config contains the trusted authorities and the client's certificate. The zero value trusts the system's authorities

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/server/events/target/targettest"
 	"cairn/server/netutil/dialtls"
+	"cairn/test/testkit/targettest"
 )
 
 func write(t *testing.T, text string) string {

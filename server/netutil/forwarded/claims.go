@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 )
 
 // hopsMax limits the entries that count in one header, because policies are evaluated for each. Proxies append to a

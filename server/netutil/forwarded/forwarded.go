@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 )
 
 // Handler returns next with X-Forwarded-For and X-Forwarded-Proto applied to requests from these proxies. If only the

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/policy"
 )
 
 func TestOnlyTrustedProxiesNameTheClient(t *testing.T) {

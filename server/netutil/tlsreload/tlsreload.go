@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/storage/textfile"
-	"cairn/storage/worker"
+	"cairn/storage/base/textfile"
+	"cairn/storage/base/worker"
 )
 
 // Pair is a certificate and its key in two PEM files.

@@ -34,7 +34,7 @@ import (
 	"io"
 	"time"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Format is the newest format of a backup that this version of cairn reads and writes.
@@ -47,7 +47,7 @@ const ManifestName = "backup.json"
 type Manifest struct {
 	Format      int       `json:"format"`
 	Store       string    `json:"store"`        // its ID
-	StoreFormat int       `json:"store_format"` // cluster.Format
+	StoreFormat int       `json:"store_format"` // topology.Format
 	Software    string    `json:"software"`     // version that wrote it
 	Began       time.Time `json:"began"`        // everything acknowledged before this time is included
 	Ended       time.Time `json:"ended"`        // nothing written after this time is included

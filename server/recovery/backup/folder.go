@@ -6,8 +6,8 @@ import (
 	"io"
 	"io/fs"
 
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/vfsx"
 )
 
 // Folder is a Location in a file system.

@@ -5,8 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 
-	"cairn/cluster/seal"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
 )
 
 const keyPurpose = "key of a metadata backup"

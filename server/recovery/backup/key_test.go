@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/seal"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 )

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/seal"
-	"cairn/storage/vfsx"
+	"cairn/storage/codec/seal"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit/memfs"
 )
 

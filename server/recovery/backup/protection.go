@@ -3,10 +3,10 @@ package backup
 import (
 	"context"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // Levels are the protection levels of a store, in the words of 'cairn protect'.
@@ -16,7 +16,7 @@ type Levels struct {
 }
 
 // LevelsOf returns the levels in p.
-func LevelsOf(p cluster.Protection) Levels {
+func LevelsOf(p topology.Protection) Levels {
 	l := Levels{Level: p.Store.String(), ClassLevels: map[storage.StorageClass]string{}}
 	for class, level := range p.Classes {
 		l.ClassLevels[class] = level.String()

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // A backup can be written to a place that already has one. The old backup stays complete until the new one is: the

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/seal"
+	"cairn/storage/codec/seal"
 	"cairn/test/testkit/memfs"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"cairn/cluster/seal"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/codec/seal"
 )
 
 // pieceBytes is the approximate length of a piece before compression. A backup keeps one or two pieces in memory.

@@ -9,15 +9,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 // bucketRows are the rows that ranges have about buckets. Without the row of a bucket, a range rejects all requests of
@@ -28,7 +28,7 @@ type bucketRows struct {
 }
 
 type bucketRange struct {
-	bounds cluster.Bounds
+	bounds topology.Bounds
 	rows   map[storage.BucketID]bucketRules
 }
 
@@ -59,7 +59,7 @@ func (b *bucketRows) add(it *rangestate.Item) {
 	}
 }
 
-func (b *bucketRows) addRange(bounds cluster.Bounds, of bucketRows) {
+func (b *bucketRows) addRange(bounds topology.Bounds, of bucketRows) {
 	b.ranges = append(b.ranges, bucketRange{bounds, of.rows})
 }
 
@@ -112,11 +112,11 @@ func (b *bucketRows) mismatches(r pebble.Reader) (out []bucketMismatch, err erro
 }
 
 // firstKeyIn returns the first key of a bucket that a range can contain; ok is false if it can contain none.
-func firstKeyIn(b cluster.Bounds, id storage.BucketID) (from storage.Key, ok bool) {
+func firstKeyIn(b topology.Bounds, id storage.BucketID) (from storage.Key, ok bool) {
 	if b.Start.Bucket == id {
 		from = b.Start.Key
 	}
-	return from, b.Contains(cluster.Pos{Bucket: id, Key: from})
+	return from, b.Contains(topology.Pos{Bucket: id, Key: from})
 }
 
 // A bucket that is created, deleted or changed during the check differs for a moment.

@@ -11,26 +11,26 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
-	"cairn/cluster/metaclient"
-	"cairn/cluster/metarpc"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/metarpc"
+	"cairn/cluster/net/rpc"
 	"cairn/cluster/plan"
-	"cairn/cluster/rpc"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/s3api/objects"
-	"cairn/server/monitoring/overview"
 	"cairn/server/recovery/backup"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
+	"cairn/server/status/overview"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/chunkio"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
 	"cairn/storage/repair"
-	"cairn/storage/walker"
+	"cairn/storage/repair/walker"
+	"cairn/storage/topology"
 )
 
 // Checker checks one store.
@@ -52,19 +52,19 @@ type Checker struct {
 	Refers       repair.Referrer
 	Store        func(storage.DriveID) storage.ShardStore
 	ReadSystem   func(context.Context, func(pebble.Reader) error) error // reads the system group on any node
-	RangeFrom    func(context.Context, *backup.Pos) (cluster.GroupID, error)
-	EachRow      func(context.Context, cluster.GroupID, func(key, value []byte) error) error
+	RangeFrom    func(context.Context, *backup.Pos) (topology.GroupID, error)
+	EachRow      func(context.Context, topology.GroupID, func(key, value []byte) error) error
 	InHistory    func(context.Context, storage.Owner) bool
-	IsEmpty      func(context.Context, *cluster.PG) bool
+	IsEmpty      func(context.Context, *topology.PG) bool
 	Status       func(context.Context) status.Status
-	NodeReports  func(context.Context, *cluster.Topology) map[cluster.NodeID]*overview.NodeReport
+	NodeReports  func(context.Context, *topology.Topology) map[topology.NodeID]*overview.NodeReport
 	RemoveOrphan func(context.Context, storage.PGID, storage.ChunkID) (bool, error)
 	VerifyImport func(context.Context, *status.Report)
 }
 
 // Node is this node's access to the drives and metadata replicas of all nodes.
 type Node struct {
-	Self       cluster.NodeID
+	Self       topology.NodeID
 	Controller *controller.Controller
 	Groups     *multiraft.Host
 	Peers      *rpc.Client     // nil in a single-node store
@@ -89,7 +89,7 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 	cfg := verify.Config{
 		Topology: c.Controller.Topology, Renew: c.Controller.Renew, Meta: meta, Others: meta.checkSystem,
 		Now: c.Now, Progress: progress, BucketName: meta.bucketNames(ctx), Lead: meta.transferLeader,
-		Empty: func(pg *cluster.PG) bool { return c.IsEmpty(ctx, pg) }, Outgrown: plan.NeedReencoding, Keeps: c.Meta.Keeps,
+		Empty: func(pg *topology.PG) bool { return c.IsEmpty(ctx, pg) }, Outgrown: plan.NeedReencoding, Keeps: c.Meta.Keeps,
 		Drives: c.drives(ctx), Checkpoint: c.Checkpoint, CheckFiles: c.checkFiles, Voters: c.wantedVoters,
 		DataDir: c.DataDir, SortBytes: c.SortBytes,
 	}

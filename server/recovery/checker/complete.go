@@ -8,8 +8,8 @@ import (
 
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
+	"cairn/storage/base/errs"
 	"cairn/storage/chunkio"
-	"cairn/storage/errs"
 	"cairn/storage/repair"
 )
 

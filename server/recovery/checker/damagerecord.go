@@ -5,10 +5,10 @@ import (
 	"maps"
 	"sync/atomic"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/base/syncx"
 	"cairn/storage/repair"
-	"cairn/storage/syncx"
+	"cairn/storage/topology"
 )
 
 // DamageRecordBytesMax limits the file of a DamageRecord, which has at most one ID for each drive of a node.
@@ -50,7 +50,7 @@ func (n *Node) recordDamage(replaced []storage.DriveID) error {
 	maps.Copy(drives, before)
 	scrubbed := n.Groups.Scrubbed()
 	for id, d := range n.Controller.Topology().Drives {
-		if scrubbed[id] || d.State == cluster.DriveRemoved {
+		if scrubbed[id] || d.State == topology.DriveRemoved {
 			delete(drives, id.String())
 		}
 	}

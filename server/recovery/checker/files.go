@@ -9,18 +9,18 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // checkFiles implements verify.Config.CheckFiles. The findings come from the nodes' reports, which 0.4.0 has too.
 func (c *Checker) checkFiles(ctx context.Context) (result verify.FileCheck) {
 	began := time.Now()
 	_, result.Unread = c.scrubNodes(ctx)
-	result.Checked = map[cluster.NodeID]*verify.NodeFiles{}
+	result.Checked = map[topology.NodeID]*verify.NodeFiles{}
 	reports := c.NodeReports(ctx, c.Controller.Topology())
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		result.Damaged = append(result.Damaged, reports[id].DamagedMetadata...)
@@ -39,7 +39,7 @@ func (c *Checker) checkFiles(ctx context.Context) (result verify.FileCheck) {
 
 // ScrubNow reads this node's key files, metadata files and indexes without a pause. It returns the intact replicas, see
 // multiraft.Host.ScrubAll. CheckedFiles then says what it has read, and its findings survive a restart.
-func (n *Node) ScrubNow(ctx context.Context) (intact []cluster.ReplicaID, err error) {
+func (n *Node) ScrubNow(ctx context.Context) (intact []topology.ReplicaID, err error) {
 	check := &filesCheck{began: time.Now()}
 	n.Controller.WakeDrives(ctx, storage.WakeOperator)
 	drives := n.Controller.Drives()

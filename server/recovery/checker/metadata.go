@@ -9,15 +9,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/plan"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/server/recovery/verify"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 	"cairn/storage/repair"
-	"cairn/storage/retry"
+	"cairn/storage/topology"
 )
 
 // verifier provides the metadata plane to the checker, for one run.
@@ -38,7 +38,7 @@ func (c *Checker) newVerifier(repairs bool) *verifier {
 const walkTries = 4
 
 // Walk implements verify.Meta.
-func (v *verifier) Walk(ctx context.Context, at cluster.Pos, fn func(*rangestate.Item) error) (out *verify.Range, err error) {
+func (v *verifier) Walk(ctx context.Context, at topology.Pos, fn func(*rangestate.Item) error) (out *verify.Range, err error) {
 	backoff := retry.Backoff{Min: time.Second, Max: time.Minute}
 	for range walkTries {
 		var begun bool
@@ -54,7 +54,7 @@ func (v *verifier) Walk(ctx context.Context, at cluster.Pos, fn func(*rangestate
 }
 
 // walkOnce reads a range; begun reports whether fn was called.
-func (v *verifier) walkOnce(ctx context.Context, at cluster.Pos, fn func(*rangestate.Item) error) (out *verify.Range, begun bool, err error) {
+func (v *verifier) walkOnce(ctx context.Context, at topology.Pos, fn func(*rangestate.Item) error) (out *verify.Range, begun bool, err error) {
 	g, err := v.rangeFrom(ctx, at)
 	if err != nil {
 		return nil, false, err
@@ -82,7 +82,7 @@ func (v *verifier) walkOnce(ctx context.Context, at cluster.Pos, fn func(*ranges
 	if out.Bounds = view.Bounds; out.Bounds.Start != at {
 		return nil, begun, errs.Newf(errs.Conflict, "verify", "", "range %d does not begin where the one before ends; run it again", g)
 	}
-	out.TimeMS, out.Parent, out.Children, out.Over = view.TimeMS, cluster.GroupID(x.Descriptor.Parent), x.Children, x.Over
+	out.TimeMS, out.Parent, out.Children, out.Over = view.TimeMS, topology.GroupID(x.Descriptor.Parent), x.Children, x.Over
 	v.buckets.addRange(out.Bounds, rows)
 	return out, true, nil
 }
@@ -100,15 +100,15 @@ const moveWait = 2 * time.Second
 // Replicas implements verify.Meta. Nodes respond at different moments, so a replica that joins or leaves its group
 // during the comparison can seem to be missing. Such groups are compared again after the move.
 func (v *verifier) Replicas(ctx context.Context) ([]verify.Replica, error) {
-	members := map[cluster.GroupID][]verify.Replica{}
+	members := map[topology.GroupID][]verify.Replica{}
 	groups := slices.Collect(maps.Keys(v.c.Controller.Topology().Groups))
 	wanted := v.c.wantedVoters()
-	lacksVoters := func(g cluster.GroupID) bool {
+	lacksVoters := func(g topology.GroupID) bool {
 		return len(members[g]) > 0 && verify.CountVoters(members[g]) < wanted && v.c.Controller.Topology().AllDrivesUp()
 	}
 	for try := 1; ; try++ {
 		before := v.c.Controller.Topology()
-		var incomplete []cluster.GroupID
+		var incomplete []topology.GroupID
 		for _, g := range groups {
 			var err error
 			if members[g], err = v.members(ctx, g); err != nil {
@@ -125,7 +125,7 @@ func (v *verifier) Replicas(ctx context.Context) ([]verify.Replica, error) {
 			return nil, ctx.Err()
 		}
 		after := v.c.Controller.Topology()
-		groups = slices.DeleteFunc(incomplete, func(g cluster.GroupID) bool {
+		groups = slices.DeleteFunc(incomplete, func(g topology.GroupID) bool {
 			// A new replica is recorded before it is created, and has no vote until it has caught up.
 			joining := slices.ContainsFunc(members[g], func(r verify.Replica) bool { return r.Err != nil && !r.Voter })
 			return !joining && !lacksVoters(g) && slices.Equal(before.Groups[g].Replicas, after.Groups[g].Replicas)
@@ -144,7 +144,7 @@ func (c *Checker) wantedVoters() (n int) {
 }
 
 // members returns the members of a group with their hashes. A group that has been merged has none.
-func (v *verifier) members(ctx context.Context, g cluster.GroupID) (out []verify.Replica, err error) {
+func (v *verifier) members(ctx context.Context, g topology.GroupID) (out []verify.Replica, err error) {
 	contents, err := v.hashReplicas(ctx, g)
 	if v.c.Controller.Topology().Merged(g) {
 		return nil, nil
@@ -175,7 +175,7 @@ func (v *verifier) members(ctx context.Context, g cluster.GroupID) (out []verify
 
 // fillFromRecord adds what hosts cannot report. They know only the drives that they have opened, and the members of a
 // group only while one of its replicas runs.
-func fillFromRecord(contents []multiraft.Content, recorded []cluster.Replica) []multiraft.Content {
+func fillFromRecord(contents []multiraft.Content, recorded []topology.Replica) []multiraft.Content {
 	has := func(state multiraft.ReplicaState) bool {
 		return slices.ContainsFunc(contents, func(c multiraft.Content) bool { return c.State == state })
 	}
@@ -197,7 +197,7 @@ func fillFromRecord(contents []multiraft.Content, recorded []cluster.Replica) []
 
 // hashReplicas hashes the replicas of a group. If they differ and were read at different indexes, it compares them
 // again at an index that all of them pass. Commands that change nothing bring a group there that gets no writes.
-func (v *verifier) hashReplicas(ctx context.Context, g cluster.GroupID) (all []multiraft.Content, err error) {
+func (v *verifier) hashReplicas(ctx context.Context, g topology.GroupID) (all []multiraft.Content, err error) {
 	if v.c.Peers != nil {
 		all, err = v.c.Router.Contents(ctx, g)
 	} else {
@@ -252,13 +252,13 @@ func hashesConclusive(all []multiraft.Content) bool {
 }
 
 // proposeNoOps proposes commands that change nothing until stop is called.
-func (v *verifier) proposeNoOps(ctx context.Context, g cluster.GroupID) (stop func()) {
+func (v *verifier) proposeNoOps(ctx context.Context, g topology.GroupID) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		for ctx.Err() == nil {
-			if g == cluster.SystemGroup {
+			if g == topology.SystemGroup {
 				_, _ = v.c.Meta.Sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_InitStore{InitStore: &metapb.InitStoreOp{StoreId: v.c.Controller.StoreID()}}})
 			} else {
 				_, _ = v.c.Meta.DoGroup(ctx, g, &metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}})
@@ -304,7 +304,7 @@ func (v *verifier) replaceReplica(ctx context.Context, r verify.Replica) error {
 			return context.Cause(ctx)
 		}
 		now := v.c.Controller.Topology().Groups[r.Group].Replicas
-		if len(now) < before || slices.ContainsFunc(now, func(o cluster.Replica) bool { return o.ID == r.ID }) {
+		if len(now) < before || slices.ContainsFunc(now, func(o topology.Replica) bool { return o.ID == r.ID }) {
 			continue
 		}
 		if all, err := v.hashReplicas(ctx, r.Group); err == nil && hashesEqual(all) {

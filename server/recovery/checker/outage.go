@@ -5,11 +5,11 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/recovery/backup"
 	"cairn/server/recovery/verify"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // outageTimeout is enough for a small read of a group that has a leader.
@@ -38,7 +38,7 @@ func (v *verifier) limit(ctx context.Context) (context.Context, context.CancelFu
 }
 
 // rangeFrom returns the range that begins at a position.
-func (v *verifier) rangeFrom(ctx context.Context, at cluster.Pos) (cluster.GroupID, error) {
+func (v *verifier) rangeFrom(ctx context.Context, at topology.Pos) (topology.GroupID, error) {
 	limited, cancel := v.limit(ctx)
 	defer cancel()
 	g, err := v.c.RangeFrom(limited, &backup.Pos{Bucket: uint64(at.Bucket), Key: []byte(at.Key)})

@@ -7,15 +7,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/s3api/kms"
-	"cairn/server/monitoring/overview"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
+	"cairn/server/status/overview"
+	"cairn/storage/base/retry"
 	"cairn/storage/chunkio"
-	"cairn/storage/retry"
-	"cairn/storage/walker"
+	"cairn/storage/repair/walker"
+	"cairn/storage/topology"
 )
 
 // MetadataCheck is the worker that finds damaged metadata before a request needs it. Where the system group is led, it
@@ -151,7 +151,7 @@ type throttledVerifier struct {
 }
 
 // Walk implements verify.Meta.
-func (s *throttledVerifier) Walk(ctx context.Context, at cluster.Pos, fn func(*rangestate.Item) error) (*verify.Range, error) {
+func (s *throttledVerifier) Walk(ctx context.Context, at topology.Pos, fn func(*rangestate.Item) error) (*verify.Range, error) {
 	began := time.Now()
 	out, err := s.verifier.Walk(ctx, at, fn)
 	if n := s.ranges.Add(1); n > s.cursor.Position() {

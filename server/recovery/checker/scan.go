@@ -9,14 +9,14 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rpc"
+	"cairn/cluster/net/rpc"
+	"cairn/cluster/net/shardrpc"
 	"cairn/proto/nodepb"
 	"cairn/server/recovery/verify"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/shardrpc"
+	"cairn/storage/topology"
 )
 
 // scanPage is how many frames are sent to another node in one message.
@@ -53,7 +53,7 @@ func sendScan(stream nodepb.Status_ScanServer, from uint64, scan func(context.Co
 }
 
 // remoteScanner returns a function that reads the frames of another node's drive.
-func (c *Checker) remoteScanner(at cluster.NodeID, id storage.DriveID) func(context.Context, uint64, func(verify.Frame) error) error {
+func (c *Checker) remoteScanner(at topology.NodeID, id storage.DriveID) func(context.Context, uint64, func(verify.Frame) error) error {
 	return func(ctx context.Context, from uint64, fn func(verify.Frame) error) error {
 		ctx, cancel := context.WithCancel(ctx) // fn may end the scan early
 		defer cancel()
@@ -95,7 +95,7 @@ func (c *Checker) remoteDrives() (out []verify.Drive) {
 		if d.Node == c.Self {
 			continue
 		}
-		if store := c.Store(d.ID); store != nil && d.State == cluster.DriveActive {
+		if store := c.Store(d.ID); store != nil && d.State == topology.DriveActive {
 			out = append(out, verify.Drive{ID: d.ID, Path: string(d.Node) + ":" + d.Path, Store: store, Scan: c.remoteScanner(d.Node, d.ID)})
 		}
 	}

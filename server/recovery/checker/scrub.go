@@ -9,15 +9,15 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/rpc"
+	"cairn/cluster/net/rpc"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/nodepb"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"
-	"cairn/storage/walker"
+	"cairn/storage/repair/walker"
+	"cairn/storage/topology"
 )
 
 // MetadataScrub is the worker that reads all blocks of the metadata on this node's drives. Requests and MetadataCheck
@@ -46,7 +46,7 @@ func NewMetadataScrub(n *Node, file walker.File, delay time.Duration) *MetadataS
 // Step implements worker.Worker.
 func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
 	n, now := w.node, time.Now()
-	early := n.Controller.InWindow() && cluster.Ago(w.Status().Ended, now) >= windowInterval
+	early := n.Controller.InWindow() && topology.Ago(w.Status().Ended, now) >= windowInterval
 	regular := !now.Before(w.first) && (!w.first.IsZero() || w.Due() || early) && !n.Controller.MetadataRests()
 	// The scrubs of IntactReplicas and Verify find damage, too.
 	if regular || !now.Before(w.retryAt) && len(n.Groups.Damaged()) > 0 || len(n.unconfirmedDamage()) > 0 {
@@ -121,7 +121,7 @@ func (w *MetadataScrub) replaceDamaged(ctx context.Context, _ map[string]storage
 
 // IntactReplicas scrubs the metadata on all nodes now, and returns the replicas that run on undamaged drives. The
 // replicas of a node that does not respond are missing. Error: ctx's.
-func (n *Node) IntactReplicas(ctx context.Context) (map[cluster.ReplicaID]bool, error) {
+func (n *Node) IntactReplicas(ctx context.Context) (map[topology.ReplicaID]bool, error) {
 	intact, failed := n.scrubNodes(ctx)
 	for id, err := range failed {
 		n.Logger.Warn("cannot scrub metadata of another node", "peer", id, "err", err)
@@ -130,14 +130,14 @@ func (n *Node) IntactReplicas(ctx context.Context) (map[cluster.ReplicaID]bool, 
 }
 
 // scrubNodes has all nodes read their metadata without a pause.
-func (n *Node) scrubNodes(ctx context.Context) (intact map[cluster.ReplicaID]bool, failed map[cluster.NodeID]error) {
+func (n *Node) scrubNodes(ctx context.Context) (intact map[topology.ReplicaID]bool, failed map[topology.NodeID]error) {
 	var (
 		mu sync.Mutex
 		wg sync.WaitGroup
 	)
-	intact, failed = map[cluster.ReplicaID]bool{}, map[cluster.NodeID]error{}
+	intact, failed = map[topology.ReplicaID]bool{}, map[topology.NodeID]error{}
 	for id, peer := range n.Controller.Topology().Nodes {
-		if n.Peers == nil || id == n.Self || peer.State == cluster.NodeRemoved {
+		if n.Peers == nil || id == n.Self || peer.State == topology.NodeRemoved {
 			continue
 		}
 		wg.Go(func() {
@@ -148,7 +148,7 @@ func (n *Node) scrubNodes(ctx context.Context) (intact map[cluster.ReplicaID]boo
 				failed[id] = err
 			}
 			for _, id := range ids {
-				intact[cluster.ReplicaID(id)] = true
+				intact[topology.ReplicaID(id)] = true
 			}
 		})
 	}
@@ -163,7 +163,7 @@ func (n *Node) scrubNodes(ctx context.Context) (intact map[cluster.ReplicaID]boo
 // remoteScrubTimeout is long, because the time grows with the store. A connection notices a dead node much earlier.
 const remoteScrubTimeout = checkInterval
 
-func (n *Node) scrubMetadata(ctx context.Context, id cluster.NodeID) (intact []string, err error) {
+func (n *Node) scrubMetadata(ctx context.Context, id topology.NodeID) (intact []string, err error) {
 	conn, err := n.Peers.Conn(id, rpc.Meta)
 	if err != nil {
 		return nil, err
@@ -201,12 +201,12 @@ func (n *Node) DamagedMetadata() (problems []status.Problem) {
 
 // hasQuorumWithout reports whether every group with a replica on a drive has enough intact voters on other drives.
 // local is the status of the groups in this process, which is newer than the topology.
-func hasQuorumWithout(t *cluster.Topology, local []multiraft.GroupStatus, drive storage.DriveID, intact map[cluster.ReplicaID]bool) bool {
+func hasQuorumWithout(t *topology.Topology, local []multiraft.GroupStatus, drive storage.DriveID, intact map[topology.ReplicaID]bool) bool {
 	for _, g := range local {
 		if !slices.ContainsFunc(g.Replicas, func(r multiraft.ReplicaStatus) bool { return r.Drive == drive }) {
 			continue
 		}
-		var voters []cluster.Drive
+		var voters []topology.Drive
 		left := 0
 		for _, r := range g.Replicas {
 			if !r.Voter {
@@ -219,7 +219,7 @@ func hasQuorumWithout(t *cluster.Topology, local []multiraft.GroupStatus, drive 
 					works = !rec.Lost && d.Node != t.Drives[drive].Node
 				}
 			}
-			if voters = append(voters, d); works && d.State == cluster.DriveActive && d.ID != drive && intact[r.ID] {
+			if voters = append(voters, d); works && d.State == topology.DriveActive && d.ID != drive && intact[r.ID] {
 				left++
 			}
 		}

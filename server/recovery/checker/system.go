@@ -8,21 +8,21 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster/multiraft"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/s3api/kms"
 	"cairn/s3api/objects"
-	"cairn/server/history"
 	"cairn/server/limits/usage"
+	"cairn/server/recovery/history"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/compress"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/chunkio/compress"
+	"cairn/storage/chunkio/crypt"
 )
 
 // Secrets says how to open identities and keys on a snapshot of the system group.

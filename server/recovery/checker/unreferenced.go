@@ -5,10 +5,10 @@ import (
 	"errors"
 	"slices"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Unreferenced reports whether all metadata was read, and no version or part has data in these placement groups. Their
@@ -23,12 +23,12 @@ func (c *Checker) Unreferenced(ctx context.Context, pgs []storage.PGID) bool {
 		return it.Err
 	}
 	v := c.newVerifier(false)
-	for at := (cluster.Pos{}); ; {
+	for at := (topology.Pos{}); ; {
 		r, _, err := v.walkOnce(ctx, at, check)
 		if err != nil || len(r.Faults) > 0 {
 			return false
 		}
-		if r.Bounds.End == (cluster.Pos{}) {
+		if r.Bounds.End == (topology.Pos{}) {
 			return true
 		}
 		at = r.Bounds.End

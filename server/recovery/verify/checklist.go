@@ -6,17 +6,17 @@ import (
 	"maps"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // item is something that the store should have. At most one of node, drive and group is set.
 type item struct {
 	what  string // for people
-	node  cluster.NodeID
+	node  topology.NodeID
 	drive storage.DriveID
-	group cluster.GroupID
+	group topology.GroupID
 }
 
 // Values of item.what.
@@ -41,15 +41,15 @@ type entry struct {
 	why  string // why not, if a check has said so
 }
 
-func newChecklist(t *cluster.Topology) checklist {
+func newChecklist(t *topology.Topology) checklist {
 	list := checklist{{what: itemRows}: {}, {what: itemSystem}: {}, {what: itemComparison}: {}, {what: itemZones}: {}}
 	for id, n := range t.Nodes {
-		if n.State != cluster.NodeRemoved {
+		if n.State != topology.NodeRemoved {
 			list[item{what: itemKeyFiles, node: id}] = entry{}
 		}
 	}
 	for id, d := range t.Drives {
-		if d.State == cluster.DriveRemoved {
+		if d.State == topology.DriveRemoved {
 			continue
 		}
 		list[item{what: itemKeyFiles, node: d.Node}] = entry{}
@@ -60,7 +60,7 @@ func newChecklist(t *cluster.Topology) checklist {
 	for id, g := range t.Groups {
 		list[item{what: itemReplicas, group: id}] = entry{}
 		for _, r := range g.Replicas {
-			if t.Drives[r.Drive].State != cluster.DriveRemoved {
+			if t.Drives[r.Drive].State != topology.DriveRemoved {
 				list[item{what: itemMetadataFiles, drive: r.Drive}] = entry{}
 			}
 		}
@@ -88,7 +88,7 @@ func (r *run) skip(it item, why string) {
 
 // notChecked returns the items that are left. A node or drive of which nothing was checked is one entry.
 func (r *run) notChecked() (left []status.NotChecked) {
-	nodeOf := func(it item) cluster.NodeID { return cmp.Or(it.node, r.topo.Drives[it.drive].Node) }
+	nodeOf := func(it item) topology.NodeID { return cmp.Or(it.node, r.topo.Drives[it.drive].Node) }
 	reached := map[item]bool{}
 	for it, e := range r.list {
 		if e.done {

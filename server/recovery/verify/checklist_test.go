@@ -7,9 +7,9 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // checkedStore is a world in which every step can check everything.
@@ -17,18 +17,18 @@ type checkedStore struct {
 	*world
 	cfg   Config
 	files FileCheck
-	node  cluster.NodeID // of the first drive
+	node  topology.NodeID // of the first drive
 }
 
 func newCheckedStore(t *testing.T) *checkedStore {
-	s := &checkedStore{world: newWorld(), files: FileCheck{Checked: map[cluster.NodeID]*NodeFiles{}}}
+	s := &checkedStore{world: newWorld(), files: FileCheck{Checked: map[topology.NodeID]*NodeFiles{}}}
 	s.fill()
 	s.cfg = s.config(t)
-	top, group := *s.Topology(), cluster.Group{ID: cluster.FirstRange}
+	top, group := *s.Topology(), topology.Group{ID: topology.FirstRange}
 	for _, r := range s.replicas {
-		group.Replicas = append(group.Replicas, cluster.Replica{ID: r.ID, Drive: r.Drive, Voter: true})
+		group.Replicas = append(group.Replicas, topology.Replica{ID: r.ID, Drive: r.Drive, Voter: true})
 	}
-	top.Groups, top.Drives, s.node = map[cluster.GroupID]cluster.Group{group.ID: group}, maps.Clone(top.Drives), "a1"
+	top.Groups, top.Drives, s.node = map[topology.GroupID]topology.Group{group.ID: group}, maps.Clone(top.Drives), "a1"
 	files := &NodeFiles{DataDir: true}
 	for _, drive := range s.cfg.Drives {
 		d := top.Drives[drive.ID]
@@ -37,7 +37,7 @@ func newCheckedStore(t *testing.T) *checkedStore {
 		files.Drives = append(files.Drives, DriveFiles{Drive: d.ID.String(), Index: true, Keys: true, Metadata: true})
 	}
 	s.files.Checked[s.node] = files
-	s.cfg.Topology, s.cfg.Voters = func() *cluster.Topology { return &top }, func() int { return 3 }
+	s.cfg.Topology, s.cfg.Voters = func() *topology.Topology { return &top }, func() int { return 3 }
 	s.cfg.CheckFiles = func(context.Context) FileCheck { return s.files }
 	s.cfg.Others = func(context.Context, func(status.Problem)) error { return nil }
 	return s

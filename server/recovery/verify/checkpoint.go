@@ -10,9 +10,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 const (
@@ -45,7 +45,7 @@ type checkpoint struct {
 
 // storeHash changes with everything that makes an earlier scan useless.
 func (r *run) storeHash() uint64 {
-	b := fmt.Append(nil, cluster.EraOf(r.topo.Version))
+	b := fmt.Append(nil, topology.EraOf(r.topo.Version))
 	for _, d := range r.cfg.Drives {
 		b = fmt.Append(b, d.ID, r.topo.Drives[d.ID].RolledBackMS)
 	}
@@ -78,7 +78,7 @@ func (r *run) loadCheckpoint(frames []uint64) (c checkpoint, ok bool) {
 	if r.saved = len(b) > 0; err != nil || len(b) < head || binary.BigEndian.Uint64(b) != xxhash.Sum64(b[8:]) || json.Unmarshal(b[head:], &c) != nil {
 		return c, false
 	}
-	if c.Store != r.storeHash() || cluster.Ago(c.Saved, r.cfg.Now()) >= resumeWithin {
+	if c.Store != r.storeHash() || topology.Ago(c.Saved, r.cfg.Now()) >= resumeWithin {
 		return c, false
 	}
 	if r.cfg.KnowsDamage != nil && r.cfg.KnowsDamage() {

@@ -5,16 +5,16 @@ import (
 	"fmt"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // reportChunk converts the remaining findings of an exam to problems: one for each shard index, not for each stripe,
 // and one more if data is lost.
-func (r *run) reportChunk(ctx context.Context, c *chunk, n *named, ref *metapb.ChunkRef, pg *cluster.PG, x *exam) {
+func (r *run) reportChunk(ctx context.Context, c *chunk, n *named, ref *metapb.ChunkRef, pg *topology.PG, x *exam) {
 	what := fmt.Sprintf("chunk %v", c.id)
 	if n.by == byPart {
 		what = fmt.Sprintf("part %d %s", n.part, what)

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // chunk contains everything that rows and frames say about one chunk.
@@ -120,7 +120,7 @@ func (r *run) countFrames(x *exam) {
 }
 
 // examine compares the frames with a reference.
-func (r *run) examine(c *chunk, n *named, ref *metapb.ChunkRef, pg *cluster.PG) *exam {
+func (r *run) examine(c *chunk, n *named, ref *metapb.ChunkRef, pg *topology.PG) *exam {
 	l := layoutOf(ref)
 	x := &exam{good: map[place]bool{}, elsewhere: map[place]bool{}, missing: map[place]lack{}, unread: map[place]bool{}, odd: map[place]bool{}}
 	want := ownerHash(&n.owner)
@@ -157,7 +157,7 @@ func (x *exam) settleMoves(ref *metapb.ChunkRef) {
 }
 
 // add classifies a frame that was found on a drive.
-func (x *exam) add(f *frame, drive storage.DriveID, ref *metapb.ChunkRef, pg *cluster.PG, owner [16]byte) {
+func (x *exam) add(f *frame, drive storage.DriveID, ref *metapb.ChunkRef, pg *topology.PG, owner [16]byte) {
 	l := layoutOf(ref)
 	at := place{int(f.id.Stripe), int(f.id.Index)}
 	if uint32(f.id.PG) != ref.Pg || at.index >= l.Scheme.Shards() || at.index >= len(pg.Drives) {
@@ -239,7 +239,7 @@ func (r *run) recheck(ctx context.Context, c *chunk, n *named) error {
 }
 
 // lookAgain reads suspicious shards from the drives again and removes those from x that are correct.
-func (r *run) lookAgain(ctx context.Context, c *chunk, n *named, ref *metapb.ChunkRef, pg *cluster.PG, x *exam) error {
+func (r *run) lookAgain(ctx context.Context, c *chunk, n *named, ref *metapb.ChunkRef, pg *topology.PG, x *exam) error {
 	for at := range x.missing {
 		id := storage.ShardID{PG: pg.ID, Chunk: c.id, Stripe: uint16(at.stripe), Index: uint8(at.index)}
 		bad, err := r.look(ctx, pg.Drives[at.index], id, n, ref)

@@ -8,8 +8,8 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/erasure"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/erasure"
 )
 
 // deep reads versions and parts back, compares their MD5 with their ETag, and computes the parity of their stripes

@@ -12,14 +12,14 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/storagetest"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
+	"cairn/test/testkit/storagetest"
 )
 
 // world is a small store: six drives in three zones, a range, and rows.
@@ -44,7 +44,7 @@ func newWorld() *world {
 	w.coded = w.AddPG(storage.Scheme{K: 2, M: 4}, 1, 2, 3, 4, 5, 6)
 	w.copied = w.AddPG(storage.Scheme{K: 1, M: 2}, 1, 2, 3)
 	for i := range 3 {
-		w.replicas = append(w.replicas, Replica{Group: cluster.FirstRange, ID: cluster.ReplicaID(fmt.Sprint("r", i)), Drive: w.Drive(byte(i + 1)).ID, Voter: true, Applied: 7, Hash: []byte("same")})
+		w.replicas = append(w.replicas, Replica{Group: topology.FirstRange, ID: topology.ReplicaID(fmt.Sprint("r", i)), Drive: w.Drive(byte(i + 1)).ID, Voter: true, Applied: 7, Hash: []byte("same")})
 	}
 	return w
 }
@@ -145,7 +145,7 @@ func (w *world) garbage(it *rangestate.Item) {
 	}}
 }
 
-func (w *world) Walk(_ context.Context, at cluster.Pos, fn func(*rangestate.Item) error) (*Range, error) {
+func (w *world) Walk(_ context.Context, at topology.Pos, fn func(*rangestate.Item) error) (*Range, error) {
 	if len(w.ranges) > 0 { // the first range has the rows
 		i := slices.IndexFunc(w.ranges, func(r *Range) bool { return r.Bounds.Contains(at) })
 		if i < 0 {
@@ -166,7 +166,7 @@ func (w *world) Walk(_ context.Context, at cluster.Pos, fn func(*rangestate.Item
 	if len(w.ranges) > 0 {
 		return w.ranges[0], nil
 	}
-	return &Range{Group: cluster.FirstRange, TimeMS: w.timeMS, Over: w.over}, nil
+	return &Range{Group: topology.FirstRange, TimeMS: w.timeMS, Over: w.over}, nil
 }
 
 func (w *world) Ref(_ context.Context, o storage.Owner, chunk storage.ChunkID) (*metapb.ChunkRef, error) {
@@ -237,7 +237,7 @@ func (w *world) config(t *testing.T, tune ...func(*Config)) Config {
 	}
 	for n := byte(1); n <= 6; n++ {
 		d := w.Drive(n)
-		if w.Topology().Drives[d.ID].State != cluster.DriveActive {
+		if w.Topology().Drives[d.ID].State != topology.DriveActive {
 			continue
 		}
 		x := Drive{ID: d.ID, Path: fmt.Sprintf("/drive-%d", n), Scan: w.scan(d), Store: d}

@@ -6,16 +6,16 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // FileCheck is the result of reading the metadata files of all nodes from their drives.
 type FileCheck struct {
-	Damaged []status.Problem         // tables have KindReplica
-	Unread  map[cluster.NodeID]error // nodes without a result
-	Checked map[cluster.NodeID]*NodeFiles
+	Damaged []status.Problem          // tables have KindReplica
+	Unread  map[topology.NodeID]error // nodes without a result
+	Checked map[topology.NodeID]*NodeFiles
 }
 
 // NodeFiles says which of its files a node has checked, with or without finding damage. Nodes send it as JSON.
@@ -70,7 +70,7 @@ func (r *run) checkFiles(ctx context.Context) error {
 }
 
 // tickFiles ticks off what a node has checked of its own files, and of those of a drive.
-func (r *run) tickFiles(node cluster.NodeID, drive storage.DriveID) {
+func (r *run) tickFiles(node topology.NodeID, drive storage.DriveID) {
 	files, why := r.files.Checked[node], "It did not respond in time, or a file is missing. Verify again while the server runs."
 	switch {
 	case files != nil:

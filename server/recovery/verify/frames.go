@@ -6,16 +6,16 @@ import (
 	"slices"
 	"strconv"
 
-	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/walker"
+	"cairn/storage/repair/walker"
+	"cairn/storage/topology"
 )
 
 // scan adds every live frame of every drive to the sums.
 func (r *run) scan(ctx context.Context) error {
 	for id, d := range r.topo.Drives {
-		if _, ok := r.drives[id]; !ok && d.State != cluster.DriveRemoved {
+		if _, ok := r.drives[id]; !ok && d.State != topology.DriveRemoved {
 			detail := "the drive was not checked. Bring it or its node back. Only if the drive is permanently lost, put an empty directory in its place to rebuild it"
 			if r.onDownNode(id) {
 				detail = fmt.Sprintf("node %s is down, so the drive was not checked. Start the node and verify again", d.Node)
@@ -76,14 +76,14 @@ func (r *run) unchecked(id storage.DriveID) bool {
 	d, recorded := r.cfg.Topology().Drives[id]
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return recorded && d.State != cluster.DriveRemoved && (!read || r.partial[id])
+	return recorded && d.State != topology.DriveRemoved && (!read || r.partial[id])
 }
 
 // onDownNode reports whether a drive cannot be read because its node is down. Then nothing suggests that it is damaged.
 func (r *run) onDownNode(id storage.DriveID) bool {
 	_, readable := r.drives[id]
 	node, inCluster := r.topo.Nodes[r.topo.Drives[id].Node]
-	return !readable && inCluster && node.State == cluster.NodeDown
+	return !readable && inCluster && node.State == topology.NodeDown
 }
 
 func (r *run) scanDrive(ctx context.Context, i int, c *walker.Cursor[uint64]) error {

@@ -8,19 +8,19 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // walk reads the ranges from the first key to the last. Each range begins where the previous one ends, so together they
 // cover every key exactly once.
 func (r *run) walk(ctx context.Context) error {
-	over, ranges := map[rangestate.CounterOf]*metapb.CounterRow{}, map[cluster.GroupID]*Range{}
-	for at, more := (cluster.Pos{}), true; more; {
+	over, ranges := map[rangestate.CounterOf]*metapb.CounterRow{}, map[topology.GroupID]*Range{}
+	for at, more := (topology.Pos{}), true; more; {
 		found := r.found()
 		rg, err := r.cfg.Meta.Walk(ctx, at, func(it *rangestate.Item) error {
 			if err := ctx.Err(); err != nil {
@@ -60,7 +60,7 @@ func (r *run) walk(ctx context.Context) error {
 		if err := r.checkParts(ctx); err != nil {
 			return err
 		}
-		at, more = rg.Bounds.End, rg.Bounds.End != cluster.Pos{}
+		at, more = rg.Bounds.End, rg.Bounds.End != topology.Pos{}
 	}
 	r.lineage(ranges)
 	r.counters(over)
@@ -90,13 +90,13 @@ func (r *run) found() int64 {
 }
 
 // unreadable reports that the range at a position cannot be read, and returns the start of the next one.
-func (r *run) unreadable(at cluster.Pos, err error) (next cluster.Pos, more bool) {
+func (r *run) unreadable(at topology.Pos, err error) (next topology.Pos, more bool) {
 	for id, g := range r.cfg.Topology().Groups {
-		if start := g.Bounds.Start; id != cluster.SystemGroup && start.Compare(at) > 0 && (!more || start.Compare(next) < 0) {
+		if start := g.Bounds.Start; id != topology.SystemGroup && start.Compare(at) > 0 && (!more || start.Compare(next) < 0) {
 			next, more = start, true
 		}
 	}
-	r.blind = append(r.blind, cluster.Bounds{Start: at, End: next})
+	r.blind = append(r.blind, topology.Bounds{Start: at, End: next})
 	r.skip(item{what: itemRows}, metadataUnavailable)
 	r.skip(item{what: itemComparison}, metadataUnavailable)
 	to := "the last one"
@@ -117,8 +117,8 @@ func LeavesShardsUnchecked(p status.Problem) bool {
 	return p.Kind == KindDrive || p.Kind == KindMetadata || p.Kind == KindFile
 }
 
-func (r *run) place(at cluster.Pos) string {
-	if at == (cluster.Pos{}) {
+func (r *run) place(at topology.Pos) string {
+	if at == (topology.Pos{}) {
 		return "the first one"
 	}
 	return fmt.Sprintf("%s/%q", r.cfg.BucketName(at.Bucket), string(at.Key))
@@ -126,11 +126,11 @@ func (r *run) place(at cluster.Pos) string {
 
 // unknown reports whether an owner belongs to a range that could not be read.
 func (r *run) unknown(o *storage.Owner) bool {
-	return slices.ContainsFunc(r.blind, func(b cluster.Bounds) bool { return b.Contains(cluster.Pos{Bucket: o.Bucket, Key: o.Key}) })
+	return slices.ContainsFunc(r.blind, func(b topology.Bounds) bool { return b.Contains(topology.Pos{Bucket: o.Bucket, Key: o.Key}) })
 }
 
 // lineage checks that each range knows the ranges that were split off from it, because it redirects clients to them.
-func (r *run) lineage(ranges map[cluster.GroupID]*Range) {
+func (r *run) lineage(ranges map[topology.GroupID]*Range) {
 	for _, g := range slices.Sorted(maps.Keys(ranges)) {
 		if p := ranges[ranges[g].Parent]; p != nil && !p.Children[g] {
 			r.problem(status.Problem{Kind: KindRowLost, Detail: fmt.Sprintf("group %d does not know group %d, which was split off from it: the row is missing", p.Group, g)})

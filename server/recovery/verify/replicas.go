@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage/topology"
 )
 
 // odd is a replica that differs from most others of its group, or cannot be read.
@@ -37,7 +37,7 @@ func (r *run) checkReplicas(ctx context.Context) error {
 		return err
 	}
 	r.reportUnreadFiles(all)
-	groups := map[cluster.GroupID][]Replica{}
+	groups := map[topology.GroupID][]Replica{}
 	for _, x := range all {
 		groups[x.Group] = append(groups[x.Group], x)
 	}
@@ -81,7 +81,7 @@ func CountVoters(replicas []Replica) (n int) {
 
 // group compares the replicas of a group, and returns one that matches most voters, or nil if there is none. Replicas
 // with the same rows match, whatever their index.
-func (r *run) group(g cluster.GroupID, replicas []Replica) *Replica {
+func (r *run) group(g topology.GroupID, replicas []Replica) *Replica {
 	votes, voters, absent := map[string]int{}, CountVoters(replicas), 0
 	var best *Replica
 	for i := range replicas {

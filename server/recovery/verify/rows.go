@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"iter"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
 )

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -65,7 +65,7 @@ func TestInterruptedVerificationResumes(t *testing.T) {
 		"long ago":     {func(*world, *memoryFile, []byte) { time.Sleep(resumeWithin) }, slowFrames},
 		"rolled back": {func(w *world, _ *memoryFile, _ []byte) {
 			id := w.Drive(1).ID
-			w.Update(func(t *cluster.Topology) { d := t.Drives[id]; d.RolledBackMS = 1; t.Drives[id] = d })
+			w.Update(func(t *topology.Topology) { d := t.Drives[id]; d.RolledBackMS = 1; t.Drives[id] = d })
 		}, slowFrames},
 	} {
 		bubble.Test(t, func(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // scratch is where rows are collected and sorted. It is thrown away afterwards. Keys:

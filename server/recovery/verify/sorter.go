@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"sync"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // sorter sorts more records than fit into memory. It collects records, writes them to a file in order (a run) whenever

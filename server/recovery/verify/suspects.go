@@ -8,11 +8,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 // examineMax limits the chunks that are examined at a time. Each needs up to 1 MiB.
@@ -45,8 +45,8 @@ func (r *run) examineNamed(ctx context.Context) error {
 	if r.newestMS <= s.NewestMS && slices.Equal(s.rows, s.frames) {
 		return nil
 	}
-	for at, more := (cluster.Pos{}), true; more; more = at != (cluster.Pos{}) {
-		if i := slices.IndexFunc(r.blind, func(b cluster.Bounds) bool { return b.Start == at }); i >= 0 {
+	for at, more := (topology.Pos{}), true; more; more = at != (topology.Pos{}) {
+		if i := slices.IndexFunc(r.blind, func(b topology.Bounds) bool { return b.Start == at }); i >= 0 {
 			at = r.blind[i].End
 			continue
 		}

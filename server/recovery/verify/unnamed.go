@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/walker"
+	"cairn/storage/base/errs"
+	"cairn/storage/repair/walker"
 )
 
 // listChunks is the number of chunks that are listed on each drive at a time.

@@ -46,15 +46,15 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 	"cairn/storage/placement"
-	"cairn/storage/retry"
-	"cairn/storage/walker"
+	"cairn/storage/repair/walker"
+	"cairn/storage/topology"
 )
 
 // Meta is the part of the metadata plane that the checker uses.
@@ -62,7 +62,7 @@ type Meta interface {
 	// Walk calls fn for every row of the range that contains a position, and returns the range. All rows are from the same
 	// moment, which is not before the call. An error from fn ends the walk and is returned. Timeout: fn has seen some of
 	// the rows, and the whole verification must start over.
-	Walk(ctx context.Context, at cluster.Pos, fn func(*rangestate.Item) error) (*Range, error)
+	Walk(ctx context.Context, at topology.Pos, fn func(*rangestate.Item) error) (*Range, error)
 	// Ref reads, linearizably, the reference to the chunk from a version or part of the owner's key. It returns nil if
 	// there is none.
 	Ref(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) (*metapb.ChunkRef, error)
@@ -75,11 +75,11 @@ type Meta interface {
 
 // Range describes a range, based on its own rows.
 type Range struct {
-	Group    cluster.GroupID
-	Bounds   cluster.Bounds
-	TimeMS   int64           // range time
-	Parent   cluster.GroupID // the range from which it was split off; 0: none
-	Children map[cluster.GroupID]bool
+	Group    topology.GroupID
+	Bounds   topology.Bounds
+	TimeMS   int64            // range time
+	Parent   topology.GroupID // the range from which it was split off; 0: none
+	Children map[topology.GroupID]bool
 	Over     map[rangestate.CounterOf]*metapb.CounterRow // see rangestate.Examiner
 	Faults   []Fault                                     // rows that have no Item
 }
@@ -92,8 +92,8 @@ type Fault struct {
 
 // Replica describes the contents of one replica.
 type Replica struct {
-	Group   cluster.GroupID
-	ID      cluster.ReplicaID
+	Group   topology.GroupID
+	ID      topology.ReplicaID
 	Drive   storage.DriveID
 	Voter   bool
 	Applied uint64 // index at which Hash was taken
@@ -125,15 +125,15 @@ type Drive struct {
 
 // Config configures a verification. Topology, Meta and Drives are required.
 type Config struct {
-	Topology func() *cluster.Topology
+	Topology func() *topology.Topology
 	// Renew updates Topology to the newest one; nil: it is always up to date.
 	Renew func(context.Context) error
 	// Empty reports whether a placement group certainly contains no shards, because a store that has grown no longer uses
 	// it. nil: there are no such groups.
-	Empty func(*cluster.PG) bool
+	Empty func(*topology.PG) bool
 	// Outgrown returns placement groups that survive fewer failures than the store now could. Their data is being
 	// rewritten for that reason, so this is not damage. nil: there are none.
-	Outgrown   func(*cluster.Topology) []storage.PGID
+	Outgrown   func(*topology.Topology) []storage.PGID
 	Meta       Meta
 	Drives     []Drive
 	TempDir    string                        // in which a directory for scratch data is created, and removed afterwards; "" is the system's
@@ -243,7 +243,7 @@ func newRun(cfg Config) *run {
 	if cfg.BucketName == nil {
 		cfg.BucketName = func(b storage.BucketID) string { return fmt.Sprint(uint64(b)) }
 	}
-	return &run{cfg: cfg, topo: cfg.Topology(), old: map[storage.PGID]bool{}, short: map[storage.BucketID]bool{}, faulty: map[cluster.GroupID]bool{}, named: map[[16]byte]bool{}, report: &status.Report{Started: cfg.Now()}}
+	return &run{cfg: cfg, topo: cfg.Topology(), old: map[storage.PGID]bool{}, short: map[storage.BucketID]bool{}, faulty: map[topology.GroupID]bool{}, named: map[[16]byte]bool{}, report: &status.Report{Started: cfg.Now()}}
 }
 
 // Rows compares the rows of objects with each other and with the counters, without reading any drive. It needs only
@@ -264,7 +264,7 @@ func Rows(ctx context.Context, cfg Config) (found []status.Problem, err error) {
 // run is one verification.
 type run struct {
 	cfg     Config
-	topo    *cluster.Topology // at the start
+	topo    *topology.Topology // at the start
 	old     map[storage.PGID]bool
 	drives  map[storage.DriveID]int
 	scratch *scratch
@@ -286,9 +286,9 @@ type run struct {
 	scanned checkpoint
 	partial map[storage.DriveID]bool  // drives that were not read completely
 	failed  map[storage.DriveID]error // drives from which single shards cannot be read
-	blind   []cluster.Bounds          // ranges that could not be read, so that the state of their data is unknown
+	blind   []topology.Bounds         // ranges that could not be read, so that the state of their data is unknown
 	short   map[storage.BucketID]bool // buckets that have lost rows
-	faulty  map[cluster.GroupID]bool  // groups with problems in their rows
+	faulty  map[topology.GroupID]bool // groups with problems in their rows
 	odd     []odd                     // replicas that differ from the others of their group
 	named   map[[16]byte]bool         // owners of data without a row that were already reported
 	unread  map[storage.DriveID]int64 // shards expected on drives that were not read
@@ -486,7 +486,7 @@ func settleRanges(rep *status.Report) {
 	}
 }
 
-func (r *run) outgrown(t *cluster.Topology) []storage.PGID {
+func (r *run) outgrown(t *topology.Topology) []storage.PGID {
 	if r.cfg.Outgrown == nil {
 		return nil
 	}

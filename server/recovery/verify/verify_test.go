@@ -13,14 +13,14 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/storagetest"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/storagetest"
 )
 
 func countOf(rep *status.Report, what string) int64 {
@@ -62,10 +62,10 @@ func TestGroupNotKnownYet(t *testing.T) {
 	w.fill()
 	newest := w.Topology()
 	behind := *newest
-	behind.PGs, behind.NextPG = map[storage.PGID]cluster.PG{}, 1
+	behind.PGs, behind.NextPG = map[storage.PGID]topology.PG{}, 1
 	known := &behind
 	wantClean(t, w.check(t, func(c *Config) {
-		c.Topology = func() *cluster.Topology { return known }
+		c.Topology = func() *topology.Topology { return known }
 		c.Renew = func(context.Context) error { known = newest; return nil }
 	}))
 	if known != newest {
@@ -136,7 +136,7 @@ func TestDefects(t *testing.T) {
 		"drive being filled": {func(w *world, x *rangestate.Item) {
 			d, id := w.shard(x, 1, 1)
 			d.Drop(id)
-			w.Update(func(t *cluster.Topology) { t.PGs[w.coded].DirtySince[1] = 1 })
+			w.Update(func(t *topology.Topology) { t.PGs[w.coded].DirtySince[1] = 1 })
 		}, []string{KindRepairing}},
 		"wrong drive and zone": {func(w *world, x *rangestate.Item) {
 			d, id := w.shard(x, 0, 0)
@@ -340,19 +340,19 @@ func TestLostRows(t *testing.T) {
 func TestRanges(t *testing.T) {
 	w := newWorld()
 	w.fill()
-	pos := func(b storage.BucketID) cluster.Pos { return cluster.Pos{Bucket: b} }
-	w.ranges = []*Range{{Group: 2, Bounds: cluster.Bounds{End: pos(5)}, Children: map[cluster.GroupID]bool{3: true}}, {Group: 3, Parent: 2, Bounds: cluster.Bounds{Start: pos(5), End: pos(7)}}, {Group: 4, Parent: 3, Bounds: cluster.Bounds{Start: pos(7)}}}
-	w.Update(func(t *cluster.Topology) {
-		t.Groups = map[cluster.GroupID]cluster.Group{}
+	pos := func(b storage.BucketID) topology.Pos { return topology.Pos{Bucket: b} }
+	w.ranges = []*Range{{Group: 2, Bounds: topology.Bounds{End: pos(5)}, Children: map[topology.GroupID]bool{3: true}}, {Group: 3, Parent: 2, Bounds: topology.Bounds{Start: pos(5), End: pos(7)}}, {Group: 4, Parent: 3, Bounds: topology.Bounds{Start: pos(7)}}}
+	w.Update(func(t *topology.Topology) {
+		t.Groups = map[topology.GroupID]topology.Group{}
 		for _, r := range w.ranges {
-			t.Groups[r.Group] = cluster.Group{ID: r.Group, Bounds: r.Bounds}
+			t.Groups[r.Group] = topology.Group{ID: r.Group, Bounds: r.Bounds}
 		}
 	})
 	rep := w.check(t)
 	if rep.Found != 1 || !strings.Contains(rep.Problems[0].Detail, "group 3 does not know group 4") {
 		t.Errorf("%v", rep.Problems)
 	}
-	w.ranges[1].Children = map[cluster.GroupID]bool{4: true}
+	w.ranges[1].Children = map[topology.GroupID]bool{4: true}
 	wantClean(t, w.check(t))
 	old := time.Now().Add(-2 * storage.OrphanAge).UnixMilli()
 	w.Write(storage.Owner{Bucket: 6, Key: "x", Write: w.next()}, w.coded, old, noise(10), 0)
@@ -376,7 +376,7 @@ type failingWalk struct {
 	kind errs.Kind
 }
 
-func (f failingWalk) Walk(context.Context, cluster.Pos, func(*rangestate.Item) error) (*Range, error) {
+func (f failingWalk) Walk(context.Context, topology.Pos, func(*rangestate.Item) error) (*Range, error) {
 	return nil, errs.New(f.kind, "test", "", "no rows")
 }
 
@@ -430,7 +430,7 @@ func TestMovedAway(t *testing.T) {
 func TestDriveDown(t *testing.T) {
 	w := newWorld()
 	w.fill()
-	w.SetState(1, cluster.DriveDown)
+	w.SetState(1, topology.DriveDown)
 	rep := w.check(t)
 	wantOnly(t, rep, "", KindDrive)
 	if rep.Found != 1 || !strings.Contains(strings.Join(rep.Notes, "\n"), "were not checked") {
@@ -568,16 +568,16 @@ func TestSorter(t *testing.T) {
 func TestNodeDown(t *testing.T) {
 	w := newWorld()
 	w.fill()
-	w.SetState(1, cluster.DriveDown)
+	w.SetState(1, topology.DriveDown)
 	rep := w.check(t, func(c *Config) {
 		top := *c.Topology()
 		for _, d := range top.Drives {
-			if d.State == cluster.DriveDown {
-				top.Nodes = map[cluster.NodeID]cluster.Node{d.Node: {ID: d.Node, State: cluster.NodeDown}}
+			if d.State == topology.DriveDown {
+				top.Nodes = map[topology.NodeID]topology.Node{d.Node: {ID: d.Node, State: topology.NodeDown}}
 				w.replicas = append(w.replicas, Replica{Group: w.replicas[0].Group, Drive: d.ID, Err: errors.New("unreachable")})
 			}
 		}
-		c.Topology = func() *cluster.Topology { return &top }
+		c.Topology = func() *topology.Topology { return &top }
 	})
 	if len(rep.Problems) != 2 {
 		t.Errorf("want the drive and its replica, got %v", rep.Problems)
@@ -614,7 +614,7 @@ func TestUncheckedDrivesLoseNothing(t *testing.T) {
 		w := newWorld()
 		w.fill()
 		for n := byte(1); down && n <= 5; n++ {
-			w.SetState(n, cluster.DriveDown)
+			w.SetState(n, topology.DriveDown)
 		}
 		rep := w.check(t, func(c *Config) {
 			c.Deep = false

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // A store that may have gone back in time does not use its role and its homes before it has heard from its peers.
@@ -36,7 +36,7 @@ const (
 
 // stalenessRow says why this store may not be up to date.
 type stalenessRow struct {
-	Era cluster.Era `json:"era,omitempty"` // in which the store has last heard from its peers
+	Era topology.Era `json:"era,omitempty"` // in which the store has last heard from its peers
 	// Alone is set while the store is open without having heard from them. It is the hash of its settings when it opened,
 	// or forced after a forced failover.
 	Alone  string   `json:"alone,omitempty"`
@@ -50,7 +50,7 @@ type authority struct {
 	stalenessRow
 	role      *roleRow
 	hold      *holdRow
-	era       cluster.Era
+	era       topology.Era
 	recorded  bool // there is a stalenessRow
 	supported bool // the store's format has it
 
@@ -65,8 +65,8 @@ func readAuthority(t *rows.Tx) (*authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	st := &authority{era: cluster.EraOf(store.GetVersion()), supported: cluster.Format(store.GetStoreFormat()) >= cluster.Format4, role: &roleRow{}, hold: &holdRow{}}
-	if st.Era = st.era; cluster.Format(store.GetStoreFormat()) < cluster.Format3 {
+	st := &authority{era: topology.EraOf(store.GetVersion()), supported: topology.Format(store.GetStoreFormat()) >= topology.Format4, role: &roleRow{}, hold: &holdRow{}}
+	if st.Era = st.era; topology.Format(store.GetStoreFormat()) < topology.Format3 {
 		return st, nil
 	}
 	if st.role, err = rows.GetOrNew[roleRow](t, roleKey); err != nil {

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
-	"cairn/s3api/replication"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 	"cairn/server/replication/site"
 )
 

@@ -10,14 +10,14 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 const (
@@ -305,7 +305,7 @@ func (s *Service) recordHomeTimes(ctx context.Context, news map[string]func(*hom
 				} else if err == nil {
 					if row, err = rows.GetOrNew[homeRow](t, key); err == nil {
 						before := *row
-						if news[key](row); s.cfg.Meta.CommandVersion() < uint32(cluster.Format5) {
+						if news[key](row); s.cfg.Meta.CommandVersion() < uint32(topology.Format5) {
 							row.Outside = nil
 						}
 						if !reflect.DeepEqual(before, *row) {

@@ -44,22 +44,22 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"cairn/cluster"
-	"cairn/cluster/generation"
-	"cairn/cluster/metaclient"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/s3api/objects"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/pulse"
-	"cairn/storage/retry"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // Config configures a Service. All fields are required.
@@ -186,7 +186,7 @@ func await(ctx context.Context, try func() error) (last error) {
 }
 
 func (s *Service) ready() error {
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
 		return errs.New(errs.NotImplemented, "", "", "the store is not ready for replication: finish its upgrade with 'cairn cluster finalize'")
 	}
 	return nil

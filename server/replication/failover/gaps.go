@@ -10,10 +10,10 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/s3api/objects"
 	"cairn/server/status"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 const (

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/sitepb"
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
+	"cairn/storage/topology"
 )
 
 // A store that was restored from a snapshot cannot tell that by itself. Its peers can: it stamps what it sends and
@@ -57,9 +57,9 @@ func (all stamps) last() *sitepb.Stamp {
 
 // historyRow is the history of this store. It is written quietly.
 type historyRow struct {
-	Runs stamps      `json:"runs,omitempty"`
-	Era  cluster.Era `json:"era,omitempty"`  // of the last run
-	Life string      `json:"life,omitempty"` // changes when the store learns that it has gone back in time
+	Runs stamps       `json:"runs,omitempty"`
+	Era  topology.Era `json:"era,omitempty"`  // of the last run
+	Life string       `json:"life,omitempty"` // changes when the store learns that it has gone back in time
 }
 
 // peerRow is what this store remembers of another one.
@@ -73,7 +73,7 @@ type history struct {
 	own  *historyRow
 	peer *peerRow
 	key  string // of peer
-	era  cluster.Era
+	era  topology.Era
 	kept bool // the store's format has these rows
 }
 
@@ -86,7 +86,7 @@ func readHistory(t *rows.Tx, store string) (h history, err error) {
 	if err != nil {
 		return h, err
 	}
-	h.era, h.kept = cluster.EraOf(st.GetVersion()), cluster.Format(st.GetStoreFormat()) >= cluster.Format4
+	h.era, h.kept = topology.EraOf(st.GetVersion()), topology.Format(st.GetStoreFormat()) >= topology.Format4
 	if err = t.Load(historyKey, h.key); err != nil {
 		return h, err
 	}

@@ -8,15 +8,15 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
-	"cairn/s3api/replication"
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 	"cairn/server/replication/replicate"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // What comes back from the past must not destroy or expose anything before an operator has confirmed it. As for the
@@ -34,8 +34,8 @@ const holdKey = "history/hold"
 
 // holdRow says what waits. Earlier releases ignore it.
 type holdRow struct {
-	Era   cluster.Era `json:"era,omitempty"`
-	Count uint64      `json:"count,omitempty"` // rises when more is held, so that a confirmation covers only its plan
+	Era   topology.Era `json:"era,omitempty"`
+	Count uint64       `json:"count,omitempty"` // rises when more is held, so that a confirmation covers only its plan
 
 	// See replicate.Hold for these.
 	Restored   bool             `json:"restored,omitempty"`

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 	"cairn/server/status"
 )
 

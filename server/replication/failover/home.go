@@ -7,14 +7,14 @@ import (
 	"strconv"
 	"time"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/rangestate/replication"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/s3api/replication"
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 	"cairn/server/replication/site"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 const homesPrefix = "homes/"

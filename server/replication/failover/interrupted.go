@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/rows"
-	"cairn/storage/retry"
+	"cairn/s3api/objects/rows"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
 )
 
 // A move stops writes, so it must not depend on the node that runs its command. That node counts up a row. If the count
@@ -31,7 +31,7 @@ type moverRow struct {
 }
 
 func (s *Service) changeMover(ctx context.Context, fn func(*moverRow)) error {
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format5) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format5) {
 		return nil
 	}
 	return rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) error {
@@ -73,7 +73,7 @@ type moveTask struct {
 
 func (m *moveTask) step(ctx context.Context) error {
 	mark, _ := m.cfg.Meta.ConfigMark()
-	if m.idle && mark == m.mark || m.cfg.Meta.CommandVersion() < uint32(cluster.Format5) {
+	if m.idle && mark == m.mark || m.cfg.Meta.CommandVersion() < uint32(topology.Format5) {
 		return nil
 	}
 	st, err := m.freshAuthority(ctx)

@@ -7,10 +7,10 @@ import (
 	"maps"
 	"slices"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/rangestate/replication"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/s3api/replication"
 )
 
 // bucketPrefix begins the key of a bucket's item. All other items are rows of package iam.

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/sitepb"
 	"cairn/s3api/kms"
-	"cairn/storage/errs"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // Keys is the part of *kms.Service with which two stores share their KMS keys.
@@ -97,7 +97,7 @@ func (s *Service) serveKeys(ctx context.Context, in *sitepb.KeysRequest) (*sitep
 	if len(in.Keys) > keysMax {
 		return nil, malformedError()
 	}
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format4) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
 		return nil, errs.New(errs.NotImplemented, operation, "", "the store cannot take KMS keys until its upgrade is final: run 'cairn cluster finalize' there")
 	}
 	role, err := s.adoptRole(ctx, in.Store, in.Role)

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
+	"cairn/storage/topology"
 )
 
 // A local bucket is one that only the secondary had when an operator confirmed the plan of 'mirror'. It stays out of the
@@ -37,7 +37,7 @@ func isLocal(b *metapb.SysBucket) bool {
 
 // confirmLocal records the buckets of the secondary that the plan has left as they are.
 func (s *Service) confirmLocal(ctx context.Context, snap *snapshot, theirs map[string]*sitepb.ItemDigest) error {
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format4) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
 		return nil
 	}
 	row := &localRow{Buckets: secondaryOnly(snap, theirs)}

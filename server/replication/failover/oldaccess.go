@@ -6,9 +6,9 @@ import (
 	"math"
 	"strings"
 
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/server/console/links"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // How many of an account's users and roles describeAccess names.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // MayExpire returns Unavailable while restored or recovered settings wait for a confirmation. They can schedule

@@ -3,9 +3,9 @@ package failover
 import (
 	"context"
 
-	"cairn/cluster/generation"
-	"cairn/cluster/sysstate"
-	"cairn/s3api/rows"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/meta/sysstate"
+	"cairn/s3api/objects/rows"
 )
 
 // After any restore or recovery, the settings that could delete or expose data wait for a confirmation. A restore says so

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/iam"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/iam"
+	"cairn/storage/base/errs"
 )
 
 // Limits of one call "apply". Its rows change in one transaction, which also has the role and the state.

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
-	"cairn/s3api/replication"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 const (
@@ -54,7 +54,7 @@ func (c *command) addProofStep(ctx context.Context, buckets []*metapb.SysBucket)
 	}
 	third := c.thirdSites(buckets)
 	for _, t := range third {
-		if c.cfg.Meta.CommandVersion() < uint32(cluster.Format4) {
+		if c.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
 			c.warn("Destination %s misses the writes at site %s, unless bucket %s has a rule for it there. After the return, run 'cairn replication resync %[3]s' here.", t.destination, c.Site, t.bucket)
 		} else {
 			c.warn("Destination %s gets the writes at site %s only while this store runs, unless bucket %s has a rule for it there.", t.destination, c.Site, t.bucket)

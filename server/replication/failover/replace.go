@@ -7,7 +7,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 )
 
 // mayMirror returns an error unless this store can become or stay the primary of the command's site. A site that has

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"time"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/sitepb"
-	"cairn/s3api/iam"
-	"cairn/s3api/rows"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/objects/rows"
 )
 
 const (

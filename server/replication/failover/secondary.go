@@ -9,10 +9,10 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/s3api/objects"
-	"cairn/s3api/rows"
-	"cairn/storage/errs"
+	"cairn/s3api/objects/rows"
+	"cairn/storage/base/errs"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster/seal"
 	"cairn/proto/sitepb"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
+	"cairn/storage/codec/seal"
 )
 
 // sealedPrefix begins a sealed value. A plain row begins with the number of its format instead.

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
 	"cairn/proto/sitepb"
-	"cairn/s3api/iam"
-	"cairn/s3api/rows"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/objects/rows"
+	"cairn/storage/topology"
 )
 
 // A former primary must know which of its settings the new one has never received, including those that it has deleted.
@@ -53,7 +53,7 @@ func (snap *snapshot) slots() []byte {
 
 // recordShared records the table of settings that the other store has too.
 func (s *Service) recordShared(ctx context.Context, slots []byte) error {
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format4) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
 		return nil
 	}
 	return rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) error {

@@ -8,14 +8,14 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/replication"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // testDestination tests a destination of a bucket for its enabled rules.
@@ -49,7 +49,7 @@ func (s *Service) testDestination(ctx context.Context, b *metapb.SysBucket, dest
 // datedAheadMaxMS returns the limit of this store. A destination with an earlier format rejects each version that
 // exceeds its own.
 func datedAheadMaxMS(meta *metaclient.Client) int64 {
-	return rangestate.DatedAheadMaxMS(cluster.Format(meta.CommandVersion()))
+	return rangestate.DatedAheadMaxMS(topology.Format(meta.CommandVersion()))
 }
 
 // checkDestinationState returns an error if the state of a destination shows that its acknowledgements do not count.

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 	"cairn/server/status"
-	"cairn/storage/errs"
-	"cairn/storage/pulse"
-	"cairn/storage/retry"
-	"cairn/storage/worker"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
 )
 
 // The result of the last comparison of a bucket with a destination is a row of the system group:

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/rangestate/replication"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/replication"
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 	"cairn/server/replication/site"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // A sender destroys an object of which a site of kind s3 has the only copy only with an operator's consent. Such a site

@@ -5,15 +5,15 @@ import (
 	"errors"
 	"slices"
 
-	"cairn/cluster/metaclient"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
+	"cairn/s3api/auth/ruleauth"
 	"cairn/s3api/objects"
-	"cairn/s3api/replication"
-	"cairn/s3api/ruleauth"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Destination is a bucket at another site. Its methods may be called concurrently. An error that they return concerns

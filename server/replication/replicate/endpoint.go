@@ -3,10 +3,10 @@ package replicate
 import (
 	"context"
 
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 	"cairn/server/replication/site"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // A site of kind s3 has no ID, so a new endpoint must be taken for another store.

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/replication"
 	"cairn/server/status"
 	"cairn/storage"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
 )

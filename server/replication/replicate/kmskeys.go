@@ -6,7 +6,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 const (

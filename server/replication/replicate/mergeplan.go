@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"slices"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/replication"
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage"

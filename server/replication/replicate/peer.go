@@ -12,11 +12,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/client"
 	"cairn/s3api/objects"
-	"cairn/s3api/replication"
 	"cairn/server/replication/site"
 	"cairn/storage"
 )

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"slices"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/replication"
 	"cairn/server/replication/site"
 	"cairn/server/status"
 )

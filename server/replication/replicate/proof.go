@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/replication"
 	"cairn/server/replication/site"
 )
 

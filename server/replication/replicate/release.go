@@ -6,12 +6,12 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // A confirmation releases single entries, by replacing their errors. So it cannot release one that it has not listed.
@@ -113,7 +113,7 @@ func (s *Service) Release(ctx context.Context, changes []status.HeldChange, atMS
 // eachHeld calls fn with the held entries of all ranges, as long as it returns true. It calls restart before it begins again.
 func (s *Service) eachHeld(ctx context.Context, restart func(), fn func(heldPage) (more bool, err error)) error {
 	more := true
-	return s.cfg.Meta.ReadAll(ctx, 0, func() { more = true; restart() }, func(g cluster.GroupID) error {
+	return s.cfg.Meta.ReadAll(ctx, 0, func() { more = true; restart() }, func(g topology.GroupID) error {
 		queues, err := s.queues(ctx, g, &metapb.QueuesQuery{})
 		for _, q := range queues {
 			if err == nil && more && q.Row.Failed > 0 {

@@ -22,19 +22,19 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
+	"cairn/s3api/auth/ruleauth"
 	"cairn/s3api/objects"
-	"cairn/s3api/replication"
-	"cairn/s3api/ruleauth"
 	"cairn/server/replication/site"
 	"cairn/storage"
-	"cairn/storage/pulse"
-	"cairn/storage/retry"
-	"cairn/storage/worker"
+	"cairn/storage/base/pulse"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 )
 
 // Config configures a Service. All fields except Reconcile, Hold and Fence are required.
@@ -43,7 +43,7 @@ type Config struct {
 	Objects *objects.Store
 	Sites   *site.Registry
 	Access  ruleauth.Checker
-	Led     func() []cluster.GroupID // the ranges that this node leads
+	Led     func() []topology.GroupID // the ranges that this node leads
 	// Open returns a bucket at a site as a destination. It is called for every transfer, and must be cheap.
 	Open func(link *site.Link, bucket string) Destination
 	// Reconcile is called when a bucket and its destination at a site have different homes; nil: nothing happens.
@@ -106,7 +106,7 @@ type probe struct{ at, changed time.Time }
 
 // queueID identifies a queue.
 type queueID struct {
-	group       cluster.GroupID
+	group       topology.GroupID
 	bucket      storage.BucketID
 	destination string
 }
@@ -148,11 +148,11 @@ func (s *Service) Run(ctx context.Context) {
 
 // reconcileSenders starts, wakes and stops senders according to the queues, and returns when to look again.
 func (s *Service) reconcileSenders(ctx context.Context, running *sync.WaitGroup) time.Duration {
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
 		return pollIdle
 	}
 	led, seen := s.cfg.Led(), map[queueID]bool{}
-	unread, busy := map[cluster.GroupID]bool{}, false
+	unread, busy := map[topology.GroupID]bool{}, false
 	for _, g := range led {
 		queues, err := s.queues(ctx, g, &metapb.QueuesQuery{})
 		unread[g] = err != nil
@@ -217,7 +217,7 @@ func (s *Service) ensureSender(ctx context.Context, running *sync.WaitGroup, id 
 func hasWork(q *metapb.QueueRow) bool { return q.GetWaiting()+q.GetFailed() > 0 || q.GetWalk() != nil }
 
 // queues returns the queues of a range that q selects.
-func (s *Service) queues(ctx context.Context, g cluster.GroupID, q *metapb.QueuesQuery) (all []*metapb.QueueState, err error) {
+func (s *Service) queues(ctx context.Context, g topology.GroupID, q *metapb.QueuesQuery) (all []*metapb.QueueState, err error) {
 	q = q.CloneVT()
 	for more := true; more; {
 		var page *metapb.QueuesPage
@@ -236,7 +236,7 @@ func (s *Service) queues(ctx context.Context, g cluster.GroupID, q *metapb.Queue
 }
 
 // shareBandwidth divides the limit of each site equally among the ranges that have something to send to it.
-func (s *Service) shareBandwidth(ctx context.Context, led []cluster.GroupID) {
+func (s *Service) shareBandwidth(ctx context.Context, led []topology.GroupID) {
 	s.shared = time.Now()
 	sites, err := s.cfg.Sites.List(ctx)
 	sites = slices.DeleteFunc(sites, func(s site.Site) bool { return s.BytesPerSecond == 0 })

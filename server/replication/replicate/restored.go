@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/replication"
 	"cairn/server/status"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 // How long a comparison waits for queues that make no progress, with and without an error.

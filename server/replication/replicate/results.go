@@ -6,12 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/server/replication/site"
 	"cairn/storage"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 // flushDelay is how long results are collected for one command, unless they already fill a good part of it.

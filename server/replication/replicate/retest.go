@@ -8,14 +8,14 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
-	"cairn/s3api/replication"
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 const (
@@ -86,7 +86,7 @@ func (s *Service) Retest(ctx context.Context, bucket string) (failed map[[2]stri
 var errNoResponse = errors.New("the site is unreachable or slow, and has not confirmed that it still has everything: check that it is running, and the network")
 
 // idleQueues returns the rows of the queues to cairn sites that have no waiting entries.
-func (s *Service) idleQueues(ctx context.Context, bucket string) (map[queueID]map[cluster.GroupID]*metapb.QueueRow, error) {
+func (s *Service) idleQueues(ctx context.Context, bucket string) (map[queueID]map[topology.GroupID]*metapb.QueueRow, error) {
 	query := &metapb.QueuesQuery{}
 	if bucket != "" {
 		b, err := s.bucket(ctx, 0, bucket)
@@ -95,11 +95,11 @@ func (s *Service) idleQueues(ctx context.Context, bucket string) (map[queueID]ma
 		}
 		query.Bucket = b.Id
 	}
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
 		return nil, nil
 	}
-	idle := map[queueID]map[cluster.GroupID]*metapb.QueueRow{}
-	err := s.cfg.Meta.ReadAll(ctx, storage.BucketID(query.Bucket), func() { clear(idle) }, func(g cluster.GroupID) error {
+	idle := map[queueID]map[topology.GroupID]*metapb.QueueRow{}
+	err := s.cfg.Meta.ReadAll(ctx, storage.BucketID(query.Bucket), func() { clear(idle) }, func(g topology.GroupID) error {
 		queues, err := s.queues(ctx, g, query)
 		for _, q := range queues {
 			if q.Row.Mark == "" || q.Row.Waiting > 0 {
@@ -107,7 +107,7 @@ func (s *Service) idleQueues(ctx context.Context, bucket string) (map[queueID]ma
 			}
 			id := queueID{bucket: storage.BucketID(q.Bucket), destination: q.Destination}
 			if idle[id] == nil {
-				idle[id] = map[cluster.GroupID]*metapb.QueueRow{}
+				idle[id] = map[topology.GroupID]*metapb.QueueRow{}
 			}
 			idle[id][g] = q.Row
 		}
@@ -117,7 +117,7 @@ func (s *Service) idleQueues(ctx context.Context, bucket string) (map[queueID]ma
 }
 
 // retest tests one destination, and records its mark in the queues that have another one.
-func (s *Service) retest(ctx context.Context, b *metapb.SysBucket, destination string, queues map[cluster.GroupID]*metapb.QueueRow) error {
+func (s *Service) retest(ctx context.Context, b *metapb.SysBucket, destination string, queues map[topology.GroupID]*metapb.QueueRow) error {
 	rules := replication.RulesTo(b.Replication, destination)
 	if len(rules) == 0 {
 		return nil

@@ -4,12 +4,12 @@ import (
 	"context"
 	"slices"
 
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/s3api/replication"
 	"cairn/server/replication/site"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // RuleOptions are the choices for AddRule.

@@ -8,13 +8,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
-	"cairn/s3api/replication"
 	"cairn/server/replication/site"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 // Pauses after errors. Each is doubled up to its maximum.

@@ -9,9 +9,9 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/server/replication/site"
-	"cairn/storage/errs"
-	"cairn/storage/retry"
-	"cairn/storage/syncx"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/base/syncx"
 )
 
 const (

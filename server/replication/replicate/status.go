@@ -9,15 +9,15 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/s3api/replication"
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // failuresShown is the number of failures in the status of a destination.
@@ -34,7 +34,7 @@ func (s *Service) Status(ctx context.Context, bucket string) ([]status.Replicati
 		}
 		query.Bucket = b.Id
 	}
-	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
+	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
 		return nil, nil
 	}
 	all, importing, err := s.status(ctx, query, nil)
@@ -162,7 +162,7 @@ func (s *Service) omitsReplicas(ctx context.Context, destination string, queues 
 func (s *Service) uncopiedVersions(ctx context.Context) (map[storage.BucketID]uint64, error) {
 	sums := map[storage.BucketID]uint64{}
 	// All ranges count: one that was split keeps the counts of the keys that it has handed on.
-	return sums, s.cfg.Meta.ReadAll(ctx, 0, func() { clear(sums) }, func(g cluster.GroupID) error {
+	return sums, s.cfg.Meta.ReadAll(ctx, 0, func() { clear(sums) }, func(g topology.GroupID) error {
 		var counters []rangestate.Counter
 		err := s.cfg.Meta.ReadGroup(ctx, g, func(v rangestate.Reader) (err error) {
 			counters, err = v.CountersOf(1, math.MaxUint64)
@@ -185,7 +185,7 @@ func omitsDefault(b *metapb.SysBucket, rules []*metapb.ReplicationRule) bool {
 // topology may not have a range yet that was just split off.
 func (s *Service) allQueues(ctx context.Context, query *metapb.QueuesQuery) (map[queueID][]*metapb.QueueState, error) {
 	all := map[queueID][]*metapb.QueueState{}
-	err := s.cfg.Meta.ReadAll(ctx, storage.BucketID(query.Bucket), func() { clear(all) }, func(g cluster.GroupID) error {
+	err := s.cfg.Meta.ReadAll(ctx, storage.BucketID(query.Bucket), func() { clear(all) }, func(g topology.GroupID) error {
 		queues, err := s.queues(ctx, g, query)
 		for _, q := range queues {
 			id := queueID{bucket: storage.BucketID(q.Bucket), destination: q.Destination}
@@ -252,7 +252,7 @@ func (s *Service) Resync(ctx context.Context, bucket, destination string, delete
 	if err := hasDestination(b, destination); err != nil {
 		return err
 	}
-	if deletes && s.cfg.Meta.CommandVersion() < uint32(cluster.Format4) {
+	if deletes && s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
 		return errs.New(errs.InvalidState, "replication", bucket, "the upgrade is not final yet, so earlier deletes cannot be sent: run 'cairn cluster finalize'")
 	}
 	return s.cfg.Meta.EachRange(ctx, storage.BucketID(b.Id), func(from []byte) *metapb.RangeCommand {

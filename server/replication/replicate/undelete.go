@@ -9,7 +9,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Undelete sends the versions again that a destination has deleted, and returns how many have arrived. It uses no

@@ -9,12 +9,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
-	"cairn/s3api/replication"
 	"cairn/server/replication/site"
 	"cairn/server/status"
-	"cairn/storage/retry"
+	"cairn/storage/base/retry"
 )
 
 const (

@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/s3api/client"
-	"cairn/s3api/replication"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/server/status"

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 )
 

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"strings"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"

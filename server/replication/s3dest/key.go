@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/s3api/client"
-	"cairn/s3api/replication"
 	"cairn/server/replication/replicate"
 	"cairn/server/status"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/replication/site"
 	"cairn/server/status"

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 	"cairn/server/replication/site"
 )
 

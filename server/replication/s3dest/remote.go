@@ -14,11 +14,11 @@ import (
 	"github.com/minio/sha256-simd"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 	"cairn/server/replication/site"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 const (

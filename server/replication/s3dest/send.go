@@ -16,7 +16,7 @@ import (
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // writesMax is how often one attempt writes a key that keeps changing.

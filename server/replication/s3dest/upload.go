@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/storage"

@@ -1,6 +1,6 @@
 package site
 
-import "cairn/s3api/sigv4"
+import "cairn/s3api/auth/sigv4"
 
 // Anonymous returns a link that sends no credentials. It shares the connections of l, and need not be closed.
 func (l *Link) Anonymous() *Link {

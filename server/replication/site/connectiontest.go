@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/sitepb"
 	"cairn/s3api/client"
+	"cairn/storage/topology"
 )
 
 const (
@@ -101,7 +101,7 @@ func (l *Link) testCairn(ctx context.Context, t *TestResult) error {
 		return err
 	case hello.UnmarshalVT(body) != nil || hello.Store == "":
 		return errNotCairn
-	case hello.Format < uint32(cluster.Format3):
+	case hello.Format < uint32(topology.Format3):
 		return errors.New("the site cannot receive replicas until its upgrade is final: run 'cairn cluster finalize' there")
 	}
 	t.Store, t.Ahead = hello.Store, time.UnixMilli(cmp.Or(hello.ClockMs, hello.TimeMs)).Sub(l.client.Now())+t.RoundTrip/2

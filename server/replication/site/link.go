@@ -17,8 +17,8 @@ import (
 	"golang.org/x/net/http/httpproxy"
 
 	"cairn/proto/sitepb"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
-	"cairn/s3api/sigv4"
 )
 
 const (

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/seal"
-	"cairn/cluster/sysstate"
-	"cairn/s3api/rows"
-	"cairn/storage/errs"
+	"cairn/cluster/meta/sysstate"
+	"cairn/s3api/objects/rows"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
+	"cairn/storage/topology"
 )
 
 const (
@@ -82,9 +82,9 @@ func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 		switch exists, err := t.Has(prefix + s.Name); {
 		case err != nil:
 			return err
-		case store.GetStoreFormat() < uint32(cluster.Format3):
+		case store.GetStoreFormat() < uint32(topology.Format3):
 			return errs.New(errs.NotImplemented, "site", s.Name, "the store is not ready for replication: finish its upgrade with 'cairn cluster finalize'")
-		case s.SessionToken != "" && store.GetStoreFormat() < uint32(cluster.Format7):
+		case s.SessionToken != "" && store.GetStoreFormat() < uint32(topology.Format7):
 			const why = "the store cannot keep a session token yet: finish its upgrade with 'cairn cluster finalize'"
 			return errs.New(errs.NotImplemented, "site", s.Name, why)
 		case exists && !replace:

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // Kind is the kind of store at a site.

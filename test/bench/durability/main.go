@@ -10,7 +10,7 @@ import (
 	"os"
 	"text/tabwriter"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 )
 
 func main() {
@@ -66,17 +66,17 @@ func simulate(a Assumptions) (s *store, r results, err error) {
 	r.groups, r.filled = len(s.t.PGs), evenness(s.load())
 	drive := s.t.SortedDrives()[0]
 	r.lost = map[string]repairs{
-		"a drive":                    s.lose(func(d cluster.Drive) bool { return d.ID == drive.ID }, false),
-		"a drive, replaced in place": s.lose(func(d cluster.Drive) bool { return d.ID == drive.ID }, true),
-		"a node":                     s.lose(func(d cluster.Drive) bool { return d.Node == drive.Node }, false),
-		"a zone, replaced":           s.lose(func(d cluster.Drive) bool { return d.Zone == drive.Zone }, true),
+		"a drive":                    s.lose(func(d topology.Drive) bool { return d.ID == drive.ID }, false),
+		"a drive, replaced in place": s.lose(func(d topology.Drive) bool { return d.ID == drive.ID }, true),
+		"a node":                     s.lose(func(d topology.Drive) bool { return d.Node == drive.Node }, false),
+		"a zone, replaced":           s.lose(func(d topology.Drive) bool { return d.Zone == drive.Zone }, true),
 	}
 	r.risk, r.inZones = s.risk(r.lost["a drive"].hours, r.lost["a node"].hours, r.lost["a zone, replaced"].hours)
 	next := a.Nodes
 	for _, perZone := range []int{1, max(1, a.Nodes/10)} {
 		g := growth{nodes: perZone * a.Zones}
 		groups := len(s.t.PGs)
-		old := map[cluster.NodeID]bool{}
+		old := map[topology.NodeID]bool{}
 		for id := range s.t.Nodes {
 			old[id] = true
 		}

@@ -3,9 +3,9 @@ package main
 import (
 	"math"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // repairs is what it takes to make the lost shards again.
@@ -19,26 +19,26 @@ type repairs struct {
 
 // lose takes drives away and has the controller's choice of homes take their places over; with rebuild set, empty
 // drives come in their place. The store is as before afterwards.
-func (s *store) lose(gone func(cluster.Drive) bool, rebuild bool) repairs {
+func (s *store) lose(gone func(topology.Drive) bool, rebuild bool) repairs {
 	lost := map[storage.DriveID]bool{}
 	for id, d := range s.t.Drives {
 		if gone(d) {
 			lost[id] = true
-			d.State = cluster.DriveDown
+			d.State = topology.DriveDown
 			s.t.Drives[id] = d
 		}
 	}
 	defer func() {
 		for id := range lost {
 			d := s.t.Drives[id]
-			d.State = cluster.DriveActive
+			d.State = topology.DriveActive
 			s.t.Drives[id] = d
 		}
 	}()
 	r := repairs{homes: true}
 	drives := map[storage.DriveID]float64{}
 	type traffic struct{ in, out float64 }
-	nodes := map[cluster.NodeID]*traffic{}
+	nodes := map[topology.NodeID]*traffic{}
 	at := func(id storage.DriveID) *traffic {
 		n := s.t.Drives[id].Node
 		if nodes[n] == nil {

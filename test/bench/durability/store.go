@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"math"
 
-	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 )
 
 // Assumptions are what the simulated store is like, and what is assumed of its parts.
@@ -37,14 +37,14 @@ func large() Assumptions {
 // store is a topology with the bytes that lie on its drives: those of large data of STANDARD.
 type store struct {
 	Assumptions
-	t     *cluster.Topology
+	t     *topology.Topology
 	plan  placement.Plan
 	bytes map[storage.PGID]int64 // of one place
 }
 
 func build(a Assumptions) (*store, error) {
-	s := &store{Assumptions: a, bytes: map[storage.PGID]int64{}, t: &cluster.Topology{
-		Version: 1, Format: cluster.FormatNewest, Nodes: map[cluster.NodeID]cluster.Node{}, Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}, NextPG: 1,
+	s := &store{Assumptions: a, bytes: map[storage.PGID]int64{}, t: &topology.Topology{
+		Version: 1, Format: topology.FormatNewest, Nodes: map[topology.NodeID]topology.Node{}, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}, NextPG: 1,
 	}}
 	for z := range a.Zones {
 		for n := range a.Nodes {
@@ -70,27 +70,27 @@ func build(a Assumptions) (*store, error) {
 
 // addNode adds a node with empty drives.
 func (s *store) addNode(zone, n int) {
-	z := cluster.Zone(fmt.Sprintf("z%d", zone))
-	node := cluster.NodeID(fmt.Sprintf("%s-%03d", z, n))
-	s.t.Nodes[node] = cluster.Node{ID: node, Zone: z, State: cluster.NodeActive}
+	z := topology.Zone(fmt.Sprintf("z%d", zone))
+	node := topology.NodeID(fmt.Sprintf("%s-%03d", z, n))
+	s.t.Nodes[node] = topology.Node{ID: node, Zone: z, State: topology.NodeActive}
 	for d := range s.Drives {
 		var id storage.DriveID
 		sum := sha256.Sum256(binary.BigEndian.AppendUint64(nil, uint64(len(s.t.Drives)))) // as good as drawn, and the same every time
 		copy(id[:], sum[:])
-		s.t.Drives[id] = cluster.Drive{ID: id, Node: node, Zone: z, Path: fmt.Sprintf("/d%02d", d), State: cluster.DriveActive}
+		s.t.Drives[id] = topology.Drive{ID: id, Node: node, Zone: z, Path: fmt.Sprintf("/d%02d", d), State: topology.DriveActive}
 	}
 }
 
 // grow makes the placement groups that the controller would make on the drives of now.
 func (s *store) grow() (err error) {
 	drives := s.t.SortedDrives()
-	if s.plan, err = placement.PlanFor(cluster.Protection{}, storage.Standard, drives, false); err != nil {
+	if s.plan, err = placement.PlanFor(topology.Protection{}, storage.Standard, drives, false); err != nil {
 		return err
 	}
 	want, isLarge := placement.GroupsFor(s.plan, len(drives))
-	var more []cluster.PG
+	var more []topology.PG
 	if isLarge {
-		have := make([]cluster.PG, 0, len(s.t.PGs))
+		have := make([]topology.PG, 0, len(s.t.PGs))
 		for id := storage.PGID(1); id < s.t.NextPG; id++ {
 			have = append(have, s.t.PGs[id])
 		}

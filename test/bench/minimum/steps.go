@@ -20,9 +20,9 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/checksum"
-	"cairn/storage/erasure"
-	"cairn/storage/widegcm"
+	"cairn/storage/codec/checksum"
+	"cairn/storage/codec/erasure"
+	"cairn/storage/codec/widegcm"
 )
 
 const (

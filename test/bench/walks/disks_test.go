@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 const (

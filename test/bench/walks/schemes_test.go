@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/repair"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
@@ -58,7 +58,7 @@ func TestWideSchemesSaveSpaceAndCostDiskTime(t *testing.T) {
 				return nil
 			})
 			t.Logf("%s as %d+%d in %d chunks: %.3f bytes per byte; GET %s; rebuild %s", class, refs[0].K, refs[0].M, len(refs), ratio, get, rebuild)
-		}, func(t *core.Tuning) { t.Controller.Medium = func(uint64) cluster.Label { return cluster.HDDLabel } })
+		}, func(t *core.Tuning) { t.Controller.Medium = func(uint64) topology.Label { return topology.HDDLabel } })
 	}
 }
 

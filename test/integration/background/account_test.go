@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/lifecycle/reports"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -83,7 +83,7 @@ func TestInventoryAndUsageAgree(t *testing.T) {
 				s.del(fmt.Sprintf("d%d/k %02d", i%2, i))
 			}
 		}
-		if _, err := s.Splits.Split(s.Context(), cluster.FirstRange, cluster.Pos{}); err != nil {
+		if _, err := s.Splits.Split(s.Context(), topology.FirstRange, topology.Pos{}); err != nil {
 			s.Fatal(err)
 		}
 		s.upload("d1/parts", 5<<20, 1000) // stays in progress
@@ -155,7 +155,7 @@ func TestSimulationsHoldTrue(t *testing.T) {
 			s.putNoise(fmt.Sprintf("move/%d", i), storage.Standard, 200_000)
 			s.putNoise(fmt.Sprintf("stay/%d", i), storage.Standard, 2000)
 		}
-		if _, err := s.Splits.Split(s.Context(), cluster.FirstRange, cluster.Pos{}); err != nil {
+		if _, err := s.Splits.Split(s.Context(), topology.FirstRange, topology.Pos{}); err != nil {
 			s.Fatal(err)
 		}
 		all := []*metapb.LifecycleRule{expiring("gone/", 3), moving("move/", 2, storage.Glacier), expiring("stay/", 50)}

@@ -5,17 +5,17 @@ package background
 import (
 	"testing"
 
-	"cairn/cluster"
-	"cairn/storage/aside"
+	"cairn/storage/drive/aside"
+	"cairn/storage/topology"
 )
 
 // A copy that the operator has freed must not count as set aside.
 func TestAFreedCopyIsSetAsideAgain(t *testing.T) {
 	withPair(t, func(s *few) {
-		var id cluster.ReplicaID
+		var id topology.ReplicaID
 		var dir string
 		for _, g := range s.Groups.Status() {
-			if g.Group == cluster.FirstRange {
+			if g.Group == topology.FirstRange {
 				id, dir = g.Replicas[0].ID, s.Controller.DriveDir(s.Controller.Topology().Drives[g.Replicas[0].Drive])
 			}
 		}

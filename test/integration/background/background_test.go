@@ -18,19 +18,19 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/worker"
 	"cairn/storage/chunkio"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
-	"cairn/storage/worker"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -196,7 +196,7 @@ func (s *store) step(w worker.Worker) {
 // caughtUp waits until all replicas have applied what any replica of their group has applied by now.
 func caughtUp(t *testing.T, c *core.Core) {
 	t.Helper()
-	applied := map[cluster.GroupID]uint64{}
+	applied := map[topology.GroupID]uint64{}
 	for _, g := range c.Groups.Status() {
 		for _, r := range g.Replicas {
 			applied[g.Group] = max(applied[g.Group], r.Applied)

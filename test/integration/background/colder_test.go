@@ -11,14 +11,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/rewrite"
+	"cairn/storage/base/errs"
+	"cairn/storage/chunkio/rewrite"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -39,7 +39,7 @@ func (d tinyDisks) GetDiskUsage(name string) (vfs.DiskUsage, error) {
 }
 
 // openLabeled opens the store in a format, with the letters of its drives for each label.
-func (s *store) openLabeled(format cluster.Format, letters map[string]string) {
+func (s *store) openLabeled(format topology.Format, letters map[string]string) {
 	s.Helper()
 	var drives []config.DriveSpec
 	for _, label := range []string{"meta", "ssd", "hdd", "cold"} {
@@ -53,7 +53,7 @@ func (s *store) openLabeled(format cluster.Format, letters map[string]string) {
 		Config: func(c *config.Config) { c.Drives = drives },
 		Tune: func(t *core.Tuning) {
 			c := &t.Controller
-			c.PGsMax, c.Format, c.KeepFormat, c.FinalizeAfter = 8, format, format < cluster.FormatNewest, 10*time.Second
+			c.PGsMax, c.Format, c.KeepFormat, c.FinalizeAfter = 8, format, format < topology.FormatNewest, 10*time.Second
 		},
 	})
 	s.b = harness.MustMakeBucket(s, s.Core, "bucket")
@@ -100,14 +100,14 @@ func TestUpgradeProtectsColderClassesWhereTheyFit(t *testing.T) {
 
 func (s *store) upgradeColderClasses(percent int64) {
 	drives, objects := map[string]string{"hdd": tinyLetters, "meta": "vwxyz"}, 0
-	s.openLabeled(cluster.Format4, drives)
+	s.openLabeled(topology.Format4, drives)
 	defer func() { s.close() }()
 	s.putIn("small", storage.GlacierIR, s.noise(5000))
 	for ; 100*int64(s.fs.UsedBelow(letterDir('a'))) < percent*tinyBytes; objects++ {
 		s.putIn(fmt.Sprint(objects), storage.StandardIA, s.noise(1_000_000))
 	}
 	s.close()
-	s.openLabeled(cluster.FormatNewest, drives)
+	s.openLabeled(topology.FormatNewest, drives)
 	if percent > 50 {
 		s.loadUntil("an alarm names the missing space", func() bool { return strings.Contains(s.conditionText("class-weaker"), "MiB more free space") })
 		if text := s.conditionText("class-weaker"); strings.Contains(text, "'cairn protect auto'") != (percent == 75) {
@@ -138,7 +138,7 @@ func (s *store) upgradeColderClasses(percent int64) {
 	for _, letter := range "bg" {
 		testkit.Must(s.T, s.fs.RemoveTree(letterDir(letter)))
 	}
-	s.openLabeled(cluster.FormatNewest, map[string]string{"hdd": "acdefh", "meta": "vwxyz"})
+	s.openLabeled(topology.FormatNewest, map[string]string{"hdd": "acdefh", "meta": "vwxyz"})
 	s.wantAll()
 }
 
@@ -158,12 +158,12 @@ func TestArchivesStaySafeOnTooFewOrFullColdDrives(t *testing.T) {
 				return strings.Contains(got, want) && (got == "") == (want == "")
 			})
 		}
-		s.openLabeled(cluster.FormatNewest, map[string]string{"ssd": "vwxyz", "cold": "ab"})
+		s.openLabeled(topology.FormatNewest, map[string]string{"ssd": "vwxyz", "cold": "ab"})
 		defer func() { s.close() }()
 		archive("first")
 		awaitAlarm("too few")
 		s.close()
-		s.openLabeled(cluster.FormatNewest, map[string]string{"ssd": "vwxyz", "cold": "abc"})
+		s.openLabeled(topology.FormatNewest, map[string]string{"ssd": "vwxyz", "cold": "abc"})
 		awaitAlarm("")
 		for i := range 160 {
 			archive(fmt.Sprint(i))

@@ -9,7 +9,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // disks is a file system on which access to the extents of a drive takes time. Each drive has its own disk, which does

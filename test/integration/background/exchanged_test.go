@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"cairn/server/core"
-	"cairn/storage/aside"
+	"cairn/storage/drive/aside"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -36,7 +36,7 @@ func (s *store) startWithShortLogs(disk *impairedDisk, dirs ...string) {
 			t.Controller.PGsMax = 4
 			t.Raft.SnapshotEntries, t.Raft.TrailingLogs, t.Raft.ProposalsMax = 32, 32, 32
 		},
-		Env: func(e *core.Env) { e.DisksOf = func(dir string) cluster.Disks { return cluster.DisksOf(dir) } },
+		Env: func(e *core.Env) { e.DisksOf = func(dir string) topology.Disks { return topology.DisksOf(dir) } },
 	})
 	s.b = harness.MustMakeBucket(s, s.Core, "bucket")
 }

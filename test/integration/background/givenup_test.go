@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/generation"
+	"cairn/cluster/controller/generation"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/test/testkit"

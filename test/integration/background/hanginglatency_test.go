@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -26,7 +26,7 @@ func TestWritesContinueWhileADriveHangs(t *testing.T) {
 				s.open(true)
 				defer s.close()
 				if level != "auto" {
-					if err := s.Controller.SetProtection(t.Context(), s.Controller.Topology().Protection, cluster.Protection{}); err != nil {
+					if err := s.Controller.SetProtection(t.Context(), s.Controller.Topology().Protection, topology.Protection{}); err != nil {
 						t.Fatal(err)
 					}
 				}

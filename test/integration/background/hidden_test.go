@@ -10,14 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -210,7 +210,7 @@ func TestHistoryEndsOnlyAfterItsPeriod(t *testing.T) {
 		defer s.close()
 		s.put("a", 5000)
 		s.put("z", 5000)
-		_, err := s.Splits.Split(s.Context(), cluster.FirstRange, cluster.Pos{Bucket: s.bucketID(), Key: "m"})
+		_, err := s.Splits.Split(s.Context(), topology.FirstRange, topology.Pos{Bucket: s.bucketID(), Key: "m"})
 		testkit.Must(s, err)
 		s.keepHistory(1)
 		s.del("a")

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -29,7 +29,7 @@ func (s *store) startWithBallast(disk *impairedDisk, dirs ...string) {
 		Config: func(c *config.Config) { c.Drives, c.Reserve = drives, 1<<30 },
 		Tune:   func(t *core.Tuning) { t.Controller.PGsMax = 4 },
 		Env: func(e *core.Env) {
-			e.DisksOf = func(dir string) cluster.Disks { return cluster.DisksOf(dir) }
+			e.DisksOf = func(dir string) topology.Disks { return topology.DisksOf(dir) }
 			e.BallastBytesMax = 64 << 20
 		},
 	})

@@ -14,15 +14,15 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/lifecycle"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -128,7 +128,7 @@ func (h *history) run() {
 		if h.rnd.IntN(10) == 0 {
 			h.note("split")
 			groups := h.Meta.AllRanges()
-			if _, err := h.Splits.Split(h.Context(), groups[h.rnd.IntN(len(groups))].ID, cluster.Pos{}); err != nil {
+			if _, err := h.Splits.Split(h.Context(), groups[h.rnd.IntN(len(groups))].ID, topology.Pos{}); err != nil {
 				h.note("%v", err) // the range contains too little
 			}
 			time.Sleep(15 * time.Second) // the child is published

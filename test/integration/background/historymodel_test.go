@@ -9,7 +9,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/server/lifecycle"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // model is a bucket as S3 documents it: its versions, its uploads, and the effect of rules on them. It is independent

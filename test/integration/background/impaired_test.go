@@ -14,11 +14,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -145,7 +145,7 @@ func (c impairment) run(s *store, dirs []string, stopped bool) {
 			Config: func(c *config.Config) { c.Drives, c.Reserve = drives, 8<<20 },
 			Tune:   func(t *core.Tuning) { t.Controller.PGsMax = 4 },
 			Env: func(e *core.Env) {
-				e.DisksOf = func(dir string) cluster.Disks { return cluster.DisksOf(dir) }
+				e.DisksOf = func(dir string) topology.Disks { return topology.DisksOf(dir) }
 				e.BallastBytesMax, e.Waiting = 4<<20, func(why string) {
 					if !serves && waited == "" {
 						waited = why

@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/lifecycle"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
 )
@@ -27,13 +27,13 @@ type rulesMeta struct {
 	between func()
 }
 
-func (m *rulesMeta) Ranges() []cluster.GroupID              { return []cluster.GroupID{cluster.FirstRange} }
+func (m *rulesMeta) Ranges() []topology.GroupID             { return []topology.GroupID{topology.FirstRange} }
 func (m *rulesMeta) Config(context.Context) (uint64, error) { return 1, nil }
 func (m *rulesMeta) Buckets(context.Context, []storage.BucketID) ([]lifecycle.Bucket, error) {
 	return []lifecycle.Bucket{m.bucket}, nil
 }
 func (m *rulesMeta) Tiered(context.Context) ([]storage.BucketID, error) { return nil, nil }
-func (m *rulesMeta) Scan(ctx context.Context, g cluster.GroupID, b storage.BucketID, after *rangestate.LifecyclePos, limit int, begin func(int64), row func(*rangestate.LifecycleRow) bool) (next *rangestate.LifecyclePos, err error) {
+func (m *rulesMeta) Scan(ctx context.Context, g topology.GroupID, b storage.BucketID, after *rangestate.LifecyclePos, limit int, begin func(int64), row func(*rangestate.LifecycleRow) bool) (next *rangestate.LifecyclePos, err error) {
 	err = m.s.Meta.ReadGroup(ctx, g, func(v rangestate.Reader) (err error) {
 		begin(v.TimeMS())
 		next, err = v.(rangestate.LifecycleReader).Lifecycle(b, after, limit, func(r *rangestate.LifecycleRow) (bool, error) { return row(r), nil })
@@ -41,7 +41,7 @@ func (m *rulesMeta) Scan(ctx context.Context, g cluster.GroupID, b storage.Bucke
 	})
 	return next, err
 }
-func (m *rulesMeta) Expire(ctx context.Context, g cluster.GroupID, op *metapb.ExpireOp) ([]*metapb.RangeResult, error) {
+func (m *rulesMeta) Expire(ctx context.Context, g topology.GroupID, op *metapb.ExpireOp) ([]*metapb.RangeResult, error) {
 	if m.between != nil {
 		m.between()
 		m.between = nil

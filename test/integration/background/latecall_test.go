@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"cairn/server/core"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"

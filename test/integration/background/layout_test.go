@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -70,7 +70,7 @@ func TestRestoreRetiresADriveAgainThatWasTakenOut(t *testing.T) {
 		if err := s.Controller.RetireDrive(s.Context(), d.ID, true); err != nil {
 			t.Fatal(err)
 		}
-		removed := func() bool { return s.Controller.Topology().Drives[d.ID].State == cluster.DriveRemoved }
+		removed := func() bool { return s.Controller.Topology().Drives[d.ID].State == topology.DriveRemoved }
 		wait.Until(t, time.Hour, "the drive is removed", removed)
 		dir := s.Controller.DriveDir(d)
 		s.close()

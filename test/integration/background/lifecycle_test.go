@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/storage/placement"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -500,13 +500,13 @@ func TestLifecycleSplits(t *testing.T) {
 			s.put(fmt.Sprintf("k%02d", i), 3000)
 		}
 		s.rules(expiring("k", 1), moving("", 1, storage.GlacierIR))
-		if _, err := s.Splits.Split(s.Context(), cluster.FirstRange, cluster.Pos{}); err != nil {
+		if _, err := s.Splits.Split(s.Context(), topology.FirstRange, topology.Pos{}); err != nil {
 			s.Fatal(err)
 		}
 		s.put("stays", 200_000)
 		time.Sleep(aDay) // the child is published
 		wait.Until(s.T, 3*aDay, "two ranges", func() bool { return len(s.Meta.AllRanges()) >= 2 })
-		if _, err := s.Splits.Split(s.Context(), cluster.FirstRange, cluster.Pos{}); err != nil {
+		if _, err := s.Splits.Split(s.Context(), topology.FirstRange, topology.Pos{}); err != nil {
 			s.Fatal(err)
 		}
 		time.Sleep(2 * aDay)

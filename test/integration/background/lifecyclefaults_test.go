@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/s3api/objects"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -164,14 +164,14 @@ func (s *store) objectsOf(class string) (n int64) {
 
 // passLeadership transfers the leadership of the first range to another replica.
 func (s *store) passLeadership() {
-	leader, _ := s.Groups.LeaderOf(cluster.FirstRange)
-	all, err := s.Groups.Members(cluster.FirstRange)
+	leader, _ := s.Groups.LeaderOf(topology.FirstRange)
+	all, err := s.Groups.Members(topology.FirstRange)
 	if err != nil {
 		s.Error(err)
 		return
 	}
-	all = slices.DeleteFunc(all, func(r cluster.Replica) bool { return r.ID == leader })
-	if err := s.Groups.TransferLeader(s.Context(), cluster.FirstRange, all[0].ID); err != nil {
+	all = slices.DeleteFunc(all, func(r topology.Replica) bool { return r.ID == leader })
+	if err := s.Groups.TransferLeader(s.Context(), topology.FirstRange, all[0].ID); err != nil {
 		s.Log("leadership stays:", err)
 	}
 }

@@ -13,15 +13,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
 	"cairn/cluster/plan"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -87,11 +87,11 @@ func (s *mixedStore) start() {
 			if s.tune != nil {
 				s.tune(t)
 			}
-			t.Controller.Medium = func(dev uint64) cluster.Label {
+			t.Controller.Medium = func(dev uint64) topology.Label {
 				if strings.ContainsRune(ssdLetters, rune(dev-100)) { // see ownDisks
-					return cluster.SSDLabel
+					return topology.SSDLabel
 				}
-				return cluster.HDDLabel
+				return topology.HDDLabel
 			}
 		},
 	})
@@ -148,7 +148,7 @@ func (s *mixedStore) metadataOnSSDs(want int) error {
 	return nil
 }
 
-func (s *mixedStore) wantOn(medium cluster.Label, keys ...string) {
+func (s *mixedStore) wantOn(medium topology.Label, keys ...string) {
 	s.Helper()
 	t := s.Controller.Topology()
 	for _, key := range keys {

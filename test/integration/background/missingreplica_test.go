@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/recovery/verify"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
@@ -51,7 +51,7 @@ func TestVerifySaysWhyAllReplicasOfAGroupHaveStopped(t *testing.T) {
 		d.close()
 		d.must(d.fs.Rename("/data/zone-b/drive-1", "/unplugged"))
 		d.must(d.open())
-		replicas := d.c.Controller.Topology().Groups[cluster.FirstRange].Replicas
+		replicas := d.c.Controller.Topology().Groups[topology.FirstRange].Replicas
 		for _, r := range replicas {
 			d.c.Groups.Distrust(r.ID, errors.New(cause))
 		}

@@ -14,15 +14,15 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
 	"cairn/storage"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -432,7 +432,7 @@ func TestBackupBeforeOtherDrives(t *testing.T) {
 				}
 				wait.Until(s.T, 3*time.Hour, "the drives are removed", func() bool {
 					now := s.Controller.Topology()
-					return !slices.ContainsFunc(old, func(d cluster.Drive) bool { return now.Drives[d.ID].State != cluster.DriveRemoved })
+					return !slices.ContainsFunc(old, func(d topology.Drive) bool { return now.Drives[d.ID].State != topology.DriveRemoved })
 				})
 				time.Sleep(5 * time.Minute)
 				s.restoreOf(from)

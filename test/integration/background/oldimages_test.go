@@ -10,7 +10,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )

@@ -12,13 +12,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/checker"
@@ -67,7 +67,7 @@ func (s *store) survivors() (left, gone []string) {
 			}
 		}
 	}
-	var zone cluster.Zone
+	var zone topology.Zone
 	for _, d := range t.SortedDrives() {
 		if voters[d.ID] == 0 {
 			zone = d.Zone
@@ -282,7 +282,7 @@ func TestRulesWaitAfterTheRecoveryOfOnlyARange(t *testing.T) {
 			testkit.Must(t, errors.Join(s.fs.RemoveTree(dir), s.fs.MkdirAll(dir, 0o755)))
 		}
 		plan := s.recover()
-		if len(plan.Groups) == 0 || plan.Groups[0].ID == uint64(cluster.SystemGroup) {
+		if len(plan.Groups) == 0 || plan.Groups[0].ID == uint64(topology.SystemGroup) {
 			t.Fatalf("the plan is %+v, want one for ranges only", plan)
 		}
 		s.recover(plan.Lost...)
@@ -296,15 +296,15 @@ func TestRulesWaitAfterTheRecoveryOfOnlyARange(t *testing.T) {
 // separateRange moves a voter, and returns two drives that are a majority of the first range, but not of the system group.
 func (s *few) separateRange() []string {
 	t := s.Controller.Topology()
-	voters := t.Groups[cluster.FirstRange].Replicas
+	voters := t.Groups[topology.FirstRange].Replicas
 	swap := plan.Swap{From: voters[0].Drive}
 	for _, d := range t.SortedDrives() {
-		isHere := func(r cluster.Replica) bool { return r.Drive == d.ID }
-		if !slices.ContainsFunc(slices.Concat(voters, t.Groups[cluster.SystemGroup].Replicas), isHere) {
+		isHere := func(r topology.Replica) bool { return r.Drive == d.ID }
+		if !slices.ContainsFunc(slices.Concat(voters, t.Groups[topology.SystemGroup].Replicas), isHere) {
 			swap.To = d.ID
 		}
 	}
-	s.Controller.MoveVoter(cluster.FirstRange, swap)
+	s.Controller.MoveVoter(topology.FirstRange, swap)
 	time.Sleep(30 * time.Second)
 	return []string{s.Controller.DriveDir(t.Drives[swap.To]), s.Controller.DriveDir(t.Drives[voters[1].Drive])}
 }

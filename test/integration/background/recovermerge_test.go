@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -20,17 +20,17 @@ import (
 // drives do not come back. The logs of the others have every command.
 func TestStoreRecoversAfterAMerge(t *testing.T) {
 	tier.Integration(t)
-	for name, change := range map[string]func(*store, cluster.GroupID){
-		"only split": func(*store, cluster.GroupID) {},
-		"merged": func(s *store, _ cluster.GroupID) {
-			for try := 0; s.Splits.Merge(s.Context(), cluster.FirstRange) != nil; try++ {
+	for name, change := range map[string]func(*store, topology.GroupID){
+		"only split": func(*store, topology.GroupID) {},
+		"merged": func(s *store, _ topology.GroupID) {
+			for try := 0; s.Splits.Merge(s.Context(), topology.FirstRange) != nil; try++ {
 				if time.Sleep(time.Second); try == 60 {
 					s.Fatal("the ranges do not merge")
 				}
 			}
 		},
-		"merge undone": func(s *store, right cluster.GroupID) {
-			freeze := &metapb.FreezeOp{Generation: 1, Into: uint64(cluster.FirstRange), IntoGeneration: 1}
+		"merge undone": func(s *store, right topology.GroupID) {
+			freeze := &metapb.FreezeOp{Generation: 1, Into: uint64(topology.FirstRange), IntoGeneration: 1}
 			if _, err := s.Meta.DoGroup(s.Context(), right, &metapb.RangeCommand{Op: &metapb.RangeCommand_Freeze{Freeze: freeze}}); err != nil {
 				s.Fatal(err)
 			}
@@ -43,7 +43,7 @@ func TestStoreRecoversAfterAMerge(t *testing.T) {
 				s.put("a", 5000)
 				s.put("z", 5000)
 				time.Sleep(time.Minute)
-				right, err := s.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"})
+				right, err := s.Splits.Split(t.Context(), topology.FirstRange, topology.Pos{Bucket: 1, Key: "m"})
 				if err != nil {
 					t.Fatal(err)
 				}

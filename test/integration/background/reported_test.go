@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"

@@ -10,14 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/drive"
+	"cairn/storage/drive/vfsx"
 	"cairn/storage/repair"
-	"cairn/storage/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -45,7 +45,7 @@ type sleepyStore struct {
 // archiveLetters are four cold drives, and three SSDs for everything else.
 const archiveLetters = "abcdxyz"
 
-func onSleepyStore(t *testing.T, letters string, day time.Duration, format cluster.Format, test func(*sleepyStore)) {
+func onSleepyStore(t *testing.T, letters string, day time.Duration, format topology.Format, test func(*sleepyStore)) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := &sleepyStore{mixedStore: &mixedStore{store: newStore(t), letters: letters, labels: map[rune]string{}}}
@@ -56,7 +56,7 @@ func onSleepyStore(t *testing.T, letters string, day time.Duration, format clust
 		for _, letter := range letters {
 			testkit.Must(t, vfsx.MakeDir(s.fs, letterDir(letter)))
 			if letters == archiveLetters && letter < 'x' {
-				s.labels[letter] = cluster.ColdLabel
+				s.labels[letter] = topology.ColdLabel
 			}
 		}
 		s.powerOn()
@@ -207,9 +207,9 @@ func TestSpinUpOnOtherNodesFailsNoRequest(t *testing.T) {
 			Tune: func(t *core.Tuning) { t.Controller.PGsMax = 4 },
 			Config: func(c *config.Config) {
 				c.LifecycleDay, c.MetaVoters, c.RestoreTimeMax = 3*restDay, 3, time.Second
-				c.Drives = []config.DriveSpec{{Path: letterDir('x'), Label: cluster.SSDLabel}, {Path: letterDir('y'), Label: cluster.SSDLabel}, {Path: letterDir('a'), Label: cluster.ColdLabel}}
+				c.Drives = []config.DriveSpec{{Path: letterDir('x'), Label: topology.SSDLabel}, {Path: letterDir('y'), Label: topology.SSDLabel}, {Path: letterDir('a'), Label: topology.ColdLabel}}
 			},
-			Env: func(e *core.Env) { e.DisksOf = func(dir string) cluster.Disks { return cluster.DisksOf(dir) } },
+			Env: func(e *core.Env) { e.DisksOf = func(dir string) topology.Disks { return topology.DisksOf(dir) } },
 		})
 		s := &sleepyStore{&mixedStore{store: newStore(t)}, map[string]*standby.Disk{}}
 		for _, n := range c.Nodes {
@@ -487,7 +487,7 @@ func TestRestDividesTheScrubIntoDailyPortions(t *testing.T) {
 }
 
 func TestRestNeedsConsentInAnUpgradedStore(t *testing.T) {
-	onSleepyStore(t, "abc", restDay, cluster.Format4, func(s *sleepyStore) {
+	onSleepyStore(t, "abc", restDay, topology.Format4, func(s *sleepyStore) {
 		time.Sleep(2 * time.Minute)
 		if r := s.driveAt(letterDir('a')).Rest; r.Resting || len(r.Wakes) > 0 || !strings.Contains(r.Obstacle, "--drive-rest on") {
 			s.Fatalf("want no rest, and the flag that allows it, got %+v", r)

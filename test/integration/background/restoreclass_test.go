@@ -9,15 +9,15 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
+	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/plan"
-	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
@@ -114,12 +114,12 @@ func TestRestoreKeepsClassOfParts(t *testing.T) {
 }
 
 // adoptAsStandard records the groups of STANDARD_IA in an earlier topology that the store lacks, as STANDARD.
-func (s *store) adoptAsStandard(before *cluster.Topology) {
+func (s *store) adoptAsStandard(before *topology.Topology) {
 	s.Helper()
 	op := &metapb.AdoptPGsOp{}
 	for id, pg := range before.PGs {
 		if _, known := s.Controller.Topology().PGs[id]; !known && pg.Class == storage.StandardIA {
-			pg.Class, pg.Epoch = storage.Standard, storage.Epoch(cluster.EraOf(s.Controller.Topology().Version).Count(uint64(pg.Epoch)))
+			pg.Class, pg.Epoch = storage.Standard, storage.Epoch(topology.EraOf(s.Controller.Topology().Version).Count(uint64(pg.Epoch)))
 			row := sysstate.PGToRow(&pg)
 			row.Id, row.Epoch = uint32(id), uint64(pg.Epoch)
 			op.Pgs = append(op.Pgs, row)

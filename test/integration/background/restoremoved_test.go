@@ -9,14 +9,14 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
 	"cairn/storage"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
@@ -84,7 +84,7 @@ func TestBackupBeforeDisksWereExchangedIsRestored(t *testing.T) {
 		}
 		wait.Until(t, 3*time.Hour, "the drives are removed", func() bool {
 			now := s.Controller.Topology()
-			return !slices.ContainsFunc(old, func(d cluster.Drive) bool { return now.Drives[d.ID].State != cluster.DriveRemoved })
+			return !slices.ContainsFunc(old, func(d topology.Drive) bool { return now.Drives[d.ID].State != topology.DriveRemoved })
 		})
 		time.Sleep(5 * time.Minute)
 		s.wantAll()

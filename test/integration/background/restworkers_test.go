@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/wait"
 )
@@ -21,7 +21,7 @@ func TestRestBeginsAfterSplitsAtDifferentTimes(t *testing.T) {
 	onSleepyStore(t, "ab", 6*restDay, 0, func(s *sleepyStore) {
 		for _, key := range []string{"e", "d", "c", "b"} {
 			s.put(key, 100)
-			_, err := s.Splits.Split(s.Context(), cluster.FirstRange, cluster.Pos{Bucket: s.bucketID(), Key: storage.Key(key)})
+			_, err := s.Splits.Split(s.Context(), topology.FirstRange, topology.Pos{Bucket: s.bucketID(), Key: storage.Key(key)})
 			testkit.Must(s.T, err)
 			time.Sleep(15 * time.Second)
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/test/testkit"

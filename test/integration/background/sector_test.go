@@ -13,14 +13,14 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/storage/aside"
-	"cairn/storage/salvage"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/salvage"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -123,7 +123,7 @@ func (c sectorLoss) start(s *store) error {
 		FS: s.fs, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(),
 		Config: func(c *config.Config) { c.Drives = drives },
 		Tune:   func(t *core.Tuning) { t.Controller.PGsMax = 4 },
-		Env:    func(e *core.Env) { e.DisksOf = func(dir string) cluster.Disks { return cluster.DisksOf(dir) } },
+		Env:    func(e *core.Env) { e.DisksOf = func(dir string) topology.Disks { return topology.DisksOf(dir) } },
 	})
 	if err == nil {
 		s.Core, s.b.Core = opened, opened

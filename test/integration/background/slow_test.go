@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -265,7 +265,7 @@ func TestFlappingDrive(t *testing.T) {
 	})
 }
 
-func dirty(pgs map[storage.PGID]cluster.PG) bool {
+func dirty(pgs map[storage.PGID]topology.PG) bool {
 	for _, pg := range pgs {
 		for _, since := range pg.DirtySince {
 			if since != 0 {

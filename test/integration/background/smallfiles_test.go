@@ -15,13 +15,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/keys/escrow"
-	"cairn/storage/aside"
 	"cairn/storage/drive"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -127,7 +127,7 @@ func (damage fileDamage) run(s *store, dirs []string, stopped bool) {
 			Config: func(c *config.Config) { c.Drives = drives },
 			Tune:   func(t *core.Tuning) { t.Controller.PGsMax = 4 },
 			Env: func(e *core.Env) {
-				e.DisksOf = func(dir string) cluster.Disks { return cluster.DisksOf(dir) }
+				e.DisksOf = func(dir string) topology.Disks { return topology.DisksOf(dir) }
 				e.Waiting = func(why string) {
 					s.Errorf("with %s, the start waits: %s", file, why)
 					cancel()

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/status"
-	"cairn/storage/salvage"
+	"cairn/storage/drive/salvage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -43,7 +43,7 @@ func (b *stalling) Checksums() []*metapb.Checksum {
 // removed counts the drives that were removed.
 func (s *store) removed() (n int) {
 	for _, d := range s.Controller.Topology().Drives {
-		if d.State == cluster.DriveRemoved {
+		if d.State == topology.DriveRemoved {
 			n++
 		}
 	}

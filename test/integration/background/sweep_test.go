@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -83,7 +83,7 @@ func TestMovedPlaceGivesSpaceBack(t *testing.T) {
 }
 
 // homeIn returns a drive in the same zone that is not in the group.
-func homeIn(t *cluster.Topology, pg *cluster.PG, from cluster.Drive) (id storage.DriveID) {
+func homeIn(t *topology.Topology, pg *topology.PG, from topology.Drive) (id storage.DriveID) {
 	for _, d := range t.SortedDrives() {
 		if d.Zone == from.Zone && !slices.Contains(pg.Drives, d.ID) {
 			id = d.ID

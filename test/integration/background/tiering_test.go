@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/s3api/lifecycle"
 	"cairn/s3api/objects"
+	"cairn/s3api/rules/lifecycle"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -117,7 +117,7 @@ func TestTiers(t *testing.T) {
 		s.days(30)
 		b, err := s.Objects.HeadBucket(s.Context(), harness.Account, "bucket")
 		if err == nil { // the child's counters do not include the data that it received
-			_, err = s.Splits.Split(s.Context(), cluster.FirstRange, cluster.Pos{Bucket: b.ID, Key: "multi"})
+			_, err = s.Splits.Split(s.Context(), topology.FirstRange, topology.Pos{Bucket: b.ID, Key: "multi"})
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -15,13 +15,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/raft/multiraft"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/checker"
 	"cairn/test/testkit/harness"
@@ -115,7 +115,7 @@ func (s *few) waitAlone() {
 	s.Helper()
 	wait.Until(s.T, time.Minute, "one voter in each group", func() bool {
 		for _, g := range s.Controller.Topology().Groups {
-			if len(slices.DeleteFunc(slices.Clone(g.Replicas), func(r cluster.Replica) bool { return !r.Voter })) != 1 {
+			if len(slices.DeleteFunc(slices.Clone(g.Replicas), func(r topology.Replica) bool { return !r.Voter })) != 1 {
 				return false
 			}
 		}
@@ -344,7 +344,7 @@ func TestTwoDrivesUpgradeAndGrow(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := newFew(t, 1)
-		s.tune = func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = cluster.Format2, true }
+		s.tune = func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = topology.Format2, true }
 		s.mustOpen()
 		t.Cleanup(func() { s.close() })
 		s.fill()

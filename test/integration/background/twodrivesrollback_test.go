@@ -13,11 +13,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/raft/multiraft"
 	"cairn/server/core"
-	"cairn/storage/aside"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
@@ -75,7 +75,7 @@ func (s *few) wantAside(drive, want int) {
 }
 
 // replicas returns the IDs of all replicas.
-func (s *few) replicas() (ids []cluster.ReplicaID) {
+func (s *few) replicas() (ids []topology.ReplicaID) {
 	for _, g := range s.Groups.Status() {
 		for _, r := range g.Replicas {
 			ids = append(ids, r.ID)
@@ -160,7 +160,7 @@ func TestTwoDrivesSystemDiskIsPutBack(t *testing.T) {
 func TestTwoDrivesOnlyVoterIsDoubted(t *testing.T) {
 	tier.Integration(t)
 	withPair(t, func(s *few) {
-		image, era := s.fs.KillClone(), cluster.EraOf(s.Controller.Topology().Version)
+		image, era := s.fs.KillClone(), topology.EraOf(s.Controller.Topology().Version)
 		s.failMetadata(2)
 		s.close()
 		s.lose(2)
@@ -169,7 +169,7 @@ func TestTwoDrivesOnlyVoterIsDoubted(t *testing.T) {
 		s.recover(driveDir(2))
 		s.mustOpen()
 		s.wantAll()
-		if now := cluster.EraOf(s.Controller.Topology().Version); now <= era {
+		if now := topology.EraOf(s.Controller.Topology().Version); now <= era {
 			t.Errorf("the era is %d after the recovery, want one after %d", now, era)
 		}
 	})
@@ -181,7 +181,7 @@ func TestTwoDrivesLeftByThePreviousReleaseSetOldReplicasAside(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := newFew(t, 2)
-		s.tune = func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = cluster.Format3, true }
+		s.tune = func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = topology.Format3, true }
 		s.mustOpen()
 		t.Cleanup(func() { s.close() })
 		s.waitHealthy(2)
@@ -243,7 +243,7 @@ func (s *few) fillTables() {
 func (s *few) follower() int {
 	for _, g := range s.Groups.Status() {
 		for _, r := range g.Replicas {
-			if g.Group == cluster.FirstRange && r.ID == g.Leader && s.Controller.DriveDir(s.Controller.Topology().Drives[r.Drive]) == driveDir(1) {
+			if g.Group == topology.FirstRange && r.ID == g.Leader && s.Controller.DriveDir(s.Controller.Topology().Drives[r.Drive]) == driveDir(1) {
 				return 2
 			}
 		}

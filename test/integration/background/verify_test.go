@@ -16,16 +16,16 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
 	"cairn/s3api/kms"
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/events/target"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -119,7 +119,7 @@ func (d *damaged) fill() {
 	d.must(o.PutBucketLifecycle(ctx, harness.Account, "plain", &metapb.LifecycleConfig{Rules: []*metapb.LifecycleRule{rule}}))
 	d.identities()
 	d.events()
-	_, err = d.c.Splits.Split(ctx, cluster.FirstRange, cluster.Pos{Bucket: 4})
+	_, err = d.c.Splits.Split(ctx, topology.FirstRange, topology.Pos{Bucket: 4})
 	d.must(err)
 }
 
@@ -331,9 +331,9 @@ func TestEveryKindOfRowIsDamaged(t *testing.T) {
 	tier.Integration(t)
 	n := 0
 	for _, c := range []struct{ file, pattern, prefix string }{
-		{"../../../cluster/rangestate/keys.go", `(?m)^\tkind\w+ +byte = '(\w)'`, "range "},
-		{"../../../cluster/rangestate/keys.go", `(?m)^\tsub\w+ +byte = '(\w)'`, "group "},
-		{"../../../cluster/sysstate/keys.go", `(?m)^\tkind\w+ += '(\w)'`, "system "},
+		{"../../../cluster/meta/rangestate/keys.go", `(?m)^\tkind\w+ +byte = '(\w)'`, "range "},
+		{"../../../cluster/meta/rangestate/keys.go", `(?m)^\tsub\w+ +byte = '(\w)'`, "group "},
+		{"../../../cluster/meta/sysstate/keys.go", `(?m)^\tkind\w+ += '(\w)'`, "system "},
 	} {
 		text, err := os.ReadFile(c.file)
 		if err != nil {

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api"
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -30,18 +30,18 @@ func TestServerIsNoWitnessOfItsClock(t *testing.T) {
 	for _, ahead := range []time.Duration{0, 23 * time.Hour, 25 * time.Hour, 3 * 365 * 24 * time.Hour} {
 		for _, trail := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%v ahead, audit trail %v", ahead, trail), func(t *testing.T) {
-				bubble.Test(t, func(t *testing.T) { witness(t, cluster.FormatNewest, trail, ahead) })
+				bubble.Test(t, func(t *testing.T) { witness(t, topology.FormatNewest, trail, ahead) })
 			})
 		}
 	}
 	for _, ahead := range []time.Duration{30 * time.Minute, 23 * time.Hour} {
 		t.Run(fmt.Sprintf("%v ahead, the upgrade is not final", ahead), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) { witness(t, cluster.Format2, false, ahead) })
+			bubble.Test(t, func(t *testing.T) { witness(t, topology.Format2, false, ahead) })
 		})
 	}
 }
 
-func witness(t *testing.T, format cluster.Format, trail bool, wrong time.Duration) {
+func witness(t *testing.T, format topology.Format, trail bool, wrong time.Duration) {
 	const day = 20 * time.Minute
 	fs := memfs.New()
 	var clock bubble.Clock
@@ -49,7 +49,7 @@ func witness(t *testing.T, format cluster.Format, trail bool, wrong time.Duratio
 		c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true, Log: testing.Verbose(),
 			Config: func(c *config.Config) { c.LifecycleDay = day },
 			Tune: func(t *core.Tuning) {
-				t.Controller.Format, t.Controller.KeepFormat = format, format != cluster.FormatNewest
+				t.Controller.Format, t.Controller.KeepFormat = format, format != topology.FormatNewest
 			},
 			Env: func(e *core.Env) { e.Now = clock.Now }})
 		b := harness.MustMakeBucket(t, c, "bucket")

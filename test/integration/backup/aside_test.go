@@ -14,11 +14,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
 	"cairn/server/core"
-	"cairn/storage/aside"
 	"cairn/storage/drive"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/aside"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -93,7 +93,7 @@ func TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup(t *testing.T) {
 		t.Run(fmt.Sprintf("away %t", away), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				w := &world{t: t, fs: memfs.New(), tune: func(t *core.Tuning) {
-					t.Controller.Format, t.Controller.KeepFormat = cluster.Format2, true
+					t.Controller.Format, t.Controller.KeepFormat = topology.Format2, true
 				}}
 				w.open()
 				w.put("doc", []byte("in the backup"))
@@ -101,7 +101,7 @@ func TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup(t *testing.T) {
 				w.put("doc", []byte("before the loss"))
 				var voters []string
 				for _, d := range w.c.Controller.DriveStatus() {
-					if away && slices.ContainsFunc(w.c.Controller.Topology().Groups[cluster.SystemGroup].Replicas, func(r cluster.Replica) bool { return r.Drive == d.Drive.ID }) {
+					if away && slices.ContainsFunc(w.c.Controller.Topology().Groups[topology.SystemGroup].Replicas, func(r topology.Replica) bool { return r.Drive == d.Drive.ID }) {
 						voters = append(voters, d.Path)
 					}
 				}
@@ -132,7 +132,7 @@ func TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup(t *testing.T) {
 					}
 				}
 				for _, dir := range w.drives() {
-					if id, err := drive.ReadIdentity(w.fs, dir); err != nil || (id.Format > int(cluster.Format2)) != away {
+					if id, err := drive.ReadIdentity(w.fs, dir); err != nil || (id.Format > int(topology.Format2)) != away {
 						t.Errorf("%s has format %d (%v), want a later one than the backup only if a drive was away", dir, id.Format, err)
 					}
 				}
@@ -181,7 +181,7 @@ func TestAbandonedRestoreDoesNotReplaceALaterRecovery(t *testing.T) {
 
 func TestDriveThatWasRestoredElsewhereDoesNotReplaceTheStore(t *testing.T) {
 	tier.Integration(t)
-	for _, format := range []cluster.Format{cluster.Format4, cluster.Format5} {
+	for _, format := range []topology.Format{topology.Format4, topology.Format5} {
 		bubble.Test(t, func(t *testing.T) {
 			w := &world{t: t, fs: memfs.New(), tune: func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = format, true }}
 			w.open()

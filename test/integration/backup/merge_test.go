@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/recovery/backup"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
@@ -31,7 +31,7 @@ func (s *merging) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (back
 	if !s.done && (from == nil || s.at != nil && string(from.Key) == string(*s.at)) {
 		s.done = true
 		var err error
-		if !wait.Met(time.Minute, func() bool { err = s.c.Splits.Merge(ctx, cluster.FirstRange); return err == nil }) { // a replica may lag
+		if !wait.Met(time.Minute, func() bool { err = s.c.Splits.Merge(ctx, topology.FirstRange); return err == nil }) { // a replica may lag
 			s.t.Error(err)
 		}
 	}
@@ -47,7 +47,7 @@ func TestBackupOverAMergeHasEveryKeyOnce(t *testing.T) {
 				w := &world{t: t, fs: memfs.New()}
 				w.open()
 				for i, key := range []storage.Key{"t", "m"} {
-					if _, err := w.c.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: key}); err != nil {
+					if _, err := w.c.Splits.Split(t.Context(), topology.FirstRange, topology.Pos{Bucket: 1, Key: key}); err != nil {
 						t.Fatal(err)
 					}
 					wait.Until(t, time.Minute, "the new range is published", func() bool { return len(w.c.Meta.AllRanges()) == i+2 })
@@ -67,7 +67,7 @@ func TestBackupOverAMergeHasEveryKeyOnce(t *testing.T) {
 				defer w.close()
 				wait.NoError(t, time.Minute, func() error {
 					if n := len(w.c.Meta.AllRanges()); n > 1 {
-						return fmt.Errorf("%d ranges, and a merge returns: %v", n, w.c.Splits.Merge(t.Context(), cluster.FirstRange))
+						return fmt.Errorf("%d ranges, and a merge returns: %v", n, w.c.Splits.Merge(t.Context(), topology.FirstRange))
 					}
 					return nil
 				})

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/recovery/backup"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 )
@@ -25,10 +25,10 @@ func (s *resplitting) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (
 	if !s.done && from != nil && string(from.Key) == "m" {
 		s.done = true
 		for try := 0; len(s.c.Meta.AllRanges()) > 1 && try < 30; try++ {
-			_ = s.c.Splits.Merge(ctx, cluster.FirstRange)
+			_ = s.c.Splits.Merge(ctx, topology.FirstRange)
 			time.Sleep(time.Second)
 		}
-		if _, err := s.c.Splits.Split(ctx, cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"}); err != nil {
+		if _, err := s.c.Splits.Split(ctx, topology.FirstRange, topology.Pos{Bucket: 1, Key: "m"}); err != nil {
 			s.t.Error(err)
 		}
 		time.Sleep(time.Second)
@@ -41,7 +41,7 @@ func TestBackupOverAMergeAndASplitHasEveryCounterOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := &world{t: t, fs: memfs.New()}
 		w.open()
-		if _, err := w.c.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"}); err != nil {
+		if _, err := w.c.Splits.Split(t.Context(), topology.FirstRange, topology.Pos{Bucket: 1, Key: "m"}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)

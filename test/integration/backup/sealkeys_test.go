@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/seal"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
+	"cairn/storage/codec/seal"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"

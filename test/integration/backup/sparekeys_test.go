@@ -12,7 +12,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage"
-	"cairn/storage/salvage"
+	"cairn/storage/drive/salvage"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"

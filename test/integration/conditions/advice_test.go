@@ -19,12 +19,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
-	"cairn/cluster/netsim"
-	"cairn/cluster/pki"
-	"cairn/cluster/seal"
+	"cairn/cluster/net/netsim"
+	"cairn/cluster/net/pki"
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/storage/codec/seal"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -524,7 +524,7 @@ func advisedStates() []advised {
 			s.nodes["c2"].halt()
 			s.condition("node-away:c2", true)
 		}, text: func(s *advisedStore) string {
-			_, failed := s.run("cairn drive replace " + cluster.ShellArgument("c2:"+s.nodes["c2"].drive("c", 1)))
+			_, failed := s.run("cairn drive replace " + topology.ShellArgument("c2:"+s.nodes["c2"].drive("c", 1)))
 			return failed
 		}, last: func(s *advisedStore) { s.condition("node-away:c2", false) }},
 		{name: "node away while the authority is replaced", nodes: []string{"a1", "b1", "c1", "c2"}, from: "was down when the cluster got its new certificate authority", cause: func(s *advisedStore) {

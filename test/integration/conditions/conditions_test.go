@@ -21,17 +21,17 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
-	"cairn/cluster/seal"
 	"cairn/s3api"
 	"cairn/s3api/kms"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/server/monitoring/alarms"
-	"cairn/server/monitoring/conditions"
 	"cairn/server/monitoring/metrics"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/server/status/alarms"
+	"cairn/server/status/conditions"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -93,7 +93,7 @@ func (w *world) open() {
 	w.Helper()
 	w.core = harness.MustOpen(w, w.options)
 	w.alarms = alarms.New(alarms.Config{
-		Status: w.status, Events: w.core.Events.Status, Leads: w.core.Controller.LeadsSystem, Store: &w.row, Format: func() cluster.Format { return cluster.FormatNewest }, Now: time.Now, Time: w.core.Groups.Time, Logger: slog.New(slog.DiscardHandler),
+		Status: w.status, Events: w.core.Events.Status, Leads: w.core.Controller.LeadsSystem, Store: &w.row, Format: func() topology.Format { return topology.FormatNewest }, Now: time.Now, Time: w.core.Groups.Time, Logger: slog.New(slog.DiscardHandler),
 		Notify: func(_ context.Context, _ string, message []byte) error {
 			var m alarms.Message
 			err := json.Unmarshal(message, &m)

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/server/monitoring/conditions"
+	"cairn/server/status/conditions"
 	"cairn/test/testkit/bubble"
 )
 
@@ -36,11 +36,11 @@ func unadvised() map[string]string {
 		"bucket-restore":        "TestFailedRestoreIsReportedUntilOneSucceeds in test/integration/failover follows its advice",
 		"file-not-applied":      "TestStatusShowsAFileThatWasNotApplied follows its advice",
 		"proxy-untrusted":       "TestStatusNamesTheFlagForAnUntrustedProxy in server follows its advice",
-		"metadata-behind":       "it ends without a command: TestVoterThatIsBehindKeepsOtherNodesFromStopping in server/monitoring/overview",
+		"metadata-behind":       "it ends without a command: TestVoterThatIsBehindKeepsOtherNodesFromStopping in server/status/overview",
 		"node-excluded":         "it ends without a command: TestExclusionIsReportedAndEndsWhenAnotherZoneFails in test/integration/cores",
 		"link-failing":          "it ends without a command: TestLinksThatNoExclusionCoversAreReported in test/integration/cores",
 		"check-late":            "it ends without a command: TestLateScrubIsReportedUntilItEnds in test/integration/background",
-		"users-partly-disabled": "it needs a store of an earlier release: TestPartlyDisabledUsersAreReportedUntilADecision in s3api/iam",
+		"users-partly-disabled": "it needs a store of an earlier release: TestPartlyDisabledUsersAreReportedUntilADecision in s3api/auth/iam",
 		"node-cloned":           "it ends without a command: TestCloneIsReported",
 		"second-cluster":        "TestTwoClustersRaiseAlarmsAndOnlyAnEmptyOneStopsServing in test/integration/cores follows it",
 		"crypto-fault":          "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
@@ -150,7 +150,7 @@ func untold() map[string]string {
 
 		"the store is not ready for this":         upgrade,
 		"--status' shows the cause":               "the command changes nothing",
-		"another restore of bucket":               "TestBucketHasOneRestoreWhichCanBeCanceled in server/history cancels one in this state",
+		"another restore of bucket":               "TestBucketHasOneRestoreWhichCanBeCanceled in server/recovery/history cancels one in this state",
 		"has neither versioning nor history":      "TestDocsHistoryCommandsWork runs the command on such a bucket",
 		"is being imported: restore it after":     "it needs two stores: TestDocsMigrationCommandsWork finishes an import",
 		"run 'cairn bucket history %s --days %d'": "TestAdviceCancelsAShorterHistory follows it",
@@ -245,7 +245,7 @@ func eachText(t *testing.T, fn func(where, text string)) {
 	t.Helper()
 	for _, dir := range []string{"cluster", "server", "s3api/kms"} {
 		err := filepath.WalkDir("../../../"+dir, func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "server/monitoring/conditions") {
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "server/status/conditions") {
 				return err
 			}
 			set := token.NewFileSet()

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/server/config"
 	"cairn/test/testkit/memnet"
 )

@@ -14,8 +14,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -53,8 +53,8 @@ func TestSalvageRecoversWhatLostHasGivenUp(t *testing.T) {
 		m.start()
 		time.Sleep(time.Minute) // until the drives are down
 		for _, d := range lost {
-			m.do("cairn drive retire --force " + cluster.ShellArgument(d.Path))
-			m.giveUp(cluster.ShellArgument(d.Path))
+			m.do("cairn drive retire --force " + topology.ShellArgument(d.Path))
+			m.giveUp(topology.ShellArgument(d.Path))
 		}
 		time.Sleep(time.Minute)
 		m.says(false, "cairn verify", "'cairn salvage get --output DIR DRIVE...'")
@@ -90,7 +90,7 @@ func TestAdviceForADeadDriveOfALeavingNodeCanBeFollowed(t *testing.T) {
 		m.must(leaver.fs.RemoveTree(leaver.drive("c", 1)))
 		leaver.start()
 		time.Sleep(time.Minute) // until the drive is down
-		drive := cluster.ShellArgument("c2:" + leaver.drive("c", 1))
+		drive := topology.ShellArgument("c2:" + leaver.drive("c", 1))
 
 		m.do("cairn cluster leave c2")
 		m.do(advice(m.says(false, "cairn drive replace "+drive, "'cairn cluster leave c2 --cancel'"))[0])

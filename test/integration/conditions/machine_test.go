@@ -22,11 +22,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/cmd/cairn/cli"
 	"cairn/proto/metapb"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 	"cairn/server"
 	"cairn/server/config"
 	"cairn/server/core"
@@ -34,6 +33,7 @@ import (
 	"cairn/server/events/target/kinds"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/clitest"
 	"cairn/test/testkit/harness"
@@ -91,7 +91,7 @@ func addMachine(t *testing.T, network *memnet.Network, name, zone string, settin
 	t.Helper()
 	m := &machine{T: t, name: name, network: network, fs: memfs.New(), dir: filepath.Join(t.TempDir(), "my data")}
 	m.file = filepath.Join(filepath.Dir(m.dir), "cairn.yaml")
-	m.host = network.Host(netsim.Place{Node: cluster.NodeID(name), Zone: cluster.Zone(zone)})
+	m.host = network.Host(netsim.Place{Node: topology.NodeID(name), Zone: topology.Zone(zone)})
 	m.configure(append([]string{"data-dir: " + m.dir, `console-listen: "off"`, "reserve: 1", "cache-bytes: 4MiB", "buffer-bytes: 32MiB", "log-level: warn"}, settings...)...)
 	return m
 }

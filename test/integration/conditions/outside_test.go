@@ -16,7 +16,7 @@ import (
 	"cairn/s3api/kms"
 	"cairn/server/core"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/ldaptest"
 	"cairn/test/testkit/memfs"
 )

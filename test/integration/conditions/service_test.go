@@ -17,8 +17,8 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/server/monitoring/conditions"
 	"cairn/server/status"
+	"cairn/server/status/conditions"
 )
 
 // unmount takes away drives of a single-node store while it is stopped.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/server/status"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"

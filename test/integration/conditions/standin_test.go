@@ -14,7 +14,7 @@ import (
 	"cairn/cluster/controller"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )

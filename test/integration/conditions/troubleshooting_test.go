@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/cmd/cairn/cli"
 	"cairn/server/config"
 	"cairn/server/status"

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/s3api"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -31,7 +31,7 @@ func TestNodeLeavesOnlyAfterItsAuditRecordsAreDelivered(t *testing.T) {
 		testkit.Must(t, last.Audit.Record(&s3api.Call{Service: "s3", Operation: "GetObject", Received: time.Now(), Account: harness.Account}))
 		_, err := first.Leave(t.Context(), status.RemovalTarget{Node: string(name)}, true, true)
 		testkit.Must(t, err)
-		removed := func() bool { return first.Controller.Topology().Nodes[name].State == cluster.NodeRemoved }
+		removed := func() bool { return first.Controller.Topology().Nodes[name].State == topology.NodeRemoved }
 		wait.Until(t, 10*time.Minute, "the empty node rejects requests", func() bool { return removed() || last.Audit.Admit() != nil })
 		time.Sleep(20 * time.Second)
 		if r := first.Status(t.Context()).Removals; removed() || len(r) != 1 || !strings.Contains(r[0].Why, "audit records") {

@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/netsim"
-	"cairn/cluster/pki"
-	"cairn/cluster/rpc"
-	"cairn/storage/errs"
+	"cairn/cluster/net/netsim"
+	"cairn/cluster/net/pki"
+	"cairn/cluster/net/rpc"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
@@ -191,7 +191,7 @@ func TestANodeIsAwayWhileTheAuthorityIsReplaced(t *testing.T) {
 		time.Sleep(time.Minute) // the old authority must stay
 		first := c.Nodes[0].Process().(cores.Node).Core
 		wait.NoError(t, patience, func() error {
-			if a := first.Controller.Topology().Authority; a == nil || !a.OnlyRenews || !slices.Equal(a.Waiting, []cluster.NodeID{away.Name}) {
+			if a := first.Controller.Topology().Authority; a == nil || !a.OnlyRenews || !slices.Equal(a.Waiting, []topology.NodeID{away.Name}) {
 				return fmt.Errorf("authority %+v, want one that waits only for %s", a, away.Name)
 			}
 			return nil

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/s3api/objects"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -49,14 +49,14 @@ func TestBucketRestoreContinuesAtTheNextLeader(t *testing.T) {
 			testkit.Must(t, err)
 			return len(list.Uploads) > 0
 		}
-		old := awaitLeaderExcept(c, cluster.SystemGroup, nil)
+		old := awaitLeaderExcept(c, topology.SystemGroup, nil)
 		_, err = b.Core.Restores.Start(ctx, harness.Account, q)
 		testkit.Must(t, err)
 		if !wait.Poll(time.Minute, time.Millisecond, hasUploads) {
 			t.Fatal("want to interrupt a copy, but saw none")
 		}
 		c.CutNode(old, false)
-		b.Core = coreAt(awaitLeaderExcept(c, cluster.SystemGroup, old))
+		b.Core = coreAt(awaitLeaderExcept(c, topology.SystemGroup, old))
 		wait.NoError(t, 5*time.Minute, func() error {
 			job, err := b.Core.Restores.Job(ctx, b.Name)
 			if err == nil && (job.State != status.RestoreDone || job.Reverted != keys) {

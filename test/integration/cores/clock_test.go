@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -67,7 +67,7 @@ func serves(t *testing.T, what string, nodes ...*netcluster.Node) {
 			t.Errorf("%s: %s reads: %v", what, n.Name, err)
 		}
 		for _, d := range core.Controller.Topology().SortedDrives() {
-			if d.Node == n.Name && d.State != cluster.DriveActive {
+			if d.Node == n.Name && d.State != topology.DriveActive {
 				t.Errorf("%s: the drive of %s is recorded as %s", what, n.Name, d.State)
 			}
 		}

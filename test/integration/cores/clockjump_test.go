@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -42,7 +42,7 @@ func TestClockJumpsAtTheLeader(t *testing.T) {
 		wait.Until(t, patience, "a node leads the range", func() (led bool) {
 			for _, n := range c.Nodes {
 				for _, g := range n.Process().(cores.Node).Core.Groups.Status() {
-					if g.Group == cluster.FirstRange && g.Local {
+					if g.Group == topology.FirstRange && g.Local {
 						t.Log("leads:", n.Name)
 						wall.set(3*365*24*time.Hour, string(n.Name))
 						led = true

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/s3api/objects"
 	"cairn/server/core"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -68,7 +68,7 @@ func awaitReady(t *testing.T, nodes ...*netcluster.Node) {
 				return fmt.Errorf("%s is not ready: %w", n.Name, err)
 			}
 			for _, d := range coreAt(n).Controller.Topology().SortedDrives() {
-				if d.State == cluster.DriveDown && slices.Contains(names(nodes), string(d.Node)) {
+				if d.State == topology.DriveDown && slices.Contains(names(nodes), string(d.Node)) {
 					return fmt.Errorf("%s knows a drive of %s as down", n.Name, d.Node)
 				}
 			}
@@ -88,7 +88,7 @@ func awaitSpread(t *testing.T, nodes ...*netcluster.Node) {
 	wait.NoError(t, patience, func() error {
 		top := coreAt(nodes[0]).Controller.Topology()
 		for id, g := range top.Groups {
-			voters, most, byZone := 0, 0, map[cluster.Zone]int{}
+			voters, most, byZone := 0, 0, map[topology.Zone]int{}
 			for _, r := range g.Replicas {
 				if zone := top.Drives[r.Drive].Zone; r.Voter {
 					voters++

@@ -17,7 +17,7 @@ import (
 	"cairn/server/core"
 	"cairn/server/keys/escrow"
 	"cairn/storage"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"

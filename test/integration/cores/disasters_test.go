@@ -19,7 +19,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/server/config"
 	"cairn/server/recovery/backup"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"

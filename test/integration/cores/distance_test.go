@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -35,10 +35,10 @@ func apart(t *testing.T, c *netcluster.Cluster) {
 }
 
 // leaderOfKeys is the zone where the range of all keys is led.
-func leaderOfKeys(c *netcluster.Cluster) cluster.Zone {
+func leaderOfKeys(c *netcluster.Cluster) topology.Zone {
 	for _, n := range c.Nodes {
 		for _, g := range n.Process().(cores.Node).Core.Groups.Status() {
-			if g.Local && g.Group != cluster.SystemGroup {
+			if g.Local && g.Group != topology.SystemGroup {
 				return n.Zone
 			}
 		}

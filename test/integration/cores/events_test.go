@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/core"
 	"cairn/server/events"
 	"cairn/server/events/target"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -90,7 +90,7 @@ func TestEventsOutliveNodes(t *testing.T) {
 		if b, err := at(0).Objects.HeadBucket(ctx, harness.Account, cores.Bucket); err != nil {
 			t.Fatal(err)
 		} else {
-			split(t, c, cluster.Pos{Bucket: b.ID, Key: "k4"})
+			split(t, c, topology.Pos{Bucket: b.ID, Key: "k4"})
 		}
 		puts(2, 0, 1)
 		for down := range c.Nodes {
@@ -142,11 +142,11 @@ func TestEventsOutliveNodes(t *testing.T) {
 }
 
 // split splits the first range, wherever it is led.
-func split(t *testing.T, c *netcluster.Cluster, at cluster.Pos) {
+func split(t *testing.T, c *netcluster.Cluster, at topology.Pos) {
 	t.Helper()
 	var err error
 	for _, n := range c.Nodes {
-		if _, err = n.Process().(cores.Node).Core.Splits.Split(t.Context(), cluster.FirstRange, at); err == nil {
+		if _, err = n.Process().(cores.Node).Core.Splits.Split(t.Context(), topology.FirstRange, at); err == nil {
 			return
 		}
 	}

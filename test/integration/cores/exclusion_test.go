@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/links"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/links"
+	"cairn/cluster/net/netsim"
+	"cairn/cluster/raft/multiraft"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -38,10 +38,10 @@ func setLinks(t *testing.T, c *netcluster.Cluster, rules ...netsim.Rule) {
 }
 
 // leadFrom moves the leader of a group to a zone.
-func leadFrom(t *testing.T, c *netcluster.Cluster, g cluster.GroupID, zone cluster.Zone) {
+func leadFrom(t *testing.T, c *netcluster.Cluster, g topology.GroupID, zone topology.Zone) {
 	top := coreAt(c.Nodes[0]).Controller.Topology()
 	replicas := top.Groups[g].Replicas
-	to := replicas[slices.IndexFunc(replicas, func(r cluster.Replica) bool { return r.Voter && top.Drives[r.Drive].Zone == zone })]
+	to := replicas[slices.IndexFunc(replicas, func(r topology.Replica) bool { return r.Voter && top.Drives[r.Drive].Zone == zone })]
 	wait.NoError(t, patience, func() (err error) {
 		for _, n := range c.Nodes {
 			if err = coreAt(n).Groups.TransferLeader(t.Context(), g, to.ID); err == nil {
@@ -53,10 +53,10 @@ func leadFrom(t *testing.T, c *netcluster.Cluster, g cluster.GroupID, zone clust
 }
 
 // failingZones uses every node from now on, and returns the zones in which requests fail after exclusionTime.
-func failingZones(ctx context.Context, c *netcluster.Cluster) map[cluster.Zone]error {
+func failingZones(ctx context.Context, c *netcluster.Cluster) map[topology.Zone]error {
 	var clients sync.WaitGroup
 	var mu sync.Mutex
-	failing, body := map[cluster.Zone]error{}, make([]byte, 140_000)
+	failing, body := map[topology.Zone]error{}, make([]byte, 140_000)
 	for at := time.Duration(0); at <= exclusionTime+6*time.Second; at += 3 * time.Second {
 		for _, n := range c.Nodes {
 			clients.Go(func() {
@@ -111,8 +111,8 @@ func checkLinkFault(t *testing.T, rule netsim.Rule, flaps bool, nodes int, leads
 	if leadsSystem {
 		system, firstRange = zones[2], zones[1]
 	}
-	leadFrom(t, c, cluster.SystemGroup, system)
-	leadFrom(t, c, cluster.FirstRange, firstRange)
+	leadFrom(t, c, topology.SystemGroup, system)
+	leadFrom(t, c, topology.FirstRange, firstRange)
 	time.Sleep(3 * time.Second)
 	places := strings.NewReplacer("bad", "zone:"+string(zones[2]), "next", "zone:"+string(zones[1]))
 	rule.From, rule.To = places.Replace(rule.From), places.Replace(rule.To)
@@ -139,7 +139,7 @@ func TestExclusionIsReportedAndEndsWhenAnotherZoneFails(t *testing.T) {
 		c := beginSixDrives(t, 3)
 		defer end(t, c)
 		good, bad := coreAt(c.Nodes[0]), c.Nodes[2]
-		leadFrom(t, c, cluster.SystemGroup, c.Nodes[0].Zone)
+		leadFrom(t, c, topology.SystemGroup, c.Nodes[0].Zone)
 		link := fmt.Sprintf("from %s to %s", c.Nodes[0].Name, bad.Name)
 		for cause, rule := range map[string]netsim.Rule{"MTU": {MTU: 8000}, "firewall": {Firewall: true}} {
 			c.Heal()
@@ -229,7 +229,7 @@ func TestFailedDriveDoesNotKeepAHalfReachableZoneIn(t *testing.T) {
 		testkit.Must(t, weak.FS().Rename(dir, dir+".gone"))
 		testkit.Must(t, weak.Start(t.Context()))
 		time.Sleep(10 * time.Second)
-		leadFrom(t, c, cluster.FirstRange, bad.Zone)
+		leadFrom(t, c, topology.FirstRange, bad.Zone)
 		setLinks(t, c, netsim.Rule{To: "node:" + string(bad.Name), Firewall: true})
 		if failing := failingZones(t.Context(), c); len(failing) > 1 {
 			t.Errorf("requests fail in %v, want at most one zone", failing)
@@ -245,22 +245,22 @@ func TestUnreachableNodeHandsOverWithoutAnExclusion(t *testing.T) {
 		c := beginSixDrives(t, 6)
 		defer end(t, c)
 		zones := coreAt(c.Nodes[0]).Controller.Topology().Zones()
-		leadFrom(t, c, cluster.SystemGroup, zones[0])
-		leadFrom(t, c, cluster.FirstRange, zones[2])
+		leadFrom(t, c, topology.SystemGroup, zones[0])
+		leadFrom(t, c, topology.FirstRange, zones[2])
 		time.Sleep(3 * time.Second)
-		leads := func(g cluster.GroupID) func(*netcluster.Node) bool {
+		leads := func(g topology.GroupID) func(*netcluster.Node) bool {
 			return func(n *netcluster.Node) bool {
 				return slices.ContainsFunc(coreAt(n).Groups.Status(), func(st multiraft.GroupStatus) bool { return st.Group == g && st.Local })
 			}
 		}
-		bad, good := c.Nodes[slices.IndexFunc(c.Nodes, leads(cluster.FirstRange))], c.Nodes[slices.IndexFunc(c.Nodes, leads(cluster.SystemGroup))]
+		bad, good := c.Nodes[slices.IndexFunc(c.Nodes, leads(topology.FirstRange))], c.Nodes[slices.IndexFunc(c.Nodes, leads(topology.SystemGroup))]
 		other := c.Nodes[slices.IndexFunc(c.Nodes, func(n *netcluster.Node) bool { return n.Zone == zones[1] })]
 		b := harness.Bucket{Core: coreAt(good), Name: cores.Bucket}
 		testkit.Must(t, b.Put(t.Context(), "key", []byte("tiny")))
 		setLinks(t, c, netsim.Rule{To: "node:" + string(bad.Name), Firewall: true}, netsim.Rule{To: "node:" + string(other.Name), Firewall: true})
 		time.Sleep(exclusionTime)
 		for range 10 {
-			if _, err := b.Get(t.Context(), "key"); err != nil || leads(cluster.FirstRange)(bad) {
+			if _, err := b.Get(t.Context(), "key"); err != nil || leads(topology.FirstRange)(bad) {
 				t.Fatalf("the unreachable node still leads, or the read fails: %v", err)
 			}
 			time.Sleep(5 * time.Second)

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -20,10 +20,10 @@ import (
 )
 
 // leads reports whether a node leads any metadata, and the system group's leader.
-func leads(c *netcluster.Cluster, id cluster.NodeID) (any bool, system cluster.NodeID) {
+func leads(c *netcluster.Cluster, id topology.NodeID) (any bool, system topology.NodeID) {
 	for _, n := range c.Nodes {
 		for _, g := range n.Process().(cores.Node).Core.Groups.Status() {
-			if g.Local && g.Group == cluster.SystemGroup {
+			if g.Local && g.Group == topology.SystemGroup {
 				system = n.Name
 			}
 			any = any || g.Local && n.Name == id
@@ -93,7 +93,7 @@ func TestFlappingNode(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true, Workers: true})
-		flapping, system := c.Nodes[1], cluster.NodeID("")
+		flapping, system := c.Nodes[1], topology.NodeID("")
 		if _, system = leads(c, ""); system == flapping.Name {
 			flapping = c.Nodes[2]
 		}

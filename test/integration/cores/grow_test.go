@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -57,7 +57,7 @@ func TestGrowAndShrink(t *testing.T) {
 			}
 		}
 		asked := first.Core
-		within := func(what string, ok func(*cluster.Topology) bool) {
+		within := func(what string, ok func(*topology.Topology) bool) {
 			t.Helper()
 			if wait.Met(time.Hour, func() bool { return ok(asked.Controller.Topology()) }) {
 				return
@@ -70,8 +70,8 @@ func TestGrowAndShrink(t *testing.T) {
 			}
 			t.Fatalf("never: %s: %+v %v outgrown %v", what, st.Redundancy, st.Warnings, plan.NeedReencoding(asked.Controller.Topology()))
 		}
-		lies := func(scheme storage.Scheme) func(*cluster.Topology) bool {
-			return func(tp *cluster.Topology) bool {
+		lies := func(scheme storage.Scheme) func(*topology.Topology) bool {
+			return func(tp *topology.Topology) bool {
 				there := false
 				for _, pg := range tp.PGs {
 					there = there || pg.Class == storage.Standard && pg.Scheme == scheme
@@ -89,7 +89,7 @@ func TestGrowAndShrink(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		within("three nodes left", func(tp *cluster.Topology) bool { return len(tp.SortedNodes()) == 3 })
+		within("three nodes left", func(tp *topology.Topology) bool { return len(tp.SortedNodes()) == 3 })
 		within("written anew over three nodes", lies(storage.Scheme{K: 1, M: 2}))
 		for _, i := range []int{1, 3, 5} {
 			if err := c.Nodes[i].Stop(); err != nil {

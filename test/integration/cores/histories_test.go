@@ -13,14 +13,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
-	"cairn/cluster/generation"
+	"cairn/cluster/controller/generation"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -88,7 +88,7 @@ func TestWriteWaitsForTheSecondMachine(t *testing.T) {
 		testkit.Must(t, putInline(t, a))
 		c.CutNode(b, true)
 		testkit.Must(t, putInline(t, a))
-		if coreAt(a).Controller.Topology().Nodes[b.Name].State == cluster.NodeActive {
+		if coreAt(a).Controller.Topology().Nodes[b.Name].State == topology.NodeActive {
 			t.Error("a write was acknowledged without the second machine, want that only after it is recorded as down")
 		}
 	})
@@ -157,7 +157,7 @@ func TestPowerCutDuringThePromiseIsRepairedByTheSameCommand(t *testing.T) {
 			time.Sleep(2 * time.Minute)
 			testkit.Must(t, putInline(t, c.Nodes[0]))
 			time.Sleep(followerLag)
-			lost := nodesExcept(c.Nodes, nodesExcept(c.Nodes, votersOf(c, cluster.FirstRange)[0])[0], votersOf(c, cluster.FirstRange)[0])
+			lost := nodesExcept(c.Nodes, nodesExcept(c.Nodes, votersOf(c, topology.FirstRange)[0])[0], votersOf(c, topology.FirstRange)[0])
 			for _, n := range lost {
 				n.Kill()
 			}
@@ -227,7 +227,7 @@ func TestNodesWithWritesThatTheRecoveryLacksWaitForTheOperator(t *testing.T) {
 		testkit.Must(t, putInline(t, lagging))
 		startNodes(t, lost)
 		wantChoice(t, lost[1], lagging)
-		for _, name := range []cluster.NodeID{"misspelled", lagging.Name} {
+		for _, name := range []topology.NodeID{"misspelled", lagging.Name} {
 			if err := coreAt(lagging).Recovery.Rejoin(t.Context(), name, ""); !errs.Is(err, errs.NotFound) {
 				t.Errorf("the rejoin of %s returns %v, want NotFound", name, err)
 			}
@@ -270,7 +270,7 @@ func TestWriteWaitsForTheSecondMachineOfSeveralNodes(t *testing.T) {
 			t.Logf("with %d nodes, the write took %v", nodes, time.Since(began))
 			for _, n := range second {
 				if !slices.ContainsFunc(c.Nodes[:majority], func(leader *netcluster.Node) bool {
-					return coreAt(leader).Controller.Topology().Nodes[n.Name].State != cluster.NodeActive
+					return coreAt(leader).Controller.Topology().Nodes[n.Name].State != topology.NodeActive
 				}) {
 					t.Errorf("a write was acknowledged without the second machine, want that only after %s is recorded as down", n.Name)
 				}
@@ -306,7 +306,7 @@ func TestPrimaryThatWasCutOffYieldsToTheRecovery(t *testing.T) {
 		w.add(t, a)
 		c.CutNode(a, false)
 		time.Sleep(5 * time.Second)
-		_, err := coreAt(a).Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"})
+		_, err := coreAt(a).Splits.Split(t.Context(), topology.FirstRange, topology.Pos{Bucket: 1, Key: "m"})
 		testkit.Must(t, err)
 		recoverAt(t, b)
 		w.add(t, b)
@@ -511,7 +511,7 @@ func rejoinWaiting(t *testing.T, at *netcluster.Node) {
 	for _, g := range plan.Generations {
 		for _, name := range g.Rejoin {
 			node, dir, _ := strings.Cut(name, ":")
-			wait.NoError(t, time.Minute, func() error { return coreAt(at).Recovery.Rejoin(t.Context(), cluster.NodeID(node), dir) })
+			wait.NoError(t, time.Minute, func() error { return coreAt(at).Recovery.Rejoin(t.Context(), topology.NodeID(node), dir) })
 			time.Sleep(10 * time.Second)
 		}
 	}
@@ -641,7 +641,7 @@ func TestRemovedPrimaryWithAnOldCertificateAcknowledgesNothing(t *testing.T) {
 			return err
 		})
 		wait.Until(t, 30*time.Minute, "the node is removed", func() bool {
-			return coreAt(b).Controller.Topology().Nodes[a.Name].State == cluster.NodeRemoved
+			return coreAt(b).Controller.Topology().Nodes[a.Name].State == topology.NodeRemoved
 		})
 		old := identityOf(t, b).Pin()
 		rotate(t, c)
@@ -722,7 +722,7 @@ func TestEmptiedFirstNodeFoundsNoSecondCluster(t *testing.T) {
 	}
 }
 
-func startInFormat(t *testing.T, format cluster.Format, drives ...int) *netcluster.Cluster {
+func startInFormat(t *testing.T, format topology.Format, drives ...int) *netcluster.Cluster {
 	o := machines(t, false, drives...)
 	o.Tune = func(tune *core.Tuning) { tune.Controller.Format = format }
 	return startMachines(t, o)
@@ -731,7 +731,7 @@ func startInFormat(t *testing.T, format cluster.Format, drives ...int) *netclust
 func TestFormerPrimaryKeepsItsWritesBeforeTheUpgradeIsFinal(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := startInFormat(t, cluster.Format4, 1, 1)
+		c := startInFormat(t, topology.Format4, 1, 1)
 		defer end(t, c)
 		a, b := c.Nodes[0], c.Nodes[1]
 		awaitSecondary(t, b)
@@ -742,7 +742,7 @@ func TestFormerPrimaryKeepsItsWritesBeforeTheUpgradeIsFinal(t *testing.T) {
 		continueAlone(t, a)
 		awaitReady(t, a)
 		var onlyOnA written
-		if onlyOnA.add(t, a); coreAt(a).Controller.Topology().Format != cluster.Format4 {
+		if onlyOnA.add(t, a); coreAt(a).Controller.Topology().Format != topology.Format4 {
 			t.Fatal("the upgrade is final, want format 4")
 		}
 		testkit.Must(t, b.Start(t.Context()))
@@ -752,7 +752,7 @@ func TestFormerPrimaryKeepsItsWritesBeforeTheUpgradeIsFinal(t *testing.T) {
 
 func TestMetadataOfLostNodesIsNeverSetAsideSilently(t *testing.T) {
 	tier.Integration(t)
-	for _, format := range []cluster.Format{cluster.Format4, cluster.Format5} {
+	for _, format := range []topology.Format{topology.Format4, topology.Format5} {
 		bubble.Test(t, func(t *testing.T) {
 			c := startInFormat(t, format, 1, 1, 1)
 			defer end(t, c)
@@ -792,12 +792,12 @@ func TestRecoveryRepeatsTheSplitsThatItsCopyHasMissed(t *testing.T) {
 	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
 		var w written
 		w.add(t, a)
-		for _, r := range coreAt(b).Controller.Topology().Groups[cluster.FirstRange].Replicas {
+		for _, r := range coreAt(b).Controller.Topology().Groups[topology.FirstRange].Replicas {
 			coreAt(b).Groups.Distrust(r.ID, errors.New("stopped by the test"))
 		}
-		right, err := coreAt(a).Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"})
+		right, err := coreAt(a).Splits.Split(t.Context(), topology.FirstRange, topology.Pos{Bucket: 1, Key: "m"})
 		testkit.Must(t, err)
-		_, err = coreAt(a).Splits.Split(t.Context(), right, cluster.Pos{Bucket: 1, Key: "zz"})
+		_, err = coreAt(a).Splits.Split(t.Context(), right, topology.Pos{Bucket: 1, Key: "zz"})
 		testkit.Must(t, err)
 		a.Kill()
 		b.Kill()

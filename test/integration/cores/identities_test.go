@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/credentials"
-	"cairn/s3api/iam"
-	"cairn/s3api/s3err"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/wire/s3err"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/test/testkit/bubble"

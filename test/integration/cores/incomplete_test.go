@@ -12,8 +12,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
 	"cairn/server/core"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
@@ -42,20 +42,20 @@ func loseAfterSnapshot(t *testing.T, survivor *netcluster.Node, lost []*netclust
 func splitFirstRange(t *testing.T, c *netcluster.Cluster) {
 	t.Helper()
 	atLeader(t, c, func(n *core.Core) error {
-		_, err := n.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"})
+		_, err := n.Splits.Split(t.Context(), topology.FirstRange, topology.Pos{Bucket: 1, Key: "m"})
 		return err
 	})
 }
 
 // stopFirstRange stops the only replica of a recovered range.
 func stopFirstRange(survivor *netcluster.Node) {
-	leader, _ := coreAt(survivor).Groups.LeaderOf(cluster.FirstRange)
+	leader, _ := coreAt(survivor).Groups.LeaderOf(topology.FirstRange)
 	coreAt(survivor).Groups.Distrust(leader, errors.New("stopped by the test"))
 	time.Sleep(10 * time.Second) // the last proof expires
 }
 
 // crashDuring restarts the survivor as it was at the moment when a recovery continued a group.
-func crashDuring(t *testing.T, survivor *netcluster.Node, last cluster.GroupID, recovery func()) {
+func crashDuring(t *testing.T, survivor *netcluster.Node, last topology.GroupID, recovery func()) {
 	t.Helper()
 	fs, groups := survivor.FS(), coreAt(survivor).Groups
 	cure := fs.Inject(memfs.Fault{Ops: memfs.OpSync, Delay: 5 * time.Millisecond}) // lets the poll see each step
@@ -75,7 +75,7 @@ func crashDuring(t *testing.T, survivor *netcluster.Node, last cluster.GroupID, 
 
 func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 	tier.Integration(t)
-	for name, last := range map[string]cluster.GroupID{"system group": cluster.SystemGroup, "range": cluster.FirstRange} {
+	for name, last := range map[string]topology.GroupID{"system group": topology.SystemGroup, "range": topology.FirstRange} {
 		t.Run(name, func(t *testing.T) {
 			inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 				lost, survivor := c.Nodes[:2], c.Nodes[2]
@@ -88,7 +88,7 @@ func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 						t.Errorf("%s is admitted, want it out from the first change on", n.Name)
 					}
 				}
-				if last == cluster.FirstRange {
+				if last == topology.FirstRange {
 					w.add(t, survivor)
 					stopFirstRange(survivor) // it must not pass for a range that was never recovered
 				}
@@ -103,7 +103,7 @@ func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 				if err != nil || len(plan.GivenUp) != len(lost) {
 					t.Errorf("the plan is %+v (%v), want it to name the superseded nodes", plan, err)
 				}
-				if last == cluster.SystemGroup {
+				if last == topology.SystemGroup {
 					recoverAt(t, survivor)
 				} else {
 					if _, err := coreAt(survivor).Recovery.Recover(t.Context(), plan.From, plan.Lost); err == nil ||
@@ -123,7 +123,7 @@ func TestLostNodesBringBackAnUnrecoveredRangeWithoutRejectingTheSurvivor(t *test
 	tier.Integration(t)
 	inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(time.Minute)
-		lost := votersOf(c, cluster.FirstRange)
+		lost := votersOf(c, topology.FirstRange)
 		survivor := nodesExcept(c.Nodes, lost...)[0]
 		var w written
 		w.add(t, survivor)
@@ -187,7 +187,7 @@ func TestLostDrivesOfRunningNodesYield(t *testing.T) {
 
 func TestLostNodesYieldInFormatsWithoutEras(t *testing.T) {
 	tier.Integration(t)
-	for _, format := range []cluster.Format{cluster.Format1, cluster.Format2} {
+	for _, format := range []topology.Format{topology.Format1, topology.Format2} {
 		bubble.Test(t, func(t *testing.T) {
 			c := startInFormat(t, format, 1, 1, 1)
 			defer end(t, c)
@@ -258,7 +258,7 @@ func TestLostNodesBringBackARangeWithoutACopyAfterAnIncompleteRecovery(t *testin
 	for name, loseAndReturn := range map[string]func(*testing.T, *netcluster.Cluster, *netcluster.Node, []*netcluster.Node){
 		"crash": func(t *testing.T, _ *netcluster.Cluster, survivor *netcluster.Node, voters []*netcluster.Node) {
 			kill(voters)
-			crashDuring(t, survivor, cluster.SystemGroup, func() { wantRefusedRecovery(t, survivor) })
+			crashDuring(t, survivor, topology.SystemGroup, func() { wantRefusedRecovery(t, survivor) })
 			startNodes(t, voters)
 		},
 		"crash before a split is known": func(t *testing.T, c *netcluster.Cluster, survivor *netcluster.Node, voters []*netcluster.Node) {
@@ -269,7 +269,7 @@ func TestLostNodesBringBackARangeWithoutACopyAfterAnIncompleteRecovery(t *testin
 			kill(c.Nodes)
 			testkit.Must(t, survivor.Start(t.Context()))
 			time.Sleep(10 * time.Second)
-			crashDuring(t, survivor, cluster.SystemGroup, func() { wantRefusedRecovery(t, survivor) })
+			crashDuring(t, survivor, topology.SystemGroup, func() { wantRefusedRecovery(t, survivor) })
 			time.Sleep(10 * time.Second)
 			wantRefusedRecovery(t, survivor)
 			startNodes(t, voters)
@@ -287,7 +287,7 @@ func TestLostNodesBringBackARangeWithoutACopyAfterAnIncompleteRecovery(t *testin
 		t.Run(name, func(t *testing.T) {
 			inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 				time.Sleep(time.Minute)
-				voters := votersOf(c, cluster.FirstRange)
+				voters := votersOf(c, topology.FirstRange)
 				survivor := nodesExcept(c.Nodes, voters...)[0]
 				var w written
 				w.add(t, survivor)
@@ -314,7 +314,7 @@ func TestRecoveryThatContinuesNoGroupRecordsNothing(t *testing.T) {
 	tier.Integration(t)
 	inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(time.Minute)
-		lost := votersOf(c, cluster.FirstRange)
+		lost := votersOf(c, topology.FirstRange)
 		survivor := nodesExcept(c.Nodes, lost...)[0]
 		for _, n := range lost {
 			n.Kill()

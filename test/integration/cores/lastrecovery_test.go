@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/core"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/tier"
@@ -71,7 +71,7 @@ func TestStoppedNodesTellTheLastRecoveryFromAnEarlierOne(t *testing.T) {
 	tier.Integration(t)
 	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(2 * time.Minute)
-		lost := votersOf(c, cluster.SystemGroup)[:3]
+		lost := votersOf(c, topology.SystemGroup)[:3]
 		stopNodes(t, lost)
 		outdated := running(c)
 		recoverAt(t, outdated[0])
@@ -93,7 +93,7 @@ func TestStoppedNodesTellASecondRecoveryFromTheAbandonedOne(t *testing.T) {
 	tier.Integration(t)
 	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(2 * time.Minute)
-		lost := votersOf(c, cluster.FirstRange)[:3]
+		lost := votersOf(c, topology.FirstRange)[:3]
 		stopNodes(t, lost)
 		abandoned := running(c)
 		recoverAt(t, abandoned[0])

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/server/core"
 	"cairn/storage"
-	"cairn/storage/storagetest"
+	"cairn/storage/topology"
+	"cairn/test/testkit/storagetest"
 )
 
 // ledger records which drives really hold each stripe and each Raft group. It is read from the drives, the rows and the
@@ -76,7 +76,7 @@ func (l *ledger) addStripes(ctx context.Context, cores []*core.Core, keys []stri
 
 // addVoters adds the Raft groups, as their leaders know them.
 func (l *ledger) addVoters(cores []*core.Core) {
-	drives := map[cluster.ReplicaID][]storage.DriveID{}
+	drives := map[topology.ReplicaID][]storage.DriveID{}
 	for _, c := range cores {
 		for _, g := range c.Groups.Status() {
 			for _, r := range g.Replicas {

@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/chunkio"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -55,7 +55,7 @@ func leave(t *testing.T, c *core.Core, word bool, nodes ...*netcluster.Node) {
 	}
 	for _, n := range nodes {
 		wait.NoError(t, 8*time.Minute, func() error {
-			if c.Controller.Topology().Nodes[n.Name].State == cluster.NodeRemoved {
+			if c.Controller.Topology().Nodes[n.Name].State == topology.NodeRemoved {
 				return nil
 			}
 			said := strings.Join(c.Status(t.Context()).Warnings, "\n")

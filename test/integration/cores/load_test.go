@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/balancer"
+	"cairn/cluster/meta/balancer"
 	"cairn/server/core"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
@@ -51,7 +51,7 @@ func workOf(t *testing.T, c *netcluster.Cluster) (all []work) {
 		w := work{float64(load.Writes), 0, float64(load.Reads)}
 		for _, g := range coreAt(n).Groups.Status() {
 			for _, r := range g.Replicas {
-				if g.Group != cluster.SystemGroup && r.Member && !r.Drive.IsZero() {
+				if g.Group != topology.SystemGroup && r.Member && !r.Drive.IsZero() {
 					w[1] += float64(r.Applied)
 				}
 			}

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -268,7 +268,7 @@ func TestALostNodeIsReplaced(t *testing.T) {
 					}
 				}
 			}
-			if n := tp.Nodes[lost.Name]; n.State != cluster.NodeRemoved {
+			if n := tp.Nodes[lost.Name]; n.State != topology.NodeRemoved {
 				return fmt.Errorf("%+v: %v", n, first.Status(t.Context()).Warnings)
 			}
 			return nil
@@ -330,7 +330,7 @@ func TestLastCopiesAreGivenUpOnWord(t *testing.T) {
 		wait.NoError(t, 20*time.Minute, func() error { // they are gone, and the rest is whole
 			s := first.Status(t.Context())
 			for _, n := range lost {
-				if n := first.Controller.Topology().Nodes[n.Name]; n.State != cluster.NodeRemoved || s.Redundancy.DirtySlots > 0 {
+				if n := first.Controller.Topology().Nodes[n.Name]; n.State != topology.NodeRemoved || s.Redundancy.DirtySlots > 0 {
 					return fmt.Errorf("%+v, %d positions are not filled: %v", n, s.Redundancy.DirtySlots, s.Warnings)
 				}
 			}

@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/raft/multiraft"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -44,7 +44,7 @@ func machines(t *testing.T, ownZones bool, drives ...int) cores.Options {
 			cfg.Drives = append(cfg.Drives, config.DriveSpec{Path: path.Join("/", cfg.Node, fmt.Sprint("disk", i)), Zone: cfg.Zone})
 		}
 		if count == witness {
-			cfg.Drives[0].Label = cluster.MetaLabel
+			cfg.Drives[0].Label = topology.MetaLabel
 		}
 	}
 	return o
@@ -144,7 +144,7 @@ func TestSecondMachineKeepsItsReplicasWhenTheThirdLeaves(t *testing.T) {
 			after := coreAt(primary).Controller.Topology()
 			for id, g := range after.Groups {
 				for _, r := range g.Replicas {
-					if !slices.ContainsFunc(before.Groups[id].Replicas, func(old cluster.Replica) bool { return old.ID == r.ID }) {
+					if !slices.ContainsFunc(before.Groups[id].Replicas, func(old topology.Replica) bool { return old.ID == r.ID }) {
 						t.Errorf("group %d has the new replica %s, want both machines to keep theirs", id, r.ID)
 					}
 					if r.Voter && after.Drives[r.Drive].Node == second.Name {
@@ -179,7 +179,7 @@ func TestRemovedPrimaryStopsInsteadOfServingASecondStore(t *testing.T) {
 					return err
 				})
 				wait.Until(t, 30*time.Minute, "the node is removed", func() bool {
-					return coreAt(at).Controller.Topology().Nodes[gone.Name].State == cluster.NodeRemoved
+					return coreAt(at).Controller.Topology().Nodes[gone.Name].State == topology.NodeRemoved
 				})
 			}
 			awaitProtection(t, primary, "Machine "+string(second.Name))
@@ -239,13 +239,13 @@ func TestTwoMachinesRecoverFromTheLossOfOne(t *testing.T) {
 				awaitProtection(t, primary, sentence)
 				var w written
 				split := func(at *core.Core) error {
-					_, err := at.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: storage.Key("m")})
+					_, err := at.Splits.Split(t.Context(), topology.FirstRange, topology.Pos{Bucket: 1, Key: storage.Key("m")})
 					return err
 				}
 				w.add(t, second)
 				atLeader(t, all, split)
 				w.add(t, second)
-				atLeader(t, all, func(at *core.Core) error { return at.Splits.Merge(t.Context(), cluster.FirstRange) })
+				atLeader(t, all, func(at *core.Core) error { return at.Splits.Merge(t.Context(), topology.FirstRange) })
 				awaitProtection(t, primary, sentence)
 
 				second.Kill()
@@ -322,9 +322,9 @@ func checkWitness(t *testing.T, c *netcluster.Cluster, n *netcluster.Node) {
 	if drive := coreAt(n).Controller.DriveStatus()[0].Drive; coreAt(n).Controller.MayLead(drive.ID) {
 		t.Error("the witness may get leaders")
 	}
-	replicas := top.Groups[cluster.FirstRange].Replicas
-	voter := replicas[slices.IndexFunc(replicas, func(r cluster.Replica) bool { return top.Drives[r.Drive].Node == n.Name })]
-	atLeader(t, c, func(at *core.Core) error { return at.Groups.TransferLeader(t.Context(), cluster.FirstRange, voter.ID) })
+	replicas := top.Groups[topology.FirstRange].Replicas
+	voter := replicas[slices.IndexFunc(replicas, func(r topology.Replica) bool { return top.Drives[r.Drive].Node == n.Name })]
+	atLeader(t, c, func(at *core.Core) error { return at.Groups.TransferLeader(t.Context(), topology.FirstRange, voter.ID) })
 	time.Sleep(5 * time.Second)
 	wait.NoError(t, patience, func() error {
 		if slices.ContainsFunc(coreAt(n).Groups.Status(), func(g multiraft.GroupStatus) bool { return g.Local }) {
@@ -339,12 +339,12 @@ func TestVotersMoveWhenAnUpgradedStoreGetsALevel(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		o := machines(t, false, 4, 1, 1)
 		o.Tune = func(tune *core.Tuning) {
-			tune.Controller.Format, tune.Controller.FinalizeAfter = cluster.Format3, 5*time.Minute
+			tune.Controller.Format, tune.Controller.FinalizeAfter = topology.Format3, 5*time.Minute
 		}
 		c := startMachines(t, o)
 		defer end(t, c)
 		at := coreAt(c.Nodes[1])
-		awaitVoters := func(format cluster.Format, want int) {
+		awaitVoters := func(format topology.Format, want int) {
 			t.Helper()
 			wait.NoError(t, patience, func() error {
 				top := at.Controller.Topology()
@@ -352,21 +352,21 @@ func TestVotersMoveWhenAnUpgradedStoreGetsALevel(t *testing.T) {
 					return errors.New("the node has no topology yet")
 				}
 				for _, g := range top.Groups {
-					if top.Format != format || len(g.Replicas) != want || slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool { return !r.Voter }) {
+					if top.Format != format || len(g.Replicas) != want || slices.ContainsFunc(g.Replicas, func(r topology.Replica) bool { return !r.Voter }) {
 						return fmt.Errorf("format %d: group %d has %v, want %d voters in format %d", top.Format, g.ID, g.Replicas, want, format)
 					}
 				}
 				return nil
 			})
 		}
-		awaitVoters(cluster.Format3, 5)
-		awaitVoters(cluster.FormatNewest, 5)
+		awaitVoters(topology.Format3, 5)
+		awaitVoters(topology.FormatNewest, 5)
 		time.Sleep(5 * time.Minute) // the upgrade alone must not move them
-		awaitVoters(cluster.FormatNewest, 5)
+		awaitVoters(topology.FormatNewest, 5)
 		if _, err := at.Protect(t.Context(), status.ProtectRequest{Level: "auto", Lower: true}); err != nil {
 			t.Fatal(err)
 		}
-		awaitVoters(cluster.FormatNewest, 3)
+		awaitVoters(topology.FormatNewest, 3)
 		c.Nodes[0].Kill()
 		wait.NoError(t, time.Minute, func() error {
 			return c.Nodes[1].Process().Gateway().Put(t.Context(), "inline", []byte("x"), linear.Condition{})
@@ -408,7 +408,7 @@ func TestTheLabelMetaIsRefused(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			o := machines(t, false, 1, witness)
 			o.Tune = func(tune *core.Tuning) {
-				tune.Controller.Format, tune.Controller.FinalizeAfter = cluster.Format3, 24*time.Hour
+				tune.Controller.Format, tune.Controller.FinalizeAfter = topology.Format3, 24*time.Hour
 			}
 			c := newMachines(t, o)
 			defer end(t, c)

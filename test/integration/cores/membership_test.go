@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -58,7 +58,7 @@ func TestWipedFirstNode(t *testing.T) {
 }
 
 // hasHome reports whether positions of a placement group on a node that leaves can all go to other drives of the zone.
-func hasHome(t *cluster.Topology, pg *cluster.PG, gone *netcluster.Node) bool {
+func hasHome(t *topology.Topology, pg *topology.PG, gone *netcluster.Node) bool {
 	positions, homes := 0, 0
 	for id, d := range t.Drives {
 		switch in := slices.Contains(pg.Drives, id); {
@@ -117,7 +117,7 @@ func TestANodeLeaves(t *testing.T) {
 				if held() == 0 {
 					t.Fatal("nothing lies there: this proves nothing")
 				}
-				removed := func() bool { return asked.Controller.Topology().Nodes[gone.Name].State == cluster.NodeRemoved }
+				removed := func() bool { return asked.Controller.Topology().Nodes[gone.Name].State == topology.NodeRemoved }
 				if !wait.Met(time.Hour, func() bool { return held() == 0 && removed() }) {
 					t.Fatalf("%d things lie there still, removed: %v: %v", held(), removed(), asked.Status(t.Context()).Warnings)
 				}

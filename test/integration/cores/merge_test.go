@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/core"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
@@ -33,7 +33,7 @@ func reshape(ctx context.Context, c *netcluster.Cluster, rnd *rand.Rand, keys []
 		}
 		all := n.Core.Meta.AllRanges()
 		if len(all) < rangesMax {
-			at := cluster.Pos{Bucket: 1, Key: storage.Key(keys[rnd.IntN(len(keys))])}
+			at := topology.Pos{Bucket: 1, Key: storage.Key(keys[rnd.IntN(len(keys))])}
 			if g, err := n.Core.Meta.GroupOf(at.Bucket, at.Key); err == nil {
 				_, _ = n.Core.Splits.Split(ctx, g, at) // another node may lead it
 			}

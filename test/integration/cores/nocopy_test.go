@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -25,7 +25,7 @@ func TestNodeWithoutACopyOfTheSystemGroupDoesItsWork(t *testing.T) {
 		testkit.Must(t, n.FS().Rename(dir, dir+".gone"))
 		testkit.Must(t, n.Start(t.Context()))
 		time.Sleep(time.Minute)
-		if _, hasCopy := coreAt(n).Groups.LeaderOf(cluster.SystemGroup); hasCopy {
+		if _, hasCopy := coreAt(n).Groups.LeaderOf(topology.SystemGroup); hasCopy {
 			t.Fatal("want a node without a copy of the system group")
 		}
 		since := time.Now()

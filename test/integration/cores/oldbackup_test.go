@@ -13,8 +13,8 @@ import (
 
 	"cairn/cluster/plan"
 	"cairn/proto/metapb"
-	"cairn/s3api/credentials"
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/credentials"
+	"cairn/s3api/auth/iam"
 	"cairn/s3api/kms"
 	"cairn/server/config"
 	"cairn/server/core"

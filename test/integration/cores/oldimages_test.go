@@ -14,7 +14,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"

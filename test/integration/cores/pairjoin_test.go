@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
@@ -24,7 +24,7 @@ func TestPairSurvivesEitherDriveRightAfterANodeHasJoined(t *testing.T) {
 			defer end(t, h.Cluster)
 			a := h.Nodes[0]
 			h.addNode()
-			if voters := votersOf(h.Cluster, cluster.SystemGroup); len(h.joined) != 2 || len(voters) != 1 || len(h.dirs[string(a.Name)]) != 2 {
+			if voters := votersOf(h.Cluster, topology.SystemGroup); len(h.joined) != 2 || len(voters) != 1 || len(h.dirs[string(a.Name)]) != 2 {
 				t.Fatalf("%d of %d nodes have voters, want only the first of two, on two drives", len(voters), len(h.joined))
 			}
 			h.checkSentence()

@@ -17,13 +17,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -317,7 +317,7 @@ func (h *protectionHistory) retireDrive() string {
 
 func (h *protectionHistory) protect() string {
 	text := []string{"drives=1", "drives=2", "node", "node", "node+drive", "zone", "none"}[h.rnd.IntN(7)]
-	level, _ := cluster.ParseLevel(text)
+	level, _ := topology.ParseLevel(text)
 	return h.ask("protect "+text, func(ctx context.Context, c *core.Core) error {
 		from := c.Controller.Topology().Protection
 		return c.Controller.SetProtection(ctx, from, from.With("", level))
@@ -395,7 +395,7 @@ func (h *protectionHistory) settle() {
 	c := coreAt(h.Nodes[0])
 	wait.NoError(h.T, patience, func() error {
 		top := c.Controller.Topology()
-		to := top.Protection.With("", cluster.Level{Mode: cluster.LevelAuto, Drives: 1})
+		to := top.Protection.With("", topology.Level{Mode: topology.LevelAuto, Drives: 1})
 		to.Layout = plan.ConfirmedLayout(top)
 		return c.Controller.SetProtection(h.Context(), top.Protection, to)
 	})

@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/s3api/objects"
-	"cairn/s3api/s3err"
+	"cairn/s3api/wire/s3err"
 	"cairn/server/core"
 	"cairn/server/limits"
 	"cairn/server/limits/quota"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -131,7 +131,7 @@ func replaceLeader(c *netcluster.Cluster) {
 	c.Heal()
 }
 
-func awaitLeaderExcept(c *netcluster.Cluster, id cluster.GroupID, except *netcluster.Node) *netcluster.Node {
+func awaitLeaderExcept(c *netcluster.Cluster, id topology.GroupID, except *netcluster.Node) *netcluster.Node {
 	for ; ; time.Sleep(100 * time.Millisecond) {
 		for _, n := range c.Nodes {
 			for _, g := range coreAt(n).Groups.Status() {

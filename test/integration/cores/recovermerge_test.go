@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/server/core"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
@@ -22,19 +22,19 @@ import (
 
 // recordAhead freezes a range for the first one, and has the system group record the outcome of a step that no range
 // has taken. That is what a node has whose replica of the range has missed the step.
-func recordAhead(ctx context.Context, n *core.Core, right cluster.GroupID, outcome *metapb.SysGroup) error {
-	m := cluster.Merge{Generation: 1, Right: right, RightGeneration: 1}
-	if _, err := n.Groups.ConfirmMerge(ctx, cluster.FirstRange, m); err != nil {
+func recordAhead(ctx context.Context, n *core.Core, right topology.GroupID, outcome *metapb.SysGroup) error {
+	m := topology.Merge{Generation: 1, Right: right, RightGeneration: 1}
+	if _, err := n.Groups.ConfirmMerge(ctx, topology.FirstRange, m); err != nil {
 		return err
 	}
-	freeze := &metapb.FreezeOp{Generation: 1, Into: uint64(cluster.FirstRange), IntoGeneration: 1}
+	freeze := &metapb.FreezeOp{Generation: 1, Into: uint64(topology.FirstRange), IntoGeneration: 1}
 	for _, cmd := range []*metapb.RangeCommand{{Op: &metapb.RangeCommand_Freeze{Freeze: freeze}}, {Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}}} {
 		if _, err := n.Meta.DoGroup(ctx, right, cmd); err != nil {
 			return err
 		}
 	}
 	m.RightGeneration++
-	if _, err := n.Groups.ConfirmMerge(ctx, cluster.FirstRange, m); err != nil {
+	if _, err := n.Groups.ConfirmMerge(ctx, topology.FirstRange, m); err != nil {
 		return err
 	}
 	_, err := n.Meta.Sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PutRanges{PutRanges: &metapb.PutRangesOp{Ranges: []*metapb.SysGroup{outcome}}}})
@@ -64,24 +64,24 @@ func TestClusterRecoversAfterAMerge(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				var right cluster.GroupID
+				var right topology.GroupID
 				atLeader(func(n *core.Core) (err error) {
-					right, err = n.Splits.Split(ctx, cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"})
+					right, err = n.Splits.Split(ctx, topology.FirstRange, topology.Pos{Bucket: 1, Key: "m"})
 					return err
 				})
 				time.Sleep(time.Minute)
 				atLeader(func(n *core.Core) (err error) {
 					switch change {
 					case "merged":
-						return n.Splits.Merge(ctx, cluster.FirstRange)
+						return n.Splits.Merge(ctx, topology.FirstRange)
 					case "merge undone": // the first two steps of a merge; the splitter settles it
-						m := cluster.Merge{Generation: 1, Right: right, RightGeneration: 1}
-						if _, err = n.Groups.ConfirmMerge(ctx, cluster.FirstRange, m); err == nil {
-							freeze := &metapb.FreezeOp{Generation: 1, Into: uint64(cluster.FirstRange), IntoGeneration: 1}
+						m := topology.Merge{Generation: 1, Right: right, RightGeneration: 1}
+						if _, err = n.Groups.ConfirmMerge(ctx, topology.FirstRange, m); err == nil {
+							freeze := &metapb.FreezeOp{Generation: 1, Into: uint64(topology.FirstRange), IntoGeneration: 1}
 							_, err = n.Meta.DoGroup(ctx, right, &metapb.RangeCommand{Op: &metapb.RangeCommand_Freeze{Freeze: freeze}})
 						}
 					case "merge missing":
-						return recordAhead(ctx, n, right, &metapb.SysGroup{Id: uint64(cluster.FirstRange), Generation: 2, Absorbed: uint64(right)})
+						return recordAhead(ctx, n, right, &metapb.SysGroup{Id: uint64(topology.FirstRange), Generation: 2, Absorbed: uint64(right)})
 					case "thaw missing":
 						return recordAhead(ctx, n, right, &metapb.SysGroup{Id: uint64(right), Generation: 5, Start: &metapb.PosPB{Bucket: 1, Key: []byte("m")}})
 					}

@@ -11,13 +11,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
-	"cairn/cluster/generation"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/controller/generation"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -111,7 +111,7 @@ func TestFormerPrimaryKeepsAPartThatOnlyItHasAfterALongPartition(t *testing.T) {
 		time.Sleep(time.Minute)
 		for range 1100 { // more entries than a returning node examines; an idle range gets one each minute
 			tick := &metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}}
-			_, err := coreAt(a).Meta.DoGroup(t.Context(), cluster.FirstRange, tick)
+			_, err := coreAt(a).Meta.DoGroup(t.Context(), topology.FirstRange, tick)
 			testkit.Must(t, err)
 		}
 		a.Kill()
@@ -144,7 +144,7 @@ func TestStatusOfASupersededNodeShowsTheOthers(t *testing.T) {
 func TestRepeatedRecoveryFromAGenerationMovesTheCountersOfRanges(t *testing.T) {
 	tier.Integration(t)
 	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, _ *netcluster.Node) {
-		const era cluster.Era = 129 // as after --from
+		const era topology.Era = 129 // as after --from
 		ctl := coreAt(a).Controller
 		from := ctl.Generation()
 		next := from.Recovered(from.Heard.Next(time.Now().UnixMilli(), 1), era, generation.Ancestor{})
@@ -157,8 +157,8 @@ func TestRepeatedRecoveryFromAGenerationMovesTheCountersOfRanges(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		_, err := coreAt(a).Recovery.Recover(t.Context(), from.ID.String(), nil)
 		testkit.Must(t, err)
-		testkit.Must(t, coreAt(a).Groups.Read(t.Context(), cluster.FirstRange, func(state pebble.Reader) error {
-			v, err := rangestate.NewView(state, cluster.FirstRange)
+		testkit.Must(t, coreAt(a).Groups.Read(t.Context(), topology.FirstRange, func(state pebble.Reader) error {
+			v, err := rangestate.NewView(state, topology.FirstRange)
 			if err == nil && uint64(v.Seq()) < era.Seq(0) {
 				return fmt.Errorf("the range counts %d, want at least %d", v.Seq(), era.Seq(0))
 			}

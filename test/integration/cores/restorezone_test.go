@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -23,7 +23,7 @@ import (
 // names the old one. A restore returns to the zone in the backup, and a recovery keeps the new one.
 func TestRecoveryWorksAfterChangeOfZone(t *testing.T) {
 	tier.Integration(t)
-	for name, want := range map[string]cluster.Zone{"older backup": "a", "newer backup": "attic", "recover": "attic"} {
+	for name, want := range map[string]topology.Zone{"older backup": "a", "newer backup": "attic", "recover": "attic"} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true})
@@ -68,7 +68,7 @@ func TestRecoveryWorksAfterChangeOfZone(t *testing.T) {
 						return fmt.Errorf("the node is recorded in zone %s and has saved %s, want %s", recorded, saved, want)
 					}
 					for _, d := range top.SortedDrives() {
-						if d.Node == first.Name && (d.Zone != want || d.State != cluster.DriveActive) {
+						if d.Node == first.Name && (d.Zone != want || d.State != topology.DriveActive) {
 							return fmt.Errorf("its drive is %s in zone %s", d.State, d.Zone)
 						}
 					}

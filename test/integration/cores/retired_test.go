@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/core"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -95,7 +95,7 @@ func TestFinishedRemovalOfANodeCanBeRepeated(t *testing.T) {
 		at := coreAt(c.Nodes[0])
 		_, err := at.Leave(t.Context(), status.RemovalTarget{Node: "d1"}, true, false)
 		testkit.Must(t, err)
-		if !wait.Met(30*time.Minute, func() bool { return at.Controller.Topology().Nodes["d1"].State == cluster.NodeRemoved }) {
+		if !wait.Met(30*time.Minute, func() bool { return at.Controller.Topology().Nodes["d1"].State == topology.NodeRemoved }) {
 			t.Fatal("want d1 to be removed")
 		}
 		requireFinished(t, at, status.RemovalTarget{Node: "d1"})

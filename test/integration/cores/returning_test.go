@@ -15,12 +15,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -39,7 +39,7 @@ func inBothFormats(t *testing.T, machines int, test func(t *testing.T, c *netclu
 
 // inBothFormatsWith takes the drives of each machine, and does not wait for their replicas.
 func inBothFormatsWith(t *testing.T, drives []int, test func(t *testing.T, c *netcluster.Cluster)) {
-	for _, format := range []cluster.Format{cluster.Format4, cluster.Format5} {
+	for _, format := range []topology.Format{topology.Format4, topology.Format5} {
 		t.Run(fmt.Sprint("format", format), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				c := startInFormat(t, format, drives...)
@@ -83,10 +83,10 @@ func wantOneHistory(t *testing.T, c *netcluster.Cluster, w written) {
 	}
 }
 
-func splitAt(t *testing.T, n *netcluster.Node, g cluster.GroupID, key storage.Key) (child cluster.GroupID) {
+func splitAt(t *testing.T, n *netcluster.Node, g topology.GroupID, key storage.Key) (child topology.GroupID) {
 	t.Helper()
 	wait.NoError(t, time.Minute, func() (err error) {
-		child, err = coreAt(n).Splits.Split(t.Context(), g, cluster.Pos{Bucket: 1, Key: key})
+		child, err = coreAt(n).Splits.Split(t.Context(), g, topology.Pos{Bucket: 1, Key: key})
 		return err
 	})
 	return child
@@ -102,7 +102,7 @@ func TestRangeThatARecoveredSnapshotNeverKnewIsReplaced(t *testing.T) {
 				w.add(t, a)
 				putBack := snapshotOf(t, b, func(string) bool { return true })
 				awaitSecondary(t, b)
-				splitAt(t, a, splitAt(t, a, cluster.FirstRange, "m"), "zz")
+				splitAt(t, a, splitAt(t, a, topology.FirstRange, "m"), "zz")
 				testkit.Must(t, errors.Join(b.Stop(), b.Start(t.Context())))
 				awaitSecondary(t, b)
 				a.Kill()
@@ -110,7 +110,7 @@ func TestRangeThatARecoveredSnapshotNeverKnewIsReplaced(t *testing.T) {
 				testkit.Must(t, b.Start(t.Context()))
 				recoverAt(t, b)
 				if w.add(t, b); again {
-					splitAt(t, b, cluster.FirstRange, "m")
+					splitAt(t, b, topology.FirstRange, "m")
 				}
 				testkit.Must(t, a.Start(t.Context()))
 				wantOneHistory(t, c, w)
@@ -173,10 +173,10 @@ func TestReplicasThatARecoveryCouldNotNameYield(t *testing.T) {
 }
 
 // votersOf returns the nodes that vote in a group, as the first node has recorded them.
-func votersOf(c *netcluster.Cluster, g cluster.GroupID) []*netcluster.Node {
+func votersOf(c *netcluster.Cluster, g topology.GroupID) []*netcluster.Node {
 	top := coreAt(c.Nodes[0]).Controller.Topology()
 	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *netcluster.Node) bool {
-		return !slices.ContainsFunc(top.Groups[g].Replicas, func(r cluster.Replica) bool { return r.Voter && top.Drives[r.Drive].Node == n.Name })
+		return !slices.ContainsFunc(top.Groups[g].Replicas, func(r topology.Replica) bool { return r.Voter && top.Drives[r.Drive].Node == n.Name })
 	})
 }
 
@@ -185,7 +185,7 @@ func nodesExcept(all []*netcluster.Node, except ...*netcluster.Node) []*netclust
 }
 
 func stopSystemReplica(n *netcluster.Node) {
-	for _, r := range coreAt(n).Controller.Topology().Groups[cluster.SystemGroup].Replicas {
+	for _, r := range coreAt(n).Controller.Topology().Groups[topology.SystemGroup].Replicas {
 		coreAt(n).Groups.Distrust(r.ID, errors.New("stopped by the test"))
 	}
 }
@@ -202,7 +202,7 @@ func moveVoter(c *netcluster.Cluster, from, to *netcluster.Node) {
 		}
 	}
 	for _, n := range c.Nodes {
-		coreAt(n).Controller.MoveVoter(cluster.FirstRange, s)
+		coreAt(n).Controller.MoveVoter(topology.FirstRange, s)
 	}
 	time.Sleep(30 * time.Second)
 }
@@ -210,10 +210,10 @@ func moveVoter(c *netcluster.Cluster, from, to *netcluster.Node) {
 // separateVoters returns two of four nodes that are a majority of the first range, but not of the system group.
 func separateVoters(t *testing.T, c *netcluster.Cluster) []*netcluster.Node {
 	t.Helper()
-	if voters := votersOf(c, cluster.FirstRange); slices.Equal(voters, votersOf(c, cluster.SystemGroup)) {
+	if voters := votersOf(c, topology.FirstRange); slices.Equal(voters, votersOf(c, topology.SystemGroup)) {
 		moveVoter(c, voters[2], nodesExcept(c.Nodes, voters...)[0])
 	}
-	system, voters := votersOf(c, cluster.SystemGroup), votersOf(c, cluster.FirstRange)
+	system, voters := votersOf(c, topology.SystemGroup), votersOf(c, topology.FirstRange)
 	pair := nodesExcept(voters, system...)
 	if len(pair) != 1 || len(system) != 3 {
 		t.Fatalf("the system group has %d voters, and the range %d others, want 3 and 1", len(system), len(pair))
@@ -252,7 +252,7 @@ func withShortLogs(t *testing.T, count int, test func(t *testing.T, c *netcluste
 // recoverOnSnapshots recovers the store on snapshots of some nodes. These are a majority of g, which therefore gets no
 // bans against the lost nodes with their later terms. It returns writes from before the snapshots and after the
 // recovery.
-func recoverOnSnapshots(t *testing.T, c *netcluster.Cluster, kept []*netcluster.Node, g cluster.GroupID) (w written) {
+func recoverOnSnapshots(t *testing.T, c *netcluster.Cluster, kept []*netcluster.Node, g topology.GroupID) (w written) {
 	t.Helper()
 	voters := votersOf(c, g)
 	w.add(t, c.Nodes[0])
@@ -290,11 +290,11 @@ func recoverOnSnapshots(t *testing.T, c *netcluster.Cluster, kept []*netcluster.
 
 func TestGroupWithAMajorityOfSnapshotsOutlastsTheLostNodes(t *testing.T) {
 	tier.Integration(t)
-	for name, g := range map[string]cluster.GroupID{"range": cluster.FirstRange, "system group": cluster.SystemGroup} {
+	for name, g := range map[string]topology.GroupID{"range": topology.FirstRange, "system group": topology.SystemGroup} {
 		t.Run(name, func(t *testing.T) {
 			withShortLogs(t, 4, func(t *testing.T, c *netcluster.Cluster) {
 				kept := separateVoters(t, c)
-				if g == cluster.SystemGroup {
+				if g == topology.SystemGroup {
 					kept = nodesExcept(c.Nodes, kept...)
 				}
 				w := recoverOnSnapshots(t, c, kept, g)
@@ -313,12 +313,12 @@ func TestGroupWithAMajorityOfSnapshotsOutlastsTheLostNodes(t *testing.T) {
 func TestLostNodesWaitForASurvivorThatRestarts(t *testing.T) {
 	tier.Integration(t)
 	withShortLogs(t, 6, func(t *testing.T, c *netcluster.Cluster) {
-		spare := nodesExcept(c.Nodes, votersOf(c, cluster.SystemGroup)...)[0]
-		if voters := votersOf(c, cluster.FirstRange); !slices.Contains(voters, spare) {
+		spare := nodesExcept(c.Nodes, votersOf(c, topology.SystemGroup)...)[0]
+		if voters := votersOf(c, topology.FirstRange); !slices.Contains(voters, spare) {
 			moveVoter(c, voters[4], spare)
 		}
-		kept := append(nodesExcept(votersOf(c, cluster.FirstRange), spare)[:2], spare)
-		w := recoverOnSnapshots(t, c, kept, cluster.FirstRange)
+		kept := append(nodesExcept(votersOf(c, topology.FirstRange), spare)[:2], spare)
+		w := recoverOnSnapshots(t, c, kept, topology.FirstRange)
 		time.Sleep(10 * time.Second)
 		stopNodes(t, kept[2:])
 		time.Sleep(5 * time.Second)
@@ -328,7 +328,7 @@ func TestLostNodesWaitForASurvivorThatRestarts(t *testing.T) {
 		if err != nil || len(plan.GivenUp) != 3 || !slices.Equal(plan.Lost, []string{string(spare.Name)}) {
 			t.Fatalf("the plan is %+v (%v), want three nodes of another generation, and %s as lost", plan, err, spare.Name)
 		}
-		if err := coreAt(kept[0]).Recovery.Rejoin(t.Context(), cluster.NodeID(plan.GivenUp[0]), ""); err == nil {
+		if err := coreAt(kept[0]).Recovery.Rejoin(t.Context(), topology.NodeID(plan.GivenUp[0]), ""); err == nil {
 			t.Error("a lost node has rejoined, want it to keep its metadata while a range is unavailable")
 		}
 		startNodes(t, kept[2:])
@@ -371,7 +371,7 @@ func TestLostNodesOfAnEarlierRecoveryAreASecondHistory(t *testing.T) {
 // Neither history bans the replicas of the other.
 func TestFollowersOfARestoredStoreOutlastAnAbandonedRecovery(t *testing.T) {
 	tier.Integration(t)
-	for _, format := range []cluster.Format{cluster.Format4, cluster.Format5} {
+	for _, format := range []topology.Format{topology.Format4, topology.Format5} {
 		t.Run(fmt.Sprint("format", format), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				c := startInFormat(t, format, 1, 1, 1, 1)
@@ -381,18 +381,18 @@ func TestFollowersOfARestoredStoreOutlastAnAbandonedRecovery(t *testing.T) {
 				var w written
 				w.add(t, a)
 				from := backedUp(t, a)
-				voters := votersOf(c, cluster.FirstRange)
+				voters := votersOf(c, topology.FirstRange)
 				x := voters[len(voters)-1]
 				for id := range coreAt(x).Groups.Ends() {
 					coreAt(x).Groups.Distrust(id, errors.New("stopped by the test"))
 				}
 				time.Sleep(2 * time.Minute)
-				if added := nodesExcept(votersOf(c, cluster.FirstRange), voters...); len(added) > 0 {
+				if added := nodesExcept(votersOf(c, topology.FirstRange), voters...); len(added) > 0 {
 					x = added[0]
 				}
 				stopSystemReplica(x)
 				time.Sleep(2 * time.Minute)
-				if !slices.Contains(votersOf(c, cluster.FirstRange), x) {
+				if !slices.Contains(votersOf(c, topology.FirstRange), x) {
 					t.Fatalf("%s has %+v, want a new voter of the range", x.Name, coreAt(x).Groups.Status())
 				}
 				rest := nodesExcept(c.Nodes, x)
@@ -442,14 +442,14 @@ func TestRangeThatWasBornOnADriveThatTheRecoveryNeverKnewServes(t *testing.T) {
 		testkit.Must(t, late.Start(t.Context()))
 		wait.NoError(t, 5*time.Minute, func() error {
 			moveVoter(c, all[1], late)
-			if voters := votersOf(c, cluster.FirstRange); !slices.Equal(voters, nodesExcept(all, all[1])) {
+			if voters := votersOf(c, topology.FirstRange); !slices.Equal(voters, nodesExcept(all, all[1])) {
 				return fmt.Errorf("%s has %+v, want the vote of %s", late.Name, coreAt(late).Groups.Status(), all[1].Name)
 			}
 			return nil
 		})
-		var child cluster.GroupID
+		var child topology.GroupID
 		atLeader(t, c, func(n *core.Core) (err error) {
-			child, err = n.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"})
+			child, err = n.Splits.Split(t.Context(), topology.FirstRange, topology.Pos{Bucket: 1, Key: "m"})
 			return err
 		})
 		time.Sleep(time.Second)
@@ -474,7 +474,7 @@ func TestLostNodesKeepTheLastCopiesOfARange(t *testing.T) {
 	tier.Integration(t)
 	inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(time.Minute)
-		lost := votersOf(c, cluster.FirstRange)
+		lost := votersOf(c, topology.FirstRange)
 		survivor := nodesExcept(c.Nodes, lost...)[0]
 		var w written
 		w.add(t, survivor)
@@ -487,7 +487,7 @@ func TestLostNodesKeepTheLastCopiesOfARange(t *testing.T) {
 		plan, err := coreAt(survivor).Recovery.Plan(t.Context(), "")
 		testkit.Must(t, err)
 		if _, err := coreAt(survivor).Recovery.Recover(t.Context(), plan.From, plan.Lost); err == nil ||
-			len(coreAt(survivor).Groups.Out(cluster.SystemGroup)) == 0 {
+			len(coreAt(survivor).Groups.Out(topology.SystemGroup)) == 0 {
 			t.Fatalf("the recovery returns %v, want it to continue the system group, but not the range", err)
 		}
 		for _, n := range lost {
@@ -508,7 +508,7 @@ func TestDriveThatIsMountedAfterItsNodeHasRejoinedYields(t *testing.T) {
 		w.add(t, a)
 		putBack := snapshotOf(t, b, func(string) bool { return true })
 		awaitSecondary(t, b)
-		splitAt(t, a, cluster.FirstRange, "m")
+		splitAt(t, a, topology.FirstRange, "m")
 		testkit.Must(t, errors.Join(b.Stop(), b.Start(t.Context())))
 		awaitSecondary(t, b)
 		a.Kill()
@@ -581,23 +581,23 @@ func TestNodeThatJoinedAfterTheSnapshotStopsWithItsMetadata(t *testing.T) {
 }
 
 // driveOf returns the drive of a node that has a replica of a group.
-func driveOf(n *netcluster.Node, g cluster.GroupID) cluster.Drive {
+func driveOf(n *netcluster.Node, g topology.GroupID) topology.Drive {
 	top := coreAt(n).Controller.Topology()
 	for _, r := range top.Groups[g].Replicas {
 		if d := top.Drives[r.Drive]; d.Node == n.Name {
 			return d
 		}
 	}
-	return cluster.Drive{}
+	return topology.Drive{}
 }
 
 func TestNodeThatHasRejoinedCountsWithoutItsSystemReplica(t *testing.T) {
 	tier.Integration(t)
-	rejoinAndLoseSystemReplica(t, cluster.Format2)
-	rejoinAndLoseSystemReplica(t, cluster.FormatNewest)
+	rejoinAndLoseSystemReplica(t, topology.Format2)
+	rejoinAndLoseSystemReplica(t, topology.FormatNewest)
 }
 
-func rejoinAndLoseSystemReplica(t *testing.T, format cluster.Format) {
+func rejoinAndLoseSystemReplica(t *testing.T, format topology.Format) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startInFormat(t, format, 2, 1, 1)
 		defer end(t, c)
@@ -608,17 +608,17 @@ func rejoinAndLoseSystemReplica(t *testing.T, format cluster.Format) {
 		startNodes(t, c.Nodes[:2])
 		time.Sleep(3 * time.Minute)
 		new(written).add(t, a) // creates the key of the bucket while the survivor runs
-		system := driveOf(a, cluster.SystemGroup)
+		system := driveOf(a, topology.SystemGroup)
 		wait.Until(t, 5*time.Minute, "the range is on the other drive", func() bool {
 			for id, d := range coreAt(a).Controller.Topology().Drives {
 				for _, n := range c.Nodes {
 					if d.Node == a.Name && id != system.ID {
-						coreAt(n).Controller.MoveVoter(cluster.FirstRange, plan.Swap{From: system.ID, To: id})
+						coreAt(n).Controller.MoveVoter(topology.FirstRange, plan.Swap{From: system.ID, To: id})
 					}
 				}
 			}
 			time.Sleep(30 * time.Second)
-			return driveOf(a, cluster.FirstRange).ID != system.ID
+			return driveOf(a, topology.FirstRange).ID != system.ID
 		})
 		survivor.Kill()
 		time.Sleep(10 * time.Second)
@@ -642,14 +642,14 @@ func TestRecoveryFinishesWithoutItsCaller(t *testing.T) {
 		survivor, lost := coreAt(b), []string{string(a.Name)}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, err := survivor.Recovery.Recover(ctx, "", lost); err == nil || len(survivor.Groups.Out(cluster.SystemGroup)) > 0 {
-			t.Fatalf("a canceled call returns %v and bans %v, want an error and no change", err, survivor.Groups.Out(cluster.SystemGroup))
+		if _, err := survivor.Recovery.Recover(ctx, "", lost); err == nil || len(survivor.Groups.Out(topology.SystemGroup)) > 0 {
+			t.Fatalf("a canceled call returns %v and bans %v, want an error and no change", err, survivor.Groups.Out(topology.SystemGroup))
 		}
 		ctx, cancel = context.WithCancel(t.Context())
 		var operator sync.WaitGroup
 		defer operator.Wait()
 		operator.Go(func() {
-			wait.Poll(time.Minute, time.Millisecond, func() bool { return len(survivor.Groups.Out(cluster.SystemGroup)) > 0 })
+			wait.Poll(time.Minute, time.Millisecond, func() bool { return len(survivor.Groups.Out(topology.SystemGroup)) > 0 })
 			cancel()
 			if plan, err := survivor.Recovery.Recover(t.Context(), "", lost); err != nil || len(plan.Groups) > 0 {
 				t.Errorf("an immediate repetition returns %+v and %v, want it to wait until nothing is left to do", plan, err)

@@ -13,8 +13,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
 	"cairn/server/recovery/backup"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -142,7 +142,7 @@ func TestOnlyTheLatestLostNodesBringBackARangeThatWasRecoveredBefore(t *testing.
 		t.Run(name, func(t *testing.T) {
 			inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 				time.Sleep(time.Minute)
-				voters := votersOf(c, cluster.FirstRange)
+				voters := votersOf(c, topology.FirstRange)
 				lostFirst, lostLast, survivor := voters[:2], voters[2], nodesExcept(c.Nodes, voters...)[0]
 				stopNodes(t, lostFirst)
 				returns := []func(){lose(t, lostFirst[0]), lose(t, lostFirst[1])}
@@ -151,9 +151,9 @@ func TestOnlyTheLatestLostNodesBringBackARangeThatWasRecoveredBefore(t *testing.
 				testkit.Must(t, putInline(t, survivor))
 
 				lostLast.Kill()
-				for _, r := range coreAt(survivor).Controller.Topology().Groups[cluster.FirstRange].Replicas {
+				for _, r := range coreAt(survivor).Controller.Topology().Groups[topology.FirstRange].Replicas {
 					if _, here := coreAt(survivor).Groups.Ends()[r.ID]; here {
-						coreAt(survivor).Groups.PutOut(cluster.FirstRange, []cluster.ReplicaID{r.ID})
+						coreAt(survivor).Groups.PutOut(topology.FirstRange, []topology.ReplicaID{r.ID})
 					}
 				}
 				time.Sleep(10 * time.Second)
@@ -235,8 +235,8 @@ func TestSurvivorOfAnAbandonedRecoveryRejoinsWithoutItsMetadata(t *testing.T) {
 			time.Sleep(30 * time.Second)
 			stopNodes(t, c.Nodes)
 			recoverOnGivenUp(t, lost[0])
-			if top := coreAt(lost[0]).Controller.Topology(); top.KeepMS == 0 || cluster.EraOf(top.Version) < 2 {
-				t.Errorf("the store keeps data until %d in era %d, want a hold and an era of its own", top.KeepMS, cluster.EraOf(top.Version))
+			if top := coreAt(lost[0]).Controller.Topology(); top.KeepMS == 0 || topology.EraOf(top.Version) < 2 {
+				t.Errorf("the store keeps data until %d in era %d, want a hold and an era of its own", top.KeepMS, topology.EraOf(top.Version))
 			}
 			testkit.Must(t, errors.Join(lost[0].Stop(), lost[0].Start(t.Context())))
 			w.add(t, lost[0])
@@ -323,7 +323,7 @@ func TestLostNodesBringBackARangeThatASecondRecoveryLacks(t *testing.T) {
 	tier.Integration(t)
 	inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(time.Minute)
-		voters := votersOf(c, cluster.FirstRange)
+		voters := votersOf(c, topology.FirstRange)
 		chosen, survivor := nodesExcept(c.Nodes, voters...)[0], voters[2]
 		testkit.Must(t, putInline(t, chosen))
 		stopNodes(t, nodesExcept(c.Nodes, survivor))
@@ -351,7 +351,7 @@ func TestInterruptedSecondRecoveryCanBeRepeated(t *testing.T) {
 		recoverAt(t, b)
 		startForSecondRecovery(t, a) // it must not yield to the survivor either
 		b.Kill()
-		crashDuring(t, a, cluster.SystemGroup, func() { recoverAt(t, a) })
+		crashDuring(t, a, topology.SystemGroup, func() { recoverAt(t, a) })
 		time.Sleep(10 * time.Second)
 		if plan, err := coreAt(a).Recovery.Plan(t.Context(), ""); err != nil || plan.From != "" || len(plan.Groups) > 0 {
 			recoverAt(t, a)
@@ -593,7 +593,7 @@ func TestPlanOfASecondRecoveryPrefersASurvivorToLaterTimes(t *testing.T) {
 	tier.Integration(t)
 	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(5 * time.Minute)
-		voters := votersOf(c, cluster.SystemGroup)
+		voters := votersOf(c, topology.SystemGroup)
 		lost := voters[:len(voters)/2+1]
 		survivors := nodesExcept(c.Nodes, lost...)
 		stopNodes(t, lost)
@@ -620,7 +620,7 @@ func TestStartingAllNodesFindsOneThatRejoinedUnnoticed(t *testing.T) {
 	tier.Integration(t)
 	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(time.Minute)
-		lost := votersOf(c, cluster.SystemGroup)[:3]
+		lost := votersOf(c, topology.SystemGroup)[:3]
 		survivors := nodesExcept(c.Nodes, lost...)
 		stopNodes(t, lost)
 		recoverAt(t, survivors[0])

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -17,7 +17,7 @@ import (
 func TestExportOfAnEarlierReleaseDoesNotSaveACluster(t *testing.T) {
 	tier.Integration(t)
 	harness.Unencrypted(t)
-	for _, format := range []cluster.Format{cluster.Format4, cluster.Format5} {
+	for _, format := range []topology.Format{topology.Format4, topology.Format5} {
 		bubble.Test(t, func(t *testing.T) {
 			c := startInFormat(t, format, 1)
 			defer end(t, c)

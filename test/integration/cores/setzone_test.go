@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/cluster/controller"
 	"cairn/cluster/plan"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -38,7 +38,7 @@ func TestNodesChangeZones(t *testing.T) {
 			testkit.Must(t, n.Start(t.Context()))
 		}
 		harness.MustMakeBucket(t, coreAt(nodes[0]), cores.Bucket)
-		settled := func(zones ...cluster.Zone) {
+		settled := func(zones ...topology.Zone) {
 			t.Helper()
 			wait.NoError(t, time.Hour, func() error {
 				top, st := coreAt(nodes[0]).Controller.Topology(), coreAt(nodes[0]).Status(t.Context())

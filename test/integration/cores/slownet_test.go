@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage"

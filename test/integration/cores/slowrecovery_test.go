@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/tier"
@@ -29,7 +29,7 @@ func TestSlowRecoveriesFinish(t *testing.T) {
 		testkit.Must(t, putInline(t, a))
 		for _, key := range []storage.Key{"x", "m", "c"} {
 			wait.NoError(t, time.Minute, func() error {
-				_, err := coreAt(a).Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: key})
+				_, err := coreAt(a).Splits.Split(t.Context(), topology.FirstRange, topology.Pos{Bucket: 1, Key: key})
 				return err
 			})
 		}

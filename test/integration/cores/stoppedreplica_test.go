@@ -5,8 +5,8 @@ package cores
 import (
 	"testing"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/raft/multiraft"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
@@ -21,7 +21,7 @@ func TestStoppedReplicaCountsAsAVoterWhicheverNodeRespondsFirst(t *testing.T) {
 		awaitCopies(t, c)
 		stopSystemReplica(c.Nodes[2])
 		for _, n := range c.Nodes {
-			all, err := coreAt(n).Checker.Router.Contents(t.Context(), cluster.SystemGroup)
+			all, err := coreAt(n).Checker.Router.Contents(t.Context(), topology.SystemGroup)
 			testkit.Must(t, err)
 			stopped := 0
 			for _, r := range all {

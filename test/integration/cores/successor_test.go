@@ -14,11 +14,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/cluster"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -36,7 +36,7 @@ type reinstalled struct {
 }
 
 // beginReinstalled starts machines in their own zones, with these numbers of drives.
-func beginReinstalled(t *testing.T, format cluster.Format, drives ...int) *reinstalled {
+func beginReinstalled(t *testing.T, format topology.Format, drives ...int) *reinstalled {
 	c, o := &reinstalled{}, machines(t, true, drives...)
 	configure := o.Config
 	o.Config = func(cfg *config.Config) {
@@ -144,7 +144,7 @@ func TestReinstalledMachineSucceedsItsNode(t *testing.T) {
 	for name, drives := range map[string][]int{"three zones": {2, 2, 2}, "witness": {2, 2, witness}, moved: {2, 2, 2}} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				c := beginReinstalled(t, cluster.FormatNewest, drives...)
+				c := beginReinstalled(t, topology.FormatNewest, drives...)
 				defer end(t, c.Cluster)
 				a, b := c.Nodes[0], c.Nodes[1]
 				groups, shards := schemes(t, b, a)
@@ -199,7 +199,7 @@ func TestEmptyMachinesSucceedTheNodesThatARecoveryHasGivenUp(t *testing.T) {
 	for name, drives := range map[string][]int{"two machines": {1, 1}, "three machines": {1, 1, 1}} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				c := beginReinstalled(t, cluster.FormatNewest, drives...)
+				c := beginReinstalled(t, topology.FormatNewest, drives...)
 				defer end(t, c.Cluster)
 				lost, survivor := c.Nodes[:len(drives)-1], c.Nodes[len(drives)-1]
 				for _, n := range lost {
@@ -224,7 +224,7 @@ func TestEmptyMachinesSucceedTheNodesThatARecoveryHasGivenUp(t *testing.T) {
 func TestReinstalledSystemKeepsTheDataOfItsDrives(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, cluster.FormatNewest, 2, 2, 2)
+		c := beginReinstalled(t, topology.FormatNewest, 2, 2, 2)
 		defer end(t, c.Cluster)
 		a, b := c.Nodes[0], c.Nodes[1]
 		_, err := coreAt(a).Protect(t.Context(), status.ProtectRequest{Level: "none", Lower: true})
@@ -259,7 +259,7 @@ func compareIDs(a, b storage.DriveID) int { return slices.Compare(a[:], b[:]) }
 func TestReplacedDrivesDoNotDisplaceTheSuccessor(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, cluster.FormatNewest, 1, 1, 1)
+		c := beginReinstalled(t, topology.FormatNewest, 1, 1, 1)
 		defer end(t, c.Cluster)
 		a, b := c.Nodes[0], c.Nodes[1]
 		predecessor := c.empty(t, a)
@@ -276,7 +276,7 @@ func TestReplacedDrivesDoNotDisplaceTheSuccessor(t *testing.T) {
 func TestEmptyMachineDoesNotGiveUpANodeThatReboots(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, cluster.FormatNewest, 1, 1, 1)
+		c := beginReinstalled(t, topology.FormatNewest, 1, 1, 1)
 		defer end(t, c.Cluster)
 		a, b := c.Nodes[0], c.Nodes[1]
 		disks := c.empty(t, a)
@@ -293,7 +293,7 @@ func TestEmptyMachineDoesNotGiveUpANodeThatReboots(t *testing.T) {
 func TestSuccessorOfALongLostNodeFirstGivesNotice(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, cluster.FormatNewest, 1, 1, 1)
+		c := beginReinstalled(t, topology.FormatNewest, 1, 1, 1)
 		defer end(t, c.Cluster)
 		c.empty(t, c.Nodes[0])
 		time.Sleep(6 * time.Minute)
@@ -308,7 +308,7 @@ func TestSuccessorOfALongLostNodeFirstGivesNotice(t *testing.T) {
 func TestSuccessorThatCouldLoseDataIsHeld(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, cluster.FormatNewest, 1, 1, 1)
+		c := beginReinstalled(t, topology.FormatNewest, 1, 1, 1)
 		defer end(t, c.Cluster)
 		_, err := coreAt(c.Nodes[0]).Protect(t.Context(), status.ProtectRequest{Level: "none", Lower: true})
 		testkit.Must(t, err)
@@ -330,7 +330,7 @@ func TestSuccessorThatCouldLoseDataIsHeld(t *testing.T) {
 func TestSuccessorNeedsTheZoneButNotAllDrives(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, cluster.FormatNewest, 2, 2, 2)
+		c := beginReinstalled(t, topology.FormatNewest, 2, 2, 2)
 		defer end(t, c.Cluster)
 		a, b := c.Nodes[0], c.Nodes[1]
 		c.empty(t, a)
@@ -419,7 +419,7 @@ func TestSuccessorWithOtherDirectoriesGivesUpNoDriveForTheSystemDisk(t *testing.
 				dir = mistake
 				testkit.Must(t, n.Start(t.Context()))
 				time.Sleep(2 * time.Minute)
-				if d := coreAt(member).Controller.Topology().Drives[id]; d.State != cluster.DriveDown {
+				if d := coreAt(member).Controller.Topology().Drives[id]; d.State != topology.DriveDown {
 					t.Fatalf("want the predecessor's drive to stay down, got %+v", d)
 				}
 				if mistake == "" {
@@ -438,7 +438,7 @@ func TestSuccessorWithOtherDirectoriesGivesUpNoDriveForTheSystemDisk(t *testing.
 func TestNoSuccessorBeforeTheUpgradeIsFinal(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, cluster.Format5, 1, 1, 1)
+		c := beginReinstalled(t, topology.Format5, 1, 1, 1)
 		defer end(t, c.Cluster)
 		c.empty(t, c.Nodes[0])
 		time.Sleep(6 * time.Minute)
@@ -449,7 +449,7 @@ func TestNoSuccessorBeforeTheUpgradeIsFinal(t *testing.T) {
 func TestReinstalledPrimarySucceedsItsNodeAfterARecovery(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, cluster.FormatNewest, 1, 1)
+		c := beginReinstalled(t, topology.FormatNewest, 1, 1)
 		defer end(t, c.Cluster)
 		a, b := c.Nodes[0], c.Nodes[1]
 		awaitSecondary(t, b)

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/core"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/seed"
@@ -23,12 +23,12 @@ import (
 func TestNodeIsLostDuringAnUpgrade(t *testing.T) {
 	tier.Integration(t)
 	for _, c := range []struct {
-		from, to cluster.Format
+		from, to topology.Format
 		after    time.Duration // Config.FinalizeAfter
 	}{
-		{cluster.Format1, cluster.FormatNewest, 5 * time.Minute},
-		{cluster.Format2, cluster.FormatNewest, 5 * time.Minute},
-		{cluster.Format2, cluster.Format2, 24 * time.Hour}, // the removal needs no newer format
+		{topology.Format1, topology.FormatNewest, 5 * time.Minute},
+		{topology.Format2, topology.FormatNewest, 5 * time.Minute},
+		{topology.Format2, topology.Format2, 24 * time.Hour}, // the removal needs no newer format
 	} {
 		t.Run(fmt.Sprintf("format %d to %d", c.from, c.to), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -44,16 +44,16 @@ func TestNodeIsLostDuringAnUpgrade(t *testing.T) {
 					t.Fatalf("%+v, %v", plan, err)
 				}
 				time.Sleep(5 * time.Minute)
-				if at.Controller.Topology().Nodes["c1"].State != cluster.NodeRemoved {
+				if at.Controller.Topology().Nodes["c1"].State != topology.NodeRemoved {
 					if err := at.GiveUp(t.Context(), lost); err != nil {
 						t.Fatal(err)
 					}
 				}
 				time.Sleep(20 * time.Minute) // an upgrade that is not due must not be finalized
-				var top *cluster.Topology
+				var top *topology.Topology
 				if !wait.Met(time.Hour, func() bool {
 					top = at.Controller.Topology()
-					return top.Nodes["c1"].State == cluster.NodeRemoved && top.Format == c.to
+					return top.Nodes["c1"].State == topology.NodeRemoved && top.Format == c.to
 				}) {
 					n := top.Nodes["c1"]
 					t.Errorf("c1 is %v, leaving %v, and the store has format %d: %s", n.State, n.Leaving, top.Format, at.Controller.Format().Waits)

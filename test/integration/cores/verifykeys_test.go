@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/pki"
+	"cairn/cluster/net/pki"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/keys/escrow"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"

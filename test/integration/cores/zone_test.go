@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -59,7 +59,7 @@ func TestAZoneLeaves(t *testing.T) {
 			}
 			for _, pg := range tp.PGs {
 				for i, id := range pg.Drives {
-					if tp.Drives[id].Zone == zone && tp.Drives[id].State != cluster.DriveRemoved && !pg.Previous[i].IsZero() {
+					if tp.Drives[id].Zone == zone && tp.Drives[id].State != topology.DriveRemoved && !pg.Previous[i].IsZero() {
 						t.Fatalf("moved to a drive that leaves, too: %+v", pg)
 					}
 				}

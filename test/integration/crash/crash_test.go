@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/raft/multiraft"
 	"cairn/server/core"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/checker"
 	"cairn/test/testkit/harness"
@@ -113,7 +113,7 @@ func TestPowerCutsLoseNothingOnHardDisks(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		rounds(t, seed, *roundsFlag, func(tune *core.Tuning) {
 			for i := range tune.Controller.Slots {
-				tune.Controller.Slots[i].Label = cluster.HDDLabel
+				tune.Controller.Slots[i].Label = topology.HDDLabel
 			}
 		})
 	})

@@ -27,7 +27,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )

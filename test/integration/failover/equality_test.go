@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/server/config"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"

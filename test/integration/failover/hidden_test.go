@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/server/history"
+	"cairn/server/recovery/history"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/server/replication/site"
 	"cairn/test/testkit"
 	"cairn/test/testkit/linear"

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/server/admin"
 	"cairn/test/testkit"
 	"cairn/test/testkit/ldaptest"

@@ -23,13 +23,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/cmd/cairn/cli"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/replication/site"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -140,7 +140,7 @@ func says(got any, parts ...string) error {
 // newStore starts the n-th node of a site. before is the previous one.
 func newStore(t *testing.T, network *memnet.Network, name string, n int, clustered bool, before *store) *store {
 	s := &store{T: t, name: name, node: name + strings.Repeat("x", n), dir: t.TempDir(), fs: memfs.New()}
-	s.host = network.Host(netsim.Place{Node: cluster.NodeID(s.node), Zone: cluster.Zone(name)})
+	s.host = network.Host(netsim.Place{Node: topology.NodeID(s.node), Zone: topology.Zone(name)})
 	token := ""
 	if before != nil {
 		testkit.Must(t, os.CopyFS(s.dir, os.DirFS(before.dir))) // the root credentials

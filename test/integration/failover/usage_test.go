@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/test/testkit"

@@ -10,12 +10,12 @@ import (
 	"regexp"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/server"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 )
 

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/core"
 	"cairn/server/migration/importer"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
@@ -115,7 +115,7 @@ func TestSecondImportFindsChangesSinceTheFirst(t *testing.T) {
 func TestSecondImportNeedsFormat4(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := newSkewedWorld(t, 88, 1, 0, func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = cluster.Format3, true })
+		w := newSkewedWorld(t, 88, 1, 0, func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = topology.Format3, true })
 		w.old.makeBucket("plain", unversioned)
 		w.start()
 		w.goBack()

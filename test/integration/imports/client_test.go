@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 	"cairn/server/replication/site"
 	"cairn/test/testkit"
 )

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/core"
 	"cairn/server/migration/importer"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -21,7 +21,7 @@ func (w *world) settle() {
 }
 
 // inFormat4 keeps a store from recording its write-backs.
-func inFormat4(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = cluster.Format4, true }
+func inFormat4(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = topology.Format4, true }
 
 func TestDeleteAfterUndeleteIsReported(t *testing.T) {
 	tier.Integration(t)

@@ -20,7 +20,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/server/migration/importer"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/core"
 	"cairn/server/migration/importer"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
@@ -125,7 +125,7 @@ func TestCutoffPrecedesTheLastPass(t *testing.T) {
 func TestImportBeforeFormat4MergesNoLateWrite(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := newSkewedWorld(t, 67, 1, 0, func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = cluster.Format3, true })
+		w := newSkewedWorld(t, 67, 1, 0, func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = topology.Format3, true })
 		w.old.fill()
 		w.start()
 		w.new.put("history/k", []byte("new"))

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 	"cairn/server/migration/importer"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"

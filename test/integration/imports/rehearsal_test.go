@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 	"cairn/server/migration/importer"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"

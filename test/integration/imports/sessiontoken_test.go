@@ -5,7 +5,7 @@ package imports
 import (
 	"testing"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 	"cairn/server/migration/importer"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"

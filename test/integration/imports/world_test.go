@@ -10,11 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/s3api"
 	"cairn/s3api/objects"
-	"cairn/s3api/rows"
+	"cairn/s3api/objects/rows"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/migration/importer"
@@ -22,6 +21,7 @@ import (
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/memnet"
@@ -257,7 +257,7 @@ func (w *world) split(bucket, key string) bool {
 	return err == nil && slices.ContainsFunc(w.new.cluster.Nodes, func(n *netcluster.Node) bool {
 		running, ok := n.Process().(cores.Node)
 		if ok {
-			_, err = running.Core.Splits.Split(w.Context(), g, cluster.Pos{Bucket: b.ID, Key: storage.Key(key)})
+			_, err = running.Core.Splits.Split(w.Context(), g, topology.Pos{Bucket: b.ID, Key: storage.Key(key)})
 		}
 		return ok && err == nil
 	})

@@ -12,7 +12,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 	"cairn/server"
 )
 

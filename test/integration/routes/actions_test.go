@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/s3api/iam"
+	"cairn/s3api/auth/iam"
 	"cairn/server"
 )
 
@@ -16,7 +16,7 @@ func TestPoliciesKnowTheActionsOfCairn(t *testing.T) {
 	}
 	for _, r := range server.Routes() {
 		if strings.HasPrefix(r.Action, "cairn:") && warns(r.Action) {
-			t.Errorf("%s counts as misspelled: generate the references, or add it to s3api/policy/names.go", r.Action)
+			t.Errorf("%s counts as misspelled: generate the references, or add it to s3api/auth/policy/names.go", r.Action)
 		}
 	}
 	if !warns("cairn:CreateShareLinks") {

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 )
 
 // slack is the room that the inputs leave for their outer elements, in bytes.

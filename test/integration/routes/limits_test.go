@@ -17,7 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 	"cairn/server"
 )
 

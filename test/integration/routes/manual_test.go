@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 	"cairn/server"
 	"cairn/test/testkit"
 )

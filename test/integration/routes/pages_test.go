@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/s3api/routing"
+	"cairn/s3api/wire/routing"
 )
 
 func TestWebsiteErrorsShowInvisibleCharacters(t *testing.T) {

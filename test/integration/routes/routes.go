@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/routing"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
+	"cairn/s3api/wire/routing"
 )
 
 // The object that requests are about. Prepare creates it.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/netsim"
-	"cairn/s3api/routing"
+	"cairn/cluster/net/netsim"
+	"cairn/s3api/wire/routing"
 	"cairn/server"
 	"cairn/server/config"
 	"cairn/test/testkit/bubble"

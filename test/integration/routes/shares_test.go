@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/s3api/routing"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
+	"cairn/s3api/wire/routing"
 	"cairn/server/config"
 )
 

@@ -13,7 +13,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"

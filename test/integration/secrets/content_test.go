@@ -16,7 +16,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"

@@ -16,7 +16,7 @@ import (
 	"cairn/s3api/kms"
 	"cairn/server/core"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"

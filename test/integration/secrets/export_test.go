@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/seal"
 	"cairn/s3api/kms"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
+	"cairn/storage/codec/seal"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/seal"
 	"cairn/server/core"
+	"cairn/storage/codec/seal"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/seal"
 	"cairn/s3api/kms"
 	"cairn/server/core"
+	"cairn/storage/codec/seal"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"

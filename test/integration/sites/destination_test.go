@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
 	"cairn/server/status"
+	"cairn/storage/topology"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/wait"
 )
@@ -69,7 +69,7 @@ func TestRecoveredRangeIsComparedAgain(t *testing.T) {
 			return false
 		})
 		meta := w.west.core().Meta
-		g, _ := meta.Group(cluster.FirstRange)
+		g, _ := meta.Group(topology.FirstRange)
 		row := sysstate.GroupToRow(&g)
 		op := &metapb.SetReplicasOp{Group: row.Id, IfMembers: row.Members, Replicas: row.Replicas, Out: []string{"a lost replica"}}
 		_, err := meta.Sys(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: op}})

@@ -14,11 +14,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/meta/rangestate/replication"
+	"cairn/cluster/net/netsim"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
-	"cairn/s3api/replication"
 	"cairn/server/status"
 	"cairn/test/testkit"
 	"cairn/test/testkit/harness"

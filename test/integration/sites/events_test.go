@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/events"

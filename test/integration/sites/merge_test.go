@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 )
@@ -32,7 +32,7 @@ func TestDestinationStartsAgainAfterAMerge(t *testing.T) {
 				w.equal()
 				c := w.east.core()
 				for try := 0; merge && len(c.Meta.AllRanges()) > 1; try++ {
-					if err := c.Splits.Merge(t.Context(), cluster.FirstRange); try == 30 {
+					if err := c.Splits.Merge(t.Context(), topology.FirstRange); try == 30 {
 						t.Fatal(err)
 					}
 					time.Sleep(time.Second)

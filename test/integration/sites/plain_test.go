@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 	"cairn/server/replication/s3dest"
 	"cairn/server/replication/site"
 	"cairn/test/testkit"

@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../../.."
 source test/scripts/without.sh
 
-r=cluster/rangestate
+r=cluster/meta/rangestate
 without 'the higher number is current' $r TestSitesConverge $r/replica.go 'newest.GetSeq() > row.Seq' 'newest.GetSeq() > row.Seq && false'
 without 'a new number is above all received ones' $r TestSitesConverge $r/number.go 'm.clock.Version, m.clockDirty = n, true' ''
 without 'of two null versions, the later one stays null' $r TestEarlierNullVersionGetsTheSameIDAtBothSites $r/nullversions.go 'y.Seq)) > 0' 'y.Seq)) > 1'
@@ -14,7 +14,7 @@ without 'a repeated version changes nothing' $r TestSitesConverge $r/replica.go 
 without 'the later change of a property wins' $r TestSitesConverge $r/replica.go 'at.GetTagsAt() > s.TagsAt' 'at.GetTagsAt() != 0'
 without 'COMPLIANCE retention is only extended' $r TestComplianceOutranksALaterGovernance $r/replicalocks.go 'return max(ms, a.LockUntilMs)' 'return ms'
 without 'no site bypasses a lock' $r TestSitesConverge $r/replicalocks.go 'case !m.locked(have, bypassed && rights.GetBypassGovernance()):' 'case true:'
-without 'a weaker lock needs its right' $r TestWeakerLockNeedsItsRight $r/replicalocks.go 'checks := m.format >= cluster.Format4' 'checks := false'
+without 'a weaker lock needs its right' $r TestWeakerLockNeedsItsRight $r/replicalocks.go 'checks := m.format >= topology.Format4' 'checks := false'
 without 'an expiry keeps its condition' $r TestExpiryKeepsItsCondition $r/replica.go '} else if !holds {' '} else if !holds && false {'
 without 'an expiry hides no later write' $r TestExpiryMarkerStaysBelowALaterWrite $r/expire.go 'newMarker{seq, ' 'newMarker{seq * 0, '
 without 'a time is complete only if all before it has arrived' $r TestSitesConverge $r/queueread.go 'behind != 0 {' 'behind != 0 && false {'

@@ -14,13 +14,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
@@ -135,7 +135,7 @@ func (p *place) killLeader(rnd *rand.Rand) {
 }
 
 func leadsARange(n *netcluster.Node) bool {
-	return slices.ContainsFunc(n.Process().(cores.Node).Core.Groups.Status(), func(g multiraft.GroupStatus) bool { return g.Local && g.Group != cluster.SystemGroup })
+	return slices.ContainsFunc(n.Process().(cores.Node).Core.Groups.Status(), func(g multiraft.GroupStatus) bool { return g.Local && g.Group != topology.SystemGroup })
 }
 
 // faults returns what happens to the sites while their clients write.

@@ -13,8 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/proto/metapb"
 	"cairn/s3api"
 	"cairn/s3api/objects"
@@ -22,6 +21,7 @@ import (
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memnet"
@@ -296,7 +296,7 @@ func (p *place) split(key string) bool {
 	return err == nil && slices.ContainsFunc(p.cluster.Nodes, func(n *netcluster.Node) bool {
 		running, ok := n.Process().(cores.Node)
 		if ok {
-			_, err = running.Core.Splits.Split(p.Context(), g, cluster.Pos{Bucket: b.ID, Key: storage.Key(key)})
+			_, err = running.Core.Splits.Split(p.Context(), g, topology.Pos{Bucket: b.ID, Key: storage.Key(key)})
 		}
 		return ok && err == nil
 	})

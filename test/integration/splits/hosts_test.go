@@ -16,12 +16,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/memfs"
 )
@@ -41,16 +41,16 @@ type world struct {
 	hosts  [hostCount]*process // nil: down
 	cut    map[int]bool        // processes that nobody can reach, and that reach nobody
 	held   map[held]bool
-	where  map[cluster.ReplicaID]int
-	groups []cluster.GroupID
-	merged cluster.GroupSet // groups that are known to be gone
+	where  map[topology.ReplicaID]int
+	groups []topology.GroupID
+	merged topology.GroupSet // groups that are known to be gone
 	ids    uint64
 	drives byte
 }
 
 // held is a range whose messages to a process wait, as they do while raft pauses after failures.
 type held struct {
-	group cluster.GroupID
+	group topology.GroupID
 	to    int
 }
 
@@ -61,18 +61,18 @@ type process struct {
 	fs      *memfs.Mem
 	drive   storage.DriveID
 	h       *multiraft.Host
-	opening map[cluster.GroupID]bool // replicas that have begun to open; nil once the drive is open
+	opening map[topology.GroupID]bool // replicas that have begun to open; nil once the drive is open
 	setBack error
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 0x5eed)), cut: map[int]bool{}, held: map[held]bool{}, where: map[cluster.ReplicaID]int{}}
-	g := cluster.Group{ID: cluster.FirstRange}
+	w := &world{t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 0x5eed)), cut: map[int]bool{}, held: map[held]bool{}, where: map[topology.ReplicaID]int{}}
+	g := topology.Group{ID: topology.FirstRange}
 	var all []*process
 	for i := range hostCount {
 		p := w.start(i, memfs.New(), w.newDrive())
 		all = append(all, p)
-		g.Replicas = append(g.Replicas, cluster.Replica{ID: w.newReplica(g.ID, i), Drive: p.drive, Voter: true})
+		g.Replicas = append(g.Replicas, topology.Replica{ID: w.newReplica(g.ID, i), Drive: p.drive, Voter: true})
 	}
 	for _, p := range all {
 		err := p.h.Birth(g, func(b *pebble.Batch) error {
@@ -107,11 +107,11 @@ func (w *world) newDrive() storage.DriveID {
 }
 
 // newReplica is an id for a replica of process i.
-func (w *world) newReplica(g cluster.GroupID, i int) cluster.ReplicaID {
+func (w *world) newReplica(g topology.GroupID, i int) topology.ReplicaID {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.ids++
-	id := cluster.MakeReplicaID(g, w.ids)
+	id := topology.MakeReplicaID(g, w.ids)
 	w.where[id] = i
 	return id
 }
@@ -119,12 +119,12 @@ func (w *world) newReplica(g cluster.GroupID, i int) cluster.ReplicaID {
 // start opens process i on a file system. Each replica takes a while to open, some of them seconds.
 func (w *world) start(i int, fs *memfs.Mem, drive storage.DriveID) *process {
 	w.t.Helper()
-	p := &process{w: w, i: i, fs: fs, drive: drive, opening: map[cluster.GroupID]bool{}}
+	p := &process{w: w, i: i, fs: fs, drive: drive, opening: map[topology.GroupID]bool{}}
 	cache := pebble.NewCache(1 << 20)
 	defer cache.Unref()
 	h, err := multiraft.New(multiraft.Config{
-		Node: cluster.NodeID(fmt.Sprint(i)), Remote: end{w, p}, Cache: cache,
-		NewStateMachine: func(g cluster.GroupID) multiraft.StateMachine {
+		Node: topology.NodeID(fmt.Sprint(i)), Remote: end{w, p}, Cache: cache,
+		NewStateMachine: func(g topology.GroupID) multiraft.StateMachine {
 			w.mu.Lock()
 			pause := time.Duration(0)
 			if p.opening != nil && !p.opening[g] { // later calls may come under a lock
@@ -303,7 +303,7 @@ func (e end) ConfirmTerm(ctx context.Context, env multiraft.Envelope) (uint64, e
 	return call(ctx, e, env, func(t multiraft.Transport) (uint64, error) { return t.ConfirmTerm(ctx, env) })
 }
 
-func (e end) ConfirmMerge(ctx context.Context, env multiraft.Envelope, m cluster.Merge) error {
+func (e end) ConfirmMerge(ctx context.Context, env multiraft.Envelope, m topology.Merge) error {
 	_, err := call(ctx, e, env, func(t multiraft.Transport) (struct{}, error) { return struct{}{}, t.ConfirmMerge(ctx, env, m) })
 	return err
 }
@@ -332,7 +332,7 @@ func (w *world) leading(ctx context.Context, fn func(h *multiraft.Host) error) e
 }
 
 // command runs a command once.
-func (w *world) command(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
+func (w *world) command(ctx context.Context, g topology.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
 	w.mu.Lock()
 	w.ids++
 	cmd.Version, cmd.IssuedMs, cmd.Id = rangestate.CommandVersion, time.Now().UnixMilli(), fmt.Appendf(nil, "%016d", w.ids)
@@ -361,7 +361,7 @@ func (w *world) command(ctx context.Context, g cluster.GroupID, cmd *metapb.Rang
 
 // at runs a command in the range that has its key.
 func (w *world) at(ctx context.Context, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
-	for g := cluster.FirstRange; ; {
+	for g := topology.FirstRange; ; {
 		res, err := w.command(ctx, g, cmd)
 		kind := errs.Kind(res.Kind)
 		if err != errMerged && (err != nil || kind != errs.WrongRange && kind != errs.Unavailable) {
@@ -373,16 +373,16 @@ func (w *world) at(ctx context.Context, cmd *metapb.RangeCommand) (*metapb.Range
 
 var errMerged = errs.New(errs.Gone, "test", "", "the range was merged")
 
-func (w *world) isMerged(g cluster.GroupID) bool {
+func (w *world) isMerged(g topology.GroupID) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.merged.Has(g)
 }
 
 // next is the range to ask after one has refused: the child that it names, or else any.
-func (w *world) next(named []*metapb.SysGroup) cluster.GroupID {
-	if len(named) > 1 && !w.isMerged(cluster.GroupID(named[1].Id)) {
-		return cluster.GroupID(named[1].Id)
+func (w *world) next(named []*metapb.SysGroup) topology.GroupID {
+	if len(named) > 1 && !w.isMerged(topology.GroupID(named[1].Id)) {
+		return topology.GroupID(named[1].Id)
 	}
 	time.Sleep(time.Millisecond)
 	w.mu.Lock()
@@ -392,7 +392,7 @@ func (w *world) next(named []*metapb.SysGroup) cluster.GroupID {
 
 // read reads in the range that has a place.
 func (w *world) read(ctx context.Context, key string, fn func(v *rangestate.View) error) error {
-	for g := cluster.FirstRange; ; {
+	for g := topology.FirstRange; ; {
 		err := w.leading(ctx, func(h *multiraft.Host) error {
 			if w.isMerged(g) {
 				return errMerged
@@ -402,7 +402,7 @@ func (w *world) read(ctx context.Context, key string, fn func(v *rangestate.View
 				defer s.Close()
 				v, err := rangestate.NewViews().View(s, g)
 				if err == nil {
-					err = v.Check(cluster.Pos{Bucket: 1, Key: storage.Key(key)})
+					err = v.Check(topology.Pos{Bucket: 1, Key: storage.Key(key)})
 				}
 				if err == nil {
 					err = fn(v)
@@ -485,7 +485,7 @@ func (b bucket) List(ctx context.Context) (map[string]string, error) {
 				etags[string(r.Key)] = r.Row.Etag
 			}
 		}
-		if page.Bounds.End == (cluster.Pos{}) {
+		if page.Bounds.End == (topology.Pos{}) {
 			return etags, nil
 		}
 		next = string(page.Bounds.End.Key)

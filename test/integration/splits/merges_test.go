@@ -12,11 +12,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/seed"
@@ -33,14 +33,14 @@ func TestMergesUnderFaultsLoseNoReplica(t *testing.T) {
 // merging is a merge whose steps a test takes one by one.
 type merging struct {
 	w    *world
-	left cluster.GroupID
-	m    cluster.Merge
+	left topology.GroupID
+	m    topology.Merge
 	op   *metapb.MergeOp
 	done bool // the merge is committed
 }
 
 // pair returns the merge of a range with the next one, or nil if there is none.
-func (w *world) pair(left cluster.GroupID) (x *merging) {
+func (w *world) pair(left topology.GroupID) (x *merging) {
 	w.must("find the next range", func(ctx context.Context) error {
 		var d *metapb.RangeDescriptor
 		err := w.leading(ctx, func(h *multiraft.Host) error {
@@ -56,7 +56,7 @@ func (w *world) pair(left cluster.GroupID) (x *merging) {
 			return err
 		}
 		return w.read(ctx, string(d.End.Key), func(v *rangestate.View) error {
-			x = &merging{w: w, left: left, m: cluster.Merge{Generation: d.Generation, Right: cluster.GroupID(v.Descriptor().Group), RightGeneration: v.Descriptor().Generation}}
+			x = &merging{w: w, left: left, m: topology.Merge{Generation: d.Generation, Right: topology.GroupID(v.Descriptor().Group), RightGeneration: v.Descriptor().Generation}}
 			return nil
 		})
 	})
@@ -64,7 +64,7 @@ func (w *world) pair(left cluster.GroupID) (x *merging) {
 }
 
 // step runs a command of a merge, for as long as a merge waits for it.
-func (x *merging) step(g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
+func (x *merging) step(g topology.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
 	ctx, cancel := context.WithTimeout(x.w.t.Context(), 5*time.Second)
 	defer cancel()
 	res, err := x.w.command(ctx, g, cmd)
@@ -127,7 +127,7 @@ func (x *merging) settle() (merged bool) {
 }
 
 func (w *world) dropMerged() {
-	t := &cluster.Topology{}
+	t := &topology.Topology{}
 	w.set(func() { t.Absorbed = w.merged })
 	for i := range hostCount {
 		if p := w.process(i); p != nil {
@@ -149,7 +149,7 @@ func (w *world) whole() {
 			}
 		}
 		time.Sleep(500 * time.Millisecond)
-		applied := map[cluster.GroupID]uint64{}
+		applied := map[topology.GroupID]uint64{}
 		for i := range hostCount {
 			for _, st := range w.process(i).h.Status() {
 				at := slices.IndexFunc(st.Replicas, func(r multiraft.ReplicaStatus) bool { return !r.Drive.IsZero() })
@@ -159,7 +159,7 @@ func (w *world) whole() {
 				applied[st.Group]++
 			}
 		}
-		if slices.ContainsFunc(w.groups, func(g cluster.GroupID) bool { return applied[g] != hostCount }) {
+		if slices.ContainsFunc(w.groups, func(g topology.GroupID) bool { return applied[g] != hostCount }) {
 			return errs.Newf(errs.Other, "test", "", "the ranges have %v replicas", applied)
 		}
 		return nil
@@ -232,14 +232,14 @@ func twoRanges(t *testing.T, fn func(w *world, x *merging, slow int)) {
 			}
 		}
 		for rnd := rand.New(rand.NewPCG(s, 1)); len(w.groups) < 2; {
-			w.splitAt(cluster.FirstRange, rnd)
+			w.splitAt(topology.FirstRange, rnd)
 		}
 		w.whole()
-		_, _, lead, err := w.members(t.Context(), cluster.FirstRange)
+		_, _, lead, err := w.members(t.Context(), topology.FirstRange)
 		if err != nil {
 			t.Fatal(err)
 		}
-		fn(w, w.pair(cluster.FirstRange), (lead+1)%hostCount)
+		fn(w, w.pair(topology.FirstRange), (lead+1)%hostCount)
 		w.set(func() { clear(w.held) })
 		w.whole()
 		w.same()

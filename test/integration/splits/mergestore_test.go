@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -42,7 +42,7 @@ func mergeAll(t *testing.T, c *core.Core) {
 	t.Helper()
 	wait.NoError(t, time.Minute, func() error {
 		if ranges, groups := len(c.Meta.AllRanges()), len(c.Groups.Status()); ranges > 1 || groups > 2 {
-			return fmt.Errorf("%d ranges and %d groups are left: %v", ranges, groups, c.Splits.Merge(t.Context(), cluster.FirstRange))
+			return fmt.Errorf("%d ranges and %d groups are left: %v", ranges, groups, c.Splits.Merge(t.Context(), topology.FirstRange))
 		}
 		return nil
 	})
@@ -84,7 +84,7 @@ func rangesComeAndGo(t *testing.T) {
 			all := c.Meta.AllRanges()
 			g := all[rnd.IntN(len(all))].ID
 			if len(all) < 4 {
-				_, _ = c.Splits.Split(ctx, g, cluster.Pos{}) // it may have too few keys
+				_, _ = c.Splits.Split(ctx, g, topology.Pos{}) // it may have too few keys
 				continue
 			}
 			switch err := c.Splits.Merge(ctx, g); errs.KindOf(err) {
@@ -110,7 +110,7 @@ func rangesComeAndGo(t *testing.T) {
 }
 
 // openTwo returns a store with two ranges and a key in each.
-func openTwo(t *testing.T, fs *memfs.Mem) (c *core.Core, b harness.Bucket, right cluster.GroupID) {
+func openTwo(t *testing.T, fs *memfs.Mem) (c *core.Core, b harness.Bucket, right topology.GroupID) {
 	t.Helper()
 	c = openSmall(t, fs, 1<<30)
 	b, err := harness.MakeBucket(t.Context(), c, "bucket")
@@ -120,7 +120,7 @@ func openTwo(t *testing.T, fs *memfs.Mem) (c *core.Core, b harness.Bucket, right
 		}
 	}
 	if err == nil {
-		right, err = c.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"})
+		right, err = c.Splits.Split(t.Context(), topology.FirstRange, topology.Pos{Bucket: 1, Key: "m"})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -140,20 +140,20 @@ func TestInterruptedMergeIsFinishedOrUndone(t *testing.T) {
 				ctx := t.Context()
 				c, b, right := openTwo(t, memfs.New())
 				defer c.Close()
-				freeze := &metapb.FreezeOp{Generation: 1, Into: uint64(cluster.FirstRange), IntoGeneration: 1}
+				freeze := &metapb.FreezeOp{Generation: 1, Into: uint64(topology.FirstRange), IntoGeneration: 1}
 				if _, err := c.Meta.DoGroup(ctx, right, &metapb.RangeCommand{Op: &metapb.RangeCommand_Freeze{Freeze: freeze}}); err != nil {
 					t.Fatal(err)
 				}
 				op := &metapb.MergeOp{Generation: 1, Right: uint64(right), RightGeneration: 2}
-				err := c.Meta.ReadGroup(ctx, cluster.FirstRange, func(v rangestate.Reader) (err error) {
+				err := c.Meta.ReadGroup(ctx, topology.FirstRange, func(v rangestate.Reader) (err error) {
 					op.Bucket, err = v.Bucket(1)
 					return err
 				})
 				if err == nil {
-					op.ConfigIndex, err = c.Groups.ConfirmMerge(ctx, cluster.FirstRange, cluster.Merge{Generation: 1, Right: right, RightGeneration: 2})
+					op.ConfigIndex, err = c.Groups.ConfirmMerge(ctx, topology.FirstRange, topology.Merge{Generation: 1, Right: right, RightGeneration: 2})
 				}
 				commit := func() error {
-					_, err := c.Meta.DoGroup(ctx, cluster.FirstRange, &metapb.RangeCommand{Op: &metapb.RangeCommand_Merge{Merge: op}})
+					_, err := c.Meta.DoGroup(ctx, topology.FirstRange, &metapb.RangeCommand{Op: &metapb.RangeCommand_Merge{Merge: op}})
 					return err
 				}
 				if err == nil && decided {
@@ -187,13 +187,13 @@ func TestPassOverAMergeSeesEveryCounterOnce(t *testing.T) {
 		ctx := t.Context()
 		c, _, _ := openTwo(t, memfs.New())
 		defer c.Close()
-		at := cluster.Pos{Bucket: 1, Key: "m"}
+		at := topology.Pos{Bucket: 1, Key: "m"}
 		for round, splitAgain := range []bool{true, false} {
 			if err := put(ctx, c, "bucket", "y"+keyAt(round), "y"); err != nil {
 				t.Fatal(err)
 			}
 			sum, merged := int64(0), false
-			err := c.Meta.ReadAll(ctx, storage.BucketID(0), func() { sum = 0 }, func(g cluster.GroupID) error {
+			err := c.Meta.ReadAll(ctx, storage.BucketID(0), func() { sum = 0 }, func(g topology.GroupID) error {
 				err := c.Meta.ReadGroup(ctx, g, func(v rangestate.Reader) error {
 					counters, err := v.Counters()
 					for _, k := range counters {

@@ -17,11 +17,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/memfs"
@@ -158,14 +158,14 @@ func (w *world) must(what string, fn func(ctx context.Context) error) {
 
 // ---- what happens ----
 
-func (w *world) anyGroup(rnd *rand.Rand) cluster.GroupID {
+func (w *world) anyGroup(rnd *rand.Rand) topology.GroupID {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.groups[rnd.IntN(len(w.groups))]
 }
 
 // members are a range's replicas by process, as its leader has them, and the process of the leader.
-func (w *world) members(ctx context.Context, g cluster.GroupID) (index uint64, ids map[int]cluster.ReplicaID, lead int, err error) {
+func (w *world) members(ctx context.Context, g topology.GroupID) (index uint64, ids map[int]topology.ReplicaID, lead int, err error) {
 	err = w.leading(ctx, func(h *multiraft.Host) error {
 		at, members, err := h.Configuration(g)
 		if err != nil {
@@ -173,7 +173,7 @@ func (w *world) members(ctx context.Context, g cluster.GroupID) (index uint64, i
 		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		index, ids = at, map[int]cluster.ReplicaID{}
+		index, ids = at, map[int]topology.ReplicaID{}
 		for _, m := range members {
 			ids[w.where[m.ID]] = m.ID
 		}
@@ -188,10 +188,10 @@ func (w *world) members(ctx context.Context, g cluster.GroupID) (index uint64, i
 }
 
 // splitAt splits a range; 0 if there is nothing to split.
-func (w *world) splitAt(g cluster.GroupID, rnd *rand.Rand) (child cluster.GroupID) {
+func (w *world) splitAt(g topology.GroupID, rnd *rand.Rand) (child topology.GroupID) {
 	at := keyAt(rnd.IntN(keyCount))
 	w.mu.Lock()
-	child = cluster.FirstRange + cluster.GroupID(w.ids) + 1 // ids only rise
+	child = topology.FirstRange + topology.GroupID(w.ids) + 1 // ids only rise
 	w.mu.Unlock()
 	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
 	defer cancel()
@@ -269,7 +269,7 @@ func moveLeader(w *world, rnd *rand.Rand) {
 func refill(w *world, rnd *rand.Rand) {
 	g, i := w.anyGroup(rnd), rnd.IntN(hostCount)
 	w.replace(g, i)
-	var groups []cluster.GroupID
+	var groups []topology.GroupID
 	w.set(func() { groups = slices.Clone(w.groups) })
 	for _, child := range groups {
 		if child > g && !slices.ContainsFunc(w.process(i).h.Status(), func(s multiraft.GroupStatus) bool { return s.Group == child }) {
@@ -279,14 +279,14 @@ func refill(w *world, rnd *rand.Rand) {
 }
 
 // replace puts another replica of a range in the place of that of process i, which is filled by a snapshot.
-func (w *world) replace(g cluster.GroupID, i int) {
+func (w *world) replace(g topology.GroupID, i int) {
 	w.remove(g, i)
 	w.add(g, i)
 }
 
-func (w *world) remove(g cluster.GroupID, i int) {
+func (w *world) remove(g topology.GroupID, i int) {
 	w.t.Helper()
-	var id cluster.ReplicaID // an attempt that fails may have taken it out of the group
+	var id topology.ReplicaID // an attempt that fails may have taken it out of the group
 	w.must(fmt.Sprintf("remove the replica of %d from process %d", g, i), func(ctx context.Context) error {
 		_, ids, _, err := w.members(ctx, g)
 		if id = cmp.Or(id, ids[i]); err != nil || id == "" {
@@ -305,7 +305,7 @@ func (w *world) remove(g cluster.GroupID, i int) {
 	})
 }
 
-func (w *world) proveRemoval(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID) (multiraft.Removal, error) {
+func (w *world) proveRemoval(ctx context.Context, g topology.GroupID, id topology.ReplicaID) (multiraft.Removal, error) {
 	return multiraft.ProveRemoval(ctx, g, id, func(ctx context.Context) (led multiraft.GroupStatus, err error) {
 		err = w.leading(ctx, func(h *multiraft.Host) error {
 			for _, led = range h.Status() {
@@ -322,7 +322,7 @@ func (w *world) proveRemoval(ctx context.Context, g cluster.GroupID, id cluster.
 	})
 }
 
-func (w *world) add(g cluster.GroupID, i int) {
+func (w *world) add(g topology.GroupID, i int) {
 	w.t.Helper()
 	id := w.newReplica(g, i)
 	w.must(fmt.Sprintf("add a replica of %d on process %d", g, i), func(ctx context.Context) error {
@@ -330,7 +330,7 @@ func (w *world) add(g cluster.GroupID, i int) {
 		if p == nil {
 			return errLost
 		}
-		r := cluster.Replica{ID: id, Drive: p.drive, Voter: true}
+		r := topology.Replica{ID: id, Drive: p.drive, Voter: true}
 		if err := p.h.CreateReplica(g, r); err != nil {
 			return err
 		}
@@ -408,7 +408,7 @@ func setBack(w *world, rnd *rand.Rand) {
 	w.kill(back)
 	w.start(back, memfs.New(), w.newDrive())
 	w.mu.Lock()
-	groups := append([]cluster.GroupID(nil), w.groups...)
+	groups := append([]topology.GroupID(nil), w.groups...)
 	w.mu.Unlock()
 	for _, g := range groups {
 		w.replace(g, back)

@@ -17,15 +17,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -262,19 +262,19 @@ func checkFolded(t *testing.T, ctx context.Context, c *core.Core, m *model) {
 func checkTopology(t *testing.T, c *core.Core) {
 	t.Helper()
 	wait.NoError(t, 10*time.Second, func() error {
-		at := cluster.Pos{}
+		at := topology.Pos{}
 		n := 0
 		for next := true; next; {
 			next = false
 			for _, g := range c.Controller.Topology().Groups {
-				if g.ID != cluster.SystemGroup && g.Bounds.Start == at {
+				if g.ID != topology.SystemGroup && g.Bounds.Start == at {
 					n++
-					at, next = g.Bounds.End, g.Bounds.End != (cluster.Pos{})
+					at, next = g.Bounds.End, g.Bounds.End != (topology.Pos{})
 					break
 				}
 			}
 		}
-		if all := len(c.Controller.Topology().Groups) - 1; at != (cluster.Pos{}) || n != all {
+		if all := len(c.Controller.Topology().Groups) - 1; at != (topology.Pos{}) || n != all {
 			return fmt.Errorf("ranges follow each other up to %v: %d of %d", at, n, all)
 		}
 		return nil
@@ -342,7 +342,7 @@ func verifyWhileSplitting(t *testing.T) {
 	splitting.Go(func() {
 		for n := 0; n < 20 && !stop.Load(); n++ {
 			for _, g := range c.Meta.AllRanges() {
-				if _, err := c.Splits.Split(ctx, g.ID, cluster.Pos{}); err != nil && !errs.Is(err, errs.InvalidArgument) && !errs.Is(err, errs.NotLeader) && !errs.Is(err, errs.Conflict) {
+				if _, err := c.Splits.Split(ctx, g.ID, topology.Pos{}); err != nil && !errs.Is(err, errs.InvalidArgument) && !errs.Is(err, errs.NotLeader) && !errs.Is(err, errs.Conflict) {
 					t.Errorf("split of %d: %v", g.ID, err)
 				}
 				if len(c.Meta.AllRanges()) > 12 {
@@ -382,13 +382,13 @@ func wrongBoundsAreFound(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := c.Splits.Split(ctx, cluster.FirstRange, cluster.Pos{}); err != nil {
+	if _, err := c.Splits.Split(ctx, topology.FirstRange, topology.Pos{}); err != nil {
 		t.Fatal(err)
 	}
 	wait.Until(t, time.Minute, "all followers learn of the split", func() bool {
 		behind := false
-		err := c.Groups.EachReplica(cluster.FirstRange, func(_ cluster.ReplicaID, r pebble.Reader) error {
-			v, err := rangestate.NewView(r, cluster.FirstRange)
+		err := c.Groups.EachReplica(topology.FirstRange, func(_ topology.ReplicaID, r pebble.Reader) error {
+			v, err := rangestate.NewView(r, topology.FirstRange)
 			behind = behind || err == nil && v.Descriptor().End == nil
 			return err
 		})
@@ -397,19 +397,19 @@ func wrongBoundsAreFound(t *testing.T) {
 		}
 		return !behind
 	})
-	leader := cluster.ReplicaID("")
+	leader := topology.ReplicaID("")
 	for _, s := range c.Groups.Status() {
-		if s.Group == cluster.FirstRange {
+		if s.Group == topology.FirstRange {
 			leader = s.Leader
 		}
 	}
-	var wrong cluster.ReplicaID
-	err := c.Groups.EachReplica(cluster.FirstRange, func(id cluster.ReplicaID, r pebble.Reader) error {
+	var wrong topology.ReplicaID
+	err := c.Groups.EachReplica(topology.FirstRange, func(id topology.ReplicaID, r pebble.Reader) error {
 		if id == leader || wrong != "" {
 			return nil
 		}
 		wrong = id
-		v, err := rangestate.NewView(r, cluster.FirstRange)
+		v, err := rangestate.NewView(r, topology.FirstRange)
 		if err != nil {
 			return err
 		}
@@ -419,7 +419,7 @@ func wrongBoundsAreFound(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		key := append(binary.BigEndian.AppendUint64([]byte{'G'}, uint64(cluster.FirstRange)), 'd')
+		key := append(binary.BigEndian.AppendUint64([]byte{'G'}, uint64(topology.FirstRange)), 'd')
 		return r.(*pebble.DB).Set(key, raw, pebble.NoSync)
 	})
 	if err != nil {
@@ -438,7 +438,7 @@ func wrongBoundsAreFound(t *testing.T) {
 		good, gone := 0, true
 		for _, s := range c.Groups.Status() {
 			for _, r := range s.Replicas {
-				if s.Group != cluster.FirstRange {
+				if s.Group != topology.FirstRange {
 					continue
 				}
 				if r.State == multiraft.ReplicaRunning {

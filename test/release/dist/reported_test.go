@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/server/monitoring/conditions"
 	"cairn/server/status"
+	"cairn/server/status/conditions"
 )
 
 // report is what a store says about itself at one moment, in all the ways in which it can be asked.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/server/monitoring/conditions"
+	"cairn/server/status/conditions"
 	"cairn/test/testkit"
 	"cairn/test/testkit/linear"
 )

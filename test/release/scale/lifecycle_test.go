@@ -13,15 +13,15 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	rules "cairn/s3api/lifecycle"
 	"cairn/s3api/objects"
+	rules "cairn/s3api/rules/lifecycle"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage"
-	"cairn/storage/worker"
+	"cairn/storage/base/worker"
+	"cairn/storage/topology"
 	"cairn/test/testkit/harness"
 )
 
@@ -219,7 +219,7 @@ func (l *lifecycleRun) decide() {
 			l.Fatal(err)
 		}
 		r := rules.Compile(cfg, l.day)
-		err = l.c.Meta.ReadGroup(l.Context(), cluster.FirstRange, func(v rangestate.Reader) error {
+		err = l.c.Meta.ReadGroup(l.Context(), topology.FirstRange, func(v rangestate.Reader) error {
 			now := v.TimeMS() + (newDays * l.day).Milliseconds()
 			_, err := v.(rangestate.LifecycleReader).Lifecycle(b.ID, nil, 1<<62, func(row *rangestate.LifecycleRow) (bool, error) {
 				n++

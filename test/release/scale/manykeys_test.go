@@ -26,12 +26,12 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/cluster/raftlog"
-	"cairn/cluster/rangestate"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/raft/raftlog"
 	"cairn/proto/metapb"
 	"cairn/server"
 	"cairn/server/config"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit/ports"
 	"cairn/test/testkit/servertest"
 )

@@ -21,7 +21,7 @@ func currentBubble() string {
 // hasAbandonedPebble reports whether cairn has blocked a goroutine of a Pebble in the bubble. It does that on purpose,
 // and forever, if the drive fails during a change, because Pebble cannot handle the error.
 func hasAbandonedPebble(bubble string) bool {
-	const header = `\[select \(no cases\)[^\]]*, %s[\], ].*\n.*/(storage/drive|cluster/raftlog)\.`
+	const header = `\[select \(no cases\)[^\]]*, %s[\], ].*\n.*/(storage/drive|cluster/raft/raftlog)\.`
 	return regexp.MustCompile(fmt.Sprintf(header, bubble)).MatchString(allStacks())
 }
 

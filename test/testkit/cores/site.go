@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 	"cairn/server/core"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/netcluster"
@@ -21,7 +21,7 @@ import (
 // there, like a load balancer. Both end with the test. NewSite sets o.Env, o.Plaintext, and o.Log if CAIRN_LOG is set.
 func NewSite(t testing.TB, name string, network *memnet.Network, front http.Handler, o Options) (*netcluster.Cluster, *memnet.Host) {
 	t.Helper()
-	host := network.Host(netsim.Place{Node: cluster.NodeID(name), Zone: cluster.Zone(name)})
+	host := network.Host(netsim.Place{Node: topology.NodeID(name), Zone: topology.Zone(name)})
 	o.Plaintext, o.Log = true, os.Getenv("CAIRN_LOG") != ""
 	o.Env = func(env *core.Env) { env.DialSite = host.Dial }
 	c := New(o)

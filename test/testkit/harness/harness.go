@@ -12,15 +12,15 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/checker"
 )
@@ -71,7 +71,7 @@ func EncryptMetadata(encrypt bool) func(*core.Tuning) {
 		if encrypt {
 			t.Controller.FinalizeAfter = -1
 		} else {
-			t.Controller.Format, t.Controller.KeepFormat = cluster.Format6, true
+			t.Controller.Format, t.Controller.KeepFormat = topology.Format6, true
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 
 	"cairn/s3api/objects"
 	"cairn/storage"
-	"cairn/storage/crypt"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/chunkio/crypt"
 )
 
 // Keys is a simple key service. It derives all keys from one secret, so they stay the same after a restart. Any ARN

@@ -6,10 +6,10 @@ import (
 	"io"
 	"os"
 
-	"cairn/cluster/seal"
 	"cairn/server/keys/escrow"
-	"cairn/storage/salvage"
-	"cairn/storage/vfsx"
+	"cairn/storage/codec/seal"
+	"cairn/storage/drive/salvage"
+	"cairn/storage/drive/vfsx"
 )
 
 // Readable returns a file system through which package salvage can read the drives of a store, as the salvage command

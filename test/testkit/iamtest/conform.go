@@ -6,10 +6,10 @@ import (
 	"slices"
 	"testing"
 
-	"cairn/cluster/seal"
-	"cairn/s3api/iam"
-	"cairn/s3api/policy"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
 )
 
 // Policies that tests give people.

@@ -12,12 +12,12 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/seal"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/iam"
-	"cairn/storage/errs"
+	"cairn/s3api/auth/iam"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
+	"cairn/storage/topology"
 )
 
 // Meta keeps rows as the system group does. Its zero value is ready.
@@ -29,7 +29,7 @@ type Meta struct {
 	reads   int
 	changes int
 	// Format is that of the store; 0: the newest.
-	Format cluster.Format
+	Format topology.Format
 	// Now is the store's time; nil: the clock's.
 	Now func() time.Time
 	// Before, if not nil, is called before each change, which may make one of its own.
@@ -163,7 +163,7 @@ type reader struct {
 }
 
 func (r reader) Store() (*metapb.SysStore, error) {
-	return &metapb.SysStore{StoreFormat: uint32(cmp.Or(r.m.Format, cluster.FormatNewest))}, nil
+	return &metapb.SysStore{StoreFormat: uint32(cmp.Or(r.m.Format, topology.FormatNewest))}, nil
 }
 
 func (r reader) Identities(keys ...string) ([]*metapb.SysIdentity, error) {

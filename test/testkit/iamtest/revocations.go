@@ -3,8 +3,8 @@ package iamtest
 import (
 	"context"
 
-	"cairn/s3api/iam"
-	"cairn/s3api/policy"
+	"cairn/s3api/auth/iam"
+	"cairn/s3api/auth/policy"
 )
 
 // NoRevocations implements credentials.Revocations for fake identities, on a node that remembers nothing.

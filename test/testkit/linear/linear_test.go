@@ -14,12 +14,12 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/metaclient"
+	"cairn/cluster/meta/metaclient"
 	"cairn/s3api/objects"
 	"cairn/server/core"
 	"cairn/storage"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -61,7 +61,7 @@ func (l *lossy) draw(n int) int {
 	return l.rnd.IntN(n)
 }
 
-func (l *lossy) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+func (l *lossy) Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error) {
 	time.Sleep(time.Duration(l.draw(4)) * time.Millisecond)
 	lost := errs.New(errs.OutcomeUnknown, "test", "", "got lost")
 	switch l.draw(12) {
@@ -133,7 +133,7 @@ func split(ctx context.Context, c *core.Core, rnd *mrand.Rand) (splits int) {
 			return splits
 		case <-time.After(time.Duration(rnd.IntN(120)) * time.Millisecond):
 		}
-		at := cluster.Pos{Bucket: b.ID, Key: storage.Key(keys()[i])}
+		at := topology.Pos{Bucket: b.ID, Key: storage.Key(keys()[i])}
 		for tries := 0; tries < 50 && ctx.Err() == nil; tries++ { // leaders move, so some fail
 			g, err := c.Meta.GroupOf(at.Bucket, at.Key)
 			if err == nil {

@@ -1,7 +1,7 @@
 // Package memfs is a vfsx.FS in memory, for tests of single packages and of entire clusters. It injects faults, and can
 // be cloned in a state that a power failure could leave at this moment (CrashClone).
 //
-// Its tests are in storage/vfsx, where they compare it with the file system of the operating system.
+// Its tests are in storage/drive/vfsx, where they compare it with the file system of the operating system.
 package memfs
 
 import (
@@ -20,7 +20,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/storage/vfsx"
+	"cairn/storage/drive/vfsx"
 )
 
 // PageBytes is the unit in which Mem stores, syncs and loses data, like a block of a disk.

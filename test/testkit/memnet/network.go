@@ -1,7 +1,7 @@
 // Package memnet is a network in memory, for many nodes in one process. Its traffic follows the rules of a netsim.Sim.
 // It works with testing/synctest if the Sim, the Network and all connections are created inside the bubble.
 //
-// Its tests are in cluster/netsim, where they also test the rules.
+// Its tests are in cluster/net/netsim, where they also test the rules.
 package memnet
 
 import (
@@ -13,7 +13,7 @@ import (
 	"sync"
 	"syscall"
 
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
 )
 
 // backlogMax is how many dialled connections can wait for an Accept.

@@ -19,8 +19,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/netsim"
+	"cairn/cluster/net/netsim"
+	"cairn/storage/topology"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/memnet"
@@ -65,8 +65,8 @@ type Cluster struct {
 
 // Node is one machine: what stays over its process's incarnations, and the current one.
 type Node struct {
-	Name    cluster.NodeID
-	Zone    cluster.Zone
+	Name    topology.NodeID
+	Zone    topology.Zone
 	Dir     string // of its data, on its file system
 	Address string // host:port of its cluster address
 	First   bool   // the one that makes the cluster
@@ -94,7 +94,7 @@ func New(o Options) *Cluster {
 		for i := range o.NodesPerZone {
 			zone := string(rune('a' + z))
 			name := zone + strconv.Itoa(i+1)
-			n := &Node{Name: cluster.NodeID(name), Zone: cluster.Zone(zone), Dir: path.Join("/", name), Address: name + ":9002", First: len(c.Nodes) == 0, c: c}
+			n := &Node{Name: topology.NodeID(name), Zone: topology.Zone(zone), Dir: path.Join("/", name), Address: name + ":9002", First: len(c.Nodes) == 0, c: c}
 			n.mu.fs = memfs.New()
 			c.Nodes = append(c.Nodes, n)
 		}
@@ -135,7 +135,7 @@ func (c *Cluster) each(nodes []*Node, fn func(*Node) error) error {
 }
 
 // Zone is the nodes of a zone.
-func (c *Cluster) Zone(z cluster.Zone) (nodes []*Node) {
+func (c *Cluster) Zone(z topology.Zone) (nodes []*Node) {
 	for _, n := range c.Nodes {
 		if n.Zone == z {
 			nodes = append(nodes, n)
@@ -299,7 +299,7 @@ func (c *Cluster) rules(rules ...netsim.Rule) {
 }
 
 // CutZone cuts a zone off from the others: refused, or dropped without a word.
-func (c *Cluster) CutZone(z cluster.Zone, silent bool) {
+func (c *Cluster) CutZone(z topology.Zone, silent bool) {
 	c.rules(netsim.Rule{From: "zone:" + string(z), To: "!zone:" + string(z), Partition: !silent, BlackHole: silent})
 }
 

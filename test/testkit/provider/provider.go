@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 // HomeRegion is the region of the store behind a Server, and of all buckets that MoveBucket has not named.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"cairn/s3api"
+	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
 	"cairn/s3api/objects"
-	"cairn/s3api/sigv4"
 	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/auth/sigv4"
 )
 
 // request is a client's request, with the store behind the provider.

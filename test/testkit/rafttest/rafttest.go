@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"cairn/cluster"
-	"cairn/cluster/multiraft"
+	"cairn/cluster/raft/multiraft"
+	"cairn/storage/topology"
 )
 
 // Transport delivers each message by a direct call. The function finds the receiver. To simulate a broken link, it
@@ -70,7 +70,7 @@ func (find Transport) ConfirmTerm(ctx context.Context, env multiraft.Envelope) (
 }
 
 // ConfirmMerge implements multiraft.Transport.
-func (find Transport) ConfirmMerge(ctx context.Context, env multiraft.Envelope, m cluster.Merge) error {
+func (find Transport) ConfirmMerge(ctx context.Context, env multiraft.Envelope, m topology.Merge) error {
 	to, err := find(ctx, env)
 	if err != nil {
 		return err

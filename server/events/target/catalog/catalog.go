@@ -24,8 +24,8 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
-	"cairn/storage/errs"
-	"cairn/storage/textfile"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/textfile"
 )
 
 // Limits of a target.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/cluster/seal"
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
 )
 
 func TestSeal(t *testing.T) {

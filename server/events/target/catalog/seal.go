@@ -1,9 +1,9 @@
 package catalog
 
 import (
-	"cairn/cluster/seal"
 	"cairn/proto/metapb"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
+	"cairn/storage/codec/seal"
 )
 
 // Seal seals a secret of a target; Unseal is its inverse.

@@ -19,8 +19,8 @@ import (
 
 	"cairn/server/events/target"
 	"cairn/server/events/target/kafka"
-	"cairn/server/events/target/targettest"
 	"cairn/server/netutil/dialtls"
+	"cairn/test/testkit/targettest"
 )
 
 // renamed is a listener that reports the proxy's address, which the broker then sends to clients.

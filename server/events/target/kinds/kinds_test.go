@@ -9,7 +9,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/server/events/target/catalog"
-	"cairn/storage/errs"
+	"cairn/storage/base/errs"
 )
 
 // good is a working configuration of each kind: its settings, and its secrets.

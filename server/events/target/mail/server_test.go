@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"cairn/server/events/target"
-	"cairn/server/events/target/targettest"
 	"cairn/server/netutil/dialtls"
 	"cairn/test/testkit/brokers"
+	"cairn/test/testkit/targettest"
 )
 
 // TestExim uses Debian's mail server with a certificate from a private authority. The server is killed, and

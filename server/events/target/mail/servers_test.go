@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"cairn/server/events/target"
-	"cairn/server/events/target/targettest"
 	"cairn/server/netutil/dialtls"
+	"cairn/test/testkit/targettest"
 	"cairn/test/testkit/tier"
 )
 

@@ -18,8 +18,8 @@ import (
 
 	"cairn/server/events/target"
 	"cairn/server/events/target/nats"
-	"cairn/server/events/target/targettest"
 	"cairn/server/netutil/dialtls"
+	"cairn/test/testkit/targettest"
 	"cairn/test/testkit/tier"
 )
 

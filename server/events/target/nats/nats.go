@@ -24,7 +24,7 @@ import (
 
 	"cairn/server/events/target"
 	"cairn/server/netutil/dialtls"
-	"cairn/storage/textfile"
+	"cairn/storage/base/textfile"
 )
 
 // Config contains the servers' addresses and the destination of messages.

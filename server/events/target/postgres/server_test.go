@@ -21,9 +21,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"cairn/server/events/target"
-	"cairn/server/events/target/targettest"
 	"cairn/server/netutil/dialtls"
 	"cairn/test/testkit/brokers"
+	"cairn/test/testkit/targettest"
 )
 
 // suite contains a server and its configuration.

@@ -12,8 +12,8 @@ import (
 
 	"cairn/server/events/target"
 	"cairn/server/events/target/redis"
-	"cairn/server/events/target/targettest"
 	"cairn/server/netutil/dialtls"
+	"cairn/test/testkit/targettest"
 )
 
 const stream = "cairn:events"

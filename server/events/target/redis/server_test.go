@@ -11,8 +11,8 @@ import (
 	redigo "github.com/gomodule/redigo/redis"
 
 	"cairn/server/events/target/redis"
-	"cairn/server/events/target/targettest"
 	"cairn/test/testkit/brokers"
+	"cairn/test/testkit/targettest"
 )
 
 // pair is a primary and its replica, which can switch roles.

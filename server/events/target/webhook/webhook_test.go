@@ -18,10 +18,10 @@ import (
 	"time"
 
 	"cairn/server/events/target"
-	"cairn/server/events/target/targettest"
 	"cairn/server/events/target/webhook"
 	"cairn/server/netutil/dialtls"
 	"cairn/test/testkit/ports"
+	"cairn/test/testkit/targettest"
 )
 
 // receiver stores the requests that it gets.

@@ -1,0 +1,71 @@
+package s3err
+
+import (
+	"strings"
+
+	"cairn/storage/base/errs"
+)
+
+const versionsLeft = "The bucket you tried to delete is not empty. You must delete all versions in the bucket."
+
+// changesLeft is cairn's own, because AWS does not wait for replication. Most clients show nothing but this sentence.
+const changesLeft = "The bucket you tried to delete has changes that have not been replicated yet. Wait until they have arrived, or remove its replication rules."
+
+// historyLeft is cairn's own, too. The bucket looks empty to the client.
+const historyLeft = "The bucket you tried to delete keeps removed objects in its history. Wait until their period has ended, or ask the operator to purge them."
+
+// messages returns AWS's sentences for a code, in addition to the default message. A sentence that ends with a space
+// is the beginning of one that contains values. open means that AWS uses many sentences with the code, so that cairn's
+// own message can replace an unknown one.
+func (c Code) messages() (list []string, open bool) {
+	switch c {
+	case AccessForbidden:
+		return []string{"CORSResponse: "}, false
+	case BucketNotEmpty:
+		return []string{versionsLeft, changesLeft, historyLeft}, false
+	case IncompleteBody:
+		return []string{"The request body terminated unexpectedly"}, false
+	case UserKeyMustBeSpecified:
+		return []string{"Bucket POST must contain a field named "}, false
+	case EntityTooLarge, EntityTooSmall, InternalError, InvalidBucketName, InvalidObjectState, InvalidPart, InvalidPartOrder, InvalidToken, InvalidURI, MalformedACLError, MalformedTrailerError,
+		MalformedXML, MetadataTooLarge, MissingContentLength, RequestTimeout, ServiceUnavailable, SignatureDoesNotMatch, SlowDown:
+		return nil, false
+	}
+	return nil, true
+}
+
+// hasMessage reports whether AWS uses a message with the code, or could use it.
+func (c Code) hasMessage(message string) bool {
+	list, open := c.messages()
+	if open || message == c.Message() {
+		return true
+	}
+	for _, s := range list {
+		if s == message || strings.HasSuffix(s, " ") && strings.HasPrefix(message, s) {
+			return true
+		}
+	}
+	return false
+}
+
+// awsMessageOf returns AWS's sentence for an error of package errs if it depends on more than the code, or ""
+// otherwise. The metadata stores the details of its rejections in replicated state, so they cannot be replaced there.
+func awsMessageOf(e *errs.Error) string {
+	switch {
+	case e.Kind == errs.ObjectLocked:
+		return "Access Denied because object protected by object lock."
+	case e.Kind == errs.BucketNotEmpty && strings.HasPrefix(e.Detail, "changes of the bucket"):
+		return changesLeft
+	case e.Kind == errs.BucketNotEmpty && strings.HasPrefix(e.Detail, "history"):
+		return historyLeft
+	case e.Kind == errs.BucketNotEmpty && e.Detail != "":
+		return versionsLeft
+	case e.Kind == errs.InvalidRequest && e.Detail == "the bucket has no object lock configuration":
+		return "Bucket is missing ObjectLockConfiguration"
+	case e.Kind == errs.InvalidState && e.Detail == "versioning cannot be suspended on a bucket with object lock":
+		return "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed."
+	case e.Kind == errs.InvalidState && e.Detail == "object lock needs versioning enabled":
+		return "Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration"
+	}
+	return ""
+}

@@ -1,0 +1,38 @@
+package overview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
+)
+
+// ClearAll means that a node has not begun to encrypt its metadata.
+const ClearAll vfsx.Clear = "all"
+
+// ClearMetadata returns sentences about the nodes that have metadata in clear text, with what ends that.
+func ClearMetadata(t *topology.Topology, reports map[topology.NodeID]*NodeReport) (sentences []string) {
+	nodes := map[vfsx.Clear][]string{}
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		if r := reports[id]; answered(r) {
+			nodes[r.ClearMetadata] = append(nodes[r.ClearMetadata], string(id))
+		}
+	}
+	add := func(left vfsx.Clear, format string) {
+		if len(nodes[left]) > 0 {
+			sentences = append(sentences, fmt.Sprintf(format, strings.Join(nodes[left], ", ")))
+		}
+	}
+	if t.Format >= topology.Format7 {
+		add(ClearAll, "The metadata of %s is in clear text until all drives there work and have free space. "+
+			"With your own seal key, also run 'cairn keys export keys.json'.")
+	} else if t.Format != 0 {
+		add(ClearAll, "The metadata of %s is in clear text until the upgrade is final.")
+	}
+	add(vfsx.ClearTables, "cairn is encrypting the metadata of %s.")
+	add(vfsx.ClearLogs, "Some metadata of %s is still in clear text, and one restart encrypts it.")
+	return sentences
+}

@@ -1,0 +1,54 @@
+package overview
+
+import (
+	"testing"
+
+	"cairn/cluster/raft/multiraft"
+	"cairn/storage/topology"
+)
+
+func TestOnlyTheNewestLeaderDecidesWhoIsCatchingUp(t *testing.T) {
+	report := func(term uint64, leader topology.ReplicaID, replicas ...ReplicaReport) *NodeReport {
+		return &NodeReport{Groups: []GroupReport{{ID: 2, Term: term, Leader: leader, Replicas: replicas}}}
+	}
+	for term, want := range map[uint64]string{3: "catching up", 2: "follower"} {
+		groups := Groups(&topology.Topology{}, map[topology.NodeID]*NodeReport{
+			"a": report(term, "a", ReplicaReport{ID: "a", State: "running"}, ReplicaReport{ID: "c", State: "away", CatchingUp: true}),
+			"c": report(3, "a", ReplicaReport{ID: "c", State: "running"}),
+		})
+		if got := groups[0].Replicas[1].State; got != want {
+			t.Errorf("with a leader's report from term %d of 3, the state is %q, want %q", term, got, want)
+		}
+	}
+}
+
+func TestReplicaThatIsBehindNeedsTheWordOfItsLeader(t *testing.T) {
+	for leads, want := range map[bool]string{true: "follower", false: "catching up"} {
+		groups := Groups(&topology.Topology{}, map[topology.NodeID]*NodeReport{
+			"a": {Groups: []GroupReport{{ID: 2, Term: 3, Leader: "a", Leads: leads, Replicas: []ReplicaReport{{ID: "a", State: "running", Applied: 12000}}}}},
+			"c": {Groups: []GroupReport{{ID: 2, Term: 3, Leader: "a", Replicas: []ReplicaReport{{ID: "c", State: "running", Applied: 11990}}}}},
+		})
+		if got := groups[0].Replicas[1].State; got != want {
+			t.Errorf("the state is %q if the leader reports that it leads (%v), want %q", got, leads, want)
+		}
+	}
+}
+
+func TestNoNodeMayStopWhileAVoterLagsBehindALeaderOfAnEarlierRelease(t *testing.T) {
+	s := newJudgedStore(t, 1, "a1", "b1", "c1")
+	top, reports := s.Evidence.Topology, map[topology.NodeID]*NodeReport{}
+	top.Format = topology.Format4
+	for _, d := range top.SortedDrives() {
+		r := ReplicaReport{ID: topology.ReplicaID(d.Node), Drive: d.ID.String(), Voter: true, State: string(multiraft.ReplicaRunning), Applied: 12100}
+		report := &NodeReport{Format: topology.Format4}
+		if d.Node == "c1" { // just upgraded
+			r.Applied, report.Format = 100, topology.Format5
+		}
+		report.Groups = []GroupReport{{ID: topology.SystemGroup, Leader: "a1", Leads: d.Node == "a1", Term: 2, Replicas: []ReplicaReport{r}}}
+		reports[d.Node] = report
+	}
+	s.Groups = Groups(top, reports)
+	if got := s.judged(); got.Nodes[1].MayStop {
+		t.Errorf("want b1 to keep running while c1 is 12,000 entries behind, got %q", got.Protection.Text)
+	}
+}

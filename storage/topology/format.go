@@ -1,0 +1,20 @@
+package topology
+
+// Format is the version of everything that a store's nodes write: rows, commands, messages between them, and files. A
+// store uses the format that its system group has recorded (Topology.Format), never that of the binary. So nodes of two
+// successive releases can work in one cluster, and the store can be rolled back until all nodes know the newer format
+// and it is finalized. docs/formats.md lists what each format added.
+type Format uint32
+
+// Formats.
+const (
+	Format1 Format = 1 // the first release
+	Format2 Format = 2
+	Format3 Format = 3
+	Format4 Format = 4
+	Format5 Format = 5
+	Format6 Format = 6
+	Format7 Format = 7
+
+	FormatNewest = Format7 // the newest format that this binary can read and write; it can also read all earlier ones
+)
