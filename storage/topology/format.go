@@ -16,5 +16,6 @@ const (
 	Format6 Format = 6
 	Format7 Format = 7
 
-	FormatNewest = Format7 // the newest format that this binary can read and write; it can also read all earlier ones
+	FormatOldest = Format6 // that of the previous release. An older store is converted to it before it serves
+	FormatNewest = Format7 // the newest format that this binary can read and write
 )

@@ -40,15 +40,8 @@ func (p *goPackage) rel() string {
 	return strings.TrimPrefix(p.ImportPath, module+"/")
 }
 
-// isTest tells packages that only tests use: those below test, and conformance suites like test/testkit/storagetest.
-func (p *goPackage) isTest() bool {
-	return p.rel() == "test" || strings.HasPrefix(p.rel(), "test/") || testPackage(p.rel())
-}
-
-func testPackage(rel string) bool {
-	base := rel[strings.LastIndexByte(rel, '/')+1:]
-	return base != "test" && strings.HasSuffix(base, "test")
-}
+// isTest reports whether only tests use the package.
+func (p *goPackage) isTest() bool { return strings.HasPrefix(p.rel()+"/", "test/") }
 
 func list(t *testing.T) []*goPackage {
 	t.Helper()
@@ -84,27 +77,54 @@ var listOnce = sync.OnceValues(func() ([]*goPackage, error) {
 	return all, nil
 })
 
-func TestLayers(t *testing.T) {
-	table := layers()
+// depthOf returns the position of a package's folder in layers, or -1.
+func depthOf(pkg string) int {
+	depth := -1
+	for i, folder := range layers() {
+		if strings.HasPrefix(pkg+"/", folder+"/") {
+			depth = i
+		}
+	}
+	return depth
+}
+
+func TestNoImportLeadsUpward(t *testing.T) {
 	for _, p := range list(t) {
 		if p.isTest() {
 			continue
 		}
-		layer, ok := table[p.rel()]
-		if !ok {
-			t.Errorf("package %s has no layer: enter it in test/layering/layers.go", p.rel())
-			continue
+		if depthOf(p.rel()) < 0 || strings.HasSuffix(p.Name, "test") {
+			t.Errorf("package %s is in the wrong place: product code belongs in one of %v, and test code in test", p.rel(), layers())
 		}
 		for _, imp := range p.Imports {
-			path, own := strings.CutPrefix(imp, module+"/")
-			if !own {
-				continue
+			if path, own := strings.CutPrefix(imp, module+"/"); own && depthOf(path) < depthOf(p.rel()) {
+				t.Errorf("%s imports %s, but imports may only lead downward in %v", p.rel(), path, layers())
 			}
-			if strings.HasPrefix(path, "test/") || testPackage(path) {
-				t.Errorf("%s imports %s: only tests may", p.rel(), path)
-			} else if below, ok := table[path]; ok && below >= layer {
-				t.Errorf("%s (layer %s) imports %s (layer %s): only lower layers may be imported", p.rel(), layer, path, below)
-			}
+		}
+	}
+}
+
+// productFolders returns the folders that contain product code, also indirectly, in order.
+func productFolders(t *testing.T) []string {
+	t.Helper()
+	var folders []string
+	for _, p := range list(t) {
+		for folder := p.rel(); folder != "." && !p.isTest(); folder = filepath.Dir(folder) {
+			folders = append(folders, folder)
+		}
+	}
+	slices.Sort(folders)
+	return slices.Compact(folders)
+}
+
+func TestEachLevelHasFewFolders(t *testing.T) {
+	children := map[string]int{}
+	for _, folder := range productFolders(t) {
+		children[filepath.Dir(folder)]++
+	}
+	for folder, n := range children {
+		if n > foldersMax {
+			t.Errorf("%s has %d folders: group them by subject, so that it has at most %d", folder, n, foldersMax)
 		}
 	}
 }

@@ -4,40 +4,34 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"cairn/test/testkit"
 )
 
-// TestPackageMapMatchesTheLayers compares the map of packages in docs/architecture.md with the table of layers: each
-// package is in the map once, in its layer.
-func TestPackageMapMatchesTheLayers(t *testing.T) {
+// TestPictureShowsTheFolders compares the picture in docs/architecture.md with the first two levels of the tree.
+func TestPictureShowsTheFolders(t *testing.T) {
 	doc, err := os.ReadFile(testkit.RepoPath("docs", "architecture.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, table, _ := strings.Cut(string(doc), "\n## Packages\n")
-	documented := map[string]string{}
-	for _, row := range regexp.MustCompile(`(?m)^\| (\d) \| ([^|]+) \|`).FindAllStringSubmatch(table, -1) {
-		for _, name := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(row[2], -1) {
-			if _, twice := documented[name[1]]; twice {
-				t.Errorf("docs/architecture.md has package %s twice", name[1])
-			}
-			documented[name[1]] = row[1]
+	testkit.Must(t, err)
+	_, section, _ := strings.Cut(string(doc), "\n## Folders\n")
+	var shown []string
+	var top string
+	for _, m := range regexp.MustCompile(`(?m)^([├└]─ )?([a-z0-9-]+)/ `).FindAllStringSubmatch(section, -1) {
+		if m[1] == "" {
+			top = m[2]
+			shown = append(shown, top)
+		} else {
+			shown = append(shown, top+"/"+m[2])
 		}
 	}
-	for name, want := range layers() {
-		switch layer, ok := documented[name]; {
-		case !ok:
-			t.Errorf("docs/architecture.md does not have package %s: enter it in layer %s", name, want[:1])
-		case layer != want[:1]:
-			t.Errorf("docs/architecture.md has package %s in layer %s, but test/layering/layers.go in %s", name, layer, want)
-		}
-		delete(documented, name)
-	}
-	for name := range documented {
-		t.Errorf("docs/architecture.md has package %s, which does not exist", name)
+	slices.Sort(shown)
+	want := slices.DeleteFunc(productFolders(t), func(folder string) bool {
+		return strings.Count(folder, "/") > 1 || strings.HasPrefix(folder, "proto/")
+	})
+	if !slices.Equal(shown, want) {
+		t.Errorf("docs/architecture.md shows the folders\n%v, but the tree has\n%v", shown, want)
 	}
 }
 
