@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/test/testkit/ports"
@@ -136,7 +137,7 @@ func TestStatusNamesTheFlagForAnUntrustedProxy(t *testing.T) {
 		s, err := admin.GetStatus.Call(t.Context(), l.admin, 0)
 		l.must(nil, err)
 		var text strings.Builder
-		s.Print(&text, time.Now())
+		show.Status(&text, &s, time.Now())
 		if strings.Contains(text.String(), "--trusted-proxies") != want || want && !strings.Contains(text.String(), "from 127.0.0.1") {
 			t.Errorf("trusting %s: want the proxy and the flag to be named: %v, got\n%s", trusted, want, &text)
 		}

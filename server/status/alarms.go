@@ -1,13 +1,6 @@
 package status
 
-import (
-	"fmt"
-	"io"
-	"strings"
-	"time"
-
-	"cairn/storage/base/terminal"
-)
+import "time"
 
 // Severities of alarms.
 const (
@@ -35,35 +28,4 @@ type Alarms struct {
 	Targets      []string `json:"targets"`    // event targets that are notified
 	CapacityDays int      `json:"room_days"`  // there is an alarm if the free space lasts for fewer days
 	Generation   uint64   `json:"generation"` // counts changes: a request that changes settings names the generation that its user has seen
-}
-
-// Print writes the open alarms for operators.
-func (a *Alarms) Print(w io.Writer, now time.Time) {
-	open := 0
-	for _, v := range a.Alarms {
-		if v.Ended != nil {
-			continue
-		}
-		open++
-		mark := "!"
-		if v.Severity == Critical {
-			mark = "!!"
-		}
-		state := []string{fmt.Sprintf("%s, since %s", v.ID, moment(v.Since))}
-		if v.Acknowledged != "" {
-			state = append(state, fmt.Sprintf("acknowledged by %s", v.Acknowledged))
-		}
-		if v.SilencedUntil != nil && v.SilencedUntil.After(now) {
-			state = append(state, fmt.Sprintf("notifications disabled until %s", moment(*v.SilencedUntil)))
-		}
-		terminal.Fprintf(w, "%-2s %s\n   %s\n   %s\n", mark, v.Title, v.Text, strings.Join(state, "; "))
-	}
-	if open == 0 {
-		fmt.Fprintln(w, "no alarms")
-	}
-	if len(a.Targets) == 0 {
-		fmt.Fprintln(w, "\nno notifications: to send alarms to an event target, run 'cairn alarms tell TARGET'")
-		return
-	}
-	terminal.Fprintf(w, "\nnotifications go to %s; cairn raises an alarm if the free space will last for less than %s\n", strings.Join(a.Targets, ", "), count(a.CapacityDays, "day"))
 }

@@ -2,10 +2,7 @@ package status
 
 import (
 	"fmt"
-	"io"
 	"time"
-
-	"cairn/storage/base/terminal"
 )
 
 // Purposes of a Certificate.
@@ -41,7 +38,7 @@ func NewCertificate(of, node string, notAfter, now time.Time) Certificate {
 
 // Warning returns when a certificate expires and, after a colon, what to do. It returns "" unless that is soon.
 func (c Certificate) Warning() string {
-	expired, left, date := c.DaysLeft < 0, count(c.DaysLeft, "day"), c.NotAfter.Format(time.DateOnly)
+	expired, left, date := c.DaysLeft < 0, Plural(c.DaysLeft, "day"), c.NotAfter.Format(time.DateOnly)
 	switch {
 	case c.Of == CertificateAuthority && expired:
 		return fmt.Sprintf("the certificate authority of the cluster expired on %s: to replace it, run 'cairn cluster rotate-ca'", date)
@@ -61,26 +58,4 @@ func (c Certificate) Warning() string {
 			"write a new one to the files of --tls-cert and --tls-key. cairn reloads them automatically", c.Node, left, date)
 	}
 	return ""
-}
-
-// printCertificates writes how long the certificates are valid: for each purpose, the one that expires first.
-func (s *Status) printCertificates(w io.Writer) {
-	line := ""
-	for _, of := range []struct{ kind, name string }{{CertificateS3, "S3"}, {CertificateNode, "nodes"}, {CertificateAuthority, "authority"}} {
-		var first *Certificate
-		for i, c := range s.Certificates {
-			if c.Of == of.kind && (first == nil || c.NotAfter.Before(first.NotAfter)) {
-				first = &s.Certificates[i]
-			}
-		}
-		if first != nil {
-			line += fmt.Sprintf("   %s %s left", of.name, count(first.DaysLeft, "day"))
-		}
-	}
-	if line != "" {
-		terminal.Fprintf(w, "certificates%s\n", line)
-	}
-	if s.NewAuthority != "" {
-		terminal.Fprintf(w, "new certificate authority   %s\n", s.NewAuthority)
-	}
 }

@@ -48,31 +48,12 @@ func SumEncrypting(all []Encrypting) (out []Encrypting) {
 	return out
 }
 
-// encrypting writes the progress of encryption.
-func (s *Status) encrypting(line func(what, format string, args ...any)) {
-	for _, sentence := range s.ClearMetadata {
-		line("encrypting", "%s", sentence)
-	}
-	for i, e := range s.Encrypting {
-		if i == encryptingPrinted {
-			line("encrypting", "and %d more buckets: 'cairn encrypt status'", len(s.Encrypting)-i)
-			return
-		}
-		if e.Walking || e.Failed > 0 {
-			line("encrypting", "%s", e.String())
-		}
-	}
-}
-
-// encryptingPrinted is the maximum number of buckets that status names.
-const encryptingPrinted = 5
-
 // String returns the progress as a text for operators.
 func (e *Encrypting) String() string {
-	versions, size := count(int(e.Versions), "version"), Bytes(e.Bytes)
+	versions, size := Plural(int(e.Versions), "version"), Bytes(e.Bytes)
 	switch {
 	case e.Failed > 0:
-		return fmt.Sprintf("%s: %s (%s) encrypted; %s failed and will be retried: %s", e.Bucket, versions, size, count(int(e.Failed), "version"), e.Why)
+		return fmt.Sprintf("%s: %s (%s) encrypted; %s failed and will be retried: %s", e.Bucket, versions, size, Plural(int(e.Failed), "version"), e.Why)
 	case e.Walking:
 		return fmt.Sprintf("%s: %s (%s) encrypted; in progress", e.Bucket, versions, size)
 	case e.Complete:

@@ -1,10 +1,6 @@
 package status
 
-import (
-	"fmt"
-	"strings"
-	"time"
-)
+import "time"
 
 // Home is the home site of a bucket, as one store knows it.
 type Home struct {
@@ -43,15 +39,6 @@ type Homes struct {
 type BucketNames struct {
 	Count int      `json:"count"`
 	First []string `json:"first"`
-}
-
-// Text returns up to limit names, and the number of the others.
-func (n *BucketNames) Text(limit int) string {
-	shown := n.First[:min(len(n.First), limit)]
-	if more := n.Count - len(shown); more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(shown, ", "), more)
-	}
-	return strings.Join(shown, ", ")
 }
 
 // Actions of a Failover. Those that take a bucket apply to the whole store without one, except for the first two.

@@ -2,10 +2,7 @@ package status
 
 import (
 	"fmt"
-	"io"
 	"time"
-
-	"cairn/storage/base/terminal"
 )
 
 // History says for how long a bucket keeps removed versions, and how much space they take.
@@ -51,48 +48,7 @@ type Purge struct {
 
 // Amount returns a text like "3 versions (1.0 GiB)".
 func (p Purge) Amount() string {
-	return count(int(p.Versions), "version") + " (" + Bytes(p.Bytes) + ")"
-}
-
-// PrintPlan shows what a request has selected, with times in the zone of now.
-func (p Purge) PrintPlan(w io.Writer, r PurgeRequest, now time.Time) {
-	printSelection(w, r.Bucket, r.Prefix, r.Key)
-	if !r.Through.IsZero() {
-		terminal.Fprintf(w, "Before:  %s\n", describeTime(r.Through.Add(time.Millisecond), now))
-	}
-	printRestoreNotes(w, []RestoreNote{{Text: "These keys lose versions.", Keys: p.Keys, Examples: p.Examples}})
-	terminal.Fprintf(w, "\nWarning: After this purge, a restore to a time before %s is uncertain for the selected keys. "+
-		"It may keep objects that were created later. If you need such a restore, run it first.\n\n", ExactTime(p.Through.In(now.Location())))
-}
-
-// Print writes the history for people.
-func (h *History) Print(w io.Writer) {
-	if h.Days == 0 {
-		terminal.Fprintf(w, "History is off for bucket %s.\n", h.Bucket)
-	} else {
-		terminal.Fprintf(w, "Bucket %s keeps deleted, overwritten and expired versions for %s.\n", h.Bucket, count(h.Days, "day"))
-	}
-	if !h.Since.IsZero() {
-		terminal.Fprintf(w, "Its history reaches back to %s.\n", ExactTime(h.Since))
-	} else if h.Days > 0 {
-		terminal.Fprintf(w, "This does not apply to all keys yet: see 'cairn status'.\n")
-	}
-	switch {
-	case h.NextAt.IsZero():
-	case h.NextDays == 0:
-		terminal.Fprintf(w, "History ends on %s. To keep it, run 'cairn bucket history %s --days %d'.\n", moment(h.NextAt), h.Bucket, h.Days)
-	default:
-		terminal.Fprintf(w, "A period of %s begins on %s. To cancel that, run 'cairn bucket history %s --days %d'.\n",
-			count(h.NextDays, "day"), moment(h.NextAt), h.Bucket, h.Days)
-	}
-	if h.SizeUnknown {
-		terminal.Fprintf(w, "The size of its history cannot be read now: see 'cairn status'.\n")
-	} else if h.Days > 0 || h.Versions > 0 {
-		terminal.Fprintf(w, "Its history holds %s (%s).\n", count(int(h.Versions), "version"), Bytes(h.Bytes))
-	}
-	if !h.PurgedThrough.IsZero() {
-		terminal.Fprintf(w, "An operator has purged versions that were removed up to %s.\n", moment(h.PurgedThrough))
-	}
+	return Plural(int(p.Versions), "version") + " (" + Bytes(p.Bytes) + ")"
 }
 
 // WithHistoryAdvice adds the bytes that history takes, if any, to the text of an alarm about space.

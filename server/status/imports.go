@@ -1,9 +1,6 @@
 package status
 
-import (
-	"fmt"
-	"time"
-)
+import "time"
 
 // Import summarizes an import from another store that has not ended. 'cairn import status' has the details.
 type Import struct {
@@ -19,16 +16,4 @@ type Import struct {
 	Unsent      int64     `json:"unsent"`             // new writes that the old store does not have yet
 	Problems    int64     `json:"problems"`           // that keep the import from finishing
 	Outdated    bool      `json:"outdated,omitempty"` // this is the last known state
-}
-
-func (s *Status) printImport(line func(what, format string, args ...any)) {
-	i := s.Import
-	if i == nil {
-		return
-	}
-	state := fmt.Sprintf("%s; %s (%s) not copied yet", i.Phase, count(int(i.Left), "version"), Bytes(i.LeftBytes))
-	if i.Outdated {
-		state = "state unknown"
-	}
-	line("import", "from %s: %s. See 'cairn import status'", i.Endpoint, state)
 }

@@ -1,14 +1,6 @@
 package status
 
-import (
-	"fmt"
-	"io"
-	"slices"
-	"strings"
-	"text/tabwriter"
-
-	"cairn/storage/base/terminal"
-)
+import "slices"
 
 // AnyMedium is the medium of a storage class that uses all drives.
 const AnyMedium = "any"
@@ -49,52 +41,6 @@ func (m *Media) FullForSomeClasses() bool {
 		slices.ContainsFunc(m.Classes, func(c ClassMedium) bool { return !c.Full })
 }
 
-func (m *Medium) text() string {
-	return fmt.Sprintf("%s: %s, %s free of %s", m.Medium, count(m.Drives, "drive"), Bytes(m.BytesFree), Bytes(m.BytesTotal))
-}
-
-func (c *ClassMedium) text() string {
-	text := fmt.Sprintf("%s on %s as %s", c.Class, c.Medium, c.Scheme)
-	if c.Unmet {
-		text = fmt.Sprintf("%s on all drives instead of %s, as %s", c.Class, c.Medium, c.Scheme)
-	} else if c.Medium == AnyMedium {
-		text = fmt.Sprintf("%s on all drives as %s", c.Class, c.Scheme)
-	}
-	switch {
-	case c.Full:
-		return text + ": FULL"
-	case c.UsableBytes == nil:
-		return text
-	}
-	return fmt.Sprintf("%s: room for about %s", text, Bytes(*c.UsableBytes))
-}
-
-// lines returns the media for people. Unless all is set, it omits what a store with one medium need not know.
-func (m *Media) lines(all bool) (lines []string) {
-	if m == nil {
-		return nil
-	}
-	for _, d := range m.Drives {
-		if all || len(m.Drives) > 1 {
-			lines = append(lines, d.text())
-		}
-	}
-	for _, c := range m.Classes {
-		if all || c.Medium != AnyMedium {
-			lines = append(lines, c.text())
-		}
-	}
-	return append(lines, m.Hints...)
-}
-
-// printLines writes one row for each line, the first one with a label.
-func printLines(w io.Writer, label string, lines []string) {
-	for _, line := range lines {
-		terminal.Fprintf(w, "%s\t%s\n", label, line)
-		label = ""
-	}
-}
-
 // MediaRequest asks for the media of the storage classes, or for a change.
 type MediaRequest struct {
 	Assign string // such as "hdd,STANDARD=ssd"; empty: only show the media
@@ -110,18 +56,4 @@ type MediaPlan struct {
 	Lowered      []string      `json:"lowered,omitempty"` // classes whose shards survive less afterwards
 	Refused      string        `json:"refused,omitempty"` // why the change is not possible now
 	Changed      bool          `json:"changed"`
-}
-
-// Print writes the plan for people.
-func (p *MediaPlan) Print(w io.Writer) {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	defer t.Flush()
-	printLines(t, "now", p.Before.lines(true))
-	printLines(t, "after", (&Media{Classes: p.After}).lines(true))
-	if p.RewriteBytes > 0 {
-		terminal.Fprintf(t, "to rewrite\tabout %s, in the background; the room above includes the stored objects\n", Bytes(p.RewriteBytes))
-	}
-	if len(p.Lowered) > 0 {
-		terminal.Fprintf(t, "survive less\t%s\n", strings.Join(p.Lowered, ", "))
-	}
 }

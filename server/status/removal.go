@@ -1,14 +1,5 @@
 package status
 
-import (
-	"fmt"
-	"io"
-	"strings"
-	"time"
-
-	"cairn/storage/base/terminal"
-)
-
 // RemovalTarget names what is to be removed: a drive, a node or a whole zone.
 type RemovalTarget struct {
 	Node  string `json:"node,omitempty"`
@@ -37,44 +28,6 @@ type RemovalPlan struct {
 // RepairRate is the number of bytes per second that plans assume.
 const RepairRate = 100 << 20
 
-// Print writes the plan for operators.
-func (p *RemovalPlan) Print(w io.Writer) {
-	terminal.Fprintf(w, "Removal of %s\n", strings.Join(p.Who, ", "))
-	if p.Lost {
-		if len(p.Refused) == 0 {
-			lines(w, "  gives up:    ", p.Risks, "nothing: the drives that are up can rebuild its shards")
-		}
-		lines(w, "  BLOCKED BY:  ", p.Refused, "")
-		return
-	}
-	size := []string{Bytes(p.Bytes)}
-	if p.Bytes > 0 {
-		size = append(size, fmt.Sprintf("about %s at %s/s", time.Duration(max(1, p.Seconds)*float64(time.Second)).Round(time.Second), Bytes(RepairRate)))
-	}
-	if len(p.Unknown) > 0 {
-		size = append(size, fmt.Sprintf("plus an unknown amount on %s", strings.Join(p.Unknown, ", ")))
-	}
-	terminal.Fprintf(w, "  to write:    %s\n", strings.Join(size, ", "))
-	terminal.Fprintf(w, "  moves:       %s to other drives of the zone", count(p.Moved, "position"))
-	if p.Rewritten > 0 {
-		terminal.Fprintf(w, "; data of %s is rewritten to others", count(p.Rewritten, "placement group"))
-	}
-	terminal.Fprintf(w, "\n  free:        %s on the remaining drives\n", Bytes(p.Free))
-	lines(w, "  meanwhile:   ", p.Risks, "no loss of redundancy: drives keep their data until the new copies have been verified")
-	lines(w, "  afterwards:  ", p.Weaker, "no storage class loses fault tolerance")
-	lines(w, "  BLOCKED BY:  ", p.Refused, "")
-}
-
-func lines(w io.Writer, head string, all []string, none string) {
-	if len(all) == 0 && none != "" {
-		all = []string{none}
-	}
-	for _, l := range all {
-		terminal.Fprintf(w, "%s%s\n", head, l)
-		head = strings.Repeat(" ", len(head))
-	}
-}
-
 // RemovalProgress describes what a drive or node still holds while it is being removed.
 type RemovalProgress struct {
 	Who     string  `json:"who"`               // "drive b1:/mnt/disk1"
@@ -84,22 +37,4 @@ type RemovalProgress struct {
 	Seconds float64 `json:"seconds,omitempty"` // estimated time left; absent if unknown
 	Why     string  `json:"why"`               // what is happening, or what prevents the removal and what to do
 	Stuck   bool    `json:"stuck,omitempty"`   // it does not continue without an operator
-}
-
-func (s *Status) printRemovals(w io.Writer) {
-	if len(s.Removals) == 0 {
-		return
-	}
-	table(w, "LEAVING", func(w io.Writer) {
-		for _, l := range s.Removals {
-			size, left := "size unknown", "time left unknown"
-			if l.Bytes != nil {
-				size = Bytes(*l.Bytes)
-			}
-			if l.Seconds > 0 {
-				left = fmt.Sprintf("about %s left", span(time.Duration(l.Seconds*float64(time.Second))))
-			}
-			terminal.Fprintf(w, "  %s\t%s, %s\t%s\t%s\n", l.Who, count(l.Places, "position"), size, count(l.Copies, "metadata replica"), left)
-		}
-	})
 }

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 )
@@ -88,7 +89,7 @@ func (r *Replication) LeftOut() (texts []string) {
 		texts = append(texts, r.lacksKMSText())
 	}
 	if r.LacksExisting {
-		texts = append(texts, r.lacksExistingText())
+		texts = append(texts, r.LacksExistingText())
 	}
 	return texts
 }
@@ -96,13 +97,7 @@ func (r *Replication) LeftOut() (texts []string) {
 // HasUnsendable reports whether some versions do not reach the destination without an operator.
 func (r *Replication) HasUnsendable() bool { return r.Failed > 0 || len(r.LeftOut()) > 0 }
 
-// UnreadableText says why waiting for UnreadableKey is useless, and what to do.
-func (r *Replication) UnreadableText() string {
-	return fmt.Sprintf("a version of %q in %s is encrypted with a customer key (SSE-C), so it can never reach %s. "+
-		"Write the object again without SSE-C, and delete that version", r.UnreadableKey, r.Bucket, r.Destination())
-}
-
-func (r *Replication) lacksExistingText() string {
+func (r *Replication) LacksExistingText() string {
 	return fmt.Sprintf("existing versions of %[1]s do not reach %[2]s, because its rule has no ExistingObjectReplication. "+
 		"To send them, run 'cairn replication resync %[1]s'. "+
 		"To leave them out, set ExistingObjectReplication to Disabled with PutBucketReplication", r.Bucket, r.Destination())
@@ -212,4 +207,31 @@ type MergedKey struct {
 	Key    string `json:"key"`
 	Site   string `json:"site,omitempty"` // empty: this store
 	Effect string `json:"effect"`
+}
+
+// LagMinutes is the threshold for the lag of destinations whose rules have none.
+const LagMinutes = 15
+
+// Destination returns the destination as commands accept it.
+func (r *Replication) Destination() string { return r.Site + "/" + r.RemoteBucket }
+
+// Threshold returns the lag from which an operator should know about it.
+func (r *Replication) Threshold() time.Duration {
+	return time.Duration(cmp.Or(r.ThresholdMinutes, LagMinutes)) * time.Minute
+}
+
+// Late reports whether the lag is above the threshold.
+func (r *Replication) Late() bool { return !r.Paused && Duration(r.LagSeconds) > r.Threshold() }
+
+// Differs reports whether the last comparison found that the destination lacks something that was not queued.
+func (r *Replication) Differs() bool {
+	return !r.Paused && r.Comparison != nil && r.Comparison.Lacking > 0 && !r.Comparison.Behind
+}
+
+// PausedText returns why a paused destination counts neither as complete nor as equal.
+func (r *Replication) PausedText() string {
+	if r.Deferred {
+		return fmt.Sprintf("new writes to bucket %s stay in cairn until you run 'cairn import switched'", r.Bucket)
+	}
+	return fmt.Sprintf("bucket %s does not replicate to %s, because its rules are disabled: enable one with PutBucketReplication", r.Bucket, r.Destination())
 }

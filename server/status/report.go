@@ -2,11 +2,8 @@ package status
 
 import (
 	"fmt"
-	"io"
 	"strings"
 	"time"
-
-	"cairn/storage/base/terminal"
 )
 
 // ProblemsMax is the maximum number of problems that a Report lists; others are only counted.
@@ -28,10 +25,10 @@ type Progress struct {
 
 // String returns the progress in one line.
 func (p Progress) String() string {
-	text := fmt.Sprintf("%s: %d objects, %d shards, %s read, %s", p.Phase, p.Objects, p.Shards, Bytes(p.Bytes), count(int(p.Found), "problem"))
+	text := fmt.Sprintf("%s: %d objects, %d shards, %s read, %s", p.Phase, p.Objects, p.Shards, Bytes(p.Bytes), Plural(int(p.Found), "problem"))
 	switch {
 	case p.SecondsLeft > 0:
-		return fmt.Sprintf("%s; %d%% done, about %s left", text, p.Percent, span(time.Duration(p.SecondsLeft)*time.Second))
+		return fmt.Sprintf("%s; %d%% done, about %s left", text, p.Percent, Span(time.Duration(p.SecondsLeft)*time.Second))
 	case p.Examined > 0:
 		return fmt.Sprintf("%s; %d checks of single chunks", text, p.Examined)
 	}
@@ -119,77 +116,4 @@ func (p Problem) String() string {
 		return fmt.Sprintf("%s: %s", text, p.Detail)
 	}
 	return text
-}
-
-// checked returns the counts that matter to operators. JSON has all of them.
-func (r *Report) checked() string {
-	counts := map[string]int64{}
-	for _, c := range r.Counts {
-		counts[c.What] = c.N
-	}
-	objects, size := count(int(counts["objects"]), "object"), Bytes(counts["bytes on drives"])
-	if versions := counts["noncurrent versions"]; versions > 0 {
-		return fmt.Sprintf("%s and %s (%s on drives)", objects, count(int(versions), "noncurrent version"), size)
-	}
-	return fmt.Sprintf("%s (%s on drives)", objects, size)
-}
-
-// Print writes the report for operators.
-func (r *Report) Print(w io.Writer) {
-	found := int(r.Found)
-	type version struct{ bucket, key, id string }
-	lost := map[version]int{} // the index of one problem that says so
-	for i, p := range r.Problems {
-		if p.Kind == KindLost {
-			lost[version{p.Bucket, p.Key, p.Version}] = i
-		}
-	}
-	for i, p := range r.Problems {
-		loss, isLost := lost[version{p.Bucket, p.Key, p.Version}]
-		repeats := isLost && i != loss && !p.Repaired && (p.Drive != "" || p == r.Problems[loss])
-		if repeats || p.Unchecked && p.Bucket == "" && len(r.NotChecked) > 0 { // that list has it
-			found--
-			continue
-		}
-		mark := "PROBLEM"
-		if p.Repaired {
-			mark = "REPAIRED"
-		}
-		terminal.Fprintf(w, "%-8s %s\n", mark, p)
-	}
-	if more := r.Found - int64(len(r.Problems)); more > 0 {
-		terminal.Fprintf(w, "PROBLEM  and %d more\n", more)
-	}
-	for _, n := range r.NotChecked {
-		terminal.Fprintf(w, "SKIPPED  %s. %s\n", n.What, n.Why)
-	}
-	for _, n := range r.Notes {
-		terminal.Fprintf(w, "note     %s\n", n)
-	}
-	if len(r.Counts) > 0 {
-		terminal.Fprintf(w, "checked  %s in %s\n", r.checked(), r.Finished.Sub(r.Started).Round(time.Millisecond))
-	}
-	terminal.Fprintf(w, "verify   %s\n", r.verdict(found))
-}
-
-// verdict returns the result for a number of problems.
-func (r *Report) verdict(found int) string {
-	problems := count(found, "problem")
-	if r.Repaired > 0 {
-		problems = fmt.Sprintf("%s, %d of them repaired", problems, r.Repaired)
-	}
-	switch left := count(len(r.NotChecked), "item"); {
-	case len(r.NotChecked) > 0 && found == 0:
-		return fmt.Sprintf("incomplete: no damage found, but %s not checked", left)
-	case len(r.NotChecked) > 0:
-		return fmt.Sprintf("%s, and %s not checked", problems, left)
-	case found > 0:
-		return problems
-	case r.Resumed:
-		return fmt.Sprintf("clean as of %s, when the interrupted verification began: run it again to find later damage",
-			r.Started.UTC().Format("2006-01-02 15:04 UTC"))
-	case r.Importing:
-		return "clean so far: all data in this store is intact, but the import has not copied everything yet"
-	}
-	return "clean: all data, metadata and keys are complete, intact and in the right zones"
 }

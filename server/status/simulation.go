@@ -1,12 +1,6 @@
 package status
 
-import (
-	"fmt"
-	"io"
-	"time"
-
-	"cairn/storage/base/terminal"
-)
+import "time"
 
 // Simulation is what lifecycle rules would do in a bucket at a certain time, with the data that is stored now.
 type Simulation struct {
@@ -55,57 +49,4 @@ type SimulatedExample struct {
 // SimulationProgress is the progress of a simulation.
 type SimulationProgress struct {
 	Rows int64 `json:"rows"`
-}
-
-// Print writes the simulation for operators.
-func (s *Simulation) Print(w io.Writer) {
-	of := "its own rules"
-	if !s.Applied {
-		of = "test rules"
-	}
-	terminal.Fprintf(w, "bucket %s at %s with %s: %s checked in %s; nothing was changed\n",
-		s.Bucket, s.At.UTC().Format(time.RFC3339), of, count(int(s.Rows), "row"), seconds(s.Seconds))
-	for _, r := range s.Rules {
-		switch {
-		case r.Disabled:
-			terminal.Fprintf(w, "\nRULE %q (disabled)\n", r.Rule)
-			continue
-		case len(r.Actions) == 0:
-			terminal.Fprintf(w, "\nRULE %q: nothing is due\n", r.Rule)
-			continue
-		}
-		terminal.Fprintf(w, "\nRULE %q\n", r.Rule)
-		printActions(w, r.Actions)
-		for _, a := range r.Actions {
-			for _, e := range a.Examples {
-				terminal.Fprintf(w, "    %s %q version %s: %s, %s, due since %s\n", a.name(), e.Key, e.Version, Bytes(e.Size), e.Class, e.Due.UTC().Format(time.RFC3339))
-			}
-		}
-	}
-	fmt.Fprintln(w, "\nALL RULES")
-	if len(s.Total) == 0 {
-		fmt.Fprintln(w, "  nothing is due")
-		return
-	}
-	printActions(w, s.Total)
-}
-
-func (a *SimulatedAction) name() string {
-	if a.Class != "" {
-		return a.Action + " to " + a.Class
-	}
-	return a.Action
-}
-
-func printActions(w io.Writer, all []SimulatedAction) {
-	for _, a := range all {
-		terminal.Fprintf(w, "  %-32s %10d  %10s  on drives %s -> %s", a.name(), a.Count, Bytes(a.Bytes), Bytes(a.DrivesBefore), Bytes(a.DrivesAfter))
-		if a.Class != "" {
-			terminal.Fprintf(w, " (%s without compression)", saving(float64(a.DrivesBefore), float64(a.DrivesAfter)))
-		}
-		if a.EarlyByteDays > 0 {
-			terminal.Fprintf(w, "  early by %s GiB-days", gbDays(a.EarlyByteDays))
-		}
-		fmt.Fprintln(w)
-	}
 }

@@ -1,6 +1,5 @@
-// Package status defines what a running cairn reports about itself. 'cairn status' prints it, the
-// admin API sends it as JSON, and metrics are derived from it. It imports only the standard
-// library.
+// Package status defines the documents in which a running cairn reports about itself. The admin API sends them as JSON,
+// metrics are derived from them, and package show of the commands prints them.
 package status
 
 import "time"

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"encoding/csv"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"unicode"
 	"unicode/utf8"
 
@@ -66,36 +64,6 @@ func (l *UsageLine) AddByteDays(class string, n int64) {
 	}
 	l.ClassByteDays[class] += n
 	l.ByteDays += n
-}
-
-// Print writes the report as a table, without its notes.
-func (r *UsageReport) Print(w io.Writer) {
-	terminal.Fprintf(w, "Usage in %s (%s, UTC). Stored bytes are daily averages.\n\n", r.Month, count(len(r.Days), "day"))
-	classes := slices.DeleteFunc(UsageClasses(), func(class string) bool { return r.Total.ClassByteDays[class] == 0 })
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	defer t.Flush()
-	line := func(name, account string, cells ...string) {
-		terminal.Fprintf(t, "%s", name)
-		if r.By == "bucket" {
-			terminal.Fprintf(t, "\t%s", account)
-		}
-		for _, cell := range cells {
-			terminal.Fprintf(t, "\t%s", cell)
-		}
-		terminal.Fprintln(t)
-	}
-	line(strings.ToUpper(r.By), "ACCOUNT", append([]string{"READS", "WRITES", "UPLOADED", "DOWNLOADED", "STORED"}, classes...)...)
-	for _, l := range append(slices.Clip(r.Lines), r.Total) {
-		days := int64(max(1, len(r.Days)))
-		if l.Day != "" {
-			days = 1
-		}
-		cells := []string{decimal(l.Reads), decimal(l.Writes), Bytes(l.BytesIn), Bytes(l.BytesOut), Bytes(l.AverageBytes)}
-		for _, class := range classes {
-			cells = append(cells, Bytes(l.ClassByteDays[class]/days))
-		}
-		line(cmp.Or(l.Day, l.Bucket, l.Account, "TOTAL"), l.Account, cells...)
-	}
 }
 
 // WriteCSV writes the lines without the total. The columns are always the same, so that files can be concatenated.

@@ -2,10 +2,7 @@ package status
 
 import (
 	"fmt"
-	"io"
 	"time"
-
-	"cairn/storage/base/terminal"
 )
 
 // Walk is a pass in progress of background work that visits everything, such as the scrub of a node.
@@ -20,15 +17,9 @@ type Walk struct {
 
 // Progress describes the pass, as a sentence without its first article.
 func (w *Walk) Progress() string {
-	text := fmt.Sprintf("%s of node %s began %s and is %d%% done", w.Name, w.Node, moment(w.Began), int(100*w.Done))
+	text := fmt.Sprintf("%s of node %s began %s and is %d%% done", w.Name, w.Node, Moment(w.Began), int(100*w.Done))
 	if w.EstimatedEnd != nil {
-		text += " (estimated end: " + moment(*w.EstimatedEnd) + ")"
+		text += " (estimated end: " + Moment(*w.EstimatedEnd) + ")"
 	}
 	return text
-}
-
-func (s *Status) printWalks(w io.Writer) {
-	for _, walk := range s.Redundancy.Walks {
-		terminal.Fprintf(w, "  running: the %s\n", walk.Progress())
-	}
 }

@@ -2,38 +2,22 @@ package status
 
 import (
 	"fmt"
-	"strings"
 	"time"
 )
 
-// place returns a zone and, in a cluster, the node in it.
-func place(zone, node string) string {
-	if node == "" || node == "node-1" {
-		return zone
-	}
-	return zone + " node " + node
-}
-
-func count(n int, what string) string {
+// Plural returns a number with its noun: "1 drive", "2 drives".
+func Plural(n int, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// atLeast is count for items that were not all counted.
-func atLeast(n int64, more bool, what string) string {
-	if more {
-		return fmt.Sprintf("more than %s", count(int(n), what))
-	}
-	return count(int(n), what)
-}
+// Moment returns a time for operators.
+func Moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
-// moment returns a time for operators.
-func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
-
-// span returns a duration for operators, as precise as necessary.
-func span(d time.Duration) string {
+// Span returns a duration for operators, as precise as necessary.
+func Span(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
 	case d < time.Minute:
@@ -46,21 +30,6 @@ func span(d time.Duration) string {
 		return fmt.Sprintf("%d hours", d.Round(time.Hour)/time.Hour)
 	}
 	return fmt.Sprintf("%d days", d.Round(day)/day)
-}
-
-// loud returns a state in capitals, unless it is the good one.
-func loud(state, good string) string {
-	if state == good {
-		return state
-	}
-	return strings.ToUpper(state)
-}
-
-func short(id string) string {
-	if len(id) > 8 {
-		return id[:8]
-	}
-	return id
 }
 
 // Bytes returns a size for operators: "1.5 GiB".

@@ -1,13 +1,5 @@
 package status
 
-import (
-	"fmt"
-	"io"
-	"strings"
-
-	"cairn/storage/base/terminal"
-)
-
 // ZoneChange is a request to change the zone of a node, or of a drive of a single-node store.
 type ZoneChange struct {
 	Node  string // either this
@@ -35,28 +27,4 @@ type ZonePlan struct {
 
 	RewriteBytes int64  `json:"rewrite_bytes"` // as users count them; an estimate
 	Refused      string `json:"refused,omitempty"`
-}
-
-// Print writes the plan for operators.
-func (p *ZonePlan) Print(w io.Writer) {
-	if p.From == p.To {
-		terminal.Fprintf(w, "%s is already in zone %s\n", p.Who, p.To)
-		return
-	}
-	terminal.Fprintf(w, "%s moves from zone %s to zone %s\n", p.Who, p.From, p.To)
-	terminal.Fprintf(w, "  now                %s\n", p.Now.Text)
-	terminal.Fprintf(w, "  after the change   %s\n", p.Immediately.Text)
-	terminal.Fprintf(w, "  after the rewrite  %s\n", p.Finally.Text)
-	if len(p.Lowered) > 0 {
-		terminal.Fprintf(w, "  less protection    %s\n", strings.Join(p.Lowered, ", "))
-	}
-	terminal.Fprintf(w, "  usable space       %s now, %s after the rewrite\n", Bytes(p.UsableBytesNow), Bytes(p.UsableBytesFinally))
-	if p.RewriteBytes == 0 {
-		fmt.Fprintln(w, "  rewrite            No objects need to be rewritten.")
-	} else {
-		terminal.Fprintf(w, "  rewrite            cairn rewrites about %s of objects in the background.\n", Bytes(p.RewriteBytes))
-	}
-	if p.Refused != "" {
-		terminal.Fprintf(w, "! %s\n", p.Refused)
-	}
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/cluster/net/netsim"
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/storage"
@@ -300,7 +301,7 @@ func (c *nodes) wantClean() {
 			return
 		}
 		var b strings.Builder
-		r.Print(&b)
+		show.Report(&b, &r)
 		c.t.Logf("cairn verify, try %d:\n%.2000s", try, b.String())
 		time.Sleep(stallMax)
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/test/testkit"
@@ -414,7 +415,7 @@ func (p *process) wantClean(extra ...string) {
 	p.t.Helper()
 	if r := p.verify(extra...); r.Found > 0 {
 		var b strings.Builder
-		r.Print(&b)
+		show.Report(&b, &r)
 		p.t.Errorf("cairn verify %v is not clean:\n%.4000s", extra, b.String())
 	}
 }

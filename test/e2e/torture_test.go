@@ -20,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/cluster/net/netsim"
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/status"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/linear/s3store"
@@ -116,7 +117,7 @@ func (x *torment) checkAfterFaults() {
 	x.note("judged")
 	if r := x.all[0].verify(); r.Found > 0 {
 		var b strings.Builder
-		r.Print(&b)
+		show.Report(&b, &r)
 		x.t.Errorf("cairn verify is not clean:\n%.4000s", b.String())
 	}
 	x.note("verified")

@@ -260,6 +260,7 @@ func clockDecisions() map[string]string {
 		"server/replication/site.testCairn":            "it measures clocks",
 		"server/replication/site.testS3":               "it measures clocks",
 		"server/status.*":                              shown,
+		"cmd/cairn/cli/show.*":                         shown,
 		"server/events/target/webhook.retryAfter":      "the pause has a limit",
 
 		"cluster/net/netsim.set":     inMemory,

@@ -11,7 +11,7 @@ func TestCommandsEscapeWhatTheyPrint(t *testing.T) {
 	variable := func(e ast.Expr) bool { _, literal := e.(*ast.BasicLit); return !literal }
 	for _, f := range sources(t) {
 		generator := f.name == "manual.go" || f.name == "completion.go" // their only input is the grammar of the commands
-		if generator || !slices.Contains([]string{"cmd/cairn/cli", "cmd/cairn-minio/mc", "server/status"}, f.pkg.rel()) {
+		if generator || !slices.Contains([]string{"cmd/cairn/cli", "cmd/cairn/cli/show", "cmd/cairn-minio/mc"}, f.pkg.rel()) {
 			continue
 		}
 		ast.Inspect(f.ast, func(n ast.Node) bool {

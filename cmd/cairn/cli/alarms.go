@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/storage/base/terminal"
@@ -35,7 +36,7 @@ func (l *alarmListCmd) Run(ctx context.Context, d Deps) error {
 			enc.SetIndent("", "  ")
 			return enc.Encode(all)
 		}
-		all.Print(d.Stdout, d.Now())
+		show.Alarms(d.Stdout, &all, d.Now())
 		return nil
 	})
 }

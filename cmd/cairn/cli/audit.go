@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
@@ -58,7 +59,7 @@ func (a *auditStartCmd) Run(ctx context.Context, d Deps) error {
 	if err := admin.EnableAudit.Call(ctx, client, t); err != nil {
 		return explain(client, err)
 	}
-	_, err = terminal.Fprintf(d.Stdout, "recording every request to %s\n", t.Where())
+	_, err = terminal.Fprintf(d.Stdout, "recording every request to %s\n", show.TrailPlace(t))
 	return err
 }
 
@@ -103,7 +104,7 @@ func (a *auditStatusCmd) Run(ctx context.Context, d Deps) error {
 		enc.SetIndent("", "  ")
 		return enc.Encode(st)
 	}
-	st.Print(d.Stdout, d.Now())
+	show.Audit(d.Stdout, &st, d.Now())
 	return nil
 }
 
@@ -196,7 +197,7 @@ func (a *auditFindCmd) print(w io.Writer, records []status.AuditRecord) error {
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, r := range records {
-		terminal.Fprintln(t, terminal.Formatted(r.Line()))
+		terminal.Fprintln(t, terminal.Formatted(show.AuditLine(&r)))
 	}
 	return t.Flush()
 }

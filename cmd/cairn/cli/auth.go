@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/storage/base/terminal"
 )
@@ -56,6 +57,6 @@ func (e *authExplainCmd) Run(ctx context.Context, d Deps) error {
 	if e.JSON {
 		return terminal.NewEncoder(d.Stdout).Encode(out)
 	}
-	out.Print(d.Stdout)
+	show.Explanation(d.Stdout, &out)
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/storage/base/terminal"
@@ -44,7 +45,7 @@ func (c *bucketChangesCmd) Run(ctx context.Context, d Deps) (err error) {
 	if c.JSON {
 		return printJSON(d.Stdout, changes)
 	}
-	changes.Print(d.Stdout, now.Location())
+	show.Changes(d.Stdout, changes, now.Location())
 	if !changes.Suggested.IsZero() {
 		terminal.Fprintf(d.Stdout, "\nTo plan a restore to the moment before the first large burst of overwrites and deletions:\n  %s --plan\n",
 			d.selected.restoreCommand(status.RestoreRequest{Bucket: c.Bucket, Prefix: c.Prefix, At: changes.Suggested.In(now.Location())}))

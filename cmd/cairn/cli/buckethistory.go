@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/recovery/history"
 	"cairn/server/status"
@@ -69,7 +70,7 @@ func (c *bucketHistoryCmd) Run(ctx context.Context, d Deps) (err error) {
 			return printJSON(d.Stdout, h)
 		}
 		var text strings.Builder
-		h.Print(&text)
+		show.History(&text, h)
 		terminal.Fprintf(d.Stdout, "%s", terminal.Formatted(d.selected.inAdvice(text.String())))
 		return nil
 	})
@@ -137,9 +138,9 @@ func (c *bucketPurgeCmd) showPlan(ctx context.Context, d Deps) error {
 	}
 	switch name := c.request.Prefix + c.request.Key; {
 	case c.plan.Versions > 0 && !c.JSON:
-		c.plan.PrintPlan(d.Stdout, c.request, d.Now())
+		show.PurgePlan(d.Stdout, c.plan, c.request, d.Now())
 	case c.plan.Versions > 0 && !c.Plan:
-		c.plan.PrintPlan(d.Stderr, c.request, d.Now())
+		show.PurgePlan(d.Stderr, c.plan, c.request, d.Now())
 	case c.plan.Versions+c.plan.Visible == 0 && name != "" && c.Before == nil && !c.Plan: // a typo must not pass for an erasure
 		return noSuchKeysError(c.Bucket, name)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/storage/base/retry"
@@ -76,7 +77,7 @@ func (c *bucketRestoreCmd) showPlan(ctx context.Context, d Deps) error {
 		out = d.Stderr
 	}
 	d.selected.inNotes(c.plan.Notes)
-	c.plan.Print(out, d.Now())
+	show.RestorePlan(out, c.plan, d.Now())
 	for _, n := range c.plan.Notes {
 		if n.Kind == "private" && !c.KeepPublic {
 			fmt.Fprintln(out, "\nTo restore public ACLs too, add --keep-public.")
@@ -203,10 +204,10 @@ func (c *bucketRestoreCmd) print(d Deps, job *status.RestoreJob) error {
 		return printJSON(d.Stdout, job)
 	}
 	if c.plan == nil {
-		job.RestoreRequest.Print(d.Stdout, d.Now())
+		show.RestoreRequest(d.Stdout, job.RestoreRequest, d.Now())
 	}
 	d.selected.inNotes(job.Notes)
-	job.PrintResult(d.Stdout)
+	show.RestoreResult(d.Stdout, job)
 	if c.Status && len(job.Earlier) > 0 {
 		terminal.Fprintf(d.Stdout, "\nTo return to the time before an earlier restore:\n")
 		for _, e := range job.Earlier {

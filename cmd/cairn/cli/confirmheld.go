@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/storage/base/terminal"
 )
@@ -42,7 +43,7 @@ func (c *confirmCmd) showPlan(ctx context.Context, d Deps) error {
 		return explain(client, err)
 	}
 	d.setResult(plan)
-	plan.Print(d.Stdout)
+	show.HoldPlan(d.Stdout, &plan)
 	switch c.token = plan.Token; {
 	case c.token != "":
 	case len(plan.Reasons) > 0:

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/storage/base/terminal"
 )
@@ -31,7 +32,7 @@ func (l *driveListCmd) Run(ctx context.Context, d Deps) error {
 		case l.JSON:
 			return printJSON(d.Stdout, st.Drives)
 		}
-		st.PrintDrives(d.Stdout)
+		show.Drives(d.Stdout, &st)
 		return nil
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/storage/base/retry"
@@ -52,7 +53,7 @@ func (s *eventStatusCmd) Run(ctx context.Context, d Deps) error {
 		enc.SetIndent("", "  ")
 		return enc.Encode(st)
 	}
-	st.Print(d.Stdout, d.Now())
+	show.Events(d.Stdout, &st, d.Now())
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/events/target/catalog"
 	"cairn/server/events/target/kinds"
@@ -186,7 +187,7 @@ func (l *targetListCmd) Run(ctx context.Context, d Deps) error {
 		enc.SetIndent("", "  ")
 		return enc.Encode(all)
 	}
-	status.PrintTargets(d.Stdout, all)
+	show.Targets(d.Stdout, all)
 	return nil
 }
 

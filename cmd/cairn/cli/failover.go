@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/storage/base/terminal"
@@ -39,7 +40,7 @@ func (f *failoverFlags) send(ctx context.Context, d Deps, in status.Failover, pl
 		return explain(client, err)
 	case plan:
 		d.setResult(out)
-		out.Print(d.Stdout)
+		show.FailoverPlan(d.Stdout, &out)
 		return nil
 	}
 	d.setResult(out)
@@ -122,7 +123,7 @@ func (h *homeCmd) Run(ctx context.Context, d Deps) error {
 	case h.JSON:
 		return printJSON(d.Stdout, homes)
 	}
-	if homes.Print(d.Stdout); len(homes.Homes) == 0 {
+	if show.Homes(d.Stdout, &homes); len(homes.Homes) == 0 {
 		_, err = fmt.Fprintln(d.Stdout, "No home: every site accepts writes. To choose one, run 'cairn replication home BUCKET --here' there.")
 	}
 	return err
@@ -139,11 +140,11 @@ func printHomes(ctx context.Context, d Deps, client *admin.Client, bucket string
 		return explain(client, err)
 	}
 	if names := homes.WithoutCopy; names != nil {
-		terminal.Fprintf(d.Stdout, "\nBuckets that have no copy, because no enabled rule replicates them: %s\n", names.Text(gapsShown))
+		terminal.Fprintf(d.Stdout, "\nBuckets that have no copy, because no enabled rule replicates them: %s\n", show.BucketNames(names, gapsShown))
 	}
 	if len(homes.Homes) > 0 || homes.Mirror != nil || len(homes.Held) > 0 {
 		fmt.Fprintln(d.Stdout)
-		homes.Print(d.Stdout)
+		show.Homes(d.Stdout, &homes)
 	}
 	gaps = slices.DeleteFunc(gaps, func(g status.ReplicationGap) bool {
 		return homes.Mirror != nil && slices.Contains(homes.Mirror.Problems, g.Text)

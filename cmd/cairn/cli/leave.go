@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/storage/base/terminal"
@@ -113,7 +114,7 @@ func (l *leaveFlags) run(ctx context.Context, d Deps, who status.RemovalTarget, 
 	out := &strings.Builder{}
 	if len(plan.Who) > 0 {
 		d.setResult(plan)
-		plan.Print(out)
+		show.RemovalPlan(out, &plan)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "%s%s\n", terminal.Formatted(out.String()), told)
 	return err

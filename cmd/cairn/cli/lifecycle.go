@@ -3,8 +3,8 @@ package cli
 import (
 	"context"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
-	"cairn/server/status"
 	"cairn/storage/base/terminal"
 )
 
@@ -40,6 +40,6 @@ func (s *lifecycleStatusCmd) Run(ctx context.Context, d Deps) error {
 		enc.SetIndent("", "  ")
 		return enc.Encode(all)
 	}
-	status.PrintLifecycle(d.Stdout, all, d.Now())
+	show.Lifecycle(d.Stdout, all, d.Now())
 	return nil
 }

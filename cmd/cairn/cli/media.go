@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/server/status/overview"
@@ -38,7 +39,7 @@ func (m *mediaCmd) showPlan(ctx context.Context, d Deps) error {
 	}
 	m.lowered = plan.Lowered
 	if !m.JSON {
-		plan.Print(d.Stdout)
+		show.MediaPlan(d.Stdout, &plan)
 	} else if m.showsOnly() || plan.Refused != "" {
 		err = terminal.NewEncoder(d.Stdout).Encode(plan)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/server/status/overview"
@@ -60,7 +61,7 @@ func (p *planCmd) Run(d Deps) error {
 	if p.JSON {
 		return terminal.NewEncoder(d.Stdout).Encode(prediction)
 	}
-	prediction.Print(d.Stdout)
+	show.Prediction(d.Stdout, &prediction)
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/server/status/overview"
@@ -49,7 +50,7 @@ func (p *protectCmd) showPlan(ctx context.Context, d Deps) error {
 	}
 	p.lowered = plan.Lowered
 	if !p.JSON {
-		plan.Print(d.Stdout)
+		show.ProtectPlan(d.Stdout, &plan)
 	} else if p.showsOnly() || plan.Refused != "" {
 		if err := terminal.NewEncoder(d.Stdout).Encode(plan); err != nil {
 			return err

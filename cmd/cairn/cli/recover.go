@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"syscall"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
@@ -88,7 +89,7 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 		enc.SetIndent("", "  ")
 		return enc.Encode(plan)
 	}
-	plan.Print(d.Stdout)
+	show.RecoverPlan(d.Stdout, &plan)
 	told := fmt.Sprintf("nothing was changed. To start the recovery: %s", plan.Command())
 	switch {
 	case plan.Stopped:

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/storage/base/retry"
@@ -57,7 +58,7 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 		return explain(client, err)
 	}
 	d.setResult(plan)
-	switch plan.Print(d.Stdout); {
+	switch show.MergePlan(d.Stdout, &plan); {
 	case a.Plan && plan.Lost+plan.Changed+plan.Updated+plan.Same == 0 && len(plan.Unknown) == 0:
 		_, err := fmt.Fprintln(d.Stdout, "cairn found no version at the destination that the rule would replace.")
 		return err
@@ -132,7 +133,7 @@ func (s *replicationStatusCmd) Run(ctx context.Context, d Deps) error {
 	if s.JSON {
 		return errors.Join(printJSON(d.Stdout, all), err)
 	}
-	status.PrintReplication(d.Stdout, all)
+	show.Replication(d.Stdout, all)
 	return errors.Join(err, printHomes(ctx, d, client, s.Bucket, gaps))
 }
 
@@ -199,14 +200,14 @@ func (s *replicationStatusCmd) wait(ctx context.Context, d Deps, client *admin.C
 			return all, leftOut(all)
 		}
 		if i := slices.IndexFunc(behind, func(r status.Replication) bool { return r.UnreadableKey != "" }); i >= 0 {
-			return all, errors.New(behind[i].UnreadableText())
+			return all, errors.New(show.UnreadableVersions(&behind[i]))
 		}
 		if s.Timeout > 0 && time.Since(began) >= s.Timeout {
 			return all, fmt.Errorf("changes of %s have not arrived at %s after %s", behind[0].Bucket, behind[0].Destination(), s.Timeout)
 		}
 		if time.Since(shown) >= progressEvery {
 			shown = time.Now()
-			terminal.Fprintf(d.Stderr, "waiting: %s\n", behind[0].Progress())
+			terminal.Fprintf(d.Stderr, "waiting: %s\n", show.ReplicationProgress(&behind[0]))
 		}
 		if !backoff.Wait(ctx) {
 			return all, context.Cause(ctx)
@@ -264,7 +265,7 @@ func (v *replicationVerifyCmd) Run(ctx context.Context, d Deps) error {
 			return nil
 		}
 		if reports = append(reports, l.Report); !v.JSON {
-			l.Report.Print(d.Stdout)
+			show.ReplicationReport(d.Stdout, l.Report)
 		}
 		return nil
 	})

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/storage/base/terminal"
@@ -70,7 +71,7 @@ func (s *lifecycleSimulateCmd) Run(ctx context.Context, d Deps) error {
 		enc.SetIndent("", "  ")
 		return enc.Encode(report)
 	}
-	report.Print(d.Stdout)
+	show.Simulation(d.Stdout, &report)
 	return nil
 }
 

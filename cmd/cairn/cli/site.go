@@ -8,9 +8,9 @@ import (
 	"os"
 	"strings"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/server/status"
 	"cairn/storage/base/terminal"
 	"cairn/storage/base/textfile"
 )
@@ -74,7 +74,7 @@ func (a *siteAddCmd) Run(ctx context.Context, d Deps) error {
 	if a.JSON {
 		return printJSON(d.Stdout, test)
 	}
-	test.Print(d.Stdout)
+	show.SiteTest(d.Stdout, &test)
 	next := fmt.Sprintf("to replicate a bucket to it, run 'cairn replication add BUCKET %s'", a.Name)
 	if a.Replace {
 		next = "'cairn replication status' shows what replicates to it"
@@ -167,7 +167,7 @@ func (l *siteListCmd) Run(ctx context.Context, d Deps) error {
 	if l.JSON {
 		return printJSON(d.Stdout, all)
 	}
-	status.PrintSites(d.Stdout, all)
+	show.Sites(d.Stdout, all)
 	return nil
 }
 
@@ -196,7 +196,7 @@ func (t *siteTestCmd) Run(ctx context.Context, d Deps) error {
 	if t.JSON {
 		return printJSON(d.Stdout, test)
 	}
-	test.Print(d.Stdout)
+	show.SiteTest(d.Stdout, &test)
 	return nil
 }
 

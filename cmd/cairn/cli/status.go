@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
@@ -45,9 +46,9 @@ func (s *statusCmd) Run(ctx context.Context, d Deps) error {
 	case s.JSON:
 		err = printJSON(d.Stdout, st)
 	case s.All:
-		st.PrintAll(d.Stdout, d.Now())
+		show.StatusAll(d.Stdout, &st, d.Now())
 	default:
-		st.Print(d.Stdout, d.Now())
+		show.Status(d.Stdout, &st, d.Now())
 	}
 	if code := statusCode(&st); s.Check && code != ExitOK && err == nil {
 		return &codedError{code: code}

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/storage/base/terminal"
@@ -55,18 +56,18 @@ func (u *usageCmd) Run(ctx context.Context, d Deps) error {
 	total, err := admin.GetUsage.Call(ctx, client, u.Bucket, func(b *status.BucketUsage) error {
 		if !begun {
 			begun = true
-			status.UsageHeader(d.Stdout)
+			show.UsageHeader(d.Stdout)
 		}
-		b.Print(d.Stdout)
+		show.BucketUsage(d.Stdout, b)
 		return nil
 	})
 	if err != nil {
 		return explain(client, err)
 	}
 	if u.Bucket == "" {
-		total.Print(d.Stdout)
+		show.UsageTotal(d.Stdout, &total)
 	}
-	total.PrintEstimates(d.Stdout)
+	show.UsageEstimates(d.Stdout, &total)
 	return nil
 }
 
@@ -81,7 +82,7 @@ func (u *usageCmd) printReport(ctx context.Context, d Deps, client *admin.Client
 	case u.CSV:
 		notes, err = d.Stderr, report.WriteCSV(d.Stdout)
 	default:
-		report.Print(d.Stdout)
+		show.UsageReport(d.Stdout, report)
 	}
 	for _, note := range report.Notes {
 		terminal.Fprintf(notes, "\n%s\n", note)

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
@@ -57,7 +58,7 @@ func (v *verifyCmd) Run(ctx context.Context, d Deps) error {
 			return err
 		}
 	} else {
-		report.Print(d.Stdout)
+		show.Report(d.Stdout, &report)
 	}
 	if !report.Passed() {
 		return &codedError{code: ExitProblems}

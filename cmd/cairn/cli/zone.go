@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/status"
 	"cairn/storage/base/terminal"
 )
@@ -89,7 +90,7 @@ func (z *zoneFlags) show(ctx context.Context, d Deps, change status.ZoneChange) 
 	}
 	d.setResult(z.shown)
 	out := &strings.Builder{}
-	z.shown.Print(out)
+	show.ZonePlan(out, &z.shown)
 	if _, err := terminal.Fprintf(d.Stdout, "%s", terminal.Formatted(out.String())); err != nil {
 		return err
 	}

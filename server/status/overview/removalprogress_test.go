@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"cairn/cluster/plan"
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"
@@ -129,7 +130,7 @@ func TestPlanToGiveUpNamesWhatMayBeLost(t *testing.T) {
 		step.change()
 		var out strings.Builder
 		p := PlanGiveUp(top, &status.Status{Drives: rows}, loadOf(top, rows), []plan.Removal{plan.NodeRemoval(top, "a1")})
-		if p.Print(&out); !strings.Contains(out.String(), step.want) {
+		if show.RemovalPlan(&out, &p); !strings.Contains(out.String(), step.want) {
 			t.Errorf("got %q, want %q", out.String(), step.want)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"cairn/cluster/plan"
 	"cairn/cluster/raft/multiraft"
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/status"
 	"cairn/server/status/conditions"
 	"cairn/storage"
@@ -31,7 +32,7 @@ func TestStatusOfEachStateMatchesItsGoldenFile(t *testing.T) {
 					e.cause(store)
 				}
 				fmt.Fprintf(&got, "=== %s\n\n", e.title)
-				store.status().Print(&got, store.now)
+				show.Status(&got, store.status(), store.now)
 				got.WriteString("\n")
 			}
 			file := filepath.Join("testdata", "status", name+".txt")

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/topology"
@@ -33,7 +34,7 @@ func TestStatusSaysWhyANodeMayNotStopAndWhetherWaitingHelps(t *testing.T) {
 		s := newJudgedStore(t, 1, "a1", "b1", "c1")
 		c.cause(s)
 		var text strings.Builder
-		s.judged().PrintAll(&text, s.Started)
+		show.StatusAll(&text, s.judged(), s.Started)
 		_, nodes, _ := strings.Cut(text.String(), "\nNODES\n")
 		if first, _, _ := strings.Cut(nodes, "\n"); !strings.Contains(first, c.want) {
 			t.Errorf("%s: got %q, want %q", name, first, c.want)

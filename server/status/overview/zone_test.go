@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"cairn/cluster/plan"
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"
@@ -29,7 +30,7 @@ func TestPlanZonePredictsTheSpaceNeeded(t *testing.T) {
 			t.Errorf("%d bytes free: %+v, %v", free, p, err)
 		}
 		var text strings.Builder
-		p.Print(&text)
+		show.ZonePlan(&text, &p)
 		want := status.Bytes(p.UsableBytesNow) + " now, " + status.Bytes(p.UsableBytesFinally) + " after"
 		if !refused && (p.UsableBytesFinally <= 0 || p.UsableBytesFinally >= p.UsableBytesNow || !strings.Contains(text.String(), want)) {
 			t.Errorf("want less usable space afterwards, got:\n%s", &text)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"cairn/cluster/plan"
+	"cairn/cmd/cairn/cli/show"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/status"
@@ -146,7 +147,7 @@ func TestStoreOfOneDriveGrows(t *testing.T) {
 			t.Fatalf("as meant too early: %+v %+v %+v", p, st.Redundancy, st.Proof)
 		}
 		var text strings.Builder
-		st.PrintAll(&text, time.Now())
+		show.StatusAll(&text, &st, time.Now())
 		if st.Protection.Drives > 0 || !strings.Contains(text.String(), "BELOW TARGET: ") || !strings.Contains(text.String(), "still to be rewritten") {
 			t.Fatal(text.String())
 		}

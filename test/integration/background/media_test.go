@@ -15,6 +15,7 @@ import (
 
 	"cairn/cluster/plan"
 	"cairn/cluster/raft/multiraft"
+	"cairn/cmd/cairn/cli/show"
 	"cairn/proto/metapb"
 	"cairn/server/config"
 	"cairn/server/core"
@@ -121,7 +122,7 @@ func (s *mixedStore) awaitStatus(texts ...string) {
 	wait.NoError(s.T, 5*time.Minute, func() error {
 		time.Sleep(2 * time.Second)
 		st, out := s.Core.Status(s.Context()), &strings.Builder{}
-		st.Print(out, time.Now())
+		show.Status(out, &st, time.Now())
 		words := strings.Join(strings.Fields(out.String()), " ")
 		if slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(words, text) }) {
 			return fmt.Errorf("want %q in:\n%s", texts, out)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/status"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
@@ -35,7 +36,7 @@ func TestStatusTellsWhatIsAtRisk(t *testing.T) {
 			time.Sleep(11 * time.Second) // status may reuse recent figures
 			st = s.Core.Status(t.Context())
 			var b strings.Builder
-			st.Print(&b, time.Now())
+			show.Status(&b, &st, time.Now())
 			return st, b.String()
 		}
 		if st, text := see(); st.Redundancy.AtRisk == nil || *st.Redundancy.AtRisk != (status.Risk{}) || len(st.Moves) > 0 || strings.Contains(text, "! ") {

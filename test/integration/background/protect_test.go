@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cairn/cluster/plan"
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/status"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive/vfsx"
@@ -67,7 +68,7 @@ func TestProtectionIsLoweredAndRaised(t *testing.T) {
 				return nil
 			})
 			st, text := s.Core.Status(s.Context()), &strings.Builder{}
-			if st.Print(text, time.Now()); len(st.Warnings) > 0 || !strings.Contains(text.String(), step.level+"; STANDARD uses "+step.scheme) {
+			if show.Status(text, &st, time.Now()); len(st.Warnings) > 0 || !strings.Contains(text.String(), step.level+"; STANDARD uses "+step.scheme) {
 				t.Errorf("want the level %s and no warning, got:\n%s", step.level, text)
 			}
 			s.wantAll()

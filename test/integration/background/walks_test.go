@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/status"
 	"cairn/storage/repair"
 	"cairn/test/testkit/tier"
@@ -25,7 +26,7 @@ func TestLateScrubIsReportedUntilItEnds(t *testing.T) {
 				s.Errorf("late: %v, want %v: %+v", late, want, st.Redundancy.Walks)
 			}
 			var text strings.Builder
-			if st.Print(&text, time.Now()); strings.Contains(text.String(), "The scrub of node") != want {
+			if show.Status(&text, &st, time.Now()); strings.Contains(text.String(), "The scrub of node") != want {
 				s.Errorf("want a warning: %v\n%s", want, &text)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/status"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive/vfsx"
@@ -43,7 +44,7 @@ func TestSetAsideIsListedAndFreed(t *testing.T) {
 			return len(s.SetAside) == len(entries)
 		})
 		var text strings.Builder
-		s.Print(&text, time.Now())
+		show.Status(&text, &s, time.Now())
 		for i, a := range s.SetAside {
 			if a.Path != entries[i] || a.Bytes != 3000 || a.Command != "cairn aside delete "+a.Path || !strings.Contains(text.String(), a.Command) {
 				t.Errorf("status has %+v, want %s with 3000 bytes, and its command in:\n%s", a, entries[i], &text)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/core"
 	"cairn/storage/topology"
 	"cairn/test/testkit"
@@ -344,7 +345,7 @@ func TestPlanWarnsOfGivenUpNodesIfTheRecoveredCopyIsLost(t *testing.T) {
 		plan, err := coreAt(survivor).Recovery.Plan(t.Context(), "")
 		testkit.Must(t, err)
 		var text strings.Builder
-		if plan.Print(&text); !strings.Contains(text.String(), "superseded generation") {
+		if show.RecoverPlan(&text, &plan); !strings.Contains(text.String(), "superseded generation") {
 			t.Errorf("want a reference to the metadata of the lost nodes, got\n%s", &text)
 		}
 		testkit.Must(t, errors.Join(survivor.Stop(), lost[0].FS().Remove(lost[0].Dir+"/drives.json")))

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/core"
@@ -134,7 +135,7 @@ func TestLostBeyondTheirZone(t *testing.T) {
 		leave(t, first, true, c.Nodes[1], c.Nodes[2])
 		told := func() string {
 			s, text := first.Status(t.Context()), &strings.Builder{}
-			s.Print(text, time.Now())
+			show.Status(text, &s, time.Now())
 			return text.String()
 		}
 		// They are named as lost, and nobody is waited for or emptied.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/recovery/backup"
 	"cairn/storage/topology"
 	"cairn/test/testkit"
@@ -685,7 +686,7 @@ func TestSurvivorWithoutMetadataRefersToARejoinedNode(t *testing.T) {
 		plan, err := coreAt(survivor).Recovery.Plan(t.Context(), "")
 		testkit.Must(t, err)
 		var text strings.Builder
-		if plan.Print(&text); !strings.Contains(text.String(), "node "+string(rejoined.Name)+" has a copy") {
+		if show.RecoverPlan(&text, &plan); !strings.Contains(text.String(), "node "+string(rejoined.Name)+" has a copy") {
 			t.Fatalf("the plan is %q, want it to refer to %s", &text, rejoined.Name)
 		}
 		recoverAt(t, rejoined)
@@ -714,7 +715,7 @@ func abandonSecondRecovery(t *testing.T, waiting, other *netcluster.Node) {
 	t.Helper()
 	var text strings.Builder
 	plan, err := coreAt(waiting).Recovery.Plan(t.Context(), "")
-	if plan.Print(&text); err != nil || !strings.Contains(text.String(), string(other.Name)+":/") ||
+	if show.RecoverPlan(&text, &plan); err != nil || !strings.Contains(text.String(), string(other.Name)+":/") ||
 		!strings.Contains(text.String(), "CAUTION") {
 		t.Fatalf("want a caution and the drives of %s, got %v and\n%s", other.Name, err, &text)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"cairn/cluster/net/netsim"
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
@@ -90,7 +91,7 @@ func (s *drivesStore) recoverWithout(drives ...int) string {
 	testkit.Must(s.T, err)
 	s.start()
 	var text strings.Builder
-	plan.Print(&text)
+	show.RecoverPlan(&text, &plan)
 	return text.String()
 }
 

@@ -1,14 +1,16 @@
-package status
+package show
 
 import (
 	"strings"
 	"testing"
+
+	"cairn/server/status"
 )
 
 // TestPrintTargets: a target takes one line, regardless of its settings.
 func TestPrintTargets(t *testing.T) {
 	var out strings.Builder
-	PrintTargets(&out, []EventTarget{{Name: "hooks", Kind: "webhook", WhenFull: "drop", Secrets: []string{"secret"}, Settings: map[string]string{
+	Targets(&out, []status.EventTarget{{Name: "hooks", Kind: "webhook", WhenFull: "drop", Secrets: []string{"secret"}, Settings: map[string]string{
 		"url": "http://h/", "ca": "\n-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n", "headers": "a: b\t1\r\nc: d\n", "end": "x\n",
 	}}})
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
@@ -21,7 +23,7 @@ func TestPrintTargets(t *testing.T) {
 func TestListOfTargetsShowsNoTokenOfAURL(t *testing.T) {
 	for _, url := range []string{"https://h/token", "https://h?token", " https://token@h"} {
 		var out strings.Builder
-		PrintTargets(&out, []EventTarget{{Settings: map[string]string{"url": url}}})
+		Targets(&out, []status.EventTarget{{Settings: map[string]string{"url": url}}})
 		if !strings.Contains(out.String(), "url=https://h/...\n") {
 			t.Errorf("got %s, want only the host of %s", &out, url)
 		}
@@ -29,12 +31,12 @@ func TestListOfTargetsShowsNoTokenOfAURL(t *testing.T) {
 }
 
 func TestFailingEventIsNamedOnlyToThoseWhoMayList(t *testing.T) {
-	oldest := &FailingEvent{Bucket: "photos", Key: "private\x1b.jpg", Error: "cannot open private"}
-	e := Events{Targets: []EventLoad{{Target: "hooks", Oldest: oldest}}, Workers: []EventWorker{{Oldest: oldest, Error: oldest.Error}}}
+	oldest := &status.FailingEvent{Bucket: "photos", Key: "private\x1b.jpg", Error: "cannot open private"}
+	e := status.Events{Targets: []status.EventLoad{{Target: "hooks", Oldest: oldest}}, Workers: []status.EventWorker{{Oldest: oldest, Error: oldest.Error}}}
 	for _, hidden := range []bool{true, false} {
 		var out strings.Builder
-		shown := NameFilter(func(string) bool { return hidden }).Events(e)
-		shown.Print(&out, oldest.Time)
+		shown := status.NameFilter(func(string) bool { return hidden }).Events(e)
+		Events(&out, &shown, oldest.Time)
 		if strings.Contains(out.String()+shown.Workers[0].Oldest.Key, "private") == hidden || strings.Contains(out.String(), "\x1b") {
 			t.Errorf("got %q, want the key escaped, and hidden: %v", out.String(), hidden)
 		}

@@ -1,4 +1,4 @@
-package status
+package show
 
 import (
 	"fmt"
@@ -6,11 +6,21 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"cairn/server/status"
 	"cairn/storage/base/terminal"
 )
 
-// Print writes the steps and the warnings.
-func (p *FailoverPlan) Print(w io.Writer) {
+// BucketNames returns up to limit names, and the number of the others.
+func BucketNames(n *status.BucketNames, limit int) string {
+	shown := n.First[:min(len(n.First), limit)]
+	if more := n.Count - len(shown); more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(shown, ", "), more)
+	}
+	return strings.Join(shown, ", ")
+}
+
+// FailoverPlan writes the steps and the warnings.
+func FailoverPlan(w io.Writer, p *status.FailoverPlan) {
 	fmt.Fprintln(w, "Plan:")
 	for i, step := range p.Steps {
 		terminal.Fprintf(w, "  %d. %s\n", i+1, step)
@@ -19,14 +29,14 @@ func (p *FailoverPlan) Print(w io.Writer) {
 		terminal.Fprintf(w, "! %s\n", warning)
 	}
 	if p.Merge != nil {
-		p.Merge.Print(w)
+		MergePlan(w, p.Merge)
 	}
 }
 
-// Print writes the role of the store and a table of homes. It writes nothing if there are none.
-func (h *Homes) Print(w io.Writer) {
+// Homes writes the role of the store and a table of homes. It writes nothing if there are none.
+func Homes(w io.Writer, h *status.Homes) {
 	if h.Mirror != nil {
-		h.Mirror.print(w)
+		printMirror(w, h.Mirror)
 	}
 	if h.Closed != "" && (h.Mirror == nil || h.Mirror.Error != h.Closed) {
 		terminal.Fprintf(w, "! Writes are stopped, because %s.\n", h.Closed)
@@ -56,8 +66,8 @@ func (h *Homes) Print(w io.Writer) {
 	t.Flush()
 }
 
-// Print writes what waits, and how to reject it.
-func (p *HoldPlan) Print(w io.Writer) {
+// HoldPlan writes what waits, and how to reject it.
+func HoldPlan(w io.Writer, p *status.HoldPlan) {
 	for _, text := range p.Reasons {
 		terminal.Fprintf(w, "! %s\n", text)
 	}
@@ -73,7 +83,7 @@ func (p *HoldPlan) Print(w io.Writer) {
 	fmt.Fprintln(w, "To reject deletes, first run 'cairn replication deletes BUCKET off' here or, in a whole store, 'cairn replication resync BUCKET --undelete' at the other site. For a site of kind s3, remove the rule. To keep a lock or ACL, set it again there.")
 }
 
-func (m *Mirror) print(w io.Writer) {
+func printMirror(w io.Writer, m *status.Mirror) {
 	role, equal := "secondary", "have not been equal yet"
 	if m.Primary {
 		role = "primary"
@@ -86,7 +96,7 @@ func (m *Mirror) print(w io.Writer) {
 		terminal.Fprintf(w, "! A failover has begun. If it was interrupted, repeat 'cairn replication failover --to %s', or run 'cairn replication failover --cancel'.\n", m.Site)
 	}
 	if m.Error != "" {
-		terminal.Fprintf(w, "! Interrupted since %s: %s\n", moment(m.ErrorSince), m.Error)
+		terminal.Fprintf(w, "! Interrupted since %s: %s\n", status.Moment(m.ErrorSince), m.Error)
 	}
 	for _, p := range m.Problems {
 		terminal.Fprintf(w, "! %s\n", p)

@@ -1,4 +1,4 @@
-package status
+package show
 
 import (
 	"cmp"
@@ -9,42 +9,43 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"cairn/server/status"
 	"cairn/storage/base/terminal"
 )
 
-// Print writes what an operator who is woken at night needs first, as of now: whether clients are served, what to do,
+// Status writes what an operator who is woken at night needs first, as of now: whether clients are served, what to do,
 // and how safe the data is meanwhile. A healthy store takes a dozen lines.
-func (s *Status) Print(w io.Writer, now time.Time) {
-	s.printSummary(w, now, false)
+func Status(w io.Writer, s *status.Status, now time.Time) {
+	printSummary(w, s, now, false)
 	terminal.Fprintf(w, "\nStore %s. For every node, drive, storage class and metadata replica, run 'cairn status --all'.\n", s.StoreID)
 }
 
-// PrintAll writes the same as Print, and all other details.
-func (s *Status) PrintAll(w io.Writer, now time.Time) {
-	s.printSummary(w, now, true)
-	s.printCertificates(w)
-	s.printNodes(w)
-	s.printZones(w)
-	s.PrintDrives(w)
-	s.printDisks(w)
-	s.printRest(w)
-	s.printRemovals(w)
-	s.printGroups(w)
-	s.Load.print(w)
-	s.printPlans(w)
-	s.printDetails(w)
+// StatusAll writes the same as Print, and all other details.
+func StatusAll(w io.Writer, s *status.Status, now time.Time) {
+	printSummary(w, s, now, true)
+	printCertificates(w, s)
+	printNodes(w, s)
+	printZones(w, s)
+	Drives(w, s)
+	printDisks(w, s)
+	printRest(w, s)
+	printRemovals(w, s)
+	printGroups(w, s)
+	printLoad(w, &s.Load)
+	printPlans(w, s)
+	printDetails(w, s)
 	if s.Redundancy.Repairing != "" {
 		terminal.Fprintf(w, "\n%s\n", s.Redundancy.Repairing)
 	}
 }
 
-func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
-	s.printAlarm(w, all)
+func printSummary(w io.Writer, s *status.Status, now time.Time, all bool) {
+	printAlarm(w, s, all)
 	state := "ready"
 	if !s.Ready {
 		state = "NOT READY: " + s.NotReady
 	}
-	terminal.Fprintf(w, "cairn %s   %s   S3 on %s   up %s\n", s.Version, state, s.S3, span(now.Sub(s.Started)))
+	terminal.Fprintf(w, "cairn %s   %s   S3 on %s   up %s\n", s.Version, state, s.S3, status.Span(now.Sub(s.Started)))
 	if s.Unsure != "" && len(s.Nodes) < 2 {
 		terminal.Fprintf(w, "OUTDATED: node %s cannot read the metadata and shows the last state that it knows.\n", s.Node)
 	} else if s.Unsure != "" {
@@ -68,32 +69,32 @@ func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
 		}
 		terminal.Fprintf(t, "  %s\t%s\n", what, fmt.Sprintf(format, args...))
 	}
-	line("stored", "%s", s.stored())
-	line("space", "%s", s.space())
-	for _, text := range s.Media.lines(false) {
+	line("stored", "%s", storedText(s))
+	line("space", "%s", spaceText(s))
+	for _, text := range mediaLines(s.Media, false) {
 		line("media", "%s", text)
 	}
-	if load := s.Load.summary(); load != "" {
+	if load := loadSummary(&s.Load); load != "" {
 		line("load", "%s", load)
 	}
-	s.whoIsUp(line)
-	if text := s.restSummary(); text != "" {
+	printWhoIsUp(line, s)
+	if text := restSummary(s); text != "" {
 		line("resting", "%s", text)
 	}
-	s.protection(line)
+	printProtection(line, s)
 	if s.Sharing != "" {
 		line("protection", "%s", s.Sharing)
 	}
 	if all && s.Assumption != "" {
 		line("protection", "%s", s.Assumption)
 	}
-	s.printLevel(line)
-	s.redundancy(line, all)
-	s.moving(line)
-	s.encrypting(line)
-	s.printReplication(line)
-	s.printImport(line)
-	s.printSetAside(line, all)
+	printLevel(line, s)
+	printRedundancy(line, s, all)
+	printMoving(line, s)
+	printEncrypting(line, s)
+	printReplication(line, s)
+	printImport(line, s)
+	printSetAside(line, s, all)
 	if s.Format.Store != 0 && s.Format.Store < s.Format.Newest { // 0: the node has no topology yet
 		line("format", "%d; the upgrade to format %d is not finalized: %s", s.Format.Store, s.Format.Newest, cmp.Or(s.Format.Waits, "finalizing now"))
 	}
@@ -103,11 +104,11 @@ func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
 const lostPrinted = 10
 
 // printAlarm writes the most important problems first: clients cannot read data that they have stored.
-func (s *Status) printAlarm(w io.Writer, all bool) {
+func printAlarm(w io.Writer, s *status.Status, all bool) {
 	r := &s.Redundancy
 	if r.LostObjects > 0 {
 		terminal.Fprintf(w, "DATA LOST: %s cannot be read completely. Bring back any missing drives. Otherwise, upload each object again "+
-			"or delete it. With versioning, delete the version that 'cairn verify' names.\n", count(int(r.LostObjects), "object"))
+			"or delete it. With versioning, delete the version that 'cairn verify' names.\n", status.Plural(int(r.LostObjects), "object"))
 	}
 	for i, o := range r.Lost {
 		if i == lostPrinted {
@@ -118,27 +119,27 @@ func (s *Status) printAlarm(w io.Writer, all bool) {
 		case all:
 			terminal.Fprintf(w, "  ! LOST %s/%q: %s\n", o.Bucket, o.Key, o.Why)
 		case o.InHistory:
-			terminal.Fprintf(w, "  ! LOST %s/%q: %s\n", o.Bucket, o.Key, LostInHistory("too few shards are intact"))
+			terminal.Fprintf(w, "  ! LOST %s/%q: %s\n", o.Bucket, o.Key, status.LostInHistory("too few shards are intact"))
 		default:
 			terminal.Fprintf(w, "  ! LOST %s/%q\n", o.Bucket, o.Key)
 		}
 	}
-	isDown := slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == s.Node && n.State == "down" })
+	isDown := slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.Name == s.Node && n.State == "down" })
 	if r.Unreadable > 0 && isDown && s.NotReady != "" { // the next line has the cause, which need not be the network
 		return
 	}
 	if r.Unreadable > 0 && isDown {
 		terminal.Fprintf(w, "UNAVAILABLE: some objects cannot be read (503), and the others count this node as down; check its network\n")
 	} else if r.Unreadable > 0 {
-		terminal.Fprintf(w, "UNAVAILABLE: some objects cannot be read (503); bring back %s\n", s.down())
+		terminal.Fprintf(w, "UNAVAILABLE: some objects cannot be read (503); bring back %s\n", downText(s))
 	}
 }
 
 // downPrinted is the maximum number of nodes and drives that the first line names.
 const downPrinted = 5
 
-// down names the nodes that are down, and the drives that are down on other nodes.
-func (s *Status) down() string {
+// downText names the nodes that are down, and the drives that are down on other nodes.
+func downText(s *status.Status) string {
 	var names []string
 	nodeDown := map[string]bool{}
 	for _, n := range s.Nodes {
@@ -164,22 +165,22 @@ func (s *Status) down() string {
 	return strings.Join(names, ", ")
 }
 
-// stored describes what is stored. What could not be read is unknown, not zero.
-func (s *Status) stored() string {
+// storedText describes what is stored. What could not be read is unknown, not zero.
+func storedText(s *status.Status) string {
 	u := &s.Usage
-	buckets, objects := count(int(u.Buckets), "bucket"), fmt.Sprintf("%s, %s", count(int(u.Objects), "object"), Bytes(u.Bytes))
+	buckets, objects := status.Plural(int(u.Buckets), "bucket"), fmt.Sprintf("%s, %s", status.Plural(int(u.Objects), "object"), status.Bytes(u.Bytes))
 	var old, uploads int64
 	for _, c := range u.Classes {
 		old, uploads = old+c.Versions, uploads+c.UploadBytes
 	}
 	if old > 0 {
-		objects = fmt.Sprintf("%s and %s, %s", count(int(u.Objects), "object"), count(int(old), "old version"), Bytes(u.Bytes))
+		objects = fmt.Sprintf("%s and %s, %s", status.Plural(int(u.Objects), "object"), status.Plural(int(old), "old version"), status.Bytes(u.Bytes))
 	}
 	if uploads > 0 {
-		objects += fmt.Sprintf(", %s of unfinished uploads", Bytes(uploads))
+		objects += fmt.Sprintf(", %s of unfinished uploads", status.Bytes(uploads))
 	}
 	if u.HistoryBytes > 0 {
-		objects += fmt.Sprintf(", %s of history", Bytes(u.HistoryBytes))
+		objects += fmt.Sprintf(", %s of history", status.Bytes(u.HistoryBytes))
 	}
 	if slices.Contains(u.Unknown, "buckets") {
 		buckets = "buckets unknown"
@@ -196,7 +197,7 @@ func (s *Status) stored() string {
 	return buckets + ", " + objects
 }
 
-func (s *Status) space() string {
+func spaceText(s *status.Status) string {
 	var free, total int64
 	counted := map[string]bool{} // file systems
 	for i := range s.Drives {
@@ -206,24 +207,24 @@ func (s *Status) space() string {
 			free, total = free+d.BytesFree, total+d.BytesTotal
 		}
 	}
-	text := fmt.Sprintf("%s free of %s", Bytes(free), Bytes(total))
+	text := fmt.Sprintf("%s free of %s", status.Bytes(free), status.Bytes(total))
 	switch {
 	case s.Space != nil && s.Space.Full:
 		text = fmt.Sprintf("FULL; the drives have %s", text)
 	case s.Space != nil:
-		text = fmt.Sprintf("room for about %s of objects; the drives have %s", Bytes(s.Space.UsableBytes), text)
+		text = fmt.Sprintf("room for about %s of objects; the drives have %s", status.Bytes(s.Space.UsableBytes), text)
 	}
-	if slices.ContainsFunc(s.Drives, func(d Drive) bool { return d.Unknown && d.State != "removed" }) {
+	if slices.ContainsFunc(s.Drives, func(d status.Drive) bool { return d.Unknown && d.State != "removed" }) {
 		text += ", not counting drives that do not report it"
 	}
 	if s.Forecast != nil {
-		text += fmt.Sprintf("; full around %s at %s per day", s.Forecast.Until.Format(time.DateOnly), Bytes(s.Forecast.PerDay))
+		text += fmt.Sprintf("; full around %s at %s per day", s.Forecast.Until.Format(time.DateOnly), status.Bytes(s.Forecast.PerDay))
 	}
 	return text
 }
 
-// whoIsUp writes the numbers of nodes and drives that are up.
-func (s *Status) whoIsUp(line func(what, format string, args ...any)) {
+// printWhoIsUp writes the numbers of nodes and drives that are up.
+func printWhoIsUp(line func(what, format string, args ...any), s *status.Status) {
 	if len(s.Nodes) > 0 {
 		up := 0
 		for _, n := range s.Nodes {
@@ -255,8 +256,8 @@ func (s *Status) whoIsUp(line func(what, format string, args ...any)) {
 	}
 }
 
-// protection writes which failures the store survives.
-func (s *Status) protection(line func(what, format string, args ...any)) {
+// printProtection writes which failures the store survives.
+func printProtection(line func(what, format string, args ...any), s *status.Status) {
 	if s.Protection != nil {
 		line("protection", "%s", s.Protection.Text)
 	} else if len(s.Plans) > 0 { // the server runs an earlier release
@@ -267,8 +268,8 @@ func (s *Status) protection(line func(what, format string, args ...any)) {
 // faultsPrinted is the maximum number of problems of metadata, keys and contents that are printed.
 const faultsPrinted = 5
 
-// redundancy writes what is less safe than it should be. Unless all is set, it leaves out what follows from the first line.
-func (s *Status) redundancy(line func(what, format string, args ...any), all bool) {
+// printRedundancy writes what is less safe than it should be. Unless all is set, it leaves out what follows from the first line.
+func printRedundancy(line func(what, format string, args ...any), s *status.Status, all bool) {
 	r := &s.Redundancy
 	const what = "data"
 	short := r.AtRisk != nil && r.AtRisk.Objects > 0 // nodes of older releases report that as whole
@@ -277,25 +278,25 @@ func (s *Status) redundancy(line func(what, format string, args ...any), all boo
 		line(what, "UNAVAILABLE: some objects cannot be read now; 'cairn verify' lists them")
 	case short:
 	case r.Whole && r.Checked != nil:
-		line(what, "healthy; last full check: %s", moment(*r.Checked))
+		line(what, "healthy; last full check: %s", status.Moment(*r.Checked))
 	case r.Whole:
 		line(what, "healthy: nothing is known to be missing or damaged")
 	}
 	switch k := r.AtRisk; { // in bytes, because cairn counts the parts of an object one by one
 	case r.Unreadable > 0: // the figures include the unreadable data
 	case short && k.BareObjects > 0:
-		line(what, "AT RISK: %s may be lost if one more drive fails", Bytes(k.BareBytes))
+		line(what, "AT RISK: %s may be lost if one more drive fails", status.Bytes(k.BareBytes))
 	case short:
-		line(what, "DEGRADED: %s with missing shards or copies", Bytes(k.Bytes))
+		line(what, "DEGRADED: %s with missing shards or copies", status.Bytes(k.Bytes))
 	case r.RepairQueue > 0:
 		line(what, "DEGRADED: %s without all shards", atLeast(r.RepairQueue, r.RepairMore, "write"))
 	case r.DirtySlots > 0 && k == nil:
 		line(what, "DEGRADED: some drives lack shards")
 	}
 	if r.DamagedShards > 0 && r.LostObjects > 0 {
-		line(what, "DAMAGED: %s missing or corrupt; cairn cannot repair those of lost objects", count(int(r.DamagedShards), "shard"))
+		line(what, "DAMAGED: %s missing or corrupt; cairn cannot repair those of lost objects", status.Plural(int(r.DamagedShards), "shard"))
 	} else if r.DamagedShards > 0 {
-		line(what, "DAMAGED: %s missing or corrupt; to repair them now, run 'cairn verify --repair'", count(int(r.DamagedShards), "shard"))
+		line(what, "DAMAGED: %s missing or corrupt; to repair them now, run 'cairn verify --repair'", status.Plural(int(r.DamagedShards), "shard"))
 	}
 	for i := range min(len(r.Faults), faultsPrinted) {
 		line(what, "DAMAGED: %s", r.Faults[i])
@@ -317,7 +318,7 @@ func (s *Status) redundancy(line func(what, format string, args ...any), all boo
 	unknown := r.NotKnown
 	switch {
 	case all:
-	case slices.ContainsFunc(s.Groups, func(g Group) bool { return g.Leader == "" }) || s.Unsure != "":
+	case slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == "" }) || s.Unsure != "":
 		unknown = []string{"the metadata is unavailable"}
 	case short && len(s.Warnings) > 0:
 		unknown = nil
@@ -327,47 +328,47 @@ func (s *Status) redundancy(line func(what, format string, args ...any), all boo
 	}
 }
 
-// moving writes which data is being moved, why, and the time left.
-func (s *Status) moving(line func(what, format string, args ...any)) {
+// printMoving writes which data is being moved, why, and the time left.
+func printMoving(line func(what, format string, args ...any), s *status.Status) {
 	told := map[string]bool{}
 	for i := range s.Moves {
 		m := &s.Moves[i]
 		told[m.Who] = true
-		line("moving", "%s", m.text())
+		line("moving", "%s", moveText(m))
 	}
 	for _, l := range s.Removals {
 		if !told[l.Who] && !l.Stuck {
 			line("moving", "removing %s: %s", l.Who, l.Why)
 		}
 	}
-	if s.Redundancy.ReencodeObjects > 0 && !slices.ContainsFunc(s.Moves, func(m Move) bool { return m.Kind == MoveReencode }) {
+	if s.Redundancy.ReencodeObjects > 0 && !slices.ContainsFunc(s.Moves, func(m status.Move) bool { return m.Kind == status.MoveReencode }) {
 		line("moving", "%s", reencoded(s.Redundancy.ReencodeObjects, s.Redundancy.ReencodeBytes))
 	}
 }
 
-// text returns a move in one line.
-func (m *Move) text() string {
-	if m.Kind == MoveRepair && m.Left == 0 && m.WaitsFor == "" {
+// moveText returns a move in one line.
+func moveText(m *status.Move) string {
+	if m.Kind == status.MoveRepair && m.Left == 0 && m.WaitsFor == "" {
 		return "repairing missing shards: checking that all are present and intact"
 	}
 	why := map[string]string{
-		MoveRepair:   "repairing missing shards",
-		MoveRemove:   fmt.Sprintf("removing %s", m.Who),
-		MoveReencode: "rewriting data for the current drives",
-		MoveEven:     "balancing drives",
+		status.MoveRepair:   "repairing missing shards",
+		status.MoveRemove:   fmt.Sprintf("removing %s", m.Who),
+		status.MoveReencode: "rewriting data for the current drives",
+		status.MoveEven:     "balancing drives",
 	}[m.Kind]
-	text := fmt.Sprintf("%s: %s left", cmp.Or(why, m.Kind), Bytes(m.Left))
+	text := fmt.Sprintf("%s: %s left", cmp.Or(why, m.Kind), status.Bytes(m.Left))
 	switch {
 	case m.WaitsFor != "":
 		return fmt.Sprintf("%s; waiting: %s", text, m.WaitsFor)
 	case m.Seconds > 0:
-		return fmt.Sprintf("%s, %s/s, about %s left", text, Bytes(int64(m.Rate)), span(time.Duration(m.Seconds*float64(time.Second))))
+		return fmt.Sprintf("%s, %s/s, about %s left", text, status.Bytes(int64(m.Rate)), status.Span(time.Duration(m.Seconds*float64(time.Second))))
 	}
 	return fmt.Sprintf("%s; time left unknown", text)
 }
 
-// mark describes whether a class meets its target.
-func (p *Plan) mark() string {
+// planMark describes whether a class meets its target.
+func planMark(p *status.Plan) string {
 	switch {
 	case p.Met:
 		return "target met"
@@ -381,5 +382,5 @@ func (p *Plan) mark() string {
 
 // reencoded describes the data that is not rewritten yet.
 func reencoded(objects, bytes int64) string {
-	return fmt.Sprintf("%s or parts of them (%s) still to be rewritten for the current drives", count(int(objects), "object"), Bytes(bytes))
+	return fmt.Sprintf("%s or parts of them (%s) still to be rewritten for the current drives", status.Plural(int(objects), "object"), status.Bytes(bytes))
 }

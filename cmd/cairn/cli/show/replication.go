@@ -1,4 +1,4 @@
-package status
+package show
 
 import (
 	"cmp"
@@ -8,40 +8,20 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"cairn/server/status"
 	"cairn/storage/base/terminal"
 )
 
-// LagMinutes is the threshold for the lag of destinations whose rules have none.
-const LagMinutes = 15
-
-// Destination returns the destination as commands accept it.
-func (r *Replication) Destination() string { return r.Site + "/" + r.RemoteBucket }
-
-// Threshold returns the lag from which an operator should know about it.
-func (r *Replication) Threshold() time.Duration {
-	return time.Duration(cmp.Or(r.ThresholdMinutes, LagMinutes)) * time.Minute
-}
-
-// Late reports whether the lag is above the threshold.
-func (r *Replication) Late() bool { return !r.Paused && duration(r.LagSeconds) > r.Threshold() }
-
-// Differs reports whether the last comparison found that the destination lacks something that was not queued.
-func (r *Replication) Differs() bool {
-	return !r.Paused && r.Comparison != nil && r.Comparison.Lacking > 0 && !r.Comparison.Behind
-}
-
-// PausedText returns why a paused destination counts neither as complete nor as equal.
-func (r *Replication) PausedText() string {
-	if r.Deferred {
-		return fmt.Sprintf("new writes to bucket %s stay in cairn until you run 'cairn import switched'", r.Bucket)
-	}
-	return fmt.Sprintf("bucket %s does not replicate to %s, because its rules are disabled: enable one with PutBucketReplication", r.Bucket, r.Destination())
+// UnreadableVersions says why waiting for UnreadableKey is useless, and what to do.
+func UnreadableVersions(r *status.Replication) string {
+	return fmt.Sprintf("a version of %q in %s is encrypted with a customer key (SSE-C), so it can never reach %s. "+
+		"Write the object again without SSE-C, and delete that version", r.UnreadableKey, r.Bucket, r.Destination())
 }
 
 // upToDateNew is the state of a destination that may lack the versions from before its rules.
 const upToDateNew = "up to date (new objects)"
 
-func (r *Replication) state() string {
+func replicationState(r *status.Replication) string {
 	switch {
 	case r.Deferred:
 		return "not switched"
@@ -73,7 +53,7 @@ func (r *Replication) state() string {
 	return "up to date"
 }
 
-func (c *ReplicationComparison) text() string {
+func comparisonText(c *status.ReplicationComparison) string {
 	switch {
 	case c == nil:
 		return "never"
@@ -89,8 +69,8 @@ func (c *ReplicationComparison) text() string {
 	return "DIFFERENT on " + c.At.UTC().Format(time.DateOnly)
 }
 
-// PrintReplication writes a table of destinations, and then each problem with what to do.
-func PrintReplication(w io.Writer, all []Replication) {
+// Replication writes a table of destinations, and then each problem with what to do.
+func Replication(w io.Writer, all []status.Replication) {
 	if len(all) == 0 {
 		fmt.Fprintln(w, "No replication rules. To add one, run 'cairn replication add BUCKET SITE' (docs/replication.md).")
 		return
@@ -102,21 +82,21 @@ func PrintReplication(w io.Writer, all []Replication) {
 		if !r.CompleteUntil.IsZero() {
 			until = r.CompleteUntil.UTC().Format("2006-01-02 15:04:05 UTC")
 		}
-		terminal.Fprintf(t, "%s\t%s\t%s\t%s\t%d (%s)\t%s\t%s\n", r.Bucket, r.Destination(), r.state(), span(duration(r.LagSeconds)), r.Pending+r.Failed, Bytes(int64(r.PendingBytes)), until, r.Comparison.text())
+		terminal.Fprintf(t, "%s\t%s\t%s\t%s\t%d (%s)\t%s\t%s\n", r.Bucket, r.Destination(), replicationState(r), status.Span(status.Duration(r.LagSeconds)), r.Pending+r.Failed, status.Bytes(int64(r.PendingBytes)), until, comparisonText(r.Comparison))
 	}
 	t.Flush()
 	for i := range all {
-		if lines := append(all[i].problems(), all[i].limits()...); len(lines) > 0 {
+		if lines := append(replicationProblems(&all[i]), replicationLimits(&all[i])...); len(lines) > 0 {
 			terminal.Fprintf(w, "\n%s to %s:\n  %s\n", all[i].Bucket, all[i].Destination(), terminal.Join(lines, "\n  "))
 		}
 	}
-	if slices.ContainsFunc(all, func(r Replication) bool { return r.Homeless }) {
+	if slices.ContainsFunc(all, func(r status.Replication) bool { return r.Homeless }) {
 		fmt.Fprintln(w, "\nIf clients write to a bucket on two sites, If-None-Match can succeed on both. A home site prevents that (docs/replication.md).")
 	}
 }
 
-// limits returns what the rules leave out on purpose. It needs no attention, but the table does not cover it.
-func (r *Replication) limits() (lines []string) {
+// replicationLimits returns what the rules leave out on purpose. It needs no attention, but the table does not cover it.
+func replicationLimits(r *status.Replication) (lines []string) {
 	if r.Deferred && r.Paused {
 		lines = append(lines, "New writes stay in cairn until you run 'cairn import switched'.")
 	}
@@ -127,7 +107,7 @@ func (r *Replication) limits() (lines []string) {
 		lines = append(lines, fmt.Sprintf("Changes that the rules keep local, such as expiries or deletes of versions: %d.", r.Omitted))
 	}
 	if r.CurrentOnly {
-		lines = append(lines, CurrentOnlyText)
+		lines = append(lines, status.CurrentOnlyText)
 	}
 	if r.OmitsExisting && !r.LacksExisting {
 		lines = append(lines, "A rule does not enable ExistingObjectReplication, "+
@@ -137,32 +117,32 @@ func (r *Replication) limits() (lines []string) {
 	return lines
 }
 
-func (r *Replication) problems() (lines []string) {
+func replicationProblems(r *status.Replication) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	switch {
 	case r.Deferred:
 	case r.Paused:
 		add("All rules for this destination are disabled, so new changes are neither sent nor queued. To continue, enable one with PutBucketReplication.")
 	case r.Error != "":
-		add("! Interrupted since %s: %s", moment(r.ErrorSince), r.Error)
+		add("! Interrupted since %s: %s", status.Moment(r.ErrorSince), r.Error)
 		add("Changes stay queued, and cairn keeps trying. To test the connection, run 'cairn site test %s'.", r.Site)
 	case r.Late() && r.Failed == 0:
-		add("! The lag is above %s. Check the network, and the bandwidth limit in 'cairn site list'.", span(r.Threshold()))
+		add("! The lag is above %s. Check the network, and the bandwidth limit in 'cairn site list'.", status.Span(r.Threshold()))
 	}
 	if r.Failed > 0 {
 		if r.Held {
 			add("! Changes wait for 'cairn confirm', which lists them before it asks. Not sent so far:")
 		} else {
-			add("! %s failed. cairn retries every few minutes: remove the cause. A version whose write has failed may exist only here, and one whose delete has failed only there.", count(int(r.Failed), "change"))
+			add("! %s failed. cairn retries every few minutes: remove the cause. A version whose write has failed may exist only here, and one whose delete has failed only there.", status.Plural(int(r.Failed), "change"))
 		}
 		for _, f := range r.Failures {
-			add("  %q, %s: %s", f.Key, count(int(f.Attempts), "attempt"), f.Error)
+			add("  %q, %s: %s", f.Key, status.Plural(int(f.Attempts), "attempt"), f.Error)
 		}
 		if more := int(r.Failed) - len(r.Failures); more > 0 {
 			add("  and %d more", more)
 		}
 	}
-	if slices.ContainsFunc(r.Failures, func(f ReplicationFailure) bool { return f.LockedDelete }) {
+	if slices.ContainsFunc(r.Failures, func(f status.ReplicationFailure) bool { return f.LockedDelete }) {
 		add("A lock at site %s keeps a version that was deleted here. If you need its data, download it from there. The delete succeeds when the retention has ended and the legal hold is released there.", r.Site)
 		if !r.Homeless {
 			add("If that site rejects the release because the home is here, first run 'cairn replication failover %s --to %s --allow-differences'. Clients must then write there until you move the home back.", r.Bucket, r.Site)
@@ -175,7 +155,7 @@ func (r *Replication) problems() (lines []string) {
 		add("! Versions with SSE-KMS that the rules have left out: up to %d. To send them, name a key of the destination with 'cairn replication add BUCKET SITE --kms-key KEY'. A resync counts them again.", r.OmittedKMS)
 	}
 	if r.LacksExisting {
-		add("! Some %s.", r.lacksExistingText())
+		add("! Some %s.", r.LacksExistingText())
 	}
 	if r.OmitsReplicas {
 		add("! Replicas that arrived here from another site were not passed on, because the bucket had no home. "+
@@ -185,13 +165,13 @@ func (r *Replication) problems() (lines []string) {
 		}
 	}
 	if r.Differs() {
-		add("! The comparison of %s found %s. To list them, run 'cairn replication verify %s'.", moment(r.Comparison.At), count(int(r.Comparison.Differing), "difference"), r.Bucket)
+		add("! The comparison of %s found %s. To list them, run 'cairn replication verify %s'.", status.Moment(r.Comparison.At), status.Plural(int(r.Comparison.Differing), "difference"), r.Bucket)
 	}
 	return lines
 }
 
-// Print writes the result of a comparison, with what to do about each kind of difference.
-func (r *ReplicationReport) Print(w io.Writer) {
+// ReplicationReport writes the result of a comparison, with what to do about each kind of difference.
+func ReplicationReport(w io.Writer, r *status.ReplicationReport) {
 	for _, gap := range r.Gaps {
 		terminal.Fprintf(w, "! %s\n", gap)
 	}
@@ -199,12 +179,12 @@ func (r *ReplicationReport) Print(w io.Writer) {
 		return
 	}
 	pair := fmt.Sprintf("%s and %s/%s", r.Bucket, r.Site, r.RemoteBucket)
-	compared := fmt.Sprintf("%s (%s) compared", count(int(r.Compared), "version"), Bytes(int64(r.Bytes)))
+	compared := fmt.Sprintf("%s (%s) compared", status.Plural(int(r.Compared), "version"), status.Bytes(int64(r.Bytes)))
 	if r.Noncurrent > 0 {
 		compared += fmt.Sprintf(", %d noncurrent and not compared", r.Noncurrent)
 	}
 	if r.CurrentOnly {
-		defer terminal.Fprintln(w, CurrentOnlyText)
+		defer terminal.Fprintln(w, status.CurrentOnlyText)
 	}
 	if r.Skipped > 0 {
 		compared += fmt.Sprintf(", %d selected by no rule", r.Skipped)
@@ -234,7 +214,7 @@ func (r *ReplicationReport) Print(w io.Writer) {
 		terminal.Fprintf(w, "%s have the same versions at present: %s\n", pair, compared)
 		return
 	}
-	terminal.Fprintf(w, "%s differ: %s, %s\n", pair, count(int(r.Differing), "difference"), compared)
+	terminal.Fprintf(w, "%s differ: %s, %s\n", pair, status.Plural(int(r.Differing), "difference"), compared)
 	kinds := map[string]bool{}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, d := range r.Differences {
@@ -250,14 +230,14 @@ func (r *ReplicationReport) Print(w io.Writer) {
 	}
 	resync := fmt.Sprintf("run 'cairn replication resync %s'", r.Bucket)
 	for _, advice := range [][2]string{
-		{DiffersMissing, "the destination does not have the version: " + resync},
-		{DiffersProperties, "tags, legal hold or retention differ: " + resync + ". If the destination has the later change, repeat the change here"},
-		{DiffersAccess, "owner, ACL or KMS key differ: " + resync + ". If that does not help, set the ACL again, or copy the object to a new version"},
-		{DiffersContent, "date, size, checksum, headers or parts differ: run 'cairn verify' on both sites, and write the object again"},
-		{DiffersOmitted, "only this store has the version, because no rule sends it. Objects with SSE-KMS need a rule that names a key at the destination"},
-		{DiffersExtra, "the destination may have the only copy of the version. To get it, " + resync + " there, with a rule back to this store"},
-		{DiffersDeleted, "the version was deleted at the destination, so this may be its only copy. To send it again, " + resync + " with --undelete"},
-		{DiffersNotDeleted, fmt.Sprintf("the version was deleted here, and the destination may have the last copy. Only if all these deletes were intended, run 'cairn replication deletes %s on' and then 'cairn replication resync %[1]s --site %s --deletes'", r.Bucket, r.Site)},
+		{status.DiffersMissing, "the destination does not have the version: " + resync},
+		{status.DiffersProperties, "tags, legal hold or retention differ: " + resync + ". If the destination has the later change, repeat the change here"},
+		{status.DiffersAccess, "owner, ACL or KMS key differ: " + resync + ". If that does not help, set the ACL again, or copy the object to a new version"},
+		{status.DiffersContent, "date, size, checksum, headers or parts differ: run 'cairn verify' on both sites, and write the object again"},
+		{status.DiffersOmitted, "only this store has the version, because no rule sends it. Objects with SSE-KMS need a rule that names a key at the destination"},
+		{status.DiffersExtra, "the destination may have the only copy of the version. To get it, " + resync + " there, with a rule back to this store"},
+		{status.DiffersDeleted, "the version was deleted at the destination, so this may be its only copy. To send it again, " + resync + " with --undelete"},
+		{status.DiffersNotDeleted, fmt.Sprintf("the version was deleted here, and the destination may have the last copy. Only if all these deletes were intended, run 'cairn replication deletes %s on' and then 'cairn replication resync %[1]s --site %s --deletes'", r.Bucket, r.Site)},
 	} {
 		if kinds[advice[0]] {
 			terminal.Fprintf(w, "%s: %s.\n", advice[0], advice[1])
@@ -270,14 +250,14 @@ const namesInLine = 3
 
 // printReplication writes the line about replication, if the store has rules. The write-back of an import counts only
 // while it has a problem: it makes no complete copy, and sends nothing before the operator has chosen that.
-func (s *Status) printReplication(line func(what, format string, args ...any)) {
-	shown := slices.DeleteFunc(slices.Clone(s.Replication), func(r Replication) bool { return r.WriteBack && len(r.problems()) == 0 })
+func printReplication(line func(what, format string, args ...any), s *status.Status) {
+	shown := slices.DeleteFunc(slices.Clone(s.Replication), func(r status.Replication) bool { return r.WriteBack && len(replicationProblems(&r)) == 0 })
 	if len(shown) == 0 {
 		return
 	}
 	var (
 		buckets, sites = map[string]bool{}, map[string]bool{}
-		sum            Replication
+		sum            status.Replication
 		troubled       int
 	)
 	for i := range shown {
@@ -286,7 +266,7 @@ func (s *Status) printReplication(line func(what, format string, args ...any)) {
 		sum.Pending, sum.PendingBytes = sum.Pending+r.Pending+r.Failed, sum.PendingBytes+r.PendingBytes
 		sum.LagSeconds, sum.Walking = max(sum.LagSeconds, r.LagSeconds), sum.Walking || r.Walking
 		sum.Importing, sum.OmitsExisting = sum.Importing || r.Importing, sum.OmitsExisting || r.OmitsExisting
-		if len(r.problems()) > 0 {
+		if len(replicationProblems(r)) > 0 {
 			troubled++
 		}
 	}
@@ -295,7 +275,7 @@ func (s *Status) printReplication(line func(what, format string, args ...any)) {
 	case s.ReplicationOutdated:
 		state = "state unknown"
 	case sum.Pending > 0:
-		state = fmt.Sprintf("%s (%s) pending, lag %s", count(int(sum.Pending), "change"), Bytes(int64(sum.PendingBytes)), span(duration(sum.LagSeconds)))
+		state = fmt.Sprintf("%s (%s) pending, lag %s", status.Plural(int(sum.Pending), "change"), status.Bytes(int64(sum.PendingBytes)), status.Span(status.Duration(sum.LagSeconds)))
 	case sum.Walking:
 		state = "scanning for versions to send"
 	case sum.Importing:
@@ -306,17 +286,17 @@ func (s *Status) printReplication(line func(what, format string, args ...any)) {
 		state = upToDateNew
 	}
 	if s.WithoutCopy != nil {
-		state += "; no copy of " + s.WithoutCopy.Text(namesInLine)
+		state += "; no copy of " + BucketNames(s.WithoutCopy, namesInLine)
 	}
 	if troubled > 0 {
 		state += "; see 'cairn replication status'"
 	}
-	line("replication", "%s to %s: %s", count(len(buckets), "bucket"), count(len(sites), "site"), state)
+	line("replication", "%s to %s: %s", status.Plural(len(buckets), "bucket"), status.Plural(len(sites), "site"), state)
 }
 
-// Progress returns one line about what has not arrived yet, and why.
-func (r *Replication) Progress() string {
-	text := fmt.Sprintf("%s to %s: %s, %s (%s) pending", r.Bucket, r.Destination(), r.state(), count(int(r.Pending+r.Failed), "change"), Bytes(int64(r.PendingBytes)))
+// ReplicationProgress returns one line about what has not arrived yet, and why.
+func ReplicationProgress(r *status.Replication) string {
+	text := fmt.Sprintf("%s to %s: %s, %s (%s) pending", r.Bucket, r.Destination(), replicationState(r), status.Plural(int(r.Pending+r.Failed), "change"), status.Bytes(int64(r.PendingBytes)))
 	switch {
 	case r.Error != "":
 		return text + ": " + r.Error
@@ -326,8 +306,8 @@ func (r *Replication) Progress() string {
 	return text
 }
 
-// Print writes the keys on which a merge has an effect. It writes nothing if there are none.
-func (p *MergePlan) Print(w io.Writer) {
+// MergePlan writes the keys on which a merge has an effect. It writes nothing if there are none.
+func MergePlan(w io.Writer, p *status.MergePlan) {
 	for _, why := range p.Unknown {
 		terminal.Fprintf(w, "! %s\n", why)
 	}

@@ -1,4 +1,4 @@
-package status
+package show
 
 import (
 	"fmt"
@@ -8,11 +8,12 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"cairn/server/status"
 	"cairn/storage/base/terminal"
 )
 
-// Print shows the selection, and its time in the zone of now, in UTC and as an age.
-func (r RestoreRequest) Print(w io.Writer, now time.Time) {
+// RestoreRequest shows the selection, and its time in the zone of now, in UTC and as an age.
+func RestoreRequest(w io.Writer, r status.RestoreRequest, now time.Time) {
 	printSelection(w, r.Bucket, r.Prefix, r.Key)
 	terminal.Fprintf(w, "Time:    %s\n", describeTime(r.At, now))
 }
@@ -31,40 +32,40 @@ func printSelection(w io.Writer, bucket, prefix, key string) {
 
 func describeTime(t, now time.Time) string {
 	local := t.In(now.Location())
-	text := ExactTime(local)
-	if utc := ExactTime(t.UTC()); utc != text {
+	text := status.ExactTime(local)
+	if utc := status.ExactTime(t.UTC()); utc != text {
 		text = fmt.Sprintf("%s = %s", text, utc)
 	}
-	return fmt.Sprintf("%s, %s (%s ago)", local.Weekday().String(), text, span(max(0, now.Sub(t))))
+	return fmt.Sprintf("%s, %s (%s ago)", local.Weekday().String(), text, status.Span(max(0, now.Sub(t))))
 }
 
-// Print shows the plan, with times in the zone of now.
-func (p *RestorePlan) Print(w io.Writer, now time.Time) {
-	p.RestoreRequest.Print(w, now)
+// RestorePlan shows the plan, with times in the zone of now.
+func RestorePlan(w io.Writer, p *status.RestorePlan, now time.Time) {
+	RestoreRequest(w, p.RestoreRequest, now)
 	terminal.Fprintf(w, "Keys:    %d to change, %d unchanged, %d cannot be restored\n", p.Changed(), p.Unchanged, p.Failed)
 	if p.Copied > 0 {
-		terminal.Fprintf(w, "Copies:  %s with %s, which need free space and quota\n", count(int(p.Copied), "object"), Bytes(p.CopiedBytes))
+		terminal.Fprintf(w, "Copies:  %s with %s, which need free space and quota\n", status.Plural(int(p.Copied), "object"), status.Bytes(p.CopiedBytes))
 	}
 	if p.OldDates > 0 {
-		terminal.Fprintf(w, "Dates:   caches and 'aws s3 sync' may overlook %s with an old date. --new-dates copies them, except with SSE-C\n", count(int(p.OldDates), "object"))
+		terminal.Fprintf(w, "Dates:   caches and 'aws s3 sync' may overlook %s with an old date. --new-dates copies them, except with SSE-C\n", status.Plural(int(p.OldDates), "object"))
 	}
 	if p.Retention != "" {
 		terminal.Fprintf(w, "Lock:    the copies get the default retention, %s\n", p.Retention)
 	}
 	if !p.Expires.IsZero() {
-		terminal.Fprintf(w, "Expiry:  the first needed version leaves the history at %s\n", ExactTime(p.Expires.Truncate(time.Second).In(now.Location())))
+		terminal.Fprintf(w, "Expiry:  the first needed version leaves the history at %s\n", status.ExactTime(p.Expires.Truncate(time.Second).In(now.Location())))
 	}
 	printRestoreNotes(w, p.Changes)
 	printRestoreNotes(w, p.Notes)
 	printHistoryWarnings(w, slices.Concat(p.Gaps, p.Warnings))
 }
 
-// PrintResult shows what the restore has done so far.
-func (j *RestoreJob) PrintResult(w io.Writer) {
-	terminal.Fprintf(w, "Restore: %s\n", j.outcome())
+// RestoreResult shows what the restore has done so far.
+func RestoreResult(w io.Writer, j *status.RestoreJob) {
+	terminal.Fprintf(w, "Restore: %s\n", restoreJobOutcome(j))
 	terminal.Fprintf(w, "Keys:    %d reverted, %d recreated, %d removed, %d unchanged, %d left alone, %d not restored\n",
 		j.Reverted, j.Recreated, j.Removed, j.Unchanged, j.Skipped, j.Failed)
-	terminal.Fprintf(w, "Copied:  %s\n", Bytes(j.CopiedBytes))
+	terminal.Fprintf(w, "Copied:  %s\n", status.Bytes(j.CopiedBytes))
 	if j.Error != "" {
 		terminal.Fprintf(w, "Error:   %s\n", j.Error)
 	}
@@ -72,12 +73,12 @@ func (j *RestoreJob) PrintResult(w io.Writer) {
 	printHistoryWarnings(w, slices.Concat(j.Gaps, j.Warnings))
 }
 
-// outcome is the state, with the reason why a finished restore may not be exact.
-func (j *RestoreJob) outcome() string {
+// restoreJobOutcome is the state, with the reason why a finished restore may not be exact.
+func restoreJobOutcome(j *status.RestoreJob) string {
 	switch {
 	case j.Comparing:
 		return "running: done at this site, and waiting for the other sites"
-	case j.State != RestoreDone:
+	case j.State != status.RestoreDone:
 		return j.State
 	case j.Incomplete():
 		return "done, but incomplete"
@@ -87,9 +88,9 @@ func (j *RestoreJob) outcome() string {
 	return j.State
 }
 
-func printRestoreNotes(w io.Writer, notes []RestoreNote) {
+func printRestoreNotes(w io.Writer, notes []status.RestoreNote) {
 	for _, n := range notes {
-		terminal.Fprintf(w, "\n%s (%s)\n", n.Text, count(int(n.Keys), "key"))
+		terminal.Fprintf(w, "\n%s (%s)\n", n.Text, status.Plural(int(n.Keys), "key"))
 		for _, key := range n.Examples {
 			terminal.Fprintf(w, "  %s\n", key)
 		}
@@ -105,16 +106,18 @@ func printHistoryWarnings(w io.Writer, warnings []string) {
 	}
 }
 
-// Print shows the intervals with changes as a table with bars.
-func (c *Changes) Print(w io.Writer, zone *time.Location) {
+// Changes shows the intervals with changes as a table with bars.
+func Changes(w io.Writer, c *status.Changes, zone *time.Location) {
 	const barWidth = 24
-	total := func(in ChangeInterval) int64 { return in.Created + in.Overwritten + in.Deleted + in.VersionsDeleted }
+	total := func(in status.ChangeInterval) int64 {
+		return in.Created + in.Overwritten + in.Deleted + in.VersionsDeleted
+	}
 	var peak int64
 	for _, in := range c.Intervals {
 		peak = max(peak, total(in))
 	}
 	terminal.Fprintf(w, "Changes in %s/%s from %s to %s, in steps of %s:\n\n", c.Bucket, c.Prefix,
-		ExactTime(c.Since.Truncate(time.Second).In(zone)), ExactTime(c.Until.Truncate(time.Second).In(zone)), span(time.Duration(c.StepSeconds)*time.Second))
+		status.ExactTime(c.Since.Truncate(time.Second).In(zone)), status.ExactTime(c.Until.Truncate(time.Second).In(zone)), status.Span(time.Duration(c.StepSeconds)*time.Second))
 	rows := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	if peak == 0 && c.Prefix != "" {
 		terminal.Fprintf(rows, "No changes were found. Check the prefix too: it includes neither the bucket's name nor a leading slash.\n")
@@ -126,7 +129,7 @@ func (c *Changes) Print(w io.Writer, zone *time.Location) {
 	for _, in := range c.Intervals {
 		if n := total(in); n > 0 {
 			terminal.Fprintf(rows, "%s\t%d\t%d\t%d\t%d\t%s\t%s\n", in.Start.In(zone).Format(time.DateTime),
-				in.Created, in.Overwritten, in.Deleted, in.VersionsDeleted, Bytes(in.Bytes), strings.Repeat("#", int(max(1, n*barWidth/peak))))
+				in.Created, in.Overwritten, in.Deleted, in.VersionsDeleted, status.Bytes(in.Bytes), strings.Repeat("#", int(max(1, n*barWidth/peak))))
 		}
 	}
 	rows.Flush()

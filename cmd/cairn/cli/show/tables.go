@@ -1,4 +1,4 @@
-package status
+package show
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"cairn/server/status"
 	"cairn/storage/base/terminal"
 )
 
@@ -19,7 +20,7 @@ func table(w io.Writer, title string, rows func(w io.Writer)) {
 	t.Flush()
 }
 
-func (s *Status) printNodes(w io.Writer) {
+func printNodes(w io.Writer, s *status.Status) {
 	if len(s.Nodes) == 0 {
 		return
 	}
@@ -28,7 +29,7 @@ func (s *Status) printNodes(w io.Writer) {
 			knows := "unreachable"
 			if n.Format != 0 {
 				knows = fmt.Sprintf("supports format %d", n.Format)
-			} else if slices.ContainsFunc(s.Troubles, func(t Trouble) bool { return t.Name == "node-away" && t.Subject == n.Name }) {
+			} else if slices.ContainsFunc(s.Troubles, func(t status.Trouble) bool { return t.Name == "node-away" && t.Subject == n.Name }) {
 				knows = "takes no part"
 			}
 			switch {
@@ -46,28 +47,28 @@ func (s *Status) printNodes(w io.Writer) {
 	})
 }
 
-func (s *Status) printZones(w io.Writer) {
+func printZones(w io.Writer, s *status.Status) {
 	table(w, "ZONES", func(w io.Writer) {
 		for _, z := range s.Zones {
-			terminal.Fprintf(w, "  %s\t%s\t%d of %s\t%s free of %s\n", z.Name, loud(z.State, "up"), z.Active, count(z.Drives, "drive"), Bytes(z.BytesFree), Bytes(z.BytesTotal))
+			terminal.Fprintf(w, "  %s\t%s\t%d of %s\t%s free of %s\n", z.Name, loud(z.State, "up"), z.Active, status.Plural(z.Drives, "drive"), status.Bytes(z.BytesFree), status.Bytes(z.BytesTotal))
 		}
 	})
 }
 
-// PrintDrives writes a line for each drive.
-func (s *Status) PrintDrives(w io.Writer) {
+// Drives writes a line for each drive.
+func Drives(w io.Writer, s *status.Status) {
 	table(w, "DRIVES", func(w io.Writer) {
 		for _, d := range s.Drives {
 			state := loud(d.State, "active")
 			if d.BelowReserve {
 				state += ", FULL"
 			}
-			holds := fmt.Sprintf("%s, %s\t%s free", count(int(d.Shards), "shard"), Bytes(d.BytesLive), Bytes(d.BytesFree))
+			holds := fmt.Sprintf("%s, %s\t%s free", status.Plural(int(d.Shards), "shard"), status.Bytes(d.BytesLive), status.Bytes(d.BytesFree))
 			switch {
 			case d.Unknown:
 				holds = "contents unknown\t"
 			case d.Seen != nil:
-				holds = fmt.Sprintf("%s, %s\t%s free when last seen, %s", count(int(d.Shards), "shard"), Bytes(d.BytesLive), Bytes(d.BytesFree), moment(*d.Seen))
+				holds = fmt.Sprintf("%s, %s\t%s free when last seen, %s", status.Plural(int(d.Shards), "shard"), status.Bytes(d.BytesLive), status.Bytes(d.BytesFree), status.Moment(*d.Seen))
 			}
 			if d.Label != "" {
 				d.Path += " (" + d.Label + ")"
@@ -83,7 +84,7 @@ func (s *Status) PrintDrives(w io.Writer) {
 }
 
 // printDisks writes the SMART verdict of each disk, or why there is none.
-func (s *Status) printDisks(w io.Writer) {
+func printDisks(w io.Writer, s *status.Status) {
 	table(w, "DISKS", func(w io.Writer) {
 		for i := range s.Drives {
 			d := &s.Drives[i]
@@ -91,13 +92,13 @@ func (s *Status) printDisks(w io.Writer) {
 				terminal.Fprintf(w, "  %s\t%s\t-\tNo disk is known. cairn looks within a minute, but cannot see below ZFS, Btrfs or network file systems.\n", short(d.ID), d.Path)
 			}
 			for _, disk := range d.Disks {
-				terminal.Fprintf(w, "  %s\t%s\t%s\t%s\n", short(d.ID), d.Path, disk.Device, cmp.Or(loud(disk.Health, DiskPassed), disk.Unchecked))
+				terminal.Fprintf(w, "  %s\t%s\t%s\t%s\n", short(d.ID), d.Path, disk.Device, cmp.Or(loud(disk.Health, status.DiskPassed), disk.Unchecked))
 			}
 		}
 	})
 }
 
-func (s *Status) printGroups(w io.Writer) {
+func printGroups(w io.Writer, s *status.Status) {
 	table(w, "METADATA", func(w io.Writer) {
 		for _, g := range s.Groups {
 			leader := "NO LEADER"
@@ -115,13 +116,13 @@ func (s *Status) printGroups(w io.Writer) {
 				}
 				where = append(where, name)
 			}
-			terminal.Fprintf(w, "  group %d\t%s\t%s\t%s\t%s\t%s\n", g.ID, g.Role, count(g.Voters, "voter"), leader, g.Survives, strings.Join(where, " "))
+			terminal.Fprintf(w, "  group %d\t%s\t%s\t%s\t%s\t%s\n", g.ID, g.Role, status.Plural(g.Voters, "voter"), leader, g.Survives, strings.Join(where, " "))
 		}
 	})
 }
 
-// tolerance describes which failures the class survives.
-func (p *Plan) tolerance() string {
+// planTolerance describes which failures the class survives.
+func planTolerance(p *status.Plan) string {
 	if p.SurvivesNow != "" && p.SurvivesNow != p.Survives {
 		return "currently survives " + p.SurvivesNow
 	}
@@ -135,16 +136,16 @@ func (p *Plan) tolerance() string {
 	return text
 }
 
-func (s *Status) printPlans(w io.Writer) {
+func printPlans(w io.Writer, s *status.Status) {
 	table(w, "STORAGE CLASSES", func(w io.Writer) {
 		for i := range s.Plans {
 			p := &s.Plans[i]
-			terminal.Fprintf(w, "  %s\t%s, small %s\t%.2f bytes per byte\t%s\t%s\n", p.Class, p.Scheme, p.Small, p.Overhead, p.tolerance(), p.mark())
+			terminal.Fprintf(w, "  %s\t%s, small %s\t%.2f bytes per byte\t%s\t%s\n", p.Class, p.Scheme, p.Small, p.Overhead, planTolerance(p), planMark(p))
 		}
 	})
 	table(w, "PLACEMENT GROUPS", func(w io.Writer) {
 		for _, p := range s.PGs {
-			line := fmt.Sprintf("  %s\t%s\t%s\t%d healthy", p.Class, p.Scheme, count(p.Count, "group"), p.Healthy)
+			line := fmt.Sprintf("  %s\t%s\t%s\t%d healthy", p.Class, p.Scheme, status.Plural(p.Count, "group"), p.Healthy)
 			if p.Degraded > 0 {
 				line += fmt.Sprintf(", %d DEGRADED", p.Degraded)
 			}
@@ -157,13 +158,13 @@ func (s *Status) printPlans(w io.Writer) {
 }
 
 // printDetails writes the progress of background work.
-func (s *Status) printDetails(w io.Writer) {
+func printDetails(w io.Writer, s *status.Status) {
 	r := &s.Redundancy
 	fmt.Fprintf(w, "\nREDUNDANCY\n")
 	terminal.Fprintf(w, "  repair: %s in placement groups to rebuild, %s with missed writes, %s repaired since the start\n",
-		count(r.DirtySlots, "position"), atLeast(r.RepairQueue, r.RepairMore, "chunk"), count(int(r.Repaired), "shard"))
-	s.printScrub(w)
-	s.printWalks(w)
+		status.Plural(r.DirtySlots, "position"), atLeast(r.RepairQueue, r.RepairMore, "chunk"), status.Plural(int(r.Repaired), "shard"))
+	printScrub(w, s)
+	printWalks(w, s)
 	garbage := atLeast(r.GarbageQueue, r.GarbageMore, "removal")
 	if r.GarbageQueue == 1 {
 		terminal.Fprintf(w, "  garbage: %s has to be reclaimed\n", garbage)
@@ -171,10 +172,10 @@ func (s *Status) printDetails(w io.Writer) {
 		terminal.Fprintf(w, "  garbage: %s have to be reclaimed\n", garbage)
 	}
 	if r.InterruptedBytes > 0 {
-		terminal.Fprintf(w, "  interrupted: at least %s of unfinished writes, to be reclaimed after a day\n", Bytes(r.InterruptedBytes))
+		terminal.Fprintf(w, "  interrupted: at least %s of unfinished writes, to be reclaimed after a day\n", status.Bytes(r.InterruptedBytes))
 	}
 	if r.LeftoverBytes > 0 {
-		terminal.Fprintf(w, "  moved: %s of old copies on the previous drives, to be reclaimed\n", Bytes(r.LeftoverBytes))
+		terminal.Fprintf(w, "  moved: %s of old copies on the previous drives, to be reclaimed\n", status.Bytes(r.LeftoverBytes))
 	}
 	rule := "zone rule"
 	if len(s.Proof.Violations) > 0 && len(s.Removals) == 0 {
@@ -184,11 +185,11 @@ func (s *Status) printDetails(w io.Writer) {
 	}
 	terminal.Fprintf(w, "  %s: %s\n", rule, s.Proof.Line)
 	terminal.Fprintf(w, "\nstore %s   format %d\n", s.StoreID, s.Format.Store)
-	terminal.Fprintf(w, "cryptography on this node: %s\n", s.cryptography())
+	terminal.Fprintf(w, "cryptography on this node: %s\n", cryptographyText(s))
 }
 
-// cryptography says which implementations this node uses.
-func (s *Status) cryptography() string {
+// cryptographyText says which implementations this node uses.
+func cryptographyText(s *status.Status) string {
 	if len(s.Assembly) == 0 {
 		return "Go's standard library"
 	}
@@ -196,7 +197,7 @@ func (s *Status) cryptography() string {
 }
 
 // printScrub sums up the scrubs of the nodes.
-func (s *Status) printScrub(w io.Writer) {
+func printScrub(w io.Writer, s *status.Status) {
 	var shards, bad, repaired int64
 	var oldest *time.Time
 	ended := 0
@@ -210,8 +211,8 @@ func (s *Status) printScrub(w io.Writer) {
 	}
 	if n := len(s.Redundancy.Scrub); n > 0 && ended < n {
 		terminal.Fprintf(w, "  scrub: first pass in progress on %s; found %d damaged shards, repaired %d\n",
-			count(n-ended, "node"), bad, repaired)
+			status.Plural(n-ended, "node"), bad, repaired)
 	} else if n > 0 {
-		terminal.Fprintf(w, "  scrub: last pass ended %s, read %s; found %d damaged, repaired %d since it began\n", moment(*oldest), count(int(shards), "shard"), bad, repaired)
+		terminal.Fprintf(w, "  scrub: last pass ended %s, read %s; found %d damaged, repaired %d since it began\n", status.Moment(*oldest), status.Plural(int(shards), "shard"), bad, repaired)
 	}
 }

@@ -1,18 +1,20 @@
-package status
+package show
 
 import (
 	"strings"
 	"testing"
+
+	"cairn/server/status"
 )
 
 func TestRecoverPlanPromisesOnlyWhatIsLeft(t *testing.T) {
-	left, gone := RecoverGroup{ID: 1, Left: []RecoverCopy{{Drive: "b:/mnt/1"}}}, RecoverGroup{ID: 2, Refused: "nothing is left"}
+	left, gone := status.RecoverGroup{ID: 1, Left: []status.RecoverCopy{{Drive: "b:/mnt/1"}}}, status.RecoverGroup{ID: 2, Refused: "nothing is left"}
 	for _, c := range []struct {
-		groups   []RecoverGroup
+		groups   []status.RecoverGroup
 		complete bool
-	}{{[]RecoverGroup{left}, true}, {[]RecoverGroup{left, gone}, false}, {[]RecoverGroup{gone}, false}} {
+	}{{[]status.RecoverGroup{left}, true}, {[]status.RecoverGroup{left, gone}, false}, {[]status.RecoverGroup{gone}, false}} {
 		var out strings.Builder
-		(&RecoverPlan{Groups: c.groups, Lost: []string{"a"}}).Print(&out)
+		RecoverPlan(&out, &status.RecoverPlan{Groups: c.groups, Lost: []string{"a"}})
 		if text := out.String(); strings.Contains(text, "Everything up to") != c.complete || strings.Contains(text, "restore a backup") == c.complete {
 			t.Errorf("the plan says:\n%s", text)
 		}
@@ -21,7 +23,7 @@ func TestRecoverPlanPromisesOnlyWhatIsLeft(t *testing.T) {
 
 func TestOldImagesDoNotHideTheCautionOfASecondRecovery(t *testing.T) {
 	var out strings.Builder
-	(&RecoverPlan{Images: []string{"/mnt/1"}, Second: true}).Print(&out)
+	RecoverPlan(&out, &status.RecoverPlan{Images: []string{"/mnt/1"}, Second: true})
 	if text := out.String(); !strings.Contains(text, "only old images") || !strings.Contains(text, "is superseded") {
 		t.Errorf("want both warnings, got\n%s", text)
 	}
@@ -30,7 +32,7 @@ func TestOldImagesDoNotHideTheCautionOfASecondRecovery(t *testing.T) {
 func TestSecondRecoveryDoesNotUnderstateItsLoss(t *testing.T) {
 	for _, refused := range []string{"", "no copy is left"} {
 		var out strings.Builder
-		(&RecoverPlan{Groups: []RecoverGroup{{ID: 1}, {ID: 2, Refused: refused}}, Second: true}).Print(&out)
+		RecoverPlan(&out, &status.RecoverPlan{Groups: []status.RecoverGroup{{ID: 1}, {ID: 2, Refused: refused}}, Second: true})
 		if text := out.String(); !strings.Contains(text, "all writes of later generations") || strings.Contains(text, "last writes") {
 			t.Errorf("want only the warning about all later writes, got\n%s", text)
 		}
