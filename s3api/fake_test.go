@@ -14,6 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
@@ -315,7 +317,7 @@ func (b *fakeBucket) classed(a *metapb.Attributes, byDefault bool) *metapb.Attri
 func (f *fake) store(b *fakeBucket, key storage.Key, o *fakeObject, attrs *metapb.Attributes) *objects.PutOutput {
 	o.attrs = attrs
 	if b.Lock.Mode != "" && attrs.GetLockMode() == "" {
-		o.attrs = attrs.CloneVT()
+		o.attrs = proto.CloneOf(attrs)
 		o.attrs.LockMode, o.attrs.LockUntilMs = b.Lock.Mode, f.now.AddDate(int(b.Lock.Years), 0, int(b.Lock.Days)).UnixMilli()
 	}
 	f.push(b, string(key), o)
@@ -458,9 +460,9 @@ func (f *fake) CopyObject(_ context.Context, acct objects.Account, in *objects.C
 	dup := *src
 	dup.parts, dup.detail, dup.restore = nil, nil, nil
 	dup.tiering = nil
-	attrs := in.Attributes.CloneVT()
+	attrs := proto.CloneOf(in.Attributes)
 	if attrs == nil {
-		attrs = src.attrs.CloneVT()
+		attrs = proto.CloneOf(src.attrs)
 		attrs.StorageClass = in.StorageClass
 		if in.Redirect != nil {
 			attrs.Headers = append(attrs.Headers, in.Redirect)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -249,7 +251,7 @@ func (f *fake) PutObjectACL(_ context.Context, acct objects.Account, v objects.V
 	}
 	acl, err := b.ChangedACL(&acct, b.Owner, in)
 	if err == nil {
-		o.attrs = o.attrs.CloneVT()
+		o.attrs = proto.CloneOf(o.attrs)
 		o.attrs.Acl = acl
 	}
 	return b.shown(o), err
@@ -434,7 +436,7 @@ func (f *fake) change(acct objects.Account, v objects.VersionRef, lock bool, fn 
 	if err != nil {
 		return "", err
 	}
-	a := o.attrs.CloneVT()
+	a := proto.CloneOf(o.attrs)
 	if err := fn(a); err != nil {
 		return "", err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -477,7 +478,7 @@ func TestSDKLifecycle(t *testing.T) {
 		TransitionDefaultMinimumObjectSize: got.TransitionDefaultMinimumObjectSize}); err != nil {
 		t.Fatal(err)
 	}
-	if again := h.fake.buckets["bucket"].Lifecycle; !kept.EqualVT(again) || len(kept.Rules) != 4 {
+	if again := h.fake.buckets["bucket"].Lifecycle; !proto.Equal(kept, again) || len(kept.Rules) != 4 {
 		t.Errorf("%v\n%v", kept, again)
 	}
 	if fmt.Sprint(*got.Rules[1].Filter.And.Tags[0].Key, *got.Rules[3].Expiration.Date) != fmt.Sprint("b", at) {
@@ -528,7 +529,7 @@ func FuzzLifecycle(f *testing.F) {
 		if err != nil {
 			t.Fatalf("%s: %v", w.B, err)
 		}
-		if !(&metapb.LifecycleConfig{Rules: rules}).EqualVT(&metapb.LifecycleConfig{Rules: again}) {
+		if !proto.Equal(&metapb.LifecycleConfig{Rules: rules}, &metapb.LifecycleConfig{Rules: again}) {
 			t.Fatalf("%v\n%v", rules, again)
 		}
 	})

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
 	"cairn/s3api/minio/miniolifecycle"
@@ -35,7 +37,7 @@ func (q *request) lifecycleRules(doc []byte) ([]*metapb.LifecycleRule, error) {
 // shownARNs returns a copy of a configuration with the ARNs that the client has sent. Clients send all rules back when
 // they add one, so a rule from before format 5 shows S3's ARN if MinIO's would make it select other keys.
 func (q *request) shownARNs(cfg *metapb.NotificationConfig) *metapb.NotificationConfig {
-	cfg = cfg.CloneVT()
+	cfg = proto.CloneOf(cfg)
 	for _, rule := range cfg.GetRules() {
 		if q.showsMinIOARN(rule) {
 			rule.Arn = notification.ShownARN(rule.Arn)

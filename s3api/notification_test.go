@@ -21,6 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -135,7 +136,7 @@ func TestNotificationRoundTrip(t *testing.T) {
 func TestNotificationRefusals(t *testing.T) {
 	h, destinations := newNotifying(t)
 	h.want(h.do("PUT", notificationTarget, notificationDoc(queueRule("kept", "mine", "s3:ObjectCreated:Put", ""))), 200, "")
-	before := h.configuration().CloneVT()
+	before := proto.CloneOf(h.configuration())
 	destinations.take()
 	put := "s3:ObjectCreated:Put"
 	var many strings.Builder
@@ -181,7 +182,7 @@ func TestNotificationRefusals(t *testing.T) {
 		t.Error(a.body)
 	}
 	h.want(h.do("GET", notificationTarget, nil, "X-Amz-Skip-Destination-Validation", "true"), 200, "")
-	if !h.configuration().EqualVT(before) {
+	if !proto.Equal(h.configuration(), before) {
 		t.Errorf("refused, and changed to %v", h.configuration())
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -112,7 +114,7 @@ func TestReplicationConfigurationIsReturnedAsPut(t *testing.T) {
 		Site: "east", Bucket: "copy", Arn: "arn:aws:s3:::copy", Account: "123456789012", StorageClass: "GLACIER", OwnerOverride: true, KmsKey: "alias/k",
 		DeleteMarkers: &no, Existing: &yes, KmsObjects: &yes, ReplicaChanges: &no, Metrics: &yes, TimeControl: &yes, MetricsMinutes: 3, TimeMinutes: 15,
 	}
-	if got := h.storedReplication().Rules; !got[0].EqualVT(want) || !got[1].Disabled {
+	if got := h.storedReplication().Rules; !proto.Equal(got[0], want) || !got[1].Disabled {
 		t.Errorf("stored %v", got)
 	}
 	for range 2 {
@@ -274,7 +276,7 @@ func FuzzReplicationConfig(f *testing.F) {
 		w.Start("ReplicationConfiguration", true)
 		writeReplication(&w, cfg)
 		w.Close("ReplicationConfiguration")
-		if again, err := replicationConfig(w.B); err != nil || !again.EqualVT(cfg) {
+		if again, err := replicationConfig(w.B); err != nil || !proto.Equal(again, cfg) {
 			t.Fatalf("%v\nbecame %s\n%v: %v", cfg, w.B, again, err)
 		}
 	})

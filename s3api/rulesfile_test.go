@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"google.golang.org/protobuf/proto"
 )
 
 // TestLifecycleRulesOfFiles checks that JSON has the same meaning as XML, and is rejected for the same reasons.
@@ -33,7 +35,7 @@ func TestLifecycleRulesOfFiles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !a.EqualVT(b) || !a.VariesByStorageClass {
+		if !proto.Equal(a, b) || !a.VariesByStorageClass {
 			t.Errorf("%v\nis not\n%v", a, b)
 		}
 	}
@@ -95,7 +97,7 @@ func TestLifecycleRulesInEveryForm(t *testing.T) {
 		if got.VariesByStorageClass != c.varies {
 			t.Errorf("%s: varies %v", name, got.VariesByStorageClass)
 		}
-		if got.VariesByStorageClass = false; !got.EqualVT(want) {
+		if got.VariesByStorageClass = false; !proto.Equal(got, want) {
 			t.Errorf("%s: %v\nis not\n%v", name, got, want)
 		}
 	}

@@ -261,8 +261,8 @@ func (x *JoinResponse) GetRoot() *RootKeys {
 // RootKeys are the root credentials of a node: all nodes of a cluster have the same.
 type RootKeys struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	AccessKey     string                 `protobuf:"bytes,1,opt,name=access_key,json=accessKey,proto3" json:"access_key,omitempty"`
-	SecretKey     string                 `protobuf:"bytes,2,opt,name=secret_key,json=secretKey,proto3" json:"secret_key,omitempty"`
+	AccessKey     []byte                 `protobuf:"bytes,1,opt,name=access_key,json=accessKey,proto3" json:"access_key,omitempty"`
+	SecretKey     []byte                 `protobuf:"bytes,2,opt,name=secret_key,json=secretKey,proto3" json:"secret_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -297,18 +297,18 @@ func (*RootKeys) Descriptor() ([]byte, []int) {
 	return file_proto_nodepb_join_proto_rawDescGZIP(), []int{3}
 }
 
-func (x *RootKeys) GetAccessKey() string {
+func (x *RootKeys) GetAccessKey() []byte {
 	if x != nil {
 		return x.AccessKey
 	}
-	return ""
+	return nil
 }
 
-func (x *RootKeys) GetSecretKey() string {
+func (x *RootKeys) GetSecretKey() []byte {
 	if x != nil {
 		return x.SecretKey
 	}
-	return ""
+	return nil
 }
 
 // AuthorityRecord is what a node's file keeps of a CA that took the place of another: see metapb.SysCA.
@@ -527,9 +527,9 @@ const file_proto_nodepb_join_proto_rawDesc = "" +
 	"\x04root\x18\xe6\x01 \x01(\v2\x14.cairn.node.RootKeysR\x04root\"H\n" +
 	"\bRootKeys\x12\x1d\n" +
 	"\n" +
-	"access_key\x18\x01 \x01(\tR\taccessKey\x12\x1d\n" +
+	"access_key\x18\x01 \x01(\fR\taccessKey\x12\x1d\n" +
 	"\n" +
-	"secret_key\x18\x02 \x01(\tR\tsecretKey\"\x97\x01\n" +
+	"secret_key\x18\x02 \x01(\fR\tsecretKey\"\x97\x01\n" +
 	"\x0fAuthorityRecord\x12\x16\n" +
 	"\x06sealed\x18\x01 \x01(\fR\x06sealed\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\fR\x06before\x12\x1a\n" +

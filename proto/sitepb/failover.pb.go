@@ -942,7 +942,7 @@ func (x *ApplyRequest) GetItems() []*Item {
 
 type ApplyResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Problems      []string               `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`
+	Problems      [][]byte               `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -977,7 +977,7 @@ func (*ApplyResponse) Descriptor() ([]byte, []int) {
 	return file_proto_sitepb_failover_proto_rawDescGZIP(), []int{14}
 }
 
-func (x *ApplyResponse) GetProblems() []string {
+func (x *ApplyResponse) GetProblems() [][]byte {
 	if x != nil {
 		return x.Problems
 	}
@@ -1175,7 +1175,7 @@ const file_proto_sitepb_failover_proto_rawDesc = "" +
 	"\x06ticket\x18\x02 \x01(\x04R\x06ticket\x12)\n" +
 	"\x05items\x18\x03 \x03(\v2\x13.cairn.site.v1.ItemR\x05items\"+\n" +
 	"\rApplyResponse\x12\x1a\n" +
-	"\bproblems\x18\x01 \x03(\tR\bproblems\"\\\n" +
+	"\bproblems\x18\x01 \x03(\fR\bproblems\"\\\n" +
 	"\x0fVersionsRequest\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x121\n" +
 	"\x04page\x18\x02 \x01(\v2\x1d.cairn.site.v1.CompareRequestR\x04page\"u\n" +

@@ -3,6 +3,8 @@ package objects
 import (
 	"context"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -106,7 +108,7 @@ func with(a *metapb.Attributes, acl *metapb.ACL) *metapb.Attributes {
 	if a.GetAcl() == acl { // both nil for nearly all objects
 		return a
 	}
-	if a = a.CloneVT(); a == nil {
+	if a = proto.CloneOf(a); a == nil {
 		a = &metapb.Attributes{}
 	}
 	a.Acl = acl

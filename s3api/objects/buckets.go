@@ -254,7 +254,7 @@ func (s *Store) createInterrupted(ctx context.Context, acct Account, name string
 	}
 	err = s.finishCreate(ctx, row)
 	if err == nil && (row.ObjectLock != opt.ObjectLock || row.Region != opt.Region || row.Ownership != keptOwnership(opt.Ownership) ||
-		!slices.EqualFunc(row.Tags, opt.Tags, (*metapb.KV).EqualVT)) {
+		!slices.EqualFunc(row.Tags, opt.Tags, metapb.Equal)) {
 		err = errs.New(errs.BucketAlreadyOwned, "bucket", name, "")
 	}
 	return err

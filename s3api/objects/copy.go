@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
 	"cairn/s3api/wire/s3err"
@@ -93,7 +95,7 @@ func (s *Store) copyBytes(
 	case err != nil || alg == metapb.ChecksumAlgorithm_CHECKSUM_NONE:
 		return st, nil, err
 	case known != nil:
-		return st, []*metapb.Checksum{known.CloneVT()}, nil
+		return st, []*metapb.Checksum{proto.CloneOf(known)}, nil
 	}
 	return st, []*metapb.Checksum{{Algorithm: alg, Value: sum.Sum(nil)}}, nil
 }
@@ -112,9 +114,9 @@ func copyAlgorithm(asked metapb.ChecksumAlgorithm, src *Object) metapb.ChecksumA
 
 // copyAttributes returns the attributes of the copy of an object with the attributes src.
 func copyAttributes(in *CopyInput, src *metapb.Attributes) *metapb.Attributes {
-	attrs := in.Attributes.CloneVT()
+	attrs := proto.CloneOf(in.Attributes)
 	if attrs == nil {
-		if attrs = src.CloneVT(); attrs == nil {
+		if attrs = proto.CloneOf(src); attrs == nil {
 			attrs = &metapb.Attributes{}
 		}
 		attrs.StorageClass = in.StorageClass

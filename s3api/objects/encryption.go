@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/s3api/auth/policy"
 	"cairn/storage"
@@ -343,7 +345,7 @@ func encrypted(a *metapb.Attributes, enc *metapb.Encryption) *metapb.Attributes 
 	if a.GetEncryption() == enc { // both nil
 		return a
 	}
-	if a = a.CloneVT(); a == nil {
+	if a = proto.CloneOf(a); a == nil {
 		a = &metapb.Attributes{}
 	}
 	a.Encryption = enc

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
@@ -132,7 +134,7 @@ func (s *Store) proposeHistory(ctx context.Context, acct Account, row *metapb.Sy
 		if row, err = s.reread(ctx, row); err != nil {
 			return nil, err
 		}
-		h = cmp.Or(row.History.CloneVT(), &metapb.BucketHistory{})
+		h = cmp.Or(proto.CloneOf(row.History), &metapb.BucketHistory{})
 		if change(h); h.Days == 0 {
 			h.SinceMs = 0
 		}

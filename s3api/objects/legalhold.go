@@ -1,6 +1,8 @@
 package objects
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage/topology"
 )
@@ -20,7 +22,7 @@ func (o *Object) LegalHoldStatus() string {
 // store's format cannot have. It does not change a.
 func (s *Store) storableAttributes(b *Bucket, a *metapb.Attributes) *metapb.Attributes {
 	if a.GetLegalHoldOff() && (!b.Lock.Enabled || s.cfg.Meta.CommandVersion() < uint32(topology.Format4)) {
-		a = a.CloneVT()
+		a = proto.CloneOf(a)
 		a.LegalHoldOff = false
 	}
 	return a

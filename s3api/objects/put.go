@@ -9,6 +9,8 @@ import (
 	"io"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
@@ -273,7 +275,7 @@ func (b *Bucket) classed(a *metapb.Attributes, byDefault bool) *metapb.Attribute
 	if !byDefault || b.DefaultClass == "" {
 		return a
 	}
-	if a = a.CloneVT(); a == nil {
+	if a = proto.CloneOf(a); a == nil {
 		a = &metapb.Attributes{}
 	}
 	a.StorageClass = b.DefaultClass

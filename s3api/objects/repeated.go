@@ -35,7 +35,7 @@ func (s *Store) checkRepeated(
 		return nil
 	case asked.BucketKey != nil && *asked.BucketKey != enc.BucketKey:
 		return differs("setting of the bucket key")
-	case asked.Context != nil && !slices.EqualFunc(asked.Context, enc.Context, (*metapb.KV).EqualVT):
+	case asked.Context != nil && !slices.EqualFunc(asked.Context, enc.Context, metapb.Equal):
 		return differs("encryption context")
 	case asked.Master == "" || asked.Master == enc.Master:
 		return nil

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/retry"
@@ -29,7 +31,7 @@ func (s *Store) PutBucketReplication(ctx context.Context, acct Account, bucket s
 		return notYet(bucket, "replication")
 	}
 	if s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
-		cfg = cfg.CloneVT()
+		cfg = proto.CloneOf(cfg)
 		for _, r := range cfg.GetRules() {
 			r.Author = nil
 		}
@@ -38,7 +40,7 @@ func (s *Store) PutBucketReplication(ctx context.Context, acct Account, bucket s
 		return err
 	}
 	// A removal also waits if there seem to be no rules: it may repeat a request that was interrupted while it waited.
-	if cfg != nil && !slices.ContainsFunc(b.Replication.GetRules(), func(r *metapb.ReplicationRule) bool { return !slices.ContainsFunc(cfg.Rules, r.EqualVT) }) {
+	if cfg != nil && !slices.ContainsFunc(b.Replication.GetRules(), func(r *metapb.ReplicationRule) bool { return !metapb.Contains(cfg.Rules, r) }) {
 		return nil
 	}
 	if !retry.Sleep(ctx, RulesLease+RulesLease/4) { // clocks do not run at exactly the same rate

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
@@ -102,7 +104,7 @@ func PrivateACL(acl *metapb.ACL) *metapb.ACL {
 	if !publicACL(acl) {
 		return acl
 	}
-	acl = acl.CloneVT()
+	acl = proto.CloneOf(acl)
 	if acl.Grants = slices.DeleteFunc(acl.Grants, rangestate.PublicGrant); len(acl.Grants) == 0 {
 		return nil
 	}
@@ -173,7 +175,7 @@ type reversion struct {
 }
 
 func (c *reversion) setAttributes(ctx context.Context) (err error) {
-	a := c.src.Row.Attributes.CloneVT()
+	a := proto.CloneOf(c.src.Row.Attributes)
 	if a == nil {
 		a = &metapb.Attributes{}
 	}

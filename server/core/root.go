@@ -62,14 +62,14 @@ func (c *Core) rootKeys() *nodepb.RootKeys {
 	if keys.AccessKey == "" {
 		return nil
 	}
-	return &nodepb.RootKeys{AccessKey: keys.AccessKey, SecretKey: keys.SecretKey}
+	return &nodepb.RootKeys{AccessKey: []byte(keys.AccessKey), SecretKey: []byte(keys.SecretKey)}
 }
 
 // takeRoot makes this node, which has just joined the cluster, use the cluster's root credentials, unless the operator
 // has configured other ones.
 func (n *node) takeRoot(root *nodepb.RootKeys) error {
 	c := n.c
-	theirs, ours := config.Credentials{AccessKey: root.GetAccessKey(), SecretKey: root.GetSecretKey()}, c.Root()
+	theirs, ours := config.Credentials{AccessKey: string(root.GetAccessKey()), SecretKey: string(root.GetSecretKey())}, c.Root()
 	if theirs.AccessKey == "" || ours.AccessKey == "" || theirs == ours {
 		return nil
 	}

@@ -25,7 +25,8 @@ func TestTakeRoot(t *testing.T) {
 			want = own
 		}
 		c.cfg.RootAccessKey, c.cfg.RootSecretKey = own.AccessKey, own.SecretKey
-		if err := (&node{c: c}).takeRoot(&nodepb.RootKeys{AccessKey: cluster.AccessKey, SecretKey: cluster.SecretKey}); err != nil {
+		keys := &nodepb.RootKeys{AccessKey: []byte(cluster.AccessKey), SecretKey: []byte(cluster.SecretKey)}
+		if err := (&node{c: c}).takeRoot(keys); err != nil {
 			t.Fatal(err)
 		}
 		if c.Root() != want {

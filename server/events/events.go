@@ -16,6 +16,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/metaclient"
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/meta/rangestate/notification"
@@ -139,7 +141,7 @@ func (e *Events) Stop() {
 // are stored sealed. With replace, the target replaces one with the same name, including its secrets. Queued events
 // then go to the new one. Errors: InvalidArgument, Conflict (a target of that name exists).
 func (e *Events) AddTarget(ctx context.Context, t *metapb.SysTarget, secrets map[string]string, replace bool) error {
-	t = t.CloneVT()
+	t = proto.CloneOf(t)
 	t.Format, t.Secrets = 1, nil
 	if err := e.cfg.Kinds.Validate(t, secrets); err != nil {
 		return err

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -251,7 +253,7 @@ func (w *world) Version(_ context.Context, _ storage.BucketID, _ storage.Key, se
 		return nil, err
 	}
 	if e := w.find(uint64(seq)); e != nil {
-		return e.object.CloneVT(), nil
+		return proto.CloneOf(e.object), nil
 	}
 	return nil, nil
 }
@@ -262,7 +264,7 @@ func (w *world) Parts(_ context.Context, _ storage.BucketID, _ storage.Key, row 
 	if e := w.find(row.Seq); e != nil {
 		for _, p := range e.parts {
 			if int(p.Number) > after && len(out) < limit {
-				out = append(out, p.CloneVT())
+				out = append(out, proto.CloneOf(p))
 			}
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	rules "cairn/s3api/rules/lifecycle"
@@ -29,7 +31,7 @@ func (w *world) simulation(at time.Time, page int) *Simulation {
 		Survey: func(ctx context.Context, after *rangestate.LifecyclePos) (rows []rangestate.LifecycleRow, next *rangestate.LifecyclePos, err error) {
 			next, err = w.Scan(ctx, 2, w.bucket.ID, after, page, func(int64) {}, func(r *rangestate.LifecycleRow) bool {
 				row := *r
-				row.Object = r.Object.CloneVT()
+				row.Object = proto.CloneOf(r.Object)
 				rows = append(rows, row)
 				return true
 			})

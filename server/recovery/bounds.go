@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
@@ -174,7 +176,7 @@ func (r *assessment) toRecordedBounds(id topology.GroupID, s replicaState) (comm
 	switch recorded := r.t.Groups[id].Generation; {
 	case s.outlook == nil || s.gen >= recorded:
 	case r.lacksOnlyMerge(id, s):
-		op := s.outlook.Merge.CloneVT()
+		op := proto.CloneOf(s.outlook.Merge)
 		op.ConfigIndex = s.end.Index + 1 // see multiraft.Host.Recover
 		missing = append(missing, &metapb.RangeCommand{Op: &metapb.RangeCommand_Merge{Merge: op}})
 	default:

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -250,7 +252,7 @@ func TestMalformedReferences(t *testing.T) {
 		"group":   func(r *metapb.ChunkRef) { r.Pg = 999 },
 		"too big": func(r *metapb.ChunkRef) { r.Length = storage.ChunkBytesMax + 1 },
 	} {
-		ref := good.CloneVT()
+		ref := proto.CloneOf(good)
 		f(ref)
 		if _, err := c.read([]*metapb.ChunkRef{ref}, 0, 10); !errs.Is(err, errs.Corrupt) && !errs.Is(err, errs.Unavailable) {
 			t.Errorf("%s: got %v", name, err)

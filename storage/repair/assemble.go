@@ -8,6 +8,8 @@ import (
 	"io"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -154,7 +156,7 @@ func (a *assembly) look(ctx context.Context, salvageKeys func(crypt.RecoveryKeyN
 
 // add adds the possible interpretations of a chunk: as original bytes of the object, or as compressed data.
 func (a *assembly) add(ctx context.Context, ref *metapb.ChunkRef, where *crypt.Where) error {
-	plain := ref.CloneVT()
+	plain := proto.CloneOf(ref)
 	where.Means(plain)
 	p := piece{plain, -1, 0}
 	read := func(off, n int64) ([]byte, error) { return a.read(ctx, plain, off, n) }
@@ -181,7 +183,7 @@ func (a *assembly) add(ctx context.Context, ref *metapb.ChunkRef, where *crypt.W
 	if err != nil || raw == 0 {
 		return err
 	}
-	p.ref = plain.CloneVT()
+	p.ref = proto.CloneOf(plain)
 	p.ref.Compression, p.ref.RawLength, p.ref.FrameBytes = metapb.Compression_ZSTD_SEEKABLE, uint64(raw), uint32(frame)
 	if p.ref.WellCompressed() {
 		a.pieces = append(a.pieces, p)
@@ -197,7 +199,7 @@ func (a *assembly) likeLost(ref *metapb.ChunkRef, where *crypt.Where) {
 	for _, o := range a.w.Data.GetChunks() {
 		begins := o.Segment == 0 && o.Stream == where.Stream && o.StreamAt == where.StreamAt
 		if o.Encrypted() && o.Length == ref.Length && (begins || where.Stream == 0 && o.Segment > 0) {
-			as := ref.CloneVT()
+			as := proto.CloneOf(ref)
 			as.Means(o)
 			all = append(all, piece{as, at, 1})
 			if id := storage.ChunkID(ref.Id); id.MayBeAt(at) || id.MayBeAt(int64(o.StreamAt)+int64(o.Segment)*metapb.SegmentBytes) { // copied alone, or together with the chunks before it

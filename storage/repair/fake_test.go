@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -118,7 +120,7 @@ func (w *world) Data(_ context.Context, row Row) (*metapb.Data, error) {
 	if o == nil || o.write != storage.WriteID(row.Row.WriteId) {
 		return nil, nil
 	}
-	return o.data.CloneVT(), nil
+	return proto.CloneOf(o.data), nil
 }
 
 func (w *world) Rewrite(_ context.Context, op *metapb.RewriteDataOp) error {
@@ -134,7 +136,7 @@ func (w *world) Rewrite(_ context.Context, op *metapb.RewriteDataOp) error {
 	if o == nil || o.write != storage.WriteID(op.WriteId) || o.data.Generation != op.Generation || uint64(o.seq) != op.VersionSeq {
 		return errs.New(errs.Conflict, "rewrite", "", "")
 	}
-	o.data = op.Data.CloneVT()
+	o.data = proto.CloneOf(op.Data)
 	o.data.Generation++
 	return w.leave("rewrite")
 }
@@ -172,7 +174,7 @@ func (w *world) Ref(_ context.Context, o storage.Owner, chunk storage.ChunkID) (
 	if x := w.rows[o.Key]; x != nil && o.Bucket == 1 && x.write == o.Write {
 		for _, r := range x.data.Chunks {
 			if storage.ChunkID(r.Id) == chunk {
-				return r.CloneVT(), nil
+				return proto.CloneOf(r), nil
 			}
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/storage"
 )
 
@@ -20,7 +22,7 @@ func (l *Reencoder) Review(chunks []NamedChunk) {
 	defer l.mu.Unlock()
 	for _, n := range chunks {
 		if n.Class != "" && len(l.mu.misplaced) < misplacedMax && misplaced(storage.PGID(n.Ref.Pg), n.Class, int64(n.Ref.Length)) {
-			n.Ref = n.Ref.CloneVT()
+			n.Ref = proto.CloneOf(n.Ref)
 			l.mu.misplaced = append(l.mu.misplaced, n)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -64,7 +66,7 @@ func (w *liftWorld) propose(ctx context.Context, op *metapb.RewriteDataOp) error
 	if o == nil || o.data.Generation != op.Generation {
 		return errs.New(errs.Conflict, "rewrite", "", "")
 	}
-	o.data = op.Data.CloneVT()
+	o.data = proto.CloneOf(op.Data)
 	o.data.Generation = op.Generation + 1
 	_, err := w.Remove(ctx, op.Release)
 	return err

@@ -8,6 +8,8 @@ import (
 	"io"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
@@ -58,7 +60,7 @@ func wantCopy(t *testing.T, s *objects.Store, what string, want []byte, passes i
 	if isMD5 := out.ETag == etagOfBytes(want); isMD5 == opaque {
 		t.Errorf("%s: the ETag is %s, and the MD5 is %s", what, out.ETag, etagOfBytes(want))
 	}
-	if len(out.Checksums) != 1 || !out.Checksums[0].EqualVT(checksumOfBytes(out.Checksums[0].Algorithm, want)) {
+	if len(out.Checksums) != 1 || !proto.Equal(out.Checksums[0], checksumOfBytes(out.Checksums[0].Algorithm, want)) {
 		t.Errorf("%s: the checksums %v do not match the bytes", what, out.Checksums)
 	}
 }

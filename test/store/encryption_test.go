@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -358,7 +360,7 @@ func TestKeysThatAreGone(t *testing.T) {
 		"no key":           {func(d *metapb.Data) { d.Seal, d.Inline = nil, make([]byte, 100) }, errs.InvalidArgument},
 	} {
 		r := row("own100")
-		d := r.Data.CloneVT()
+		d := proto.CloneOf(r.Data)
 		c.change(d)
 		rewrite := func(d *metapb.Data, generation uint64) error {
 			_, err := e.Meta.Do(ctx, b.ID, "own100", &metapb.RangeCommand{Op: &metapb.RangeCommand_RewriteData{RewriteData: &metapb.RewriteDataOp{

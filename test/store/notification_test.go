@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/metaclient"
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/meta/rangestate/notification"
@@ -59,7 +61,7 @@ func TestNotificationRows(t *testing.T) {
 	everywhere := func(what string, want *metapb.NotificationConfig) {
 		t.Helper()
 		bucket := head()
-		if !bucket.Notification.EqualVT(want) {
+		if !proto.Equal(bucket.Notification, want) {
 			t.Errorf("%s: the bucket has %v", what, bucket.Notification)
 		}
 		for _, key := range []storage.Key{"a", "n"} {
@@ -68,7 +70,7 @@ func TestNotificationRows(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				if e := row.Events; !e.GetConfig().EqualVT(want) ||
+				if e := row.Events; !proto.Equal(e.GetConfig(), want) ||
 					want != nil && (row.Generation != bucket.Generation || e.Name != b.Name || e.Owner != acct.ID || e.Region != "us-east-1") {
 					t.Errorf("%s: the range of %s has %v at generation %d, the bucket is at %d", what, key, e, row.Generation, bucket.Generation)
 				}
@@ -219,7 +221,7 @@ func TestRequesters(t *testing.T) {
 			t.Fatalf("%s: %v", op.name, err)
 		}
 		seen := n.take()
-		if len(seen) != 1 || !op.is(seen[0]) || !seen[0].Requester.EqualVT(requester) {
+		if len(seen) != 1 || !op.is(seen[0]) || !proto.Equal(seen[0].Requester, requester) {
 			t.Errorf("%s: %v", op.name, seen)
 		}
 	}

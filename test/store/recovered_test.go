@@ -3,6 +3,8 @@ package store
 import (
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -97,7 +99,7 @@ func TestForgottenProtection(t *testing.T) {
 		for _, by := range []string{"the finisher", "another change", "a deletion"} {
 			t.Run(c.name+" by "+by, func(t *testing.T) {
 				s := openBehind(t)
-				s.decided(1, c.row.CloneVT())
+				s.decided(1, proto.CloneOf(c.row))
 				s.recover()
 				s.must(s.b.Put(t.Context(), "k", []byte("body")))
 				switch by {

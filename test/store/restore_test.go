@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/metaclient"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -163,7 +165,7 @@ func (a *archiving) restore(v objects.VersionRef, days int, tier string, already
 		}
 		for _, l := range page.Versions {
 			archived := l.Attributes.GetStorageClass() != ""
-			if l.VersionID == v.VersionID && (said == nil || !archived || !l.Restore.EqualVT(said)) || !archived && l.Restore != nil {
+			if l.VersionID == v.VersionID && (said == nil || !archived || !proto.Equal(l.Restore, said)) || !archived && l.Restore != nil {
 				a.Errorf("HEAD says %v, a listing %+v", said, l)
 			}
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -88,7 +90,7 @@ func TestLifecycleRules(t *testing.T) {
 			}
 			continue
 		}
-		if !after.Lifecycle.EqualVT(rules(n)) || after.Generation != before.Generation+1 {
+		if !proto.Equal(after.Lifecycle, rules(n)) || after.Generation != before.Generation+1 {
 			t.Fatalf("after %d commands: %+v", n, after)
 		}
 		for _, k := range []storage.Key{"a", "n"} {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -25,7 +27,7 @@ func (c *Client) History(ctx context.Context, q *metapb.HistoryQuery) (page *met
 // name. A key changes atomically, unless it has more than 1000 versions to hide and show. With an error, RestoreKeys
 // returns the results of the first entries.
 func (c *Client) RestoreKeys(ctx context.Context, by *metapb.Requester, op *metapb.RestoreKeysOp) (results []*metapb.RangeResult, err error) {
-	left := op.CloneVT().Entries
+	left := proto.CloneOf(op).Entries
 	for _, e := range left {
 		slices.Sort(e.Hide)
 		slices.Sort(e.Show)

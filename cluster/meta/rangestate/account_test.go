@@ -5,6 +5,8 @@ import (
 	"math/big"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -99,8 +101,8 @@ func TestEarlyCounted(t *testing.T) {
 	cmd := s.command(s.deleteVersion(2, "k", *versionIn(res)))
 	cmd.DayMs = 1000
 	s.now += 10_000
-	s.apply(cmd.CloneVT())
-	s.apply(cmd.CloneVT())
+	s.apply(proto.CloneOf(cmd))
+	s.apply(proto.CloneOf(cmd))
 	if got, want := s.byteMS(2, "STANDARD_IA"), times(5, 20, 1000); got != want {
 		t.Errorf("with short days: %s, want %s", got, want)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -213,7 +214,7 @@ func checkRewrite(h *holder, op *metapb.RewriteDataOp, found bool) string {
 		return "" // none of it changes
 	case h.data.Seal != nil && op.Data.Seal == nil:
 		return "what is encrypted stays so"
-	case len(op.Kept) > 0 && !found && !op.Data.Seal.EqualVT(h.data.Seal):
+	case len(op.Kept) > 0 && !found && !proto.Equal(op.Data.Seal, h.data.Seal):
 		return "chunks that stay have the key that they had"
 	}
 	sum := op.Data.InlineBytes()

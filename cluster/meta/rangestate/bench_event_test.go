@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage/topology"
@@ -22,7 +23,7 @@ func BenchmarkApplyPutEvents(b *testing.B) {
 			s := newStore(b)
 			row := &metapb.BucketRow{Id: 1, Generation: 1}
 			if c.events {
-				r := rule.CloneVT()
+				r := proto.CloneOf(rule)
 				r.Prefix = c.prefix
 				row.Events = &metapb.BucketEvents{Name: "bucket", Owner: "b2f0c5d9e1a74a2f8d0c", Region: "us-east-1", Config: &metapb.NotificationConfig{Rules: []*metapb.NotificationRule{r}}}
 			}

@@ -3,6 +3,8 @@ package rangestate
 import (
 	"errors"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
 	"cairn/storage/topology"
@@ -148,7 +150,7 @@ func (m *Machine) fenceBucket(cmd *metapb.RangeCommand, op *metapb.FenceBucketOp
 		}
 		fenced := &metapb.BucketRow{Format: 1, Id: op.Bucket}
 		if row != nil {
-			fenced = row.CloneVT()
+			fenced = proto.CloneOf(row)
 		}
 		fenced.Fenced, fenced.Generation = true, op.Generation
 		return &metapb.RangeResult{Ok: true, Empty: true}, m.storeBucket(start, fenced)

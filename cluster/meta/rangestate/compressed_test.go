@@ -3,6 +3,8 @@ package rangestate
 import (
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -43,7 +45,7 @@ func TestCompressedChunks(t *testing.T) {
 	if err != nil || len(segs) != 1 || segs[0].Offset != 26 || segs[0].Length != 4 {
 		t.Fatal(segs, err)
 	}
-	unpacked, other := packed.CloneVT(), packed.CloneVT()
+	unpacked, other := proto.CloneOf(packed), proto.CloneOf(packed)
 	unpacked.Compression, unpacked.RawLength, unpacked.FrameBytes = 0, 0, 0
 	other.RawLength++
 	four := s.chunk(4)

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -436,7 +438,7 @@ func (w *world) checkTold() {
 	}
 	var seqs []uint64
 	for i, e := range page.Items {
-		if i >= len(o.told) || !e.Row.EqualVT(o.told[i]) {
+		if i >= len(o.told) || !proto.Equal(e.Row, o.told[i]) {
 			w.t.Fatalf("event %d is %v, want %v", i, e.Row, o.told)
 		}
 		seqs = append(seqs, e.Seq)
@@ -476,7 +478,7 @@ func (w *world) checkOutbox() {
 		}
 		bytes := 0
 		for _, e := range page.Items {
-			if len(want) == 0 || e.Seq != want[0].seq || !e.Row.EqualVT(want[0].row) || e.Seq > page.Next {
+			if len(want) == 0 || e.Seq != want[0].seq || !proto.Equal(e.Row, want[0].row) || e.Seq > page.Next {
 				w.t.Fatalf("%+v: event %d is %v, want %v", q, e.Seq, e.Row, want)
 			}
 			want = want[1:]
@@ -549,7 +551,7 @@ func (w *world) checkEventCounters(v *View) {
 		}
 		for _, c := range out {
 			id := toldID{uint64(c.Bucket), c.Target}
-			if want[id] == nil || !want[id].EqualVT(c.Row) {
+			if want[id] == nil || !proto.Equal(want[id], c.Row) {
 				w.t.Errorf("counter %v is %v, want %v", id, c.Row, want[id])
 			}
 			delete(want, id)

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
@@ -96,13 +97,13 @@ func TestEventOfAPut(t *testing.T) {
 	op := cmd.GetPutObject()
 	op.Event = uint32(notification.ObjectCreatedCopy)
 	etag := op.Row.Etag
-	res := s.apply(cmd.CloneVT())
+	res := s.apply(proto.CloneOf(cmd))
 	want := &metapb.EventRow{
 		Format: 1, Type: uint32(notification.ObjectCreatedCopy), TimeMs: s.now, Bucket: 1, BucketName: "bucket", Owner: "owner", Region: "eu-north-1", Key: []byte("k"),
 		VersionSeq: res.VersionSeq, VersionNonce: res.VersionNonce, Versioned: true, Size: 30, Etag: etag, Requester: cmd.Requester, Target: "q", Rule: "all",
 	}
 	items := s.events()
-	if len(items) != 1 || !items[0].Row.EqualVT(want) || items[0].Seq <= res.VersionSeq || !res.Ok || !res.Events {
+	if len(items) != 1 || !proto.Equal(items[0].Row, want) || items[0].Seq <= res.VersionSeq || !res.Ok || !res.Events {
 		t.Fatalf("%v, %v; want %v", res, items, want)
 	}
 	before := dump(t, s.db)
@@ -322,7 +323,7 @@ func TestHeldTargets(t *testing.T) {
 			t.Errorf("%s: %v", name, res)
 		}
 		sameDump(t, name, lasting(), before)
-		if again := s.apply(cmd); !again.EqualVT(res) { // the rejection is final
+		if again := s.apply(cmd); !proto.Equal(again, res) { // the rejection is final
 			t.Errorf("%s: %v, then %v", name, res, again)
 		}
 	}
@@ -376,7 +377,7 @@ func TestAck(t *testing.T) {
 		t.Error(c)
 	}
 	dead := got(s.view().DeadEvents("q", 0, 10))
-	if len(dead) != 1 || dead[0].Seq != seq(2) || !dead[0].Row.Event.EqualVT(all[2].Row) || dead[0].Row.AtMs != s.now || dead[0].Row.Error != strings.Repeat("x", 1023) || !utf8.ValidString(dead[0].Row.Error) {
+	if len(dead) != 1 || dead[0].Seq != seq(2) || !proto.Equal(dead[0].Row.Event, all[2].Row) || dead[0].Row.AtMs != s.now || dead[0].Row.Error != strings.Repeat("x", 1023) || !utf8.ValidString(dead[0].Row.Error) {
 		t.Error(dead)
 	}
 	if d := got(s.view().DeadEvents("q", seq(2), 10)); len(d) != 0 {

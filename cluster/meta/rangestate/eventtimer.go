@@ -1,6 +1,8 @@
 package rangestate
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
@@ -123,7 +125,7 @@ func (m *Machine) fireTimer(id *metapb.EventTimerID, res *metapb.RangeResult) er
 	if err != nil || t == nil {
 		return err
 	}
-	before := t.CloneVT()
+	before := proto.CloneOf(t)
 	if err := m.runTimer(id, t, res); err != nil {
 		return err
 	}
@@ -131,7 +133,7 @@ func (m *Machine) fireTimer(id *metapb.EventTimerID, res *metapb.RangeResult) er
 	switch {
 	case t.ReadyMs == 0 && t.ExpiresMs == 0:
 		return m.del(m.key)
-	case !t.EqualVT(before):
+	case !proto.Equal(t, before):
 		return m.put(m.key, t)
 	}
 	return nil

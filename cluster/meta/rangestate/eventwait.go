@@ -112,6 +112,6 @@ func (m *Machine) eventsReady(op *metapb.EventsReadyOp) (*metapb.RangeResult, er
 		return nil, err
 	}
 	log.WaitGroup, log.WaitSeq = 0, 0
-	log.Waits = slices.DeleteFunc(log.Waits, func(w *metapb.EventsWait) bool { return slices.ContainsFunc(op.Waits, w.EqualVT) })
+	log.Waits = slices.DeleteFunc(log.Waits, func(w *metapb.EventsWait) bool { return metapb.Contains(op.Waits, w) })
 	return &metapb.RangeResult{Ok: true}, nil
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -95,7 +96,7 @@ func (s *store) putClass(key, class string, sizes ...int) (*metapb.PutObjectOp, 
 	s.t.Helper()
 	op := s.put(1, key, sizes...)
 	op.Row.Attributes = &metapb.Attributes{StorageClass: class}
-	return op, s.ok(op.CloneVT())
+	return op, s.ok(proto.CloneOf(op))
 }
 
 // hold writes a legal hold directly to the current version's row, as may exist in a bucket that no longer has object
@@ -122,7 +123,7 @@ func TestExpireCurrent(t *testing.T) {
 		_, first := s.putClass("k", "STANDARD_IA", 10)
 		put, second := s.putClass("k", "GLACIER_IR", 20)
 		s.stale("the version before", current, "k", first)
-		wrong := second.CloneVT()
+		wrong := proto.CloneOf(second)
 		wrong.VersionNonce++
 		s.stale("another nonce", current, "k", wrong)
 		s.stale("noncurrent", noncurrent, "k", second)
@@ -256,7 +257,7 @@ func TestExpireNoncurrent(t *testing.T) {
 	s.stale("no marker", lastMarker, "k", plain)
 	s.stale("no current version", current, "k", plain)
 	s.stale("another key", noncurrent, "k2", plain)
-	wrong := plain.CloneVT()
+	wrong := proto.CloneOf(plain)
 	wrong.VersionNonce++
 	s.stale("another nonce", noncurrent, "k", wrong)
 	for name, v := range map[string]*metapb.RangeResult{"governed": governed, "complied": complied, "held": held} {
@@ -364,12 +365,12 @@ func TestExpireUpload(t *testing.T) {
 		WriteId: s.id16(), Attributes: &metapb.Attributes{StorageClass: "STANDARD_IA"},
 	}})
 	part := s.part("k", up.VersionSeq, 1, 10)
-	s.ok(part.CloneVT())
+	s.ok(proto.CloneOf(part))
 	s.ok(s.part("k", up.VersionSeq, 1, 20)) // replaces the first one
 	if g := s.garbageRows(); len(g) != 1 || g[0].Row.StorageClass != "STANDARD_IA" || s.counter("STANDARD_IA").UploadBytes != 20 {
 		t.Fatal(g)
 	}
-	wrong := up.CloneVT()
+	wrong := proto.CloneOf(up)
 	wrong.VersionNonce++
 	s.stale("another nonce", unfinished, "k", wrong)
 	s.stale("a version", noncurrent, "k", up)
@@ -442,7 +443,7 @@ func TestExpireOverASplit(t *testing.T) {
 		op.Entries = append(op.Entries, &metapb.ExpireEntry{What: current, Key: []byte(k), VersionSeq: v.VersionSeq, VersionNonce: v.VersionNonce, MarkerNonce: f.id()})
 	}
 	before, after := f.command(op), f.command(op)
-	half := before.CloneVT()
+	half := proto.CloneOf(before)
 	half.GetExpire().Entries = half.GetExpire().Entries[1:2]
 	first := f.in(testGroup, half) // y is expired before the split
 	child := f.split(testGroup, 2, "m")
@@ -455,7 +456,7 @@ func TestExpireOverASplit(t *testing.T) {
 			t.Errorf("entry %d: %v", i, e)
 		}
 	}
-	if res = f.in(child, before); !res.Entries[1].EqualVT(first.Entries[0]) || !res.Entries[3].Ok || errs.Kind(res.Entries[0].Kind) != errs.WrongRange {
+	if res = f.in(child, before); !proto.Equal(res.Entries[1], first.Entries[0]) || !res.Entries[3].Ok || errs.Kind(res.Entries[0].Kind) != errs.WrongRange {
 		t.Error(res)
 	}
 	if again := f.in(child, before); !sameEntries(again, res) {
@@ -488,7 +489,7 @@ func TestTransition(t *testing.T) {
 		LockMode: governance, LockUntilMs: s.now + 100000, LegalHold: true,
 	}
 	put.Row.Checksums = []*metapb.Checksum{{Algorithm: metapb.ChecksumAlgorithm_CRC32C, Value: []byte("1234")}}
-	v := versionIn(s.ok(put.CloneVT()))
+	v := versionIn(s.ok(proto.CloneOf(put)))
 	get := func() *metapb.ObjectRow {
 		t.Helper()
 		row, err := s.view().Object(1, "k", v)
@@ -512,14 +513,14 @@ func TestTransition(t *testing.T) {
 			Data: &metapb.Data{Chunks: []*metapb.ChunkRef{s.chunk(10), was.Data.Chunks[1]}}, Release: was.Data.Chunks[:1],
 			StorageClass: c.class, ConfigGeneration: 1,
 		}
-		s.ok(op.CloneVT())
+		s.ok(proto.CloneOf(op))
 		is := get()
-		want := was.CloneVT()
+		want := proto.CloneOf(was)
 		if want.Attributes.StorageClass = c.stored; c.class != c.from {
 			want.ClassSinceMs = s.now
 		}
 		want.Data.Chunks, want.Data.Generation = op.Data.Chunks, was.Data.Generation+1
-		if !is.EqualVT(want) {
+		if !proto.Equal(is, want) {
 			t.Errorf("%v\nbecame %v", was, is)
 		}
 		g := s.garbageRows()
@@ -533,7 +534,7 @@ func TestTransition(t *testing.T) {
 		if c.stored == "" && i > 0 {
 			sum.Markers = 1
 		}
-		if got := s.counter(c.class); !got.EqualVT(sum) {
+		if got := s.counter(c.class); !proto.Equal(got, sum) {
 			t.Errorf("class %s counts %v, want %v", c.class, got, sum)
 		}
 		if left := s.counter(c.from); c.from != c.class && (left.Objects != 0 || left.Versions != 0 || left.Bytes != 0) {
@@ -546,7 +547,7 @@ func TestTransition(t *testing.T) {
 func TestTransitionConfiguration(t *testing.T) {
 	s := ruled(t, 0, false)
 	put := s.put(1, "k", 10, 20)
-	v := s.ok(put.CloneVT())
+	v := s.ok(proto.CloneOf(put))
 	op := func(generation uint64) *metapb.RewriteDataOp {
 		return &metapb.RewriteDataOp{
 			Bucket: 1, Key: []byte("k"), VersionSeq: v.VersionSeq, WriteId: put.Row.WriteId, Generation: 1,
@@ -555,7 +556,7 @@ func TestTransitionConfiguration(t *testing.T) {
 		}
 	}
 	late := op(2)
-	wantKind(t, s.do(late.CloneVT()), errs.Conflict, true)
+	wantKind(t, s.do(proto.CloneOf(late)), errs.Conflict, true)
 	g := s.garbageRows()
 	if len(g) != 1 || len(g[0].Row.Chunks) != 1 || string(g[0].Row.Chunks[0].Id) != string(late.Data.Chunks[0].Id) || g[0].Row.StorageClass != "GLACIER_IR" {
 		t.Fatal(g)
@@ -573,7 +574,7 @@ func TestTransitionConfiguration(t *testing.T) {
 		Bucket: 1, Key: []byte("big"), UploadSeq: row.Data.UploadSeq, Part: 3, WriteId: part.WriteId, Generation: part.Data.Generation,
 		Data: &metapb.Data{Chunks: []*metapb.ChunkRef{s.chunk(10)}}, Release: part.Data.Chunks, ConfigGeneration: 2,
 	}
-	wantKind(t, s.do(move.CloneVT()), errs.Conflict, true)
+	wantKind(t, s.do(proto.CloneOf(move)), errs.Conflict, true)
 	move.ConfigGeneration, move.Data.Chunks[0] = 1, s.chunk(10)
 	s.ok(move)
 	s.ok(op(1))
@@ -590,7 +591,7 @@ func TestTransitionWithoutChunks(t *testing.T) {
 	big := bigObject(s, 3, 0)
 	put := s.put(1, "tiny")
 	put.Row.Data, put.Row.Size = &metapb.Data{Inline: []byte("tiny")}, 4
-	tiny := s.ok(put.CloneVT())
+	tiny := s.ok(proto.CloneOf(put))
 	of := func(row *metapb.ObjectRow, key string, seq uint64, d *metapb.Data) *metapb.RewriteDataOp {
 		return &metapb.RewriteDataOp{Bucket: 1, Key: []byte(key), VersionSeq: seq, WriteId: row.WriteId, Generation: 1, Data: d, StorageClass: "ONEZONE_IA", ConfigGeneration: 1}
 	}
@@ -627,5 +628,5 @@ func TestTransitionWithoutChunks(t *testing.T) {
 
 // sameEntries reports whether two results have the same entries.
 func sameEntries(a, b *metapb.RangeResult) bool {
-	return slices.EqualFunc(a.Entries, b.Entries, func(x, y *metapb.RangeResult) bool { return x.EqualVT(y) })
+	return slices.EqualFunc(a.Entries, b.Entries, func(x, y *metapb.RangeResult) bool { return proto.Equal(x, y) })
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -169,7 +171,7 @@ func TestRewriteFollowsAVersionThatIsHiddenOrRestored(t *testing.T) {
 	for _, between := range []func(){func() { s.written() }, func() { s.mustRestore(s.planRestore(before)) }} {
 		op, rival := s.rewriting(n), s.rewriting(n)
 		between()
-		if res := s.on("k", op); !res.Ok || !s.stored(n).Data.Chunks[0].EqualVT(op.Data.Chunks[0]) {
+		if res := s.on("k", op); !res.Ok || !proto.Equal(s.stored(n).Data.Chunks[0], op.Data.Chunks[0]) {
 			t.Fatalf("got %v and %v, want the new chunk in the row", res, s.stored(n))
 		}
 		wantKind(t, s.on("k", rival), errs.Conflict, true)
@@ -317,7 +319,7 @@ func (s *mSite) wantReissued(t *testing.T, op *metapb.RestoreKeysOp, n mName) {
 	s.mustRestore(op)
 	rows := slices.DeleteFunc(s.history(&metapb.HistoryQuery{}), func(r *metapb.KeyedRow) bool { return !slices.Equal(r.Row.WriteId, old.WriteId) })
 	if len(rows) != 1 || Hidden(rows[0].Row) || rows[0].Row.Seq == n.seq || rows[0].Row.NullVersion ||
-		!s.stored(mName{key: n.key, seq: rows[0].Row.Seq}).Data.EqualVT(old.Data) {
+		!proto.Equal(s.stored(mName{key: n.key, seq: rows[0].Row.Seq}).Data, old.Data) {
 		t.Fatalf("got %v, want one visible row with a new ID and the data of %v", rows, old)
 	}
 	s.sound(t)
@@ -382,7 +384,7 @@ func TestReplicaWithTheNumberOfAHiddenVersionChangesNoPast(t *testing.T) {
 	s.erase(n, false)
 	rows := s.history(&metapb.HistoryQuery{})
 	past := slices.DeleteFunc(slices.Clone(rows), func(r *metapb.KeyedRow) bool { return !VisibleAt(r.Row, before) })
-	if len(rows) != 2 || len(past) != 1 || !s.stored(mName{"k", past[0].Row.Seq}).Data.EqualVT(original.Data) {
+	if len(rows) != 2 || len(past) != 1 || !proto.Equal(s.stored(mName{"k", past[0].Row.Seq}).Data, original.Data) {
 		t.Fatalf("got %v, want the original data at the earlier time, and the replica", rows)
 	}
 	s.sound(t)
@@ -527,7 +529,7 @@ func TestHistorySelectsKeysAcrossRanges(t *testing.T) {
 	} {
 		for _, q.Due = range []*metapb.HistoryDue{nil, {HiddenMs: s.now}} {
 			var keys [][]byte
-			for _, r := range s.history(q.CloneVT()) {
+			for _, r := range s.history(proto.CloneOf(q)) {
 				keys = append(keys, r.Key)
 			}
 			if fmt.Sprintf("%q", keys) != want {

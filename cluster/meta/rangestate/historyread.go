@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 )
@@ -32,7 +34,7 @@ func (v *View) History(q *metapb.HistoryQuery) (*metapb.HistoryPage, error) {
 	if err != nil {
 		return nil, err
 	}
-	page := &metapb.HistoryPage{Bucket: b.CloneVT(), TimeMs: v.TimeMS()}
+	page := &metapb.HistoryPage{Bucket: proto.CloneOf(b), TimeMs: v.TimeMS()}
 	if q.Due != nil {
 		err = v.walkVersions(span, string(q.Prefix), []byte{kindHidden}, func(w []*walker) error { return fillDue(page, w[0], span, q.Due) })
 	} else {

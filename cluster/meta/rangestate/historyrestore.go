@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
@@ -136,7 +138,7 @@ func (m *Machine) checkUnchanged(bucket uint64, key []byte, newest *metapb.Objec
 		} else if want.GetSeq() != newest.GetSeq() {
 			row, err = m.version(bucket, key, want.GetSeq())
 		}
-		if row == nil || !VersionStateOf(row).EqualVT(want) {
+		if row == nil || !proto.Equal(VersionStateOf(row), want) {
 			return refuse(errs.Conflict, "a version was changed or removed meanwhile"), err
 		}
 	}
@@ -391,7 +393,7 @@ func (k *keyRestore) makePrivate(row *metapb.ObjectRow) bool {
 		return false
 	}
 	if syncOf(row).AclAt = k.m.nextVersion(); k.m.format >= topology.Format5 {
-		historyOf(row).Withheld = &metapb.WithheldACL{Acl: acl.CloneVT(), SinceMs: k.m.now(), AclAt: row.Sync.AclAt}
+		historyOf(row).Withheld = &metapb.WithheldACL{Acl: proto.CloneOf(acl), SinceMs: k.m.now(), AclAt: row.Sync.AclAt}
 	}
 	if acl.Grants = slices.DeleteFunc(acl.Grants, PublicGrant); len(acl.Grants) == 0 {
 		row.Attributes.Acl = nil

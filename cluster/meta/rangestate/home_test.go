@@ -3,6 +3,8 @@ package rangestate
 import (
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
@@ -15,7 +17,7 @@ func TestRangeChecksTheFenceOfAReplica(t *testing.T) {
 	b.receive("k", a.row(name))
 	a.on("k", a.deleteVersion(1, "k", idOfRow(a.row(name))))
 	deliver := func(admitted uint64) *metapb.RangeResult {
-		cmd := b.command(&metapb.PutReplicaOp{Bucket: 1, Key: []byte("k"), Row: replication.Portable(a.row(name)).CloneVT()})
+		cmd := b.command(&metapb.PutReplicaOp{Bucket: 1, Key: []byte("k"), Row: proto.CloneOf(replication.Portable(a.row(name)))})
 		cmd.Version, cmd.Site, cmd.SureMs, cmd.Mirrored = CommandVersion, b.number, b.now, admitted
 		return b.in(testGroup, cmd)
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -66,7 +68,7 @@ func (w *importWorld) writeOld(key string) {
 func (w *importWorld) listing(key string, rows []*metapb.ObjectRow) *metapb.ImportOp {
 	k := &metapb.ImportKey{Key: []byte(key)}
 	for _, row := range rows {
-		row = row.CloneVT()
+		row = proto.CloneOf(row)
 		if row.Nonce = w.id(); !row.DeleteMarker {
 			row.WriteId = w.id16()
 		}
@@ -239,9 +241,9 @@ func TestReplicaSparesAnUndescribedNullVersion(t *testing.T) {
 	w.must("a", w.listing("a", w.old["a"]))
 	have := w.live()[0].Row
 	later := &metapb.ObjectRow{Seq: have.Seq + 1, Nonce: 1, NullVersion: true, DeleteMarker: true, ModifiedMs: have.ModifiedMs + 1}
-	wantRejected(t, "a later null version", w.receive("a", later.CloneVT()), errs.ObjectLocked)
+	wantRejected(t, "a later null version", w.receive("a", proto.CloneOf(later)), errs.ObjectLocked)
 	w.must("a", &metapb.AmendImportOp{Bucket: 1, Key: []byte("a"), VersionSeq: have.Seq, WriteId: have.WriteId, Describe: &metapb.Attributes{ContentType: "a/b"}})
-	wantRejected(t, "without a lock, during the import", w.receive("a", later.CloneVT()), errs.InvalidState)
+	wantRejected(t, "without a lock, during the import", w.receive("a", proto.CloneOf(later)), errs.InvalidState)
 	w.must("", &metapb.PutBucketOp{Row: &metapb.BucketRow{Id: 1, Generation: w.id(), Versioning: metapb.Versioning_VERSIONING_ENABLED}})
 	if res := w.receive("a", later); !res.Ok || len(w.live()) != 2 {
 		t.Errorf("after the import, got %v and the versions %v, want both", res, w.live())

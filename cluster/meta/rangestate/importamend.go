@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
 	"cairn/storage/topology"
@@ -102,7 +104,7 @@ func (m *Machine) amend(b *metapb.BucketRow, op *metapb.AmendImportOp, have *met
 // withoutWriteBack returns what replicateChange needs of a bucket, without the rule that sends changes to the old
 // store.
 func withoutWriteBack(b *metapb.BucketRow) *metapb.BucketRow {
-	out := &metapb.BucketRow{Id: b.Id, Versioning: b.Versioning, Replication: b.Replication.CloneVT()}
+	out := &metapb.BucketRow{Id: b.Id, Versioning: b.Versioning, Replication: proto.CloneOf(b.Replication)}
 	if r := out.Replication; r != nil {
 		r.Rules = slices.DeleteFunc(r.Rules, (*metapb.ReplicationRule).GetWriteBack)
 	}
@@ -119,7 +121,7 @@ func (m *Machine) applyImportedAttributes(row *metapb.ObjectRow, said *metapb.At
 	numbers := m.format >= topology.Format4 && !Remote(row)
 	tags, hold, retention := ClientChanges(row)
 	if tags == 0 {
-		if numbers && !slices.EqualFunc(a.Tags, said.Tags, (*metapb.KV).EqualVT) {
+		if numbers && !slices.EqualFunc(a.Tags, said.Tags, metapb.Equal) {
 			o.TagsAt, numbered = m.nextVersion(), true
 			syncOf(row).TagsAt = o.TagsAt
 		}

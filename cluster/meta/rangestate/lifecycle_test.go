@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -35,7 +36,7 @@ func lifecycle(t testing.TB, v *View, bucket storage.BucketID, after *LifecycleP
 		c := seen{LifecycleRow: *r, key: string(r.Key)}
 		c.Key = nil
 		if r.Object != nil {
-			c.Object = r.Object.CloneVT()
+			c.Object = proto.CloneOf(r.Object)
 		}
 		rows = append(rows, c)
 		return true, nil

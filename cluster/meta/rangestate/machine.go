@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -109,7 +110,7 @@ func (m *Machine) Reset() {
 
 // Birth writes the first rows of a new group. It sets the descriptor's format. The clock starts at zero.
 func Birth(b *pebble.Batch, d *metapb.RangeDescriptor) error {
-	d = d.CloneVT()
+	d = proto.CloneOf(d)
 	d.Format = 1
 	v, err := d.MarshalVT()
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -239,12 +240,12 @@ func TestSameWrite(t *testing.T) {
 		s := newStore(t)
 		s.bucket(1, v)
 		op := s.put(1, "k", 10)
-		s.ok(op.CloneVT())
-		wantKind(t, s.do(op.CloneVT()), errs.InvalidRequest, false)
+		s.ok(proto.CloneOf(op))
+		wantKind(t, s.do(proto.CloneOf(op)), errs.InvalidRequest, false)
 		up := s.ok(&metapb.CreateUploadOp{Bucket: 1, Key: []byte("k"), Row: &metapb.UploadRow{WriteId: s.id16()}})
 		part := s.part("k", up.VersionSeq, 1, 10)
-		s.ok(part.CloneVT())
-		wantKind(t, s.do(part.CloneVT()), errs.InvalidRequest, false)
+		s.ok(proto.CloneOf(part))
+		wantKind(t, s.do(proto.CloneOf(part)), errs.InvalidRequest, false)
 		if g := s.garbageRows(); len(g) != 0 {
 			t.Fatalf("freed %v", g)
 		}
@@ -574,7 +575,7 @@ func TestRewriteRefused(t *testing.T) {
 	put := s.put(1, "k", 10, 20)
 	res := s.ok(put)
 	old := put.Row.Data.Chunks
-	moved := old[0].CloneVT()
+	moved := proto.CloneOf(old[0])
 	moved.Pg++
 	for what, op := range map[string]*metapb.RewriteDataOp{
 		"forgotten":  {Data: &metapb.Data{Chunks: []*metapb.ChunkRef{s.chunk(10), old[1]}}},
@@ -828,7 +829,7 @@ func TestUploadNonce(t *testing.T) {
 	s.bucket(1, metapb.Versioning_VERSIONING_NEVER)
 	up := s.ok(&metapb.CreateUploadOp{Bucket: 1, Key: []byte("k"), Row: &metapb.UploadRow{Nonce: 7, WriteId: s.id16()}})
 	part := s.part("k", up.VersionSeq, 1, 10)
-	wantKind(t, s.do(part.CloneVT()), errs.NoSuchUpload, true)
+	wantKind(t, s.do(proto.CloneOf(part)), errs.NoSuchUpload, true)
 	part = s.part("k", up.VersionSeq, 1, 10)
 	part.UploadNonce = 7
 	s.ok(part)
@@ -836,16 +837,16 @@ func TestUploadNonce(t *testing.T) {
 		Bucket: 1, Key: []byte("k"), UploadSeq: up.VersionSeq, UploadGeneration: 2, Parts: []*metapb.ManifestPart{{Number: 1, Size: 10}},
 		PartsDigest: []byte("digest"), Etag: "etag-1",
 	}
-	wantKind(t, s.do(complete.CloneVT()), errs.NoSuchUpload, false)
+	wantKind(t, s.do(proto.CloneOf(complete)), errs.NoSuchUpload, false)
 	wantKind(t, s.do(&metapb.AbortUploadOp{Bucket: 1, Key: []byte("k"), UploadSeq: up.VersionSeq}), errs.NoSuchUpload, false)
-	good := complete.CloneVT()
+	good := proto.CloneOf(complete)
 	good.UploadNonce = 7
-	s.ok(good.CloneVT())
-	if res := s.ok(good.CloneVT()); res.Etag != "etag-1" || res.Size != 10 {
+	s.ok(proto.CloneOf(good))
+	if res := s.ok(proto.CloneOf(good)); res.Etag != "etag-1" || res.Size != 10 {
 		t.Fatalf("a repeated complete: %v", res)
 	}
 	wantKind(t, s.do(complete), errs.NoSuchUpload, false)
-	other := good.CloneVT()
+	other := proto.CloneOf(good)
 	other.PartsDigest = nil
 	wantKind(t, s.do(other), errs.NoSuchUpload, false)
 
@@ -864,9 +865,9 @@ func TestUploadNonce(t *testing.T) {
 	if _, err := s.view().Completed(1, "k", id); err != nil || !has() {
 		t.Fatalf("after a day: %v", err)
 	}
-	s.ok(good.CloneVT())
+	s.ok(proto.CloneOf(good))
 	s.now++
-	wantKind(t, s.do(good.CloneVT()), errs.NoSuchUpload, false)
+	wantKind(t, s.do(proto.CloneOf(good)), errs.NoSuchUpload, false)
 	if _, err := s.view().Completed(1, "k", id); !errs.Is(err, errs.NoSuchUpload) {
 		t.Fatalf("after more than a day: %v", err)
 	}

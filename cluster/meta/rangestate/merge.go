@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
@@ -88,7 +89,7 @@ func (m *Machine) freeze(op *metapb.FreezeOp) (*metapb.RangeResult, error) {
 	if why, err := unmovableReason(m.b, m.group); why != "" || err != nil {
 		return refuse(errs.Busy, why), err
 	}
-	m.desc.Frozen = &metapb.Frozen{Into: op.Into, IntoGeneration: op.IntoGeneration, Clock: m.clock.CloneVT()}
+	m.desc.Frozen = &metapb.Frozen{Into: op.Into, IntoGeneration: op.IntoGeneration, Clock: proto.CloneOf(&m.clock)}
 	return m.nextGeneration()
 }
 
@@ -178,7 +179,7 @@ func (m *Machine) frozenRight(op *metapb.MergeOp) (*metapb.RangeDescriptor, erro
 	if _, err := m.get(appendGroup(nil, topology.GroupID(op.Right), subDescriptor), d); err != nil {
 		return nil, err
 	}
-	if f := d.Frozen; d.Generation != op.RightGeneration || f.GetInto() != uint64(m.group) || f.IntoGeneration != op.Generation || !d.Start.EqualVT(m.desc.End) {
+	if f := d.Frozen; d.Generation != op.RightGeneration || f.GetInto() != uint64(m.group) || f.IntoGeneration != op.Generation || !proto.Equal(d.Start, m.desc.End) {
 		return nil, errs.Newf(errs.Corrupt, "rangestate.merge", fmt.Sprintf("group %d", m.group), "this drive does not have the frozen rows of group %d", op.Right)
 	}
 	return d, nil
@@ -196,7 +197,7 @@ func PlanMerge(r pebble.Reader, left topology.GroupID, m topology.Merge) (*metap
 	switch {
 	case err != nil:
 		return nil, err
-	case l.End == nil || l.Frozen != nil || l.Generation != m.Generation || right.Generation != m.RightGeneration || !l.End.EqualVT(right.Start):
+	case l.End == nil || l.Frozen != nil || l.Generation != m.Generation || right.Generation != m.RightGeneration || !proto.Equal(l.End, right.Start):
 		return nil, errs.Newf(errs.Conflict, "rangestate.merge", "", "ranges %d and %d have changed, or are not on the same drives", left, m.Right)
 	}
 	op := &metapb.MergeOp{Generation: m.Generation, Right: uint64(m.Right), RightGeneration: m.RightGeneration}

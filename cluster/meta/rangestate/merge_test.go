@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -101,13 +102,13 @@ func TestMergeTakesRowsOver(t *testing.T) {
 	f.sound(t)
 
 	v := f.view()
-	if d := v.Descriptor(); string(d.End.Key) != "t" || d.Absorbed != uint64(right) || v.Seq() < seq || v.TimeMS() != now || !f.sum().EqualVT(sum) {
+	if d := v.Descriptor(); string(d.End.Key) != "t" || d.Absorbed != uint64(right) || v.Seq() < seq || v.TimeMS() != now || !proto.Equal(f.sum(), sum) {
 		t.Errorf("%v at %d, %d with %v; before: %d, %d with %v", d, v.Seq(), v.TimeMS(), f.sum(), seq, now, sum)
 	}
-	if moved := got(v.Garbage(seen[0].Seq, seen[0].N, 100)); len(moved) != 4 || !moved[0].Row.Chunks[0].EqualVT(old[0].Row.Data.Chunks[0]) {
+	if moved := got(v.Garbage(seen[0].Seq, seen[0].N, 100)); len(moved) != 4 || !proto.Equal(moved[0].Row.Chunks[0], old[0].Row.Data.Chunks[0]) {
 		t.Errorf("a collector that continues finds %v", moved)
 	}
-	if again := f.in(testGroup, repeat); !again.EqualVT(first) {
+	if again := f.in(testGroup, repeat); !proto.Equal(again, first) {
 		t.Errorf("a repetition gets %v, not %v", again, first)
 	}
 	if next := f.ok(f.put(2, "o", 5)); next.VersionSeq <= first.VersionSeq {
@@ -143,7 +144,7 @@ func TestMergeIsDecidedOnce(t *testing.T) {
 		t.Errorf("a frozen range is read: %v", err)
 	}
 	op := got(f.plan(testGroup, right))
-	other := op.CloneVT()
+	other := proto.CloneOf(op)
 	other.ConfigIndex++
 	wantRejected(t, "another configuration", f.run(testGroup, other), errs.Conflict)
 

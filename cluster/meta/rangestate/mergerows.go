@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
@@ -105,7 +106,7 @@ func bucketMismatch(r pebble.Reader, left *metapb.RangeDescriptor, op *metapb.Me
 	switch {
 	case err != nil:
 		return "", err
-	case !row.EqualVT(op.Bucket) && !(row.GetDropped() && op.Bucket.GetDropped()):
+	case !proto.Equal(row, op.Bucket) && !(row.GetDropped() && op.Bucket.GetDropped()):
 		return "a change of the bucket has reached only one of the ranges", nil
 	case slices.ContainsFunc(queues, func(s *metapb.QueueState) bool { return !isQueueIdle(s.Row) }):
 		return replicatingDetail, nil

@@ -9,6 +9,8 @@ import (
 	"sort"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -213,7 +215,7 @@ func (m *model) fence(op *metapb.FenceBucketOp) *metapb.RangeResult {
 	}
 	empty := len(b.keys) == 0 && len(b.uploads) == 0
 	if empty {
-		b.row = b.row.CloneVT()
+		b.row = proto.CloneOf(b.row)
 		b.row.Fenced, b.row.Generation = true, op.Generation
 	}
 	return &metapb.RangeResult{Ok: true, Empty: empty}
@@ -644,7 +646,7 @@ func (m *model) restore(b *mBucket, key string, v *mVersion, asked *metapb.Resto
 		return no
 	}
 	had := v.restore != nil && m.now < v.restore.ExpiresMs
-	next := asked.CloneVT()
+	next := proto.CloneOf(asked)
 	next.RequestedMs = m.now
 	if had {
 		next.RequestedMs = v.restore.RequestedMs

@@ -3,6 +3,8 @@ package rangestate
 import (
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
 	"cairn/storage/topology"
@@ -45,7 +47,7 @@ func TestHeldOutcomeSurvivesChangesOfItsRow(t *testing.T) {
 			}
 			before, cmd := outcomes(), s.command(s.put(1, "k", 10))
 			cmd.Id, cmd.IssuedMs = cmd.GetPutObject().Row.WriteId, s.now+5000
-			first := do(s, cmd.CloneVT())
+			first := do(s, proto.CloneOf(cmd))
 			if !first.Ok || outcomes() != before {
 				t.Fatalf("%v, with %d new outcome rows", first, outcomes()-before)
 			}
@@ -54,11 +56,11 @@ func TestHeldOutcomeSurvivesChangesOfItsRow(t *testing.T) {
 				t.Fatalf("got %v, want the command after the first PUT to succeed", res)
 			}
 			s.now = cmd.IssuedMs + retentionMS
-			if again := do(s, cmd.CloneVT()); !again.EqualVT(first) {
+			if again := do(s, proto.CloneOf(cmd)); !proto.Equal(again, first) {
 				t.Fatalf("the repetition got %v, want %v", again, first)
 			}
 			s.now++
-			wantKind(t, do(s, cmd.CloneVT()), errs.TooLate, false)
+			wantKind(t, do(s, proto.CloneOf(cmd)), errs.TooLate, false)
 		})
 	}
 }

@@ -297,7 +297,7 @@ func (m *Machine) configureQueues(old, row *metapb.BucketRow) error {
 		}
 		m.queued = true
 		before, rules := replication.RulesTo(old.GetReplication(), destination), replication.RulesTo(row.Replication, destination)
-		changed := !slices.EqualFunc(before, rules, (*metapb.ReplicationRule).EqualVT)
+		changed := !slices.EqualFunc(before, rules, metapb.Equal)
 		wasShared := len(former) > 1
 		isAlone := len(now) == 1 // a later change of its rules could not tell that it was shared
 		if wasShared && (changed || isAlone) {
@@ -307,7 +307,7 @@ func (m *Machine) configureQueues(old, row *metapb.BucketRow) error {
 			m.checkOlder(q, rules)
 		}
 		if slices.ContainsFunc(rules, func(r *metapb.ReplicationRule) bool {
-			return r.GetExisting() && !slices.ContainsFunc(before, r.EqualVT)
+			return r.GetExisting() && !metapb.Contains(before, r)
 		}) {
 			m.requestWalk(q, &metapb.ReplicationWalk{Existing: true}, m.now())
 			q.Backfill = true

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -78,7 +80,7 @@ func (m *Machine) applyWalkPage(op *metapb.WalkedOp) (*metapb.RangeResult, error
 	switch {
 	case err != nil:
 		return nil, err
-	case q.GetWalk() == nil || q.Walk.Running != op.Running || !q.Walk.After.EqualVT(op.From):
+	case q.GetWalk() == nil || q.Walk.Running != op.Running || !proto.Equal(q.Walk.After, op.From):
 		return refuse(errs.Conflict, "the walk is at another position"), nil
 	case len(op.Versions) > 0 && queueFull(b, q):
 		return refuse(errs.Busy, "the replication queue is full"), nil

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -291,7 +293,7 @@ func (w *world) newCompleteAgain() any {
 			break
 		}
 		if op := pick(w, w.history).GetCompleteUpload(); op != nil {
-			op = op.CloneVT()
+			op = proto.CloneOf(op)
 			if w.chance(20) {
 				op.PartsDigest = w.id16()
 			}
@@ -360,7 +362,7 @@ func (w *world) newRewrite() any {
 	op := t.op
 	op.Data = &metapb.Data{}
 	for _, c := range t.chunks {
-		n := c.CloneVT()
+		n := proto.CloneOf(c)
 		if w.chance(50) { // repaired
 			n.Missing = 0
 			n.Epoch++
@@ -590,7 +592,7 @@ func (w *world) step() {
 		if id := cmd.GetPutObject().GetRow().GetWriteId(); id != nil && len(w.history)%4 != 0 {
 			cmd.Id = id // its row holds its outcome
 		}
-		w.history = append(w.history, cmd.CloneVT())
+		w.history = append(w.history, proto.CloneOf(cmd))
 	}
 	stamp := w.now
 	if w.chance(10) {
@@ -598,7 +600,7 @@ func (w *world) step() {
 	}
 	got := w.apply(cmd)
 	w.now = stamp
-	want := w.model.run(cmd.CloneVT(), w.log[len(w.log)-1].TimeMS, got)
+	want := w.model.run(proto.CloneOf(cmd), w.log[len(w.log)-1].TimeMS, got)
 	w.seen[fmt.Sprintf("%T ok=%v kind=%d", cmd.Op, got.Ok, got.Kind)]++
 	if diff := sameResult(got, want); diff != "" {
 		w.t.Fatalf("%v:\n got %v\nwant %v\n%s", cmd, got, want, diff)
@@ -607,11 +609,11 @@ func (w *world) step() {
 }
 
 func sameResult(got, want *metapb.RangeResult) string {
-	g, h := got.CloneVT(), want.CloneVT()
+	g, h := proto.CloneOf(got), proto.CloneOf(want)
 	for _, r := range append([]*metapb.RangeResult{g, h}, append(g.Entries, h.Entries...)...) {
 		r.TimeMs, r.Detail, r.Ranges = 0, "", nil
 	}
-	if !g.EqualVT(h) {
+	if !proto.Equal(g, h) {
 		return "different results"
 	}
 	return ""
@@ -721,7 +723,7 @@ func (w *world) checkChunks(s *state) {
 		}
 		for i, c := range chunks {
 			used[string(c.Id)] = true
-			if !c.EqualVT(d.data.Chunks[i]) {
+			if !proto.Equal(c, d.data.Chunks[i]) {
 				w.t.Errorf("at %s chunk %d is %v, want %v", where, i, d.data.Chunks[i], c)
 			}
 			if p := s.chunks[string(c.Id)]; len(p) != 1 || p[0] != where {
@@ -771,7 +773,7 @@ func (w *world) checkVersions(s *state) {
 				if r.Nonce != v.nonce || r.NullVersion != v.null || r.DeleteMarker != v.marker || r.Size != v.size || r.Etag != v.etag ||
 					r.ModifiedMs != v.modified || r.NoncurrentMs != v.noncurrent || r.ClassSinceMs != v.classSince || r.GetAttributes().GetStorageClass() != v.class ||
 					r.GetAttributes().GetLegalHold() != v.hold || tagNames(r.GetAttributes().GetTags()) != v.tags ||
-					!r.Restore.EqualVT(v.restore) || r.GetAttributes().GetLockMode() != v.lockMode || r.GetAttributes().GetLockUntilMs() != v.lockUntil ||
+					!proto.Equal(r.Restore, v.restore) || r.GetAttributes().GetLockMode() != v.lockMode || r.GetAttributes().GetLockUntilMs() != v.lockUntil ||
 					r.GetData().GetUploadSeq() != v.upload || int(r.GetData().GetParts()) != len(v.parts) {
 					w.t.Errorf("%s is %v, want %+v", where, r, v)
 				}
@@ -833,7 +835,7 @@ func (w *world) checkCounters(s *state) {
 	}
 	for _, c := range counters {
 		k := fmt.Sprint(uint64(c.Bucket), "/", string(c.Class))
-		if want[k] == nil || !want[k].EqualVT(c.Row) {
+		if want[k] == nil || !proto.Equal(want[k], c.Row) {
 			w.t.Errorf("counter %s is %v, want %v", k, c.Row, want[k])
 		}
 		delete(want, k)
@@ -1017,7 +1019,7 @@ func (w *world) checkVersionListing() {
 			got = append(got, fmt.Sprintf("%s %d latest %v", r.Key, r.Row.Seq, r.Row.NoncurrentMs == 0))
 			// Listings contain the state of restores.
 			if i := slices.IndexFunc(b.keys[string(r.Key)], func(v *mVersion) bool { return v.seq == r.Row.Seq }); i >= 0 {
-				if v := b.keys[string(r.Key)][i]; !r.Row.Restore.EqualVT(v.restore) || r.Row.GetAttributes().GetStorageClass() != v.class {
+				if v := b.keys[string(r.Key)][i]; !proto.Equal(r.Row.Restore, v.restore) || r.Row.GetAttributes().GetStorageClass() != v.class {
 					w.t.Errorf("%s is listed as %v, want %+v", r.Key, r.Row, v)
 				}
 			}

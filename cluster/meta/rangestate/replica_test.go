@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -199,7 +200,7 @@ func TestRejectedReplicaFreesItsChunksAndRemovesNothing(t *testing.T) {
 	a, b := twoSites(t)
 	version := a.row(mName{"k", a.write("k").VersionSeq})
 	b.receive("k", version)
-	twin := version.CloneVT()
+	twin := proto.CloneOf(version)
 	twin.Nonce++
 	wantRejected(t, "another version with the same number", b.receive("k", twin), errs.Conflict)
 	if twin.RemovedMs, twin.Size = 1, 0; !b.receive("k", twin).Ok || b.row(mName{"k", version.Seq}).RemovedMs != 0 {
@@ -207,7 +208,7 @@ func TestRejectedReplicaFreesItsChunksAndRemovesNothing(t *testing.T) {
 	}
 
 	b.configure(func(row *metapb.BucketRow) { row.ObjectLock = false })
-	held := version.CloneVT()
+	held := proto.CloneOf(version)
 	held.Attributes = &metapb.Attributes{LegalHold: true}
 	wantRejected(t, "a lock without object lock", b.receive("l", held), errs.InvalidRequest)
 	b.configure(func(row *metapb.BucketRow) {

@@ -3,6 +3,8 @@ package rangestate
 import (
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -78,7 +80,7 @@ func TestRestore(t *testing.T) {
 			}
 			check := func() {
 				t.Helper()
-				if after := got(s.view().Object(1, "k", id)); !after.EqualVT(before) {
+				if after := got(s.view().Object(1, "k", id)); !proto.Equal(after, before) {
 					t.Errorf("%v, want %v", after, before)
 				}
 			}
@@ -176,7 +178,7 @@ func TestRestoreStays(t *testing.T) {
 		page := got(s.view().ListVersions(1, "", "", "", nil, 10))
 		listed := page.Rows[len(page.Rows)-1].Row
 		for _, r := range []*metapb.ObjectRow{row, listed} {
-			if !r.Restore.EqualVT(want) || r.Attributes.StorageClass != class || r.Etag != put.Row.Etag || r.ModifiedMs != row.ModifiedMs {
+			if !proto.Equal(r.Restore, want) || r.Attributes.StorageClass != class || r.Etag != put.Row.Etag || r.ModifiedMs != row.ModifiedMs {
 				t.Errorf("%s: %v", what, r)
 			}
 		}

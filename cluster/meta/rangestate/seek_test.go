@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
 )
@@ -26,7 +28,7 @@ func TestBulkSeeks(t *testing.T) {
 				var ids []*metapb.RangeResult
 				for range rnd.IntN(4) {
 					op := long.put(1, key, 10)
-					short.ok(&metapb.PutObjectOp{Bucket: 1, Key: op.Key, Row: op.Row.CloneVT()})
+					short.ok(&metapb.PutObjectOp{Bucket: 1, Key: op.Key, Row: proto.CloneOf(op.Row)})
 					ids = append(ids, long.ok(op))
 				}
 				for range 1 + rnd.IntN(most) { // several entries of a key follow one another, and see the changes of the previous ones
@@ -59,7 +61,7 @@ func TestBulkSeeks(t *testing.T) {
 					res := short.do(&metapb.DeleteObjectsOp{Bucket: 1, Owner: "me", Entries: all[i : i+1]})
 					want := res.Entries[0]
 					want.TimeMs, got[i].TimeMs = 0, 0
-					if !got[i].EqualVT(want) {
+					if !proto.Equal(got[i], want) {
 						t.Fatalf("entry %d, %v: %v, one by one %v", i, all[i], got[i], want)
 					}
 				}

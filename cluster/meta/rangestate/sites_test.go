@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -94,7 +96,7 @@ func (s *mSite) configure(change func(*metapb.BucketRow), to ...*mSite) {
 		change(row)
 	}
 	for _, g := range s.groups() {
-		if res := s.at(g, &metapb.PutBucketOp{Row: row.CloneVT()}); !res.Ok {
+		if res := s.at(g, &metapb.PutBucketOp{Row: proto.CloneOf(row)}); !res.Ok {
 			s.t.Fatalf("got %v, want the range to accept the bucket", res)
 		}
 	}
@@ -163,7 +165,7 @@ func (s *mSite) entries(g topology.GroupID, destination string, failed bool) *me
 // receive merges a row from another site, with data if that is needed.
 func (s *mSite) receive(key string, row *metapb.ObjectRow) *metapb.RangeResult {
 	s.t.Helper()
-	op := &metapb.PutReplicaOp{Bucket: 1, Key: []byte(key), Row: replication.Portable(row).CloneVT(), Rights: s.rights}
+	op := &metapb.PutReplicaOp{Bucket: 1, Key: []byte(key), Row: proto.CloneOf(replication.Portable(row)), Rights: s.rights}
 	if row.Size > 0 {
 		op.Row.WriteId = s.id16()
 		op.Row.Data, _ = s.data(int(row.Size))

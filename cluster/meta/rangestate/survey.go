@@ -3,6 +3,8 @@ package rangestate
 import (
 	"encoding/binary"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/topology"
@@ -39,7 +41,7 @@ func (v *View) Survey(q *SurveyQuery) (page SurveyPage, err error) {
 	page.Next, err = l.run(v, r, q.Bucket, q.After, q.Limit, func(row *LifecycleRow) (bool, error) {
 		own := *row
 		own.Key = append([]byte(nil), row.Key...)
-		own.Object = row.Object.CloneVT()
+		own.Object = proto.CloneOf(row.Object)
 		page.Rows = append(page.Rows, own)
 		return true, nil
 	})

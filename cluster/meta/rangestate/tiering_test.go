@@ -3,6 +3,8 @@ package rangestate
 import (
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -73,7 +75,7 @@ func TestTouch(t *testing.T) {
 	}
 	check(id, made+700)
 	check(old, made+300)
-	if !row("plain", plain).EqualVT(before) {
+	if !proto.Equal(row("plain", plain), before) {
 		t.Error("a version of another class was touched")
 	}
 	for _, at := range []int64{made + 600, made + 700, 1} { // the time never decreases
@@ -118,19 +120,19 @@ func TestChangeTier(t *testing.T) {
 	if res := s.apply(cmd); !res.Ok {
 		t.Fatal(res)
 	}
-	want := before.CloneVT()
+	want := proto.CloneOf(before)
 	want.Tiering = &metapb.Tiering{Tier: metapb.Tiering_INFREQUENT}
 	want.Data.Generation++
-	if !row().EqualVT(want) {
+	if !proto.Equal(row(), want) {
 		t.Fatalf("%v, want %v", row(), want)
 	}
 	if c := s.counter("INTELLIGENT_TIERING"); c.Objects != 1 || c.Versions != 1 {
 		t.Error(c)
 	}
-	if res := s.apply(cmd); !res.Ok || !row().EqualVT(want) { // a repetition
+	if res := s.apply(cmd); !res.Ok || !proto.Equal(row(), want) { // a repetition
 		t.Fatal(res, row())
 	}
-	wantKind(t, s.do(op.CloneVT()), errs.Conflict, false) // another generation of the data
+	wantKind(t, s.do(proto.CloneOf(op)), errs.Conflict, false) // another generation of the data
 
 	// The version was read after the decision.
 	late := s.change("k", id, metapb.Tiering_ARCHIVE_INSTANT)

@@ -3,6 +3,8 @@ package rangestate
 import (
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -135,7 +137,7 @@ func TestUpdateInPlace(t *testing.T) {
 			}
 		}
 		before.Attributes = &metapb.Attributes{Tags: tags, Acl: acl, LockMode: governance, LockUntilMs: s.now + 1000}
-		if after, err := s.view().Object(1, "k", c.id); err != nil || !after.EqualVT(before) {
+		if after, err := s.view().Object(1, "k", c.id); err != nil || !proto.Equal(after, before) {
 			t.Errorf("%v\nbecame %v, %v", before, after, err)
 		}
 		if c.put != nil {

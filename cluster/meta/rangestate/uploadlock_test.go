@@ -3,6 +3,8 @@ package rangestate
 import (
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage/topology"
 )
@@ -38,7 +40,7 @@ func TestUploadKeepsDefaultRetention(t *testing.T) {
 				}})
 			}
 			bucket(c.begin)
-			cmd := s.command(&metapb.CreateUploadOp{Bucket: 1, Key: []byte("k"), Row: &metapb.UploadRow{Nonce: 5, WriteId: s.id16(), Owner: "me", Attributes: c.asked.CloneVT()}})
+			cmd := s.command(&metapb.CreateUploadOp{Bucket: 1, Key: []byte("k"), Row: &metapb.UploadRow{Nonce: 5, WriteId: s.id16(), Owner: "me", Attributes: proto.CloneOf(c.asked)}})
 			cmd.Version = uint32(c.format)
 			up := s.apply(cmd)
 			d, size := s.data(10)

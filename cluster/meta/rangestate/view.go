@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -67,7 +68,7 @@ func (v *View) TimeMS() int64 { return v.clock.TimeMs }
 func (v *View) Seq() storage.Seq { return storage.Seq(v.clock.Seq) }
 
 // Descriptor returns the range's descriptor.
-func (v *View) Descriptor() *metapb.RangeDescriptor { return v.config.desc.CloneVT() }
+func (v *View) Descriptor() *metapb.RangeDescriptor { return proto.CloneOf(v.config.desc) }
 
 // Bounds returns the range's bounds.
 func (v *View) Bounds() topology.Bounds {

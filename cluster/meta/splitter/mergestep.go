@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
@@ -92,7 +93,7 @@ func (s *Splitter) settleFrozen(ctx context.Context, g topology.GroupID, at time
 		if !retry.Sleep(ctx, frozenPause) {
 			return ctx.Err()
 		}
-		if !f.EqualVT(s.localRange(g).frozen) {
+		if !proto.Equal(f, s.localRange(g).frozen) {
 			return nil
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
@@ -42,7 +43,7 @@ func (t *tx) rotateCA(op *metapb.RotateCAOp) error {
 	case len(cur.Before) > 0:
 		return refuse(errs.Conflict, "the certificate authority is being replaced already, and waits for nodes: %v", cur.Waiting)
 	}
-	next = next.CloneVT()
+	next = proto.CloneOf(next)
 	next.Format, next.OnlyRenews, next.Waiting = 1, false, nil
 	err = rows(t.b, kindNode, newNode, func(n *metapb.SysNode) error {
 		if n.State != uint32(topology.NodeRemoved) {
@@ -89,7 +90,7 @@ func (t *tx) stepCA(op *metapb.StepCAOp) error {
 			return refuse(errs.InvalidArgument, "target %s: %s", g.GetName(), detail)
 		}
 	}
-	was := ca.CloneVT()
+	was := proto.CloneOf(ca)
 	ca.Waiting = slices.DeleteFunc(ca.Waiting, func(id string) bool { return id == op.Renewed })
 	if op.OnlyRenew {
 		for _, id := range ca.Waiting {
@@ -109,7 +110,7 @@ func (t *tx) stepCA(op *metapb.StepCAOp) error {
 		}
 		ca.Before, ca.Handover, ca.NextKey, ca.KeyBefore, ca.OnlyRenews = nil, nil, nil, nil, false
 	}
-	if err := t.sealAnew(op.Targets); err != nil || ca.EqualVT(was) {
+	if err := t.sealAnew(op.Targets); err != nil || proto.Equal(ca, was) {
 		return err
 	}
 	t.moved = true

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
@@ -79,7 +80,7 @@ func TestRotateCA(t *testing.T) {
 	}
 	s.ok(step(&metapb.StepCAOp{End: true}))
 	row, err := CARow(s.db)
-	if err != nil || !row.EqualVT(&metapb.SysCA{Format: 1, Sealed: b("second"), Certificate: b("cert 2")}) {
+	if err != nil || !proto.Equal(row, &metapb.SysCA{Format: 1, Sealed: b("second"), Certificate: b("cert 2")}) {
 		t.Errorf("%v, %v", row, err)
 	}
 	s.ok(rotate)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
 	"cairn/storage/topology"
@@ -67,7 +69,7 @@ func (t *tx) createBucket(want *metapb.SysBucket) error {
 		t.res.Bucket = nil // not visible to other owners
 		return refuse(errs.BucketAlreadyExists, "the name is taken")
 	}
-	bk := want.CloneVT()
+	bk := proto.CloneOf(want)
 	bk.Format, bk.Id, bk.CreatedMs, bk.Generation = 1, t.store.NextBucket, t.now, 1
 	bk.State, bk.Command = metapb.BucketState_BUCKET_CREATING, t.cmd.Id
 	if bk.ObjectLock {

@@ -1,6 +1,8 @@
 package sysstate
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/topology"
@@ -17,7 +19,7 @@ func (t *tx) setHome(bk *metapb.SysBucket, home *metapb.BucketHome) {
 	if bk.Home = home; t.cmd.Version < uint32(topology.Format5) {
 		return
 	}
-	home = home.CloneVT()
+	home = proto.CloneOf(home)
 	if bk.Home = home; home.Store == old.GetStore() {
 		home.SinceMs = old.GetSinceMs()
 		return

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -460,7 +461,7 @@ func TestPutGroup(t *testing.T) {
 	if got.Bounds.Start != (topology.Pos{Bucket: 3, Key: "k"}) || got.Replicas[0].ID != "g5-a" || !got.Replicas[0].Voter {
 		t.Fatalf("%+v", got)
 	}
-	if !GroupToRow(&got).EqualVT(g) {
+	if !proto.Equal(GroupToRow(&got), g) {
 		t.Fatal("round trip")
 	}
 	if st, _ := Store(s.db); st.NextGroup != 6 {
@@ -515,10 +516,10 @@ func TestBuckets(t *testing.T) {
 	s.ok(&metapb.SetBucketStateOp{Bucket: 1, From: bActive, To: bDeleting})
 	s.refused(errs.BucketBusy, create("photos", "ann"))
 	lift := &metapb.SetBucketStateOp{Bucket: 1, From: bDeleting, To: bActive, IfGeneration: 3}
-	s.ok(lift.CloneVT())
+	s.ok(proto.CloneOf(lift))
 	s.ok(&metapb.SetBucketStateOp{Bucket: 1, From: bActive, To: bDeleting})
 	// A gateway that was delayed since the first deletion must not end the second one.
-	if res := s.refused(errs.Conflict, lift.CloneVT()); res.Bucket.State != bDeleting || res.Bucket.Generation != 5 {
+	if res := s.refused(errs.Conflict, proto.CloneOf(lift)); res.Bucket.State != bDeleting || res.Bucket.Generation != 5 {
 		t.Fatal(res)
 	}
 	s.ok(&metapb.RemoveBucketOp{Bucket: 1})
@@ -605,10 +606,10 @@ func TestBucketConfiguration(t *testing.T) {
 	// The same applies to a public access block and to ownership controls.
 	before = config()
 	block := &metapb.PublicAccessBlock{BlockPublicAcls: true, RestrictPublicBuckets: true}
-	if b = s.ok(&metapb.SetBucketConfigOp{Bucket: 1, PublicAccessBlock: &metapb.SetPublicAccessBlock{Block: block}}).Bucket; !b.PublicAccessBlock.EqualVT(block) || b.Generation != 5 || config() != before+1 {
+	if b = s.ok(&metapb.SetBucketConfigOp{Bucket: 1, PublicAccessBlock: &metapb.SetPublicAccessBlock{Block: block}}).Bucket; !proto.Equal(b.PublicAccessBlock, block) || b.Generation != 5 || config() != before+1 {
 		t.Fatal(b)
 	}
-	if b = s.ok(&metapb.SetBucketConfigOp{Bucket: 1, OwnershipControls: &metapb.SetOwnershipControls{Deleted: true}}).Bucket; !b.NoOwnershipControls || !b.PublicAccessBlock.EqualVT(block) || b.Generation != 5 || config() != before+2 {
+	if b = s.ok(&metapb.SetBucketConfigOp{Bucket: 1, OwnershipControls: &metapb.SetOwnershipControls{Deleted: true}}).Bucket; !b.NoOwnershipControls || !proto.Equal(b.PublicAccessBlock, block) || b.Generation != 5 || config() != before+2 {
 		t.Fatal(b)
 	}
 	if b = s.ok(&metapb.SetBucketConfigOp{Bucket: 1, PublicAccessBlock: &metapb.SetPublicAccessBlock{}}).Bucket; b.PublicAccessBlock != nil || !b.NoOwnershipControls {
@@ -655,7 +656,7 @@ func TestBucketConfiguration(t *testing.T) {
 			t.Fatalf("%v, %v, want %d", page, err, len(want))
 		}
 		for i, w := range want {
-			if row, err := BucketByID(s.db, storage.BucketID(page[i].Id)); err != nil || !row.EqualVT(page[i]) || !row.Lifecycle.EqualVT(w) {
+			if row, err := BucketByID(s.db, storage.BucketID(page[i].Id)); err != nil || !proto.Equal(row, page[i]) || !proto.Equal(row.Lifecycle, w) {
 				t.Fatalf("%v, %v, want %v", page[i], err, w)
 			}
 		}
@@ -1256,8 +1257,8 @@ func compare(t *testing.T, s *sim, m *model) {
 			if len(got.Tags) > 0 {
 				tags = got.Tags[0].Value
 			}
-			if got.Generation != b.generation || got.Versioning != b.versioning || got.ObjectLock != (b.lock != nil) || tags != b.tags || !got.PublicAccessBlock.EqualVT(b.block) || got.NoOwnershipControls != b.disowned || !got.Lifecycle.EqualVT(b.rules) ||
-				b.lock != nil && !b.lock.EqualVT(got.DefaultLock) {
+			if got.Generation != b.generation || got.Versioning != b.versioning || got.ObjectLock != (b.lock != nil) || tags != b.tags || !proto.Equal(got.PublicAccessBlock, b.block) || got.NoOwnershipControls != b.disowned || !proto.Equal(got.Lifecycle, b.rules) ||
+				b.lock != nil && !proto.Equal(b.lock, got.DefaultLock) {
 				t.Fatalf("%v, want %+v", got, b)
 			}
 			if b.owner == owner {

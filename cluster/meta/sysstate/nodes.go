@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -84,7 +85,7 @@ func checkBirthNodes(op *metapb.InitStoreOp) error {
 // birthNodes writes the rows of a new store's first nodes, and its certificate authority.
 func (t *tx) birthNodes(op *metapb.InitStoreOp) error {
 	for _, n := range op.Nodes {
-		n = n.CloneVT()
+		n = proto.CloneOf(n)
 		n.State, n.DownSinceMs, n.JoinedMs, n.Leaving = uint32(topology.NodeActive), 0, t.now, false
 		if err := put(t.b, nodeKey(n.Id), n); err != nil {
 			return err
@@ -183,7 +184,7 @@ func (t *tx) addNode(op *metapb.AddNodeOp) error {
 	if err := put(t.b, tokenKey(op.Token), tok); err != nil {
 		return err
 	}
-	n = n.CloneVT()
+	n = proto.CloneOf(n)
 	// The node counts as down until its process has started, so that nothing waits for it.
 	n.State, n.DownSinceMs, n.JoinedMs, n.Leaving, n.Incarnation = uint32(topology.NodeDown), t.now, t.now, false, nil
 	t.moved = true
@@ -414,7 +415,7 @@ func (t *tx) setReplicas(op *metapb.SetReplicasOp) error {
 		return err
 	}
 	was := g.Members
-	next := g.CloneVT()
+	next := proto.CloneOf(g)
 	next.Replicas = op.Replicas
 	recovered := putOut(next, op.Out) || op.Recovered
 	known := func(id storage.DriveID) error {
@@ -427,7 +428,7 @@ func (t *tx) setReplicas(op *metapb.SetReplicasOp) error {
 	if err := t.checkGroup(next, known); err != nil {
 		return err
 	}
-	if next.EqualVT(g) && !op.Recovered {
+	if proto.Equal(next, g) && !op.Recovered {
 		return nil
 	}
 	if op.Recovered {

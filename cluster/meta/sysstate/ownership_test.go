@@ -3,6 +3,8 @@ package sysstate
 import (
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
 )
@@ -15,7 +17,7 @@ func TestOwnership(t *testing.T) {
 	has := func(ownership string, acl *metapb.ACL) {
 		t.Helper()
 		b, err := BucketByID(s.db, 1)
-		if err != nil || b.Ownership != ownership || !b.Acl.EqualVT(acl) {
+		if err != nil || b.Ownership != ownership || !proto.Equal(b.Acl, acl) {
 			t.Errorf("%v %v, want %q %v", err, b, ownership, acl)
 		}
 	}

@@ -1,6 +1,8 @@
 package sysstate
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -67,7 +69,7 @@ func (t *tx) putRanges(ranges []*metapb.SysGroup) error {
 		case !ok && t.merged(g.Id):
 			continue
 		case !ok:
-			cur = g.CloneVT()
+			cur = proto.CloneOf(g)
 			cur.Members, cur.Absorbed = 0, 0
 		case cur.Generation >= g.Generation:
 			continue
@@ -105,7 +107,7 @@ func keepBounds(cur, g *metapb.SysGroup) *metapb.SysGroup {
 	if cur.Id != g.Id || g.Generation > cur.Generation {
 		return g
 	}
-	g = g.CloneVT()
+	g = proto.CloneOf(g)
 	g.Start, g.End, g.Generation = cur.Start, cur.End, cur.Generation
 	return g
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
@@ -40,7 +41,7 @@ func (t *tx) putTarget(op *metapb.PutTargetOp) error {
 			return refuse(errs.EntityTooLarge, "a store has at most %d targets", targetsMax)
 		}
 	}
-	row := want.CloneVT()
+	row := proto.CloneOf(want)
 	row.Format, row.CreatedMs, row.Generation = 1, t.now, 1
 	if there {
 		row.CreatedMs, row.Generation = cur.CreatedMs, cur.Generation+1

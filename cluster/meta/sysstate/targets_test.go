@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -59,9 +61,9 @@ func TestTargets(t *testing.T) {
 	}
 	s.ms = 6000
 	s.ok(put(aTarget("a"), true)) // the target does not exist yet
-	want := first.CloneVT()
+	want := proto.CloneOf(first)
 	want.Format, want.CreatedMs, want.Generation = 1, 5000, 1
-	if got, err := NewView(s.db).Target("b.first-1_"); err != nil || !got.EqualVT(want) {
+	if got, err := NewView(s.db).Target("b.first-1_"); err != nil || !proto.Equal(got, want) {
 		t.Errorf("%v, %v", got, err)
 	}
 	if got := targetNames(t, s); !slices.Equal(got, []string{"a", "b.first-1_"}) {
@@ -155,7 +157,7 @@ func TestNotificationConfigurations(t *testing.T) {
 	}
 	kept := func(want *metapb.NotificationConfig) {
 		t.Helper()
-		if row, err := BucketByID(s.db, 1); err != nil || !row.Notification.EqualVT(want) {
+		if row, err := BucketByID(s.db, 1); err != nil || !proto.Equal(row.Notification, want) {
 			t.Fatalf("%v, %v", row, err)
 		}
 	}
@@ -310,7 +312,7 @@ func TestRandomTargets(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if cfg := notifies(id, names...).Notification.Config; row.Notification != nil && !row.Notification.EqualVT(cfg) || row.Notification == nil && len(names) > 0 {
+			if cfg := notifies(id, names...).Notification.Config; row.Notification != nil && !proto.Equal(row.Notification, cfg) || row.Notification == nil && len(names) > 0 {
 				t.Fatalf("seed %d: bucket %d has %v", seed, id, row.Notification)
 			}
 			for _, n := range names {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -91,7 +92,7 @@ func (t *tx) birth(op *metapb.InitStoreOp) error {
 		return err
 	}
 	for _, d := range op.Drives {
-		d = d.CloneVT()
+		d = proto.CloneOf(d)
 		d.State, d.DownSinceMs = uint32(topology.DriveActive), 0
 		if err := put(t.b, driveKey(d.Id), d); err != nil {
 			return err
@@ -136,7 +137,7 @@ func checkPG(pg *metapb.SysPG, live func(storage.DriveID) error) (*metapb.SysPG,
 	case len(pg.Previous) != 0 && len(pg.Previous) != n, len(pg.DirtySince) != 0 && len(pg.DirtySince) != n:
 		return nil, refuse(errs.InvalidArgument, "previous and dirty lists need %d entries", n)
 	}
-	pg = pg.CloneVT()
+	pg = proto.CloneOf(pg)
 	if len(pg.Previous) == 0 {
 		pg.Previous = make([][]byte, n)
 	}
@@ -263,7 +264,7 @@ func (t *tx) putDrive(d *metapb.SysDrive) error {
 		if err := t.slotTaken(d, nil); err != nil {
 			return err
 		}
-		d = d.CloneVT()
+		d = proto.CloneOf(d)
 		d.State, d.DownSinceMs = uint32(topology.DriveActive), 0
 		t.moved = true
 		return put(t.b, driveKey(d.Id), d)
@@ -402,7 +403,7 @@ func (t *tx) replaceDrive(op *metapb.ReplaceDriveOp) error {
 	if err := put(t.b, driveKey(old.Id), old); err != nil {
 		return err
 	}
-	fresh := op.New.CloneVT()
+	fresh := proto.CloneOf(op.New)
 	fresh.State, fresh.DownSinceMs = uint32(topology.DriveActive), 0
 	if err := put(t.b, driveKey(fresh.Id), fresh); err != nil {
 		return err
@@ -624,9 +625,9 @@ func (t *tx) putGroup(g *metapb.SysGroup) error {
 	}
 	cur := &metapb.SysGroup{}
 	ok, err := get(t.b, groupKey(g.Id), cur)
-	g = keepBounds(cur, g.CloneVT())
+	g = keepBounds(cur, proto.CloneOf(g))
 	g.Members, g.Out = cur.Members, cur.Out
-	if err != nil || ok && cur.EqualVT(g) {
+	if err != nil || ok && proto.Equal(cur, g) {
 		return err
 	}
 	g.Members++

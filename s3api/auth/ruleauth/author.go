@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/s3api/auth/credentials"
 	"cairn/s3api/auth/iam"
@@ -136,9 +138,9 @@ func (c Checker) SetAuthors(ctx context.Context, by objects.Account, present, cf
 
 // sameRule compares two rules without the fields that clients cannot send.
 func sameRule(a, b *metapb.ReplicationRule) bool {
-	b = b.CloneVT()
+	b = proto.CloneOf(b)
 	b.Author, b.MergeStore = a.Author, a.MergeStore
-	return a.EqualVT(b)
+	return proto.Equal(a, b)
 }
 
 // onlyStopsDeletes reports whether a rule is an old one, except that it sends fewer kinds of deletes.
@@ -146,7 +148,7 @@ func onlyStopsDeletes(old, rule *metapb.ReplicationRule) bool {
 	if old.Id != rule.Id {
 		return false
 	}
-	restored := rule.CloneVT()
+	restored := proto.CloneOf(rule)
 	if !rule.GetDeleteMarkers() {
 		restored.DeleteMarkers = old.DeleteMarkers
 	}

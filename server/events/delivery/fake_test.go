@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
@@ -252,9 +254,9 @@ type reader struct {
 func (r reader) EventState() (rangestate.EventState, error) {
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()
-	st := rangestate.EventState{Log: r.r.log.CloneVT(), Timers: len(r.r.timers) > 0}
+	st := rangestate.EventState{Log: proto.CloneOf(r.r.log), Timers: len(r.r.timers) > 0}
 	for _, name := range slices.Sorted(maps.Keys(r.r.targets)) {
-		st.Targets = append(st.Targets, rangestate.EventTarget{Name: name, Row: r.r.targets[name].CloneVT()})
+		st.Targets = append(st.Targets, rangestate.EventTarget{Name: name, Row: proto.CloneOf(r.r.targets[name])})
 	}
 	return st, nil
 }
@@ -312,7 +314,7 @@ func (r reader) EventTimers(after *metapb.EventTimerID, limit int) ([]rangestate
 	var out []rangestate.EventTimer
 	for _, t := range r.r.timers { // in the order of their version_seq
 		if len(out) < limit && t.ID.VersionSeq > after.GetVersionSeq() {
-			out = append(out, rangestate.EventTimer{ID: t.ID, Row: t.Row.CloneVT()})
+			out = append(out, rangestate.EventTimer{ID: t.ID, Row: proto.CloneOf(t.Row)})
 		}
 	}
 	return out, nil
@@ -352,7 +354,7 @@ func (v view) Propose(ctx context.Context, g topology.GroupID, cmd *metapb.Range
 		}
 		r.log.WaitGroup, r.log.WaitSeq = 0, 0
 		r.log.Waits = slices.DeleteFunc(r.log.Waits, func(w *metapb.EventsWait) bool {
-			return slices.ContainsFunc(op.EventsReady.Waits, w.EqualVT)
+			return metapb.Contains(op.EventsReady.Waits, w)
 		})
 	case *metapb.RangeCommand_FireTimers:
 		r.fire(op.FireTimers)

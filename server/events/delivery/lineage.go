@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
@@ -91,7 +93,7 @@ func (l *lineage) gate(log *metapb.EventLogRow, name string) gate {
 func (l *lineage) about(w *metapb.EventsWait) *waiting {
 	if l != nil {
 		for i := range l.waits {
-			if l.waits[i].on.EqualVT(w) {
+			if proto.Equal(l.waits[i].on, w) {
 				return &l.waits[i]
 			}
 		}

@@ -53,7 +53,7 @@ func (c *comparison) compareEarlierCopy(ctx context.Context, src *source, e *ent
 		return ProblemDiffers, "its tags and locks cannot be compared: " + explain(err), nil
 	}
 	own := row.GetAttributes()
-	tagged := slices.ContainsFunc(reported.Tags, func(tag *metapb.KV) bool { return !slices.ContainsFunc(own.GetTags(), tag.EqualVT) })
+	tagged := slices.ContainsFunc(reported.Tags, func(tag *metapb.KV) bool { return !metapb.Contains(own.GetTags(), tag) })
 	if src.retainsLonger(reported, own) || tagged || reported.LegalHold && !own.GetLegalHold() {
 		return ProblemDiffers, "it was written in cairn before this import, and its copy in the old store has further tags or locks: set them in cairn", nil
 	}

@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/s3api/client"
 	"cairn/s3api/objects"
@@ -151,7 +153,7 @@ func (w *jobRunner) syncBucketState(ctx context.Context, src *source, name strin
 
 // setBucketState changes the state of a bucket's import, in b too.
 func (w *jobRunner) setBucketState(ctx context.Context, b *objects.Bucket, change func(*metapb.BucketImport)) error {
-	to := b.Import.CloneVT()
+	to := proto.CloneOf(b.Import)
 	if to == nil {
 		if to = (&metapb.BucketImport{}); w.hasFormat4() {
 			to.Id, to.Store = w.cfg.Meta.Random64(), w.job.Store
@@ -160,7 +162,7 @@ func (w *jobRunner) setBucketState(ctx context.Context, b *objects.Bucket, chang
 			to.RecordedMs = w.cfg.Meta.NowMS()
 		}
 	}
-	if change(to); to.EqualVT(b.Import) {
+	if change(to); proto.Equal(to, b.Import) {
 		return nil
 	}
 	return w.setImport(ctx, b, to)

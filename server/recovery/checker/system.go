@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/meta/sysstate"
@@ -203,6 +204,6 @@ func (k *keySamples) add(it *rangestate.Item) {
 	kind.by = strings.Clone(kind.by)
 	k.seen[kind] = true
 	copy(h.Binding.Owner.Write[:], write)
-	h.Data, h.Encryption = &metapb.Data{Seal: s.CloneVT(), Chunks: nil}, h.Encryption.CloneVT()
+	h.Data, h.Encryption = &metapb.Data{Seal: proto.CloneOf(s), Chunks: nil}, proto.CloneOf(h.Encryption)
 	k.samples = append(k.samples, h)
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage"
@@ -52,7 +54,7 @@ func TestFastClockOfOneSiteHidesNoTagChangeOfAnother(t *testing.T) {
 		f.start(q)
 		time.Sleep(time.Second)
 
-		tagged := page.Rows[0].Row.CloneVT()
+		tagged := proto.CloneOf(page.Rows[0].Row)
 		tagged.WriteId[len(tagged.WriteId)-1] ^= 1 // each arrival is a write of its own
 		tagged.Attributes = &metapb.Attributes{Tags: []*metapb.KV{{Name: "a"}}}
 		tagged.Sync = &metapb.VersionSync{TagsAt: uint64(storage.VersionNumber(0, time.Now().UnixMilli(), 2))}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -161,14 +163,14 @@ func sameObject(then, now *metapb.ObjectRow, keepPublic bool) bool {
 		return isObject(then) == isObject(now)
 	}
 	a, b := then.GetAttributes(), now.GetAttributes()
-	samePairs := func(a, b []*metapb.KV) bool { return slices.EqualFunc(a, b, (*metapb.KV).EqualVT) }
+	samePairs := func(a, b []*metapb.KV) bool { return slices.EqualFunc(a, b, metapb.Equal) }
 	return then.Etag == now.Etag && then.Size == now.Size && then.Owner == now.Owner &&
 		now.GetSync().GetStatus() != metapb.ReplicationStatus_REPLICA && // its sender has chosen the ETag
-		slices.EqualFunc(then.Checksums, now.Checksums, (*metapb.Checksum).EqualVT) &&
+		slices.EqualFunc(then.Checksums, now.Checksums, metapb.Equal) &&
 		a.GetContentType() == b.GetContentType() && samePairs(a.GetHeaders(), b.GetHeaders()) &&
 		samePairs(a.GetUser(), b.GetUser()) && samePairs(a.GetTags(), b.GetTags()) &&
 		a.GetEncryption().GetMaster() == b.GetEncryption().GetMaster() && b.GetEncryption().GetMode() != metapb.Encryption_SSE_C &&
-		(a.GetAcl().EqualVT(b.GetAcl()) || !keepPublic && objects.PrivateACL(a.GetAcl()).EqualVT(b.GetAcl())) &&
+		(proto.Equal(a.GetAcl(), b.GetAcl()) || !keepPublic && proto.Equal(objects.PrivateACL(a.GetAcl()), b.GetAcl())) &&
 		(rangestate.Archived(then) || !rangestate.Archived(now))
 }
 

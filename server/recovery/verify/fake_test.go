@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/status"
@@ -173,7 +175,7 @@ func (w *world) Ref(_ context.Context, o storage.Owner, chunk storage.ChunkID) (
 	for _, it := range w.items {
 		for _, ref := range append(it.Object.GetData().GetChunks(), it.Part.GetData().GetChunks()...) {
 			if it.Key == o.Key && storage.ChunkID(ref.Id) == chunk {
-				return ref.CloneVT(), nil
+				return proto.CloneOf(ref), nil
 			}
 		}
 	}

@@ -43,6 +43,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/cluster/controller/generation"
 	"cairn/cluster/meta/metaclient"
@@ -243,28 +244,28 @@ func (s *Service) dispatch(ctx context.Context, acct objects.Account, secret, ca
 
 func serve[T any, In interface {
 	*T
-	site.Message
-}, Out site.Message](ctx context.Context, message []byte, fn func(context.Context, In) (Out, error)) ([]byte, error) {
+	proto.Message
+}, Out proto.Message](ctx context.Context, message []byte, fn func(context.Context, In) (Out, error)) ([]byte, error) {
 	in := In(new(T))
-	if in.UnmarshalVT(message) != nil {
+	if sitepb.Unmarshal(message, in) != nil {
 		return nil, malformedError()
 	}
 	out, err := fn(ctx, in)
 	if err != nil {
 		return nil, err
 	}
-	return out.MarshalVT()
+	return sitepb.Marshal(out)
 }
 
 // call makes a call to a site.
-func (s *Service) call(ctx context.Context, at, name string, in, out site.Message) error {
+func (s *Service) call(ctx context.Context, at, name string, in, out proto.Message) error {
 	_, err := s.callWithFence(ctx, at, name, in, out)
 	return err
 }
 
 // callWithFence is like call, and returns the fence of the response. That is nil unless the registered store has sent
 // one.
-func (s *Service) callWithFence(ctx context.Context, at, name string, in, out site.Message) (reply *sitepb.Fence, err error) {
+func (s *Service) callWithFence(ctx context.Context, at, name string, in, out proto.Message) (reply *sitepb.Fence, err error) {
 	link, err := s.cfg.Sites.Link(ctx, at)
 	if err != nil {
 		return nil, fmt.Errorf("site %s: %s", at, printable(err.Error()))
@@ -273,7 +274,7 @@ func (s *Service) callWithFence(ctx context.Context, at, name string, in, out si
 }
 
 // callLink is callWithFence for a call that depends on the site's settings, which may change at any time.
-func (s *Service) callLink(ctx context.Context, link *site.Link, name string, in, out site.Message) (reply *sitepb.Fence, err error) {
+func (s *Service) callLink(ctx context.Context, link *site.Link, name string, in, out proto.Message) (reply *sitepb.Fence, err error) {
 	fenced := link.Fenced(outgoingFencer{Service: s, to: link.Site.Store, reply: func(f *sitepb.Fence) { reply = f }})
 	if err := fenced.Call(ctx, &site.Call{Name: name, In: in, Out: out}); err != nil {
 		return nil, fmt.Errorf("site %s: %s", link.Site.Name, printable(err.Error()))

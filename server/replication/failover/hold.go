@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
@@ -214,9 +216,9 @@ func (s *Service) checkSiteCall(ctx context.Context, caller objects.Account, cal
 	var apply sitepb.ApplyRequest
 	switch {
 	case st.accessWaits:
-	case call == sitepb.CallRole && role.UnmarshalVT(message) == nil && st.role.active() && st.role.Peer == role.Store,
-		call == sitepb.CallItems && items.UnmarshalVT(message) == nil && st.role.isSecondaryOf(items.Store) && !items.Plan,
-		call == sitepb.CallApply && apply.UnmarshalVT(message) == nil && st.role.isSecondaryOf(apply.Store):
+	case call == sitepb.CallRole && proto.Unmarshal(message, &role) == nil && st.role.active() && st.role.Peer == role.Store,
+		call == sitepb.CallItems && proto.Unmarshal(message, &items) == nil && st.role.isSecondaryOf(items.Store) && !items.Plan,
+		call == sitepb.CallApply && proto.Unmarshal(message, &apply) == nil && st.role.isSecondaryOf(apply.Store):
 		return nil
 	}
 	return held

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/replication"
 	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
@@ -148,7 +150,7 @@ func withRule(b *metapb.SysBucket, at string) *metapb.ReplicationConfig {
 		Id: objects.MirrorRule, Site: at, Bucket: b.Name, Arn: "arn:aws:s3:" + at + "::" + b.Name, Filter: &metapb.LifecycleFilter{},
 		DeleteMarkers: &yes, VersionDeletes: &yes, Existing: &yes, KmsObjects: &yes, ReplicaChanges: &yes,
 	}
-	cfg := b.Replication.CloneVT()
+	cfg := proto.CloneOf(b.Replication)
 	if cfg == nil {
 		cfg = &metapb.ReplicationConfig{}
 	}
@@ -182,7 +184,7 @@ func (s *Service) addRule(ctx context.Context, b *metapb.SysBucket, at string) e
 // detachBucket makes a bucket independent of the other store. It keeps its objects and settings.
 func (s *Service) detachBucket(ctx context.Context, b *metapb.SysBucket) error {
 	if slices.ContainsFunc(b.Replication.GetRules(), isMirrorRule) {
-		cfg := b.Replication.CloneVT()
+		cfg := proto.CloneOf(b.Replication)
 		cfg.Rules = slices.DeleteFunc(cfg.Rules, isMirrorRule)
 		if err := s.cfg.Objects.PutBucketReplication(ctx, objects.Internal(b.Owner), b.Name, cfg); err != nil {
 			return err

@@ -60,8 +60,8 @@ func (s *Service) sendKeys(ctx context.Context, role *roleRow) bool {
 			err = s.call(ctx, role.Site, sitepb.CallKeys, in, out)
 		}
 		for i, problem := range out.Problems[:min(len(out.Problems), len(ids))] {
-			if s.keys.hashes[ids[i]] = string(digest(all[ids[i]])); problem != "" {
-				s.cfg.Logger.Warn("other site rejected a KMS key", "site", role.Site, "key", ids[i], "err", printable(problem))
+			if s.keys.hashes[ids[i]] = string(digest(all[ids[i]])); len(problem) > 0 {
+				s.cfg.Logger.Warn("other site rejected a KMS key", "site", role.Site, "key", ids[i], "err", printable(string(problem)))
 			}
 		}
 	}
@@ -107,13 +107,13 @@ func (s *Service) serveKeys(ctx context.Context, in *sitepb.KeysRequest) (*sitep
 	if !role.active() || role.Peer != in.Store || role.Number != in.Role.GetNumber() {
 		return nil, refuse("the stores do not agree on their roles yet")
 	}
-	out, all := &sitepb.ApplyResponse{Problems: make([]string, len(in.Keys))}, map[string][]byte{}
+	out, all := &sitepb.ApplyResponse{Problems: make([][]byte, len(in.Keys))}, map[string][]byte{}
 	for i, key := range in.Keys {
 		switch err := s.cfg.Keys.Adopt(ctx, key.Key, key.Value, role.isSecondaryOf(in.Store)); {
 		case err == nil:
 			all[key.Key] = key.Value
 		case errs.Is(err, errs.InvalidArgument), errs.Is(err, errs.Corrupt): // it must not hold up the other keys
-			out.Problems[i] = err.Error()
+			out.Problems[i] = []byte(err.Error())
 		default:
 			return nil, err
 		}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
@@ -285,7 +287,7 @@ func batchSize(items []*sitepb.Item) int {
 		most = bucketsMax
 	}
 	for n, item := range items {
-		if size += item.SizeVT(); n > 0 && (n == most || size > applyBytesMax || isBucket(item) != isBucket(items[0])) {
+		if size += proto.Size(item); n > 0 && (n == most || size > applyBytesMax || isBucket(item) != isBucket(items[0])) {
 			return n
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/server/replication/replicate"
@@ -279,7 +281,7 @@ func (c *command) confirmProofs(ctx context.Context, closed []*metapb.SysBucket)
 	}
 	return forEachParallel(closed, func(_ int, b *metapb.SysBucket) error {
 		p := c.proofs[b.Id]
-		if p == nil || !b.Replication.EqualVT(p.bucket.Replication) {
+		if p == nil || !proto.Equal(b.Replication, p.bucket.Replication) {
 			return refuse("the rules of bucket %s have changed during the comparison: repeat the command", b.Name)
 		}
 		if q := queues[[2]string{b.Name, p.to.destination()}]; q == nil || q.Omitted != p.omitted {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/auth/iam"
@@ -128,7 +130,7 @@ func (s *Service) serveItems(ctx context.Context, in *sitepb.ItemsRequest) (*sit
 		} else if in.Plan {
 			item.Title = iam.DescribeRow(key, snap.items[key])
 		}
-		if size += item.SizeVT(); size > itemsPageBytes {
+		if size += proto.Size(item); size > itemsPageBytes {
 			out.More = true
 			break
 		}
@@ -149,7 +151,7 @@ func (s *Service) serveApply(ctx context.Context, in *sitepb.ApplyRequest) (*sit
 		return nil, err
 	}
 	var role *roleRow
-	out := &sitepb.ApplyResponse{Problems: make([]string, len(in.Items))}
+	out := &sitepb.ApplyResponse{Problems: make([][]byte, len(in.Items))}
 	err = rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) (err error) {
 		var state *stateRow
 		switch role, state, err = readRole(t); {
@@ -164,7 +166,7 @@ func (s *Service) serveApply(ctx context.Context, in *sitepb.ApplyRequest) (*sit
 		}
 		for i, item := range in.Items {
 			if err := iam.Import(t, with, item.Key, item.Value); errs.Is(err, errs.InvalidArgument) {
-				out.Problems[i] = err.Error()
+				out.Problems[i] = []byte(err.Error())
 			} else if err != nil {
 				return err
 			}
@@ -181,7 +183,7 @@ func (s *Service) serveApply(ctx context.Context, in *sitepb.ApplyRequest) (*sit
 	return out, forEachParallel(in.Items, func(i int, item *sitepb.Item) error {
 		name := strings.TrimPrefix(item.Key, bucketPrefix)
 		if err := s.applyBucket(ctx, d, role, name, item); err != nil {
-			out.Problems[i] = "bucket " + name + " does not replicate: " + err.Error()
+			out.Problems[i] = []byte("bucket " + name + " does not replicate: " + err.Error())
 		}
 		return nil
 	})
@@ -264,7 +266,7 @@ func (s *Service) configureBucket(ctx context.Context, b, want *metapb.SysBucket
 		Versioning: metapb.Versioning_VERSIONING_ENABLED, Tags: &metapb.Tags{Tags: want.Tags}, PublicAccessBlock: &metapb.SetPublicAccessBlock{Block: want.PublicAccessBlock},
 		OwnershipControls: &metapb.SetOwnershipControls{Deleted: want.NoOwnershipControls, Ownership: want.Ownership}, Acl: &metapb.SetACL{Acl: want.Acl},
 	}
-	if !b.Lifecycle.EqualVT(want.Lifecycle) {
+	if !proto.Equal(b.Lifecycle, want.Lifecycle) {
 		op.Lifecycle = &metapb.SetLifecycle{Config: want.Lifecycle}
 	}
 	if want.ObjectLock {
@@ -277,7 +279,7 @@ func (s *Service) configureBucket(ctx context.Context, b, want *metapb.SysBucket
 		}
 	}
 	for _, setting := range replicatedFields(want).Settings {
-		if !setting.EqualVT(settingOf(b, setting.Name)) {
+		if !proto.Equal(setting, settingOf(b, setting.Name)) {
 			ops = append(ops, &metapb.SetBucketConfigOp{Setting: &metapb.SetSetting{Name: setting.Name, Value: setting.Value}})
 		}
 	}
@@ -287,7 +289,7 @@ func (s *Service) configureBucket(ctx context.Context, b, want *metapb.SysBucket
 		}
 	}
 	for _, c := range want.Tiering {
-		if !slices.ContainsFunc(b.Tiering, c.EqualVT) {
+		if !metapb.Contains(b.Tiering, c) {
 			ops = append(ops, &metapb.SetBucketConfigOp{Tiering: &metapb.SetTiering{Put: c}})
 		}
 	}

@@ -35,7 +35,11 @@ func (s *Service) sendItems(ctx context.Context, at string, ticket uint64, items
 		if err == nil && len(out.Problems) != len(items) {
 			err = fmt.Errorf("site %s returned %d results for %d changes", at, len(out.Problems), len(items))
 		}
-		return out.Problems, err
+		var problems []string
+		for _, problem := range out.Problems {
+			problems = append(problems, string(problem))
+		}
+		return problems, err
 	}
 	key, sealed := itemsKey(link.Site.SecretKey), slices.Clone(items)
 	for i, item := range items {

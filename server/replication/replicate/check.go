@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/metaclient"
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/meta/rangestate/replication"
@@ -84,7 +86,7 @@ func (s *Service) CheckPlannedRules(ctx context.Context, bucket string, objectLo
 	} else if err != nil {
 		return err
 	}
-	b = b.CloneVT()
+	b = proto.CloneOf(b)
 	b.ObjectLock = b.ObjectLock || objectLock
 	cfg, err := rules(b.Replication)
 	if err != nil {
@@ -112,9 +114,9 @@ func (s *Service) checkRules(ctx context.Context, b *metapb.SysBucket, cfg *meta
 // sendsNoMore reports whether a rule equals its predecessor, except that it may no longer send deletes of versions.
 // An operator must be able to stop a queued delete while the destination is down.
 func sendsNoMore(rule, old *metapb.ReplicationRule) bool {
-	rule = rule.CloneVT()
+	rule = proto.CloneOf(rule)
 	if rule.Author, rule.MergeStore = old.Author, old.MergeStore; !rule.GetVersionDeletes() {
 		rule.VersionDeletes = old.VersionDeletes
 	}
-	return rule.EqualVT(old)
+	return proto.Equal(rule, old)
 }

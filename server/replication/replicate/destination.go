@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/metaclient"
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/meta/rangestate/replication"
@@ -180,7 +182,7 @@ func (s *Source) SendsDelete(ctx context.Context, key []byte, tomb *metapb.Objec
 	var q *metapb.QueueRow
 	err := s.meta.Read(ctx, s.Bucket, storage.Key(key), func(v rangestate.Reader) error {
 		page, err := v.Entries(&metapb.EntriesQuery{Bucket: uint64(s.Bucket), Destination: s.Destination})
-		if q = page.GetQueue().CloneVT(); q != nil && s.mark != "" { // the queue learns of another store later
+		if q = proto.CloneOf(page.GetQueue()); q != nil && s.mark != "" { // the queue learns of another store later
 			q.Mark = s.mark
 		}
 		if err != nil || q != nil && rangestate.SendsDelete(s.Destination, q, tomb) {

@@ -22,6 +22,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/metaclient"
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/meta/rangestate/replication"
@@ -218,7 +220,7 @@ func hasWork(q *metapb.QueueRow) bool { return q.GetWaiting()+q.GetFailed() > 0 
 
 // queues returns the queues of a range that q selects.
 func (s *Service) queues(ctx context.Context, g topology.GroupID, q *metapb.QueuesQuery) (all []*metapb.QueueState, err error) {
-	q = q.CloneVT()
+	q = proto.CloneOf(q)
 	for more := true; more; {
 		var page *metapb.QueuesPage
 		q.Limit = queuesPage

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/cluster/meta/rangestate/replication"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -170,7 +172,7 @@ func (s *Service) changedRules(ctx context.Context, by objects.Account, bucket s
 	if b.Versioning != metapb.Versioning_VERSIONING_ENABLED {
 		return by, nil, errs.Newf(errs.InvalidState, "replication", bucket, "replication requires versioning: run 'aws s3api put-bucket-versioning --bucket %s --versioning-configuration Status=Enabled'", bucket)
 	}
-	cfg := b.Replication.CloneVT()
+	cfg := proto.CloneOf(b.Replication)
 	if cfg == nil {
 		cfg = &metapb.ReplicationConfig{}
 	}

@@ -188,7 +188,7 @@ func (d *sender) holdLease(ctx context.Context) error {
 }
 
 func sameRules(a, b []*metapb.ReplicationRule) bool {
-	return slices.EqualFunc(a, b, (*metapb.ReplicationRule).EqualVT)
+	return slices.EqualFunc(a, b, metapb.Equal)
 }
 
 func isMirrorRule(r *metapb.ReplicationRule) bool { return r.Id == objects.MirrorRule }

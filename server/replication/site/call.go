@@ -10,19 +10,15 @@ import (
 	"net/http"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/sitepb"
 )
-
-// Message is a message of package sitepb.
-type Message interface {
-	MarshalVT() ([]byte, error)
-	UnmarshalVT([]byte) error
-}
 
 // Call is a call to a cairn site, see package sitepb.
 type Call struct {
 	Bucket, Name string
-	In, Out      Message
+	In, Out      proto.Message
 	Data         [][]byte // follows the message
 	// Stream writes Size bytes that follow the message instead.
 	Stream func(w io.Writer) error
@@ -60,7 +56,7 @@ func (l *Link) Fenced(f Fencer) *Link {
 
 // encode returns the message of a call with its fence.
 func (l *Link) encode(ctx context.Context, c *Call) ([]byte, error) {
-	message, err := c.In.MarshalVT()
+	message, err := sitepb.Marshal(c.In)
 	if err != nil || l.fencer == nil {
 		return message, err
 	}
@@ -106,7 +102,7 @@ func (l *Link) Call(ctx context.Context, c *Call) error {
 		return ErrNoReplication
 	}
 	fence, err := sitepb.FenceOf(out)
-	if err = cmp.Or(err, c.Out.UnmarshalVT(out)); err != nil {
+	if err = cmp.Or(err, sitepb.Unmarshal(out, c.Out)); err != nil {
 		return fmt.Errorf("malformed response of the site: %w", err)
 	}
 	if l.fencer == nil {

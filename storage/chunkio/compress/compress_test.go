@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/zstd"
+	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -459,7 +460,7 @@ func TestDamage(t *testing.T) {
 			"another way":  func(r *metapb.ChunkRef) { r.Compression = 99 },
 			"stored short": func(r *metapb.ChunkRef) { r.Length -= 5 },
 		} {
-			r := ref.CloneVT()
+			r := proto.CloneOf(ref)
 			change(r)
 			if got, err := read(p, []*metapb.ChunkRef{r}, 0, 10); !errs.Is(err, errs.Corrupt) {
 				t.Errorf("%s: %d bytes, %v", what, len(got), err)

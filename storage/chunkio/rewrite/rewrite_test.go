@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -183,7 +185,7 @@ func testDo(t *testing.T, shards string) {
 				want = append(want, p...)
 				w.row.Chunks = append(w.row.Chunks, w.chunk(p))
 			}
-			read := w.row.CloneVT()
+			read := proto.CloneOf(w.row)
 			if c.change != nil {
 				c.change(w)
 			}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"cairn/proto/sitepb"
 	"cairn/server/replication/site"
 	"cairn/test/testkit"
@@ -150,7 +152,7 @@ func TestLateCallRevivesNothing(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.west.do("replication mirror east --yes")
-		call := func(at *store, name string, in, out site.Message) error {
+		call := func(at *store, name string, in, out proto.Message) error {
 			return at.root.link.Call(w.Context(), &site.Call{Name: name, In: in, Out: out})
 		}
 		west, items := &sitepb.RoleResponse{}, &sitepb.ItemsResponse{}
@@ -158,7 +160,7 @@ func TestLateCallRevivesNothing(t *testing.T) {
 		testkit.Must(w.T, call(w.east, sitepb.CallItems, &sitepb.ItemsRequest{Store: west.Store}, items))
 		late, out := &sitepb.ApplyRequest{Store: west.Store, Ticket: items.Ticket, Items: []*sitepb.Item{{Key: "sites/west"}}}, &sitepb.ApplyResponse{}
 		testkit.Must(w.T, call(w.east, sitepb.CallApply, late, out))
-		testkit.Must(w.T, says(out.Problems, "does not know this kind of row"))
+		testkit.Must(w.T, says(fmt.Sprintf("%s", out.Problems), "does not know this kind of row"))
 		w.west.root.makeBucket("docs")
 		w.east.root.gets("GET docs?versioning", "Enabled")
 		testkit.Must(w.T, says(call(w.east, sitepb.CallApply, late, out), "a later comparison"))
