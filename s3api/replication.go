@@ -12,7 +12,6 @@ import (
 	"cairn/s3api/wire/s3err"
 	"cairn/s3api/wire/s3xml"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // RemoteSites gives PutBucketReplication access to the sites that rules can name. Its methods are called concurrently.
@@ -21,8 +20,6 @@ type RemoteSites interface {
 	Names(ctx context.Context) ([]string, error)
 	// Owner returns the ID of the account whose policies decide who is allowed to use a site.
 	Owner() string
-	// Format returns the format of the store.
-	Format() topology.Format
 	// CheckRules contacts the destinations of a configuration that a bucket is about to get. InvalidArgument, with the
 	// reason as its detail: one of them would not work.
 	CheckRules(ctx context.Context, bucket string, cfg *metapb.ReplicationConfig) error
@@ -56,7 +53,7 @@ func putBucketReplication(q *request) (*response, error) {
 		return nil, err
 	}
 	q.acct.Request.Retry = q.isRetry()
-	access := ruleauth.Checker{Objects: q.h.backend, Owner: sites.Owner(), Authors: q.h.cfg.Credentials, Format: sites.Format}
+	access := ruleauth.Checker{Objects: q.h.backend, Owner: sites.Owner(), Authors: q.h.cfg.Credentials}
 	if err := access.Admit(ctx, q.acct, q.bucket, b.Replication, cfg); errs.Is(err, errs.AccessDenied) {
 		return nil, &s3err.Error{Code: s3err.AccessDenied, Err: err, Message: "Access Denied. A replication rule needs cairn:UseSite for its destination, " +
 			"s3:GetObjectVersion for every object that it can select, and kms:Decrypt for SSE-KMS. 'cairn auth explain REQUESTID' shows what is missing."}

@@ -74,9 +74,6 @@ func (s *Server) configureAlarms(ctx context.Context, in status.Alarms) error {
 // another prefix.
 type alarmRow struct{ s *Server }
 
-// formatOfAlarms is the first format with such rows.
-const formatOfAlarms = topology.Format2
-
 // Load implements alarms.Store.
 func (a alarmRow) Load(ctx context.Context) (text []byte, generation uint64, err error) {
 	err = a.s.core.Meta.Configuration(ctx, func(r sysstate.Reader) error {
@@ -91,9 +88,6 @@ func (a alarmRow) Load(ctx context.Context) (text []byte, generation uint64, err
 
 // Save implements alarms.Store.
 func (a alarmRow) Save(ctx context.Context, text []byte, generation uint64) error {
-	if f := a.s.core.Controller.Topology().Format; f < formatOfAlarms {
-		return errs.New(errs.NotImplemented, "alarms", "", "the store's upgrade is not final yet")
-	}
 	_, err := a.s.core.Meta.Sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_ChangeIdentities{ChangeIdentities: &metapb.ChangeIdentitiesOp{
 		Changes: []*metapb.IdentityChange{{Key: sysstate.AlarmsKey, IfGeneration: generation, Change: metapb.IdentityChange_PUT, Value: text}}}}})
 	return err

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"cairn/cluster/meta/sysstate"
-	"cairn/s3api/auth/iam"
 	"cairn/s3api/objects/rows"
 	"cairn/server/admin"
 	"cairn/storage/base/errs"
@@ -28,11 +27,7 @@ func (l *applyLeaseRow) isHeld(now time.Time) bool {
 	return now.Sub(l.Renewed).Abs() < admin.ApplyLeaseTerm
 }
 
-// readApplyLease returns nil if the store's format has no lease.
 func readApplyLease(t *rows.Tx) (*applyLeaseRow, error) {
-	if supported, err := iam.RecordsRevocations(t.Reader); !supported || err != nil {
-		return nil, err
-	}
 	row, err := rows.GetOrNew[applyLeaseRow](t, applyLeaseKey)
 	if errs.Is(err, errs.Corrupt) { // its holder stops at the next renewal
 		return &applyLeaseRow{}, nil
@@ -43,7 +38,7 @@ func readApplyLease(t *rows.Tx) (*applyLeaseRow, error) {
 func (s *Server) applyState(ctx context.Context) (state *admin.ApplyState, err error) {
 	err = s.core.Meta.System(ctx, func(r sysstate.Reader) error {
 		row, err := readApplyLease(rows.New(r, "apply"))
-		if row != nil {
+		if err == nil {
 			state = &admin.ApplyState{Serial: row.Serial, Running: row.isHeld(s.env.Now())}
 		}
 		return err
@@ -61,8 +56,6 @@ func (s *Server) putApplyLease(ctx context.Context, in *admin.ApplyLease) error 
 		switch {
 		case err != nil:
 			return err
-		case row == nil:
-			return errs.New(errs.NotImplemented, "", "", "the store is not ready for this: finish its upgrade with 'cairn cluster finalize'")
 		case row.Run != in.Run && (in.Release || row.Serial != in.Serial || row.isHeld(s.env.Now())):
 			return errs.New(errs.InvalidState, "", "", "another run of apply has begun: apply the file again")
 		}

@@ -6,7 +6,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/storage/topology"
 )
 
 // remoteSites implements s3api.RemoteSites.
@@ -23,9 +22,6 @@ func (r remoteSites) Names(ctx context.Context) (names []string, err error) {
 
 // Owner implements s3api.RemoteSites. Sites belong to root, like everything else in the admin API.
 func (remoteSites) Owner() string { return config.AccountID(config.RootName) }
-
-// Format implements s3api.RemoteSites.
-func (r remoteSites) Format() topology.Format { return r.core.Format() }
 
 // CheckRules implements s3api.RemoteSites.
 func (r remoteSites) CheckRules(ctx context.Context, bucket string, cfg *metapb.ReplicationConfig) error {

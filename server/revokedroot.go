@@ -9,7 +9,6 @@ import (
 	"cairn/server/config"
 	"cairn/storage/base/pulse"
 	"cairn/storage/base/worker"
-	"cairn/storage/topology"
 )
 
 // watchRevoked reports the accounts whose configured credentials were revoked. It reads only after a change of the
@@ -47,7 +46,7 @@ func (s *Server) noteKey(account string, keys config.Credentials) {
 func (s *Server) recordKeys(ctx context.Context) {
 	for noted := range s.unrecorded.Range {
 		k := noted.(policy.ConfiguredKey)
-		if s.core.Format() < topology.Format5 || s.core.Identities.RecordConfiguredKey(ctx, &k) != nil {
+		if s.core.Identities.RecordConfiguredKey(ctx, &k) != nil {
 			return
 		}
 		s.unrecorded.Delete(k)

@@ -10,7 +10,7 @@ const exportedKey = "kms/exported"
 // exportedRow stores the time of the last export of all keys.
 type exportedRow struct {
 	At      time.Time `json:"at"`
-	Secrets []string  `json:"secrets,omitempty" since:"5"` // see LastExport
+	Secrets []string  `json:"secrets,omitempty"` // see LastExport
 }
 
 // NoteExport records that all keys were exported. at is a time before the call of Export. secrets: see LastExport.

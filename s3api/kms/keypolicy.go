@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"cairn/s3api/auth/iam"
-	"cairn/storage/topology"
 )
 
 // setPolicy sets the policy of a key. The policy applies to the users and roles that have the names in it now.
@@ -43,10 +42,6 @@ func (s *Service) bindPolicy(ctx context.Context, id string) error {
 	var missing []string
 	err := s.change(ctx, func(t *tx) error {
 		missing = nil
-		store, err := t.r.Store()
-		if err != nil || store.GetStoreFormat() < uint32(topology.Format3) {
-			return err
-		}
 		row, err := get[masterRow](t, masterKey(id))
 		if err != nil || row == nil || !row.isUnbound() {
 			return err

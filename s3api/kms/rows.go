@@ -53,13 +53,13 @@ type masterRow struct {
 	Rotated     time.Time `json:"rotated,omitzero"`  // the last rotation of such a key
 	// Principals maps the ARNs of the users and roles in Policy to their unique IDs: see iam.Bind. An ARN without an ID
 	// matches by name.
-	Principals map[string]string `json:"principals,omitempty" since:"3"`
+	Principals map[string]string `json:"principals,omitempty"`
 	// Adopted means that the key was created for one of another store: see Adopt.
-	Adopted bool `json:"adopted,omitempty" since:"4"`
+	Adopted bool `json:"adopted,omitempty"`
 	// Changed is when an operator or client last changed the key, here or at the primary.
-	Changed time.Time `json:"changed,omitzero" since:"4"`
+	Changed time.Time `json:"changed,omitzero"`
 	// Followed is the Changed of the last state that this store has taken from the other one.
-	Followed time.Time `json:"followed,omitzero" since:"4"`
+	Followed time.Time `json:"followed,omitzero"`
 }
 
 // version is one version of a master key of this store.
@@ -81,7 +81,7 @@ type aliasRow struct {
 	Key     string    `json:"key"`
 	Created time.Time `json:"created"`
 	Updated time.Time `json:"updated"`
-	Adopted bool      `json:"adopted,omitempty" since:"4"` // the primary has this alias, and decides about it
+	Adopted bool      `json:"adopted,omitempty"` // the primary has this alias, and decides about it
 }
 
 // bucketRow stores a bucket key.

@@ -7,13 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/meta/rangestate/notification"
 	"cairn/cluster/meta/rangestate/replication"
 	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 func bucketFromRow(r *metapb.SysBucket) Bucket {
@@ -77,7 +75,7 @@ func (s *Store) lookupBucket(ctx context.Context, name string) (Bucket, error) {
 }
 
 func (s *Store) accountBlock(ctx context.Context, account string) (*PublicAccessBlock, error) {
-	if s.cfg.Blocks == nil || s.cfg.Meta.CommandVersion() < uint32(topology.Format2) { // nodes with the previous version have none
+	if s.cfg.Blocks == nil {
 		return nil, nil
 	}
 	return s.cfg.Blocks.PublicAccessBlock(ctx, account)
@@ -185,9 +183,7 @@ func (s *Store) CreateBucket(ctx context.Context, acct Account, name string, opt
 		return err
 	}
 	want := &metapb.SysBucket{Format: 1, Name: name, Owner: acct.ID, Region: opt.Region, ObjectLock: opt.ObjectLock, Ownership: keptOwnership(opt.Ownership)}
-	if want.Tags = opt.Tags; len(want.Tags) > 0 && s.cfg.Meta.CommandVersion() < uint32(topology.Format2) {
-		return notYet(name, "a new bucket's tags")
-	}
+	want.Tags = opt.Tags
 	b := bucketFromRow(want)
 	var err error
 	if b.AccountBlock, err = s.accountBlock(ctx, acct.ID); err != nil {
@@ -198,10 +194,7 @@ func (s *Store) CreateBucket(ctx context.Context, acct Account, name string, opt
 		return err
 	}
 	want.Acl = acl
-	if want.Ownership != "" && s.cfg.Meta.CommandVersion() < uint32(topology.Format2) {
-		return notYet(name, "the object ownership "+want.Ownership)
-	}
-	if opt.Encrypted && s.cfg.Keys != nil && s.cfg.Meta.CommandVersion() >= uint32(topology.Format2) {
+	if opt.Encrypted && s.cfg.Keys != nil {
 		value, err := (&metapb.BucketEncryption{Mode: metapb.Encryption_SSE_S3}).MarshalVT()
 		if err != nil {
 			return errs.Wrap(errs.Other, "bucket", name, err)
@@ -391,9 +384,6 @@ func (s *Store) PutBucketTags(ctx context.Context, acct Account, name string, ta
 // ChangeBucketTags adds single tags, which replace those with the same keys, and removes others. InvalidArgument: the
 // bucket would have too many tags.
 func (s *Store) ChangeBucketTags(ctx context.Context, acct Account, name string, put []*metapb.KV, remove []string) error {
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format2) {
-		return notYet(name, "a single tag")
-	}
 	return s.configure(ctx, acct, name, &metapb.SetBucketConfigOp{ChangeTags: &metapb.ChangeTags{Put: put, Remove: remove}})
 }
 
@@ -447,15 +437,7 @@ func (s *Store) DeleteBucketSetting(ctx context.Context, acct Account, bucket, n
 }
 
 func (s *Store) setting(ctx context.Context, acct Account, bucket string, op *metapb.SetSetting) error {
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format2) {
-		return notYet(bucket, op.Name)
-	}
 	return s.configure(ctx, acct, bucket, &metapb.SetBucketConfigOp{Setting: op})
-}
-
-// notYet rejects settings that nodes with the previous version could not store.
-func notYet(bucket, what string) error {
-	return errs.Newf(errs.NotImplemented, "bucket", bucket, "%s can be set once all nodes run this release and the store's format is raised: see 'cairn status'", what)
 }
 
 // PutBucketLifecycle replaces the bucket's lifecycle rules, which the caller has checked; nil removes them. Actions
@@ -468,12 +450,6 @@ func (s *Store) PutBucketLifecycle(ctx context.Context, acct Account, bucket str
 // After it returns, changes to objects cause events according to this configuration only. NotFound, with the ARN as its
 // detail: the configuration names a target that does not exist.
 func (s *Store) PutBucketNotification(ctx context.Context, acct Account, bucket string, cfg *metapb.NotificationConfig) error {
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format5) {
-		var ok bool
-		if cfg, ok = notification.WithoutMinIO(cfg); !ok {
-			return errs.New(errs.NotImplemented, "", "", "MinIO's filters, event types and overlapping rules need the new data format: finish the upgrade with 'cairn cluster finalize'")
-		}
-	}
 	return s.configure(ctx, acct, bucket, &metapb.SetBucketConfigOp{Notification: &metapb.SetNotification{Config: cfg}})
 }
 
@@ -561,11 +537,6 @@ func (s *Store) DeleteBucket(ctx context.Context, acct Account, name string) err
 	if b.Import != nil {
 		return errs.New(errs.InvalidState, "bucket", name, "the bucket is being imported: delete it when 'cairn import status' shows that the import has ended")
 	}
-	if !s.fencesUploads() {
-		if err := s.abandonUploads(ctx, b); err != nil {
-			return err
-		}
-	}
 	row, err := s.setBucketState(ctx, &metapb.SetBucketStateOp{
 		Bucket: uint64(b.ID), From: metapb.BucketState_BUCKET_ACTIVE, To: metapb.BucketState_BUCKET_DELETING,
 	})
@@ -577,11 +548,6 @@ func (s *Store) DeleteBucket(ctx context.Context, acct Account, name string) err
 	}
 	return s.mayChange(ctx, acct, &b)
 }
-
-// fencesUploads reports whether the store's format lets ranges fence a bucket that has uploads in progress. Before
-// that, uploads are aborted before the fence shows whether the bucket can be deleted at all, and are lost if an object
-// is put at the same moment.
-func (s *Store) fencesUploads() bool { return s.cfg.Meta.CommandVersion() >= uint32(topology.Format3) }
 
 // unsentChanges begins as package s3err expects it to.
 const unsentChanges = "changes of the bucket have not been replicated yet: wait until 'cairn replication status' shows that they have arrived, or remove its replication rules"
@@ -596,11 +562,9 @@ func (s *Store) finishDelete(ctx context.Context, row *metapb.SysBucket) error {
 		return err // FinishBuckets continues
 	}
 	if empty {
-		if s.fencesUploads() { // the fence prevents new uploads
-			// If the bucket is already dropped, its uploads were aborted before.
-			if err := s.abandonUploads(ctx, bucketFromRow(row)); err != nil && !errs.Is(err, errs.NoSuchBucket) {
-				return err
-			}
+		// The fence prevents new uploads. If the bucket is already dropped, its uploads were aborted before.
+		if err := s.abandonUploads(ctx, bucketFromRow(row)); err != nil && !errs.Is(err, errs.NoSuchBucket) {
+			return err
 		}
 		if err = s.remove(ctx, row); !errs.Is(err, errs.Conflict) {
 			return err
@@ -626,7 +590,8 @@ func (s *Store) finishDelete(ctx context.Context, row *metapb.SysBucket) error {
 func (s *Store) fence(ctx context.Context, row *metapb.SysBucket) (empty bool, why string, err error) {
 	empty = true
 	err = s.cfg.Meta.EachRange(ctx, storage.BucketID(row.Id), func(from []byte) *metapb.RangeCommand {
-		return &metapb.RangeCommand{Op: &metapb.RangeCommand_FenceBucket{FenceBucket: &metapb.FenceBucketOp{Bucket: row.Id, From: from, Generation: row.Generation, Uploads: s.fencesUploads()}}}
+		op := &metapb.FenceBucketOp{Bucket: row.Id, From: from, Generation: row.Generation, Uploads: true}
+		return &metapb.RangeCommand{Op: &metapb.RangeCommand_FenceBucket{FenceBucket: op}}
 	}, func(res *metapb.RangeResult, err error) (bool, error) {
 		switch {
 		case errs.Is(err, errs.NoSuchBucket):

@@ -40,11 +40,6 @@ func (s *Store) DeleteObjects(ctx context.Context, acct Account, bucket string, 
 				out[i].Err = err
 				continue
 			}
-			if e.HasVersion {
-				if out[i].Err = s.retainedYet(ctx, b, items[i].Key, items[i].VersionID, nil, items[i].Bypass); out[i].Err != nil {
-					continue
-				}
-			}
 			op.Entries = append(op.Entries, e)
 			sent = append(sent, i)
 		}

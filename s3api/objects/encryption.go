@@ -19,7 +19,6 @@ import (
 	"cairn/storage/base/errs"
 	"cairn/storage/chunkio/compress"
 	"cairn/storage/chunkio/crypt"
-	"cairn/storage/topology"
 )
 
 // Keys creates and opens the keys that seal the data keys of objects. These are bucket keys, which a master key seals,
@@ -167,8 +166,6 @@ func (s *Store) encrypt(ctx context.Context, acct Account, b *Bucket, key storag
 		return nil, nil, nil
 	case s.cfg.Crypt == nil || s.cfg.Keys == nil && mode != metapb.Encryption_SSE_C:
 		return nil, nil, errs.New(errs.NotImplemented, "encryption", b.Name, "this store has no keys to encrypt with")
-	case s.cfg.Meta.CommandVersion() < uint32(topology.Format2):
-		return nil, nil, notYet(b.Name, "encryption")
 	}
 	enc := &metapb.Encryption{Mode: mode}
 	switch mode {
@@ -414,8 +411,8 @@ func (s *Store) Encrypting(ctx context.Context, h *Held) (to *compress.Plane, se
 
 // Sealed returns key as the row of data contains it that is encrypted as SSE-S3 does.
 func (s *Store) Sealed(ctx context.Context, h *Held, key *crypt.Key) (*metapb.Seal, error) {
-	if s.cfg.Crypt == nil || s.cfg.Keys == nil || s.cfg.Meta.CommandVersion() < uint32(topology.Format2) {
-		return nil, errs.New(errs.NotImplemented, "encryption", h.BucketName, "nothing can be encrypted before all nodes run this release and the store's format is raised: see 'cairn status'")
+	if s.cfg.Crypt == nil || s.cfg.Keys == nil {
+		return nil, errs.New(errs.NotImplemented, "encryption", h.BucketName, "this store has no keys to encrypt with")
 	}
 	by, id, _, err := s.cfg.Keys.BucketKey(ctx, h.Bucket, "")
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // No S3 request changes the history setting. The callers of the methods that change it check the permissions.
@@ -38,8 +37,8 @@ func (s *Store) KeepsHistory(ctx context.Context, acct Account, name string) (bo
 	if err != nil {
 		return false, err
 	}
-	if b.HistoryDays > 0 || s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
-		return b.HistoryDays > 0, nil
+	if b.HistoryDays > 0 {
+		return true, nil
 	}
 	for q := (&metapb.HistoryQuery{Bucket: uint64(b.ID), Limit: rangestate.HistoryBatchMax}); ; {
 		page, err := s.cfg.Meta.History(ctx, q)
@@ -111,9 +110,6 @@ func (s *Store) ChangeHistory(ctx context.Context, row *metapb.SysBucket, change
 }
 
 func (s *Store) changeHistory(ctx context.Context, acct Account, row *metapb.SysBucket, change func(*metapb.BucketHistory)) error {
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
-		return errs.New(errs.NotImplemented, "", "", "history needs the new data format: finish the upgrade with 'cairn cluster finalize'")
-	}
 	unlock, err := s.lockBucket(ctx, row.Name)
 	if err != nil {
 		return err

@@ -112,9 +112,6 @@ func (k replicaKeys) Condition(name string) []string {
 // withReplica checks a version from another site and the permission to store it. Then it calls fn with the row that the
 // version is to have here, still without data and encryption, and with the caller's rights.
 func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v *sitepb.Version, fn func(Bucket, *metapb.ObjectRow, *metapb.ReplicaRights) error) error {
-	if err := s.checkReplicaFormat(bucket); err != nil {
-		return err
-	}
 	if detail := replication.CheckVersion(v); detail != "" {
 		return errs.New(errs.InvalidArgument, "replica", "", detail)
 	}
@@ -144,7 +141,7 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 			return fn(b, row, rights)
 		}
 		row.Attributes = cmp.Or(s.storableAttributes(&b, row.Attributes), &metapb.Attributes{})
-		if rights.Exact && s.cfg.Meta.CommandVersion() >= uint32(topology.Format4) {
+		if rights.Exact {
 			replication.CopyDefaultRetention(row, v.Row)
 		}
 		if a := row.Attributes; !rights.Exact && (!b.aclsCount() || publicACL(a.Acl) && b.Forbids().BlockPublicAcls) {
@@ -186,7 +183,7 @@ func (s *Store) checkNullConflict(ctx context.Context, b Bucket, v *sitepb.Versi
 // its source is always encrypted here.
 func (s *Store) replicaEncryption(acct Account, b *Bucket, v *sitepb.Version) *EncryptionInput {
 	switch enc := v.Row.GetAttributes().GetEncryption(); {
-	case enc.GetMode() == metapb.Encryption_SSE_KMS && acct.internal && v.SourceKey != "" && s.cfg.Meta.CommandVersion() >= uint32(topology.Format4):
+	case enc.GetMode() == metapb.Encryption_SSE_KMS && acct.internal && v.SourceKey != "":
 		// A whole store has the keys of its peer. Their policies may depend on the context.
 		return &EncryptionInput{Mode: enc.Mode, Master: v.SourceKey, Context: enc.Context, BucketKey: &enc.BucketKey}
 	case enc.GetMode() == metapb.Encryption_SSE_KMS:

@@ -11,22 +11,15 @@ import (
 	"cairn/proto/sitepb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // replicaUploadsMax is how many uploads of a key are searched for an interrupted transfer.
 const replicaUploadsMax = 1000
 
-// hidesReplicaUploads reports whether the uploads of replicas do not exist for clients. Nodes of the previous release
-// would not find them either.
-func (s *Store) hidesReplicaUploads() bool {
-	return s.cfg.Meta.CommandVersion() >= uint32(topology.Format4)
-}
-
 // receivingUpload is Reader.Upload for the uploads of replicas.
 func (s *Store) receivingUpload(r rangestate.Reader, b Bucket, key storage.Key, id storage.UploadID) (*metapb.UploadRow, error) {
 	up, err := r.Upload(b.ID, key, id)
-	if err == nil && !up.Imported && s.hidesReplicaUploads() {
+	if err == nil && !up.Imported {
 		return nil, errs.New(errs.NoSuchUpload, "replica", string(key), "")
 	}
 	return up, err
@@ -40,7 +33,7 @@ func (s *Store) replicaUpload(ctx context.Context, acct Account, b Bucket, v *si
 	err := s.viewOf(ctx, b, key, func(r rangestate.Reader) error {
 		page, err := r.ListUploads(b.ID, string(key), "", "", 0, replicaUploadsMax)
 		for _, u := range page.Uploads {
-			if u.Key != key || u.Row.Nonce != id.Nonce || !u.Row.Imported && s.hidesReplicaUploads() {
+			if u.Key != key || u.Row.Nonce != id.Nonce || !u.Row.Imported {
 				continue
 			}
 			id.Seq, out.Parts = storage.Seq(u.Row.Seq), nil
@@ -62,7 +55,7 @@ func (s *Store) replicaUpload(ctx context.Context, acct Account, b Bucket, v *si
 		res, err = s.commit(ctx, &acct, &b, key, nil, &metapb.RangeCommand{Op: &metapb.RangeCommand_CreateUpload{CreateUpload: &metapb.CreateUploadOp{
 			Bucket: uint64(b.ID), Key: v.Key,
 			Row: &metapb.UploadRow{
-				Format: 1, Nonce: id.Nonce, WriteId: w[:], Owner: b.Owner, Imported: s.hidesReplicaUploads(),
+				Format: 1, Nonce: id.Nonce, WriteId: w[:], Owner: b.Owner, Imported: true,
 				Attributes: &metapb.Attributes{StorageClass: row.Attributes.StorageClass, Encryption: enc},
 			},
 		}}})

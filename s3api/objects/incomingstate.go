@@ -8,16 +8,7 @@ import (
 	"cairn/proto/sitepb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
-
-// checkReplicaFormat returns NotImplemented while some nodes could not store versions from other sites.
-func (s *Store) checkReplicaFormat(bucket string) error {
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
-		return errs.New(errs.NotImplemented, "replica", bucket, "the destination cannot receive replicas until its upgrade is final: run 'cairn cluster finalize' there")
-	}
-	return nil
-}
 
 // Hello describes this store to another site.
 func (s *Store) Hello() *sitepb.Hello {
@@ -42,9 +33,6 @@ func (s *Store) MayReplicate(ctx context.Context, acct Account, bucket string) e
 // ReplicaState describes a bucket to another site. It returns AccessDenied unless the caller is allowed to send all
 // that needs names. There must be at least one.
 func (s *Store) ReplicaState(ctx context.Context, acct Account, bucket string, needs []*sitepb.Need) (*sitepb.BucketState, error) {
-	if err := s.checkReplicaFormat(bucket); err != nil {
-		return nil, err
-	}
 	if len(needs) == 0 {
 		return nil, errs.New(errs.InvalidArgument, "replica", bucket, "the request names nothing to replicate")
 	}
@@ -97,9 +85,6 @@ func (s *Store) mayReceive(ctx context.Context, acct Account, b *Bucket, n *site
 
 // CompareReplicas compares a page of another site's versions with those of a bucket.
 func (s *Store) CompareReplicas(ctx context.Context, acct Account, bucket string, in *sitepb.CompareRequest) (out *sitepb.CompareResponse, err error) {
-	if err := s.checkReplicaFormat(bucket); err != nil {
-		return nil, err
-	}
 	if len(in.GetAfter().GetKey()) > storage.KeyBytesMax || len(in.GetThrough().GetKey()) > storage.KeyBytesMax {
 		return nil, errs.New(errs.InvalidArgument, "replica", "", "a key has at most 1024 bytes")
 	}

@@ -4,7 +4,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
-	"cairn/storage/topology"
 )
 
 // LegalHoldStatus returns ON or OFF, or "" if the version's legal hold was never set.
@@ -18,10 +17,10 @@ func (o *Object) LegalHoldStatus() string {
 	return ""
 }
 
-// storableAttributes returns the attributes of a new version, without a legal hold of OFF that the bucket or the
-// store's format cannot have. It does not change a.
+// storableAttributes returns the attributes of a new version, without a legal hold of OFF that the bucket cannot have.
+// It does not change a.
 func (s *Store) storableAttributes(b *Bucket, a *metapb.Attributes) *metapb.Attributes {
-	if a.GetLegalHoldOff() && (!b.Lock.Enabled || s.cfg.Meta.CommandVersion() < uint32(topology.Format4)) {
+	if a.GetLegalHoldOff() && !b.Lock.Enabled {
 		a = proto.CloneOf(a)
 		a.LegalHoldOff = false
 	}

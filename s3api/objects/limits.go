@@ -6,7 +6,6 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/rules/limit"
-	"cairn/storage/topology"
 )
 
 // LimitsSetting contains a bucket's limit.Set as JSON. No S3 operation changes it.
@@ -23,14 +22,14 @@ func LimitsOf(row *metapb.SysBucket) (set *limit.Set) {
 }
 
 func (s *Store) accountLimits(ctx context.Context, account string) (*limit.Set, error) {
-	if s.cfg.AccountLimits == nil || s.cfg.Meta.CommandVersion() < uint32(topology.Format2) { // older nodes cannot read such rows
+	if s.cfg.AccountLimits == nil {
 		return nil, nil
 	}
 	return s.cfg.AccountLimits(ctx, account)
 }
 
-// ChangeLimits changes the limits of a bucket for an administrator. The caller checks that the store has format 4. Of
-// simultaneous changes at different nodes, the last one wins.
+// ChangeLimits changes the limits of a bucket for an administrator. Of simultaneous changes at different nodes, the
+// last one wins.
 func (s *Store) ChangeLimits(ctx context.Context, bucket string, change func(*limit.Set)) error {
 	unlock, err := s.lockBucket(ctx, bucket)
 	if err != nil {

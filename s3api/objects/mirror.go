@@ -8,7 +8,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // MirrorSetting marks a bucket that replicates with the whole store. Its value identifies the original bucket, so that
@@ -75,7 +74,7 @@ func (s *Store) MirrorBucket(ctx context.Context, b *metapb.SysBucket, op *metap
 // A change calls it before and after its command. So it is acknowledged only if it was made before a failover began,
 // and then the failover takes it along.
 func (s *Store) mayChange(ctx context.Context, acct Account, b *Bucket) error {
-	if acct.internal || s.cfg.ReadOnly == nil || b != nil && b.Settings[MirrorSetting] == nil || s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
+	if acct.internal || s.cfg.ReadOnly == nil || (b != nil && b.Settings[MirrorSetting] == nil) {
 		return nil
 	}
 	why, err := s.cfg.ReadOnly(ctx)

@@ -11,7 +11,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // OldStore is what requests need from the store that a bucket is imported from. Its errors are responses of S3.
@@ -97,9 +96,6 @@ func (s *Store) ImportedBucket(ctx context.Context, name string) (Bucket, error)
 // PutBucketImport begins or changes the import of a bucket, or ends it if to is nil. When it returns, all gateways and
 // ranges act on that.
 func (s *Store) PutBucketImport(ctx context.Context, b *Bucket, to *metapb.BucketImport) error {
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
-		return notYet(b.Name, "an import")
-	}
 	op := &metapb.SetBucketConfigOp{Import: &metapb.SetImport{Import: to}}
 	if !b.ForeignIDs {
 		op.Setting = &metapb.SetSetting{Name: ForeignIDsSetting, Value: []byte{1}}

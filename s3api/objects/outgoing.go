@@ -10,7 +10,6 @@ import (
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/chunkio/pins"
-	"cairn/storage/topology"
 )
 
 // Outgoing is a version, delete marker or tombstone that replication reads. Its data is kept until Close.
@@ -91,10 +90,9 @@ func outgoingRow(v rangestate.Reader, id storage.BucketID, key storage.Key, seq 
 // Close releases the version's data.
 func (o *Outgoing) Close() { o.pin.Release() }
 
-// OrderByDate gives the key's versions from before format 3 the order that a destination has chosen for them. Before
-// format 4 it does nothing, and comparisons report the difference.
+// OrderByDate gives the key's versions from before format 3 the order that a destination has chosen for them.
 func (o *Outgoing) OrderByDate(ctx context.Context) error {
-	for more := o.s.cfg.Meta.CommandVersion() >= uint32(topology.Format4); more; {
+	for more := true; more; {
 		op := &metapb.OrderByDateOp{Bucket: uint64(o.bucket.ID), Key: []byte(o.Key)}
 		res, err := o.s.cfg.Meta.Do(ctx, o.bucket.ID, o.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_OrderByDate{OrderByDate: op}})
 		if err != nil {

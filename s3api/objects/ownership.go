@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"cairn/proto/metapb"
-	"cairn/storage/topology"
 )
 
 // Settings for the owner of a bucket's objects, with S3's names.
@@ -60,12 +59,6 @@ func (in *ACLInput) givesAll(bucketOwner string) bool {
 // their writers, as at S3. InvalidState: the bucket has an ACL, which BucketOwnerEnforced excludes.
 func (s *Store) PutBucketOwnershipControls(ctx context.Context, acct Account, name, ownership string) error {
 	op := &metapb.SetOwnershipControls{Deleted: ownership == "", Ownership: keptOwnership(cmp.Or(ownership, ObjectWriter))}
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format2) {
-		if !op.Deleted && op.Ownership != "" {
-			return notYet(name, "the object ownership "+ownership)
-		}
-		op.Ownership = "" // as nodes with the previous version interpret it
-	}
 	return s.configure(ctx, acct, name, &metapb.SetBucketConfigOp{OwnershipControls: op})
 }
 

@@ -19,7 +19,6 @@ import (
 	"cairn/storage/chunkio"
 	"cairn/storage/chunkio/crypt"
 	"cairn/storage/codec/checksum"
-	"cairn/storage/topology"
 )
 
 // stored is the result of writing a body: the location of its bytes, and its ETag.
@@ -378,10 +377,7 @@ func (s *Store) commitPut(ctx context.Context, b Bucket, owner storage.Owner, ow
 	if err := s.refreshKey(ctx, &b, owner.Key, "", RefreshNeed{}); err != nil {
 		return nil, err
 	}
-	var id []byte
-	if topology.Format(s.cfg.Meta.CommandVersion()) >= topology.Format3 {
-		id = owner.Write[:] // then the object's row also records the command's outcome
-	}
+	id := owner.Write[:] // so that the object's row also records the command's outcome
 	res, err := s.do(ctx, acct, b, owner.Key, st.quota, &metapb.RangeCommand{Id: id, Op: &metapb.RangeCommand_PutObject{PutObject: &metapb.PutObjectOp{
 		Bucket: uint64(b.ID), Key: []byte(owner.Key), Conditions: conditionsPB(cond), Event: uint32(event),
 		Row: &metapb.ObjectRow{

@@ -6,12 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/retry"
-	"cairn/storage/topology"
 )
 
 // RulesLease is how long a sender may act on replication rules after it began to read them from their range.
@@ -21,20 +18,8 @@ const RulesLease = time.Second
 // returns, the rules that were removed or changed send nothing more. InvalidState: versioning is not enabled.
 func (s *Store) PutBucketReplication(ctx context.Context, acct Account, bucket string, cfg *metapb.ReplicationConfig) error {
 	b, err := s.HeadBucket(ctx, acct, bucket)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case s.cfg.Meta.CommandVersion() >= uint32(topology.Format3):
-	case cfg == nil:
-		return nil
-	default:
-		return notYet(bucket, "replication")
-	}
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
-		cfg = proto.CloneOf(cfg)
-		for _, r := range cfg.GetRules() {
-			r.Author = nil
-		}
 	}
 	if err := s.configure(ctx, acct, bucket, &metapb.SetBucketConfigOp{Replication: cmp.Or(cfg, &metapb.ReplicationConfig{})}); err != nil {
 		return err
@@ -52,8 +37,5 @@ func (s *Store) PutBucketReplication(ctx context.Context, acct Account, bucket s
 // PutBucketHome sets the bucket's home site. When it returns, all ranges of the bucket accept or reject writes
 // accordingly. Conflict: the bucket has a later home.
 func (s *Store) PutBucketHome(ctx context.Context, acct Account, bucket string, home *metapb.BucketHome) error {
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
-		return notYet(bucket, "a home site")
-	}
 	return s.configure(ctx, acct, bucket, &metapb.SetBucketConfigOp{Home: home})
 }

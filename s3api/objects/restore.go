@@ -10,7 +10,6 @@ import (
 	"cairn/s3api/rules/lifecycle"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // restoreDaysMax limits the days of a restore: a hundred years.
@@ -119,8 +118,7 @@ func (s *Store) planRestore(row *metapb.ObjectRow, v VersionRef, r RestoreReques
 		return nil, errs.Newf(errs.InvalidArgument, "restore", string(v.Key), "no such retrieval tier: %.20q", r.Tier)
 	}
 	days := int64(r.Days) * s.cfg.Day.Milliseconds()
-	asked := &metapb.Restore{ReadyMs: now + s.cfg.RestoreTimes(class, r.Tier).Milliseconds(), Tier: r.Tier}
-	asked.Unconfirmed = s.cfg.Meta.CommandVersion() >= uint32(topology.Format5)
+	asked := &metapb.Restore{ReadyMs: now + s.cfg.RestoreTimes(class, r.Tier).Milliseconds(), Tier: r.Tier, Unconfirmed: true}
 	if tiered {
 		return asked, nil
 	}

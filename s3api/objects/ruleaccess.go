@@ -9,7 +9,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // AuthorizeRule returns AccessDenied unless an account may itself do what a replication rule does with a version or,
@@ -35,7 +34,7 @@ func (s *Store) AuthorizeRule(ctx context.Context, acct Account, bucket string, 
 		}
 		// Only the bucket's default key is known in advance, and it need not be usable now. Without one, the permission for
 		// any key is enough, if the key of each version is checked later.
-		if b.Encryption.GetMode() != metapb.Encryption_SSE_KMS && acct.Identity != nil && acct.Identity.Names("kms:Decrypt") && s.cfg.Meta.CommandVersion() >= uint32(topology.Format4) {
+		if b.Encryption.GetMode() != metapb.Encryption_SSE_KMS && acct.Identity != nil && acct.Identity.Names("kms:Decrypt") {
 			return nil
 		}
 		usual := &metapb.Encryption{Mode: metapb.Encryption_SSE_KMS, Master: b.Encryption.GetMaster(), BucketKey: b.Encryption.GetBucketKey()}

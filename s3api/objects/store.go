@@ -19,7 +19,6 @@ import (
 	"cairn/storage/chunkio/crypt"
 	"cairn/storage/chunkio/pins"
 	"cairn/storage/codec/checksum"
-	"cairn/storage/topology"
 )
 
 // Config contains the settings of a Store. All fields are required, except those whose comment gives the meaning of
@@ -275,11 +274,9 @@ func (s *Store) requester(acct Account) *metapb.Requester {
 	case !acct.itself(acct.ID):
 		principal = "AWS:" + acct.Identity.UserID
 	}
-	r := &metapb.Requester{Principal: principal, SourceIp: acct.Request.SourceIP, RequestId: acct.Request.ID, HostId: acct.Request.HostID}
-	if s.cfg.Meta.CommandVersion() >= uint32(topology.Format5) {
-		r.User = userName(acct)
+	return &metapb.Requester{
+		Principal: principal, User: userName(acct), SourceIp: acct.Request.SourceIP, RequestId: acct.Request.ID, HostId: acct.Request.HostID,
 	}
-	return r
 }
 
 // userName returns the name by which MinIO's events know a caller: a service account counts as its user.
@@ -298,7 +295,7 @@ func (s *Store) do(ctx context.Context, acct Account, b Bucket, key storage.Key,
 		if err := s.mayWrite(ctx, &b); err != nil {
 			return nil, err
 		}
-	} else if s.cfg.Meta.CommandVersion() >= uint32(topology.Format4) {
+	} else {
 		cmd.Mirrored = uint64(acct.mirrored)
 	}
 	if err := s.checkClearText(ctx, &b, cmd); err != nil {

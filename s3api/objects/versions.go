@@ -157,11 +157,6 @@ func (s *Store) updateIn(ctx context.Context, acct Account, b Bucket, v VersionR
 	if err := s.refreshKey(ctx, &b, v.Key, v.VersionID, RefreshNeed{Attributes: true}); err != nil {
 		return nil, err
 	}
-	if r := op.GetRetention(); r != nil {
-		if err := s.retainedYet(ctx, b, v.Key, v.VersionID, r, r.BypassGovernance); err != nil {
-			return nil, err
-		}
-	}
 	res, err := s.do(ctx, acct, b, v.Key, nil, &metapb.RangeCommand{Op: &metapb.RangeCommand_UpdateVersion{UpdateVersion: op}})
 	switch {
 	case errs.Is(err, errs.IsDeleteMarker):

@@ -10,7 +10,6 @@ import (
 	"cairn/server/config"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
-	"cairn/storage/topology"
 )
 
 // settingsImporter returns the part of an import that brings users and bucket settings into the root account.
@@ -20,7 +19,6 @@ func (c *Core) settingsImporter() *settings.Importer {
 		Quotas:    c.Limits(),
 		Directory: c.Directory,
 		Root:      func() (accessKey, secret string) { return c.Root().AccessKey, c.Root().SecretKey },
-		Format:    func() topology.Format { return topology.Format(c.Meta.CommandVersion()) },
 		Target: func(ctx context.Context, name string) (t *metapb.SysTarget, err error) {
 			err = c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
 				t, err = r.Target(name)

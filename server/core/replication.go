@@ -64,7 +64,7 @@ func (c *Core) openDestination(link *site.Link, bucket string) replicate.Destina
 // ruleAccess returns the check of replication rules against the permissions of their authors.
 func (c *Core) ruleAccess() ruleauth.Checker {
 	root := Accounts(&c.cfg)[0].ID // only its users and roles can use sites
-	return ruleauth.Checker{Objects: c.Objects, Owner: root, Authors: c.authors(), Now: c.env.Now, Format: c.Format}
+	return ruleauth.Checker{Objects: c.Objects, Owner: root, Authors: c.authors(), Now: c.env.Now}
 }
 
 // authors finds the users and roles of the root account that have created rules and join tokens.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"cairn/server/limits/usage"
-	"cairn/storage/topology"
 )
 
 // usageFlushTimeout limits how long the last counts may delay a stop.
@@ -15,7 +14,6 @@ func (c *Core) makeUsage() {
 	c.Usage = usage.New(usage.Config{
 		Meta: c.Meta, Node: c.nodeID(), StoreID: c.Meta.StoreID, Accounts: Accounts(&c.cfg), Leads: c.leadsSystem,
 		Now: c.Groups.Now, Time: c.Groups.Time, Sizes: c.Reports.EachBucket, Peer: c.Failover,
-		Format: func() topology.Format { return topology.Format(c.Meta.CommandVersion()) },
 	})
 }
 

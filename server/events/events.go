@@ -146,17 +146,6 @@ func (e *Events) AddTarget(ctx context.Context, t *metapb.SysTarget, secrets map
 	if err := e.cfg.Kinds.Validate(t, secrets); err != nil {
 		return err
 	}
-	if t.MinioFormat && e.cfg.Meta.CommandVersion() < uint32(topology.Format5) {
-		return errs.New(errs.NotImplemented, "events", t.Name, "MinIO's message format needs the new data format: finish the upgrade with 'cairn cluster finalize'")
-	}
-	if secrets["url"] != "" && e.cfg.Meta.CommandVersion() < uint32(topology.Format5) {
-		return errs.New(errs.NotImplemented, "events", t.Name, "a secret URL needs the new data format: finish the upgrade with 'cairn cluster finalize'")
-	}
-	hasConcurrency := slices.ContainsFunc(t.Settings, func(kv *metapb.KV) bool { return kv.Name == target.ConcurrencySetting })
-	if hasConcurrency && e.cfg.Meta.CommandVersion() < uint32(topology.Format6) { // older nodes could not open the target
-		return errs.New(errs.NotImplemented, "events", t.Name,
-			"the setting concurrency needs the new data format: finish the upgrade with 'cairn cluster finalize'")
-	}
 	if len(secrets) > 0 {
 		key, err := e.cfg.Key(true)
 		if err != nil {

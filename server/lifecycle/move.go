@@ -147,8 +147,6 @@ func (w *Worker) admit(m *move, held error) *bucket {
 		return m.bucket
 	case b == nil: // it no longer has rules
 		w.interrupt(m)
-	case m.noncurrent && m.action.What == rules.Transition && !w.isFinal():
-		why = errNotFinal
 	case held != nil && m.part == 0:
 		why = held
 	case w.isBlocked(m.route()):

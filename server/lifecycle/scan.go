@@ -10,7 +10,6 @@ import (
 	rules "cairn/s3api/rules/lifecycle"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // missesMax is the number of consecutive rows without a possible rule after which a scan jumps to the next row that a
@@ -214,14 +213,6 @@ func movable(class storage.StorageClass) bool {
 	return false
 }
 
-// errNotFinal explains why noncurrent versions wait while the store can still be run by the previous version of cairn:
-// ranges verify the basis of a rule's decision only from format 3. Without that check, a version may have become the
-// newest noncurrent one in the meantime.
-var errNotFinal = errs.New(errs.Unavailable, "lifecycle", "", "noncurrent versions are removed and moved once the upgrade of the store is final: 'cairn cluster finalize', or wait")
-
-// isFinal reports whether ranges verify the decisions of rules about noncurrent versions.
-func (w *Worker) isFinal() bool { return w.cfg.Topology().Format >= topology.Format3 }
-
 // ready returns the removals that can be carried out now. The others are at the end of the page.
 func (p *page) ready(ctx context.Context) []dueEnd {
 	confirm := sync.OnceValue(func() error { return p.w.cfg.Confirm(ctx, p.bucket.Name) })
@@ -232,8 +223,6 @@ func (p *page) ready(ctx context.Context) []dueEnd {
 		switch what := d.entry.What; {
 		case mayExpire() != nil:
 			why = mayExpire()
-		case what == metapb.ExpireEntry_NONCURRENT && !p.w.isFinal():
-			why = errNotFinal
 		case what != metapb.ExpireEntry_UPLOAD: // each site has its own uploads
 			why = confirm()
 		}

@@ -16,7 +16,6 @@ import (
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // Service contains the operations on limits. All fields are required. Its callers check the permissions.
@@ -115,9 +114,6 @@ func Parse(f limit.Field, text string) (n int64, err error) {
 
 // Change changes the limits of a subject, and returns them when every node applies them. It may call change repeatedly.
 func (s *Service) Change(ctx context.Context, of Subject, change func(*limit.Set)) (*status.Limits, error) {
-	if s.Meta.CommandVersion() < uint32(topology.Format4) {
-		return nil, errs.New(errs.NotImplemented, "", "", "limits need the new data format: finish the upgrade with 'cairn cluster finalize'")
-	}
 	e, err := s.find(ctx, of)
 	if err != nil {
 		return nil, err

@@ -41,7 +41,7 @@ func (*Watcher) Name() string { return "quotas" }
 // Step implements worker.Worker.
 func (w *Watcher) Step(ctx context.Context) (_ int64, _ bool, err error) {
 	var full []status.Trouble
-	if w.LeadsSystem() && w.Service.Meta.CommandVersion() >= uint32(topology.Format4) {
+	if w.LeadsSystem() {
 		full, err = w.findFull(ctx)
 	} else if w.loaded { // keep the alarms for one more step, until the new leader has found them
 		full, w.entries, w.loaded = w.full, nil, false

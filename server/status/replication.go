@@ -72,7 +72,7 @@ type ReplicationComparison struct {
 	Differing uint64    `json:"differing"`
 	Lacking   uint64    `json:"lacking"`
 	Behind    bool      `json:"behind,omitempty"`
-	Older     uint64    `json:"older,omitempty" since:"5"`
+	Older     uint64    `json:"older,omitempty"`
 }
 
 // Drained reports whether everything that was queued has arrived. A paused destination may still lack changes.

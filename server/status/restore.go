@@ -14,9 +14,9 @@ type RestoreRequest struct {
 	// KeepPublic lets objects return with an ACL that grants access to everybody. Otherwise, they return private.
 	KeepPublic bool `json:"keep_public,omitempty"`
 	// NewDates copies the objects that would return with their old dates.
-	NewDates bool `json:"new_dates,omitempty" since:"5"`
+	NewDates bool `json:"new_dates,omitempty"`
 	// LocalView asks for what this site knows of that time, even if it has not seen all writes.
-	LocalView bool `json:"local_view,omitempty" since:"5"`
+	LocalView bool `json:"local_view,omitempty"`
 	// BucketID is that of the plan, or 0. A bucket that was deleted and created again since the plan is not restored.
 	BucketID uint64 `json:"bucket_id,omitempty"`
 	// Examples is how many keys a plan names in each note, or 0 for a few. A restore ignores it.

@@ -29,7 +29,7 @@ func Staying(t *topology.Topology, drives []topology.Drive) []topology.Drive {
 func unreviewed(t *topology.Topology) map[storage.DriveID]bool {
 	fresh := map[storage.DriveID]bool{}
 	for id, d := range t.Drives {
-		if t.Format >= topology.Format5 && d.State != topology.DriveRemoved && d.HoldsShards() && !slices.Contains(t.Protection.Layout.Confirmed, id) {
+		if d.State != topology.DriveRemoved && d.HoldsShards() && !slices.Contains(t.Protection.Layout.Confirmed, id) {
 			fresh[id] = true
 		}
 	}

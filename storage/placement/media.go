@@ -47,7 +47,7 @@ const headroomShare = 20
 // WithHeadroom returns the space of a drive after setting aside room for the metadata to grow. That applies to SSDs in
 // a store that also has hard disks, because they hold the metadata of far more objects than their own.
 func (s Space) WithHeadroom(t *topology.Topology, label topology.Label) Space {
-	if label != topology.SSDLabel || t.Format < topology.Format4 {
+	if label != topology.SSDLabel {
 		return s
 	}
 	for _, d := range t.Drives {

@@ -66,11 +66,11 @@ func (p Plan) ForOutage(t *topology.Topology, drives []topology.Drive) Plan {
 }
 
 // outagePlan returns the active ones of some drives, and their plan. ok is false if no temporary groups can be created
-// for it. Before format 5, the leader may be a release that closes groups that are less safe than p.
+// for it.
 func outagePlan(t *topology.Topology, p Plan, drives []topology.Drive) (narrower Plan, active []topology.Drive, ok bool) {
 	active = slices.DeleteFunc(slices.Clone(drives), func(d topology.Drive) bool { return !settled(t, &d) })
 	narrower, err := PlanFor(t.Protection, p.Class, active, p.Small)
-	ok = t.Format >= topology.Format5 && narrower.Scheme.M > 0 || (HasLevel(t, p.Class) || p.Medium != "") && narrower.AsSafeAs(p)
+	ok = narrower.Scheme.M > 0 || ((HasLevel(t, p.Class) || p.Medium != "") && narrower.AsSafeAs(p))
 	return narrower, active, err == nil && ok
 }
 

@@ -52,7 +52,7 @@ func metadataRanks(drives []topology.Drive) map[storage.DriveID]int {
 	return ranks
 }
 
-// NodeVoters chooses the drives of a group's voters in a cluster from format 4, where nodes are failure domains as
+// NodeVoters chooses the drives of a group's voters in a cluster, where nodes are failure domains as
 // well. With three nodes or more, no node has a majority, even if that leaves three voters instead of five. With two
 // nodes, one of them must have it: that is primary. Unlike Voters, it also chooses drives that are down.
 func NodeVoters(drives []topology.Drive, want int, primary topology.NodeID) (ids []storage.DriveID) {

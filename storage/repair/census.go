@@ -178,7 +178,7 @@ func filling(t *topology.Topology) bool {
 }
 
 // searching reports whether Relink may still find data that rows lack.
-func searching(t *topology.Topology) bool { return t.Relink != 0 && t.Format >= topology.Format3 }
+func searching(t *topology.Topology) bool { return t.Relink != 0 }
 
 // Step implements worker.Worker.
 func (c *Census) Step(ctx context.Context) (int64, bool, error) {

@@ -206,7 +206,7 @@ func (r *Relink) count(fn func(*RelinkStats)) {
 // Step continues the search, up to the end of a pass.
 func (r *Relink) Step(ctx context.Context) (done int64, more bool, err error) {
 	t := r.cfg.Topology()
-	idle := t.Relink == 0 && t.KeepMS == 0 || t.Format < topology.Format3 || r.cfg.Here != nil && !r.cfg.Here()
+	idle := (t.Relink == 0 && t.KeepMS == 0) || (r.cfg.Here != nil && !r.cfg.Here())
 	searched := !idle && r.searched(t)
 	waits := !idle && len(upDrives(t)) != len(t.SortedDrives())
 	r.count(func(s *RelinkStats) { s.Busy, s.Waits = !idle && !searched, waits })

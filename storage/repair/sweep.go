@@ -136,9 +136,6 @@ func (s *Sweep) Stats() SweepStats {
 // Step releases some shards.
 func (s *Sweep) Step(ctx context.Context) (done int64, more bool, err error) {
 	t := s.cfg.Topology()
-	if t.Format < topology.Format2 {
-		return 0, false, nil // the first released version cannot read a drive that has released shards
-	}
 	due := s.look(ctx, t)
 	if len(due) == 0 || ctx.Err() != nil {
 		return 0, false, ctx.Err()

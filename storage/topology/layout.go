@@ -8,7 +8,7 @@ import (
 	"cairn/storage"
 )
 
-// Layout is the hardware as placement sees it, from format 5 on. It follows what the nodes report, unless that would
+// Layout is the hardware as placement sees it. It follows what the nodes report, unless that would
 // shrink the store or lower its protection: then it waits for an operator (plan.ReviewLayout). With the zero value, all
 // drives are used, and nothing is shared. Its maps and slices are never changed.
 type Layout struct {

@@ -151,11 +151,7 @@ func (p *planner) planUserState(e entity) {
 	}
 }
 
-// passwordParameters encrypts a password, unless the store may still have nodes that cannot read that. The server's
-// statement about this is authenticated.
+// passwordParameters encrypts a password.
 func (p *planner) passwordParameters(password string) []string {
-	if p.caller.Apply == nil {
-		return []string{"Password", password}
-	}
 	return []string{"Password", iamapi.SealPassword(p.store.S3.Keys.SecretKey, password), iamapi.SealedParameter, "true"}
 }

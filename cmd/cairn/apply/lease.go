@@ -18,15 +18,12 @@ const renewEvery = admin.ApplyLeaseTerm / 4
 // lease keeps other runs out, because two safe orders of steps are not safe together. A run takes it with its first
 // step, and only if no other run has had it since the plan began. So a run without changes writes nothing.
 type lease struct {
-	client  *admin.Client // nil: the store has no lease, or the caller may not take it
+	client  *admin.Client // nil: the caller may not take it
 	request admin.ApplyLease
 	renewed time.Time
 }
 
 func newLease(client *admin.Client, state *admin.ApplyState) *lease {
-	if state == nil {
-		return &lease{}
-	}
 	return &lease{client: client, request: admin.ApplyLease{Run: rand.Text(), Serial: state.Serial}}
 }
 

@@ -105,7 +105,10 @@ func NewPlan(ctx context.Context, s Store, f *File, prune bool) (_ *Plan, err er
 	if p.caller.ReadOnly != "" {
 		return nil, fmt.Errorf("%w, because %s", ErrReadOnly, p.caller.ReadOnly)
 	}
-	if p.caller.Apply != nil && p.caller.Apply.Running {
+	if p.caller.Apply == nil {
+		return nil, errors.New("the store is older than cairn 0.6.0: upgrade it first")
+	}
+	if p.caller.Apply.Running {
 		return nil, ErrBusy
 	}
 	p.lease = newLease(s.Admin, p.caller.Apply)
@@ -140,7 +143,7 @@ func (p *planner) rejection(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	now, err := admin.GetCaller.Call(ctx, p.store.Admin, admin.None{})
-	if err == nil && now.Apply != nil && p.caller.Apply != nil && now.Apply.Serial != p.caller.Apply.Serial {
+	if err == nil && now.Apply != nil && now.Apply.Serial != p.caller.Apply.Serial {
 		return ErrBusy
 	}
 	return &p.invalid

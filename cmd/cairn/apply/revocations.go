@@ -11,17 +11,11 @@ import (
 // replay returns the mark of this file's changes of credentials. With it, the server records whose revocation a change
 // is, and refuses to undo that of anyone else.
 func (p *planner) replay() iam.Replay {
-	if p.caller.Apply == nil { // earlier releases reject it
-		return iam.Replay{}
-	}
 	return iam.Replay{Source: iam.FileSource(p.want.text("name"))}
 }
 
 // revocation returns the server's record, or the zero value.
 func (p *planner) revocation(ctx context.Context, q admin.RevocationQuery) (admin.Revocation, error) {
-	if p.caller.Apply == nil {
-		return admin.Revocation{}, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	q.File = p.want.text("name")

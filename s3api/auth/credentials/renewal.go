@@ -56,7 +56,7 @@ func (f *Finder) checkGroups(ctx context.Context, s *Session, groups []policy.Ma
 	last, err := f.cfg.Identities.LastSignIn(ctx, s.person())
 	lost := func(g policy.MappedGroup) bool { return !slices.Contains(last.Mappings, g.ID) }
 	switch now := f.Latest(f.cfg.Now()); {
-	case err != nil || last == nil:
+	case err != nil:
 		return err
 	case last.At.IsZero(): // after an upgrade or a failover
 		return f.cfg.Identities.PutSignIn(ctx, s.person(), iam.ProviderSignIn{At: now.UTC(), Assumed: true})

@@ -197,8 +197,7 @@ func (f *Finder) session(ctx context.Context, accessKey, token string, at time.T
 		err = f.holdsStill(ctx, &o.Session)
 	}
 	switch errs.KindOf(err) {
-	// NotImplemented: a store whose upgrade is not finalized has created no session.
-	case errs.InvalidArgument, errs.NotFound, errs.AccessDenied, errs.Corrupt, errs.NotImplemented:
+	case errs.InvalidArgument, errs.NotFound, errs.AccessDenied, errs.Corrupt:
 		return Holder{}, &s3err.Error{Code: s3err.InvalidToken, Fields: []s3err.Field{{Name: "Token-0", Value: errs.Clip(token)}}, Err: err}
 	}
 	if err != nil {

@@ -20,7 +20,7 @@ const (
 	sourceUser = "cairn:source-user"  // the account, ID and epoch of policy.Source
 	originKey  = "cairn:origin"       // policy.Identity.Origin
 	linkedAt   = "cairn:linked-at"    // policy.Identity.Linked, in RFC 3339
-	// The IDs of group mappings. They exist only from format 4 on, so no node ignores a Deny in their groups.
+	// The IDs of group mappings.
 	mappingIDs = "cairn:mappings"
 )
 

@@ -85,7 +85,7 @@ func (s *Service) applyDefaults(ctx context.Context, c *Conn, k kind, savedID st
 			}
 		}
 	}
-	if strings.EqualFold(l.IDAttribute, standardID(l)) { // format 4 can store that
+	if strings.EqualFold(l.IDAttribute, standardID(l)) {
 		l.IDAttribute = ""
 	}
 	return nil

@@ -54,7 +54,7 @@ func (d *Directory) Adopt(ctx context.Context, a Adoption) (err error) {
 		}
 	}
 	id := draw(a.Kind.id(), idBytes)
-	return d.s.changeFormat3(ctx, func(t *rows.Tx) error {
+	return d.s.change(ctx, func(t *rows.Tx) error {
 		e := &Entity{Kind: a.Kind, Account: d.number, ID: id, Name: a.Name, Path: a.Path, Created: d.s.Now(), Original: a.Original, Disabled: a.Disabled, Service: a.Service}
 		if a.LDAP != nil {
 			if err := a.LDAP.link(t, e); err != nil {
@@ -93,7 +93,7 @@ func (d *Directory) attachAll(t *rows.Tx, e *Entity, arns []string) error {
 // ChangeAttached detaches and attaches managed policies in one step, with the quota of adopted entities. It ignores
 // policies that are already in the requested state.
 func (d *Directory) ChangeAttached(ctx context.Context, kind Kind, name string, detach, attach []string) error {
-	return d.updateFormat3(ctx, kind, name, func(t *rows.Tx, e *Entity) error {
+	return d.update(ctx, kind, name, func(t *rows.Tx, e *Entity) error {
 		for _, arn := range detach {
 			if slices.Contains(e.Attached, arn) && !slices.Contains(attach, arn) {
 				if err := d.detach(t, e, arn); err != nil {
@@ -112,7 +112,7 @@ func (d *Directory) AddToAdoptedGroup(ctx context.Context, group, user string) e
 
 // SetGroupDisabled sets whether the policies of a group apply to its members.
 func (d *Directory) SetGroupDisabled(ctx context.Context, group string, disabled bool) error {
-	return d.updateFormat3(ctx, KindGroup, group, func(_ *rows.Tx, g *Entity) error {
+	return d.update(ctx, KindGroup, group, func(_ *rows.Tx, g *Entity) error {
 		g.Disabled = disabled
 		return nil
 	})
@@ -138,7 +138,7 @@ func (d *Directory) AdoptPolicy(ctx context.Context, name, original, text, sourc
 	}
 	now := d.s.Now()
 	fresh := Managed{Owner: d.number, ID: draw(idPolicy, idBytes), Name: name, Path: "/", Created: now, Original: original}
-	err = d.s.changeFormat3(ctx, func(t *rows.Tx) (err error) {
+	err = d.s.change(ctx, func(t *rows.Tx) (err error) {
 		switch m, err = rows.Get[Managed](t, fresh.ref().key()); {
 		case err != nil:
 			return err

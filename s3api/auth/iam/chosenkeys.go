@@ -12,7 +12,6 @@ import (
 	"cairn/s3api/objects/rows"
 	"cairn/storage/base/errs"
 	"cairn/storage/codec/seal"
-	"cairn/storage/topology"
 )
 
 // Limits of access keys that the caller chooses, in bytes. The minimums are MinIO's.
@@ -58,7 +57,7 @@ func (d *Directory) PutKey(ctx context.Context, user string, k ChosenKey) error 
 	if err != nil {
 		return err
 	}
-	return d.updateFormat3(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error { return d.putKey(t, u, k, &seals) })
+	return d.update(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error { return d.putKey(t, u, k, &seals) })
 }
 
 // PutSecret is like PutKey, but enables nothing: the user and an existing key keep their state and expiry.
@@ -67,7 +66,7 @@ func (d *Directory) PutSecret(ctx context.Context, user string, k ChosenKey) err
 	if err != nil {
 		return err
 	}
-	return d.updateFormat3(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error {
+	return d.update(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error {
 		isNew := !slices.Contains(u.Keys, k.ID)
 		if isNew {
 			if err := d.putKey(t, u, ChosenKey{ID: k.ID, Secret: k.Secret, Inactive: k.Inactive, KeyOnly: true}, &seals); err != nil {
@@ -151,24 +150,4 @@ func (d *Directory) KeyOwner(ctx context.Context, id string) (u *Entity, k Chose
 		return err
 	})
 	return u, k, err
-}
-
-// changeFormat3 is change for rows that only format 3 has. In an older format, their new fields would be omitted, and
-// these fields limit permissions.
-func (s *Service) changeFormat3(ctx context.Context, fn func(*rows.Tx) error) error {
-	return s.change(ctx, func(t *rows.Tx) error {
-		store, err := t.Reader.Store()
-		if err != nil {
-			return err
-		}
-		if topology.Format(store.GetStoreFormat()) < topology.Format3 {
-			return errs.New(errs.NotImplemented, operation, "", "the store is not ready for users of other stores: finish its upgrade with 'cairn cluster finalize'")
-		}
-		return fn(t)
-	})
-}
-
-// updateFormat3 is update with changeFormat3.
-func (d *Directory) updateFormat3(ctx context.Context, kind Kind, name string, fn func(*rows.Tx, *Entity) error) error {
-	return d.s.changeFormat3(ctx, d.updating(kind, name, fn))
 }

@@ -51,20 +51,20 @@ type Entity struct {
 	Description string     `json:"description,omitempty"`
 	MaxSession  int        `json:"max_session,omitempty"` // of a role: seconds
 	// Rates are the rate limits of a user or role.
-	Rates limit.Rates `json:"rates,omitzero" since:"4"`
+	Rates limit.Rates `json:"rates,omitzero"`
 	// Principals are the unique IDs of the users and roles that Trust names, by their ARNs there.
 	Principals map[string]string `json:"principals,omitempty"`
 	// Original is the name that an adopted user or group has in its store, which IAM may not allow. It is aws:username.
-	Original string          `json:"original,omitempty" since:"3"`
-	Disabled bool            `json:"disabled,omitempty" since:"3"` // of a group: its policies do not apply to its members; of a user: see SetUserDisabled
-	Service  *ServiceAccount `json:"service,omitempty" since:"3"`  // of a user that acts for another one
-	Epoch    int             `json:"epoch,omitempty" since:"4"`    // of a user: how often it was disabled
-	LDAP     *LDAPLink       `json:"ldap,omitempty" since:"4"`     // of a directory user
+	Original string          `json:"original,omitempty"`
+	Disabled bool            `json:"disabled,omitempty"` // of a group: its policies do not apply to its members; of a user: see SetUserDisabled
+	Service  *ServiceAccount `json:"service,omitempty"`  // of a user that acts for another one
+	Epoch    int             `json:"epoch,omitempty"`    // of a user: how often it was disabled
+	LDAP     *LDAPLink       `json:"ldap,omitempty"`     // of a directory user
 	// The state of the last deleted access key. It counts while a user has none, so that a delete revives nothing.
-	LastKeyInactive bool      `json:"last_key_inactive,omitempty" since:"4"`
-	LastKeyExpires  time.Time `json:"last_key_expires,omitzero" since:"4"`
+	LastKeyInactive bool      `json:"last_key_inactive,omitempty"`
+	LastKeyExpires  time.Time `json:"last_key_expires,omitzero"`
 	// DirectoryGroups are the immutable IDs of a user's groups in the LDAP directory. Only mappings give them an effect.
-	DirectoryGroups []string `json:"directory_groups,omitempty" since:"4"`
+	DirectoryGroups []string `json:"directory_groups,omitempty"`
 }
 
 // Document is an inline policy.

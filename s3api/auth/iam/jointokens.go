@@ -16,11 +16,11 @@ const (
 
 // JoinToken records who has created a token with which a node joins the cluster.
 type JoinToken struct {
-	Creator string    `json:"creator,omitempty" since:"5"` // see credentials.EncodeIdentity
-	Until   time.Time `json:"until,omitzero" since:"5"`
+	Creator string    `json:"creator,omitempty"` // see credentials.EncodeIdentity
+	Until   time.Time `json:"until,omitzero"`
 }
 
-// PutJoinToken records a token, and removes expired and damaged records. The store must have format 5.
+// PutJoinToken records a token, and removes expired and damaged records.
 func (s *Service) PutJoinToken(ctx context.Context, id string, token JoinToken, now topology.Time) error {
 	return s.changeLocal(ctx, func(t *rows.Tx) error {
 		var old []string

@@ -7,7 +7,6 @@ import (
 
 	"cairn/s3api/objects/rows"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 const (
@@ -19,31 +18,31 @@ func ldapFailuresKey(entry string) string { return "ldapfailures/" + entry }
 
 // LDAPSettings describes the LDAP directory whose users can sign in. Package directory explains the defaults.
 type LDAPSettings struct {
-	URLs            []string `json:"urls,omitempty" since:"4"`
-	CA              string   `json:"ca,omitempty" since:"4"` // PEM; "": the authorities of the system
-	BindDN          string   `json:"bind_dn,omitempty" since:"4"`
-	UserBase        string   `json:"user_base,omitempty" since:"4"`
-	UserFilter      string   `json:"user_filter,omitempty" since:"4"`
-	NameAttribute   string   `json:"name_attribute,omitempty" since:"4"`
-	GroupBase       string   `json:"group_base,omitempty" since:"4"`
-	ActiveDirectory bool     `json:"active_directory,omitempty" since:"4"`
+	URLs            []string `json:"urls,omitempty"`
+	CA              string   `json:"ca,omitempty"` // PEM; "": the authorities of the system
+	BindDN          string   `json:"bind_dn,omitempty"`
+	UserBase        string   `json:"user_base,omitempty"`
+	UserFilter      string   `json:"user_filter,omitempty"`
+	NameAttribute   string   `json:"name_attribute,omitempty"`
+	GroupBase       string   `json:"group_base,omitempty"`
+	ActiveDirectory bool     `json:"active_directory,omitempty"`
 	// After MaxFailures wrong passwords, cairn sends no password of that user to the directory for PauseMinutes.
-	MaxFailures  int `json:"max_failures,omitempty" since:"4"`
-	PauseMinutes int `json:"pause_minutes,omitempty" since:"4"`
+	MaxFailures  int `json:"max_failures,omitempty"`
+	PauseMinutes int `json:"pause_minutes,omitempty"`
 	// IDAttribute identifies users and groups; "": objectGUID in Active Directory, and entryUUID elsewhere.
-	IDAttribute string `json:"id_attribute,omitempty" since:"5"`
+	IDAttribute string `json:"id_attribute,omitempty"`
 	// ExpiryAttribute is a further attribute with the time when an account ends, and InactiveDays the time after the
 	// last login at which it does. In a change, nil keeps the saved value, and an empty value removes it.
-	ExpiryAttribute *string `json:"expiry_attribute,omitempty" since:"5"`
-	InactiveDays    *int    `json:"inactive_days,omitempty" since:"5"`
+	ExpiryAttribute *string `json:"expiry_attribute,omitempty"`
+	InactiveDays    *int    `json:"inactive_days,omitempty"`
 }
 
 // LDAP is the stored connection to a directory.
 type LDAP struct {
 	LDAPSettings
-	Password []byte `json:"password,omitempty" since:"4"` // of BindDN; sealed in the row
-	ID       string `json:"id,omitempty" since:"4"`       // the same until the directory is removed
-	Revision string `json:"revision,omitempty" since:"4"` // new with each change
+	Password []byte `json:"password,omitempty"` // of BindDN; sealed in the row
+	ID       string `json:"id,omitempty"`       // the same until the directory is removed
+	Revision string `json:"revision,omitempty"` // new with each change
 }
 
 func noLDAP() error {
@@ -74,16 +73,7 @@ func (s *Service) SetLDAP(ctx context.Context, settings LDAPSettings, password s
 	if err != nil {
 		return err
 	}
-	needs := topology.Format4
-	if settings.IDAttribute != "" || settings.ExpiryAttribute != nil || settings.InactiveDays != nil {
-		needs = topology.Format5
-	}
 	return s.change(ctx, func(t *rows.Tx) error {
-		if store, err := t.Reader.Store(); err != nil {
-			return err
-		} else if topology.Format(store.GetStoreFormat()) < needs {
-			return errs.New(errs.NotImplemented, "", "", "the store is not ready for this directory: finish its upgrade with 'cairn cluster finalize'")
-		}
 		l := &LDAP{settings, key.Seal([]byte(password), ldapPasswordPurpose), draw("", idBytes), draw("", idBytes)}
 		if old, err := rows.Get[LDAP](t, ldapKey); err == nil && old != nil {
 			l.ID = old.ID
@@ -108,8 +98,8 @@ func (s *Service) RemoveLDAP(ctx context.Context) error {
 
 // ldapFailuresRow counts the consecutive wrong passwords of an entry for all nodes, as the directory does.
 type ldapFailuresRow struct {
-	Count int       `json:"count,omitempty" since:"4"`
-	Last  time.Time `json:"last,omitzero" since:"4"`
+	Count int       `json:"count,omitempty"`
+	Last  time.Time `json:"last,omitzero"`
 }
 
 func (s *Service) isRecentFailure(l *LDAP, row *ldapFailuresRow) bool {

@@ -10,7 +10,6 @@ import (
 
 	"cairn/s3api/objects/rows"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // LDAPPath is the path of the users that cairn creates for a directory.
@@ -22,33 +21,33 @@ func ldapBlockKey(user string) string { return "ldapblocks/" + user }
 
 // LDAPEntry is the state of a user in the directory.
 type LDAPEntry struct {
-	ID   string `json:"id,omitempty" since:"4"` // objectGUID or entryUUID
-	DN   string `json:"dn,omitempty" since:"4"`
-	Name string `json:"name,omitempty" since:"4"` // for signing in
+	ID   string `json:"id,omitempty"` // objectGUID or entryUUID
+	DN   string `json:"dn,omitempty"`
+	Name string `json:"name,omitempty"` // for signing in
 	// Blocked says why the user has no access. It is independent of Entity.Disabled, so that neither the directory nor an
 	// administrator can undo the decision of the other.
-	Blocked string `json:"blocked,omitempty" since:"4"`
+	Blocked string `json:"blocked,omitempty"`
 	// BlockedBy is the attribute that has caused the block, and BlockedVersion the entry's last change at that time. They
 	// distinguish a removed attribute from a hidden one.
-	BlockedBy      string `json:"blocked_by,omitempty" since:"4"`
-	BlockedVersion string `json:"blocked_version,omitempty" since:"4"`
+	BlockedBy      string `json:"blocked_by,omitempty"`
+	BlockedVersion string `json:"blocked_version,omitempty"`
 	// Provisional means that the reason for the block is not proven. Sessions and share links return if it was wrong.
-	Provisional bool `json:"provisional,omitempty" since:"4"`
+	Provisional bool `json:"provisional,omitempty"`
 }
 
 // LDAPLink connects a user with its entry.
 type LDAPLink struct {
 	LDAPEntry
-	Directory string `json:"directory,omitempty" since:"4"` // LDAP.ID at the last check
-	Revision  int    `json:"revision,omitempty" since:"4"`
+	Directory string `json:"directory,omitempty"` // LDAP.ID at the last check
+	Revision  int    `json:"revision,omitempty"`
 }
 
 // ldapBlockRow blocks a user in a store that cannot change users, so that a secondary does not depend on its primary
 // for that. It applies until the primary has blocked the user itself, which changes the epoch.
 type ldapBlockRow struct {
-	Why         string `json:"why,omitempty" since:"4"`
-	Epoch       int    `json:"epoch,omitempty" since:"4"`
-	Provisional bool   `json:"provisional,omitempty" since:"4"`
+	Why         string `json:"why,omitempty"`
+	Epoch       int    `json:"epoch,omitempty"`
+	Provisional bool   `json:"provisional,omitempty"`
 }
 
 func (b ldapBlockRow) endsSessions() bool { return b.Why != "" && !b.Provisional }
@@ -206,7 +205,7 @@ func (r *LDAPResult) checkSettings(t *rows.Tx) error {
 
 // ldapNameRow outlives its user, like the objects in a folder that is named after aws:username.
 type ldapNameRow struct {
-	Entry string `json:"entry,omitempty" since:"4"` // "": a local user
+	Entry string `json:"entry,omitempty"` // "": a local user
 }
 
 // ldapNameKey uses a hash, because a directory allows names of any length and with any characters.
@@ -239,15 +238,12 @@ func (d *Directory) reserveLocalName(t *rows.Tx, e *Entity) error {
 	if e.Kind != KindUser || e.LDAP != nil || e.Service != nil || d.id != d.s.cfg.Accounts[0].ID {
 		return nil
 	}
-	if store, err := t.Reader.Store(); err != nil || topology.Format(store.GetStoreFormat()) < topology.Format5 {
-		return err
-	}
 	return t.Put(ldapNameKey(cmp.Or(e.Original, e.Name)), &ldapNameRow{})
 }
 
 // ldapDisabledRow outlives a disabled user. Otherwise, the next sign-in would create an enabled one.
 type ldapDisabledRow struct {
-	DN string `json:"dn,omitempty" since:"4"`
+	DN string `json:"dn,omitempty"`
 }
 
 func ldapDisabledKey(entry string) string { return "ldapdisabled/" + entry }

@@ -11,7 +11,6 @@ import (
 	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects/rows"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // LeakQuery names an access key that has leaked.
@@ -139,16 +138,10 @@ func (s *Service) endCredential(ctx context.Context, c LeakedCredential) error {
 }
 
 // FindLeak returns what RevokeKey would end, for all secrets that the key has had. NotFound: there is no record of the
-// key. InvalidArgument: something to keep did not come from it. NotImplemented: the store lacks format 5.
+// key. InvalidArgument: something to keep did not come from it.
 func (s *Service) FindLeak(ctx context.Context, q LeakQuery) (leak *Leak, err error) {
 	err = s.cfg.Meta.System(ctx, func(r sysstate.Reader) error {
 		t := rows.New(r, operation)
-		if recorded, err := storeHasFormat(t, topology.Format5); err != nil {
-			return err
-		} else if !recorded {
-			return errs.New(errs.NotImplemented, "", "",
-				"the store is not ready for this: finish its upgrade with 'cairn cluster finalize', or disable the key's user")
-		}
 		leak = &Leak{}
 		created, err := leak.findSecrets(t, q)
 		if err != nil {

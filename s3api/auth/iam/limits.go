@@ -29,7 +29,7 @@ func (s *Service) AccountLimits(ctx context.Context, account string) (*limit.Set
 }
 
 // ChangeLimits changes the rate limits of a user or role or, without a kind, the limits of the account. It may call
-// change more than once. The caller checks that the store has format 4.
+// change more than once.
 func (d *Directory) ChangeLimits(ctx context.Context, kind Kind, name string, change func(*limit.Set)) error {
 	if kind != "" {
 		return d.update(ctx, kind, name, func(_ *rows.Tx, e *Entity) error {

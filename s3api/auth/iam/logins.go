@@ -20,7 +20,7 @@ type loginRow struct {
 	Created time.Time `json:"created"`
 	Renew   bool      `json:"renew,omitempty"`
 	// Serial stays the same when a user changes the password, because the new one comes from the old. See origins.go.
-	Serial string `json:"serial,omitempty" since:"5"`
+	Serial string `json:"serial,omitempty"`
 }
 
 func loginKey(user string) string        { return "w/" + user }

@@ -13,7 +13,6 @@ import (
 	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects/rows"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 const (
@@ -29,19 +28,19 @@ const (
 // Mapping gives the members of an external group the policies of an IAM group. It is removed together with its group,
 // role or provider, so a new one with the same name gains nothing.
 type Mapping struct {
-	ID           string    `json:"id,omitempty" since:"4"`
-	Source       string    `json:"source,omitempty" since:"4"`        // DirectorySource, or the URL of a provider
-	External     string    `json:"external,omitempty" since:"4"`      // a value of the claim groups, or an immutable ID
-	ExternalName string    `json:"external_name,omitempty" since:"4"` // only for display
-	Missing      bool      `json:"missing,omitempty" since:"4"`       // from the directory; only for display
-	GroupID      string    `json:"group,omitempty" since:"4"`
-	RoleID       string    `json:"role,omitempty" since:"4"` // whose sessions get the group; "" for the directory
-	Created      time.Time `json:"created,omitzero" since:"4"`
+	ID           string    `json:"id,omitempty"`
+	Source       string    `json:"source,omitempty"`        // DirectorySource, or the URL of a provider
+	External     string    `json:"external,omitempty"`      // a value of the claim groups, or an immutable ID
+	ExternalName string    `json:"external_name,omitempty"` // only for display
+	Missing      bool      `json:"missing,omitempty"`       // from the directory; only for display
+	GroupID      string    `json:"group,omitempty"`
+	RoleID       string    `json:"role,omitempty"` // whose sessions get the group; "" for the directory
+	Created      time.Time `json:"created,omitzero"`
 }
 
 // mappingsRow holds all mappings of an account, so that a cached identity notices a new one.
 type mappingsRow struct {
-	List []Mapping `json:"list,omitempty" since:"4"`
+	List []Mapping `json:"list,omitempty"`
 }
 
 func mappingsKey(account string) string { return "m/" + account }
@@ -70,12 +69,6 @@ func (d *Directory) AddMapping(ctx context.Context, spec MappingSpec) (m NamedMa
 		}
 	}
 	err = d.s.change(ctx, func(t *rows.Tx) error {
-		if store, err := t.Reader.Store(); err != nil {
-			return err
-		} else if topology.Format(store.GetStoreFormat()) < topology.Format4 {
-			return errs.New(errs.NotImplemented, operation, "",
-				"the store is not ready for group mappings: finish its upgrade with 'cairn cluster finalize'")
-		}
 		if m, err = d.newMapping(t, spec); err != nil {
 			return err
 		}

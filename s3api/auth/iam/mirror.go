@@ -1,7 +1,6 @@
 package iam
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -18,7 +17,7 @@ import (
 const readOnlyKey = "r"
 
 type readOnlyRow struct {
-	Why string `json:"why,omitempty" since:"3"`
+	Why string `json:"why,omitempty"`
 }
 
 // SetReadOnly makes all changes of users and permissions fail with the message why, or allows them again for "".
@@ -155,25 +154,9 @@ func importWith(t *rows.Tx, with *seal.Key, key string, value []byte) error {
 	if !IsSealedRow(key) {
 		return t.PutEncoded(key, value)
 	}
-	if traced, err := storeHasFormat(t, topology.Format5); err != nil {
-		return err
-	} else if !traced && hasSerial(row) { // Put would drop it, and RevokeKey would miss the sessions of this store
-		return cmp.Or[error](t.Remove(key), errs.New(errs.InvalidArgument, operation, key,
-			"the secondary gets new keys and passwords only after its upgrade: run 'cairn cluster finalize' there"))
-	}
 	secret, purpose := secretOf(key, row)
 	*secret = with.Seal(*secret, purpose)
 	return t.Put(key, row)
-}
-
-func hasSerial(row any) bool {
-	switch row := row.(type) {
-	case *keyRow:
-		return row.Serial != ""
-	case *loginRow:
-		return row.Serial != ""
-	}
-	return false
 }
 
 // IsImportProblem reports whether a text is that of an InvalidArgument from Import, in any release.

@@ -9,7 +9,6 @@ import (
 	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects/rows"
 	"cairn/storage/codec/seal"
-	"cairn/storage/topology"
 )
 
 // An origin is one secret of an access key, or one password: OWNER/ACCESSKEY:SERIAL, without an access key for a
@@ -23,9 +22,9 @@ const originsPrefix = "origins/"
 // originRow outlives its key or password, because everything that these have created does.
 // So each replaced secret leaves about 150 bytes, usually until its user is deleted.
 type originRow struct {
-	By      string `json:"by,omitempty" since:"5"`      // "": an external login, or unknown
-	Creator bool   `json:"creator,omitempty" since:"5"` // another row names this one, so it even outlives its user
-	Revoked bool   `json:"revoked,omitempty" since:"5"`
+	By      string `json:"by,omitempty"`      // "": an external login, or unknown
+	Creator bool   `json:"creator,omitempty"` // another row names this one, so it even outlives its user
+	Revoked bool   `json:"revoked,omitempty"`
 }
 
 func originOf(owner, accessKey, serial string) string { return owner + "/" + accessKey + ":" + serial }
@@ -48,17 +47,9 @@ func (d *Directory) As(caller *policy.Identity) *Directory {
 	return &c
 }
 
-func storeHasFormat(t *rows.Tx, format topology.Format) (bool, error) {
-	store, err := t.Reader.Store()
-	return err == nil && topology.Format(store.GetStoreFormat()) >= format, err
-}
-
 // newSerial records that the caller creates a secret. It reads the caller's row in the same transaction, so a request
 // that a revocation overtakes creates nothing.
 func (d *Directory) newSerial(t *rows.Tx, owner, accessKey string) (string, error) {
-	if recorded, err := storeHasFormat(t, topology.Format5); !recorded {
-		return "", err
-	}
 	creator, err := d.callerOrigin(t)
 	if err != nil {
 		return "", err
@@ -111,9 +102,6 @@ func hasSameSecret(seals *seal.Key, id string, a, b *keyRow) bool {
 
 // keepOrigin gives a key from before format 5 its row, so that it can still be revoked when it is gone.
 func keepOrigin(t *rows.Tx, origin string) error {
-	if recorded, err := storeHasFormat(t, topology.Format5); !recorded {
-		return err
-	}
 	if exists, err := t.Has(originsPrefix + origin); exists || err != nil {
 		return err
 	}

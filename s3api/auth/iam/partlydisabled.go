@@ -5,7 +5,6 @@ import (
 
 	"cairn/s3api/objects/rows"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // PartlyDisabled returns the names of the users who have a password, and whose keys were all deactivated before format
@@ -27,9 +26,6 @@ func (s *Service) findPartlyDisabled(ctx context.Context) error {
 		return nil
 	}
 	return s.view(ctx, func(t *rows.Tx) (err error) {
-		if ready, err := storeHasFormat(t, topology.Format4); !ready {
-			return err
-		}
 		var users []*Entity
 		examine := func(id string, _ []byte) error {
 			u, err := partlyDisabledUser(rows.New(t.Reader, operation), id) // t would keep the rows of all users

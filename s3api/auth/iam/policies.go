@@ -30,7 +30,7 @@ type Managed struct {
 	Default     int       `json:"default"` // the number of the version in effect
 	Last        int       `json:"last"`    // the highest version number so far
 	Versions    []Version `json:"versions"`
-	Original    string    `json:"original,omitempty" since:"3"` // see Entity.Original
+	Original    string    `json:"original,omitempty"` // see Entity.Original
 	// Attached and Bounding are the numbers of entities in the account that use the policy.
 	Attached int `json:"-"`
 	Bounding int `json:"-"`
@@ -42,7 +42,7 @@ type Version struct {
 	Created time.Time `json:"created"`
 	Text    string    `json:"text"` // as the client sent it
 	// Source is the document of another store from which Text was translated. It is only shown.
-	Source string `json:"source,omitempty" since:"3"`
+	Source string `json:"source,omitempty"`
 }
 
 // ID returns the version as IAM names it, for example v1.

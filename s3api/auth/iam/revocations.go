@@ -11,12 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects/rows"
 	"cairn/storage/base/errs"
 	"cairn/storage/codec/seal"
-	"cairn/storage/topology"
 )
 
 // Revocable is something that a change can revoke: a secret key, a user or a user's password.
@@ -162,12 +160,6 @@ func (s *Service) isLeaked(t *rows.Tx, seals *seal.Key, secret, except string) (
 	return leaked, err
 }
 
-// RecordsRevocations reports whether the store's format has records of revocations.
-func RecordsRevocations(r sysstate.Reader) (bool, error) {
-	store, err := r.Store()
-	return topology.Format(store.GetStoreFormat()) >= topology.Format5, err
-}
-
 // revocationTracker finds the revocations and their reversals in a transaction. It compares the rows before and after,
 // so that no way to change a user can omit the record or the check.
 type revocationTracker struct {
@@ -187,9 +179,6 @@ func (s *Service) trackRevocations(ctx context.Context, t *rows.Tx) error {
 	}
 	if len(keys) == 0 {
 		return nil
-	}
-	if records, err := RecordsRevocations(t.Reader); !records || err != nil {
-		return err
 	}
 	r := &revocationTracker{revocationRows: revocationRows{s: s, t: t}, before: rows.New(t.Reader, operation), after: t, replay: replayOf(ctx)}
 	err := r.before.Load(keys...)

@@ -40,7 +40,7 @@ type accountRow struct {
 	Alias  string         `json:"alias,omitempty"`
 	Keys   []string       `json:"keys,omitempty"`   // access keys of the account itself, in addition to the configured one
 	Counts map[string]int `json:"counts,omitempty"` // by Kind, and countPolicies and countProviders
-	Limits limit.Set      `json:"limits,omitzero" since:"4"`
+	Limits limit.Set      `json:"limits,omitzero"`
 }
 
 const (
@@ -61,10 +61,10 @@ type keyRow struct {
 	Secret   []byte    `json:"secret"`  // sealed with the identity key
 	Inactive bool      `json:"inactive,omitempty"`
 	Created  time.Time `json:"created"`
-	Expires  time.Time `json:"expires,omitzero" since:"3"` // zero: never
-	Serial   string    `json:"serial,omitempty" since:"5"` // see origins.go
+	Expires  time.Time `json:"expires,omitzero"` // zero: never
+	Serial   string    `json:"serial,omitempty"` // see origins.go
 	// Revoked means that this key alone was deactivated, so that it does not return with its disabled user.
-	Revoked bool `json:"revoked,omitempty" since:"4"`
+	Revoked bool `json:"revoked,omitempty"`
 }
 
 // useRow stores the last use of an access key. While the key is in use, the row is at most useEvery old.

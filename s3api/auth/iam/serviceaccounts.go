@@ -15,11 +15,11 @@ import (
 // It ends with the earliest expiry of its keys.
 type ServiceAccount struct {
 	// Parent is the unique ID of a user, or the 12 digits of the account itself.
-	Parent      string `json:"parent,omitempty" since:"3"`
-	Limit       string `json:"limit,omitempty" since:"3"`  // a policy; "": no limit
-	Source      string `json:"source,omitempty" since:"3"` // see Version.Source
-	Title       string `json:"title,omitempty" since:"3"`
-	Description string `json:"description,omitempty" since:"3"`
+	Parent      string `json:"parent,omitempty"`
+	Limit       string `json:"limit,omitempty"`  // a policy; "": no limit
+	Source      string `json:"source,omitempty"` // see Version.Source
+	Title       string `json:"title,omitempty"`
+	Description string `json:"description,omitempty"`
 }
 
 func (d *Directory) checkService(s *ServiceAccount) error {
@@ -41,7 +41,7 @@ func (d *Directory) UpdateService(ctx context.Context, user string, s ServiceAcc
 	if err != nil {
 		return err
 	}
-	return d.updateFormat3(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error {
+	return d.update(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error {
 		if u.Service == nil {
 			return refuse(InvalidInput, "The user %s is not a service account", u.Name)
 		}

@@ -15,7 +15,6 @@ import (
 	"cairn/s3api/auth/iam"
 	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
-	"cairn/storage/topology"
 )
 
 // author is the content of metapb.ReplicationRule.Author.
@@ -67,10 +66,9 @@ func isAccount(by objects.Account) bool {
 	return by.Identity == nil || by.Is(by.ID) && !by.Identity.HasStoredOrigin()
 }
 
-// encodeAccount is encodeAuthor for isAccount. Earlier releases would check the permissions of such an author, so it
-// returns nil before format 6.
+// encodeAccount is encodeAuthor for isAccount.
 func (c Checker) encodeAccount(ctx context.Context, by objects.Account) (_ []byte, err error) {
-	if c.Authors == nil || c.Format == nil || c.Format() < topology.Format6 {
+	if c.Authors == nil {
 		return nil, nil
 	}
 	a := author{ARN: "arn:aws:iam::" + policy.AccountNumber(by.ID) + ":root"}

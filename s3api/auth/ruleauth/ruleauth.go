@@ -19,7 +19,6 @@ import (
 	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // Objects decides about buckets and objects: *objects.Store.
@@ -33,7 +32,6 @@ type Checker struct {
 	Owner   string // ID of the account whose policies decide who may use a site
 	Authors *credentials.Finder
 	Now     func() time.Time
-	Format  func() topology.Format // of the store
 }
 
 // Admit checks the rules that replace the present ones of a bucket, and sets their authors. AccessDenied, with a

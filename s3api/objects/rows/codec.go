@@ -51,11 +51,11 @@ func Decode(what, key string, value []byte, into any) error {
 	return &errs.Error{Kind: errs.Corrupt, Op: what, Subject: key, Detail: "the row is damaged", Err: err}
 }
 
-// since returns the format in which a field was added.
+// since returns the format in which a field was added, or 0 if every store may write it.
 func since(f reflect.StructField) topology.Format {
 	n, err := strconv.Atoi(f.Tag.Get("since"))
 	if err != nil {
-		return topology.Format1
+		return 0
 	}
 	return topology.Format(n)
 }

@@ -40,10 +40,10 @@ func places() map[string]place {
 }
 
 // TestNewFieldsHaveTheirFormat: nodes with an older cairn version reject a row with an unknown field. So a field that
-// was not released with format 2 has the tag since:"N", and is omitted until the store has that format.
-// testdata/format2 lists the released fields.
+// the previous release lacks has the tag since:"N", and is omitted until the store has that format.
+// testdata/released lists the released fields.
 func TestNewFieldsHaveTheirFormat(t *testing.T) {
-	text, err := os.ReadFile("testdata/format2")
+	text, err := os.ReadFile("testdata/released")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,11 +56,11 @@ func TestNewFieldsHaveTheirFormat(t *testing.T) {
 			began, _ := strconv.Atoi(tag.Get("since"))
 			switch known := slices.Contains(released, name); {
 			case known && began != 0:
-				t.Errorf("%s was released with format 2: remove its tag since", name)
+				t.Errorf("%s was released: remove its tag since", name)
 			case known:
 			case of.closed:
 				t.Errorf("%s is new: write it with rows.JSON first, so that it can be left out before its format", name)
-			case began <= int(topology.Format2) || began > int(topology.FormatNewest):
+			case began <= int(topology.FormatOldest) || began > int(topology.FormatNewest):
 				t.Errorf(`%s is new: give it the tag since:"%d", and write its row with package rows`, name, topology.FormatNewest)
 			case !slices.Contains(options, "omitempty") && !slices.Contains(options, "omitzero"):
 				t.Errorf("%s is new: give it the option omitempty or omitzero, or it is written before its format", name)

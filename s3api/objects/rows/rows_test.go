@@ -12,20 +12,20 @@ import (
 
 type part struct {
 	Name string `json:"name"`
-	Why  string `json:"why,omitempty" since:"3"`
+	Why  string `json:"why,omitempty" since:"7"`
 }
 
-// row has a field of format 3 at every depth.
+// row has a field of format 7 at every depth.
 type row struct {
 	At    time.Time        `json:"at"`
-	Limit int              `json:"limit,omitempty" since:"3"`
+	Limit int              `json:"limit,omitempty" since:"7"`
 	One   *part            `json:"one,omitempty"`
 	None  *part            `json:"none,omitempty"`
 	List  []part           `json:"list,omitempty"`
 	By    map[string]*part `json:"by,omitempty"`
 }
 
-// older is row as it was in format 2.
+// older is row as it was in format 6.
 type older struct {
 	At   time.Time             `json:"at"`
 	One  *olderPart            `json:"one,omitempty"`
@@ -38,12 +38,12 @@ type olderPart struct {
 	Name string `json:"name"`
 }
 
-// TestFormats: before the store has format 3, a cairn version that knows only format 2 can read the rows. After that,
+// TestFormats: before the store has format 7, a cairn version that knows only format 6 can read the rows. After that,
 // all fields are written. The value itself does not change.
 func TestFormats(t *testing.T) {
 	p := part{"a", "b"}
 	v := &row{At: time.Unix(1_800_000_000, 0).UTC(), Limit: 7, One: &p, List: []part{p}, By: map[string]*part{"x": &p}}
-	text, err := rows.Encode(v, topology.Format2)
+	text, err := rows.Encode(v, topology.Format6)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func TestFormats(t *testing.T) {
 	if v.Limit != 7 || p.Why != "b" {
 		t.Errorf("the value has changed: %+v", v)
 	}
-	if text, err = rows.Encode(v, topology.Format3); err != nil {
+	if text, err = rows.Encode(v, topology.Format7); err != nil {
 		t.Fatal(err)
 	}
 	now := row{}
@@ -68,8 +68,8 @@ func TestFormats(t *testing.T) {
 
 // TestPutGoesByTheStore: a change writes rows in the current format of the store.
 func TestPutGoesByTheStore(t *testing.T) {
-	m := &iamtest.Meta{Format: topology.Format2}
-	for format, want := range map[topology.Format]int{topology.Format2: 0, topology.Format3: 7} {
+	m := &iamtest.Meta{Format: topology.Format6}
+	for format, want := range map[topology.Format]int{topology.Format6: 0, topology.Format7: 7} {
 		m.Format = format
 		if err := rows.Change(t.Context(), m, "test", func(t *rows.Tx) error { return t.Put("key", &row{Limit: 7}) }); err != nil {
 			t.Fatal(err)
@@ -78,9 +78,5 @@ func TestPutGoesByTheStore(t *testing.T) {
 		if err := rows.Decode("test", "key", m.Rows()["key"].Value, &got); err != nil || got.Limit != want {
 			t.Errorf("format %d: %+v, %v", format, got, err)
 		}
-	}
-	m.Format = topology.Format1
-	if err := rows.Change(t.Context(), m, "test", func(t *rows.Tx) error { return t.Put("key", &row{}) }); !errs.Is(err, errs.NotImplemented) {
-		t.Errorf("format 1: %v", err)
 	}
 }

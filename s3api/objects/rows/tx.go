@@ -205,10 +205,7 @@ func Change(ctx context.Context, m Meta, what string, fn func(*Tx) error) error 
 				return err
 			}
 			t = New(r, what)
-			// The system group would reject it, too, but metaclient would retry that error.
-			if t.format = topology.Format(store.GetStoreFormat()); t.format < topology.Format2 {
-				return errs.New(errs.NotImplemented, what, "", "the store is not ready for this: finish its upgrade with 'cairn cluster finalize'")
-			}
+			t.format = topology.Format(store.GetStoreFormat())
 			return fn(t)
 		})
 		if err != nil {

@@ -8,19 +8,19 @@ import "cmp"
 
 // Set contains the limits of one subject.
 type Set struct {
-	Quota Quota `json:"quota,omitzero" since:"4"` // of a bucket or an account
-	Rates Rates `json:"rates,omitzero" since:"4"`
+	Quota Quota `json:"quota,omitzero"` // of a bucket or an account
+	Rates Rates `json:"rates,omitzero"`
 	// Buckets is the maximum number of buckets of an account.
-	Buckets int64 `json:"buckets,omitempty" since:"4"`
+	Buckets int64 `json:"buckets,omitempty"`
 	// BucketDefault applies to each bucket of an account, as far as the bucket has no quota of its own.
-	BucketDefault Quota `json:"bucket_default,omitzero" since:"4"`
+	BucketDefault Quota `json:"bucket_default,omitzero"`
 }
 
 // Quota is an amount of stored data: a limit, or the usage that counts against it.
 type Quota struct {
-	Bytes   int64 `json:"bytes,omitempty" since:"4"`   // of all versions, and of the parts of unfinished uploads
-	Objects int64 `json:"objects,omitempty" since:"4"` // all versions, delete markers and unfinished uploads
-	Parts   int64 `json:"-"`                           // of unfinished uploads; only in a usage
+	Bytes   int64 `json:"bytes,omitempty"`   // of all versions, and of the parts of unfinished uploads
+	Objects int64 `json:"objects,omitempty"` // all versions, delete markers and unfinished uploads
+	Parts   int64 `json:"-"`                 // of unfinished uploads; only in a usage
 }
 
 // Each object and part is an entry in the metadata, even if it is empty. So a quota of bytes also limits the entries,
@@ -51,10 +51,10 @@ func (q Quota) Size() int64 {
 
 // Rates are limits per second, for all nodes together.
 type Rates struct {
-	ReadRequests  int64 `json:"read_requests,omitempty" since:"4"`
-	WriteRequests int64 `json:"write_requests,omitempty" since:"4"`
-	ReadBytes     int64 `json:"read_bytes,omitempty" since:"4"`
-	WriteBytes    int64 `json:"write_bytes,omitempty" since:"4"`
+	ReadRequests  int64 `json:"read_requests,omitempty"`
+	WriteRequests int64 `json:"write_requests,omitempty"`
+	ReadBytes     int64 `json:"read_bytes,omitempty"`
+	WriteBytes    int64 `json:"write_bytes,omitempty"`
 }
 
 // User contains the rate limits of the user or role for which a request counts.

@@ -8,8 +8,7 @@
 // Policies see its requests as presigned, and can deny policy.ShareAction. The credentials never
 // leave the server.
 //
-// Records are rows of the system group, next to those of users, alarms and the audit trail (package rows). Such rows
-// have existed since format 2, and releases that do not know these ignore them. So links need no new format and are
+// Records are rows of the system group, next to those of users, alarms and the audit trail (package rows). So links are
 // part of backups, and every node rejects a revoked link as soon as the revocation returns.
 //
 //	links/ID    Link, with the SHA-256 of the secret
@@ -60,10 +59,10 @@ type Link struct {
 	Session credentials.Session `json:"session"` // the link has its permissions
 	Digest  []byte              `json:"digest"`  // SHA-256 of the secret
 	// BucketID tells the bucket from a later one of the same name. It is 0 in links from before format 4.
-	BucketID uint64 `json:"bucket_id,omitempty" since:"4"`
+	BucketID uint64 `json:"bucket_id,omitempty"`
 	// Renewed is when an identity provider last vouched for the creator. It is zero for other creators, and in links from
 	// before format 4 until their next visit.
-	Renewed time.Time `json:"renewed,omitzero" since:"4"`
+	Renewed time.Time `json:"renewed,omitzero"`
 
 	// Suspended is a result of List: the link does not work because of its creator's state, but may work again.
 	Suspended bool `json:"-"`
@@ -347,7 +346,7 @@ func (s *Store) Open(ctx context.Context, token string) (Link, sigv4.Keys, error
 			replaced, err = l.bucketReplaced(r)
 		}
 		if err == nil && l != nil {
-			undated, err = l.lacksRenewal(r)
+			undated = l.lacksRenewal()
 		}
 		return err
 	})

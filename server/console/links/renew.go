@@ -11,7 +11,6 @@ import (
 	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/objects/rows"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 const renewBatch = 25 // links in one transaction
@@ -20,14 +19,8 @@ func (s *Store) needsRenewal(l *Link) bool {
 	return !l.Renewed.IsZero() && s.cfg.Sessions.Latest(s.cfg.Now()).Sub(l.Renewed).Abs() >= credentials.RenewalTime
 }
 
-// lacksRenewal reports whether a link from before format 4 can now begin its seven days.
-func (l *Link) lacksRenewal(r sysstate.Reader) (bool, error) {
-	if !l.Renewed.IsZero() || !l.Session.OfProvider() {
-		return false, nil
-	}
-	store, err := r.Store()
-	return topology.Format(store.GetStoreFormat()) >= topology.Format4, err
-}
+// lacksRenewal reports whether a link from before format 4 has yet to begin its seven days.
+func (l *Link) lacksRenewal() bool { return l.Renewed.IsZero() && l.Session.OfProvider() }
 
 // Renew keeps the links of a person working, who has just signed in at an identity provider.
 func (s *Store) Renew(ctx context.Context, by sigv4.Keys) error {

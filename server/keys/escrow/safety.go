@@ -92,12 +92,8 @@ func (k *Keeper) readUse(ctx context.Context) (_ *keyUse, err error) {
 	return use, nil
 }
 
-// isExported reports whether the latest export replaces the secret with this fingerprint. Before format 5, the store
-// cannot record what an export contains, so it counts as one that has only the master keys.
-func (k *Keeper) isExported(use *keyUse, fingerprint string) bool {
-	if k.cfg.Controller.Topology().Format < topology.Format5 {
-		return !use.export.At.IsZero() && len(use.export.Unsaved) == 0 && !k.cfg.MetadataEncrypted()
-	}
+// isExported reports whether the latest export replaces the secret with this fingerprint.
+func (use *keyUse) isExported(fingerprint string) bool {
 	return slices.Contains(use.export.Secrets, fingerprint)
 }
 
@@ -109,5 +105,5 @@ func (k *Keeper) IsSealKeyExported(ctx context.Context) (bool, error) {
 
 // isSealKeyExported also considers an older seal key that still seals the master keys.
 func (k *Keeper) isSealKeyExported(use *keyUse) bool {
-	return k.isExported(use, use.sealKey) && (!use.root.Operators || k.isExported(use, use.root.Fingerprint))
+	return use.isExported(use.sealKey) && (!use.root.Operators || use.isExported(use.root.Fingerprint))
 }

@@ -28,9 +28,7 @@ func (k *Keeper) LocalSecrets() (all []status.Secret) {
 	derived := k.isolated() && k.cfg.Settings.InCluster()
 	generated.Metadata = metadata && use.sealKey == ""
 	generated.Encrypts = use.root.Made && !use.root.Operators && !derived || generated.Metadata
-	// The export may be one of an earlier release, which needs a running server. A node cannot start without this secret.
-	mayLack := k.cfg.Settings.InCluster() && k.cfg.Controller.Topology().Format < topology.Format5
-	generated.Exported = k.isExported(use, generated.ID) && !mayLack
+	generated.Exported = use.isExported(generated.ID)
 	if generated.ID == "" { // not read yet
 		generated.ID = "node " + self
 	}
@@ -65,27 +63,7 @@ func Secrets(reports map[topology.NodeID]*overview.NodeReport) (all []status.Sec
 			}
 		}
 	}
-	for _, node := range nodes {
-		if r := reports[node]; len(r.Secrets) == 0 && r.Keys == "" {
-			addOlderNode(all, node, r)
-		}
-	}
 	return all
-}
-
-// addOlderNode adds a node of a release before 0.5.0, which reports only the split that all its drives have.
-func addOlderNode(all []status.Secret, node topology.NodeID, r *overview.NodeReport) {
-	for i := range all {
-		s := &all[i]
-		if at := slices.IndexFunc(s.Splits, func(o status.KeySplit) bool { return o.Name == r.Shares }); at >= 0 {
-			s.Nodes = append(s.Nodes, string(node))
-			for _, d := range r.Drives {
-				if d.ID != "" {
-					s.Splits[at].Drives = append(s.Splits[at].Drives, d.ID)
-				}
-			}
-		}
-	}
 }
 
 // addShares adds drives to their split.

@@ -58,11 +58,7 @@ func (s *Service) Flush(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	defer s.flushing.Release(1)
-	enabled := s.enabled()
 	s.mu.Lock()
-	if !enabled {
-		clear(s.pending)
-	}
 	keys := slices.Collect(maps.Keys(s.pending))
 	s.mu.Unlock()
 	err := s.sendBatch(ctx)

@@ -25,8 +25,6 @@ func (s *Service) Report(ctx context.Context, q status.UsageQuery, onlyAccount s
 			month.Format(monthLayout), oldest.Format(monthLayout), current.Format(monthLayout))
 	case q.By != "bucket" && q.By != "account" && q.By != "day":
 		return nil, invalid("usage cannot be listed by %q: choose bucket, account or day", errs.Clip(q.By))
-	case !s.enabled():
-		return nil, errs.New(errs.NotImplemented, "", "", "the store records no usage until its upgrade is finalized")
 	}
 	account, names := "", map[string]string{}
 	for _, a := range s.cfg.Accounts {

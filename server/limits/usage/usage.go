@@ -4,7 +4,7 @@
 // sizes that have changed (measure.go). A size applies until the next one, so idle buckets and days on which the store
 // was off need no writes. Two stores that replicate as a whole merge each other's rows (sync.go).
 //
-// Rows (package rows, format 4). They are written quietly, so that gateways keep their caches:
+// Rows (package rows). They are written quietly, so that gateways keep their caches:
 //
 //	usage/MONTH/ACCOUNTID/BUCKET   row. A name means the same on both stores, and outlives its bucket
 //	usage/MONTH/ACCOUNTID/*        row of the account's buckets that cannot have their own
@@ -35,7 +35,6 @@ type Config struct {
 	Meta     rows.Meta
 	Node     topology.NodeID
 	StoreID  func() string
-	Format   func() topology.Format
 	Accounts []iam.Account
 	Leads    func() bool      // reports whether this node does the periodic work of the store
 	Now      func() time.Time // dates requests
@@ -72,8 +71,6 @@ func New(cfg Config) *Service {
 	return &Service{cfg: cfg, pending: map[counterKey]*traffic{}, flushing: semaphore.NewWeighted(1)}
 }
 
-func (s *Service) enabled() bool { return s.cfg.Format() >= topology.Format4 }
-
 // Run saves counts, measures sizes and reads the other store's rows until ctx ends. With many buckets, it pauses
 // longer. runner may be nil.
 func (s *Service) Run(ctx context.Context, runner *worker.Runner) {
@@ -85,7 +82,7 @@ func (s *Service) Run(ctx context.Context, runner *worker.Runner) {
 			// The first pause is random, so that nodes do not change the same rows at the same time.
 			for pause := time.Minute - rand.N(30*time.Second); retry.Sleep(ctx, pulse.After(pause)); {
 				var err error
-				if pause = time.Minute; everywhere || s.enabled() && s.cfg.Leads() {
+				if pause = time.Minute; everywhere || s.cfg.Leads() {
 					pause, err = step()
 				}
 				worker.Report(ctx, err)

@@ -75,8 +75,8 @@ func (s *store) FetchUsage(ctx context.Context, _, after string, hash []byte) ([
 func (s *store) node(n int) *Service {
 	return New(Config{
 		Meta: s, Node: topology.NodeID(fmt.Sprint(n)), Accounts: iamtest.Accounts(), Peer: s,
-		StoreID: func() string { return s.id }, Format: func() topology.Format { return s.Format },
-		Now: func() time.Time { return s.now.Add(s.ahead) }, Time: func() topology.Time { return topology.TimeOf(s.now.UnixMilli()) },
+		StoreID: func() string { return s.id },
+		Now:     func() time.Time { return s.now.Add(s.ahead) }, Time: func() topology.Time { return topology.TimeOf(s.now.UnixMilli()) },
 		Sizes: func(_ context.Context, fn func(*status.BucketUsage) error) (err error) {
 			for b, n := range s.sizes {
 				classes := []status.ClassUsage{{Class: "STANDARD", UploadBytes: n - n/4}, {Class: "GLACIER", Bytes: n / 4}}

@@ -456,21 +456,12 @@ func (c *comparison) compareProperties(ctx context.Context, src *source, e *entr
 func (c *comparison) compareNew(ctx context.Context, m *merge, i int, found *findings) (kind, why string, err error) {
 	e, res := &m.page.entries[i], m.results[i]
 	replaced := res.GetImported() == metapb.ImportOutcome_IMPORT_REPLACED
-	if e.whyUnsupported() == "" && !e.marker && (res == nil || replaced && m.src.isAfterCutoff(e, c.cutoffMS())) {
+	if replaced && !e.marker && m.src.isAfterCutoff(e, c.cutoffMS()) {
 		writer, err := m.identifyWriter(ctx, e)
 		if err != nil {
 			return "", "", err
 		}
 		replaced = writer != metapb.ImportEntry_CLIENT
-	}
-	if res == nil && e.marker && e.whyUnsupported() == "" { // before format 4, the range cannot say that it may be the copy of a marker in cairn
-		row, err := c.s.row(ctx, c.bucket, storage.Key(e.key), "")
-		if err != nil {
-			return "", "", err
-		}
-		if row != nil && row.Origin == nil {
-			return c.compareAmbiguous(ctx, m.src, e, found)
-		}
 	}
 	switch {
 	case e.whyUnsupported() != "":
@@ -478,8 +469,6 @@ func (c *comparison) compareNew(ctx context.Context, m *merge, i int, found *fin
 	case replaced, res.GetImported() == metapb.ImportOutcome_IMPORT_KNOWN:
 		found.Changed++
 		return "", "", nil
-	case res == nil:
-		kind, why = ProblemMissing, "cairn lacks it, and cannot tell whether a client has deleted it, because the upgrade is not final yet: run 'cairn cluster finalize'"
 	case !res.Ok:
 		kind, why = ProblemDiffers, res.Detail
 	case res.Imported == metapb.ImportOutcome_IMPORT_DOUBTFUL:

@@ -62,7 +62,7 @@ func (s *Service) recordedRules(ctx context.Context, bucket string) (string, err
 // recordRules updates the rulesRow of a bucket, unless the job has changed.
 func (s *Service) recordRules(ctx context.Context, src *source, j *job, bucket string) error {
 	was, err := s.recordedRules(ctx, bucket)
-	if err != nil || !s.hasFormat4() {
+	if err != nil {
 		return err
 	}
 	hash, err := src.lifecycle(ctx, bucket)

@@ -15,7 +15,6 @@ import (
 	"cairn/server/replication/s3dest"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // headConcurrency is how many versions of one page are looked up in the old store at the same time.
@@ -33,7 +32,7 @@ type merge struct {
 	// admits reports whether the entry with this index may be imported.
 	admits func(i int) bool
 	// checks means that the merge is part of a comparison. It removes no row, and has results for the entries that it does
-	// not admit, except before format 4.
+	// not admit.
 	checks bool
 	// unlisted is called for a row that the page lacks and that is kept, with whether the old store still has the version.
 	// The calls are concurrent. nil: these rows are not looked for.
@@ -69,12 +68,6 @@ func (s *Service) newMerge(src *source, b *objects.Bucket, p *page, newerSeq uin
 
 // shared reports whether a bucket has not had its last pass yet.
 func shared(b *objects.Bucket) bool { return b.Import.GetState() == metapb.BucketImport_SHARED }
-
-// hasFormat4 reports whether the ranges can check entries, and the rows of the import can have all their fields.
-func (s *Service) hasFormat4() bool { return s.cfg.Meta.CommandVersion() >= uint32(topology.Format4) }
-
-// hasFormat5 reports whether the ranges record write-backs, and protect the data that cairn already has.
-func (s *Service) hasFormat5() bool { return s.cfg.Meta.CommandVersion() >= uint32(topology.Format5) }
 
 // matchRows matches rows with the page's entries. The old store may have deleted the others.
 func (m *merge) matchRows(ctx context.Context, rows []*metapb.KeyedRow) error {
@@ -185,7 +178,7 @@ func (m *merge) add(ctx context.Context) error {
 	for from, to := 0, 0; from < len(entries); from = to {
 		var run []int
 		for to = from; to < len(entries) && entries[to].key == entries[from].key; to++ {
-			if entries[to].whyUnsupported() == "" && (m.rows[to] != nil || m.admits(to) || m.checks && m.s.hasFormat4()) {
+			if entries[to].whyUnsupported() == "" && (m.rows[to] != nil || m.admits(to) || m.checks) {
 				run = append(run, to)
 			}
 		}
@@ -279,7 +272,8 @@ func (m *merge) propose(ctx context.Context, runs [][]int, writers []metapb.Impo
 			if m.rows[i] != nil { // the range knows it by its first date
 				e.modifiedMS = m.rows[i].ModifiedMs
 			}
-			k.Entries = append(k.Entries, &metapb.ImportEntry{Row: m.rowOf(&e), AtMs: e.modifiedMS - skew, Writer: writers[i], CheckOnly: !m.admits(i) && m.s.hasFormat4()})
+			entry := &metapb.ImportEntry{Row: m.rowOf(&e), AtMs: e.modifiedMS - skew, Writer: writers[i], CheckOnly: !m.admits(i)}
+			k.Entries = append(k.Entries, entry)
 		}
 		keys = append(keys, k)
 	}

@@ -16,7 +16,6 @@ import (
 	"cairn/server/replication/site"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/retry"
-	"cairn/storage/topology"
 )
 
 func invalid(format string, args ...any) error {
@@ -86,9 +85,6 @@ func (s *Service) inspect(ctx context.Context, src *source, wanted []string) (na
 
 // Start implements Operations.
 func (s *Service) Start(ctx context.Context, o Options) error {
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
-		return errs.New(errs.NotImplemented, "import", "", "the store is not ready for an import: finish its upgrade with 'cairn cluster finalize'")
-	}
 	last, err := s.job(ctx)
 	if errs.Is(err, errs.NotFound) {
 		last, err = &job{Phase: Canceled}, nil
@@ -108,9 +104,6 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 	defer src.link.Close()
 	at := src.link.Site
 	if err := s.mayStart(ctx, last, src, names); err != nil {
-		return err
-	}
-	if err := s.mayImportAgain(ctx, names); err != nil {
 		return err
 	}
 	for _, name := range names {
@@ -292,9 +285,6 @@ func (s *Service) Switched(ctx context.Context) error {
 
 // Finish implements Operations.
 func (s *Service) Finish(ctx context.Context, o FinishOptions) error {
-	if o.MergeLate && !s.hasFormat4() {
-		return errs.New(errs.NotImplemented, "import", "", "late changes cannot be merged, because the upgrade is not final yet: run 'cairn cluster finalize'")
-	}
 	if err := s.beforeSwitch(ctx); err != nil {
 		return err
 	}

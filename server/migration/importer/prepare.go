@@ -61,7 +61,7 @@ func (s *Service) storeNumber(last *job, src *source) uint64 {
 	if last.StoreID != "" && src.id != "" {
 		same = last.StoreID == src.id
 	}
-	if same || !s.hasFormat4() {
+	if same {
 		return last.Store
 	}
 	if src.id == "" {
@@ -70,19 +70,6 @@ func (s *Service) storeNumber(last *job, src *source) uint64 {
 	// The number survives imports from other stores. Replicas of another site's import have another one.
 	sum := sha256.Sum256([]byte(s.cfg.Meta.StoreID() + "/" + src.id))
 	return binary.BigEndian.Uint64(sum[:])
-}
-
-// mayImportAgain checks that the rows of earlier imports into these buckets can be told from those of the next one.
-func (s *Service) mayImportAgain(ctx context.Context, names []string) error {
-	for i := 0; i < len(names) && !s.hasFormat4(); i++ {
-		switch b, err := s.cfg.Objects.ImportedBucket(ctx, names[i]); {
-		case err != nil && !errs.Is(err, errs.NoSuchBucket):
-			return err
-		case b.ForeignIDs && b.Import == nil:
-			return invalid("the bucket %q was imported before, and the upgrade is not final yet: run 'cairn cluster finalize' first", b.Name)
-		}
-	}
-	return nil
 }
 
 // selectBuckets returns the buckets of the old store that the job includes.
@@ -141,10 +128,11 @@ func (w *jobRunner) syncBucketState(ctx context.Context, src *source, name strin
 		}
 	}
 	return &b, w.setBucketState(ctx, &b, func(to *metapb.BucketImport) {
-		if to.WriteBack = nil; w.job.WriteBack {
-			to.WriteBack = writeBackRule(name, there, w.hasFormat4())
+		to.WriteBack = nil
+		if w.job.WriteBack {
+			to.WriteBack = writeBackRule(name, there)
 		}
-		to.OwnLifecycle = to.OwnLifecycle || used && w.hasFormat4()
+		to.OwnLifecycle = to.OwnLifecycle || used
 		if to.State == metapb.BucketImport_CLOSED { // an attempt to end the import has failed
 			to.State = metapb.BucketImport_SWITCHED
 		}
@@ -155,12 +143,7 @@ func (w *jobRunner) syncBucketState(ctx context.Context, src *source, name strin
 func (w *jobRunner) setBucketState(ctx context.Context, b *objects.Bucket, change func(*metapb.BucketImport)) error {
 	to := proto.CloneOf(b.Import)
 	if to == nil {
-		if to = (&metapb.BucketImport{}); w.hasFormat4() {
-			to.Id, to.Store = w.cfg.Meta.Random64(), w.job.Store
-		}
-		if w.hasFormat5() {
-			to.RecordedMs = w.cfg.Meta.NowMS()
-		}
+		to = &metapb.BucketImport{Id: w.cfg.Meta.Random64(), Store: w.job.Store, RecordedMs: w.cfg.Meta.NowMS()}
 	}
 	if change(to); proto.Equal(to, b.Import) {
 		return nil

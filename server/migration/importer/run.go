@@ -11,7 +11,6 @@ import (
 	"cairn/storage/base/pulse"
 	"cairn/storage/base/retry"
 	"cairn/storage/base/worker"
-	"cairn/storage/topology"
 )
 
 const (
@@ -33,7 +32,7 @@ func (s *Service) Run(ctx context.Context) {
 	defer func() { stop() }()
 	for ok := true; ok; ok = retry.SleepOrWake(ctx, pulse.After(pollInterval), s.poke) {
 		var j *job
-		if s.cfg.Meta.CommandVersion() >= uint32(topology.Format3) && s.cfg.Leads() {
+		if s.cfg.Leads() {
 			var err error
 			if j, err = s.job(ctx); err != nil && !errs.Is(err, errs.NotFound) {
 				worker.Report(ctx, err)

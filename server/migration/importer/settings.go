@@ -36,9 +36,6 @@ func (s *Service) recordedItems(ctx context.Context, prefix string) (items []set
 // recordItems remembers the items of a call of settings.Importer, so that compareSettings can tell changes in the old
 // store from those in cairn.
 func (w *jobRunner) recordItems(ctx context.Context, prefix string, items []settings.Item) error {
-	if !w.hasFormat4() {
-		return nil
-	}
 	earlier, err := w.recordedItems(ctx, prefix)
 	for i := range items {
 		items[i].Why = clip(items[i].Why)

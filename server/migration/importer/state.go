@@ -47,17 +47,17 @@ type job struct {
 	Started    time.Time     `json:"started"`
 	Ended      time.Time     `json:"ended,omitzero"`
 	// StartedMS is the range time of the start; 0: it is not known.
-	StartedMS int64 `json:"started_ms,omitempty" since:"4"`
+	StartedMS int64 `json:"started_ms,omitempty"`
 	// CutoffMS is the range time after which writes to the old store are late; 0: there is none yet.
-	CutoffMS int64 `json:"cutoff_ms,omitempty" since:"4"`
+	CutoffMS int64 `json:"cutoff_ms,omitempty"`
 	// StoreID identifies the old store at any address; "": it has shown no ID.
-	StoreID string `json:"store_id,omitempty" since:"4"`
+	StoreID string `json:"store_id,omitempty"`
 	// Store is the number that marks the old store's versions in cairn (rangestate.FromOldStore).
-	Store uint64 `json:"store,omitempty" since:"4"`
+	Store uint64 `json:"store,omitempty"`
 	// Unsent is how many new writes the old store lacked when the import was canceled.
-	Unsent int64 `json:"unsent,omitempty" since:"4"`
+	Unsent int64 `json:"unsent,omitempty"`
 	// Creator is Options.Creator of the last start.
-	Creator string `json:"creator,omitempty" since:"5"`
+	Creator string `json:"creator,omitempty"`
 	// RetryMS is the range time of the last start or finish. After these commands, all failed copies get another attempt.
 	RetryMS int64 `json:"retry_ms,omitempty" since:"7"`
 }
@@ -96,9 +96,9 @@ type bucketRow struct {
 	Pass     *cursor   `json:"pass,omitempty"`    // nil: none is under way
 	Verified *Verified `json:"verified,omitempty"`
 	// CutoffMS is that of the job when the bucket had its last pass. Adding buckets gives the job a new one.
-	CutoffMS int64 `json:"cutoff_ms,omitempty" since:"4"`
+	CutoffMS int64 `json:"cutoff_ms,omitempty"`
 	// Lifecycle is a hash of the old store's lifecycle rules at that cutoff; "": it is not known.
-	Lifecycle string `json:"lifecycle,omitempty" since:"4"`
+	Lifecycle string `json:"lifecycle,omitempty"`
 }
 
 // cursor is the progress of a pass.

@@ -59,9 +59,9 @@ type FinishOptions struct {
 	// RemoveDeleted removes the copies of versions that were deleted in the old store (ProblemDeleted).
 	RemoveDeleted bool `json:"remove_deleted,omitempty"`
 	// MergeLate imports what was changed in the old store after clients had switched (ProblemLate).
-	MergeLate bool `json:"merge_late,omitempty" since:"4"`
+	MergeLate bool `json:"merge_late,omitempty"`
 	// AllowLoss lets newer objects of the old store replace those that unversioned buckets had before the import.
-	AllowLoss bool `json:"allow_loss,omitempty" since:"5"`
+	AllowLoss bool `json:"allow_loss,omitempty"`
 	// AcceptProblems finishes in spite of problems. Versions that could not be copied disappear from cairn.
 	AcceptProblems bool `json:"accept_problems,omitempty"`
 }
@@ -174,9 +174,9 @@ type Report struct {
 	Notes    Notes          `json:"notes"`
 	Problems Problems       `json:"problems"`
 	// Limits says what the comparison cannot find, in sentences.
-	Limits []string `json:"limits,omitempty" since:"4"`
+	Limits []string `json:"limits,omitempty"`
 	// LeftOut is as in Plan.
-	LeftOut string `json:"left_out,omitempty" since:"4"`
+	LeftOut string `json:"left_out,omitempty"`
 }
 
 // BucketReport is the part of a report about one bucket.

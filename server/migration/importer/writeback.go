@@ -21,14 +21,14 @@ import (
 )
 
 // writeBackRule returns the rule that sends a bucket's new writes to the old store. Deletes go there only as delete
-// markers. With removals, the old store gets a copy of the version that becomes current when a newer one is removed.
-func writeBackRule(bucket string, there metapb.Versioning, removals bool) *metapb.ReplicationRule {
+// markers. The old store gets a copy of the version that becomes current when a newer one is removed.
+func writeBackRule(bucket string, there metapb.Versioning) *metapb.ReplicationRule {
 	versions := there == metapb.Versioning_VERSIONING_ENABLED
 	rule := &metapb.ReplicationRule{
 		Id: "cairn-import", WriteBack: true, Site: SiteName, Bucket: bucket, Arn: replication.ARN(SiteName, bucket), Filter: &metapb.LifecycleFilter{},
 		DeleteMarkers: new(versions), KmsObjects: new(true),
 	}
-	if versions && removals {
+	if versions {
 		rule.VersionDeletes = new(true)
 	}
 	return rule
@@ -37,7 +37,6 @@ func writeBackRule(bucket string, there metapb.Versioning, removals bool) *metap
 // GuardWrite implements s3dest.Guard. It allows only writes that destroy nothing in the old store, except a null
 // version that cairn has copied or that a client has replaced.
 func (s *Service) GuardWrite(ctx context.Context, w *s3dest.Write) error {
-	w.Describe = s.hasFormat4()
 	if err := s.guard(ctx, w); err != nil {
 		return toSenderError(err)
 	}
@@ -48,7 +47,7 @@ func (s *Service) GuardWrite(ctx context.Context, w *s3dest.Write) error {
 // clients that have arrived there become the version's baseline.
 func (s *Service) GuardProperties(ctx context.Context, bucket, key string, row *metapb.ObjectRow) (kept [rangestate.PropertyCount]bool, err error) {
 	changed := rangestate.ChangedByClients(row)
-	if !s.hasFormat4() || !slices.Contains(changed[:], true) {
+	if !slices.Contains(changed[:], true) {
 		return kept, nil
 	}
 	b, err := s.cfg.Objects.ImportedBucket(ctx, bucket)

@@ -20,9 +20,6 @@ func (s *Service) recordWrite(ctx context.Context, w *s3dest.Write) error {
 	if err != nil || b.Import.GetRecordedMs() == 0 {
 		return err
 	}
-	if !s.hasFormat5() {
-		return errs.New(errs.Unavailable, "import", "", "this node has not seen the end of the upgrade yet")
-	}
 	record := func(step *metapb.WriteBackStep) error {
 		step.ImportId = b.Import.Id
 		if err := s.amend(ctx, &b, w.Key, w.Row, &metapb.AmendImportOp{WriteBack: step}); err != nil {

@@ -18,7 +18,6 @@ import (
 	"cairn/server/core"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
-	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -58,8 +57,7 @@ func newBench(t *testing.T, tunings ...func(*core.Tuning)) *bench {
 		return l.Do
 	}
 	b.cfg = settings.Config{Identities: b.core.Identities, Account: root, Do: local(b.core.Objects), Check: local(nil), Quotas: b.core.Limits(),
-		Root:   func() (string, string) { return ownRoot, ownSecret },
-		Format: func() topology.Format { return topology.Format(b.core.Meta.CommandVersion()) },
+		Root: func() (string, string) { return ownRoot, ownSecret },
 		Target: func(ctx context.Context, name string) (t *metapb.SysTarget, err error) {
 			err = b.core.Meta.System(ctx, func(r sysstate.Reader) error { t, err = r.Target(name); return err })
 			return t, err

@@ -17,7 +17,6 @@ import (
 	"cairn/s3api/auth/iam"
 	"cairn/s3api/minio/minioapi"
 	"cairn/server/replication/site"
-	"cairn/storage/topology"
 )
 
 // Outcome is what happens to an item.
@@ -79,7 +78,6 @@ type Config struct {
 	Root func() (accessKey, secret string)
 	// Target returns the event target of cairn with this name, or NotFound.
 	Target func(ctx context.Context, name string) (*metapb.SysTarget, error)
-	Format func() topology.Format // of the store
 	Quotas minioapi.Quotas
 }
 

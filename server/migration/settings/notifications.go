@@ -13,7 +13,6 @@ import (
 	"cairn/s3api/wire/s3xml"
 	"cairn/server/replication/site"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // destination is the event target of a rule in the old store.
@@ -46,7 +45,7 @@ func (it *Item) formerDifference() string {
 		return it.Why
 	case it.former.misread:
 		return "an earlier release has left out MinIO's rules or given them S3's meaning, in which filters such as *.jpg do not match: " +
-			"once the upgrade is finalized, set them again with MinIO's ARNs"
+			"set them again with MinIO's ARNs"
 	}
 	return ""
 }
@@ -119,16 +118,7 @@ func (b *bucketImport) convertNotification(rule *s3xml.Element, to destination) 
 	if rule.Find("Event") == nil && len(differences) > 0 {
 		return nil, nil, strings.Join(differences, ", ")
 	}
-	if b.cfg.Format() >= topology.Format5 {
-		return queueRule(rule, to.minioARN), differences, ""
-	}
-	const advice = "run 'cairn cluster finalize', and set the rule again"
-	for _, f := range filters.All("FilterRule") {
-		if !notification.SameFilterInS3(f.Text("Value")) {
-			return nil, nil, fmt.Sprintf("its %s %q needs the new data format: %s", f.Text("Name"), f.Text("Value"), advice)
-		}
-	}
-	return queueRule(rule, b.queueARN(to)), append(differences, "events for tags, locks and expirations need the new data format: "+advice), ""
+	return queueRule(rule, to.minioARN), differences, ""
 }
 
 func (b *bucketImport) queueARN(to destination) string {

@@ -12,7 +12,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // passesPerDay limits how often the hidden rows of a bucket are read.
@@ -47,9 +46,6 @@ func (e *Expirer) Interval() time.Duration {
 
 // Step implements worker.Worker. It returns the number of freed versions.
 func (e *Expirer) Step(ctx context.Context) (freed int64, _ bool, err error) {
-	if e.Keeper.Meta.CommandVersion() < uint32(topology.Format4) {
-		return 0, false, nil
-	}
 	var sums map[storage.BucketID]*metapb.CounterRow
 	var failed error // the last one; it does not delay other buckets
 	leads, used, passes := e.LeadsSystem(), false, map[uint64]expiryPass{}

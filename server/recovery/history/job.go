@@ -37,28 +37,24 @@ type job struct {
 	Error      string                `json:"error"`
 
 	// Gaps is as in status.RestoreJob. Unsent and Differs say whether it has those of unsentWrites and compareSites.
-	Gaps    []string `json:"gaps,omitempty" since:"5"`
-	Unsent  bool     `json:"unsent,omitempty" since:"5"`
-	Differs bool     `json:"differs,omitempty" since:"5"`
+	Gaps    []string `json:"gaps,omitempty"`
+	Unsent  bool     `json:"unsent,omitempty"`
+	Differs bool     `json:"differs,omitempty"`
 	// AppliedMS is a range time after the last change. It is set when only the comparison with other sites remains.
-	AppliedMS int64                   `json:"applied,omitempty" since:"5"`
-	Checking  time.Duration           `json:"checking,omitempty" since:"5"`
-	Earlier   []status.EarlierRestore `json:"earlier,omitempty" since:"5"`
+	AppliedMS int64                   `json:"applied,omitempty"`
+	Checking  time.Duration           `json:"checking,omitempty"`
+	Earlier   []status.EarlierRestore `json:"earlier,omitempty"`
 	// EarlierUnsent contains the earlier restores with Unsent that were not repeated before this one.
-	EarlierUnsent []status.EarlierRestore `json:"earlier_unsent,omitempty" since:"5"`
+	EarlierUnsent []status.EarlierRestore `json:"earlier_unsent,omitempty"`
 
 	losses *losses // of the previous batch at this node
 }
 
-// gapNote is the entry of a tally that holds the first gaps, because rows before format 5 lack job.Gaps. Earlier
-// releases keep the entry, and do not show it.
+// gapNote is the entry of a tally that holds the first gaps in rows from before format 5, which lack job.Gaps.
 const gapNote = "gap"
 
 func (j *job) setGaps(unseen, unsent []string) {
 	j.Gaps, j.Unsent = slices.Concat(unseen, unsent), len(unsent) > 0
-	for _, gap := range j.Gaps {
-		j.Tally.addNote(gapNote, gap)
-	}
 }
 
 func (j *job) gaps() []string {

@@ -10,7 +10,6 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 const purgePageRows = 2000
@@ -35,9 +34,6 @@ func (k *Keeper) PlanPurge(ctx context.Context, r status.PurgeRequest, progress 
 func (k *Keeper) countHidden(ctx context.Context, bucket *metapb.SysBucket, r status.PurgeRequest, progress func(status.Purge)) (plan status.Purge, err error) {
 	if r.Key != "" && r.Prefix != "" {
 		return plan, errs.New(errs.InvalidArgument, "", "", "specify a key or a prefix, not both")
-	}
-	if k.Meta.CommandVersion() < uint32(topology.Format4) {
-		return plan, nil
 	}
 	q := &metapb.HistoryQuery{Bucket: bucket.Id, Prefix: []byte(cmp.Or(r.Key, r.Prefix)), Exact: r.Key != "", Limit: purgePageRows}
 	for lastMS := int64(0); ; {
@@ -92,9 +88,6 @@ func (k *Keeper) Purge(ctx context.Context, r status.PurgeRequest, progress func
 	}
 	// The mark comes first, so that no restore takes the history for complete after a crash.
 	name, throughMS := cmp.Or(r.Key, r.Prefix), done.Through.UnixMilli()
-	if !hasFormat5(k.Meta) {
-		name = ""
-	}
 	if err := k.Objects.ChangeHistory(ctx, row, func(h *metapb.BucketHistory) { markPurged(h, name, r.Key != "", throughMS) }); err != nil {
 		return status.Purge{}, err
 	}

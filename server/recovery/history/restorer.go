@@ -14,7 +14,6 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 const restoreOp = "restore"
@@ -81,8 +80,6 @@ func (r *Restorer) selectKeys(ctx context.Context, q status.RestoreRequest) (*se
 		return nil, errs.New(errs.InvalidArgument, restoreOp, "", "specify either a key or a prefix")
 	case len(name) > storage.KeyBytesMax || !utf8.ValidString(name):
 		return nil, errs.Newf(errs.InvalidArgument, restoreOp, "", "a key or prefix must be UTF-8 of at most %d bytes", storage.KeyBytesMax)
-	case r.cfg.Meta.CommandVersion() < uint32(topology.Format4), (q.NewDates || q.LocalView) && !hasFormat5(r.cfg.Meta):
-		return nil, errs.New(errs.NotImplemented, restoreOp, "", "the store is not ready for this: finish its upgrade with 'cairn cluster finalize'")
 	}
 	b, err := r.cfg.Meta.BucketNamed(ctx, q.Bucket)
 	if err != nil {
@@ -162,8 +159,6 @@ func (s *selection) prepare(ctx context.Context) (err error) {
 	}
 	return s.reverter.Writable(ctx)
 }
-
-func hasFormat5(m *metaclient.Client) bool { return m.CommandVersion() >= uint32(topology.Format5) }
 
 func timeOfMS(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
 func textOfMS(ms int64) string    { return status.ExactTime(timeOfMS(ms)) }

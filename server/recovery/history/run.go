@@ -123,7 +123,8 @@ func (r *Restorer) step(ctx, copying context.Context, from *job, lastTry bool) (
 	if b == nil && (final || from.Canceled) { // an outage must not prevent this end
 		worker.Fail(ctx, r.abortUploads(ctx, from))
 	} else if b != nil && failure == nil && b.next == "" {
-		if failure = r.abortUploads(ctx, from); failure == nil && b.bucket.Replication != nil && hasFormat5(r.cfg.Meta) {
+		failure = r.abortUploads(ctx, from)
+		if failure == nil && b.bucket.Replication != nil {
 			appliedMS, failure = b.markNow(ctx)
 		}
 	}

@@ -48,11 +48,10 @@ type stalenessRow struct {
 // authority is the state that decides whether this store may act on its role and its homes.
 type authority struct {
 	stalenessRow
-	role      *roleRow
-	hold      *holdRow
-	era       topology.Era
-	recorded  bool // there is a stalenessRow
-	supported bool // the store's format has it
+	role     *roleRow
+	hold     *holdRow
+	era      topology.Era
+	recorded bool // there is a stalenessRow
 
 	confirmed   *generation.ID // the last one that an operator has confirmed; nil: the store's format has no holds
 	generation  generation.ID  // of this node; set by withRecoveries
@@ -65,10 +64,8 @@ func readAuthority(t *rows.Tx) (*authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	st := &authority{era: topology.EraOf(store.GetVersion()), supported: topology.Format(store.GetStoreFormat()) >= topology.Format4, role: &roleRow{}, hold: &holdRow{}}
-	if st.Era = st.era; topology.Format(store.GetStoreFormat()) < topology.Format3 {
-		return st, nil
-	}
+	st := &authority{era: topology.EraOf(store.GetVersion()), hold: &holdRow{}}
+	st.Era = st.era
 	if st.role, err = rows.GetOrNew[roleRow](t, roleKey); err != nil {
 		return nil, err
 	}
@@ -154,7 +151,7 @@ func (s *Service) freshAuthority(ctx context.Context) (st *authority, err error)
 func (s *Service) changeStaleness(ctx context.Context, fn func(*authority)) error {
 	return rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error {
 		st, err := readAuthority(t)
-		if err != nil || !st.supported && !st.recorded {
+		if err != nil {
 			return err
 		}
 		old := st.stalenessRow
@@ -251,7 +248,7 @@ func (s *Service) contactPeersAtStartup(ctx context.Context) {
 	defer close(s.startupDone)
 	var d siteDirectory
 	if await(ctx, func() (err error) {
-		if _, err = s.freshAuthority(ctx); err == nil && s.ready() == nil {
+		if _, err = s.freshAuthority(ctx); err == nil {
 			_ = s.removeNeedlessMark(ctx) // before new users count as old ones; runCleanup tries again
 			d, err = s.cfg.Sites.List(ctx)
 		}
@@ -297,7 +294,7 @@ func (d *stalenessTask) step(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case st.supported && !st.recorded: // without the row, a restore would pass for a restart
+	case !st.recorded: // without the row, a restore would pass for a restart
 		if sites, err := d.cfg.Sites.List(ctx); err != nil || len(sites) == 0 {
 			return err
 		}

@@ -47,9 +47,6 @@ func (c *command) warn(format string, args ...any) {
 // interruption. Errors: InvalidArgument, NoSuchBucket, and InvalidState with what to do.
 func (s *Service) Do(ctx context.Context, in status.Failover) (status.FailoverPlan, error) {
 	c := &command{Service: s, Failover: in}
-	if err := s.ready(); err != nil {
-		return c.plan, err
-	}
 	if in.Wait < 0 || in.Wait > waitMax {
 		return c.plan, errs.New(errs.InvalidArgument, "", "", "the time to wait must be between 0 and 24 hours")
 	}

@@ -6,7 +6,6 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage/base/retry"
-	"cairn/storage/topology"
 )
 
 // unsentWait is how long other sites get to respond, and to send what they have.
@@ -15,7 +14,7 @@ const unsentWait = 5 * time.Second
 // takenOverMS returns from when on this store may have missed writes because of a higher home, or 0 if that is unknown:
 // there may have been another home in between, or this store has lost a part of its own time.
 func (s *Service) takenOverMS(ctx context.Context, b *metapb.SysBucket, theirs *metapb.BucketHome) (int64, error) {
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format5) || theirs.Number-b.Home.GetNumber() > forcedStep*3/2 {
+	if theirs.Number-b.Home.GetNumber() > forcedStep*3/2 {
 		return 0, nil
 	}
 	st, err := s.freshAuthority(ctx)

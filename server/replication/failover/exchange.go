@@ -17,7 +17,6 @@ import (
 	"cairn/s3api/objects/rows"
 	"cairn/server/status"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 const (
@@ -305,9 +304,7 @@ func (s *Service) recordHomeTimes(ctx context.Context, news map[string]func(*hom
 				} else if err == nil {
 					if row, err = rows.GetOrNew[homeRow](t, key); err == nil {
 						before := *row
-						if news[key](row); s.cfg.Meta.CommandVersion() < uint32(topology.Format5) {
-							row.Outside = nil
-						}
+						news[key](row)
 						if !reflect.DeepEqual(before, *row) {
 							err = t.Put(key, row)
 						}

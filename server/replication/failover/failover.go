@@ -60,7 +60,6 @@ import (
 	"cairn/storage/base/pulse"
 	"cairn/storage/base/retry"
 	"cairn/storage/base/worker"
-	"cairn/storage/topology"
 )
 
 // Config configures a Service. All fields are required.
@@ -146,7 +145,7 @@ func (s *Service) runCleanup(ctx context.Context) {
 		if err == nil && st.expiryWaits {
 			err = s.removeNeedlessMark(ctx)
 		}
-		if err != nil || !st.recorded && st.supported && !st.hold.Restored { // the store never had a site
+		if err != nil || (!st.recorded && !st.hold.Restored) { // the store never had a site
 			return err
 		}
 		return errors.Join(moves.step(ctx), holds.step(ctx), s.cfg.Replication().EndConsents(ctx))
@@ -158,7 +157,7 @@ func (s *Service) runPeriodically(ctx context.Context, name string, every time.D
 	ctx = s.cfg.Runner.Service(ctx, name)
 	for pause := pulse.After(every); retry.Sleep(ctx, pause); {
 		began := time.Now()
-		if s.ready() == nil && s.cfg.Leads() {
+		if s.cfg.Leads() {
 			if err := step(ctx); err != nil && ctx.Err() == nil {
 				worker.Fail(ctx, err)
 				s.cfg.Logger.Debug("contact with another site failed, will retry", "err", err)
@@ -184,13 +183,6 @@ func await(ctx context.Context, try func() error) (last error) {
 			return last
 		}
 	}
-}
-
-func (s *Service) ready() error {
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
-		return errs.New(errs.NotImplemented, "", "", "the store is not ready for replication: finish its upgrade with 'cairn cluster finalize'")
-	}
-	return nil
 }
 
 func (s *Service) self() string { return s.cfg.Meta.StoreID() }

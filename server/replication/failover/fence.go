@@ -221,7 +221,7 @@ func (s *Service) checkAdmission(r sysstate.Reader, bucket, call string, f *site
 		return b, "", nil
 	}
 	const waits = "objects wait until it has the users, permissions and bucket settings of the primary"
-	if st.supported && state.Synced < f.Config {
+	if state.Synced < f.Config {
 		return nil, waits, nil
 	}
 	// The primary may have sent settings that this store has rejected, or later ones. Waiting would not help.
@@ -285,9 +285,6 @@ func (s *Service) trustedStore(ctx context.Context, acct objects.Account, bucket
 
 // Serve handles a call of failover.proto from another site, which has signed it with secret.
 func (s *Service) Serve(ctx context.Context, acct objects.Account, secret, call string, message []byte) ([]byte, error) {
-	if err := s.ready(); err != nil {
-		return nil, err
-	}
 	if err := s.checkSiteCall(ctx, acct, call, message); err != nil {
 		return nil, err
 	}

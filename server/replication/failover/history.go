@@ -74,7 +74,6 @@ type history struct {
 	peer *peerRow
 	key  string // of peer
 	era  topology.Era
-	kept bool // the store's format has these rows
 }
 
 // readHistory reads the rows for a store, or for "" those for strangers.
@@ -86,7 +85,7 @@ func readHistory(t *rows.Tx, store string) (h history, err error) {
 	if err != nil {
 		return h, err
 	}
-	h.era, h.kept = topology.EraOf(st.GetVersion()), topology.Format(st.GetStoreFormat()) >= topology.Format4
+	h.era = topology.EraOf(st.GetVersion())
 	if err = t.Load(historyKey, h.key); err != nil {
 		return h, err
 	}
@@ -136,19 +135,18 @@ func (s *Service) exchangeFences(ctx context.Context, c fenceExchange) (mine *si
 		if len(c.theirs.Seen) > seenMax {
 			return nil, "", malformedError()
 		}
-		// This ignores the format: a store that has issued stamps had format 4 before it went back in time.
 		if len(h.lostStamps(c.theirs.Seen)) > 0 {
 			if h, err = s.recordRollback(ctx, c); err != nil {
 				return nil, "", err
 			}
 		}
 	}
-	if h.kept && (c.changes || c.unseen(&h)) {
+	if c.changes || c.unseen(&h) {
 		if h, err = s.stamp(ctx, c, h.own.Runs.last().GetCount()); err != nil {
 			return nil, "", err
 		}
 	}
-	mine = &sitepb.Fence{Store: s.self(), To: c.store, Stamp: h.own.Runs.last(), Remembers: h.kept}
+	mine = &sitepb.Fence{Store: s.self(), To: c.store, Stamp: h.own.Runs.last(), Remembers: true}
 	for _, seen := range h.peer.Seen {
 		mine.Seen = append(mine.Seen, &sitepb.Stamp{Run: seen.Run, Count: seen.Count})
 	}

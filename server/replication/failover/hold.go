@@ -95,7 +95,7 @@ func (h *holdRow) token() string { return fmt.Sprintf("%d-%d", h.Era, h.Count) }
 // editHold calls fn, and stores the hold that it leaves.
 func editHold(t *rows.Tx, fn func(*authority) error) error {
 	st, err := readAuthority(t)
-	if err != nil || !st.supported && !st.recorded && !st.expiryWaits {
+	if err != nil {
 		return err
 	}
 	before, err := readHold(t, st)

@@ -31,7 +31,7 @@ type homeRow struct {
 	From  string    `json:"from,omitempty"`
 	Until time.Time `json:"until,omitzero"`
 	// Outside contains the destinations that did not share the home at their last response, and so cannot take it over.
-	Outside []string `json:"outside,omitempty" since:"5"`
+	Outside []string `json:"outside,omitempty"`
 }
 
 // peer is a bucket of another cairn store to which a bucket replicates.

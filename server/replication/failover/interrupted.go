@@ -10,7 +10,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects/rows"
 	"cairn/storage/base/retry"
-	"cairn/storage/topology"
 )
 
 // A move stops writes, so it must not depend on the node that runs its command. That node counts up a row. If the count
@@ -22,7 +21,7 @@ const (
 	moverTimeout = 15 * time.Second
 )
 
-// moverRow is written quietly, from format 5 on: the commands of earlier releases would pass for interrupted ones.
+// moverRow is written quietly.
 type moverRow struct {
 	Count uint64 `json:"count"`
 	// Proved is the number of the role in whose move the other store has received everything. Homes may have moved
@@ -31,9 +30,6 @@ type moverRow struct {
 }
 
 func (s *Service) changeMover(ctx context.Context, fn func(*moverRow)) error {
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format5) {
-		return nil
-	}
 	return rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) error {
 		row, err := rows.GetOrNew[moverRow](t, moverKey)
 		if err != nil {
@@ -73,7 +69,7 @@ type moveTask struct {
 
 func (m *moveTask) step(ctx context.Context) error {
 	mark, _ := m.cfg.Meta.ConfigMark()
-	if m.idle && mark == m.mark || m.cfg.Meta.CommandVersion() < uint32(topology.Format5) {
+	if m.idle && mark == m.mark {
 		return nil
 	}
 	st, err := m.freshAuthority(ctx)

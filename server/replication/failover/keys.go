@@ -10,7 +10,6 @@ import (
 	"cairn/s3api/kms"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/worker"
-	"cairn/storage/topology"
 )
 
 // Keys is the part of *kms.Service with which two stores share their KMS keys.
@@ -96,9 +95,6 @@ func (s *Service) fenceKeys(ctx context.Context, role *roleRow, descriptions map
 func (s *Service) serveKeys(ctx context.Context, in *sitepb.KeysRequest) (*sitepb.ApplyResponse, error) {
 	if len(in.Keys) > keysMax {
 		return nil, malformedError()
-	}
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
-		return nil, errs.New(errs.NotImplemented, operation, "", "the store cannot take KMS keys until its upgrade is final: run 'cairn cluster finalize' there")
 	}
 	role, err := s.adoptRole(ctx, in.Store, in.Role)
 	if err != nil {

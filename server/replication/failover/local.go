@@ -10,7 +10,6 @@ import (
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
 	"cairn/s3api/objects/rows"
-	"cairn/storage/topology"
 )
 
 // A local bucket is one that only the secondary had when an operator confirmed the plan of 'mirror'. It stays out of the
@@ -37,9 +36,6 @@ func isLocal(b *metapb.SysBucket) bool {
 
 // confirmLocal records the buckets of the secondary that the plan has left as they are.
 func (s *Service) confirmLocal(ctx context.Context, snap *snapshot, theirs map[string]*sitepb.ItemDigest) error {
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
-		return nil
-	}
 	row := &localRow{Buckets: secondaryOnly(snap, theirs)}
 	row.Buckets = row.Buckets[:min(len(row.Buckets), localMax)]
 	return rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) error { return t.Put(localKey, row) })

@@ -14,7 +14,6 @@ import (
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 const (
@@ -56,11 +55,8 @@ func (c *command) addProofStep(ctx context.Context, buckets []*metapb.SysBucket)
 	}
 	third := c.thirdSites(buckets)
 	for _, t := range third {
-		if c.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
-			c.warn("Destination %s misses the writes at site %s, unless bucket %s has a rule for it there. After the return, run 'cairn replication resync %[3]s' here.", t.destination, c.Site, t.bucket)
-		} else {
-			c.warn("Destination %s gets the writes at site %s only while this store runs, unless bucket %s has a rule for it there.", t.destination, c.Site, t.bucket)
-		}
+		c.warn("Destination %s gets the writes at site %s only while this store runs, unless bucket %s has a rule for it there.",
+			t.destination, c.Site, t.bucket)
 	}
 	if c.AllowDifferences {
 		c.warn("The sites are not compared. Clients of site %s may miss versions, and see deleted ones.", c.Site)

@@ -37,7 +37,7 @@ type stateRow struct {
 	Since    time.Time `json:"since,omitzero"`
 	Problems []string  `json:"problems,omitempty"`
 	// Synced is the primary's count of configuration changes up to which this secondary has received everything.
-	Synced uint64 `json:"synced,omitempty" since:"4"`
+	Synced uint64 `json:"synced,omitempty"`
 }
 
 func (r *roleRow) active() bool { return r.Primary != "" }

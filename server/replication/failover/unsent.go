@@ -12,7 +12,6 @@ import (
 	"cairn/proto/sitepb"
 	"cairn/s3api/auth/iam"
 	"cairn/s3api/objects/rows"
-	"cairn/storage/topology"
 )
 
 // A former primary must know which of its settings the new one has never received, including those that it has deleted.
@@ -53,9 +52,6 @@ func (snap *snapshot) slots() []byte {
 
 // recordShared records the table of settings that the other store has too.
 func (s *Service) recordShared(ctx context.Context, slots []byte) error {
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
-		return nil
-	}
 	return rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) error {
 		if row, err := rows.GetOrNew[sharedRow](t, sharedKey); err != nil || bytes.Equal(row.Slots, slots) {
 			return err

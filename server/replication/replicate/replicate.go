@@ -150,9 +150,6 @@ func (s *Service) Run(ctx context.Context) {
 
 // reconcileSenders starts, wakes and stops senders according to the queues, and returns when to look again.
 func (s *Service) reconcileSenders(ctx context.Context, running *sync.WaitGroup) time.Duration {
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
-		return pollIdle
-	}
 	led, seen := s.cfg.Led(), map[queueID]bool{}
 	unread, busy := map[topology.GroupID]bool{}, false
 	for _, g := range led {

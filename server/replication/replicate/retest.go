@@ -95,9 +95,6 @@ func (s *Service) idleQueues(ctx context.Context, bucket string) (map[queueID]ma
 		}
 		query.Bucket = b.Id
 	}
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
-		return nil, nil
-	}
 	idle := map[queueID]map[topology.GroupID]*metapb.QueueRow{}
 	err := s.cfg.Meta.ReadAll(ctx, storage.BucketID(query.Bucket), func() { clear(idle) }, func(g topology.GroupID) error {
 		queues, err := s.queues(ctx, g, query)

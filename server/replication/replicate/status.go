@@ -34,9 +34,6 @@ func (s *Service) Status(ctx context.Context, bucket string) ([]status.Replicati
 		}
 		query.Bucket = b.Id
 	}
-	if s.cfg.Meta.CommandVersion() < uint32(topology.Format3) {
-		return nil, nil
-	}
 	all, importing, err := s.status(ctx, query, nil)
 	if err != nil || !importing {
 		return all, err
@@ -251,9 +248,6 @@ func (s *Service) Resync(ctx context.Context, bucket, destination string, delete
 	}
 	if err := hasDestination(b, destination); err != nil {
 		return err
-	}
-	if deletes && s.cfg.Meta.CommandVersion() < uint32(topology.Format4) {
-		return errs.New(errs.InvalidState, "replication", bucket, "the upgrade is not final yet, so earlier deletes cannot be sent: run 'cairn cluster finalize'")
 	}
 	return s.cfg.Meta.EachRange(ctx, storage.BucketID(b.Id), func(from []byte) *metapb.RangeCommand {
 		return &metapb.RangeCommand{Op: &metapb.RangeCommand_Resync{Resync: &metapb.ResyncOp{Bucket: b.Id, Destination: destination, From: from, Generation: b.Generation, Deletes: deletes}}}

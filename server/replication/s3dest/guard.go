@@ -21,9 +21,6 @@ type Write struct {
 	// none.
 	Over     http.Header
 	OverSize int64
-	// Describe is set by a guard that wants the Content of the version in its mark. Nodes before format 4 cannot read
-	// such a mark.
-	Describe bool
 	// Done is set by a guard that needs the result: the version ID and ETag of the copy, or nil if the store has
 	// certainly created none. It is not called if the result is unknown.
 	Done func(*metapb.WriteBackCopy) error
@@ -72,7 +69,7 @@ func (t *transfer) guarded(ctx context.Context, k *keyState, step func() error) 
 		case err != nil:
 			return err
 		}
-		k.describe = w.Describe
+		k.describe = true
 		err := step()
 		rejected := statusOf(err) >= http.StatusBadRequest && statusOf(err) < http.StatusInternalServerError && !wasRepeated(err)
 		switch {

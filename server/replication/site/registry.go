@@ -82,8 +82,6 @@ func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 		switch exists, err := t.Has(prefix + s.Name); {
 		case err != nil:
 			return err
-		case store.GetStoreFormat() < uint32(topology.Format3):
-			return errs.New(errs.NotImplemented, "site", s.Name, "the store is not ready for replication: finish its upgrade with 'cairn cluster finalize'")
 		case s.SessionToken != "" && store.GetStoreFormat() < uint32(topology.Format7):
 			const why = "the store cannot keep a session token yet: finish its upgrade with 'cairn cluster finalize'"
 			return errs.New(errs.NotImplemented, "site", s.Name, why)

@@ -58,8 +58,7 @@ const (
 type Store interface {
 	// Load returns the document and its generation, or nil and 0 if there is none.
 	Load(ctx context.Context) ([]byte, uint64, error)
-	// Save replaces the document of a generation. Conflict: it has been changed in the meantime. NotImplemented: the
-	// store's upgrade is not final yet.
+	// Save replaces the document of a generation. Conflict: it has been changed in the meantime.
 	Save(ctx context.Context, text []byte, generation uint64) error
 }
 
@@ -116,8 +115,8 @@ type state struct {
 
 // times are part of the document so that another leader can continue with them.
 type times struct {
-	Pending map[string]time.Time `json:"pending,omitempty" since:"3"` // start of conditions that have not lasted long enough for an alarm
-	Gone    map[string]time.Time `json:"gone,omitempty" since:"3"`    // when conditions with an alarm were first absent
+	Pending map[string]time.Time `json:"pending,omitempty"` // start of conditions that have not lasted long enough for an alarm
+	Gone    map[string]time.Time `json:"gone,omitempty"`    // when conditions with an alarm were first absent
 }
 
 func (s *state) roomDays() int {
@@ -182,11 +181,7 @@ func (a *Alarms) save(ctx context.Context, s *state, generation uint64) error {
 		return err
 	}
 	err = a.cfg.Store.Save(ctx, text, generation)
-	switch {
-	case errs.Is(err, errs.NotImplemented): // the store's upgrade is not final
-		a.keep(s, generation)
-		return nil
-	case err == nil:
+	if err == nil {
 		a.keep(nil, 0)
 	}
 	return err

@@ -32,7 +32,7 @@ func (a *Alarms) look(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if a.times != nil { // a store with an older format does not save them
+	if a.times != nil { // they may be newer than the saved ones
 		s.times = *a.times
 	}
 	seen := conditions.Of(conditions.View{Status: &st, Events: &a.events, CapacityDays: s.roomDays(), Now: now})

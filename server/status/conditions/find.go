@@ -440,7 +440,7 @@ func classesShort(v *View) []found {
 	if l := s.Level; l != nil && (l.Store == string(topology.LevelNone) || strings.HasPrefix(l.Store, string(topology.LevelDrives))) {
 		return nil // the operator has chosen a level that ignores machines
 	}
-	if len(s.Nodes) == 2 && s.Format.Store >= uint32(topology.Format4) {
+	if len(s.Nodes) == 2 {
 		return nil // two machines can do no better, and the line "protection" says which one must not fail
 	}
 	if len(s.Nodes) < 2 || s.Protection == nil || s.Protection.Planned.Node || len(s.Zones) >= 3 {

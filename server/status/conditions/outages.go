@@ -205,9 +205,10 @@ func (v *View) describeAway(nodes []*status.Node) (title, text string) {
 	if zone := wholeZone(s, nodes); zone != "" {
 		title = fmt.Sprintf("Zone %s is down: nodes ", zone)
 	}
-	if text = restartAdvice; rebuildable(s) && s.Format.Store >= successorFormat {
+	text = restartAdvice
+	if rebuildable(s) {
 		text = nodeAwayAdvice
-	} else if rebuildable(s) || len(s.Redundancy.Unconfirmed) > 0 {
+	} else if len(s.Redundancy.Unconfirmed) > 0 {
 		text += ". If it is lost, see docs/failures.md"
 	}
 	return title + list(names, limit) + words(" "+v.dated("does not respond", "has not responded %s", since)), safety(s) + ". " + words(text)
@@ -257,7 +258,6 @@ func leaderless(v *View) (all []found) {
 func drivesSlow(v *View) []found {
 	return ofDrives(func(d *status.Drive) bool { return d.SlowSince != nil && !d.Fails() }, func(d *status.Drive, f *found) {
 		measured, _, _ := strings.Cut(strings.TrimPrefix(d.Trouble, "slow: "), ", ")
-		measured, _, _ = strings.Cut(measured, ". ") // an earlier release adds its advice
 		f.since, f.title = d.SlowSince, "Drive %s "+v.dated("", "has been slow %s", d.SlowSince)
 		f.text = fmt.Sprintf("%s. It keeps its data. Check its cable and health (smartctl -a). If it stays slow, %s",
 			sentence(measured), offerRetirement(d, f))

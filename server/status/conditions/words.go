@@ -15,7 +15,6 @@ const (
 	namesMax     = 2  // drives or nodes that a shared warning names; 'cairn status --all' lists the others
 	addressesMax = 10 // nodes that it names with their addresses, when one of these is needed for --join
 
-	successorFormat = uint32(topology.Format6) // from which on an empty machine can take the place of a node
 )
 
 // list joins names, and counts those beyond a limit. A single one is never left out, because its count is no shorter.

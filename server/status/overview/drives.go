@@ -21,12 +21,6 @@ func (f *Figures) Drives(t *topology.Topology, reports map[topology.NodeID]*Node
 			if d.ID != "" && t.Drives[DriveID(t, d.ID)].Node != id && len(t.Nodes) > 1 {
 				continue // it is recorded as another node's
 			}
-			if d.Node == "" {
-				d.Node = string(id) // older releases leave it out where there is no drive
-			}
-			if l.Format < topology.Format3 && !d.Slow {
-				d.Fault = d.Trouble // older releases don't tell them apart
-			}
 			seen[d.ID] = true
 			out = append(out, d)
 		}

@@ -40,9 +40,7 @@ func mergeGroupReports(t *topology.Topology, reports map[topology.NodeID]*NodeRe
 	out := make([]GroupReport, 0, len(all))
 	for _, g := range all {
 		if g.Leader != "" && !g.Leads {
-			g.compareProgress(0)
-		} else if t.Format < topology.Format5 { // the leader's release may not say who is catching up
-			g.compareProgress(unreportedLagMax)
+			g.compareProgress()
 		}
 		slices.SortFunc(g.Replicas, func(a, b ReplicaReport) int { return strings.Compare(string(a.ID), string(b.ID)) })
 		out = append(out, *g)
@@ -83,18 +81,15 @@ func (g *GroupReport) addProgress(seen *GroupReport) {
 	}
 }
 
-// unreportedLagMax is the number of entries by which the reports of current replicas may differ.
-const unreportedLagMax = 1024
-
 // compareProgress marks the replicas that have applied less than another one. Nodes report at different moments, so
 // after an election, there may be no report in which the new leader says who is catching up.
-func (g *GroupReport) compareProgress(tolerated uint64) {
+func (g *GroupReport) compareProgress() {
 	var most uint64
 	for _, r := range g.Replicas {
 		most = max(most, r.Applied)
 	}
 	for i, r := range g.Replicas {
-		g.Replicas[i].CatchingUp = r.CatchingUp || r.Applied+tolerated < most
+		g.Replicas[i].CatchingUp = r.CatchingUp || r.Applied < most
 	}
 }
 

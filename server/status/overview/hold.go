@@ -24,9 +24,6 @@ func heldChange(t *topology.Topology) string {
 	default:
 		return ""
 	}
-	if t.Format < topology.Format5 {
-		return why + " To accept the change instead, first finalize the upgrade"
-	}
 	return why + fmt.Sprintf(" 'cairn protect %s --plan' shows the change, and 'cairn protect %[1]s' accepts it if the stored data fits", cmp.Or(t.Protection.Store.String(), "auto"))
 }
 

@@ -139,9 +139,7 @@ func (h *hardware) obstacle(p topology.Protection, class storage.StorageClass) e
 // store moves its voters, and so does the confirmation of new drives.
 func (h *hardware) votersWith(p topology.Protection) []status.Group {
 	next, drives := h.topology, plan.VoterCandidates(&h.topology)
-	if next.Protection = p; placement.HasLevel(&next, storage.Standard) {
-		next.Format = max(next.Format, topology.Format4) // a plan is also shown before the upgrade is finalized
-	}
+	next.Protection = p
 	now := h.topology.Protection.Layout
 	sameNodes := len(h.status.Nodes) < 2 || plan.VotersByNode(&next, drives) == plan.VotersByNode(&h.topology, drives)
 	if len(h.status.Groups) == 0 || sameNodes && p.Layout.SameSharing(now) && slices.Equal(p.Layout.Waiting, now.Waiting) {
@@ -292,7 +290,7 @@ func Level(t *topology.Topology, s *status.Status, spaces placement.Spaces) *sta
 			}
 		}
 	}
-	if t.Format >= topology.Format4 && len(t.Zones()) == 1 && out.Held == "" { // several zones keep their schemes
+	if len(t.Zones()) == 1 && out.Held == "" { // several zones keep their schemes
 		out.Hint = h.hint()
 	}
 	return out
@@ -365,9 +363,6 @@ func PlanProtect(t *topology.Topology, s *status.Status, load placement.Load, c 
 	}
 	before := h.outcome(t.Protection, shown)
 	out.Before = &before
-	if t.Format < topology.Format4 {
-		out.Refused = "the protection cannot be chosen until the upgrade is finalized: 'cairn status' shows what it waits for"
-	}
 	if c.Level.Mode == topology.LevelUnset {
 		out.Alternatives = h.alternatives(c.Class)
 		return out, next

@@ -84,9 +84,6 @@ func mediaHints(t *topology.Topology, spaces placement.Spaces, drives []status.D
 			break // the others follow when this one is corrected
 		}
 	}
-	if t.Format < topology.Format4 {
-		return hints
-	}
 	if hint := metadataHint(t, spaces); hint != "" {
 		hints = append(hints, hint)
 	}

@@ -71,9 +71,6 @@ func PlanMedia(t *topology.Topology, s *status.Status, load placement.Load, a As
 	switch {
 	case next.Equal(t.Protection):
 		return out, next
-	case t.Format < topology.Format4:
-		out.Refused = "media cannot be assigned until the upgrade is finalized: 'cairn status' shows what it waits for"
-		return out, next
 	case err != nil:
 		// A class can always be released from its medium, because that is the remedy when those drives are down.
 		if len(a.applyTo(topology.Protection{}).Media) > 0 {

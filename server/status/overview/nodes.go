@@ -20,7 +20,7 @@ func Nodes(t *topology.Topology, reports map[topology.NodeID]*NodeReport, unsure
 		}
 		row := status.Node{Name: string(id), Zone: string(n.Zone), State: n.State.String(), Addresses: n.Addresses, Version: n.Version}
 		if l := reports[id]; l != nil {
-			row.Trouble, row.NotReady, row.Format = l.NotReady, l.NotReady, uint32(max(topology.Format1, l.Format))
+			row.Trouble, row.NotReady, row.Format = l.NotReady, l.NotReady, uint32(l.Format)
 			row.Assembly, row.Process = l.Assembly, l.Process
 			if l.Lost != "" {
 				row.Trouble, row.Format, row.Silent = "no answer: "+l.Lost, 0, true

@@ -271,10 +271,7 @@ func (j *judge) twoMachines(f facts, class storage.StorageClass, drives int) str
 	for i, primary := range names {
 		if second := names[1-i]; store.After(loss.Loss{Machine: second}) == loss.Serves && store.After(loss.Loss{Machine: primary}) == loss.NeedsRecover {
 			formats := []string{"Machine %s can fail.", "Machine %s, or any one drive, can fail.", "Machine %s, or any two drives, can fail."}
-			advice := " If %s fails, run 'cairn recover' on %[1]s; the last changes may be lost."
-			if j.Topology.Format >= topology.Format5 { // an earlier release does not wait for the second machine
-				advice = " If %s fails, run 'cairn recover' on %[1]s."
-			}
+			const advice = " If %s fails, run 'cairn recover' on %[1]s."
 			return fmt.Sprintf(formats[min(drives, 2)]+advice, second, primary)
 		}
 	}

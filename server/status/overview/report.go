@@ -23,7 +23,7 @@ type NodeReport struct {
 	Stuck     *StuckReport      `json:"stuck,omitempty"`
 	Leftover  int64             `json:"leftover,omitempty"` // bytes, see status.Redundancy
 	Version   string            `json:"version"`
-	Format    topology.Format   `json:"format"` // the newest that the node can read and write; absent in the first release
+	Format    topology.Format   `json:"format"` // the newest that the node can read and write
 	NotReady  string            `json:"not_ready,omitempty"`
 	Clock     string            `json:"clock,omitempty"` // what is wrong with its clock, and what to do
 	Lifecycle *status.Lifecycle `json:"lifecycle,omitempty"`

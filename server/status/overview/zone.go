@@ -16,9 +16,6 @@ import (
 // ZoneChangeObstacle returns why no zone can be changed now, or "". The effect of a change can only be predicted, and
 // the data rewritten, while all shards are in place.
 func ZoneChangeObstacle(t *topology.Topology, s *status.Status) string {
-	if t.Format < topology.Format4 {
-		return "a zone cannot be changed until the upgrade is finalized: 'cairn status' shows what it waits for"
-	}
 	if removals := plan.Removals(t); len(removals) > 0 {
 		return fmt.Sprintf("a zone cannot be changed while %s is being removed: wait until 'cairn status' no longer lists it", removals[0].Name)
 	}
