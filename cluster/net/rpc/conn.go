@@ -435,14 +435,19 @@ func (co *conn) ping(w *wire) {
 
 // suspectOthers pings the same peer on its other connections, including lanes, because this one is silent.
 func (co *conn) suspectOthers() {
-	for _, other := range co.c.all(co.key.node) {
-		w := other.wire.Load()
-		if other != co && w != nil && !w.closed.Load() {
-			time.AfterFunc(0, func() { other.ping(w) })
-		}
-	}
+	co.c.pingAll(co.key.node, co)
 	for _, l := range co.c.lanesOf(func(l *Lane) bool { return l.Peer.Node == co.key.node }) {
 		time.AfterFunc(0, l.watch.ask)
+	}
+}
+
+// pingAll pings a node on each of its gRPC connections, in the background. except may be nil.
+func (c *Client) pingAll(node topology.NodeID, except *conn) {
+	for _, co := range c.all(node) {
+		w := co.wire.Load()
+		if co != except && w != nil && !w.closed.Load() {
+			time.AfterFunc(0, func() { co.ping(w) })
+		}
 	}
 }
 

@@ -241,7 +241,7 @@ func TestLaneToSilentNode(t *testing.T) {
 	})
 }
 
-// A node that gets no other connection gets no lane either, and a store of the first format has no lanes.
+// A node that gets no other connection gets no lane either.
 func TestLaneRefused(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var out atomic.Bool
@@ -251,12 +251,7 @@ func TestLaneRefused(t *testing.T) {
 			}
 			return nil
 		}
-		format := topology.Format1
-		w := newLanes(t, ServerConfig{Admit: admit}, ClientConfig{Format: func() topology.Format { return format }})
-		if _, err := w.client.Lane(t.Context(), "b", "echo", never); !errs.Is(err, errs.NotImplemented) {
-			t.Errorf("in format 1: %v", err)
-		}
-		format = topology.Format2
+		w := newLanes(t, ServerConfig{Admit: admit}, ClientConfig{})
 		l := w.open(t, "echo", never)
 		synctest.Wait() // or the server may already reject the message that names the service
 		out.Store(true)

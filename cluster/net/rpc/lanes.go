@@ -26,12 +26,8 @@ func (ls LaneServices) Serve(l *Lane) {
 }
 
 // Lane opens a connection for payloads to a service on a node. owes reports whether a response is due on the lane:
-// while it is, a silent node is detected as on other connections. Errors: NotImplemented (the store's format has no
-// lanes yet, see topology.Format), Unavailable, and those of greetings.
+// while it is, a silent node is detected as on other connections. Errors: Unavailable, and those of greetings.
 func (c *Client) Lane(ctx context.Context, node topology.NodeID, service string, owes func() bool) (*Lane, error) {
-	if c.cfg.Format != nil && c.cfg.Format() < topology.Format2 {
-		return nil, errs.New(errs.NotImplemented, "rpc.lane", string(node), "the store's format has no connections for payloads")
-	}
 	if !c.Reachable(node) {
 		return nil, errs.Wrap(errs.Unavailable, "rpc.lane", string(node), c.LastError(node))
 	}
@@ -39,6 +35,13 @@ func (c *Client) Lane(ctx context.Context, node topology.NodeID, service string,
 	if len(addrs) == 0 {
 		return nil, notKnown(node)
 	}
+	// Only gRPC connections decide whether a node is Reachable, and they notice when it returns. So there must be one, and it
+	// must learn of silence. Otherwise, every attempt to open a lane to a silent node would take the whole ConnectTimeout.
+	if _, err := c.conn(node, Bulk); err != nil {
+		return nil, err
+	}
+	silent := time.AfterFunc(c.cfg.Silence, func() { c.pingAll(node, nil) })
+	defer silent.Stop()
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.ConnectTimeout)
 	defer cancel()
 	co := &conn{c: c, key: connKey{node, Payloads}}
@@ -148,6 +151,7 @@ func (w *laneWatch) ask() {
 			if w.lane.heard.Load() == heard {
 				w.c.sockets.noteInterruption(w.lane.Peer.Node)
 				w.lane.Close()
+				w.c.pingAll(w.lane.Peer.Node, nil)
 			}
 		})
 	})

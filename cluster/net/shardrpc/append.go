@@ -11,10 +11,6 @@ import (
 	"cairn/storage/base/retry"
 )
 
-// takeBack is how long after the end of its stream the transport may still read a payload; see the package
-// documentation.
-const takeBack = 250 * time.Millisecond
-
 // appendCall is one append in progress. finish is called once, when there is a result and the payload is no longer in
 // use.
 type appendCall struct {
@@ -27,39 +23,15 @@ type appendCall struct {
 	// Guarded by the appender's mu.
 	number   uint64
 	deadline time.Time
-
-	owes atomic.Int32 // number of pending events: the result and the release of the payload
-	free atomic.Bool  // the payload was released
-	err  error        // the result; set before owes is decremented
 }
 
-// Get implements mem.BufferPool. It is never called.
-func (c *appendCall) Get(n int) *[]byte { b := make([]byte, n); return &b }
-
-// Put takes the payload back from the transport. Only the first call has an effect.
-func (c *appendCall) Put(*[]byte) {
-	if c.free.CompareAndSwap(false, true) {
-		c.settle()
-	}
+// end reports the result. The lane must no longer read the payload.
+func (c *appendCall) end(err error) {
+	c.store.appends.leave(c.transfer, err)
+	c.finish(err)
 }
 
-// outcome records the result. It is called once.
-func (c *appendCall) outcome(err error) {
-	c.err = err
-	c.settle()
-}
-
-func (c *appendCall) settle() {
-	if c.owes.Add(-1) > 0 {
-		return
-	}
-	c.payload = nil
-	c.store.appends.leave(c.transfer, c.err)
-	c.finish(c.err)
-}
-
-// AppendAsync implements storage.AsyncAppender. It calls done when the response has arrived and the transport no longer
-// uses the payload.
+// AppendAsync implements storage.AsyncAppender. It calls done when the response has arrived or the lane has ended.
 func (s *store) AppendAsync(h storage.ShardHeader, payload []byte, done func(error)) {
 	if err := checkAppend(&h, payload); err != nil {
 		done(err)
@@ -83,7 +55,6 @@ func checkAppend(h *storage.ShardHeader, payload []byte) error {
 // send starts an append that has passed the gates.
 func (s *store) send(t *transfer, h storage.ShardHeader, payload []byte, finish func(error)) {
 	c := &appendCall{store: s, header: h, payload: payload, finish: finish, transfer: t}
-	c.owes.Store(2)
 	s.peer.appender(len(payload)).enqueue(c)
 }
 

@@ -1,34 +1,32 @@
 package shardrpc
 
 import (
+	"cmp"
 	"context"
-	"io"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"google.golang.org/grpc"
 
 	"cairn/cluster/net/rpc"
 	"cairn/proto/nodepb"
 	"cairn/storage/base/errs"
 )
 
-// appender sends appends to one node over a stream that stays open while it is in use.
+// appender sends appends to one node over a lane that stays open while it is in use.
 type appender struct {
 	peer  *peer
-	lane  bool                     // uses lanes, not gRPC
-	bytes atomic.Int64             // payload of the calls in queue and sent
-	ready atomic.Pointer[rpc.Lane] // the open lane
-	wake  chan struct{}            // the queue has new entries, or the appender is closed
+	bytes atomic.Int64  // payload of the calls in queue and sent
+	ready atomic.Bool   // the lane is open
+	wake  chan struct{} // the queue has new entries
 
 	mu      sync.Mutex
 	queue   []*appendCall          // calls that are not sent yet
 	sent    map[uint64]*appendCall // calls that wait for their response
 	number  uint64                 // number of the last call
 	running bool                   // whether run is active
-	next    time.Time              // earliest time of the next attempt to open a lane
+	next    time.Time              // earliest time of the next attempt of warm
 	closed  bool                   //
 	cancel  context.CancelFunc     // ends the stream; nil if there is none
 	watch   *time.Timer            // checks for overdue calls
@@ -39,8 +37,8 @@ type appender struct {
 	passed  uint64    // reached, at the last check: earlier calls no longer wait for the stream
 }
 
-func (l *appender) init(p *peer, lane bool) {
-	l.peer, l.lane, l.wake, l.sent = p, lane, make(chan struct{}, 1), map[uint64]*appendCall{}
+func (l *appender) init(p *peer) {
+	l.peer, l.wake, l.sent = p, make(chan struct{}, 1), map[uint64]*appendCall{}
 }
 
 func (l *appender) poke() {
@@ -50,19 +48,12 @@ func (l *appender) poke() {
 	}
 }
 
-// enqueue takes over a call. If the lane has just ended, the call uses gRPC, because it must not wait for a new lane.
+// enqueue takes over a call. If there is no lane, the call waits in the queue until one is open.
 func (l *appender) enqueue(c *appendCall) {
 	cfg := &l.peer.client.cfg
 	l.mu.Lock()
-	if l.lane && !l.closed && (!l.running || l.ready.Load() == nil) {
-		l.mu.Unlock()
-		l.peer.byCalls(len(c.payload)).enqueue(c)
-		return
-	}
 	l.number++
-	if c.number = l.number; c.deadline.IsZero() {
-		c.deadline = time.Now().Add(cfg.AppendTimeout)
-	}
+	c.number, c.deadline = l.number, time.Now().Add(cfg.AppendTimeout)
 	ok := !l.closed
 	if ok && !l.running {
 		ok = l.peer.client.start(l.run)
@@ -75,8 +66,7 @@ func (l *appender) enqueue(c *appendCall) {
 	}
 	l.mu.Unlock()
 	if !ok {
-		c.Put(nil)
-		c.outcome(errs.New(errs.Closed, "shardrpc", string(l.peer.node), ""))
+		c.end(l.peer.clientClosed())
 		return
 	}
 	l.poke()
@@ -89,7 +79,6 @@ func (l *appender) close() {
 		l.cancel()
 	}
 	l.mu.Unlock()
-	l.poke()
 }
 
 // watchLocked starts the timer if there are calls.
@@ -133,7 +122,6 @@ func (l *appender) look() {
 	l.watchLocked()
 	l.mu.Unlock()
 	for _, c := range late {
-		c.Put(nil)
 		l.finish(c, errs.New(errs.Timeout, "shardrpc.append", string(l.peer.node), "the node takes no data"))
 	}
 }
@@ -158,169 +146,124 @@ func (l *appender) extendLocked() {
 // finish ends a call that was removed from queue or sent.
 func (l *appender) finish(c *appendCall, err error) {
 	l.bytes.Add(-c.transfer.bytes)
-	c.outcome(err)
+	c.end(err)
 }
 
-// run keeps a stream open while there are calls to send. For a lane, it runs only one stream.
+// run opens one lane after another while there are calls to send. If a lane cannot be opened, the calls that wait for it
+// fail, and the next call makes a new attempt.
 func (l *appender) run() {
-	for {
+	for again := true; again; {
 		err := l.stream()
 		l.mu.Lock()
-		var failed, left []*appendCall
-		switch {
-		case l.lane && !l.closed:
-			left, l.queue = l.queue, nil
-		case err != nil || l.closed:
+		if l.closed {
+			err = l.peer.clientClosed()
+		}
+		var failed []*appendCall
+		if err != nil {
 			failed, l.queue = l.queue, nil
 		}
-		if len(l.queue) == 0 {
-			l.running = false
-		}
-		again := l.running
+		again = len(l.queue) > 0
+		l.running = again
 		l.mu.Unlock()
-		if err == nil {
-			err = errs.New(errs.Closed, "shardrpc", string(l.peer.node), "")
-		}
 		for _, c := range failed {
-			c.Put(nil)
 			l.finish(c, err)
-		}
-		for _, c := range left {
-			l.bytes.Add(-c.transfer.bytes)
-			l.peer.byCalls(len(c.payload)).enqueue(c)
-		}
-		if !again {
-			return
 		}
 	}
 }
 
-// stream opens a stream, sends calls until it fails or is idle, and finishes the calls that were sent. An error applies
-// to the calls that were not sent. If it is nil, they may use another stream.
+// stream opens a lane, sends calls until it fails or is idle, and finishes the calls that were sent. It returns an error
+// only if the lane could not be opened.
 func (l *appender) stream() error {
+	p := l.peer
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
-		return nil
+		return p.clientClosed()
 	}
 	l.cancel = cancel
 	l.mu.Unlock()
-	s, err := l.open(ctx)
+	lane, err := p.client.cfg.Lane(ctx, p.node, laneOfAppends, l.owes)
 	if err != nil {
-		return err
+		return p.lost("shardrpc.append", err)
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- l.receive(s) }()
-	sentAny, err := l.sendAll(s, ended)
-	if err != io.EOF { // io.EOF means that the receiving side has the reason
+	context.AfterFunc(ctx, lane.Close)
+	l.ready.Store(true)
+	var receiveErr error
+	var receiving sync.WaitGroup
+	receiving.Go(func() {
+		receiveErr = l.receive(lane)
 		cancel()
+	})
+	sendErr := l.sendAll(ctx, lane)
+	l.ready.Store(false)
+	lane.Close()
+	receiving.Wait()
+	if l == &p.appenders[1] {
+		p.out.reset()
 	}
-	why := <-ended
-	switch {
-	case err == nil: // it was idle
-		why = nil
-	case err != io.EOF:
-		why = err
-	}
+
+	// Only sendAll reads payloads, so their owners can have them back now.
 	l.mu.Lock()
 	l.cancel = nil
 	failed := l.sent
 	l.sent = map[uint64]*appendCall{}
 	l.mu.Unlock()
-	l.fail(failed, l.lost(why))
-	if why != nil && !sentAny {
-		return l.lost(why)
+	for _, c := range failed {
+		l.finish(c, p.lost("shardrpc.append", cmp.Or(sendErr, receiveErr)))
 	}
 	return nil
 }
 
-// appendStream sends *outgoing and receives *nodepb.ShardAcks until its ctx ends.
-type appendStream interface {
-	SendMsg(m any) error
-	RecvMsg(m any) error
-}
-
-func (l *appender) open(ctx context.Context) (appendStream, error) {
-	if l.lane {
-		s, err := l.openLane(ctx)
-		if err != nil {
-			return nil, l.lost(err)
-		}
-		return s, nil
-	}
-	conn, err := l.peer.client.cfg.Conn(l.peer.node)
-	if err != nil {
-		return nil, err
-	}
-	s, err := conn.NewStream(ctx, &grpc.StreamDesc{StreamName: "Append", ServerStreams: true, ClientStreams: true}, appendMethod)
-	if err != nil {
-		return nil, l.lost(err)
-	}
-	return s, nil
-}
-
-// fail finishes calls that were sent on a stream that has ended.
-func (l *appender) fail(failed map[uint64]*appendCall, err error) {
-	if len(failed) == 0 {
-		return
-	}
-	for _, c := range failed {
-		l.finish(c, err)
-	}
-	time.AfterFunc(takeBack, func() {
-		for _, c := range failed {
-			c.Put(nil)
-		}
-	})
-}
-
-// lost returns the error for appends on a stream that failed.
-func (l *appender) lost(err error) error {
-	if k := errs.KindOf(err); err != nil && (k == errs.AccessDenied || k == errs.Foreign) {
-		return err
-	}
-	return &errs.Error{Kind: errs.Unavailable, Op: "shardrpc.append", Subject: string(l.peer.node), Detail: "no response from the node", Err: err}
-}
-
-// sendAll sends batches until the stream fails (an error) or has been idle for a while (nil).
-func (l *appender) sendAll(s appendStream, ended chan error) (any bool, err error) {
+// sendAll sends batches until a write fails, ctx ends, or the lane has been idle for a while.
+func (l *appender) sendAll(ctx context.Context, lane *rpc.Lane) error {
 	idle := time.NewTimer(l.peer.client.cfg.StreamIdle)
 	defer idle.Stop()
-	for {
-		if b := l.batch(); b != nil {
-			any = true
-			if err := s.SendMsg(b); err != nil {
-				b.abandon()
-				return any, err
+	for ctx.Err() == nil {
+		calls := l.batch()
+		if calls != nil {
+			if err := l.write(lane, calls); err != nil {
+				return err
 			}
 			continue
 		}
 		idle.Reset(l.peer.client.cfg.StreamIdle)
 		select {
 		case <-l.wake:
-			l.mu.Lock()
-			closed := l.closed
-			l.mu.Unlock()
-			if closed {
-				return any, errs.New(errs.Closed, "shardrpc", string(l.peer.node), "")
-			}
 			if l.expectsMore() {
 				runtime.Gosched() // a goroutine that was woken runs next, ahead of the requests that could share its message
 			}
 		case <-idle.C:
 			if l.idle() {
-				return any, nil
+				return nil
 			}
-		case err := <-ended:
-			ended <- err
-			if err == nil {
-				err = io.EOF
-			}
-			return any, err
+		case <-ctx.Done():
 		}
 	}
+	return nil
+}
+
+// write sends a batch directly from the memory of its payloads.
+func (l *appender) write(lane *rpc.Lane, calls []*appendCall) error {
+	timeoutMS := uint32(max(1, l.peer.client.cfg.AppendTimeout.Milliseconds()))
+	batch := &nodepb.ShardAppendBatch{Appends: make([]*nodepb.ShardAppend, len(calls))}
+	payloads := make([][]byte, len(calls))
+	for i, c := range calls {
+		payloads[i] = c.payload
+		batch.Appends[i] = &nodepb.ShardAppend{
+			Number: c.number, Drive: c.store.drive[:], Header: toHeader(&c.header), PayloadBytes: uint32(len(c.payload)),
+			TimeoutMs: timeoutMS, Behind: c.store.behind, Deferred: c.header.Deferred,
+		}
+	}
+	head, err := batch.MarshalVT()
+	if err != nil {
+		return err
+	}
+	if err := lane.Write(head, payloads...); err != nil {
+		return err
+	}
+	return lane.Flush()
 }
 
 // expectsMore reports whether a small append waits while others are in progress, so that more are likely to follow.
@@ -345,7 +288,7 @@ func (l *appender) owes() bool {
 }
 
 // batch returns the next calls to send, or nil if there are none.
-func (l *appender) batch() *outgoing {
+func (l *appender) batch() []*appendCall {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queue) == 0 || l.closed {
@@ -356,22 +299,27 @@ func (l *appender) batch() *outgoing {
 		bytes += len(l.queue[n].payload)
 		n++
 	}
-	b := &outgoing{timeout: l.peer.client.cfg.AppendTimeout, calls: append([]*appendCall(nil), l.queue[:n]...)}
+	calls := slices.Clone(l.queue[:n])
 	clear(l.queue[:n])
 	if l.queue = l.queue[n:]; len(l.queue) == 0 {
 		l.queue = nil
 	}
-	for _, c := range b.calls {
+	for _, c := range calls {
 		l.sent[c.number] = c
 	}
-	return b
+	return calls
 }
 
-// receive finishes calls as their responses arrive. It returns the reason why the stream ended.
-func (l *appender) receive(s appendStream) error {
+// receive finishes calls as their responses arrive. A response proves that the entire payload was sent. receive returns
+// the reason why the lane ended.
+func (l *appender) receive(lane *rpc.Lane) error {
 	for {
+		head, err := lane.Next()
+		if err != nil {
+			return err
+		}
 		var m nodepb.ShardAcks
-		if err := s.RecvMsg(&m); err != nil {
+		if err := m.UnmarshalVT(head); err != nil {
 			return err
 		}
 		calls := make([]*appendCall, len(m.Acks))
@@ -388,15 +336,12 @@ func (l *appender) receive(s appendStream) error {
 		if arriving != nil {
 			l.peer.out.advance(arriving.transfer)
 		}
-		if l.lane && l != &l.peer.over[0] { // a node that reports nothing counts as fast
+		if l != &l.peer.appenders[0] { // a node that reports nothing counts as fast
 			l.peer.out.measure(int(m.ReceivedBytes), time.Duration(m.ReceiveMicros)*time.Microsecond/time.Duration(l.peer.busyLanes()))
 		}
 		for i, a := range m.Acks {
 			if calls[i] != nil {
-				calls[i].Put(nil) // the node has received the entire payload, even if the transport still holds a reference
-				if l.lane {
-					l.peer.written.add(int(calls[i].transfer.bytes), calls[i].store.behind)
-				}
+				l.peer.written.add(int(calls[i].transfer.bytes), calls[i].store.behind)
 				l.finish(calls[i], fromError(a.Error))
 			}
 		}

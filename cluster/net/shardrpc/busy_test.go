@@ -161,14 +161,12 @@ type queuedDrive struct {
 func (d queuedDrive) AppendAsync(_ storage.ShardHeader, _ []byte, done func(error)) { d.queued <- done }
 
 func TestSmallAppendSurvivesAFullQueueAndOutlastsAHungDrive(t *testing.T) {
-	eachBubble(t, func(t *testing.T, w way) {
+	bubble.Test(t, func(t *testing.T) {
 		below := storagetest.NewDrive(1)
 		testkit.Must(t, below.SetEpochs(t.Context(), map[storage.PGID]storage.Epoch{1: 1}))
 		d := queuedDrive{below, make(chan func(error), 1)}
-		p := newPair(t, w, ServerConfig{}, Config{}, map[storage.DriveID]storage.ShardStore{below.ID: d})
-		if w == byLanes {
-			openLanes(t, p.client, "n1")
-		}
+		p := newPair(t, ServerConfig{}, Config{}, map[storage.DriveID]storage.ShardStore{below.ID: d})
+		openLanes(t, p.client, "n1")
 		store := p.client.Store("n1", below.ID)
 
 		result := async(store, 1, 1000)

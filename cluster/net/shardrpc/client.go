@@ -2,6 +2,7 @@ package shardrpc
 
 import (
 	"context"
+	"errors"
 	"io"
 	"sync"
 	"sync/atomic"
@@ -17,16 +18,16 @@ import (
 	"cairn/storage/topology"
 )
 
-// Config is the configuration of a Client. Conn is required. Zero values are replaced by the defaults given here.
+// Config is the configuration of a Client. Conn and Lane are required. Zero values are replaced by the defaults given here.
 type Config struct {
-	// Conn returns the connection to a node for bulk data. It never blocks. While the node is known to be unreachable,
-	// Conn or the calls on its result must fail immediately.
+	// Conn returns the connection to a node for calls without a payload. It never blocks. While the node is known to be
+	// unreachable, Conn or the calls on its result must fail immediately.
 	Conn func(topology.NodeID) (grpc.ClientConnInterface, error)
 	// Reachable returns false if the latest information about a node is a failure. If it is nil, Conn is used instead. The
 	// result is cached for reachableFor.
 	Reachable func(topology.NodeID) bool
-	// Lane opens a connection for payloads to a node. Use the method of rpc.Client. If it is nil or fails, payloads use
-	// Conn, too.
+	// Lane opens a connection for payloads to a node. Use the method of rpc.Client. Appends and reads wait for it, so it
+	// must fail immediately while the node is known to be unreachable.
 	Lane func(ctx context.Context, node topology.NodeID, service string, owes func() bool) (*rpc.Lane, error)
 	// Format returns the format of the store. If it is nil, the client uses no messages that depend on it.
 	Format func() topology.Format
@@ -85,8 +86,7 @@ type peer struct {
 	client         *Client
 	node           topology.NodeID
 	appends, reads gate
-	small, large   appender                 // use gRPC
-	over           [1 + largeLanes]appender // use lanes: the first for small payloads, the others for large ones
+	appenders      [1 + largeLanes]appender // the first for small payloads, the others for large ones
 	readers        [2]readLane              // for small and for large payloads
 	runs           runLanes                 // for large reads
 	asked          atomic.Int64             // time of the last call of Reachable, in ns since client.began; 0: never
@@ -128,15 +128,12 @@ func (c *Client) peer(n topology.NodeID) *peer {
 		p = &peer{client: c, node: n}
 		p.appends = gate{callsMax: 4 * c.cfg.DriveCallsMax, bytesMax: c.cfg.NodeBytesMax}
 		p.reads = gate{callsMax: 4 * c.cfg.DriveCallsMax, bytesMax: c.cfg.NodeBytesMax}
-		p.small.init(p, false)
-		p.large.init(p, false)
-		for i := range p.over {
-			p.over[i].init(p, true)
+		for i := range p.appenders {
+			p.appenders[i].init(p)
 		}
 		for i := range p.readers {
 			p.readers[i].peer, p.readers[i].large = p, i == 1
 		}
-		p.out.unlimited, p.in.unlimited = c.cfg.Lane == nil, c.cfg.Lane == nil
 		p.runs.peer = p
 		c.mu.peers[n] = p
 	}
@@ -167,10 +164,8 @@ func (c *Client) Close() {
 	c.mu.Unlock()
 	c.end()
 	for _, p := range peers {
-		p.small.close()
-		p.large.close()
-		for i := range p.over {
-			p.over[i].close()
+		for i := range p.appenders {
+			p.appenders[i].close()
 		}
 		p.runs.drop(true)
 	}
@@ -277,17 +272,27 @@ func (s *store) readOnce(ctx context.Context, id storage.ShardID, off int, p []b
 	}
 	defer func() { s.reads.leave(t, err) }()
 	req := s.readRequest(ctx, id, off, len(p))
-	if l := s.peer.readers[laneFor(len(p))].await(ctx); l != nil {
-		if err, answered := l.read(ctx, t, req, p); answered {
-			return callError(err)
-		}
+	reader := &s.peer.readers[laneFor(len(p))]
+	err = reader.get().read(ctx, t, req, p)
+	if errors.Is(err, errLaneOver) { // it may have been idle, or the node has restarted
+		err = reader.get().read(ctx, t, req, p)
 	}
-	conn, err := s.peer.client.cfg.Conn(s.peer.node)
-	if err != nil {
-		return err
+	if errors.Is(err, errLaneOver) {
+		return s.peer.lost("shardrpc.read", err)
 	}
-	return callError(conn.Invoke(ctx, readMethod, req, &readReply{into: p}))
+	return callError(err)
 }
+
+// lost returns the error for calls whose lane has failed or could not be opened.
+func (p *peer) lost(op string, cause error) error {
+	if errs.Is(cause, errs.AccessDenied) || errs.Is(cause, errs.Foreign) {
+		return cause
+	}
+	return &errs.Error{Kind: errs.Unavailable, Op: op, Subject: string(p.node), Detail: "no response from the node", Err: cause}
+}
+
+// clientClosed returns the error for calls after Client.Close.
+func (p *peer) clientClosed() error { return errs.New(errs.Closed, "shardrpc", string(p.node), "") }
 
 // callError adds a kind to the error of a ctx that has ended.
 func callError(err error) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 
-	"cairn/cluster/net/rpc"
 	"cairn/proto/nodepb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -23,9 +22,6 @@ func (s *store) Digest(ctx context.Context, id storage.ShardID, n int) (sum [sha
 		}
 		return err
 	})
-	if rpc.IsTransport(err) && errs.Is(err, errs.Unavailable) { // as from a node of 0.4.0; a read finds any other cause
-		err = &errs.Error{Kind: errs.NotImplemented, Op: "shardrpc.digest", Subject: id.String(), Err: err}
-	}
 	return sum, err
 }
 

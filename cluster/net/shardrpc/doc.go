@@ -1,40 +1,29 @@
 // Package shardrpc provides access to the drives of other nodes. Client turns a remote drive into a
 // storage.ShardStore, and Server answers for the drives of this node.
 //
-// # Two transports
+// # Lanes
 //
-// Payloads use lanes (rpc.Lane), which are separate connections, if the other node supports them. A
-// lane protects them, and sends and receives them without copies. Until a lane is open, payloads
-// use gRPC, where they are copied and have an additional checksum. The same applies to nodes of a
-// version without lanes and to stores of a format without them. Everything else is a gRPC call.
-// Limits, deadlines and outcomes are the same for both.
+// Payloads use lanes (rpc.Lane), which are separate connections. A lane protects them, and sends and
+// receives them without copies. Everything else is a gRPC call. The first append or read opens a
+// lane and waits for it, within its own deadline. If the lane cannot be opened, all calls that wait
+// for it fail, and the next call tries again. A lane that is not used for a while is closed.
+//
+// Server also accepts payloads over gRPC, from nodes of the previous release: see serve_grpc.go.
 //
 // # Appends
 //
-// All appends from one node to another share two streams, one for small payloads and one for large
-// ones. So a small write neither needs a stream of its own nor waits for a large one. All waiting
-// appends are sent as one frame. Responses arrive in any order, many in one message. A frame is
-//
-//	4 bytes  length of the head, little endian
-//	4 bytes  CRC32C of the head
-//	head     nodepb.ShardAppendBatch
-//	         the payloads, one behind the other, in the order of the head
-//
-// Large payloads are passed to the transport by reference. They are lent until it has written them
-// or the response has arrived. The transport does not always report that: not if a connection
-// breaks in the middle, nor for a message that was sent just as the first response of its stream
-// arrives. These payloads are taken back takeBack after the end of the stream. Should the transport
-// still read one then, the checksum fails at the other end, and nothing is stored.
+// All appends from one node to another share two lanes, one for small payloads and one for large
+// ones. So a small write neither needs a lane of its own nor waits for a large one. A link with a
+// long round trip gets more lanes for large payloads. All waiting appends are sent as one message:
+// a nodepb.ShardAppendBatch, followed by the payloads in its order. Responses arrive in any order,
+// many in one message. The caller owns a payload again when its append has a result.
 //
 // # Reads
 //
 // On a lane, many reads are in progress, and their responses arrive in any order: a head with the
-// number of the read, and then the bytes. Each node has two lanes for reads and two for appends,
-// for small and for large payloads. A large read has a lane of its own, on which one request
-// returns the shards of many stripes (ReadRun). With gRPC, each read is a call. The response is a
-// frame with a nodepb.ShardReadHead and the bytes, which are copied once, from the transport's
-// buffers to their destination, and verified on the way. The drive has verified them against its
-// own checksums before.
+// number of the read, and then the bytes. Each node has two lanes for reads, for small and for
+// large payloads. If a lane ends, its reads are repeated once on a new one. A large read has a lane
+// of its own, on which one request returns the shards of many stripes (ReadRun).
 //
 // # Limits
 //
@@ -59,7 +48,7 @@
 // Every call has a deadline. For appends and reads, it moves while their payload or earlier
 // payload arrives. The server knows how long an append may take then, and returns Timeout for
 // a drive that is too slow. If nothing at all arrives in that time and a while longer, the peer
-// counts as failed. The stream ends, and all calls on it are Unavailable, with an unknown outcome.
+// counts as failed. The lane ends, and all calls on it are Unavailable, with an unknown outcome.
 //
 // # Why runs
 //

@@ -17,6 +17,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/topology"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/storagetest"
 )
@@ -51,7 +52,7 @@ type faulty struct {
 	away            atomic.Bool   // Conn returns an error
 }
 
-func newFaulty(t *testing.T, w way, sc ServerConfig, cc Config) *faulty {
+func newFaulty(t *testing.T, sc ServerConfig, cc Config) *faulty {
 	f := &faulty{drives: [2]*storagetest.Drive{storagetest.NewDrive(1), storagetest.NewDrive(2)}}
 	f.release = sync.OnceFunc(func() {
 		if f.hang != nil {
@@ -70,7 +71,7 @@ func newFaulty(t *testing.T, w way, sc ServerConfig, cc Config) *faulty {
 		}
 		return f.conn, nil
 	}
-	f.pair = newPair(t, w, sc, cc, map[storage.DriveID]storage.ShardStore{f.drives[0].ID: f.drives[0], f.drives[1].ID: f.drives[1]})
+	f.pair = newPair(t, sc, cc, map[storage.DriveID]storage.ShardStore{f.drives[0].ID: f.drives[0], f.drives[1].ID: f.drives[1]})
 	var mu sync.Mutex
 	failing := func(dial func(context.Context) (net.Conn, error)) func(context.Context) (net.Conn, error) {
 		return func(ctx context.Context) (net.Conn, error) {
@@ -85,10 +86,8 @@ func newFaulty(t *testing.T, w way, sc ServerConfig, cc Config) *faulty {
 		}
 	}
 	f.dial = failing(f.dial)
-	if w == byLanes {
-		f.lane = failing(f.lane)
-		openLanes(t, f.client, "n1")
-	}
+	f.lane = failing(f.lane)
+	openLanes(t, f.client, "n1")
 	t.Cleanup(f.release)
 	for i := range f.stores {
 		f.stores[i] = f.client.Store("n1", f.drives[i].ID)
@@ -105,7 +104,7 @@ func shard(n uint64, size int) (storage.ShardHeader, []byte) {
 func async(s storage.ShardStore, n uint64, size int) <-chan error {
 	answer := make(chan error, 2)
 	h, p := shard(n, size)
-	s.(storage.AsyncAppender).AppendAsync(h, p, func(err error) { clear(p); answer <- err })
+	s.AppendAsync(h, p, func(err error) { clear(p); answer <- err })
 	return answer
 }
 
@@ -120,16 +119,11 @@ func (f *faulty) idle(t *testing.T) {
 	}
 }
 
-// eachBubble is eachWay in bubbles.
-func eachBubble(t *testing.T, f func(t *testing.T, w way)) {
-	eachWay(t, func(t *testing.T, w way) { bubble.Test(t, func(t *testing.T) { f(t, w) }) })
-}
-
 var sizes = []int{1000, 300_000}
 
 func TestBlackHole(t *testing.T) {
-	eachBubble(t, func(t *testing.T, w way) {
-		f := newFaulty(t, w, ServerConfig{}, Config{})
+	bubble.Test(t, func(t *testing.T) {
+		f := newFaulty(t, ServerConfig{}, Config{})
 		s := f.stores[1]
 		for i, size := range sizes {
 			if err := <-async(s, uint64(i), size); err != nil {
@@ -182,8 +176,8 @@ func TestBlackHole(t *testing.T) {
 // TestConnectionBreaks checks that a broken connection immediately fails the operations in progress, and that every
 // payload is returned exactly once.
 func TestConnectionBreaks(t *testing.T) {
-	eachBubble(t, func(t *testing.T, w way) {
-		f := newFaulty(t, w, ServerConfig{}, Config{})
+	bubble.Test(t, func(t *testing.T) {
+		f := newFaulty(t, ServerConfig{}, Config{})
 		f.hang = make(chan struct{})
 		var answers []<-chan error
 		for i := range 30 {
@@ -203,7 +197,7 @@ func TestConnectionBreaks(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if durable != 15 || time.Since(start) > takeBack {
+		if durable != 15 || time.Since(start) > 0 {
 			t.Errorf("%d of 15 answered before, all after %v", durable, time.Since(start))
 		}
 		time.Sleep(time.Minute)
@@ -217,10 +211,49 @@ func TestConnectionBreaks(t *testing.T) {
 	})
 }
 
+func TestFirstCallsAfterAFailedAttemptSucceed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		d := storagetest.NewDrive(1)
+		p := newPair(t, ServerConfig{}, Config{}, map[storage.DriveID]storage.ShardStore{d.ID: d})
+		s, dial := p.client.Store("n1", d.ID), p.lane
+		p.lane = func(context.Context) (net.Conn, error) { return nil, errors.New("connection refused") }
+		for _, refused := range []bool{true, false} {
+			for i, size := range sizes {
+				h, payload := shard(uint64(i), size)
+				for _, err := range []error{s.Append(t.Context(), h, payload, nil), s.ReadAt(t.Context(), h.ID, 0, payload)} {
+					if (refused && !errs.Is(err, errs.Unavailable)) || (!refused && err != nil) {
+						t.Errorf("refused %t, %d bytes: %v", refused, size, err)
+					}
+				}
+			}
+			p.lane = dial
+		}
+	})
+}
+
+func TestReadIsRepeatedWhenItsLaneEnds(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFaulty(t, ServerConfig{}, Config{})
+		h, want := shard(1, 1000)
+		testkit.Must(t, f.stores[1].Append(t.Context(), h, want, nil))
+		f.swallow.Store(true)
+		got, result := make([]byte, len(want)), make(chan error)
+		go func() { result <- f.stores[1].ReadAt(t.Context(), h.ID, 0, got) }()
+		synctest.Wait()
+		f.swallow.Store(false)
+		for _, c := range f.conns {
+			c.Close()
+		}
+		if err := <-result; err != nil || !bytes.Equal(got, want) {
+			t.Errorf("got %v, want the shard from a new lane", err)
+		}
+	})
+}
+
 // TestHungDrive checks that a drive that hangs uses only its own share of the limits, and nothing of other drives.
 func TestHungDrive(t *testing.T) {
-	eachBubble(t, func(t *testing.T, w way) {
-		f := newFaulty(t, w, ServerConfig{DriveBytesMax: 4 << 20}, Config{DriveBytesMax: 2 << 20, DriveCallsMax: 20})
+	bubble.Test(t, func(t *testing.T) {
+		f := newFaulty(t, ServerConfig{DriveBytesMax: 4 << 20}, Config{DriveBytesMax: 2 << 20, DriveCallsMax: 20})
 		f.hang = make(chan struct{})
 		busy, out := 0, []<-chan error{}
 		for i := range 30 {
@@ -268,8 +301,8 @@ func TestHungDrive(t *testing.T) {
 
 // TestDamageOnTheWay checks that the receiver detects data that was changed during the transfer.
 func TestDamageOnTheWay(t *testing.T) {
-	eachBubble(t, func(t *testing.T, w way) {
-		f := newFaulty(t, w, ServerConfig{}, Config{})
+	bubble.Test(t, func(t *testing.T) {
+		f := newFaulty(t, ServerConfig{}, Config{})
 		if err := <-async(f.stores[1], 1, 300_000); err != nil {
 			t.Fatal(err)
 		}
@@ -283,24 +316,13 @@ func TestDamageOnTheWay(t *testing.T) {
 			}
 		}
 	})
-	p := []byte("payload")
-	var r readReply
-	frame, _ := newReadAnswer(&p, nil).MarshalFrame()
-	p[3] ^= 1
-	r.into = make([]byte, len(p))
-	if err := r.UnmarshalFrame(frame); !errs.Is(err, errs.Unavailable) {
-		t.Errorf("read: %v", err)
-	}
-	if frame, _ = newReadAnswer(&p, nil).MarshalFrame(); r.UnmarshalFrame(frame) != nil || !bytes.Equal(r.into, p) {
-		t.Error("sound bytes are refused")
-	}
 }
 
 // TestServerStops checks that a node that stops finishes the operations in progress and rejects others, and that its
 // gRPC server then stops gracefully.
 func TestServerStops(t *testing.T) {
-	eachBubble(t, func(t *testing.T, w way) {
-		f := newFaulty(t, w, ServerConfig{}, Config{})
+	bubble.Test(t, func(t *testing.T) {
+		f := newFaulty(t, ServerConfig{}, Config{})
 		f.hang = make(chan struct{})
 		slow := async(f.stores[0], 1, 1000)
 		quick := async(f.stores[1], 2, 300_000)
@@ -325,8 +347,8 @@ func TestServerStops(t *testing.T) {
 }
 
 func TestClientCloses(t *testing.T) {
-	eachBubble(t, func(t *testing.T, w way) {
-		f := newFaulty(t, w, ServerConfig{}, Config{})
+	bubble.Test(t, func(t *testing.T) {
+		f := newFaulty(t, ServerConfig{}, Config{})
 		f.hang = make(chan struct{})
 		a := async(f.stores[0], 1, 300_000)
 		synctest.Wait()
@@ -343,8 +365,8 @@ func TestClientCloses(t *testing.T) {
 
 // TestIdleStreamsEnd checks that unused streams end, and are opened again when needed.
 func TestIdleStreamsEnd(t *testing.T) {
-	eachBubble(t, func(t *testing.T, w way) {
-		f := newFaulty(t, w, ServerConfig{}, Config{})
+	bubble.Test(t, func(t *testing.T) {
+		f := newFaulty(t, ServerConfig{}, Config{})
 		for i := range 5 {
 			if err := <-async(f.stores[1], uint64(i), 300_000); err != nil {
 				t.Fatal(err)
@@ -361,44 +383,42 @@ func TestIdleStreamsEnd(t *testing.T) {
 }
 
 func TestWrongPlaces(t *testing.T) {
-	eachWay(t, func(t *testing.T, w way) {
-		f := newFaulty(t, w, ServerConfig{}, Config{})
-		s := f.client.Store("n1", storage.DriveID{9})
-		h, p := shard(1, 100)
-		for name, err := range map[string]error{
-			"append": s.Append(t.Context(), h, p, nil), "read": s.ReadAt(t.Context(), h.ID, 0, p), "remove": s.Remove(t.Context(), nil),
-			"list": s.List(t.Context(), 1, storage.ChunkID{}, nil), "epochs": s.SetEpochs(t.Context(), nil),
-		} {
-			if !errs.Is(err, errs.DriveFailed) {
-				t.Errorf("%s on a drive that is not there: %v", name, err)
-			}
+	f := newFaulty(t, ServerConfig{}, Config{})
+	s := f.client.Store("n1", storage.DriveID{9})
+	h, p := shard(1, 100)
+	for name, err := range map[string]error{
+		"append": s.Append(t.Context(), h, p, nil), "read": s.ReadAt(t.Context(), h.ID, 0, p), "remove": s.Remove(t.Context(), nil),
+		"list": s.List(t.Context(), 1, storage.ChunkID{}, nil), "epochs": s.SetEpochs(t.Context(), nil),
+	} {
+		if !errs.Is(err, errs.DriveFailed) {
+			t.Errorf("%s on a drive that is not there: %v", name, err)
 		}
-		if err := f.stores[0].Append(t.Context(), h, nil, nil); !errs.Is(err, errs.InvalidArgument) {
-			t.Errorf("an empty payload: %v", err)
+	}
+	if err := f.stores[0].Append(t.Context(), h, nil, nil); !errs.Is(err, errs.InvalidArgument) {
+		t.Errorf("an empty payload: %v", err)
+	}
+	if err := f.stores[0].ReadAt(t.Context(), h.ID, -1, p); !errs.Is(err, errs.InvalidArgument) {
+		t.Errorf("a negative offset: %v", err)
+	}
+	f.drives[0].Fail = func(m string) error {
+		if m == "list" {
+			return errs.New(errs.Corrupt, "list", "x", "")
 		}
-		if err := f.stores[0].ReadAt(t.Context(), h.ID, -1, p); !errs.Is(err, errs.InvalidArgument) {
-			t.Errorf("a negative offset: %v", err)
-		}
-		f.drives[0].Fail = func(m string) error {
-			if m == "list" {
-				return errs.New(errs.Corrupt, "list", "x", "")
-			}
-			return errors.New("no kind")
-		}
-		if err := f.stores[0].List(t.Context(), 1, storage.ChunkID{}, nil); !errs.Is(err, errs.Corrupt) {
-			t.Error(err)
-		}
-		if err := f.stores[0].Append(t.Context(), h, p, nil); err == nil || errs.KindOf(err) != errs.Other {
-			t.Error(err)
-		}
-	})
+		return errors.New("no kind")
+	}
+	if err := f.stores[0].List(t.Context(), 1, storage.ChunkID{}, nil); !errs.Is(err, errs.Corrupt) {
+		t.Error(err)
+	}
+	if err := f.stores[0].Append(t.Context(), h, p, nil); err == nil || errs.KindOf(err) != errs.Other {
+		t.Error(err)
+	}
 }
 
 // TestTooManyReadsOnALane checks that a peer that sends more concurrent reads than any Client loses its lane, and does
 // not use up the memory of the node.
 func TestTooManyReadsOnALane(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		f := newFaulty(t, byLanes, ServerConfig{DriveCallsMax: 2 * laneReadsMax}, Config{})
+		f := newFaulty(t, ServerConfig{DriveCallsMax: 2 * laneReadsMax}, Config{})
 		f.hang = make(chan struct{})
 		l, err := laneTo(t.Context(), f.lane, laneOfReads)
 		if err != nil {

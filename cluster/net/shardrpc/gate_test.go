@@ -2,18 +2,12 @@ package shardrpc
 
 import (
 	"context"
-	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc/mem"
-
-	"cairn/proto/nodepb"
-	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/test/testkit/bubble"
-	"cairn/test/testkit/storagetest"
 )
 
 func TestGate(t *testing.T) {
@@ -85,99 +79,4 @@ func TestPoolClasses(t *testing.T) {
 		p.Put(b)
 	}
 	p.Put(p.Get(1<<poolLargest + 1))
-}
-
-// TestReadAnswersCount checks that a read counts against the server's limits until the transport has released or
-// discarded its response.
-func TestReadAnswersCount(t *testing.T) {
-	d := storagetest.NewDrive(1)
-	s := NewServer(ServerConfig{
-		Drives:   func(storage.DriveID) storage.ShardStore { return d },
-		BytesMax: 300 << 10,
-	})
-	h, p := shard(1, 100<<10)
-	if err := d.Append(t.Context(), h, p, nil); err != nil {
-		t.Fatal(err)
-	}
-	read := func(chunk storage.ShardID) (*readAnswer, error) {
-		a, err := s.read(t.Context(), &nodepb.ShardReadRequest{Drive: d.ID[:], Id: toID(chunk), Bytes: 100 << 10})
-		answer, _ := a.(*readAnswer)
-		return answer, err
-	}
-	want := func(wantCalls int) {
-		t.Helper()
-		if calls, n := s.all.inside(); calls != wantCalls || n != int64(wantCalls)*100<<10 {
-			t.Fatalf("%d calls with %d bytes, want %d", calls, n, wantCalls)
-		}
-	}
-	if _, err := read(storage.ShardID{PG: 9}); !errs.Is(err, errs.NotFound) {
-		t.Fatal(err)
-	}
-	want(0)
-	var frames []mem.BufferSlice
-	for range 3 {
-		a, err := read(h.ID)
-		if err != nil {
-			t.Fatal(err)
-		}
-		frame, err := a.MarshalFrame()
-		if err != nil {
-			t.Fatal(err)
-		}
-		frames = append(frames, frame)
-	}
-	want(3)
-	if _, err := read(h.ID); !errs.Is(err, errs.Busy) {
-		t.Fatalf("a fourth answer: %v", err)
-	}
-	frames[0].Free()
-	want(2)
-	frames[1].Free()
-	want(1)
-	frames = nil // a connection broke
-	for range 1000 {
-		runtime.GC()
-		if calls, _ := s.all.inside(); calls == 0 {
-			break
-		}
-		time.Sleep(time.Millisecond)
-	}
-	want(0)
-}
-
-// FuzzArrivals checks that the server does not panic and releases all limits, whatever it receives.
-func FuzzArrivals(f *testing.F) {
-	d := storagetest.NewDrive(1)
-	s := NewServer(ServerConfig{Drives: func(storage.DriveID) storage.ShardStore { return d }})
-	c := NewClient(Config{})
-	var calls []*appendCall
-	for i, n := range []int{1, 5000, 40_000} {
-		h, p := shard(uint64(i), n)
-		st := &store{peer: c.peer("x"), drive: d.ID}
-		calls = append(calls, &appendCall{store: st, header: h, payload: p})
-		calls[i].owes.Store(9)
-	}
-	b, err := (&outgoing{timeout: time.Second, calls: calls}).MarshalFrame()
-	if err != nil {
-		f.Fatal(err)
-	}
-	frame := b.Materialize()
-	f.Add(frame, false)
-	f.Add(frame[:len(frame)-1], true)
-	f.Add(frame[:20], true)
-	f.Add([]byte{}, false)
-	f.Fuzz(func(t *testing.T, frame []byte, fix bool) {
-		if n := len(frame) - prefixBytes; fix && n >= 0 {
-			putPrefix(frame, min(n, int(frame[0])|int(frame[1])<<8))
-		}
-		a := &arrivals{of: newAppends(s, nil)}
-		if a.UnmarshalFrame(mem.BufferSlice{mem.SliceBuffer(frame)}) == nil {
-			for i := range a.list {
-				a.list[i].drop(s)
-			}
-		}
-		if calls, n := s.all.inside(); calls != 0 || n != 0 {
-			t.Fatalf("%d calls and %d bytes are kept", calls, n)
-		}
-	})
 }

@@ -10,7 +10,6 @@ import (
 
 	"cairn/cluster/net/rpc"
 	"cairn/proto/nodepb"
-	"cairn/storage/base/errs"
 )
 
 // Services of lanes.
@@ -29,14 +28,12 @@ const (
 
 const (
 	readPrefix = 9           // kind and number
-	laneRetry  = time.Second // between attempts to open a lane
+	laneRetry  = time.Second // between attempts to open a lane that no call waits for
 
 	// By default, Linux lets a TCP connection have about 3 MB in flight. A fast link with a long round trip needs more.
 	largeLanes = 6
 	laneBytes  = 2 << 20               // appends in progress from which the next lane is used ...
 	longTrip   = 15 * time.Millisecond // ... if the round trip is at least this long
-
-	callBytesMax = 512 << 10 // reads in progress above which further large ones wait for a lane that is being opened
 )
 
 // laneFor returns the index of the lane for a payload of n bytes. Small payloads use a separate lane, so that they
@@ -48,27 +45,20 @@ func laneFor(n int) int {
 	return 1
 }
 
-// appender returns the appender for appends of n bytes. It uses gRPC until a lane is open.
+// appender returns the appender for appends of n bytes.
 func (p *peer) appender(n int) *appender {
-	i := laneFor(n)
-	if p.over[i].ready.Load() != nil {
-		if i == 1 {
-			return p.largeLane()
-		}
-		return &p.over[i]
+	if laneFor(n) == 0 {
+		return &p.appenders[0]
 	}
-	if p.client.cfg.Lane != nil {
-		p.readers[i].get() // reads usually follow, and it finds out if there are no lanes
-		p.over[i].warm()
-	}
-	return p.byCalls(n)
+	return p.largeLane()
 }
 
 // largeLane returns the first lane for large appends that has room, or else the least busy one.
 func (p *peer) largeLane() *appender {
-	best := &p.over[1]
-	for i := 2; i < len(p.over) && best.bytes.Load() >= laneBytes && p.roundTrip() >= longTrip; i++ {
-		if l := &p.over[i]; l.ready.Load() == nil {
+	best := &p.appenders[1]
+	for i := 2; i < len(p.appenders) && best.bytes.Load() >= laneBytes && p.roundTrip() >= longTrip; i++ {
+		l := &p.appenders[i]
+		if !l.ready.Load() {
 			l.warm()
 		} else if l.bytes.Load() < best.bytes.Load() {
 			best = l
@@ -79,17 +69,12 @@ func (p *peer) largeLane() *appender {
 
 // busyLanes returns the number of lanes for large appends that share the link now, and at least 1.
 func (p *peer) busyLanes() (n int) {
-	for i := 1; i < len(p.over); i++ {
-		if p.over[i].bytes.Load() > 0 {
+	for i := 1; i < len(p.appenders); i++ {
+		if p.appenders[i].bytes.Load() > 0 {
 			n++
 		}
 	}
 	return max(n, 1)
-}
-
-// byCalls returns the appender that uses gRPC, for the time without a lane.
-func (p *peer) byCalls(n int) *appender {
-	return []*appender{&p.small, &p.large}[laneFor(n)]
 }
 
 // warm opens a lane for appends in the background.
@@ -102,96 +87,77 @@ func (l *appender) warm() {
 	}
 }
 
-// readLane opens a lane for reads when it is needed. Until the lane is open, reads use gRPC calls.
+// readLane opens a lane for reads when it is needed.
 type readLane struct {
 	peer    *peer
 	large   bool
-	current atomic.Pointer[reading]
-	mu      struct {
-		sync.Mutex
-		opening bool
-		opened  chan struct{} // closed when the latest attempt has succeeded or failed
-		next    time.Time     // earliest time of the next attempt
-	}
+	current atomic.Pointer[reading] // open, or being opened
 }
 
-// get returns the open lane, or nil if there is none. It never waits.
+// get returns the current lane. If there is none, it begins to open one. It never waits.
 func (r *readLane) get() *reading {
-	if l := r.current.Load(); l != nil {
-		if !l.used.Load() {
-			l.used.Store(true)
-		}
-		return l
-	}
-	if cfg := &r.peer.client.cfg; cfg.Lane != nil {
-		r.mu.Lock()
-		if !r.mu.opening && !time.Now().Before(r.mu.next) {
-			opened := make(chan struct{})
-			if r.mu.opening = r.peer.client.start(func() { r.run(opened) }); r.mu.opening {
-				r.mu.opened = opened
+	for {
+		l := r.current.Load()
+		if l != nil {
+			if !l.used.Load() {
+				l.used.Store(true)
 			}
+			return l
 		}
-		r.mu.Unlock()
-	}
-	return nil
-}
-
-// await is get, but waits for a lane that is being opened if large reads are in progress. Concurrent gRPC calls share a
-// slow link, and none of them shows progress until all are almost complete.
-func (r *readLane) await(ctx context.Context) *reading {
-	if l := r.get(); l != nil || !r.large {
+		l = &reading{of: r, opened: make(chan struct{}), calls: map[uint64]*readCall{}}
+		if !r.current.CompareAndSwap(nil, l) {
+			continue
+		}
+		if !r.peer.client.start(l.run) {
+			l.failToOpen(r.peer.clientClosed())
+		}
 		return l
 	}
-	r.mu.Lock()
-	opened := r.mu.opened
-	r.mu.Unlock()
-	if calls, bytes := r.peer.reads.inside(); opened != nil && calls > 1 && bytes > callBytesMax {
-		select {
-		case <-opened:
-		case <-ctx.Done():
-		}
-	}
-	return r.current.Load()
 }
 
-// run opens a lane and receives on it until it ends.
-func (r *readLane) run(opened chan struct{}) {
-	c := r.peer.client
-	l := &reading{of: r, calls: map[uint64]*readCall{}}
-	lane, err := c.cfg.Lane(c.ctx, r.peer.node, laneOfReads, l.owes)
+// run opens the lane and receives on it until it ends.
+func (l *reading) run() {
+	p := l.of.peer
+	c := p.client
+	lane, err := c.cfg.Lane(c.ctx, p.node, laneOfReads, l.owes)
 	if err != nil {
-		close(opened)
-	} else {
-		l.out.lane, l.meter.report, lane.OnPayload = lane, l.report, l.meter.arrived
-		stop := context.AfterFunc(c.ctx, lane.Close)
-		defer stop()
-		r.current.Store(l)
-		close(opened)
-		l.mu.Lock()
-		l.idle = time.AfterFunc(c.cfg.StreamIdle, func() { l.rest(r) })
-		l.mu.Unlock()
-		_ = l.receive()
-		l.idle.Stop()
-		r.current.CompareAndSwap(l, nil)
-		lane.Close()
-		l.end()
+		l.failToOpen(p.lost("shardrpc.read", err))
+		return
 	}
-	if errs.Is(err, errs.NotImplemented) {
-		r.peer.in.reset(true)
-		r.peer.out.reset(true)
-	} else if r.large {
-		r.peer.in.reset(false)
+	l.out.lane, l.meter.report, lane.OnPayload = lane, l.report, l.meter.arrived
+	stop := context.AfterFunc(c.ctx, lane.Close)
+	defer stop()
+	close(l.opened)
+	l.mu.Lock()
+	l.idle = time.AfterFunc(c.cfg.StreamIdle, l.rest)
+	l.mu.Unlock()
+	_ = l.receive()
+	l.idle.Stop()
+	l.retire()
+	lane.Close()
+	if l.of.large {
+		p.in.reset()
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.mu.opening, r.mu.next = false, time.Now().Add(laneRetry)
+	l.end()
 }
+
+// failToOpen fails the reads that wait for the lane. The next read makes a new attempt.
+func (l *reading) failToOpen(err error) {
+	l.retire()
+	l.openErr = err
+	close(l.opened)
+}
+
+// retire makes later reads open another lane. It must precede each errLaneOver, because the caller then tries again.
+func (l *reading) retire() { l.of.current.CompareAndSwap(l, nil) }
 
 // reading is a lane with the reads that are in progress on it.
 type reading struct {
-	of   *readLane
-	out  outbox
-	used atomic.Bool // since the last call of rest
+	of      *readLane
+	opened  chan struct{} // closed when out.lane or openErr is set
+	openErr error
+	out     outbox
+	used    atomic.Bool // since the last call of rest
 
 	// Used only by receive.
 	meter    meter
@@ -221,29 +187,41 @@ func (l *reading) owes() bool {
 }
 
 // rest closes a lane that was not used for a while.
-func (l *reading) rest(r *readLane) {
+func (l *reading) rest() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.used.Swap(false) || len(l.calls) > 0 {
-		l.idle.Reset(r.peer.client.cfg.StreamIdle)
+		l.idle.Reset(l.of.peer.client.cfg.StreamIdle)
 		return
 	}
-	l.ended = true // callers that already have the lane use another way
-	r.current.CompareAndSwap(l, nil)
+	l.ended = true // callers that already have the lane try again
+	l.retire()
 	l.out.lane.Close()
 }
 
 // errLaneOver is the result of reads without a response when the lane ends.
 var errLaneOver = errors.New("the lane ended")
 
-// read requests bytes and waits until they are in into. answered is false if the lane ended before that. The caller can
-// then use a gRPC call.
-func (l *reading) read(ctx context.Context, t *transfer, req *nodepb.ShardReadRequest, into []byte) (err error, answered bool) {
+// awaitOpen waits until the lane is open.
+func (l *reading) awaitOpen(ctx context.Context) error {
+	select {
+	case <-l.opened:
+		return l.openErr
+	case <-ctx.Done():
+		return ended(ctx)
+	}
+}
+
+// read requests bytes and waits until they are in into. It returns errLaneOver if the lane ended before that.
+func (l *reading) read(ctx context.Context, t *transfer, req *nodepb.ShardReadRequest, into []byte) error {
+	if err := l.awaitOpen(ctx); err != nil {
+		return err
+	}
 	call := &readCall{done: make(chan error, 1), into: into, transfer: t, behind: req.Behind}
 	l.mu.Lock()
 	if l.ended {
 		l.mu.Unlock()
-		return nil, false
+		return errLaneOver
 	}
 	l.number++
 	number := l.number
@@ -252,12 +230,12 @@ func (l *reading) read(ctx context.Context, t *transfer, req *nodepb.ShardReadRe
 	head := make([]byte, readPrefix+req.SizeVT())
 	putCall(head, readAsked, number)
 	if _, err := req.MarshalToSizedBufferVT(head[readPrefix:]); err != nil {
-		return err, true
+		return err
 	}
 	l.out.send(parcel{head: head})
 	select {
 	case err := <-call.done:
-		return err, err != errLaneOver
+		return err
 	case <-ctx.Done():
 	}
 	call.mu.Lock()
@@ -272,7 +250,7 @@ func (l *reading) read(ctx context.Context, t *transfer, req *nodepb.ShardReadRe
 		putCall(head, readGivenUp, number)
 		l.out.send(parcel{head: head})
 	}
-	return ended(ctx), true
+	return ended(ctx)
 }
 
 func putCall(head []byte, kind byte, number uint64) {
@@ -303,6 +281,7 @@ func (l *reading) receive() error {
 		switch body := head[readPrefix:]; {
 		case head[0] == readAnswered && len(body) == 4:
 			if err = l.fill(call, int(binary.LittleEndian.Uint32(body))); err != nil && call != nil {
+				l.retire()
 				call.done <- errLaneOver
 			}
 		case head[0] == readFailed:
@@ -433,52 +412,4 @@ func (o *outbox) write(batch []parcel) {
 	if ferr := o.lane.Flush(); err != nil || ferr != nil {
 		o.lane.Close()
 	}
-}
-
-// laneAppends is an appendStream that uses a lane.
-type laneAppends struct{ lane *rpc.Lane }
-
-func (l *appender) openLane(ctx context.Context) (appendStream, error) {
-	lane, err := l.peer.client.cfg.Lane(ctx, l.peer.node, laneOfAppends, l.owes)
-	if err != nil {
-		return nil, err
-	}
-	l.ready.Store(lane)
-	context.AfterFunc(ctx, func() {
-		l.ready.CompareAndSwap(lane, nil)
-		lane.Close()
-		if l == &l.peer.over[1] {
-			l.peer.out.reset(false)
-		}
-	})
-	return laneAppends{lane}, nil
-}
-
-// SendMsg writes a batch directly from the payloads' memory and then releases the payloads.
-func (s laneAppends) SendMsg(m any) error {
-	o := m.(*outgoing)
-	payloads := make([][]byte, len(o.calls))
-	for i, c := range o.calls {
-		payloads[i] = c.payload
-	}
-	head, err := o.batch().MarshalVT()
-	if err == nil {
-		err = s.lane.Write(head, payloads...)
-	}
-	if err == nil {
-		err = s.lane.Flush()
-	}
-	o.marshaled = true
-	for _, c := range o.calls {
-		c.Put(nil)
-	}
-	return err
-}
-
-func (s laneAppends) RecvMsg(m any) error {
-	head, err := s.lane.Next()
-	if err != nil {
-		return err
-	}
-	return m.(*nodepb.ShardAcks).UnmarshalVT(head)
 }

@@ -31,11 +31,10 @@ const (
 // link is one direction of the payloads between this node and another one. It measures their rate and progress, and
 // sets the windows of the drives.
 type link struct {
-	mu        sync.Mutex
-	active    []*flow // flows with transfers
-	pending   int64   // bytes of their large transfers, sent or not
-	moved     time.Time
-	unlimited bool // there are no lanes, and so no measurements
+	mu      sync.Mutex
+	active  []*flow // flows with transfers
+	pending int64   // bytes of their large transfers, sent or not
+	moved   time.Time
 
 	measured      time.Time // of the latest sample; zero if there is none since the lane was opened
 	sprinted      time.Time // of the latest sprint
@@ -145,19 +144,18 @@ func (l *link) measure(bytes int, during time.Duration) {
 		keep = 0
 	}
 	l.bytes, l.during = l.bytes*keep+float64(bytes), l.during*keep+during.Seconds()
-	l.measured, l.unlimited = now, false
+	l.measured = now
 	if bytes >= sprintBytes && float64(bytes) >= sprintRate*during.Seconds() {
 		l.sprinted = now
 	}
 	l.resizeLocked()
 }
 
-// reset forgets the rate when a lane ends. Until there is another one, little is sent, because gRPC shows no progress
-// within a message. unlimited means that no lane is to be expected.
-func (l *link) reset(unlimited bool) {
+// reset forgets the rate when a lane ends. Little is sent until the next lane has measured it.
+func (l *link) reset() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.measured, l.unlimited = time.Time{}, unlimited
+	l.measured = time.Time{}
 	l.resizeLocked()
 }
 
@@ -180,8 +178,6 @@ func (l *link) recentRate(within time.Duration) int64 {
 func (l *link) rateLocked() int64 {
 	const rateMax = 1 << 40
 	switch {
-	case l.unlimited:
-		return rateMax
 	case l.measured.IsZero():
 		return 0
 	case l.bytes >= l.during*rateMax:
@@ -230,7 +226,7 @@ func (f *flow) state(roundTrip time.Duration) storage.LinkState {
 			rate = assumedRate
 		}
 		s.Slow, s.Backlog = true, time.Duration((l.pending+usualBytes)*1000/rate)*time.Millisecond
-	} else if !l.unlimited && l.pending > 0 && time.Since(l.measured) > rateExpiry {
+	} else if l.pending > 0 && time.Since(l.measured) > rateExpiry {
 		s.Backlog = time.Duration(l.pending*1000/assumedRate) * time.Millisecond // it may have become slow
 	}
 	return s

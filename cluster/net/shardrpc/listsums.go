@@ -8,7 +8,7 @@ import (
 	"cairn/storage/base/errs"
 )
 
-// ListSums implements storage.ListSummer. It fails for a node of 0.4.0.
+// ListSums implements storage.ListSummer.
 func (s *store) ListSums(ctx context.Context, pg storage.PGID, index uint8) (sums storage.ListSums, err error) {
 	s.wakeIfResting(ctx)
 	err = s.call(ctx, func(ctx context.Context, c nodepb.ShardsClient) error {

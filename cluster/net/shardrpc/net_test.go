@@ -13,19 +13,21 @@ import (
 	"cairn/storage/base/errs"
 	"cairn/storage/drive"
 	"cairn/storage/topology"
+	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/storagetest"
 )
 
 // overNet returns a node with a drive and a client in another zone, connected in the same way as real nodes.
-func overNet(t *testing.T, w way, sim *netsim.Sim) (*rpc.Server, *Client, *storagetest.Drive) {
+func overNet(t *testing.T, sim *netsim.Sim) (*rpc.Server, *Client, *storagetest.Drive) {
 	d := storagetest.NewDrive(1)
-	s, c := connected(t, w, sim, d)
+	s, c := connected(t, sim, d)
 	return s, c, d
 }
 
-func connected(t *testing.T, w way, sim *netsim.Sim, d storage.ShardStore) (*rpc.Server, *Client) {
+func connected(t *testing.T, sim *netsim.Sim, d storage.ShardStore) (*rpc.Server, *Client) {
 	network := memnet.New(sim)
 	storeID := func() string { return "store" }
 	host := network.Host(netsim.Place{Node: "n2", Zone: "b"})
@@ -41,11 +43,7 @@ func connected(t *testing.T, w way, sim *netsim.Sim, d storage.ShardStore) (*rpc
 	go func() { defer close(served); _ = s.Serve(lis) }()
 	rc := rpc.NewClient(rpc.ClientConfig{Self: "n1", StoreID: storeID, Dial: network.Host(netsim.Place{Node: "n1", Zone: "a"}).Dial,
 		Addresses: func(n topology.NodeID) []string { return []string{string(n) + ":9002"} }})
-	cfg := Config{Conn: rc.ConnOf(rpc.Bulk), Reachable: rc.Reachable}
-	if w == byLanes {
-		cfg.Lane = rc.Lane
-	}
-	c := NewClient(cfg)
+	c := NewClient(Config{Conn: rc.ConnOf(rpc.Bulk), Reachable: rc.Reachable, Lane: rc.Lane})
 	t.Cleanup(func() {
 		c.Close()
 		rc.Close()
@@ -60,16 +58,14 @@ func connected(t *testing.T, w way, sim *netsim.Sim, d storage.ShardStore) (*rpc
 // TestOneRoundTrip checks that an append and a read take one round trip each on an open connection, even if they are
 // large.
 func TestOneRoundTrip(t *testing.T) {
-	eachBubble(t, func(t *testing.T, w way) {
+	bubble.Test(t, func(t *testing.T) {
 		sim := netsim.New(1)
 		defer sim.Close()
 		if err := sim.Set(netsim.Rules{Rules: []netsim.Rule{{Latency: netsim.Duration(500 * time.Microsecond)}}}); err != nil {
 			t.Fatal(err)
 		}
-		_, c, _ := overNet(t, w, sim)
-		if w == byLanes {
-			openLanes(t, c, "n2")
-		}
+		_, c, _ := overNet(t, sim)
+		openLanes(t, c, "n2")
 		s := c.Store("n2", storage.DriveID{1})
 		for i, size := range []int{1000, 300_000, 1000, 300_000, 512 << 10} {
 			h, p := shard(uint64(i), size)
@@ -92,10 +88,10 @@ func TestOneRoundTrip(t *testing.T) {
 
 // TestCutOff checks that a disconnected node is detected, and that its drives are unavailable until it returns.
 func TestCutOff(t *testing.T) {
-	eachBubble(t, func(t *testing.T, w way) {
+	bubble.Test(t, func(t *testing.T) {
 		sim := netsim.New(1)
 		defer sim.Close()
-		_, c, d := overNet(t, w, sim)
+		_, c, d := overNet(t, sim)
 		try := func(n uint64) error { return <-async(c.Store("n2", d.ID), n, 300_000) }
 		if err := try(1); err != nil {
 			t.Fatal(err)
@@ -126,16 +122,47 @@ func TestCutOff(t *testing.T) {
 	})
 }
 
+// Without an open lane, a silent node must cost one attempt, and then be known as unreachable.
+func TestSilentNodeWithoutLanesFailsQuickly(t *testing.T) {
+	for _, contacted := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			sim := netsim.New(1)
+			defer sim.Close()
+			_, c, d := overNet(t, sim)
+			s := c.Store("n2", d.ID)
+			if contacted {
+				testkit.Must(t, <-async(s, 1, 1000))
+				time.Sleep(3 * time.Minute) // the lanes close, and the connection for calls stays
+			}
+			testkit.Must(t, sim.Set(netsim.Rules{Rules: []netsim.Rule{{BlackHole: true}}}))
+			wantFailureWithin := func(limit time.Duration) {
+				t.Helper()
+				h, p := shard(2, 1000)
+				start, appended := time.Now(), async(s, 2, 1000)
+				readErr := s.ReadAt(t.Context(), h.ID, 0, p)
+				appendErr := <-appended
+				if !errs.Is(readErr, errs.Unavailable) || !errs.Is(appendErr, errs.Unavailable) || time.Since(start) > limit {
+					t.Errorf("contacted %t: got %v and %v after %v, want Unavailable within %v", contacted, readErr, appendErr, time.Since(start), limit)
+				}
+			}
+			wantFailureWithin(2 * time.Second)
+			time.Sleep(time.Second)
+			if c.Store("n2", d.ID) != nil {
+				t.Errorf("contacted %t: the node still counts as reachable after 3 s", contacted)
+			}
+			wantFailureWithin(0)
+		})
+	}
+}
+
 // TestStopUnderLoad checks that a node that stops while others append to it does so immediately, without losing
 // accepted data.
 func TestStopUnderLoad(t *testing.T) {
-	eachBubble(t, func(t *testing.T, w way) {
+	bubble.Test(t, func(t *testing.T) {
 		sim := netsim.New(1)
 		defer sim.Close()
-		s, c, d := overNet(t, w, sim)
-		if w == byLanes {
-			openLanes(t, c, "n2")
-		}
+		s, c, d := overNet(t, sim)
+		openLanes(t, c, "n2")
 		var answers []<-chan error
 		for i := range 40 {
 			answers = append(answers, async(c.Store("n2", d.ID), uint64(i), sizes[i%2]))
@@ -165,25 +192,21 @@ func TestStopUnderLoad(t *testing.T) {
 // TestConformanceOfARealDrive checks that a real drive follows its contract over the same connections as between real
 // nodes.
 func TestConformanceOfARealDrive(t *testing.T) {
-	eachWay(t, func(t *testing.T, w way) {
-		storagetest.ShardStore(t, func(t *testing.T) storage.ShardStore {
-			fs := memfs.New()
-			id := storage.DriveID{1}
-			if err := drive.Format(fs, "/d", drive.Identity{StoreID: "s", DriveID: id}); err != nil {
-				t.Fatal(err)
-			}
-			real, err := drive.Open(drive.Config{FS: fs, Dir: "/d", ExtentBytes: 8 << 20, MemTableBytes: 1 << 20})
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { _ = real.Close() })
-			sim := netsim.New(1)
-			t.Cleanup(sim.Close)
-			_, c := connected(t, w, sim, real)
-			if w == byLanes {
-				openLanes(t, c, "n2")
-			}
-			return c.Store("n2", id)
-		})
+	storagetest.ShardStore(t, func(t *testing.T) storage.ShardStore {
+		fs := memfs.New()
+		id := storage.DriveID{1}
+		if err := drive.Format(fs, "/d", drive.Identity{StoreID: "s", DriveID: id}); err != nil {
+			t.Fatal(err)
+		}
+		real, err := drive.Open(drive.Config{FS: fs, Dir: "/d", ExtentBytes: 8 << 20, MemTableBytes: 1 << 20})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = real.Close() })
+		sim := netsim.New(1)
+		t.Cleanup(sim.Close)
+		_, c := connected(t, sim, real)
+		openLanes(t, c, "n2")
+		return c.Store("n2", id)
 	})
 }

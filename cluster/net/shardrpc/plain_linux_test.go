@@ -85,7 +85,7 @@ func (c tap) Read(p []byte) (int, error) {
 }
 
 func newTapped(t *testing.T) *tapped {
-	s := &tapped{six: newSix(t, byLanes), dir: t.TempDir()}
+	s := &tapped{six: newSix(t), dir: t.TempDir()}
 	s.format.Store(int32(topology.Format7))
 	for _, n := range s.order {
 		n.drives[n.drive.ID] = filed{n.drive, s}

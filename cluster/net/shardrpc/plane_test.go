@@ -23,6 +23,7 @@ import (
 	"cairn/storage/placement"
 	"cairn/storage/topology"
 	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/storagetest"
 	"cairn/test/testkit/tier"
 )
@@ -92,31 +93,25 @@ func (n *sixNode) cut() {
 	}
 }
 
-func newSix(t *testing.T, w way) *six {
+func newSix(t *testing.T) *six {
 	s := &six{Cluster: storagetest.NewCluster(3, 2), nodes: map[topology.NodeID]*sixNode{}}
 	ids := map[storage.DriveID]topology.NodeID{}
 	for i := range byte(6) {
 		n := &sixNode{drive: s.Drive(i + 1)}
 		id := topology.NodeID(rune('1' + i))
-		n.pair = newPair(t, w, ServerConfig{}, Config{}, map[storage.DriveID]storage.ShardStore{n.drive.ID: n.drive})
+		n.pair = newPair(t, ServerConfig{}, Config{}, map[storage.DriveID]storage.ShardStore{n.drive.ID: n.drive})
 		n.dial = n.failing(n.dial)
-		if w == byLanes {
-			n.lane = n.failing(n.lane)
-		}
+		n.lane = n.failing(n.lane)
 		s.nodes[id], s.order, ids[n.drive.ID] = n, append(s.order, n), id
 	}
 	cfg := Config{Conn: func(n topology.NodeID) (grpc.ClientConnInterface, error) { return s.nodes[n].conn, nil }}
-	if w == byLanes {
-		cfg.Lane = func(ctx context.Context, n topology.NodeID, service string, _ func() bool) (*rpc.Lane, error) {
-			return laneTo(ctx, s.nodes[n].lane, service)
-		}
+	cfg.Lane = func(ctx context.Context, n topology.NodeID, service string, _ func() bool) (*rpc.Lane, error) {
+		return laneTo(ctx, s.nodes[n].lane, service)
 	}
 	client := NewClient(cfg)
 	t.Cleanup(client.Close)
-	if w == byLanes {
-		for n := range s.nodes {
-			openLanes(t, client, n)
-		}
+	for n := range s.nodes {
+		openLanes(t, client, n)
 	}
 	s.open(t, client, ids)
 	return s
@@ -194,8 +189,8 @@ func TestNodeDiesDuringPut(t *testing.T) {
 		"stops":  func(n *sixNode) { n.server.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			eachBubble(t, func(t *testing.T, w way) {
-				s := newSix(t, w)
+			bubble.Test(t, func(t *testing.T) {
+				s := newSix(t)
 				data := make([]byte, 12<<20+77)
 				_, _ = rand.NewChaCha8([32]byte{1}).Read(data)
 				refs, err := s.write(t.Context(), data, bytes.NewReader(data))
@@ -230,8 +225,8 @@ func TestNodeDiesDuringPut(t *testing.T) {
 // after the first ones, although its failure is not reported.
 func TestSilentNodeCostsLittle(t *testing.T) {
 	tier.Integration(t)
-	eachBubble(t, func(t *testing.T, w way) {
-		s := newSix(t, w)
+	bubble.Test(t, func(t *testing.T) {
+		s := newSix(t)
 		data := make([]byte, 1<<20)
 		small := make([]byte, 4<<10)
 		var refs, smalls [][]*metapb.ChunkRef

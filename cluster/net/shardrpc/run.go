@@ -17,8 +17,7 @@ import (
 )
 
 // laneOfRuns is the service of lanes that are used by one read at a time. Since there is no other data on the lane, the
-// connection's own window limits a node that sends faster than the read accepts data. A node that supports the service
-// sends a message first. Other nodes close the lane.
+// connection's own window limits a node that sends faster than the read accepts data. The node sends a message first.
 const laneOfRuns = "shards.run"
 
 // First byte of the messages on a lane for runs.
@@ -41,7 +40,6 @@ const (
 	runRate        = 4 << 20         // bytes per second of the link that each run needs; with less, runs would only compete
 	slowStartTrips = 6               // round trips that a new TCP connection needs for a shard
 	runRateAge     = 2 * time.Second // after this time, ordinary reads measure the link again before further runs begin
-	runRetry       = time.Minute     // between attempts to open a lane to a node that does not support them
 )
 
 // runLanes contains the lanes to one node that are not used by a read.
@@ -67,7 +65,7 @@ type runLane struct {
 func (r *runLanes) get() *runLane {
 	c := r.peer.client
 	rate := r.peer.in.recentRate(runRateAge)
-	if c.cfg.Lane == nil || rate < fastRate {
+	if rate < fastRate {
 		return nil
 	}
 	r.mu.Lock()
@@ -102,7 +100,7 @@ func (r *runLanes) gone() {
 
 // dial opens a lane and adds it to the idle ones.
 func (r *runLanes) dial() {
-	c, pause := r.peer.client, laneRetry
+	c := r.peer.client
 	lane, err := c.cfg.Lane(c.ctx, r.peer.node, laneOfRuns, func() bool { return false }) // readers have their own deadlines
 	if err == nil {
 		l := &runLane{Lane: lane, of: r, stop: context.AfterFunc(c.ctx, lane.Close)}
@@ -114,12 +112,11 @@ func (r *runLanes) dial() {
 		}
 		l.stop()
 		lane.Close()
-		pause = runRetry
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.open--
-	r.next = time.Now().Add(pause)
+	r.next = time.Now().Add(laneRetry)
 }
 
 // put returns a lane without pending data.
@@ -199,7 +196,7 @@ func (s *store) ReadRun(
 	}
 	r := &run{lane: l, store: s, id: id, bytes: n, ask: count, left: int64(n) * int64(count), trust: trust}
 	l.OnPayload = r.onPayload
-	if r.askAhead() != nil {
+	if r.requestNextShards() != nil {
 		s.peer.runs.drop(false)
 		r.end()
 		return nil, nil
@@ -261,7 +258,7 @@ func (r *run) next(p []byte, within time.Duration) error {
 }
 
 func (r *run) take(p []byte, within time.Duration) error {
-	if err := r.askAhead(); err != nil {
+	if err := r.requestNextShards(); err != nil {
 		return closed(err)
 	}
 	r.lane.Until(time.Now().Add(within + slowStartTrips*r.store.peer.roundTrip()))
@@ -332,8 +329,8 @@ func closed(err error) error {
 	return errs.Wrap(errs.Closed, "shardrpc.run", "", err)
 }
 
-// askAhead requests the next shards if few are on their way.
-func (r *run) askAhead() error {
+// requestNextShards requests the next shards if few are on their way.
+func (r *run) requestNextShards() error {
 	needsMore := func() bool { return r.ask > 0 && r.asked <= int64(r.bytes)*runMax/2 }
 	if !needsMore() {
 		return nil

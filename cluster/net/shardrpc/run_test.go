@@ -2,14 +2,12 @@ package shardrpc
 
 import (
 	"bytes"
-	"context"
 	"io"
 	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"cairn/cluster/net/rpc"
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/topology"
@@ -77,7 +75,7 @@ func (r *runLanes) lanes() int {
 
 func TestRun(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		f := newFaulty(t, byLanes, ServerConfig{}, Config{})
+		f := newFaulty(t, ServerConfig{}, Config{})
 		id, all := fillRun(t, f.stores[1], 3*runMax+1)
 		runs := &f.client.peer("n1").runs
 		for range 3 {
@@ -126,7 +124,7 @@ func TestRun(t *testing.T) {
 // allows, and uses memory for one shard on the node for a limited time.
 func TestRunStalls(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		f := newFaulty(t, byLanes, ServerConfig{}, Config{})
+		f := newFaulty(t, ServerConfig{}, Config{})
 		id, _ := fillRun(t, f.stores[1], 40)
 		next, end := begin(t, f.stores[1], id, 40)
 		defer end()
@@ -149,37 +147,6 @@ func TestRunStalls(t *testing.T) {
 		}
 		f.release()
 		f.idle(t)
-	})
-}
-
-// TestEarlierNodeWithoutRuns checks that each shard is requested separately from a node that does not support runs, and
-// that the client checks once per minute whether the node supports them now.
-func TestEarlierNodeWithoutRuns(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		asked := 0
-		f := newFaulty(t, byLanes, ServerConfig{}, Config{})
-		lane := f.client.cfg.Lane
-		f.client.cfg.Lane = func(ctx context.Context, n topology.NodeID, service string, owes func() bool) (*rpc.Lane, error) {
-			if service == laneOfRuns {
-				asked, service = asked+1, "unknown"
-			}
-			return lane(ctx, n, service, owes)
-		}
-		id, all := fillRun(t, f.stores[1], 2)
-		for range 600 {
-			f.client.peer("n1").in.measure(1, 0)
-			if next, _ := f.stores[1].(*store).ReadRun(id, runBytes, 2, storage.Protected); next != nil {
-				t.Fatal("a run of a node that doesn't know them")
-			}
-			time.Sleep(100 * time.Millisecond)
-		}
-		if asked != 1 {
-			t.Errorf("asked %d times in a minute", asked)
-		}
-		got := make([]byte, runBytes)
-		if err := f.stores[1].ReadAt(t.Context(), id, 0, got); err != nil || !bytes.Equal(got, all[:runBytes]) {
-			t.Error(err)
-		}
 	})
 }
 
@@ -217,7 +184,7 @@ func TestNodeFailsDuringGet(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				s := newSix(t, byLanes)
+				s := newSix(t)
 				refs, err := s.write(t.Context(), data, bytes.NewReader(data))
 				if err != nil {
 					t.Fatal(err)
@@ -271,7 +238,7 @@ func TestRunAcceptsOnlyTheAnswerToItsRequest(t *testing.T) {
 // A run of encrypted shards begins with two requests. The next read must not get the answer to the second one.
 func TestRefusedRunLeavesNoAnswerOnItsLane(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		f := newFaulty(t, byLanes, ServerConfig{}, Config{Format: func() topology.Format { return topology.Format7 }})
+		f := newFaulty(t, ServerConfig{}, Config{Format: func() topology.Format { return topology.Format7 }})
 		id, all := fillRun(t, f.stores[1], 2*runMax)
 		read := func() ([]byte, error) {
 			next, end := beginWith(t, f.stores[1], id, 2*runMax, storage.Encrypted)
@@ -291,7 +258,7 @@ func TestRefusedRunLeavesNoAnswerOnItsLane(t *testing.T) {
 func TestReadsOfAHangingDriveLeaveMemoryForOthers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const size = 1 << 20
-		f := newFaulty(t, byLanes, ServerConfig{BytesMax: 16 * size, ReservedBytes: 4 * size}, Config{})
+		f := newFaulty(t, ServerConfig{BytesMax: 16 * size, ReservedBytes: 4 * size}, Config{})
 		h, p := shard(1, size)
 		testkit.Must(t, f.stores[1].Append(t.Context(), h, p, nil))
 		f.hang = make(chan struct{})

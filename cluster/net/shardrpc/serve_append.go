@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
 
 	"cairn/proto/nodepb"
@@ -53,7 +52,7 @@ func (a *appends) report(bytes int, during time.Duration, partial bool) {
 	}
 }
 
-// arrivalStream is the other side of an appendStream: it receives *arrivals and sends *nodepb.ShardAcks.
+// arrivalStream is a lane or a gRPC stream: it receives *arrivals and sends *nodepb.ShardAcks.
 type arrivalStream interface {
 	SendHeader(metadata.MD) error
 	SendMsg(m any) error
@@ -238,22 +237,6 @@ type arrivals struct {
 	list []arrival
 }
 
-// MarshalFrame is required by rpc.Payload. The server never sends this message.
-func (f *arrivals) MarshalFrame() (mem.BufferSlice, error) {
-	return nil, malformed("a request instead of a response")
-}
-
-// UnmarshalFrame copies the payloads for which there is enough capacity. An error of the frame ends the stream.
-func (f *arrivals) UnmarshalFrame(data mem.BufferSlice) (err error) {
-	reader := data.Reader()
-	defer reader.Close()
-	head, err := readHead(reader)
-	if err != nil {
-		return err
-	}
-	return f.take(head, framePayloads{reader})
-}
-
 // payloads provides the payloads that follow a head, one after the other.
 type payloads interface {
 	has(n int) bool // reports whether there are n more bytes, as far as known
@@ -262,12 +245,6 @@ type payloads interface {
 	// checksum.
 	fill(p []byte, sum uint32) (sound bool, err error)
 }
-
-type framePayloads struct{ *mem.Reader }
-
-func (f framePayloads) has(n int) bool                          { return n <= f.Remaining() }
-func (f framePayloads) skip(n int) error                        { _, err := f.Discard(n); return err }
-func (f framePayloads) fill(p []byte, sum uint32) (bool, error) { return readPayload(f.Reader, p, sum) }
 
 // take reads the appends of a message.
 func (f *arrivals) take(head []byte, from payloads) error {

@@ -2,7 +2,6 @@ package shardrpc
 
 import (
 	"context"
-	"runtime"
 	"sync"
 	"time"
 
@@ -65,14 +64,7 @@ func setDefault[T int | int64 | time.Duration](v *T, to T) {
 // Register registers the services of s for the Clients of other nodes.
 func Register(r grpc.ServiceRegistrar, s *Server) {
 	nodepb.RegisterShardsServer(r, s)
-	r.RegisterService(&grpc.ServiceDesc{
-		ServiceName: dataService,
-		HandlerType: (*any)(nil),
-		Methods:     []grpc.MethodDesc{{MethodName: "Read", Handler: handleRead}},
-		Streams: []grpc.StreamDesc{{StreamName: "Append", ServerStreams: true, ClientStreams: true,
-			Handler: func(srv any, stream grpc.ServerStream) error { return newAppends(srv.(*Server), stream).serve() }}},
-		Metadata: "proto/nodepb/shard.proto",
-	}, s)
+	registerPayloadCalls(r, s)
 }
 
 // Close ends the streams of appends, which otherwise last as long as their nodes run. Appends in progress are finished
@@ -128,28 +120,6 @@ func (s *Server) admitBehind(g *gate, n int64) (leave func(), err error) {
 	return s.admit(g, n)
 }
 
-func handleRead(srv any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
-	req := new(nodepb.ShardReadRequest)
-	if err := decode(req); err != nil {
-		return nil, err
-	}
-	h := func(ctx context.Context, req any) (any, error) {
-		return srv.(*Server).read(ctx, req.(*nodepb.ShardReadRequest))
-	}
-	if intercept == nil {
-		return h(ctx, req)
-	}
-	return intercept(ctx, req, &grpc.UnaryServerInfo{Server: srv, FullMethod: readMethod}, h)
-}
-
-func (s *Server) read(ctx context.Context, req *nodepb.ShardReadRequest) (any, error) {
-	buf, leave, err := s.load(ctx, req, false)
-	if err != nil {
-		return nil, err
-	}
-	return newReadAnswer(buf, newReadBuffer(&s.pool, leave)), nil
-}
-
 // load reads the requested data. When the response is written, the caller must return the buffer to the pool and call
 // leave. If unverified is true, the data may be corrupt.
 func (s *Server) load(ctx context.Context, req *nodepb.ShardReadRequest, unverified bool) (buf *[]byte, leave func(), err error) {
@@ -184,34 +154,6 @@ func (s *Server) load(ctx context.Context, req *nodepb.ShardReadRequest, unverif
 		return nil, nil, err
 	}
 	return buf, leave, nil
-}
-
-// readBuffer returns the buffer of a response to the pool after the transport has written it. Until then, the buffer
-// counts against the limits, so that a slow peer cannot make the server hold more memory.
-type readBuffer struct {
-	pool    *pool
-	leave   func()
-	cleanup runtime.Cleanup
-}
-
-// newReadBuffer returns a readBuffer that calls leave exactly once. If a connection breaks, the transport silently
-// discards data that it has not written. In this case, the garbage collector frees the memory, and the limits are
-// released at that time.
-func newReadBuffer(p *pool, leave func()) *readBuffer {
-	b := &readBuffer{pool: p, leave: leave}
-	b.cleanup = runtime.AddCleanup(b, func(leave func()) { leave() }, leave)
-	return b
-}
-
-// Get implements mem.BufferPool. It is never called.
-func (b *readBuffer) Get(n int) *[]byte { return b.pool.Get(n) }
-
-// Put is called by the transport, once.
-func (b *readBuffer) Put(buf *[]byte) {
-	b.cleanup.Stop()
-	b.pool.Put(buf)
-	b.leave()
-	runtime.KeepAlive(b)
 }
 
 // call returns the drive for a call without a payload, and limits the number of such calls.

@@ -15,6 +15,7 @@ import (
 	"cairn/cluster/net/rpc"
 	"cairn/storage"
 	"cairn/storage/topology"
+	"cairn/test/testkit"
 	"cairn/test/testkit/storagetest"
 )
 
@@ -29,35 +30,21 @@ type pair struct {
 	lane   func(context.Context) (net.Conn, error) // for payloads
 }
 
-// way is the transport for payloads: gRPC calls or lanes.
-type way bool
-
-const (
-	byCalls way = false
-	byLanes way = true
-)
-
-// eachWay runs a test with both transports.
-func eachWay(t *testing.T, f func(t *testing.T, w way)) {
-	t.Run("calls", func(t *testing.T) { f(t, byCalls) })
-	t.Run("lanes", func(t *testing.T) { f(t, byLanes) })
-}
-
-// openLanes waits until the lanes to a node are open. Until then, gRPC calls are used.
+// openLanes opens the lanes to a node, so that a test does not measure the time for that.
 func openLanes(t testing.TB, c *Client, node topology.NodeID) {
-	for i := range c.peer(node).readers {
-		for range 1000 {
-			if p := c.peer(node); p.appender([]int{1, inlineBytesMax + 1}[i]) == &p.over[i] && p.readers[i].get() != nil {
-				break
+	p := c.peer(node)
+	for i := range p.readers {
+		testkit.Must(t, p.readers[i].get().awaitOpen(t.Context()))
+		p.appenders[i].warm()
+		for tries := 0; !p.appenders[i].ready.Load(); tries++ {
+			if tries == 5000 {
+				t.Fatal("no lane")
 			}
 			time.Sleep(time.Millisecond)
 		}
-		if c.peer(node).over[i].ready.Load() == nil {
-			t.Fatal("no lane")
-		}
 	}
-	c.peer(node).in.measure(1, 0) // as after the first transfer over a fast link
-	c.peer(node).out.measure(1, 0)
+	p.in.measure(1, 0) // as after the first transfer over a fast link
+	p.out.measure(1, 0)
 }
 
 // laneTo opens a lane on a connection from dial.
@@ -93,7 +80,7 @@ func (p *pair) serveLanes(t testing.TB, lis net.Listener) {
 	t.Cleanup(func() { lis.Close(); lanes.Wait() })
 }
 
-func newPair(t testing.TB, w way, sc ServerConfig, cc Config, drives map[storage.DriveID]storage.ShardStore) *pair {
+func newPair(t testing.TB, sc ServerConfig, cc Config, drives map[storage.DriveID]storage.ShardStore) *pair {
 	t.Helper()
 	p := &pair{drives: drives}
 	sc.Drives = func(id storage.DriveID) storage.ShardStore { return p.drives[id] }
@@ -113,13 +100,11 @@ func newPair(t testing.TB, w way, sc ServerConfig, cc Config, drives map[storage
 	if cc.Conn == nil {
 		cc.Conn = func(topology.NodeID) (grpc.ClientConnInterface, error) { return p.conn, nil }
 	}
-	if w == byLanes {
-		lanes := bufconn.Listen(1 << 20)
-		p.lane = lanes.DialContext
-		p.serveLanes(t, lanes)
-		cc.Lane = func(ctx context.Context, _ topology.NodeID, service string, _ func() bool) (*rpc.Lane, error) {
-			return laneTo(ctx, p.lane, service)
-		}
+	lanes := bufconn.Listen(1 << 20)
+	p.lane = lanes.DialContext
+	p.serveLanes(t, lanes)
+	cc.Lane = func(ctx context.Context, _ topology.NodeID, service string, _ func() bool) (*rpc.Lane, error) {
+		return laneTo(ctx, p.lane, service)
 	}
 	p.client = NewClient(cc)
 	t.Cleanup(func() {
@@ -133,14 +118,10 @@ func newPair(t testing.TB, w way, sc ServerConfig, cc Config, drives map[storage
 }
 
 func TestConformance(t *testing.T) {
-	eachWay(t, func(t *testing.T, w way) {
-		storagetest.ShardStore(t, func(t *testing.T) storage.ShardStore {
-			d := storagetest.NewDrive(1)
-			p := newPair(t, w, ServerConfig{}, Config{}, map[storage.DriveID]storage.ShardStore{d.ID: d})
-			if w == byLanes {
-				openLanes(t, p.client, "n1")
-			}
-			return p.client.Store("n1", d.ID)
-		})
+	storagetest.ShardStore(t, func(t *testing.T) storage.ShardStore {
+		d := storagetest.NewDrive(1)
+		p := newPair(t, ServerConfig{}, Config{}, map[storage.DriveID]storage.ShardStore{d.ID: d})
+		openLanes(t, p.client, "n1")
+		return p.client.Store("n1", d.ID)
 	})
 }

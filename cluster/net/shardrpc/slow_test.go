@@ -95,7 +95,7 @@ func TestFullLinksOnlySlowTransfersDown(t *testing.T) {
 		for _, wasFast := range []bool{false, true} {
 			t.Run(fmt.Sprint(rate/mbit, " Mbit/s, was fast: ", wasFast), func(t *testing.T) {
 				bubble.Test(t, func(t *testing.T) {
-					m := newMachines(t, byLanes)
+					m := newMachines(t)
 					m.limit(netsim.Rule{Latency: netsim.Duration(10 * time.Millisecond)}, otherZones()...)
 					for i := 0; wasFast && i < 3; i++ {
 						m.readAll(m.writeAll(2, data), data, 0, len(data))
@@ -130,10 +130,10 @@ func TestFullLinksOnlySlowTransfersDown(t *testing.T) {
 func TestLongFastLinkCarriesMoreThanOneConnectionCan(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		m, data := newMachines(t, byLanes), testkit.Content(1, 8<<20)
+		m, data := newMachines(t), testkit.Content(1, 8<<20)
 		m.limit(netsim.Rule{Latency: netsim.Duration(50 * time.Millisecond)}, otherZones()...)
 		m.writeAll(8, data)
-		if m.shards.peer("2").over[2].number == 0 {
+		if m.shards.peer("2").appenders[2].number == 0 {
 			t.Error("all appends used one lane, want several")
 		}
 	})
@@ -141,7 +141,7 @@ func TestLongFastLinkCarriesMoreThanOneConnectionCan(t *testing.T) {
 
 func TestReadsAvoidAFarZone(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		m, data, far := newMachines(t, byLanes), testkit.Content(1, 1<<20), otherZones()[:2]
+		m, data, far := newMachines(t), testkit.Content(1, 1<<20), otherZones()[:2]
 		m.limit(netsim.Rule{Latency: netsim.Duration(50 * time.Millisecond)}, far...)
 		all := m.writeAll(8, data)
 		moved, _ := m.moved(far, func() {
@@ -160,7 +160,7 @@ func TestReadsAvoidAFarZone(t *testing.T) {
 
 func TestReadsLeaveALinkThatTrickles(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		m, data := newMachines(t, byLanes), testkit.Content(1, 1<<20)
+		m, data := newMachines(t), testkit.Content(1, 1<<20)
 		all := m.writeAll(8, data)
 		m.readAll(all, data, 0, len(data))
 		m.limit(netsim.Rule{Bandwidth: mbit}, otherZones()[:2]...)
@@ -172,7 +172,7 @@ func TestReadsLeaveALinkThatTrickles(t *testing.T) {
 
 func TestRebuildVerifiesShardsWithoutFetchingThem(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		m, data := newMachines(t, byLanes), testkit.Content(1, 3<<20)
+		m, data := newMachines(t), testkit.Content(1, 3<<20)
 		ref := m.writeAll(1, data)[0][0]
 		m.limit(netsim.Rule{Bandwidth: 5 * mbit}, otherZones()...)
 		for i := range 6 {
@@ -188,7 +188,7 @@ func TestRebuildVerifiesShardsWithoutFetchingThem(t *testing.T) {
 
 func TestTransferMayTakeLongerThanItsTimeout(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		m := newMachines(t, byLanes)
+		m := newMachines(t)
 		openLanes(t, m.shards, "2")
 		m.limit(netsim.Rule{Bandwidth: mbit}, "2")
 		s := m.shards.Store("2", m.order[1].drive.ID)
@@ -206,8 +206,8 @@ func TestTransferMayTakeLongerThanItsTimeout(t *testing.T) {
 }
 
 func TestBusyNeighborDoesNotHideAHangingDrive(t *testing.T) {
-	eachBubble(t, func(t *testing.T, w way) {
-		f := newFaulty(t, w, ServerConfig{}, Config{})
+	bubble.Test(t, func(t *testing.T) {
+		f := newFaulty(t, ServerConfig{}, Config{})
 		f.hang = make(chan struct{})
 		h, p := shard(1, 30_000)
 		read, written := make(chan error, 1), async(f.stores[0], 1, len(p))

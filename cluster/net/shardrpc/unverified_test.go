@@ -32,7 +32,7 @@ func (u unverifying) ReadUnverified(ctx context.Context, id storage.ShardID, off
 // follows a wrong tag is a plain one, so it finds the corrupt shard.
 func TestUnverifiedRunsNeedAClientThatAuthenticates(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := newSix(t, byLanes)
+		s := newSix(t)
 		var first, later atomic.Int64
 		for _, n := range s.order {
 			n.drives[n.drive.ID] = unverifying{n.drive, &first, &later}

@@ -16,6 +16,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/storage"
 	"cairn/storage/topology"
+	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/storagetest"
 	"cairn/test/testkit/tier"
@@ -39,7 +40,7 @@ type machines struct {
 	holes   []netsim.Rule
 }
 
-func newMachines(t *testing.T, w way) *machines {
+func newMachines(t *testing.T) *machines {
 	m := &machines{six: &six{Cluster: storagetest.NewCluster(3, 2)}, t: t, sim: netsim.New(1), servers: map[topology.NodeID]*rpc.Server{},
 		at: map[topology.NodeID]string{}, listens: map[topology.NodeID]net.Listener{}, place: map[topology.NodeID]netsim.Place{}}
 	m.net = memnet.New(m.sim)
@@ -63,10 +64,7 @@ func newMachines(t *testing.T, w way) *machines {
 			defer m.mu.Unlock()
 			return []string{m.at[n]}
 		}})
-	cfg := Config{Conn: m.client.ConnOf(rpc.Bulk), Reachable: m.client.Reachable, RoundTrip: m.client.RoundTrip}
-	if w == byLanes {
-		cfg.Lane = m.client.Lane
-	}
+	cfg := Config{Conn: m.client.ConnOf(rpc.Bulk), Reachable: m.client.Reachable, RoundTrip: m.client.RoundTrip, Lane: m.client.Lane}
 	shards := NewClient(cfg)
 	t.Cleanup(func() {
 		shards.Close()
@@ -176,8 +174,8 @@ func (m *machines) use(bodies [][]byte, span time.Duration) (most time.Duration)
 // machines disappear next. Old connections must not count as connections to the nodes.
 func TestMachinesVanishAndReturnElsewhere(t *testing.T) {
 	tier.CI(t)
-	eachBubble(t, func(t *testing.T, w way) {
-		m := newMachines(t, w)
+	bubble.Test(t, func(t *testing.T) {
+		m := newMachines(t)
 		ctx, cancel := context.WithCancel(t.Context())
 		var beats sync.WaitGroup
 		beats.Go(func() { m.beat(ctx) })

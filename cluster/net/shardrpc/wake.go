@@ -11,7 +11,7 @@ import (
 // wakeMargin is added to storage.WakeTimeout for the network.
 const wakeMargin = 2 * time.Second
 
-// Wake implements storage.Waker. It fails immediately for a node of 0.4.0.
+// Wake implements storage.Waker.
 func (s *store) Wake(ctx context.Context, cause storage.WakeCause) error {
 	ctx, cancel := context.WithTimeout(ctx, storage.WakeTimeout+wakeMargin)
 	defer cancel()

@@ -1,43 +1,24 @@
 package shardrpc
 
 import (
-	"encoding/binary"
-	"hash/crc32"
-	"io"
 	"strings"
-
-	"google.golang.org/grpc/mem"
 
 	"cairn/proto/nodepb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
 )
 
-// Names of the services that are not generated, because their messages are frames.
-const (
-	dataService  = "cairn.node.ShardData"
-	appendMethod = "/" + dataService + "/Append"
-	readMethod   = "/" + dataService + "/Read"
-)
-
 // Limits for one message.
 const (
-	payloadBytesMax = 12 << 20 // per append: with its head, it must fit into a message of 16 MiB
+	payloadBytesMax = 12 << 20 // per append
 	readBytesMax    = 4 << 20  // per response; longer reads are divided
 	batchBytesMax   = 1 << 20  // payloads per batch, unless a single one is larger
 	batchMax        = 64       // appends per batch
-	inlineBytesMax  = 16 << 10 // payloads up to this size are copied into the frame
-	headBytesMax    = 1 << 20
-	prefixBytes     = 8
-	removalsMax     = 4096 // chunks per call of Remove
-	epochsMax       = 4096 // placement groups per call of SetEpochs
-	listPage        = 512  // shards per page of List
+	inlineBytesMax  = 16 << 10 // payloads up to this size count as small
+	removalsMax     = 4096     // chunks per call of Remove
+	epochsMax       = 4096     // placement groups per call of SetEpochs
+	listPage        = 512      // shards per page of List
 )
-
-// castagnoli returns the table for CRC32C. The computation uses the processor's instruction.
-func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
-
-func checksum(p []byte) uint32 { return crc32.Checksum(p, castagnoli()) }
 
 func toID(id storage.ShardID) *nodepb.ShardID {
 	return &nodepb.ShardID{Pg: uint32(id.PG), Chunk: id.Chunk[:], Stripe: uint32(id.Stripe), Index: uint32(id.Index)}
@@ -100,105 +81,9 @@ func fromError(m *nodepb.Error) error {
 	return &errs.Error{Kind: errs.Kind(m.Kind), Op: m.Op, Subject: m.Subject, Detail: m.Detail}
 }
 
-// putPrefix writes the prefix of a head, which must already be in frame after it.
-func putPrefix(frame []byte, head int) {
-	binary.LittleEndian.PutUint32(frame, uint32(head))
-	binary.LittleEndian.PutUint32(frame[4:], checksum(frame[prefixBytes:prefixBytes+head]))
-}
-
-// readHead reads the prefix and the head of a frame.
-func readHead(r *mem.Reader) ([]byte, error) {
-	var prefix [prefixBytes]byte
-	if _, err := io.ReadFull(r, prefix[:]); err != nil {
-		return nil, malformed("a frame without a head")
-	}
-	n := int(binary.LittleEndian.Uint32(prefix[:]))
-	if n > headBytesMax || n > r.Remaining() {
-		return nil, malformed("a head that is too long")
-	}
-	head := make([]byte, n)
-	if _, err := io.ReadFull(r, head); err != nil {
-		return nil, malformed("a head cut short")
-	}
-	if checksum(head) != binary.LittleEndian.Uint32(prefix[4:]) {
-		return nil, damaged("a message")
-	}
-	return head, nil
-}
-
 // damaged returns the error for data that was changed on its way between two nodes.
 func damaged(what string) error {
 	return errs.New(errs.Unavailable, "shardrpc", "", what+" was damaged on its way between two nodes")
-}
-
-// readPayload fills p from the frame and reports whether it matches the checksum.
-func readPayload(r *mem.Reader, p []byte, sum uint32) (sound bool, err error) {
-	table, crc := castagnoli(), uint32(0)
-	for rest := p; len(rest) > 0; {
-		n, err := r.Read(rest)
-		if err != nil {
-			return false, malformed("a payload cut short")
-		}
-		crc = crc32.Update(crc, table, rest[:n])
-		rest = rest[n:]
-	}
-	return crc == sum, nil
-}
-
-// readReply is the response to a read. Its destination is set in advance.
-type readReply struct {
-	into []byte
-}
-
-// MarshalFrame is required by rpc.Payload. The client never sends this message.
-func (r *readReply) MarshalFrame() (mem.BufferSlice, error) {
-	return nil, malformed("a response instead of a request")
-}
-
-// UnmarshalFrame copies the data to its destination.
-func (r *readReply) UnmarshalFrame(data mem.BufferSlice) error {
-	reader := data.Reader()
-	defer reader.Close()
-	head, err := readHead(reader)
-	if err != nil {
-		return err
-	}
-	var m nodepb.ShardReadHead
-	if err := m.UnmarshalVT(head); err != nil {
-		return malformed("the header of a response")
-	}
-	if int(m.PayloadBytes) != len(r.into) {
-		return malformed("a response of the wrong length")
-	}
-	sound, err := readPayload(reader, r.into, m.PayloadCrc)
-	if err == nil && !sound {
-		err = damaged("what was read")
-	}
-	return err
-}
-
-// readAnswer is the response to a read on the server side.
-type readAnswer struct {
-	head    []byte // including its prefix
-	payload mem.Buffer
-}
-
-func newReadAnswer(payload *[]byte, pool mem.BufferPool) *readAnswer {
-	m := nodepb.ShardReadHead{PayloadBytes: uint32(len(*payload)), PayloadCrc: checksum(*payload)}
-	head := make([]byte, prefixBytes+m.SizeVT())
-	_, _ = m.MarshalToSizedBufferVT(head[prefixBytes:]) // the buffer has sufficient size
-	putPrefix(head, len(head)-prefixBytes)
-	return &readAnswer{head, mem.NewBuffer(payload, pool)}
-}
-
-// MarshalFrame passes the bytes to the transport.
-func (a *readAnswer) MarshalFrame() (mem.BufferSlice, error) {
-	return mem.BufferSlice{mem.SliceBuffer(a.head), a.payload}, nil
-}
-
-// UnmarshalFrame is required by rpc.Payload. The server never receives this message.
-func (a *readAnswer) UnmarshalFrame(mem.BufferSlice) error {
-	return malformed("a request instead of a response")
 }
 
 // validText converts s to a valid protobuf string.
