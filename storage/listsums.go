@@ -1,20 +1,11 @@
 package storage
 
 import (
-	"context"
 	"encoding/binary"
 	"math/bits"
 
 	"github.com/cespare/xxhash/v2"
 )
-
-// ListSummer is an optional capability of a ShardStore. It shows where the lists of two drives differ, without a
-// listing.
-type ListSummer interface {
-	// ListSums returns ListSumTable.Of for the shards that List would return. It fails unless all their files exist.
-	// Busy means that the drive is still reading its index after a start.
-	ListSums(ctx context.Context, pg PGID, index uint8) (ListSums, error)
-}
 
 // BirthDay is the day on which a chunk was created, since 1970.
 type BirthDay uint64

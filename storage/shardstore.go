@@ -14,7 +14,7 @@ type ShardHeader struct {
 	Owner  Owner
 	Layout Layout // of the whole chunk, as far as known: Length is 0 while the chunk is still being written
 
-	// Deferred allows a ChunkSyncer to answer the append before its sync. It is not stored.
+	// Deferred allows the drive to answer the append before its sync: see ShardStore.SyncChunk. It is not stored.
 	Deferred bool
 }
 
@@ -32,8 +32,22 @@ type ShardStore interface {
 	// removed); DriveFull; DriveFailed (also for every later call); Conflict (the shard exists with other bytes). After
 	// any error except StaleEpoch, Gone, DriveFull and Conflict, the shard may or may not be durable.
 	//
-	// The one exception to durability is h.Deferred: see ChunkSyncer.
+	// The one exception to durability is h.Deferred: see SyncChunk.
 	Append(ctx context.Context, h ShardHeader, payload []byte, done func()) error
+
+	// AppendAsync is Append without waiting. It never blocks. It calls done exactly once with the result that Append would
+	// have returned, from any goroutine and possibly before AppendAsync returns. From then on, the store neither reads nor
+	// keeps the payload. done must not block and may call AppendAsync. If the queue is full, the result is immediately
+	// Busy, whereas Append would wait. It saves the caller one goroutine per shard.
+	AppendAsync(h ShardHeader, payload []byte, done func(error))
+
+	// SyncChunk returns nil if the shard last is durable, and so are those with its index in all earlier stripes of the
+	// chunk. Their appends must have returned. NotFound means that one of them is missing. It may be repeated.
+	//
+	// So a drive can sync once for many appends. If ShardHeader.Deferred is set, a successful append means only that the
+	// shard is written. A crash can lose it, and reads and lists do not find it until the store has synced, which it does
+	// by itself after about a second.
+	SyncChunk(ctx context.Context, last ShardID) error
 
 	// ReadAt fills p with the bytes of the shard that start at off. Before it returns nil, it verifies every checksum
 	// block that it touches. If p is empty, ReadAt reads nothing and only reports whether a file that should contain the
@@ -46,6 +60,11 @@ type ShardStore interface {
 	// shard). Busy and Unavailable mean only that the shard cannot be read now.
 	ReadAt(ctx context.Context, id ShardID, off int, p []byte) error
 
+	// Header returns the header of a live shard as it was written with its bytes. It reads the header from the location of
+	// the bytes, not from an index, and verifies its checksum. Resync and scrub use it to identify a
+	// shard that no row describes, and the checker to find the owner of a shard. Errors: see ReadAt.
+	Header(ctx context.Context, id ShardID) (ShardHeader, error)
+
 	// Remove durably marks chunks as removed and reclaims their space soon after. From then on, reads of their shards
 	// return Gone and appends are rejected. The drive also records chunks that it never stored (for at least
 	// TombstoneTTL), so that neither a late append nor a repair can restore them. Remove is idempotent.
@@ -55,10 +74,27 @@ type ShardStore interface {
 	// until fn returns false. It reads the index in pages and holds no lock while fn runs.
 	List(ctx context.Context, pg PGID, from ChunkID, fn func(ShardInfo) bool) error
 
+	// ListSums returns ListSumTable.Of for the shards that List would return. It fails unless all their files exist.
+	// Busy means that the drive is still reading its index after a start. The sums show where the lists of two
+	// drives differ, without a listing.
+	ListSums(ctx context.Context, pg PGID, index uint8) (ListSums, error)
+
+	// Sizes returns the approximate number of bytes that the shards of each placement group use on the drive. The values
+	// may be a few minutes old.
+	Sizes(ctx context.Context) (map[PGID]int64, error)
+
 	// SetEpochs durably raises the epochs of placement groups. It ignores epochs lower than the known ones. After a start,
 	// a drive rejects appends (StaleEpoch) to a group until SetEpochs has set the epoch of that group. SetEpochs also
 	// syncs all deferred appends that have returned, so that later lists contain them.
 	SetEpochs(ctx context.Context, epochs map[PGID]Epoch) error
+
+	// Wake returns when the disk spins, which is immediately if it is in use. A drive that needs more than WakeTimeout
+	// fails. Every other call wakes the disk too, but within the caller's deadline, and one disk after the other.
+	Wake(ctx context.Context, cause WakeCause) error
+
+	// Behind returns the same drive for background work. While clients use the drive, its Append, ReadAt and Header wait,
+	// except for a small share of the drive's time.
+	Behind() ShardStore
 }
 
 // TombstoneTTL is how long a drive remembers that a chunk was removed. It is longer than any append to the chunk can be
@@ -77,14 +113,6 @@ type ShardInfo struct {
 	Bytes int
 }
 
-// HeaderReader is an optional capability of a ShardStore. Resync and scrub use it to identify a shard that no row
-// describes, and the checker uses it to find the owner of a shard.
-type HeaderReader interface {
-	// Header returns the header of a live shard as it was written with its bytes. It reads the header from the location of
-	// the bytes, not from an index, and verifies its checksum. Errors: see ReadAt.
-	Header(ctx context.Context, id ShardID) (ShardHeader, error)
-}
-
 // Releaser is an optional capability of a ShardStore: it frees the space of shards that have moved to another drive.
 type Releaser interface {
 	// Release forgets the shards of these chunks of a placement group that no longer uses the drive, and reclaims their
@@ -94,29 +122,6 @@ type Releaser interface {
 	// epoch is the epoch of the group in the table that no longer assigns the drive to the group. If the drive knows a
 	// later epoch, Release returns StaleEpoch. After an error, some of the shards may be forgotten. Release is idempotent.
 	Release(ctx context.Context, pg PGID, epoch Epoch, chunks []ChunkID) error
-}
-
-// Sizer is an optional capability of a ShardStore.
-type Sizer interface {
-	// Sizes returns the approximate number of bytes that the shards of each placement group use on the drive. The values
-	// may be a few minutes old.
-	Sizes(ctx context.Context) (map[PGID]int64, error)
-}
-
-// Yielder is an optional capability of a ShardStore whose drive gives priority to clients.
-type Yielder interface {
-	// Behind returns the same drive for background work. While clients use the drive, Append, ReadAt and, if available,
-	// Header wait, except for a small share of the drive's time.
-	Behind() ShardStore
-}
-
-// Behind returns a drive for background work, which yields to clients if the drive can distinguish them. It returns nil
-// for nil.
-func Behind(s ShardStore) ShardStore {
-	if y, ok := s.(Yielder); ok {
-		return y.Behind()
-	}
-	return s
 }
 
 // MediumReader is an optional capability of a ShardStore. A check of a drive must read the medium, not the contents of
@@ -144,23 +149,4 @@ type RunOpener interface {
 type FilePlace struct {
 	File *os.File
 	Off  int64
-}
-
-// AsyncAppender is an optional capability of a ShardStore that queues appends anyway. It saves the caller one goroutine
-// per shard.
-type AsyncAppender interface {
-	// AppendAsync is Append without waiting. It never blocks. It calls done exactly once with the result that Append would
-	// have returned, from any goroutine and possibly before AppendAsync returns. From then on, the store neither reads nor
-	// keeps the payload. done must not block and may call AppendAsync. If the queue is full, the result is immediately
-	// Busy, whereas Append would wait.
-	AppendAsync(h ShardHeader, payload []byte, done func(error))
-}
-
-// ChunkSyncer is an optional capability of a ShardStore that can sync once for many appends. If ShardHeader.Deferred is
-// set, a successful append means only that the shard is written. A crash can lose it, and reads and lists do not find it
-// until the store has synced, which it does by itself after about a second. Other stores ignore that field.
-type ChunkSyncer interface {
-	// SyncChunk returns nil if the shard last is durable, and so are those with its index in all earlier stripes of the
-	// chunk. Their appends must have returned. NotFound means that one of them is missing. It may be repeated.
-	SyncChunk(ctx context.Context, last ShardID) error
 }

@@ -1,19 +1,9 @@
 package storage
 
-import (
-	"context"
-	"time"
-)
+import "time"
 
 // WakeTimeout is how long a disk may take to spin up. Clients usually wait for 60 seconds.
 const WakeTimeout = 45 * time.Second
-
-// Waker is an optional capability of a ShardStore whose disk the operating system may have stopped.
-type Waker interface {
-	// Wake returns when the disk spins, which is immediately if it is in use. A drive that needs more than WakeTimeout
-	// fails. Every other call wakes the disk too, but within the caller's deadline, and one disk after the other.
-	Wake(ctx context.Context, cause WakeCause) error
-}
 
 // WakeCause is the reason why a drive was woken. Its values are labels of a metric.
 type WakeCause string

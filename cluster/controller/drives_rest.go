@@ -231,7 +231,8 @@ func (rm *restManager) WakeAllDrives(ctx context.Context) bool {
 	for id := range rm.view.Topology().Drives {
 		if rm.Resting(id) {
 			wakes.Go(func() {
-				if w, ok := rm.drives.anyStore(id).(storage.Waker); !ok || w.Wake(ctx, storage.WakeOperator) != nil {
+				store := rm.drives.anyStore(id)
+				if store == nil || store.Wake(ctx, storage.WakeOperator) != nil {
 					failed.Store(true)
 				}
 			})

@@ -241,14 +241,14 @@ func (pl *placer) querySizes(ctx context.Context, t *topology.Topology, spaces p
 		slots = make(chan struct{}, sizeQueriesMax)
 	)
 	for id, space := range spaces {
-		sizer, ok := store(id).(storage.Sizer)
-		if !ok || !plan.IsUp(t, id) {
+		shards := store(id)
+		if shards == nil || !plan.IsUp(t, id) {
 			continue
 		}
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			sizes, err := sizer.Sizes(ctx)
+			sizes, err := shards.Sizes(ctx)
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {

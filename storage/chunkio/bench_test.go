@@ -20,6 +20,10 @@ func (nullDrive) Append(_ context.Context, _ storage.ShardHeader, _ []byte, done
 	return nil
 }
 
+func (nullDrive) AppendAsync(_ storage.ShardHeader, _ []byte, done func(error)) { done(nil) }
+
+func (nullDrive) SyncChunk(context.Context, storage.ShardID) error { return nil }
+
 func (nullDrive) ReadAt(context.Context, storage.ShardID, int, []byte) error { return nil }
 
 // nullAsyncDrive is a nullDrive that responds from a separate goroutine, like the writer of a real drive.

@@ -23,6 +23,8 @@ import (
 // fakeDrive is an in-memory drive with faults that can be enabled. It also checks that callers follow the contract: a
 // payload must not change before done.
 type fakeDrive struct {
+	storage.ShardStore // nil: the data plane does not call the other methods
+
 	t  testing.TB
 	id storage.DriveID
 
@@ -163,9 +165,28 @@ func (d *fakeDrive) Remove(ctx context.Context, chunks []storage.ChunkRemoval) e
 	return nil
 }
 
-func (d *fakeDrive) List(context.Context, storage.PGID, storage.ChunkID, func(storage.ShardInfo) bool) error {
-	panic("not used")
+// AppendAsync always returns Busy, so that the caller uses Append. See asyncDrive.
+func (d *fakeDrive) AppendAsync(_ storage.ShardHeader, _ []byte, done func(error)) {
+	done(errs.New(errs.Busy, "append", "", ""))
 }
+
+// SyncChunk only looks for the shards, because Append defers nothing.
+func (d *fakeDrive) SyncChunk(_ context.Context, last storage.ShardID) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	id := last
+	for stripe := range int(last.Stripe) + 1 {
+		id.Stripe = uint16(stripe)
+		if _, ok := d.shards[id]; !ok {
+			return errs.New(errs.NotFound, "sync", id.String(), "")
+		}
+	}
+	return nil
+}
+
+func (d *fakeDrive) Wake(context.Context, storage.WakeCause) error { return nil }
+
+func (d *fakeDrive) Behind() storage.ShardStore { return d }
 
 func (d *fakeDrive) SetEpochs(_ context.Context, epochs map[storage.PGID]storage.Epoch) error {
 	d.mu.Lock()
@@ -183,11 +204,13 @@ func (d *fakeDrive) set(f func(*fakeDrive)) {
 	f(d)
 }
 
-// asyncDrive is a fakeDrive with the optional queue, which is short, so that Busy occurs, too.
+// asyncDrive is a fakeDrive with a queue, which is short, so that Busy occurs, too.
 type asyncDrive struct {
 	*fakeDrive
 	slots chan struct{}
 }
+
+func (d asyncDrive) Behind() storage.ShardStore { return d }
 
 func (d asyncDrive) AppendAsync(h storage.ShardHeader, payload []byte, done func(error)) {
 	select {

@@ -22,6 +22,8 @@ func (unread) ReadCachedRun(storage.ShardID, int, bool) func([]byte, time.Durati
 	return func([]byte, time.Duration) error { return errs.Wrap(errs.Closed, "test", "", storage.ErrFirstRead) }
 }
 
+func (u unread) Behind() storage.ShardStore { return u }
+
 func (u unread) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byte) error {
 	u.before(ctx, id, p)
 	return u.ShardStore.ReadAt(ctx, id, off, p)

@@ -56,6 +56,8 @@ func (d queuedDrive) wait() {
 	<-d.turn
 }
 
+func (d queuedDrive) Behind() storage.ShardStore { return d }
+
 func (d queuedDrive) Append(ctx context.Context, h storage.ShardHeader, payload []byte, done func()) error {
 	if d.wait(); ctx.Err() != nil {
 		done()

@@ -516,7 +516,7 @@ func (r *reader) readAt(ctx context.Context, d storage.DriveID, id storage.Shard
 		return errs.New(errs.DriveFailed, "chunkio.read", d.Short(), "the drive is not reachable")
 	}
 	if r.lane >= background {
-		store = storage.Behind(store)
+		store = store.Behind()
 	}
 	return store.ReadAt(ctx, id, off, mem)
 }

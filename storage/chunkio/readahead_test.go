@@ -17,6 +17,8 @@ type announcing struct {
 	stripes *atomic.Int64
 }
 
+func (a announcing) Behind() storage.ShardStore { return a }
+
 func (a announcing) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byte) error {
 	a.stripes.Add(int64(storage.ReadAhead(ctx)))
 	return a.ShardStore.ReadAt(ctx, id, off, p)

@@ -40,7 +40,7 @@ func (p *Plane) RebuildMissing(ctx context.Context, owner storage.Owner, ref *me
 	return p.rebuild(ctx, owner, ref, indexes, rebuildMissing)
 }
 
-// RebuildUnverified is Rebuild without the read-back, and with deferred appends (storage.ChunkSyncer). The caller must
+// RebuildUnverified is Rebuild without the read-back, and with deferred appends (ShardHeader.Deferred). The caller must
 // read the shards later, before it relies on them.
 func (p *Plane) RebuildUnverified(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
 	return p.rebuild(ctx, owner, ref, indexes, rebuildUnverified)
@@ -230,7 +230,7 @@ func (r *runRebuild) copyFromPrevious(ctx context.Context, stripe, i int) bool {
 	if store == nil || c.view.topology.Drives[before].State != topology.DriveActive || p.drive(before).slow.Load() {
 		return false
 	}
-	err := r.read(ctx, p.drive(before), storage.Behind(store), r.id(stripe, i), func(shard []byte) { r.add(stripe, i, shard) })
+	err := r.read(ctx, p.drive(before), store.Behind(), r.id(stripe, i), func(shard []byte) { r.add(stripe, i, shard) })
 	if errs.Is(err, errs.Timeout) {
 		r.latePrevious.add(i)
 	}
@@ -369,11 +369,11 @@ func (p *Plane) target(c *readChunk, i int) (storage.ShardStore, storage.Epoch, 
 		return nil, 0, errs.New(errs.Unavailable, "chunkio.rebuild", c.id.String(), "the placement group no longer exists")
 	}
 	d := g.drives[i].id
-	store := storage.Behind(p.cfg.Store(d))
+	store := p.cfg.Store(d)
 	if !g.active.has(i) || store == nil {
 		return nil, 0, errs.New(errs.Unavailable, "chunkio.rebuild", d.Short(), "the drive for the shard is down")
 	}
-	return store, g.pg.Epoch, nil
+	return store.Behind(), g.pg.Epoch, nil
 }
 
 // readWithTimeout is like ReadAt, but returns when ctx ends. The buffer is retained until the drive no longer uses it.

@@ -118,6 +118,8 @@ func TestRebuildRefusals(t *testing.T) {
 
 type lyingDrive struct{ *fakeDrive }
 
+func (d lyingDrive) Behind() storage.ShardStore { return d }
+
 func (lyingDrive) Append(_ context.Context, _ storage.ShardHeader, _ []byte, done func()) error {
 	done()
 	return nil

@@ -101,7 +101,7 @@ func (l *slot) readyLocked() bool {
 		return false
 	}
 	if s.w.lane >= background {
-		l.store = storage.Behind(l.store)
+		l.store = l.store.Behind()
 	} else if l.drive.slow.Load() {
 		s.slow.add(l.index)
 	}
@@ -109,8 +109,8 @@ func (l *slot) readyLocked() bool {
 	if (lag > 0 && !s.w.plane.isProgressing(s.chunk.group, l.index) || s.slow.has(l.index)) && !errs.Is(s.w.why, errs.DriveFull) {
 		s.lagging.add(l.index)
 	}
-	_, syncsChunks := l.store.(storage.ChunkSyncer)
-	if l.deferred = s.chunk.defersSyncs && syncsChunks && !s.slow.has(l.index); l.deferred {
+	l.deferred = s.chunk.defersSyncs && !s.slow.has(l.index)
+	if l.deferred {
 		s.deferred.add(l.index)
 	}
 	s.buf.retain()
@@ -120,15 +120,7 @@ func (l *slot) readyLocked() bool {
 }
 
 // start passes the shard to its drive.
-func (l *slot) start() {
-	if async, ok := l.store.(storage.AsyncAppender); ok {
-		async.AppendAsync(l.header(), l.payload(), l.finish)
-		return
-	}
-	l.ship.w.mu.Lock()
-	l.startBlockingLocked()
-	l.ship.w.mu.Unlock()
-}
+func (l *slot) start() { l.store.AppendAsync(l.header(), l.payload(), l.finish) }
 
 // finish receives the result of an asynchronous append, which also returns the buffer.
 func (l *slot) finish(err error) {
@@ -146,15 +138,11 @@ func (l *slot) waitInLine() bool {
 	if l.ship.left {
 		return false
 	}
-	l.startBlockingLocked()
-	return true
-}
-
-func (l *slot) startBlockingLocked() {
 	ctx := l.ship.w.contextForAppendLocked()
 	go func() {
 		l.answer(l.store.Append(ctx, l.header(), l.payload(), l.returned))
 	}()
+	return true
 }
 
 func (l *slot) payload() []byte { return l.ship.shards[l.index] }

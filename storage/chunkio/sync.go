@@ -137,11 +137,11 @@ func (p *Plane) syncShards(ctx context.Context, c *stagedChunk) (durable shardSe
 func (p *Plane) syncShard(ctx context.Context, c *stagedChunk, i int) error {
 	last := storage.ShardID{PG: c.group.pg.ID, Chunk: c.id, Stripe: uint16(c.layout.Stripes() - 1), Index: uint8(i)}
 	for attempt := 1; ; attempt++ {
-		syncer, ok := p.cfg.Store(c.group.drives[i].id).(storage.ChunkSyncer)
-		if !ok {
+		store := p.cfg.Store(c.group.drives[i].id)
+		if store == nil {
 			return errs.New(errs.DriveFailed, "chunkio.sync", c.group.drives[i].id.Short(), "the drive is unreachable")
 		}
-		err := syncer.SyncChunk(ctx, last)
+		err := store.SyncChunk(ctx, last)
 		again := errs.Is(err, errs.Busy) || attempt == 1 && errs.Is(err, errs.Unavailable)
 		if !again || !retry.Sleep(ctx, retry.Delay(resendPauseMin, resendPauseMax, attempt)) {
 			return err

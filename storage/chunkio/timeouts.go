@@ -94,8 +94,8 @@ func (p *Plane) withDeadline(ctx context.Context, to *drive, d direction) (conte
 // link returns the state of the network for the writes or reads of a lane at a drive.
 func (p *Plane) link(id storage.DriveID, lane direction) storage.LinkState {
 	store := p.cfg.Store(id)
-	if lane >= background {
-		store, lane = storage.Behind(store), lane-background
+	if store != nil && lane >= background {
+		store, lane = store.Behind(), lane-background
 	}
 	switch remote, ok := store.(storage.Remote); {
 	case !ok:

@@ -19,6 +19,8 @@ type unverifying struct {
 	reads *atomic.Int64
 }
 
+func (u unverifying) Behind() storage.ShardStore { return u }
+
 func (u unverifying) ReadUnverified(ctx context.Context, id storage.ShardID, off int, p []byte) error {
 	u.reads.Add(1)
 	return u.ReadAt(ctx, id, off, p)
@@ -53,6 +55,8 @@ func TestUnverifiedReadsNeedAClientThatAuthenticates(t *testing.T) {
 
 // corruptParity has damaged parity shards in the second stripe, which only a read with checksums notices.
 type corruptParity struct{ storage.ShardStore }
+
+func (c corruptParity) Behind() storage.ShardStore { return c }
 
 func (c corruptParity) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byte) error {
 	if id.Stripe == 1 && id.Index >= 3 {

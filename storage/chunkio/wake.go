@@ -11,7 +11,7 @@ import (
 // spinsFor is how long a hard disk is taken to spin after a response. Standby timers are much longer.
 const spinsFor = 10 * time.Second
 
-// wakeCall is a call of storage.Waker that all requests of this process share.
+// wakeCall is a call of ShardStore.Wake that all requests of this process share.
 type wakeCall struct {
 	began time.Time
 	done  chan struct{}
@@ -23,8 +23,8 @@ func (p *Plane) beginWake(d *drive, lane direction, now time.Duration) *wakeCall
 	if last := max(d.progress[outbound].Load(), d.woken.Load()); last != 0 && now-time.Duration(last) < spinsFor {
 		return nil
 	}
-	waker, ok := p.cfg.Store(d.id).(storage.Waker)
-	if !ok {
+	store := p.cfg.Store(d.id)
+	if store == nil {
 		return nil
 	}
 	call := &wakeCall{time.Now(), make(chan struct{})}
@@ -36,7 +36,7 @@ func (p *Plane) beginWake(d *drive, lane direction, now time.Duration) *wakeCall
 		cause = storage.WakeBackground
 	}
 	go func() {
-		_ = waker.Wake(context.Background(), cause) // it has its own time limit
+		_ = store.Wake(context.Background(), cause) // it has its own time limit
 		d.woken.Store(int64(time.Since(p.began)) + 1)
 		d.waking.Store(nil)
 		close(call.done)

@@ -193,9 +193,7 @@ func (d *Drive) append(ctx context.Context, h storage.ShardHeader, payload []byt
 	return err
 }
 
-var _ storage.AsyncAppender = (*Drive)(nil)
-
-// AppendAsync implements storage.AsyncAppender. It computes the checksums in the calling goroutine, because the payload
+// AppendAsync implements storage.ShardStore. It computes the checksums in the calling goroutine, because the payload
 // is in the cache of that processor. If the drive fails while its writer hangs, done is not called, as with any drive
 // that hangs.
 func (d *Drive) AppendAsync(h storage.ShardHeader, payload []byte, done func(error)) {

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"cairn/storage"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
@@ -24,7 +23,7 @@ func TestBackgroundAppendsBesideClientsShareTheSyncsOfAnSSD(t *testing.T) {
 		for i := range uint64(appends) {
 			wg.Go(func() {
 				id := shardID(1, 2+i, 0)
-				if err := storage.Behind(d).Append(t.Context(), header(id), payload(id, 100), nil); err != nil {
+				if err := d.Behind().Append(t.Context(), header(id), payload(id, 100), nil); err != nil {
 					t.Error(err)
 				}
 			})

@@ -103,7 +103,7 @@ func TestBackgroundRunSharesOneSyncBesideClients(t *testing.T) {
 		const syncTime = 30 * time.Millisecond
 		defer fs.Inject(memfs.Fault{Ops: memfs.OpSync, Path: "extents", Delay: syncTime})()
 		before, began := d.Stats().Batches, time.Now()
-		appendInterleaved(t, storage.Behind(d), 1, 2*runLength)
+		appendInterleaved(t, d.Behind(), 1, 2*runLength)
 		if syncs, took := d.Stats().Batches-before, time.Since(began); syncs > 3 || took < 3*syncTime {
 			t.Errorf("two runs took %d syncs and %v, want at most 3 syncs with a pause between them", syncs, took)
 		}

@@ -9,9 +9,7 @@ import (
 	"cairn/storage/drive/extent"
 )
 
-var _ storage.HeaderReader = (*Drive)(nil)
-
-// Header implements storage.HeaderReader. It returns the header that precedes the shard's bytes in the extent. If the
+// Header implements storage.ShardStore. It returns the header that precedes the shard's bytes in the extent. If the
 // header is damaged, the drive remembers the shard as damaged, so that an append repairs it.
 func (d *Drive) Header(ctx context.Context, id storage.ShardID) (storage.ShardHeader, error) {
 	if err := d.awaitWake(ctx); err != nil {

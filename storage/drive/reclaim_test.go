@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
@@ -87,7 +86,7 @@ func TestBackgroundWorkGetsAQuarterOfTheReserve(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const shardBytes = 20_000
 		d, _ := fillToReserve(t, newMem(t), 4<<20, shardBytes)
-		for id := shardID(2, 0, 0); storage.Behind(d).Append(ctx, header(id), payload(id, shardBytes), nil) == nil; id.Stripe++ {
+		for id := shardID(2, 0, 0); d.Behind().Append(ctx, header(id), payload(id, shardBytes), nil) == nil; id.Stripe++ {
 			wantKind(t, put(d, shardID(3, 0, 0), shardBytes), errs.DriveFull)
 		}
 		if free, want := d.Stats().FreeBytes, d.cfg.ReserveBytes*3/4; free < want-sectorBytes || free > want+2*shardBytes {

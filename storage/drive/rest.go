@@ -124,9 +124,7 @@ func (d *Drive) testDisk(large bool) error {
 	return err
 }
 
-var _ storage.Waker = (*Drive)(nil)
-
-// Wake implements storage.Waker.
+// Wake implements storage.ShardStore.
 func (d *Drive) Wake(ctx context.Context, cause storage.WakeCause) error {
 	if done := d.rest.begin(cause); done != nil && !d.waitFor(ctx, done) && d.Failed() == nil {
 		return d.ctxError(ctx)

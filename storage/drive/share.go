@@ -99,9 +99,7 @@ func (s *turns) enter(ctx context.Context, d *Drive) (leave func(), err error) {
 // behind is a drive as used by background work.
 type behind struct{ *Drive }
 
-var _ storage.Yielder = (*Drive)(nil)
-
-// Behind implements storage.Yielder.
+// Behind implements storage.ShardStore.
 func (d *Drive) Behind() storage.ShardStore { return behind{d} }
 
 // ReadAt is Drive.ReadAt with a lower priority than clients.

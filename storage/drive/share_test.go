@@ -47,7 +47,7 @@ func testShare(t *testing.T, rotating bool, probeTime time.Duration, togetherMax
 			for range callers {
 				wg.Go(func() {
 					for ctx.Err() == nil {
-						if storage.Behind(d).ReadAt(ctx, id, 0, make([]byte, 100)) == nil {
+						if d.Behind().ReadAt(ctx, id, 0, make([]byte, 100)) == nil {
 							did.Add(1)
 						}
 					}
@@ -122,7 +122,7 @@ func TestBackgroundReadOfAnSSDDoesNotWaitForThePauseAfterASync(t *testing.T) {
 		time.Sleep(50 * time.Millisecond)
 		leave()
 		began := time.Now()
-		testkit.Must(t, storage.Behind(d).ReadAt(t.Context(), id, 0, make([]byte, 100)))
+		testkit.Must(t, d.Behind().ReadAt(t.Context(), id, 0, make([]byte, 100)))
 		if took := time.Since(began); took != 0 {
 			t.Errorf("the read took %v, want no wait", took)
 		}

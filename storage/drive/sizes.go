@@ -52,7 +52,7 @@ func (s *sizes) addToSums(id *storage.ShardID, n int64) {
 	}
 }
 
-// ListSums implements storage.ListSummer.
+// ListSums implements storage.ShardStore.
 func (d *Drive) ListSums(ctx context.Context, pg storage.PGID, index uint8) (storage.ListSums, error) {
 	if _, err := d.Sizes(ctx); err != nil {
 		return nil, err
@@ -85,9 +85,7 @@ func (d *Drive) checkExtentsExist() error {
 	return nil
 }
 
-var _ storage.Sizer = (*Drive)(nil)
-
-// Sizes implements storage.Sizer. It returns the bytes of live frames, without groups that have no data on the drive.
+// Sizes implements storage.ShardStore. It returns the bytes of live frames, without groups that have no data on the drive.
 // The first call after a start makes the keeper read the index, which takes minutes with 100 million shards. Until that
 // is done, calls return Busy after a short wait. Later calls only copy a map.
 func (d *Drive) Sizes(ctx context.Context) (map[storage.PGID]int64, error) {

@@ -95,9 +95,7 @@ func (w *writer) syncAndIndex(shardsEnd, end int64) error {
 	return w.enterIndex(shardsEnd, end)
 }
 
-var _ storage.ChunkSyncer = (*Drive)(nil)
-
-// SyncChunk implements storage.ChunkSyncer. The index is the proof, because it names only synced frames. That includes
+// SyncChunk implements storage.ShardStore. The index is the proof, because it names only synced frames. That includes
 // frames from before a crash, which recovery has synced and verified.
 func (d *Drive) SyncChunk(ctx context.Context, last storage.ShardID) error {
 	if err := d.enter(); err != nil {

@@ -12,7 +12,7 @@ import (
 // Load describes the data on the drives.
 type Load struct {
 	Spaces Spaces
-	// Sizes contains the bytes that the shards of each placement group use on a drive: see storage.Sizer.
+	// Sizes contains the bytes that the shards of each placement group use on a drive: see storage.ShardStore.Sizes.
 	Sizes map[storage.DriveID]map[storage.PGID]int64
 }
 

@@ -213,7 +213,7 @@ func (r *Resync) lacking(ctx context.Context, run *resyncRun, c *chunk, stripes 
 // probe checks whether a listed shard exists. It reads no data. Otherwise, a drive that disconnects and returns
 // frequently would be read completely each time.
 func probe(ctx context.Context, s storage.ShardStore, id storage.ShardID) error {
-	return storage.Behind(s).ReadAt(ctx, id, 0, nil)
+	return s.Behind().ReadAt(ctx, id, 0, nil)
 }
 
 func (r *Resync) warn(ctx context.Context, msg string, err error, args ...any) {

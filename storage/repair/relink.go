@@ -261,11 +261,11 @@ func (r *Relink) begin(ctx context.Context, t *topology.Topology) (*relinkRun, e
 	run := &relinkRun{since: t.Relink, drives: upDrives(t), holders: map[storage.PGID][]storage.DriveID{}, pending: map[storage.Owner][]*metapb.ChunkRef{}}
 	groupBytes := map[storage.PGID]int64{}
 	for _, id := range run.drives {
-		sizer, ok := r.cfg.Stores(id).(storage.Sizer)
-		if !ok {
+		store := r.cfg.Stores(id)
+		if store == nil {
 			return nil, errs.New(errs.Unavailable, "relink", id.Short(), "the drive cannot list its shards now")
 		}
-		sizes, err := sizer.Sizes(ctx)
+		sizes, err := store.Sizes(ctx)
 		if err != nil {
 			return nil, err
 		}

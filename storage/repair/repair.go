@@ -39,7 +39,6 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/base/errs"
 	"cairn/storage/topology"
 )
 
@@ -75,17 +74,12 @@ type Referrer interface {
 	Ref(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) (*metapb.ChunkRef, error)
 }
 
-// Stores returns the shards of a drive, or nil if the drive is unreachable. The result should also implement
-// storage.HeaderReader.
+// Stores returns the shards of a drive, or nil if the drive is unreachable.
 type Stores func(storage.DriveID) storage.ShardStore
 
 // headerOf reads the header of a shard.
 func headerOf(ctx context.Context, s storage.ShardStore, id storage.ShardID) (storage.ShardHeader, error) {
-	hr, ok := storage.Behind(s).(storage.HeaderReader)
-	if !ok {
-		return storage.ShardHeader{}, errs.New(errs.NotImplemented, "repair.header", id.String(), "this drive cannot describe a shard")
-	}
-	return hr.Header(ctx, id)
+	return s.Behind().Header(ctx, id)
 }
 
 // refOf returns the reference that a row would contain for the chunk of a shard.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/base/errs"
 )
 
 // sumsRetry is the time after which a pass asks again for checksums that it did not get. A large drive has them only
@@ -36,13 +35,8 @@ func (run *resyncRun) learnDays(ctx context.Context) {
 	all, failed := make([]storage.ListSums, len(run.srcs)), make([]error, len(run.srcs))
 	var wg sync.WaitGroup
 	for i, s := range run.srcs {
-		summer, ok := s.store.(storage.ListSummer)
-		if !ok {
-			failed[i] = errs.New(errs.NotImplemented, "resync", s.drive.Short(), "the drive has no checksums of its lists")
-			continue
-		}
 		wg.Go(func() {
-			all[i], failed[i] = summer.ListSums(ctx, run.pg.ID, uint8(slices.Index(run.pg.Drives, s.drive)))
+			all[i], failed[i] = s.store.ListSums(ctx, run.pg.ID, uint8(slices.Index(run.pg.Drives, s.drive)))
 		})
 	}
 	if wg.Wait(); errors.Join(failed...) != nil {

@@ -90,7 +90,7 @@ func (r *Resync) verifyPage(ctx context.Context, run *resyncRun, until time.Time
 			checked = v.VerifyRun(ctx, u.shards)
 		}
 		if checked == 0 {
-			switch err := verifyShard(ctx, storage.Behind(u.src.store), u.shards[0]); {
+			switch err := verifyShard(ctx, u.src.store.Behind(), u.shards[0]); {
 			case errs.Is(err, errs.Corrupt):
 				id := u.shards[0].ID
 				r.warn(ctx, "rebuilt shard is corrupt, rebuilding it again", err)

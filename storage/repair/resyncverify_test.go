@@ -30,10 +30,9 @@ func (p *badWrites) RebuildUnverified(ctx context.Context, o storage.Owner, ref 
 }
 
 // shallowProbes is a drive whose empty reads do not notice corruption, as on a real one.
-type shallowProbes struct {
-	storage.ShardStore
-	storage.HeaderReader
-}
+type shallowProbes struct{ storage.ShardStore }
+
+func (s shallowProbes) Behind() storage.ShardStore { return s }
 
 func (s shallowProbes) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byte) error {
 	if len(p) == 0 {
@@ -60,7 +59,7 @@ func TestRebuiltHardDiskIsVerifiedAfterAllGroupsAreRedundant(t *testing.T) {
 		})
 		plane := &badWrites{world: w, t: t}
 		cfg := ResyncConfig{Slots: w, Plane: plane, Refers: w, Damage: w.known(nil), PageMax: 16, Groups: 2, StepTime: time.Nanosecond}
-		cfg.Stores = func(id storage.DriveID) storage.ShardStore { return shallowProbes{w.Drives[id], w.Drives[id]} }
+		cfg.Stores = func(id storage.DriveID) storage.ShardStore { return shallowProbes{w.Drives[id]} }
 		r := NewResync(cfg)
 		for plane.unverified.Load() < 60 && w.dirty() > 0 {
 			_, _, err := r.Step(t.Context())

@@ -23,7 +23,7 @@ import (
 type SweepConfig struct {
 	Table    func(context.Context) (*topology.Topology, error) // returns the recorded topology, read linearizably
 	Topology func() *topology.Topology                         // returns the topology that this node uses
-	Stores   Stores                                            // the drives of this node should implement storage.Sizer and storage.Releaser
+	Stores   Stores                                            // the drives of this node should implement storage.Releaser
 	Local    func(storage.DriveID) bool                        // drives of this node
 	Refers   Referrer
 	Complete Complete // called before the last copy of data without references is released
@@ -175,11 +175,11 @@ func (s *Sweep) look(ctx context.Context, t *topology.Topology) (due []held) {
 		if !active(t, id) || !s.cfg.Local(id) {
 			continue
 		}
-		sizer, ok := s.cfg.Stores(id).(storage.Sizer)
-		if !ok {
+		store := s.cfg.Stores(id)
+		if store == nil {
 			continue
 		}
-		sizes, err := sizer.Sizes(ctx)
+		sizes, err := store.Sizes(ctx)
 		if err != nil {
 			s.cfg.Logger.Debug("drive contents currently unknown", "drive", id.Short(), "err", err)
 			continue
@@ -456,7 +456,7 @@ func copyShard(ctx context.Context, from, to storage.ShardStore, id storage.Shar
 		return err
 	}
 	h.Epoch = epoch
-	if err := storage.Behind(to).Append(ctx, h, p, nil); err != nil {
+	if err := to.Behind().Append(ctx, h, p, nil); err != nil {
 		return err
 	}
 	if err := to.ReadAt(ctx, id, 0, back); err != nil {

@@ -181,6 +181,8 @@ type heldReads struct {
 	until <-chan struct{}
 }
 
+func (d heldReads) Behind() storage.ShardStore { return d }
+
 func (d heldReads) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byte) error {
 	<-d.until
 	return d.Drive.ReadAt(ctx, id, off, p)

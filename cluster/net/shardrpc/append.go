@@ -31,7 +31,7 @@ func (c *appendCall) end(err error) {
 	c.finish(err)
 }
 
-// AppendAsync implements storage.AsyncAppender. It calls done when the response has arrived or the lane has ended.
+// AppendAsync implements storage.ShardStore. It calls done when the response has arrived or the lane has ended.
 func (s *store) AppendAsync(h storage.ShardHeader, payload []byte, done func(error)) {
 	if err := checkAppend(&h, payload); err != nil {
 		done(err)

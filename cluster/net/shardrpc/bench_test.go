@@ -26,6 +26,8 @@ func (sink) Append(_ context.Context, _ storage.ShardHeader, _ []byte, done func
 	return nil
 }
 
+func (sink) AppendAsync(_ storage.ShardHeader, _ []byte, done func(error)) { done(nil) }
+
 func (sink) ReadAt(_ context.Context, _ storage.ShardID, _ int, p []byte) error { return nil }
 
 // overTCP returns a drive that is accessed over lanes, either encrypted as between nodes with TLS, or not.

@@ -178,7 +178,7 @@ type storeKey struct {
 }
 
 // Store returns a drive of a node, or nil while the node is known to be unreachable. It is fast and may be called for
-// each operation. The result also implements storage.HeaderReader, storage.AsyncAppender and storage.Sizer.
+// each operation.
 //
 // If a node does not respond, the error is Unavailable or Timeout, and it is unknown whether an append or removal took
 // effect.
@@ -215,7 +215,7 @@ func newStore(p *peer, drive storage.DriveID) *store {
 	return s
 }
 
-// Behind implements storage.Yielder. The node of the drive gives priority to clients.
+// Behind implements storage.ShardStore. The node of the drive gives priority to clients.
 func (s *store) Behind() storage.ShardStore { return s.background }
 
 // AppendLink implements storage.Remote.
@@ -224,14 +224,7 @@ func (s *store) AppendLink() storage.LinkState { return s.appends.flow.state(s.p
 // ReadLink implements storage.Remote.
 func (s *store) ReadLink() storage.LinkState { return s.reads.flow.state(s.peer.roundTrip()) }
 
-var (
-	_ storage.ShardStore    = (*store)(nil)
-	_ storage.HeaderReader  = (*store)(nil)
-	_ storage.AsyncAppender = (*store)(nil)
-	_ storage.Remote        = (*store)(nil)
-	_ storage.Sizer         = (*store)(nil)
-	_ storage.Yielder       = (*store)(nil)
-)
+var _ storage.Remote = (*store)(nil)
 
 func (s *store) control() (nodepb.ShardsClient, error) {
 	conn, err := s.peer.client.cfg.Conn(s.peer.node)
@@ -348,7 +341,7 @@ func (s *store) SetEpochs(ctx context.Context, epochs map[storage.PGID]storage.E
 	return send()
 }
 
-// Header implements storage.HeaderReader.
+// Header implements storage.ShardStore.
 func (s *store) Header(ctx context.Context, id storage.ShardID) (h storage.ShardHeader, err error) {
 	s.wakeIfResting(ctx)
 	err = s.call(ctx, func(ctx context.Context, c nodepb.ShardsClient) error {
@@ -361,7 +354,7 @@ func (s *store) Header(ctx context.Context, id storage.ShardID) (h storage.Shard
 	return h, err
 }
 
-// Sizes implements storage.Sizer.
+// Sizes implements storage.ShardStore.
 func (s *store) Sizes(ctx context.Context) (sizes map[storage.PGID]int64, err error) {
 	err = s.call(ctx, func(ctx context.Context, c nodepb.ShardsClient) error {
 		m, err := c.Sizes(ctx, &nodepb.ShardSizesRequest{Drive: s.drive[:]})

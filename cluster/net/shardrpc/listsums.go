@@ -5,10 +5,9 @@ import (
 
 	"cairn/proto/nodepb"
 	"cairn/storage"
-	"cairn/storage/base/errs"
 )
 
-// ListSums implements storage.ListSummer.
+// ListSums implements storage.ShardStore.
 func (s *store) ListSums(ctx context.Context, pg storage.PGID, index uint8) (sums storage.ListSums, err error) {
 	s.wakeIfResting(ctx)
 	err = s.call(ctx, func(ctx context.Context, c nodepb.ShardsClient) error {
@@ -28,18 +27,14 @@ func (s *store) ListSums(ctx context.Context, pg storage.PGID, index uint8) (sum
 	return sums, err
 }
 
-// ListSums calls storage.ListSummer for another node.
+// ListSums calls ShardStore.ListSums for another node.
 func (s *Server) ListSums(ctx context.Context, req *nodepb.ShardListSumsRequest) (*nodepb.ShardListSums, error) {
 	store, leave, err := s.call(req.Drive)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	summer, ok := store.(storage.ListSummer)
-	if !ok {
-		return nil, errs.New(errs.NotImplemented, "shardrpc.listsums", "", "this drive has no checksums of its lists")
-	}
-	sums, err := summer.ListSums(ctx, storage.PGID(req.Pg), uint8(req.Index))
+	sums, err := store.ListSums(ctx, storage.PGID(req.Pg), uint8(req.Index))
 	if err != nil {
 		return nil, err
 	}

@@ -284,6 +284,8 @@ type rotten struct {
 	bad storage.ShardID
 }
 
+func (d rotten) Behind() storage.ShardStore { return d }
+
 func (d rotten) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byte) error {
 	if id == d.bad {
 		return errs.New(errs.Corrupt, "read", "", "the checksum is wrong")

@@ -173,8 +173,8 @@ func (a *appends) start(r *arrival) {
 		a.answer(r.number, r.err)
 		return
 	}
-	if async, ok := r.store.(storage.AsyncAppender); ok && len(*r.payload) <= inlineBytesMax {
-		a.appendAsync(async, r)
+	if len(*r.payload) <= inlineBytesMax {
+		a.appendAsync(r)
 		return
 	}
 	go a.appendAndWait(r)
@@ -187,11 +187,11 @@ func (a *appends) appendAndWait(r *arrival) {
 }
 
 // appendAsync responds once: with the drive's result if that stops the timer, and otherwise with Timeout.
-func (a *appends) appendAsync(store storage.AsyncAppender, r *arrival) {
+func (a *appends) appendAsync(r *arrival) {
 	timer := time.AfterFunc(r.timeout, func() {
 		a.answer(r.number, errs.New(errs.Timeout, "shardrpc.append", r.header.ID.String(), "the drive does not respond"))
 	})
-	store.AppendAsync(r.header, *r.payload, func(err error) {
+	r.store.AppendAsync(r.header, *r.payload, func(err error) {
 		inTime := timer.Stop()
 		if inTime && errs.Is(err, errs.Busy) {
 			go a.appendAndWait(r) // for room in the drive's queue
@@ -304,7 +304,7 @@ func (r *arrival) prepare(s *Server, m *nodepb.ShardAppend) (err error) {
 		return err
 	}
 	if r.store = store; m.Behind {
-		r.store = storage.Behind(store)
+		r.store = store.Behind()
 		r.leave, err = s.admitBehind(g, int64(m.PayloadBytes))
 		return err
 	}

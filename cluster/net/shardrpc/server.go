@@ -136,7 +136,7 @@ func (s *Server) load(ctx context.Context, req *nodepb.ShardReadRequest, unverif
 	}
 	admit := s.admitRead
 	if req.Behind {
-		store, admit = storage.Behind(store), s.admitBehind
+		store, admit = store.Behind(), s.admitBehind
 	}
 	if leave, err = admit(g, int64(req.Bytes)); err != nil {
 		return nil, nil, err
@@ -208,7 +208,7 @@ func (s *Server) SetEpochs(ctx context.Context, req *nodepb.ShardEpochsRequest) 
 	return &nodepb.ShardEpochsResponse{}, nil
 }
 
-// Header calls HeaderReader.Header for another node.
+// Header calls ShardStore.Header for another node.
 func (s *Server) Header(ctx context.Context, req *nodepb.ShardHeaderRequest) (*nodepb.ShardHeaderResponse, error) {
 	id, err := fromID(req.Id)
 	if err != nil {
@@ -220,31 +220,23 @@ func (s *Server) Header(ctx context.Context, req *nodepb.ShardHeaderRequest) (*n
 	}
 	defer leave()
 	if req.Behind {
-		store = storage.Behind(store)
+		store = store.Behind()
 	}
-	reader, ok := store.(storage.HeaderReader)
-	if !ok {
-		return nil, errs.New(errs.NotImplemented, "shardrpc.header", id.String(), "this drive cannot describe a shard")
-	}
-	h, err := reader.Header(ctx, id)
+	h, err := store.Header(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	return &nodepb.ShardHeaderResponse{Header: toHeader(&h)}, nil
 }
 
-// Sizes calls Sizer.Sizes for another node.
+// Sizes calls ShardStore.Sizes for another node.
 func (s *Server) Sizes(ctx context.Context, req *nodepb.ShardSizesRequest) (*nodepb.ShardSizesResponse, error) {
 	store, leave, err := s.call(req.Drive)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	sizer, ok := store.(storage.Sizer)
-	if !ok {
-		return nil, errs.New(errs.NotImplemented, "shardrpc.sizes", "", "this drive cannot report the sizes of placement groups")
-	}
-	sizes, err := sizer.Sizes(ctx)
+	sizes, err := store.Sizes(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -5,10 +5,9 @@ import (
 
 	"cairn/proto/nodepb"
 	"cairn/storage"
-	"cairn/storage/base/errs"
 )
 
-// SyncChunk implements storage.ChunkSyncer. It does not wait for the limits of reads or appends, because each write has
+// SyncChunk implements storage.ShardStore. It does not wait for the limits of reads or appends, because each write has
 // at most one call for a drive.
 func (s *store) SyncChunk(ctx context.Context, last storage.ShardID) error {
 	ctx, cancel := context.WithTimeout(ctx, queueTimeouts*s.peer.client.cfg.AppendTimeout)
@@ -20,7 +19,7 @@ func (s *store) SyncChunk(ctx context.Context, last storage.ShardID) error {
 	return callError(err)
 }
 
-// SyncChunk calls storage.ChunkSyncer for another node.
+// SyncChunk calls ShardStore.SyncChunk for another node.
 func (s *Server) SyncChunk(ctx context.Context, req *nodepb.ShardSyncRequest) (*nodepb.ShardSyncResponse, error) {
 	last, err := fromID(req.Last)
 	if err != nil {
@@ -31,9 +30,5 @@ func (s *Server) SyncChunk(ctx context.Context, req *nodepb.ShardSyncRequest) (*
 		return nil, err
 	}
 	defer leave()
-	syncer, ok := store.(storage.ChunkSyncer)
-	if !ok {
-		return nil, errs.New(errs.NotImplemented, "shardrpc.sync", last.String(), "the drive syncs every append")
-	}
-	return &nodepb.ShardSyncResponse{}, syncer.SyncChunk(ctx, last)
+	return &nodepb.ShardSyncResponse{}, store.SyncChunk(ctx, last)
 }

@@ -19,6 +19,8 @@ type unverifying struct {
 	first, later *atomic.Int64 // in the first stripe, and after it
 }
 
+func (u unverifying) Behind() storage.ShardStore { return u }
+
 func (u unverifying) ReadUnverified(ctx context.Context, id storage.ShardID, off int, p []byte) error {
 	if id.Stripe == 0 {
 		u.first.Add(1)

@@ -11,7 +11,7 @@ import (
 // wakeMargin is added to storage.WakeTimeout for the network.
 const wakeMargin = 2 * time.Second
 
-// Wake implements storage.Waker.
+// Wake implements storage.ShardStore.
 func (s *store) Wake(ctx context.Context, cause storage.WakeCause) error {
 	ctx, cancel := context.WithTimeout(ctx, storage.WakeTimeout+wakeMargin)
 	defer cancel()
@@ -29,7 +29,7 @@ func (s *store) wakeIfResting(ctx context.Context) {
 	}
 }
 
-// Wake calls storage.Waker for another node.
+// Wake calls ShardStore.Wake for another node.
 func (s *Server) Wake(ctx context.Context, req *nodepb.ShardWakeRequest) (*nodepb.ShardWakeResponse, error) {
 	store, leave, err := s.call(req.Drive)
 	if err != nil {
@@ -40,8 +40,5 @@ func (s *Server) Wake(ctx context.Context, req *nodepb.ShardWakeRequest) (*nodep
 	if req.Behind {
 		cause = storage.WakeBackground
 	}
-	if waker, ok := store.(storage.Waker); ok {
-		err = waker.Wake(ctx, cause)
-	}
-	return &nodepb.ShardWakeResponse{}, err
+	return &nodepb.ShardWakeResponse{}, store.Wake(ctx, cause)
 }

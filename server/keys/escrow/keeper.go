@@ -271,6 +271,7 @@ type Drive interface {
 	Dir() string
 	FS() vfsx.FS // leads to this drive
 	Check() error
+	Wake(context.Context, storage.WakeCause) error
 }
 
 // writeResult is the result of write.
@@ -288,9 +289,8 @@ func (p *sharePlan) write(fs vfsx.FS, copies *driveCopies, drives []Drive, have 
 	var wakes sync.WaitGroup
 	for _, d := range drives {
 		dirs = append(dirs, d.Dir())
-		if w, ok := d.(storage.Waker); ok { // or readShares would give up, and miss older keys
-			wakes.Go(func() { _ = w.Wake(context.Background(), storage.WakeKeys) }) // the write reports a failure
-		}
+		// Without the wake, readShares would give up, and miss older keys.
+		wakes.Go(func() { _ = d.Wake(context.Background(), storage.WakeKeys) }) // the write reports a failure
 	}
 	wakes.Wait()
 	files := readShares(fs, dirs)

@@ -2,6 +2,7 @@ package escrow
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -27,10 +28,12 @@ type testDrive struct {
 	down *bool
 }
 
-func (d *testDrive) ID() storage.DriveID { return d.id }
-func (d *testDrive) Dir() string         { return d.dir }
-func (d *testDrive) FS() vfsx.FS         { return d.fs }
-func (d *testDrive) Check() error        { return nil }
+func (d *testDrive) ID() storage.DriveID                           { return d.id }
+func (d *testDrive) Wake(context.Context, storage.WakeCause) error { return nil }
+
+func (d *testDrive) Dir() string  { return d.dir }
+func (d *testDrive) FS() vfsx.FS  { return d.fs }
+func (d *testDrive) Check() error { return nil }
 
 // shareModel is a store that consists only of secret files and drives.
 type shareModel struct {

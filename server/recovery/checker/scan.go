@@ -118,7 +118,7 @@ func (c *Checker) drives(ctx context.Context) (out []verify.Drive) {
 	defer cancel()
 	var wg sync.WaitGroup
 	for i, d := range out {
-		wg.Go(func() { out[i].Bytes, out[i].Store = c.shardBytes(ctx, d), storage.Behind(d.Store) })
+		wg.Go(func() { out[i].Bytes, out[i].Store = c.shardBytes(ctx, d), d.Store.Behind() })
 	}
 	wg.Wait()
 	return out
@@ -126,13 +126,11 @@ func (c *Checker) drives(ctx context.Context) (out []verify.Drive) {
 
 // shardBytes estimates the size of a drive's shards. Soon after a start, only the used space is known.
 func (c *Checker) shardBytes(ctx context.Context, d verify.Drive) (bytes int64) {
-	if sizer, ok := d.Store.(storage.Sizer); ok {
-		if sizes, err := sizer.Sizes(ctx); err == nil {
-			for _, n := range sizes {
-				bytes += n
-			}
-			return bytes
+	if sizes, err := d.Store.Sizes(ctx); err == nil {
+		for _, n := range sizes {
+			bytes += n
 		}
+		return bytes
 	}
 	if spaces := c.Controller.Spaces(); spaces != nil {
 		bytes = (*spaces)[d.ID].Total - (*spaces)[d.ID].Free

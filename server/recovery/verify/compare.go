@@ -2,7 +2,6 @@ package verify
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -260,7 +259,7 @@ func (r *run) lookAgain(ctx context.Context, c *chunk, n *named, ref *metapb.Chu
 		}
 	}
 	changed := func(f frame) bool {
-		h, err := header(ctx, r.cfg.Drives[f.drive].Store, f.id)
+		h, err := r.cfg.Drives[f.drive].Store.Header(ctx, f.id)
 		return errs.Is(err, errs.Gone) || errs.Is(err, errs.NotFound) || // removed in the meantime
 			err == nil && h.Owner == n.owner && ownerHash(&n.owner) != f.owner // written again by its owner
 	}
@@ -270,18 +269,11 @@ func (r *run) lookAgain(ctx context.Context, c *chunk, n *named, ref *metapb.Chu
 	return ctx.Err()
 }
 
-func header(ctx context.Context, s storage.ShardStore, id storage.ShardID) (storage.ShardHeader, error) {
-	if hr, ok := s.(storage.HeaderReader); ok {
-		return hr.Header(ctx, id)
-	}
-	return storage.ShardHeader{}, errors.New("the drive cannot read the headers of shards")
-}
-
 // look reads an entire shard from its drive in its current state. bad describes what is wrong with the shard. err means
 // that its state could not be determined.
 func (r *run) look(ctx context.Context, drive storage.DriveID, id storage.ShardID, n *named, ref *metapb.ChunkRef) (bad *lack, err error) {
 	err = r.useDrive(ctx, r.drives[drive], func(s storage.ShardStore) error {
-		h, err := header(ctx, s, id)
+		h, err := s.Header(ctx, id)
 		if err == nil && h.Owner != n.owner {
 			bad = &lack{fmt.Sprintf("its frame says that it belongs to bucket %d key %q", h.Owner.Bucket, string(h.Owner.Key)), false}
 			return nil
@@ -373,7 +365,7 @@ func (r *run) reportOrphan(ctx context.Context, c *chunk, age int64, whole bool)
 	perDrive := map[int]int{}
 	var owner storage.Owner
 	for _, f := range c.frames {
-		_, err := header(ctx, r.cfg.Drives[f.drive].Store, f.id)
+		_, err := r.cfg.Drives[f.drive].Store.Header(ctx, f.id)
 		if errs.Is(err, errs.Gone) || errs.Is(err, errs.NotFound) {
 			continue // removed in the meantime
 		}

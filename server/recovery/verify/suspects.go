@@ -130,7 +130,7 @@ func (c *chunk) readDrive(ctx context.Context, s storage.ShardStore, drive int, 
 	}
 	for _, i := range listed {
 		f := frame{id: i.ID, drive: drive, bytes: i.Bytes}
-		h, err := header(ctx, s, i.ID)
+		h, err := s.Header(ctx, i.ID)
 		if err == nil {
 			f.owner, f.layout = ownerHash(&h.Owner), h.Layout
 			if c.owners[f.owner] = h.Owner; payloads {

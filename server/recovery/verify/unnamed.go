@@ -91,7 +91,7 @@ func (r *run) examineListed(ctx context.Context, f frame) error {
 	r.count(func(k *counts) { k.examined++ })
 	var h storage.ShardHeader
 	_ = r.useDrive(ctx, f.drive, func(s storage.ShardStore) (err error) { // without this header, all others are read
-		h, err = header(ctx, s, f.id)
+		h, err = s.Header(ctx, f.id)
 		_, err = wrong(err)
 		return err
 	})

@@ -119,7 +119,7 @@ type Drive struct {
 	// Scan calls fn for every live frame, which is read from the extents and verified, and for every damaged part. An
 	// error from fn ends the scan. from is 0 or a Frame.Next.
 	Scan func(ctx context.Context, from uint64, fn func(Frame) error) error
-	// Store reads single shards again. It must be a storage.HeaderReader.
+	// Store reads single shards again.
 	Store storage.ShardStore
 }
 

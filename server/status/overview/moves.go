@@ -239,14 +239,14 @@ func (w *MoveTracker) sizes(ctx context.Context, t *topology.Topology, drives ma
 		if t.Drives[id].State != topology.DriveActive {
 			continue
 		}
-		sizer, ok := w.cfg.Stores(id).(storage.Sizer)
-		if !ok {
+		store := w.cfg.Stores(id)
+		if store == nil {
 			continue
 		}
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			if sizes, err := sizer.Sizes(ctx); err == nil {
+			if sizes, err := store.Sizes(ctx); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				out[id] = sizes

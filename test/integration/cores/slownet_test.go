@@ -10,7 +10,6 @@ import (
 	"cairn/cluster/net/netsim"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/storage"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -53,7 +52,7 @@ func TestRepairUsesASlowNetwork(t *testing.T) {
 		}
 		held := func() (sum int64) {
 			for _, d := range victim.Process().(cores.Node).Core.Controller.Drives() {
-				sizes, err := storage.ShardStore(d).(storage.Sizer).Sizes(t.Context())
+				sizes, err := d.Sizes(t.Context())
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -13,7 +13,7 @@ import (
 	"cairn/storage/base/errs"
 )
 
-// Drive is a storage.ShardStore and storage.HeaderReader in memory. It is safe for concurrent use. Set its fields
+// Drive is a storage.ShardStore in memory. It is safe for concurrent use. Set its fields
 // before using it.
 type Drive struct {
 	ID storage.DriveID
@@ -84,6 +84,35 @@ func (d *Drive) Append(ctx context.Context, h storage.ShardHeader, payload []byt
 	return nil
 }
 
+// AppendAsync implements storage.ShardStore.
+func (d *Drive) AppendAsync(h storage.ShardHeader, payload []byte, done func(error)) {
+	go func() { done(d.Append(context.Background(), h, payload, nil)) }()
+}
+
+// SyncChunk implements storage.ShardStore. Appends are never deferred, so it only looks for the shards.
+func (d *Drive) SyncChunk(ctx context.Context, last storage.ShardID) error {
+	if err := d.enter(ctx, "sync"); err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	id := last
+	for stripe := range int(last.Stripe) + 1 {
+		id.Stripe = uint16(stripe)
+		if _, err := d.get(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Wake implements storage.ShardStore. The drive never rests.
+func (d *Drive) Wake(context.Context, storage.WakeCause) error { return nil }
+
+// Behind implements storage.ShardStore. Background work does not wait. A type that embeds Drive needs its own Behind, or
+// background work bypasses it.
+func (d *Drive) Behind() storage.ShardStore { return d }
+
 // get returns a live shard.
 func (d *Drive) get(id storage.ShardID) (*Shard, error) {
 	if d.gone[storage.ChunkRemoval{PG: id.PG, Chunk: id.Chunk}] {
@@ -116,7 +145,7 @@ func (d *Drive) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byt
 	return nil
 }
 
-// Header implements storage.HeaderReader. It also returns the header of a shard with a corrupt payload.
+// Header implements storage.ShardStore. It also returns the header of a shard with a corrupt payload.
 func (d *Drive) Header(ctx context.Context, id storage.ShardID) (storage.ShardHeader, error) {
 	if err := d.enter(ctx, "header"); err != nil {
 		return storage.ShardHeader{}, err
@@ -161,7 +190,7 @@ func (d *Drive) List(ctx context.Context, pg storage.PGID, from storage.ChunkID,
 	return nil
 }
 
-// Sizes implements storage.Sizer.
+// Sizes implements storage.ShardStore.
 func (d *Drive) Sizes(ctx context.Context) (map[storage.PGID]int64, error) {
 	if err := d.enter(ctx, "sizes"); err != nil {
 		return nil, err
@@ -173,7 +202,7 @@ func (d *Drive) Sizes(ctx context.Context) (map[storage.PGID]int64, error) {
 	return sizes, nil
 }
 
-// ListSums implements storage.ListSummer. A corrupt shard stands for a missing file, as in an empty read.
+// ListSums implements storage.ShardStore. A corrupt shard stands for a missing file, as in an empty read.
 func (d *Drive) ListSums(ctx context.Context, pg storage.PGID, index uint8) (storage.ListSums, error) {
 	if err := d.enter(ctx, "sums"); err != nil {
 		return nil, err

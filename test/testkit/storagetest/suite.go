@@ -202,35 +202,27 @@ func suiteList(t *testing.T, s storage.ShardStore) {
 }
 
 func suiteHeader(t *testing.T, s storage.ShardStore) {
-	r, ok := s.(storage.HeaderReader)
-	if !ok {
-		t.Skip("no HeaderReader")
-	}
 	h := header(1, 1, 2, 3)
 	check(t, appendShard(t, s, h, bytesOf(h, 100)))
-	got, err := r.Header(t.Context(), h.ID)
+	got, err := s.Header(t.Context(), h.ID)
 	check(t, err)
 	if got != h {
 		t.Fatalf("%+v, want %+v", got, h)
 	}
-	_, err = r.Header(t.Context(), header(1, 9, 0, 0).ID)
+	_, err = s.Header(t.Context(), header(1, 9, 0, 0).ID)
 	kind(t, err, errs.NotFound)
 	check(t, s.Remove(t.Context(), []storage.ChunkRemoval{{PG: 1, Chunk: h.ID.Chunk}}))
-	_, err = r.Header(t.Context(), h.ID)
+	_, err = s.Header(t.Context(), h.ID)
 	kind(t, err, errs.Gone)
 }
 
 func suiteListSums(t *testing.T, s storage.ShardStore) {
-	summer, ok := s.(storage.ListSummer)
-	if !ok {
-		t.Fatalf("%T has no sums of listings, want a storage.ListSummer", s)
-	}
 	put := func(h storage.ShardHeader) { check(t, appendShard(t, s, h, bytesOf(h, 100))) }
 	wantEqual := func(want bool, when string) {
 		t.Helper()
-		a, err := summer.ListSums(t.Context(), 1, 0)
+		a, err := s.ListSums(t.Context(), 1, 0)
 		check(t, err)
-		b, err := summer.ListSums(t.Context(), 2, 1)
+		b, err := s.ListSums(t.Context(), 2, 1)
 		check(t, err)
 		if maps.Equal(a, b) != want {
 			t.Errorf("%s: got %v and %v, want equal to be %t", when, a, b, want)
@@ -250,13 +242,9 @@ func suiteListSums(t *testing.T, s storage.ShardStore) {
 }
 
 func suiteSizes(t *testing.T, s storage.ShardStore) {
-	z, ok := s.(storage.Sizer)
-	if !ok {
-		t.Skip("no Sizer")
-	}
 	want := func(want map[storage.PGID]int64) {
 		t.Helper()
-		sizes, err := z.Sizes(t.Context())
+		sizes, err := s.Sizes(t.Context())
 		check(t, err)
 		for pg, n := range want {
 			if got := sizes[pg]; got < n || got > n+n/10 {
@@ -315,10 +303,6 @@ func suiteRelease(t *testing.T, s storage.ShardStore) {
 }
 
 func suiteAsync(t *testing.T, s storage.ShardStore) {
-	a, ok := s.(storage.AsyncAppender)
-	if !ok {
-		t.Skip("no AsyncAppender")
-	}
 	type answer struct {
 		n   int
 		err error
@@ -332,7 +316,7 @@ func suiteAsync(t *testing.T, s storage.ShardStore) {
 		if i == n/2 {
 			h = stale
 		}
-		a.AppendAsync(h, bytesOf(h, size), func(err error) { answers <- answer{i, err} })
+		s.AppendAsync(h, bytesOf(h, size), func(err error) { answers <- answer{i, err} })
 	}
 	for range n {
 		switch got := <-answers; {
