@@ -23,7 +23,7 @@ func (c *Core) makeReplication(pageRows int) {
 	c.Failover = failover.New(failover.Config{
 		Runner: c.Runner,
 		Meta:   c.Meta, Objects: c.Objects, Identities: c.Identities, Sites: c.Sites, Region: c.cfg.Region, Accounts: Accounts(&c.cfg), Leads: c.leadsSystem, Now: c.env.Now, Logger: c.env.Logger,
-		Keys: c.Keys, MaySendSecrets: c.cfg.LegacyAuth == config.LegacySend, Generation: c.Controller.Generation,
+		Keys: c.Keys, Generation: c.Controller.Generation,
 		Queues: func(ctx context.Context, bucket string) ([]status.Replication, error) {
 			return c.Replication.Status(ctx, bucket)
 		},

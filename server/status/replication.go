@@ -160,7 +160,6 @@ type ReplicationReport struct {
 	Lacking      uint64 `json:"lacking"`          // of Differing: all except Older, and versions that only the destination has and no rule removes
 	Older        uint64 `json:"older,omitempty"`  // of Differing: missing versions from before a rule for new objects
 	Behind       bool   `json:"behind,omitempty"` // changes that had not arrived yet may explain all of Lacking
-	Basic        bool   `json:"basic,omitempty"`  // the site's release compares no owners, ACLs and parts
 
 	// Kept counts intended differences: versions that lifecycle rules have expired at only one site, and deleted objects
 	// that a destination without versioning keeps.

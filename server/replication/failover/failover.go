@@ -82,8 +82,6 @@ type Config struct {
 	Now         func() time.Time
 	Logger      *slog.Logger
 	Runner      *worker.Runner // lists the loops; may be nil
-
-	MaySendSecrets bool // in clear text, to a release before 0.5.0
 }
 
 const (

@@ -108,6 +108,9 @@ func (o outgoingFencer) After(ctx context.Context, theirs *sitepb.Fence) error {
 	if theirs == nil || theirs.Store != o.to {
 		return nil
 	}
+	if !theirs.Remembers { // it was restored from an old backup since it has reported its format
+		return site.ErrTooOld
+	}
 	if _, _, err := o.exchangeFences(ctx, fenceExchange{store: o.to, theirs: theirs}); err != nil {
 		return err
 	}
@@ -124,6 +127,11 @@ func (s *Service) Admit(ctx context.Context, acct objects.Account, bucket, call 
 		return acct, busyError("it may have outdated permissions: see 'cairn confirm' there")
 	} else if err != nil {
 		return acct, err
+	}
+	if f != nil || carriesObjects(call) {
+		if err := s.checkSenderRelease(ctx, f); err != nil {
+			return acct, err
+		}
 	}
 	if f.GetOrigin() == "" {
 		return s.admitOrdinary(ctx, acct, bucket, call, f)
@@ -158,31 +166,23 @@ func (s *Service) Admit(ctx context.Context, acct objects.Account, bucket, call 
 
 // admitOrdinary is Admit for a call that does not claim to replicate the whole store. A vouched account stores
 // replicas exactly as they are, without the bucket's protections, and these are not sent to the peer. So only the
-// peer may get it for objects. A peer of an earlier release sends no fence, and has never shown a stamp.
+// peer may get it for objects.
 func (s *Service) admitOrdinary(ctx context.Context, acct objects.Account, bucket, call string, f *sitepb.Fence) (objects.Account, error) {
 	if f.GetTo() != "" && f.To != s.self() {
 		return acct, refuse("%v", site.ErrOtherStore)
 	}
-	if carriesObjects(call) && f != nil {
+	if carriesObjects(call) {
 		return acct, nil
 	}
-	vouched, err := s.CallerAccount(ctx, acct, bucket)
-	if err != nil || !carriesObjects(call) || !vouched.IsInternal() {
-		return vouched, err
+	return s.CallerAccount(ctx, acct, bucket)
+}
+
+// checkSenderRelease refuses a call of a store that is older than topology.FormatOldest. f may be nil.
+func (s *Service) checkSenderRelease(ctx context.Context, f *sitepb.Fence) error {
+	if f.GetRemembers() && !s.cfg.Sites.IsTooOld(ctx, f.Store) {
+		return nil
 	}
-	var h history
-	err = s.cfg.Meta.System(ctx, func(r sysstate.Reader) error {
-		t := rows.New(r, operation)
-		st, err := readAuthority(t)
-		if err == nil {
-			h, err = readHistory(t, st.role.Peer)
-		}
-		return err
-	})
-	if err != nil || len(h.peer.Seen) > 0 {
-		return acct, err
-	}
-	return vouched, nil
+	return refuse("the sending store is older than cairn 0.6.0, or its upgrade is not final: upgrade it, and run 'cairn cluster finalize'")
 }
 
 func busyError(why string) error { return errs.New(errs.Busy, operation, "", why) }
@@ -292,8 +292,11 @@ func (s *Service) Serve(ctx context.Context, acct objects.Account, secret, call 
 	if err != nil {
 		return nil, malformedError()
 	}
-	if f == nil {
+	if f == nil && call == sitepb.CallVersions { // it only reads, for a plan
 		return s.dispatch(ctx, acct, secret, call, message)
+	}
+	if err := s.checkSenderRelease(ctx, f); err != nil {
+		return nil, err
 	}
 	// This comes first, so that a store knows that it is behind before the call gives it a role or a home.
 	c := fenceExchange{store: f.Store}

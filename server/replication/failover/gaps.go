@@ -241,7 +241,8 @@ func (s *Service) keyGaps(ctx context.Context, role *roleRow, buckets []*metapb.
 		}
 		if why != "" {
 			gaps = append(gaps, status.ReplicationGap{Bucket: b.Name, Site: role.Site, Text: fmt.Sprintf(
-				keyProblemPrefix+"%s of bucket %s cannot be used at site %s (%s), so writes would fail there: enable it there, or upgrade and finalize that site so that it gets the key (docs/keys.md)", key, b.Name, role.Site, why)})
+				keyProblemPrefix+"%s of bucket %s cannot be used at site %s (%s), so writes would fail there: enable it there (docs/keys.md)",
+				key, b.Name, role.Site, why)})
 		}
 	}
 	return gaps

@@ -39,8 +39,7 @@ type sentKeys struct {
 // objects that the primary has yet to get. The caller must have the turn.
 //
 // It reports whether the other store has received them all.
-// An error does not fail the round: an earlier release does not know the call, and encrypts replicas with its default
-// key. A later one rejects the replicas of a key that it lacks, and status reports those.
+// An error does not fail the round: the other store rejects the replicas of a key that it lacks, and status reports those.
 func (s *Service) sendKeys(ctx context.Context, role *roleRow) bool {
 	if s.keys.role != *role || time.Since(s.keys.since) > keysResendInterval {
 		s.keys = sentKeys{*role, time.Now(), map[string]string{}, s.keys.stamped}

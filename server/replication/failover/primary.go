@@ -72,7 +72,7 @@ func (s *Service) syncRound(ctx context.Context) (r roundResult, err error) {
 		sent := s.sendKeys(ctx, role) // first, because the contact releases the objects that wait for this store's settings
 		var met contactResult
 		met, err = s.contactAfterPush(ctx, role, push{})
-		role, r.equal, r.keysMissing = cmp.Or(met.role, role), met.equal, !sent && met.remembers // older formats take no keys
+		role, r.equal, r.keysMissing = cmp.Or(met.role, role), met.equal, !sent
 	}
 	if !role.active() {
 		return roundResult{}, s.detachAllBuckets(ctx)

@@ -145,12 +145,6 @@ func (c *command) prove(ctx context.Context, buckets []*metapb.SysBucket) error 
 		c.proofs = map[uint64]*proof{}
 	}
 	for _, p := range proofs {
-		if p.Basic() {
-			c.plan.Result += fmt.Sprintf(". Owners, ACLs and parts were not compared, because site %s runs an older release", c.Site)
-			break
-		}
-	}
-	for _, p := range proofs {
 		c.proofs[p.bucket.Id] = p
 	}
 	return c.recheckDifferences(ctx, proofs)

@@ -155,9 +155,9 @@ func (s *Service) contact(ctx context.Context, role *roleRow) (now *roleRow, equ
 type push struct{ ticket, config uint64 }
 
 type contactResult struct {
-	role             *roleRow
-	equal, remembers bool // see sitepb.Fence for the second one
-	held             bool // see sitepb.RoleResponse
+	role  *roleRow
+	equal bool
+	held  bool // see sitepb.RoleResponse
 }
 
 // contactAfterPush is contact after a push, which may be empty. If the other store has gone back in time, this one
@@ -196,7 +196,7 @@ func (s *Service) contactAfterPush(ctx context.Context, role *roleRow, sent push
 	if err != nil {
 		return contactResult{}, err
 	}
-	return contactResult{now, equal, reply.GetRemembers(), out.Held}, nil
+	return contactResult{now, equal, out.Held}, nil
 }
 
 // replacedPeerError returns the error for a site whose endpoint leads to another store than the peer.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"cairn/proto/sitepb"
 	"cairn/s3api/auth/iam"
@@ -21,25 +20,10 @@ func itemsKey(secret string) seal.Key { return seal.Derive(secret, "cairn: secre
 func hasSecret(item *sitepb.Item) bool { return len(item.Value) > 0 && iam.IsSealedRow(item.Key) }
 
 // sendItems makes the call "apply", and returns a problem or "" for each item.
-//
-// A release before 0.5.0 rejects sealed items as unreadable, and applies the others. Anyone on a network without TLS
-// can forge that response, so there only the operator can allow a second attempt without the seal.
 func (s *Service) sendItems(ctx context.Context, at string, ticket uint64, items []*sitepb.Item) ([]string, error) {
 	link, err := s.cfg.Sites.Link(ctx, at)
 	if err != nil {
 		return nil, err
-	}
-	send := func(items []*sitepb.Item) ([]string, error) {
-		out := &sitepb.ApplyResponse{}
-		_, err := s.callLink(ctx, link, sitepb.CallApply, &sitepb.ApplyRequest{Store: s.self(), Ticket: ticket, Items: items}, out)
-		if err == nil && len(out.Problems) != len(items) {
-			err = fmt.Errorf("site %s returned %d results for %d changes", at, len(out.Problems), len(items))
-		}
-		var problems []string
-		for _, problem := range out.Problems {
-			problems = append(problems, string(problem))
-		}
-		return problems, err
 	}
 	key, sealed := itemsKey(link.Site.SecretKey), slices.Clone(items)
 	for i, item := range items {
@@ -47,23 +31,22 @@ func (s *Service) sendItems(ctx context.Context, at string, ticket uint64, items
 			sealed[i] = &sitepb.Item{Key: item.Key, Value: append([]byte(sealedPrefix), key.Seal(item.Value, item.Key)...)}
 		}
 	}
-	problems, err := send(sealed)
+	out := &sitepb.ApplyResponse{}
+	_, err = s.callLink(ctx, link, sitepb.CallApply, &sitepb.ApplyRequest{Store: s.self(), Ticket: ticket, Items: sealed}, out)
 	if err != nil {
 		return nil, err
 	}
-	for i, item := range items {
-		if problems[i] == "" || !hasSecret(item) {
-			continue
-		}
-		if s.cfg.MaySendSecrets || strings.HasPrefix(strings.ToLower(link.Site.Endpoint), "https:") {
-			return send(items)
-		}
-		problems[i] += ". Without TLS, a release before 0.5.0 gets keys and passwords only if this store runs with --legacy-auth=send"
+	if len(out.Problems) != len(items) {
+		return nil, fmt.Errorf("site %s returned %d results for %d changes", at, len(out.Problems), len(items))
+	}
+	problems := make([]string, len(items))
+	for i, problem := range out.Problems {
+		problems[i] = string(problem)
 	}
 	return problems, nil
 }
 
-// openItems replaces sealed values with their content. Those of a release before 0.5.0 are plain.
+// openItems replaces sealed values with their content. Over TLS, 0.6.0 repeats a call with a rejected secret without the seal.
 func openItems(items []*sitepb.Item, secret string) (err error) {
 	key := itemsKey(secret)
 	for _, item := range items {

@@ -48,8 +48,7 @@ func (s *Service) testDestination(ctx context.Context, b *metapb.SysBucket, dest
 	return state, s.checkDestinationState(ctx, src, state)
 }
 
-// datedAheadMaxMS returns the limit of this store. A destination with an earlier format rejects each version that
-// exceeds its own.
+// datedAheadMaxMS returns the limit of this store.
 func datedAheadMaxMS(meta *metaclient.Client) int64 {
 	return rangestate.DatedAheadMaxMS(topology.Format(meta.CommandVersion()))
 }

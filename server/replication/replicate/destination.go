@@ -63,8 +63,6 @@ type Page struct {
 	// Exact means that clients must see no difference at all, as in a whole store. Versions count even if no rule selects
 	// them, and so does what an ordinary destination may choose for itself. Only cairn sites support it.
 	Exact bool
-	// Basic is a result: the site's release compares no owners, ACLs and parts.
-	Basic bool
 
 	strict bool // a version that only one cairn site has expired is an ordinary difference, and so is one that is Gone
 	// otherKeys is a result: the rows whose replicas do not have the same KMS key, by their index.

@@ -21,9 +21,6 @@ type keyPair struct{ here, there string }
 // Clients could not read those versions there, although their metadata is equal. A replica keeps the key that its
 // rule named when it was sent.
 func (v *verifier) testKeys(ctx context.Context, page *Page) error {
-	if page.Basic { // that release encrypts replicas with its default key
-		return nil
-	}
 	for i, r := range page.Rows {
 		enc := r.Row.GetAttributes().GetEncryption()
 		if enc.GetMode() != metapb.Encryption_SSE_KMS || v.src.RuleFor(page, r).GetId() != objects.MirrorRule || len(v.report.Gaps) == keyGapsMax {

@@ -14,14 +14,13 @@ import (
 	"cairn/proto/sitepb"
 	"cairn/server/replication/site"
 	"cairn/server/status"
-	"cairn/storage"
 )
 
 // mergedKeysShown is the number of keys that a plan lists for each of its counts.
 const mergedKeysShown = 1000
 
 // PlanMerge adds to a plan what replication of everything in both directions does to the keys that a bucket and a cairn
-// destination both have. call replaces the call "compare" unless the site's release does not have it.
+// destination both have. call replaces the call "compare".
 func (s *Service) PlanMerge(ctx context.Context, plan *status.MergePlan, bucket, destination string, call CompareCall) error {
 	return s.planMerge(ctx, &mergePlanner{plan: plan, both: true}, bucket, destination, call)
 }
@@ -47,10 +46,6 @@ func (s *Service) planMerge(ctx context.Context, m *mergePlanner, bucket, destin
 	probe := &sitepb.CompareRequest{Hash: replication.PageHash(nil), Detail: sitepb.Detail_DETAIL_FULL}
 	first, err := call(ctx, probe)
 	refused := (*site.Error)(nil)
-	if errors.As(err, &refused) && refused.Code == "NotImplemented" {
-		call = there.compare
-		first, err = call(ctx, probe)
-	}
 	switch {
 	case errors.As(err, &refused) && refused.Code == "AccessDenied":
 		plan.Unknown = append(plan.Unknown, fmt.Sprintf("The keys of %s cannot be listed. "+
@@ -58,10 +53,7 @@ func (s *Service) planMerge(ctx context.Context, m *mergePlanner, bucket, destin
 		return nil
 	case err != nil || first.Equal: // it is empty
 		return err
-	case first.Detail == sitepb.Detail_DETAIL_BASIC:
-		plan.Unknown = append(plan.Unknown, fmt.Sprintf("The site of %s runs an older release, which reports no dates. The list assumes the worst for both sites.", destination))
 	}
-	m.undated = first.Detail == sitepb.Detail_DETAIL_BASIC
 	m.sides[0].bucket = bucket
 	m.sides[1].site, m.sides[1].bucket = replication.Split(destination)
 	return m.run(ctx, s.source(b, destination), call)
@@ -96,12 +88,11 @@ func (s *Service) planCopiesAt(ctx context.Context, plan *status.MergePlan, b *m
 
 // mergePlanner follows the versions of two buckets, one key after another.
 type mergePlanner struct {
-	plan    *status.MergePlan
-	both    bool
-	rules   *metapb.ReplicationConfig // of this store, unless both is set
-	undated bool
-	key     []byte
-	sides   [2]mergeSide // this store, and the other one
+	plan  *status.MergePlan
+	both  bool
+	rules *metapb.ReplicationConfig // of this store, unless both is set
+	key   []byte
+	sides [2]mergeSide // this store, and the other one
 }
 
 // mergeSide is what a site has of a key, and what it will get.
@@ -165,21 +156,20 @@ func (m *mergePlanner) add(mine, theirs *sitepb.Digest, sent bool) {
 		return
 	}
 	if m.both {
-		m.sides[0].update(mine, theirs, m.undated)
+		m.sides[0].update(mine, theirs)
 	}
 	if sent {
-		m.sides[1].update(theirs, mine, false)
+		m.sides[1].update(theirs, mine)
 	}
 }
 
-// update notes which properties of a version the other site has changed later. unknown means that it does not report
-// when.
-func (s *mergeSide) update(own, other *sitepb.Digest, unknown bool) {
+// update notes which properties of a version the other site has changed later.
+func (s *mergeSide) update(own, other *sitepb.Digest) {
 	// Equal hashes of ACLs prove nothing: a bucket that ignores ACLs has none, and a merge may change that setting.
-	s.acl = s.acl || unknown || other.AclAt > own.AclAt
+	s.acl = s.acl || other.AclAt > own.AclAt
 	if !bytes.Equal(own.Properties, other.Properties) {
-		s.lock = s.lock || unknown || other.HoldAt > own.HoldAt
-		s.tags = s.tags || unknown || other.TagsAt > own.TagsAt
+		s.lock = s.lock || other.HoldAt > own.HoldAt
+		s.tags = s.tags || other.TagsAt > own.TagsAt
 	}
 	s.lock = s.lock || other.RetentionAt > own.RetentionAt // the hash does not cover a default retention
 }
@@ -195,9 +185,6 @@ func (s *mergeSide) add(own, other *sitepb.Digest, gets bool) {
 		s.newest = cmp.Or(s.newest, other)
 	}
 }
-
-// hasLegacyNumber reports whether a version is from before format 3, so that its date decides about its position.
-func hasLegacyNumber(d *sitepb.Digest) bool { return storage.Seq(d.Seq) < storage.CounterLimit }
 
 // isNewer reports whether a version is above another one after the merge.
 func isNewer(a, b *sitepb.Digest) bool {
@@ -226,10 +213,10 @@ func (m *mergePlanner) endKey() {
 
 func (m *mergePlanner) classifyKey(s *mergeSide) {
 	same := func(a, b *sitepb.Digest) bool {
-		return !m.undated && a.Etag == b.Etag && a.DeleteMarker == b.DeleteMarker
+		return a.Etag == b.Etag && a.DeleteMarker == b.DeleteMarker
 	}
 	next := s.current
-	if s.newest != nil && (isNewer(s.newest, next) || m.undated && (hasLegacyNumber(next) || hasLegacyNumber(s.newest))) {
+	if s.newest != nil && isNewer(s.newest, next) {
 		next = s.newest
 	}
 	switch {

@@ -17,15 +17,13 @@ func TestMergePlanOrdersOldVersionsByDate(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		positions [][2]*sitepb.Digest // this store's and the other one's
-		undated   bool
 		want      []string
 	}{
 		"higher counter is older": {positions: [][2]*sitepb.Digest{{nil, version(31, monday)}, {version(3, tuesday), nil}}, want: []string{"east"}},
 		"same counter":            {positions: [][2]*sitepb.Digest{{version(3, monday), version(3, tuesday)}}, want: []string{""}},
 		"same version":            {positions: [][2]*sitepb.Digest{{version(3, monday), version(3, monday)}}},
-		"site reports no dates":   {positions: [][2]*sitepb.Digest{{nil, version(31, 0)}, {version(3, tuesday), nil}}, undated: true, want: []string{"", "east"}},
 	} {
-		m := &mergePlanner{plan: &status.MergePlan{}, both: true, undated: c.undated}
+		m := &mergePlanner{plan: &status.MergePlan{}, both: true}
 		m.sides[1].site = "east"
 		for _, at := range c.positions {
 			m.add(at[0], at[1], true)

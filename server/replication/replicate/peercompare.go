@@ -137,7 +137,6 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 	if _, err := pairs.run(ctx, p.compare, in); err != nil {
 		return nil, err
 	}
-	page.Basic = pairs.last.Detail == sitepb.Detail_DETAIL_BASIC
 	return diffs, nil
 }
 
@@ -153,20 +152,16 @@ func isKeptCopy(mine, theirs *sitepb.Digest, mineIsReplica bool) bool {
 	return theirs.Expired && mineIsReplica
 }
 
-// ignoreUnsentDetails gives the destination's digest the details of mine that the destination need not have, or cannot
-// report.
+// ignoreUnsentDetails gives the destination's digest the details of mine that the destination need not have.
 func ignoreUnsentDetails(mine, theirs *sitepb.Digest, rule *metapb.ReplicationRule, from *sitepb.CompareResponse, exact bool) {
-	basic := from.Detail == sitepb.Detail_DETAIL_BASIC
-	if basic {
-		theirs.Parts, theirs.DefaultRetention = mine.Parts, mine.DefaultRetention
-	}
 	if mine.NullVersion && !exact { // it has an ID there if the destination has a later null version
 		theirs.NullVersion = true
 	}
-	if basic || rule.GetKmsKey() != "" {
+	if rule.GetKmsKey() != "" {
 		theirs.KmsKey = mine.KmsKey
 	}
-	if private := theirs.Owner == "" && len(theirs.Acl) == 0; basic || private && !exact && (from.IgnoresAcls || rule.GetOwnerOverride()) {
+	private := theirs.Owner == "" && len(theirs.Acl) == 0
+	if private && !exact && (from.IgnoresAcls || rule.GetOwnerOverride()) {
 		theirs.Owner, theirs.Acl = mine.Owner, mine.Acl
 	}
 }

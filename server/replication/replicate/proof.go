@@ -65,9 +65,6 @@ func (p *Proof) Differences() (n int) {
 // Gaps returns the reasons why clients could not read equal versions at the destination.
 func (p *Proof) Gaps() []string { return p.v.report.Gaps }
 
-// Basic reports whether the destination's release has compared no owners, ACLs and parts.
-func (p *Proof) Basic() bool { return p.v.basic.Load() }
-
 // Recheck compares the versions that were different again. lasting means that one of them differs in the same way as
 // before, and that no later change can be the reason.
 func (p *Proof) Recheck(ctx context.Context) (lasting bool, err error) {

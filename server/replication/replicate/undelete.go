@@ -34,7 +34,7 @@ func (s *Service) Undelete(ctx context.Context, bucket, destination string) (sen
 	return sent, nil
 }
 
-var errStaysDeleted = errors.New("the site keeps it deleted. Upgrade and finalize that site, or copy the version to a new one")
+var errStaysDeleted = errors.New("the site keeps it deleted. Copy the version to a new one")
 
 func (v *verifier) undelete(ctx context.Context, diffs []Difference) (sent uint64, err error) {
 	to, err := v.svc.open(ctx, v.bucket, v.src.Destination)

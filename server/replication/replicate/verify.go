@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -86,7 +85,6 @@ type verifier struct {
 	bucket *metapb.SysBucket
 	exact  bool // see Page
 	strict bool // see Page
-	basic  atomic.Bool
 	report status.ReplicationReport
 
 	testedKeys map[keyPair]bool
@@ -171,7 +169,6 @@ func (v *verifier) markOlder(ctx context.Context, page *Page, diffs []Difference
 }
 
 func (v *verifier) count(page *Page) {
-	v.report.Basic = v.basic.Load()
 	v.report.Kept += page.kept
 	v.report.Gone += page.gone
 	for _, r := range page.Rows {
@@ -199,9 +196,6 @@ func (v *verifier) compare(ctx context.Context, page *Page) ([]Difference, error
 		diffs, err := to.Compare(ctx, v.src, page)
 		if err != nil && try < verifyTries && retry.Sleep(ctx, retry.Delay(retryMin, retryMax, try)) {
 			continue
-		}
-		if page.Basic {
-			v.basic.Store(true)
 		}
 		if _, cairn := to.(peer); !cairn {
 			diffs = append(diffs, v.omittedVersions(page)...)

@@ -1,7 +1,6 @@
 package site
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,7 +91,7 @@ func (l *Link) testCairn(ctx context.Context, t *TestResult) error {
 	var hello sitepb.Hello
 	switch {
 	case listed && strings.HasPrefix(header.Get("Server"), "cairn"):
-		return errors.New("the site runs an older release of cairn, which cannot receive replicas: upgrade it, or register it with --kind s3")
+		return ErrTooOld
 	case listed:
 		return errNotCairn
 	case responded && causeOfResponse(e) == "":
@@ -101,10 +100,10 @@ func (l *Link) testCairn(ctx context.Context, t *TestResult) error {
 		return err
 	case hello.UnmarshalVT(body) != nil || hello.Store == "":
 		return errNotCairn
-	case hello.Format < uint32(topology.Format3):
-		return errors.New("the site cannot receive replicas until its upgrade is final: run 'cairn cluster finalize' there")
+	case hello.Format < uint32(topology.FormatOldest):
+		return ErrTooOld
 	}
-	t.Store, t.Ahead = hello.Store, time.UnixMilli(cmp.Or(hello.ClockMs, hello.TimeMs)).Sub(l.client.Now())+t.RoundTrip/2
+	t.Store, t.Ahead = hello.Store, time.UnixMilli(hello.ClockMs).Sub(l.client.Now())+t.RoundTrip/2
 	return nil
 }
 

@@ -38,6 +38,7 @@ type Link struct {
 	client    client.Client // without a transport, see clientFor
 	transport *http.Transport
 	limit     *rateLimit
+	format    *siteFormat
 	sender    string // the value of sitepb.SenderHeader; "": none
 	fencer    Fencer // nil: calls have no fence
 }
@@ -70,7 +71,7 @@ func NewLink(s Site, dial Dial, now func() time.Time) (*Link, error) {
 	}
 	c := client.New(endpoint, s.Region, sigv4.Keys{AccessKey: s.AccessKey, SecretKey: s.SecretKey, Token: s.SessionToken}, nil, now)
 	c.VirtualHost = s.VirtualHost
-	return &Link{Site: s, client: *c, transport: t, limit: newRateLimit(s.BytesPerSecond)}, nil
+	return &Link{Site: s, client: *c, transport: t, limit: newRateLimit(s.BytesPerSecond), format: &siteFormat{}}, nil
 }
 
 // checkTunnel returns an error if a proxy refuses to connect.

@@ -133,7 +133,8 @@ func TestOnlyThePeerCanShowALoss(t *testing.T) {
 			testkit.Must(w.T, hello.UnmarshalVT([]byte(s.root.do("GET ?replica="+sitepb.CallHello, ""))))
 			return hello.Store
 		}
-		link := w.west.other().link.Fenced(fixedFence{&sitepb.Fence{Store: id(w.east), To: id(w.west), Seen: []*sitepb.Stamp{{Run: 1, Count: 1 << 40}}}})
+		fence := &sitepb.Fence{Store: id(w.east), To: id(w.west), Seen: []*sitepb.Stamp{{Run: 1, Count: 1 << 40}}, Remembers: true}
+		link := w.west.other().link.Fenced(fixedFence{fence})
 		testkit.Must(w.T, link.Call(w.Context(), &site.Call{Name: sitepb.CallHomes, In: &sitepb.HomesRequest{Store: id(w.east)}, Out: &sitepb.HomesResponse{}}))
 		testkit.Must(w.T, link.Call(w.Context(), &site.Call{Bucket: "theirs", Name: sitepb.CallState, In: &sitepb.StateRequest{Needs: []*sitepb.Need{{}}}, Out: &sitepb.BucketState{}}))
 		time.Sleep(30 * time.Second)

@@ -153,7 +153,8 @@ func TestLateCallRevivesNothing(t *testing.T) {
 	twoSites(t, func(w *world) {
 		w.west.do("replication mirror east --yes")
 		call := func(at *store, name string, in, out proto.Message) error {
-			return at.root.link.Call(w.Context(), &site.Call{Name: name, In: in, Out: out})
+			link := at.root.link.Fenced(fixedFence{&sitepb.Fence{Remembers: true}})
+			return link.Call(w.Context(), &site.Call{Name: name, In: in, Out: out})
 		}
 		west, items := &sitepb.RoleResponse{}, &sitepb.ItemsResponse{}
 		testkit.Must(w.T, call(w.west, sitepb.CallRole, &sitepb.RoleRequest{}, west))

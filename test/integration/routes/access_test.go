@@ -78,6 +78,10 @@ func (s *store) attemptKMS(r routing.Route, as Caller) (status int, text string)
 
 func (s *store) siteMessage(r routing.Route) string {
 	const etag = "d41d8cd98f00b204e9800998ecf8427e"
+	fence, err := sitepb.WithFence(nil, &sitepb.Fence{Remembers: true})
+	if err != nil {
+		s.Fatal(err)
+	}
 	version := &sitepb.Version{Key: []byte(Key), Parts: 1, Row: &metapb.ObjectRow{Format: 1, Seq: 1, ModifiedMs: 1, Etag: etag + "-1"}}
 	for name, m := range map[string]interface{ MarshalVT() ([]byte, error) }{
 		sitepb.CallState:    &sitepb.StateRequest{Needs: []*sitepb.Need{{}}},
@@ -90,10 +94,10 @@ func (s *store) siteMessage(r routing.Route) string {
 			if err != nil {
 				s.Fatal(err)
 			}
-			return string(b)
+			return string(b) + string(fence)
 		}
 	}
-	return ""
+	return string(fence)
 }
 
 // denies reports whether a response denies access. Batches do that for each entry, with the status 200.

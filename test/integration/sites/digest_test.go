@@ -4,9 +4,7 @@ package sites
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -48,36 +46,6 @@ func TestVerifyComparesParts(t *testing.T) {
 		w.east.drain()
 		if report := w.east.verify(w.west); report.Differing != 1 || report.Differences[0].Key != "k" || report.Differences[0].Kind != status.DiffersContent {
 			t.Errorf("got %+v, want only the content of k to differ", report)
-		}
-	})
-}
-
-// Release 420e29bb ignores the request for details. That is no difference, and the report says what was left out.
-func TestVerifyAcceptsASiteThatHasNoDetails(t *testing.T) {
-	small(t, func(t *testing.T, w *world) {
-		w.west.intercept(func(rw http.ResponseWriter, r *http.Request) bool {
-			if !strings.Contains(r.URL.RawQuery, "replica="+sitepb.CallCompare) {
-				return false
-			}
-			body, err := io.ReadAll(r.Body)
-			w.west.must(err)
-			in := &sitepb.CompareRequest{}
-			w.west.must(in.UnmarshalVT(body[4 : 4+binary.BigEndian.Uint32(body)]))
-			in.Detail = sitepb.Detail_DETAIL_BASIC
-			out, err := w.west.core().Objects.CompareReplicas(r.Context(), harness.Account, bucket, in)
-			w.west.must(err)
-			out.IgnoresAcls = false
-			body, err = out.MarshalVT()
-			w.west.must(err)
-			rw.Header().Set("Content-Type", sitepb.ContentType)
-			_, _ = rw.Write(body)
-			return true
-		})
-		w.east.replicate(everything(w.west))
-		w.east.putParts("k", nil, testkit.Content(1, 9))
-		w.east.drain()
-		if report := w.east.verify(w.west); !report.Equal || !report.Basic {
-			t.Errorf("got %+v, want a basic comparison that finds the sites equal", report)
 		}
 	})
 }

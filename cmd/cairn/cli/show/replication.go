@@ -197,9 +197,6 @@ func ReplicationReport(w io.Writer, r *status.ReplicationReport) {
 		terminal.Fprintf(w, "If no lifecycle rule of site %s has removed the copies of expired objects, "+
 			"it has lost them: run 'cairn replication resync %s --undelete'.\n", r.Site, r.Bucket)
 	}
-	if r.Basic {
-		compared += ", without owners, ACLs and parts, because the site runs an older release"
-	}
 	switch {
 	case r.Equal && r.Noncurrent > 0:
 		terminal.Fprintf(w, "%s are equal in their current versions: %s\n", pair, compared)

@@ -1,0 +1,87 @@
+//go:build integration
+
+package sites
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"cairn/proto/sitepb"
+	"cairn/server/status"
+	"cairn/storage/topology"
+	"cairn/test/testkit/harness"
+)
+
+// pretendOlder lets a site report a format that is no longer supported, until intercept is called again.
+func (p *place) pretendOlder() {
+	hello := p.core().Objects.Hello()
+	hello.Format = uint32(topology.FormatOldest) - 1
+	body, err := hello.MarshalVT()
+	p.must(err)
+	p.intercept(func(rw http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Query().Get("replica") != sitepb.CallHello {
+			p.Errorf("the older site has received %s", r.URL)
+			return false
+		}
+		rw.Header().Set("Content-Type", sitepb.ContentType)
+		_, _ = rw.Write(body)
+		return true
+	})
+}
+
+func asksForUpgrade(text string) bool {
+	return strings.Contains(text, "older than cairn 0.6.0") && strings.Contains(text, "upgrade it")
+}
+
+func TestChangesForAnOlderSiteWaitUntilItIsUpgraded(t *testing.T) {
+	small(t, func(t *testing.T, w *world) {
+		w.west.pretendOlder()
+		c := w.east.core()
+		if err := c.Replication.CheckRules(t.Context(), bucket, everything(w.west)); !asksForUpgrade(fmt.Sprint(err)) {
+			t.Errorf("a new rule: got %v, want the advice to upgrade", err)
+		}
+		w.east.must(c.Objects.PutBucketReplication(t.Context(), harness.Account, bucket, everything(w.west)))
+		w.east.put("k", []byte("data"))
+		w.east.until("told to upgrade", func(s status.Replication) bool { return asksForUpgrade(s.Error) && s.Pending > 0 })
+
+		w.west.intercept(nil)
+		w.east.drain()
+		if _, body := w.west.get("k", ""); string(body) != "data" {
+			t.Errorf("got %q after the upgrade, want the object", body)
+		}
+	})
+}
+
+func TestCallsOfAnOlderSiteAreRefusedUntilItIsUpgraded(t *testing.T) {
+	small(t, func(t *testing.T, w *world) {
+		c, ctx := w.east.core(), t.Context()
+		west, err := c.Sites.Get(ctx, w.west.name)
+		w.east.must(err)
+		west.Store = w.west.core().Meta.StoreID()
+		w.east.must(c.Sites.Put(ctx, west, true))
+		wantRefused := func(f *sitepb.Fence, want bool) {
+			t.Helper()
+			_, putErr := c.Failover.Admit(ctx, harness.Account, bucket, sitepb.CallPut, f)
+			message, err := sitepb.WithFence(nil, f)
+			w.east.must(err)
+			_, homesErr := c.Failover.Serve(ctx, harness.Account, "", sitepb.CallHomes, message)
+			if asksForUpgrade(fmt.Sprint(putErr)) != want || asksForUpgrade(fmt.Sprint(homesErr)) != want {
+				t.Errorf("fence %v: got %v and %v, want the advice to upgrade: %t", f, putErr, homesErr, want)
+			}
+		}
+		wantRefused(nil, true)
+		wantRefused(&sitepb.Fence{Store: west.Store}, true)
+
+		// The calls of 0.4.0 and 0.5.0 look like those of 0.6.0, so only a call in the other direction shows their format.
+		fence := &sitepb.Fence{Store: west.Store, Remembers: true}
+		w.west.pretendOlder()
+		if c.Replication.CheckRules(ctx, bucket, everything(w.west)) == nil {
+			t.Error("a rule for the older site was accepted")
+		}
+		wantRefused(fence, true)
+		w.west.intercept(nil)
+		wantRefused(fence, false)
+	})
+}
