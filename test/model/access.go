@@ -49,16 +49,16 @@ func (s *site) auditAccess() error {
 // auditSessions checks that the sessions of a revoked user have ended.
 func (s *site) auditSessions(g *grant) {
 	for _, keys := range g.sessions {
-		if _, err := s.send(request{method: http.MethodGet, bucket: g.bucket, query: query("list-type", "2"), keys: &keys}); err == nil && s.format >= 3 {
+		if _, err := s.send(request{method: http.MethodGet, bucket: g.bucket, query: query("list-type", "2"), keys: &keys}); err == nil {
 			s.world.violate(AccessReturned, "a session of %v can list %s at %s, although the user was revoked", g, g.bucket, s.name)
 		}
 	}
 }
 
-// beginSession gets temporary credentials for a user. Before format 3, they do not end when the user is disabled.
+// beginSession gets temporary credentials for a user.
 func beginSession(c *call) error {
 	g, ok := c.pickUser(accessRevoked)
-	if !ok || c.site.format < 3 {
+	if !ok {
 		return errSkip
 	}
 	session, err := c.site.sessionOf(sigv4.Keys{AccessKey: g.accessKey, SecretKey: g.secretKey})

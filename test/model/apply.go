@@ -38,7 +38,7 @@ func applyFile(c *call) error {
 		return errors.Join(err, c.do("export"), c.replayAfterRevocation(g))
 	}
 	err = c.do("apply", c.writeFile("store.yaml", "name: "+name))
-	if c.ref.recordAccess(g, c.site.name, accessRevoked, err == nil); err != nil || c.site.format < 5 || c.choose(2) == 0 {
+	if c.ref.recordAccess(g, c.site.name, accessRevoked, err == nil); err != nil || c.choose(2) == 0 {
 		return err
 	}
 	err = c.do("apply", c.writeUserFile(g, "")) // a rollback
@@ -48,7 +48,7 @@ func applyFile(c *call) error {
 
 // replayAfterRevocation may revoke a user of a file by hand. The file must not undo that.
 func (c *call) replayAfterRevocation(g *grant) error {
-	if c.site.format < 5 || c.choose(3) == 0 {
+	if c.choose(3) == 0 {
 		return nil
 	}
 	err := c.do(oneOf(c, "user disable", "user delete"), g.user)

@@ -14,7 +14,7 @@ import (
 func authorRule(c *call) error {
 	g, found := c.pickUser(accessRevoked)
 	other, ok := c.pickOtherStore()
-	if !found || !ok || g.rule != nil || c.ref.everMirrored || c.site.format < format4 {
+	if !found || !ok || g.rule != nil || c.ref.everMirrored {
 		return errSkip
 	}
 	for _, s := range []*site{c.site, other} {

@@ -59,7 +59,7 @@ func (b *bucketRestore) args(more ...string) []string {
 	if b.prefix != "" {
 		more = append(more, "--prefix", b.prefix)
 	}
-	if b.target.secondary && b.site.format > format4 { // the moment is what this site showed
+	if b.target.secondary { // the moment is what this site showed
 		more = append(more, "--local-view")
 	}
 	return append([]string{b.Bucket, "--at", status.ExactTime(b.at)}, more...)

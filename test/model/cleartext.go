@@ -16,7 +16,7 @@ import (
 // clear text. Otherwise, it must say what is left.
 func encryptClearText(c *call) error {
 	s := c.site
-	if !s.plainObjects || !s.calm() || s.format < 2 {
+	if !s.plainObjects || !s.calm() {
 		return errSkip
 	}
 	bucket, err := s.createScratchBucket()

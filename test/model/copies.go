@@ -35,7 +35,7 @@ func (s *site) checkExpiryMarker(bucket string, e entry) {
 		return
 	}
 	// Senders recognize such a marker by its number. A day of the model is shorter than the lead of restored numbers.
-	unnumbered := bucket == importedBucket || slices.ContainsFunc(w.sites, func(s *site) bool { return s.firstFormat < format4 }) ||
+	unnumbered := bucket == importedBucket ||
 		slices.ContainsFunc(r.versionsOf(bucket, e.Key), func(v *version) bool { return v.id == nullID })
 	if !w.excused(CopyRemoved, "the number of a marker may not show its cause", unnumbered || r.clocksWrong || len(r.rolledBackAt) > 0) {
 		w.violate(CopyRemoved, "the lifecycle rule of another site has hidden %s/%s at %s", bucket, e.Key, s.name)

@@ -36,7 +36,7 @@ func (m *machine) hasRangeReplica(st *status.Status, state string) bool {
 
 // distanceLeader checks the claim that a range leaves a leader that is far from its clients and from the majority.
 func distanceLeader(c *call) error {
-	if c.site.format <= format4 || slices.ContainsFunc(c.site.drives(), func(d *disk) bool { return d.label != "" }) {
+	if slices.ContainsFunc(c.site.drives(), func(d *disk) bool { return d.label != "" }) {
 		return errSkip
 	}
 	far, near, bucket, err := c.prepareThreeZones()

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"cairn/server/status"
-	"cairn/storage/topology"
 )
 
 // compareSpace checks the claims of 'cairn usage' about the drives. Only uploads and data of earlier formats are
@@ -30,8 +29,8 @@ func (x *exactClient) compareSpace(classes []status.ClassUsage) error {
 		least, most := x.chunkBytes(c.Class)
 		least, most = least*lowest, (most+1.5*float64(c.HistoryBytes+c.EstimatedBytes))*highest
 		switch {
-		case x.site.firstFormat >= int(topology.Format6) && c.EstimatedBytes != c.UploadBytes, c.EstimatedBytes > all:
-			return fmt.Errorf("the usage of %s is %+v, want an estimate only for uploads and earlier formats", x.name, c)
+		case c.EstimatedBytes != c.UploadBytes, c.EstimatedBytes > all:
+			return fmt.Errorf("the usage of %s is %+v, want an estimate only for uploads", x.name, c)
 		case c.EstimatedBytes == 0 && float64(c.DriveBytes) < least, float64(c.DriveBytes) > most:
 			return fmt.Errorf("the usage of %s is %+v, want %.0f to %.0f bytes on drives", x.name, c, least, most)
 		case c.SavedBytes != 0 && (all == 0 || c.Class == "STANDARD"):

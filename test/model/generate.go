@@ -107,16 +107,10 @@ func sample[T any](g *generator, all ...T) T { return all[g.IntN(len(all))] }
 func (g *generator) addSites(n int, layouts []string) {
 	format := newestFormat
 	if g.IntN(6) == 0 {
-		// Most stores with an older format come from the last release, so its format gets about half of these seeds.
-		format = min(1+g.IntN(2*(newestFormat-2)), newestFormat-1)
+		format = oldestFormat + g.IntN(newestFormat-oldestFormat)
 	}
 	for _, name := range siteNames()[:n] {
 		g.script.Sites = append(g.script.Sites, SiteSetup{name, sample(g, layouts...), format, g.IntN(2) == 0})
-	}
-	if slices.ContainsFunc(g.script.Sites, func(s SiteSetup) bool { return s.Layout == witnessLayout }) {
-		for i := range g.script.Sites {
-			g.script.Sites[i].Format = max(format, format4) // earlier formats have no witnesses
-		}
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"cairn/s3api/auth/sigv4"
 	"cairn/server/admin"
-	"cairn/storage/topology"
 )
 
 func confirmHold(c *call) error {
@@ -121,8 +120,6 @@ func (s *site) confirmAccess() error {
 	awaitsPeer := strings.Contains(plan, "works again here")
 	if !awaitsPeer && (strings.Contains(plan, "revoked after the backup") || strings.Contains(plan, "delete nothing yet")) {
 		_, err = s.confirmHold()
-	} else if s.backupFormat < uint32(topology.Format3) { // it has no holds
-		return nil
 	}
 	return err
 }
@@ -175,7 +172,7 @@ func (s *site) checkMovesEnd() {
 	}
 	s.require(NoProgress, func() error {
 		st, err := s.status()
-		if err != nil || st.Failover == nil || st.Failover.Closed != "" || st.Format.Store < uint32(topology.Format5) {
+		if err != nil || st.Failover == nil || st.Failover.Closed != "" {
 			return err
 		}
 		if f := st.Failover; len(f.Homes) > 0 || f.Mirror != nil && f.Mirror.Moving {

@@ -14,7 +14,6 @@ const OldStoreChanged Check = "old-store-changed"
 // importState is the state of the import of the old store into the first site.
 type importState struct {
 	started    bool
-	protects   bool // it has begun in a format in which no marker hides a write
 	running    bool
 	switched   bool       // the operator has declared that no client writes to the old store
 	chosen     bool       // the operator has run the command that starts a write-back, even if it has failed
@@ -25,11 +24,10 @@ type importState struct {
 
 func startImport(c *call) error {
 	old, to := c.world.site(oldStore), c.sites[0]
-	if old == nil || c.imports.started || to.format < format4 {
+	if old == nil || c.imports.started {
 		return errSkip
 	}
 	c.imports.started, c.imports.running = true, true
-	c.imports.protects = to.format > format4
 	c.ref.addFlow(oldStore, to.name, importedBucket, true)
 	args := append(old.credentialFlags(), "--no-users", "--timeout", "30s")
 	if c.imports.writesBack = oneOf(c, true, false) && to.format >= int(topology.Format7); !c.imports.writesBack {
@@ -110,7 +108,7 @@ func (c *call) checkImported(claim string) error {
 // that lack a version, which may have been between the two.
 func (c *call) checkWritesAreVisible() {
 	r, to := c.ref, c.sites[0]
-	if !c.imports.protects || r.clocksWrong {
+	if r.clocksWrong {
 		return
 	}
 	found, err := to.auditBucket(importedBucket)

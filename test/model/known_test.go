@@ -80,7 +80,7 @@ const oldFormat = "old-format"
 func traits(s Script) []string {
 	words := operationsIn(s)
 	for _, site := range s.Sites {
-		if words = append(words, site.Layout); site.Format < format4 {
+		if words = append(words, site.Layout); site.Format < newestFormat {
 			words = append(words, oldFormat)
 		}
 	}

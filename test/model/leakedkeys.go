@@ -22,7 +22,7 @@ type leakedKey struct {
 // which must end the session too. The user's grant must not change.
 func leakKey(c *call) error {
 	g, ok := c.pickUser(accessRevoked)
-	if !ok || c.site.format <= format4 {
+	if !ok {
 		return errSkip
 	}
 	var key admin.UserKey
@@ -51,7 +51,7 @@ func leakKey(c *call) error {
 // must work until the old credentials are revoked, and no longer. If these then return, they must be rejected.
 func leakRoot(c *call) error {
 	s := c.site
-	if len(c.sites) > 1 || s.layout.cluster || s.format <= format4 || !s.calm() {
+	if len(c.sites) > 1 || s.layout.cluster || !s.calm() {
 		return errSkip
 	}
 	own, name := s.root, fmt.Sprint("user", c.ref.uniqueSize(0))

@@ -11,14 +11,13 @@ import (
 	"cairn/s3api/auth/sigv4"
 	"cairn/server/admin"
 	"cairn/storage/base/retry"
-	"cairn/storage/topology"
 )
 
 // failLinks checks that a node with faulty links does no more harm than a dead one, while concurrent clients work. It
 // must not accept a revoked key, and must return without an operator.
 func failLinks(c *call) error {
 	s := c.site
-	if !s.layout.expected.zone || s.damage.dataLost || s.format < int(topology.Format5) {
+	if !s.layout.expected.zone || s.damage.dataLost {
 		return errSkip
 	}
 	_, bucket, err := c.prepareOutage()

@@ -109,7 +109,7 @@ func signInWithoutMajority(c *call) error {
 // share lets a user create a link to its bucket, and visits it, so that the node has its credentials in memory.
 func share(c *call) error {
 	g, ok := c.pickUser(accessRevoked)
-	if !ok || c.site.format < format4 {
+	if !ok {
 		return errSkip
 	}
 	b, err := c.signIn(g.accessKey, g.secretKey)
@@ -151,12 +151,10 @@ func revokeLink(c *call) error {
 // whether any node serves it.
 func (c *call) shareBucket(bucket string) (works func() bool) {
 	var link shareLink
-	if c.site.format >= format4 {
-		if b, err := c.signIn(c.site.root.AccessKey, c.site.root.SecretKey); err == nil {
-			until := time.Now().AddDate(0, 6, 0).Format(time.RFC3339)
-			if text, err := b.send(http.MethodPost, "api/links", fmt.Sprintf(`{"bucket":%q,"folder":true,"until":%q}`, bucket, until)); err == nil {
-				must(json.Unmarshal(text, &link))
-			}
+	if b, err := c.signIn(c.site.root.AccessKey, c.site.root.SecretKey); err == nil {
+		until := time.Now().AddDate(0, 6, 0).Format(time.RFC3339)
+		if text, err := b.send(http.MethodPost, "api/links", fmt.Sprintf(`{"bucket":%q,"folder":true,"until":%q}`, bucket, until)); err == nil {
+			must(json.Unmarshal(text, &link))
 		}
 	}
 	return func() bool {

@@ -3,12 +3,10 @@ package model
 import (
 	"fmt"
 	"strings"
-
-	"cairn/storage/topology"
 )
 
-// putWithMinIORule sets a notification rule with one of MinIO's wildcards, and writes an object. A store may reject the
-// rule until its upgrade is final. If it accepts the rule, the write must cause an event exactly if the filter matches.
+// putWithMinIORule sets a notification rule with one of MinIO's wildcards, and writes an object. The write must cause
+// an event exactly if the filter matches.
 func putWithMinIORule(c *call) error {
 	if !c.site.mayReshape() {
 		return errSkip
@@ -27,9 +25,6 @@ func putWithMinIORule(c *call) error {
 		"</QueueConfiguration></NotificationConfiguration>", id, eventTarget, suffix))
 	if err != nil {
 		return err
-	}
-	if st, err := c.site.status(); err == nil && st.Format.Store == uint32(topology.Format4) {
-		c.refute(WrongEvent, "%s has stored a rule that nodes of its format would misread", c.site.name)
 	}
 	if err := c.putObject(&version{size: size}, nil); err != nil {
 		return err

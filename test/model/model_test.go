@@ -51,14 +51,14 @@ func TestSavedHistoriesRunTheNewestFormatOrSayWhyNot(t *testing.T) {
 	}
 }
 
-func TestSeedsBeginInEveryFormatAndOftenInThePreviousOne(t *testing.T) {
+func TestSeedsBeginInEverySupportedFormat(t *testing.T) {
 	seeds := map[int]int{}
 	for seed := range uint64(1000) {
 		seeds[Generate(seed).Sites[0].Format]++
 	}
-	for format := 1; format < newestFormat-1; format++ {
-		if seeds[format] == 0 || seeds[format] >= seeds[newestFormat-1] {
-			t.Errorf("the numbers of seeds by format are %v, want some for format %d, and more for the previous one", seeds, format)
+	for format := oldestFormat; format <= newestFormat; format++ {
+		if seeds[format] == 0 {
+			t.Errorf("the numbers of seeds by format are %v, want some for format %d", seeds, format)
 		}
 	}
 }
@@ -175,11 +175,12 @@ func TestSeedsMixMergesWithEveryAccidentOnSmallAndLargeStores(t *testing.T) {
 }
 
 func TestInvalidScriptsAreRejectedWithTheirCause(t *testing.T) {
-	const site = "site west layout=one-drive format=3 encrypted-metadata=true\n"
+	const site = "site west layout=one-drive format=6 encrypted-metadata=true\n"
 	for text, want := range map[string]string{
 		"":                                    "has no site",
 		strings.Replace(site, "one", "no", 1): "no layout",
-		strings.Replace(site, "3", "99", 1):   "the format must be",
+		strings.Replace(site, "6", "99", 1):   "the format must be",
+		strings.Replace(site, "6", "5", 1):    "the format must be",
 		site + site:                           "defined twice",
 		site + "put west docs a":              "want the form",
 		site + "jump west docs a variant=1 pause=0s":                    "no operation",

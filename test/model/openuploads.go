@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/topology"
 )
 
 // hangUp disconnects in the body of an object or a part, after a stripe has reached the drives.
@@ -61,7 +60,7 @@ func (t trickle) Read(p []byte) (int, error) {
 // prepareLossOfNode is prepareOutage for a cluster that keeps serving without any one of its nodes.
 func (c *call) prepareLossOfNode() (bucket string, err error) {
 	s := c.site
-	if len(s.machines) < 3 || s.layout.witness || s.format < int(topology.Format5) || s.damage.dataLost || s.damage.reshaped {
+	if len(s.machines) < 3 || s.layout.witness || s.damage.dataLost || s.damage.reshaped {
 		return "", errSkip
 	}
 	if _, bucket, err = c.prepareOutage(); err != nil {

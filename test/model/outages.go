@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/topology"
 	"cairn/test/testkit/memfs"
 )
 
@@ -31,7 +30,7 @@ func disturbNode(c *call) error {
 // prepareOutage lets the only site settle, and returns its status and a new bucket.
 func (c *call) prepareOutage() (st *status.Status, bucket string, err error) {
 	s := c.site
-	if len(c.sites) > 1 || s.format < format4 || s.damage.changes > 0 || s.damage.permanent || s.hasFullDrive() || c.ref.clocksWrong {
+	if len(c.sites) > 1 || s.damage.changes > 0 || s.damage.permanent || s.hasFullDrive() || c.ref.clocksWrong {
 		return nil, "", errSkip
 	}
 	c.setRules(nil)
@@ -55,9 +54,6 @@ func failZone(c *call) error {
 		return err
 	}
 	name := oneOf(c, "power-cut", "isolation", "no-output", "no-input", "one-link", "slow-links", "firewall")
-	if s.format < int(topology.Format5) && (name == "one-link" || name == "firewall") {
-		name = "isolation" // older formats cannot exclude a node
-	}
 	begin, end := s.prepareFault(nodeFaults()[name], c.choose(len(s.machines)))
 	begin()
 	time.Sleep(takeoverTime)

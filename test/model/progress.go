@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/topology"
 )
 
 // progressTimeout is the simulated time in which a settled site must finish its work.
@@ -143,8 +142,7 @@ func (s *site) checkQueues() {
 		}
 		st, err := s.status()
 		for _, r := range st.Replication {
-			mayWait := s.world.ref.clockFarAhead || st.Format.Store < uint32(topology.Format6)
-			if !mayWait && strings.Contains(r.Error, "its versions are dated in the future") {
+			if !s.world.ref.clockFarAhead && strings.Contains(r.Error, "its versions are dated in the future") {
 				return fmt.Errorf("its replication waits for a clock that was corrected: %+v", r)
 			}
 			if (r.Pending > 0 || r.Walking) && r.Error == "" && r.Failed == 0 && !r.Paused && !r.Importing {

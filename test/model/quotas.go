@@ -10,7 +10,6 @@ import (
 
 	"cairn/s3api/rules/limit"
 	"cairn/server/status"
-	"cairn/storage/topology"
 )
 
 const quotaExceeded = "QuotaExceeded"
@@ -133,7 +132,7 @@ func fillWithMetadata(c *call) error {
 	return fillEntries(c)
 }
 
-// fillEntries fills a quota of bytes with markers and, from format 6 on, an empty part. An abort must free its entries.
+// fillEntries fills a quota of bytes with markers and an empty part. An abort must free its entries.
 func fillEntries(c *call) error {
 	const entries = 120
 	bucket, node, err := c.limitedBucket(fmt.Sprint("--size=", entries*limit.EntryBytes))
@@ -152,12 +151,10 @@ func fillEntries(c *call) error {
 	}
 	expect("", request{method: http.MethodPost, query: query("delete", ""),
 		body: []byte("<Delete>" + strings.Repeat("<Object><Key>absent</Key></Object>", markers) + "</Delete>")})
-	if c.site.firstFormat >= int(topology.Format6) {
-		expect("", u.part(1, nil))
-		expect("", u.part(1, nil))
-		expect(quotaExceeded, u.part(2, nil))
-		expect(quotaExceeded, empty)
-	}
+	expect("", u.part(1, nil))
+	expect("", u.part(1, nil))
+	expect(quotaExceeded, u.part(2, nil))
+	expect(quotaExceeded, empty)
 	expect("", u.abort())
 	expect("", empty)
 	expect("", empty)

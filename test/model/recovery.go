@@ -15,7 +15,6 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/drive/aside"
-	"cairn/storage/topology"
 )
 
 func (s *site) backupDir() string { return filepath.Join(s.world.dir, s.name+"-backup") }
@@ -53,7 +52,6 @@ func (s *site) backUp() error {
 	must(os.Rename(dir, s.backupDir()))
 	// A restore of the previous backup may have brought back nodes that had left.
 	s.backup = savepoint{at: began, changes: s.damage.changes, nodes: s.backup.nodes}
-	s.backupFormat = st.Format.Store
 	for _, d := range s.drives() { // a new drive is recorded some seconds after its start
 		if slices.ContainsFunc(st.Drives, func(r status.Drive) bool { return r.Path == d.mountPoint && r.State == "active" }) {
 			s.backup.drives = append(s.backup.drives, d.device)
@@ -104,9 +102,7 @@ func restoreMetadata(c *call) error {
 	err := s.restoreBackup(args...)
 	c.ref.holdDeletes(s.name, err == nil)
 	if err == nil {
-		if s.backupFormat >= uint32(topology.Format3) {
-			s.checkAccessHeld()
-		}
+		s.checkAccessHeld()
 		_ = s.confirmAccess() // the next audit tries again
 	}
 	return err
@@ -227,7 +223,7 @@ func loseMajority(c *call) error {
 	s := c.site
 	st, err := s.status()
 	lost := len(s.drives()) - 1
-	pair := lost == 1 && (s.format >= format4 || !s.layout.cluster && s.format >= s.layout.since)
+	pair := lost == 1
 	if lost != 2 && !pair || s.damage.changes > 0 || s.damage.dataLost || err != nil {
 		return errSkip
 	}
@@ -253,8 +249,7 @@ func loseMajority(c *call) error {
 	}
 	err = s.recoverMetadata(draw(c, false, true))
 	s.startAndWait()
-	hasHolds := s.restored && st.Format.Store >= uint32(topology.Format3) // a primary continues without a recovery
-	if err == nil && hasHolds && len(c.ref.flows) == 0 {
+	if err == nil && s.restored && len(c.ref.flows) == 0 { // a primary continues without a recovery
 		return s.checkRecoveryHolds(c.Bucket, pair)
 	}
 	return err
@@ -318,7 +313,7 @@ func (s *site) recoverMetadata(interrupted bool) error {
 func loseDataDir(c *call) error {
 	s := c.site
 	m, ok := pick(c, s.running())
-	if !ok || !s.faultless() || s.damage.permanent || s.damage.reshaped || s.damage.dataLost || s.format < 2 {
+	if !ok || !s.faultless() || s.damage.permanent || s.damage.reshaped || s.damage.dataLost {
 		return errSkip
 	}
 	var exported *escrow.StartKeys

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/topology"
 )
 
 func (c *call) pickOtherStore() (*site, bool) {
@@ -30,7 +29,7 @@ func (s *site) register(other *site) error {
 // replicate replicates a bucket to another site, in one or both directions.
 func replicate(c *call) error {
 	other, ok := c.pickOtherStore()
-	if !ok || c.site.format < format4 {
+	if !ok {
 		return errSkip
 	}
 	deletes := c.choose(2) == 0
@@ -52,7 +51,7 @@ func (s *site) replicateTo(other *site, bucket string, deletes bool) error {
 	s.world.ref.addFlow(s.name, other.name, bucket, deletes) // before the command, which may work although it fails
 	added := s.world.ref.flows[len(s.world.ref.flows)-1]
 	_, err := s.run("replication add", args...)
-	if err == nil && !slices.ContainsFunc(s.world.sites, func(s *site) bool { return s.format < int(topology.Format6) }) {
+	if err == nil {
 		added.reportsReplicas = time.Now()
 	}
 	return err
@@ -122,7 +121,7 @@ func setHome(c *call) error {
 func mirror(c *call) error {
 	r := c.ref
 	other, ok := c.pickOtherStore()
-	if !ok || r.primary != "" || c.site.format < format4 {
+	if !ok || r.primary != "" {
 		return errSkip
 	}
 	if err := errors.Join(c.site.register(other), other.register(c.site)); err != nil {

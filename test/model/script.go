@@ -139,8 +139,8 @@ func (s *Script) parseSite(line string) error {
 	}
 	if format != newestWord {
 		number, err := strconv.Atoi(format)
-		if err != nil || number < 1 || number > newestFormat {
-			return fmt.Errorf("the format must be %s, or a number from 1 to %d", newestWord, newestFormat)
+		if err != nil || number < oldestFormat || number > newestFormat {
+			return fmt.Errorf("the format must be %s, or a number from %d to %d", newestWord, oldestFormat, newestFormat)
 		}
 		site.Format = number
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/topology"
 	"cairn/test/testkit/memfs"
 )
 
@@ -177,9 +176,6 @@ func (s *site) followAdvice(st *status.Status, waited time.Duration) {
 	if st.Paused {
 		_, _ = s.run("cluster resume") // errors show in the next status, here and below
 	}
-	if slices.ContainsFunc(st.Warnings, func(w string) bool { return strings.Contains(w, "it begins when the upgrade is final") }) {
-		_ = s.finalize() // formats 1 and 2 cannot record what the search after a restore finds
-	}
 	s.confirmLayout(st)
 	for _, m := range slices.Clone(s.machines) {
 		switch {
@@ -228,10 +224,10 @@ func (s *site) mayStayDegraded() bool {
 // claimsExpectedTolerance reports whether status promises what the manual does for the site's hardware.
 func (s *site) claimsExpectedTolerance(st *status.Status) bool {
 	claim, want := s.claimedTolerance(st, "STANDARD"), s.layout.expected
-	if s.layout.capacity != nil && s.format >= format4 {
+	if s.layout.capacity != nil {
 		want.drives = 1 // three copies on the three large drives would leave less than the 40% that the level auto demands
 	}
-	return s.damage.changes > 0 || s.format < s.layout.since || claim.drives >= want.drives && (claim.zone || !want.zone)
+	return s.damage.changes > 0 || (claim.drives >= want.drives && (claim.zone || !want.zone))
 }
 
 // checkSettledStatus checks that the status of a settled site is neither too bold nor too cautious.
@@ -244,11 +240,11 @@ func (s *site) checkSettledStatus(st *status.Status) {
 	if healthy(st) && !excused && !s.claimsExpectedTolerance(st) {
 		w.refute(TooCautious, "%s says that it survives %q, want %+v: %+v", s.name, st.Plans[0].Survives, s.layout.expected, st.Plans[0])
 	}
-	if p := st.Protection; healthy(st) && !excused && p.Tolerance != p.Planned && !moving(st) && s.format >= format4 &&
+	if p := st.Protection; healthy(st) && !excused && p.Tolerance != p.Planned && !moving(st) &&
 		!strings.Contains(p.Text, "storage class") && !strings.Contains(p.Text, "previous layout") { // shards of a failed upload stay for a day
 		w.refute(TooCautious, "%s is healthy and has settled, but says %q, want %+v", s.name, p.Text, p.Planned)
 	}
-	if healthy(st) && !excused && !moving(st) && st.Format.Store >= uint32(topology.Format4) {
+	if healthy(st) && !excused && !moving(st) {
 		s.checkMetadataOnSSDs(st)
 	}
 	if st.Protection != nil { // otherwise, status has failed

@@ -27,7 +27,6 @@ type layout struct {
 	witness  bool      // the last machine has only one drive, with the label meta
 	capacity []int64   // bytes of the first drives; the others have space for everything
 	expected tolerance // what docs/guarantees.md promises for STANDARD
-	since    int       // the first data format with that tolerance
 }
 
 const witnessLayout = "two-machines-witness"
@@ -36,7 +35,7 @@ func layouts() map[string]layout {
 	one, three := []string{"a"}, []string{"a", "b", "c"}
 	return map[string]layout{
 		"one-drive":      {zones: one, drives: 1},
-		"two-drives":     {zones: one, drives: 2, expected: tolerance{drives: 1}, since: 3},
+		"two-drives":     {zones: one, drives: 2, expected: tolerance{drives: 1}},
 		"three-drives":   {zones: one, drives: 3, expected: tolerance{drives: 1}},
 		"six-drives":     {zones: one, drives: 6, expected: tolerance{drives: 2}},
 		"unequal-drives": {zones: one, drives: 6, capacity: []int64{12 << 20, 64 << 20, 128 << 20}, expected: tolerance{drives: 2}},
@@ -72,9 +71,8 @@ type site struct {
 	damage         damage
 	backup         savepoint
 	snapshot       savepoint
-	restorePending bool   // its metadata is lost, and the restore was refused
-	restored       bool   // from a backup, or recovered, at any time
-	backupFormat   uint32 // 0: unknown
+	restorePending bool // its metadata is lost, and the restore was refused
+	restored       bool // from a backup, or recovered, at any time
 	kmsKeys        []string
 
 	disturbed       bool                      // since it has last settled

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/topology"
 	"cairn/test/testkit/memfs"
 )
 
@@ -21,7 +20,7 @@ func reinstallNode(c *call) error {
 	if len(s.machines) < 3 {
 		return errSkip
 	}
-	if lost := filter(s.machines, func(m *machine) bool { return m.lost }); len(lost) > 0 && s.restored && s.format >= int(topology.Format6) {
+	if lost := filter(s.machines, func(m *machine) bool { return m.lost }); len(lost) > 0 && s.restored {
 		return c.reinstallGivenUp(lost)
 	}
 	if _, _, err := c.prepareOutage(); err != nil {
@@ -29,7 +28,7 @@ func reinstallNode(c *call) error {
 	}
 	m := oneOf(c, s.machines...)
 	emptied, keepsDrives := m.disks(), c.Variant%2 == 1
-	if s.format < int(topology.Format6) || !keepsDrives && !s.allowDamage(m.drives...) {
+	if !keepsDrives && !s.allowDamage(m.drives...) {
 		return errSkip
 	}
 	if keepsDrives {

@@ -206,9 +206,6 @@ func restartNodes(c *call) error {
 		if !healthy(st) || s.audit() != nil || !s.faultless() {
 			return errors.New("the store is not ready for an upgrade")
 		}
-		if len(st.Zones) == 1 && st.Level != nil && st.Level.Store == "" {
-			return errors.New("a store of an earlier format ignores the machines of its only zone until it gets a level")
-		}
 		m.stop()
 		var err error
 		if !eventually(30*time.Second, func() bool { err = s.audit(); return err == nil }) && len(s.running()) == len(s.machines)-1 {

@@ -27,10 +27,10 @@ const (
 	reserveBytes       = 4 << 20
 )
 
-const newestFormat = int(topology.FormatNewest)
-
-// format4 is the first format with which a store keeps all promises about sites, imports and protection.
-const format4 = int(topology.Format4)
+const (
+	oldestFormat = int(topology.FormatOldest)
+	newestFormat = int(topology.FormatNewest)
+)
 
 // Limits of simulated time.
 const (
