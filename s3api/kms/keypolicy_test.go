@@ -7,7 +7,6 @@ import (
 
 	"cairn/s3api/auth/iam"
 	"cairn/s3api/kms"
-	"cairn/storage/topology"
 	"cairn/test/testkit/iamtest"
 )
 
@@ -63,7 +62,7 @@ const everything = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Acti
 
 // TestKeyPolicyMeansTheUser: a key policy applies to the user and not to the name, like bucket policies and the trust
 // policies of roles. A new user with the name of a deleted one does not get its permissions, and a renamed user stays
-// denied. A policy that the previous cairn version stored is bound to its users when the store has format 3.
+// denied. A policy from before format 3 is bound to its users in the background.
 func TestKeyPolicyMeansTheUser(t *testing.T) {
 	for _, before := range []bool{false, true} {
 		b := newBench(t)
@@ -73,17 +72,10 @@ func TestKeyPolicyMeansTheUser(t *testing.T) {
 		}
 		p.make("alice", "mallory")
 		b.ok(p.PutInline(t.Context(), iam.KindUser, "mallory", "all", everything))
-		if before {
-			b.m.Format = topology.Format2
-		}
 		k, err := s.Create(t.Context(), kms.Spec{Account: "root-id", Policy: p.allows()})
 		b.ok(err)
 		if before {
-			b.tend(s)
-			if text := string(b.m.Rows()["kms/k/"+k.ID].Value); strings.Contains(text, "principals") {
-				t.Errorf("the release before cannot read %s", text)
-			}
-			b.m.Format = topology.Format3
+			b.m.DropFields("kms/k/"+k.ID, "principals")
 			b.tend(s)
 		}
 		if !p.may("alice", k.ID) || p.may("mallory", k.ID) {
@@ -120,11 +112,10 @@ func TestOldPolicyOfADeletedUser(t *testing.T) {
 	b := newBench(t)
 	p, s := b.people(), b.gateway()
 	p.make("alice", "mallory")
-	b.m.Format = topology.Format2
 	k, err := s.Create(t.Context(), kms.Spec{Account: "root-id", Policy: p.allows()})
 	b.ok(err)
 	b.ok(p.Delete(t.Context(), iam.KindUser, "alice"))
-	b.m.Format = topology.Format3
+	b.m.DropFields("kms/k/"+k.ID, "principals")
 	b.tend(s)
 	p.make("alice")
 	if p.may("alice", k.ID) {

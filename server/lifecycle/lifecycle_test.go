@@ -474,40 +474,6 @@ func TestMovesHoldNothingUp(t *testing.T) {
 	})
 }
 
-// TestNotFinal: while a store can still be run by the previous version of cairn, whose ranges do not verify the basis
-// of a rule's decision, noncurrent versions wait.
-func TestNotFinal(t *testing.T) {
-	inDay(t, func(t *testing.T) {
-		w := newWorld()
-		w.topo.Format = topology.Format2
-		w.put("a", 10)
-		w.put("a", 20)
-		w.put("b", 10)
-		w.put("b", 20)
-		w.put("c", 10)
-		w.rules(&metapb.LifecycleRule{Id: "old", Filter: &metapb.LifecycleFilter{Prefix: "a"}, NoncurrentExpiration: &metapb.LifecycleNoncurrentExpiration{Days: 1}},
-			&metapb.LifecycleRule{Id: "move", Filter: &metapb.LifecycleFilter{Prefix: "b", HasSizeGreater: true}, NoncurrentTransitions: []*metapb.LifecycleTransition{{Days: 1, StorageClass: "STANDARD_IA"}}},
-			expiring("new", "c", 1))
-		l := w.worker(nil)
-		time.Sleep(40 * aDay)
-		settle(t, l)
-		if got := w.keys(); len(got) != 4 || w.class(t, 2) != "" || w.class(t, 3) != "" {
-			t.Errorf("%v, classes %q and %q", got, w.class(t, 2), w.class(t, 3))
-		}
-		if s := l.Status(); len(s.Rules) != 3 || s.Rules[0].Due+s.Rules[1].Due+s.Rules[2].Due != 2 || !strings.Contains(s.LastErr, "final") {
-			t.Errorf("%+v", s)
-		}
-		w.topo.Format = topology.Format3
-		pass(t, l, 20*time.Minute)
-		if got := w.keys(); len(got) != 3 {
-			t.Errorf("%v once the upgrade is final", got)
-		}
-		if w.class(t, 1)+w.class(t, 2) != "STANDARD_IA" {
-			t.Errorf("classes %q and %q", w.class(t, 1), w.class(t, 2))
-		}
-	})
-}
-
 // TestRuleGone: removing a rule stops the moves in progress, and data written for them is removed.
 func TestRuleGone(t *testing.T) {
 	inDay(t, func(t *testing.T) {

@@ -93,7 +93,7 @@ func TestRelinkSearchesGroupsAtOnceAndResumes(t *testing.T) {
 					w.put(storage.Key(fmt.Sprint(pg, i)), pg, 10, 0)
 				}
 			}
-			w.Update(func(t *topology.Topology) { t.Format, t.KeepMS = topology.Format3, 1 })
+			w.Update(func(t *topology.Topology) { t.KeepMS = 1 })
 			s := &slowRestore{err: c.failure}
 			cfg := RelinkConfig{Meta: s, Keys: s, File: s, Topology: w.Topology, Stores: w.Store, PageMax: 2}
 			ctx, cancel := context.WithTimeout(t.Context(), 15500*time.Millisecond)

@@ -72,9 +72,6 @@ func TestSweep(t *testing.T) {
 			t.Fatalf("%d of %d shards are left while the group lacks some", n, all)
 		}
 		settle(t, resyncer(w))
-		w.Update(func(t *topology.Topology) { t.Format = topology.Format1 })
-		sweep(t, s, time.Hour)
-		w.Update(func(t *topology.Topology) { t.Format = topology.Format2 })
 		sweep(t, s, 9*time.Minute)
 		if n := w.holds(1, pg); n != all || s.Stats().Left == 0 {
 			t.Fatalf("%d of %d shards are left at once, %+v", n, all, s.Stats())

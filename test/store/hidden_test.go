@@ -5,11 +5,7 @@ import (
 	"testing"
 
 	"cairn/proto/metapb"
-	"cairn/server/core"
-	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 	"cairn/test/testkit"
-	"cairn/test/testkit/harness"
 )
 
 func TestNoRequestDeletesABucketWithHiddenVersions(t *testing.T) {
@@ -31,13 +27,6 @@ func TestRecoveredSystemGroupLearnsThePeriodOfHistoryAgain(t *testing.T) {
 	s.must(s.SetHistory(t.Context(), s.b.Name, 1))
 	if days := s.head().HistoryDays; days != 30 {
 		t.Errorf("the period has %d days, want 30", days)
-	}
-}
-
-func TestHistoryWaitsForTheEndOfAnUpgrade(t *testing.T) {
-	c, b := openWith(t, harness.Options{Tune: func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = topology.Format3, true }})
-	if err := c.Objects.SetHistory(t.Context(), b.Name, 1); !errs.Is(err, errs.NotImplemented) {
-		t.Fatal(err)
 	}
 }
 

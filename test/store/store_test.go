@@ -521,24 +521,15 @@ func expect(keys []string, in objects.ListInput) []string {
 	return out
 }
 
-// TestNamedSettings checks that a setting that only gateways use is stored by its name, and not before all nodes can
-// store it.
+// TestNamedSettings checks that a setting that only gateways use is stored by its name.
 func TestNamedSettings(t *testing.T) {
 	harness.Unencrypted(t) // the bucket must have no other setting
 	c, _ := open(t)
 	ctx := t.Context()
-	old := objects.New(objects.Config{Meta: metaclient.New(metaclient.Config{Staged: c.Chunks, Groups: c.Groups, Now: time.Now, Rand: rand.Reader, Topology: func() *topology.Topology {
-		as := *c.Controller.Topology()
-		as.Format = topology.Format1
-		return &as
-	}})})
-	if err := old.PutBucketSetting(ctx, acct, "bucket", "colour", []byte("red")); !errs.Is(err, errs.NotImplemented) {
-		t.Error("kept in a store of the first format:", err)
-	}
 	if err := c.Objects.PutBucketSetting(ctx, acct, "bucket", "colour", []byte("red")); err != nil {
 		t.Fatal(err)
 	}
-	if b, err := old.HeadBucket(ctx, acct, "bucket"); err != nil || string(b.Settings["colour"]) != "red" {
+	if b, err := c.Objects.HeadBucket(ctx, acct, "bucket"); err != nil || string(b.Settings["colour"]) != "red" {
 		t.Error(b.Settings, err)
 	}
 	if err := c.Objects.DeleteBucketSetting(ctx, acct, "bucket", "colour"); err != nil {

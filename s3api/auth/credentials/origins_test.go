@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +14,6 @@ import (
 	"cairn/s3api/auth/iam"
 	"cairn/s3api/auth/policy"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 	"cairn/test/testkit/seed"
 )
 
@@ -148,13 +148,9 @@ func TestInterruptedRevocationHoldsAndCanBeRepeated(t *testing.T) {
 
 func TestRevokingAnOldKeyEndsSessionsOfUnknownOrigin(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
-	f.meta.Format = topology.Format4
 	f.must(f.PutKey(ctx, "ann", iam.ChosenKey{ID: "old", Secret: "old-secret"}))
-	if _, err := f.service.FindLeak(ctx, iam.LeakQuery{AccessKey: "old"}); !errs.Is(err, errs.NotImplemented) {
-		t.Errorf("got %v in format 4, want NotImplemented", err)
-	}
+	f.dropOrigin("old")
 	_, ofOld := f.issue(f.user("old"), credentials.Session{})
-	f.meta.Format = topology.Format5
 	_, ofOther := f.issue(f.user("ann"), credentials.Session{})
 	f.must(ofOld())
 	f.must(f.DeleteKey(ctx, "ann", "old"))
@@ -289,11 +285,10 @@ func TestSessionsAndLinksEndWithTheirKeyButRulesDoNot(t *testing.T) {
 
 func TestLinkOfUnknownOriginDoesNotReturnWithANewKey(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
-	f.meta.Format = topology.Format4
 	f.must(f.Adopt(ctx, iam.Adoption{Kind: iam.KindUser, Name: "bob", Key: &iam.ChosenKey{ID: "old", Secret: "old-secret"}}))
 	old := link(f.now)
 	old.Account, old.From = "root-id", f.user("old").UserID
-	f.meta.Format = topology.Format5
+	f.dropOrigin("old")
 	f.must(f.PutKey(ctx, "bob", iam.ChosenKey{ID: "new", Secret: "new-secret"}))
 	_, before := f.Finder.Identity(ctx, &old)
 	f.must(f.SetKey(ctx, "bob", "old", false))
@@ -301,6 +296,16 @@ func TestLinkOfUnknownOriginDoesNotReturnWithANewKey(t *testing.T) {
 	f.must(f.DeleteKey(ctx, "bob", "old"))
 	if _, deleted := f.Finder.Identity(ctx, &old); before != nil || !errs.Is(disabled, errs.AccessDenied) || !errs.Is(deleted, errs.NotFound) {
 		t.Errorf("got %v, %v and %v, want the link to work, to pause and to end with the old key", before, disabled, deleted)
+	}
+}
+
+// dropOrigin gives an access key the rows that it had before format 5: no serial, and no record of its origin.
+func (f *family) dropOrigin(accessKey string) {
+	f.meta.DropFields("k/"+accessKey, "serial")
+	for key := range f.meta.Rows() {
+		if strings.HasPrefix(key, "origins/") && strings.Contains(key, "/"+accessKey+":") {
+			f.meta.Drop(key)
+		}
 	}
 }
 

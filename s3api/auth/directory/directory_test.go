@@ -238,15 +238,6 @@ func TestBadSettingsAreRejected(t *testing.T) {
 	})
 }
 
-func TestDirectoryNeedsFormat4(t *testing.T) {
-	withStore(t, func(s *store) {
-		s.meta.Format = topology.Format3
-		if _, err := s.Set(s.Context(), s.settings(), ldaptest.Password, false); !errs.Is(err, errs.NotImplemented) {
-			s.Errorf("got %v, want a refusal", err)
-		}
-	})
-}
-
 func TestSecondServerIsUsedWhileTheFirstHangs(t *testing.T) {
 	withStore(t, func(s *store) {
 		l := s.settings()

@@ -12,8 +12,6 @@ import (
 
 	"cairn/s3api/auth/directory"
 	"cairn/s3api/auth/iam"
-	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/ldaptest"
 )
@@ -74,11 +72,6 @@ func TestProductChoosesTheIDUnlessAnotherIsInUse(t *testing.T) {
 			for _, name := range names {
 				s.server.SetAttribute(name, "entryUUID", "")
 			}
-			s.meta.Format = topology.Format4
-			if _, err := s.Set(s.Context(), s.settings(), ldaptest.Password, true); !errs.Is(err, errs.NotImplemented) {
-				s.Errorf("%s: got %v, want a refusal before format 5", id, err)
-			}
-			s.meta.Format = topology.Format5
 			must(s.Set(s.Context(), s.settings(), ldaptest.Password, true))
 			if got := must(s.cfg.Identities.LDAP(s.Context())).IDAttribute; got != id {
 				s.Errorf("the IDs are in %q, want %s", got, id)

@@ -9,7 +9,6 @@ import (
 	"cairn/s3api/auth/iam"
 	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects/rows"
-	"cairn/storage/topology"
 	"cairn/test/testkit/iamtest"
 )
 
@@ -79,10 +78,6 @@ func TestInvalidMappingsAreRejected(t *testing.T) {
 	} {
 		_, err := b.d.AddMapping(t.Context(), iam.MappingSpec{Source: c[0], External: c[1], Group: c[2], Role: c[3]})
 		b.want(fmt.Sprint(c), err, c[4])
-	}
-	b.m.Format = topology.Format3
-	if _, err := b.d.AddMapping(t.Context(), good); !strings.Contains(fmt.Sprint(err), "finalize") {
-		t.Errorf("got %v in format 3, want the advice to finalize", err)
 	}
 }
 

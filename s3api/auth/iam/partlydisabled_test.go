@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"cairn/s3api/auth/iam"
-	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/iamtest"
@@ -14,7 +13,7 @@ import (
 
 func TestPartlyDisabledUsersAreReportedUntilADecision(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		meta, ctx := &iamtest.Meta{Format: topology.Format3}, t.Context()
+		meta, ctx := &iamtest.Meta{}, t.Context()
 		s, err := iam.New(iamtest.Config(meta))
 		testkit.Must(t, err)
 		d, err := s.In("root-id")
@@ -27,7 +26,7 @@ func TestPartlyDisabledUsersAreReportedUntilADecision(t *testing.T) {
 				testkit.Must(t, err)
 			}
 		}
-		meta.Format = topology.FormatNewest
+		meta.DropFields("k/", "revoked") // as before format 4
 		go s.Run(ctx)
 		expect := func(want ...string) {
 			t.Helper()

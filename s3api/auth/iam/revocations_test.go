@@ -8,7 +8,6 @@ import (
 	"cairn/cluster/meta/sysstate"
 	"cairn/s3api/auth/iam"
 	"cairn/s3api/objects/rows"
-	"cairn/storage/topology"
 )
 
 const leakedSecret = "leaked-secret"
@@ -61,14 +60,6 @@ func TestDamagedRecordsNeitherUndoNorPreventARevocation(t *testing.T) {
 	b.want("confirmed replay", b.replayLeakedKey(ctx, found.ID), "")
 	b.want("delete again", b.d.DeleteKey(ctx, "ann", "leaked"), "")
 	b.want("replay with the old confirmation", b.replayLeakedKey(ctx, found.ID), iam.InvalidInput)
-}
-
-func TestRevocationsHaveNoRowsBeforeFormat5(t *testing.T) {
-	b := newBench(t)
-	b.m.Format = topology.Format4
-	if records := b.revokeLeakedKey(t.Context()); len(records) > 0 {
-		t.Errorf("want no records, got %v", records)
-	}
 }
 
 func TestRollbackCannotBringBackAKeyThatWasRevokedAfterItsRemoval(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"cairn/s3api/auth/iam"
 	"cairn/s3api/minio/miniopolicy"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/iamtest"
 )
@@ -143,14 +142,6 @@ func TestQuotasFitIntoOneTransaction(t *testing.T) {
 	b.refused("bob")
 	b.must(b.SetPolicies(ctx, iam.KindUser, "ann", []string{"writeonly"}))
 	b.expect("ann", "PutObject a/k", "GetObject n39/k")
-}
-
-func TestDirectoryNeedsFormat3(t *testing.T) {
-	b := newBench(t)
-	b.meta.Format = topology.Format2
-	if err := b.PutUser(t.Context(), "ann", "12345678", false); !errs.Is(err, errs.NotImplemented) {
-		t.Error(err)
-	}
 }
 
 func TestListThatExceedsItsMemoryIsRefused(t *testing.T) {

@@ -338,13 +338,12 @@ func TestSignInDoesNotRenewALinkWithALostGroup(t *testing.T) {
 
 func TestOldLinksOfAProvidersUserBeginTheirWeekAfterTheUpgrade(t *testing.T) {
 	s := newStage(t)
-	s.meta.Format = topology.Format3
 	k, err := s.finder.Issue(t.Context(), &credentials.Session{Account: "root-id", Context: map[string][]string{"aws:federatedprovider": {"dex"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, token := s.create(sigv4.Keys{AccessKey: k.AccessKey, Token: k.Token}, "a", links.LifetimeMax)
-	s.meta.Format = topology.FormatNewest
+	s.meta.DropFields("", "renewed") // as before format 4
 	for i, days := range []int{30, 6, 1} {
 		s.now = s.now.AddDate(0, 0, days)
 		if _, _, err := s.Open(t.Context(), token); (err == nil) != (i < 2) {

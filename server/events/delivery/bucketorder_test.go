@@ -52,7 +52,8 @@ func TestBucketIsCreatedAgain(t *testing.T) {
 		}
 		del(10, 1, "k")
 		p.must(10, &metapb.RangeCommand{Op: &metapb.RangeCommand_FenceBucket{FenceBucket: &metapb.FenceBucketOp{Bucket: 1, Generation: 3}}})
-		gone := p.must(10, &metapb.RangeCommand{Version: uint32(topology.Format3), Op: &metapb.RangeCommand_DropBucket{DropBucket: &metapb.DropBucketOp{Bucket: 1, Generation: 3}}})
+		drop := &metapb.RangeCommand_DropBucket{DropBucket: &metapb.DropBucketOp{Bucket: 1, Generation: 3}}
+		gone := p.must(10, &metapb.RangeCommand{Version: uint32(topology.FormatOldest), Op: drop})
 		bucket(11, 2, 1, gone.Waits...)
 		put(11, 2, "k")
 

@@ -156,7 +156,7 @@ func (p *plane) Propose(ctx context.Context, g topology.GroupID, cmd *metapb.Ran
 	return res, err
 }
 
-func (p *plane) Format() topology.Format { return topology.Format1 }
+func (p *plane) Format() topology.Format { return topology.FormatOldest }
 
 func (p *plane) Targets(context.Context) ([]*metapb.SysTarget, error) { return p.targets, nil }
 

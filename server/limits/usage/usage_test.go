@@ -13,7 +13,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/server/status"
-	"cairn/storage/base/errs"
 	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/iamtest"
@@ -39,9 +38,7 @@ type store struct {
 }
 
 func newStore(t testing.TB, id string) *store {
-	s := &store{t: t, id: id, now: time.Date(2026, 12, 1, 0, 30, 0, 0, time.UTC), sizes: map[subject]int64{}}
-	s.Format = topology.Format4
-	return s
+	return &store{t: t, id: id, now: time.Date(2026, 12, 1, 0, 30, 0, 0, time.UTC), sizes: map[subject]int64{}}
 }
 
 // Sys may lose the response, or deliver the command late, as during a change of the leader.
@@ -305,17 +302,6 @@ func TestLostSizeIsReportedUntilItIsMeasuredAgain(t *testing.T) {
 		if notes := fmt.Sprint(s.report(status.UsageQuery{}).Notes); strings.Contains(notes, "damaged") {
 			t.Errorf("got %s in the month after the measurement, want no warning", notes)
 		}
-	}
-}
-
-func TestOlderFormatGetsNoRows(t *testing.T) {
-	s := newStore(t, "west")
-	s.Format = topology.Format3
-	n := s.node(0)
-	n.Count("root-id", "photos", true, 1, 1)
-	s.succeed(n.Flush)
-	if _, err := n.Report(t.Context(), status.UsageQuery{}, ""); s.Changes() != 0 || !errs.Is(err, errs.NotImplemented) {
-		t.Errorf("got %d changes and %v, want none and NotImplemented", s.Changes(), err)
 	}
 }
 

@@ -18,13 +18,11 @@ import (
 	"cairn/s3api"
 	"cairn/s3api/auth/credentials"
 	"cairn/s3api/auth/policy"
-	"cairn/server/core"
 	"cairn/server/events"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -251,26 +249,13 @@ func TestImportReportsRulesThatWorkDifferently(t *testing.T) {
 
 func TestRulesOfFormat4KeepTheirMeaningUntilTheyAreReplaced(t *testing.T) {
 	tier.CI(t)
-	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = topology.Format4 })
+	b := newBench(t)
 	own := b.compatible()
-	if err := b.core.Events.AddTarget(t.Context(), &metapb.SysTarget{Name: "hook", Kind: "log", MinioFormat: true}, nil, false); !errs.Is(err, errs.NotImplemented) {
-		t.Errorf("MinIO's format in format 4: got %v, want NotImplemented", err)
-	}
 	b.addTarget(&metapb.SysTarget{Name: "hook", Kind: "log"})
-	plain, wildcard := minioRule("hook", "a", "", created), minioRule("hook", "b", "*.jpg", created)
-	b.lists(`notifications photos: skipped: "*.jpg" needs the new data format`)(b.importRules("photos", wildcard))
-	before, err := b.importRules("imported", plain)
-	b.lists("notifications imported: changed: need the new data format")(before, err)
-	if text, status := send(own, "PUT photos?notification=", notifications(wildcard)); status != 501 || !strings.Contains(text, "finalize") {
-		t.Errorf("a wildcard in format 4: got %d %s, want 501 with advice", status, text)
-	}
-	b.succeeds(own, "PUT photos?notification=", notifications(plain))
-
-	_, err = b.core.Controller.Finalize(t.Context())
-	b.must(err)
-	if after, err := b.importRules("imported", plain); err != nil || after[0].State != before[0].State {
-		t.Errorf("got %v (%v) after the upgrade, want the state of %v", after, err, before)
-	}
+	plain := notifications(minioRule("hook", "a", "", created))
+	b.succeeds(own, "PUT photos", "")
+	// Before format 5, a rule with MinIO's ARN was stored like one with S3's.
+	b.succeeds(own, "PUT photos?notification=", strings.Replace(plain, "arn:minio:sqs::hook:webhook", "arn:aws:sqs::minio-webhook:hook", 1))
 	shown := b.succeeds(own, "GET photos?notification=", "")
 	for _, want := range []int{1, 2} { // only MinIO's meaning includes tags
 		b.succeeds(own, "PUT photos?notification=", shown)
@@ -315,44 +300,38 @@ func TestEarlierFiltersSurviveARoundTripAndChangeWithMinIOsARN(t *testing.T) {
 
 func TestRepeatingEarlierRulesLosesNoEvents(t *testing.T) {
 	tier.CI(t)
-	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = topology.Format4 })
+	b := newBench(t)
 	own := b.compatible()
 	b.addTarget(&metapb.SysTarget{Name: "hook", Kind: "log"})
 	b.addTarget(&metapb.SysTarget{Name: "two", Kind: "log"})
 	b.succeeds(own, "PUT photos", "")
 	const put, get, stored = "PUT photos?notification=", "GET photos?notification=", "arn:aws:sqs::minio-webhook:hook"
 	asStored := strings.NewReplacer("arn:minio:sqs::hook:webhook", stored, "arn:minio:sqs::two:webhook", "arn:aws:sqs::1:two").Replace
-	check := func() {
-		for _, filter := range [][2]string{{"y+b", ""}, {"", "%3D"}, {"ab", "bc"}, {"y%3D1/", ""}} {
-			doc := notifications(minioRule("hook", filter[0], filter[1], created))
-			b.succeeds(own, put, asStored(doc))
-			before := b.succeeds(own, get, "")
-			if text, status := send(own, put, doc); status != 400 || !strings.Contains(text, stored) || b.succeeds(own, get, "") != before {
-				t.Errorf("%q: got %d %s, want 400 with S3's ARN, and no change", filter, status, text)
-			}
-		}
-		edited := strings.Replace(minioRule("hook", "y%3D1/", ".jpg", created), "sqs::", "sqs:us-east-1:", 1)
-		if text, status := send(own, put, notifications(edited)); status != 400 {
-			t.Errorf("got %d %s for the encoded prefix with a suffix and a region, want 400", status, text)
-		}
-		b.succeeds(own, put, notifications(minioRule("hook", "y=1/", "", created)))
-
-		b.succeeds(own, put, asStored(notifications(minioRule("hook", "a", "", "s3:ObjectRemoved:*"), minioRule("two", "", "", "s3:LifecycleExpiration:*"))))
-		shown := b.succeeds(own, get, "")
-		b.succeeds(own, put, shown)
-		if got := b.succeeds(own, get, ""); got != shown || !strings.Contains(got, "arn:minio:") {
-			t.Errorf("got %s after a round trip, want %s with MinIO's ARN", got, shown)
+	for _, filter := range [][2]string{{"y+b", ""}, {"", "%3D"}, {"ab", "bc"}, {"y%3D1/", ""}} {
+		doc := notifications(minioRule("hook", filter[0], filter[1], created))
+		b.succeeds(own, put, asStored(doc))
+		before := b.succeeds(own, get, "")
+		if text, status := send(own, put, doc); status != 400 || !strings.Contains(text, stored) || b.succeeds(own, get, "") != before {
+			t.Errorf("%q: got %d %s, want 400 with S3's ARN, and no change", filter, status, text)
 		}
 	}
-	check()
-	_, err := b.core.Controller.Finalize(t.Context())
-	b.must(err)
-	check()
+	edited := strings.Replace(minioRule("hook", "y%3D1/", ".jpg", created), "sqs::", "sqs:us-east-1:", 1)
+	if text, status := send(own, put, notifications(edited)); status != 400 {
+		t.Errorf("got %d %s for the encoded prefix with a suffix and a region, want 400", status, text)
+	}
+	b.succeeds(own, put, notifications(minioRule("hook", "y=1/", "", created)))
+
+	b.succeeds(own, put, asStored(notifications(minioRule("hook", "a", "", "s3:ObjectRemoved:*"), minioRule("two", "", "", "s3:LifecycleExpiration:*"))))
+	shown := b.succeeds(own, get, "")
+	b.succeeds(own, put, shown)
+	if got := b.succeeds(own, get, ""); got != shown || !strings.Contains(got, "arn:minio:") {
+		t.Errorf("got %s after a round trip, want %s with MinIO's ARN", got, shown)
+	}
 }
 
 func TestImportOfAnEarlierReleaseReportsDifferencesAndOnlyRealChanges(t *testing.T) {
 	tier.CI(t)
-	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = topology.Format4 })
+	b := newBench(t)
 	own := b.compatible()
 	b.addTarget(&metapb.SysTarget{Name: "hook", Kind: "log"})
 	star, reads := minioRule("hook", "", "*.jpg", created), minioRule("hook", "", "", created, "s3:ObjectAccessed:*")
@@ -365,26 +344,20 @@ func TestImportOfAnEarlierReleaseReportsDifferencesAndOnlyRealChanges(t *testing
 	// As 0.4.0 records them.
 	imported := settings.Item{Kind: "notifications", Name: "star", Outcome: settings.Imported, State: fmt.Sprintf("%x", sum[:12])}
 	skipped := settings.Item{Kind: "notifications", Name: "reads", Outcome: settings.Skipped}
-	check := func() {
-		for _, c := range []struct {
-			was         settings.Item
-			rules, want string
-			advisory    bool
-		}{
-			{imported, star, "S3's meaning", true},
-			{imported, star + reads, "S3's meaning", true},
-			{skipped, reads, "left out", false},
-			{imported, minioRule("hook", "", "*.png", created), "changed in the old store", false},
-		} {
-			old := b.old("MinIO", map[string]string{"/" + c.was.Name + "?notification": notifications(c.rules)})
-			got, err := b.BucketChanges(t.Context(), old.Link, c.was.Name, []settings.Item{c.was})
-			if err != nil || len(got) != 1 || got[0].Advisory != c.advisory || !strings.Contains(got[0].Why, c.want) {
-				t.Errorf("%s: got %+v (%v), want one note with %q, advisory: %t", c.rules, got, err, c.want, c.advisory)
-			}
+	for _, c := range []struct {
+		was         settings.Item
+		rules, want string
+		advisory    bool
+	}{
+		{imported, star, "S3's meaning", true},
+		{imported, star + reads, "S3's meaning", true},
+		{skipped, reads, "left out", false},
+		{imported, minioRule("hook", "", "*.png", created), "changed in the old store", false},
+	} {
+		old := b.old("MinIO", map[string]string{"/" + c.was.Name + "?notification": notifications(c.rules)})
+		got, err := b.BucketChanges(t.Context(), old.Link, c.was.Name, []settings.Item{c.was})
+		if err != nil || len(got) != 1 || got[0].Advisory != c.advisory || !strings.Contains(got[0].Why, c.want) {
+			t.Errorf("%s: got %+v (%v), want one note with %q, advisory: %t", c.rules, got, err, c.want, c.advisory)
 		}
 	}
-	check()
-	_, err := b.core.Controller.Finalize(t.Context())
-	b.must(err)
-	check()
 }

@@ -43,7 +43,7 @@ func (c *config) ConfigMark() (uint64, bool) { c.mu.Lock(); defer c.mu.Unlock();
 func (c *config) Configuration(_ context.Context, fn func(sysstate.Reader) error) error { return fn(c) }
 func (c *config) System(_ context.Context, fn func(sysstate.Reader) error) error        { return fn(c) }
 func (c *config) Store() (*metapb.SysStore, error) {
-	return &metapb.SysStore{StoreFormat: uint32(topology.Format2)}, nil
+	return &metapb.SysStore{StoreFormat: uint32(topology.FormatNewest)}, nil
 }
 
 func (c *config) Identities(keys ...string) (rows []*metapb.SysIdentity, err error) {

@@ -83,9 +83,9 @@ func TestNewDatesAreRefusedWithSuspendedVersioning(t *testing.T) {
 }
 
 func TestGapsSurviveInTheRowsOfFormat4(t *testing.T) {
-	job, err := history.StatusInFormat4("a site has unsent writes")
-	if err != nil || job.Exact || !job.Incomplete() {
-		t.Errorf("want an incomplete restore, got %+v, %v", job, err)
+	job := history.StatusInFormat4("a site has unsent writes")
+	if job.Exact || !job.Incomplete() {
+		t.Errorf("want an incomplete restore, got %+v", job)
 	}
 }
 

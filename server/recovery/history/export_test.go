@@ -8,7 +8,6 @@ import (
 	"cairn/s3api/objects/rows"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/topology"
 )
 
 // ScanRows is the size of a page.
@@ -63,11 +62,9 @@ func (r *Restorer) SetFreeBytes(free map[storage.StorageClass]int64) {
 	r.cfg.FreeBytes = func(context.Context) map[storage.StorageClass]int64 { return free }
 }
 
-// StatusInFormat4 returns what a store of that format remembers of a finished restore with unsent writes.
-func StatusInFormat4(unsent ...string) (*status.RestoreJob, error) {
-	j, read := &job{FinishedMS: 1}, &job{}
-	j.setGaps(nil, unsent)
-	row, err := rows.Encode(j, topology.Format4)
-	err = cmp.Or(err, rows.Decode(restoreOp, "", row, read))
-	return read.status(), err
+// StatusInFormat4 returns the status of a finished restore whose gaps are only in its tally, as in that format.
+func StatusInFormat4(gap string) *status.RestoreJob {
+	j := &job{FinishedMS: 1}
+	j.Tally.addNote(gapNote, gap)
+	return j.status()
 }

@@ -15,7 +15,7 @@ import (
 // setLevel gives the store a level, and the placement groups of all classes for it.
 func (s *judgedStore) setLevel(l topology.Level) {
 	top := s.Evidence.Topology
-	top.Format, top.Protection, top.PGs = topology.Format4, topology.Protection{Store: l}, map[storage.PGID]topology.PG{}
+	top.Protection, top.PGs = topology.Protection{Store: l}, map[storage.PGID]topology.PG{}
 	for _, class := range levelKeys() {
 		for _, small := range []bool{false, true} {
 			p, _ := placement.PlanFor(top.Protection, class, top.SortedDrives(), small)

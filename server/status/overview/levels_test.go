@@ -17,7 +17,7 @@ const testDriveBytes = 1 << 40
 // filled returns the load of a store whose drives all use some share of their space for large STANDARD objects.
 func (s *judgedStore) filled(share float64) placement.Load {
 	t, used := s.Evidence.Topology, int64(share*testDriveBytes)
-	t.Format = topology.Format4
+	t.Format = topology.FormatNewest
 	for id, pg := range t.PGs {
 		pg.ID = id
 		t.PGs[id] = pg
@@ -51,7 +51,6 @@ func TestPlanProtectPredictsRefusalsAndRewrites(t *testing.T) {
 		{name: "one machine", drives: 6, level: "node", refused: "at least two nodes"},
 		{name: "too few drives", drives: 2, level: "drives=2", refused: "at least three drives"},
 		{name: "a drive is down", drives: 6, level: "auto", refused: "all drives are up", cause: func(_ *judgedStore, l placement.Load) { delete(l.Spaces, storage.DriveID{1}) }},
-		{name: "old format", drives: 6, level: "auto", refused: "finalized", cause: func(s *judgedStore, _ placement.Load) { s.Evidence.Topology.Format = topology.Format3 }},
 	} {
 		s := newJudgedStore(t, c.drives, "a1")
 		load := s.filled(c.full)
@@ -143,20 +142,17 @@ func TestClassThatSharesALevelCannotChangeIt(t *testing.T) {
 }
 
 func TestPlanOfFirstLevelMovesTheVoters(t *testing.T) {
-	for _, format := range []topology.Format{topology.Format3, topology.Format4} {
-		s := newJudgedStore(t, 3, "a1", "a2", "a3")
-		top := s.Evidence.Topology
-		for _, id := range []storage.DriveID{{5}, {6}, {8}, {9}} { // 3, 1 and 1 drives are left
-			delete(top.Drives, id)
-			s.Drives = slices.DeleteFunc(s.Drives, func(d status.Drive) bool { return d.ID == id.String() })
-		}
-		s.layOut(t)
-		load := s.filled(0)
-		top.Format = format
-		p, _ := PlanProtect(top, &s.Status, load, LevelChange{Level: topology.Level{Mode: topology.LevelAuto}})
-		if now, after := p.Before.Protection, p.After.Protection; now.Drives != 2 || now.Node || after.Drives != 1 || !after.Node {
-			t.Errorf("format %d: want two drives now and one machine afterwards, got %+v and %+v", format, now, after)
-		}
+	s := newJudgedStore(t, 3, "a1", "a2", "a3")
+	top := s.Evidence.Topology
+	for _, id := range []storage.DriveID{{5}, {6}, {8}, {9}} { // 3, 1 and 1 drives are left
+		delete(top.Drives, id)
+		s.Drives = slices.DeleteFunc(s.Drives, func(d status.Drive) bool { return d.ID == id.String() })
+	}
+	s.layOut(t)
+	load := s.filled(0)
+	p, _ := PlanProtect(top, &s.Status, load, LevelChange{Level: topology.Level{Mode: topology.LevelAuto}})
+	if now, after := p.Before.Protection, p.After.Protection; now.Drives != 2 || now.Node || after.Drives != 1 || !after.Node {
+		t.Errorf("want two drives now and one machine afterwards, got %+v and %+v", now, after)
 	}
 }
 

@@ -22,7 +22,7 @@ type mediaStore struct {
 // newMediaStore takes one word for each machine, its zone and then its drives.
 // SSDs have 1 TiB, hard disks 16.
 func newMediaStore(machines, level, media string, ssdFill float64) mediaStore {
-	t := &topology.Topology{Format: topology.Format4, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}}
+	t := &topology.Topology{Format: topology.FormatNewest, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}}
 	w := mediaStore{t, &status.Status{}, placement.Load{Spaces: placement.Spaces{}, Sizes: map[storage.DriveID]map[storage.PGID]int64{}}}
 	for n, m := range strings.Fields(machines) {
 		node := fmt.Sprint("n", n)

@@ -3,7 +3,6 @@ package overview
 import (
 	"testing"
 
-	"cairn/cluster/raft/multiraft"
 	"cairn/storage/topology"
 )
 
@@ -31,24 +30,5 @@ func TestReplicaThatIsBehindNeedsTheWordOfItsLeader(t *testing.T) {
 		if got := groups[0].Replicas[1].State; got != want {
 			t.Errorf("the state is %q if the leader reports that it leads (%v), want %q", got, leads, want)
 		}
-	}
-}
-
-func TestNoNodeMayStopWhileAVoterLagsBehindALeaderOfAnEarlierRelease(t *testing.T) {
-	s := newJudgedStore(t, 1, "a1", "b1", "c1")
-	top, reports := s.Evidence.Topology, map[topology.NodeID]*NodeReport{}
-	top.Format = topology.Format4
-	for _, d := range top.SortedDrives() {
-		r := ReplicaReport{ID: topology.ReplicaID(d.Node), Drive: d.ID.String(), Voter: true, State: string(multiraft.ReplicaRunning), Applied: 12100}
-		report := &NodeReport{Format: topology.Format4}
-		if d.Node == "c1" { // just upgraded
-			r.Applied, report.Format = 100, topology.Format5
-		}
-		report.Groups = []GroupReport{{ID: topology.SystemGroup, Leader: "a1", Leads: d.Node == "a1", Term: 2, Replicas: []ReplicaReport{r}}}
-		reports[d.Node] = report
-	}
-	s.Groups = Groups(top, reports)
-	if got := s.judged(); got.Nodes[1].MayStop {
-		t.Errorf("want b1 to keep running while c1 is 12,000 entries behind, got %q", got.Protection.Text)
 	}
 }

@@ -200,7 +200,7 @@ func TestProtectionOfEachStateMatchesItsGoldenFile(t *testing.T) {
 	show("three zones: a node does not respond", s)
 	s = newJudgedStore(t, 1, "a1", "b1", "c1")
 	setHardware(s.Evidence.Topology, func(h *topology.Hardware) { h.Machine = "host" }, 1, 2)
-	s.Evidence.Topology.Format = topology.Format5
+	s.Evidence.Topology.Format = topology.FormatNewest
 	show("three zones: two nodes share a machine", s)
 
 	const file = "testdata/protection.txt"

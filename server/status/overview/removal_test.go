@@ -125,11 +125,6 @@ func TestPlanLeave(t *testing.T) {
 			}
 		})
 	}
-	top, rows := yard(t, plenty, 3, 2, 2)
-	top.Format = topology.Format1
-	if p := PlanRemoval(top, &status.Status{Drives: rows}, placement.Load{}, 0, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{1, 1}])}); !p.Final || len(p.Refused) != 1 {
-		t.Errorf("nodes of an earlier release would not know of it: %+v", p)
-	}
 }
 
 // TestLeavers: the error for a wrong name suggests the correct one.
@@ -178,10 +173,6 @@ func TestPlanRetireToTwoDrives(t *testing.T) {
 	}
 	p := PlanRemoval(top, &status.Status{Drives: rows}, placement.Load{}, 0, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{1, 1}])})
 	if strings.Contains(strings.Join(p.Weaker, "\n"), "one copy") || len(p.Refused) > 0 {
-		t.Errorf("%+v", p)
-	}
-	top.Format = topology.Format2 // has one replica
-	if p := PlanRemoval(top, &status.Status{Drives: rows}, placement.Load{}, 0, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{1, 1}])}); !strings.Contains(strings.Join(p.Weaker, "\n"), "one copy") {
 		t.Errorf("%+v", p)
 	}
 }

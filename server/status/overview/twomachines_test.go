@@ -13,11 +13,11 @@ import (
 )
 
 func TestTwoMachinesCanFailOnlyWithAllCopies(t *testing.T) {
-	const recovery = " If a1 fails, run 'cairn recover' on b1; the last changes may be lost."
+	const recovery = " If a1 fails, run 'cairn recover' on b1."
 	newStore := func(drivesEach int) *judgedStore {
 		s := newJudgedStore(t, drivesEach, "a1", "b1")
 		top := s.Evidence.Topology
-		top.Format, s.Groups = topology.Format4, []status.Group{{Leader: "leader"}, {Leader: "leader"}}
+		top.Format, s.Groups = topology.FormatNewest, []status.Group{{Leader: "leader"}, {Leader: "leader"}}
 		for i := range s.Groups {
 			for _, r := range plan.IdealReplicas(top, 0) {
 				s.Groups[i].Replicas = append(s.Groups[i].Replicas, status.Replica{Drive: r.Drive.String(), Voter: r.Voter, State: "follower"})

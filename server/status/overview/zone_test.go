@@ -43,10 +43,9 @@ func TestPlanZonePredictsTheSpaceNeeded(t *testing.T) {
 
 func TestZoneChangeObstacleIsNamed(t *testing.T) {
 	for want, change := range map[string]func(*topology.Topology, *status.Status){
-		"":          func(*topology.Topology, *status.Status) {},
-		"finalized": func(top *topology.Topology, _ *status.Status) { top.Format = topology.Format3 },
-		"repaired":  func(_ *topology.Topology, s *status.Status) { s.Redundancy.RepairQueue = 1 },
-		"or moved":  func(_ *topology.Topology, s *status.Status) { s.Redundancy.DirtySlots = 1 },
+		"":         func(*topology.Topology, *status.Status) {},
+		"repaired": func(_ *topology.Topology, s *status.Status) { s.Redundancy.RepairQueue = 1 },
+		"or moved": func(_ *topology.Topology, s *status.Status) { s.Redundancy.DirtySlots = 1 },
 		"b1 is down": func(_ *topology.Topology, s *status.Status) {
 			s.Nodes = []status.Node{{Name: "b1", State: "active", Silent: true}}
 		},

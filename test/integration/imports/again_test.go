@@ -3,13 +3,10 @@
 package imports
 
 import (
-	"strings"
 	"testing"
 	"time"
 
-	"cairn/server/core"
 	"cairn/server/migration/importer"
-	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
@@ -108,19 +105,6 @@ func TestSecondImportFindsChangesSinceTheFirst(t *testing.T) {
 		}
 		if view := w.new.view("history"); len(view) != 4 {
 			t.Errorf("cairn has %q, want two versions of each key", view)
-		}
-	})
-}
-
-func TestSecondImportNeedsFormat4(t *testing.T) {
-	tier.Integration(t)
-	bubble.Test(t, func(t *testing.T) {
-		w := newSkewedWorld(t, 88, 1, 0, func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = topology.Format3, true })
-		w.old.makeBucket("plain", unversioned)
-		w.start()
-		w.goBack()
-		if err := w.new.core().Imports.Start(t.Context(), options()); err == nil || !strings.Contains(err.Error(), "cairn cluster finalize") {
-			t.Errorf("the start returns %v, want the advice to finalize", err)
 		}
 	})
 }

@@ -7,9 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"cairn/server/core"
+	"google.golang.org/protobuf/proto"
+
 	"cairn/server/migration/importer"
-	"cairn/storage/topology"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -20,16 +21,24 @@ func (w *world) settle() {
 	w.copied()
 }
 
-// inFormat4 keeps a store from recording its write-backs.
-func inFormat4(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = topology.Format4, true }
+// startUnrecorded starts an import of a bucket that does not record its write-backs, like one from before format 5.
+func (w *world) startUnrecorded(bucket string, change ...func(*importer.Options)) {
+	w.start(change...)
+	store := w.new.core().Objects
+	b, err := store.ImportedBucket(w.Context(), bucket)
+	testkit.Must(w.T, err)
+	to := proto.CloneOf(b.Import)
+	to.RecordedMs = 0
+	testkit.Must(w.T, store.PutBucketImport(w.Context(), &b, to))
+}
 
 func TestDeleteAfterUndeleteIsReported(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := newSkewedWorld(t, 1, 1, 0, inFormat4)
+		w := newSkewedWorld(t, 1, 1, 0)
 		w.old.makeBucket("history", versioned)
 		w.old.put("history/k", []byte("data"))
-		w.start()
+		w.startUnrecorded("history")
 		w.settle()
 		marker := w.new.delete("history/k", "")
 		w.settle()
@@ -62,10 +71,10 @@ func TestCopyOfAVersionRemovedBeforeTheImportIsReported(t *testing.T) {
 func TestLackingVersionWithFullMetadataIsReported(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := newSkewedWorld(t, 3, 1, 0, inFormat4)
+		w := newSkewedWorld(t, 3, 1, 0)
 		w.old.makeBucket("history", versioned)
 		w.old.put("history/k", []byte("one"))
-		w.start(func(o *importer.Options) { o.NoWriteBack = true })
+		w.startUnrecorded("history", func(o *importer.Options) { o.NoWriteBack = true })
 		w.settle()
 		w.new.tag("history/k", "", "seen")
 		w.settle()

@@ -8,9 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/server/core"
 	"cairn/server/migration/importer"
-	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
@@ -118,31 +116,6 @@ func TestCutoffPrecedesTheLastPass(t *testing.T) {
 		release()
 		w.finish(importer.FinishOptions{}, importer.Blocked, "late history/late", "late history/early")
 		w.new.want("history/early", "", "data")
-	})
-}
-
-// A store whose upgrade is not final merges no late write either, and can finish.
-func TestImportBeforeFormat4MergesNoLateWrite(t *testing.T) {
-	tier.Integration(t)
-	bubble.Test(t, func(t *testing.T) {
-		w := newSkewedWorld(t, 67, 1, 0, func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = topology.Format3, true })
-		w.old.fill()
-		w.start()
-		w.new.put("history/k", []byte("new"))
-		w.switched()
-		w.copied()
-		w.new.put("plain/a", []byte("new"))
-		w.new.delete("history/k", "")
-		w.copied()
-		w.old.want("plain/a", "", "new")
-		late := w.old.put("history/late", []byte("late"))
-		w.finish(importer.FinishOptions{}, importer.Blocked, "missing history/late")
-		w.new.want("history/late", "", absent)
-		if err := w.new.core().Imports.Finish(t.Context(), importer.FinishOptions{MergeLate: true}); err == nil {
-			t.Error("the store has accepted an option that it cannot record")
-		}
-		w.old.delete("history/late", late)
-		w.finish(importer.FinishOptions{}, importer.Finished)
 	})
 }
 

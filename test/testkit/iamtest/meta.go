@@ -5,6 +5,7 @@ package iamtest
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/auth/iam"
+	"cairn/s3api/objects/rows"
 	"cairn/storage/base/errs"
 	"cairn/storage/codec/seal"
 	"cairn/storage/topology"
@@ -199,4 +201,39 @@ func (r reader) IdentityPage(prefix, after string, max int) (page []sysstate.Ide
 // BucketByName returns NoSuchBucket, because a Meta has only identities.
 func (reader) BucketByName(name string) (*metapb.SysBucket, error) {
 	return nil, errs.New(errs.NoSuchBucket, "bucket", name, "")
+}
+
+// Drop removes a row that an earlier format did not have.
+func (m *Meta) Drop(key string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mark++
+	delete(m.rows, key)
+}
+
+// DropFields removes fields that an earlier format did not have from the rows with a prefix. It panics if no row has one.
+func (m *Meta) DropFields(prefix string, names ...string) {
+	found := false
+	for key, row := range m.Rows() {
+		var fields map[string]json.RawMessage
+		if !strings.HasPrefix(key, prefix) || rows.Decode("test", key, row.Value, &fields) != nil {
+			continue
+		}
+		before := len(fields)
+		for _, name := range names {
+			delete(fields, name)
+		}
+		if len(fields) == before {
+			continue
+		}
+		value, err := rows.Encode(fields, topology.FormatNewest)
+		if err != nil {
+			panic(err)
+		}
+		m.Damage(key, value)
+		found = true
+	}
+	if !found {
+		panic(fmt.Sprintf("no row with the prefix %q has one of the fields %q", prefix, names))
+	}
 }

@@ -1,7 +1,6 @@
 package notification
 
 import (
-	"slices"
 	"strings"
 
 	"cairn/proto/metapb"
@@ -98,22 +97,4 @@ func SameKeysAtMinIO(prefix, suffix string) bool {
 		}
 	}
 	return SameFilterInS3(prefix + suffix)
-}
-
-// WithoutMinIO returns a configuration for a store before format 5, where all rules have S3's meaning. ok is false if
-// S3 rejects the rules, or reads a filter differently.
-func WithoutMinIO(cfg *metapb.NotificationConfig) (plain *metapb.NotificationConfig, ok bool) {
-	if !slices.ContainsFunc(cfg.GetRules(), (*metapb.NotificationRule).GetMinio) {
-		return cfg, true
-	}
-	var asked []RequestedRule
-	for _, r := range cfg.Rules {
-		if r.Minio && !SameFilterInS3(r.Prefix+r.Suffix) {
-			return nil, false
-		}
-		asked = append(asked, RequestedRule{Kind: r.Kind, ID: r.Id, ARN: r.Arn, Events: r.Events,
-			Filters: []*metapb.KV{{Name: "prefix", Value: r.Prefix}, {Name: "suffix", Value: r.Suffix}}})
-	}
-	plain, err := Config(asked, cfg.EventBridge, nil) // all rules have IDs
-	return plain, err == nil
 }
