@@ -297,7 +297,11 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	}
 	watchers.Go(func() { s.alarms.Run(s.core.Runner.Service(watching, "alarms")) })
 	watchers.Go(func() { history.Run(s.core.Runner.Service(watching, "traffic history")) })
-	watchers.Go(func() { s.watchRevoked(s.core.Runner.Service(watching, "revoked credentials")) })
+	watchers.Go(func() {
+		if s.core.AwaitConversion(watching) {
+			s.watchRevoked(s.core.Runner.Service(watching, "revoked credentials"))
+		}
+	})
 	if s.cfg.RootDir != "" {
 		watchers.Go(func() { s.watchRoot(s.core.Runner.Service(watching, "root credentials")) })
 	}

@@ -182,6 +182,9 @@ func (c *Controller) recordFirstNode(ctx context.Context, node *metapb.SysNode, 
 	if err != nil {
 		return err
 	}
+	if err := c.clusterView.convert(ctx, t); err != nil {
+		return err
+	}
 	if targets, err = reseal(targets); err != nil {
 		return err
 	}
@@ -191,7 +194,8 @@ func (c *Controller) recordFirstNode(ctx context.Context, node *metapb.SysNode, 
 		for _, t := range targets[:n] {
 			op.Targets = append(op.Targets, &metapb.SysTarget{Name: t.Name, Kind: t.Kind, Generation: t.Generation, Secrets: t.Secrets})
 		}
-		if _, err := c.clusterView.propose(ctx, &metapb.SysCommand{Version: uint32(t.Format), Op: &metapb.SysCommand_FirstNode{FirstNode: op}}); err != nil {
+		command := &metapb.SysCommand{Version: uint32(t.Format), Op: &metapb.SysCommand_FirstNode{FirstNode: op}}
+		if _, err := c.clusterView.propose(ctx, command); err != nil {
 			return errs.Wrap(errs.KindOf(err), "start", c.cfg.DataDir, err)
 		}
 		targets = targets[n:]

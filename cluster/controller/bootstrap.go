@@ -110,22 +110,17 @@ func (c *Controller) newIntent() (*bootstrapIntent, error) {
 		}
 		c.localDrives.detectMedium(s)
 		drives = append(drives, c.localDrives.newDrive(s, id))
-		in.Drives = append(in.Drives, intentDrive{ID: hex16(id), Path: s.name, Zone: s.Zone, Label: s.Label})
-		if c.cfg.Format >= topology.Format5 {
-			in.Drives[s.index].Disks = s.disks
-		}
+		in.Drives = append(in.Drives, intentDrive{ID: hex16(id), Path: s.name, Zone: s.Zone, Label: s.Label, Disks: s.disks})
 	}
 	layout := in.layout(drives)
-	if c.cfg.Format >= topology.Format4 {
-		in.AutoDrives = placement.AutoLevel(layout, drives, c.firstSizes(drives)).Drives
-		t := &topology.Topology{Format: c.cfg.Format, Protection: in.protection(), Drives: map[storage.DriveID]topology.Drive{}}
-		for _, d := range drives {
-			t.Drives[d.ID] = d
-		}
-		t.Protection.Layout = layout
-		in.ClassDrives = plan.ClassDrives(t, t.Protection)
+	in.AutoDrives = placement.AutoLevel(layout, drives, c.firstSizes(drives)).Drives
+	t := &topology.Topology{Format: c.cfg.Format, Protection: in.protection(), Drives: map[storage.DriveID]topology.Drive{}}
+	for _, d := range drives {
+		t.Drives[d.ID] = d
 	}
-	voters := plan.ChooseVoters(placement.VoterDrives(layout, drives), c.cfg.Voters, allowsPairs(c.cfg.Format))
+	t.Protection.Layout = layout
+	in.ClassDrives = plan.ClassDrives(t, t.Protection)
+	voters := plan.ChooseVoters(placement.VoterDrives(layout, drives), c.cfg.Voters, true)
 	for _, g := range []topology.GroupID{topology.SystemGroup, topology.FirstRange} {
 		for _, d := range voters {
 			id, err := c.newReplicaID(g)

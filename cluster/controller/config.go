@@ -131,7 +131,7 @@ type Config struct {
 	// then, each node can roll back. Negative: immediately; 0 is 24 h.
 	FinalizeAfter time.Duration
 
-	KeepFormat bool // the store's format stays as it is
+	KeepFormat bool // the store's format does not rise beyond topology.FormatOldest
 	// ReadGeneration lets a node of a cluster serve only reads, even if it is superseded. It never rejoins.
 	ReadGeneration bool
 

@@ -106,8 +106,10 @@ func (c *Controller) Start(ctx context.Context) error {
 	c.loops.Go(func() { c.localDrives.speed.speedLoop(c.cfg.Runner.Service(run, "drive speed")) })
 	c.loops.Go(func() { c.witnesses.checkpointLoop(c.cfg.Runner.Service(run, "checkpoints")) })
 	c.loops.Go(func() { c.prover.proofLoop(c.cfg.Runner.Service(run, "proof of recovery")) })
-	if !c.cfg.KeepFormat {
+	if !c.cfg.ReadGeneration {
 		c.loops.Go(func() { c.sessions.formatLoop(c.cfg.Runner.Service(run, "format")) })
+	}
+	if !c.cfg.KeepFormat {
 		c.loops.Go(func() { c.placer.reencodeLoop(c.cfg.Runner.Service(run, "placement groups")) })
 	}
 	if c.cfg.Cluster == nil {

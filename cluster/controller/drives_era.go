@@ -7,7 +7,6 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/base/errs"
 	"cairn/storage/drive"
 	"cairn/storage/drive/vfsx"
 	"cairn/storage/topology"
@@ -119,9 +118,6 @@ func (rc *reconciler) advanceEpochsFor(ctx context.Context, t *topology.Topology
 	}
 	if len(op.Pgs) == 0 {
 		return nil
-	}
-	if t.Format < topology.Format3 {
-		return errs.Newf(errs.Unavailable, "record", d.Dir(), "the drive remembers later epochs of %d placement groups than the metadata, and takes no writes there until the upgrade is final ('cairn cluster finalize')", len(op.Pgs))
 	}
 	if _, err := rc.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_OutdoEpochs{OutdoEpochs: op}}); err != nil {
 		return err

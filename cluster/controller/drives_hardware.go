@@ -6,6 +6,7 @@ import (
 	"maps"
 
 	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/upgrade"
 	"cairn/storage"
 	"cairn/storage/topology"
 )
@@ -71,7 +72,10 @@ func (hr *hardwareReporter) WithHardware(t *topology.Topology) *topology.Topolog
 // recordHardware records the hardware of this node if it has changed. It returns false if that remains to be done.
 func (hr *hardwareReporter) recordHardware(ctx context.Context) bool {
 	t := hr.view.Topology()
-	if t.Format < topology.Format5 || hr.cfg.StandsInFor != "" { // markLostWithDataDir needs the disks of the real data directory
+	if upgrade.Pending(t) {
+		return true // the system group would refuse; the conversion causes another round
+	}
+	if hr.cfg.StandsInFor != "" { // markLostWithDataDir needs the disks of the real data directory
 		return true
 	}
 	node, open := hr.localHardware()

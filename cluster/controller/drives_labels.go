@@ -11,16 +11,12 @@ import (
 // The label topology.MetaLabel is checked here and not by the system group, because replicas of an earlier version
 // accept any label, and all replicas must apply a command in the same way.
 
-// checkLabel returns Conflict if a slot must not have its label in a store of some format. hasShards is set if the
-// drive, or the one that it replaces, is recorded as a drive for shards.
-func checkLabel(s *slot, format topology.Format, hasShards bool) error {
-	switch {
-	case s.configured != topology.MetaLabel:
-		return nil
-	case format < topology.Format4:
-		return errs.Newf(errs.Conflict, "drive", s.Path, "the label meta needs format 4, and the store has format %d: first upgrade all nodes and run 'cairn cluster finalize'", format)
-	case hasShards:
-		return errs.New(errs.Conflict, "drive", s.Path, "this drive holds shards, so it cannot get the label meta: remove the label, or retire the drive and add an empty one")
+// checkLabel returns Conflict if a slot must not have its label. hasShards is set if the drive, or the one that it
+// replaces, is recorded as a drive for shards.
+func checkLabel(s *slot, hasShards bool) error {
+	if s.configured == topology.MetaLabel && hasShards {
+		return errs.New(errs.Conflict, "drive", s.Path,
+			"this drive holds shards, so it cannot get the label meta: remove the label, or retire the drive and add an empty one")
 	}
 	return nil
 }
@@ -29,11 +25,6 @@ func checkLabel(s *slot, format topology.Format, hasShards bool) error {
 func (ld *localDrives) checkFirstLabels() error {
 	if !slices.ContainsFunc(ld.slots, func(s *slot) bool { return s.configured != topology.MetaLabel }) {
 		return errs.New(errs.InvalidArgument, "start", "", "all drives have the label meta, so the store could hold no objects: add a drive without it, or join an existing cluster as a witness")
-	}
-	for _, s := range ld.slots {
-		if err := checkLabel(s, ld.cfg.Format, false); err != nil {
-			return err
-		}
 	}
 	return nil
 }
@@ -49,7 +40,7 @@ func (ld *localDrives) checkLabelsAtStart() error {
 		hasShards := slices.ContainsFunc(reg.Drives, func(r driveRecord) bool {
 			return r.Path == s.name && r.State != topology.DriveRemoved && !r.Unrecorded && r.Label != topology.MetaLabel
 		})
-		if err := checkLabel(s, topology.Format(reg.Format), hasShards); err != nil {
+		if err := checkLabel(s, hasShards); err != nil {
 			return err
 		}
 		if s.configured != topology.MetaLabel && slices.ContainsFunc(reg.Drives, func(r driveRecord) bool {
@@ -87,7 +78,7 @@ func (ld *localDrives) checkSlotLabel(s *slot) error {
 	ld.mu.Lock()
 	id := s.id
 	ld.mu.Unlock()
-	return checkLabel(s, t.Format, slices.ContainsFunc(t.SortedDrives(), func(d topology.Drive) bool {
+	return checkLabel(s, slices.ContainsFunc(t.SortedDrives(), func(d topology.Drive) bool {
 		return d.HoldsShards() && (d.ID == id || d.Node == ld.cfg.Node && d.Path == s.name)
 	}))
 }

@@ -40,7 +40,7 @@ func (ld *localDrives) openFound(state *StartupState) error {
 		return err
 	}
 	ld.mu.Lock() // other nodes may ask already
-	ld.reg.Format, ld.reg.StoreID, ld.bootstrapping = int(topology.Format1), state.StoreID, state.intent != nil
+	ld.reg.StoreID, ld.bootstrapping = state.StoreID, state.intent != nil
 	if state.registry != nil {
 		ld.reg = *state.registry
 		ld.sealed = topology.Format(state.registry.Format)
@@ -48,9 +48,7 @@ func (ld *localDrives) openFound(state *StartupState) error {
 			ld.priorTrialTime = time.Duration(state.registry.TriedS) * time.Second
 		}
 	}
-	for _, f := range state.Slots { // drives.json may be lost
-		ld.reg.Format = max(ld.reg.Format, f.Identity.Format)
-	}
+	ld.reg.Format = int(max(state.namedFormat(), topology.FormatOldest)) // step 2 of package upgrade
 	ld.mu.Unlock()
 	var wg sync.WaitGroup
 	failed := make([]error, len(ld.slots))
@@ -236,9 +234,9 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 		return err
 	}
 	ident.Starts++
-	ident.Era = max(ident.Era, ld.generations.earlier.Load().restored)        // for a return to 0.5.0
+	ident.Era = max(ident.Era, ld.generations.earlier.Load().restored)        // so that the store remembers it without its present drives
 	ident.Zone = cmp.Or(string(ld.zoneOfDrive(s, ident.DriveID)), ident.Zone) // drive.json cannot change while the drive is open
-	ident.Format = max(ident.Format, int(ld.localFormatSupport().sealed))
+	ident.Format = max(ident.Format, int(ld.localFormatSupport().sealed), int(topology.FormatOldest))
 	if ld.dataDirMount != "" {
 		ident.DataDir, ident.DataDirMount = ld.cfg.DataDir, ld.dataDirMount
 	}

@@ -20,10 +20,6 @@ import (
 // slot and its positions, and resync compares it with the others. The drive that had them meanwhile may return in the
 // same way. Its metadata replicas are no longer members of their groups, and are removed like all such replicas.
 func (w *slotWatcher) readmitReplaced(ctx context.Context, s *slot, t *topology.Topology, ident drive.Identity) {
-	if t.Format < topology.Format2 {
-		w.drives.setProblem(s, nil, "holds a drive that was replaced: leave it there, it is readmitted once the upgrade is finalized")
-		return
-	}
 	if was := t.Drives[ident.DriveID].Path; was != s.name {
 		w.drives.setProblem(s, nil, "holds a drive that was replaced: put it back in its place, %s, so that cairn can compare its data",
 			w.cfg.slotPath(was))

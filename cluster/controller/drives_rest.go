@@ -88,8 +88,6 @@ func (rm *restManager) restObstacle(id storage.DriveID) string {
 	switch d := t.Drives[id]; {
 	case rm.cfg.Rest == RestOff || rm.cfg.Rest != RestOn && !t.RestByDefault:
 		return "Resting is off. To allow it, start the node with --drive-rest on."
-	case t.Format < topology.Format5:
-		return "The upgrade is not finalized."
 	case d.State != topology.DriveActive || d.Leaving:
 		return "It is joining or leaving."
 	case d.Hardware.Disks.Overlaps(d.Hardware.DataDir):

@@ -23,11 +23,7 @@ import (
 func (w *slotWatcher) readmitImage(ctx context.Context, s *slot, t *topology.Topology, current bool, ident drive.Identity, why string) {
 	const without = "If the drives with the latest metadata are permanently lost, 'cairn recover' shows how to continue"
 	_, groups := plan.LastCopies(t, ident.DriveID)
-	switch {
-	case t.Format < topology.Format4:
-		w.drives.setProblem(s, nil, "%s. Bring back the drive in its latest state. If that is lost, %s sets the image aside and rebuilds the drive there", why, replaceCommand(&w.cfg, s.Path))
-		return
-	case !current || groups > 0:
+	if !current || groups > 0 {
 		w.drives.setProblem(s, nil, "%s. It can catch up only while the metadata has a majority without it: bring back the other drives, or this one in its latest state. %s", why, without)
 		return
 	}
@@ -106,23 +102,12 @@ func (rc *reconciler) recordRollback(ctx context.Context, s *slot, d *drive.Driv
 	if found == nil {
 		return nil
 	}
-	t, err := rc.view.readTopology(ctx)
-	if err != nil {
+	id := d.ID()
+	readmit := readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true, MetadataLost: found.lost})
+	if _, err := rc.view.propose(ctx, readmit); err != nil {
 		return err
 	}
-	id := d.ID()
-	switch {
-	case t.Format >= topology.Format4:
-		if _, err := rc.view.propose(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true, MetadataLost: found.lost})); err != nil {
-			return err
-		}
-		rc.log.Warn("drive was rolled back, comparing its data with other drives", "drive", id.Short(), "path", s.Path)
-	case found.lost: // the store has no other metadata
-		rc.log.Error("drive with the only metadata was rolled back, so later writes are missing: run 'cairn verify'", "drive", id.Short(), "path", s.Path)
-	default:
-		rc.drives.failSlot(s, d, found.why)
-		return found.why
-	}
+	rc.log.Warn("drive was rolled back, comparing its data with other drives", "drive", id.Short(), "path", s.Path)
 	if err := rc.cfg.Groups.AcceptRollback(id); err != nil {
 		return err
 	}
@@ -142,7 +127,7 @@ func (rc *reconciler) recordRejoin(ctx context.Context, d *drive.Drive) error {
 		return err
 	}
 	id := d.ID()
-	if rec, known := t.Drives[id]; known && rec.State != topology.DriveRemoved && t.Format >= topology.Format4 {
+	if rec, known := t.Drives[id]; known && rec.State != topology.DriveRemoved {
 		if _, err := rc.view.propose(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true})); err != nil {
 			return err
 		}
@@ -162,10 +147,6 @@ func (rc *reconciler) recordRejoin(ctx context.Context, d *drive.Drive) error {
 func (rc *reconciler) recordSkippedData(ctx context.Context, d *drive.Drive) error {
 	if !d.SkippedData() {
 		return nil
-	}
-	t, err := rc.view.readTopology(ctx)
-	if err != nil || t.Format < topology.Format4 {
-		return err
 	}
 	id := d.ID()
 	if _, err := rc.view.propose(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true})); err != nil {

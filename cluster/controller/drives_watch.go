@@ -389,11 +389,9 @@ func (w *slotWatcher) updateUsage(s *slot, d *drive.Drive) {
 	}
 	if usage, err := d.DiskUsage(); err == nil {
 		space, t := placement.Space{Total: int64(usage.TotalBytes), Free: max(0, free-reserve), Speed: s.speedOf(d.ID()), Resting: d.Resting()}, w.view.Topology()
-		if t.Format >= topology.Format4 {
-			w.mu.Lock()
-			space.Disk = string(s.disks)
-			w.mu.Unlock()
-		}
+		w.mu.Lock()
+		space.Disk = string(s.disks)
+		w.mu.Unlock()
 		w.view.spaces.update(placement.Spaces{d.ID(): space.WithHeadroom(t, t.Drives[d.ID()].Label)})
 	}
 }

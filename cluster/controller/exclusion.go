@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cairn/cluster/net/links"
+	"cairn/cluster/upgrade"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/storage/base/errs"
@@ -61,7 +62,7 @@ func (ex *excluder) reviewLinks(ctx context.Context, silent []*metapb.NodeRef) (
 	ex.grants.mu.Lock()
 	d, faults := ex.grants.links.Review(time.Now(), t, ex.cfg.Node, failing)
 	ex.grants.mu.Unlock()
-	if t.Format >= topology.Format5 && !maps.Equal(d.Excluded, links.Excluded(t)) && ex.view.isCurrent() {
+	if !upgrade.Pending(t) && !maps.Equal(d.Excluded, links.Excluded(t)) && ex.view.isCurrent() {
 		if err := ex.recordExclusions(ctx, t, d.Excluded, faults); err != nil && ctx.Err() == nil && !errs.Is(err, errs.Conflict) {
 			ex.logOnce("exclusion", slog.LevelWarn, fmt.Sprintf("cannot exclude or readmit nodes: %v", err))
 		}

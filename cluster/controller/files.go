@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -48,7 +47,7 @@ type driveRecord struct {
 	// MountedAt is the directory at which the file system of the drive's directory was mounted. It is "/" if no disk needs
 	// to be mounted for it, and empty if it is not known.
 	MountedAt string `json:"mounted_at,omitempty"`
-	MountRoot string `json:"mount_root,omitempty"` // vfsx.Mount.Root; 0.5.0 drops it
+	MountRoot string `json:"mount_root,omitempty"` // vfsx.Mount.Root
 	Apart     bool   `json:"apart,omitempty"`      // it was on another file system than the data directory
 	Retired   bool   `json:"retired,omitempty"`    // it was removed on request
 	// Unrecorded is true if the drive was opened but the system group may not know it. Only its start counter is used.
@@ -79,10 +78,8 @@ type registry struct {
 	// is final. A release that does not support these fields drops them, and the time then starts again.
 	Tried  int   `json:"tried,omitempty"`
 	TriedS int64 `json:"tried_s,omitempty"` // seconds, in steps of Config.trialSaveInterval
-	// Heard is the latest generation that this node knows. Earlier releases would open superseded drives. So with it, the
-	// file has format 6 at least, and Sealed has what Format has otherwise.
-	Heard  generation.ID `json:"heard,omitzero"`
-	Sealed int           `json:"sealed,omitempty"`
+	// Heard is the latest generation that this node knows.
+	Heard generation.ID `json:"heard,omitzero"`
 
 	Recovery  *earlierRecovery `json:"recovery,omitempty"`
 	LostNodes lostNodes        `json:"lost_nodes,omitzero"`
@@ -110,7 +107,7 @@ type intentDrive struct {
 	Path  string         `json:"path"`
 	Zone  topology.Zone  `json:"zone"`
 	Label topology.Label `json:"label,omitempty"`
-	Disks topology.Disks `json:"disks,omitempty"` // from format 5 on
+	Disks topology.Disks `json:"disks,omitempty"`
 }
 
 type intentReplica struct {
@@ -129,7 +126,7 @@ type bootstrapIntent struct {
 	Replicas  []intentReplica `json:"replicas"`
 	Formatted bool            `json:"formatted"` // all drives are formatted; from now on, an empty one has lost data
 
-	AutoDrives  int `json:"auto_drives,omitempty"`  // topology.Level.Drives of the first level; 0 before format 4
+	AutoDrives  int `json:"auto_drives,omitempty"`  // topology.Level.Drives of the first level; 0 if the store has none
 	ClassDrives int `json:"class_drives,omitempty"` // see topology.Protection
 }
 
@@ -178,7 +175,6 @@ func readRegistry(fsys vfsx.FS, dir string) (*registry, error) {
 	if err != nil || !ok {
 		return nil, err
 	}
-	r.Format, r.Sealed = cmp.Or(r.Sealed, r.Format), 0
 	for i := range r.Drives {
 		d := &r.Drives[i]
 		if d.ID, err = storage.ParseDriveID(d.IDText); err != nil {
@@ -189,9 +185,7 @@ func readRegistry(fsys vfsx.FS, dir string) (*registry, error) {
 }
 
 func writeRegistry(fsys vfsx.FS, dir string, r registry) error {
-	if r.Heard != (generation.ID{}) && r.Format < int(topology.Format6) {
-		r.Format, r.Sealed = int(topology.Format6), max(r.Format, int(topology.Format1))
-	}
+	r.Format = max(r.Format, int(topology.FormatOldest)) // no older release may start where this one has written
 	return writeJSON(fsys, filepath.Join(dir, registryName), &r)
 }
 

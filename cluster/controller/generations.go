@@ -101,7 +101,7 @@ func readGeneration(cfg *Config, fsys vfsx.FS, dir string, ident drive.Identity,
 
 func writeGeneration(fsys vfsx.FS, dir string, r generation.Record) error {
 	return errs.Wrap(errs.DriveFailed, "record", dir, writeJSON(fsys, filepath.Join(dir, generationName),
-		generationFile{int(topology.Format6), r}))
+		generationFile{int(topology.FormatOldest), r}))
 }
 
 // foundGenerations is what the directories of a node that does not run say about generations.

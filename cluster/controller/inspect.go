@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"cairn/cluster/controller/situation"
+	"cairn/cluster/upgrade"
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive"
@@ -99,6 +100,9 @@ func (s *StartupState) MustExist() error {
 	case ResumeStore:
 		return bad("the creation of store %s was interrupted, and nothing is stored yet: start the server to continue", s.StoreID)
 	}
+	if err := upgrade.CheckStopped(s.namedFormat()); err != nil {
+		return err
+	}
 	for _, f := range s.Slots {
 		if f.HoldReason != "" {
 			return bad("drive %s: %s", f.Path, f.HoldReason)
@@ -108,6 +112,18 @@ func (s *StartupState) MustExist() error {
 		}
 	}
 	return nil
+}
+
+// namedFormat returns the highest format that drives.json or a drive names, because either may be lost or outdated.
+func (s *StartupState) namedFormat() topology.Format {
+	format := 0
+	if s.registry != nil {
+		format = s.registry.Format
+	}
+	for _, f := range s.Slots {
+		format = max(format, f.Identity.Format)
+	}
+	return topology.Format(format)
 }
 
 // recorded reports whether the registry exists and has a drive in that slot.

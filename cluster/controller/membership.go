@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/plan"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/storage"
@@ -105,11 +104,8 @@ func (ms *membership) zoneOfJoining(ctx context.Context, j JoinRequest) (topolog
 }
 
 // SetZone changes the zone of a node, or of a drive of a single-node store, if the topology still has the given
-// version. Errors: Conflict (it has not, or the store's format is older than 4), NotFound, Unavailable.
+// version. Errors: Conflict (it has not), NotFound, Unavailable.
 func (ms *membership) SetZone(ctx context.Context, node topology.NodeID, id storage.DriveID, zone topology.Zone, version uint64) error {
-	if ms.view.Topology().Format < topology.Format4 { // an older replica would not know the command
-		return errs.New(errs.Conflict, "set-zone", "", "a zone cannot be changed until the upgrade is finalized: 'cairn status' shows what it waits for")
-	}
 	op := &metapb.SetZoneOp{Node: string(node), Zone: string(zone), IfVersion: version}
 	if !id.IsZero() {
 		op.Drive = id[:]
@@ -123,11 +119,8 @@ func (ms *membership) SetZone(ctx context.Context, node topology.NodeID, id stor
 }
 
 // RetireDrive starts or cancels the removal of a drive. Its data moves to other drives, then the drive is removed, and
-// its node releases the directory. Errors, in addition to MayRetire's: NotFound, Unavailable.
+// its node releases the directory. Errors: NotFound, Unavailable.
 func (ms *membership) RetireDrive(ctx context.Context, id storage.DriveID, leaving bool) error {
-	if err := plan.MayRetire(ms.view.Topology()); err != nil {
-		return err
-	}
 	_, err := ms.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_LeaveDrive{LeaveDrive: &metapb.LeaveDriveOp{Drive: id[:], Leaving: leaving}}})
 	return err
 }

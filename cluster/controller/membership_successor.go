@@ -71,12 +71,6 @@ func (ms *membership) successorObstacle(ctx context.Context, t *topology.Topolog
 			n.ID, plan.NodeRemoval(t, n.ID).Command)
 	case n.Leaving:
 		return fmt.Sprintf("the former node %s is still being removed: this one joins when that is done", n.ID)
-	case t.Format < topology.Format6 && len(j.Drives) > 0:
-		return fmt.Sprintf("the upgrade is not finalized, so a join token cannot restore the data directory of node %s. "+
-			"Stop this machine, and run 'cairn restore keys' (docs/recovery.md)", n.ID)
-	case t.Format < topology.Format6:
-		return fmt.Sprintf("node %s exists and is down, and the upgrade is not finalized, so no machine can take its place. "+
-			"Choose another name", n.ID)
 	case j.Zone != "" && j.Zone != n.Zone:
 		return fmt.Sprintf("node %s exists and is down. To take its place, start this machine with --zone %s. "+
 			"Otherwise, choose another name", n.ID, n.Zone)

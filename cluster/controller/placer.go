@@ -11,6 +11,7 @@ import (
 
 	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/plan"
+	"cairn/cluster/upgrade"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/placement"
@@ -82,7 +83,7 @@ const pgsPerCommand = 1000
 func (pl *placer) growPGs(ctx context.Context) (ok bool) {
 	t := pl.view.Topology()
 	drives := placement.ShardDrives(t)
-	if pl.cfg.Cluster != nil && !pl.mayGrow(drives) {
+	if upgrade.Pending(t) || (pl.cfg.Cluster != nil && !pl.mayGrow(drives)) {
 		return true
 	}
 	has := map[storage.StorageClass]bool{}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cairn/cluster/plan"
+	"cairn/cluster/upgrade"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -61,7 +62,7 @@ func (pl *placer) balanceLoop(ctx context.Context) {
 			}
 		}
 		t, spaces := pl.view.Topology(), pl.view.Spaces()
-		if t.Format < topology.Format2 {
+		if t.Version == 0 || upgrade.Pending(t) {
 			continue
 		}
 		pl.addOutageGroups(ctx, t)
@@ -313,12 +314,8 @@ func (pl *placer) Load(ctx context.Context, t *topology.Topology) placement.Load
 }
 
 // PauseMoves pauses or resumes the movement of data that has full redundancy: removals, balancing and rewriting. The
-// setting survives restarts and leader changes. Errors: Conflict (an earlier version would not understand it),
-// Unavailable.
+// setting survives restarts and leader changes. Error: Unavailable.
 func (pl *placer) PauseMoves(ctx context.Context, paused bool) error {
-	if pl.view.Topology().Format < topology.Format2 {
-		return errs.New(errs.Conflict, "pause", "", "data movement cannot be paused until the upgrade is finalized: 'cairn status' shows what it waits for")
-	}
 	_, err := pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PauseMoves{PauseMoves: &metapb.PauseMovesOp{Paused: paused}}})
 	return err
 }
@@ -329,7 +326,7 @@ func (pl *placer) BytesToBalance(ctx context.Context) (sum int64) {
 	if pl.balancePending.Load() {
 		within = balanceTarget
 	}
-	if t.Format < topology.Format2 || spaces == nil || !placement.Uneven(t, *spaces, within) {
+	if spaces == nil || !placement.Uneven(t, *spaces, within) {
 		return 0
 	}
 	for _, m := range pl.planBalance(ctx, t, *spaces, within, len(t.PGs)) {

@@ -31,7 +31,7 @@ func (pl *placer) GiveUp(ctx context.Context, who ...plan.Removal) error {
 		load, again, plans := pl.Load(ctx, t), false, make([]*plan.RemovalPlan, len(lost))
 		for i := range lost {
 			plans[i] = plan.PlanRemovals(t, plan.RemovalFacts{Load: load, Lost: lost[i].Drives})
-			tried, err := pl.carryOut(ctx, t, plans[i].Steps, plan.GiveUp, lost[i].Lost(t))
+			tried, err := pl.carryOut(ctx, t, plans[i].Steps, plan.GiveUp, lost[i].Lost())
 			if err != nil {
 				return err
 			}
@@ -56,7 +56,7 @@ func (pl *placer) giveUpRest(ctx context.Context, t *topology.Topology, l *plan.
 	switch r := p.RemainsOn(l.Drives); {
 	case r.Obstacle == plan.NoWayBack:
 		return errs.New(errs.Conflict, "leave", "", plan.NoWayBackText(t, l.Name, r.Awaits))
-	case r.Positions == 0 || t.Format < topology.Format2:
+	case r.Positions == 0:
 		return nil // it is removed automatically
 	case r.Replicas > 0:
 		return errs.Newf(errs.Unavailable, "leave", "",
@@ -92,7 +92,7 @@ func isEmptySearchDue(elapsed time.Duration, earlier, now []plan.RemovalStep) bo
 // giveUpEmpty ends the wait for lost drives in placement groups that depend on them, if the metadata proves that these
 // groups have no data. So operators need --lost only if they do give up something. It reports whether it has searched.
 func (pl *placer) giveUpEmpty(ctx context.Context, t *topology.Topology, l *plan.Removal, p *plan.RemovalPlan) (searched bool) {
-	if pl.cfg.Unreferenced == nil || t.Format < topology.Format2 || t.KeepMS != 0 ||
+	if pl.cfg.Unreferenced == nil || t.KeepMS != 0 ||
 		slices.ContainsFunc(l.Drives, func(id storage.DriveID) bool { return !pl.view.isLongDown(id) }) {
 		return false
 	}
@@ -113,7 +113,7 @@ func (pl *placer) giveUpEmpty(ctx context.Context, t *topology.Topology, l *plan
 	for range giveUpRounds {
 		steps := plan.PlanRemovals(t, plan.RemovalFacts{Lost: l.Drives}).Steps
 		steps = slices.DeleteFunc(steps, func(s plan.RemovalStep) bool { return !slices.Contains(pgs, s.PG) })
-		again, err := pl.carryOut(ctx, t, steps, plan.GiveUp, l.Lost(t))
+		again, err := pl.carryOut(ctx, t, steps, plan.GiveUp, l.Lost())
 		if err == nil && again {
 			t, err = pl.view.readTopology(ctx)
 		}

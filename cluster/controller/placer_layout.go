@@ -28,7 +28,7 @@ type layoutReview struct {
 func (pl *placer) reviewLayout(ctx context.Context, t *topology.Topology, spaces placement.Spaces) bool {
 	last := pl.reviewed.Load()
 	recent := last != nil && time.Since(last.at) < sizeReviewEvery
-	if t.Format < topology.Format5 || recent && last.version == t.Version {
+	if recent && last.version == t.Version {
 		return true
 	}
 	r := &layoutReview{version: t.Version, at: time.Now(), protection: t.Protection, newDrives: plan.NewDrives(t)}
@@ -68,5 +68,5 @@ func (pl *placer) isReviewed(t *topology.Topology) bool {
 		return false
 	}
 	fresh, last := plan.NewDrives(t), pl.reviewed.Load()
-	return t.Format < topology.Format5 || len(fresh) == 0 || last != nil && last.protection.Equal(t.Protection) && slices.Equal(last.newDrives, fresh)
+	return len(fresh) == 0 || last != nil && last.protection.Equal(t.Protection) && slices.Equal(last.newDrives, fresh)
 }

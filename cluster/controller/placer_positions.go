@@ -43,7 +43,7 @@ func (pl *placer) emptyBlockingGroups(ctx context.Context, t *topology.Topology,
 		}
 		return s.Action != plan.Rewrite && s.Obstacle != plan.LastCopy
 	}
-	if t.Format < topology.Format2 || slices.ContainsFunc(steps, moves) {
+	if slices.ContainsFunc(steps, moves) {
 		return nil
 	}
 	for _, s := range slices.CompactFunc(steps, func(a, b plan.RemovalStep) bool { return a.PG == b.PG }) {

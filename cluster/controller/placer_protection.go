@@ -12,7 +12,6 @@ import (
 	"cairn/cluster/plan"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/base/errs"
 	"cairn/storage/placement"
 	"cairn/storage/topology"
 )
@@ -22,12 +21,8 @@ import (
 const sizeReviewEvery = time.Minute
 
 // SetProtection replaces the levels from with those of to. Groups that do not reach them are closed afterwards, and
-// their data is rewritten. Errors: Conflict (the levels are no longer from, or the store's format is older than 4),
-// Unavailable.
+// their data is rewritten. Errors: Conflict (the levels are no longer from), Unavailable.
 func (pl *placer) SetProtection(ctx context.Context, from, to topology.Protection) error {
-	if pl.view.Topology().Format < topology.Format4 {
-		return errs.New(errs.Conflict, "protect", "", "the protection cannot be chosen until the upgrade is finalized: 'cairn status' shows what it waits for")
-	}
 	op := &metapb.SetProtectionOp{Protection: sysstate.ProtectionToRows(to), IfProtection: sysstate.ProtectionToRows(from)}
 	if _, err := pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetProtection{SetProtection: op}}); err != nil {
 		return err
@@ -45,9 +40,6 @@ type sizeReview struct {
 
 // adaptToSizes adapts the automatic level, the use of media and the placement groups to the sizes of the drives.
 func (pl *placer) adaptToSizes(ctx context.Context, last *sizeReview, t *topology.Topology, spaces placement.Spaces) {
-	if t.Format < topology.Format4 {
-		return
-	}
 	sizes, known := spaces.Sizes(placement.ShardDrives(t))
 	if !known {
 		return

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cairn/cluster/plan"
+	"cairn/cluster/upgrade"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -125,7 +126,7 @@ func (pl *placer) reencodeLoop(ctx context.Context) {
 		case <-ticker.C:
 		}
 		t := pl.view.Topology()
-		if t.Format < topology.Format2 || t.Paused {
+		if t.Version == 0 || upgrade.Pending(t) || t.Paused {
 			continue
 		}
 		if pl.cfg.Cluster != nil {
@@ -159,7 +160,7 @@ func (pl *placer) closePGs(ctx context.Context, q *reencodeState, pgs []uint32) 
 	pl.log.Info("placement groups no longer fit the store, rewriting their data", "groups", len(pgs))
 	pl.drives.refresh(ctx)
 	// Groups for unequal drives may be among them. Until they have successors, large chunks would be rewritten as copies.
-	if t, spaces := pl.view.Topology(), pl.view.Spaces(); spaces != nil && t.Format >= topology.Format4 {
+	if t, spaces := pl.view.Topology(), pl.view.Spaces(); spaces != nil {
 		pl.addGroups(ctx, "unequal drives", plan.LayerPGs(t, pl.cfg.Classes, *spaces))
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/plan"
+	"cairn/cluster/upgrade"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -38,6 +39,9 @@ func (pl *placer) removalLoop(ctx context.Context) {
 		case <-ticker.C:
 		}
 		t := pl.view.Topology()
+		if upgrade.Pending(t) {
+			continue
+		}
 		all := plan.Removals(t)
 		settled := pl.trackRemovals(all)
 		if pl.cfg.Cluster != nil {

@@ -234,7 +234,7 @@ func TestLostDriveIsBack(t *testing.T) {
 	}
 	l := plan.DriveRemoval(seen.Drives[id])
 	p := plan.PlanRemovals(seen, plan.RemovalFacts{Lost: l.Drives})
-	if _, err := n.ctl.carryOut(t.Context(), seen, p.Steps, plan.GiveUp, l.Lost(seen)); err != nil {
+	if _, err := n.ctl.carryOut(t.Context(), seen, p.Steps, plan.GiveUp, l.Lost()); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.ctl.giveUpRest(t.Context(), seen, &l, p); err != nil && !errs.Is(err, errs.Conflict) && !errs.Is(err, errs.Unavailable) {

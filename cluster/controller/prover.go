@@ -65,7 +65,7 @@ func (pr *prover) proofLoop(ctx context.Context) {
 }
 
 func (pr *prover) lacksEra(t *topology.Topology) bool {
-	return (t.Version == 0 || t.Format >= topology.Format3) && topology.EraOf(t.Version) < pr.generations.Generation().Era
+	return topology.EraOf(t.Version) < pr.generations.Generation().Era
 }
 
 // ReachEra begins the era of this generation, unless the recovery of the system group has done so. Even a group that has
@@ -117,7 +117,7 @@ func (pr *prover) admit(ctx context.Context, a admission) (terms GenerationRepor
 			"Keep its drives until 'cairn verify' passes. Then empty it, and let it join again", a.node)
 	}
 	era := topology.EraOf(a.Version)
-	if a.Version >= t.Version || a.Version != 0 && t.Format >= topology.Format3 && era >= topology.EraOf(t.Version) {
+	if a.Version >= t.Version || (a.Version != 0 && era >= topology.EraOf(t.Version)) {
 		if err := pr.beginEra(ctx, t, era+1); err != nil {
 			return terms, err
 		}
@@ -125,7 +125,7 @@ func (pr *prover) admit(ctx context.Context, a admission) (terms GenerationRepor
 	// The other generation may have deleted shards that this one names, and its own data must outlast the scrub.
 	for _, text := range a.Lossy {
 		id, err := storage.ParseDriveID(text)
-		if _, known := t.Drives[id]; err != nil || !known || t.Format < topology.Format4 {
+		if _, known := t.Drives[id]; err != nil || !known {
 			continue
 		}
 		if _, err := pr.view.propose(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true,

@@ -104,7 +104,7 @@ func (rm *replicaManager) groupLoop(ctx context.Context) {
 			only = m.group
 		case <-ticker.C:
 			burst = 0
-			rm.allowPairs(rm.drives.localFormatSupport().sealed)
+			rm.allowPairs()
 		}
 		groups := rm.cfg.Groups.Status()
 		if rm.cfg.Cluster != nil && only == 0 {

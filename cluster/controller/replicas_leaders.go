@@ -84,9 +84,6 @@ func (rm *replicaManager) moveLeaderOffSlowDrive(ctx context.Context, st multira
 // leaderCandidates returns the voters to which a group may be handed.
 func (rm *replicaManager) leaderCandidates(t *topology.Topology, g topology.GroupID) []topology.Replica {
 	voters := slices.DeleteFunc(slices.Clone(t.Groups[g].Replicas), func(r topology.Replica) bool { return !rm.mayLead(t, r) })
-	if t.Format < topology.Format4 {
-		return voters // an older node would hand the group back
-	}
 	if spaces := rm.view.Spaces(); spaces != nil { // a leader stores every entry, even those that a full follower is spared
 		if roomy := slices.DeleteFunc(slices.Clone(voters), func(r topology.Replica) bool { return (*spaces)[r.Drive].Out() }); len(roomy) > 0 {
 			voters = roomy
@@ -108,7 +105,7 @@ func (rm *replicaManager) mayLead(t *topology.Topology, r topology.Replica) bool
 // share packets, which halves the traffic of an idle cluster.
 func (rm *replicaManager) homeLeader(t *topology.Topology, g topology.GroupID, voters []topology.Replica) topology.Replica {
 	slices.SortFunc(voters, func(a, b topology.Replica) int { return bytes.Compare(a.Drive[:], b.Drive[:]) })
-	if g != topology.SystemGroup && len(t.Groups) == 2 && t.Format >= topology.Format5 {
+	if g != topology.SystemGroup && len(t.Groups) == 2 {
 		if r, ok := voterOnNode(t, voters, rm.view.systemLeader()); ok {
 			return r
 		}

@@ -1,32 +1,16 @@
 package controller
 
 import (
-	"fmt"
-	"path/filepath"
 	"slices"
 
 	"cairn/storage/drive"
-	"cairn/storage/topology"
 )
 
-// copiesName is a file in the data directory in which earlier releases recorded the drives that may continue alone.
-const copiesName = "copies.json"
-
-// allowsPairs reports whether groups with two voters can continue with one, in a store of this format.
-func allowsPairs(f topology.Format) bool { return f >= topology.Format3 }
-
-// allowPairs has groups with two voters continue with one, once files name a format that keeps earlier releases from
-// opening the store. It is called by the start and then by the group loop.
-func (rm *replicaManager) allowPairs(named topology.Format) {
-	if rm.paired || !allowsPairs(named) {
+// allowPairs has groups with two voters continue with one. The drives must have been opened. It is called by the start, and
+// then by the group loop.
+func (rm *replicaManager) allowPairs() {
+	if rm.paired {
 		return
-	}
-	// After a rollback, the previous release would trust the file, and continue with a drive that is outdated by then.
-	if path := filepath.Join(rm.cfg.DataDir, copiesName); named == topology.Format3 {
-		if err := removeFile(rm.cfg.FS, path); err != nil {
-			rm.logErrorOnce(copiesName, fmt.Sprintf("cannot remove %s: %v. Until it is removed, the store stops if one of two drives fails", path, err))
-			return
-		}
 	}
 	rm.paired = true
 	rm.cfg.Groups.ContinueAlone()
@@ -49,7 +33,7 @@ func (s *StartupState) mayLackNewerDrive() bool {
 	if s.Kind != ExistingStore || s.Waits != "" || len(s.Refusals) > 0 {
 		return false
 	}
-	if r := s.registry; r != nil && (r.Format < int(topology.Format3) || !slices.ContainsFunc(r.Groups, func(g groupRecord) bool { return len(g.Voters) == 1 })) {
+	if r := s.registry; r != nil && !slices.ContainsFunc(r.Groups, func(g groupRecord) bool { return len(g.Voters) == 1 }) {
 		return false
 	}
 	return slices.ContainsFunc(s.Slots, func(f SlotState) bool {

@@ -16,6 +16,7 @@ import (
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/raft/multiraft"
+	"cairn/cluster/upgrade"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -282,6 +283,7 @@ func (r *restore) plan(ctx context.Context) error {
 	if r.system.Store.Id != r.from.Store() {
 		return errs.Newf(errs.Corrupt, "restore", "", "the backup is of store %s by its manifest and of %s by its rows", r.from.Store(), r.system.Store.Id)
 	}
+	upgrade.ConvertRow(&r.system.Store, r.system.Topology())
 	if err := r.checkPeers(ctx); err != nil {
 		return err
 	}
@@ -289,8 +291,8 @@ func (r *restore) plan(ctx context.Context) error {
 	for _, f := range r.found {
 		here[f.Identity.DriveID] = true
 	}
-	// Without the file, the operator has to retire such drives again. Format 1 cannot retire any.
-	if reg, _ := readRegistry(r.cfg.FS, r.cfg.DataDir); reg != nil && topology.Format(r.system.Store.StoreFormat) >= topology.Format2 {
+	// Without the file, the operator has to retire such drives again.
+	if reg, _ := readRegistry(r.cfg.FS, r.cfg.DataDir); reg != nil {
 		for _, d := range reg.Drives {
 			if d.Retired && !here[d.ID] {
 				r.removed.Drives = append(r.removed.Drives, d.ID)
@@ -330,9 +332,6 @@ func (r *restore) checkPeers(ctx context.Context) (err error) {
 	}
 	t, self := r.system.Topology(), topology.Node{ID: r.cfg.Node, Zone: r.cfg.Cluster.Zone, Addresses: r.cfg.Cluster.Advertise}
 	if r.single = len(t.Nodes) == 0; r.single {
-		if t.Format < topology.Format2 {
-			return errs.New(errs.InvalidArgument, "restore", "", "the backup is from before the store became a cluster, and of format 1, which clusters cannot use: take a newer backup; nothing has changed")
-		}
 		t.Nodes[self.ID], r.later = self, []topology.Node{self}
 	}
 	if n, ok := t.Nodes[r.cfg.Node]; !ok || n.State == topology.NodeRemoved {
@@ -435,6 +434,9 @@ func (r *restore) load(ctx context.Context, host *multiraft.Host) error {
 			if err == nil {
 				value, err = r.removed.Row(key, value)
 			}
+			if err == nil && sysstate.IsStoreRow(key) {
+				value, err = r.system.Store.MarshalVT() // plan has converted it
+			}
 			if err != nil {
 				return err
 			}
@@ -518,9 +520,6 @@ func (r *restore) planGeneration() error {
 	if r.o.Replace {
 		r.begins.Replaced = r.others.Copies
 	}
-	if found.heard == (generation.ID{}) && r.keepsOldFormat() {
-		return nil
-	}
 	r.begins.ID, err = r.cfg.nextGeneration(generation.Latest(found.heard, r.others.Heard))
 	return err
 }
@@ -544,7 +543,7 @@ func (r *restore) swap() error {
 	if r.before == nil {
 		r.before = &restoreMarker{Aside: aside.Name(aside.Restore, r.cfg.Now())}
 	}
-	r.before.Format, r.before.Era, r.before.Generation = int(topology.Format6), uint64(r.era), r.begins.ID
+	r.before.Format, r.before.Era, r.before.Generation = int(topology.FormatOldest), uint64(r.era), r.begins.ID
 	if err := writeJSON(fsys, marker, r.before); err != nil {
 		return errs.Wrap(errs.DriveFailed, "restore", marker, err)
 	}
@@ -557,14 +556,12 @@ func (r *restore) swap() error {
 			return errs.Newf(errs.DriveFailed, "restore", f.Path, "the new metadata cannot be put in its place: repair the drive, and run the same command again (%v)", err)
 		}
 	}
-	for _, name := range []string{registryName, intentName, copiesName, againName} { // they are about replicas that are gone
+	for _, name := range []string{registryName, intentName, againName} { // they are about replicas that are gone
 		if err := removeFile(fsys, filepath.Join(r.cfg.DataDir, name)); err != nil {
 			return errs.Wrap(errs.DriveFailed, "restore", r.cfg.DataDir, err)
 		}
 	}
-	if r.before.Done = true; r.begins.ID == (generation.ID{}) {
-		return errs.Wrap(errs.DriveFailed, "restore", marker, removeFile(fsys, marker))
-	}
+	r.before.Done = true
 	return errs.Wrap(errs.DriveFailed, "restore", marker, writeJSON(fsys, marker, r.before))
 }
 
@@ -587,22 +584,8 @@ func (r *restore) swapDrive(dir string) error {
 	return errors.Join(fsys.RemoveAll(fresh), vfsx.SyncDir(fsys, dir))
 }
 
-// keepsOldFormat reports whether a release before format 3 can still open the store afterwards. A generation would lock
-// that out, and none is needed if the restore replaces all metadata.
-func (r *restore) keepsOldFormat() bool {
-	here, format := map[storage.DriveID]bool{}, int(r.system.Store.StoreFormat)
-	for _, f := range r.found {
-		here[f.Identity.DriveID], format = true, max(format, f.Identity.Format)
-	}
-	away := slices.ContainsFunc(r.system.Drives, func(d topology.Drive) bool { return !here[d.ID] && d.State != topology.DriveRemoved })
-	return format < int(topology.Format3) && r.cfg.Cluster == nil && !away && len(r.out.Missing) == 0
-}
-
 // recordGeneration tells a drive apart from those that were away.
 func (r *restore) recordGeneration(f SlotState) error {
-	if r.begins.ID == (generation.ID{}) {
-		return nil
-	}
-	f.Identity.Format = max(f.Identity.Format, int(topology.Format3))
+	f.Identity.Format = max(f.Identity.Format, int(topology.FormatOldest))
 	return errors.Join(writeGeneration(r.cfg.FS, f.Path, generation.Entered(r.begins)), drive.WriteIdentity(r.cfg.FS, f.Path, f.Identity))
 }

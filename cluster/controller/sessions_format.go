@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/cluster/upgrade"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/storage/base/errs"
@@ -20,7 +21,7 @@ import (
 // trialSaveInterval is how often the trial time of a version is saved. A restart loses at most this much of it.
 func (c *Config) trialSaveInterval() time.Duration { return max(c.FinalizeAfter/144, time.Second) }
 
-// formatSupport is which formats a node can read and write, from the first one on, as it says itself.
+// formatSupport is which formats a node can read and write, as it says itself.
 type formatSupport struct {
 	newest    topology.Format
 	sealed    topology.Format // that its files name: no release that does not know it starts on them
@@ -67,6 +68,10 @@ func (ss *sessions) Format() FormatStatus {
 	f := FormatStatus{Newest: topology.FormatNewest}
 	t := ss.view.Topology()
 	if t.Version == 0 || t.Format >= f.Newest {
+		return f
+	}
+	if upgrade.Pending(t) {
+		f.Waits = upgrade.WaitText(t)
 		return f
 	}
 	if ss.cfg.Cluster != nil && ss.view.systemLeader() != ss.cfg.Node {
@@ -135,13 +140,13 @@ func (ss *sessions) requestFinalize(ctx context.Context) (waits string, err erro
 // formatBlocker returns why the newest format is not final, from a response of the system group's leader. A leader with
 // an older release knows nothing of that format, so it reports no obstacle.
 func formatBlocker(resp *nodepb.SessionResponse) string {
-	if newest := max(topology.Format1, topology.Format(resp.Newest)); newest < topology.FormatNewest {
+	if newest := topology.Format(resp.Newest); newest < topology.FormatNewest {
 		return fmt.Sprintf("the node that leads the system group supports only format %d. Upgrade all nodes; 'cairn status --all' shows their versions", newest)
 	}
 	return resp.FormatWaits
 }
 
-// formatLoop raises the store's format while the system group is led here.
+// formatLoop converts the store and raises its format while the system group is led here.
 func (ss *sessions) formatLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(ss.cfg.Tick)
 	defer ticker.Stop()
@@ -151,13 +156,31 @@ func (ss *sessions) formatLoop(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
+		ss.logOnce("conversion", slog.LevelWarn, ss.view.AwaitsConversion())
 		if ss.cfg.Cluster != nil {
 			if _, leads := ss.view.leadsSystem(); !leads {
 				continue
 			}
 		}
-		ss.raiseFormat(ctx)
+		if upgrade.Pending(ss.view.Topology()) {
+			worker.Fail(ctx, ss.convertAsLeader(ctx))
+		} else if !ss.cfg.KeepFormat {
+			ss.raiseFormat(ctx)
+		}
 	}
+}
+
+// convertAsLeader converts the store. It reads the topology first, because an outdated one would pause moves again.
+func (ss *sessions) convertAsLeader(ctx context.Context) error {
+	t, err := ss.view.readTopology(ctx)
+	if err != nil {
+		return err
+	}
+	if err := ss.view.convert(ctx, t); err != nil {
+		return err
+	}
+	ss.drives.refresh(ctx)
+	return nil
 }
 
 // raiseFormat does the next step towards the newest format that all nodes support. There are three steps, and each
@@ -166,7 +189,7 @@ func (ss *sessions) formatLoop(ctx context.Context) {
 // and all nodes begin to write it. So no node can misread data in the new format.
 func (ss *sessions) raiseFormat(ctx context.Context) {
 	t := ss.view.Topology()
-	if t.Version == 0 || t.Format >= topology.FormatNewest {
+	if t.Version == 0 || upgrade.Pending(t) || t.Format >= topology.FormatNewest {
 		return
 	}
 	ss.table.mu.Lock()
@@ -235,7 +258,7 @@ func (ss *sessions) isPresumedLost(n *topology.Node) bool {
 // operator does not want to wait until the time to roll back is over.
 func (ss *sessions) nextFormat(t *topology.Topology, now bool) (to topology.Format, waits string) {
 	to = topology.FormatNewest
-	tried, sealed := time.Duration(1<<62), topology.Format1
+	tried, sealed := time.Duration(1<<62), topology.Format(0)
 	var away, old []string
 	for id, a := range ss.formatSupportByNode(t) {
 		if a == nil {
@@ -277,10 +300,10 @@ func (ss *sessions) addFormatSupport(h *nodepb.Hello) *nodepb.Hello {
 	return h
 }
 
-// formatSupportOf returns the formats that a hello announces. The first release announces none.
+// formatSupportOf returns the formats that a hello announces.
 func formatSupportOf(h *nodepb.Hello) formatSupport {
 	return formatSupport{
-		newest: max(topology.Format1, topology.Format(h.Format)), sealed: max(topology.Format1, topology.Format(h.Sealed)),
+		newest: topology.Format(h.Format), sealed: topology.Format(h.Sealed),
 		trialTime: time.Duration(h.TriedMs) * time.Millisecond, release: h.Version,
 	}
 }

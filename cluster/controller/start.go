@@ -62,7 +62,7 @@ func (c *Controller) startStore(ctx context.Context) error {
 			return err
 		}
 	}
-	c.allowPairs()
+	c.replicaManager.allowPairs()
 	if err := c.waitLeaders(ctx, state.hasWaited); err != nil {
 		return err
 	}
@@ -90,6 +90,9 @@ func (c *Controller) startStore(ctx context.Context) error {
 				c.localDrives.failSlot(s, s.drv, errs.New(errs.Foreign, "start", s.Path, why))
 			}
 		}
+	}
+	if err := c.clusterView.convert(ctx, t); err != nil {
+		return err
 	}
 	c.mu.Lock()
 	c.localDrives.bootstrapping = false
@@ -121,21 +124,13 @@ func (c *Controller) startStore(ctx context.Context) error {
 	return nil
 }
 
-// allowPairs lets groups with two voters continue with one. The drives must have been opened.
-func (c *Controller) allowPairs() {
-	c.mu.Lock()
-	onDisk := topology.Format(c.localDrives.reg.Format) // by drives.json or a drive
-	c.mu.Unlock()
-	c.replicaManager.allowPairs(onDisk)
-}
-
 // checkLoggedQuorum is checkOpenQuorum for a single-node store that has lost drives.json. The groups decide whether the
 // start waits, because their logs know the voters. The topology may be older, so it only provides the names.
 func (c *Controller) checkLoggedQuorum(state *StartupState) {
 	if c.cfg.Cluster != nil || state.registry != nil && len(state.registry.Groups) > 0 {
 		return
 	}
-	c.allowPairs()
+	c.replicaManager.allowPairs()
 	t, err := readLoggedTopology(c.cfg.Groups)
 	if err != nil {
 		return // waitLeaders reports the cause

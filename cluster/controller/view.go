@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"cairn/cluster/meta/metaclient"
 	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/plan"
+	"cairn/cluster/upgrade"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -27,6 +29,9 @@ type clusterView struct {
 	peers    peerTable
 	spaces   usageCache
 	reading  chan struct{} // full during a read of sharedTopology; not a mutex, because its holder waits for a leader
+
+	converted     chan struct{} // see Converted
+	markConverted func()        // closes it once
 
 	wakeMetadata func(context.Context) // restManager.WakeMetadata
 
@@ -63,6 +68,8 @@ func newClusterView(e *env) *clusterView {
 	}
 	cv.peers.nodes, cv.peers.replicas = map[topology.NodeID]*peer{}, map[topology.ReplicaID]topology.NodeID{}
 	cv.topology.Store(&topology.Topology{})
+	cv.converted = make(chan struct{})
+	cv.markConverted = sync.OnceFunc(func() { close(cv.converted) })
 	var groups metaclient.Groups = e.cfg.Groups
 	if e.cfg.Cluster != nil {
 		groups = leaderProposer{e.cfg.Groups, e.cfg.Cluster.Proposer}
@@ -161,6 +168,9 @@ func (cv *clusterView) setTopology(t *topology.Topology) {
 	cv.topology.Store(t)
 	cv.applyBans(t)
 	cv.cfg.Groups.SetTopology(t)
+	if !upgrade.Pending(t) {
+		cv.markConverted()
+	}
 	cv.mu.Lock()
 	cv.trackOutages(t)
 	subs := slices.Collect(maps.Values(cv.subs))
@@ -259,7 +269,7 @@ func (cv *clusterView) replicaView(t *topology.Topology, replicas []topology.Rep
 	v.Now, v.GraceMS = cv.cfg.Groups.Time(), cv.cfg.VoterGrace.Milliseconds()
 	v.ByNode = v.ByNode && cv.cfg.Cluster != nil
 	if spaces := cv.Spaces(); spaces != nil {
-		v.ByMedium, v.Spaces = plan.VotersByMedium(t, v.Drives, *spaces), *spaces
+		v.ByMedium, v.Spaces = plan.VotersByMedium(v.Drives, *spaces), *spaces
 	}
 	return v
 }

@@ -32,8 +32,7 @@ func (ld *localDrives) zoneOfDriveLocked(s *slot, id storage.DriveID) topology.Z
 		return ld.reg.find(id).Zone
 	}
 	recs := ld.reg.Drives
-	// An older release would reject a drive without a configured zone that is not in the default one.
-	if !s.DefaultZone || max(topology.Format(ld.reg.Format), ld.view.Topology().Format) < topology.Format4 {
+	if !s.DefaultZone {
 		return slotZone(&ld.cfg, s.Slot, recs)
 	}
 	return cmp.Or(recordedZone(&ld.cfg, s.Slot, recs), impliedZone(&ld.cfg, s.Zone, recs))

@@ -30,7 +30,7 @@ func (v *View) ForReplicas(t *topology.Topology, replicas []topology.Replica) *V
 // viewOn returns the view of a new group that may use some drives.
 func viewOn(t *topology.Topology, drives []topology.Drive) *View {
 	v := &View{
-		Drives: drives, Pairs: len(drives) > 0 && !manyNodes(drives) && t.Format >= topology.Format3,
+		Drives: drives, Pairs: len(drives) > 0 && !manyNodes(drives),
 		ByNode: VotersByNode(t, drives), Primary: Primary(t, drives), Layout: t.Protection.Layout,
 	}
 	if v.Layout.SharingHeld || len(v.Layout.Waiting) > 0 { // voters avoid shared hardware at no cost, so they do not wait

@@ -28,10 +28,7 @@ func ClassDrives(t *topology.Topology, p topology.Protection) int {
 // promisedDrives returns how many drives both STANDARD and the metadata survive at the store's level. More parity in
 // the colder classes would not let the store survive more.
 func promisedDrives(t *topology.Topology, p topology.Protection) int {
-	switch {
-	case t.Format < topology.Format5:
-		return 0
-	case p.Store.Mode != topology.LevelAuto && p.Store.Mode != topology.LevelUnset:
+	if p.Store.Mode != topology.LevelAuto && p.Store.Mode != topology.LevelUnset {
 		return 1 // a chosen level applies to all classes
 	}
 	spare := spareVoters(t, p)

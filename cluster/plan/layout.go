@@ -30,15 +30,12 @@ func NewDrives(t *topology.Topology) (ids []storage.DriveID) {
 
 // ConfirmedLayout returns the layout in which nothing waits for an operator.
 func ConfirmedLayout(t *topology.Topology) topology.Layout {
-	if t.Format < topology.Format5 {
-		return t.Protection.Layout
-	}
 	now := t.Protection.Layout
 	accepted := topology.Layout{Hosts: now.Hosts, Disks: now.Disks, Confirmed: slices.Concat(now.Confirmed, now.Waiting), Era: topology.EraOf(t.Version)}
 	return detectSharing(accepted, placement.RemainingDrives(t))
 }
 
-// ReviewLayout returns the levels with the layout that a store of format 5 should record unasked. It accepts
+// ReviewLayout returns the levels with the layout that a store should record unasked. It accepts
 // new drives and newly detected sharing, unless the store has data and they would shrink it, overfill it or lower its
 // protection. ok is false while an active drive has not reported its size and hardware.
 func ReviewLayout(t *topology.Topology, classes []storage.StorageClass, spaces placement.Spaces, load func() placement.Load) (next topology.Protection, ok bool) {
@@ -180,9 +177,8 @@ func (r *review) overfills(next topology.Protection) bool {
 }
 
 // settingsMayBeOld reports whether the levels, media and zones come from a restore or recovery, and are not confirmed.
-// Earlier formats cannot record a confirmation, so there it lasts until the operator releases the data without rows.
 func settingsMayBeOld(t *topology.Topology) bool {
-	return topology.EraOf(t.Version) > t.Protection.Layout.Era && (t.Format >= topology.Format5 || t.KeepMS != 0)
+	return topology.EraOf(t.Version) > t.Protection.Layout.Era
 }
 
 // HeldRewrites returns the placement groups whose data could be rewritten to less protection if an operator confirmed

@@ -9,15 +9,12 @@ import (
 )
 
 // VotersByMedium reports whether voters prefer some of these drives, for their medium or because others are full.
-// Nodes of earlier formats would undo such moves.
-func VotersByMedium(t *topology.Topology, drives []topology.Drive, spaces placement.Spaces) bool {
-	if t.Format >= topology.Format5 &&
-		slices.ContainsFunc(drives, func(d topology.Drive) bool { return spaces[d.ID].TightForMetadata() }) &&
+func VotersByMedium(drives []topology.Drive, spaces placement.Spaces) bool {
+	if slices.ContainsFunc(drives, func(d topology.Drive) bool { return spaces[d.ID].TightForMetadata() }) &&
 		slices.ContainsFunc(drives, func(d topology.Drive) bool { return spaces[d.ID].FitsMetadata(0) }) {
 		return true
 	}
-	return t.Format >= topology.Format4 &&
-		slices.ContainsFunc(drives, func(d topology.Drive) bool { return d.Label.MetadataRank() != drives[0].Label.MetadataRank() })
+	return slices.ContainsFunc(drives, func(d topology.Drive) bool { return d.Label.MetadataRank() != drives[0].Label.MetadataRank() })
 }
 
 // rankFull is the rank of a drive without space. It is worse than a hard disk, because it stops writes.

@@ -175,18 +175,16 @@ func TestMediaNeverGatherVotersOnOneDisk(t *testing.T) {
 func TestVoterLeavesAFullDriveAmongEqualMedia(t *testing.T) {
 	w := newWorld(t, zoned(6), 1, 2, 3, 4, 5).withMedia("hhhhhh")
 	for _, step := range []struct {
-		top  *topology.Topology
 		free int64
 		want string
 	}{
-		{&topology.Topology{Format: topology.Format4}, 1e6, "[]"},
-		{&topology.Topology{Format: topology.Format5}, 1e6, "[+6 -r1]"},
-		{&topology.Topology{Format: topology.Format5}, 1e7, "[]"},
+		{1e6, "[+6 -r1]"},
+		{1e7, "[]"},
 	} {
 		w.v.Spaces[testID(1)] = placement.Space{Total: 1e9, Free: step.free}
-		w.v.ByMedium = VotersByMedium(step.top, w.v.Drives, w.v.Spaces)
+		w.v.ByMedium = VotersByMedium(w.v.Drives, w.v.Spaces)
 		if got := fmt.Sprint(w.settle()); got != step.want {
-			t.Errorf("format %d, %d bytes free: got %s, want %s", step.top.Format, step.free, got, step.want)
+			t.Errorf("%d bytes free: got %s, want %s", step.free, got, step.want)
 		}
 	}
 }

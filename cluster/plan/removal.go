@@ -91,25 +91,12 @@ func (l *Removal) FinalCommand(idle []uint32, lost bool) *metapb.SysCommand {
 	return &metapb.SysCommand{Op: &metapb.SysCommand_RemoveDrive{RemoveDrive: &metapb.RemoveDriveOp{Drive: l.Drive[:], IdlePgs: idle, Lost: lost}}}
 }
 
-// Lost returns the node or drive for commands that give up its data. It returns nil if the store's format does not
-// support that.
-func (l *Removal) Lost(t *topology.Topology) *metapb.LostOne {
-	switch {
-	case t.Format < topology.Format2:
-		return nil
-	case l.Drive.IsZero():
+// Lost returns the node or drive for commands that give up its data.
+func (l *Removal) Lost() *metapb.LostOne {
+	if l.Drive.IsZero() {
 		return &metapb.LostOne{Node: string(l.Node)}
 	}
 	return &metapb.LostOne{Drive: l.Drive[:]}
-}
-
-// MayRetire returns nil if single drives can be removed from the store. Otherwise it returns Conflict: earlier versions
-// cannot do that.
-func MayRetire(t *topology.Topology) error {
-	if t.Format < topology.Format2 {
-		return errs.New(errs.Conflict, "retire", "", "no drive can be removed until the upgrade is finalized: 'cairn status' shows what it waits for")
-	}
-	return nil
 }
 
 // Replaced reports whether a drive's slot previously contained another drive that may return. A drive that left on

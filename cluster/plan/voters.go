@@ -467,7 +467,7 @@ func (v *View) planFollowers(voters, follow []Member) Move {
 	return Move{}
 }
 
-// Primary returns the node that has the majority of every group if the drives are on exactly two nodes, from format 4.
+// Primary returns the node that has the majority of every group if the drives are on exactly two nodes.
 // Otherwise, it returns "". If the groups had their majorities on different nodes, neither node could fail.
 //
 // It is the node with more drives, because that allows more voters, but never a witness. Drives for metadata do not
@@ -491,7 +491,7 @@ func Primary(t *topology.Topology, drives []topology.Drive) topology.NodeID {
 		}
 		nodes[d.Node] = n
 	}
-	if len(nodes) != 2 || t.Format < topology.Format4 {
+	if len(nodes) != 2 {
 		return ""
 	}
 	return slices.MaxFunc(slices.Sorted(maps.Keys(nodes)), func(x, y topology.NodeID) int {
@@ -509,8 +509,8 @@ func VotersByNode(t *topology.Topology, drives []topology.Drive) bool {
 		nodes[d.Node] = nodes[d.Node] || d.HoldsShards()
 	}
 	witness := slices.ContainsFunc(drives, func(d topology.Drive) bool { return !nodes[d.Node] })
-	if t.Format < topology.Format4 || len(nodes) < 3 || witness {
-		return t.Format >= topology.Format4
+	if len(nodes) < 3 || witness {
+		return true
 	}
 	p, err := placement.PlanFor(t.Protection, storage.Standard, drives, true)
 	return err == nil && placement.HasLevel(t, storage.Standard) && p.Domain != placement.NoDomain

@@ -263,8 +263,6 @@ func (c *Core) RotateAuthority(ctx context.Context) error {
 	switch {
 	case id == nil:
 		return refuse(errs.InvalidRequest, "the nodes of this cluster communicate without TLS (--cluster-plaintext): there is no certificate authority")
-	case t.Format < topology.Format2:
-		return refuse(errs.Conflict, "the upgrade is not final yet: run 'cairn cluster finalize', then try again")
 	case t.Authority != nil && len(t.Authority.Before) > 0:
 		return errs.Newf(errs.Conflict, op, "", "the certificate authority is being replaced already, and waits for %v: 'cairn status' shows the progress. Start those nodes, or remove them ('cairn cluster leave NODE')", t.Authority.Waiting)
 	}

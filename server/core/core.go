@@ -22,6 +22,7 @@ import (
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/meta/splitter"
 	"cairn/cluster/raft/multiraft"
+	"cairn/cluster/upgrade"
 	"cairn/proto/metapb"
 	"cairn/s3api"
 	"cairn/s3api/auth/directory"
@@ -313,6 +314,9 @@ func openKnownDrives(ctx context.Context, cfg config.Config, env Env) (*Core, er
 		return nil, err
 	}
 	cfg.DataDir = dataDir // the layers of the file system know a file by one name only
+	if err := upgrade.Check(env.FS, dataDir); err != nil {
+		return nil, err
+	}
 	c := &Core{cfg: cfg, env: env, Pins: pins.New(), serves: !env.MustExist, Process: rand.Text()}
 	c.Runner = worker.New(worker.Config{Logger: env.Logger, Yield: c.yield, Context: chunkio.Background(context.Background())})
 	if err := c.chooseCryptography(); err != nil {
@@ -707,29 +711,50 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.Escrow, worker.Options{Interval: 10 * time.Second, BackoffMax: time.Minute}},
 		{bucketFinisher{c}, worker.Options{Interval: 30 * time.Second, BackoffMax: time.Minute}},
 	} {
+		if !watchesOnlyThisNode(w.worker) {
+			w.options.After = c.Controller.Converted()
+		}
 		if _, err := c.Runner.Add(w.worker, w.options); err != nil {
 			return err
 		}
 	}
-	return c.startServices()
-}
-
-// startServices starts the background work that has its own schedule.
-func (c *Core) startServices() error {
-	if err := c.Events.Start(); err != nil {
-		return err
-	}
-	c.Audit.Start()
 	c.watch()
 	return nil
+}
+
+// watchesOnlyThisNode reports whether a worker needs no metadata, so that it runs while the store waits for its conversion.
+func watchesOnlyThisNode(w worker.Worker) bool {
+	switch w.(type) {
+	case *clockKeeper, *dirWatch, *overview.DiskHealth:
+		return true
+	}
+	return false
+}
+
+// startDeliveries starts the delivery of events and audit records.
+func (c *Core) startDeliveries() {
+	if err := c.Events.Start(); err != nil {
+		c.env.Logger.Error("cannot start delivery of events", "err", err)
+	}
+	c.Audit.Start()
 }
 
 // watch follows changes of the topology, records the use of access keys and replicates, until stopWatch is called.
 func (c *Core) watch() {
 	watch, stop := context.WithCancel(context.Background())
 	watched := make(chan struct{})
+	converted := c.Controller.Topology().Format >= topology.FormatOldest
+	if converted { // so that Open returns with them running
+		c.startDeliveries()
+	}
 	go func() {
 		defer close(watched)
+		if !converted {
+			if !c.AwaitConversion(watch) {
+				return
+			}
+			c.startDeliveries()
+		}
 		var others sync.WaitGroup
 		others.Go(func() { c.Identities.Run(c.Runner.Service(watch, "access key use")) })
 		others.Go(func() { c.Replication.Run(c.Runner.Service(watch, "replication")) })

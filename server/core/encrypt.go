@@ -93,11 +93,8 @@ func (c *Core) makeEncrypt(m ranges, pageRows int) (*encrypt.Worker, worker.Opti
 
 // EncryptAll makes cairn encrypt all unencrypted objects in a bucket, or in all buckets if name is "". If off is set,
 // it stops this. If the bucket has no encryption setting yet, new objects are encrypted, too. EncryptAll returns the
-// number of buckets that this concerns. Errors: NoSuchBucket, NotImplemented before the store's format is 2.
+// number of buckets that this concerns. Error: NoSuchBucket.
 func (c *Core) EncryptAll(ctx context.Context, name string, off bool) (buckets int, err error) {
-	if c.Meta.CommandVersion() < uint32(topology.Format2) {
-		return 0, errs.New(errs.NotImplemented, "encrypt", name, "nothing can be encrypted until the upgrade is finalized: see 'cairn status', and 'cairn cluster finalize'")
-	}
 	if name != "" {
 		return 1, c.encryptBucket(ctx, name, off)
 	}

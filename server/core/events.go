@@ -11,7 +11,6 @@ import (
 	"cairn/server/status"
 	"cairn/storage/base/errs"
 	"cairn/storage/codec/seal"
-	"cairn/storage/topology"
 )
 
 // makeEvents creates the part that delivers events. open opens event targets; nil: as they are configured.
@@ -51,14 +50,13 @@ func (c *Core) eventKey(make bool) (seal.Key, error) {
 }
 
 // eventKeys returns keysOf for the targets' secrets. A cluster without TLS has no secret of its own, so that key only
-// prevents them from being read in passing. There, keys from the operator's seal keys come first, once all nodes know
-// of them.
+// prevents them from being read in passing. There, keys from the operator's seal keys come first.
 func (n *node) eventKeys() []seal.Key {
 	var own []seal.Key
 	for i := range n.operatorKeys {
 		own = append(own, escrow.DeriveKey(n.operatorKeys[i][:], eventKeyLabel))
 	}
-	if len(own) == 0 || n.c.Controller == nil || n.c.Controller.Topology().Format < topology.Format5 {
+	if len(own) == 0 || n.c.Controller == nil {
 		return append(n.keysOf(eventKeyLabel), own...)
 	}
 	return append(own, n.keysOf(eventKeyLabel)...)

@@ -12,10 +12,9 @@ import (
 	"cairn/s3api/auth/policy"
 	"cairn/server/config"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
-// boundTokenID returns the ID of a join token from format 5 on. A joining node gets the root credentials, so the token
+// boundTokenID returns the ID of a join token. A joining node gets the root credentials, so the token
 // becomes unknown when they are replaced. It also does if the record of its creator is lost; "": it needs none.
 func (c *Core) boundTokenID(secret []byte, creator string) []byte {
 	h := hmac.New(sha256.New, secret)
@@ -25,9 +24,6 @@ func (c *Core) boundTokenID(secret []byte, creator string) []byte {
 
 // recordToken makes a join token valid. For by, see NewToken.
 func (c *Core) recordToken(ctx context.Context, token pki.Token, valid time.Duration, by *policy.Identity) error {
-	if c.Controller.Topology().Format < topology.Format5 { // a node of an earlier release may admit the new one
-		return c.Controller.NewToken(ctx, []byte(token.ID()), valid)
-	}
 	if by == nil || by.Root && !by.HasStoredOrigin() {
 		return c.Controller.NewToken(ctx, c.boundTokenID(token.Secret[:], ""), valid)
 	}
@@ -66,9 +62,6 @@ func (c *Core) tokenIDs(ctx context.Context, secret []byte) ([][]byte, error) {
 		return nil, errs.Newf(errs.Unavailable, "join", "", "the join token cannot be checked now: %v", err)
 	}
 	bound := c.boundTokenID(secret, record.Creator)
-	if c.Controller.Topology().Format < topology.Format5 {
-		return [][]byte{[]byte(plain), bound}, nil
-	}
 	return [][]byte{bound, []byte(plain)}, nil
 }
 

@@ -33,11 +33,10 @@ func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error 
 		dirs = append(dirs, vfsx.EncryptedDir{Path: d.Path, DirPrefixes: metadataFolders(), Aside: aside.Prefix, Drive: true})
 	}
 	plain := c.env.FS
-	ready := &c.formats
-	ready.fs, ready.drives = plain, drives
+	c.formats.fs, c.formats.drives = plain, drives
 	may := c.mayEncrypt
 	if !c.serves {
-		may = func(dir string) bool { return vfsx.HasFileKeys(plain, dir) && ready.reached(dir, topology.Format2) }
+		may = func(dir string) bool { return vfsx.HasFileKeys(plain, dir) && c.formats.of(dir) != 0 }
 	}
 	c.wasClear.fs, c.wasClear.drives = plain, drives
 	cfg := vfsx.EncryptedConfig{Dirs: dirs, Write: true, Ready: may, Seals: c.metadataSeals}
@@ -60,19 +59,17 @@ func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error 
 // mayEncrypt reports whether a server encrypts new metadata files in a directory. Existing metadata must not depend on
 // a key before that is safe, so a node that has any waits for metadataEncrypter.
 func (c *Core) mayEncrypt(dir string) bool {
-	if c.encrypted.Begun() {
-		return c.formats.reached(dir, topology.Format2)
+	format := c.formats.of(dir)
+	if format == 0 || c.encrypted.Begun() {
+		return format != 0
 	}
-	return c.formats.reached(dir, c.formatOfEncryption()) && (!c.wasClear.get() || c.mayConvert.Load())
+	return c.beginsEncryptionIn(format) && (!c.wasClear.get() || c.mayConvert.Load())
 }
 
-// formatOfEncryption returns the format from which this node begins to encrypt its metadata. Releases of format 1 cannot
-// read it. Those up to format 6 would go back to clear text without the flag.
-func (c *Core) formatOfEncryption() topology.Format {
-	if c.cfg.AsksForEncryptedMetadata() {
-		return topology.Format2
-	}
-	return topology.Format7
+// beginsEncryptionIn reports whether this node begins to encrypt its metadata in a store of some format. The release of
+// format 6 would go back to clear text without the flag.
+func (c *Core) beginsEncryptionIn(format topology.Format) bool {
+	return format >= topology.Format7 || c.cfg.AsksForEncryptedMetadata()
 }
 
 // clearMetadata finds out whether a node's drives had metadata in clear text before this process wrote any.
@@ -121,12 +118,12 @@ type formats struct {
 	topology atomic.Pointer[func() *topology.Topology]
 }
 
-// reached reports whether the store has at least a format. Until it has started, the drive in the directory must record
-// that format. For the data directory, one drive that does is enough.
-func (f *formats) reached(dir string, format topology.Format) bool {
+// of returns the format of the store. Until that has started, it is the format that the drive in the directory records, or 0
+// if there is none. For the data directory, it is the highest one of any drive.
+func (f *formats) of(dir string) topology.Format {
 	if source := f.topology.Load(); source != nil {
-		if current := (*source)().Format; current >= topology.Format2 {
-			return current >= format
+		if t := (*source)(); t.Version != 0 {
+			return t.Format
 		}
 	}
 	f.mu.Lock()
@@ -142,14 +139,14 @@ func (f *formats) reached(dir string, format topology.Format) bool {
 		}
 	}
 	for _, path := range look {
-		if f.known[dir] >= format {
+		if f.known[dir] >= topology.FormatNewest {
 			break
 		}
 		if id, err := drive.ReadIdentity(f.fs, path); err == nil {
 			f.known[dir] = max(f.known[dir], topology.Format(id.Format))
 		}
 	}
-	return f.known[dir] >= format
+	return f.known[dir]
 }
 
 // hideNames makes a drive hide the keys of objects that its extents contain.

@@ -29,7 +29,7 @@ func (m *metadataEncrypter) Step(ctx context.Context) (int64, bool, error) {
 		// The key is saved before the upgrade is final, so that the conversion can begin at that moment.
 		saved, err := m.saveKey(ctx)
 		c.mayConvert.Store(saved && !m.hasFullDrive())
-		if c.Controller.Topology().Format < c.formatOfEncryption() {
+		if !c.beginsEncryptionIn(c.Controller.Topology().Format) {
 			return 0, false, nil
 		}
 		if !c.mayConvert.Load() {

@@ -611,12 +611,7 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 		identity = n.identity.Load
 	}
 	store := func() string { return n.storeID }
-	format := func() topology.Format {
-		if c.Controller.Generation().ID.Number > 0 { // an earlier release stops only if it is refused
-			return max(c.Controller.Topology().Format, topology.Format6)
-		}
-		return c.Controller.Topology().Format
-	}
+	format := func() topology.Format { return c.Controller.Topology().Format }
 	gate := func(id topology.NodeID) error { return c.Controller.CheckGeneration(id) }
 	n.client = rpc.NewClient(rpc.ClientConfig{
 		Self: n.self, StoreID: store, Format: format, Identity: identity, Dial: n.dial, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
@@ -727,7 +722,11 @@ func (n *node) serve() {
 	bg, stop := context.WithCancel(context.Background())
 	was := n.stop
 	n.stop = func() { stop(); was() }
-	n.running.Go(func() { n.takeOverIdentities(bg) })
+	n.running.Go(func() {
+		if c.AwaitConversion(bg) {
+			n.takeOverIdentities(bg)
+		}
+	})
 	if identity != nil {
 		renew := rpc.Renewer{
 			Dialer: n.dialer(), Current: identity, Save: n.saveIdentity, Logger: c.env.Logger,

@@ -6,6 +6,7 @@ import (
 	"cairn/cluster/controller"
 	"cairn/cluster/net/pki"
 	"cairn/cluster/net/rpc"
+	"cairn/cluster/upgrade"
 	"cairn/server/config"
 	"cairn/server/recovery"
 	"cairn/server/recovery/backup"
@@ -27,6 +28,9 @@ func RecoverStopped(
 			return first, err
 		}
 		defer cfg.RemoveStandIn(env.FS)
+	}
+	if err := upgrade.Check(env.FS, cfg.DataDir); err != nil {
+		return first, err
 	}
 	c := &Core{cfg: cfg, env: env}
 	tune, err := c.tuning()

@@ -18,7 +18,13 @@ import (
 // Ready returns nil if the request of a client would succeed on this node: every part of the metadata has a leader, on
 // any node, enough drives are up to store something durably, and this node has no reason of its own to reject requests.
 func (c *Core) Ready() error {
-	if why := c.Controller.NotReady(); why != "" {
+	why := c.Controller.NotReady()
+	if waits := c.Controller.AwaitsConversion(); waits != "" && why != "" {
+		why = waits + " (" + why + ")"
+	} else if waits != "" {
+		why = waits
+	}
+	if why != "" {
 		return errors.New(why)
 	}
 	if err := c.checkNotSecondCluster(); err != nil {
@@ -42,17 +48,32 @@ func (c *Core) Ready() error {
 // topologyWait limits how long a request waits for the first topology of a node.
 const topologyWait = 5 * time.Second
 
-// AwaitTopology returns nil once this node has a topology, or Unavailable if that is not expected soon. A node without
-// a copy of the system group starts with none. Requests must not begin until then, because every check of the format
-// would take the store for one of the first release.
+// AwaitTopology returns nil once this node has the topology of a converted store, or Unavailable if that is not expected
+// soon. A node without a copy of the system group starts with none. Requests must not begin until then, because all features
+// assume at least topology.FormatOldest.
 func (c *Core) AwaitTopology(ctx context.Context) error {
 	const pause = 20 * time.Millisecond
-	for waited := time.Duration(0); c.Controller.Topology().Version == 0; waited += pause {
+	for waited := time.Duration(0); ; waited += pause {
+		known := c.Controller.Topology().Version != 0
+		why := c.Controller.AwaitsConversion()
+		if known && why == "" {
+			return nil
+		}
 		if waited >= topologyWait || c.Controller.AwaitSession(ctx) != nil || !retry.Sleep(ctx, pause) {
-			return errs.New(errs.Unavailable, "", "", "this node has not received the cluster's topology yet: try again, or use another node")
+			why = cmp.Or(why, "this node has not received the cluster's topology yet: try again, or use another node")
+			return errs.New(errs.Unavailable, "", "", why)
 		}
 	}
-	return nil
+}
+
+// AwaitConversion is AwaitTopology for background work, which waits without a limit. It returns false if ctx ends first.
+func (c *Core) AwaitConversion(ctx context.Context) bool {
+	select {
+	case <-c.Controller.Converted():
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // AdmitClient is AwaitTopology for S3 requests. An excluded node, an empty second cluster or a waiting primary rejects

@@ -107,8 +107,8 @@ func (r *assessment) outdatedBounds(id topology.GroupID, s replicaState) string 
 // create them again. That needs them to have exactly its other keys, and no copies of their own, which would be newer.
 func (r *assessment) missedSplits(id topology.GroupID, s replicaState) (children []topology.GroupID) {
 	d := s.outlook.GetRange()
-	if d == nil || d.Frozen != nil || s.outlook.Frozen != nil || s.gen >= r.t.Groups[id].Generation || r.t.Format < topology.Format5 {
-		return nil // an earlier release would reject the splits, and continue with all the keys
+	if d == nil || d.Frozen != nil || s.outlook.Frozen != nil || s.gen >= r.t.Groups[id].Generation {
+		return nil
 	}
 	within, covered := r.rangesWithin(d), r.t.Groups[id].Bounds
 	for range within {

@@ -129,9 +129,6 @@ func (c *Coordinator) describe(ctx context.Context, r *assessment, s *survey) st
 	return plan
 }
 
-// oldImageFault is how releases before 0.5.0 report status.Drive.OldImage.
-const oldImageFault = "an old image"
-
 // withDrives adds what only the status of the nodes shows: the data that stays unreadable, and the drives that are
 // present, but rejected as old images. These are closed, so their replicas look like missing ones.
 func (c *Coordinator) withDrives(ctx context.Context, r *assessment, plan status.RecoverPlan) status.RecoverPlan {
@@ -144,7 +141,7 @@ func (c *Coordinator) withDrives(ctx context.Context, r *assessment, plan status
 			continue
 		}
 		faulty[id] = d.Fault != ""
-		if d.OldImage || r.t.Format < topology.Format5 && strings.Contains(d.Fault, oldImageFault) {
+		if d.OldImage {
 			plan.Rejected, r.images = append(plan.Rejected, r.driveName(id)), append(r.images, d.ID)
 		}
 	}
@@ -281,7 +278,7 @@ func (c *Coordinator) finish(ctx context.Context, r *assessment, abandons bool, 
 	}
 	err := c.Controller.ReachEra(ctx)
 	for id := range r.t.Groups {
-		if err == nil && abandons && id != topology.SystemGroup && !continued[id] && r.t.Format >= topology.Format3 {
+		if err == nil && abandons && id != topology.SystemGroup && !continued[id] {
 			err = c.Controller.LeapRange(ctx, id, c.Controller.Generation().Era)
 			continued[id] = err == nil
 		}
@@ -622,15 +619,12 @@ func (r *assessment) nodeOf(id topology.ReplicaID) topology.NodeID {
 	return ""
 }
 
-// recoveryCommand returns the command that a group applies when it continues with one replica, or nil if there is none.
+// recoveryCommand returns the command that a group applies when it continues with one replica.
 // The system group begins an era with it, and ranges leap within that era.
 func (r *assessment) recoveryCommand(id topology.GroupID, survivor replicaState, out []topology.ReplicaID) ([]byte, error) {
-	format, command := uint32(max(topology.Format1, r.t.Format)), make([]byte, len(storage.CommandID{}))
+	format, command := uint32(max(topology.FormatOldest, r.t.Format)), make([]byte, len(storage.CommandID{}))
 	_, _ = rand.Read(command) // never fails
 	if id != topology.SystemGroup {
-		if r.t.Format < topology.Format3 {
-			return nil, nil
-		}
 		op := &metapb.RecoveredOp{Era: uint64(r.evidence.Era)}
 		return (&metapb.RangeCommand{Version: format, Id: command, Op: &metapb.RangeCommand_Recovered{Recovered: op}}).MarshalVT()
 	}

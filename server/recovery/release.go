@@ -74,8 +74,6 @@ func checkReleasable(t *topology.Topology) error {
 		return errs.Newf(errs.InvalidState, "release", "", "nothing was released, because the drive %s is down and cannot be searched: bring it back, or replace or retire it", drives[i].Path)
 	case t.Relink != 0:
 		return errs.New(errs.Conflict, "release", "", "cairn is still searching the drives for the data of restored objects: 'cairn status' shows when it is done")
-	case t.Format < topology.Format2:
-		return errs.New(errs.Unavailable, "release", "", "the upgrade is not final yet: run 'cairn cluster finalize'")
 	}
 	return nil
 }
@@ -98,9 +96,6 @@ func (r *Relinker) Relink(ctx context.Context) (status.RelinkResult, error) {
 }
 
 func (r *Relinker) search(ctx context.Context) (repair.RelinkStats, error) {
-	if r.Controller.Topology().Format < topology.Format3 {
-		return repair.RelinkStats{}, errs.New(errs.InvalidState, "relink", "", "the upgrade is not final yet: run 'cairn cluster finalize'")
-	}
 	return r.worker.Search(ctx)
 }
 

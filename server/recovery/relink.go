@@ -133,8 +133,6 @@ func (r *Relinker) progressText(t *topology.Topology) string {
 	}
 	text := fmt.Sprintf("the metadata was restored from a backup or recovered: cairn is searching the drives for data that was moved or written again since (%d chunks checked, %d objects linked). Some objects may be unreadable until it is done", s.Checked, s.Linked)
 	switch p := r.worker.Progress(); {
-	case t.Format < topology.Format3:
-		text += "; it begins when the upgrade is final ('cairn cluster finalize')"
 	case s.Waits:
 		text += "; it waits for drives that are down"
 	case s.Busy && p.Left >= time.Minute:

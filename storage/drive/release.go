@@ -8,7 +8,7 @@ import (
 
 var _ storage.Releaser = (*Drive)(nil)
 
-// Release implements storage.Releaser. It writes frames that can be read only since topology.Format2.
+// Release implements storage.Releaser.
 func (d *Drive) Release(ctx context.Context, pg storage.PGID, epoch storage.Epoch, chunks []storage.ChunkID) error {
 	if err := d.enter(); err != nil {
 		return err

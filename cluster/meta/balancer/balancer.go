@@ -127,16 +127,11 @@ func (b *Balancer) Step(ctx context.Context) (done int64, more bool, err error) 
 	t, groups := b.cfg.Placer.Topology(), b.cfg.Host.Status()
 	b.measure(t, groups)
 	b.takeSurvey(ctx, t, groups)
-	if !b.enabled(t) || !slices.ContainsFunc(groups, func(g multiraft.GroupStatus) bool { return g.Group == topology.SystemGroup && g.Local }) {
+	if b.cfg.Threshold <= 0 || !slices.ContainsFunc(groups, func(g multiraft.GroupStatus) bool { return g.Group == topology.SystemGroup && g.Local }) {
 		clear(b.history)
 		return 0, false, nil
 	}
 	return b.distribute(ctx, t), false, nil
-}
-
-// enabled reports whether load changes ranges. Before format 3, some nodes may not report it, and ranges cannot merge.
-func (b *Balancer) enabled(t *topology.Topology) bool {
-	return b.cfg.Threshold > 0 && t.Format >= topology.Format3
 }
 
 // measure ends the current period and begins the next one.
@@ -154,7 +149,7 @@ func (b *Balancer) measure(t *topology.Topology, groups []multiraft.GroupStatus)
 		}
 	}
 	size := uint64(0)
-	if b.cfg.Peer != nil && b.enabled(t) {
+	if b.cfg.Peer != nil && b.cfg.Threshold > 0 {
 		size = samplesMax
 	}
 	ended := b.cfg.Meter.rotate(slices.Collect(maps.Keys(led)), size)
@@ -198,7 +193,7 @@ func (b *Balancer) Rates(g topology.GroupID) (writes, reads float64) {
 // unless its drive is unfit or its node is far.
 func (b *Balancer) Places(g topology.GroupID) bool {
 	m := b.measurementOf(g)
-	return m != nil && b.enabled(b.cfg.Placer.Topology()) && time.Since(m.busyAt) < b.cfg.CopyAfter
+	return m != nil && b.cfg.Threshold > 0 && time.Since(m.busyAt) < b.cfg.CopyAfter
 }
 
 func (b *Balancer) measurementOf(g topology.GroupID) *measurement {

@@ -55,11 +55,6 @@ func addRequests(old requestMix, p *period, self topology.NodeID) requestMix {
 	return d
 }
 
-// byDistance reports whether distance places leaders. Before format 5, an older node may hand a group back.
-func (b *Balancer) byDistance(t *topology.Topology) bool {
-	return b.cfg.RoundTrip != nil && t.Format >= topology.Format5
-}
-
 // ownTrips returns the round trips from this node to the nodes that are up.
 func (b *Balancer) ownTrips(t *topology.Topology) trips {
 	out, byZone := trips{b.cfg.Self: 0}, map[topology.Zone]time.Duration{}
@@ -91,7 +86,7 @@ func (b *Balancer) takeSurvey(ctx context.Context, t *topology.Topology, groups 
 			voters[n] = true
 		}
 	}
-	if len(voters) == 0 || !b.byDistance(t) {
+	if len(voters) == 0 || b.cfg.RoundTrip == nil {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.mu.surveys, b.surveyed = nil, time.Time{}
@@ -226,7 +221,7 @@ func (b *Balancer) ChooseLeader(g topology.GroupID, term uint64, home topology.N
 	if b.Places(g) {
 		home = self
 	}
-	if !b.byDistance(t) || m != nil && time.Since(m.askedAt) >= clientsGone {
+	if b.cfg.RoundTrip == nil || m != nil && time.Since(m.askedAt) >= clientsGone {
 		return home
 	}
 	r := b.rank(t, g)

@@ -251,7 +251,7 @@ func (c *Client) run(ctx context.Context, group func() (topology.GroupID, error)
 	c.cfg.Wake(ctx)
 	cmd.Version, cmd.DayMs, cmd.SureMs = c.CommandVersion(), encodeDay(c.cfg.Day), c.cfg.Time().UnixMilli()
 	cmd.HistoryDayMs = encodeDay(c.cfg.HistoryDay)
-	cmd.Site = c.site(cmd.Version)
+	cmd.Site = c.site()
 	if len(cmd.Id) == 0 {
 		cmd.Id = make([]byte, 16)
 		c.Random(cmd.Id)
@@ -359,18 +359,13 @@ func (c *Client) admit(ctx context.Context, chunks []*metapb.ChunkRef) (err erro
 }
 
 // CommandVersion returns the version of new commands, which is the store's format. State machines use it to decide how
-// to execute a command where releases differ.
+// to execute a command where releases differ. It is never below topology.FormatOldest, even before a conversion is recorded.
 func (c *Client) CommandVersion() uint32 {
-	return uint32(max(topology.Format1, c.cfg.Topology().Format))
+	return uint32(max(topology.FormatOldest, c.cfg.Topology().Format))
 }
 
-// site returns RangeCommand.site for a command of this version.
-func (c *Client) site(version uint32) uint32 {
-	if version < uint32(topology.Format3) {
-		return 0
-	}
-	return uint32(storage.SiteOf(c.StoreID()))
-}
+// site returns RangeCommand.site.
+func (c *Client) site() uint32 { return uint32(storage.SiteOf(c.StoreID())) }
 
 // StoreID returns the ID of the store.
 func (c *Client) StoreID() string { return c.cfg.Topology().StoreID }

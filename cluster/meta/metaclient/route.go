@@ -275,7 +275,7 @@ func (c *Client) deleteSome(ctx context.Context, id []byte, issued []issue, by *
 			is.join(issued[i])
 		}
 		err := c.propose(ctx, g, &is, &metapb.RangeCommand{
-			Version: c.CommandVersion(), Site: c.site(c.CommandVersion()), Id: id, SureMs: c.cfg.Time().UnixMilli(), Requester: by,
+			Version: c.CommandVersion(), Site: c.site(), Id: id, SureMs: c.cfg.Time().UnixMilli(), Requester: by,
 			DayMs: encodeDay(c.cfg.Day), HistoryDayMs: encodeDay(c.cfg.HistoryDay), Op: &metapb.RangeCommand_DeleteObjects{DeleteObjects: cmd},
 		}, res)
 		for _, i := range mine {

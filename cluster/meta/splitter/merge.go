@@ -90,9 +90,6 @@ func (s *Splitter) prepareMerge(ctx context.Context, g topology.GroupID) (m topo
 	ctx, cancel := context.WithTimeout(ctx, 2*patience)
 	defer cancel()
 	t := s.cfg.Topology()
-	if t.Format < topology.Format3 {
-		return m, errs.New(errs.Busy, "merge", "", "the upgrade is not final yet")
-	}
 	var end topology.Pos
 	err = s.view(ctx, g, func(v *rangestate.View) error {
 		m.Generation, end = v.Descriptor().Generation, v.Bounds().End
@@ -129,9 +126,6 @@ func (s *Splitter) planMerge(ctx context.Context, g topology.GroupID, m topology
 		op, err = rangestate.PlanMerge(snap, g, m)
 		return errors.Join(err, snap.Close())
 	})
-	if err == nil && len(op.Queues) > 0 && s.cfg.Topology().Format < topology.Format4 { // walks of format 3 skip versions after such a merge
-		return nil, errs.New(errs.Busy, "merge", "", "the ranges share a replicated bucket, and the upgrade is not final yet")
-	}
 	return op, err
 }
 

@@ -44,6 +44,9 @@ func (d *Described) Summarized(k, value []byte) error {
 	return d.Row(k, value)
 }
 
+// IsStoreRow reports whether k is the key of the row that Described.Store holds.
+func IsStoreRow(k []byte) bool { return bytes.Equal(k, key(kindStore)) }
+
 // Row adds a row of the group, as it is in a state store.
 func (d *Described) Row(k, value []byte) error {
 	if len(k) < 2 || k[0] != rowByte {
@@ -142,9 +145,6 @@ const RestoreMarkKey = "history/restored"
 
 // MarkRestored calls set with that row, for a store that has st in its backup.
 func MarkRestored(st *metapb.SysStore, era topology.Era, set func(k, value []byte) error) error {
-	if topology.Format(st.StoreFormat) < topology.Format3 { // it has no holds
-		return nil
-	}
 	value, err := (&metapb.SysIdentity{Generation: era.Count(st.Config), Value: []byte("\x01{}")}).MarshalVT() // see package rows
 	if err != nil {
 		return err

@@ -17,11 +17,11 @@ import (
 	"cairn/storage/topology"
 )
 
-// The versions of all RPCs together are the formats (topology.Format) that a release knows. A release accepts all of
+// The versions of all RPCs together are the formats (topology.Format) that a release can write. A release accepts all of
 // them until a store's newest format is finalized. From then on, it accepts only releases that know that format.
 const (
 	Version    = uint32(topology.FormatNewest)
-	VersionMin = uint32(topology.Format1)
+	VersionMin = uint32(topology.FormatOldest)
 )
 
 const (
@@ -147,6 +147,10 @@ func versionMin(format func() topology.Format) uint32 {
 func agree(g *nodepb.Greeting, least uint32) (uint32, error) {
 	v := min(Version, g.Version)
 	switch {
+	case v < VersionMin:
+		return 0, errs.Newf(errs.Foreign, "rpc.greet", g.Node,
+			"%s (version %s) supports formats up to %d, so it cannot work with this release: upgrade all nodes together",
+			orUnnamed(g.Node), orUnnamed(g.Software), g.Version)
 	case v < least:
 		return 0, errs.Newf(errs.Foreign, "rpc.greet", g.Node,
 			"%s (version %s) supports formats up to %d, and the store's format %d is final: run the same version there as on the other nodes",

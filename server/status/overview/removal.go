@@ -104,9 +104,6 @@ func PlanRemoval(t *topology.Topology, s *status.Status, load placement.Load, vo
 	after.Drives = maps.Clone(t.Drives)
 	for _, l := range all {
 		p.Who = append(p.Who, l.Name)
-		if err := plan.MayRetire(t); err != nil && !l.Drive.IsZero() {
-			p.Refused, p.Final = []string{err.Error()}, true
-		}
 		for _, id := range l.Drives {
 			d := after.Drives[id]
 			d.Leaving, gone[id] = true, true

@@ -52,6 +52,8 @@ type Options struct {
 	BackoffMin time.Duration // after the first consecutive error; default 1 s
 	BackoffMax time.Duration // maximum; default 5 min
 	Rate       float64       // maximum units per second; 0 is unlimited
+
+	After <-chan struct{} // the first step waits until it is closed; nil does not wait
 }
 
 func (o *Options) setDefaults() {
@@ -138,8 +140,8 @@ func New(cfg Config) *Runner {
 	return r
 }
 
-// Add starts w and runs its first step immediately. It returns an error if a worker of the same name exists or if the
-// runner is stopped.
+// Add starts w and runs its first step as soon as Options.After allows. It returns an error if a worker of the same name
+// exists or if the runner is stopped.
 func (r *Runner) Add(w Worker, o Options) (*Handle, error) {
 	o.setDefaults()
 	h := &Handle{
@@ -269,6 +271,12 @@ func (h *Handle) Status() Status {
 func (h *Handle) run() {
 	defer h.setState(Stopped)
 	ctx := context.WithValue(h.runner.ctx, activityKey{}, h)
+	if h.opts.After != nil {
+		select {
+		case <-h.opts.After:
+		case <-ctx.Done():
+		}
+	}
 	for ctx.Err() == nil {
 		if !h.waitAllowed(ctx) {
 			return

@@ -1,0 +1,46 @@
+package upgrade
+
+import (
+	"encoding/json"
+	"path/filepath"
+
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/mirrored"
+	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
+)
+
+// Check returns InvalidArgument if the store of a data directory cannot be converted safely. It writes nothing. It accepts
+// a directory whose drives.json is missing or damaged, because a start needs no such file.
+//
+// Only 0.5.0 lets the nodes that its recovery has given up bring back a range that the recovery could not continue. After a
+// conversion, they would wait for an operator, who could only give up either that range or all writes since the recovery.
+func Check(fsys vfsx.FS, dataDir string) error {
+	var registry struct {
+		Format   topology.Format `json:"format"`
+		Recovery struct {
+			Unrecovered []topology.GroupID `json:"unrecovered"`
+		} `json:"recovery"`
+	}
+	data, err := mirrored.Read(fsys, filepath.Join(dataDir, "drives.json"))
+	readable := err == nil && json.Unmarshal(data, &registry) == nil
+	if !readable || registry.Format >= topology.FormatOldest || len(registry.Recovery.Unrecovered) == 0 {
+		return nil
+	}
+	return errs.New(errs.InvalidArgument, "upgrade", dataDir, "the last 'cairn recover' has left metadata without a copy, "+
+		"so this release cannot convert the store safely. Nothing has changed. Start the store with cairn 0.5.0, and bring back the "+
+		"nodes or drives that have this metadata. When all of it is available, upgrade to 0.6.0, and run 'cairn cluster finalize'")
+}
+
+// CheckStopped returns InvalidArgument if the files of a stopped store name a format that must be converted. Only a server
+// and a recovery do that, because no rollback follows, and other commands promise to leave a store as it is.
+func CheckStopped(named topology.Format) error {
+	if named >= topology.FormatOldest {
+		return nil
+	}
+	return errs.Newf(errs.InvalidArgument, "open", "", "the store has format %d, which only a server converts. "+
+		"Start the server once, or run this command with cairn 0.%[1]d.0", named)
+}
+
+// CopiesName is a file that 0.3.0 has left in the data directory of a store with two drives. Nothing reads it.
+const CopiesName = "copies.json"
