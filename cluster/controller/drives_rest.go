@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -156,6 +157,53 @@ func (rm *restManager) Resting(id storage.DriveID) bool {
 	}
 	spaces := rm.view.Spaces()
 	return spaces != nil && (*spaces)[id].Resting && plan.IsUp(rm.view.Topology(), id)
+}
+
+// GroupRests reports whether a drive of a placement group rests.
+func (rm *restManager) GroupRests(id storage.PGID) bool {
+	return slices.ContainsFunc(rm.view.Topology().PGs[id].Drives, rm.Resting)
+}
+
+// AnyDriveRests reports whether a drive of any node rests.
+func (rm *restManager) AnyDriveRests() bool {
+	for id := range rm.view.Topology().Drives {
+		if rm.Resting(id) {
+			return true
+		}
+	}
+	return false
+}
+
+// RemovalWaits reports whether the removal of shards from a placement group should wait until its drives wake. It does
+// not if their space is needed.
+func (rm *restManager) RemovalWaits(id storage.PGID) bool {
+	pg, spaces := rm.view.Topology().PGs[id], rm.view.Spaces()
+	return !pg.Closed && spaces != nil && rm.GroupRests(id) &&
+		!slices.ContainsFunc(pg.Drives, func(d storage.DriveID) bool { return (*spaces)[d].NearlyFull() })
+}
+
+// MoveWaits reports whether a move to a class should wait until its drives wake. It does not if uploads may need the
+// space that it frees.
+func (rm *restManager) MoveWaits(class storage.StorageClass) bool {
+	if !rm.AnyDriveRests() || rm.anyAwakeDriveIsFull() {
+		return false
+	}
+	for _, pg := range rm.view.Topology().PGs {
+		if placement.SameTarget(pg.Class) == placement.SameTarget(class) && rm.GroupRests(pg.ID) {
+			return true
+		}
+	}
+	return false
+}
+
+// anyAwakeDriveIsFull reports whether a drive of any node is nearly full, and does not rest.
+func (rm *restManager) anyAwakeDriveIsFull() bool {
+	for id, space := range *cmp.Or(rm.view.Spaces(), &placement.Spaces{}) {
+		if space.NearlyFull() && !rm.Resting(id) {
+			return true
+		}
+	}
+	return false
 }
 
 // MetadataRests reports whether a change of metadata would wake a drive of this node.

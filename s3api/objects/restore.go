@@ -7,9 +7,9 @@ import (
 
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/s3api/rules/lifecycle"
 	"cairn/storage"
 	"cairn/storage/base/errs"
+	"cairn/storage/placement"
 )
 
 // restoreDaysMax limits the days of a restore: a hundred years.
@@ -107,7 +107,7 @@ func (s *Store) planRestore(row *metapb.ObjectRow, v VersionRef, r RestoreReques
 	case !tiered && (r.Days < 1 || r.Days > restoreDaysMax):
 		return nil, &DaysError{errs.Newf(errs.InvalidArgument, "restore", string(v.Key), "'Days' must be a positive integer, at most %d.", restoreDaysMax)}
 	}
-	class = lifecycle.PlaceOf(class, row.GetTiering().GetTier())
+	class = placement.PlaceOf(class, row.GetTiering().GetTier())
 	switch r.Tier {
 	case rangestate.TierStandard, rangestate.TierBulk:
 	case rangestate.TierExpedited:
@@ -133,10 +133,4 @@ func (s *Store) planRestore(row *metapb.ObjectRow, v VersionRef, r RestoreReques
 func (s *Store) dayAfter(ms int64) int64 {
 	day := s.cfg.Day.Milliseconds()
 	return (ms + day - 1) / day * day
-}
-
-// PlacementClass returns the class whose placement groups store the data of a version, or of an upload, which has no
-// tiering.
-func PlacementClass(a *metapb.Attributes, t *metapb.Tiering) storage.StorageClass {
-	return lifecycle.PlaceOf(putClass(a), t.GetTier())
 }

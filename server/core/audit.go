@@ -15,13 +15,12 @@ import (
 	"cairn/cluster/plan"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
-	"cairn/s3api/objects"
 	"cairn/server/config"
+	"cairn/server/events/delivery"
 	"cairn/server/events/target"
 	"cairn/server/monitoring/audit"
 	"cairn/server/status"
 	"cairn/server/status/overview"
-	"cairn/storage"
 	"cairn/storage/topology"
 )
 
@@ -31,11 +30,8 @@ const (
 	auditFile = "audit.log"
 )
 
-// makeAudit creates c.Audit, which records requests. open opens targets; if it is nil, they are opened as configured.
-func (c *Core) makeAudit(open func(*metapb.SysTarget) (target.Target, error)) (err error) {
-	if open == nil {
-		open = c.openTarget
-	}
+// makeAudit creates c.Audit, which records requests.
+func (c *Core) makeAudit(targets delivery.Opener) (err error) {
 	cfg := audit.Config{
 		Runner: c.Runner, AccessBytes: c.Memory.AccessLogs,
 		Meta: c.Meta, Objects: c.Objects, FS: c.env.FS, Dir: filepath.Join(c.cfg.DataDir, auditDir),
@@ -52,7 +48,7 @@ func (c *Core) makeAudit(open func(*metapb.SysTarget) (target.Target, error)) (e
 			if err != nil {
 				return nil, err
 			}
-			return open(row)
+			return targets.Open(row)
 		},
 	}
 	if in := c.cfg.StandIn; in.Dir != "" { // records in memory would end with the server
@@ -189,27 +185,4 @@ func (c *Core) AuditStatus(ctx context.Context) (status.Audit, error) {
 	}
 	slices.SortFunc(out.Nodes, func(a, b status.AuditNode) int { return strings.Compare(a.Node, b.Node) })
 	return out, nil
-}
-
-// logExpired adds the objects that lifecycle rules have removed to the access log of their bucket, if it has one.
-func (c *Core) logExpired(ctx context.Context, op *metapb.ExpireOp, results []*metapb.RangeResult) {
-	var row *metapb.SysBucket
-	err := c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
-		row, err = r.BucketByID(storage.BucketID(op.Bucket))
-		return err
-	})
-	if err != nil || len(results) != len(op.Entries) {
-		return
-	}
-	at := slices.IndexFunc(row.Settings, func(s *metapb.BucketSetting) bool { return s.Name == objects.LoggingSetting })
-	if at < 0 {
-		return
-	}
-	var all []audit.Expired
-	for i, e := range op.Entries {
-		if results[i].Ok && e.What != metapb.ExpireEntry_UPLOAD {
-			all = append(all, audit.Expired{Owner: row.Owner, Bucket: row.Name, Logging: string(row.Settings[at].Value), Key: string(e.Key), Marker: e.What == metapb.ExpireEntry_CURRENT && row.Versioning != metapb.Versioning_VERSIONING_NEVER})
-		}
-	}
-	c.Audit.Expired(all)
 }

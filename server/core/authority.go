@@ -11,6 +11,7 @@ import (
 	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/net/pki"
 	"cairn/proto/metapb"
+	"cairn/server/events"
 	"cairn/server/events/target/catalog"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/worker"
@@ -209,7 +210,7 @@ func (n *node) resealTargets(ctx context.Context) (changed []*metapb.SysTarget, 
 		if _, err := catalog.Unseal(keys[0], t); err == nil || len(changed) == resealMax {
 			continue
 		}
-		secrets, err := n.c.unsealFormer(t)
+		secrets, err := events.UnsealFormer(targetKeys{n.c}, t)
 		if err != nil {
 			continue // sending to the target reports the error
 		}

@@ -35,7 +35,7 @@ const (
 
 // clockFile returns the file in which a node saves the store's time.
 func (c *Core) clockFile() progressFile {
-	return progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, clockName), clockBytesMax}
+	return c.progressFile(clockName, clockBytesMax)
 }
 
 // keptClock reads the file that clockKeeper wrote. A file that cannot be read counts as missing.

@@ -80,7 +80,7 @@ func (c *Core) holdsNothing(ctx context.Context, pg *topology.PG) bool {
 // store returns a drive of any node, or nil.
 func (c *Core) store(id storage.DriveID) storage.ShardStore {
 	if c.node != nil {
-		return c.node.store(id)
+		return c.node.Store(id)
 	}
 	return c.Controller.Store(id)
 }
@@ -88,7 +88,7 @@ func (c *Core) store(id storage.DriveID) storage.ShardStore {
 // makeMovesWatch creates the worker that follows data movement. In a cluster, the leader of the system group does that.
 func (c *Core) makeMovesWatch() *overview.MoveTracker {
 	return overview.NewMoveTracker(overview.MovesConfig{
-		Here: func() bool { return c.node == nil || c.leadsSystem() }, Topology: c.Controller.Topology, Reports: c.looks, Stores: c.store,
+		Here: func() bool { return c.node == nil || c.Groups.LeadsSystem() }, Topology: c.Controller.Topology, Reports: c.looks, Stores: c.store,
 		BytesToBalance: c.Controller.BytesToBalance,
 	})
 }

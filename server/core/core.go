@@ -264,21 +264,6 @@ type Core struct {
 	keysRotated   atomic.Bool // of the metadata, since the last step of metadataEncrypter
 }
 
-// RepairWorkers are the parts of package repair.
-type RepairWorkers struct {
-	Rows      *repair.Rows
-	Healer    *repair.Healer
-	Resync    *repair.Resync
-	Scrub     *repair.Scrub
-	Damage    *repair.DamageRegistry
-	Census    *repair.Census
-	Sweep     *repair.Sweep
-	Reencoder *repair.Reencoder
-	Relink    *repair.Relink
-
-	Interrupted *repair.Interrupted
-}
-
 // Open creates or opens the store. It returns when the store serves reads and writes. After an error, nothing is
 // running. Otherwise, Close must be called.
 func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
@@ -383,7 +368,7 @@ func openKnownDrives(ctx context.Context, cfg config.Config, env Env) (*Core, er
 	c.quotas.Enforcer = c.newQuotaEnforcer()
 	oc.Quotas = c.quotas.Enforcer
 	c.Objects = objects.New(oc)
-	c.quotas.Service, c.quotas.LeadsSystem = c.Limits(), c.leadsSystem
+	c.quotas.Service, c.quotas.LeadsSystem = c.Limits(), c.Groups.LeadsSystem
 	c.makeReplication(tune.PageRows)
 	c.makeUsage()
 	c.makeRestorer(&tune)
@@ -449,7 +434,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	}
 	if n := c.node; n != nil {
 		meta.Groups, meta.Elsewhere, meta.Lease, meta.Informed = n.router, n.router, c.Controller, c.Controller.AwaitInformed
-		tune.Chunks.Store, tune.Chunks.Distance, tune.Chunks.Backlog = n.store, n.distance, n.shards.Backlog
+		tune.Chunks.Store, tune.Chunks.Distance, tune.Chunks.Backlog = n.Store, n.distance, n.shards.Backlog
 	}
 	if tune.Chunks.QuorumWait == 0 && (c.node != nil || len(tune.Controller.Slots) == 2) {
 		// Longer than it takes to record a zone as down or as excluded, or one of two drives as hanging.
@@ -461,7 +446,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	c.Meta = metaclient.New(meta)
 	c.makeRangeWorkers(tune)
 	c.makeReports()
-	c.Events = c.makeEvents(tune.OpenTarget)
+	c.Events = c.makeEvents(tune)
 	if err := c.makeIdentities(); err != nil {
 		return err
 	}
@@ -624,46 +609,23 @@ func (c *Core) reserve(dir string) int64 {
 
 // makeWorkers creates the background workers and, if tune says so, starts them.
 func (c *Core) makeWorkers(tune *Tuning) error {
-	m := ranges{c.Meta, c.Groups}
-	stores := c.store
-	var readers garbage.Pins = c.Pins
-	if c.node != nil {
-		readers = c.node.pins
-	}
-	log := c.env.Logger
-	rangeTime := func() time.Time { return time.UnixMilli(c.Meta.NowMS()) } // chunks record their birth in this time, which may be ahead of the clock
-	c.Garbage = garbage.New(garbage.Config{Meta: m, Plane: c.Chunks, Pins: readers, Logger: log, PageRows: tune.PageRows, ExpandRows: tune.PageRows, Resting: c.removalWaits, MetadataRests: c.Controller.MetadataRests})
-	c.makeKnown(m, tune.ScrubEvery)
-	c.makeRecovery(m)
-	known := c.Repair.Damage
-	plane, complete := known.ObserveRebuilds(c.Chunks), c.Checker.CompleteRows()
-	c.Repair = RepairWorkers{
-		Damage: known, Census: c.Repair.Census, Reencoder: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld),
-		Interrupted: c.makeInterrupted(m, complete),
-
-		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log, ResyncLead: 2 * time.Minute}),
-		Resync: repair.NewResync(repair.ResyncConfig{Slots: &degradedOnly{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Damage: known, Logger: log, Now: rangeTime, PageMax: tune.PageRows}),
-		Scrub:  c.makeScrub(m, complete, rangeTime, tune),
-		Sweep: repair.NewSweep(repair.SweepConfig{
-			Table: c.Controller.Table, Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Refers: m, Complete: complete, Logger: log, Scarce: c.scarce, Rest: c.Controller, PageMax: tune.PageRows,
-		}),
-	}
-	c.Checker.RemoveOrphan = c.Repair.Interrupted.RemoveOrphan
-	c.Repair.Healer = repair.NewHealer(repair.HealerConfig{Plane: plane, Damage: known, Logger: log, Wake: func() {
-		if h := c.Runner.Handle(c.Repair.Healer.Name()); h != nil {
-			h.Wake()
-		}
-	}})
-	lc, lcOptions := c.makeLifecycle(m, tune.PageRows)
-	enc, encOptions := c.makeEncrypt(m, tune.PageRows)
-	c.Lifecycle, c.moves, c.Encrypt = lc, c.makeMovesWatch(), enc
-	c.room = &overview.CapacityForecaster{Topology: c.Controller.Topology, Spaces: c.Controller.Spaces, Now: c.env.Now, File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, roomName), overview.CapacityFileBytesMax}}
-	c.makeCollector()
-	c.dataDir.c, c.Retriever = c, c.makeRetriever(m)
-	expirer := c.makeHistoryKeeper(tune.HistoryDay)
-	if err := c.makeAudit(tune.OpenTarget); err != nil {
+	c.makeGarbage(tune.PageRows)
+	c.found.File = c.progressFile(foundName, overview.FindingsBytes)
+	c.makeRecovery()
+	c.makeRepair(tune)
+	if err := c.makeAudit(c.targetOpener(tune)); err != nil {
 		return err
 	}
+	lc, lcOptions := c.makeLifecycle(tune.PageRows)
+	enc, encOptions := c.makeEncrypt(tune.PageRows)
+	c.Lifecycle, c.moves, c.Encrypt = lc, c.makeMovesWatch(), enc
+	c.room = &overview.CapacityForecaster{
+		Topology: c.Controller.Topology, Spaces: c.Controller.Spaces, Now: c.env.Now,
+		File: c.progressFile(roomName, overview.CapacityFileBytesMax),
+	}
+	c.makeCollector()
+	c.dataDir.c, c.Retriever = c, c.makeRetriever()
+	expirer := c.makeHistoryKeeper(tune.HistoryDay)
 	scrubAfter := cmp.Or(tune.ScrubMetadataAfter, checker.FirstScrubDelay)
 	c.metadataScrub, c.metadataCheck = checker.NewMetadataScrub(&c.Checker.Node, c.walkFile(metadataScrubName), scrubAfter), c.makeMetadataCheck()
 	if !tune.Workers {
@@ -759,9 +721,11 @@ func (c *Core) watch() {
 		others.Go(func() { c.Identities.Run(c.Runner.Service(watch, "access key use")) })
 		others.Go(func() { c.Replication.Run(c.Runner.Service(watch, "replication")) })
 		monthly := c.Runner.Service(watch, "monthly comparison")
-		others.Go(func() { c.Replication.CompareMonthly(monthly, func() bool { return c.node == nil || c.leadsSystem() }) })
 		others.Go(func() {
-			c.Directory.Run(c.Runner.Service(watch, "directory"), func() bool { return c.node == nil || c.leadsSystem() })
+			c.Replication.CompareMonthly(monthly, func() bool { return c.node == nil || c.Groups.LeadsSystem() })
+		})
+		others.Go(func() {
+			c.Directory.Run(c.Runner.Service(watch, "directory"), func() bool { return c.node == nil || c.Groups.LeadsSystem() })
 		})
 		others.Go(func() { c.Usage.Run(watch, c.Runner) })
 		others.Go(func() { c.Failover.Run(watch) })
@@ -812,22 +776,12 @@ func (b bucketFinisher) Step(ctx context.Context) (int64, bool, error) {
 	looks := 0
 	if b.c.node != nil {
 		looks = 4
-		if !b.c.leadsSystem() {
+		if !b.c.Groups.LeadsSystem() {
 			return 0, false, nil
 		}
 	}
 	n, err := b.c.Objects.FinishBuckets(ctx, looks)
 	return int64(n), false, err
-}
-
-// leadsSystem reports whether the system group's leader is in this process.
-func (c *Core) leadsSystem() bool {
-	for _, g := range c.Groups.Status() {
-		if g.Group == topology.SystemGroup {
-			return g.Local
-		}
-	}
-	return false
 }
 
 // trimmer is the worker that releases unused buffers.
@@ -849,6 +803,11 @@ type progressFile struct {
 	fs       vfsx.FS
 	path     string
 	bytesMax int64
+}
+
+// progressFile returns a file in the data directory.
+func (c *Core) progressFile(name string, bytesMax int64) progressFile {
+	return progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, name), bytesMax}
 }
 
 func (p progressFile) Load() ([]byte, error) {

@@ -2,13 +2,9 @@ package core
 
 import (
 	"context"
-	"path/filepath"
 	"time"
 
 	"cairn/cluster/meta/metaclient"
-	"cairn/proto/metapb"
-	"cairn/storage"
-	"cairn/storage/repair"
 )
 
 // discardsWait is how long a node that stops tries without progress to free the chunks of failed writes.
@@ -52,22 +48,6 @@ const (
 	openWritesName  = "open-writes.json"
 	interruptedRate = 50 // chunks that are checked per second after a crash; each costs a seek
 )
-
-func (c *Core) makeInterrupted(m ranges, complete repair.Complete) *repair.Interrupted {
-	return repair.NewInterrupted(repair.InterruptedConfig{
-		Table: c.Controller.Table, Stores: c.store, Refers: m, Plane: c.Chunks, Complete: complete, Logger: c.env.Logger,
-		Tick: func(ctx context.Context, o storage.Owner) error {
-			_, err := c.Meta.Do(ctx, o.Bucket, o.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}})
-			return err
-		},
-		Staged: c.Chunks.StagedChunks, NowMS: c.Meta.NowMS, Resting: c.groupRests,
-		File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, openWritesName), repair.InterruptedFileBytesMax},
-		Discarding: func() bool {
-			chunks, _ := c.discarder().Left()
-			return chunks > 0
-		},
-	})
-}
 
 func (c *Core) closeInterrupted() {
 	if c.Repair.Interrupted == nil {

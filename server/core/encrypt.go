@@ -2,91 +2,27 @@ package core
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
-	"cairn/cluster/meta/rangestate"
-	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/keys/encrypt"
 	"cairn/server/status"
 	"cairn/server/status/overview"
-	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/worker"
 	"cairn/storage/drive/vfsx"
-	"cairn/storage/topology"
 )
 
 // encryptAllSetting is the setting of a bucket that is to be encrypted completely, including its existing objects.
 const encryptAllSetting = objects.EncryptAllSetting
 
-// encryptMeta provides the metadata plane to the worker that encrypts existing objects.
-type encryptMeta struct{ lifecycleMeta }
-
-// ToEncrypt implements encrypt.Meta.
-func (m encryptMeta) ToEncrypt(ctx context.Context) (out []encrypt.Bucket, err error) {
-	var rows, withDefault []*metapb.SysBucket
-	err = m.c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
-		if rows, err = r.BucketsWithSetting(encryptAllSetting); err == nil && len(rows) > 0 {
-			withDefault, err = r.BucketsWithSetting(objects.EncryptionSetting)
-		}
-		return err
-	})
-	encrypts := map[uint64]bool{}
-	for _, b := range withDefault {
-		encrypts[b.Id] = true
-	}
-	for _, b := range rows {
-		out = append(out, encrypt.Bucket{ID: storage.BucketID(b.Id), Name: b.Name, NoDefault: !encrypts[b.Id]})
-	}
-	return out, err
-}
-
-// Garbage implements encrypt.Meta.
-func (m encryptMeta) Garbage(ctx context.Context, g topology.GroupID) (out encrypt.Garbage, err error) {
-	err = m.meta.ReadGroup(ctx, g, func(v rangestate.Reader) error {
-		info, errInfo := v.Info()
-		rows, errRows := v.Garbage(0, 0, 1)
-		doomed, errDoomed := v.Doomed(nil, 1)
-		if out = (encrypt.Garbage{Latest: info.Seq, Doomed: len(doomed) > 0}); len(rows) > 0 {
-			out.Oldest = rows[0].Seq
-		}
-		return errors.Join(errInfo, errRows, errDoomed)
-	})
-	return out, err
-}
-
-// eachBucket calls fn with every bucket, without the fields that may be long.
-func (m lifecycleMeta) eachBucket(ctx context.Context, fn func(*metapb.SysBucket) error) error {
-	for after := storage.BucketID(0); ; {
-		var page []*metapb.SysBucket
-		err := m.c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
-			page, err = r.AllBuckets(after, lifecyclePage)
-			return err
-		})
-		if err != nil || len(page) == 0 {
-			return err
-		}
-		for _, b := range page {
-			if err := fn(b); err != nil {
-				return err
-			}
-		}
-		after = storage.BucketID(page[len(page)-1].Id)
-	}
-}
-
 // makeEncrypt creates the worker that encrypts existing objects.
-func (c *Core) makeEncrypt(m ranges, pageRows int) (*encrypt.Worker, worker.Options) {
+func (c *Core) makeEncrypt(pageRows int) (*encrypt.Worker, worker.Options) {
 	cfg := encrypt.Config{
-		Meta: encryptMeta{lifecycleMeta{ranges: m, c: c, hidden: true}}, Keys: c.Objects, Plane: c.Bodies, Pins: c.Pins, Topology: c.Controller.Topology, BirthMS: c.Meta.NowMS, Logger: c.env.Logger,
-		PageRows: pageRows,
-	}
-	if c.node != nil {
-		cfg.MayRead = c.Controller.InSession
+		Meta: encrypt.NewStoreMeta(c.rangeRows()), Keys: c.Objects, Plane: c.Bodies, Pins: c.Pins, Cluster: c.Controller,
+		BirthMS: c.Meta.NowMS, Logger: c.env.Logger, PageRows: pageRows,
 	}
 	return encrypt.New(cfg), worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute}
 }
@@ -98,7 +34,7 @@ func (c *Core) EncryptAll(ctx context.Context, name string, off bool) (buckets i
 	if name != "" {
 		return 1, c.encryptBucket(ctx, name, off)
 	}
-	err = lifecycleMeta{c: c}.eachBucket(ctx, func(row *metapb.SysBucket) error {
+	err = c.Meta.EachBucket(ctx, func(row *metapb.SysBucket) error {
 		err := c.encryptBucket(ctx, row.Name, off)
 		if errs.Is(err, errs.NoSuchBucket) {
 			return nil // deleted since
@@ -154,7 +90,7 @@ func (c *Core) encryptingHere() (out []status.Encrypting) {
 // Encrypting returns the progress of all nodes with the buckets that are to be encrypted completely, and what is left.
 func (c *Core) Encrypting(ctx context.Context) []status.Encrypting {
 	encrypts := map[string]bool{}
-	buckets, _ := encryptMeta{lifecycleMeta{c: c}}.ToEncrypt(ctx) // after an error, the nodes still report those that they know
+	buckets, _ := encrypt.NewStoreMeta(c.rangeRows()).ToEncrypt(ctx) // after an error, the nodes still report those that they know
 	for _, b := range buckets {
 		encrypts[b.Name] = !b.NoDefault
 	}

@@ -3,31 +3,32 @@ package core
 import (
 	"context"
 
-	"cairn/proto/metapb"
 	"cairn/server/events"
-	"cairn/server/events/target"
-	"cairn/server/events/target/catalog"
+	"cairn/server/events/delivery"
 	"cairn/server/keys/escrow"
 	"cairn/server/status"
-	"cairn/storage/base/errs"
 	"cairn/storage/codec/seal"
 )
 
-// makeEvents creates the part that delivers events. open opens event targets; nil: as they are configured.
-func (c *Core) makeEvents(open func(*metapb.SysTarget) (target.Target, error)) *events.Events {
-	if open == nil {
-		open = c.openTarget
-	}
+// makeEvents creates the part that delivers events.
+func (c *Core) makeEvents(tune *Tuning) *events.Events {
 	return events.New(events.Config{
-		Runner: c.Runner,
-		Meta:   c.Meta, Led: ranges{c.Meta, c.Groups}.Ranges, Bucket: c.Meta.BucketNamed, Workers: c.eventWorkers,
-		Open: open, Kinds: c.env.Kinds, Key: c.eventKey, Unseal: c.unsealTarget,
-		Node: string(c.nodeID()), Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Retention: c.cfg.EventsRetention, RetainBytes: int64(c.cfg.EventsRetainBytes),
+		Runner: c.Runner, Meta: c.Meta, Groups: c.Groups, Nodes: c, Opener: c.targetOpener(tune), Kinds: c.env.Kinds, Keys: targetKeys{c},
+		Node: string(c.nodeID()), Now: c.env.Now, Logger: c.env.Logger,
+		Retention: c.cfg.EventsRetention, RetainBytes: int64(c.cfg.EventsRetainBytes),
 	})
 }
 
-// eventWorkers returns what all nodes have done for event targets.
-func (c *Core) eventWorkers(ctx context.Context) (out []status.EventWorker) {
+// targetOpener returns what opens the targets of events and audit trails.
+func (c *Core) targetOpener(tune *Tuning) delivery.Opener {
+	if tune.OpenTarget != nil {
+		return delivery.OpenerFunc(tune.OpenTarget)
+	}
+	return events.Opener{Kinds: c.env.Kinds, Keys: targetKeys{c}}
+}
+
+// EventWorkers returns what all nodes have done for event targets.
+func (c *Core) EventWorkers(ctx context.Context) (out []status.EventWorker) {
 	for id, l := range c.looks(ctx, c.Controller.Topology()) {
 		if l.Lost != "" {
 			out = append(out, status.EventWorker{Node: string(id), Error: "no answer: " + l.Lost})
@@ -75,45 +76,21 @@ func (n *node) keysOf(label string) (keys []seal.Key) {
 	return keys
 }
 
-// unsealFormer opens the secrets of a target that were sealed with a former key, because the CA is being replaced or
-// the metadata was restored from an old backup.
-func (c *Core) unsealFormer(t *metapb.SysTarget) (secrets map[string]string, err error) {
-	keys := c.Escrow.FormerKeys(escrow.EventsKey().Name, eventKeyLabel)
-	if c.node != nil {
-		keys = append(c.node.eventKeys()[1:], keys...)
-		if k, err := c.localSealKey(escrow.EventsKey(), false); err == nil { // this node was a single-node store
-			keys = append(keys, k)
-		}
-	}
-	err = errs.New(errs.Corrupt, "seal key", t.Name, "no key of this store opens the secrets of the target: set it up again with --replace")
-	for _, key := range keys {
-		if secrets, kerr := catalog.Unseal(key, t); kerr == nil {
-			return secrets, nil
-		}
-	}
-	return nil, err
-}
+// targetKeys implements events.Keys.
+type targetKeys struct{ c *Core }
 
-// unsealTarget returns the secrets of a target, whichever key of this store has sealed them.
-func (c *Core) unsealTarget(t *metapb.SysTarget) (map[string]string, error) {
-	if len(t.Secrets) == 0 {
-		return nil, nil
-	}
-	key, err := c.eventKey(false)
-	if err != nil {
-		return nil, err
-	}
-	if secrets, err := catalog.Unseal(key, t); err == nil {
-		return secrets, nil
-	}
-	return c.unsealFormer(t)
-}
+// SealKey implements events.Keys.
+func (k targetKeys) SealKey(create bool) (seal.Key, error) { return k.c.eventKey(create) }
 
-// openTarget opens a target as it is configured. It returns nil for the kind log.
-func (c *Core) openTarget(t *metapb.SysTarget) (target.Target, error) {
-	secrets, err := c.unsealTarget(t)
-	if err != nil {
-		return nil, err
+// FormerKeys implements events.Keys.
+func (k targetKeys) FormerKeys() []seal.Key {
+	keys := k.c.Escrow.FormerKeys(escrow.EventsKey().Name, eventKeyLabel)
+	if k.c.node == nil {
+		return keys
 	}
-	return c.env.Kinds.Open(t, secrets)
+	keys = append(k.c.node.eventKeys()[1:], keys...)
+	if own, err := k.c.localSealKey(escrow.EventsKey(), false); err == nil { // this node was a single-node store
+		keys = append(keys, own)
+	}
+	return keys
 }

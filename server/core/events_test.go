@@ -641,7 +641,7 @@ func TestTargetSecrets(t *testing.T) {
 		s.must(s.Close())
 
 		s = openEvents(t, fs, false)
-		to, err := s.openTarget(row())
+		to, err := s.targetOpener(&Tuning{}).Open(row())
 		s.must(err)
 		s.must(to.Close())
 		drives := s.Controller.Drives()
@@ -652,11 +652,11 @@ func TestTargetSecrets(t *testing.T) {
 		}
 		s.must(fs.Remove("/data/" + escrow.EventsKey().Name))
 		s = openEvents(t, fs, false)
-		if _, err := s.openTarget(row()); !errs.Is(err, errs.NotFound) || !strings.Contains(err.Error(), "--replace") {
+		if _, err := s.targetOpener(&Tuning{}).Open(row()); !errs.Is(err, errs.NotFound) || !strings.Contains(err.Error(), "--replace") {
 			t.Error("without the key:", err)
 		}
 		s.must(s.Events.AddTarget(t.Context(), webhook("mine"), map[string]string{"secret": "other"}, true))
-		if to, err = s.openTarget(row()); err != nil {
+		if to, err = s.targetOpener(&Tuning{}).Open(row()); err != nil {
 			t.Fatal(err)
 		}
 		s.must(to.Close())

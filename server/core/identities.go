@@ -10,6 +10,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/auth/iam"
 	"cairn/server/config"
+	"cairn/server/events"
 	"cairn/server/events/target/catalog"
 	"cairn/server/keys/escrow"
 	"cairn/storage/base/errs"
@@ -120,7 +121,7 @@ func (n *node) takeOverTargets(ctx context.Context) error {
 		if _, err := catalog.Unseal(n.eventKeys()[0], t); err == nil || len(t.Secrets) == 0 {
 			continue
 		}
-		secrets, err := n.c.unsealFormer(t)
+		secrets, err := events.UnsealFormer(targetKeys{n.c}, t)
 		if err != nil {
 			continue // sending to the target reports the error
 		}

@@ -73,7 +73,7 @@ type keyTender struct{ c *Core }
 func (keyTender) Name() string { return "keys" }
 
 func (k keyTender) Step(ctx context.Context) (int64, bool, error) {
-	if !k.c.leadsSystem() {
+	if !k.c.Groups.LeadsSystem() {
 		return 0, false, nil
 	}
 	n, err := k.c.Keys.Tend(ctx)
@@ -87,7 +87,7 @@ type keyServiceWatcher struct{ c *Core }
 func (keyServiceWatcher) Name() string { return "key services" }
 
 func (k keyServiceWatcher) Step(ctx context.Context) (int64, bool, error) {
-	if !k.c.leadsSystem() {
+	if !k.c.Groups.LeadsSystem() {
 		return 0, false, nil
 	}
 	return 0, false, k.c.Keys.WatchServices(ctx)

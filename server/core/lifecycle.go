@@ -3,214 +3,16 @@ package core
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
-	"cairn/cluster/meta/rangestate"
-	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	rules "cairn/s3api/rules/lifecycle"
 	"cairn/server/lifecycle"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/base/errs"
 	"cairn/storage/base/worker"
-	"cairn/storage/chunkio/rewrite"
-	"cairn/storage/topology"
 )
-
-// lifecycleMeta provides the metadata plane to the lifecycle worker.
-type lifecycleMeta struct {
-	ranges
-	c      *Core
-	hidden bool // Scan and Version include the versions in history
-}
-
-func (m lifecycleMeta) Config(ctx context.Context) (config uint64, err error) {
-	if m.c.node != nil { // a number from the leader could be newer than rules that are then read from the copy here
-		if mark, leased := m.c.Meta.ConfigMark(); leased {
-			return mark, nil
-		}
-		return 0, nil // the rules are read again with the next lease
-	}
-	err = m.c.Meta.Configuration(ctx, func(r sysstate.Reader) error {
-		st, err := r.Store()
-		config = st.GetConfig()
-		return err
-	})
-	return config, err
-}
-
-// lifecyclePage is the number of buckets that are read at a time: their rules may be long.
-const lifecyclePage = 64
-
-func (m lifecycleMeta) Buckets(ctx context.Context, tiered []storage.BucketID) ([]lifecycle.Bucket, error) {
-	out, err := m.withRules(ctx)
-	if err != nil {
-		return nil, err
-	}
-	ruled := make(map[storage.BucketID]bool, len(out))
-	for _, b := range out {
-		ruled[b.ID] = true
-	}
-	for ids := range slices.Chunk(tiered, lifecyclePage) {
-		var rows []*metapb.SysBucket
-		err := m.c.Meta.Configuration(ctx, func(r sysstate.Reader) error {
-			rows = rows[:0]
-			for _, id := range ids {
-				if ruled[id] {
-					continue
-				}
-				row, err := r.BucketByID(id)
-				if err == nil {
-					rows = append(rows, row)
-				} else if !errs.Is(err, errs.NoSuchBucket) {
-					return err
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			return nil, err
-		}
-		for _, row := range rows {
-			if row.State == metapb.BucketState_BUCKET_ACTIVE {
-				out = append(out, lifecycleBucket(row))
-			}
-		}
-	}
-	return out, nil
-}
-
-// tieredWait limits how long the counters of all ranges are read.
-const tieredWait = 5 * time.Second
-
-func (m lifecycleMeta) Tiered(ctx context.Context) (ids []storage.BucketID, err error) {
-	ctx, cancel := context.WithTimeout(ctx, tieredWait)
-	defer cancel()
-	var silent error
-	versions := map[storage.BucketID]int64{} // only the sum is correct: a range does not count the versions that it got from a split
-	for _, g := range m.all() {
-		var here []rangestate.Counter
-		err := m.meta.ReadGroup(ctx, g, func(v rangestate.Reader) (err error) {
-			here, err = v.Counters()
-			return err
-		})
-		if err != nil {
-			silent = err
-			continue
-		}
-		for _, c := range here {
-			if c.Class == storage.IntelligentTiering {
-				versions[c.Bucket] += c.Row.Objects + c.Row.Versions
-			}
-		}
-	}
-	for id, n := range versions {
-		if n != 0 {
-			ids = append(ids, id)
-		}
-	}
-	slices.Sort(ids)
-	return ids, silent
-}
-
-func lifecycleBucket(b *metapb.SysBucket) lifecycle.Bucket {
-	return lifecycle.Bucket{
-		ID: storage.BucketID(b.Id), Name: b.Name, Owner: b.Owner, Versioning: b.Versioning, Generation: b.Generation, Rules: b.Lifecycle, Tiering: b.Tiering,
-	}
-}
-
-// withRules returns the buckets that have rules.
-func (m lifecycleMeta) withRules(ctx context.Context) (out []lifecycle.Bucket, err error) {
-	for after := storage.BucketID(0); ; {
-		var rows []*metapb.SysBucket
-		err := m.c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
-			rows, err = r.LifecycleBuckets(after, lifecyclePage)
-			return err
-		})
-		if err != nil || len(rows) == 0 {
-			return out, err
-		}
-		for _, b := range rows {
-			out = append(out, lifecycleBucket(b))
-		}
-		after = storage.BucketID(rows[len(rows)-1].Id)
-	}
-}
-
-func (m lifecycleMeta) Scan(ctx context.Context, g topology.GroupID, b storage.BucketID, after *rangestate.LifecyclePos, limit int,
-	begin func(timeMS int64), row func(*rangestate.LifecycleRow) bool) (next *rangestate.LifecyclePos, err error) {
-	err = m.meta.ReadGroup(ctx, g, func(v rangestate.Reader) (err error) {
-		here, ok := v.(rangestate.LifecycleReader)
-		if !ok {
-			return errs.New(errs.WrongRange, "lifecycle.scan", "", "the range is led elsewhere")
-		}
-		begin(v.TimeMS())
-		scan := here.Lifecycle
-		if m.hidden {
-			scan = here.LifecycleWithHidden
-		}
-		next, err = scan(b, after, limit, func(r *rangestate.LifecycleRow) (bool, error) { return row(r), nil })
-		if errs.Is(err, errs.WrongRange) { // it has no keys of the bucket, and ReadGroup would try again until its timeout
-			return nil
-		}
-		return err
-	})
-	return next, err
-}
-
-func (m lifecycleMeta) Expire(ctx context.Context, g topology.GroupID, op *metapb.ExpireOp) ([]*metapb.RangeResult, error) {
-	res, err := m.meta.DoGroup(ctx, g, &metapb.RangeCommand{Op: &metapb.RangeCommand_Expire{Expire: op}})
-	if err == nil {
-		m.c.logExpired(ctx, op, res.GetEntries())
-	}
-	return res.GetEntries(), err
-}
-
-func (m lifecycleMeta) Version(ctx context.Context, b storage.BucketID, key storage.Key, seq storage.Seq) (row *metapb.ObjectRow, err error) {
-	err = m.meta.Read(ctx, b, key, func(v rangestate.Reader) (err error) {
-		if m.hidden {
-			row, err = v.StoredVersion(b, key, seq)
-		} else {
-			row, err = v.VersionBySeq(b, key, seq)
-		}
-		return err
-	})
-	if isGone(err) {
-		return nil, nil
-	}
-	return row, err
-}
-
-func (m lifecycleMeta) Parts(ctx context.Context, b storage.BucketID, key storage.Key, row *metapb.ObjectRow, after, limit int) (parts []*metapb.PartRow, err error) {
-	err = m.meta.Read(ctx, b, key, func(v rangestate.Reader) (err error) {
-		listed, _, err := v.ObjectParts(b, key, row, after, limit) // parts are listed without their data
-		parts = parts[:0]
-		for _, l := range listed {
-			part, err := v.Part(b, key, storage.Seq(row.GetData().GetUploadSeq()), int(l.Number))
-			if err != nil {
-				return err
-			}
-			parts = append(parts, part)
-		}
-		return err
-	})
-	if isGone(err) || errs.Is(err, errs.InvalidPart) {
-		return nil, errs.Wrap(errs.NotFound, "lifecycle.parts", string(key), err)
-	}
-	return parts, err
-}
-
-// isGone reports whether the requested row does not exist any longer.
-func isGone(err error) bool {
-	switch errs.KindOf(err) {
-	case errs.NoSuchKey, errs.NoSuchVersion, errs.NoSuchUpload, errs.NoSuchBucket, errs.NotFound:
-		return err != nil
-	}
-	return false
-}
 
 // lifecycleIntervalMax is the longest interval at which the lifecycle worker checks whether there is work.
 const lifecycleIntervalMax = 5 * time.Second
@@ -220,22 +22,21 @@ const lifecycleIntervalMax = 5 * time.Second
 const lifecycleRulesMax = 1000
 
 // makeLifecycle creates the lifecycle worker.
-func (c *Core) makeLifecycle(m ranges, pageRows int) (*lifecycle.Worker, worker.Options) {
+func (c *Core) makeLifecycle(pageRows int) (*lifecycle.Worker, worker.Options) {
 	day := c.LifecycleDay()
 	lc := lifecycle.Config{
-		Meta: lifecycleMeta{ranges: m, c: c}, Plane: c.Bodies, Shards: c.Chunks, Pins: c.Pins,
-		Topology: c.Controller.Topology, BirthMS: c.Meta.NowMS,
-		Day: day, Time: c.Groups.Time, Youngest: c.Groups.Youngest, Rand: c.Meta.Random64, Logger: c.env.Logger, Resting: c.moveWaits,
-		Opened:  func(ctx context.Context, h *objects.Held) (rewrite.Plane, error) { return c.Objects.Opened(ctx, h) },
-		Confirm: c.Failover.Confirmer().Confirm, MayExpire: c.Failover.MayExpire,
+		Meta: lifecycle.StoreMeta{RangeRows: c.rangeRows(), Audit: c.Audit}, Plane: c.Bodies, Shards: c.Chunks, Pins: c.Pins,
+		Cluster: c.Controller, Clock: c.Groups, Keys: c.Objects, Expiry: c.Failover, Homes: c.Failover.Confirmer(),
+		BirthMS: c.Meta.NowMS, Day: day, Rand: c.Meta.Random64, Logger: c.env.Logger,
 		RoundEvery: min(time.Minute, max(day/10, 100*time.Millisecond)), RulesMax: lifecycleRulesMax, PageRows: pageRows,
 		MoveBytes: c.Memory.Transfers / 8, // half of the buffers of background work, which repairs need too
 	}
-	if c.node != nil {
-		lc.MayRead = c.Controller.InSession
-	}
 	interval := min(lifecycleIntervalMax, max(day/20, 100*time.Millisecond))
 	return lifecycle.New(lc), worker.Options{Interval: interval, BackoffMax: 10 * time.Second}
+}
+
+func (c *Core) rangeRows() lifecycle.RangeRows {
+	return lifecycle.RangeRows{Client: c.Meta, Groups: c.Groups, InCluster: c.node != nil}
 }
 
 // LifecycleDay returns the length of a day for lifecycle rules.

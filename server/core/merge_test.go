@@ -47,7 +47,7 @@ func TestGarbageOfAMergedParentStaysReferenced(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		s, m := &eventStore{T: t, Core: c, acct: objects.Account{ID: "owner"}}, ranges{c.Meta, c.Groups}
+		s, m := &eventStore{T: t, Core: c, acct: objects.Account{ID: "owner"}}, c.repairMeta()
 		s.must(c.Objects.CreateBucket(t.Context(), s.acct, "bucket", objects.BucketOptions{Region: "us-east-1"}))
 		parent := s.splitAt(topology.FirstRange, 1, "m")
 		_, err = c.Objects.PutObject(t.Context(), s.acct, &objects.PutInput{

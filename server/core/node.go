@@ -103,7 +103,7 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 	cfg.Cluster = &controller.Cluster{
 		Zone: c.startZone(), Advertise: []string{advertise}, Peers: c.cfg.Join, Version: c.env.Version, Init: c.cfg.ClusterInit,
 		Conn:   func(id topology.NodeID) (grpc.ClientConnInterface, error) { return n.client.Conn(id, rpc.Meta) },
-		Caller: rpc.Caller, Proposer: n, Replicas: n, Store: n.store, ReadBounds: n.readBounds, SessionEnded: c.Pins.Abort,
+		Caller: rpc.Caller, Proposer: n, Replicas: n, Store: n.Store, ReadBounds: n.readBounds, SessionEnded: c.Pins.Abort,
 		LeaderCooldown: tune.LeadersRest,
 		RemovalWaits:   c.undeliveredAudit,
 		ChooseLeader:   c.chooseLeader,
@@ -779,8 +779,8 @@ func (n *node) readers(ctx context.Context) ([]topology.NodeID, error) {
 	return n.c.Controller.Readers(ctx)
 }
 
-// store returns a drive of this or another node, or nil if there is no connection to it.
-func (n *node) store(id storage.DriveID) storage.ShardStore {
+// Store returns a drive of this or another node, or nil if there is no connection to it.
+func (n *node) Store(id storage.DriveID) storage.ShardStore {
 	ctl := n.c.Controller
 	if ctl.Local(id) {
 		return ctl.Store(id)

@@ -28,9 +28,9 @@ func (c *Core) redundancy(ctx context.Context, t *topology.Topology) (r status.R
 			}
 		}
 	}
-	m := ranges{c.Meta, c.Groups}
-	for _, g := range m.all() {
-		if rows, err := m.Repairs(ctx, g, repair.RowID{}, queueLook); err == nil {
+	m := c.repairMeta()
+	for _, g := range c.Meta.AllRanges() {
+		if rows, err := m.Repairs(ctx, g.ID, repair.RowID{}, queueLook); err == nil {
 			r.RepairQueue += int64(len(rows))
 			r.RepairMore = r.RepairMore || len(rows) == queueLook
 			for _, row := range rows {
@@ -40,7 +40,7 @@ func (c *Core) redundancy(ctx context.Context, t *topology.Topology) (r status.R
 			missed = placement.ShardsMax
 			r.NotKnown = []string{"which repairs are pending: some metadata has no reachable leader"}
 		}
-		if rows, err := m.Garbage(ctx, g, garbage.ID{}, queueLook); err == nil && len(rows) > 0 {
+		if rows, err := m.Garbage(ctx, g.ID, garbage.ID{}, queueLook); err == nil && len(rows) > 0 {
 			r.GarbageQueue += int64(len(rows))
 			r.GarbageMore = r.GarbageMore || len(rows) == queueLook
 			if at := time.UnixMilli(rows[0].Row.AtMs).UTC(); r.GarbageOldest == nil || at.Before(*r.GarbageOldest) {

@@ -22,7 +22,8 @@ func (c *Core) makeReplication(pageRows int) {
 	c.Sites = site.New(site.Config{Meta: c.Meta, Key: c.Identities.IdentityKey, Now: c.env.Now, Dial: c.env.DialSite, StoreID: c.Meta.StoreID})
 	c.Failover = failover.New(failover.Config{
 		Runner: c.Runner,
-		Meta:   c.Meta, Objects: c.Objects, Identities: c.Identities, Sites: c.Sites, Region: c.cfg.Region, Accounts: Accounts(&c.cfg), Leads: c.leadsSystem, Now: c.env.Now, Logger: c.env.Logger,
+		Meta:   c.Meta, Objects: c.Objects, Identities: c.Identities, Sites: c.Sites, Region: c.cfg.Region, Accounts: Accounts(&c.cfg),
+		Leads: c.Groups.LeadsSystem, Now: c.env.Now, Logger: c.env.Logger,
 		Keys: c.Keys, Generation: c.Controller.Generation,
 		Queues: func(ctx context.Context, bucket string) ([]status.Replication, error) {
 			return c.Replication.Status(ctx, bucket)
@@ -34,10 +35,11 @@ func (c *Core) makeReplication(pageRows int) {
 	})
 	c.Replication = replicate.New(replicate.Config{
 		Reconcile: c.Failover.Reconcile, Fence: c.Failover.Fence, Hold: c.replicationHold, Access: c.ruleAccess(), WalkRows: uint32(pageRows),
-		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Led: ranges{c.Meta, c.Groups}.Ranges, Open: c.openDestination, Now: c.env.Now, Logger: c.env.Logger,
+		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Led: c.Groups.LedRanges, Open: c.openDestination, Now: c.env.Now, Logger: c.env.Logger,
 	})
 	c.Imports = importer.New(importer.Config{
-		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Settings: sync.OnceValue(c.settingsImporter), Queues: c.Replication.Status, Leads: c.leadsSystem, Now: c.env.Now, Logger: c.env.Logger,
+		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Settings: sync.OnceValue(c.settingsImporter), Queues: c.Replication.Status,
+		Leads: c.Groups.LeadsSystem, Now: c.env.Now, Logger: c.env.Logger,
 	})
 }
 

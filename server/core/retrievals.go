@@ -1,36 +1,17 @@
 package core
 
 import (
-	"context"
 	"fmt"
 	"time"
 
-	"cairn/cluster/meta/sysstate"
-	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/lifecycle"
-	"cairn/storage"
 	"cairn/storage/base/worker"
 )
 
 // makeRetriever creates the worker that completes the restores of archived versions.
-func (c *Core) makeRetriever(m ranges) *lifecycle.Retriever {
-	return lifecycle.NewRetriever(lifecycle.RetrieverConfig{
-		Ranges: m.Ranges, Read: c.Meta.ReadGroup, NowMS: c.Meta.NowMS,
-		Retrieve: func(ctx context.Context, id *metapb.EventTimerID, pos *objects.ReadPosition) (bool, error) {
-			return c.Objects.Retrieve(ctx, id, pos)
-		},
-		BucketName: func(ctx context.Context, id storage.BucketID) string {
-			var row *metapb.SysBucket
-			if err := c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
-				row, err = r.BucketByID(id)
-				return err
-			}); err != nil {
-				return fmt.Sprint(id)
-			}
-			return row.Name
-		},
-	})
+func (c *Core) makeRetriever() *lifecycle.Retriever {
+	return lifecycle.NewRetriever(lifecycle.RetrieverConfig{Meta: c.Meta, Groups: c.Groups, Objects: c.Objects})
 }
 
 func retrieverOptions() worker.Options {

@@ -17,15 +17,6 @@ func fullDrive(s placement.Space, refused bool) bool {
 	return s.Refuses()
 }
 
-// scarceFrom is the used part of a drive from which on the space of data that was moved away is reclaimed immediately.
-const scarceFrom = 0.9
-
-// scarce reports whether the space of a drive will be needed soon.
-func (c *Core) scarce(id storage.DriveID) bool {
-	spaces := c.Controller.Spaces()
-	return spaces != nil && (*spaces)[id].Used() >= scarceFrom
-}
-
 // rangeSpace caches whether all ranges are full, for one topology and one report of the drives' space.
 type rangeSpace struct {
 	topology *topology.Topology

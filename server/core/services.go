@@ -3,7 +3,6 @@ package core
 import (
 	"context"
 	"log/slog"
-	"path/filepath"
 	"time"
 
 	"cairn/s3api/auth/iam"
@@ -17,19 +16,18 @@ import (
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/repair"
 	"cairn/storage/topology"
 )
 
 // makeReports creates the service for usage, inventories and simulations.
 func (c *Core) makeReports() {
-	c.Reports = &reports.Reporter{
-		Meta: c.Meta, Topology: c.Controller.Topology, Day: c.LifecycleDay(), Now: c.env.Now,
-		Drives: func(ctx context.Context) []status.Drive {
-			t := c.Controller.Topology()
-			return c.driveStatus(t, c.looks(ctx, t), false)
-		},
-	}
+	c.Reports = &reports.Reporter{Meta: c.Meta, Controller: c.Controller, Nodes: c, Day: c.LifecycleDay(), Now: c.env.Now}
+}
+
+// AllDrives implements reports.Nodes.
+func (c *Core) AllDrives(ctx context.Context) []status.Drive {
+	t := c.Controller.Topology()
+	return c.driveStatus(t, c.looks(ctx, t), false)
 }
 
 // makeHistoryKeeper creates the service for the periods of history, and returns its worker.
@@ -39,28 +37,28 @@ func (c *Core) makeHistoryKeeper(day time.Duration) *history.Expirer {
 		Meta:      c.Meta, Objects: c.Objects, Sums: quota.Counters{Client: c.Meta}.Sums, Day: day,
 		FS: c.env.FS, DataDir: c.cfg.DataDir, Rand: c.env.Rand, Logger: c.env.Logger, Self: c.nodeID(), Topology: c.Controller.Topology,
 	}
-	c.KeyGuard = &history.KeyGuard{Keeper: c.History, Keys: c.Keys, LeadsSystem: c.leadsSystem, EachBucket: lifecycleMeta{c: c}.eachBucket}
-	return &history.Expirer{Keeper: c.History, Clock: c.Groups, LeadsSystem: c.leadsSystem, Resting: c.Controller.MetadataRests, EachBucket: lifecycleMeta{c: c}.eachBucket}
+	c.KeyGuard = &history.KeyGuard{Keeper: c.History, Keys: c.Keys, LeadsSystem: c.Groups.LeadsSystem}
+	return &history.Expirer{Keeper: c.History, Clock: c.Groups, LeadsSystem: c.Groups.LeadsSystem, Resting: c.Controller.MetadataRests}
 }
 
 // Files in the data directory with the positions of interrupted walks. Each is used only with the same drives.
 const verifyName, relinkName = "verify.checkpoint", "relink.json"
 
 // makeRecovery creates the services that check the store and recover its metadata.
-func (c *Core) makeRecovery(m ranges) {
+func (c *Core) makeRecovery() {
 	n := checker.Node{Self: c.nodeID(), Controller: c.Controller, Groups: c.Groups, KeyFiles: c.Escrow, Logger: c.env.Logger}
-	n.Recorded = checker.LoadDamageRecord(progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, metadataDamageName), checker.DamageRecordBytesMax})
+	n.Recorded = checker.LoadDamageRecord(c.progressFile(metadataDamageName, checker.DamageRecordBytesMax))
 	if c.node != nil {
 		n.Peers, n.Router = c.node.client, c.node.router
 	}
 	region, now, quiet := c.cfg.Region, c.env.Now, slog.New(slog.DiscardHandler)
 	verify.Cleanup(c.cfg.DataDir)
 	c.Checker = &checker.Checker{
-		Node: n, Meta: c.Meta, Chunks: c.Chunks, Objects: c.Objects, Damage: c.Repair.Damage, Findings: &c.found, Now: now,
+		Node: n, Meta: c.Meta, Chunks: c.Chunks, Objects: c.Objects, Findings: &c.found, Now: now,
 		Voters: c.cfg.MetaVoters, DataDir: c.cfg.DataDir, SortBytes: int(c.Memory.Sorter),
-		Refers: m, Store: c.store, ReadSystem: c.readSystemCopy, RangeFrom: c.rangeFrom, EachRow: c.eachRow,
+		Refers: c.repairMeta(), Store: c.store, ReadSystem: c.readSystemCopy, RangeFrom: c.rangeFrom, EachRow: c.eachRow,
 		IsEmpty: c.holdsNothing, InHistory: c.inHistory, VerifyImport: c.Imports.Verify, Status: c.Status, NodeReports: c.looks,
-		Checkpoint: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, verifyName), verify.CheckpointBytesMax},
+		Checkpoint: c.progressFile(verifyName, verify.CheckpointBytesMax),
 		Secrets: checker.Secrets{
 			IAM:    iam.Config{Region: region, Accounts: Accounts(&c.cfg), Seal: c.presentKeys, Now: now, Logger: quiet},
 			KMS:    kms.Config{Region: region, Root: c.operatorSealKeys, Seal: c.presentKeys, Open: c.openKeyService, Now: now, Logger: quiet},
@@ -75,24 +73,14 @@ func (c *Core) makeRecovery(m ranges) {
 		Node: n, FS: c.encrypted.FS, DataDir: c.cfg.DataDir, Voters: c.cfg.MetaVoters, Status: c.Status, Replicas: c.Checker.Replicas,
 	}
 	c.Relinker = &recovery.Relinker{
-		Controller: c.Controller, Meta: c.Meta, Objects: c.Objects, Keys: c.Keys, Rows: m, Store: c.store, NodeReports: c.looks,
-		Chunks: func() repair.Named { return &named{c: c} },
+		Controller: c.Controller, Meta: c.Meta, Objects: c.Objects, Keys: c.Keys,
+		Rows: c.repairMeta(), Cluster: c.repairCluster(), NodeReports: c.looks,
 	}
-}
-
-// makeRelink creates the worker that links restored objects to their data on the drives.
-func (c *Core) makeRelink(heldMax int) *repair.Relink {
-	cfg := repair.RelinkConfig{Bodies: c.Bodies, Crypt: c.Crypt, Logger: c.env.Logger, HeldMax: heldMax}
-	cfg.File = progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, relinkName), repair.RelinkFileBytesMax}
-	if c.node != nil {
-		cfg.Here = c.leadsSystem
-	}
-	return c.Relinker.NewWorker(cfg)
 }
 
 func (c *Core) makeMetadataCheck() *checker.MetadataCheck {
 	return checker.NewMetadataCheck(checker.MetadataCheckConfig{
-		Checker: c.Checker, Keys: c.Keys, KeysMissing: c.keysMissing, LeadsSystem: c.leadsSystem, File: c.walkFile(metadataCheckName),
+		Checker: c.Checker, Keys: c.Keys, KeysMissing: c.keysMissing, LeadsSystem: c.Groups.LeadsSystem, File: c.walkFile(metadataCheckName),
 	})
 }
 

@@ -27,7 +27,7 @@ func (c *Core) readSystemCopy(ctx context.Context, fn func(pebble.Reader) error)
 		if !errs.Is(err, errs.Unavailable) {
 			return err
 		}
-		if c.leadsSystem() {
+		if c.Groups.LeadsSystem() {
 			return c.Meta.SysRead(ctx, fn)
 		}
 		pause := backoff.Next()

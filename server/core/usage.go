@@ -12,7 +12,7 @@ const usageFlushTimeout = 5 * time.Second
 
 func (c *Core) makeUsage() {
 	c.Usage = usage.New(usage.Config{
-		Meta: c.Meta, Node: c.nodeID(), StoreID: c.Meta.StoreID, Accounts: Accounts(&c.cfg), Leads: c.leadsSystem,
+		Meta: c.Meta, Node: c.nodeID(), StoreID: c.Meta.StoreID, Accounts: Accounts(&c.cfg), Leads: c.Groups.LeadsSystem,
 		Now: c.Groups.Now, Time: c.Groups.Time, Sizes: c.Reports.EachBucket, Peer: c.Failover,
 	})
 }

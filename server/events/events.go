@@ -22,6 +22,7 @@ import (
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/meta/rangestate/notification"
 	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/s3api"
 	"cairn/server/events/delivery"
@@ -31,31 +32,28 @@ import (
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/worker"
-	"cairn/storage/codec/seal"
 	"cairn/storage/topology"
 )
+
+// Nodes are all nodes of the store.
+type Nodes interface {
+	// EventWorkers returns the result of Events.WorkersHere of every node.
+	EventWorkers(ctx context.Context) []status.EventWorker
+}
 
 // Config contains everything from the store that events need. All fields are required unless their comment explains the
 // zero value.
 type Config struct {
-	Meta *metaclient.Client
-	Led  func() []topology.GroupID // the ranges whose leaders are in this process
-	// Bucket returns the row of a bucket by its name. NoSuchBucket: it does not exist.
-	Bucket func(ctx context.Context, name string) (*metapb.SysBucket, error)
-	// Workers returns the result of WorkersHere of every node.
-	Workers func(ctx context.Context) []status.EventWorker
-	// Open opens a target with its configuration. nil: it is of kind log.
-	Open func(*metapb.SysTarget) (target.Target, error)
+	Meta   *metaclient.Client
+	Groups *multiraft.Host
+	Nodes  Nodes
+	Opener delivery.Opener
+	Keys   Keys
 	// Kinds contains the supported kinds of targets.
 	Kinds catalog.Catalog
-	// Key returns the key that seals the secrets of targets. NotFound: it does not exist yet, and make is not set.
-	Key func(make bool) (seal.Key, error)
-	// Unseal returns the secrets of a target, which a former key may have sealed.
-	Unseal func(*metapb.SysTarget) (map[string]string, error)
 
 	Node        string // name of this process in the status of its work; may be ""
 	Now         func() time.Time
-	Time        func() topology.Time // the store's proven time
 	Logger      *slog.Logger
 	Runner      *worker.Runner // lists the loops; may be nil
 	Retention   time.Duration  // how long events are kept
@@ -71,18 +69,18 @@ type Events struct {
 }
 
 // New returns Events. Nothing is delivered before Start.
-func New(cfg Config) *Events { return &Events{cfg: cfg, meta: meta{cfg.Meta, cfg.Led}} }
+func New(cfg Config) *Events { return &Events{cfg: cfg, meta: meta{cfg.Meta, cfg.Groups}} }
 
 // meta is the metadata plane for delivery and for readers of events.
 type meta struct {
 	client *metaclient.Client
-	led    func() []topology.GroupID
+	groups *multiraft.Host
 }
 
 var _ delivery.Meta = meta{}
 
 // Led returns the ranges whose leaders are in this process.
-func (m meta) Led() []topology.GroupID { return m.led() }
+func (m meta) Led() []topology.GroupID { return m.groups.LedRanges() }
 
 // Format returns the store's format, as far as this node knows it.
 func (m meta) Format() topology.Format { return topology.Format(m.client.CommandVersion()) }
@@ -122,7 +120,8 @@ func (e *Events) Poke() {
 func (e *Events) Start() error {
 	w, err := delivery.New(delivery.Config{
 		Runner: e.cfg.Runner,
-		Meta:   e.meta, Open: e.cfg.Open, Logger: e.cfg.Logger, Retention: e.cfg.Retention, RetainBytes: e.cfg.RetainBytes, Time: e.cfg.Time,
+		Meta:   e.meta, Opener: e.cfg.Opener, Logger: e.cfg.Logger,
+		Retention: e.cfg.Retention, RetainBytes: e.cfg.RetainBytes, Time: e.cfg.Groups.Time,
 	})
 	if err == nil {
 		e.worker.Store(w)
@@ -147,7 +146,7 @@ func (e *Events) AddTarget(ctx context.Context, t *metapb.SysTarget, secrets map
 		return err
 	}
 	if len(secrets) > 0 {
-		key, err := e.cfg.Key(true)
+		key, err := e.cfg.Keys.SealKey(true)
 		if err != nil {
 			return err
 		}
@@ -171,7 +170,7 @@ func (e *Events) HasSecrets(ctx context.Context, name string, secrets map[string
 	if err != nil || len(t.Secrets) == 0 {
 		return len(secrets) == 0, err
 	}
-	stored, err := e.cfg.Unseal(t)
+	stored, err := Unseal(e.cfg.Keys, t)
 	same := 1
 	for name, secret := range secrets {
 		same &= subtle.ConstantTimeCompare([]byte(secret), []byte(stored[name]))
@@ -463,7 +462,7 @@ func (e *Events) Announce(ctx context.Context, bucket string, names []string, bo
 			return errors.New("there is no target of that name")
 		}
 		rows[i] = all[at]
-		opened[i], err = e.cfg.Open(rows[i])
+		opened[i], err = e.cfg.Opener.Open(rows[i])
 		return err
 	})
 	mayWrite := !failed
@@ -527,7 +526,7 @@ func (e *Events) Notify(ctx context.Context, name string, body []byte) error {
 	if err != nil {
 		return err
 	}
-	to, err := e.cfg.Open(row)
+	to, err := e.cfg.Opener.Open(row)
 	if err != nil || to == nil { // of kind log
 		return err
 	}

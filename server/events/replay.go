@@ -48,13 +48,13 @@ func (e *Events) Replay(ctx context.Context, q ReplayQuery, progress func(status
 	}
 	m := &eventMerge{meta: e.meta, limit: replayBatch, query: rangestate.EventQuery{Target: t.Name}}
 	if q.Bucket != "" {
-		b, err := e.cfg.Bucket(ctx, q.Bucket)
+		b, err := e.cfg.Meta.BucketNamed(ctx, q.Bucket)
 		if err != nil {
 			return p, err
 		}
 		m.query.Bucket = storage.BucketID(b.Id)
 	}
-	open, err := e.cfg.Open(t)
+	open, err := e.cfg.Opener.Open(t)
 	if err != nil {
 		return p, err
 	}

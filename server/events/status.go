@@ -187,7 +187,7 @@ func (e *Events) Status(ctx context.Context) (status.Events, error) {
 	if out.Buckets, err = e.byBucket(ctx, sums); err != nil {
 		return out, err
 	}
-	out.Workers = e.cfg.Workers(ctx)
+	out.Workers = e.cfg.Nodes.EventWorkers(ctx)
 	diagnose(out.Targets, out.Workers)
 	out.Sort()
 	return out, nil

@@ -35,7 +35,7 @@ type TailQuery struct {
 func (e *Events) Tail(ctx context.Context, q TailQuery, fn func(*status.EventLine) error) error {
 	m := &eventMerge{meta: e.meta}
 	if q.Bucket != "" {
-		b, err := e.cfg.Bucket(ctx, q.Bucket)
+		b, err := e.cfg.Meta.BucketNamed(ctx, q.Bucket)
 		if err != nil {
 			return err
 		}

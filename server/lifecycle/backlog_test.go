@@ -66,10 +66,17 @@ func TestBacklogEndsWhenASplitTakesTheBucket(t *testing.T) {
 	})
 }
 
+type restingDrives struct {
+	Cluster
+	resting bool
+}
+
+func (r restingDrives) MoveWaits(storage.StorageClass) bool { return r.resting }
+
 func TestRuleIsLateOnlyAfterADayOfPossibleWork(t *testing.T) {
 	for days, resting := range map[time.Duration]bool{1: false, 2: true} {
 		inDay(t, func(t *testing.T) {
-			w, l := stuckMove(t, func(c *Config) { c.Resting = func(storage.StorageClass) bool { return resting } }, 2)
+			w, l := stuckMove(t, func(c *Config) { c.Cluster = restingDrives{c.Cluster, resting} }, 2)
 			clear(l.blocked) // only moves that have not failed wait for resting drives
 			after := func(d time.Duration, want bool) {
 				t.Helper()

@@ -16,9 +16,11 @@ import (
 
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
+	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/chunkio"
+	"cairn/storage/chunkio/compress"
 	"cairn/storage/chunkio/pins"
 	"cairn/storage/topology"
 )
@@ -374,10 +376,21 @@ func (w *world) Rebuild(_ context.Context, _ storage.Owner, _ *metapb.ChunkRef, 
 
 func (w *world) Topology() *topology.Topology { return w.topo }
 
+func (*world) InSession() bool                       { return true }
+func (*world) MoveWaits(storage.StorageClass) bool   { return false }
+func (*world) Time() topology.Time                   { return topology.TimeOf(time.Now().UnixMilli()) }
+func (*world) Youngest(ms int64) int64               { return ms }
+func (*world) MayExpire(context.Context) error       { return nil }
+func (*world) Confirm(context.Context, string) error { return nil }
+
+func (*world) Opened(context.Context, *objects.Held) (*compress.Plane, error) {
+	return nil, errs.New(errs.Unavailable, "test", "", "there are no keys")
+}
+
 const aDay = 24 * time.Hour
 
 func (w *world) worker(change func(*Config)) *Worker {
-	cfg := Config{Meta: w, Plane: w, Pins: pins.New(), Topology: w.Topology, BirthMS: func() int64 { return 1 }, Time: func() topology.Time { return topology.TimeOf(time.Now().UnixMilli()) }}
+	cfg := Config{Meta: w, Plane: w, Pins: pins.New(), Cluster: w, Clock: w, Keys: w, Expiry: w, Homes: w, BirthMS: func() int64 { return 1 }}
 	if change != nil {
 		change(&cfg)
 	}

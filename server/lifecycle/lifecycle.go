@@ -59,6 +59,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/retry"
+	"cairn/storage/chunkio/compress"
 	"cairn/storage/chunkio/pins"
 	"cairn/storage/chunkio/rewrite"
 	"cairn/storage/topology"
@@ -76,7 +77,7 @@ type Bucket struct {
 	Tiering    []*metapb.TieringConfig // read-only
 }
 
-// Meta is the part of the metadata plane that the worker uses. All calls can be repeated.
+// Meta is the part of the metadata plane that the worker uses: StoreMeta. All calls can be repeated.
 type Meta interface {
 	// Ranges returns the ranges that this node works for: those whose leader is here.
 	Ranges() []topology.GroupID
@@ -105,33 +106,58 @@ type Meta interface {
 	Rewrite(ctx context.Context, op *metapb.RewriteDataOp) error
 }
 
-// Config configures a Worker. Meta, Plane, Pins, Topology and BirthMS are required. Other fields have the defaults
-// given below.
+// Cluster is what the worker knows about drives and nodes: controller.Controller.
+type Cluster interface {
+	// Topology returns the newest snapshot.
+	Topology() *topology.Topology
+	// InSession reports whether this node may read data. The worker asks after it has registered a read.
+	InSession() bool
+	// MoveWaits reports whether a move to a class should wait for its drives to wake. It waits at most until midnight.
+	MoveWaits(storage.StorageClass) bool
+}
+
+// Clock is the store's time: multiraft.Host.
+type Clock interface {
+	// Time returns the time that determines when actions are due. While it is unknown, nothing is due.
+	Time() topology.Time
+	// Youngest returns the latest time at which data may have been written whose row contains the time ms.
+	Youngest(ms int64) int64
+}
+
+// Keys decrypts data: objects.Store.
+type Keys interface {
+	// Opened returns the data plane for encrypted data whose key is available, so that the data can be compressed, or
+	// stored without compression. After an error, the data is moved as it is stored.
+	Opened(ctx context.Context, h *objects.Held) (*compress.Plane, error)
+}
+
+// ExpiryGuard holds the rules back after a restore of the metadata: failover.Service.
+type ExpiryGuard interface {
+	// MayExpire returns an error while the rules may be outdated. Then they do nothing.
+	MayExpire(ctx context.Context) error
+}
+
+// Homes knows which site a bucket belongs to: failover.Confirmer.
+type Homes interface {
+	// Confirm returns an error if another site may have taken over a bucket. Then no version of it expires.
+	Confirm(ctx context.Context, bucket string) error
+}
+
+// Config configures a Worker. The fields up to BirthMS are required, except Shards. The others have defaults.
 type Config struct {
 	Meta    Meta
 	Plane   rewrite.Plane
 	Shards  rewrite.ShardReader // may be nil
 	Pins    *pins.Registry
-	MayRead func() bool // called after a read is registered; false while this node must not read; nil: always true
-	// Opened returns the data plane for encrypted data whose key is available, so that the data can be compressed, or
-	// stored without compression. With an error, the data is moved as it is stored. nil: this is always so.
-	Opened func(ctx context.Context, h *objects.Held) (rewrite.Plane, error)
-	// MayExpire returns an error while the rules may be outdated. Then they do nothing. nil: they never are.
-	MayExpire func(context.Context) error
-	// Confirm returns an error if another site may have taken over a bucket. Then no version of it expires. nil: none can.
-	Confirm  func(ctx context.Context, bucket string) error
-	Topology func() *topology.Topology
-	BirthMS  func() int64 // the last known range time: the birth time of chunks
-	Day      time.Duration
-	// Time returns the time that determines when actions are due. nil: the time is never known, so nothing is due.
-	Time func() topology.Time
-	// Youngest returns the latest time at which data may have been written whose row contains the time ms
-	// (multiraft.Host). nil: the times in rows are correct.
-	Youngest func(ms int64) int64
-	Rand     func() uint64 // default math/rand/v2
-	Logger   *slog.Logger  // nil: no log
-	// Resting reports whether a move to a class should wait for its drives, at most until midnight. nil: never.
-	Resting func(storage.StorageClass) bool
+	Cluster Cluster
+	Clock   Clock
+	Keys    Keys
+	Expiry  ExpiryGuard
+	Homes   Homes
+	BirthMS func() int64 // the last known range time: the birth time of chunks
+	Day     time.Duration
+	Rand    func() uint64 // default math/rand/v2
+	Logger  *slog.Logger  // nil: no log
 
 	MoveBytes  int64         // of the versions that are moved at the same time; default 12 MiB
 	QueueMax   int           // moves queued from one scan; default 1024
@@ -149,18 +175,6 @@ func (c *Config) setDefaults() {
 	c.PageRows, c.RulesMax = cmp.Or(c.PageRows, 5000), cmp.Or(c.RulesMax, 10_000)
 	c.RoundEvery, c.RoundMax = cmp.Or(c.RoundEvery, time.Minute), cmp.Or(c.RoundMax, 10*time.Minute)
 	c.BackoffMin, c.BackoffMax = cmp.Or(c.BackoffMin, 5*time.Second), cmp.Or(c.BackoffMax, 10*time.Minute)
-	if c.Time == nil {
-		c.Time = func() topology.Time { return topology.Time{} }
-	}
-	if c.Youngest == nil {
-		c.Youngest = func(ms int64) int64 { return ms }
-	}
-	if c.MayExpire == nil {
-		c.MayExpire = func(context.Context) error { return nil }
-	}
-	if c.Confirm == nil {
-		c.Confirm = func(context.Context, string) error { return nil }
-	}
 	if c.Rand == nil {
 		c.Rand = rand.Uint64
 	}
@@ -197,7 +211,7 @@ type Worker struct {
 	// mayWake is set until the moves of the round at midnight are done, however long its scans take. The first round in
 	// a range counts as such, because a restart may have interrupted that one.
 	mayWake bool
-	// postponed are the classes whose moves wait for Config.Resting. They are in no queue.
+	// postponed are the classes whose moves wait for Cluster.MoveWaits. They are in no queue.
 	postponed []storage.StorageClass
 }
 
@@ -232,7 +246,7 @@ func New(cfg Config) *Worker {
 	cfg.setDefaults()
 	w := &Worker{cfg: cfg, buckets: map[storage.BucketID]*bucket{}, blocked: map[route]*block{}}
 	w.rewriter = rewrite.Rewriter{
-		Plane: cfg.Plane, Shards: cfg.Shards, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Topology,
+		Plane: cfg.Plane, Shards: cfg.Shards, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Cluster.Topology,
 	}
 	w.window.bytesMax = cfg.MoveBytes
 	w.status.init(cfg.RulesMax)
@@ -278,14 +292,14 @@ func (w *Worker) plan(ctx context.Context) error {
 	led := w.cfg.Meta.Ranges()
 	slices.Sort(led)
 	w.keepRanges(led)
-	if len(led) == 0 || !w.cfg.Time().Known() {
+	if len(led) == 0 || !w.cfg.Clock.Time().Known() {
 		return nil // there is no work here, and this node need not know the rules
 	}
 	config, err := w.cfg.Meta.Config(ctx) // read before the rules, so that the next call sees a change between the two
 	if err != nil {
 		return err
 	}
-	awake := slices.ContainsFunc(w.postponed, func(class storage.StorageClass) bool { return !w.cfg.Resting(class) })
+	awake := slices.ContainsFunc(w.postponed, func(class storage.StorageClass) bool { return !w.cfg.Cluster.MoveWaits(class) })
 	if awake && len(w.ends) == 0 {
 		w.mayWake, w.retryAt = true, time.Now() // the drives may rest again before the scans end
 	}
@@ -299,7 +313,7 @@ func (w *Worker) plan(ctx context.Context) error {
 		}
 		w.config, w.known = config, true
 	}
-	w.led = w.reach.Unchanged(w.cfg.Topology(), w.led)
+	w.led = w.reach.Unchanged(w.cfg.Cluster.Topology(), w.led)
 	if !slices.Equal(led, w.led) {
 		for _, g := range led {
 			if !slices.Contains(w.led, g) { // this node has not scanned its rows yet
@@ -312,7 +326,7 @@ func (w *Worker) plan(ctx context.Context) error {
 	gone := func(s *scan) bool { return w.buckets[s.bucket] == nil }
 	w.ends, w.moves = slices.DeleteFunc(w.ends, gone), slices.DeleteFunc(w.moves, gone)
 	if w.due() {
-		w.mayWake = w.mayWake || w.cfg.Time().ReachedMS(w.nextMS)
+		w.mayWake = w.mayWake || w.cfg.Clock.Time().ReachedMS(w.nextMS)
 		w.retryAt, w.nextMS, w.postponed = time.Time{}, w.nextDue(), nil
 		w.scheduleScans(func(*scan) bool { return true }, led)
 	}
@@ -334,7 +348,7 @@ func (w *Worker) keepRanges(led []topology.GroupID) {
 
 // due reports whether a full scan is due. It waits until the current one has ended.
 func (w *Worker) due() bool {
-	now := w.cfg.Time()
+	now := w.cfg.Clock.Time()
 	// The next midnight is never more than a day away, unless the clock was ahead when it was computed.
 	midnight := now.ReachedMS(w.nextMS) || w.nextMS-now.UnixMilli() > w.cfg.Day.Milliseconds()
 	return (midnight || !w.retryAt.IsZero() && !time.Now().Before(w.retryAt)) && len(w.ends) == 0
@@ -372,7 +386,7 @@ func (w *Worker) read(ctx context.Context) error {
 			n.rules.Tiers(b.Tiering)
 		}
 		if w.known { // actions that a new rule finds become due only now
-			n.since = w.cfg.Time().UnixMilli()
+			n.since = w.cfg.Clock.Time().UnixMilli()
 		}
 		if !n.rules.Empty() {
 			fresh[b.ID], changed[b.ID] = n, true
@@ -415,14 +429,14 @@ func (w *Worker) scheduleScans(which func(*scan) bool, led []topology.GroupID) {
 	slices.SortFunc(w.ends, func(a, b *scan) int { return cmp.Or(cmp.Compare(a.bucket, b.bucket), cmp.Compare(a.group, b.group)) })
 	if !w.round.active {
 		w.round = round{active: true, began: time.Now()}
-		w.status.began(w.cfg.Time().Std())
+		w.status.began(w.cfg.Clock.Time().Std())
 	}
 }
 
 // mayHold reports whether a range may have rows of a bucket, according to the topology. The topology may show a range
 // as larger than it is. If it shows one as smaller, the range is scanned again when it shows the merge.
 func (w *Worker) mayHold(g topology.GroupID, id storage.BucketID) bool {
-	group, ok := w.cfg.Topology().Groups[g]
+	group, ok := w.cfg.Cluster.Topology().Groups[g]
 	if !ok {
 		return true
 	}
@@ -432,7 +446,7 @@ func (w *Worker) mayHold(g topology.GroupID, id storage.BucketID) bool {
 
 // nextDue returns the next midnight, or an earlier date in a rule.
 func (w *Worker) nextDue() int64 {
-	now := w.cfg.Time().UnixMilli()
+	now := w.cfg.Clock.Time().UnixMilli()
 	next := rules.NextMidnight(now, w.cfg.Day.Milliseconds())
 	date := func(ms int64) {
 		if ms > now {

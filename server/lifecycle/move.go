@@ -63,7 +63,7 @@ func (w *Worker) isBlocked(r route) bool {
 
 // awaitsWindow reports whether a move waits because drives rest. One that has begun or failed does not.
 func (w *Worker) awaitsWindow(m *move) bool {
-	return !w.mayWake && m.part == 0 && w.blocked[m.route()] == nil && w.cfg.Resting != nil && w.cfg.Resting(m.action.Class)
+	return !w.mayWake && m.part == 0 && w.blocked[m.route()] == nil && w.cfg.Cluster.MoveWaits(m.action.Class)
 }
 
 // outcome is the result of a move, or of one step of it.
@@ -90,7 +90,7 @@ const stepTime = time.Second
 // moveSome continues the first moves of the queue, as many at a time as the window allows. None is in flight when it
 // returns.
 func (w *Worker) moveSome(ctx context.Context) (done int64, err error) {
-	held := w.cfg.MayExpire(ctx) // a move can lower the protection, or make an object an archive
+	held := w.cfg.Expiry.MayExpire(ctx) // a move can lower the protection, or make an object an archive
 	began, results := time.Now(), make(chan *result, movesMax)
 	var unfinished []*move
 	ending, logged, working := false, false, map[route]bool{}
@@ -223,7 +223,7 @@ func (w *Worker) failed(ctx context.Context, b *bucket, m *move, err error) {
 func (w *Worker) move(ctx context.Context, b *bucket, m *move) (outcome, error) {
 	pin := w.cfg.Pins.Begin()
 	defer pin.Release()
-	if w.cfg.MayRead != nil && !w.cfg.MayRead() {
+	if !w.cfg.Cluster.InSession() {
 		return failed, errs.New(errs.Unavailable, "lifecycle.move", b.Name, "this node is cut off from the cluster")
 	}
 	row, err := w.cfg.Meta.Version(ctx, b.ID, m.key, m.seq)
@@ -296,7 +296,7 @@ func (w *Worker) stillDue(b *bucket, m *move, row *metapb.ObjectRow) bool {
 	if row.DeleteMarker || (row.NoncurrentMs != 0) != m.noncurrent {
 		return false
 	}
-	now := w.cfg.Time().UnixMilli()
+	now := w.cfg.Clock.Time().UnixMilli()
 	o := factsOf(b, m.key, row, !m.noncurrent, now)
 	w.makeYoung(&o)
 	o.Newer = m.newer
@@ -348,7 +348,8 @@ func (c *copying) rewrite(ctx context.Context, owner storage.Owner, op *metapb.R
 	j := &rewrite.Job{Owner: owner, Class: c.move.action.Class, Data: data, Op: op, Moves: func(*metapb.ChunkRef) bool { return !right }, Wrap: c.wrap}
 	if !right && c.codedAnew(data) {
 		at := crypt.KeyBinding{Owner: owner, Part: op.Part, Size: int64(size)}
-		if plane, err := c.w.cfg.Opened(ctx, &objects.Held{Bucket: c.bucket.ID, BucketName: c.bucket.Name, Encryption: c.encryption, Data: data, Binding: at}); err == nil {
+		held := &objects.Held{Bucket: c.bucket.ID, BucketName: c.bucket.Name, Encryption: c.encryption, Data: data, Binding: at}
+		if plane, err := c.w.cfg.Keys.Opened(ctx, held); err == nil {
 			j.From, j.To = plane, plane
 		} else if ctx.Err() != nil {
 			return failed, err
@@ -367,10 +368,10 @@ func (c *copying) rewrite(ctx context.Context, owner storage.Owner, op *metapb.R
 
 // codedAnew reports whether encrypted data is compressed in its new location and not in the current one, or vice versa.
 func (c *copying) codedAnew(data *metapb.Data) bool {
-	if data.GetSeal() == nil || len(data.GetChunks()) == 0 || c.w.cfg.Opened == nil {
+	if data.GetSeal() == nil || len(data.GetChunks()) == 0 {
 		return false
 	}
-	pg, ok := c.w.cfg.Topology().PGs[storage.PGID(data.Chunks[0].Pg)]
+	pg, ok := c.w.cfg.Cluster.Topology().PGs[storage.PGID(data.Chunks[0].Pg)]
 	return ok && compress.Compresses(pg.Class) != compress.Compresses(c.move.action.Class)
 }
 
@@ -389,7 +390,7 @@ func (c *copying) propose(ctx context.Context, op *metapb.RewriteDataOp) (outcom
 // latter applies to bytes in the row itself, and to chunks if the class has no groups of its own and uses those of
 // STANDARD.
 func (c *copying) liesRight(data *metapb.Data) bool {
-	t := c.w.cfg.Topology()
+	t := c.w.cfg.Cluster.Topology()
 	target := placement.SameTarget(c.move.action.Class)
 	in := func(class storage.StorageClass) bool {
 		return !slices.ContainsFunc(data.GetChunks(), func(ref *metapb.ChunkRef) bool {

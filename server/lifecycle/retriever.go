@@ -3,13 +3,17 @@ package lifecycle
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"cairn/cluster/meta/metaclient"
 	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage"
@@ -27,12 +31,9 @@ const (
 
 // RetrieverConfig configures a Retriever. All fields are required.
 type RetrieverConfig struct {
-	Ranges   func() []topology.GroupID // those that are led here
-	Read     func(context.Context, topology.GroupID, func(rangestate.Reader) error) error
-	Retrieve func(context.Context, *metapb.EventTimerID, *objects.ReadPosition) (done bool, err error)
-	NowMS    func() int64
-	// BucketName returns the name of a bucket for messages.
-	BucketName func(context.Context, storage.BucketID) string
+	Meta    *metaclient.Client
+	Groups  *multiraft.Host
+	Objects *objects.Store
 }
 
 // Retriever is the worker that completes the restores of archived versions by reading their data. The timer rows of the
@@ -89,7 +90,7 @@ func (r *Retriever) Failure() *RetrievalFailure { return r.failure.Load() }
 func (r *Retriever) Step(ctx context.Context) (done int64, more bool, err error) {
 	r.round++
 	var round retrievalRound
-	for _, g := range r.cfg.Ranges() {
+	for _, g := range r.cfg.Groups.LedRanges() {
 		err = errors.Join(err, r.scanRange(ctx, g, &round))
 	}
 	if err == nil {
@@ -107,7 +108,7 @@ func (r *Retriever) Step(ctx context.Context) (done int64, more bool, err error)
 func (r *Retriever) scanRange(ctx context.Context, g topology.GroupID, round *retrievalRound) error {
 	for after := (*metapb.EventTimerID)(nil); ; {
 		var page []rangestate.EventTimer
-		if err := r.cfg.Read(ctx, g, func(v rangestate.Reader) (err error) {
+		if err := r.cfg.Meta.ReadGroup(ctx, g, func(v rangestate.Reader) (err error) {
 			page, err = v.EventTimers(after, retrievalPage)
 			return err
 		}); err != nil {
@@ -128,7 +129,7 @@ func (r *Retriever) retrieveDue(ctx context.Context, page []rangestate.EventTime
 	var group errgroup.Group
 	group.SetLimit(retrievalParallel)
 	for _, t := range page {
-		if !t.Row.Unconfirmed || t.Row.ReadyMs > r.cfg.NowMS()+objects.RetrievalLead.Milliseconds() {
+		if !t.Row.Unconfirmed || t.Row.ReadyMs > r.cfg.Meta.NowMS()+objects.RetrievalLead.Milliseconds() {
 			continue
 		}
 		id := versionID{t.ID.Bucket, t.ID.VersionSeq, string(t.ID.Key)}
@@ -141,7 +142,7 @@ func (r *Retriever) retrieveDue(ctx context.Context, page []rangestate.EventTime
 			continue
 		}
 		group.Go(func() error {
-			if v.done, v.err = r.cfg.Retrieve(ctx, t.ID, &v.pos); v.err != nil {
+			if v.done, v.err = r.cfg.Objects.Retrieve(ctx, t.ID, &v.pos); v.err != nil {
 				v.failures++
 				v.retryAt = time.Now().Add(retry.Delay(time.Second, retrievalRetryMax, v.failures))
 			}
@@ -166,7 +167,20 @@ func (r *Retriever) recordResult(ctx context.Context, v *retrieval, round *retri
 		return
 	}
 	if round.failure.Count == 0 {
-		round.failure = RetrievalFailure{Bucket: r.cfg.BucketName(ctx, storage.BucketID(v.id.bucket)), Key: v.id.key, Err: v.err}
+		round.failure = RetrievalFailure{Bucket: r.bucketName(ctx, storage.BucketID(v.id.bucket)), Key: v.id.key, Err: v.err}
 	}
 	round.failure.Count++
+}
+
+// bucketName returns the name of a bucket for messages, or its ID if that cannot be read.
+func (r *Retriever) bucketName(ctx context.Context, id storage.BucketID) string {
+	var row *metapb.SysBucket
+	err := r.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+		row, err = r.BucketByID(id)
+		return err
+	})
+	if err != nil {
+		return fmt.Sprint(id)
+	}
+	return row.Name
 }

@@ -85,7 +85,7 @@ func (p *page) read(ctx context.Context) error {
 // begin discards the results of a scan that starts over. It ignores the range's own time, which a clock that was ahead
 // may have advanced.
 func (p *page) begin(int64) {
-	*p = page{w: p.w, scan: p.scan, bucket: p.bucket, nowMS: p.w.cfg.Time().UnixMilli()}
+	*p = page{w: p.w, scan: p.scan, bucket: p.bucket, nowMS: p.w.cfg.Clock.Time().UnixMilli()}
 }
 
 // visit processes a row and reports whether to continue.
@@ -159,7 +159,7 @@ func factsOf(b *bucket, key storage.Key, row *metapb.ObjectRow, newest bool, now
 // set.
 func (w *Worker) makeYoung(o *rules.Object) {
 	for _, ms := range [...]*int64{&o.ModifiedMS, &o.NoncurrentMS, &o.AccessedMS} {
-		*ms = w.cfg.Youngest(*ms)
+		*ms = w.cfg.Clock.Youngest(*ms)
 	}
 }
 
@@ -215,8 +215,8 @@ func movable(class storage.StorageClass) bool {
 
 // ready returns the removals that can be carried out now. The others are at the end of the page.
 func (p *page) ready(ctx context.Context) []dueEnd {
-	confirm := sync.OnceValue(func() error { return p.w.cfg.Confirm(ctx, p.bucket.Name) })
-	mayExpire := sync.OnceValue(func() error { return p.w.cfg.MayExpire(ctx) })
+	confirm := sync.OnceValue(func() error { return p.w.cfg.Homes.Confirm(ctx, p.bucket.Name) })
+	mayExpire := sync.OnceValue(func() error { return p.w.cfg.Expiry.MayExpire(ctx) })
 	var now, later []dueEnd
 	for _, d := range p.due {
 		var why error

@@ -70,7 +70,7 @@ func (b *board) init(max int) {
 
 // Status returns the current status of the worker.
 func (w *Worker) Status() Status {
-	now := w.cfg.Time().Std()
+	now := w.cfg.Clock.Time().Std()
 	b := &w.status
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -112,7 +112,7 @@ func (r *Relinker) findMissingData(ctx context.Context) (found status.RelinkResu
 	deep := func(o storage.Owner) bool { return corrupt[storage.Owner{Bucket: o.Bucket, Key: o.Key}] }
 	names := r.Meta.BucketNames(ctx)
 	var last status.Problem
-	err = repair.FindIncomplete(ctx, r.Chunks(), r.Controller.Topology, r.Store, r.Rows, deep, func(chunk *repair.NamedChunk, why string) {
+	err = repair.FindIncomplete(ctx, r.Rows.NamedChunks(), r.Cluster, r.Rows, deep, func(chunk *repair.NamedChunk, why string) {
 		p := status.Problem{Kind: verify.KindLost, Bucket: names(chunk.Owner.Bucket), Key: string(chunk.Owner.Key), Version: chunk.Version}
 		if chunk.Upload != "" {
 			p.Detail = "upload " + chunk.Upload + ": "

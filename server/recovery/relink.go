@@ -10,6 +10,7 @@ import (
 	"cairn/cluster/controller"
 	"cairn/cluster/meta/metaclient"
 	"cairn/cluster/meta/sysstate"
+	"cairn/cluster/repairadapter"
 	"cairn/proto/metapb"
 	"cairn/s3api/kms"
 	"cairn/s3api/objects"
@@ -27,39 +28,30 @@ type Relinker struct {
 	Meta        *metaclient.Client
 	Objects     *objects.Store
 	Keys        *kms.Service
-	Rows        Rows
-	Chunks      func() repair.Named // begins a walk over the chunks that rows name
-	Store       func(storage.DriveID) storage.ShardStore
+	Rows        repairadapter.Meta
+	Cluster     repair.Cluster
 	NodeReports func(context.Context, *topology.Topology) map[topology.NodeID]*overview.NodeReport
 
 	worker *repair.Relink
 }
 
-// Rows reads and changes the rows that name chunks.
-type Rows interface {
-	repair.Referrer
-	Written(context.Context, storage.Owner) (repair.WrittenRow, error)
-	Rewrite(context.Context, *metapb.RewriteDataOp) error
-}
-
 // relinkMeta implements repair.RelinkMeta.
 type relinkMeta struct {
-	Rows
+	repairadapter.Meta
 	r *Relinker
 }
 
 // NewWorker completes cfg and creates the worker that searches the drives. Call it once, before all other methods.
 func (r *Relinker) NewWorker(cfg repair.RelinkConfig) *repair.Relink {
-	cfg.Meta, cfg.Keys = relinkMeta{r.Rows, r}, relinkKeys{r}
-	cfg.Topology, cfg.Stores, cfg.Complete = r.Controller.Topology, r.Store, r.drivesComplete
+	cfg.Meta, cfg.Keys, cfg.Cluster = relinkMeta{r.Rows, r}, relinkKeys{r}, r.Cluster
 	r.worker = repair.NewRelink(cfg)
 	return r.worker
 }
 
-// drivesComplete reports whether every node responds, and each of its drives is recorded and in use.
-func (r *Relinker) drivesComplete(ctx context.Context) bool {
-	t := r.Controller.Topology()
-	all := r.NodeReports(ctx, t)
+// DrivesComplete reports whether every node responds, and each of its drives is recorded and in use.
+func (m relinkMeta) DrivesComplete(ctx context.Context) bool {
+	t := m.r.Controller.Topology()
+	all := m.r.NodeReports(ctx, t)
 	for id, n := range t.Nodes {
 		if l := all[id]; n.State != topology.NodeRemoved && (l == nil || l.Lost != "") {
 			return false

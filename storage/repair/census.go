@@ -40,21 +40,38 @@ type Cursor struct {
 	Upload bool // Seq is an upload's
 }
 
-// CensusConfig is the configuration of a Census. The fields up to Refers are required.
+// CensusMeta is the metadata plane as used by Census: repairadapter.Meta.
+type CensusMeta interface {
+	Referrer
+	// NamedChunks returns a new iteration.
+	NamedChunks() Named
+	// EstimateChunks returns about how many chunks an iteration has.
+	EstimateChunks(ctx context.Context) int64
+}
+
+// Reviewer looks at the chunks that a census reads: Reencoder.
+type Reviewer interface {
+	// Review gets each batch of chunks. It must not block.
+	Review([]NamedChunk)
+}
+
+// CensusPeers are the nodes of a cluster, one of which may have begun the pass.
+type CensusPeers interface {
+	// CensusSnapshots returns the result of Census.Snapshot on these nodes.
+	CensusSnapshots(ctx context.Context) [][]byte
+}
+
+// CensusConfig is the configuration of a Census. The fields up to Reviewer are required.
 type CensusConfig struct {
 	Damage   *DamageRegistry
-	Named    func() Named // returns a new iteration
-	Topology func() *topology.Topology
-	Stores   Stores
-	Refers   Referrer
-	Here     func() bool                    // whether this node runs the census for the entire store; nil means yes
-	Peers    func(context.Context) [][]byte // returns the Snapshot of the other nodes
-	Chunks   func(context.Context) int64    // estimates the size of a pass
-	Review   func([]NamedChunk)             // gets each batch of chunks, and must not block; may be nil
-	Progress Progress                       // nil: a restart begins a new pass
-	Now      func() time.Time               // wall clock; default time.Now
-	Every    time.Duration                  // period of the passes; default ScrubPassEvery
-	Resting  func() bool                    // whether any drive rests; may be nil
+	Meta     CensusMeta
+	Cluster  Cluster
+	Rest     RestSchedule
+	Reviewer Reviewer
+	Peers    CensusPeers      // nil in a single-node store
+	Progress Progress         // nil: a restart begins a new pass
+	Now      func() time.Time // wall clock; default time.Now
+	Every    time.Duration    // period of the passes; default ScrubPassEvery
 }
 
 // Census is the worker that checks for every object whether the shards from which it is read exist. Scrub and Resync
@@ -109,9 +126,6 @@ func NewCensus(cfg CensusConfig) *Census {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	if cfg.Here == nil {
-		cfg.Here = func() bool { return true }
-	}
 	cfg.Every = defDur(cfg.Every, ScrubPassEvery)
 	c := &Census{cfg: cfg, copied: time.Now()}
 	c.walker = walker.New(walker.Config[censusPosition]{
@@ -126,7 +140,7 @@ func (c *Census) Name() string { return c.walker.Name() }
 
 // Status returns the progress, if this node runs the census.
 func (c *Census) Status() walker.Status {
-	if !c.cfg.Here() {
+	if !c.cfg.Cluster.Coordinates() {
 		return walker.Status{}
 	}
 	return c.walker.Status()
@@ -182,9 +196,9 @@ func searching(t *topology.Topology) bool { return t.Relink != 0 }
 
 // Step implements worker.Worker.
 func (c *Census) Step(ctx context.Context) (int64, bool, error) {
-	here := c.cfg.Here()
+	here := c.cfg.Cluster.Coordinates()
 	if c.cfg.Peers != nil && (here && !c.here || !here && time.Since(c.copied) >= censusCopyTime) {
-		for _, snapshot := range c.cfg.Peers(ctx) {
+		for _, snapshot := range c.cfg.Peers.CensusSnapshots(ctx) {
 			c.walker.Adopt(snapshot)
 		}
 		c.copied = time.Now()
@@ -203,7 +217,7 @@ func (c *Census) Step(ctx context.Context) (int64, bool, error) {
 // awaitsWindow reports whether a regular pass should not begin yet, because drives rest. It waits for two days at most,
 // in case they are never awake together.
 func (c *Census) awaitsWindow() bool {
-	if c.cfg.Resting == nil || !c.cfg.Resting() || c.cfg.Damage.looked().Drives != DrivesOf(c.cfg.Topology()) {
+	if !c.cfg.Rest.AnyDriveRests() || c.cfg.Damage.looked().Drives != DrivesOf(c.cfg.Cluster.Topology()) {
 		return false
 	}
 	if c.due.IsZero() {
@@ -214,30 +228,27 @@ func (c *Census) awaitsWindow() bool {
 
 // needsPass reports whether neither a pass nor a verification has checked the present drives within the period.
 func (c *Census) needsPass() bool {
-	t, l := c.cfg.Topology(), c.cfg.Damage.looked()
+	t, l := c.cfg.Cluster.Topology(), c.cfg.Damage.looked()
 	old := func(at time.Time) bool { return topology.Ago(at, c.cfg.Now()) >= c.cfg.Every }
 	return len(t.PGs) > 0 && (l.Drives != DrivesOf(t) || old(l.Verified) && (old(l.Counted) || c.walker.Due()))
 }
 
 func (c *Census) ready() bool {
-	t := c.cfg.Topology()
-	return c.cfg.Here() && !searching(t) && c.needsPass() && (c.walker.Status().Parts > 0 || !filling(t))
+	t := c.cfg.Cluster.Topology()
+	return c.cfg.Cluster.Coordinates() && !searching(t) && c.needsPass() && (c.walker.Status().Parts > 0 || !filling(t))
 }
 
 // parts cuts the keys at the starts of ranges. Each part ends where the next one begins, so they cover all keys even if
 // the topology is outdated.
 func (c *Census) parts(ctx context.Context) ([]walker.Part[censusPosition], error) {
-	t, starts := c.cfg.Topology(), []topology.Pos{{}}
+	t, starts := c.cfg.Cluster.Topology(), []topology.Pos{{}}
 	for _, g := range t.Groups {
 		starts = append(starts, g.Bounds.Start)
 	}
 	slices.SortFunc(starts, topology.Pos.Compare)
 	starts = slices.Compact(starts)
 	parts, drives := make([]walker.Part[censusPosition], min(len(starts), censusPartsMax)), DrivesOf(t)
-	var size int64
-	if c.cfg.Chunks != nil {
-		size = c.cfg.Chunks(ctx) / int64(len(parts))
-	}
+	size := c.cfg.Meta.EstimateChunks(ctx) / int64(len(parts))
 	for i := range parts {
 		start := starts[i*len(starts)/len(parts)]
 		at := savedCursor{Bucket: start.Bucket, Key: []byte(start.Key)}
@@ -270,7 +281,7 @@ func (p *censusPosition) readBatch(ctx context.Context, named Named) ([]NamedChu
 }
 
 func (c *Census) walk(ctx context.Context, cursor *walker.Cursor[censusPosition]) error {
-	pos, named := cursor.Position(), c.cfg.Named()
+	pos, named := cursor.Position(), c.cfg.Meta.NamedChunks()
 	for {
 		began, at := time.Now(), pos.At
 		chunks, next, err := pos.readBatch(ctx, named)
@@ -278,9 +289,7 @@ func (c *Census) walk(ctx context.Context, cursor *walker.Cursor[censusPosition]
 			return err
 		}
 		chunks = slices.DeleteFunc(chunks, func(n NamedChunk) bool { return pos.endsBefore(n.Owner.Bucket, n.Owner.Key) })
-		if c.cfg.Review != nil {
-			c.cfg.Review(chunks)
-		}
+		c.cfg.Reviewer.Review(chunks)
 		suspects := c.suspects(ctx, cursor, chunks)
 		for i := range suspects {
 			began := time.Now()
@@ -311,7 +320,7 @@ func (c *Census) walk(ctx context.Context, cursor *walker.Cursor[censusPosition]
 }
 
 func (c *Census) end(_ context.Context, last map[string]censusPosition) error {
-	drives := DrivesOf(c.cfg.Topology())
+	drives := DrivesOf(c.cfg.Cluster.Topology())
 	for _, pos := range last {
 		if pos.Drives != drives {
 			return nil
@@ -326,11 +335,11 @@ func (c *Census) end(_ context.Context, last map[string]censusPosition) error {
 // that did not respond.
 func (c *Census) count(ctx context.Context, n *NamedChunk) (known bool, err error) {
 	// The chunk may have been removed or moved since its row was read.
-	ref, err := c.cfg.Refers.Ref(ctx, n.Owner, storage.ChunkID(n.Ref.Id))
+	ref, err := c.cfg.Meta.Ref(ctx, n.Owner, storage.ChunkID(n.Ref.Id))
 	if err != nil || ref == nil {
 		return true, err
 	}
-	x := examiner{topology: c.cfg.Topology(), stores: c.cfg.Stores, refers: c.cfg.Refers}
+	x := examiner{topology: c.cfg.Cluster.Topology(), cluster: c.cfg.Cluster, refers: c.cfg.Meta}
 	d, unsure := x.confirm(ctx, n.Owner, ref, 1<<(ref.K+ref.M)-1)
 	known = d.Lost || d.Shards == 0 && unsure == nil || x.readable(ctx, n.Owner, ref)
 	pg := x.topology.PGs[storage.PGID(ref.Pg)]

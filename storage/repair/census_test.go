@@ -40,6 +40,12 @@ func (w *slowRows) Named(ctx context.Context, after Cursor) ([]NamedChunk, Curso
 	return w.world.Named(ctx, after)
 }
 
+func (w *slowRows) NamedChunks() Named { return w }
+
+type snapshots [][]byte
+
+func (s snapshots) CensusSnapshots(context.Context) [][]byte { return s }
+
 func (w *slowRows) splitAt(key storage.Key) {
 	w.Update(func(t *topology.Topology) {
 		t.Groups = map[topology.GroupID]topology.Group{3: {Bounds: topology.Bounds{Start: topology.Pos{Bucket: 1, Key: key}}}}
@@ -47,7 +53,7 @@ func (w *slowRows) splitAt(key storage.Key) {
 }
 
 func (w *slowRows) census(file Progress) *Census {
-	return NewCensus(CensusConfig{Damage: w.known(nil), Named: func() Named { return w }, Topology: w.Topology, Stores: w.Store, Refers: w, Progress: file})
+	return NewCensus(CensusConfig{Damage: w.known(nil), Meta: w, Cluster: w, Rest: w, Reviewer: w, Progress: file})
 }
 
 // interrupt stops a step after some time.
@@ -69,7 +75,7 @@ func TestCensusVisitsEachChunkOnceDespiteRestartsLeadersAndSplits(t *testing.T) 
 		restarted := w.census(file)
 		interrupt(t, restarted, 30500*time.Millisecond)
 		before, leader := w.headers.Load(), w.census(nil)
-		leader.cfg.Peers = func(context.Context) [][]byte { return [][]byte{nil, restarted.Snapshot()} }
+		leader.cfg.Peers = snapshots{nil, restarted.Snapshot()}
 		settle(t, leader)
 		if s := leader.cfg.Damage.Summary(); before == 0 || w.headers.Load() != 30 || s.Counted.IsZero() {
 			t.Errorf("read %d headers, %d before the new leader, want 30 and a complete pass: %+v", w.headers.Load(), before, s)

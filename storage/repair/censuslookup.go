@@ -29,8 +29,8 @@ const lookupBatch = 16
 func (c *Census) suspects(ctx context.Context, cursor *walker.Cursor[censusPosition], chunks []NamedChunk) (out []NamedChunk) {
 	confirmed := make([]atomic.Uint32, len(chunks))
 	var drives sync.WaitGroup
-	for drive, lookups := range planLookups(c.cfg.Topology(), chunks) {
-		store := c.cfg.Stores(drive)
+	for drive, lookups := range planLookups(c.cfg.Cluster.Topology(), chunks) {
+		store := c.cfg.Cluster.Store(drive)
 		if store == nil {
 			continue
 		}

@@ -47,17 +47,22 @@ const (
 	damageBackoffMax = time.Hour
 )
 
-// DamageRegistryConfig is the configuration of a DamageRegistry. Topology, Stores, Plane and Refers are required.
+// ChunkRewriter replaces a chunk by a new one with the same data: Reencoder.
+type ChunkRewriter interface {
+	// Rewrite writes the data again, and makes the owner's row name the new chunk.
+	Rewrite(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef) error
+}
+
+// DamageRegistryConfig is the configuration of a DamageRegistry. All fields but Logger, Now and Max are required.
 type DamageRegistryConfig struct {
-	Topology func() *topology.Topology
-	Stores   Stores
+	Cluster  Cluster
 	Plane    Plane
 	Refers   Referrer
-	Rewrite  func(context.Context, storage.Owner, *metapb.ChunkRef) error // is Reencoder.Rewrite; may be nil
-	File     Progress                                                     // nil: the records are lost on restart
+	Rewriter ChunkRewriter
+	File     Progress
 	Logger   *slog.Logger
 	Now      func() time.Time     // wall clock; default time.Now
-	Time     func() topology.Time // the store's proven time, after which old corruption is forgotten; nil: always unknown
+	Time     func() topology.Time // the store's proven time, after which old corruption is forgotten
 	Max      int                  // maximum number of recorded chunks; default damageMax
 }
 
@@ -110,9 +115,6 @@ func NewDamageRegistry(cfg DamageRegistryConfig) *DamageRegistry {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	if cfg.Time == nil {
-		cfg.Time = func() topology.Time { return topology.Time{} }
-	}
 	k := &DamageRegistry{cfg: cfg, warner: warner{log: cfg.Logger}}
 	k.mu.damage, k.mu.rot = map[storage.ChunkID]*damageEntry{}, map[storage.DriveID]*Rot{}
 	k.load()
@@ -127,9 +129,6 @@ func isDispensable(o storage.Owner) bool { return o.Write.Info().Kind == storage
 
 // Found records damage. If the chunk has a record already, the damaged shards are added to it.
 func (k *DamageRegistry) Found(d Damage) {
-	if k == nil {
-		return
-	}
 	if d.Lost && isDispensable(d.Owner) {
 		k.Gone(d.Chunk)
 		return
@@ -173,7 +172,7 @@ func (k *DamageRegistry) Found(d Damage) {
 
 // RecordCorruption records that a drive returned other bytes than were written to it.
 func (k *DamageRegistry) RecordCorruption(drive storage.DriveID, chunk storage.ChunkID, index int) {
-	if k == nil || drive.IsZero() {
+	if drive.IsZero() {
 		return
 	}
 	place := uint32(index)
@@ -199,9 +198,6 @@ func (k *DamageRegistry) RecordCorruption(drive storage.DriveID, chunk storage.C
 
 // RecordRepair removes the recorded damage of these shards of a chunk, after they were rebuilt and read back.
 func (k *DamageRegistry) RecordRepair(chunk storage.ChunkID, indexes []int) {
-	if k == nil {
-		return
-	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	e := k.mu.damage[chunk]
@@ -219,9 +215,6 @@ func (k *DamageRegistry) RecordRepair(chunk storage.ChunkID, indexes []int) {
 
 // Gone removes the record of a chunk.
 func (k *DamageRegistry) Gone(chunk storage.ChunkID) {
-	if k == nil {
-		return
-	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.mu.damage[chunk] != nil {
@@ -303,7 +296,7 @@ func (k *DamageRegistry) Problems() []Problem { return nil }
 // Step checks one chunk again, and repairs it if allowed.
 func (k *DamageRegistry) Step(ctx context.Context) (done int64, more bool, err error) {
 	defer k.Save(false)
-	k.rescope(k.cfg.Topology())
+	k.rescope(k.cfg.Cluster.Topology())
 	d, ok := k.due()
 	if !ok {
 		k.forget()
@@ -369,7 +362,7 @@ func (k *DamageRegistry) due() (d Damage, ok bool) {
 
 // forget removes old records of corruption, and those of removed drives.
 func (k *DamageRegistry) forget() {
-	t := k.cfg.Topology()
+	t := k.cfg.Cluster.Topology()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for id, r := range k.mu.rot {
@@ -392,7 +385,7 @@ func (k *DamageRegistry) again(ctx context.Context, d *Damage) (Damage, error) {
 			return Damage{}, nil
 		}
 	}
-	x := examiner{topology: k.cfg.Topology(), stores: k.cfg.Stores, refers: k.cfg.Refers, deep: true}
+	x := examiner{topology: k.cfg.Cluster.Topology(), cluster: k.cfg.Cluster, refers: k.cfg.Refers, deep: true}
 	shards := d.Shards
 	if d.Lost {
 		shards = 1<<(ref.K+ref.M) - 1
@@ -402,10 +395,7 @@ func (k *DamageRegistry) again(ctx context.Context, d *Damage) (Damage, error) {
 
 // suspect records a chunk that could not be rebuilt, if it is lost.
 func (k *DamageRegistry) suspect(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) {
-	if k == nil {
-		return
-	}
-	t := k.cfg.Topology()
+	t := k.cfg.Cluster.Topology()
 	if searching(t) {
 		return
 	}
@@ -413,7 +403,7 @@ func (k *DamageRegistry) suspect(ctx context.Context, owner storage.Owner, chunk
 	if err != nil || ref == nil {
 		return
 	}
-	x := examiner{topology: t, stores: k.cfg.Stores, refers: k.cfg.Refers}
+	x := examiner{topology: t, cluster: k.cfg.Cluster, refers: k.cfg.Refers}
 	if d, _ := x.confirm(ctx, owner, ref, 1<<(ref.K+ref.M)-1); d.Lost {
 		k.Found(d)
 	}
@@ -422,7 +412,7 @@ func (k *DamageRegistry) suspect(ctx context.Context, owner storage.Owner, chunk
 // examiner checks the shards of a chunk.
 type examiner struct {
 	topology *topology.Topology
-	stores   Stores
+	cluster  Cluster
 	refers   Referrer
 	deep     bool // read entire shards; otherwise, read only the headers of the first stripe
 }
@@ -529,7 +519,7 @@ func (x *examiner) on(ctx context.Context, drive storage.DriveID, owner storage.
 	if x.topology.Drives[drive].State == topology.DriveRemoved {
 		return bad, errs.New(errs.NotFound, "repair.examine", drive.Short(), "the drive was removed")
 	}
-	store := x.stores(drive)
+	store := x.cluster.Store(drive)
 	if store == nil || !active(x.topology, drive) {
 		return silent, errs.New(errs.Unavailable, "repair.examine", drive.Short(), "the drive does not respond")
 	}

@@ -33,7 +33,13 @@ func (w *world) Named(_ context.Context, after Cursor) ([]NamedChunk, Cursor, er
 }
 
 func (w *world) known(file Progress) *DamageRegistry {
-	return NewDamageRegistry(DamageRegistryConfig{Topology: w.Topology, Stores: w.Store, Plane: w, Refers: w, File: file, Max: 5})
+	if file == nil {
+		file = &memProgress{}
+	}
+	return NewDamageRegistry(DamageRegistryConfig{
+		Cluster: w, Plane: w, Refers: w, Rewriter: &fakeRewriter{err: errs.New(errs.Gone, "", "", "")}, File: file, Max: 5,
+		Time: func() topology.Time { return topology.Time{} },
+	})
 }
 
 // TestCensusFindsWhatNoDriveLists checks an object whose two copies are lost. The drives are replaced and filled, and
@@ -57,7 +63,7 @@ func TestCensusFindsWhatNoDriveLists(t *testing.T) {
 
 		file := &memProgress{}
 		k := w.known(file)
-		c := NewCensus(CensusConfig{Damage: k, Named: func() Named { return w }, Topology: w.Topology, Stores: w.Store, Refers: w})
+		c := NewCensus(CensusConfig{Damage: k, Meta: w, Cluster: w, Rest: w, Reviewer: w})
 		settle(t, c)
 		s := k.Summary()
 		if len(s.Damage) != 2 || !s.Damage[0].Lost || s.Damage[0].Owner.Key != "lost" || s.Damage[1].Lost || s.Counted.IsZero() || s.Drives != DrivesOf(w.Topology()) {
@@ -149,7 +155,7 @@ func TestGivenUpIsKnown(t *testing.T) {
 			return nil
 		}
 		k := w.known(nil)
-		h := NewHealer(HealerConfig{Plane: k.ObserveRebuilds(w), Damage: k})
+		h := NewHealer(HealerConfig{Plane: k.ObserveRebuilds(w), Damage: k, Wake: func() {}})
 		h.Report(BadShard{Owner: storage.Owner{Bucket: 1, Key: "k", Write: o.write}, Ref: ref, Drive: w.Drive(1).ID, Err: errs.New(errs.Corrupt, "", "", "rot")})
 		for range 20 {
 			settle(t, h)
@@ -196,12 +202,12 @@ func TestCensusWithoutDrivesDoesNotCount(t *testing.T) {
 		w.Drive(1).Drop(id)
 		id.Index = 1
 		w.Drive(2).Drop(id)
-		k, stores := w.known(nil), Stores(func(storage.DriveID) storage.ShardStore { return nil })
-		c := NewCensus(CensusConfig{Damage: k, Named: func() Named { return w }, Topology: w.Topology, Stores: func(id storage.DriveID) storage.ShardStore { return stores(id) }, Refers: w})
+		k, cluster := w.known(nil), &otherStores{w, func(storage.DriveID) storage.ShardStore { return nil }}
+		c := NewCensus(CensusConfig{Damage: k, Meta: w, Cluster: cluster, Rest: w, Reviewer: w})
 		if _, _, _ = c.Step(t.Context()); !k.Summary().Counted.IsZero() || len(k.Summary().Damage) != 0 {
 			t.Fatalf("no drive has responded: %+v", k.Summary())
 		}
-		stores = w.Store
+		cluster.store = w.Store
 		settle(t, c)
 		if s := k.Summary(); s.Counted.IsZero() || len(s.Damage) != 1 || !s.Damage[0].Lost {
 			t.Errorf("want one lost chunk: %+v", s)

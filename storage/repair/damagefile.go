@@ -58,9 +58,6 @@ const damageSaveInterval = 10 * time.Second
 
 // Save writes the file if there are changes. If now is false, it writes only if the last write was long enough ago.
 func (k *DamageRegistry) Save(now bool) {
-	if k == nil || k.cfg.File == nil {
-		return
-	}
 	k.saving.Lock()
 	defer k.saving.Unlock()
 	if !now && !k.savedAt.IsZero() && time.Since(k.savedAt) < damageSaveInterval {
@@ -100,9 +97,6 @@ func (k *DamageRegistry) fileLocked() registryJSON {
 }
 
 func (k *DamageRegistry) load() {
-	if k.cfg.File == nil {
-		return
-	}
 	b, err := k.cfg.File.Load()
 	if err != nil || len(b) == 0 {
 		return

@@ -145,7 +145,7 @@ func (r *Resync) fill(ctx context.Context, run *resyncRun, c *chunk) (f filled) 
 // filledMeanwhile reports whether a slot has got the chunk's last shard since it was listed, as when Rows was first.
 func (r *Resync) filledMeanwhile(ctx context.Context, run *resyncRun, c *chunk, stripes, slot int) bool {
 	drive := run.pg.Drives[slot]
-	store := r.cfg.Stores(drive)
+	store := r.cfg.Slots.Store(drive)
 	return store != nil && stripes > 0 && c.found(stripes, &drive)[stripes-1]&(1<<slot) == 0 &&
 		probe(ctx, store, storage.ShardID{PG: run.pg.ID, Chunk: c.id, Stripe: uint16(stripes - 1), Index: uint8(slot)}) == nil
 }

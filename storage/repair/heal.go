@@ -23,13 +23,13 @@ type BadShard struct {
 	Err    error
 }
 
-// HealerConfig is the configuration of a Healer. Plane is required. Zero values are replaced by the defaults given
-// here.
+// HealerConfig is the configuration of a Healer. Plane, Damage and Wake are required. Zero values are replaced by the
+// defaults given here.
 type HealerConfig struct {
 	Plane    Plane
-	Damage   *DamageRegistry // receives corrupt shards and shards that could not be repaired; may be nil
+	Damage   *DamageRegistry // receives corrupt shards and shards that could not be repaired
 	Logger   *slog.Logger
-	Wake     func() // called when there is work, for example worker.Handle.Wake; may be nil
+	Wake     func() // called when there is work, for example worker.Handle.Wake
 	QueueMax int    // maximum number of queued shards; others are dropped and left to scrub; default 4096
 	TriesMax int    // attempts per shard; after that, it is left to DamageRegistry and scrub; default 6
 }
@@ -132,7 +132,7 @@ func (h *Healer) Report(b BadShard) {
 	if fresh && errs.Is(b.Err, errs.Corrupt) {
 		h.cfg.Damage.RecordCorruption(b.Drive, k.chunk, b.Index)
 	}
-	if fresh && h.cfg.Wake != nil {
+	if fresh {
 		h.cfg.Wake()
 	}
 }

@@ -19,7 +19,9 @@ const incompleteConcurrency = 16
 // FindIncomplete asks the drives for the shards of every chunk that a row names. It calls found, never concurrently,
 // for each chunk that cannot be read now or cannot be repaired. It reads only headers, unless deep returns true for the
 // owner. The chunks of one version or upload are reported one after the other.
-func FindIncomplete(ctx context.Context, named Named, current func() *topology.Topology, stores Stores, refers Referrer, deep func(storage.Owner) bool, found func(c *NamedChunk, why string)) error {
+func FindIncomplete(
+	ctx context.Context, named Named, cluster Cluster, refers Referrer, deep func(storage.Owner) bool, found func(c *NamedChunk, why string),
+) error {
 	for at := (Cursor{}); ; {
 		chunks, next, err := named.Named(ctx, at)
 		if err != nil {
@@ -31,7 +33,7 @@ func FindIncomplete(ctx context.Context, named Named, current func() *topology.T
 		checks.SetLimit(incompleteConcurrency)
 		for i, c := range chunks {
 			checks.Go(func() error {
-				x := examiner{topology: current(), stores: stores, deep: deep(c.Owner)}
+				x := examiner{topology: cluster.Topology(), cluster: cluster, deep: deep(c.Owner)}
 				why, err := x.whyIncomplete(ctx, c.Owner, c.Ref)
 				if err != nil || why == "" {
 					return err
@@ -92,7 +94,7 @@ func (x *examiner) whyIncomplete(ctx context.Context, owner storage.Owner, ref *
 
 // removed reports whether an active drive of the group has a tombstone for the chunk. Such a drive rejects its shards.
 func (x *examiner) removed(ctx context.Context, pg *topology.PG, chunk storage.ChunkID) (bool, error) {
-	for _, src := range sources(x.topology, pg, x.stores) {
+	for _, src := range sources(x.topology, pg, x.cluster) {
 		switch _, err := headerOf(ctx, src.store, storage.ShardID{PG: pg.ID, Chunk: chunk}); {
 		case errs.Is(err, errs.Gone):
 			return true, nil

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
 
@@ -36,16 +35,24 @@ func (n *crashingNode) Save(b []byte) error {
 	return nil
 }
 
+func (n *crashingNode) CheckRows(context.Context) error { return n.incomplete }
+
+func (n *crashingNode) Discarding() bool { return n.discarding }
+
+func (n *crashingNode) StagedChunks() (map[storage.ChunkID]storage.PGID, int64) {
+	return maps.Clone(n.open), 0
+}
+
+func (n *crashingNode) Tick(context.Context, storage.Owner) error {
+	n.timeMS = time.Now().UnixMilli()
+	return nil
+}
+
 func (n *crashingNode) start(t *testing.T) *Interrupted {
 	n.open = map[storage.ChunkID]storage.PGID{}
 	w := NewInterrupted(InterruptedConfig{
-		Stores: n.Store, Refers: n, File: n, Plane: n, Logger: slog.New(slog.DiscardHandler),
-		Complete:   func(context.Context) error { return n.incomplete },
-		Tick:       func(context.Context, storage.Owner) error { n.timeMS = time.Now().UnixMilli(); return nil },
-		Table:      func(context.Context) (*topology.Topology, error) { return n.Topology(), nil },
-		Staged:     func() (map[storage.ChunkID]storage.PGID, int64) { return maps.Clone(n.open), 0 },
-		Discarding: func() bool { return n.discarding },
-		NowMS:      func() int64 { return time.Now().UnixMilli() },
+		Meta: n, Cluster: n, Rest: n, Writes: n, Complete: n, File: n, Plane: n, Logger: slog.New(slog.DiscardHandler),
+		NowMS: func() int64 { return time.Now().UnixMilli() },
 	})
 	settle(t, w)
 	return w

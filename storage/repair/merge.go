@@ -21,13 +21,13 @@ type source struct {
 
 // sources returns the drives that may have shards of a placement group, including previous ones, but without drives
 // that are down or unreachable.
-func sources(t *topology.Topology, pg *topology.PG, stores Stores) []*source {
+func sources(t *topology.Topology, pg *topology.PG, cluster Cluster) []*source {
 	var out []*source
 	for _, id := range slices.Concat(pg.Drives, pg.Previous) {
 		if id.IsZero() || !active(t, id) || slices.ContainsFunc(out, func(s *source) bool { return s.drive == id }) {
 			continue
 		}
-		if st := stores(id); st != nil {
+		if st := cluster.Store(id); st != nil {
 			out = append(out, &source{drive: id, store: st})
 		}
 	}

@@ -17,7 +17,7 @@ const misplacedMax = 1 << 15
 // Review queues those of some chunks that are not where the class of their object wants them. The lists of the drives
 // cannot show that, so the census passes on what it reads.
 func (l *Reencoder) Review(chunks []NamedChunk) {
-	misplaced := l.cfg.Misplaced()
+	misplaced := l.cfg.Planner.Misplaced()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, n := range chunks {
@@ -35,7 +35,7 @@ func (l *Reencoder) rewriteMisplaced(ctx context.Context) (done int64, more bool
 		if !ok {
 			return done, false, nil
 		}
-		if !l.cfg.Misplaced()(storage.PGID(n.Ref.Pg), n.Class, int64(n.Ref.Length)) { // the drives may have filled since
+		if !l.cfg.Planner.Misplaced()(storage.PGID(n.Ref.Pg), n.Class, int64(n.Ref.Length)) { // the drives may have filled since
 			continue
 		}
 		own := func(object storage.StorageClass) storage.StorageClass { return cmp.Or(object, n.Class) }

@@ -32,7 +32,7 @@ func LatestFailureMS(t *topology.Topology) (ms int64) {
 
 // Missed returns what the attempts so far have shown. It is safe for concurrent use.
 func (w *Rows) Missed() Missed {
-	m, t := &w.missed, w.cfg.Topology()
+	m, t := &w.missed, w.cfg.Cluster.Topology()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	most := m.repaired

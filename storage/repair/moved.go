@@ -21,7 +21,7 @@ func (c *chunk) shardsInPlace(pg *topology.PG) *chunk {
 // readable chunk to the other workers, which rebuild the missing shards.
 func (r *Relink) gather(ctx context.Context, c *chunk, ref *metapb.ChunkRef) error {
 	stripes, k := stripesOf(ref), int(ref.K)
-	x := examiner{topology: r.cfg.Topology(), stores: r.cfg.Stores}
+	x := examiner{topology: r.cfg.Cluster.Topology(), cluster: r.cfg.Cluster}
 	pg, ok := x.topology.PGs[storage.PGID(ref.Pg)]
 	if !ok || c.shardsInPlace(&pg).enough(stripes, k) || !c.enough(stripes, k) {
 		return nil
@@ -31,7 +31,7 @@ func (r *Relink) gather(ctx context.Context, c *chunk, ref *metapb.ChunkRef) err
 		return err
 	}
 	for _, sh := range c.shards {
-		t := r.cfg.Topology()
+		t := r.cfg.Cluster.Topology()
 		pg, i := t.PGs[pg.ID], int(sh.index)
 		if i >= len(pg.Drives) || int(sh.stripe) >= stripes || c.shardsInPlace(&pg).found(stripes, nil)[sh.stripe]&(1<<i) != 0 {
 			continue
@@ -40,7 +40,7 @@ func (r *Relink) gather(ctx context.Context, c *chunk, ref *metapb.ChunkRef) err
 			if err := r.cfg.Meta.Move(ctx, &pg, i, drive, previous); err != nil {
 				return err
 			}
-		} else if store := r.cfg.Stores(pg.Drives[i]); store != nil && active(t, pg.Drives[i]) {
+		} else if store := r.cfg.Cluster.Store(pg.Drives[i]); store != nil && active(t, pg.Drives[i]) {
 			id := storage.ShardID{PG: pg.ID, Chunk: c.id, Stripe: sh.stripe, Index: sh.index}
 			if err := copyShard(ctx, sh.src.store, store, id, sh.bytes, pg.Epoch); err != nil {
 				return err

@@ -37,7 +37,7 @@ func (t observedPlane) RebuildUnverified(ctx context.Context, owner storage.Owne
 // snapshot can bring back a row whose chunk some drives have deleted. These reject its shards, so the data is written to
 // another chunk. Errors: Unavailable, Corrupt.
 func (k *DamageRegistry) confirmGone(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, rebuilt error) error {
-	if k == nil || !errs.Is(rebuilt, errs.Gone) || len(ref.GetId()) != len(storage.ChunkID{}) {
+	if !errs.Is(rebuilt, errs.Gone) || len(ref.GetId()) != len(storage.ChunkID{}) {
 		return rebuilt
 	}
 	id := storage.ChunkID(ref.Id)
@@ -46,14 +46,11 @@ func (k *DamageRegistry) confirmGone(ctx context.Context, owner storage.Owner, r
 		return errs.Newf(errs.Unavailable, "repair", id.String(), "a drive has deleted the chunk, and its row cannot be read: %v", err)
 	}
 	// The search could link a copy that is about to be discarded, because each rejoin lets it accept younger chunks.
-	if named != nil && searching(k.cfg.Topology()) {
+	if named != nil && searching(k.cfg.Cluster.Topology()) {
 		return errs.New(errs.Unavailable, "repair", id.String(), "drives have deleted its shards, and cairn still searches for another copy")
 	}
 	if named != nil {
-		if err = rebuilt; k.cfg.Rewrite != nil {
-			err = k.cfg.Rewrite(ctx, owner, named)
-		}
-		if err != nil {
+		if err := k.cfg.Rewriter.Rewrite(ctx, owner, named); err != nil {
 			return errs.Newf(errs.Corrupt, "repair", id.String(), "drives have deleted its shards, and it cannot be written again: %v", err)
 		}
 	}

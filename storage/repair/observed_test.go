@@ -33,19 +33,18 @@ func TestChunkThatARowNamesIsGoneOnlyAfterItsRewrite(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			w := newWorld(2, 1)
 			o := w.put("k", w.AddPG(storage.Scheme{K: 1, M: 1}, 1, 2), 5000, 0)
-			top, rewrites := &topology.Topology{Format: topology.FormatNewest}, 0
+			rewriter := &fakeRewriter{err: c.rewriteErr}
 			if c.searches {
-				top.Relink = 1
+				w.Update(func(t *topology.Topology) { t.Format, t.Relink = topology.FormatNewest, 1 })
 			}
 			if c.deleted {
 				delete(w.rows, "k")
 			}
-			k := NewDamageRegistry(DamageRegistryConfig{
-				Topology: func() *topology.Topology { return top }, Refers: w,
-				Rewrite: func(context.Context, storage.Owner, *metapb.ChunkRef) error { rewrites++; return c.rewriteErr },
-			})
+			k := w.known(nil)
+			k.cfg.Rewriter = rewriter
 			owner := storage.Owner{Bucket: 1, Key: "k", Write: o.write}
 			err := k.ObserveRebuilds(tombstoned{}).Rebuild(t.Context(), owner, o.data.Chunks[0], []int{0})
+			rewrites := int(rewriter.calls.Load())
 			if errs.KindOf(err) != c.want || rewrites != c.rewrites {
 				t.Errorf("%s: got %v after %d rewrites, want %v after %d", name, err, rewrites, c.want, c.rewrites)
 			}

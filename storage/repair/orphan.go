@@ -11,20 +11,23 @@ import (
 	"cairn/storage/topology"
 )
 
-// Complete returns an error if rows of objects are missing, or if that is unknown. In this case, a chunk without
-// references may be the only copy of an object. If Complete is nil, there is no such check.
-type Complete func(ctx context.Context) error
+// RowChecker finds out whether the metadata has lost rows: checker.CompleteRows.
+type RowChecker interface {
+	// CheckRows returns an error if rows of objects are missing, or if that is unknown. In this case, a chunk without
+	// references may be the only copy of an object.
+	CheckRows(ctx context.Context) error
+}
 
-// proves reports whether the absence of references to a chunk proves that the chunk is not needed. It returns only
-// errors of ctx.
-func (c Complete) proves(ctx context.Context) (bool, error) {
-	return c == nil || c(ctx) == nil, ctx.Err()
+// absenceProves reports whether the absence of references to a chunk proves that the chunk is not needed. It returns
+// only errors of ctx.
+func absenceProves(ctx context.Context, rows RowChecker) (bool, error) {
+	return rows.CheckRows(ctx) == nil, ctx.Err()
 }
 
 // orphans removes chunks without references: see Scrub.
 type orphans struct {
 	plane    Plane
-	complete Complete
+	complete RowChecker
 	log      *slog.Logger
 }
 
@@ -33,7 +36,7 @@ func (o orphans) remove(ctx context.Context, pg *topology.PG, srcs []*source, c 
 	if timeMS-c.id.BirthMS() <= storage.OrphanAge.Milliseconds() {
 		return false, nil
 	}
-	if proven, err := o.complete.proves(ctx); !proven || err != nil {
+	if proven, err := absenceProves(ctx, o.complete); !proven || err != nil {
 		return false, err
 	}
 	for _, src := range srcs {

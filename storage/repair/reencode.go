@@ -31,27 +31,30 @@ type ReencoderMeta interface {
 	Refers(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) (refers bool, timeMS int64, err error)
 }
 
-// ReencoderConfig is the configuration of a Reencoder. Meta, Rewriter, Plane, Topology, NeedReencoding and Stores are
-// required. Zero values are replaced by the defaults given here.
+// Planner decides which data is rewritten: repairadapter.Planner.
+type Planner interface {
+	// NeedReencoding returns the placement groups whose data must be rewritten. Reencoder rewrites the data of those that
+	// are closed.
+	NeedReencoding(*topology.Topology) []storage.PGID
+	// AwaitsSpace reports whether the data of a group must wait, because the drives now lack the space for it.
+	AwaitsSpace(*topology.PG) bool
+	// Misplaced returns the test of single chunks for the present topology and space.
+	Misplaced() placement.Misplaced
+}
+
+// ReencoderConfig is the configuration of a Reencoder. The fields up to Complete are required. Zero values are replaced
+// by the defaults given here.
 type ReencoderConfig struct {
 	Meta     ReencoderMeta
 	Rewriter *rewrite.Rewriter
 	Plane    Plane
-	Topology func() *topology.Topology
-	// NeedReencoding returns the placement groups whose data must be rewritten. Reencoder rewrites the data of those that
-	// are closed.
-	NeedReencoding func(*topology.Topology) []storage.PGID
-	// AwaitsSpace is plan.RewriteAwaitsSpace for the present topology and space; nil: no group waits.
-	AwaitsSpace func(*topology.PG) bool
-	// Misplaced returns plan.MisplacedIn for the present topology and space. Only Review needs it.
-	Misplaced func() placement.Misplaced
-	Stores    Stores
-	Complete  Complete                   // called before an orphan is removed
-	Local     func(storage.DriveID) bool // reports whether a drive is on this node; nil: all are. The node with the first active drive of a group is responsible for it
-	Logger    *slog.Logger
-	Parallel  int           // chunks copied at a time, at most two if they are large; default 16
-	PageMax   int           // list entries per drive kept in memory; default 4096
-	StepTime  time.Duration // duration after which a step ends; default 500 ms
+	Cluster  Cluster // the node with the first active drive of a group is responsible for it
+	Planner  Planner
+	Complete RowChecker // called before an orphan is removed
+	Logger   *slog.Logger
+	Parallel int           // chunks copied at a time, at most two if they are large; default 16
+	PageMax  int           // list entries per drive kept in memory; default 4096
+	StepTime time.Duration // duration after which a step ends; default 500 ms
 }
 
 // Reencoder is the worker that rewrites the data in placement groups that no longer fit the store, because they were
@@ -139,14 +142,14 @@ func (l *Reencoder) Status() []ReencodeGroup {
 
 // Step continues with one group for a while.
 func (l *Reencoder) Step(ctx context.Context) (done int64, more bool, err error) {
-	t := l.cfg.Topology()
+	t := l.cfg.Cluster.Topology()
 	l.refreshGroups(t)
 	if l.run == nil {
 		g := l.pick()
 		if g == nil {
 			return l.rewriteMisplaced(ctx)
 		}
-		l.run = &reencodePass{reencodeState: g, srcs: sources(t, &g.pg, l.cfg.Stores), count: ReencodeGroup{PG: g.pg.ID}}
+		l.run = &reencodePass{reencodeState: g, srcs: sources(t, &g.pg, l.cfg.Cluster), count: ReencodeGroup{PG: g.pg.ID}}
 	}
 	defer l.publish()
 	run := l.run
@@ -169,7 +172,7 @@ func (l *Reencoder) Step(ctx context.Context) (done int64, more bool, err error)
 			run.page = nil
 			continue
 		}
-		if l.cfg.AwaitsSpace != nil && l.cfg.AwaitsSpace(&run.pg) {
+		if l.cfg.Planner.AwaitsSpace(&run.pg) {
 			return done, false, l.giveUp(ctx, run, errs.New(errs.DriveFull, "", "", "the remaining space is for uploads: delete objects or snapshots of the file system, or add drives"))
 		}
 		batch := run.page[:l.together(run)]
@@ -208,7 +211,7 @@ func (l *Reencoder) refreshGroups(t *topology.Topology) {
 	l.seen = t.Version
 	old := l.groups
 	l.groups = map[storage.PGID]*reencodeState{}
-	for _, id := range l.cfg.NeedReencoding(t) {
+	for _, id := range l.cfg.Planner.NeedReencoding(t) {
 		pg := t.PGs[id]
 		if !l.mine(t, &pg) {
 			continue
@@ -234,7 +237,7 @@ func (l *Reencoder) refreshGroups(t *topology.Topology) {
 
 func (l *Reencoder) mine(t *topology.Topology, pg *topology.PG) bool {
 	i := slices.IndexFunc(pg.Drives, func(id storage.DriveID) bool { return active(t, id) })
-	return i >= 0 && (l.cfg.Local == nil || l.cfg.Local(pg.Drives[i]))
+	return i >= 0 && l.cfg.Cluster.Local(pg.Drives[i])
 }
 
 // pick returns the next group: one that was not counted yet or, if there is none, the closed group with the least
@@ -378,14 +381,14 @@ func (l *Reencoder) reencode(ctx context.Context, run *reencodePass, c *chunk,
 // Rewrite moves the data of a chunk to a new one. If it returns nil, no version or part refers to the old one. It is safe
 // for concurrent use.
 func (l *Reencoder) Rewrite(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef) error {
-	_, _, err := l.rewrite(ctx, owner, storage.ChunkID(ref.Id), l.classAfter(l.cfg.Topology().PGs[storage.PGID(ref.Pg)].Class))
+	_, _, err := l.rewrite(ctx, owner, storage.ChunkID(ref.Id), l.classAfter(l.cfg.Cluster.Topology().PGs[storage.PGID(ref.Pg)].Class))
 	return err
 }
 
 // classAfter returns the argument of rewrite for a chunk in a group of a class.
 func (l *Reencoder) classAfter(group storage.StorageClass) func(storage.StorageClass) storage.StorageClass {
 	return func(object storage.StorageClass) storage.StorageClass {
-		return placement.RewriteClass(l.cfg.Topology(), group, cmp.Or(object, group))
+		return placement.RewriteClass(l.cfg.Cluster.Topology(), group, cmp.Or(object, group))
 	}
 }
 

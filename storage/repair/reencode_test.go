@@ -15,6 +15,7 @@ import (
 	"cairn/storage/base/errs"
 	"cairn/storage/chunkio"
 	"cairn/storage/chunkio/rewrite"
+	"cairn/storage/placement"
 	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 )
@@ -90,7 +91,7 @@ func TestLift(t *testing.T) {
 		young, old := w.orphan(one, time.Now().Add(-time.Hour)), w.orphan(one, time.Now().Add(-storage.OrphanAge-time.Hour))
 		var order []storage.Key
 		l := NewReencoder(ReencoderConfig{
-			Meta: w, Plane: w, Topology: w.Topology, Stores: w.Store, NeedReencoding: func(*topology.Topology) []storage.PGID { return []storage.PGID{one, two} },
+			Meta: w, Plane: w, Cluster: w, Planner: outgrown{one, two}, Complete: w,
 			Rewriter: &rewrite.Rewriter{Plane: w, Topology: w.Topology, BirthMS: func() int64 { return time.Now().UnixMilli() }, Propose: func(ctx context.Context, op *metapb.RewriteDataOp) error {
 				w.mu.Lock()
 				order = append(order, storage.Key(op.Key))
@@ -141,3 +142,10 @@ func TestLift(t *testing.T) {
 		}
 	})
 }
+
+// outgrown is a Planner that wants these groups rewritten, and has the space for them.
+type outgrown []storage.PGID
+
+func (o outgrown) NeedReencoding(*topology.Topology) []storage.PGID { return o }
+func (outgrown) AwaitsSpace(*topology.PG) bool                      { return false }
+func (outgrown) Misplaced() placement.Misplaced                     { return nil }

@@ -35,6 +35,10 @@ type RelinkMeta interface {
 	Rewrite(ctx context.Context, op *metapb.RewriteDataOp) error
 	// Relinked ends the search that began with a restore.
 	Relinked(ctx context.Context, sinceMS int64) error
+	// DrivesComplete reports whether the topology contains all existing drives. After a restore, the drives that joined
+	// after the backup must first be recorded again. While it returns false, the search ends when the drives have not
+	// changed for RelinkConfig.Settle.
+	DrivesComplete(ctx context.Context) bool
 }
 
 // WrittenRow is the result of a write.
@@ -48,25 +52,19 @@ type WrittenRow struct {
 	Encryption *metapb.Encryption // of the version, or of the version to which the part belongs
 }
 
-// RelinkConfig configures a Relink. All fields except Here, Complete, Logger, File and the numbers are required.
+// RelinkConfig configures a Relink. All fields except Logger, File and the numbers are required.
 type RelinkConfig struct {
-	Meta     RelinkMeta
-	Keys     RelinkKeys
-	Bodies   *compress.Plane
-	Crypt    *crypt.Crypt
-	Topology func() *topology.Topology
-	Stores   Stores
-	Here     func() bool // whether this node works for the entire store; nil means yes
-	// Complete reports whether the topology contains all existing drives. After a restore, the drives that joined after
-	// the backup must first be recorded again. If Complete returns false, the search ends when the drives have not changed
-	// for Settle. nil is the same as always false.
-	Complete func(ctx context.Context) bool
-	Logger   *slog.Logger
-	File     walker.File   // keeps the position across restarts
-	PageMax  int           // list entries per drive kept in memory; default 4096
-	HeldMax  int           // chunks kept in memory because their write has others; further chunks are left to other passes; default 100,000
-	Retry    time.Duration // time before the next pass; default 20 s
-	Settle   time.Duration // see Complete; default 3 min
+	Meta    RelinkMeta
+	Keys    RelinkKeys
+	Bodies  *compress.Plane
+	Crypt   *crypt.Crypt
+	Cluster Cluster
+	Logger  *slog.Logger
+	File    walker.File   // keeps the position across restarts
+	PageMax int           // list entries per drive kept in memory; default 4096
+	HeldMax int           // chunks kept in memory because their write has others; further chunks are left to other passes; default 100,000
+	Retry   time.Duration // time before the next pass; default 20 s
+	Settle  time.Duration // see RelinkMeta.DrivesComplete; default 3 min
 }
 
 // Relink is the worker that completes a restore from a backup. The rows in the backup refer to the chunks at the time
@@ -85,6 +83,8 @@ type RelinkConfig struct {
 // of a pass. If there are too many, the pass keeps those with the lowest write IDs, and the next pass continues with
 // the others. So a round of passes covers everything, even with little memory.
 type Relink struct {
+	requested bool // made by Search, which runs on any node
+
 	cfg    RelinkConfig
 	walker *walker.Walker[relinkPosition]
 	run    *relinkRun
@@ -205,8 +205,8 @@ func (r *Relink) count(fn func(*RelinkStats)) {
 
 // Step continues the search, up to the end of a pass.
 func (r *Relink) Step(ctx context.Context) (done int64, more bool, err error) {
-	t := r.cfg.Topology()
-	idle := (t.Relink == 0 && t.KeepMS == 0) || (r.cfg.Here != nil && !r.cfg.Here())
+	t := r.cfg.Cluster.Topology()
+	idle := (t.Relink == 0 && t.KeepMS == 0) || !r.runsHere()
 	searched := !idle && r.searched(t)
 	waits := !idle && len(upDrives(t)) != len(t.SortedDrives())
 	r.count(func(s *RelinkStats) { s.Busy, s.Waits = !idle && !searched, waits })
@@ -228,6 +228,9 @@ func (r *Relink) Step(ctx context.Context) (done int64, more bool, err error) {
 	return 0, err == nil, err
 }
 
+// runsHere reports whether this node may search now.
+func (r *Relink) runsHere() bool { return r.requested || r.cfg.Cluster.Coordinates() }
+
 // searched reports whether another round would find nothing new.
 func (r *Relink) searched(t *topology.Topology) bool {
 	return r.run == nil && r.clean != nil && r.clean.scope.covers(t)
@@ -239,9 +242,10 @@ const searchTries = 5
 // Search searches all active drives once more, independently of the worker, and returns its own statistics.
 func (r *Relink) Search(ctx context.Context) (RelinkStats, error) {
 	cfg := r.cfg
-	cfg.File, cfg.Here = nil, nil
+	cfg.File = nil
 	own := NewRelink(cfg)
-	for tries := 0; !own.searched(r.cfg.Topology()); {
+	own.requested = true
+	for tries := 0; !own.searched(r.cfg.Cluster.Topology()); {
 		failed, err := own.advance(ctx)
 		if err = cmp.Or(ctx.Err(), err, failed); err == nil {
 			continue
@@ -261,7 +265,7 @@ func (r *Relink) begin(ctx context.Context, t *topology.Topology) (*relinkRun, e
 	run := &relinkRun{since: t.Relink, drives: upDrives(t), holders: map[storage.PGID][]storage.DriveID{}, pending: map[storage.Owner][]*metapb.ChunkRef{}}
 	groupBytes := map[storage.PGID]int64{}
 	for _, id := range run.drives {
-		store := r.cfg.Stores(id)
+		store := r.cfg.Cluster.Store(id)
 		if store == nil {
 			return nil, errs.New(errs.Unavailable, "relink", id.Short(), "the drive cannot list its shards now")
 		}
@@ -325,7 +329,7 @@ func (r *Relink) end() error {
 // finish records the end of the first search, unless more drives are likely to appear.
 func (r *Relink) finish(ctx context.Context) error {
 	unsure := int64(len(r.clean.unsure)) + r.clean.more
-	if time.Since(r.since) < r.cfg.Settle && (unsure > 0 || r.cfg.Complete == nil || !r.cfg.Complete(ctx)) {
+	if time.Since(r.since) < r.cfg.Settle && (unsure > 0 || !r.cfg.Meta.DrivesComplete(ctx)) {
 		return nil
 	}
 	r.next = time.Now().Add(r.cfg.Retry)
@@ -349,7 +353,7 @@ func (r *Relink) settle(ctx context.Context, owner storage.Owner, found []*metap
 	if err != nil || len(lost)+len(doubtful) == 0 {
 		return err
 	}
-	t := r.cfg.Topology()
+	t := r.cfg.Cluster.Topology()
 	found = slices.DeleteFunc(found, func(ref *metapb.ChunkRef) bool { _, known := t.PGs[storage.PGID(ref.Pg)]; return !known })
 	// The result must not depend on which group was faster.
 	slices.SortFunc(found, func(a, b *metapb.ChunkRef) int { return cmp.Or(cmp.Compare(a.Pg, b.Pg), bytes.Compare(a.Id, b.Id)) })
@@ -391,7 +395,7 @@ func (r *Relink) failed(ctx context.Context, err error, args ...any) error {
 // look makes a chunk readable if a row names or needs it. It links a needed chunk to the row of its write if the write
 // has no other chunk. Otherwise, it keeps the chunk until the end of the pass.
 func (r *Relink) look(ctx context.Context, pg storage.PGID, all []chunk, c *chunk) error {
-	group, known := r.cfg.Topology().PGs[pg]
+	group, known := r.cfg.Cluster.Topology().PGs[pg]
 	if first := storage.NewChunkID(r.run.since, 0); known && bytes.Compare(c.id[:], first[:]) < 0 && c.shardsInPlace(&group).enough(c.stripes(), int(group.Scheme.K)) {
 		return nil // it is older than the backup, and has not moved
 	}
@@ -427,7 +431,7 @@ func (r *Relink) look(ctx context.Context, pg storage.PGID, all []chunk, c *chun
 	if err := r.locate(ctx, all, c, &h, w.Class, ref); err != nil {
 		return err
 	}
-	if group, known = r.cfg.Topology().PGs[pg]; known { // otherwise, its drives are not recorded again yet, or are lost
+	if group, known = r.cfg.Cluster.Topology().PGs[pg]; known { // otherwise, its drives are not recorded again yet, or are lost
 		if !c.shardsInPlace(&group).enough(stripesOf(ref), int(ref.K)) {
 			return nil
 		}
@@ -446,7 +450,7 @@ func (r *Relink) look(ctx context.Context, pg storage.PGID, all []chunk, c *chun
 
 // locate changes the table so that readers find a chunk, as far as that is possible.
 func (r *Relink) locate(ctx context.Context, all []chunk, c *chunk, h *storage.ShardHeader, class storage.StorageClass, ref *metapb.ChunkRef) error {
-	t := r.cfg.Topology()
+	t := r.cfg.Cluster.Topology()
 	if _, known := t.PGs[h.ID.PG]; !known {
 		row := r.forgotten(t, h.ID.PG, all, h)
 		if row == nil || !c.enough(stripesOf(ref), int(ref.K)) {
@@ -465,7 +469,7 @@ func (r *Relink) locate(ctx context.Context, all []chunk, c *chunk, h *storage.S
 // lost returns the chunks in data that certainly have too few remaining shards. The doubtful ones cannot be repaired,
 // or cannot be read without drives that are down. After an error, nothing is known.
 func (r *Relink) lost(ctx context.Context, owner storage.Owner, data *metapb.Data) (lost, doubtful []*metapb.ChunkRef, err error) {
-	x := examiner{topology: r.cfg.Topology(), stores: r.cfg.Stores, refers: r.cfg.Meta}
+	x := examiner{topology: r.cfg.Cluster.Topology(), cluster: r.cfg.Cluster, refers: r.cfg.Meta}
 	for _, ref := range data.GetChunks() {
 		why, err := x.whyIncomplete(ctx, owner, ref)
 		if err != nil {
@@ -488,7 +492,7 @@ func (r *Relink) lost(ctx context.Context, owner storage.Owner, data *metapb.Dat
 // A doubtful chunk may still be the best copy. So its replacement is read completely first, and must be from before the
 // restore: a running worker may be about to discard a later one.
 func (r *Relink) replace(ctx context.Context, owner storage.Owner, w *WrittenRow, lost, doubtful, found []*metapb.ChunkRef) (bool, error) {
-	x := examiner{topology: r.cfg.Topology(), stores: r.cfg.Stores, deep: true}
+	x := examiner{topology: r.cfg.Cluster.Topology(), cluster: r.cfg.Cluster, deep: true}
 	restoredMS := x.topology.KeepMS - storage.OrphanAge.Milliseconds()
 	var free, proven []*metapb.ChunkRef
 	for _, ref := range found {

@@ -68,6 +68,8 @@ type slowRestore struct {
 func (s *slowRestore) Load() ([]byte, error) { return s.saved, nil }
 func (s *slowRestore) Save(b []byte) error   { s.saved = b; return nil }
 
+func (s *slowRestore) DrivesComplete(context.Context) bool { return false }
+
 func (s *slowRestore) SalvageKeys() (func(crypt.RecoveryKeyName) [][32]byte, error) { return nil, nil }
 
 func (s *slowRestore) Written(context.Context, storage.Owner) (WrittenRow, error) {
@@ -95,7 +97,7 @@ func TestRelinkSearchesGroupsAtOnceAndResumes(t *testing.T) {
 			}
 			w.Update(func(t *topology.Topology) { t.KeepMS = 1 })
 			s := &slowRestore{err: c.failure}
-			cfg := RelinkConfig{Meta: s, Keys: s, File: s, Topology: w.Topology, Stores: w.Store, PageMax: 2}
+			cfg := RelinkConfig{Meta: s, Keys: s, File: s, Cluster: w, PageMax: 2}
 			ctx, cancel := context.WithTimeout(t.Context(), 15500*time.Millisecond)
 			defer cancel()
 			if _, _, err := NewRelink(cfg).Step(ctx); err == nil {

@@ -38,7 +38,7 @@ func (r *Relink) newWalker() *walker.Walker[relinkPosition] {
 	return walker.New(walker.Config[relinkPosition]{
 		Name: r.Name(), Parallel: relinkGroups, File: r.cfg.File, Walk: r.walkGroup,
 		Parts: func(context.Context) ([]walker.Part[relinkPosition], error) { return r.run.parts, nil },
-		Ready: func() bool { return (r.cfg.Here == nil || r.cfg.Here()) && r.round.scope.covers(r.cfg.Topology()) },
+		Ready: func() bool { return r.runsHere() && r.round.scope.covers(r.cfg.Cluster.Topology()) },
 	})
 }
 
@@ -57,7 +57,7 @@ func (run *relinkRun) divide(scope relinkScope, groupBytes map[storage.PGID]int6
 // advance continues the search, up to the end of a pass. failed is set if a round has ended and must be repeated.
 func (r *Relink) advance(ctx context.Context) (failed, err error) {
 	if r.run == nil {
-		if r.run, err = r.begin(ctx, r.cfg.Topology()); err != nil {
+		if r.run, err = r.begin(ctx, r.cfg.Cluster.Topology()); err != nil {
 			return nil, err
 		}
 	}
@@ -91,7 +91,7 @@ func (r *Relink) walkGroup(ctx context.Context, c *walker.Cursor[relinkPosition]
 	at := c.Position()
 	var srcs []*source
 	for _, id := range r.run.holders[at.PG] {
-		store := r.cfg.Stores(id)
+		store := r.cfg.Cluster.Store(id)
 		if store == nil {
 			return errs.New(errs.Unavailable, "relink", id.Short(), "the drive does not respond")
 		}

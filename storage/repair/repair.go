@@ -21,6 +21,8 @@
 // The response Gone means that a committed delete removed the chunk in the meantime. This is no
 // error, and ends the work on the chunk.
 //
+// The workers reach the metadata and the topology through interfaces, which cluster/repairadapter implements.
+//
 // # Moving data
 //
 // There are two ways to bring a chunk to its place. If only the drive changes, a position moves:
@@ -74,8 +76,23 @@ type Referrer interface {
 	Ref(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) (*metapb.ChunkRef, error)
 }
 
-// Stores returns the shards of a drive, or nil if the drive is unreachable.
-type Stores func(storage.DriveID) storage.ShardStore
+// Cluster is what the workers know about the drives and nodes of the store: repairadapter.Cluster.
+type Cluster interface {
+	// Topology returns the newest snapshot that this node has. It can be outdated, above all after a start.
+	Topology() *topology.Topology
+	// Table returns the recorded topology. The read is linearizable.
+	Table(ctx context.Context) (*topology.Topology, error)
+	// Store returns the shards of a drive of any node, or nil if the drive is unreachable.
+	Store(storage.DriveID) storage.ShardStore
+	// Local reports whether a drive is on this node.
+	Local(storage.DriveID) bool
+	// Held returns the contents of a local drive.
+	Held(storage.DriveID) (bytes, shards int64)
+	// Scarce reports whether a drive will need its space soon.
+	Scarce(storage.DriveID) bool
+	// Coordinates reports whether this node does the work that one node does for the entire store.
+	Coordinates() bool
+}
 
 // headerOf reads the header of a shard.
 func headerOf(ctx context.Context, s storage.ShardStore, id storage.ShardID) (storage.ShardHeader, error) {

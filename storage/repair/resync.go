@@ -17,22 +17,19 @@ import (
 
 // Slots is the placement group table as used by Resync: cluster/controller.
 type Slots interface {
-	// Topology returns the newest snapshot.
-	Topology() *topology.Topology
+	Cluster
 	// ClearDirty records that the drive of slot index has all its shards: it clears DirtySince[index] and Previous[index]
 	// of the placement group. If the epoch of the group has changed, it returns Conflict.
 	ClearDirty(ctx context.Context, pg storage.PGID, index int, epoch storage.Epoch) error
 }
 
-// ResyncConfig is the configuration of a Resync. Slots, Stores, Plane and Refers are required. Zero values are replaced
+// ResyncConfig is the configuration of a Resync. Slots, Plane, Refers and Damage are required. Zero values are replaced
 // by the defaults given here.
 type ResyncConfig struct {
-	Slots    Slots
-	Stores   Stores
-	Local    func(storage.DriveID) bool // reports whether a drive is on this node; nil: all are. The node with the first dirty slot of a group is responsible for it
+	Slots    Slots // the node with the first dirty slot of a group is responsible for it
 	Plane    Plane
 	Refers   Referrer
-	Damage   *DamageRegistry // receives lost chunks, whose slots stay dirty so that Census cannot begin; may be nil
+	Damage   *DamageRegistry // receives lost chunks, whose slots stay dirty so that Census cannot begin
 	Logger   *slog.Logger
 	Now      func() time.Time // used to estimate the age of chunks, so that writes in progress are not repaired; default time.Now
 	Groups   int              // groups processed at the same time; default 8
@@ -193,7 +190,7 @@ func dirtySlots(t *topology.Topology, pg *topology.PG) (slots []int, waiting int
 
 // mine reports whether this node is responsible for filling these slots of the group.
 func (r *Resync) mine(pg *topology.PG, slots []int) bool {
-	return len(slots) > 0 && (r.cfg.Local == nil || r.cfg.Local(pg.Drives[slots[0]]))
+	return len(slots) > 0 && r.cfg.Slots.Local(pg.Drives[slots[0]])
 }
 
 // Step processes placement groups for a while. A group that cannot be completed waits for its own backoff. Step returns
@@ -389,7 +386,7 @@ func (r *Resync) pickLocked(t *topology.Topology) *resyncRun {
 
 // tellEpoch makes the drives of the group persist its epoch, and determines which of them are reachable.
 func (r *Resync) tellEpoch(ctx context.Context, t *topology.Topology, run *resyncRun) error {
-	run.srcs = sources(t, &run.pg, r.cfg.Stores)
+	run.srcs = sources(t, &run.pg, r.cfg.Slots)
 	run.srcs = slices.DeleteFunc(run.srcs, func(s *source) bool {
 		s.err = s.store.SetEpochs(ctx, map[storage.PGID]storage.Epoch{run.pg.ID: run.pg.Epoch})
 		return s.err != nil

@@ -19,7 +19,7 @@ import (
 func rot(s *storagetest.Shard) { s.Corrupt = true }
 
 func resyncer(w *world) *Resync {
-	return NewResync(ResyncConfig{Slots: w, Stores: w.Store, Plane: w, Refers: w, PageMax: 16, Parallel: 3})
+	return NewResync(ResyncConfig{Slots: w, Plane: w, Refers: w, Damage: w.known(nil), PageMax: 16, Parallel: 3})
 }
 
 func (w *world) dirty() (n int) {
@@ -57,8 +57,8 @@ func TestResyncByNode(t *testing.T) {
 	w := fillWorld()
 	var nodes []*Resync
 	for n := range byte(3) { // with drives 1 and 2, 3 and 4, 5 and 6
-		nodes = append(nodes, NewResync(ResyncConfig{Slots: w, Stores: w.Store, Plane: w, Refers: w, PageMax: 16,
-			Local: func(id storage.DriveID) bool { return (id[0]-1)/2 == n }}))
+		node := oneNode{w, func(id storage.DriveID) bool { return (id[0]-1)/2 == n }}
+		nodes = append(nodes, NewResync(ResyncConfig{Slots: node, Plane: w, Refers: w, Damage: w.known(nil), PageMax: 16}))
 	}
 	for _, n := range []byte{1, 4} {
 		w.SetState(n, topology.DriveDown)
@@ -488,7 +488,7 @@ func TestResyncComparesOnlyTheDaysThatDiffer(t *testing.T) {
 			c.meanwhile(w, pg)
 			w.SetState(2, topology.DriveActive)
 			// A second goroutine with an older topology may repeat a part of the pass, which is harmless but would count.
-			r := NewResync(ResyncConfig{Slots: w, Stores: w.Store, Plane: w, Refers: w, PageMax: 16, Parallel: 3, Groups: 1})
+			r := NewResync(ResyncConfig{Slots: w, Plane: w, Refers: w, Damage: w.known(nil), PageMax: 16, Parallel: 3, Groups: 1})
 			if compared, _, err := r.Step(t.Context()); err != nil || compared != c.compared || w.dirty() != 0 {
 				t.Errorf("%s: compared %d chunks and left %d dirty slots (%v), want %d and none", name, compared, w.dirty(), err, c.compared)
 			}

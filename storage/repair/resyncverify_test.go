@@ -58,8 +58,8 @@ func TestRebuiltHardDiskIsVerifiedAfterAllGroupsAreRedundant(t *testing.T) {
 			}
 		})
 		plane := &badWrites{world: w, t: t}
-		cfg := ResyncConfig{Slots: w, Plane: plane, Refers: w, Damage: w.known(nil), PageMax: 16, Groups: 2, StepTime: time.Nanosecond}
-		cfg.Stores = func(id storage.DriveID) storage.ShardStore { return shallowProbes{w.Drives[id]} }
+		cfg := ResyncConfig{Plane: plane, Refers: w, Damage: w.known(nil), PageMax: 16, Groups: 2, StepTime: time.Nanosecond}
+		cfg.Slots = otherStores{w, func(id storage.DriveID) storage.ShardStore { return shallowProbes{w.Drives[id]} }}
 		r := NewResync(cfg)
 		for plane.unverified.Load() < 60 && w.dirty() > 0 {
 			_, _, err := r.Step(t.Context())

@@ -55,12 +55,12 @@ type Meta interface {
 	DropRepair(ctx context.Context, ids []RowID) error
 }
 
-// RowsConfig is the configuration of Rows. Meta, Plane and Topology are required. Zero values are replaced by the
+// RowsConfig is the configuration of Rows. Meta, Plane and Cluster are required. Zero values are replaced by the
 // defaults given here.
 type RowsConfig struct {
 	Meta       Meta
 	Plane      Plane
-	Topology   func() *topology.Topology
+	Cluster    Cluster
 	Logger     *slog.Logger  // nil disables logging
 	Parallel   int           // objects repaired at the same time; default 8
 	QueueMax   int           // rows taken from one scan of all rows; default 4096
@@ -305,7 +305,7 @@ func (w *Rows) endWindow() (more bool) {
 // look queues the most urgent rows that may be tried.
 func (w *Rows) look(ctx context.Context) error {
 	start := time.Now()
-	t := w.cfg.Topology()
+	t := w.cfg.Cluster.Topology()
 	if w.newPlaces(t) {
 		w.nextLook, w.fullScan = start, start
 	}
@@ -491,7 +491,7 @@ func (w *Rows) tryRepair(ctx context.Context, row Row) (again bool, r result) {
 			continue
 		}
 		x := w.rebuild(ctx, owner, ref)
-		w.missed.tried(w.cfg.Topology(), ref, x.err == nil)
+		w.missed.tried(w.cfg.Cluster.Topology(), ref, x.err == nil)
 		switch {
 		case x.err == nil:
 			ref.Missing, cleared = 0, true
@@ -524,7 +524,7 @@ func chunkIDs(data *metapb.Data) (ids [][]byte) {
 }
 
 func (w *Rows) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef) result {
-	t := w.cfg.Topology()
+	t := w.cfg.Cluster.Topology()
 	pg, ok := t.PGs[storage.PGID(ref.Pg)]
 	if !ok {
 		return result{err: errs.Newf(errs.Unavailable, "repair", "", "placement group %d is not known", ref.Pg)}

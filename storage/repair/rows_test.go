@@ -21,7 +21,7 @@ import (
 )
 
 func rowsWorker(w *world) *Rows {
-	return NewRows(RowsConfig{Meta: w, Plane: w, Topology: w.Topology})
+	return NewRows(RowsConfig{Meta: w, Plane: w, Cluster: w})
 }
 
 func TestRowsRepairs(t *testing.T) {
@@ -372,7 +372,7 @@ func TestHealer(t *testing.T) {
 		o := w.put("a", pg, 5000, 0)
 		ref := o.data.Chunks[0]
 		woken := 0
-		h := NewHealer(HealerConfig{Plane: w, Wake: func() { woken++ }, QueueMax: 3})
+		h := NewHealer(HealerConfig{Plane: w, Damage: w.known(nil), Wake: func() { woken++ }, QueueMax: 3})
 		id := storage.ShardID{PG: pg, Chunk: storage.ChunkID(ref.Id), Stripe: 2, Index: 1}
 		if !w.Drive(2).Change(id, rot) {
 			t.Fatal("no such shard")
@@ -425,7 +425,8 @@ func TestHealerManyFail(t *testing.T) {
 		tries := 0
 		w.Fail = func(string) error { tries++; return errs.New(errs.Unavailable, "", "", "not now") }
 		var logged bytes.Buffer
-		h := NewHealer(HealerConfig{Plane: w, Logger: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+		log := slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		h := NewHealer(HealerConfig{Plane: w, Damage: w.known(nil), Wake: func() {}, Logger: log})
 		const shards = 1100
 		for i := range uint64(shards) {
 			id := storage.NewChunkID(1, i)
@@ -488,7 +489,7 @@ func TestRowsAreReadInLinearTimeAndRepairedByUrgency(t *testing.T) {
 			}
 			return nil
 		}
-		r := NewRows(RowsConfig{Meta: w, Plane: w, Topology: w.Topology, QueueMax: queue})
+		r := NewRows(RowsConfig{Meta: w, Plane: w, Cluster: w, QueueMax: queue})
 		for len(w.repairs) > rows/2 {
 			if _, more, err := r.Step(t.Context()); err != nil || !more {
 				t.Fatalf("the repair pauses with %d rows left: %v", len(w.repairs), err)

@@ -17,16 +17,15 @@ import (
 	"cairn/storage/topology"
 )
 
-// ScrubConfig is the configuration of a Scrub. Topology, Stores, Local, Plane and Refers are required. Zero values are
-// replaced by the defaults given here.
+// ScrubConfig is the configuration of a Scrub. The fields up to Damage are required. Zero values are replaced by the
+// defaults given here.
 type ScrubConfig struct {
-	Topology  func() *topology.Topology
-	Stores    Stores
-	Local     func(storage.DriveID) bool // reports whether a drive is on this node: this node reads its frames
+	Cluster   Cluster // a node reads the frames of its own drives, whose contents set the pace
+	Rest      RestSchedule
 	Plane     Plane
 	Refers    Referrer
-	Complete  Complete        // called before an orphan is removed
-	Damage    *DamageRegistry // receives corrupt shards and shards that could not be repaired; may be nil
+	Complete  RowChecker      // called before an orphan is removed
+	Damage    *DamageRegistry // receives corrupt shards and shards that could not be repaired
 	Progress  Progress        // nil: a restart begins a new pass
 	Logger    *slog.Logger
 	Now       func() time.Time // wall clock, used to estimate ages before querying a range; default time.Now
@@ -36,9 +35,6 @@ type ScrubConfig struct {
 	// StartDelay postpones a pass that has become due while the node was off. At first, other nodes are missing and the
 	// time of the ranges lags, so the pass would leave the orphans for another period.
 	StartDelay time.Duration
-	// Held returns the contents of a local drive, which set the pace. nil: only the share of the time limits it.
-	Held func(storage.DriveID) (bytes, shards int64)
-	Rest RestSchedule // nil: no drive rests
 }
 
 // Scrub is the worker that slowly reads every shard on this node's drives, so that corruption is found while there is
@@ -181,7 +177,7 @@ func (s *Scrub) add(fn func(*ScrubStats)) {
 
 // Problems returns the damaged chunks that could not be repaired, oldest problem first.
 func (s *Scrub) Problems() []Problem {
-	t := s.cfg.Topology()
+	t := s.cfg.Cluster.Topology()
 	s.bad.prune(func(k scrubKey) bool { // no pass visits a removed drive again
 		d, recorded := t.Drives[k.drive]
 		return k.drive.IsZero() || recorded && d.State != topology.DriveRemoved
@@ -203,13 +199,13 @@ func (s *Scrub) forgetRemoved(ctx context.Context) {
 	if now-last < int64(forgetRemovedEvery) || !s.probed.CompareAndSwap(last, now) {
 		return
 	}
-	t := s.cfg.Topology()
+	t := s.cfg.Cluster.Topology()
 	for _, k := range s.bad.keys() {
 		removed := t.Gone(k.pg) || slices.ContainsFunc(t.PGs[k.pg].Drives, func(id storage.DriveID) bool {
-			if !s.cfg.Local(id) || s.cfg.Rest != nil && s.cfg.Rest.Resting(id) {
+			if !s.cfg.Cluster.Local(id) || s.cfg.Rest.Resting(id) {
 				return false
 			}
-			store := s.cfg.Stores(id)
+			store := s.cfg.Cluster.Store(id)
 			return store != nil && errs.Is(probe(ctx, store, storage.ShardID{PG: k.pg, Chunk: k.chunk}), errs.Gone)
 		})
 		if removed {
@@ -233,10 +229,10 @@ func (s *Scrub) note(ctx context.Context, k scrubKey, err error) (failed bool) {
 
 // parts returns the drives of this node that are in a placement group.
 func (s *Scrub) parts(context.Context) (parts []walker.Part[scrubPosition], _ error) {
-	t := s.cfg.Topology()
+	t := s.cfg.Cluster.Topology()
 	local, placed, groups := map[storage.DriveID]bool{}, map[storage.DriveID]bool{}, map[storage.PGID]bool{}
 	for id, d := range t.Drives {
-		if d.State != topology.DriveRemoved && s.cfg.Local(id) {
+		if d.State != topology.DriveRemoved && s.cfg.Cluster.Local(id) {
 			local[id] = true
 		}
 	}
@@ -250,12 +246,10 @@ func (s *Scrub) parts(context.Context) (parts []walker.Part[scrubPosition], _ er
 	s.add(func(st *ScrubStats) { st.PGs = len(groups) })
 	for id := range placed {
 		p := walker.Part[scrubPosition]{
-			Name: id.String(), Start: scrubPosition{UntilMS: s.cfg.Now().UnixMilli()}, Away: !active(t, id) || s.cfg.Stores(id) == nil,
+			Name: id.String(), Start: scrubPosition{UntilMS: s.cfg.Now().UnixMilli()}, Away: !active(t, id) || s.cfg.Cluster.Store(id) == nil,
 		}
-		if s.cfg.Held != nil {
-			bytes, shards := s.cfg.Held(id)
-			p.Size = bytes + shards*scrubShardCost
-		}
+		bytes, shards := s.cfg.Cluster.Held(id)
+		p.Size = bytes + shards*scrubShardCost
 		parts = append(parts, p)
 	}
 	return parts, nil
@@ -278,7 +272,7 @@ type driveScrub struct {
 func (s *Scrub) walk(ctx context.Context, cursor *walker.Cursor[scrubPosition]) error {
 	d := &driveScrub{Scrub: s, cursor: cursor, pos: cursor.Position()}
 	if unhex(d.drive[:], cursor.Part) {
-		d.store = s.cfg.Stores(d.drive)
+		d.store = s.cfg.Cluster.Store(d.drive)
 	}
 	if d.store == nil {
 		return errs.New(errs.Unavailable, "scrub", d.drive.Short(), "the drive does not respond")
@@ -294,7 +288,7 @@ func (s *Scrub) walk(ctx context.Context, cursor *walker.Cursor[scrubPosition]) 
 
 // groups returns the placement groups that may have shards on the drive, in order.
 func (d *driveScrub) groups() (ids []storage.PGID) {
-	for id, pg := range d.cfg.Topology().PGs {
+	for id, pg := range d.cfg.Cluster.Topology().PGs {
 		if slices.Contains(pg.Drives, d.drive) || slices.Contains(pg.Previous, d.drive) {
 			ids = append(ids, id)
 		}
@@ -321,10 +315,10 @@ func (d *driveScrub) skipNew(id storage.ChunkID) storage.ChunkID {
 // rest keeps the share of the drive's time, and spreads the pass over its period. Error: ctx's.
 func (d *driveScrub) rest(ctx context.Context, began time.Time, units int64) error {
 	d.forgetRemoved(ctx) // a step can take days
-	if err := d.yield(ctx, began); err != nil || d.cfg.Held == nil {
+	if err := d.yield(ctx, began); err != nil {
 		return err
 	}
-	bytes, shards := d.cfg.Held(d.drive)
+	bytes, shards := d.cfg.Cluster.Held(d.drive)
 	rate := ScrubRate(bytes, shards, walker.Target(d.cfg.PassEvery))
 	if d.cursor.Behind() {
 		rate *= 2

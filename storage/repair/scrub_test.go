@@ -17,8 +17,7 @@ import (
 )
 
 func scrubber(w *world) *Scrub {
-	all := func(storage.DriveID) bool { return true }
-	return NewScrub(ScrubConfig{Topology: w.Topology, Stores: w.Store, Local: all, Plane: w, Refers: w, PageMax: 16})
+	return NewScrub(ScrubConfig{Cluster: w, Rest: w, Plane: w, Refers: w, Complete: w, Damage: w.known(nil), PageMax: 16})
 }
 
 func TestScrubHeals(t *testing.T) {
@@ -288,7 +287,7 @@ func TestScrubOnlyLocal(t *testing.T) {
 	for n := byte(1); n <= 3; n++ {
 		w.asked = 0
 		s := scrubber(w)
-		s.cfg.Local = func(id storage.DriveID) bool { return id == w.Drive(n).ID }
+		s.cfg.Cluster = oneNode{w, func(id storage.DriveID) bool { return id == w.Drive(n).ID }}
 		settle(t, s)
 		if st := s.Stats(); st.Bytes != 10000 || st.Shards != 10 || (n == 2) != (w.asked == 10) {
 			t.Fatalf("drive %d: %+v, asked %d times", n, st, w.asked)
@@ -320,7 +319,6 @@ func TestScrubRecordsShardsThatStayUnreadableAndContinues(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := fillWorld()
 		d, s := w.Drive(2), scrubber(w)
-		s.cfg.Damage = w.known(nil)
 		failures := 2 // of the first shard
 		d.Fail = func(method string) error {
 			if method == "read" && failures > 0 {
@@ -343,7 +341,6 @@ func TestScrubRecordsABadShardWhileItsRangeHasNoLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := fillWorld()
 		d, s := w.Drive(2), scrubber(w)
-		s.cfg.Damage = w.known(nil)
 		d.Change(d.Shards()[0].Header.ID, rot)
 		w.meta = func(string) error { return errs.New(errs.Unavailable, "", "", "no leader") }
 		settle(t, s)

@@ -42,13 +42,13 @@ const (
 )
 
 func (d *driveScrub) comparePage(ctx context.Context) error {
-	t, began := d.cfg.Topology(), time.Now()
+	t, began := d.cfg.Cluster.Topology(), time.Now()
 	pg := t.PGs[d.pos.PG]
 	if responsibleDrive(t, &pg) != d.drive {
 		d.pos.PG, d.pos.Chunk = d.pos.PG+1, storage.ChunkID{}
 		return nil
 	}
-	srcs := sources(t, &pg, d.cfg.Stores)
+	srcs := sources(t, &pg, d.cfg.Cluster)
 	if i := slices.IndexFunc(srcs, func(s *source) bool { return s.drive == d.drive }); i > 0 {
 		srcs[0], srcs[i] = srcs[i], srcs[0] // headers come from the first one, and count against this drive's share
 	}

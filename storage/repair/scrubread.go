@@ -192,15 +192,15 @@ func (d *driveScrub) read(ctx context.Context, sh storage.ShardInfo) error {
 // belongs reports whether the shard's position still belongs to the drive. The list may have been read long ago, and
 // Sweep may have released the shard since.
 func (d *driveScrub) belongs(id storage.ShardID) bool {
-	pg := d.cfg.Topology().PGs[id.PG]
+	pg := d.cfg.Cluster.Topology().PGs[id.PG]
 	return int(id.Index) < len(pg.Drives) && pg.Drives[id.Index] == d.drive
 }
 
 // repairShard rebuilds a bad shard. It needs the lists of the other drives to find an intact header.
 func (d *driveScrub) repairShard(ctx context.Context, id storage.ShardID) error {
-	t := d.cfg.Topology()
+	t := d.cfg.Cluster.Topology()
 	pg := t.PGs[id.PG]
-	chunks, _, _, err := page(ctx, id.PG, sources(t, &pg, d.cfg.Stores), id.Chunk, shardListPage)
+	chunks, _, _, err := page(ctx, id.PG, sources(t, &pg, d.cfg.Cluster), id.Chunk, shardListPage)
 	if err != nil || len(chunks) == 0 || chunks[0].id != id.Chunk {
 		return err
 	}

@@ -9,10 +9,16 @@ import (
 	"cairn/storage/base/retry"
 )
 
-// RestSchedule says when the hard disks of this node rest.
+// RestSchedule says when hard disks rest: controller.Controller.
 type RestSchedule interface {
+	// MayRest reports whether a drive of this node rests when it is unused.
 	MayRest(storage.DriveID) bool
+	// Resting reports whether a drive of any node rests.
 	Resting(storage.DriveID) bool
+	// GroupRests reports whether a drive of a placement group rests.
+	GroupRests(storage.PGID) bool
+	// AnyDriveRests reports whether any drive of the store rests.
+	AnyDriveRests() bool
 	// Day returns a number that changes when the daily window begins.
 	Day() int64
 }
@@ -23,7 +29,7 @@ const wakePoll = 5 * time.Second
 // ScrubPassDays is the period of the passes in days.
 const ScrubPassDays = 14
 
-func (d *driveScrub) mayRest() bool { return d.cfg.Rest != nil && d.cfg.Rest.MayRest(d.drive) }
+func (d *driveScrub) mayRest() bool { return d.cfg.Rest.MayRest(d.drive) }
 
 // awaitWindow waits until the drive is awake on another day than that of its last portion. Error: ctx's.
 func (d *driveScrub) awaitWindow(ctx context.Context) error {
@@ -32,9 +38,7 @@ func (d *driveScrub) awaitWindow(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	if d.portion = 0; d.cfg.Rest != nil {
-		d.day = d.cfg.Rest.Day()
-	}
+	d.portion, d.day = 0, d.cfg.Rest.Day()
 	return nil
 }
 

@@ -21,19 +21,15 @@ import (
 // SweepConfig is the configuration of a Sweep. All fields except the last ones are required. Zero values are replaced
 // by the defaults given here.
 type SweepConfig struct {
-	Table    func(context.Context) (*topology.Topology, error) // returns the recorded topology, read linearizably
-	Topology func() *topology.Topology                         // returns the topology that this node uses
-	Stores   Stores                                            // the drives of this node should implement storage.Releaser
-	Local    func(storage.DriveID) bool                        // drives of this node
+	Cluster  Cluster      // the drives of this node should implement storage.Releaser
+	Rest     RestSchedule // a resting drive keeps its shards until it wakes, unless it is scarce
 	Refers   Referrer
-	Complete Complete // called before the last copy of data without references is released
+	Complete RowChecker // called before the last copy of data without references is released
 	Logger   *slog.Logger
-	Scarce   func(storage.DriveID) bool // whether a drive will need its space soon; nil: no drive does
-	After    time.Duration              // how long a group must be healthy without a drive before the drive releases its shards; default 10 min
-	Retry    time.Duration              // time before remaining shards are checked again; default 1 h
-	PageMax  int                        // shards checked at a time; default 1024
-	StepTime time.Duration              // duration after which a step ends; default 500 ms
-	Rest     RestSchedule               // a resting drive keeps its shards until it wakes, unless it is scarce; may be nil
+	After    time.Duration // how long a group must be healthy without a drive before the drive releases its shards; default 10 min
+	Retry    time.Duration // time before remaining shards are checked again; default 1 h
+	PageMax  int           // shards checked at a time; default 1024
+	StepTime time.Duration // duration after which a step ends; default 500 ms
 }
 
 // These values replace SweepConfig.After and Retry on a drive with scarce space, and for a group whose data is
@@ -112,9 +108,6 @@ func NewSweep(cfg SweepConfig) *Sweep {
 	cfg.Logger = defLog(cfg.Logger)
 	cfg.After = defDur(cfg.After, 10*time.Minute)
 	cfg.Retry = defDur(cfg.Retry, time.Hour)
-	if cfg.Scarce == nil {
-		cfg.Scarce = func(storage.DriveID) bool { return false }
-	}
 	cfg.PageMax = defInt(cfg.PageMax, 1024)
 	cfg.StepTime = defDur(cfg.StepTime, 500*time.Millisecond)
 	return &Sweep{cfg: cfg, seen: map[held]sighting{}, warner: warner{log: cfg.Logger}}
@@ -135,12 +128,12 @@ func (s *Sweep) Stats() SweepStats {
 
 // Step releases some shards.
 func (s *Sweep) Step(ctx context.Context) (done int64, more bool, err error) {
-	t := s.cfg.Topology()
+	t := s.cfg.Cluster.Topology()
 	due := s.look(ctx, t)
 	if len(due) == 0 || ctx.Err() != nil {
 		return 0, false, ctx.Err()
 	}
-	table, err := s.cfg.Table(ctx)
+	table, err := s.cfg.Cluster.Table(ctx)
 	if err != nil {
 		return 0, false, err
 	}
@@ -172,10 +165,10 @@ func (s *Sweep) look(ctx context.Context, t *topology.Topology) (due []held) {
 	now, left := time.Now(), int64(0)
 	seen := map[held]sighting{}
 	for id := range t.Drives {
-		if !active(t, id) || !s.cfg.Local(id) {
+		if !active(t, id) || !s.cfg.Cluster.Local(id) {
 			continue
 		}
-		store := s.cfg.Stores(id)
+		store := s.cfg.Cluster.Store(id)
 		if store == nil {
 			continue
 		}
@@ -184,8 +177,8 @@ func (s *Sweep) look(ctx context.Context, t *topology.Topology) (due []held) {
 			s.cfg.Logger.Debug("drive contents currently unknown", "drive", id.Short(), "err", err)
 			continue
 		}
-		scarce := s.cfg.Scarce(id)
-		waits := !scarce && s.cfg.Rest != nil && s.cfg.Rest.Resting(id)
+		scarce := s.cfg.Cluster.Scarce(id)
+		waits := !scarce && s.cfg.Rest.Resting(id)
 		for pg, bytes := range sizes {
 			h := held{id, pg}
 			if takesPart(t, h) {
@@ -249,7 +242,7 @@ func (s *Sweep) begin(ctx context.Context, table *topology.Topology, due *[]held
 		if !whole || epoch != s.seen[h].epoch || !active(table, h.drive) {
 			continue // this node will get the newer table
 		}
-		run := &sweepRun{held: h, epoch: epoch, drives: table.PGs[h.pg].Drives, store: s.cfg.Stores(h.drive)}
+		run := &sweepRun{held: h, epoch: epoch, drives: table.PGs[h.pg].Drives, store: s.cfg.Cluster.Store(h.drive)}
 		if run.store == nil {
 			continue
 		}
@@ -354,7 +347,7 @@ func (s *Sweep) successors(ctx context.Context, run *sweepRun, chunks []chunk) (
 				continue
 			}
 			asked[drive] = true
-			store := s.cfg.Stores(drive)
+			store := s.cfg.Cluster.Store(drive)
 			if store == nil {
 				return nil, errs.New(errs.Unavailable, "sweep", drive.String(), "the drive that took over does not respond")
 			}
@@ -386,14 +379,14 @@ func (s *Sweep) judge(ctx context.Context, run *sweepRun, c *chunk, lacking []sh
 	}
 	if ref == nil {
 		// This is a write in progress or garbage. The collector does not remove it on this drive.
-		if c.id.BirthMS() >= s.cfg.Topology().KeepMS && s.wasRemoved(ctx, run, c.id) { // a restore keeps data without rows
+		if c.id.BirthMS() >= s.cfg.Cluster.Topology().KeepMS && s.wasRemoved(ctx, run, c.id) { // a restore keeps data without rows
 			return true, nil
 		}
 		refers, timeMS, err := s.cfg.Refers.Refers(ctx, h.Owner, c.id)
 		if err != nil || refers || timeMS-c.id.BirthMS() <= storage.OrphanAge.Milliseconds() {
 			return false, err
 		}
-		return s.cfg.Complete.proves(ctx)
+		return absenceProves(ctx, s.cfg.Complete)
 	}
 	if err := s.bring(ctx, run, c, ref, lacking); err != nil {
 		return false, errs.Wrap(errs.KindOf(err), "sweep", chunkName(h.Owner, c.id), err)
@@ -404,9 +397,9 @@ func (s *Sweep) judge(ctx context.Context, run *sweepRun, c *chunk, lacking []sh
 // wasRemoved reports whether a drive has a tombstone of a chunk. It proves that the chunk was garbage, and that no
 // reader held it.
 func (s *Sweep) wasRemoved(ctx context.Context, run *sweepRun, chunk storage.ChunkID) bool {
-	t := s.cfg.Topology()
+	t := s.cfg.Cluster.Topology()
 	for i, id := range run.witnesses {
-		store := s.cfg.Stores(id)
+		store := s.cfg.Cluster.Store(id)
 		if store == nil || !active(t, id) {
 			continue
 		}
@@ -429,7 +422,7 @@ func (s *Sweep) bring(ctx context.Context, run *sweepRun, c *chunk, ref *metapb.
 			continue
 		}
 		id := run.id(c, sh)
-		to := s.cfg.Stores(run.successor(sh.index))
+		to := s.cfg.Cluster.Store(run.successor(sh.index))
 		if to == nil || storage.PGID(ref.Pg) != run.pg {
 			return errs.New(errs.Unavailable, "", id.String(), "no other drive has this shard, and there is none to take it")
 		}

@@ -16,11 +16,16 @@ import (
 )
 
 func sweeper(w *world) *Sweep {
-	return NewSweep(SweepConfig{
-		Table: func(context.Context) (*topology.Topology, error) { return w.Topology(), nil }, Topology: w.Topology,
-		Stores: w.Store, Local: func(storage.DriveID) bool { return true }, Refers: w, PageMax: 16,
-	})
+	return NewSweep(SweepConfig{Cluster: w, Rest: w, Refers: w, Complete: w, PageMax: 16})
 }
+
+// otherTable is a world whose recorded topology comes from read.
+type otherTable struct {
+	*world
+	read func() *topology.Topology
+}
+
+func (o otherTable) Table(context.Context) (*topology.Topology, error) { return o.read(), nil }
 
 // move assigns position i of a group to drive n, like the controller.
 func (w *world) move(id storage.PGID, i int, n byte) {
@@ -95,15 +100,15 @@ func TestSweepAsItComesBack(t *testing.T) {
 		w.move(pg, 0, 7)
 		settle(t, resyncer(w))
 		s, back := sweeper(w), false
-		s.cfg.Table = func(context.Context) (*topology.Topology, error) {
+		s.cfg.Cluster = otherTable{w, func() *topology.Topology {
 			before := w.Topology()
 			if !back {
 				back = true
 				w.move(pg, 0, 1)
 				settle(t, resyncer(w))
 			}
-			return before, nil
-		}
+			return before
+		}}
 		for range 60 {
 			if settle(t, s); back {
 				break
@@ -197,7 +202,7 @@ func TestSweepBesideScrub(t *testing.T) {
 		w.AddPG(storage.Scheme{K: 1}, 1) // so that the drive stays in the pass
 		sc := scrubber(w)
 		released, ended := make(chan struct{}), make(chan error)
-		sc.cfg.Stores = func(id storage.DriveID) storage.ShardStore { return heldReads{w.Drives[id], released} }
+		sc.cfg.Cluster = otherStores{w, func(id storage.DriveID) storage.ShardStore { return heldReads{w.Drives[id], released} }}
 		go func() {
 			_, _, err := sc.Step(t.Context())
 			ended <- err

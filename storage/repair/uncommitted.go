@@ -18,8 +18,8 @@ const (
 // of its chunks, and all are older than a minute. Such a chunk stays until it is an orphan by the rule of Scrub. Its
 // write may merely be slow and still be committed, and the data must then be as safe as any other. HoldsOnlyUncommitted
 // returns false if an active drive of the group cannot be queried.
-func HoldsOnlyUncommitted(ctx context.Context, t *topology.Topology, pg *topology.PG, stores Stores, refers Referrer) bool {
-	srcs := sources(t, pg, stores)
+func HoldsOnlyUncommitted(ctx context.Context, t *topology.Topology, pg *topology.PG, cluster Cluster, refers Referrer) bool {
+	srcs := sources(t, pg, cluster)
 	for from, asked, last := (storage.ChunkID{}), 0, false; !last; {
 		chunks, next, done, err := page(ctx, pg.ID, srcs, from, 4*uncommittedMax)
 		if err != nil {

@@ -19,7 +19,7 @@ func TestForsaken(t *testing.T) {
 		is := func() bool {
 			tp := w.Topology()
 			pg := tp.PGs[id]
-			return HoldsOnlyUncommitted(t.Context(), tp, &pg, w.Store, w)
+			return HoldsOnlyUncommitted(t.Context(), tp, &pg, w, w)
 		}
 		if !is() {
 			t.Error("an empty group is not")

@@ -37,3 +37,26 @@ func (c *Client) BucketNames(ctx context.Context) func(storage.BucketID) string 
 		return name
 	}
 }
+
+// bucketsPage is the number of buckets that EachBucket reads at a time.
+const bucketsPage = 64
+
+// EachBucket calls fn with every bucket, without the fields that may be long.
+func (c *Client) EachBucket(ctx context.Context, fn func(*metapb.SysBucket) error) error {
+	for after := storage.BucketID(0); ; {
+		var page []*metapb.SysBucket
+		err := c.Configuration(ctx, func(r sysstate.Reader) (err error) {
+			page, err = r.AllBuckets(after, bucketsPage)
+			return err
+		})
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		for _, b := range page {
+			if err := fn(b); err != nil {
+				return err
+			}
+		}
+		after = storage.BucketID(page[len(page)-1].Id)
+	}
+}

@@ -241,6 +241,13 @@ func (c *Client) Do(ctx context.Context, b storage.BucketID, key storage.Key, cm
 	return res, err
 }
 
+// Rewrite proposes the command RewriteData. It returns Conflict if the data was changed or deleted since it was read.
+func (c *Client) Rewrite(ctx context.Context, op *metapb.RewriteDataOp) error {
+	cmd := &metapb.RangeCommand{Op: &metapb.RangeCommand_RewriteData{RewriteData: op}}
+	_, err := c.Do(ctx, storage.BucketID(op.Bucket), storage.Key(op.Key), cmd)
+	return err
+}
+
 // DoGroup is Do for commands that concern a range rather than a key. It returns Gone if the range was merged into
 // another one.
 func (c *Client) DoGroup(ctx context.Context, g topology.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {

@@ -550,6 +550,27 @@ func (h *Host) Status() []GroupStatus {
 	return out
 }
 
+// LedRanges returns the ranges whose leaders are in this process, which also does their background work.
+func (h *Host) LedRanges() []topology.GroupID {
+	var ids []topology.GroupID
+	for _, g := range h.Status() {
+		if g.Local && g.Group != topology.SystemGroup {
+			ids = append(ids, g.Group)
+		}
+	}
+	return ids
+}
+
+// LeadsSystem reports whether the system group's leader is in this process.
+func (h *Host) LeadsSystem() bool {
+	for _, g := range h.Status() {
+		if g.Group == topology.SystemGroup {
+			return g.Local
+		}
+	}
+	return false
+}
+
 func (g *group) status(drives []*driveStore) GroupStatus {
 	s := GroupStatus{Group: g.id}
 	conf := raft.Configuration{}

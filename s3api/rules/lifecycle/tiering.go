@@ -5,6 +5,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/placement"
 )
 
 // Days without access after which INTELLIGENT_TIERING moves an object. The archive tiers have no defaults.
@@ -16,29 +17,10 @@ const (
 // TieringRule is the rule name for tier changes, because INTELLIGENT_TIERING itself causes them and not a rule.
 const TieringRule = string(storage.IntelligentTiering)
 
-// PlaceOf returns the class whose placement groups store the data of a version. For INTELLIGENT_TIERING, this depends
-// on its tier.
-func PlaceOf(class storage.StorageClass, tier metapb.Tiering_Tier) storage.StorageClass {
-	if class != storage.IntelligentTiering {
-		return class
-	}
-	switch tier {
-	case metapb.Tiering_INFREQUENT:
-		return storage.StandardIA
-	case metapb.Tiering_ARCHIVE_INSTANT:
-		return storage.GlacierIR
-	case metapb.Tiering_ARCHIVE:
-		return storage.Glacier
-	case metapb.Tiering_DEEP_ARCHIVE:
-		return storage.DeepArchive
-	}
-	return storage.Standard
-}
-
 // Tier returns the new tier of a tier change. Each tier stores its data in a different class.
 func (a Action) Tier() metapb.Tiering_Tier {
 	for tier := metapb.Tiering_INFREQUENT; tier <= metapb.Tiering_DEEP_ARCHIVE; tier++ {
-		if PlaceOf(storage.IntelligentTiering, tier) == a.Class {
+		if placement.PlaceOf(storage.IntelligentTiering, tier) == a.Class {
 			return tier
 		}
 	}
@@ -76,7 +58,7 @@ func (r *Rules) tier(o *Object, nowMS int64) Action {
 	if to == o.Tier || due > nowMS {
 		return Action{}
 	}
-	return Action{What: Retier, Class: PlaceOf(o.Class, to), Rule: TieringRule, DueMS: due}
+	return Action{What: Retier, Class: placement.PlaceOf(o.Class, to), Rule: TieringRule, DueMS: due}
 }
 
 // coldest returns the coldest tier for which an object has not been read long enough, and since when that has been the

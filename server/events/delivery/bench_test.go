@@ -68,7 +68,8 @@ func BenchmarkQueueMemory(b *testing.B) {
 		b.Run(fmt.Sprint(events), func(b *testing.B) {
 			for b.Loop() {
 				before, to := heap(), &place{down: true}
-				w, err := New(Config{Meta: longQueue{events: events}, Open: func(*metapb.SysTarget) (target.Target, error) { return to.opened(), nil }})
+				opener := OpenerFunc(func(*metapb.SysTarget) (target.Target, error) { return to.opened(), nil })
+				w, err := New(Config{Meta: longQueue{events: events}, Opener: opener, Time: func() topology.Time { return topology.Time{} }})
 				testkit.Must(b, err)
 				wait.Until(b, time.Minute, "the window is full", func() bool {
 					w.dests.mu.Lock()

@@ -32,11 +32,22 @@ type Meta interface {
 	Targets(ctx context.Context) ([]*metapb.SysTarget, error)
 }
 
-// Config configures a Worker.
-type Config struct {
-	Meta Meta
+// Opener opens targets: events.Opener.
+type Opener interface {
 	// Open opens a target with its configuration. A nil target accepts every event and sends none.
-	Open        func(t *metapb.SysTarget) (target.Target, error)
+	Open(t *metapb.SysTarget) (target.Target, error)
+}
+
+// OpenerFunc is a function as an Opener.
+type OpenerFunc func(t *metapb.SysTarget) (target.Target, error)
+
+// Open calls f.
+func (f OpenerFunc) Open(t *metapb.SysTarget) (target.Target, error) { return f(t) }
+
+// Config configures a Worker. Meta, Opener and Time are required.
+type Config struct {
+	Meta        Meta
+	Opener      Opener
 	Logger      *slog.Logger
 	Runner      *worker.Runner // lists the loops; may be nil
 	Retention   time.Duration  // how long delivered events are kept; default 24 h
@@ -44,17 +55,14 @@ type Config struct {
 	QueueMax    uint64         // events that may be queued for a target in one range, unless the target has its own limit; default 10 million
 	QueueBytes  uint64         // of their rows; default 2 GiB
 	WindowBytes int            // of the events in memory for one target; default 16 MiB
-	// Time returns the time that determines the age of events and when timers fire (multiraft.Host.Time). nil: the time is
-	// never known, so no event is dropped for its age and no timer fires.
+	// Time returns the time that determines the age of events and when timers fire (multiraft.Host.Time). While it is
+	// unknown, no event is dropped for its age and no timer fires.
 	Time func() topology.Time
 }
 
 func (c *Config) setDefaults() {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
-	}
-	if c.Time == nil {
-		c.Time = func() topology.Time { return topology.Time{} }
 	}
 	c.Retention = cmp.Or(c.Retention, 24*time.Hour)
 	c.RetainBytes = cmp.Or(c.RetainBytes, 1<<30)
@@ -102,7 +110,7 @@ type Worker struct {
 
 // New starts a worker.
 func New(cfg Config) (*Worker, error) {
-	if cfg.Meta == nil || cfg.Open == nil {
+	if cfg.Meta == nil || cfg.Opener == nil {
 		return nil, errs.New(errs.InvalidArgument, "delivery", "", "there must be a metadata plane, and a way to open targets")
 	}
 	if cfg.Retention < 0 || cfg.RetainBytes < 0 {
@@ -111,7 +119,7 @@ func New(cfg Config) (*Worker, error) {
 	cfg.setDefaults()
 	w := &Worker{
 		cfg: cfg, poked: make(chan struct{}, 1), chores: make(chan struct{}, choresMax), ranges: map[topology.GroupID]*outbox{},
-		dests: newDestinations(cfg.Meta, cfg.Open, cfg.Logger),
+		dests: newDestinations(cfg.Meta, cfg.Opener, cfg.Logger),
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.ctx = cfg.Runner.Service(w.ctx, "event delivery")

@@ -1238,12 +1238,12 @@ func TestCloseIsPrompt(t *testing.T) {
 }
 
 func TestNewRefuses(t *testing.T) {
-	open := func(*metapb.SysTarget) (target.Target, error) { return nil, nil }
+	open := OpenerFunc(func(*metapb.SysTarget) (target.Target, error) { return nil, nil })
 	for name, c := range map[string]Config{
 		"nothing":   {},
-		"no meta":   {Open: open},
+		"no meta":   {Opener: open},
 		"no open":   {Meta: view{}},
-		"retention": {Meta: view{}, Open: open, Retention: -1},
+		"retention": {Meta: view{}, Opener: open, Retention: -1},
 	} {
 		if w, err := New(c); !errs.Is(err, errs.InvalidArgument) || w != nil {
 			t.Errorf("%s: %v", name, err)

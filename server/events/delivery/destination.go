@@ -28,11 +28,11 @@ const (
 // destinations contains the targets that target queues send to. It opens a target when that is first needed. It is safe
 // for concurrent use.
 type destinations struct {
-	meta  Meta
-	open  func(t *metapb.SysTarget) (target.Target, error)
-	log   *slog.Logger
-	stale chan struct{} // makes keep read the targets
-	turn  *target.Lock  // for reading the targets
+	meta   Meta
+	opener Opener
+	log    *slog.Logger
+	stale  chan struct{} // makes keep read the targets
+	turn   *target.Lock  // for reading the targets
 
 	mu      sync.Mutex
 	started uint64    // number of reads of the targets that have begun
@@ -79,9 +79,9 @@ type loss struct {
 	why    string // the latest reason
 }
 
-func newDestinations(meta Meta, open func(t *metapb.SysTarget) (target.Target, error), log *slog.Logger) *destinations {
+func newDestinations(meta Meta, opener Opener, log *slog.Logger) *destinations {
 	return &destinations{
-		meta: meta, open: open, log: log,
+		meta: meta, opener: opener, log: log,
 		stale: make(chan struct{}, 1), turn: target.NewLock(), byName: map[string]*destination{}, losses: map[string]*loss{},
 	}
 }
@@ -333,7 +333,7 @@ func (ds *destinations) acquire(d *destination) (*opened, time.Time) {
 	o.users++
 	ds.mu.Unlock()
 	o.once.Do(func() {
-		o.to, o.err = ds.open(o.cfg)
+		o.to, o.err = ds.opener.Open(o.cfg)
 		ds.mu.Lock()
 		defer ds.mu.Unlock()
 		if o.err == nil {

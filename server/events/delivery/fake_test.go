@@ -622,7 +622,7 @@ func wallTime() topology.Time { return topology.TimeOf(time.Now().UnixMilli()) }
 // worker starts a worker, which is closed at the end of the test at the latest.
 func (w *world) worker(id int, change ...func(*Config)) *Worker {
 	w.t.Helper()
-	cfg := Config{Meta: view{w.store, id}, Open: func(t *metapb.SysTarget) (target.Target, error) {
+	cfg := Config{Meta: view{w.store, id}, Opener: OpenerFunc(func(t *metapb.SysTarget) (target.Target, error) {
 		if t.Kind == "log" {
 			return nil, nil
 		}
@@ -632,7 +632,7 @@ func (w *world) worker(id int, change ...func(*Config)) *Worker {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		return w.places[t.Name].opened(), nil
-	}, Time: wallTime}
+	}), Time: wallTime}
 	for _, c := range change {
 		c(&cfg)
 	}

@@ -205,7 +205,8 @@ func (p *plane) counted() (delivered, dead, dropped int64) {
 
 // worker starts a worker that sends everything to a place.
 func (p *plane) worker(to *place) *Worker {
-	w, err := New(Config{Meta: p, Open: func(*metapb.SysTarget) (target.Target, error) { return to.opened(), nil }, Retention: time.Hour, Time: wallTime})
+	opener := OpenerFunc(func(*metapb.SysTarget) (target.Target, error) { return to.opened(), nil })
+	w, err := New(Config{Meta: p, Opener: opener, Retention: time.Hour, Time: wallTime})
 	if err != nil {
 		p.t.Fatal(err)
 	}

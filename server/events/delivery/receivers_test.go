@@ -73,7 +73,7 @@ func (h *hook) Send(ctx context.Context, batch []target.Message) (n int, err err
 func (h *hook) start() *Worker {
 	return h.worker(1, func(c *Config) {
 		c.WindowBytes = h.windowBytes
-		c.Open = func(*metapb.SysTarget) (target.Target, error) { return h, nil }
+		c.Opener = OpenerFunc(func(*metapb.SysTarget) (target.Target, error) { return h, nil })
 	})
 }
 

@@ -205,7 +205,9 @@ func TestDeadLettersHoldWritesUntilTheyAreDelivered(t *testing.T) {
 			h := newBrokenHook(t, &metapb.SysTarget{WhenFull: metapb.WhenFull_HOLD_WRITES, AgeMaxMs: 1000})
 			h.upload(1, "photo", 11)
 			h.storeDead()
-			h.worker(1, limit, func(c *Config) { c.Open = func(*metapb.SysTarget) (target.Target, error) { return h, nil } })
+			h.worker(1, limit, func(c *Config) {
+				c.Opener = OpenerFunc(func(*metapb.SysTarget) (target.Target, error) { return h, nil })
+			})
 			h.wantFates(3*time.Minute, map[string]int{"dead": 11})
 			if h.put(1, "k", "a") {
 				t.Errorf("%s: a write was accepted, want it rejected", name)

@@ -40,7 +40,7 @@ type Bucket struct {
 	NoDefault bool
 }
 
-// Meta is the part of the metadata plane that the worker uses, see lifecycle.Meta.
+// Meta is the part of the metadata plane that the worker uses: StoreMeta. See lifecycle.Meta.
 type Meta interface {
 	Ranges() []topology.GroupID
 	Config(ctx context.Context) (uint64, error)
@@ -59,16 +59,21 @@ type Keys interface {
 	Encrypting(ctx context.Context, h *objects.Held) (to *compress.Plane, seal *metapb.Seal, inline []byte, err error)
 }
 
-// Config configures a Worker. All fields except MayRead, Logger and the numbers are required.
+// Cluster is the part of controller.Controller that the worker uses, see lifecycle.Cluster.
+type Cluster interface {
+	Topology() *topology.Topology
+	InSession() bool
+}
+
+// Config configures a Worker. All fields except Logger and the numbers are required.
 type Config struct {
-	Meta     Meta
-	Keys     Keys
-	Plane    rewrite.Plane
-	Pins     *pins.Registry
-	MayRead  func() bool // as in lifecycle.Config
-	Topology func() *topology.Topology
-	BirthMS  func() int64
-	Logger   *slog.Logger
+	Meta    Meta
+	Keys    Keys
+	Plane   rewrite.Plane
+	Pins    *pins.Registry
+	Cluster Cluster
+	BirthMS func() int64
+	Logger  *slog.Logger
 
 	Parallel int           // versions encrypted at the same time; default 8
 	PageRows int           // rows read in one step; default 5000
@@ -127,7 +132,7 @@ func New(cfg Config) *Worker {
 	}
 	return &Worker{
 		cfg: cfg, status: map[storage.BucketID]*Status{},
-		rewriter: rewrite.Rewriter{Plane: cfg.Plane, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Topology},
+		rewriter: rewrite.Rewriter{Plane: cfg.Plane, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Cluster.Topology},
 	}
 }
 
@@ -186,7 +191,7 @@ func (w *Worker) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w.led = w.reach.Unchanged(w.cfg.Topology(), w.led)
+	w.led = w.reach.Unchanged(w.cfg.Cluster.Topology(), w.led)
 	over := !w.again.IsZero() && !time.Now().Before(w.again)
 	if w.known && config == w.config && slices.Equal(led, w.led) && !over {
 		return nil
@@ -386,7 +391,7 @@ func (w *Worker) encrypt(ctx context.Context, b Bucket, v *version) (bytes int64
 func (w *Worker) try(ctx context.Context, b Bucket, v *version) (bytes int64, changed bool, err error) {
 	pin := w.cfg.Pins.Begin()
 	defer pin.Release()
-	if w.cfg.MayRead != nil && !w.cfg.MayRead() {
+	if !w.cfg.Cluster.InSession() {
 		return 0, false, errs.New(errs.Unavailable, "encrypt", b.Name, "this node is cut off from the cluster")
 	}
 	row, err := w.cfg.Meta.Version(ctx, b.ID, v.key, v.seq)
@@ -397,7 +402,7 @@ func (w *Worker) try(ctx context.Context, b Bucket, v *version) (bytes int64, ch
 		return -1, false, nil
 	}
 	pin.Hold(v.write)
-	j := &job{w: w, bucket: b, key: v.key, class: objects.PlacementClass(row.GetAttributes(), row.GetTiering()), wrap: pin.Writer}
+	j := &job{w: w, bucket: b, key: v.key, class: placement.ClassOfRow(row.GetAttributes(), row.GetTiering()), wrap: pin.Writer}
 	op := &metapb.RewriteDataOp{
 		Bucket: uint64(b.ID), Key: []byte(v.key), VersionSeq: uint64(v.seq), WriteId: row.WriteId, Encryption: &metapb.Encryption{Mode: metapb.Encryption_SSE_S3},
 	}
@@ -466,7 +471,7 @@ func (j *job) rewrite(ctx context.Context, op *metapb.RewriteDataOp, data *metap
 		r.To, r.Seal, r.Inline = to, seal, inline
 	}
 	if chunks := data.GetChunks(); len(chunks) > 0 {
-		t := j.w.cfg.Topology()
+		t := j.w.cfg.Cluster.Topology()
 		if pg, ok := t.PGs[storage.PGID(chunks[0].Pg)]; ok {
 			r.Class = placement.RewriteClass(t, pg.Class, j.class)
 		}

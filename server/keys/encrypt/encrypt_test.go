@@ -23,6 +23,10 @@ type startingNode struct {
 
 func (n *startingNode) Ranges() []topology.GroupID { return slices.Clone(n.led) }
 
+func (*startingNode) Topology() *topology.Topology { return &topology.Topology{} }
+
+func (*startingNode) InSession() bool { return true }
+
 func (*startingNode) Config(context.Context) (uint64, error) { return 1, nil }
 
 func (*startingNode) ToEncrypt(context.Context) ([]Bucket, error) {
@@ -53,7 +57,7 @@ func (n *startingNode) Scan(_ context.Context, g topology.GroupID, _ storage.Buc
 func TestClearTextStaysReportedWhileLeadersChange(t *testing.T) {
 	for name, notReady := range map[string]int{"another range is gained": 0, "a scan is interrupted": 1} {
 		node := &startingNode{led: []topology.GroupID{topology.FirstRange}, notReady: notReady}
-		w := New(Config{Meta: node, Pins: &pins.Registry{}, Topology: func() *topology.Topology { return &topology.Topology{} }})
+		w := New(Config{Meta: node, Pins: &pins.Registry{}, Cluster: node})
 		for step := range 6 {
 			if step == 3 {
 				node.led = append(node.led, topology.FirstRange+1)

@@ -173,7 +173,7 @@ func (rep *Reporter) Inventory(ctx context.Context, q InventoryQuery, w io.Write
 	}
 	query := rangestate.SurveyQuery{Bucket: storage.BucketID(b.Id), Prefix: q.Prefix, Current: !q.All}
 	for {
-		page, next, err := rep.Survey(ctx, query)
+		page, next, err := rep.Meta.Survey(ctx, query)
 		if err != nil {
 			return rows, err
 		}

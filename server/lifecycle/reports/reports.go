@@ -5,16 +5,22 @@ import (
 	"context"
 	"time"
 
+	"cairn/cluster/controller"
 	"cairn/cluster/meta/metaclient"
 	"cairn/server/status"
-	"cairn/storage/topology"
 )
+
+// Nodes are all nodes of the store.
+type Nodes interface {
+	// AllDrives asks them for the state of their drives.
+	AllDrives(ctx context.Context) []status.Drive
+}
 
 // Reporter computes the reports of one store.
 type Reporter struct {
-	Meta     *metaclient.Client
-	Topology func() *topology.Topology
-	Drives   func(context.Context) []status.Drive // of all nodes
-	Day      time.Duration                        // the length of a day for lifecycle rules
-	Now      func() time.Time
+	Meta       *metaclient.Client
+	Controller *controller.Controller
+	Nodes      Nodes
+	Day        time.Duration // the length of a day for lifecycle rules
+	Now        func() time.Time
 }

@@ -39,7 +39,7 @@ func (rep *Reporter) Simulate(ctx context.Context, name string, override *metapb
 		},
 		AtMS: at.UnixMilli(), Day: rep.Day, Examples: examples, ExamplesMax: SimulatedExamplesMax, Drives: rep.onDrives(),
 		Survey: func(ctx context.Context, after *rangestate.LifecyclePos) ([]rangestate.LifecycleRow, *rangestate.LifecyclePos, error) {
-			return rep.Survey(ctx, rangestate.SurveyQuery{Bucket: storage.BucketID(row.Id), After: after, Uploads: true})
+			return rep.Meta.Survey(ctx, rangestate.SurveyQuery{Bucket: storage.BucketID(row.Id), After: after, Uploads: true})
 		},
 		Progress: func(rows int64) { progress(status.SimulationProgress{Rows: rows}) },
 	}
@@ -100,14 +100,14 @@ func (rep *Reporter) byteDays(row *metapb.CounterRow) float64 {
 // for large and for small data. It ignores compression and data that is still stored elsewhere. Data in metadata rows
 // counts like other small data.
 func (rep *Reporter) onDrives() func(class storage.StorageClass, size uint64) int64 {
-	drives := rep.Topology().SortedDrives()
+	drives := rep.Controller.Topology().SortedDrives()
 	factors := map[string]float64{}
 	return func(class storage.StorageClass, size uint64) int64 {
 		small := int64(size) < placement.CopiedBelow(class)
 		key := fmt.Sprint(class, small)
 		f, ok := factors[key]
 		if !ok {
-			p, err := placement.PlanFor(rep.Topology().Protection, class, drives, small)
+			p, err := placement.PlanFor(rep.Controller.Topology().Protection, class, drives, small)
 			if f = 1; err == nil {
 				f = float64(p.Scheme.Shards()) / float64(p.Scheme.K)
 			}

@@ -220,7 +220,7 @@ func sortedUsage(sums map[storage.StorageClass]*status.ClassUsage) []status.Clas
 // driveUse returns the space that is used on the drives, as reported by all nodes.
 func (rep *Reporter) driveUse(ctx context.Context) *status.DriveUse {
 	out := &status.DriveUse{}
-	for _, d := range rep.Drives(ctx) {
+	for _, d := range rep.Nodes.AllDrives(ctx) {
 		if d.BytesTotal == 0 {
 			out.Silent++
 		}

@@ -28,12 +28,12 @@ const (
 )
 
 // CompleteRows returns a check for missing rows that caches its result.
-func (c *Checker) CompleteRows() repair.Complete {
-	return (&completeRows{c: c, lock: semaphore.NewWeighted(1)}).check
+func (c *Checker) CompleteRows() repair.RowChecker {
+	return &completeRows{c: c, lock: semaphore.NewWeighted(1)}
 }
 
-// check is a repair.Complete.
-func (r *completeRows) check(ctx context.Context) error {
+// CheckRows implements repair.RowChecker.
+func (r *completeRows) CheckRows(ctx context.Context) error {
 	if err := r.lock.Acquire(ctx, 1); err != nil {
 		return err
 	}

@@ -25,7 +25,6 @@ type Expirer struct {
 	Clock       *multiraft.Host
 	LeadsSystem func() bool
 	Resting     func() bool // whether a command would wake drives. Freeing then waits, but alarms do not
-	EachBucket  func(context.Context, func(*metapb.SysBucket) error) error
 
 	passes map[uint64]expiryPass // by bucket
 }
@@ -58,7 +57,7 @@ func (e *Expirer) Step(ctx context.Context) (freed int64, _ bool, err error) {
 	counted := failed == nil
 	var shortened []*metapb.SysBucket
 	exists := map[uint64]bool{}
-	err = e.EachBucket(ctx, func(b *metapb.SysBucket) error {
+	err = e.Keeper.Meta.EachBucket(ctx, func(b *metapb.SysBucket) error {
 		used, exists[b.Id] = used || b.History != nil, true
 		if b.History.GetNextMs() != 0 {
 			shortened = append(shortened, b)

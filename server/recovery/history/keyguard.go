@@ -26,7 +26,6 @@ type KeyGuard struct {
 	Keeper      *Keeper
 	Keys        *kms.Service
 	LeadsSystem func() bool
-	EachBucket  func(context.Context, func(*metapb.SysBucket) error) error
 
 	known atomic.Pointer[keyNeeds] // read-only
 }
@@ -119,7 +118,7 @@ func (g *KeyGuard) search(ctx context.Context, needs keyNeeds) error {
 	if err != nil {
 		return err
 	}
-	return g.EachBucket(ctx, func(b *metapb.SysBucket) error {
+	return g.Keeper.Meta.EachBucket(ctx, func(b *metapb.SysBucket) error {
 		if b.History.GetDays() == 0 && sums[storage.BucketID(b.Id)].GetHidden() == 0 {
 			return nil
 		}

@@ -75,7 +75,7 @@ func (c *Collector) collect(ctx context.Context, g topology.GroupID, rs *rangeSt
 // awaitsWake reports whether a row has a chunk on resting drives. A new round begins when these wake.
 func (c *Collector) awaitsWake(rs *rangeState, r Row) bool {
 	for _, ref := range r.Row.Chunks {
-		if pg := storage.PGID(ref.Pg); c.cfg.Resting(pg) {
+		if pg := storage.PGID(ref.Pg); c.cfg.Rest.RemovalWaits(pg) {
 			if !slices.Contains(rs.resting, pg) {
 				rs.resting = append(rs.resting, pg)
 			}

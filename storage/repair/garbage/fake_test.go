@@ -227,3 +227,6 @@ func (w *world) Quiesce(context.Context) (func(storage.WriteID) bool, error) {
 	}
 	return func(id storage.WriteID) bool { return held[id] }, nil
 }
+
+func (*world) RemovalWaits(storage.PGID) bool { return false }
+func (*world) MetadataRests() bool            { return false }

@@ -108,18 +108,22 @@ type Pins interface {
 	Quiesce(ctx context.Context) (held func(storage.WriteID) bool, err error)
 }
 
-// Config is the configuration of a Collector. Meta, Plane and Pins are required. Zero values are replaced by the
+// RestSchedule says which work waits because hard disks rest: controller.Controller.
+type RestSchedule interface {
+	// RemovalWaits reports whether the rows of a placement group wait until its drives wake.
+	RemovalWaits(storage.PGID) bool
+	// MetadataRests reports whether a command would wake drives. Sweeps then wait.
+	MetadataRests() bool
+}
+
+// Config is the configuration of a Collector. Meta, Plane, Pins and Rest are required. Zero values are replaced by the
 // defaults given here.
 type Config struct {
 	Meta   Meta
 	Plane  Plane
 	Pins   Pins
+	Rest   RestSchedule
 	Logger *slog.Logger // nil disables logging
-
-	// Resting reports whether the rows of a placement group wait until its drives wake. nil: none do.
-	Resting func(storage.PGID) bool
-	// MetadataRests reports whether a command would wake drives. Sweeps then wait. nil: never.
-	MetadataRests func() bool
 
 	PageRows       int           // garbage rows read at a time; default and maximum 1000
 	RemoveChunks   int           // approximate number of chunks in one removal; default 4096
@@ -154,12 +158,6 @@ func (c *Config) setDefaults() {
 		if *d.v <= 0 {
 			*d.v = d.d
 		}
-	}
-	if c.Resting == nil {
-		c.Resting = func(storage.PGID) bool { return false }
-	}
-	if c.MetadataRests == nil {
-		c.MetadataRests = func() bool { return false }
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -201,7 +199,7 @@ type rangeState struct {
 	spent     time.Duration // time spent on this round
 	unblocked uint64        // blocks.generation at the start of this round
 	sweepAt   time.Time
-	resting   []storage.PGID // groups whose rows this round has skipped because of Config.Resting
+	resting   []storage.PGID // groups whose rows this round has skipped because of RestSchedule.RemovalWaits
 }
 
 // kept counts the rows that a round did not drop.
@@ -285,7 +283,7 @@ func (c *Collector) publish() {
 
 func (c *Collector) stepRange(ctx context.Context, g topology.GroupID, rs *rangeState) (done int64, more bool, err error) {
 	now := time.Now()
-	woke := slices.ContainsFunc(rs.resting, func(pg storage.PGID) bool { return !c.cfg.Resting(pg) })
+	woke := slices.ContainsFunc(rs.resting, func(pg storage.PGID) bool { return !c.cfg.Rest.RemovalWaits(pg) })
 	if gen := c.blocks.generation(); woke || !rs.revisit.IsZero() && (!now.Before(rs.revisit) || gen != rs.unblocked) {
 		rs.cursor, rs.revisit, rs.kept, rs.spent, rs.unblocked = ID{}, time.Time{}, kept{}, 0, gen
 		rs.resting = nil
@@ -322,7 +320,7 @@ func (c *Collector) stepRange(ctx context.Context, g topology.GroupID, rs *range
 	if len(rows) < c.cfg.PageRows {
 		c.endRound(rs)
 	}
-	if !now.Before(rs.sweepAt) && !c.cfg.MetadataRests() {
+	if !now.Before(rs.sweepAt) && !c.cfg.Rest.MetadataRests() {
 		m, err := c.cfg.Meta.Sweep(ctx, g, c.cfg.SweepRows)
 		if err != nil {
 			return done, false, err

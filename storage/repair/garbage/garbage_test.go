@@ -14,7 +14,7 @@ import (
 )
 
 func collector(w *world) *Collector {
-	return New(Config{Meta: w, Plane: w, Pins: w, PageRows: 10, RemoveChunks: 7, ExpandRows: 4})
+	return New(Config{Meta: w, Plane: w, Pins: w, Rest: w, PageRows: 10, RemoveChunks: 7, ExpandRows: 4})
 }
 
 // settle runs steps until there is no more work at the moment.

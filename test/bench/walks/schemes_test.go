@@ -66,7 +66,7 @@ func TestWideSchemesSaveSpaceAndCostDiskTime(t *testing.T) {
 func (s *store) putOnly(class storage.StorageClass, body []byte) []repair.NamedChunk {
 	testkit.Must(s.t, s.bucket.PutInClass(s.t.Context(), "large", class, body))
 	time.Sleep(5 * time.Second) // the last shards arrive
-	chunks, _, err := s.Relinker.Chunks().Named(s.t.Context(), repair.Cursor{})
+	chunks, _, err := s.Relinker.Rows.NamedChunks().Named(s.t.Context(), repair.Cursor{})
 	testkit.Must(s.t, err)
 	return chunks
 }

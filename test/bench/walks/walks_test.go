@@ -87,18 +87,24 @@ type pass func(context.Context) error
 // behind is a period that no pass can keep, so that the walk takes its largest share.
 const behind = time.Millisecond
 
+// rackPace reports the contents of a disk of the rack for each drive.
+type rackPace struct{ repair.Cluster }
+
+func (rackPace) Held(storage.DriveID) (bytes, shards int64) { return rackDiskBytes, 0 }
+
 // scrub has the pace of a disk of the rack.
 func (s *store) scrub(period time.Duration) pass {
 	w := repair.NewScrub(repair.ScrubConfig{
-		Topology: s.Controller.Topology, Stores: s.Checker.Store, Local: s.Controller.Local, Plane: s.Chunks, Refers: s.Checker.Refers,
-		PassEvery: period, Held: func(storage.DriveID) (int64, int64) { return rackDiskBytes, 0 },
+		Cluster: rackPace{s.Relinker.Cluster}, Rest: s.Controller, Plane: s.Chunks, Refers: s.Checker.Refers,
+		Complete: s.Checker.CompleteRows(), Damage: s.Repair.Damage, PassEvery: period,
 	})
 	return func(ctx context.Context) error { w.Begin(); return w.Run(ctx) }
 }
 
 func (s *store) census(period time.Duration) pass {
 	w := repair.NewCensus(repair.CensusConfig{
-		Damage: s.Repair.Damage, Named: s.Relinker.Chunks, Topology: s.Controller.Topology, Stores: s.Checker.Store, Refers: s.Checker.Refers, Every: period,
+		Damage: s.Repair.Damage, Meta: s.Relinker.Rows, Cluster: s.Relinker.Cluster, Rest: s.Controller,
+		Reviewer: s.Repair.Reencoder, Every: period,
 	})
 	return func(ctx context.Context) error {
 		s.Repair.Damage.Verified(time.Time{}, 0) // as if a drive had been replaced

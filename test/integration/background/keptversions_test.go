@@ -19,7 +19,7 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// rulesMeta is the metadata plane that server/core gives to the lifecycle worker, for one bucket. between runs between
+// rulesMeta is the metadata plane of the lifecycle worker, for one bucket. between runs between
 // a read and the command that follows from it.
 type rulesMeta struct {
 	s       *store
@@ -100,7 +100,10 @@ func TestVersionsThatARuleKeeps(t *testing.T) {
 						put("four")
 					}
 				}
-				w := lifecycle.New(lifecycle.Config{Meta: m, Pins: s.Pins, Topology: s.Controller.Topology, BirthMS: s.Meta.NowMS, Day: time.Minute, Time: s.Groups.Time})
+				w := lifecycle.New(lifecycle.Config{
+					Meta: m, Pins: s.Pins, Cluster: s.Controller, Clock: s.Groups, Expiry: s.Failover, Homes: s.Failover.Confirmer(),
+					BirthMS: s.Meta.NowMS, Day: time.Minute,
+				})
 				for range 5 {
 					if _, _, err := w.Step(s.Context()); err != nil {
 						s.Fatal(err)

@@ -13,8 +13,8 @@ import (
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/s3api/rules/lifecycle"
 	"cairn/storage"
+	"cairn/storage/placement"
 	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -59,7 +59,7 @@ func (s *store) wantTier(key string, tier metapb.Tiering_Tier) {
 	if got := row.GetTiering().GetTier(); got != tier || row.Attributes.GetStorageClass() != "INTELLIGENT_TIERING" {
 		s.Fatalf("%s is in tier %v of class %s, want %v", key, got, row.Attributes.GetStorageClass(), tier)
 	}
-	s.wantIn(key, row, lifecycle.PlaceOf(storage.IntelligentTiering, tier))
+	s.wantIn(key, row, placement.PlaceOf(storage.IntelligentTiering, tier))
 }
 
 // read reads a key and checks its bytes.

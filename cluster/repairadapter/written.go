@@ -1,19 +1,19 @@
-package core
+package repairadapter
 
 import (
 	"context"
 
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
-	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/base/errs"
+	"cairn/storage/placement"
 	"cairn/storage/repair"
 )
 
 // Written implements repair.RelinkMeta and repair.ReencoderMeta.
-func (m ranges) Written(ctx context.Context, owner storage.Owner) (w repair.WrittenRow, err error) {
-	err = m.meta.Read(ctx, owner.Bucket, owner.Key, func(v rangestate.Reader) error {
+func (m Meta) Written(ctx context.Context, owner storage.Owner) (w repair.WrittenRow, err error) {
+	err = m.Client.Read(ctx, owner.Bucket, owner.Key, func(v rangestate.Reader) error {
 		w = repair.WrittenRow{}
 		_, holder, err := v.FindHolder(owner, storage.ChunkID{})
 		if err != nil || holder == nil {
@@ -25,7 +25,7 @@ func (m ranges) Written(ctx context.Context, owner storage.Owner) (w repair.Writ
 				return err
 			}
 			a, tiering, err := objectOfUpload(v, owner, holder.UploadSeq)
-			w = repair.WrittenRow{Row: holder, Data: part.Data, Class: objects.PlacementClass(a, tiering), Size: part.Size, ETag: part.Etag}
+			w = repair.WrittenRow{Row: holder, Data: part.Data, Class: placement.ClassOfRow(a, tiering), Size: part.Size, ETag: part.Etag}
 			if part.GetData().GetSeal() != nil {
 				w.Encryption = a.GetEncryption()
 			}
@@ -34,7 +34,10 @@ func (m ranges) Written(ctx context.Context, owner storage.Owner) (w repair.Writ
 		row, err := v.StoredVersion(owner.Bucket, owner.Key, storage.Seq(holder.VersionSeq))
 		if err == nil {
 			a := row.GetAttributes()
-			w = repair.WrittenRow{Row: holder, Data: row.Data, Class: objects.PlacementClass(a, row.GetTiering()), Size: row.Size, ETag: rangestate.ContentETag(row), Encryption: a.GetEncryption()}
+			w = repair.WrittenRow{
+				Row: holder, Data: row.Data, Class: placement.ClassOfRow(a, row.GetTiering()), Size: row.Size,
+				ETag: rangestate.ContentETag(row), Encryption: a.GetEncryption(),
+			}
 		}
 		return err
 	})
@@ -42,15 +45,6 @@ func (m ranges) Written(ctx context.Context, owner storage.Owner) (w repair.Writ
 		return repair.WrittenRow{}, nil
 	}
 	return w, err
-}
-
-// isRemoved reports whether a read has failed because its row no longer exists.
-func isRemoved(err error) bool {
-	switch errs.KindOf(err) {
-	case errs.NoSuchKey, errs.NoSuchVersion, errs.NoSuchUpload, errs.NoSuchBucket, errs.InvalidPart, errs.NotFound:
-		return err != nil
-	}
-	return false
 }
 
 // objectOfUpload returns the attributes and the tiering of the object that an upload has created or will create.
@@ -94,9 +88,9 @@ func versionOfUpload(v rangestate.Reader, owner storage.Owner, upload uint64) (*
 	}
 }
 
-// versionOf returns the visible or hidden version that has the data of a write, or nil.
-func (c *Core) versionOf(ctx context.Context, owner storage.Owner) (row *metapb.ObjectRow, err error) {
-	err = c.Meta.Read(ctx, owner.Bucket, owner.Key, func(v rangestate.Reader) error {
+// VersionOf returns the visible or hidden version that has the data of a write, or nil.
+func (m Meta) VersionOf(ctx context.Context, owner storage.Owner) (row *metapb.ObjectRow, err error) {
+	err = m.Client.Read(ctx, owner.Bucket, owner.Key, func(v rangestate.Reader) error {
 		_, holder, err := v.FindHolder(owner, storage.ChunkID{})
 		switch {
 		case err != nil || holder == nil:
@@ -112,4 +106,17 @@ func (c *Core) versionOf(ctx context.Context, owner storage.Owner) (row *metapb.
 		return nil, nil
 	}
 	return row, err
+}
+
+// Holder implements repair.ReencoderMeta.
+func (m Meta) Holder(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) (holder *metapb.RepairRow, err error) {
+	err = m.Client.Read(ctx, owner.Bucket, owner.Key, func(v rangestate.Reader) (err error) {
+		var ref *metapb.ChunkRef
+		ref, holder, err = v.FindHolder(owner, chunk)
+		if err == nil && ref != nil && holder == nil {
+			err = errs.New(errs.Unavailable, "lift", string(owner.Key), "the range is led by a node of an older release")
+		}
+		return err
+	})
+	return holder, err
 }

@@ -1,4 +1,4 @@
-package reports
+package metaclient
 
 import (
 	"context"
@@ -21,10 +21,12 @@ const surveyTries = 6
 
 // Survey returns a page of a bucket's rows, wherever their range is led, and the position at which to continue, or nil
 // at the end.
-func (rep *Reporter) Survey(ctx context.Context, q rangestate.SurveyQuery) (rows []rangestate.LifecycleRow, next *rangestate.LifecyclePos, err error) {
+func (c *Client) Survey(
+	ctx context.Context, q rangestate.SurveyQuery,
+) (rows []rangestate.LifecycleRow, next *rangestate.LifecyclePos, err error) {
 	backoff := retry.Backoff{Min: time.Second, Max: time.Minute}
 	for range surveyTries {
-		rows, next, err = rep.surveyOnce(ctx, q)
+		rows, next, err = c.surveyOnce(ctx, q)
 		if k := errs.KindOf(err); err == nil || k != errs.Busy && k != errs.Unavailable && k != errs.NotLeader {
 			break
 		}
@@ -40,14 +42,14 @@ func (rep *Reporter) Survey(ctx context.Context, q rangestate.SurveyQuery) (rows
 	return rows, next, err
 }
 
-func (rep *Reporter) surveyOnce(ctx context.Context, q rangestate.SurveyQuery) ([]rangestate.LifecycleRow, *rangestate.LifecyclePos, error) {
+func (c *Client) surveyOnce(ctx context.Context, q rangestate.SurveyQuery) ([]rangestate.LifecycleRow, *rangestate.LifecyclePos, error) {
 	at := topology.Pos{Bucket: q.Bucket, Key: storage.Key(q.Prefix)}
 	if q.After != nil {
 		at.Key = max(at.Key, q.After.Key)
 	}
 	q.Limit = surveyRows
 	var page rangestate.SurveyPage
-	bounds, err := rep.Meta.ReadFrom(ctx, at, func(v rangestate.Reader) (_ topology.Bounds, err error) {
+	bounds, err := c.ReadFrom(ctx, at, func(v rangestate.Reader) (_ topology.Bounds, err error) {
 		page, err = v.Survey(&q)
 		return page.Bounds, err
 	})
