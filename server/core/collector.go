@@ -24,7 +24,7 @@ func (c *Core) makeCollector() {
 
 // addLocalStatus adds the figures that concern only this node.
 func (c *Core) addLocalStatus(s *status.Status) {
-	lc := c.lifecycleHere()
+	lc := c.Lifecycle.Report(c.nodeID())
 	s.Lifecycle, s.Audit = &lc, c.Audit.Here()
 	s.Retrieved = map[string]int64{}
 	for class, n := range c.Objects.Retrieved() {

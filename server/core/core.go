@@ -353,7 +353,7 @@ func openKnownDrives(ctx context.Context, cfg config.Config, env Env) (*Core, er
 		oc.Keys, oc.KeyID = objectKeys{c.Keys}, c.Keys.SharedID
 	}
 	oc.ManyAccesses = func() {
-		if h := c.Runner.Handle(accessFlusher{}.Name()); h != nil {
+		if h := c.Runner.Handle(lifecycle.AccessFlusher{}.Name()); h != nil {
 			h.Wake()
 		}
 	}
@@ -665,7 +665,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.Encrypt, encOptions},
 		{expirer, worker.Options{Interval: expirer.Interval(), BackoffMax: time.Minute}},
 		{c.KeyGuard, worker.Options{Interval: time.Minute, BackoffMax: 10 * time.Minute}},
-		{accessFlusher{c}, worker.Options{Interval: c.accessEvery(), BackoffMax: time.Minute}},
+		{lifecycle.AccessFlusher{Objects: c.Objects}, worker.Options{Interval: c.accessEvery(), BackoffMax: time.Minute}},
 		{&metadataEncrypter{c: c}, worker.Options{Interval: time.Minute, BackoffMax: time.Hour, Rate: rewriteRate}},
 		{keyTender{c}, worker.Options{Interval: 10 * time.Minute, BackoffMax: time.Hour}},
 		{keyServiceWatcher{c}, worker.Options{Interval: time.Minute, BackoffMax: time.Minute}},
@@ -846,7 +846,7 @@ func (c *Core) Close() error {
 		}
 	}
 	if c.Objects != nil {
-		c.flushAccesses()
+		lifecycle.AccessFlusher{Objects: c.Objects}.Flush()
 		c.flushDiscards()
 		c.flushGarbage()
 		c.closeInterrupted()

@@ -10,32 +10,9 @@ import (
 	"cairn/storage"
 )
 
-const lostLooksMax = 1000
-
 // damageHere returns what this node knows about damage.
 func (c *Core) damageHere() *overview.DamageReport {
-	s := c.Repair.Damage.Summary()
-	l := &overview.DamageReport{More: s.More, Verified: s.Verified, Counted: s.Counted, Drives: s.Drives, Rot: map[string][]uint32{}}
-	for i := range s.Damage {
-		d := &s.Damage[i]
-		if d.Lost && len(l.Lost) < lostLooksMax {
-			l.Lost = append(l.Lost, overview.LostChunk{
-				Bucket: uint64(d.Owner.Bucket), Key: []byte(d.Owner.Key), Since: d.Since, Why: d.Why, Write: d.Owner.Write[:], PG: uint32(d.PG),
-			})
-		}
-		h := uint64(14695981039346656037)
-		for _, b := range d.Chunk {
-			h = (h ^ uint64(b)) * 1099511628211
-		}
-		for n := range 64 {
-			if d.Shards&(1<<n) != 0 {
-				l.Shards = append(l.Shards, h^uint64(n))
-			}
-		}
-	}
-	for id, r := range s.Rot {
-		l.Rot[id.String()] = r.Places
-	}
+	l := overview.NewDamageReport(c.Repair.Damage)
 	l.Walks, l.Census = c.walksHere(), c.Repair.Census.Snapshot()
 	st := c.Repair.Scrub.Stats()
 	l.Scrub = status.Scrub{
@@ -69,4 +46,14 @@ func (c *Core) keysMissing() string {
 		return ""
 	}
 	return keys.Missing
+}
+
+func (c *Core) liftHere() *overview.ReencodeReport {
+	l := &overview.ReencodeReport{Groups: c.Repair.Reencoder.Status()}
+	for _, w := range c.Runner.Status() {
+		if w.Name == c.Repair.Reencoder.Name() && w.ETAOK {
+			l.Seconds = w.ETA.Seconds()
+		}
+	}
+	return l
 }

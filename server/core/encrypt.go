@@ -2,21 +2,14 @@ package core
 
 import (
 	"context"
-	"slices"
 	"time"
 
-	"cairn/proto/metapb"
-	"cairn/s3api/objects"
 	"cairn/server/keys/encrypt"
 	"cairn/server/status"
 	"cairn/server/status/overview"
-	"cairn/storage/base/errs"
 	"cairn/storage/base/worker"
 	"cairn/storage/drive/vfsx"
 )
-
-// encryptAllSetting is the setting of a bucket that is to be encrypted completely, including its existing objects.
-const encryptAllSetting = objects.EncryptAllSetting
 
 // makeEncrypt creates the worker that encrypts existing objects.
 func (c *Core) makeEncrypt(pageRows int) (*encrypt.Worker, worker.Options) {
@@ -27,46 +20,9 @@ func (c *Core) makeEncrypt(pageRows int) (*encrypt.Worker, worker.Options) {
 	return encrypt.New(cfg), worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute}
 }
 
-// EncryptAll makes cairn encrypt all unencrypted objects in a bucket, or in all buckets if name is "". If off is set,
-// it stops this. If the bucket has no encryption setting yet, new objects are encrypted, too. EncryptAll returns the
-// number of buckets that this concerns. Error: NoSuchBucket.
+// EncryptAll is encrypt.Request for this store.
 func (c *Core) EncryptAll(ctx context.Context, name string, off bool) (buckets int, err error) {
-	if name != "" {
-		return 1, c.encryptBucket(ctx, name, off)
-	}
-	err = c.Meta.EachBucket(ctx, func(row *metapb.SysBucket) error {
-		err := c.encryptBucket(ctx, row.Name, off)
-		if errs.Is(err, errs.NoSuchBucket) {
-			return nil // deleted since
-		}
-		buckets++
-		return err
-	})
-	return buckets, err
-}
-
-func (c *Core) encryptBucket(ctx context.Context, name string, off bool) error {
-	row, err := c.Meta.BucketNamed(ctx, name)
-	if err != nil {
-		return err
-	}
-	set := func(s *metapb.SetSetting) error {
-		_, err := c.Meta.Sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetBucketConfig{SetBucketConfig: &metapb.SetBucketConfigOp{Bucket: row.Id, Setting: s}}})
-		return err
-	}
-	if off {
-		return set(&metapb.SetSetting{Name: encryptAllSetting, Remove: true})
-	}
-	if !slices.ContainsFunc(row.Settings, func(s *metapb.BucketSetting) bool { return s.Name == objects.EncryptionSetting }) {
-		value, err := (&metapb.BucketEncryption{Mode: metapb.Encryption_SSE_S3}).MarshalVT()
-		if err != nil {
-			return err
-		}
-		if err := set(&metapb.SetSetting{Name: objects.EncryptionSetting, Value: value}); err != nil {
-			return err
-		}
-	}
-	return set(&metapb.SetSetting{Name: encryptAllSetting, Value: []byte("1")})
+	return encrypt.Request(ctx, c.Meta, name, off)
 }
 
 // encryptingHere returns the progress and the findings of this node's encryption worker.

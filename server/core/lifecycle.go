@@ -63,29 +63,6 @@ func (c *Core) Expiry(cfg *metapb.LifecycleConfig, o rules.Object) (at time.Time
 	return rules.Expires(cfg, o, c.LifecycleDay())
 }
 
-// lifecycleHere returns what the lifecycle worker of this node has done and still has to do.
-func (c *Core) lifecycleHere() status.Lifecycle {
-	s := c.Lifecycle.Status()
-	now := c.Groups.Time().Std()
-	out := status.Lifecycle{
-		Node: string(c.nodeID()), Day: c.LifecycleDay().String(), Rounds: s.Rounds, Running: s.Running, Rows: s.Rows, Seconds: s.Took.Seconds(),
-		Expired: s.Expired, Removed: s.Removed, Aborted: s.Aborted, Transitioned: s.Transitioned, Retiered: s.Retiered, MovedBytes: s.MovedBytes, Error: s.LastErr,
-	}
-	if !s.Ended.IsZero() {
-		ended := s.Ended.UTC()
-		out.Ended = &ended
-	}
-	for _, r := range s.Rules {
-		lag := r.Lag(now)
-		out.Due += r.Due
-		out.LagSeconds = max(out.LagSeconds, lag.Seconds())
-		out.Rules = append(out.Rules, status.LifecycleRule{
-			Bucket: r.Bucket, Rule: r.Rule, Done: r.Done, Due: r.Due, LagSeconds: lag.Seconds(), Waiting: r.Waiting,
-		})
-	}
-	return out
-}
-
 // lifecycleTrouble describes the rules that do not keep up, or returns "". It omits errors, which may name objects.
 func lifecycleTrouble(all []lifecycle.RuleStatus) string {
 	var due int64
@@ -127,29 +104,7 @@ func (c *Core) LifecycleStatus(ctx context.Context) []status.Lifecycle {
 	return out
 }
 
-// accessFlusher is the worker that records which versions in INTELLIGENT_TIERING were read on this node.
-type accessFlusher struct{ c *Core }
-
-func (accessFlusher) Name() string { return "accesses" }
-
-func (f accessFlusher) Step(ctx context.Context) (int64, bool, error) {
-	n, more, err := f.c.Objects.FlushAccesses(ctx)
-	return int64(n), more, err
-}
-
 // accessEvery returns how often accesses are recorded.
 func (c *Core) accessEvery() time.Duration {
 	return min(time.Minute, max(c.LifecycleDay()/20, 100*time.Millisecond))
-}
-
-// accessesWait limits the time for recording the last accesses when the process ends.
-const accessesWait = 2 * time.Second
-
-// flushAccesses records the accesses since the last step of the worker.
-func (c *Core) flushAccesses() {
-	ctx, cancel := context.WithTimeout(context.Background(), accessesWait)
-	defer cancel()
-	for more, err := true, error(nil); more && err == nil; {
-		_, more, err = c.Objects.FlushAccesses(ctx)
-	}
 }

@@ -44,7 +44,7 @@ func (c *Core) lookHere() *overview.NodeReport {
 		l.Interrupted = c.Repair.Interrupted.Bytes()
 		l.Moves = c.moves.Report()
 		l.Leftover = c.Repair.Sweep.Stats().Left
-		lc := c.lifecycleHere()
+		lc := c.Lifecycle.Report(c.nodeID())
 		l.Lifecycle = &lc
 		l.Events, l.Missed = c.Events.WorkersHere(), c.Repair.Rows.Missed()
 		l.Damage, l.DamagedMetadata = c.damageHere(), c.Checker.DamagedMetadata()

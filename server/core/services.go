@@ -56,7 +56,7 @@ func (c *Core) makeRecovery() {
 	c.Checker = &checker.Checker{
 		Node: n, Meta: c.Meta, Chunks: c.Chunks, Objects: c.Objects, Findings: &c.found, Now: now,
 		Voters: c.cfg.MetaVoters, DataDir: c.cfg.DataDir, SortBytes: int(c.Memory.Sorter),
-		Refers: c.repairMeta(), Store: c.store, ReadSystem: c.readSystemCopy, RangeFrom: c.rangeFrom, EachRow: c.eachRow,
+		Refers: c.repairMeta(), Store: c.store, ReadSystem: c.readSystemCopy, Exporter: c.exporter(),
 		IsEmpty: c.holdsNothing, InHistory: c.inHistory, VerifyImport: c.Imports.Verify, Status: c.Status, NodeReports: c.looks,
 		Checkpoint: c.progressFile(verifyName, verify.CheckpointBytesMax),
 		Secrets: checker.Secrets{

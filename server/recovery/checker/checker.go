@@ -20,7 +20,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/s3api/objects"
-	"cairn/server/recovery/backup"
+	"cairn/server/recovery/backup/export"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/server/status/overview"
@@ -49,11 +49,10 @@ type Checker struct {
 	Checkpoint walker.File // of Verify
 	Voters     int         // as configured for each metadata group; 0: as many as the drives allow
 
+	Exporter     export.Exporter
 	Refers       repair.Referrer
 	Store        func(storage.DriveID) storage.ShardStore
 	ReadSystem   func(context.Context, func(pebble.Reader) error) error // reads the system group on any node
-	RangeFrom    func(context.Context, *backup.Pos) (topology.GroupID, error)
-	EachRow      func(context.Context, topology.GroupID, func(key, value []byte) error) error
 	InHistory    func(context.Context, storage.Owner) bool
 	IsEmpty      func(context.Context, *topology.PG) bool
 	Status       func(context.Context) status.Status

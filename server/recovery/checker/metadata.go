@@ -62,7 +62,7 @@ func (v *verifier) walkOnce(ctx context.Context, at topology.Pos, fn func(*range
 	out = &verify.Range{Group: g}
 	x := rangestate.NewExaminer(func(what, why string) { out.Faults = append(out.Faults, verify.Fault{What: what, Why: why}) })
 	rows := bucketRows{}
-	err = v.c.EachRow(ctx, g, func(key, value []byte) error {
+	err = v.c.Exporter.EachRow(ctx, g, func(key, value []byte) error {
 		it := x.Row(key, value)
 		if it == nil {
 			return nil

@@ -41,7 +41,7 @@ func (v *verifier) limit(ctx context.Context) (context.Context, context.CancelFu
 func (v *verifier) rangeFrom(ctx context.Context, at topology.Pos) (topology.GroupID, error) {
 	limited, cancel := v.limit(ctx)
 	defer cancel()
-	g, err := v.c.RangeFrom(limited, &backup.Pos{Bucket: uint64(at.Bucket), Key: []byte(at.Key)})
+	g, err := v.c.Exporter.RangeFrom(limited, &backup.Pos{Bucket: uint64(at.Bucket), Key: []byte(at.Key)})
 	if err != nil && ctx.Err() == nil && (limited.Err() != nil || errs.Is(err, errs.Timeout)) {
 		err = errs.New(errs.Unavailable, "", "", "its leader does not respond")
 	}
