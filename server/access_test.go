@@ -758,8 +758,8 @@ func sessionsAndIAM(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		req.SetBasicAuth(part(session, "AccessKeyId"), part(session, "SecretAccessKey"))
 		req.Header.Set("X-Amz-Security-Token", token)
+		sdktest.SignAdmin(t, req, part(session, "AccessKeyId"), part(session, "SecretAccessKey"))
 		resp, err := http.DefaultClient.Do(req)
 		if err != nil {
 			t.Fatal(err)

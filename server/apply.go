@@ -94,31 +94,17 @@ func (s *Server) putUserKey(ctx context.Context, in *admin.UserKeySpec) (out adm
 		return out, nil
 	}
 	if out.Differs = true; in.Plan {
-		if in.Replay == "" && !in.Disabled {
-			return out, checkNotRevoked(ctx, d, key)
-		}
 		return out, nil
 	}
 	replay, err := iam.ParseReplay(in.Replay)
 	if err != nil {
 		return out, err
 	}
-	replay.Source = cmp.Or(replay.Source, iam.FileSource("")) // the command of 0.4.0 names none
+	replay.Source = cmp.Or(replay.Source, iam.FileSource("")) // a script may name none, and must not undo revocations either
 	if replay.Confirm != "" {
 		addAuditParam(ctx, "confirm", errs.Clip(replay.Confirm))
 	}
 	return out, d.PutSecret(iam.WithReplay(ctx, replay), in.User, key)
-}
-
-// checkNotRevoked rejects a revoked secret in a plan of 0.4.0. That command does not ask for revocations, so it would
-// delete a user's working key, and then fail to create the other one.
-func checkNotRevoked(ctx context.Context, d *iam.Directory, key iam.ChosenKey) error {
-	source := iam.FileSource("")
-	found, err := d.Revocation(ctx, iam.RevocableSecret(key.ID, key.Secret), source)
-	if err != nil || found == nil || found.Source == source {
-		return err
-	}
-	return errs.Newf(errs.InvalidArgument, "", "", "%s: give the key a new secret, or upgrade the command to confirm the change", found.Text)
 }
 
 // findRevocation serves admin.FindRevocation. Like a plan, it can confirm a guessed secret.

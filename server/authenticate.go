@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"cairn/s3api"
 	"cairn/s3api/auth/policy"
 	"cairn/s3api/objects"
 	"cairn/s3api/wire/s3err"
@@ -12,11 +11,6 @@ import (
 	"cairn/server/config"
 	"cairn/storage/base/errs"
 )
-
-// acceptsBasic is admin.Config.AcceptsBasic. The requests of the console never leave this process.
-func (s *Server) acceptsBasic(ctx context.Context) bool {
-	return s.cfg.LegacyAuth != config.LegacyOff || s3api.IsSignedHere(ctx)
-}
 
 // Root implements admin.Guard.
 func (g guard) Root(ctx context.Context, accessKey, secretKey string) error {

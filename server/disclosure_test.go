@@ -21,6 +21,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/storage/base/errs"
+	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -46,7 +47,7 @@ func (l *lab) adminText(user, method, path, body string) string {
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, method, l.admin.Base+path, strings.NewReader(body))
 	l.must(nil, err)
-	r.SetBasicAuth(l.keys[user][0], l.keys[user][1])
+	sdktest.SignAdmin(l.T, r, l.keys[user][0], l.keys[user][1])
 	resp, err := http.DefaultClient.Do(r)
 	l.must(nil, err)
 	defer resp.Body.Close()

@@ -13,6 +13,7 @@ import (
 
 	"cairn/s3api/wire/routing"
 	"cairn/server"
+	"cairn/test/testkit/sdktest"
 )
 
 // everyRoute checks that the routes of an API whose paths contain part match a list.
@@ -134,7 +135,7 @@ POST/v1/cluster/finalize POST/v1/cluster/rotate-ca POST/v1/cluster/moves
 		if err != nil {
 			t.Fatal(err)
 		}
-		req.SetBasicAuth(who[as][0], who[as][1])
+		sdktest.SignAdmin(t, req, who[as][0], who[as][1])
 		resp, err := http.DefaultClient.Do(req)
 		if err != nil {
 			t.Fatal(err)

@@ -84,8 +84,7 @@ func (s *Server) peerClient(addr string) *admin.Client {
 	host, _, _ := net.SplitHostPort(addr) // the configuration is valid
 	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: headerBytesMax, TLSClientConfig: admin.ClientTLS(cmp.Or(host, "localhost"), s.cfg.AdminCA, s.cfg.TLSCert)}
 	return &admin.Client{
-		Base: config.AdminURL(addr, s.cfg.AdminTLS), MaySendSecret: s.cfg.LegacyAuth == config.LegacySend,
-		AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey,
+		Base: config.AdminURL(addr, s.cfg.AdminTLS), AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey,
 		HTTP: &http.Client{Timeout: peerTimeout, Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }},
 	}
 }

@@ -50,7 +50,7 @@ func TestListenersBelieveOnlyTrustedProxies(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			req.SetBasicAuth(key, secret)
+			sdktest.SignAdmin(t, req, key, secret)
 			resp, err := proxy.RoundTrip(req)
 			if err != nil {
 				t.Fatal(err)
@@ -106,7 +106,7 @@ func TestAddressRulesFailClosedBehindAnUntrustedProxy(t *testing.T) {
 			return l.through(p, l.console+"/"+link.Path+"?as=save&f=a", func(*http.Request) {})
 		},
 		"admin API": func(p addedHeaders) int {
-			return l.through(p, l.admin.Base+"/v1/status", func(r *http.Request) { r.SetBasicAuth(zoe.Key, zoe.Secret) })
+			return l.through(p, l.admin.Base+"/v1/status", func(r *http.Request) { sdktest.SignAdmin(t, r, zoe.Key, zoe.Secret) })
 		},
 		"console's S3":    func(p addedHeaders) int { return console(p, "/api/file?bucket=copies&key=a") },
 		"console's admin": func(p addedHeaders) int { return console(p, "/api/admin/v1/status") },

@@ -12,6 +12,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/test/testkit"
+	"cairn/test/testkit/sdktest"
 )
 
 func TestRestoreNeedsThePermissionsOfItsEffect(t *testing.T) {
@@ -43,7 +44,7 @@ func TestRestoreNeedsThePermissionsOfItsEffect(t *testing.T) {
 		url := r.admin.Base + "/v1/bucket/restore?bucket=photos&at=" + time.Now().UTC().Format(time.RFC3339Nano) + c.query
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, nil)
 		testkit.Must(t, err)
-		req.SetBasicAuth(part("AccessKeyId"), part("SecretAccessKey"))
+		sdktest.SignAdmin(t, req, part("AccessKeyId"), part("SecretAccessKey"))
 		resp, err := http.DefaultClient.Do(req)
 		testkit.Must(t, err)
 		if resp.Body.Close(); resp.StatusCode != c.want {

@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/tier"
 )
 
@@ -32,7 +33,7 @@ func (l *lab) adminStatus(keys [2]string, path string) int {
 	l.Helper()
 	r, err := http.NewRequestWithContext(l.Context(), "GET", l.admin.Base+path, nil)
 	l.must(nil, err)
-	r.SetBasicAuth(keys[0], keys[1])
+	sdktest.SignAdmin(l.T, r, keys[0], keys[1])
 	return l.statusOf(http.DefaultClient.Do(r))
 }
 

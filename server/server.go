@@ -268,7 +268,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	adminAPI := s.audited(admin.New(s.adminHandlers(), admin.Config{
 		Ready: s.probeReady, Admit: s.core.AwaitTopology, Guard: s.guard(), Logger: s.env.Logger,
 		Metrics: s.metrics.Handler(), Buckets: s.metrics.BucketHandler(),
-		Root: s.rootKeys, SendSettings: s.core.Failover.SendSettings, AcceptsBasic: s.acceptsBasic, Now: s.env.Now,
+		Root: s.rootKeys, SendSettings: s.core.Failover.SendSettings, Now: s.env.Now,
 		DocumentBytesMax: s.memory.Admin,
 	}))
 	startup.Open(adminAPI)

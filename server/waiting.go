@@ -118,7 +118,7 @@ func (s *Server) recoveryAPI(requests chan<- *recoveryRequest, ended <-chan stru
 	root := credentials.Account{ID: config.AccountID(config.RootName), AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey}
 	finder := credentials.New(credentials.Config{Accounts: []credentials.Account{root}, Now: s.env.Now})
 	return admin.New([]admin.Handler{handler}, admin.Config{
-		AccessKey: root.AccessKey, SecretKey: root.SecretKey, Guard: rootOnlyGuard{finder}, AcceptsBasic: s.acceptsBasic,
+		AccessKey: root.AccessKey, SecretKey: root.SecretKey, Guard: rootOnlyGuard{finder},
 		Logger: s.env.Logger, Now: s.env.Now,
 	})
 }

@@ -24,7 +24,6 @@ func isS3Request(r *http.Request) bool {
 
 func rejectS3Request(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", "application/xml")
-	w.Header().Set(rpc.AddressHeader, "admin")
 	w.WriteHeader(http.StatusBadRequest)
 	io.WriteString(w, `<?xml version="1.0" encoding="UTF-8"?>
 <Error><Code>InvalidRequest</Code><Message>This is the admin address of a cairn server. S3 has port 9000, unless --listen says otherwise.</Message></Error>

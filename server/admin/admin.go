@@ -5,8 +5,7 @@
 // policies know and docs/admin-api.md follow from the handlers.
 //
 // Health and metrics need no credentials. Everything else needs the keys of root, or of a user whose policies allow the
-// operation's action. Client signs its requests, and encrypts their bodies (signature.go). Earlier releases and scripts
-// send the secret key, with HTTP Basic authentication.
+// operation's action. Client signs its requests, and encrypts their bodies (signature.go). Scripts only sign.
 package admin
 
 import (
@@ -43,8 +42,6 @@ type Config struct {
 	Admit func(context.Context) error
 	// SendSettings sends the users and settings to the secondary, and returns why they may not have arrived. It may be nil.
 	SendSettings func(context.Context) (why string, err error)
-	// AcceptsBasic reports whether a request may use HTTP Basic authentication. With nil, all may.
-	AcceptsBasic func(context.Context) bool
 	Now          func() time.Time // nil is time.Now
 }
 

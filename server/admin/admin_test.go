@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"cairn/server/status"
+	"cairn/test/testkit/sdktest"
+	"cairn/test/testkit/tier"
 )
 
 type fakeServer interface {
@@ -85,7 +87,7 @@ func TestTheRestNeedsRoot(t *testing.T) {
 		for _, keys := range [][2]string{{}, {"AK", ""}, {"AK", "no"}, {"", "SK"}, {"ak", "SK"}, {"AK", "SKS"}} {
 			req, _ := http.NewRequest("GET", s.URL+path, nil)
 			if keys != [2]string{} {
-				req.SetBasicAuth(keys[0], keys[1])
+				sdktest.SignAdmin(t, req, keys[0], keys[1])
 			}
 			resp, err := http.DefaultClient.Do(req)
 			if err != nil {
@@ -98,9 +100,11 @@ func TestTheRestNeedsRoot(t *testing.T) {
 		}
 	}
 	// A process without credentials rejects everyone.
-	open := httptest.NewServer(newAPI(&fake{}, Config{}))
+	open := httptest.NewServer(newAPI(&fake{}, Config{AccessKey: "AK"}))
 	defer open.Close()
-	if code, _ := get(t, strings.Replace(open.URL, "http://", "http://:@", 1)+"/v1/status"); code != 401 {
+	req, _ := http.NewRequest("GET", open.URL+"/v1/status", nil)
+	sdktest.SignAdmin(t, req, "AK", "")
+	if code, _ := sdktest.Send(t, http.DefaultClient, req); code != 401 {
 		t.Errorf("without keys set: %d", code)
 	}
 	if code, _ := get(t, s.URL+"/"); code != 404 {
@@ -122,11 +126,15 @@ func TestStatus(t *testing.T) {
 }
 
 func TestVerifyStreams(t *testing.T) {
+	tier.CI(t)
 	f := &fake{}
 	_, c := start(t, f)
 	seen := make(chan status.Progress, 10)
 	f.verify = func(_ context.Context, progress func(status.Progress)) (status.Report, error) {
-		progress(status.Progress{Phase: "drives", Shards: 1})
+		for len(seen) == 0 { // a Job sends progress once per second
+			progress(status.Progress{Phase: "drives", Shards: 1})
+			time.Sleep(10 * time.Millisecond)
+		}
 		if p := <-seen; p.Shards != 1 { // the client has it before the verification continues
 			t.Errorf("progress %+v", p)
 		}

@@ -14,10 +14,10 @@ import (
 	"cairn/storage/codec/seal"
 )
 
-// credentials are what a request presents: a signature, or the secret key itself. They belong to one goroutine.
+// credentials are what a request presents: a signature, or the keys from WithKeys. They belong to one goroutine.
 type credentials struct {
 	accessKey string
-	password  string // of HTTP Basic authentication
+	secretKey string // only from WithKeys
 
 	signed   *sigv4.Request // nil without a signature
 	auth     sigv4.Auth
@@ -25,13 +25,22 @@ type credentials struct {
 	key      *seal.Key // set by proves if the bodies are sealed
 }
 
+// localKeysKey is the key of the sigv4.Keys from WithKeys in a request's context.
+type localKeysKey struct{}
+
+// WithKeys returns the context for a request that this process passes to the API's handler, as the console does. The
+// keys are checked like those of a signature. A signature would need the whole body before the caller is authorized.
+func WithKeys(ctx context.Context, accessKey, secretKey string) context.Context {
+	return context.WithValue(ctx, localKeysKey{}, sigv4.Keys{AccessKey: accessKey, SecretKey: secretKey})
+}
+
 // readCredentials returns a *KeysError if a request has no well-formed credentials. It does not verify them.
 func readCredentials(r *http.Request, verifier *sigv4.Verifier) (*credentials, error) {
-	if user, password, ok := r.BasicAuth(); ok && user != "" {
-		return &credentials{accessKey: user, password: password}, nil
+	if keys, ok := r.Context().Value(localKeysKey{}).(sigv4.Keys); ok {
+		return &credentials{accessKey: keys.AccessKey, secretKey: keys.SecretKey}, nil
 	}
 	if !isSigned(r) {
-		return nil, &KeysError{}
+		return nil, &KeysError{Reason: "the request is not signed: use a cairn command, or curl --aws-sigv4 aws:amz:cairn:admin"}
 	}
 	signed := &sigv4.Request{Method: r.Method, Path: r.URL.EscapedPath(), Query: r.URL.RawQuery, Header: r.Header, Host: r.Host, ContentLength: r.ContentLength}
 	if r.Header.Get(nonceHeader) != "" {
@@ -65,7 +74,7 @@ func (c *credentials) proves(secret string) bool {
 		return false
 	}
 	if c.signed == nil {
-		return equalSecrets(c.password, secret)
+		return equalSecrets(c.secretKey, secret)
 	}
 	if _, refusal := c.verifier.Check(c.signed, &c.auth, secret); refusal != nil {
 		return false

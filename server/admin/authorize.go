@@ -75,10 +75,7 @@ func (a *authorizer) authorize(w http.ResponseWriter, r *http.Request, route *ro
 		ctx := context.WithValue(r.Context(), credentialsKey{}, presented)
 		return r.WithContext(context.WithValue(ctx, nameKey{}, who.User)), who
 	case errors.As(err, &keys):
-		if a.acceptsBasic(r) {
-			w.Header().Set("WWW-Authenticate", `Basic realm="cairn"`)
-		}
-		w.Header().Add("WWW-Authenticate", sigv4.Algorithm)
+		w.Header().Set("WWW-Authenticate", sigv4.Algorithm)
 		http.Error(w, errs.Message(err), http.StatusUnauthorized)
 	default:
 		statuses{errs.AccessDenied: http.StatusForbidden, errs.Busy: http.StatusTooManyRequests}.refuse(w, err)
@@ -101,17 +98,10 @@ func (a *authorizer) recheck(r *http.Request, route *routing.Route) error {
 	return nil
 }
 
-func (a *authorizer) acceptsBasic(r *http.Request) bool {
-	return a.cfg.AcceptsBasic == nil || a.cfg.AcceptsBasic(r.Context())
-}
-
 // authenticate is allow for a new request, and also returns its credentials.
 func (a *authorizer) authenticate(r *http.Request, route *routing.Route) (who routing.Caller, presented *credentials, err error) {
 	if presented, err = readCredentials(r, a.verifier); err != nil {
 		return who, nil, err
-	}
-	if presented.signed == nil && !a.acceptsBasic(r) {
-		return who, nil, &KeysError{Reason: "this server accepts only signed requests (--legacy-auth=off): use cairn 0.5.0 or later, or see docs/admin-api.md"}
 	}
 	who, err = a.allow(r, route, presented)
 	return who, presented, err

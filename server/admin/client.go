@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/net/rpc"
 	"cairn/s3api/auth/sigv4"
 	"cairn/storage/codec/seal"
 )
@@ -25,9 +24,6 @@ type Client struct {
 	SecretKey string
 	KeysFrom  string       // where the keys are configured, for messages
 	HTTP      *http.Client // nil is http.DefaultClient
-	// MaySendSecret allows HTTP Basic authentication to a server that knows no signatures. Any server can claim that, so
-	// only the operator may decide it.
-	MaySendSecret bool
 	// Unsent, if not nil, makes changes wait for the secondary. It receives the reason if one may not have arrived there.
 	// Such a Client must not be used concurrently.
 	Unsent *string
@@ -69,17 +65,7 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 	if now, ok := serverTime(refused.header, resp.key); ok {
 		return c.sendSigned(ctx, r, now)
 	}
-	switch {
-	case !knowsNoSignatures(refused):
-		return resp, err
-	case c.MaySendSecret:
-		basic := http.Request{Header: http.Header{}}
-		basic.SetBasicAuth(c.AccessKey, c.SecretKey)
-		return c.do(ctx, r, basic.Header)
-	}
-	// With this status, callers that wait for a server also wait for its upgrade.
-	return resp, &RefusedError{Status: http.StatusNotImplemented, Text: fmt.Sprintf(
-		"%s accepts no signed requests, like releases before 0.5.0. Upgrade it, or add --legacy-auth=send to send it the secret key", c.Base)}
+	return resp, err
 }
 
 // sendSigned returns the key of the request even with an error.
@@ -105,11 +91,6 @@ func serverTime(h http.Header, key *seal.Key) (time.Time, bool) {
 	return now, err == nil
 }
 
-// knowsNoSignatures recognizes the releases before 0.5.0. Except for the first, they take a signed request for S3's.
-func knowsNoSignatures(e *RefusedError) bool {
-	return e.header.Get(rpc.AddressHeader) == "admin" || e.Status == http.StatusUnauthorized && strings.HasSuffix(e.Text, "(HTTP Basic)")
-}
-
 func (c *Client) do(ctx context.Context, r request, header http.Header) (response, error) {
 	req, err := http.NewRequestWithContext(ctx, r.method, c.Base+r.target, bytes.NewReader(r.body))
 	if err != nil {
@@ -125,11 +106,10 @@ func (c *Client) do(ctx context.Context, r request, header http.Header) (respons
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
-		unknown := strings.TrimSpace(string(text)) == unknownRoute
 		if other := describeOtherService(c.Base, resp, text); other != "" {
 			text = []byte(other)
 		}
-		return response{}, &RefusedError{Status: resp.StatusCode, Text: strings.TrimSpace(string(text)), NewNode: parseNewNode(resp.Header), unknown: unknown, header: resp.Header}
+		return response{}, &RefusedError{Status: resp.StatusCode, Text: strings.TrimSpace(string(text)), NewNode: parseNewNode(resp.Header), header: resp.Header}
 	}
 	c.noteUnsent(resp.Header)
 	return response{Response: resp}, nil
@@ -141,8 +121,7 @@ type RefusedError struct {
 	Text    string
 	NewNode *NewNode // nil unless the server says that it belongs to no cluster
 
-	unknown bool // the server does not have the route
-	header  http.Header
+	header http.Header
 }
 
 func (e *RefusedError) Error() string {
@@ -150,10 +129,4 @@ func (e *RefusedError) Error() string {
 		return fmt.Sprintf("the server responded with %d %s", e.Status, http.StatusText(e.Status))
 	}
 	return e.Text
-}
-
-// isUnknownRoute reports whether a request has failed because the server's release does not have its route.
-func isUnknownRoute(err error) bool {
-	refused, ok := errors.AsType[*RefusedError](err)
-	return ok && refused.unknown
 }

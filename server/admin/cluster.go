@@ -18,7 +18,7 @@ const (
 // Operations for nodes, drives and the placement of data.
 var (
 	CreateJoinToken = Endpoint[time.Duration, TokenResponse]{
-		pattern: "POST /v1/cluster/token", action: "cairn:CreateJoinToken", options: noStore | formBody | compactJSON,
+		pattern: "POST /v1/cluster/token", action: "cairn:CreateJoinToken", options: noStore,
 		doc: "`cairn cluster token`. `valid` is a duration, by default `1h`.",
 		request: func(c *codec, valid *time.Duration) {
 			text := c.byDefault("valid", TokenValidDefault)
@@ -27,22 +27,22 @@ var (
 		},
 	}
 	Finalize = Endpoint[None, FinalizeResponse]{
-		pattern: "POST /v1/cluster/finalize", action: "cairn:Finalize", errors: statuses{errs.Conflict: 409}, options: compactJSON,
+		pattern: "POST /v1/cluster/finalize", action: "cairn:Finalize", errors: statuses{errs.Conflict: 409},
 		doc: "`cairn cluster finalize`.",
 	}
 	RotateCA = Command[None]{
-		pattern: "POST /v1/cluster/rotate-ca", action: "cairn:RotateAuthority", options: emptyResponse,
+		pattern: "POST /v1/cluster/rotate-ca", action: "cairn:RotateAuthority",
 		doc:    "`cairn cluster rotate-ca`.",
 		errors: statuses{errs.InvalidRequest: 400, errs.Conflict: 409},
 	}
 	PauseMoves = Command[bool]{
-		pattern: "POST /v1/cluster/moves", action: "cairn:PauseMoves", options: formBody | emptyResponse,
+		pattern: "POST /v1/cluster/moves", action: "cairn:PauseMoves",
 		doc:     "`cairn cluster pause` with `paused=true`, `cairn cluster resume` with `paused=false`.",
 		errors:  statuses{errs.Conflict: 409},
 		request: func(c *codec, paused *bool) { c.require(c.boolean("paused", paused), "paused must be true or false") },
 	}
 	SplitRange = Endpoint[uint64, SplitResponse]{
-		pattern: "POST /v1/ranges/split", action: "cairn:SplitRange", options: formBody | compactJSON,
+		pattern: "POST /v1/ranges/split", action: "cairn:SplitRange",
 		doc:    "`cairn cluster split`. The node must lead the range.",
 		errors: statuses{errs.InvalidArgument: 400, errs.NotLeader: 409, errs.Conflict: 409},
 		request: func(c *codec, group *uint64) {
@@ -50,7 +50,7 @@ var (
 		},
 	}
 	RemoveNodes = Endpoint[RemovalRequest, status.RemovalPlan]{
-		pattern: "POST /v1/cluster/leave", action: "cairn:ChangeNodes", errors: topologyErrors, options: formBody | compactJSON,
+		pattern: "POST /v1/cluster/leave", action: "cairn:ChangeNodes", errors: topologyErrors,
 		doc: "`cairn cluster leave`, for a node or a zone. `leaving=true` starts the removal, and `leaving=false` cancels it.",
 		request: func(c *codec, in *RemovalRequest) {
 			c.text("zone", &in.Target.Zone)
@@ -58,7 +58,7 @@ var (
 		},
 	}
 	RemoveDrive = Endpoint[RemovalRequest, status.RemovalPlan]{
-		pattern: "POST /v1/drives/retire", action: "cairn:ChangeDrives", errors: topologyErrors, options: formBody | compactJSON,
+		pattern: "POST /v1/drives/retire", action: "cairn:ChangeDrives", errors: topologyErrors,
 		doc: "`cairn drive retire`. `drive` is its directory. `leaving=true` starts the removal, and `leaving=false` cancels it.",
 		request: func(c *codec, in *RemovalRequest) {
 			c.text("drive", &in.Target.Drive)
@@ -67,7 +67,7 @@ var (
 		},
 	}
 	ReplaceDrive = Endpoint[ReplaceRequest, ReplaceResponse]{
-		pattern: "POST /v1/drives/replace", action: "cairn:ChangeDrives", options: formBody | compactJSON,
+		pattern: "POST /v1/drives/replace", action: "cairn:ChangeDrives",
 		doc:    "`cairn drive replace`. `path` is the drive's directory.",
 		errors: statuses{errs.NotFound: 404, errs.Conflict: 409},
 		request: func(c *codec, in *ReplaceRequest) {
@@ -79,19 +79,19 @@ var (
 		},
 	}
 	SetNodeZone = Endpoint[status.ZoneChange, status.ZonePlan]{
-		pattern: "POST /v1/cluster/zone", action: "cairn:ChangeNodes", planAction: "cairn:ChangeNodes", options: formBody | compactJSON,
+		pattern: "POST /v1/cluster/zone", action: "cairn:ChangeNodes", planAction: "cairn:ChangeNodes",
 		doc:     "`cairn cluster set-zone`. `lower=true` accepts less protection.",
 		errors:  topologyErrors,
 		request: func(c *codec, in *status.ZoneChange) { c.text("node", &in.Node); zoneParams(c, in) },
 	}
 	SetDriveZone = Endpoint[status.ZoneChange, status.ZonePlan]{
-		pattern: "POST /v1/drives/zone", action: "cairn:ChangeDrives", planAction: "cairn:ChangeDrives", options: formBody | compactJSON,
+		pattern: "POST /v1/drives/zone", action: "cairn:ChangeDrives", planAction: "cairn:ChangeDrives",
 		doc:     "`cairn drive set-zone`. `lower=true` accepts less protection.",
 		errors:  topologyErrors,
 		request: func(c *codec, in *status.ZoneChange) { c.text("drive", &in.Drive); zoneParams(c, in) },
 	}
 	Protect = Endpoint[status.ProtectRequest, status.ProtectPlan]{
-		pattern: "POST /v1/protection", action: "cairn:ChangeProtection", planAction: "cairn:GetStatus", options: formBody,
+		pattern: "POST /v1/protection", action: "cairn:ChangeProtection", planAction: "cairn:GetStatus",
 		doc:    "`cairn protect`. A lower level needs `lower=true`. A plan without `level` shows all levels.",
 		errors: statuses{errs.InvalidArgument: 400, errs.Conflict: 409},
 		request: func(c *codec, in *status.ProtectRequest) {
@@ -104,7 +104,7 @@ var (
 		},
 	}
 	AssignMedia = Endpoint[status.MediaRequest, status.MediaPlan]{
-		pattern: "POST /v1/media", action: "cairn:ChangeProtection", planAction: "cairn:GetStatus", options: formBody,
+		pattern: "POST /v1/media", action: "cairn:ChangeProtection", planAction: "cairn:GetStatus",
 		doc:    "`cairn media`, for example with `assign=hdd,STANDARD=ssd`. `lower=true` accepts less protection.",
 		errors: statuses{errs.InvalidArgument: 400, errs.Conflict: 409},
 		request: func(c *codec, in *status.MediaRequest) {

@@ -21,6 +21,7 @@ import (
 type codec struct {
 	received *http.Request // nil in a client
 	query    url.Values
+	hasBody  bool  // the operation takes one
 	err      error // the first
 
 	method, path string
@@ -44,16 +45,13 @@ func (o operation[Req]) encode(in Req) *codec {
 func (o operation[Req]) decode(r *http.Request) (Req, error) {
 	c, in := &codec{received: r, query: r.URL.Query()}, allocate[Req]()
 	_, err := url.ParseQuery(r.URL.RawQuery)
-	if o.has(formBody) {
-		err = r.ParseForm()
-		r.FormValue("") // parses both kinds of forms
-		c.query = r.Form
-	}
 	// The parser skips a malformed parameter, which may be the one that asks for a plan.
 	c.require(err == nil || r.Method == http.MethodGet, "cannot parse the parameters: %w", err)
 	if o.request != nil {
 		o.request(c, &in)
 	}
+	// Likewise, that parameter may be in a form, which curl -d sends.
+	c.require(c.hasBody || r.ContentLength == 0, "this request takes no body: put its parameters into the query")
 	return in, c.err
 }
 
@@ -84,17 +82,16 @@ func (c *codec) param(name, text string) string {
 
 func (c *codec) text(name string, v *string) { *v = c.param(name, *v) }
 
-// flag maps a parameter that is false if it is missing. Clients omit false, for older servers. These read "1" and
-// "True" as false, so flag rejects them: an upgrade must not make a script force something.
+// flag maps a parameter that is true or false, and false if it is missing.
 func (c *codec) flag(name string, v *bool) {
 	text := ""
 	if *v {
 		text = "true"
 	}
 	text = c.param(name, text)
-	on, err := strconv.ParseBool(text)
 	*v = text == "true"
-	c.require(!c.query.Has(name) || err == nil && on == *v && c.unambiguous(name), "%s must be true or false", name)
+	valid := (text == "true" || text == "false") && c.unambiguous(name)
+	c.require(valid || !c.query.Has(name), "%s must be true or false", name)
 }
 
 // unambiguous reports whether all occurrences of a parameter have the same value.
@@ -138,17 +135,6 @@ func (c *codec) byDefault(name string, v any) string {
 	return c.query.Get(name)
 }
 
-// optionalBool maps a parameter that is false if it is missing or empty.
-func (c *codec) optionalBool(name string, v *bool) {
-	c.byDefault(name, false)
-	c.require(c.boolean(name, v), "%s must be true or false", name)
-}
-
-// strictBool maps a parameter that is false if it is missing, and must not be empty.
-func (c *codec) strictBool(subject, name string, v *bool) {
-	c.requireOf(subject, c.boolean(name, v) || !c.query.Has(name), name+" must be true or false")
-}
-
 // planByMethod maps "only plan" to the method of an operation with a planAction.
 func (c *codec) planByMethod(v *bool) {
 	if c.decoding() {
@@ -175,6 +161,7 @@ func (c *codec) segment(name string, v *string) {
 
 // json maps the body to the value that v points to. strict rejects unknown fields.
 func (c *codec) json(v any, strict bool) (err error) {
+	c.hasBody = true
 	if !c.decoding() {
 		c.bodyType = reflect.TypeOf(v).Elem()
 		c.body, err = json.Marshal(v)

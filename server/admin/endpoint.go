@@ -40,13 +40,6 @@ const (
 	noStore       option = 1 << iota // the response must not be cached
 	batchLines                       // lines that follow each other quickly are flushed together
 	partialResult                    // a Job reports its result together with an error
-
-	// These keep released operations as they are. New ones do not need them.
-	formBody       // parameters may also be in a form in the body
-	compactJSON    // the response is not indented
-	emptyResponse  // a success has no body
-	internalErrors // all errors get 500
-	alwaysStream   // a Job sends all of its progress, and even its first error as a line
 )
 
 func (o operation[Req]) has(x option) bool { return o.options&x != 0 }
@@ -68,21 +61,16 @@ func (e Endpoint[Req, Resp]) Handle(fn func(context.Context, Req) (Resp, error))
 	return o.handler("", func(ctx context.Context, w http.ResponseWriter, in Req) error {
 		out, err := fn(ctx, in)
 		if err != nil {
-			o.refuse(w, err)
-		} else {
-			awaitSecondary(ctx, w)
-		}
-		if err != nil || o.has(emptyResponse) {
+			o.errors.refuse(w, err)
 			return nil
 		}
+		awaitSecondary(ctx, w)
 		if o.has(noStore) {
 			w.Header().Set("Cache-Control", "no-store")
 		}
 		var text bytes.Buffer
 		enc := json.NewEncoder(&text)
-		if !o.has(compactJSON) {
-			enc.SetIndent("", "  ")
-		}
+		enc.SetIndent("", "  ")
 		if err := enc.Encode(out); err != nil {
 			return err
 		}
@@ -161,15 +149,6 @@ func (o operation[Req]) send(ctx context.Context, c *Client, in Req) (response, 
 		return response{}, r.err
 	}
 	return c.send(ctx, request{r.method, strings.TrimSuffix(r.path+"?"+r.query.Encode(), "?"), r.body})
-}
-
-// refuse responds with an error that occurred before the first byte of the response.
-func (o operation[Req]) refuse(w http.ResponseWriter, err error) {
-	if o.has(internalErrors) {
-		http.Error(w, errs.Message(err), http.StatusInternalServerError)
-		return
-	}
-	o.errors.refuse(w, err)
 }
 
 // allocate returns the zero T, or a pointer to a zero value if T is a pointer.

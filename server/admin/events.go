@@ -24,7 +24,7 @@ var (
 		doc: "`cairn events target remove`.",
 		request: func(c *codec, in *RemoveTargetRequest) {
 			c.segment("name", &in.Name)
-			c.optionalBool("force", &in.Force)
+			c.flag("force", &in.Force)
 		},
 	}
 	TestEventTarget = Command[string]{
@@ -41,7 +41,7 @@ var (
 		request: func(c *codec, q *StreamQuery) {
 			c.text("bucket", &q.Bucket)
 			c.text("from", &q.From)
-			c.optionalBool("follow", &q.Follow)
+			c.flag("follow", &q.Follow)
 		},
 	}
 	ListDeadEvents = List[DeadEventsQuery, *status.DeadEvent]{
@@ -65,7 +65,7 @@ var (
 			c.text("target", &q.Target)
 			c.text("from", &q.From)
 			c.text("bucket", &q.Bucket)
-			c.optionalBool("dead", &q.Dead)
+			c.flag("dead", &q.Dead)
 			c.require(!q.Dead || q.From == "", "from is of events that are kept; dead letters are all sent again")
 		},
 	}

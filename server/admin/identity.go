@@ -49,8 +49,7 @@ func (id Identity) Handler(next http.Handler) http.Handler {
 	})
 }
 
-// Identify asks the server at a URL, without credentials. The identity of other programs and of earlier releases is
-// empty.
+// Identify asks the server at a URL, without credentials. The identity of other programs is empty.
 func Identify(ctx context.Context, transport http.RoundTripper, base string) (Identity, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodHead, base+"/", nil)
 	if err != nil {

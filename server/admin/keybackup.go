@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/ecdh"
 	"crypto/hpke"
-	"strings"
 	"time"
 
 	"cairn/s3api/wire/routing"
@@ -112,9 +111,6 @@ func (c *Client) ExportKeys(ctx context.Context, names []string, file *ExportFil
 		return nil, nil, err
 	}
 	out, err := exportKeys.Call(ctx, c, &sealedDocument{Keys: names, To: own.PublicKey().Bytes(), File: file})
-	if err != nil && file != nil && strings.Contains(err.Error(), `unknown field "file"`) { // a release before 0.5.0
-		return c.ExportKeys(ctx, names, nil)
-	}
 	if err != nil {
 		return nil, nil, err
 	}

@@ -41,11 +41,11 @@ var (
 		doc: "Removes an external key service.",
 	}
 	GetEncryption = Endpoint[None, []status.Encrypting]{
-		pattern: "GET /v1/encrypt", action: "cairn:GetEncryption", options: compactJSON,
+		pattern: "GET /v1/encrypt", action: "cairn:GetEncryption",
 		doc: "`cairn encrypt status --json`.",
 	}
 	EncryptBuckets = Endpoint[EncryptRequest, EncryptResponse]{
-		pattern: "POST /v1/encrypt", action: "cairn:EncryptBucket", options: formBody | compactJSON,
+		pattern: "POST /v1/encrypt", action: "cairn:EncryptBucket",
 		doc:    "`cairn encrypt start`. `all=true` selects all buckets, and `off=true` stops.",
 		errors: statuses{errs.NoSuchBucket: 404, errs.NotImplemented: 409},
 		request: func(c *codec, in *EncryptRequest) {

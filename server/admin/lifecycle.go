@@ -31,7 +31,7 @@ var (
 	}
 	GetUsage = Stream[string, *status.BucketUsage, status.UsageTotal]{
 		pattern: "GET /v1/usage", action: "cairn:GetUsage", resource: routing.Bucket, pool: bucketScans,
-		errors: lookupErrors, item: "bucket", result: "total", request: bucketParam, options: formBody,
+		errors: lookupErrors, item: "bucket", result: "total", request: bucketParam,
 		doc: "`cairn usage --json`.",
 	}
 	GetInventory = Download[InventoryQuery, int64]{
@@ -56,7 +56,8 @@ func simulateParams(c *codec, q *SimulateQuery) {
 	c.instant("at", &q.At)
 	c.require(c.integer("examples", &q.Examples) && q.Examples >= 0 && q.Examples <= ExamplesMax,
 		"examples is %s: want a number up to %d", c.query.Get("examples"), ExamplesMax)
-	if c.body = q.Rules; c.decoding() {
+	c.body, c.hasBody = q.Rules, true
+	if c.decoding() {
 		var err error
 		q.Rules, err = io.ReadAll(c.received.Body)
 		c.require(err == nil, "the rules: %w", err)

@@ -39,7 +39,7 @@ var (
 		// The options are in the query, so that the audit trail shows who has accepted problems.
 		request: func(c *codec, o *importer.FinishOptions) {
 			c.boolean("remove-deleted", &o.RemoveDeleted)
-			c.flag("merge-late", &o.MergeLate) // older servers reject the parameter
+			c.flag("merge-late", &o.MergeLate)
 			c.flag("allow-loss", &o.AllowLoss)
 			c.boolean("accept-problems", &o.AcceptProblems)
 			for name, values := range c.query {

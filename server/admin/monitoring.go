@@ -10,7 +10,7 @@ import (
 // Operations for status and alarms.
 var (
 	GetStatus = Endpoint[time.Duration, status.Status]{
-		pattern: "GET /v1/status", action: "cairn:GetStatus", options: internalErrors,
+		pattern: "GET /v1/status", action: "cairn:GetStatus",
 		doc: "`cairn status --json`. With `age=3s`, the status may be that old, which makes frequent requests cheap.",
 		request: func(c *codec, age *time.Duration) {
 			text := c.byDefault("age", 0)

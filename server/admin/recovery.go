@@ -11,7 +11,7 @@ import (
 // Operations for verification, backups and recovery.
 var (
 	Verify = Job[bool, status.Progress, status.Report]{
-		pattern: "POST /v1/verify", action: "cairn:Verify", result: "report", options: alwaysStream,
+		pattern: "POST /v1/verify", action: "cairn:Verify", result: "report",
 		doc:  "`cairn verify`. Without `repair=true`, it changes no data.",
 		busy: "a verification is running already: wait for it, or stop it where it was started",
 		request: func(c *codec, repair *bool) {
@@ -20,7 +20,7 @@ var (
 		},
 	}
 	Recover = Endpoint[RecoverRequest, status.RecoverPlan]{
-		pattern: "POST /v1/recover", action: "cairn:Recover", options: formBody | compactJSON,
+		pattern: "POST /v1/recover", action: "cairn:Recover",
 		doc:    "`cairn recover`, with `lost=NAME,...` and `from=GENERATION`. `plan=true` only shows what is left.",
 		errors: statuses{errs.Conflict: 409, errs.InvalidRequest: 400, errs.InvalidArgument: 400},
 		request: func(c *codec, in *RecoverRequest) {
@@ -30,7 +30,7 @@ var (
 		},
 	}
 	Rejoin = Command[RejoinRequest]{
-		pattern: "POST /v1/rejoin", action: "cairn:Recover", options: formBody | emptyResponse,
+		pattern: "POST /v1/rejoin", action: "cairn:Recover",
 		doc:    "`cairn rejoin`, for a `node`, or for its drive at `path`.",
 		errors: statuses{errs.NotFound: 404, errs.Conflict: 409},
 		request: func(c *codec, in *RejoinRequest) {
@@ -53,12 +53,12 @@ var (
 		doc: "`cairn salvage relink`.",
 	}
 	ReleaseUnnamed = Endpoint[bool, ReleaseResponse]{
-		pattern: "POST /v1/backup/release", action: "cairn:BackupMetadata", errors: salvageErrors, options: compactJSON,
+		pattern: "POST /v1/backup/release", action: "cairn:BackupMetadata", errors: salvageErrors,
 		doc:     "`cairn salvage release`.",
 		request: func(c *codec, force *bool) { c.flag("force", force) },
 	}
 	FreeAside = Command[AsideRequest]{
-		pattern: "POST /v1/aside/free", action: "cairn:FreeSetAside", options: formBody | emptyResponse,
+		pattern: "POST /v1/aside/free", action: "cairn:FreeSetAside",
 		doc:    "`cairn aside delete`. Deletes a directory with metadata that was set aside.",
 		errors: statuses{errs.NotFound: 404, errs.Conflict: 409},
 		request: func(c *codec, in *AsideRequest) {

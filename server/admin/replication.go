@@ -52,8 +52,8 @@ var (
 		doc: "`cairn replication add`. `to` is `SITE` or `SITE/BUCKET`.",
 		request: func(c *codec, in *RuleRequest) {
 			ruleParams(c, in)
-			c.strictBool(in.Bucket, "deletes", &in.Deletes)
-			c.strictBool(in.Bucket, "allow-loss", &in.AllowLoss)
+			c.flag("deletes", &in.Deletes)
+			c.flag("allow-loss", &in.AllowLoss)
 		},
 	}
 	ReplicateDeletes = Command[DeletesRequest]{
@@ -70,9 +70,9 @@ var (
 		request: func(c *codec, in *ResyncRequest) {
 			requiredBucket(c, &in.Bucket)
 			c.text("site", &in.Site)
-			c.strictBool(in.Bucket, "deletes", &in.Deletes)
-			c.strictBool(in.Bucket, "allow-loss", &in.AllowLoss)
-			c.strictBool(in.Bucket, "undelete", &in.Undelete)
+			c.flag("deletes", &in.Deletes)
+			c.flag("allow-loss", &in.AllowLoss)
+			c.flag("undelete", &in.Undelete)
 		},
 	}
 	VerifyReplication = List[SiteQuery, ComparisonLine]{
@@ -136,9 +136,9 @@ func failoverParams(c *codec, in *status.Failover, mirror bool) {
 		"/v1/mirror has the actions mirror and stop, and /v1/failover has home, none, move, force and cancel")
 	c.text("bucket", &in.Bucket)
 	c.text("site", &in.Site)
-	c.strictBool("", "versioning", &in.Versioning)
-	c.strictBool("", "allow-differences", &in.AllowDifferences)
-	c.strictBool("", "force", &in.Force)
+	c.flag("versioning", &in.Versioning)
+	c.flag("allow-differences", &in.AllowDifferences)
+	c.flag("force", &in.Force)
 	c.requireOf("", c.duration("wait", &in.Wait) || !c.query.Has("wait"), "wait must be a duration like 5m")
 }
 
@@ -148,24 +148,6 @@ func (c *Client) Failover(ctx context.Context, in status.Failover) (status.Failo
 		return Mirror.Call(ctx, c, in)
 	}
 	return Failover.Call(ctx, c, in)
-}
-
-// ReplicationGaps calls GetReplicationGaps, and accepts a server whose release does not have it.
-func (c *Client) ReplicationGaps(ctx context.Context, bucket string) ([]status.ReplicationGap, error) {
-	gaps, err := GetReplicationGaps.Call(ctx, c, bucket)
-	if isUnknownRoute(err) {
-		return nil, nil
-	}
-	return gaps, err
-}
-
-// PlanReplication calls PlanReplication, and accepts a server whose release does not have it.
-func (c *Client) PlanReplication(ctx context.Context, rule RuleRequest) (status.MergePlan, error) {
-	plan, err := PlanReplication.Call(ctx, c, rule)
-	if isUnknownRoute(err) {
-		plan.Unknown, err = []string{"The server runs an older release, which cannot list the keys that the destination already has."}, nil
-	}
-	return plan, err
 }
 
 // PutSiteRequest names and describes the site to register.

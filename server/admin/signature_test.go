@@ -117,25 +117,6 @@ func TestSignatureSurvivesAProxyThatChangesHostAndPath(t *testing.T) {
 	e.wantSuccess(t, c)
 }
 
-func TestOnlyTheOperatorCanAllowSendingTheSecret(t *testing.T) {
-	var sent atomic.Bool
-	c := clientOf(t, func(w http.ResponseWriter, r *http.Request) {
-		if _, _, basic := r.BasicAuth(); !basic {
-			rejectS3Request(w)
-			return
-		}
-		sent.Store(true)
-		io.WriteString(w, `{"token":"x"}`)
-	})
-	if _, err := CreateJoinToken.Call(t.Context(), c, time.Hour); sent.Load() || err == nil || !strings.Contains(err.Error(), "--legacy-auth=send") {
-		t.Errorf("got %v, and the secret was sent: %t; want advice instead", err, sent.Load())
-	}
-	c.MaySendSecret = true
-	if out, err := CreateJoinToken.Call(t.Context(), c, time.Hour); err != nil || out.Token != "x" {
-		t.Errorf("got %q (%v), want the token of the older server", out.Token, err)
-	}
-}
-
 func TestJoinTokenOfAServerWithoutTheSecretIsRejected(t *testing.T) {
 	c := clientOf(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `{"token":"x"}`) })
 	if out, err := CreateJoinToken.Call(t.Context(), c, time.Hour); err == nil || out.Token != "" {
@@ -143,8 +124,8 @@ func TestJoinTokenOfAServerWithoutTheSecretIsRejected(t *testing.T) {
 	}
 }
 
-func TestBasicAuthenticationCanBeTurnedOff(t *testing.T) {
-	e, c := startEcho(t, Config{AcceptsBasic: func(context.Context) bool { return false }}, unchanged)
+func TestBasicAuthenticationIsRejected(t *testing.T) {
+	e, c := startEcho(t, Config{}, unchanged)
 	resp, err := http.Post(strings.Replace(c.Base, "//", "//AK:SK@", 1)+"/v1/echo", "", strings.NewReader("{}"))
 	testkit.Must(t, err)
 	if resp.Body.Close(); resp.StatusCode != http.StatusUnauthorized || strings.Contains(resp.Header.Get("WWW-Authenticate"), "Basic") {

@@ -50,10 +50,10 @@ func (s Stream[Req, Item, Result]) Handle(fn func(context.Context, Req, func(Ite
 			return out.send(map[string]any{o.result: &result})
 		case o.has(partialResult) && (out.begun || !reflect.ValueOf(result).IsZero()):
 			return out.send(map[string]any{o.result: &result, "error": errs.Message(err)})
-		case out.begun || o.has(alwaysStream):
+		case out.begun:
 			return out.send(map[string]any{"error": errs.Message(err)})
 		}
-		o.refuse(w, err)
+		o.errors.refuse(w, err)
 		return nil
 	})
 }
@@ -130,7 +130,7 @@ func (j Job[Req, Progress, Result]) Handle(fn func(context.Context, Req, func(Pr
 		return fn(ctx, in, func(p Progress) {
 			mu.Lock()
 			defer mu.Unlock()
-			if operation[Req](j).has(alwaysStream) || time.Since(last) >= time.Second {
+			if time.Since(last) >= time.Second {
 				last = time.Now()
 				_ = send(p) // a failure cancels ctx
 			}

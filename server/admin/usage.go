@@ -14,7 +14,7 @@ var usageReports = routing.Pool{Of: "usage reports", Max: 8}
 var (
 	GetUsageReport = Endpoint[status.UsageQuery, *status.UsageReport]{
 		pattern: "GET /v1/usage/report", action: UsageReportAction, resource: routing.Bucket, pool: usageReports,
-		errors: userErrors, request: usageParams, options: compactJSON,
+		errors: userErrors, request: usageParams,
 		doc: "`cairn usage --month MONTH --json`. Other accounts than root get only their own usage.",
 	}
 	ExportUsageReport = Download[status.UsageQuery, int]{

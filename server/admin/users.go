@@ -59,7 +59,7 @@ var (
 		},
 	}
 	ExplainAccess = Endpoint[ExplainQuery, status.Explanation]{
-		pattern: "GET /v1/auth/explain", action: "cairn:ExplainAccess", errors: userErrors, options: compactJSON,
+		pattern: "GET /v1/auth/explain", action: "cairn:ExplainAccess", errors: userErrors,
 		doc: "`cairn auth explain --json`. `context=KEY=VALUE` and `group` can be repeated. `request=ID` explains a denial by this node.",
 		request: func(c *codec, q *ExplainQuery) {
 			c.text("request", &q.Request)
@@ -82,7 +82,7 @@ var (
 type UserSelector struct {
 	Name, AccessKey string
 	Replay          string // an encoded iam.Replay, if a file enables or disables the user
-	KeyOnly         bool   // for EnableUser. Released clients do not send it, and expect that the user is enabled with the key
+	KeyOnly         bool   // for EnableUser: a disabled user stays disabled. Otherwise, the user is enabled with the key
 }
 
 func userStateParams(c *codec, in *UserSelector) {

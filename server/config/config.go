@@ -51,9 +51,8 @@ type Config struct {
 
 	AdminListen string `name:"admin-listen" env:"CAIRN_ADMIN_LISTEN" default:"${admin_listen}" placeholder:"HOST:PORT" group:"start" help:"Address of the metrics, health checks and admin API, used by 'cairn status' (default ${admin_listen}). Without --admin-tls, keep it on a private network."`
 
-	AdminTLS   bool       `name:"admin-tls" env:"CAIRN_ADMIN_TLS" group:"start" help:"Use TLS at the admin address, with the certificate of --tls-cert. Health checks and metrics then need https:// too."`
-	AdminCA    string     `name:"admin-ca" env:"CAIRN_ADMIN_CA" placeholder:"FILE" group:"start" help:"The authority (PEM) that signed the certificates of --peers, unless they have this node's certificate. By default, the system's authorities."`
-	LegacyAuth LegacyAuth `name:"legacy-auth" env:"CAIRN_LEGACY_AUTH" default:"accept" placeholder:"accept|off|send" group:"start" help:"Releases before 0.5.0 send secret keys in clear text. accept, the default, lets their commands and your scripts use HTTP Basic authentication at the admin address; off rejects it. send also sends secrets to peers and sites of those releases. Use the same value on every node."`
+	AdminTLS bool   `name:"admin-tls" env:"CAIRN_ADMIN_TLS" group:"start" help:"Use TLS at the admin address, with the certificate of --tls-cert. Health checks and metrics then need https:// too."`
+	AdminCA  string `name:"admin-ca" env:"CAIRN_ADMIN_CA" placeholder:"FILE" group:"start" help:"The authority (PEM) that signed the certificates of --peers, unless they have this node's certificate. By default, the system's authorities."`
 
 	ConsoleListen string      `name:"console-listen" env:"CAIRN_CONSOLE_LISTEN" default:"${console_listen}" placeholder:"HOST:PORT|off" group:"start" help:"Address of the web console (default ${console_listen}); off disables it. If another process uses the default address, the server starts without a console. It uses TLS if S3 does."`
 	ConsoleLogins []LoginSpec `name:"console-login" env:"CAIRN_CONSOLE_LOGIN" sep:";" placeholder:"issuer=URL,role=ARN" group:"start" help:"Allow users to sign in to the console through an identity provider (OpenID Connect), with the permissions of a role. First register the provider with 'aws iam create-open-id-connect-provider'. Optional: name=TEXT for the button, client=ID, scopes=profile+email+groups, and secret-file=FILE for the provider's client secret. Repeat it for more (in the variable, separate them with ';'). Use the same value on every node."`
@@ -209,7 +208,7 @@ const ConsoleOff = "off"
 func Default() Config {
 	return Config{
 		DataDir: "./data", Listen: "127.0.0.1:9000", AdminListen: "127.0.0.1:9001", ConsoleListen: ConsoleDefault,
-		Zones: 1, DrivesPerZone: 1, DriveRest: "auto", Region: "us-east-1", LegacyAuth: LegacyAccept,
+		Zones: 1, DrivesPerZone: 1, DriveRest: "auto", Region: "us-east-1",
 		MaxRequests: 512, SplitLoad: 2500, BucketGauges: 1000, BufferBytes: 96 << 20,
 		ShutdownBound: 15 * time.Second, ObjectOwnership: "BucketOwnerEnforced", DefaultEncryption: EncryptAES256, LifecycleDay: 24 * time.Hour, RestoreTimeMax: RestoreTimeMax, FinalizeAfter: 24 * time.Hour,
 		AccessLogEvery:  5 * time.Minute,

@@ -24,7 +24,6 @@ func (c *Config) Shared() map[string]string {
 		"compat":             c.Compat,
 		"console-login":      fingerprint(logins),
 		"default-encryption": c.DefaultEncryption,
-		"legacy-auth":        string(c.LegacyAuth),
 		"lifecycle-day":      c.LifecycleDay.String(),
 		"object-ownership":   c.ObjectOwnership,
 		"region":             c.Region,

@@ -13,6 +13,7 @@ import (
 
 	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
+	"cairn/server/admin"
 )
 
 // host is the host of signed requests. The handlers are in this process, and no bucket has this name.
@@ -107,7 +108,7 @@ func (c *console) iam(w http.ResponseWriter, r *http.Request, p *Person) {
 
 // admin passes a request to the admin API, with the credentials of the user.
 func (c *console) admin(w http.ResponseWriter, r *http.Request, p *Person) {
-	to := r.Clone(r.Context())
+	to := r.Clone(admin.WithKeys(r.Context(), p.Keys.AccessKey, p.Keys.SecretKey))
 	to.URL.Path = strings.TrimPrefix(r.URL.Path, "/api/admin")
 	to.URL.RawPath = strings.TrimPrefix(r.URL.RawPath, "/api/admin")
 	if !strings.HasPrefix(to.URL.Path, "/v1/") {
@@ -118,7 +119,6 @@ func (c *console) admin(w http.ResponseWriter, r *http.Request, p *Person) {
 	if kind := r.Header.Get("Content-Type"); kind != "" {
 		to.Header.Set("Content-Type", kind)
 	}
-	to.SetBasicAuth(p.Keys.AccessKey, p.Keys.SecretKey)
 	to.Header.Set("X-Amz-Security-Token", p.Keys.Token)
 	c.cfg.Admin.ServeHTTP(&scriptResponseWriter{ResponseWriter: w, none: r.Header.Get(noneHeader) != ""}, to)
 }

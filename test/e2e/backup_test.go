@@ -137,7 +137,7 @@ func TestBackupRefusals(t *testing.T) {
 		return cmd.ProcessState.ExitCode(), string(out)
 	}
 	to := filepath.Join(dir, "b")
-	code, out := ask("backup", "metadata", "--json", "--to", to, "--data-dir", p.data, "--admin", p.admin)
+	code, out := ask("backup", "metadata", "--json", "--output", to, "--data-dir", p.data, "--admin", p.admin)
 	var s struct{ Rows int64 }
 	if err := json.Unmarshal([]byte(out), &s); code != 0 || err != nil || s.Rows == 0 {
 		t.Fatalf("%d %v: %s", code, err, out)
@@ -151,7 +151,7 @@ func TestBackupRefusals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), bin, "backup", "metadata", "--to", filepath.Join(dir, "unsaid"), "--data-dir", p.data, "--admin", p.admin)
+	cmd := exec.CommandContext(t.Context(), bin, "backup", "metadata", "--output", filepath.Join(dir, "unsaid"), "--data-dir", p.data, "--admin", p.admin)
 	cmd.Stdout = full
 	if _ = cmd.Run(); cmd.ProcessState.ExitCode() != 1 {
 		t.Errorf("into a full disk: %v", cmd.ProcessState)
@@ -161,7 +161,7 @@ func TestBackupRefusals(t *testing.T) {
 		code  int
 		words string
 	}{
-		{[]string{"backup", "metadata", "--to", dir, "--data-dir", p.data, "--admin", p.admin}, 1, "it contains other files (b): choose an empty directory"},
+		{[]string{"backup", "metadata", "--output", dir, "--data-dir", p.data, "--admin", p.admin}, 1, "it contains other files (b): choose an empty directory"},
 		{[]string{"restore", "metadata", "--from", to, "--data-dir", p.data}, 1, "stop that one first"},
 		{[]string{"restore", "metadata", "--from", dir, "--data-dir", p.data}, 1, "this is not a backup"},
 		{[]string{"restore", "metadata", "--from", to, "--data-dir", filepath.Join(dir, "none")}, 2, "mount all drives"},
@@ -194,7 +194,7 @@ func TestRestoreAsRoot(t *testing.T) {
 			t.Fatalf("%v: %v: %s", args, err, out)
 		}
 	}
-	run("backup", "metadata", "--to", to, "--admin", p.admin)
+	run("backup", "metadata", "--output", to, "--admin", p.admin)
 	p.stop(startTimeout)
 	own := func(check bool) {
 		t.Helper()
@@ -252,7 +252,7 @@ func TestClusterBackupWorksAsDocumented(t *testing.T) {
 	}
 	dir := t.TempDir()
 	for i, p := range c.all {
-		out, err := exec.CommandContext(t.Context(), bin, "backup", "metadata", "--json", "--to", filepath.Join(dir, c.names[i]), "--data-dir", p.data, "--admin", p.admin).CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), bin, "backup", "metadata", "--json", "--output", filepath.Join(dir, c.names[i]), "--data-dir", p.data, "--admin", p.admin).CombinedOutput()
 		var s struct{ Rows, Ranges int }
 		if err == nil {
 			err = json.Unmarshal(out, &s)

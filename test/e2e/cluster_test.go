@@ -34,6 +34,7 @@ import (
 	"cairn/storage/placement"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/linear/s3store"
+	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -162,7 +163,7 @@ func (c *nodes) token(file string) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	req.SetBasicAuth(p.access, p.secret)
+	sdktest.SignAdmin(c.t, req, p.access, p.secret)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		c.t.Fatal(err)

@@ -26,7 +26,7 @@ type clientPage struct {
 // clientPages returns the pages to run. TestManualCommandBlocksWork fails for a page that is missing here.
 func clientPages() map[string]clientPage {
 	return map[string]clientPage{
-		"audit":         {before: "cairn audit on --file"},
+		"audit":         {before: "cairn audit start --file"},
 		"configuration": {},
 		"encryption":    {},
 		"events":        {before: "cairn events target add demo log"},

@@ -24,6 +24,7 @@ import (
 	"cairn/cluster/net/netsim"
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/wait"
 )
 
@@ -147,7 +148,7 @@ func (f *fleet) join(m *member) {
 		f.t.Fatal(err)
 	}
 	token := filepath.Join(f.dir, m.name+".token")
-	f.must("cluster", "token", "--out", token)
+	f.must("cluster", "token", "--output", token)
 	m.first = append(m.first, "--join-token", "@"+token)
 	m.configure(m.drives)
 	m.launch()
@@ -206,7 +207,7 @@ func (f *fleet) command(args ...string) (code int, stdout, stderr string) {
 		ctx, cancel := context.WithTimeout(f.t.Context(), time.Minute)
 		cmd := exec.CommandContext(ctx, bin, append(slices.Clone(args), "--data-dir", m.data, "--admin-listen", m.admin)...)
 		var out, errOut bytes.Buffer
-		cmd.Stdout, cmd.Stderr, cmd.Env = &out, &errOut, commandEnv()
+		cmd.Stdout, cmd.Stderr = &out, &errOut
 		_ = cmd.Run()
 		cancel()
 		if cmd.ProcessState == nil {
@@ -253,7 +254,7 @@ func (m *member) ask(path string, answer any) bool {
 	if err != nil {
 		return false
 	}
-	req.SetBasicAuth(m.access, m.secret)
+	sdktest.SignAdmin(m.t, req, m.access, m.secret)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return false

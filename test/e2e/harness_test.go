@@ -327,9 +327,6 @@ func (p *process) stop(limit time.Duration) {
 	p.cmd = nil
 }
 
-// commandEnv lets commands reach the servers of all releases.
-func commandEnv() []string { return append(os.Environ(), "CAIRN_LEGACY_AUTH=send") }
-
 // cairn runs another command of the binary with the server's flags.
 func (p *process) cairn(command string, extra ...string) (code int, stdout, stderr string) {
 	p.t.Helper()
@@ -357,7 +354,7 @@ func (p *process) cairn(command string, extra ...string) (code int, stdout, stde
 	defer cancel()
 	cmd := exec.CommandContext(ctx, bin, append(args, extra...)...)
 	var out, errOut bytes.Buffer
-	cmd.Stdout, cmd.Stderr, cmd.Env = &out, &errOut, commandEnv()
+	cmd.Stdout, cmd.Stderr = &out, &errOut
 	err = cmd.Run()
 	if cmd.ProcessState == nil {
 		p.t.Fatal(err)
@@ -376,7 +373,7 @@ func (p *process) admins(args ...string) (code int, stdout, stderr string) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, bin, append(args, "--data-dir", p.data, "--admin-listen", p.admin)...)
 	var out, errOut bytes.Buffer
-	cmd.Stdout, cmd.Stderr, cmd.Env = &out, &errOut, commandEnv()
+	cmd.Stdout, cmd.Stderr = &out, &errOut
 	if err = cmd.Run(); cmd.ProcessState == nil {
 		p.t.Fatal(err)
 	}

@@ -234,7 +234,7 @@ func TestStoreFollowsSambaActiveDirectory(t *testing.T) {
 // followDirectory checks what holds for every server. It returns a session that has access at the end.
 func (s *ldapStore) followDirectory() sdktest.Signer {
 	t, d := s.t, s.server
-	s.expect(0, "audit on --file")
+	s.expect(0, "audit start --file")
 	s.signIn(400, "ann")
 	set := s.setCommand("ldap://" + d.plain)
 	otherCA, _ := ldaptest.Certificate()

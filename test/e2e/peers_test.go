@@ -185,28 +185,3 @@ func TestClusterOfPeersReplacesALostVolume(t *testing.T) {
 		t.Errorf("want the object from the replaced node, got %d bytes: %v", len(got), err)
 	}
 }
-
-// TestUpgradeSwitchesToPeers follows the switch to the chart: a new pod joins nodes of release 0.3.0, and these
-// restart with --peers.
-func TestUpgradeSwitchesToPeers(t *testing.T) {
-	pods := preparePeers(t, 2)
-	for _, p := range pods {
-		p.args = append([]string{"--zone", "a"}, p.args...)
-	}
-	old, withPeers := pods[0], slices.Clone(pods[0].args)
-	old.args[len(old.args)-1] = "--cluster-init"
-	old.runs(release{commit: releasedThird}.binary).launch()
-	store := wantOneCluster(t, old)
-	pods[1].launch()
-	waitReason(t, pods[1], "--legacy-auth=send")
-	pods[1].stop(startTimeout)
-	pods[1].args = append(pods[1].args, "--legacy-auth=send")
-	pods[1].launch()
-	wantOneCluster(t, pods...)
-	old.stop(startTimeout)
-	old.args = withPeers
-	old.runs(build).launch()
-	if got := wantOneCluster(t, pods...); got != store {
-		t.Errorf("want the store %s, got %s", store, got)
-	}
-}

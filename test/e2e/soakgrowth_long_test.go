@@ -17,6 +17,7 @@ import (
 
 	"cairn/server/status"
 	"cairn/test/testkit"
+	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/wait"
 )
 
@@ -68,7 +69,7 @@ func (m *member) fetch(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	req.SetBasicAuth(m.access, m.secret)
+	sdktest.SignAdmin(m.t, req, m.access, m.secret)
 	resp, err := (&http.Client{Timeout: clusterMax}).Do(req)
 	if err != nil {
 		return "", err

@@ -25,6 +25,7 @@ import (
 
 	"cairn/server/status"
 	"cairn/storage/topology"
+	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/seed"
 )
 
@@ -205,7 +206,7 @@ func (p *process) sendAdmin(method, path string) (status int, body string) {
 		p.t.Fatal(err)
 	}
 	if p.secret != "" {
-		req.SetBasicAuth(p.access, p.secret)
+		sdktest.SignAdmin(p.t, req, p.access, p.secret)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {

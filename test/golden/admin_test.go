@@ -36,17 +36,16 @@ func TestEveryReleasedRouteHasARecordedSuccess(t *testing.T) {
 	if os.Getenv(recordVariable) != "" {
 		t.Skip("the record is being written")
 	}
-	for _, dir := range releases(t) {
-		succeeded := map[string]bool{}
-		for request, properties := range readFacts(t, filepath.Join(dir, "admin.txt")) {
-			if slices.Contains(properties, "200") {
-				succeeded[routeOf(request)] = true
-			}
+	dir := lastRelease(t)
+	succeeded := map[string]bool{}
+	for request, properties := range readFacts(t, filepath.Join(dir, "admin.txt")) {
+		if slices.Contains(properties, "200") {
+			succeeded[routeOf(request)] = true
 		}
-		for _, route := range readFacts(t, filepath.Join(dir, "routes.txt")).subjects() {
-			if !succeeded[route] {
-				t.Errorf("%s registers %s: want a request with status 200 in admin.txt, from scenario_test.go", dir, route)
-			}
+	}
+	for _, route := range readFacts(t, filepath.Join(dir, "routes.txt")).subjects() {
+		if !succeeded[route] {
+			t.Errorf("%s registers %s: want a request with status 200 in admin.txt, from scenario_test.go", dir, route)
 		}
 	}
 }

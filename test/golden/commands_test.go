@@ -91,21 +91,19 @@ func (m *manual) read(page string) {
 	}
 	command := synopsis[1]
 	m.readAs(command, page)
-	if others := regexp.MustCompile(`\.SH OTHER NAMES\n(.*)\n`).FindStringSubmatch(page); others != nil {
-		for name := range strings.FieldsSeq(others[1]) {
-			other := command[:strings.LastIndex(command, " ")+1] + name
-			if code, out, _ := cairn(m.t.Context(), append(strings.Fields(other)[1:], "--help")...); code != 0 || !strings.Contains(string(out), command) {
-				m.t.Errorf("want %q to mean %q, got exit code %d and %s", other, command, code, out)
-			}
-			m.readAs(other, page)
+	// The record has these synonyms, which no page lists.
+	if other := map[string]string{"cairn user create": "cairn user add", "cairn user delete": "cairn user remove"}[command]; other != "" {
+		code, out, _ := cairn(m.t.Context(), append(strings.Fields(other)[1:], "--help")...)
+		if code != 0 || !strings.Contains(out, command) {
+			m.t.Errorf("want %q to mean %q, got exit code %d and %s", other, command, code, out)
 		}
+		m.readAs(other, page)
 	}
 }
 
 // readAs adds the facts of a page for one name of its command.
 func (m *manual) readAs(command, page string) {
 	var required []string
-	aliases := map[string]string{} // by the flag's name
 	for i, arg := range regexp.MustCompile(`(?m)^\.TP\n\.I (.*)\n(.*)$`).FindAllStringSubmatch(page, -1) {
 		subject := fmt.Sprintf("%s $%d", command, i+1)
 		m.facts.add(subject, m.properties(subject, arg[1], arg[2], true)...)
@@ -139,7 +137,6 @@ func (m *manual) readAs(command, page string) {
 		}
 		for _, property := range m.facts[subject] {
 			if alias, ok := strings.CutPrefix(property, "aliases="); ok {
-				aliases["--"+name] = "--" + alias
 				m.facts.add(command+" --"+alias, m.facts[subject]...)
 			}
 		}
@@ -148,11 +145,6 @@ func (m *manual) readAs(command, page string) {
 		}
 	}
 	// A new required flag or argument is an addition that breaks scripts.
-	slices.Sort(required)
-	m.facts.add(command, "requires="+cmp.Or(strings.Join(required, ","), "nothing"))
-	for i, name := range required {
-		required[i] = cmp.Or(aliases[name], name)
-	}
 	slices.Sort(required)
 	m.facts.add(command, "requires="+cmp.Or(strings.Join(required, ","), "nothing"))
 }

@@ -1,5 +1,5 @@
-// Package golden checks that programs written for a release keep working. testdata/COMMIT records the interfaces of
-// that release:
+// Package golden checks that programs written for the last release keep working, except for what the changelog removes.
+// testdata/COMMIT records the interfaces of that release:
 //
 //	routes.txt    registered routes of the admin API, and the permission that each one needs
 //	admin.txt     requests to real servers: status, content type, trailers and top-level fields of each response
@@ -19,7 +19,8 @@
 //
 // # Recording a release
 //
-// Run this on the released commit, and commit the new directory:
+// Delete the old directory and the entries of removals in removed_test.go. Then run this on the released code, and commit
+// the new directory:
 //
 //	CAIRN_TEST_RECORD=$(git rev-parse --short=8 HEAD) go test -tags integration -count=1 ./test/golden
 //	go test -tags integration -count=20 ./test/golden
@@ -27,6 +28,7 @@
 // The second command finds properties that depend on timing. If a new route has no successful request, it also fails:
 // add a step to scenario_test.go and its types to bodies_test.go, delete the new directory, and record again.
 //
-// Never edit the record of a release to make a test pass. If code moves, change the imports here. Only bodies_test.go,
-// store_test.go and the tests of the configuration, metrics and events name Go types of cairn.
+// Never edit the record of a release to make a test pass. A deliberate removal needs a row in the changelog's table, and
+// an entry in removed_test.go. If code moves, change the imports here. Only bodies_test.go, store_test.go and the tests
+// of the configuration, metrics and events name Go types of cairn.
 package golden

@@ -124,18 +124,16 @@ func (o *observer) scrape(s *store) {
 	if os.Getenv(recordVariable) != "" {
 		return
 	}
-	for _, dir := range releases(o.t) {
-		want := readFacts(o.t, filepath.Join(dir, "metrics.txt"))
-		pending := func(name string) bool {
-			_, possible := o.metrics[name] // waiting cannot bring back a metric that was removed
-			return possible && want.has(name, "served") && !o.metrics.has(name, "served")
-		}
-		wait.Met(patience, func() bool {
-			markServed(o.metrics, s.sendAdmin(keys{}, "GET /metrics", "").text)
-			markServed(o.metrics, s.sendAdmin(rootKeys(), "GET /metrics/buckets", "").text)
-			return !slices.ContainsFunc(want.subjects(), pending)
-		})
+	want := readFacts(o.t, filepath.Join(lastRelease(o.t), "metrics.txt"))
+	pending := func(name string) bool {
+		_, possible := o.metrics[name] // waiting cannot bring back a metric that was removed
+		return possible && want.has(name, "served") && !o.metrics.has(name, "served")
 	}
+	wait.Met(patience, func() bool {
+		markServed(o.metrics, s.sendAdmin(keys{}, "GET /metrics", "").text)
+		markServed(o.metrics, s.sendAdmin(rootKeys(), "GET /metrics/buckets", "").text)
+		return !slices.ContainsFunc(want.subjects(), pending)
+	})
 }
 
 // markServed marks the metrics that a real server exports, which proves that it has registered their collectors.

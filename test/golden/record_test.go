@@ -64,16 +64,17 @@ func (f facts) missingFrom(now facts) (missing []string) {
 	return missing
 }
 
-// releases returns the directories of all recorded releases.
-func releases(t *testing.T) []string {
+// lastRelease returns the directory of the record.
+func lastRelease(t *testing.T) string {
 	t.Helper()
 	dirs, err := filepath.Glob(filepath.Join("testdata", "*"))
-	if err != nil || len(dirs) == 0 {
-		t.Fatalf("want at least one release in testdata, got none (error: %v)", err)
+	if err != nil || len(dirs) != 1 {
+		t.Fatalf("want only the last release in testdata, got %v (error: %v)", dirs, err)
 	}
-	return dirs
+	return dirs[0]
 }
 
+// readFacts reads a file of the record, without the removals.
 func readFacts(t *testing.T, path string) facts {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -81,7 +82,7 @@ func readFacts(t *testing.T, path string) facts {
 		t.Fatal(err)
 	}
 	f := facts{}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(applyRemovals(t, filepath.Base(path), string(text))) {
 		fields := strings.Split(strings.TrimRight(line, "\r\n"), "\t")
 		f.add(fields[0], fields[1:]...)
 	}
@@ -91,22 +92,20 @@ func readFacts(t *testing.T, path string) facts {
 	return f
 }
 
-// check fails the test for everything that a release has recorded in a file and that now lacks.
+// check fails the test for everything that the last release has recorded in a file and that now lacks.
 func check(t *testing.T, file string, now facts) {
 	t.Helper()
 	if release := os.Getenv(recordVariable); release != "" {
 		record(t, filepath.Join("testdata", release, file), now)
 		return
 	}
-	for _, dir := range releases(t) {
-		path := filepath.Join(dir, file)
-		want := readFacts(t, path)
-		if runtime.GOOS != "linux" { // the Prometheus library reads these metrics from /proc
-			maps.DeleteFunc(want, func(subject string, _ []string) bool { return strings.HasPrefix(subject, "process_") })
-		}
-		for _, missing := range want.missingFrom(now) {
-			t.Errorf("want everything that %s records: %s", path, missing)
-		}
+	path := filepath.Join(lastRelease(t), file)
+	want := readFacts(t, path)
+	if runtime.GOOS != "linux" { // the Prometheus library reads these metrics from /proc
+		maps.DeleteFunc(want, func(subject string, _ []string) bool { return strings.HasPrefix(subject, "process_") })
+	}
+	for _, missing := range want.missingFrom(now) {
+		t.Errorf("want everything that %s records: %s", path, missing)
 	}
 }
 

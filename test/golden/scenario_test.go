@@ -212,7 +212,7 @@ func (o *observer) buckets(s *store) {
 		{do: "POST /v1/encrypt?all=true&off=true"},
 		{do: "POST /v1/encrypt?bucket=missing"},
 		{do: "POST /v1/encrypt"},
-		{do: "POST /v1/verify", sends: []string{"progress"}},
+		{do: "POST /v1/verify"},
 		{do: "POST /v1/verify?repair=true"},
 		{do: "POST /v1/verify?repair=maybe"},
 		{do: "POST /v1/cluster/moves?paused=true (so that there is a warning)"},
@@ -547,7 +547,7 @@ func (o *observer) offline(s *store) {
 	o.values["DRIVE"] = filepath.Join(s.dir, "data", "zone-a", "drive-1")
 	s.put(rootKeys(), "/photos/large", strings.Repeat("content ", 1<<15))
 	o.run(s, step{do: "POST /v1/users (so that the restore needs a confirmation)", body: `{"name": "dave", "bucket": "photos"}`})
-	o.run(s, step{do: "cairn backup metadata --to $DIR/backup --json -c $CONFIG"})
+	o.run(s, step{do: "cairn backup metadata --output $DIR/backup --json -c $CONFIG"})
 	s.stop()
 	o.run(s, []step{
 		{do: "cairn salvage list --json $DRIVE"},
@@ -563,7 +563,7 @@ func (o *observer) offline(s *store) {
 	}...)
 	o.keep("HOLD", `"token": *"(.*?)"`, o.run(s, step{do: "GET /v1/replication/hold"}))
 	o.run(s, []step{
-		{do: "cairn replication confirm --plan --json -c $CONFIG"},
+		{do: "cairn confirm --plan --json -c $CONFIG"},
 		{do: "POST /v1/replication/hold"},
 		{do: "POST /v1/replication/hold?plan=outdated"},
 		{do: "POST /v1/replication/hold?plan=$HOLD"},

@@ -30,6 +30,7 @@ import (
 	"cairn/server/recovery/backup"
 	"cairn/storage/topology"
 	"cairn/test/testkit/ports"
+	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/wait"
 )
 
@@ -185,7 +186,7 @@ func (s *store) sendAdmin(as keys, line, body string) response {
 	s.t.Helper()
 	req := s.request(s.admin, line, body)
 	if as != (keys{}) {
-		req.SetBasicAuth(as.access, as.secret)
+		sdktest.SignAdmin(s.t, req, as.access, as.secret)
 	}
 	return s.send(req)
 }
@@ -194,7 +195,7 @@ func (s *store) sendAdmin(as keys, line, body string) response {
 func (s *store) openStream(as keys, line string) response {
 	s.t.Helper()
 	req := s.request(s.admin, line, "")
-	req.SetBasicAuth(as.access, as.secret)
+	sdktest.SignAdmin(s.t, req, as.access, as.secret)
 	resp, err := s.client.Do(req)
 	must(s.t, err)
 	must(s.t, resp.Body.Close())

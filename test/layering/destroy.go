@@ -105,7 +105,6 @@ func destroyers() map[string]proof {
 		"server/config.PermitFounding":               {"the permission to create a cluster", "it is empty", ""},
 		"server/config.EndFounding":                  {"the permission to create a cluster", "it is empty", ""},
 		"server/config.Save":                         {"the addresses of an earlier start", derived, ""},
-		"cmd/cairn/cli.checkWritable":                {"the file by which a path is tried", scratch, ""},
 		"cmd/cairn/cli.writeNew":                     {"a file that could not be written", scratch, ""},
 		"cmd/cairn/cli.writeWhole":                   {"the file that the user named", "the user asked for it", ""},
 		"cmd/cairn/cli.tokenFile":                    {"the file that the user named for a join token", "it is empty", ""},

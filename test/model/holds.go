@@ -63,8 +63,7 @@ func (c *call) confirmEarlierPlan(f *flow) error {
 
 func (s *site) confirmHold() (released bool, err error) {
 	s.world.ref.holdDeletes(s.name, false) // before the command, which may work although it fails
-	out, err := s.run([]string{"confirm", "replication confirm"}[s.confirmations%2], "--yes")
-	s.confirmations++
+	out, err := s.run("confirm", "--yes")
 	return strings.Contains(out, "confirmed"), err
 }
 

@@ -208,7 +208,7 @@ func siteOperations() []operation {
 		{name: "replicate-deletes", feature: replication, weight: 2, commands: "replication deletes", run: replicateDeletes},
 		{name: "resync", feature: replication, weight: 1, commands: "replication resync,site test", run: resync},
 		{name: "undelete", feature: replication, weight: 1, run: undelete},
-		{name: "confirm-hold", feature: replication, weight: 1, commands: "confirm,replication confirm", run: confirmHold},
+		{name: "confirm-hold", feature: replication, weight: 1, commands: "confirm", run: confirmHold},
 		{name: "stop-replication", feature: replication, weight: 1, commands: "site remove", run: stopReplication, disruptive: true},
 		{name: "home", feature: replication, weight: 1, commands: "replication home", run: setHome},
 		{name: "replication-status", weight: 3, run: checkReplicationStatus},

@@ -45,7 +45,7 @@ func (s *site) backUp() error {
 	began := time.Now()
 	dir := s.backupDir() + ".new"
 	must(os.RemoveAll(dir))
-	if _, err := s.run("backup metadata", "--to", dir); err != nil {
+	if _, err := s.run("backup metadata", "--output", dir); err != nil {
 		return err
 	}
 	must(os.RemoveAll(s.backupDir()))

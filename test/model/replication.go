@@ -176,7 +176,7 @@ func failOver(c *call) error {
 	if err := from.runJSON(&homes, "replication home"); err != nil {
 		return err
 	}
-	if _, err := from.run("replication failover", "--to", to.name, "--wait", "20s"); err != nil {
+	if _, err := from.run("replication failover", "--to", to.name, "--timeout", "20s"); err != nil {
 		r.setRoles(from.name, to.name, false)
 		return err
 	}

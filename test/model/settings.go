@@ -79,7 +79,7 @@ func changeKey(c *call) error {
 }
 
 func encryptBucket(c *call) error {
-	return c.do(oneOf(c, "encrypt start", "encrypt start", "encrypt stop"), "--bucket", c.Bucket)
+	return c.do(oneOf(c, "encrypt start", "encrypt start", "encrypt stop"), c.Bucket)
 }
 
 // try may run while the store has a public URL that no machine can reach.

@@ -83,7 +83,6 @@ type site struct {
 	sink            eventSink
 	subscriptions   map[string]*subscription // by bucket
 	reportedOrphans int64                    // shards that leavingNoOrphans has found
-	confirmations   int                      // both names of the command take turns
 
 	succeeded map[string]time.Time // by operation: when its latest successful step began
 

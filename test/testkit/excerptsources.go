@@ -24,6 +24,7 @@ func excerptSources() []source {
 		{page: "docs/cluster.md", with: "cairn recover --lost b1", reason: input},
 		{page: "docs/minio-image.md", with: "mc event add", reason: input},
 		{page: "docs/minio-image.md", with: "NAME cairn recover", reason: input},
+		{page: "docs/monitoring.md", with: "curl ", reason: input},
 		{page: "docs/monitoring.md", with: "job_name: cairn-buckets", reason: input},
 		{page: "docs/operations.md", with: "0 3 * * *", reason: input},
 		{page: "docs/recipes.md", with: "rclone serve nfs", reason: input},

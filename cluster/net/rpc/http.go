@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// AddressHeader is a response header for clients that have reached another address than they intended: "cluster",
-// "console" or "admin".
+// AddressHeader is a response header for clients that have reached another address than they intended: "cluster" or
+// "console".
 const AddressHeader = "X-Cairn-Address"
 
 // answerHTTP informs a client of S3 or of the admin API that it has reached the cluster address. Both kinds of client

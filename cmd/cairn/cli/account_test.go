@@ -44,7 +44,7 @@ func TestWriteWhole(t *testing.T) {
 
 func TestSimulatedTime(t *testing.T) {
 	for text, want := range map[string]string{"2027-01-02": "2027-01-02T00:00:00Z", "2027-01-02T03:04:05+01:00": "2027-01-02T02:04:05Z", "tomorrow": "", "2027": ""} {
-		got, err := parseTime(text, time.Now(), timeRules{datesInUTC: true})
+		got, err := parseTime(text, time.Now().UTC(), timeRules{future: true})
 		if (err == nil) != (want != "") || err == nil && got.UTC().Format(time.RFC3339) != want {
 			t.Errorf("%s: %v %v", text, got, err)
 		}

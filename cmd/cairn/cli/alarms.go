@@ -16,7 +16,7 @@ type alarmsCmd struct {
 	List        alarmListCmd    `cmd:"" effect:"reads" default:"withargs" help:"List the alarms that need attention."`
 	Acknowledge alarmAckCmd     `cmd:"" effect:"changes" help:"Take responsibility for an alarm and stop its reminders."`
 	Silence     alarmSilenceCmd `cmd:"" effect:"changes" help:"Stop notifications about an alarm for some time."`
-	Tell        alarmTellCmd    `cmd:"" also:"notify" effect:"removes" help:"Choose the event targets that are notified of alarms."`
+	Tell        alarmTellCmd    `cmd:"" effect:"removes" help:"Choose the event targets that are notified of alarms."`
 }
 
 type alarmListCmd struct {

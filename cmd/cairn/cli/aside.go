@@ -9,7 +9,7 @@ import (
 )
 
 type asideCmd struct {
-	Delete asideDeleteCmd `cmd:"" also:"free" effect:"removes" help:"Delete a directory that cairn has set aside."`
+	Delete asideDeleteCmd `cmd:"" effect:"removes" help:"Delete a directory that cairn has set aside."`
 }
 
 type asideDeleteCmd struct {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -20,8 +19,8 @@ import (
 )
 
 type auditCmd struct {
-	Start  auditStartCmd  `cmd:"" also:"on" effect:"changes" help:"Start recording every request."`
-	Stop   auditStopCmd   `cmd:"" also:"off" effect:"changes" help:"Stop recording."`
+	Start  auditStartCmd  `cmd:"" effect:"changes" help:"Start recording every request."`
+	Stop   auditStopCmd   `cmd:"" effect:"changes" help:"Stop recording."`
 	Status auditStatusCmd `cmd:"" effect:"reads" help:"Show the destination of the records, delivery progress and errors."`
 	Find   auditFindCmd   `cmd:"" effect:"reads" help:"Search the recorded requests."`
 }
@@ -118,8 +117,8 @@ type auditFindCmd struct {
 	Changes bool       `name:"changes" help:"Only requests that may have changed something."`
 	Request string     `name:"request" placeholder:"ID" help:"Only the request with this x-amz-request-id."`
 	Event   string     `name:"event" placeholder:"ID" help:"Only the record with this eventID."`
-	Since   string     `name:"since" placeholder:"TIME" help:"Only requests since this time: '2h ago', 'yesterday 18:00' or '2027-01-02 15:04 +01:00'. A date without a zone is in UTC."`
-	Until   string     `name:"until" placeholder:"TIME" help:"Only requests before this time. A date without a zone is in UTC."`
+	Since   string     `name:"since" placeholder:"TIME" help:"Only requests since this time: '2h ago', 'yesterday 18:00' or '2027-01-02 15:04 +01:00'."`
+	Until   string     `name:"until" placeholder:"TIME" help:"Only requests before this time."`
 	Limit   int        `name:"limit" default:"100" placeholder:"N" help:"Maximum number of records, newest first (100, at most 1000)."`
 	Follow  bool       `name:"follow" short:"f" help:"Keep printing new records."`
 	JSON    bool       `name:"json" lines:"" help:"Print the complete records as JSON, one per line."`
@@ -204,12 +203,9 @@ func (a *auditFindCmd) print(w io.Writer, records []status.AuditRecord) error {
 
 // period reads --since and --until.
 func (a *auditFindCmd) period(d Deps) (since, until time.Time, err error) {
-	read := func(flag, text string) (time.Time, error) { // the age "+2h" is a released form
-		return d.readTime(flag, strings.TrimPrefix(strings.TrimSpace(text), "+"), timeRules{datesInUTC: true})
-	}
-	if since, err = read("--since", a.Since); err != nil {
+	if since, err = d.readTime("--since", a.Since, timeRules{}); err != nil {
 		return since, until, err
 	}
-	until, err = read("--until", a.Until)
+	until, err = d.readTime("--until", a.Until, timeRules{})
 	return since, until, err
 }

@@ -14,14 +14,13 @@ type authCmd struct {
 }
 
 type authExplainCmd struct {
-	Flags      serverFlags `embed:""`
-	As         string      `name:"as" placeholder:"USER" help:"Caller to check: a user of the root account, an account, the ARN of a user or role, or anonymous."`
-	Context    []string    `name:"context" sep:"none" placeholder:"NAME" help:"Use this remote store instead of the local server. A value of the form KEY=VALUE means --condition."`
-	Conditions []string    `name:"condition" sep:"none" placeholder:"KEY=VALUE" help:"Value of a condition key of the request, such as aws:SourceIp=10.0.0.1. Repeat it for more."`
-	Groups     []string    `name:"group" sep:"none" placeholder:"GROUP" help:"With a role: a group at the identity provider. Repeat it for more."`
-	JSON       bool        `name:"json" help:"Print JSON, for programs."`
-	What       string      `arg:"" name:"action" help:"The action, such as s3:GetObject. Without --as: the ID of a denied request."`
-	On         string      `arg:"" optional:"" name:"resource" help:"BUCKET, BUCKET/KEY or an ARN."`
+	Flags      adminFlags `embed:""`
+	As         string     `name:"as" placeholder:"USER" help:"Caller to check: a user of the root account, an account, the ARN of a user or role, or anonymous."`
+	Conditions []string   `name:"condition" sep:"none" placeholder:"KEY=VALUE" help:"Value of a condition key of the request, such as aws:SourceIp=10.0.0.1. Repeat it for more."`
+	Groups     []string   `name:"group" sep:"none" placeholder:"GROUP" help:"With a role: a group at the identity provider. Repeat it for more."`
+	JSON       bool       `name:"json" help:"Print JSON, for programs."`
+	What       string     `arg:"" name:"action" help:"The action, such as s3:GetObject. Without --as: the ID of a denied request."`
+	On         string     `arg:"" optional:"" name:"resource" help:"BUCKET, BUCKET/KEY or an ARN."`
 }
 
 // Help is shown under the usage line.
@@ -36,8 +35,7 @@ With a request ID (RequestId in the response, x-amz-request-id in its headers), 
 
 // Run is called by kong.
 func (e *authExplainCmd) Run(ctx context.Context, d Deps) error {
-	_, conditions := splitConditions(e.Context)
-	q := admin.ExplainQuery{As: e.As, Action: e.What, Resource: e.On, Context: append(conditions, e.Conditions...), Groups: e.Groups}
+	q := admin.ExplainQuery{As: e.As, Action: e.What, Resource: e.On, Context: e.Conditions, Groups: e.Groups}
 	switch {
 	case e.As == "" && e.On != "":
 		return errors.New("specify the caller with --as USER")

@@ -284,23 +284,18 @@ func (versionCmd) Run(d Deps) error {
 	return err
 }
 
-// adminFlags find the server to ask.
+// adminFlags find the server to ask. Except for the context, each is the server's own flag.
 type adminFlags struct {
-	serverFlags `embed:""`
-	contextFlag `embed:""`
-}
-
-// serverFlags find a server without a context; each is the server's own flag.
-type serverFlags struct {
 	File        config.FileFlag `name:"config" short:"c" env:"CAIRN_CONFIG" placeholder:"FILE" help:"The server's configuration file."`
 	DataDir     string          `name:"data-dir" short:"d" env:"CAIRN_DATA_DIR" default:"${data_dir}" placeholder:"DIR" help:"The server's data directory, which contains credentials.json (default ${data_dir})."`
 	AdminListen adminAddress    `name:"admin-listen" aliases:"admin" env:"CAIRN_ADMIN_LISTEN" default:"${admin_listen}" placeholder:"HOST:PORT|URL" help:"The server's admin address. By default, the one in its data directory, or ${admin_listen}. Also: --admin."`
 
 	TLSCert         string `name:"tls-cert" env:"CAIRN_TLS_CERT" hidden:"" help:"The server's certificate, which is trusted under any name."`
 	connectionFlags `embed:""`
+	contextFlag     `embed:""`
 }
 
-func (f *serverFlags) client(d Deps) (*admin.Client, error) {
+func (f *adminFlags) client(d Deps) (*admin.Client, error) {
 	if d.remote() {
 		return d.selected.context.client(d)
 	}

@@ -21,7 +21,7 @@ type clusterCmd struct {
 
 	Token tokenCmd `cmd:"" effect:"changes" help:"Create join tokens for new nodes."`
 	Split splitCmd `cmd:"" effect:"changes" help:"Split a metadata range now."`
-	Leave leaveCmd `cmd:"" also:"remove" effect:"removes" help:"Remove a node from the cluster after moving its data to other nodes."`
+	Leave leaveCmd `cmd:"" effect:"removes" help:"Remove a node from the cluster after moving its data to other nodes."`
 
 	SetZone nodeZoneCmd `cmd:"" effect:"removes" name:"set-zone" help:"Change the zone of a node and its drives."`
 
@@ -38,8 +38,8 @@ type tokenCmd struct {
 	Flags adminFlags    `embed:""`
 	Valid time.Duration `name:"valid" default:"1h" placeholder:"DURATION" help:"How long a token is valid (1h)."`
 	Count *int          `name:"count" placeholder:"N" help:"Number of tokens to create (1)."`
-	Wait  time.Duration `name:"timeout" aliases:"wait" placeholder:"DURATION" help:"How long to retry until the server responds. Also: --wait."`
-	Out   []string      `name:"output" aliases:"out" short:"o" placeholder:"FILE" help:"Write a token to this file, readable only by you, instead of printing it. A file that contains a token is not changed. Repeat it for more tokens. Also: --out."` //nolint:lll // a tag cannot be wrapped
+	Wait  time.Duration `name:"timeout" placeholder:"DURATION" help:"How long to retry until the server responds."`
+	Out   []string      `name:"output" short:"o" placeholder:"FILE" help:"Write a token to this file, readable only by you, instead of printing it. A file that contains a token is not changed. Repeat it for more tokens."` //nolint:lll // a tag cannot be wrapped
 
 	messageFlag `embed:""`
 }
@@ -122,7 +122,7 @@ func tokenFile(path string, ask func() (string, error)) error {
 type healthCmd struct {
 	Flags adminFlags `embed:""`
 
-	Wait time.Duration `name:"timeout" aliases:"wait" placeholder:"DURATION" help:"How long to retry until the server is ready. Also: --wait."`
+	Wait time.Duration `name:"timeout" placeholder:"DURATION" help:"How long to retry until the server is ready."`
 	PID  int           `name:"pid" placeholder:"PID" help:"ID of the server's process: stop waiting when it ends."`
 
 	messageFlag `embed:""`
@@ -160,7 +160,7 @@ func (h *healthCmd) ready(ctx context.Context, d Deps) error {
 			return err
 		}
 		return client.Ready(ctx)
-	case d.selected.defaulted["data-dir"]: // as released, whatever the working directory contains
+	case d.selected.defaulted["data-dir"]: // a health check must not depend on the working directory
 		return h.Flags.AdminListen.client(d).Ready(ctx)
 	case d.selected.adminDefaulted() && h.Flags.File.Path() == "" && dir != os.Getenv("CAIRN_DATA_DIR") && config.ReadAddresses(dir) == nil:
 		return fmt.Errorf("cannot read the address of a server in %s: start the server, or specify its address with --admin", dir)

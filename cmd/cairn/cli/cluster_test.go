@@ -17,7 +17,7 @@ func TestHealthOfAnEndedServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	begin := time.Now()
-	code, _, errOut := run(t, Deps{}, "health", "--admin", ports.Reserve(t), "--wait", "10m", "--pid", strconv.Itoa(cmd.Process.Pid))
+	code, _, errOut := run(t, Deps{}, "health", "--admin", ports.Reserve(t), "--timeout", "10m", "--pid", strconv.Itoa(cmd.Process.Pid))
 	if code != ExitFailed || !strings.Contains(errOut, "has ended") || time.Since(begin) > time.Minute {
 		t.Errorf("exit %d after %s: %s", code, time.Since(begin), errOut)
 	}

@@ -31,7 +31,7 @@ type yesFlag struct {
 }
 
 // confirm asks the person at the terminal before a remover does its work. Without a terminal, it requires --yes or
-// CAIRN_YES. Earlier releases reject the flag but ignore the variable, so a script can serve both during an upgrade.
+// CAIRN_YES.
 // A remover needs a name or a flag for everything it removes, and never takes it from a configuration file.
 func confirm(ctx context.Context, parsed *kong.Context, d Deps) error {
 	selected := parsed.Selected()

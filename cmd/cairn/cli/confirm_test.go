@@ -16,6 +16,7 @@ import (
 	"cairn/server/recovery/backup"
 	"cairn/server/recovery/history"
 	"cairn/server/status"
+	"cairn/storage/codec/seal"
 	"cairn/test/testkit/tier"
 )
 
@@ -59,7 +60,7 @@ func TestConfirm(t *testing.T) {
 		"bucket restore":  {"bucket restore b --at now"},
 		"bucket history":  {"bucket history b --days 0 --now", "bucket history b --days 3 --now"},
 		"bucket purge":    {"bucket purge b --all"},
-		"user revoke":     {"user revoke OLDKEY"}, "replication confirm": {"replication confirm"}, "confirm": {"confirm"},
+		"user revoke":     {"user revoke OLDKEY"}, "confirm": {"confirm"},
 		"rejoin":             {"rejoin a1"},
 		"events discard":     {"events discard ops"},
 		"ldap remove":        {"ldap remove"},
@@ -71,30 +72,28 @@ func TestConfirm(t *testing.T) {
 			t.Errorf("%q is not tried", name)
 		}
 	}
-	t.Setenv("CAIRN_LEGACY_AUTH", "send") // like an older release, this server cannot seal its responses
+	dir := t.TempDir()
+	root, _, err := config.EnsureCredentials(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.Contains(r.Header.Get("Authorization"), "/cairn/admin/") {
-			http.Error(w, "keys are needed (HTTP Basic)", http.StatusUnauthorized)
-			return
-		}
+		key := seal.Derive(root.SecretKey, "cairn: admin request, 1 "+r.Header.Get("X-Amz-Cairn-Nonce"))
 		if r.Method != http.MethodGet && (r.URL.Path != "/v1/userkeys/revoke" || !r.URL.Query().Has("plan")) {
 			changed++
 		}
 		if r.URL.Path == "/v1/import" {
-			_, _ = w.Write([]byte(`{"write_back_deferred": true}`))
+			_, _ = w.Write(key.Seal([]byte(`{"write_back_deferred": true}`), "response"))
 			return
 		}
 		if r.URL.Path == "/v1/bucket/purge" || r.URL.Path == "/v1/bucket/restore/plan" {
 			_, _ = w.Write([]byte(`{"plan": {"versions": 1}, "purged": {"versions": 1}}`))
 			return
 		}
-		_, _ = w.Write([]byte(`{"token": "hold", "lowers": true, "lowered": ["STANDARD"], "delete_at": "2027-01-02T15:04:05Z"}`))
+		document := `{"token": "hold", "lowers": true, "lowered": ["STANDARD"], "delete_at": "2027-01-02T15:04:05Z"}`
+		_, _ = w.Write(key.Seal([]byte(document), "response"))
 	}))
 	defer server.Close()
-	dir := t.TempDir()
-	if _, _, err := config.EnsureCredentials(dir); err != nil {
-		t.Fatal(err)
-	}
 	if err := os.WriteFile(filepath.Join(dir, history.TokenFile), []byte("token"), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -14,20 +14,14 @@ import (
 
 // connectionFlags are the server's settings for connections to its admin address. See readConnection.
 type connectionFlags struct {
-	AdminTLS   bool   `name:"admin-tls" env:"CAIRN_ADMIN_TLS" hidden:"" help:"Use TLS for the admin address, like https://."`
-	AdminCA    string `name:"admin-ca" env:"CAIRN_ADMIN_CA" placeholder:"FILE" help:"The authority (PEM) that signed the certificate of the admin address. By default, the system's authorities."`
-	legacyFlag `embed:""`
-}
-
-type legacyFlag struct {
-	LegacyAuth config.LegacyAuth `name:"legacy-auth" env:"CAIRN_LEGACY_AUTH" default:"accept" hidden:"" help:"With send, a server before 0.5.0 gets the secret key."`
+	AdminTLS bool   `name:"admin-tls" env:"CAIRN_ADMIN_TLS" hidden:"" help:"Use TLS for the admin address, like https://."`
+	AdminCA  string `name:"admin-ca" env:"CAIRN_ADMIN_CA" placeholder:"FILE" help:"The authority (PEM) that signed the certificate of the admin address. By default, the system's authorities."`
 }
 
 // connection says how a command connects to an admin address.
 type connection struct {
 	secure           bool
 	caFile, certFile string // see admin.ClientTLS
-	legacy           config.LegacyAuth
 }
 
 // readConnection reads the flags by their names, because some commands have them among all settings of a server.
@@ -40,8 +34,6 @@ func readConnection(flags []*kong.Flag) (c connection) {
 			c.caFile = strings.TrimSpace(f.Target.String())
 		case "tls-cert":
 			c.certFile = strings.TrimSpace(f.Target.String())
-		case "legacy-auth":
-			c.legacy = config.LegacyAuth(f.Target.String())
 		}
 	}
 	return c
@@ -50,10 +42,6 @@ func readConnection(flags []*kong.Flag) (c connection) {
 // toLocal returns the connection to the address that a server has saved in its data directory.
 func (c connection) toLocal(local *config.Addresses) connection {
 	c.secure, c.certFile = c.secure || local.AdminTLS, cmp.Or(local.TLSCert, c.certFile)
-	// The file, not the network, says that an earlier release runs on this machine, as before the restart of an upgrade.
-	if !local.Signatures && c.legacy != config.LegacyOff {
-		c.legacy = config.LegacySend
-	}
 	return c
 }
 
@@ -66,7 +54,5 @@ func (c connection) client(d Deps, base string) (*admin.Client, *http.Transport)
 	if u, err := url.Parse(base); err == nil && u.Scheme == "https" {
 		transport.TLSClientConfig = admin.ClientTLS(u.Hostname(), c.caFile, c.certFile)
 	}
-	return &admin.Client{
-		Base: base, HTTP: &http.Client{Transport: transport}, MaySendSecret: c.legacy == config.LegacySend, Unsent: d.unsent,
-	}, transport
+	return &admin.Client{Base: base, HTTP: &http.Client{Transport: transport}, Unsent: d.unsent}, transport
 }

@@ -43,7 +43,6 @@ type contextAddCmd struct {
 	CA          string       `name:"ca" placeholder:"FILE" help:"The certificate (PEM) of the authority that signed the store's certificates. By default, the system's authorities."`
 	NoTLS       bool         `name:"no-tls" help:"Allow http:// to another machine. Anyone on the network can then read objects and names."`
 	Replace     bool         `name:"replace" help:"Replace a context with the same name."`
-	legacyFlag  `embed:""`
 	messageFlag `embed:""`
 }
 

@@ -107,7 +107,7 @@ func (c *storeContext) client(d Deps) (*admin.Client, error) {
 	direct := &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	return &admin.Client{
 		Base: string(c.Admin), AccessKey: c.AccessKey, SecretKey: c.SecretKey, KeysFrom: contextSource + c.Name, HTTP: direct,
-		MaySendSecret: d.selected.connection.legacy == config.LegacySend, Unsent: d.unsent,
+		Unsent: d.unsent,
 	}, nil
 }
 

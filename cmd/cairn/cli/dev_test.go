@@ -289,7 +289,7 @@ func TestClusterToken(t *testing.T) {
 	}
 	a, b := filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b")
 	for range 2 { // the second call finds them there
-		if code, out, errOut := token("--out", a, "--out", b); code != ExitOK || out != "" {
+		if code, out, errOut := token("--output", a, "--output", b); code != ExitOK || out != "" {
 			t.Fatalf("exit %d %q %s", code, out, errOut)
 		}
 	}
@@ -304,11 +304,11 @@ func TestClusterToken(t *testing.T) {
 		t.Errorf("no tokens: exit %d", code)
 	}
 	c := filepath.Join(t.TempDir(), "c")
-	if code, _, errOut := token("--count", "3", "--out", c); code != ExitUsage || !strings.Contains(errOut, "repeat --out") {
-		t.Errorf("--count with --out: exit %d %s", code, errOut)
+	if code, _, errOut := token("--count", "3", "--output", c); code != ExitUsage || !strings.Contains(errOut, "repeat --output") {
+		t.Errorf("--count with --output: exit %d %s", code, errOut)
 	}
 	if _, err := os.Stat(c); err == nil {
-		t.Error("--count with --out made a token")
+		t.Error("--count with --output made a token")
 	}
 	dir, addr = runningAs(t, &fakeSingle{})
 	if code, _, errOut := run(t, Deps{}, "cluster", "token", "--data-dir", dir, "--admin-listen", addr); code != ExitFailed || !strings.Contains(errOut, "not a node of a cluster") {
@@ -322,7 +322,7 @@ func TestHealth(t *testing.T) {
 	if code, _, errOut := run(t, Deps{}, "health", "--admin-listen", addr); code != ExitFailed || !strings.Contains(errOut, "no majority") {
 		t.Errorf("not ready: exit %d %s", code, errOut)
 	}
-	if code, _, errOut := run(t, Deps{}, "health", "--admin-listen", addr, "--wait", "1m"); code != ExitOK {
+	if code, _, errOut := run(t, Deps{}, "health", "--admin-listen", addr, "--timeout", "1m"); code != ExitOK {
 		t.Errorf("ready at the third try: exit %d %s", code, errOut)
 	}
 	if code, _, _ := run(t, Deps{}, "health", "--admin-listen", ports.Reserve(t)); code != ExitFailed {

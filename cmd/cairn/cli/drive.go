@@ -13,7 +13,7 @@ import (
 type driveCmd struct {
 	List    driveListCmd    `cmd:"" effect:"reads" help:"List the drives of all nodes."`
 	Replace driveReplaceCmd `cmd:"" effect:"removes" help:"Create a new, empty drive in the directory of a lost one, and rebuild its data."`
-	Retire  driveRetireCmd  `cmd:"" also:"remove" effect:"removes" help:"Remove a drive from the store after moving its data to other drives."`
+	Retire  driveRetireCmd  `cmd:"" effect:"removes" help:"Remove a drive from the store after moving its data to other drives."`
 	SetZone driveZoneCmd    `cmd:"" effect:"removes" name:"set-zone" help:"Change the zone of a drive in a single-node store."`
 }
 

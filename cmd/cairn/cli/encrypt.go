@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,21 +18,19 @@ type encryptCmd struct {
 // encryptWhat is which buckets are meant.
 type encryptWhat struct {
 	Flags  adminFlags `embed:""`
-	Name   string     `arg:"" optional:"" name:"bucket" help:"The bucket, unless you use --all."`
-	Bucket string     `name:"bucket" placeholder:"NAME" help:"Same as the argument."`
+	Bucket string     `arg:"" optional:"" name:"bucket" help:"The bucket, unless you use --all."`
 	All    bool       `name:"all" help:"All existing buckets."`
 }
 
 func (w *encryptWhat) set(ctx context.Context, d Deps, off bool, told string) error {
-	bucket := cmp.Or(w.Name, w.Bucket)
-	if w.All == (bucket != "") || w.Name != "" && w.Bucket != "" {
+	if w.All == (w.Bucket != "") {
 		return usage(errors.New("name one bucket, or all with --all"))
 	}
 	client, err := w.Flags.client(d)
 	if err != nil {
 		return err
 	}
-	out, err := admin.EncryptBuckets.Call(ctx, client, admin.EncryptRequest{Bucket: bucket, Off: off})
+	out, err := admin.EncryptBuckets.Call(ctx, client, admin.EncryptRequest{Bucket: w.Bucket, Off: off})
 	if err != nil {
 		return explain(client, err)
 	}
@@ -103,7 +100,7 @@ func (s *encryptStatusCmd) Run(ctx context.Context, d Deps) error {
 		return enc.Encode(all)
 	}
 	if len(all) == 0 {
-		_, err = fmt.Fprintln(d.Stdout, "no bucket is being encrypted: to start with one, run 'cairn encrypt start --bucket BUCKET'")
+		_, err = fmt.Fprintln(d.Stdout, "no bucket is being encrypted: to start with one, run 'cairn encrypt start BUCKET'")
 		return err
 	}
 	for i := range all {

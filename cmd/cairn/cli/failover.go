@@ -18,7 +18,7 @@ type failoverFlags struct {
 	yesFlag `embed:""`
 	Flags   adminFlags    `embed:""`
 	Plan    bool          `name:"plan" help:"Only show the plan."`
-	Wait    time.Duration `name:"timeout" aliases:"wait" default:"1m" placeholder:"DURATION" help:"Maximum time to wait for the other site (1m). Also: --wait."`
+	Wait    time.Duration `name:"timeout" default:"1m" placeholder:"DURATION" help:"Maximum time to wait for the other site (1m)."`
 }
 
 // send sends a request, or asks for its plan, and prints the response. An empty action does nothing.

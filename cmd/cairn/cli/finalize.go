@@ -11,7 +11,7 @@ import (
 type finalizeCmd struct {
 	yesFlag `embed:""`
 	Flags   adminFlags    `embed:""`
-	Wait    time.Duration `name:"timeout" aliases:"wait" default:"1m" placeholder:"DURATION" help:"Maximum time to wait (1m). Also: --wait."`
+	Wait    time.Duration `name:"timeout" default:"1m" placeholder:"DURATION" help:"Maximum time to wait (1m)."`
 
 	messageFlag `embed:""`
 }

@@ -44,7 +44,7 @@ type oldStoreFlags struct {
 	Region      string   `name:"region" placeholder:"REGION" help:"The old store's region (default us-east-1)."`
 	NoTLS       bool     `name:"no-tls" help:"Allow an http:// endpoint. Anyone on the network can then read the objects and the users' secret keys."`
 	VirtualHost bool     `name:"virtual-host" help:"Put the bucket into the host name instead of the path."`
-	Limit       string   `name:"bandwidth" aliases:"limit" placeholder:"RATE" help:"The most bandwidth that the import uses, such as 100MB/s. By default, there is no limit. Also: --limit."` //nolint:lll // a tag cannot be wrapped
+	Limit       string   `name:"bandwidth" placeholder:"RATE" help:"The most bandwidth that the import uses, such as 100MB/s. By default, there is no limit."` //nolint:lll // a tag cannot be wrapped
 }
 
 func (f *oldStoreFlags) options() (*importer.Options, error) {

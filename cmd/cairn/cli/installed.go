@@ -32,7 +32,7 @@ func installedConfig(path string) kong.Option {
 				file = flag
 			case "data-dir":
 				if selected.Name == "health" && !slices.ContainsFunc(ctx.Path, func(p *kong.Path) bool { return p.Flag == flag }) {
-					continue // it was released without this flag, and then means the service
+					continue // a health check means the service, whatever the working directory contains
 				}
 				data = flag
 				if _, err := os.Stat(flag.Default); err == nil {

@@ -126,7 +126,7 @@ func TestSalvageFindsKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := parser.Parse([]string{"salvage", "get", "/mnt/disk1", "--to", "found"}); err != nil {
+	if _, err := parser.Parse([]string{"salvage", "get", "/mnt/disk1", "--output", "found"}); err != nil {
 		t.Fatal(err)
 	}
 	if get := all.Salvage.Get; get.What.DataDir != "/srv/cairn" || get.What.SealKeyFile != "/srv/seal.key" {

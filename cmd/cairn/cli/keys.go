@@ -21,7 +21,7 @@ type keysCmd struct {
 	Disable        keysDisableCmd        `cmd:"" effect:"changes" help:"Disable a key: requests that need it fail."`
 	Enable         keysEnableCmd         `cmd:"" effect:"changes" help:"Enable a disabled key."`
 	Delete         keysDeleteCmd         `cmd:"" effect:"removes" help:"Schedule the deletion of a key. Everything that it encrypts becomes permanently unreadable."`
-	CancelDeletion keysCancelDeletionCmd `cmd:"" also:"keep" effect:"changes" help:"Cancel the deletion of a key."`
+	CancelDeletion keysCancelDeletionCmd `cmd:"" effect:"changes" help:"Cancel the deletion of a key."`
 	Export         keysExportCmd         `cmd:"" effect:"reads" help:"Export keys to a file that is encrypted with a passphrase."`
 	Import         keysImportCmd         `cmd:"" effect:"changes" help:"Import exported keys."`
 	Service        keysServiceCmd        `cmd:"" help:"Manage external key services: Vault, OpenBao, AWS KMS."`

@@ -109,10 +109,6 @@ func (e *keysExportCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	// A server before 0.5.0 records the export at once and stops warning, so first make sure that the file can be written.
-	if err := checkWritable(e.File); err != nil {
-		return err
-	}
 	dir := filepath.Dir(e.File)
 	place := &admin.ExportFile{Boot: doctor.Machine(vfsx.OS()), Disks: string(doctor.DisksOf(vfsx.OS(), dir))}
 	text, receipt, err := client.ExportKeys(ctx, e.Key, place)
@@ -193,14 +189,6 @@ func writeNew(path string, data []byte) error {
 		_ = os.Remove(path) // half of a backup is none
 	}
 	return err
-}
-
-// checkWritable returns the error that writeNew would return now.
-func checkWritable(path string) error {
-	if err := writeNew(path, []byte("\n")); err != nil {
-		return err
-	}
-	return os.Remove(path)
 }
 
 // readExport reads and decrypts a file of 'cairn keys export'.

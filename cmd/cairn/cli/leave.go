@@ -17,7 +17,7 @@ type leaveFlags struct {
 	yesFlag `embed:""`
 	Flags   adminFlags `embed:""`
 	Plan    bool       `name:"plan" xor:"plan" help:"Only show what would happen: bytes to move, duration, free space and fault tolerance."`
-	Stay    bool       `name:"cancel" aliases:"stay" xor:"plan,lost" help:"Cancel the removal. Also: --stay."`
+	Stay    bool       `name:"cancel" xor:"plan,lost" help:"Cancel the removal."`
 	Lost    bool       `name:"lost" xor:"lost" help:"The node or drive is permanently lost: give up data that existed only there."`
 	Force   bool       `name:"force" help:"Start even if the data would fill over 95% of the other drives. It must still fit."`
 }

@@ -59,8 +59,7 @@ func checkLocal(ctx context.Context, d Deps, local *config.Addresses) error {
 	defer cancel()
 	_, transport := d.selected.connection.toLocal(local).client(d, localAdminURL(local))
 	id, err := admin.Identify(ctx, transport, localAdminURL(local))
-	rolledBack := id.Directory == "" && here(local.Admin) == config.Default().AdminListen // earlier releases have no identity
-	if err != nil || id.Directory == local.ID || rolledBack {
+	if err != nil || id.Directory == local.ID {
 		return err
 	}
 	return &replacedError{local}

@@ -70,9 +70,6 @@ func manualPage(n *kong.Node, version string) string {
 			fmt.Fprintf(&b, "Variable: %s.\n", roff(strings.Join(f.Envs, ", ")))
 		}
 	}
-	if names := otherNames(n); len(names) > 0 {
-		fmt.Fprintf(&b, ".SH OTHER NAMES\n%s\n", roff(strings.Join(names, " ")))
-	}
 	if n.Parent != nil {
 		fmt.Fprintf(&b, ".SH SEE ALSO\n.BR %s (1)\n", roff(pageName(n.Parent)))
 	}

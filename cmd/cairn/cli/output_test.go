@@ -132,11 +132,11 @@ func commandArguments(t *testing.T) map[string][]string {
 
 		"server": nil, "status": {}, "verify": {}, "cluster token": {}, "cluster split": {"2"}, "cluster leave": {"n2"}, "cluster finalize": {}, "cluster rotate-ca": {}, "recover": {}, "cluster pause": {}, "cluster resume": {}, "drive replace": {"n1:/mnt"}, "drive retire": {"n1:/mnt"},
 		"cluster set-zone": {"n2", "b"}, "drive set-zone": {"/mnt", "b"}, "aside delete": {"n1:/mnt/state.corrupt"},
-		"encrypt start": {"--bucket", "b"}, "encrypt stop": {"--all"}, "encrypt status": {}, "workers": {},
+		"encrypt start": {"b"}, "encrypt stop": {"--all"}, "encrypt status": {}, "workers": {},
 		"site add":  {"x", "--endpoint", "https://x.example.com", "--access-key", "KEY", "--secret-key-file", secretFile(t, "secret")},
 		"site list": {}, "site test": {"x"}, "site remove": {"x"}, "replication add": {"b", "x"}, "replication status": {},
 		"replication verify": {}, "replication resync": {"b"}, "replication deletes": {"b", "on"},
-		"replication home": {}, "replication confirm": {}, "confirm": {},
+		"replication home": {}, "confirm": {},
 		"rejoin": {"a1"}, "replication mirror": {"x"}, "replication failover": {"--force"},
 		"lifecycle status": {}, "lifecycle simulate": {"b"}, "usage": {}, "inventory": {"b"}, "auth explain": {"ID"},
 		"ldap set":  {"ldaps://x", "--bind-dn", "x", "--user-base", "x", "--password-file", secretFile(t, "secret")},

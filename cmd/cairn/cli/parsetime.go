@@ -27,8 +27,6 @@ type timeRules struct {
 	exact bool
 	// future reads a duration without "ago" as a time after now.
 	future bool
-	// datesInUTC reads a numeric date without a zone as UTC. Use it only for flags that were released that way.
-	datesInUTC bool
 }
 
 // readTime reads the time in a flag, and prints what it has understood. It returns the zero time for "".
@@ -42,11 +40,8 @@ func (d Deps) readTime(flag, text string, rules timeRules) (time.Time, error) {
 		return t, usage(fmt.Errorf("%s: %w", flag, err))
 	}
 	tense := []string{"in the past", "now", "in the future"}[t.Compare(now)+1]
-	understood := fmt.Sprintf("%s means %s, which is %s.", flag, status.ExactTime(t), tense)
-	if local, err := parseTime(text, now, timeRules{future: rules.future}); err == nil && !local.Equal(t) {
-		terminal.Fprintf(d.Stderr, "warning: %s For local time, write '%s'.\n", understood, status.ExactTime(local))
-	} else if !d.json || d.Ask != nil { // programs that read JSON may merge both outputs
-		terminal.Fprintln(d.Stderr, understood)
+	if !d.json || d.Ask != nil { // programs that read JSON may merge both outputs
+		terminal.Fprintf(d.Stderr, "%s means %s, which is %s.\n", flag, status.ExactTime(t), tense)
 	}
 	return t, nil
 }
@@ -81,11 +76,7 @@ func parseTime(text string, now time.Time, rules timeRules) (time.Time, error) {
 	case m[2] == "" && rules.exact:
 		return time.Time{}, fmt.Errorf("%q is ambiguous, because it has no time of day: write it like '%s 18:00'", text, m[1])
 	}
-	implied := now.Location()
-	if rules.datesInUTC && strings.Contains(m[1], "-") {
-		implied = time.UTC
-	}
-	zone, err := parseZone(m[6], implied)
+	zone, err := parseZone(m[6], now.Location())
 	if err != nil {
 		return time.Time{}, err
 	}

@@ -2,13 +2,11 @@ package cli
 
 import (
 	"fmt"
-	"io"
 	"strings"
 	"testing"
 	"time"
 	_ "time/tzdata"
 
-	"cairn/server/config"
 	"cairn/server/status"
 )
 
@@ -72,11 +70,11 @@ func TestEveryTimeFlagPrintsWhatItUnderstood(t *testing.T) {
 	const local, utc = "2026-12-26 18:00:00 +09:00", "2026-12-26 18:00:00 UTC"
 	dir, addr := runningAs(t, &all{})
 	store := " -d " + dir + " --admin " + addr
-	known := map[string]struct{ args, withoutZone string }{
-		"audit find": {store, utc}, "lifecycle simulate": {"b" + store, utc},
-		"bucket changes": {"b" + store, local}, "bucket restore": {"b --plan" + store, local}, "bucket purge": {"b --plan" + store, local},
-		"events tail": {"--no-follow" + store, local}, "events replay": {"x" + store, local},
-		"salvage list": {t.TempDir(), local}, "salvage get": {t.TempDir() + " -o " + t.TempDir(), local},
+	known := map[string]string{
+		"audit find": store, "lifecycle simulate": "b" + store,
+		"bucket changes": "b" + store, "bucket restore": "b --plan" + store, "bucket purge": "b --plan" + store,
+		"events tail": "--no-follow" + store, "events replay": "x" + store,
+		"salvage list": t.TempDir(), "salvage get": t.TempDir() + " -o " + t.TempDir(),
 	}
 	parser, err := newParser(t.Context(), Deps{}, &commands{})
 	if err != nil {
@@ -88,14 +86,14 @@ func TestEveryTimeFlagPrintsWhatItUnderstood(t *testing.T) {
 			if _, isTime := f.Target.Interface().(time.Time); !isTime && !strings.Contains(f.PlaceHolder, "TIME") {
 				continue
 			}
-			c, ok := known[leaf.Path()]
+			others, ok := known[leaf.Path()]
 			if !ok {
 				t.Fatalf("add %s to this test", leaf.Path())
 			}
 			seen[leaf.Path()] = true
-			args := strings.Fields(leaf.Path() + " " + c.args + " --" + f.Name)
+			args := strings.Fields(leaf.Path() + " " + others + " --" + f.Name)
 			for text, want := range map[string]string{
-				"2026-12-26 18:00": c.withoutZone, "2026-12-26T18:00:00Z": utc, "yesterday 18:00": local, "18h ago": local,
+				"2026-12-26 18:00": local, "2026-12-26T18:00:00Z": utc, "yesterday 18:00": local, "18h ago": local,
 			} {
 				_, _, stderr := run(t, Deps{Now: noonInTokyo}, append(args, text)...)
 				if want = "--" + f.Name + " means " + want; !strings.Contains(stderr, want) {
@@ -112,29 +110,14 @@ func TestEveryTimeFlagPrintsWhatItUnderstood(t *testing.T) {
 	}
 }
 
-func TestProgramsGetOnlyWarningsAboutTimes(t *testing.T) {
+func TestProgramsGetNoRemarksAboutTimes(t *testing.T) {
 	dir, addr := runningAs(t, &all{})
-	for text, want := range map[string]string{
-		"2026-12-27T01:00:00Z": "", "2h": "",
-		"2026-12-27 11:00": "warning: --at means 2026-12-27 11:00:00 UTC, which is in the future. For local time, write '2026-12-27 11:00:00 +09:00'.\n",
-	} {
+	for _, text := range []string{"2026-12-27T01:00:00Z", "2h", "2026-12-27 11:00"} {
 		code, _, stderr := run(t, Deps{Now: noonInTokyo}, "lifecycle", "simulate", "b", "--at", text, "--json", "-d", dir, "--admin", addr)
-		if code != ExitOK || stderr != want {
-			t.Errorf("%q: want exit code 0 and %q, got %d and %q", text, want, code, stderr)
+		if code != ExitOK || stderr != "" {
+			t.Errorf("%q: want exit code 0 and no remark, got %d and %q", text, code, stderr)
 		}
 	}
-}
-
-// releasedAuditTime is how 'audit find' has read times up to 0.4.0. It includes the forms of 'lifecycle simulate',
-// 'salvage' and 'events'.
-func releasedAuditTime(text string, now time.Time) (time.Time, bool) {
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", time.DateTime, "2006-01-02 15:04", time.DateOnly} {
-		if t, err := time.Parse(layout, strings.TrimSpace(text)); err == nil {
-			return t, true
-		}
-	}
-	age, err := config.ParseDuration(text)
-	return now.Add(-age), err == nil && age > 0
 }
 
 func FuzzTimesKeepTheirMeaning(f *testing.F) {
@@ -146,12 +129,6 @@ func FuzzTimesKeepTheirMeaning(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		now := noonInTokyo()
-		if want, ok := releasedAuditTime(text, now); ok {
-			_, got, err := (&auditFindCmd{Until: text}).period(Deps{Now: noonInTokyo, Stderr: io.Discard})
-			if err != nil || !got.Equal(want) {
-				t.Errorf("%q: want the released meaning %s, got %s (%v)", text, want, got, err)
-			}
-		}
 		got, err := parseTime(text, now, timeRules{})
 		if exact, exactErr := parseTime(text, now, timeRules{exact: true}); exactErr == nil && (err != nil || !exact.Equal(got)) {
 			t.Errorf("%q: want %s as for a restore, got %s (%v)", text, exact, got, err)

@@ -20,7 +20,6 @@ type replicationCmd struct {
 	Verify  replicationVerifyCmd  `cmd:"" effect:"changes" help:"Compare buckets with their destinations."`
 	Resync  replicationResyncCmd  `cmd:"" effect:"changes" help:"Send all versions that a bucket's destinations lack."`
 	Deletes replicationDeletesCmd `cmd:"" effect:"changes" help:"Turn the replication of deletes of versions on or off."`
-	Confirm confirmCmd            `cmd:"" effect:"removes" help:"Same as 'cairn confirm'."`
 
 	Home     homeCmd     `cmd:"" effect:"removes" help:"Show or choose the only site that accepts a bucket's writes."`
 	Mirror   mirrorCmd   `cmd:"" effect:"removes" help:"Replicate the whole store: users, permissions and all buckets."`
@@ -53,7 +52,7 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	rule := admin.RuleRequest{Bucket: a.Bucket, To: a.To, Deletes: a.Deletes, AllowLoss: a.Loss, KMSKey: a.KMSKey}
-	plan, err := client.PlanReplication(ctx, rule)
+	plan, err := admin.PlanReplication.Call(ctx, client, rule)
 	if err != nil {
 		return explain(client, err)
 	}
@@ -138,7 +137,7 @@ func (s *replicationStatusCmd) Run(ctx context.Context, d Deps) error {
 }
 
 func (s *replicationStatusCmd) gaps(ctx context.Context, client *admin.Client) ([]status.ReplicationGap, error) {
-	gaps, err := client.ReplicationGaps(ctx, s.Bucket) // the server limits the time for other sites
+	gaps, err := admin.GetReplicationGaps.Call(ctx, client, s.Bucket) // the server limits the time for other sites
 	if err != nil {
 		return nil, explain(client, err)
 	}

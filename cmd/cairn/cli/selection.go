@@ -122,11 +122,7 @@ func contextName(parsed *kong.Context) (string, error) {
 		typed := isTyped(parsed, f)
 		switch {
 		case f.Name == "context" && typed:
-			if list, ok := parsed.FlagValue(f).([]string); ok {
-				names, _ = splitConditions(list)
-			} else {
-				names = []string{fmt.Sprint(parsed.FlagValue(f))}
-			}
+			names = []string{fmt.Sprint(parsed.FlagValue(f))}
 		case !locatesStore(f):
 		case typed:
 			localFlag = f.Name
@@ -136,7 +132,7 @@ func contextName(parsed *kong.Context) (string, error) {
 	}
 	name, inVariable := os.LookupEnv(contextVariable)
 	switch {
-	case len(names) > 1 || slices.Contains(names, ""):
+	case slices.Contains(names, ""):
 		return "", errors.New("--context needs the name of one context: 'cairn context list' shows them")
 	case len(names) == 1 && localFlag != "":
 		return "", fmt.Errorf("--context and --%s both select a store: remove one of them", localFlag)
@@ -156,17 +152,4 @@ func contextName(parsed *kong.Context) (string, error) {
 
 func hasFlag(command *kong.Node, name string) bool {
 	return slices.ContainsFunc(command.Flags, func(f *kong.Flag) bool { return f.Name == name })
-}
-
-// splitConditions separates the values of --context in 'cairn auth explain', where KEY=VALUE is the released spelling
-// of --condition.
-func splitConditions(values []string) (names, conditions []string) {
-	for _, v := range values {
-		if strings.Contains(v, "=") {
-			conditions = append(conditions, v)
-		} else {
-			names = append(names, v)
-		}
-	}
-	return names, conditions
 }

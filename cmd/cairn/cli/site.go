@@ -37,8 +37,8 @@ type siteAddCmd struct {
 	NoTLS       bool       `name:"no-tls" help:"Allow an http:// endpoint. Anyone on the network can then read the replicated objects."`
 	VirtualHost bool       `name:"virtual-host" help:"Put the bucket into the host name instead of the path."`
 	Unencrypted bool       `name:"allow-unencrypted" help:"For --kind s3: if the site cannot encrypt, store encrypted objects there without encryption. By default, they fail."`
-	Without     []string   `name:"without" placeholder:"FEATURE" help:"For --kind s3: do without a feature, such as object-lock, if the site denies it to this user."`                                 //nolint:lll // a tag cannot be wrapped
-	Limit       string     `name:"bandwidth" aliases:"limit" placeholder:"RATE" help:"The most that the whole store sends to the site, such as 10MB/s. By default, there is no limit. Also: --limit."` //nolint:lll // a tag cannot be wrapped
+	Without     []string   `name:"without" placeholder:"FEATURE" help:"For --kind s3: do without a feature, such as object-lock, if the site denies it to this user."`  //nolint:lll // a tag cannot be wrapped
+	Limit       string     `name:"bandwidth" placeholder:"RATE" help:"The most that the whole store sends to the site, such as 10MB/s. By default, there is no limit."` //nolint:lll // a tag cannot be wrapped
 	Replace     bool       `name:"replace" help:"Replace all settings and keys of an existing site of that name. Its rules and queues stay."`
 	JSON        bool       `name:"json" help:"Print JSON, for programs."`
 }

@@ -13,18 +13,9 @@ func synonyms() [][]string {
 	return [][]string{{"create", "add"}, {"delete", "remove", "rm"}, {"list", "ls"}, {"show", "info", "describe"}}
 }
 
-// otherNames returns the names in the tag also, such as those under which a command was released. (kong's aliases would
-// become part of the command's path in all texts.)
-func otherNames(command *kong.Node) []string {
-	if command.Parent == nil {
-		return nil
-	}
-	return strings.FieldsFunc(command.Tag.Get("also"), func(r rune) bool { return r == ',' })
-}
-
 // spellings returns all words that reach a command.
 func spellings(command *kong.Node) []string {
-	names := append(otherNames(command), command.Name)
+	names := []string{command.Name}
 	for _, group := range synonyms() {
 		if slices.Contains(group, command.Name) {
 			names = append(names, group...)

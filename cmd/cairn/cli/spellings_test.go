@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -109,22 +111,39 @@ func TestEveryCommandHasJSONAndContexts(t *testing.T) {
 	}
 }
 
-func TestReleasedSpellingsWork(t *testing.T) {
+func TestSynonymsReachTheirCommands(t *testing.T) {
 	dir, addr := runningAs(t, &all{})
 	t.Setenv("CAIRN_DATA_DIR", dir)
 	t.Setenv("CAIRN_ADMIN_LISTEN", addr)
 	s := newSession(t)
-	for old, now := range map[string]string{
+	for synonym, name := range map[string]string{
 		"user add add --bucket ls --read-only": "user create add --bucket ls --read-only", "user remove rm -y": "user delete rm -y",
-		"audit on --file": "audit start --file", "audit off": "audit stop", "keys keep k": "keys cancel-deletion k",
-		"cluster leave b1 --stay": "cluster leave b1 --cancel", "health --wait 1s": "health --timeout 1s",
-		"alarms tell ops": "alarms notify ops", "cluster leave b1 --plan": "cluster remove b1 --plan",
-		"encrypt start --bucket b": "encrypt start b", "users ls": "user list", "help user add": "user create --help",
+		"users ls": "user list", "help user add": "user create --help",
 	} {
-		s.want(ExitOK, old, s.want(ExitOK, now, ""))
+		s.want(ExitOK, synonym, s.want(ExitOK, name, ""))
 	}
 	s.want(ExitUsage, "user remove rm", "deletes user rm ")
-	s.want(ExitUsage, "encrypt start a --bucket b", "one bucket")
+}
+
+// A script with a former name must stop, and not do something else.
+func TestRemovedNamesAreUsageErrors(t *testing.T) {
+	tier.CI(t)
+	dir, addr := runningAs(t, &all{})
+	t.Setenv("CAIRN_DATA_DIR", dir)
+	t.Setenv("CAIRN_ADMIN_LISTEN", addr)
+	t.Setenv("CAIRN_YES", "true")
+	file := filepath.Join(t.TempDir(), "cairn.yaml")
+	testkit.Must(t, os.WriteFile(file, []byte("legacy-auth: off\n"), 0o600))
+	s := newSession(t)
+	for _, line := range []string{
+		"cluster leave b1 --stay", "drive retire /d --stay", "cluster remove b1", "drive remove /d", "audit on --file", "audit off",
+		"keys keep k", "aside free /d", "alarms notify", "replication confirm", "cluster finalize --wait 1s", "cluster token --out t",
+		"backup metadata --to b", "encrypt start --bucket b", "audit find --since +2h", "status --legacy-auth=send",
+		"auth explain --as ann s3:GetObject b/k --context aws:SourceIp=10.0.0.1", "server --legacy-auth=off", "server --config " + file,
+	} {
+		s.want(ExitUsage, line, "")
+		s.wantDialed()
+	}
 }
 
 func TestMessageReportsResultsAndFailures(t *testing.T) {

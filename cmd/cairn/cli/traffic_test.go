@@ -98,7 +98,7 @@ func (n *recordedNetwork) carried(text string) bool {
 func (n *recordedNetwork) configure(node, secret string) *config.Config {
 	t, cfg := n.t, config.Default()
 	cfg.DataDir, cfg.Listen, cfg.AdminListen, cfg.ConsoleListen = t.TempDir(), ports.Reserve(t), ports.Reserve(t), config.ConsoleOff
-	cfg.TLSCert, cfg.TLSKey, cfg.AdminTLS, cfg.LegacyAuth = n.cert, n.key, n.cert != "", config.LegacyOff
+	cfg.TLSCert, cfg.TLSKey, cfg.AdminTLS = n.cert, n.key, n.cert != ""
 	if cfg.Node = node; node != "" {
 		cfg.ClusterListen = ports.Reserve(t)
 	}
@@ -186,7 +186,7 @@ func checkTraffic(t *testing.T, n *recordedNetwork, trust string) {
 // runEveryAdminCommand requires only that each one reaches the server, and is authenticated.
 func runEveryAdminCommand(t *testing.T, n *recordedNetwork, cfg *config.Config, secret string) {
 	arguments := commandArguments(t)
-	arguments["backup metadata"] = []string{"--to", filepath.Join(t.TempDir(), "backup")}
+	arguments["backup metadata"] = []string{"--output", filepath.Join(t.TempDir(), "backup")}
 	arguments["keys service add"] = []string{"x", "vault", "http://" + ports.Reserve(t), "--no-tls"}
 	arguments["cluster split"] = []string{"999"}
 	parser, err := newParser(t.Context(), Deps{}, &commands{})

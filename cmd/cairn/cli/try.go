@@ -26,7 +26,7 @@ type tryCmd struct {
 	Region      string        `name:"region" env:"CAIRN_REGION" default:"${region}" placeholder:"NAME" help:"The server's region (default ${region})."`
 	Endpoint    string        `name:"endpoint" locates:"" placeholder:"URL" help:"The URL that clients use, such as that of a proxy or load balancer, instead of the public URL or the server's own address."` //nolint:lll // a tag cannot be wrapped
 	CA          string        `name:"ca" placeholder:"FILE" help:"The authority (PEM) that signed the certificate of that URL."`
-	Wait        time.Duration `name:"timeout" aliases:"wait" placeholder:"DURATION" help:"How long to retry until the test succeeds. Also: --wait."`
+	Wait        time.Duration `name:"timeout" placeholder:"DURATION" help:"How long to retry until the test succeeds."`
 
 	connectionFlags `embed:""`
 	messageFlag     `embed:""`
@@ -85,7 +85,7 @@ func (t *tryCmd) Run(ctx context.Context, d Deps) error {
 func (t *tryCmd) connect(ctx context.Context, d Deps, cfg config.Config) (*client.Client, error) {
 	if d.remote() || t.Admin != "" {
 		flags := s3Flags{Endpoint: t.Endpoint, CA: t.CA}
-		flags.serverFlags = serverFlags{File: t.File, DataDir: t.DataDir, AdminListen: t.Admin}
+		flags.adminFlags = adminFlags{File: t.File, DataDir: t.DataDir, AdminListen: t.Admin}
 		return flags.s3(ctx, d)
 	}
 	root, err := rootCredentials(&cfg)

@@ -31,7 +31,7 @@ func explainUsage(parser *kong.Kong, args []string, err error) error {
 // deepestCommand returns the command that the first arguments name, and the other arguments.
 func deepestCommand(command *kong.Node, args []string) (*kong.Node, []string) {
 	for len(args) > 0 {
-		i := slices.IndexFunc(command.Children, func(n *kong.Node) bool { return n.Name == args[0] || slices.Contains(n.Aliases, args[0]) })
+		i := slices.IndexFunc(command.Children, func(n *kong.Node) bool { return n.Name == args[0] })
 		if i < 0 {
 			break
 		}

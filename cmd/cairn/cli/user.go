@@ -18,7 +18,7 @@ import (
 )
 
 type userCmd struct {
-	Create   userCreateCmd   `cmd:"" also:"add" effect:"changes" help:"Create a user with an access key for some buckets."`
+	Create   userCreateCmd   `cmd:"" effect:"changes" help:"Create a user with an access key for some buckets."`
 	List     userListCmd     `cmd:"" effect:"reads" help:"List all users and their keys, and the further keys of accounts."`
 	Show     userShowCmd     `cmd:"" effect:"reads" help:"Show a user's keys, groups and policies."`
 	Rotate   userRotateCmd   `cmd:"" effect:"changes" help:"Create a second key for a user. The old key works until you remove it."`
@@ -26,7 +26,7 @@ type userCmd struct {
 	Disable  userDisableCmd  `cmd:"" effect:"changes" help:"Disable a user, or one of its keys."`
 	Enable   userEnableCmd   `cmd:"" effect:"changes" help:"Enable a user, or one of its keys."`
 	Revoke   userRevokeCmd   `cmd:"" effect:"removes" help:"End a leaked key, and everything that came from it."`
-	Delete   userDeleteCmd   `cmd:"" also:"remove" effect:"removes" help:"Delete a user, or one of its keys."`
+	Delete   userDeleteCmd   `cmd:"" effect:"removes" help:"Delete a user, or one of its keys."`
 }
 
 // Help is shown under the usage line.

@@ -234,12 +234,7 @@ func TestUserGetsEveryNamedBucketOrNothing(t *testing.T) {
 }
 
 func TestSeveralBucketsForAnOlderServerGiveAdvice(t *testing.T) {
-	t.Setenv("CAIRN_LEGACY_AUTH", "send") // this server cannot seal its responses
-	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.Contains(r.Header.Get("Authorization"), "/cairn/admin/") {
-			http.Error(w, "keys are needed (HTTP Basic)", http.StatusUnauthorized)
-			return
-		}
+	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, `the user: json: unknown field "more_buckets"`, http.StatusBadRequest)
 	}))
 	defer older.Close()

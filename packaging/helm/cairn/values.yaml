@@ -34,8 +34,6 @@ drives: []
 tlsSecret: ""
 # Use that certificate for the admin port too.
 adminTLS: false
-# "off" rejects HTTP Basic authentication there. "send" lets new pods and Jobs send the secret key to pods before 0.5.0.
-legacyAuth: accept
 
 console:
   enabled: false

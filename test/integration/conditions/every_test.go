@@ -312,7 +312,7 @@ func TestCommandsRecommendedByOthersWork(t *testing.T) {
 			{"cairn user list", ""}, {"cairn user create backup --bucket photos --read-only", ""}, {"cairn user create backup --bucket photos --read-only", "cairn user rotate backup"}, {"cairn user rotate backup", "cairn user show backup"},
 			{"cairn user show nobody", "cairn user list"}, {"cairn keys show nothing", "cairn keys list"}, {"cairn events target test nowhere", "cairn events target list"}, {"cairn alarms acknowledge nothing", "cairn alarms"},
 			{"cairn events target add hooks webhook --set url=https://hooks.example.com/s3", "cairn events target test hooks"}, {"cairn events target add log log", "cairn events target test log"},
-			{"cairn cluster pause", "cairn cluster resume"}, {"cairn encrypt status", ""}, {"cairn encrypt start --bucket photos", "cairn encrypt status"},
+			{"cairn cluster pause", "cairn cluster resume"}, {"cairn encrypt status", ""}, {"cairn encrypt start photos", "cairn encrypt status"},
 			{"cairn keys create --alias photos", "cairn keys export keys.json"}, {"cairn keys delete alias/photos", "cairn keys cancel-deletion alias/photos"}, {"cairn keys enable alias/photos", ""},
 		} {
 			out, failed := m.run(c.command)

@@ -117,7 +117,7 @@ func storeSentences(t *testing.T, told func(*machine, string)) {
 		"cairn audit start --file", "cairn audit start --file --when-full drop", "cairn audit status", "cairn audit stop",
 		"cairn user create ann --bucket photos --read-only", "cairn user list --json", "cairn user show ann --json",
 		"cairn auth explain --as ann s3:GetObject photos/1 --json",
-		"cairn encrypt start --bucket photos", "cairn encrypt status --json", "cairn encrypt stop --bucket photos",
+		"cairn encrypt start photos", "cairn encrypt status --json", "cairn encrypt stop photos",
 		"cairn keys create --alias photos", "cairn keys list", "cairn keys rotate metadata",
 		"cairn keys service add vault vault https://vault.example.com:8200 --secret token=@vault.token --try payments",
 		"cairn keys create --service vault --remote payments --alias payments", "cairn keys rotate alias/payments",

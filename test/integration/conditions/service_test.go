@@ -15,7 +15,6 @@ import (
 	"strings"
 	"time"
 
-	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/server/status/conditions"
@@ -65,11 +64,8 @@ func (s *advisedStore) fillZones() {
 // requests returns the number of S3 requests in the metrics of a single-node store, and how many of them have failed.
 func (m *machine) requests() (all, failed float64) {
 	m.Helper()
-	keys, err := config.ReadCredentials(m.dir)
-	m.must(err)
 	req, err := http.NewRequestWithContext(m.Context(), http.MethodGet, "http://127.0.0.1:9001/metrics", nil)
 	m.must(err)
-	req.SetBasicAuth(keys.AccessKey, keys.SecretKey)
 	transport := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return m.host.Dial(ctx, addr) }}
 	defer transport.CloseIdleConnections()
 	resp, err := transport.RoundTrip(req)

@@ -119,7 +119,7 @@ func siteStates() []advised {
 		}, last: func(s *advisedStore) { s.do(s.said + " --replace") }},
 		{name: "site slow", id: "replication-lag:east", says: "bandwidth limit", cause: func(s *advisedStore) {
 			_, add := s.startEast()
-			s.do(add + " --limit 16KiB/s")
+			s.do(add + " --bandwidth 16KiB/s")
 			s.newObjectsOnly()
 			s.store(3) // takes two minutes
 		}, last: func(s *advisedStore) { s.want("LATE") }},

@@ -119,8 +119,8 @@ func TestTraceAndBundleRevealNoSecrets(t *testing.T) {
 		}
 
 		m.do("cairn user add canary-user --bucket canary-bucket --read-only")
-		m.do("cairn encrypt start --bucket canary-bucket")
-		m.do("cairn audit on --bucket canary-bucket --prefix canary-prefix")
+		m.do("cairn encrypt start canary-bucket")
+		m.do("cairn audit start --bucket canary-bucket --prefix canary-prefix")
 		m.until("the status names the bucket", func() bool { return strings.Contains(m.do("cairn status --json"), "canary") })
 		m.do("cairn doctor --size 4MiB --bundle -o support.zip")
 		archive, err := zip.OpenReader("support.zip")

@@ -112,7 +112,7 @@ func TestFailoverNoticesChangesThatNoRuleSends(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			w.west.root.do("PUT docs/secret", "", "x-amz-server-side-encryption", "aws:kms")
 		})
-		w.west.fails("replication failover docs --to east --yes --wait 2m", "cancelled", "rules do not replicate")
+		w.west.fails("replication failover docs --to east --yes --timeout 2m", "cancelled", "rules do not replicate")
 		writer.Wait()
 		w.west.fails("replication failover docs --to east --yes", "nothing was changed", "omitted: 1")
 	})
@@ -127,7 +127,7 @@ func TestFailoverRefusesAnImport(t *testing.T) {
 			old.root.do(fmt.Sprint("PUT docs/k", i), strings.Repeat("x", 200<<10))
 		}
 		w.west.do("replication mirror east --enable-versioning --yes")
-		w.west.do("import start --no-users --limit 20KB/s " + old.keyFlags())
+		w.west.do("import start --no-users --bandwidth 20KB/s " + old.keyFlags())
 		w.west.shows("replication status", "importing (")
 		w.west.fails("replication status --wait --timeout 2s", "have not arrived")
 		w.west.fails("replication failover --to east --yes --allow-differences", "is being imported")
@@ -285,7 +285,7 @@ func TestNewPrimaryWaitsForTheOldOne(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.mirrored("docs")
-		w.west.register(w.east, w.east.root, "--limit 20KiB/s")
+		w.west.register(w.east, w.east.root, "--bandwidth 20KiB/s")
 		w.cut()
 		w.west.root.do("PUT docs/unsent", strings.Repeat("x", 900<<10))
 		w.west.root.makeBucket("unknown")

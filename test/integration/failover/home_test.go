@@ -113,7 +113,7 @@ func TestHomeMovesDuringConditionalWrites(t *testing.T) {
 			}
 			moves.Add(1)
 			wait.NoError(w, time.Minute, func() error {
-				_, err := sites[n%2].run("replication failover locks --yes --wait 800ms --to " + sites[1-n%2].name)
+				_, err := sites[n%2].run("replication failover locks --yes --timeout 800ms --to " + sites[1-n%2].name)
 				return err
 			})
 			moves.Add(1)
@@ -151,7 +151,7 @@ func TestFirstHomeNeedsReplicationInBothDirections(t *testing.T) {
 
 		// A write that the other site cannot send yet must arrive before this one opens.
 		backlog(w.east, w.west, "docs/lock", "x")
-		w.west.do("replication home docs --here --yes --wait 2m", "this site is the home")
+		w.west.do("replication home docs --here --yes --timeout 2m", "this site is the home")
 		_, err := w.west.root.try("PUT docs/lock", "second", "If-None-Match", "*")
 		testkit.Must(w.T, says(err, "412"))
 		w.east.root.rejects("PUT docs/late", "", closed, "west")
@@ -181,7 +181,7 @@ func TestInterruptedMoveEndsWithOrWithoutTheOperator(t *testing.T) {
 		w.west.fails("replication failover docs --to east --yes", "nothing was changed")
 		w.link()
 		backlog(w.west, w.east, "docs/large", "x")
-		w.west.fails("replication failover docs --to east --yes --wait 2s", "cancelled", "--timeout")
+		w.west.fails("replication failover docs --to east --yes --timeout 2s", "cancelled", "--timeout")
 		w.west.root.do("PUT docs/open", "again")
 
 		backlog(w.west, w.east, "docs/large", "y")

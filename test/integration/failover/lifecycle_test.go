@@ -143,7 +143,7 @@ func TestDeletedObjectStaysDeletedWhenItsMarkerExpires(t *testing.T) {
 		for _, s := range []*store{w.west, w.east} {
 			s.root.do("PUT docs?lifecycle", lifecycleRule("<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>"))
 		}
-		w.west.register(w.east, w.east.root, "--limit 20KiB/s")
+		w.west.register(w.east, w.east.root, "--bandwidth 20KiB/s")
 		w.west.root.do("PUT docs/k", strings.Repeat("x", 1200<<10))
 		w.west.root.do("DELETE docs/k", "")
 		w.west.drain()

@@ -73,7 +73,7 @@ func TestMirrorShowsItsPlanAndNeedsConsent(t *testing.T) {
 		w.west.root.do("PUT own/private", "")
 		w.west.shows("replication status", "another bucket of this name")
 		w.east.root.rejects("GET own/private", "", "NoSuchKey")
-		w.west.fails("replication failover --to east --yes --wait 3s", "cancelled", "another bucket of this name")
+		w.west.fails("replication failover --to east --yes --timeout 3s", "cancelled", "another bucket of this name")
 		w.west.do("replication mirror east --enable-versioning --yes", "Both stores have these buckets: own")
 		w.west.root.gets("GET own/k", "local")
 		w.east.root.gets("GET plain?versioning", "Enabled")

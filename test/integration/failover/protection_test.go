@@ -102,7 +102,7 @@ func TestBypassOnThePrimaryReachesTheSecondary(t *testing.T) {
 		w.west.drain()
 		w.west.root.do("DELETE docs/k?versionId="+w.west.root.ids("docs", "k")[0], "", "x-amz-bypass-governance-retention", "true")
 		w.west.drain()
-		w.west.do("replication failover --to east --yes --wait 20s")
+		w.west.do("replication failover --to east --yes --timeout 20s")
 		w.east.wantsVersions("k", 0)
 	})
 }

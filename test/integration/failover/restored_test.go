@@ -361,7 +361,7 @@ func revertBehindLaterHome(t *testing.T, delay time.Duration) {
 		w.west.do("replication failover docs --to east --yes")
 		testkit.Must(w.T, w.east.root.lock(string(make([]byte, 900<<10))))
 		w.east.drain()
-		w.west.register(w.east, w.east.other(), "--limit 20KiB/s") // the lock returns slowly
+		w.west.register(w.east, w.east.other(), "--bandwidth 20KiB/s") // the lock returns slowly
 		w.east.halt()
 		time.Sleep(delay)
 		revert()
@@ -384,7 +384,7 @@ func TestRestoredSecondaryKnowsWhatItLacks(t *testing.T) {
 		written := time.Now()
 		w.west.root.do("PUT docs/k", string(make([]byte, 600<<10)))
 		w.west.drain()
-		w.west.register(w.east, w.east.root, "--limit 20KiB/s")
+		w.west.register(w.east, w.east.root, "--bandwidth 20KiB/s")
 		for n := range 3 { // the link returns at different moments of the sites' periods
 			w.cut()
 			goBack()

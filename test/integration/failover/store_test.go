@@ -99,7 +99,7 @@ func (w *world) cut() { w.link(netsim.Rule{Partition: true}) }
 
 // backlog writes an object that needs 45 seconds to reach the other site, unless that is registered again.
 func backlog(from, to *store, path, letter string) {
-	from.register(to, to.root, "--limit 20KiB/s")
+	from.register(to, to.root, "--bandwidth 20KiB/s")
 	from.root.do("PUT "+path, strings.Repeat(letter, 900<<10))
 }
 

@@ -70,7 +70,7 @@ func TestAdviceKeepsTheOnlyCopyInABucketOfTheSameName(t *testing.T) {
 		w.west.start()
 		const advice = "may have the only copy of its objects: merge both by repeating 'cairn replication mirror'"
 		w.east.shows("replication status", advice)
-		for _, line := range []string{"replication status --wait", "replication verify", "replication failover --to west --yes --wait 3s"} {
+		for _, line := range []string{"replication status --wait", "replication verify", "replication failover --to west --yes --timeout 3s"} {
 			w.east.advisesNoDelete(line, advice)
 		}
 		w.east.do("replication mirror west --yes", "Both stores have these buckets: both")

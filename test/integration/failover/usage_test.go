@@ -163,7 +163,7 @@ func TestUsageOfOtherAccountsIsHidden(t *testing.T) {
 		get := func(key, secret, path string) (int, string) {
 			r, err := http.NewRequest(http.MethodGet, "http://west:9001/v1/usage/"+path, nil)
 			testkit.Must(s.T, err)
-			r.SetBasicAuth(key, secret)
+			sdktest.SignAdmin(s.T, r, key, secret)
 			return sdktest.Send(s.T, web, r)
 		}
 		for path, want := range map[string]string{

@@ -65,7 +65,7 @@ func (s *store) anonymous(path string) string {
 
 func (s *store) backUp() string {
 	dir := s.TempDir() + "/backup"
-	s.do("backup metadata --to " + dir)
+	s.do("backup metadata --output " + dir)
 	return dir
 }
 

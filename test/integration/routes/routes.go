@@ -106,11 +106,15 @@ func (t *Target) Request(route routing.Route, as Caller, body Body) *http.Reques
 		r.Header.Set("X-Cairn-Console", "1")
 		r.Header.Set("Cookie", as.Cookie)
 	case as.Keys.AccessKey == "" || isMultipart(route):
-	case route.API == routing.Admin:
-		r.SetBasicAuth(as.Keys.AccessKey, as.Keys.SecretKey)
 	default:
-		sigv4.NewVerifier().Sign(&sigv4.Request{Method: method, Path: r.URL.EscapedPath(), Query: r.URL.RawQuery, Header: r.Header, Host: host, BodySHA256: body.sha256},
-			as.Keys, "us-east-1", cmp.Or(route.Service, "s3"), time.Now())
+		region, service := "us-east-1", cmp.Or(route.Service, "s3")
+		if route.API == routing.Admin {
+			region, service = "cairn", "admin"
+		}
+		signed := &sigv4.Request{
+			Method: method, Path: r.URL.EscapedPath(), Query: r.URL.RawQuery, Header: r.Header, Host: host, BodySHA256: body.sha256,
+		}
+		sigv4.NewVerifier().Sign(signed, as.Keys, region, service, time.Now())
 	}
 	return r
 }

@@ -85,7 +85,7 @@ printf '%s\n' 'Name: base' 'Version: 1' 'Release: 1' 'Summary: base' 'License: n
 rpmbuild -bb --define "_rpmdir $PWD" base.spec
 dnf install -y --releasever 1 ./*/base-*.rpm`)
 	install := strings.Replace(inline(t, "install.md", "sudo dnf"), "VERSION", "0.1.0", 1)
-	if out := m.sh(operator + install + " <<<y\n" + inline(t, "install.md", "sudo systemctl enable") + "\ncairn try --wait 1m"); !strings.Contains(out, "works") {
+	if out := m.sh(operator + install + " <<<y\n" + inline(t, "install.md", "sudo systemctl enable") + "\ncairn try --timeout 1m"); !strings.Contains(out, "works") {
 		t.Errorf("want cairn try to say that the store works:\n%s", out)
 	}
 }
@@ -114,7 +114,7 @@ func sentences(t *testing.T, m *machine, first, next string) {
 
 	m.sh(operator + "cd cairn-0.1.0-linux-amd64\n" + documented(t, "install.md", "archive service"))
 	told("sudo install -d")
-	m.sh("cairn try --wait 1m; runuser -u cairn -- test -w /mnt/disk1/cairn")
+	m.sh("cairn try --timeout 1m; runuser -u cairn -- test -w /mnt/disk1/cairn")
 	credentials := m.sh("cairn credentials")
 
 	run(t, "docker", "cp", filepath.Join(next, "cairn_"+nextVersion+"_amd64.deb"), m.id+":/srv/")
@@ -124,7 +124,7 @@ func sentences(t *testing.T, m *machine, first, next string) {
 	told("sudo apt install ./", "VERSION", nextVersion)
 	told("sudo apt install --allow-downgrades", "OLD", "0.1.0")
 	told("sudo systemctl restart")
-	if out := m.sh("cairn version; cairn try --wait 1m"); !strings.HasPrefix(out, "cairn v0.1.0 ") || m.sh("cairn credentials") != credentials {
+	if out := m.sh("cairn version; cairn try --timeout 1m"); !strings.HasPrefix(out, "cairn v0.1.0 ") || m.sh("cairn credentials") != credentials {
 		t.Errorf("after the rollback, want the same store with v0.1.0:\n%s", out)
 	}
 	for _, beginning := range []string{"sudo cairn status", "sudo cairn verify", "journalctl"} {
@@ -154,7 +154,7 @@ func serverCommands(page string) (all []string) {
 
 // untilReady returns a script that starts a server in the background, and waits until it is ready.
 func untilReady(cairn, line string) string {
-	return fmt.Sprintf("%s >server.log 2>&1 &\n%s health --wait 2m || { cat server.log; exit 1; }\n", line, cairn)
+	return fmt.Sprintf("%s >server.log 2>&1 &\n%s health --timeout 2m || { cat server.log; exit 1; }\n", line, cairn)
 }
 
 // stopServer stops the server of untilReady, which must end without an error.
@@ -175,7 +175,7 @@ func twoNodes(t *testing.T, a, b *machine, lines []string) {
 	token := filepath.Join(t.TempDir(), name)
 	run(t, "docker", "cp", a.id+":/srv/"+name, token)
 	run(t, "docker", "cp", token, b.id+":/srv/")
-	if out := b.sh("cd /srv\n" + untilReady("cairn", here(lines[2])) + "cairn try --wait 1m " + dir + "; cairn status " + dir); !strings.Contains(out, "2 of 2 up") {
+	if out := b.sh("cd /srv\n" + untilReady("cairn", here(lines[2])) + "cairn try --timeout 1m " + dir + "; cairn status " + dir); !strings.Contains(out, "2 of 2 up") {
 		t.Errorf("after %q:\n%s", lines, out)
 	}
 }

@@ -72,7 +72,7 @@ done
 systemctl status cairn
 exit 1`)
 	}
-	m.sh("cairn try --wait 30s")
+	m.sh("cairn try --timeout 30s")
 
 	// The start must fail even if the health check reads the wrong configuration before the server does.
 	m.sh(`mkdir /etc/systemd/system/cairn.service.d
@@ -129,7 +129,7 @@ func manual(t *testing.T, image, dir string) {
 
 	m.sh("systemctl stop cairn; rm -r /var/lib/cairn/zone-*/drive-*/{raftlog,state}")
 	m.runDocsBlock("recovery.md", "restore")
-	m.sh("cairn health --wait 30s")
+	m.sh("cairn health --timeout 30s")
 	for _, key := range []string{"first", "second"} {
 		if got, err := store.Get(t.Context(), key); err != nil || !bytes.Equal(got, body) {
 			t.Errorf("%s after the restore: %d bytes, %v", key, len(got), err)
@@ -167,7 +167,7 @@ func nodes(t *testing.T, image, dir string) {
 		t.Error("the nodes have different root credentials")
 	}
 	for _, m := range []*machine{a, b} {
-		m.sh("cairn try --wait 30s; systemctl restart cairn; cairn try --wait 30s")
+		m.sh("cairn try --timeout 30s; systemctl restart cairn; cairn try --timeout 30s")
 	}
 	// A node without disks of its own uses the directory in which its unused store was.
 	c := boot(t, image)

@@ -24,6 +24,7 @@ import (
 	"cairn/server/status"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/linear/s3store"
+	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/torture"
 	"cairn/test/testkit/wait"
@@ -230,7 +231,7 @@ END`, s.name, s.name[:1], cmp.Or(s.host, s.name), first, s.more))
 
 // join has a server enter the store with a token of the first one.
 func (y *years) join(s *server) {
-	token := y.all[0].sh("cairn cluster token --out /tmp/token; cat /tmp/token; rm /tmp/token")
+	token := y.all[0].sh("cairn cluster token --output /tmp/token; cat /tmp/token; rm /tmp/token")
 	s.sh("install -m 640 -g cairn /dev/stdin /etc/cairn/join-token <<<'" + token + "'")
 	s.configure(`join-token: "@/etc/cairn/join-token"`)
 }
@@ -255,7 +256,7 @@ func (y *years) get(s *server, path string) (code int, body []byte, err error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	req.SetBasicAuth(y.keys.Access, y.keys.Secret)
+	sdktest.SignAdmin(y.t, req, y.keys.Access, y.keys.Secret)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return 0, nil, err
@@ -627,7 +628,7 @@ func (y *years) events(first, next string) []event {
 			happens: func() {
 				y.traffic.Lock() // what is written after the backup is lost
 				defer y.traffic.Unlock()
-				a.sh("cairn backup metadata --to /srv/monday")
+				a.sh("cairn backup metadata --output /srv/monday")
 				for _, s := range y.all {
 					service(s, "stop")
 					s.sh("rm -r /mnt/disk*/{raftlog,state}; rm -rf /var/lib/cairn/zone-*/drive-*/{raftlog,state}")

@@ -66,6 +66,21 @@ func (s Signer) Sign(t testing.TB, r *http.Request, hash string) {
 	testkit.Must(t, v4.NewSigner(keepPath).SignHTTP(context.Background(), keys, r, hash, s.Service, s.Region, s.Time))
 }
 
+// SignAdmin signs a request for the admin API, as a script does. Call it last, because it covers the body and headers.
+func SignAdmin(t testing.TB, r *http.Request, key, secret string) {
+	t.Helper()
+	var body []byte
+	if r.GetBody != nil {
+		content, err := r.GetBody()
+		testkit.Must(t, err)
+		body, err = io.ReadAll(content)
+		testkit.Must(t, err)
+	}
+	hash := Hash(string(body))
+	r.Header.Set("X-Amz-Content-Sha256", hash)
+	Signer{Key: key, Secret: secret, Service: "admin", Region: "cairn"}.Sign(t, r, hash)
+}
+
 // Presign signs a request in its URL.
 func (s Signer) Presign(t testing.TB, r *http.Request, expires time.Duration) {
 	t.Helper()

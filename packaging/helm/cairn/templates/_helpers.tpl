@@ -40,10 +40,6 @@ env:
     valueFrom: {secretKeyRef: {name: {{ quote .Values.rootSecret }}, key: access-key{{ if .optional }}, optional: true{{ end }}}}
   - name: CAIRN_ROOT_SECRET_KEY
     valueFrom: {secretKeyRef: {name: {{ quote .Values.rootSecret }}, key: secret-key{{ if .optional }}, optional: true{{ end }}}}
-  {{- /* YAML reads off without quotes as false. */}}
-  {{- if has .Values.legacyAuth (list "off" "send" false) }}
-  - {name: CAIRN_LEGACY_AUTH, value: {{ .Values.legacyAuth | default "off" | quote }}}
-  {{- end }}
   {{- if .Values.adminTLS }}
   - {name: CAIRN_ADMIN_TLS, value: "true"}
   {{- end }}
