@@ -5,10 +5,10 @@ import (
 	"io/fs"
 	"time"
 
-	"cairn/cluster/controller/situation"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/retry"
 	"cairn/storage/drive/vfsx"
+	"cairn/storage/topology"
 )
 
 // A drive goes out of use at the first error that makes its contents uncertain. Most causes are temporary, so the drive
@@ -24,20 +24,20 @@ type failureCause struct {
 	// a row, up to maxTicks. If that is 0, the drive that is in the directory now is not opened again as it is (see
 	// readmitImage).
 	initialTicks, maxTicks int
-	situation              situation.Kind
+	situation              topology.SituationKind
 }
 
 // failureCauses are in the order in which they are checked: an error can match several rows.
 var failureCauses = [...]failureCause{
-	{"other copy", func(err error) bool { return hasKind(err, errs.Foreign) }, 0, 0, situation.OtherCopy},
-	{"files gone", isGone, 0, 60, situation.Missing},
-	{"no space", vfsx.IsNoSpace, 1, 60, situation.NoSpace},
-	{"no descriptors or memory", vfsx.IsShortage, 1, 60, situation.Shortage},
-	{"no answer", func(err error) bool { return hasKind(err, errs.Timeout) }, 0, 60, situation.Hung},
-	{"read-only", func(err error) bool { return isPermission(err) || hasKind(err, errs.AccessDenied) }, 5, 60, situation.ReadOnly},
-	{"corrupt metadata or index", func(err error) bool { return hasKind(err, errs.Corrupt) }, 0, 600, situation.Damaged},
-	{"refused by the store", refused, 10, 600, situation.Refused},
-	{"I/O error", func(error) bool { return true }, 10, 600, situation.Failed},
+	{"other copy", func(err error) bool { return hasKind(err, errs.Foreign) }, 0, 0, topology.SituationOtherCopy},
+	{"files gone", isGone, 0, 60, topology.SituationMissing},
+	{"no space", vfsx.IsNoSpace, 1, 60, topology.SituationNoSpace},
+	{"no descriptors or memory", vfsx.IsShortage, 1, 60, topology.SituationShortage},
+	{"no answer", func(err error) bool { return hasKind(err, errs.Timeout) }, 0, 60, topology.SituationHung},
+	{"read-only", func(err error) bool { return isPermission(err) || hasKind(err, errs.AccessDenied) }, 5, 60, topology.SituationReadOnly},
+	{"corrupt metadata or index", func(err error) bool { return hasKind(err, errs.Corrupt) }, 0, 600, topology.SituationDamaged},
+	{"refused by the store", refused, 10, 600, topology.SituationRefused},
+	{"I/O error", func(error) bool { return true }, 10, 600, topology.SituationFailed},
 }
 
 // causeOf returns the row of an error.

@@ -25,6 +25,7 @@ import (
 	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
+	"cairn/server/status/conditions"
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive"
@@ -273,7 +274,7 @@ func (m *mesh) node(id topology.NodeID, zone topology.Zone, drives int) *member1
 func (n *member1) config(p *process) Config {
 	cfg := n.cfg
 	cfg.DataDir, cfg.FS, cfg.Now, cfg.Rand, cfg.Node = "/data", n.fs, time.Now, rand.Reader, n.id
-	cfg.Logger = slog.New(slog.NewTextHandler(n.log, nil))
+	cfg.Logger, cfg.Describer = slog.New(slog.NewTextHandler(n.log, nil)), conditions.DriveWords{}
 	cfg.Drive = func(d *drive.Config) { d.MemTableBytes, d.ExtentBytes = 256<<10, 1<<20 }
 	cl := Cluster{}
 	if cfg.Cluster != nil {

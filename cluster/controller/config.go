@@ -104,6 +104,7 @@ type Config struct {
 	Now         func() time.Time
 	Rand        io.Reader      // of ids; must not fail (crypto/rand.Reader)
 	Logger      *slog.Logger   // nil discards
+	Describer   Describer      // nil names only the kind of a situation
 	Runner      *worker.Runner // lists the loops; may be nil
 	Groups      Groups         // the controller closes it, also when Open fails
 	Voters      int            // voters of every group: 1, 3 or 5; 0 is as many as the drives can carry

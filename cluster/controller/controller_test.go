@@ -19,6 +19,7 @@ import (
 	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
+	"cairn/server/status/conditions"
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive"
@@ -87,7 +88,7 @@ func (n *node) start() error {
 	}
 	cfg := n.cfg
 	cfg.DataDir, cfg.FS, cfg.Now, cfg.Rand, cfg.Groups = "/data", n.fs, n.now, rand.Reader, host
-	cfg.Logger = slog.New(slog.NewTextHandler(n.log, nil))
+	cfg.Logger, cfg.Describer = slog.New(slog.NewTextHandler(n.log, nil)), conditions.DriveWords{}
 	cfg.Drive = func(d *drive.Config) { d.MemTableBytes, d.ExtentBytes = 256<<10, 1<<20 }
 	setDefault(&cfg.Tick, 20*time.Millisecond)
 	setDefault(&cfg.PairWait, 100*time.Millisecond)

@@ -441,7 +441,7 @@ func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive
 
 // failSlot drops the slot's drive because of err. It does not block.
 func (ld *localDrives) failSlot(s *slot, d *drive.Drive, err error) {
-	if why := diagnose(err); ld.closeSlot(s, d, err, why.text()) {
+	if why := diagnose(err); ld.closeSlot(s, d, err, ld.cfg.describe(why.Situation)) {
 		ld.setSituation(s, nil, why)
 		poke(ld.poked)
 	}

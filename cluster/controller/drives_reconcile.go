@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cairn/cluster/controller/situation"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -139,7 +138,7 @@ func (rc *reconciler) dropHung() {
 		if d != nil {
 			rc.drives.failSlot(s, d, errs.Newf(errs.Timeout, "watch", s.Path, "the drive has not responded for %s", rc.cfg.HangAfter))
 		} else {
-			rc.drives.setSituation(s, nil, diagnosis{Drive: situation.Drive{Kind: situation.Hung}})
+			rc.drives.setSituation(s, nil, diagnosis{Situation: topology.Situation{Kind: topology.SituationHung}})
 		}
 	}
 }

@@ -5,42 +5,72 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"syscall"
 	"time"
 
-	"cairn/cluster/controller/situation"
+	"cairn/storage/base/errs"
 	"cairn/storage/drive"
 	"cairn/storage/topology"
 )
 
-// diagnosis is why a slot has no open drive, if the table of package situation describes that.
+// diagnosis is why a slot has no open drive, if a topology.SituationKind describes that.
 type diagnosis struct {
-	situation.Drive
+	topology.Situation
 	err         error // with all details; may be nil
 	replaceable bool  // 'cairn drive replace' would be accepted
 }
 
 // diagnose returns the situation of a drive that has failed, or cannot be read or opened.
 func diagnose(err error) diagnosis {
-	d := diagnosis{Drive: situation.Drive{Kind: causeOf(err).situation}, err: err}
+	d := diagnosis{Situation: topology.Situation{Kind: causeOf(err).situation}, err: err}
 	switch d.Kind {
-	case situation.ReadOnly:
+	case topology.SituationReadOnly:
 		if !errors.Is(err, syscall.EROFS) {
-			d.Kind = situation.Denied
+			d.Kind = topology.SituationDenied
 		}
-	case situation.Failed, situation.NoSpace, situation.Shortage, situation.Refused:
-		d.Reason = situation.Reason(err)
+	case topology.SituationFailed, topology.SituationNoSpace, topology.SituationShortage, topology.SituationRefused:
+		d.Reason = innermostCause(err)
 	}
 	return d
 }
 
-// text returns the words that follow the name of the drive.
-func (d *diagnosis) text() string { return d.State() + ". " + d.Remedy(false) }
+// Describer puts situations into words, for the log and for refusals. The words are those of the status, whose package
+// is in a higher layer: conditions.DriveWords.
+type Describer interface {
+	// Describe returns the words that follow the name of the drive: its state, and what to do.
+	Describe(topology.Situation) string
+}
+
+func (cfg *Config) describe(s topology.Situation) string {
+	if cfg.Describer == nil {
+		return string(s.Kind)
+	}
+	return cfg.Describer.Describe(s)
+}
+
+// reasonMax limits the characters of Situation.Reason.
+const reasonMax = 80
+
+// innermostCause returns the innermost cause of an error, without the operations and paths around it.
+func innermostCause(err error) string {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		return errno.Error()
+	}
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
+	}
+	if e, ok := errors.AsType[*errs.Error](err); ok {
+		err = errs.New(e.Kind, "", "", e.Detail)
+	}
+	line, _, _ := strings.Cut(err.Error(), "\n")
+	return fmt.Sprintf("%.*s", reasonMax, line)
+}
 
 // setSituation is setProblem for a situation. fail replaces the slot's last error unless it is nil.
 func (ld *localDrives) setSituation(s *slot, fail error, d diagnosis) {
 	ld.mu.Lock()
-	s.problem, s.diagnosis = d.text(), d
+	s.problem, s.diagnosis = ld.cfg.describe(d.Situation), d
 	if fail != nil {
 		s.fail = fail
 	}
@@ -50,7 +80,7 @@ func (ld *localDrives) setSituation(s *slot, fail error, d diagnosis) {
 
 // logSituation logs one line for as long as the situation stays the same, whichever operations meet it.
 func (ld *localDrives) logSituation(s *slot, d diagnosis) {
-	ld.logOnce("slot "+s.name, slog.LevelError, fmt.Sprintf("drive %s %s", s.Path, d.text()))
+	ld.logOnce("slot "+s.name, slog.LevelError, fmt.Sprintf("drive %s %s", s.Path, ld.cfg.describe(d.Situation)))
 	if d.err != nil {
 		ld.logOnce("error of slot "+s.name, slog.LevelDebug, d.err.Error())
 	}
@@ -70,16 +100,16 @@ const (
 )
 
 // setOccupied records a situation from which 'cairn drive replace' leads out, and whether its checks would pass.
-func (w *slotWatcher) setOccupied(ctx context.Context, s *slot, found drive.State, d situation.Drive) {
+func (w *slotWatcher) setOccupied(ctx context.Context, s *slot, found drive.State, d topology.Situation) {
 	t, now := w.view.Topology(), time.Now()
 	current := s.offer.version == t.Version && s.offer.found == found && now.Sub(s.offer.at) < offerAgeMax
 	if !current && !now.Before(s.offer.next) {
 		old, replaces := w.drives.recordedDrive(t, s)
 		if !replaces || old.State == topology.DriveDown && w.lease.peerStatesSettled() {
-			w.drives.setSituation(s, nil, diagnosis{Drive: d}) // the answer can take seconds
+			w.drives.setSituation(s, nil, diagnosis{Situation: d}) // the answer can take seconds
 			accepted := !t.Nodes[w.cfg.Node].Leaving && w.drives.zoneOfDrive(s, old.ID) != "" && w.describeDataLoss(ctx, t, s, old, found) == ""
 			s.offer, current = offer{accepted, t.Version, found, now, time.Now().Add(offerShare * time.Since(now))}, true
 		}
 	}
-	w.drives.setSituation(s, nil, diagnosis{Drive: d, replaceable: current && s.offer.accepted})
+	w.drives.setSituation(s, nil, diagnosis{Situation: d, replaceable: current && s.offer.accepted})
 }

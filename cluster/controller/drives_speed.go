@@ -2,9 +2,7 @@ package controller
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -376,27 +374,28 @@ func (sm *speedMonitor) mayMarkSlow(id storage.DriveID) bool {
 	return slow < max(1, all/4)
 }
 
-// slowText returns since when a drive is slow, and how slow. "": it is not slow, or as quick as its peers
+// slowness returns since when a drive is slow, and how slow. nil: it is not slow, or as quick as its peers
 // again and only counts as slow until that lasts.
-func (sm *speedMonitor) slowText(s *slot, id storage.DriveID) (since time.Time, text string) {
+func (sm *speedMonitor) slowness(s *slot, id storage.DriveID) (since time.Time, takes []topology.Slowness) {
 	s.speed.mu.Lock()
 	speed, since, quick := s.speed.speed, s.speed.slowAt, !s.speed.fastSince.IsZero()
 	known := s.speed.drive == id
 	s.speed.mu.Unlock()
 	if !known || !speed.Slow || quick {
-		return time.Time{}, ""
+		return time.Time{}, nil
 	}
 	peers := sm.peersOf(id)
-	var takes []string
-	for what, name := range [placement.Timed]string{"a small read", "a small write", "reading 512 KiB", "writing 512 KiB"} {
+	operations := [placement.Timed]topology.Slowness{{}, {Write: true}, {Large: true}, {Large: true, Write: true}}
+	for what, operation := range operations {
 		var only placement.Speed
 		only.Takes[what] = speed.Takes[what]
 		if usual, ok := placement.Usual(peers, what); ok && only.SlowerThan(peers, true) { // a speed that is usual elsewhere is no reason
-			takes = append(takes, fmt.Sprintf("%s takes %.1f ms (others %.1f)", name, speed.Takes[what].Seconds()*1000, usual.Seconds()*1000))
+			operation.Seconds, operation.UsualSeconds = speed.Takes[what].Seconds(), usual.Seconds()
+			takes = append(takes, operation)
 		}
 	}
 	if len(takes) == 0 { // its peers are slower by now
-		return time.Time{}, ""
+		return time.Time{}, nil
 	}
-	return since, "slow: " + strings.Join(takes, ", ")
+	return since, takes
 }

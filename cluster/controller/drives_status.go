@@ -1,10 +1,8 @@
 package controller
 
 import (
-	"cmp"
 	"time"
 
-	"cairn/cluster/controller/situation"
 	"cairn/cluster/plan"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -18,8 +16,8 @@ type DriveStatus struct {
 	Drive   topology.Drive // as recorded; zero ID if nothing is recorded in the slot
 	Path    string         // the directory
 	Open    bool
-	Trouble string // the problem and advice; empty if there is none
-	Fault   string // Trouble with the whole error; empty if the drive works and is only slow
+	Trouble string // why it is out of use, and advice; empty if it works
+	Fault   string // Trouble with the whole error
 	Retired bool   // that is why there is none
 	Zone    topology.Zone
 	Starts  uint64      // start counter
@@ -27,8 +25,10 @@ type DriveStatus struct {
 	Speed   placement.Speed
 	Slow    time.Time // since when it is much slower than its peers; zero: it is as quick now
 
-	Situation   situation.Drive // if it has a Fault
-	Replaceable bool            // 'cairn drive replace' leads out of the situation, and would be accepted
+	Slowness []topology.Slowness // if it is Slow
+
+	Situation   topology.Situation // if it has a Fault
+	Replaceable bool               // 'cairn drive replace' leads out of the situation, and would be accepted
 
 	Detected   topology.Label // the medium that the system reports, whatever the label is
 	OldImage   bool           // it is rejected as an old image or a copy, and not readmitted yet
@@ -48,7 +48,7 @@ func (ld *localDrives) DriveStatus() []DriveStatus {
 		image := d == nil && (s.oldImage || !s.gone && hasKind(s.fail, errs.Foreign))
 		ld.mu.Unlock()
 		st := DriveStatus{Path: s.Path, Open: d != nil, Trouble: trouble, Fault: trouble, Retired: left, Zone: ld.zoneOfDrive(s, id), Starts: starts, Detected: medium, OldImage: image}
-		if st.Situation, st.Replaceable = why.Drive, why.replaceable; why.replaceable {
+		if st.Situation, st.Replaceable = why.Situation, why.replaceable; why.replaceable {
 			st.Trouble += ". If it is lost, run " + replaceCommand(&ld.cfg, s.Path)
 		}
 		if why.err != nil {
@@ -57,14 +57,13 @@ func (ld *localDrives) DriveStatus() []DriveStatus {
 		if d != nil {
 			st.Drive, st.Stats = t.Drives[id], d.Stats()
 			st.Speed, st.Rest = s.speedOf(id), ld.rest.restStatus(d)
-			var slow string
-			st.Slow, slow = ld.speed.slowText(s, id)
-			st.Trouble = cmp.Or(trouble, slow)
+			st.Slow, st.Slowness = ld.speed.slowness(s, id)
 		} else if rec, ok := ld.recordedDrive(t, s); ok {
 			st.Drive = rec
 			if trouble == "" && rec.State == topology.DriveActive { // after a start, until the slot's check has a result
-				why.Kind = situation.Opening
-				st.Situation, st.Fault, st.Trouble = why.Drive, why.text(), why.text()
+				why.Kind = topology.SituationOpening
+				text := ld.cfg.describe(why.Situation)
+				st.Situation, st.Fault, st.Trouble = why.Situation, text, text
 			}
 		}
 		st.RolledBack, st.CatchingUp = ld.recentRollback(t, st.Drive.ID)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/controller/situation"
 	"cairn/cluster/plan"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -113,13 +112,13 @@ func (w *slotWatcher) checkSlot(ctx context.Context, s *slot) {
 	case f.Err != nil:
 		w.drives.setSituation(s, nil, diagnose(f.Err))
 	case f.Unmounted:
-		w.setOccupied(ctx, s, drive.Empty, situation.Drive{Kind: situation.Unmounted, Reason: f.why})
+		w.setOccupied(ctx, s, drive.Empty, topology.Situation{Kind: topology.SituationUnmounted, Reason: f.why})
 	case f.State == drive.Missing && w.createDirsOnNewDisk(s, &reg):
 		poke(s.poke)
 	case f.State == drive.Missing:
 		w.handleMissing(s)
 	case f.State == drive.ForeignFiles:
-		w.setOccupied(ctx, s, f.State, situation.Drive{Kind: situation.OtherFiles})
+		w.setOccupied(ctx, s, f.State, topology.Situation{Kind: topology.SituationOtherFiles})
 	case f.State == drive.Empty:
 		if s.emptyChecks++; s.emptyChecks < 2 {
 			w.drives.detectMedium(s) // for recordToInherit, also that of other slots
@@ -142,7 +141,7 @@ func (w *slotWatcher) mountsMayHaveChanged(s *slot) bool {
 // handleMissing creates the directory of a slot that never had a drive on this machine, if that is allowed.
 func (w *slotWatcher) handleMissing(s *slot) {
 	if _, ok := w.drives.recordedDrive(w.view.Topology(), s); ok && !w.mayReplaceInherited(s) {
-		w.drives.setSituation(s, nil, diagnosis{Drive: situation.Drive{Kind: situation.Missing}})
+		w.drives.setSituation(s, nil, diagnosis{Situation: topology.Situation{Kind: topology.SituationMissing}})
 		return
 	}
 	if s.Named {
@@ -169,7 +168,7 @@ func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
 	t, err := w.view.readTopology(ctx)
 	if err != nil { // no leader now: the directory waits
 		if w.mountAwaited(s) {
-			w.drives.setSituation(s, nil, diagnosis{Drive: situation.Drive{Kind: situation.Unmounted}})
+			w.drives.setSituation(s, nil, diagnosis{Situation: topology.Situation{Kind: topology.SituationUnmounted}})
 		}
 		return
 	}
@@ -186,7 +185,7 @@ func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
 		return
 	}
 	if replaces && w.isInherited(t, &old) && w.mayLackMount(s) { // t can be newer than drives.json, by which checkSlot has judged
-		w.setOccupied(ctx, s, drive.Empty, situation.Drive{Kind: situation.Unmounted})
+		w.setOccupied(ctx, s, drive.Empty, topology.Situation{Kind: topology.SituationUnmounted})
 		return
 	}
 	if replaces && old.Leaving {
@@ -302,7 +301,7 @@ func (w *slotWatcher) handleFormatted(ctx context.Context, s *slot, ident drive.
 	case stays && !known:
 		return // its problem is reported already
 	case ident.StoreID != w.drives.StoreID():
-		w.setOccupied(ctx, s, drive.Formatted, situation.Drive{Kind: situation.OtherStore})
+		w.setOccupied(ctx, s, drive.Formatted, topology.Situation{Kind: topology.SituationOtherStore})
 	case movedToOtherZone(&w.cfg, s.Slot, path, zone, reg.Drives):
 		w.drives.setProblem(s, nil, "%s", otherZoneText(&w.cfg, slotZone(&w.cfg, s.Slot, reg.Drives), zone, path))
 	case otherNodeText(&w.cfg, s.Path, ident) != "":
@@ -314,7 +313,7 @@ func (w *slotWatcher) handleFormatted(ctx context.Context, s *slot, ident drive.
 	case known && rec.Node != w.cfg.Node:
 		w.drives.setProblem(s, nil, "holds a drive of node %s. Put it back there", rec.Node)
 	case stays:
-		w.readmitImage(ctx, s, t, err == nil, ident, situation.Drive{Kind: situation.OtherCopy}.State())
+		w.readmitImage(ctx, s, t, err == nil, ident, "holds an old image or a copy")
 	case local != nil && ident.Starts < local.Starts && known:
 		w.readmitImage(ctx, s, t, err == nil, ident, oldImageText(ident, local.Starts))
 	case local != nil && ident.Starts < local.Starts && err != nil: // only the leader's list proves that a drive is unknown

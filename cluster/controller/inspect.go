@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/cluster/controller/situation"
 	"cairn/cluster/upgrade"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -248,7 +247,7 @@ func (s *StartupState) determineKind(cfg *Config) {
 				s.StoreID, strings.Join(s.registry.driveDirs(cfg), ", "))
 			for _, f := range s.Slots {
 				if f.Err != nil {
-					s.Waits += fmt.Sprintf(". Drive %s cannot be read (%s)", f.Path, situation.Reason(f.Err))
+					s.Waits += fmt.Sprintf(". Drive %s cannot be read (%s)", f.Path, innermostCause(f.Err))
 				}
 			}
 		}
@@ -306,7 +305,7 @@ func (s *StartupState) checkSlots(cfg *Config) {
 			}
 		case drive.ForeignFiles:
 			if s.Kind == ExistingStore {
-				f.HoldReason = (&diagnosis{Drive: situation.Drive{Kind: situation.OtherFiles}}).text()
+				f.HoldReason = cfg.describe(topology.Situation{Kind: topology.SituationOtherFiles})
 				continue
 			}
 			s.refuse("drive %s: the directory holds files that are not cairn's: choose an empty directory", f.Path)
@@ -353,7 +352,7 @@ func (s *StartupState) checkIdentity(cfg *Config, f *SlotState) {
 	}
 	switch {
 	case id.StoreID != s.StoreID && (s.registry != nil || s.node != nil):
-		f.HoldReason = (&diagnosis{Drive: situation.Drive{Kind: situation.OtherStore}}).text()
+		f.HoldReason = cfg.describe(topology.Situation{Kind: topology.SituationOtherStore})
 	case otherNodeText(cfg, f.Path, id) != "":
 		f.HoldReason = otherNodeText(cfg, f.Path, id)
 	case (s.registry == nil || !s.registry.has(id.DriveID)) && movedToOtherZone(cfg, f.Slot, id.Path, topology.Zone(id.Zone), nil):

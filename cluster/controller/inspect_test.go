@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"cairn/server/status/conditions"
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive"
@@ -49,7 +50,7 @@ type scene struct {
 // newScene configures so many drives in each zone a, b, ... below /data and formats nothing.
 func newScene(t *testing.T, perZone ...int) *scene {
 	s := &scene{t: t, fs: memfs.New()}
-	s.cfg = Config{DataDir: "/data", FS: s.fs, Now: time.Now}
+	s.cfg = Config{DataDir: "/data", FS: s.fs, Now: time.Now, Describer: conditions.DriveWords{}}
 	s.cfg.Slots = slotsIn(perZone...)
 	s.must(s.fs.MkdirAll("/data", 0o755))
 	s.reg = registry{Format: 1, StoreID: testStore}

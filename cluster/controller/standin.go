@@ -10,7 +10,6 @@ import (
 	"slices"
 	"syscall"
 
-	"cairn/cluster/controller/situation"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive"
 	"cairn/storage/drive/vfsx"
@@ -146,5 +145,5 @@ func dataDirProblem(fsys vfsx.FS, dir, mount string) string {
 	case errors.Is(err, fs.ErrPermission) && hasOwnFiles(names):
 		return ""
 	}
-	return situation.Reason(err)
+	return innermostCause(err)
 }

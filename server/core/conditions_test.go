@@ -20,7 +20,7 @@ func TestKeyServiceTrouble(t *testing.T) {
 		{kms.ServiceState{Health: kms.Refused, Why: "permission denied"}, "permission denied"},
 		{kms.ServiceState{Health: kms.Unreachable, Why: "timeout"}, "timeout"},
 	} {
-		if got := keyServiceTrouble(&x.state, now); !strings.Contains(got, x.want) || (got == "") != (x.want == "") {
+		if got := keyServiceTrouble(&x.state, now).Text; !strings.Contains(got, x.want) || (got == "") != (x.want == "") {
 			t.Errorf("%+v: %q", x.state, got)
 		}
 	}

@@ -53,6 +53,7 @@ import (
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/server/status/collect"
+	"cairn/server/status/conditions"
 	"cairn/server/status/overview"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -537,7 +538,7 @@ func (c *Core) tuning() (Tuning, error) {
 	c.env.FS = vfsx.WithTimeouts(c.env.FS, dirs) // above the encryption, too, which lets only one caller use a drive's keys at a time
 	t := Tuning{Workers: true, HistoryDay: 24 * time.Hour, SplitEvery: 5 * time.Second, Load: balancer.Config{Threshold: float64(c.cfg.SplitLoad)}}
 	t.Controller = controller.Config{
-		Runner:  c.Runner,
+		Runner: c.Runner, Describer: conditions.DriveWords{},
 		DataDir: dir, FS: c.env.FS, Now: c.env.Now, Rand: c.env.Rand, Logger: c.env.Logger, Voters: c.cfg.MetaVoters, Classes: placed(),
 		FinalizeAfter: cmp.Or(c.cfg.FinalizeAfter, -1), Rest: c.cfg.DriveRest, Day: c.LifecycleDay(),
 	}

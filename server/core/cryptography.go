@@ -2,7 +2,6 @@ package core
 
 import (
 	"crypto/fips140"
-	"fmt"
 
 	"cairn/storage/base/errs"
 	"cairn/storage/codec/checksum"
@@ -32,12 +31,4 @@ func (c *Core) assemblyInUse() (names []string) {
 		names = append(names, checksum.Assembly()...)
 	}
 	return names
-}
-
-// assemblyWarning returns what to do after the assembly has differed from the standard library.
-func assemblyWarning(fault error) string {
-	if fault == nil {
-		return ""
-	}
-	return fmt.Sprintf("cairn's own AES-GCM differs from the standard library (%v), so the node has stopped using it. Test the machine's processor and memory, and restart the node with --standard-crypto. If the hardware is sound, please report a bug", fault)
 }

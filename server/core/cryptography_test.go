@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"cairn/server/config"
+	"cairn/server/status/conditions"
 )
 
 func TestStandardCryptoTurnsOffAllAssembly(t *testing.T) {
@@ -18,7 +19,7 @@ func TestStandardCryptoTurnsOffAllAssembly(t *testing.T) {
 
 func TestFailedSelfTestIsReported(t *testing.T) {
 	c := &Core{}
-	if err := c.chooseCryptography(); err != nil || assemblyWarning(c.WideGCM.Fault()) != "" {
+	if err := c.chooseCryptography(); err != nil || conditions.CryptoFault(c.WideGCM.Fault()).Text != "" {
 		t.Fatalf("got the error %v and the fault %v, want neither", err, c.WideGCM.Fault())
 	}
 	if !c.WideGCM.On() {
@@ -33,7 +34,7 @@ func TestFailedSelfTestIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.WideGCM.Widen(std, make([]byte, 32)) // another key gives other results, as a faulty processor would
-	text, names := assemblyWarning(c.WideGCM.Fault()), strings.Join(c.assemblyInUse(), " ")
+	text, names := conditions.CryptoFault(c.WideGCM.Fault()).Text, strings.Join(c.assemblyInUse(), " ")
 	if !strings.Contains(text, "--standard-crypto") || strings.Contains(names, "AES-GCM") {
 		t.Errorf("got the warning %q and the assembly %q, want advice to use --standard-crypto, and no AES-GCM", text, names)
 	}

@@ -2,18 +2,18 @@ package core
 
 import (
 	"context"
-	"fmt"
 	"sync/atomic"
 
 	"cairn/server/status"
+	"cairn/server/status/conditions"
 )
 
 // dirWatch is the worker that checks the disk of the data directory. Nothing else waits for that disk, because it may
 // hang.
 type dirWatch struct {
 	c   *Core
-	low atomic.Pointer[string]
-	out atomic.Bool // of space
+	low atomic.Pointer[status.Trouble] // nil while there is enough space
+	out atomic.Bool                    // of space
 
 	isBack atomic.Bool // the configured data directory is usable, but a stand-in is still in use
 }
@@ -30,14 +30,15 @@ func (w *dirWatch) Step(context.Context) (int64, bool, error) {
 		w.isBack.Store(w.isBack.Load() || in.IsNeedless())
 		return 0, false, nil
 	}
-	low, dir, out := "", w.c.cfg.DataDir, false
+	var low *status.Trouble
+	dir, out := w.c.cfg.DataDir, false
 	if u, err := w.c.env.FS.GetDiskUsage(dir); err != nil {
-		low = fmt.Sprintf("The file system of %s does not respond: %v", dir, err)
+		low = new(conditions.DataDirectorySilent(dir, err))
 	} else if left := int64(u.AvailBytes); left < w.c.cfg.ReserveFor(int64(u.TotalBytes))/4 { // drives there keep the whole reserve free, and audit records half of it
 		out = left < recordSpace
-		low = fmt.Sprintf("%s are left in %s. Delete other files there, or enlarge the file system: the node cannot save its state, and with audit records it refuses all requests", status.Bytes(left), dir)
+		low = new(conditions.DataDirectoryFull(dir, left))
 	}
-	w.low.Store(&low)
+	w.low.Store(low)
 	w.out.Store(out)
 	if !w.c.serves || w.c.cfg.InCluster() {
 		return 0, false, nil
@@ -60,25 +61,18 @@ func (w *dirWatch) followDisk() error {
 	return err
 }
 
-// standInText returns the warning of a server that uses a stand-in for its data directory, or "".
-func (w *dirWatch) standInText() string {
-	s := w.c.cfg.StandIn
-	switch {
-	case s.Dir == "":
-		return ""
-	case w.isBack.Load():
-		return s.For + " works again, but the server still runs without it. Restart the server"
+// trouble returns the condition of the data directory. The space of a stand-in is not watched, so there is at most one.
+func (w *dirWatch) trouble() status.Trouble {
+	if in := w.c.cfg.StandIn; in.Dir != "" {
+		return conditions.DataDirectoryUnusable(in.For, in.Why, w.isBack.Load())
 	}
-	return fmt.Sprintf("%s cannot be used (%s), so the server keeps its keys in memory, and cannot write audit records. "+
-		"Mount, repair or replace that disk, let the server's user write to it, and restart the server. "+
-		"If the mount is gone on purpose, run 'cairn restore keys' before the restart", s.For, s.Why)
-}
-
-func (w *dirWatch) text() string {
-	if low := w.low.Load(); low != nil {
-		return *low
+	low := w.low.Load()
+	if low == nil {
+		return status.Trouble{}
 	}
-	return ""
+	t := *low
+	t.Drive = w.c.driveOnDataDirDisk()
+	return t
 }
 
 // driveOnDataDirDisk returns the ID of a drive of this node that shares a disk with the data directory, or "".

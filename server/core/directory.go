@@ -30,10 +30,3 @@ func (c *Core) recordDirectoryChange(user string, r iam.LDAPResult) {
 		c.env.Logger.Error("failed to record change of directory user", "user", user, "err", err)
 	}
 }
-
-func (c *Core) directoryTrouble() string {
-	if why := c.Directory.Trouble(); why != "" {
-		return "Its users may keep their access, even if they are disabled there. Run 'cairn ldap test' to find the cause: " + why
-	}
-	return ""
-}

@@ -10,6 +10,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/server/monitoring/doctor"
 	"cairn/server/status"
+	"cairn/server/status/conditions"
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive/vfsx"
@@ -62,7 +63,8 @@ func (c *Core) diagnoseLocally(ctx context.Context, t doctor.Task) (status.NodeD
 func (c *Core) describeMachine() status.NodeDiagnosis {
 	mounts := vfsx.ReadMounts(c.env.FS)
 	n := status.NodeDiagnosis{
-		Version: c.env.Version, System: doctor.System(c.env.FS), Machine: doctor.Machine(c.env.FS), CPUs: runtime.GOMAXPROCS(0), Clock: c.Groups.ClockTrouble(),
+		Version: c.env.Version, System: doctor.System(c.env.FS), Machine: doctor.Machine(c.env.FS), CPUs: runtime.GOMAXPROCS(0),
+		Clock:       conditions.ClockText(c.Groups.ClockFault()),
 		MemoryBytes: c.Memory.Usable, BufferBytes: c.Memory.Total,
 		FileLimit: c.env.FileLimit, FilesWanted: c.env.FilesWanted, Settings: doctor.Settings(&c.cfg),
 		DataDir: doctor.DescribeMount(mounts, c.cfg.DataDir),

@@ -2,7 +2,6 @@ package core
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"cairn/proto/metapb"
@@ -61,29 +60,6 @@ func (c *Core) restoreTime(class storage.StorageClass, tier string) time.Duratio
 // Expiry returns when an object expires by the rules of its bucket, and by which rule; ok is false if it does not.
 func (c *Core) Expiry(cfg *metapb.LifecycleConfig, o rules.Object) (at time.Time, ruleID string, ok bool) {
 	return rules.Expires(cfg, o, c.LifecycleDay())
-}
-
-// lifecycleTrouble describes the rules that do not keep up, or returns "". It omits errors, which may name objects.
-func lifecycleTrouble(all []lifecycle.RuleStatus) string {
-	var due int64
-	var oldest time.Time
-	advice := "Objects become due faster than cairn moves them. If 'cairn lifecycle status' shows that their number keeps growing, " +
-		"upload them directly to the colder class, or add drives or nodes"
-	for _, r := range all {
-		if !r.Late {
-			continue
-		}
-		if due += r.Due; oldest.IsZero() || r.Oldest.Before(oldest) {
-			oldest = r.Oldest
-		}
-		if r.Waiting != "" {
-			advice = "'cairn lifecycle status' shows the rules, and why they wait"
-		}
-	}
-	if due == 0 {
-		return ""
-	}
-	return fmt.Sprintf("Actions have been due since %s UTC (%d in all). %s", oldest.Format("2006-01-02 15:04"), due, advice)
 }
 
 // LifecycleStatus returns what the lifecycle workers of all nodes report, sorted by the nodes' names. For a node that

@@ -1,14 +1,16 @@
 package core
 
 import (
+	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"sync"
 	"time"
 
 	"cairn/cluster/net/rpc"
 	"cairn/proto/nodepb"
 	"cairn/server/status"
+	"cairn/server/status/conditions"
 	"cairn/server/status/overview"
 	"cairn/storage/base/errs"
 	"cairn/storage/chunkio"
@@ -18,10 +20,16 @@ import (
 
 // lookHere returns the state of this node.
 func (c *Core) lookHere() *overview.NodeReport {
-	l := &overview.NodeReport{Drives: c.drivesHere(), Version: c.env.Version, Format: topology.FormatNewest, Clock: c.Groups.ClockTrouble(), Certificates: c.certificatesHere(), Root: c.rootMark(), Assembly: c.assemblyInUse()}
+	l := &overview.NodeReport{Drives: c.drivesHere(), Version: c.env.Version, Format: topology.FormatNewest}
+	l.Certificates, l.Root, l.Assembly = c.certificatesHere(), c.rootMark(), c.assemblyInUse()
+	l.ClockFault = c.Groups.ClockFault()
+	l.Clock = conditions.ClockText(l.ClockFault)
 	l.Settings, l.Process = c.cfg.Shared(), c.Process
 	if err := c.served(); err != nil {
 		l.NotReady = err.Error()
+		if unready, ok := errors.AsType[*conditions.UnreadyError](err); ok {
+			l.NotReadyCause = unready.Cause
+		}
 	}
 	for _, g := range c.Groups.Status() {
 		row := overview.GroupReport{ID: g.Group, Leader: g.Leader, Leads: g.Local, Term: g.Term}
@@ -78,20 +86,18 @@ func (c *Core) drivesHere() (out []status.Drive) {
 			Slow: d.Speed.Slow, ReadSeconds: d.Speed.Takes[placement.SmallRead].Seconds(), WriteSeconds: d.Speed.Takes[placement.SmallWrite].Seconds(),
 		}
 		row.Situation, row.Reason, row.Replaceable = string(d.Situation.Kind), d.Situation.Reason, d.Replaceable
-		row.AtQuota = d.Stats.AtQuota
+		row.AtQuota, row.Slowness = d.Stats.AtQuota, d.Slowness
 		row.LacksMetadataCopy = c.Groups.LacksCopies(d.Drive.ID)
 		if row.BelowReserve {
 			row.BytesMetadata = c.Groups.MetadataBytes(d.Drive.ID)
 		}
-		if d.Situation.Known() {
+		if d.Situation.Kind != "" {
 			row.Trouble = "It " + d.Trouble
 		}
 		if d.Open {
 			row.FileSystem = c.figures.FileSystem(c.env.FS, &d.Drive, d.Path)
 			row.Disks = c.disks.Of(row.FileSystem)
-			if disk := row.FailingDisk(); disk != "" && row.Trouble == "" {
-				row.Trouble = fmt.Sprintf("disk %s reports that it is failing (SMART): replace it", disk)
-			}
+			row.Trouble = cmp.Or(row.Trouble, conditions.DriveTrouble(&row))
 		}
 		if d.Drive.ID.IsZero() {
 			row.ID, row.State, row.Node, row.Zone = "", "none", string(c.nodeID()), string(d.Zone)

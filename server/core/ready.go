@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 	"time"
 
+	"cairn/server/status"
+	"cairn/server/status/conditions"
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/retry"
@@ -33,7 +33,7 @@ func (c *Core) Ready() error {
 	t, here := c.Controller.Topology(), map[topology.GroupID]bool{}
 	for _, g := range c.Groups.Status() {
 		if here[g.Group] = true; !g.Local && (c.node == nil || g.Leader == "") && !t.Merged(g.Group) {
-			return errors.New("the metadata has no leader")
+			return &conditions.UnreadyError{Cause: status.NoLeader}
 		}
 	}
 	if known := c.readiness.Load(); known == nil || known.version != t.Version {
@@ -112,7 +112,7 @@ func led(t *topology.Topology, here map[topology.GroupID]bool) error {
 			}
 		}
 		if !here[g.ID] && voters > 0 && 2*len(down) >= voters {
-			return fmt.Errorf("some metadata has no majority: bring back its copies on %s, or see 'cairn recover'", strings.Join(down, ", "))
+			return &conditions.UnreadyError{Cause: status.NoMajority, Nodes: down}
 		}
 	}
 	return nil
@@ -140,7 +140,7 @@ func writable(t *topology.Topology) error {
 	if groups == 0 {
 		return nil // they are being created
 	}
-	return errors.New("too few drives are up to store anything durably: 'cairn status' names those that are down")
+	return &conditions.UnreadyError{Cause: status.TooFewDrives}
 }
 
 // nodeID returns the name of this process among the nodes.

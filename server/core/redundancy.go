@@ -66,7 +66,8 @@ func (c *Core) repairing() (done int64, stuck *overview.StuckReport) {
 		Problems() []repair.Problem
 	}{c.Repair.Rows, c.Repair.Healer, c.Repair.Resync, c.Repair.Scrub} {
 		if all := slices.DeleteFunc(w.Problems(), func(p repair.Problem) bool { return p.Passing }); len(all) > 0 {
-			stuck.Add(&overview.StuckReport{Count: len(all), What: all[0].What, Since: all[0].Since, Why: all[0].Err})
+			p := all[0]
+			stuck.Add(&overview.StuckReport{Count: len(all), What: p.What, Since: p.Since, Why: p.Err, Bucket: p.Bucket, Key: []byte(p.Key)})
 		}
 	}
 	if stuck.Count == 0 {

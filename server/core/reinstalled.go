@@ -9,6 +9,7 @@ import (
 	"cairn/cluster/controller"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
+	"cairn/server/status/conditions"
 	"cairn/storage/drive/vfsx"
 	"cairn/storage/topology"
 )
@@ -65,7 +66,7 @@ func (c *Core) findKeptDrives() (controller.Config, *controller.KeptDrivesError)
 	}
 	cfg := controller.Config{
 		DataDir: dir, FS: vfsx.WithTimeouts(c.env.FS, dirs), Node: topology.NodeID(c.cfg.Node), Slots: c.slots(drives),
-		Cluster: &controller.Cluster{Zone: c.startZone(), Init: c.cfg.ClusterInit},
+		Cluster: &controller.Cluster{Zone: c.startZone(), Init: c.cfg.ClusterInit}, Describer: conditions.DriveWords{},
 	}
 	_, err = controller.InspectNode(cfg)
 	kept, _ := errors.AsType[*controller.KeptDrivesError](err)

@@ -1,15 +1,14 @@
 package core
 
 import (
-	"fmt"
-	"strings"
-
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster/meta/sysstate"
 	"cairn/proto/nodepb"
 	"cairn/s3api/auth/policy"
 	"cairn/server/config"
+	"cairn/server/status"
+	"cairn/server/status/conditions"
 	"cairn/storage/topology"
 )
 
@@ -40,13 +39,12 @@ func (c *Core) IsRevokedHere(k *policy.ConfiguredKey) (revoked bool) {
 	return err == nil && revoked
 }
 
-func (c *Core) revokedTrouble() string {
+func (c *Core) revokedTrouble() status.Trouble {
 	names := c.revoked.Load()
-	if names == nil || len(*names) == 0 {
-		return ""
+	if names == nil {
+		return status.Trouble{}
 	}
-	return fmt.Sprintf("Clients that use them are rejected. Configure a new secret key for %s on every node, "+
-		"and restart the nodes that do not reload it", strings.Join(*names, ", "))
+	return conditions.CredentialsRevoked(*names)
 }
 
 // rootMark returns the present value of Env.Root.

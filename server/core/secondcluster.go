@@ -1,34 +1,29 @@
 package core
 
 import (
-	"errors"
-	"fmt"
-
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster/meta/sysstate"
+	"cairn/server/status"
+	"cairn/server/status/conditions"
 	"cairn/storage/topology"
 )
 
-// secondClusters returns the text of the condition second-cluster for each node name that another cluster uses too.
-func (c *Core) secondClusters() map[topology.NodeID]string {
+// secondClusters returns a condition for each node name that another cluster uses too.
+func (c *Core) secondClusters() (all []status.Trouble) {
 	if c.node == nil {
 		return nil
 	}
-	all := map[topology.NodeID]string{}
+	namesakes := map[topology.NodeID]conditions.Namesake{}
 	for name, address := range c.node.client.Namesakes() {
-		all[name] = fmt.Sprintf("The node at %s belongs to another cluster", address)
+		namesakes[name] = conditions.Namesake{Address: address}
 	}
 	for name, caller := range c.node.server.Namesakes() {
-		all[name] = fmt.Sprintf("Node %s of another cluster takes it for a member", caller)
+		namesakes[name] = conditions.Namesake{Caller: caller}
 	}
-	effect := "Clients may reach two stores"
-	if c.checkNotSecondCluster() != nil {
-		effect = "This store is empty, so it serves no requests"
-	}
-	for name, cause := range all {
-		all[name] = fmt.Sprintf(`%s. %s. If node %s was emptied or rolled back, stop it: see "A second cluster" in docs/failures.md`,
-			cause, effect, name)
+	empty := c.checkNotSecondCluster() != nil
+	for name, met := range namesakes {
+		all = append(all, conditions.SecondCluster(name, met, empty))
 	}
 	return all
 }
@@ -39,7 +34,7 @@ func (c *Core) checkNotSecondCluster() error {
 	if c.node == nil || len(c.node.server.Namesakes())+len(c.node.client.Namesakes()) == 0 || !c.hasNoBuckets() {
 		return nil
 	}
-	return errors.New("this store is empty, and another cluster uses one of its node names: run 'cairn status' on this node")
+	return &conditions.UnreadyError{Cause: status.SecondCluster}
 }
 
 // hasNoBuckets reports whether the copy of the system group on this node proves that the store is empty.

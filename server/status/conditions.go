@@ -1,6 +1,10 @@
 package status
 
-import "time"
+import (
+	"time"
+
+	"cairn/storage/topology"
+)
 
 // Notice is the severity of conditions that an operator should know about, without an alarm.
 const Notice = "notice"
@@ -37,6 +41,21 @@ type Trouble struct {
 	Text    string     `json:"text"`              // why, and what to do next
 	Since   *time.Time `json:"since,omitempty"`
 	Drive   string     `json:"drive,omitempty"` // ID of a drive on the same disk, whose warning may cover this one
+
+	Link *FaultyLink `json:"-"` // the cause of node-excluded and link-failing
+}
+
+// FaultyLink is a link between two nodes that does not work.
+type FaultyLink struct {
+	topology.LinkFault
+	Addresses []string // of the node that it leads to
+}
+
+// NodeClock is the clock of a node that is not trusted.
+type NodeClock struct {
+	Node  string
+	Fault topology.ClockFault // zero if the node has sent only Text
+	Text  string
 }
 
 // Keys describes how safe the store's encryption keys are.
@@ -58,3 +77,17 @@ type KeyRisk struct {
 	Loses   string `json:"loses"`   // "all encrypted objects"
 	Do      string `json:"do"`      // how to prevent it
 }
+
+// UnreadyCause is why a node serves no clients, or "" if only the sentence tells. It travels between nodes, so its values
+// never change.
+type UnreadyCause string
+
+// The causes that a node determines itself.
+const (
+	NoLeader      UnreadyCause = "no-leader"
+	NoMajority    UnreadyCause = "no-majority"
+	TooFewDrives  UnreadyCause = "too-few-drives"
+	SecondCluster UnreadyCause = "second-cluster"
+	AuditFails    UnreadyCause = "audit-fails"
+	KeysMissing   UnreadyCause = "keys-missing"
+)

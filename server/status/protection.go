@@ -21,6 +21,8 @@ type Protection struct {
 	Simulated bool `json:"simulated,omitempty"` // all drives are directories in the data directory, on one disk
 
 	Shortfall string `json:"shortfall,omitempty"` // why colder classes cannot get the protection of STANDARD, with advice
+
+	Lines []string `json:"-"` // Text of a Prediction in parts: for STANDARD, and then for weaker classes
 }
 
 // Space is the room for further objects.
@@ -30,29 +32,35 @@ type Space struct {
 
 	UnusedBytes int64  `json:"unused_bytes,omitempty"` // free on the larger drives, but data there would have less protection
 	Advice      string `json:"advice,omitempty"`       // if Full: what helps, in whole sentences
+	Remedy      string `json:"-"`                      // the clause of Advice that says what to delete or add, if it has one
 }
 
 // Sentence describes the tolerance of a store with some number of nodes.
 func (t Tolerance) Sentence(nodes int) string {
-	switch drives := spellCount(t.Drives); {
+	switch {
 	case t.Drives == 0:
 		return "No drive may fail."
+	case nodes > 1 && !t.Zone && !t.Node:
+		return fmt.Sprintf("Any %s can fail, but not a whole machine.", t.Failures())
+	}
+	return fmt.Sprintf("Any %s can fail.", t.Failures())
+}
+
+// Failures names what can fail, as the words between "any" and the verb. Drives must be at least 1.
+func (t Tolerance) Failures() string {
+	switch drives := spellCount(t.Drives); {
 	case t.Zone && t.Drives == 1:
-		return "Any one zone can fail."
+		return "one zone"
 	case t.Zone:
-		return fmt.Sprintf("Any one zone, or any %s drives, can fail.", drives)
+		return fmt.Sprintf("one zone, or any %s drives,", drives)
 	case t.Node && t.Drives == 1:
-		return "Any one machine can fail."
+		return "one machine"
 	case t.Node:
-		return fmt.Sprintf("Any one machine, or any %s drives, can fail.", drives)
-	case nodes > 1 && t.Drives == 1:
-		return "Any one drive can fail, but not a whole machine."
-	case nodes > 1:
-		return fmt.Sprintf("Any %s drives can fail, but not a whole machine.", drives)
+		return fmt.Sprintf("one machine, or any %s drives,", drives)
 	case t.Drives == 1:
-		return "Any one drive can fail."
+		return "one drive"
 	default:
-		return fmt.Sprintf("Any %s drives can fail.", drives)
+		return drives + " drives"
 	}
 }
 

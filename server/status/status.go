@@ -2,7 +2,11 @@
 // metrics are derived from them, and package show of the commands prints them.
 package status
 
-import "time"
+import (
+	"time"
+
+	"cairn/storage/topology"
+)
 
 // Unknown is the state of a node, a drive or a zone whose current state cannot be determined: the recorded state may be
 // outdated, because there is no contact with the nodes that record it.
@@ -51,6 +55,9 @@ type Status struct {
 
 	Sharing    string `json:"sharing,omitempty"`    // a sentence about nodes or zones that share a machine
 	Assumption string `json:"assumption,omitempty"` // sentences about hardware that Protection counts as separate without knowing
+
+	NotReadyCause UnreadyCause `json:"-"` // of NotReady
+	WrongClocks   []NodeClock  `json:"-"` // of Clocks
 
 	MovesKnown bool `json:"-"` // a node reports Moves; if none does, their metrics are left out
 
@@ -127,6 +134,8 @@ type Node struct {
 	// A running node of a cluster that has neither mark has one of these sentences instead.
 	StopWait   string `json:"stop_wait,omitempty"`   // what must be repaired before it stops
 	StopEffect string `json:"stop_effect,omitempty"` // what its stop interrupts, although no repair would change that
+
+	NotReadyCause UnreadyCause `json:"-"` // of NotReady
 }
 
 // Format is the format that the store's nodes write; releases raise it. docs/operations.md describes how an upgrade is
@@ -159,7 +168,7 @@ type Drive struct {
 	Trouble       string     `json:"trouble,omitempty"`     // what is wrong and what to do next
 	OldImage      bool       `json:"old_image,omitempty"`   // it is present, but was rejected as an old image or a copy
 	Fault         string     `json:"fault,omitempty"`       // the same with the whole error; empty if it works, however badly
-	Situation     string     `json:"situation,omitempty"`   // of a drive that does not work: a row of package situation, such as "failed"
+	Situation     string     `json:"situation,omitempty"`   // of a drive that does not work: a topology.SituationKind, such as "failed"
 	Reason        string     `json:"reason,omitempty"`      // a few words on the Situation, such as "input/output error"
 	Replaceable   bool       `json:"replaceable,omitempty"` // 'cairn drive replace' leads out of the Situation, and would be accepted
 	Retirable     bool       `json:"retirable,omitempty"`   // it should be retired, and 'cairn drive retire' would be accepted
@@ -186,6 +195,8 @@ type Drive struct {
 	RolledBack    *time.Time `json:"rolled_back,omitempty"`   // when an old image of it was readmitted, within the last day
 	CatchingUp    bool       `json:"catching_up,omitempty"`   // since then, it lacks shards, or the metadata lacks replicas
 	Rest          *DriveRest `json:"rest,omitempty"`          // only for a hard disk that works
+
+	Slowness []topology.Slowness `json:"slowness,omitempty"` // the measurements behind SlowSince
 
 	AtQuota bool `json:"at_quota,omitempty"` // its file system shows free space, but rejects writes; BytesFree does not count that space
 
@@ -241,7 +252,16 @@ type Group struct {
 	Survives string    `json:"survives"` // which failures the metadata survives, for operators
 	Trouble  string    `json:"trouble,omitempty"`
 	Replicas []Replica `json:"replicas"`
+
+	StoppedOn string `json:"-"` // the node or drive of a replica that has stopped with an error
 }
+
+// Values of Replica.State, besides "leader" and "follower".
+const (
+	ReplicaCatchingUp = "catching up"
+	ReplicaStopped    = "stopped"
+	ReplicaNotReached = "not reached"
+)
 
 // Replica is one metadata replica of a group.
 type Replica struct {

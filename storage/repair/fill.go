@@ -12,7 +12,7 @@ import (
 
 // filled is the result for one chunk.
 type filled struct {
-	what    string
+	item    Item
 	rebuilt bool
 	blocks  bool  // if err is set: the chunk is missing on a dirty slot, so the slot must not be cleared
 	err     error //
@@ -58,9 +58,9 @@ func (r *Resync) doPage(ctx context.Context, run *resyncRun, until time.Time) (d
 		if x.err != nil {
 			if x.blocks { // otherwise, Scrub reports it
 				run.left, run.lastErr = run.left+1, x.err
-				r.bad.failed(k, x.what, x.err)
+				r.bad.failed(k, x.item, x.err)
 			}
-			r.warn(ctx, "failed to resync chunk, will retry", x.err, "what", x.what, "pg", run.pg.ID)
+			r.warn(ctx, "failed to resync chunk, will retry", x.err, "what", x.item.What, "pg", run.pg.ID)
 			continue
 		}
 		r.bad.clear(k)
@@ -76,14 +76,14 @@ func (r *Resync) doPage(ctx context.Context, run *resyncRun, until time.Time) (d
 
 // fill creates the shards of a chunk that the drives lack.
 func (r *Resync) fill(ctx context.Context, run *resyncRun, c *chunk) (f filled) {
-	f.what = "chunk " + c.id.String()
+	f.item.What = "chunk " + c.id.String()
 	if r.finishRemoval(ctx, run, c) {
 		return f
 	}
 	stripes := c.stripes()
 	lacking, err := r.lacking(ctx, run, c, stripes)
 	if err != nil || len(lacking) == 0 {
-		return filled{f.what, false, true, err}
+		return filled{f.item, false, true, err}
 	}
 	f.blocks = slices.ContainsFunc(lacking, func(i int) bool { return slices.Contains(run.slots, i) })
 	h, err := c.header(ctx, run.pg.ID, run.targets)
@@ -98,7 +98,7 @@ func (r *Resync) fill(ctx context.Context, run *resyncRun, c *chunk) (f filled) 
 		f.err = err
 		return f
 	}
-	f.what = chunkName(h.Owner, c.id)
+	f.item = chunkItem(h.Owner, c.id)
 	ref := refOf(&h, run.pg.Epoch)
 	if h.Layout.Length == 0 || stripesOf(ref) != stripes || !c.enough(stripes, int(run.pg.Scheme.K)) {
 		if ref, err = r.cfg.Refers.Ref(ctx, h.Owner, c.id); err != nil {
@@ -111,7 +111,7 @@ func (r *Resync) fill(ctx context.Context, run *resyncRun, c *chunk) (f filled) 
 			// cannot be found once the slot is cleared. Sweep copies them here later. Until then, the other drives must have
 			// enough shards.
 			if run.pg.Scheme.M == 0 && r.cfg.Now().UnixMilli()-c.id.BirthMS() <= writeTimeMax.Milliseconds() {
-				f.blocks, f.err = true, errs.New(errs.Busy, "resync", f.what, "a write that began before the place moved is not over yet")
+				f.blocks, f.err = true, errs.New(errs.Busy, "resync", f.item.What, "a write that began before the place moved is not over yet")
 			}
 			return f
 		}

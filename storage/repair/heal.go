@@ -156,7 +156,8 @@ func (h *Healer) Step(ctx context.Context) (done int64, more bool, err error) {
 	}
 	now := time.Now()
 	if b.tried.Tries == 0 {
-		b.tried.What, b.tried.Since = fmt.Sprintf("%s shard %d", chunkName(b.Owner, k.chunk), b.Index), now
+		b.tried.Item, b.tried.Since = chunkItem(b.Owner, k.chunk), now
+		b.tried.What += fmt.Sprintf(" shard %d", b.Index)
 	}
 	b.tried.failed(now, healBackoffMin, healBackoffMax, err)
 	h.cfg.Damage.Found(Damage{Owner: b.Owner, Chunk: k.chunk, Shards: 1 << b.Index, Repair: true, Why: b.Err.Error()})

@@ -418,7 +418,7 @@ func (run *resyncRun) targets(id storage.DriveID) bool {
 func (r *Resync) abandon(ctx context.Context, run *resyncRun, err error) error {
 	t, name := r.cfg.Slots.Topology(), fmt.Sprintf("placement group %d", run.pg.ID)
 	r.off.prune(func(k groupKey) bool { return t.PGs[k.pg].Epoch == k.epoch })
-	r.off.failed(keyOf(&run.pg), name, err)
+	r.off.failed(keyOf(&run.pg), Item{What: name}, err)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.pickLocked(t) == nil {

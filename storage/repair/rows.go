@@ -270,7 +270,7 @@ func (w *Rows) Step(ctx context.Context) (done int64, more bool, err error) {
 func (w *Rows) failed(ctx context.Context, row *Row, r result) {
 	tries := 1
 	if w.stuck.hasRoom(row.ID) {
-		tries = w.stuck.failed(row.ID, row.String(), r.err)
+		tries = w.stuck.failed(row.ID, Item{What: row.String(), Bucket: row.ID.Bucket, Key: row.ID.Key}, r.err)
 		w.waits[row.ID] = r.wait
 	} else {
 		w.round.spilled = true

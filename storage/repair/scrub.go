@@ -221,7 +221,7 @@ func (s *Scrub) note(ctx context.Context, k scrubKey, err error) (failed bool) {
 		return false
 	}
 	if ctx.Err() == nil {
-		s.bad.failed(k, "chunk "+k.chunk.String(), err)
+		s.bad.failed(k, Item{What: "chunk " + k.chunk.String()}, err)
 		s.cfg.Logger.Error("scrub: damaged chunk", "chunk", k.chunk, "err", err)
 	}
 	return true

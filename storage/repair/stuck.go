@@ -8,14 +8,27 @@ import (
 	"sync"
 	"time"
 
+	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/retry"
 	"cairn/storage/base/worker"
 )
 
+// Item is what a worker repairs.
+type Item struct {
+	What   string           // an object, chunk or placement group, for display
+	Bucket storage.BucketID // of its object; 0 if it has none, or that is unknown
+	Key    storage.Key
+}
+
+// chunkItem returns the Item for a chunk of an object.
+func chunkItem(o storage.Owner, id storage.ChunkID) Item {
+	return Item{What: chunkName(o, id), Bucket: o.Bucket, Key: o.Key}
+}
+
 // Problem is an item that could not be repaired yet.
 type Problem struct {
-	What  string    // an object or chunk, for display
+	Item
 	Err   string    // error of the latest attempt
 	Since time.Time // time of the first failure
 	Next  time.Time // time of the next attempt; zero if none is planned
@@ -38,7 +51,7 @@ func newStuck[K comparable](max int, lo, hi time.Duration) *stuck[K] {
 }
 
 // failed records a failed attempt and returns the number of attempts.
-func (s *stuck[K]) failed(k K, what string, err error) (tries int) {
+func (s *stuck[K]) failed(k K, item Item, err error) (tries int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
@@ -50,7 +63,7 @@ func (s *stuck[K]) failed(k K, what string, err error) (tries int) {
 				break
 			}
 		}
-		p = &Problem{What: what, Since: now}
+		p = &Problem{Item: item, Since: now}
 		s.m[k] = p
 	}
 	p.failed(now, s.min, s.top, err)

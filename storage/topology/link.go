@@ -21,21 +21,30 @@ const (
 
 // Advice returns the symptom and its likely cause, as sentences without the last period.
 func (s LinkState) Advice() string {
+	symptom, remedy := s.Explain()
+	if symptom == "" {
+		return ""
+	}
+	return symptom + ". " + remedy
+}
+
+// Explain returns the two sentences of Advice, without their periods.
+func (s LinkState) Explain() (symptom, remedy string) {
 	switch s {
 	case LinkBlocked:
-		return "Connections do not open in time. Check firewalls, routes, the round-trip time and --cluster-advertise"
+		return "Connections do not open in time", "Check firewalls, routes, the round-trip time and --cluster-advertise"
 	case LinkStalled:
-		return "Connections open, but large packets are lost. Check the MTU of the network cards, switches and tunnels"
+		return "Connections open, but large packets are lost", "Check the MTU of the network cards, switches and tunnels"
 	case LinkUnresponsive:
-		return "Connections open, but no response arrives. Check the MTU of the return path, any proxy, and whether the process hangs"
+		return "Connections open, but no response arrives", "Check the MTU of the return path, any proxy, and whether the process hangs"
 	case LinkLossy:
-		return "Many packets are lost. Check cables, switches and radio links"
+		return "Many packets are lost", "Check cables, switches and radio links"
 	case LinkFlapping:
-		return "Connections fail repeatedly for a few seconds. Check cables, switches and tunnels"
+		return "Connections fail repeatedly for a few seconds", "Check cables, switches and tunnels"
 	case LinkInterrupted:
-		return "Connections open, but break during transfers. Check firewalls and proxies that inspect or limit connections"
+		return "Connections open, but break during transfers", "Check firewalls and proxies that inspect or limit connections"
 	}
-	return ""
+	return "", ""
 }
 
 // LinkFault says that the connections from one node to another do not work.

@@ -1,7 +1,6 @@
 package multiraft
 
 import (
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -181,11 +180,13 @@ func (h *Host) judgeLocked() *clockView {
 	}
 	h.lateLocked(v, limit)
 	if old := c.verdict.Swap(v); (old != nil || v.off || v.alone) && (old == nil || old.off != v.off || old.alone != v.alone) {
+		ahead := h.clockFault(v).AheadMS / 1000
 		switch {
 		case v.off:
-			h.cfg.Logger.Error("clock of this node not trusted: " + h.clockText(v))
+			h.cfg.Logger.Error("clock of this node not trusted: it differs from most other nodes. Correct it with NTP", "seconds_ahead", ahead)
 		case v.alone:
-			h.cfg.Logger.Warn("clock of this node not trusted yet: " + h.clockText(v))
+			h.cfg.Logger.Warn("clock of this node not trusted yet: it is ahead of the store's time. If it is wrong, correct it with NTP",
+				"seconds_ahead", ahead)
 		default:
 			h.cfg.Logger.Info("clock of this node trusted again")
 		}
@@ -238,37 +239,20 @@ func (h *Host) Clocks() map[topology.NodeID]time.Time {
 	return out
 }
 
-// ClockTrouble describes what is wrong with this node's clock and what to do. It is empty if nothing is wrong.
-func (h *Host) ClockTrouble() string { return h.clockText(h.judge()) }
+// ClockFault returns what is wrong with this node's clock.
+func (h *Host) ClockFault() topology.ClockFault { return h.clockFault(h.judge()) }
 
-func (h *Host) clockText(v *clockView) string {
+func (h *Host) clockFault(v *clockView) topology.ClockFault {
 	seen := h.clocks.seen.Load() // 0 is behind every clock
 	switch {
 	case v.off:
-		return fmt.Sprintf("its clock is %s most other nodes. The store uses their time meanwhile. Correct the clock with NTP",
-			offText(v.own-v.use))
+		return topology.ClockFault{Cause: topology.ClockOutvoted, AheadMS: v.own - v.use}
 	case v.alone:
-		return fmt.Sprintf("its clock is %s the store's time. If it is wrong, correct it with NTP. If the store was off for so long, "+
-			"the next signed request of a client confirms it", offText(v.own-seen))
+		return topology.ClockFault{Cause: topology.ClockUnconfirmed, AheadMS: v.own - seen}
 	case seen-v.own > clientOffsetMax.Milliseconds():
-		return fmt.Sprintf("its clock is %s the store's time. If it is wrong, correct it with NTP, because clients are refused. "+
-			"Otherwise, the store's time runs at half pace until they agree", offText(v.own-seen))
+		return topology.ClockFault{Cause: topology.ClockBehind, AheadMS: v.own - seen}
 	}
-	return ""
-}
-
-// offText returns how far a clock is ahead or behind, as text.
-func offText(ms int64) string {
-	text, days := "", abs(ms)/(24*time.Hour).Milliseconds()
-	if days > 2 {
-		text = fmt.Sprintf("%d days", days)
-	} else {
-		text = (time.Duration(abs(ms)) * time.Millisecond).Round(time.Second).String()
-	}
-	if ms < 0 {
-		return text + " behind"
-	}
-	return text + " ahead of"
+	return topology.ClockFault{}
 }
 
 func abs(ms int64) int64 { return max(ms, -ms) }

@@ -74,7 +74,7 @@ func TestYearsOff(t *testing.T) {
 		if d := c.groupTime("years ahead"); d > 0 || d < -2*time.Minute {
 			t.Errorf("with a clock that is years ahead the store's time is %v off", d)
 		}
-		if text := c.h.ClockTrouble(); text == "" {
+		if c.h.ClockFault().Cause != topology.ClockUnconfirmed {
 			t.Error("nothing is said of a clock that is years ahead")
 		}
 		time.Sleep(48 * time.Hour)
@@ -82,15 +82,15 @@ func TestYearsOff(t *testing.T) {
 			t.Errorf("after two days with that clock the store's time is %v off", d)
 		}
 		clock.Set(0)
-		if d := c.groupTime("set right"); d != 0 || c.h.ClockTrouble() != "" {
-			t.Errorf("with the clock set right the store's time is %v off: %s", d, c.h.ClockTrouble())
+		if d := c.groupTime("set right"); d != 0 || c.h.ClockFault().Cause != "" {
+			t.Errorf("with the clock set right the store's time is %v off: %s", d, c.h.ClockFault().Cause)
 		}
 
 		clock.Set(-30 * year) // a machine without a clock battery, before NTP has set the time
 		c.close()
 		c.start()
-		if d := c.groupTime("1970"); d < -time.Minute || d > 0 || c.h.ClockTrouble() == "" {
-			t.Errorf("with a clock of 1970 the store's time is %v off, and it says %q", d, c.h.ClockTrouble())
+		if d := c.groupTime("1970"); d < -time.Minute || d > 0 || c.h.ClockFault().Cause == "" {
+			t.Errorf("with a clock of 1970 the store's time is %v off, and it says %q", d, c.h.ClockFault().Cause)
 		}
 		clock.Set(0)
 		if d := c.groupTime("after NTP"); d != 0 {
@@ -101,8 +101,8 @@ func TestYearsOff(t *testing.T) {
 		time.Sleep(year)
 		c.start()
 		c.h.ClientAgrees(clock.Now())
-		if d := c.groupTime("off for a year"); d != 0 || c.h.ClockTrouble() != "" {
-			t.Errorf("after a year switched off the store's time is %v off: %s", d, c.h.ClockTrouble())
+		if d := c.groupTime("off for a year"); d != 0 || c.h.ClockFault().Cause != "" {
+			t.Errorf("after a year switched off the store's time is %v off: %s", d, c.h.ClockFault().Cause)
 		}
 		c.close()
 	})
@@ -177,8 +177,8 @@ func TestClockJudgement(t *testing.T) {
 				if got := time.UnixMilli(host.nowMS()).Sub(time.Now()); got != c.want || off != c.off {
 					t.Errorf("stamps %v from its own clock, off %v; want %v, %v", got, off, c.want, c.off)
 				}
-				if (host.ClockTrouble() != "") != (c.want != 0 || c.seen > 0) {
-					t.Errorf("it says %q", host.ClockTrouble())
+				if (host.ClockFault().Cause != "") != (c.want != 0 || c.seen > 0) {
+					t.Errorf("it says %q", host.ClockFault().Cause)
 				}
 			})
 		})

@@ -93,9 +93,9 @@ func (c *Collector) Status(ctx context.Context) (status.Status, overview.Evidenc
 	within(func(ctx context.Context) { c.AddRemovals(ctx, t, &s) })
 	within(func(ctx context.Context) { s.Import = c.importStatus(ctx) })
 	c.AddLocal(&s)
-	s.Clocks = overview.ClockWarnings(looks)
+	overview.AddClocks(looks, &s)
 	overview.AddCertificates(t, looks, &s)
-	s.NotReady = looks[c.Self].NotReady
+	s.NotReady, s.NotReadyCause = looks[c.Self].NotReady, looks[c.Self].NotReadyCause
 	s.Ready = s.NotReady == ""
 	for i := range s.Plans {
 		s.Plans[i].Matters = overview.IsClassRelevant(&s.Plans[i], &s.Usage)

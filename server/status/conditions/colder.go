@@ -23,7 +23,7 @@ func ofColderClasses() []Row {
 	}, {
 		Name: "lifecycle-late", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "moves or removals of lifecycle rules have waited for more than a day, or two if the drives rest",
-		Title: "Lifecycle rules on node %s do not keep up",
+		Title: "Lifecycle rules on {node} do not keep up",
 		Do:    "'cairn lifecycle status' shows why they wait. If nothing fails, upload directly to the colder class, or add drives or nodes",
 		find:  reported("lifecycle-late"),
 	}}

@@ -3,8 +3,13 @@
 // 'cairn status', alarms, the metric cairn_condition, the Prometheus rules in packaging/monitoring and
 // docs/alarms.md. The last two are generated: go test ./server/status/conditions -update.
 //
-// A new condition needs a row here, and a state in test/integration/conditions that follows its advice. If only the
-// node itself can detect it, it also needs a status.Trouble of the same name (see troublesHere in package core).
+// Nodes determine causes and values, and this package makes the sentences. Nothing takes a sentence apart again, so an
+// edit of the English cannot change a diagnosis. If a node of another release sends only a sentence, that is shown as
+// it is.
+//
+// A new condition needs a row in table.go, and a state in test/integration/conditions that follows its advice. If only
+// the node itself can detect it, it also needs a function in node.go, which troublesHere in package core calls. A new
+// reason why a drive is out of use needs a topology.SituationKind and a row in situations.go.
 package conditions
 
 import (
@@ -24,7 +29,7 @@ type Row struct {
 	After       time.Duration // how long it must last before there is an alarm; status shows it immediately
 	Lasts       time.Duration // minimum duration of its alarm, for a condition that a restart makes the nodes forget
 	When        string        // for the manual: the cause
-	Title       string        // with %s for its subject
+	Title       string        // with %s for its subject, or with {node} or {Node} for "node b1" and "this node"
 	Do          string        // the next step, with %s as in Title; a case can have more specific advice
 	Unready     bool          // a node with this condition fails its readiness check
 	Shown       bool          // the summary of status already shows it, so there is no warning
@@ -149,7 +154,7 @@ func (r *Row) condition(f *found) status.Condition {
 	if f.title != "" {
 		c.Title = f.title
 	}
-	c.Title = strings.NewReplacer("Node node-1", "This node", "node node-1", "this node").Replace(fill(c.Title, place)) // the name of the only node has no meaning
+	c.Title = fill(c.Title, place)
 	if c.Text == "" {
 		c.Text = fill(strings.ReplaceAll(r.Do, "%s'", topology.ShellArgument(place)+"'"), place) // the last word of a command
 	}
@@ -159,7 +164,11 @@ func (r *Row) condition(f *found) status.Condition {
 // Seen reports whether cairn itself can detect the condition. Only Prometheus can detect the others.
 func (r *Row) Seen() bool { return r.find != nil }
 
-func fill(text, place string) string { return strings.ReplaceAll(text, "%s", place) }
+// fill replaces the placeholders of a Row.
+func fill(text, place string) string {
+	node := nodeName(place)
+	return strings.NewReplacer("%s", place, "{node}", node, "{Node}", sentence(node)).Replace(text)
+}
 
 // ByName returns the rows by their names.
 func ByName() map[string]Row {

@@ -37,13 +37,14 @@ func TestFound(t *testing.T) {
 		Protection:   &status.Protection{Planned: status.Tolerance{Drives: 1}, Shortfall: "Space is missing"},
 		Media:        &status.Media{ColdProblem: "The cold drives are full", Classes: []status.ClassMedium{{Class: "STANDARD", Medium: "ssd", Full: true}, {Class: "GLACIER", Medium: "hdd", Unmet: true}}},
 		Level:        &status.Level{Unmet: "the level drives=2 needs at least three drives", Held: "New drives get no data"},
-		Certificates: []status.Certificate{status.NewCertificate(status.CertificateS3, "a", now.Add(24*time.Hour), now)}, Clocks: []string{"node a: its clock is off"},
-		Replication: []status.Replication{{Site: "east", Error: "unreachable"}, {Site: "north", LagSeconds: 901, Failed: 1, Comparison: &status.ReplicationComparison{Differing: 1, Lacking: 1}}},
-		Failover:    &status.Homes{Held: []string{"deletes"}, Closed: "this store was restored", Homes: []status.Home{{Bucket: "b", Moving: true}}, Mirror: &status.Mirror{Site: "east", Error: "unreachable"}},
-		SetAside:    []status.SetAside{{Path: "/1/old", Reason: "outdated"}},
-		Import:      &status.Import{Error: "unreachable", Failed: 1},
-		Troubles:    []status.Trouble{{Name: "lifecycle-late", Node: "x", Text: "why"}},
-		Keys:        &status.Keys{Risks: []status.KeyRisk{{ID: "seal-key", Failure: "your seal key", Loses: "all", Do: "export"}}},
+		Certificates: []status.Certificate{status.NewCertificate(status.CertificateS3, "a", now.Add(24*time.Hour), now)},
+		WrongClocks:  []status.NodeClock{{Node: "a", Text: "its clock is off"}},
+		Replication:  []status.Replication{{Site: "east", Error: "unreachable"}, {Site: "north", LagSeconds: 901, Failed: 1, Comparison: &status.ReplicationComparison{Differing: 1, Lacking: 1}}},
+		Failover:     &status.Homes{Held: []string{"deletes"}, Closed: "this store was restored", Homes: []status.Home{{Bucket: "b", Moving: true}}, Mirror: &status.Mirror{Site: "east", Error: "unreachable"}},
+		SetAside:     []status.SetAside{{Path: "/1/old", Reason: "outdated"}},
+		Import:       &status.Import{Error: "unreachable", Failed: 1},
+		Troubles:     []status.Trouble{{Name: "lifecycle-late", Node: "x", Text: "why"}},
+		Keys:         &status.Keys{Risks: []status.KeyRisk{{ID: "seal-key", Failure: "your seal key", Loses: "all", Do: "export"}}},
 	}
 	for _, name := range []string{
 		"second-cluster", "keys-missing", "archive-unreadable", "quota", "quota-unknown", "history-shortened", "history-key",
@@ -52,7 +53,7 @@ func TestFound(t *testing.T) {
 		"directory", "data-directory-unusable", "crypto-fault", "old-key-shares", "node-cloned", "node-excluded", "link-failing",
 		"file-not-applied",
 	} {
-		ill.Troubles = append(ill.Troubles, status.Trouble{Name: name, Node: "x", Text: "why"})
+		ill.Troubles = append(ill.Troubles, status.Trouble{Name: name, Node: "x", Text: "why", Link: &status.FaultyLink{}})
 	}
 	all := Of(View{Status: &ill, Now: now, Events: &status.Events{Targets: []status.EventLoad{
 		{Target: "t", Kind: "webhook", OldestSeconds: 301, DeadKept: 1, DropReason: "the queue was full"}, {Target: "gone", OldestSeconds: 900},

@@ -88,15 +88,19 @@ func metadataDamaged(v *View) []found {
 
 const stoppedCopyAdvice = "cairn replaces a damaged copy automatically. If the copy needs a newer version of cairn, upgrade its node"
 
+// StoppedReplica says where a replica of a group has stopped.
+func StoppedReplica(location string) string {
+	return fmt.Sprintf("Its replica on %s has stopped", location)
+}
+
 func stoppedCopies(v *View) (all []found) {
 	for _, g := range v.Status.Groups {
 		if g.Leader != "" && g.Trouble != "" {
-			where, _, _ := strings.Cut(g.Trouble, ": ") // 'cairn status --json' has the error
 			independent := slices.ContainsFunc(g.Replicas, func(r status.Replica) bool {
-				return r.State == "stopped" && !inOutage(v.Status, &r)
+				return r.State == status.ReplicaStopped && !inOutage(v.Status, &r)
 			})
 			all = append(all, found{subject: strconv.FormatUint(g.ID, 10), title: "A copy of the metadata has stopped",
-				text: where + ". " + stoppedCopyAdvice, independent: independent})
+				text: StoppedReplica(g.StoppedOn) + ". " + stoppedCopyAdvice, independent: independent}) // 'cairn status --json' has the error
 		}
 	}
 	return all
@@ -117,7 +121,7 @@ func votersBehind(v *View) (all []found) {
 	}
 	for _, g := range v.Status.Groups {
 		for _, r := range g.Replicas {
-			if !r.Voter && !mirror || r.State != "catching up" {
+			if (!r.Voter && !mirror) || r.State != status.ReplicaCatchingUp {
 				continue
 			}
 			f := found{subject: r.Node, independent: !inOutage(v.Status, &r)}
@@ -207,11 +211,11 @@ func notReady(v *View) (all []found) {
 		if s.Ready || s.NotReady == "" || explained(s.Node) {
 			return nil
 		}
-		return []found{{subject: s.Node, text: s.NotReady, independent: !strings.Contains(s.NotReady, "too few drives")}}
+		return []found{{subject: s.Node, text: s.NotReady, independent: s.NotReadyCause != status.TooFewDrives}}
 	}
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; !down(n) && n.NotReady != "" && !explained(n.Name) {
-			all = append(all, found{subject: n.Name, text: n.NotReady, independent: !strings.Contains(n.NotReady, "too few drives")})
+			all = append(all, found{subject: n.Name, text: n.NotReady, independent: n.NotReadyCause != status.TooFewDrives})
 		}
 	}
 	return all
@@ -219,7 +223,7 @@ func notReady(v *View) (all []found) {
 
 // drivePlace returns the name of a drive as commands accept it.
 func drivePlace(d *status.Drive) string {
-	if d.Node == "" || d.Node == "node-1" || strings.HasPrefix(d.Path, d.Node+":") {
+	if d.Node == "" || d.Node == onlyNode || strings.HasPrefix(d.Path, d.Node+":") {
 		return d.Path
 	}
 	return d.Node + ":" + d.Path
@@ -276,8 +280,9 @@ func ShouldRetire(d *status.Drive) bool {
 
 func drivesRetired(v *View) []found {
 	return ofDrives(func(d *status.Drive) bool { return d.Retired }, func(d *status.Drive, f *found) {
-		_, advice, _ := strings.Cut(d.Trouble, "was retired: ")
-		f.text = sentence(advice)
+		replace := status.Step{"drive", "replace", d.Node + ":" + d.Path}
+		f.text = "Take it out of the configuration. Keep its data until 'cairn verify' passes, because 'cairn salvage list DRIVE...' " +
+			"may find objects that --lost has given up. To create a new drive there instead, run " + quoted(replace)
 	})(v)
 }
 
@@ -310,44 +315,6 @@ func room(v *View) []found {
 		f.severity = status.Critical
 	}
 	return []found{f}
-}
-
-func clocks(v *View) (all []found) {
-	for _, text := range v.Status.Clocks {
-		node, why, _ := strings.Cut(text, ": ")
-		f := found{subject: node, text: why}
-		if offset, advice, ok := strings.Cut(strings.TrimPrefix(why, "its clock "), ". "); ok {
-			f.warning = fmt.Sprintf("The clock of %s %s. %s", strings.Replace(node, "node node-1", "this node", 1), offset, advice)
-		}
-		all = append(all, f)
-	}
-	return all
-}
-
-func certificates(v *View) (all []found) {
-	for i := range v.Status.Certificates {
-		c := &v.Status.Certificates[i]
-		text := c.Warning()
-		if text == "" {
-			continue
-		}
-		title, advice, _ := strings.Cut(text, ": ")
-		f := found{subject: c.Of + ":" + c.Node, title: sentence(title), text: sentence(advice)}
-		if c.DaysLeft < 0 {
-			f.severity = status.Critical
-		}
-		var nodes []string // that have the same one
-		for _, o := range v.Status.Certificates {
-			if o.Of == c.Of && o.NotAfter.Equal(c.NotAfter) {
-				nodes = append(nodes, o.Node)
-			}
-		}
-		if len(nodes) > 1 {
-			f.warning = strings.Replace(f.title, "node "+c.Node, "nodes "+list(nodes, namesMax), 1) + ". " + f.text
-		}
-		all = append(all, f)
-	}
-	return all
 }
 
 func events(v *View) (all []found) {

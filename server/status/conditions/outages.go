@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/controller/situation"
 	"cairn/server/status"
+	"cairn/storage/topology"
 )
 
 // An outage is a drive, node or link that does not work. Its warning has three parts: what broke, whether the data is
@@ -42,7 +42,7 @@ func lacksMajority(s *status.Status) bool {
 	return slices.ContainsFunc(s.Groups, func(g status.Group) bool {
 		running := 0
 		for _, r := range g.Replicas {
-			if r.Voter && r.State != "not reached" && r.State != "stopped" {
+			if r.Voter && r.State != status.ReplicaNotReached && r.State != status.ReplicaStopped {
 				running++
 			}
 		}
@@ -62,19 +62,22 @@ func drivesFailing(v *View) []found {
 			f.since = d.DownSince
 		}
 		is := situationOf(d)
-		if !is.Known() {
+		row, known := situations()[is.Kind]
+		if !known {
 			f.title, f.text = "Drive %s "+v.dated("does not work", "has not worked %s", f.since), sentence(d.Trouble)
 			return
 		}
-		f.title, f.text = "Drive %s "+v.stateOf(is, f.since), safety(v.Status)+". "+remedyOf(v.Status, is)
+		f.title, f.text = "Drive %s "+v.stateOf(row.one, is, f.since), safety(v.Status)+". "+remedyOf(v.Status, row.one, "it is")
 		if d.Replaceable && rebuildable(v.Status) {
 			f.steps = []status.Step{{"drive", "replace", f.subject}}
-			f.text = fmt.Sprintf("%s. %s. If it is lost, run %s", safety(v.Status), is.Remedy(false), quoted(f.steps[0]))
+			f.text = fmt.Sprintf("%s. %s. If it is lost, run %s", safety(v.Status), row.one.remedy, quoted(f.steps[0]))
 		}
 	})(v)
-	alike := map[situation.Drive][]*found{}
+	alike := map[topology.Situation][]*found{}
 	for i, d := range drives {
-		if is := situationOf(d); is.Known() && all[i].steps == nil {
+		is := situationOf(d)
+		_, known := situations()[is.Kind]
+		if known && all[i].steps == nil {
 			alike[is] = append(alike[is], &all[i])
 		}
 	}
@@ -87,41 +90,46 @@ func drivesFailing(v *View) []found {
 }
 
 // shareWarning gives one warning to several drives in the same situation.
-func (v *View) shareWarning(is situation.Drive, drives []*found) {
+func (v *View) shareWarning(is topology.Situation, drives []*found) {
 	var names []string
 	var since *time.Time
 	for _, f := range drives {
 		names, since = append(names, f.subject), earliest(since, f.since)
 	}
-	warning := fmt.Sprintf("Drives %s %s. %s. %s", list(names, namesMax), plural(v.stateOf(is, since)), safety(v.Status),
-		plural(remedyOf(v.Status, is)))
+	words := situations()[is.Kind].several
+	warning := fmt.Sprintf("Drives %s %s. %s. %s", list(names, namesMax), v.stateOf(words, is, since), safety(v.Status),
+		remedyOf(v.Status, words, "they are"))
 	for _, f := range drives {
 		f.warning = warning
 	}
 }
 
-func situationOf(d *status.Drive) situation.Drive {
+func situationOf(d *status.Drive) topology.Situation {
 	if d.Situation == "" && d.Trouble == "" {
-		return situation.Drive{Kind: situation.Opening}
+		return topology.Situation{Kind: topology.SituationOpening}
 	}
-	return situation.Drive{Kind: situation.Kind(d.Situation), Reason: d.Reason}
+	return topology.Situation{Kind: topology.SituationKind(d.Situation), Reason: d.Reason}
 }
 
-func (v *View) stateOf(is situation.Drive, since *time.Time) string {
-	if since == nil {
-		return is.State()
+func (v *View) stateOf(words driveWords, is topology.Situation, since *time.Time) string {
+	if since == nil || words.dated == "" {
+		return withReason(words.state, is)
 	}
-	return is.StateSince(v.since(*since), v.at(*since))
+	return withReason(fmt.Sprintf(words.dated, v.since(*since), v.at(*since)), is)
 }
 
-func remedyOf(s *status.Status, is situation.Drive) string {
+// remedyOf returns what to do. It offers a new disk only if the other drives can rebuild the data. subject is "it is" or
+// "they are".
+func remedyOf(s *status.Status, words driveWords, subject string) string {
 	switch {
 	case len(s.Drives) == 1:
-		return is.Remedy(false) + ". If it is lost, you need your backup"
+		return words.remedy + ". If it is lost, you need your backup"
 	case lacksMajority(s):
-		return is.Remedy(false) + ". If it is lost, run 'cairn recover'"
+		return fmt.Sprintf("%s. If %s lost, run 'cairn recover'", words.remedy, subject)
+	case rebuildable(s):
+		return words.remedy + words.rebuild
 	}
-	return is.Remedy(rebuildable(s))
+	return words.remedy
 }
 
 // down reports whether a node is unreachable or down.
@@ -129,9 +137,36 @@ func down(n *status.Node) bool { return n.State != "active" || n.Silent }
 
 const (
 	restartAdvice  = "Start it, or repair its network"
-	replaceAdvice  = "If it is lost, start an empty machine with its name and a new join token"
-	nodeAwayAdvice = restartAdvice + ". " + replaceAdvice + ", or remove it"
+	replaceAdvice  = "If it is lost, start an empty machine with its name and a new join token, or remove it"
+	nodeAwayAdvice = restartAdvice + ". " + replaceAdvice
 )
+
+// awayWords has the words for nodes that do not respond.
+type awayWords struct {
+	noun, state, dated                       string
+	restart, moved, recover, replace, manual string
+}
+
+func awayWordsFor(nodes int) awayWords {
+	if nodes == 1 {
+		return awayWords{
+			noun: "Node", state: "does not respond", dated: "has not responded %s",
+			restart: restartAdvice,
+			moved:   "If it has moved, restart this node with --join NEW:PORT",
+			recover: "If it is lost, run 'cairn recover'",
+			replace: replaceAdvice,
+			manual:  "If it is lost, see docs/failures.md",
+		}
+	}
+	return awayWords{
+		noun: "Nodes", state: "do not respond", dated: "have not responded %s",
+		restart: "Start them, or repair their network",
+		moved:   "If they have moved, restart this node with --join NEW:PORT",
+		recover: "If they are lost, run 'cairn recover'",
+		replace: "If they are lost, start empty machines with their names and new join tokens", // there is no room for their removal
+		manual:  "If they are lost, see docs/failures.md",
+	}
+}
 
 // hasTrouble reports whether a node reports a condition about a node, which may be itself.
 func hasTrouble(s *status.Status, name, node string) bool {
@@ -180,7 +215,7 @@ func nodesAway(v *View) (all []found) {
 // describeAway returns the warning for nodes that do not respond. A node that has moved announces its new address to
 // the others, so --join is needed only by one that is alone.
 func (v *View) describeAway(nodes []*status.Node) (title, text string) {
-	s, limit := v.Status, namesMax
+	s := v.Status
 	alone := s.Unsure != "" || lacksMajority(s)
 	var names []string
 	var since *time.Time
@@ -191,27 +226,24 @@ func (v *View) describeAway(nodes []*status.Node) (title, text string) {
 		}
 		names, since = append(names, name), earliest(since, n.DownSince)
 	}
-	words := func(text string) string { return text }
-	if title = "Node "; len(nodes) > 1 {
-		title, words = "Nodes ", plural
-	}
+	words := awayWordsFor(len(nodes))
+	title, text = words.noun, words.restart
 	if alone {
-		limit, text = addressesMax, restartAdvice+". If it has moved, restart this node with --join NEW:PORT"
+		text += ". " + words.moved
 		if lacksMajority(s) {
-			text += ". If it is lost, run 'cairn recover'"
+			text += ". " + words.recover
 		}
-		return title + list(names, limit) + words(" does not respond"), "This node cannot serve requests. " + words(text)
+		return fmt.Sprintf("%s %s %s", title, list(names, addressesMax), words.state), "This node cannot serve requests. " + text
 	}
 	if zone := wholeZone(s, nodes); zone != "" {
-		title = fmt.Sprintf("Zone %s is down: nodes ", zone)
+		title = fmt.Sprintf("Zone %s is down: nodes", zone)
 	}
-	text = restartAdvice
 	if rebuildable(s) {
-		text = nodeAwayAdvice
+		text += ". " + words.replace
 	} else if len(s.Redundancy.Unconfirmed) > 0 {
-		text += ". If it is lost, see docs/failures.md"
+		text += ". " + words.manual
 	}
-	return title + list(names, limit) + words(" "+v.dated("does not respond", "has not responded %s", since)), safety(s) + ". " + words(text)
+	return fmt.Sprintf("%s %s %s", title, list(names, namesMax), v.dated(words.state, words.dated, since)), safety(s) + ". " + text
 }
 
 // wholeZone returns the zone that consists of exactly these nodes, if they are several.
@@ -225,22 +257,41 @@ func wholeZone(s *status.Status, nodes []*status.Node) string {
 	return zone
 }
 
-// linksFailing returns a function that finds a condition of links. Its text has the symptom, and then the advice.
+// linksFailing returns a function that finds a condition of links.
 func linksFailing(name string) func(*View) []found {
-	return func(v *View) []found {
-		all := reported(name)(v)
-		for i := range all {
-			symptom, advice, _ := strings.Cut(all[i].text, ". ")
+	return func(v *View) (all []found) {
+		for _, t := range v.Status.Troubles {
+			if t.Name != name {
+				continue
+			}
 			safe := safety(v.Status)
 			if name == "link-failing" {
 				safe = "Writes can fail"
-			} else if all[i].subject == v.Status.Node {
+			} else if t.Node == v.Status.Node {
 				safe = "Clients must use the other nodes"
 			}
-			all[i].outage, all[i].text = true, symptom+". "+safe+". "+advice
+			symptom, advice := describeLink(t.Link)
+			all = append(all, found{subject: t.Node, outage: true, text: symptom + ". " + safe + ". " + advice})
 		}
 		return all
 	}
+}
+
+// LinkText returns the symptom of a faulty link, and then the advice.
+func LinkText(l *status.FaultyLink) string {
+	symptom, advice := describeLink(l)
+	return symptom + ". " + advice
+}
+
+// describeLink names the address that cannot be connected to, because its node may no longer have it.
+func describeLink(l *status.FaultyLink) (symptom, advice string) {
+	symptom, advice = l.State.Explain()
+	symptom += fmt.Sprintf(" from %s to %s", l.From, l.To)
+	if l.State == topology.LinkBlocked && len(l.Addresses) > 0 {
+		symptom += " (" + strings.Join(l.Addresses, " or ") + ")"
+		advice = "Check firewalls and routes. If it has moved, correct its --cluster-advertise"
+	}
+	return symptom, advice
 }
 
 // leaderless finds the groups without a leader. An election that can succeed is no consequence of an outage.
@@ -257,7 +308,10 @@ func leaderless(v *View) (all []found) {
 // drivesSlow finds the drives that work, but are avoided.
 func drivesSlow(v *View) []found {
 	return ofDrives(func(d *status.Drive) bool { return d.SlowSince != nil && !d.Fails() }, func(d *status.Drive, f *found) {
-		measured, _, _ := strings.Cut(strings.TrimPrefix(d.Trouble, "slow: "), ", ")
+		measured := d.Trouble // a node of 0.6.0 sends no values
+		if len(d.Slowness) > 0 {
+			measured = slownessText(d.Slowness[0])
+		}
 		f.since, f.title = d.SlowSince, "Drive %s "+v.dated("", "has been slow %s", d.SlowSince)
 		f.text = fmt.Sprintf("%s. It keeps its data. Check its cable and health (smartctl -a). If it stays slow, %s",
 			sentence(measured), offerRetirement(d, f))

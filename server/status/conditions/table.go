@@ -54,7 +54,7 @@ func ofData() []Row {
 	}, {
 		Name: "metadata-behind", Severity: status.Warning, After: 10 * time.Minute, Consequence: true,
 		When:  "a copy of the metadata lacks recent changes, so fewer nodes or drives may fail",
-		Title: "The metadata on node %s is catching up",
+		Title: "The metadata on {node} is catching up",
 		Do:    "Keep the other nodes and drives running until this ends. If it lasts, check the network and the disks of that node",
 		find:  votersBehind,
 	}, {
@@ -118,7 +118,7 @@ func ofKeys() []Row {
 	return []Row{{
 		Name: "keys-missing", Severity: status.Critical, After: 30 * time.Second, Unready: true,
 		When:  "a node cannot open the encryption keys, so it cannot read encrypted objects",
-		Title: "Node %s cannot open the encryption keys",
+		Title: "{Node} cannot open the encryption keys",
 		Do:    "Give it the seal key (--seal-key-file), or run 'cairn keys import keys.json --passphrase @passphrase.txt' with a saved copy of the keys",
 		find:  reported("keys-missing"),
 	}, {
@@ -130,7 +130,7 @@ func ofKeys() []Row {
 	}, {
 		Name: "old-key-shares", Severity: status.Notice, Consequence: true,
 		When:  "drives or keys have changed while a drive is down, so the other drives keep their previous key shares",
-		Title: "The drives of node %s still have previous key shares",
+		Title: "The drives of {node} still have previous key shares",
 		Do:    "Bring back or replace the drives that are down. Until then, drives that you remove can add up to the store's key: erase them before you give them away",
 		find:  reported("old-key-shares"),
 	}, {
@@ -142,13 +142,13 @@ func ofKeys() []Row {
 	}, {
 		Name: "credentials", Severity: status.Warning, After: time.Minute,
 		When:  "nodes have different root credentials",
-		Title: "Node %s does not have the same root credentials as most nodes",
+		Title: "{Node} does not have the same root credentials as most nodes",
 		Do:    "Clients that use the root credentials get InvalidAccessKeyId there. Copy credentials.json from another node's data directory, or configure the same root credentials. Then restart the node",
 		find:  reported("credentials"),
 	}, {
 		Name: "credentials-revoked", Severity: status.Critical,
 		When:  "the configuration has credentials that were revoked, as after the rollback of a deployment",
-		Title: "Node %s is configured with revoked credentials",
+		Title: "{Node} is configured with revoked credentials",
 		Do:    "Configure a new secret key for root, or the account that status names, on every node. Restart the nodes that do not reload it",
 		find:  reported("credentials-revoked"),
 	}, {
@@ -179,7 +179,7 @@ func ofNodes() []Row {
 	}, {
 		Name: "not-ready", Severity: status.Critical, After: time.Minute, Unready: true, Consequence: true,
 		When:  "a node is running, but responds to all requests with 503",
-		Title: "Node %s serves no requests",
+		Title: "{Node} serves no requests",
 		Do:    "Run 'cairn status' on that node for the reason. If it cannot record requests for the audit trail, free space in its data directory, and see 'cairn audit status'",
 		Rules: []Rule{{Alert: "CairnNotReady", Expr: `cairn_ready == 0`, For: "2m", Summary: "{{ $labels.instance }} serves no requests", Action: "'cairn status' on that node shows the reason"}},
 		find:  notReady,
@@ -192,7 +192,7 @@ func ofNodes() []Row {
 	}, {
 		Name: "node-away", Severity: status.Warning, After: time.Minute, Dated: true,
 		When:  "a node is unreachable",
-		Title: "Node %s is unreachable",
+		Title: "{Node} is unreachable",
 		Do:    nodeAwayAdvice,
 		Rules: []Rule{{Alert: "CairnNodeAway", For: "2m"}},
 		find:  nodesAway,
@@ -205,13 +205,13 @@ func ofNodes() []Row {
 	}, {
 		Name: "node-excluded", Severity: status.Warning, After: time.Minute,
 		When:  "a node runs, but counts as down because its links to other nodes fail",
-		Title: "Node %s is excluded because of its network",
+		Title: "{Node} is excluded because of its network",
 		Do:    "'cairn status' names the links and the likely cause, and 'cairn doctor' tests them. The node returns automatically",
 		find:  linksFailing("node-excluded"),
 	}, {
 		Name: "link-failing", Severity: status.Warning, After: time.Minute,
 		When:  "a link between two nodes fails, and neither is excluded",
-		Title: "Not all nodes can reach node %s",
+		Title: "Not all nodes can reach {node}",
 		Do:    "'cairn status' names the links and the likely cause, and 'cairn doctor' tests them. Writes can fail until they work",
 		find:  linksFailing("link-failing"),
 	}, {
@@ -223,14 +223,14 @@ func ofNodes() []Row {
 	}, {
 		Name: "data-directory-full", Severity: status.Warning, After: time.Minute,
 		When:  "the file system of a node's data directory is almost full",
-		Title: "The data directory of node %s has no space left",
+		Title: "The data directory of {node} has no space left",
 		Do:    "Free space on that file system, but do not delete cairn's files",
 		find:  dataDirsFull,
 	}, {
 		Name: "data-directory-unusable", Severity: status.Warning,
 		When: "the data directory of a single-node store was read-only, broken or not mounted at the start, so a directory in memory " +
 			"stands in for it",
-		Title: "The data directory of node %s is not in use",
+		Title: "The data directory of {node} is not in use",
 		Do:    "Mount, repair or replace its disk, let the server's user write to it, and restart the server",
 		find:  reported("data-directory-unusable"),
 	}, {
@@ -242,13 +242,13 @@ func ofNodes() []Row {
 	}, {
 		Name: "crypto-fault", Severity: status.Critical,
 		When:  "cairn's own AES-GCM has failed a self-test, so the processor, the memory or the build is faulty",
-		Title: "Node %s has failed a cryptographic self-test",
+		Title: "{Node} has failed a cryptographic self-test",
 		Do:    "The node has stopped using that code. Test the machine's processor and memory, and restart the node with --standard-crypto. If the hardware is sound, please report a bug",
 		find:  reported("crypto-fault"),
 	}, {
 		Name: "directory", Severity: status.Warning, After: 2 * time.Minute,
 		When:  "the LDAP directory is unreachable, or returns incomplete results",
-		Title: "Node %s cannot check the users of the directory",
+		Title: "{Node} cannot check the users of the directory",
 		Do:    "Its users may keep their access, even if they are disabled there. Run 'cairn ldap test' to find the cause",
 		find:  reported("directory"),
 	}, {
@@ -260,7 +260,7 @@ func ofNodes() []Row {
 	}, {
 		Name: "audit", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "audit records cannot be delivered, or were dropped",
-		Title: "Audit records of node %s are not delivered",
+		Title: "Audit records of {node} are not delivered",
 		Do:    "'cairn audit status' shows the cause. Repair the bucket or target that receives the records: cairn then delivers those that are waiting",
 		find:  reported("audit"),
 	}, {
@@ -297,13 +297,13 @@ func ofBuckets() []Row {
 	}, {
 		Name: "archive-unreadable", Severity: status.Warning, After: 2 * time.Minute, Consequence: true,
 		When:  "RestoreObject cannot read the data of an archived version",
-		Title: "Node %s cannot restore archived objects",
+		Title: "{Node} cannot restore archived objects",
 		Do:    "cairn keeps trying, and the status names an object. Bring back the drives that are down, or delete the version if it is lost",
 		find:  reported("archive-unreadable"),
 	}, {
 		Name: "quota-unknown", Severity: status.Warning, Consequence: true,
 		When:  "a node cannot read the usage of buckets with quotas in time",
-		Title: "Node %s cannot read the usage for quotas",
+		Title: "{Node} cannot read the usage for quotas",
 		Do:    "Quotas can be exceeded, and some uploads get 503. Bring back the nodes and drives that 'cairn status' shows as down or slow",
 		find:  reported("quota-unknown"),
 	}, {
@@ -384,13 +384,13 @@ func ofDisks() []Row {
 	}, {
 		Name: "file-not-applied", Severity: status.Warning,
 		When:  "a server could not apply the file of --apply",
-		Title: "Node %s has not applied the file of --apply",
+		Title: "{Node} has not applied the file of --apply",
 		Do:    "'cairn status' and the node's log show the cause. cairn retries temporary failures. Otherwise, correct the file and restart the node",
 		find:  reported("file-not-applied"),
 	}, {
 		Name: "proxy-untrusted", Severity: status.Notice,
 		When:  "a request of the last hour had forwarding headers from an address that is not in --trusted-proxies",
-		Title: "Node %s gets requests through a proxy that it does not trust",
+		Title: "{Node} gets requests through a proxy that it does not trust",
 		Do:    "If the address in 'cairn status' is your proxy, add it to --trusted-proxies and restart the node",
 		find:  reported("proxy-untrusted"),
 	}, {
@@ -425,7 +425,7 @@ func ofHistories() []Row {
 	}, {
 		Name: "node-cloned", Severity: status.Warning,
 		When:  "a copy of a running node was started within the last hour",
-		Title: "A clone of node %s was started",
+		Title: "A clone of {node} was started",
 		Do:    "cairn has rejected the clone, and 'cairn status' shows its address. Shut it down. If that machine is the original, its log says how to bring it back",
 		find:  reported("node-cloned"),
 	}}

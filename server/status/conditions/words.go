@@ -29,23 +29,15 @@ func list(names []string, limit int) string {
 	return strings.Join(names[:last], ", ") + " and " + names[last]
 }
 
-// plural turns the words about one drive or node into those about several. The text must contain no names.
-func plural(text string) string {
-	for _, verb := range [][2]string{{"is ", "are "}, {"has ", "have "}, {"does ", "do "}, {"was ", "were "}, {"holds ", "hold "},
-		{"denies ", "deny "}} {
-		if rest, ok := strings.CutPrefix(strings.TrimPrefix(text, " "), verb[0]); ok {
-			text = text[:len(text)-len(rest)-len(verb[0])] + verb[1] + rest
-			break
-		}
+// onlyNode is the name of the only node of a store that is no cluster. It has no meaning to operators.
+const onlyNode = "node-1"
+
+// nodeName returns "node b1", or "this node".
+func nodeName(name string) string {
+	if name == onlyNode {
+		return "this node"
 	}
-	return strings.NewReplacer(
-		"If it is ", "If they are ", "If it has ", "If they have ", "If it does ", "If they do ",
-		", or remove it", "", // the warning has no room for it
-		"an empty machine with its name and a new join token", "empty machines with their names and new join tokens",
-		"an empty disk in its place", "empty disks in their place", "an empty one in its place", "empty ones in their place",
-		"an empty directory in its place", "empty directories in their place", " its cable", " their cables", " its disk", " their disks",
-		"the right disk", "the right disks", " its ", " their ", " it,", " them,", " it ", " them ",
-	).Replace(text)
+	return "node " + name
 }
 
 // sentence makes a sentence of words that may lack their subject.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"cairn/cluster/controller/situation"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/topology"
@@ -132,7 +131,7 @@ func markUnconfigured(drives []status.Drive, reports map[topology.NodeID]*NodeRe
 		same := func(o status.Drive) bool { return o.Path == d.Path || strings.HasSuffix(o.Path, "/"+d.Path) }
 		l := reports[topology.NodeID(d.Node)]
 		if d.State == "down" && d.Trouble == "" && l != nil && l.Lost == "" && !slices.ContainsFunc(l.Drives, same) {
-			d.Situation = string(situation.Unconfigured)
+			d.Situation = string(topology.SituationUnconfigured)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"cairn/cluster/raft/multiraft"
 	"cairn/server/status"
+	"cairn/server/status/conditions"
 	"cairn/storage/topology"
 )
 
@@ -111,7 +112,8 @@ func Groups(t *topology.Topology, reports map[topology.NodeID]*NodeReport) (out 
 				row.Voters++
 			}
 			if r.Err != "" {
-				row.Trouble = fmt.Sprintf("Its replica on %s has stopped: %s", replicaLocation(string(d.Node), d.Path), r.Err)
+				row.StoppedOn = replicaLocation(string(d.Node), d.Path)
+				row.Trouble = conditions.StoppedReplica(row.StoppedOn) + ": " + r.Err
 			}
 		}
 		if g.Leader == "" {
@@ -145,7 +147,7 @@ func hasUnrecordedVoter(g *GroupReport, reports map[topology.NodeID]*NodeReport)
 func explainNoLeader(g *status.Group, drives map[string]topology.Drive) string {
 	var away []string
 	for _, r := range g.Replicas {
-		if r.Voter && r.State == "not reached" {
+		if r.Voter && r.State == status.ReplicaNotReached {
 			if slices.ContainsFunc(g.Replicas, func(o status.Replica) bool { return o.Node == r.Node && o.State != r.State }) {
 				r.Node = "" // its node responds, so the drive is missing
 			}
@@ -179,14 +181,14 @@ func replicaStatus(g *GroupReport, r *ReplicaReport, d topology.Drive) status.Re
 		if r.ID == g.Leader {
 			row.State = "leader"
 		} else if r.CatchingUp {
-			row.State = "catching up"
+			row.State = status.ReplicaCatchingUp
 		}
 	case multiraft.ReplicaEmpty:
-		row.State = "catching up"
+		row.State = status.ReplicaCatchingUp
 	case multiraft.ReplicaAway:
-		row.State = "not reached"
+		row.State = status.ReplicaNotReached
 	default:
-		row.State = "stopped"
+		row.State = status.ReplicaStopped
 	}
 	return row
 }

@@ -1,13 +1,12 @@
 package overview
 
 import (
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"cairn/cluster/net/links"
 	"cairn/server/status"
+	"cairn/server/status/conditions"
 	"cairn/storage/topology"
 )
 
@@ -19,8 +18,7 @@ func LinkTroubles(t *topology.Topology, reports map[topology.NodeID]*NodeReport)
 	}
 	for _, n := range t.SortedNodes() {
 		if n.Exclusion != nil {
-			text := describeFaults(t, n.Exclusion.Faults)
-			all = append(all, status.Trouble{Name: "node-excluded", Node: string(n.ID), Text: text})
+			all = append(all, linkTrouble(t, "node-excluded", n.ID, n.Exclusion.Faults))
 			continue
 		}
 		responds := reports[n.ID] != nil && reports[n.ID].Lost == ""
@@ -30,22 +28,14 @@ func LinkTroubles(t *topology.Topology, reports map[topology.NodeID]*NodeReport)
 			return f.To != n.ID || !runs || t.Nodes[f.From].Exclusion != nil
 		})
 		if len(incoming) > 0 {
-			text := describeFaults(t, incoming)
-			all = append(all, status.Trouble{Name: "link-failing", Node: string(n.ID), Text: text})
+			all = append(all, linkTrouble(t, "link-failing", n.ID, incoming))
 		}
 	}
 	return all
 }
 
-// describeFaults returns one sentence with the symptom of the first faulty link, and then the advice. It names the
-// address that cannot be connected to, because its node may no longer have it.
-func describeFaults(t *topology.Topology, faults []topology.LinkFault) string {
-	f := faults[0]
-	link := fmt.Sprintf("from %s to %s", f.From, f.To)
-	symptom, advice, _ := strings.Cut(f.State.Advice(), ". ")
-	if to := t.Nodes[f.To]; f.State == topology.LinkBlocked && len(to.Addresses) > 0 {
-		link += " (" + strings.Join(to.Addresses, " or ") + ")"
-		advice = "Check firewalls and routes. If it has moved, correct its --cluster-advertise"
-	}
-	return fmt.Sprintf("%s %s. %s", symptom, link, advice)
+// linkTrouble returns a condition of a node, with the first of the faulty links that cause it.
+func linkTrouble(t *topology.Topology, name string, node topology.NodeID, faults []topology.LinkFault) status.Trouble {
+	link := &status.FaultyLink{LinkFault: faults[0], Addresses: t.Nodes[faults[0].To].Addresses}
+	return status.Trouble{Name: name, Node: string(node), Text: conditions.LinkText(link), Link: link}
 }

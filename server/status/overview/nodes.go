@@ -21,7 +21,7 @@ func Nodes(t *topology.Topology, reports map[topology.NodeID]*NodeReport, unsure
 		row := status.Node{Name: string(id), Zone: string(n.Zone), State: n.State.String(), Addresses: n.Addresses, Version: n.Version}
 		if l := reports[id]; l != nil {
 			row.Trouble, row.NotReady, row.Format = l.NotReady, l.NotReady, uint32(l.Format)
-			row.Assembly, row.Process = l.Assembly, l.Process
+			row.Assembly, row.Process, row.NotReadyCause = l.Assembly, l.Process, l.NotReadyCause
 			if l.Lost != "" {
 				row.Trouble, row.Format, row.Silent = "no answer: "+l.Lost, 0, true
 				if unsure || n.State == topology.NodeActive {
@@ -40,14 +40,15 @@ func Nodes(t *topology.Topology, reports map[topology.NodeID]*NodeReport, unsure
 	return out
 }
 
-// ClockWarnings returns a warning for each node whose clock is wrong.
-func ClockWarnings(reports map[topology.NodeID]*NodeReport) (out []string) {
+// AddClocks adds the nodes whose clocks are wrong.
+func AddClocks(reports map[topology.NodeID]*NodeReport, s *status.Status) {
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
-		if text := reports[id].Clock; text != "" {
-			out = append(out, fmt.Sprintf("node %s: %s", id, text))
+		report := reports[id]
+		if report.Clock != "" {
+			s.Clocks = append(s.Clocks, fmt.Sprintf("node %s: %s", id, report.Clock))
+			s.WrongClocks = append(s.WrongClocks, status.NodeClock{Node: string(id), Fault: report.ClockFault, Text: report.Clock})
 		}
 	}
-	return out
 }
 
 // NodesWithOtherRoot returns the nodes whose root credentials differ from those of most nodes.

@@ -75,7 +75,7 @@ func Predict(machines []Machine, level topology.Level, media Assignment) (out st
 // and names these classes. ONEZONE_IA is only named, because it is meant to survive less.
 func (h *hardware) addWeakerClasses(p *status.Protection) {
 	standard := p.Tolerance
-	p.Text = strings.Join(append([]string{p.Text}, sentencesByClass("With objects in %s: %s", func(class storage.StorageClass) string {
+	p.Lines = append([]string{p.Text}, sentencesByClass("With objects in %s: %s", func(class storage.StorageClass) string {
 		own := h.judge(h.topology.Protection, class).protection(class)
 		if !lostTolerance(standard, own.Tolerance) {
 			return ""
@@ -84,5 +84,6 @@ func (h *hardware) addWeakerClasses(p *status.Protection) {
 			p.Tolerance = status.Tolerance{Drives: min(p.Drives, own.Drives), Node: p.Node && own.Node, Zone: p.Zone && own.Zone}
 		}
 		return own.Text
-	})...), " ")
+	})...)
+	p.Text = strings.Join(p.Lines, " ")
 }

@@ -167,8 +167,11 @@ func (j *judge) isSimulated() bool {
 // simulatedText says what the store would survive now if each directory were a disk.
 func (j *judge) simulatedText(now facts) string {
 	apart := now &^ (physical | unsavedKeys)
-	would := reported(j.tolerance(apart, j.store(apart, storage.Standard))).Sentence(1)
-	would = strings.NewReplacer("Any", "any", "can fail", "could fail", "No drive may fail", "no drive could fail now").Replace(would)
+	tolerance := reported(j.tolerance(apart, j.store(apart, storage.Standard)))
+	would := "no drive could fail now."
+	if tolerance.Drives > 0 {
+		would = fmt.Sprintf("any %s could fail.", tolerance.Failures())
+	}
 	return fmt.Sprintf("The %d drives are simulated on one disk, which must not fail. On separate disks, %s", len(j.drives), would)
 }
 

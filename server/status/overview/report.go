@@ -29,6 +29,10 @@ type NodeReport struct {
 	Lifecycle *status.Lifecycle `json:"lifecycle,omitempty"`
 	Process   string            `json:"process,omitempty"` // see status.Status
 
+	// The causes behind NotReady and Clock. 0.6.0 sends and reads only the sentences.
+	NotReadyCause status.UnreadyCause `json:"not_ready_cause,omitempty"`
+	ClockFault    topology.ClockFault `json:"clock_fault,omitzero"`
+
 	Events   []status.EventWorker `json:"events,omitempty"`
 	Damage   *DamageReport        `json:"damage,omitempty"`
 	Found    *FindingsReport      `json:"found,omitempty"` // by the latest check that ran there

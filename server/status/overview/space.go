@@ -41,7 +41,10 @@ func Space(t *topology.Topology, spaces placement.Spaces, drives []status.Drive,
 	case !out.Full:
 		out.UsableBytes = placement.UsableBytes(layers)
 	case len(layers) == 0:
-		out.Advice = adviceForSpace(t.Protection, homes, free)
+		out.Remedy = adviceForSpace(t.Protection, homes, free)
+		if out.Remedy != "" {
+			out.Advice = "To get space, " + out.Remedy
+		}
 	case ranges > 0:
 		out.Advice = "A drive that holds metadata has no space left: delete objects, or remove other files from the full drive."
 	}
@@ -55,7 +58,7 @@ const unusedShown = 50
 // adviceDrivesMax is the largest number of new drives that adviceForSpace tries.
 const adviceDrivesMax = 16
 
-// adviceForSpace returns what gives a full store space again, or "" if it finds nothing. It tries one new drive after
+// adviceForSpace returns the clause that says what gives a full store space again, or "". It tries one new drive after
 // the other, in the zones or on the nodes with the least free space first.
 func adviceForSpace(p topology.Protection, homes []topology.Drive, free map[storage.DriveID]int64) string {
 	whole, err := placement.PlanFor(p, storage.Standard, homes, false)
@@ -63,7 +66,7 @@ func adviceForSpace(p topology.Protection, homes []topology.Drive, free map[stor
 		return ""
 	}
 	if whole.Medium != "" {
-		return fmt.Sprintf("To get space, delete objects, move them to another class, or add %s drives: STANDARD uses no others.", whole.Medium)
+		return fmt.Sprintf("delete objects, move them to another class, or add %s drives: STANDARD uses no others.", whole.Medium)
 	}
 	domainOf := func(d topology.Drive) string {
 		return map[placement.Domain]string{placement.NodeDomain: string(d.Node), placement.ZoneDomain: string(d.Zone)}[whole.Domain]
@@ -95,17 +98,17 @@ func adviceText(kind placement.Domain, names []string, drives, domains int) stri
 	n, place := len(names), map[placement.Domain]string{placement.NodeDomain: "machine", placement.ZoneDomain: "zone"}[kind]
 	switch {
 	case kind == placement.NoDomain && n == 1:
-		return "To get space, delete objects, or add a drive."
+		return "delete objects, or add a drive."
 	case drives == 1:
-		return fmt.Sprintf("To get space, delete objects, or add %d drives: a second drive adds a copy, but no space.", n)
+		return fmt.Sprintf("delete objects, or add %d drives: a second drive adds a copy, but no space.", n)
 	case kind == placement.NoDomain:
-		return fmt.Sprintf("To get space, delete objects, or add %d drives: fewer add no space unless cairn can first move data to them.", n)
+		return fmt.Sprintf("delete objects, or add %d drives: fewer add no space unless cairn can first move data to them.", n)
 	case n == 1:
-		return fmt.Sprintf("To get space, delete objects, or add a drive to %s %s.", place, names[0])
+		return fmt.Sprintf("delete objects, or add a drive to %s %s.", place, names[0])
 	case n <= domains:
-		return fmt.Sprintf("To get space, delete objects, or add a drive to each of the %ss %s.", place, strings.Join(names, ", "))
+		return fmt.Sprintf("delete objects, or add a drive to each of the %ss %s.", place, strings.Join(names, ", "))
 	}
-	return fmt.Sprintf("To get space, delete objects, or add %d drives, spread evenly over the %ss.", n, place)
+	return fmt.Sprintf("delete objects, or add %d drives, spread evenly over the %ss.", n, place)
 }
 
 // freeBytes returns the space for clients on some drives. Drives on one file system share it evenly.

@@ -26,9 +26,6 @@ func AddMovesToAdvice(s *status.Status) {
 	default:
 		return
 	}
-	then := cmp.Or(s.Space.Advice, "Delete objects, or add drives.")
-	if rest, ok := strings.CutPrefix(then, "To get space, "); ok {
-		then = rest
-	}
+	then := cmp.Or(s.Space.Remedy, s.Space.Advice, "Delete objects, or add drives.")
 	s.Space.Advice = first + " If the store stays full, " + strings.ToLower(then[:1]) + then[1:]
 }

@@ -21,7 +21,7 @@ func TestAdviceOfFullStoreNamesMoves(t *testing.T) {
 		"old objects": {status.Status{Redundancy: status.Redundancy{ReencodeObjects: 1}}, stalled},
 		"old copies":  {status.Status{Redundancy: status.Redundancy{GarbageQueue: 1}}, "when it is reclaimed." + then},
 	} {
-		c.status.Space = &status.Space{Full: true, Advice: plain}
+		c.status.Space = &status.Space{Full: true, Advice: plain, Remedy: "delete objects, or add a drive."}
 		AddMovesToAdvice(&c.status)
 		if got := c.status.Space.Advice; !strings.HasSuffix(got, c.want) {
 			t.Errorf("%s: the advice is %q, want it to end with %q", name, got, c.want)

@@ -81,7 +81,8 @@ func exampleStates() map[string][]example {
 			{"One of six drives is full, and lacks shards", 6, "", func(s *exampleStore) {
 				s.fillDrives(5)
 				s.missedWrites = 95
-				s.first().Stuck = &StuckReport{Count: 95, What: `bucket 1 key "cat.jpg" version seq 7`, Since: s.now.Add(-2 * time.Hour), Why: "/mnt/6: the drive is full"}
+				s.first().Stuck = &StuckReport{Count: 95, Bucket: 1, Key: []byte("cat.jpg"),
+					Since: s.now.Add(-2 * time.Hour), Why: "/mnt/6: the drive is full"}
 			}},
 		},
 		"no-margin": {
@@ -281,7 +282,7 @@ func (s *exampleStore) status() *status.Status {
 	out := &status.Status{
 		Version: "1.0.0", StoreID: "0123abcd", Node: string(s.nodes[0]), S3: "http://127.0.0.1:9000", Started: s.now.Add(-72 * time.Hour), Unsure: s.unsure,
 		Format: status.Format{Store: uint32(top.Format), Newest: uint32(top.Format)},
-		Ready:  s.first().NotReady == "", NotReady: s.first().NotReady,
+		Ready:  s.first().NotReady == "", NotReady: s.first().NotReady, NotReadyCause: s.first().NotReadyCause,
 		Usage: status.Usage{Buckets: 1, Objects: 900, Bytes: 90 << 30, Classes: []status.ClassUsage{{Class: "STANDARD", Objects: 900}}},
 	}
 	if !out.Ready {

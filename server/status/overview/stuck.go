@@ -2,8 +2,6 @@ package overview
 
 import (
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"cairn/server/status"
@@ -17,6 +15,10 @@ type StuckReport struct {
 	What  string    `json:"what"` // the item that has been waiting for the longest time
 	Since time.Time `json:"since"`
 	Why   string    `json:"why"`
+
+	// The object of What, if it has one. 0.6.0 sends only What.
+	Bucket storage.BucketID `json:"bucket,omitempty"`
+	Key    []byte           `json:"key,omitempty"`
 }
 
 // Add adds the results of another worker or node.
@@ -36,13 +38,9 @@ func (s *StuckReport) text(names func(storage.BucketID) string) string {
 	if s.Count == 0 {
 		return ""
 	}
-	what, id, rest := s.What, uint64(0), ""
-	if n, _ := fmt.Sscanf(what, "bucket %d key ", &id); n == 1 { // package repair uses this format for objects
-		_, rest, _ = strings.Cut(what, " key ")
-		if key, err := strconv.QuotedPrefix(rest); err == nil { // the rest is an internal number of the version
-			rest = key
-		}
-		what = names(storage.BucketID(id)) + "/" + rest
+	what := s.What
+	if s.Bucket != 0 {
+		what = fmt.Sprintf("%s/%q", names(s.Bucket), s.Key)
 	}
 	since := s.Since.UTC().Format("2006-01-02 15:04 UTC")
 	if s.Count == 1 {

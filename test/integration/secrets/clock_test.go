@@ -39,7 +39,7 @@ func TestClockDeletesNoKey(t *testing.T) {
 		clock.Set(3 * 365 * 24 * time.Hour)
 		c = start()
 		time.Sleep(20 * time.Second)
-		if c.Groups.ClockTrouble() == "" {
+		if c.Groups.ClockFault().Cause == "" {
 			t.Error("the store believes the clock")
 		}
 		clock.Set(0)

@@ -31,7 +31,7 @@ func Prediction(w io.Writer, p *status.Prediction) {
 	if p.UnusedBytes > p.RawBytes/1000 { // less is an effect of rounding
 		terminal.Fprintf(t, "unused\t%s of the larger drives, because data there would have less protection\n", status.Bytes(p.UnusedBytes))
 	}
-	printLines(t, "protection", strings.Split(strings.ReplaceAll(p.Protection.Text, " With ", "\nWith "), "\n"))
+	printLines(t, "protection", p.Protection.Lines)
 	printLines(t, "classes", classLines(p))
 	printLines(t, "media", mediaLines(p.Media, true))
 	if p.Media != nil && p.Media.ColdProblem != "" {
