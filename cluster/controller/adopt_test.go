@@ -191,19 +191,26 @@ func TestAdoptRefusals(t *testing.T) {
 	})
 }
 
-// An old store goes on as it is until its format is that of clusters that begin so.
-func TestAdoptNeedsFormat(t *testing.T) {
+func TestStoreOfTheFirstFormatIsConvertedAndBecomesACluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMesh(t)
+		defer m.stopAll()
 		one := newNode(t, 1)
-		one.cfg.Format, one.cfg.KeepFormat = topology.Format1, true
+		one.cfg.Format = topology.Format1
 		one.mustStart()
+		m.store = one.ctl.StoreID()
 		one.stop()
+		ident, err := drive.ReadIdentity(one.fs, one.path(1))
+		if err != nil || ident.Format != int(topology.FormatOldest) {
+			t.Errorf("the drive has %+v (%v), want a format that older releases refuse", ident, err)
+		}
 		a1 := m.node("a1", "a", 0)
 		a1.fs, a1.cfg.Slots, a1.cfg.Cluster = one.fs, one.cfg.Slots, &Cluster{Init: true}
-		if err := a1.adopt(nil); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "cairn cluster finalize") {
+		if err := a1.adopt(nil); err != nil {
 			t.Fatal(err)
 		}
-		one.mustStart()
+		if got := a1.mustStart().p.ctl.Topology().Format; got != topology.FormatOldest {
+			t.Errorf("the store has format %d, want %d", got, topology.FormatOldest)
+		}
 	})
 }

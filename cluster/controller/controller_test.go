@@ -23,6 +23,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive"
+	"cairn/storage/drive/vfsx"
 	"cairn/storage/placement"
 	"cairn/storage/topology"
 	"cairn/test/testkit"
@@ -649,59 +650,75 @@ func TestMovedWithinZone(t *testing.T) {
 	})
 }
 
-// Before format 4, a drive that was set back to an old image is not opened, the store goes on without it, and on the
-// operator's word a new one is made in its folder. Without drives.json only the system group can tell that it is old.
-func TestOldImageIsReplaced(t *testing.T) {
+// Without drives.json, only the system group can tell that the image is old.
+func TestOldImageReturnsWithNewReplicas(t *testing.T) {
 	t.Parallel()
 	for _, forgot := range []bool{false, true} {
-		n := newNode(t, 1, 1, 1)
-		n.cfg.Format, n.cfg.KeepFormat = topology.Format3, true
-		n.mustStart()
-		old := n.drive(2)
+		n := newNode(t, 1, 1, 1).mustStart()
+		id := n.drive(2).ID
+		replica := func() topology.ReplicaID {
+			for _, r := range n.ctl.Topology().Groups[topology.SystemGroup].Replicas {
+				if r.Drive == id && r.Voter {
+					return r.ID
+				}
+			}
+			return ""
+		}
+		old := replica()
 		n.stop()
 		ident, err := drive.ReadIdentity(n.fs, n.path(2))
-		if err != nil {
-			t.Fatal(err)
-		}
-		n.mustStart()
-		if _, err := n.ctl.ReplaceDrive(t.Context(), "", n.path(2), true); !errs.Is(err, errs.Conflict) {
-			t.Errorf("a drive that works was replaced: %v", err)
-		}
-		n.stop()
-		if err := drive.WriteIdentity(n.fs, n.path(2), ident); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
+		n.mustStart().stop()
+		testkit.Must(t, drive.WriteIdentity(n.fs, n.path(2), ident))
 		if forgot { // the start raises the counter to what is recorded already
-			if err := n.fs.Remove("/data/" + registryName); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, n.fs.Remove("/data/"+registryName))
 		}
-		n.mustStart()
-		n.writable()
-		n.eventually("it is said", func() string {
-			if s := n.ctl.DriveStatus()[1]; s.Open || !strings.Contains(s.Trouble, "old image") || !strings.Contains(s.Trouble, "cairn drive replace node-1:"+n.path(2)) {
-				return fmt.Sprintf("%+v", s)
+		n.mustStart().writable()
+		n.eventually("the drive has a new voter", func() string {
+			if now := replica(); now == "" || now == old || n.drive(2).RolledBackMS == 0 {
+				return fmt.Sprintf("%q on %+v", now, n.drive(2))
 			}
 			return ""
 		})
-		if _, err := n.ctl.ReplaceDrive(t.Context(), "", "/nowhere", false); !errs.Is(err, errs.NotFound) || !strings.Contains(err.Error(), n.path(2)) {
-			t.Error(err)
-		}
-		if message, err := n.ctl.PlanReplace(t.Context(), "", n.path(2)); err != nil || !strings.Contains(message, "creates a new, empty drive at "+n.path(2)) || n.ctl.DriveStatus()[1].Open {
-			t.Errorf("the plan: %q, %v", message, err)
-		}
-		message, err := n.ctl.ReplaceDrive(t.Context(), "node-1", n.path(2), false)
-		if err != nil || !strings.Contains(message, n.path(2)+"/replaced-") {
-			t.Fatal(message, err)
-		}
-		n.eventually("settled", n.settled)
-		if n.drive(2).ID == old.ID {
-			t.Error("the old image is in use")
-		}
-		n.restart()
-		n.eventually("settled after a restart", n.settled)
 		n.stop()
 	}
+}
+
+func TestDirectoryWithOtherFilesGetsANewDriveOnRequest(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, 1, 1, 1).mustStart()
+	old := n.drive(2)
+	if _, err := n.ctl.ReplaceDrive(t.Context(), "", n.path(2), true); !errs.Is(err, errs.Conflict) {
+		t.Errorf("a drive that works was replaced: %v", err)
+	}
+	n.stop()
+	n.empty(2)
+	testkit.Must(t, vfsx.ReplaceFile(n.fs, n.path(2)+"/notes.txt", []byte("not cairn's")))
+	n.mustStart().writable()
+	n.eventually("it is said", func() string {
+		if s := n.ctl.DriveStatus()[1]; s.Open || !strings.Contains(s.Trouble, "cairn drive replace") {
+			return fmt.Sprintf("%+v", s)
+		}
+		return ""
+	})
+	if _, err := n.ctl.ReplaceDrive(t.Context(), "", "/nowhere", false); !errs.Is(err, errs.NotFound) ||
+		!strings.Contains(err.Error(), n.path(2)) {
+		t.Error(err)
+	}
+	message, err := n.ctl.PlanReplace(t.Context(), "", n.path(2))
+	if err != nil || !strings.Contains(message, "creates a new, empty drive at "+n.path(2)) || n.ctl.DriveStatus()[1].Open {
+		t.Errorf("the plan: %q, %v", message, err)
+	}
+	message, err = n.ctl.ReplaceDrive(t.Context(), "node-1", n.path(2), false)
+	if err != nil || !strings.Contains(message, n.path(2)+"/replaced-") {
+		t.Fatal(message, err)
+	}
+	n.eventually("settled", n.settled)
+	if n.drive(2).ID == old.ID {
+		t.Error("the old drive is in use")
+	}
+	n.restart()
+	n.eventually("settled after a restart", n.settled)
 }
 
 // A drive that was replaced and comes back takes its place again, with all that it has. (The whole node refused to

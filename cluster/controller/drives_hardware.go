@@ -49,7 +49,7 @@ func (hr *hardwareReporter) localHardware() (topology.Hardware, map[storage.Driv
 }
 
 // WithHardware returns a copy of t whose drives also have the hardware that this node knows, but that is not recorded.
-// Before format 5, that is its own, and the disks that other nodes report with their space.
+// That is its own, and the disks that other nodes report with their space.
 func (hr *hardwareReporter) WithHardware(t *topology.Topology) *topology.Topology {
 	node, open := hr.localHardware()
 	next, spaces := *t, hr.view.Spaces()

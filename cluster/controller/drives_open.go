@@ -234,7 +234,7 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 		return err
 	}
 	ident.Starts++
-	ident.Era = max(ident.Era, ld.generations.earlier.Load().restored)        // so that the store remembers it without its present drives
+	ident.Era = max(ident.Era, ld.generations.earlier.Load().Restored)        // outlasts the drives of that time
 	ident.Zone = cmp.Or(string(ld.zoneOfDrive(s, ident.DriveID)), ident.Zone) // drive.json cannot change while the drive is open
 	ident.Format = max(ident.Format, int(ld.localFormatSupport().sealed), int(topology.FormatOldest))
 	if ld.dataDirMount != "" {

@@ -157,7 +157,7 @@ func (ld *localDrives) writeRegistry() error {
 	ld.mu.Lock()
 	reg := ld.reg
 	earlier := ld.generations.earlier.Load()
-	reg.Drives, reg.Recovery, reg.LostNodes = slices.Clone(reg.Drives), earlier.last, earlier.lost
+	reg.Drives, reg.Recovery, reg.LostNodes = slices.Clone(reg.Drives), earlier.Last, earlier.Lost
 	reg.Heard = ld.generations.Generation().Heard
 	ld.regDirty = false
 	ld.mu.Unlock()

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster/controller/generation"
+	"cairn/cluster/upgrade"
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive"
@@ -81,8 +82,8 @@ type registry struct {
 	// Heard is the latest generation that this node knows.
 	Heard generation.ID `json:"heard,omitzero"`
 
-	Recovery  *earlierRecovery `json:"recovery,omitempty"`
-	LostNodes lostNodes        `json:"lost_nodes,omitzero"`
+	Recovery  *upgrade.Recovery `json:"recovery,omitempty"`
+	LostNodes upgrade.LostNodes `json:"lost_nodes,omitzero"`
 }
 
 // find returns the record of a drive, or nil.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 
+	"cairn/cluster/upgrade"
 	"cairn/storage/drive/mirrored"
 	"cairn/storage/drive/vfsx"
 )
@@ -36,7 +37,7 @@ func repairDriveFiles(fsys vfsx.FS, log *slog.Logger, dir string) {
 	if _, err := mirrored.ReadIntact(fsys, filepath.Join(dir, identityFile)); err != nil {
 		log.Warn("repairing damaged file from its spare copy", "file", filepath.Join(dir, identityFile)) // each opening rewrites both
 	}
-	repairExisting(fsys, log, dir, generationName, stampName)
+	repairExisting(fsys, log, dir, generationName, upgrade.StampName)
 }
 
 // RepairFiles reads drives.json and node.json from their disk, and repairs them and their mirrors. It returns an error

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"cairn/cluster/controller/generation"
+	"cairn/cluster/upgrade"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive"
 	"cairn/storage/drive/vfsx"
@@ -22,7 +23,12 @@ import (
 // drives.json and restore.json repeat the latest generation that it has heard of, because the drives may be away. That can
 // only stop the node, so it does no harm if these files are lost or old.
 
-const generationName = "generation.json" // on a drive
+const (
+	generationName = "generation.json" // on a drive
+	// againName is a file with which an operator has chosen a node's metadata over that of a recovery. The node then serves
+	// nothing until it is recovered itself.
+	againName = "recover.again"
+)
 
 // generationFile is the content of generationName.
 type generationFile struct {
@@ -35,19 +41,19 @@ type generations struct {
 	*env
 	onChange func() // applies the state to the replicas
 
-	record    atomic.Pointer[generation.Record] // never nil; replaced under mu
-	stamped   atomic.Bool                       // its drives store the record, even if that is the zero value
-	unsaved   atomic.Bool                       // see saveGeneration
-	again     atomic.Bool                       // see againName
-	rejoining atomic.Bool                       // no drive may open
-	earlier   atomic.Pointer[earlierRecoveries] // never nil
-	changing  *semaphore.Weighted               // held while the record is written to the drives
+	record    atomic.Pointer[generation.Record]  // never nil; replaced under mu
+	stamped   atomic.Bool                        // its drives store the record, even if that is the zero value
+	unsaved   atomic.Bool                        // see saveGeneration
+	again     atomic.Bool                        // see againName
+	rejoining atomic.Bool                        // no drive may open
+	earlier   atomic.Pointer[upgrade.Recoveries] // never nil
+	changing  *semaphore.Weighted                // held while the record is written to the drives
 }
 
 func newGenerations(e *env) *generations {
 	g := &generations{env: e, onChange: func() {}, changing: semaphore.NewWeighted(1)}
 	g.record.Store(&generation.Record{})
-	g.earlier.Store(&earlierRecoveries{})
+	g.earlier.Store(&upgrade.Recoveries{})
 	return g
 }
 
@@ -61,6 +67,9 @@ func (g *generations) GenerationState() generation.State {
 	}
 	return generation.Superseded
 }
+
+// IsMarkedForRecovery reports whether the operator has chosen the metadata of this node with againName.
+func (g *generations) IsMarkedForRecovery() bool { return g.again.Load() }
 
 // hear stops this node if id is a later generation.
 func (g *generations) hear(id generation.ID) {
@@ -81,7 +90,7 @@ type storedGeneration struct {
 }
 
 // readGeneration returns the record of a drive. Error: DriveFailed.
-func readGeneration(cfg *Config, fsys vfsx.FS, dir string, ident drive.Identity, earlier *earlierRecoveries) (storedGeneration, error) {
+func readGeneration(cfg *Config, fsys vfsx.FS, dir string, ident drive.Identity, earlier *upgrade.Recoveries) (storedGeneration, error) {
 	var file generationFile
 	unknown := generation.Entered(generation.Generation{ID: generation.Unknown()})
 	switch found, err := readJSON(fsys, filepath.Join(dir, generationName), &file); {
@@ -92,7 +101,7 @@ func readGeneration(cfg *Config, fsys vfsx.FS, dir string, ident drive.Identity,
 	case found:
 		return storedGeneration{file.Record, true}, nil
 	}
-	givenUp, err := earlier.hasGivenUp(cfg, fsys, dir, ident)
+	givenUp, err := earlier.HasGivenUp(fsys, dir, ident, cfg.isPair())
 	if givenUp {
 		return storedGeneration{Record: unknown}, nil
 	}
@@ -108,7 +117,7 @@ func writeGeneration(fsys vfsx.FS, dir string, r generation.Record) error {
 type foundGenerations struct {
 	drives  map[string]storedGeneration // by directory; lacks those that cannot be read
 	heard   generation.ID
-	earlier *earlierRecoveries
+	earlier *upgrade.Recoveries
 }
 
 // findGenerations reads the drives of a store. It completes an interrupted entry into a generation, but only in memory.
@@ -137,6 +146,21 @@ func findGenerations(cfg *Config, store string, slots []SlotState, reg *registry
 		}
 	}
 	return all, nil
+}
+
+// findEarlierRecoveries collects what releases without generations have recorded. reg may be nil.
+func findEarlierRecoveries(slots []SlotState, reg *registry, marker *restoreMarker) *upgrade.Recoveries {
+	e := &upgrade.Recoveries{Restored: marker.Era}
+	for _, f := range slots {
+		e.Restored = max(e.Restored, f.Identity.Era)
+	}
+	if marker.Generation.Number != 0 {
+		e.Restored = 0
+	}
+	if reg != nil {
+		e.Last, e.Lost = reg.Recovery, reg.LostNodes
+	}
+	return e
 }
 
 // latest returns the record of a node that uses the latest generation on the given drives.

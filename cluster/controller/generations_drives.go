@@ -70,7 +70,7 @@ func (ld *localDrives) enterDrive(
 // needsRecord reports whether a drive must store even the first generation, because it would count as given up.
 func (g *generations) needsRecord(ident drive.Identity) bool {
 	e := g.earlier.Load()
-	return g.stamped.Load() || g.Generation().ID != generation.ID{} || ident.Starts == 0 && (e.last != nil || e.restored != 0)
+	return g.stamped.Load() || g.Generation().ID != generation.ID{} || ident.Starts == 0 && (e.Last != nil || e.Restored != 0)
 }
 
 // rejoinDrive is enterDrive for a drive of another generation.

@@ -13,7 +13,6 @@ import (
 	"cairn/cluster/controller/generation"
 	"cairn/cluster/net/pki"
 	"cairn/cluster/net/rpc"
-	"cairn/storage/base/errs"
 	"cairn/storage/base/pulse"
 	"cairn/storage/base/retry"
 	"cairn/storage/base/worker"
@@ -28,9 +27,8 @@ const (
 	refusalLifetime      = 5 * time.Second // a connection that is refused is tried again each second
 )
 
-// Releases before 0.5.0 read the first two texts, and rejected.txt contains the last two, so they must not change.
+// rejected.txt contains these texts, so they must not change.
 const (
-	removalOpFormat    = "member in era %d" // the operation in the refusal of a removed node
 	forkedReason       = "This machine was removed from the cluster, which was recovered without it"
 	twoHistoriesReason = "The store has two histories, because this machine and another one each continued without the other"
 )
@@ -183,10 +181,6 @@ func (h *histories) NoteRefusal(err error) {
 	r, ok := errors.AsType[*rpc.Refusal](err)
 	if !ok {
 		return
-	}
-	if !r.Removed && r.Err.Kind == errs.Foreign { // a release before 0.5.0 sends only the text
-		_, err := fmt.Sscanf(r.Err.Op, removalOpFormat, &r.Era)
-		r.Removed = err == nil
 	}
 	h.updateHold(func() { h.refusals[r.Node] = refusal{r, time.Now()} })
 }

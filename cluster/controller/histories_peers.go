@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/cluster/controller/generation"
+	"cairn/cluster/upgrade"
 	"cairn/proto/nodepb"
 	"cairn/storage/base/errs"
 	"cairn/storage/topology"
@@ -14,7 +15,7 @@ import (
 
 // Nodes exchange votes, metadata and shards only within a generation. Each announcement carries that of its sender.
 
-// summary is the JSON in an announcement. A release without generations sends none, which means the zero value.
+// summary is the JSON in an announcement.
 type summary struct {
 	ID       generation.ID `json:"id"`
 	Heard    generation.ID `json:"heard"`
@@ -133,8 +134,8 @@ func (h *histories) nodeBans() []topology.ReplicaID {
 	if h.drives.generations.Generation().ID != (generation.ID{}) || !h.drives.opened.Load() {
 		return nil
 	}
-	bans := slices.Concat(h.cfg.Groups.Out(topology.SystemGroup), h.drives.generations.earlier.Load().lost.Bans)
-	return slices.DeleteFunc(bans, func(ban topology.ReplicaID) bool { _, era := lostIn(ban); return era == 0 })
+	bans := slices.Concat(h.cfg.Groups.Out(topology.SystemGroup), h.drives.generations.earlier.Load().Lost.Bans)
+	return slices.DeleteFunc(bans, func(ban topology.ReplicaID) bool { _, era := upgrade.LostIn(ban); return era == 0 })
 }
 
 // givenUpIn returns the era in which a release without generations has given up a node, or 0 if the node has reached that.
@@ -144,13 +145,13 @@ func (h *histories) givenUpIn(id topology.NodeID, reached topology.Era, replicas
 		return 0
 	}
 	for _, ban := range h.nodeBans() {
-		if node, era := lostIn(ban); node == id {
+		if node, era := upgrade.LostIn(ban); node == id {
 			missed = max(missed, era)
 		}
 	}
 	out := h.cfg.Groups.Out(topology.SystemGroup)
 	if slices.ContainsFunc(replicas, func(r *nodepb.HelloReplica) bool { return slices.Contains(out, topology.ReplicaID(r.Id)) }) {
-		missed = max(missed, recordedEra(h.view.Topology()))
+		missed = max(missed, upgrade.RecordedEra(h.view.Topology()))
 	}
 	if missed <= reached {
 		return 0
@@ -169,7 +170,7 @@ func (h *histories) noteGivenUp(era topology.Era) {
 	applies := r.ID == generation.ID{} && !g.stamped.Load()
 	if applies {
 		earlier := *g.earlier.Load()
-		earlier.lost.SuspendedIn = era // for the drives that are away
+		earlier.Lost.SuspendedIn = era // for the drives that are away
 		g.earlier.Store(&earlier)
 		g.record.Store(new(generation.Entered(generation.Generation{ID: generation.Unknown()}).Hear(r.Heard)))
 		g.unsaved.Store(true)
@@ -182,11 +183,11 @@ func (h *histories) noteGivenUp(era topology.Era) {
 
 // ownEra returns the era for the announcements of this node.
 func (h *histories) ownEra() topology.Era {
-	return max(h.drives.generations.earlier.Load().yielded(), topology.Era(h.driveEra.Load()), recordedEra(h.view.Topology()))
+	return max(h.drives.generations.earlier.Load().Yielded(), topology.Era(h.driveEra.Load()), upgrade.RecordedEra(h.view.Topology()))
 }
 
 // Memory returns the state of the store that this node's drives remember, and the last era that it has heard of.
 func (h *histories) Memory() topology.Memory {
-	heard := max(recordedEra(h.view.Topology()), h.drives.generations.earlier.Load().lost.SuspendedIn)
+	heard := max(upgrade.RecordedEra(h.view.Topology()), h.drives.generations.earlier.Load().Lost.SuspendedIn)
 	return h.drives.storedMemory().Join(topology.Memory{Era: heard})
 }

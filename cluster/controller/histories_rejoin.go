@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"cairn/cluster/controller/generation"
+	"cairn/cluster/upgrade"
 	"cairn/proto/nodepb"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive"
@@ -58,7 +59,7 @@ type DriveGeneration struct {
 }
 
 // CallGeneration makes a call at a node, which may be this one. It works across generations, and needs no quorum. Errors:
-// Conflict, NotFound, Unavailable, also from a release without generations (rpc.IsUnknownMethod).
+// Conflict, NotFound, Unavailable.
 func (h *histories) CallGeneration(ctx context.Context, node topology.NodeID, call GenerationCall) (GenerationReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, generationTimeout)
 	defer cancel()
@@ -124,7 +125,7 @@ func (h *histories) serveGeneration(ctx context.Context, caller topology.NodeID,
 	if err != nil {
 		return report, err
 	}
-	report.Record, report.State, report.Era = g.Generation(), g.GenerationState(), recordedEra(h.view.LoggedTopology())
+	report.Record, report.State, report.Era = g.Generation(), g.GenerationState(), upgrade.RecordedEra(h.view.LoggedTopology())
 	report.Mirrored = h.cfg.Cluster != nil && h.lease.isReady() && h.cfg.Groups.HasMirror()
 	if !call.Drives {
 		return report, nil

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"fmt"
 	"time"
 
 	"google.golang.org/grpc"
@@ -150,8 +149,7 @@ func (ms *membership) Member(id topology.NodeID) error {
 	}
 	// One that this node does not know yet may have joined a moment ago.
 	if n, ok := t.Nodes[id]; ok && n.State == topology.NodeRemoved {
-		op := fmt.Sprintf(removalOpFormat, topology.EraOf(t.Version))
-		return removedNodeError(op, string(id))
+		return removedNodeError("member", string(id))
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"cairn/cluster/controller/generation"
 	"cairn/cluster/raft/multiraft"
+	"cairn/cluster/upgrade"
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive"
@@ -219,7 +220,7 @@ func (s *OfflineStore) Begin(era topology.Era, from generation.Ancestor) error {
 	if err != nil {
 		return err
 	}
-	from.Era = recordedEra(s.Topology)
+	from.Era = upgrade.RecordedEra(s.Topology)
 	promised, _ := s.Generation.Promise(s.Generation.ID, id) // id is after all that it has heard of
 	for _, r := range []generation.Record{promised, generation.Entered(s.Generation.Recovered(id, era, from))} {
 		for _, f := range s.taking {

@@ -39,10 +39,6 @@ func (r *aloneRecord) covers(n topology.Node) bool {
 // secondariesOf returns the nodes that may have been recovered without a node whose machine needs no other one for a
 // majority.
 func secondariesOf(t *topology.Topology, node topology.NodeID) []topology.NodeID {
-	// Release 0.4.0 gives new replicas to the nodes that its recovery has just given up, until it records them as down.
-	if t.Format < topology.Format5 && t.Relink != 0 && len(t.Groups[topology.SystemGroup].Out) > 0 {
-		return nil
-	}
 	domains, replicas := topology.NewDomains(t.SortedDrives()), t.Groups[topology.SystemGroup].Replicas
 	for _, isOwn := range []func(topology.NodeID) bool{
 		func(n topology.NodeID) bool { return domains.Machine(n) == domains.Machine(node) },

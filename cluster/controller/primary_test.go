@@ -7,26 +7,6 @@ import (
 	"cairn/storage/topology"
 )
 
-func TestSurvivorOfAnEarlierReleaseDoesNotWaitForTheNodeThatItHasGivenUp(t *testing.T) {
-	own, lost := storage.DriveID{1}, storage.DriveID{2}
-	for name, c := range map[string]struct {
-		format topology.Format
-		relink int64
-		waits  int
-	}{"just recovered": {topology.Format4, 1, 0}, "recovered earlier": {topology.Format4, 0, 1}, "upgraded": {topology.Format5, 1, 1}} {
-		replicas := []topology.Replica{{ID: "own", Drive: own, Voter: true}, {ID: "new", Drive: lost}}
-		top := &topology.Topology{
-			Format: c.format, Relink: c.relink,
-			Nodes:  map[topology.NodeID]topology.Node{"a": {ID: "a", State: topology.NodeActive}, "b": {ID: "b", State: topology.NodeActive}},
-			Drives: map[storage.DriveID]topology.Drive{own: {ID: own, Node: "b"}, lost: {ID: lost, Node: "a"}},
-			Groups: map[topology.GroupID]topology.Group{topology.SystemGroup: {Replicas: replicas, Out: []topology.ReplicaID{"old"}}},
-		}
-		if got := secondariesOf(top, "b"); len(got) != c.waits {
-			t.Errorf("%s: the start waits for %q, want %d nodes", name, got, c.waits)
-		}
-	}
-}
-
 func TestPrimaryWaitsForTheOtherMachineEvenIfItWasDown(t *testing.T) {
 	own, other := storage.DriveID{1}, storage.DriveID{2}
 	for state, waits := range map[topology.NodeState]int{topology.NodeActive: 1, topology.NodeDown: 1, topology.NodeRemoved: 0} {

@@ -11,6 +11,7 @@ import (
 
 	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/raft/multiraft"
+	"cairn/cluster/upgrade"
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
 	"cairn/storage/topology"
@@ -73,7 +74,7 @@ func (rm *replicaManager) reconcileClusterGroup(ctx context.Context, st multiraf
 // drive, and could change no replica without that.
 func (rm *replicaManager) recordOwnReplica(ctx context.Context, g topology.GroupID, r topology.Replica) {
 	t := rm.view.Topology()
-	if rec, ok := t.Groups[g]; ok && g != topology.SystemGroup && recordedEra(t) > 0 {
+	if rec, ok := t.Groups[g]; ok && g != topology.SystemGroup && upgrade.RecordedEra(t) > 0 {
 		_ = rm.putReplicas(ctx, rec, append(slices.Clone(rec.Replicas), r)) // the next tick repeats it
 	}
 }

@@ -12,7 +12,7 @@ import (
 // may turn out to be bad on that node, so when it is back, all nodes must still be able to roll back.
 func TestRejectedFinalizeHasNoEffect(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
-		m.base = Config{Format: topology.Format2, FinalizeAfter: 24 * time.Hour}
+		m.base = Config{Format: topology.FormatOldest, FinalizeAfter: 24 * time.Hour}
 		m.up("a1", "b1", "c1")
 		time.Sleep(time.Minute)
 		away, asks := m.n("c1"), m.n("a1")
@@ -26,7 +26,7 @@ func TestRejectedFinalizeHasNoEffect(t *testing.T) {
 		}
 		away.mustStart()
 		time.Sleep(3 * time.Minute)
-		if f := asks.p.ctl.Topology().Format; f != topology.Format2 {
+		if f := asks.p.ctl.Topology().Format; f != topology.FormatOldest {
 			t.Errorf("3 minutes after the node is back, the store has format %d: nobody can roll back", f)
 		}
 		if f, err := asks.p.ctl.Finalize(t.Context()); f != topology.FormatNewest || err != nil {

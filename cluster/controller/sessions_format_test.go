@@ -17,11 +17,11 @@ import (
 	"cairn/test/testkit/memfs"
 )
 
-// A store of the first release takes the newest format by itself once its nodes could for a while: not before, however
+// A store of the previous release takes the newest format by itself once its nodes could for a while: not before, however
 // often they were restarted, and not while nobody knows what one of them runs.
 func TestFormatBecomesFinal(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
-		m.base = Config{Format: topology.Format1, FinalizeAfter: 2 * time.Minute}
+		m.base = Config{Format: topology.FormatOldest, FinalizeAfter: 2 * time.Minute}
 		m.up("a1", "b1", "c1")
 		all := []*member1{m.n("a1"), m.n("b1"), m.n("c1")}
 		format := func() topology.Format { return all[0].p.ctl.Topology().Format }
@@ -45,13 +45,13 @@ func TestFormatBecomesFinal(t *testing.T) {
 			n.mustStart()
 			time.Sleep(10 * time.Second)
 		}
-		if f, w := format(), waits(); f != topology.Format1 || strings.Count(w, "cairn cluster finalize") != 3 {
+		if f, w := format(), waits(); f != topology.FormatOldest || strings.Count(w, "cairn cluster finalize") != 3 {
 			t.Fatalf("format %d while going back must be possible; it waits for %q", f, w)
 		}
-		drives(topology.Format1)
+		drives(topology.FormatOldest)
 		all[2].stop()
 		time.Sleep(2 * time.Minute)
-		if f, w := format(), waits(); f != topology.Format1 || !strings.Contains(w, "c1") {
+		if f, w := format(), waits(); f != topology.FormatOldest || !strings.Contains(w, "c1") {
 			t.Fatalf("format %d while nobody knows what c1 runs; it waits for %q", f, w)
 		}
 		if _, err := all[0].p.ctl.Finalize(t.Context()); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "c1") {
@@ -66,7 +66,7 @@ func TestFormatBecomesFinal(t *testing.T) {
 		})
 		for _, n := range all {
 			if reg, err := readRegistry(n.fs, "/data"); err != nil || reg.Format != int(topology.FormatNewest) {
-				t.Errorf("the first release would start on the files of %s: %+v, %v", n.id, reg, err)
+				t.Errorf("the previous release would start on the files of %s: %+v, %v", n.id, reg, err)
 			}
 			n.stop()
 			n.mustStart()
@@ -79,12 +79,12 @@ func TestFormatBecomesFinal(t *testing.T) {
 // again, which would misread what the others write.
 func TestFormatWaitsForFiles(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
-		m.base = Config{Format: topology.Format1, FinalizeAfter: time.Minute}
+		m.base = Config{Format: topology.FormatOldest, FinalizeAfter: time.Minute}
 		m.up("a1", "b1", "c1")
 		full := m.n("b1").fs.Inject(memfs.Fault{Ops: memfs.OpRename, Path: "/data/" + registryName, Err: syscall.ENOSPC})
 		format := func() topology.Format { return m.n("a1").p.ctl.Topology().Format }
 		time.Sleep(5 * time.Minute)
-		if f := format(); f != topology.Format1 {
+		if f := format(); f != topology.FormatOldest {
 			t.Fatalf("format %d, and b1 could not note it", f)
 		}
 		full()
@@ -100,7 +100,7 @@ func TestFormatWaitsForFiles(t *testing.T) {
 // While a node of an older release is a member, nothing becomes final; the one that leads says which it is.
 func TestOldNodeHoldsFormat(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
-		m.base = Config{Format: topology.Format1, FinalizeAfter: -1}
+		m.base = Config{Format: topology.FormatOldest, FinalizeAfter: -1}
 		m.up("a1")
 		c := m.n("a1").p.ctl
 		m.within(time.Minute, "a session", func() string {
@@ -110,7 +110,7 @@ func TestOldNodeHoldsFormat(t *testing.T) {
 			return ""
 		})
 		row := &metapb.SysNode{Id: "b1", Zone: "b", State: uint32(topology.NodeActive)}
-		top := &topology.Topology{Version: 1, Format: topology.Format1, Nodes: map[topology.NodeID]topology.Node{"a1": c.Topology().Nodes["a1"], "b1": sysstate.NodeFromRow(row)}}
+		top := &topology.Topology{Version: 1, Format: topology.FormatOldest, Nodes: map[topology.NodeID]topology.Node{"a1": c.Topology().Nodes["a1"], "b1": sysstate.NodeFromRow(row)}}
 		say := func(h *nodepb.Hello) string {
 			h.Node, h.Version = "b1", "old-1"
 			c.table.mu.Lock()
@@ -120,8 +120,8 @@ func TestOldNodeHoldsFormat(t *testing.T) {
 			_, waits := c.nextFormat(top, false)
 			return waits
 		}
-		if waits := say(&nodepb.Hello{}); !strings.Contains(waits, "b1 old-1") { // as the first release greets
-			t.Errorf("with a node of the first release: %q", waits)
+		if waits := say(&nodepb.Hello{Format: uint32(topology.FormatOldest)}); !strings.Contains(waits, "b1 old-1") {
+			t.Errorf("with a node of the previous release: %q", waits)
 		}
 		if waits := say(&nodepb.Hello{Format: uint32(topology.FormatNewest), TriedMs: 1}); waits != "" {
 			t.Errorf("with none any more: %q", waits)
@@ -169,10 +169,10 @@ func TestNewerCommandLosesNoReplica(t *testing.T) {
 func TestFinalizeByCommand(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1, 1, 1)
-	n.cfg.Format = topology.Format1
+	n.cfg.Format = topology.FormatOldest
 	n.mustStart()
-	if f := n.ctl.Topology().Format; f != topology.Format1 {
-		t.Fatalf("a store made with format 1 has format %d", f)
+	if f := n.ctl.Topology().Format; f != topology.FormatOldest {
+		t.Fatalf("a store made with the oldest format has format %d", f)
 	}
 	if f, err := n.ctl.Finalize(t.Context()); f != topology.FormatNewest || err != nil || n.ctl.Topology().Format != f {
 		t.Fatal(f, err)
@@ -218,7 +218,7 @@ func TestOldReleaseGetsNoSession(t *testing.T) {
 		m.up("a1", "b1", "c1")
 		m.within(time.Minute, "three nodes", func() string { return m.settled(3, 1) })
 		leader := m.n(m.n("a1").p.ctl.systemLeader()).p.ctl
-		for _, format := range []topology.Format{0, topology.FormatNewest - 1, topology.FormatNewest} { // the first release does not say which it knows
+		for _, format := range []topology.Format{topology.FormatOldest, topology.FormatNewest} {
 			h := m.n("b1").p.ctl.hello()
 			h.Format = uint32(format)
 			resp, err := leader.grantSession(t.Context(), &nodepb.SessionRequest{Hello: h})

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"path/filepath"
 
 	"cairn/cluster/upgrade"
 	"cairn/storage/topology"
@@ -12,6 +13,7 @@ func (cv *clusterView) convert(ctx context.Context, t *topology.Topology) error 
 	if !upgrade.Pending(t) {
 		return nil
 	}
+	_ = removeFile(cv.cfg.FS, filepath.Join(cv.cfg.DataDir, upgrade.CopiesName)) // it does no harm if it stays
 	for _, command := range upgrade.Commands(t) {
 		if _, err := cv.propose(ctx, command); err != nil {
 			return err

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster/net/rpc"
 	"cairn/cluster/raft/multiraft"
 	"cairn/proto/nodepb"
 	"cairn/storage"
@@ -139,7 +138,7 @@ func (ws *witnesses) callWitness(ctx context.Context, id topology.NodeID, latest
 	for range 2 {
 		resp, err := nodepb.NewMemberClient(conn).Witness(ctx, req)
 		if err != nil {
-			return rpc.IsUnknownMethod(err) // an earlier release
+			return false
 		}
 		compared := ws.cfg.Groups.CompareCheckpoints(checkpointsFromWire(resp.Earlier))
 		if req.AskOnly || len(resp.Earlier) == 0 {

@@ -23,7 +23,7 @@ type physicalStore struct {
 // newPhysicalStore returns a store whose groups ignore shared hardware, as after an upgrade.
 func newPhysicalStore(drives string) *physicalStore {
 	s := &physicalStore{spaces: placement.Spaces{}}
-	s.Topology = &topology.Topology{Format: topology.Format5, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}}
+	s.Topology = &topology.Topology{Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}}
 	s.add(drives)
 	sizes, _ := s.spaces.Sizes(s.SortedDrives())
 	s.Protection.Store = placement.AutoLevel(topology.Layout{}, s.SortedDrives(), sizes)

@@ -48,7 +48,7 @@ func (v *View) onDiskOf(d topology.Drive, set []topology.Drive) (n int) {
 		return 0
 	}
 	for _, o := range set {
-		reported := v.ByMedium && disk != "" && o.Node == d.Node && v.Spaces[o.ID].Disk == disk // format 4 has no layout
+		reported := v.ByMedium && disk != "" && o.Node == d.Node && v.Spaces[o.ID].Disk == disk // the layout may not have it yet
 		n += oneIf(o.ID != d.ID && (reported || v.Layout.Disk(o.ID) == v.Layout.Disk(d.ID)))
 	}
 	return n

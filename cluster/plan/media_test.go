@@ -104,7 +104,7 @@ func TestLeadersPreferFastDrives(t *testing.T) {
 func TestOutageOfAMediumKeepsRedundancyOnTheOther(t *testing.T) {
 	drives := newWorld(t, zoned(5)).withMedia("sshhh").v.Drives
 	drives[0].State = topology.DriveDown
-	top := &topology.Topology{Format: topology.Format4, Drives: map[storage.DriveID]topology.Drive{}}
+	top := &topology.Topology{Drives: map[storage.DriveID]topology.Drive{}}
 	top.Protection = topology.Protection{Store: topology.Level{Mode: topology.LevelDrives, Drives: 1}}.WithMedium(storage.Standard, "ssd")
 	for _, d := range drives {
 		top.Drives[d.ID] = d
@@ -118,7 +118,7 @@ func TestOutageOfAMediumKeepsRedundancyOnTheOther(t *testing.T) {
 
 func TestMetaDriveKeepsTheVotersOfEachNode(t *testing.T) {
 	for name, nodes := range map[string]string{"three nodes": "111123", "two nodes": "222111"} {
-		top := &topology.Topology{Format: topology.Format4, Drives: map[storage.DriveID]topology.Drive{}}
+		top := &topology.Topology{Drives: map[storage.DriveID]topology.Drive{}}
 		top.Protection.Store = topology.Level{Mode: topology.LevelDrives, Drives: 2}
 		add := func(node topology.NodeID, label topology.Label) {
 			id := storage.DriveID{byte(len(top.Drives) + 1)}

@@ -15,7 +15,7 @@ import (
 
 // machines returns a store with so many drives on the nodes n1, n2, ..., which take turns in some zones.
 func machines(zones int, perNode ...int) *topology.Topology {
-	t := &topology.Topology{Format: topology.Format4, Drives: map[storage.DriveID]topology.Drive{}, Groups: map[topology.GroupID]topology.Group{}}
+	t := &topology.Topology{Drives: map[storage.DriveID]topology.Drive{}, Groups: map[topology.GroupID]topology.Group{}}
 	t.Protection.Store = topology.Level{Mode: topology.LevelAuto, Drives: 1, Nodes: true}
 	for n, count := range perNode {
 		for i := range count {
@@ -183,16 +183,6 @@ func TestVoterMovesOverNodesKeepTheQuorum(t *testing.T) {
 				t.Errorf("%s, want %s", got, c.want)
 			}
 		})
-	}
-}
-
-// An earlier version would undo the moves.
-func TestVotersIgnoreNodesBeforeFormat4(t *testing.T) {
-	for want, top := range map[int]*topology.Topology{5: machines(1, 4, 1, 1), 1: machines(1, 1, 1)} {
-		top.Format = topology.Format3
-		if got := IdealReplicas(top, 0); len(got) != want || Primary(top, placement.RemainingDrives(top)) != "" {
-			t.Errorf("%d drives get the replicas %v, want %d and no primary", len(top.Drives), got, want)
-		}
 	}
 }
 

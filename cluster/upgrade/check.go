@@ -18,9 +18,7 @@ import (
 func Check(fsys vfsx.FS, dataDir string) error {
 	var registry struct {
 		Format   topology.Format `json:"format"`
-		Recovery struct {
-			Unrecovered []topology.GroupID `json:"unrecovered"`
-		} `json:"recovery"`
+		Recovery Recovery        `json:"recovery"`
 	}
 	data, err := mirrored.Read(fsys, filepath.Join(dataDir, "drives.json"))
 	readable := err == nil && json.Unmarshal(data, &registry) == nil
@@ -42,5 +40,5 @@ func CheckStopped(named topology.Format) error {
 		"Start the server once, or run this command with cairn 0.%[1]d.0", named)
 }
 
-// CopiesName is a file that 0.3.0 has left in the data directory of a store with two drives. Nothing reads it.
+// CopiesName is a file that 0.3.0 has left in the data directory of a store with two drives. The conversion removes it.
 const CopiesName = "copies.json"

@@ -13,7 +13,6 @@ import (
 	"cairn/cluster/controller"
 	"cairn/cluster/controller/generation"
 	"cairn/cluster/meta/rangestate"
-	"cairn/cluster/net/rpc"
 	"cairn/server/status"
 	"cairn/storage/base/errs"
 	"cairn/storage/topology"
@@ -33,9 +32,8 @@ func eraBeyondAbandoned(known topology.Era) topology.Era {
 
 // survey is the generations of the nodes that respond.
 type survey struct {
-	own      controller.GenerationReport
-	nodes    map[topology.NodeID]controller.GenerationReport // the others
-	outdated []topology.NodeID                               // they run a release without generations
+	own   controller.GenerationReport
+	nodes map[topology.NodeID]controller.GenerationReport // the others
 }
 
 func (c *Coordinator) survey(ctx context.Context) (s *survey, err error) {
@@ -52,8 +50,6 @@ func (c *Coordinator) survey(ctx context.Context) (s *survey, err error) {
 			defer mu.Unlock()
 			if err == nil {
 				s.nodes[id] = report
-			} else if rpc.IsUnknownMethod(err) {
-				s.outdated = append(s.outdated, id)
 			}
 		})
 	}

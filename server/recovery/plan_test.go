@@ -60,13 +60,12 @@ func TestSplitsAreRepeatedOnlyForRangesWithoutACopy(t *testing.T) {
 	middle := &metapb.PosPB{Bucket: 1, Key: []byte("m")}
 	for name, change := range map[string]func(*assessment, *metapb.RangeDescriptor){
 		"":             func(*assessment, *metapb.RangeDescriptor) {},
-		"format 4":     func(r *assessment, _ *metapb.RangeDescriptor) { r.t.Format = topology.Format4 },
 		"missed merge": func(_ *assessment, d *metapb.RangeDescriptor) { d.End = &metapb.PosPB{Bucket: 2} },
 		"newer copy": func(r *assessment, _ *metapb.RangeDescriptor) {
 			r.nodes = map[topology.NodeID]metarpc.Standing{"a": {Groups: []multiraft.GroupStatus{{Group: 3, Replicas: []multiraft.ReplicaStatus{{Drive: storage.DriveID{1}}}}}}}
 		},
 	} {
-		r := &assessment{t: &topology.Topology{Format: topology.Format5, Groups: map[topology.GroupID]topology.Group{
+		r := &assessment{t: &topology.Topology{Groups: map[topology.GroupID]topology.Group{
 			2: {Bounds: rangestate.Bounds(nil, middle), Generation: 2}, 3: {Bounds: rangestate.Bounds(middle, nil), Generation: 1},
 		}}}
 		d := &metapb.RangeDescriptor{Group: 2, Generation: 1}
@@ -80,7 +79,6 @@ func TestSplitsAreRepeatedOnlyForRangesWithoutACopy(t *testing.T) {
 func TestRepeatedSplitNamesTheDrivesThatItGivesUp(t *testing.T) {
 	middle, here := &metapb.PosPB{Bucket: 1, Key: []byte("m")}, storage.DriveID{1}
 	r := &assessment{t: &topology.Topology{
-		Format: topology.Format5,
 		Drives: map[storage.DriveID]topology.Drive{here: {Node: "a", Path: "/1"}, {2}: {Node: "a", Path: "/2"}, {3}: {Node: "a", Path: "/3"}},
 		Groups: map[topology.GroupID]topology.Group{
 			2: {Bounds: rangestate.Bounds(nil, middle), Generation: 2, Replicas: []topology.Replica{{ID: "lost", Drive: storage.DriveID{2}, Voter: true}}},

@@ -119,11 +119,6 @@ func (c *Coordinator) describe(ctx context.Context, r *assessment, s *survey) st
 		return c.describeWait(plan)
 	}
 	plan.Obstacles = r.checkLostNames(plan.Lost, plan.Lost, true)
-	for _, id := range s.outdated {
-		if r.nodes[id].Err == nil {
-			plan.Obstacles = append(plan.Obstacles, fmt.Sprintf("node %s runs an earlier release. Restart it with this version of cairn", id))
-		}
-	}
 	plan = c.withDrives(ctx, r, plan)
 	plan.ConfirmsAccess = s.own.State != generation.Superseded && len(plan.Rejected) == 0 && c.isSecondMachine(r)
 	return plan

@@ -6,7 +6,7 @@ package topology
 // and it is finalized. docs/formats.md lists what each format added.
 type Format uint32
 
-// Formats.
+// Formats. Only package upgrade and the state machines may name one before FormatOldest: test/layering checks that.
 const (
 	Format1 Format = 1 // the first release
 	Format2 Format = 2

@@ -108,7 +108,7 @@ type Drive struct {
 
 	RolledBackMS int64 // when an old image of it was last readmitted, unix ms; 0: never
 
-	Hardware Hardware // recorded from format 5 on
+	Hardware Hardware // zero until its node has recorded it
 }
 
 // HoldsShards reports whether placement groups may use the drive.

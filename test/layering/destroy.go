@@ -48,7 +48,7 @@ func destroyers() map[string]proof {
 		"storage/drive/mirrored.Repair": {"such a file", "it is unreadable or does not match its checksum, and its mirror does",
 			"storage/drive/mirrored TestFileOfAnEarlierReleaseWinsOverItsMirror"},
 		"storage/drive/mirrored.Remove": {"files that say what is under way, copies.json, drives.json after a restore, and a wiped drive's mirror",
-			"it is done; only earlier releases read copies.json; the next start derives drives.json from the restored metadata",
+			"it is done; only 0.3.0 reads copies.json; the next start derives drives.json from the restored metadata",
 			"server/core TestInterruptedInit"},
 		"cluster/raft/multiraft.removeVoucher": {"a drive's voucher for the other one", "without it, a start only waits for an operator",
 			"test/integration/background TestOneOfTwoDrivesWaitsForADamagedOneThatHasContinuedAlone"},

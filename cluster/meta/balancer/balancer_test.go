@@ -27,7 +27,7 @@ type world struct {
 }
 
 func newWorld(threshold float64) *world {
-	w := &world{topology: topology.Topology{Format: topology.Format3, Drives: map[storage.DriveID]topology.Drive{}}}
+	w := &world{topology: topology.Topology{Drives: map[storage.DriveID]topology.Drive{}}}
 	g := topology.Group{ID: topology.FirstRange}
 	for i, node := range []topology.NodeID{"a", "b", "c"} {
 		id := storage.DriveID{byte(i + 1)}
@@ -93,21 +93,18 @@ func TestSplitNeedsLastingDivisibleLoad(t *testing.T) {
 	clock := 0
 	for name, c := range map[string]struct {
 		threshold float64
-		format    topology.Format
 		writes    []int
 		key       func(int) string
 		splits    int
 	}{
-		"lasting":         {100, topology.Format3, []int{2000, 2000}, uniform, 1},
-		"bursts":          {100, topology.Format3, []int{2000, 100, 2000, 100}, uniform, 0},
-		"off":             {0, topology.Format3, []int{2000, 2000}, uniform, 0},
-		"older format":    {100, topology.Format2, []int{2000, 2000}, uniform, 0},
-		"one key":         {100, topology.Format3, []int{2000, 2000, 2000}, func(int) string { return "k" }, 0},
-		"increasing keys": {100, topology.Format3, []int{2000, 2000, 2000}, func(int) string { clock++; return fmt.Sprintf("%09d", clock) }, 0},
+		"lasting":         {100, []int{2000, 2000}, uniform, 1},
+		"bursts":          {100, []int{2000, 100, 2000, 100}, uniform, 0},
+		"off":             {0, []int{2000, 2000}, uniform, 0},
+		"one key":         {100, []int{2000, 2000, 2000}, func(int) string { return "k" }, 0},
+		"increasing keys": {100, []int{2000, 2000, 2000}, func(int) string { clock++; return fmt.Sprintf("%09d", clock) }, 0},
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			w := newWorld(c.threshold)
-			w.topology.Format = c.format
 			w.after(0)
 			for _, n := range c.writes {
 				w.period(n, c.key)

@@ -24,10 +24,10 @@ func (d direct) Report(ctx context.Context, req *nodepb.LoadRequest, _ ...grpc.C
 }
 
 // spreadOut returns node a after a minute of requests through some nodes. The far nodes are 100 ms from all others.
-func spreadOut(format topology.Format, far, clients []topology.NodeID, writes bool) *world {
+func spreadOut(far, clients []topology.NodeID, writes bool) *world {
 	nodes := map[topology.NodeID]*world{"a": newWorld(0), "b": newWorld(0), "c": newWorld(0)}
 	for self, w := range nodes {
-		w.cfg.Self, w.topology.Format, w.topology.Nodes = self, format, map[topology.NodeID]topology.Node{}
+		w.cfg.Self, w.topology.Nodes = self, map[topology.NodeID]topology.Node{}
 		w.topology.Groups[topology.SystemGroup] = w.topology.Groups[topology.FirstRange]
 		for n := range nodes {
 			w.topology.Nodes[n] = topology.Node{ID: n, State: topology.NodeActive}
@@ -76,7 +76,7 @@ func TestLeadersMoveNearClientsAndAMajority(t *testing.T) {
 		"three cities, all write":     {all, all, true, "c"},
 	} {
 		bubble.Test(t, func(t *testing.T) {
-			w := spreadOut(topology.Format5, c.far, c.clients, c.writes)
+			w := spreadOut(c.far, c.clients, c.writes)
 			if got := w.ChooseLeader(topology.FirstRange, 1, "c"); got != c.want {
 				t.Errorf("%s: node %s should lead, want %s", name, got, c.want)
 			}
@@ -90,10 +90,7 @@ func TestLeadersMoveNearClientsAndAMajority(t *testing.T) {
 func TestDistanceMovesNoLeaderBackAndForth(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		far := []topology.NodeID{"a"}
-		if got := spreadOut(topology.Format4, far, nil, true).ChooseLeader(topology.SystemGroup, 1, "a"); got != "a" {
-			t.Errorf("in format 4, node %s should lead, want the one that older releases choose", got)
-		}
-		w := spreadOut(topology.Format5, far, nil, true)
+		w := spreadOut(far, nil, true)
 		if first, second := w.ChooseLeader(topology.SystemGroup, 1, "a"), w.ChooseLeader(topology.SystemGroup, 3, "a"); first == "a" || second != "a" {
 			t.Errorf("the choices are %s and %s, want the group to leave once, and to stay when it returns", first, second)
 		}

@@ -39,7 +39,7 @@ func newLocalRanges(t *testing.T) *localRanges {
 	b := db.NewBatch()
 	testkit.Must(t, errors.Join(rangestate.Birth(b, &metapb.RangeDescriptor{Group: 2}), b.Commit(pebble.NoSync)))
 	l := &localRanges{t: t, db: db, now: 1_700_000_000_000, after: func() error { return nil }}
-	topo := &topology.Topology{Format: topology.Format4, Groups: map[topology.GroupID]topology.Group{2: {ID: 2}}}
+	topo := &topology.Topology{Groups: map[topology.GroupID]topology.Group{2: {ID: 2}}}
 	l.client = New(Config{
 		Groups: l, Topology: func() *topology.Topology { return topo }, Rand: rand.Reader,
 		Now: func() time.Time { return time.UnixMilli(l.now) }, Time: func() topology.Time { return topology.TimeOf(l.now) },

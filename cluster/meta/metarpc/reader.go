@@ -318,7 +318,6 @@ func (v *rangeReader) FindChunk(owner storage.Owner, chunk storage.ChunkID) (*me
 	return ref, err
 }
 
-// FindHolder returns no holder if the leader runs the first release.
 func (v *rangeReader) FindHolder(owner storage.Owner, chunk storage.ChunkID) (*metapb.ChunkRef, *metapb.RepairRow, error) {
 	ans, err := v.ask(heavyFactor, &nodepb.QueryRequest{Of: &nodepb.QueryRequest_FindChunk{FindChunk: chunkToPB(owner, chunk)}})
 	if err != nil || !ans.Found {

@@ -125,8 +125,8 @@ type Standing struct {
 	Ends   map[topology.ReplicaID]multiraft.End
 	// Generations are those of ranges' bounds, as the replicas will have them. They are never lower than the current ones.
 	Generations map[topology.ReplicaID]uint64
-	Outlooks    map[topology.ReplicaID]*nodepb.RangeOutlook // of ranges; a node of format 3 reports only generations
-	Memory      topology.Memory                             // of its drives; a node of format 2 reports nothing
+	Outlooks    map[topology.ReplicaID]*nodepb.RangeOutlook // of ranges
+	Memory      topology.Memory                             // of its drives
 	Suspended   bool                                        // of another node: a recovery has given up its replicas
 	Err         error                                       // the node does not respond
 	Denies      bool                                        // with Err: the node runs, but one of the two rejects the other's certificate

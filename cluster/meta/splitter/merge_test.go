@@ -5,20 +5,8 @@ import (
 	"testing"
 
 	"cairn/storage"
-	"cairn/storage/base/errs"
 	"cairn/storage/topology"
-	"cairn/test/testkit/bubble"
 )
-
-func TestMergeNeedsFormat3(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		p := newPlane(t, 2, 3)
-		before := len(p.proposed)
-		if err := p.splitter(nil).Merge(t.Context(), 2); !errs.Is(err, errs.Busy) || len(p.proposed) != before {
-			t.Errorf("%v, after proposing %v", err, p.proposed[before:])
-		}
-	})
-}
 
 // A system group that was recovered from an old copy may lack several merges.
 func TestUnpublishedMergesReachARecoveredSystemGroup(t *testing.T) {

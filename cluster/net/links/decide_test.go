@@ -14,7 +14,7 @@ import (
 
 // store returns six drives with 3+3 and five voters, spread over nodes whose first letter is their zone.
 func store(names ...topology.NodeID) *topology.Topology {
-	t := &topology.Topology{Format: topology.Format5, Nodes: map[topology.NodeID]topology.Node{}, Drives: map[storage.DriveID]topology.Drive{}}
+	t := &topology.Topology{Nodes: map[topology.NodeID]topology.Node{}, Drives: map[storage.DriveID]topology.Drive{}}
 	pg, group := topology.PG{Scheme: storage.Scheme{K: 3, M: 3}, Class: storage.Standard}, topology.Group{}
 	for i := range 6 {
 		id, node := storage.DriveID{byte(i + 1)}, names[i%len(names)]

@@ -11,7 +11,7 @@ import (
 
 // plannedStore returns a store whose groups come from package placement. Each node has one drive for metadata.
 func plannedStore(t testing.TB, zones []string, nodes, drives int, classes ...storage.StorageClass) *topology.Topology {
-	top := &topology.Topology{Format: topology.Format5, Nodes: map[topology.NodeID]topology.Node{}, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}}
+	top := &topology.Topology{Nodes: map[topology.NodeID]topology.Node{}, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}}
 	top.Protection.Store = topology.Level{Mode: topology.LevelAuto, Drives: 1, Nodes: len(zones) == 1}
 	var group topology.Group
 	var data []topology.Drive

@@ -20,9 +20,8 @@ const errorTextBytesMax = 4 << 10
 
 // transportError is the cause of an error that does not come from a handler of the peer.
 type transportError struct {
-	unknownMethod bool
-	text          string
-	sent          bool // the request may have reached the peer
+	text string
+	sent bool // the request may have reached the peer
 }
 
 func (e *transportError) Error() string { return e.text }
@@ -103,19 +102,13 @@ func FromStatus(ctx context.Context, method string, err error) error {
 	case codes.DeadlineExceeded:
 		kind = errs.Timeout
 	case codes.Unimplemented:
-		detail, cause.unknownMethod = "the peer does not know this call: run the same version on all nodes", true
+		detail = "the peer does not know this call: run the same version on all nodes"
 	case codes.PermissionDenied, codes.Unauthenticated:
 		kind = errs.AccessDenied
 	case codes.ResourceExhausted:
 		kind = errs.Other // a message over the limit: repeating does not help
 	}
 	return &errs.Error{Kind: kind, Op: "rpc", Subject: method, Detail: detail, Err: cause}
-}
-
-// IsUnknownMethod reports whether a call has failed because the peer runs a release without it.
-func IsUnknownMethod(err error) bool {
-	e, ok := errors.AsType[*transportError](err)
-	return ok && e.unknownMethod
 }
 
 // cut shortens s to the limit and makes it valid UTF-8: protobuf strings must be, but keys need not.

@@ -184,7 +184,7 @@ type Joined struct {
 	StoreID  string
 	Identity *pki.Identity // nil in a cluster without TLS
 	Nodes    []*nodepb.NodeInfo
-	Root     *nodepb.RootKeys // of the cluster; nil without TLS, or if the member runs an earlier release
+	Root     *nodepb.RootKeys // of the cluster; nil without TLS
 }
 
 // Join asks the members that the token names to accept this node. While none of them can give a final response (no

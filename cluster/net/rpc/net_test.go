@@ -349,7 +349,8 @@ func TestVersionsApart(t *testing.T) {
 		newest, oldest uint32
 		refused        string
 	}{
-		{"b", 1, 1, ""}, {"b", Version, 1, ""}, {"b", 9, 1, ""}, {"b", 9, Version + 1, "run that release here"}, {"b", 0, 0, "run the same version there"},
+		{"b", VersionMin, 1, ""}, {"b", Version, 1, ""}, {"b", 9, 1, ""}, {"b", 9, Version + 1, "run that release here"},
+		{"b", VersionMin - 1, 1, "upgrade all nodes together"}, {"final", 1, 1, "upgrade all nodes together"},
 		{"final", Version, 1, ""}, {"final", 9, Version, ""}, {"final", Version - 1, 1, "run the same version there"}, // otherwise it would misinterpret the data
 	} {
 		conn, err := w.dial(t.Context(), c.to)

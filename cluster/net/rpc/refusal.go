@@ -11,8 +11,8 @@ import (
 // Refusal is the error of a connection that a verified node of the same store has refused.
 type Refusal struct {
 	Node    topology.NodeID // that was called
-	Era     topology.Era    // of its metadata; 0 if it runs a release before 0.5.0
-	Removed bool            // it has recorded the caller as removed; false if it runs such a release
+	Era     topology.Era    // of its metadata
+	Removed bool            // it has recorded the caller as removed
 	Err     *errs.Error
 }
 

@@ -99,7 +99,7 @@ func (h *Host) ban(g topology.GroupID, ids []topology.ReplicaID, lost bool) {
 
 func errPutOut(id topology.ReplicaID) error {
 	why := fmt.Sprintf("its group lost the majority of its voters and was recovered without %s, which never acts again", id)
-	return &topology.Meeting{Banned: true, Err: errs.New(errs.Foreign, opMeeting, bannedSubject, why)}
+	return &topology.Meeting{Banned: true, Err: errs.New(errs.Foreign, opMeeting, "", why)}
 }
 
 // putOut stops the replica permanently. It does not wait.

@@ -71,9 +71,6 @@ func (r *replica) receive(ctx context.Context, args *raft.InstallSnapshotRequest
 			_ = r.ds.d.FS.Remove(r.ds.path(spoolDir, p.spool))
 		}
 	}()
-	if err := r.setLineage(p.header.Lineage); err != nil {
-		return nil, err
-	}
 	req := *args
 	req.LastLogIndex, req.LastLogTerm = p.header.Point.Index, p.header.Point.Term
 	req.Size = int64(len(p.id))

@@ -43,7 +43,7 @@ func TestThirdMachineWithoutMetadataDoesNotEndTheWait(t *testing.T) {
 			top.Protection.Layout.Waiting = []storage.DriveID{{3}}
 		}
 		if state == "not reviewed yet" {
-			top.Format, top.PGs = topology.Format5, map[storage.PGID]topology.PG{1: {Drives: []storage.DriveID{{1}, {2}}}}
+			top.PGs = map[storage.PGID]topology.PG{1: {Drives: []storage.DriveID{{1}, {2}}}}
 		}
 		if sides := mirrorSidesOf(top); len(sides) != want {
 			t.Errorf("with a third machine that is %s, got the sides %v, want %d", state, sides, want)

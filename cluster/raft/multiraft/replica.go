@@ -2,7 +2,6 @@ package multiraft
 
 import (
 	"context"
-	"encoding/json"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -97,8 +96,6 @@ type replica struct {
 	view *raftlog.View
 	sm   StateMachine
 	raft *raft.Raft // set before other goroutines see the replica
-
-	lineage atomic.Pointer[json.RawMessage] // never nil
 
 	unshared       atomic.Uint64 // see unshared.go; 0: the other machine has all acknowledged writes
 	savingUnshared chan struct{} // full while the row changes
@@ -209,9 +206,6 @@ func (ds *driveStore) prepareReplica(gid topology.GroupID, rec record, newborn b
 		return nil, err
 	}
 	if r.view, err = ds.log.View(string(r.id)); err != nil {
-		return nil, err
-	}
-	if err := r.loadLineage(); err != nil {
 		return nil, err
 	}
 	if err := r.load(rec); err != nil {

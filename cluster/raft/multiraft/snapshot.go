@@ -123,12 +123,11 @@ func (s *sink) Close() error {
 
 // streamHeader is the beginning of a stream of a group's rows.
 type streamHeader struct {
-	Format  int                `json:"format"`
-	Group   topology.GroupID   `json:"group"`
-	Point   point              `json:"point"`
-	Config  configuration      `json:"config"`
-	Spans   []topology.KeySpan `json:"spans"`
-	Lineage json.RawMessage    `json:"lineage,omitempty"`
+	Format int                `json:"format"`
+	Group  topology.GroupID   `json:"group"`
+	Point  point              `json:"point"`
+	Config configuration      `json:"config"`
+	Spans  []topology.KeySpan `json:"spans"`
 }
 
 func (h streamHeader) marker() marker { return marker{rowFormat, h.Point, h.Config} }
@@ -233,7 +232,7 @@ func newStateReader(r *replica) (_ *stateReader, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.header = streamHeader{Format: rowFormat, Group: r.g.id, Point: ap, Config: m.Config, Lineage: *r.lineage.Load()}
+	s.header = streamHeader{Format: rowFormat, Group: r.g.id, Point: ap, Config: m.Config}
 	if m.Point.Index > ap.Index {
 		s.header.Point = m.Point // there were only barriers and no-ops in between
 	}

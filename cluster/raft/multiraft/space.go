@@ -29,7 +29,7 @@ const (
 	SpaceEnough  Space = iota
 	SpaceReserve       // below the reserve
 	SpaceLast          // below half of it
-	SpaceOut           // below an eighth of it; nodes of the first release treat it as SpaceLast
+	SpaceOut           // below an eighth of it
 )
 
 const (

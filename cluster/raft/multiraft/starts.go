@@ -254,17 +254,11 @@ func (ds *driveStore) tellRefused() {
 
 // ---- meetings ----
 
-// Releases before 0.5.0 know a topology.Meeting only by these texts, so they must not change.
-const (
-	opMeeting      = "multiraft.meeting"
-	meetingSubject = "%x %x %x %x %x %x %t %x"
-	bannedSubject  = "out"
-)
+const opMeeting = "multiraft.meeting"
 
 // meetingError completes a meeting with its text.
 func meetingError(m topology.Meeting) error {
-	text := fmt.Sprintf(meetingSubject, m.Mine.Log, m.Mine.Count, m.Mine.Mark, m.Yours.Log, m.Yours.Count, m.Yours.Mark, m.Twice, m.Checkpoint)
-	m.Err = errs.New(errs.Foreign, opMeeting, text, "the message is of another start of a drive")
+	m.Err = errs.New(errs.Foreign, opMeeting, "", "the message is of another start of a drive")
 	return &m
 }
 
@@ -279,13 +273,7 @@ func meetingOf(err error) (m topology.Meeting, ok bool) {
 	if typed, ok := errors.AsType[*topology.Meeting](err); ok {
 		return *typed, true
 	}
-	e, ok := errors.AsType[*errs.Error](err)
-	if !ok || e.Kind != errs.Foreign || e.Op != opMeeting {
-		return m, false
-	}
-	m.Banned = e.Subject == bannedSubject
-	n, _ := fmt.Sscanf(e.Subject, meetingSubject, &m.Mine.Log, &m.Mine.Count, &m.Mine.Mark, &m.Yours.Log, &m.Yours.Count, &m.Yours.Mark, &m.Twice, &m.Checkpoint)
-	return m, m.Banned || n >= 7 // releases before 0.4.0 send no checkpoint
+	return m, false
 }
 
 // hears returns an error for a message that is not between the current starts of both sides.

@@ -15,7 +15,6 @@ import (
 // machine has received the last (replica.unshared). Writes that were only in flight at a failure leave no mark.
 //
 // The absence of a mark proves nothing if the other machine was put back from a snapshot (generation.Ancestor.Mirrored).
-// An earlier release ignores the row, so after a rollback it lasts too long at worst.
 
 // unsharedName is the row of the log with the mark. It contains the ID of the replica; that of an earlier replica means
 // nothing.

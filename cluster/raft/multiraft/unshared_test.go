@@ -14,7 +14,7 @@ import (
 func TestWriteWithoutTheOtherMachineIsRememberedUntilItArrives(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		d := startDuo(t)
-		d.h.SetTopology(&topology.Topology{Format: topology.Format4})
+		d.h.SetTopology(&topology.Topology{})
 		d.h.sides.Store(&mirrorSides{"a": "a", "b": "b"})
 		d.propose(1, "alone")
 		d = d.restart(1, 0, 1)
@@ -49,7 +49,7 @@ func TestOnlyALeaderOnTheOtherMachineRemovesTheMark(t *testing.T) {
 		d := startDuo(t)
 		defer d.close()
 		near, far := storage.DriveID{0xa2}, storage.DriveID{0xb1}
-		top := &topology.Topology{Format: topology.Format5, Drives: map[storage.DriveID]topology.Drive{near: {Node: "a2"}, far: {Node: "b"}}}
+		top := &topology.Topology{Drives: map[storage.DriveID]topology.Drive{near: {Node: "a2"}, far: {Node: "b"}}}
 		top.Groups = map[topology.GroupID]topology.Group{1: {Replicas: []topology.Replica{{ID: "near", Drive: near}, {ID: "far", Drive: far}}}}
 		replicas := d.h.group(1, false).replicas()
 		for _, r := range replicas {

@@ -16,7 +16,7 @@ import (
 	"cairn/storage/topology"
 )
 
-// checkFiles implements verify.Config.CheckFiles. The findings come from the nodes' reports, which 0.4.0 has too.
+// checkFiles implements verify.Config.CheckFiles. The findings come from the nodes' reports.
 func (c *Checker) checkFiles(ctx context.Context) (result verify.FileCheck) {
 	began := time.Now()
 	_, result.Unread = c.scrubNodes(ctx)

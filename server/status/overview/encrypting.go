@@ -25,8 +25,8 @@ func EncryptionLeft(t *topology.Topology, reports map[topology.NodeID]*NodeRepor
 		e := &all[i]
 		found := collectClearText(reports, e.Bucket)
 		for id := range t.Groups {
-			// While a node is absent or old, it is the better explanation.
-			if id != topology.SystemGroup && !found.ranges[id] && len(absent)+len(found.old) == 0 {
+			// While a node is absent, it is the better explanation.
+			if id != topology.SystemGroup && !found.ranges[id] && len(absent) == 0 {
 				e.Walking = true
 			}
 		}
@@ -65,7 +65,6 @@ type clearText struct {
 	uploads  int64
 	erasing  bool
 	unaware  bool                    // a node has not noticed the bucket yet
-	old      []string                // nodes of a release that reports none of this
 	metadata map[vfsx.Clear][]string // nodes
 }
 
@@ -77,10 +76,8 @@ func collectClearText(reports map[topology.NodeID]*NodeReport, bucket string) *c
 		}
 		all := reports[id].Encrypting
 		switch i := slices.IndexFunc(all, func(e status.Encrypting) bool { return e.Bucket == bucket }); {
-		case i < 0:
+		case i < 0, all[i].Node == nil:
 			c.unaware = true
-		case all[i].Node == nil:
-			c.old = append(c.old, string(id))
 		default:
 			n := all[i].Node
 			for _, g := range n.Ranges {
@@ -100,7 +97,6 @@ func (c *clearText) sentences(bucket string) (lines []string) {
 		}
 	}
 	const tiny = " can contain objects of up to 1 KiB. "
-	onNodes(c.old, "An earlier release cannot check for clear text. Upgrade %s.")
 	onNodes(c.metadata[""], "Old metadata files"+tiny+"'cairn status' says when cairn encrypts these files on %s.")
 	onNodes(c.metadata[vfsx.ClearTables], "Old metadata files"+tiny+"cairn is encrypting these files on %s.")
 	onNodes(c.metadata[vfsx.ClearLogs], "Old logs of the metadata"+tiny+"To replace these logs, restart %s once more.")

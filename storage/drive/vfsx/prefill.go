@@ -8,7 +8,7 @@ import (
 
 const (
 	// filler is not zero, because releases before 0.5.0 read a cipher block of zeros as unwritten, even if it begins with
-	// data. A store can be rolled back to them.
+	// data.
 	filler = 0xff
 	// prefillPiece is one page. Linux caches larger writes in large folios, and later writes each of them back as a whole.
 	prefillPiece = 4 << 10

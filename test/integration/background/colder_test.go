@@ -98,14 +98,26 @@ func TestUpgradeProtectsColderClassesWhereTheyFit(t *testing.T) {
 	}
 }
 
+// setColderLevels sets the levels of single classes. Without any, colder classes survive one drive, as before format 5.
+func (s *store) setColderLevels(levels map[storage.StorageClass]topology.Level) {
+	from := s.Controller.Topology().Protection
+	to := from
+	to.Classes, to.ClassDrives = levels, 0
+	testkit.Must(s.T, s.Controller.SetProtection(s.Context(), from, to))
+}
+
 func (s *store) upgradeColderClasses(percent int64) {
 	drives, objects := map[string]string{"hdd": tinyLetters, "meta": "vwxyz"}, 0
-	s.openLabeled(topology.Format4, drives)
+	s.openLabeled(topology.FormatOldest, drives)
 	defer func() { s.close() }()
+	oneDrive := topology.Level{Mode: topology.LevelDrives, Drives: 1}
+	s.setColderLevels(map[storage.StorageClass]topology.Level{storage.StandardIA: oneDrive, storage.Glacier: oneDrive})
+	time.Sleep(time.Minute) // until the placement groups exist
 	s.putIn("small", storage.GlacierIR, s.noise(5000))
 	for ; 100*int64(s.fs.UsedBelow(letterDir('a'))) < percent*tinyBytes; objects++ {
 		s.putIn(fmt.Sprint(objects), storage.StandardIA, s.noise(1_000_000))
 	}
+	s.setColderLevels(nil)
 	s.close()
 	s.openLabeled(topology.FormatNewest, drives)
 	if percent > 50 {

@@ -338,32 +338,18 @@ func TestTwoDrivesMountedLate(t *testing.T) {
 	}
 }
 
-// TestTwoDrivesUpgradeAndGrow begins with a store of format 2. It has one copy of the metadata, which an earlier
-// version understands, and gets the second one when the format is raised. Then it grows to three drives, and back.
-func TestTwoDrivesUpgradeAndGrow(t *testing.T) {
+// TestConvertedStoreGrowsFromOneDriveToThreeAndShrinks has a second copy of the metadata from two drives on.
+func TestConvertedStoreGrowsFromOneDriveToThreeAndShrinks(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := newFew(t, 1)
-		s.tune = func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = topology.Format2, true }
+		s.tune = func(t *core.Tuning) { t.Controller.Format = topology.Format2 }
 		s.mustOpen()
 		t.Cleanup(func() { s.close() })
 		s.fill()
 		s.close()
 		s.drives = 2
 		s.mustOpen()
-		s.waitHealthy(1)
-		time.Sleep(time.Minute) // no second voter may appear
-		if s.voters() != 1 {
-			t.Fatalf("%d voters in format 2", s.voters())
-		}
-		s.close()
-		s.tune, s.config = nil, func(c *config.Config) { c.FinalizeAfter = time.Hour }
-		s.mustOpen()
-		time.Sleep(30 * time.Minute)
-		if s.voters() != 1 {
-			t.Errorf("%d voters while the previous release can still be started", s.voters())
-		}
-		time.Sleep(time.Hour)
 		s.waitHealthy(2)
 		s.close()
 		s.drives = 3

@@ -19,6 +19,7 @@ import (
 	"cairn/storage/drive/vfsx"
 	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -175,13 +176,14 @@ func TestTwoDrivesOnlyVoterIsDoubted(t *testing.T) {
 	})
 }
 
-// The previous release removed the replicas of a missing drive, and recorded the other one in copies.json. Those
-// replicas are set aside, and the file is removed, because that release would trust it after a rollback.
-func TestTwoDrivesLeftByThePreviousReleaseSetOldReplicasAside(t *testing.T) {
+// Release 0.3.0 removed the replicas of a missing drive, and recorded the other one in copies.json. Those
+// replicas are set aside, and the conversion removes the file.
+func TestTwoDrivesLeftByAnEarlierReleaseSetOldReplicasAside(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := newFew(t, 2)
-		s.tune = func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = topology.Format3, true }
+		old := &harness.OldStore{Format: topology.Format3}
+		s.tune = old.Tune
 		s.mustOpen()
 		t.Cleanup(func() { s.close() })
 		s.waitHealthy(2)
@@ -198,6 +200,7 @@ func TestTwoDrivesLeftByThePreviousReleaseSetOldReplicasAside(t *testing.T) {
 		}
 		s.put("alone", 500)
 		s.close()
+		old.Upgrade()
 		if err := vfsx.ReplaceFile(s.fs, "/data/copies.json", []byte(`{"format": 1}`)); err != nil {
 			t.Fatal(err)
 		}

@@ -36,7 +36,7 @@ func TestServerIsNoWitnessOfItsClock(t *testing.T) {
 	}
 	for _, ahead := range []time.Duration{30 * time.Minute, 23 * time.Hour} {
 		t.Run(fmt.Sprintf("%v ahead, the upgrade is not final", ahead), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) { witness(t, topology.Format2, false, ahead) })
+			bubble.Test(t, func(t *testing.T) { witness(t, topology.FormatOldest, false, ahead) })
 		})
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/server/core"
-	"cairn/storage/drive"
 	"cairn/storage/drive/aside"
 	"cairn/storage/drive/vfsx"
 	"cairn/storage/topology"
@@ -86,15 +85,14 @@ func TestRestoreDeletesNoMetadata(t *testing.T) {
 }
 
 // TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup restores a backup from before eras. Drives that were away must not
-// return with the replaced metadata. If none was away, the release of the backup can still open the store.
+// return with the replaced metadata.
 func TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup(t *testing.T) {
 	tier.Integration(t)
 	for _, away := range []bool{true, false} {
 		t.Run(fmt.Sprintf("away %t", away), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				w := &world{t: t, fs: memfs.New(), tune: func(t *core.Tuning) {
-					t.Controller.Format, t.Controller.KeepFormat = topology.Format2, true
-				}}
+				old := &harness.OldStore{Format: topology.Format2}
+				w := &world{t: t, fs: memfs.New(), tune: old.Tune}
 				w.open()
 				w.put("doc", []byte("in the backup"))
 				w.backup("/backup", false)
@@ -113,6 +111,9 @@ func TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup(t *testing.T) {
 					t.Fatal(err)
 				}
 				w.open()
+				if got := w.c.Controller.Topology().Format; got != topology.FormatOldest {
+					t.Fatalf("the store has format %d, want the restore to have converted it", got)
+				}
 				w.put("doc", []byte("after the restore"))
 				w.close()
 				for _, dir := range voters {
@@ -129,11 +130,6 @@ func TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup(t *testing.T) {
 				for _, dir := range voters {
 					if entries, err := aside.List(w.fs, dir); len(entries) != 1 || entries[0].Reason != aside.Outdated {
 						t.Errorf("%s has set aside %v (%v), want the metadata from before the restore", dir, entries, err)
-					}
-				}
-				for _, dir := range w.drives() {
-					if id, err := drive.ReadIdentity(w.fs, dir); err != nil || (id.Format > int(topology.Format2)) != away {
-						t.Errorf("%s has format %d (%v), want a later one than the backup only if a drive was away", dir, id.Format, err)
 					}
 				}
 			})
@@ -181,32 +177,30 @@ func TestAbandonedRestoreDoesNotReplaceALaterRecovery(t *testing.T) {
 
 func TestDriveThatWasRestoredElsewhereDoesNotReplaceTheStore(t *testing.T) {
 	tier.Integration(t)
-	for _, format := range []topology.Format{topology.Format4, topology.Format5} {
-		bubble.Test(t, func(t *testing.T) {
-			w := &world{t: t, fs: memfs.New(), tune: func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = format, true }}
-			w.open()
-			w.backup("/backup", true)
-			w.close()
-			other, restored := w.fs.KillClone(), w.drives()[0]
-			testkit.Must(t, w.restore(other, "/backup", true))
-			testkit.Must(t, w.fs.RemoveTree(restored))
-			w.open()
-			w.put("doc", []byte("after the backup"))
-			w.close()
-			_, err := vfs.Clone(other, w.fs, restored, restored, vfs.CloneSync)
-			testkit.Must(t, err)
-			starting, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			if _, err := harness.Open(starting, w.options(w.fs)); err == nil || !strings.Contains(err.Error(), "cairn recover") {
-				t.Fatalf("in format %d, the start returns %v, want a refusal", format, err)
-			}
-			plan, err := core.RecoverStopped(t.Context(), w.settings(), core.Env{FS: w.fs}, "00000000", nil, true)
-			testkit.Must(t, err)
-			_, err = core.RecoverStopped(t.Context(), w.settings(), core.Env{FS: w.fs}, plan.From, plan.Lost, false)
-			testkit.Must(t, err)
-			w.open()
-			w.want("doc", []byte("after the backup"))
-			w.close()
-		})
-	}
+	bubble.Test(t, func(t *testing.T) {
+		w := &world{t: t, fs: memfs.New()}
+		w.open()
+		w.backup("/backup", true)
+		w.close()
+		other, restored := w.fs.KillClone(), w.drives()[0]
+		testkit.Must(t, w.restore(other, "/backup", true))
+		testkit.Must(t, w.fs.RemoveTree(restored))
+		w.open()
+		w.put("doc", []byte("after the backup"))
+		w.close()
+		_, err := vfs.Clone(other, w.fs, restored, restored, vfs.CloneSync)
+		testkit.Must(t, err)
+		starting, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := harness.Open(starting, w.options(w.fs)); err == nil || !strings.Contains(err.Error(), "cairn recover") {
+			t.Fatalf("the start returns %v, want a refusal", err)
+		}
+		plan, err := core.RecoverStopped(t.Context(), w.settings(), core.Env{FS: w.fs}, "00000000", nil, true)
+		testkit.Must(t, err)
+		_, err = core.RecoverStopped(t.Context(), w.settings(), core.Env{FS: w.fs}, plan.From, plan.Lost, false)
+		testkit.Must(t, err)
+		w.open()
+		w.want("doc", []byte("after the backup"))
+		w.close()
+	})
 }

@@ -722,16 +722,10 @@ func TestEmptiedFirstNodeFoundsNoSecondCluster(t *testing.T) {
 	}
 }
 
-func startInFormat(t *testing.T, format topology.Format, drives ...int) *netcluster.Cluster {
-	o := machines(t, false, drives...)
-	o.Tune = func(tune *core.Tuning) { tune.Controller.Format = format }
-	return startMachines(t, o)
-}
-
-func TestFormerPrimaryKeepsItsWritesBeforeTheUpgradeIsFinal(t *testing.T) {
+func TestFormerPrimaryThatContinuesAloneKeepsItsWrites(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := startInFormat(t, topology.Format4, 1, 1)
+		c := startMachines(t, machines(t, false, 1, 1))
 		defer end(t, c)
 		a, b := c.Nodes[0], c.Nodes[1]
 		awaitSecondary(t, b)
@@ -742,9 +736,7 @@ func TestFormerPrimaryKeepsItsWritesBeforeTheUpgradeIsFinal(t *testing.T) {
 		continueAlone(t, a)
 		awaitReady(t, a)
 		var onlyOnA written
-		if onlyOnA.add(t, a); coreAt(a).Controller.Topology().Format != topology.Format4 {
-			t.Fatal("the upgrade is final, want format 4")
-		}
+		onlyOnA.add(t, a)
 		testkit.Must(t, b.Start(t.Context()))
 		wantSecondHistory(t, a, b, onlyOnA)
 	})
@@ -752,39 +744,37 @@ func TestFormerPrimaryKeepsItsWritesBeforeTheUpgradeIsFinal(t *testing.T) {
 
 func TestMetadataOfLostNodesIsNeverSetAsideSilently(t *testing.T) {
 	tier.Integration(t)
-	for _, format := range []topology.Format{topology.Format4, topology.Format5} {
-		bubble.Test(t, func(t *testing.T) {
-			c := startInFormat(t, format, 1, 1, 1)
-			defer end(t, c)
-			lost, survivor := c.Nodes[:2], c.Nodes[2]
-			wantAlarms := func(want int) {
-				t.Helper()
-				time.Sleep(30 * time.Second)
-				all := slices.DeleteFunc(coreAt(survivor).Status(t.Context()).Conditions, func(c status.Condition) bool { return c.Name != "metadata-set-aside" })
-				if len(all) != want {
-					t.Fatalf("in format %d, the alarms are %+v, want %d", format, all, want)
-				}
+	bubble.Test(t, func(t *testing.T) {
+		c := startMachines(t, machines(t, false, 1, 1, 1))
+		defer end(t, c)
+		lost, survivor := c.Nodes[:2], c.Nodes[2]
+		wantAlarms := func(want int) {
+			t.Helper()
+			time.Sleep(30 * time.Second)
+			all := slices.DeleteFunc(coreAt(survivor).Status(t.Context()).Conditions, func(c status.Condition) bool { return c.Name != "metadata-set-aside" })
+			if len(all) != want {
+				t.Fatalf("the alarms are %+v, want %d", all, want)
 			}
-			awaitProtection(t, survivor, "Any one machine")
-			wantAlarms(0)
-			survivor.Kill()
-			new(written).add(t, lost[0])
-			lost[0].Kill()
-			lost[1].Kill()
-			testkit.Must(t, survivor.Start(t.Context()))
-			recoverAt(t, survivor)
-			testkit.Must(t, errors.Join(lost[0].Start(t.Context()), lost[1].Start(t.Context())))
-			wantAlarms(0)
-			wantChoice(t, lost[0], survivor)
-			wantChoice(t, lost[1], survivor)
-			rejoinWaiting(t, survivor)
-			wantAlarms(2)
-			for _, n := range c.Nodes {
-				testkit.Must(t, errors.Join(n.Stop(), n.Start(t.Context())))
-			}
-			wantAlarms(2)
-		})
-	}
+		}
+		awaitProtection(t, survivor, "Any one machine")
+		wantAlarms(0)
+		survivor.Kill()
+		new(written).add(t, lost[0])
+		lost[0].Kill()
+		lost[1].Kill()
+		testkit.Must(t, survivor.Start(t.Context()))
+		recoverAt(t, survivor)
+		testkit.Must(t, errors.Join(lost[0].Start(t.Context()), lost[1].Start(t.Context())))
+		wantAlarms(0)
+		wantChoice(t, lost[0], survivor)
+		wantChoice(t, lost[1], survivor)
+		rejoinWaiting(t, survivor)
+		wantAlarms(2)
+		for _, n := range c.Nodes {
+			testkit.Must(t, errors.Join(n.Stop(), n.Start(t.Context())))
+		}
+		wantAlarms(2)
+	})
 }
 
 func TestRecoveryRepeatsTheSplitsThatItsCopyHasMissed(t *testing.T) {

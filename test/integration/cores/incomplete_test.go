@@ -16,7 +16,6 @@ import (
 	"cairn/server/core"
 	"cairn/storage/topology"
 	"cairn/test/testkit"
-	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/tier"
@@ -78,7 +77,7 @@ func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 	tier.Integration(t)
 	for name, last := range map[string]topology.GroupID{"system group": topology.SystemGroup, "range": topology.FirstRange} {
 		t.Run(name, func(t *testing.T) {
-			inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+			onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 				lost, survivor := c.Nodes[:2], c.Nodes[2]
 				var w written
 				w.add(t, survivor)
@@ -122,7 +121,7 @@ func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 
 func TestLostNodesBringBackAnUnrecoveredRangeWithoutRejectingTheSurvivor(t *testing.T) {
 	tier.Integration(t)
-	inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+	onMachinesWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(time.Minute)
 		lost := votersOf(c, topology.FirstRange)
 		survivor := nodesExcept(c.Nodes, lost...)[0]
@@ -147,7 +146,7 @@ func TestLostNodesBringBackAnUnrecoveredRangeWithoutRejectingTheSurvivor(t *test
 
 func TestDrivesThatReturnAfterARestartOfTheirLostNodesYield(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		lost, survivor := c.Nodes[:2], c.Nodes[2]
 		var w written
 		w.add(t, survivor)
@@ -169,7 +168,7 @@ func TestDrivesThatReturnAfterARestartOfTheirLostNodesYield(t *testing.T) {
 
 func TestLostDrivesOfRunningNodesYield(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		bare, survivor := c.Nodes[:2], c.Nodes[2]
 		var w written
 		w.add(t, survivor)
@@ -186,30 +185,10 @@ func TestLostDrivesOfRunningNodesYield(t *testing.T) {
 	})
 }
 
-func TestLostNodesYieldInFormatsWithoutEras(t *testing.T) {
-	tier.Integration(t)
-	for _, format := range []topology.Format{topology.Format1, topology.Format2} {
-		bubble.Test(t, func(t *testing.T) {
-			c := startInFormat(t, format, 1, 1, 1)
-			defer end(t, c)
-			awaitCopies(t, c)
-			lost, survivor := c.Nodes[:2], c.Nodes[2]
-			var w written
-			for range 2 {
-				loseAfterSnapshot(t, survivor, lost, func() { replaceReplicas(t, c, lost...) })
-				recoverAt(t, survivor)
-				w.add(t, survivor)
-				startNodes(t, lost)
-				wantOneHistory(t, c, w)
-			}
-		})
-	}
-}
-
 // These are the steps in docs/recovery.md.
 func TestClusterGoesBackToGivenUpDrivesIfTheSurvivorIsLost(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		bare, survivor := c.Nodes[:2], c.Nodes[2]
 		var w written
 		w.add(t, survivor)
@@ -232,10 +211,9 @@ func TestClusterGoesBackToGivenUpDrivesIfTheSurvivorIsLost(t *testing.T) {
 	})
 }
 
-// In format 4, the lost nodes keep a majority of replicas that the recovery cannot name.
 func TestSupersededNodesAcknowledgeNoWrite(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		lost, survivor := c.Nodes[:2], c.Nodes[2]
 		testkit.Must(t, putInline(t, survivor))
 		loseAfterSnapshot(t, survivor, lost, func() { replaceReplicas(t, c, lost...) })
@@ -286,7 +264,7 @@ func TestLostNodesBringBackARangeWithoutACopyAfterAnIncompleteRecovery(t *testin
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+			onMachinesWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 				time.Sleep(time.Minute)
 				voters := votersOf(c, topology.FirstRange)
 				survivor := nodesExcept(c.Nodes, voters...)[0]
@@ -313,7 +291,7 @@ func wantRefusedRecovery(t *testing.T, survivor *netcluster.Node) error {
 
 func TestRecoveryThatContinuesNoGroupRecordsNothing(t *testing.T) {
 	tier.Integration(t)
-	inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+	onMachinesWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(time.Minute)
 		lost := votersOf(c, topology.FirstRange)
 		survivor := nodesExcept(c.Nodes, lost...)[0]
@@ -332,7 +310,7 @@ func TestRecoveryThatContinuesNoGroupRecordsNothing(t *testing.T) {
 
 func TestPlanWarnsOfGivenUpNodesIfTheRecoveredCopyIsLost(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		lost, survivor := c.Nodes[:2], c.Nodes[2]
 		stopNodes(t, lost)
 		recoverAt(t, survivor)

@@ -53,7 +53,7 @@ func TestStoppedNodesTellTheSurvivorFromAFormerPrimary(t *testing.T) {
 
 func TestStoppedNodesShowTheRecoveryAfterAllNodesHaveRejoined(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		lost, survivor := c.Nodes[:2], c.Nodes[2]
 		stopNodes(t, lost)
 		began := time.Now()
@@ -69,7 +69,7 @@ func TestStoppedNodesShowTheRecoveryAfterAllNodesHaveRejoined(t *testing.T) {
 
 func TestStoppedNodesTellTheLastRecoveryFromAnEarlierOne(t *testing.T) {
 	tier.Integration(t)
-	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+	onMachinesWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(2 * time.Minute)
 		lost := votersOf(c, topology.SystemGroup)[:3]
 		stopNodes(t, lost)
@@ -91,7 +91,7 @@ func TestStoppedNodesTellTheLastRecoveryFromAnEarlierOne(t *testing.T) {
 
 func TestStoppedNodesTellASecondRecoveryFromTheAbandonedOne(t *testing.T) {
 	tier.Integration(t)
-	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+	onMachinesWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(2 * time.Minute)
 		lost := votersOf(c, topology.FirstRange)[:3]
 		stopNodes(t, lost)

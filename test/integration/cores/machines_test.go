@@ -339,7 +339,7 @@ func TestVotersMoveWhenAnUpgradedStoreGetsALevel(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		o := machines(t, false, 4, 1, 1)
 		o.Tune = func(tune *core.Tuning) {
-			tune.Controller.Format, tune.Controller.FinalizeAfter = topology.Format3, 5*time.Minute
+			tune.Controller.Format, tune.Controller.FinalizeAfter = topology.FormatOldest, 15*time.Minute
 		}
 		c := startMachines(t, o)
 		defer end(t, c)
@@ -359,7 +359,13 @@ func TestVotersMoveWhenAnUpgradedStoreGetsALevel(t *testing.T) {
 				return nil
 			})
 		}
-		awaitVoters(topology.Format3, 5)
+		wait.NoError(t, patience, func() error { // a store from before 0.4.0 has no level
+			from := at.Controller.Topology().Protection
+			to := from
+			to.Store = topology.Level{}
+			return at.Controller.SetProtection(t.Context(), from, to)
+		})
+		awaitVoters(topology.FormatOldest, 5)
 		awaitVoters(topology.FormatNewest, 5)
 		time.Sleep(5 * time.Minute) // the upgrade alone must not move them
 		awaitVoters(topology.FormatNewest, 5)
@@ -401,24 +407,6 @@ func TestTheLabelMetaIsRefused(t *testing.T) {
 			drives[0] = 1
 			if err := c.Nodes[0].Start(t.Context()); err != nil {
 				t.Fatal(err)
-			}
-		})
-	})
-	t.Run("before format 4", func(t *testing.T) {
-		bubble.Test(t, func(t *testing.T) {
-			o := machines(t, false, 1, witness)
-			o.Tune = func(tune *core.Tuning) {
-				tune.Controller.Format, tune.Controller.FinalizeAfter = topology.Format3, 24*time.Hour
-			}
-			c := newMachines(t, o)
-			defer end(t, c)
-			if err := c.Start(t.Context()); err != nil {
-				refused(t, err, "needs format 4")
-			} else {
-				awaitWarning(t, coreAt(c.Nodes[1]), "needs format 4")
-			}
-			if drives := coreAt(c.Nodes[0]).Controller.Topology().Drives; len(drives) != 1 {
-				t.Errorf("the store has recorded %v", drives)
 			}
 		})
 	})

@@ -29,28 +29,21 @@ import (
 	"cairn/test/testkit/wait"
 )
 
-// inBothFormats runs a test before and after the upgrade from 0.4.0 is final, on machines with one drive each.
-func inBothFormats(t *testing.T, machines int, test func(t *testing.T, c *netcluster.Cluster)) {
-	inBothFormatsWith(t, slices.Repeat([]int{1}, machines), func(t *testing.T, c *netcluster.Cluster) {
+// onMachines runs a test on machines with one drive each.
+func onMachines(t *testing.T, machines int, test func(t *testing.T, c *netcluster.Cluster)) {
+	onMachinesWith(t, slices.Repeat([]int{1}, machines), func(t *testing.T, c *netcluster.Cluster) {
 		awaitCopies(t, c)
 		test(t, c)
 	})
 }
 
-// inBothFormatsWith takes the drives of each machine, and does not wait for their replicas.
-func inBothFormatsWith(t *testing.T, drives []int, test func(t *testing.T, c *netcluster.Cluster)) {
-	for _, format := range []topology.Format{topology.Format4, topology.Format5} {
-		t.Run(fmt.Sprint("format", format), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
-				c := startInFormat(t, format, drives...)
-				defer end(t, c)
-				test(t, c)
-				if got := coreAt(running(c)[0]).Controller.Topology().Format; got != format {
-					t.Errorf("the store has format %d, want %d", got, format)
-				}
-			})
-		})
-	}
+// onMachinesWith takes the drives of each machine, and does not wait for their replicas.
+func onMachinesWith(t *testing.T, drives []int, test func(t *testing.T, c *netcluster.Cluster)) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startMachines(t, machines(t, false, drives...))
+		defer end(t, c)
+		test(t, c)
+	})
 }
 
 // awaitCopies waits until every node has a working replica of each group, and no other replica.
@@ -96,7 +89,7 @@ func TestRangeThatARecoveredSnapshotNeverKnewIsReplaced(t *testing.T) {
 	tier.Integration(t)
 	for name, again := range map[string]bool{"whole": false, "split again": true} {
 		t.Run(name, func(t *testing.T) {
-			inBothFormats(t, 2, func(t *testing.T, c *netcluster.Cluster) {
+			onMachines(t, 2, func(t *testing.T, c *netcluster.Cluster) {
 				a, b := c.Nodes[0], c.Nodes[1]
 				var w written
 				w.add(t, a)
@@ -140,7 +133,7 @@ func TestReplicasThatARecoveryCouldNotNameYield(t *testing.T) {
 	tier.Integration(t)
 	for name, cutOff := range map[string]bool{"restarted": false, "cut off": true} {
 		t.Run(name, func(t *testing.T) {
-			inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+			onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 				lost, survivor := c.Nodes[:2], c.Nodes[2]
 				var w written
 				w.add(t, survivor)
@@ -343,7 +336,7 @@ func TestLostNodesWaitForASurvivorThatRestarts(t *testing.T) {
 // The snapshot is older than an earlier recovery, so the second one begins the same era again.
 func TestLostNodesOfAnEarlierRecoveryAreASecondHistory(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		lost, survivor := c.Nodes[:2], c.Nodes[2]
 		putBack := snapshotOf(t, survivor, func(string) bool { return true })
 		awaitCopies(t, c)
@@ -371,54 +364,50 @@ func TestLostNodesOfAnEarlierRecoveryAreASecondHistory(t *testing.T) {
 // Neither history bans the replicas of the other.
 func TestFollowersOfARestoredStoreOutlastAnAbandonedRecovery(t *testing.T) {
 	tier.Integration(t)
-	for _, format := range []topology.Format{topology.Format4, topology.Format5} {
-		t.Run(fmt.Sprint("format", format), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
-				c := startInFormat(t, format, 1, 1, 1, 1)
-				defer end(t, c)
-				a := c.Nodes[0]
-				time.Sleep(time.Minute)
-				var w written
-				w.add(t, a)
-				from := backedUp(t, a)
-				voters := votersOf(c, topology.FirstRange)
-				x := voters[len(voters)-1]
-				for id := range coreAt(x).Groups.Ends() {
-					coreAt(x).Groups.Distrust(id, errors.New("stopped by the test"))
-				}
-				time.Sleep(2 * time.Minute)
-				if added := nodesExcept(votersOf(c, topology.FirstRange), voters...); len(added) > 0 {
-					x = added[0]
-				}
-				stopSystemReplica(x)
-				time.Sleep(2 * time.Minute)
-				if !slices.Contains(votersOf(c, topology.FirstRange), x) {
-					t.Fatalf("%s has %+v, want a new voter of the range", x.Name, coreAt(x).Groups.Status())
-				}
-				rest := nodesExcept(c.Nodes, x)
-				for _, n := range rest {
-					n.Kill()
-				}
-				recoverAt(t, x)
-				x.Kill()
-				for _, n := range rest[1:] {
-					loseMetadata(t, n, n.Dir+"/disk0")
-				}
-				testkit.Must(t, errors.Join(rest[1].Start(t.Context()), rest[2].Start(t.Context())))
-				time.Sleep(10 * time.Second)
-				testkit.Must(t, restoreMachine(t, c, a, from, backup.RestoreOptions{Replace: true, Lost: []string{string(x.Name)}}))
-				testkit.Must(t, a.Start(t.Context()))
-				time.Sleep(2 * time.Minute)
-				w.add(t, a)
-				testkit.Must(t, x.Start(t.Context()))
-				time.Sleep(2 * time.Minute)
-				if err := putInline(t, a); err != nil {
-					t.Fatalf("the restored store returns %v, want it to keep serving", err)
-				}
-				w.check(t, a)
-			})
-		})
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c := startMachines(t, machines(t, false, 1, 1, 1, 1))
+		defer end(t, c)
+		a := c.Nodes[0]
+		time.Sleep(time.Minute)
+		var w written
+		w.add(t, a)
+		from := backedUp(t, a)
+		voters := votersOf(c, topology.FirstRange)
+		x := voters[len(voters)-1]
+		for id := range coreAt(x).Groups.Ends() {
+			coreAt(x).Groups.Distrust(id, errors.New("stopped by the test"))
+		}
+		time.Sleep(2 * time.Minute)
+		if added := nodesExcept(votersOf(c, topology.FirstRange), voters...); len(added) > 0 {
+			x = added[0]
+		}
+		stopSystemReplica(x)
+		time.Sleep(2 * time.Minute)
+		if !slices.Contains(votersOf(c, topology.FirstRange), x) {
+			t.Fatalf("%s has %+v, want a new voter of the range", x.Name, coreAt(x).Groups.Status())
+		}
+		rest := nodesExcept(c.Nodes, x)
+		for _, n := range rest {
+			n.Kill()
+		}
+		recoverAt(t, x)
+		x.Kill()
+		for _, n := range rest[1:] {
+			loseMetadata(t, n, n.Dir+"/disk0")
+		}
+		testkit.Must(t, errors.Join(rest[1].Start(t.Context()), rest[2].Start(t.Context())))
+		time.Sleep(10 * time.Second)
+		testkit.Must(t, restoreMachine(t, c, a, from, backup.RestoreOptions{Replace: true, Lost: []string{string(x.Name)}}))
+		testkit.Must(t, a.Start(t.Context()))
+		time.Sleep(2 * time.Minute)
+		w.add(t, a)
+		testkit.Must(t, x.Start(t.Context()))
+		time.Sleep(2 * time.Minute)
+		if err := putInline(t, a); err != nil {
+			t.Fatalf("the restored store returns %v, want it to keep serving", err)
+		}
+		w.check(t, a)
+	})
 }
 
 // The survivor's copy of the system group has missed both a new node and a split, but its ranges have not.
@@ -472,7 +461,7 @@ func TestRangeThatWasBornOnADriveThatTheRecoveryNeverKnewServes(t *testing.T) {
 
 func TestLostNodesKeepTheLastCopiesOfARange(t *testing.T) {
 	tier.Integration(t)
-	inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+	onMachinesWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(time.Minute)
 		lost := votersOf(c, topology.FirstRange)
 		survivor := nodesExcept(c.Nodes, lost...)[0]
@@ -502,7 +491,7 @@ func TestLostNodesKeepTheLastCopiesOfARange(t *testing.T) {
 
 func TestDriveThatIsMountedAfterItsNodeHasRejoinedYields(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 2, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 2, func(t *testing.T, c *netcluster.Cluster) {
 		a, b := c.Nodes[0], c.Nodes[1]
 		var w written
 		w.add(t, a)
@@ -525,7 +514,7 @@ func TestDriveThatIsMountedAfterItsNodeHasRejoinedYields(t *testing.T) {
 
 func TestNodeThatHasRejoinedKeepsItsNewReplicas(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		lost, survivor := c.Nodes[:2], c.Nodes[2]
 		lost[0].Kill()
 		lost[1].Kill()
@@ -593,13 +582,8 @@ func driveOf(n *netcluster.Node, g topology.GroupID) topology.Drive {
 
 func TestNodeThatHasRejoinedCountsWithoutItsSystemReplica(t *testing.T) {
 	tier.Integration(t)
-	rejoinAndLoseSystemReplica(t, topology.Format2)
-	rejoinAndLoseSystemReplica(t, topology.FormatNewest)
-}
-
-func rejoinAndLoseSystemReplica(t *testing.T, format topology.Format) {
 	bubble.Test(t, func(t *testing.T) {
-		c := startInFormat(t, format, 2, 1, 1)
+		c := startMachines(t, machines(t, false, 2, 1, 1))
 		defer end(t, c)
 		time.Sleep(time.Minute)
 		a, b, survivor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
@@ -664,7 +648,7 @@ func TestRecoveryFinishesWithoutItsCaller(t *testing.T) {
 
 func TestRecoveryRightAfterTheLossDoesNotBlockTheNextOne(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		survivor := c.Nodes[slices.IndexFunc(c.Nodes, func(n *netcluster.Node) bool { return coreAt(n).Controller.LeadsSystem() })]
 		var lost []string
 		for _, n := range nodesExcept(c.Nodes, survivor) {

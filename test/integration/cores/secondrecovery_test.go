@@ -65,7 +65,7 @@ func TestLostNodesKeepTheirCopiesIfTheRecoveredOneIsLost(t *testing.T) {
 		"a range":    func(_ *testing.T, n *netcluster.Node) { stopFirstRange(n) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+			onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 				lost, survivor := c.Nodes[:2], c.Nodes[2]
 				var w written
 				w.add(t, survivor)
@@ -113,7 +113,7 @@ func TestSuspendedPrimaryServesNoOutdatedReads(t *testing.T) {
 
 func TestSurvivorOfAnAbandonedRecoveryBansNothingWithoutACopy(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		lost, survivor := c.Nodes[:2], c.Nodes[2]
 		stopNodes(t, lost)
 		recoverAt(t, survivor)
@@ -141,7 +141,7 @@ func TestOnlyTheLatestLostNodesBringBackARangeThatWasRecoveredBefore(t *testing.
 	tier.Integration(t)
 	for name, lose := range map[string]func(*testing.T, *netcluster.Node) (bringBack func()){"nodes": loseNode, "drives": loseOnlyDrive} {
 		t.Run(name, func(t *testing.T) {
-			inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+			onMachinesWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 				time.Sleep(time.Minute)
 				voters := votersOf(c, topology.FirstRange)
 				lostFirst, lostLast, survivor := voters[:2], voters[2], nodesExcept(c.Nodes, voters...)[0]
@@ -199,7 +199,7 @@ func loseOnlyDrive(t *testing.T, n *netcluster.Node) (bringBack func()) {
 
 func TestSurvivorWithoutItsDriveKeepsLostNodesOut(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		lost, survivor := c.Nodes[:2], c.Nodes[2]
 		stopNodes(t, lost)
 		recoverAt(t, survivor)
@@ -222,7 +222,7 @@ func TestSurvivorWithoutItsDriveKeepsLostNodesOut(t *testing.T) {
 func TestSurvivorOfAnAbandonedRecoveryRejoinsWithoutItsMetadata(t *testing.T) {
 	tier.Integration(t)
 	for _, machines := range []int{2, 3} {
-		inBothFormats(t, machines, func(t *testing.T, c *netcluster.Cluster) {
+		onMachines(t, machines, func(t *testing.T, c *netcluster.Cluster) {
 			lost, survivor := c.Nodes[:machines-1], c.Nodes[machines-1]
 			var w written
 			w.add(t, survivor)
@@ -250,7 +250,7 @@ func TestSurvivorOfAnAbandonedRecoveryRejoinsWithoutItsMetadata(t *testing.T) {
 
 func TestRestoreReplacesSuspendedCopies(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		lost, survivor := c.Nodes[:2], c.Nodes[2]
 		stopNodes(t, lost)
 		recoverAt(t, survivor)
@@ -271,7 +271,7 @@ func TestRestoreReplacesSuspendedCopies(t *testing.T) {
 
 func TestRestoredNodeWithoutItsDriveKeepsLostNodesOut(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		lost, n := c.Nodes[:2], c.Nodes[2]
 		from := backedUp(t, n)
 		stopNodes(t, c.Nodes)
@@ -296,7 +296,7 @@ func TestDrivesFromAbandonedErasTakeWrites(t *testing.T) {
 	unaware := func(t *testing.T, n *netcluster.Node) { testkit.Must(t, n.Start(t.Context())); recoverAt(t, n) }
 	for name, recoverAgain := range map[string]func(*testing.T, *netcluster.Node){"as documented": recoverOnGivenUp, "unaware": unaware} {
 		t.Run(name, func(t *testing.T) {
-			inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+			onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 				a, b, survivor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 				for _, lost := range [][]*netcluster.Node{{a, b}, {survivor}} {
 					stopNodes(t, lost)
@@ -322,7 +322,7 @@ func TestDrivesFromAbandonedErasTakeWrites(t *testing.T) {
 
 func TestLostNodesBringBackARangeThatASecondRecoveryLacks(t *testing.T) {
 	tier.Integration(t)
-	inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+	onMachinesWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(time.Minute)
 		voters := votersOf(c, topology.FirstRange)
 		chosen, survivor := nodesExcept(c.Nodes, voters...)[0], voters[2]
@@ -383,7 +383,7 @@ func TestGivenUpDriveKeepsItsCopiesUntilTheSecondRecovery(t *testing.T) {
 	tier.Integration(t)
 	for _, bansFrom := range []string{"node", "drive"} {
 		t.Run(bansFrom, func(t *testing.T) {
-			inBothFormatsWith(t, []int{2, 2, 2}, func(t *testing.T, c *netcluster.Cluster) {
+			onMachinesWith(t, []int{2, 2, 2}, func(t *testing.T, c *netcluster.Cluster) {
 				n := giveUpSecondDrive(t, c)
 				testkit.Must(t, n.FS().Rename(n.Dir+"/disk0", "/away"))
 				startForSecondRecovery(t, n)
@@ -409,7 +409,7 @@ func TestGivenUpDriveKeepsItsCopiesUntilTheSecondRecovery(t *testing.T) {
 
 func TestNodeUsesOnlyItsDrivesOfTheLatestGeneration(t *testing.T) {
 	tier.Integration(t)
-	inBothFormatsWith(t, []int{2, 2, 2}, func(t *testing.T, c *netcluster.Cluster) {
+	onMachinesWith(t, []int{2, 2, 2}, func(t *testing.T, c *netcluster.Cluster) {
 		n := giveUpSecondDrive(t, c)
 		markForSecondRecovery(t, n)
 		testkit.Must(t, n.Start(t.Context()))
@@ -428,7 +428,7 @@ func TestNodeUsesOnlyItsDrivesOfTheLatestGeneration(t *testing.T) {
 func TestRestoreKeepsItsWritesIfALostNodeRemembersALaterEra(t *testing.T) {
 	tier.Integration(t)
 	for _, machines := range []int{2, 3} {
-		inBothFormats(t, machines, func(t *testing.T, c *netcluster.Cluster) {
+		onMachines(t, machines, func(t *testing.T, c *netcluster.Cluster) {
 			lost, restored := c.Nodes[0], c.Nodes[1]
 			var w written
 			w.add(t, restored)
@@ -510,7 +510,7 @@ func TestRestoredNodeFollowsALaterRecoveryOnANodeThatHasRejoined(t *testing.T) {
 
 func TestSecondRecoveryFindsARunningNodeBesideASilentOne(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		lost, survivor := c.Nodes[:2], c.Nodes[2]
 		stopNodes(t, lost)
 		recoverAt(t, survivor)
@@ -545,7 +545,7 @@ func TestDriveReopensWhileItsNodeWaitsForASecondRecovery(t *testing.T) {
 
 func TestPlanOfASecondRecoveryLeadsToTheNewerCopy(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		waiting, newer, survivor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 		stopNodes(t, c.Nodes[:2])
 		recoverAt(t, survivor)
@@ -564,7 +564,7 @@ func TestPlanOfASecondRecoveryLeadsToTheNewerCopy(t *testing.T) {
 
 func TestPlanOfASecondRecoveryLeadsAwayFromAnOlderCopy(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		older, waiting, survivor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 		var w written
 		w.add(t, waiting)
@@ -592,7 +592,7 @@ func TestPlanOfASecondRecoveryLeadsAwayFromAnOlderCopy(t *testing.T) {
 
 func TestPlanOfASecondRecoveryPrefersASurvivorToLaterTimes(t *testing.T) {
 	tier.Integration(t)
-	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+	onMachinesWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(5 * time.Minute)
 		voters := votersOf(c, topology.SystemGroup)
 		lost := voters[:len(voters)/2+1]
@@ -619,7 +619,7 @@ func TestPlanOfASecondRecoveryPrefersASurvivorToLaterTimes(t *testing.T) {
 
 func TestStartingAllNodesFindsOneThatRejoinedUnnoticed(t *testing.T) {
 	tier.Integration(t)
-	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+	onMachinesWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
 		time.Sleep(time.Minute)
 		lost := votersOf(c, topology.SystemGroup)[:3]
 		survivors := nodesExcept(c.Nodes, lost...)
@@ -668,7 +668,7 @@ func TestNodeThatWasAddedAfterARecoveryKeepsItsWrites(t *testing.T) {
 
 func TestSurvivorWithoutMetadataRefersToARejoinedNode(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {
 		givenUp, rejoined, survivor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 		stopNodes(t, c.Nodes[:2])
 		recoverAt(t, survivor)

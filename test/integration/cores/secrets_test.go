@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/server/core"
 	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
@@ -17,19 +18,19 @@ import (
 func TestExportOfAnEarlierReleaseDoesNotSaveACluster(t *testing.T) {
 	tier.Integration(t)
 	harness.Unencrypted(t)
-	for _, format := range []topology.Format{topology.Format4, topology.Format5} {
-		bubble.Test(t, func(t *testing.T) {
-			c := startInFormat(t, format, 1)
-			defer end(t, c)
-			new(written).add(t, c.Nodes[0])
-			n := coreAt(c.Nodes[0])
-			_, err := n.Keys.Export(t.Context())
-			testkit.Must(t, err)
-			time.Sleep(10 * time.Second)
-			testkit.Must(t, n.Keys.NoteExport(t.Context(), time.Now(), nil))
-			if s := n.Status(t.Context()); s.Keys == nil || s.Keys.Exported == nil || len(s.Keys.Unsaved) > 0 || len(s.Secrets) != 1 || s.Secrets[0].Exported {
-				t.Errorf("in format %d, status has %+v and %+v, want an export that lacks the secret of the nodes", format, s.Keys, s.Secrets)
-			}
-		})
-	}
+	bubble.Test(t, func(t *testing.T) {
+		o := machines(t, false, 1)
+		o.Tune = func(tune *core.Tuning) { tune.Controller.Format = topology.Format4 }
+		c := startMachines(t, o)
+		defer end(t, c)
+		new(written).add(t, c.Nodes[0])
+		n := coreAt(c.Nodes[0])
+		_, err := n.Keys.Export(t.Context())
+		testkit.Must(t, err)
+		time.Sleep(10 * time.Second)
+		testkit.Must(t, n.Keys.NoteExport(t.Context(), time.Now(), nil))
+		if s := n.Status(t.Context()); s.Keys == nil || s.Keys.Exported == nil || len(s.Keys.Unsaved) > 0 || len(s.Secrets) != 1 || s.Secrets[0].Exported {
+			t.Errorf("status has %+v and %+v, want an export that lacks the secret of the nodes", s.Keys, s.Secrets)
+		}
+	})
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/server/config"
-	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/topology"
@@ -36,7 +35,7 @@ type reinstalled struct {
 }
 
 // beginReinstalled starts machines in their own zones, with these numbers of drives.
-func beginReinstalled(t *testing.T, format topology.Format, drives ...int) *reinstalled {
+func beginReinstalled(t *testing.T, drives ...int) *reinstalled {
 	c, o := &reinstalled{}, machines(t, true, drives...)
 	configure := o.Config
 	o.Config = func(cfg *config.Config) {
@@ -44,7 +43,6 @@ func beginReinstalled(t *testing.T, format topology.Format, drives ...int) *rein
 			c.change(cfg)
 		}
 	}
-	o.Tune = func(tune *core.Tuning) { tune.Controller.Format = format }
 	c.Cluster = startMachines(t, o)
 	time.Sleep(3 * time.Minute) // until the layout uses all machines
 	c.add(t, c.Nodes[0])
@@ -144,7 +142,7 @@ func TestReinstalledMachineSucceedsItsNode(t *testing.T) {
 	for name, drives := range map[string][]int{"three zones": {2, 2, 2}, "witness": {2, 2, witness}, moved: {2, 2, 2}} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				c := beginReinstalled(t, topology.FormatNewest, drives...)
+				c := beginReinstalled(t, drives...)
 				defer end(t, c.Cluster)
 				a, b := c.Nodes[0], c.Nodes[1]
 				groups, shards := schemes(t, b, a)
@@ -199,7 +197,7 @@ func TestEmptyMachinesSucceedTheNodesThatARecoveryHasGivenUp(t *testing.T) {
 	for name, drives := range map[string][]int{"two machines": {1, 1}, "three machines": {1, 1, 1}} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				c := beginReinstalled(t, topology.FormatNewest, drives...)
+				c := beginReinstalled(t, drives...)
 				defer end(t, c.Cluster)
 				lost, survivor := c.Nodes[:len(drives)-1], c.Nodes[len(drives)-1]
 				for _, n := range lost {
@@ -224,7 +222,7 @@ func TestEmptyMachinesSucceedTheNodesThatARecoveryHasGivenUp(t *testing.T) {
 func TestReinstalledSystemKeepsTheDataOfItsDrives(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, topology.FormatNewest, 2, 2, 2)
+		c := beginReinstalled(t, 2, 2, 2)
 		defer end(t, c.Cluster)
 		a, b := c.Nodes[0], c.Nodes[1]
 		_, err := coreAt(a).Protect(t.Context(), status.ProtectRequest{Level: "none", Lower: true})
@@ -259,7 +257,7 @@ func compareIDs(a, b storage.DriveID) int { return slices.Compare(a[:], b[:]) }
 func TestReplacedDrivesDoNotDisplaceTheSuccessor(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, topology.FormatNewest, 1, 1, 1)
+		c := beginReinstalled(t, 1, 1, 1)
 		defer end(t, c.Cluster)
 		a, b := c.Nodes[0], c.Nodes[1]
 		predecessor := c.empty(t, a)
@@ -276,7 +274,7 @@ func TestReplacedDrivesDoNotDisplaceTheSuccessor(t *testing.T) {
 func TestEmptyMachineDoesNotGiveUpANodeThatReboots(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, topology.FormatNewest, 1, 1, 1)
+		c := beginReinstalled(t, 1, 1, 1)
 		defer end(t, c.Cluster)
 		a, b := c.Nodes[0], c.Nodes[1]
 		disks := c.empty(t, a)
@@ -293,7 +291,7 @@ func TestEmptyMachineDoesNotGiveUpANodeThatReboots(t *testing.T) {
 func TestSuccessorOfALongLostNodeFirstGivesNotice(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, topology.FormatNewest, 1, 1, 1)
+		c := beginReinstalled(t, 1, 1, 1)
 		defer end(t, c.Cluster)
 		c.empty(t, c.Nodes[0])
 		time.Sleep(6 * time.Minute)
@@ -308,7 +306,7 @@ func TestSuccessorOfALongLostNodeFirstGivesNotice(t *testing.T) {
 func TestSuccessorThatCouldLoseDataIsHeld(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, topology.FormatNewest, 1, 1, 1)
+		c := beginReinstalled(t, 1, 1, 1)
 		defer end(t, c.Cluster)
 		_, err := coreAt(c.Nodes[0]).Protect(t.Context(), status.ProtectRequest{Level: "none", Lower: true})
 		testkit.Must(t, err)
@@ -330,7 +328,7 @@ func TestSuccessorThatCouldLoseDataIsHeld(t *testing.T) {
 func TestSuccessorNeedsTheZoneButNotAllDrives(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, topology.FormatNewest, 2, 2, 2)
+		c := beginReinstalled(t, 2, 2, 2)
 		defer end(t, c.Cluster)
 		a, b := c.Nodes[0], c.Nodes[1]
 		c.empty(t, a)
@@ -435,21 +433,10 @@ func TestSuccessorWithOtherDirectoriesGivesUpNoDriveForTheSystemDisk(t *testing.
 	}
 }
 
-func TestNoSuccessorBeforeTheUpgradeIsFinal(t *testing.T) {
-	tier.Integration(t)
-	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, topology.Format5, 1, 1, 1)
-		defer end(t, c.Cluster)
-		c.empty(t, c.Nodes[0])
-		time.Sleep(6 * time.Minute)
-		c.wantHeld(t, c.Nodes[0], c.Nodes[1], "the upgrade is not finalized")
-	})
-}
-
 func TestReinstalledPrimarySucceedsItsNodeAfterARecovery(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := beginReinstalled(t, topology.FormatNewest, 1, 1)
+		c := beginReinstalled(t, 1, 1)
 		defer end(t, c.Cluster)
 		a, b := c.Nodes[0], c.Nodes[1]
 		awaitSecondary(t, b)

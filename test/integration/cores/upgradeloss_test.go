@@ -18,17 +18,15 @@ import (
 )
 
 // TestNodeIsLostDuringAnUpgrade loses one of three nodes permanently before the upgrade is finalized. It must be
-// possible to remove the node, and that must not prevent the upgrade: the first release cannot remove a node whose
-// positions have no other drive in their zone.
+// possible to remove the node, and that must not prevent the upgrade.
 func TestNodeIsLostDuringAnUpgrade(t *testing.T) {
 	tier.Integration(t)
 	for _, c := range []struct {
 		from, to topology.Format
 		after    time.Duration // Config.FinalizeAfter
 	}{
-		{topology.Format1, topology.FormatNewest, 5 * time.Minute},
-		{topology.Format2, topology.FormatNewest, 5 * time.Minute},
-		{topology.Format2, topology.Format2, 24 * time.Hour}, // the removal needs no newer format
+		{topology.FormatOldest, topology.FormatNewest, 5 * time.Minute},
+		{topology.FormatOldest, topology.FormatOldest, 24 * time.Hour}, // the removal needs no newer format
 	} {
 		t.Run(fmt.Sprintf("format %d to %d", c.from, c.to), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
