@@ -25,7 +25,7 @@
 //	  linkWatcher     links.go             watches and probes the links to other nodes
 //	  excluder        exclusion*.go        excludes nodes with faulty links, hands over unreachable groups
 //	  histories       histories*.go        compares generations with other nodes, holds writes, and rejoins
-//	  sessions        sessions*.go         renews and grants sessions, rejects impostors, raises the format
+//	  sessions        sessions*.go         renews and grants sessions, rejects impostors, converts and raises the format
 //	  witnesses       witnesses.go         sends checkpoints to other nodes
 //	Cluster decisions
 //	  placer          placer*.go           placement groups: growth, balancing, reencoding and removals

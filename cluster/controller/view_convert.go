@@ -22,7 +22,7 @@ func (cv *clusterView) convert(ctx context.Context, t *topology.Topology) error 
 	cv.log.Info("converted store of an earlier release", "from", t.Format, "format", topology.FormatOldest)
 	if upgrade.PausesMoves(t) {
 		cv.log.Warn("data movement paused, because colder classes may get more parity and take more space: " +
-			"read \"Stores of earlier releases\" in CHANGELOG.md, then run 'cairn cluster resume'")
+			"read \"Colder classes of earlier releases\" in CHANGELOG.md, then run 'cairn cluster resume'")
 	}
 	return nil
 }

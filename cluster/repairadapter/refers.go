@@ -2,13 +2,11 @@ package repairadapter
 
 import (
 	"context"
-	"slices"
 
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/repair/garbage"
 	"cairn/storage/topology"
 )
 
@@ -60,27 +58,11 @@ func (m Meta) garbageNames(
 			return err
 		}
 		parent = topology.GroupID(info.Descriptor.GetParent())
-		if names, err = v.Refers(storage.Owner{}, chunk); !errs.Is(err, errs.WrongRange) {
-			return err
-		}
-		names = false // its leader runs the first version of cairn, which does not support queries about garbage alone
-		for at := (garbage.ID{}); !names; {
-			rows, err := v.Garbage(at.Seq, at.N, garbagePageRows)
-			if err != nil || len(rows) == 0 {
-				return err
-			}
-			for _, r := range rows {
-				names = names || slices.ContainsFunc(r.Row.GetChunks(), func(c *metapb.ChunkRef) bool { return string(c.GetId()) == string(chunk[:]) })
-			}
-			last := rows[len(rows)-1]
-			at = garbage.ID{Seq: last.Seq, N: last.N}
-		}
-		return nil
+		names, err = v.Refers(storage.Owner{}, chunk)
+		return err
 	})
 	return parent, names, err
 }
-
-const garbagePageRows = 1000
 
 // Ref implements repair.Referrer.
 func (m Meta) Ref(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) (ref *metapb.ChunkRef, err error) {

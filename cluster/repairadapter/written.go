@@ -6,7 +6,6 @@ import (
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/storage/base/errs"
 	"cairn/storage/placement"
 	"cairn/storage/repair"
 )
@@ -111,11 +110,7 @@ func (m Meta) VersionOf(ctx context.Context, owner storage.Owner) (row *metapb.O
 // Holder implements repair.ReencoderMeta.
 func (m Meta) Holder(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) (holder *metapb.RepairRow, err error) {
 	err = m.Client.Read(ctx, owner.Bucket, owner.Key, func(v rangestate.Reader) (err error) {
-		var ref *metapb.ChunkRef
-		ref, holder, err = v.FindHolder(owner, chunk)
-		if err == nil && ref != nil && holder == nil {
-			err = errs.New(errs.Unavailable, "lift", string(owner.Key), "the range is led by a node of an older release")
-		}
+		_, holder, err = v.FindHolder(owner, chunk)
 		return err
 	})
 	return holder, err

@@ -36,11 +36,9 @@ import (
 func TestDocsKubernetesCommandsWork(t *testing.T) {
 	programs := kubePrograms(t)
 	first, _, next := releases(t)
-	oldImage, oldManifests := previousRelease(t)
-	cluster := startKubernetes(t, programs, oldImage, filepath.Join(first, "cairn-0.1.0-image-amd64.tar"), filepath.Join(next, "cairn-"+nextVersion+"-image-amd64.tar"))
+	cluster := startKubernetes(t, programs, filepath.Join(first, "cairn-0.1.0-image-amd64.tar"), filepath.Join(next, "cairn-"+nextVersion+"-image-amd64.tar"))
 	cluster.do("mkdir packaging")
 	run(t, "docker", "cp", "../../../packaging/kubernetes", cluster.id+":/srv/packaging/")
-	run(t, "docker", "cp", oldManifests, cluster.id+":/srv/previous.yaml")
 	for _, file := range []string{first + "/cairn-0.1.0.tgz", next + "/cairn-" + nextVersion + ".tgz", next + "/cairn-" + nextVersion + "-kubernetes.yaml"} {
 		run(t, "docker", "cp", file, cluster.id+":/srv/")
 	}
@@ -72,23 +70,8 @@ func TestDocsKubernetesCommandsWork(t *testing.T) {
 		k.loseVolume()
 		k.uninstall(stop)
 	})
-	scenario("switch", (*kubeOperator).switchToChart)
 	scenario("single", (*kubeOperator).onePod)
 	scenario("plain", (*kubeOperator).withoutZones)
-}
-
-// previousRelease builds the image and the manifests of the last release that had no chart.
-func previousRelease(t *testing.T) (image, manifests string) {
-	t.Helper()
-	clone, out := t.TempDir(), filepath.Join(t.TempDir(), "out")
-	run(t, "git", "clone", "-q", "--shared", "--no-tags", testkit.RepoPath(), clone)
-	run(t, "git", "-C", clone, "checkout", "-q", "-b", "previous", "420e29bb")
-	run(t, "git", "-C", clone, "tag", "v0.3.0")
-	// Its packaging command has no --toolchain, and would download a compiler.
-	run(t, "sed", "-i", `s/:= toolchain(tree)/:= "local", error(nil)/`, filepath.Join(clone, "packaging", "release.go"))
-	run(t, "env", "GOTOOLCHAIN=local", "go", "run", "-C", filepath.Join(clone, "packaging"), ".", "--source", clone, "--out", out,
-		"--targets", "linux/amd64")
-	return filepath.Join(out, "cairn-0.3.0-image-amd64.tar"), filepath.Join(out, "cairn-0.3.0-kubernetes.yaml")
 }
 
 // kubeOperator follows the manual.
@@ -336,28 +319,6 @@ func (k *kubeOperator) loseVolume() {
 	time.Sleep(5 * time.Minute) // the documented wait for the predecessor
 	k.allReady(6)
 	k.wantNodes(6, 3)
-}
-
-// switchToChart begins with the image and the manifests of the previous release.
-func (k *kubeOperator) switchToChart() {
-	k.follow("kubectl -n cairn apply -f previous.yaml")
-	k.allReady(6)
-	const volumes = "kubectl -n cairn get pvc data-cairn-{0..4} -o 'jsonpath={.items[*].spec.volumeName}'"
-	before := k.do(volumes)
-	k.connect()
-	testkit.Must(k.t, k.store().CreateBucket(k.t.Context()))
-	stop := k.clients()
-	k.upgrade("switch", 6)
-	k.wantApplied()
-	k.removing.Store(true)
-	k.leave("switch leave", "cairn-first-0")
-	k.follow(k.block("switch delete"))
-	k.wantVersion()
-	stop()
-	k.wantData()
-	if after := k.do(volumes); after != before {
-		k.t.Errorf("want the volumes %s, got %s", before, after)
-	}
 }
 
 // onePod installs the manual's single pod with drives, TLS and the console. Helm waits for the Job.
