@@ -7,6 +7,9 @@
 // accepts writes. If there are several addresses, or several hosts for a name, the package finds
 // that server, and searches again after every failure that the rows did not cause.
 //
+// The package uses only the driver's low level, and sends all values as text. The high level would add seconds to
+// every first build. No statement has a name, because poolers between cairn and the server may lose those.
+//
 // # NUL characters
 //
 // PostgreSQL cannot store NUL in text. In a key, it is written as the six characters \u0000, both
@@ -14,14 +17,15 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -111,10 +115,13 @@ func (c Config) Validate() error {
 // table returns the quoted name.
 func (c Config) table() string {
 	if c.Schema == "" {
-		return pgx.Identifier{c.Table}.Sanitize()
+		return quote(c.Table)
 	}
-	return pgx.Identifier{c.Schema, c.Table}.Sanitize()
+	return quote(c.Schema) + "." + quote(c.Table)
 }
+
+// quote returns a name as an identifier of SQL. Validate has refused names with NUL.
+func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
 // CreateSQL returns the statement that creates the table.
 func (c Config) CreateSQL() string {
@@ -127,9 +134,16 @@ func (c Config) insertSQL() string {
 		"VALUES ($1::text, $2::timestamptz, $3::text, $4::text, $5::text, $6::text::jsonb) ON CONFLICT (id) DO NOTHING"
 }
 
+// values returns the parameters of insertSQL for a message.
+func values(m target.Message) [][]byte {
+	eventTime := m.Time.UTC().Truncate(time.Microsecond).Format(time.RFC3339Nano) // the server would round
+	return [][]byte{[]byte(m.ID), []byte(eventTime), []byte(m.Bucket), []byte(text(m.Key)), []byte(m.Event), []byte(document(m.Body))}
+}
+
 // driver returns the driver's configuration. It uses nothing from the environment or from files of the process's user.
-func (c Config) driver() (*pgx.ConnConfig, error) {
-	d, err := pgx.ParseConfig("host=localhost port=5432 user=cairn dbname=cairn sslmode=disable passfile=/dev/null target_session_attrs=read-write")
+func (c Config) driver() (*pgconn.Config, error) {
+	d, err := pgconn.ParseConfig(
+		"host=localhost port=5432 user=cairn dbname=cairn sslmode=disable passfile=/dev/null target_session_attrs=read-write")
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +175,6 @@ func (c Config) driver() (*pgx.ConnConfig, error) {
 		f.SetMaxBodyLen(answerMax)
 		return f
 	}
-	d.DefaultQueryExecMode = pgx.QueryExecModeExec // without named statements, which poolers between cairn and the server may lose
 	return d, nil
 }
 
@@ -183,9 +196,9 @@ func Open(c Config) (target.Target, error) {
 
 type database struct {
 	config Config
-	driver *pgx.ConnConfig
-	turn   *target.Lock // protects the fields below
-	conn   *pgx.Conn    // nil if there is no connection
+	driver *pgconn.Config
+	turn   *target.Lock   // protects the fields below
+	conn   *pgconn.PgConn // nil if there is no connection
 }
 
 // Send inserts the batch in one transaction. If a row is rejected because of its contents, Send inserts the rows before
@@ -274,27 +287,38 @@ func (d *database) insert(ctx context.Context, batch []target.Message) (bad int,
 	if err != nil {
 		return 0, err
 	}
-	tx, err := conn.Begin(ctx)
-	if err != nil {
+	if err := conn.Exec(ctx, "begin").Close(); err != nil {
 		return 0, err
 	}
-	rows := new(pgx.Batch)
+	rows := new(pgconn.Batch)
 	insert := d.config.insertSQL()
 	for _, m := range batch {
-		rows.Queue(insert, m.ID, m.Time.UTC(), m.Bucket, text(m.Key), m.Event, document(m.Body))
+		rows.ExecParams(insert, values(m), nil, nil, nil)
 	}
-	results := tx.SendBatch(ctx, rows)
-	bad = -1
-	for i := range batch {
-		if _, err = results.Exec(); err != nil {
-			bad = i
-			break
-		}
+	inserted, err := conn.ExecBatch(ctx, rows).ReadAll()
+	bad = slices.IndexFunc(inserted, func(r *pgconn.Result) bool { return r.Err != nil })
+	if bad < 0 && len(inserted) < len(batch) {
+		bad = len(inserted)
+		err = cmp.Or(err, errors.New("the response omits a row of the batch"))
 	}
-	if err = errors.Join(err, results.Close()); err != nil {
-		return bad, errors.Join(err, tx.Rollback(ctx))
+	if err != nil {
+		return bad, errors.Join(err, d.endTransaction(ctx, "rollback"))
 	}
-	return -1, tx.Commit(ctx)
+	return -1, d.endTransaction(ctx, "commit")
+}
+
+// endTransaction runs the statement commit or rollback. It closes the connection if the transaction may still be open.
+func (d *database) endTransaction(ctx context.Context, statement string) error {
+	const idle = 'I' // the status of a connection without a transaction
+	results, err := d.conn.Exec(ctx, statement).ReadAll()
+	if d.conn.TxStatus() != idle {
+		d.drop()
+	}
+	rolledBack := slices.ContainsFunc(results, func(r *pgconn.Result) bool { return r.CommandTag.String() == "ROLLBACK" })
+	if statement == "commit" && rolledBack {
+		return errors.New("the server has rolled the transaction back")
+	}
+	return err
 }
 
 // text returns a key in a form that the database can store: invalid UTF-8 becomes U+FFFD, and NUL becomes an escape.
@@ -314,12 +338,12 @@ func document(body []byte) string {
 
 // connected returns the connection. It creates a new one if the last one is closed: the driver closes it when a call is
 // interrupted.
-func (d *database) connected(ctx context.Context) (*pgx.Conn, error) {
+func (d *database) connected(ctx context.Context) (*pgconn.PgConn, error) {
 	if d.conn != nil && !d.conn.IsClosed() {
 		return d.conn, nil
 	}
 	var err error
-	d.conn, err = pgx.ConnectConfig(ctx, d.driver)
+	d.conn, err = pgconn.ConnectConfig(ctx, d.driver)
 	return d.conn, err
 }
 
@@ -341,8 +365,8 @@ func (d *database) create(ctx context.Context) error {
 	return createTable(ctx, conn, d.config)
 }
 
-func createTable(ctx context.Context, conn *pgx.Conn, c Config) error {
-	_, err := conn.Exec(ctx, c.CreateSQL())
+func createTable(ctx context.Context, conn *pgconn.PgConn, c Config) error {
+	err := conn.Exec(ctx, c.CreateSQL()).Close()
 	if s := state(err); s == duplicateTable || s == uniqueConflict {
 		return nil // another node has created it first
 	}
@@ -358,7 +382,7 @@ func (d *database) Check(ctx context.Context) error {
 	d.turn.Release()
 	ctx, cancel := context.WithTimeout(ctx, d.config.Timeout)
 	defer cancel()
-	conn, err := pgx.ConnectConfig(ctx, d.driver)
+	conn, err := pgconn.ConnectConfig(ctx, d.driver)
 	if err != nil {
 		if errors.Is(err, pgconn.ErrReadOnlyConnection) {
 			return d.fault(err)
@@ -384,13 +408,14 @@ func (d *database) Check(ctx context.Context) error {
 	}
 }
 
-func plan(ctx context.Context, conn *pgx.Conn, c Config) error {
-	_, err := conn.Exec(ctx, "EXPLAIN "+c.insertSQL(), "", time.Unix(0, 0).UTC(), "", "", "", "{}")
+func plan(ctx context.Context, conn *pgconn.PgConn, c Config) error {
+	empty := target.Message{Time: time.Unix(0, 0), Body: []byte("{}")}
+	_, err := conn.ExecParams(ctx, "EXPLAIN "+c.insertSQL(), values(empty), nil, nil, nil).Close()
 	return err
 }
 
 // end closes the connection in an orderly way if this is possible immediately.
-func end(conn *pgx.Conn) {
+func end(conn *pgconn.PgConn) {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	_ = conn.Close(ctx) // nothing is in progress, so an error does not matter

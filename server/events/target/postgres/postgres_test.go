@@ -87,7 +87,7 @@ func TestDriver(t *testing.T) {
 	}
 	params := map[string]string{"application_name": "cairn", "client_encoding": "UTF8"}
 	if d.TLSConfig != nil || len(d.Fallbacks) != 0 || d.ValidateConnect == nil || !maps.Equal(d.RuntimeParams, params) {
-		t.Errorf("%+v", d.Config)
+		t.Errorf("%+v", d)
 	}
 	c.TLS = &dialtls.Config{}
 	if d, err = c.driver(); err != nil || d.TLSConfig.ServerName != "db.example.com" || c.TLS.ServerName != "" {

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"cairn/server/events/target"
 	"cairn/server/netutil/dialtls"
@@ -36,27 +36,30 @@ type suite struct {
 // exec runs a statement as the superuser.
 func (s *suite) exec(t *testing.T, sql string) {
 	t.Helper()
-	s.with(t, func(conn *pgx.Conn) error {
-		_, err := conn.Exec(t.Context(), sql)
-		return err
-	})
+	s.with(t, func(conn *pgconn.PgConn) error { return conn.Exec(t.Context(), sql).Close() })
 }
 
 // text returns the result of a query for a single text value.
 func (s *suite) text(t *testing.T, sql string) (value string) {
 	t.Helper()
-	s.with(t, func(conn *pgx.Conn) error { return conn.QueryRow(t.Context(), sql).Scan(&value) })
+	s.with(t, func(conn *pgconn.PgConn) error {
+		result := conn.ExecParams(t.Context(), sql, nil, nil, nil, nil).Read()
+		if result.Err == nil {
+			value = string(result.Rows[0][0])
+		}
+		return result.Err
+	})
 	return value
 }
 
-func (s *suite) with(t *testing.T, do func(*pgx.Conn) error) {
+func (s *suite) with(t *testing.T, do func(*pgconn.PgConn) error) {
 	t.Helper()
 	d, err := s.config.driver()
 	if err != nil {
 		t.Fatal(err)
 	}
 	d.ValidateConnect = nil // also for servers that accept no writes
-	conn, err := pgx.ConnectConfig(t.Context(), d)
+	conn, err := pgconn.ConnectConfig(t.Context(), d)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -314,14 +317,14 @@ func testReadOnly(t *testing.T, s *suite) {
 			t.Errorf("nobody looks for the new primary: %d, %v", n, err)
 		}
 	}
-	s.with(t, func(conn *pgx.Conn) error {
-		if _, err := conn.Exec(t.Context(), "SET default_transaction_read_only = off"); err != nil {
+	s.with(t, func(conn *pgconn.PgConn) error {
+		if err := conn.Exec(t.Context(), "SET default_transaction_read_only = off").Close(); err != nil {
 			return err
 		}
-		if _, err := conn.Exec(t.Context(), "ALTER SYSTEM RESET default_transaction_read_only"); err != nil {
+		if err := conn.Exec(t.Context(), "ALTER SYSTEM RESET default_transaction_read_only").Close(); err != nil {
 			return err
 		}
-		_, err := conn.Exec(t.Context(), "SELECT pg_reload_conf()")
+		err := conn.Exec(t.Context(), "SELECT pg_reload_conf()").Close()
 		return err
 	})
 }
@@ -388,19 +391,15 @@ func testCut(t *testing.T, s *suite) {
 	if n, err := to.Send(t.Context(), messages(2)); n != 2 || err != nil {
 		t.Fatal(n, err)
 	}
-	s.with(t, func(conn *pgx.Conn) error {
-		tx, err := conn.Begin(t.Context())
-		if err != nil {
-			return err
-		}
-		if _, err := tx.Exec(t.Context(), "LOCK TABLE cut"); err != nil {
+	s.with(t, func(conn *pgconn.PgConn) error {
+		if err := conn.Exec(t.Context(), "BEGIN; LOCK TABLE cut").Close(); err != nil {
 			return err
 		}
 		short := s.open(t, func(c *Config) { c.Table, c.Timeout = "cut", 2*time.Second }) // this also covers connecting, on a busy machine
 		if n, err := short.Send(t.Context(), messages(3)); n != 0 || !errors.Is(err, context.DeadlineExceeded) || isRejected(err) {
 			t.Error(n, err)
 		}
-		if err := tx.Rollback(t.Context()); err != nil {
+		if err := conn.Exec(t.Context(), "ROLLBACK").Close(); err != nil {
 			return err
 		}
 		if n, err := short.Send(t.Context(), messages(3)); n != 3 || err != nil {
