@@ -23,7 +23,7 @@ func awsCLIs(t *testing.T) map[string]string {
 	t.Helper()
 	found := map[string]string{}
 	for _, cli := range []string{"aws", "/usr/bin/aws", "/usr/local/bin/aws", fromPyPI("aws")} {
-		out, err := exec.Command(cli, "--version").CombinedOutput()
+		out, err := probeOnce(cli, "--version")
 		if m := regexp.MustCompile(`aws-cli/(\d+)\.`).FindSubmatch(out); err == nil && m != nil && found[string(m[1])] == "" {
 			found[string(m[1])] = cli
 			t.Logf("%s: %s", cli, strings.TrimSpace(string(out)))

@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -45,12 +46,28 @@ func lockThread(fn func()) {
 	fn() // the thread ends with the goroutine
 }
 
+// probes has the output of each command line that has succeeded in probeOnce.
+var probes sync.Map
+
+// probeOnce runs a program only until it has succeeded, because aws-cli needs a second even to print its version.
+func probeOnce(name string, args ...string) ([]byte, error) {
+	line := name + " " + strings.Join(args, " ")
+	if out, ok := probes.Load(line); ok {
+		return out.([]byte), nil
+	}
+	out, err := exec.Command(name, args...).CombinedOutput()
+	if err == nil {
+		probes.Store(line, out)
+	}
+	return out, err
+}
+
 // tool finds a program that works: the first candidate that runs with the probe's arguments.
 func tool(t *testing.T, packages string, probe []string, candidates ...string) string {
 	t.Helper()
 	var tried []string
 	for _, c := range candidates {
-		out, err := exec.Command(c, probe...).CombinedOutput()
+		out, err := probeOnce(c, probe...)
 		if err == nil {
 			return c
 		}

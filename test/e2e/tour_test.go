@@ -209,7 +209,7 @@ func awsPath(t *testing.T) (path string, knowsEndpoint bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command(path, "--version").CombinedOutput()
+	out, err := probeOnce(awsTool(t), "--version")
 	if err != nil {
 		t.Fatal(err)
 	}

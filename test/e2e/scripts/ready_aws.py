@@ -7,6 +7,7 @@ descriptors that are to be its standard input, output and error. A fresh process
 closes the connection before ends the command.
 """
 
+import gc
 import json
 import os
 import runpy
@@ -80,6 +81,9 @@ def main():
     listener = socket.socket(fileno=os.dup(0))
     threading.Thread(target=until_left, daemon=True).start()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+    # Otherwise, each command spends a sixth of its time on looking for garbage among the modules and their data.
+    gc.freeze()
+    gc.set_threshold(200_000)
     while True:
         conn, _ = listener.accept()
         if os.fork() == 0:
