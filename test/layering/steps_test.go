@@ -25,7 +25,7 @@ type stepCommand struct {
 }
 
 var stepCommands = sync.OnceValues(func() (all []stepCommand, err error) {
-	const script = "test/scripts/slow-tests.sh"
+	const script = "test/scripts/package-tests.sh"
 	rules, err := exec.Command("bash", testkit.RepoPath(script), "--print").Output()
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (c stepCommand) selects(dir string, test testSource) bool {
 			return false
 		}
 	}
-	return test.runsIn(c.Tier)
+	return test.runsIn(c.Tier) || (slices.Contains(c.Slow, name) && test.runsIn("integration"))
 }
 
 // outsideCI returns the reason why .ci/run may not run the test, or "".
@@ -102,7 +102,7 @@ func TestEveryTestHasAStepAndEveryStepHasTests(t *testing.T) {
 			case !found:
 				t.Errorf("no step runs %s %s: add it to .ci/steps or .ci/searches", dir, name)
 			case !always && needsOnlyGo && test.runsIn("ci") && !strings.HasPrefix(dir, "packaging"):
-				t.Errorf("CI does not run %s %s for every change: add its package to the step suites", dir, name)
+				t.Errorf("CI does not run %s %s for every change: begin it with tier.CI, or with no tier", dir, name)
 			case !released && (needsOnlyGo || test.constraint == "e2e") && !test.calls("tier.Release"):
 				t.Errorf("the release check does not run %s %s: add its package to a step of .ci/steps", dir, name)
 			}
@@ -124,8 +124,8 @@ func TestEveryTestHasAStepAndEveryStepHasTests(t *testing.T) {
 func TestCIAndTheReleaseCheckArePlannedWithinTheirLimits(t *testing.T) {
 	table, err := steps.Load(testkit.RepoPath())
 	testkit.Must(t, err)
-	if chosen, _ := table.ForChange(nil); steps.Total(chosen) > table.Budget {
-		t.Errorf("the steps for every change take %v, want at most %v", steps.Total(chosen), table.Budget)
+	if chosen, _ := table.ForChange(nil); steps.Overlapped(chosen) > table.Budget {
+		t.Errorf("the steps for every change take %v, want at most %v", steps.Overlapped(chosen), table.Budget)
 	}
 	if total, limit := steps.Total(table.ForRelease()), 90*time.Minute; total > limit {
 		t.Errorf("the release check takes %v, want at most %v: move searches to .ci/searches", total, limit)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Runs the tests that CI needs for every change, but that its other steps skip: those that begin with tier.CI, and the
-# slow ones among those that docs/design-rules.md and test/layering/destroy.go name. With --print, it only prints the
-# command, and test/layering checks that no test is missing.
+# Runs the tests that CI needs for every change, and that need only Go: the first tier, the tests that begin with
+# tier.CI, all of test/layering, and the slow ones among those that docs/design-rules.md and test/layering/destroy.go
+# name. One command runs them all, because each further one would link the same test programs again. With --print, it
+# only prints the command, and test/layering checks that no test is missing.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -14,15 +15,14 @@ in_tier() { # TIER: prints "<directory TestName>" for each of its tests
     sed -nE 's|^(.*)/[^/]*_test\.go-func (Test[^(]*).*|<\1 \2>|p'
 }
 slow=$(in_tier '(CI|Integration)')
-packages=()
 tests=()
-for word in $(named | tr '",' '  ') $(in_tier CI | tr -d '<>'); do
+for word in $(named | tr '",' '  ') $({ in_tier CI && grep '^<test/layering ' <<<"$slow"; } | tr -d '<>'); do
   if [[ $word != Test* ]]; then
     dir=$word
-  elif [[ $dir == test/e2e || $slow == *"<$dir $word>"* ]]; then
-    packages+=("./$dir")
+  elif [[ $slow == *"<$dir $word>"* ]]; then
     tests+=("$word")
   fi
 done
-command=(env CAIRN_TIER=integration go test -tags integration,e2e -run "^($(IFS='|' && echo "${tests[*]}"))\$" "${packages[@]}")
+# The packages in test take longest, so they come first.
+command=(env CAIRN_TIER= "CAIRN_TEST_SLOW=$(IFS=, && echo "${tests[*]}")" go test -tags integration ./test/... ./...)
 if [ "${1:-}" = --print ]; then echo "${command[*]}"; else "${command[@]}"; fi

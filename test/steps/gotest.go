@@ -9,6 +9,7 @@ import (
 // GoTest is a command that runs go test, as far as it decides which tests run.
 type GoTest struct {
 	Tier      string
+	Slow      []string // tests that run at least with the tier "integration"
 	Tags      []string
 	Run, Skip string
 	Packages  []string // patterns, relative to the root of the repository
@@ -20,6 +21,10 @@ func ParseGoTest(command string) (GoTest, bool) {
 	g := GoTest{Tier: "release"}
 	if _, value, found := strings.Cut(before, "CAIRN_TIER="); found {
 		g.Tier, _, _ = strings.Cut(value, " ")
+	}
+	if _, value, found := strings.Cut(before, "CAIRN_TEST_SLOW="); found {
+		names, _, _ := strings.Cut(value, " ")
+		g.Slow = strings.Split(names, ",")
 	}
 	dir, previous := "", ""
 	for _, word := range strings.Fields(strings.NewReplacer("'", "", "=", " ").Replace(after)) {

@@ -93,5 +93,6 @@ func Print(out io.Writer, results []Result) {
 		fmt.Fprintf(w, "%s\t%s\t%.0fs\t%.0fs\t%.0fs\t%s\t%s\t%s\n", r.Step.Name, r.Outcome, r.Step.Expected.Seconds(), r.Seconds, r.CPUSeconds, r.Commit, r.Go, note)
 	}
 	w.Flush()
-	fmt.Fprintf(out, "The steps took %.0f seconds.\nsteps: %d passed, %d failed, %d skipped\n", seconds, count[Passed], count[Failed], count[NotRun])
+	fmt.Fprintf(out, "The durations add up to %.0f seconds.\n", seconds)
+	fmt.Fprintf(out, "steps: %d passed, %d failed, %d skipped\n", count[Passed], count[Failed], count[NotRun])
 }

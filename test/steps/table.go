@@ -3,6 +3,7 @@
 package steps
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -30,6 +31,9 @@ type Step struct {
 	Name     string
 	Gates    []Gate
 	Expected time.Duration // for planning; a step may take longer
+	// Added is not 0 for a step that runs in the background, except in the release check. It is what the step then adds
+	// to the duration of a run.
+	Added    time.Duration
 	Needs    []string
 	Paths    []string
 	Commands []string
@@ -92,6 +96,8 @@ func (t *Table) parseLine(line string) (err error) {
 		t.Steps[last].Paths = append(t.Steps[last].Paths, strings.Fields(rest)...)
 	case word == "run" && last >= 0:
 		t.Steps[last].Commands = append(t.Steps[last].Commands, rest)
+	case word == "background" && last >= 0:
+		t.Steps[last].Added, err = time.ParseDuration(rest)
 	case word == "split" && last >= 0:
 		t.Steps = append(t.Steps[:last], t.Steps[last].split(strings.Fields(rest))...)
 	default:
@@ -166,7 +172,7 @@ func (t *Table) ForChange(files []string) (chosen, deferred []Step) {
 		switch {
 		case !s.HasGate(Changed):
 		case len(files) > 0 && !slices.ContainsFunc(files, func(file string) bool { return within(file, s.Paths...) }):
-		case Total(chosen)+s.Expected <= t.Budget:
+		case Overlapped(chosen)+cmp.Or(s.Added, s.Expected) <= t.Budget:
 			chosen = append(chosen, s)
 		default:
 			deferred = append(deferred, s)
@@ -179,6 +185,14 @@ func (t *Table) ForChange(files []string) (chosen, deferred []Step) {
 func Total(steps []Step) (sum time.Duration) {
 	for _, s := range steps {
 		sum += s.Expected
+	}
+	return sum
+}
+
+// Overlapped returns the expected duration of a run in which steps may be in the background.
+func Overlapped(steps []Step) (sum time.Duration) {
+	for _, s := range steps {
+		sum += cmp.Or(s.Added, s.Expected)
 	}
 	return sum
 }

@@ -75,7 +75,7 @@ func explore(out io.Writer, table *steps.Table, minutes string) ([]steps.Result,
 
 func list(out io.Writer, title string, all []steps.Step) {
 	if len(all) > 0 {
-		fmt.Fprintf(out, "\n%s (about %v):\n", title, steps.Total(all))
+		fmt.Fprintf(out, "\n%s (about %v):\n", title, steps.Overlapped(all))
 	}
 	for _, s := range all {
 		fmt.Fprintf(out, "  %s (%v)\n", s.Name, s.Expected)

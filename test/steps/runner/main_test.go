@@ -243,6 +243,30 @@ func TestCIChoosesByChangeWithinTheBudget(t *testing.T) {
 	expect(t, "", true, "base b")
 }
 
+func TestBackgroundStepRunsBesideLaterOnesWithLowPriorityAndItsFailureCounts(t *testing.T) {
+	repository(t, `
+		budget 3s
+		step a always 1h
+		  background 1s
+		  run read -r -t 20 theirs <>bin/pipe; test "$(nice)" -gt "$theirs" -o "$theirs" = 19; mark a
+		  run echo words of a; false
+		step b changed 1s
+		  paths b
+		  run mark b; timeout 20 sh -c 'nice >bin/pipe'`)
+	sh(t, "mkfifo bin/pipe")
+	expect(t, "", false, "b a", `(?s)== b: passed.*\nwords of a\n`, `a +FAILED`)
+}
+
+func TestReleaseCheckRunsNothingInTheBackground(t *testing.T) {
+	repository(t, `
+		step a release 1s
+		  background 1s
+		  run mark a
+		step b release 1s
+		  run mark b`)
+	expect(t, "release", true, "a b", `(?s)== a: passed.*== b \(`)
+}
+
 func TestInvalidTableIsRejectedWithItsCause(t *testing.T) {
 	repository(t, "")
 	for table, want := range map[string]string{

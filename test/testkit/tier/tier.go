@@ -5,13 +5,19 @@ package tier
 
 import (
 	"os"
+	"slices"
+	"strings"
 	"testing"
 )
 
-const variable = "CAIRN_TIER"
+const (
+	variable = "CAIRN_TIER"
+	// slowVariable has names of tests, separated by commas. They run at least with the tier "integration".
+	slowVariable = "CAIRN_TEST_SLOW"
+)
 
 // CI skips the test unless CAIRN_TIER is set. CI runs such tests for every change. It must be the test's first
-// statement, where test/scripts/slow-tests.sh finds it.
+// statement, where test/scripts/package-tests.sh finds it.
 func CI(t testing.TB) {
 	t.Helper()
 	if selected(t) == "" {
@@ -46,12 +52,16 @@ func Unavailable(t testing.TB, format string, args ...any) {
 	}
 }
 
-// selected returns the value of CAIRN_TIER. An unknown value fails the test, because a typo must not skip tests.
+// selected returns the last tier that runs in this test. An unknown value fails it, because a typo must not skip tests.
 func selected(t testing.TB) string {
 	t.Helper()
 	name := os.Getenv(variable)
 	if name != "" && name != "ci" && name != "integration" && name != "release" {
 		t.Fatalf(`%s is %q: use "ci", "integration" or "release", or unset it`, variable, name)
+	}
+	test, _, _ := strings.Cut(t.Name(), "/")
+	if name != "release" && slices.Contains(strings.Split(os.Getenv(slowVariable), ","), test) {
+		return "integration"
 	}
 	return name
 }
