@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"cairn/cluster/meta/metaclient"
 	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
@@ -173,7 +174,7 @@ const secretsMax = 32
 func (c *Controller) recordFirstNode(ctx context.Context, node *metapb.SysNode, sealed []byte, reseal func([]*metapb.SysTarget) ([]*metapb.SysTarget, error)) error {
 	var t *topology.Topology
 	var targets []*metapb.SysTarget
-	err := c.clusterView.meta.SysRead(ctx, func(r pebble.Reader) (err error) {
+	err := metaclient.SysRead(ctx, c.clusterView.meta, func(r pebble.Reader) (err error) {
 		if t, err = sysstate.Topology(r); err == nil {
 			targets, err = sysstate.Targets(r)
 		}

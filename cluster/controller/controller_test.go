@@ -16,6 +16,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"cairn/cluster/meta/metaclient"
 	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
@@ -988,7 +989,7 @@ func (n *node) usedFully(i int) string {
 		return "its start is not recorded"
 	}
 	var recorded uint64
-	if err := n.ctl.meta.SysRead(n.t.Context(), func(r pebble.Reader) (err error) {
+	if err := metaclient.SysRead(n.t.Context(), n.ctl.meta, func(r pebble.Reader) (err error) {
 		recorded, err = sysstate.DriveStarts(r, d.ID)
 		return err
 	}); err != nil {
@@ -1239,7 +1240,7 @@ func TestPublication(t *testing.T) {
 		t.Error("Local")
 	}
 	var starts uint64
-	if err := n.ctl.meta.SysRead(t.Context(), func(r pebble.Reader) (err error) {
+	if err := metaclient.SysRead(t.Context(), n.ctl.meta, func(r pebble.Reader) (err error) {
 		starts, err = sysstate.DriveStarts(r, n.drive(1).ID)
 		return err
 	}); err != nil || starts != 1 {

@@ -174,6 +174,11 @@ func (l *lease) ConfigMark() (mark uint64, ok bool) {
 	return l.config.Load(), until != nil && isBefore(time.Now(), *until)
 }
 
+// ConfigView is ConfigRead for a metaclient.Client.
+func (l *lease) ConfigView(fn func(sysstate.Reader) error) error {
+	return l.ConfigRead(func(r pebble.Reader) error { return fn(sysstate.NewView(r)) })
+}
+
 // ConfigRead calls fn with a consistent view of this node's copy of the system group, if that copy has every change of
 // the configuration that was acknowledged before the call (design rule 9). Otherwise it returns Unavailable, and the
 // caller reads at the leader. The results of fn are valid only if ConfigRead returns no error.

@@ -74,9 +74,9 @@ func newClusterView(e *env) *clusterView {
 	if e.cfg.Cluster != nil {
 		groups = leaderProposer{e.cfg.Groups, e.cfg.Cluster.Proposer}
 	}
-	cv.meta = metaclient.New(metaclient.Config{
-		Wake:   func(ctx context.Context) { cv.wakeMetadata(ctx) },
-		Groups: groups, Topology: cv.Topology, Now: e.cfg.Now, Rand: e.cfg.Rand, Timeout: proposeTimeout,
+	cv.meta = metaclient.New(groups, metaclient.Config{
+		Wake:     func(ctx context.Context) { cv.wakeMetadata(ctx) },
+		Topology: cv.Topology, Now: e.cfg.Now, Rand: e.cfg.Rand, Timeout: proposeTimeout,
 	})
 	return cv
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"cairn/cluster/meta/metaclient"
 	"cairn/cluster/meta/sysstate"
 	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
@@ -28,7 +29,7 @@ func (cv *clusterView) readTopology(ctx context.Context) (t *topology.Topology, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	err = cv.meta.SysRead(ctx, func(r pebble.Reader) error {
+	err = metaclient.SysRead(ctx, cv.meta, func(r pebble.Reader) error {
 		t, err = cv.leaderCache.Read(r)
 		return err
 	})

@@ -420,7 +420,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 		return err
 	}
 	c.formats.topology.Store(new(c.Controller.Topology))
-	meta := metaclient.Config{Groups: c.metered(), Served: c.meter.Read, Topology: c.Controller.Topology, Now: c.env.Now, Rand: c.env.Rand, Day: c.LifecycleDay(), HistoryDay: tune.HistoryDay}
+	meta := metaclient.Config{Served: c.meter.Read, Topology: c.Controller.Topology, Now: c.env.Now, Rand: c.env.Rand, Day: c.LifecycleDay(), HistoryDay: tune.HistoryDay}
 	meta.WroteEvents = func() { c.Events.Poke() }
 	meta.Queued = func() {
 		if c.made.Load() {
@@ -433,8 +433,9 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	tune.Chunks.OnBadShard = func(b chunkio.BadShard) {
 		c.Repair.Healer.Report(repair.BadShard{Owner: b.Owner, Ref: b.Ref, Stripe: b.Stripe, Index: b.Index, Drive: b.Drive, Err: b.Err})
 	}
+	var groups metaclient.Groups = c.metered()
 	if n := c.node; n != nil {
-		meta.Groups, meta.Elsewhere, meta.Lease, meta.Informed = n.router, n.router, c.Controller, c.Controller.AwaitInformed
+		groups, meta.Elsewhere, meta.Lease, meta.Informed = n.router, n.router, c.Controller, c.Controller.AwaitInformed
 		tune.Chunks.Store, tune.Chunks.Distance, tune.Chunks.Backlog = n.Store, n.distance, n.shards.Backlog
 	}
 	if tune.Chunks.QuorumWait == 0 && (c.node != nil || len(tune.Controller.Slots) == 2) {
@@ -444,7 +445,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	tune.Chunks.Discard = func(owner storage.Owner, chunks []*metapb.ChunkRef) { c.Meta.Discard(owner, chunks) }
 	c.Chunks = chunkio.New(tune.Chunks)
 	meta.Staged = c.Chunks
-	c.Meta = metaclient.New(meta)
+	c.Meta = metaclient.New(groups, meta)
 	c.makeRangeWorkers(tune)
 	c.makeReports()
 	c.Events = c.makeEvents(tune)

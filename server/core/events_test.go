@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"cairn/cluster/meta/metaclient"
 	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api"
@@ -624,7 +625,7 @@ func TestTargetSecrets(t *testing.T) {
 		s := openEvents(t, fs, false)
 		row := func() (row *metapb.SysTarget) {
 			t.Helper()
-			s.must(s.Meta.SysRead(t.Context(), func(r pebble.Reader) (err error) { row, err = sysstate.Target(r, "mine"); return err }))
+			s.must(metaclient.SysRead(t.Context(), s.Meta, func(r pebble.Reader) (err error) { row, err = sysstate.Target(r, "mine"); return err }))
 			return row
 		}
 		if _, err := s.eventKey(false); !errs.Is(err, errs.NotFound) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"cairn/cluster/meta/metaclient"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/retry"
 )
@@ -18,7 +19,7 @@ const systemWait = 10 * time.Second
 // works on a node without one.
 func (c *Core) readSystemCopy(ctx context.Context, fn func(pebble.Reader) error) error {
 	if c.node == nil {
-		return c.Meta.SysRead(ctx, fn)
+		return metaclient.SysRead(ctx, c.Meta, fn)
 	}
 	end := time.Now().Add(systemWait)
 	backoff := retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
@@ -28,7 +29,7 @@ func (c *Core) readSystemCopy(ctx context.Context, fn func(pebble.Reader) error)
 			return err
 		}
 		if c.Groups.LeadsSystem() {
-			return c.Meta.SysRead(ctx, fn)
+			return metaclient.SysRead(ctx, c.Meta, fn)
 		}
 		pause := backoff.Next()
 		if time.Now().Add(pause).After(end) {

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster/controller"
+	"cairn/cluster/meta/metaclient"
 	"cairn/cluster/meta/sysstate"
 	"cairn/s3api/auth/iam"
 	"cairn/server/config"
@@ -135,7 +136,7 @@ func (c *Core) storeUse(ctx context.Context) (proof string, err error) {
 		}
 	}
 	automatic := []string{"kms/b/", "kms/gone/", "usage/", "usagebatch/"} // rows that 'cairn try' leaves behind
-	err = sole.Meta.SysRead(ctx, func(r pebble.Reader) (err error) {
+	err = metaclient.SysRead(ctx, sole.Meta, func(r pebble.Reader) (err error) {
 		proof, err = sysstate.Use(r, func(key string) bool {
 			return key == "alarms" || key == "kms/ring" || key == "kms/k/store" || iam.IsAutomaticRow(key) ||
 				slices.ContainsFunc(automatic, func(prefix string) bool { return strings.HasPrefix(key, prefix) })

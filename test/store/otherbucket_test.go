@@ -54,7 +54,7 @@ func TestRequestBelongsToOneBucket(t *testing.T) {
 					testkit.Must(t, e.Objects.CreateBucket(ctx, acct, "plain", objects.BucketOptions{Region: "us-east-1", Encrypted: true}))
 				}
 				s := objects.New(objects.Config{
-					Meta:   metaclient.New(metaclient.Config{Staged: e.Chunks, Groups: swap, Topology: e.Controller.Topology, Now: time.Now, Rand: rand.Reader, RetryMin: time.Millisecond}),
+					Meta:   metaclient.New(swap, metaclient.Config{Staged: e.Chunks, Topology: e.Controller.Topology, Now: time.Now, Rand: rand.Reader, RetryMin: time.Millisecond}),
 					Chunks: e.Bodies, Crypt: e.Crypt, Keys: e.keys, Pins: e.Pins,
 				})
 				err := s.Authorize(ctx, acct, "plain", "k") // caches the bucket, as on a gateway that serves many requests

@@ -6,9 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster/meta/metaclient"
+	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/core"
@@ -28,7 +27,7 @@ type lookups struct {
 	returns bool // it gets one after its next look
 }
 
-func (l *lookups) ConfigRead(func(pebble.Reader) error) error {
+func (l *lookups) ConfigView(func(sysstate.Reader) error) error {
 	l.n++
 	if l.err != nil {
 		return l.err
@@ -113,7 +112,7 @@ func (g told) putRules(id string) {
 }
 
 func leased(c *core.Core, l *lookups) *objects.Store {
-	meta := metaclient.New(metaclient.Config{Staged: c.Chunks, Groups: c.Groups, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, Lease: l})
+	meta := metaclient.New(c.Groups, metaclient.Config{Staged: c.Chunks, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, Lease: l})
 	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins})
 }
 

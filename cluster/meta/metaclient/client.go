@@ -15,8 +15,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
@@ -25,19 +23,6 @@ import (
 	"cairn/storage/placement"
 	"cairn/storage/topology"
 )
-
-// Groups is the destination of proposals and reads: multiraft.Host or, in a cluster, an implementation that also
-// proposes to leaders on other nodes.
-type Groups interface {
-	// Propose commits data in group g and returns the state machine's result. Errors: NotLeader and Busy (definitely not
-	// proposed), OutcomeUnknown, Unavailable.
-	Propose(ctx context.Context, g topology.GroupID, data []byte) ([]byte, error)
-	// Read calls fn with the group's state, which contains every write acknowledged before the call. It returns NotLeader,
-	// without calling fn, unless the group's leader is in this process.
-	Read(ctx context.Context, g topology.GroupID, fn func(pebble.Reader) error) error
-	// ReadSnapshot is Read for long reads: fn gets a snapshot, and must return soon after cut is closed.
-	ReadSnapshot(ctx context.Context, g topology.GroupID, fn func(r pebble.Reader, cut <-chan struct{}) error) error
-}
 
 // Elsewhere reads from leaders on other nodes. Each Reader that it returns is valid for one call of fn in a Client's
 // Read.
@@ -57,9 +42,8 @@ type Staged interface {
 	HandOver(refs []*metapb.ChunkRef) (storage.Owner, []*metapb.ChunkRef)
 }
 
-// Config configures a Client. Groups, Topology, Now and Rand are required.
+// Config configures a Client. Topology, Now and Rand are required.
 type Config struct {
-	Groups    Groups
 	Elsewhere Elsewhere                 // nil: all leaders are in this process
 	Staged    Staged                    // nil: this process writes no chunks
 	Lease     Lease                     // nil: the configuration is read at its leader
@@ -101,7 +85,7 @@ type Client struct {
 	learned   learned
 	discards  discardQueue
 	changes   atomic.Uint64 // number of configuration changes by this client, including those whose outcome is unknown
-	views     *rangestate.Views
+	groups    groupReader
 	rnd       struct {
 		sync.Mutex
 		buf [4096]byte
@@ -110,7 +94,7 @@ type Client struct {
 }
 
 // New returns a Client.
-func New(cfg Config) *Client {
+func New(groups Groups, cfg Config) *Client {
 	if cfg.Wake == nil {
 		cfg.Wake = func(context.Context) {}
 	}
@@ -123,7 +107,8 @@ func New(cfg Config) *Client {
 	if cfg.Time == nil {
 		cfg.Time = func() topology.Time { return topology.Time{} }
 	}
-	c := &Client{cfg: cfg, made: time.Now(), views: rangestate.NewViews()}
+	c := &Client{cfg: cfg, made: time.Now()}
+	c.groups = &viewer{Groups: groups, views: rangestate.NewViews(), sawTime: c.sawTime}
 	c.rnd.at = len(c.rnd.buf)
 	return c
 }

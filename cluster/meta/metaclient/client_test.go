@@ -61,7 +61,7 @@ func newScripted(first, second []answer) (*scripted, *Client) {
 	topo := &topology.Topology{Groups: map[topology.GroupID]topology.Group{
 		2: {ID: 2, Bounds: topology.Bounds{End: cut}}, 3: {ID: 3, Bounds: topology.Bounds{Start: cut}},
 	}}
-	return s, New(Config{Groups: s, Topology: func() *topology.Topology { return topo }, Now: time.Now, Rand: rand.Reader})
+	return s, New(s, Config{Topology: func() *topology.Topology { return topo }, Now: time.Now, Rand: rand.Reader})
 }
 
 // If the outcome of one attempt is unknown, only the state machine can confirm that the command was not applied.

@@ -32,7 +32,8 @@ func newFailingWrite(t *testing.T) *failingWrite {
 		ref: &metapb.ChunkRef{Id: id[:], Pg: 1, K: 1, StripeBytes: 1, Length: 1},
 	}
 	cfg := &l.client.cfg
-	cfg.Groups, cfg.Staged = w, w
+	cfg.Staged = w
+	l.client.groups.(*viewer).Groups = w
 	cfg.Topology().Drives = map[storage.DriveID]topology.Drive{drive: {State: topology.DriveActive}}
 	cfg.Topology().PGs = map[storage.PGID]topology.PG{1: {Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{drive}}}
 	return w

@@ -40,8 +40,8 @@ func newLocalRanges(t *testing.T) *localRanges {
 	testkit.Must(t, errors.Join(rangestate.Birth(b, &metapb.RangeDescriptor{Group: 2}), b.Commit(pebble.NoSync)))
 	l := &localRanges{t: t, db: db, now: 1_700_000_000_000, after: func() error { return nil }}
 	topo := &topology.Topology{Groups: map[topology.GroupID]topology.Group{2: {ID: 2}}}
-	l.client = New(Config{
-		Groups: l, Topology: func() *topology.Topology { return topo }, Rand: rand.Reader,
+	l.client = New(l, Config{
+		Topology: func() *topology.Topology { return topo }, Rand: rand.Reader,
 		Now: func() time.Time { return time.UnixMilli(l.now) }, Time: func() topology.Time { return topology.TimeOf(l.now) },
 	})
 	row := &metapb.BucketRow{Id: 1, Generation: 1, Versioning: metapb.Versioning_VERSIONING_ENABLED, History: &metapb.BucketHistory{Days: 2}}

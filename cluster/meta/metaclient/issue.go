@@ -103,7 +103,7 @@ func (c *Client) send(ctx context.Context, g topology.GroupID, is *issue, encode
 		if err != nil {
 			return errs.Wrap(errs.Other, "metadata", "", err)
 		}
-		out, err := c.cfg.Groups.Propose(ctx, g, data)
+		out, err := c.groups.Propose(ctx, g, data)
 		if err != nil {
 			is.held = is.held || !notTaken(err)
 			return err

@@ -41,7 +41,7 @@ func TestIssuedByTheGroupsTime(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			g := &timed{off: off}
 			topo := &topology.Topology{Groups: map[topology.GroupID]topology.Group{2: {ID: 2}}}
-			c := New(Config{Groups: g, Topology: func() *topology.Topology { return topo }, Now: time.Now, Rand: rand.Reader})
+			c := New(g, Config{Topology: func() *topology.Topology { return topo }, Now: time.Now, Rand: rand.Reader})
 			for range 3 {
 				if _, err := c.Do(t.Context(), 1, "key", &metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}}); err != nil {
 					t.Fatalf("the group's time is off by %v: %v", off, err)

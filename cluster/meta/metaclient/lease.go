@@ -3,17 +3,15 @@ package metaclient
 import (
 	"context"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"cairn/cluster/meta/sysstate"
 	"cairn/storage/base/errs"
 )
 
 // Lease lets a gateway use its own copy of the configuration (design rule 9). cluster/controller implements it.
 type Lease interface {
-	// ConfigRead calls fn with the local copy if it contains every change acknowledged before the call. If it does not, or
-	// no longer does when fn returns, ConfigRead returns Unavailable and the caller must discard what fn did.
-	ConfigRead(fn func(pebble.Reader) error) error
+	// ConfigView calls fn with the local copy if it contains every change acknowledged before the call. If it does not, or
+	// no longer does when fn returns, ConfigView returns Unavailable and the caller must discard what fn did.
+	ConfigView(fn func(sysstate.Reader) error) error
 	// ConfigMark returns a number that changes before a change is acknowledged. ok is false without a lease.
 	ConfigMark() (mark uint64, ok bool)
 	// AwaitConfig returns once no gateway uses a configuration older than config.
@@ -25,7 +23,7 @@ type Lease interface {
 // this needs no request to another node; otherwise, Configuration is the same as System.
 func (c *Client) Configuration(ctx context.Context, fn func(sysstate.Reader) error) error {
 	if c.cfg.Lease != nil {
-		err := c.cfg.Lease.ConfigRead(func(r pebble.Reader) error { return fn(sysstate.NewView(r)) })
+		err := c.cfg.Lease.ConfigView(fn)
 		if err == nil || !errs.Is(err, errs.Unavailable) {
 			return err
 		}

@@ -28,7 +28,7 @@ func (c *Client) forgetMerged(t *topology.Topology) {
 		}
 		return true
 	})
-	c.views.DropMerged(t)
+	c.groups.dropMergedViews(t)
 }
 
 // passesMax is how often a pass over all ranges is begun.

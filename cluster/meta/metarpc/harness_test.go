@@ -174,7 +174,7 @@ func (c *nodes) newNode(i int) *node {
 		}
 		return cc, nil
 	}})
-	a.meta = metaclient.New(metaclient.Config{Groups: a.router, Elsewhere: a.router, Topology: current, Now: time.Now, Rand: rand.Reader})
+	a.meta = metaclient.New(a.router, metaclient.Config{Elsewhere: a.router, Topology: current, Now: time.Now, Rand: rand.Reader})
 	return a
 }
 

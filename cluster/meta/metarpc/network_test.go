@@ -58,7 +58,7 @@ func (c *nodes) newReal(i int, net *memnet.Network) *node {
 	trans.Register(server, a.host.Transport())
 	Register(server, ServerConfig{Self: id, Host: a.host, Topology: current, Caller: rpc.Caller})
 	a.router = NewRouter(Config{Self: id, Host: a.host, Topology: current, Conn: client.ConnOf(rpc.Meta)})
-	a.meta = metaclient.New(metaclient.Config{Groups: a.router, Elsewhere: a.router, Topology: current, Now: time.Now, Rand: rand.Reader})
+	a.meta = metaclient.New(a.router, metaclient.Config{Elsewhere: a.router, Topology: current, Now: time.Now, Rand: rand.Reader})
 	lis, err := host.Listen(string(id) + ":9002")
 	testkit.Must(t, err)
 	a.served.Go(func() { _ = server.Serve(lis) })

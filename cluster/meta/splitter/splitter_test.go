@@ -56,7 +56,7 @@ func newPlane(t *testing.T, groups ...topology.GroupID) *plane {
 		t: t, db: db, next: 100, name: "replica-",
 		groups: map[topology.GroupID]*rangestate.Machine{}, stuck: map[topology.GroupID]bool{}, asked: map[topology.GroupID]int{},
 	}
-	p.meta = metaclient.New(metaclient.Config{Groups: p, Topology: p.topology, Now: time.Now, Rand: rand.Reader})
+	p.meta = metaclient.New(p, metaclient.Config{Topology: p.topology, Now: time.Now, Rand: rand.Reader})
 	for _, g := range groups {
 		b := db.NewBatch()
 		d := &metapb.RangeDescriptor{Group: uint64(g), Start: &metapb.PosPB{Bucket: uint64(g)}, End: &metapb.PosPB{Bucket: uint64(g) + 1}}
