@@ -13,6 +13,7 @@ import (
 	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
 	"cairn/s3api/rules/limit"
+	"cairn/s3api/wire/s3xml"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
@@ -61,10 +62,10 @@ func (s Store) readBuckets(ctx context.Context, have, want object) error {
 		if err != nil {
 			return fmt.Errorf("cannot list the buckets: %w", err)
 		}
-		for _, name := range doc.texts("Buckets/Bucket/Name") {
+		for _, name := range doc.Texts("Buckets", "Bucket", "Name") {
 			buckets[name] = object{}
 		}
-		if query = doc.text("ContinuationToken"); query != "" {
+		if query = doc.Text("ContinuationToken"); query != "" {
 			query = "continuation-token=" + sigv4.EscapeQuery(query) + "&max-buckets=1000"
 		}
 	}
@@ -101,57 +102,57 @@ func (s Store) readIAM(ctx context.Context, have object) error {
 	for page := []string{"MaxItems", "500"}; ; {
 		doc, err := s.iam(ctx, "GetAccountAuthorizationDetails", page...)
 		for _, title := range []string{"User", "Group", "Role"} {
-			for _, e := range doc.all(title + "DetailList/member") {
+			for _, e := range doc.All(title+"DetailList", "member") {
 				entity, failed := entityFromXML(title, e)
-				have.child(strings.ToLower(title) + "s")[e.text(title+"Name")], err = entity, cmp.Or(err, failed)
+				have.child(strings.ToLower(title) + "s")[e.Text(title+"Name")], err = entity, cmp.Or(err, failed)
 			}
 		}
-		for _, e := range doc.all("Policies/member") {
-			if strings.HasPrefix(e.text("Arn"), iamARN("")) {
+		for _, e := range doc.All("Policies", "member") {
+			if strings.HasPrefix(e.Text("Arn"), iamARN("")) {
 				managed, failed := policyFromXML(e)
-				have.child("policies")[e.text("PolicyName")], err = managed, cmp.Or(err, failed)
+				have.child("policies")[e.Text("PolicyName")], err = managed, cmp.Or(err, failed)
 			}
 		}
 		if err != nil {
 			return fmt.Errorf("cannot read the users and policies: %w", err)
 		}
-		if doc.text("IsTruncated") != "true" {
+		if doc.Text("IsTruncated") != "true" {
 			return nil
 		}
-		page = append(page[:2], "Marker", doc.text("Marker"))
+		page = append(page[:2], "Marker", doc.Text("Marker"))
 	}
 }
 
-func entityFromXML(title string, e element) (o object, err error) {
-	tags, inline := e.tags("Tags/member"), object{}
-	o = object{"path": e.text("Path"), "tags": tags, "inlinePolicies": inline, "groups": sortedList(e.texts("GroupList/member")),
-		"policies": sortedList(e.texts("AttachedManagedPolicies/member/PolicyArn")), ownerField: tags[ownerTag]}
+func entityFromXML(title string, e *s3xml.Element) (o object, err error) {
+	tags, inline := tagsAt(e, "Tags", "member"), object{}
+	o = object{"path": e.Text("Path"), "tags": tags, "inlinePolicies": inline, "groups": sortedList(e.Texts("GroupList", "member")),
+		"policies": sortedList(e.Texts("AttachedManagedPolicies", "member", "PolicyArn")), ownerField: tags[ownerTag]}
 	delete(tags, ownerTag)
-	if arn := e.text("PermissionsBoundary/PermissionsBoundaryArn"); arn != "" {
+	if arn := e.Text("PermissionsBoundary", "PermissionsBoundaryArn"); arn != "" {
 		o["boundary"] = arn
 	}
-	for _, p := range e.all(title + "PolicyList/member") {
-		if name := p.text("PolicyName"); strings.HasPrefix(name, lockoutPrefix) {
+	for _, p := range e.All(title+"PolicyList", "member") {
+		if name := p.Text("PolicyName"); strings.HasPrefix(name, lockoutPrefix) {
 			o[lockedField] = append(asList(o[lockedField]), name)
-		} else if inline[name], err = p.policy("PolicyDocument"); err != nil {
-			return nil, fmt.Errorf("policy %s of %s: %w", name, e.text("Arn"), err)
+		} else if inline[name], err = policyAt(p, "PolicyDocument"); err != nil {
+			return nil, fmt.Errorf("policy %s of %s: %w", name, e.Text("Arn"), err)
 		}
 	}
 	if title == "Role" {
-		o["description"], o["maxSessionSeconds"] = e.text("Description"), e.text("MaxSessionDuration")
-		o["trustPolicy"], err = e.policy("AssumeRolePolicyDocument")
+		o["description"], o["maxSessionSeconds"] = e.Text("Description"), e.Text("MaxSessionDuration")
+		o["trustPolicy"], err = policyAt(e, "AssumeRolePolicyDocument")
 	}
 	return o, err
 }
 
-func policyFromXML(e element) (o object, err error) {
-	o = object{"path": e.text("Path"), "description": e.text("Description"), "tags": e.tags("Tags/member")}
+func policyFromXML(e *s3xml.Element) (o object, err error) {
+	o = object{"path": e.Text("Path"), "description": e.Text("Description"), "tags": tagsAt(e, "Tags", "member")}
 	var others []string
-	for _, v := range e.all("PolicyVersionList/member") {
-		if v.text("IsDefaultVersion") == "true" {
-			o["document"], err = v.policy("Document")
+	for _, v := range e.All("PolicyVersionList", "member") {
+		if v.Text("IsDefaultVersion") == "true" {
+			o["document"], err = policyAt(v, "Document")
 		} else {
-			others = append(others, v.text("VersionId"))
+			others = append(others, v.Text("VersionId"))
 		}
 	}
 	slices.SortFunc(others, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
@@ -197,17 +198,18 @@ func secretSource(names ...string) object {
 
 func (s Store) readProviders(ctx context.Context, have object) error {
 	list, err := s.iam(ctx, "ListOpenIDConnectProviders")
-	for _, arn := range list.texts("OpenIDConnectProviderList/member/Arn") {
+	for _, arn := range list.Texts("OpenIDConnectProviderList", "member", "Arn") {
 		e, err := s.iam(ctx, "GetOpenIDConnectProvider", "OpenIDConnectProviderArn", arn)
 		if err != nil {
 			return err
 		}
 		scheme := "https://" // IAM does not return it, and allows http only on this machine
-		if u, err := url.Parse(scheme + e.text("Url")); err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()) {
+		u, err := url.Parse(scheme + e.Text("Url"))
+		if err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()) {
 			scheme = "http://"
 		}
-		have.child("identityProviders")[scheme+e.text("Url")] = object{"clientIDs": sortedList(e.texts("ClientIDList/member")),
-			"thumbprints": sortedList(e.texts("ThumbprintList/member")), "tags": e.tags("Tags/member")}
+		have.child("identityProviders")[scheme+e.Text("Url")] = object{"clientIDs": sortedList(e.Texts("ClientIDList", "member")),
+			"thumbprints": sortedList(e.Texts("ThumbprintList", "member")), "tags": tagsAt(e, "Tags", "member")}
 	}
 	return err
 }

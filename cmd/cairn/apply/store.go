@@ -3,7 +3,6 @@ package apply
 import (
 	"cmp"
 	"context"
-	"encoding/xml"
 	"fmt"
 	"net/url"
 	"path"
@@ -16,6 +15,7 @@ import (
 	"cairn/s3api/auth/policy"
 	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/client"
+	"cairn/s3api/wire/s3xml"
 	"cairn/server/admin"
 	"cairn/server/config"
 )
@@ -56,24 +56,24 @@ func (s Store) send(ctx context.Context, r *client.Request) (h header, body []by
 // reword gives an error response of S3, S3 Control or IAM a text for people.
 func reword(err error) error {
 	if e := client.AsError(err); e != nil {
-		var doc element
-		_ = xml.Unmarshal(e.Body, &doc) // without a document, the status remains
-		e.Code = cmp.Or(e.Code, doc.text("Error/Code"))
-		e.Text = fmt.Sprintf("%s (%s)", cmp.Or(e.Detail, e.Message, doc.text("Error/Message"), "the request has failed"), cmp.Or(e.Code, fmt.Sprint(e.Status)))
+		doc, _ := s3xml.ParseResponse(e.Body) // without a document, the status remains
+		e.Code = cmp.Or(e.Code, doc.Text("Error", "Code"))
+		message := cmp.Or(e.Detail, e.Message, doc.Text("Error", "Message"), "the request has failed")
+		e.Text = fmt.Sprintf("%s (%s)", message, cmp.Or(e.Code, fmt.Sprint(e.Status)))
 	}
 	return err
 }
 
-func (s Store) getXML(ctx context.Context, r *client.Request) (doc element, err error) {
+func (s Store) getXML(ctx context.Context, r *client.Request) (*s3xml.Element, error) {
 	_, body, err := s.send(ctx, r)
-	if err == nil {
-		err = xml.Unmarshal(body, &doc)
+	if err != nil {
+		return nil, err
 	}
-	return doc, err
+	return s3xml.ParseResponse(body)
 }
 
-// iam calls an action with pairs of parameters and values, and returns its result.
-func (s Store) iam(ctx context.Context, action string, pairs ...string) (element, error) {
+// iam calls an action with pairs of parameters and values, and returns its result, which may be nil.
+func (s Store) iam(ctx context.Context, action string, pairs ...string) (*s3xml.Element, error) {
 	form := url.Values{"Action": {action}, "Version": {"2010-05-08"}}
 	for i := 0; i < len(pairs); i += 2 {
 		form.Set(pairs[i], pairs[i+1])
@@ -83,7 +83,7 @@ func (s Store) iam(ctx context.Context, action string, pairs ...string) (element
 	}
 	doc, err := s.getXML(ctx, &client.Request{Method: "POST", Service: "iam", Body: []byte(form.Encode()),
 		Header: header{"Content-Type": {"application/x-www-form-urlencoded"}}})
-	return append(doc.all(action+"Result"), element{})[0], err
+	return doc.Find(action + "Result"), err
 }
 
 func controlRequest(method, resource string) *client.Request {
@@ -147,23 +147,23 @@ func (s Store) get(ctx context.Context, bucket string, of setting) (any, error) 
 	case of.name == "policy":
 		return parsePolicy(string(body))
 	}
-	var doc element
-	if err := xml.Unmarshal(body, &doc); err != nil || len(doc.Children) == 0 {
+	doc, err := s3xml.ParseResponse(body)
+	if err != nil || len(doc.Children) == 0 {
 		return nil, err
 	}
 	switch _, below, _ := strings.Cut(of.root, "/"); {
 	case of.kind == textKind:
-		return doc.text(below), nil
+		return doc.Text(strings.Split(below, "/")...), nil
 	case of.name == "tags":
-		return doc.tags("TagSet/Tag"), nil
+		return tagsAt(doc, "TagSet", "Tag"), nil
 	case of.name == "acl":
 		var grants []any
-		for _, g := range doc.all("AccessControlList/Grant") {
-			grantee := object{"Type": "CanonicalUser", "ID": g.text("Grantee/ID")}
-			if uri := g.text("Grantee/URI"); uri != "" {
+		for _, g := range doc.All("AccessControlList", "Grant") {
+			grantee := object{"Type": "CanonicalUser", "ID": g.Text("Grantee", "ID")}
+			if uri := g.Text("Grantee", "URI"); uri != "" {
 				grantee = object{"Type": "Group", "URI": uri}
 			}
-			grants = append(grants, object{"Grantee": grantee, "Permission": g.text("Permission")})
+			grants = append(grants, object{"Grantee": grantee, "Permission": g.Text("Permission")})
 		}
 		return of.missing(grants, []any{ownerGrant()}), nil
 	}
@@ -177,11 +177,11 @@ func (s Store) get(ctx context.Context, bucket string, of setting) (any, error) 
 func (s Store) getTiering(ctx context.Context, bucket string, of setting) (all []any, err error) {
 	for r := of.request("GET", bucket); ; {
 		doc, err := s.getXML(ctx, r)
-		for _, e := range doc.all(of.root) {
+		for _, e := range doc.All(of.root) {
 			v, failed := of.item.fromXML(e)
 			all, err = append(all, v), cmp.Or(err, failed)
 		}
-		next := doc.text("NextContinuationToken")
+		next := doc.Text("NextContinuationToken")
 		if err != nil || next == "" {
 			return all, err
 		}

@@ -2,7 +2,6 @@ package apply
 
 import (
 	"cmp"
-	"encoding/xml"
 	"fmt"
 	"net/url"
 	"slices"
@@ -11,46 +10,18 @@ import (
 	"cairn/s3api/wire/s3xml"
 )
 
-// element is an element of an XML response.
-type element struct {
-	XMLName  xml.Name
-	Text     string    `xml:",chardata"`
-	Children []element `xml:",any"`
-}
-
-// all returns the elements at a path like "Tags/member".
-func (e element) all(path string) (found []element) {
-	name, rest, deeper := strings.Cut(path, "/")
-	for _, c := range e.Children {
-		if c.XMLName.Local == name && deeper {
-			found = append(found, c.all(rest)...)
-		} else if c.XMLName.Local == name {
-			found = append(found, c)
-		}
-	}
-	return found
-}
-
-func (e element) texts(path string) (texts []string) {
-	for _, c := range e.all(path) {
-		texts = append(texts, c.Text)
-	}
-	return texts
-}
-
-func (e element) text(path string) string { return cmp.Or(e.texts(path)...) }
-
-func (e element) tags(path string) object {
+// tagsAt returns the tags in the elements at a path.
+func tagsAt(e *s3xml.Element, path ...string) object {
 	tags := object{}
-	for _, tag := range e.all(path) {
-		tags[tag.text("Key")] = tag.text("Value")
+	for _, tag := range e.All(path...) {
+		tags[tag.Text("Key")] = tag.Text("Value")
 	}
 	return tags
 }
 
-// policy returns a policy in the encoding of IAM.
-func (e element) policy(path string) (object, error) {
-	text, err := url.QueryUnescape(e.text(path))
+// policyAt returns the policy in a child of e, which has the encoding of IAM.
+func policyAt(e *s3xml.Element, name string) (object, error) {
+	text, err := url.QueryUnescape(e.Text(name))
 	if err != nil {
 		return nil, err
 	}
@@ -58,15 +29,16 @@ func (e element) policy(path string) (object, error) {
 }
 
 // fromXML converts an element. An unknown one is an error, because a file without it would mean something else.
-func (s shape) fromXML(e element) (v any, err error) {
-	if v = e.Text; s.kind == recordKind {
+func (s shape) fromXML(e *s3xml.Element) (v any, err error) {
+	v = e.Value
+	if s.kind == recordKind {
 		o := object{}
 		for _, c := range e.Children {
-			i := slices.IndexFunc(s.fields, func(f shape) bool { return c.XMLName.Local == f.name || c.XMLName.Local == f.element })
+			i := slices.IndexFunc(s.fields, func(f shape) bool { return c.Name == f.name || c.Name == f.element })
 			if i < 0 {
-				return nil, fmt.Errorf("the store has the unknown setting %s: use the release of cairn that the store runs", c.XMLName.Local)
+				return nil, fmt.Errorf("the store has the unknown setting %s: use the release of cairn that the store runs", c.Name)
 			}
-			f, items := s.fields[i], []element{c}
+			f, items := s.fields[i], []*s3xml.Element{c}
 			if f.has(wrapped) {
 				items = c.Children
 			}

@@ -1,9 +1,12 @@
 package s3xml
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
-// Element is a part of a document that is changed before it is checked. Unknown elements are kept, so that the checks
-// see them.
+// Element is a part of a response, or of a document that is changed before it is checked. Unknown elements are kept, so
+// that the checks see them.
 type Element struct {
 	Name     string
 	Value    string // its text, if it has no children
@@ -20,19 +23,39 @@ const elementsMax = 64 * LifecycleRulesMax
 
 // ParseElement reads a document whose root has this name. Errors: *SyntaxError.
 func ParseElement(b []byte, root string) (*Element, error) {
-	r, e, count := NewReader(b), &Element{Name: root}, 0
+	r := NewReader(b)
 	if err := r.Root(root); err != nil {
 		return nil, err
 	}
-	if err := e.read(r, &count); err != nil {
-		return nil, err
-	}
-	return e, r.End()
+	return readTree(r, root, elementsMax)
 }
 
-func (e *Element) read(r *Reader, count *int) (err error) {
-	if *count++; *count > elementsMax {
-		return r.exceeds(elementsMax, "elements")
+// ParseResponse reads a response of a server, whatever its root is. The caller must limit its size. Errors: *SyntaxError.
+func ParseResponse(b []byte) (*Element, error) {
+	r := NewReader(b)
+	root, err := r.enterRoot()
+	if err != nil {
+		return nil, err
+	}
+	return readTree(r, root, math.MaxInt)
+}
+
+// readTree reads the rest of a document with at most limit elements, after the start of its root.
+func readTree(r *Reader, root string, limit int) (*Element, error) {
+	e, count := &Element{Name: root}, 0
+	if err := e.read(r, &count, limit); err != nil {
+		return nil, err
+	}
+	if err := r.End(); err != nil {
+		return nil, err
+	}
+	return e, nil
+}
+
+func (e *Element) read(r *Reader, count *int, limit int) (err error) {
+	*count++
+	if *count > limit {
+		return r.exceeds(limit, "elements")
 	}
 	if _, parent, _ := r.clone().Child(); !parent { // Text reports the errors
 		e.Value, err = r.Text()
@@ -44,19 +67,35 @@ func (e *Element) read(r *Reader, count *int) (err error) {
 			return err
 		}
 		child := &Element{Name: name}
-		if err := child.read(r, count); err != nil {
+		if err := child.read(r, count, limit); err != nil {
 			return err
 		}
 		e.Children = append(e.Children, child)
 	}
 }
 
-// All returns the children with a name. e may be nil.
-func (e *Element) All(name string) []*Element {
+// All returns the elements at a path below e. e may be nil.
+func (e *Element) All(path ...string) (found []*Element) {
 	if e == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(e.Children), func(c *Element) bool { return c.Name != name })
+	if len(path) == 0 {
+		return []*Element{e}
+	}
+	for _, c := range e.Children {
+		if c.Name == path[0] {
+			found = append(found, c.All(path[1:]...)...)
+		}
+	}
+	return found
+}
+
+// Texts returns the texts of all elements at a path.
+func (e *Element) Texts(path ...string) (texts []string) {
+	for _, c := range e.All(path...) {
+		texts = append(texts, c.Value)
+	}
+	return texts
 }
 
 // Find returns the first element at a path below e, or nil.

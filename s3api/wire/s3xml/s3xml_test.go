@@ -112,6 +112,55 @@ func TestParseDelete(t *testing.T) {
 	}
 }
 
+func TestKeysKeepEveryCharacter(t *testing.T) {
+	parse := func(declaration, key string) (*Delete, error) {
+		return ParseDelete([]byte(declaration + "<Delete><Object><Key>" + key + "</Key></Object></Delete>"))
+	}
+	for written, want := range map[string]string{
+		"&#0;&#x1f;&#127;":              "\x00\x1f\x7f",
+		"a&#13;&#10;b&#xD;":             "a\r\nb\r",
+		"a\r\nb\rc\r&#10;":              "a\nb\nc\n\n",
+		"&#13;x1;":                      "\rx1;",
+		"\rx1;&#65;":                    "\nx1;A",
+		"&amp;#1;&#38;#2;":              "&#1;&#2;",
+		"&#xFFFE;\ufffe\uffff\ufffd":    "\ufffe\ufffe\uffff\ufffd",
+		"&#x1F986;<!-- &#; -->&#32;":    "🦆 ",
+		"<![CDATA[&#1;&#13;\r\uffff]]>": "&#1;&#13;\n\uffff",
+		"<![CDATA[&#xD;xfffe;]]>&#1;":   "&#xD;xfffe;\x01",
+	} {
+		for _, declaration := range []string{"", `<?xml version="1.1" encoding="US-ASCII"?>`} {
+			if d, err := parse(declaration, written); err != nil || d.Objects[0].Key != want {
+				t.Errorf("%s%q: got %v and %v, want %q", declaration, written, d, err, want)
+			}
+		}
+	}
+	for _, bad := range []string{"&#;", "&#x;", "&#1", "&#X1;", "&#-1;", "&#&#49;;", "&#xDFFF;", "&#x110000;", "&#4294967361;", "&\ufffe"} {
+		if d, err := parse("", bad); err == nil {
+			t.Errorf("%q was read as %v, want an error", bad, d)
+		}
+	}
+}
+
+func TestReaderKeepsItsLimits(t *testing.T) {
+	nested := func(depth int) string { return strings.Repeat("<a>", depth) + strings.Repeat("</a>", depth) }
+	long := strings.Repeat("x", 2*tagBytesMax)
+	for doc, want := range map[string]string{
+		nested(depthMax):     "",
+		nested(depthMax + 1): "element inside",
+		"<a>" + long + "<![CDATA[" + long + "]]></a>":      "",
+		"<a" + strings.Repeat(` b=""`, tagBytesMax) + "/>": "a tag of more than",
+		"<!DOCTYPE a><a/>":             "document types",
+		"<a><!ENTITY b 'c'></a>":       "document types",
+		"<a><?xml version='1.0'?></a>": "bad processing instruction",
+		"<a><b>&#1;&#2;</c></a>":       "</c> where </b> is due at byte 18",
+	} {
+		_, err := ParseElement([]byte(doc), "a")
+		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%.40q: got %v, want %q", doc, err, want)
+		}
+	}
+}
+
 func TestParseComplete(t *testing.T) {
 	parts, err := ParseComplete([]byte(`<CompleteMultipartUpload xmlns="x"><Part><ETag>"a"</ETag><PartNumber>1</PartNumber><ChecksumCRC32>AAAA</ChecksumCRC32></Part><Part><PartNumber> 7 </PartNumber><ETag>b</ETag></Part></CompleteMultipartUpload>`))
 	if err != nil || fmt.Sprint(parts) != `[{1 "a" [{CRC32 AAAA}] []} {7 b [] []}]` {
@@ -179,16 +228,7 @@ func FuzzReader(f *testing.F) {
 // dumpMine returns an arbitrary document as text, read with Reader. An element has children or text.
 func dumpMine(b []byte) (string, error) {
 	r := NewReader(b)
-	if err := r.declaration(); err != nil {
-		return "", err
-	}
-	if err := r.misc(); err != nil {
-		return "", err
-	}
-	if r.pos >= len(r.b) || r.b[r.pos] != '<' {
-		return "", errors.New("no root")
-	}
-	name, err := r.startTag()
+	name, err := r.enterRoot()
 	if err != nil {
 		return "", err
 	}
@@ -202,13 +242,12 @@ func dumpMine(b []byte) (string, error) {
 func dumpElement(r *Reader, name string, out *strings.Builder) error {
 	fmt.Fprintf(out, "<%s>", name)
 	defer fmt.Fprintf(out, "</%s>", name)
-	saved := *r
-	saved.open, saved.full = append([]string(nil), r.open...), append([]string(nil), r.full...)
+	saved := r.clone()
 	if text, err := r.Text(); err == nil {
 		out.WriteString(text)
 		return nil
 	}
-	*r = saved
+	*r = *saved
 	for {
 		name, ok, err := r.Child()
 		if err != nil || !ok {
@@ -275,6 +314,17 @@ func BenchmarkParseDelete1000(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := ParseDelete(doc); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
+func BenchmarkParseComplete1000(b *testing.B) {
+	const part = "<Part><ChecksumCRC32>AAAAAA==</ChecksumCRC32><ETag>&#34;0123456789abcdef0123456789abcdef&#34;</ETag><PartNumber>1</PartNumber></Part>"
+	doc := []byte("<CompleteMultipartUpload>" + strings.Repeat(part, 1000) + "</CompleteMultipartUpload>")
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := ParseComplete(doc); err != nil {
 			b.Fatal(err)
 		}
 	}

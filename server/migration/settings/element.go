@@ -1,7 +1,7 @@
 package settings
 
 import (
-	"encoding/xml"
+	"bytes"
 	"slices"
 	"strings"
 
@@ -24,26 +24,8 @@ func canonical(e *s3xml.Element) string {
 	return strings.Join(parts, "")
 }
 
-// parseElement returns the root of a document, or nil if it is not XML. It accepts more than s3xml does, because it
-// also reads the error pages of proxies.
+// parseElement returns the root of a document, or nil if it is not XML.
 func parseElement(doc []byte) *s3xml.Element {
-	var root xmlNode
-	if xml.Unmarshal(doc, &root) != nil {
-		return nil
-	}
-	return root.toElement()
-}
-
-type xmlNode struct {
-	XMLName  xml.Name
-	Value    string    `xml:",chardata"`
-	Children []xmlNode `xml:",any"`
-}
-
-func (n *xmlNode) toElement() *s3xml.Element {
-	e := s3xml.NewElement(n.XMLName.Local, n.Value)
-	for i := range n.Children {
-		e.Children = append(e.Children, n.Children[i].toElement())
-	}
-	return e
+	root, _ := s3xml.ParseResponse(bytes.TrimSpace(doc))
+	return root
 }
