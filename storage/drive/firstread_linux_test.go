@@ -20,6 +20,8 @@ const firstReadShard = 300_001
 // coldDrive returns a drive on real files with a long run that is not cached.
 func coldDrive(t *testing.T) (*Drive, []locatedShard) {
 	t.Helper()
+	testkit.NeedDirectReads(t)
+	testkit.NeedCacheControl(t)
 	d, _ := heldDrive(t)
 	putStripes(t, d, firstReadStripes, firstReadShard)
 	holds(t, d, shardID(1, 1, 0), firstReadShard)
@@ -30,7 +32,7 @@ func coldDrive(t *testing.T) (*Drive, []locatedShard) {
 		f.Forget(0, 1<<30)
 	})
 	if !supported || d.cached(shards[0].at) {
-		t.Skip("the system has no direct reads, or does not report what is cached")
+		t.Fatal("the drive does not use the direct reads of the system, or is wrong about what is cached")
 	}
 	return d, shards
 }

@@ -95,13 +95,14 @@ func heldDrive(t *testing.T) (*Drive, vfsx.FS) {
 
 func TestRunContinuesWithShardsThatAreNotCached(t *testing.T) {
 	tier.CI(t)
+	testkit.NeedReadsWithoutWaiting(t)
 	const stripes, n = 3, 40_000
 	d, _ := heldDrive(t)
 	putStripes(t, d, stripes, n)
 	holds(t, d, shardID(1, 1, 0), n)
 	got, shards := make([]byte, n), d.locateShards(shardID(1, 1, 0), stripes)
 	if !d.readCached(shards[0], got, true) {
-		t.Skip("the file system has no reads without waiting")
+		t.Fatal("a shard that is cached was not read from the cache")
 	}
 	run := &cachedRun{drive: d, shards: shards, taken: 1} // without the read-ahead of its beginning
 	for stripe := range stripes {

@@ -22,12 +22,10 @@ func openWith(t *testing.T, dir string, content []byte) File {
 
 func TestDirectReadFillsExactlyItsBufferAtAnyAlignment(t *testing.T) {
 	tier.CI(t)
+	testkit.NeedDirectReads(t)
 	const page = directAlign
 	content := testkit.Content(1, 6*page+10)
 	f := openWith(t, t.TempDir(), content)
-	if !ReadDirect(f, nil, 0) {
-		t.Skip("the file system has no direct reads")
-	}
 	memory := wholePages(make([]byte, 9*page))
 	for _, start := range []int{0, 1, page - 1} {
 		for _, n := range []int{1, page, 2*page - 2, 3*page - 2, 4*page + 1} {
