@@ -130,16 +130,12 @@ func (f *FileFlag) parse(text string) error {
 			pairs = []*ast.MappingValueNode{body}
 		default:
 			line := body.GetToken().Position.Line
-			return fmt.Errorf("%s:%d: %s", f.path, line, cmp.Or(textfile.Invisible(text, line),
-				"want lines of the form key: value, with a space after the colon"))
+			return fmt.Errorf("%s:%d: want lines of the form key: value, with a space after the colon", f.path, line)
 		}
 		for _, pair := range pairs {
 			key := pair.Key.GetToken().Value
 			where := fmt.Sprintf("%s:%d: %s", f.path, pair.Key.GetToken().Position.Line, key)
 			if !slices.Contains(Keys(), key) {
-				if why := textfile.Invisible(key, 1); why != "" {
-					return fmt.Errorf("%s: %s", where, why)
-				}
 				return fmt.Errorf("%s is not a key%s; the keys are %s", where, Suggest(key, Keys()), strings.Join(Keys(), ", "))
 			}
 			if seen[key] {
@@ -169,7 +165,7 @@ func (f *FileFlag) explain(text string, err error) error {
 	if strings.Contains(says, "alias") { // it would name the rest of a secret that begins with *
 		says = "this * refers to an anchor (&) that does not exist"
 	}
-	message := cmp.Or(textfile.Invisible(text, at.Position.Line), misplaced(text, at.Position.Line),
+	message := cmp.Or(misplaced(text, at.Position.Line),
 		says+" (a value with : or # in it, or with a sign in front, needs quotes)")
 	var unknown *yaml.UnknownFieldError
 	if errors.As(err, &unknown) {
@@ -189,6 +185,8 @@ func misplaced(text string, line int) string {
 	is := strings.TrimSpace(lines[line-1])
 	indented := strings.HasPrefix(lines[line-1], " ")
 	switch {
+	case strings.HasPrefix(strings.TrimLeft(lines[line-1], " "), "\t"):
+		return "the line begins with a tab: use spaces"
 	case strings.HasPrefix(is, "- "):
 		return "this list item does not belong to a key: the line with the key, such as drives:, must be above it, without a # in front"
 	case indented && regexp.MustCompile(`^[a-z-]+:( |$)`).MatchString(is):

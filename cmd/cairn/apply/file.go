@@ -72,25 +72,14 @@ func Parse(path string, data []byte) (*File, error) {
 	}
 	root, bad := parseYAML(text)
 	if bad != nil {
-		return nil, &InvalidError{path, nameInvisible(text, []problem{*bad})}
+		return nil, &InvalidError{path, []problem{*bad}}
 	}
 	d := decoder{&InvalidError{path: path}}
 	content := d.decode(fileShape(), entry{line: root.line, value: root}, nil)
 	if len(d.problems) > 0 {
-		d.problems = nameInvisible(text, d.problems)
 		return nil, d.InvalidError
 	}
 	return &File{path, root, asObject(content)}, nil
-}
-
-// nameInvisible adds the likely cause to problems in lines with a character that people cannot see.
-func nameInvisible(text string, problems []problem) []problem {
-	for i, p := range problems {
-		if cause := textfile.Invisible(text, p.line); cause != "" {
-			problems[i].text = cause + " (" + p.text + ")"
-		}
-	}
-	return problems
 }
 
 // line returns the line of a value or, if the file omits it, of the nearest value around it.

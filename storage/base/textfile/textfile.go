@@ -5,15 +5,15 @@ package textfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
-	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // BytesMax is the maximum size of a file. No text that a person writes comes close to it, but a wrong path (a disk
@@ -64,26 +64,22 @@ func ReadLine(path string) (string, error) {
 	return line, nil
 }
 
-// ReadPEM returns the file of certificates or keys at path for a PEM parser. It works like Read, but does not change
+// ReadPEM returns the file of certificates or keys at path for a PEM parser. It works like Read, but does not check
 // text between the blocks, which such files often have in some code page.
 func ReadPEM(path string) ([]byte, error) {
 	data, err := read(path)
 	if err != nil {
 		return nil, err
 	}
-	const begin = "-----BEGIN "
-	text, err := Decode(data)
-	switch {
-	case err == nil && strings.Contains(text, begin):
-		return []byte(text), nil
-	case len(data) <= BytesMax && bytes.Contains(data, []byte(begin)):
-		return data, nil
-	case bytes.HasPrefix(data, []byte{0x30}): // an ASN.1 sequence
-		err = errors.New("the file is in binary form (DER or PFX); wanted is PEM, text with lines like -----BEGIN CERTIFICATE-----. Convert it with openssl x509, openssl pkey or openssl pkcs12")
-	case err == nil:
-		err = errors.New("the file holds no certificate and no key; wanted is PEM, text with lines like -----BEGIN CERTIFICATE-----")
+	text, err := decode(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return nil, fmt.Errorf("%s: %w", path, err)
+	if !strings.Contains(text, "-----BEGIN ") {
+		return nil, fmt.Errorf("%s: the file holds no certificate and no key; wanted is PEM, text with lines like "+
+			"-----BEGIN CERTIFICATE-----. Convert a file in binary form (DER or PFX) with openssl x509, openssl pkey or openssl pkcs12", path)
+	}
+	return []byte(text), nil
 }
 
 // Line returns the only line of text, without the space and the empty lines around it.
@@ -99,74 +95,28 @@ func Line(text string) (string, error) {
 }
 
 // Decode returns data as UTF-8 with lines that end in "\n" and without a byte order mark. It reads UTF-8, and UTF-16
-// with a byte order mark. Other encodings cannot be distinguished, so Decode rejects them with a message that says what
-// to do.
+// with a byte order mark, and rejects everything else.
 func Decode(data []byte) (string, error) {
+	text, err := decode(data)
+	if err != nil {
+		return "", err
+	}
+	replaced := strings.Count(text, "\ufffd") > bytes.Count(data, []byte("\ufffd")) // what is not valid UTF-16
+	if replaced || !utf8.ValidString(text) || strings.Contains(text, "\x00") {
+		line := LineOf(text, strings.IndexAny(text, "\x00\ufffd")) // this also finds invalid bytes
+		return "", fmt.Errorf("line %d is not UTF-8 text, nor UTF-16 with a byte order mark. Save it as UTF-8", line)
+	}
+	return text, nil
+}
+
+// decode is Decode without the check of the characters.
+func decode(data []byte) (string, error) {
 	if len(data) > BytesMax {
 		return "", fmt.Errorf("the file is larger than %d MiB: it can't be the text that is expected here", BytesMax>>20)
 	}
-	var text string
-	switch {
-	case bytes.HasPrefix(data, []byte{0xff, 0xfe, 0, 0}), bytes.HasPrefix(data, []byte{0, 0, 0xfe, 0xff}):
-		return "", errors.New("the file is saved as UTF-32: save it as UTF-8")
-	case bytes.HasPrefix(data, []byte{0xff, 0xfe}):
-		return wide(data[2:], binary.LittleEndian)
-	case bytes.HasPrefix(data, []byte{0xfe, 0xff}):
-		return wide(data[2:], binary.BigEndian)
-	default:
-		text = string(bytes.TrimPrefix(data, []byte{0xef, 0xbb, 0xbf}))
-	}
-	if i := strings.IndexByte(text, 0); i >= 0 {
-		return "", fmt.Errorf("line %d holds a NUL byte: this is no text, or it is saved as UTF-16 without a byte order mark. Save it as UTF-8", LineOf(text, i))
-	}
-	if !utf8.ValidString(text) {
-		i := 0
-		for r, n := utf8.DecodeRuneInString(text); r != utf8.RuneError || n > 1; r, n = utf8.DecodeRuneInString(text[i:]) {
-			i += n
-		}
-		return "", fmt.Errorf("line %d is not UTF-8 (byte 0x%02x): it may be saved in a code page of Windows (\"ANSI\"). Save it as UTF-8", LineOf(text, i), text[i])
-	}
-	return lines(text), nil
-}
-
-// wide decodes UTF-16 without its byte order mark.
-func wide(data []byte, order binary.ByteOrder) (string, error) {
-	if len(data)%2 != 0 {
-		return "", errors.New("the file begins as UTF-16 and ends in half a character: it is cut off. Save it again, as UTF-8")
-	}
-	units := make([]uint16, len(data)/2)
-	for i := range units {
-		units[i] = order.Uint16(data[2*i:])
-	}
-	text := string(utf16.Decode(units))
-	if i := strings.IndexAny(text, "\x00\ufffd"); i >= 0 {
-		return "", fmt.Errorf("line %d is not valid UTF-16, although the file is marked as such. Save it as UTF-8", LineOf(text, i))
-	}
-	return lines(text), nil
-}
-
-func lines(text string) string {
-	return strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n")
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), err
 }
 
 // LineOf returns the number of the line that contains byte i. The first line is 1.
 func LineOf(text string, i int) int { return 1 + strings.Count(text[:i], "\n") }
-
-// Invisible describes a character in a line that keeps it from being read as YAML, and that people cannot see. It
-// returns "" if there is none. The first line is 1.
-func Invisible(text string, line int) string {
-	lines := strings.Split(text, "\n")
-	if line < 1 || line > len(lines) {
-		return ""
-	}
-	is := lines[line-1]
-	if strings.Contains(is[:len(is)-len(strings.TrimLeft(is, " \t"))], "\t") {
-		return "the line begins with a tab: use spaces"
-	}
-	for _, r := range is {
-		if r > unicode.MaxASCII && unicode.IsSpace(r) || r == '\ufeff' || r == '\u200b' || r == '：' {
-			return fmt.Sprintf("the line holds the character %U, which only looks like a space or a colon (or like nothing): retype that part", r)
-		}
-	}
-	return ""
-}

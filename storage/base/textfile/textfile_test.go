@@ -38,14 +38,18 @@ func TestDecode(t *testing.T) {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}
+	if got, err := Decode([]byte("a\ufffd")); err != nil || got != "a\ufffd" {
+		t.Errorf("U+FFFD in UTF-8: %q, %v", got, err)
+	}
 	for name, c := range map[string]struct{ saved, want string }{
-		"cp1252":             {"a: 1\nname: Gr\xfc\xdfe\n", "line 2 is not UTF-8 (byte 0xfc)"},
-		"no mark":            {wideOf(text, true)[2:], "UTF-16 without a byte order mark"},
-		"binary":             {"a\nb\x00", "line 2 holds a NUL byte"},
-		"cut off":            {wideOf(text, true)[:9], "cut off"},
-		"half a character":   {wideOf(text, true)[:2] + "\x3d\xd8a\x00", "line 1 is not valid UTF-16"},
-		"UTF-32":             {"\xff\xfe\x00\x00a\x00\x00\x00", "UTF-32"},
-		"larger than can be": {strings.Repeat("x", BytesMax+1), "larger than 4 MiB"},
+		"cp1252":              {"a: 1\nname: Gr\xfc\xdfe\n", "line 2 is not UTF-8"},
+		"cp1252 after a mark": {"\xef\xbb\xbfGr\xfc\xdfe\n", "line 1 is not UTF-8"},
+		"no mark":             {wideOf(text, true)[2:], "nor UTF-16 with a byte order mark"},
+		"binary":              {"a\nb\x00", "line 2 is not UTF-8"},
+		"cut off":             {wideOf(text, true)[:9], "line 1 is not UTF-8"},
+		"half a character":    {wideOf(text, true)[:2] + "\x3d\xd8a\x00", "line 1 is not UTF-8"},
+		"UTF-32":              {"\xff\xfe\x00\x00a\x00\x00\x00", "line 1 is not UTF-8"},
+		"larger than can be":  {strings.Repeat("x", BytesMax+1), "larger than 4 MiB"},
 	} {
 		if got, err := Decode([]byte(c.saved)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %q, %v", name, got, err)
@@ -89,7 +93,7 @@ func TestReadPEM(t *testing.T) {
 			t.Errorf("%q: %q, %v", saved, got, err)
 		}
 	}
-	for saved, want := range map[string]string{"": "holds no certificate", "0\x82\x01\x00\xff": "binary form", "a\x00": "NUL", "key: x\n": "holds no certificate"} {
+	for saved, want := range map[string]string{"": "holds no certificate", "0\x82\x01\x00\xff": "binary form", "a\x00": "holds no certificate", "key: x\n": "holds no certificate"} {
 		if err := os.WriteFile(path, []byte(saved), 0o600); err != nil {
 			t.Fatal(err)
 		}
