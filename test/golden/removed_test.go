@@ -17,7 +17,7 @@ func removals() map[string][]removal {
 	return map[string][]removal{
 		"routes.txt": {{`\tscheme=Basic\b`, "\tscheme=AWS4-HMAC-SHA256"}},
 		"admin.txt":  {progress},
-		"json.txt":   {confirm, {`^(POST /v1/verify \.progress\t.*)\tseen$`, "$1"}},
+		"json.txt":   {confirm, {`^(POST /v1/verify \.progress\t.*)\tseen$`, "$1"}, {`^POST /v1/replication/verify \.\w+\.basic\t.*\n`, ""}},
 		"output.txt": {confirm, {`^cairn backup metadata --to `, "cairn backup metadata --output "}},
 		"config.txt": {{`^key legacy-auth\n`, ""}},
 		"commands.txt": {
