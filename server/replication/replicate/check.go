@@ -10,7 +10,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"cairn/cluster/meta/metaclient"
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/meta/rangestate/replication"
 	"cairn/cluster/meta/sysstate"
@@ -33,7 +32,7 @@ func (s *Service) testDestination(ctx context.Context, b *metapb.SysBucket, dest
 	}
 	// The time of ranges does not go back with a clock. That harms only if it is this store's, which dates the versions.
 	apart := time.Duration(cmp.Or(state.ClockMs, state.TimeMs)-s.cfg.Meta.ClockMS()) * time.Millisecond
-	ahead := time.Duration(s.cfg.Meta.NowMS()-state.TimeMs-datedAheadMaxMS(s.cfg.Meta)) * time.Millisecond
+	ahead := time.Duration(s.cfg.Meta.NowMS()-state.TimeMs-rangestate.DatedAheadMaxMS(topology.FormatNewest)) * time.Millisecond
 	switch {
 	case state.Store != "" && !state.Versioning:
 		return nil, errors.New("the destination bucket does not have versioning enabled: enable it there")
@@ -46,11 +45,6 @@ func (s *Service) testDestination(ctx context.Context, b *metapb.SysBucket, dest
 			"Replication continues automatically in %s", ahead.Truncate(time.Minute)+time.Minute)
 	}
 	return state, s.checkDestinationState(ctx, src, state)
-}
-
-// datedAheadMaxMS returns the limit of this store.
-func datedAheadMaxMS(meta *metaclient.Client) int64 {
-	return rangestate.DatedAheadMaxMS(topology.Format(meta.CommandVersion()))
 }
 
 // checkDestinationState returns an error if the state of a destination shows that its acknowledgements do not count.

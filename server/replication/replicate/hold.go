@@ -13,6 +13,7 @@ import (
 	"cairn/proto/sitepb"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/topology"
 )
 
 // Hold says which deletes, weaker locks and ACLs for a site wait for an operator. They stay in their queues as failed
@@ -69,7 +70,7 @@ func (s *Source) holds(ctx context.Context, changes []*Change, row *metapb.Objec
 	changed := storage.Seq(max(row.Seq, sync.GetHoldAt(), sync.GetBypassAt(), sync.GetAclAt()))
 	changedMS, aheadMS := cmp.Or(row.RemovedMs, storage.NumberMS(changed)), int64(rangestate.AheadMaxMS)
 	if row.RemovedMs == 0 && storage.NumberSite(changed) == storage.SiteOf(s.Store) { // another site may have dragged the numbers along
-		aheadMS = datedAheadMaxMS(s.meta)
+		aheadMS = rangestate.DatedAheadMaxMS(topology.FormatNewest)
 	}
 	// The numbers of a restored store can be ahead of its time, so changedMS alone could let an earlier change pass.
 	queuedBefore := slices.ContainsFunc(changes, func(c *Change) bool { return c.TimeMs <= h.RestoredMS })

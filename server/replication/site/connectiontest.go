@@ -100,10 +100,11 @@ func (l *Link) testCairn(ctx context.Context, t *TestResult) error {
 		return err
 	case hello.UnmarshalVT(body) != nil || hello.Store == "":
 		return errNotCairn
-	case hello.Format < uint32(topology.FormatOldest):
-		return ErrTooOld
 	}
 	t.Store, t.Ahead = hello.Store, time.UnixMilli(hello.ClockMs).Sub(l.client.Now())+t.RoundTrip/2
+	if hello.Format < uint32(topology.FormatOldest) {
+		return ErrTooOld
+	}
 	return nil
 }
 
@@ -116,8 +117,8 @@ func (l *Link) testS3(ctx context.Context, bucket string, t *TestResult) error {
 		t.Ahead = date.Sub(l.client.Now()).Truncate(time.Second)
 	}
 	// A cairn store can be registered as a plain one, but this store must not be its own destination.
-	if hello := (TestResult{}); strings.HasPrefix(header.Get("Server"), "cairn") && l.testCairn(ctx, &hello) == nil {
-		t.Store = hello.Store
+	if strings.HasPrefix(header.Get("Server"), "cairn") {
+		t.Store = l.StoreID(ctx)
 	}
 	return nil
 }
@@ -125,6 +126,6 @@ func (l *Link) testS3(ctx context.Context, bucket string, t *TestResult) error {
 // StoreID returns the ID of the cairn store at the link, or "" if there is another store or none.
 func (l *Link) StoreID(ctx context.Context) string {
 	var hello TestResult
-	_ = l.testCairn(ctx, &hello) // other stores reject the call
+	_ = l.testCairn(ctx, &hello) // other stores reject the call, and an older cairn still has an ID
 	return hello.Store
 }

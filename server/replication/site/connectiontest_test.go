@@ -21,7 +21,7 @@ import (
 func TestUnusableSiteIsReportedWithItsCause(t *testing.T) {
 	hello := func(store string, ahead time.Duration, format uint32) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
-			body, _ := (&sitepb.Hello{Store: store, TimeMs: time.Now().Add(ahead).UnixMilli(), Format: format}).MarshalVT()
+			body, _ := (&sitepb.Hello{Store: store, ClockMs: time.Now().Add(ahead).UnixMilli(), Format: format}).MarshalVT()
 			w.Header().Set("Server", "cairn")
 			w.Header().Set("Content-Type", sitepb.ContentType)
 			_, _ = w.Write(body)
@@ -34,7 +34,7 @@ func TestUnusableSiteIsReportedWithItsCause(t *testing.T) {
 			fmt.Fprintf(w, "<Error><Code>%s</Code><Region>eu-1</Region></Error>", code)
 		}
 	}
-	good := hello("other", 0, 3)
+	good := hello("other", 0, 6)
 	inRegion := func(w http.ResponseWriter, r *http.Request) {
 		if strings.Contains(r.Header.Get("Authorization"), "/eu-1/") {
 			good(w, r)
@@ -51,14 +51,14 @@ func TestUnusableSiteIsReportedWithItsCause(t *testing.T) {
 	}{
 		"good":                 {serve: good},
 		"other region":         {serve: inRegion, region: "eu-1"},
-		"nine minutes":         {serve: hello("other", 9*time.Minute, 3)},
-		"ahead":                {serve: hello("other", 11*time.Minute, 3), want: "clocks of the two sites differ by 1"},
-		"behind":               {serve: hello("other", -11*time.Minute, 3), want: "clocks of the two sites differ by 1"},
+		"nine minutes":         {serve: hello("other", 9*time.Minute, 6)},
+		"ahead":                {serve: hello("other", 11*time.Minute, 6), want: "clocks of the two sites differ by 1"},
+		"behind":               {serve: hello("other", -11*time.Minute, 6), want: "clocks of the two sites differ by 1"},
 		"hours apart":          {serve: respond("cairn", 403, "RequestTimeTooSkewed"), want: "clocks of the two sites differ"},
-		"this store":           {serve: hello("own", 0, 3), want: "this same store"},
-		"not final":            {serve: hello("other", 0, 2), want: "upgrade is final"},
-		"older release":        {serve: respond("cairn", 200, ""), want: "older release"},
-		"older release, user":  {serve: respond("cairn", 403, "AccessDenied"), want: "older release"},
+		"this store":           {serve: hello("own", 0, 6), want: "this same store"},
+		"not final":            {serve: hello("other", 0, 5), want: "upgrade is not final"},
+		"older release":        {serve: respond("cairn", 200, ""), want: "older than cairn 0.6.0"},
+		"older release, user":  {serve: respond("cairn", 403, "AccessDenied"), want: "older than cairn 0.6.0"},
 		"other store":          {serve: respond("Other", 200, ""), want: "--kind s3"},
 		"other store, user":    {serve: respond("Other", 403, "AccessDenied"), want: "--kind s3"},
 		"web server":           {serve: http.NotFound, want: "not the S3 address"},
@@ -74,7 +74,7 @@ func TestUnusableSiteIsReportedWithItsCause(t *testing.T) {
 		"other endpoint":       {serve: respond("AmazonS3", 301, "PermanentRedirect"), change: plain, want: "use https://s3.eu-1.amazonaws.com"},
 		"dot in the host":      {serve: good, change: func(s *Site) { s.Kind, s.VirtualHost, s.Endpoint = S3, true, "https://a.example.com" }, want: "without --virtual-host"},
 		"plain without bucket": {serve: respond("Other", 404, "NoSuchBucket"), change: plain, want: "bucket does not exist"},
-		"plain, this store":    {serve: hello("own", 0, 3), change: plain, want: "this same store"},
+		"plain, this store":    {serve: hello("own", 0, 5), change: plain, want: "this same store"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server := httptest.NewUnstartedServer(c.serve)

@@ -13,8 +13,8 @@ import (
 )
 
 // ErrTooOld means that a site has an older format than topology.FormatOldest.
-var ErrTooOld = errors.New("the site is older than cairn 0.6.0, or its upgrade is not final: " +
-	"upgrade it, and run 'cairn cluster finalize' there")
+var ErrTooOld = errors.New(
+	"the site is older than cairn 0.6.0, or its upgrade is not final: upgrade it, and run 'cairn cluster finalize' there")
 
 // siteFormat is the format that a site has last reported, or 0. All copies of a Link share it.
 type siteFormat struct{ atomic.Uint32 }
