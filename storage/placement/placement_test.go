@@ -261,7 +261,12 @@ func provePromise(t *testing.T, top *topology.Topology, pg *topology.PG, p Plan,
 			i := slices.Index(pg.Drives, d.ID)
 			return i >= 0 && set&(1<<i) != 0
 		})
-		if !Durable(down, pg, set) {
+		if Durable(down, pg, set) {
+			continue
+		}
+		// A group with only k active drives leaves its writes to another one, which may be temporary.
+		onlyK := set != 0 && n-bits.OnesCount64(set) == int(pg.Scheme.K)
+		if !onlyK || (InOutage(down, p) && len(OutagePGs(down, p, down.SortedDrives())) == 0) {
 			t.Fatalf("%s: with shards %b recorded down the group refuses writes that reach all others", name, set)
 		}
 	}
@@ -317,6 +322,7 @@ func TestQuorum(t *testing.T) {
 	none := func(topology.Drive) bool { return false }
 	zoneA := func(d topology.Drive) bool { return d.Zone == "a" }
 	first := func(d topology.Drive) bool { return d.Zone == "a" && d.Path == "/d0" }
+	zoneAndDrive := func(d topology.Drive) bool { return d.Zone == "a" || (d.Zone == "b" && d.Path == "/d0") }
 	for _, c := range []struct {
 		name   string
 		class  storage.StorageClass
@@ -341,9 +347,9 @@ func TestQuorum(t *testing.T) {
 		{"3+3", storage.Standard, []int{2, 2, 2}, none, 5, 5},
 		{"3+3, a drive recorded down", storage.Standard, []int{2, 2, 2}, first, 5, 5},
 		{"3+3, a zone recorded down", storage.Standard, []int{2, 2, 2}, zoneA, 4, 4},
-		{"3+3, a zone and a drive recorded down", storage.Standard, []int{2, 2, 2}, func(d topology.Drive) bool { return d.Zone == "a" || d.Zone == "b" && d.Path == "/d0" }, 3, 3},
+		{"3+3, a zone and a drive recorded down", storage.Standard, []int{2, 2, 2}, zoneAndDrive, 4, 3}, // rule 5
 		{"4+2", storage.StandardIA, []int{2, 2, 2}, none, 6, 6},
-		{"4+2, a zone recorded down", storage.StandardIA, []int{2, 2, 2}, zoneA, 4, 4},
+		{"4+2, a zone recorded down", storage.StandardIA, []int{2, 2, 2}, zoneA, 5, 4}, // rule 5
 		{"one zone of three", storage.OnezoneIA, []int{3, 3}, none, 3, 3},
 	} {
 		drives := drivesIn(c.counts...)

@@ -25,7 +25,6 @@ type world struct {
 	row        []byte
 	generation uint64
 	writes     int
-	old        bool // the store cannot save alarms yet
 	told       []string
 	away       map[string]bool // unreachable targets
 }
@@ -37,9 +36,6 @@ func newWorld(t *testing.T) *world {
 func (w *world) Load(context.Context) ([]byte, uint64, error) { return w.row, w.generation, nil }
 
 func (w *world) Save(_ context.Context, text []byte, generation uint64) error {
-	if w.old {
-		return errs.New(errs.NotImplemented, "", "", "")
-	}
 	if generation != w.generation {
 		return errs.New(errs.Conflict, "", "", "")
 	}
@@ -204,19 +200,6 @@ func TestSettings(t *testing.T) {
 			t.Errorf("%d days: %v", days, err)
 		}
 	}
-}
-
-// TestBeforeTheUpgradeIsFinal: alarms work anyway, and the leading node keeps them in memory.
-func TestBeforeTheUpgradeIsFinal(t *testing.T) {
-	w := newWorld(t)
-	w.old = true
-	a := w.node()
-	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"hook"}, CapacityDays: 14}); err != nil {
-		t.Fatal(err)
-	}
-	w.status.Nodes = down("b1")
-	w.pass(a, 70*time.Second)
-	w.wantTold("a node is away", "hook ALARM node-away:b1")
 }
 
 // TestJoining: while a node joins, it is down for a moment, and its drives do not work yet. This causes no

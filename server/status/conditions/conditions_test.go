@@ -121,12 +121,12 @@ func TestFullZonesAreNamed(t *testing.T) {
 
 func TestOnlyClustersThatCouldDoBetterAreShort(t *testing.T) {
 	for _, c := range []struct {
-		nodes, format int
-		want          bool
-	}{{1, 4, false}, {2, 3, true}, {2, 4, false}, {3, 4, true}} {
-		s := status.Status{Nodes: make([]status.Node, c.nodes), Format: status.Format{Store: uint32(c.format)}, Protection: &status.Protection{}}
+		nodes int
+		want  bool
+	}{{1, false}, {2, false}, {3, true}} {
+		s := status.Status{Nodes: make([]status.Node, c.nodes), Protection: &status.Protection{}}
 		if got := slices.Contains(ids(View{Status: &s, Events: &status.Events{}}), "class-short:STANDARD"); got != c.want {
-			t.Errorf("%d machines in format %d that must not fail: class-short is %t, want %t", c.nodes, c.format, got, c.want)
+			t.Errorf("%d machines that must not fail: class-short is %t, want %t", c.nodes, got, c.want)
 		}
 	}
 }
