@@ -177,7 +177,7 @@ func (b *body) checksumHeaders(q *request) error {
 		}
 		c, ok := parseChecksum(alg, values[0], false)
 		if !ok {
-			return s3err.New(s3err.InvalidRequest, "Value for "+strings.ToLower(name)+" header is invalid.")
+			return badChecksumHeader(strings.ToLower(name))
 		}
 		b.alg, b.want = alg, c.Value
 	}
@@ -445,7 +445,8 @@ func (b *body) finish() error {
 	}
 	got := b.sum.Sum(nil)
 	if b.want != nil && !bytes.Equal(got, b.want) {
-		return b.refuse(s3err.New(s3err.BadDigest, "The "+checksum.Name(b.alg)+" you specified did not match the calculated checksum."))
+		text := "The " + checksum.Name(b.alg) + " you specified did not match the calculated checksum."
+		return b.refuse(s3err.New(s3err.BadDigest, text).Because(errs.ChecksumMismatch))
 	}
 	b.sums = []*metapb.Checksum{{Algorithm: b.alg, Value: got}}
 	return io.EOF
@@ -465,7 +466,7 @@ func (b *body) trailers() error {
 	}
 	c, ok := parseChecksum(b.alg, sent[0].Value, false)
 	if !ok {
-		return b.refuse(s3err.New(s3err.InvalidRequest, "Value for "+b.trailer+" trailing header is invalid."))
+		return b.refuse(badChecksumHeader(b.trailer + " trailing"))
 	}
 	b.want = c.Value
 	return nil

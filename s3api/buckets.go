@@ -126,7 +126,8 @@ func decodeToken(token string) (after string, err error) {
 
 func createBucket(q *request) (*response, error) {
 	if q.h.isReservedBucket(q.bucket) {
-		return nil, s3err.New(s3err.InvalidBucketName, "The bucket name is reserved.", s3err.Field{Name: "BucketName", Value: q.bucket})
+		name := s3err.Field{Name: "BucketName", Value: q.bucket}
+		return nil, s3err.New(s3err.InvalidBucketName, "The bucket name is reserved.", name).Because(errs.ReservedName)
 	}
 	tags, err := q.newBucket()
 	if err != nil {

@@ -46,7 +46,7 @@ func lifecycleRules(doc []byte) ([]*metapb.LifecycleRule, error) {
 	case err != nil:
 		return nil, xmlError(err)
 	case len(sent) == 0:
-		return nil, badRule("At least one lifecycle rule must be specified.")
+		return nil, because(errs.NoLifecycleRules, badRule("At least one lifecycle rule must be specified."))
 	}
 	rules := make([]*metapb.LifecycleRule, 0, len(sent))
 	ids := make(map[string]bool, len(sent))
@@ -212,7 +212,8 @@ func lifecycleTransitions(sent []s3xml.LifecycleTransition, f *metapb.LifecycleF
 		t := &metapb.LifecycleTransition{StorageClass: in.StorageClass}
 		class := storage.StorageClass(in.StorageClass)
 		if !slices.Contains(transitionClasses(), class) {
-			return nil, s3err.New(s3err.MalformedXML, "no transition leads to the storage class "+errs.Clip(in.StorageClass))
+			text := "no transition leads to the storage class " + errs.Clip(in.StorageClass)
+			return nil, s3err.New(s3err.MalformedXML, text).Because(errs.UnknownTransition)
 		}
 		var err error
 		switch {

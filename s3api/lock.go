@@ -66,7 +66,8 @@ func (q *request) objectLock() (r objects.Retention, hold bool, err error) {
 	}
 	mode, until := q.r.Header["X-Amz-Object-Lock-Mode"], q.r.Header["X-Amz-Object-Lock-Retain-Until-Date"]
 	if len(mode) != len(until) {
-		return r, false, bad("x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date and x-amz-object-lock-mode must both be supplied")
+		err := bad("x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date and x-amz-object-lock-mode must both be supplied")
+		return r, false, because(errs.IncompleteRetention, err)
 	}
 	if len(mode) > 0 {
 		if mode[0] != "GOVERNANCE" && mode[0] != "COMPLIANCE" || len(mode) > 1 {
@@ -98,7 +99,8 @@ func (q *request) legalHoldOff() bool { return q.hdr("X-Amz-Object-Lock-Legal-Ho
 // the retention is never shorter than requested.
 func (q *request) retainUntil(t time.Time) (time.Time, error) {
 	if !t.After(q.h.cfg.Now()) {
-		return t, badValue("x-amz-object-lock-retain-until-date", t.Format(time.RFC3339), "The retain until date must be in the future!")
+		err := badValue("x-amz-object-lock-retain-until-date", t.Format(time.RFC3339), "The retain until date must be in the future!")
+		return t, because(errs.RetentionInPast, err)
 	}
 	if ms := t.Truncate(time.Millisecond); ms.Before(t) {
 		t = ms.Add(time.Millisecond)

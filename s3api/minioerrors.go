@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"cairn/s3api/wire/s3err"
+	"cairn/storage/base/errs"
 )
 
 // hasMinIOErrors reports whether a request gets MinIO's refusals, to which programs react. cairn's own requests, such as
@@ -16,8 +17,8 @@ func (q *request) hasMinIOErrors() bool { return q.h.cfg.MinIO != nil && !IsSign
 // minioError describes a refusal for which MinIO has another code or status than AWS.
 type minioError struct {
 	aws        s3err.Code
-	operations string // separated by spaces; "": all
-	text       string // a part of the message or its explanation, where a code has several causes
+	operations string      // separated by spaces; "": all
+	reason     errs.Reason // where a code has several; 0: all
 	minio      s3err.Code
 	status     int // 0: that of the code
 }
@@ -25,21 +26,21 @@ type minioError struct {
 func minioErrors() []minioError {
 	const uploads = "PutObject CopyObject CreateMultipartUpload"
 	return []minioError{
-		{s3err.InvalidToken, "", "", s3err.InvalidTokenId, 0},
-		{s3err.InvalidBucketName, "CreateBucket", "reserved", s3err.AllAccessDisabled, 0},
-		{s3err.AccessControlListNotSupported, "", "", s3err.NotImplemented, 0},
-		{s3err.BadDigest, "", "calculated checksum", s3err.XAmzContentChecksumMismatch, 0},
-		{s3err.InvalidRequest, "", "Value for x-amz-checksum-", s3err.InvalidArgument, 0},
-		{s3err.InvalidArgument, uploads, "x-amz-tagging", s3err.InvalidTag, 0},
-		{s3err.InvalidTag, "PutBucketTagging", "", s3err.MalformedXML, 0},
-		{s3err.MalformedXML, "PutBucketVersioning", "Status", s3err.IllegalVersioningConfigurationException, 0},
-		{s3err.InvalidRequest, "PutBucketLifecycleConfiguration", "At least one lifecycle rule", s3err.InvalidArgument, 0},
-		{s3err.MalformedXML, "PutBucketLifecycleConfiguration", "leads to the storage class", s3err.InvalidStorageClass, 0},
-		{s3err.AccessDenied, "", "protected by object lock", s3err.InvalidRequest, 0},
-		{s3err.InvalidBucketState, "PutBucketVersioning", "", s3err.InvalidBucketState, http.StatusBadRequest},
-		{s3err.NoSuchObjectLockConfiguration, "", "", s3err.NoSuchObjectLockConfiguration, http.StatusBadRequest},
-		{s3err.InvalidArgument, "PutObjectRetention", "in the future", s3err.MalformedXML, 0},
-		{s3err.InvalidArgument, uploads, "must both be supplied", s3err.InvalidRequest, 0},
+		{s3err.InvalidToken, "", 0, s3err.InvalidTokenId, 0},
+		{s3err.InvalidBucketName, "CreateBucket", errs.ReservedName, s3err.AllAccessDisabled, 0},
+		{s3err.AccessControlListNotSupported, "", 0, s3err.NotImplemented, 0},
+		{s3err.BadDigest, "", errs.ChecksumMismatch, s3err.XAmzContentChecksumMismatch, 0},
+		{s3err.InvalidRequest, "", errs.BadChecksumHeader, s3err.InvalidArgument, 0},
+		{s3err.InvalidArgument, uploads, errs.BadTaggingHeader, s3err.InvalidTag, 0},
+		{s3err.InvalidTag, "PutBucketTagging", 0, s3err.MalformedXML, 0},
+		{s3err.MalformedXML, "PutBucketVersioning", errs.BadVersioningStatus, s3err.IllegalVersioningConfigurationException, 0},
+		{s3err.InvalidRequest, "PutBucketLifecycleConfiguration", errs.NoLifecycleRules, s3err.InvalidArgument, 0},
+		{s3err.MalformedXML, "PutBucketLifecycleConfiguration", errs.UnknownTransition, s3err.InvalidStorageClass, 0},
+		{s3err.AccessDenied, "", errs.VersionLocked, s3err.InvalidRequest, 0},
+		{s3err.InvalidBucketState, "PutBucketVersioning", 0, s3err.InvalidBucketState, http.StatusBadRequest},
+		{s3err.NoSuchObjectLockConfiguration, "", 0, s3err.NoSuchObjectLockConfiguration, http.StatusBadRequest},
+		{s3err.InvalidArgument, "PutObjectRetention", errs.RetentionInPast, s3err.MalformedXML, 0},
+		{s3err.InvalidArgument, uploads, errs.IncompleteRetention, s3err.InvalidRequest, 0},
 	}
 }
 
@@ -50,12 +51,12 @@ func (q *request) asAtMinIO(e *s3err.Error) (_ *s3err.Error, status int) {
 	case e.Code == s3err.NoSuchBucket && !q.mayKnowBucketIsMissing():
 		return s3err.New(s3err.AccessDenied, ""), http.StatusForbidden
 	case e.Code == s3err.InvalidArgument && (q.op.name == "GetObject" || q.op.name == "HeadObject") &&
-		strings.Contains(e.Text(), "version id") && len(version) == 36 && strings.Count(version, "-") == 4: // MinIO's IDs are UUIDs
+		e.Reason == errs.BadVersionID && len(version) == 36 && strings.Count(version, "-") == 4: // MinIO's IDs are UUIDs
 		return s3err.New(s3err.NoSuchVersion, ""), http.StatusNotFound
 	}
 	for _, m := range minioErrors() {
 		if m.aws == e.Code && (m.operations == "" || slices.Contains(strings.Fields(m.operations), q.op.name)) &&
-			strings.Contains(e.Text()+e.Explanation(), m.text) {
+			(m.reason == 0 || m.reason == e.Reason) {
 			return e.WithCode(m.minio), cmp.Or(m.status, m.minio.Status())
 		}
 	}

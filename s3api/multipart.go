@@ -109,7 +109,7 @@ func (q *request) uploadChecksum(a *metapb.Attributes) error {
 			return mismatch
 		}
 	default:
-		return s3err.New(s3err.InvalidRequest, "Value for x-amz-checksum-type header is invalid.")
+		return badChecksumHeader("x-amz-checksum-type")
 	}
 	return nil
 }
@@ -236,7 +236,7 @@ func (q *request) completeInput() (*objects.CompleteInput, error) {
 func (q *request) objectChecksums() (out []*metapb.Checksum, err error) {
 	kind := q.checksumType()
 	if kind != "" && kind != "COMPOSITE" && kind != "FULL_OBJECT" {
-		return nil, s3err.New(s3err.InvalidRequest, "Value for x-amz-checksum-type header is invalid.")
+		return nil, badChecksumHeader("x-amz-checksum-type")
 	}
 	for name, values := range q.r.Header {
 		alg := checksumOfHeader(name)
@@ -245,7 +245,7 @@ func (q *request) objectChecksums() (out []*metapb.Checksum, err error) {
 		}
 		c, ok := parseChecksum(alg, values[0], true)
 		if !ok {
-			return nil, s3err.New(s3err.InvalidRequest, "Value for "+checksumHeader(alg)+" header is invalid.")
+			return nil, badChecksumHeader(checksumHeader(alg))
 		}
 		if kind == "FULL_OBJECT" && c.Composite {
 			return nil, s3err.New(s3err.InvalidRequest, "The value of "+checksumHeader(alg)+" is not of the type that x-amz-checksum-type says.")

@@ -98,7 +98,8 @@ func (q *request) tags() ([]*metapb.KV, error) {
 	if header == "" || q.hdr("X-Amz-Copy-Source") != "" && q.hdr(taggingDirective) != "REPLACE" {
 		return nil, nil
 	}
-	bad := badValue("x-amz-tagging", header, "The header 'x-amz-tagging' shall be encoded as UTF-8 then URLEncoded URL query parameters without tag name duplicates.")
+	bad := because(errs.BadTaggingHeader, badValue("x-amz-tagging", header,
+		"The header 'x-amz-tagging' shall be encoded as UTF-8 then URLEncoded URL query parameters without tag name duplicates."))
 	var sent []s3xml.Tag
 	for pair := range strings.SplitSeq(header, "&") {
 		if pair == "" {

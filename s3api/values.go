@@ -27,6 +27,14 @@ func badValue(name, value, message string) error {
 	return s3err.New(s3err.InvalidArgument, message, s3err.Field{Name: "ArgumentName", Value: name}, s3err.Field{Name: "ArgumentValue", Value: value})
 }
 
+// because adds a reason to a rejection.
+func because(r errs.Reason, err error) error { return s3err.From(err).Because(r) }
+
+// badChecksumHeader rejects the value of an x-amz-checksum- header. name can end with " trailing".
+func badChecksumHeader(name string) *s3err.Error {
+	return s3err.New(s3err.InvalidRequest, "Value for "+name+" header is invalid.").Because(errs.BadChecksumHeader)
+}
+
 // explained adds cairn's explanation to a rejection in AWS's words.
 func explained(err error, detail string) error {
 	e := *s3err.From(err)

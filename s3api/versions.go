@@ -9,6 +9,7 @@ import (
 	"cairn/s3api/wire/s3err"
 	"cairn/s3api/wire/s3xml"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 )
 
 // checkVersion rejects a value that was never the ID of a version in a bucket. It accepts only the spelling that cairn
@@ -23,7 +24,9 @@ func (q *request) checkVersion(bucket, name, v string) error {
 	return badVersion(name, v)
 }
 
-func badVersion(name, v string) error { return badValue(name, v, "Invalid version id specified") }
+func badVersion(name, v string) error {
+	return because(errs.BadVersionID, badValue(name, v, "Invalid version id specified"))
+}
 
 // noVersion rejects versionId where it has no meaning.
 func (q *request) noVersion() error {
@@ -129,6 +132,9 @@ func putBucketVersioning(q *request) (*response, error) {
 		return nil, err
 	}
 	v, err := s3xml.ParseVersioning(doc)
+	if err != nil && v.BadStatus {
+		return nil, because(errs.BadVersioningStatus, xmlError(err))
+	}
 	if err != nil {
 		return nil, xmlError(err)
 	}

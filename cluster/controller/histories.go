@@ -27,12 +27,6 @@ const (
 	refusalLifetime      = 5 * time.Second // a connection that is refused is tried again each second
 )
 
-// rejected.txt contains these texts, so they must not change.
-const (
-	forkedReason       = "This machine was removed from the cluster, which was recovered without it"
-	twoHistoriesReason = "The store has two histories, because this machine and another one each continued without the other"
-)
-
 // histories compares the generation of this node with those of the others.
 type histories struct {
 	*env

@@ -29,9 +29,6 @@ const (
 	cloneReportPeriod = time.Hour // how long Clones mentions a clone
 )
 
-// formerMachineReason is followed by the name of the node. rejected.txt contains it, so it must not change.
-const formerMachineReason = "This machine was removed from the cluster, and another one has joined as node "
-
 // impostorRejection returns why a process that announces itself must stay out, or "". Its machine may have a successor.
 // It is a clone if the process that is recorded for its node still responds. Every node checks this, because a clone of
 // the system group's leader cannot reach that leader.
@@ -139,23 +136,4 @@ func checkNotRejected(cfg *Config) error {
 		return errs.Wrap(errs.DriveFailed, "start", path, err)
 	}
 	return errs.New(errs.InvalidArgument, "start", "", rejectedText(cfg, strings.TrimSpace(string(why))))
-}
-
-func rejectedText(cfg *Config, why string) string {
-	if why == twoHistoriesReason {
-		return fmt.Sprintf("%s. These drives keep the writes that the other one lacks. To compare both and choose one, delete %s, "+
-			"start this machine while the other one runs, and run 'cairn recover'", why, filepath.Join(cfg.DataDir, rejectedName))
-	}
-	if node, ok := strings.CutPrefix(why, formerMachineReason); ok {
-		return "This machine was replaced: another one has joined as node " + node + ". Disable cairn here, and keep the drives until " +
-			"'cairn status' in the cluster says that the data is healthy. You can then empty them and the data directory, " +
-			"and let this machine join under another name"
-	}
-	if why == forkedReason {
-		return why + ". Its drives may have acknowledged writes that the others lack. " +
-			"Salvage these as docs/recovery.md describes, and wait until 'cairn status' in the cluster says that the data is healthy. " +
-			"You can then empty the drives and the data directory, and let it join again"
-	}
-	return fmt.Sprintf("%s. If this is the original, or a clone that should replace the other machine, shut that one down permanently, delete %s, and restart this one. Otherwise, keep its drives until 'cairn status' says that the data is healthy. You can then empty them and the data directory, and let it join under another name",
-		why, filepath.Join(cfg.DataDir, rejectedName))
 }

@@ -20,6 +20,7 @@ type Error struct {
 	Code    string
 	Message string
 	Detail  string      // cairn's explanation
+	Cause   string      // cairn's: s3err.CauseHistory, or empty
 	Region  string      // that the server expects, if it says so
 	Header  http.Header `xml:"-"`
 	Body    []byte      `xml:"-"`
@@ -40,12 +41,20 @@ func ParseError(status int, header http.Header, body []byte) *Error {
 	return e
 }
 
-func (e *Error) Error() string {
-	text := fmt.Sprintf("the site responded with %d %s", e.Status, cmp.Or(e.Code, http.StatusText(e.Status)))
+func (e *Error) Error() string { return e.From("the site") }
+
+// From is Error with another name for the server.
+func (e *Error) From(server string) string {
+	return cmp.Or(e.Text, server+" responded with "+e.Response())
+}
+
+// Response returns the status, the code and the explanation.
+func (e *Error) Response() string {
+	text := fmt.Sprintf("%d %s", e.Status, cmp.Or(e.Code, http.StatusText(e.Status)))
 	if why := cmp.Or(e.Detail, e.Message); why != "" {
 		text += ": " + why
 	}
-	return cmp.Or(e.Text, text)
+	return text
 }
 
 // Temporary reports whether an error response usually ends by itself.

@@ -549,7 +549,6 @@ func (s *Store) DeleteBucket(ctx context.Context, acct Account, name string) err
 	return s.mayChange(ctx, acct, &b)
 }
 
-// unsentChanges begins as package s3err expects it to.
 const unsentChanges = "changes of the bucket have not been replicated yet: wait until 'cairn replication status' shows that they have arrived, or remove its replication rules"
 
 // finishDelete continues the deletion of a bucket whose row says that it is being deleted. Other gateways may do this
@@ -576,8 +575,11 @@ func (s *Store) finishDelete(ctx context.Context, row *metapb.SysBucket) error {
 	if err != nil {
 		return err
 	}
-	if why != "" {
-		return errs.New(errs.BucketNotEmpty, "bucket", row.Name, why)
+	switch why {
+	case errs.HistoryLeft:
+		return errs.New(errs.BucketNotEmpty, "bucket", row.Name, hiddenVersions).Because(why)
+	case errs.UnsentChanges:
+		return errs.New(errs.BucketNotEmpty, "bucket", row.Name, unsentChanges).Because(why)
 	}
 	if row.Versioning != metapb.Versioning_VERSIONING_NEVER {
 		return errs.New(errs.BucketNotEmpty, "bucket", row.Name, "versions or delete markers are left, or changes that have not been replicated yet")
@@ -587,7 +589,7 @@ func (s *Store) finishDelete(ctx context.Context, row *metapb.SysBucket) error {
 
 // fence fences the bucket in all ranges. It returns false if a range is not empty, or if another gateway has lifted a
 // fence. why is the reason if this range has nothing that a client could see.
-func (s *Store) fence(ctx context.Context, row *metapb.SysBucket) (empty bool, why string, err error) {
+func (s *Store) fence(ctx context.Context, row *metapb.SysBucket) (empty bool, why errs.Reason, err error) {
 	empty = true
 	err = s.cfg.Meta.EachRange(ctx, storage.BucketID(row.Id), func(from []byte) *metapb.RangeCommand {
 		op := &metapb.FenceBucketOp{Bucket: row.Id, From: from, Generation: row.Generation, Uploads: true}
@@ -601,9 +603,9 @@ func (s *Store) fence(ctx context.Context, row *metapb.SysBucket) (empty bool, w
 			return false, nil
 		case err == nil:
 			if empty = res.Empty; res.Hidden > 0 {
-				why = hiddenVersions
+				why = errs.HistoryLeft
 			} else if res.Unsent {
-				why = unsentChanges
+				why = errs.UnsentChanges
 			}
 		}
 		return empty, err

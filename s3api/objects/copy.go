@@ -59,7 +59,7 @@ func (r verifyingReader) Read(p []byte) (int, error) {
 	r.sum.Write(p[:n])
 	if err == io.EOF && !bytes.Equal(r.sum.Sum(nil), r.want.Value) {
 		text := "The " + checksum.Name(r.want.Algorithm) + " you specified did not match the calculated checksum."
-		err = s3err.Wrap("copy", s3err.New(s3err.BadDigest, text))
+		err = s3err.Wrap("copy", s3err.New(s3err.BadDigest, text).Because(errs.ChecksumMismatch))
 	}
 	return n, err
 }

@@ -458,7 +458,8 @@ func (j *partJoiner) checkClaimed(claimed, joined []*metapb.Checksum) error {
 			continue
 		}
 		if v := sumOf(joined, c.Algorithm); !bytes.Equal(v, c.Value) {
-			return errs.Newf(errs.BadDigest, "complete", "", "The %s you specified did not match the calculated checksum.", strings.ToLower(checksum.Name(c.Algorithm)))
+			return errs.Newf(errs.BadDigest, "complete", "", "The %s you specified did not match the calculated checksum.",
+				strings.ToLower(checksum.Name(c.Algorithm))).Because(errs.ChecksumMismatch)
 		}
 	}
 	return nil

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -214,10 +213,6 @@ func (m *Machine) wrongRangeResult(bucket uint64, key []byte) (res *metapb.Range
 	return res, err
 }
 
-// movedPrefix is the start of the detail in a reader's WrongRange error. A RangeResult in base64 follows. It is in the
-// detail because that is transmitted with an error from node to node.
-const movedPrefix = "the key lies in another range: "
-
 // wrongRange returns a reader's error for a key outside the bounds.
 func (v *View) wrongRange(op string, bucket uint64, key storage.Key) error {
 	ranges, err := elsewhere(v.r, v.group, v.config.desc, bucket, key)
@@ -237,37 +232,12 @@ func (v *View) wrongRange(op string, bucket uint64, key storage.Key) error {
 	return errs.New(errs.WrongRange, op, "", movedPrefix+base64.RawStdEncoding.EncodeToString(b))
 }
 
-func notBase64(c rune) bool {
-	return !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '+' || c == '/')
-}
-
 // Check returns WrongRange unless the position is in the range.
 func (v *View) Check(p topology.Pos) error {
 	if contains(&v.config.bounds, uint64(p.Bucket), p.Key) {
 		return nil
 	}
 	return v.wrongRange("rangestate.check", uint64(p.Bucket), p.Key)
-}
-
-// Elsewhere returns the ranges in a reader's WrongRange error: first the range that was queried, without its start,
-// then the child, without its end. It returns nil for other errors.
-func Elsewhere(err error) []*metapb.SysGroup {
-	var e *errs.Error
-	for errors.As(err, &e) {
-		// The detail may have been extended on the way.
-		if _, b64, ok := strings.Cut(e.Detail, movedPrefix); ok && e.Kind == errs.WrongRange {
-			if i := strings.IndexFunc(b64, notBase64); i >= 0 {
-				b64 = b64[:i]
-			}
-			var res metapb.RangeResult
-			if b, derr := base64.RawStdEncoding.DecodeString(b64); derr == nil && res.UnmarshalVT(b) == nil {
-				return res.Ranges
-			}
-			return nil
-		}
-		err = e.Err
-	}
-	return nil
 }
 
 // ---- comparing bounds ----

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"strings"
 	"sync"
 
 	"google.golang.org/grpc/metadata"
@@ -169,8 +168,11 @@ func readError(err error) *nodepb.Error {
 		return &nodepb.Error{Op: "shard.read", Detail: validText(err.Error())}
 	}
 	detail := e.Detail
+	if e.Err != nil && detail != "" {
+		detail += ": "
+	}
 	if e.Err != nil {
-		detail = strings.TrimPrefix(detail+": "+e.Err.Error(), ": ")
+		detail += e.Err.Error()
 	}
 	return &nodepb.Error{Kind: uint32(e.Kind), Op: validText(e.Op), Subject: validText(e.Subject), Detail: validText(detail)}
 }

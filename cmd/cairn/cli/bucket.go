@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"cairn/s3api/client"
+	"cairn/s3api/wire/s3err"
 	"cairn/storage/base/terminal"
 )
 
@@ -244,7 +245,8 @@ func (c *bucketDeleteCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if _, err := b.do(ctx, client.Request{Method: http.MethodDelete}); client.HasCode(err, "BucketNotEmpty") && strings.Contains(err.Error(), "in its history") {
+	_, err = b.do(ctx, client.Request{Method: http.MethodDelete})
+	if client.HasCode(err, "BucketNotEmpty") && client.AsError(err).Cause == s3err.CauseHistory {
 		return fmt.Errorf("%w\nFor a purge, see 'cairn bucket purge --help'", err)
 	} else if client.HasCode(err, "BucketNotEmpty") {
 		return fmt.Errorf("%w\nThis command deletes no objects: 'cairn usage %s' shows what is left, and aws-cli or rclone can delete it", err, b.name)

@@ -159,9 +159,6 @@ func importWith(t *rows.Tx, with *seal.Key, key string, value []byte) error {
 	return t.Put(key, row)
 }
 
-// IsImportProblem reports whether a text is that of an InvalidArgument from Import, in any release.
-func IsImportProblem(text string) bool { return strings.HasPrefix(text, operation+": ") }
-
 // DescribeRow returns what an exported row is to an operator, such as "user ann", or "" if it is only a part of
 // something.
 func DescribeRow(key string, value []byte) string {

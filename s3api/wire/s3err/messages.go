@@ -14,6 +14,9 @@ const changesLeft = "The bucket you tried to delete has changes that have not be
 // historyLeft is cairn's own, too. The bucket looks empty to the client.
 const historyLeft = "The bucket you tried to delete keeps removed objects in its history. Wait until their period has ended, or ask the operator to purge them."
 
+// CauseHistory is the element Cause of a response with historyLeft.
+const CauseHistory = "history"
+
 // messages returns AWS's sentences for a code, in addition to the default message. A sentence that ends with a space
 // is the beginning of one that contains values. open means that AWS uses many sentences with the code, so that cairn's
 // own message can replace an unknown one.
@@ -49,23 +52,17 @@ func (c Code) hasMessage(message string) bool {
 }
 
 // awsMessageOf returns AWS's sentence for an error of package errs if it depends on more than the code, or ""
-// otherwise. The metadata stores the details of its rejections in replicated state, so they cannot be replaced there.
+// otherwise.
 func awsMessageOf(e *errs.Error) string {
 	switch {
 	case e.Kind == errs.ObjectLocked:
 		return "Access Denied because object protected by object lock."
-	case e.Kind == errs.BucketNotEmpty && strings.HasPrefix(e.Detail, "changes of the bucket"):
+	case e.Reason == errs.UnsentChanges:
 		return changesLeft
-	case e.Kind == errs.BucketNotEmpty && strings.HasPrefix(e.Detail, "history"):
+	case e.Reason == errs.HistoryLeft:
 		return historyLeft
 	case e.Kind == errs.BucketNotEmpty && e.Detail != "":
 		return versionsLeft
-	case e.Kind == errs.InvalidRequest && e.Detail == "the bucket has no object lock configuration":
-		return "Bucket is missing ObjectLockConfiguration"
-	case e.Kind == errs.InvalidState && e.Detail == "versioning cannot be suspended on a bucket with object lock":
-		return "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed."
-	case e.Kind == errs.InvalidState && e.Detail == "object lock needs versioning enabled":
-		return "Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration"
 	}
-	return ""
+	return awsMessageOfRejection(e)
 }

@@ -277,11 +277,12 @@ type Field struct{ Name, Value string }
 // Error is an error response.
 type Error struct {
 	Code    Code
-	Message string  // "": the default message of the code
-	Detail  string  // cairn's explanation, if the message is AWS's sentence
-	Fields  []Field // in the order in which they are written
-	Header  []Field // extra response headers
-	Err     error   // the cause, or nil; never shown to clients
+	Reason  errs.Reason // optional
+	Message string      // "": the default message of the code
+	Detail  string      // cairn's explanation, if the message is AWS's sentence
+	Fields  []Field     // in the order in which they are written
+	Header  []Field     // extra response headers
+	Err     error       // the cause, or nil; never shown to clients
 
 	advice string // a sentence that follows the message: see WithAdvice and Exceeded
 }
@@ -297,6 +298,12 @@ func Explain(c Code, sentence, detail string, fields ...Field) *Error {
 	return &Error{Code: c, Message: sentence, Detail: detail, Fields: fields}
 }
 
+// Because sets the reason, and returns e.
+func (e *Error) Because(r errs.Reason) *Error {
+	e.Reason = r
+	return e
+}
+
 // WithAdvice adds a sentence to AWS's message, and returns e. It is for errors that users cannot correct without it,
 // because clients do not show the detail.
 func (e *Error) WithAdvice(sentence string) *Error {
@@ -306,7 +313,7 @@ func (e *Error) WithAdvice(sentence string) *Error {
 
 // WithCode returns a copy with another code, and the same message and explanation as far as that code allows.
 func (e *Error) WithCode(c Code) *Error {
-	return &Error{Code: c, Message: e.Text(), Detail: e.Explanation(), Fields: e.Fields, Header: e.Header, Err: e.Err}
+	return &Error{Code: c, Reason: e.Reason, Message: e.Text(), Detail: e.Explanation(), Fields: e.Fields, Header: e.Header, Err: e.Err}
 }
 
 // Text returns the message for the client. Users search for AWS's sentences and programs compare them, so they take
@@ -433,7 +440,13 @@ func From(err error) *Error {
 	var e *errs.Error
 	if errors.As(err, &e) {
 		c, use := kindCode(e.Kind)
-		out := &Error{Code: c, Message: awsMessageOf(e), Err: err}
+		out := &Error{Code: c, Reason: e.Reason, Message: awsMessageOf(e), Err: err}
+		if e.Kind == errs.ObjectLocked {
+			out.Reason = errs.VersionLocked
+		}
+		if e.Reason == errs.HistoryLeft { // commands and the console give other advice
+			out.Fields = []Field{{"Cause", CauseHistory}}
+		}
 		switch {
 		case use == toLimit:
 			out.advice = e.Detail

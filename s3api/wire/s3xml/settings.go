@@ -59,7 +59,8 @@ func word(r *Reader) (string, error) {
 
 // Versioning is the body of PutBucketVersioning.
 type Versioning struct {
-	Status string // Enabled, Suspended, or "" if absent
+	Status    string // Enabled, Suspended, or "" if absent
+	BadStatus bool   // the error of ParseVersioning is about the value of Status
 }
 
 // ParseVersioning reads a VersioningConfiguration. Errors: *SyntaxError; *Unsupported for MFA delete.
@@ -79,6 +80,7 @@ func ParseVersioning(b []byte) (v Versioning, err error) {
 			return &Unsupported{name}
 		case mfa && s == "Disabled":
 		default:
+			v.BadStatus = name == "Status"
 			return r.invalid(name, s, "Status", "MfaDelete", "MFADelete")
 		}
 		return nil

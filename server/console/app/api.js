@@ -46,7 +46,8 @@ export async function refusal(resp) {
   if (kind.includes('xml')) {
     const doc = parse(body);
     const detail = text(doc, 'Detail');
-    return new Refused(resp.status, text(doc, 'Code'), detail ? `${text(doc, 'Message')} (${detail})` : text(doc, 'Message'));
+    const message = detail ? `${text(doc, 'Message')} (${detail})` : text(doc, 'Message');
+    return Object.assign(new Refused(resp.status, text(doc, 'Code'), message), { reason: text(doc, 'Cause') });
   }
   if (kind.includes('json')) {
     try { return new Refused(resp.status, '', JSON.parse(body).error); } catch { /* not JSON despite its type */ }

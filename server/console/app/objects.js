@@ -393,7 +393,7 @@ class Browser {
 
   dropBucket() {
     ask(`Delete ${this.bucket}?`, 'Only an empty bucket can be deleted. If it has files or previous versions, first choose “Empty bucket”.', 'Delete bucket', async () => {
-      await s3('DELETE', { bucket: this.bucket }).catch((err) => { throw err.code === 'BucketNotEmpty' && !err.message.includes('history') ? new Error('The bucket has files or previous versions. Choose “Empty bucket” and “Everything, permanently” first.') : err; });
+      await s3('DELETE', { bucket: this.bucket }).catch((err) => { throw err.code === 'BucketNotEmpty' && err.reason !== 'history' ? new Error('The bucket has files or previous versions. Choose “Empty bucket” and “Everything, permanently” first.') : err; });
       go('buckets');
     }, { word: this.bucket });
   }

@@ -33,8 +33,7 @@ func (s *Service) connect(ctx context.Context, o Options) (*source, []string, er
 	}
 	link, err := s.cfg.Sites.TemporaryLink(at)
 	if e, ok := errors.AsType[*errs.Error](err); ok && e.Kind == errs.InvalidArgument { // the operator has named no site
-		wording := strings.NewReplacer("the site", "the old store", "replicated objects", "objects")
-		return nil, nil, errs.New(e.Kind, "import", "", wording.Replace(e.Detail))
+		return nil, nil, errs.New(e.Kind, "import", "", e.Detail)
 	}
 	if err != nil {
 		return nil, nil, err

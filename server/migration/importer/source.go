@@ -408,14 +408,18 @@ func explain(err error) string {
 	case e.Code == "RequestTimeTooSkewed":
 		return "the clocks of the two stores differ too much: correct the wrong one"
 	case e.Status == http.StatusForbidden && e.Code != "InvalidObjectState":
-		return "the old store denies access (" + e.Error()[len("the site responded with "):] + "): repeat 'cairn import start --endpoint URL --access-key KEY --secret-key-file FILE' with its root credentials"
+		return "the old store denies access (" + e.Response() + "): repeat 'cairn import start --endpoint URL --access-key KEY --secret-key-file FILE' with its root credentials"
 	}
 	return ofOldStore(err)
 }
 
-// ofOldStore returns the text of an error, which calls the old store a site.
+// ofOldStore returns the text of an error in which a response is called that of the old store, not of a site.
 func ofOldStore(err error) string {
-	return strings.ReplaceAll(err.Error(), "the site", "the old store")
+	e := client.AsError(err)
+	if e == nil {
+		return err.Error()
+	}
+	return strings.Replace(err.Error(), e.Error(), e.From("the old store"), 1)
 }
 
 // isMalformed reports whether a response was not the expected document.

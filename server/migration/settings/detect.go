@@ -83,7 +83,8 @@ func isDenied(err error) bool {
 	return e != nil && e.Status == 403 && (e.Code == "AccessDenied" || e.Code == "")
 }
 
-const adminDenied = "the credentials are not allowed to read /"
+// adminDenied is the result of adminGet for a path that the credentials may not read.
+func adminDenied(path string) string { return "the credentials are not allowed to read /" + path }
 
 // adminGet reads from an admin API whose paths look like those of objects. refused says why the store will never
 // respond; errors can be temporary.
@@ -97,7 +98,7 @@ func adminGet(ctx context.Context, link *site.Link, path, query string) (body []
 	case err == nil:
 		return body, "", nil
 	case isDenied(err):
-		return nil, adminDenied + path, nil
+		return nil, adminDenied(path), nil
 	case isUnsupported(err), e != nil && (e.Status == 404 || e.Status == 426 || e.Status == 400 && e.Code != "RequestTimeout"):
 		// A proxy without a backend also responds with 404.
 		if _, _, err := listBuckets(ctx, link); err != nil {

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"strings"
 
 	"cairn/s3api/auth/sigv4"
 	"cairn/server/replication/site"
@@ -30,7 +29,8 @@ func (b *bucketImport) importQuota(ctx context.Context) error {
 	if b.product != MinIO {
 		return nil
 	}
-	doc, refused, err := adminGet(ctx, b.link, "minio/admin/v3/get-bucket-quota", "bucket="+sigv4.EscapeQuery(b.name))
+	const path = "minio/admin/v3/get-bucket-quota"
+	doc, refused, err := adminGet(ctx, b.link, path, "bucket="+sigv4.EscapeQuery(b.name))
 	var q struct {
 		Quota, Size uint64
 		QuotaType   string
@@ -38,7 +38,7 @@ func (b *bucketImport) importQuota(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case strings.HasPrefix(refused, adminDenied):
+	case refused == adminDenied(path):
 		b.note(kindQuota, Skipped, "it may have a quota, which the credentials cannot read: allow admin:GetBucketQuota")
 		return nil
 	case refused != "" || json.Unmarshal(doc, &q) != nil:

@@ -10,7 +10,6 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/auth/iam"
 	"cairn/s3api/objects"
 	"cairn/server/status"
 	"cairn/storage/base/retry"
@@ -73,7 +72,7 @@ func (s *Service) Gaps(ctx context.Context, bucket string) (gaps []status.Replic
 func (s *Service) unsentSettings(ctx context.Context, role *roleRow) (gaps []status.ReplicationGap, rejected []string) {
 	for range 2 { // the round of another node may take the ticket
 		round, err := s.syncRound(ctx)
-		if slices.ContainsFunc(round.problems, iam.IsImportProblem) {
+		if round.rowsRejected {
 			return []status.ReplicationGap{{Site: role.Site, Text: fmt.Sprintf(
 				"site %s has rejected changes of users or permissions: upgrade it, and run 'cairn cluster finalize' there", role.Site)}}, nil
 		}
@@ -115,7 +114,7 @@ func (s *Service) unreplicatedGaps(role *roleRow, state *stateRow, buckets []*me
 			continue
 		}
 		g := status.ReplicationGap{Bucket: b.Name, Site: role.Site}
-		problem := slices.IndexFunc(state.Problems, func(p string) bool { return strings.HasPrefix(p, "bucket "+b.Name+" does not replicate:") })
+		problem := slices.IndexFunc(state.Problems, func(p string) bool { return isBucketProblem(p, b.Name) })
 		switch primary := role.Primary == s.self(); {
 		case !primary && originOf(b) == "":
 			g.Text = fmt.Sprintf("bucket %s does not replicate, because only this store has it and is the secondary: copy its objects to a bucket at site %s", b.Name, role.Site)
@@ -217,10 +216,6 @@ func (s *Service) backlogGaps(ctx context.Context, d siteDirectory, buckets []*m
 		buckets = behind
 	}
 }
-
-const keyProblemPrefix = "KMS key "
-
-func isKeyProblem(text string) bool { return strings.HasPrefix(text, keyProblemPrefix) }
 
 // keyGaps returns the buckets of a whole store to which clients could not write at the other store, because that cannot
 // use the key of their default encryption. A store that does not respond has none: other checks report it.

@@ -49,6 +49,8 @@ type roundResult struct {
 	keysMissing bool     // the KMS keys could not be sent
 	problems    []string // why buckets or rows do not replicate
 	rejected    []string // the problems that are the other store's responses to settings
+
+	rowsRejected bool // some of them are about users or permissions
 }
 
 // delivered reports whether the other store has received everything that can be sent. With problems, the stores never
@@ -153,7 +155,7 @@ func (s *Service) syncAsPrimary(ctx context.Context, role *roleRow, equal bool) 
 		return roundResult{}, err
 	}
 	met, err := s.contactAfterPush(ctx, role, sent)
-	return roundResult{equal: met.equal, problems: slices.Concat(rejected, problems), rejected: rejected}, err
+	return roundResult{equal: met.equal, problems: slices.Concat(rejected, problems), rejected: rejected, rowsRejected: sent.rowsRejected}, err
 }
 
 func unlessDeleted(err error) error {
@@ -221,6 +223,7 @@ func (s *Service) push(ctx context.Context, role *roleRow) (sent push, problems 
 		for i, p := range results {
 			if p != "" {
 				rejected[items[i].Key], problems = true, append(problems, printable(p))
+				sent.rowsRejected = sent.rowsRejected || !isBucket(items[i])
 			}
 		}
 		items = items[len(results):]
@@ -234,7 +237,7 @@ func (s *Service) push(ctx context.Context, role *roleRow) (sent push, problems 
 			confirmed = append(confirmed, b)
 		}
 	}
-	return push{ticket, snap.config}, problems, forEachParallel(confirmed, func(_ int, b *metapb.SysBucket) error {
+	return push{ticket, snap.config, sent.rowsRejected}, problems, forEachParallel(confirmed, func(_ int, b *metapb.SysBucket) error {
 		if withRule(b, role.Site) == nil {
 			return nil
 		}

@@ -152,7 +152,11 @@ func (s *Service) contact(ctx context.Context, role *roleRow) (now *roleRow, equ
 }
 
 // push identifies the calls "apply" that have sent everything as of a count of configuration changes.
-type push struct{ ticket, config uint64 }
+type push struct {
+	ticket, config uint64
+
+	rowsRejected bool // the secondary has rejected users or permissions
+}
 
 type contactResult struct {
 	role  *roleRow

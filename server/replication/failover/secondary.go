@@ -183,7 +183,7 @@ func (s *Service) serveApply(ctx context.Context, in *sitepb.ApplyRequest) (*sit
 	return out, forEachParallel(in.Items, func(i int, item *sitepb.Item) error {
 		name := strings.TrimPrefix(item.Key, bucketPrefix)
 		if err := s.applyBucket(ctx, d, role, name, item); err != nil {
-			out.Problems[i] = []byte("bucket " + name + " does not replicate: " + err.Error())
+			out.Problems[i] = []byte(bucketProblemPrefix(name) + err.Error())
 		}
 		return nil
 	})

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"cairn/cluster/meta/rangestate"
 	"cairn/cluster/meta/rangestate/replication"
@@ -34,14 +33,6 @@ type Hold struct {
 	WriteBack bool
 }
 
-const (
-	// A held entry is recognized by its error: heldPrefix, the effect, and heldSuffix.
-	heldPrefix = "the "
-	heldSuffix = " waits for 'cairn confirm'"
-)
-
-func isHeld(e *metapb.QueueEntry) bool { return strings.HasSuffix(e.Error, heldSuffix) }
-
 func (s *Service) hold(ctx context.Context, destination string) (Hold, error) {
 	if s.cfg.Hold == nil {
 		return Hold{}, nil
@@ -58,7 +49,7 @@ func (s *Source) CheckHold(ctx context.Context, changes []*Change, row *metapb.O
 	if slices.ContainsFunc(changes, func(c *Change) bool { return s.hold.isReleased(c, effect) }) {
 		return nil
 	}
-	return errors.New(heldPrefix + effect + heldSuffix)
+	return errors.New(heldText(effect))
 }
 
 // holds reports whether a row must not destroy or weaken anything at the destination without a release.

@@ -3,8 +3,6 @@ package replicate
 import (
 	"context"
 	"fmt"
-	"strings"
-	"time"
 
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
@@ -16,15 +14,8 @@ import (
 
 // A confirmation releases single entries, by replacing their errors. So it cannot release one that it has not listed.
 
-const (
-	// heldListedMax limits the changes of one plan, and so of one confirmation. With the longest keys, they take 11 MiB.
-	heldListedMax = 10_000
-
-	// The error of a released entry is heldPrefix, the effect, releasedInfix and the time. releasedSeparator and the error of
-	// the last attempt can follow.
-	releasedInfix     = " was confirmed at "
-	releasedSeparator = ", but: "
-)
+// heldListedMax limits the changes of one plan, and so of one confirmation. With the longest keys, they take 11 MiB.
+const heldListedMax = 10_000
 
 // release is an operator's permission to send one entry with one effect. The zero value permits nothing.
 type release struct {
@@ -32,37 +23,10 @@ type release struct {
 	atMS   int64  // range time
 }
 
-func (r release) String() string {
-	return heldPrefix + r.effect + releasedInfix + time.UnixMilli(r.atMS).UTC().Format(time.RFC3339Nano)
-}
-
-func releaseOf(e *metapb.QueueEntry) release {
-	text, _, _ := strings.Cut(e.GetError(), releasedSeparator)
-	effect, when, found := strings.Cut(text, releasedInfix)
-	if !found {
-		return release{}
-	}
-	effect, own := strings.CutPrefix(effect, heldPrefix)
-	at, err := time.Parse(time.RFC3339Nano, when)
-	if !own || err != nil {
-		return release{}
-	}
-	return release{effect, at.UnixMilli()}
-}
-
 // isReleased reports whether an operator has confirmed an effect of a change since the hold began.
 func (h Hold) isReleased(c *Change, effect string) bool {
 	r := releaseOf(c.QueueEntry)
 	return r.effect == effect && !h.Restored && r.atMS >= max(h.RestoredMS, h.ReturnedMS, h.ReplacedMS)
-}
-
-// failureText returns what the queue stores for a change that has failed. It keeps a release, unless the change is held again.
-func failureText(c *Change) string {
-	text, r := errorText(c.Err), releaseOf(c.QueueEntry)
-	if r == (release{}) || strings.HasSuffix(text, heldSuffix) {
-		return text
-	}
-	return r.String() + releasedSeparator + text
 }
 
 // heldPage is some of the held entries of one queue in one range.
@@ -140,7 +104,7 @@ func (s *Service) eachHeldIn(ctx context.Context, id queueID, fn func(heldPage) 
 		held := heldPage{queue: id, problem: page.GetQueue().GetError()}
 		for i, e := range page.Entries {
 			if isHeld(e) {
-				effect := strings.TrimSuffix(strings.TrimPrefix(e.Error, heldPrefix), heldSuffix)
+				effect := effectOfHeld(e)
 				change := status.HeldChange{Bucket: b.Name, Destination: id.destination, Key: string(e.Key), Effect: effect, Seq: e.VersionSeq}
 				held.seqs, held.changes = append(held.seqs, page.Seqs[i]), append(held.changes, change)
 			}

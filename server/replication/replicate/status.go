@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"cairn/cluster/meta/rangestate"
@@ -103,14 +102,13 @@ func lacksExisting(rules []*metapb.ReplicationRule, queues []*metapb.QueueState,
 	})
 }
 
-// unreadableKey returns the key of a failed entry whose version only a client can decrypt, or "". It reads the version,
-// because an entry keeps its error until its next attempt, even if the version was deleted since.
+// unreadableKey returns the key of a failed entry whose version only a client can decrypt, or "". It reads the versions
+// of the failures that the status shows. An entry keeps its error until its next attempt, even if the version was deleted since.
 func unreadableKey(ctx context.Context, src *Source, queues []*metapb.QueueState, currentOnly bool) string {
+	left := failuresShown
 	for _, q := range queues {
-		for _, e := range q.Failed {
-			if !strings.Contains(e.Error, "SSE-C") {
-				continue
-			}
+		for _, e := range q.Failed[:min(len(q.Failed), left)] {
+			left--
 			seq := e.VersionSeq
 			if currentOnly {
 				seq = objects.Newest
@@ -193,10 +191,6 @@ func (s *Service) allQueues(ctx context.Context, query *metapb.QueuesQuery) (map
 	return all, err
 }
 
-// lockedDelete is the reason why a cairn site rejects a delete for a lock that no permission overcomes. Refusals keep
-// their texts in all releases.
-const lockedDelete = "a lock protects the version at the destination"
-
 // summarizeQueues adds up the queues of one bucket and destination. nowMS is the range time at now.
 func summarizeQueues(b *metapb.SysBucket, destination string, queues []*metapb.QueueState, nowMS int64, now time.Time) status.Replication {
 	rules := replication.RulesTo(replication.WithWriteBack(b), destination)
@@ -227,7 +221,8 @@ func summarizeQueues(b *metapb.SysBucket, destination string, queues []*metapb.Q
 			r.Error, r.ErrorSince = row.Error, at(row.ErrorMs)
 		}
 		for _, e := range q.Failed[:min(len(q.Failed), failuresShown-len(r.Failures))] {
-			r.Failures = append(r.Failures, status.ReplicationFailure{Key: string(e.Key), Changed: at(e.TimeMs), Attempts: e.Attempts, Error: e.Error, LockedDelete: strings.HasSuffix(e.Error, lockedDelete)})
+			r.Failures = append(r.Failures, status.ReplicationFailure{Key: string(e.Key), Changed: at(e.TimeMs), Attempts: e.Attempts, Error: e.Error,
+				LockedDelete: isLockedDelete(e)})
 		}
 	}
 	r.LacksKMS = r.OmittedKMS > 0 && slices.ContainsFunc(rules, func(r *metapb.ReplicationRule) bool { return r.KmsObjects == nil })

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -28,16 +27,9 @@ type Call struct {
 // ErrNoReplication means that a site does not understand cairn's calls.
 var ErrNoReplication = errors.New("the site is not a cairn store that supports replication: upgrade it, or register it with --kind s3")
 
-// otherStoreText identifies ErrOtherStore in the response of another site, so it must stay the same in all releases.
-const otherStoreText = "leads to another store than the registered one"
-
 // ErrOtherStore means that the store at a site's endpoint has another ID than at its registration.
-var ErrOtherStore = errors.New("the site's endpoint " + otherStoreText + ", so nothing is sent: correct the endpoint or, to fill that store, register the site again with --replace")
-
-// IsOtherStore reports whether an error is ErrOtherStore, of this store or in the response of the other one.
-func IsOtherStore(err error) bool {
-	return err != nil && strings.Contains(err.Error(), otherStoreText)
-}
+var ErrOtherStore = errors.New("the site's endpoint leads to another store than the registered one, so nothing is sent: " +
+	"correct the endpoint or, to fill that store, register the site again with --replace")
 
 // Fencer provides and receives the fences of calls. An error fails the call.
 type Fencer interface {

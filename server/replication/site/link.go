@@ -171,7 +171,7 @@ func (l *Link) clientFor(r *Request, limitResponse bool) *client.Client {
 	c := l.client
 	c.Transport = func(req *http.Request) (*http.Response, error) {
 		ctx, cancel := context.WithCancelCause(req.Context())
-		stall := time.AfterFunc(stallTimeout, func() { cancel(errors.New("the site has stopped responding")) })
+		stall := time.AfterFunc(stallTimeout, func() { cancel(errors.New(l.Site.noun() + " has stopped responding")) })
 		defer stall.Stop()
 		req = req.WithContext(ctx)
 		req.Header.Set("User-Agent", "cairn-replication") // after signing, because proxies change it

@@ -69,6 +69,10 @@ func (s *Site) Check() error {
 	invalid := func(format string, args ...any) error {
 		return errs.Newf(errs.InvalidArgument, "site", s.Name, format, args...)
 	}
+	objects := "replicated objects"
+	if s.Name == OldStore {
+		objects = "objects"
+	}
 	u, err := url.Parse(s.Endpoint)
 	switch {
 	case !ValidName(s.Name):
@@ -82,9 +86,9 @@ func (s *Site) Check() error {
 	case err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http" || u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
 		return invalid("specify the endpoint as https://HOST or https://HOST:PORT, without a bucket or credentials")
 	case u.Scheme == "http" && !s.Plaintext:
-		return invalid("without TLS, anyone on the network can read the replicated objects: use an https endpoint, or allow that with --no-tls")
+		return invalid("without TLS, anyone on the network can read the %s: use an https endpoint, or allow that with --no-tls", objects)
 	case s.AccessKey == "" || s.SecretKey == "" || s.Region == "":
-		return invalid("specify the region, and the access key and secret key of a user at the site")
+		return invalid("specify the region, and the access key and secret key of a user at %s", s.noun())
 	case strings.ContainsFunc(s.AccessKey+s.Region, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == '/' || r == ',' }):
 		return invalid("the access key or the region contains a space or another invalid character")
 	case len(s.SessionToken) > tokenBytesMax || strings.ContainsFunc(s.SessionToken, func(r rune) bool { return r <= ' ' || r >= 0x7f }):
@@ -95,4 +99,12 @@ func (s *Site) Check() error {
 		return invalid("the bandwidth limit is at least %d bytes per second, or 0 for none", BytesPerSecondMin)
 	}
 	return nil
+}
+
+// noun returns what messages call the site. The operator of an import has named none.
+func (s *Site) noun() string {
+	if s.Name == OldStore {
+		return "the old store"
+	}
+	return "the site"
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"cairn/cluster/plan"
 	"cairn/server/status"
@@ -63,7 +62,10 @@ func AddRemovals(t *topology.Topology, from RemovalSources, s *status.Status) {
 		}
 		for j := range s.Nodes {
 			if n := &s.Nodes[j]; l.Drive.IsZero() && n.Name == string(l.Node) {
-				n.Trouble = strings.TrimPrefix(n.Trouble+"; leaving: "+row.Why, "; ")
+				if n.Trouble != "" {
+					n.Trouble += "; "
+				}
+				n.Trouble += "leaving: " + row.Why
 			}
 		}
 		s.Removals = append(s.Removals, row)

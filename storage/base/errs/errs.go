@@ -1,6 +1,6 @@
 // Package errs defines the error type for errors that cross package boundaries in cairn.
 //
-// An Error has an operation, a subject and a Kind. Code matches errors by Kind (errs.Is), never by text, and RPC
+// An Error has an operation, a subject and a Kind. Code matches errors by Kind (errs.Is) or Reason, never by text, and RPC
 // preserves the Kind. A table in s3api/wire/s3err maps kinds to S3 error codes.
 package errs
 
@@ -92,6 +92,7 @@ func (k Kind) String() string {
 // Error describes an operation on a subject that failed with a known kind.
 type Error struct {
 	Kind    Kind
+	Reason  Reason // optional
 	Op      string // the attempted operation: "drive.append"
 	Subject string // a drive, a key, a path
 	Detail  string // for display: the problem and what to do next

@@ -47,9 +47,13 @@ func Audit(w io.Writer, a *status.Audit, now time.Time) {
 
 func printAuditTroubles(w io.Writer, a *status.Audit) {
 	for _, n := range a.Nodes {
+		where := place("", n.Node)
+		if where != "" {
+			where += ": "
+		}
 		for _, what := range []string{n.Refusing, n.Trouble, n.AccessTrouble} {
 			if what != "" {
-				terminal.Fprintf(w, "\n%s%s\n", strings.TrimPrefix(place("", n.Node)+": ", ": "), what)
+				terminal.Fprintf(w, "\n%s%s\n", where, what)
 			}
 		}
 	}
