@@ -132,7 +132,7 @@ func putBucketVersioning(q *request) (*response, error) {
 		return nil, err
 	}
 	v, err := s3xml.ParseVersioning(doc)
-	if err != nil && v.BadStatus {
+	if _, ok := errors.AsType[*s3xml.StatusError](err); ok {
 		return nil, because(errs.BadVersioningStatus, xmlError(err))
 	}
 	if err != nil {

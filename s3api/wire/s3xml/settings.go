@@ -59,9 +59,13 @@ func word(r *Reader) (string, error) {
 
 // Versioning is the body of PutBucketVersioning.
 type Versioning struct {
-	Status    string // Enabled, Suspended, or "" if absent
-	BadStatus bool   // the error of ParseVersioning is about the value of Status
+	Status string // Enabled, Suspended, or "" if absent
 }
+
+// StatusError is the error of ParseVersioning for a Status that is neither Enabled nor Suspended.
+type StatusError struct{ error }
+
+func (e *StatusError) Unwrap() error { return e.error }
 
 // ParseVersioning reads a VersioningConfiguration. Errors: *SyntaxError; *Unsupported for MFA delete.
 func ParseVersioning(b []byte) (v Versioning, err error) {
@@ -76,12 +80,13 @@ func ParseVersioning(b []byte) (v Versioning, err error) {
 		switch mfa := name == "MfaDelete" || name == "MFADelete"; { // the second is its name in S3's model
 		case name == "Status" && (s == "Enabled" || s == "Suspended"):
 			v.Status = s
+		case name == "Status":
+			return &StatusError{r.invalid(name, s, "Status")}
 		case mfa && s == "Enabled":
 			return &Unsupported{name}
 		case mfa && s == "Disabled":
 		default:
-			v.BadStatus = name == "Status"
-			return r.invalid(name, s, "Status", "MfaDelete", "MFADelete")
+			return r.invalid(name, s, "MfaDelete", "MFADelete")
 		}
 		return nil
 	})
