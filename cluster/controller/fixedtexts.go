@@ -32,6 +32,8 @@ func rejectedText(cfg *Config, why string) string {
 			"Salvage these as docs/recovery.md describes, and wait until 'cairn status' in the cluster says that the data is healthy. " +
 			"You can then empty the drives and the data directory, and let it join again"
 	}
-	return fmt.Sprintf("%s. If this is the original, or a clone that should replace the other machine, shut that one down permanently, delete %s, and restart this one. Otherwise, keep its drives until 'cairn status' says that the data is healthy. You can then empty them and the data directory, and let it join under another name",
+	return fmt.Sprintf("%s. If this is the original, or a clone that should replace the other machine, shut that one down permanently, "+
+		"delete %s, and restart this one. Otherwise, keep its drives until 'cairn status' says that the data is healthy. "+
+		"You can then empty them and the data directory, and let it join under another name",
 		why, filepath.Join(cfg.DataDir, rejectedName))
 }

@@ -53,7 +53,8 @@ func (e *Encrypting) String() string {
 	versions, size := Plural(int(e.Versions), "version"), Bytes(e.Bytes)
 	switch {
 	case e.Failed > 0:
-		return fmt.Sprintf("%s: %s (%s) encrypted; %s failed and will be retried: %s", e.Bucket, versions, size, Plural(int(e.Failed), "version"), e.Why)
+		return fmt.Sprintf("%s: %s (%s) encrypted; %s failed and will be retried: %s", e.Bucket, versions, size,
+			Plural(int(e.Failed), "version"), e.Why)
 	case e.Walking:
 		return fmt.Sprintf("%s: %s (%s) encrypted; in progress", e.Bucket, versions, size)
 	case e.Complete:

@@ -232,5 +232,6 @@ func (r *Replication) PausedText() string {
 	if r.Deferred {
 		return fmt.Sprintf("new writes to bucket %s stay in cairn until you run 'cairn import switched'", r.Bucket)
 	}
-	return fmt.Sprintf("bucket %s does not replicate to %s, because its rules are disabled: enable one with PutBucketReplication", r.Bucket, r.Destination())
+	return fmt.Sprintf("bucket %s does not replicate to %s, because its rules are disabled: enable one with PutBucketReplication", r.Bucket,
+		r.Destination())
 }

@@ -25,7 +25,8 @@ type Progress struct {
 
 // String returns the progress in one line.
 func (p Progress) String() string {
-	text := fmt.Sprintf("%s: %d objects, %d shards, %s read, %s", p.Phase, p.Objects, p.Shards, Bytes(p.Bytes), Plural(int(p.Found), "problem"))
+	text := fmt.Sprintf("%s: %d objects, %d shards, %s read, %s", p.Phase, p.Objects, p.Shards, Bytes(p.Bytes),
+		Plural(int(p.Found), "problem"))
 	switch {
 	case p.SecondsLeft > 0:
 		return fmt.Sprintf("%s; %d%% done, about %s left", text, p.Percent, Span(time.Duration(p.SecondsLeft)*time.Second))

@@ -209,10 +209,13 @@ func TestMatchesOfMessagesAreFound(t *testing.T) {
 
 func TestConsoleMatchesNoMessages(t *testing.T) {
 	const text = `\.(message|why|trouble|not_ready)`
-	match := regexp.MustCompile(text + `\??\.(includes|startsWith|endsWith|match|indexOf|replace)\([^)]*\)|/[^/]*/\w*\.test\(\w+` + text + `\)`)
+	match := regexp.MustCompile(text + `\??\.(includes|startsWith|endsWith|match|indexOf|replace)\([^)]*\)|/[^/]*/\w*\.test\(\w+` + text +
+		`\)`)
 	allowed := []string{
-		"/versions/i.test(err.message)",                                // AWS's sentence, which alone tells the limit of versions from that of the size
-		".message.replace('--kind s3', 'the kind “Another S3 store”')", // a flag, which the console has as a field
+		// AWS's sentence, which alone tells the limit of versions from that of the size
+		"/versions/i.test(err.message)",
+		// a flag, which the console has as a field
+		".message.replace('--kind s3', 'the kind “Another S3 store”')",
 	}
 	files, err := filepath.Glob(testkit.RepoPath("server/console/app/*.js"))
 	if err != nil || len(files) == 0 {

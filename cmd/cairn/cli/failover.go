@@ -140,7 +140,8 @@ func printHomes(ctx context.Context, d Deps, client *admin.Client, bucket string
 		return explain(client, err)
 	}
 	if names := homes.WithoutCopy; names != nil {
-		terminal.Fprintf(d.Stdout, "\nBuckets that have no copy, because no enabled rule replicates them: %s\n", show.BucketNames(names, gapsShown))
+		terminal.Fprintf(d.Stdout, "\nBuckets that have no copy, because no enabled rule replicates them: %s\n",
+			show.BucketNames(names, gapsShown))
 	}
 	if len(homes.Homes) > 0 || homes.Mirror != nil || len(homes.Held) > 0 {
 		fmt.Fprintln(d.Stdout)

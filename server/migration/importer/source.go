@@ -408,7 +408,8 @@ func explain(err error) string {
 	case e.Code == "RequestTimeTooSkewed":
 		return "the clocks of the two stores differ too much: correct the wrong one"
 	case e.Status == http.StatusForbidden && e.Code != "InvalidObjectState":
-		return "the old store denies access (" + e.Response() + "): repeat 'cairn import start --endpoint URL --access-key KEY --secret-key-file FILE' with its root credentials"
+		return "the old store denies access (" + e.Response() +
+			"): repeat 'cairn import start --endpoint URL --access-key KEY --secret-key-file FILE' with its root credentials"
 	}
 	return ofOldStore(err)
 }

@@ -221,7 +221,8 @@ func summarizeQueues(b *metapb.SysBucket, destination string, queues []*metapb.Q
 			r.Error, r.ErrorSince = row.Error, at(row.ErrorMs)
 		}
 		for _, e := range q.Failed[:min(len(q.Failed), failuresShown-len(r.Failures))] {
-			r.Failures = append(r.Failures, status.ReplicationFailure{Key: string(e.Key), Changed: at(e.TimeMs), Attempts: e.Attempts, Error: e.Error,
+			r.Failures = append(r.Failures, status.ReplicationFailure{Key: string(e.Key), Changed: at(e.TimeMs), Attempts: e.Attempts,
+				Error:        e.Error,
 				LockedDelete: isLockedDelete(e)})
 		}
 	}

@@ -60,8 +60,9 @@ func TestWarningsUseValuesOrElseTheWordsOfTheNode(t *testing.T) {
 		"The clock of node b1 is 1h0m0s behind most other nodes. The store": clock(status.NodeClock{Node: "b1", Fault: late}),
 		"The clock of this node is 1h0m0s behind":                           clock(status.NodeClock{Node: onlyNode, Fault: late}),
 		"The clock of node b1 is wrong or unconfirmed: its words. Whole.":   clock(status.NodeClock{Node: "b1", Text: "its words. Whole"}),
-		"A small write takes 30.0 ms (others 2.0). It keeps":                slow(topology.Slowness{Write: true, Seconds: 0.03, UsualSeconds: 0.002}),
-		"Its words, whole. It keeps":                                        slow(),
+		"A small write takes 30.0 ms (others 2.0). It keeps": slow(topology.Slowness{Write: true, Seconds: 0.03,
+			UsualSeconds: 0.002}),
+		"Its words, whole. It keeps": slow(),
 	} {
 		s.Ready = true
 		_, warnings := Report(View{Status: &s, Now: now})

@@ -25,7 +25,8 @@ func TestNoLineOfStatusPromisesMoreThanTheProtection(t *testing.T) {
 		s.setLevel(topology.Level{Mode: topology.LevelAuto, Drives: 1})
 		cause(s)
 		var text strings.Builder
-		if show.StatusAll(&text, s.judged(), s.Started); s.Protection.Drives > 0 || strings.Contains(text.String(), "survives any") || strings.Contains(text.String(), "survive any") {
+		if show.StatusAll(&text, s.judged(), s.Started); s.Protection.Drives > 0 || strings.Contains(text.String(), "survives any") ||
+			strings.Contains(text.String(), "survive any") {
 			t.Errorf("two drives and %s: want no promise, got\n%s", name, &text)
 		}
 	}

@@ -68,7 +68,8 @@ func TestProtectionIsLoweredAndRaised(t *testing.T) {
 				return nil
 			})
 			st, text := s.Core.Status(s.Context()), &strings.Builder{}
-			if show.Status(text, &st, time.Now()); len(st.Warnings) > 0 || !strings.Contains(text.String(), step.level+"; STANDARD uses "+step.scheme) {
+			if show.Status(text, &st, time.Now()); len(st.Warnings) > 0 || !strings.Contains(text.String(),
+				step.level+"; STANDARD uses "+step.scheme) {
 				t.Errorf("want the level %s and no warning, got:\n%s", step.level, text)
 			}
 			s.wantAll()

@@ -38,5 +38,6 @@ func Alarms(w io.Writer, a *status.Alarms, now time.Time) {
 		fmt.Fprintln(w, "\nno notifications: to send alarms to an event target, run 'cairn alarms tell TARGET'")
 		return
 	}
-	terminal.Fprintf(w, "\nnotifications go to %s; cairn raises an alarm if the free space will last for less than %s\n", strings.Join(a.Targets, ", "), status.Plural(a.CapacityDays, "day"))
+	terminal.Fprintf(w, "\nnotifications go to %s; cairn raises an alarm if the free space will last for less than %s\n",
+		strings.Join(a.Targets, ", "), status.Plural(a.CapacityDays, "day"))
 }

@@ -39,7 +39,8 @@ func Audit(w io.Writer, a *status.Audit, now time.Time) {
 			if n.Last != nil {
 				last = status.Span(now.Sub(*n.Last)) + " ago"
 			}
-			terminal.Fprintf(w, "  %s\t%d recorded\t%d delivered\t%d dropped\t%s queued\t%s stored\tlast delivery %s\n", place("", n.Node), n.Records, n.Delivered, n.Dropped, status.Bytes(n.Waiting), status.Bytes(n.Kept), last)
+			terminal.Fprintf(w, "  %s\t%d recorded\t%d delivered\t%d dropped\t%s queued\t%s stored\tlast delivery %s\n", place("", n.Node),
+				n.Records, n.Delivered, n.Dropped, status.Bytes(n.Waiting), status.Bytes(n.Kept), last)
 		}
 	})
 	printAuditTroubles(w, a)
@@ -100,5 +101,6 @@ func AuditLine(r *status.AuditRecord) string {
 	if f.Params.Key != "" {
 		what += "/" + f.Params.Key
 	}
-	return string(terminal.Join([]string{r.Time.Format(time.RFC3339), who, f.Name, cmp.Or(what, "-"), cmp.Or(f.Code, "ok"), status.Bytes(f.More.In + f.More.Out), f.Address, f.Request}, "\t"))
+	return string(terminal.Join([]string{r.Time.Format(time.RFC3339), who, f.Name, cmp.Or(what, "-"), cmp.Or(f.Code, "ok"),
+		status.Bytes(f.More.In + f.More.Out), f.Address, f.Request}, "\t"))
 }

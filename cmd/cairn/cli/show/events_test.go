@@ -10,9 +10,11 @@ import (
 // TestPrintTargets: a target takes one line, regardless of its settings.
 func TestPrintTargets(t *testing.T) {
 	var out strings.Builder
-	Targets(&out, []status.EventTarget{{Name: "hooks", Kind: "webhook", WhenFull: "drop", Secrets: []string{"secret"}, Settings: map[string]string{
-		"url": "http://h/", "ca": "\n-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n", "headers": "a: b\t1\r\nc: d\n", "end": "x\n",
-	}}})
+	Targets(&out, []status.EventTarget{{Name: "hooks", Kind: "webhook", WhenFull: "drop", Secrets: []string{"secret"},
+		Settings: map[string]string{
+			"url": "http://h/", "ca": "\n-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n",
+			"headers": "a: b\t1\r\nc: d\n", "end": "x\n",
+		}}})
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 	const want = "ca=(PEM) end=x headers=a: b 1... secret=(secret) url=http://h/"
 	if last := lines[len(lines)-1]; len(lines) != 3 || !strings.HasSuffix(last, want) {
@@ -32,7 +34,8 @@ func TestListOfTargetsShowsNoTokenOfAURL(t *testing.T) {
 
 func TestFailingEventIsNamedOnlyToThoseWhoMayList(t *testing.T) {
 	oldest := &status.FailingEvent{Bucket: "photos", Key: "private\x1b.jpg", Error: "cannot open private"}
-	e := status.Events{Targets: []status.EventLoad{{Target: "hooks", Oldest: oldest}}, Workers: []status.EventWorker{{Oldest: oldest, Error: oldest.Error}}}
+	e := status.Events{Targets: []status.EventLoad{{Target: "hooks", Oldest: oldest}},
+		Workers: []status.EventWorker{{Oldest: oldest, Error: oldest.Error}}}
 	for _, hidden := range []bool{true, false} {
 		var out strings.Builder
 		shown := status.NameFilter(func(string) bool { return hidden }).Events(e)

@@ -16,7 +16,8 @@ func PurgePlan(w io.Writer, p status.Purge, r status.PurgeRequest, now time.Time
 	}
 	printRestoreNotes(w, []status.RestoreNote{{Text: "These keys lose versions.", Keys: p.Keys, Examples: p.Examples}})
 	terminal.Fprintf(w, "\nWarning: After this purge, a restore to a time before %s is uncertain for the selected keys. "+
-		"It may keep objects that were created later. If you need such a restore, run it first.\n\n", status.ExactTime(p.Through.In(now.Location())))
+		"It may keep objects that were created later. If you need such a restore, run it first.\n\n",
+		status.ExactTime(p.Through.In(now.Location())))
 }
 
 // History writes the history for people.
@@ -34,7 +35,8 @@ func History(w io.Writer, h *status.History) {
 	switch {
 	case h.NextAt.IsZero():
 	case h.NextDays == 0:
-		terminal.Fprintf(w, "History ends on %s. To keep it, run 'cairn bucket history %s --days %d'.\n", status.Moment(h.NextAt), h.Bucket, h.Days)
+		terminal.Fprintf(w, "History ends on %s. To keep it, run 'cairn bucket history %s --days %d'.\n", status.Moment(h.NextAt), h.Bucket,
+			h.Days)
 	default:
 		terminal.Fprintf(w, "A period of %s begins on %s. To cancel that, run 'cairn bucket history %s --days %d'.\n",
 			status.Plural(h.NextDays, "day"), status.Moment(h.NextAt), h.Bucket, h.Days)

@@ -18,8 +18,10 @@ func TestWriteBackDoesNotCountAsACopyThatIsUpToDate(t *testing.T) {
 		want   string
 	}{
 		{status.Status{Replication: []status.Replication{waiting}}, ""},
-		{status.Status{Replication: []status.Replication{rule, waiting}, WithoutCopy: photos}, "1 bucket to 1 site: up to date; no copy of photos"},
-		{status.Status{Replication: []status.Replication{rule, sending}, WithoutCopy: photos}, "1 bucket to 1 site: up to date; no copy of photos"},
+		{status.Status{Replication: []status.Replication{rule, waiting}, WithoutCopy: photos},
+			"1 bucket to 1 site: up to date; no copy of photos"},
+		{status.Status{Replication: []status.Replication{rule, sending}, WithoutCopy: photos},
+			"1 bucket to 1 site: up to date; no copy of photos"},
 		{status.Status{Replication: []status.Replication{failing}}, "1 bucket to 1 site: nothing pending; see 'cairn replication status'"},
 	} {
 		var got string

@@ -24,7 +24,8 @@ func Lifecycle(w io.Writer, all []status.Lifecycle, now time.Time) {
 				latest += ", one in progress"
 			}
 			terminal.Fprintf(w, "  %s\t%d\t%d\t%d\t%d (%s)\t%d\t%d\t%s\t%s\n",
-				l.Node, l.Expired, l.Removed, l.Aborted, l.Transitioned, status.Bytes(l.MovedBytes), l.Retiered, l.Due, lag(l.Due, l.LagSeconds), latest)
+				l.Node, l.Expired, l.Removed, l.Aborted, l.Transitioned, status.Bytes(l.MovedBytes), l.Retiered, l.Due, lag(l.Due, l.LagSeconds),
+				latest)
 		}
 	})
 	if slices.ContainsFunc(all, func(l status.Lifecycle) bool { return len(l.Rules) > 0 }) {
@@ -32,7 +33,8 @@ func Lifecycle(w io.Writer, all []status.Lifecycle, now time.Time) {
 			fmt.Fprintln(w, "  bucket\trule\tnode\tdone\tdue\tlag\twaiting")
 			for _, l := range all {
 				for _, r := range l.Rules {
-					terminal.Fprintf(w, "  %s\t%s\t%s\t%d\t%d\t%s\t%s\n", cmp.Or(r.Bucket, "(others)"), r.Rule, l.Node, r.Done, r.Due, lag(r.Due, r.LagSeconds), r.Waiting)
+					terminal.Fprintf(w, "  %s\t%s\t%s\t%d\t%d\t%s\t%s\n", cmp.Or(r.Bucket, "(others)"), r.Rule, l.Node, r.Done, r.Due,
+						lag(r.Due, r.LagSeconds), r.Waiting)
 				}
 			}
 		})

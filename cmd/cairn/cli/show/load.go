@@ -41,7 +41,8 @@ func printLoad(w io.Writer, l *status.Load) {
 	if len(l.Nodes) > 0 {
 		table(w, "LOAD BY NODE", func(w io.Writer) {
 			for _, n := range l.Nodes {
-				terminal.Fprintf(w, "  %s\tzone %s\tleads %s\t%.0f writes/s\t%.0f reads/s\tapplies %.0f writes/s\n", n.Node, n.Zone, status.Plural(n.Leads, "range"), n.Writes, n.Reads, n.Applied)
+				terminal.Fprintf(w, "  %s\tzone %s\tleads %s\t%.0f writes/s\t%.0f reads/s\tapplies %.0f writes/s\n", n.Node, n.Zone,
+					status.Plural(n.Leads, "range"), n.Writes, n.Reads, n.Applied)
 			}
 		})
 	}

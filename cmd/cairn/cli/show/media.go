@@ -11,7 +11,8 @@ import (
 )
 
 func mediumText(m *status.Medium) string {
-	return fmt.Sprintf("%s: %s, %s free of %s", m.Medium, status.Plural(m.Drives, "drive"), status.Bytes(m.BytesFree), status.Bytes(m.BytesTotal))
+	return fmt.Sprintf("%s: %s, %s free of %s", m.Medium, status.Plural(m.Drives, "drive"), status.Bytes(m.BytesFree),
+		status.Bytes(m.BytesTotal))
 }
 
 func classMediumText(c *status.ClassMedium) string {

@@ -15,7 +15,8 @@ import (
 func Prediction(w io.Writer, p *status.Prediction) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	defer t.Flush()
-	terminal.Fprintf(t, "drives\t%s in %s, %s\n", status.Plural(p.Drives, "drive"), status.Plural(p.Machines, "machine"), status.Bytes(p.RawBytes))
+	terminal.Fprintf(t, "drives\t%s in %s, %s\n", status.Plural(p.Drives, "drive"), status.Plural(p.Machines, "machine"),
+		status.Bytes(p.RawBytes))
 	if p.Witnesses > 0 {
 		terminal.Fprintf(t, "witnesses\t%d\n", p.Witnesses)
 	}

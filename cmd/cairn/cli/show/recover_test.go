@@ -8,7 +8,8 @@ import (
 )
 
 func TestRecoverPlanPromisesOnlyWhatIsLeft(t *testing.T) {
-	left, gone := status.RecoverGroup{ID: 1, Left: []status.RecoverCopy{{Drive: "b:/mnt/1"}}}, status.RecoverGroup{ID: 2, Refused: "nothing is left"}
+	left, gone := status.RecoverGroup{ID: 1, Left: []status.RecoverCopy{{Drive: "b:/mnt/1"}}}, status.RecoverGroup{ID: 2,
+		Refused: "nothing is left"}
 	for _, c := range []struct {
 		groups   []status.RecoverGroup
 		complete bool

@@ -22,7 +22,8 @@ func RemovalPlan(w io.Writer, p *status.RemovalPlan) {
 	}
 	size := []string{status.Bytes(p.Bytes)}
 	if p.Bytes > 0 {
-		size = append(size, fmt.Sprintf("about %s at %s/s", time.Duration(max(1, p.Seconds)*float64(time.Second)).Round(time.Second), status.Bytes(status.RepairRate)))
+		size = append(size, fmt.Sprintf("about %s at %s/s", time.Duration(max(1, p.Seconds)*float64(time.Second)).Round(time.Second),
+			status.Bytes(status.RepairRate)))
 	}
 	if len(p.Unknown) > 0 {
 		size = append(size, fmt.Sprintf("plus an unknown amount on %s", strings.Join(p.Unknown, ", ")))
@@ -61,7 +62,8 @@ func printRemovals(w io.Writer, s *status.Status) {
 			if l.Seconds > 0 {
 				left = fmt.Sprintf("about %s left", status.Span(time.Duration(l.Seconds*float64(time.Second))))
 			}
-			terminal.Fprintf(w, "  %s\t%s, %s\t%s\t%s\n", l.Who, status.Plural(l.Places, "position"), size, status.Plural(l.Copies, "metadata replica"), left)
+			terminal.Fprintf(w, "  %s\t%s, %s\t%s\t%s\n", l.Who, status.Plural(l.Places, "position"), size,
+				status.Plural(l.Copies, "metadata replica"), left)
 		}
 	})
 }

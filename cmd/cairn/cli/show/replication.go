@@ -82,7 +82,8 @@ func Replication(w io.Writer, all []status.Replication) {
 		if !r.CompleteUntil.IsZero() {
 			until = r.CompleteUntil.UTC().Format("2006-01-02 15:04:05 UTC")
 		}
-		terminal.Fprintf(t, "%s\t%s\t%s\t%s\t%d (%s)\t%s\t%s\n", r.Bucket, r.Destination(), replicationState(r), status.Span(status.Duration(r.LagSeconds)), r.Pending+r.Failed, status.Bytes(int64(r.PendingBytes)), until, comparisonText(r.Comparison))
+		terminal.Fprintf(t, "%s\t%s\t%s\t%s\t%d (%s)\t%s\t%s\n", r.Bucket, r.Destination(), replicationState(r),
+			status.Span(status.Duration(r.LagSeconds)), r.Pending+r.Failed, status.Bytes(int64(r.PendingBytes)), until, comparisonText(r.Comparison))
 	}
 	t.Flush()
 	for i := range all {
@@ -133,7 +134,8 @@ func replicationProblems(r *status.Replication) (lines []string) {
 		if r.Held {
 			add("! Changes wait for 'cairn confirm', which lists them before it asks. Not sent so far:")
 		} else {
-			add("! %s failed. cairn retries every few minutes: remove the cause. A version whose write has failed may exist only here, and one whose delete has failed only there.", status.Plural(int(r.Failed), "change"))
+			add("! %s failed. cairn retries every few minutes: remove the cause. A version whose write has failed may exist only here, "+
+				"and one whose delete has failed only there.", status.Plural(int(r.Failed), "change"))
 		}
 		for _, f := range r.Failures {
 			add("  %q, %s: %s", f.Key, status.Plural(int(f.Attempts), "attempt"), f.Error)
@@ -165,7 +167,8 @@ func replicationProblems(r *status.Replication) (lines []string) {
 		}
 	}
 	if r.Differs() {
-		add("! The comparison of %s found %s. To list them, run 'cairn replication verify %s'.", status.Moment(r.Comparison.At), status.Plural(int(r.Comparison.Differing), "difference"), r.Bucket)
+		add("! The comparison of %s found %s. To list them, run 'cairn replication verify %s'.", status.Moment(r.Comparison.At),
+			status.Plural(int(r.Comparison.Differing), "difference"), r.Bucket)
 	}
 	return lines
 }
@@ -228,13 +231,20 @@ func ReplicationReport(w io.Writer, r *status.ReplicationReport) {
 	resync := fmt.Sprintf("run 'cairn replication resync %s'", r.Bucket)
 	for _, advice := range [][2]string{
 		{status.DiffersMissing, "the destination does not have the version: " + resync},
-		{status.DiffersProperties, "tags, legal hold or retention differ: " + resync + ". If the destination has the later change, repeat the change here"},
-		{status.DiffersAccess, "owner, ACL or KMS key differ: " + resync + ". If that does not help, set the ACL again, or copy the object to a new version"},
+		{status.DiffersProperties, "tags, legal hold or retention differ: " + resync +
+			". If the destination has the later change, repeat the change here"},
+		{status.DiffersAccess, "owner, ACL or KMS key differ: " + resync +
+			". If that does not help, set the ACL again, or copy the object to a new version"},
 		{status.DiffersContent, "date, size, checksum, headers or parts differ: run 'cairn verify' on both sites, and write the object again"},
-		{status.DiffersOmitted, "only this store has the version, because no rule sends it. Objects with SSE-KMS need a rule that names a key at the destination"},
-		{status.DiffersExtra, "the destination may have the only copy of the version. To get it, " + resync + " there, with a rule back to this store"},
-		{status.DiffersDeleted, "the version was deleted at the destination, so this may be its only copy. To send it again, " + resync + " with --undelete"},
-		{status.DiffersNotDeleted, fmt.Sprintf("the version was deleted here, and the destination may have the last copy. Only if all these deletes were intended, run 'cairn replication deletes %s on' and then 'cairn replication resync %[1]s --site %s --deletes'", r.Bucket, r.Site)},
+		{status.DiffersOmitted, "only this store has the version, because no rule sends it. Objects with SSE-KMS need a rule that names a " +
+			"key at the destination"},
+		{status.DiffersExtra, "the destination may have the only copy of the version. To get it, " + resync +
+			" there, with a rule back to this store"},
+		{status.DiffersDeleted, "the version was deleted at the destination, so this may be its only copy. To send it again, " + resync +
+			" with --undelete"},
+		{status.DiffersNotDeleted, fmt.Sprintf("the version was deleted here, and the destination may have the last copy. "+
+			"Only if all these deletes were intended, run 'cairn replication deletes %s on' and then 'cairn replication resync %[1]s --site %s "+
+			"--deletes'", r.Bucket, r.Site)},
 	} {
 		if kinds[advice[0]] {
 			terminal.Fprintf(w, "%s: %s.\n", advice[0], advice[1])
@@ -248,7 +258,9 @@ const namesInLine = 3
 // printReplication writes the line about replication, if the store has rules. The write-back of an import counts only
 // while it has a problem: it makes no complete copy, and sends nothing before the operator has chosen that.
 func printReplication(line func(what, format string, args ...any), s *status.Status) {
-	shown := slices.DeleteFunc(slices.Clone(s.Replication), func(r status.Replication) bool { return r.WriteBack && len(replicationProblems(&r)) == 0 })
+	shown := slices.DeleteFunc(slices.Clone(s.Replication), func(r status.Replication) bool {
+		return r.WriteBack && len(replicationProblems(&r)) == 0
+	})
 	if len(shown) == 0 {
 		return
 	}
@@ -272,7 +284,8 @@ func printReplication(line func(what, format string, args ...any), s *status.Sta
 	case s.ReplicationOutdated:
 		state = "state unknown"
 	case sum.Pending > 0:
-		state = fmt.Sprintf("%s (%s) pending, lag %s", status.Plural(int(sum.Pending), "change"), status.Bytes(int64(sum.PendingBytes)), status.Span(status.Duration(sum.LagSeconds)))
+		state = fmt.Sprintf("%s (%s) pending, lag %s", status.Plural(int(sum.Pending), "change"), status.Bytes(int64(sum.PendingBytes)),
+			status.Span(status.Duration(sum.LagSeconds)))
 	case sum.Walking:
 		state = "scanning for versions to send"
 	case sum.Importing:
@@ -293,7 +306,8 @@ func printReplication(line func(what, format string, args ...any), s *status.Sta
 
 // ReplicationProgress returns one line about what has not arrived yet, and why.
 func ReplicationProgress(r *status.Replication) string {
-	text := fmt.Sprintf("%s to %s: %s, %s (%s) pending", r.Bucket, r.Destination(), replicationState(r), status.Plural(int(r.Pending+r.Failed), "change"), status.Bytes(int64(r.PendingBytes)))
+	text := fmt.Sprintf("%s to %s: %s, %s (%s) pending", r.Bucket, r.Destination(), replicationState(r),
+		status.Plural(int(r.Pending+r.Failed), "change"), status.Bytes(int64(r.PendingBytes)))
 	switch {
 	case r.Error != "":
 		return text + ": " + r.Error

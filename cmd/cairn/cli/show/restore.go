@@ -44,16 +44,19 @@ func RestorePlan(w io.Writer, p *status.RestorePlan, now time.Time) {
 	RestoreRequest(w, p.RestoreRequest, now)
 	terminal.Fprintf(w, "Keys:    %d to change, %d unchanged, %d cannot be restored\n", p.Changed(), p.Unchanged, p.Failed)
 	if p.Copied > 0 {
-		terminal.Fprintf(w, "Copies:  %s with %s, which need free space and quota\n", status.Plural(int(p.Copied), "object"), status.Bytes(p.CopiedBytes))
+		terminal.Fprintf(w, "Copies:  %s with %s, which need free space and quota\n", status.Plural(int(p.Copied), "object"),
+			status.Bytes(p.CopiedBytes))
 	}
 	if p.OldDates > 0 {
-		terminal.Fprintf(w, "Dates:   caches and 'aws s3 sync' may overlook %s with an old date. --new-dates copies them, except with SSE-C\n", status.Plural(int(p.OldDates), "object"))
+		terminal.Fprintf(w, "Dates:   caches and 'aws s3 sync' may overlook %s with an old date. --new-dates copies them, except with SSE-C\n",
+			status.Plural(int(p.OldDates), "object"))
 	}
 	if p.Retention != "" {
 		terminal.Fprintf(w, "Lock:    the copies get the default retention, %s\n", p.Retention)
 	}
 	if !p.Expires.IsZero() {
-		terminal.Fprintf(w, "Expiry:  the first needed version leaves the history at %s\n", status.ExactTime(p.Expires.Truncate(time.Second).In(now.Location())))
+		terminal.Fprintf(w, "Expiry:  the first needed version leaves the history at %s\n",
+			status.ExactTime(p.Expires.Truncate(time.Second).In(now.Location())))
 	}
 	printRestoreNotes(w, p.Changes)
 	printRestoreNotes(w, p.Notes)
@@ -117,7 +120,8 @@ func Changes(w io.Writer, c *status.Changes, zone *time.Location) {
 		peak = max(peak, total(in))
 	}
 	terminal.Fprintf(w, "Changes in %s/%s from %s to %s, in steps of %s:\n\n", c.Bucket, c.Prefix,
-		status.ExactTime(c.Since.Truncate(time.Second).In(zone)), status.ExactTime(c.Until.Truncate(time.Second).In(zone)), status.Span(time.Duration(c.StepSeconds)*time.Second))
+		status.ExactTime(c.Since.Truncate(time.Second).In(zone)), status.ExactTime(c.Until.Truncate(time.Second).In(zone)),
+		status.Span(time.Duration(c.StepSeconds)*time.Second))
 	rows := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	if peak == 0 && c.Prefix != "" {
 		terminal.Fprintf(rows, "No changes were found. Check the prefix too: it includes neither the bucket's name nor a leading slash.\n")

@@ -40,7 +40,8 @@ func setAsideText(a *status.SetAside) string {
 // printCertificates writes how long the certificates are valid: for each purpose, the one that expires first.
 func printCertificates(w io.Writer, s *status.Status) {
 	line := ""
-	for _, of := range []struct{ kind, name string }{{status.CertificateS3, "S3"}, {status.CertificateNode, "nodes"}, {status.CertificateAuthority, "authority"}} {
+	for _, of := range []struct{ kind, name string }{{status.CertificateS3, "S3"}, {status.CertificateNode, "nodes"},
+		{status.CertificateAuthority, "authority"}} {
 		var first *status.Certificate
 		for i, c := range s.Certificates {
 			if c.Of == of.kind && (first == nil || c.NotAfter.Before(first.NotAfter)) {

@@ -30,7 +30,8 @@ func Simulation(w io.Writer, s *status.Simulation) {
 		printActions(w, r.Actions)
 		for _, a := range r.Actions {
 			for _, e := range a.Examples {
-				terminal.Fprintf(w, "    %s %q version %s: %s, %s, due since %s\n", simulatedActionName(&a), e.Key, e.Version, status.Bytes(e.Size), e.Class, e.Due.UTC().Format(time.RFC3339))
+				terminal.Fprintf(w, "    %s %q version %s: %s, %s, due since %s\n", simulatedActionName(&a), e.Key, e.Version, status.Bytes(e.Size),
+					e.Class, e.Due.UTC().Format(time.RFC3339))
 			}
 		}
 	}
@@ -51,7 +52,8 @@ func simulatedActionName(a *status.SimulatedAction) string {
 
 func printActions(w io.Writer, all []status.SimulatedAction) {
 	for _, a := range all {
-		terminal.Fprintf(w, "  %-32s %10d  %10s  on drives %s -> %s", simulatedActionName(&a), a.Count, status.Bytes(a.Bytes), status.Bytes(a.DrivesBefore), status.Bytes(a.DrivesAfter))
+		terminal.Fprintf(w, "  %-32s %10d  %10s  on drives %s -> %s", simulatedActionName(&a), a.Count, status.Bytes(a.Bytes),
+			status.Bytes(a.DrivesBefore), status.Bytes(a.DrivesAfter))
 		if a.Class != "" {
 			terminal.Fprintf(w, " (%s without compression)", saving(float64(a.DrivesBefore), float64(a.DrivesAfter)))
 		}

@@ -18,9 +18,11 @@ func SiteTest(w io.Writer, t *status.SiteTest) {
 	if t.Site.Kind == "cairn" {
 		what = "cairn store " + t.Site.Store
 	}
-	terminal.Fprintf(w, "site %s is %s in region %s, and responded in %s\n", t.Site.Name, what, t.Site.Region, status.Duration(t.RoundTripSeconds).Round(time.Millisecond))
+	terminal.Fprintf(w, "site %s is %s in region %s, and responded in %s\n", t.Site.Name, what, t.Site.Region,
+		status.Duration(t.RoundTripSeconds).Round(time.Millisecond))
 	if apart := status.Duration(t.AheadSeconds).Abs(); apart >= 5*time.Second {
-		terminal.Fprintf(w, "! The clocks of the two sites differ by %s: correct the wrong one. Replication stops at 10 minutes\n", status.Span(apart))
+		terminal.Fprintf(w, "! The clocks of the two sites differ by %s: correct the wrong one. Replication stops at 10 minutes\n",
+			status.Span(apart))
 	}
 	if len(t.Site.Rejects) > 0 {
 		terminal.Fprintf(w, "! The site rejects these features: %s\n", strings.Join(t.Site.Rejects, ", "))
@@ -30,7 +32,8 @@ func SiteTest(w io.Writer, t *status.SiteTest) {
 	case t.Site.AllowUnencrypted:
 		fmt.Fprintln(w, "! The site stores encrypted objects without encryption")
 	default:
-		fmt.Fprintln(w, "! Encrypted objects will fail, and buckets encrypt by default. Enable encryption at the site, or add --allow-unencrypted")
+		fmt.Fprintln(w, "! Encrypted objects will fail, and buckets encrypt by default. Enable encryption at the site, "+
+			"or add --allow-unencrypted")
 	}
 	for _, note := range t.Notes {
 		terminal.Fprintf(w, "! %s\n", note)

@@ -168,13 +168,15 @@ func downText(s *status.Status) string {
 // storedText describes what is stored. What could not be read is unknown, not zero.
 func storedText(s *status.Status) string {
 	u := &s.Usage
-	buckets, objects := status.Plural(int(u.Buckets), "bucket"), fmt.Sprintf("%s, %s", status.Plural(int(u.Objects), "object"), status.Bytes(u.Bytes))
+	buckets, objects := status.Plural(int(u.Buckets), "bucket"), fmt.Sprintf("%s, %s", status.Plural(int(u.Objects), "object"),
+		status.Bytes(u.Bytes))
 	var old, uploads int64
 	for _, c := range u.Classes {
 		old, uploads = old+c.Versions, uploads+c.UploadBytes
 	}
 	if old > 0 {
-		objects = fmt.Sprintf("%s and %s, %s", status.Plural(int(u.Objects), "object"), status.Plural(int(old), "old version"), status.Bytes(u.Bytes))
+		objects = fmt.Sprintf("%s and %s, %s", status.Plural(int(u.Objects), "object"), status.Plural(int(old), "old version"),
+			status.Bytes(u.Bytes))
 	}
 	if uploads > 0 {
 		objects += fmt.Sprintf(", %s of unfinished uploads", status.Bytes(uploads))
@@ -296,7 +298,8 @@ func printRedundancy(line func(what, format string, args ...any), s *status.Stat
 	if r.DamagedShards > 0 && r.LostObjects > 0 {
 		line(what, "DAMAGED: %s missing or corrupt; cairn cannot repair those of lost objects", status.Plural(int(r.DamagedShards), "shard"))
 	} else if r.DamagedShards > 0 {
-		line(what, "DAMAGED: %s missing or corrupt; to repair them now, run 'cairn verify --repair'", status.Plural(int(r.DamagedShards), "shard"))
+		line(what, "DAMAGED: %s missing or corrupt; to repair them now, run 'cairn verify --repair'",
+			status.Plural(int(r.DamagedShards), "shard"))
 	}
 	for i := range min(len(r.Faults), faultsPrinted) {
 		line(what, "DAMAGED: %s", r.Faults[i])
@@ -362,7 +365,8 @@ func moveText(m *status.Move) string {
 	case m.WaitsFor != "":
 		return fmt.Sprintf("%s; waiting: %s", text, m.WaitsFor)
 	case m.Seconds > 0:
-		return fmt.Sprintf("%s, %s/s, about %s left", text, status.Bytes(int64(m.Rate)), status.Span(time.Duration(m.Seconds*float64(time.Second))))
+		return fmt.Sprintf("%s, %s/s, about %s left", text, status.Bytes(int64(m.Rate)),
+			status.Span(time.Duration(m.Seconds*float64(time.Second))))
 	}
 	return fmt.Sprintf("%s; time left unknown", text)
 }
@@ -382,5 +386,6 @@ func planMark(p *status.Plan) string {
 
 // reencoded describes the data that is not rewritten yet.
 func reencoded(objects, bytes int64) string {
-	return fmt.Sprintf("%s or parts of them (%s) still to be rewritten for the current drives", status.Plural(int(objects), "object"), status.Bytes(bytes))
+	return fmt.Sprintf("%s or parts of them (%s) still to be rewritten for the current drives", status.Plural(int(objects), "object"),
+		status.Bytes(bytes))
 }

@@ -12,15 +12,19 @@ func TestPrintSaysWhatIsWrong(t *testing.T) {
 	now := time.Unix(10000, 0)
 	s := status.Status{Version: "v0", StoreID: "st", Started: now.Add(-time.Minute), NotReady: "no leader", S3: "http://x:1",
 		Zones: []status.Zone{{Name: "a", State: "down", Drives: 2}, {Name: "b", State: "up", Drives: 2, Active: 2}},
-		Drives: []status.Drive{{ID: "0123456789abcdef", Zone: "a", Path: "/d1", State: "down", Seen: &now, Shards: 7}, {ID: "ff", Zone: "b", Path: "/d2", State: "active", BelowReserve: true},
+		Drives: []status.Drive{{ID: "0123456789abcdef", Zone: "a", Path: "/d1", State: "down", Seen: &now, Shards: 7},
+			{ID: "ff", Zone: "b", Path: "/d2", State: "active", BelowReserve: true},
 			{ID: "ee", Zone: "b", Path: "/d3", State: status.Unknown, Unknown: true}},
-		Groups: []status.Group{{ID: 1, Role: "system", Voters: 3, Survives: "any zone", Replicas: []status.Replica{{ID: "r", Drive: "ff", Zone: "b", State: "catching up"}}}},
-		PGs:    []status.PGs{{Class: "STANDARD", Scheme: "3+3", Count: 4, Healthy: 1, Degraded: 2, Refused: 1}},
-		Plans:  []status.Plan{{Class: "STANDARD", Scheme: "3+3", Small: "1+2", Target: "any zone and one more drive", Survives: "any zone", Why: "three zones are needed"}},
-		Proof:  status.Proof{Line: "4 of 5 groups", Violations: []string{"pg 7 has 4 shards in zone a"}},
+		Groups: []status.Group{{ID: 1, Role: "system", Voters: 3, Survives: "any zone", Replicas: []status.Replica{{ID: "r", Drive: "ff",
+			Zone: "b", State: "catching up"}}}},
+		PGs: []status.PGs{{Class: "STANDARD", Scheme: "3+3", Count: 4, Healthy: 1, Degraded: 2, Refused: 1}},
+		Plans: []status.Plan{{Class: "STANDARD", Scheme: "3+3", Small: "1+2", Target: "any zone and one more drive", Survives: "any zone",
+			Why: "three zones are needed"}},
+		Proof: status.Proof{Line: "4 of 5 groups", Violations: []string{"pg 7 has 4 shards in zone a"}},
 		Redundancy: status.Redundancy{DirtySlots: 3, RepairQueue: 1000, RepairMore: true, GarbageQueue: 1000, GarbageMore: true,
 			AtRisk: &status.Risk{Objects: 12345, Bytes: 1 << 30, BareObjects: 5, BareBytes: 1 << 20}},
-		Moves:    []status.Move{{Kind: status.MoveRepair, Left: 1 << 30, Objects: 3000, Rate: 10 << 20, Seconds: 102.4}, {Kind: status.MoveEven, Left: 5 << 30, WaitsFor: "repair"}},
+		Moves: []status.Move{{Kind: status.MoveRepair, Left: 1 << 30, Objects: 3000, Rate: 10 << 20, Seconds: 102.4},
+			{Kind: status.MoveEven, Left: 5 << 30, WaitsFor: "repair"}},
 		Usage:    status.Usage{Unknown: []string{"buckets", "objects"}},
 		Forecast: &status.CapacityForecast{Until: now, PerDay: 1 << 30}, Warnings: []string{"copy credentials.json"}}
 	var b strings.Builder
@@ -42,7 +46,8 @@ func TestPrintSaysWhatIsWrong(t *testing.T) {
 // TestPrintIsShort: the status of a healthy store takes a dozen lines.
 func TestPrintIsShort(t *testing.T) {
 	now := time.Unix(10000, 0)
-	s := status.Status{Version: "v1", Ready: true, Started: now, S3: "http://x:1", Proof: status.Proof{OK: true, Line: "all"}, Redundancy: status.Redundancy{Whole: true, Checked: &now, AtRisk: &status.Risk{}}}
+	s := status.Status{Version: "v1", Ready: true, Started: now, S3: "http://x:1", Proof: status.Proof{OK: true, Line: "all"},
+		Redundancy: status.Redundancy{Whole: true, Checked: &now, AtRisk: &status.Risk{}}}
 	for _, zone := range []string{"a", "b", "c"} {
 		s.Zones = append(s.Zones, status.Zone{Name: zone, State: "up", Drives: 2, Active: 2, BytesTotal: 2 << 30, BytesFree: 1 << 30})
 		s.Nodes = append(s.Nodes, status.Node{Name: zone + "1", Zone: zone, State: "active"})
@@ -71,8 +76,9 @@ func TestPrintIsShort(t *testing.T) {
 // healthy.
 func TestLostComesFirst(t *testing.T) {
 	var b strings.Builder
-	s := status.Status{Ready: true, Redundancy: status.Redundancy{LostObjects: 12, Unreadable: 1, DamagedShards: 3, NotKnown: []string{"what node b has found"},
-		Faults: []status.Problem{{Kind: "metadata missing", Bucket: "b", Detail: "1 row"}}, MoreFaults: 2}}
+	s := status.Status{Ready: true, Redundancy: status.Redundancy{LostObjects: 12, Unreadable: 1, DamagedShards: 3,
+		NotKnown: []string{"what node b has found"},
+		Faults:   []status.Problem{{Kind: "metadata missing", Bucket: "b", Detail: "1 row"}}, MoreFaults: 2}}
 	for range 12 {
 		s.Redundancy.Lost = append(s.Redundancy.Lost, status.LostObject{Bucket: "b", Key: "k\n", Why: "gone"})
 	}
@@ -89,8 +95,10 @@ func TestLostComesFirst(t *testing.T) {
 }
 
 func TestReportPrint(t *testing.T) {
-	r := status.Report{Found: 3, Problems: []status.Problem{{Kind: "shard corrupt", Bucket: "b", Key: "a\nb", Version: "null", Drive: "/d", Zone: "a", Detail: "block 3"}, {Kind: "unreferenced"}},
-		Notes: []string{"n"}, Counts: []status.Count{{"objects", 5}, {"shards", 30}, {"bytes on drives", 3 << 20}}, Finished: time.Unix(1, 0), Started: time.Unix(0, 0)}
+	r := status.Report{Found: 3, Problems: []status.Problem{{Kind: "shard corrupt", Bucket: "b", Key: "a\nb", Version: "null", Drive: "/d",
+		Zone: "a", Detail: "block 3"}, {Kind: "unreferenced"}},
+		Notes: []string{"n"}, Counts: []status.Count{{"objects", 5}, {"shards", 30}, {"bytes on drives", 3 << 20}}, Finished: time.Unix(1, 0),
+		Started: time.Unix(0, 0)}
 	var b strings.Builder
 	Report(&b, &r)
 	want := `PROBLEM  shard corrupt: b/"a\nb" version null on drive /d in zone a: block 3

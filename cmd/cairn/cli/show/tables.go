@@ -50,7 +50,8 @@ func printNodes(w io.Writer, s *status.Status) {
 func printZones(w io.Writer, s *status.Status) {
 	table(w, "ZONES", func(w io.Writer) {
 		for _, z := range s.Zones {
-			terminal.Fprintf(w, "  %s\t%s\t%d of %s\t%s free of %s\n", z.Name, loud(z.State, "up"), z.Active, status.Plural(z.Drives, "drive"), status.Bytes(z.BytesFree), status.Bytes(z.BytesTotal))
+			terminal.Fprintf(w, "  %s\t%s\t%d of %s\t%s free of %s\n", z.Name, loud(z.State, "up"), z.Active, status.Plural(z.Drives, "drive"),
+				status.Bytes(z.BytesFree), status.Bytes(z.BytesTotal))
 		}
 	})
 }
@@ -68,7 +69,8 @@ func Drives(w io.Writer, s *status.Status) {
 			case d.Unknown:
 				holds = "contents unknown\t"
 			case d.Seen != nil:
-				holds = fmt.Sprintf("%s, %s\t%s free when last seen, %s", status.Plural(int(d.Shards), "shard"), status.Bytes(d.BytesLive), status.Bytes(d.BytesFree), status.Moment(*d.Seen))
+				holds = fmt.Sprintf("%s, %s\t%s free when last seen, %s", status.Plural(int(d.Shards), "shard"), status.Bytes(d.BytesLive),
+					status.Bytes(d.BytesFree), status.Moment(*d.Seen))
 			}
 			if d.Label != "" {
 				d.Path += " (" + d.Label + ")"
@@ -92,7 +94,8 @@ func printDisks(w io.Writer, s *status.Status) {
 				terminal.Fprintf(w, "  %s\t%s\t-\tNo disk is known. cairn looks within a minute, but cannot see below ZFS, Btrfs or network file systems.\n", short(d.ID), d.Path)
 			}
 			for _, disk := range d.Disks {
-				terminal.Fprintf(w, "  %s\t%s\t%s\t%s\n", short(d.ID), d.Path, disk.Device, cmp.Or(loud(disk.Health, status.DiskPassed), disk.Unchecked))
+				terminal.Fprintf(w, "  %s\t%s\t%s\t%s\n", short(d.ID), d.Path, disk.Device, cmp.Or(loud(disk.Health, status.DiskPassed),
+					disk.Unchecked))
 			}
 		}
 	})
@@ -116,7 +119,8 @@ func printGroups(w io.Writer, s *status.Status) {
 				}
 				where = append(where, name)
 			}
-			terminal.Fprintf(w, "  group %d\t%s\t%s\t%s\t%s\t%s\n", g.ID, g.Role, status.Plural(g.Voters, "voter"), leader, g.Survives, strings.Join(where, " "))
+			terminal.Fprintf(w, "  group %d\t%s\t%s\t%s\t%s\t%s\n", g.ID, g.Role, status.Plural(g.Voters, "voter"), leader, g.Survives,
+				strings.Join(where, " "))
 		}
 	})
 }
@@ -140,7 +144,8 @@ func printPlans(w io.Writer, s *status.Status) {
 	table(w, "STORAGE CLASSES", func(w io.Writer) {
 		for i := range s.Plans {
 			p := &s.Plans[i]
-			terminal.Fprintf(w, "  %s\t%s, small %s\t%.2f bytes per byte\t%s\t%s\n", p.Class, p.Scheme, p.Small, p.Overhead, planTolerance(p), planMark(p))
+			terminal.Fprintf(w, "  %s\t%s, small %s\t%.2f bytes per byte\t%s\t%s\n", p.Class, p.Scheme, p.Small, p.Overhead, planTolerance(p),
+				planMark(p))
 		}
 	})
 	table(w, "PLACEMENT GROUPS", func(w io.Writer) {
@@ -213,6 +218,7 @@ func printScrub(w io.Writer, s *status.Status) {
 		terminal.Fprintf(w, "  scrub: first pass in progress on %s; found %d damaged shards, repaired %d\n",
 			status.Plural(n-ended, "node"), bad, repaired)
 	} else if n > 0 {
-		terminal.Fprintf(w, "  scrub: last pass ended %s, read %s; found %d damaged, repaired %d since it began\n", status.Moment(*oldest), status.Plural(int(shards), "shard"), bad, repaired)
+		terminal.Fprintf(w, "  scrub: last pass ended %s, read %s; found %d damaged, repaired %d since it began\n", status.Moment(*oldest),
+			status.Plural(int(shards), "shard"), bad, repaired)
 	}
 }

@@ -40,8 +40,9 @@ func TestStatusOfAWaitingPrimaryBeginsWithTheCause(t *testing.T) {
 
 func TestDownNamesNodesAndOtherDrives(t *testing.T) {
 	s := status.Status{
-		Nodes:  []status.Node{{Name: "a1", State: "active"}, {Name: "b1", State: "down"}},
-		Drives: []status.Drive{{Node: "a1", Path: "/1", State: "active"}, {Node: "a1", Path: "/2", State: "down"}, {Node: "b1", Path: "/1", State: "down"}},
+		Nodes: []status.Node{{Name: "a1", State: "active"}, {Name: "b1", State: "down"}},
+		Drives: []status.Drive{{Node: "a1", Path: "/1", State: "active"}, {Node: "a1", Path: "/2", State: "down"}, {Node: "b1", Path: "/1",
+			State: "down"}},
 	}
 	if got, want := downText(&s), "node b1, drive a1:/2"; got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -93,7 +93,8 @@ func printClasses(w io.Writer, name string, classes []status.ClassUsage) {
 		if c.Uploads != 0 || c.UploadBytes != 0 {
 			uploads = fmt.Sprintf("%d (%s)", c.Uploads, status.Bytes(c.UploadBytes))
 		}
-		line := fmt.Sprintf(usageFormat, name, c.Class, fmt.Sprint(c.Objects), versions, status.Bytes(c.Bytes), uploads, classUsageMark(&c)+status.Bytes(c.DriveBytes),
+		line := fmt.Sprintf(usageFormat, name, c.Class, fmt.Sprint(c.Objects), versions, status.Bytes(c.Bytes), uploads,
+			classUsageMark(&c)+status.Bytes(c.DriveBytes),
 			classUsageSaved(&c), gbDays(c.EarlyByteDays), status.Bytes(int64(c.RestoredBytes)))
 		terminal.Fprintln(w, strings.TrimRight(line, " \n"))
 		if c.HistoryVersions != 0 {
@@ -134,7 +135,8 @@ func UsageReport(w io.Writer, r *status.UsageReport) {
 		if l.Day != "" {
 			days = 1
 		}
-		cells := []string{fmt.Sprint(l.Reads), fmt.Sprint(l.Writes), status.Bytes(l.BytesIn), status.Bytes(l.BytesOut), status.Bytes(l.AverageBytes)}
+		cells := []string{fmt.Sprint(l.Reads), fmt.Sprint(l.Writes), status.Bytes(l.BytesIn), status.Bytes(l.BytesOut),
+			status.Bytes(l.AverageBytes)}
 		for _, class := range classes {
 			cells = append(cells, status.Bytes(l.ClassByteDays[class]/days))
 		}

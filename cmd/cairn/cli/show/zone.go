@@ -22,7 +22,8 @@ func ZonePlan(w io.Writer, p *status.ZonePlan) {
 	if len(p.Lowered) > 0 {
 		terminal.Fprintf(w, "  less protection    %s\n", strings.Join(p.Lowered, ", "))
 	}
-	terminal.Fprintf(w, "  usable space       %s now, %s after the rewrite\n", status.Bytes(p.UsableBytesNow), status.Bytes(p.UsableBytesFinally))
+	terminal.Fprintf(w, "  usable space       %s now, %s after the rewrite\n", status.Bytes(p.UsableBytesNow),
+		status.Bytes(p.UsableBytesFinally))
 	if p.RewriteBytes == 0 {
 		fmt.Fprintln(w, "  rewrite            No objects need to be rewritten.")
 	} else {
