@@ -119,7 +119,7 @@ func (f *FileFlag) parse(text string) error {
 		return f.explain(text, err)
 	}
 	f.values = map[string]string{}
-	seen := map[string]bool{}
+	seen, keys := map[string]bool{}, Keys()
 	for _, doc := range file.Docs {
 		var pairs []*ast.MappingValueNode
 		switch body := doc.Body.(type) {
@@ -135,8 +135,8 @@ func (f *FileFlag) parse(text string) error {
 		for _, pair := range pairs {
 			key := pair.Key.GetToken().Value
 			where := fmt.Sprintf("%s:%d: %s", f.path, pair.Key.GetToken().Position.Line, key)
-			if !slices.Contains(Keys(), key) {
-				return fmt.Errorf("%s is not a key%s; the keys are %s", where, Suggest(key, Keys()), strings.Join(Keys(), ", "))
+			if !slices.Contains(keys, key) {
+				return fmt.Errorf("%s is not a key%s; the keys are %s", where, Suggest(key, keys), strings.Join(keys, ", "))
 			}
 			if seen[key] {
 				return fmt.Errorf("%s is given twice", where)

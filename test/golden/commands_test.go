@@ -18,8 +18,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/alecthomas/kong"
-
 	"cairn/server/config"
 	"cairn/server/events/target/kinds"
 )
@@ -52,9 +50,7 @@ type parserField struct {
 // entry in the manual, so that the names of types and files do not matter.
 func parserFields(t *testing.T) map[string][]parserField {
 	t.Helper()
-	k, err := kong.New(&struct{}{}, config.Options()...)
-	must(t, err)
-	vars, variable := k.Model.Vars(), regexp.MustCompile(`\$\{(\w+)\}`)
+	vars, variable := config.FlagDefaults(), regexp.MustCompile(`\$\{(\w+)\}`)
 	fields := map[string][]parserField{}
 	for path, text := range sources(t, "cmd/cairn", "server") {
 		if !strings.Contains(text, ` help:"`) {
