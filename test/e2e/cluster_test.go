@@ -34,7 +34,6 @@ import (
 	"cairn/storage/placement"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/linear/s3store"
-	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -158,22 +157,11 @@ func (c *nodes) settle(limit time.Duration) {
 // token has the first node make a join token.
 func (c *nodes) token(file string) {
 	c.t.Helper()
-	p := c.all[0]
-	req, err := http.NewRequestWithContext(c.t.Context(), http.MethodPost, "http://"+p.admin+"/v1/cluster/token", nil)
-	if err != nil {
-		c.t.Fatal(err)
+	code, token, why := c.all[0].admins("cluster", "token")
+	if code != 0 {
+		c.t.Fatalf("a join token: %s", why)
 	}
-	sdktest.SignAdmin(c.t, req, p.access, p.secret)
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	var answer struct{ Token string }
-	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil || resp.StatusCode != http.StatusOK {
-		c.t.Fatalf("a join token: %s, %v", resp.Status, err)
-	}
-	if err := os.WriteFile(file, []byte(answer.Token), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(strings.TrimSpace(token)), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
 }

@@ -4,6 +4,8 @@ package e2e
 
 import (
 	"bytes"
+	"crypto/md5"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -30,18 +32,34 @@ type everything struct {
 	user endpoint // with the keys of a user; the zero value if the store has none
 	want map[string]string
 
+	content       func(seed uint64, n int64) []byte // the bytes of objects
+	encryptedSize int64                             // of the larger object with SSE-KMS
+	frozen        bool                              // it is looked at on any later date
+
 	plain int // versions that are not encrypted, as look found them
 }
 
 const (
 	plainBucket  = "plain"
 	lockedBucket = "locked"
+
+	// Only frozen stores have these.
+	settingsBucket    = "settings"
+	customerKeyObject = "sse-c"
 )
 
 // fillStore puts it into an empty store, whose restores must take no time.
 func fillStore(t *testing.T, p *process) *everything {
 	t.Helper()
-	e := &everything{t: t, p: p}
+	e := &everything{t: t, p: p, content: noiseBytes, encryptedSize: 200_000}
+	e.fill()
+	e.want = e.look()
+	return e
+}
+
+func (e *everything) fill() {
+	t, p := e.t, e.p
+	t.Helper()
 	if code, _, why := p.cairn("events", "target", "add", "kept", "log"); code != 0 {
 		t.Fatalf("a target of events: %s", why)
 	}
@@ -56,15 +74,15 @@ func fillStore(t *testing.T, p *process) *everything {
 		e.secrets()
 	}
 	e.settled()
-	e.want = e.look()
-	return e
 }
 
 func (e *everything) must(err error) { e.t.Helper(); testkit.Must(e.t, err) }
 
+func objectSeed(key string, size int64) uint64 { return uint64(len(key))<<32 + uint64(size) }
+
 func (e *everything) put(bucket, key string, size int64, change func(*s3.PutObjectInput)) {
 	e.t.Helper()
-	in := &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: bytes.NewReader(noiseBytes(uint64(len(key))<<32+uint64(size), size))}
+	in := &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: bytes.NewReader(e.content(objectSeed(key, size), size))}
 	if change != nil {
 		change(in)
 	}
@@ -102,7 +120,7 @@ func (e *everything) objects() {
 			e.must(err)
 			if class == types.StorageClassGlacier {
 				_, err := e.p.client().RestoreObject(e.t.Context(), &s3.RestoreObjectInput{Bucket: aws.String(plainBucket), Key: &key,
-					RestoreRequest: &types.RestoreRequest{Days: aws.Int32(3000), GlacierJobParameters: &types.GlacierJobParameters{Tier: types.TierStandard}}})
+					RestoreRequest: &types.RestoreRequest{Days: aws.Int32(36500), GlacierJobParameters: &types.GlacierJobParameters{Tier: types.TierStandard}}})
 				e.must(err)
 			}
 		}
@@ -155,7 +173,7 @@ func (e *everything) versions() {
 
 func (e *everything) locks() {
 	e.t.Helper()
-	until := aws.Time(time.Date(2036, 1, 1, 0, 0, 0, 0, time.UTC))
+	until := aws.Time(time.Date(2126, 1, 1, 0, 0, 0, 0, time.UTC))
 	e.put(lockedBucket, "governed", 100, func(in *s3.PutObjectInput) {
 		in.ObjectLockMode, in.ObjectLockRetainUntilDate = types.ObjectLockModeGovernance, until
 	})
@@ -170,15 +188,25 @@ func (e *everything) locks() {
 	e.put(lockedBucket, "by default", 100, nil)
 }
 
+func partSizes() []int64 { return []int64{5 << 20, 5 << 20, 77} }
+
+// uploadedBytes returns what an upload contains once it is complete.
+func uploadedBytes(content func(seed uint64, n int64) []byte) (all []byte) {
+	for i, size := range partSizes() {
+		all = append(all, content(uint64(i), size)...)
+	}
+	return all
+}
+
 // uploads: one that is complete, and one in progress.
 func (e *everything) uploads() {
 	e.t.Helper()
 	for _, key := range []string{"multi", "open"} {
 		up, err := e.p.client().CreateMultipartUpload(e.t.Context(), &s3.CreateMultipartUploadInput{Bucket: aws.String(plainBucket), Key: &key, Metadata: map[string]string{"m": "p"}})
 		e.must(err)
-		for i, size := range []int64{5 << 20, 5 << 20, 77} {
+		for i, size := range partSizes() {
 			_, err := e.p.client().UploadPart(e.t.Context(), &s3.UploadPartInput{Bucket: aws.String(plainBucket), Key: &key, UploadId: up.UploadId,
-				PartNumber: aws.Int32(int32(i + 1)), Body: bytes.NewReader(noiseBytes(uint64(i), size))})
+				PartNumber: aws.Int32(int32(i + 1)), Body: bytes.NewReader(e.content(uint64(i), size))})
 			e.must(err)
 		}
 		e.open = *up.UploadId
@@ -237,7 +265,7 @@ func (e *everything) secrets() {
 	if code, _, why := e.p.admins("keys", "create", "--alias", "photos"); code != 0 {
 		e.t.Fatal(why)
 	}
-	for _, size := range []int64{10, 200_000} {
+	for _, size := range []int64{10, e.encryptedSize} {
 		e.put(plainBucket, fmt.Sprint("kms/", size), size, func(in *s3.PutObjectInput) {
 			in.ServerSideEncryption, in.SSEKMSKeyId = types.ServerSideEncryptionAwsKms, aws.String("alias/photos")
 		})
@@ -308,8 +336,11 @@ func said(out any, err error) string {
 	if err != nil {
 		return err.Error()
 	}
-	return string(text)
+	return strings.ReplaceAll(emptyFields.ReplaceAllString(string(text), ""), ",}", "}")
 }
+
+// emptyFields matches the fields that a response did not contain. Frozen stores outlive the SDK's list of them.
+var emptyFields = regexp.MustCompile(`"[A-Z]\w*":(null|""),?|"ResultMetadata":\{\},?`)
 
 // look is all that the store says of itself: what it is about, and the answer.
 func (e *everything) look() map[string]string {
@@ -341,10 +372,16 @@ func (e *everything) look() map[string]string {
 		note("ownership", owner, err)
 		tiering, err := c.ListBucketIntelligentTieringConfigurations(ctx, &s3.ListBucketIntelligentTieringConfigurationsInput{Bucket: b})
 		note("tiering", tiering, err)
+		if *b == settingsBucket {
+			e.lookSettings(note)
+		}
 		e.lookVersions(*b, out)
 		e.lookUploads(*b, out)
 	}
 	e.lookUser(out)
+	if e.frozen { // delivered events expire within a year
+		return out
+	}
 	code, events, why := e.p.cairn("events", "tail", plainBucket, "--no-follow")
 	if code != 0 {
 		e.t.Fatalf("the events: %s", why)
@@ -355,6 +392,35 @@ func (e *everything) look() map[string]string {
 		out[fmt.Sprint("event ", i)] = string(told.Event)
 	}
 	return out
+}
+
+// lookSettings reads what bucketWithSettings has stored.
+func (e *everything) lookSettings(note func(what string, answer any, err error)) {
+	c, ctx, b := e.p.client(), e.t.Context(), aws.String(settingsBucket)
+	encryption, err := c.GetBucketEncryption(ctx, &s3.GetBucketEncryptionInput{Bucket: b})
+	note("encryption", encryption, err)
+	policy, err := c.GetBucketPolicy(ctx, &s3.GetBucketPolicyInput{Bucket: b})
+	note("policy", policy, err)
+	cors, err := c.GetBucketCors(ctx, &s3.GetBucketCorsInput{Bucket: b})
+	note("cors", cors, err)
+	website, err := c.GetBucketWebsite(ctx, &s3.GetBucketWebsiteInput{Bucket: b})
+	note("website", website, err)
+	in := &s3.GetObjectInput{Bucket: b, Key: aws.String(customerKeyObject)}
+	in.SSECustomerAlgorithm, in.SSECustomerKey, in.SSECustomerKeyMD5 = customerKey()
+	got, err := c.GetObject(ctx, in)
+	hash := ""
+	if err == nil {
+		hash, _, err = sum(got.Body)
+		got.Body.Close()
+	}
+	note("with the client's key", hash, err)
+}
+
+// customerKey returns the three headers of SSE-C.
+func customerKey() (algorithm, key, keyMD5 *string) {
+	secret := bytes.Repeat([]byte{'k'}, 32)
+	digest := md5.Sum(secret)
+	return aws.String("AES256"), aws.String(base64.StdEncoding.EncodeToString(secret)), aws.String(base64.StdEncoding.EncodeToString(digest[:]))
 }
 
 // lookVersions reads every version whole.

@@ -330,7 +330,7 @@ func (p *process) stop(limit time.Duration) {
 // cairn runs another command of the binary with the server's flags.
 func (p *process) cairn(command string, extra ...string) (code int, stdout, stderr string) {
 	p.t.Helper()
-	bin, err := build()
+	bin, err := p.commandBinary()
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -365,7 +365,7 @@ func (p *process) cairn(command string, extra ...string) (code int, stdout, stde
 // admins runs a command that asks the admin endpoint, with a subcommand and its flags.
 func (p *process) admins(args ...string) (code int, stdout, stderr string) {
 	p.t.Helper()
-	bin, err := build()
+	bin, err := p.commandBinary()
 	if err != nil {
 		p.t.Fatal(err)
 	}

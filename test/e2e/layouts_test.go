@@ -334,7 +334,7 @@ func TestOneCommandProtectsStoresOfFormat3(t *testing.T) {
 			if strings.Contains(c.layout, "/") {
 				zone = func(int) string { return "room" }
 			}
-			h := startHardware(t, release{releasedThird, 3}.binary, c.layout, zone)
+			h := startHardware(t, releaseOf(t, "0.3.0").binary, c.layout, zone)
 			first := h.all[0]
 			scheme := func() string { return first.status().Plans[0].Scheme }
 			waitfor.Until(t, rewriteMax, "the release uses all drives", func() bool { s := first.status(); return s.Plans[0].Scheme == c.schemeBefore && s.Proof.OK })

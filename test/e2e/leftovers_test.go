@@ -138,7 +138,7 @@ func leave(t *testing.T, p *process) {
 func TestUpgradeLeavesNothing(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
-	p := prepare(t, zones()...).runs(released)
+	p := prepare(t, zones()...).runs(releaseOf(t, "0.1.0").binary)
 	p.start()
 	leave(t, p)
 	p.stop(startTimeout)

@@ -17,25 +17,33 @@ import (
 	"cairn/test/testkit"
 )
 
-// The releases that wrote the stores in the field. Their data must stay readable. test/golden checks their interfaces.
-const (
-	releasedFirst  = "26555a0654dd7a178dee277773827feefa5efe67" // format 1
-	releasedSecond = "ecb5e3c0e647d234556fbf69a3d30cbdea8dc79c" // format 2
-	releasedThird  = "420e29bb41fb4bcf0ad77c977eb7642fdc095f5b" // format 3
-	releasedFourth = "526309353d91e1d50b5b4544d2e8ce154d57daef" // format 4
-	releasedFifth  = "e1c92df085ad198581f0c717a48fa4634cad3eaa" // format 5
-	releasedSixth  = "c1615c98f3041b2d22088ad1c6eed4f7401a81f7" // format 6
-)
-
-// release is a released commit and the newest data format that it knows.
+// release is a released version, its commit, and the newest data format that it knows.
 type release struct {
-	commit string
-	format uint32
+	version string
+	commit  string
+	format  uint32
 }
 
-// allReleases returns the releases, oldest first.
+// allReleases returns the releases, oldest first. Their data must stay readable, so each has stores in testdata/frozen.
 func allReleases() []release {
-	return []release{{releasedFirst, 1}, {releasedSecond, 2}, {releasedThird, 3}, {releasedFourth, 4}, {releasedFifth, 5}, {releasedSixth, 6}}
+	return []release{
+		{"0.1.0", "26555a0654dd7a178dee277773827feefa5efe67", 1},
+		{"0.2.0", "ecb5e3c0e647d234556fbf69a3d30cbdea8dc79c", 2},
+		{"0.3.0", "420e29bb41fb4bcf0ad77c977eb7642fdc095f5b", 3},
+		{"0.4.0", "526309353d91e1d50b5b4544d2e8ce154d57daef", 4},
+		{"0.5.0", "e1c92df085ad198581f0c717a48fa4634cad3eaa", 5},
+		{"0.6.0", "c1615c98f3041b2d22088ad1c6eed4f7401a81f7", 6},
+	}
+}
+
+func releaseOf(t *testing.T, version string) release {
+	t.Helper()
+	all := allReleases()
+	i := slices.IndexFunc(all, func(r release) bool { return r.version == version })
+	if i < 0 {
+		t.Fatalf("allReleases has no version %s", version)
+	}
+	return all[i]
 }
 
 // lastWithOlderFormat returns the newest release from which an upgrade raises the format.
@@ -48,29 +56,36 @@ func lastWithOlderFormat() (last release) {
 	return last
 }
 
-// releases returns the releases to test, oldest first: all of them, or the newest with CAIRN_RELEASES=last. If that one
-// already has the newest format, an earlier one joins it, so that every run finalizes an upgrade.
-func releases(t *testing.T) []release {
-	t.Helper()
-	all := allReleases()
-	switch which := os.Getenv("CAIRN_RELEASES"); which {
-	case "", "all":
-	case "last":
-		return slices.Compact([]release{lastWithOlderFormat(), all[len(all)-1]})
-	default:
-		t.Fatalf(`CAIRN_RELEASES is %q: use "last" or "all", or unset it`, which)
-	}
-	return all
+// rollingReleases returns the releases that can run in one cluster with the present code, oldest first.
+func rollingReleases() []release {
+	return slices.DeleteFunc(allReleases(), release.needsConversion)
 }
 
-func (r release) String() string { return r.commit[:8] }
+// convertedReleases returns the other releases, oldest first.
+func convertedReleases() []release {
+	return slices.DeleteFunc(allReleases(), func(r release) bool { return !r.needsConversion() })
+}
+
+// needsConversion reports whether the present code converts the release's stores at its start, without a way back.
+func (r release) needsConversion() bool { return r.format < lastWithOlderFormat().format }
+
+func (r release) String() string { return r.version }
 
 // binary returns the path of the release's binary.
 func (r release) binary() (string, error) { return buildRelease(r.commit) }
 
-// released and releasedLater return the binaries of the two releases that have no replication.
-func released() (string, error)      { return buildRelease(releasedFirst) }
-func releasedLater() (string, error) { return buildRelease(releasedSecond) }
+func binaryName(commit string) string { return "cairn-" + commit[:12] }
+
+// commandBinary returns the binary whose commands are sent to a process. That is the present one, unless the process
+// runs a release with which these need not work.
+func (p *process) commandBinary() (string, error) {
+	bin, err := p.bin()
+	old := slices.ContainsFunc(convertedReleases(), func(r release) bool { return filepath.Base(bin) == binaryName(r.commit) })
+	if err != nil || old {
+		return bin, err
+	}
+	return build()
+}
 
 // buildRelease returns the binary of a commit. It keeps the binary in the user's cache directory, because it never
 // changes. The binary gets its name only when it is complete, so an interrupted build is never used.
@@ -80,7 +95,7 @@ func buildRelease(commit string) (string, error) {
 		return "", err
 	}
 	dir := filepath.Join(cache, "cairn-e2e")
-	bin := filepath.Join(dir, "cairn-"+commit[:12])
+	bin := filepath.Join(dir, binaryName(commit))
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}

@@ -118,17 +118,17 @@ func TestDocsReplicationCommandsWork(t *testing.T) {
 	testkit.Excerpts(t)(said.String())
 }
 
-// A released binary takes the test of a site for another request, and is still recognized.
+// Releases before 0.3.0 take the test of a site for another request, and are still recognized.
 func TestSiteOfAnOlderReleaseIsRecognized(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
 	p := start(t)
 	client := &admin.Client{Base: "http://" + p.admin, AccessKey: p.access, SecretKey: p.secret}
-	for _, bin := range []func() (string, error){released, releasedLater} {
-		old := prepare(t).runs(bin)
+	for _, from := range convertedReleases() {
+		old := prepare(t).runs(from.binary)
 		old.start()
 		_, err := admin.PutSite.Call(t.Context(), client, admin.PutSiteRequest{Name: "old", Spec: &admin.SiteSpec{Endpoint: old.url(), NoTLS: true, AccessKey: old.access, SecretKey: old.secret}})
-		if err == nil || !strings.Contains(err.Error(), "older release") {
+		if err == nil || !strings.Contains(err.Error(), "upgrade it") {
 			t.Error(err)
 		}
 	}

@@ -27,6 +27,7 @@ import (
 	"cairn/storage/topology"
 	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // runs has the process start another binary from now on.
@@ -130,19 +131,15 @@ func (p *process) finalize() {
 // TestUpgradeOfOneProcess: a store that a released binary filled is the same under this one and, until the upgrade is
 // final, under the released one again. After that the released one refuses it, if the format has risen.
 func TestUpgradeOfOneProcess(t *testing.T) {
-	for _, from := range releases(t) {
+	for _, from := range rollingReleases() {
 		t.Run(from.String(), func(t *testing.T) {
 			t.Parallel()
 			p := prepare(t, "--zones", "3", "--drives-per-zone", "2", "--restore-time-max", "1ms").runs(from.binary)
-			console, password := freePorts(t, 1)[0], ""
-			if from.format >= 2 {
-				p.args = append(p.args, "--console-listen", console)
-			}
+			console := freePorts(t, 1)[0]
+			p.args = append(p.args, "--console-listen", console)
 			p.start()
 			e := fillStore(t, p)
-			if from.format >= 2 {
-				password = p.newPassword("reader")
-			}
+			password := p.newPassword("reader")
 			for _, bin := range []func() (string, error){build, from.binary, build} {
 				p.stop(startTimeout)
 				p.runs(bin).start()
@@ -158,10 +155,6 @@ func TestUpgradeOfOneProcess(t *testing.T) {
 			e.rollBackFinal(p, from)
 			p.start()
 			e.same(p, "after the last attempt to roll back")
-			if from.format == 1 {
-				e.encrypt(p)
-				return
-			}
 			// 409 accepts the password, and asks the user to choose a new one.
 			if right, wrong := signInStatus(t, console, "reader", password), signInStatus(t, console, "reader", password+"x"); right != 409 || wrong != 401 {
 				t.Errorf("the password that the released binary stored: %d, and a wrong one: %d", right, wrong)
@@ -275,13 +268,15 @@ func (c *nodes) balanced(up []atomic.Bool) *s3.Client {
 // good, one node or one zone after the other, while clients write through a load balancer: no request fails, and
 // everything that was there is the same at every step.
 func TestRollingUpgrade(t *testing.T) {
-	for _, from := range releases(t) {
-		perZone := 1
-		if from.format == 1 { // six nodes take long, so only one release has them
-			perZone = 2
-		}
-		t.Run(from.String(), func(t *testing.T) { rollUpgrade(t, from, perZone) })
+	for _, from := range rollingReleases() {
+		t.Run(from.String(), func(t *testing.T) { rollUpgrade(t, from, 1) })
 	}
+}
+
+// With six nodes, a whole zone restarts at once.
+func TestRollingUpgradeByZones(t *testing.T) {
+	tier.Release(t)
+	rollUpgrade(t, lastWithOlderFormat(), 2)
 }
 
 func rollUpgrade(t *testing.T, from release, perZone int) {

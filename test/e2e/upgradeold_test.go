@@ -1,0 +1,69 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"testing"
+
+	"cairn/test/testkit/tier"
+)
+
+func TestOldReleasesRefuseAConvertedStore(t *testing.T) {
+	tier.Release(t)
+	withFrozen(t, convertedReleases(), frozenProcess, func(_ *testing.T, s *thawed) {
+		p := s.all[0]
+		startAll(s.all)
+		p.stop(startTimeout)
+		present := p.args
+		p.args = s.manifest.Nodes[0].Flags // 0.1.0 has no console
+		p.refuses(s.from.binary)
+		p.args = present
+		startAll(s.all)
+		s.wantContents(p, "after the attempt to roll back")
+	})
+}
+
+// The frozen clusters have no TLS, so this one is written by the release. Its nodes are upgraded one after the other,
+// against the manual.
+func TestUpgradeOfSomeNodesOfAnOldReleaseAsksForAll(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	converted := convertedReleases()
+	c := startNodesOf(t, converted[len(converted)-1].binary, 3, 1, "--restore-time-max", "1ms")
+	e := fillStore(t, c.all[0])
+	first, second, last := c.all[0], c.all[1], c.all[2]
+
+	first.stop(startTimeout)
+	first.runs(build).launch()
+	waitReason(t, first, "upgrade all nodes together")
+	c.serving(c.all[1:], "the upgrade of one node")
+
+	second.stop(startTimeout)
+	second.runs(build)
+	second.launch()
+	for _, p := range c.all[:2] {
+		p.waitReady(clusterMax)
+	}
+	c.serving(c.all[:2], "the upgrade of a majority")
+	last.waitLogged("upgrade all nodes together")
+	if last.isReady() {
+		t.Error("the old node is ready in a converted cluster")
+	}
+
+	last.stop(startTimeout)
+	startAll([]*process{last.runs(build)})
+	first.waitWhole(clusterMax)
+	e.same(last, "after the upgrade of all nodes")
+	first.wantClean()
+}
+
+// A store of 0.1.0 is the only one that could not be encrypted.
+func TestUpgradeEncryptsAFrozenStoreOfTheFirstRelease(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	s := thaw(t, frozenDir, allReleases()[0], frozenProcess)
+	startAll(s.all)
+	s.wantContents(s.all[0], "after the conversion")
+	s.all[0].finalize()
+	s.contents.encrypt(s.all[0])
+}
