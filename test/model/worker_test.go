@@ -30,8 +30,9 @@ const (
 	workerVariable = "MODEL_WORKER_DIR"
 	logVariable    = "MODEL_SERVER_LOG"
 
-	// stallTimeout is the real time after which a worker without any event counts as hung.
-	stallTimeout = 3 * time.Minute
+	// stallTimeout is the real time after which a worker without any event counts as hung. In CI, a worker gets only
+	// a small share of a core while other tests are busy.
+	stallTimeout = 10 * time.Minute
 )
 
 func TestMain(m *testing.M) {
@@ -60,8 +61,11 @@ func work(t *testing.T, dir string) {
 		must(events.Encode(e))
 	}
 	go func() {
-		for range time.Tick(time.Second) {
-			if reported.Swap(false) {
+		for {
+			before := cpuTime()
+			time.Sleep(time.Second)
+			isWorking := cpuTime()-before > 5*time.Millisecond // then a dump of all goroutines would only delay it
+			if reported.Swap(false) || isWorking {
 				continue
 			}
 			if waits := lastingStall(); waits != "" {
@@ -87,6 +91,13 @@ func work(t *testing.T, dir string) {
 		})
 		os.Exit(0)
 	})
+}
+
+// cpuTime returns the processor time that this process has used.
+func cpuTime() time.Duration {
+	var usage syscall.Rusage
+	must(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
 // lastingStall returns stalledGoroutines if that stays the same. One sample can miss the holder of a mutex, because a

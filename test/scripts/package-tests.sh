@@ -24,5 +24,6 @@ for word in $(named | tr '",' '  ') $({ in_tier CI && grep '^<test/layering ' <<
   fi
 done
 # The packages in test take longest, so they come first.
-command=(env CAIRN_TIER= "CAIRN_TEST_SLOW=$(IFS=, && echo "${tests[*]}")" go test -tags integration ./test/... ./...)
+command=(env CAIRN_TIER= "CAIRN_TEST_SLOW=$(IFS=, && echo "${tests[*]}")"
+  go test -exec "'$PWD/test/scripts/exec-test.sh'" -tags integration ./test/... ./...)
 if [ "${1:-}" = --print ]; then echo "${command[*]}"; else "${command[@]}"; fi
