@@ -1,6 +1,7 @@
 package s3xml
 
 import (
+	"bytes"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,7 +40,7 @@ func ParseDelete(b []byte) (*Delete, error) {
 	if err := r.Root("Delete"); err != nil {
 		return nil, err
 	}
-	d := &Delete{}
+	d := &Delete{Objects: make([]DeleteObject, 0, min(bytes.Count(b, []byte("<Object>")), DeleteObjectsMax))}
 	for quiet := false; ; {
 		name, ok, err := r.Child()
 		if err != nil {

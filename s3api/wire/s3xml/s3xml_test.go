@@ -320,7 +320,8 @@ func BenchmarkParseDelete1000(b *testing.B) {
 }
 
 func BenchmarkParseComplete1000(b *testing.B) {
-	const part = "<Part><ChecksumCRC32>AAAAAA==</ChecksumCRC32><ETag>&#34;0123456789abcdef0123456789abcdef&#34;</ETag><PartNumber>1</PartNumber></Part>"
+	const part = "<Part><ChecksumCRC32>AAAAAA==</ChecksumCRC32>" +
+		"<ETag>&#34;0123456789abcdef0123456789abcdef&#34;</ETag><PartNumber>1</PartNumber></Part>"
 	doc := []byte("<CompleteMultipartUpload>" + strings.Repeat(part, 1000) + "</CompleteMultipartUpload>")
 	b.ReportAllocs()
 	for b.Loop() {
