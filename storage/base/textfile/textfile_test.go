@@ -93,7 +93,9 @@ func TestReadPEM(t *testing.T) {
 			t.Errorf("%q: %q, %v", saved, got, err)
 		}
 	}
-	for saved, want := range map[string]string{"": "holds no certificate", "0\x82\x01\x00\xff": "binary form", "a\x00": "holds no certificate", "key: x\n": "holds no certificate"} {
+	for saved, want := range map[string]string{
+		"": "holds no certificate", "0\x82\x01\x00\xff": "binary form", "a\x00": "holds no certificate", "key: x\n": "holds no certificate",
+	} {
 		if err := os.WriteFile(path, []byte(saved), 0o600); err != nil {
 			t.Fatal(err)
 		}
