@@ -26,22 +26,22 @@ type Status struct {
 	Topology   uint64            `json:"topology"`          // version; rises with every change
 	Unsure     string            `json:"unsure,omitempty"`  // why the facts about other nodes may be outdated: this node cannot reach them
 	Format     Format            `json:"format"`
-	Usage      Usage             `json:"usage"`                // of the whole store
-	Nodes      []Node            `json:"nodes,omitempty"`      // of a cluster, by zone and name
-	Zones      []Zone            `json:"zones"`                // by name
-	Drives     []Drive           `json:"drives"`               // by zone, node and path
-	Removals   []RemovalProgress `json:"leaving,omitempty"`    // drives and nodes that are being removed
-	Moves      []Move            `json:"moves,omitempty"`      // data that is being moved, the most urgent first; includes Removals
-	Paused     bool              `json:"paused,omitempty"`     // only data that lacks redundancy is moved, until an operator resumes the rest
-	Forecast   *CapacityForecast `json:"room,omitempty"`       // until when the free space lasts; absent if unknown
-	Groups     []Group           `json:"groups"`               // by ID
-	Load       Load              `json:"load"`                 // on the metadata of objects
-	PGs        []PGs             `json:"placement_groups"`     // per class and scheme
-	Plans      []Plan            `json:"plans"`                // what each storage class survives with these drives
-	Protection *Protection       `json:"protection,omitempty"` // absent in 420e29bb and earlier releases
-	Level      *Level            `json:"level,omitempty"`      // absent in 420e29bb and earlier releases
-	Space      *Space            `json:"space,omitempty"`      // absent if unknown
-	Media      *Media            `json:"media,omitempty"`      // absent in 420e29bb and earlier releases
+	Usage      Usage             `json:"usage"`             // of the whole store
+	Nodes      []Node            `json:"nodes,omitempty"`   // of a cluster, by zone and name
+	Zones      []Zone            `json:"zones"`             // by name
+	Drives     []Drive           `json:"drives"`            // by zone, node and path
+	Removals   []RemovalProgress `json:"leaving,omitempty"` // drives and nodes that are being removed
+	Moves      []Move            `json:"moves,omitempty"`   // data that is being moved, the most urgent first; includes Removals
+	Paused     bool              `json:"paused,omitempty"`  // only data that lacks redundancy is moved, until an operator resumes the rest
+	Forecast   *CapacityForecast `json:"room,omitempty"`    // until when the free space lasts; absent if unknown
+	Groups     []Group           `json:"groups"`            // by ID
+	Load       Load              `json:"load"`              // on the metadata of objects
+	PGs        []PGs             `json:"placement_groups"`  // per class and scheme
+	Plans      []Plan            `json:"plans"`             // what each storage class survives with these drives
+	Protection *Protection       `json:"protection,omitempty"`
+	Level      *Level            `json:"level,omitempty"`
+	Space      *Space            `json:"space,omitempty"` // absent if unknown
+	Media      *Media            `json:"media,omitempty"`
 	Proof      Proof             `json:"zone_proof"`
 	Redundancy Redundancy        `json:"redundancy"`
 	Lifecycle  *Lifecycle        `json:"lifecycle,omitempty"`  // of this node
@@ -126,7 +126,7 @@ type Node struct {
 	Version   string     `json:"version,omitempty"`
 	Process   string     `json:"process,omitempty"`         // see Status; missing if it does not respond
 	Format    uint32     `json:"format,omitempty"`          // the newest that its software version can read and write; missing if it does not respond
-	Assembly  []string   `json:"crypto_assembly,omitempty"` // see Status; also missing if it does not respond, or runs 420e29bb or an earlier release
+	Assembly  []string   `json:"crypto_assembly,omitempty"` // see Status; also missing if it does not respond
 
 	// MayStopIfAwake replaces MayStop while drives of other nodes have rested for so long that they may have failed.
 	MayStopIfAwake bool `json:"may_stop_if_awake,omitempty"`
@@ -296,7 +296,7 @@ type Plan struct {
 	Matters  bool    `json:"matters,omitempty"` // it is the default class, or something is stored in it
 	Why      string  `json:"why,omitempty"`     // what the drives lack for Target
 
-	SurvivesNow   string `json:"survives_now,omitempty"`   // Survives, in addition to what has failed already; absent before 0.5.0
+	SurvivesNow   string `json:"survives_now,omitempty"`   // Survives, in addition to what has failed already
 	ShardsSurvive string `json:"shards_survive,omitempty"` // the failures that its shards and copies on drives survive here, if the metadata does
 
 	// Data in the class, or in one that shares its placement groups, that was stored with other drives and is not

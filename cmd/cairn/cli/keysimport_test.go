@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
+	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/keys/escrow"
@@ -79,15 +82,29 @@ func TestImportOfKeysNeedsNoServer(t *testing.T) {
 }
 
 func TestServerRecordsNoExportThatCannotBeWritten(t *testing.T) {
+	tier.CI(t)
 	dir := t.TempDir()
-	_, _, err := config.EnsureCredentials(dir)
+	root, _, err := config.EnsureCredentials(dir)
 	testkit.Must(t, err)
-	d := Deps{Now: time.Now, Dial: func(context.Context, string, string) (net.Conn, error) {
-		t.Error("the server was asked, and would stop warning")
-		return nil, syscall.ECONNREFUSED
-	}}
-	if code, _, _ := run(t, d, "keys", "export", filepath.Join(dir, "missing", "keys.json"), "--data-dir", dir); code != ExitFailed {
-		t.Errorf("exit %d, want a failure", code)
+	var recorded atomic.Bool
+	export := func(context.Context, []string, *admin.ExportFile) ([]byte, *admin.ExportReceipt, error) {
+		return []byte("{}"), &admin.ExportReceipt{}, nil
+	}
+	record := func(context.Context, *admin.ExportReceipt) error {
+		recorded.Store(true)
+		return nil
+	}
+	cfg := admin.Config{AccessKey: root.AccessKey, SecretKey: root.SecretKey}
+	server := httptest.NewServer(admin.New(admin.KeyBackupHandlers(export, record, nil), cfg))
+	defer server.Close()
+	for _, c := range []struct {
+		file string
+		code int
+	}{{"missing/keys.json", ExitFailed}, {"keys.json", ExitOK}} {
+		code, _, why := run(t, Deps{}, "keys", "export", filepath.Join(dir, c.file), "--data-dir", dir, "--admin", server.URL)
+		if code != c.code || recorded.Load() != (code == ExitOK) {
+			t.Errorf("%s: got exit code %d and recorded=%t, want %d and a record only of a success: %s", c.file, code, recorded.Load(), c.code, why)
+		}
 	}
 }
 

@@ -111,6 +111,8 @@ func findS3(ctx context.Context, d Deps, server *admin.Client, named, ca string)
 		return nil, withAdvice(err, cmp.Or(certificateAdvice(d, err), advice))
 	case err != nil:
 		return nil, withAdvice(err, certificateAdvice(d, err))
+	case id.Store == "" && named != "": // a proxy may not pass the question or its response on
+		return s3, nil
 	case id.Store != admin.StoreHash(st.StoreID):
 	case named != "", id.Process == st.Process, isNodeOf(id, &st): // before 0.7.0, both lack the process
 		return s3, nil

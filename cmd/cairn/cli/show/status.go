@@ -262,8 +262,6 @@ func printWhoIsUp(line func(what, format string, args ...any), s *status.Status)
 func printProtection(line func(what, format string, args ...any), s *status.Status) {
 	if s.Protection != nil {
 		line("protection", "%s", s.Protection.Text)
-	} else if len(s.Plans) > 0 { // the server runs an earlier release
-		line("protection", "%s survives %s", s.Plans[0].Class, s.Plans[0].Survives)
 	}
 }
 
