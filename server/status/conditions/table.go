@@ -401,10 +401,11 @@ func ofDisks() []Row {
 		find:  drivesRetired,
 	}, {
 		Name: "paused", Severity: status.Notice,
-		When:  "data movement is paused",
+		When:  "an operator or the conversion of an old store has paused data movement",
 		Title: "Data movement is paused",
-		Do:    "cairn rebuilds missing shards, but moves nothing else: 'cairn cluster resume'",
-		find:  func(v *View) []found { return one(v.Status.Paused) },
+		Do: "cairn rebuilds missing shards, but moves nothing else: 'cairn cluster resume'. After an upgrade from 0.4.0 or earlier, " +
+			"first read about colder classes in the changelog",
+		find: func(v *View) []found { return one(v.Status.Paused) },
 	}}
 }
 
