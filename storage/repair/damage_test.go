@@ -82,7 +82,8 @@ func TestCensusFindsWhatNoDriveLists(t *testing.T) {
 			t.Fatalf("it was written anew: %+v", s)
 		}
 		w.wantWhole(t)
-		if settle(t, c); k.Summary().Counted != s.Counted {
+		settle(t, c)
+		if k.Summary().Counted.UnixMilli() != s.Counted.UnixMilli() { // the file keeps milliseconds
 			t.Fatal("a pass began though nothing changed")
 		}
 	})
