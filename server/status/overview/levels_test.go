@@ -77,10 +77,9 @@ func TestPlanCountsSharedDisksAndKeys(t *testing.T) {
 	if p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.filled(0), change); p.After.Protection.Drives != 0 {
 		t.Errorf("want no tolerance with the keys on one disk, got %+v", p.After)
 	}
-	s = newJudgedStore(t, 3, "a1")
-	s.Drives[1].FileSystem = s.Drives[0].FileSystem // on no known disk, so the layout cannot avoid it
-	if p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.filled(0), change); !strings.Contains(p.After.Protection.Text, "one file system") {
-		t.Errorf("want no tolerance with a shared disk, got %+v", p.After)
+	s.shareFileSystem()
+	if p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.filled(0), change); p.After.Layers[0].Scheme != "1+1" {
+		t.Errorf("want two copies instead of 2+1, because two of the three drives share a disk, got %+v", p.After)
 	}
 }
 
