@@ -8,6 +8,9 @@
 // Tests of clusters mostly wait for nodes to find and elect each other. They run in parallel, after
 // the others.
 //
+// testdata/frozen has stores that the releases have written. frozenarchive_test.go describes them, and
+// freeze_test.go writes them.
+//
 // With CAIRN_E2E_ENDPOINT, CAIRN_E2E_ACCESS_KEY and CAIRN_E2E_SECRET_KEY, the tests of clients and
 // requests run against the S3 server at that address, to compare its responses.
 //

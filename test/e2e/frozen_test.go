@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
@@ -130,6 +131,7 @@ func TestFrozenNodesOpenWhole(t *testing.T) {
 }
 
 func TestFrozenNodesServeWithAMajority(t *testing.T) {
+	tier.Release(t)
 	withFrozen(t, allReleases(), frozenCluster, func(_ *testing.T, s *thawed) {
 		majority, late := s.all[:2], s.all[2]
 		startAll(majority)
@@ -144,6 +146,7 @@ func TestFrozenNodesServeWithAMajority(t *testing.T) {
 }
 
 func TestFrozenNodesAreRecoveredWithoutAMajority(t *testing.T) {
+	tier.Release(t)
 	withFrozen(t, allReleases(), frozenCluster, func(t *testing.T, s *thawed) {
 		survivor, lost := s.all[0], s.all[1:]
 		survivor.launch()
@@ -170,38 +173,45 @@ func (s *thawed) confirm() {
 	}
 }
 
-func TestFrozenBackupsRestore(t *testing.T) {
-	withBackups := allReleases()[1:] // 0.1.0 has none
-	for _, kind := range []frozenKind{frozenProcess, frozenCluster} {
-		withFrozen(t, withBackups, kind, func(t *testing.T, s *thawed) {
-			for _, p := range s.all {
-				for _, name := range []string{"raftlog", "state"} {
-					dirs, err := filepath.Glob(filepath.Join(p.data, "*", "*", name))
-					testkit.Must(t, err)
-					for _, dir := range dirs {
-						testkit.Must(t, os.RemoveAll(dir))
-					}
-				}
+func releasesWithBackups() []release { return allReleases()[1:] }
+
+func TestFrozenBackupOfAProcessRestores(t *testing.T) {
+	withFrozen(t, releasesWithBackups(), frozenProcess, restoreFrozenBackup)
+}
+
+func TestFrozenBackupOfNodesRestores(t *testing.T) {
+	tier.Release(t)
+	withFrozen(t, releasesWithBackups(), frozenCluster, restoreFrozenBackup)
+}
+
+// restoreFrozenBackup deletes all metadata, and restores it as docs/recovery.md says.
+func restoreFrozenBackup(t *testing.T, s *thawed) {
+	for _, p := range s.all {
+		for _, name := range []string{"raftlog", "state"} {
+			dirs, err := filepath.Glob(filepath.Join(p.data, "*", "*", name))
+			testkit.Must(t, err)
+			for _, dir := range dirs {
+				testkit.Must(t, os.RemoveAll(dir))
 			}
-			first, others := s.all[0], s.all[1:]
-			for _, p := range others {
-				p.launch()
-			}
-			wait.NoError(t, clusterMax, func() error { // it is refused until the other nodes respond
-				if code, out, why := first.cairn("restore", "metadata", "--from", s.backup); code != 0 {
-					return fmt.Errorf("cairn restore metadata: %s%s", out, why)
-				}
-				return nil
-			})
-			first.launch()
-			for _, p := range s.all {
-				p.waitReady(clusterMax)
-			}
-			s.wantConverted()
-			s.confirm()
-			s.wantVerified()
-			s.wantContents(s.all[len(others)], "after the restore")
-			s.writeNew(first)(first)
-		})
+		}
 	}
+	first, others := s.all[0], s.all[1:]
+	for _, p := range others {
+		p.launch()
+	}
+	wait.NoError(t, clusterMax, func() error { // it is refused until the other nodes respond
+		if code, out, why := first.cairn("restore", "--from", s.backup); code != 0 {
+			return fmt.Errorf("cairn restore metadata: %s%s", out, why)
+		}
+		return nil
+	})
+	first.launch()
+	for _, p := range s.all {
+		p.waitReady(clusterMax)
+	}
+	s.wantConverted()
+	s.confirm()
+	s.wantVerified()
+	s.wantContents(s.all[len(others)], "after the restore")
+	s.writeNew(first)(first)
 }

@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
@@ -166,7 +167,7 @@ func thaw(t *testing.T, archives string, from release, kind frozenKind) *thawed 
 		p := prepare(t, node.Flags...)
 		p.data = filepath.Join(dir, node.Name)
 		if kind == frozenCluster { // "Addresses have changed" in docs/failures.md
-			p.args = append(p.args, "--cluster-listen", addrs[i], "--cluster-advertise", addrs[i], "--join", addrs[0])
+			p.args = append(p.args, "--cluster-listen", addrs[i], "--cluster-advertise", addrs[i], "--join", strings.Join(addrs, ","))
 		}
 		console := "off"
 		if i == 0 {

@@ -16,10 +16,11 @@ import (
 )
 
 func TestFrozenProcessSurvivesCrashesDuringItsConversion(t *testing.T) {
+	tier.Release(t)
 	withFrozen(t, convertedReleases(), frozenProcess, crashDuringConversion)
 }
 
-func TestUpgradeOfFrozenNodesSurvivesCrashes(t *testing.T) {
+func TestFrozenNodesSurviveCrashesDuringTheirConversion(t *testing.T) {
 	tier.Release(t)
 	withFrozen(t, convertedReleases(), frozenCluster, crashDuringConversion)
 }

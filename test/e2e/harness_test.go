@@ -340,6 +340,8 @@ func (p *process) cairn(command string, extra ...string) (code int, stdout, stde
 		args = append(args, "--data-dir", p.data, "--admin-listen", p.admin)
 	case "finalize":
 		args = []string{"cluster", "finalize", "--data-dir", p.data, "--admin-listen", p.admin}
+	case "restore":
+		args = append([]string{"restore", "metadata"}, p.flags()...)
 	case "simulate":
 		args = []string{"lifecycle", "simulate", "--data-dir", p.data, "--admin-listen", p.admin}
 	case "events", "drive", "encrypt", "audit", "alarms":
