@@ -22,9 +22,9 @@ func TestRefusalsKeepTheirTexts(t *testing.T) {
 	known, found := strings.Split(strings.TrimSpace(string(file)), "\n"), map[string]bool{}
 	refusal := regexp.MustCompile(`refuse\(errs\.\w+, ("(?:[^"\\]|\\.)*")`)
 	for _, dir := range []string{"sysstate", "rangestate"} {
-		sources, err := filepath.Glob(testkit.RepoPath("cluster", dir, "*.go"))
+		sources, err := filepath.Glob(testkit.RepoPath("cluster/meta", dir, "*.go"))
 		if err != nil || len(sources) == 0 {
-			t.Fatalf("want Go files in cluster/%s, found none (%v)", dir, err)
+			t.Fatalf("want Go files in cluster/meta/%s, found none (%v)", dir, err)
 		}
 		for _, name := range sources {
 			source, err := os.ReadFile(name)

@@ -29,7 +29,7 @@ func textMatchers() map[string]string {
 		"storage/drive/vfsx.IsLockHeld":             "Pebble",
 		"cmd/cairn/cli.explainUsage":                "kong",
 		"cmd/cairn/cli.userCreateCmd.Run":           "encoding/json, in the response of a server of 0.6.0",
-		"s3api/wire/awsjson.Decode":                 "encoding/json",
+		"s3api/wire/awsjson.Call.Decode":            "encoding/json",
 		"server/admin.describeOtherService":         "net/http",
 		"server/admin.explainTransportError":        "net/http and crypto/tls",
 		"server/replication/site.causeOfConnection": "crypto/tls",

@@ -32,7 +32,7 @@ func SiteTest(w io.Writer, t *status.SiteTest) {
 	case t.Site.AllowUnencrypted:
 		fmt.Fprintln(w, "! The site stores encrypted objects without encryption")
 	default:
-		fmt.Fprintln(w, "! Encrypted objects will fail, and buckets encrypt by default. Enable encryption at the site, "+
+		terminal.Fprintln(w, "! Encrypted objects will fail, and buckets encrypt by default. Enable encryption at the site, "+
 			"or add --allow-unencrypted")
 	}
 	for _, note := range t.Notes {
