@@ -599,7 +599,7 @@ func advisedStates() []advised {
 				time.Sleep(5 * time.Minute)
 				s.nodes["a1"].start()
 			}},
-		{name: "authority ends", from: "the certificate authority of the cluster expire", nodes: []string{"a1", "b1", "c1"}, id: "certificate:authority:", cause: func(s *advisedStore) {
+		{name: "authority ends", from: "To replace it, run 'cairn cluster rotate-ca'", nodes: []string{"a1", "b1", "c1"}, id: "certificate:authority:", cause: func(s *advisedStore) {
 			for _, m := range s.nodes {
 				m.halt()
 			}

@@ -135,6 +135,7 @@ func untold() map[string]string {
 		"run 'cairn replication resync %s'":       "the state 'site differs' follows it",
 		"'cairn replication failover --force'":    sites,
 		"'cairn confirm'":                         sites,
+		"--site %s --deletes'":                    "TestResyncSendsOldDeletesOnlyOnRequest in test/integration/failover follows it",
 		"Only if all these deletes were intended": "TestResyncSendsOldDeletesOnlyOnRequest in test/integration/failover follows it",
 		"If that site rejects the release":        "TestAdviceForADeleteThatAHoldStopsCanBeFollowed in test/integration/failover follows it",
 		"If that site is lost, run":               sites, "on the site that is to be its home": sites, "'cairn replication home %s'": sites, "'cairn replication mirror --stop'": sites, "'cairn replication failover --cancel'": sites,
@@ -239,13 +240,15 @@ func TestEveryTextThatRecommendsAChangeIsTested(t *testing.T) {
 	}
 }
 
-// eachText calls fn with the texts of the packages that report problems. TestEveryConditionHasTestedAdvice covers those
-// of package conditions, and TestCommandsRecommendedByOthersWork those of the command line.
+// eachText calls fn with the texts of the packages that report problems. TestEveryConditionHasTestedAdvice covers the
+// rows of package conditions, and TestCommandsRecommendedByOthersWork the texts of the commands themselves.
 func eachText(t *testing.T, fn func(where, text string)) {
 	t.Helper()
-	for _, dir := range []string{"cluster", "server", "s3api/kms"} {
+	for _, dir := range []string{"cluster", "server", "s3api/kms", "cmd/cairn/cli/show"} {
 		err := filepath.WalkDir("../../../"+dir, func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "server/status/conditions") {
+			ofRows := strings.Contains(path, "server/status/conditions") &&
+				!slices.Contains([]string{"node.go", "certificates.go"}, filepath.Base(path))
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || ofRows {
 				return err
 			}
 			set := token.NewFileSet()

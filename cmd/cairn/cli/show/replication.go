@@ -243,8 +243,8 @@ func ReplicationReport(w io.Writer, r *status.ReplicationReport) {
 		{status.DiffersDeleted, "the version was deleted at the destination, so this may be its only copy. To send it again, " + resync +
 			" with --undelete"},
 		{status.DiffersNotDeleted, fmt.Sprintf("the version was deleted here, and the destination may have the last copy. "+
-			"Only if all these deletes were intended, run 'cairn replication deletes %s on' and then 'cairn replication resync %[1]s --site %s "+
-			"--deletes'", r.Bucket, r.Site)},
+			"Only if all these deletes were intended, run 'cairn replication deletes %s on' and then "+
+			"'cairn replication resync %[1]s --site %s --deletes'", r.Bucket, r.Site)},
 	} {
 		if kinds[advice[0]] {
 			terminal.Fprintf(w, "%s: %s.\n", advice[0], advice[1])
