@@ -17,28 +17,31 @@ func equalDrives(machines, drives int) [][]int64 {
 func TestStoreDecidesSafetyAndClassDecidesWidth(t *testing.T) {
 	for _, c := range []struct {
 		machines, drives int
-		format           topology.Format
+		raised           bool   // false: the colder classes of an old store have not been raised
 		level, want      string // large and small chunks of STANDARD_IA, then of GLACIER
 	}{
-		{1, 4, 5, "", "[3+1 1+1 3+1 1+1]"}, // three voters survive only one drive
-		{1, 6, 5, "", "[4+2 1+2 4+2 1+2]"},
-		{1, 13, 5, "", "[10+2 1+2 10+2 1+2]"},
-		{1, 24, 5, "", "[10+2 1+2 17+3 1+2]"},
-		{3, 1, 5, "", "[2+1 1+1 2+1 1+1]"},
-		{6, 1, 5, "", "[4+2 1+2 4+2 1+2]"},
-		{20, 1, 5, "", "[10+2 1+2 17+3 1+2]"},
-		{3, 4, 5, "", "[4+2 1+2 8+4 1+2]"},
-		{1, 24, 5, "drives=1", "[7+1 1+1 7+1 1+1]"},
-		{1, 24, 5, "drives=2", "[10+2 1+2 17+3 1+2]"},
-		{4, 3, 5, "drives=2", "[6+2 1+2 6+2 1+2]"}, // 10+2 would not survive a machine
-		{1, 24, 4, "", "[7+1 1+1 7+1 1+1]"},
-		{20, 1, 4, "", "[11+1 1+1 15+1 1+1]"},
+		{1, 4, true, "", "[3+1 1+1 3+1 1+1]"}, // three voters survive only one drive
+		{1, 6, true, "", "[4+2 1+2 4+2 1+2]"},
+		{1, 13, true, "", "[10+2 1+2 10+2 1+2]"},
+		{1, 24, true, "", "[10+2 1+2 17+3 1+2]"},
+		{3, 1, true, "", "[2+1 1+1 2+1 1+1]"},
+		{6, 1, true, "", "[4+2 1+2 4+2 1+2]"},
+		{20, 1, true, "", "[10+2 1+2 17+3 1+2]"},
+		{3, 4, true, "", "[4+2 1+2 8+4 1+2]"},
+		{1, 24, true, "drives=1", "[7+1 1+1 7+1 1+1]"},
+		{1, 24, true, "drives=2", "[10+2 1+2 17+3 1+2]"},
+		{4, 3, true, "drives=2", "[6+2 1+2 6+2 1+2]"}, // 10+2 would not survive a machine
+		{1, 24, false, "", "[7+1 1+1 7+1 1+1]"},
+		{20, 1, false, "", "[11+1 1+1 15+1 1+1]"},
 	} {
 		top, _ := newStoreOn(t, equalDrives(c.machines, c.drives)...)
-		if top.Format = c.format; c.level != "" {
+		if c.level != "" {
 			top.Protection.Store, _ = topology.ParseLevel(c.level)
 		}
-		top.Protection.ClassDrives = ClassDrives(top, top.Protection)
+		top.Protection.ClassDrives = 0
+		if c.raised {
+			top.Protection.ClassDrives = ClassDrives(top, top.Protection)
+		}
 		var got []storage.Scheme
 		for _, class := range colderClasses() {
 			for _, p := range plansOf(top, class, top.SortedDrives()) {

@@ -23,6 +23,7 @@ func machines(zones int, perNode ...int) *topology.Topology {
 			t.Drives[id] = topology.Drive{
 				ID: id, Node: topology.NodeID(fmt.Sprint("n", n+1)), Zone: topology.Zone(rune('a' + n%zones)), Path: fmt.Sprint(i), State: topology.DriveActive,
 			}
+			t.Protection.Layout.Confirmed = append(t.Protection.Layout.Confirmed, id)
 		}
 	}
 	return t
@@ -157,7 +158,7 @@ func TestVoterMovesOverNodesKeepTheQuorum(t *testing.T) {
 		"a larger machine joins":                 {[]int{1, 2}, []int{1}, nil, "[+2 +3]"},
 		"a witness is not the primary":           {[]int{1, 2}, []int{1}, change(func(d *topology.Drive) { d.Label = topology.MetaLabel }, 2, 3), "[follow 2]"},
 		"the second machine keeps its only copy": {[]int{1, 1, 1}, []int{1}, follower, "[promote 2 +3]"},
-		"it also keeps it without a level":       {[]int{1, 1, 1}, []int{1}, func(t *topology.Topology) { follower(t); t.Protection = topology.Protection{} }, "[promote 2 +3]"},
+		"it also keeps it without a level":       {[]int{1, 1, 1}, []int{1}, func(t *topology.Topology) { follower(t); t.Protection.Store = topology.Level{} }, "[promote 2 +3]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			top := machines(1, c.perNode...)

@@ -8,12 +8,15 @@ import (
 	"testing"
 	"time"
 
+	"cairn/proto/metapb"
+	"cairn/storage"
 	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
 )
 
 // killedOldCluster returns three machines whose power has failed while their store had an old format.
@@ -21,6 +24,16 @@ func killedOldCluster(t *testing.T, format topology.Format) *netcluster.Cluster 
 	old, o := &harness.OldStore{Format: format}, machines(t, false, 1, 1, 1)
 	o.Tune = old.Tune
 	c := startMachines(t, o)
+	// An old release would have put the drives to use. This one waits for the conversion.
+	first := coreAt(c.Nodes[0])
+	wait.Until(t, time.Minute, "all drives are recorded", func() bool { return len(first.Controller.Topology().Drives) == 3 })
+	pg := &metapb.SysPG{K: 1, M: 2, StorageClass: string(storage.Standard)}
+	for _, d := range first.Controller.Topology().SortedDrives() {
+		pg.Drives = append(pg.Drives, d.ID[:])
+	}
+	put := &metapb.SysCommand_PutPgs{PutPgs: &metapb.PutPGsOp{Pgs: []*metapb.SysPG{pg}}}
+	_, err := first.Meta.Sys(t.Context(), &metapb.SysCommand{Op: put})
+	testkit.Must(t, err)
 	awaitCopies(t, c)
 	for _, n := range c.Nodes {
 		n.Kill()
