@@ -34,7 +34,10 @@ func killedOldCluster(t *testing.T, format topology.Format) *netcluster.Cluster 
 	put := &metapb.SysCommand_PutPgs{PutPgs: &metapb.PutPGsOp{Pgs: []*metapb.SysPG{pg}}}
 	_, err := first.Meta.Sys(t.Context(), &metapb.SysCommand{Op: put})
 	testkit.Must(t, err)
-	awaitCopies(t, c)
+	wait.Until(t, 3*time.Minute, "each node has a voter of each group", func() bool {
+		return len(votersOf(c, topology.SystemGroup)) == 3 && len(votersOf(c, topology.FirstRange)) == 3
+	})
+	time.Sleep(10 * time.Second) // until all have stored that
 	for _, n := range c.Nodes {
 		n.Kill()
 	}

@@ -21,6 +21,7 @@ import (
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
+	"cairn/test/testkit/harness"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -341,8 +342,18 @@ func TestVotersMoveWhenAnUpgradedStoreGetsALevel(t *testing.T) {
 		o.Tune = func(tune *core.Tuning) {
 			tune.Controller.Format, tune.Controller.FinalizeAfter = topology.FormatOldest, 15*time.Minute
 		}
-		c := startMachines(t, o)
+		c := newMachines(t, o)
 		defer end(t, c)
+		testkit.Must(t, c.Nodes[0].Start(t.Context()))
+		first := coreAt(c.Nodes[0])
+		awaitReady(t, c.Nodes[0])
+		_, err := harness.MakeBucket(t.Context(), first, cores.Bucket)
+		testkit.Must(t, err)
+		from := first.Controller.Topology().Protection
+		withoutLevel := from // as a store from before 0.4.0
+		withoutLevel.Store = topology.Level{}
+		testkit.Must(t, first.Controller.SetProtection(t.Context(), from, withoutLevel))
+		startNodes(t, c.Nodes[1:])
 		at := coreAt(c.Nodes[1])
 		awaitVoters := func(format topology.Format, want int) {
 			t.Helper()
@@ -359,12 +370,6 @@ func TestVotersMoveWhenAnUpgradedStoreGetsALevel(t *testing.T) {
 				return nil
 			})
 		}
-		wait.NoError(t, patience, func() error { // a store from before 0.4.0 has no level
-			from := at.Controller.Topology().Protection
-			to := from
-			to.Store = topology.Level{}
-			return at.Controller.SetProtection(t.Context(), from, to)
-		})
 		awaitVoters(topology.FormatOldest, 5)
 		awaitVoters(topology.FormatNewest, 5)
 		time.Sleep(5 * time.Minute) // the upgrade alone must not move them
