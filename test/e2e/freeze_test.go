@@ -267,7 +267,7 @@ type quietLogger struct{ pebble.Logger }
 
 func (quietLogger) Infof(string, ...any) {}
 
-// readRows returns all rows of a Pebble, and does not change its files.
+// readRows returns all rows of a Pebble, and does not change its files. These must not be encrypted.
 func readRows(t *testing.T, dir string) map[string][]byte {
 	t.Helper()
 	db, err := pebble.Open(dir, &pebble.Options{ReadOnly: true, Logger: quietLogger{pebble.DefaultLogger}})

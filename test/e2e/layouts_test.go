@@ -345,6 +345,14 @@ func TestOneCommandProtectsStoresOfFormat3(t *testing.T) {
 			}
 			startAll(h.all)
 			waitfor.Until(t, clusterMax, "the upgrade is final", func() bool { code, _, _ := first.cairn("finalize"); return code == 0 })
+			// The conversion pauses data movement only where colder classes may get more parity.
+			_, out, _ := first.cairn("status")
+			if paused := strings.Contains(out, "cairn cluster resume"); paused != (len(h.all) > 1) {
+				t.Errorf("want a pause of data movement only on twelve drives:\n%s", out)
+			}
+			if code, _, why := first.admins("cluster", "resume"); code != 0 {
+				t.Fatalf("cairn cluster resume: %s", why)
+			}
 			h.awaitProtection(c.before)
 			if _, out, _ := first.cairn("status"); scheme() != c.schemeBefore || !strings.Contains(out, "cairn protect auto") {
 				t.Errorf("after the upgrade, want %s and the command that improves it:\n%s", c.schemeBefore, out)
