@@ -49,7 +49,7 @@ func clockDecisions() map[string]string {
 		"server.isHeld": "a wrong clock ends the lease early, and its holder then stops at the next renewal",
 
 		// History of buckets.
-		"cluster/meta/rangestate.hideOrFree":  "it dates the end of a hidden version, which only rises; whether an end has come follows cluster.Time",
+		"cluster/meta/rangestate.hideOrFree":  "it dates the end of a hidden version, which only rises; whether an end has come follows topology.Time",
 		"cluster/meta/rangestate.restoreKeys": "a command that comes too early is refused, and changes nothing",
 
 		// Restores of buckets.
@@ -58,10 +58,10 @@ func clockDecisions() map[string]string {
 		"server/recovery/history.count":           shown,
 		"server/recovery/history.selectPast":      received,
 		"server/recovery/history.completeSinceMS": "a clock that is ahead only causes a warning, and makes a restore hide fewer versions",
-		"server/recovery/history.isLocked":        "it predicts whether a version is locked, and the range decides by cluster.Time",
+		"server/recovery/history.isLocked":        "it predicts whether a version is locked, and the range decides by topology.Time",
 
 		// Usage reports.
-		"server/limits/usage.measure": "it dates sizes, only on a day that cluster.Time has reached, and never before the last one",
+		"server/limits/usage.measure": "it dates sizes, only on a day that topology.Time has reached, and never before the last one",
 
 		// Restores of buckets with other sites.
 		"cluster/meta/sysstate.setHome":                     "it dates a period by the same clocks as the versions that a restore selects",
@@ -69,7 +69,7 @@ func clockDecisions() map[string]string {
 		"server/replication/replicate.awaitArrival":         "both times are from this node's clock, and a comparison of the keys follows",
 
 		// Periods of history.
-		"s3api/objects.requestPeriod": "it only dates the period; a shorter one begins by cluster.Time",
+		"s3api/objects.requestPeriod": "it only dates the period; a shorter one begins by topology.Time",
 		"server/recovery/history.Get": shown,
 
 		// Time of ranges and of the system group.

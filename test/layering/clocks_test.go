@@ -74,7 +74,7 @@ func (m *moments) object(o types.Object) moment {
 func isSpan(t types.Type) bool { return t != nil && t.String() == "time.Duration" }
 
 // isProven reports whether a type is the store's proven time.
-func isProven(t types.Type) bool { return t != nil && t.String() == module+"/cluster.Time" }
+func isProven(t types.Type) bool { return t != nil && t.String() == module+"/storage/topology.Time" }
 
 func isTime(t types.Type) bool {
 	if t == nil {
@@ -373,7 +373,7 @@ func (m *moments) decides(n ast.Node) bool {
 				}
 			}
 		case fun.Pkg() == nil:
-		case fun.Pkg().Path() == module+"/cluster" && name == "Ago":
+		case fun.Pkg().Path() == module+"/storage/topology" && name == "Ago":
 			return true
 		case fun.Pkg().Path() != "time":
 		case on != nil && len(n.Args) == 1 && slices.Contains([]string{"Before", "After", "Equal", "Compare", "Sub"}, name):
@@ -427,7 +427,7 @@ func TestClocks(t *testing.T) {
 						}
 					}
 					p := c.set.Position(n.Pos())
-					t.Errorf("%s/%s:%d: %s compares a clock with something stored or received. If that deletes, ends, signs or schedules something, take a cluster.Time; else enter %s.%s in test/layering/clocks.go, and say why", pkg, filepath.Base(p.Filename), p.Line, fn.Name.Name, pkg, fn.Name.Name)
+					t.Errorf("%s/%s:%d: %s compares a clock with something stored or received. If that deletes, ends, signs or schedules something, take a topology.Time; else enter %s.%s in test/layering/clocks.go, and say why", pkg, filepath.Base(p.Filename), p.Line, fn.Name.Name, pkg, fn.Name.Name)
 					return true
 				})
 			}

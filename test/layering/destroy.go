@@ -19,7 +19,7 @@ func destroyers() map[string]proof {
 		// Restores of buckets.
 		"server/recovery/history.update": {"the row of a running restore", "the same command stores it as the bucket's latest result",
 			"server/recovery/history TestBucketHasOneRestoreWhichCanBeCanceled"},
-		"server/recovery/history.pruneResults": {"the result of a restore", "cluster.Time shows that it ended 90 days ago",
+		"server/recovery/history.pruneResults": {"the result of a restore", "topology.Time shows that it ended 90 days ago",
 			"server/recovery/history TestResultIsKeptFor90Days"},
 
 		// The hold of restored permissions.
@@ -36,7 +36,7 @@ func destroyers() map[string]proof {
 		"s3api.displace": {"an entry in memory", derived, ""},
 
 		// Usage reports.
-		"server/limits/usage.expire": {"the usage of a month", "cluster.Time shows that 13 further months have ended",
+		"server/limits/usage.expire": {"the usage of a month", "topology.Time shows that 13 further months have ended",
 			"server/limits/usage TestWrongClockChangesNoSizesAndRemovesNothing"},
 
 		// Small files and records that have a second source.
@@ -223,7 +223,7 @@ func destroyers() map[string]proof {
 		"cluster/meta/rangestate.remove":                {"a version's data, and the row of a noncurrent one", "as for erase; or a write replaces it in a bucket whose versioning is off or suspended; or it still is as the rule that expires it requires. No lock protects it", "cluster/meta/rangestate TestExpireNoncurrent, test/integration/background TestVersionsThatARuleKeeps"},
 		"cluster/meta/rangestate.removeNewest":          {"the row of the current version", "the same command makes it a noncurrent version, or as for remove", "cluster/meta/rangestate TestExpireCurrent"},
 		"cluster/meta/rangestate.erase":                 {"a version", "a client or the tombstone of another site named it, a later null version replaces it, or an operator discards its import; no lock protects it. Or an import forgets a version that never had data here, whatever its lock", "cluster/meta/rangestate TestRetention, TestDefaultRetentionProtectsReplicas, TestReplicaSparesAnUndescribedNullVersion, test/integration/imports TestEmptiedOldStoreDeletesNoCopy"},
-		"cluster/meta/rangestate.takeHidden":            {"the row of a hidden version", "the same command shows it; or its end has come by cluster.Time, or an operator purges it", "cluster/meta/rangestate TestClockThatJumpsFreesNoHistory, TestFirstOfExpiryAndRestoreWins"},
+		"cluster/meta/rangestate.takeHidden":            {"the row of a hidden version", "the same command shows it; or its end has come by topology.Time, or an operator purges it", "cluster/meta/rangestate TestClockThatJumpsFreesNoHistory, TestFirstOfExpiryAndRestoreWins"},
 		"cluster/meta/rangestate.moveHidden":            {"the row of a hidden version", "the same command stores it under a free number", "cluster/meta/rangestate TestReplicaWithTheNumberOfAHiddenVersionChangesNoPast"},
 		"cluster/meta/rangestate.placeAmong":            {"the row of the current version", "the same command makes it a noncurrent version", "cluster/meta/rangestate TestSitesConverge"},
 		"cluster/meta/rangestate.detach":                {"the row of a version or tombstone", "the same command stores it under the number of its date, which is free", "cluster/meta/rangestate TestOldVersionsAreOrderedByDate, TestManyOldVersionsAreOrderedInSteps"},

@@ -144,7 +144,7 @@ func TestLibraries(t *testing.T) {
 		}
 		if slices.Contains(pure(), p.rel()) {
 			for _, imp := range p.Imports {
-				if imp == "time" || imp == module+"/storage/pulse" || strings.HasSuffix(imp, "/rand") || strings.HasSuffix(imp, "/rand/v2") ||
+				if imp == "time" || imp == module+"/storage/base/pulse" || strings.HasSuffix(imp, "/rand") || strings.HasSuffix(imp, "/rand/v2") ||
 					strings.Contains(imp, "hashicorp/raft") || imp == "os" || imp == "net" || strings.HasPrefix(imp, "net/") {
 					t.Errorf("%s imports %s: its results must depend on its arguments alone (pure in test/layering/layers.go)", p.rel(), imp)
 				}

@@ -62,3 +62,19 @@ func TestDocumentedFunctionsExist(t *testing.T) {
 		t.Errorf("only %d functions were found: the pattern does not fit the pages", found)
 	}
 }
+
+// TestRulesNameExistingPackages: a rule that compares with the former path of a moved package would pass forever.
+func TestRulesNameExistingPackages(t *testing.T) {
+	files, err := filepath.Glob("*.go")
+	testkit.Must(t, err)
+	reference := regexp.MustCompile(`module ?\+ ?"/([a-z0-9/]+)`)
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		testkit.Must(t, err)
+		for _, m := range reference.FindAllStringSubmatch(string(source), -1) {
+			if !slices.ContainsFunc(list(t), func(p *goPackage) bool { return p.rel() == m[1] }) {
+				t.Errorf("%s names the package %s, which does not exist", file, m[1])
+			}
+		}
+	}
+}
