@@ -350,6 +350,7 @@ func TestConvertedStoreGrowsFromOneDriveToThreeAndShrinks(t *testing.T) {
 		s.close()
 		s.drives = 2
 		s.mustOpen()
+		time.Sleep(10 * time.Minute) // until the data of the single drive is rewritten
 		s.waitHealthy(2)
 		s.close()
 		s.drives = 3
