@@ -49,7 +49,14 @@ const statusAge = 1500 * time.Millisecond
 func (s *Server) makeAlarms() *alarms.Alarms {
 	return alarms.New(alarms.Config{
 		Status: func(ctx context.Context) (status.Status, error) { return s.RecentStatus(ctx, statusAge) },
-		Events: s.core.Events.Status, Leads: s.core.Controller.LeadsSystem, Store: alarmRow{s}, Format: func() topology.Format { return s.core.Controller.Topology().Format }, Notify: s.core.Events.Notify, Now: s.env.Now, Time: s.core.Groups.Time, Logger: s.env.Logger,
+		Events: s.core.Events.Status,
+		Leads:  s.core.Controller.LeadsSystem,
+		Store:  alarmRow{s},
+		Format: func() topology.Format { return s.core.Controller.Topology().Format },
+		Notify: s.core.Events.Notify,
+		Now:    s.env.Now,
+		Time:   s.core.Groups.Time,
+		Logger: s.env.Logger,
 	})
 }
 

@@ -258,7 +258,13 @@ func (p *process) LeaderStatus(_ context.Context, g topology.GroupID) (multiraft
 }
 
 func newMesh(t *testing.T) *mesh {
-	return &mesh{t: t, at: map[string]*process{}, dark: map[[2]topology.NodeID]string{}, nodes: map[topology.NodeID]*member1{}, store: strings.Repeat("5", 32)}
+	return &mesh{
+		t:     t,
+		at:    map[string]*process{},
+		dark:  map[[2]topology.NodeID]string{},
+		nodes: map[topology.NodeID]*member1{},
+		store: strings.Repeat("5", 32),
+	}
 }
 
 // node makes a node with so many drives, which is not started yet.
@@ -800,7 +806,11 @@ func TestNodeRefusals(t *testing.T) {
 		m.within(time.Minute, "b1 is back", func() string { return m.settled(3, 1) })
 
 		// A copy of a living node's data folder, with other drives.
-		if err := WriteNode(twin.fs, "/data", NodeIdentity{StoreID: m.store, Node: "b1", Zone: "b", Peers: map[topology.NodeID][]string{"a1": {"a1:9002"}, "c1": {"c1:9002"}}}); err != nil {
+		if err := WriteNode(
+			twin.fs,
+			"/data",
+			NodeIdentity{StoreID: m.store, Node: "b1", Zone: "b", Peers: map[topology.NodeID][]string{"a1": {"a1:9002"}, "c1": {"c1:9002"}}},
+		); err != nil {
 			t.Fatal(err)
 		}
 		if err := twin.start(); err != nil {
@@ -819,7 +829,16 @@ func TestNodeRefusals(t *testing.T) {
 		// A node of another store, and making a store where one is.
 		foreign := &member1{m: m, id: "c1", zone: "c", addr: "foreign:9002", fs: memfs.New(), log: &testkit.LogBuffer{}}
 		foreign.cfg.Slots = m.n("c1").cfg.Slots
-		if err := WriteNode(foreign.fs, "/data", NodeIdentity{StoreID: strings.Repeat("7", 32), Node: "c1", Zone: "c", Peers: map[topology.NodeID][]string{"a1": {"a1:9002"}, "b1": {"b1:9002"}}}); err != nil {
+		if err := WriteNode(
+			foreign.fs,
+			"/data",
+			NodeIdentity{
+				StoreID: strings.Repeat("7", 32),
+				Node:    "c1",
+				Zone:    "c",
+				Peers:   map[topology.NodeID][]string{"a1": {"a1:9002"}, "b1": {"b1:9002"}},
+			},
+		); err != nil {
 			t.Fatal(err)
 		}
 		if err := foreign.start(); err != nil {

@@ -24,7 +24,16 @@ func (ld *localDrives) recordLocally(s *slot, ident drive.Identity) {
 	reg := registry{Drives: slices.Clone(ld.reg.Drives)}
 	r := reg.find(ident.DriveID)
 	if r == nil {
-		reg.Drives = append(reg.Drives, driveRecord{ID: ident.DriveID, IDText: ident.DriveID.String(), Zone: topology.Zone(ident.Zone), State: topology.DriveActive, Unrecorded: true})
+		reg.Drives = append(
+			reg.Drives,
+			driveRecord{
+				ID:         ident.DriveID,
+				IDText:     ident.DriveID.String(),
+				Zone:       topology.Zone(ident.Zone),
+				State:      topology.DriveActive,
+				Unrecorded: true,
+			},
+		)
 		r = &reg.Drives[len(reg.Drives)-1]
 	}
 	r.Starts, r.Path = max(r.Starts, ident.Starts), s.name

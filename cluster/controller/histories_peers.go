@@ -73,7 +73,12 @@ func HeardBy(resp *nodepb.AnnounceResponse) generation.ID { return parseSummary(
 
 // meet takes the announcement of another node.
 func (h *histories) meet(from announcement) {
-	g, id, peer := h.drives.generations, topology.NodeID(from.GetHello().GetNode()), peerGeneration{summary: parseSummary(from), at: time.Now()}
+	g, id, peer := h.drives.generations, topology.NodeID(
+		from.GetHello().GetNode(),
+	), peerGeneration{
+		summary: parseSummary(from),
+		at:      time.Now(),
+	}
 	if peer.Starting || !h.drives.opened.Load() { // the later of the two nodes announces itself when it has started
 		return
 	}

@@ -77,7 +77,17 @@ func (s *scene) drive(path string, n int, zone topology.Zone, store string, star
 func (s *scene) record(voters []int, ns ...int) {
 	for _, n := range ns {
 		slot := s.cfg.Slots[n-1]
-		s.reg.Drives = append(s.reg.Drives, driveRecord{ID: testID(n), IDText: testID(n).String(), Zone: slot.Zone, Path: s.cfg.slotName(slot.Path), State: topology.DriveActive, Starts: 5})
+		s.reg.Drives = append(
+			s.reg.Drives,
+			driveRecord{
+				ID:     testID(n),
+				IDText: testID(n).String(),
+				Zone:   slot.Zone,
+				Path:   s.cfg.slotName(slot.Path),
+				State:  topology.DriveActive,
+				Starts: 5,
+			},
+		)
 	}
 	g := groupRecord{ID: 1}
 	for _, n := range voters {
@@ -89,7 +99,18 @@ func (s *scene) record(voters []int, ns ...int) {
 
 // unrecorded has the registry know of a drive that the store never recorded.
 func (s *scene) unrecorded(n int, path string, starts uint64) {
-	s.reg.Drives = append(s.reg.Drives, driveRecord{ID: testID(n), IDText: testID(n).String(), Zone: "c", Path: s.cfg.slotName(path), State: topology.DriveActive, Starts: starts, Unrecorded: true})
+	s.reg.Drives = append(
+		s.reg.Drives,
+		driveRecord{
+			ID:         testID(n),
+			IDText:     testID(n).String(),
+			Zone:       "c",
+			Path:       s.cfg.slotName(path),
+			State:      topology.DriveActive,
+			Starts:     starts,
+			Unrecorded: true,
+		},
+	)
 	s.write()
 }
 

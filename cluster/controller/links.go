@@ -70,7 +70,8 @@ func (lw *linkWatcher) observe(ctx context.Context) {
 			p = &watchedPeer{incarnation: n.Incarnation}
 			lw.peers[id] = p
 		}
-		suspect := n.State == topology.NodeDown || slices.Contains(lw.advice.Suspects, string(id)) || slices.Contains(lw.advice.Suspects, string(lw.cfg.Node))
+		suspect := n.State == topology.NodeDown || slices.Contains(lw.advice.Suspects, string(id)) ||
+			slices.Contains(lw.advice.Suspects, string(lw.cfg.Node))
 		switch action := p.Observe(now, network.LinkTraffic(id), suspect, slices.Contains(lw.advice.Busy, string(n.Zone))); action {
 		case links.Probe, links.ProbeTransfer:
 			probe := network.Probe
@@ -113,7 +114,12 @@ func (lw *linkWatcher) losesPackets(id topology.NodeID) bool {
 func linkReportFromWire(findings []*nodepb.LinkFinding) links.Report {
 	report := links.Report{}
 	for _, f := range findings[:min(len(findings), peersMax)] {
-		report[topology.NodeID(f.Peer)] = links.Finding{State: topology.LinkState(f.State), Suspected: f.Suspected, Reached: f.Reached, Bytes: f.Bytes}
+		report[topology.NodeID(f.Peer)] = links.Finding{
+			State:     topology.LinkState(f.State),
+			Suspected: f.Suspected,
+			Reached:   f.Reached,
+			Bytes:     f.Bytes,
+		}
 	}
 	return report
 }

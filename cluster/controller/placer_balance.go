@@ -168,7 +168,13 @@ func (b *balanceState) tolerance() float64 {
 
 // planBalance plans the moves that even out the drives, up to the maximum number most. It plans none if, counting only
 // data that can be moved, the drives differ by less than within.
-func (pl *placer) planBalance(ctx context.Context, t *topology.Topology, spaces placement.Spaces, within float64, most int) []placement.Move {
+func (pl *placer) planBalance(
+	ctx context.Context,
+	t *topology.Topology,
+	spaces placement.Spaces,
+	within float64,
+	most int,
+) []placement.Move {
 	load := pl.queryLoad(ctx, t, spaces)
 	if within > balanceTarget && len(placement.Balance(t, load, within, 1)) == 0 {
 		return nil // they only looked uneven because of data that has been moved but not deleted yet
@@ -225,7 +231,11 @@ func (pl *placer) queryLoad(ctx context.Context, t *topology.Topology, spaces pl
 }
 
 // querySizes is queryLoad, and also returns the drives that will respond later. After a start, they first count their data.
-func (pl *placer) querySizes(ctx context.Context, t *topology.Topology, spaces placement.Spaces) (_ placement.Load, busy []storage.DriveID) {
+func (pl *placer) querySizes(
+	ctx context.Context,
+	t *topology.Topology,
+	spaces placement.Spaces,
+) (_ placement.Load, busy []storage.DriveID) {
 	store := pl.drives.Store
 	if pl.cfg.Cluster != nil {
 		store = pl.cfg.Cluster.Store
@@ -295,7 +305,8 @@ func (pl *placer) addGroupsOnFreeDrives(ctx context.Context, t *topology.Topolog
 		for _, small := range []bool{false, true} {
 			on := pl.drivesWithCapacity(t.Protection, class, small, drives)
 			plan, err := placement.PlanFor(t.Protection, class, on, small)
-			if err != nil || open[kind{class, plan.Scheme.K == 1}] || len(on) == len(drives) || slices.ContainsFunc(on, func(d topology.Drive) bool { return full(d.ID) }) {
+			if err != nil || open[kind{class, plan.Scheme.K == 1}] || len(on) == len(drives) ||
+				slices.ContainsFunc(on, func(d topology.Drive) bool { return full(d.ID) }) {
 				continue
 			}
 			pgs = append(pgs, placement.BuildPGs(plan, on, freeDriveGroupsMax)...)

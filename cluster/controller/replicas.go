@@ -53,10 +53,21 @@ type replicaManager struct {
 
 func newReplicaManager(e *env, view *clusterView, l *lease, drives *localDrives, h *histories) *replicaManager {
 	return &replicaManager{
-		env: e, view: view, lease: l, drives: drives, histories: h, swaps: map[topology.GroupID]swapRequest{},
-		moving: map[topology.GroupID]plan.Move{}, results: make(chan moveResult, movesMax), avoided: map[groupDrive]time.Time{},
-		stopped: map[topology.ReplicaID]time.Time{}, missing: map[topology.ReplicaID]time.Time{}, strays: map[topology.ReplicaID]int{},
-		leading: map[topology.GroupID]leaderTerm{}, transferredAt: map[topology.GroupID]time.Time{}, settled: map[topology.GroupID]*plan.Settled{},
+		env:           e,
+		view:          view,
+		lease:         l,
+		drives:        drives,
+		histories:     h,
+		swaps:         map[topology.GroupID]swapRequest{},
+		moving:        map[topology.GroupID]plan.Move{},
+		results:       make(chan moveResult, movesMax),
+		avoided:       map[groupDrive]time.Time{},
+		stopped:       map[topology.ReplicaID]time.Time{},
+		missing:       map[topology.ReplicaID]time.Time{},
+		strays:        map[topology.ReplicaID]int{},
+		leading:       map[topology.GroupID]leaderTerm{},
+		transferredAt: map[topology.GroupID]time.Time{},
+		settled:       map[topology.GroupID]*plan.Settled{},
 	}
 }
 
@@ -349,7 +360,8 @@ func (rm *replicaManager) doMove(ctx context.Context, rec topology.Group, member
 
 // recordReplicas has a group's replicas recorded if the topology says otherwise.
 func (rm *replicaManager) recordReplicas(ctx context.Context, rec topology.Group, members []topology.Replica, subject string) {
-	if sameReplicas(rec.Replicas, members) && len(rm.unrecordedBans(rec)) == 0 || slices.ContainsFunc(members, func(r topology.Replica) bool { return r.Drive.IsZero() }) {
+	if sameReplicas(rec.Replicas, members) && len(rm.unrecordedBans(rec)) == 0 ||
+		slices.ContainsFunc(members, func(r topology.Replica) bool { return r.Drive.IsZero() }) {
 		return
 	}
 	if err := rm.putReplicas(ctx, rec, members); err != nil && ctx.Err() == nil && !errs.Is(err, errs.Conflict) {

@@ -96,8 +96,10 @@ func (rm *replicaManager) leaderCandidates(t *topology.Topology, g topology.Grou
 // or a node that comes and goes or has faulty links. If this node has them, the excluder hands its groups over.
 func (rm *replicaManager) mayLead(t *topology.Topology, r topology.Replica) bool {
 	d := t.Drives[r.Drive]
-	return r.Voter && !r.Lost && d.State == topology.DriveActive && !placement.IsLeaving(t, d.ID) && !rm.view.isSlowDrive(d.ID) && rm.view.isStable(d.Node) &&
-		(d.HoldsShards() || !plan.IsWitness(t, d.Node)) && (d.Node == rm.cfg.Node || !rm.view.isUnreachable(d.Node))
+	return r.Voter && !r.Lost && d.State == topology.DriveActive && !placement.IsLeaving(t, d.ID) && !rm.view.isSlowDrive(d.ID) &&
+		rm.view.isStable(d.Node) &&
+		(d.HoldsShards() || !plan.IsWitness(t, d.Node)) &&
+		(d.Node == rm.cfg.Node || !rm.view.isUnreachable(d.Node))
 }
 
 // homeLeader returns the voter that leads a group unless load or distance objects. The voters take turns by the number

@@ -50,7 +50,12 @@ func (rm *replicaManager) MissingVoter() (group topology.GroupID, found bool) {
 }
 
 // awaitsVoter is MissingVoter for one group. With drivesMayCome, every voter is expected to be replaced.
-func (rm *replicaManager) awaitsVoter(t *topology.Topology, g topology.Group, running map[topology.ReplicaID]bool, drivesMayCome bool) bool {
+func (rm *replicaManager) awaitsVoter(
+	t *topology.Topology,
+	g topology.Group,
+	running map[topology.ReplicaID]bool,
+	drivesMayCome bool,
+) bool {
 	var voters []topology.Replica
 	var broken []topology.Drive
 	for _, r := range g.Replicas {

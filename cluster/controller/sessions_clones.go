@@ -100,7 +100,8 @@ func hasOnlyRemovedDrives(t *topology.Topology, req *nodepb.SessionRequest) bool
 			return false
 		}
 	}
-	return len(req.DriveIds) > 0 && slices.ContainsFunc(t.SortedDrives(), func(d topology.Drive) bool { return string(d.Node) == req.Hello.Node })
+	return len(req.DriveIds) > 0 &&
+		slices.ContainsFunc(t.SortedDrives(), func(d topology.Drive) bool { return string(d.Node) == req.Hello.Node })
 }
 
 // Rejected delivers the reason if the cluster rejects this machine. The process must then stop: its certificate still

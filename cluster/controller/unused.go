@@ -48,6 +48,10 @@ func HasDriveIn(fsys vfsx.FS, dataDir string, dirs []string) (bool, error) {
 // drives.json moves last: until then, a repeated call continues.
 func ArchiveUnusedStore(fsys vfsx.FS, dataDir, storeID string, names []string) (string, error) {
 	entry := aside.UnusedName(storeID)
-	_, err := aside.Move(fsys, dataDir, entry, slices.Concat(names, []string{upgrade.CopiesName, registryName + mirrored.Suffix, registryName})...)
+	_, err := aside.Move(
+		fsys,
+		dataDir,
+		entry,
+		slices.Concat(names, []string{upgrade.CopiesName, registryName + mirrored.Suffix, registryName})...)
 	return filepath.Join(dataDir, entry), err
 }

@@ -63,8 +63,12 @@ type clusterView struct {
 
 func newClusterView(e *env) *clusterView {
 	cv := &clusterView{
-		env: e, reading: make(chan struct{}, 1), subs: map[int]chan struct{}{},
-		nodeDownSince: map[topology.NodeID]time.Time{}, nodeUpSince: map[topology.NodeID]time.Time{}, driveDownSince: map[storage.DriveID]time.Time{},
+		env:            e,
+		reading:        make(chan struct{}, 1),
+		subs:           map[int]chan struct{}{},
+		nodeDownSince:  map[topology.NodeID]time.Time{},
+		nodeUpSince:    map[topology.NodeID]time.Time{},
+		driveDownSince: map[storage.DriveID]time.Time{},
 	}
 	cv.peers.nodes, cv.peers.replicas = map[topology.NodeID]*peer{}, map[topology.ReplicaID]topology.NodeID{}
 	cv.topology.Store(&topology.Topology{})

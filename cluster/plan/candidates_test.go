@@ -94,7 +94,12 @@ func TestVotersAvoidSharedDisksWhileTheShardsWait(t *testing.T) {
 	s.storedGB = 1
 	withVoters(s.Topology)
 	s.review(t)
-	if got := moveVoters(t, s.Topology, func(_, _ []topology.Replica) {}); len(got) != 2 || s.Drives[got[0].Drive].Hardware == s.Drives[got[1].Drive].Hardware {
+	if got := moveVoters(
+		t,
+		s.Topology,
+		func(_, _ []topology.Replica) {},
+	); len(got) != 2 ||
+		s.Drives[got[0].Drive].Hardware == s.Drives[got[1].Drive].Hardware {
 		t.Errorf("got %v, want a voter on each disk", got)
 	}
 }
@@ -141,7 +146,14 @@ func TestNoMoveCostsTheQuorum(t *testing.T) {
 			}
 			top.Drives[id] = d
 		}
-		if left := moveVoters(t, top, check); slices.ContainsFunc(left, func(r topology.Replica) bool { return placement.IsLeaving(top, r.Drive) }) {
+		if left := moveVoters(
+			t,
+			top,
+			check,
+		); slices.ContainsFunc(
+			left,
+			func(r topology.Replica) bool { return placement.IsLeaving(top, r.Drive) },
+		) {
 			t.Fatalf("seed %d: drives %v: want no replica on a leaving drive, got %v", seed, top.SortedDrives(), left)
 		}
 	}

@@ -20,7 +20,13 @@ func newStoreOn(t *testing.T, machines ...[]int64) (*topology.Topology, placemen
 	spaces := placement.Spaces{}
 	for m, sizes := range machines {
 		for i, size := range sizes {
-			d := topology.Drive{ID: storage.DriveID{byte(m + 1), byte(i + 1)}, Node: topology.NodeID(fmt.Sprint("n", m)), Zone: "a", Path: fmt.Sprint("/d", i), State: topology.DriveActive}
+			d := topology.Drive{
+				ID:    storage.DriveID{byte(m + 1), byte(i + 1)},
+				Node:  topology.NodeID(fmt.Sprint("n", m)),
+				Zone:  "a",
+				Path:  fmt.Sprint("/d", i),
+				State: topology.DriveActive,
+			}
 			top.Drives[d.ID], spaces[d.ID] = d, placement.Space{Total: size * 1e9, Free: size * 1e9}
 		}
 	}
@@ -78,7 +84,8 @@ func TestTemporaryGroupsLastAsLongAsTheOutage(t *testing.T) {
 		down.State = topology.DriveDown
 		top.Drives[away.ID] = down
 		pgs := OutagePGs(top, classes)
-		if len(pgs) == 0 || slices.ContainsFunc(pgs, func(pg topology.PG) bool { return pg.Scheme.String() != "1+1" || slices.Contains(pg.Drives, away.ID) }) {
+		if len(pgs) == 0 ||
+			slices.ContainsFunc(pgs, func(pg topology.PG) bool { return pg.Scheme.String() != "1+1" || slices.Contains(pg.Drives, away.ID) }) {
 			t.Fatalf("three %s: temporary groups %v, want 1+1 on the active drives", name, pgs)
 		}
 		recordPGs(top, pgs)

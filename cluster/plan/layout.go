@@ -31,14 +31,24 @@ func NewDrives(t *topology.Topology) (ids []storage.DriveID) {
 // ConfirmedLayout returns the layout in which nothing waits for an operator.
 func ConfirmedLayout(t *topology.Topology) topology.Layout {
 	now := t.Protection.Layout
-	accepted := topology.Layout{Hosts: now.Hosts, Disks: now.Disks, Confirmed: slices.Concat(now.Confirmed, now.Waiting), Era: topology.EraOf(t.Version)}
+	accepted := topology.Layout{
+		Hosts:     now.Hosts,
+		Disks:     now.Disks,
+		Confirmed: slices.Concat(now.Confirmed, now.Waiting),
+		Era:       topology.EraOf(t.Version),
+	}
 	return detectSharing(accepted, placement.RemainingDrives(t))
 }
 
 // ReviewLayout returns the levels with the layout that a store should record unasked. It accepts
 // new drives and newly detected sharing, unless the store has data and they would shrink it, overfill it or lower its
 // protection. ok is false while an active drive has not reported its size and hardware.
-func ReviewLayout(t *topology.Topology, classes []storage.StorageClass, spaces placement.Spaces, load func() placement.Load) (next topology.Protection, ok bool) {
+func ReviewLayout(
+	t *topology.Topology,
+	classes []storage.StorageClass,
+	spaces placement.Spaces,
+	load func() placement.Load,
+) (next topology.Protection, ok bool) {
 	r := review{t: t, classes: classes, drives: placement.ShardDrives(t), sizes: map[storage.DriveID]int64{}, load: load, before: t.Protection}
 	now, fresh := t.Protection.Layout, NewDrives(t)
 	kept := topology.Layout{Hosts: now.Hosts, Disks: InheritedSharing(t), Era: now.Era, Confirmed: fresh}
@@ -123,7 +133,9 @@ func (r *review) adapted(l topology.Layout) topology.Protection {
 // onlyNewDrivesShare reports whether the recorded sharing is right for the drives that are in use.
 func (r *review) onlyNewDrivesShare() bool {
 	l := r.before.Layout
-	return l.SameSharing(detectSharing(l, slices.DeleteFunc(placement.RemainingDrives(r.t), func(d topology.Drive) bool { return l.Waits(d.ID) })))
+	return l.SameSharing(
+		detectSharing(l, slices.DeleteFunc(placement.RemainingDrives(r.t), func(d topology.Drive) bool { return l.Waits(d.ID) })),
+	)
 }
 
 // lowers reports whether next gives a class a lower level than before, or, because of its sharing, fewer parity shards.

@@ -36,7 +36,13 @@ func (s *physicalStore) add(drives string) {
 	for _, w := range strings.Fields(drives) {
 		n := len(s.Drives) + 1
 		d := topology.Drive{
-			ID: storage.DriveID{byte(n)}, Zone: topology.Zone(w[:1]), Node: topology.NodeID(w[1:3]), Path: fmt.Sprint("/d", n), State: topology.DriveActive,
+			ID: storage.DriveID{
+				byte(n),
+			},
+			Zone:     topology.Zone(w[:1]),
+			Node:     topology.NodeID(w[1:3]),
+			Path:     fmt.Sprint("/d", n),
+			State:    topology.DriveActive,
 			Hardware: topology.Hardware{Machine: w[1:2], Disks: topology.Disks(w[3:])},
 		}
 		s.Drives[d.ID], s.spaces[d.ID] = d, placement.Space{Total: 100e9, Free: 100e9}

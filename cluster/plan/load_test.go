@@ -25,7 +25,12 @@ func newLoadModel(t *testing.T, nodes int, writes, reads float64) *loadModel {
 	m.Loads = Loads{Drives: map[storage.DriveID]topology.Drive{}, MayLead: func(storage.DriveID) bool { return true }, Threshold: 1000}
 	for i := range 2 * nodes {
 		n := i % nodes
-		d := topology.Drive{ID: storage.DriveID{byte(i + 1)}, Node: topology.NodeID(fmt.Sprint("n", n)), Zone: topology.Zone(fmt.Sprint(n % 3)), State: topology.DriveActive}
+		d := topology.Drive{
+			ID:    storage.DriveID{byte(i + 1)},
+			Node:  topology.NodeID(fmt.Sprint("n", n)),
+			Zone:  topology.Zone(fmt.Sprint(n % 3)),
+			State: topology.DriveActive,
+		}
 		m.Drives[d.ID], m.drives = d, append(m.drives, d)
 	}
 	r := RangeLoad{Group: topology.Group{ID: m.last}, Writes: writes, Reads: reads, Divisible: true, Sustained: true}
@@ -45,7 +50,10 @@ func (m *loadModel) settle() (done int) {
 	m.t.Helper()
 	for {
 		for i := range m.Ranges { // only the order of bounds matters
-			m.Ranges[i].Bounds = topology.Bounds{Start: topology.Pos{Bucket: storage.BucketID(i)}, End: topology.Pos{Bucket: storage.BucketID(i + 1)}}
+			m.Ranges[i].Bounds = topology.Bounds{
+				Start: topology.Pos{Bucket: storage.BucketID(i)},
+				End:   topology.Pos{Bucket: storage.BucketID(i + 1)},
+			}
 		}
 		steps := m.Steps()
 		if len(steps) == 0 {
@@ -79,7 +87,8 @@ func (m *loadModel) do(s Step) {
 	case s.Swap != Swap{}:
 		m.swap(r, s.Swap)
 	case s.Merge != 0:
-		if next := &m.Ranges[i+1]; next.ID != s.Merge || slices.ContainsFunc(r.Replicas, func(v topology.Replica) bool { return !next.on(v.Drive) }) {
+		if next := &m.Ranges[i+1]; next.ID != s.Merge ||
+			slices.ContainsFunc(r.Replicas, func(v topology.Replica) bool { return !next.on(v.Drive) }) {
 			m.t.Fatalf("%+v: the ranges cannot merge", s)
 		}
 		r.Fill += m.Ranges[i+1].Fill

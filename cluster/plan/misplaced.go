@@ -29,9 +29,10 @@ func MisplacedIn(t *topology.Topology, spaces placement.Spaces) placement.Mispla
 		to, known := targets[class]
 		if !known {
 			p, err := placement.PlanFor(t.Protection, class, drives, false)
-			to.Plan, to.ready = p, err == nil && len(permanentGroups(t, p)) > 0 && !slices.ContainsFunc(p.Preferred(drives), func(d topology.Drive) bool {
-				return d.State != topology.DriveActive || spaces[d.ID].Total == 0 || spaces[d.ID].Used() > autoFillMax
-			})
+			to.Plan, to.ready = p, err == nil && len(permanentGroups(t, p)) > 0 &&
+				!slices.ContainsFunc(p.Preferred(drives), func(d topology.Drive) bool {
+					return d.State != topology.DriveActive || spaces[d.ID].Total == 0 || spaces[d.ID].Used() > autoFillMax
+				})
 			to.encodes = to.ready && p.Scheme.K > 1 && !placement.CopiesLargeChunks(t.Protection, class, p.Preferred(drives), spaces)
 			targets[class] = to
 		}

@@ -21,7 +21,11 @@ func machines(zones int, perNode ...int) *topology.Topology {
 		for i := range count {
 			id := testID(len(t.Drives) + 1)
 			t.Drives[id] = topology.Drive{
-				ID: id, Node: topology.NodeID(fmt.Sprint("n", n+1)), Zone: topology.Zone(rune('a' + n%zones)), Path: fmt.Sprint(i), State: topology.DriveActive,
+				ID:    id,
+				Node:  topology.NodeID(fmt.Sprint("n", n+1)),
+				Zone:  topology.Zone(rune('a' + n%zones)),
+				Path:  fmt.Sprint(i),
+				State: topology.DriveActive,
 			}
 			t.Protection.Layout.Confirmed = append(t.Protection.Layout.Confirmed, id)
 		}
@@ -171,7 +175,10 @@ func TestVoterMovesOverNodesKeepTheQuorum(t *testing.T) {
 				before := top.Groups[topology.FirstRange].Replicas
 				switch m := step(top, topology.FirstRange); {
 				case m.Remove != "":
-					moves = append(moves, fmt.Sprint("-", before[slices.IndexFunc(before, func(r topology.Replica) bool { return r.ID == m.Remove })].Drive[15]))
+					moves = append(
+						moves,
+						fmt.Sprint("-", before[slices.IndexFunc(before, func(r topology.Replica) bool { return r.ID == m.Remove })].Drive[15]),
+					)
 				case m.Follow:
 					moves = append(moves, fmt.Sprint("follow ", m.Add[15]))
 				case m.As != "":

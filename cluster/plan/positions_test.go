@@ -129,7 +129,11 @@ func (b *board) up(drive int) {
 	b.lives[topology.NodeID(nodeOf(drive))]++
 	b.do(&metapb.SysCommand{Op: &metapb.SysCommand_NodeStarted{NodeStarted: &metapb.NodeStartedOp{Node: nodeOf(drive), Zone: "z", Incarnation: b.life(drive), IfIncarnation: was}}})
 	id := testID(drive)
-	b.do(&metapb.SysCommand{Op: &metapb.SysCommand_SetDriveState{SetDriveState: &metapb.SetDriveStateOp{Drive: id[:], State: uint32(topology.DriveActive)}}})
+	b.do(
+		&metapb.SysCommand{
+			Op: &metapb.SysCommand_SetDriveState{SetDriveState: &metapb.SetDriveStateOp{Drive: id[:], State: uint32(topology.DriveActive)}},
+		},
+	)
 }
 
 func (b *board) leave(drive int) {

@@ -41,7 +41,12 @@ func needReencoding(t *topology.Topology, soon bool) (ids []storage.PGID) {
 // needReencodingInClass returns the groups of a class that are closed or should be. served reports whether there are
 // other groups for all data of the class that are as safe as is possible with these drives, and, if the class uses
 // erasure coding for large data, groups with erasure coding.
-func needReencodingInClass(t *topology.Topology, class storage.StorageClass, drives []topology.Drive, pgs []topology.PG) (old []topology.PG, served bool) {
+func needReencodingInClass(
+	t *topology.Topology,
+	class storage.StorageClass,
+	drives []topology.Drive,
+	pgs []topology.PG,
+) (old []topology.PG, served bool) {
 	plans := plansOf(t, class, drives)
 	var as [2]bool
 	var during []placement.Plan // for temporary groups; none without an outage
@@ -51,7 +56,8 @@ func needReencodingInClass(t *topology.Topology, class storage.StorageClass, dri
 		}
 	}
 	firstCoded := oldestOf(pgs, func(pg *topology.PG) bool { return pg.Scheme.K > 1 })
-	if firstCoded != math.MaxUint32 && !slices.ContainsFunc(pgs, func(pg topology.PG) bool { return pg.Scheme.K == 1 && !pg.Temporary && pg.ID > firstCoded }) {
+	if firstCoded != math.MaxUint32 &&
+		!slices.ContainsFunc(pgs, func(pg topology.PG) bool { return pg.Scheme.K == 1 && !pg.Temporary && pg.ID > firstCoded }) {
 		firstCoded = 0 // only the coded groups were replaced, so the copies are those of small chunks, and have no successors
 	}
 	firstPlanned := oldestOf(pgs, func(pg *topology.PG) bool { return !pg.Closed && len(plans) > 0 && pg.Scheme == plans[0].Scheme })

@@ -16,7 +16,15 @@ type drawn struct {
 }
 
 func draw(t *testing.T) drawn {
-	return drawn{t, &topology.Topology{Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}, Nodes: map[topology.NodeID]topology.Node{}, NextPG: 1}}
+	return drawn{
+		t,
+		&topology.Topology{
+			Drives: map[storage.DriveID]topology.Drive{},
+			PGs:    map[storage.PGID]topology.PG{},
+			Nodes:  map[topology.NodeID]topology.Node{},
+			NextPG: 1,
+		},
+	}
 }
 
 // grow adds this number of drives to each zone, and creates groups for all drives.

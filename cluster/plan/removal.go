@@ -28,7 +28,14 @@ func NodeRemoval(t *topology.Topology, n topology.NodeID) Removal {
 // DriveRemoval returns the Removal of a single drive.
 func DriveRemoval(d topology.Drive) Removal {
 	where := fmt.Sprintf("%s:%s", d.Node, d.Path)
-	return Removal{Name: "drive " + where, Command: "cairn drive retire " + topology.ShellArgument(where), Node: d.Node, Zone: d.Zone, Drive: d.ID, Drives: []storage.DriveID{d.ID}}
+	return Removal{
+		Name:    "drive " + where,
+		Command: "cairn drive retire " + topology.ShellArgument(where),
+		Node:    d.Node,
+		Zone:    d.Zone,
+		Drive:   d.ID,
+		Drives:  []storage.DriveID{d.ID},
+	}
 }
 
 // Removals returns the nodes that are being removed, and the drives that are being removed from other nodes.

@@ -1,4 +1,5 @@
-# Alerts for Prometheus, generated from the table in server/status/conditions. They report the same as 'cairn alarms': use them if you have an Alertmanager already.
+# Alerts for Prometheus, generated from the table in server/status/conditions.
+# They report the same as 'cairn alarms': use them if you have an Alertmanager already.
 # Every node reports the whole store, so the worst report counts. If the job is not named "cairn", change it in CairnDown.
 groups:
   - name: cairn

@@ -33,7 +33,14 @@ type ImportWriter struct {
 // version with SSE-C.
 func (s *Store) NewImportWriter(b *Bucket, key storage.Key, row *metapb.ObjectRow, reported *metapb.Attributes,
 	customer *CustomerKey) *ImportWriter {
-	return &ImportWriter{s: s, bucket: *b, key: key, row: row, customer: customer, fill: &metapb.ObjectRow{Size: row.Size, Attributes: proto.CloneOf(reported)}}
+	return &ImportWriter{
+		s:        s,
+		bucket:   *b,
+		key:      key,
+		row:      row,
+		customer: customer,
+		fill:     &metapb.ObjectRow{Size: row.Size, Attributes: proto.CloneOf(reported)},
+	}
 }
 
 // encrypt decides how the copy is encrypted. What was encrypted stays so, and so does everything in a bucket that

@@ -25,7 +25,8 @@ func (s *Store) PutBucketReplication(ctx context.Context, acct Account, bucket s
 		return err
 	}
 	// A removal also waits if there seem to be no rules: it may repeat a request that was interrupted while it waited.
-	if cfg != nil && !slices.ContainsFunc(b.Replication.GetRules(), func(r *metapb.ReplicationRule) bool { return !metapb.Contains(cfg.Rules, r) }) {
+	if cfg != nil &&
+		!slices.ContainsFunc(b.Replication.GetRules(), func(r *metapb.ReplicationRule) bool { return !metapb.Contains(cfg.Rules, r) }) {
 		return nil
 	}
 	if !retry.Sleep(ctx, RulesLease+RulesLease/4) { // clocks do not run at exactly the same rate

@@ -109,7 +109,12 @@ func (c *Client) do(ctx context.Context, r request, header http.Header) (respons
 		if other := describeOtherService(c.Base, resp, text); other != "" {
 			text = []byte(other)
 		}
-		return response{}, &RefusedError{Status: resp.StatusCode, Text: strings.TrimSpace(string(text)), NewNode: parseNewNode(resp.Header), header: resp.Header}
+		return response{}, &RefusedError{
+			Status:  resp.StatusCode,
+			Text:    strings.TrimSpace(string(text)),
+			NewNode: parseNewNode(resp.Header),
+			header:  resp.Header,
+		}
 	}
 	c.noteUnsent(resp.Header)
 	return response{Response: resp}, nil

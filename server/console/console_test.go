@@ -98,7 +98,18 @@ func newStage(t *testing.T) *stage {
 			s.s3(w, r, key)
 		}),
 		Admin: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			s.note(fmt.Sprint(r.Method, " ", r.URL.Path, " ", admin.ClaimedAccessKey(r), " ", r.Header.Get("X-Amz-Security-Token"), r.Header.Get("Cookie")))
+			s.note(
+				fmt.Sprint(
+					r.Method,
+					" ",
+					r.URL.Path,
+					" ",
+					admin.ClaimedAccessKey(r),
+					" ",
+					r.Header.Get("X-Amz-Security-Token"),
+					r.Header.Get("Cookie"),
+				),
+			)
 			w.Header().Set("WWW-Authenticate", "Basic")
 			w.WriteHeader(http.StatusForbidden)
 		})})
@@ -585,7 +596,10 @@ func TestAdmin(t *testing.T) {
 	s := newStage(t)
 	resp, text := s.ask("GET", "api/admin/v1/status?age=3s", "", "Authorization", "Basic abc")
 	s.wants("refused", 403, resp, text)
-	if got, want := s.heard(), []string{"GET /v1/status ASIAONE to.ken"}; !slices.Equal(got, want) || resp.Header.Get("Www-Authenticate") != "" {
+	if got, want := s.heard(), []string{
+		"GET /v1/status ASIAONE to.ken",
+	}; !slices.Equal(got, want) ||
+		resp.Header.Get("Www-Authenticate") != "" {
 		t.Errorf("asked %q, header %v", got, resp.Header)
 	}
 	resp, text = s.ask("GET", "api/admin/debug/pprof/", "")

@@ -420,7 +420,14 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 		return err
 	}
 	c.formats.topology.Store(new(c.Controller.Topology))
-	meta := metaclient.Config{Served: c.meter.Read, Topology: c.Controller.Topology, Now: c.env.Now, Rand: c.env.Rand, Day: c.LifecycleDay(), HistoryDay: tune.HistoryDay}
+	meta := metaclient.Config{
+		Served:     c.meter.Read,
+		Topology:   c.Controller.Topology,
+		Now:        c.env.Now,
+		Rand:       c.env.Rand,
+		Day:        c.LifecycleDay(),
+		HistoryDay: tune.HistoryDay,
+	}
 	meta.WroteEvents = func() { c.Events.Poke() }
 	meta.Queued = func() {
 		if c.made.Load() {
@@ -567,7 +574,16 @@ func (c *Core) tuning() (Tuning, error) {
 func (c *Core) slots(drives []config.DriveSpec) (slots []controller.Slot) {
 	for i, d := range drives {
 		named := len(c.cfg.Drives) > 0
-		slots = append(slots, controller.Slot{Path: d.Path, Zone: topology.Zone(d.Zone), Label: topology.Label(d.Label), Named: named, DefaultZone: named && c.cfg.Drives[i].Zone == ""})
+		slots = append(
+			slots,
+			controller.Slot{
+				Path:        d.Path,
+				Zone:        topology.Zone(d.Zone),
+				Label:       topology.Label(d.Label),
+				Named:       named,
+				DefaultZone: named && c.cfg.Drives[i].Zone == "",
+			},
+		)
 	}
 	return slots
 }
@@ -582,7 +598,14 @@ func (c *Core) unlisted(dir string, slots []controller.Slot) ([]controller.Slot,
 	for i := range more {
 		s := &more[i]
 		dirs = append(dirs, s.Path)
-		c.env.Logger.Warn("using a drive that is not configured, because the store has data there: add it to the configuration, or remove it with 'cairn drive retire "+topology.ShellArgument(s.Path)+"'", "path", s.Path, "zone", s.Zone)
+		c.env.Logger.Warn(
+			"using a drive that is not configured, because the store has data there: "+
+				"add it to the configuration, or remove it with 'cairn drive retire "+topology.ShellArgument(s.Path)+"'",
+			"path",
+			s.Path,
+			"zone",
+			s.Zone,
+		)
 	}
 	c.env.FS = vfsx.WithTimeouts(c.env.FS, dirs)
 	return more, nil

@@ -34,7 +34,9 @@ func TestFreeingNeedsAllReplicasAlike(t *testing.T) {
 
 // The comparison leaves out a replica that stops, and its group may have enough voters without it.
 func TestFreeingNeedsEveryRecordedReplica(t *testing.T) {
-	top := &topology.Topology{Groups: map[topology.GroupID]topology.Group{1: {ID: 1, Replicas: []topology.Replica{{ID: "left"}, {ID: "stopped"}}}}}
+	top := &topology.Topology{
+		Groups: map[topology.GroupID]topology.Group{1: {ID: 1, Replicas: []topology.Replica{{ID: "left"}, {ID: "stopped"}}}},
+	}
 	if replicaObstacle(top, 0, []verify.Replica{{Group: 1, ID: "left", Voter: true, Hash: []byte("rows")}}) == "" {
 		t.Error("a recorded replica was not compared, want a refusal")
 	}

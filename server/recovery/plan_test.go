@@ -81,7 +81,11 @@ func TestRepeatedSplitNamesTheDrivesThatItGivesUp(t *testing.T) {
 	r := &assessment{t: &topology.Topology{
 		Drives: map[storage.DriveID]topology.Drive{here: {Node: "a", Path: "/1"}, {2}: {Node: "a", Path: "/2"}, {3}: {Node: "a", Path: "/3"}},
 		Groups: map[topology.GroupID]topology.Group{
-			2: {Bounds: rangestate.Bounds(nil, middle), Generation: 2, Replicas: []topology.Replica{{ID: "lost", Drive: storage.DriveID{2}, Voter: true}}},
+			2: {
+				Bounds:     rangestate.Bounds(nil, middle),
+				Generation: 2,
+				Replicas:   []topology.Replica{{ID: "lost", Drive: storage.DriveID{2}, Voter: true}},
+			},
 			3: {Bounds: rangestate.Bounds(middle, nil), Generation: 1, Replicas: []topology.Replica{
 				{ID: "unborn", Drive: here, Voter: true}, {ID: "moved", Drive: storage.DriveID{3}, Voter: true},
 			}},
@@ -106,9 +110,12 @@ func TestRecoveryThatHasBegunNeedsNoNameForADriveThatMissedASplit(t *testing.T) 
 		Groups: map[topology.GroupID]topology.Group{3: {Replicas: []topology.Replica{{ID: "unborn", Drive: stale, Voter: true}}}},
 	}}
 	r.nodes = map[topology.NodeID]metarpc.Standing{
-		"a": {Ends: map[topology.ReplicaID]multiraft.End{"left": {}}, Groups: []multiraft.GroupStatus{{Group: 3, Replicas: []multiraft.ReplicaStatus{
-			{ID: "left", Drive: newest, Member: true, Voter: true, State: multiraft.ReplicaRunning}, {ID: "unborn", Member: true, Voter: true},
-		}}}},
+		"a": {
+			Ends: map[topology.ReplicaID]multiraft.End{"left": {}},
+			Groups: []multiraft.GroupStatus{{Group: 3, Replicas: []multiraft.ReplicaStatus{
+				{ID: "left", Drive: newest, Member: true, Voter: true, State: multiraft.ReplicaRunning}, {ID: "unborn", Member: true, Voter: true},
+			}}},
+		},
 		"b": {Groups: []multiraft.GroupStatus{{Group: 1, Local: true, Replicas: []multiraft.ReplicaStatus{{ID: "system", Drive: stale}}}}},
 		"c": {Err: context.DeadlineExceeded},
 	}

@@ -46,7 +46,8 @@ type survivors struct {
 	standings func(ctx context.Context) map[topology.NodeID]metarpc.Standing
 	// recover makes a replica its group's only voter; see multiraft.Host.Recover. With an empty ID, the node only learns
 	// which replicas never act again.
-	recover  func(ctx context.Context, node topology.NodeID, g topology.GroupID, id topology.ReplicaID, out []topology.ReplicaID, commands ...[]byte) error
+	recover func(ctx context.Context, node topology.NodeID, g topology.GroupID, id topology.ReplicaID,
+		out []topology.ReplicaID, commands ...[]byte) error
 	driveDir func(topology.Drive) string // names a drive of a single-node store; nil in a cluster
 }
 
@@ -74,7 +75,9 @@ func singleNodeSurvivors(host *multiraft.Host, current func() *topology.Topology
 		standings: func(context.Context) map[topology.NodeID]metarpc.Standing {
 			return map[topology.NodeID]metarpc.Standing{singleNodeID(current()): metarpc.StandingHere(host)}
 		},
-		recover: func(ctx context.Context, _ topology.NodeID, g topology.GroupID, id topology.ReplicaID, out []topology.ReplicaID, commands ...[]byte) error {
+		recover: func(ctx context.Context, _ topology.NodeID, g topology.GroupID, id topology.ReplicaID,
+			out []topology.ReplicaID, commands ...[]byte,
+		) error {
 			return host.Recover(ctx, g, id, out, commands...)
 		},
 		driveDir: driveDir,

@@ -39,7 +39,9 @@ func RecoverStopped(
 	ctx, deadline := withGroupDeadline(ctx)
 	defer deadline.stop()
 	from := singleNodeSurvivors(host, func() *topology.Topology { return s.Topology }, s.DriveDir)
-	from.recover = func(_ context.Context, _ topology.NodeID, g topology.GroupID, id topology.ReplicaID, out []topology.ReplicaID, commands ...[]byte) error {
+	from.recover = func(_ context.Context, _ topology.NodeID, g topology.GroupID, id topology.ReplicaID,
+		out []topology.ReplicaID, commands ...[]byte,
+	) error {
 		host.SetTopology(s.Topology)
 		return host.Overrule(g, id, out, commands...)
 	}

@@ -20,7 +20,14 @@ type Rebuilder interface {
 // placement.Recheck. It adds displaced shards to ref.Missing. If the remaining shards do not suffice, for example
 // because a zone that was down has returned and the stricter rule applies again, it rebuilds the missing ones. changed
 // reports whether a shard was displaced or the chunk was not durable. Error: Unavailable.
-func KeepDurable(ctx context.Context, r Rebuilder, owner storage.Owner, ref *metapb.ChunkRef, was *topology.PG, now *topology.Topology) (changed bool, err error) {
+func KeepDurable(
+	ctx context.Context,
+	r Rebuilder,
+	owner storage.Owner,
+	ref *metapb.ChunkRef,
+	was *topology.PG,
+	now *topology.Topology,
+) (changed bool, err error) {
 	missing, durable, ok := placement.Recheck(was, now, storage.PGID(ref.Pg), ref.Missing)
 	if !ok {
 		return false, errs.Newf(errs.Unavailable, "chunkio.write", string(owner.Key), "placement group %d changed during the write", ref.Pg)

@@ -257,10 +257,20 @@ func withConfig(f func(*Config)) clusterOption { return func(_ *testCluster, cfg
 // newCluster creates counts[i] drives in zone i, and the groups of the given classes.
 func newCluster(t testing.TB, counts []int, classes []storage.StorageClass, options ...clusterOption) *testCluster {
 	c := &testCluster{t: t, drives: map[storage.DriveID]*fakeDrive{}}
-	top := &topology.Topology{Version: 1, Format: topology.FormatNewest, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}}
+	top := &topology.Topology{
+		Version: 1,
+		Format:  topology.FormatNewest,
+		Drives:  map[storage.DriveID]topology.Drive{},
+		PGs:     map[storage.PGID]topology.PG{},
+	}
 	for z, n := range counts {
 		for i := range n {
-			d := topology.Drive{ID: storage.DriveID{byte('a' + z), byte(i + 1)}, Zone: topology.Zone(rune('a' + z)), Path: fmt.Sprint(i), State: topology.DriveActive}
+			d := topology.Drive{
+				ID:    storage.DriveID{byte('a' + z), byte(i + 1)},
+				Zone:  topology.Zone(rune('a' + z)),
+				Path:  fmt.Sprint(i),
+				State: topology.DriveActive,
+			}
 			top.Drives[d.ID] = d
 			c.order = append(c.order, d)
 			c.drives[d.ID] = &fakeDrive{t: t, id: d.ID, shards: map[storage.ShardID]fakeShard{}, removed: map[storage.ChunkRemoval]bool{},

@@ -36,7 +36,10 @@ func (v *view) original(id storage.PGID) *original {
 	if g == nil {
 		return nil
 	}
-	return &original{group: g, leaving: slices.ContainsFunc(g.pg.Drives, func(d storage.DriveID) bool { return placement.IsLeaving(v.topology, d) })}
+	return &original{
+		group:   g,
+		leaving: slices.ContainsFunc(g.pg.Drives, func(d storage.DriveID) bool { return placement.IsLeaving(v.topology, d) }),
+	}
 }
 
 // excludes reports whether the copy must not put the given bytes on a drive of g.

@@ -20,7 +20,14 @@ func rewriteFrom(t *testing.T, from storage.Scheme, freeMB [6]int64) (*testClust
 	var at atomic.Pointer[placement.Spaces]
 	c := newCluster(t, []int{6}, standard, withClock, withSpaces(&at))
 	spaces, n := placement.Spaces{}, from.Shards()
-	old := topology.PG{ID: 999, Class: storage.Standard, Scheme: from, Closed: true, Previous: make([]storage.DriveID, n), DirtySince: make([]storage.Epoch, n)}
+	old := topology.PG{
+		ID:         999,
+		Class:      storage.Standard,
+		Scheme:     from,
+		Closed:     true,
+		Previous:   make([]storage.DriveID, n),
+		DirtySince: make([]storage.Epoch, n),
+	}
 	for i, d := range c.order {
 		if spaces[d.ID] = (placement.Space{Total: 1e9, Free: freeMB[i] * 1e6}); i < n {
 			old.Drives = append(old.Drives, d.ID)

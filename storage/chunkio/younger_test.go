@@ -32,7 +32,15 @@ func TestGroupNotKnownYet(t *testing.T) {
 	newest := c.topology.Load()
 	behind := func() {
 		renewed, now = 0, newest
-		c.topology.Store(&topology.Topology{Version: newest.Version, Format: newest.Format, Drives: newest.Drives, PGs: map[storage.PGID]topology.PG{}, NextPG: storage.PGID(refs[0].Pg)})
+		c.topology.Store(
+			&topology.Topology{
+				Version: newest.Version,
+				Format:  newest.Format,
+				Drives:  newest.Drives,
+				PGs:     map[storage.PGID]topology.PG{},
+				NextPG:  storage.PGID(refs[0].Pg),
+			},
+		)
 	}
 	for name, ask := range map[string]func() error{
 		"read":    func() error { c.mustRead(refs, data, 0, int64(len(data))); return nil },

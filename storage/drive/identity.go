@@ -44,7 +44,7 @@ type Identity struct {
 	Zone    string
 	Path    string // as configured when the drive was formatted
 	Starts  uint64 // start counter (design rule 1); to count a start, write it with WriteIdentity before Open
-	Era     uint64 // the topology.Era that began with the last restore of the store's metadata from a backup, as far as this drive knows; since format 3
+	Era     uint64 // the topology.Era that began with the last restore of a backup, as far as this drive knows; since format 3
 
 	// DataDir is the data directory of the single-node store that has last opened the drive, and DataDirMount the mount point
 	// of its file system. Releases before 0.7.0 drop both.

@@ -22,7 +22,12 @@ type Layer struct {
 // Capacity returns how much data of a class's large objects fits into the free bytes of some drives. The first layer
 // has the scheme of the plan. When drives are used up, the others continue with a narrower scheme, as long as that is
 // as safe. The result assumes that data is distributed perfectly, and it ignores metadata.
-func Capacity(protection topology.Protection, class storage.StorageClass, drives []topology.Drive, free map[storage.DriveID]int64) (layers []Layer) {
+func Capacity(
+	protection topology.Protection,
+	class storage.StorageClass,
+	drives []topology.Drive,
+	free map[storage.DriveID]int64,
+) (layers []Layer) {
 	whole, err := PlanFor(protection, class, drives, false)
 	if err != nil {
 		return nil

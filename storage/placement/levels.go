@@ -131,7 +131,11 @@ func AutoLevel(layout topology.Layout, drives []topology.Drive, sizes map[storag
 				raw += sizes[d.ID]
 			}
 		}
-		if float64(UsableBytes(Capacity(topology.Protection{Store: l, Layout: layout}, storage.Standard, drives, sizes))) >= autoShareMin*float64(raw) {
+		if float64(
+			UsableBytes(Capacity(topology.Protection{Store: l, Layout: layout}, storage.Standard, drives, sizes)),
+		) >= autoShareMin*float64(
+			raw,
+		) {
 			return l
 		}
 	}

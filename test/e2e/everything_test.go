@@ -119,8 +119,14 @@ func (e *everything) objects() {
 			_, err := e.p.client().PutObject(e.t.Context(), &s3.PutObjectInput{Bucket: aws.String(plainBucket), Key: &key, Body: bytes.NewReader(text[:size]), StorageClass: class})
 			e.must(err)
 			if class == types.StorageClassGlacier {
-				_, err := e.p.client().RestoreObject(e.t.Context(), &s3.RestoreObjectInput{Bucket: aws.String(plainBucket), Key: &key,
-					RestoreRequest: &types.RestoreRequest{Days: aws.Int32(36500), GlacierJobParameters: &types.GlacierJobParameters{Tier: types.TierStandard}}})
+				_, err := e.p.client().RestoreObject(e.t.Context(), &s3.RestoreObjectInput{
+					Bucket: aws.String(plainBucket),
+					Key:    &key,
+					RestoreRequest: &types.RestoreRequest{
+						Days:                 aws.Int32(36500),
+						GlacierJobParameters: &types.GlacierJobParameters{Tier: types.TierStandard},
+					},
+				})
 				e.must(err)
 			}
 		}
@@ -420,7 +426,13 @@ func (e *everything) lookSettings(note func(what string, answer any, err error))
 func customerKey() (algorithm, key, keyMD5 *string) {
 	secret := bytes.Repeat([]byte{'k'}, 32)
 	digest := md5.Sum(secret)
-	return aws.String("AES256"), aws.String(base64.StdEncoding.EncodeToString(secret)), aws.String(base64.StdEncoding.EncodeToString(digest[:]))
+	return aws.String(
+			"AES256",
+		), aws.String(
+			base64.StdEncoding.EncodeToString(secret),
+		), aws.String(
+			base64.StdEncoding.EncodeToString(digest[:]),
+		)
 }
 
 // lookVersions reads every version whole.

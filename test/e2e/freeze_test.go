@@ -180,7 +180,8 @@ func (e *everything) bucketWithSettings(kind frozenKind) {
 		ApplyServerSideEncryptionByDefault: &types.ServerSideEncryptionByDefault{SSEAlgorithm: types.ServerSideEncryptionAes256},
 	}
 	_, err = c.PutBucketEncryption(ctx, &s3.PutBucketEncryptionInput{
-		Bucket: bucket, ServerSideEncryptionConfiguration: &types.ServerSideEncryptionConfiguration{Rules: []types.ServerSideEncryptionRule{encrypt}},
+		Bucket:                            bucket,
+		ServerSideEncryptionConfiguration: &types.ServerSideEncryptionConfiguration{Rules: []types.ServerSideEncryptionRule{encrypt}},
 	})
 	e.must(err)
 	_, err = c.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: bucket, Policy: aws.String(`{"Version":"2012-10-17","Statement":[
@@ -212,7 +213,10 @@ func (e *everything) bucketWithSettings(kind frozenKind) {
 	})
 	e.must(err)
 	parts := &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}}}
-	_, err = c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: bucket, Key: key, UploadId: up.UploadId, MultipartUpload: parts})
+	_, err = c.CompleteMultipartUpload(
+		ctx,
+		&s3.CompleteMultipartUploadInput{Bucket: bucket, Key: key, UploadId: up.UploadId, MultipartUpload: parts},
+	)
 	e.must(err)
 }
 

@@ -13,8 +13,12 @@ import (
 // holdsKey reports whether a value of a type contains the bytes of a key itself, and not only their address.
 func holdsKey(t types.Type) bool {
 	switch types.Unalias(t).String() {
-	case module + "/storage/codec/seal.Key", module + "/s3api/kms.secret", module + "/s3api/objects.CustomerKey", module + "/storage/chunkio/crypt.Key",
-		module + "/storage/chunkio/crypt.RecoveryKey", module + "/storage/codec/widegcm.schedule":
+	case module + "/storage/codec/seal.Key",
+		module + "/s3api/kms.secret",
+		module + "/s3api/objects.CustomerKey",
+		module + "/storage/chunkio/crypt.Key",
+		module + "/storage/chunkio/crypt.RecoveryKey",
+		module + "/storage/codec/widegcm.schedule":
 		return true
 	}
 	switch u := t.Underlying().(type) {

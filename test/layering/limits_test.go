@@ -28,7 +28,8 @@ func TestErrorsNameTheirLimit(t *testing.T) {
 			case *ast.BinaryExpr:
 				return !number.MatchString(types.ExprString(n))
 			case *ast.BasicLit:
-				if f.pkg.rel() != "s3api/wire/s3err" && strings.Contains(n.Value, " ") && complaint.MatchString(n.Value) && !number.MatchString(n.Value) {
+				if f.pkg.rel() != "s3api/wire/s3err" && strings.Contains(n.Value, " ") && complaint.MatchString(n.Value) &&
+					!number.MatchString(n.Value) {
 					t.Errorf("%s: %s names no limit: add the number", f.pos(n), n.Value)
 				}
 			}

@@ -40,8 +40,10 @@ func once() map[string]map[string]string {
 			"cmd/cairn/cli/inventory.go":      "a file that the user asked for, which can be made again",
 			"cmd/cairn/cli/salvage.go":        "a file that the user asked for, which can be made again",
 		},
-		"aside.Free":       {"server/recovery/asidefree.go": "only an operator deletes what was set aside, after the replicas were verified"},
-		"topology.TimeOf":  {"cluster/raft/multiraft/sure.go": "the store's time: whatever deletes or expires takes a topology.Time, and no clock can make one"},
+		"aside.Free": {"server/recovery/asidefree.go": "only an operator deletes what was set aside, after the replicas were verified"},
+		"topology.TimeOf": {
+			"cluster/raft/multiraft/sure.go": "the store's time: whatever deletes or expires takes a topology.Time, and no clock can make one",
+		},
 		"Credentials.Find": {"s3api/authenticate.go": "identify, for every kind of signature"},
 		"cfg.Accounts":     {"s3api/authenticate.go": "identify, for every kind of signature"},
 		"policy.Decide": {

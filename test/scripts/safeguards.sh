@@ -68,7 +68,7 @@ without 'S10 a store without its keys is not healthy' test/integration/secrets T
   'len(r.Faults) == 0 && ' ''
 
 without 'S11 two drives have two copies of the metadata' test/integration/background TestTwoDrivesLoseOne $c/replicas_pair.go \
-  'return f >= topology.Format3' 'return false'
+  'if rm.paired {' 'if true {'
 
 without 'S12 an object gets the encryption of the new bucket' test/store TestRequestBelongsToOneBucket s3api/objects/put.go \
   's.encrypt(ctx, acct, &b, in.Key, in.Encryption)' 's.encrypt(ctx, acct, &b, in.Key, in.Encryption); if small != nil { enc, seal = nil, nil }'

@@ -79,7 +79,17 @@ func elsewhere(t *testing.T, c *core.Core) *objects.Store {
 		Self: "gateway", Host: nothing{}, Topology: c.Controller.Topology,
 		Conn: func(topology.NodeID) (grpc.ClientConnInterface, error) { return cc, nil },
 	})
-	meta := metaclient.New(router, metaclient.Config{Staged: c.Chunks, Elsewhere: router, Topology: c.Controller.Topology, Now: time.Now, Time: c.Groups.Time, Rand: rand.Reader})
+	meta := metaclient.New(
+		router,
+		metaclient.Config{
+			Staged:    c.Chunks,
+			Elsewhere: router,
+			Topology:  c.Controller.Topology,
+			Now:       time.Now,
+			Time:      c.Groups.Time,
+			Rand:      rand.Reader,
+		},
+	)
 	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins})
 }
 

@@ -54,8 +54,14 @@ func TestRequestBelongsToOneBucket(t *testing.T) {
 					testkit.Must(t, e.Objects.CreateBucket(ctx, acct, "plain", objects.BucketOptions{Region: "us-east-1", Encrypted: true}))
 				}
 				s := objects.New(objects.Config{
-					Meta:   metaclient.New(swap, metaclient.Config{Staged: e.Chunks, Topology: e.Controller.Topology, Now: time.Now, Rand: rand.Reader, RetryMin: time.Millisecond}),
-					Chunks: e.Bodies, Crypt: e.Crypt, Keys: e.keys, Pins: e.Pins,
+					Meta: metaclient.New(
+						swap,
+						metaclient.Config{Staged: e.Chunks, Topology: e.Controller.Topology, Now: time.Now, Rand: rand.Reader, RetryMin: time.Millisecond},
+					),
+					Chunks: e.Bodies,
+					Crypt:  e.Crypt,
+					Keys:   e.keys,
+					Pins:   e.Pins,
 				})
 				err := s.Authorize(ctx, acct, "plain", "k") // caches the bucket, as on a gateway that serves many requests
 				testkit.Must(t, err)

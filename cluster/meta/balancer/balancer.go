@@ -127,7 +127,8 @@ func (b *Balancer) Step(ctx context.Context) (done int64, more bool, err error) 
 	t, groups := b.cfg.Placer.Topology(), b.cfg.Host.Status()
 	b.measure(t, groups)
 	b.takeSurvey(ctx, t, groups)
-	if b.cfg.Threshold <= 0 || !slices.ContainsFunc(groups, func(g multiraft.GroupStatus) bool { return g.Group == topology.SystemGroup && g.Local }) {
+	if b.cfg.Threshold <= 0 ||
+		!slices.ContainsFunc(groups, func(g multiraft.GroupStatus) bool { return g.Group == topology.SystemGroup && g.Local }) {
 		clear(b.history)
 		return 0, false, nil
 	}

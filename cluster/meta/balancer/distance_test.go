@@ -91,7 +91,16 @@ func TestDistanceMovesNoLeaderBackAndForth(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		far := []topology.NodeID{"a"}
 		w := spreadOut(far, nil, true)
-		if first, second := w.ChooseLeader(topology.SystemGroup, 1, "a"), w.ChooseLeader(topology.SystemGroup, 3, "a"); first == "a" || second != "a" {
+		if first, second := w.ChooseLeader(
+			topology.SystemGroup,
+			1,
+			"a",
+		), w.ChooseLeader(
+			topology.SystemGroup,
+			3,
+			"a",
+		); first == "a" ||
+			second != "a" {
 			t.Errorf("the choices are %s and %s, want the group to leave once, and to stay when it returns", first, second)
 		}
 	})

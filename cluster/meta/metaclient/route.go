@@ -111,7 +111,11 @@ func groupOf(row *metapb.SysGroup) topology.Group {
 	pos := func(p *metapb.PosPB) topology.Pos {
 		return topology.Pos{Bucket: storage.BucketID(p.GetBucket()), Key: storage.Key(p.GetKey())}
 	}
-	g := topology.Group{ID: topology.GroupID(row.Id), Generation: row.Generation, Bounds: topology.Bounds{Start: pos(row.Start), End: pos(row.End)}}
+	g := topology.Group{
+		ID:         topology.GroupID(row.Id),
+		Generation: row.Generation,
+		Bounds:     topology.Bounds{Start: pos(row.Start), End: pos(row.End)},
+	}
 	for _, r := range row.Replicas {
 		m := topology.Replica{ID: topology.ReplicaID(r.GetId()), Voter: r.GetVoter()}
 		copy(m.Drive[:], r.GetDrive())
@@ -178,21 +182,28 @@ func (c *Client) follow(group func() (topology.GroupID, error), try func(topolog
 // bounds at that time, which ReadFrom then returns. If at is not within these bounds, ReadFrom calls fn again in the
 // correct range. The same rules as in Read apply to fn. If the leader is in this process, all calls in fn see the same
 // point in time.
-func (c *Client) ReadFrom(ctx context.Context, at topology.Pos, fn func(rangestate.Reader) (topology.Bounds, error)) (bounds topology.Bounds, err error) {
+func (c *Client) ReadFrom(
+	ctx context.Context,
+	at topology.Pos,
+	fn func(rangestate.Reader) (topology.Bounds, error),
+) (bounds topology.Bounds, err error) {
 	long := ctx
 	err = c.retry(ctx, func(ctx context.Context) error {
-		return c.follow(func() (topology.GroupID, error) { return c.GroupOf(at.Bucket, at.Key) }, func(g topology.GroupID) ([]*metapb.SysGroup, error) {
-			err := c.readRange(ctx, long, g, at, true, func(r rangestate.Reader) (err error) {
-				if bounds, err = fn(r); err == nil && !bounds.Contains(at) {
-					// Any query for a key reports where the key has moved.
-					if _, err = r.VersionBySeq(at.Bucket, at.Key, 0); errs.Is(err, errs.NotFound) {
-						err = errs.New(errs.Unavailable, "route", "", "the range's bounds changed while it was read")
+		return c.follow(
+			func() (topology.GroupID, error) { return c.GroupOf(at.Bucket, at.Key) },
+			func(g topology.GroupID) ([]*metapb.SysGroup, error) {
+				err := c.readRange(ctx, long, g, at, true, func(r rangestate.Reader) (err error) {
+					if bounds, err = fn(r); err == nil && !bounds.Contains(at) {
+						// Any query for a key reports where the key has moved.
+						if _, err = r.VersionBySeq(at.Bucket, at.Key, 0); errs.Is(err, errs.NotFound) {
+							err = errs.New(errs.Unavailable, "route", "", "the range's bounds changed while it was read")
+						}
 					}
-				}
-				return err
-			})
-			return rangestate.Elsewhere(err), err
-		})
+					return err
+				})
+				return rangestate.Elsewhere(err), err
+			},
+		)
 	})
 	return bounds, err
 }

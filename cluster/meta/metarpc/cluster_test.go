@@ -127,7 +127,12 @@ func TestReadAfterWriteEverywhere(t *testing.T) {
 				lead := c.leaderOf(topology.FirstRange)
 				next := slices.IndexFunc(c.all, func(a *node) bool { return a != lead })
 				from := c.all[i%5]
-				if err := from.router.TransferLeader(t.Context(), topology.FirstRange, replicaOn(topology.FirstRange, next).ID); err != nil && !errs.Is(err, errs.Unavailable) {
+				if err := from.router.TransferLeader(
+					t.Context(),
+					topology.FirstRange,
+					replicaOn(topology.FirstRange, next).ID,
+				); err != nil &&
+					!errs.Is(err, errs.Unavailable) {
 					t.Fatalf("transfer asked by %s: %v", from.id, err)
 				}
 			}
@@ -655,7 +660,12 @@ func TestRefused(t *testing.T) {
 		topo.Nodes[gateway.id] = topology.Node{ID: gateway.id, State: topology.NodeRemoved}
 		*c.topo = topo
 		// A client of the node's gateway gets status 503 and not 403.
-		if _, err := gateway.router.Propose(t.Context(), topology.FirstRange, nil); !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "removed") {
+		if _, err := gateway.router.Propose(
+			t.Context(),
+			topology.FirstRange,
+			nil,
+		); !errs.Is(err, errs.Unavailable) ||
+			!strings.Contains(err.Error(), "removed") {
 			t.Errorf("a removed node's command: %v", err)
 		}
 		if _, err := gateway.do("key", putOp("key", 1, "")); !errs.Is(err, errs.Unavailable) {
@@ -664,7 +674,13 @@ func TestRefused(t *testing.T) {
 		if _, err := gateway.get("key"); !errs.Is(err, errs.Unavailable) {
 			t.Errorf("a removed node's question: %v", err)
 		}
-		srv := &Server{cfg: ServerConfig{Topology: func() *topology.Topology { return c.topo }, Caller: func(context.Context) (topology.NodeID, error) { return "n0", nil }}, calls: make(chan struct{}, 1)}
+		srv := &Server{
+			cfg: ServerConfig{
+				Topology: func() *topology.Topology { return c.topo },
+				Caller:   func(context.Context) (topology.NodeID, error) { return "n0", nil },
+			},
+			calls: make(chan struct{}, 1),
+		}
 		done, err := srv.admit(t.Context(), srv.calls)
 		if err != nil {
 			t.Fatal(err)

@@ -72,8 +72,13 @@ const testStoreID = "0123456789abcdef0123456789abcdef"
 
 func newTopology(n, voters int) *topology.Topology {
 	t := &topology.Topology{
-		Version: 1, Format: topology.FormatNewest, StoreID: testStoreID, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{},
-		Groups: map[topology.GroupID]topology.Group{}, Nodes: map[topology.NodeID]topology.Node{},
+		Version: 1,
+		Format:  topology.FormatNewest,
+		StoreID: testStoreID,
+		Drives:  map[storage.DriveID]topology.Drive{},
+		PGs:     map[storage.PGID]topology.PG{},
+		Groups:  map[topology.GroupID]topology.Group{},
+		Nodes:   map[topology.NodeID]topology.Node{},
 	}
 	sys, first := topology.Group{ID: topology.SystemGroup}, topology.Group{ID: topology.FirstRange}
 	for i := range n {
@@ -86,7 +91,15 @@ func newTopology(n, voters int) *topology.Topology {
 		}
 	}
 	t.Groups[sys.ID], t.Groups[first.ID] = sys, first
-	t.PGs[1] = topology.PG{ID: 1, Scheme: storage.Scheme{K: 1}, Class: "STANDARD", Epoch: 1, Drives: []storage.DriveID{driveID(0)}, Previous: make([]storage.DriveID, 1), DirtySince: make([]storage.Epoch, 1)}
+	t.PGs[1] = topology.PG{
+		ID:         1,
+		Scheme:     storage.Scheme{K: 1},
+		Class:      "STANDARD",
+		Epoch:      1,
+		Drives:     []storage.DriveID{driveID(0)},
+		Previous:   make([]storage.DriveID, 1),
+		DirtySince: make([]storage.Epoch, 1),
+	}
 	return t
 }
 

@@ -45,7 +45,14 @@ func (c *nodes) newReal(i int, net *memnet.Network) *node {
 	}
 	storeID := func() string { return testStoreID }
 	host := net.Host(netsim.Place{Node: id, Zone: zone})
-	client := rpc.NewClient(rpc.ClientConfig{Self: id, StoreID: storeID, Dial: host.Dial, Addresses: func(n topology.NodeID) []string { return []string{string(n) + ":9002"} }})
+	client := rpc.NewClient(
+		rpc.ClientConfig{
+			Self:      id,
+			StoreID:   storeID,
+			Dial:      host.Dial,
+			Addresses: func(n topology.NodeID) []string { return []string{string(n) + ":9002"} },
+		},
+	)
 	server := rpc.NewServer(rpc.ServerConfig{Self: id, StoreID: storeID})
 	trans, err := raftrpc.New(raftrpc.Config{Self: id, Conn: client.Conn, Resolve: resolve, Caller: rpc.Caller})
 	testkit.Must(t, err)

@@ -377,7 +377,9 @@ func TestAck(t *testing.T) {
 		t.Error(c)
 	}
 	dead := got(s.view().DeadEvents("q", 0, 10))
-	if len(dead) != 1 || dead[0].Seq != seq(2) || !proto.Equal(dead[0].Row.Event, all[2].Row) || dead[0].Row.AtMs != s.now || dead[0].Row.Error != strings.Repeat("x", 1023) || !utf8.ValidString(dead[0].Row.Error) {
+	if len(dead) != 1 || dead[0].Seq != seq(2) || !proto.Equal(dead[0].Row.Event, all[2].Row) || dead[0].Row.AtMs != s.now ||
+		dead[0].Row.Error != strings.Repeat("x", 1023) ||
+		!utf8.ValidString(dead[0].Row.Error) {
 		t.Error(dead)
 	}
 	if d := got(s.view().DeadEvents("q", seq(2), 10)); len(d) != 0 {

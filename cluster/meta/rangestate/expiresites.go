@@ -133,7 +133,8 @@ func overrules(version, tomb *metapb.ObjectRow) bool {
 
 // mergeTombstones keeps the stronger of two tombstones of a version: that of a client, or else the later expiry.
 func (m *Machine) mergeTombstones(bucket uint64, key []byte, have, row *metapb.ObjectRow) (*metapb.RangeResult, error) {
-	if s := row.GetSync(); m.format < topology.Format4 || have.GetSync().GetExpiry() == nil || s.GetExpiry() != nil && s.RemovedAt <= have.Sync.RemovedAt {
+	if s := row.GetSync(); m.format < topology.Format4 || have.GetSync().GetExpiry() == nil ||
+		s.GetExpiry() != nil && s.RemovedAt <= have.Sync.RemovedAt {
 		return replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN), nil
 	}
 	syncOf(row).Replica = true

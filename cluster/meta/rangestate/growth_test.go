@@ -99,9 +99,16 @@ func TestGrowth(t *testing.T) {
 func TestGrowthOfEveryCommand(t *testing.T) {
 	s := newStore(t)
 	grows := map[string]topology.Growth{ // the others remove data, or other work depends on them
-		"put_object": topology.GrowthLarge, "create_upload": topology.GrowthLarge, "put_part": topology.GrowthLarge, "complete_upload": topology.GrowthLarge,
-		"update_version": topology.GrowthSmall, "put_replica": topology.GrowthLarge, "walked": topology.GrowthSmall, "order_by_date": topology.GrowthSmall,
-		"import": topology.GrowthLarge, "amend_import": topology.GrowthLarge,
+		"put_object":      topology.GrowthLarge,
+		"create_upload":   topology.GrowthLarge,
+		"put_part":        topology.GrowthLarge,
+		"complete_upload": topology.GrowthLarge,
+		"update_version":  topology.GrowthSmall,
+		"put_replica":     topology.GrowthLarge,
+		"walked":          topology.GrowthSmall,
+		"order_by_date":   topology.GrowthSmall,
+		"import":          topology.GrowthLarge,
+		"amend_import":    topology.GrowthLarge,
 	}
 	ops := (&metapb.RangeCommand{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
 	for i := range ops.Len() {

@@ -45,7 +45,8 @@ func deletesAtHome(b *metapb.BucketRow) bool {
 // returned.
 func (m *Machine) liveForReplica(bucket uint64) (*metapb.BucketRow, *metapb.RangeResult, error) {
 	b, refused, err := m.live(bucket)
-	if refused == nil && err == nil && m.format >= topology.Format4 && m.mirrored != 0 && (m.mirrored != bucket || b.GetHome().GetStore() == "") {
+	if refused == nil && err == nil && m.format >= topology.Format4 && m.mirrored != 0 &&
+		(m.mirrored != bucket || b.GetHome().GetStore() == "") {
 		refused = refuse(errs.InvalidState, "the bucket no longer replicates with the whole store")
 	}
 	return b, refused, err

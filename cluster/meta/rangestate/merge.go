@@ -179,7 +179,8 @@ func (m *Machine) frozenRight(op *metapb.MergeOp) (*metapb.RangeDescriptor, erro
 	if _, err := m.get(appendGroup(nil, topology.GroupID(op.Right), subDescriptor), d); err != nil {
 		return nil, err
 	}
-	if f := d.Frozen; d.Generation != op.RightGeneration || f.GetInto() != uint64(m.group) || f.IntoGeneration != op.Generation || !proto.Equal(d.Start, m.desc.End) {
+	if f := d.Frozen; d.Generation != op.RightGeneration || f.GetInto() != uint64(m.group) || f.IntoGeneration != op.Generation ||
+		!proto.Equal(d.Start, m.desc.End) {
 		return nil, errs.Newf(errs.Corrupt, "rangestate.merge", fmt.Sprintf("group %d", m.group), "this drive does not have the frozen rows of group %d", op.Right)
 	}
 	return d, nil
@@ -197,7 +198,8 @@ func PlanMerge(r pebble.Reader, left topology.GroupID, m topology.Merge) (*metap
 	switch {
 	case err != nil:
 		return nil, err
-	case l.End == nil || l.Frozen != nil || l.Generation != m.Generation || right.Generation != m.RightGeneration || !proto.Equal(l.End, right.Start):
+	case l.End == nil || l.Frozen != nil || l.Generation != m.Generation || right.Generation != m.RightGeneration ||
+		!proto.Equal(l.End, right.Start):
 		return nil, errs.Newf(errs.Conflict, "rangestate.merge", "", "ranges %d and %d have changed, or are not on the same drives", left, m.Right)
 	}
 	op := &metapb.MergeOp{Generation: m.Generation, Right: uint64(m.Right), RightGeneration: m.RightGeneration}

@@ -102,10 +102,14 @@ func TestMergeTakesRowsOver(t *testing.T) {
 	f.sound(t)
 
 	v := f.view()
-	if d := v.Descriptor(); string(d.End.Key) != "t" || d.Absorbed != uint64(right) || v.Seq() < seq || v.TimeMS() != now || !proto.Equal(f.sum(), sum) {
+	if d := v.Descriptor(); string(d.End.Key) != "t" || d.Absorbed != uint64(right) || v.Seq() < seq || v.TimeMS() != now ||
+		!proto.Equal(f.sum(), sum) {
 		t.Errorf("%v at %d, %d with %v; before: %d, %d with %v", d, v.Seq(), v.TimeMS(), f.sum(), seq, now, sum)
 	}
-	if moved := got(v.Garbage(seen[0].Seq, seen[0].N, 100)); len(moved) != 4 || !proto.Equal(moved[0].Row.Chunks[0], old[0].Row.Data.Chunks[0]) {
+	if moved := got(
+		v.Garbage(seen[0].Seq, seen[0].N, 100),
+	); len(moved) != 4 ||
+		!proto.Equal(moved[0].Row.Chunks[0], old[0].Row.Data.Chunks[0]) {
 		t.Errorf("a collector that continues finds %v", moved)
 	}
 	if again := f.in(testGroup, repeat); !proto.Equal(again, first) {

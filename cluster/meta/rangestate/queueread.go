@@ -17,7 +17,14 @@ import (
 var errNoQueue = errors.New("a destination of the bucket's replication rules has no queue")
 
 // eachEntry calls fn for the entries of a queue from a sequence on, until it returns false.
-func eachEntry(r pebble.Reader, group topology.GroupID, id queueID, sub byte, from uint64, fn func(seq uint64, e *metapb.QueueEntry) bool) error {
+func eachEntry(
+	r pebble.Reader,
+	group topology.GroupID,
+	id queueID,
+	sub byte,
+	from uint64,
+	fn func(seq uint64, e *metapb.QueueEntry) bool,
+) error {
 	start := id.entryKey(nil, group, sub, from)
 	return iterate(r, start, prefixEnd(id.key(nil, group, sub)), func(raw []byte, value func() ([]byte, error)) (bool, error) {
 		if len(raw) != len(start) {
@@ -32,7 +39,13 @@ func eachEntry(r pebble.Reader, group topology.GroupID, id queueID, sub byte, fr
 }
 
 // firstEntry returns the first waiting or failed entry from a sequence on, or nil.
-func firstEntry(r pebble.Reader, group topology.GroupID, id queueID, sub byte, from uint64) (seq uint64, first *metapb.QueueEntry, err error) {
+func firstEntry(
+	r pebble.Reader,
+	group topology.GroupID,
+	id queueID,
+	sub byte,
+	from uint64,
+) (seq uint64, first *metapb.QueueEntry, err error) {
 	err = eachEntry(r, group, id, sub, from, func(s uint64, e *metapb.QueueEntry) bool {
 		seq, first = s, e
 		return false
@@ -140,7 +153,14 @@ func (v *View) Entries(q *metapb.EntriesQuery) (*metapb.EntriesPage, error) {
 
 // sendStatus derives from the queues whether a version has arrived at all destinations that select it. No row records
 // that, so sending writes nothing but the queue. r need not be a snapshot, but row must have been read before.
-func sendStatus(r pebble.Reader, group topology.GroupID, b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, queue func(queueID) (*metapb.QueueRow, error)) (status metapb.ReplicationStatus, err error) {
+func sendStatus(
+	r pebble.Reader,
+	group topology.GroupID,
+	b *metapb.BucketRow,
+	key []byte,
+	row *metapb.ObjectRow,
+	queue func(queueID) (*metapb.QueueRow, error),
+) (status metapb.ReplicationStatus, err error) {
 	for _, destination := range replication.Destinations(b.GetReplication()) {
 		rule := replication.RuleFor(b.Replication, destination, key, row)
 		if rule == nil {
@@ -164,7 +184,14 @@ func sendStatus(r pebble.Reader, group topology.GroupID, b *metapb.BucketRow, ke
 }
 
 // queuedStatus returns PENDING or FAILED if the queue has an entry for the last change of a version.
-func queuedStatus(r pebble.Reader, group topology.GroupID, id queueID, q *metapb.QueueRow, key []byte, row *metapb.ObjectRow) (metapb.ReplicationStatus, error) {
+func queuedStatus(
+	r pebble.Reader,
+	group topology.GroupID,
+	id queueID,
+	q *metapb.QueueRow,
+	key []byte,
+	row *metapb.ObjectRow,
+) (metapb.ReplicationStatus, error) {
 	status, err := entryStatus(r, group, id, q, row.GetSync().GetChange())
 	if err != nil || status != metapb.ReplicationStatus_NOT_REPLICATED {
 		return status, err

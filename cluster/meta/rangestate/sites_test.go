@@ -106,7 +106,11 @@ func (s *mSite) configure(change func(*metapb.BucketRow), to ...*mSite) {
 func (s *mSite) rows() (all []*metapb.KeyedRow) {
 	s.t.Helper()
 	for after := (*metapb.VersionPos)(nil); ; {
-		page, err := s.viewOf(s.route(topology.Pos{Bucket: 1, Key: storage.Key(after.GetKey())})).Versions(&metapb.VersionsQuery{Bucket: 1, After: after, Limit: 50})
+		page, err := s.viewOf(
+			s.route(topology.Pos{Bucket: 1, Key: storage.Key(after.GetKey())}),
+		).Versions(
+			&metapb.VersionsQuery{Bucket: 1, After: after, Limit: 50},
+		)
 		testkit.Must(s.t, err)
 		switch all = append(all, page.Rows...); {
 		case page.More:

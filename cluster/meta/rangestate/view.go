@@ -72,7 +72,9 @@ func (v *View) Descriptor() *metapb.RangeDescriptor { return proto.CloneOf(v.con
 
 // Bounds returns the range's bounds.
 func (v *View) Bounds() topology.Bounds {
-	b := topology.Bounds{Start: topology.Pos{Bucket: storage.BucketID(v.config.bounds.startBucket), Key: storage.Key(v.config.bounds.startKey)}}
+	b := topology.Bounds{
+		Start: topology.Pos{Bucket: storage.BucketID(v.config.bounds.startBucket), Key: storage.Key(v.config.bounds.startKey)},
+	}
 	if !v.config.bounds.unbounded {
 		b.End = topology.Pos{Bucket: storage.BucketID(v.config.bounds.endBucket), Key: storage.Key(v.config.bounds.endKey)}
 	}

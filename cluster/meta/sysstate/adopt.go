@@ -15,7 +15,13 @@ func (t *tx) firstNode(op *metapb.FirstNodeOp) error {
 		return err
 	}
 	if t.store.StoreFormat < uint32(topology.Format2) {
-		return refuse(errs.Conflict, "the store has format %d still, and becomes a cluster from format %d on: start it as before, run 'cairn cluster finalize', then try again", max(t.store.StoreFormat, 1), topology.Format2)
+		return refuse(
+			errs.Conflict,
+			"the store has format %d still, and becomes a cluster from format %d on: "+
+				"start it as before, run 'cairn cluster finalize', then try again",
+			max(t.store.StoreFormat, 1),
+			topology.Format2,
+		)
 	}
 	for _, g := range op.Targets {
 		if detail := checkTarget(g); detail != "" {

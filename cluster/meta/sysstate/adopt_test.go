@@ -80,7 +80,11 @@ func TestFirstNodeNeedsFormat(t *testing.T) {
 	first := &metapb.FirstNodeOp{Node: &metapb.SysNode{Id: "a1", Zone: "a"}}
 	s.refused(errs.Conflict, first)
 	raise := command(99, first)
-	raise.Version, raise.Op = uint32(topology.Format2), &metapb.SysCommand_RaiseFormat{RaiseFormat: &metapb.RaiseFormatOp{Format: uint32(topology.Format2)}}
+	raise.Version, raise.Op = uint32(
+		topology.Format2,
+	), &metapb.SysCommand_RaiseFormat{
+		RaiseFormat: &metapb.RaiseFormatOp{Format: uint32(topology.Format2)},
+	}
 	if res := s.apply(raise); !res.Ok {
 		t.Fatal(res.Detail)
 	}

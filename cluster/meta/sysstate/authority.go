@@ -22,7 +22,13 @@ func (t *tx) authority() (*metapb.SysCA, error) {
 	case !ok:
 		return nil, refuse(errs.InvalidRequest, "this cluster has no certificate authority")
 	case t.store.StoreFormat < uint32(topology.Format2):
-		return nil, refuse(errs.Conflict, "the store has format %d still, and its certificate authority can be replaced from format %d on: 'cairn cluster finalize', then try again", max(t.store.StoreFormat, 1), topology.Format2)
+		return nil, refuse(
+			errs.Conflict,
+			"the store has format %d still, and its certificate authority can be replaced from format %d on: "+
+				"'cairn cluster finalize', then try again",
+			max(t.store.StoreFormat, 1),
+			topology.Format2,
+		)
 	}
 	return cur, nil
 }

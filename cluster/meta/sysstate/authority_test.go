@@ -46,7 +46,8 @@ func TestRotateCA(t *testing.T) {
 	before := s.topology().Version
 	s.ok(rotate)
 	a := s.topology().Authority
-	if a == nil || string(a.Certificate) != "cert 2" || !slices.Equal(a.Waiting, []topology.NodeID{"n1", "n2", "n3"}) || a.OnlyRenews || s.topology().Version == before {
+	if a == nil || string(a.Certificate) != "cert 2" || !slices.Equal(a.Waiting, []topology.NodeID{"n1", "n2", "n3"}) || a.OnlyRenews ||
+		s.topology().Version == before {
 		t.Fatalf("%+v", a)
 	}
 	s.refused(errs.AccessDenied, &metapb.AddNodeOp{Token: unused, Node: joining("n4", "zone-1", "k")})

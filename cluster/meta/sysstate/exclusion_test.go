@@ -26,7 +26,8 @@ func TestExcludedNodeStaysDownUntilItIsReadmitted(t *testing.T) {
 		cmd.Version = uint32(format)
 		return s.apply(cmd).Ok
 	}
-	if v := current().Version; exclude(topology.Format4, v, "n2") || exclude(topology.Format5, v+1, "n2") || exclude(topology.Format5, v, "n1", "n2") {
+	if v := current().Version; exclude(topology.Format4, v, "n2") || exclude(topology.Format5, v+1, "n2") ||
+		exclude(topology.Format5, v, "n1", "n2") {
 		t.Fatal("an exclusion with an old format, another current or two zones succeeded, want a rejection")
 	}
 	start := &metapb.NodeStartedOp{Node: "n2", Zone: "zone-2", Incarnation: bytes16(2), Addresses: []string{"new:1"}}

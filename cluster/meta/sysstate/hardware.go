@@ -85,5 +85,10 @@ func hardwareToRow(h topology.Hardware) *metapb.SysHardware {
 }
 
 func hardwareFromRow(h *metapb.SysHardware) topology.Hardware {
-	return topology.Hardware{Machine: h.GetMachine(), Boot: h.GetBoot(), Disks: topology.Disks(h.GetDisks()), DataDir: topology.Disks(h.GetDataDir())}
+	return topology.Hardware{
+		Machine: h.GetMachine(),
+		Boot:    h.GetBoot(),
+		Disks:   topology.Disks(h.GetDisks()),
+		DataDir: topology.Disks(h.GetDataDir()),
+	}
 }

@@ -38,7 +38,8 @@ func (t *tx) removeDrives(mine map[string]*metapb.SysDrive, idle []uint32, where
 	}
 	for _, d := range mine {
 		d.State, d.DownSinceMs = uint32(topology.DriveRemoved), 0
-		d.Leaving = d.Leaving || t.cmd.Version >= uint32(topology.Format2) // from then on, this shows that the drive was removed and never returns
+		d.Leaving = d.Leaving ||
+			t.cmd.Version >= uint32(topology.Format2) // from then on, this shows that the drive was removed and never returns
 		if err := put(t.b, driveKey(d.Id), d); err != nil {
 			return err
 		}

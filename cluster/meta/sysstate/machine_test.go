@@ -322,7 +322,8 @@ func TestReplaceDrive(t *testing.T) {
 	s.ok(&metapb.SetDriveStateOp{Drive: did(2), State: down})
 	s.ok(&metapb.ReplaceDriveOp{Old: did(2), New: fresh})
 	top := s.topology()
-	if top.Drives[storage.DriveID(did(2))].State != topology.DriveRemoved || top.Drives[storage.DriveID(did(7))].State != topology.DriveActive {
+	if top.Drives[storage.DriveID(did(2))].State != topology.DriveRemoved ||
+		top.Drives[storage.DriveID(did(7))].State != topology.DriveActive {
 		t.Fatalf("%+v", top.Drives)
 	}
 	if pg := top.PGs[1]; pg.Epoch != 3 || pg.DirtySince[1] != 1 || pg.Drives[1] != storage.DriveID(did(7)) {
@@ -361,7 +362,8 @@ func TestReplacedDriveReturns(t *testing.T) {
 	s.ok(&metapb.DriveStartedOp{Drive: did(2), Starts: 5})
 	s.ok(&metapb.SetDriveStateOp{Drive: did(2), State: up})
 	s.ok(&metapb.ReturnDriveOp{Drive: did(7), Path: "zone-2/drive-8"}) // into its own slot, without positions in groups
-	if top := s.topology(); top.Drives[storage.DriveID(did(7))].State != topology.DriveDown || top.PGs[1].Drives[1] != storage.DriveID(did(2)) {
+	if top := s.topology(); top.Drives[storage.DriveID(did(7))].State != topology.DriveDown ||
+		top.PGs[1].Drives[1] != storage.DriveID(did(2)) {
 		t.Fatalf("%+v", top)
 	}
 }
@@ -606,10 +608,16 @@ func TestBucketConfiguration(t *testing.T) {
 	// The same applies to a public access block and to ownership controls.
 	before = config()
 	block := &metapb.PublicAccessBlock{BlockPublicAcls: true, RestrictPublicBuckets: true}
-	if b = s.ok(&metapb.SetBucketConfigOp{Bucket: 1, PublicAccessBlock: &metapb.SetPublicAccessBlock{Block: block}}).Bucket; !proto.Equal(b.PublicAccessBlock, block) || b.Generation != 5 || config() != before+1 {
+	if b = s.ok(
+		&metapb.SetBucketConfigOp{Bucket: 1, PublicAccessBlock: &metapb.SetPublicAccessBlock{Block: block}},
+	).Bucket; !proto.Equal(b.PublicAccessBlock, block) || b.Generation != 5 ||
+		config() != before+1 {
 		t.Fatal(b)
 	}
-	if b = s.ok(&metapb.SetBucketConfigOp{Bucket: 1, OwnershipControls: &metapb.SetOwnershipControls{Deleted: true}}).Bucket; !b.NoOwnershipControls || !proto.Equal(b.PublicAccessBlock, block) || b.Generation != 5 || config() != before+2 {
+	if b = s.ok(
+		&metapb.SetBucketConfigOp{Bucket: 1, OwnershipControls: &metapb.SetOwnershipControls{Deleted: true}},
+	).Bucket; !b.NoOwnershipControls || !proto.Equal(b.PublicAccessBlock, block) || b.Generation != 5 ||
+		config() != before+2 {
 		t.Fatal(b)
 	}
 	if b = s.ok(&metapb.SetBucketConfigOp{Bucket: 1, PublicAccessBlock: &metapb.SetPublicAccessBlock{}}).Bucket; b.PublicAccessBlock != nil || !b.NoOwnershipControls {
@@ -656,7 +664,11 @@ func TestBucketConfiguration(t *testing.T) {
 			t.Fatalf("%v, %v, want %d", page, err, len(want))
 		}
 		for i, w := range want {
-			if row, err := BucketByID(s.db, storage.BucketID(page[i].Id)); err != nil || !proto.Equal(row, page[i]) || !proto.Equal(row.Lifecycle, w) {
+			if row, err := BucketByID(
+				s.db,
+				storage.BucketID(page[i].Id),
+			); err != nil || !proto.Equal(row, page[i]) ||
+				!proto.Equal(row.Lifecycle, w) {
 				t.Fatalf("%v, %v, want %v", page[i], err, w)
 			}
 		}
@@ -1257,7 +1269,10 @@ func compare(t *testing.T, s *sim, m *model) {
 			if len(got.Tags) > 0 {
 				tags = got.Tags[0].Value
 			}
-			if got.Generation != b.generation || got.Versioning != b.versioning || got.ObjectLock != (b.lock != nil) || tags != b.tags || !proto.Equal(got.PublicAccessBlock, b.block) || got.NoOwnershipControls != b.disowned || !proto.Equal(got.Lifecycle, b.rules) ||
+			if got.Generation != b.generation || got.Versioning != b.versioning || got.ObjectLock != (b.lock != nil) || tags != b.tags ||
+				!proto.Equal(got.PublicAccessBlock, b.block) ||
+				got.NoOwnershipControls != b.disowned ||
+				!proto.Equal(got.Lifecycle, b.rules) ||
 				b.lock != nil && !proto.Equal(b.lock, got.DefaultLock) {
 				t.Fatalf("%v, want %+v", got, b)
 			}

@@ -228,7 +228,8 @@ func (t *tx) nodeStarted(op *metapb.NodeStartedOp) error {
 	if err := checkAddresses(n.Id, op.Addresses); err != nil {
 		return err
 	}
-	if n.State == uint32(topology.NodeActive) && bytes.Equal(n.Incarnation, op.Incarnation) && slices.Equal(n.Addresses, op.Addresses) && n.Version == op.Version {
+	if n.State == uint32(topology.NodeActive) && bytes.Equal(n.Incarnation, op.Incarnation) && slices.Equal(n.Addresses, op.Addresses) &&
+		n.Version == op.Version {
 		return nil
 	}
 	if len(n.ExcludedFor) == 0 { // an excluded node stays down, but a new address may be what ends its exclusion

@@ -153,7 +153,8 @@ func TestNodeSessions(t *testing.T) {
 	var id storage.DriveID
 	copy(id[:], did(2))
 	pg := top.PGs[1]
-	if n := top.Nodes["n2"]; n.State != topology.NodeDown || n.DownSinceMS != 4000 || top.Drives[id].State != topology.DriveDown || top.Drives[id].DownSinceMS != 4000 {
+	if n := top.Nodes["n2"]; n.State != topology.NodeDown || n.DownSinceMS != 4000 || top.Drives[id].State != topology.DriveDown ||
+		top.Drives[id].DownSinceMS != 4000 {
 		t.Fatalf("%+v %+v", n, top.Drives[id])
 	}
 	if pg.Epoch != 2 || pg.DirtySince[1] != 2 || pg.DirtySince[0] != 0 {

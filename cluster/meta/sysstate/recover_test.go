@@ -100,7 +100,13 @@ func TestEarlierSearchCannotEndALaterOne(t *testing.T) {
 	first := s.topology().Relink
 	s.recovered(topology.Format4, 2)
 	s.n++
-	s.apply(&metapb.SysCommand{Version: uint32(topology.Format4), Id: cid(s.n), Op: &metapb.SysCommand_Relinked{Relinked: &metapb.RelinkedOp{IfRelinkMs: first}}})
+	s.apply(
+		&metapb.SysCommand{
+			Version: uint32(topology.Format4),
+			Id:      cid(s.n),
+			Op:      &metapb.SysCommand_Relinked{Relinked: &metapb.RelinkedOp{IfRelinkMs: first}},
+		},
+	)
 	if s.topology().Relink == 0 {
 		t.Error("the first search has ended the second one")
 	}

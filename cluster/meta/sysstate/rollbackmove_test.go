@@ -17,7 +17,13 @@ func TestRollbackDuringAMoveLeavesThePositionDegraded(t *testing.T) {
 		row := PGToRow(&cur)
 		row.Previous[0], row.Drives[0], row.DirtySince[0] = row.Drives[0], did(4), since
 		s.ok(&metapb.UpdatePGOp{Pg: row, IfEpoch: uint64(cur.Epoch)})
-		res := s.apply(&metapb.SysCommand{Id: cid(9999), Version: uint32(topology.Format4), Op: &metapb.SysCommand_ReadmitImage{ReadmitImage: &metapb.ReadmitImageOp{Drive: row.Previous[0], KeepReplicas: true}}})
+		res := s.apply(
+			&metapb.SysCommand{
+				Id:      cid(9999),
+				Version: uint32(topology.Format4),
+				Op:      &metapb.SysCommand_ReadmitImage{ReadmitImage: &metapb.ReadmitImageOp{Drive: row.Previous[0], KeepReplicas: true}},
+			},
+		)
 		top := s.topology()
 		pg := top.PGs[1]
 		if top.Drives[pg.Previous[0]].RolledBackMS == 0 {

@@ -312,7 +312,10 @@ func TestRandomTargets(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if cfg := notifies(id, names...).Notification.Config; row.Notification != nil && !proto.Equal(row.Notification, cfg) || row.Notification == nil && len(names) > 0 {
+			if cfg := notifies(
+				id,
+				names...).Notification.Config; row.Notification != nil && !proto.Equal(row.Notification, cfg) ||
+				row.Notification == nil && len(names) > 0 {
 				t.Fatalf("seed %d: bucket %d has %v", seed, id, row.Notification)
 			}
 			for _, n := range names {

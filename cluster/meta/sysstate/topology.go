@@ -381,7 +381,8 @@ func (t *tx) replaceDrive(op *metapb.ReplaceDriveOp) error {
 	if cur, err := t.drive(op.New.Id); err != nil {
 		return err
 	} else if cur != nil {
-		if old.State == uint32(topology.DriveRemoved) && cur.State != uint32(topology.DriveRemoved) && cur.Path == op.New.Path && cur.Node == op.New.Node {
+		if old.State == uint32(topology.DriveRemoved) && cur.State != uint32(topology.DriveRemoved) && cur.Path == op.New.Path &&
+			cur.Node == op.New.Node {
 			return nil // already done by a controller that did not receive the response
 		}
 		return refuse(errs.Conflict, "drive %s is known already", newID)

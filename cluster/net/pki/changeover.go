@@ -18,7 +18,8 @@ type changeover struct {
 	next      *x509.Certificate   // the CA that signs now, if this node has no certificate from it yet
 	before    *x509.Certificate   // the previous CA, if its certificates are still accepted
 	handover  []byte              // DER: presented to nodes that only know the previous CA
-	ahead     bool                // the record is older than the node's own CA: certificates of the previous one are accepted from all nodes, for everything
+	// ahead: the record is older than the node's own CA. Certificates of the previous one are accepted from all nodes, for everything.
+	ahead bool
 }
 
 // Authority identifies a CA by its key, which is the same in all its certificates.

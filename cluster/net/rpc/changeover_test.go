@@ -32,12 +32,16 @@ func replaceCA(t *testing.T) *replacedCA {
 	}
 	r := next.Record
 	all := []topology.NodeID{"a", "b"}
-	c := &replacedCA{new: r, nodes: map[string]map[topology.NodeID]*pki.Identity{"old": {}, "new": {}}, recorded: map[string]*topology.Authority{
-		"older":       nil,
-		"changing":    {Certificate: r.Certificate, Before: r.Before, Handover: r.Handover, Waiting: all},
-		"only renews": {Certificate: r.Certificate, Before: r.Before, Handover: r.Handover, Waiting: all, OnlyRenews: true},
-		"ended":       {Certificate: r.Certificate},
-	}}
+	c := &replacedCA{
+		new:   r,
+		nodes: map[string]map[topology.NodeID]*pki.Identity{"old": {}, "new": {}},
+		recorded: map[string]*topology.Authority{
+			"older":       nil,
+			"changing":    {Certificate: r.Certificate, Before: r.Before, Handover: r.Handover, Waiting: all},
+			"only renews": {Certificate: r.Certificate, Before: r.Before, Handover: r.Handover, Waiting: all, OnlyRenews: true},
+			"ended":       {Certificate: r.Certificate},
+		},
+	}
 	if c.old.Sealed, err = ca.Seal(seal); err != nil {
 		t.Fatal(err)
 	}

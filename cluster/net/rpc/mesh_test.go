@@ -43,7 +43,15 @@ func newMesh(t *testing.T, seed uint64, n int, e *echo) *mesh {
 		}
 		ident := identity(t, ca, id, time.Now())
 		serve(t, lis, ServerConfig{Self: id, Identity: ident}, e)
-		m.clients[id] = connect(t, ClientConfig{Self: id, Identity: ident, Dial: host.Dial, Addresses: func(to topology.NodeID) []string { return []string{string(to) + ":9002"} }})
+		m.clients[id] = connect(
+			t,
+			ClientConfig{
+				Self:      id,
+				Identity:  ident,
+				Dial:      host.Dial,
+				Addresses: func(to topology.NodeID) []string { return []string{string(to) + ":9002"} },
+			},
+		)
 	}
 	return m
 }

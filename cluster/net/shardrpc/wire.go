@@ -46,7 +46,8 @@ func fromHeader(m *nodepb.ShardHeader) (h storage.ShardHeader, err error) {
 	if err != nil {
 		return h, err
 	}
-	if len(m.Write) != len(h.Owner.Write) || m.K > 1<<8-1 || m.M > 1<<8-1 || m.StripeBytes > 1<<31-1 || m.Length > 1<<62 || len(m.Key) > storage.KeyBytesMax {
+	if len(m.Write) != len(h.Owner.Write) || m.K > 1<<8-1 || m.M > 1<<8-1 || m.StripeBytes > 1<<31-1 || m.Length > 1<<62 ||
+		len(m.Key) > storage.KeyBytesMax {
 		return h, malformed("a shard's header")
 	}
 	return storage.ShardHeader{

@@ -222,7 +222,13 @@ type Removal struct {
 // returns the group's status in the process of its leader, and commit commits a command of the group that changes
 // nothing. Errors: Conflict (the replica is a member), Unavailable (there is no leader, or it changed), those of status
 // and commit.
-func ProveRemoval(ctx context.Context, id topology.GroupID, rid topology.ReplicaID, status func(context.Context) (GroupStatus, error), commit func(context.Context) error) (Removal, error) {
+func ProveRemoval(
+	ctx context.Context,
+	id topology.GroupID,
+	rid topology.ReplicaID,
+	status func(context.Context) (GroupStatus, error),
+	commit func(context.Context) error,
+) (Removal, error) {
 	// The leader's configuration may not be committed yet. But everything that the leader commits afterwards follows it in
 	// the log.
 	before, err := leaderWithout(ctx, id, rid, status)
@@ -244,7 +250,12 @@ func ProveRemoval(ctx context.Context, id topology.GroupID, rid topology.Replica
 
 // leaderWithout returns the status of a group, and an error unless the group has a leader whose configuration lacks the
 // replica.
-func leaderWithout(ctx context.Context, id topology.GroupID, rid topology.ReplicaID, status func(context.Context) (GroupStatus, error)) (GroupStatus, error) {
+func leaderWithout(
+	ctx context.Context,
+	id topology.GroupID,
+	rid topology.ReplicaID,
+	status func(context.Context) (GroupStatus, error),
+) (GroupStatus, error) {
 	st, err := status(ctx)
 	members := 0
 	for _, r := range st.Replicas {

@@ -117,7 +117,7 @@ type auditFindCmd struct {
 	Changes bool       `name:"changes" help:"Only requests that may have changed something."`
 	Request string     `name:"request" placeholder:"ID" help:"Only the request with this x-amz-request-id."`
 	Event   string     `name:"event" placeholder:"ID" help:"Only the record with this eventID."`
-	Since   string     `name:"since" placeholder:"TIME" help:"Only requests since this time: '2h ago', 'yesterday 18:00' or '2027-01-02 15:04 +01:00'."`
+	Since   string     `name:"since" placeholder:"TIME" help:"Only requests since this time: '2h ago', 'yesterday 18:00' or '2027-01-02 15:04 +01:00'."` //nolint:lll // a tag cannot be wrapped
 	Until   string     `name:"until" placeholder:"TIME" help:"Only requests before this time."`
 	Limit   int        `name:"limit" default:"100" placeholder:"N" help:"Maximum number of records, newest first (100, at most 1000)."`
 	Follow  bool       `name:"follow" short:"f" help:"Keep printing new records."`

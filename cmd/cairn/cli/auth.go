@@ -15,9 +15,9 @@ type authCmd struct {
 
 type authExplainCmd struct {
 	Flags      adminFlags `embed:""`
-	As         string     `name:"as" placeholder:"USER" help:"Caller to check: a user of the root account, an account, the ARN of a user or role, or anonymous."`
-	Conditions []string   `name:"condition" sep:"none" placeholder:"KEY=VALUE" help:"Value of a condition key of the request, such as aws:SourceIp=10.0.0.1. Repeat it for more."`
-	Groups     []string   `name:"group" sep:"none" placeholder:"GROUP" help:"With a role: a group at the identity provider. Repeat it for more."`
+	As         string     `name:"as" placeholder:"USER" help:"Caller to check: a user of the root account, an account, the ARN of a user or role, or anonymous."`                  //nolint:lll // a tag cannot be wrapped
+	Conditions []string   `name:"condition" sep:"none" placeholder:"KEY=VALUE" help:"Value of a condition key of the request, such as aws:SourceIp=10.0.0.1. Repeat it for more."` //nolint:lll // a tag cannot be wrapped
+	Groups     []string   `name:"group" sep:"none" placeholder:"GROUP" help:"With a role: a group at the identity provider. Repeat it for more."`                                  //nolint:lll // a tag cannot be wrapped
 	JSON       bool       `name:"json" help:"Print JSON, for programs."`
 	What       string     `arg:"" name:"action" help:"The action, such as s3:GetObject. Without --as: the ID of a denied request."`
 	On         string     `arg:"" optional:"" name:"resource" help:"BUCKET, BUCKET/KEY or an ARN."`

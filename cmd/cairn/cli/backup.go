@@ -139,7 +139,7 @@ const pieceTimeout = 5 * time.Minute
 
 type backupMetadataCmd struct {
 	Flags     adminFlags     `embed:""`
-	To        string         `name:"output" short:"o" required:"" placeholder:"DIR" help:"An empty directory, one with an older backup to replace, or s3://BUCKET/PREFIX of another store."`
+	To        string         `name:"output" short:"o" required:"" placeholder:"DIR" help:"An empty directory, one with an older backup to replace, or s3://BUCKET/PREFIX of another store."` //nolint:lll // a tag cannot be wrapped
 	Elsewhere elsewhereFlags `embed:""`
 	Compress  bool           `name:"compress" help:"Compress the backup to about a third of its size."`
 	JSON      bool           `name:"json" help:"Print a summary as JSON, for programs."`

@@ -15,7 +15,7 @@ import (
 // connectionFlags are the server's settings for connections to its admin address. See readConnection.
 type connectionFlags struct {
 	AdminTLS bool   `name:"admin-tls" env:"CAIRN_ADMIN_TLS" hidden:"" help:"Use TLS for the admin address, like https://."`
-	AdminCA  string `name:"admin-ca" env:"CAIRN_ADMIN_CA" placeholder:"FILE" help:"The authority (PEM) that signed the certificate of the admin address. By default, the system's authorities."`
+	AdminCA  string `name:"admin-ca" env:"CAIRN_ADMIN_CA" placeholder:"FILE" help:"The authority (PEM) that signed the certificate of the admin address. By default, the system's authorities."` //nolint:lll // a tag cannot be wrapped
 }
 
 // connection says how a command connects to an admin address.

@@ -263,7 +263,7 @@ func (l *salvageListCmd) Run(ctx context.Context, d Deps) error {
 type salvageGetCmd struct {
 	What salvageFlags    `embed:""`
 	From salvageKeyFlags `embed:""`
-	To   string          `name:"output" short:"o" required:"" placeholder:"FOLDER" help:"An empty directory. The file salvaged.jsonl in it lists the object of each file."`
+	To   string          `name:"output" short:"o" required:"" placeholder:"FOLDER" help:"An empty directory. The file salvaged.jsonl in it lists the object of each file."` //nolint:lll // a tag cannot be wrapped
 
 	messageFlag `embed:""`
 }

@@ -18,7 +18,7 @@ import (
 type lifecycleSimulateCmd struct {
 	Flags       adminFlags `embed:""`
 	Bucket      string     `arg:"" name:"bucket" help:"The bucket to check."`
-	At          string     `name:"at" placeholder:"TIME" help:"The simulated time, such as 2027-01-01 or '2027-01-01 12:00 +01:00' (default: now)."`
+	At          string     `name:"at" placeholder:"TIME" help:"The simulated time, such as 2027-01-01 or '2027-01-01 12:00 +01:00' (default: now)."` //nolint:lll // a tag cannot be wrapped
 	Rules       string     `name:"rules" placeholder:"FILE" help:"File with rules to test instead of the bucket's own (- for the standard input): XML or JSON, as used by S3 and 'aws s3api'."`
 	MinimumSize string     `name:"transition-default-minimum-object-size" placeholder:"NAME" help:"With --rules: all_storage_classes_128K (the default) or varies_by_storage_class, as in aws-cli."`
 	Examples    int        `name:"examples" default:"3" placeholder:"N" help:"Number of example keys for each action of a rule (default 3)."`

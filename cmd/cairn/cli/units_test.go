@@ -20,7 +20,10 @@ func TestDurationsOfCommands(t *testing.T) {
 	if _, err := parser.Parse([]string{"events", "target", "add", "a", "log", "--max-age", "1w"}); err != nil || c.Events.Target.Add.MaxAge != 7*day {
 		t.Errorf("--max-age 1w: %s %v", c.Events.Target.Add.MaxAge, err)
 	}
-	if _, err := parser.Parse([]string{"cluster", "token", "--valid", "1d12h", "--timeout", "90 s"}); err != nil || c.Cluster.Token.Valid != 36*time.Hour || c.Cluster.Token.Wait != 90*time.Second {
+	if _, err := parser.Parse(
+		[]string{"cluster", "token", "--valid", "1d12h", "--timeout", "90 s"},
+	); err != nil || c.Cluster.Token.Valid != 36*time.Hour ||
+		c.Cluster.Token.Wait != 90*time.Second {
 		t.Errorf("--valid 1d12h --timeout 90 s: %s %s %v", c.Cluster.Token.Valid, c.Cluster.Token.Wait, err)
 	}
 }

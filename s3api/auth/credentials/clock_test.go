@@ -49,7 +49,13 @@ func TestClockBehindRevivesNoSession(t *testing.T) {
 	s := newTest(t)
 	old := s.issue(credentials.Session{})
 	store := topology.TimeOf(s.now.Add(time.Hour + 15*time.Minute).UnixMilli())
-	s.Finder = credentials.New(credentials.Config{Accounts: []credentials.Account{{ID: "owner", AccessKey: "OWNER"}}, Identities: s.dir, Time: func() topology.Time { return store }})
+	s.Finder = credentials.New(
+		credentials.Config{
+			Accounts:   []credentials.Account{{ID: "owner", AccessKey: "OWNER"}},
+			Identities: s.dir,
+			Time:       func() topology.Time { return store },
+		},
+	)
 	s.finds("by the store's time", old.AccessKey, old.Token, "ExpiredToken")
 	store = topology.TimeOf(s.now.Add(time.Hour).UnixMilli())
 	s.finds("by the clock of a client that is a little behind", old.AccessKey, old.Token, "")

@@ -60,12 +60,33 @@ func bucketStatements(bucket, prefix string, write bool, also []string) []statem
 		list.Condition = map[string]map[string]string{"StringLike": {"s3:prefix": literal(prefix) + "*"}}
 	}
 	look := statement{"Bucket", "Allow", []string{"s3:GetBucketLocation", "s3:GetBucketVersioning", "s3:ListAllMyBuckets"}, arn + bucket, nil}
-	objects := statement{"Objects", "Allow", []string{"s3:GetObject", "s3:GetObjectAttributes", "s3:GetObjectTagging", "s3:GetObjectVersion", "s3:GetObjectVersionAttributes", "s3:GetObjectVersionTagging"},
-		arn + bucket + "/" + literal(prefix) + "*", nil}
+	objects := statement{
+		"Objects",
+		"Allow",
+		[]string{
+			"s3:GetObject",
+			"s3:GetObjectAttributes",
+			"s3:GetObjectTagging",
+			"s3:GetObjectVersion",
+			"s3:GetObjectVersionAttributes",
+			"s3:GetObjectVersionTagging",
+		},
+		arn + bucket + "/" + literal(prefix) + "*",
+		nil,
+	}
 	objects.Action = append(objects.Action, "s3:ListObjectAnnotations", "s3:ListObjectVersionAnnotations") // aws s3 cp --copy-props all
 	if write {
 		list.Action = append(list.Action, "s3:ListBucketMultipartUploads") // programs resume and clean up their uploads
-		objects.Action = append(objects.Action, "s3:PutObject", "s3:PutObjectTagging", "s3:DeleteObject", "s3:DeleteObjectTagging", "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts", "s3:RestoreObject")
+		objects.Action = append(
+			objects.Action,
+			"s3:PutObject",
+			"s3:PutObjectTagging",
+			"s3:DeleteObject",
+			"s3:DeleteObjectTagging",
+			"s3:AbortMultipartUpload",
+			"s3:ListMultipartUploadParts",
+			"s3:RestoreObject",
+		)
 	}
 	objects.Action = append(objects.Action, also...)
 	return []statement{list, look, objects}

@@ -56,7 +56,7 @@ type Entity struct {
 	Principals map[string]string `json:"principals,omitempty"`
 	// Original is the name that an adopted user or group has in its store, which IAM may not allow. It is aws:username.
 	Original string          `json:"original,omitempty"`
-	Disabled bool            `json:"disabled,omitempty"` // of a group: its policies do not apply to its members; of a user: see SetUserDisabled
+	Disabled bool            `json:"disabled,omitempty"` // of a group: its members lose its policies; of a user: see SetUserDisabled
 	Service  *ServiceAccount `json:"service,omitempty"`  // of a user that acts for another one
 	Epoch    int             `json:"epoch,omitempty"`    // of a user: how often it was disabled
 	LDAP     *LDAPLink       `json:"ldap,omitempty"`     // of a directory user

@@ -44,7 +44,15 @@ func newStage(t *testing.T) *stage {
 func (s *stage) serve(secret string) {
 	clock := func() time.Time { return s.now }
 	s.finder = credentials.New(credentials.Config{Accounts: []credentials.Account{{ID: "root-id", DisplayName: "root", AccessKey: "ROOT", SecretKey: secret}}, Identities: s.identities, Now: clock})
-	s.Store = links.New(links.Config{OwnMax: 20, Meta: s.meta, Sessions: s.finder, Now: clock, Time: func() topology.Time { return topology.TimeOf(s.proven.UnixMilli()) }})
+	s.Store = links.New(
+		links.Config{
+			OwnMax:   20,
+			Meta:     s.meta,
+			Sessions: s.finder,
+			Now:      clock,
+			Time:     func() topology.Time { return topology.TimeOf(s.proven.UnixMilli()) },
+		},
+	)
 }
 
 func (s *stage) directory() *iam.Directory {

@@ -46,7 +46,17 @@ func newWorld() *world {
 	w.coded = w.AddPG(storage.Scheme{K: 2, M: 4}, 1, 2, 3, 4, 5, 6)
 	w.copied = w.AddPG(storage.Scheme{K: 1, M: 2}, 1, 2, 3)
 	for i := range 3 {
-		w.replicas = append(w.replicas, Replica{Group: topology.FirstRange, ID: topology.ReplicaID(fmt.Sprint("r", i)), Drive: w.Drive(byte(i + 1)).ID, Voter: true, Applied: 7, Hash: []byte("same")})
+		w.replicas = append(
+			w.replicas,
+			Replica{
+				Group:   topology.FirstRange,
+				ID:      topology.ReplicaID(fmt.Sprint("r", i)),
+				Drive:   w.Drive(byte(i + 1)).ID,
+				Voter:   true,
+				Applied: 7,
+				Hash:    []byte("same"),
+			},
+		)
 	}
 	return w
 }

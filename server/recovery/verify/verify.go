@@ -243,7 +243,15 @@ func newRun(cfg Config) *run {
 	if cfg.BucketName == nil {
 		cfg.BucketName = func(b storage.BucketID) string { return fmt.Sprint(uint64(b)) }
 	}
-	return &run{cfg: cfg, topo: cfg.Topology(), old: map[storage.PGID]bool{}, short: map[storage.BucketID]bool{}, faulty: map[topology.GroupID]bool{}, named: map[[16]byte]bool{}, report: &status.Report{Started: cfg.Now()}}
+	return &run{
+		cfg:    cfg,
+		topo:   cfg.Topology(),
+		old:    map[storage.PGID]bool{},
+		short:  map[storage.BucketID]bool{},
+		faulty: map[topology.GroupID]bool{},
+		named:  map[[16]byte]bool{},
+		report: &status.Report{Started: cfg.Now()},
+	}
 }
 
 // Rows compares the rows of objects with each other and with the counters, without reading any drive. It needs only

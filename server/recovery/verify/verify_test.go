@@ -341,7 +341,11 @@ func TestRanges(t *testing.T) {
 	w := newWorld()
 	w.fill()
 	pos := func(b storage.BucketID) topology.Pos { return topology.Pos{Bucket: b} }
-	w.ranges = []*Range{{Group: 2, Bounds: topology.Bounds{End: pos(5)}, Children: map[topology.GroupID]bool{3: true}}, {Group: 3, Parent: 2, Bounds: topology.Bounds{Start: pos(5), End: pos(7)}}, {Group: 4, Parent: 3, Bounds: topology.Bounds{Start: pos(7)}}}
+	w.ranges = []*Range{
+		{Group: 2, Bounds: topology.Bounds{End: pos(5)}, Children: map[topology.GroupID]bool{3: true}},
+		{Group: 3, Parent: 2, Bounds: topology.Bounds{Start: pos(5), End: pos(7)}},
+		{Group: 4, Parent: 3, Bounds: topology.Bounds{Start: pos(7)}},
+	}
 	w.Update(func(t *topology.Topology) {
 		t.Groups = map[topology.GroupID]topology.Group{}
 		for _, r := range w.ranges {

@@ -59,8 +59,15 @@ func (w *world) tell(_ context.Context, target string, body []byte) error {
 
 func (w *world) node() *Alarms {
 	return New(Config{
-		Status: func(context.Context) (status.Status, error) { return w.status, nil }, Events: func(context.Context) (status.Events, error) { return status.Events{}, nil },
-		Store: w, Format: func() topology.Format { return topology.FormatNewest }, Notify: w.tell, Leads: func() bool { return true }, Now: func() time.Time { return w.now }, Time: func() topology.Time { return topology.TimeOf(w.now.UnixMilli()) }, Logger: slog.New(slog.DiscardHandler),
+		Status: func(context.Context) (status.Status, error) { return w.status, nil },
+		Events: func(context.Context) (status.Events, error) { return status.Events{}, nil },
+		Store:  w,
+		Format: func() topology.Format { return topology.FormatNewest },
+		Notify: w.tell,
+		Leads:  func() bool { return true },
+		Now:    func() time.Time { return w.now },
+		Time:   func() topology.Time { return topology.TimeOf(w.now.UnixMilli()) },
+		Logger: slog.New(slog.DiscardHandler),
 	})
 }
 

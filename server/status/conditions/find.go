@@ -262,7 +262,11 @@ func drivesCorrupt(v *View) []found {
 	return ofDrives(func(d *status.Drive) bool { return d.CorruptShards >= ManyCorruptShards && !d.Fails() }, func(d *status.Drive, f *found) {
 		f.text = "cairn rebuilds the damaged shards, but the disk must be replaced: " + offerRetirement(d, f)
 		if used == 1 {
-			f.text = fmt.Sprintf("It is the only drive of the store, so cairn cannot rebuild the damaged objects: restore them from a backup, or delete them. Add another drive. Then 'cairn drive retire %s' moves the data there", topology.ShellArgument(f.subject))
+			f.text = fmt.Sprintf(
+				"It is the only drive of the store, so cairn cannot rebuild the damaged objects: restore them from a backup, "+
+					"or delete them. Add another drive. Then 'cairn drive retire %s' moves the data there",
+				topology.ShellArgument(f.subject),
+			)
 		}
 	})(v)
 }

@@ -14,12 +14,15 @@ import (
 // PrometheusRules returns packaging/monitoring/prometheus-rules.yaml.
 func PrometheusRules() string {
 	var b strings.Builder
-	b.WriteString(`# Alerts for Prometheus, generated from the table in server/status/conditions. They report the same as 'cairn alarms': use them if you have an Alertmanager already.
+	b.WriteString(
+		`# Alerts for Prometheus, generated from the table in server/status/conditions.
+# They report the same as 'cairn alarms': use them if you have an Alertmanager already.
 # Every node reports the whole store, so the worst report counts. If the job is not named "cairn", change it in CairnDown.
 groups:
   - name: cairn
     rules:
-`)
+`,
+	)
 	for _, r := range Table() {
 		for _, rule := range r.Alerts() {
 			fmt.Fprintf(&b, "      - alert: %s\n        expr: %s\n", rule.Alert, rule.Expr)

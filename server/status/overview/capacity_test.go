@@ -17,7 +17,11 @@ import (
 func TestRoomLasts(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const total = int64(1 << 40)
-		top := &topology.Topology{Format: topology.FormatNewest, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}}
+		top := &topology.Topology{
+			Format: topology.FormatNewest,
+			Drives: map[storage.DriveID]topology.Drive{},
+			PGs:    map[storage.PGID]topology.PG{},
+		}
 		add := func(n byte, zone string) {
 			id := storage.DriveID{n}
 			top.Drives[id] = topology.Drive{ID: id, Zone: topology.Zone(zone), State: topology.DriveActive}

@@ -32,7 +32,10 @@ func TestDamageOfAllNodesIsShownOnce(t *testing.T) {
 		return s.Redundancy, s.Drives[0]
 	}
 	a := node("a", DamageReport{Counted: earlier})
-	if r, _ := see(map[topology.NodeID]*NodeReport{"a": a, "b": node("b", DamageReport{})}); !r.Whole || !r.Checked.Equal(earlier) || len(r.Scrub) != 2 {
+	if r, _ := see(
+		map[topology.NodeID]*NodeReport{"a": a, "b": node("b", DamageReport{})},
+	); !r.Whole || !r.Checked.Equal(earlier) ||
+		len(r.Scrub) != 2 {
 		t.Errorf("all looked: %+v", r)
 	}
 	for name, b := range map[string]*NodeReport{"no answer": {Lost: "timeout"}, "an older release": {}, "more than it remembers": node("b", DamageReport{More: true})} {

@@ -67,7 +67,12 @@ func classMedia(p topology.Protection, homes []topology.Drive, free map[storage.
 }
 
 // onMediumOf returns the part of the free bytes that is on the medium of a class.
-func onMediumOf(p topology.Protection, class storage.StorageClass, homes []topology.Drive, free map[storage.DriveID]int64) map[storage.DriveID]int64 {
+func onMediumOf(
+	p topology.Protection,
+	class storage.StorageClass,
+	homes []topology.Drive,
+	free map[storage.DriveID]int64,
+) map[storage.DriveID]int64 {
 	layout, _ := placement.PlanFor(p, class, homes, false) // it fails only without drives
 	part := map[storage.DriveID]int64{}
 	for _, d := range layout.OnMedium(homes) {
@@ -79,7 +84,10 @@ func onMediumOf(p topology.Protection, class storage.StorageClass, homes []topol
 // mediaHints returns what would make the store faster. These are not conditions, because each may be intended.
 func mediaHints(t *topology.Topology, spaces placement.Spaces, drives []status.Drive) (hints []string) {
 	for _, d := range drives {
-		if label := topology.Label(d.Label); label.Fast() && d.Detected == topology.HDDLabel || label == topology.HDDLabel && d.Detected == topology.SSDLabel {
+		if label := topology.Label(
+			d.Label,
+		); label.Fast() && d.Detected == topology.HDDLabel ||
+			label == topology.HDDLabel && d.Detected == topology.SSDLabel {
 			hints = append(hints, fmt.Sprintf("Drive %s:%s has the label %s, but the system reports %s. If the label is wrong, correct label= of --drive and restart the node.", d.Node, d.Path, d.Label, d.Detected))
 			break // the others follow when this one is corrected
 		}

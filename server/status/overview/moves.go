@@ -226,7 +226,11 @@ func needsMovement(t *topology.Topology, pg *topology.PG) bool {
 }
 
 // sizes asks drives for the sizes of their placement groups. Drives that do not report them are left out.
-func (w *MoveTracker) sizes(ctx context.Context, t *topology.Topology, drives map[storage.DriveID]bool) map[storage.DriveID]map[storage.PGID]int64 {
+func (w *MoveTracker) sizes(
+	ctx context.Context,
+	t *topology.Topology,
+	drives map[storage.DriveID]bool,
+) map[storage.DriveID]map[storage.PGID]int64 {
 	ctx, cancel := context.WithTimeout(ctx, movesWait)
 	defer cancel()
 	var (
@@ -258,7 +262,12 @@ func (w *MoveTracker) sizes(ctx context.Context, t *topology.Topology, drives ma
 }
 
 // sampleGroup determines the chunk size of a group, and reports whether it could.
-func (w *MoveTracker) sampleGroup(ctx context.Context, pg *topology.PG, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64) bool {
+func (w *MoveTracker) sampleGroup(
+	ctx context.Context,
+	pg *topology.PG,
+	sizes map[storage.DriveID]map[storage.PGID]int64,
+	whole int64,
+) bool {
 	ctx, cancel := context.WithTimeout(ctx, ReportTimeout)
 	defer cancel()
 	for i, id := range pg.Drives {
@@ -312,8 +321,14 @@ func (g chunkSample) chunksIn(bytes int64) int64 {
 
 // addPositions adds the data that the positions of a group lack, or have to give to other drives. It reports whether a
 // position is on a drive that is being removed.
-func (w *MoveTracker) addPositions(t *topology.Topology, pg *topology.PG, removals []plan.Removal, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64,
-	add func(kind, who string, bytes int64)) (onRemovedDrive bool) {
+func (w *MoveTracker) addPositions(
+	t *topology.Topology,
+	pg *topology.PG,
+	removals []plan.Removal,
+	sizes map[storage.DriveID]map[storage.PGID]int64,
+	whole int64,
+	add func(kind, who string, bytes int64),
+) (onRemovedDrive bool) {
 	who := func(id storage.DriveID) string {
 		i := slices.IndexFunc(removals, func(l plan.Removal) bool { return slices.Contains(l.Drives, id) })
 		if i < 0 {

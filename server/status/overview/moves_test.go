@@ -62,7 +62,9 @@ func TestUnknownRiskIsNotHealthyWhileTheLeaderChanges(t *testing.T) {
 	} {
 		top := &topology.Topology{
 			Drives: map[storage.DriveID]topology.Drive{drive: {ID: drive, State: c.state}},
-			PGs:    map[storage.PGID]topology.PG{1: {ID: 1, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{drive}, DirtySince: []storage.Epoch{0}}},
+			PGs: map[storage.PGID]topology.PG{
+				1: {ID: 1, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{drive}, DirtySince: []storage.Epoch{0}},
+			},
 		}
 		reports := map[topology.NodeID]*NodeReport{}
 		for _, id := range []topology.NodeID{"a", "b"} {

@@ -24,10 +24,19 @@ type Machine struct {
 // Predict returns what a new store with a level would offer on some machines. It lays out the store as a first start
 // does, and then uses the same calculations as status. It fails if the drives cannot give the level.
 func Predict(machines []Machine, level topology.Level, media Assignment) (out status.Prediction, err error) {
-	h := &hardware{topology: topology.Topology{Format: topology.FormatNewest, Drives: map[storage.DriveID]topology.Drive{}}, sizes: map[storage.DriveID]int64{}}
+	h := &hardware{
+		topology: topology.Topology{Format: topology.FormatNewest, Drives: map[storage.DriveID]topology.Drive{}},
+		sizes:    map[storage.DriveID]int64{},
+	}
 	h.topology.Protection.Store.Mode = topology.LevelAuto // a new store has a level, which decides where its voters go
 	add := func(m Machine, n int, label string, size int64) storage.DriveID {
-		d := topology.Drive{Node: topology.NodeID(m.Name), Zone: m.Zone, Path: fmt.Sprintf("drive-%d", n+1), Label: topology.Label(label), State: topology.DriveActive}
+		d := topology.Drive{
+			Node:  topology.NodeID(m.Name),
+			Zone:  m.Zone,
+			Path:  fmt.Sprintf("drive-%d", n+1),
+			Label: topology.Label(label),
+			State: topology.DriveActive,
+		}
 		binary.BigEndian.PutUint32(d.ID[:], uint32(len(h.topology.Drives)+1))
 		h.topology.Drives[d.ID] = d
 		h.status.Drives = append(h.status.Drives, status.Drive{ID: d.ID.String(), Node: m.Name, Zone: string(m.Zone), Path: d.Path, Label: label, State: d.State.String(), BytesTotal: size, BytesFree: size})

@@ -179,7 +179,13 @@ func (s *exampleStore) addNode(node topology.NodeID, zone topology.Zone, drives 
 	look := &NodeReport{Format: topology.FormatNewest, Damage: &DamageReport{Verified: s.now.Add(-9 * time.Hour)}}
 	s.nodes, s.reports[node] = append(s.nodes, node), look
 	for n := range drives {
-		d := topology.Drive{ID: storage.DriveID{byte(len(s.ids) + 1), byte((len(s.ids) + 1) >> 8)}, Node: node, Zone: zone, Path: fmt.Sprint("/mnt/", n+1), State: topology.DriveActive}
+		d := topology.Drive{
+			ID:    storage.DriveID{byte(len(s.ids) + 1), byte((len(s.ids) + 1) >> 8)},
+			Node:  node,
+			Zone:  zone,
+			Path:  fmt.Sprint("/mnt/", n+1),
+			State: topology.DriveActive,
+		}
 		s.ids, s.top.Drives[d.ID] = append(s.ids, d.ID), d
 		look.Drives = append(look.Drives, status.Drive{
 			ID: d.ID.String(), Node: string(node), Zone: string(zone), Path: d.Path, State: "active", FileSystem: fmt.Sprint(n), BytesTotal: 4 << 40, BytesFree: 3 << 40,
@@ -241,7 +247,9 @@ func (s *exampleStore) stopNode(id topology.NodeID, risk status.Risk) {
 
 // addOlderObjects adds objects with one copy, from the time when the store had one drive.
 func (s *exampleStore) addOlderObjects() {
-	pg := s.addPG(topology.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: s.ids[:1], DirtySince: []storage.Epoch{0}, Closed: true})
+	pg := s.addPG(
+		topology.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: s.ids[:1], DirtySince: []storage.Epoch{0}, Closed: true},
+	)
 	s.first().Reencode = &ReencodeReport{Groups: []repair.ReencodeGroup{{PG: pg, Chunks: 46, Bytes: 30 << 30}}}
 	s.first().Moves.Moves = []status.Move{{Kind: status.MoveReencode, Objects: 46, Left: 60 << 30, Rate: 100 << 20, Seconds: 614}}
 }
@@ -296,7 +304,11 @@ func (s *exampleStore) status() *status.Status {
 	out.Redundancy.RepairQueue, out.Redundancy.RepairMore = s.missedWrites, s.missedWrites >= 1000
 	AddMoves(top, reports, out)
 	_, old := WithoutOutdatedGroups(top)
-	evidence := Evidence{Topology: top, MissedShards: int(min(1, s.missedWrites)), Unrewritten: Unrewritten(top, old, reports, func(*topology.PG) bool { return false })}
+	evidence := Evidence{
+		Topology:     top,
+		MissedShards: int(min(1, s.missedWrites)),
+		Unrewritten:  Unrewritten(top, old, reports, func(*topology.PG) bool { return false }),
+	}
 	evidence.DiscountMissedShards(reports)
 	out.Plans = Plans(top)
 	AddReencoding(top, evidence.Unrewritten, reports, out)

@@ -150,10 +150,15 @@ func TestRanges(t *testing.T) {
 			}
 		}
 		if i%3 == 0 {
-			r := rewrite.Rewriter{Plane: plane, BirthMS: func() int64 { return 1 }, Topology: func() *topology.Topology { return nil }, Propose: func(_ context.Context, op *metapb.RewriteDataOp) error {
-				data = op.Data
-				return nil
-			}}
+			r := rewrite.Rewriter{
+				Plane:    plane,
+				BirthMS:  func() int64 { return 1 },
+				Topology: func() *topology.Topology { return nil },
+				Propose: func(_ context.Context, op *metapb.RewriteDataOp) error {
+					data = op.Data
+					return nil
+				},
+			}
 			if _, ok, err := r.Do(t.Context(), &rewrite.Job{Owner: owner, Class: storage.StandardIA, Data: data, Op: &metapb.RewriteDataOp{}, Moves: func(*metapb.ChunkRef) bool { return rnd.IntN(3) > 0 }}); err != nil || !ok {
 				t.Fatal(ok, err)
 			}

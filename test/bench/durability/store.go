@@ -44,7 +44,12 @@ type store struct {
 
 func build(a Assumptions) (*store, error) {
 	s := &store{Assumptions: a, bytes: map[storage.PGID]int64{}, t: &topology.Topology{
-		Version: 1, Format: topology.FormatNewest, Nodes: map[topology.NodeID]topology.Node{}, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}, NextPG: 1,
+		Version: 1,
+		Format:  topology.FormatNewest,
+		Nodes:   map[topology.NodeID]topology.Node{},
+		Drives:  map[storage.DriveID]topology.Drive{},
+		PGs:     map[storage.PGID]topology.PG{},
+		NextPG:  1,
 	}}
 	for z := range a.Zones {
 		for n := range a.Nodes {

@@ -207,7 +207,11 @@ func TestSpinUpOnOtherNodesFailsNoRequest(t *testing.T) {
 			Tune: func(t *core.Tuning) { t.Controller.PGsMax = 4 },
 			Config: func(c *config.Config) {
 				c.LifecycleDay, c.MetaVoters, c.RestoreTimeMax = 3*restDay, 3, time.Second
-				c.Drives = []config.DriveSpec{{Path: letterDir('x'), Label: topology.SSDLabel}, {Path: letterDir('y'), Label: topology.SSDLabel}, {Path: letterDir('a'), Label: topology.ColdLabel}}
+				c.Drives = []config.DriveSpec{
+					{Path: letterDir('x'), Label: topology.SSDLabel},
+					{Path: letterDir('y'), Label: topology.SSDLabel},
+					{Path: letterDir('a'), Label: topology.ColdLabel},
+				}
 			},
 			Env: func(e *core.Env) { e.DisksOf = func(dir string) topology.Disks { return topology.DisksOf(dir) } },
 		})

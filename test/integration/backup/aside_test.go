@@ -99,7 +99,11 @@ func TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup(t *testing.T) {
 				w.put("doc", []byte("before the loss"))
 				var voters []string
 				for _, d := range w.c.Controller.DriveStatus() {
-					if away && slices.ContainsFunc(w.c.Controller.Topology().Groups[topology.SystemGroup].Replicas, func(r topology.Replica) bool { return r.Drive == d.Drive.ID }) {
+					if away &&
+						slices.ContainsFunc(
+							w.c.Controller.Topology().Groups[topology.SystemGroup].Replicas,
+							func(r topology.Replica) bool { return r.Drive == d.Drive.ID },
+						) {
 						voters = append(voters, d.Path)
 					}
 				}

@@ -599,26 +599,32 @@ func advisedStates() []advised {
 				time.Sleep(5 * time.Minute)
 				s.nodes["a1"].start()
 			}},
-		{name: "authority ends", from: "To replace it, run 'cairn cluster rotate-ca'", nodes: []string{"a1", "b1", "c1"}, id: "certificate:authority:", cause: func(s *advisedStore) {
-			for _, m := range s.nodes {
-				m.halt()
-			}
-			for _, m := range s.nodes {
-				m.ahead.Store(int64(pki.CALife - 100*24*time.Hour))
-				m.launch()
-			}
-			for _, m := range s.nodes {
-				m.serving()
-			}
-			// A client confirms the time at each node. Until the last one has renewed its certificate, reads can fail.
-			wait.NoError(s, 10*time.Minute, func() (failed error) {
+		{
+			name:  "authority ends",
+			from:  "To replace it, run 'cairn cluster rotate-ca'",
+			nodes: []string{"a1", "b1", "c1"},
+			id:    "certificate:authority:",
+			cause: func(s *advisedStore) {
 				for _, m := range s.nodes {
-					_, err := m.s3("GET", "/photos/1", nil)
-					failed = errors.Join(failed, err)
+					m.halt()
 				}
-				return failed
-			})
-		}},
+				for _, m := range s.nodes {
+					m.ahead.Store(int64(pki.CALife - 100*24*time.Hour))
+					m.launch()
+				}
+				for _, m := range s.nodes {
+					m.serving()
+				}
+				// A client confirms the time at each node. Until the last one has renewed its certificate, reads can fail.
+				wait.NoError(s, 10*time.Minute, func() (failed error) {
+					for _, m := range s.nodes {
+						_, err := m.s3("GET", "/photos/1", nil)
+						failed = errors.Join(failed, err)
+					}
+					return failed
+				})
+			},
+		},
 	})
 }
 

@@ -93,7 +93,14 @@ func (w *world) open() {
 	w.Helper()
 	w.core = harness.MustOpen(w, w.options)
 	w.alarms = alarms.New(alarms.Config{
-		Status: w.status, Events: w.core.Events.Status, Leads: w.core.Controller.LeadsSystem, Store: &w.row, Format: func() topology.Format { return topology.FormatNewest }, Now: time.Now, Time: w.core.Groups.Time, Logger: slog.New(slog.DiscardHandler),
+		Status: w.status,
+		Events: w.core.Events.Status,
+		Leads:  w.core.Controller.LeadsSystem,
+		Store:  &w.row,
+		Format: func() topology.Format { return topology.FormatNewest },
+		Now:    time.Now,
+		Time:   w.core.Groups.Time,
+		Logger: slog.New(slog.DiscardHandler),
 		Notify: func(_ context.Context, _ string, message []byte) error {
 			var m alarms.Message
 			err := json.Unmarshal(message, &m)

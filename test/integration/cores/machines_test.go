@@ -363,7 +363,8 @@ func TestVotersMoveWhenAnUpgradedStoreGetsALevel(t *testing.T) {
 					return errors.New("the node has no topology yet")
 				}
 				for _, g := range top.Groups {
-					if top.Format != format || len(g.Replicas) != want || slices.ContainsFunc(g.Replicas, func(r topology.Replica) bool { return !r.Voter }) {
+					if top.Format != format || len(g.Replicas) != want ||
+						slices.ContainsFunc(g.Replicas, func(r topology.Replica) bool { return !r.Voter }) {
 						return fmt.Errorf("format %d: group %d has %v, want %d voters in format %d", top.Format, g.ID, g.Replicas, want, format)
 					}
 				}

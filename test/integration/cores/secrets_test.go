@@ -29,7 +29,10 @@ func TestExportOfAnEarlierReleaseDoesNotSaveACluster(t *testing.T) {
 		testkit.Must(t, err)
 		time.Sleep(10 * time.Second)
 		testkit.Must(t, n.Keys.NoteExport(t.Context(), time.Now(), nil))
-		if s := n.Status(t.Context()); s.Keys == nil || s.Keys.Exported == nil || len(s.Keys.Unsaved) > 0 || len(s.Secrets) != 1 || s.Secrets[0].Exported {
+		if s := n.Status(
+			t.Context(),
+		); s.Keys == nil || s.Keys.Exported == nil || len(s.Keys.Unsaved) > 0 || len(s.Secrets) != 1 ||
+			s.Secrets[0].Exported {
 			t.Errorf("status has %+v and %+v, want an export that lacks the secret of the nodes", s.Keys, s.Secrets)
 		}
 	})

@@ -56,7 +56,15 @@ func (w *world) pair(left topology.GroupID) (x *merging) {
 			return err
 		}
 		return w.read(ctx, string(d.End.Key), func(v *rangestate.View) error {
-			x = &merging{w: w, left: left, m: topology.Merge{Generation: d.Generation, Right: topology.GroupID(v.Descriptor().Group), RightGeneration: v.Descriptor().Generation}}
+			x = &merging{
+				w:    w,
+				left: left,
+				m: topology.Merge{
+					Generation:      d.Generation,
+					Right:           topology.GroupID(v.Descriptor().Group),
+					RightGeneration: v.Descriptor().Generation,
+				},
+			}
 			return nil
 		})
 	})

@@ -85,7 +85,12 @@ printf '%s\n' 'Name: base' 'Version: 1' 'Release: 1' 'Summary: base' 'License: n
 rpmbuild -bb --define "_rpmdir $PWD" base.spec
 dnf install -y --releasever 1 ./*/base-*.rpm`)
 	install := strings.Replace(inline(t, "install.md", "sudo dnf"), "VERSION", "0.1.0", 1)
-	if out := m.sh(operator + install + " <<<y\n" + inline(t, "install.md", "sudo systemctl enable") + "\ncairn try --timeout 1m"); !strings.Contains(out, "works") {
+	if out := m.sh(
+		operator + install + " <<<y\n" + inline(t, "install.md", "sudo systemctl enable") + "\ncairn try --timeout 1m",
+	); !strings.Contains(
+		out,
+		"works",
+	) {
 		t.Errorf("want cairn try to say that the store works:\n%s", out)
 	}
 }
@@ -124,7 +129,10 @@ func sentences(t *testing.T, m *machine, first, next string) {
 	told("sudo apt install ./", "VERSION", nextVersion)
 	told("sudo apt install --allow-downgrades", "OLD", "0.1.0")
 	told("sudo systemctl restart")
-	if out := m.sh("cairn version; cairn try --timeout 1m"); !strings.HasPrefix(out, "cairn v0.1.0 ") || m.sh("cairn credentials") != credentials {
+	if out := m.sh(
+		"cairn version; cairn try --timeout 1m",
+	); !strings.HasPrefix(out, "cairn v0.1.0 ") ||
+		m.sh("cairn credentials") != credentials {
 		t.Errorf("after the rollback, want the same store with v0.1.0:\n%s", out)
 	}
 	for _, beginning := range []string{"sudo cairn status", "sudo cairn verify", "journalctl"} {
@@ -175,7 +183,12 @@ func twoNodes(t *testing.T, a, b *machine, lines []string) {
 	token := filepath.Join(t.TempDir(), name)
 	run(t, "docker", "cp", a.id+":/srv/"+name, token)
 	run(t, "docker", "cp", token, b.id+":/srv/")
-	if out := b.sh("cd /srv\n" + untilReady("cairn", here(lines[2])) + "cairn try --timeout 1m " + dir + "; cairn status " + dir); !strings.Contains(out, "2 of 2 up") {
+	if out := b.sh(
+		"cd /srv\n" + untilReady("cairn", here(lines[2])) + "cairn try --timeout 1m " + dir + "; cairn status " + dir,
+	); !strings.Contains(
+		out,
+		"2 of 2 up",
+	) {
 		t.Errorf("after %q:\n%s", lines, out)
 	}
 }

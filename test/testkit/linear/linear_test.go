@@ -89,7 +89,17 @@ func (l *lossy) Propose(ctx context.Context, g topology.GroupID, data []byte) ([
 // gateways are n of them over one store, each with a metadata plane of its own.
 func gateways(c *core.Core, groups func() metaclient.Groups, n int) (stores []Store) {
 	for range n {
-		meta := metaclient.New(groups(), metaclient.Config{Staged: c.Chunks, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, Timeout: 3 * time.Second, RetryMin: time.Millisecond})
+		meta := metaclient.New(
+			groups(),
+			metaclient.Config{
+				Staged:   c.Chunks,
+				Topology: c.Controller.Topology,
+				Now:      time.Now,
+				Rand:     rand.Reader,
+				Timeout:  3 * time.Second,
+				RetryMin: time.Millisecond,
+			},
+		)
 		o := objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Pins: c.Pins, Logger: slog.New(slog.DiscardHandler), Region: "us-east-1"})
 		stores = append(stores, Gateway{o, "bucket"})
 	}

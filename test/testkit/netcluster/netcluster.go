@@ -94,7 +94,14 @@ func New(o Options) *Cluster {
 		for i := range o.NodesPerZone {
 			zone := string(rune('a' + z))
 			name := zone + strconv.Itoa(i+1)
-			n := &Node{Name: topology.NodeID(name), Zone: topology.Zone(zone), Dir: path.Join("/", name), Address: name + ":9002", First: len(c.Nodes) == 0, c: c}
+			n := &Node{
+				Name:    topology.NodeID(name),
+				Zone:    topology.Zone(zone),
+				Dir:     path.Join("/", name),
+				Address: name + ":9002",
+				First:   len(c.Nodes) == 0,
+				c:       c,
+			}
 			n.mu.fs = memfs.New()
 			c.Nodes = append(c.Nodes, n)
 		}

@@ -29,7 +29,11 @@ type Cluster struct {
 func NewCluster(zones, perZone int) *Cluster {
 	c := &Cluster{Drives: map[storage.DriveID]*Drive{}}
 	t := &topology.Topology{
-		Version: 1, Format: topology.FormatNewest, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}, Groups: map[topology.GroupID]topology.Group{},
+		Version: 1,
+		Format:  topology.FormatNewest,
+		Drives:  map[storage.DriveID]topology.Drive{},
+		PGs:     map[storage.PGID]topology.PG{},
+		Groups:  map[topology.GroupID]topology.Group{},
 	}
 	n := byte(0)
 	for range perZone {
