@@ -340,7 +340,7 @@ func TestVotersMoveWhenAnUpgradedStoreGetsALevel(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		o := machines(t, false, 4, 1, 1)
 		o.Tune = func(tune *core.Tuning) {
-			tune.Controller.Format, tune.Controller.FinalizeAfter = topology.FormatOldest, 15*time.Minute
+			tune.Controller.Format, tune.Controller.FinalizeAfter = topology.FormatOldest, 5*time.Minute
 		}
 		c := newMachines(t, o)
 		defer end(t, c)
