@@ -259,10 +259,7 @@ func (p *process) LeaderStatus(_ context.Context, g topology.GroupID) (multiraft
 
 func newMesh(t *testing.T) *mesh {
 	return &mesh{
-		t:     t,
-		at:    map[string]*process{},
-		dark:  map[[2]topology.NodeID]string{},
-		nodes: map[topology.NodeID]*member1{},
+		t: t, at: map[string]*process{}, dark: map[[2]topology.NodeID]string{}, nodes: map[topology.NodeID]*member1{},
 		store: strings.Repeat("5", 32),
 	}
 }
@@ -807,8 +804,7 @@ func TestNodeRefusals(t *testing.T) {
 
 		// A copy of a living node's data folder, with other drives.
 		if err := WriteNode(
-			twin.fs,
-			"/data",
+			twin.fs, "/data",
 			NodeIdentity{StoreID: m.store, Node: "b1", Zone: "b", Peers: map[topology.NodeID][]string{"a1": {"a1:9002"}, "c1": {"c1:9002"}}},
 		); err != nil {
 			t.Fatal(err)
@@ -833,10 +829,7 @@ func TestNodeRefusals(t *testing.T) {
 			foreign.fs,
 			"/data",
 			NodeIdentity{
-				StoreID: strings.Repeat("7", 32),
-				Node:    "c1",
-				Zone:    "c",
-				Peers:   map[topology.NodeID][]string{"a1": {"a1:9002"}, "b1": {"b1:9002"}},
+				StoreID: strings.Repeat("7", 32), Node: "c1", Zone: "c", Peers: map[topology.NodeID][]string{"a1": {"a1:9002"}, "b1": {"b1:9002"}},
 			},
 		); err != nil {
 			t.Fatal(err)

@@ -183,11 +183,8 @@ func (n *node) writable() {
 	n.eventually("writable", func() string {
 		ctx, cancel := context.WithTimeout(n.t.Context(), 10*time.Second)
 		defer cancel()
-		if _, err := n.ctl.meta.DoGroup(
-			ctx,
-			topology.FirstRange,
-			&metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}},
-		); err != nil {
+		if _, err := n.ctl.meta.DoGroup(ctx, topology.FirstRange,
+			&metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}}); err != nil {
 			return fmt.Sprint("range: ", err)
 		}
 		if _, err := n.ctl.readTopology(ctx); err != nil {
@@ -1207,10 +1204,8 @@ func TestSlowCopyDelaysNoOtherGroup(t *testing.T) {
 		if d.ID == before.ID {
 			return "not replaced"
 		}
-		if rs := n.ctl.Topology().Groups[g].Replicas; !slices.ContainsFunc(
-			rs,
-			func(r topology.Replica) bool { return r.Drive == d.ID && r.Voter },
-		) {
+		if rs := n.ctl.Topology().Groups[g].Replicas; !slices.ContainsFunc(rs,
+			func(r topology.Replica) bool { return r.Drive == d.ID && r.Voter }) {
 			return fmt.Sprintf("group %d: %+v", g, rs)
 		}
 		return ""

@@ -27,11 +27,7 @@ func (ld *localDrives) recordLocally(s *slot, ident drive.Identity) {
 		reg.Drives = append(
 			reg.Drives,
 			driveRecord{
-				ID:         ident.DriveID,
-				IDText:     ident.DriveID.String(),
-				Zone:       topology.Zone(ident.Zone),
-				State:      topology.DriveActive,
-				Unrecorded: true,
+				ID: ident.DriveID, IDText: ident.DriveID.String(), Zone: topology.Zone(ident.Zone), State: topology.DriveActive, Unrecorded: true,
 			},
 		)
 		r = &reg.Drives[len(reg.Drives)-1]

@@ -76,8 +76,7 @@ func (h *histories) meet(from announcement) {
 	g, id, peer := h.drives.generations, topology.NodeID(
 		from.GetHello().GetNode(),
 	), peerGeneration{
-		summary: parseSummary(from),
-		at:      time.Now(),
+		summary: parseSummary(from), at: time.Now(),
 	}
 	if peer.Starting || !h.drives.opened.Load() { // the later of the two nodes announces itself when it has started
 		return

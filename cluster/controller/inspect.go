@@ -376,10 +376,8 @@ func sameDir(cfg *Config, a, b string) bool {
 
 // replaceCommand returns the command that creates a new drive in the directory of a slot.
 func replaceCommand(cfg *Config, path string, flags ...string) string {
-	return "'" + strings.Join(
-		append([]string{"cairn drive replace " + topology.ShellArgument(string(cfg.Node)+":"+path)}, flags...),
-		" ",
-	) + "'"
+	return "'" + strings.Join(append([]string{"cairn drive replace " + topology.ShellArgument(string(cfg.Node)+":"+path)}, flags...),
+		" ") + "'"
 }
 
 // missingDirText returns advice for a drive directory that an operator configured and that does not exist.

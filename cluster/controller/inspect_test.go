@@ -80,12 +80,7 @@ func (s *scene) record(voters []int, ns ...int) {
 		s.reg.Drives = append(
 			s.reg.Drives,
 			driveRecord{
-				ID:     testID(n),
-				IDText: testID(n).String(),
-				Zone:   slot.Zone,
-				Path:   s.cfg.slotName(slot.Path),
-				State:  topology.DriveActive,
-				Starts: 5,
+				ID: testID(n), IDText: testID(n).String(), Zone: slot.Zone, Path: s.cfg.slotName(slot.Path), State: topology.DriveActive, Starts: 5,
 			},
 		)
 	}
@@ -102,12 +97,7 @@ func (s *scene) unrecorded(n int, path string, starts uint64) {
 	s.reg.Drives = append(
 		s.reg.Drives,
 		driveRecord{
-			ID:         testID(n),
-			IDText:     testID(n).String(),
-			Zone:       "c",
-			Path:       s.cfg.slotName(path),
-			State:      topology.DriveActive,
-			Starts:     starts,
+			ID: testID(n), IDText: testID(n).String(), Zone: "c", Path: s.cfg.slotName(path), State: topology.DriveActive, Starts: starts,
 			Unrecorded: true,
 		},
 	)

@@ -115,10 +115,7 @@ func linkReportFromWire(findings []*nodepb.LinkFinding) links.Report {
 	report := links.Report{}
 	for _, f := range findings[:min(len(findings), peersMax)] {
 		report[topology.NodeID(f.Peer)] = links.Finding{
-			State:     topology.LinkState(f.State),
-			Suspected: f.Suspected,
-			Reached:   f.Reached,
-			Bytes:     f.Bytes,
+			State: topology.LinkState(f.State), Suspected: f.Suspected, Reached: f.Reached, Bytes: f.Bytes,
 		}
 	}
 	return report

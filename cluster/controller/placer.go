@@ -159,10 +159,7 @@ func (pl *placer) planPGs(protection topology.Protection, drives []topology.Driv
 // drivesWithCapacity returns the drives for additional placement groups of a class. Drives that are full or nearly
 // full are omitted, unless the class would be less safe without them, or would have to leave its medium.
 func (pl *placer) drivesWithCapacity(
-	protection topology.Protection,
-	class storage.StorageClass,
-	small bool,
-	drives []topology.Drive,
+	protection topology.Protection, class storage.StorageClass, small bool, drives []topology.Drive,
 ) []topology.Drive {
 	spaces := pl.view.Spaces()
 	if spaces == nil {

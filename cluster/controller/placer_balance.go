@@ -169,11 +169,7 @@ func (b *balanceState) tolerance() float64 {
 // planBalance plans the moves that even out the drives, up to the maximum number most. It plans none if, counting only
 // data that can be moved, the drives differ by less than within.
 func (pl *placer) planBalance(
-	ctx context.Context,
-	t *topology.Topology,
-	spaces placement.Spaces,
-	within float64,
-	most int,
+	ctx context.Context, t *topology.Topology, spaces placement.Spaces, within float64, most int,
 ) []placement.Move {
 	load := pl.queryLoad(ctx, t, spaces)
 	if within > balanceTarget && len(placement.Balance(t, load, within, 1)) == 0 {
@@ -232,9 +228,7 @@ func (pl *placer) queryLoad(ctx context.Context, t *topology.Topology, spaces pl
 
 // querySizes is queryLoad, and also returns the drives that will respond later. After a start, they first count their data.
 func (pl *placer) querySizes(
-	ctx context.Context,
-	t *topology.Topology,
-	spaces placement.Spaces,
+	ctx context.Context, t *topology.Topology, spaces placement.Spaces,
 ) (_ placement.Load, busy []storage.DriveID) {
 	store := pl.drives.Store
 	if pl.cfg.Cluster != nil {

@@ -63,14 +63,8 @@ func (q *reencodeState) update(t *topology.Topology) {
 		if placement.IsLeaving(t, d.ID) {
 			leavers.WriteString(d.ID.String())
 		}
-		fmt.Fprintf(
-			&drives,
-			"%s %s %s %v,",
-			d.ID,
-			d.Zone,
-			d.Label,
-			placement.IsLeaving(t, d.ID),
-		) // without its state: a drive that repeatedly goes down must not delay all others
+		fmt.Fprintf(&drives, "%s %s %s %v,", d.ID, d.Zone, d.Label,
+			placement.IsLeaving(t, d.ID)) // without its state: a drive that repeatedly goes down must not delay all others
 		busy = busy || d.State != topology.DriveActive && !placement.IsLeaving(t, d.ID)
 	}
 	for _, pg := range t.PGs {

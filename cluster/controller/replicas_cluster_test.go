@@ -19,10 +19,8 @@ func TestLastCopyIsNoStray(t *testing.T) {
 		m.within(2*time.Minute, "three nodes", func() string { return m.settled(3, 1) })
 		replicas := func(g topology.GroupID, here bool) (out []topology.Replica) {
 			tp := m.n("c1").p.ctl.Topology()
-			return slices.DeleteFunc(
-				slices.Clone(tp.Groups[g].Replicas),
-				func(r topology.Replica) bool { return (tp.Drives[r.Drive].Node == "c1") != here },
-			)
+			return slices.DeleteFunc(slices.Clone(tp.Groups[g].Replicas),
+				func(r topology.Replica) bool { return (tp.Drives[r.Drive].Node == "c1") != here })
 		}
 		ids := func(rs []topology.Replica) (out []topology.ReplicaID) {
 			for _, r := range rs {
@@ -39,9 +37,8 @@ func TestLastCopyIsNoStray(t *testing.T) {
 
 		// As in server/recovery/recover.go, the system group comes first.
 		op := &metapb.SetReplicasOp{
-			Group:     uint64(topology.SystemGroup),
-			Recovered: true,
-			Replicas:  []*metapb.SysReplica{{Id: string(sys[0].ID), Drive: sys[0].Drive[:], Voter: true}},
+			Group: uint64(topology.SystemGroup), Recovered: true,
+			Replicas: []*metapb.SysReplica{{Id: string(sys[0].ID), Drive: sys[0].Drive[:], Voter: true}},
 		}
 		for _, id := range out {
 			op.Out = append(op.Out, string(id))

@@ -51,10 +51,7 @@ func (rm *replicaManager) MissingVoter() (group topology.GroupID, found bool) {
 
 // awaitsVoter is MissingVoter for one group. With drivesMayCome, every voter is expected to be replaced.
 func (rm *replicaManager) awaitsVoter(
-	t *topology.Topology,
-	g topology.Group,
-	running map[topology.ReplicaID]bool,
-	drivesMayCome bool,
+	t *topology.Topology, g topology.Group, running map[topology.ReplicaID]bool, drivesMayCome bool,
 ) bool {
 	var voters []topology.Replica
 	var broken []topology.Drive

@@ -278,14 +278,8 @@ func (r *restore) plan(ctx context.Context) error {
 		return err
 	}
 	if f := topology.Format(r.system.Store.StoreFormat); f > topology.FormatNewest {
-		return errs.Newf(
-			errs.NotImplemented,
-			"restore",
-			"",
-			"the store has format %d, this version supports up to %d: restore it with the newer version",
-			f,
-			topology.FormatNewest,
-		)
+		return errs.Newf(errs.NotImplemented, "restore", "",
+			"the store has format %d, this version supports up to %d: restore it with the newer version", f, topology.FormatNewest)
 	}
 	if r.system.Store.Id != r.from.Store() {
 		return errs.Newf(errs.Corrupt, "restore", "", "the backup is of store %s by its manifest and of %s by its rows", r.from.Store(), r.system.Store.Id)

@@ -111,9 +111,8 @@ func TestOldNodeHoldsFormat(t *testing.T) {
 		})
 		row := &metapb.SysNode{Id: "b1", Zone: "b", State: uint32(topology.NodeActive)}
 		top := &topology.Topology{
-			Version: 1,
-			Format:  topology.FormatOldest,
-			Nodes:   map[topology.NodeID]topology.Node{"a1": c.Topology().Nodes["a1"], "b1": sysstate.NodeFromRow(row)},
+			Version: 1, Format: topology.FormatOldest,
+			Nodes: map[topology.NodeID]topology.Node{"a1": c.Topology().Nodes["a1"], "b1": sysstate.NodeFromRow(row)},
 		}
 		say := func(h *nodepb.Hello) string {
 			h.Node, h.Version = "b1", "old-1"

@@ -94,11 +94,7 @@ func TestVotersAvoidSharedDisksWhileTheShardsWait(t *testing.T) {
 	s.storedGB = 1
 	withVoters(s.Topology)
 	s.review(t)
-	if got := moveVoters(
-		t,
-		s.Topology,
-		func(_, _ []topology.Replica) {},
-	); len(got) != 2 ||
+	if got := moveVoters(t, s.Topology, func(_, _ []topology.Replica) {}); len(got) != 2 ||
 		s.Drives[got[0].Drive].Hardware == s.Drives[got[1].Drive].Hardware {
 		t.Errorf("got %v, want a voter on each disk", got)
 	}
@@ -146,11 +142,7 @@ func TestNoMoveCostsTheQuorum(t *testing.T) {
 			}
 			top.Drives[id] = d
 		}
-		if left := moveVoters(
-			t,
-			top,
-			check,
-		); slices.ContainsFunc(
+		if left := moveVoters(t, top, check); slices.ContainsFunc(
 			left,
 			func(r topology.Replica) bool { return placement.IsLeaving(top, r.Drive) },
 		) {

@@ -43,10 +43,7 @@ func suitsMedium(p topology.Protection, class storage.StorageClass, drives []top
 // overfillsMedium reports whether a class has data that must move to its medium, and does not fit there. So a medium
 // that uploads have filled keeps its classes.
 func overfillsMedium(
-	t *topology.Topology,
-	p topology.Protection,
-	class storage.StorageClass,
-	load func() placement.Load,
+	t *topology.Topology, p topology.Protection, class storage.StorageClass, load func() placement.Load,
 ) (over, known bool) {
 	medium, stays := p.Media[class], map[storage.DriveID]bool{}
 	drives := placement.Plan{Medium: medium}.OnMedium(placement.ShardDrives(t))

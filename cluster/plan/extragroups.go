@@ -40,10 +40,7 @@ func LayerPGs(t *topology.Topology, classes []storage.StorageClass, spaces place
 
 // layerPGs adds groups for the layers of the drives, and then for the space that the groups would leave unused.
 func layerPGs(
-	protection topology.Protection,
-	class storage.StorageClass,
-	drives []topology.Drive,
-	sizes map[storage.DriveID]int64,
+	protection topology.Protection, class storage.StorageClass, drives []topology.Drive, sizes map[storage.DriveID]int64,
 	have []*topology.PG,
 ) (best []topology.PG) {
 	var more []topology.PG

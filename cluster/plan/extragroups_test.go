@@ -21,10 +21,7 @@ func newStoreOn(t *testing.T, machines ...[]int64) (*topology.Topology, placemen
 	for m, sizes := range machines {
 		for i, size := range sizes {
 			d := topology.Drive{
-				ID:    storage.DriveID{byte(m + 1), byte(i + 1)},
-				Node:  topology.NodeID(fmt.Sprint("n", m)),
-				Zone:  "a",
-				Path:  fmt.Sprint("/d", i),
+				ID: storage.DriveID{byte(m + 1), byte(i + 1)}, Node: topology.NodeID(fmt.Sprint("n", m)), Zone: "a", Path: fmt.Sprint("/d", i),
 				State: topology.DriveActive,
 			}
 			top.Drives[d.ID], spaces[d.ID] = d, placement.Space{Total: size * 1e9, Free: size * 1e9}

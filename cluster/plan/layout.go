@@ -32,10 +32,7 @@ func NewDrives(t *topology.Topology) (ids []storage.DriveID) {
 func ConfirmedLayout(t *topology.Topology) topology.Layout {
 	now := t.Protection.Layout
 	accepted := topology.Layout{
-		Hosts:     now.Hosts,
-		Disks:     now.Disks,
-		Confirmed: slices.Concat(now.Confirmed, now.Waiting),
-		Era:       topology.EraOf(t.Version),
+		Hosts: now.Hosts, Disks: now.Disks, Confirmed: slices.Concat(now.Confirmed, now.Waiting), Era: topology.EraOf(t.Version),
 	}
 	return detectSharing(accepted, placement.RemainingDrives(t))
 }
@@ -44,10 +41,7 @@ func ConfirmedLayout(t *topology.Topology) topology.Layout {
 // new drives and newly detected sharing, unless the store has data and they would shrink it, overfill it or lower its
 // protection. ok is false while an active drive has not reported its size and hardware.
 func ReviewLayout(
-	t *topology.Topology,
-	classes []storage.StorageClass,
-	spaces placement.Spaces,
-	load func() placement.Load,
+	t *topology.Topology, classes []storage.StorageClass, spaces placement.Spaces, load func() placement.Load,
 ) (next topology.Protection, ok bool) {
 	r := review{t: t, classes: classes, drives: placement.ShardDrives(t), sizes: map[storage.DriveID]int64{}, load: load, before: t.Protection}
 	now, fresh := t.Protection.Layout, NewDrives(t)

@@ -26,9 +26,7 @@ func newLoadModel(t *testing.T, nodes int, writes, reads float64) *loadModel {
 	for i := range 2 * nodes {
 		n := i % nodes
 		d := topology.Drive{
-			ID:    storage.DriveID{byte(i + 1)},
-			Node:  topology.NodeID(fmt.Sprint("n", n)),
-			Zone:  topology.Zone(fmt.Sprint(n % 3)),
+			ID: storage.DriveID{byte(i + 1)}, Node: topology.NodeID(fmt.Sprint("n", n)), Zone: topology.Zone(fmt.Sprint(n % 3)),
 			State: topology.DriveActive,
 		}
 		m.Drives[d.ID], m.drives = d, append(m.drives, d)
@@ -51,8 +49,7 @@ func (m *loadModel) settle() (done int) {
 	for {
 		for i := range m.Ranges { // only the order of bounds matters
 			m.Ranges[i].Bounds = topology.Bounds{
-				Start: topology.Pos{Bucket: storage.BucketID(i)},
-				End:   topology.Pos{Bucket: storage.BucketID(i + 1)},
+				Start: topology.Pos{Bucket: storage.BucketID(i)}, End: topology.Pos{Bucket: storage.BucketID(i + 1)},
 			}
 		}
 		steps := m.Steps()

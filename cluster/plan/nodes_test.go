@@ -175,10 +175,8 @@ func TestVoterMovesOverNodesKeepTheQuorum(t *testing.T) {
 				before := top.Groups[topology.FirstRange].Replicas
 				switch m := step(top, topology.FirstRange); {
 				case m.Remove != "":
-					moves = append(
-						moves,
-						fmt.Sprint("-", before[slices.IndexFunc(before, func(r topology.Replica) bool { return r.ID == m.Remove })].Drive[15]),
-					)
+					moves = append(moves,
+						fmt.Sprint("-", before[slices.IndexFunc(before, func(r topology.Replica) bool { return r.ID == m.Remove })].Drive[15]))
 				case m.Follow:
 					moves = append(moves, fmt.Sprint("follow ", m.Add[15]))
 				case m.As != "":

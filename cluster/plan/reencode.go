@@ -42,10 +42,7 @@ func needReencoding(t *topology.Topology, soon bool) (ids []storage.PGID) {
 // other groups for all data of the class that are as safe as is possible with these drives, and, if the class uses
 // erasure coding for large data, groups with erasure coding.
 func needReencodingInClass(
-	t *topology.Topology,
-	class storage.StorageClass,
-	drives []topology.Drive,
-	pgs []topology.PG,
+	t *topology.Topology, class storage.StorageClass, drives []topology.Drive, pgs []topology.PG,
 ) (old []topology.PG, served bool) {
 	plans := plansOf(t, class, drives)
 	var as [2]bool

@@ -19,9 +19,7 @@ func draw(t *testing.T) drawn {
 	return drawn{
 		t,
 		&topology.Topology{
-			Drives: map[storage.DriveID]topology.Drive{},
-			PGs:    map[storage.PGID]topology.PG{},
-			Nodes:  map[topology.NodeID]topology.Node{},
+			Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{}, Nodes: map[topology.NodeID]topology.Node{},
 			NextPG: 1,
 		},
 	}

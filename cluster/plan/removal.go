@@ -29,12 +29,8 @@ func NodeRemoval(t *topology.Topology, n topology.NodeID) Removal {
 func DriveRemoval(d topology.Drive) Removal {
 	where := fmt.Sprintf("%s:%s", d.Node, d.Path)
 	return Removal{
-		Name:    "drive " + where,
-		Command: "cairn drive retire " + topology.ShellArgument(where),
-		Node:    d.Node,
-		Zone:    d.Zone,
-		Drive:   d.ID,
-		Drives:  []storage.DriveID{d.ID},
+		Name: "drive " + where, Command: "cairn drive retire " + topology.ShellArgument(where), Node: d.Node, Zone: d.Zone, Drive: d.ID,
+		Drives: []storage.DriveID{d.ID},
 	}
 }
 

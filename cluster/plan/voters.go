@@ -266,10 +266,7 @@ func (v *View) candidate(ideal []storage.DriveID, host map[storage.DriveID]bool,
 // surplus returns the voter that is needed least: in the zone with the most voters, on a drive that is down, shares
 // its disk, is slow, is being swapped or is not ideal.
 func (v *View) surplus(
-	good []Member,
-	ideal []storage.DriveID,
-	used map[topology.Zone]int,
-	zoneOf map[storage.DriveID]topology.Zone,
+	good []Member, ideal []storage.DriveID, used map[topology.Zone]int, zoneOf map[storage.DriveID]topology.Zone,
 ) topology.ReplicaID {
 	worst, worstCost, set := good[0], []int(nil), v.drivesOf(good)
 	for i, m := range good {

@@ -51,10 +51,8 @@ func newWorld(t *testing.T, drives []topology.Drive, voters ...int) *world {
 		return false
 	}
 	for _, n := range voters {
-		w.v.Members = append(
-			w.v.Members,
-			Member{Replica: topology.Replica{ID: topology.ReplicaID(fmt.Sprint("r", n)), Drive: testID(n), Voter: true}},
-		)
+		w.v.Members = append(w.v.Members,
+			Member{Replica: topology.Replica{ID: topology.ReplicaID(fmt.Sprint("r", n)), Drive: testID(n), Voter: true}})
 	}
 	return w
 }
@@ -123,10 +121,8 @@ func (w *world) settle() (moves []string) {
 					w.t.Fatalf("the drive has a stray: %v", moves)
 				}
 			}
-			w.v.Members = append(
-				w.v.Members,
-				Member{Replica: topology.Replica{ID: topology.ReplicaID(fmt.Sprint("n", m.Add[15])), Drive: m.Add, Voter: true}},
-			)
+			w.v.Members = append(w.v.Members,
+				Member{Replica: topology.Replica{ID: topology.ReplicaID(fmt.Sprint("n", m.Add[15])), Drive: m.Add, Voter: true}})
 		}
 	}
 	w.t.Fatalf("does not settle: %v", moves)

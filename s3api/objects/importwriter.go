@@ -34,12 +34,7 @@ type ImportWriter struct {
 func (s *Store) NewImportWriter(b *Bucket, key storage.Key, row *metapb.ObjectRow, reported *metapb.Attributes,
 	customer *CustomerKey) *ImportWriter {
 	return &ImportWriter{
-		s:        s,
-		bucket:   *b,
-		key:      key,
-		row:      row,
-		customer: customer,
-		fill:     &metapb.ObjectRow{Size: row.Size, Attributes: proto.CloneOf(reported)},
+		s: s, bucket: *b, key: key, row: row, customer: customer, fill: &metapb.ObjectRow{Size: row.Size, Attributes: proto.CloneOf(reported)},
 	}
 }
 

@@ -56,10 +56,7 @@ func (s *Store) listObjects(ctx context.Context, b Bucket, in *ListInput, out *L
 // Then took accepts the page, and returns the position after which to continue, and whether to continue. Ranges may
 // split meanwhile, so the bounds that came with a page determine where the next one begins.
 func (s *Store) eachRange(
-	ctx context.Context,
-	b Bucket,
-	prefix, delimiter, after string,
-	read func(rangestate.Reader) (topology.Bounds, error),
+	ctx context.Context, b Bucket, prefix, delimiter, after string, read func(rangestate.Reader) (topology.Bounds, error),
 	took func() (after string, more bool),
 ) error {
 	at := topology.Pos{Bucket: b.ID, Key: storage.Key(max(prefix, after))}

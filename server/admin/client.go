@@ -110,10 +110,7 @@ func (c *Client) do(ctx context.Context, r request, header http.Header) (respons
 			text = []byte(other)
 		}
 		return response{}, &RefusedError{
-			Status:  resp.StatusCode,
-			Text:    strings.TrimSpace(string(text)),
-			NewNode: parseNewNode(resp.Header),
-			header:  resp.Header,
+			Status: resp.StatusCode, Text: strings.TrimSpace(string(text)), NewNode: parseNewNode(resp.Header), header: resp.Header,
 		}
 	}
 	c.noteUnsent(resp.Header)

@@ -99,16 +99,8 @@ func newStage(t *testing.T) *stage {
 		}),
 		Admin: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			s.note(
-				fmt.Sprint(
-					r.Method,
-					" ",
-					r.URL.Path,
-					" ",
-					admin.ClaimedAccessKey(r),
-					" ",
-					r.Header.Get("X-Amz-Security-Token"),
-					r.Header.Get("Cookie"),
-				),
+				fmt.Sprint(r.Method, " ", r.URL.Path, " ", admin.ClaimedAccessKey(r), " ", r.Header.Get("X-Amz-Security-Token"),
+					r.Header.Get("Cookie")),
 			)
 			w.Header().Set("WWW-Authenticate", "Basic")
 			w.WriteHeader(http.StatusForbidden)

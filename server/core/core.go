@@ -421,11 +421,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	}
 	c.formats.topology.Store(new(c.Controller.Topology))
 	meta := metaclient.Config{
-		Served:     c.meter.Read,
-		Topology:   c.Controller.Topology,
-		Now:        c.env.Now,
-		Rand:       c.env.Rand,
-		Day:        c.LifecycleDay(),
+		Served: c.meter.Read, Topology: c.Controller.Topology, Now: c.env.Now, Rand: c.env.Rand, Day: c.LifecycleDay(),
 		HistoryDay: tune.HistoryDay,
 	}
 	meta.WroteEvents = func() { c.Events.Poke() }
@@ -577,10 +573,7 @@ func (c *Core) slots(drives []config.DriveSpec) (slots []controller.Slot) {
 		slots = append(
 			slots,
 			controller.Slot{
-				Path:        d.Path,
-				Zone:        topology.Zone(d.Zone),
-				Label:       topology.Label(d.Label),
-				Named:       named,
+				Path: d.Path, Zone: topology.Zone(d.Zone), Label: topology.Label(d.Label), Named: named,
 				DefaultZone: named && c.cfg.Drives[i].Zone == "",
 			},
 		)

@@ -85,11 +85,8 @@ func TestEventsThatWaitForAMergedRangeAreDelivered(t *testing.T) {
 		row := &metapb.BucketRow{Id: 1, Generation: 100, Events: &metapb.BucketEvents{
 			Name: "bucket", Owner: "owner", Region: "us-east-1", Config: rules, After: []*metapb.EventsWait{{Group: uint64(gone), Seq: 5}},
 		}}
-		_, err = s.Meta.DoGroup(
-			t.Context(),
-			topology.FirstRange,
-			&metapb.RangeCommand{Op: &metapb.RangeCommand_PutBucket{PutBucket: &metapb.PutBucketOp{Row: row}}},
-		)
+		_, err = s.Meta.DoGroup(t.Context(), topology.FirstRange,
+			&metapb.RangeCommand{Op: &metapb.RangeCommand_PutBucket{PutBucket: &metapb.PutBucketOp{Row: row}}})
 		s.must(err)
 		s.put("bucket", "z")
 		time.Sleep(time.Minute)

@@ -41,10 +41,8 @@ func (c *Core) walksHere() (all []status.Walk) {
 func (n *node) CensusSnapshots(ctx context.Context) (all [][]byte) {
 	c := n.c
 	t := c.Controller.Topology()
-	if !slices.ContainsFunc(
-		t.Groups[topology.SystemGroup].Replicas,
-		func(r topology.Replica) bool { return r.Voter && c.Controller.Local(r.Drive) },
-	) {
+	if !slices.ContainsFunc(t.Groups[topology.SystemGroup].Replicas,
+		func(r topology.Replica) bool { return r.Voter && c.Controller.Local(r.Drive) }) {
 		return nil
 	}
 	for _, l := range c.looks(ctx, t) {

@@ -258,11 +258,7 @@ func (r *replay) deadSome(ctx context.Context, g topology.GroupID, page []ranges
 
 // deadPage returns dead letters of a range that follow a sequence.
 func (e *Events) deadPage(
-	ctx context.Context,
-	g topology.GroupID,
-	name string,
-	after uint64,
-	limit int,
+	ctx context.Context, g topology.GroupID, name string, after uint64, limit int,
 ) (page []rangestate.DeadEvent, err error) {
 	err = e.meta.Read(ctx, g, func(v rangestate.Reader) (err error) {
 		page, err = v.DeadEvents(name, after, limit)

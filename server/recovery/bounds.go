@@ -35,13 +35,8 @@ func (s *survivors) catchUp(ctx context.Context, r *assessment) error {
 func (s *survivors) refresh(ctx context.Context, r *assessment) error {
 	for s.renew(ctx) != nil {
 		if !retry.Sleep(ctx, 200*time.Millisecond) {
-			return errs.Newf(
-				errs.Unavailable,
-				"recover",
-				"",
-				"group %d of the metadata finds no leader yet: repeat the command to continue",
-				topology.SystemGroup,
-			)
+			return errs.Newf(errs.Unavailable, "recover", "", "group %d of the metadata finds no leader yet: repeat the command to continue",
+				topology.SystemGroup)
 		}
 	}
 	r.t = s.topology()
@@ -162,10 +157,8 @@ func (r *assessment) splitAgain(s replicaState, child topology.GroupID, generati
 	at := r.t.Groups[child].Bounds.Start
 	op := &metapb.SplitOp{Child: uint64(child), At: &metapb.PosPB{Bucket: uint64(at.Bucket), Key: []byte(at.Key)}, Generation: generation, ConfigIndex: s.end.Index + 1}
 	for _, parent := range []string{string(s.ID), "lost-1", "lost-2"} {
-		op.Replicas = append(
-			op.Replicas,
-			&metapb.ChildReplica{Parent: parent, Child: string(topology.MakeReplicaID(child, mathrand.Uint64())), Voter: true},
-		)
+		op.Replicas = append(op.Replicas,
+			&metapb.ChildReplica{Parent: parent, Child: string(topology.MakeReplicaID(child, mathrand.Uint64())), Voter: true})
 	}
 	op.Replicas[0].Drive = s.Drive[:]
 	return &metapb.RangeCommand{Op: &metapb.RangeCommand_Split{Split: op}}

@@ -82,9 +82,8 @@ func TestRepeatedSplitNamesTheDrivesThatItGivesUp(t *testing.T) {
 		Drives: map[storage.DriveID]topology.Drive{here: {Node: "a", Path: "/1"}, {2}: {Node: "a", Path: "/2"}, {3}: {Node: "a", Path: "/3"}},
 		Groups: map[topology.GroupID]topology.Group{
 			2: {
-				Bounds:     rangestate.Bounds(nil, middle),
-				Generation: 2,
-				Replicas:   []topology.Replica{{ID: "lost", Drive: storage.DriveID{2}, Voter: true}},
+				Bounds: rangestate.Bounds(nil, middle), Generation: 2,
+				Replicas: []topology.Replica{{ID: "lost", Drive: storage.DriveID{2}, Voter: true}},
 			},
 			3: {Bounds: rangestate.Bounds(middle, nil), Generation: 1, Replicas: []topology.Replica{
 				{ID: "unborn", Drive: here, Voter: true}, {ID: "moved", Drive: storage.DriveID{3}, Voter: true},

@@ -68,9 +68,7 @@ func (rs *Restorer) Restore(
 // queryPeers implements controller.RestoreOptions.Others. Errors: Conflict (with the solution), InvalidArgument (this
 // node has no certificate).
 func (rs *Restorer) queryPeers(
-	ctx context.Context,
-	t *topology.Topology,
-	opts backup.RestoreOptions,
+	ctx context.Context, t *topology.Topology, opts backup.RestoreOptions,
 ) (others controller.PeerState, err error) {
 	host, err := multiraft.New(
 		multiraft.Config{Node: topology.NodeID(rs.Settings.Node), Now: rs.Now, NewStateMachine: controller.NewStateMachine},
@@ -87,10 +85,7 @@ func (rs *Restorer) queryPeers(
 	others.Authority = func() (*metapb.SysCA, error) { return escrow.AuthorityOfDrives(rs.FS, rs.Settings, id) }
 	router := metarpc.NewRouter(
 		metarpc.Config{
-			Self:     topology.NodeID(rs.Settings.Node),
-			Host:     host,
-			Conn:     client.ConnOf(rpc.Meta),
-			Topology: func() *topology.Topology { return t },
+			Self: topology.NodeID(rs.Settings.Node), Host: host, Conn: client.ConnOf(rpc.Meta), Topology: func() *topology.Topology { return t },
 		},
 	)
 	var nodes []topology.NodeID
@@ -150,10 +145,7 @@ func copiesOn(ctx context.Context, client *rpc.Client, id topology.NodeID) (held
 
 // announceTo asks a node for its zone, its software version and its generation.
 func (rs *Restorer) announceTo(
-	ctx context.Context,
-	client *rpc.Client,
-	t *topology.Topology,
-	id topology.NodeID,
+	ctx context.Context, client *rpc.Client, t *topology.Topology, id topology.NodeID,
 ) (*nodepb.AnnounceResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, replicaStateTimeout)
 	defer cancel()

@@ -21,12 +21,7 @@ type Rebuilder interface {
 // because a zone that was down has returned and the stricter rule applies again, it rebuilds the missing ones. changed
 // reports whether a shard was displaced or the chunk was not durable. Error: Unavailable.
 func KeepDurable(
-	ctx context.Context,
-	r Rebuilder,
-	owner storage.Owner,
-	ref *metapb.ChunkRef,
-	was *topology.PG,
-	now *topology.Topology,
+	ctx context.Context, r Rebuilder, owner storage.Owner, ref *metapb.ChunkRef, was *topology.PG, now *topology.Topology,
 ) (changed bool, err error) {
 	missing, durable, ok := placement.Recheck(was, now, storage.PGID(ref.Pg), ref.Missing)
 	if !ok {

@@ -258,18 +258,12 @@ func withConfig(f func(*Config)) clusterOption { return func(_ *testCluster, cfg
 func newCluster(t testing.TB, counts []int, classes []storage.StorageClass, options ...clusterOption) *testCluster {
 	c := &testCluster{t: t, drives: map[storage.DriveID]*fakeDrive{}}
 	top := &topology.Topology{
-		Version: 1,
-		Format:  topology.FormatNewest,
-		Drives:  map[storage.DriveID]topology.Drive{},
-		PGs:     map[storage.PGID]topology.PG{},
+		Version: 1, Format: topology.FormatNewest, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{},
 	}
 	for z, n := range counts {
 		for i := range n {
 			d := topology.Drive{
-				ID:    storage.DriveID{byte('a' + z), byte(i + 1)},
-				Zone:  topology.Zone(rune('a' + z)),
-				Path:  fmt.Sprint(i),
-				State: topology.DriveActive,
+				ID: storage.DriveID{byte('a' + z), byte(i + 1)}, Zone: topology.Zone(rune('a' + z)), Path: fmt.Sprint(i), State: topology.DriveActive,
 			}
 			top.Drives[d.ID] = d
 			c.order = append(c.order, d)

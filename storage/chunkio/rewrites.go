@@ -37,8 +37,7 @@ func (v *view) original(id storage.PGID) *original {
 		return nil
 	}
 	return &original{
-		group:   g,
-		leaving: slices.ContainsFunc(g.pg.Drives, func(d storage.DriveID) bool { return placement.IsLeaving(v.topology, d) }),
+		group: g, leaving: slices.ContainsFunc(g.pg.Drives, func(d storage.DriveID) bool { return placement.IsLeaving(v.topology, d) }),
 	}
 }
 

@@ -21,11 +21,7 @@ func rewriteFrom(t *testing.T, from storage.Scheme, freeMB [6]int64) (*testClust
 	c := newCluster(t, []int{6}, standard, withClock, withSpaces(&at))
 	spaces, n := placement.Spaces{}, from.Shards()
 	old := topology.PG{
-		ID:         999,
-		Class:      storage.Standard,
-		Scheme:     from,
-		Closed:     true,
-		Previous:   make([]storage.DriveID, n),
+		ID: 999, Class: storage.Standard, Scheme: from, Closed: true, Previous: make([]storage.DriveID, n),
 		DirtySince: make([]storage.Epoch, n),
 	}
 	for i, d := range c.order {

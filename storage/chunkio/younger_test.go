@@ -34,11 +34,8 @@ func TestGroupNotKnownYet(t *testing.T) {
 		renewed, now = 0, newest
 		c.topology.Store(
 			&topology.Topology{
-				Version: newest.Version,
-				Format:  newest.Format,
-				Drives:  newest.Drives,
-				PGs:     map[storage.PGID]topology.PG{},
-				NextPG:  storage.PGID(refs[0].Pg),
+				Version: newest.Version, Format: newest.Format, Drives: newest.Drives, PGs: map[storage.PGID]topology.PG{},
+				NextPG: storage.PGID(refs[0].Pg),
 			},
 		)
 	}

@@ -163,10 +163,8 @@ type balancer struct {
 
 func newBalancer(t *topology.Topology, l Load, within float64) *balancer {
 	b := &balancer{
-		layout: t.Protection.Layout,
-		within: within,
-		drives: make(map[storage.DriveID]*vessel, len(l.Spaces)),
-		kinds:  map[topology.Label]*vessels{},
+		layout: t.Protection.Layout, within: within, drives: make(map[storage.DriveID]*vessel, len(l.Spaces)),
+		kinds: map[topology.Label]*vessels{},
 	}
 	drives := t.SortedDrives()
 	pools := map[vesselsKey]*vessels{}
@@ -255,9 +253,7 @@ func levelsNow(protection topology.Protection, drives []topology.Drive) func(sto
 
 // addGroup adds a group, including data that is still being copied to a drive.
 func (b *balancer) addGroup(
-	t *topology.Topology,
-	pg *topology.PG,
-	sizes map[storage.DriveID]map[storage.PGID]int64,
+	t *topology.Topology, pg *topology.PG, sizes map[storage.DriveID]map[storage.PGID]int64,
 	levels func(storage.StorageClass, bool) (level, bool),
 ) {
 	n := pg.Scheme.Shards()

@@ -23,10 +23,7 @@ type Layer struct {
 // has the scheme of the plan. When drives are used up, the others continue with a narrower scheme, as long as that is
 // as safe. The result assumes that data is distributed perfectly, and it ignores metadata.
 func Capacity(
-	protection topology.Protection,
-	class storage.StorageClass,
-	drives []topology.Drive,
-	free map[storage.DriveID]int64,
+	protection topology.Protection, class storage.StorageClass, drives []topology.Drive, free map[storage.DriveID]int64,
 ) (layers []Layer) {
 	whole, err := PlanFor(protection, class, drives, false)
 	if err != nil {

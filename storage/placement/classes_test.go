@@ -14,10 +14,7 @@ func TestRewriteClassFollowsGroupAndObject(t *testing.T) {
 	}
 	saferIA := topology.Protection{
 		Store: topology.Level{Mode: topology.LevelNone},
-	}.With(
-		storage.StandardIA,
-		topology.Level{Mode: topology.LevelZone},
-	)
+	}.With(storage.StandardIA, topology.Level{Mode: topology.LevelZone})
 	for _, c := range []struct {
 		protection          topology.Protection
 		group, object, want storage.StorageClass
@@ -37,8 +34,7 @@ func TestRewriteClassFollowsGroupAndObject(t *testing.T) {
 func TestTwoVotersContinueWithOneIfAllDrivesAreOnOneNode(t *testing.T) {
 	voters := []topology.Drive{{Node: "a"}, {Node: "a"}}
 	top := &topology.Topology{
-		Nodes:  map[topology.NodeID]topology.Node{"a": {}},
-		Drives: map[storage.DriveID]topology.Drive{{1}: voters[0], {2}: voters[1]},
+		Nodes: map[topology.NodeID]topology.Node{"a": {}}, Drives: map[storage.DriveID]topology.Drive{{1}: voters[0], {2}: voters[1]},
 	}
 	for state, want := range map[topology.DriveState]int{topology.DriveRemoved: 1, topology.DriveDown: 2} {
 		top.Drives[storage.DriveID{3}] = topology.Drive{Node: "b", State: state}

@@ -24,10 +24,7 @@ func (f FillShares) Max() float64 { return max(f[""], f[topology.SSDLabel], f[to
 // FillOf returns how full some drives would be with the data of some classes. space contains the bytes that each drive
 // has for shards. Classes with a medium are placed first, and the others get what is left.
 func FillOf(
-	p topology.Protection,
-	drives []topology.Drive,
-	space map[storage.DriveID]int64,
-	data map[storage.StorageClass]Stored,
+	p topology.Protection, drives []topology.Drive, space map[storage.DriveID]int64, data map[storage.StorageClass]Stored,
 ) FillShares {
 	usable := func(class storage.StorageClass, space map[storage.DriveID]int64) float64 {
 		return float64(max(1, UsableBytes(Capacity(p, class, drives, space))))

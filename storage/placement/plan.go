@@ -48,10 +48,8 @@ func PlanFor(protection topology.Protection, class storage.StorageClass, drives 
 		keep := func(d topology.Drive) bool { return choice.keep(d) && !layout.Waits(d.ID) }
 		disks := drives
 		if len(layout.Disks) > 0 {
-			disks = onePerDisk(
-				layout,
-				slices.DeleteFunc(slices.Clone(drives), func(d topology.Drive) bool { return !keep(d) || d.State == topology.DriveRemoved }),
-			)
+			disks = onePerDisk(layout,
+				slices.DeleteFunc(slices.Clone(drives), func(d topology.Drive) bool { return !keep(d) || d.State == topology.DriveRemoved }))
 		}
 		p, ok := planOn(levels(protection, class), disks, keep, small, widthOf(protection, class))
 		p.Medium, p.layout = choice.medium, layout

@@ -33,12 +33,7 @@ type orphans struct {
 
 // remove removes a chunk if it is old enough. The range of its owner contained no reference to it at timeMS.
 func (o orphans) remove(
-	ctx context.Context,
-	pg *topology.PG,
-	srcs []*source,
-	c *chunk,
-	h *storage.ShardHeader,
-	timeMS int64,
+	ctx context.Context, pg *topology.PG, srcs []*source, c *chunk, h *storage.ShardHeader, timeMS int64,
 ) (removed bool, err error) {
 	if timeMS-c.id.BirthMS() <= storage.OrphanAge.Milliseconds() {
 		return false, nil

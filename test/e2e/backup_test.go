@@ -151,18 +151,8 @@ func TestBackupRefusals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(
-		t.Context(),
-		bin,
-		"backup",
-		"metadata",
-		"--output",
-		filepath.Join(dir, "unsaid"),
-		"--data-dir",
-		p.data,
-		"--admin",
-		p.admin,
-	)
+	cmd := exec.CommandContext(t.Context(), bin, "backup", "metadata", "--output", filepath.Join(dir, "unsaid"), "--data-dir", p.data,
+		"--admin", p.admin)
 	cmd.Stdout = full
 	if _ = cmd.Run(); cmd.ProcessState.ExitCode() != 1 {
 		t.Errorf("into a full disk: %v", cmd.ProcessState)
@@ -263,19 +253,8 @@ func TestClusterBackupWorksAsDocumented(t *testing.T) {
 	}
 	dir := t.TempDir()
 	for i, p := range c.all {
-		out, err := exec.CommandContext(
-			t.Context(),
-			bin,
-			"backup",
-			"metadata",
-			"--json",
-			"--output",
-			filepath.Join(dir, c.names[i]),
-			"--data-dir",
-			p.data,
-			"--admin",
-			p.admin,
-		).CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), bin, "backup", "metadata", "--json", "--output", filepath.Join(dir, c.names[i]),
+			"--data-dir", p.data, "--admin", p.admin).CombinedOutput()
 		var s struct{ Rows, Ranges int }
 		if err == nil {
 			err = json.Unmarshal(out, &s)

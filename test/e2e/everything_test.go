@@ -123,8 +123,7 @@ func (e *everything) objects() {
 					Bucket: aws.String(plainBucket),
 					Key:    &key,
 					RestoreRequest: &types.RestoreRequest{
-						Days:                 aws.Int32(36500),
-						GlacierJobParameters: &types.GlacierJobParameters{Tier: types.TierStandard},
+						Days: aws.Int32(36500), GlacierJobParameters: &types.GlacierJobParameters{Tier: types.TierStandard},
 					},
 				})
 				e.must(err)

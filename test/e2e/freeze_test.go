@@ -213,10 +213,8 @@ func (e *everything) bucketWithSettings(kind frozenKind) {
 	})
 	e.must(err)
 	parts := &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}}}
-	_, err = c.CompleteMultipartUpload(
-		ctx,
-		&s3.CompleteMultipartUploadInput{Bucket: bucket, Key: key, UploadId: up.UploadId, MultipartUpload: parts},
-	)
+	_, err = c.CompleteMultipartUpload(ctx,
+		&s3.CompleteMultipartUploadInput{Bucket: bucket, Key: key, UploadId: up.UploadId, MultipartUpload: parts})
 	e.must(err)
 }
 

@@ -42,19 +42,7 @@ func TestFromSource(t *testing.T) {
 	p := prepare(t)
 	p.bin = func() (string, error) { return cairn, nil }
 	p.launch() // its first start, which has yet to draw the keys
-	if out := command(
-		t,
-		env,
-		dir,
-		cairn,
-		"try",
-		"--data-dir",
-		p.data,
-		"--listen",
-		p.host,
-		"--timeout",
-		"1m",
-	); !strings.Contains(
+	if out := command(t, env, dir, cairn, "try", "--data-dir", p.data, "--listen", p.host, "--timeout", "1m"); !strings.Contains(
 		out,
 		"works",
 	) {

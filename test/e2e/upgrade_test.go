@@ -96,13 +96,8 @@ func (p *process) wantFormatOf(from release) {
 		}
 		// After a restart, the reason changes until the versions of all nodes are known. The formats must not.
 		if !same || time.Now().After(end) {
-			p.t.Errorf(
-				"before the upgrade is final: %+v, want format %d of %d, waiting for finalization: %t",
-				f,
-				from.format,
-				topology.FormatNewest,
-				rises,
-			)
+			p.t.Errorf("before the upgrade is final: %+v, want format %d of %d, waiting for finalization: %t", f, from.format,
+				topology.FormatNewest, rises)
 			return
 		}
 	}

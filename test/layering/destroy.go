@@ -67,18 +67,15 @@ func destroyers() map[string]proof {
 
 		// Files of drives and data directories.
 		"storage/drive/vfsx.replace": {
-			"the file that has the name",
-			"the new one is durable beside it; whoever may hold the only copy of a key uses ReplaceSeen",
+			"the file that has the name", "the new one is durable beside it; whoever may hold the only copy of a key uses ReplaceSeen",
 			"storage/drive/vfsx TestReplaceFile, TestReplaceSeen",
 		},
 		"storage/drive/vfsx.rewrite": {
 			"a file of metadata that is encrypted with another key",
-			"its new form is durable beside it, nobody writes the old one, and it still exists",
-			"storage/drive/vfsx TestEncryptedCrash",
+			"its new form is durable beside it, nobody writes the old one, and it still exists", "storage/drive/vfsx TestEncryptedCrash",
 		},
 		"storage/drive/aside.rename": {
-			"nothing: files are moved into a directory beside them",
-			"their new name was free",
+			"nothing: files are moved into a directory beside them", "their new name was free",
 			"storage/drive/aside TestMoveNeverOverwrites, TestMoveKeepsItsOrderInAPowerCut",
 		},
 		"server/recovery.freeLocal": {
@@ -87,15 +84,12 @@ func destroyers() map[string]proof {
 			"server/recovery TestFreeingNeedsAllReplicasAlike, test/integration/backup TestSetAsideIsListedAndFreed",
 		},
 		"storage/drive/aside.removeTree": {
-			"what was set aside",
-			"Free has found it with List, and whoever calls Free is in this table",
+			"what was set aside", "Free has found it with List, and whoever calls Free is in this table",
 			"storage/drive/aside TestOnlyEntriesAreListedAndFreed, TestFreeFollowsNoLink",
 		},
 		"storage/drive.begin": {"an extent that could not be begun", scratch, ""},
 		"storage/drive.unknown": {
-			"an extent without a whole header",
-			"no frame is written before the header is durable",
-			"storage/drive TestTornBatch",
+			"an extent without a whole header", "no frame is written before the header is durable", "storage/drive TestTornBatch",
 		},
 		"storage/drive.removeBallastFile": {"the ballast, which has no contents", scratch, ""},
 		"storage/drive.Try":               {"the file by which a drive is tried", scratch, ""},
@@ -103,14 +97,10 @@ func destroyers() map[string]proof {
 		"storage/drive.Measure":           {"the file of the speed probe", scratch, ""},
 		"storage/drive.noteIndexCorrupt":  {"a marker that the index is to be rebuilt", scratch, ""},
 		"storage/drive.openIndex": {
-			"the index of a drive",
-			"extents have all of it: " + derived,
-			"storage/drive TestIndexRottenAnywhere",
+			"the index of a drive", "extents have all of it: " + derived, "storage/drive TestIndexRottenAnywhere",
 		},
 		"cluster/controller.handleRejection": {
-			"rejected.txt",
-			"a node that has this file does not start, so there is no earlier one",
-			"cluster/controller TestRejectedCloneStaysOut",
+			"rejected.txt", "a node that has this file does not start, so there is no earlier one", "cluster/controller TestRejectedCloneStaysOut",
 		},
 		"cluster/controller.probe":              {"the file by which a directory was tried", scratch, ""},
 		"cluster/raft/multiraft.receive":        {"a stream of a snapshot", scratch, ""},
@@ -119,9 +109,7 @@ func destroyers() map[string]proof {
 		"cluster/raft/raftlog.noteLocked":       {"an entry in memory", derived, ""},
 		"server/monitoring/audit/journal.begin": {"a segment that could not be begun", scratch, ""},
 		"server/monitoring/audit/journal.dropOldest": {
-			"the oldest audit records",
-			"all of them were delivered",
-			"server/monitoring/audit/journal TestShipped",
+			"the oldest audit records", "all of them were delivered", "server/monitoring/audit/journal TestShipped",
 		},
 		"server/monitoring/audit/journal.Settle": {"the position up to which records were delivered", derived, ""},
 		"server/monitoring/audit.toFile":         {"nothing: it makes an empty file where there is none", scratch, ""},
@@ -129,8 +117,7 @@ func destroyers() map[string]proof {
 		"server/recovery/verify.Cleanup":         {"files of a check that has crashed", scratch, ""},
 		"server/recovery/verify.removeRuns":      {"files of a running check", scratch, ""},
 		"server/recovery/backup.Put": {
-			"the manifest of an older backup",
-			"all files of the new one are durable, and that of the older one is the one read at the beginning",
+			"the manifest of an older backup", "all files of the new one are durable, and that of the older one is the one read at the beginning",
 			"server/recovery/backup TestReplace, test/integration/backup TestPowerCutsWhileBackingUp",
 		},
 		"server/recovery/backup.Remove": {
@@ -141,28 +128,21 @@ func destroyers() map[string]proof {
 		"server/recovery/history.Token": {"a truncated purge token", "it encrypts nothing, and the command reads the new one", ""},
 		"server/core.Save":              {"the progress of a worker", derived, ""},
 		"server/config.createUnderLock": {
-			"a lock file",
-			"it is empty",
-			"server/config TestCredentialsAreCreatedAfterCrashWithoutHardLinks",
+			"a lock file", "it is empty", "server/config TestCredentialsAreCreatedAfterCrashWithoutHardLinks",
 		},
 		"server/config.createCredentials": {"root credentials that could not be saved", scratch, ""},
 		"cmd/cairn/cli.dropUnlessJoined":  {"root credentials", "this start has generated them, and no store has used them", ""},
 		"cmd/cairn/cli.saveObject":        {"the file that salvage has just created", scratch, ""},
 		"cmd/cairn-minio/mc.writeAliases": {"the file of aliases", "the user asked for it", ""},
 		"cmd/cairn-minio/mc.removeExtra": {
-			"a file in the target of a mirror",
-			"the user asked for it, and the whole source was read without it",
+			"a file in the target of a mirror", "the user asked for it, and the whole source was read without it",
 			"cmd/cairn-minio TestImageCommandsWorkAsProcesses",
 		},
 		"cmd/cairn/cli.save": {
-			"a context",
-			"the user asked for it with --replace, and the new one works",
-			"cmd/cairn/cli TestContextsNeverMixStores",
+			"a context", "the user asked for it with --replace, and the new one works", "cmd/cairn/cli TestContextsNeverMixStores",
 		},
 		"cmd/cairn/cli.removeContext": {
-			"a context",
-			"the user named it, and a name cannot be a path",
-			"cmd/cairn/cli TestContextsNeverMixStores",
+			"a context", "the user named it, and a name cannot be a path", "cmd/cairn/cli TestContextsNeverMixStores",
 		},
 		"server/config.PermitFounding": {"the permission to create a cluster", "it is empty", ""},
 		"server/config.EndFounding":    {"the permission to create a cluster", "it is empty", ""},
@@ -183,13 +163,11 @@ func destroyers() map[string]proof {
 
 		// Replicas of the metadata.
 		"cluster/raft/multiraft.RemoveReplica": {
-			"a replica of a group",
-			"the group's leader has committed a configuration without it",
+			"a replica of a group", "the group's leader has committed a configuration without it",
 			"cluster/raft/multiraft TestRemovalThatIsNotCommitted",
 		},
 		"cluster/raft/multiraft.copyAside": {
-			"a copy of the stores that was not completed",
-			"no replica is destroyed before its copy is set aside",
+			"a copy of the stores that was not completed", "no replica is destroyed before its copy is set aside",
 			"cluster/raft/multiraft TestLastOtherReplicaIsSetAside",
 		},
 		"cluster/raft/multiraft.destroy": {
@@ -198,9 +176,7 @@ func destroyers() map[string]proof {
 			"cluster/raft/multiraft TestProofOfARemoval, TestLastOtherReplicaIsSetAside, TestLateNewerReplicaIsSetAside, test/integration/conditions TestDifferingReplicaIsSetAside, test/integration/splits TestFrozenRowsAreKept",
 		},
 		"cluster/controller.sweepStrays": {
-			"a replica that no topology records",
-			"a Removal: its group has a majority without it",
-			"cluster/controller TestLastCopyIsNoStray",
+			"a replica that no topology records", "a Removal: its group has a majority without it", "cluster/controller TestLastCopyIsNoStray",
 		},
 		"cluster/raft/multiraft.bear": {
 			"rows of a range that was split off",
@@ -208,28 +184,21 @@ func destroyers() map[string]proof {
 			"cluster/raft/multiraft TestNoRowsWithoutAChild",
 		},
 		"cluster/raft/multiraft.clearAbsorbed": {
-			"the frozen rows of a range",
-			"the same batch begins to install a durable snapshot from after their merge",
+			"the frozen rows of a range", "the same batch begins to install a durable snapshot from after their merge",
 			"test/integration/splits TestSnapshotAfterAMergeReplacesFrozenRows",
 		},
 		"cluster/raft/multiraft.replaceRows": {
-			"the rows of a replica that gets a snapshot",
-			"the whole snapshot is on this drive, durable, and newer than what is applied",
+			"the rows of a replica that gets a snapshot", "the whole snapshot is on this drive, durable, and newer than what is applied",
 			"cluster/raft/multiraft TestCrashInInstall, TestLateSnapshotIsIgnored",
 		},
 		"cluster/raft/multiraft.runInstall": {
-			"entries that the snapshot contains",
-			"the snapshot's rows are there",
-			"cluster/raft/multiraft TestCrashInInstall",
+			"entries that the snapshot contains", "the snapshot's rows are there", "cluster/raft/multiraft TestCrashInInstall",
 		},
 		"cluster/raft/multiraft.DeleteRange": {
-			"entries of the Raft log",
-			"Raft asks for it: see cluster/raft/raftlog.encode",
-			"cluster/raft/multiraft TestCrashInInstall",
+			"entries of the Raft log", "Raft asks for it: see cluster/raft/raftlog.encode", "cluster/raft/multiraft TestCrashInInstall",
 		},
 		"cluster/raft/multiraft.truncate": {
-			"the oldest entries of the Raft log",
-			"Raft has asked for it earlier, and a durable marker covers them",
+			"the oldest entries of the Raft log", "Raft has asked for it earlier, and a durable marker covers them",
 			"cluster/raft/multiraft TestLogIsTruncated",
 		},
 		"cluster/raft/raftlog.encode": {
@@ -252,31 +221,23 @@ func destroyers() map[string]proof {
 		// Rows of state machines. What their commands destroy is in commands.
 		"cluster/meta/rangestate.flush": {"counters that are zero", derived, ""},
 		"cluster/meta/sysstate.remember": {
-			"outcomes of commands",
-			"they are older than a repeat can be",
-			"cluster/meta/sysstate TestOutcomesExpire",
+			"outcomes of commands", "they are older than a repeat can be", "cluster/meta/sysstate TestOutcomesExpire",
 		},
 		"cluster/meta/sysstate.sweep": {
-			"outcomes of commands",
-			"they are older than a repeat can be",
-			"cluster/meta/sysstate TestOutcomesExpire",
+			"outcomes of commands", "they are older than a repeat can be", "cluster/meta/sysstate TestOutcomesExpire",
 		},
 		"cluster/meta/sysstate.setLifecycle": {"a mark that a bucket has rules", derived, ""},
 		"cluster/meta/sysstate.unname":       {"a mark that a bucket names a target", derived, ""},
 		"cluster/meta/sysstate.takeWaits": {
-			"what the next bucket of a name waits for",
-			"that bucket has it",
-			"server/events/delivery TestBucketIsCreatedAgain",
+			"what the next bucket of a name waits for", "that bucket has it", "server/events/delivery TestBucketIsCreatedAgain",
 		},
 		"cluster/meta/sysstate.roomForGone": {
-			"what the next bucket of another name waits for",
-			"1000 later deletions: its events may arrive early",
+			"what the next bucket of another name waits for", "1000 later deletions: its events may arrive early",
 			"cluster/meta/sysstate TestForgottenNames",
 		},
 		"cluster/meta/sysstate.setBucketState": {"a mark that a bucket is being changed", derived, ""},
 		"cluster/meta/sysstate.bucketRowsDone": {
-			"a mark that a bucket is being changed",
-			"the generation that was carried out is the newest",
+			"a mark that a bucket is being changed", "the generation that was carried out is the newest",
 			"cluster/meta/sysstate TestBucketConfiguration",
 		},
 
@@ -291,8 +252,7 @@ func destroyers() map[string]proof {
 		"storage/drive.Rename":             {"a file", fileSystem, ""},
 		"storage/drive.ReuseForWrite":      {"a file", fileSystem, ""},
 		"cluster/raft/raftlog.repairManifest": {
-			"a damaged manifest",
-			"its mirror is intact, and has every record that Pebble has acted on",
+			"a damaged manifest", "its mirror is intact, and has every record that Pebble has acted on",
 			"cluster/raft/raftlog TestStoreSurvivesDamageOfItsManifestOrMirror",
 		},
 		"storage/drive/vfsx.ReplaceVia": {"the file that has the name", "the new one is durable beside it: whoever calls it is in this table",
@@ -345,14 +305,11 @@ func destroyers() map[string]proof {
 			"the same command removes that version, makes it the current one, gives it an ID, or puts another one in its place",
 			"cluster/meta/rangestate TestLockedNullVersion"},
 		"cluster/meta/sysstate.removeBucket": {
-			"a bucket",
-			"it is being deleted, and the proposer has dropped it in every range, each of which was empty and fenced",
+			"a bucket", "it is being deleted, and the proposer has dropped it in every range, each of which was empty and fenced",
 			"test/store TestDeleteBucketAgainstWriters",
 		},
 		"cluster/meta/sysstate.removeMerged": {
-			"the record of a range",
-			"another range has committed the merge with it",
-			"cluster/meta/sysstate TestRangesOfMerges",
+			"the record of a range", "another range has committed the merge with it", "cluster/meta/sysstate TestRangesOfMerges",
 		},
 		"cluster/meta/rangestate.takeOver": {
 			"the group rows of a frozen range",
@@ -360,14 +317,11 @@ func destroyers() map[string]proof {
 			"cluster/meta/rangestate TestMergeTakesRowsOver",
 		},
 		"cluster/meta/sysstate.removePGs": {
-			"placement groups",
-			"they are closed, at the epoch at which all their drives were found empty",
+			"placement groups", "they are closed, at the epoch at which all their drives were found empty",
 			"cluster/meta/sysstate TestClosedGroups",
 		},
 		"cluster/meta/sysstate.removeTarget": {
-			"an event target",
-			"no bucket names it, unless the operator forces it",
-			"test/store TestTargetWithEventsToCome",
+			"an event target", "no bucket names it, unless the operator forces it", "test/store TestTargetWithEventsToCome",
 		},
 		"cluster/meta/rangestate.del": {"a row", "whoever calls it is in this table", ""},
 		"cluster/meta/rangestate.remove": {
@@ -376,8 +330,7 @@ func destroyers() map[string]proof {
 			"cluster/meta/rangestate TestExpireNoncurrent, test/integration/background TestVersionsThatARuleKeeps",
 		},
 		"cluster/meta/rangestate.removeNewest": {
-			"the row of the current version",
-			"the same command makes it a noncurrent version, or as for remove",
+			"the row of the current version", "the same command makes it a noncurrent version, or as for remove",
 			"cluster/meta/rangestate TestExpireCurrent",
 		},
 		"cluster/meta/rangestate.erase": {
@@ -386,33 +339,26 @@ func destroyers() map[string]proof {
 			"cluster/meta/rangestate TestRetention, TestDefaultRetentionProtectsReplicas, TestReplicaSparesAnUndescribedNullVersion, test/integration/imports TestEmptiedOldStoreDeletesNoCopy",
 		},
 		"cluster/meta/rangestate.takeHidden": {
-			"the row of a hidden version",
-			"the same command shows it; or its end has come by topology.Time, or an operator purges it",
+			"the row of a hidden version", "the same command shows it; or its end has come by topology.Time, or an operator purges it",
 			"cluster/meta/rangestate TestClockThatJumpsFreesNoHistory, TestFirstOfExpiryAndRestoreWins",
 		},
 		"cluster/meta/rangestate.moveHidden": {
-			"the row of a hidden version",
-			"the same command stores it under a free number",
+			"the row of a hidden version", "the same command stores it under a free number",
 			"cluster/meta/rangestate TestReplicaWithTheNumberOfAHiddenVersionChangesNoPast",
 		},
 		"cluster/meta/rangestate.placeAmong": {
-			"the row of the current version",
-			"the same command makes it a noncurrent version",
-			"cluster/meta/rangestate TestSitesConverge",
+			"the row of the current version", "the same command makes it a noncurrent version", "cluster/meta/rangestate TestSitesConverge",
 		},
 		"cluster/meta/rangestate.detach": {
-			"the row of a version or tombstone",
-			"the same command stores it under the number of its date, which is free",
+			"the row of a version or tombstone", "the same command stores it under the number of its date, which is free",
 			"cluster/meta/rangestate TestOldVersionsAreOrderedByDate, TestManyOldVersionsAreOrderedInSteps",
 		},
 		"cluster/meta/rangestate.moveTimer": {
-			"a timer",
-			"the same command stores it under the new number of its version",
+			"a timer", "the same command stores it under the new number of its version",
 			"cluster/meta/rangestate TestTimerFollowsItsVersionToItsDate",
 		},
 		"cluster/meta/rangestate.revive": {
-			"the tombstone of an expiry",
-			"the same command stores its version, which a site has kept after that expiry. No client has deleted it",
+			"the tombstone of an expiry", "the same command stores its version, which a site has kept after that expiry. No client has deleted it",
 			"cluster/meta/rangestate TestExpiryKeepsItsCondition",
 		},
 		"cluster/meta/rangestate.entryDone": {
@@ -421,14 +367,11 @@ func destroyers() map[string]proof {
 			"cluster/meta/rangestate TestSitesConverge, TestWalkKeepsTheStatusForOtherDestinations",
 		},
 		"cluster/meta/rangestate.dropRequeued": {
-			"the index row of an entry of a replication queue",
-			"the same command removes the entry",
+			"the index row of an entry of a replication queue", "the same command removes the entry",
 			"cluster/meta/rangestate TestWalkKeepsTheStatusForOtherDestinations",
 		},
 		"cluster/meta/rangestate.entryFailed": {
-			"a waiting entry of a replication queue",
-			"the same command makes it a failed one",
-			"test/integration/sites TestFailuresStayAlone",
+			"a waiting entry of a replication queue", "the same command makes it a failed one", "test/integration/sites TestFailuresStayAlone",
 		},
 		"cluster/meta/rangestate.dropQueue": {
 			"a replication queue",
@@ -436,14 +379,11 @@ func destroyers() map[string]proof {
 			"cluster/meta/rangestate TestRemovedRuleDropsItsQueue, TestQueueFollowsItsBucket",
 		},
 		"cluster/meta/rangestate.dropRows": {
-			"tombstones, aliases and what an import remembers",
-			"the bucket is dropped and had sent all its changes, or its import has ended",
+			"tombstones, aliases and what an import remembers", "the bucket is dropped and had sent all its changes, or its import has ended",
 			"cluster/meta/rangestate TestBucketWaitsForReplication",
 		},
 		"cluster/meta/rangestate.delAlias": {
-			"the alias of a version ID",
-			"the same command removes its version",
-			"test/integration/imports TestCancelLeavesNoVersionWithoutData",
+			"the alias of a version ID", "the same command removes its version", "test/integration/imports TestCancelLeavesNoVersionWithoutData",
 		},
 		"server/migration/importer.deferWriteBack":      {"the consent to the write-back", "'cairn import switched' gives it again", ""},
 		"server/migration/importer.putRow":              {"the progress or report of an import", "a later import or comparison replaces it", ""},
@@ -453,14 +393,10 @@ func destroyers() map[string]proof {
 		"server/replication/replicate.compareDue":       {"the result of a comparison whose destination is gone", derived, ""},
 		"server/replication/site.Remove":                {"the settings of a site", "an operator asked for it", ""},
 		"cluster/meta/rangestate.promote": {
-			"a noncurrent row",
-			"the same command makes it the current version",
-			"cluster/meta/rangestate TestRandom",
+			"a noncurrent row", "the same command makes it the current version", "cluster/meta/rangestate TestRandom",
 		},
 		"cluster/meta/rangestate.finishComplete": {
-			"an upload in progress",
-			"the same command makes an object of its parts",
-			"cluster/meta/rangestate TestBigMultipart",
+			"an upload in progress", "the same command makes an object of its parts", "cluster/meta/rangestate TestBigMultipart",
 		},
 		"cluster/meta/rangestate.abort": {
 			"an upload in progress",
@@ -468,9 +404,7 @@ func destroyers() map[string]proof {
 			"cluster/meta/rangestate TestExpireUpload, test/store TestDeletionThatFailsKeepsUploads",
 		},
 		"cluster/meta/rangestate.dropGarbage": {
-			"rows of removed chunks",
-			"every drive has acknowledged their removal",
-			"storage/repair/garbage TestDriveDown",
+			"rows of removed chunks", "every drive has acknowledged their removal", "storage/repair/garbage TestDriveDown",
 		},
 		"cluster/meta/rangestate.dropRepair": {
 			"rows of shards to repair",
@@ -478,34 +412,25 @@ func destroyers() map[string]proof {
 			"cluster/meta/rangestate TestRewriteConflictKeeps",
 		},
 		"cluster/meta/rangestate.run": {
-			"rows of a doomed write",
-			"the write was removed by a committed command; its chunks become garbage rows first",
+			"rows of a doomed write", "the write was removed by a committed command; its chunks become garbage rows first",
 			"cluster/meta/rangestate TestBigMultipart",
 		},
 		"cluster/meta/rangestate.part": {"a part of a doomed upload", "as for run", "cluster/meta/rangestate TestBigMultipart"},
 		"cluster/meta/rangestate.pages": {
-			"a page of a doomed manifest",
-			"as for run",
-			"cluster/meta/rangestate TestBigMultipart",
+			"a page of a doomed manifest", "as for run", "cluster/meta/rangestate TestBigMultipart",
 		},
 		"cluster/meta/rangestate.sweep": {"the position of a walk", derived, ""},
 		"cluster/meta/rangestate.sweepRow": {
-			"outcomes of commands",
-			"they are older than a repeat can be",
-			"cluster/meta/rangestate TestOutcomeTimes",
+			"outcomes of commands", "they are older than a repeat can be", "cluster/meta/rangestate TestOutcomeTimes",
 		},
 		"cluster/meta/rangestate.forget":             {"an event", "no target waits for it", "cluster/meta/rangestate TestTrimAroundWaiting"},
 		"cluster/meta/rangestate.limitDeadOfFormat6": {"old dead letters", "format 6 did so", "cluster/meta/rangestate TestDeadLetterLimit"},
 		"cluster/meta/rangestate.dropDeadEvents":     {"dead letters", "they were delivered or given up", "server/core TestDeadLetters"},
 		"cluster/meta/rangestate.endTimer": {
-			"a timer",
-			"its version was removed or changed by the same command",
-			"cluster/meta/rangestate TestTimerFollows",
+			"a timer", "its version was removed or changed by the same command", "cluster/meta/rangestate TestTimerFollows",
 		},
 		"cluster/meta/rangestate.fireTimer": {
-			"a timer",
-			"the same command writes its event",
-			"cluster/meta/rangestate TestTimersOfARestore",
+			"a timer", "the same command writes its event", "cluster/meta/rangestate TestTimersOfARestore",
 		},
 		"cluster/meta/rangestate.flushTold": {"counters that are zero", derived, ""},
 	}

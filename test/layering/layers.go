@@ -53,12 +53,7 @@ func libraries() map[string][]string {
 		"github.com/klauspost/compress":    {"storage/chunkio/compress", "s3api", "server/recovery/backup", "server/monitoring/audit"},
 		"github.com/aws/aws-sdk-go-v2":     {"server/events/target/aws", "server/keys/keyservice"},
 		"google.golang.org/grpc": {
-			"cluster/net/rpc",
-			"cluster/raft/raftrpc",
-			"cluster/meta/metarpc",
-			"cluster/controller",
-			"cluster/net/shardrpc",
-			"cluster/net/pinrpc",
+			"cluster/net/rpc", "cluster/raft/raftrpc", "cluster/meta/metarpc", "cluster/controller", "cluster/net/shardrpc", "cluster/net/pinrpc",
 			"server/core",
 		},
 		"github.com/nats-io":                 {"server/events/target/nats"},

@@ -82,12 +82,7 @@ func elsewhere(t *testing.T, c *core.Core) *objects.Store {
 	meta := metaclient.New(
 		router,
 		metaclient.Config{
-			Staged:    c.Chunks,
-			Elsewhere: router,
-			Topology:  c.Controller.Topology,
-			Now:       time.Now,
-			Time:      c.Groups.Time,
-			Rand:      rand.Reader,
+			Staged: c.Chunks, Elsewhere: router, Topology: c.Controller.Topology, Now: time.Now, Time: c.Groups.Time, Rand: rand.Reader,
 		},
 	)
 	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins})

@@ -54,10 +54,8 @@ func TestRequestBelongsToOneBucket(t *testing.T) {
 					testkit.Must(t, e.Objects.CreateBucket(ctx, acct, "plain", objects.BucketOptions{Region: "us-east-1", Encrypted: true}))
 				}
 				s := objects.New(objects.Config{
-					Meta: metaclient.New(
-						swap,
-						metaclient.Config{Staged: e.Chunks, Topology: e.Controller.Topology, Now: time.Now, Rand: rand.Reader, RetryMin: time.Millisecond},
-					),
+					Meta: metaclient.New(swap,
+						metaclient.Config{Staged: e.Chunks, Topology: e.Controller.Topology, Now: time.Now, Rand: rand.Reader, RetryMin: time.Millisecond}),
 					Chunks: e.Bodies,
 					Crypt:  e.Crypt,
 					Keys:   e.keys,

@@ -112,10 +112,8 @@ func (g told) putRules(id string) {
 }
 
 func leased(c *core.Core, l *lookups) *objects.Store {
-	meta := metaclient.New(
-		c.Groups,
-		metaclient.Config{Staged: c.Chunks, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, Lease: l},
-	)
+	meta := metaclient.New(c.Groups,
+		metaclient.Config{Staged: c.Chunks, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, Lease: l})
 	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins})
 }
 

@@ -37,10 +37,8 @@ func newArchiving(t *testing.T) *archiving {
 		shareKeys(tune)
 		tune.Raft.HeartbeatTimeout = time.Second
 	}})
-	meta := metaclient.New(
-		c.Groups,
-		metaclient.Config{Staged: c.Chunks, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, RetryMin: time.Millisecond},
-	)
+	meta := metaclient.New(c.Groups,
+		metaclient.Config{Staged: c.Chunks, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, RetryMin: time.Millisecond})
 	s := objects.New(objects.Config{
 		Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins, Day: 10 * time.Minute,
 		RestoreTimes: func(_ storage.StorageClass, tier string) time.Duration {

@@ -89,10 +89,8 @@ func (l *losing) Propose(ctx context.Context, g topology.GroupID, data []byte) (
 
 // over returns a second gateway of the store, with its own metadata plane.
 func over(c *core.Core, g metaclient.Groups) *objects.Store {
-	meta := metaclient.New(
-		g,
-		metaclient.Config{Staged: c.Chunks, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, RetryMin: time.Millisecond},
-	)
+	meta := metaclient.New(g,
+		metaclient.Config{Staged: c.Chunks, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, RetryMin: time.Millisecond})
 	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins})
 }
 

@@ -53,9 +53,7 @@ func (w *world) Split(_ context.Context, id topology.GroupID, at topology.Pos) (
 	w.splits = append(w.splits, at)
 	g := w.topology.Groups[id]
 	child := topology.Group{
-		ID:       topology.FirstRange + topology.GroupID(len(w.splits)),
-		Replicas: g.Replicas,
-		Bounds:   topology.Bounds{Start: at, End: g.Bounds.End},
+		ID: topology.FirstRange + topology.GroupID(len(w.splits)), Replicas: g.Replicas, Bounds: topology.Bounds{Start: at, End: g.Bounds.End},
 	}
 	g.Bounds.End, g.Generation = at, g.Generation+1
 	w.topology.Groups[id], w.topology.Groups[child.ID] = g, child

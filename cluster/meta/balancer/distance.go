@@ -175,10 +175,8 @@ func (b *Balancer) rank(t *topology.Topology, g topology.GroupID) ranking {
 	default:
 		return r
 	}
-	fit := slices.DeleteFunc(
-		slices.Clone(t.Groups[g].Replicas),
-		func(m topology.Replica) bool { return !m.Voter || m.Lost || !b.cfg.Placer.MayLead(m.Drive) },
-	)
+	fit := slices.DeleteFunc(slices.Clone(t.Groups[g].Replicas),
+		func(m topology.Replica) bool { return !m.Voter || m.Lost || !b.cfg.Placer.MayLead(m.Drive) })
 	voters := voterNodes(t, g)
 	for _, m := range plan.FastLeaders(t.Drives, fit) {
 		n := t.Drives[m.Drive].Node

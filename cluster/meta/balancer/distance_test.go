@@ -91,11 +91,7 @@ func TestDistanceMovesNoLeaderBackAndForth(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		far := []topology.NodeID{"a"}
 		w := spreadOut(far, nil, true)
-		if first, second := w.ChooseLeader(
-			topology.SystemGroup,
-			1,
-			"a",
-		), w.ChooseLeader(
+		if first, second := w.ChooseLeader(topology.SystemGroup, 1, "a"), w.ChooseLeader(
 			topology.SystemGroup,
 			3,
 			"a",

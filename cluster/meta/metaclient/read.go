@@ -40,11 +40,7 @@ func (c *Client) ReadGroup(ctx context.Context, g topology.GroupID, fn func(rang
 // readRange reads in this process if it has the leader, and otherwise from the leader's node. oneMoment only has an
 // effect in this process. at is the key that is read, or zero.
 func (c *Client) readRange(
-	ctx, long context.Context,
-	g topology.GroupID,
-	at topology.Pos,
-	oneMoment bool,
-	fn func(rangestate.Reader) error,
+	ctx, long context.Context, g topology.GroupID, at topology.Pos, oneMoment bool, fn func(rangestate.Reader) error,
 ) error {
 	var err error
 	if oneMoment {

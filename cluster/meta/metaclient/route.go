@@ -112,9 +112,7 @@ func groupOf(row *metapb.SysGroup) topology.Group {
 		return topology.Pos{Bucket: storage.BucketID(p.GetBucket()), Key: storage.Key(p.GetKey())}
 	}
 	g := topology.Group{
-		ID:         topology.GroupID(row.Id),
-		Generation: row.Generation,
-		Bounds:     topology.Bounds{Start: pos(row.Start), End: pos(row.End)},
+		ID: topology.GroupID(row.Id), Generation: row.Generation, Bounds: topology.Bounds{Start: pos(row.Start), End: pos(row.End)},
 	}
 	for _, r := range row.Replicas {
 		m := topology.Replica{ID: topology.ReplicaID(r.GetId()), Voter: r.GetVoter()}
@@ -183,9 +181,7 @@ func (c *Client) follow(group func() (topology.GroupID, error), try func(topolog
 // correct range. The same rules as in Read apply to fn. If the leader is in this process, all calls in fn see the same
 // point in time.
 func (c *Client) ReadFrom(
-	ctx context.Context,
-	at topology.Pos,
-	fn func(rangestate.Reader) (topology.Bounds, error),
+	ctx context.Context, at topology.Pos, fn func(rangestate.Reader) (topology.Bounds, error),
 ) (bounds topology.Bounds, err error) {
 	long := ctx
 	err = c.retry(ctx, func(ctx context.Context) error {

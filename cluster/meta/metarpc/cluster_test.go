@@ -127,11 +127,7 @@ func TestReadAfterWriteEverywhere(t *testing.T) {
 				lead := c.leaderOf(topology.FirstRange)
 				next := slices.IndexFunc(c.all, func(a *node) bool { return a != lead })
 				from := c.all[i%5]
-				if err := from.router.TransferLeader(
-					t.Context(),
-					topology.FirstRange,
-					replicaOn(topology.FirstRange, next).ID,
-				); err != nil &&
+				if err := from.router.TransferLeader(t.Context(), topology.FirstRange, replicaOn(topology.FirstRange, next).ID); err != nil &&
 					!errs.Is(err, errs.Unavailable) {
 					t.Fatalf("transfer asked by %s: %v", from.id, err)
 				}
@@ -660,11 +656,7 @@ func TestRefused(t *testing.T) {
 		topo.Nodes[gateway.id] = topology.Node{ID: gateway.id, State: topology.NodeRemoved}
 		*c.topo = topo
 		// A client of the node's gateway gets status 503 and not 403.
-		if _, err := gateway.router.Propose(
-			t.Context(),
-			topology.FirstRange,
-			nil,
-		); !errs.Is(err, errs.Unavailable) ||
+		if _, err := gateway.router.Propose(t.Context(), topology.FirstRange, nil); !errs.Is(err, errs.Unavailable) ||
 			!strings.Contains(err.Error(), "removed") {
 			t.Errorf("a removed node's command: %v", err)
 		}
@@ -676,8 +668,7 @@ func TestRefused(t *testing.T) {
 		}
 		srv := &Server{
 			cfg: ServerConfig{
-				Topology: func() *topology.Topology { return c.topo },
-				Caller:   func(context.Context) (topology.NodeID, error) { return "n0", nil },
+				Topology: func() *topology.Topology { return c.topo }, Caller: func(context.Context) (topology.NodeID, error) { return "n0", nil },
 			},
 			calls: make(chan struct{}, 1),
 		}

@@ -63,11 +63,8 @@ func tell(t *testing.T, a *node) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.meta.DoGroup(
-		t.Context(),
-		topology.FirstRange,
-		&metapb.RangeCommand{Op: &metapb.RangeCommand_AckEvents{AckEvents: ack}},
-	); err != nil {
+	if _, err := a.meta.DoGroup(t.Context(), topology.FirstRange,
+		&metapb.RangeCommand{Op: &metapb.RangeCommand_AckEvents{AckEvents: ack}}); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -92,13 +92,8 @@ func newTopology(n, voters int) *topology.Topology {
 	}
 	t.Groups[sys.ID], t.Groups[first.ID] = sys, first
 	t.PGs[1] = topology.PG{
-		ID:         1,
-		Scheme:     storage.Scheme{K: 1},
-		Class:      "STANDARD",
-		Epoch:      1,
-		Drives:     []storage.DriveID{driveID(0)},
-		Previous:   make([]storage.DriveID, 1),
-		DirtySince: make([]storage.Epoch, 1),
+		ID: 1, Scheme: storage.Scheme{K: 1}, Class: "STANDARD", Epoch: 1, Drives: []storage.DriveID{driveID(0)},
+		Previous: make([]storage.DriveID, 1), DirtySince: make([]storage.Epoch, 1),
 	}
 	return t
 }

@@ -47,10 +47,7 @@ func (c *nodes) newReal(i int, net *memnet.Network) *node {
 	host := net.Host(netsim.Place{Node: id, Zone: zone})
 	client := rpc.NewClient(
 		rpc.ClientConfig{
-			Self:      id,
-			StoreID:   storeID,
-			Dial:      host.Dial,
-			Addresses: func(n topology.NodeID) []string { return []string{string(n) + ":9002"} },
+			Self: id, StoreID: storeID, Dial: host.Dial, Addresses: func(n topology.NodeID) []string { return []string{string(n) + ":9002"} },
 		},
 	)
 	server := rpc.NewServer(rpc.ServerConfig{Self: id, StoreID: storeID})

@@ -35,10 +35,8 @@ func addEnds(ans *nodepb.GroupStatusAnswer, host Host) {
 // StandingHere returns what this process reports about its replicas.
 func StandingHere(host Host) Standing {
 	s := Standing{
-		Groups:      host.Status(),
-		Ends:        host.Ends(),
-		Generations: map[topology.ReplicaID]uint64{},
-		Outlooks:    map[topology.ReplicaID]*nodepb.RangeOutlook{},
+		Groups: host.Status(), Ends: host.Ends(), Generations: map[topology.ReplicaID]uint64{},
+		Outlooks: map[topology.ReplicaID]*nodepb.RangeOutlook{},
 	}
 	frozen := map[storage.DriveID][]*metapb.RangeDescriptor{}
 	for _, g := range s.Groups {
@@ -70,11 +68,8 @@ func outlook(r pebble.Reader, g topology.GroupID, frozen []*metapb.RangeDescript
 	for _, d := range frozen {
 		if f := d.Frozen; f.Into == uint64(g) && f.IntoGeneration == o.Range.Generation {
 			o.Frozen = d
-			if op, err := rangestate.PlanMerge(
-				r,
-				g,
-				topology.Merge{Generation: f.IntoGeneration, Right: topology.GroupID(d.Group), RightGeneration: d.Generation},
-			); err == nil {
+			if op, err := rangestate.PlanMerge(r, g,
+				topology.Merge{Generation: f.IntoGeneration, Right: topology.GroupID(d.Group), RightGeneration: d.Generation}); err == nil {
 				o.Merge = op
 			}
 		}
@@ -107,12 +102,7 @@ func replicaIDs(ids []string) (out []topology.ReplicaID) {
 // Recover makes a replica on a node the only voter of its group; see multiraft.Host.Recover. If id is empty, the node
 // is only informed which replicas must never act again.
 func (r *Router) Recover(
-	ctx context.Context,
-	node topology.NodeID,
-	g topology.GroupID,
-	id topology.ReplicaID,
-	out []topology.ReplicaID,
-	commands ...[]byte,
+	ctx context.Context, node topology.NodeID, g topology.GroupID, id topology.ReplicaID, out []topology.ReplicaID, commands ...[]byte,
 ) error {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()

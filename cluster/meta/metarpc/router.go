@@ -162,11 +162,7 @@ func (r *Router) atLeader(ctx context.Context, g topology.GroupID, factor int, f
 
 // atLeaderUntil is atLeader, but calls no further node once stop returns true.
 func (r *Router) atLeaderUntil(
-	ctx context.Context,
-	g topology.GroupID,
-	factor int,
-	stop func() bool,
-	fn func(context.Context, nodepb.MetaClient) error,
+	ctx context.Context, g topology.GroupID, factor int, stop func() bool, fn func(context.Context, nodepb.MetaClient) error,
 ) error {
 	var err error
 	for hop := 0; hop < hopsMax && !stop(); hop++ {

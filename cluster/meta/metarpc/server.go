@@ -121,14 +121,8 @@ func (s *Server) Propose(ctx context.Context, req *nodepb.ProposeRequest) (*node
 	defer done()
 	// Every replica must be able to apply what is committed, including those of this node.
 	if v := metapb.CommandVersion(req.Data); v > uint64(topology.FormatNewest) {
-		return nil, errs.Newf(
-			errs.NotImplemented,
-			"metarpc.propose",
-			string(s.cfg.Self),
-			"a command of format %d, and this node knows formats up to %d: run the newer release here",
-			v,
-			topology.FormatNewest,
-		)
+		return nil, errs.Newf(errs.NotImplemented, "metarpc.propose", string(s.cfg.Self),
+			"a command of format %d, and this node knows formats up to %d: run the newer release here", v, topology.FormatNewest)
 	}
 	res, err := s.cfg.Host.Propose(ctx, topology.GroupID(req.Group), req.Data)
 	if err == nil {
@@ -173,9 +167,7 @@ func (s *Server) here(g topology.GroupID, id topology.ReplicaID) bool {
 
 // nodeOf finds the node of a replica.
 func nodeOf(
-	t *topology.Topology,
-	resolve func(topology.GroupID, topology.ReplicaID) (topology.NodeID, bool),
-	g topology.GroupID,
+	t *topology.Topology, resolve func(topology.GroupID, topology.ReplicaID) (topology.NodeID, bool), g topology.GroupID,
 	id topology.ReplicaID,
 ) (topology.NodeID, bool) {
 	for _, r := range t.Groups[g].Replicas {

@@ -16,10 +16,7 @@ import (
 // examined returns the problems that an Examiner finds in a group. It adds the differences of the counters to over,
 // which is shared by all groups.
 func examined(
-	t *testing.T,
-	r pebble.Reader,
-	over map[CounterOf]*metapb.CounterRow,
-	g topology.GroupID,
+	t *testing.T, r pebble.Reader, over map[CounterOf]*metapb.CounterRow, g topology.GroupID,
 ) (found map[string]string, x *Examiner) {
 	t.Helper()
 	found = map[string]string{}

@@ -456,10 +456,7 @@ func TestExpireOverASplit(t *testing.T) {
 			t.Errorf("entry %d: %v", i, e)
 		}
 	}
-	if res = f.in(
-		child,
-		before,
-	); !proto.Equal(res.Entries[1], first.Entries[0]) || !res.Entries[3].Ok ||
+	if res = f.in(child, before); !proto.Equal(res.Entries[1], first.Entries[0]) || !res.Entries[3].Ok ||
 		errs.Kind(res.Entries[0].Kind) != errs.WrongRange {
 		t.Error(res)
 	}

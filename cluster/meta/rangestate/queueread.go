@@ -18,12 +18,7 @@ var errNoQueue = errors.New("a destination of the bucket's replication rules has
 
 // eachEntry calls fn for the entries of a queue from a sequence on, until it returns false.
 func eachEntry(
-	r pebble.Reader,
-	group topology.GroupID,
-	id queueID,
-	sub byte,
-	from uint64,
-	fn func(seq uint64, e *metapb.QueueEntry) bool,
+	r pebble.Reader, group topology.GroupID, id queueID, sub byte, from uint64, fn func(seq uint64, e *metapb.QueueEntry) bool,
 ) error {
 	start := id.entryKey(nil, group, sub, from)
 	return iterate(r, start, prefixEnd(id.key(nil, group, sub)), func(raw []byte, value func() ([]byte, error)) (bool, error) {
@@ -40,11 +35,7 @@ func eachEntry(
 
 // firstEntry returns the first waiting or failed entry from a sequence on, or nil.
 func firstEntry(
-	r pebble.Reader,
-	group topology.GroupID,
-	id queueID,
-	sub byte,
-	from uint64,
+	r pebble.Reader, group topology.GroupID, id queueID, sub byte, from uint64,
 ) (seq uint64, first *metapb.QueueEntry, err error) {
 	err = eachEntry(r, group, id, sub, from, func(s uint64, e *metapb.QueueEntry) bool {
 		seq, first = s, e
@@ -154,11 +145,7 @@ func (v *View) Entries(q *metapb.EntriesQuery) (*metapb.EntriesPage, error) {
 // sendStatus derives from the queues whether a version has arrived at all destinations that select it. No row records
 // that, so sending writes nothing but the queue. r need not be a snapshot, but row must have been read before.
 func sendStatus(
-	r pebble.Reader,
-	group topology.GroupID,
-	b *metapb.BucketRow,
-	key []byte,
-	row *metapb.ObjectRow,
+	r pebble.Reader, group topology.GroupID, b *metapb.BucketRow, key []byte, row *metapb.ObjectRow,
 	queue func(queueID) (*metapb.QueueRow, error),
 ) (status metapb.ReplicationStatus, err error) {
 	for _, destination := range replication.Destinations(b.GetReplication()) {
@@ -185,12 +172,7 @@ func sendStatus(
 
 // queuedStatus returns PENDING or FAILED if the queue has an entry for the last change of a version.
 func queuedStatus(
-	r pebble.Reader,
-	group topology.GroupID,
-	id queueID,
-	q *metapb.QueueRow,
-	key []byte,
-	row *metapb.ObjectRow,
+	r pebble.Reader, group topology.GroupID, id queueID, q *metapb.QueueRow, key []byte, row *metapb.ObjectRow,
 ) (metapb.ReplicationStatus, error) {
 	status, err := entryStatus(r, group, id, q, row.GetSync().GetChange())
 	if err != nil || status != metapb.ReplicationStatus_NOT_REPLICATED {

@@ -773,10 +773,8 @@ func (w *world) checkVersions(s *state) {
 				if r.Nonce != v.nonce || r.NullVersion != v.null || r.DeleteMarker != v.marker || r.Size != v.size || r.Etag != v.etag ||
 					r.ModifiedMs != v.modified || r.NoncurrentMs != v.noncurrent || r.ClassSinceMs != v.classSince || r.GetAttributes().GetStorageClass() != v.class ||
 					r.GetAttributes().GetLegalHold() != v.hold || tagNames(r.GetAttributes().GetTags()) != v.tags ||
-					!proto.Equal(
-						r.Restore,
-						v.restore,
-					) || r.GetAttributes().GetLockMode() != v.lockMode || r.GetAttributes().GetLockUntilMs() != v.lockUntil ||
+					!proto.Equal(r.Restore,
+						v.restore) || r.GetAttributes().GetLockMode() != v.lockMode || r.GetAttributes().GetLockUntilMs() != v.lockUntil ||
 					r.GetData().GetUploadSeq() != v.upload || int(r.GetData().GetParts()) != len(v.parts) {
 					w.t.Errorf("%s is %v, want %+v", where, r, v)
 				}

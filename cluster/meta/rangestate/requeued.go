@@ -71,12 +71,7 @@ func (m *Machine) dropRequeued(id queueID, e *metapb.QueueEntry) error {
 
 // requeuedStatus is entryStatus for the entry that a walk may have added for a version.
 func requeuedStatus(
-	r pebble.Reader,
-	group topology.GroupID,
-	id queueID,
-	q *metapb.QueueRow,
-	key []byte,
-	row *metapb.ObjectRow,
+	r pebble.Reader, group topology.GroupID, id queueID, q *metapb.QueueRow, key []byte, row *metapb.ObjectRow,
 ) (metapb.ReplicationStatus, error) {
 	if q.GetWalked() == 0 { // all such entries are sent
 		return metapb.ReplicationStatus_NOT_REPLICATED, nil

@@ -174,11 +174,7 @@ func childRange(row *metapb.ChildRow) *metapb.SysGroup {
 // elsewhere returns the range itself and, if the key was split off from it, the child that received the key in this
 // split.
 func elsewhere[K bytestring](
-	r pebble.Reader,
-	group topology.GroupID,
-	desc *metapb.RangeDescriptor,
-	bucket uint64,
-	key K,
+	r pebble.Reader, group topology.GroupID, desc *metapb.RangeDescriptor, bucket uint64, key K,
 ) ([]*metapb.SysGroup, error) {
 	out := []*metapb.SysGroup{rangeOf(desc)}
 	it, err := r.NewIter(&pebble.IterOptions{

@@ -33,12 +33,8 @@ func (f *family) in(g topology.GroupID, cmd *metapb.RangeCommand) *metapb.RangeR
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	out := applyEntries(
-		f.t,
-		f.db,
-		f.machines[g],
-		[]topology.Entry{{Index: f.id(), Term: 1, TimeMS: f.now, Data: data, Config: 7, Birth: cmd.GetSplit() != nil}},
-	)
+	out := applyEntries(f.t, f.db, f.machines[g],
+		[]topology.Entry{{Index: f.id(), Term: 1, TimeMS: f.now, Data: data, Config: 7, Birth: cmd.GetSplit() != nil}})
 	res := &metapb.RangeResult{}
 	if err := res.UnmarshalVT(out[0]); err != nil {
 		f.t.Fatal(err)
@@ -312,10 +308,7 @@ func TestBucketRowsWhileSplitting(t *testing.T) {
 		splitSome()
 		for c := 'a'; c <= 'z'; c++ {
 			key := string(c)
-			if res := f.in(
-				f.route(topology.Pos{Bucket: 2, Key: storage.Key(key)}),
-				f.command(f.put(2, key, 1)),
-			); errs.Kind(
+			if res := f.in(f.route(topology.Pos{Bucket: 2, Key: storage.Key(key)}), f.command(f.put(2, key, 1))); errs.Kind(
 				res.Kind,
 			) != errs.BucketBusy {
 				t.Fatalf("seed %d: a fenced bucket takes %s: %v", seed, key, res)

@@ -42,9 +42,7 @@ func TestUploadKeepsDefaultRetention(t *testing.T) {
 			bucket(c.begin)
 			cmd := s.command(
 				&metapb.CreateUploadOp{
-					Bucket: 1,
-					Key:    []byte("k"),
-					Row:    &metapb.UploadRow{Nonce: 5, WriteId: s.id16(), Owner: "me", Attributes: proto.CloneOf(c.asked)},
+					Bucket: 1, Key: []byte("k"), Row: &metapb.UploadRow{Nonce: 5, WriteId: s.id16(), Owner: "me", Attributes: proto.CloneOf(c.asked)},
 				},
 			)
 			cmd.Version = uint32(c.format)

@@ -217,11 +217,7 @@ func (r Removed) Row(k, value []byte) ([]byte, error) {
 func RestoredCluster(nodes []topology.Node, authority *metapb.SysCA, set func(k, value []byte) error) error {
 	for _, n := range nodes {
 		row := &metapb.SysNode{
-			Id:        string(n.ID),
-			Zone:      string(n.Zone),
-			Addresses: n.Addresses,
-			State:     uint32(topology.NodeActive),
-			Version:   n.Version,
+			Id: string(n.ID), Zone: string(n.Zone), Addresses: n.Addresses, State: uint32(topology.NodeActive), Version: n.Version,
 		}
 		if err := checkNode(row); err != nil {
 			return err

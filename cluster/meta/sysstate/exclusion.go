@@ -69,10 +69,8 @@ func exclusionFromRow(n *metapb.SysNode) *topology.Exclusion {
 	}
 	e := &topology.Exclusion{Count: int(n.Exclusions)}
 	for _, f := range n.ExcludedFor {
-		e.Faults = append(
-			e.Faults,
-			topology.LinkFault{From: topology.NodeID(f.From), To: topology.NodeID(f.To), State: topology.LinkState(f.State)},
-		)
+		e.Faults = append(e.Faults,
+			topology.LinkFault{From: topology.NodeID(f.From), To: topology.NodeID(f.To), State: topology.LinkState(f.State)})
 	}
 	return e
 }

@@ -86,9 +86,6 @@ func hardwareToRow(h topology.Hardware) *metapb.SysHardware {
 
 func hardwareFromRow(h *metapb.SysHardware) topology.Hardware {
 	return topology.Hardware{
-		Machine: h.GetMachine(),
-		Boot:    h.GetBoot(),
-		Disks:   topology.Disks(h.GetDisks()),
-		DataDir: topology.Disks(h.GetDataDir()),
+		Machine: h.GetMachine(), Boot: h.GetBoot(), Disks: topology.Disks(h.GetDisks()), DataDir: topology.Disks(h.GetDataDir()),
 	}
 }

@@ -30,12 +30,9 @@ type Identity struct {
 // the generation that it had.
 func (t *tx) changeIdentities(op *metapb.ChangeIdentitiesOp) error {
 	if t.store.StoreFormat < uint32(topology.Format2) {
-		return refuse(
-			errs.Unavailable,
+		return refuse(errs.Unavailable,
 			"users, groups and roles need format %d, and the store has %d still: finish the upgrade with 'cairn cluster finalize'",
-			topology.Format2,
-			max(t.store.StoreFormat, 1),
-		)
+			topology.Format2, max(t.store.StoreFormat, 1))
 	}
 	changes := op.GetChanges()
 	if len(changes) > IdentityKeysMax {

@@ -664,10 +664,7 @@ func TestBucketConfiguration(t *testing.T) {
 			t.Fatalf("%v, %v, want %d", page, err, len(want))
 		}
 		for i, w := range want {
-			if row, err := BucketByID(
-				s.db,
-				storage.BucketID(page[i].Id),
-			); err != nil || !proto.Equal(row, page[i]) ||
+			if row, err := BucketByID(s.db, storage.BucketID(page[i].Id)); err != nil || !proto.Equal(row, page[i]) ||
 				!proto.Equal(row.Lifecycle, w) {
 				t.Fatalf("%v, %v, want %v", page[i], err, w)
 			}

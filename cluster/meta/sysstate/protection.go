@@ -70,10 +70,8 @@ func protectionFromRows(rows []*metapb.SysLevel) (p topology.Protection) {
 			continue
 		}
 		l := topology.Level{
-			Mode:       topology.LevelMode(r.GetMode()),
-			Drives:     int(min(r.GetDrives(), topology.LevelDrivesMax)),
-			ExtraDrive: r.GetExtraDrive(),
-			Nodes:      r.GetNodes(),
+			Mode: topology.LevelMode(r.GetMode()), Drives: int(min(r.GetDrives(), topology.LevelDrivesMax)), ExtraDrive: r.GetExtraDrive(),
+			Nodes: r.GetNodes(),
 		}
 		p = p.With(storage.StorageClass(r.GetStorageClass()), l)
 	}
@@ -100,10 +98,8 @@ func layoutToRow(l topology.Layout) *metapb.SysLayout {
 
 func layoutFromRow(row *metapb.SysLayout) topology.Layout {
 	l := topology.Layout{
-		Hosts:       map[topology.NodeID]topology.NodeID{},
-		Disks:       map[storage.DriveID]storage.DriveID{},
-		SharingHeld: row.SharingHeld,
-		Era:         topology.Era(row.Era),
+		Hosts: map[topology.NodeID]topology.NodeID{}, Disks: map[storage.DriveID]storage.DriveID{}, SharingHeld: row.SharingHeld,
+		Era: topology.Era(row.Era),
 	}
 	drive := func(b []byte) storage.DriveID {
 		id, _ := driveID(b) // a malformed one matches no drive

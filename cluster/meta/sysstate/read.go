@@ -124,10 +124,7 @@ func PGToRow(p *topology.PG) *metapb.SysPG {
 // GroupFromRow decodes a Raft group.
 func GroupFromRow(g *metapb.SysGroup) (topology.Group, error) {
 	c := topology.Group{
-		ID:         topology.GroupID(g.Id),
-		Bounds:     topology.Bounds{Start: pos(g.Start), End: pos(g.End)},
-		Generation: g.Generation,
-		Members:    g.Members,
+		ID: topology.GroupID(g.Id), Bounds: topology.Bounds{Start: pos(g.Start), End: pos(g.End)}, Generation: g.Generation, Members: g.Members,
 	}
 	for _, id := range g.Out {
 		c.Out = append(c.Out, topology.ReplicaID(id))

@@ -102,9 +102,7 @@ func TestEarlierSearchCannotEndALaterOne(t *testing.T) {
 	s.n++
 	s.apply(
 		&metapb.SysCommand{
-			Version: uint32(topology.Format4),
-			Id:      cid(s.n),
-			Op:      &metapb.SysCommand_Relinked{Relinked: &metapb.RelinkedOp{IfRelinkMs: first}},
+			Version: uint32(topology.Format4), Id: cid(s.n), Op: &metapb.SysCommand_Relinked{Relinked: &metapb.RelinkedOp{IfRelinkMs: first}},
 		},
 	)
 	if s.topology().Relink == 0 {

@@ -19,9 +19,8 @@ func TestRollbackDuringAMoveLeavesThePositionDegraded(t *testing.T) {
 		s.ok(&metapb.UpdatePGOp{Pg: row, IfEpoch: uint64(cur.Epoch)})
 		res := s.apply(
 			&metapb.SysCommand{
-				Id:      cid(9999),
-				Version: uint32(topology.Format4),
-				Op:      &metapb.SysCommand_ReadmitImage{ReadmitImage: &metapb.ReadmitImageOp{Drive: row.Previous[0], KeepReplicas: true}},
+				Id: cid(9999), Version: uint32(topology.Format4),
+				Op: &metapb.SysCommand_ReadmitImage{ReadmitImage: &metapb.ReadmitImageOp{Drive: row.Previous[0], KeepReplicas: true}},
 			},
 		)
 		top := s.topology()

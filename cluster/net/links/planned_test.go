@@ -12,9 +12,7 @@ import (
 // plannedStore returns a store whose groups come from package placement. Each node has one drive for metadata.
 func plannedStore(t testing.TB, zones []string, nodes, drives int, classes ...storage.StorageClass) *topology.Topology {
 	top := &topology.Topology{
-		Nodes:  map[topology.NodeID]topology.Node{},
-		Drives: map[storage.DriveID]topology.Drive{},
-		PGs:    map[storage.PGID]topology.PG{},
+		Nodes: map[topology.NodeID]topology.Node{}, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{},
 	}
 	top.Protection.Store = topology.Level{Mode: topology.LevelAuto, Drives: 1, Nodes: len(zones) == 1}
 	var group topology.Group
@@ -25,10 +23,7 @@ func plannedStore(t testing.TB, zones []string, nodes, drives int, classes ...st
 			top.Nodes[node] = topology.Node{ID: node, Zone: topology.Zone(z), State: topology.NodeActive}
 			for i := range drives + 1 {
 				d := topology.Drive{
-					ID:    storage.DriveID{byte(zi + 1), byte(n), byte(i)},
-					Node:  node,
-					Zone:  topology.Zone(z),
-					State: topology.DriveActive,
+					ID: storage.DriveID{byte(zi + 1), byte(n), byte(i)}, Node: node, Zone: topology.Zone(z), State: topology.DriveActive,
 				}
 				if i > 0 {
 					data = append(data, d)

@@ -36,8 +36,7 @@ func replaceCA(t *testing.T) *replacedCA {
 		new:   r,
 		nodes: map[string]map[topology.NodeID]*pki.Identity{"old": {}, "new": {}},
 		recorded: map[string]*topology.Authority{
-			"older":       nil,
-			"changing":    {Certificate: r.Certificate, Before: r.Before, Handover: r.Handover, Waiting: all},
+			"older": nil, "changing": {Certificate: r.Certificate, Before: r.Before, Handover: r.Handover, Waiting: all},
 			"only renews": {Certificate: r.Certificate, Before: r.Before, Handover: r.Handover, Waiting: all, OnlyRenews: true},
 			"ended":       {Certificate: r.Certificate},
 		},

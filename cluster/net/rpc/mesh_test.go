@@ -46,10 +46,7 @@ func newMesh(t *testing.T, seed uint64, n int, e *echo) *mesh {
 		m.clients[id] = connect(
 			t,
 			ClientConfig{
-				Self:      id,
-				Identity:  ident,
-				Dial:      host.Dial,
-				Addresses: func(to topology.NodeID) []string { return []string{string(to) + ":9002"} },
+				Self: id, Identity: ident, Dial: host.Dial, Addresses: func(to topology.NodeID) []string { return []string{string(to) + ":9002"} },
 			},
 		)
 	}

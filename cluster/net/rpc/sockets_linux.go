@@ -21,9 +21,7 @@ func kernelTraffic(conn net.Conn) (t topology.LinkTraffic, ok bool) {
 	_ = raw.Control(func(fd uintptr) { // it fails only without calling the function
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			t, ok = topology.LinkTraffic{
-				Bytes:       int64(info.Bytes_acked + info.Bytes_received),
-				Retransmits: int64(info.Total_retrans),
-				Duplicates:  int64(info.Dsack_dups),
+				Bytes: int64(info.Bytes_acked + info.Bytes_received), Retransmits: int64(info.Total_retrans), Duplicates: int64(info.Dsack_dups),
 			}, true
 		}
 	})

@@ -155,10 +155,8 @@ func TestErrors(t *testing.T) {
 		if _, err := c.h.Propose(gone, 9, nil); !errs.Is(err, errs.Timeout) {
 			t.Errorf("dead ctx: %v", err)
 		}
-		if err := c.h.Birth(
-			topology.Group{ID: 9, Replicas: []topology.Replica{{ID: "other", Drive: driveID(0), Voter: true}}},
-			noBirth,
-		); !errs.Is(
+		if err := c.h.Birth(topology.Group{ID: 9, Replicas: []topology.Replica{{ID: "other", Drive: driveID(0), Voter: true}}},
+			noBirth); !errs.Is(
 			err,
 			errs.Conflict,
 		) {

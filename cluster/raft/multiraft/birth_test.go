@@ -176,10 +176,8 @@ func (c *rangeCell) split(ctx context.Context, g, child topology.GroupID, key st
 		return err
 	})
 	for i, m := range members {
-		op.Replicas = append(
-			op.Replicas,
-			&metapb.ChildReplica{Parent: string(m.ID), Child: string(topology.MakeReplicaID(child, uint64(i+1))), Voter: m.Voter},
-		)
+		op.Replicas = append(op.Replicas,
+			&metapb.ChildReplica{Parent: string(m.ID), Child: string(topology.MakeReplicaID(child, uint64(i+1))), Voter: m.Voter})
 	}
 	return c.do(ctx, g, &metapb.RangeCommand{Op: &metapb.RangeCommand_Split{Split: op}})
 }
@@ -461,10 +459,8 @@ func TestNoRowsWithoutAChild(t *testing.T) {
 				without = m.Drive
 				continue
 			}
-			op.Replicas = append(
-				op.Replicas,
-				&metapb.ChildReplica{Parent: string(m.ID), Child: string(topology.MakeReplicaID(3, uint64(i+1))), Voter: true},
-			)
+			op.Replicas = append(op.Replicas,
+				&metapb.ChildReplica{Parent: string(m.ID), Child: string(topology.MakeReplicaID(3, uint64(i+1))), Voter: true})
 		}
 		if res, err := c.do(ctx, firstRange, &metapb.RangeCommand{Op: &metapb.RangeCommand_Split{Split: op}}); err != nil || !res.Ok {
 			t.Fatal(res, err)
@@ -531,11 +527,8 @@ func TestInstallsKeepOffOthersRows(t *testing.T) {
 		ds.mu.Unlock()
 		// An interrupted install is repeated at the next start, and deletes the spans listed in its row.
 		cutOff := rowKey(9, rowInstall)
-		if err := ds.db().Set(
-			cutOff,
-			encodeRow(install{Format: rowFormat, Spans: []topology.KeySpan{{Start: []byte("D"), End: []byte("E")}}}),
-			pebble.NoSync,
-		); err != nil {
+		if err := ds.db().Set(cutOff, encodeRow(install{Format: rowFormat, Spans: []topology.KeySpan{{Start: []byte("D"), End: []byte("E")}}}),
+			pebble.NoSync); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := r.admitInstall(span("D", "E")); !errs.Is(err, errs.Busy) {
@@ -570,12 +563,7 @@ func TestHeldChildren(t *testing.T) {
 		hold := func(g topology.GroupID, entries int) record {
 			t.Helper()
 			rec := record{
-				Format:      rowFormat,
-				Group:       g,
-				Replica:     topology.MakeReplicaID(g, 1),
-				Parent:      parent.id,
-				ParentGroup: firstRange,
-				Phase:       phaseReady,
+				Format: rowFormat, Group: g, Replica: topology.MakeReplicaID(g, 1), Parent: parent.id, ParentGroup: firstRange, Phase: phaseReady,
 			}
 			view, err := ds.log.View(string(rec.Replica))
 			if err == nil {
@@ -756,10 +744,8 @@ func TestSnapshotsAreRefusedEarly(t *testing.T) {
 			return data.Len(), err
 		}
 		h := streamHeader{
-			Format: rowFormat,
-			Group:  3,
-			Point:  at,
-			Spans:  []topology.KeySpan{{Start: []byte("c\x00\x00\x00\x00\x00\x00\x00\x01"), End: []byte("d")}},
+			Format: rowFormat, Group: 3, Point: at,
+			Spans: []topology.KeySpan{{Start: []byte("c\x00\x00\x00\x00\x00\x00\x00\x01"), End: []byte("d")}},
 		}
 		if left, err := receive(h, "c\x00\x00\x00\x00\x00\x00\x00\x01x"); !errs.Is(err, errs.Busy) || left == 0 {
 			t.Errorf("over another group's rows: %v, %d bytes left", err, left)

@@ -223,10 +223,7 @@ type Removal struct {
 // nothing. Errors: Conflict (the replica is a member), Unavailable (there is no leader, or it changed), those of status
 // and commit.
 func ProveRemoval(
-	ctx context.Context,
-	id topology.GroupID,
-	rid topology.ReplicaID,
-	status func(context.Context) (GroupStatus, error),
+	ctx context.Context, id topology.GroupID, rid topology.ReplicaID, status func(context.Context) (GroupStatus, error),
 	commit func(context.Context) error,
 ) (Removal, error) {
 	// The leader's configuration may not be committed yet. But everything that the leader commits afterwards follows it in
@@ -251,10 +248,7 @@ func ProveRemoval(
 // leaderWithout returns the status of a group, and an error unless the group has a leader whose configuration lacks the
 // replica.
 func leaderWithout(
-	ctx context.Context,
-	id topology.GroupID,
-	rid topology.ReplicaID,
-	status func(context.Context) (GroupStatus, error),
+	ctx context.Context, id topology.GroupID, rid topology.ReplicaID, status func(context.Context) (GroupStatus, error),
 ) (GroupStatus, error) {
 	st, err := status(ctx)
 	members := 0

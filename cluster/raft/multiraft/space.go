@@ -178,10 +178,7 @@ func (r *replica) room(command []byte) error {
 		return nil
 	}
 	return r.withState("multiraft.propose", func(db pebble.Reader) error {
-		if growth := g.Growth(
-			db,
-			command,
-		); growth == topology.GrowthLarge || growth == topology.GrowthSmall && low >= SpaceLast ||
+		if growth := g.Growth(db, command); growth == topology.GrowthLarge || growth == topology.GrowthSmall && low >= SpaceLast ||
 			growth == topology.GrowthMarker && low >= SpaceOut {
 			return errs.New(errs.DriveFull, "multiraft.propose", string(r.id), "free space is below the reserve")
 		}

@@ -51,9 +51,7 @@ func TestClockBehindRevivesNoSession(t *testing.T) {
 	store := topology.TimeOf(s.now.Add(time.Hour + 15*time.Minute).UnixMilli())
 	s.Finder = credentials.New(
 		credentials.Config{
-			Accounts:   []credentials.Account{{ID: "owner", AccessKey: "OWNER"}},
-			Identities: s.dir,
-			Time:       func() topology.Time { return store },
+			Accounts: []credentials.Account{{ID: "owner", AccessKey: "OWNER"}}, Identities: s.dir, Time: func() topology.Time { return store },
 		},
 	)
 	s.finds("by the store's time", old.AccessKey, old.Token, "ExpiredToken")

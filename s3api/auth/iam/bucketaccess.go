@@ -64,11 +64,7 @@ func bucketStatements(bucket, prefix string, write bool, also []string) []statem
 		"Objects",
 		"Allow",
 		[]string{
-			"s3:GetObject",
-			"s3:GetObjectAttributes",
-			"s3:GetObjectTagging",
-			"s3:GetObjectVersion",
-			"s3:GetObjectVersionAttributes",
+			"s3:GetObject", "s3:GetObjectAttributes", "s3:GetObjectTagging", "s3:GetObjectVersion", "s3:GetObjectVersionAttributes",
 			"s3:GetObjectVersionTagging",
 		},
 		arn + bucket + "/" + literal(prefix) + "*",
@@ -77,16 +73,8 @@ func bucketStatements(bucket, prefix string, write bool, also []string) []statem
 	objects.Action = append(objects.Action, "s3:ListObjectAnnotations", "s3:ListObjectVersionAnnotations") // aws s3 cp --copy-props all
 	if write {
 		list.Action = append(list.Action, "s3:ListBucketMultipartUploads") // programs resume and clean up their uploads
-		objects.Action = append(
-			objects.Action,
-			"s3:PutObject",
-			"s3:PutObjectTagging",
-			"s3:DeleteObject",
-			"s3:DeleteObjectTagging",
-			"s3:AbortMultipartUpload",
-			"s3:ListMultipartUploadParts",
-			"s3:RestoreObject",
-		)
+		objects.Action = append(objects.Action, "s3:PutObject", "s3:PutObjectTagging", "s3:DeleteObject", "s3:DeleteObjectTagging",
+			"s3:AbortMultipartUpload", "s3:ListMultipartUploadParts", "s3:RestoreObject")
 	}
 	objects.Action = append(objects.Action, also...)
 	return []statement{list, look, objects}

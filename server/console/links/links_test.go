@@ -46,11 +46,7 @@ func (s *stage) serve(secret string) {
 	s.finder = credentials.New(credentials.Config{Accounts: []credentials.Account{{ID: "root-id", DisplayName: "root", AccessKey: "ROOT", SecretKey: secret}}, Identities: s.identities, Now: clock})
 	s.Store = links.New(
 		links.Config{
-			OwnMax:   20,
-			Meta:     s.meta,
-			Sessions: s.finder,
-			Now:      clock,
-			Time:     func() topology.Time { return topology.TimeOf(s.proven.UnixMilli()) },
+			OwnMax: 20, Meta: s.meta, Sessions: s.finder, Now: clock, Time: func() topology.Time { return topology.TimeOf(s.proven.UnixMilli()) },
 		},
 	)
 }

@@ -87,10 +87,8 @@ func (p *plane) apply(g topology.GroupID, cmd *metapb.RangeCommand) (*metapb.Ran
 	}
 	b := p.db.NewIndexedBatch()
 	m := p.ranges[g]
-	out, err := m.Apply(
-		b,
-		[]topology.Entry{{Index: p.index, Term: 1, TimeMS: time.Now().UnixMilli(), Data: data, Config: 1, Birth: cmd.GetSplit() != nil}},
-	)
+	out, err := m.Apply(b,
+		[]topology.Entry{{Index: p.index, Term: 1, TimeMS: time.Now().UnixMilli(), Data: data, Config: 1, Birth: cmd.GetSplit() != nil}})
 	if err != nil {
 		return nil, err
 	}

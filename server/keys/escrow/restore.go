@@ -141,11 +141,8 @@ func restorePlainNode(fs vfsx.FS, cfg *config.Config, dirs []string) (bool, erro
 	}
 	for _, dir := range dirs {
 		if state, id, err := drive.Inspect(fs, dir); err == nil && state == drive.Formatted && id.Node == cfg.Node {
-			return true, controller.WriteNode(
-				fs,
-				cfg.DataDir,
-				controller.NodeIdentity{StoreID: id.StoreID, Node: topology.NodeID(id.Node), Zone: topology.Zone(id.Zone)},
-			)
+			return true, controller.WriteNode(fs, cfg.DataDir,
+				controller.NodeIdentity{StoreID: id.StoreID, Node: topology.NodeID(id.Node), Zone: topology.Zone(id.Zone)})
 		}
 	}
 	return false, nil

@@ -321,11 +321,8 @@ func TestRepeatingEarlierRulesLosesNoEvents(t *testing.T) {
 	}
 	b.succeeds(own, put, notifications(minioRule("hook", "y=1/", "", created)))
 
-	b.succeeds(
-		own,
-		put,
-		asStored(notifications(minioRule("hook", "a", "", "s3:ObjectRemoved:*"), minioRule("two", "", "", "s3:LifecycleExpiration:*"))),
-	)
+	b.succeeds(own, put,
+		asStored(notifications(minioRule("hook", "a", "", "s3:ObjectRemoved:*"), minioRule("two", "", "", "s3:LifecycleExpiration:*"))))
 	shown := b.succeeds(own, get, "")
 	b.succeeds(own, put, shown)
 	if got := b.succeeds(own, get, ""); got != shown || !strings.Contains(got, "arn:minio:") {

@@ -55,9 +55,7 @@ func (v *verifier) Walk(ctx context.Context, at topology.Pos, fn func(*rangestat
 
 // walkOnce reads a range; begun reports whether fn was called.
 func (v *verifier) walkOnce(
-	ctx context.Context,
-	at topology.Pos,
-	fn func(*rangestate.Item) error,
+	ctx context.Context, at topology.Pos, fn func(*rangestate.Item) error,
 ) (out *verify.Range, begun bool, err error) {
 	g, err := v.rangeFrom(ctx, at)
 	if err != nil {

@@ -49,12 +49,8 @@ func newWorld() *world {
 		w.replicas = append(
 			w.replicas,
 			Replica{
-				Group:   topology.FirstRange,
-				ID:      topology.ReplicaID(fmt.Sprint("r", i)),
-				Drive:   w.Drive(byte(i + 1)).ID,
-				Voter:   true,
-				Applied: 7,
-				Hash:    []byte("same"),
+				Group: topology.FirstRange, ID: topology.ReplicaID(fmt.Sprint("r", i)), Drive: w.Drive(byte(i + 1)).ID, Voter: true, Applied: 7,
+				Hash: []byte("same"),
 			},
 		)
 	}

@@ -244,13 +244,8 @@ func newRun(cfg Config) *run {
 		cfg.BucketName = func(b storage.BucketID) string { return fmt.Sprint(uint64(b)) }
 	}
 	return &run{
-		cfg:    cfg,
-		topo:   cfg.Topology(),
-		old:    map[storage.PGID]bool{},
-		short:  map[storage.BucketID]bool{},
-		faulty: map[topology.GroupID]bool{},
-		named:  map[[16]byte]bool{},
-		report: &status.Report{Started: cfg.Now()},
+		cfg: cfg, topo: cfg.Topology(), old: map[storage.PGID]bool{}, short: map[storage.BucketID]bool{}, faulty: map[topology.GroupID]bool{},
+		named: map[[16]byte]bool{}, report: &status.Report{Started: cfg.Now()},
 	}
 }
 

@@ -18,9 +18,7 @@ func TestRoomLasts(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const total = int64(1 << 40)
 		top := &topology.Topology{
-			Format: topology.FormatNewest,
-			Drives: map[storage.DriveID]topology.Drive{},
-			PGs:    map[storage.PGID]topology.PG{},
+			Format: topology.FormatNewest, Drives: map[storage.DriveID]topology.Drive{}, PGs: map[storage.PGID]topology.PG{},
 		}
 		add := func(n byte, zone string) {
 			id := storage.DriveID{n}

@@ -59,12 +59,8 @@ func TestPlanRefusesSmallObjectsThatDoNotFit(t *testing.T) {
 	for _, jitter := range []int64{0, 4096} {
 		s := newJudgedStore(t, 6, "a1")
 		s.setLevel(topology.Level{Mode: topology.LevelDrives, Drives: 1})
-		p, _ := PlanProtect(
-			s.Evidence.Topology,
-			&s.Status,
-			s.spread(0.8, true, jitter),
-			LevelChange{Level: topology.Level{Mode: topology.LevelDrives, Drives: 2}},
-		)
+		p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.spread(0.8, true, jitter),
+			LevelChange{Level: topology.Level{Mode: topology.LevelDrives, Drives: 2}})
 		if p.Refused == "" {
 			t.Errorf("free space differs by %d bytes: accepted", jitter)
 		}
@@ -105,12 +101,8 @@ func TestPlanCountsSmallObjectsAmongLargeCopies(t *testing.T) {
 		s := newJudgedStore(t, 6, "a1")
 		s.setLevel(topology.Level{Mode: topology.LevelNone})
 		s.Usage.Classes = []status.ClassUsage{{Class: "STANDARD", Objects: objects}}
-		p, _ := PlanProtect(
-			s.Evidence.Topology,
-			&s.Status,
-			s.spread(0.5, true, 0),
-			LevelChange{Level: topology.Level{Mode: topology.LevelDrives, Drives: 2}},
-		)
+		p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.spread(0.5, true, 0),
+			LevelChange{Level: topology.Level{Mode: topology.LevelDrives, Drives: 2}})
 		if (p.Refused != "") != refused {
 			t.Errorf("%d objects: the refusal is %q", objects, p.Refused)
 		}
@@ -126,12 +118,8 @@ func TestPlanNamesTieredObjects(t *testing.T) {
 		storage.OnezoneIA:  "ONEZONE_IA",
 		"":                 "STANDARD STANDARD_IA ONEZONE_IA GLACIER_IR GLACIER DEEP_ARCHIVE INTELLIGENT_TIERING REDUCED_REDUNDANCY",
 	} {
-		p, _ := PlanProtect(
-			s.Evidence.Topology,
-			&s.Status,
-			s.spread(0.1, false, 0),
-			LevelChange{Level: topology.Level{Mode: topology.LevelNone}, Class: class},
-		)
+		p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.spread(0.1, false, 0),
+			LevelChange{Level: topology.Level{Mode: topology.LevelNone}, Class: class})
 		if got := strings.Join(p.Lowered, " "); got != want {
 			t.Errorf("class %q: lowered are %s, want %s", class, got, want)
 		}

@@ -122,10 +122,7 @@ func TestOutgrownGroupIsUnavailableOnlyWithObjects(t *testing.T) {
 		top, d := s.Evidence.Topology, s.Evidence.Topology.Drives[storage.DriveID{1}]
 		d.State = topology.DriveDown
 		top.Drives[d.ID], top.PGs[999] = d, topology.PG{
-			ID:     999,
-			Class:  storage.Standard,
-			Scheme: storage.Scheme{K: 1},
-			Drives: []storage.DriveID{d.ID},
+			ID: 999, Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{d.ID},
 		}
 		s.Outdated, s.Unrewritten, s.Usage.Classes = []storage.PGID{999}, unrewritten, []status.ClassUsage{{Class: "STANDARD", Objects: 1}}
 		if got := s.judged().Redundancy.Unreadable; got != want {
@@ -166,10 +163,8 @@ func TestRemovalIsRefusedIfTheCopiesCannotBeOnDifferentDrives(t *testing.T) {
 func TestPredictionCoversSmallObjectsOfColderClasses(t *testing.T) {
 	var machines []Machine
 	for _, name := range []string{"a", "b", "c"} {
-		machines = append(
-			machines,
-			Machine{Name: name, Zone: topology.Zone(name), Sizes: []int64{4 << 40, 4 << 40}, Labels: []string{"hdd", "hdd"}},
-		)
+		machines = append(machines,
+			Machine{Name: name, Zone: topology.Zone(name), Sizes: []int64{4 << 40, 4 << 40}, Labels: []string{"hdd", "hdd"}})
 	}
 	p, err := Predict(machines, topology.Level{Mode: topology.LevelAuto}, nil)
 	if got := p.Protection; err != nil || got.Drives != 2 || !got.Zone || got.Planned.Drives != 2 || strings.Contains(got.Text, "STANDARD_IA") || p.Media.Classes[1].Survives != "any zone, or any two drives" {

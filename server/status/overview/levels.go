@@ -115,12 +115,7 @@ func (h *hardware) groups(p topology.Protection, class storage.StorageClass) (pg
 			pgs = append(pgs, placement.BuildPGs(plan, h.homes, predictedGroups)...)
 		}
 	}
-	if layers := placement.Capacity(
-		p,
-		class,
-		h.homes,
-		h.available,
-	); len(layers) > 1 &&
+	if layers := placement.Capacity(p, class, h.homes, h.available); len(layers) > 1 &&
 		placement.HasLevel(&topology.Topology{Protection: p}, class) {
 		for _, l := range layers[1:] {
 			pgs = append(pgs, l.PGs()...)
@@ -360,10 +355,7 @@ func (h *hardware) hint() string {
 
 // PlanProtect returns the consequences of a change, and the levels that would have to be recorded.
 func PlanProtect(
-	t *topology.Topology,
-	s *status.Status,
-	load placement.Load,
-	c LevelChange,
+	t *topology.Topology, s *status.Status, load placement.Load, c LevelChange,
 ) (out status.ProtectPlan, next topology.Protection) {
 	shown := cmp.Or(c.Class, storage.Standard)
 	out = status.ProtectPlan{Levels: levelsOf(t.Protection), Classes: classesSharingGroups(shown), StoredBytes: load.ObjectBytes(t)}

@@ -68,10 +68,7 @@ func classMedia(p topology.Protection, homes []topology.Drive, free map[storage.
 
 // onMediumOf returns the part of the free bytes that is on the medium of a class.
 func onMediumOf(
-	p topology.Protection,
-	class storage.StorageClass,
-	homes []topology.Drive,
-	free map[storage.DriveID]int64,
+	p topology.Protection, class storage.StorageClass, homes []topology.Drive, free map[storage.DriveID]int64,
 ) map[storage.DriveID]int64 {
 	layout, _ := placement.PlanFor(p, class, homes, false) // it fails only without drives
 	part := map[storage.DriveID]int64{}

@@ -29,12 +29,8 @@ func newMediaStore(machines, level, media string, ssdFill float64) mediaStore {
 		w.s.Nodes = append(w.s.Nodes, status.Node{Name: node, Zone: m[:1], State: "active"})
 		for _, c := range m[1:] {
 			d := topology.Drive{
-				ID:    storage.DriveID{byte(len(t.Drives) + 1)},
-				Node:  topology.NodeID(node),
-				Zone:  topology.Zone(m[:1]),
-				Path:  fmt.Sprint("d", len(t.Drives)+1),
-				State: topology.DriveActive,
-				Label: "hdd",
+				ID: storage.DriveID{byte(len(t.Drives) + 1)}, Node: topology.NodeID(node), Zone: topology.Zone(m[:1]),
+				Path: fmt.Sprint("d", len(t.Drives)+1), State: topology.DriveActive, Label: "hdd",
 			}
 			size, used := int64(16<<40), int64(0)
 			if c == 's' {

@@ -227,9 +227,7 @@ func needsMovement(t *topology.Topology, pg *topology.PG) bool {
 
 // sizes asks drives for the sizes of their placement groups. Drives that do not report them are left out.
 func (w *MoveTracker) sizes(
-	ctx context.Context,
-	t *topology.Topology,
-	drives map[storage.DriveID]bool,
+	ctx context.Context, t *topology.Topology, drives map[storage.DriveID]bool,
 ) map[storage.DriveID]map[storage.PGID]int64 {
 	ctx, cancel := context.WithTimeout(ctx, movesWait)
 	defer cancel()
@@ -263,10 +261,7 @@ func (w *MoveTracker) sizes(
 
 // sampleGroup determines the chunk size of a group, and reports whether it could.
 func (w *MoveTracker) sampleGroup(
-	ctx context.Context,
-	pg *topology.PG,
-	sizes map[storage.DriveID]map[storage.PGID]int64,
-	whole int64,
+	ctx context.Context, pg *topology.PG, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64,
 ) bool {
 	ctx, cancel := context.WithTimeout(ctx, ReportTimeout)
 	defer cancel()
@@ -322,11 +317,7 @@ func (g chunkSample) chunksIn(bytes int64) int64 {
 // addPositions adds the data that the positions of a group lack, or have to give to other drives. It reports whether a
 // position is on a drive that is being removed.
 func (w *MoveTracker) addPositions(
-	t *topology.Topology,
-	pg *topology.PG,
-	removals []plan.Removal,
-	sizes map[storage.DriveID]map[storage.PGID]int64,
-	whole int64,
+	t *topology.Topology, pg *topology.PG, removals []plan.Removal, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64,
 	add func(kind, who string, bytes int64),
 ) (onRemovedDrive bool) {
 	who := func(id storage.DriveID) string {

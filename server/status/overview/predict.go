@@ -31,10 +31,7 @@ func Predict(machines []Machine, level topology.Level, media Assignment) (out st
 	h.topology.Protection.Store.Mode = topology.LevelAuto // a new store has a level, which decides where its voters go
 	add := func(m Machine, n int, label string, size int64) storage.DriveID {
 		d := topology.Drive{
-			Node:  topology.NodeID(m.Name),
-			Zone:  m.Zone,
-			Path:  fmt.Sprintf("drive-%d", n+1),
-			Label: topology.Label(label),
+			Node: topology.NodeID(m.Name), Zone: m.Zone, Path: fmt.Sprintf("drive-%d", n+1), Label: topology.Label(label),
 			State: topology.DriveActive,
 		}
 		binary.BigEndian.PutUint32(d.ID[:], uint32(len(h.topology.Drives)+1))

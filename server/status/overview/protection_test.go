@@ -31,11 +31,8 @@ func newJudgedStore(t *testing.T, drivesEach int, nodes ...string) *judgedStore 
 		s.Nodes = append(s.Nodes, status.Node{Name: node})
 		for n := range drivesEach {
 			d := topology.Drive{
-				ID:    storage.DriveID{byte(len(top.Drives) + 1)},
-				Node:  topology.NodeID(node),
-				Zone:  topology.Zone(node[:1]),
-				Path:  fmt.Sprint("/mnt/", n+1),
-				State: topology.DriveActive,
+				ID: storage.DriveID{byte(len(top.Drives) + 1)}, Node: topology.NodeID(node), Zone: topology.Zone(node[:1]),
+				Path: fmt.Sprint("/mnt/", n+1), State: topology.DriveActive,
 			}
 			top.Drives[d.ID] = d
 			s.Drives = append(s.Drives, status.Drive{ID: d.ID.String(), Node: node, Path: d.Path, State: "active", FileSystem: fmt.Sprint(n)})

@@ -18,11 +18,7 @@ import (
 
 // ResolveRemovals returns the drives and nodes that an operator means. self is the node that received the request.
 func ResolveRemovals(
-	t *topology.Topology,
-	self topology.NodeID,
-	inCluster bool,
-	drives []status.Drive,
-	who status.RemovalTarget,
+	t *topology.Topology, self topology.NodeID, inCluster bool, drives []status.Drive, who status.RemovalTarget,
 ) (all []plan.Removal, err error) {
 	bad := func(kind errs.Kind, format string, args ...any) ([]plan.Removal, error) {
 		return nil, errs.Newf(kind, "leave", "", format, args...)

@@ -18,21 +18,15 @@ import (
 // shards.
 func yard(t *testing.T, free int64, perZone ...int) (*topology.Topology, []status.Drive) {
 	top := &topology.Topology{
-		Format: topology.FormatNewest,
-		Nodes:  map[topology.NodeID]topology.Node{},
-		Drives: map[storage.DriveID]topology.Drive{},
-		PGs:    map[storage.PGID]topology.PG{},
+		Format: topology.FormatNewest, Nodes: map[topology.NodeID]topology.Node{}, Drives: map[storage.DriveID]topology.Drive{},
+		PGs: map[storage.PGID]topology.PG{},
 	}
 	var rows []status.Drive
 	for z, n := range perZone {
 		for i := range n {
 			node, zone := topology.NodeID(fmt.Sprintf("%c%d", 'a'+z, i+1)), topology.Zone(rune('a'+z))
 			d := topology.Drive{
-				ID:    storage.DriveID{byte(z + 1), byte(i + 1)},
-				Node:  node,
-				Zone:  zone,
-				Path:  "/mnt/" + string(node),
-				State: topology.DriveActive,
+				ID: storage.DriveID{byte(z + 1), byte(i + 1)}, Node: node, Zone: zone, Path: "/mnt/" + string(node), State: topology.DriveActive,
 			}
 			top.Nodes[node] = topology.Node{ID: node, Zone: zone, State: topology.NodeActive}
 			top.Drives[d.ID] = d

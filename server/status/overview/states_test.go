@@ -180,10 +180,7 @@ func (s *exampleStore) addNode(node topology.NodeID, zone topology.Zone, drives 
 	s.nodes, s.reports[node] = append(s.nodes, node), look
 	for n := range drives {
 		d := topology.Drive{
-			ID:    storage.DriveID{byte(len(s.ids) + 1), byte((len(s.ids) + 1) >> 8)},
-			Node:  node,
-			Zone:  zone,
-			Path:  fmt.Sprint("/mnt/", n+1),
+			ID: storage.DriveID{byte(len(s.ids) + 1), byte((len(s.ids) + 1) >> 8)}, Node: node, Zone: zone, Path: fmt.Sprint("/mnt/", n+1),
 			State: topology.DriveActive,
 		}
 		s.ids, s.top.Drives[d.ID] = append(s.ids, d.ID), d
@@ -305,9 +302,8 @@ func (s *exampleStore) status() *status.Status {
 	AddMoves(top, reports, out)
 	_, old := WithoutOutdatedGroups(top)
 	evidence := Evidence{
-		Topology:     top,
-		MissedShards: int(min(1, s.missedWrites)),
-		Unrewritten:  Unrewritten(top, old, reports, func(*topology.PG) bool { return false }),
+		Topology: top, MissedShards: int(min(1, s.missedWrites)),
+		Unrewritten: Unrewritten(top, old, reports, func(*topology.PG) bool { return false }),
 	}
 	evidence.DiscountMissedShards(reports)
 	out.Plans = Plans(top)

@@ -38,12 +38,7 @@ func ZoneChangeObstacle(t *topology.Topology, s *status.Status) string {
 // PlanZone determines the effect of putting a node with its drives, or one drive, into a zone. s, e and load describe
 // the store now. voters is the configured number of voters, or 0. It fails if the size of a drive is unknown.
 func PlanZone(
-	e Evidence,
-	s *status.Status,
-	load placement.Load,
-	who plan.Removal,
-	zone topology.Zone,
-	voters int,
+	e Evidence, s *status.Status, load placement.Load, who plan.Removal, zone topology.Zone, voters int,
 ) (status.ZonePlan, error) {
 	p := status.ZonePlan{Who: who.Name, From: string(who.Zone), To: string(zone), Now: *s.Protection, Immediately: *s.Protection, Finally: *s.Protection}
 	if who.Zone == zone {

@@ -12,11 +12,7 @@ import (
 // collect removes the chunks of a page of rows and drops the rows whose removal all drives have acknowledged. The
 // cursor of the range moves past the page only if every command succeeded.
 func (c *Collector) collect(
-	ctx context.Context,
-	g topology.GroupID,
-	rs *rangeState,
-	rows []Row,
-	held func(storage.WriteID) bool,
+	ctx context.Context, g topology.GroupID, rs *rangeState, rows []Row, held func(storage.WriteID) bool,
 ) (int64, error) {
 	if len(rows) == 0 {
 		return 0, nil

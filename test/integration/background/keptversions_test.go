@@ -35,12 +35,7 @@ func (m *rulesMeta) Buckets(context.Context, []storage.BucketID) ([]lifecycle.Bu
 func (m *rulesMeta) Tiered(context.Context) ([]storage.BucketID, error) { return nil, nil }
 
 func (m *rulesMeta) Scan(
-	ctx context.Context,
-	g topology.GroupID,
-	b storage.BucketID,
-	after *rangestate.LifecyclePos,
-	limit int,
-	begin func(int64),
+	ctx context.Context, g topology.GroupID, b storage.BucketID, after *rangestate.LifecyclePos, limit int, begin func(int64),
 	row func(*rangestate.LifecycleRow) bool,
 ) (next *rangestate.LifecyclePos, err error) {
 	err = m.s.Meta.ReadGroup(ctx, g, func(v rangestate.Reader) (err error) {

@@ -208,8 +208,7 @@ func TestSpinUpOnOtherNodesFailsNoRequest(t *testing.T) {
 			Config: func(c *config.Config) {
 				c.LifecycleDay, c.MetaVoters, c.RestoreTimeMax = 3*restDay, 3, time.Second
 				c.Drives = []config.DriveSpec{
-					{Path: letterDir('x'), Label: topology.SSDLabel},
-					{Path: letterDir('y'), Label: topology.SSDLabel},
+					{Path: letterDir('x'), Label: topology.SSDLabel}, {Path: letterDir('y'), Label: topology.SSDLabel},
 					{Path: letterDir('a'), Label: topology.ColdLabel},
 				}
 			},

@@ -100,10 +100,8 @@ func TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup(t *testing.T) {
 				var voters []string
 				for _, d := range w.c.Controller.DriveStatus() {
 					if away &&
-						slices.ContainsFunc(
-							w.c.Controller.Topology().Groups[topology.SystemGroup].Replicas,
-							func(r topology.Replica) bool { return r.Drive == d.Drive.ID },
-						) {
+						slices.ContainsFunc(w.c.Controller.Topology().Groups[topology.SystemGroup].Replicas,
+							func(r topology.Replica) bool { return r.Drive == d.Drive.ID }) {
 						voters = append(voters, d.Path)
 					}
 				}

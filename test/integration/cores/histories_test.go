@@ -751,10 +751,8 @@ func TestMetadataOfLostNodesIsNeverSetAsideSilently(t *testing.T) {
 		wantAlarms := func(want int) {
 			t.Helper()
 			time.Sleep(30 * time.Second)
-			all := slices.DeleteFunc(
-				coreAt(survivor).Status(t.Context()).Conditions,
-				func(c status.Condition) bool { return c.Name != "metadata-set-aside" },
-			)
+			all := slices.DeleteFunc(coreAt(survivor).Status(t.Context()).Conditions,
+				func(c status.Condition) bool { return c.Name != "metadata-set-aside" })
 			if len(all) != want {
 				t.Fatalf("the alarms are %+v, want %d", all, want)
 			}

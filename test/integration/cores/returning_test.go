@@ -169,10 +169,8 @@ func TestReplicasThatARecoveryCouldNotNameYield(t *testing.T) {
 func votersOf(c *netcluster.Cluster, g topology.GroupID) []*netcluster.Node {
 	top := coreAt(c.Nodes[0]).Controller.Topology()
 	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *netcluster.Node) bool {
-		return !slices.ContainsFunc(
-			top.Groups[g].Replicas,
-			func(r topology.Replica) bool { return r.Voter && top.Drives[r.Drive].Node == n.Name },
-		)
+		return !slices.ContainsFunc(top.Groups[g].Replicas,
+			func(r topology.Replica) bool { return r.Voter && top.Drives[r.Drive].Node == n.Name })
 	})
 }
 

@@ -135,10 +135,8 @@ func (p *place) killLeader(rnd *rand.Rand) {
 }
 
 func leadsARange(n *netcluster.Node) bool {
-	return slices.ContainsFunc(
-		n.Process().(cores.Node).Core.Groups.Status(),
-		func(g multiraft.GroupStatus) bool { return g.Local && g.Group != topology.SystemGroup },
-	)
+	return slices.ContainsFunc(n.Process().(cores.Node).Core.Groups.Status(),
+		func(g multiraft.GroupStatus) bool { return g.Local && g.Group != topology.SystemGroup })
 }
 
 // faults returns what happens to the sites while their clients write.

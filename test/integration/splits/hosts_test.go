@@ -67,11 +67,7 @@ type process struct {
 
 func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{
-		t:     t,
-		seed:  seed,
-		rnd:   rand.New(rand.NewPCG(seed, 0x5eed)),
-		cut:   map[int]bool{},
-		held:  map[held]bool{},
+		t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 0x5eed)), cut: map[int]bool{}, held: map[held]bool{},
 		where: map[topology.ReplicaID]int{},
 	}
 	g := topology.Group{ID: topology.FirstRange}

@@ -60,9 +60,7 @@ func (w *world) pair(left topology.GroupID) (x *merging) {
 				w:    w,
 				left: left,
 				m: topology.Merge{
-					Generation:      d.Generation,
-					Right:           topology.GroupID(v.Descriptor().Group),
-					RightGeneration: v.Descriptor().Generation,
+					Generation: d.Generation, Right: topology.GroupID(v.Descriptor().Group), RightGeneration: v.Descriptor().Generation,
 				},
 			}
 			return nil

@@ -342,11 +342,8 @@ func verifyWhileSplitting(t *testing.T) {
 	splitting.Go(func() {
 		for n := 0; n < 20 && !stop.Load(); n++ {
 			for _, g := range c.Meta.AllRanges() {
-				if _, err := c.Splits.Split(
-					ctx,
-					g.ID,
-					topology.Pos{},
-				); err != nil && !errs.Is(err, errs.InvalidArgument) && !errs.Is(err, errs.NotLeader) &&
+				if _, err := c.Splits.Split(ctx, g.ID,
+					topology.Pos{}); err != nil && !errs.Is(err, errs.InvalidArgument) && !errs.Is(err, errs.NotLeader) &&
 					!errs.Is(err, errs.Conflict) {
 					t.Errorf("split of %d: %v", g.ID, err)
 				}

@@ -36,12 +36,8 @@ import (
 func TestDocsKubernetesCommandsWork(t *testing.T) {
 	programs := kubePrograms(t)
 	first, _, next := releases(t)
-	cluster := startKubernetes(
-		t,
-		programs,
-		filepath.Join(first, "cairn-0.1.0-image-amd64.tar"),
-		filepath.Join(next, "cairn-"+nextVersion+"-image-amd64.tar"),
-	)
+	cluster := startKubernetes(t, programs, filepath.Join(first, "cairn-0.1.0-image-amd64.tar"),
+		filepath.Join(next, "cairn-"+nextVersion+"-image-amd64.tar"))
 	cluster.do("mkdir packaging")
 	run(t, "docker", "cp", "../../../packaging/kubernetes", cluster.id+":/srv/packaging/")
 	for _, file := range []string{first + "/cairn-0.1.0.tgz", next + "/cairn-" + nextVersion + ".tgz", next + "/cairn-" + nextVersion + "-kubernetes.yaml"} {

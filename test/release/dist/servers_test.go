@@ -87,10 +87,7 @@ dnf install -y --releasever 1 ./*/base-*.rpm`)
 	install := strings.Replace(inline(t, "install.md", "sudo dnf"), "VERSION", "0.1.0", 1)
 	if out := m.sh(
 		operator + install + " <<<y\n" + inline(t, "install.md", "sudo systemctl enable") + "\ncairn try --timeout 1m",
-	); !strings.Contains(
-		out,
-		"works",
-	) {
+	); !strings.Contains(out, "works") {
 		t.Errorf("want cairn try to say that the store works:\n%s", out)
 	}
 }
@@ -185,10 +182,7 @@ func twoNodes(t *testing.T, a, b *machine, lines []string) {
 	run(t, "docker", "cp", token, b.id+":/srv/")
 	if out := b.sh(
 		"cd /srv\n" + untilReady("cairn", here(lines[2])) + "cairn try --timeout 1m " + dir + "; cairn status " + dir,
-	); !strings.Contains(
-		out,
-		"2 of 2 up",
-	) {
+	); !strings.Contains(out, "2 of 2 up") {
 		t.Errorf("after %q:\n%s", lines, out)
 	}
 }

@@ -92,11 +92,7 @@ func gateways(c *core.Core, groups func() metaclient.Groups, n int) (stores []St
 		meta := metaclient.New(
 			groups(),
 			metaclient.Config{
-				Staged:   c.Chunks,
-				Topology: c.Controller.Topology,
-				Now:      time.Now,
-				Rand:     rand.Reader,
-				Timeout:  3 * time.Second,
+				Staged: c.Chunks, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, Timeout: 3 * time.Second,
 				RetryMin: time.Millisecond,
 			},
 		)

@@ -95,12 +95,8 @@ func New(o Options) *Cluster {
 			zone := string(rune('a' + z))
 			name := zone + strconv.Itoa(i+1)
 			n := &Node{
-				Name:    topology.NodeID(name),
-				Zone:    topology.Zone(zone),
-				Dir:     path.Join("/", name),
-				Address: name + ":9002",
-				First:   len(c.Nodes) == 0,
-				c:       c,
+				Name: topology.NodeID(name), Zone: topology.Zone(zone), Dir: path.Join("/", name), Address: name + ":9002", First: len(c.Nodes) == 0,
+				c: c,
 			}
 			n.mu.fs = memfs.New()
 			c.Nodes = append(c.Nodes, n)
