@@ -24,7 +24,9 @@ func TestAutomaticLevelsFollowNewMachinesIfTheDataFits(t *testing.T) {
 		"the data does not fit":              {[][]int64{{4000, 4000, 4000}, {1000}}, storage.Standard, 4000, auto(1, false), auto(1, false)},
 		"archives do not fit":                {[][]int64{{4000, 4000, 4000}, {1000}}, storage.Glacier, 4000, auto(1, false), auto(1, false)},
 		"a pool gets a small partner":        {[][]int64{{16000}, {1000}}, storage.Standard, 4000, redundant, redundant},
-		"a pool gets an equal partner":       {[][]int64{{16000}, {16000}}, storage.Standard, 4000, redundant, topology.Level{Mode: redundant.Mode, Nodes: true}},
+		"a pool gets an equal partner": {
+			[][]int64{{16000}, {16000}}, storage.Standard, 4000, redundant, topology.Level{Mode: redundant.Mode, Nodes: true},
+		},
 	} {
 		top, spaces := newStoreOn(t, c.machines...)
 		top.Protection.Store = c.now

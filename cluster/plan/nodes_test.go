@@ -154,15 +154,20 @@ func TestVoterMovesOverNodesKeepTheQuorum(t *testing.T) {
 		change          func(*topology.Topology)
 		want            string
 	}{
-		"one node has most drives":               {[]int{4, 1, 1}, []int{1, 2, 3, 5, 6}, nil, "[-1 -2]"},
-		"a removal would stop the group":         {[]int{4, 1, 1}, []int{1, 2, 3, 5, 6}, down(999, 5, 6), "[]"},
-		"an outage gives no node a majority":     {[]int{3, 3, 3}, []int{1, 2, 4, 5, 7}, down(0, 7, 8, 9), "[]"},
-		"a second machine joins":                 {[]int{1, 1}, []int{1}, nil, "[follow 2]"},
-		"the majority stays after a recovery":    {[]int{1, 1}, []int{2}, nil, "[follow 1]"},
-		"a larger machine joins":                 {[]int{1, 2}, []int{1}, nil, "[+2 +3]"},
-		"a witness is not the primary":           {[]int{1, 2}, []int{1}, change(func(d *topology.Drive) { d.Label = topology.MetaLabel }, 2, 3), "[follow 2]"},
+		"one node has most drives":            {[]int{4, 1, 1}, []int{1, 2, 3, 5, 6}, nil, "[-1 -2]"},
+		"a removal would stop the group":      {[]int{4, 1, 1}, []int{1, 2, 3, 5, 6}, down(999, 5, 6), "[]"},
+		"an outage gives no node a majority":  {[]int{3, 3, 3}, []int{1, 2, 4, 5, 7}, down(0, 7, 8, 9), "[]"},
+		"a second machine joins":              {[]int{1, 1}, []int{1}, nil, "[follow 2]"},
+		"the majority stays after a recovery": {[]int{1, 1}, []int{2}, nil, "[follow 1]"},
+		"a larger machine joins":              {[]int{1, 2}, []int{1}, nil, "[+2 +3]"},
+		"a witness is not the primary": {
+			[]int{1, 2}, []int{1}, change(func(d *topology.Drive) { d.Label = topology.MetaLabel }, 2, 3), "[follow 2]",
+		},
 		"the second machine keeps its only copy": {[]int{1, 1, 1}, []int{1}, follower, "[promote 2 +3]"},
-		"it also keeps it without a level":       {[]int{1, 1, 1}, []int{1}, func(t *topology.Topology) { follower(t); t.Protection.Store = topology.Level{} }, "[promote 2 +3]"},
+		"it also keeps it without a level": {[]int{1, 1, 1}, []int{1}, func(t *topology.Topology) {
+			follower(t)
+			t.Protection.Store = topology.Level{}
+		}, "[promote 2 +3]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			top := machines(1, c.perNode...)

@@ -62,7 +62,9 @@ func TestSplitsAreRepeatedOnlyForRangesWithoutACopy(t *testing.T) {
 		"":             func(*assessment, *metapb.RangeDescriptor) {},
 		"missed merge": func(_ *assessment, d *metapb.RangeDescriptor) { d.End = &metapb.PosPB{Bucket: 2} },
 		"newer copy": func(r *assessment, _ *metapb.RangeDescriptor) {
-			r.nodes = map[topology.NodeID]metarpc.Standing{"a": {Groups: []multiraft.GroupStatus{{Group: 3, Replicas: []multiraft.ReplicaStatus{{Drive: storage.DriveID{1}}}}}}}
+			r.nodes = map[topology.NodeID]metarpc.Standing{
+				"a": {Groups: []multiraft.GroupStatus{{Group: 3, Replicas: []multiraft.ReplicaStatus{{Drive: storage.DriveID{1}}}}}},
+			}
 		},
 	} {
 		r := &assessment{t: &topology.Topology{Groups: map[topology.GroupID]topology.Group{

@@ -493,8 +493,10 @@ func TestAuditFindsViolations(t *testing.T) {
 		"doubled drive":        {breakIt(func(pg *topology.PG) { pg.Drives[1] = pg.Drives[0] }), "holds two shards"},
 		"unknown drive":        {breakIt(func(pg *topology.PG) { pg.Drives[2] = storage.DriveID{9} }), "removed or not known"},
 		"short":                {breakIt(func(pg *topology.PG) { pg.Drives = pg.Drives[:4] }), "4 drives for 6 shards"},
-		"outgrown":             {topology.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{removed}}, "survives nothing"},
-		"unknown class":        {breakIt(func(pg *topology.PG) { pg.Class = "X" }), "no such storage class"},
+		"outgrown": {
+			topology.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{removed}}, "survives nothing",
+		},
+		"unknown class": {breakIt(func(pg *topology.PG) { pg.Class = "X" }), "no such storage class"},
 	} {
 		r := Audit(topologyOf(drives, []topology.PG{good, c.pg}))
 		if r.OK || r.Groups != 2 || len(r.Violations) != 1 || !strings.Contains(r.Violations[0], c.want) || !strings.Contains(r.Summary, "FAILS for 1 of 2") {

@@ -162,7 +162,10 @@ func TestBackupRefusals(t *testing.T) {
 		code  int
 		words string
 	}{
-		{[]string{"backup", "metadata", "--output", dir, "--data-dir", p.data, "--admin", p.admin}, 1, "it contains other files (b): choose an empty directory"},
+		{
+			[]string{"backup", "metadata", "--output", dir, "--data-dir", p.data, "--admin", p.admin},
+			1, "it contains other files (b): choose an empty directory",
+		},
 		{[]string{"restore", "metadata", "--from", to, "--data-dir", p.data}, 1, "stop that one first"},
 		{[]string{"restore", "metadata", "--from", dir, "--data-dir", p.data}, 1, "this is not a backup"},
 		{[]string{"restore", "metadata", "--from", to, "--data-dir", filepath.Join(dir, "none")}, 2, "mount all drives"},

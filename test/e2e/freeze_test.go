@@ -225,7 +225,10 @@ func (e *everything) bucketWithHistory() {
 	const bucket = historyBucket
 	_, err := e.p.client().CreateBucket(e.t.Context(), &s3.CreateBucketInput{Bucket: aws.String(bucket)})
 	e.must(err)
-	for _, command := range []string{"bucket history " + bucket + " --days " + historyDays, "limits set --bucket " + bucket + " --objects " + historyQuota} {
+	for _, command := range []string{
+		"bucket history " + bucket + " --days " + historyDays,
+		"limits set --bucket " + bucket + " --objects " + historyQuota,
+	} {
 		if code, _, why := e.p.admins(strings.Fields(command)...); code != 0 {
 			e.t.Fatalf("cairn %s: %s", command, why)
 		}

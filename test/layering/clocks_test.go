@@ -428,7 +428,9 @@ func TestClocks(t *testing.T) {
 					}
 					p := c.set.Position(n.Pos())
 					t.Errorf(
-						"%s/%s:%d: %s compares a clock with something stored or received. If that deletes, ends, signs or schedules something, take a topology.Time; else enter %s.%s in test/layering/clocks.go, and say why",
+						"%s/%s:%d: %s compares a clock with something stored or received. "+
+							"If that deletes, ends, signs or schedules something, take a topology.Time; "+
+							"else enter %s.%s in test/layering/clocks.go, and say why",
 						pkg, filepath.Base(p.Filename), p.Line, fn.Name.Name, pkg, fn.Name.Name,
 					)
 					return true

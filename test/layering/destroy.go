@@ -122,7 +122,8 @@ func destroyers() map[string]proof {
 		},
 		"server/recovery/backup.Remove": {
 			"a file of an older or abandoned backup",
-			"the manifest that is there does not name it, and it is of the backup that was replaced, of this failed one, or too old for one in progress",
+			"the manifest that is there does not name it, " +
+				"and it is of the backup that was replaced, of this failed one, or too old for one in progress",
 			"server/recovery/backup TestReplace",
 		},
 		"server/recovery/history.Token": {"a truncated purge token", "it encrypts nothing, and the command reads the new one", ""},
@@ -172,8 +173,11 @@ func destroyers() map[string]proof {
 		},
 		"cluster/raft/multiraft.destroy": {
 			"the rows of a replica",
-			"a Removal, which only a committed configuration gives, or a ban; it is set aside if it is banned, one of the last two, or replaced because its rows differ. Or it never acted, or its range was merged into another one. No merge on the drive needs its rows",
-			"cluster/raft/multiraft TestProofOfARemoval, TestLastOtherReplicaIsSetAside, TestLateNewerReplicaIsSetAside, test/integration/conditions TestDifferingReplicaIsSetAside, test/integration/splits TestFrozenRowsAreKept",
+			"a Removal, which only a committed configuration gives, or a ban; " +
+				"it is set aside if it is banned, one of the last two, or replaced because its rows differ. " +
+				"Or it never acted, or its range was merged into another one. No merge on the drive needs its rows",
+			"cluster/raft/multiraft TestProofOfARemoval, TestLastOtherReplicaIsSetAside, TestLateNewerReplicaIsSetAside, " +
+				"test/integration/conditions TestDifferingReplicaIsSetAside, test/integration/splits TestFrozenRowsAreKept",
 		},
 		"cluster/controller.sweepStrays": {
 			"a replica that no topology records", "a Removal: its group has a majority without it", "cluster/controller TestLastCopyIsNoStray",
@@ -313,7 +317,8 @@ func destroyers() map[string]proof {
 		},
 		"cluster/meta/rangestate.takeOver": {
 			"the group rows of a frozen range",
-			"the same command adds counters, garbage, children and queues to the range that takes over its keys; the others describe events that are all gone, or the range itself",
+			"the same command adds counters, garbage, children and queues to the range that takes over its keys; " +
+				"the others describe events that are all gone, or the range itself",
 			"cluster/meta/rangestate TestMergeTakesRowsOver",
 		},
 		"cluster/meta/sysstate.removePGs": {
@@ -326,7 +331,8 @@ func destroyers() map[string]proof {
 		"cluster/meta/rangestate.del": {"a row", "whoever calls it is in this table", ""},
 		"cluster/meta/rangestate.remove": {
 			"a version's data, and the row of a noncurrent one",
-			"as for erase; or a write replaces it in a bucket whose versioning is off or suspended; or it still is as the rule that expires it requires. No lock protects it",
+			"as for erase; or a write replaces it in a bucket whose versioning is off or suspended; " +
+				"or it still is as the rule that expires it requires. No lock protects it",
 			"cluster/meta/rangestate TestExpireNoncurrent, test/integration/background TestVersionsThatARuleKeeps",
 		},
 		"cluster/meta/rangestate.removeNewest": {
@@ -335,8 +341,10 @@ func destroyers() map[string]proof {
 		},
 		"cluster/meta/rangestate.erase": {
 			"a version",
-			"a client or the tombstone of another site named it, a later null version replaces it, or an operator discards its import; no lock protects it. Or an import forgets a version that never had data here, whatever its lock",
-			"cluster/meta/rangestate TestRetention, TestDefaultRetentionProtectsReplicas, TestReplicaSparesAnUndescribedNullVersion, test/integration/imports TestEmptiedOldStoreDeletesNoCopy",
+			"a client or the tombstone of another site named it, a later null version replaces it, or an operator discards its import; " +
+				"no lock protects it. Or an import forgets a version that never had data here, whatever its lock",
+			"cluster/meta/rangestate TestRetention, TestDefaultRetentionProtectsReplicas, TestReplicaSparesAnUndescribedNullVersion, " +
+				"test/integration/imports TestEmptiedOldStoreDeletesNoCopy",
 		},
 		"cluster/meta/rangestate.takeHidden": {
 			"the row of a hidden version", "the same command shows it; or its end has come by topology.Time, or an operator purges it",
@@ -400,7 +408,8 @@ func destroyers() map[string]proof {
 		},
 		"cluster/meta/rangestate.abort": {
 			"an upload in progress",
-			"a client or a rule that is still due named it, its bucket is fenced, or it was to bring the data of a replica or an import that does not need it",
+			"a client or a rule that is still due named it, its bucket is fenced, " +
+				"or it was to bring the data of a replica or an import that does not need it",
 			"cluster/meta/rangestate TestExpireUpload, test/store TestDeletionThatFailsKeepsUploads",
 		},
 		"cluster/meta/rangestate.dropGarbage": {

@@ -45,7 +45,10 @@ func TestGrowth(t *testing.T) {
 		{"put", &metapb.RangeCommand{Op: &metapb.RangeCommand_PutObject{PutObject: &metapb.PutObjectOp{}}}, topology.GrowthLarge},
 		{"upload", &metapb.RangeCommand{Op: &metapb.RangeCommand_CreateUpload{CreateUpload: &metapb.CreateUploadOp{}}}, topology.GrowthLarge},
 		{"part", &metapb.RangeCommand{Op: &metapb.RangeCommand_PutPart{PutPart: &metapb.PutPartOp{}}}, topology.GrowthLarge},
-		{"complete", &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: &metapb.CompleteUploadOp{}}}, topology.GrowthLarge},
+		{
+			"complete", &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: &metapb.CompleteUploadOp{}}},
+			topology.GrowthLarge,
+		},
 		{"abort", &metapb.RangeCommand{Op: &metapb.RangeCommand_AbortUpload{AbortUpload: &metapb.AbortUploadOp{}}}, topology.GrowthNone},
 		{"delete of versions", del(true, true), topology.GrowthNone},
 		{"delete of a key", del(true, false), topology.GrowthNone},

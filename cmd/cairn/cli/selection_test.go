@@ -38,7 +38,10 @@ func TestContextsNeverMixStores(t *testing.T) {
 
 	t.Setenv("CAIRN_ROOT_ACCESS_KEY", local.root.Keys.AccessKey)
 	t.Setenv("CAIRN_ROOT_SECRET_KEY", local.root.Keys.SecretKey)
-	for _, line := range []string{"status", "health", "try", "verify", "credentials", "bucket create photos", "auth explain --as anonymous s3:GetObject photos/a --condition aws:SourceIp=10.0.0.1"} {
+	for _, line := range []string{
+		"status", "health", "try", "verify", "credentials", "bucket create photos",
+		"auth explain --as anonymous s3:GetObject photos/a --condition aws:SourceIp=10.0.0.1",
+	} {
 		s.want(ExitOK, line+" --context prod", "")
 		s.wantDialed(remote.admin, remote.endpoint)
 	}

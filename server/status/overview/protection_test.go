@@ -174,11 +174,15 @@ func TestProtectionOfEachStateMatchesItsGoldenFile(t *testing.T) {
 		{"two are on one file system", func(s *judgedStore) { s.shareFileSystem() }},
 		{"objects are in STANDARD_IA", func(s *judgedStore) { s.Usage.Classes = []status.ClassUsage{{Class: "STANDARD_IA", Objects: 1}} }},
 		{"objects are from the time of the first drive", func(s *judgedStore) {
-			s.Evidence.Topology.PGs[999] = topology.PG{ID: 999, Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{{1}}}
+			s.Evidence.Topology.PGs[999] = topology.PG{
+				ID: 999, Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{{1}},
+			}
 			s.Unrewritten = []storage.PGID{999}
 		}},
 		{"a group from the time of the first drive is empty, but not removed yet", func(s *judgedStore) {
-			s.Evidence.Topology.PGs[999] = topology.PG{ID: 999, Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{{1}}}
+			s.Evidence.Topology.PGs[999] = topology.PG{
+				ID: 999, Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{{1}},
+			}
 			s.Outdated = []storage.PGID{999}
 		}},
 		{"an object is being moved to STANDARD_IA", func(s *judgedStore) { s.Occupied = map[storage.StorageClass]bool{storage.StandardIA: true} }},

@@ -93,7 +93,8 @@ func TestPlanLeave(t *testing.T) {
 		"no other drive": {[]int{2, 2, 2}, plenty, []topology.NodeID{"a1"}, nil, "", false, func(p *status.RemovalPlan) bool {
 			return p.Rewritten > 0 && p.Bytes > 60<<20
 		}},
-		"a zone leaves":             {[]int{2, 2, 2}, plenty, []topology.NodeID{"c1", "c2"}, nil, "", true, func(p *status.RemovalPlan) bool { return len(p.Who) == 2 && p.Moved == 0 }},
+		"a zone leaves": {[]int{2, 2, 2}, plenty, []topology.NodeID{"c1", "c2"}, nil, "", true,
+			func(p *status.RemovalPlan) bool { return len(p.Who) == 2 && p.Moved == 0 }},
 		"a zone leaves, nowhere to": {[]int{2, 2, 2}, 20 << 20, []topology.NodeID{"c1", "c2"}, nil, "the data would take", true, final},
 		"a zone leaves, and it barely fits": {[]int{1, 1, 1}, 2 << 20, []topology.NodeID{"c1"}, nil, "the data would take 9", true,
 			func(p *status.RemovalPlan) bool { return !p.Final }},

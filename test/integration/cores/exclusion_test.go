@@ -253,7 +253,8 @@ func TestUnreachableNodeHandsOverWithoutAnExclusion(t *testing.T) {
 				return slices.ContainsFunc(coreAt(n).Groups.Status(), func(st multiraft.GroupStatus) bool { return st.Group == g && st.Local })
 			}
 		}
-		bad, good := c.Nodes[slices.IndexFunc(c.Nodes, leads(topology.FirstRange))], c.Nodes[slices.IndexFunc(c.Nodes, leads(topology.SystemGroup))]
+		bad := c.Nodes[slices.IndexFunc(c.Nodes, leads(topology.FirstRange))]
+		good := c.Nodes[slices.IndexFunc(c.Nodes, leads(topology.SystemGroup))]
 		other := c.Nodes[slices.IndexFunc(c.Nodes, func(n *netcluster.Node) bool { return n.Zone == zones[1] })]
 		b := harness.Bucket{Core: coreAt(good), Name: cores.Bucket}
 		testkit.Must(t, b.Put(t.Context(), "key", []byte("tiny")))

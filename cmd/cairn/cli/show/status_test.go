@@ -29,7 +29,8 @@ func TestPrintSaysWhatIsWrong(t *testing.T) {
 		Forecast: &status.CapacityForecast{Until: now, PerDay: 1 << 30}, Warnings: []string{"copy credentials.json"}}
 	var b strings.Builder
 	StatusAll(&b, &s, now)
-	for _, want := range []string{"NOT READY: no leader", "DOWN", "FULL", "7 shards, 0 B", "when last seen, 1970-01-01 02:46 UTC", "contents unknown", "NO LEADER", "b/ff (catching up)",
+	for _, want := range []string{"NOT READY: no leader", "DOWN", "FULL", "7 shards, 0 B",
+		"when last seen, 1970-01-01 02:46 UTC", "contents unknown", "NO LEADER", "b/ff (catching up)",
 		"these drives cannot give its target, any zone and one more drive", "2 DEGRADED", "1 TAKE NO WRITES", "AT RISK: 1.0 MiB may be lost",
 		"zone rule VIOLATED: pg 7", "\n! copy credentials.json\n", "01234567 ", "up 1m00s", "a (DOWN), b", "unknown: the metadata is unavailable",
 		"1.0 GiB left, 10.0 MiB/s, about 1m42s left", "5.0 GiB left; waiting: repair",
@@ -65,7 +66,10 @@ func TestPrintIsShort(t *testing.T) {
 	if n := strings.Count(got, "\n"); n > 13 || strings.ContainsAny(got, "!") || strings.Contains(got, "DEGRADED") {
 		t.Errorf("%d lines:\n%s", n, got)
 	}
-	for _, want := range []string{"ready", "healthy; last full check", "3 of 3 up", "6 of 6 up in zones a, b, c", "room for about 1.0 GiB of objects; the drives have 3.0 GiB free of 6.0 GiB", "protection  Any one zone can fail."} {
+	for _, want := range []string{
+		"ready", "healthy; last full check", "3 of 3 up", "6 of 6 up in zones a, b, c",
+		"room for about 1.0 GiB of objects; the drives have 3.0 GiB free of 6.0 GiB", "protection  Any one zone can fail.",
+	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %q in\n%s", want, got)
 		}
