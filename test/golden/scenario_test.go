@@ -16,7 +16,6 @@ import (
 	"strings"
 
 	"cairn/server/status"
-	"cairn/storage/topology"
 	"cairn/test/testkit/ports"
 	"cairn/test/testkit/wait"
 )
@@ -55,12 +54,17 @@ func (o *observer) scenario() {
 	o.offline(fresh)
 	o.rejoin(startStore(t, "drives-per-zone: 2"))
 	o.administration()
-	o.upgraded(startStoreOfFormat(t, topology.Format3, "zones: 1"))
+	o.belowItsLevel(startStore(t, "zones: 1\ndrives-per-zone: 2"))
 }
 
-// upgraded asks a store without a protection level. In one zone, it misses the targets of its classes, and says why.
-func (o *observer) upgraded(s *store) {
-	o.run(s, step{do: "GET /v1/status (upgraded)", varies: true, sends: []string{"plans[].why"}})
+// belowItsLevel asks a store that has retired one of its two drives. It misses the targets of its classes, and says why.
+func (o *observer) belowItsLevel(s *store) {
+	for _, args := range [][]string{{"protect", "drives=1"}, {"drive", "retire", "--force", filepath.Join(s.dir, "data/zone-a/drive-2")}} {
+		if code, _, why := cairn(o.t.Context(), append(args, "--yes", "--config", s.configFile())...); code != 0 {
+			o.t.Errorf("cairn %v: got exit code %d, want 0: %s", args, code, why)
+		}
+	}
+	o.run(s, step{do: "GET /v1/status (upgraded)", varies: true, until: "needs at least two drives", sends: []string{"plans[].why"}})
 	s.stop()
 }
 

@@ -25,10 +25,8 @@ import (
 	"cairn/cmd/cairn/cli"
 	"cairn/server"
 	"cairn/server/config"
-	"cairn/server/core"
 	"cairn/server/events/target/kinds"
 	"cairn/server/recovery/backup"
-	"cairn/storage/topology"
 	"cairn/test/testkit/ports"
 	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/wait"
@@ -45,16 +43,11 @@ const patience = time.Minute
 
 // cairn runs a command line in this process, with the same parts as the binary.
 func cairn(ctx context.Context, args ...string) (code int, stdout, stderr string) {
-	return cairnWithFormat(ctx, topology.FormatNewest, args...)
-}
-
-// cairnWithFormat is cairn, but a server that it starts creates a store of the given format.
-func cairnWithFormat(ctx context.Context, format topology.Format, args ...string) (code int, stdout, stderr string) {
 	var out, why strings.Builder
 	code = cli.Run(ctx, args, cli.Deps{
 		Version: "golden", Stdout: &out, Stderr: &why, Now: time.Now,
 		Serve: func(ctx context.Context, cfg config.Config, _ *slog.Logger) error {
-			s, err := server.New(cfg, server.Env{Version: "golden", Kinds: kinds.All(), Tune: func(t *core.Tuning) { t.Controller.Format = format }})
+			s, err := server.New(cfg, server.Env{Version: "golden", Kinds: kinds.All()})
 			if err != nil {
 				return err
 			}
@@ -76,18 +69,12 @@ type store struct {
 	s3, admin string // addresses
 	client    *http.Client
 	stop      func()
-	format    topology.Format
 }
 
 // startStore starts a server from a configuration file with some more lines.
 func startStore(t *testing.T, more string) *store {
 	t.Helper()
-	return startStoreOfFormat(t, topology.FormatNewest, more)
-}
-
-func startStoreOfFormat(t *testing.T, format topology.Format, more string) *store {
-	t.Helper()
-	s := &store{t: t, format: format, dir: t.TempDir(), s3: ports.Reserve(t), admin: ports.Reserve(t)}
+	s := &store{t: t, dir: t.TempDir(), s3: ports.Reserve(t), admin: ports.Reserve(t)}
 	s.client = &http.Client{Transport: &http.Transport{}, Timeout: patience}
 	root, other := rootKeys(), otherKeys()
 	text := fmt.Sprintf(`data-dir: %q
@@ -133,7 +120,7 @@ func (s *store) start() {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		if code, _, why := cairnWithFormat(ctx, s.format, "server", "--config", s.configFile()); code != 0 {
+		if code, _, why := cairn(ctx, "server", "--config", s.configFile()); code != 0 {
 			s.t.Errorf("cairn server: got exit code %d, want 0: %s", code, why)
 		}
 		cancel()

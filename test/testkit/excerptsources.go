@@ -19,6 +19,7 @@ func excerptSources() []source {
 	)
 	all := []source{
 		{page: "docs/admin-api.md", with: "curl ", reason: input},
+		{page: "docs/architecture.md", with: "cairn-minio/", reason: "it is a picture, which TestPictureShowsTheFolders compares with the tree"},
 		{page: "docs/cluster.md", with: "--peers ", reason: input},
 		{page: "docs/cluster.md", with: "label=meta", reason: input},
 		{page: "docs/cluster.md", with: "cairn recover --lost b1", reason: input},

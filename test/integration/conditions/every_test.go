@@ -138,8 +138,8 @@ func untold() map[string]string {
 		"When all of it is available, upgrade to 0.6.0":          "its commands are those of 0.5.0 and 0.6.0",
 		"has left metadata without a copy":                       "it names the command as the cause, and recommends none",
 		"Colder classes of earlier releases":                     "the command is that of the state 'paused'",
-		"certificate authority can be replaced from format":      upgrade,
-		"becomes a cluster from format":                          upgrade,
+		"'cairn cluster finalize', then try again":               upgrade,
+		"keys are brought in by":                                 "TestImportOfKeysNeedsNoServer in cmd/cairn/cli runs the command",
 		"users, groups and roles need format":                    upgrade,
 		"every node can roll back to the previous version":       upgrade,
 		"save the keys now with":                                 keys,
@@ -220,7 +220,6 @@ func untold() map[string]string {
 
 		"To keep the node, run": "TestAdviceForADeadDriveOfALeavingNodeCanBeFollowed follows it",
 
-		"Stop this machine, and run 'cairn restore keys'":           restore,
 		"restore it from the drives with":                           restore,
 		"'cairn keys import keys.json --passphrase @passphrase.txt": restore,
 
