@@ -49,7 +49,8 @@ func changelogSections(t *testing.T) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Split(string(text), "\n## ")[1:]
+	releases, _, _ := strings.Cut(string(text), "\n# Stores of earlier releases\n")
+	return strings.Split(releases, "\n## ")[1:]
 }
 
 func TestChangelogBeginsWithThisReleaseAndItsActions(t *testing.T) {

@@ -42,8 +42,9 @@ func TestThirdMachineWithoutMetadataDoesNotEndTheWait(t *testing.T) {
 		if top.Nodes["c"] = (topology.Node{ID: "c", Leaving: state == "leaving"}); state == "held" {
 			top.Protection.Layout.Waiting = []storage.DriveID{{3}}
 		}
-		if state == "not reviewed yet" {
-			top.PGs = map[storage.PGID]topology.PG{1: {Drives: []storage.DriveID{{1}, {2}}}}
+		top.PGs = map[storage.PGID]topology.PG{1: {Drives: []storage.DriveID{{1}, {2}, {3}}}}
+		if state == "not reviewed yet" || state == "held" {
+			top.PGs[1] = topology.PG{Drives: []storage.DriveID{{1}, {2}}}
 		}
 		if sides := mirrorSidesOf(top); len(sides) != want {
 			t.Errorf("with a third machine that is %s, got the sides %v, want %d", state, sides, want)

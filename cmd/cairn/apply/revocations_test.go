@@ -64,11 +64,9 @@ func TestRevokedSecretReturnsUnderNoName(t *testing.T) {
 	for _, names := range [][2]string{{"ann", "first"}, {"ann", "second"}, {"bob", "first"}} {
 		s.wantRejected(fmt.Sprintf(file, names[0], names[1]), "was revoked")
 	}
-	for _, plan := range []bool{true, false} {
-		_, err := admin.PutUserKey.Call(t.Context(), s.Admin, &admin.UserKeySpec{User: "ann", AccessKey: "first", SecretKey: testSecret, Plan: plan})
-		if !isRefused(err, 400) {
-			t.Errorf("the request of an earlier release (plan: %t) returns %v, want a refusal", plan, err)
-		}
+	_, err := admin.PutUserKey.Call(t.Context(), s.Admin, &admin.UserKeySpec{User: "ann", AccessKey: "first", SecretKey: testSecret})
+	if !isRefused(err, 400) {
+		t.Errorf("a request that names no source returns %v, want a refusal", err)
 	}
 	t.Setenv("SECRET", "another-secret")
 	s.apply(fmt.Sprintf(file, "ann", "first"))

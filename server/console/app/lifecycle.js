@@ -180,7 +180,7 @@ function due(action) {
   return `after ${plural(days, 'day')}${kept ? ` except the newest ${count(kept)}` : ''}`;
 }
 
-// summary describes a rule. minimum is the bucket's x-amz-transition-default-minimum-object-size. s3api/rules/lifecycle has the same exceptions for small and new objects.
+// summary describes a rule. minimum is the bucket's default minimum size for transitions. Package lifecycle has the same exceptions.
 function summary(rule, minimum) {
   const filter = one(rule, 'Filter/And') || one(rule, 'Filter') || rule;
   const [prefix, above, below] = ['Prefix', 'ObjectSizeGreaterThan', 'ObjectSizeLessThan'].map((name) => value(filter, name));
