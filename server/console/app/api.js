@@ -4,10 +4,11 @@ import { parse, text } from './xml.js';
 
 // Refused is an error response. code is S3's error code, if there is one.
 export class Refused extends Error {
-  constructor(status, code, message) {
+  constructor(status, code, message, reason) {
     super(message || code || `HTTP ${status}`);
     this.status = status;
     this.code = code || '';
+    this.reason = reason;
   }
 }
 
@@ -46,8 +47,7 @@ export async function refusal(resp) {
   if (kind.includes('xml')) {
     const doc = parse(body);
     const detail = text(doc, 'Detail');
-    const message = detail ? `${text(doc, 'Message')} (${detail})` : text(doc, 'Message');
-    return Object.assign(new Refused(resp.status, text(doc, 'Code'), message), { reason: text(doc, 'Cause') });
+    return new Refused(resp.status, text(doc, 'Code'), text(doc, 'Message') + (detail ? ` (${detail})` : ''), text(doc, 'Cause'));
   }
   if (kind.includes('json')) {
     try { return new Refused(resp.status, '', JSON.parse(body).error); } catch { /* not JSON despite its type */ }

@@ -27,7 +27,7 @@ export async function sweep(what, bucket, prefix, { since, onProgress, signal, f
 }
 
 // deletions returns the groups of files below a prefix that were deleted together, the latest first.
-export async function deletions(bucket, prefix, since) {
+async function deletions(bucket, prefix, since) {
   let found = [];
   await stream('POST', 'empty', (line) => { found = line.deletions || []; }, { body: JSON.stringify({ bucket, prefix, what: 'deletions', since }) });
   return found;

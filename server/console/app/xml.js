@@ -36,9 +36,6 @@ class Written {
   toString() { return this.source; }
 }
 
-// raw is XML that a user wrote. S3 validates it.
-export const raw = (source) => new Written(source);
-
 // put sets the text of the element at a path below el and creates what is missing. null removes the element, and its parents if that leaves them empty.
 export function put(el, path, value) {
   const top = el.documentElement || el;
