@@ -7,7 +7,7 @@ import (
 
 // SHA256Each hashes messages of the same length, at most as many as there are sums, in parallel if that is faster.
 func SHA256Each(sums [][sha256.Size]byte, messages [][]byte) {
-	for len(messages) >= sha256LanesFrom() {
+	for min(len(messages), lanesMax) >= sha256LanesFrom() {
 		n := min(len(messages), lanesMax)
 		sha256Together(sums, messages[:n])
 		sums, messages = sums[n:], messages[n:]
