@@ -220,7 +220,8 @@ func (l *appender) stream() error {
 func (l *appender) sendAll(ctx context.Context, lane *rpc.Lane) error {
 	idle := time.NewTimer(l.peer.client.cfg.StreamIdle)
 	defer idle.Stop()
-	for ctx.Err() == nil {
+	// Even a lane that has ended takes one batch and fails it. Otherwise, run could dial for the same calls without end.
+	for first := true; first || ctx.Err() == nil; first = false {
 		calls := l.batch()
 		if calls != nil {
 			if err := l.write(lane, calls); err != nil {
