@@ -278,7 +278,8 @@ func (ss *sessions) nextFormat(t *topology.Topology, now bool) (to topology.Form
 	case len(away) > 0:
 		return to, fmt.Sprintf("these nodes are down, and their versions are unknown: %s. Start them, or remove them", strings.Join(away, ", "))
 	case !now && tried < ss.cfg.FinalizeAfter && sealed < to: // a node whose files name it already cannot go back
-		return to, fmt.Sprintf("every node can roll back to the previous version for another %s; 'cairn cluster finalize' ends that now", max(left, time.Minute))
+		return to, fmt.Sprintf("every node can roll back to cairn 0.%d.0 for another %s; 'cairn cluster finalize' ends that now",
+			t.Format, max(left, time.Minute))
 	}
 	return to, ""
 }

@@ -141,7 +141,7 @@ func untold() map[string]string {
 		"'cairn cluster finalize', then try again":               upgrade,
 		"keys are brought in by":                                 "TestImportOfKeysNeedsNoServer in cmd/cairn/cli runs the command",
 		"users, groups and roles need format":                    upgrade,
-		"every node can roll back to the previous version":       upgrade,
+		"every node can roll back to cairn":                      upgrade,
 		"save the keys now with":                                 keys,
 		"bring all drives back, so that they can save the keys":  keys,
 		"and keep the file apart from the drives, or add drives": keys,
