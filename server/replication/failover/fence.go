@@ -108,9 +108,6 @@ func (o outgoingFencer) After(ctx context.Context, theirs *sitepb.Fence) error {
 	if theirs == nil || theirs.Store != o.to {
 		return nil
 	}
-	if !theirs.Remembers { // it was restored from an old backup since it has reported its format
-		return site.ErrTooOld
-	}
 	if _, _, err := o.exchangeFences(ctx, fenceExchange{store: o.to, theirs: theirs}); err != nil {
 		return err
 	}
@@ -295,8 +292,10 @@ func (s *Service) Serve(ctx context.Context, acct objects.Account, secret, call 
 	if f == nil && call == sitepb.CallVersions { // it only reads, for a plan
 		return s.dispatch(ctx, acct, secret, call, message)
 	}
-	if err := s.checkSenderRelease(ctx, f); err != nil {
-		return nil, err
+	if f == nil || !site.DecidesWriter(call) {
+		if err := s.checkSenderRelease(ctx, f); err != nil {
+			return nil, err
+		}
 	}
 	// This comes first, so that a store knows that it is behind before the call gives it a role or a home.
 	c := fenceExchange{store: f.Store}

@@ -16,6 +16,10 @@ import (
 var ErrTooOld = errors.New(
 	"the site is older than cairn 0.6.0, or its upgrade is not final: upgrade it, and run 'cairn cluster finalize' there")
 
+// DecidesWriter reports whether a call tells which site accepts writes. Such calls also pass between a store and an older
+// site. Otherwise, a former primary that returns upgraded would miss the failover, and both sites would accept writes.
+func DecidesWriter(call string) bool { return call == sitepb.CallRole || call == sitepb.CallHomes }
+
 // siteFormat is the format that a site has last reported, or 0. All copies of a Link share it.
 type siteFormat struct{ atomic.Uint32 }
 

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"cairn/proto/sitepb"
+	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage/topology"
 	"cairn/test/testkit/harness"
@@ -66,9 +68,9 @@ func TestCallsOfAnOlderSiteAreRefusedUntilItIsUpgraded(t *testing.T) {
 			_, putErr := c.Failover.Admit(ctx, harness.Account, bucket, sitepb.CallPut, f)
 			message, err := sitepb.WithFence(nil, f)
 			w.east.must(err)
-			_, homesErr := c.Failover.Serve(ctx, harness.Account, "", sitepb.CallHomes, message)
-			if asksForUpgrade(fmt.Sprint(putErr)) != want || asksForUpgrade(fmt.Sprint(homesErr)) != want {
-				t.Errorf("fence %v: got %v and %v, want the advice to upgrade: %t", f, putErr, homesErr, want)
+			_, itemsErr := c.Failover.Serve(ctx, harness.Account, "", sitepb.CallItems, message)
+			if asksForUpgrade(fmt.Sprint(putErr)) != want || asksForUpgrade(fmt.Sprint(itemsErr)) != want {
+				t.Errorf("fence %v: got %v and %v, want the advice to upgrade: %t", f, putErr, itemsErr, want)
 			}
 		}
 		wantRefused(nil, true)
@@ -83,5 +85,32 @@ func TestCallsOfAnOlderSiteAreRefusedUntilItIsUpgraded(t *testing.T) {
 		wantRefused(fence, true)
 		w.west.intercept(nil)
 		wantRefused(fence, false)
+	})
+}
+
+// A former primary that returns upgraded must learn of a failover to its older secondary.
+func TestRolesAndHomesPassToAndFromAnOlderSite(t *testing.T) {
+	small(t, func(t *testing.T, w *world) {
+		c, ctx := w.east.core(), t.Context()
+		link, err := c.Sites.Link(ctx, w.west.name)
+		w.east.must(err)
+		older := &sitepb.Fence{Store: w.west.core().Meta.StoreID()}
+		message, err := sitepb.WithFence(nil, older)
+		w.east.must(err)
+		for _, call := range []string{sitepb.CallRole, sitepb.CallHomes} {
+			var arrived atomic.Bool
+			w.west.intercept(func(rw http.ResponseWriter, r *http.Request) bool {
+				arrived.Store(arrived.Load() || r.URL.Query().Get("replica") == call)
+				rw.WriteHeader(http.StatusNotImplemented) // also for the question about its format
+				return true
+			})
+			err := link.Call(ctx, &site.Call{Name: call, In: &sitepb.RoleRequest{}, Out: &sitepb.RoleResponse{}})
+			if !arrived.Load() {
+				t.Errorf("the call %s has not reached the site: %v", call, err)
+			}
+			if _, err := c.Failover.Serve(ctx, harness.Account, "", call, message); asksForUpgrade(fmt.Sprint(err)) {
+				t.Errorf("the call %s of the older site was refused: %v", call, err)
+			}
+		}
 	})
 }
