@@ -199,7 +199,7 @@ type Config struct {
 	// ObjectOwnership is the ownership setting of buckets that are created without one, with S3's names; default
 	// BucketOwnerEnforced.
 	ObjectOwnership string
-	// EncryptBuckets encrypts new objects in new buckets with SSE-S3, as soon as the store's format allows it.
+	// EncryptBuckets encrypts new objects in new buckets with SSE-S3.
 	EncryptBuckets bool
 	// StandardSHA256 turns off cairn's own assembly for the signatures of chunks.
 	StandardSHA256 bool

@@ -165,7 +165,7 @@ type BucketOptions struct {
 	ObjectLock bool      // also enables versioning
 	Ownership  string    // of its objects; "" is BucketOwnerEnforced
 	ACL        *ACLInput // nil: only the owner has access
-	Encrypted  bool      // new objects are encrypted with SSE-S3, once the store's format allows it
+	Encrypted  bool      // new objects are encrypted with SSE-S3
 	Tags       []*metapb.KV
 }
 

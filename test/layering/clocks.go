@@ -128,7 +128,7 @@ func clockDecisions() map[string]string {
 		"server/replication/replicate.reportLate":      "it only causes an event about a delay",
 		"cluster/meta/rangestate.entryLate":            "it only causes an event about a delay",
 		"cluster/meta/rangestate.sureOf": "it takes the earlier of the range's time and the proven one. " +
-			"Before format 3, s3api/objects asks for the proven one",
+			"Only the replay of a command from before format 3 goes by the range's time alone",
 		"cluster/meta/rangestate.endsRetentionEarly": "it only refuses a replica that the numbers of its lock would admit",
 		"cluster/meta/rangestate.locked":             "it goes by sureOf",
 		"cluster/meta/rangestate.retained":           "it goes by sureOf",

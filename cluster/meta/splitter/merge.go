@@ -46,7 +46,7 @@ const frozenPause = 20 * time.Millisecond
 // g must be up and have a replica of that range. Only one split or merge is made at a time; others wait until ctx ends.
 //
 // Errors: NotLeader, Conflict (a range or its group changed in the meantime, or the topology does not show it yet),
-// Busy (the ranges cannot be merged as they are, or the store's format is below 3), InvalidArgument (g is the last
+// Busy (the ranges cannot be merged as they are), InvalidArgument (g is the last
 // range), OutcomeUnknown (Step finishes or undoes the merge), Unavailable. After all but OutcomeUnknown, both ranges
 // serve requests.
 func (s *Splitter) Merge(ctx context.Context, g topology.GroupID) error {

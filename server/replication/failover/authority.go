@@ -53,7 +53,7 @@ type authority struct {
 	era      topology.Era
 	recorded bool // there is a stalenessRow
 
-	confirmed   *generation.ID // the last one that an operator has confirmed; nil: the store's format has no holds
+	confirmed   *generation.ID // the last one that an operator has confirmed
 	generation  generation.ID  // of this node; set by withRecoveries
 	expiryWaits bool           // nothing is deleted or moved automatically
 	accessWaits bool           // only the keys in the configuration work; implies expiryWaits

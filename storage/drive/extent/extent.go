@@ -60,8 +60,8 @@
 // list of removed chunks: placement group (4), chunk ID (16), time of the removal in unix ms (8).
 // An epoch frame contains a list of placement group (4) and epoch (8). A release frame contains a
 // list of chunks whose shards in earlier frames no longer count: placement group (4), chunk ID
-// (16). Drives write release frames only in stores of format 2 or later, because the first release
-// skips them.
+// (16). Release frames exist from format 2 on. The first release would skip them, but it does not
+// start on a drive that names a later format.
 package extent
 
 import (
