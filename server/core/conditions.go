@@ -59,6 +59,14 @@ func (c *Core) troublesOfOtherNodes() (all []status.Trouble) {
 	for node, waits := range c.Controller.OtherGenerations() {
 		all = append(all, conditions.OtherGeneration(node, c.Controller.GenerationState() == generation.Current, waits))
 	}
+	if c.node == nil {
+		return all
+	}
+	for _, node := range c.Controller.OtherNodes() {
+		if c.node.client.RunsOlderRelease(node) {
+			all = append(all, conditions.OlderRelease(node))
+		}
+	}
 	return all
 }
 

@@ -54,6 +54,12 @@ func (c *Coordinator) survey(ctx context.Context) (s *survey, err error) {
 		})
 	}
 	wg.Wait()
+	for _, id := range c.otherNodes() {
+		if c.Peers.RunsOlderRelease(id) {
+			return nil, errs.Newf(errs.Conflict, "recover", "", "node %s is running an older release, so it is not lost, "+
+				"and a recovery would split the store: upgrade all nodes together", id)
+		}
+	}
 	s.own, err = c.Controller.CallGeneration(ctx, c.Self, controller.GenerationCall{Drives: true})
 	return s, err
 }

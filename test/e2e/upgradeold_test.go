@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"strings"
 	"testing"
 
 	"cairn/test/testkit/tier"
@@ -37,6 +38,12 @@ func TestUpgradeOfSomeNodesOfAnOldReleaseAsksForAll(t *testing.T) {
 	first.runs(build).launch()
 	waitReason(t, first, "upgrade all nodes together")
 	c.serving(c.all[1:], "the upgrade of one node")
+	if code, _, why := first.admins("recover", "--lost", "b1,c1", "--yes"); code == 0 || !strings.Contains(why, "older release") {
+		t.Errorf("the recovery without the running old nodes exits with %d, want a refusal: %s", code, why)
+	}
+	if _, out, _ := first.admins("status"); !strings.Contains(out, "It is running an older release") {
+		t.Errorf("the status does not say that the other nodes need the upgrade:\n%s", out)
+	}
 
 	second.stop(startTimeout)
 	second.runs(build)

@@ -244,7 +244,10 @@ func (c *caller) exchange(ctx context.Context, raw net.Conn) (net.Conn, Peer, ti
 		return nil, Peer{}, 0, errs.Wrap(errs.Unavailable, "rpc.greet", string(c.want), err)
 	}
 	if r := g.Refusal; r != nil {
-		refusal := &Refusal{c.want, topology.Era(g.Era), g.Removed, errs.New(errs.Kind(r.Kind), r.Op, r.Subject, r.Detail)}
+		refusal := &Refusal{
+			Node: c.want, Era: topology.Era(g.Era), Removed: g.Removed, TooOld: g.Node == string(c.want) && g.Version < VersionMin,
+			Err: errs.New(errs.Kind(r.Kind), r.Op, r.Subject, r.Detail),
+		}
 		return nil, Peer{}, 0, markedBy(g, refusal)
 	}
 	v, err := agree(g, max(VersionMin, c.least))

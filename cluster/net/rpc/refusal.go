@@ -13,11 +13,19 @@ type Refusal struct {
 	Node    topology.NodeID // that was called
 	Era     topology.Era    // of its metadata
 	Removed bool            // it has recorded the caller as removed
+	TooOld  bool            // it runs a release before topology.FormatOldest
 	Err     *errs.Error
 }
 
 func (r *Refusal) Error() string { return r.Err.Error() }
 func (r *Refusal) Unwrap() error { return r.Err }
+
+// RunsOlderRelease reports whether a node has last responded with a release that cannot work with this one. Such a node
+// is unreachable, but not lost: it may well serve clients together with others.
+func (c *Client) RunsOlderRelease(node topology.NodeID) bool {
+	refusal, ok := errors.AsType[*Refusal](c.LastError(node))
+	return ok && refusal.TooOld
+}
 
 // refusalOf adds this node's era to the reason why a caller is rejected, and prefers its removal to any other reason.
 // So a node that was given up learns that even if its certificate or release is too old. Strangers learn nothing.

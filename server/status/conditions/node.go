@@ -141,6 +141,11 @@ func SuccessorWaits(node topology.NodeID, addresses []string) status.Trouble {
 		"and its log says when. Stop that machine if it only lacks a mount or has the wrong name", strings.Join(addresses, ", "))}
 }
 
+// OlderRelease is the condition of a node whose release cannot work with this one.
+func OlderRelease(node topology.NodeID) status.Trouble {
+	return status.Trouble{Name: "node-away", Subject: string(node), Text: "It is running an older release. Stop it, upgrade it, and start it"}
+}
+
 // OtherGeneration is the condition of a node that runs in another generation of the metadata. current: the reporting
 // node's own generation is the store's. hasChanges: the other node waits for an operator to give up its changes.
 func OtherGeneration(node topology.NodeID, current, hasChanges bool) status.Trouble {
