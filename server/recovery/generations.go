@@ -13,6 +13,7 @@ import (
 	"cairn/cluster/controller"
 	"cairn/cluster/controller/generation"
 	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/net/rpc"
 	"cairn/server/status"
 	"cairn/storage/base/errs"
 	"cairn/storage/topology"
@@ -54,14 +55,22 @@ func (c *Coordinator) survey(ctx context.Context) (s *survey, err error) {
 		})
 	}
 	wg.Wait()
-	for _, id := range c.otherNodes() {
-		if c.Peers.RunsOlderRelease(id) {
-			return nil, errs.Newf(errs.Conflict, "recover", "", "node %s is running an older release, so it is not lost, "+
-				"and a recovery would split the store: upgrade all nodes together", id)
-		}
+	if err := checkReleases(c.Peers, c.otherNodes()); err != nil {
+		return nil, err
 	}
 	s.own, err = c.Controller.CallGeneration(ctx, c.Self, controller.GenerationCall{Drives: true})
 	return s, err
+}
+
+// checkReleases returns Conflict if one of the nodes, which were just called, has responded with an older release.
+func checkReleases(peers *rpc.Client, nodes []topology.NodeID) error {
+	for _, id := range nodes {
+		if peers.RunsOlderRelease(id) {
+			return errs.Newf(errs.Conflict, "recover", "", "node %s is running an older release, so it is not lost, "+
+				"and the store would split without it: upgrade all nodes together", id)
+		}
+	}
+	return nil
 }
 
 func (c *Coordinator) otherNodes() []topology.NodeID {

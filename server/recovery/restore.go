@@ -101,6 +101,9 @@ func (rs *Restorer) queryPeers(
 			break
 		}
 	}
+	if err := checkReleases(client, nodes); err != nil {
+		return others, err
+	}
 	r.mergeEvidence()
 	others.Copies = map[topology.NodeID]generation.Ancestor{}
 	if others.Gone, err = r.checkRemainingReplicas(opts); err != nil {

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -34,8 +35,17 @@ func TestUpgradeOfSomeNodesOfAnOldReleaseAsksForAll(t *testing.T) {
 	e := fillStore(t, c.all[0])
 	first, second, last := c.all[0], c.all[1], c.all[2]
 
+	backup := filepath.Join(t.TempDir(), "backup")
+	if code, _, why := first.admins("backup", "metadata", "--output", backup); code != 0 {
+		t.Fatalf("cairn backup metadata exits with %d: %s", code, why)
+	}
+
 	first.stop(startTimeout)
-	first.runs(build).launch()
+	code, _, why := first.runs(build).cairn("restore", "--from", backup, "--replace", "--lost", "b1,c1", "--yes")
+	if code == 0 || !strings.Contains(why, "older release") {
+		t.Fatalf("the restore without the running old nodes exits with %d, want a refusal: %s", code, why)
+	}
+	first.launch()
 	waitReason(t, first, "upgrade all nodes together")
 	c.serving(c.all[1:], "the upgrade of one node")
 	if code, _, why := first.admins("recover", "--lost", "b1,c1", "--yes"); code == 0 || !strings.Contains(why, "older release") {
