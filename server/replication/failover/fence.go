@@ -125,10 +125,9 @@ func (s *Service) Admit(ctx context.Context, acct objects.Account, bucket, call 
 	} else if err != nil {
 		return acct, err
 	}
-	if f != nil || carriesObjects(call) {
-		if err := s.checkSenderRelease(ctx, f); err != nil {
-			return acct, err
-		}
+	if carriesObjects(call) && !f.GetRemembers() { // later releases before 0.6.0 send the same as that one
+		return acct, refuse("the sending store is older than cairn 0.6.0, or its upgrade is not final: " +
+			"upgrade it, and run 'cairn cluster finalize'")
 	}
 	if f.GetOrigin() == "" {
 		return s.admitOrdinary(ctx, acct, bucket, call, f)
@@ -172,14 +171,6 @@ func (s *Service) admitOrdinary(ctx context.Context, acct objects.Account, bucke
 		return acct, nil
 	}
 	return s.CallerAccount(ctx, acct, bucket)
-}
-
-// checkSenderRelease refuses a call of a store that is older than topology.FormatOldest. f may be nil.
-func (s *Service) checkSenderRelease(ctx context.Context, f *sitepb.Fence) error {
-	if f.GetRemembers() && !s.cfg.Sites.IsTooOld(ctx, f.Store) {
-		return nil
-	}
-	return refuse("the sending store is older than cairn 0.6.0, or its upgrade is not final: upgrade it, and run 'cairn cluster finalize'")
 }
 
 func busyError(why string) error { return errs.New(errs.Busy, operation, "", why) }
@@ -289,13 +280,8 @@ func (s *Service) Serve(ctx context.Context, acct objects.Account, secret, call 
 	if err != nil {
 		return nil, malformedError()
 	}
-	if f == nil && call == sitepb.CallVersions { // it only reads, for a plan
+	if f == nil { // of a plan, or of an older site, whose failovers and revocations must still arrive
 		return s.dispatch(ctx, acct, secret, call, message)
-	}
-	if f == nil || !site.DecidesWriter(call) {
-		if err := s.checkSenderRelease(ctx, f); err != nil {
-			return nil, err
-		}
 	}
 	// This comes first, so that a store knows that it is behind before the call gives it a role or a home.
 	c := fenceExchange{store: f.Store}

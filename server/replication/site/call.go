@@ -62,7 +62,7 @@ func (l *Link) encode(ctx context.Context, c *Call) ([]byte, error) {
 // Call makes a call and decodes the response into c.Out. Every call may be repeated, but only a lost connection causes
 // that here. After an error response, the caller's queue or schedule decides, and gets a new fence.
 func (l *Link) Call(ctx context.Context, c *Call) error {
-	if !DecidesWriter(c.Name) {
+	if !controlsAccess(c.Name) {
 		if err := l.checkFormat(ctx); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -38,9 +39,9 @@ type Link struct {
 	client    client.Client // without a transport, see clientFor
 	transport *http.Transport
 	limit     *rateLimit
-	format    *siteFormat
-	sender    string // the value of sitepb.SenderHeader; "": none
-	fencer    Fencer // nil: calls have no fence
+	supported *atomic.Bool // the site has reported a supported format; shared by all copies of the Link
+	sender    string       // the value of sitepb.SenderHeader; "": none
+	fencer    Fencer       // nil: calls have no fence
 }
 
 // NewLink returns a link to a site. It does not connect yet. Without dial, it uses TCP, and the proxy that the
@@ -71,7 +72,7 @@ func NewLink(s Site, dial Dial, now func() time.Time) (*Link, error) {
 	}
 	c := client.New(endpoint, s.Region, sigv4.Keys{AccessKey: s.AccessKey, SecretKey: s.SecretKey, Token: s.SessionToken}, nil, now)
 	c.VirtualHost = s.VirtualHost
-	return &Link{Site: s, client: *c, transport: t, limit: newRateLimit(s.BytesPerSecond), format: &siteFormat{}}, nil
+	return &Link{Site: s, client: *c, transport: t, limit: newRateLimit(s.BytesPerSecond), supported: &atomic.Bool{}}, nil
 }
 
 // checkTunnel returns an error if a proxy refuses to connect.

@@ -56,40 +56,20 @@ func TestChangesForAnOlderSiteWaitUntilItIsUpgraded(t *testing.T) {
 	})
 }
 
-func TestCallsOfAnOlderSiteAreRefusedUntilItIsUpgraded(t *testing.T) {
+func TestObjectsOfAnOlderSiteAreRefused(t *testing.T) {
 	small(t, func(t *testing.T, w *world) {
-		c, ctx := w.east.core(), t.Context()
-		west, err := c.Sites.Get(ctx, w.west.name)
-		w.east.must(err)
-		west.Store = w.west.core().Meta.StoreID()
-		w.east.must(c.Sites.Put(ctx, west, true))
-		wantRefused := func(f *sitepb.Fence, want bool) {
-			t.Helper()
-			_, putErr := c.Failover.Admit(ctx, harness.Account, bucket, sitepb.CallPut, f)
-			message, err := sitepb.WithFence(nil, f)
-			w.east.must(err)
-			_, itemsErr := c.Failover.Serve(ctx, harness.Account, "", sitepb.CallItems, message)
-			if asksForUpgrade(fmt.Sprint(putErr)) != want || asksForUpgrade(fmt.Sprint(itemsErr)) != want {
-				t.Errorf("fence %v: got %v and %v, want the advice to upgrade: %t", f, putErr, itemsErr, want)
+		west := w.west.core().Meta.StoreID()
+		for _, f := range []*sitepb.Fence{nil, {Store: west}, {Store: west, Remembers: true}} {
+			_, err := w.east.core().Failover.Admit(t.Context(), harness.Account, bucket, sitepb.CallPut, f)
+			if want := !f.GetRemembers(); asksForUpgrade(fmt.Sprint(err)) != want {
+				t.Errorf("fence %v: got %v, want the advice to upgrade: %t", f, err, want)
 			}
 		}
-		wantRefused(nil, true)
-		wantRefused(&sitepb.Fence{Store: west.Store}, true)
-
-		// The calls of 0.4.0 and 0.5.0 look like those of 0.6.0, so only a call in the other direction shows their format.
-		fence := &sitepb.Fence{Store: west.Store, Remembers: true}
-		w.west.pretendOlder()
-		if c.Replication.CheckRules(ctx, bucket, everything(w.west)) == nil {
-			t.Error("a rule for the older site was accepted")
-		}
-		wantRefused(fence, true)
-		w.west.intercept(nil)
-		wantRefused(fence, false)
 	})
 }
 
-// A former primary that returns upgraded must learn of a failover to its older secondary.
-func TestRolesAndHomesPassToAndFromAnOlderSite(t *testing.T) {
+// A store must learn of the failovers and revocations at its older peer, and that one of its own.
+func TestRolesHomesAndUsersPassToAndFromAnOlderSite(t *testing.T) {
 	small(t, func(t *testing.T, w *world) {
 		c, ctx := w.east.core(), t.Context()
 		link, err := c.Sites.Link(ctx, w.west.name)
@@ -97,7 +77,7 @@ func TestRolesAndHomesPassToAndFromAnOlderSite(t *testing.T) {
 		older := &sitepb.Fence{Store: w.west.core().Meta.StoreID()}
 		message, err := sitepb.WithFence(nil, older)
 		w.east.must(err)
-		for _, call := range []string{sitepb.CallRole, sitepb.CallHomes} {
+		for _, call := range []string{sitepb.CallRole, sitepb.CallHomes, sitepb.CallItems, sitepb.CallApply, sitepb.CallKeys} {
 			var arrived atomic.Bool
 			w.west.intercept(func(rw http.ResponseWriter, r *http.Request) bool {
 				arrived.Store(arrived.Load() || r.URL.Query().Get("replica") == call)
