@@ -33,10 +33,9 @@ func zoned(perZone ...int) (ds []topology.Drive) {
 
 // world is a metadata group whose moves are simulated.
 type world struct {
-	t     *testing.T
-	v     View
-	state map[storage.DriveID]*topology.Drive
-	next  int
+	t    *testing.T
+	v    View
+	next int
 }
 
 func newWorld(t *testing.T, drives []topology.Drive, voters ...int) *world {

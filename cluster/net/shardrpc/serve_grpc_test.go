@@ -132,7 +132,7 @@ func TestReadAnswersCount(t *testing.T) {
 	want(2)
 	frames[1].Free()
 	want(1)
-	frames = nil // a connection broke
+	clear(frames) // a connection broke
 	for range 1000 {
 		runtime.GC()
 		if calls, _ := s.all.inside(); calls == 0 {

@@ -88,7 +88,7 @@ func TestAdviceForADeadDriveOfALeavingNodeCanBeFollowed(t *testing.T) {
 		m.do("cairn cluster pause") // so that the removal does not end first
 		leaver.halt()
 		m.must(leaver.fs.RemoveTree(leaver.drive("c", 1)))
-		leaver.start()
+		leaver.launch()         // its health check fails as long as it lacks the voter of that drive
 		time.Sleep(time.Minute) // until the drive is down
 		drive := topology.ShellArgument("c2:" + leaver.drive("c", 1))
 

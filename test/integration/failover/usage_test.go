@@ -167,7 +167,8 @@ func TestUsageOfOtherAccountsIsHidden(t *testing.T) {
 			return sdktest.Send(s.T, web, r)
 		}
 		for path, want := range map[string]string{
-			"csv": ",other,reused,0,1,", "csv?bucket=reused&by=day": "2026-12-01,,,0,1,", "report?account=other": `"total":{"reads":0,"writes":1,`,
+			"csv": ",other,reused,0,1,", "csv?bucket=reused&by=day": "2026-12-01,,,0,1,",
+			"report?account=other": "\"total\": {\n    \"reads\": 0,\n    \"writes\": 1,",
 			"report?bucket=secret": "may not do this", "report?account=root": "your own account", "csv?account=nobody": "your own account",
 		} {
 			if _, body := get(other.AccessKey, other.SecretKey, path); !strings.Contains(body, want) || strings.Contains(body, ",root,") {

@@ -101,7 +101,8 @@ func TestLostComesFirst(t *testing.T) {
 func TestReportPrint(t *testing.T) {
 	r := status.Report{Found: 3, Problems: []status.Problem{{Kind: "shard corrupt", Bucket: "b", Key: "a\nb", Version: "null", Drive: "/d",
 		Zone: "a", Detail: "block 3"}, {Kind: "unreferenced"}},
-		Notes: []string{"n"}, Counts: []status.Count{{"objects", 5}, {"shards", 30}, {"bytes on drives", 3 << 20}}, Finished: time.Unix(1, 0),
+		Notes: []string{"n"}, Finished: time.Unix(1, 0),
+		Counts:  []status.Count{{What: "objects", N: 5}, {What: "shards", N: 30}, {What: "bytes on drives", N: 3 << 20}},
 		Started: time.Unix(0, 0)}
 	var b strings.Builder
 	Report(&b, &r)
