@@ -188,7 +188,7 @@ func TestAudit(t *testing.T) {
 	to := newReceiver(t)
 	p.addTarget("hooks", destination{kind: "webhook", settings: []string{"url=http://" + to.addr + "/"}})
 	bucket := newBucket(t, p.endpoint)
-	p.audit("on", "--target", "hooks")
+	p.audit("start", "--target", "hooks")
 	a := &asker{answered: map[string]did{}}
 	clients := []*s3.Client{p.once()}
 	a.traffic(t, clients, bucket, func() { to.set(true) })
@@ -219,7 +219,7 @@ func TestClusterAudit(t *testing.T) {
 	c := startNodes(t, 3, 1)
 	p := c.all[0]
 	logs := newBucket(t, p.endpoint)
-	p.audit("on", "--bucket", logs, "--prefix", "trail/")
+	p.audit("start", "--bucket", logs, "--prefix", "trail/")
 	a := &asker{answered: map[string]did{}}
 	var clients []*s3.Client
 	for _, n := range c.all {
@@ -239,7 +239,7 @@ func TestClusterAudit(t *testing.T) {
 		n.waitReady(clusterMax)
 	}
 	a.traffic(t, clients, c.bucket, func() {})
-	p.audit("off") // so that nobody waits for more
+	p.audit("stop") // so that nobody waits for more
 	waitFor(t, 2*time.Minute, func() string { return a.compare(t, c.bucket, trailOf(t, p.client(), logs)) })
 }
 
@@ -315,7 +315,7 @@ func TestAccessLogs(t *testing.T) {
 		return fmt.Sprintf("no line in %d objects", len(out.Contents))
 	})
 	// CloudTrail's clients find what was done, too.
-	p.audit("on", "--file")
+	p.audit("start", "--file")
 	run("s3api", "head-bucket", "--bucket", bucket)
 	if out := run("cloudtrail", "lookup-events", "--lookup-attributes", "AttributeKey=ResourceName,AttributeValue="+bucket); !strings.Contains(out, "HeadBucket") {
 		t.Error(out)

@@ -32,9 +32,9 @@ func clockDecisions() map[string]string {
 		"server/admin.checkSignatureTime": received,
 
 		// What the clocks themselves are judged by.
-		"cluster.Ago":                      "it finds times that were stored while a clock was ahead",
-		"cluster.Reached":                  "it is the store's proven time",
-		"cluster.ReachedMS":                "it is the store's proven time",
+		"storage/topology.Ago":             "it finds times that were stored while a clock was ahead",
+		"storage/topology.Reached":         "it is the store's proven time",
+		"storage/topology.ReachedMS":       "it is the store's proven time",
 		"cluster/raft/multiraft.*":         "it finds out which clock is right, and what is proven",
 		"cluster/controller.compareClocks": "it measures clocks",
 		"cluster/net/rpc.exchange":         "it measures clocks",
@@ -242,7 +242,7 @@ func clockDecisions() map[string]string {
 		"server/status/overview.Set":                   "only keeps findings for longer",
 		"server/recovery/verify.loadCheckpoint":        "only decides whether drives are read again, and the report says so",
 		"server/core.changeOver":                       inMemory,
-		"server/core.keyServiceTrouble":                shown,
+		"server/status/conditions.KeyServiceFails":     shown,
 		"server/events/delivery.acquire":               inMemory,
 		"server/events/delivery.await":                 inMemory,
 		"server/events/delivery.begin":                 inMemory,

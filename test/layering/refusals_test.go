@@ -20,7 +20,8 @@ func TestRefusalsKeepTheirTexts(t *testing.T) {
 		t.Fatal(err)
 	}
 	known, found := strings.Split(strings.TrimSpace(string(file)), "\n"), map[string]bool{}
-	refusal := regexp.MustCompile(`refuse\(errs\.\w+, ("(?:[^"\\]|\\.)*")`)
+	refusal := regexp.MustCompile(`refuse\(\s*errs\.\w+,\s*("(?:[^"\\]|\\.)*")`)
+	lineBreak := regexp.MustCompile(`"\s*\+\n\s*"`) // inside a text
 	for _, dir := range []string{"sysstate", "rangestate"} {
 		sources, err := filepath.Glob(testkit.RepoPath("cluster/meta", dir, "*.go"))
 		if err != nil || len(sources) == 0 {
@@ -34,7 +35,7 @@ func TestRefusalsKeepTheirTexts(t *testing.T) {
 			if strings.HasSuffix(name, "_test.go") {
 				continue
 			}
-			for _, m := range refusal.FindAllStringSubmatch(string(source), -1) {
+			for _, m := range refusal.FindAllStringSubmatch(lineBreak.ReplaceAllString(string(source), ""), -1) {
 				found[dir+" "+m[1]] = true
 			}
 		}

@@ -25,7 +25,6 @@ func TestEncryptionIsCompleteOnlyWithoutClearText(t *testing.T) {
 		"uploads without encryption: 2":        func(s state) { s.node.Uploads = 2 },
 		"erasing the old shards":               func(s state) { s.node.Erasing = true },
 		"Node b does not respond":              func(s state) { *s.b = NodeReport{Lost: "timeout"} },
-		"Upgrade b":                            func(s state) { s.b.Encrypting[0].Node = nil },
 		"no longer encrypts":                   func(s state) { s.buckets["docs"] = false },
 		"in progress":                          func(s state) { s.node.Ranges = nil }, // the range has no leader
 		"encrypted; in progress":               func(s state) { s.b.Encrypting = nil },

@@ -107,6 +107,7 @@ func untold() map[string]string {
 		"With your own seal key, also run":              keys,
 		"To send them, run 'cairn replication":          "TestObjectFromBeforeItsRuleExpiresOnlyAfterItsCopy follows it",
 		"is older than cairn 0.6.0":                     "it needs a site of an earlier release: TestChangesForAnOlderSiteWaitUntilItIsUpgraded",
+		"upgrade it, and run 'cairn cluster finalize'":  upgrade,
 		"has rejected changes of users":                 upgrade,
 
 		"Too few drives have the label": "it needs a store of an earlier release with media, " +
