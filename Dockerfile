@@ -1,7 +1,7 @@
 # A static binary on an empty image. It does not run as root.
 #   docker build -t cairn .
 #   docker run -p 9000:9000 -v cairn:/data cairn
-# compose.yaml starts six nodes from it. The target cairn-minio is a second image: see docs/minio-image.md.
+# compose.yaml starts six nodes from it. The target cairn-minio is a second image: see docs/guides/minio-image.md.
 # make dist and test/scripts/vulnerable.sh take their release of Go from the next line.
 FROM golang:1.26.12 AS build
 WORKDIR /src

@@ -17,7 +17,7 @@ build: ## bin/cairn
 run: ## a server on 127.0.0.1:9000, data in ./data
 	$(GO) run ./cmd/cairn server $(ARGS)
 
-dist: ## the files of a release in bin/dist: binaries, packages, images, checksums (docs/install.md)
+dist: ## the files of a release in bin/dist: binaries, packages, images, checksums (docs/start/install.md)
 	cd packaging && $(GO) run . --out ../bin/dist $(ARGS)
 
 dist-minio: ## the image cairn-minio for this machine's architecture, as an archive in bin (needs Docker)

@@ -34,12 +34,14 @@ func (b build) shared() (files []file, err error) {
 // packaged returns the path of a packaged file in the commit that is released.
 func (b build) packaged(name string) string { return filepath.Join(b.tree, "packaging", "files", name) }
 
-// manual returns all pages of the manual, below docs/, where messages refer to them.
+// manual returns the pages and pictures of the manual, below docs/, where messages refer to them.
 func (b build) manual() (files []file, err error) {
-	pages, err := filepath.Glob(filepath.Join(b.tree, "docs", "*.md"))
-	for _, from := range pages {
-		files = append(files, file{"docs/" + filepath.Base(from), from, 0o644})
-	}
+	err = fs.WalkDir(os.DirFS(b.tree), "docs", func(name string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			files = append(files, file{name, filepath.Join(b.tree, name), 0o644})
+		}
+		return err
+	})
 	return files, err
 }
 
@@ -50,7 +52,7 @@ func archive(b build, dir string) error {
 		{filepath.Base(b.binary), b.binary, 0o755},
 		{"LICENSE", filepath.Join(b.tree, "LICENSE"), 0o644},
 		{"CHANGELOG.md", filepath.Join(b.tree, "CHANGELOG.md"), 0o644},
-		{"install.md", filepath.Join(b.tree, "docs", "install.md"), 0o644},
+		{"install.md", filepath.Join(b.tree, "docs", "start", "install.md"), 0o644},
 	}
 	manual, err := b.manual()
 	if err != nil {

@@ -23,6 +23,9 @@ func TestManualIsPackaged(t *testing.T) {
 			}
 		}
 	}
+	if !installed["deb docs/pictures/shards.svg"] {
+		t.Error("the package lacks the pictures of the manual")
+	}
 	named := 0
 	for _, dir := range []string{"cmd", "server", "cluster", "storage", "s3api", "packaging"} {
 		err := filepath.WalkDir(filepath.Join("..", dir), func(path string, d os.DirEntry, err error) error {
@@ -30,7 +33,7 @@ func TestManualIsPackaged(t *testing.T) {
 				return err
 			}
 			text, err := os.ReadFile(path)
-			for _, page := range regexp.MustCompile(`docs/[a-z0-9-]+\.md`).FindAllString(string(text), -1) {
+			for _, page := range regexp.MustCompile(`docs/[\w/-]+\.md`).FindAllString(string(text), -1) {
 				named++
 				for _, format := range []string{"deb", "rpm"} {
 					if !installed[format+" "+page] {

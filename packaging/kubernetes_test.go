@@ -99,10 +99,10 @@ func checkUpgrade(t *testing.T, sets map[string]appsv1.StatefulSet) {
 	}
 }
 
-// checkManual checks that docs/kubernetes.md has what these manifests need. make kubernetes runs its commands.
+// checkManual checks that docs/guides/kubernetes.md has what these manifests need. make kubernetes runs its commands.
 func checkManual(t *testing.T, set appsv1.StatefulSet) {
 	t.Helper()
-	page, err := os.ReadFile("../docs/kubernetes.md")
+	page, err := os.ReadFile("../docs/guides/kubernetes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +115,7 @@ func checkManual(t *testing.T, set appsv1.StatefulSet) {
 	}
 	for _, text := range wanted {
 		if !bytes.Contains(page, []byte(text)) {
-			t.Errorf("docs/kubernetes.md lacks %q", text)
+			t.Errorf("docs/guides/kubernetes.md lacks %q", text)
 		}
 	}
 }

@@ -63,7 +63,7 @@ func (b build) contents(format string) (files.Contents, error) {
 		{"/usr/bin/cairn", b.binary, 0o755},
 		{"/usr/lib/systemd/system/cairn.service", b.packaged("cairn.service"), 0o644},
 		{"/usr/share/doc/cairn/CHANGELOG.md", filepath.Join(b.tree, "CHANGELOG.md"), 0o644},
-		{"/usr/share/doc/cairn/install.md", filepath.Join(b.tree, "docs", "install.md"), 0o644},
+		{"/usr/share/doc/cairn/install.md", filepath.Join(b.tree, "docs", "start", "install.md"), 0o644},
 		{map[string]string{"deb": "/usr/share/doc/cairn/copyright", "rpm": "/usr/share/licenses/cairn/LICENSE"}[format], filepath.Join(b.tree, "LICENSE"), 0o644},
 	}
 	manual, err := b.manual()

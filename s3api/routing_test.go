@@ -153,7 +153,7 @@ func TestRefusedOperations(t *testing.T) {
 
 // TestCompatibilityDocument checks that the documentation describes every operation as the table does.
 func TestCompatibilityDocument(t *testing.T) {
-	b, err := os.ReadFile("../docs/s3-compatibility.md")
+	b, err := os.ReadFile("../docs/reference/s3.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -394,7 +394,7 @@ func (l *lab) tagsOfCopies() {
 		comparison{"", strings.Replace(objects, `["`, `["s3:GetObjectTagging","s3:PutObjectTagging","`, 1), "zoe", "PUT", "/copies/b", from("priv/a"), 200})
 }
 
-// publicAccessBlock: new buckets have no public access block, and docs/access.md explains how to create one.
+// publicAccessBlock: new buckets have no public access block, and docs/guides/access.md explains how to create one.
 func (l *lab) publicAccessBlock() {
 	open := aws.String(document(anybody))
 	l.wants(404, "root", "GET", "/team?publicAccessBlock", nil)

@@ -29,7 +29,7 @@ func rejectedText(cfg *Config, why string) string {
 	}
 	if why == forkedReason {
 		return why + ". Its drives may have acknowledged writes that the others lack. " +
-			"Salvage these as docs/recovery.md describes, and wait until 'cairn status' in the cluster says that the data is healthy. " +
+			"Salvage these as docs/failures/lost-data.md describes, and wait until 'cairn status' in the cluster says that the data is healthy. " +
 			"You can then empty the drives and the data directory, and let it join again"
 	}
 	return fmt.Sprintf("%s. If this is the original, or a clone that should replace the other machine, shut that one down permanently, "+

@@ -211,7 +211,7 @@ func (e *KeptDrivesError) Unwrap() error { return e.error }
 // checkNoDrives checks the slots of a data directory that belongs to no node.
 func checkNoDrives(cfg *Config) error {
 	const restore = "restore it from the drives with 'cairn restore keys', or from an export with " +
-		"'cairn keys import keys.json --passphrase @passphrase.txt' (docs/recovery.md)"
+		"'cairn keys import keys.json --passphrase @passphrase.txt' (docs/failures/lost-system-disk.md)"
 	refuse := func(format string, args ...any) error {
 		return errs.Newf(errs.InvalidArgument, "start", cfg.DataDir, format, args...)
 	}

@@ -1,5 +1,5 @@
 // Command cairn-minio provides the commands of the image cairn-minio, for service definitions that were written for
-// MinIO: see docs/minio-image.md. It acts as minio, mc, curl or docker-entrypoint.sh, by the name it is called with.
+// MinIO: see docs/guides/minio-image.md. It acts as minio, mc, curl or docker-entrypoint.sh, by the name it is called with.
 package main
 
 import (
@@ -67,7 +67,7 @@ func entrypoint(args []string) (name string, rest []string) {
 func execute(name string, args []string) int {
 	path, err := exec.LookPath(name)
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "cairn-minio: %q is not a program in this image, and not a supported command of minio or mc (docs/minio-image.md)\n", name)
+		fmt.Fprintf(os.Stderr, "cairn-minio: %q is not a program in this image, and not a supported command of minio or mc (docs/guides/minio-image.md)\n", name)
 		return 127
 	}
 	err = syscall.Exec(path, append([]string{name}, args...), os.Environ())

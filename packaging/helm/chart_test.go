@@ -27,7 +27,7 @@ var update = flag.Bool("update", false, "generate the plain manifests")
 // examples returns the defaults, all values together, and the values in the manual.
 func examples(t *testing.T) []string {
 	all := []string{"", read(t, "testdata/everything.yaml")}
-	for _, m := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(read(t, "../../docs/kubernetes.md"), -1) {
+	for _, m := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(read(t, "../../docs/guides/kubernetes.md"), -1) {
 		all = append(all, m[1])
 	}
 	return all
@@ -122,7 +122,7 @@ func TestValuesReachTheObjects(t *testing.T) {
 			t.Errorf("want %s=%s in %v", name, value, env)
 		}
 	}
-	settings := read(t, "../../docs/configuration.md")
+	settings := read(t, "../../docs/reference/configuration.md")
 	for _, v := range env {
 		if strings.HasPrefix(v.Name, "CAIRN_") && !strings.Contains(settings, "`"+v.Name+"`") {
 			t.Errorf("%s is no setting of the server", v.Name)

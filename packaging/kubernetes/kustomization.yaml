@@ -1,4 +1,4 @@
-# Six cairn nodes, spread over the zones of a cluster: see docs/kubernetes.md. Adjust this file, then run: kubectl apply -k .
+# Six cairn nodes, spread over the zones of a cluster: see docs/guides/kubernetes.md. Adjust this file, then run: kubectl apply -k .
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -92,7 +92,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Colder classes survive less than STANDARD"
-          action: "Add drives or delete objects: 'cairn status' shows what is missing. To accept less protection, give these classes a level of their own (docs/tiering.md)"
+          action: "Add drives or delete objects: 'cairn status' shows what is missing. To accept less protection, give these classes a level of their own (docs/guides/storage-classes.md)"
       - alert: CairnColdDrives
         expr: max by (job, subject) (cairn_condition{condition="cold-drives"}) > 0
         for: 10m
@@ -194,7 +194,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Two clusters have a node {{ $labels.subject }}"
-          action: "Clients may reach two stores. Stop the node that was emptied or rolled back, and see \"A second cluster\" in docs/failures.md"
+          action: "Clients may reach two stores. Stop the node that was emptied or rolled back, and see \"A second cluster\" in docs/failures/network.md"
       - alert: CairnNodeExcluded
         expr: max by (job, subject) (cairn_condition{condition="node-excluded"}) > 0
         for: 1m
@@ -384,7 +384,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The metadata in {{ $labels.subject }} may have changes that the store lacks"
-          action: "Check whether clients miss any writes: see \"Metadata that was set aside\" in docs/recovery.md. Then run 'cairn aside delete {{ $labels.subject }}'"
+          action: "Check whether clients miss any writes: see \"Metadata that was set aside\" in docs/failures/recovery.md. Then run 'cairn aside delete {{ $labels.subject }}'"
       - alert: CairnNodeCloned
         expr: max by (job, subject) (cairn_condition{condition="node-cloned"}) > 0
         labels: {severity: warning}

@@ -2,7 +2,7 @@
 //
 // Each operation is declared once, as an Endpoint, Command, Stream, List, Job or Download. A server passes its
 // implementation to the declaration's Handle, and a client uses its Call. The table of entry points, the actions that
-// policies know and docs/admin-api.md follow from the handlers.
+// policies know and docs/reference/admin-api.md follow from the handlers.
 //
 // Health and metrics need no credentials. Everything else needs the keys of root, or of a user whose policies allow the
 // operation's action. Client signs its requests, and encrypts their bodies (signature.go). Scripts only sign.

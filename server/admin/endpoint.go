@@ -20,7 +20,7 @@ type operation[Req any] struct {
 	action     string             // that policies must allow
 	planAction string             // if set, a GET of the same path only plans, and needs this action
 	resource   routing.Resource   // Bucket: the one in the parameter bucket, whose owner is always allowed the action
-	doc        string             // for docs/admin-api.md
+	doc        string             // for docs/reference/admin-api.md
 	request    func(*codec, *Req) // maps and checks the parameters and the body
 	errors     statuses
 	body       routing.Body // default: routing.SmallJSON

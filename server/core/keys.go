@@ -54,7 +54,7 @@ func (c *Core) sayWhereKeysLie() {
 	if h := c.Runner.Handle(escrow.RecoveryKeyWorkerName); h != nil {
 		h.Wake()
 	}
-	log := c.env.Logger.With("read", "docs/keys.md")
+	log := c.env.Logger.With("read", "docs/guides/encryption-keys.md")
 	keys, err := c.operatorSealKeys()
 	drives := placement.DrivesInUse(c.Controller.WithHardware(c.Controller.Topology()))
 	switch need := loss.SharesNeeded(drives); {

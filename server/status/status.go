@@ -138,7 +138,7 @@ type Node struct {
 	NotReadyCause UnreadyCause `json:"-"` // of NotReady
 }
 
-// Format is the format that the store's nodes write; releases raise it. docs/operations.md describes how an upgrade is
+// Format is the format that the store's nodes write; releases raise it. docs/start/upgrade.md describes how an upgrade is
 // finalized.
 type Format struct {
 	Store  uint32 `json:"store"`

@@ -58,7 +58,7 @@ func (c *testCluster) writeUntilStopped(d *drip) {
 	}
 }
 
-// slowRooms lists for how many slow uploads a budget has room. docs/limits.md names some of these numbers.
+// slowRooms lists for how many slow uploads a budget has room. docs/reference/limits.md names some of these numbers.
 var slowRooms = []struct {
 	zones []int
 	mib   int64

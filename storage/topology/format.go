@@ -3,7 +3,7 @@ package topology
 // Format is the version of everything that a store's nodes write: rows, commands, messages between them, and files. A
 // store uses the format that its system group has recorded (Topology.Format), never that of the binary. So nodes of two
 // successive releases can work in one cluster, and the store can be rolled back until all nodes know the newer format
-// and it is finalized. docs/formats.md lists what each format added.
+// and it is finalized. docs/internals/formats.md lists what each format added.
 type Format uint32
 
 // Formats. Only package upgrade and the state machines may name one before FormatOldest: test/layering checks that.

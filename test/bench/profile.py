@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Says where a server's time goes: the shares in docs/benchmarks.md.
+"""Says where a server's time goes: the shares in docs/reference/benchmarks.md.
 
   make bench ARGS='--rows "^PUT 16 MiB" --layouts six-drives --profiles .'
   perf script -i FILE.perf -F comm,pid,ip,sym | test/bench/profile.py

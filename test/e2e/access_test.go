@@ -20,7 +20,7 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// TestDocsAccessCommandsWork runs every command of docs/access.md, word for word but for addresses, in one shell, as
+// TestDocsAccessCommandsWork runs every command of docs/guides/access.md, word for word but for addresses, in one shell, as
 // somebody who reads the page from its beginning to its end. What the page says of a command's answer must be so.
 func TestDocsAccessCommandsWork(t *testing.T) {
 	t.Parallel()
@@ -29,7 +29,7 @@ func TestDocsAccessCommandsWork(t *testing.T) {
 		tier.Unavailable(t, "aws-cli before 1.29 and 2.13 asks AWS itself for the sessions of profiles with a role")
 	}
 	cli = readyAWS(t, cli)
-	text, err := os.ReadFile(testkit.RepoPath("docs", "access.md"))
+	text, err := os.ReadFile(testkit.RepoPath("docs", "guides", "access.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

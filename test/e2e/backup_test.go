@@ -29,15 +29,12 @@ const noService = "systemctl() { :; }\n"
 func told(t *testing.T, mark string) string {
 	t.Helper()
 	marked := regexp.MustCompile("(?s)<!-- " + mark + " -->\n```sh\n(.*?)```")
-	pages := []string{"cluster.md", "logins.md", "operations.md", "recipes.md", "recovery.md"}
-	for _, page := range pages {
-		text, err := os.ReadFile(testkit.RepoPath("docs", page))
-		testkit.Must(t, err)
-		if m := marked.FindSubmatch(text); m != nil {
-			return string(m[1])
+	for _, page := range testkit.ManualPages(t) {
+		if m := marked.FindStringSubmatch(testkit.ReadPage(t, page)); m != nil {
+			return m[1]
 		}
 	}
-	t.Fatalf("want commands marked %q in one of %q", mark, pages)
+	t.Fatalf("want commands marked %q in the manual", mark)
 	return ""
 }
 
@@ -239,7 +236,7 @@ func (p *process) settings() (env []string) {
 }
 
 // Any node backs up all metadata, whoever leads it. Then all nodes lose theirs, and get it
-// back as docs/recovery.md says, on one of them.
+// back as docs/failures/recovery.md says, on one of them.
 func TestClusterBackupWorksAsDocumented(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3, 1)

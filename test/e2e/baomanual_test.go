@@ -14,7 +14,7 @@ import (
 	"cairn/test/testkit"
 )
 
-// TestDocsVaultCommandsWork runs the commands of Vault in docs/keys.md as written, with the Vault or OpenBao whose
+// TestDocsVaultCommandsWork runs the commands of Vault in docs/guides/encryption-keys.md as written, with the Vault or OpenBao whose
 // binary BAO names (make openbao). The credentials that they create must work, and must not expire.
 func TestDocsVaultCommandsWork(t *testing.T) {
 	bin := os.Getenv("BAO")
@@ -23,7 +23,7 @@ func TestDocsVaultCommandsWork(t *testing.T) {
 	}
 	b, dir := newBao(t, bin), t.TempDir()
 	b.prepare()
-	page, err := os.ReadFile(testkit.RepoPath("docs", "keys.md"))
+	page, err := os.ReadFile(testkit.RepoPath("docs", "guides", "encryption-keys.md"))
 	if err == nil {
 		err = os.Symlink(bin, filepath.Join(dir, "vault"))
 	}
@@ -32,7 +32,7 @@ func TestDocsVaultCommandsWork(t *testing.T) {
 	}
 	told := regexp.MustCompile("\\| `(vault [^`]+)`").FindAllSubmatch(page, -1)
 	if len(told) != 2 {
-		t.Fatalf("docs/keys.md has %d commands for credentials, want one for a token and one for a role", len(told))
+		t.Fatalf("docs/guides/encryption-keys.md has %d commands for credentials, want one for a token and one for a role", len(told))
 	}
 	env := append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "HOME="+dir, "VAULT_ADDR=http://"+b.addr, "VAULT_TOKEN="+b.token, "VAULT_FORMAT=json")
 	var token struct {

@@ -26,21 +26,21 @@ type clientPage struct {
 // clientPages returns the pages to run. TestManualCommandBlocksWork fails for a page that is missing here.
 func clientPages() map[string]clientPage {
 	return map[string]clientPage{
-		"audit":         {before: "cairn audit start --file"},
-		"configuration": {},
-		"encryption":    {},
-		"events":        {before: "cairn events target add demo log"},
-		"install":       {before: `sudo() { "$@"; }; unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY`},
-		"keys": {fills: []string{
+		"guides/audit":            {before: "cairn audit start --file"},
+		"reference/configuration": {},
+		"guides/encryption":       {},
+		"start/events":            {before: "cairn events target add demo log"},
+		"start/install":           {before: `sudo() { "$@"; }; unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY`},
+		"guides/encryption-keys": {fills: []string{
 			"KEY", "$KEY",
 			"aws kms create-key --description scans", "KEY=$(aws kms create-key --description scans | jq -r .KeyMetadata.KeyId)",
 		}},
-		"logins": {before: `sed -n '/^{"Version"/,/^}]}/p' "$PAGE" | sed "s/123456789012/$ACCOUNT/" > staff.json`},
-		"operations": {before: `echo kept | aws s3 cp - s3://photos/kept
+		"guides/openid-connect": {before: `sed -n '/^{"Version"/,/^}]}/p' "$PAGE" | sed "s/123456789012/$ACCOUNT/" > staff.json`},
+		"start/backup": {before: `echo kept | aws s3 cp - s3://photos/kept
 printf '[cairn]\ntype = s3\nprovider = Other\nenv_auth = true\nendpoint = %s\n[elsewhere]\ntype = local\n' "$AWS_ENDPOINT_URL" > "$RCLONE_CONFIG"`},
-		"recipes": {},
-		"teams":   {},
-		"tiering": {},
+		"guides/websites":         {},
+		"guides/quotas-and-usage": {},
+		"start/tiering":           {},
 	}
 }
 

@@ -184,7 +184,7 @@ func TestFrozenBackupOfNodesRestores(t *testing.T) {
 	withFrozen(t, releasesWithBackups(), frozenCluster, restoreFrozenBackup)
 }
 
-// restoreFrozenBackup deletes all metadata, and restores it as docs/recovery.md says.
+// restoreFrozenBackup deletes all metadata, and restores it as docs/failures/recovery.md says.
 func restoreFrozenBackup(t *testing.T, s *thawed) {
 	for _, p := range s.all {
 		for _, name := range []string{"raftlog", "state"} {

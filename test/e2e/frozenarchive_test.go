@@ -117,7 +117,7 @@ func unpackFrozen(t *testing.T, file, dir string) manifest {
 	t.Helper()
 	packed, err := os.ReadFile(file)
 	if err != nil {
-		t.Fatalf("%v: \"After a release\" in docs/formats.md says how to freeze the stores of a release", err)
+		t.Fatalf("%v: \"After a release\" in docs/internals/formats.md says how to freeze the stores of a release", err)
 	}
 	decompressor, err := zstd.NewReader(bytes.NewReader(packed))
 	testkit.Must(t, err)
@@ -166,7 +166,7 @@ func thaw(t *testing.T, archives string, from release, kind frozenKind) *thawed 
 	for i, node := range m.Nodes {
 		p := prepare(t, node.Flags...)
 		p.data = filepath.Join(dir, node.Name)
-		if kind == frozenCluster { // "Addresses have changed" in docs/failures.md
+		if kind == frozenCluster { // "Addresses have changed" in docs/failures/network.md
 			p.args = append(p.args, "--cluster-listen", addrs[i], "--cluster-advertise", addrs[i], "--join", strings.Join(addrs, ","))
 		}
 		console := "off"

@@ -36,7 +36,7 @@ func operatorEnv(t *testing.T, p *process) []string {
 }
 
 func TestDocsHistoryCommandsWork(t *testing.T) {
-	text, err := os.ReadFile(testkit.RepoPath("docs", "history.md"))
+	text, err := os.ReadFile(testkit.RepoPath("docs", "guides", "undo.md"))
 	testkit.Must(t, err)
 	var script strings.Builder
 	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(text, -1) {

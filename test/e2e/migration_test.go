@@ -13,11 +13,11 @@ import (
 	"cairn/test/testkit"
 )
 
-// TestDocsMigrationCommandsWork runs every command of docs/migration.md, word for word but for the address. A second
+// TestDocsMigrationCommandsWork runs every command of docs/guides/migration.md, word for word but for the address. A second
 // cairn behind TLS is the old store; 'make migration' does the same with MinIO.
 func TestDocsMigrationCommandsWork(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile(testkit.RepoPath("docs", "migration.md"))
+	text, err := os.ReadFile(testkit.RepoPath("docs", "guides", "migration.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

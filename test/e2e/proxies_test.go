@@ -110,7 +110,7 @@ func proxyCommand(t *testing.T, name, dir, addr, backend, cert, key string) []st
 		}
 		return path
 	}
-	site := replaced(t, documented(t, "recipes.md", name, "s3."), "127.0.0.1:9000", backend)
+	site := replaced(t, documented(t, "guides/tls-and-proxies.md", name, "s3."), "127.0.0.1:9000", backend)
 	switch name {
 	case "nginx":
 		return nginxCommand(t, dir, replaced(t, site, "listen 443 ssl", "listen "+addr+" ssl", "/etc/ssl/s3.crt", cert, "/etc/ssl/s3.key", key))

@@ -25,8 +25,8 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// TestDocsReplicationCommandsWork runs every command of docs/replication.md, word for word but for addresses, in one
-// shell and with two servers behind TLS. Comments in the page direct it:
+// TestDocsReplicationCommandsWork runs every command of docs/guides/replication.md and docs/guides/standby.md,
+// word for word but for addresses, in one shell and with two servers behind TLS. Comments in the pages direct it:
 //
 //	# on east                 the following commands go to that store
 //	# west fails              its process is killed
@@ -37,10 +37,7 @@ import (
 //	COMMAND  # fails: TEXT    the command fails, and its output contains TEXT
 func TestDocsReplicationCommandsWork(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile(testkit.RepoPath("docs", "replication.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := []byte(testkit.ReadPage(t, "docs/guides/replication.md") + testkit.ReadPage(t, "docs/guides/standby.md"))
 	bin, err := build()
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +49,7 @@ func TestDocsReplicationCommandsWork(t *testing.T) {
 		}
 		script += string(m[1])
 	}
-	script = replaced(t, script, "# register both again\n", documented(t, "replication.md", "sh", "> west.keys"))
+	script = replaced(t, script, "# register both again\n", documented(t, "guides/standby.md", "sh", "> west.keys"))
 	dir, stores := t.TempDir(), map[string]*process{"west": start(t), "east": start(t)}
 	describe := func(name string) {
 		p := stores[name]

@@ -315,7 +315,7 @@ func TestVirtualHosts(t *testing.T) {
 }
 
 // TestIdle logs what a server costs that has nothing to do, and fails if something
-// spins or grows. The promises are 0.5% of a core and 100 MiB; docs/benchmarks.md has the figure of
+// spins or grows. The promises are 0.5% of a core and 100 MiB; docs/reference/benchmarks.md has the figure of
 // a quiet machine, for on a busy one they are no measure: what fails is far above.
 func TestIdle(t *testing.T) {
 	tier.Release(t)

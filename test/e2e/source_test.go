@@ -12,11 +12,11 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// TestFromSource does what docs/install.md says for people with Go and git, word for word in a new clone:
-// the binary knows its commit, and works.
+// TestFromSource does what docs/guides/other-installations.md says for people with Go and git, word for word in a
+// new clone: the binary knows its commit, and works.
 func TestFromSource(t *testing.T) {
 	tier.Release(t)
-	page, err := os.ReadFile(testkit.RepoPath("docs", "install.md"))
+	page, err := os.ReadFile(testkit.RepoPath("docs", "guides", "other-installations.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,7 +24,7 @@ func TestFromSource(t *testing.T) {
 	_, block, _ := strings.Cut(section, "```sh\n")
 	steps, _, found := strings.Cut(block, "cairn server\n")
 	if !found {
-		t.Fatalf("docs/install.md has no commands for a build from source:\n%s", block)
+		t.Fatalf("docs/guides/other-installations.md has no commands for a build from source:\n%s", block)
 	}
 	dir := t.TempDir()
 	cairn := filepath.Join(dir, "bin", "cairn")

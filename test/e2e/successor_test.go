@@ -22,7 +22,7 @@ import (
 	"cairn/test/testkit/wait"
 )
 
-// successorWait is how long docs/failures.md says that a new machine waits for the node of its name.
+// successorWait is how long docs/start/failed-node.md says that a new machine waits for the node of its name.
 const successorWait = 5 * time.Minute
 
 // smallMachine is a node in its own zone, with small disks.

@@ -66,7 +66,7 @@ func citations(text string) (links []link) {
 	if !strings.Contains(text, ".md") {
 		return nil
 	}
-	cited := regexp.MustCompile(`(?:[Ss]ee [\\"]*([A-Z][a-z ]+)[\\"]* in )?\bdocs/([\w-]+\.md)(?:#([\w-]+))?`)
+	cited := regexp.MustCompile(`(?:[Ss]ee [\\"]*([A-Z][a-z ]+)[\\"]* in )?\bdocs/([\w/-]+\.md)(?:#([\w-]+))?`)
 	for _, m := range cited.FindAllStringSubmatch(text, -1) {
 		links = append(links, link{"docs/" + m[2], anchor(m[1] + m[3])})
 	}
@@ -95,7 +95,8 @@ func TestLinksAndCitedPagesResolve(t *testing.T) {
 			}
 		}
 		const index = "docs/README.md"
-		if page, _ := path.Match("docs/*.md", name); page && name != index && !slices.Contains(links[index], link{file: name}) {
+		page := strings.HasPrefix(name, "docs/") && path.Ext(name) == ".md"
+		if page && name != index && !slices.Contains(links[index], link{file: name}) {
 			t.Errorf("want a link to %s in %s", name, index)
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"cairn/test/testkit"
 )
 
-// TestPictureShowsTheFolders compares the picture in docs/architecture.md with the first two levels of the tree.
+// TestPictureShowsTheFolders compares the picture in docs/internals/architecture.md with the first two levels of the tree.
 func TestPictureShowsTheFolders(t *testing.T) {
-	doc, err := os.ReadFile(testkit.RepoPath("docs", "architecture.md"))
+	doc, err := os.ReadFile(testkit.RepoPath("docs", "internals", "architecture.md"))
 	testkit.Must(t, err)
 	_, section, _ := strings.Cut(string(doc), "\n## Folders\n")
 	var shown []string
@@ -31,30 +31,23 @@ func TestPictureShowsTheFolders(t *testing.T) {
 		return strings.Count(folder, "/") > 1 || strings.HasPrefix(folder, "proto/")
 	})
 	if !slices.Equal(shown, want) {
-		t.Errorf("docs/architecture.md shows the folders\n%v, but the tree has\n%v", shown, want)
+		t.Errorf("docs/internals/architecture.md shows the folders\n%v, but the tree has\n%v", shown, want)
 	}
 }
 
 // TestDocumentedFunctionsExist finds every function that a page names as in `storage/drive/read.go:ReadAt`.
 func TestDocumentedFunctionsExist(t *testing.T) {
 	base := testkit.RepoPath()
-	pages, err := filepath.Glob(filepath.Join(base, "docs", "*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	found := 0
-	for _, page := range pages {
-		doc, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range regexp.MustCompile("`([a-z0-9_/]+\\.go):([A-Za-z]+)`").FindAllStringSubmatch(string(doc), -1) {
+	for _, page := range testkit.ManualPages(t) {
+		doc := testkit.ReadPage(t, page)
+		for _, m := range regexp.MustCompile("`([a-z0-9_/]+\\.go):([A-Za-z]+)`").FindAllStringSubmatch(doc, -1) {
 			found++
 			source, err := os.ReadFile(filepath.Join(base, m[1]))
 			if err != nil {
-				t.Errorf("%s names a file that cannot be read: %v", filepath.Base(page), err)
+				t.Errorf("%s names a file that cannot be read: %v", page, err)
 			} else if !regexp.MustCompile(`(?m)^func (\([^)]*\) )?` + m[2] + `\b`).Match(source) {
-				t.Errorf("%s names function %s, which is not in %s", filepath.Base(page), m[2], m[1])
+				t.Errorf("%s names function %s, which is not in %s", page, m[2], m[1])
 			}
 		}
 	}

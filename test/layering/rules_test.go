@@ -10,12 +10,12 @@ import (
 	"cairn/test/testkit"
 )
 
-// TestDesignRules holds the comments that cite a design rule and the list of them in docs/design-rules.md together:
+// TestDesignRules holds the comments that cite a design rule and the list of them in docs/internals/design-rules.md together:
 // each rule that is cited is in the list, and each test that the list names exists and runs in CI.
 func TestDesignRules(t *testing.T) {
 	index := testIndex{}
 	base := testkit.RepoPath()
-	doc, err := os.ReadFile(filepath.Join(base, "docs", "design-rules.md"))
+	doc, err := os.ReadFile(filepath.Join(base, "docs", "internals", "design-rules.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestDesignRules(t *testing.T) {
 				seen++
 				for _, n := range m[1:] {
 					if n != "" && !rules[n] {
-						t.Errorf("%s cites design rule %s, which docs/design-rules.md does not have", f.pos(group), n)
+						t.Errorf("%s cites design rule %s, which docs/internals/design-rules.md does not have", f.pos(group), n)
 					}
 				}
 			}

@@ -5,7 +5,6 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -89,19 +88,11 @@ func (s testSource) runsIn(tier string) bool {
 // would otherwise be skipped.
 func TestDocumentedTestsRun(t *testing.T) {
 	index := testIndex{}
-	pages, err := filepath.Glob(testkit.RepoPath("docs", "*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	pages = append(pages, testkit.RepoPath("test", "bench", "README.md"))
+	pages := append(testkit.ManualPages(t), "test/bench/README.md")
 	commands := regexp.MustCompile(`(?:CAIRN_TIER=(\w+) (?:\w+=\S+ )*)?go test [^\n\x60]*-run '?([^' ]+)'? [^\n\x60]*?\./([\w/]+)`)
 	found := 0
 	for _, page := range pages {
-		doc, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range commands.FindAllStringSubmatch(string(doc), -1) {
+		for _, m := range commands.FindAllStringSubmatch(testkit.ReadPage(t, page), -1) {
 			found++
 			tier, named := m[1], regexp.MustCompile(m[2])
 			for name, test := range index.in(t, m[3]) {

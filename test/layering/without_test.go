@@ -13,7 +13,7 @@ import (
 )
 
 // TestRemovalsFitTheCode checks the scripts that remove rules from the code, which take too long for CI: each text that
-// they replace and each test that they run still exists. docs/design-rules.md names the tests of the safeguards.
+// they replace and each test that they run still exists. docs/internals/design-rules.md names the tests of the safeguards.
 func TestRemovalsFitTheCode(t *testing.T) {
 	tier.CI(t)
 	index := testIndex{}
@@ -29,7 +29,7 @@ func TestRemovalsFitTheCode(t *testing.T) {
 	check("test/scripts/model-coverage.sh") // it also names lines of the code
 	found := check("test/scripts/safeguards.sh")
 
-	doc, err := os.ReadFile(filepath.Join(base, "docs", "design-rules.md"))
+	doc, err := os.ReadFile(filepath.Join(base, "docs", "internals", "design-rules.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestRemovalsFitTheCode(t *testing.T) {
 	}
 	for _, m := range regexp.MustCompile(`(?m)^found +(S\d+) .* (Test\w+)$`).FindAllStringSubmatch(found, -1) {
 		if !strings.Contains(rows[m[1]], m[2]) {
-			t.Errorf("docs/design-rules.md does not name %s for %s", m[2], m[1])
+			t.Errorf("docs/internals/design-rules.md does not name %s for %s", m[2], m[1])
 		}
 	}
 }

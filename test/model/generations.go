@@ -14,7 +14,7 @@ import (
 )
 
 // recoverAgain recovers two machines without their primary, loses the recovered copy, and goes back to the primary as
-// docs/recovery.md describes.
+// docs/failures/recovery.md describes.
 func recoverAgain(c *call) error {
 	s := c.site
 	primary, other, bucket, err := c.prepareTwoMachines()

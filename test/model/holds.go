@@ -110,7 +110,7 @@ func (s *site) checkRulesHeld(bucket string) {
 	}
 }
 
-// confirmAccess confirms old permissions and rules if they wait, as docs/recovery.md describes.
+// confirmAccess confirms old permissions and rules if they wait, as docs/failures/recovery.md describes.
 func (s *site) confirmAccess() error {
 	if !s.restored {
 		return nil

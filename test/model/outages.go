@@ -11,7 +11,7 @@ import (
 	"cairn/test/testkit/memfs"
 )
 
-// takeoverTime is three times the 5 s in which the other nodes must continue (docs/cluster.md).
+// takeoverTime is three times the 5 s in which the other nodes must continue (docs/start/cluster.md).
 const takeoverTime = 15 * time.Second
 
 // disturbNode begins a fault in the network of a cluster that lasts until a later step ends it.
@@ -84,8 +84,8 @@ func (c *call) prepareTwoMachines() (primary, other *machine, bucket string, err
 	return machines[i], machines[1-i], bucket, nil
 }
 
-// giveUpPrimary recovers two machines without their primary, which then returns anyway. docs/recovery.md promises
-// that cairn replaces its metadata, and docs/guarantees.md that no write is lost.
+// giveUpPrimary recovers two machines without their primary, which then returns anyway. docs/failures/recovery.md promises
+// that cairn replaces its metadata, and docs/reference/guarantees.md that no write is lost.
 func giveUpPrimary(c *call) error {
 	s := c.site
 	primary, other, bucket, err := c.prepareTwoMachines()

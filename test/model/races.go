@@ -77,7 +77,7 @@ func raceBucketDelete(c *call) error {
 	return nil
 }
 
-// raceForQuota sends more objects or parts than fit into a quota. That is exact only for one node (docs/teams.md).
+// raceForQuota sends more objects or parts than fit into a quota. That is exact only for one node (docs/guides/quotas-and-usage.md).
 func raceForQuota(c *call) error {
 	const sent = 5
 	s, fit, asParts := c.site, 1+c.choose(3), c.choose(2) == 0

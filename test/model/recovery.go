@@ -65,7 +65,7 @@ func (s *site) backUp() error {
 	return nil
 }
 
-// restoreMetadata loses or damages the metadata on all drives, and restores the backup as docs/recovery.md describes.
+// restoreMetadata loses or damages the metadata on all drives, and restores the backup as docs/failures/recovery.md describes.
 // Drives that are unplugged come late.
 func restoreMetadata(c *call) error {
 	s := c.site

@@ -170,7 +170,7 @@ func (r *reference) recordDelete(v *version, site string, acknowledged bool) {
 }
 
 // recordExpiredMarker records that a rule has removed a delete marker. Another site sends it back if that gets a
-// version that the marker would hide (docs/replication.md, "Lifecycle rules").
+// version that the marker would hide (docs/reference/replication.md, "Lifecycle rules").
 func (r *reference) recordExpiredMarker(v *version, site string) {
 	r.recordDelete(v, site, true)
 	if slices.ContainsFunc(r.flows, func(f *flow) bool { return f.to == site && f.carries(v.bucket) }) {
@@ -270,7 +270,7 @@ func (r *reference) removable(v *version, site string) bool {
 	return p.deleteSent || replaced || r.expirable(v, site)
 }
 
-// concurrency is the distance below which the order of writes at different sites is open (docs/migration.md).
+// concurrency is the distance below which the order of writes at different sites is open (docs/guides/migration.md).
 const concurrency = 2 * time.Second
 
 // precedes reports whether every site must regard a as older than b.
@@ -279,7 +279,7 @@ func (r *reference) precedes(a, b *version) bool {
 		return a.acknowledged && a.at.Before(b.at)
 	}
 	if restored := r.rolledBackAt[a.origin]; !a.at.Before(restored) && b.at.Before(restored.Add(time.Minute)) {
-		return false // the version numbers of a restored store may be a minute ahead (docs/guarantees.md)
+		return false // the version numbers of a restored store may be a minute ahead (docs/reference/guarantees.md)
 	}
 	return a.acknowledged && !r.clocksWrong && a.at.Add(concurrency).Before(b.at)
 }

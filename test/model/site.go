@@ -26,7 +26,7 @@ type layout struct {
 	drives   int       // of each machine
 	witness  bool      // the last machine has only one drive, with the label meta
 	capacity []int64   // bytes of the first drives; the others have space for everything
-	expected tolerance // what docs/guarantees.md promises for STANDARD
+	expected tolerance // what docs/reference/guarantees.md promises for STANDARD
 }
 
 const witnessLayout = "two-machines-witness"
@@ -114,7 +114,7 @@ func (s *site) httpClient(via *machine) *http.Client {
 	}}
 }
 
-// install creates the store, as docs/cluster.md describes it.
+// install creates the store, as docs/start/cluster.md describes it.
 func (s *site) install() error {
 	for i, zone := range s.layout.zones {
 		drives, witness := s.layout.drives, s.layout.witness && i == len(s.layout.zones)-1

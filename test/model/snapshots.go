@@ -202,7 +202,7 @@ func cloneSite(c *call) error {
 }
 
 // recoverDriveSnapshot recovers a node on a snapshot of one of its three drives. The others then return anyway, and
-// remember a later start of it. docs/recovery.md promises that they rejoin.
+// remember a later start of it. docs/failures/recovery.md promises that they rejoin.
 func recoverDriveSnapshot(c *call) error {
 	s := c.site
 	if s.layout.cluster || len(s.drives()) != 3 || !s.calm() {

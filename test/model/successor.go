@@ -9,7 +9,7 @@ import (
 	"cairn/test/testkit/memfs"
 )
 
-// successorWait is how long docs/failures.md says that an empty machine waits for the node of its name.
+// successorWait is how long docs/start/failed-node.md says that an empty machine waits for the node of its name.
 const successorWait = 5 * time.Minute
 
 // reinstallNode empties a machine whose loss the store has promised to survive, or only its system disk, and starts it

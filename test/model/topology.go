@@ -194,8 +194,8 @@ func (s *site) checkConversion() {
 	})
 }
 
-// restartNodes restarts one node after the other, as an upgrade does. docs/operations.md promises that clients behind a
-// load balancer notice nothing. Two machines cannot keep that promise, and docs/guarantees.md says so.
+// restartNodes restarts one node after the other, as an upgrade does. docs/start/upgrade.md promises that clients behind a
+// load balancer notice nothing. Two machines cannot keep that promise, and docs/reference/guarantees.md says so.
 func restartNodes(c *call) error {
 	s := c.site
 	if len(s.machines) < 3 || !s.faultless() || s.damage.reshaped || s.damage.dataLost || s.hasFullDrive() || c.ref.clocksWrong {

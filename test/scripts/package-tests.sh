@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Runs the tests that CI needs for every change, and that need only Go: the first tier, the tests that begin with
-# tier.CI, all of test/layering, and the slow ones among those that docs/design-rules.md and test/layering/destroy.go
+# tier.CI, all of test/layering, and the slow ones among those that docs/internals/design-rules.md and test/layering/destroy.go
 # name. One command runs them all, because each further one would link the same test programs again. With --print, it
 # only prints the command, and test/layering checks that no test is missing.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 named() { # as in "directory TestOne, TestTwo, other/directory TestThree"
-  awk -F'|' '/^\| S?[0-9]+ \|/ { print $(NF - 1) }' docs/design-rules.md
+  awk -F'|' '/^\| S?[0-9]+ \|/ { print $(NF - 1) }' docs/internals/design-rules.md
   grep -oE '"[a-z0-9/-]+ Test[^"]*"' test/layering/destroy.go
 }
 in_tier() { # TIER: prints "<directory TestName>" for each of its tests

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Shows that the tests of the safeguards against data loss can fail. The numbers are those of "Safeguards" in
-# docs/design-rules.md. See test/scripts/without.sh for the arguments: test/scripts/safeguards.sh '^S7 ' tries one number.
+# docs/internals/design-rules.md. See test/scripts/without.sh for the arguments: test/scripts/safeguards.sh '^S7 ' tries one number.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 source test/scripts/without.sh

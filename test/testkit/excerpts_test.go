@@ -11,14 +11,8 @@ import (
 )
 
 func TestEveryExcerptOfTheManualIsComparedOrExcepted(t *testing.T) {
-	files, err := filepath.Glob(RepoPath("docs", "*.md"))
-	Must(t, err)
-	pages := []string{"README.md"}
-	for _, file := range files {
-		pages = append(pages, "docs/"+filepath.Base(file))
-	}
 	used, compared, excepted := map[source]bool{}, 0, 0
-	for _, page := range pages {
+	for _, page := range ManualPages(t) {
 		for _, e := range excerptsOf(t, page) {
 			switch used[e.source] = true; {
 			case e.test != "":

@@ -1,5 +1,5 @@
 // Package generation decides which copy of the metadata continues after a recovery or a restore. It does no I/O.
-// "Generations" in docs/design-rules.md states the rule, and a search checks these functions against it.
+// "Generations" in docs/internals/design-rules.md states the rule, and a search checks these functions against it.
 //
 // Each recovery or restore begins a generation, and the latest one acts. A drive of any other is superseded. It may give
 // up its metadata without an operator only if Judge proves that the latest generation has all its writes.

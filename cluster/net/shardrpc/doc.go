@@ -60,5 +60,5 @@
 //
 // Shards that the reader authenticates and that are ciphertext (storage.Encrypted) go from their
 // files to the socket, without the lane's cipher. Their heads stay protected, and repeat the
-// request. docs/security.md says what the network learns.
+// request. docs/reference/security.md says what the network learns.
 package shardrpc

@@ -25,7 +25,7 @@ func (s slowAppends) AppendEntries(ctx context.Context, e Envelope, req *raft.Ap
 	return s.end.AppendEntries(ctx, e, req)
 }
 
-// TestCommandsPerRoundAreLimitedByMessageSize checks the limit of one group in docs/benchmarks.md: a follower gets one
+// TestCommandsPerRoundAreLimitedByMessageSize checks the limit of one group in docs/reference/benchmarks.md: a follower gets one
 // message at a time, so the size of that message limits the rate.
 func TestCommandsPerRoundAreLimitedByMessageSize(t *testing.T) {
 	const round, writers, each = 5 * time.Millisecond, 1536, 6

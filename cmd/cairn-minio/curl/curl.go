@@ -57,7 +57,7 @@ type command struct {
 func Run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	c, err := parse(args)
 	if err != nil {
-		fmt.Fprintf(stderr, "curl: %v; this is the small curl of cairn-minio (docs/minio-image.md)\n", err)
+		fmt.Fprintf(stderr, "curl: %v; this is the small curl of cairn-minio (docs/guides/minio-image.md)\n", err)
 		return exitUsage
 	}
 	if c.line.Has("version") {

@@ -115,7 +115,7 @@ func (cmd *command) usage() string {
 // alternatives returns advice for commands that are not supported. It names only what the image has.
 func alternatives() map[string]string {
 	return map[string]string{
-		"admin config":     "set variables on the server instead, such as MINIO_NOTIFY_WEBHOOK_ENABLE_NAME (docs/minio-image.md)",
+		"admin config":     "set variables on the server instead, such as MINIO_NOTIFY_WEBHOOK_ENABLE_NAME (docs/guides/minio-image.md)",
 		"admin kms":        "see 'cairn keys --help'",
 		"admin service":    "restart the container",
 		"admin heal":       "use 'cairn verify'",
@@ -123,9 +123,9 @@ func alternatives() map[string]string {
 		"admin speedtest":  "use 'cairn doctor'",
 		"support":          "use 'cairn doctor'",
 		"admin logs":       "use 'cairn audit find'",
-		"admin prometheus": "cairn serves /metrics on its admin address (docs/monitoring.md)",
+		"admin prometheus": "cairn serves /metrics on its admin address (docs/guides/monitoring.md)",
 		"watch":            "use 'cairn events tail'",
-		"replicate":        "see 'cairn help replication' (docs/replication.md)",
+		"replicate":        "see 'cairn help replication' (docs/guides/replication.md)",
 		"update":           "use a newer image",
 		"ilm tier":         "cairn has no remote tiers: give --transition-tier a storage class, such as STANDARD_IA",
 		"mv":               "use mc cp, and then mc rm",

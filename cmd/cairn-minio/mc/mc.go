@@ -113,7 +113,7 @@ func IsCommand(args []string) bool {
 }
 
 func (c *call) help() error {
-	text := "This is the small mc of cairn-minio, for init containers and health checks. See docs/minio-image.md.\n"
+	text := "This is the small mc of cairn-minio, for init containers and health checks. See docs/guides/minio-image.md.\n"
 	for _, cmd := range commands() {
 		text += "\n  " + cmd.usage()
 	}

@@ -48,7 +48,7 @@ func (p *plan) defaultDirectory() string {
 
 func severalNodesError(source string) error {
 	return fmt.Errorf("%s describes a cluster, but this image runs a single node. Name only local directories, as in server /data, "+
-		"or create a cluster with the image cairn (docs/cluster.md)", source)
+		"or create a cluster with the image cairn (docs/start/cluster.md)", source)
 }
 
 // expand appends the directories of a pattern such as /data{1...4} or /mnt/disk{01...12}.

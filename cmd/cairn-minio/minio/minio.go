@@ -24,7 +24,7 @@ const usage = `This is cairn, started by a command that was written for MinIO.
 
   minio server [--address HOST:PORT] [--console-address HOST:PORT] [--certs-dir DIR] [--json] [--quiet] DIR...
 
-MINIO_ROOT_USER and MINIO_ROOT_PASSWORD set the root credentials. See docs/minio-image.md.
+MINIO_ROOT_USER and MINIO_ROOT_PASSWORD set the root credentials. See docs/guides/minio-image.md.
 `
 
 // Run returns only if cairn was not started, with the exit code.
@@ -42,7 +42,7 @@ func Run(args []string, stdout, stderr io.Writer) int {
 func run(ctx context.Context, releaseSignals func(), args []string, stdout, stderr io.Writer) error {
 	line, err := cmdline.Parse(args, flags)
 	if err != nil {
-		return fmt.Errorf("%w (docs/minio-image.md)", err)
+		return fmt.Errorf("%w (docs/guides/minio-image.md)", err)
 	}
 	if line.Has("help") {
 		_, err := io.WriteString(stdout, usage)

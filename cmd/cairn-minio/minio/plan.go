@@ -36,7 +36,7 @@ type plan struct {
 // newPlan only reads. root is the directory in which the image's fixed paths are.
 func newPlan(line cmdline.Line, environ []string, root string) (*plan, error) {
 	if len(line.Words) > 0 && line.Words[0] != "server" {
-		return nil, fmt.Errorf("minio %s is not supported: this image runs cairn, and its only command is minio server DIR (docs/minio-image.md)", line.Words[0])
+		return nil, fmt.Errorf("minio %s is not supported: this image runs cairn, and its only command is minio server DIR (docs/guides/minio-image.md)", line.Words[0])
 	}
 	vars, err := newVariables(environ, root)
 	if err != nil {
@@ -224,7 +224,7 @@ func (p *plan) report(logger *slog.Logger) {
 		logger.Warn("default credentials in use, which anyone can guess: set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD")
 	}
 	if names := p.vars.unused(); len(names) > 0 {
-		logger.Warn("variables have no effect in cairn", "names", strings.Join(names, " "), "read", "docs/minio-image.md")
+		logger.Warn("variables have no effect in cairn", "names", strings.Join(names, " "), "read", "docs/guides/minio-image.md")
 	}
 	if len(p.occupied) > 0 {
 		logger.Warn("directories with files do not become buckets: upload their files with mc mirror", "directories", strings.Join(p.occupied, " "))

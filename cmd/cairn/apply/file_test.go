@@ -14,12 +14,12 @@ import (
 	"cairn/test/testkit"
 )
 
-var update = flag.Bool("update", false, "write docs/apply.schema.json")
+var update = flag.Bool("update", false, "write docs/reference/apply.schema.json")
 
 func TestPublishedSchemaFollowsTheTable(t *testing.T) {
 	want, err := json.MarshalIndent(Schema(), "", "  ")
 	testkit.Must(t, err)
-	path := testkit.RepoPath("docs", "apply.schema.json")
+	path := testkit.RepoPath("docs", "reference", "apply.schema.json")
 	if want = append(want, '\n'); *update {
 		testkit.Must(t, os.WriteFile(path, want, 0o644))
 	}
@@ -29,7 +29,7 @@ func TestPublishedSchemaFollowsTheTable(t *testing.T) {
 }
 
 func TestEveryFieldIsTestedAndDocumented(t *testing.T) {
-	page, err := os.ReadFile(testkit.RepoPath("docs", "apply.md"))
+	page, err := os.ReadFile(testkit.RepoPath("docs", "guides", "apply.md"))
 	testkit.Must(t, err)
 	for todo, file := []shape{fileShape()}, everything(t); len(todo) > 0; todo = todo[1:] {
 		if todo[0].item != nil {
@@ -40,7 +40,7 @@ func TestEveryFieldIsTestedAndDocumented(t *testing.T) {
 				t.Errorf("testdata/everything.yaml lacks %s", f.name)
 			}
 			if ours := f.name[0] >= 'a' && todo[0].name != "limits"; ours && !strings.Contains(string(page), f.name) {
-				t.Errorf("docs/apply.md lacks %s", f.name)
+				t.Errorf("docs/guides/apply.md lacks %s", f.name)
 			}
 		}
 	}

@@ -31,7 +31,7 @@ type applyCmd struct {
 func (applyCmd) Help() string {
 	return `Checks the whole file, and then changes what differs. Settings that the file omits stay as they are. ` +
 		`It disables the users that you have removed from the file, and never deletes a bucket, an object or a user. ` +
-		`docs/apply.md describes the file.
+		`docs/guides/apply.md describes the file.
 
   cairn export > store.yaml
   cairn apply store.yaml --plan

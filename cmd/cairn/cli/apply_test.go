@@ -52,7 +52,7 @@ func wantExit(t *testing.T, want int, args ...string) string {
 
 func TestApplyManualRunsAsWritten(t *testing.T) {
 	tier.CI(t)
-	page, err := os.ReadFile(testkit.RepoPath("docs", "apply.md"))
+	page, err := os.ReadFile(testkit.RepoPath("docs", "guides", "apply.md"))
 	testkit.Must(t, err)
 	compare := testkit.Excerpts(t)
 	t.Chdir(t.TempDir())

@@ -23,7 +23,7 @@ type confirmCmd struct {
 func (confirmCmd) Help() string {
 	return `Old rules, permissions and unsent changes come back with a recovery or restore of the metadata, or with a former primary. ` +
 		`cairn holds what could delete or expose data until you confirm it. Run the command on the store that has come back. ` +
-		`See docs/replication.md.`
+		`See docs/reference/replication.md.`
 }
 
 func (c *confirmCmd) removal() string {

@@ -28,7 +28,7 @@ type devCmd struct {
 	NodesPerZone  int           `name:"nodes-per-zone" default:"2" placeholder:"N" help:"Number of nodes in each zone: a1, a2, ... (2)."`
 	DrivesPerNode int           `name:"drives-per-node" default:"1" placeholder:"N" help:"Number of drives of each node (1)."`
 	Port          int           `name:"port" default:"9000" placeholder:"PORT" help:"S3 port of the first node (9000). The next three ports are for its admin API, cluster traffic and console. The ports of each further node are 10 higher."`
-	Simulate      string        `name:"simulate-network" placeholder:"FILE" help:"File with latency, packet loss and partitions to simulate (docs/cluster.md). You can edit it while the nodes run."` //nolint:lll // a tag cannot be wrapped
+	Simulate      string        `name:"simulate-network" placeholder:"FILE" help:"File with latency, packet loss and partitions to simulate (docs/internals/testing.md). You can edit it while the nodes run."` //nolint:lll // a tag cannot be wrapped
 	Plaintext     bool          `name:"cluster-plaintext" help:"Disable TLS between the nodes."`
 	ReadyTimeout  time.Duration `name:"ready-timeout" default:"60s" placeholder:"DURATION" help:"Maximum time for the start (60s)."`
 	Rest          []string      `arg:"" optional:"" passthrough:"" name:"flags" allowempty:"" help:"After --: additional flags for every 'cairn server'."`

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -61,16 +62,8 @@ type page struct{ name, text string }
 // manual returns all pages, with README.md.
 func manual(t *testing.T) (all []page) {
 	t.Helper()
-	files, err := filepath.Glob("../../../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, file := range append(files, "../../../README.md") {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		all = append(all, page{filepath.Base(file), string(text)})
+	for _, name := range testkit.ManualPages(t) {
+		all = append(all, page{name, testkit.ReadPage(t, name)})
 	}
 	return all
 }

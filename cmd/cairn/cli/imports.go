@@ -230,7 +230,7 @@ type importStartCmd struct {
 func (importStartCmd) Help() string {
 	return `Creates the users and buckets of the old store, and returns when clients can switch to cairn. ` +
 		`cairn then copies the objects in the background, and reads those that it does not have yet from the old store. ` +
-		`It changes nothing in the old store until you run 'cairn import switched'. See docs/migration.md.
+		`It changes nothing in the old store until you run 'cairn import switched'. See docs/guides/migration.md.
 
   cairn import start --endpoint https://minio.example.com:9000 --access-key KEY --secret-key-file minio.secret
 

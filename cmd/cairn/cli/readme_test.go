@@ -47,11 +47,10 @@ func TestLayoutsOfTheReadmeMatchThePlan(t *testing.T) {
 }
 
 func TestPlansOfTheConceptsShowTheirRealOutput(t *testing.T) {
-	page, err := os.ReadFile(testkit.RepoPath("docs", "concepts.md"))
-	testkit.Must(t, err)
-	examples := regexp.MustCompile("```sh\n([^`]*)```\\s*```text\n([^`]*)```").FindAllStringSubmatch(string(page), -1)
+	page := testkit.ReadPage(t, "docs/start/concepts.md") + testkit.ReadPage(t, "docs/guides/two-machines.md")
+	examples := regexp.MustCompile("```sh\n([^`]*)```\\s*```text\n([^`]*)```").FindAllStringSubmatch(page, -1)
 	if len(examples) == 0 {
-		t.Fatal("want docs/concepts.md to show commands with their output")
+		t.Fatal("want docs/start/concepts.md to show commands with their output")
 	}
 	var outputs []string
 	for _, example := range examples {

@@ -42,9 +42,9 @@ func TestReferencesAreCurrent(t *testing.T) {
 		}
 	}
 	const pageMark = updateCommand + " -->\n"
-	checkGenerated(t, "docs/commands.md", pageMark, exitCodeReference()+commandIndex(parser)+commandReference(parser))
-	checkGenerated(t, "docs/configuration.md", pageMark, settingsReference(parser))
-	checkGenerated(t, "docs/admin-api.md", pageMark, routeReference(t, operations))
+	checkGenerated(t, "docs/reference/commands.md", pageMark, exitCodeReference()+commandIndex(parser)+commandReference(parser))
+	checkGenerated(t, "docs/reference/configuration.md", pageMark, settingsReference(parser))
+	checkGenerated(t, "docs/reference/admin-api.md", pageMark, routeReference(t, operations))
 	checkGenerated(t, "s3api/auth/policy/adminactions.go", "= `\n", strings.Join(slices.Sorted(maps.Keys(actions)), "\n")+"\n`\n")
 }
 

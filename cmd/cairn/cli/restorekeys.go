@@ -30,7 +30,7 @@ type restoreKeysCmd struct {
 func (restoreKeysCmd) Help() string {
 	return "Restores the secret files that are missing or damaged in a data directory " +
 		"(identities.key, metadata.key, credentials.json; in a cluster node.json and node.pem). " +
-		`Every drive has a sealed copy of them, which opens with a majority of the store's drives, or with fewer (docs/keys.md). ` +
+		`Every drive has a sealed copy of them, which opens with a majority of the store's drives, or with fewer (docs/guides/encryption-keys.md). ` +
 		`Intact files stay as they are.
 
 A single-node store does this at each start. Use this command if all nodes of a cluster have lost their data directories, or one node did: copy the small file keys.share from the other nodes' drives, give this command the server's own flags or configuration file, then start the server. Repeat this on each node. The copied files together are as secret as the keys: delete them afterwards.
@@ -129,7 +129,7 @@ func bringBackKeys(ctx context.Context, cfg *config.Config, logger *slog.Logger)
 	done, err := escrow.RestoreKeyFiles(vfsx.OS(), cfg, nil)
 	if err == nil && cfg.RootAccessKey == "" && slices.Contains(done.Lost, config.CredentialsFile) && !rejoins(cfg, done) {
 		do := "Mount all drives and restart"
-		const restore = "'cairn restore keys' with the files keys.share of other nodes' drives (docs/recovery.md)"
+		const restore = "'cairn restore keys' with the files keys.share of other nodes' drives (docs/failures/lost-system-disk.md)"
 		if cfg.InCluster() && slices.Contains(done.Lost, nodeFile) {
 			do = "Start with a new join token from 'cairn cluster token' on another node. If the cluster is down, run " + restore
 		} else if cfg.InCluster() {

@@ -188,7 +188,7 @@ func TestHabitsNameTheirEquivalent(t *testing.T) {
 		"server /a /b":                         "--drive=path=/a --drive=path=/b",
 		"server --address :9000 /data":         "use --listen\nunexpected argument /data, did you mean --data-dir /data?",
 		"server /data --console-address=:9001": "--console-listen",
-		"server http://node{1...4}/data":       "docs/cluster.md",
+		"server http://node{1...4}/data":       "docs/start/cluster.md",
 		"apply -f store.yaml":                  "cairn apply FILE",
 		"apply store.yaml --dry-run=server":    "use --plan",
 		"export -o store.yaml":                 "with > FILE",

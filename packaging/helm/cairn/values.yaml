@@ -1,4 +1,4 @@
-# See docs/kubernetes.md.
+# See docs/guides/kubernetes.md.
 
 # The name of all objects; empty: that of the release. Set it in a subchart. Another name means another, empty store.
 fullnameOverride: ""
@@ -63,7 +63,7 @@ apply:
   file: "" # its text: use a block that begins with |, or --set-file apply.file=store.yaml
   envFrom: [] # for the secrets that the file names
 
-# Other settings of the server, as variables: see docs/configuration.md.
+# Other settings of the server, as variables: see docs/reference/configuration.md.
 env: []
 envFrom: []
 

@@ -44,11 +44,11 @@ func MetadataKey() KeyFile {
 	return KeyFile{
 		Name: "metadata.key",
 		damaged: "the key of the encrypted metadata is damaged, and its copy on the drives cannot be opened. " +
-			"Mount all drives, or move the file away and run 'cairn restore keys' (docs/recovery.md)",
+			"Mount all drives, or move the file away and run 'cairn restore keys' (docs/failures/lost-system-disk.md)",
 		missing: "the key of the encrypted metadata is not in the data directory. " +
 			"If you have your own seal key, configure it with --seal-key-file. " +
 			"Otherwise, mount all drives, which restore the file. " +
-			"A node of a cluster needs a new join token or 'cairn restore keys' for that (docs/recovery.md). " +
+			"A node of a cluster needs a new join token or 'cairn restore keys' for that (docs/failures/lost-system-disk.md). " +
 			"'cairn keys import keys.json --passphrase @passphrase.txt' restores either key from an export",
 	}
 }

@@ -51,7 +51,7 @@ func (k *Keeper) Safety(ctx context.Context) (out *status.Keys, err error) {
 // exposure returns how one stolen disk reveals a key that need of the drives restore, or "".
 func exposure(need int, drives []topology.Drive) string {
 	const risk = ", so that the store survives the loss of other disks or a zone: a thief who takes one can read all encrypted objects. " +
-		"Use a seal key of your own (docs/keys.md)"
+		"Use a seal key of your own (docs/guides/encryption-keys.md)"
 	switch {
 	case need == 1:
 		return "each drive has the whole key" + risk

@@ -100,7 +100,7 @@ func TestEventTypesAndMessagesAreAsAtMinIO(t *testing.T) {
 		s3:ObjectCreated:PutRetention s3:ObjectCreated:PutLegalHold s3:ObjectCreated:CompleteMultipartUpload s3:ObjectRemoved:* s3:ObjectRemoved:Delete
 		s3:ObjectRemoved:DeleteMarkerCreated s3:ObjectTransition:* s3:ObjectRestore:* s3:Replication:*`)
 	ownValue := regexp.MustCompile(`(?i)region$|eventTime|responseElements|sequencer|versionId|userAgent`)
-	onlyAtMinIO := regexp.MustCompile(`responseElements.content-length|userMetadata.x-amz-object-lock-`) // see docs/events.md
+	onlyAtMinIO := regexp.MustCompile(`responseElements.content-length|userMetadata.x-amz-object-lock-`) // see docs/reference/minio.md
 	compared := 0
 	for i := range 3 * len(types) {
 		bucket := fmt.Sprint("types", i)

@@ -11,7 +11,7 @@ import (
 	"cairn/server/status"
 )
 
-// The limits of what is usual. docs/troubleshooting.md lists them.
+// The limits of what is usual. docs/failures/diagnosis.md lists them.
 const (
 	slowFactor     = 3 // compared with the median of the others
 	driveRateMin   = 20 << 20

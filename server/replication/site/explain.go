@@ -34,7 +34,7 @@ func causeOfResponse(e *Error) string {
 	case e.Code == "RequestTimeTooSkewed":
 		return "the clocks of the two sites differ by more than 10 minutes: correct the wrong one"
 	case e.Code == "AccessDenied":
-		return "the user at the site lacks a permission: give it the policy from docs/replication.md"
+		return "the user at the site lacks a permission: give it the policy from docs/guides/replication.md"
 	case e.Code == "NoSuchBucket":
 		return "the destination bucket does not exist: create it there, with versioning"
 	case e.OtherRegion() != "":

@@ -1,7 +1,7 @@
 // Package conditions contains the only table of what can be wrong with a store: the name of each condition, its
 // severity, how long it has to last, and what to do. Everything that reports problems uses this table: the warnings of
 // 'cairn status', alarms, the metric cairn_condition, the Prometheus rules in packaging/monitoring and
-// docs/alarms.md. The last two are generated: go test ./server/status/conditions -update.
+// docs/reference/alarms.md. The last two are generated: go test ./server/status/conditions -update.
 //
 // Nodes determine causes and values, and this package makes the sentences. Nothing takes a sentence apart again, so an
 // edit of the English cannot change a diagnosis. If a node of another release sends only a sentence, that is shown as

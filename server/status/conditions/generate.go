@@ -82,7 +82,7 @@ func duration(d time.Duration) string {
 	return fmt.Sprintf("%ds", d/time.Second)
 }
 
-// Manual returns the generated part of docs/alarms.md.
+// Manual returns the generated part of docs/reference/alarms.md.
 func Manual() string {
 	var b strings.Builder
 	rows := Table()

@@ -29,15 +29,15 @@ func TestEveryConditionHasAdvice(t *testing.T) {
 	}
 }
 
-// TestGenerated: the Prometheus rules and docs/alarms.md match the table of conditions.
+// TestGenerated: the Prometheus rules and docs/reference/alarms.md match the table of conditions.
 func TestGenerated(t *testing.T) {
 	root := testkit.RepoPath()
 	for path, want := range map[string]func(old string) string{
 		filepath.Join(root, "packaging", "monitoring", "prometheus-rules.yaml"): func(string) string { return PrometheusRules() },
-		filepath.Join(root, "docs", "alarms.md"): func(old string) string {
+		filepath.Join(root, "docs", "reference", "alarms.md"): func(old string) string {
 			head, _, found := strings.Cut(old, pageMark)
 			if !found {
-				t.Fatalf("want %q in docs/alarms.md", pageMark)
+				t.Fatalf("want %q in docs/reference/alarms.md", pageMark)
 			}
 			return head + pageMark + Manual()
 		},

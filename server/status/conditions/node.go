@@ -132,7 +132,7 @@ func SecondCluster(node topology.NodeID, met Namesake, empty bool) status.Troubl
 		effect = "This store is empty, so it serves no requests"
 	}
 	return status.Trouble{Name: "second-cluster", Subject: string(node), Text: fmt.Sprintf(
-		`%s. %s. If node %s was emptied or rolled back, stop it: see "A second cluster" in docs/failures.md`, cause, effect, node)}
+		`%s. %s. If node %s was emptied or rolled back, stop it: see "A second cluster" in docs/failures/network.md`, cause, effect, node)}
 }
 
 // SuccessorWaits is the condition of a node whose place a new machine wants to take.
@@ -179,11 +179,11 @@ func KeyServiceFails(s KeyService, now time.Time) status.Trouble {
 	t := status.Trouble{Name: "key-service", Subject: s.Name}
 	switch {
 	case s.Refuses:
-		t.Text = fmt.Sprintf("It rejects cairn's requests: %s. Correct its policies, or give cairn a new token (docs/keys.md). %s", s.Why, lost)
+		t.Text = fmt.Sprintf("It rejects cairn's requests: %s. Correct its policies, or give cairn a new token (docs/guides/encryption-keys.md). %s", s.Why, lost)
 	case s.Unreachable:
 		t.Text = fmt.Sprintf("It is unreachable: %s. Check the service and the network. %s", s.Why, lost)
 	case !s.TokenExpires.IsZero() && s.TokenExpires.Sub(now) < tokenSoon:
-		t.Text = fmt.Sprintf("Its token expires on %s, and cannot be renewed: give cairn a new one (docs/keys.md). "+
+		t.Text = fmt.Sprintf("Its token expires on %s, and cannot be renewed: give cairn a new one (docs/guides/encryption-keys.md). "+
 			"Afterwards, objects that are encrypted with its keys cannot be read", status.Moment(s.TokenExpires))
 	}
 	return t

@@ -155,7 +155,7 @@ func awayWordsFor(nodes int) awayWords {
 			moved:   "If it has moved, restart this node with --join NEW:PORT",
 			recover: "If it is lost, run 'cairn recover'",
 			replace: replaceAdvice,
-			manual:  "If it is lost, see docs/failures.md",
+			manual:  "If it is lost, see docs/start/failed-node.md",
 		}
 	}
 	return awayWords{
@@ -164,7 +164,7 @@ func awayWordsFor(nodes int) awayWords {
 		moved:   "If they have moved, restart this node with --join NEW:PORT",
 		recover: "If they are lost, run 'cairn recover'",
 		replace: "If they are lost, start empty machines with their names and new join tokens", // there is no room for their removal
-		manual:  "If they are lost, see docs/failures.md",
+		manual:  "If they are lost, see docs/start/failed-node.md",
 	}
 }
 

@@ -25,7 +25,7 @@ func situations() map[topology.SituationKind]situationRow {
 		mountAnother = ", or mount an empty disk in its place"
 		mountOthers  = ", or mount empty disks in their place"
 		moreMemory   = "Give the server more memory or a higher limit of open files"
-		rebuilds     = "cairn rebuilds them. If that fails, see docs/recovery.md"
+		rebuilds     = "cairn rebuilds them. If that fails, see docs/failures/recovery.md"
 		asksAgain    = "cairn asks again from time to time"
 	)
 	return map[topology.SituationKind]situationRow{
@@ -87,9 +87,9 @@ func situations() map[topology.SituationKind]situationRow {
 		},
 		topology.SituationUnconfigured: {
 			driveWords{"is missing from the configuration of its node", "",
-				"Configure it again and restart the node, or retire it (docs/drives.md)", ""},
+				"Configure it again and restart the node, or retire it (docs/start/drives.md)", ""},
 			driveWords{"are missing from the configuration of their node", "",
-				"Configure them again and restart the node, or retire them (docs/drives.md)", ""},
+				"Configure them again and restart the node, or retire them (docs/start/drives.md)", ""},
 		},
 		topology.SituationOpening: {
 			driveWords{"is being opened", "", "Wait a minute", ""},

@@ -300,7 +300,7 @@ func openFileKey(j *fileKeyJSON, seals []seal.Key) (k *fileKey, by int, err erro
 		"If you have your own seal key, also give the one that was last used here, with --seal-key-file. " +
 		"Otherwise, move metadata.key out of the data directory, and start with all drives mounted, which restores it. " +
 		"'cairn keys import keys.json --passphrase @passphrase.txt' restores either key from an export. " +
-		"See 'A key file is damaged' in docs/failures.md")
+		"See 'A key file is damaged' in docs/failures/damaged-data.md")
 }
 
 // writeLocked writes ring to the file, encrypted with the first seal key. beside is a file or directory that must exist

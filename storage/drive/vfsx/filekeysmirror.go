@@ -54,7 +54,7 @@ func (k *fileKeys) ringFromMirror(stored keyRing, last bool) (keyRing, error) {
 	unusable := err
 	if last && len(names) > 0 {
 		unusable = &sealedError{fmt.Errorf("%s is missing, and its spare copy %s is damaged, is outdated, or needs another seal key. "+
-			"See 'A key file is damaged' in docs/failures.md", k.path(), names[0])}
+			"See 'A key file is damaged' in docs/failures/damaged-data.md", k.path(), names[0])}
 	}
 	if len(others) == 0 {
 		return keyRing{}, unusable

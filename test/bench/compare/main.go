@@ -1,7 +1,7 @@
 //go:build linux
 
 // Command compare measures cairn beside MinIO or another cairn in about a hundred kinds of requests, and turns the results
-// into the tables of docs/benchmarks.md. Measuring needs root. test/bench/README.md describes the rows.
+// into the tables of docs/reference/benchmarks.md. Measuring needs root. test/bench/README.md describes the rows.
 //
 //	make bench MINIO=/path/to/minio ARGS='--set headline --results results.jsonl'
 //	go run ./test/bench/compare report results.jsonl

@@ -15,7 +15,7 @@ const (
 	worstRows = 5
 )
 
-// summary returns the Markdown for docs/benchmarks.md.
+// summary returns the Markdown for docs/reference/benchmarks.md.
 func summary(results []result) string {
 	against := againstMinIO
 	if !slices.ContainsFunc(results, func(r result) bool { return r.Against == againstMinIO }) {

@@ -1,7 +1,7 @@
 //go:build linux
 
 // Command disks measures cairn and MinIO on simulated hard disks, and prints a Markdown table. It needs root, FUSE,
-// loop devices, mkfs.ext4 and 6 GiB of memory. docs/benchmarks.md describes the rows and the limits of the simulation.
+// loop devices, mkfs.ext4 and 6 GiB of memory. docs/reference/benchmarks.md describes the rows and the limits of the simulation.
 //
 //	make bench-disks MINIO=/path/to/minio
 //	make bench-disks ROWS='^PUT 16 KiB' ROUNDS=1 COUNTERS=1
@@ -98,7 +98,7 @@ func compare(ctx context.Context, o *options) error {
 	}
 	selected := selectRows(scenarios(), pattern)
 	if len(selected) == 0 {
-		return fmt.Errorf("no row matches %q: see docs/benchmarks.md for their names", o.Rows)
+		return fmt.Errorf("no row matches %q: see docs/reference/benchmarks.md for their names", o.Rows)
 	}
 	if o.Rounds < 1 {
 		return errors.New("ROUNDS must be 1 or more")

@@ -46,7 +46,7 @@ func compare(o *options) error {
 	defer stop()
 	selected := slices.DeleteFunc(rows(), func(r row) bool { return !o.Rows.MatchString(r.name) })
 	if len(selected) == 0 {
-		return fmt.Errorf("no row matches %q; docs/benchmarks.md has their names", o.Rows)
+		return fmt.Errorf("no row matches %q; docs/reference/benchmarks.md has their names", o.Rows)
 	}
 	products := []string{cairn}
 	if o.Minio != "" {

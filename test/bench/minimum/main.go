@@ -1,7 +1,7 @@
 //go:build linux
 
 // Command minimum measures the CPU time of each step that a large object needs, without a server. It prints them and
-// their sums: the theoretical minimums in docs/benchmarks.md. Run it on an idle machine.
+// their sums: the theoretical minimums in docs/reference/benchmarks.md. Run it on an idle machine.
 //
 //	go run ./test/bench/minimum [-dir /dev/shm]
 package main

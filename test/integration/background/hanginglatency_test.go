@@ -14,7 +14,7 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// TestWritesContinueWhileADriveHangs also logs the latencies in docs/benchmarks.md. They are in simulated time.
+// TestWritesContinueWhileADriveHangs also logs the latencies in docs/reference/benchmarks.md. They are in simulated time.
 func TestWritesContinueWhileADriveHangs(t *testing.T) {
 	tier.Integration(t)
 	const writes, every = 600, 100 * time.Millisecond

@@ -23,7 +23,7 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// TestBackupBeforeAnotherSealKey restores a backup from before the operator replaced the seal key as docs/keys.md says,
+// TestBackupBeforeAnotherSealKey restores a backup from before the operator replaced the seal key as docs/guides/encryption-keys.md says,
 // and threw the old one away. Only the drives have the keys as the new seal key opens them.
 func TestBackupBeforeAnotherSealKey(t *testing.T) {
 	tier.Integration(t)

@@ -76,7 +76,7 @@ type advisedStore struct {
 	said  string              // output of the recommended command
 }
 
-// export saves the keys, as docs/keys.md describes it.
+// export saves the keys, as docs/guides/encryption-keys.md describes it.
 func (s *advisedStore) export() {
 	s.Helper()
 	out := s.do("cairn keys export keys.json")

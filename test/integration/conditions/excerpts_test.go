@@ -23,10 +23,11 @@ func (r *reader) show(line string) {
 // inSentences returns the commands whose output a page shows without having them in a block. They run first.
 func inSentences() map[string][]string {
 	return map[string][]string{
-		"cluster":    {"cairn cluster leave b1 --plan"},
-		"drives":     {"cairn protect"}, // the page's own follows the removal of a drive
-		"failures":   {"cairn verify"},  // the page's own runs on a single node
-		"operations": {"cairn status --all", "cairn cluster rotate-ca"},
+		"guides/grow-and-shrink": {"cairn cluster leave b1 --plan"},
+		"guides/protection":      {"cairn protect"},
+		"failures/damaged-data":  {"cairn verify"}, // the page's own runs on a single node
+		"start/upgrade":          {"cairn status --all"},
+		"guides/tls-and-proxies": {"cairn cluster rotate-ca"},
 	}
 }
 
@@ -41,7 +42,7 @@ func (r *reader) unencrypted() {
 		"<SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>")
 }
 
-// showSavings stores objects in the classes that the excerpt of docs/tiering.md shows.
+// showSavings stores objects in the classes that the excerpt of docs/guides/storage-classes.md shows.
 func (r *reader) showSavings() {
 	for path, class := range map[string]string{"/photos/old": "STANDARD_IA", "/logs/old": "GLACIER"} {
 		_, err := r.s3("PUT", path, make([]byte, 2<<20), class)
@@ -51,7 +52,7 @@ func (r *reader) showSavings() {
 	r.show("cairn usage")
 }
 
-// showFailingEvent lets the receiver fail for the event that the excerpt of docs/events.md shows.
+// showFailingEvent lets the receiver fail for the event that the excerpt of docs/reference/events.md shows.
 func (r *reader) showFailingEvent() {
 	r.send("PUT", "/inbox?notification", "<NotificationConfiguration><QueueConfiguration><Event>s3:ObjectCreated:*</Event>"+
 		"<Queue>arn:aws:sqs:us-east-1:000000000000:demo</Queue></QueueConfiguration></NotificationConfiguration>")
@@ -64,14 +65,14 @@ func (r *reader) showFailingEvent() {
 	r.show("cairn events status")
 }
 
-// auditedRequests sends the requests that the excerpt of docs/audit.md shows.
+// auditedRequests sends the requests that the excerpt of docs/guides/audit.md shows.
 func (r *reader) auditedRequests() {
 	r.send("PUT", "/photos", "")
 	r.send("GET", "/photos", "")
 	time.Sleep(time.Minute) // until the records are delivered
 }
 
-// tracedRequests sends the requests that the excerpt of docs/troubleshooting.md shows, while the next command runs.
+// tracedRequests sends the requests that the excerpt of docs/failures/diagnosis.md shows, while the next command runs.
 func (r *reader) tracedRequests() {
 	go func() {
 		time.Sleep(time.Second)
@@ -81,7 +82,7 @@ func (r *reader) tracedRequests() {
 	}()
 }
 
-// rootSentences replaces the root credentials and revokes the old ones, with the names of docs/access.md.
+// rootSentences replaces the root credentials and revokes the old ones, with the names of docs/failures/leaked-key.md.
 func rootSentences(t *testing.T, told func(*machine, string)) {
 	m := addMachine(t, memnet.New(netsim.New(1)), "west", "", "listen: west:9000", "admin-listen: west:9001")
 	defer m.halt()

@@ -29,13 +29,15 @@ var blocks = regexp.MustCompile("(?ms)^(?:<!-- ([a-z: ]+) -->\n)?[ ]*```sh\n(.*?
 
 // otherPages returns the pages whose commands run elsewhere.
 func otherPages() map[string]string {
-	const developers = "its commands are for developers: make and go test"
 	return map[string]string{
-		"access": "TestDocsAccessCommandsWork runs the whole page", "replication": "TestDocsReplicationCommandsWork runs the whole page", "benchmarks": developers,
-		"kubernetes": "TestDocsKubernetesCommandsWork runs the whole page",
-		"history":    "TestDocsHistoryCommandsWork runs the whole page",
-		"migration":  "TestDocsMigrationCommandsWork runs the whole page",
-		"apply":      "TestApplyManualRunsAsWritten runs the whole page",
+		"guides/access":        "TestDocsAccessCommandsWork runs the whole page",
+		"guides/apply":         "TestApplyManualRunsAsWritten runs the whole page",
+		"guides/kubernetes":    "TestDocsKubernetesCommandsWork runs the whole page",
+		"guides/migration":     "TestDocsMigrationCommandsWork runs the whole page",
+		"guides/replication":   "TestDocsReplicationCommandsWork runs the whole page",
+		"guides/standby":       "TestDocsReplicationCommandsWork runs the whole page",
+		"guides/undo":          "TestDocsHistoryCommandsWork runs the whole page",
+		"reference/benchmarks": "its commands are for developers: make and go test",
 	}
 }
 
@@ -52,7 +54,7 @@ func otherPrograms() map[string]string {
 	}
 }
 
-// installing returns the commands of README.md and docs/install.md without a mark, by their beginning. Each of them
+// installing returns the commands of README.md and docs/start/install.md without a mark, by their beginning. Each of them
 // needs a reason, because beginners see these commands first.
 func installing() map[string]string {
 	const source = "TestFromSource runs it"
@@ -343,23 +345,18 @@ func of[V any](table map[string]V, command string) (key string, value V) {
 // names of its examples. A block with a mark is run by the test that has the mark (see TestDocumentedBlocks).
 func TestManualCommandBlocksWork(t *testing.T) {
 	tier.Integration(t)
-	pages, err := filepath.Glob("../../../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	clients, err := os.ReadFile("../../e2e/docsclients_test.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	used, warnings := map[string]bool{}, goldenWarnings(t)
-	for _, page := range append(pages, "../../../README.md") {
-		name := strings.TrimSuffix(filepath.Base(page), ".md")
-		text, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
+	for _, page := range testkit.ManualPages(t) {
+		name := strings.TrimSuffix(strings.TrimPrefix(page, "docs/"), ".md")
+		if page == "docs/README.md" {
+			name = "index"
 		}
 		var commands []string
-		for _, m := range blocks.FindAllStringSubmatch(string(text), -1) {
+		for _, m := range blocks.FindAllStringSubmatch(testkit.ReadPage(t, page), -1) {
 			if m[1] == "" {
 				commands = append(commands, commandsOf(m[2])...)
 			}
@@ -375,7 +372,7 @@ func TestManualCommandBlocksWork(t *testing.T) {
 			program := strings.Fields(c)[0]
 			key, why := of(elsewhere(), c)
 			switch {
-			case (name == "README" || name == "install") && program != "cairn":
+			case slices.Contains([]string{"README", "start/install", "guides/other-installations"}, name) && program != "cairn":
 				if key, why = of(installing(), c); why == "" {
 					t.Errorf("%s.md: %s: give the block a mark and run it in a test, or enter the command in installing with the reason", name, c)
 				}

@@ -22,7 +22,7 @@ func (m *machine) iam(action string, form ...string) string {
 	return text
 }
 
-// staffRole creates what docs/logins.md creates with aws-cli.
+// staffRole creates what docs/guides/openid-connect.md creates with aws-cli.
 func (r *reader) staffRole() {
 	r.iam("CreateOpenIDConnectProvider", "Url", "https://login.example.com")
 	r.iam("CreateRole", "RoleName", "staff", "AssumeRolePolicyDocument",

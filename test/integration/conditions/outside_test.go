@@ -69,7 +69,7 @@ func (k *keyService) open(o *kms.ExternalService) (kms.Wrapper, error) {
 	return keyClient{k, o.Secrets["token"]}, nil
 }
 
-// newToken has the key service issue a token, and gives it to cairn as docs/keys.md describes it.
+// newToken has the key service issue a token, and gives it to cairn as docs/guides/encryption-keys.md describes it.
 func (s *advisedStore) newToken(token string) {
 	s.Helper()
 	s.keys.change(func() { s.keys.token = token })

@@ -4,7 +4,6 @@ package conditions
 
 import (
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -41,23 +40,16 @@ func sentencesElsewhere() []string {
 // tables. It fails for such a command that neither a block nor this test has.
 func TestSentencesOfTheManualHaveWorkingCommands(t *testing.T) {
 	tier.Integration(t)
-	pages, err := filepath.Glob("../../../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	ran, mentioned := sentencesElsewhere(), map[string]string{}
-	for _, page := range append(pages, "../../../README.md") {
-		text, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range blocks.FindAllStringSubmatch(string(text), -1) {
+	for _, page := range testkit.ManualPages(t) {
+		text := testkit.ReadPage(t, page)
+		for _, m := range blocks.FindAllStringSubmatch(text, -1) {
 			ran = append(ran, commandsOf(m[2])...)
 		}
-		for _, span := range regexp.MustCompile("(?s)```.*?```|`([^`]+)`").FindAllStringSubmatch(string(text), -1) {
+		for _, span := range regexp.MustCompile("(?s)```.*?```|`([^`]+)`").FindAllStringSubmatch(text, -1) {
 			for _, c := range commandsOf(strings.ReplaceAll(span[1], "\n", " ")) {
 				if c = strings.TrimPrefix(c, "sudo "); strings.HasPrefix(c, "cairn ") {
-					mentioned[c] = filepath.Base(page)
+					mentioned[c] = page
 				}
 			}
 		}

@@ -115,7 +115,7 @@ func (s *faultyStore) install(m *machine, disks *mounts) {
 	m.setting("drives", s.driveList(setup.drives...))
 }
 
-// addDisk configures the drive that the operator adds to a setup, as docs/install.md describes it.
+// addDisk configures the drive that the operator adds to a setup, as docs/start/install.md describes it.
 func (s *faultyStore) addDisk() {
 	if setup := s.layout.setup; setup != nil && setup.added != "" {
 		s.halt()

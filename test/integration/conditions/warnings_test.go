@@ -24,7 +24,7 @@ import (
 	"cairn/test/testkit/wait"
 )
 
-var update = flag.Bool("update", false, "rewrite testdata/warnings and docs/warnings.md")
+var update = flag.Bool("update", false, "rewrite testdata/warnings and docs/reference/warnings.md")
 
 const (
 	warningMax = 250             // characters
@@ -65,10 +65,10 @@ func TestEachOrdinaryFaultGivesOneWarningThatLeadsBackToHealth(t *testing.T) {
 	}
 }
 
-// TestManualShowsTheWarnings checks that docs/warnings.md has the golden files.
+// TestManualShowsTheWarnings checks that docs/reference/warnings.md has the golden files.
 func TestManualShowsTheWarnings(t *testing.T) {
 	const mark = "<!-- The rest is generated: see test/integration/conditions/warnings_test.go -->\n"
-	page := testkit.RepoPath("docs/warnings.md")
+	page := testkit.RepoPath("docs/reference/warnings.md")
 	got, err := os.ReadFile(page)
 	testkit.Must(t, err)
 	want, _, _ := strings.Cut(string(got), mark)

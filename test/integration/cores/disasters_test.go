@@ -388,7 +388,7 @@ func (d *doomed) metadataIsLost() {
 	}
 	err := restore(d.T, d.c, at, from.from, backup.RestoreOptions{})
 	if err != nil && slices.Contains(from.late, at) && strings.Contains(err.Error(), "none of these drives was in the store") {
-		for _, other := range nodesExcept(d.c.Nodes, from.late...) { // as docs/recovery.md advises
+		for _, other := range nodesExcept(d.c.Nodes, from.late...) { // as docs/failures/recovery.md advises
 			d.note("the backup has a replacement for that drive, so it is restored at %s", other.Name)
 			d.must(errors.Join(other.Stop(), at.Start(d.Context())))
 			if err, at = restore(d.T, d.c, other, from.from, backup.RestoreOptions{}), other; err == nil {

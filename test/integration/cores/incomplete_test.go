@@ -185,7 +185,7 @@ func TestLostDrivesOfRunningNodesYield(t *testing.T) {
 	})
 }
 
-// These are the steps in docs/recovery.md.
+// These are the steps in docs/failures/recovery.md.
 func TestClusterGoesBackToGivenUpDrivesIfTheSurvivorIsLost(t *testing.T) {
 	tier.Integration(t)
 	onMachines(t, 3, func(t *testing.T, c *netcluster.Cluster) {

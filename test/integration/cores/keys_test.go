@@ -210,7 +210,7 @@ func TestMasterKeysRotateWhileNodesDie(t *testing.T) {
 			k.dead[n] = true
 			k.mu.Unlock()
 			n.Kill()
-			if i == rounds/2 { // what docs/keys.md says
+			if i == rounds/2 { // what docs/guides/encryption-keys.md says
 				t.Setenv("CAIRN_SEAL_KEY", now+","+before)
 			}
 			time.Sleep(time.Duration(rnd.IntN(5000)) * time.Millisecond)
@@ -235,7 +235,7 @@ func TestMasterKeysRotateWhileNodesDie(t *testing.T) {
 		if len(k.made) < 50 || rotations < 5 {
 			t.Error("too little happened")
 		}
-		k.again(0) // docs/keys.md: all nodes are started with both keys before the old one goes
+		k.again(0) // docs/guides/encryption-keys.md: all nodes are started with both keys before the old one goes
 		t.Setenv("CAIRN_SEAL_KEY", now)
 		if _, err := k.any(rnd).Keys.ScheduleDeletion(t.Context(), ids[1], 7); err != nil {
 			t.Fatal(err)

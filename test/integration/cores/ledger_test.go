@@ -99,7 +99,7 @@ func (l *ledger) addVoters(cores []*core.Core) {
 				}
 			}
 			if e.need = len(e.members)/2 + 1; len(e.members) == 2 && own == 2 {
-				e.need = 1 // see "Two drives or two machines" in docs/guarantees.md
+				e.need = 1 // see "Two drives or two machines" in docs/reference/guarantees.md
 			}
 			if g.Local {
 				l.entries = append(l.entries, e)

@@ -694,7 +694,7 @@ func TestSurvivorWithoutMetadataRefersToARejoinedNode(t *testing.T) {
 	})
 }
 
-// recoverWithAll follows docs/recovery.md after the failure of a recovered store. The first node knows the recovery.
+// recoverWithAll follows docs/failures/recovery.md after the failure of a recovered store. The first node knows the recovery.
 func recoverWithAll(t *testing.T, nodes ...*netcluster.Node) {
 	t.Helper()
 	startOneByOne(t, nodes...)

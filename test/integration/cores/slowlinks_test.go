@@ -98,7 +98,7 @@ func TestSlowLinksCarryUploadsAcrossARestart(t *testing.T) {
 
 func TestSlowLinksKeepSessionsUnderUploadsInAllZones(t *testing.T) {
 	onSlowLinks(t, thinLink(2), func(t *testing.T, c *netcluster.Cluster, limit func()) {
-		time.Sleep(time.Minute) // a new cluster may still move its leaders; see docs/cluster.md#sizing
+		time.Sleep(time.Minute) // a new cluster may still move its leaders; see docs/guides/hardware.md#sizing
 		limit()
 		var running sync.WaitGroup
 		for _, n := range c.Nodes {
@@ -111,7 +111,7 @@ func TestSlowLinksKeepSessionsUnderUploadsInAllZones(t *testing.T) {
 
 func TestSlowLinksKeepSessionsWithALongRoundTrip(t *testing.T) {
 	onSlowLinks(t, netsim.Rule{Latency: netsim.Duration(225 * time.Millisecond)}, func(t *testing.T, c *netcluster.Cluster, limit func()) {
-		time.Sleep(time.Minute) // a new cluster may still move its leaders; see docs/cluster.md#sizing
+		time.Sleep(time.Minute) // a new cluster may still move its leaders; see docs/guides/hardware.md#sizing
 		limit()
 		expectSessions(t, c, 10*time.Second)
 	})

@@ -166,7 +166,7 @@ func (m *migration) run(script string, code int) []byte {
 	return out.Bytes()
 }
 
-// step runs the block of docs/migration.md that contains a text, as it is written but for MinIO's address.
+// step runs the block of docs/guides/migration.md that contains a text, as it is written but for MinIO's address.
 func (m *migration) step(text string, code int) {
 	m.Helper()
 	for _, block := range documented(m.T) {
@@ -206,7 +206,7 @@ func (m *migration) tagOnAllDrives(path, value string) {
 }
 
 func documented(t *testing.T) (blocks []string) {
-	text, err := os.ReadFile(testkit.RepoPath("docs/migration.md"))
+	text, err := os.ReadFile(testkit.RepoPath("docs/guides/migration.md"))
 	testkit.Must(t, err)
 	for _, found := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(text, -1) {
 		blocks = append(blocks, string(found[1]))

@@ -23,7 +23,7 @@ func size(n int64) string {
 	return fmt.Sprintf("%d bytes", n)
 }
 
-// TestManualHasTheLimitsOfEveryRoute prints the table for docs/limits.md if the page has another one.
+// TestManualHasTheLimitsOfEveryRoute prints the table for docs/reference/limits.md if the page has another one.
 func TestManualHasTheLimitsOfEveryRoute(t *testing.T) {
 	type line struct {
 		api    routing.API
@@ -62,8 +62,8 @@ func TestManualHasTheLimitsOfEveryRoute(t *testing.T) {
 		}
 		want += fmt.Sprintf("| %s | %s | %s |\n", l.api, routes, l.limits)
 	}
-	page, err := os.ReadFile(testkit.RepoPath("docs/limits.md"))
+	page, err := os.ReadFile(testkit.RepoPath("docs/reference/limits.md"))
 	if err != nil || !strings.Contains(string(page), want+"\n") {
-		t.Errorf("want this table in docs/limits.md (%v):\n%s", err, want)
+		t.Errorf("want this table in docs/reference/limits.md (%v):\n%s", err, want)
 	}
 }

@@ -26,7 +26,7 @@ import (
 const text = "what nobody may read "
 
 // sizes of bodies: copied, in one stripe and in several. What lies in rows is in the metadata's files until those are
-// written anew (docs/encryption.md).
+// written anew (docs/guides/encryption.md).
 var sizes = [...]int{5000, 300_000, 2_500_000}
 
 func bodies(t *testing.T, c *core.Core, what string, read bool) {

@@ -108,7 +108,7 @@ func oneBroken(t *testing.T, encrypt, broken bool) {
 		testkit.Must(t, c.Keys.RotateSeal(t.Context()))
 		time.Sleep(time.Minute)
 		closed(t, c)
-		t.Setenv("CAIRN_SEAL_KEY", now) // docs/keys.md: the second line can go
+		t.Setenv("CAIRN_SEAL_KEY", now) // docs/guides/encryption-keys.md: the second line can go
 		testkit.Must(t, fs.Rename("/disk", lateDrive))
 	}
 	c = threeDrives(t, fs, encrypt)

@@ -228,10 +228,10 @@ func debian(t *testing.T, image, first, next string) {
 
 	// Two commands install it and show that it works.
 	m.bring(first)
-	if documented(t, "../README.md", "package") != documented(t, "install.md", "package") {
-		t.Error("README.md has other commands for the package than docs/install.md")
+	if documented(t, "../README.md", "package") != documented(t, "start/install.md", "package") {
+		t.Error("README.md has other commands for the package than docs/start/install.md")
 	}
-	if out := m.runDocsBlock("install.md", "package", "cairn_VERSION_amd64.deb", "cairn.deb"); !strings.Contains(out, "works") {
+	if out := m.runDocsBlock("start/install.md", "package", "cairn_VERSION_amd64.deb", "cairn.deb"); !strings.Contains(out, "works") {
 		t.Error(out)
 	}
 	m.sh(`systemctl is-enabled cairn; systemctl is-active cairn; cairn status; cairn health; test "$(stat -c %U /proc/$(systemctl show -P MainPID cairn))" = cairn`)

@@ -104,12 +104,12 @@ func (k *kubeOperator) follow(commands string) string {
 
 func (k *kubeOperator) block(mark string) string {
 	k.t.Helper()
-	return strings.NewReplacer("VERSION", k.version, "registry.example.com/", "").Replace(documented(k.t, "kubernetes.md", mark))
+	return strings.NewReplacer("VERSION", k.version, "registry.example.com/", "").Replace(documented(k.t, "guides/kubernetes.md", mark))
 }
 
 func (k *kubeOperator) inline(beginning string) string {
 	k.t.Helper()
-	return strings.ReplaceAll(inline(k.t, "kubernetes.md", beginning), "VERSION", k.version)
+	return strings.ReplaceAll(inline(k.t, "guides/kubernetes.md", beginning), "VERSION", k.version)
 }
 
 func (k *kubeOperator) write(file, text string) {
@@ -388,16 +388,16 @@ func (k *kubeOperator) withoutZones() {
 	k.follow(k.block("plain"))
 }
 
-// identityProvider registers the API server as docs/logins.md says, and uses a role with the token of a service
+// identityProvider registers the API server as docs/guides/openid-connect.md says, and uses a role with the token of a service
 // account.
 func (k *kubeOperator) identityProvider() {
 	const issuer = kubeNet + ".0.10:6443"
 	// Both documents must be public. Some distributions publish the first one by default.
 	const public = "curl --fail --fail-early -sS --cacert /cluster/cert.pem https://" + issuer + "/{.well-known/openid-configuration,openid/v1/jwks}"
 	if out, err := k.try(public); err == nil || !strings.Contains(out, "403") {
-		k.t.Errorf("the command of docs/logins.md is not needed: %s", out)
+		k.t.Errorf("the command of docs/guides/openid-connect.md is not needed: %s", out)
 	}
-	k.follow(inline(k.t, "logins.md", "kubectl"))
+	k.follow(inline(k.t, "guides/openid-connect.md", "kubectl"))
 	k.until(public)
 
 	thumbprint := k.do("openssl x509 -in /cluster/cert.pem -outform der | sha1sum | cut -c-40")

@@ -26,19 +26,15 @@ func TestDocsServerCommandsWork(t *testing.T) {
 		m := boot(t, image, "--network", network, "--hostname", host, "--network-alias", host)
 		run(t, "docker", "cp", filepath.Join(release, "cairn-0.1.0-linux-amd64.tar.gz"), m.id+":/srv/")
 		m.sh("mkdir /mnt/disk1 /mnt/disk2")
-		m.runDocsBlock("install.md", "archive", "VERSION", "0.1.0", "./cairn server ", untilReady("./cairn", "./cairn server")+stopServer+" ")
+		m.runDocsBlock("guides/other-installations.md", "archive", "VERSION", "0.1.0", "./cairn server ", untilReady("./cairn", "./cairn server")+stopServer+" ")
 		m.sh("cairn version; test -e /usr/local/share/man/man1/cairn.1 || test -e /usr/local/share/man/man1/cairn.1.gz")
 		return m
-	}
-	pages, err := filepath.Glob("../../../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
 	}
 	var joining []string
 	t.Run("alone", func(t *testing.T) {
 		m := unpacked(t, "alone")
-		for _, page := range append(pages, "../../../README.md") {
-			for _, line := range serverCommands(read(t, page)) {
+		for _, page := range testkit.ManualPages(t) {
+			for _, line := range serverCommands(testkit.ReadPage(t, page)) {
 				if strings.Contains(line, " --node ") || strings.Contains(line, " cluster token ") {
 					joining = append(joining, line)
 					continue
@@ -47,7 +43,7 @@ func TestDocsServerCommandsWork(t *testing.T) {
 				m.sh("cd $(mktemp -d)\n" + applyExample(t) + untilReady("cairn", line) + stopServer)
 			}
 		}
-		m.sh("cd $(mktemp -d)\n" + untilReady("cairn", strings.Replace(inline(t, "cluster.md", "cairn dev --simulate"), "FILE", "rules.json", 1)) + stopServer)
+		m.sh("cd $(mktemp -d)\n" + untilReady("cairn", strings.Replace(inline(t, "internals/testing.md", "cairn dev --simulate"), "FILE", "rules.json", 1)) + stopServer)
 	})
 	if len(joining) == 0 || len(joining)%3 != 0 {
 		t.Fatalf("each cluster needs a first node, a token and a second node: %q", joining)
@@ -58,7 +54,7 @@ func TestDocsServerCommandsWork(t *testing.T) {
 	t.Run("grow", func(t *testing.T) {
 		first := "cairn server --node a1 --zone a --drive path=/mnt/disk1"
 		c := unpacked(t, "c1")
-		twoNodes(t, unpacked(t, "a1"), c, []string{first, documented(t, "cluster.md", "grow"), inline(t, "cluster.md", "cairn server --node")})
+		twoNodes(t, unpacked(t, "a1"), c, []string{first, documented(t, "start/cluster.md", "grow"), inline(t, "start/cluster.md", "cairn server --node")})
 	})
 	t.Run("image", func(t *testing.T) { runDocsImageCommands(t, release) })
 	t.Run("sentences", func(t *testing.T) { sentences(t, unpacked(t, "own"), release, next) })
@@ -68,9 +64,9 @@ func TestDocsServerCommandsWork(t *testing.T) {
 // applyExample returns a script that saves the file with which apply.md begins, and sets its variable.
 func applyExample(t *testing.T) string {
 	t.Helper()
-	m := regexp.MustCompile("(?s)```yaml\n(.*?)```\\s*```sh\n(export .*?\n)").FindStringSubmatch(read(t, testkit.RepoPath("docs/apply.md")))
+	m := regexp.MustCompile("(?s)```yaml\n(.*?)```\\s*```sh\n(export .*?\n)").FindStringSubmatch(read(t, testkit.RepoPath("docs/guides/apply.md")))
 	if m == nil {
-		t.Fatal("want docs/apply.md to show a file, and then the export of its variable")
+		t.Fatal("want docs/guides/apply.md to show a file, and then the export of its variable")
 	}
 	return "cat >store.yaml <<'END'\n" + m[1] + "END\n" + m[2]
 }
@@ -84,9 +80,9 @@ func dnf(t *testing.T, network, release string) {
 printf '%s\n' 'Name: base' 'Version: 1' 'Release: 1' 'Summary: base' 'License: none' 'Provides: /bin/sh shadow-utils system-release' %description %files >base.spec
 rpmbuild -bb --define "_rpmdir $PWD" base.spec
 dnf install -y --releasever 1 ./*/base-*.rpm`)
-	install := strings.Replace(inline(t, "install.md", "sudo dnf"), "VERSION", "0.1.0", 1)
+	install := strings.Replace(inline(t, "start/install.md", "sudo dnf"), "VERSION", "0.1.0", 1)
 	if out := m.sh(
-		operator + install + " <<<y\n" + inline(t, "install.md", "sudo systemctl enable") + "\ncairn try --timeout 1m",
+		operator + install + " <<<y\n" + inline(t, "start/install.md", "sudo systemctl enable") + "\ncairn try --timeout 1m",
 	); !strings.Contains(out, "works") {
 		t.Errorf("want cairn try to say that the store works:\n%s", out)
 	}
@@ -107,14 +103,14 @@ func inline(t *testing.T, page, beginning string) string {
 func sentences(t *testing.T, m *machine, first, next string) {
 	told := func(beginning string, replace ...string) string {
 		t.Helper()
-		return m.sh(operator + strings.NewReplacer(replace...).Replace(inline(t, "install.md", beginning)))
+		return m.sh(operator + strings.NewReplacer(replace...).Replace(inline(t, "start/install.md", beginning)))
 	}
 	run(t, "docker", "cp", filepath.Join(first, "SHA256SUMS"), m.id+":/srv/")
 	if out := told("sha256sum"); !strings.Contains(out, ".tar.gz: OK") {
 		t.Errorf("want sha256sum to accept the archive:\n%s", out)
 	}
 
-	m.sh(operator + "cd cairn-0.1.0-linux-amd64\n" + documented(t, "install.md", "archive service"))
+	m.sh(operator + "cd cairn-0.1.0-linux-amd64\n" + documented(t, "guides/other-installations.md", "archive service"))
 	told("sudo install -d")
 	m.sh("cairn try --timeout 1m; runuser -u cairn -- test -w /mnt/disk1/cairn")
 	credentials := m.sh("cairn credentials")
@@ -137,8 +133,8 @@ func sentences(t *testing.T, m *machine, first, next string) {
 	}
 
 	// The editor writes the lines that the page shows.
-	lines := regexp.MustCompile("(?s)```ini\n(.*?)```").FindStringSubmatch(read(t, testkit.RepoPath("docs/operations.md")))[1]
-	edit := strings.TrimPrefix(inline(t, "operations.md", "sudo systemctl edit"), "sudo ")
+	lines := regexp.MustCompile("(?s)```ini\n(.*?)```").FindStringSubmatch(read(t, testkit.RepoPath("docs/start/install.md")))[1]
+	edit := strings.TrimPrefix(inline(t, "start/install.md", "sudo systemctl edit"), "sudo ")
 	if out := m.sh(fmt.Sprintf("cat >/srv/lines <<'END'\n%sEND\nEDITOR='cp /srv/lines' script -qec '%s' /dev/null\nsystemctl show -P RequiresMountsFor cairn", lines, edit)); !strings.Contains(out, "/mnt/disk2") {
 		t.Errorf("the service does not wait for its disks: %s", out)
 	}
@@ -192,12 +188,12 @@ func twoNodes(t *testing.T, a, b *machine, lines []string) {
 func runDocsImageCommands(t *testing.T, release string) {
 	free, id := ports.Reserve(t), fmt.Sprintf("cairn-told-%d", os.Getpid())
 	before, _ := command(t.Context(), "", nil, "docker", "image", "inspect", "--format", "{{.Id}}", "cairn:latest")
-	script := strings.NewReplacer("VERSION", "0.1.0", "--name cairn", "--name "+id, "-v cairn:", "-v "+id+":", "exec cairn", "exec "+id, "127.0.0.1:9000", free).Replace(documented(t, "install.md", "image"))
+	script := strings.NewReplacer("VERSION", "0.1.0", "--name cairn", "--name "+id, "-v cairn:", "-v "+id+":", "exec cairn", "exec "+id, "127.0.0.1:9000", free).Replace(documented(t, "start/install.md", "image"))
 	out, err := command(t.Context(), release, nil, "bash", "-euc", script)
 	if err != nil || !strings.Contains(out, "works") {
 		t.Errorf("want the output to say that the store works, got %s (%v)", out, err)
 	}
-	for _, line := range []string{inline(t, "configuration.md", "docker exec"), inline(t, "install.md", "docker rm"), inline(t, "install.md", "docker volume rm")} {
+	for _, line := range []string{inline(t, "reference/configuration.md", "docker exec"), inline(t, "start/install.md", "docker rm"), inline(t, "start/install.md", "docker volume rm")} {
 		run(t, strings.Fields(strings.NewReplacer("NAME", id, " cairn", " "+id).Replace(line))...)
 	}
 	for _, m := range regexp.MustCompile(`Loaded image: (\S+)`).FindAllStringSubmatch(out, -1) {

@@ -107,7 +107,7 @@ func manual(t *testing.T, image, dir string) {
 	m := boot(t, image)
 	m.install(dir)
 	m.sh("sed -i 's/^#listen:/listen:/' /etc/cairn/cairn.yaml; cairn try")
-	m.runDocsBlock("keys.md", "seal key")
+	m.runDocsBlock("guides/encryption-keys.md", "seal key")
 	m.sh("echo 'seal-key-file: /etc/cairn/seal.key' >>/etc/cairn/cairn.yaml; systemctl restart cairn; cairn keys rotate seal; cairn try")
 
 	store := m.store("photos")
@@ -123,12 +123,12 @@ func manual(t *testing.T, image, dir string) {
 	}
 	for _, week := range []string{"first", "second"} {
 		put(week)
-		m.runDocsBlock("operations.md", "crontab", "0 3 * * * ", "", `$(date +\%A)`, "monday")
+		m.runDocsBlock("start/backup.md", "crontab", "0 3 * * * ", "", `$(date +\%A)`, "monday")
 	}
 	put("written/later")
 
 	m.sh("systemctl stop cairn; rm -r /var/lib/cairn/zone-*/drive-*/{raftlog,state}")
-	m.runDocsBlock("recovery.md", "restore")
+	m.runDocsBlock("failures/recovery.md", "restore")
 	m.sh("cairn health --timeout 30s")
 	for _, key := range []string{"first", "second"} {
 		if got, err := store.Get(t.Context(), key); err != nil || !bytes.Equal(got, body) {
@@ -136,16 +136,16 @@ func manual(t *testing.T, image, dir string) {
 		}
 	}
 	// The last command works when the drives have been searched.
-	m.runDocsBlock("recovery.md", "salvage", "cairn salvage release", "for i in $(seq 120); do if cairn salvage release; then exit; fi; sleep 1; done; exit 1")
+	m.runDocsBlock("failures/lost-data.md", "salvage", "cairn salvage release", "for i in $(seq 120); do if cairn salvage release; then exit; fi; sleep 1; done; exit 1")
 	if sum := fmt.Sprintf("%x", sha256.Sum256(body)); !strings.Contains(m.sh("find /tmp/found -type f -exec sha256sum {} +"), sum) {
 		t.Errorf("the object that was written after the backup was not salvaged:\n%s", m.sh("ls -lR /tmp/found"))
 	}
 }
 
 // nodes makes a cluster of two machines on which the package was installed and tried, with the commands and files of
-// docs/cluster.md.
+// docs/start/cluster.md.
 func nodes(t *testing.T, image, dir string) {
-	const page = "cluster.md"
+	const page = "start/cluster.md"
 	a, b := boot(t, image), boot(t, image)
 	addresses := []string{"10.0.1.1", a.address(), "10.0.2.1", b.address()}
 	for _, m := range []*machine{a, b} {
@@ -195,9 +195,9 @@ exit 1`)
 	if out := a.sh("cairn status --all"); strings.Contains(out, "removing node") {
 		t.Errorf("a node leaves without a name or a confirmation:\n%s", out)
 	}
-	if out := a.runDocsBlock(page, "leave"); !strings.Contains(out, "removing node") {
+	if out := a.runDocsBlock("guides/grow-and-shrink.md", "leave"); !strings.Contains(out, "removing node") {
 		t.Errorf("a node that was told to leave stays:\n%s", out)
 	}
-	b.runDocsBlock("install.md", "remove")
+	b.runDocsBlock("start/install.md", "remove")
 	b.sh("not command -v cairn; not test -e /var/lib/cairn")
 }

@@ -537,7 +537,7 @@ func (y *years) events(first, next string) []event {
 			what: "a server loses the operator's seal key",
 			long: true,
 			happens: func() {
-				a.runDocsBlock("keys.md", "seal key")
+				a.runDocsBlock("guides/encryption-keys.md", "seal key")
 				for _, s := range y.all {
 					s.more = "seal-key-file: /etc/cairn/seal.key"
 					y.sealKey(s)
@@ -566,7 +566,7 @@ func (y *years) events(first, next string) []event {
 				}
 				y.shares(b)
 				service(b, "stop")
-				b.runDocsBlock("recovery.md", "shares", "scp b1:/mnt/disk1/keys.share /tmp/shares/b1-disk1-keys.share", "cp /srv/shares/* /tmp/shares") // the owners and modes that scp leaves
+				b.runDocsBlock("failures/lost-system-disk.md", "shares", "scp b1:/mnt/disk1/keys.share /tmp/shares/b1-disk1-keys.share", "cp /srv/shares/* /tmp/shares") // the owners and modes that scp leaves
 				b.sh("rm -r /srv/shares; systemctl start cairn")
 			},
 		},
@@ -636,7 +636,7 @@ func (y *years) events(first, next string) []event {
 				for _, s := range y.all[1:] {
 					service(s, "start")
 				}
-				if out := a.runDocsBlock("recovery.md", "restore", "/backup/monday", "/srv/monday"); !strings.Contains(out, "1 buckets") {
+				if out := a.runDocsBlock("failures/recovery.md", "restore", "/backup/monday", "/srv/monday"); !strings.Contains(out, "1 buckets") {
 					y.t.Errorf("restore: %s", out)
 				}
 				y.until("after the restore", time.Minute, y.serves)

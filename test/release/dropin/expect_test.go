@@ -65,7 +65,7 @@ func (p *project) check() {
 			t.Error("the console's port serves the admin API")
 		}
 	}
-	docker(t, "exec", id, "cairn", "status") // as docs/minio-image.md says
+	docker(t, "exec", id, "cairn", "status") // as docs/guides/minio-image.md says
 	// Besides Docker's resolver, only S3 and the console may listen on anything but 127.0.0.1.
 	listening := docker(t, "exec", id, "sh", "-c", `netstat -ltn | grep LISTEN | grep -vc ' 127\.0\.0\.'`)
 	if want := map[bool]string{true: "2", false: "1"}[w.Console >= 0]; listening != want {

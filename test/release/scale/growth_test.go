@@ -78,7 +78,7 @@ func TestGrowth(t *testing.T) {
 	fmt.Printf("ended because %s; start and first read with %d objects: %.2f s\n", end, g.n, time.Since(began).Seconds())
 }
 
-// memoryBound returns the bytes that docs/limits.md allows a node without large transfers. A cache of 0 is automatic.
+// memoryBound returns the bytes that docs/reference/limits.md allows a node without large transfers. A cache of 0 is automatic.
 func memoryBound(cache int64, drives int) int64 {
 	const cacheAutoMax, perDrive, rest = 1 << 30, 28 << 20, 200 << 20
 	return 2*(cmp.Or(cache, cacheAutoMax)+int64(drives)*perDrive) + rest

@@ -41,7 +41,7 @@ const (
 // versions of a size beyond the newest two, and uploads. In the middle the rule with the most to do is made longer.
 // What is left must be what a plain model says.
 func TestLifecycle(t *testing.T) {
-	harness.Unencrypted(t) // as for the figures in docs/benchmarks.md
+	harness.Unencrypted(t) // as for the figures in docs/reference/benchmarks.md
 	dir := filepath.Join(*dirFlag, "lifecycle")
 	if *dirFlag == "" {
 		dir = t.TempDir()

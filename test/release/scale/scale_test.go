@@ -30,7 +30,7 @@ var (
 // TestRestart makes the store, closes it, opens it and reads. The bound is the
 // promise of the project: 10,000 buckets and 10 million small objects open in under 10 s.
 func TestRestart(t *testing.T) {
-	harness.Unencrypted(t) // as for the figures in docs/benchmarks.md
+	harness.Unencrypted(t) // as for the figures in docs/reference/benchmarks.md
 	dir := *dirFlag
 	if dir == "" {
 		dir = t.TempDir()

@@ -16,7 +16,7 @@ import (
 func Audit(w io.Writer, a *status.Audit, now time.Time) {
 	t := &a.Trail
 	if t.Bucket == "" && t.Target == "" && !t.File {
-		fmt.Fprintln(w, "not recording: to start, run 'cairn audit start --bucket BUCKET' (docs/audit.md)")
+		fmt.Fprintln(w, "not recording: to start, run 'cairn audit start --bucket BUCKET' (docs/guides/audit.md)")
 		printAuditTroubles(w, a) // access logs need no trail
 		return
 	}

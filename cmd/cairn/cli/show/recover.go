@@ -170,7 +170,7 @@ func printImages(w io.Writer, p *status.RecoverPlan) {
 		terminal.Fprintf(w, "present, but rejected as old images: %s\n", strings.Join(p.Rejected, ", "))
 		fmt.Fprintln(w, "CAUTION: if these drives served clients after they were put back, the recovery gives up those writes.")
 		fmt.Fprintln(w, "Objects that were written after the snapshot are lost, too, if too few of their shards are on the other drives.")
-		fmt.Fprintln(w, `To keep the writes to the images instead, see "A snapshot was put back" in docs/recovery.md.`)
+		fmt.Fprintln(w, `To keep the writes to the images instead, see "A snapshot was put back" in docs/failures/recovery.md.`)
 	}
 	fmt.Fprintln(w, "If you can, bring back all drives in their latest state.")
 }

@@ -72,7 +72,7 @@ func comparisonText(c *status.ReplicationComparison) string {
 // Replication writes a table of destinations, and then each problem with what to do.
 func Replication(w io.Writer, all []status.Replication) {
 	if len(all) == 0 {
-		fmt.Fprintln(w, "No replication rules. To add one, run 'cairn replication add BUCKET SITE' (docs/replication.md).")
+		fmt.Fprintln(w, "No replication rules. To add one, run 'cairn replication add BUCKET SITE' (docs/guides/replication.md).")
 		return
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -92,7 +92,7 @@ func Replication(w io.Writer, all []status.Replication) {
 		}
 	}
 	if slices.ContainsFunc(all, func(r status.Replication) bool { return r.Homeless }) {
-		fmt.Fprintln(w, "\nIf clients write to a bucket on two sites, If-None-Match can succeed on both. A home site prevents that (docs/replication.md).")
+		fmt.Fprintln(w, "\nIf clients write to a bucket on two sites, If-None-Match can succeed on both. A home site prevents that (docs/guides/replication.md).")
 	}
 }
 

@@ -43,7 +43,7 @@ func SiteTest(w io.Writer, t *status.SiteTest) {
 // Sites writes a table of sites.
 func Sites(w io.Writer, all []status.Site) {
 	if len(all) == 0 {
-		fmt.Fprintln(w, "No sites. To register one, see 'cairn site add --help' and docs/replication.md.")
+		fmt.Fprintln(w, "No sites. To register one, see 'cairn site add --help' and docs/guides/replication.md.")
 		return
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
