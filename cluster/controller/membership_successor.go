@@ -92,7 +92,7 @@ func (ms *membership) successorObstacle(ctx context.Context, t *topology.Topolog
 	}
 	if len(j.Drives) == 0 && ms.mayHaveLastCopies(ctx, t, n.ID) {
 		return fmt.Sprintf("node %s exists and is down, and may have the last copies of some data. Bring back the other nodes and drives "+
-			"that are down. To give that data up, see \"A node is down\" in docs/start/failed-node.md", n.ID)
+			"that are down. To give that data up, see docs/failures/lost-data.md", n.ID)
 	}
 	return ""
 }

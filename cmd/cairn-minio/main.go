@@ -67,7 +67,8 @@ func entrypoint(args []string) (name string, rest []string) {
 func execute(name string, args []string) int {
 	path, err := exec.LookPath(name)
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "cairn-minio: %q is not a program in this image, and not a supported command of minio or mc (docs/guides/minio-image.md)\n", name)
+		fmt.Fprintf(os.Stderr, "cairn-minio: %q is not a program in this image, and not a supported command of minio or mc "+
+			"(docs/guides/minio-image.md)\n", name)
 		return 127
 	}
 	err = syscall.Exec(path, append([]string{name}, args...), os.Environ())

@@ -159,7 +159,8 @@ func (s *Service) openRing(row *ringRow) (key seal.Key, by, own int, err error) 
 		}
 	}
 	return key, 0, own, refusal(KeyUnavailable, errs.New(errs.Corrupt, "kms", ringRowKey,
-		"no seal key that this node has opens the keys of the store: give it the seal key they were sealed with (docs/failures/lost-system-disk.md), or bring them back with 'cairn keys import keys.json --passphrase @passphrase.txt'"),
+		"no seal key that this node has opens the keys of the store: give it the seal key they were sealed with "+
+			"(docs/failures/lost-system-disk.md), or bring them back with 'cairn keys import keys.json --passphrase @passphrase.txt'"),
 		"The keys of the store can't be opened")
 }
 

@@ -16,7 +16,8 @@ func Options() []kong.Option {
 		kong.ExplicitGroups([]kong.Group{
 			{Key: "start", Title: "Files and addresses:"},
 			{Key: "drives", Title: "Drives and zones:", Description: "A zone is a group of drives that can fail together: a room, a rack, a power line. With three or more zones and the default protection, all classes except ONEZONE_IA survive the loss of any one."},
-			{Key: "cluster", Title: "Cluster:", Description: "Several nodes form one store. --node and --zone identify this node; docs/start/cluster.md shows how to create a cluster or join one."},
+			{Key: "cluster", Title: "Cluster:", Description: "Several nodes form one store. --node and --zone identify this node; " +
+				"docs/start/cluster.md shows how to create a cluster or join one."},
 			{Key: "s3", Title: "S3:"},
 			{Key: "safety", Title: "Safety:"},
 			{Key: "limits", Title: "Limits:", Description: "Examples of sizes: 512M, 10GiB, 1.5T. Examples of durations: 90s, 12h, 7d, 1w."},

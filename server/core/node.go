@@ -207,11 +207,13 @@ func (n *node) loadIdentity() error {
 	b, err := n.c.keysInUse.ReadIdentity(n.c.env.FS, n.c.cfg.DataDir)
 	if err != nil {
 		return errs.Newf(errs.InvalidArgument, "start", n.path(escrow.IdentityFile),
-			"this node's certificate can't be read (%v): restore the file with 'cairn restore keys' (docs/failures/lost-system-disk.md), or, if the cluster runs without TLS, set --cluster-plaintext", err)
+			"this node's certificate can't be read (%v): restore the file with 'cairn restore keys' (docs/failures/lost-system-disk.md), "+
+				"or, if the cluster runs without TLS, set --cluster-plaintext", err)
 	}
 	id, err := pki.Decode(b)
 	if err != nil {
-		return errs.Newf(errs.InvalidArgument, "start", n.path(escrow.IdentityFile), "this node's certificate is damaged (%v). Move the file away, and restore it with 'cairn restore keys' (docs/failures/lost-system-disk.md)", err)
+		return errs.Newf(errs.InvalidArgument, "start", n.path(escrow.IdentityFile), "this node's certificate is damaged (%v). Move the "+
+			"file away, and restore it with 'cairn restore keys' (docs/failures/lost-system-disk.md)", err)
 	}
 	if id.StoreID != n.storeID || id.Node != n.self {
 		return errs.Newf(errs.InvalidArgument, "start", n.path(escrow.IdentityFile), "the certificate belongs to node %s of store %s; this is node %s of store %s: restore the right file", id.Node, id.StoreID, n.self, n.storeID)
@@ -427,7 +429,9 @@ func (n *node) resumeAuthority() (resumed bool, err error) {
 		sealed, err = escrow.ReadKeyFile(fs, n.path(sealedName))
 	}
 	if err != nil {
-		return false, errs.Newf(errs.InvalidArgument, "start", path, "a new cluster would overwrite this file, which may contain the key of another one (%v). If the node belongs to a cluster, mount its drives and run 'cairn restore keys' (docs/failures/lost-system-disk.md). Otherwise, move the file away", err)
+		return false, errs.Newf(errs.InvalidArgument, "start", path, "a new cluster would overwrite this file, which may contain the "+
+			"key of another one (%v). If the node belongs to a cluster, mount its drives and run 'cairn restore keys' "+
+			"(docs/failures/lost-system-disk.md). Otherwise, move the file away", err)
 	}
 	ca, err := pki.Unseal(sealed, id.Seal)
 	if err != nil || n.storeID != "" && id.StoreID != n.storeID {

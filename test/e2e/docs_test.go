@@ -102,7 +102,8 @@ func TestDocsResizingCommandsWork(t *testing.T) {
 		}
 		return ""
 	})
-	runDocsCommands(t, a.process, nil, replaced(t, documented(t, "start/failed-drive.md", "sh", "replace b1:/mnt/disk1 --plan"), "b1:/mnt/disk1", "c1:"+drive))
+	runDocsCommands(t, a.process, nil, replaced(t, documented(t, "start/failed-drive.md", "sh", "replace b1:/mnt/disk1 --plan"),
+		"b1:/mnt/disk1", "c1:"+drive))
 	f.until("the drive is replaced", changeMax, f.unfinished)
 
 	authority := func(s *status.Status) (until time.Time) {

@@ -244,7 +244,8 @@ func testMountRecipe(t *testing.T, s recipeShell) {
 
 func testCacheRecipe(t *testing.T, s recipeShell) {
 	addr, dir, publisher := freePorts(t, 1)[0], t.TempDir(), s.client(t, "publisher")
-	site := replaced(t, documented(t, "guides/websites.md", "nginx", "proxy_cache"), "listen 80", "listen "+addr, "127.0.0.1:9000", s.server.host, "/var/cache", dir)
+	site := replaced(t, documented(t, "guides/websites.md", "nginx", "proxy_cache"), "listen 80", "listen "+addr, "127.0.0.1:9000",
+		s.server.host, "/var/cache", dir)
 	s.serve(t, strings.Join(nginxCommand(t, dir, site), " "))
 	waitPort(t, addr)
 	curl := "curl -fsS -w ' %header{x-cache}' http://" + addr
@@ -310,7 +311,8 @@ func testCertificateRecipe(t *testing.T, s recipeShell) {
 	functions, p := startPebble(t, s), s.server
 	s.run(t, functions+replaced(t, told(t, "recipe certificate"), "/usr/local/sbin", s.dir, "/etc/cairn", s.dir, "--group=cairn", "--group="+strconv.Itoa(os.Getgid())))
 	s.wantOutput(t, "stat -c %a s3.key", "640")
-	s.writeFile(t, "cairn.yaml", []byte(replaced(t, documented(t, "guides/tls-and-proxies.md", "yaml", "tls-cert"), ":443", p.host, "/etc/cairn", s.dir)))
+	s.writeFile(t, "cairn.yaml", []byte(replaced(t, documented(t, "guides/tls-and-proxies.md", "yaml", "tls-cert"), ":443", p.host,
+		"/etc/cairn", s.dir)))
 	p.args = []string{"--config", filepath.Join(s.dir, "cairn.yaml")}
 	p.start()
 

@@ -312,7 +312,8 @@ func rollUpgrade(t *testing.T, from release, perZone int) {
 			for n := range some {
 				up[i+n].Store(true)
 			}
-			c.all[(i+step)%len(c.all)].waitWhole(10 * time.Minute) // as docs/start/upgrade.md has it; the released binary repairs when clients leave it time
+			// as docs/start/upgrade.md has it; the released binary repairs when clients leave it time
+			c.all[(i+step)%len(c.all)].waitWhole(10 * time.Minute)
 			if i == 0 && when == firstUpgrade && from.format < uint32(topology.FormatNewest) {
 				if code, _, why := some[0].cairn("finalize"); code != 1 || !strings.Contains(why, "only format") {
 					t.Errorf("finalize with one upgraded node: got exit code %d and %q, want a refusal because of the older nodes", code, why)

@@ -19,7 +19,8 @@ func excerptSources() []source {
 	)
 	all := []source{
 		{page: "docs/reference/admin-api.md", with: "curl ", reason: input},
-		{page: "docs/internals/architecture.md", with: "cairn-minio/", reason: "it is a picture, which TestPictureShowsTheFolders compares with the tree"},
+		{page: "docs/internals/architecture.md", with: "cairn-minio/",
+			reason: "it is a picture, which TestPictureShowsTheFolders compares with the tree"},
 		{page: "docs/guides/grow-and-shrink.md", with: "--peers ", reason: input},
 		{page: "docs/guides/two-machines.md", with: "label=meta", reason: input},
 		{page: "docs/guides/two-machines.md", with: "cairn recover --lost b1", reason: input},

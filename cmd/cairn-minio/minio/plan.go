@@ -36,7 +36,8 @@ type plan struct {
 // newPlan only reads. root is the directory in which the image's fixed paths are.
 func newPlan(line cmdline.Line, environ []string, root string) (*plan, error) {
 	if len(line.Words) > 0 && line.Words[0] != "server" {
-		return nil, fmt.Errorf("minio %s is not supported: this image runs cairn, and its only command is minio server DIR (docs/guides/minio-image.md)", line.Words[0])
+		return nil, fmt.Errorf("minio %s is not supported: this image runs cairn, and its only command is minio server DIR "+
+			"(docs/guides/minio-image.md)", line.Words[0])
 	}
 	vars, err := newVariables(environ, root)
 	if err != nil {

@@ -113,7 +113,8 @@ func (t *eventTailCmd) Run(ctx context.Context, d Deps) error {
 		switch {
 		case err == nil, ctx.Err() != nil:
 			if !q.Follow && !shown {
-				fmt.Fprintln(d.Stderr, "no events found: cairn stores only events that match the bucket's notification configuration (docs/start/events.md)")
+				fmt.Fprintln(d.Stderr,
+					"no events found: cairn stores only events that match the bucket's notification configuration (docs/start/events.md)")
 			}
 			return nil
 		case !q.Follow || failed >= tailRetries || !begun && failed == 0 || !cut(err):

@@ -213,7 +213,9 @@ type mirrorCmd struct {
 
 // Help is shown under the usage line.
 func (mirrorCmd) Help() string {
-	return `Makes this store the primary of a site. Its users, permissions, buckets and bucket settings then replicate to that site, which rejects changes to them. Each store must have the other registered with its root credentials ('cairn site add'). See docs/guides/standby.md.`
+	return `Makes this store the primary of a site. Its users, permissions, buckets and bucket settings then replicate to that site, ` +
+		`which rejects changes to them. Each store must have the other registered with its root credentials ('cairn site add'). See ` +
+		`docs/guides/standby.md.`
 }
 
 func (m *mirrorCmd) request() status.Failover {

@@ -66,7 +66,8 @@ func explainMinIOServer(args []string) error {
 	}
 	switch {
 	case slices.ContainsFunc(dirs, func(dir string) bool { return strings.Contains(dir, "://") }):
-		advice = append(advice, errors.New("each node lists only its own drives, with --drive, and joins the cluster with a token: see docs/start/cluster.md"))
+		advice = append(advice, errors.New("each node lists only its own drives, with --drive, and joins the cluster with a token: see "+
+			"docs/start/cluster.md"))
 	case len(dirs) > 1 || len(dirs) == 1 && isMinIORange(dirs[0]):
 		advice = append(advice, driveAdvice(dirs...))
 	case len(dirs) == 1:

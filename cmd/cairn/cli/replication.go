@@ -40,7 +40,9 @@ type replicationAddCmd struct {
 
 // Help is shown under the usage line.
 func (replicationAddCmd) Help() string {
-	return `Tests the destination, and lists its keys that would change. Then it adds one rule for existing and new objects, delete markers, and changes of replicas. The bucket's other rules stay. For prefixes, tags or storage classes, use 'aws s3api put-bucket-replication' (docs/guides/replication.md).
+	return `Tests the destination, and lists its keys that would change. Then it adds one rule for existing and new objects, delete ` +
+		`markers, and changes of replicas. The bucket's other rules stay. For prefixes, tags or storage classes, use ` +
+		`'aws s3api put-bucket-replication' (docs/guides/replication.md).
 
 Objects with SSE-KMS need --kms-key, and those with SSE-C cannot be replicated. A site of kind s3 gets only the latest state of each key, with its own version IDs and dates.`
 }

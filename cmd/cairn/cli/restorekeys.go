@@ -30,7 +30,8 @@ type restoreKeysCmd struct {
 func (restoreKeysCmd) Help() string {
 	return "Restores the secret files that are missing or damaged in a data directory " +
 		"(identities.key, metadata.key, credentials.json; in a cluster node.json and node.pem). " +
-		`Every drive has a sealed copy of them, which opens with a majority of the store's drives, or with fewer (docs/guides/encryption-keys.md). ` +
+		`Every drive has a sealed copy of them, which opens with a majority of the store's drives, or with fewer ` +
+		`(docs/guides/encryption-keys.md). ` +
 		`Intact files stay as they are.
 
 A single-node store does this at each start. Use this command if all nodes of a cluster have lost their data directories, or one node did: copy the small file keys.share from the other nodes' drives, give this command the server's own flags or configuration file, then start the server. Repeat this on each node. The copied files together are as secret as the keys: delete them afterwards.

@@ -122,7 +122,8 @@ func (u *KeysInUse) repair(fs vfsx.FS, dataDir, name string, copied []byte) (rep
 	switch got, err := readSecretFile(fs, path, vfsx.Uncached{}); {
 	case errors.Is(err, iofs.ErrNotExist):
 	case err != nil:
-		return false, fmt.Errorf("%s is unusable, so the next start can fail (%w). See 'A key file is damaged' in docs/failures/damaged-data.md", path, err)
+		return false, fmt.Errorf("%s is unusable, so the next start can fail (%w). See "+
+			"'A key file is damaged' in docs/failures/damaged-data.md", path, err)
 	case inUse && !bytes.Equal(got, want):
 		return false, fmt.Errorf("%s contains another key than the one in use. If you have replaced it on purpose, restart the server. "+
 			"Otherwise, move the file away, and verify again, which writes a new one", path)

@@ -247,7 +247,8 @@ func RestoreAtStart(fs vfsx.FS, cfg *config.Config, log *slog.Logger) error {
 	}
 	if err == nil && out.Outdated {
 		return errs.Newf(errs.InvalidArgument, "start", filepath.Join(cfg.DataDir, IdentityFile),
-			"the file is from before the cluster CA was replaced, so it opens none of the store's keys. The drives have the current one. Run 'cairn restore keys' with the files keys.share of other nodes' drives (docs/failures/lost-system-disk.md)")
+			"the file is from before the cluster CA was replaced, so it opens none of the store's keys. The drives have the current one. "+
+				"Run 'cairn restore keys' with the files keys.share of other nodes' drives (docs/failures/lost-system-disk.md)")
 	}
 	return err
 }

@@ -128,7 +128,8 @@ func (f *shareFile) encode() ([]byte, error) {
 		return nil, err
 	}
 	sum := sha256.Sum256(body)
-	b, err := json.Marshal(&shareEnvelope{sharesFormat, "a share of the key to the copies of the data directory's keys: see docs/guides/encryption-keys.md", hex.EncodeToString(sum[:]), body})
+	b, err := json.Marshal(&shareEnvelope{sharesFormat, "a share of the key to the copies of the data directory's keys: see " +
+		"docs/guides/encryption-keys.md", hex.EncodeToString(sum[:]), body})
 	return append(b, '\n'), err
 }
 

@@ -26,7 +26,8 @@ func signatures() []signature {
 func Reject(dir string) error {
 	if product, mark := find(dir); product != "" {
 		return fmt.Errorf("directory %s contains data of %s (%s), which cairn cannot read. Nothing was changed. "+
-			"Start cairn with an empty directory, keep %[2]s running on this one, and migrate it over S3: see 'cairn import --help' and docs/guides/migration.md", dir, product, mark)
+			"Start cairn with an empty directory, keep %[2]s running on this one, and migrate it over S3: see "+
+			"'cairn import --help' and docs/guides/migration.md", dir, product, mark)
 	}
 	return nil
 }

@@ -26,7 +26,8 @@ func (b *bucketImport) settings() []setting {
 		{kind: "CORS", query: "cors", root: "CORSConfiguration", grantsAccess: true},
 		{kind: "website", query: "website", root: "WebsiteConfiguration", grantsAccess: true},
 		{kind: "notifications", query: "notification", root: "NotificationConfiguration", convert: b.convertNotifications},
-		{kind: "replication", query: "replication", root: "ReplicationConfiguration", convert: leftOut("set it up again after the import: see docs/guides/replication.md")},
+		{kind: "replication", query: "replication", root: "ReplicationConfiguration",
+			convert: leftOut("set it up again after the import: see docs/guides/replication.md")},
 		{kind: "access logging", query: "logging", root: "BucketLoggingStatus", convert: leftOut("enable it again with 'aws s3api put-bucket-logging'")},
 	}
 }

@@ -76,9 +76,10 @@ func newStatusCollector(look func(context.Context) (status.Status, error)) *stat
 		leftover:        d("leftover_bytes", "Bytes of moved data that their previous drives have not reclaimed yet."),
 		reencodeObjects: d("lift_objects", "Objects, or parts of them, that are in the layout of an earlier set of drives and have not been rewritten yet."),
 		reencodeBytes:   d("lift_bytes", "Bytes of them."),
-		condition:       d("condition", "1 for each thing that is wrong now, as docs/reference/alarms.md lists them; 0 without a subject if there is none of the kind.", "condition", "subject"),
-		damage:          newDamageDescs(d),
-		protection:      newProtectionDescs(d),
+		condition: d("condition", "1 for each thing that is wrong now, as docs/reference/alarms.md lists them; 0 without a "+
+			"subject if there is none of the kind.", "condition", "subject"),
+		damage:     newDamageDescs(d),
+		protection: newProtectionDescs(d),
 
 		certificates: newCertificateDesc(d),
 		lifecycle:    newLifecycleDescs(d),

@@ -188,7 +188,8 @@ func (v *verifier) checkBucket(ctx context.Context, s bucketMismatch) (*status.P
 	case pending, want == nil && have == nil:
 		return nil, nil
 	case want == nil:
-		p.Detail = "the system group has lost the bucket's row, so that no client finds the bucket; its objects are still there. Restore the metadata from a backup (docs/failures/recovery.md)"
+		p.Detail = "the system group has lost the bucket's row, so that no client finds the bucket; its objects are still there. " +
+			"Restore the metadata from a backup (docs/failures/recovery.md)"
 	case have == nil:
 		p.Detail = fmt.Sprintf("the range of its keys from %q on has lost the bucket's row: clients get NoSuchBucket", string(s.from))
 	case rulesOf(have) != rulesIn(want):

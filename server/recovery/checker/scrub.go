@@ -184,7 +184,9 @@ func (n *Node) DamagedMetadata() (problems []status.Problem) {
 	for _, d := range slices.Concat(earlier, n.Groups.Damaged()) {
 		detail := fmt.Sprintf("on node %s, %v", n.Self, d.Err)
 		if d.InStore() {
-			detail = fmt.Sprintf("node %s has a damaged file (%v). If enough other replicas are intact, cairn starts to replace it within five minutes. Otherwise, the next start can fail: stop the clients, run 'cairn backup metadata --output DIRECTORY', and see \"Data is damaged\" in docs/failures/damaged-data.md", n.Self, d.Err)
+			detail = fmt.Sprintf("node %s has a damaged file (%v). If enough other replicas are intact, cairn starts to replace it within "+
+				"five minutes. Otherwise, the next start can fail: stop the clients, run 'cairn backup metadata --output DIRECTORY', and see "+
+				"\"Data is damaged\" in docs/failures/damaged-data.md", n.Self, d.Err)
 		}
 		kind := verify.KindFile
 		if d.InTable {

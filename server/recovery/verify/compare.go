@@ -357,7 +357,9 @@ func (r *run) reportLostRow(c *chunk) {
 		if !first {
 			continue
 		}
-		r.problem(r.about(KindRowLost, o.Bucket, o.Key, "", "no replica has its row, but its data is still on the drives: copy it with 'cairn salvage get --output DIRECTORY DRIVE...' (docs/failures/lost-data.md). A write that was interrupted at its very end looks the same"))
+		r.problem(r.about(KindRowLost, o.Bucket, o.Key, "", "no replica has its row, but its data is still on the drives: copy it with "+
+			"'cairn salvage get --output DIRECTORY DRIVE...' (docs/failures/lost-data.md). A write that was interrupted at its very end "+
+			"looks the same"))
 	}
 }
 

@@ -236,7 +236,8 @@ func (s *Service) keyGaps(ctx context.Context, role *roleRow, buckets []*metapb.
 		}
 		if why != "" {
 			gaps = append(gaps, status.ReplicationGap{Bucket: b.Name, Site: role.Site, Text: fmt.Sprintf(
-				keyProblemPrefix+"%s of bucket %s cannot be used at site %s (%s), so writes would fail there: enable it there (docs/guides/encryption-keys.md)",
+				keyProblemPrefix+"%s of bucket %s cannot be used at site %s (%s), so writes would fail there: enable it there "+
+					"(docs/guides/encryption-keys.md)",
 				key, b.Name, role.Site, why)})
 		}
 	}

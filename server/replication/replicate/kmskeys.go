@@ -45,7 +45,8 @@ func (v *verifier) testKeys(ctx context.Context, page *Page) error {
 		}
 		if why != "" {
 			v.report.Gaps = append(v.report.Gaps, fmt.Sprintf(
-				"KMS key %s cannot be used at site %s (%s), so objects such as %q cannot be read there: cancel its deletion and enable it there (docs/guides/encryption-keys.md)",
+				"KMS key %s cannot be used at site %s (%s), so objects such as %q cannot be read there: cancel its deletion and enable it "+
+					"there (docs/guides/encryption-keys.md)",
 				keys.there, v.report.Site, why, v.src.Name+"/"+string(r.Key)))
 		}
 	}

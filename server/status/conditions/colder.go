@@ -12,8 +12,9 @@ func ofColderClasses() []Row {
 		Name: "class-weaker", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "colder classes lack the space or the drives to survive as many failed drives as STANDARD, usually after an upgrade",
 		Title: "Colder classes survive less than STANDARD",
-		Do:    "Add drives or delete objects: 'cairn status' shows what is missing. To accept less protection, give these classes a level of their own (docs/guides/storage-classes.md)",
-		find:  classesWeaker,
+		Do: "Add drives or delete objects: 'cairn status' shows what is missing. To accept less protection, give these classes a " +
+			"level of their own (docs/guides/storage-classes.md)",
+		find: classesWeaker,
 	}, {
 		Name: "cold-drives", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "the drives with the label `cold` are full, or too few for the protection of archives",

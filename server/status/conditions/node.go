@@ -179,7 +179,8 @@ func KeyServiceFails(s KeyService, now time.Time) status.Trouble {
 	t := status.Trouble{Name: "key-service", Subject: s.Name}
 	switch {
 	case s.Refuses:
-		t.Text = fmt.Sprintf("It rejects cairn's requests: %s. Correct its policies, or give cairn a new token (docs/guides/encryption-keys.md). %s", s.Why, lost)
+		t.Text = fmt.Sprintf("It rejects cairn's requests: %s. Correct its policies, or give cairn a new token "+
+			"(docs/guides/encryption-keys.md). %s", s.Why, lost)
 	case s.Unreachable:
 		t.Text = fmt.Sprintf("It is unreachable: %s. Check the service and the network. %s", s.Why, lost)
 	case !s.TokenExpires.IsZero() && s.TokenExpires.Sub(now) < tokenSoon:

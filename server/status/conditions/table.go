@@ -79,8 +79,9 @@ func ofData() []Row {
 		Name: "class-short", Severity: status.Notice,
 		When:  "a cluster does not survive the loss of every machine, usually because it has no protection level since an upgrade",
 		Title: "Some machines of the cluster must not fail",
-		Do:    "If one of them stops, objects may be unavailable until it is back. 'cairn protect' shows which levels would change that (docs/guides/two-machines.md)",
-		find:  classesShort,
+		Do: "If one of them stops, objects may be unavailable until it is back. 'cairn protect' shows which levels would change that " +
+			"(docs/guides/two-machines.md)",
+		find: classesShort,
 	}, {
 		Name: "level-unmet", Severity: status.Warning, After: time.Minute,
 		When:  "drives or nodes were removed, and the others cannot give the level that was chosen with `cairn protect`",
@@ -200,8 +201,9 @@ func ofNodes() []Row {
 		Name: "second-cluster", Severity: status.Critical,
 		When:  "two clusters with the same node name meet, usually because an emptied first node has kept `--cluster-init`",
 		Title: "Two clusters have a node %s",
-		Do:    "Clients may reach two stores. Stop the node that was emptied or rolled back, and see \"A second cluster\" in docs/failures/network.md",
-		find:  reported("second-cluster"),
+		Do: "Clients may reach two stores. Stop the node that was emptied or rolled back, and see " +
+			"\"A second cluster\" in docs/failures/network.md",
+		find: reported("second-cluster"),
 	}, {
 		Name: "node-excluded", Severity: status.Warning, After: time.Minute,
 		When:  "a node runs, but counts as down because its links to other nodes fail",
@@ -421,8 +423,9 @@ func ofHistories() []Row {
 		Name: "metadata-set-aside", Severity: status.Warning,
 		When:  "a drive has returned after a recovery, restore or rollback, or its metadata differed from the other copies",
 		Title: "The metadata in %s may have changes that the store lacks",
-		Do:    "Check whether clients miss any writes: see \"Metadata that was set aside\" in docs/failures/recovery.md. Then run 'cairn aside delete %s'",
-		find:  metadataSetAside,
+		Do: "Check whether clients miss any writes: see \"Metadata that was set aside\" in docs/failures/recovery.md. Then run " +
+			"'cairn aside delete %s'",
+		find: metadataSetAside,
 	}, {
 		Name: "node-cloned", Severity: status.Warning,
 		When:  "a copy of a running node was started within the last hour",

@@ -26,7 +26,8 @@ func TestDocsServerCommandsWork(t *testing.T) {
 		m := boot(t, image, "--network", network, "--hostname", host, "--network-alias", host)
 		run(t, "docker", "cp", filepath.Join(release, "cairn-0.1.0-linux-amd64.tar.gz"), m.id+":/srv/")
 		m.sh("mkdir /mnt/disk1 /mnt/disk2")
-		m.runDocsBlock("guides/other-installations.md", "archive", "VERSION", "0.1.0", "./cairn server ", untilReady("./cairn", "./cairn server")+stopServer+" ")
+		m.runDocsBlock("guides/other-installations.md", "archive", "VERSION", "0.1.0", "./cairn server ", untilReady("./cairn",
+			"./cairn server")+stopServer+" ")
 		m.sh("cairn version; test -e /usr/local/share/man/man1/cairn.1 || test -e /usr/local/share/man/man1/cairn.1.gz")
 		return m
 	}
@@ -43,7 +44,8 @@ func TestDocsServerCommandsWork(t *testing.T) {
 				m.sh("cd $(mktemp -d)\n" + applyExample(t) + untilReady("cairn", line) + stopServer)
 			}
 		}
-		m.sh("cd $(mktemp -d)\n" + untilReady("cairn", strings.Replace(inline(t, "internals/testing.md", "cairn dev --simulate"), "FILE", "rules.json", 1)) + stopServer)
+		m.sh("cd $(mktemp -d)\n" + untilReady("cairn", strings.Replace(inline(t, "internals/testing.md", "cairn dev --simulate"), "FILE",
+			"rules.json", 1)) + stopServer)
 	})
 	if len(joining) == 0 || len(joining)%3 != 0 {
 		t.Fatalf("each cluster needs a first node, a token and a second node: %q", joining)
@@ -54,7 +56,8 @@ func TestDocsServerCommandsWork(t *testing.T) {
 	t.Run("grow", func(t *testing.T) {
 		first := "cairn server --node a1 --zone a --drive path=/mnt/disk1"
 		c := unpacked(t, "c1")
-		twoNodes(t, unpacked(t, "a1"), c, []string{first, documented(t, "start/cluster.md", "grow"), inline(t, "start/cluster.md", "cairn server --node")})
+		twoNodes(t, unpacked(t, "a1"), c, []string{first, documented(t, "start/cluster.md", "grow"), inline(t, "start/cluster.md",
+			"cairn server --node")})
 	})
 	t.Run("image", func(t *testing.T) { runDocsImageCommands(t, release) })
 	t.Run("sentences", func(t *testing.T) { sentences(t, unpacked(t, "own"), release, next) })
@@ -64,7 +67,8 @@ func TestDocsServerCommandsWork(t *testing.T) {
 // applyExample returns a script that saves the file with which apply.md begins, and sets its variable.
 func applyExample(t *testing.T) string {
 	t.Helper()
-	m := regexp.MustCompile("(?s)```yaml\n(.*?)```\\s*```sh\n(export .*?\n)").FindStringSubmatch(read(t, testkit.RepoPath("docs/guides/apply.md")))
+	m := regexp.MustCompile("(?s)```yaml\n(.*?)```\\s*```sh\n(export .*?\n)").FindStringSubmatch(read(t,
+		testkit.RepoPath("docs/guides/apply.md")))
 	if m == nil {
 		t.Fatal("want docs/guides/apply.md to show a file, and then the export of its variable")
 	}
@@ -188,12 +192,14 @@ func twoNodes(t *testing.T, a, b *machine, lines []string) {
 func runDocsImageCommands(t *testing.T, release string) {
 	free, id := ports.Reserve(t), fmt.Sprintf("cairn-told-%d", os.Getpid())
 	before, _ := command(t.Context(), "", nil, "docker", "image", "inspect", "--format", "{{.Id}}", "cairn:latest")
-	script := strings.NewReplacer("VERSION", "0.1.0", "--name cairn", "--name "+id, "-v cairn:", "-v "+id+":", "exec cairn", "exec "+id, "127.0.0.1:9000", free).Replace(documented(t, "start/install.md", "image"))
+	script := strings.NewReplacer("VERSION", "0.1.0", "--name cairn", "--name "+id, "-v cairn:", "-v "+id+":", "exec cairn", "exec "+id,
+		"127.0.0.1:9000", free).Replace(documented(t, "start/install.md", "image"))
 	out, err := command(t.Context(), release, nil, "bash", "-euc", script)
 	if err != nil || !strings.Contains(out, "works") {
 		t.Errorf("want the output to say that the store works, got %s (%v)", out, err)
 	}
-	for _, line := range []string{inline(t, "reference/configuration.md", "docker exec"), inline(t, "start/install.md", "docker rm"), inline(t, "start/install.md", "docker volume rm")} {
+	for _, line := range []string{inline(t, "reference/configuration.md", "docker exec"), inline(t, "start/install.md", "docker rm"),
+		inline(t, "start/install.md", "docker volume rm")} {
 		run(t, strings.Fields(strings.NewReplacer("NAME", id, " cairn", " "+id).Replace(line))...)
 	}
 	for _, m := range regexp.MustCompile(`Loaded image: (\S+)`).FindAllStringSubmatch(out, -1) {

@@ -136,7 +136,8 @@ func manual(t *testing.T, image, dir string) {
 		}
 	}
 	// The last command works when the drives have been searched.
-	m.runDocsBlock("failures/lost-data.md", "salvage", "cairn salvage release", "for i in $(seq 120); do if cairn salvage release; then exit; fi; sleep 1; done; exit 1")
+	m.runDocsBlock("failures/lost-data.md", "salvage", "cairn salvage release",
+		"for i in $(seq 120); do if cairn salvage release; then exit; fi; sleep 1; done; exit 1")
 	if sum := fmt.Sprintf("%x", sha256.Sum256(body)); !strings.Contains(m.sh("find /tmp/found -type f -exec sha256sum {} +"), sum) {
 		t.Errorf("the object that was written after the backup was not salvaged:\n%s", m.sh("ls -lR /tmp/found"))
 	}

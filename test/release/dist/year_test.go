@@ -566,7 +566,9 @@ func (y *years) events(first, next string) []event {
 				}
 				y.shares(b)
 				service(b, "stop")
-				b.runDocsBlock("failures/lost-system-disk.md", "shares", "scp b1:/mnt/disk1/keys.share /tmp/shares/b1-disk1-keys.share", "cp /srv/shares/* /tmp/shares") // the owners and modes that scp leaves
+				// the owners and modes that scp leaves
+				b.runDocsBlock("failures/lost-system-disk.md", "shares", "scp b1:/mnt/disk1/keys.share /tmp/shares/b1-disk1-keys.share",
+					"cp /srv/shares/* /tmp/shares")
 				b.sh("rm -r /srv/shares; systemctl start cairn")
 			},
 		},
