@@ -92,8 +92,8 @@ func Replication(w io.Writer, all []status.Replication) {
 		}
 	}
 	if slices.ContainsFunc(all, func(r status.Replication) bool { return r.Homeless }) {
-		fmt.Fprintln(w, "\nIf clients write to a bucket on two sites, If-None-Match can succeed on both. A home site prevents that "+
-			"(docs/guides/replication.md).")
+		fmt.Fprintln(w, "\nIf clients write to a bucket on two sites, If-None-Match can succeed on both.",
+			"A home site prevents that (docs/guides/standby.md).")
 	}
 }
 
