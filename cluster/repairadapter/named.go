@@ -141,7 +141,9 @@ func (n *named) add(
 			for i := range segs {
 				owner := storage.Owner{Bucket: b, Key: key, Write: segs[i].Write}
 				for _, ref := range segs[i].Chunks {
-					chunks = append(chunks, repair.NamedChunk{Owner: owner, Ref: ref, Class: class, Version: version})
+					if !ref.IsOffsite() {
+						chunks = append(chunks, repair.NamedChunk{Owner: owner, Ref: ref, Class: class, Version: version})
+					}
 				}
 				off += segs[i].Length
 			}

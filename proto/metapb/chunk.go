@@ -55,7 +55,32 @@ func (x *ChunkRef) ObjectBytes() uint64 {
 // AsStored returns a reference to the raw stored bytes. A caller that reads or copies them this way needs neither a
 // key nor a decoder.
 func (x *ChunkRef) AsStored() *ChunkRef {
-	return &ChunkRef{Id: x.Id, Pg: x.Pg, Epoch: x.Epoch, K: x.K, M: x.M, StripeBytes: x.StripeBytes, Length: x.Length, Missing: x.Missing}
+	return &ChunkRef{
+		Id: x.Id, Pg: x.Pg, Epoch: x.Epoch, K: x.K, M: x.M, StripeBytes: x.StripeBytes, Length: x.Length, Missing: x.Missing,
+		Repository: x.Repository, Extents: x.Extents,
+	}
+}
+
+// IsOffsite reports whether the chunk is in a repository instead of on drives.
+func (x *ChunkRef) IsOffsite() bool { return x.GetRepository() != 0 }
+
+// UncompressedBytes returns the length that footprints count. It must never change.
+func (x *ChunkRef) UncompressedBytes() uint64 { return max(x.GetLength(), x.GetRawLength()) }
+
+// Refs returns the chunks of the data, wherever they are. Work on drives uses Chunks instead.
+func (x *Data) Refs() []*ChunkRef {
+	if offsite := x.GetOffsite(); len(offsite) > 0 {
+		return offsite
+	}
+	return x.GetChunks()
+}
+
+// Repository returns the repository that has the data, or 0.
+func (x *Data) Repository() uint64 {
+	if offsite := x.GetOffsite(); len(offsite) > 0 {
+		return offsite[0].GetRepository()
+	}
+	return 0
 }
 
 // Means gives a reference to stored bytes the meaning that they have in another one.
@@ -111,7 +136,7 @@ func (x *Data) WellSealed() bool {
 	if s != nil && (len(s.Key) == 0 || len(s.Key) > sealBytesMax || len(s.By) > sealerIDMax || len(x.Inline) > 0 && len(x.Inline) <= TagBytes) {
 		return false
 	}
-	for _, c := range x.GetChunks() {
+	for _, c := range x.Refs() {
 		if !c.WellSealed() || c.Encrypted() != (s != nil) {
 			return false
 		}

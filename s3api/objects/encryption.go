@@ -376,7 +376,7 @@ func (s *Store) Opened(ctx context.Context, h *Held) (*compress.Plane, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.plane(key, spare), crypt.Follow(h.Data.GetChunks())
+	return s.plane(key, spare), crypt.Follow(h.Data.Refs())
 }
 
 // DataKey returns the key that the row of encrypted data names. The key must be available without a client. NotFound:

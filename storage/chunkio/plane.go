@@ -146,6 +146,9 @@ type Config struct {
 	// Discard receives chunks that no command has named, or ever will. It must not block. nil: they become orphans.
 	Discard func(storage.Owner, []*metapb.ChunkRef)
 
+	// Offsite is Read for chunks in a repository. nil: there are none.
+	Offsite func(ctx context.Context, dst io.Writer, refs []*metapb.ChunkRef, off, n int64) error
+
 	// OnBadShard is called in a separate goroutine for shards that are corrupt, or missing without a known reason. It may
 	// block. While reportsMax calls are running, further shards are not reported: the next read or scrub finds them again.
 	OnBadShard func(BadShard)

@@ -29,6 +29,9 @@ func (p *Plane) Read(ctx context.Context, dst io.Writer, owner storage.Owner, re
 	if off < 0 || n < 0 || off > total-n {
 		return errs.Newf(errs.InvalidRange, "chunkio.read", string(owner.Key), "bytes %d to %d of %d", off, off+n, total)
 	}
+	if len(refs) > 0 && refs[0].IsOffsite() && p.cfg.Offsite != nil {
+		return p.cfg.Offsite(ctx, dst, refs, off, n)
+	}
 	ctx, cancel := context.WithCancel(ctx) // ends the remaining reads that are no longer needed
 	defer cancel()
 	r := &reader{plane: p, ctx: ctx, owner: owner, refs: refs, off: off, left: n, lane: laneOf(ctx, outbound), pieceMax: storage.StripeBytes, copying: copying(ctx)}

@@ -11,6 +11,9 @@ import (
 // CheckReadable returns the error of Read if a chunk lacks too many shards. For an intact chunk, it reads only one
 // block from each of k drives, so it leaves corrupt bytes elsewhere to the scrub.
 func (p *Plane) CheckReadable(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef) error {
+	if ref.IsOffsite() {
+		return p.Read(ctx, io.Discard, owner, []*metapb.ChunkRef{ref}, int64(ref.Length)-1, 1)
+	}
 	c, err := p.readChunk(ctx, ref)
 	if err == nil {
 		err = p.wake(ctx, c.group, outbound, canRead)

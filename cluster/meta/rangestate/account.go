@@ -89,6 +89,7 @@ func AddCounters(sum, c *metapb.CounterRow) {
 	sum.ShardBytes += c.GetShardBytes()
 	sum.SmallBytes += c.GetSmallBytes()
 	sum.LargeBytes += c.GetLargeBytes()
+	sum.OffsiteBytes += c.GetOffsiteBytes()
 	var carry uint64
 	sum.EarlyLo, carry = bits.Add64(sum.EarlyLo, c.GetEarlyLo(), 0)
 	sum.EarlyHi, _ = bits.Add64(sum.EarlyHi, c.GetEarlyHi(), carry)

@@ -41,6 +41,9 @@ func (m *Machine) rewriteData(cmd *metapb.RangeCommand, op *metapb.RewriteDataOp
 	if detail == "" {
 		detail = checkRewriteOp(op)
 	}
+	if detail == "" && len(op.Data.Offsite) > 0 && cmd.Version < uint32(topology.Format7) {
+		detail = "the command needs a later format"
+	}
 	if detail != "" {
 		return m.encode(refuse(errs.InvalidArgument, detail))
 	}
@@ -72,8 +75,8 @@ func (m *Machine) rewriteData(cmd *metapb.RangeCommand, op *metapb.RewriteDataOp
 	if detail := checkRewrite(h, op, found); detail != "" {
 		return m.encode(refuse(errs.InvalidArgument, detail))
 	}
-	for _, c := range op.Data.Chunks {
-		if !found && findChunk(h.data.Chunks, c.Id) < 0 && m.tooOld(c) {
+	for _, c := range op.Data.Refs() {
+		if !found && findChunk(h.data.Refs(), c.Id) < 0 && m.tooOld(c) {
 			return m.encode(tooOldResult())
 		}
 	}
@@ -126,13 +129,15 @@ func checkRewriteOp(op *metapb.RewriteDataOp) string {
 		return "a tier is changed without the class, by a configuration"
 	case op.Tier != nil && metapb.Tiering_Tier_name[int32(op.Tier.To)] == "":
 		return "unknown tier"
-	case op.Encryption != nil && (moves || op.VersionSeq == 0 || d.UploadSeq == 0 && d.Seal == nil && len(d.Chunks)+len(d.Inline) > 0):
+	case op.Encryption != nil && (moves || op.VersionSeq == 0 || d.UploadSeq == 0 && d.Seal == nil && len(d.Refs())+len(d.Inline) > 0):
 		return "a version is encrypted for itself, with its data"
 	case (moves || op.Encryption != nil) && d.UploadSeq != 0:
-		if len(d.Inline) > 0 || len(d.Chunks) > 0 || len(op.Release) > 0 {
+		if len(d.Inline) > 0 || len(d.Refs()) > 0 || len(op.Release) > 0 {
 			return "the parts of a multipart object are rewritten one by one"
 		}
 		return ""
+	case len(d.Offsite) > 0:
+		return checkOffsite(d)
 	}
 	sum := op.Data.InlineBytes()
 	for _, c := range op.Data.Chunks {
@@ -218,8 +223,11 @@ func checkRewrite(h *holder, op *metapb.RewriteDataOp, found bool) string {
 		return "chunks that stay have the key that they had"
 	}
 	sum := op.Data.InlineBytes()
-	for _, c := range op.Data.Chunks {
+	for _, c := range op.Data.Refs() {
 		sum += c.ObjectBytes()
+		if c.IsOffsite() && len(c.Extents) == 0 && findChunk(h.data.Offsite, c.Id) < 0 {
+			return "data does not move to a repository that lacks it"
+		}
 		old := findChunk(h.data.Chunks, c.Id)
 		if old < 0 {
 			continue
@@ -254,8 +262,10 @@ func (m *Machine) rewrite(op *metapb.RewriteDataOp, h *holder) error {
 			gone = append(gone, o)
 		}
 	}
-	old := h.data.Chunks
-	replace := func() { h.data.Inline, h.data.Chunks, h.data.Seal = op.Data.Inline, op.Data.Chunks, op.Data.Seal }
+	old := h.data.Refs()
+	replace := func() {
+		h.data.Inline, h.data.Chunks, h.data.Offsite, h.data.Seal = op.Data.Inline, op.Data.Chunks, op.Data.Offsite, op.Data.Seal
+	}
 	if h.object == nil {
 		replace()
 	} else if err := m.changeFootprint(op.Bucket, h.object, replace); err != nil {
@@ -297,7 +307,10 @@ func (m *Machine) rewrite(op *metapb.RewriteDataOp, h *holder) error {
 			return err
 		}
 	}
-	if err := m.garbage(op.Bucket, op.Key, pin, gone, h.class); err != nil {
+	released := &metapb.GarbageRow{
+		Bucket: op.Bucket, Key: op.Key, PinWrite: pin, Chunks: gone, StorageClass: h.class, Repository: op.Data.Repository(),
+	}
+	if err := m.putGarbage(released); err != nil {
 		return err
 	}
 	row := &metapb.RepairRow{VersionSeq: op.VersionSeq, UploadSeq: op.UploadSeq, Part: op.Part, WriteId: op.WriteId}

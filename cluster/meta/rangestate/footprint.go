@@ -23,13 +23,17 @@ func (m *Machine) initData(d *metapb.Data) {
 // addChunks adds chunks to a footprint, or subtracts them if sign is -1.
 func addChunks(f *metapb.Footprint, chunks []*metapb.ChunkRef, sign int64) {
 	for _, c := range chunks {
+		if c.IsOffsite() {
+			f.OffsiteBytes += sign * int64(c.UncompressedBytes())
+			continue
+		}
 		scheme, stripe, length := storage.Scheme{K: uint8(c.K), M: uint8(c.M)}, int64(c.StripeBytes), int64(c.Length)
 		if scheme.K == 0 || stripe == 0 {
 			continue // the row is damaged, which verification reports
 		}
 		perDrive := length/stripe*int64(scheme.ShardLen(int(stripe))) + int64(scheme.ShardLen(int(length%stripe)))
 		f.ShardBytes += sign * perDrive * int64(scheme.Shards())
-		if uncompressed := max(length, int64(c.RawLength)); uncompressed < smallChunkBytes {
+		if uncompressed := int64(c.UncompressedBytes()); uncompressed < smallChunkBytes {
 			f.SmallBytes += sign * uncompressed
 		} else {
 			f.LargeBytes += sign * uncompressed
@@ -45,12 +49,13 @@ func countFootprint(c *metapb.CounterRow, row *metapb.ObjectRow, sign int64) {
 	f := row.Data.PartsFootprint
 	if f == nil {
 		f = &metapb.Footprint{}
-		addChunks(f, row.Data.Chunks, 1)
+		addChunks(f, row.Data.Refs(), 1)
 	}
 	c.MeasuredBytes += sign * int64(row.Size)
 	c.ShardBytes += sign * f.ShardBytes
 	c.SmallBytes += sign * f.SmallBytes
 	c.LargeBytes += sign * f.LargeBytes
+	c.OffsiteBytes += sign * f.OffsiteBytes
 }
 
 // changeFootprint calls change, which may change a version's data but not its class, and updates the counters.
@@ -96,7 +101,7 @@ func (m *Machine) measureParts(bucket uint64, key []byte, row *metapb.ObjectRow)
 		}
 		var part metapb.PartRow
 		err := decode(raw, value, &part)
-		addChunks(sum, part.GetData().GetChunks(), 1)
+		addChunks(sum, part.GetData().Refs(), 1)
 		return true, err
 	})
 	if err != nil {
@@ -138,7 +143,7 @@ func (m *Machine) recountPart(op *metapb.RewriteDataOp, old []*metapb.ChunkRef, 
 	}
 	err = m.changeFootprint(op.Bucket, row, func() {
 		addChunks(sum, old, -1)
-		addChunks(sum, op.Data.Chunks, 1)
+		addChunks(sum, op.Data.Refs(), 1)
 	})
 	if err != nil {
 		return err

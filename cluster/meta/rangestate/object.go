@@ -19,9 +19,15 @@ func (m *Machine) garbage(bucket uint64, key, pin []byte, chunks []*metapb.Chunk
 	if len(chunks) == 0 {
 		return nil
 	}
-	row := &metapb.GarbageRow{
-		Format: 1, Bucket: bucket, Key: key, PinWrite: pin, Chunks: chunks, AtMs: m.now(), StorageClass: class,
+	return m.putGarbage(&metapb.GarbageRow{Bucket: bucket, Key: key, PinWrite: pin, Chunks: chunks, StorageClass: class})
+}
+
+// putGarbage completes and writes a garbage row, unless it has no chunks.
+func (m *Machine) putGarbage(row *metapb.GarbageRow) error {
+	if len(row.Chunks) == 0 {
+		return nil
 	}
+	row.Format, row.AtMs = 1, m.now()
 	m.key = appendGarbage(m.key[:0], m.group, m.nextSeq(), 0)
 	return m.put(m.key, row)
 }

@@ -99,8 +99,8 @@ func InRow(row *metapb.ObjectRow, off, n int64) (segs []Segment, ok bool, err er
 		return nil, false, nil
 	}
 	s := Segment{
-		Size: size, Inline: row.GetData().GetInline(), Chunks: row.GetData().GetChunks(), Seal: row.GetData().GetSeal(), Offset: off, Length: n,
-		Class: classOf(row),
+		Size: size, Inline: row.GetData().GetInline(), Chunks: row.GetData().Refs(), Seal: row.GetData().GetSeal(),
+		Offset: off, Length: n, Class: classOf(row),
 	}
 	copy(s.Write[:], row.WriteId)
 	return []Segment{s}, true, nil

@@ -18,7 +18,7 @@ type Segment struct {
 	Write  storage.WriteID      // owner of the chunks
 	Size   int64                // bytes of the part
 	Inline []byte               // the part's bytes, or
-	Chunks []*metapb.ChunkRef   // its chunks, in the order of their bytes
+	Chunks []*metapb.ChunkRef   // its chunks, in the order of their bytes; they may be off-site
 	Seal   *metapb.Seal         // the data key with which they are encrypted; nil: not encrypted
 	Offset int64                // of the first requested byte in the part
 	Length int64                // number of requested bytes; > 0
@@ -225,8 +225,8 @@ func (w *partWalk) add(number uint32, size uint64, off, n int64) error {
 		return corrupt(w.raw, errors.New("the part has another size than the manifest says"))
 	}
 	s := Segment{
-		Part: number, Size: int64(size), Inline: row.GetData().GetInline(), Chunks: row.GetData().GetChunks(), Seal: row.GetData().GetSeal(), Offset: off, Length: n,
-		Class: w.class,
+		Part: number, Size: int64(size), Inline: row.GetData().GetInline(), Chunks: row.GetData().Refs(), Seal: row.GetData().GetSeal(),
+		Offset: off, Length: n, Class: w.class,
 	}
 	copy(s.Write[:], row.WriteId)
 	w.out = append(w.out, s)

@@ -174,8 +174,8 @@ func (r *run) part(it *rangestate.Item, h [16]byte) error {
 // data checks the data in the row of a version or part.
 func (r *run) data(n *named, d *metapb.Data, size uint64, etag string) error {
 	sum := d.InlineBytes()
-	for _, ref := range d.GetChunks() {
-		if why := refWrong(ref); why != "" {
+	for _, ref := range d.Refs() {
+		if why := refWrong(ref); why != "" && !ref.IsOffsite() {
 			r.problem(r.about(KindRow, n.owner.Bucket, n.owner.Key, n.version, "it names a chunk that cannot be: %s", why))
 			return nil
 		}
@@ -192,7 +192,7 @@ func (r *run) data(n *named, d *metapb.Data, size uint64, etag string) error {
 		}
 		return nil
 	}
-	if !r.cfg.Deep {
+	if !r.cfg.Deep || d.Repository() != 0 {
 		return nil
 	}
 	return r.scratch.putContent(n, d, etag)

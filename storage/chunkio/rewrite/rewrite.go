@@ -65,7 +65,8 @@ type Job struct {
 	Owner storage.Owner
 	Class storage.StorageClass // the copy is stored in the placement groups of this class
 	Data  *metapb.Data         // as it was read
-	// Moves reports whether a chunk must be copied. The other chunks stay where they are.
+	// Moves reports whether a chunk must be copied. The other chunks stay where they are. Off-site data comes to
+	// the drives as a whole if any of its chunks moves.
 	Moves func(*metapb.ChunkRef) bool
 	// Op identifies the version or part, and contains any other changes. Do sets the generation, the data, and the kept
 	// and released chunks.
@@ -100,10 +101,16 @@ func (w *Rewriter) Do(ctx context.Context, j *Job) (copied int64, ok bool, err e
 	if j.Seal != nil {
 		op.Data.Seal, op.Data.Inline = j.Seal, j.Inline
 	}
+	moves := j.Moves
+	if offsite := j.Data.GetOffsite(); slices.ContainsFunc(offsite, moves) {
+		old, moves = offsite, func(*metapb.ChunkRef) bool { return true }
+	} else {
+		op.Data.Offsite = offsite
+	}
 	var at int64 // offset of old[i] in the object or part
 	for i := 0; i < len(old); {
 		n := i
-		for n < len(old) && j.Moves(old[n]) && (n == i || j.To != nil || together(old[n-1], old[n])) {
+		for n < len(old) && moves(old[n]) && (n == i || j.To != nil || together(old[n-1], old[n])) {
 			n++
 		}
 		if n == i {
@@ -115,7 +122,10 @@ func (w *Rewriter) Do(ctx context.Context, j *Job) (copied int64, ok bool, err e
 		since := w.Topology()
 		fresh, size, err := w.copy(ctx, j, old[i:n], at)
 		all = append(all, written{fresh, since})
-		op.Data.Chunks, op.Release = append(op.Data.Chunks, fresh...), append(op.Release, old[i:n]...)
+		op.Data.Chunks = append(op.Data.Chunks, fresh...)
+		if !old[i].IsOffsite() { // the pruning of a repository finds its unused packs
+			op.Release = append(op.Release, old[i:n]...)
+		}
 		copied, at = copied+size, at+size
 		if err == nil && len(op.Data.Chunks)+len(old)-n > storage.ObjectChunksMax {
 			err = errs.New(errs.Unavailable, "rewrite", string(j.Owner.Key), "placement groups lost their quorum too often")
@@ -170,7 +180,7 @@ func (w *Rewriter) proveMoved(ctx context.Context, owner storage.Owner, all []wr
 // SizeOf returns the number of object bytes in data.
 func SizeOf(data *metapb.Data) uint64 {
 	n := data.InlineBytes()
-	for _, ref := range data.GetChunks() {
+	for _, ref := range data.Refs() {
 		n += ref.ObjectBytes()
 	}
 	return n

@@ -29,8 +29,9 @@ func (c *Collector) collect(
 		b = batch{}
 		return err
 	}
+	needed := c.cfg.Needed(ctx, g)
 	for _, r := range rows {
-		if w, ok := writeID(r.Row.GetPinWrite()); ok && held(w) {
+		if w, ok := writeID(r.Row.GetPinWrite()); ok && held(w) || needed(r) {
 			k.held++
 			continue
 		}

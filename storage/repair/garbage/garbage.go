@@ -124,6 +124,9 @@ type Config struct {
 	Pins   Pins
 	Rest   RestSchedule
 	Logger *slog.Logger // nil disables logging
+	// Needed is called after rows of a range were read. Its result reports whether one must wait for an off-site
+	// repository, like one that is being read. nil: none does.
+	Needed func(context.Context, topology.GroupID) func(Row) bool
 
 	PageRows       int           // garbage rows read at a time; default and maximum 1000
 	RemoveChunks   int           // approximate number of chunks in one removal; default 4096
@@ -158,6 +161,9 @@ func (c *Config) setDefaults() {
 		if *d.v <= 0 {
 			*d.v = d.d
 		}
+	}
+	if c.Needed == nil {
+		c.Needed = func(context.Context, topology.GroupID) func(Row) bool { return func(Row) bool { return false } }
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
