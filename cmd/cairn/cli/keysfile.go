@@ -1,89 +1,23 @@
 package cli
 
 import (
-	"bytes"
 	"context"
-	"crypto/rand"
-	"encoding/base32"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
-	"golang.org/x/crypto/argon2"
-	"golang.org/x/text/unicode/norm"
-
 	"cairn/server/admin"
+	"cairn/server/keys/keyfile"
 	"cairn/server/monitoring/doctor"
 	"cairn/storage/base/terminal"
-	"cairn/storage/codec/seal"
 	"cairn/storage/drive/vfsx"
 )
 
-// savedKeys is a file of saved keys: sealed with what argon2id makes of a passphrase.
-type savedKeys struct {
-	Format  int    `json:"cairn_keys"` // 1
-	Salt    []byte `json:"salt"`
-	Passes  uint32 `json:"passes"`
-	MiB     uint32 `json:"mib"`
-	Threads uint8  `json:"threads"`
-	Sealed  []byte `json:"sealed"`
-}
-
-const (
-	savedFormat   = 1
-	savedPurpose  = "cairn keys backup"
-	savedBytesMax = 64 << 20
-	codeBytes     = 20 // of a generated code
-)
-
-func (f *savedKeys) key(passphrase string) seal.Key {
-	return seal.Key(argon2.IDKey([]byte(passphrase), f.Salt, f.Passes, f.MiB<<10, f.Threads, uint32(len(seal.Key{}))))
-}
-
-// saveKeys seals keys with a passphrase.
-func saveKeys(text []byte, passphrase string) ([]byte, error) {
-	f := savedKeys{Format: savedFormat, Salt: make([]byte, 16), Passes: 3, MiB: 64, Threads: 4}
-	rand.Read(f.Salt) // never fails
-	f.Sealed = f.key(passphrase).Seal(text, savedPurpose)
-	out, err := json.MarshalIndent(&f, "", "  ")
-	return append(out, '\n'), err
-}
-
-// loadKeys opens what saveKeys has sealed. The bounds keep a file from somewhere from taking all memory.
-func loadKeys(file []byte, passphrase string) ([]byte, error) {
-	var f savedKeys
-	err := json.Unmarshal(file, &f)
-	if syntax := (*json.SyntaxError)(nil); errors.As(err, &syntax) && bytes.Contains(file, []byte(`"cairn_keys"`)) {
-		before := bytes.TrimSpace(file[:max(0, syntax.Offset-1)])
-		line := 1 + bytes.Count(before, []byte("\n"))
-		if bytes.HasSuffix(before, []byte(",")) && file[syntax.Offset-1] == '}' {
-			return nil, fmt.Errorf("this file was changed after the export: remove the comma before } in line %d", line)
-		}
-		return nil, fmt.Errorf("this file was changed or cut off after the export, near line %d: %w", line, err)
-	}
-	if err != nil || f.Format == 0 {
-		return nil, errors.New("this file was not created by 'cairn keys export'")
-	}
-	if f.Format != savedFormat || f.Passes < 1 || f.Passes > 100 || f.MiB < 1 || f.MiB > 1024 || f.Threads < 1 || len(f.Salt) < 8 {
-		return nil, errors.New("this file was created by a newer version, or is damaged")
-	}
-	// Systems store letters such as ü as one character or as two, and the file has the form that was used for it.
-	forms := []string{passphrase, norm.NFC.String(passphrase), norm.NFD.String(passphrase)}
-	for i, form := range forms {
-		if slices.Contains(forms[:i], form) {
-			continue
-		}
-		if text, err := f.key(form).Open(f.Sealed, savedPurpose); err == nil {
-			return text, nil
-		}
-	}
-	return nil, errors.New("the passphrase is wrong, or the file is damaged")
-}
+const savedBytesMax = 64 << 20
 
 type keysExportCmd struct {
 	Flags      adminFlags `embed:""`
@@ -115,7 +49,7 @@ func (e *keysExportCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return explain(client, err)
 	}
-	file, err := saveKeys(text, passphrase)
+	file, err := keyfile.Seal(text, passphrase)
 	if err != nil {
 		return err
 	}
@@ -154,14 +88,7 @@ func (e *keysExportCmd) passphrase() (text string, drawn bool, err error) {
 		text, err = givenPassphrase(e.Passphrase)
 		return text, false, err
 	}
-	b := make([]byte, codeBytes)
-	rand.Read(b) // never fails
-	code := base32.StdEncoding.EncodeToString(b)
-	var parts []string
-	for ; code != ""; code = code[4:] {
-		parts = append(parts, code[:4])
-	}
-	return strings.Join(parts, "-"), true, nil
+	return keyfile.NewPassphrase(), true, nil
 }
 
 func givenPassphrase(from string) (string, error) {
@@ -206,7 +133,7 @@ func readExport(path, passphraseFrom string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := loadKeys(file, passphrase)
+	text, err := keyfile.Open(file, passphrase)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

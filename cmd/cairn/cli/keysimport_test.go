@@ -19,6 +19,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/keys/escrow"
+	"cairn/server/keys/keyfile"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -47,7 +48,7 @@ func TestImportOfKeysNeedsNoServer(t *testing.T) {
 	export, err := c.Escrow.Export(t.Context())
 	testkit.Must(t, err)
 	testkit.Must(t, c.Close())
-	sealed, err := saveKeys(export, "secret")
+	sealed, err := keyfile.Seal(export, "secret")
 	testkit.Must(t, err)
 	testkit.Must(t, writeNew(file, sealed))
 	for _, lost := range []string{cfg.DataDir, cfg.SealKeyFile, filepath.Join(cfg.Drives[0].Path, shareFileName)} {

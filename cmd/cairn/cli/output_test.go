@@ -18,6 +18,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
+	"cairn/server/keys/keyfile"
 	"cairn/server/status"
 	"cairn/test/testkit/tier"
 )
@@ -111,7 +112,7 @@ func savedIn(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "saved")
 	t.Setenv("PASSPHRASE", "passphrase")
-	file, err := saveKeys([]byte("{}"), "passphrase")
+	file, err := keyfile.Seal([]byte("{}"), "passphrase")
 	if err == nil {
 		err = os.WriteFile(path, file, 0o600)
 	}
