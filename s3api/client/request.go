@@ -30,6 +30,8 @@ type Request struct {
 	// SHA256 and MD5 are the hashes of the body, if they are known. A Stream with SHA256 is signed as a whole, which every
 	// store accepts, and must write the same bytes if it is called again. Any other Stream is called at most once.
 	SHA256, MD5 []byte
+	// OnlyMD5 signs Body through its Content-MD5 alone, which saves both sides a hash. It is for a PUT of authenticated data.
+	OnlyMD5 bool
 	// Idempotent allows repeating a write that may have arrived. In a bucket with versioning, that can add a second
 	// version, and a conditional write can fail against itself: see Error.Repeated.
 	Idempotent bool
@@ -42,6 +44,9 @@ func (r *Request) canResend() bool { return r.Stream == nil || r.SHA256 != nil }
 
 // bodySHA256 returns the hash of a body that is signed as a whole, in hex.
 func (r *Request) bodySHA256() string {
+	if r.OnlyMD5 {
+		return sigv4.UnsignedPayload
+	}
 	if r.SHA256 != nil {
 		return hex.EncodeToString(r.SHA256)
 	}

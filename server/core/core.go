@@ -48,6 +48,7 @@ import (
 	"cairn/server/recovery"
 	"cairn/server/recovery/checker"
 	"cairn/server/recovery/history"
+	"cairn/server/recovery/offsite"
 	"cairn/server/replication/failover"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
@@ -218,6 +219,7 @@ type Core struct {
 	Sites       *site.Registry
 	Replication *replicate.Service
 	Failover    *failover.Service
+	Offsite     *offsite.Service
 	Usage       *usage.Service
 	Imports     *importer.Service
 	Escrow      *escrow.Keeper
@@ -371,6 +373,7 @@ func openKnownDrives(ctx context.Context, cfg config.Config, env Env) (*Core, er
 	c.Objects = objects.New(oc)
 	c.quotas.Service, c.quotas.LeadsSystem = c.Limits(), c.Groups.LeadsSystem
 	c.makeReplication(tune.PageRows)
+	c.makeOffsite()
 	c.makeUsage()
 	c.makeRestorer(&tune)
 	if err := c.makeWorkers(&tune); err != nil {
@@ -432,7 +435,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	}
 	meta.GroupsMS, meta.Time, meta.Wake = c.Groups.TimeMS, c.Groups.Time, c.Controller.WakeMetadata
 	tune.Chunks.Store, tune.Chunks.Topology, tune.Chunks.Renew, tune.Chunks.Local = c.Controller.Store, c.Controller.Topology, c.Controller.Renew, c.Controller.Local
-	tune.Chunks.Spaces = c.Controller.Spaces
+	tune.Chunks.Spaces, tune.Chunks.Offsite = c.Controller.Spaces, c.readOffsite
 	tune.Chunks.OnBadShard = func(b chunkio.BadShard) {
 		c.Repair.Healer.Report(repair.BadShard{Owner: b.Owner, Ref: b.Ref, Stripe: b.Stripe, Index: b.Index, Drive: b.Drive, Err: b.Err})
 	}
@@ -749,6 +752,7 @@ func (c *Core) watch() {
 		others.Go(func() { c.Failover.Run(watch) })
 		others.Go(func() { c.Imports.Run(c.Runner.Service(watch, "import")) })
 		others.Go(func() { c.Restores.Run(c.Runner.Service(watch, "bucket restore")) })
+		others.Go(func() { c.Offsite.Run(chunkio.Background(c.Runner.Service(watch, "off-site rounds"))) })
 		c.wakeOnChange(watch)
 		others.Wait()
 	}()

@@ -45,6 +45,7 @@ func (c *Core) makeGarbage(pageRows int) {
 	}
 	c.Garbage = garbage.New(garbage.Config{
 		Meta: c.repairMeta(), Plane: c.Chunks, Pins: readers, Rest: c.Controller, Logger: c.env.Logger, PageRows: pageRows, ExpandRows: pageRows,
+		Needed: c.Offsite.Needed,
 	})
 }
 

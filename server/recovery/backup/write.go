@@ -87,7 +87,7 @@ func (w *writer) write(from Source, sealedKeys [][]byte) (*Manifest, error) {
 	for next, backs := (&Pos{}), 0; ; {
 		g, err := w.group(from, next)
 		if err == nil && next != nil && len(m.Groups) > 0 {
-			err = follows(&m.Groups[len(m.Groups)-1], &g)
+			err = Follows(&m.Groups[len(m.Groups)-1].Answer, &g.Answer)
 		}
 		if errs.Is(err, errs.Conflict) && w.err == nil && len(m.Groups) > 0 && backs < backsMax {
 			next, backs = w.back(m), backs+1
@@ -132,9 +132,9 @@ func (w *writer) write(from Source, sealedKeys [][]byte) (*Manifest, error) {
 	return m, w.to.Put(w.ctx, ManifestName, b)
 }
 
-// follows returns Conflict unless g is the range that came after another one when that was read. Otherwise, that one
+// Follows returns Conflict unless g is the range that came after another one when that was read. Otherwise, that one
 // has since got the counters and garbage of g's keys in a merge, and was split again at the same key.
-func follows(before, g *Group) error {
+func Follows(before, g *Answer) error {
 	if before.Next != 0 && before.Next != g.Group {
 		return errs.New(errs.Conflict, "backup", "", "ranges were merged meanwhile; run it again")
 	}

@@ -167,6 +167,11 @@ func (l *Link) Open(ctx context.Context, r *Request) (*http.Response, error) {
 	return l.clientFor(r, true).Open(ctx, r)
 }
 
+// OpenUnlimited is Open outside of the bandwidth limit, for data that a client waits for.
+func (l *Link) OpenUnlimited(ctx context.Context, r *Request) (*http.Response, error) {
+	return l.clientFor(r, false).Open(ctx, r)
+}
+
 // clientFor returns a client that sends r within the bandwidth limit, and gives up if the site stalls.
 func (l *Link) clientFor(r *Request, limitResponse bool) *client.Client {
 	c := l.client

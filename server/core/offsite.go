@@ -1,0 +1,48 @@
+package core
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"cairn/proto/metapb"
+	"cairn/server/recovery/offsite"
+	"cairn/server/recovery/offsite/repository"
+	"cairn/storage/base/errs"
+)
+
+// makeOffsite creates c.Offsite. It needs the sites and the failover service.
+func (c *Core) makeOffsite() {
+	const packsMax = 6
+	c.Offsite = offsite.New(offsite.Config{
+		Meta: c.Meta, Rows: c.exporter(), Chunks: c.Chunks, Sites: c.Sites, Key: c.Identities.IdentityKey, Secrets: c.offsiteSecrets,
+		Leads: c.Groups.LeadsSystem, Confirmed: c.Failover.MayExpire, Busy: c.hasBusyClients,
+		Packs: int(min(packsMax, c.Memory.Transfers/2/repository.PackBytes)), Software: c.env.Version, Now: c.env.Now, Logger: c.env.Logger,
+	})
+}
+
+// readOffsite is chunkio.Config.Offsite. The data plane opens before the services that it needs.
+func (c *Core) readOffsite(ctx context.Context, dst io.Writer, refs []*metapb.ChunkRef, off, n int64) error {
+	if !c.made.Load() {
+		return errs.New(errs.Unavailable, "read", "", "the node is starting")
+	}
+	return c.Offsite.Read(ctx, dst, refs, off, n)
+}
+
+// hasBusyClients reports whether clients have lately sent or received enough to notice an upload.
+func (c *Core) hasBusyClients() bool {
+	const requestsPerSecond, bytesPerSecond = 100, 20 << 20
+	if c.env.Traffic == nil {
+		return false
+	}
+	traffic := c.env.Traffic(time.Minute)
+	if traffic == nil {
+		return false
+	}
+	for _, p := range traffic.Points[max(0, len(traffic.Points)-2):] {
+		if int64(p.Requests) > requestsPerSecond*traffic.StepSeconds || int64(p.In+p.Out) > bytesPerSecond*traffic.StepSeconds {
+			return true
+		}
+	}
+	return false
+}

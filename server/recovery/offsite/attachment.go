@@ -1,0 +1,254 @@
+package offsite
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"cairn/cluster/meta/sysstate"
+	"cairn/s3api/objects/rows"
+	"cairn/server/keys/keyfile"
+	"cairn/server/recovery/offsite/repository"
+	"cairn/storage"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
+)
+
+const (
+	attachmentPrefix = "offsite/repository/"
+	// AttachmentsMax is how many repositories a store can have used.
+	AttachmentsMax = 64
+)
+
+// Defaults and limits of a Schedule.
+const (
+	DefaultEvery    = 24 * time.Hour
+	DefaultKeepDays = 30
+	EveryMin        = time.Minute
+)
+
+// Attachment is a repository that the store uses or has used.
+type Attachment struct {
+	ID        repository.ID       `json:"id,string"`
+	Location  repository.Location `json:"location"`
+	SealedKey []byte              `json:"sealed_key"`
+	KeyFile   []byte              `json:"key_file"` // is written again if the provider loses it
+	// PassphraseSet is when KeyFile got its passphrase, or when the store first opened it.
+	PassphraseSet time.Time `json:"passphrase_set"`
+
+	Backup  *Schedule              `json:"backup,omitempty"`  // at most one attachment has one
+	Classes []storage.StorageClass `json:"classes,omitempty"` // whose data belongs here; each is in at most one attachment
+}
+
+// Schedule says when backup rounds are written, and how long they stay.
+type Schedule struct {
+	Every    time.Duration `json:"every"`
+	KeepDays int           `json:"keep_days"`
+	Since    time.Time     `json:"since"` // when the backup into this repository was started
+}
+
+func attachmentKey(id repository.ID) string { return fmt.Sprintf("%s%016x", attachmentPrefix, id) }
+
+func keyPurpose(id repository.ID) string { return fmt.Sprintf("key of repository %016x", id) }
+
+// Attachments returns all repositories, from this node's copy of the configuration.
+func (s *Service) Attachments(ctx context.Context) (all []*Attachment, err error) {
+	err = s.cfg.Meta.Configuration(ctx, func(sys sysstate.Reader) error {
+		all, err = readAttachments(rows.New(sys, operation))
+		return err
+	})
+	return all, err
+}
+
+func readAttachments(t *rows.Tx) (all []*Attachment, err error) {
+	for after, more := "", true; more; {
+		var page []sysstate.Identity
+		if page, more, err = t.Reader.IdentityPage(attachmentPrefix, after, AttachmentsMax); err != nil {
+			return nil, err
+		}
+		for _, row := range page {
+			a, err := rows.Get[Attachment](t, row.Key)
+			if err != nil {
+				return nil, err
+			}
+			if after = row.Key; a != nil {
+				all = append(all, a)
+			}
+		}
+	}
+	return all, nil
+}
+
+// Attachment returns one repository. Corrupt: the store does not know it.
+func (s *Service) Attachment(ctx context.Context, id repository.ID) (a *Attachment, err error) {
+	err = s.cfg.Meta.Configuration(ctx, func(sys sysstate.Reader) error {
+		a, err = rows.Get[Attachment](rows.New(sys, operation), attachmentKey(id))
+		return err
+	})
+	if err == nil && a == nil {
+		err = errs.New(errs.Corrupt, operation, "",
+			"the data is in a bucket that the store has forgotten: name that bucket again, with its passphrase, in 'cairn media'")
+	}
+	return a, err
+}
+
+// Change calls fn, possibly more than once, and stores the attachments that it has changed.
+func (s *Service) Change(ctx context.Context, fn func(all []*Attachment) error) error {
+	defer s.Wake()
+	return rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error {
+		all, err := readAttachments(t)
+		if err == nil {
+			err = fn(all)
+		}
+		for i := 0; i < len(all) && err == nil; i++ {
+			err = t.Put(attachmentKey(all[i].ID), all[i])
+		}
+		return err
+	})
+}
+
+// Attached is the result of Attach.
+type Attached struct {
+	*Attachment
+	Passphrase string // if it was generated. It is stored nowhere
+}
+
+// Attach makes the store know the repository at a location, and creates that if there is none. passphrase may be empty,
+// unless the repository has data and the store does not know it. For a known repository, it adds a passphrase.
+func (s *Service) Attach(ctx context.Context, at repository.Location, passphrase string) (Attached, error) {
+	if topology.Format(s.cfg.Meta.CommandVersion()) < topology.Format7 {
+		return Attached{}, errs.New(errs.NotImplemented, operation, "",
+			"the store cannot use a bucket elsewhere yet: finish its upgrade with 'cairn cluster finalize'")
+	}
+	all, err := s.Attachments(ctx)
+	if err != nil {
+		return Attached{}, err
+	}
+	if _, err := s.cfg.Sites.Get(ctx, at.Site); err != nil {
+		return Attached{}, err
+	}
+	i := slices.IndexFunc(all, func(a *Attachment) bool { return a.Location == at })
+	if i < 0 && len(all) >= AttachmentsMax {
+		return Attached{}, errs.Newf(errs.EntityTooLarge, operation, "", "a store can use at most %d buckets: choose one again", AttachmentsMax)
+	}
+	b := s.bucket(0, at)
+	if err := b.Ensure(ctx); err != nil {
+		return Attached{}, err
+	}
+	out := Attached{Attachment: &Attachment{Location: at, PassphraseSet: s.cfg.Now().UTC()}}
+	var key *repository.Key
+	switch used, err := b.IsUsed(ctx); {
+	case err != nil:
+		return Attached{}, err
+	case i >= 0 && passphrase == "":
+		return Attached{Attachment: all[i]}, b.KeepKeyFile(ctx, all[i].KeyFile)
+	case i >= 0:
+		known, err := s.Open(ctx, all[i].ID)
+		if err != nil {
+			return Attached{}, err
+		}
+		key, out.KeyFile = known.Key, all[i].KeyFile
+		if _, err := keyfile.Open(out.KeyFile, passphrase); err != nil {
+			out.KeyFile = nil
+		}
+	case used && passphrase == "":
+		return Attached{}, errs.New(errs.InvalidState, operation, at.String(),
+			"another store has written there: add --passphrase with its passphrase to share the bucket, or choose an empty prefix")
+	case used:
+		opened, file, err := b.Open(ctx, passphrase)
+		if err != nil {
+			return Attached{}, err
+		}
+		key, out.KeyFile = opened.Key, file
+	case passphrase == "":
+		passphrase = keyfile.NewPassphrase()
+		key, out.Passphrase = repository.NewKey(), passphrase
+	default:
+		key = repository.NewKey()
+	}
+	if out.KeyFile == nil {
+		if out.KeyFile, err = key.File(passphrase); err != nil {
+			return Attached{}, err
+		}
+	}
+	if err := b.KeepKeyFile(ctx, out.KeyFile); err != nil {
+		return Attached{}, err
+	}
+	return out, s.record(ctx, out.Attachment, key)
+}
+
+// record stores an attachment with its key. A repository that was copied to another location keeps its uses.
+func (s *Service) record(ctx context.Context, a *Attachment, key *repository.Key) error {
+	sealer, err := s.cfg.Key(ctx)
+	if err != nil {
+		return err
+	}
+	a.ID, a.SealedKey = key.ID, sealer.Seal(key.Secret[:], keyPurpose(key.ID))
+	return rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error {
+		all, err := readAttachments(t)
+		if err != nil {
+			return err
+		}
+		for _, other := range all {
+			if other.ID == a.ID {
+				a.Backup, a.Classes = other.Backup, other.Classes
+			} else if other.Location == a.Location {
+				return errs.New(errs.Conflict, operation, a.Location.String(), "another command has just begun to use this bucket: try again")
+			}
+		}
+		return t.Put(attachmentKey(a.ID), a)
+	})
+}
+
+// Check returns InvalidArgument with what to correct, or nil.
+func (c Schedule) Check() error {
+	if c.Every < EveryMin || c.KeepDays < 1 || c.KeepDays >= repository.KeepDaysMax {
+		return errs.Newf(errs.InvalidArgument, operation, "",
+			"the interval of a backup is at least a minute, and rounds are kept for 1 to %d days", repository.KeepDaysMax-1)
+	}
+	return nil
+}
+
+// StartBackup makes a repository the store's only backup, and requests a round. plan.Since is ignored.
+func (s *Service) StartBackup(ctx context.Context, id repository.ID, plan Schedule) error {
+	if err := plan.Check(); err != nil {
+		return err
+	}
+	err := s.Change(ctx, func(all []*Attachment) error {
+		for _, a := range all {
+			before := a.Backup
+			if a.Backup = nil; a.ID != id {
+				continue
+			}
+			a.Backup = &Schedule{Every: plan.Every, KeepDays: plan.KeepDays, Since: s.cfg.Now().UTC()}
+			if before != nil {
+				a.Backup.Since = before.Since
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	_, err = s.RequestRound(ctx, id)
+	return err
+}
+
+// StopBackup ends the backup. Its rounds stay in the bucket.
+func (s *Service) StopBackup(ctx context.Context) error {
+	return s.Change(ctx, func(all []*Attachment) error {
+		for _, a := range all {
+			a.Backup = nil
+		}
+		return nil
+	})
+}
+
+// BackupOf returns the attachment that has the backup, or nil.
+func BackupOf(all []*Attachment) *Attachment {
+	if i := slices.IndexFunc(all, func(a *Attachment) bool { return a.Backup != nil }); i >= 0 {
+		return all[i]
+	}
+	return nil
+}

@@ -1,0 +1,278 @@
+package repository
+
+import (
+	"context"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net/http"
+	"strings"
+	"sync/atomic"
+
+	"cairn/s3api/client"
+	"cairn/server/replication/site"
+	"cairn/storage/base/errs"
+)
+
+// The faults of a single file. Their texts continue a sentence about it.
+var (
+	ErrMissing  = errors.New("is missing at the provider")
+	ErrDamaged  = errors.New("is damaged at the provider")
+	ErrArchived = errors.New("is archived at the provider, and cannot be read until its retrieval is complete")
+)
+
+// IsFileFault reports whether an error concerns one file, and not the provider as a whole.
+func IsFileFault(err error) bool {
+	return errors.Is(err, ErrMissing) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrArchived)
+}
+
+// providerError marks a failed request.
+type providerError struct{ why string }
+
+func (e providerError) Error() string { return e.why }
+
+// IsProviderFault reports whether the provider has caused an error. An archived file is no fault.
+func IsProviderFault(err error) bool {
+	_, failed := errors.AsType[providerError](err)
+	return failed || errors.Is(err, ErrMissing) || errors.Is(err, ErrDamaged)
+}
+
+const (
+	responseBytesMax = 16 << 20 // of a listing
+	// retrievalDays is how long a provider keeps a file readable that a read has found archived.
+	retrievalDays = 7
+)
+
+// Location is a bucket at a site, or a part of one.
+type Location struct {
+	Site   string `json:"site"`
+	Bucket string `json:"bucket"`
+	Prefix string `json:"prefix,omitempty"` // empty, or ends with a slash
+}
+
+// ParseLocation reads SITE/BUCKET or SITE/BUCKET/PREFIX. Error: InvalidArgument.
+func ParseLocation(text string) (Location, error) {
+	const bucketLetters, prefixBytesMax = "abcdefghijklmnopqrstuvwxyz0123456789.-", 512
+	name, rest, _ := strings.Cut(strings.TrimRight(text, "/"), "/")
+	bucket, prefix, _ := strings.Cut(rest, "/")
+	if !site.ValidName(name) || len(bucket) < 3 || len(bucket) > 63 || strings.Trim(bucket, bucketLetters) != "" {
+		return Location{}, errs.Newf(errs.InvalidArgument, "repository", "",
+			"%q is not a bucket at a site: specify SITE/BUCKET or SITE/BUCKET/PREFIX, with a name from 'cairn site list'", errs.Clip(text))
+	}
+	if prefix == "" {
+		return Location{Site: name, Bucket: bucket}, nil
+	}
+	for folder := range strings.SplitSeq(prefix, "/") {
+		unprintable := strings.ContainsFunc(folder, func(r rune) bool { return r < ' ' || r > '~' })
+		if folder == "" || folder == "." || folder == ".." || unprintable || len(prefix) > prefixBytesMax {
+			return Location{}, errs.Newf(errs.InvalidArgument, "repository", "",
+				"the prefix %q is invalid: use up to %d ASCII characters, and no empty folders, . or ..", errs.Clip(prefix), prefixBytesMax)
+		}
+	}
+	return Location{Site: name, Bucket: bucket, Prefix: prefix + "/"}, nil
+}
+
+// String is the inverse of ParseLocation.
+func (l Location) String() string {
+	return strings.TrimSuffix(l.Site+"/"+l.Bucket+"/"+l.Prefix, "/")
+}
+
+// Requests counts what a provider bills, besides storage.
+type Requests struct {
+	Reads         int64 `json:"reads"`
+	Writes        int64 `json:"writes"` // PUT, LIST and DELETE
+	Retrievals    int64 `json:"retrievals"`
+	SentBytes     int64 `json:"sent_bytes"`
+	ReceivedBytes int64 `json:"received_bytes"`
+}
+
+// Add adds other counts.
+func (r *Requests) Add(o Requests) {
+	r.Reads += o.Reads
+	r.Writes += o.Writes
+	r.Retrievals += o.Retrievals
+	r.SentBytes += o.SentBytes
+	r.ReceivedBytes += o.ReceivedBytes
+}
+
+// Meter counts Requests. The zero value is ready to use, and it is safe for concurrent use.
+type Meter struct{ reads, writes, retrievals, sent, received atomic.Int64 }
+
+// Take returns the counts since its last call.
+func (m *Meter) Take() Requests {
+	return Requests{m.reads.Swap(0), m.writes.Swap(0), m.retrievals.Swap(0), m.sent.Swap(0), m.received.Swap(0)}
+}
+
+// Bucket sends the requests for a Location. All fields are required.
+type Bucket struct {
+	Location Location
+	Link     func(context.Context) (*site.Link, error) // is called for each request, so that new credentials apply at once
+	Meter    *Meter
+}
+
+// fileFault returns the error for one of the faults of a file.
+func (b *Bucket) fileFault(name string, fault error) error {
+	return errs.Wrap(errs.Unavailable, "repository", "", fmt.Errorf("the file %s/%s %w", b.Location, name, fault))
+}
+
+// fault returns the error for a failed request about a file, or nil.
+func (b *Bucket) fault(ctx context.Context, name string, err error) error {
+	var why string
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case client.HasCode(err, "NoSuchKey"):
+		return b.fileFault(name, ErrMissing)
+	case client.HasStatus(err, http.StatusRequestedRangeNotSatisfiable):
+		return b.fileFault(name, ErrDamaged)
+	case client.HasCode(err, "InvalidObjectState"):
+		return b.fileFault(name, ErrArchived)
+	case client.HasCode(err, "NoSuchBucket"):
+		why = "the bucket does not exist: check its name, or create it"
+	case client.HasCode(err, "AccessDenied"):
+		why = "the key at the site lacks a permission: allow it to list, read, write, delete and restore objects there"
+	default:
+		why = site.Explain(err)
+	}
+	return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), providerError{why})
+}
+
+func (b *Bucket) request(method, name string) *client.Request {
+	return &client.Request{Method: method, Bucket: b.Location.Bucket, Key: b.Location.Prefix + name, Idempotent: true}
+}
+
+// do sends a request that no client waits for.
+func (b *Bucket) do(ctx context.Context, r *client.Request) ([]byte, error) {
+	link, err := b.Link(ctx)
+	if err != nil {
+		return nil, err
+	}
+	b.Meter.writes.Add(1)
+	b.Meter.sent.Add(int64(len(r.Body)))
+	_, body, err := link.WithPatience(client.LongPatience).Do(ctx, r, responseBytesMax)
+	return body, err
+}
+
+// put writes a file. The provider compares it with its MD5.
+func (b *Bucket) put(ctx context.Context, name string, data, md5 []byte) error {
+	r := b.request(http.MethodPut, name)
+	r.Body, r.MD5, r.OnlyMD5 = data, md5, true
+	_, err := b.do(ctx, r)
+	return b.fault(ctx, name, err)
+}
+
+func (b *Bucket) remove(ctx context.Context, name string) error {
+	_, err := b.do(ctx, b.request(http.MethodDelete, name))
+	if client.HasCode(err, "NoSuchKey") {
+		return nil
+	}
+	return b.fault(ctx, name, err)
+}
+
+// open returns n bytes of a file from off on, or fewer if it ends earlier.
+func (b *Bucket) open(ctx context.Context, name string, off, n int64) (io.ReadCloser, error) {
+	link, err := b.Link(ctx)
+	if err != nil {
+		return nil, b.fault(ctx, name, err)
+	}
+	r := b.request(http.MethodGet, name)
+	r.Header = http.Header{"Range": {fmt.Sprintf("bytes=%d-%d", off, off+n-1)}}
+	b.Meter.reads.Add(1)
+	resp, err := link.OpenUnlimited(ctx, r)
+	if err != nil {
+		return nil, b.fault(ctx, name, err)
+	}
+	b.Meter.received.Add(max(0, resp.ContentLength))
+	return resp.Body, nil
+}
+
+// openOrRetrieve is open, and starts the retrieval of a file that is archived.
+func (b *Bucket) openOrRetrieve(ctx context.Context, name string, off, n int64) (io.ReadCloser, error) {
+	body, err := b.open(ctx, name, off, n)
+	if errors.Is(err, ErrArchived) {
+		if _, err := b.retrieve(ctx, name, retrievalDays, "Standard"); err != nil {
+			return nil, err
+		}
+	}
+	return body, err
+}
+
+// get reads a file, but not more than bytesMax.
+func (b *Bucket) get(ctx context.Context, name string, bytesMax int64) ([]byte, error) {
+	body, err := b.openOrRetrieve(ctx, name, 0, bytesMax)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	data, err := io.ReadAll(io.LimitReader(body, bytesMax))
+	return data, b.fault(ctx, name, err)
+}
+
+// retrieve sends RestoreObject, and reports whether the file can be read now.
+func (b *Bucket) retrieve(ctx context.Context, name string, days int, tier string) (ready bool, err error) {
+	link, err := b.Link(ctx)
+	if err != nil {
+		return false, b.fault(ctx, name, err)
+	}
+	r := b.request(http.MethodPost, name)
+	r.Query = "restore="
+	r.Body = fmt.Appendf(nil, `<RestoreRequest xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Days>%d</Days>`+
+		`<GlacierJobParameters><Tier>%s</Tier></GlacierJobParameters></RestoreRequest>`, days, tier)
+	b.Meter.retrievals.Add(1)
+	resp, err := link.OpenUnlimited(ctx, r)
+	switch {
+	case err == nil:
+		_ = resp.Body.Close() // it is empty
+		return resp.StatusCode != http.StatusAccepted, nil
+	case client.HasCode(err, "RestoreAlreadyInProgress"):
+		return false, nil
+	case tier == "Expedited" && client.AsError(err) != nil: // deep archives lack it, and others may have no capacity
+		return b.retrieve(ctx, name, days, "Standard")
+	}
+	return false, b.fault(ctx, name, err)
+}
+
+// list yields the files in a folder, with their names in it.
+func (b *Bucket) list(ctx context.Context, folder string) iter.Seq2[client.Entry, error] {
+	prefix := b.Location.Prefix + folder
+	get := func(query string, out *client.ListResult) error {
+		body, err := b.do(ctx, &client.Request{Method: http.MethodGet, Bucket: b.Location.Bucket, Query: query})
+		if err != nil {
+			return err
+		}
+		return xml.Unmarshal(body, out)
+	}
+	return func(yield func(client.Entry, error) bool) {
+		for entry, err := range client.List(client.ListQuery{Prefix: prefix}, get) {
+			entry.Key = strings.TrimPrefix(entry.Key, prefix)
+			if !yield(entry, b.fault(ctx, folder, err)) {
+				return
+			}
+		}
+	}
+}
+
+// Ensure creates the bucket if it does not exist.
+func (b *Bucket) Ensure(ctx context.Context) error {
+	query := client.ListQuery{Prefix: b.Location.Prefix, MaxKeys: 1}.Encode()
+	_, err := b.do(ctx, &client.Request{Method: http.MethodGet, Bucket: b.Location.Bucket, Query: query})
+	if !client.HasCode(err, "NoSuchBucket") {
+		return b.fault(ctx, "", err)
+	}
+	link, linkErr := b.Link(ctx)
+	if linkErr != nil {
+		return linkErr
+	}
+	create := &client.Request{Method: http.MethodPut, Bucket: b.Location.Bucket}
+	if region := link.Site.Region; region != site.DefaultRegion {
+		create.Body = []byte("<CreateBucketConfiguration><LocationConstraint>" + region + "</LocationConstraint></CreateBucketConfiguration>")
+	}
+	if _, createErr := b.do(ctx, create); createErr != nil {
+		return b.fault(ctx, "", err) // many keys may not create buckets
+	}
+	return nil
+}

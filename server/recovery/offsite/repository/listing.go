@@ -1,0 +1,105 @@
+package repository
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+)
+
+const day = 24 * time.Hour
+
+// Round is a manifest in a listing.
+type Round struct {
+	RoundName
+	Written time.Time // by the provider's clock
+}
+
+// Rounds are the manifests of all writers, the oldest first.
+type Rounds []Round
+
+// Rounds lists the manifests.
+func (b *Bucket) Rounds(ctx context.Context) (all Rounds, err error) {
+	for entry, err := range b.list(ctx, roundsFolder) {
+		if err != nil {
+			return nil, err
+		}
+		if name, ok := parseRoundName(entry.Key); ok {
+			all = append(all, Round{name, entry.Modified})
+		}
+	}
+	slices.SortFunc(all, func(a, b Round) int { return cmp.Or(a.Written.Compare(b.Written), cmp.Compare(a.Number, b.Number)) })
+	return all, nil
+}
+
+// Last returns the writer's manifest of one of these kinds with the highest number, or nil.
+func (all Rounds) Last(writer Writer, kinds ...Kind) (last *Round) {
+	for i := range all {
+		r := &all[i]
+		if r.Writer == writer && slices.Contains(kinds, r.Kind) && (last == nil || r.Number > last.Number) {
+			last = r
+		}
+	}
+	return last
+}
+
+// Restorable returns the rounds that can be restored. It omits those that have expired, a day before they are deleted, so
+// that no restore begins with a round that is about to go.
+func (all Rounds) Restorable() (rounds Rounds) {
+	for _, r := range all {
+		if r.Kind.Restorable() && !all.expired(r, 0) {
+			rounds = append(rounds, r)
+		}
+	}
+	return rounds
+}
+
+// File is a pack or piece in a listing. Providers keep Written when they move a file to another class.
+type File struct {
+	Bytes    int64
+	Written  int64 // unix seconds, by the provider's clock
+	Archived bool  // in a class that needs a retrieval
+}
+
+// Files are the packs and pieces of a repository. Their map takes about 60 bytes of memory for each.
+type Files struct{ Packs, Pieces map[FileID]File }
+
+// Files lists the packs and pieces.
+func (b *Bucket) Files(ctx context.Context) (files Files, err error) {
+	if files.Packs, err = b.listFiles(ctx, packsFolder); err != nil {
+		return files, err
+	}
+	files.Pieces, err = b.listFiles(ctx, piecesFolder)
+	return files, err
+}
+
+// listFiles ignores what cairn has not named, so that it is never deleted.
+func (b *Bucket) listFiles(ctx context.Context, folder string) (map[FileID]File, error) {
+	files := map[FileID]File{}
+	for entry, err := range b.list(ctx, folder) {
+		if err != nil {
+			return nil, err
+		}
+		var id FileID
+		if id.UnmarshalText([]byte(entry.Key)) == nil && id.String() == entry.Key {
+			files[id] = File{Bytes: entry.Size, Written: entry.Modified.Unix(), Archived: entry.Class == "GLACIER" || entry.Class == "DEEP_ARCHIVE"}
+		}
+	}
+	return files, nil
+}
+
+// HasPack reports whether the pack is listed, and long enough for its use.
+func (f Files) HasPack(use PackUse) bool { return f.Packs[use.Pack].Bytes >= FileBytes(use.End) }
+
+// HasPiece reports whether the piece is listed with its size.
+func (f Files) HasPiece(p *Piece) bool { return f.Pieces[p.ID].Bytes == p.FileBytes }
+
+// Bytes returns the size of all files.
+func (f Files) Bytes() (sum int64) {
+	for _, files := range []map[FileID]File{f.Packs, f.Pieces} {
+		for _, file := range files {
+			sum += file.Bytes
+		}
+	}
+	return sum
+}

@@ -1,0 +1,184 @@
+package repository
+
+import (
+	"context"
+	"encoding/json"
+	"iter"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+
+	"cairn/server/recovery/backup"
+	"cairn/storage/base/errs"
+)
+
+// Format is the newest format of manifests that this version of cairn reads and writes.
+const Format = 1
+
+// documentBytesMax limits a manifest or piece, before and after its compression.
+const documentBytesMax = 1 << 30
+
+// Manifest describes a round, or other files that must stay: see Kind.
+type Manifest struct {
+	Name RoundName `json:"-"`
+
+	Format   int       `json:"format"`
+	Software string    `json:"software,omitempty"`
+	Began    time.Time `json:"began,omitzero"` // everything acknowledged before this time is included
+	Ended    time.Time `json:"ended,omitzero"` // nothing written after this time is included
+	// Groups are the ranges in the order of their keys, and then the system group.
+	Groups []Group  `json:"groups,omitempty"`
+	Pinned []FileID `json:"pinned,omitempty"` // packs that no piece names
+	// Secrets are the keys that open the rows, and the root credentials. This package does not interpret them.
+	Secrets json.RawMessage `json:"secrets,omitempty"`
+	Totals  Totals          `json:"totals,omitzero"`
+	// Others are the other repositories that have data of its rows.
+	Others []Location `json:"others,omitempty"`
+}
+
+// Group has the rows of a range or of the system group. Answer counts them as they were in the store.
+type Group struct {
+	backup.Answer
+	Pieces []Piece `json:"pieces"`
+}
+
+// Piece describes a file with consecutive rows.
+type Piece struct {
+	ID        FileID    `json:"id"`
+	FileBytes int64     `json:"file_bytes"`
+	RowBytes  int64     `json:"row_bytes"` // before their compression
+	First     []byte    `json:"first"`     // raw key
+	Last      []byte    `json:"last"`
+	Digest    []byte    `json:"digest,omitempty"` // of the rows as they were in the store; none: the piece must not be reused
+	Packs     []PackUse `json:"packs,omitempty"`
+	Totals    Totals    `json:"totals,omitzero"`
+}
+
+// PackUse says what the rows of a piece need of a pack.
+type PackUse struct {
+	Pack       FileID `json:"pack"`
+	Repository ID     `json:"repository,string"`
+	Bytes      int64  `json:"bytes"`
+	End        int64  `json:"end"`            // of the last extent
+	Only       bool   `json:"only,omitempty"` // the store has no copy of some of these bytes on its drives
+}
+
+// Totals counts rows and their data.
+type Totals struct {
+	Versions int64 `json:"versions,omitempty"` // without delete markers
+	Bytes    int64 `json:"bytes,omitempty"`    // of these
+	// Absent are the versions and parts whose data is in no repository: a tier round does not copy it, or it was unreadable.
+	Absent int64 `json:"absent,omitempty"`
+	// Importing are the versions whose data an import has not copied yet.
+	Importing int64 `json:"importing,omitempty"`
+	// LostPacks are missing or damaged at a provider, and the store has no other copy. Only a manifest counts them.
+	LostPacks int64 `json:"lost_packs,omitempty"`
+}
+
+// Add adds other counts.
+func (t *Totals) Add(o Totals) {
+	t.Versions += o.Versions
+	t.Bytes += o.Bytes
+	t.Absent += o.Absent
+	t.Importing += o.Importing
+	t.LostPacks += o.LostPacks
+}
+
+// Pieces yields the pieces of all groups. m may be nil.
+func (m *Manifest) Pieces() iter.Seq[*Piece] {
+	return func(yield func(*Piece) bool) {
+		for g := 0; m != nil && g < len(m.Groups); g++ {
+			for i := range m.Groups[g].Pieces {
+				if !yield(&m.Groups[g].Pieces[i]) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Packs returns the use of all packs by all pieces, for each repository. m may be nil.
+func (m *Manifest) Packs() map[ID]map[FileID]PackUse {
+	all := map[ID]map[FileID]PackUse{}
+	for piece := range m.Pieces() {
+		for _, use := range piece.Packs {
+			if all[use.Repository] == nil {
+				all[use.Repository] = map[FileID]PackUse{}
+			}
+			other := all[use.Repository][use.Pack]
+			use.Bytes, use.End, use.Only = use.Bytes+other.Bytes, max(use.End, other.End), use.Only || other.Only
+			all[use.Repository][use.Pack] = use
+		}
+	}
+	return all
+}
+
+// putDocument compresses, seals and writes a manifest or piece, and returns the size of its file.
+func (r *Repository) putDocument(ctx context.Context, name string, content []byte) (int64, error) {
+	encoder, err := zstd.NewWriter(nil,
+		zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(1<<20), zstd.WithLowerEncoderMem(true))
+	if err != nil {
+		return 0, err
+	}
+	file := r.Key.Secret.Seal(encoder.EncodeAll(content, nil), name)
+	return int64(len(file)), r.put(ctx, name, file, nil)
+}
+
+// getDocument is the inverse of putDocument.
+func (r *Repository) getDocument(ctx context.Context, name string) ([]byte, error) {
+	file, err := r.get(ctx, name, documentBytesMax)
+	if err != nil {
+		return nil, err
+	}
+	compressed, err := r.Key.Secret.Open(file, name)
+	if err != nil {
+		return nil, r.fileFault(name, ErrDamaged)
+	}
+	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(documentBytesMax))
+	if err != nil {
+		return nil, err
+	}
+	defer decoder.Close()
+	return decoder.DecodeAll(compressed, nil)
+}
+
+// PutManifest writes m under its name. A round is complete from then on.
+func (r *Repository) PutManifest(ctx context.Context, m *Manifest) error {
+	m.Format = Format
+	content, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	if len(content) > documentBytesMax {
+		return errs.New(errs.EntityTooLarge, "repository", r.Location.String(), "the store has too much data for one backup")
+	}
+	_, err = r.putDocument(ctx, roundsFolder+m.Name.String(), content)
+	return err
+}
+
+// Manifest reads a manifest. NotImplemented: a later release has written it.
+func (r *Repository) Manifest(ctx context.Context, name RoundName) (*Manifest, error) {
+	content, err := r.getDocument(ctx, roundsFolder+name.String())
+	if err != nil {
+		return nil, err
+	}
+	m := &Manifest{Name: name}
+	err = json.Unmarshal(content, m)
+	if m.Format > Format {
+		return nil, errs.Newf(errs.NotImplemented, "repository", r.Location.String(),
+			"a round has format %d, and this version reads up to %d: use the newer version", m.Format, Format)
+	}
+	return m, err
+}
+
+// PutPiece writes rows, and sets the sizes of p.
+func (r *Repository) PutPiece(ctx context.Context, p *Piece, rows []byte) (err error) {
+	p.RowBytes = int64(len(rows))
+	p.FileBytes, err = r.putDocument(ctx, piecesFolder+p.ID.String(), rows)
+	return err
+}
+
+// Rows returns the rows of a piece, for metarpc.CutRow.
+func (r *Repository) Rows(ctx context.Context, p *Piece) ([]byte, error) {
+	return r.getDocument(ctx, piecesFolder+p.ID.String())
+}

@@ -1,0 +1,133 @@
+package repository
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// deletesAtOnce is how many files are deleted at the same time.
+const deletesAtOnce = 8
+
+// now returns a time that the provider's clock has passed. all must not be empty.
+func (all Rounds) now() time.Time { return all[len(all)-1].Written }
+
+// succeeds reports whether r makes an earlier manifest of its writer unnecessary, once the retention of that has passed.
+func (r Round) succeeds(earlier Round) bool {
+	switch {
+	case r.Writer != earlier.Writer || r.Number <= earlier.Number:
+		return false
+	case r.Kind == Forgotten:
+		return true
+	case earlier.Kind == Checkpoint:
+		return r.Kind == Checkpoint || r.Kind.Restorable()
+	case earlier.Kind == Tier || earlier.Kind == Hold:
+		return r.Kind.Restorable()
+	}
+	return r.Kind == earlier.Kind
+}
+
+// expired reports whether the retention of a manifest, and the grace after it, have passed.
+func (all Rounds) expired(r Round, grace time.Duration) bool {
+	due := all.now().Add(-r.keep() - grace)
+	return slices.ContainsFunc(all, func(other Round) bool { return other.succeeds(r) && other.Written.Before(due) })
+}
+
+// Unused is what no manifest needs.
+type Unused struct {
+	Rounds Rounds // that have expired
+	Files  Files  // that no other manifest names
+	// Due are those of Files that their writers are proved not to need either. The others may belong to work in progress.
+	Due Files
+}
+
+// FindUnused compares the manifests with the files. It fails if one that has not expired is unreadable.
+func (r *Repository) FindUnused(ctx context.Context) (unused Unused, err error) {
+	// A manifest that is written between the two listings protects its files, and files are due only after more than a day.
+	if unused.Files, err = r.Files(ctx); err != nil {
+		return unused, err
+	}
+	all, err := r.Rounds(ctx)
+	if err != nil {
+		return unused, err
+	}
+	for _, round := range all {
+		if all.expired(round, day) {
+			unused.Rounds = append(unused.Rounds, round)
+			continue
+		}
+		m, err := r.Manifest(ctx, round.RoundName)
+		if err != nil {
+			return Unused{}, err
+		}
+		for _, pack := range m.Pinned {
+			delete(unused.Files.Packs, pack)
+		}
+		for piece := range m.Pieces() {
+			delete(unused.Files.Pieces, piece.ID)
+			for _, use := range piece.Packs {
+				delete(unused.Files.Packs, use.Pack)
+			}
+		}
+	}
+	covered, err := r.coveredUntil(ctx, all)
+	due := func(files map[FileID]File) map[FileID]File {
+		files = maps.Clone(files)
+		maps.DeleteFunc(files, func(id FileID, f File) bool { return !time.Unix(f.Written, 0).Before(covered[id.Writer()]) })
+		return files
+	}
+	unused.Due = Files{Packs: due(unused.Files.Packs), Pieces: due(unused.Files.Pieces)}
+	return unused, err
+}
+
+// coveredUntil returns for each writer the time before which all of its files that no manifest names are dead. The proof is a
+// round that began a day later, because rows accept only younger packs, and that has existed for its retention.
+func (r *Repository) coveredUntil(ctx context.Context, all Rounds) (map[Writer]time.Time, error) {
+	covered := map[Writer]time.Time{}
+	for _, round := range slices.Backward(all) {
+		_, known := covered[round.Writer]
+		switch {
+		case known || round.Written.After(all.now().Add(-round.keep())):
+		case round.Kind == Forgotten:
+			covered[round.Writer] = round.Written
+		case round.Kind.Restorable():
+			m, err := r.Manifest(ctx, round.RoundName)
+			if err != nil {
+				return nil, err
+			}
+			covered[round.Writer] = round.Written.Add(-m.Ended.Sub(m.Began).Abs() - day)
+		}
+	}
+	return covered, nil
+}
+
+// Prune deletes the expired manifests, and then the files that are due. It returns the bytes of these files. It calls
+// allowed before each deletion, and stops if that fails.
+func (r *Repository) Prune(ctx context.Context, allowed func(context.Context) error) (freed int64, err error) {
+	unused, err := r.FindUnused(ctx)
+	if err != nil {
+		return 0, err
+	}
+	remove := func(ctx context.Context, name string) error {
+		if err := allowed(ctx); err != nil {
+			return err
+		}
+		return r.remove(ctx, name)
+	}
+	for _, round := range unused.Rounds {
+		if err := remove(ctx, roundsFolder+round.String()); err != nil {
+			return 0, err
+		}
+	}
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(deletesAtOnce)
+	for folder, files := range map[string]map[FileID]File{packsFolder: unused.Due.Packs, piecesFolder: unused.Due.Pieces} {
+		for id := range files {
+			group.Go(func() error { return remove(running, folder+id.String()) })
+		}
+	}
+	return unused.Due.Bytes(), group.Wait()
+}

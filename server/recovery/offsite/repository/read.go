@@ -1,0 +1,185 @@
+package repository
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math"
+	"sync"
+
+	"cairn/proto/metapb"
+	"cairn/storage/base/errs"
+)
+
+const (
+	readSegments = 4 // are received and decrypted at a time
+	readBytes    = readSegments * sealedBytes
+	// attemptsMax limits the responses in a row that break off before they have brought a segment.
+	attemptsMax = 3
+)
+
+// ErrAbsent means that a row names data that never reached the repository.
+var ErrAbsent = errors.New("the data is not in the bucket from which this store was restored: delete the object, or upload it again")
+
+// readBuffers keeps the memory of reads: room for sealed segments, followed by room for their contents.
+type readBuffers struct{ pool sync.Pool }
+
+// Reader reads chunks in any repository. The zero value is ready to use, and it is safe for concurrent use.
+type Reader struct{ buffers readBuffers }
+
+func (b *readBuffers) get() *[2 * readBytes]byte {
+	if buf, ok := b.pool.Get().(*[2 * readBytes]byte); ok {
+		return buf
+	}
+	return new([2 * readBytes]byte)
+}
+
+// Read is chunkio.Plane.Read for chunks in r. Every byte is authenticated before dst gets it. Errors of dst are returned
+// as they are.
+func (rd *Reader) Read(ctx context.Context, r *Repository, dst io.Writer, refs []*metapb.ChunkRef, off, n int64) error {
+	cache, _ := ctx.Value(cacheKey{}).(*Cache)
+	for _, ref := range refs {
+		if len(ref.Extents) == 0 {
+			return errs.Wrap(errs.Corrupt, "repository", "", ErrAbsent)
+		}
+		for _, e := range ref.Extents {
+			if n == 0 {
+				return nil
+			}
+			if off >= int64(e.Length) {
+				off -= int64(e.Length)
+				continue
+			}
+			if len(e.Pack) != len(FileID{}) {
+				return errs.New(errs.Corrupt, "repository", "", "the reference to a pack is malformed")
+			}
+			pack, from, take := FileID(e.Pack), int64(e.Offset)+off, min(n, int64(e.Length)-off)
+			if contents := cache.get(ctx, rd, r, pack, e); int64(len(contents)) >= from+take {
+				if _, err := dst.Write(contents[from : from+take]); err != nil {
+					return err
+				}
+			} else if err := rd.readPack(ctx, r, dst, pack, from, from+take); err != nil {
+				return err
+			}
+			off, n = 0, n-take
+		}
+	}
+	if n > 0 {
+		return errs.New(errs.Corrupt, "repository", "", "the extents of a chunk are shorter than the chunk")
+	}
+	return nil
+}
+
+// wholePack as the end of a range means the end of the file.
+const wholePack = math.MaxInt32
+
+// Verify reads a whole pack. It starts no retrieval.
+func (rd *Reader) Verify(ctx context.Context, r *Repository, pack FileID) error {
+	read := packRead{r: r, open: r.open, dst: io.Discard, pack: pack, end: wholePack}
+	return rd.run(ctx, &read)
+}
+
+// readPack writes the contents of a pack from at to end to dst.
+func (rd *Reader) readPack(ctx context.Context, r *Repository, dst io.Writer, pack FileID, at, end int64) error {
+	read := packRead{r: r, open: r.openOrRetrieve, dst: dst, pack: pack, at: at, end: end}
+	return rd.run(ctx, &read)
+}
+
+// packRead is the progress of the read of a range.
+type packRead struct {
+	r       *Repository
+	open    func(ctx context.Context, name string, off, n int64) (io.ReadCloser, error)
+	dst     io.Writer
+	pack    FileID
+	at, end int64 // in the contents
+}
+
+// run continues a response that breaks off: a provider may drop the connection while a slow client pauses.
+func (rd *Reader) run(ctx context.Context, read *packRead) error {
+	buf := rd.buffers.get()
+	defer rd.buffers.pool.Put(buf)
+	for attempts := 1; ; attempts++ {
+		before := read.at
+		brokeOff, err := read.attempt(ctx, buf[:readBytes], buf[readBytes:])
+		if read.at > before {
+			attempts = 0
+		}
+		if !brokeOff || attempts == attemptsMax || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+func (p *packRead) attempt(ctx context.Context, sealed, contents []byte) (brokeOff bool, err error) {
+	name, cipher := packName(p.pack), p.r.Key.packCipher(p.pack)
+	segment, last := p.at/segmentBytes, (min(p.end, PackBytes)-1)/segmentBytes
+	body, err := p.open(ctx, name, segment*sealedBytes, (last-segment+1)*sealedBytes)
+	if err != nil {
+		return false, err
+	}
+	defer body.Close()
+	for ; p.at < p.end; segment += readSegments {
+		n, err := readUpTo(body, sealed)
+		if err != nil {
+			return true, p.r.fault(ctx, name, err)
+		}
+		if n == 0 && p.end == wholePack && p.at > 0 {
+			return false, nil
+		}
+		opened, authentic := cipher.open(contents[:0], sealed[:n], segment)
+		start := segment * segmentBytes
+		have := min(start+int64(len(opened)), p.end)
+		if !authentic || have <= p.at {
+			return false, p.r.fileFault(name, ErrDamaged)
+		}
+		if _, err := p.dst.Write(opened[p.at-start : have-start]); err != nil {
+			return false, err
+		}
+		p.at = have
+	}
+	return false, nil
+}
+
+// readUpTo fills buf, unless r ends before. Unlike io.ReadFull, it tells the end of a response from a broken connection.
+func readUpTo(r io.Reader, buf []byte) (n int, err error) {
+	for n < len(buf) && err == nil {
+		var more int
+		more, err = r.Read(buf[n:])
+		n += more
+	}
+	if err == io.EOF {
+		return n, nil
+	}
+	return n, err
+}
+
+// Retrieve has the provider keep the packs of chunks readable for some days, and reports whether all of them are
+// readable now. tier is that of RestoreObject.
+func (r *Repository) Retrieve(ctx context.Context, refs []*metapb.ChunkRef, days int, tier string) (ready bool, err error) {
+	ready = true
+	for _, pack := range PacksOf(refs) {
+		now, err := r.retrieve(ctx, packName(pack), days, tier)
+		if err != nil { // providers reject the request in many ways if the file is not archived
+			body, readErr := r.open(ctx, packName(pack), 0, 1)
+			if readErr != nil {
+				return false, errors.Join(err, readErr)
+			}
+			_ = body.Close() // it was only read
+			now = true
+		}
+		ready = ready && now
+	}
+	return ready, nil
+}
+
+// PacksOf returns the packs that chunks are in, without consecutive repetitions.
+func PacksOf(refs []*metapb.ChunkRef) (packs []FileID) {
+	for _, ref := range refs {
+		for _, e := range ref.Extents {
+			if len(e.Pack) == len(FileID{}) && (len(packs) == 0 || packs[len(packs)-1] != FileID(e.Pack)) {
+				packs = append(packs, FileID(e.Pack))
+			}
+		}
+	}
+	return packs
+}

@@ -1,0 +1,326 @@
+package offsite
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"cairn/server/recovery/offsite/repository"
+	"cairn/server/recovery/offsite/snapshot"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+)
+
+const (
+	progressEvery = 2 * time.Second
+	// rereadBytes is how much of the reused pieces a backup round reads, to find damage. If there are more, rounds take turns.
+	rereadBytes = 256 << 20
+	// samplePacks is how many random packs a day's first backup round reads for the same purpose.
+	samplePacks = 4
+	pruneEvery  = 20 * time.Hour // so that a daily round always prunes
+)
+
+// errSuperseded ends a round that this node must not complete.
+var errSuperseded = errors.New("the round was ended, because the leader or the settings have changed")
+
+// round is one run for one repository.
+type round struct {
+	*Service
+	all  []*Attachment
+	of   *Attachment
+	kind repository.Kind
+	repo *repository.Repository
+	was  *State // at its beginning
+
+	damaged map[repository.FileID]bool
+
+	progressMu sync.Mutex
+	progress   Progress
+}
+
+// runRound writes a round, records its result, and prunes.
+func (s *Service) runRound(ctx context.Context, all []*Attachment, a *Attachment) error {
+	now := s.cfg.Now().UTC()
+	r := &round{Service: s, all: all, of: a, kind: repository.Tier, progress: Progress{Began: now, Updated: now}}
+	if a.Backup != nil {
+		r.kind = repository.Backup
+	}
+	err := s.update(ctx, a.ID, func(st *State) { st.Running, r.was = new(r.progress), st })
+	if err != nil {
+		return err
+	}
+	working, stop := context.WithCancelCause(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() { r.watch(working, stop) })
+	record, err := r.write(working)
+	superseded := errors.Is(context.Cause(working), errSuperseded)
+	stop(nil)
+	watcher.Wait()
+	recordErr := s.update(ctx, a.ID, func(st *State) {
+		if st.Running = nil; err == nil {
+			record(st)
+		}
+		if err == nil || !superseded {
+			st.RoundFailure = st.RoundFailure.after(err, s.cfg.Now().UTC())
+		}
+	})
+	if err != nil && !superseded && ctx.Err() == nil {
+		s.cfg.Logger.Warn("off-site round failed, will retry", "bucket", a.Location.String(), "err", err)
+	}
+	if err = errors.Join(err, recordErr); err != nil {
+		return err
+	}
+	r.prune(ctx)
+	return nil
+}
+
+// watch publishes the progress, and ends a round that is no longer wanted from this node.
+func (r *round) watch(ctx context.Context, stop context.CancelCauseFunc) {
+	for retry.Sleep(ctx, progressEvery) {
+		a, err := r.Attachment(ctx, r.of.ID)
+		if !r.cfg.Leads() || err == nil && ((a.Backup == nil) != (r.of.Backup == nil) || a.Location != r.of.Location) {
+			stop(errSuperseded)
+			return
+		}
+		var progress Progress
+		r.track(func(p *Progress) { p.Updated, progress = r.cfg.Now().UTC(), *p })
+		_ = r.update(ctx, r.of.ID, func(st *State) { st.Running = &progress }) // the next one may succeed
+	}
+}
+
+func (r *round) track(change func(*Progress)) {
+	r.progressMu.Lock()
+	defer r.progressMu.Unlock()
+	change(&r.progress)
+}
+
+// write completes the round in the repository. record enters it into the state.
+func (r *round) write(ctx context.Context) (record func(*State), err error) {
+	if r.repo, err = r.Open(ctx, r.of.ID); err != nil {
+		return nil, err
+	}
+	job, err := r.plan(ctx)
+	if err != nil {
+		return nil, err
+	}
+	result, err := job.Run(ctx)
+	if err != nil {
+		return nil, err
+	}
+	m := result.Manifest
+	// The keys come after the rows that they seal, and include the former ones.
+	if m.Secrets, err = r.cfg.Secrets(ctx); err != nil {
+		return nil, err
+	}
+	files, err := r.repo.Files(ctx)
+	if err != nil {
+		return nil, err
+	}
+	packs := m.Packs()
+	if err := r.checkFiles(m, packs[r.of.ID], files); err != nil {
+		return nil, err
+	}
+	keepDays := tierKeepDays(r.all)
+	if r.kind == repository.Backup {
+		keepDays = r.of.Backup.KeepDays
+		r.pinOthers(ctx, m, packs)
+	}
+	if err := r.repo.KeepKeyFile(ctx, r.of.KeyFile); err != nil {
+		return nil, err
+	}
+	if err := r.putManifest(ctx, r.repo, m, r.kind, keepDays); err != nil {
+		return nil, err
+	}
+	if _, err := r.repo.Manifest(ctx, m.Name); err != nil {
+		return nil, err
+	}
+	listed, err := r.repo.Rounds(ctx)
+	if err != nil {
+		return nil, err
+	}
+	summary := &Summary{Name: m.Name, Began: m.Began, Ended: m.Ended, Totals: m.Totals}
+	r.track(func(p *Progress) { summary.UploadedBytes = p.UploadedBytes })
+	for _, use := range packs[r.of.ID] {
+		if use.Only {
+			summary.OnlyBytes += use.Bytes
+		}
+	}
+	return func(st *State) {
+		st.Last, st.Served, st.Released = summary, r.was.Requested, result.Released
+		st.StoredBytes, st.Others = files.Bytes(), otherWriters(listed, m.Name.Writer)
+		if r.kind == repository.Backup {
+			st.Backup = summary
+		}
+		if summary.OnlyBytes > 0 {
+			st.Named = m.Ended
+		}
+		// A damaged pack matters as long as the next round could reuse it.
+		st.Damaged = slices.DeleteFunc(st.Damaged, func(pack repository.FileID) bool { return packs[r.of.ID][pack].Bytes == 0 })
+	}, nil
+}
+
+// plan lists the repository, and finds the manifests that the round can build on.
+func (r *round) plan(ctx context.Context) (job *snapshot.Job, err error) {
+	job = &snapshot.Job{
+		Rows: r.cfg.Rows, Repository: r.repo, Uploader: r.Uploader, Copies: r.copies, Now: r.cfg.Now,
+		Checkpoint: func(ctx context.Context, m *repository.Manifest) error {
+			return r.putManifest(ctx, r.repo, m, repository.Checkpoint, 0)
+		},
+		Uploaded:  func(bytes int64) { r.track(func(p *Progress) { p.UploadedBytes += bytes }) },
+		Finished:  func(t repository.Totals) { r.track(func(p *Progress) { p.Done.Add(t) }) },
+		Restarted: func() { r.track(func(p *Progress) { p.Done = repository.Totals{} }) },
+	}
+	if job.Writer, err = r.Writer(ctx, r.of.ID); err != nil {
+		return nil, err
+	}
+	listed, err := r.repo.Rounds(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if job.Files, err = r.repo.Files(ctx); err != nil {
+		return nil, err
+	}
+	base, draft := listed.Last(job.Writer, r.kind), listed.Last(job.Writer, repository.Checkpoint)
+	if draft != nil && base != nil && draft.Number < base.Number {
+		draft = nil
+	}
+	if base == nil && r.was.Backup != nil { // the round from which the store was restored
+		base = listed.Last(r.was.Backup.Name.Writer, r.kind)
+	}
+	if job.Base, err = r.readIfIntact(ctx, base); err != nil {
+		return nil, err
+	}
+	if job.Draft, err = r.readIfIntact(ctx, draft); err != nil {
+		return nil, err
+	}
+	turns, turn := uint64(1), r.was.Issued.Number
+	if job.Base != nil {
+		var bytes int64
+		for piece := range job.Base.Pieces() {
+			bytes += piece.FileBytes
+		}
+		turns += uint64(bytes / rereadBytes)
+	}
+	if turns > 1 {
+		turn = rand.Uint64() // the numbers of rounds have gaps, which could skip a turn forever
+	}
+	job.Rereads = func(id repository.FileID) bool { return id.Share(turns) == turn%turns }
+	err = r.findDamage(ctx, job, base)
+	job.Damaged = r.damaged
+	return job, err
+}
+
+// copies is snapshot.Job.Copies. Data of a tier stays there. Other off-site data is on its way home, from a bucket
+// that the operator may be about to give up.
+func (r *round) copies(from repository.ID) bool {
+	isTier := slices.ContainsFunc(r.all, func(a *Attachment) bool { return a.ID == from && len(a.Classes) > 0 })
+	return r.kind == repository.Backup && !isTier
+}
+
+// readIfIntact returns the manifest of a round, or nil if there is none or its file is unusable.
+func (r *round) readIfIntact(ctx context.Context, round *repository.Round) (*repository.Manifest, error) {
+	if round == nil {
+		return nil, nil
+	}
+	m, err := r.repo.Manifest(ctx, round.RoundName)
+	if repository.IsFileFault(err) {
+		return nil, nil
+	}
+	return m, err
+}
+
+// findDamage reads the packs of the last round that were written again after it, and once a day some random ones.
+func (r *round) findDamage(ctx context.Context, job *snapshot.Job, base *repository.Round) error {
+	r.damaged = map[repository.FileID]bool{}
+	for _, pack := range r.was.Damaged {
+		r.damaged[pack] = true
+	}
+	samples := 0
+	if r.prunes() && r.kind == repository.Backup {
+		samples = samplePacks
+	}
+	var found []repository.FileID
+	for pack := range job.Base.Packs()[r.of.ID] { // in random order
+		file, listed := job.Files.Packs[pack]
+		if !listed || file.Archived || r.damaged[pack] || samples == 0 && file.Written <= base.Written.Unix() {
+			continue
+		}
+		samples = max(0, samples-1)
+		switch err := r.Reader.Verify(ctx, r.repo, pack); {
+		case errors.Is(err, repository.ErrDamaged), errors.Is(err, repository.ErrMissing):
+			r.damaged[pack], found = true, append(found, pack)
+		case err != nil && !repository.IsFileFault(err):
+			return err
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	return r.ReportDamaged(ctx, r.of.ID, found)
+}
+
+// checkFiles fails if the next round could replace a file that the repository lacks. It counts the other ones.
+func (r *round) checkFiles(m *repository.Manifest, packs map[repository.FileID]repository.PackUse, files repository.Files) error {
+	incomplete := errs.New(errs.Unavailable, operation, r.of.Location.String(),
+		"files of this round are missing at the provider: check that no rule or program deletes objects there")
+	for piece := range m.Pieces() {
+		if !files.HasPiece(piece) {
+			return incomplete
+		}
+	}
+	for pack, use := range packs {
+		switch {
+		case files.HasPack(use) && !r.damaged[pack]:
+		case use.Only:
+			m.Totals.LostPacks++
+		default:
+			return incomplete
+		}
+	}
+	return nil
+}
+
+// pinOthers protects the packs that a backup names in other repositories, for as long as it exists. It also replaces the
+// pins of a repository in which the store has no more data. A provider that is down must not prevent the backup.
+func (r *round) pinOthers(ctx context.Context, m *repository.Manifest, packs map[repository.ID]map[repository.FileID]repository.PackUse) {
+	for _, a := range r.all {
+		if a.ID == r.of.ID {
+			continue
+		}
+		st, err := r.State(ctx, a.ID)
+		if len(packs[a.ID]) > 0 {
+			m.Others = append(m.Others, a.Location)
+		} else if err != nil || !InUse(r.all, a, st, r.cfg.Now()) {
+			continue
+		}
+		if err == nil && st.Last != nil {
+			m.Totals.LostPacks += st.Last.Totals.LostPacks
+		}
+		// The extra day covers the time until the backup's own manifest is written.
+		if err := r.protect(ctx, a.ID, packs[a.ID], repository.Pin, r.of.Backup.KeepDays+1); err != nil {
+			r.cfg.Logger.Warn("backup not recorded in the bucket of a tier", "bucket", a.Location.String(), "err", err)
+		}
+	}
+}
+
+func (r *round) prunes() bool { return r.cfg.Now().Sub(r.was.Pruned).Abs() >= pruneEvery }
+
+// prune deletes what has expired, about once a day.
+func (r *round) prune(ctx context.Context) {
+	if !r.prunes() {
+		return
+	}
+	freed, err := r.repo.Prune(ctx, r.cfg.Confirmed)
+	if ctx.Err() != nil {
+		return
+	}
+	_ = r.update(ctx, r.of.ID, func(st *State) { // otherwise, the next round prunes again
+		st.PruneFailure = st.PruneFailure.after(err, r.cfg.Now().UTC())
+		if err == nil {
+			st.Pruned, st.StoredBytes = r.cfg.Now().UTC(), st.StoredBytes-freed
+		}
+	})
+}

@@ -1,0 +1,233 @@
+// Package snapshot copies the rows of a running store into a repository, with the data that they name.
+//
+// The rows of each group come from one moment, and are divided into pieces. The hash of a key decides whether a piece ends
+// there, so a change affects only its own piece, and the others are reused. In a changed piece, each version looks for its
+// data in the earlier pieces that cover its key. So nothing needs an index of all chunks, and memory depends only on the
+// number of packs.
+//
+// The data of a row may be deleted before its turn comes. Such a piece is written without that data, so that the next attempt
+// reuses the rest, and the range is read again. Each attempt has less to upload than the one before, until one ends
+// before the garbage collector's delay.
+package snapshot
+
+import (
+	"context"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"cairn/server/recovery/backup"
+	"cairn/server/recovery/offsite/repository"
+	"cairn/storage"
+	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
+	"cairn/storage/topology"
+)
+
+const (
+	checkpointEvery = 5 * time.Minute
+	// longPass is the duration from which the groups are read once more, so that their moments are close to each other.
+	longPass = time.Hour
+	// A group is read again after failuresMax errors of the store, such as a change of its leader, and mergesMax merges.
+	failuresMax, mergesMax = 5, 100
+	failurePause           = time.Second
+)
+
+// Rows is export.Exporter. It writes only whole rows.
+type Rows interface {
+	BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, ready func()) (backup.Answer, error)
+}
+
+// Job is one round. All fields are required, except Base, Draft and Damaged.
+type Job struct {
+	Rows       Rows
+	Repository *repository.Repository
+	Uploader   *repository.Uploader
+	Writer     repository.Writer
+	// Copies reports whether data that is in a repository, or on drives if that is 0, is copied.
+	Copies func(repository.ID) bool
+	Now    func() time.Time
+
+	Base, Draft *repository.Manifest       // the last round, and a checkpoint after it
+	Files       repository.Files           // only these are reused
+	Damaged     map[repository.FileID]bool // and not these
+	// Rereads reports whether a piece is read before it is reused.
+	Rereads func(repository.FileID) bool
+
+	Checkpoint func(context.Context, *repository.Manifest) error
+	Uploaded   func(bytes int64)       // of data; is called concurrently
+	Finished   func(repository.Totals) // of a piece; likewise
+	Restarted  func()                  // the calls of Finished begin again
+}
+
+// Result is what a Job has written.
+type Result struct {
+	Manifest *repository.Manifest // without its name and secrets
+	// Released has for each range the last garbage row whose data had moved to the repository. The rows name that data.
+	Released map[topology.GroupID]storage.Seq
+}
+
+// run is the state of a Job.
+type run struct {
+	*Job
+	sparse   map[repository.FileID]bool // packs of which less than half is used
+	digests  map[string]*repository.Piece
+	base     layer
+	cache    pieceCache
+	released map[topology.GroupID]storage.Seq
+
+	mu           sync.Mutex
+	draft        layer              // from earlier attempts
+	fresh        []repository.Piece // finished since then
+	checkpointed time.Time
+	failed       map[storage.WriteID]bool // could not be read in an earlier attempt
+}
+
+// Run writes the pieces and packs of a round. After an error, it tries to leave a checkpoint.
+func (j *Job) Run(ctx context.Context) (Result, error) {
+	r := &run{Job: j, checkpointed: time.Now(), failed: map[storage.WriteID]bool{}, sparse: map[repository.FileID]bool{}}
+	r.base = newLayer(slices.Collect(j.Base.Pieces()))
+	r.draft = newLayer(slices.Collect(j.Draft.Pieces()))
+	for pack, use := range j.Base.Packs()[j.Repository.Key.ID] {
+		if use.Bytes < j.Files.Packs[pack].Bytes/2 && j.Files.Packs[pack].Bytes > sparseBytesMin {
+			r.sparse[pack] = true
+		}
+	}
+	began := time.Now()
+	m, err := r.pass(ctx)
+	if err == nil && time.Since(began) > longPass {
+		m, err = r.pass(ctx)
+	}
+	if err != nil {
+		r.saveProgress(ctx)
+	}
+	return Result{Manifest: m, Released: r.released}, err
+}
+
+// pass reads all ranges in the order of their keys, and then the system group, like backup.Write.
+func (r *run) pass(ctx context.Context) (*repository.Manifest, error) {
+	m := &repository.Manifest{Began: r.Now().UTC()}
+	r.released = map[topology.GroupID]storage.Seq{}
+	for next, merges := (&backup.Pos{}), 0; ; {
+		g, err := r.group(ctx, m, next)
+		last := len(m.Groups) - 1
+		if err == nil && next != nil && last >= 0 {
+			err = backup.Follows(&m.Groups[last].Answer, &g.Answer)
+		}
+		if errs.Is(err, errs.Conflict) && last >= 0 && merges < mergesMax {
+			next, m.Groups = new(m.Groups[last].Start), m.Groups[:last]
+			merges++
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if m.Groups = append(m.Groups, g); next == nil {
+			break
+		}
+		next = g.End
+	}
+	m.Ended, m.Totals = r.Now().UTC(), totalsOf(m)
+	return m, nil
+}
+
+func totalsOf(m *repository.Manifest) (sum repository.Totals) {
+	for piece := range m.Pieces() {
+		sum.Add(piece.Totals)
+	}
+	return sum
+}
+
+// group writes the group that follows those of m.
+func (r *run) group(ctx context.Context, m *repository.Manifest, start *backup.Pos) (repository.Group, error) {
+	for failures := 0; ; {
+		r.Restarted()
+		r.Finished(totalsOf(m))
+		r.beginAttempt()
+		a := newAttempt(ctx, r)
+		answer, readErr := r.Rows.BackupRows(a.ctx, start, a, func() {})
+		pieces, err := a.finish(readErr == nil)
+		switch {
+		case err != nil:
+			return repository.Group{}, err
+		case readErr == nil && !a.incomplete.Load():
+			if a.released != 0 {
+				r.released[topology.GroupID(answer.Group)] = a.released
+			}
+			return repository.Group{Answer: answer, Pieces: pieces}, nil
+		case readErr != nil:
+			failures++
+		}
+		if failures == failuresMax || errs.Is(readErr, errs.Conflict) {
+			return repository.Group{}, readErr
+		}
+		if !retry.Sleep(ctx, failurePause) {
+			return repository.Group{}, context.Cause(ctx)
+		}
+	}
+}
+
+// beginAttempt makes the pieces of the last attempt available for reuse. No attempt may be running.
+func (r *run) beginAttempt() {
+	if r.digests != nil && len(r.fresh) == 0 {
+		return
+	}
+	for _, piece := range r.fresh { // these files are newer than the listing
+		r.Files.Pieces[piece.ID] = repository.File{Bytes: piece.FileBytes}
+		for _, use := range piece.Packs {
+			if _, listed := r.Files.Packs[use.Pack]; !listed && !use.Only || listed && r.Files.Packs[use.Pack].Written == 0 {
+				r.Files.Packs[use.Pack] = repository.File{Bytes: max(r.Files.Packs[use.Pack].Bytes, repository.FileBytes(use.End))}
+			}
+		}
+	}
+	r.draft, r.fresh = r.draft.with(r.fresh), nil
+	r.digests = map[string]*repository.Piece{}
+	for _, piece := range slices.Concat(r.base, r.draft) {
+		r.digests[string(piece.Digest)] = piece
+	}
+}
+
+// finished records a piece, and writes a checkpoint now and then.
+func (r *run) finished(ctx context.Context, piece repository.Piece) error {
+	r.Finished(piece.Totals)
+	r.mu.Lock()
+	r.fresh = append(r.fresh, piece)
+	due := time.Since(r.checkpointed) >= checkpointEvery
+	if due {
+		r.checkpointed = time.Now()
+	}
+	r.mu.Unlock()
+	if !due {
+		return nil
+	}
+	return r.checkpoint(ctx)
+}
+
+// checkpoint writes one, unless nothing is new.
+func (r *run) checkpoint(ctx context.Context) error {
+	var g repository.Group
+	r.mu.Lock()
+	for _, piece := range r.draft.with(r.fresh) {
+		g.Pieces = append(g.Pieces, *piece)
+	}
+	r.mu.Unlock()
+	known := map[repository.FileID]bool{}
+	for _, m := range []*repository.Manifest{r.Base, r.Draft} {
+		for piece := range m.Pieces() {
+			known[piece.ID] = true
+		}
+	}
+	if !slices.ContainsFunc(g.Pieces, func(p repository.Piece) bool { return !known[p.ID] && len(p.Packs) > 0 }) {
+		return nil
+	}
+	return r.Checkpoint(ctx, &repository.Manifest{Groups: []repository.Group{g}})
+}
+
+// saveProgress writes a last checkpoint, even while the server stops.
+func (r *run) saveProgress(ctx context.Context) {
+	const patience = 3 * time.Second
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	defer cancel()
+	_ = r.checkpoint(ctx) // without it, the next round uploads more
+}

@@ -1,0 +1,168 @@
+package offsite
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"cairn/cluster/meta/sysstate"
+	"cairn/s3api/objects/rows"
+	"cairn/server/recovery/offsite/repository"
+	"cairn/storage"
+	"cairn/storage/base/errs"
+	"cairn/storage/topology"
+)
+
+// damagedMax limits State.Damaged, so that the row stays small.
+const damagedMax = 2000
+
+// State is what the store has done with a repository. Times are by the clocks of its nodes.
+type State struct {
+	// Issued is the last name that the store has given to a manifest. It is stored before the manifest is written, so any
+	// other manifest of this writer that is not older is from a copy of the store.
+	Issued repository.RoundName `json:"issued"`
+
+	Backup  *Summary  `json:"backup,omitempty"` // the last complete backup round
+	Last    *Summary  `json:"last,omitempty"`   // the last complete round of either kind
+	Running *Progress `json:"running,omitempty"`
+	// Requested counts the requests for a round, and Served those that came before the last complete one began.
+	Requested uint64 `json:"requested,omitempty"`
+	Served    uint64 `json:"served,omitempty"`
+	// Released is snapshot.Result.Released of the last complete round.
+	Released map[topology.GroupID]storage.Seq `json:"released,omitempty"`
+	// Named is the last time at which a round or a restore found data of the store that is only there.
+	Named time.Time `json:"named,omitzero"`
+
+	RoundFailure *Failure `json:"round_failure,omitempty"` // nil: the last round has succeeded
+	PruneFailure *Failure `json:"prune_failure,omitempty"`
+	ReadFailure  *Failure `json:"read_failure,omitempty"` // of a read of data; nil: a later one has succeeded
+
+	Pruned      time.Time           `json:"pruned,omitzero"`
+	Damaged     []repository.FileID `json:"damaged,omitempty"`      // packs that rounds must not reuse
+	StoredBytes int64               `json:"stored_bytes,omitempty"` // of all files, after the last round
+	Requests    repository.Requests `json:"requests"`               // of all nodes, since the repository was attached
+	Others      []OtherWriter       `json:"others,omitempty"`       // as of the last round
+}
+
+// Summary describes a complete round.
+type Summary struct {
+	Name          repository.RoundName `json:"name"`
+	Began         time.Time            `json:"began"` // everything acknowledged before this time is included
+	Ended         time.Time            `json:"ended"`
+	Totals        repository.Totals    `json:"totals"`
+	UploadedBytes int64                `json:"uploaded_bytes"`       // of data
+	OnlyBytes     int64                `json:"only_bytes,omitempty"` // of the store's data that is in this repository, and not on drives
+}
+
+// Progress describes the round that is being written.
+type Progress struct {
+	Began         time.Time         `json:"began"`
+	Updated       time.Time         `json:"updated"`
+	Done          repository.Totals `json:"done"`
+	UploadedBytes int64             `json:"uploaded_bytes"`
+}
+
+// IsCurrent reports whether a node is still working on the round. p may be nil.
+func (p *Progress) IsCurrent(now time.Time) bool {
+	const silenceMax = 5 * time.Minute
+	return p != nil && now.Sub(p.Updated).Abs() < silenceMax
+}
+
+// Failure is the last of some consecutive errors.
+type Failure struct {
+	Since time.Time `json:"since"`
+	At    time.Time `json:"at"`
+	Count int       `json:"count"`
+	Why   string    `json:"why"`
+}
+
+// after returns the failure after another result. f may be nil.
+func (f *Failure) after(err error, now time.Time) *Failure {
+	const whyBytesMax = 2000
+	if err == nil {
+		return nil
+	}
+	why := errs.Message(err)
+	next := &Failure{Since: now, At: now, Count: 1, Why: why[:min(len(why), whyBytesMax)]}
+	if f != nil {
+		next.Since, next.Count = f.Since, f.Count+1
+	}
+	return next
+}
+
+// OtherWriter is another store, or an earlier copy of this one, whose last manifests stay until it is forgotten.
+type OtherWriter struct {
+	Writer repository.Writer `json:"writer"`
+	Last   time.Time         `json:"last"` // when it last wrote a manifest, by the provider's clock
+}
+
+func stateKey(id repository.ID) string { return fmt.Sprintf("offsite/state/%016x", id) }
+
+// State returns the current state of a repository.
+func (s *Service) State(ctx context.Context, id repository.ID) (st *State, err error) {
+	err = s.cfg.Meta.System(ctx, func(sys sysstate.Reader) error {
+		st, err = rows.GetOrNew[State](rows.New(sys, operation), stateKey(id))
+		return err
+	})
+	return st, err
+}
+
+// update calls fn, possibly more than once, and stores the state that it has changed.
+func (s *Service) update(ctx context.Context, id repository.ID, fn func(*State)) error {
+	return rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) error {
+		st, err := rows.GetOrNew[State](t, stateKey(id))
+		if err != nil {
+			return err
+		}
+		fn(st)
+		return t.Put(stateKey(id), st)
+	})
+}
+
+// RequestRound has a round begin as soon as possible. That round is complete when State.Served has reached the result.
+func (s *Service) RequestRound(ctx context.Context, id repository.ID) (request uint64, err error) {
+	defer s.Wake()
+	err = s.update(ctx, id, func(st *State) {
+		st.Requested++
+		request = st.Requested
+		if st.RoundFailure != nil {
+			st.RoundFailure.At = time.Time{} // ends the pause
+		}
+	})
+	return request, err
+}
+
+// ReportDamaged makes the next backup round upload the data of these packs again, as far as the store has it.
+func (s *Service) ReportDamaged(ctx context.Context, id repository.ID, packs []repository.FileID) error {
+	return s.update(ctx, id, func(st *State) {
+		for _, pack := range packs {
+			if len(st.Damaged) < damagedMax && !slices.Contains(st.Damaged, pack) {
+				st.Damaged = append(st.Damaged, pack)
+			}
+		}
+	})
+}
+
+// recordActivity adds this node's requests and failed reads to the states. It writes only if there is something new.
+func (s *Service) recordActivity(ctx context.Context, all []*Attachment) error {
+	for _, a := range all {
+		s.mu.Lock()
+		own := s.activityOf(a.ID)
+		requests, readErr, readOK := own.meter.Take(), own.readErr, own.readOK
+		own.readErr, own.readOK = nil, false
+		s.mu.Unlock()
+		if requests == (repository.Requests{}) && readErr == nil {
+			continue
+		}
+		err := s.update(ctx, a.ID, func(st *State) {
+			if st.Requests.Add(requests); readErr != nil || readOK {
+				st.ReadFailure = st.ReadFailure.after(readErr, s.cfg.Now().UTC())
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,165 @@
+package offsite
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+
+	"cairn/server/recovery/offsite/repository"
+	"cairn/storage/base/errs"
+)
+
+// Writer returns the ID under which the store writes packs to a repository.
+func (s *Service) Writer(ctx context.Context, id repository.ID) (w repository.Writer, err error) {
+	st, err := s.State(ctx, id)
+	if err != nil {
+		return w, err
+	}
+	if st.Issued.Writer != (repository.Writer{}) {
+		return st.Issued.Writer, nil
+	}
+	err = s.update(ctx, id, func(st *State) {
+		if st.Issued.Writer == (repository.Writer{}) {
+			st.Issued.Writer = repository.NewWriter()
+		}
+		w = st.Issued.Writer
+	})
+	return w, err
+}
+
+// isCopied reports whether a clone of the store, or its state before a rollback, has written under the same ID.
+func isCopied(listed repository.Rounds, st *State) bool {
+	issued := st.Issued
+	return slices.ContainsFunc(listed, func(r repository.Round) bool {
+		if r.Writer != issued.Writer || r.RoundName == issued {
+			return false
+		}
+		return r.Number >= issued.Number || st.Last != nil && r.Number == st.Last.Name.Number && r.Kind.Restorable() && r.RoundName != st.Last.Name
+	})
+}
+
+// putManifest names a manifest and writes it. A store that finds the manifest of a copy takes a new writer ID, so that it never
+// makes the last round of that copy expire.
+func (s *Service) putManifest(ctx context.Context, r *repository.Repository, m *repository.Manifest, kind repository.Kind, keepDays int) error {
+	listed, err := r.Rounds(ctx)
+	if err != nil {
+		return err
+	}
+	var copied bool
+	err = s.update(ctx, r.Key.ID, func(st *State) {
+		if copied = isCopied(listed, st); copied || st.Issued.Writer == (repository.Writer{}) {
+			st.Issued.Writer = repository.NewWriter()
+		}
+		st.Issued = repository.RoundName{Writer: st.Issued.Writer, Number: st.Issued.Number + 1, Kind: kind, KeepDays: keepDays, Nonce: rand.Uint32()}
+		m.Name = st.Issued
+	})
+	if err != nil {
+		return err
+	}
+	if copied {
+		s.cfg.Logger.Warn("another copy of this store has written to the bucket, keeping its rounds", "bucket", r.Location.String())
+	}
+	m.Software = s.cfg.Software
+	return r.PutManifest(ctx, m)
+}
+
+// protect writes a manifest that only keeps packs.
+func (s *Service) protect(
+	ctx context.Context, id repository.ID, packs map[repository.FileID]repository.PackUse, kind repository.Kind, keepDays int,
+) error {
+	r, err := s.Open(ctx, id)
+	if err != nil {
+		return err
+	}
+	return s.putManifest(ctx, r, &repository.Manifest{Pinned: slices.Collect(maps.Keys(packs))}, kind, keepDays)
+}
+
+// Adopt prepares a store that was restored from a round of source. It becomes a new writer in all repositories, and
+// protects the packs that it needs from the original. It fails unless that has worked in source. others is why it has not
+// in the other repositories, where the pins of the round protect them for as long as that exists.
+func (s *Service) Adopt(ctx context.Context, source repository.ID, round *repository.Manifest) (others, err error) {
+	all, err := s.Attachments(ctx)
+	if err != nil {
+		return nil, err
+	}
+	packs := round.Packs()
+	for _, a := range all {
+		var bytes int64
+		for _, use := range packs[a.ID] {
+			bytes += use.Bytes
+		}
+		fresh := State{Issued: repository.RoundName{Writer: repository.NewWriter()}}
+		if bytes > 0 || a.ID == source {
+			fresh.Named, fresh.Requested = s.cfg.Now().UTC(), 1
+			fresh.Last = &Summary{Name: round.Name, Began: round.Began, Ended: round.Ended, Totals: round.Totals, OnlyBytes: bytes}
+		}
+		if a.ID == source && round.Name.Kind == repository.Backup {
+			fresh.Backup = fresh.Last
+		}
+		if err := s.update(ctx, a.ID, func(st *State) { *st = fresh }); err != nil {
+			return nil, err
+		}
+		if bytes == 0 {
+			continue
+		}
+		err := s.protect(ctx, a.ID, packs[a.ID], repository.Hold, tierKeepDays(all))
+		if err != nil && a.ID == source {
+			return nil, err
+		}
+		others = errors.Join(others, err)
+	}
+	return others, nil
+}
+
+// Forget lets the last manifests of another writer expire, after their retention. Nothing is deleted now.
+func (s *Service) Forget(ctx context.Context, id repository.ID, writer repository.Writer) error {
+	r, err := s.Open(ctx, id)
+	if err != nil {
+		return err
+	}
+	st, err := s.State(ctx, id)
+	if err != nil {
+		return err
+	}
+	listed, err := r.Rounds(ctx)
+	if err != nil {
+		return err
+	}
+	mark := repository.RoundName{Writer: writer, Kind: repository.Forgotten, KeepDays: DefaultKeepDays, Nonce: rand.Uint32()}
+	for _, round := range listed {
+		if round.Writer == writer {
+			mark.Number = max(mark.Number, round.Number+1)
+		}
+	}
+	refuse := func(kind errs.Kind, why string) error { return errs.New(kind, operation, r.Location.String(), why) }
+	switch {
+	case mark.Number == 0:
+		return refuse(errs.NotFound, "no store with this name has written there: 'cairn backup list' shows the names")
+	case writer == st.Issued.Writer:
+		return refuse(errs.InvalidArgument, "that is this store, whose last round always stays")
+	case listed.Last(writer, repository.Backup) != nil && listed.Last(st.Issued.Writer, repository.Backup) == nil,
+		listed.Last(st.Issued.Writer, repository.Backup, repository.Tier) == nil:
+		return refuse(errs.InvalidState, "this store has no complete round there yet, so the other one's may be the last: wait for it")
+	}
+	if err := r.PutManifest(ctx, &repository.Manifest{Name: mark}); err != nil {
+		return err
+	}
+	return s.update(ctx, id, func(st *State) {
+		st.Others = slices.DeleteFunc(st.Others, func(o OtherWriter) bool { return o.Writer == writer })
+	})
+}
+
+// otherWriters returns the writers besides own that are not forgotten, the most recent one first.
+func otherWriters(listed repository.Rounds, own repository.Writer) (others []OtherWriter) {
+	const othersMax = 100
+	seen := map[repository.Writer]bool{own: true}
+	for _, r := range slices.Backward(listed) {
+		if !seen[r.Writer] && r.Kind != repository.Forgotten && len(others) < othersMax {
+			others = append(others, OtherWriter{r.Writer, r.Written})
+		}
+		seen[r.Writer] = true
+	}
+	return others
+}
