@@ -28,13 +28,13 @@ func AdminOperations() []admin.Handler { return (&Server{core: &core.Core{}}).ad
 func (s *Server) adminHandlers() []admin.Handler {
 	return slices.Concat(s.monitoringHandlers(), s.clusterHandlers(), s.recoveryHandlers(), s.lifecycleHandlers(), s.eventHandlers(),
 		s.replicationHandlers(), admin.ImportHandlers(callersImports{s.core.Imports, s}), s.ldapHandlers(),
-		groupMappings{s: s}.handlers(), s.historyKeeperHandlers(), s.restoreHandlers(), s.linkHandlers(),
+		groupMappings{s: s}.handlers(), s.historyKeeperHandlers(), s.restoreHandlers(), s.linkHandlers(), s.backupHandlers(),
 		s.userHandlers(), s.applyHandlers(), s.publicURLHandlers(), s.limitHandlers(), s.auditHandlers(), s.keyHandlers())
 }
 
 func (s *Server) replicationHandlers() []admin.Handler {
 	return replication.AdminHandlers(replication.Config{
-		Sites: s.core.Sites, Replication: s.core.Replication, Failover: s.core.Failover, Imports: s.core.Imports,
+		Sites: s.core.Sites, Replication: s.core.Replication, Failover: s.core.Failover, Imports: s.core.Imports, Offsite: s.core.Offsite,
 		StoreID: s.core.Meta.StoreID, Now: s.env.Now, RuleChanger: ruleChanger, Names: s.nameFilter,
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/admin"
 	"cairn/server/migration/importer"
+	"cairn/server/recovery/offsite"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/server/status"
@@ -24,6 +25,7 @@ type Config struct {
 	Replication *replicate.Service
 	Failover    Failover
 	Imports     Imports
+	Offsite     *offsite.Service
 	StoreID     func() string
 	Now         func() time.Time
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"cairn/s3api/client"
 	"cairn/server/admin"
 	"cairn/server/migration/importer"
 	"cairn/server/replication/s3dest"
@@ -28,6 +29,7 @@ func siteStatus(s *site.Site) status.Site {
 	return status.Site{
 		Name: s.Name, Kind: string(s.Kind), Endpoint: s.Endpoint, Region: s.Region, AccessKey: s.AccessKey, OwnCA: s.CA != "", VirtualHost: s.VirtualHost,
 		BytesPerSecond: s.BytesPerSecond, Store: s.Store, Rejects: s.Rejects, Added: s.Added, AllowUnencrypted: s.AllowUnencrypted,
+		Untested: s.Untested,
 	}
 }
 
@@ -74,12 +76,39 @@ func (s *service) putSite(ctx context.Context, in admin.PutSiteRequest) (status.
 		test.Notes = append(test.Notes, fmt.Sprintf("The site was store %s before. %s", all[old].Store, next))
 	}
 	if old >= 0 && at.Kind == site.S3 && all[old].Endpoint != at.Endpoint {
-		return test, s.moveSite(ctx, at)
+		err = s.moveSite(ctx, at)
+	} else if err = s.Failover.PrepareSite(ctx, name, old >= 0 && all[old].Store != at.Store); err == nil {
+		err = s.Sites.Put(ctx, at, spec.Replace)
 	}
-	if err := s.Failover.PrepareSite(ctx, name, old >= 0 && all[old].Store != at.Store); err != nil {
+	if err != nil || old < 0 {
 		return test, err
 	}
-	return test, s.Sites.Put(ctx, at, spec.Replace)
+	return test, s.requestRounds(ctx, name)
+}
+
+// requestRounds has the backup and the tiers at a site try its new settings. Another endpoint may lack the last round.
+func (s *service) requestRounds(ctx context.Context, name string) error {
+	used, err := s.Offsite.AtSite(ctx, name)
+	for i := 0; i < len(used) && err == nil; i++ {
+		_, err = s.Offsite.RequestRound(ctx, used[i].ID)
+	}
+	return err
+}
+
+// checkNoRepository returns InvalidState if a backup, a tier or a restored store needs a site.
+func (s *service) checkNoRepository(ctx context.Context, name string) error {
+	used, err := s.Offsite.AtSite(ctx, name)
+	if err != nil || len(used) == 0 {
+		return err
+	}
+	why := "%s has data of this store, or files that cairn will delete after their retention: remove the site when 'cairn status' " +
+		"no longer shows that bucket"
+	if used[0].Backup != nil {
+		why = "the backup goes to %s: run 'cairn backup stop' first"
+	} else if len(used[0].Classes) > 0 {
+		why = "%s has the data of a storage class: bring it home with 'cairn media' first"
+	}
+	return errs.Newf(errs.InvalidState, "site", name, why, used[0].Location)
 }
 
 // moveSite gives a site of kind s3 another endpoint.
@@ -120,7 +149,7 @@ func (s *service) testSite(ctx context.Context, in admin.SiteQuery) (status.Site
 		return test, errs.Newf(errs.InvalidRequest, "site", in.Site, "the site is now in region %s, not %s: register it again with --replace", at.Region, was.Region)
 	case at.Store != was.Store:
 		return test, errs.New(errs.InvalidRequest, "site", in.Site, site.ErrOtherStore.Error())
-	case !slices.Equal(at.Rejects, was.Rejects):
+	case !at.Untested && !was.Untested && !slices.Equal(at.Rejects, was.Rejects):
 		test.Notes = append(test.Notes, "The site rejected other features when it was registered. To use the present ones, register it again with --replace")
 	}
 	return test, nil
@@ -133,10 +162,9 @@ func (s *service) connect(ctx context.Context, at *site.Site, bucket string) (st
 		if err != nil {
 			return status.SiteTest{}, err
 		}
-		if len(rules) == 0 {
-			return status.SiteTest{}, errs.New(errs.InvalidArgument, "site", at.Name, "a site of kind s3 is tested with one of its buckets: add --bucket")
+		if len(rules) > 0 {
+			bucket = rules[0].RemoteBucket
 		}
-		bucket = rules[0].RemoteBucket
 	}
 	if bucket != "" && !isValidBucketName(bucket) {
 		return status.SiteTest{}, invalidBucketError(bucket)
@@ -146,8 +174,14 @@ func (s *service) connect(ctx context.Context, at *site.Site, bucket string) (st
 		at.Region, at.Store = trial.Region, trial.Store
 		if at.Kind == site.S3 {
 			at.Store = "" // it is treated like any other S3 store
-			at.Rejects, err = s.probe(ctx, *at, bucket)
+			if at.Untested = bucket == ""; !at.Untested {
+				at.Rejects, err = s.probe(ctx, *at, bucket)
+			}
 		}
+	}
+	if e := client.AsError(err); e != nil && (e.Code == "NoSuchBucket" || e.Code == "AccessDenied") && bucket != "" {
+		why := printable(site.Explain(err)) + ". Only replication needs this test: for a backup or a tier, omit --bucket"
+		return status.SiteTest{}, errs.New(errs.InvalidRequest, "site", at.Name, why)
 	}
 	if err != nil {
 		return status.SiteTest{}, errs.New(errs.InvalidRequest, "site", at.Name, printable(site.Explain(err)))
@@ -202,6 +236,9 @@ func (s *service) removeSite(ctx context.Context, name string) error {
 	}
 	if len(rules) > 0 {
 		return errs.Newf(errs.InvalidState, "site", name, "a replication rule of the bucket %s names the site. Remove all such rules first: 'cairn replication status' lists them, and 'aws s3api delete-bucket-replication --bucket %[1]s' removes those of that bucket", rules[0].Bucket)
+	}
+	if err := s.checkNoRepository(ctx, name); err != nil {
+		return err
 	}
 	return s.Sites.Remove(ctx, name)
 }

@@ -15,6 +15,7 @@ type Site struct {
 	BytesPerSecond   int64     `json:"bytes_per_second,omitempty"` // 0: unlimited
 	Store            string    `json:"store,omitempty"`            // ID of a cairn store when it was registered
 	Rejects          []string  `json:"rejects,omitempty"`          // features that an S3 store rejected then
+	Untested         bool      `json:"untested,omitempty"`         // its features are unknown, so nothing replicates to it
 	Added            time.Time `json:"added"`
 }
 

@@ -27,6 +27,10 @@ import (
 )
 
 type backupCmd struct {
+	Start    backupStartCmd    `cmd:"" effect:"changes" help:"Back up the whole store to a bucket at a site, now and regularly."`
+	Stop     backupStopCmd     `cmd:"" effect:"changes" help:"Stop the regular backup. Its rounds stay in the bucket."`
+	List     backupListCmd     `cmd:"" effect:"reads" help:"Show the rounds that can be restored, and other writers."`
+	Forget   backupForgetCmd   `cmd:"" effect:"removes" help:"Let the last rounds of a store that is gone expire."`
 	Metadata backupMetadataCmd `cmd:"" effect:"reads" help:"Back up the metadata of buckets and objects to a directory or to a bucket of another store."`
 }
 

@@ -50,7 +50,7 @@ type commands struct {
 	Protect protectCmd `cmd:"" group:"Drives and nodes:" effect:"removes" help:"Show or choose the failures that objects must survive."`
 	Media   mediaCmd   `cmd:"" group:"Drives and nodes:" effect:"removes" help:"Show or choose which storage classes use SSDs or hard disks."`
 
-	Site        siteCmd        `cmd:"" group:"Other stores:" help:"Register other stores as destinations of replication."`
+	Site        siteCmd        `cmd:"" group:"Other stores:" help:"Register other stores for backups, tiers and replication."`
 	Replication replicationCmd `cmd:"" group:"Other stores:" help:"Replicate buckets to other sites; show the lag; compare sites."`
 	Import      importCmd      `cmd:"" group:"Other stores:" help:"Migrate from MinIO or another S3 store without downtime."`
 
@@ -62,7 +62,7 @@ type commands struct {
 	Trace   traceCmd   `cmd:"" group:"Watch and diagnose:" effect:"reads" help:"Show live requests of all nodes, with their timings."`
 	Workers workersCmd `cmd:"" group:"Watch and diagnose:" effect:"reads" help:"Show the purpose, state and last error of background services."`
 
-	Backup  backupCmd  `cmd:"" group:"Backup and recovery:" help:"Back up the metadata of a running store."`
+	Backup  backupCmd  `cmd:"" group:"Backup and recovery:" help:"Back up the whole store to a bucket elsewhere, or only its metadata."`
 	Recover recoverCmd `cmd:"" group:"Backup and recovery:" effect:"removes" help:"Recover metadata after a permanent loss of quorum."`
 	Rejoin  rejoinCmd  `cmd:"" group:"Backup and recovery:" effect:"removes" help:"Let a node or drive give up changes that a recovery lacks."`
 	Restore restoreCmd `cmd:"" group:"Backup and recovery:" help:"Restore lost metadata or a lost data directory. For deleted objects, see 'cairn bucket restore'."`

@@ -50,6 +50,7 @@ func TestConfirm(t *testing.T) {
 		"bucket delete": {"bucket delete b --endpoint " + s3}, "bucket private": {"bucket private b --endpoint " + s3},
 		"cluster leave": {"cluster leave b1", "cluster leave --zone b", "cluster leave b1 --lost"}, "cluster finalize": {"cluster finalize"}, "drive retire": {"drive retire b1:/mnt/disk1"},
 		"drive replace": {"drive replace b1:/mnt/disk1", "drive replace b1:/mnt/disk1 --force"}, "recover": {"recover --lost b1"}, "restore metadata": {"restore metadata --replace --from BACKUP"},
+		"backup forget":   {"backup forget 0123456789ab"},
 		"mapping remove":  {"mapping remove MAPPING"},
 		"salvage release": {"salvage release"}, "user delete": {"user remove ann", "user remove ann --key OLDKEY"}, "keys delete": {"keys delete payments"}, "keys service remove": {"keys service remove vault"},
 		"site add": {"site add east --endpoint https://east.example.com --access-key KEY --secret-key-file " + secretFile(t, "secret") + " --replace"}, "site remove": {"site remove east"},

@@ -19,7 +19,7 @@ type siteCmd struct {
 	Add    siteAddCmd    `cmd:"" effect:"removes" help:"Test and register another store as a site."`
 	List   siteListCmd   `cmd:"" effect:"reads" help:"Show the registered sites."`
 	Test   siteTestCmd   `cmd:"" effect:"changes" help:"Test the connection, credentials and clock of a site."`
-	Remove siteRemoveCmd `cmd:"" effect:"removes" help:"Remove a site that no replication rule names."`
+	Remove siteRemoveCmd `cmd:"" effect:"removes" help:"Remove a site that no backup, tier or replication rule uses."`
 }
 
 type siteAddCmd struct {
@@ -31,7 +31,7 @@ type siteAddCmd struct {
 	SecretFile  string     `name:"secret-key-file" required:"" placeholder:"FILE" help:"A text file with that user's secret key, or - for the standard input."`
 	TokenFile   string     `name:"session-token-file" placeholder:"FILE" help:"A text file with the session token of temporary credentials."`
 	Kind        string     `name:"kind" enum:"cairn,s3" default:"cairn" help:"cairn, or s3 for any other S3 store."`
-	Bucket      string     `name:"bucket" placeholder:"BUCKET" help:"For --kind s3: a bucket at the site, in which cairn writes and deletes test objects."`                       //nolint:lll // a tag cannot be wrapped
+	Bucket      string     `name:"bucket" placeholder:"BUCKET" help:"For replication to --kind s3: a bucket there, in which cairn writes and deletes test objects."`              //nolint:lll // a tag cannot be wrapped
 	CA          string     `name:"ca" placeholder:"FILE" help:"The certificate (PEM) of the authority that signed the site's certificate. By default, the system's authorities."` //nolint:lll // a tag cannot be wrapped
 	Region      string     `name:"region" placeholder:"REGION" help:"The site's region. By default, cairn asks the site."`
 	NoTLS       bool       `name:"no-tls" help:"Allow an http:// endpoint. Anyone on the network can then read the replicated objects."`
@@ -45,7 +45,8 @@ type siteAddCmd struct {
 
 // Help is shown under the usage line.
 func (siteAddCmd) Help() string {
-	return `The server tests the site first, and registers it only if it works. It stores the secret key encrypted. Nothing is sent until a bucket has a rule for the site: see 'cairn replication add'.
+	return `The server tests the site first, and registers it only if it works. It stores the secret key encrypted. ` +
+		`Nothing is sent until you use the site: see 'cairn backup start' and 'cairn replication add'.
 
   cairn site add east --endpoint https://s3.east.example.com --access-key KEY --secret-key-file east.secret`
 }
@@ -54,7 +55,8 @@ func (a *siteAddCmd) removal() string {
 	if !a.Replace {
 		return ""
 	}
-	return fmt.Sprintf("This replaces all settings and keys of site %s, if it exists. Its rules then send objects to the new endpoint.", a.Name)
+	return fmt.Sprintf("This replaces all settings and keys of site %s, if it exists. "+
+		"Its rules, backups and tiers then use the new endpoint.", a.Name)
 }
 
 // Run is called by kong.
@@ -76,7 +78,12 @@ func (a *siteAddCmd) Run(ctx context.Context, d Deps) error {
 	}
 	show.SiteTest(d.Stdout, &test)
 	next := fmt.Sprintf("to replicate a bucket to it, run 'cairn replication add BUCKET %s'", a.Name)
-	if a.Replace {
+	switch {
+	case test.Site.Untested && a.Replace:
+		next = "'cairn status' shows the state of a backup or tier there"
+	case test.Site.Untested:
+		next = fmt.Sprintf("to back up the store there, run 'cairn backup start %s/BUCKET'", a.Name)
+	case a.Replace:
 		next = "'cairn replication status' shows what replicates to it"
 	}
 	_, err = terminal.Fprintf(d.Stdout, "registered site %s: %s\n", a.Name, next)
@@ -88,15 +95,12 @@ func (a *siteAddCmd) spec() (*admin.SiteSpec, error) {
 		Kind: a.Kind, Endpoint: a.Endpoint, Region: a.Region, AccessKey: strings.TrimSpace(a.AccessKey), NoTLS: a.NoTLS,
 		VirtualHost: a.VirtualHost, AllowUnencrypted: a.Unencrypted, Bucket: a.Bucket, Replace: a.Replace, Without: a.Without,
 	}
-	if a.Limit != "" {
-		var size config.Size
-		// Mb/s and Mbit/s are rejected: taken for bytes, they would allow eight times as much.
-		if text := strings.TrimSuffix(a.Limit, "/s"); strings.HasSuffix(text, "b") || size.UnmarshalText([]byte(text)) != nil || size < 0 {
-			return nil, fmt.Errorf("--bandwidth is %q: use bytes per second, such as 10MB/s or 512KiB/s", a.Limit)
-		}
-		spec.BytesPerSecond = int64(size)
-	}
 	var err error
+	if a.Limit != "" {
+		if spec.BytesPerSecond, err = parseBandwidth(a.Limit); err != nil {
+			return nil, err
+		}
+	}
 	if spec.CA, err = readCA(a.CA); err != nil {
 		return nil, err
 	}
@@ -107,6 +111,15 @@ func (a *siteAddCmd) spec() (*admin.SiteSpec, error) {
 		spec.SessionToken, err = readSecretFile("--session-token-file", "session token", a.TokenFile)
 	}
 	return spec, err
+}
+
+// parseBandwidth reads the flag --bandwidth. It rejects Mb/s and Mbit/s: taken for bytes, they would allow eight times as much.
+func parseBandwidth(rate string) (int64, error) {
+	var size config.Size
+	if text := strings.TrimSuffix(rate, "/s"); strings.HasSuffix(text, "b") || size.UnmarshalText([]byte(text)) != nil || size < 0 {
+		return 0, fmt.Errorf("--bandwidth is %q: use bytes per second, such as 10MB/s or 512KiB/s", rate)
+	}
+	return int64(size), nil
 }
 
 // readSecretKey reads the file of the flag --secret-key-file.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"cairn/cluster/meta/sysstate"
 	"cairn/s3api/objects/rows"
@@ -19,6 +20,8 @@ const (
 	attachmentPrefix = "offsite/repository/"
 	// AttachmentsMax is how many repositories a store can have used.
 	AttachmentsMax = 64
+
+	passphraseLengthMin = 12
 )
 
 // Defaults and limits of a Schedule.
@@ -121,6 +124,11 @@ func (s *Service) Attach(ctx context.Context, at repository.Location, passphrase
 		return Attached{}, errs.New(errs.NotImplemented, operation, "",
 			"the store cannot use a bucket elsewhere yet: finish its upgrade with 'cairn cluster finalize'")
 	}
+	// The provider has the key file, and so can guess at leisure.
+	if passphrase != "" && utf8.RuneCountInString(passphrase) < passphraseLengthMin {
+		return Attached{}, errs.Newf(errs.InvalidArgument, operation, "",
+			"the passphrase is too short: use at least %d characters, or let cairn generate one", passphraseLengthMin)
+	}
 	all, err := s.Attachments(ctx)
 	if err != nil {
 		return Attached{}, err
@@ -148,9 +156,9 @@ func (s *Service) Attach(ctx context.Context, at repository.Location, passphrase
 		if err != nil {
 			return Attached{}, err
 		}
-		key, out.KeyFile = known.Key, all[i].KeyFile
-		if _, err := keyfile.Open(out.KeyFile, passphrase); err != nil {
-			out.KeyFile = nil
+		key = known.Key
+		if _, err := keyfile.Open(all[i].KeyFile, passphrase); err == nil {
+			out.KeyFile, out.PassphraseSet = all[i].KeyFile, all[i].PassphraseSet
 		}
 	case used && passphrase == "":
 		return Attached{}, errs.New(errs.InvalidState, operation, at.String(),
@@ -165,7 +173,15 @@ func (s *Service) Attach(ctx context.Context, at repository.Location, passphrase
 		passphrase = keyfile.NewPassphrase()
 		key, out.Passphrase = repository.NewKey(), passphrase
 	default:
-		key = repository.NewKey()
+		// An interrupted attempt may have left a key file. A restore could not tell two keys with one passphrase apart.
+		switch opened, file, err := b.Open(ctx, passphrase); {
+		case err == nil:
+			key, out.KeyFile = opened.Key, file
+		case errs.Is(err, errs.NotFound), errs.Is(err, errs.AccessDenied):
+			key = repository.NewKey()
+		default:
+			return Attached{}, err
+		}
 	}
 	if out.KeyFile == nil {
 		if out.KeyFile, err = key.File(passphrase); err != nil {

@@ -68,6 +68,9 @@ func (b *bucket) supports(feature string) bool { return !slices.Contains(b.rejec
 // Test implements replicate.Destination. It writes nothing, so a missing permission to write shows only in the results
 // of changes.
 func (b *bucket) Test(ctx context.Context, src *replicate.Source, _ []*metapb.ReplicationRule) (*sitepb.BucketState, error) {
+	if b.link.Site.Untested {
+		return nil, fmt.Errorf("the features of the site were not tested: register it again with --replace and --bucket %s", b.name)
+	}
 	now, err := b.checkReachable(ctx)
 	if err != nil {
 		return nil, err

@@ -32,7 +32,7 @@ type TestResult struct {
 }
 
 // Test checks that a site is reachable, accepts its keys, is another store than own, and has about the same time. It
-// changes nothing. A site of kind S3 is asked about a bucket. Explain turns an error into advice.
+// changes nothing. A site of kind S3 is asked about a bucket, if there is one. Explain turns an error into advice.
 func (r *Registry) Test(ctx context.Context, s Site, own, bucket string) (TestResult, error) {
 	t, err := r.contact(ctx, s, bucket)
 	switch {
@@ -109,7 +109,14 @@ func (l *Link) testCairn(ctx context.Context, t *TestResult) error {
 }
 
 func (l *Link) testS3(ctx context.Context, bucket string, t *TestResult) error {
-	header, _, err := l.doTimed(ctx, &Request{Method: http.MethodGet, Bucket: bucket, Query: "list-type=2&max-keys=1"}, t)
+	r := &Request{Method: http.MethodGet, Bucket: bucket, Query: "list-type=2&max-keys=1"}
+	if bucket == "" {
+		r.Query = "max-buckets=1"
+	}
+	header, _, err := l.doTimed(ctx, r, t)
+	if e := client.AsError(err); bucket == "" && e != nil && e.Code == "AccessDenied" { // a key may be limited to its bucket
+		header, err = e.Header, nil
+	}
 	if err != nil {
 		return err
 	}

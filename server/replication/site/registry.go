@@ -85,6 +85,9 @@ func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 		case s.SessionToken != "" && store.GetStoreFormat() < uint32(topology.Format7):
 			const why = "the store cannot keep a session token yet: finish its upgrade with 'cairn cluster finalize'"
 			return errs.New(errs.NotImplemented, "site", s.Name, why)
+		case s.Untested && store.GetStoreFormat() < uint32(topology.Format7):
+			const why = "the site needs a test with one of its buckets: add --bucket, or finish the upgrade with 'cairn cluster finalize'"
+			return errs.New(errs.NotImplemented, "site", s.Name, why)
 		case exists && !replace:
 			return errs.New(errs.InvalidState, "site", s.Name, "the site exists: add --replace to change it")
 		case !exists && len(all) >= SitesMax:
@@ -94,7 +97,25 @@ func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 	})
 }
 
-// Remove removes a site. The caller must have checked that no rule names it. NotFound: there is none.
+// SetLimit changes Site.BytesPerSecond. NotFound: there is no such site.
+func (r *Registry) SetLimit(ctx context.Context, name string, bytesPerSecond int64) error {
+	if err := CheckLimit(name, bytesPerSecond); err != nil {
+		return err
+	}
+	return rows.Change(ctx, r.cfg.Meta, "site", func(t *rows.Tx) error {
+		stored, err := rows.Get[row](t, prefix+name)
+		if err != nil {
+			return err
+		}
+		if stored == nil {
+			return notRegistered(name)
+		}
+		stored.Site.BytesPerSecond = bytesPerSecond
+		return t.Put(prefix+name, stored)
+	})
+}
+
+// Remove removes a site. The caller must have checked that nothing uses it. NotFound: there is none.
 func (r *Registry) Remove(ctx context.Context, name string) error {
 	return rows.Change(ctx, r.cfg.Meta, "site", func(t *rows.Tx) error {
 		if exists, err := t.Has(prefix + name); err != nil {

@@ -45,6 +45,8 @@ type Site struct {
 	Store          string    `json:"store,omitempty"`   // ID of a cairn store, as it was when the site was registered
 	Rejects        []string  `json:"rejects,omitempty"` // features that an S3 store rejected when the site was registered
 	Added          time.Time `json:"added"`
+	// Untested marks an S3 store whose features are unknown. Backups and tiers need none of them, but replication does. Format 7.
+	Untested bool `json:"untested,omitempty"`
 }
 
 // Limits of sites.
@@ -95,8 +97,14 @@ func (s *Site) Check() error {
 		return invalid("the session token has more than %d bytes, or contains a space or another invalid character", tokenBytesMax)
 	case s.CA != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(s.CA)):
 		return invalid("the CA file contains no certificate in PEM format")
-	case s.BytesPerSecond != 0 && s.BytesPerSecond < BytesPerSecondMin:
-		return invalid("the bandwidth limit is at least %d bytes per second, or 0 for none", BytesPerSecondMin)
+	}
+	return CheckLimit(s.Name, s.BytesPerSecond)
+}
+
+// CheckLimit returns InvalidArgument unless a site can have this Site.BytesPerSecond.
+func CheckLimit(name string, bytesPerSecond int64) error {
+	if bytesPerSecond != 0 && bytesPerSecond < BytesPerSecondMin {
+		return errs.Newf(errs.InvalidArgument, "site", name, "the bandwidth limit is at least %d bytes per second, or 0 for none", BytesPerSecondMin)
 	}
 	return nil
 }

@@ -54,7 +54,9 @@ func Sites(w io.Writer, all []status.Site) {
 		if s.BytesPerSecond != 0 {
 			limit = status.Bytes(s.BytesPerSecond) + "/s"
 		}
-		if len(s.Rejects) > 0 {
+		if s.Untested {
+			rejects = "not tested"
+		} else if len(s.Rejects) > 0 {
 			rejects = strings.Join(s.Rejects, ", ")
 		}
 		terminal.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name, s.Kind, s.Endpoint, s.Region, s.AccessKey, limit, rejects)

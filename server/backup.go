@@ -1,0 +1,103 @@
+package server
+
+import (
+	"context"
+	"slices"
+
+	"cairn/server/admin"
+	"cairn/server/recovery/offsite"
+	"cairn/server/recovery/offsite/repository"
+	"cairn/server/replication/site"
+	"cairn/server/status"
+	"cairn/storage/base/errs"
+)
+
+func (s *Server) backupHandlers() []admin.Handler {
+	return []admin.Handler{
+		admin.StartBackup.Handle(s.startBackup),
+		admin.GetBackup.Handle(admin.NoRequest(s.core.Offsite.Status)),
+		admin.StopBackup.Handle(admin.NoRequest(s.stopBackup)),
+		admin.ListRounds.Handle(admin.NoRequest(s.core.Offsite.ListRounds)),
+		admin.ForgetWriter.Handle(func(ctx context.Context, name string) error {
+			var writer repository.Writer
+			if writer.UnmarshalText([]byte(name)) != nil {
+				return errs.Newf(errs.InvalidArgument, "", "", "%q is not the name of a writer: see 'cairn backup list'", errs.Clip(name))
+			}
+			return s.core.Offsite.ForgetWriter(ctx, writer)
+		}),
+	}
+}
+
+// startBackup checks the whole request before it changes anything, here or in the bucket.
+func (s *Server) startBackup(ctx context.Context, in *admin.BackupSpec) (out admin.BackupStarted, err error) {
+	all, err := s.core.Offsite.Attachments(ctx)
+	if err != nil {
+		return out, err
+	}
+	before := offsite.BackupOf(all)
+	at, plan, err := backupSettings(in, before)
+	if err != nil {
+		return out, err
+	}
+	addAuditParam(ctx, "location", at.String())
+	if in.Passphrase != "" {
+		addAuditParam(ctx, "with-passphrase", "true")
+	}
+	attached, err := s.core.Offsite.Attach(ctx, at, in.Passphrase)
+	if err != nil {
+		return out, err
+	}
+	if in.BytesPerSecond != nil {
+		if err := s.core.Sites.SetLimit(ctx, at.Site, *in.BytesPerSecond); err != nil {
+			return out, err
+		}
+	}
+	if err := s.core.Offsite.StartBackup(ctx, attached.ID, plan); err != nil {
+		return out, err
+	}
+	out.Passphrase = attached.Passphrase
+	if before != nil && before.Location != at {
+		out.Replaces = before.Location.String()
+	}
+	buckets, err := s.core.Offsite.Status(ctx)
+	if i := slices.IndexFunc(buckets, func(b status.OffsiteBucket) bool { return b.Location == at.String() }); i >= 0 {
+		out.Bucket = buckets[i]
+	}
+	return out, err
+}
+
+// backupSettings returns the settings of a request, completed by those of the backup until now, which may be nil.
+func backupSettings(in *admin.BackupSpec, before *offsite.Attachment) (at repository.Location, plan offsite.Schedule, err error) {
+	plan = offsite.Schedule{Every: offsite.DefaultEvery, KeepDays: offsite.DefaultKeepDays}
+	if before != nil {
+		at, plan = before.Location, *before.Backup
+	}
+	if in.EverySeconds != nil {
+		plan.Every = status.Duration(*in.EverySeconds)
+	}
+	if in.KeepDays != nil {
+		plan.KeepDays = *in.KeepDays
+	}
+	switch {
+	case in.Location != "":
+		at, err = repository.ParseLocation(in.Location)
+	case before == nil:
+		err = errs.New(errs.InvalidArgument, "", "", "the store has no backup yet: specify SITE/BUCKET, with a name from 'cairn site list'")
+	}
+	if err == nil && in.BytesPerSecond != nil {
+		err = site.CheckLimit(at.Site, *in.BytesPerSecond)
+	}
+	if err == nil {
+		err = plan.Check()
+	}
+	return at, plan, err
+}
+
+func (s *Server) stopBackup(ctx context.Context) (out admin.BackupStopped, err error) {
+	all, err := s.core.Offsite.Attachments(ctx)
+	backup := offsite.BackupOf(all)
+	if err != nil || backup == nil {
+		return out, err
+	}
+	return admin.BackupStopped{Location: backup.Location.String()}, s.core.Offsite.StopBackup(ctx)
+}

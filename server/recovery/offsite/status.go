@@ -1,0 +1,170 @@
+package offsite
+
+import (
+	"context"
+
+	"cairn/server/recovery/offsite/repository"
+	"cairn/server/status"
+	"cairn/storage/base/errs"
+)
+
+// Status describes the repositories that are in use, and those with rounds of a stopped backup. It asks no provider.
+func (s *Service) Status(ctx context.Context) ([]status.OffsiteBucket, error) {
+	buckets := []status.OffsiteBucket{}
+	err := s.eachRelevant(ctx, func(_ *Attachment, _ *State, b status.OffsiteBucket) error {
+		buckets = append(buckets, b)
+		return nil
+	})
+	return buckets, err
+}
+
+// eachRelevant calls fn with the repositories of Status.
+func (s *Service) eachRelevant(ctx context.Context, fn func(*Attachment, *State, status.OffsiteBucket) error) error {
+	all, err := s.Attachments(ctx)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	sites, err := s.cfg.Sites.List(ctx)
+	if err != nil {
+		return err
+	}
+	limits := map[string]int64{}
+	for _, at := range sites {
+		limits[at.Name] = at.BytesPerSecond
+	}
+	held := s.cfg.Confirmed(ctx) != nil // in an outage, the states below are unreadable too
+	for _, a := range all {
+		st, err := s.State(ctx, a.ID)
+		if err != nil {
+			return err
+		}
+		b := s.describe(a, st)
+		limit, hasSite := limits[a.Location.Site]
+		b.InUse, b.Held, b.BytesPerSecond = InUse(all, a, st, s.cfg.Now()), held, limit
+		if !b.InUse && (!hasSite || st.Last == nil) {
+			continue
+		}
+		if err := fn(a, st, b); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Service) describe(a *Attachment, st *State) status.OffsiteBucket {
+	b := status.OffsiteBucket{
+		Location: a.Location.String(), PassphraseSet: a.PassphraseSet, Requested: st.Requested, Served: st.Served,
+		StoredBytes: st.StoredBytes, Others: describeOthers(st.Others), RoundFailure: (*status.OffsiteFailure)(st.RoundFailure),
+		ReadFailure: (*status.OffsiteFailure)(st.ReadFailure), PruneFailure: (*status.OffsiteFailure)(st.PruneFailure),
+	}
+	for _, class := range a.Classes {
+		b.Classes = append(b.Classes, string(class))
+	}
+	if plan := a.Backup; plan != nil {
+		b.Schedule = &status.BackupSchedule{EverySeconds: plan.Every.Seconds(), KeepDays: plan.KeepDays, Since: plan.Since}
+	}
+	if st.Backup != nil {
+		b.Backup = new(describeRound(st.Backup))
+	}
+	if st.Last != nil {
+		b.OnlyBytes, b.LostPacks = st.Last.OnlyBytes, st.Last.Totals.LostPacks
+	}
+	if p := st.Running; p.IsCurrent(s.cfg.Now()) {
+		b.Running = &status.RoundProgress{Began: p.Began, Versions: p.Done.Versions, Bytes: p.Done.Bytes, UploadedBytes: p.UploadedBytes}
+	}
+	return b
+}
+
+func describeRound(s *Summary) status.Round {
+	r := status.Round{
+		Name: s.Name.Label(), Kind: string(s.Name.Kind), Began: s.Began, Ended: s.Ended, Versions: s.Totals.Versions, Bytes: s.Totals.Bytes,
+		UploadedBytes: s.UploadedBytes, Importing: s.Totals.Importing, LostPacks: s.Totals.LostPacks,
+	}
+	if s.Name.Kind == repository.Backup { // other rounds omit data on purpose
+		r.Absent = s.Totals.Absent
+	}
+	return r
+}
+
+func describeOthers(others []OtherWriter) (out []status.OtherWriter) {
+	for _, o := range others {
+		out = append(out, status.OtherWriter{Writer: o.Writer.String(), Last: o.Last})
+	}
+	return out
+}
+
+// ListRounds asks the providers for the rounds in the repositories of Status.
+func (s *Service) ListRounds(ctx context.Context) ([]status.BucketRounds, error) {
+	lists := []status.BucketRounds{}
+	err := s.eachRelevant(ctx, func(a *Attachment, st *State, b status.OffsiteBucket) error {
+		list := status.BucketRounds{Location: b.Location, Writer: st.Issued.Writer.String(), Rounds: []status.Round{}}
+		if err := s.listRounds(ctx, a.ID, st.Issued.Writer, &list); err != nil {
+			list.Error = errs.Message(err)
+		}
+		lists = append(lists, list)
+		return nil
+	})
+	return lists, err
+}
+
+func (s *Service) listRounds(ctx context.Context, id repository.ID, own repository.Writer, list *status.BucketRounds) error {
+	const readMax = 50 // each manifest takes a request, and a short interval leaves thousands
+	r, err := s.Open(ctx, id)
+	if err != nil {
+		return err
+	}
+	listed, err := r.Rounds(ctx)
+	if err != nil {
+		return err
+	}
+	list.Others = describeOthers(otherWriters(listed, own))
+	rounds := listed.Restorable()
+	for i, round := range rounds {
+		described := describeRound(&Summary{Name: round.RoundName, Ended: round.Written})
+		if i >= len(rounds)-readMax {
+			switch m, err := r.Manifest(ctx, round.RoundName); {
+			case err == nil:
+				described = describeRound(&Summary{Name: m.Name, Began: m.Began, Ended: m.Ended, Totals: m.Totals})
+			case repository.IsFileFault(err), errs.Is(err, errs.NotImplemented):
+				described.Unreadable = errs.Message(err)
+			default:
+				return err
+			}
+		}
+		list.Rounds = append(list.Rounds, described)
+	}
+	return nil
+}
+
+// ForgetWriter is Forget, in the repository that has the writer.
+func (s *Service) ForgetWriter(ctx context.Context, writer repository.Writer) error {
+	var found bool
+	var why error = errs.New(errs.NotFound, operation, "", "the store uses no bucket elsewhere: see 'cairn backup start --help'")
+	err := s.eachRelevant(ctx, func(a *Attachment, _ *State, _ status.OffsiteBucket) error {
+		if found {
+			return nil
+		}
+		switch err := s.Forget(ctx, a.ID, writer); {
+		case err == nil:
+			found = true
+		case errs.Is(why, errs.NotFound): // another provider may be down
+			why = err
+		}
+		return nil
+	})
+	if err != nil || found {
+		return err
+	}
+	return why
+}
+
+// AtSite returns the repositories at a site that are in use.
+func (s *Service) AtSite(ctx context.Context, site string) (used []*Attachment, err error) {
+	err = s.eachRelevant(ctx, func(a *Attachment, _ *State, b status.OffsiteBucket) error {
+		if b.InUse && a.Location.Site == site {
+			used = append(used, a)
+		}
+		return nil
+	})
+	return used, err
+}

@@ -1,0 +1,106 @@
+package status
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// OffsiteBucket is a bucket elsewhere that has the store's backup, or some of its data.
+type OffsiteBucket struct {
+	Location       string          `json:"location"` // SITE/BUCKET or SITE/BUCKET/PREFIX
+	PassphraseSet  time.Time       `json:"passphrase_set"`
+	BytesPerSecond int64           `json:"bytes_per_second,omitempty"` // the limit of the site; 0: none
+	Schedule       *BackupSchedule `json:"schedule,omitempty"`         // nil: no backup goes there
+	Classes        []string        `json:"classes,omitempty"`          // whose data belongs there
+	InUse          bool            `json:"in_use"`                     // false: it only has the rounds of a stopped backup
+
+	Backup  *Round         `json:"backup,omitempty"` // the last backup round
+	Running *RoundProgress `json:"running,omitempty"`
+	// Requested counts the requests for a round, and Served those that a finished round has followed.
+	Requested uint64 `json:"requested"`
+	Served    uint64 `json:"served"`
+	Held      bool   `json:"held,omitempty"` // rounds wait for 'cairn confirm'
+
+	StoredBytes int64 `json:"stored_bytes"`         // of all files, after the last round
+	OnlyBytes   int64 `json:"only_bytes,omitempty"` // of data that was there and not on the drives, in the last round
+	LostPacks   int64 `json:"lost_packs,omitempty"` // files with such data that the provider has lost or damaged
+
+	RoundFailure *OffsiteFailure `json:"round_failure,omitempty"`
+	ReadFailure  *OffsiteFailure `json:"read_failure,omitempty"`
+	PruneFailure *OffsiteFailure `json:"prune_failure,omitempty"`
+	Others       []OtherWriter   `json:"other_writers,omitempty"`
+}
+
+// BackupSchedule says when the rounds of a backup are written, and how long they stay.
+type BackupSchedule struct {
+	EverySeconds float64   `json:"every_seconds"`
+	KeepDays     int       `json:"keep_days"`
+	Since        time.Time `json:"since"`
+}
+
+// Round is a saved state of the store.
+type Round struct {
+	Name     string    `json:"name"`
+	Kind     string    `json:"kind"`           // backup, or tier: without the data on the drives
+	Began    time.Time `json:"began,omitzero"` // everything acknowledged before this time is included; zero: not read
+	Ended    time.Time `json:"ended"`
+	Versions int64     `json:"versions"`
+	Bytes    int64     `json:"bytes"`
+
+	UploadedBytes int64  `json:"uploaded_bytes,omitempty"`
+	Absent        int64  `json:"absent,omitempty"`     // versions and parts whose data was unreadable
+	Importing     int64  `json:"importing,omitempty"`  // versions whose data an import had not copied yet
+	LostPacks     int64  `json:"lost_packs,omitempty"` // files that a provider has lost or damaged
+	Unreadable    string `json:"unreadable,omitempty"` // why the round cannot be opened
+}
+
+// Lacks returns the data that a restore of the round would not give back, or "".
+func (r *Round) Lacks() string {
+	var gaps []string
+	if r.Absent > 0 {
+		gaps = append(gaps, fmt.Sprintf("the data of %s that could not be read", Plural(int(r.Absent), "object")))
+	}
+	if r.Importing > 0 {
+		gaps = append(gaps, fmt.Sprintf("the data of %s that the import has not copied", Plural(int(r.Importing), "object")))
+	}
+	if r.LostPacks > 0 {
+		gaps = append(gaps, fmt.Sprintf("%s that the provider has lost", Plural(int(r.LostPacks), "data file")))
+	}
+	return strings.Join(gaps, ", and ")
+}
+
+// RoundProgress describes the round that is being written.
+type RoundProgress struct {
+	Began         time.Time `json:"began"`
+	Versions      int64     `json:"versions"` // that are done
+	Bytes         int64     `json:"bytes"`    // of these
+	UploadedBytes int64     `json:"uploaded_bytes"`
+}
+
+func (p *RoundProgress) String() string {
+	return fmt.Sprintf("%s done (%s), %s uploaded", Plural(int(p.Versions), "object"), Bytes(p.Bytes), Bytes(p.UploadedBytes))
+}
+
+// OffsiteFailure is the last of some consecutive errors.
+type OffsiteFailure struct {
+	Since time.Time `json:"since"`
+	At    time.Time `json:"at,omitzero"` // zero: another attempt has been requested
+	Count int       `json:"count"`
+	Why   string    `json:"why"`
+}
+
+// OtherWriter is another store, or a copy of this one, that has written to the same bucket.
+type OtherWriter struct {
+	Writer string    `json:"writer"`
+	Last   time.Time `json:"last"` // when it last wrote, by the provider's clock
+}
+
+// BucketRounds is the content of an OffsiteBucket, as its provider lists it.
+type BucketRounds struct {
+	Location string        `json:"location"`
+	Writer   string        `json:"writer"` // of this store
+	Rounds   []Round       `json:"rounds"` // that can be restored, the oldest first
+	Others   []OtherWriter `json:"other_writers,omitempty"`
+	Error    string        `json:"error,omitempty"` // why it cannot be listed
+}
