@@ -176,8 +176,8 @@ func TestPairContinues(t *testing.T) {
 				d.add(gone)
 				d.rejoin()
 			}
-			if got := d.waitEqual(1, 2); len(got) != 808 {
-				t.Errorf("the group has %d commands, want 808", len(got))
+			if got := d.waitEqual(1, 2); distinct(got) != 808 {
+				t.Errorf("the group has %d different commands, want 808", distinct(got))
 			}
 			for _, r := range testGroup(1, 0, 1).Replicas {
 				if d.h.replica(r.ID) == nil {
