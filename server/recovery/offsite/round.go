@@ -111,6 +111,11 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 		return nil, err
 	}
 	m := result.Manifest
+	defer func() {
+		if err != nil {
+			result.SaveProgress(ctx)
+		}
+	}()
 	// The keys come after the rows that they seal, and include the former ones.
 	if m.Secrets, err = r.cfg.Secrets(ctx); err != nil {
 		return nil, err

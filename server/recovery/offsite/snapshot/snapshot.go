@@ -66,6 +66,8 @@ type Result struct {
 	Manifest *repository.Manifest // without its name and secrets
 	// Released has for each range the last garbage row whose data had moved to the repository. The rows name that data.
 	Released map[topology.GroupID]storage.Seq
+	// SaveProgress tries to write a checkpoint, for a round that cannot be completed.
+	SaveProgress func(context.Context)
 }
 
 // run is the state of a Job.
@@ -102,7 +104,7 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 	if err != nil {
 		r.saveProgress(ctx)
 	}
-	return Result{Manifest: m, Released: r.released}, err
+	return Result{Manifest: m, Released: r.released, SaveProgress: r.saveProgress}, err
 }
 
 // pass reads all ranges in the order of their keys, and then the system group, like backup.Write.

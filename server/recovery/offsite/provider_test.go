@@ -1,0 +1,133 @@
+package offsite_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// fakeProvider is one bucket with a clock of its own, so that weeks can pass without running the store for them.
+type fakeProvider struct {
+	conns chan net.Conn
+	done  chan struct{}
+
+	mu     sync.Mutex
+	files  map[string]fakeFile
+	ahead  time.Duration
+	puts   []string
+	before func(*http.Request) (status int) // 0: the request is served; it is called without mu
+}
+
+type fakeFile struct {
+	data    []byte
+	written time.Time
+}
+
+func newFakeProvider(t *testing.T) *fakeProvider {
+	p := &fakeProvider{conns: make(chan net.Conn), done: make(chan struct{}), files: map[string]fakeFile{}}
+	server := &http.Server{Handler: p}
+	go func() { _ = server.Serve(p) }() // it ends with Close
+	t.Cleanup(func() { _ = server.Close() })
+	return p
+}
+
+func (p *fakeProvider) dial(context.Context, string) (net.Conn, error) {
+	client, server := net.Pipe()
+	select {
+	case p.conns <- server:
+		return client, nil
+	case <-p.done:
+		return nil, net.ErrClosed
+	}
+}
+
+func (p *fakeProvider) Accept() (net.Conn, error) {
+	select {
+	case conn := <-p.conns:
+		return conn, nil
+	case <-p.done:
+		return nil, net.ErrClosed
+	}
+}
+
+func (p *fakeProvider) Close() error   { close(p.done); return nil }
+func (p *fakeProvider) Addr() net.Addr { return &net.TCPAddr{} }
+
+// with calls fn while no request is served.
+func (p *fakeProvider) with(fn func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	fn()
+}
+
+// names returns the files that begin with a prefix, in order.
+func (p *fakeProvider) names(prefix string) (names []string) {
+	p.with(func() { names = slices.Sorted(maps.Keys(p.files)) })
+	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) })
+}
+
+// takePuts returns how many files with a prefix were written since its last call.
+func (p *fakeProvider) takePuts(prefix string) (n int) {
+	p.with(func() {
+		n = len(slices.DeleteFunc(p.puts, func(name string) bool { return !strings.HasPrefix(name, prefix) }))
+		p.puts = nil
+	})
+	return n
+}
+
+func (p *fakeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return
+	}
+	var before func(*http.Request) int
+	p.with(func() { before = p.before })
+	if before != nil {
+		if status := before(r); status != 0 {
+			w.WriteHeader(status)
+			return
+		}
+	}
+	_, name, _ := strings.Cut(r.URL.Path[1:], "/")
+	var file fakeFile
+	var found bool
+	p.with(func() {
+		switch file, found = p.files[name]; r.Method {
+		case http.MethodPut:
+			p.files[name], p.puts = fakeFile{body, time.Now().Add(p.ahead)}, append(p.puts, name)
+		case http.MethodDelete:
+			delete(p.files, name)
+		}
+	})
+	switch {
+	case r.Method != http.MethodGet:
+	case name == "":
+		p.list(w, r.URL.Query().Get("prefix"))
+	case found:
+		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(file.data))
+	default:
+		http.Error(w, "<Error><Code>NoSuchKey</Code></Error>", http.StatusNotFound)
+	}
+}
+
+func (p *fakeProvider) list(w io.Writer, prefix string) {
+	text := "<ListBucketResult>"
+	for _, name := range p.names(prefix) {
+		p.with(func() {
+			if f, ok := p.files[name]; ok {
+				text += fmt.Sprintf("<Contents><Key>%s</Key><Size>%d</Size><LastModified>%s</LastModified></Contents>",
+					name, len(f.data), f.written.Format(time.RFC3339Nano))
+			}
+		})
+	}
+	fmt.Fprint(w, text, "</ListBucketResult>")
+}
