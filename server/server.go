@@ -58,6 +58,8 @@ type Server struct {
 		now               string
 	}
 
+	firstStart bool // of this node
+
 	untrustedProxy atomic.Pointer[proxyRequest] // the last one
 }
 
@@ -164,6 +166,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	stopRejecting := s.rejectWhileStarting(ctx, clients)
 	stored, unreadable := config.ReadCredentials(s.cfg.DataDir) // the operator may edit the file while the start waits
 	replaced := unreadable == nil && stored != s.root
+	s.firstStart = s.isFirstStart()
 	s.core, err = s.openStore(ctx, startup)
 	stopRejecting()
 	if errors.Is(err, stoppedWaiting{}) {
@@ -302,6 +305,9 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 			s.watchRevoked(s.core.Runner.Service(watching, "revoked credentials"))
 		}
 	})
+	if s.firstStart {
+		watchers.Go(func() { s.logZoneCost(watching) })
+	}
 	if s.cfg.RootDir != "" {
 		watchers.Go(func() { s.watchRoot(s.core.Runner.Service(watching, "root credentials")) })
 	}

@@ -11,6 +11,8 @@ type Prediction struct {
 	Classes      []ClassSpace `json:"classes,omitempty"`      // STANDARD first
 	Media        *Media       `json:"media,omitempty"`        // absent if no drive has a label
 	Alternatives []Outcome    `json:"alternatives,omitempty"` // the other levels that the drives can give
+
+	ZoneCost string `json:"zone_cost,omitempty"` // in sentences, if the level zone would give much more space
 }
 
 // ClassSpace is the space that large objects take in storage classes that share their placement groups.

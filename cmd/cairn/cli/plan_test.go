@@ -134,3 +134,19 @@ func TestPlanShowsWhatEachClassSaves(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanSaysWhatZonesCostIfAnotherLevelGivesMuchMore(t *testing.T) {
+	for line, want := range map[string]string{
+		"--zones a=4T b=4T c=4T": "leaves 4.0 TiB usable. The level zone has enough for the loss of a zone, and leaves 8.0 TiB.",
+		"a=4T b=4T c=4T":         "",
+		"--zones a=4T b=4T":      "",
+
+		"--zones --level zone+drive a=4T b=4T c=4T": "",
+		"--zones a=4T,4T,4T b=4T,4T,4T c=4T,4T,4T":  "", // 5+4 instead of 6+3
+	} {
+		code, out, errOut := runPlan(t, strings.Fields(line)...)
+		if code != ExitOK || !strings.Contains(out, want) || strings.Contains(out, "'cairn protect zone'") != (want != "") {
+			t.Errorf("%s: want the cost %q, got %s%s", line, want, out, errOut)
+		}
+	}
+}

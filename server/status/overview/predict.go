@@ -72,7 +72,7 @@ func Predict(machines []Machine, level topology.Level, media Assignment) (out st
 		out.Protection.Text += " If it fails while the server is stopped, run 'cairn recover'."
 	}
 	h.addWeakerClasses(&out.Protection)
-	out.Classes = h.classSpace()
+	out.Classes, out.ZoneCost = h.classSpace(), h.zoneCost()
 	out.Alternatives = slices.DeleteFunc(h.alternatives(""), func(o status.Outcome) bool { return o.Level == out.Level })
 	return out, nil
 }

@@ -38,6 +38,9 @@ func Prediction(w io.Writer, p *status.Prediction) {
 	if p.Media != nil && p.Media.ColdProblem != "" {
 		terminal.Fprintf(t, "\t%s.\n", p.Media.ColdProblem)
 	}
+	if p.ZoneCost != "" {
+		terminal.Fprintf(t, "\n%s To choose it, run 'cairn protect zone' after the first start.\n", p.ZoneCost)
+	}
 	if len(p.Alternatives) > 0 {
 		terminal.Fprintf(t, "\nOther levels, for STANDARD:\n\t%s\n", outcomeHeading)
 		printAlternatives(t, "", p.Alternatives)
