@@ -181,7 +181,8 @@ type exportCmd struct {
 // Help is shown under the usage line.
 func (exportCmd) Help() string {
 	return `Prints the buckets, users, groups, roles, policies, event targets and limits of the root account. ` +
-		`The file has no objects, and names a variable in place of each secret. The URL of a webhook counts as a secret.`
+		`The file has no objects, and names a variable in place of each secret. The URL of a webhook counts as a secret.` +
+		"\n\nThe file is for 'cairn apply', and not for 'cairn import', which copies objects from another store."
 }
 
 // Run is called by kong.

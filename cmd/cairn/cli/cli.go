@@ -172,27 +172,6 @@ func newParser(ctx context.Context, d Deps, grammar any) (*kong.Kong, error) {
 	return kong.New(grammar, options...)
 }
 
-// printHelp prints the help of a command. If the command accepts all settings of a server, it shows only those that
-// find the server: the others would bury its own flags.
-func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
-	for n := ctx.Selected(); n != nil; n = n.Parent {
-		n.Group = nil // or its subcommands would appear under the title of its group
-	}
-	left := false
-	if n := ctx.Selected(); n != nil && n.Name != "server" {
-		for _, f := range n.Flags {
-			if f.Group != nil && f.Name != "config" && f.Name != "data-dir" { // only a server's settings are in groups
-				f.Hidden, left = true, true
-			}
-		}
-	}
-	if err := kong.DefaultHelpPrinter(options, ctx); err != nil || !left {
-		return err
-	}
-	_, err := fmt.Fprintln(ctx.Stdout, "\nThis command also accepts all other flags of the server: see 'cairn server --help'.")
-	return err
-}
-
 // misplaced rejects flags of a command that precede the command, and long flags with one dash. The parser would take
 // the first letter of such a flag as a flag and the rest as its value, so -data-dir=/srv would create a directory
 // "ata-dir=".
@@ -259,19 +238,6 @@ func report(err error, stderr io.Writer) int {
 	}
 	return code
 }
-
-const description = `cairn is a distributed, S3-compatible object store.
-
-Get started:
-
-  cairn server                                   one drive, data in ./data
-  cairn server --zones 3 --drives-per-zone 2     six drives in three zones
-  cairn dev                                      six nodes in three zones
-  cairn status                                   health and capacity
-  cairn bucket create photos                     a first bucket
-  cairn verify                                   check all stored data
-
-The manual is in the directory docs of the source code and of each release, and in /usr/share/doc/cairn/docs if cairn was installed from a package.`
 
 type versionCmd struct {
 	messageFlag `embed:""`

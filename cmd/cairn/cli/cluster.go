@@ -34,6 +34,11 @@ type clusterCmd struct {
 	Finalize finalizeCmd `cmd:"" effect:"removes" help:"Finalize an upgrade; afterwards, the previous version can no longer be started."`
 }
 
+// Help is shown under the usage line.
+func (clusterCmd) Help() string {
+	return "To add a node, see 'cairn cluster token --help'. To list the nodes, run 'cairn status --all'."
+}
+
 type tokenCmd struct {
 	Flags adminFlags    `embed:""`
 	Valid time.Duration `name:"valid" default:"1h" placeholder:"DURATION" help:"How long a token is valid (1h)."`

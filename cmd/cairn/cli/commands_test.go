@@ -3,6 +3,7 @@ package cli
 import (
 	"encoding/json"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -43,10 +44,26 @@ b1    -       -                                    unknown  -                   
 	}
 }
 
-func TestHelpGroupsOnlyTheTopCommands(t *testing.T) {
+func TestHelpDescribesADozenCommandsAndNamesTheRest(t *testing.T) {
+	parser, err := newParser(t.Context(), Deps{}, &commands{})
+	if err != nil {
+		t.Fatal(err)
+	}
 	_, top, _ := run(t, Deps{}, "--help")
-	if !strings.Contains(top, "\nStart:\n  server ") || strings.Contains(top, "\nCommands:") {
-		t.Errorf("want every command in a group, got\n%s", top)
+	_, more, _ := strings.Cut(top, "\nMore commands:\n")
+	more, _, _ = strings.Cut(more, "\n\n")
+	named, described := strings.Fields(strings.ReplaceAll(more, ",", "")), 0
+	for _, n := range children(parser.Model.Node) {
+		inFull := strings.Contains(top, "\n  "+n.Name+" ") && strings.Contains(top, n.Help)
+		if inFull == slices.Contains(named, n.Name) {
+			t.Errorf("want %s either described or named, got\n%s", n.Name, top)
+		}
+		if inFull {
+			described++
+		}
+	}
+	if lines := strings.Count(top, "\n"); described != 12 || lines > 45 || !strings.Contains(top, "\n  0  success\n") {
+		t.Errorf("want 12 descriptions and the exit codes in at most 45 lines, got %d in %d:\n%s", described, lines, top)
 	}
 	if _, below, _ := run(t, Deps{}, "events", "target", "--help"); !strings.Contains(below, "\nCommands:") {
 		t.Errorf("want subcommands without a group, got\n%s", below)

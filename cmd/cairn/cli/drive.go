@@ -17,6 +17,11 @@ type driveCmd struct {
 	SetZone driveZoneCmd    `cmd:"" effect:"removes" name:"set-zone" help:"Change the zone of a drive in a single-node store."`
 }
 
+// Help is shown under the usage line.
+func (driveCmd) Help() string {
+	return "To add a drive, list it in the server's configuration or with --drive, and restart the server."
+}
+
 type driveListCmd struct {
 	Flags adminFlags `embed:""`
 	JSON  bool       `name:"json" help:"Print JSON, for programs."`

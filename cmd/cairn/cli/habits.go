@@ -11,22 +11,47 @@ import (
 	"cairn/server/config"
 )
 
-// explainHabit names cairn's equivalent of an invalid command line that is usual for MinIO, mc or kubectl. It returns
-// nil for all others.
-func explainHabit(args []string) error {
-	if args[0] == "server" {
-		return explainMinIOServer(args[1:])
-	}
-	for _, habit := range []struct{ commands, advice string }{
+// habit is the advice for some command lines that cairn does not have.
+type habit struct {
+	commands string // with commas between them
+	advice   string
+}
+
+func habits() []habit {
+	return []habit{
 		{"mb", "to create a bucket, run 'cairn bucket create NAME'"},
 		{"rb", "to delete a bucket, run 'cairn bucket delete NAME'"},
 		{"ls", "to list the buckets, run 'cairn bucket list'"},
 		{"anonymous", "run 'cairn bucket public NAME' or 'cairn bucket private NAME'"},
-		{"cp,mv,rm,cat", "for objects, use aws-cli or rclone, with the variables from 'cairn credentials'"},
+		{"cp,mv,rm,cat,presign", "for objects, use aws-cli or rclone, with the variables from 'cairn credentials'"},
 		{"alias", "to name a remote store, see 'cairn context --help'"},
 		{"context use", "to select a context for this shell, run: export CAIRN_CONTEXT=NAME"},
-		{"admin info,cluster status", "run 'cairn status', or 'cairn status --all' for every node"},
-	} {
+		{"info,admin info,cluster status", "run 'cairn status', or 'cairn status --all' for every node"},
+		{"du,bucket du,bucket usage", "to see the size of each bucket, run 'cairn usage'"},
+		{"df", "to see the free space, run 'cairn status'"},
+		{"quota,quotas,bucket quota", "to see the quotas, run 'cairn limits'. To set one, run 'cairn limits set --bucket NAME --size 1TB'"},
+		{"policy,policies,user policy,bucket policy", "to give a user access to a bucket, see 'cairn user create --help'. " +
+			"For other policies, see 'cairn apply --help', or use the console or aws-cli"},
+		{"join,node add,node join,cluster add,cluster join", "to add a node, see 'cairn cluster token --help'"},
+		{"node remove,node rm,node delete,cluster remove,decommission", "to remove a node, see 'cairn cluster leave --help'"},
+		{"node,nodes,cluster list,cluster nodes", "to list the nodes, run 'cairn status --all'. To change them, see 'cairn cluster --help'"},
+		{"drive add", "to add a drive, list it in the server's configuration or with --drive, and restart the server"},
+		{"undelete,undo,bucket undelete,bucket undo", "to bring back deleted objects, see 'cairn bucket restore --help'"},
+		{"versioning,bucket versioning", "to change versioning, see 'cairn apply --help', or use the console or aws-cli"},
+		{"ilm,tier,lifecycle add,lifecycle set", "to set lifecycle rules, see 'cairn apply --help', or use the console or aws-cli"},
+		{"heal,scrub,repair", "cairn repairs data automatically. To check all of it now, run 'cairn verify'"},
+		{"start", "to start the server, run 'cairn server'"},
+		{"config", "for the settings of the server, see 'cairn server --help'. For those of buckets and users, see 'cairn apply --help'"},
+	}
+}
+
+// explainHabit names cairn's equivalent of an invalid command line that is usual for MinIO, mc or kubectl, or is a
+// likely guess. It returns nil for all others.
+func explainHabit(args []string) error {
+	if args[0] == "server" {
+		return explainMinIOServer(args[1:])
+	}
+	for _, habit := range habits() {
 		for command := range strings.SplitSeq(habit.commands, ",") {
 			if strings.HasPrefix(strings.Join(args, " ")+" ", command+" ") {
 				return fmt.Errorf("unknown command %q: %s", command, habit.advice)

@@ -25,7 +25,14 @@ type statusCmd struct {
 
 // Help is shown under the usage line.
 func (statusCmd) Help() string {
-	return `Connects to the server's admin address with the root credentials. Lines with an exclamation mark come first: they need attention, and each one says what to do.`
+	return `Connects to the server's admin address with the root credentials. Lines with an exclamation mark come first: they need attention, and each one says what to do.
+
+Other commands check more:
+
+    cairn health    whether one server is ready, for scripts and probes
+    cairn try       whether clients can write, read and delete objects
+    cairn verify    whether every object has all of its shards
+    cairn doctor    whether drives, network and clocks work well`
 }
 
 const statusTimeout = 30 * time.Second

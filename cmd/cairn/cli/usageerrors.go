@@ -17,6 +17,9 @@ func explainUsage(parser *kong.Kong, args []string, err error) error {
 			if command.Parent != nil {
 				err = fmt.Errorf("%w\nThe commands of '%s' are: %s", err, command.FullPath(), strings.Join(names, ", "))
 			}
+			if command.FullPath() == "cairn restore" {
+				err = fmt.Errorf("%w\nTo bring back deleted objects, see 'cairn bucket restore --help'", err)
+			}
 		}
 	}
 	if meant := below(parser, args[0]); meant != "" {

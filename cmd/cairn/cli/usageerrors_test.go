@@ -4,6 +4,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -55,6 +56,48 @@ func TestRejectedCredentialsNameTheirSource(t *testing.T) {
 		code, _, got := run(t, Deps{Now: time.Now}, args...)
 		if code != ExitFailed || !strings.Contains(got, "rejected the root credentials in CAIRN_ROOT_ACCESS_KEY") || strings.Contains(got, "--data-dir") || strings.Contains(got, "<") {
 			t.Errorf("%s: exit code %d: %s", args[0], code, got)
+		}
+	}
+}
+
+func TestWrongGuessesNameTheRightCommand(t *testing.T) {
+	parser, err := newParser(t.Context(), Deps{}, &commands{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line, want := range map[string]string{
+		"du photos": "cairn usage", "quota set photos": "cairn limits set", "policy attach": "cairn apply", "node list": "cairn status --all",
+		"node add": "cairn cluster token", "undelete photos/a": "cairn bucket restore", "bucket undelete photos": "cairn bucket restore",
+		"restore photos": "cairn bucket restore", "join": "cairn cluster token",
+	} {
+		args := strings.Fields(line)
+		_, err := parser.Parse(args)
+		if got := explainUsage(parser, args, err).Error(); !strings.Contains(got, "'"+want) || strings.Contains(got, "did you mean") {
+			t.Errorf("%s: want %q and no similar word, got %q", line, want, got)
+		}
+	}
+}
+
+func TestHabitsAreNoCommandsAndAdviseRealOnes(t *testing.T) {
+	parser, err := newParser(t.Context(), Deps{}, &commands{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	exists := func(line string) bool {
+		_, rest := deepestCommand(parser.Model.Node, respell(parser, strings.Fields(line)))
+		return len(rest) == 0
+	}
+	advised := regexp.MustCompile(`'cairn((?: [a-z][a-z-]*)+)`)
+	for _, habit := range habits() {
+		for guess := range strings.SplitSeq(habit.commands, ",") {
+			if exists(guess) {
+				t.Errorf("%q is a command, so its advice would hide its errors", guess)
+			}
+		}
+		for _, m := range advised.FindAllStringSubmatch(habit.advice, -1) {
+			if !exists(m[1]) {
+				t.Errorf("the advice for %s names cairn%s, which does not exist", habit.commands, m[1])
+			}
 		}
 	}
 }
