@@ -38,7 +38,8 @@ var (
 	ListPast = Endpoint[status.PastQuery, *status.PastFolder]{
 		pattern: "GET /v1/bucket/past", action: "cairn:ListBucketHistory", resource: routing.Bucket, pool: bucketScans,
 		errors: userErrors, request: pastParams,
-		doc: "One page of a folder as it was at the time `at`. `after` is `next` of the previous page.",
+		doc: "One page of a folder as it was at the time `at`. `after` is `next` of the previous page. " +
+			"With `deleted=true`, the objects that were deleted after `at` and that only history has.",
 	}
 )
 
@@ -80,6 +81,7 @@ func pastParams(c *codec, q *status.PastQuery) {
 	c.text("prefix", &q.Prefix)
 	c.instant("at", &q.At)
 	c.text("after", &q.After)
+	c.flag("deleted", &q.Deleted)
 	c.byDefault("limit", 0)
 	c.require(c.integer("limit", &q.Limit) && q.Limit >= 0, "limit must be a positive number")
 }

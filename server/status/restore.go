@@ -155,6 +155,7 @@ type PastQuery struct {
 	At             time.Time
 	After          string // Next of the previous page
 	Limit          int    // 0: 1000, which is the maximum
+	Deleted        bool   // select instead the objects that were deleted after At, and that only history has
 }
 
 // PastObject is an object as it was.
@@ -164,6 +165,8 @@ type PastObject struct {
 	ETag     string    `json:"etag"`
 	Modified time.Time `json:"modified"`
 	Now      string    `json:"now"` // unchanged, overwritten or deleted
+	// Before is the millisecond before the deletion. It is set only with PastQuery.Deleted.
+	Before time.Time `json:"before,omitzero"`
 }
 
 // PastFolder is one page of a folder as it was. A page can be short or empty although more follow.

@@ -107,6 +107,8 @@ type keyState struct {
 	unreadable noteSet     // why then cannot be read
 	withheld   *metapb.ACL // the public ACL that then is to get back
 
+	deletion deletion // only for List
+
 	newest    uint64 // the number of now or, after showRows, of the version that is the newest then
 	method    method
 	afterShow method // follows showRows
@@ -116,6 +118,7 @@ type keyState struct {
 
 // add takes the next older version.
 func (k *keyState) add(s *selection, b *metapb.BucketRow, row *metapb.ObjectRow) {
+	k.deletion.add(row)
 	was, is := rangestate.VisibleAt(row, s.atMS), !rangestate.Hidden(row)
 	if was && k.then != nil && !row.DeleteMarker {
 		k.showsOlder = k.showsOlder || !is
