@@ -5,6 +5,7 @@ package limits
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -142,8 +143,28 @@ func (s *Service) Get(ctx context.Context, of Subject) (*status.Limits, error) {
 	l := e.withUsage(usage)
 	if e.accountIsLimited {
 		l.Notes = append(l.Notes, "The limits of its account also apply: see 'cairn limits'.")
+		l.Shared, err = s.sharedQuota(ctx, e.Account)
 	}
-	return l, nil
+	return l, err
+}
+
+// sharedQuota returns the quota that the buckets of an account share, or nil. It omits the other limits, because the
+// caller may have a permission for only one bucket.
+func (s *Service) sharedQuota(ctx context.Context, account string) (*status.SharedQuota, error) {
+	i := slices.IndexFunc(s.Accounts, func(a iam.Account) bool { return a.Name == account })
+	if i < 0 { // it was removed from the configuration
+		return nil, nil
+	}
+	e, err := s.accountEntry(ctx, s.Accounts[i])
+	if err != nil || e.Limit("size") == 0 && e.Limit("objects") == 0 {
+		return nil, err
+	}
+	usage, _ := s.usage(ctx, []entry{e}) // Used is missing then
+	l := e.withUsage(usage)
+	isOther := func(name string, _ int64) bool { return name != "size" && name != "objects" || e.Limit(name) == 0 }
+	maps.DeleteFunc(l.Used, isOther)
+	maps.DeleteFunc(l.Limits, isOther)
+	return &status.SharedQuota{Limits: l.Limits, Used: l.Used}, nil
 }
 
 // BucketSize returns a bucket's own quota of bytes, which is all that MinIO knows; 0: none.

@@ -23,6 +23,14 @@ type Limits struct {
 	// if that cannot be read now.
 	Used  map[string]int64 `json:"used,omitempty"`
 	Notes []string         `json:"notes,omitempty"`
+	// Shared is the quota of a bucket's account, with only size and objects. It is set if a single bucket is requested.
+	Shared *SharedQuota `json:"shared,omitempty"`
+}
+
+// SharedQuota is a quota for the sum of an account's buckets. Its maps are like those of Limits.
+type SharedQuota struct {
+	Limits map[string]int64 `json:"limits"`
+	Used   map[string]int64 `json:"used,omitempty"`
 }
 
 // Limit returns the value of a limit that is in force; 0: none.

@@ -76,6 +76,9 @@ func bucketStatements(bucket, prefix string, write bool, also []string) []statem
 		objects.Action = append(objects.Action, "s3:PutObject", "s3:PutObjectTagging", "s3:DeleteObject", "s3:DeleteObjectTagging",
 			"s3:AbortMultipartUpload", "s3:ListMultipartUploadParts", "s3:RestoreObject")
 	}
+	if write && prefix == "" { // a quota's usage would reveal the size of other folders
+		look.Action = append(look.Action, "cairn:GetLimits")
+	}
 	objects.Action = append(objects.Action, also...)
 	return []statement{list, look, objects}
 }
