@@ -1,8 +1,9 @@
 package console
 
 import (
+	"bytes"
+	"io/fs"
 	"maps"
-	"regexp"
 	"testing"
 )
 
@@ -20,14 +21,18 @@ func TestFormsWriteOnlyChanges(t *testing.T) {
 		"/app/replication.js": 1, // a new site
 		"/app/uploads.js":     1, // a new object
 	}
-	all, err := newPages(nil)
+	names, err := fs.Glob(app, "app/*")
 	if err != nil {
 		t.Fatal(err)
 	}
 	got := map[string]int{}
-	for name, p := range all.files {
-		if n := len(regexp.MustCompile(`'PUT'`).FindAll(p.text, -1)); n > 0 {
-			got[name] = n
+	for _, name := range names {
+		text, err := app.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n := bytes.Count(text, []byte("'PUT'")); n > 0 {
+			got["/"+name] = n
 		}
 	}
 	if !maps.Equal(got, allowed) {

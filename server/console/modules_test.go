@@ -1,6 +1,7 @@
 package console
 
 import (
+	"io/fs"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,7 +10,7 @@ import (
 
 // In a cycle, the order in which the browser loads the modules decides whether their constants exist yet.
 func TestModulesHaveNoImportCycle(t *testing.T) {
-	all, err := newPages(nil)
+	names, err := fs.Glob(app, "app/*.js")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -20,20 +21,20 @@ func TestModulesHaveNoImportCycle(t *testing.T) {
 		if slices.Contains(path, name) {
 			t.Fatalf("import cycle: %s -> %s; move what they share to another module", strings.Join(path, " -> "), name)
 		}
-		module, ok := all.files[name]
-		if !ok {
+		module, err := app.ReadFile(name)
+		if err != nil {
 			t.Fatalf("%q import %s, which does not exist", path, name)
 		}
 		if !done[name] {
 			done[name] = true
-			for _, m := range imports.FindAllSubmatch(module.text, -1) {
-				visit("/app/"+string(m[1]), append(path, name))
+			for _, m := range imports.FindAllSubmatch(module, -1) {
+				visit("app/"+string(m[1]), append(path, name))
 			}
 		}
 	}
-	visit("/app/main.js", nil)
-	for name := range all.files {
-		if strings.HasSuffix(name, ".js") && !done[name] {
+	visit("app/main.js", nil)
+	for _, name := range names {
+		if !done[name] {
 			t.Errorf("no module imports %s", name)
 		}
 	}

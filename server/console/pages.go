@@ -63,7 +63,7 @@ func newPages(logins []string) (*pages, error) {
 			return err
 		}
 		text, err := app.ReadFile(name)
-		texts["/"+name] = text
+		texts[d.Name()] = text
 		fmt.Fprintf(sum, "%s %d\n%s", name, len(text), text)
 		return err
 	})
@@ -73,21 +73,15 @@ func newPages(logins []string) (*pages, error) {
 	all := &pages{files: map[string]*page{}, first: map[look]*page{}, mark: hex.EncodeToString(sum.Sum(nil)[:8])}
 	for _, theme := range []string{"", "light", "dark"} {
 		for known, hidden := range map[bool]string{false: "", true: " hidden"} {
-			text := strings.NewReplacer(`"app/`, `"app/`+all.mark+`/`, "THEME", theme, "HIDDEN", hidden, "LOGINS", loginButtons(logins)).Replace(string(texts["/app/index.html"]))
+			text := strings.NewReplacer(`"app/`, `"app/`+all.mark+`/`, "THEME", theme, "HIDDEN", hidden, "LOGINS", loginButtons(logins)).Replace(string(texts["index.html"]))
 			if all.first[look{theme, known}], err = newPage("", []byte(text)); err != nil {
 				return nil, err
 			}
 		}
 	}
-	delete(texts, "/app/index.html")
-	for name, text := range texts {
-		switch path.Ext(name) {
-		case ".js":
-			text = compactScript(text)
-		case ".css":
-			text = compactStyle(text)
-		}
-		if all.files[name], err = newPage(path.Ext(name), text); err != nil {
+	delete(texts, "index.html")
+	for name, text := range compactFiles(texts) {
+		if all.files["/app/"+name], err = newPage(path.Ext(name), text); err != nil {
 			return nil, err
 		}
 	}

@@ -188,7 +188,7 @@ func (w *workplace) setsUpReplication() {
 	w.click("Replicate anyway")
 	w.shows("replication-running", "up to date")
 	wantObject(w.t, east.client(), "copy", "a", []byte("of west"))
-	w.click("Stop replication…")
+	w.click("Stop…")
 	w.click("Stop replication")
 	w.see("No bucket is replicated")
 
@@ -199,7 +199,7 @@ func (w *workplace) setsUpReplication() {
 		w.t.Fatal(err)
 	}
 	w.starts("#/replication")
-	w.click("Stop replication…")
+	w.click("Stop…")
 	w.click("Stop replication")
 	w.see("No bucket is replicated")
 	w.click("Remove east")

@@ -35,7 +35,7 @@ const seenAt = `(() => {
 })()`
 
 // allLoaded is true once the browser has every part of every page: these come last.
-const allLoaded = `['users', 'share', 'object', 'uploads', 'notifications', 'lifecycle', 'store', 'history']
+const allLoaded = `['users', 'objects', 'empty', 'notifications', 'settings', 'store', 'history']
 	.every((m) => performance.getEntriesByType('resource').some((e) => e.name.endsWith('/' + m + '.js')))`
 
 // bareBrowser keeps the browser from loading pages of its own with each new tab, as that of its address bar: these

@@ -6,6 +6,7 @@ import { all, text, x } from './xml.js';
 import { button, copyable, dialog, empty, field, form, heading, oops, remark, say, shown, tick } from './ui.js';
 import { bytes, count, incomplete, plural, when } from './format.js';
 import { go, link, me } from './route.js';
+import { quotasOf } from './quotas.js';
 import { access, can, offer } from './rights.js';
 
 const names = '[a-z0-9][a-z0-9.\\-]{1,61}[a-z0-9]';
@@ -40,6 +41,13 @@ function newBucket() {
 
 const create = () => offer(button('Create bucket', newBucket, { kind: 'main', icon: 'plus' }), 's3:CreateBucket', { bucket: 'new' });
 
+// quotaNotes returns a map from buckets, and from '' for their account, to elements in which their quotas appear.
+function quotaNotes(buckets) {
+  const notes = new Map(['', ...buckets].map((name) => [name, h('small', { class: 'remark' })]));
+  quotasOf(buckets).then((found) => notes.forEach((el, name) => fill(el, found.get(name))));
+  return notes;
+}
+
 export async function page() {
   const mine = await access();
   if (!mine.all) return places(mine);
@@ -52,16 +60,17 @@ export async function page() {
   const buckets = all(doc, 'Buckets/Bucket').map((b) => ({ name: text(b, 'Name'), made: text(b, 'CreationDate') }));
   const size = new Map(buckets.map((b) => [b.name, h('span', { class: 'quiet' }, '…')]));
   const number = new Map(buckets.map((b) => [b.name, h('span', { class: 'quiet' }, '…')]));
+  const quotas = quotaNotes(buckets.map((b) => b.name));
   const body = h('tbody');
   const total = remark(plural(buckets.length, 'bucket'));
   const draw = (find) => fill(body, buckets.filter((b) => b.name.includes(find)).slice(0, 2000).map((b) => h('tr', null,
-    h('th', { scope: 'row' }, h('a', { class: 'with-icon', href: link('b', b.name) }, icon('bucket'), shown(b.name))),
+    h('th', { scope: 'row' }, h('a', { class: 'with-icon', href: link('b', b.name) }, icon('bucket'), shown(b.name)), quotas.get(b.name)),
     h('td', { class: 'num wide-only' }, number.get(b.name)), h('td', { class: 'num' }, size.get(b.name)), h('td', { class: 'wide-only' }, when(b.made)),
     h('td', { class: 'end' }, offer(h('a', { class: 'button plain only', href: link('settings', b.name), title: 'Settings', aria: { label: `Settings of ${b.name}` } }, icon('settings')), 's3:GetLifecycleConfiguration', { bucket: b.name })))));
   draw('');
   usage(asked, number, size, total).catch(oops);
   return h('div', { class: 'page' },
-    heading('Buckets', total, buckets.length > 0 && h('div', { class: 'row' }, create())), facts,
+    heading('Buckets', [total, quotas.get('')], buckets.length > 0 && h('div', { class: 'row' }, create())), facts,
     buckets.length === 0 ? empty('bucket', 'No buckets yet', 'A bucket contains objects: files of any size.', create())
       : [buckets.length > 10 && h('label', { class: 'search' }, icon('search'), h('input', { type: 'search', placeholder: 'Find a bucket', aria: { label: 'Find a bucket' }, oninput: (e) => draw(e.target.value.toLowerCase()) })),
         h('table', { class: 'list', aria: { label: 'Buckets' } }, h('thead', null, h('tr', null, h('th', { scope: 'col' }, 'Name'), h('th', { scope: 'col', class: 'num wide-only' }, 'Objects'), h('th', { scope: 'col', class: 'num' }, 'Size'),
@@ -80,10 +89,11 @@ function places({ places: list, more }) {
     location.replace(link('b', p.bucket, p.prefix ? { p: p.prefix } : {}));
     return h('div');
   }
-  return h('div', { class: 'page' }, heading('Buckets', remark(more ? `The first ${count(list.length)} buckets and folders` : 'Buckets and folders that you have access to'), h('div', { class: 'row' }, create())),
+  const quotas = quotaNotes([...new Set(list.map((p) => p.bucket))]);
+  return h('div', { class: 'page' }, heading('Buckets', [remark(more ? `The first ${count(list.length)} buckets and folders` : 'Buckets and folders that you have access to'), quotas.get('')], h('div', { class: 'row' }, create())),
     list.length === 0 ? empty('lock', 'No access yet', `You have signed in as ${me.name}, but you don’t have access to any bucket. Ask your administrator for access.`)
       : h('table', { class: 'list', aria: { label: 'Buckets' } }, h('thead', null, h('tr', null, h('th', { scope: 'col' }, 'Name'), h('th', { scope: 'col' }, 'Permissions'))),
-        h('tbody', null, list.map((p) => h('tr', null, h('th', { scope: 'row' }, placeLink(p)), h('td', null, rightsIn(p)))))));
+        h('tbody', null, list.map((p) => h('tr', null, h('th', { scope: 'row' }, placeLink(p), quotas.get(p.bucket)), h('td', null, rightsIn(p)))))));
 }
 
 // usageOfAll returns the usage of all buckets, or null if the user can't view it.

@@ -123,6 +123,10 @@ export async function page({ name: bucket, params }) {
 
   const onStarted = await restoreStatus(status, bucket, () => at && showFiles());
   if (at) pick(at);
+  if (params.key) { // a deleted file was chosen in the list of files
+    history.replaceState(null, '', address(prefix));
+    setTimeout(() => confirmRestore({ bucket, key: params.key, at }, onStarted)); // after the page has taken the focus
+  }
   showChanges();
   return h('div', { class: 'page history' }, h('div', { class: 'head' }, h('div', null, h('p', { class: 'quiet up' }, h('a', { href: link('b', bucket, { p: prefix }) }, icon('back'), shown(bucket + '/' + prefix))), h('h1', null, 'History')),
     field('Show the last', 'period', { value: seconds, options: periods.map((s) => [s, span(s)]), onchange: (e) => { seconds = e.target.value; showChanges(); } })),

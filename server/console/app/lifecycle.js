@@ -161,7 +161,6 @@ function simulation(s) {
 
 // A lifecycle rule in words, with all of its conditions and actions.
 
-const value = (el, path) => one(el, path)?.textContent || '';
 const joined = (parts, separator) => parts.filter(Boolean).map((part, i) => [i > 0 && separator, part]);
 
 // size never rounds, because a rule applies from one byte on.
@@ -173,33 +172,31 @@ function size(n) {
 
 // due says when an action applies. After its date, it also applies to every new object.
 function due(action) {
-  const date = value(action, 'Date');
+  const date = valueAt(action, 'Date');
   if (date) return `from ${new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeZone: 'UTC' }).format(new Date(date))} (UTC) on`;
-  const kept = Number(value(action, 'NewerNoncurrentVersions'));
-  const days = Number(value(action, 'Days') || value(action, 'NoncurrentDays') || value(action, 'DaysAfterInitiation'));
+  const kept = Number(valueAt(action, 'NewerNoncurrentVersions'));
+  const days = Number(valueAt(action, 'Days') || valueAt(action, 'NoncurrentDays') || valueAt(action, 'DaysAfterInitiation'));
   return `after ${plural(days, 'day')}${kept ? ` except the newest ${count(kept)}` : ''}`;
 }
 
 // summary describes a rule. minimum is the bucket's default minimum size for transitions. Package lifecycle has the same exceptions.
 function summary(rule, minimum) {
   const filter = one(rule, 'Filter/And') || one(rule, 'Filter') || rule;
-  const [prefix, above, below] = ['Prefix', 'ObjectSizeGreaterThan', 'ObjectSizeLessThan'].map((name) => value(filter, name));
+  const [prefix, above, below] = ['Prefix', 'ObjectSizeGreaterThan', 'ObjectSizeLessThan'].map((name) => valueAt(filter, name));
   const conditions = joined([prefix && ['whose names begin with “', shown(prefix), '”'],
-    ...all(filter, 'Tag').map((t) => ['with the tag ', shown(`${value(t, 'Key')}=${value(t, 'Value')}`)]),
+    ...all(filter, 'Tag').map((t) => ['with the tag ', shown(`${valueAt(t, 'Key')}=${valueAt(t, 'Value')}`)]),
     above && `larger than ${size(Number(above))}`, below && `smaller than ${size(Number(below))}`], ' and ');
   const move = (verb) => (t) => {
-    const to = value(t, 'StorageClass');
+    const to = valueAt(t, 'StorageClass');
     const anySize = above || below || minimum === 'varies_by_storage_class' && ['GLACIER', 'DEEP_ARCHIVE'].includes(to);
-    const waits = to.endsWith('_IA') && Number(value(t, 'Days') || value(t, 'NoncurrentDays')) < 30;
-    const least = [!anySize && '128 KiB', waits && '30 days old'].filter(Boolean).join(' and ');
-    return `${verb} to ${to} ${due(t)}${least && ` if at least ${least}`}`;
+    return `${verb} to ${to} ${due(t)}${anySize ? '' : ' if at least 128 KiB'}`;
   };
   const actions = joined([
     ...all(rule, 'Transition').map(move('move')),
     (one(rule, 'Expiration/Days') || one(rule, 'Expiration/Date')) && `delete ${due(one(rule, 'Expiration'))}`,
     ...all(rule, 'NoncurrentVersionTransition').map(move('move previous versions')),
     ...all(rule, 'NoncurrentVersionExpiration').map((e) => `delete previous versions ${due(e)}`),
-    value(rule, 'Expiration/ExpiredObjectDeleteMarker') === 'true' && 'remove delete markers without previous versions',
+    valueAt(rule, 'Expiration/ExpiredObjectDeleteMarker') === 'true' && 'remove delete markers without previous versions',
     ...all(rule, 'AbortIncompleteMultipartUpload').map((a) => `delete incomplete uploads ${due(a)}`),
   ], '; ');
   return [conditions.length ? ['Objects ', conditions] : 'All objects', ': ', actions.length ? actions : 'no action'];

@@ -1,10 +1,11 @@
 // Quotas and rate limits of buckets, accounts, users and roles.
 
 import { h, fill } from './dom.js';
-import { admin, lines, query } from './api.js';
-import { badge, button, dialog, empty, field, form, heading, oops, remark, shown, table } from './ui.js';
+import { admin, query } from './api.js';
+import { button, dialog, empty, field, form, heading, oops, remark, shown, table } from './ui.js';
 import { changeForm, Resource } from './changes.js';
-import { bytes, count, percent, plural } from './format.js';
+import { bytes, count, plural } from './format.js';
+import { describe, readLimits, usedPart } from './quotas.js';
 import { offer } from './rights.js';
 
 const kinds = { bucket: 'Bucket', account: 'Account', user: 'User', role: 'Role' };
@@ -21,27 +22,13 @@ const rates = [
   ['read-bytes', 'Download per second', bytes], ['write-bytes', 'Upload per second', bytes],
 ];
 
-async function read(subject) {
-  const all = [];
-  await lines('GET', 'limits?' + query(subject), (l) => { if (l.subject) all.push(l.subject); });
-  return all;
-}
-
-const limitOf = (l, name) => l.limits[name] || l.inherited?.[name];
-const share = (l, name) => l.used?.[name] / limitOf(l, name) || 0;
-const fullest = (l) => Math.max(share(l, 'size'), share(l, 'objects'));
+const fullest = (l) => Math.max(usedPart(l, 'size'), usedPart(l, 'objects'));
 const subjectOf = (l) => (l.kind === 'bucket' ? { bucket: l.name } : { account: l.account, [l.kind]: l.name });
-
-const describe = (l, limits) => limits.filter(([name]) => limitOf(l, name)).map(([name, label, format]) => {
-  const known = l.used && name in l.used;
-  return h('div', null, `${label}: `, known && `${format(l.used[name])} of `, format(limitOf(l, name)), !l.limits[name] && ' (default)',
-    share(l, name) >= 0.9 && [' ', badge(percent(share(l, name)), share(l, name) >= 1 ? 'bad' : 'warn')]);
-});
 
 export async function page() {
   const el = h('div', { class: 'page' });
   const draw = async () => {
-    const all = (await read({})).sort((a, b) => (a.kind !== 'account') - (b.kind !== 'account') || fullest(b) - fullest(a));
+    const all = (await readLimits({})).sort((a, b) => (a.kind !== 'account') - (b.kind !== 'account') || fullest(b) - fullest(a));
     const row = (l) => [
       [shown(l.name), h('br'), h('small', { class: 'quiet' }, kinds[l.kind], l.kind !== 'account' && ` in account ${l.account}`)],
       [describe(l, quotas), (l.notes || []).map((note) => h('small', { class: 'quiet' }, note, ' '))], describe(l, rates),
@@ -75,7 +62,7 @@ function exactSize(n) {
 
 async function edit(subject, draw) {
   const resource = new Resource(async () => {
-    const [now] = await read(subject);
+    const [now] = await readLimits(subject);
     return { source: JSON.stringify(now.limits), doc: { now, changes: {} } };
   }, ({ doc }) => admin('POST', 'limits?' + query({ ...subject, ...doc.changes })));
   const { now } = await resource.load();

@@ -2,12 +2,13 @@
 
 import { h, fill, icon } from './dom.js';
 import { call, fileURL, query, s3, s3xml } from './api.js';
-import { all, one, put, text, x } from './xml.js';
+import { all, decode, one, put, text, x } from './xml.js';
 import { ask, badge, button, dialog, factList, field, form, menu, oops, panel, remark, say, shown, tabs, titled } from './ui.js';
 import { Resource, changeForm, setting } from './changes.js';
 import { bytes, when } from './format.js';
 import { allOf, can, offer, restorePermission } from './rights.js';
 import { share } from './share.js';
+import { isArchive, restoreArchives } from './archives.js';
 import { sweep } from './empty.js';
 
 let tab = 'about';
@@ -60,7 +61,7 @@ const reason = (err) => ({ 403: 'You don’t have permission to view this.', 404
 function part(body, of) { return { about, versions, tags, lock }[tab](body, of); }
 
 const thawing = (head) => /ongoing-request="true"/.test(head.get('x-amz-restore') || '');
-const archived = (head) => !!head.get && /^GLACIER$|DEEP_ARCHIVE/.test(head.get('x-amz-storage-class') || '') && !/ongoing-request="false"/.test(head.get('x-amz-restore') || '');
+const archived = (head) => !!head.get && isArchive(head.get('x-amz-storage-class')) && !/ongoing-request="false"/.test(head.get('x-amz-restore') || '');
 
 async function about(body, of) {
   const head = (await s3('HEAD', { bucket: of.bucket, key: of.key })).headers;
@@ -165,19 +166,8 @@ function drop(of) {
   });
 }
 
-export function restore(of) {
-  dialog('Restore from the archive', (d) => form([
-    field('Available for days', 'days', { type: 'number', required: true, value: '7', min: '1', max: '36500', help: 'The archived copy is kept.' }),
-    field('Speed', 'tier', { value: 'Standard', options: [['Expedited', 'As fast as possible'], ['Standard', 'Within hours'], ['Bulk', 'Low priority']] }),
-  ], 'Restore', async (v) => {
-    await s3('POST', { bucket: of.bucket, key: of.key, ask: { restore: '' }, body: x('RestoreRequest', x('Days', v.days), x('GlacierJobParameters', x('Tier', v.tier))) });
-    say('Restoring the object');
-    of.changed();
-    of.again();
-  }, { dialog: d }));
-}
-
-const decode = (s) => decodeURIComponent(s.replace(/\+/g, ' '));
+// restore is only offered for an archived object, and both archive classes are restored alike.
+const restore = (of) => restoreArchives(of.bucket, [{ key: of.key, class: 'GLACIER' }], () => { of.changed(); of.again(); });
 
 async function versions(body, of) {
   const doc = await s3xml('GET', { bucket: of.bucket, ask: { versions: '', prefix: of.key, 'encoding-type': 'url' } });

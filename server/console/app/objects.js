@@ -1,14 +1,16 @@
 // The files and folders of a bucket, loaded in pages while the user scrolls, or the results of a search.
 
 import { h, fill, icon } from './dom.js';
-import { call, expired, fileURL, query, s3, s3xml, stream, zipURL } from './api.js';
-import { all, text, x } from './xml.js';
+import { admin, call, expired, fileURL, query, s3, s3xml, stream, zipURL } from './api.js';
+import { all, decode, text, x } from './xml.js';
 import { Rows, fitted, fittedAround } from './rows.js';
 import { ask, button, dialog, empty, field, form, menu, oops, say, shown } from './ui.js';
 import { ago, bytes, count, plural, when } from './format.js';
 import { go, link } from './route.js';
 import { add, dropped, onUploaded } from './uploads.js';
 import { afterDelete, details } from './object.js';
+import { isArchive, restoreArchives } from './archives.js';
+import { quotasOf } from './quotas.js';
 import { allLinks, share } from './share.js';
 import { chooseDeletions, emptyBucket, emptyPermission, isDeleted, sweep, undoSince, versioning } from './empty.js';
 import { can, inFolder, offer, restorePermission } from './rights.js';
@@ -23,7 +25,6 @@ const types = [['', 'Any type'], ['image', 'Images'], ['video', 'Videos'], ['aud
 const times = [['', 'Any time'], ['newer=1', 'Last 24 hours'], ['newer=7', 'Last 7 days'], ['newer=30', 'Last 30 days'], ['older=30', 'Over 1 month ago'], ['older=365', 'Over 1 year ago']];
 const orders = { name: (a, b) => (a.key < b.key ? -1 : 1), size: (a, b) => (a.size || 0) - (b.size || 0), changed: (a, b) => (a.changed || '') < (b.changed || '') ? -1 : 1 };
 
-const decode = (s) => decodeURIComponent(s.replace(/\+/g, ' '));
 const pictures = /\.(png|jpe?g|gif|webp|avif|svg|bmp|ico)$/i;
 
 // Browser is the page of one bucket.
@@ -52,10 +53,10 @@ class Browser {
     this.files = h('input', { type: 'file', multiple: true, hidden: true, aria: { label: 'Files to upload' }, onchange: (e) => this.upload([...e.target.files].map((f) => [f.name, f]), e.target) });
     this.folder = h('input', { type: 'file', webkitdirectory: true, hidden: true, aria: { label: 'Folder to upload' }, onchange: (e) => this.upload([...e.target.files].map((f) => [f.webkitRelativePath || f.name, f]), e.target) });
     this.el = h('div', { class: 'page browser' }, h('div', { class: 'main-part' },
-      h('div', { class: 'head' }, h('div', null, this.crumbs, this.note), h('div', { class: 'row' },
+      h('div', { class: 'head' }, h('div', null, this.crumbs, this.note, this.quota = h('small', { class: 'remark' })), h('div', { class: 'row' },
         this.uploads = [button('Upload files', () => this.files.click(), { kind: 'main', icon: 'upload' }), button('Upload folder', () => this.folder.click(), { icon: 'folder' })],
         this.actions = h('span'))),
-      this.tools, this.seeking, this.files, this.folder,
+      this.tools, this.hint = h('p', { class: 'quiet hint', role: 'status' }), this.seeking, this.files, this.folder,
       this.head = h('div', { class: 'row-head', role: 'group', aria: { label: 'Sort by' } }, h('span'), ...[['name', 'Name', ''], ['size', 'Size', 'num'], ['changed', 'Changed', 'wide-only']].map(([by, title, kind]) =>
         h('button', { type: 'button', class: kind, data: { by }, aria: { pressed: String(by === 'name') }, onclick: () => this.sortBy(by) }, title)), h('span')),
       this.rows.el, this.nothing = h('div', { class: 'nothing', hidden: true }), this.unmatched = h('div', { class: 'nothing', hidden: true }), h('div', { class: 'drop-sign', aria: { hidden: 'true' } }, icon('upload'), 'Drop to upload here')), this.side);
@@ -125,6 +126,7 @@ class Browser {
       { label: 'Share links…', icon: 'link', act: allLinks },
       { label: 'Storage usage', icon: 'usage', act: () => go('usage', bucket, prefix && { p: prefix }) },
       { label: 'History and restore', icon: 'history', act: () => go('history', bucket, prefix && { p: prefix }), needs: ['cairn:ListBucketHistory', { bucket }] },
+      { label: 'Restore archived files…', icon: 'history', act: () => restoreArchives(bucket, [{ key: prefix, folder: true }]), needs: ['s3:RestoreObject', here] },
       { label: 'Bucket settings', icon: 'settings', act: () => go('settings', bucket), needs: ['s3:GetLifecycleConfiguration', { bucket }] },
       { label: 'Empty bucket…', icon: 'trash', bad: true, act: () => emptyBucket(bucket, reload), needs: [emptyPermission(bucket)] },
       { label: 'Delete bucket…', icon: 'trash', bad: true, act: () => this.dropBucket(), needs: ['s3:DeleteBucket', { bucket }] },
@@ -159,13 +161,16 @@ class Browser {
   // load starts a listing, or a search if a field of the search is filled in. With keep, the list keeps its scroll position.
   async load(keep) {
     this.stop?.abort();
-    this.stop = new AbortController();
+    const { signal } = this.stop = new AbortController();
     this.turn = (this.turn || 0) + 1;
     const seeks = this.find.value.trim() || this.type.value || this.time.value;
-    Object.assign(this, { items: [], next: seeks ? null : {}, loading: false, finds: !!seeks });
+    Object.assign(this, { items: [], byKey: new Map(), merged: false, next: seeks ? null : {}, loading: false, finds: !!seeks });
     this.seeking.hidden = this.unmatched.hidden = true;
+    fill(this.hint, seeks && this.deleted.checked && this.versioned === false && 'The search does not cover the bucket’s history. To find a deleted file, clear the search and open its folder.');
     if (seeks) this.search().catch(oops); // continues while the user opens files
     else await this.more(keep);
+    if (!seeks) quotasOf([this.bucket]).then((found) => fill(this.quota, ...found.values()));
+    if (!seeks && this.deleted.checked) this.addHistory(signal).catch(oops);
     this.choose();
   }
 
@@ -177,7 +182,7 @@ class Browser {
       do {
         const page = await (this.deleted.checked ? this.versions() : this.current());
         if (turn !== this.turn) return;
-        this.items.push(...page.items);
+        this.merge(page.items);
         this.next = page.next;
         if (this.items.length === page.items.length || this.sorted()) this.list(keep); else this.rows.paint();
         this.count(!!this.next);
@@ -188,7 +193,42 @@ class Browser {
     if (turn === this.turn && this.next && !this.sorted()) this.rows.paint();
   }
 
-  sorted() { return this.order.by !== 'name' || this.order.down; }
+  // merge adds entries. The listing and the history can have the same one.
+  merge(items) {
+    for (const item of items) {
+      const known = this.byKey.get(item.key);
+      if (known) Object.assign(known, item); else this.items.push(item);
+      this.byKey.set(item.key, known || item);
+    }
+  }
+
+  // addHistory adds the deleted files that only the bucket's history has. Their field past has the parameters of the page that restores them.
+  async addHistory(signal) {
+    const { bucket, prefix } = this;
+    if (!await can('cairn:ListBucketHistory', { bucket })) {
+      await this.known;
+      fill(this.hint, !signal.aborted && this.versioned === false && 'If this bucket has history, an administrator can restore the deleted files that are not listed here.');
+      return;
+    }
+    let after;
+    do {
+      const page = await admin('GET', 'bucket/past?' + query({ bucket, prefix, after, deleted: true, at: new Date(0).toISOString() }));
+      if (signal.aborted || !this.el.isConnected) return;
+      const items = [...page.folders.map((key) => ({ key, folder: true, past: { p: key, period: 30 * 86400 } })),
+        ...page.objects.map(({ key, before }) => ({ key, gone: true, changed: before, past: { p: prefix, at: before, key } }))];
+      after = page.next;
+      fill(this.hint, after && 'Searching the history…');
+      if (items.length) {
+        this.merged = true;
+        this.merge(items);
+        this.list(true);
+        this.count(!!this.next);
+        this.choose();
+      }
+    } while (after);
+  }
+
+  sorted() { return this.merged || this.order.by !== 'name' || this.order.down; }
 
   // list shows the entries in the selected order. The server already sorts them by name.
   list(keep, chosen = this.sorted()) {
@@ -298,7 +338,7 @@ class Browser {
     const name = item.key.slice(this.prefix.length) || '(this folder)'; // results of a search include their folders
     const label = item.folder ? name.replace(/(?<=.)\/$/, '') : name;
     const box = h('input', { type: 'checkbox', checked: this.chosen.has(item.key), aria: { label: `Select ${label}` }, onclick: (e) => this.pick(item, e.target.checked, e.shiftKey) });
-    const href = item.folder ? link('b', this.bucket, { p: item.key }) : link('b', this.bucket, { ...(this.prefix && { p: this.prefix }), o: item.key });
+    const href = item.folder ? link('b', this.bucket, { p: item.key }) : item.past ? link('history', this.bucket, item.past) : link('b', this.bucket, { ...(this.prefix && { p: this.prefix }), o: item.key });
     return h('div', { class: 'entry' + (item.gone ? ' gone' : '') }, h('span', { role: 'cell' }, box),
       h('span', { role: 'cell', class: 'name' }, h('a', { class: 'with-icon', href, aria: { label: this.finds ? label : null } }, icon(item.folder ? 'folder' : pictures.test(name) ? 'image' : 'file'), this.finds ? this.result(label) : fitted(label)),
         item.class && item.class !== 'STANDARD' && h('span', { class: 'badge' }, item.class.replace(/_/g, ' ').toLowerCase())),
@@ -326,12 +366,14 @@ class Browser {
     const picked = [...this.chosen.values()];
     const gone = picked.some((i) => i.gone);
     const [one] = picked;
+    const archived = picked.find((i) => isArchive(i.class));
     const total = count(this.items.length);
     this.bar.hidden = picked.length === 0;
     fill(this.bar, h('strong', null, `${count(picked.length)} selected`),
       !gone && one && offer(button('Download', () => this.download(picked), { icon: 'download', small: true }), this.may('s3:GetObject', one)),
       !gone && picked.length === 1 && offer(button('Share', () => share(this.bucket, one.key, one.folder), { icon: 'link', small: true }), this.may('s3:GetObject', one)),
       (gone || this.deleted.checked && picked.some((i) => i.folder)) && offer(button('Restore', () => this.restore(picked.filter((i) => i.gone || i.folder)), { icon: 'history', small: true }), this.may(restorePermission, one)),
+      archived && offer(button('Restore from the archive', () => restoreArchives(this.bucket, picked), { icon: 'history', small: true }), this.may('s3:RestoreObject', archived)),
       !gone && one && offer(button('Delete', () => this.remove(picked), { icon: 'trash', small: true, kind: 'danger' }), this.may('s3:DeleteObject', one)),
       picked.length < this.items.length && button(this.next ? `Select first ${total}` : `Select all ${total}`, () => this.mark(this.items, true), { small: true, kind: 'plain' }),
       button('Clear selection', () => this.mark(picked, false), { small: true, kind: 'plain' }));
@@ -377,10 +419,18 @@ class Browser {
         if (was.failed) throw new Error(was.why);
         n += was.done;
       }
+      const past = !n && items.find((i) => i.past)?.past;
+      if (past) { go('history', this.bucket, items.length > 1 ? this.historyOf(items) : past); return; }
       this.chosen.clear();
       await this.load(true);
       say(n ? `Restored ${plural(n, 'file')}` : 'There are no deleted files to restore');
     } catch (err) { oops(err); }
+  }
+
+  // historyOf returns the parameters of the folder's history, at a time before the first of some files was deleted.
+  historyOf(items) {
+    const at = Math.min(...items.map((i) => Date.parse(i.past?.at) || Infinity));
+    return { p: this.prefix, period: 30 * 86400, ...(at < Infinity && { at: new Date(at).toISOString() }) };
   }
 
   newFolder() {

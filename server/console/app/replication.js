@@ -2,7 +2,7 @@
 
 import { h, fill } from './dom.js';
 import { admin, iam, query } from './api.js';
-import { ask, badge, button, card, dialog, empty, every, factList, field, form, heading, oops, say, shown, table, tick, titled } from './ui.js';
+import { ask, badge, button, card, dialog, empty, every, field, form, heading, oops, say, shown, table, tick, titled } from './ui.js';
 import { bytes, count, ms, plural, rate, span, when } from './format.js';
 import { allOf, can, offer } from './rights.js';
 import { link } from './route.js';
@@ -21,13 +21,15 @@ export async function page() {
   let last = '';
   const draw = async () => {
     const all = await admin('GET', 'replication');
-    const cards = all.sort((a, b) => rank(a) - rank(b)).slice(0, shownMax).map((r) => destination(r, draw));
+    const some = all.sort((a, b) => rank(a) - rank(b)).slice(0, shownMax);
+    const parts = [table('Destinations', columns(), some.map((r) => destination(r, draw))), ...some.filter((r) => r.failed > 0).map(failures)];
+    parts[0].classList.add('destinations');
     const troubled = all.filter((r) => stateOf(r)[1] === 'bad').length;
     fill(summary, plural(all.length, 'destination'), troubled > 0 && ` · ${count(troubled)} with problems`);
-    const text = cards.map((c) => c.textContent).join();
+    const text = parts.map((c) => c.textContent).join();
     if (text === last && destinations.firstChild) return; // keeps the focus and the selection
     last = text;
-    fill(destinations, all.length === 0 ? empty('copy', 'No bucket is replicated', 'Replication keeps a copy of a bucket at another site. Add the other store as a site, then choose the bucket.') : cards,
+    fill(destinations, all.length === 0 ? empty('copy', 'No bucket is replicated', 'Replication keeps a copy of a bucket at another site. Add the other store as a site, then choose the bucket.') : parts,
       all.length > shownMax && h('p', { class: 'help' }, `“cairn replication status” shows the other ${count(all.length - shownMax)}.`));
   };
   // Numbers that are no longer current must not look like a healthy state.
@@ -56,23 +58,28 @@ function stateOf(r) {
 
 const rank = (r) => ['bad', 'warn', '', 'good'].indexOf(stateOf(r)[1]);
 
+const columns = () => ['Bucket and destination', 'State', 'Lag', 'Pending', 'Sent', 'Complete until', h('span', { class: 'off-screen' }, 'Actions')];
+const small = (text) => h('small', { class: 'remark' }, text);
+const amount = (changes, size) => [bytes(size), small(plural(changes, 'change'))];
+
 function destination(r, draw) {
   const changes = r.pending + r.failed;
-  const failures = r.failures || [];
-  const facts = [
-    ['Lag', span(r.lag_seconds) + (r.threshold_minutes ? ` (threshold: ${span(60 * r.threshold_minutes)})` : '')],
-    ['Pending', changes ? `${plural(changes, 'change')}, ${bytes(r.pending_bytes)}` : 'nothing queued'],
-    r.walking && ['Searching', `for versions that are not queued: ${count(r.examined)} examined`],
-    ['Complete until', r.complete_until ? when(r.complete_until) : 'not known yet'],
-    ['Sent', `${plural(r.sent, 'change')}, ${bytes(r.sent_bytes)}`],
+  return [
+    [h('a', { href: link('b', r.bucket) }, r.bucket), small(`to ${r.site}/${r.remote_bucket}`)],
+    [badge(...stateOf(r)), r.error && small(`Nothing can be sent${r.error_since ? ' since ' + when(r.error_since) : ''}: ${r.error}`),
+      r.walking && small(`Searching for versions that are not queued: ${count(r.examined)} examined`)],
+    [span(r.lag_seconds), r.threshold_minutes > 0 && small(`threshold: ${span(60 * r.threshold_minutes)}`)],
+    changes ? amount(changes, r.pending_bytes) : 'nothing', amount(r.sent, r.sent_bytes),
+    r.complete_until ? when(r.complete_until) : 'not known yet',
+    !r.write_back && offer(button('Stop…', () => stopReplication(r, draw), { small: true, title: 'Stop replication' }), 's3:PutReplicationConfiguration', { bucket: r.bucket }),
   ];
-  return h('section', { class: 'card' },
-    h('div', { class: 'row spread' }, h('h2', null, h('a', { href: link('b', r.bucket) }, r.bucket), ` to ${r.site}/${r.remote_bucket}`), badge(...stateOf(r))),
-    r.error && h('p', { class: 'problem' }, `Nothing can be sent${r.error_since ? ' since ' + when(r.error_since) : ''}: ${r.error}`),
-    factList(facts),
-    r.failed > 0 && h('p', { class: 'problem' }, `${plural(r.failed, 'change has', 'changes have')} failed. cairn keeps retrying.`, failures.length < r.failed && ` These are the first ${count(failures.length)}:`),
-    failures.length > 0 && h('ul', { class: 'plain-list' }, failures.map((f) => h('li', null, titled([h('strong', null, shown(f.key)), h('br'), f.error], `changed ${when(f.changed)} · ${plural(f.attempts, 'attempt')}`)))),
-    !r.write_back && offer(button('Stop replication…', () => stopReplication(r, draw), { small: true }), 's3:PutReplicationConfiguration', { bucket: r.bucket }));
+}
+
+function failures(r) {
+  const list = r.failures || [];
+  return card(`${r.bucket} to ${r.site}/${r.remote_bucket}`,
+    h('p', { class: 'problem' }, `${plural(r.failed, 'change has', 'changes have')} failed. cairn keeps retrying.`, list.length < r.failed && ` These are the first ${count(list.length)}:`),
+    h('ul', { class: 'plain-list' }, list.map((f) => h('li', null, titled([h('strong', null, shown(f.key)), h('br'), f.error], `changed ${when(f.changed)} · ${plural(f.attempts, 'attempt')}`)))));
 }
 
 function siteList(sites, draw) {

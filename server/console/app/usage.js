@@ -2,7 +2,7 @@
 
 import { h, fill, icon } from './dom.js';
 import { lines, query, s3, s3xml, stream } from './api.js';
-import { all, text } from './xml.js';
+import { all, decode, text } from './xml.js';
 import { ask, button, card, heading, oops, remark, say, shown, table as plainTable, titled } from './ui.js';
 import { ago, bytes, count, incomplete, percent, plural } from './format.js';
 import { link } from './route.js';
@@ -122,7 +122,7 @@ async function sizeOf(at, uploadId, signal) {
 async function showIncomplete(box, bucket, prefix, changed, signal) {
   if (!await can('s3:ListBucketMultipartUploads', { bucket })) return;
   const doc = await s3xml('GET', { bucket, signal, ask: { uploads: '', prefix, 'encoding-type': 'url', 'max-uploads': listedMax } });
-  const uploads = all(doc, 'Upload').map((u) => ({ at: { bucket, key: decodeURIComponent(text(u, 'Key').replace(/\+/g, ' ')) }, id: text(u, 'UploadId'), started: text(u, 'Initiated'), size: h('span') }));
+  const uploads = all(doc, 'Upload').map((u) => ({ at: { bucket, key: decode(text(u, 'Key')) }, id: text(u, 'UploadId'), started: text(u, 'Initiated'), size: h('span') }));
   if (!uploads.length) return;
   const remove = (u) => ask('Delete this upload?', ['If a program is still uploading ', shown(u.at.key), ', it must start again. Existing files stay.'], 'Delete upload', async () => {
     await s3('DELETE', { ...u.at, ask: { uploadId: u.id } });

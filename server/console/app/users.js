@@ -2,7 +2,7 @@
 
 import { h, fill, icon } from './dom.js';
 import { admin, call, iam, lines, query, s3xml } from './api.js';
-import { all, text } from './xml.js';
+import { all, decode, text } from './xml.js';
 import { ask, badge, button, card, copy, copyable, dialog, empty, factList, field, form, heading, menu, oops, remark, say, shown, tick, titled } from './ui.js';
 import { changeForm, Resource } from './changes.js';
 import { ago, plural } from './format.js';
@@ -109,7 +109,7 @@ function accessFields(buckets, first) {
   };
   const folders = async () => {
     const doc = await s3xml('GET', { bucket: at('bucket').value, ask: { 'list-type': 2, delimiter: '/', 'encoding-type': 'url', 'max-keys': 200 } });
-    fill(list, all(doc, 'CommonPrefixes/Prefix').map((p) => h('option', { value: decodeURIComponent(p.textContent.replace(/\+/g, ' ')) })));
+    fill(list, all(doc, 'CommonPrefixes/Prefix').map((p) => h('option', { value: decode(p.textContent) })));
   };
   fields.addEventListener('input', tell);
   at('bucket').addEventListener('change', () => folders().catch(() => fill(list)));

@@ -23,6 +23,9 @@ export function text(el, path) {
   return found ? found.textContent : '';
 }
 
+// decode decodes a key of a listing with the encoding type url.
+export const decode = (s) => decodeURIComponent(s.replace(/\+/g, ' '));
+
 const escape = (s) => String(s).replace(/[&<>"\r]/g, (c) => '&#' + c.charCodeAt(0) + ';');
 
 // x writes an element: x('Rule', x('ID', 'one')). It omits null children and escapes plain text.
