@@ -15,7 +15,8 @@ var (
 	ListLimits = List[status.LimitSubject, *status.Limits]{
 		pattern: "GET /v1/limits", action: LimitsAction, resource: routing.Bucket, pool: bucketScans,
 		errors: userErrors, item: "subject", options: batchLines, request: limitSubjectParams,
-		doc: "`cairn limits list --json`. Other accounts than root get only their own limits.",
+		doc: "`cairn limits list --json`. Other accounts than root get only their own limits. " +
+			"With `bucket`, `shared` is the quota of the bucket's account.",
 	}
 	SetLimits = Endpoint[LimitsChange, *status.Limits]{
 		pattern: "POST /v1/limits", action: "cairn:ChangeLimits", errors: userErrors.with(statuses{errs.InvalidRequest: 409}),

@@ -32,9 +32,8 @@ func (keysCmd) Help() string {
 	return `Objects are encrypted with keys that are themselves encrypted with other keys. The last one is the seal key. By default, ` +
 		`a majority of the drives can restore it; a seal key of your own is on no drive. Specify a key by its ID, ARN or alias; "store" ` +
 		`is the store's own key, used for SSE-S3. Most of these commands are also available through 'aws kms', with the root ` +
-		`credentials and the S3 address. See docs/guides/encryption-keys.md.
-
-For access keys, see 'cairn user --help'.`
+		`credentials and the S3 address. See docs/guides/encryption-keys.md.` +
+		"\n\nFor access keys, see 'cairn user --help'."
 }
 
 type keysListCmd struct {
