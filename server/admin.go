@@ -145,8 +145,8 @@ func (s *Server) remove(ctx context.Context, in admin.RemovalRequest) (status.Re
 
 func (s *Server) recoveryHandlers() []admin.Handler {
 	return []admin.Handler{
-		admin.Verify.Handle(func(ctx context.Context, repair bool, progress func(status.Progress)) (status.Report, error) {
-			report, err := s.core.Verify(ctx, repair, progress)
+		admin.Verify.Handle(func(ctx context.Context, opts status.VerifyOptions, progress func(status.Progress)) (status.Report, error) {
+			report, err := s.core.VerifyWith(ctx, opts, progress)
 			report.Problems = s.nameFilter(ctx).Problems(report.Problems)
 			return report, err
 		}),

@@ -15,7 +15,7 @@ import (
 // offlineAttemptsMax limits the rounds, of about a second each, in which VerifyOffline tries to open enough drives.
 const offlineAttemptsMax = 5
 
-// VerifyOffline opens a stopped store without network access and background workers, verifies it and closes it. It
+// VerifyOffline opens a stopped store without listeners and background workers, verifies it and closes it. It
 // changes nothing except what the start of the metadata plane changes. If there is no store, it does not create one. It
 // rejects the node of a cluster.
 func VerifyOffline(ctx context.Context, cfg config.Config, progress func(status.Progress)) (report status.Report, err error) {

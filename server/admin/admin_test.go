@@ -42,7 +42,7 @@ func (f *fake) Ready() error { return f.ready }
 func (f *fake) Status(context.Context, time.Duration) (status.Status, error) {
 	return status.Status{StoreID: "store", Drives: []status.Drive{{ID: "d", State: "active"}}}, nil
 }
-func (f *fake) Verify(ctx context.Context, _ bool, progress func(status.Progress)) (status.Report, error) {
+func (f *fake) Verify(ctx context.Context, _ status.VerifyOptions, progress func(status.Progress)) (status.Report, error) {
 	return f.verify(ctx, progress)
 }
 
@@ -140,14 +140,14 @@ func TestVerifyStreams(t *testing.T) {
 		}
 		return status.Report{Found: 1, Problems: []status.Problem{{Kind: "shard corrupt", Key: "k"}}}, nil
 	}
-	r, err := Verify.Call(t.Context(), c, false, func(p status.Progress) { seen <- p })
+	r, err := Verify.Call(t.Context(), c, status.VerifyOptions{}, func(p status.Progress) { seen <- p })
 	if err != nil || r.Found != 1 || r.Problems[0].Key != "k" {
 		t.Fatalf("%+v %v", r, err)
 	}
 	f.verify = func(context.Context, func(status.Progress)) (status.Report, error) {
 		return status.Report{}, errors.New("no quorum")
 	}
-	if _, err := Verify.Call(t.Context(), c, false, nil); err == nil || err.Error() != "no quorum" {
+	if _, err := Verify.Call(t.Context(), c, status.VerifyOptions{}, nil); err == nil || err.Error() != "no quorum" {
 		t.Fatalf("error: %v", err)
 	}
 }
@@ -164,10 +164,10 @@ func TestVerifyOneAtATimeAndEndsWithTheClient(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { _, err := Verify.Call(ctx, c, false, nil); done <- err }()
+	go func() { _, err := Verify.Call(ctx, c, status.VerifyOptions{}, nil); done <- err }()
 	<-running
 	var refused *RefusedError
-	if _, err := Verify.Call(t.Context(), c, false, nil); !errors.As(err, &refused) || refused.Status != 409 {
+	if _, err := Verify.Call(t.Context(), c, status.VerifyOptions{}, nil); !errors.As(err, &refused) || refused.Status != 409 {
 		t.Errorf("second verification: %v", err)
 	}
 	cancel()

@@ -10,13 +10,15 @@ import (
 
 // Operations for verification, backups and recovery.
 var (
-	Verify = Job[bool, status.Progress, status.Report]{
+	Verify = Job[status.VerifyOptions, status.Progress, status.Report]{
 		pattern: "POST /v1/verify", action: "cairn:Verify", result: "report",
-		doc:  "`cairn verify`. Without `repair=true`, it changes no data.",
+		doc:  "`cairn verify`. Without `repair=true`, it changes no data. `sample=N` reads N packs of each bucket elsewhere.",
 		busy: "a verification is running already: wait for it, or stop it where it was started",
-		request: func(c *codec, repair *bool) {
+		request: func(c *codec, opts *status.VerifyOptions) {
 			text := c.byDefault("repair", false)
-			c.require(c.boolean("repair", repair), "repair is %q: want true or false", text)
+			c.require(c.boolean("repair", &opts.Repair), "repair is %q: want true or false", text)
+			text = c.byDefault("sample", 0)
+			c.require(c.integer("sample", &opts.Sample) && opts.Sample >= 0, "sample is %q: want a number of packs", text)
 		},
 	}
 	Recover = Endpoint[RecoverRequest, status.RecoverPlan]{

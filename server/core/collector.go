@@ -44,9 +44,14 @@ func (c *Core) Status(ctx context.Context) status.Status {
 	return s
 }
 
-// Verify is Checker.Verify with a note about what may fail, which includes the findings.
+// Verify is VerifyWith without a sample of off-site data.
 func (c *Core) Verify(ctx context.Context, repairs bool, progress func(status.Progress)) (status.Report, error) {
-	report, err := c.Checker.Verify(ctx, repairs, progress)
+	return c.VerifyWith(ctx, status.VerifyOptions{Repair: repairs}, progress)
+}
+
+// VerifyWith is Checker.VerifyWith with a note about what may fail, which includes the findings.
+func (c *Core) VerifyWith(ctx context.Context, opts status.VerifyOptions, progress func(status.Progress)) (status.Report, error) {
+	report, err := c.Checker.VerifyWith(ctx, opts, progress)
 	if err == nil {
 		report.Notes = append(report.Notes, c.Status(ctx).Protection.Text)
 	}

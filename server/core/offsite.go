@@ -19,6 +19,7 @@ func (c *Core) makeOffsite() {
 		Leads: c.Groups.LeadsSystem, Confirmed: c.Failover.MayExpire, Busy: c.hasBusyClients,
 		Packs: int(min(packsMax, c.Memory.Transfers/2/repository.PackBytes)), Software: c.env.Version, Now: c.env.Now, Logger: c.env.Logger,
 	})
+	c.Reports.Offsite = c.Offsite
 }
 
 // readOffsite is chunkio.Config.Offsite. The data plane opens before the services that it needs.

@@ -54,7 +54,7 @@ func (c *Core) makeRecovery() {
 	region, now, quiet := c.cfg.Region, c.env.Now, slog.New(slog.DiscardHandler)
 	verify.Cleanup(c.cfg.DataDir)
 	c.Checker = &checker.Checker{
-		Node: n, Meta: c.Meta, Chunks: c.Chunks, Objects: c.Objects, Findings: &c.found, Now: now,
+		Node: n, Meta: c.Meta, Chunks: c.Chunks, Objects: c.Objects, Offsite: c.Offsite, Findings: &c.found, Now: now,
 		Voters: c.cfg.MetaVoters, DataDir: c.cfg.DataDir, SortBytes: int(c.Memory.Sorter),
 		Refers: c.repairMeta(), Store: c.store, ReadSystem: c.readSystemCopy, Exporter: c.exporter(),
 		IsEmpty: c.holdsNothing, InHistory: c.inHistory, VerifyImport: c.Imports.Verify, Status: c.Status, NodeReports: c.looks,

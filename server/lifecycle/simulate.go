@@ -27,6 +27,8 @@ type Simulation struct {
 	Survey func(ctx context.Context, after *rangestate.LifecyclePos) ([]rangestate.LifecycleRow, *rangestate.LifecyclePos, error)
 	// Drives estimates how many bytes an object of a class uses on drives.
 	Drives func(class storage.StorageClass, size uint64) int64
+	// Repositories has the repository of each remote class. Data in such a class is assumed to have arrived there.
+	Repositories map[storage.StorageClass]uint64
 	// Progress is called with the number of scanned rows after each page; it may be nil.
 	Progress func(rows int64)
 
@@ -59,6 +61,8 @@ type Sim struct {
 	Early    *metapb.CounterRow // what it would add to the counters for early deletion
 	Before   int64              // approximate bytes on drives before the action
 	After    int64              // and after it
+	Sent     int64              // bytes that go to a repository
+	Fetched  int64              // bytes that a transition takes out of one
 	Examples []SimExample
 }
 
@@ -156,6 +160,15 @@ func (s *Simulation) decide(p *page, row *rangestate.LifecycleRow) rules.Action 
 	return a
 }
 
+// place returns the repository of a row's data in a class, or 0 and its bytes on drives. Uploads in progress and data
+// within rows stay in the store.
+func (s *Simulation) place(row *rangestate.LifecycleRow, class storage.StorageClass, size uint64) (repository uint64, drives int64) {
+	if id := s.Repositories[class]; id != 0 && row.Upload == nil && !row.Inline {
+		return id, 0
+	}
+	return 0, s.Drives(class, size)
+}
+
 // add adds an action to the results.
 func (s *Simulation) add(p *page, row *rangestate.LifecycleRow, a rules.Action) {
 	k := simKey{rule: a.Rule, what: a.What, class: a.Class, marker: a.What == rules.Expire && p.object.Versioned}
@@ -177,11 +190,18 @@ func (s *Simulation) add(p *page, row *rangestate.LifecycleRow, a rules.Action) 
 	}
 	sim.Count++
 	sim.Bytes += int64(e.Size)
-	before := s.Drives(e.Class, e.Size)
+	from, before := s.place(row, e.Class, e.Size)
 	sim.Before += before
 	switch {
 	case a.What == rules.Transition:
-		sim.After += s.Drives(a.Class, e.Size)
+		to, after := s.place(row, a.Class, e.Size)
+		sim.After += after
+		if to != from && to != 0 {
+			sim.Sent += int64(e.Size)
+		}
+		if to != from && from != 0 {
+			sim.Fetched += int64(e.Size)
+		}
 	case sim.Marker:
 		sim.After += before
 	}

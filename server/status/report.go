@@ -9,6 +9,12 @@ import (
 // ProblemsMax is the maximum number of problems that a Report lists; others are only counted.
 const ProblemsMax = 10000
 
+// VerifyOptions selects what a verification does besides its usual checks.
+type VerifyOptions struct {
+	Repair bool // rebuild missing and corrupt shards
+	Sample int  // how many packs to read from each bucket elsewhere
+}
+
 // Progress is the progress of a verification.
 type Progress struct {
 	Phase   string `json:"phase"` // what is being checked, for operators
@@ -52,6 +58,16 @@ type Report struct {
 	NotChecked []NotChecked `json:"not_checked,omitempty"`
 	// Resumed means that an interrupted verification, which began at Started, has read some of the shards.
 	Resumed bool `json:"resumed,omitempty"`
+	// Offsite means that the store uses buckets elsewhere. Their data was checked from listings, except for OffsiteReadBytes.
+	Offsite          bool  `json:"offsite,omitempty"`
+	OffsiteReadBytes int64 `json:"offsite_read_bytes,omitempty"`
+}
+
+// Add counts a problem that was not repaired, and lists it if there is room.
+func (r *Report) Add(p Problem) {
+	if r.Found++; len(r.Problems) < ProblemsMax {
+		r.Problems = append(r.Problems, p)
+	}
 }
 
 // NotChecked is a part of the store that a verification has left out.

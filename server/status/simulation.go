@@ -1,6 +1,9 @@
 package status
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Simulation is what lifecycle rules would do in a bucket at a certain time, with the data that is stored now.
 type Simulation struct {
@@ -30,11 +33,28 @@ type SimulatedAction struct {
 	Action        string             `json:"action"`
 	Class         string             `json:"class,omitempty"` // of a transition
 	Count         int64              `json:"count"`
-	Bytes         int64              `json:"bytes"`           // of the versions, or of the parts of uploads
-	EarlyByteDays float64            `json:"early_byte_days"` // bytes times the days by which they leave their class before its minimum
-	DrivesBefore  int64              `json:"drives_before"`   // estimated bytes on drives of these versions and uploads
-	DrivesAfter   int64              `json:"drives_after"`    // and afterwards
+	Bytes         int64              `json:"bytes"`             // of the versions, or of the parts of uploads
+	EarlyByteDays float64            `json:"early_byte_days"`   // bytes times the days by which they leave their class before its minimum
+	DrivesBefore  int64              `json:"drives_before"`     // estimated bytes on drives of these versions and uploads
+	DrivesAfter   int64              `json:"drives_after"`      // and afterwards
+	Offsite       *SimulatedTransfer `json:"offsite,omitempty"` // of a transition to or from a remote class
 	Examples      []SimulatedExample `json:"examples,omitempty"`
+}
+
+// SimulatedTransfer is the traffic with providers that transitions cause, without compression, and the fewest requests for it.
+type SimulatedTransfer struct {
+	SentBytes     int64 `json:"sent_bytes"`     // which the providers then store
+	ReceivedBytes int64 `json:"received_bytes"` // including the check of what was sent
+	Writes        int64 `json:"writes"`
+	Reads         int64 `json:"reads"`
+}
+
+// Plus returns the sum without changing t. Both may be nil.
+func (t *SimulatedTransfer) Plus(o *SimulatedTransfer) *SimulatedTransfer {
+	if t == nil || o == nil {
+		return cmp.Or(t, o)
+	}
+	return &SimulatedTransfer{t.SentBytes + o.SentBytes, t.ReceivedBytes + o.ReceivedBytes, t.Writes + o.Writes, t.Reads + o.Reads}
 }
 
 // SimulatedExample is a version or upload that a rule would act on.

@@ -12,6 +12,9 @@ type ClassUsage struct {
 	UploadBytes int64  `json:"upload_bytes"`
 	DriveBytes  int64  `json:"drive_bytes"` // of the shards of both and of history
 
+	// OffsiteBytes is the size of the data that is only in a bucket elsewhere, before compression. DriveBytes and SavedBytes omit it.
+	OffsiteBytes int64 `json:"offsite_bytes,omitempty"`
+
 	// SavedBytes is how much more the same data would take in the present layout of STANDARD. It can be negative.
 	SavedBytes int64 `json:"saved_bytes"`
 	// EstimatedBytes is the size of the data whose part of DriveBytes and SavedBytes is estimated from the layout of the
@@ -42,6 +45,20 @@ type UsageTotal struct {
 	Classes []ClassUsage `json:"classes"`
 	// Live and dead bytes of shards on the drives of all nodes that responded; absent if the request was for one bucket.
 	Drives *DriveUse `json:"drives,omitempty"`
+	// The buckets elsewhere that the store uses; absent if the request was for one bucket.
+	Repositories []RepositoryUsage `json:"repositories,omitempty"`
+}
+
+// RepositoryUsage is what a provider bills for the bucket of a backup or tier. Requests and traffic count since the store
+// began to use it.
+type RepositoryUsage struct {
+	Location      string `json:"location"`     // SITE/BUCKET/PREFIX
+	StoredBytes   int64  `json:"stored_bytes"` // after the last round, including what only earlier rounds need
+	Reads         int64  `json:"reads"`
+	Writes        int64  `json:"writes"` // PUT, LIST and DELETE
+	Retrievals    int64  `json:"retrievals"`
+	SentBytes     int64  `json:"sent_bytes"`
+	ReceivedBytes int64  `json:"received_bytes"`
 }
 
 // DriveUse is the measured size of the shards on drives.
@@ -62,6 +79,7 @@ func (c *ClassUsage) Add(o *ClassUsage) {
 	c.HistoryVersions += o.HistoryVersions
 	c.HistoryBytes += o.HistoryBytes
 	c.DriveBytes += o.DriveBytes
+	c.OffsiteBytes += o.OffsiteBytes
 	c.SavedBytes += o.SavedBytes
 	c.EstimatedBytes += o.EstimatedBytes
 	c.EarlyByteDays += o.EarlyByteDays

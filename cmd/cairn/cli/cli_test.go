@@ -67,8 +67,11 @@ func (b *backend) Ready() error { return nil }
 func (b *backend) Status(context.Context, time.Duration) (status.Status, error) {
 	return status.Status{Version: "v1.2.3", StoreID: "the-store", Ready: true, Started: time.Now()}, nil
 }
-func (b *backend) Verify(_ context.Context, repair bool, progress func(status.Progress)) (status.Report, error) {
-	if repair {
+func (b *backend) Verify(_ context.Context, opts status.VerifyOptions, progress func(status.Progress)) (status.Report, error) {
+	if opts.Sample > 0 {
+		return status.Report{Offsite: true, OffsiteReadBytes: int64(opts.Sample)}, nil
+	}
+	if opts.Repair {
 		return status.Report{Found: b.report.Found, Repaired: 2}, nil
 	}
 	progress(status.Progress{Phase: "drives"})
@@ -240,6 +243,17 @@ func TestVerify(t *testing.T) {
 	}
 	if code, _, _ := run(t, d, append(args, addr, "--repair", "--offline")...); code != ExitUsage {
 		t.Errorf("--repair --offline: exit %d", code)
+	}
+	if code, out, _ := run(t, d, append(args, addr, "--sample", "7")...); code != ExitOK || !strings.Contains(out, "a sample of 7 B") {
+		t.Errorf("--sample: exit %d\n%s", code, out)
+	}
+	if code, _, _ := run(t, d, append(args, ports.Reserve(t), "--sample", "7")...); code != ExitFailed || offline != 0 {
+		t.Errorf("--sample without a server: exit %d, %d times offline", code, offline)
+	}
+	for _, flags := range [][]string{{addr, "--sample=-1"}, {addr, "--sample=1", "--offline"}} {
+		if code, _, _ := run(t, d, append(args, flags...)...); code != ExitUsage {
+			t.Errorf("%v: exit %d", flags, code)
+		}
 	}
 	if code, out, _ := run(t, d, append(args, addr, "--offline")...); code != ExitProblems || offline != 1 || !strings.Contains(out, `shard missing: b/"k"`) {
 		t.Errorf("--offline: exit %d\n%s", code, out)

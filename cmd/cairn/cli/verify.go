@@ -21,6 +21,7 @@ type verifyCmd struct {
 	contextFlag `embed:""`
 	Offline     bool `name:"offline" help:"Open the drive directories directly. By default, cairn asks the running server, and opens the directories only if no server runs."`
 	Repair      bool `name:"repair" help:"Repair missing and corrupt shards. The server must be running."`
+	Sample      int  `name:"sample" placeholder:"N" help:"Also download and check N random packs of up to 17 MiB from each bucket elsewhere."`
 	JSON        bool `name:"json" help:"Print the report as JSON, for programs."`
 }
 
@@ -31,6 +32,8 @@ func (verifyCmd) Help() string {
 Use the server's own flags or configuration file, so that the command finds the drives.
 
 ` +
+		"The backup and remote tiers are checked from the provider's listings. --sample also reads some of their data, " +
+		"and needs the running server.\n\n" +
 		"Exit codes: 0 everything was checked, and any problems were repaired with --repair; 1 failure; 2 invalid flags or configuration; " +
 		"3 problems were found or something was not checked, listed one per line."
 }
@@ -43,6 +46,12 @@ func (v *verifyCmd) Run(ctx context.Context, d Deps) error {
 	}
 	if v.Repair && v.Offline {
 		return usage(errors.New("--repair needs the running server: remove --offline"))
+	}
+	if v.Sample < 0 {
+		return usage(errors.New("--sample is negative: specify how many packs to read, such as 100"))
+	}
+	if v.Sample > 0 && v.Offline {
+		return usage(errors.New("--sample needs the running server: remove --offline"))
 	}
 	report, err := v.verify(ctx, &cfg, d)
 	if err != nil && ctx.Err() != nil {
@@ -66,6 +75,10 @@ func (v *verifyCmd) Run(ctx context.Context, d Deps) error {
 	return nil
 }
 
+func (v *verifyCmd) options() status.VerifyOptions {
+	return status.VerifyOptions{Repair: v.Repair, Sample: v.Sample}
+}
+
 func (v *verifyCmd) verify(ctx context.Context, cfg *config.Config, d Deps) (status.Report, error) {
 	progress := printProgress(d.Stderr, d.Now)
 	if d.remote() {
@@ -75,14 +88,16 @@ func (v *verifyCmd) verify(ctx context.Context, cfg *config.Config, d Deps) (sta
 		return d.VerifyOffline(ctx, *cfg, progress)
 	}
 	client, err := newClient(d, cfg, v.Server.Admin)
-	if errors.Is(err, fs.ErrNotExist) && !v.Repair { // without credentials, no server can be asked; a server on these directories would hold their lock
+	needsServer := v.Repair || v.Sample > 0
+	// Without credentials, no server can be asked. A server on these directories would hold their lock.
+	if errors.Is(err, fs.ErrNotExist) && !needsServer {
 		return d.VerifyOffline(ctx, *cfg, progress)
 	}
 	if err != nil {
 		return status.Report{}, err
 	}
-	report, err := admin.Verify.Call(ctx, client, v.Repair, progress)
-	if errors.Is(err, syscall.ECONNREFUSED) && !v.Repair {
+	report, err := admin.Verify.Call(ctx, client, v.options(), progress)
+	if errors.Is(err, syscall.ECONNREFUSED) && !needsServer {
 		terminal.Fprintf(d.Stderr, "no server at %s: opening the drive directories\n", client.Base)
 		return d.VerifyOffline(ctx, *cfg, progress)
 	}
@@ -101,7 +116,7 @@ func (v *verifyCmd) verifyRemote(ctx context.Context, d Deps, progress func(stat
 	if err != nil {
 		return status.Report{}, err
 	}
-	report, err := admin.Verify.Call(ctx, client, v.Repair, progress)
+	report, err := admin.Verify.Call(ctx, client, v.options(), progress)
 	if err != nil {
 		return report, explain(client, err)
 	}

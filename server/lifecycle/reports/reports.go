@@ -7,6 +7,7 @@ import (
 
 	"cairn/cluster/controller"
 	"cairn/cluster/meta/metaclient"
+	"cairn/server/recovery/offsite"
 	"cairn/server/status"
 )
 
@@ -21,6 +22,7 @@ type Reporter struct {
 	Meta       *metaclient.Client
 	Controller *controller.Controller
 	Nodes      Nodes
+	Offsite    *offsite.Service
 	Day        time.Duration // the length of a day for lifecycle rules
 	Now        func() time.Time
 }

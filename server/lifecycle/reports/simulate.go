@@ -43,6 +43,9 @@ func (rep *Reporter) Simulate(ctx context.Context, name string, override *metapb
 		},
 		Progress: func(rows int64) { progress(status.SimulationProgress{Rows: rows}) },
 	}
+	if sim.Repositories, err = rep.remoteClasses(ctx); err != nil {
+		return out, err
+	}
 	actions, err := sim.Run(ctx)
 	if err != nil {
 		return out, err
@@ -67,6 +70,7 @@ func (rep *Reporter) Simulate(ctx context.Context, name string, override *metapb
 		sum.EarlyByteDays += a.EarlyByteDays
 		sum.DrivesBefore += a.DrivesBefore
 		sum.DrivesAfter += a.DrivesAfter
+		sum.Offsite = sum.Offsite.Plus(a.Offsite)
 	}
 	return out, nil
 }
@@ -74,7 +78,7 @@ func (rep *Reporter) Simulate(ctx context.Context, name string, override *metapb
 func (rep *Reporter) simulatedAction(s *lifecycle.Sim) status.SimulatedAction {
 	a := status.SimulatedAction{
 		Action: s.What.String(), Class: string(s.Class), Count: s.Count, Bytes: s.Bytes, EarlyByteDays: rep.byteDays(s.Early),
-		DrivesBefore: s.Before, DrivesAfter: s.After,
+		DrivesBefore: s.Before, DrivesAfter: s.After, Offsite: simulatedTransfer(s.Sent, s.Fetched),
 	}
 	if s.What == rules.Expire && s.Marker {
 		a.Action = "expire to marker"

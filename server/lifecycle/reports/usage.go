@@ -23,6 +23,7 @@ const usagePage = 500
 func (rep *Reporter) Usage(ctx context.Context, name string, fn func(*status.BucketUsage) error) (total status.UsageTotal, err error) {
 	if total, err = rep.sumUsage(ctx, name, fn); err == nil && name == "" {
 		total.Drives = rep.driveUse(ctx)
+		total.Repositories, err = rep.repositoryUsage(ctx)
 	}
 	return total, err
 }
@@ -188,7 +189,7 @@ func (rep *Reporter) classUsage(class storage.StorageClass, row *metapb.CounterR
 	u := status.ClassUsage{
 		Class: string(class), Objects: row.Objects, Versions: row.Versions, Markers: row.Markers, Bytes: row.Bytes, Uploads: row.Uploads,
 		UploadBytes: row.UploadBytes, DriveBytes: row.ShardBytes + planned(class, large, estimated), EstimatedBytes: estimated,
-		HistoryVersions: row.Hidden, HistoryBytes: row.HiddenBytes,
+		HistoryVersions: row.Hidden, HistoryBytes: row.HiddenBytes, OffsiteBytes: row.OffsiteBytes,
 		EarlyByteDays: rep.byteDays(row), RestoredBytes: row.RestoredBytes,
 	}
 	if class != storage.Standard {

@@ -21,6 +21,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/s3api/objects"
 	"cairn/server/recovery/backup/export"
+	"cairn/server/recovery/offsite"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/server/status/overview"
@@ -39,6 +40,7 @@ type Checker struct {
 	Meta     *metaclient.Client
 	Chunks   *chunkio.Plane
 	Objects  *objects.Store
+	Offsite  *offsite.Service
 	Damage   *repair.DamageRegistry
 	Findings *overview.Findings
 	Secrets  Secrets
@@ -79,15 +81,28 @@ type KeyFiles interface {
 	DamagedFiles() []error
 }
 
-// Verify runs the checker over the whole store, see package verify. Its findings are remembered until they are
-// repaired. With repairs, missing and corrupt shards are rebuilt immediately; without it, nothing else is changed.
+// Verify is VerifyWith without a sample of off-site data.
 func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status.Progress)) (status.Report, error) {
+	return c.VerifyWith(ctx, status.VerifyOptions{Repair: repairs}, progress)
+}
+
+// VerifyWith runs the checker over the whole store, see package verify. Its findings are remembered until they are
+// repaired. With opts.Repair, missing and corrupt shards are rebuilt immediately; without it, nothing else is changed.
+// The repositories come last, so that a provider cannot delay the findings about drives.
+func (c *Checker) VerifyWith(ctx context.Context, opts status.VerifyOptions, progress func(status.Progress)) (status.Report, error) {
 	c.Controller.WakeAllDrives(ctx) // the verification reports those that fail
 	ctx = chunkio.Background(ctx)
-	meta := c.newVerifier(repairs)
+	meta := c.newVerifier(opts.Repair)
+	meta.offsite = &offsite.Verification{Service: c.Offsite, Sample: opts.Sample}
+	var reached status.Progress
+	track := func(p status.Progress) {
+		if reached = p; progress != nil {
+			progress(p)
+		}
+	}
 	cfg := verify.Config{
 		Topology: c.Controller.Topology, Renew: c.Controller.Renew, Meta: meta, Others: meta.checkSystem,
-		Now: c.Now, Progress: progress, BucketName: meta.bucketNames(ctx), Lead: meta.transferLeader,
+		Now: c.Now, Progress: track, BucketName: meta.bucketNames(ctx), Lead: meta.transferLeader,
 		Empty: func(pg *topology.PG) bool { return c.IsEmpty(ctx, pg) }, Outgrown: plan.NeedReencoding, Keeps: c.Meta.Keeps,
 		Drives: c.drives(ctx), Checkpoint: c.Checkpoint, CheckFiles: c.checkFiles, Voters: c.wantedVoters,
 		DataDir: c.DataDir, SortBytes: c.SortBytes,
@@ -107,7 +122,7 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 	cfg.OnLost = func(owner storage.Owner, ref *metapb.ChunkRef, why string) {
 		known.Found(repair.Damage{Owner: owner, Chunk: storage.ChunkID(ref.Id), Lost: true, Why: why})
 	}
-	if repairs {
+	if opts.Repair {
 		plane := known.ObserveRebuilds(c.Chunks)
 		cfg.Mend = func(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, index int) error {
 			err := plane.Rebuild(ctx, owner, ref, []int{index})
@@ -133,9 +148,11 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 	known.Save(true)
 	if err == nil {
 		c.Findings.Update(began, report)
-		ctx, cancel := meta.limit(ctx)
+		limited, cancel := meta.limit(ctx)
 		defer cancel()
-		c.VerifyImport(ctx, report) // an import has its own alarms
+		c.VerifyImport(limited, report) // an import has its own alarms, and so have the repositories
+		reached.Phase, reached.Examined = "off-site data", 0
+		err = meta.checkOffsite(ctx, report, func() { track(reached) })
 	}
 	return *report, err
 }

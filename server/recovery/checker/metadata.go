@@ -13,6 +13,7 @@ import (
 	"cairn/cluster/plan"
 	"cairn/cluster/raft/multiraft"
 	"cairn/proto/metapb"
+	"cairn/server/recovery/offsite"
 	"cairn/server/recovery/verify"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/retry"
@@ -27,7 +28,8 @@ type verifier struct {
 	repairs bool
 	keys    *keySamples
 	buckets bucketRows
-	outage  atomic.Bool // a group has no quorum, see limit
+	offsite *offsite.Verification // is given the data of each row; may be nil
+	outage  atomic.Bool           // a group has no quorum, see limit
 }
 
 func (c *Checker) newVerifier(repairs bool) *verifier {
@@ -72,6 +74,9 @@ func (v *verifier) walkOnce(
 		begun = true
 		v.keys.add(it)
 		rows.add(it)
+		if v.offsite != nil {
+			v.offsite.Add(dataOf(it))
+		}
 		return fn(it)
 	})
 	if err == nil {

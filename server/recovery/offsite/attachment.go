@@ -83,6 +83,9 @@ func readAttachments(t *rows.Tx) (all []*Attachment, err error) {
 	return all, nil
 }
 
+const forgottenBucket = "the data is in a bucket that the store has forgotten: " +
+	"name that bucket again, with its passphrase, in 'cairn media'"
+
 // Attachment returns one repository. Corrupt: the store does not know it.
 func (s *Service) Attachment(ctx context.Context, id repository.ID) (a *Attachment, err error) {
 	err = s.cfg.Meta.Configuration(ctx, func(sys sysstate.Reader) error {
@@ -90,8 +93,7 @@ func (s *Service) Attachment(ctx context.Context, id repository.ID) (a *Attachme
 		return err
 	})
 	if err == nil && a == nil {
-		err = errs.New(errs.Corrupt, operation, "",
-			"the data is in a bucket that the store has forgotten: name that bucket again, with its passphrase, in 'cairn media'")
+		err = errs.New(errs.Corrupt, operation, "", forgottenBucket)
 	}
 	return a, err
 }

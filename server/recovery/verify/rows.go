@@ -80,7 +80,7 @@ func references(it *rangestate.Item) iter.Seq[*named] {
 		refs, write := it.Garbage.GetChunks(), n.owner.Write[:]
 		switch {
 		case it.Object != nil && !it.Object.DeleteMarker && !rangestate.Remote(it.Object):
-			n.by, n.version, refs, write = byVersion, versionName(it.Object), it.Object.Data.GetChunks(), it.Object.WriteId
+			n.by, n.version, refs, write = byVersion, VersionName(it.Object), it.Object.Data.GetChunks(), it.Object.WriteId
 		case it.Part != nil:
 			n.by, n.part, refs, write = byPart, it.Part.Number, it.Part.Data.GetChunks(), it.Part.WriteId
 		}
@@ -96,8 +96,8 @@ func references(it *rangestate.Item) iter.Seq[*named] {
 	}
 }
 
-// versionName returns the version ID that clients see, or "" for the null version.
-func versionName(row *metapb.ObjectRow) string {
+// VersionName returns the version ID that clients see, or "" for the null version.
+func VersionName(row *metapb.ObjectRow) string {
 	if row.NullVersion {
 		return ""
 	}
@@ -134,7 +134,7 @@ func (r *run) object(it *rangestate.Item) error {
 	if row.DeleteMarker || rangestate.Remote(row) {
 		return nil
 	}
-	version, etag := versionName(row), rangestate.ContentETag(row)
+	version, etag := VersionName(row), rangestate.ContentETag(row)
 	n := named{by: byVersion, owner: storage.Owner{Bucket: it.Bucket, Key: it.Key}, version: version}
 	if copy(n.owner.Write[:], row.WriteId) != len(n.owner.Write) || len(row.WriteId) != len(n.owner.Write) {
 		r.problem(r.about(KindRow, it.Bucket, it.Key, version, "the row names no write"))
@@ -175,13 +175,17 @@ func (r *run) part(it *rangestate.Item, h [16]byte) error {
 func (r *run) data(n *named, d *metapb.Data, size uint64, etag string) error {
 	sum := d.InlineBytes()
 	for _, ref := range d.Refs() {
-		if why := refWrong(ref); why != "" && !ref.IsOffsite() {
+		why := refWrong(ref)
+		if d.Repository() != 0 {
+			why = offsiteWrong(d, ref)
+		}
+		if why != "" {
 			r.problem(r.about(KindRow, n.owner.Bucket, n.owner.Key, n.version, "it names a chunk that cannot be: %s", why))
 			return nil
 		}
 		sum += ref.ObjectBytes()
 	}
-	if sum != size || len(d.GetInline()) > 0 && len(d.GetChunks()) > 0 {
+	if sum != size || len(d.GetInline()) > 0 && len(d.Refs()) > 0 {
 		r.problem(r.about(KindRow, n.owner.Bucket, n.owner.Key, n.version, "its chunks or inline bytes are %d bytes, its size is %d", sum, size))
 		return nil
 	}
@@ -224,6 +228,21 @@ func refWrong(ref *metapb.ChunkRef) string {
 		return fmt.Sprintf("%d bytes stored, which are not whole segments", ref.Length)
 	case !ref.WellCompressed():
 		return fmt.Sprintf("%d bytes stored for %d in frames of %d, compression %s", ref.Length, ref.RawLength, ref.FrameBytes, ref.Compression)
+	}
+	return ""
+}
+
+// offsiteWrong is refWrong for a chunk of off-site data. Whether its packs exist is not a matter of the row.
+func offsiteWrong(d *metapb.Data, ref *metapb.ChunkRef) string {
+	var length uint64
+	for _, e := range ref.Extents {
+		length += uint64(e.Length)
+	}
+	switch {
+	case len(d.Chunks) > 0 || ref.Repository != d.Repository():
+		return "the data is in more than one place"
+	case len(ref.Extents) > 0 && length != ref.Length:
+		return fmt.Sprintf("%d bytes in off-site extents of %d", ref.Length, length)
 	}
 	return ""
 }

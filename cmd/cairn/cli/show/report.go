@@ -54,6 +54,11 @@ func Report(w io.Writer, r *status.Report) {
 	for _, n := range r.Notes {
 		terminal.Fprintf(w, "note     %s\n", n)
 	}
+	if r.OffsiteReadBytes > 0 {
+		terminal.Fprintf(w, "note     off-site data was checked from listings, and a sample of %s was read\n", status.Bytes(r.OffsiteReadBytes))
+	} else if r.Offsite {
+		terminal.Fprintf(w, "note     off-site data was not read, only looked up in listings: --sample N reads some of it\n")
+	}
 	if len(r.Counts) > 0 {
 		terminal.Fprintf(w, "checked  %s in %s\n", reportChecked(r), r.Finished.Sub(r.Started).Round(time.Millisecond))
 	}
@@ -76,6 +81,10 @@ func reportVerdict(r *status.Report, found int) string {
 	case r.Resumed:
 		return fmt.Sprintf("clean as of %s, when the interrupted verification began: run it again to find later damage",
 			r.Started.UTC().Format("2006-01-02 15:04 UTC"))
+	case r.Importing && r.Offsite:
+		return "clean so far: all data on drives is intact, but the import has not copied everything yet"
+	case r.Offsite:
+		return "clean: the data on drives, metadata and keys are complete, intact and in the right zones, and no object lacks off-site files"
 	case r.Importing:
 		return "clean so far: all data in this store is intact, but the import has not copied everything yet"
 	}

@@ -61,5 +61,9 @@ func printActions(w io.Writer, all []status.SimulatedAction) {
 			terminal.Fprintf(w, "  early by %s GiB-days", gbDays(a.EarlyByteDays))
 		}
 		fmt.Fprintln(w)
+		if t := a.Offsite; t != nil {
+			terminal.Fprintf(w, "    off-site: uploads %s and downloads %s, with at least %s and %s\n", status.Bytes(t.SentBytes),
+				status.Bytes(t.ReceivedBytes), status.Plural(int(t.Writes), "write"), status.Plural(int(t.Reads), "read"))
+		}
 	}
 }

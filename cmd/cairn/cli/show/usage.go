@@ -36,12 +36,15 @@ func UsageTotal(w io.Writer, t *status.UsageTotal) {
 	fmt.Fprintln(w)
 	printClasses(w, "TOTAL of "+status.Plural(int(t.Buckets), "bucket"), t.Classes)
 	if d := t.Drives; d != nil {
-		bytes := int64(0)
+		bytes, offsite := int64(0), false
 		for _, c := range t.Classes {
-			bytes += c.Bytes + c.UploadBytes + c.HistoryBytes
+			bytes += max(0, c.Bytes+c.UploadBytes+c.HistoryBytes-c.OffsiteBytes)
+			offsite = offsite || c.OffsiteBytes > 0
 		}
 		terminal.Fprintf(w, "\nmeasured on drives: %s of shards", status.Bytes(d.Live))
-		if bytes > 0 {
+		if bytes > 0 && offsite {
+			terminal.Fprintf(w, ", %.2f bytes per byte that is not off-site", float64(d.Live)/float64(bytes))
+		} else if bytes > 0 {
 			terminal.Fprintf(w, ", %.2f bytes per stored byte", float64(d.Live)/float64(bytes))
 		}
 		terminal.Fprintf(w, ", and %s to be reclaimed", status.Bytes(d.Dead))
@@ -50,6 +53,21 @@ func UsageTotal(w io.Writer, t *status.UsageTotal) {
 		}
 		fmt.Fprintln(w)
 	}
+	printRepositoryUsage(w, t.Repositories)
+}
+
+func printRepositoryUsage(w io.Writer, all []status.RepositoryUsage) {
+	if len(all) == 0 {
+		return
+	}
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	terminal.Fprintf(t, "\nOFF-SITE\tstored\treads\twrites\tretrievals\tuploaded\tdownloaded\n")
+	for _, r := range all {
+		terminal.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%s\t%s\n", r.Location, status.Bytes(r.StoredBytes), r.Reads, r.Writes, r.Retrievals,
+			status.Bytes(r.SentBytes), status.Bytes(r.ReceivedBytes))
+	}
+	t.Flush()
+	fmt.Fprintln(w, "Stored bytes are as of the last round. Requests and traffic count since the store began to use the bucket.")
 }
 
 // UsageEstimates explains the mark of estimated figures, if there are any.
@@ -99,6 +117,10 @@ func printClasses(w io.Writer, name string, classes []status.ClassUsage) {
 		terminal.Fprintln(w, strings.TrimRight(line, " \n"))
 		if c.HistoryVersions != 0 {
 			line = fmt.Sprintf(usageFormat, "", "  + history", "", fmt.Sprint(c.HistoryVersions), status.Bytes(c.HistoryBytes), "", "", "", "", "")
+			terminal.Fprintln(w, strings.TrimRight(line, " \n"))
+		}
+		if c.OffsiteBytes != 0 {
+			line = fmt.Sprintf(usageFormat, "", "  of these off-site", "", "", status.Bytes(c.OffsiteBytes), "", "", "", "", "")
 			terminal.Fprintln(w, strings.TrimRight(line, " \n"))
 		}
 		name = ""

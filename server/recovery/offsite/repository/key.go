@@ -87,9 +87,15 @@ func (b *Bucket) Open(ctx context.Context, passphrase string) (r *Repository, ke
 	return r, keyFile, nil
 }
 
+// HasKeyFile reports whether the repository has an intact copy of a key file.
+func (b *Bucket) HasKeyFile(ctx context.Context, file []byte) (bool, error) {
+	found, _, err := b.eachKeyFile(ctx, func(other []byte) bool { return bytes.Equal(other, file) })
+	return found, err
+}
+
 // KeepKeyFile writes a key file, unless the repository has an intact copy.
 func (b *Bucket) KeepKeyFile(ctx context.Context, file []byte) error {
-	found, _, err := b.eachKeyFile(ctx, func(other []byte) bool { return bytes.Equal(other, file) })
+	found, err := b.HasKeyFile(ctx, file)
 	if found || err != nil {
 		return err
 	}

@@ -94,6 +94,9 @@ func (f Files) HasPack(use PackUse) bool { return f.Packs[use.Pack].Bytes >= Fil
 // HasPiece reports whether the piece is listed with its size.
 func (f Files) HasPiece(p *Piece) bool { return f.Pieces[p.ID].Bytes == p.FileBytes }
 
+// Count returns the number of files.
+func (f Files) Count() int { return len(f.Packs) + len(f.Pieces) }
+
 // Bytes returns the size of all files.
 func (f Files) Bytes() (sum int64) {
 	for _, files := range []map[FileID]File{f.Packs, f.Pieces} {

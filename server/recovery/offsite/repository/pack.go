@@ -24,6 +24,9 @@ func FileBytes(n int64) int64 { return n + (n+segmentBytes-1)/segmentBytes*tagBy
 
 func packName(id FileID) string { return packsFolder + id.String() }
 
+// PackPath returns the place of a pack, for operators.
+func (b *Bucket) PackPath(id FileID) string { return b.Location.String() + "/" + packName(id) }
+
 // packCipher encrypts and decrypts the segments of one pack, in place.
 type packCipher struct{ aead cipher.AEAD }
 
