@@ -6,6 +6,12 @@ import (
 	"time"
 )
 
+// Backup says how old the backup in a bucket elsewhere is.
+type Backup struct {
+	Text       string   `json:"text"`                  // one sentence, also if there is none
+	AgeSeconds *float64 `json:"age_seconds,omitempty"` // since the last finished round began; absent if there is none
+}
+
 // OffsiteBucket is a bucket elsewhere that has the store's backup, or some of its data.
 type OffsiteBucket struct {
 	Location       string          `json:"location"` // SITE/BUCKET or SITE/BUCKET/PREFIX
@@ -31,6 +37,9 @@ type OffsiteBucket struct {
 	PruneFailure *OffsiteFailure `json:"prune_failure,omitempty"`
 	Others       []OtherWriter   `json:"other_writers,omitempty"`
 }
+
+// HasLostData reports whether the bucket lacks data that is not on the drives. LostPacks of a backup also counts those of tiers.
+func (b *OffsiteBucket) HasLostData() bool { return b.LostPacks > 0 && b.OnlyBytes > 0 }
 
 // BackupSchedule says when the rounds of a backup are written, and how long they stay.
 type BackupSchedule struct {

@@ -32,7 +32,7 @@ func (hides NameFilter) apply(bucket string, texts ...*string) {
 func (hides NameFilter) applyToCondition(id string, text *string) {
 	switch name, _, _ := strings.Cut(id, ":"); name {
 	case "replication-interrupted", "replication-lag", "replication-failed", "import-waiting", "bucket-restore", "archive-unreadable",
-		"events":
+		"events", "offsite-failing", "backup-late":
 		hides.apply("", text)
 	case "users-partly-disabled", "file-not-applied":
 		hides.apply(UserNames, text)
@@ -65,6 +65,12 @@ func (hides NameFilter) Status(s Status) Status {
 	if s.Lifecycle != nil {
 		s.Lifecycle = &hides.Lifecycle([]Lifecycle{*s.Lifecycle})[0]
 	}
+	s.Offsite = edited(s.Offsite, func(b *OffsiteBucket) {
+		if b.RoundFailure != nil {
+			b.RoundFailure = new(*b.RoundFailure)
+			hides.apply("", &b.RoundFailure.Why)
+		}
+	})
 	if s.Import != nil {
 		s.Import = new(*s.Import)
 		hides.apply("", &s.Import.Error)

@@ -67,6 +67,9 @@ type Status struct {
 	Import              *Import       `json:"import,omitempty"`               // nil: none is running
 	Failover            *Homes        `json:"failover,omitempty"`             // the role of the store, and only the homes that are moving
 
+	Backup  *Backup         `json:"backup,omitempty"`  // absent if unknown
+	Offsite []OffsiteBucket `json:"offsite,omitempty"` // the buckets of the backup and of tiers
+
 	Conditions []Condition `json:"conditions,omitempty"`      // all current problems, the most severe first; the warnings contain those that the summary does not show
 	Troubles   []Trouble   `json:"troubles,omitempty"`        // that nodes report about themselves
 	Secrets    []Secret    `json:"-"`                         // input for the protection
@@ -295,6 +298,9 @@ type Plan struct {
 	Met      bool    `json:"met"`               // ShardsSurvive includes all of Target, and all stored data meets it
 	Matters  bool    `json:"matters,omitempty"` // it is the default class, or something is stored in it
 	Why      string  `json:"why,omitempty"`     // what the drives lack for Target
+
+	// Offsite is the bucket elsewhere in which the data of the class belongs. The other fields do not cover its provider.
+	Offsite string `json:"offsite,omitempty"`
 
 	SurvivesNow   string `json:"survives_now,omitempty"`   // Survives, in addition to what has failed already
 	ShardsSurvive string `json:"shards_survive,omitempty"` // the failures that its shards and copies on drives survive here, if the metadata does

@@ -35,6 +35,7 @@ type statusCollector struct {
 	lifecycle                               lifecycleDescs
 	usage                                   usageDescs
 	events                                  eventDescs
+	backupAge                               *prometheus.Desc
 	certificates                            *prometheus.Desc
 	audit                                   auditDescs
 	replication                             replicationDescs
@@ -82,6 +83,7 @@ func newStatusCollector(look func(context.Context) (status.Status, error)) *stat
 		protection: newProtectionDescs(d),
 
 		certificates: newCertificateDesc(d),
+		backupAge:    d("backup_age_seconds", "Time since the last finished backup to a bucket elsewhere began. Absent if there is none."),
 		lifecycle:    newLifecycleDescs(d),
 		usage:        newUsageDescs(d),
 		events:       newEventDescs(d),
@@ -170,6 +172,9 @@ func (c *statusCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(c.leftover, float64(s.Redundancy.LeftoverBytes))
 	if t := s.Redundancy.GarbageOldest; t != nil {
 		gauge(c.garbageAge, time.Since(*t).Seconds())
+	}
+	if s.Backup != nil && s.Backup.AgeSeconds != nil {
+		gauge(c.backupAge, *s.Backup.AgeSeconds)
 	}
 	c.conditions(ch, s.Conditions)
 	c.damage.collect(ch, &s)

@@ -11,6 +11,7 @@ import (
 	"cairn/s3api/objects/rows"
 	"cairn/server/keys/keyfile"
 	"cairn/server/recovery/offsite/repository"
+	"cairn/server/replication/site"
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/topology"
@@ -125,6 +126,10 @@ func (s *Service) Attach(ctx context.Context, at repository.Location, passphrase
 	if topology.Format(s.cfg.Meta.CommandVersion()) < topology.Format7 {
 		return Attached{}, errs.New(errs.NotImplemented, operation, "",
 			"the store cannot use a bucket elsewhere yet: finish its upgrade with 'cairn cluster finalize'")
+	}
+	if at.Site == site.OldStore {
+		return Attached{}, errs.New(errs.InvalidArgument, operation, at.String(),
+			"an import removes this site when it ends: register the store under another name")
 	}
 	// The provider has the key file, and so can guess at leisure.
 	if passphrase != "" && utf8.RuneCountInString(passphrase) < passphraseLengthMin {

@@ -13,6 +13,7 @@ import (
 	"cairn/server/events"
 	"cairn/server/lifecycle/reports"
 	"cairn/server/migration/importer"
+	"cairn/server/recovery/offsite"
 	"cairn/server/replication/failover"
 	"cairn/server/replication/replicate"
 	"cairn/server/status"
@@ -40,6 +41,7 @@ type Sources struct {
 	Events      *events.Events
 	Reports     *reports.Reporter
 	Imports     *importer.Service
+	Offsite     *offsite.Service
 	Replication *replicate.Service
 	Failover    *failover.Service
 	Moves       *overview.MoveTracker
@@ -60,9 +62,10 @@ type Sources struct {
 type Collector struct {
 	Sources
 
-	homes      atomic.Pointer[status.Homes]         // as last read
-	replicated atomic.Pointer[[]status.Replication] // as last read; read-only
-	importing  atomic.Pointer[status.Import]        // as last read; read-only
+	homes      atomic.Pointer[status.Homes]           // as last read
+	replicated atomic.Pointer[[]status.Replication]   // as last read; read-only
+	importing  atomic.Pointer[status.Import]          // as last read; read-only
+	offsite    atomic.Pointer[[]status.OffsiteBucket] // as last read; read-only
 	loads      overview.LoadCache
 	proofs     overview.ZoneRuleTracker
 	retirable  retirable

@@ -101,6 +101,7 @@ func (c *Collector) Status(ctx context.Context) (status.Status, overview.Evidenc
 		s.Plans[i].Matters = overview.IsClassRelevant(&s.Plans[i], &s.Usage)
 	}
 	overview.AddProtection(evidence, &s)
+	within(func(ctx context.Context) { c.addOffsite(ctx, &s) })
 	if spaces := c.Controller.Spaces(); spaces != nil {
 		s.Level = overview.Level(t, &s, *spaces)
 		s.Space = overview.Space(t, *spaces, s.Drives, c.Chunks.Full(storage.Standard))

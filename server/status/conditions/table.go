@@ -9,7 +9,8 @@ import (
 
 // Table returns all conditions, in the order of the manual.
 func Table() []Row {
-	return slices.Concat(ofData(), ofColderClasses(), ofChecks(), ofKeys(), ofNodes(), ofBuckets(), ofDisks(), ofHistories(), replicationConditions(), importConditions())
+	return slices.Concat(ofData(), ofColderClasses(), ofChecks(), ofKeys(), ofNodes(), ofBuckets(), ofDisks(), ofHistories(),
+		replicationConditions(), importConditions(), offsiteConditions())
 }
 
 // ofData returns the conditions of objects and metadata.

@@ -90,6 +90,9 @@ func printSummary(w io.Writer, s *status.Status, now time.Time, all bool) {
 	}
 	printLevel(line, s)
 	printRedundancy(line, s, all)
+	if s.Backup != nil {
+		line("backup", "%s", s.Backup.Text)
+	}
 	printMoving(line, s)
 	printEncrypting(line, s)
 	printReplication(line, s)
@@ -272,15 +275,24 @@ const faultsPrinted = 5
 func printRedundancy(line func(what, format string, args ...any), s *status.Status, all bool) {
 	r := &s.Redundancy
 	const what = "data"
+	healthy := "healthy"
+	if slices.ContainsFunc(s.Usage.Classes, func(c status.ClassUsage) bool { return c.OffsiteBytes > 0 }) {
+		healthy = "healthy on the drives" // the checks do not read from providers
+	}
 	short := r.AtRisk != nil && r.AtRisk.Objects > 0 // nodes of older releases report that as whole
 	switch {
 	case r.Unreadable > 0:
 		line(what, "UNAVAILABLE: some objects cannot be read now; 'cairn verify' lists them")
 	case short:
 	case r.Whole && r.Checked != nil:
-		line(what, "healthy; last full check: %s", status.Moment(*r.Checked))
+		line(what, "%s; last full check: %s", healthy, status.Moment(*r.Checked))
 	case r.Whole:
-		line(what, "healthy: nothing is known to be missing or damaged")
+		line(what, "%s: nothing is known to be missing or damaged", healthy)
+	}
+	for _, b := range s.Offsite {
+		if b.HasLostData() {
+			line(what, "LOST: %s missing or damaged in %s", status.Plural(int(b.LostPacks), "data file"), b.Location)
+		}
 	}
 	switch k := r.AtRisk; { // in bytes, because cairn counts the parts of an object one by one
 	case r.Unreadable > 0: // the figures include the unreadable data

@@ -127,6 +127,9 @@ func printGroups(w io.Writer, s *status.Status) {
 
 // planTolerance describes which failures the class survives.
 func planTolerance(p *status.Plan) string {
+	if p.Offsite != "" {
+		return "depends on the provider of " + p.Offsite
+	}
 	if p.SurvivesNow != "" && p.SurvivesNow != p.Survives {
 		return "currently survives " + p.SurvivesNow
 	}

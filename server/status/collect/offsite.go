@@ -1,0 +1,19 @@
+package collect
+
+import (
+	"context"
+
+	"cairn/server/status"
+	"cairn/server/status/overview"
+)
+
+// addOffsite adds the backup and the other buckets elsewhere. It adds nothing if this node has never read them.
+func (c *Collector) addOffsite(ctx context.Context, s *status.Status) {
+	// The last known state keeps its alarms from ending only because a group has no leader.
+	if buckets, err := c.Offsite.Status(ctx); err == nil {
+		c.offsite.Store(&buckets)
+	}
+	if buckets := c.offsite.Load(); buckets != nil {
+		overview.AddOffsite(*buckets, c.Now(), s)
+	}
+}

@@ -1,0 +1,130 @@
+package conditions
+
+import (
+	"fmt"
+	"time"
+
+	"cairn/server/status"
+)
+
+// readFailureLasts is how long a failed read is reported if no other read follows.
+const readFailureLasts = time.Hour
+
+// offsiteConditions returns the conditions of the backup, and of other buckets elsewhere.
+func offsiteConditions() []Row {
+	return []Row{{
+		Name: "offsite-lost", Severity: status.Critical,
+		When:  "a provider has lost or damaged data that the store does not have on its drives",
+		Title: "Data in %s is lost",
+		Do: "If the bucket has versioning, bring back the earlier versions of its files. " +
+			"Otherwise, upload the objects that 'cairn verify' lists again, or delete them",
+		find: ofOffsite(offsiteLost),
+	}, {
+		Name: "offsite-failing", Severity: status.Warning, After: 10 * time.Minute,
+		When:  "rounds, reads, moves or deletions fail in the bucket of a backup or tier",
+		Title: "Requests to %s fail",
+		Do:    "'cairn status' shows the cause. Remove it: cairn tries again automatically",
+		find:  ofOffsite(offsiteFailing),
+	}, {
+		Name: "backup-late", Severity: status.Warning,
+		When:  "the backup is overdue by a quarter of its interval, and by at least an hour",
+		Title: "The backup is late",
+		Do:    "'cairn status' shows the cause. After a restore or recovery, rounds wait for 'cairn confirm'",
+		find:  ofOffsite(backupLate),
+	}, {
+		Name: "backup-incomplete", Severity: status.Warning, Consequence: true,
+		When:  "the last backup lacks objects whose data the store could not read",
+		Title: "The last backup is incomplete",
+		Do:    "Bring back the drives that are down, or delete the objects that 'cairn verify' lists. cairn repeats the backup every hour",
+		find: ofOffsite(func(v *View, b *status.OffsiteBucket) *found {
+			if b.Schedule == nil || b.Backup == nil || b.Backup.Absent == 0 {
+				return nil
+			}
+			return &found{independent: v.Status.Redundancy.Unreadable == 0}
+		}),
+	}, {
+		Name: "offsite-shared", Severity: status.Notice,
+		When:  "another store, a clone, or the original of a restored store has rounds in the same bucket",
+		Title: "Another store has written to %s",
+		Do:    "Its last round stays there forever. 'cairn backup list' names its writer. If that store is gone, run 'cairn backup forget WRITER'",
+		find: ofOffsite(func(_ *View, b *status.OffsiteBucket) *found {
+			if len(b.Others) == 0 {
+				return nil
+			}
+			return &found{subject: b.Location}
+		}),
+	}}
+}
+
+// ofOffsite returns a function that finds conditions of the buckets that are in use. find returns nil for none.
+func ofOffsite(find func(*View, *status.OffsiteBucket) *found) func(*View) []found {
+	return func(v *View) (all []found) {
+		for i := range v.Status.Offsite {
+			b := &v.Status.Offsite[i]
+			if f := find(v, b); f != nil && b.InUse {
+				all = append(all, *f)
+			}
+		}
+		return all
+	}
+}
+
+func offsiteLost(_ *View, b *status.OffsiteBucket) *found {
+	if !b.HasLostData() {
+		return nil
+	}
+	return &found{subject: b.Location}
+}
+
+// offsiteFailing returns only the failure that matters most, because they usually have the same cause.
+func offsiteFailing(v *View, b *status.OffsiteBucket) *found {
+	failed := func(title string, f *status.OffsiteFailure) *found {
+		return &found{subject: b.Location, title: title, since: &f.Since, text: "cairn tries again automatically. The last error was: " + f.Why}
+	}
+	switch {
+	case b.ReadFailure != nil && v.Now.Sub(b.ReadFailure.At).Abs() < readFailureLasts:
+		f := failed("Reads from %s fail", b.ReadFailure)
+		f.text = "Clients get 503 for the objects whose data is there. The last error was: " + b.ReadFailure.Why
+		return f
+	case b.RoundFailure != nil && b.Schedule != nil:
+		return failed("The backup to %s fails", b.RoundFailure)
+	case b.RoundFailure != nil:
+		return failed("The metadata of the data in %s cannot be saved there", b.RoundFailure)
+	case b.PruneFailure != nil:
+		return failed("Expired rounds in %s cannot be deleted", b.PruneFailure)
+	}
+	return nil
+}
+
+func backupLate(v *View, b *status.OffsiteBucket) *found {
+	if b.Schedule == nil {
+		return nil
+	}
+	every, since := status.Duration(b.Schedule.EverySeconds), b.Schedule.Since
+	allowed, working := every+max(time.Hour, every/4), b.Running != nil && b.RoundFailure == nil
+	if b.Backup == nil && working {
+		return nil // a first round can take days
+	}
+	if b.Backup != nil && b.Backup.Began.After(since) {
+		since = b.Backup.Began
+	}
+	if b.Backup != nil && working {
+		allowed += b.Backup.Ended.Sub(b.Backup.Began).Abs()
+	}
+	if v.Now.Sub(since).Abs() <= allowed {
+		return nil
+	}
+	f := &found{}
+	switch {
+	case b.Held:
+		f.text = "The store was restored or recovered, so no round begins until you run 'cairn confirm'"
+	case b.RoundFailure != nil:
+		f.text, f.alarmOnly = "Its rounds fail. The last error was: "+b.RoundFailure.Why, true
+	case b.Running != nil:
+		f.text = fmt.Sprintf("A round has been running for %s. If that repeats, raise --bandwidth or --every: see 'cairn backup start --help'",
+			status.Span(v.Now.Sub(b.Running.Began).Abs()))
+	default:
+		f.text = "No round is running. One begins as soon as the metadata is available"
+	}
+	return f
+}
