@@ -49,6 +49,7 @@ import (
 	"cairn/server/recovery/checker"
 	"cairn/server/recovery/history"
 	"cairn/server/recovery/offsite"
+	"cairn/server/recovery/offsite/tier"
 	"cairn/server/replication/failover"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
@@ -219,6 +220,7 @@ type Core struct {
 	Sites       *site.Registry
 	Replication *replicate.Service
 	Failover    *failover.Service
+	Mover       *tier.Mover
 	Offsite     *offsite.Service
 	Usage       *usage.Service
 	Imports     *importer.Service
@@ -637,6 +639,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	if err := c.makeAudit(c.targetOpener(tune)); err != nil {
 		return err
 	}
+	moverOptions := c.makeMover()
 	lc, lcOptions := c.makeLifecycle(tune.PageRows)
 	enc, encOptions := c.makeEncrypt(tune.PageRows)
 	c.Lifecycle, c.moves, c.Encrypt = lc, c.makeMovesWatch(), enc
@@ -682,6 +685,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{whileMetadataAwake{c.Splits, c.Controller}, worker.Options{Interval: tune.SplitEvery, BackoffMax: time.Minute}},
 		{c.balancer, worker.Options{Interval: c.balancer.Every()}},
 		{c.Lifecycle, lcOptions},
+		{c.Mover, moverOptions},
 		{c.Retriever, retrieverOptions()},
 		{c.Encrypt, encOptions},
 		{expirer, worker.Options{Interval: expirer.Interval(), BackoffMax: time.Minute}},

@@ -25,7 +25,7 @@ func (c *Core) makeLifecycle(pageRows int) (*lifecycle.Worker, worker.Options) {
 	day := c.LifecycleDay()
 	lc := lifecycle.Config{
 		Meta: lifecycle.StoreMeta{RangeRows: c.rangeRows(), Audit: c.Audit}, Plane: c.Bodies, Shards: c.Chunks, Pins: c.Pins,
-		Cluster: c.Controller, Clock: c.Groups, Keys: c.Objects, Expiry: c.Failover, Homes: c.Failover.Confirmer(),
+		Cluster: c.Controller, Clock: c.Groups, Keys: c.Objects, Expiry: c.Failover, Homes: c.Failover.Confirmer(), Remote: c.Mover,
 		BirthMS: c.Meta.NowMS, Day: day, Rand: c.Meta.Random64, Logger: c.env.Logger,
 		RoundEvery: min(time.Minute, max(day/10, 100*time.Millisecond)), RulesMax: lifecycleRulesMax, PageRows: pageRows,
 		MoveBytes: c.Memory.Transfers / 8, // half of the buffers of background work, which repairs need too

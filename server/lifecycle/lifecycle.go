@@ -33,7 +33,8 @@
 // durable, because the smaller quorum of client writes is not enough here, and is read back and
 // compared. Then one command replaces the chunks in the row if nothing has changed since. A crash
 // before that leaves chunks without an owner, which scrub removes, and a crash after it leaves one
-// valid copy. If both classes have the same target, only the name changes.
+// valid copy. If both classes have the same target, only the name changes. The same applies to a
+// remote class, and to data that is off-site: Config.Remote moves it afterwards.
 //
 // Moves run concurrently, limited by their bytes in flight (window.go). They are background work, so
 // drives serve clients first.
@@ -143,7 +144,16 @@ type Homes interface {
 	Confirm(ctx context.Context, bucket string) error
 }
 
-// Config configures a Worker. The fields up to BirthMS are required, except Shards. The others have defaults.
+// Remote moves data to and from off-site repositories, once its version has the class: tier.Mover.
+type Remote interface {
+	// IsRemote reports whether the data of a class belongs in a repository.
+	IsRemote(ctx context.Context, class storage.StorageClass) (bool, error)
+	// Notice announces that a version of a bucket has got such a class.
+	Notice(storage.BucketID)
+}
+
+// Config configures a Worker. The fields up to BirthMS are required, except Shards and Remote.
+// The others have defaults.
 type Config struct {
 	Meta    Meta
 	Plane   rewrite.Plane
@@ -154,6 +164,7 @@ type Config struct {
 	Keys    Keys
 	Expiry  ExpiryGuard
 	Homes   Homes
+	Remote  Remote       // may be nil
 	BirthMS func() int64 // the last known range time: the birth time of chunks
 	Day     time.Duration
 	Rand    func() uint64 // default math/rand/v2

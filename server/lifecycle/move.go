@@ -258,10 +258,21 @@ func (w *Worker) move(ctx context.Context, b *bucket, m *move) (outcome, error) 
 			op.Judged.NewerNoncurrent = b.rules.Keeps(m.action)
 		}
 	}
+	if op.Tier == nil && w.cfg.Remote != nil { // the tiers of INTELLIGENT_TIERING stay on the drives
+		if c.remote, err = w.cfg.Remote.IsRemote(ctx, m.action.Class); err != nil {
+			return failed, err
+		}
+	}
+	if c.remote {
+		defer w.cfg.Remote.Notice(b.ID)
+	}
 	if row.GetData().GetUploadSeq() == 0 {
 		return c.rewrite(ctx, owner, op, row.GetData(), row.Size)
 	}
-	parts, err := w.cfg.Meta.Parts(ctx, b.ID, m.key, row, m.part, partsPage)
+	var parts []*metapb.PartRow
+	if !c.remote {
+		parts, err = w.cfg.Meta.Parts(ctx, b.ID, m.key, row, m.part, partsPage)
+	}
 	if errs.Is(err, errs.NotFound) {
 		return skipped, nil
 	}
@@ -312,6 +323,7 @@ type copying struct {
 	wrap   func(io.Writer) io.Writer // ends a read that was aborted
 
 	encryption *metapb.Encryption // of the version
+	remote     bool               // the new class belongs in a repository, so the data is not copied here
 }
 
 // parts copies the first part that is stored elsewhere.
@@ -344,7 +356,7 @@ func (c *copying) rewrite(ctx context.Context, owner storage.Owner, op *metapb.R
 	if got := rewrite.SizeOf(data); got != size {
 		return failed, errs.Newf(errs.Corrupt, "lifecycle.move", string(c.move.key), "the row names %d of %d bytes", got, size)
 	}
-	right := c.liesRight(data)
+	right := c.remote || c.liesRight(data)
 	j := &rewrite.Job{Owner: owner, Class: c.move.action.Class, Data: data, Op: op, Moves: func(*metapb.ChunkRef) bool { return !right }, Wrap: c.wrap}
 	if !right && c.codedAnew(data) {
 		at := crypt.KeyBinding{Owner: owner, Part: op.Part, Size: int64(size)}

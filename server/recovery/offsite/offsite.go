@@ -140,3 +140,12 @@ func (s *Service) Read(ctx context.Context, dst io.Writer, refs []*metapb.ChunkR
 	}
 	return err
 }
+
+// Retrieve is Repository.Retrieve for the repository of the chunks.
+func (s *Service) Retrieve(ctx context.Context, refs []*metapb.ChunkRef, days int, tier string) (ready bool, err error) {
+	r, err := s.Open(ctx, repository.ID(refs[0].Repository))
+	if err != nil {
+		return false, err
+	}
+	return r.Retrieve(ctx, refs, days, tier)
+}

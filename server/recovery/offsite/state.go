@@ -36,6 +36,7 @@ type State struct {
 
 	RoundFailure *Failure `json:"round_failure,omitempty"` // nil: the last round has succeeded
 	PruneFailure *Failure `json:"prune_failure,omitempty"`
+	MoveFailure  *Failure `json:"move_failure,omitempty"` // of package tier; nil: its last pass has had none
 	ReadFailure  *Failure `json:"read_failure,omitempty"` // of a read of data; nil: a later one has succeeded
 
 	Pruned      time.Time           `json:"pruned,omitzero"`
@@ -142,6 +143,14 @@ func (s *Service) ReportDamaged(ctx context.Context, id repository.ID, packs []r
 			}
 		}
 	})
+}
+
+// ReportMoves records why data could not move to or from a repository, or with nil that it could.
+func (s *Service) ReportMoves(ctx context.Context, id repository.ID, failure error) error {
+	if st, err := s.State(ctx, id); err != nil || failure == nil && st.MoveFailure == nil {
+		return err
+	}
+	return s.update(ctx, id, func(st *State) { st.MoveFailure = st.MoveFailure.after(failure, s.cfg.Now().UTC()) })
 }
 
 // recordActivity adds this node's requests and failed reads to the states. It writes only if there is something new.
