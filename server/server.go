@@ -256,13 +256,17 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	s3Cfg.ConsoleHint = func(host string) string { return s.consoleHint(at.console, host) }
 	s3Cfg.RateLimiter = s.core.NewRateLimiter(s.metrics)
 	s3Cfg.Dense = func() bool { return s3Conns.Dense() || websites.dense() || s.core.Chunks.Dense() }
+	if s.core.IsDrill() { // records that are never delivered would stop the reads in the end
+		s3Cfg.Audit = nil
+	}
 	api, err := s3api.New(s3Cfg, s.core.Objects)
 	if err != nil {
 		return err
 	}
-	traced := http.Handler(api)
+	guarded := s.readOnlyS3(api)
+	traced := guarded
 	if s.tracer != nil {
-		traced = s.tracer.Wrap(api)
+		traced = s.tracer.Wrap(guarded)
 	}
 	identity := admin.Identity{Store: admin.StoreHash(s.core.Controller.StoreID()), Region: s.cfg.Region, Process: s.core.Process}
 	s3Server := s.clientServer(identity.Handler(s.secureOwnRequests(traced)), s3Conns)
@@ -274,6 +278,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 		Root: s.rootKeys, SendSettings: s.core.Failover.SendSettings, Now: s.env.Now,
 		DocumentBytesMax: s.memory.Admin,
 	}))
+	adminAPI = s.readOnlyAdmin(adminAPI)
 	startup.Open(adminAPI)
 	go func() { failed <- s.serveClients(s3Server, s3Conns, s3Protocols()...) }()
 	servers := map[*http.Server]*conns.Listener{s3Server: s3Conns}
@@ -283,7 +288,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 		go func() { failed <- s.serveClients(siteServer, websites.conns) }()
 	}
 	if at.console != nil {
-		consoleServer, l, err := s.consoleServer(at.console, api, adminAPI)
+		consoleServer, l, err := s.consoleServer(at.console, guarded, adminAPI)
 		if err != nil {
 			return err
 		}
@@ -298,7 +303,9 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	if s.tracer != nil {
 		watchers.Go(func() { s.tracer.Run(s.core.Runner.Service(watching, "traces")) })
 	}
-	watchers.Go(func() { s.alarms.Run(s.core.Runner.Service(watching, "alarms")) })
+	if !s.core.IsDrill() {
+		watchers.Go(func() { s.alarms.Run(s.core.Runner.Service(watching, "alarms")) })
+	}
 	watchers.Go(func() { history.Run(s.core.Runner.Service(watching, "traffic history")) })
 	watchers.Go(func() {
 		if s.core.AwaitConversion(watching) {
@@ -473,6 +480,9 @@ func (s *Server) Status(ctx context.Context) (status.Status, error) {
 	st.Started, st.S3 = s.started, s.url()
 	if st.Ready {
 		s.alarms.AddLasting(ctx, &st)
+	}
+	if s.core.IsDrill() {
+		st.Warnings = append(st.Warnings, drillNotice)
 	}
 	if s.files.Short {
 		st.Warnings = append(st.Warnings, fmt.Sprintf("this process may open only %d files and connections, so it takes %d connections of clients: %s", s.files.Limit, s.files.Clients, moreFiles))

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"path/filepath"
@@ -95,6 +96,7 @@ func (c *Controller) newIntent() (*bootstrapIntent, error) {
 		return nil, err
 	}
 	in := &bootstrapIntent{Format: int(c.cfg.Format), StoreID: hex16(store), Node: c.cfg.Node, CreatedMS: c.cfg.Now().UnixMilli()}
+	in.StoreID = cmp.Or(c.cfg.StoreID, in.StoreID)
 	if cl := c.cfg.Cluster; cl != nil && cl.StoreID != "" {
 		in.StoreID = cl.StoreID
 	}

@@ -127,7 +127,8 @@ type Config struct {
 	// reports false. While Topology.KeepMS is set, they may still have data without rows, which can be salvaged.
 	Unreferenced func(context.Context, []storage.PGID) bool
 
-	Format topology.Format // of a new store; 0 is the newest
+	StoreID string          // of a new single-node store; "": a random one
+	Format  topology.Format // of a new store; 0 is the newest
 	// FinalizeAfter is how long all nodes must run versions that support a newer format before the store adopts it. Until
 	// then, each node can roll back. Negative: immediately; 0 is 24 h.
 	FinalizeAfter time.Duration

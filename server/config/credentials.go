@@ -197,6 +197,15 @@ func PutCredentials(dir string, keys Credentials) error {
 	return putCredentials(dir, keys.file())
 }
 
+// WriteCredentials is PutCredentials for an existing directory in any file system.
+func WriteCredentials(fsys vfsx.FS, dir string, keys Credentials) error {
+	data, err := keys.file().encode()
+	if err != nil {
+		return err
+	}
+	return vfsx.ReplacePrivateFile(fsys, filepath.Join(dir, CredentialsFile), data)
+}
+
 func putCredentials(dir string, file credentialsFile) error {
 	data, err := file.encode()
 	if err == nil {

@@ -49,6 +49,7 @@ import (
 	"cairn/server/recovery/checker"
 	"cairn/server/recovery/history"
 	"cairn/server/recovery/offsite"
+	"cairn/server/recovery/offsite/restore"
 	"cairn/server/recovery/offsite/tier"
 	"cairn/server/replication/failover"
 	"cairn/server/replication/replicate"
@@ -64,6 +65,7 @@ import (
 	"cairn/storage/chunkio/compress"
 	"cairn/storage/chunkio/crypt"
 	"cairn/storage/chunkio/pins"
+	"cairn/storage/codec/seal"
 	"cairn/storage/codec/widegcm"
 	"cairn/storage/drive"
 	"cairn/storage/drive/vfsx"
@@ -127,6 +129,9 @@ type Env struct {
 	SaveAddresses bool
 	// DataDirIsBack is called, unless it is nil, when the configured data directory is on a working disk again.
 	DataDirIsBack func()
+
+	// restoredSeals are the original's seal keys while RestoreStore opens the store, and otherwise nil.
+	restoredSeals []seal.Key
 }
 
 // Tuning contains the settings of the parts that operators do not need to change.
@@ -255,6 +260,7 @@ type Core struct {
 	cache          *pebble.Cache
 	arena          *vfsx.Arena
 	node           *node       // nil in a single-node store
+	drill          *drill      // nil in all other stores
 	made           atomic.Bool // all of the above is ready
 	stopWatch      func()      // nil without workers
 	clock          *clockKeeper
@@ -307,7 +313,13 @@ func openKnownDrives(ctx context.Context, cfg config.Config, env Env) (*Core, er
 	if err := upgrade.Check(env.FS, dataDir); err != nil {
 		return nil, err
 	}
+	if err := restore.CheckFinished(env.FS, dataDir); err != nil && env.restoredSeals == nil {
+		return nil, err
+	}
 	c := &Core{cfg: cfg, env: env, Pins: pins.New(), serves: !env.MustExist, Process: rand.Text()}
+	if err := c.detectDrill(); err != nil {
+		return nil, err
+	}
 	c.Runner = worker.New(worker.Config{Logger: env.Logger, Yield: c.yield, Context: chunkio.Background(context.Background())})
 	if err := c.chooseCryptography(); err != nil {
 		return nil, err
@@ -338,6 +350,7 @@ func openKnownDrives(ctx context.Context, cfg config.Config, env Env) (*Core, er
 	if env.Tune != nil {
 		env.Tune(&tune)
 	}
+	c.tuneDrill(&tune)
 	if cfg.InCluster() {
 		if c.node, err = openNode(ctx, c, &tune); err != nil {
 			c.cache.Unref()
@@ -369,6 +382,9 @@ func openKnownDrives(ctx context.Context, cfg config.Config, env Env) (*Core, er
 	oc.Blocks, oc.ReadOnly, oc.AccountLimits = c.Identities, c.Identities.ReadOnly, c.Identities.AccountLimits
 	oc.MayWrite = func(ctx context.Context) error { return c.Failover.MayWrite(ctx) }
 	oc.MayServe = func(ctx context.Context) error { return c.Failover.MayServe(ctx) }
+	if c.IsDrill() { // it never hears from the other sites, and its only writes are those of RestoreObject
+		oc.MayWrite = nil
+	}
 	oc.OldStore = func() objects.OldStore { return c.Imports }
 	c.quotas.Enforcer = c.newQuotaEnforcer()
 	oc.Quotas = c.quotas.Enforcer
@@ -653,7 +669,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	scrubAfter := cmp.Or(tune.ScrubMetadataAfter, checker.FirstScrubDelay)
 	c.metadataScrub, c.metadataCheck = checker.NewMetadataScrub(&c.Checker.Node, c.walkFile(metadataScrubName), scrubAfter), c.makeMetadataCheck()
 	if !tune.Workers {
-		return nil
+		return c.startDrill()
 	}
 	for _, w := range []struct {
 		worker  worker.Worker

@@ -54,7 +54,7 @@ func (c *Core) identityKeys() (keys []seal.Key, err error) {
 		if err != nil {
 			return nil, err
 		}
-		keys = []seal.Key{k}
+		keys = append([]seal.Key{k}, c.env.restoredSeals...)
 	} else {
 		keys = c.node.keysOf(escrow.UsersKeyLabel)
 		if k, err := c.localSealKey(escrow.UsersKey(), false); err == nil { // this node was a single-node store

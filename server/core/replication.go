@@ -32,6 +32,7 @@ func (c *Core) makeReplication(pageRows int) {
 			return c.Usage.Page(ctx, after, hash)
 		},
 		Replication: func() *replicate.Service { return c.Replication },
+		Offsite:     func(ctx context.Context) ([]string, error) { return c.Offsite.DescribeWaiting(ctx) },
 	})
 	c.Replication = replicate.New(replicate.Config{
 		Reconcile: c.Failover.Reconcile, Fence: c.Failover.Fence, Hold: c.replicationHold, Access: c.ruleAccess(), WalkRows: uint32(pageRows),

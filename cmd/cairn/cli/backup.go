@@ -244,6 +244,7 @@ func tellBytes(d Deps, what string) func(backup.Progress) {
 }
 
 type restoreCmd struct {
+	Store    restoreStoreCmd    `cmd:"" effect:"changes" help:"Restore a whole store from an off-site backup, or open that for reading."`
 	Metadata restoreMetadataCmd `cmd:"" effect:"removes" help:"Restore lost metadata from a backup, on drives that still have their data."`
 	Keys     restoreKeysCmd     `cmd:"" effect:"changes" help:"Restore the keys and the identity in a lost data directory from the drives."`
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -86,6 +87,15 @@ func readAttachments(t *rows.Tx) (all []*Attachment, err error) {
 
 const forgottenBucket = "the data is in a bucket that the store has forgotten: " +
 	"name that bucket again, with its passphrase, in 'cairn media'"
+
+// DecodeAttachment returns the attachment in a row of the system group, or nil for other rows.
+func DecodeAttachment(key string, value []byte) (*Attachment, error) {
+	if !strings.HasPrefix(key, attachmentPrefix) {
+		return nil, nil
+	}
+	a := &Attachment{}
+	return a, rows.Decode(operation, key, value, a)
+}
 
 // Attachment returns one repository. Corrupt: the store does not know it.
 func (s *Service) Attachment(ctx context.Context, id repository.ID) (a *Attachment, err error) {

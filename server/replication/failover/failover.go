@@ -71,6 +71,8 @@ type Config struct {
 	Sites      *site.Registry
 	Region     string
 	Accounts   []iam.Account // the root account first
+	// Offsite returns a sentence for each off-site bucket whose rounds and deletes depend on MayExpire.
+	Offsite func(context.Context) ([]string, error)
 	// Queues returns the state of replication of a bucket, or of all buckets for "".
 	Queues func(ctx context.Context, bucket string) ([]status.Replication, error)
 	// UsagePage is usage.Service.Page.

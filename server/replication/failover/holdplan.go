@@ -114,6 +114,11 @@ func (s *Service) describeSettings(ctx context.Context, st *authority) (lines []
 		lines = append(lines, access...)
 	}
 	if st.expiryWaits {
+		offsite, err := s.cfg.Offsite(ctx)
+		if err != nil {
+			return nil, err
+		}
+		lines = append(lines, offsite...)
 		expiry, err := s.describeExpiry(ctx)
 		if err != nil || len(expiry) == 0 {
 			return lines, err
@@ -158,6 +163,11 @@ func (s *Service) summarizeHold(ctx context.Context, st *authority) ([]string, e
 			return nil, err
 		} else if len(expiry) > 0 {
 			waiting = append(waiting, "lifecycle rules and other automatic deletions")
+		}
+		if offsite, err := s.cfg.Offsite(ctx); err != nil {
+			return nil, err
+		} else if len(offsite) > 0 {
+			waiting = append(waiting, "off-site backups and deletes in their buckets")
 		}
 	}
 	if st.hold.Restored {

@@ -71,6 +71,9 @@ func (s *Service) removeNeedlessMark(ctx context.Context) error {
 	if expiry, err := s.describeExpiry(ctx); err != nil || len(expiry) > 0 {
 		return err
 	}
+	if offsite, err := s.cfg.Offsite(ctx); err != nil || len(offsite) > 0 {
+		return err
+	}
 	if st.accessWaits {
 		if access, err := s.describeAccess(ctx, oneEntity); err != nil || len(access) > 0 {
 			return err

@@ -1,0 +1,124 @@
+package core
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"cairn/proto/metapb"
+	"cairn/server/config"
+	"cairn/server/recovery/offsite"
+	"cairn/server/recovery/offsite/repository"
+	"cairn/server/replication/site"
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/vfsx"
+)
+
+// restoredAccountsName is the file in the data directory with the accounts that a restored store's configuration lacks.
+const restoredAccountsName = "restored-accounts.yaml"
+
+// takeOver is the last step of RestoreStore.
+func (r *storeRestore) takeOver(ctx context.Context, c *Core) error {
+	if err := r.resealKeys(ctx, c); err != nil {
+		return err
+	}
+	// The drives are new, so they have no data that the rows could lack.
+	relinked := &metapb.SysCommand_Relinked{Relinked: &metapb.RelinkedOp{IfRelinkMs: c.Controller.Topology().Relink}}
+	release := &metapb.SysCommand_ReleaseUnnamed{ReleaseUnnamed: &metapb.ReleaseUnnamedOp{}}
+	for _, command := range []*metapb.SysCommand{{Op: relinked}, {Op: release}} {
+		if _, err := c.Meta.Sys(ctx, command); err != nil {
+			return err
+		}
+	}
+	if err := r.registerSource(ctx, c); err != nil || r.options.Drill {
+		return err
+	}
+	others, err := c.Offsite.Adopt(ctx, r.round.Source().ID, r.round.Manifest)
+	if others != nil {
+		r.note("Another bucket with data of this store cannot be written (%s). Repair its site with 'cairn site add --replace'.",
+			errs.Message(others))
+	}
+	return err
+}
+
+// resealKeys makes the store independent of the original's seal keys.
+func (r *storeRestore) resealKeys(ctx context.Context, c *Core) error {
+	if err := c.Identities.Reseal(ctx); err != nil {
+		return err
+	}
+	if c.Keys.RotateSeal(ctx) == nil {
+		return nil
+	}
+	// The operator has replaced the seal key between the reading of the rows and that of the keys.
+	if _, err := c.Keys.Import(ctx, r.secrets.Masters); err != nil {
+		return err
+	}
+	return c.Keys.RotateSeal(ctx)
+}
+
+// registerSource makes the store reach the repository in the way that has just worked.
+func (r *storeRestore) registerSource(ctx context.Context, c *Core) error {
+	source, given := r.round.Source(), r.archive.Site()
+	all, err := c.Sites.List(ctx)
+	if err != nil {
+		return err
+	}
+	named := func(name string) int { return slices.IndexFunc(all, func(s site.Site) bool { return s.Name == name }) }
+	given.Name = source.Location.Site
+	if i := named(given.Name); i >= 0 && (all[i].Endpoint == given.Endpoint || !r.needsOldSite(ctx)) {
+		old := all[i]
+		given.Kind, given.Store, given.Rejects = old.Kind, old.Store, old.Rejects
+		given.AllowUnencrypted, given.BytesPerSecond = old.AllowUnencrypted, old.BytesPerSecond
+	} else if i >= 0 {
+		for n := 1; named(given.Name) >= 0; n++ {
+			given.Name = fmt.Sprintf("restored-%d", n)
+		}
+		r.note("Site %s keeps its endpoint for its other uses, and the bucket of this round is now at site %s.", all[i].Name, given.Name)
+	}
+	if err := c.Sites.Put(ctx, given, true); err != nil {
+		return err
+	}
+	return c.Offsite.Change(ctx, func(attachments []*offsite.Attachment) error {
+		for _, a := range attachments {
+			if a.ID == source.ID {
+				a.Location = repository.Location{Site: given.Name, Bucket: r.options.Bucket, Prefix: r.options.Prefix}
+			}
+		}
+		return nil
+	})
+}
+
+// needsOldSite reports whether the site of the round has uses that must not follow it to another endpoint.
+func (r *storeRestore) needsOldSite(ctx context.Context) bool {
+	source := r.round.Source()
+	return r.round.RuleSites[source.Location.Site] || slices.ContainsFunc(r.round.Attachments, func(a *offsite.Attachment) bool {
+		return a != source && a.Location.Site == source.Location.Site && !r.archive.HasRepositoryAt(ctx, a.Location)
+	})
+}
+
+// writeCredentials saves the credentials that the original had outside of its metadata.
+func (r *storeRestore) writeCredentials() error {
+	root := config.Credentials{AccessKey: r.secrets.Root.AccessKey, SecretKey: r.secrets.Root.SecretKey}
+	switch configured := (config.Credentials{AccessKey: r.cfg.RootAccessKey, SecretKey: r.cfg.RootSecretKey}); {
+	case root.AccessKey == "" || configured == root:
+	case configured.AccessKey != "":
+		r.note("The configured root credentials replace those of the original.")
+	default:
+		if err := config.WriteCredentials(r.env.FS, r.cfg.DataDir, root); err != nil {
+			return err
+		}
+	}
+	if len(r.result.Accounts) == 0 || r.options.Drill {
+		return nil
+	}
+	var text strings.Builder
+	text.WriteString("accounts:\n")
+	for _, a := range r.result.Accounts {
+		fmt.Fprintf(&text, "  - {name: %q, id: %q, access_key: %q, secret_key: %q}\n", a.Name, a.ID, a.AccessKey, a.SecretKey)
+	}
+	path := filepath.Join(r.cfg.DataDir, restoredAccountsName)
+	r.note("The original had accounts in its configuration file. Before the start, move them from %s into the new one.", path)
+	return vfsx.ReplacePrivateFile(r.env.FS, path, []byte(text.String()))
+}
