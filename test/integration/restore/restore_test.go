@@ -1,0 +1,194 @@
+//go:build integration
+
+package restore
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"cairn/cmd/cairn/cli"
+	"cairn/server"
+	"cairn/server/admin"
+	"cairn/server/config"
+	"cairn/test/testkit"
+	"cairn/test/testkit/ports"
+	"cairn/test/testkit/sdktest"
+	"cairn/test/testkit/servertest"
+	"cairn/test/testkit/wait"
+)
+
+func nodeSettings(t *testing.T, name, dir string) config.Config {
+	cfg := settings(dir)
+	cfg.Node, cfg.Zone, cfg.ClusterListen = name, name, ports.Reserve(t)
+	return cfg
+}
+
+func (s *store) join(name, sealKeyFile string) *store {
+	cfg := nodeSettings(s.t, name, s.t.TempDir())
+	cfg.JoinToken, cfg.SealKeyFile = strings.TrimSpace(s.cairn("cluster", "token")), sealKeyFile
+	return start(s.t, cfg)
+}
+
+func TestThreeNodesAreRestoredOntoOneMachineWithTwoDrives(t *testing.T) {
+	t.Parallel()
+	cloud := newProvider(t)
+	cfg := nodeSettings(t, "a", t.TempDir())
+	cfg.ClusterInit, cfg.SealKeyFile = true, file(t, strings.Repeat("0123456789abcdef", 4))
+	first := start(t, cfg)
+	nodes := []*store{first, first.join("b", cfg.SealKeyFile), first.join("c", cfg.SealKeyFile)}
+	first.fill()
+	first.addTarget()
+	var ann admin.UserKey
+	testkit.Must(t, json.Unmarshal([]byte(first.cairn("user", "add", "ann", "--bucket", "photos", "--read-only", "--json")), &ann))
+	first.cairn("cluster", "rotate-ca")
+	want := describe(t, first.s3)
+	cloud.backUp(first)
+	for _, n := range nodes {
+		n.Stop()
+	}
+
+	cfg = settings(t.TempDir())
+	cfg.Drives = []config.DriveSpec{{Path: t.TempDir()}, {Path: t.TempDir()}}
+	out := cairn(t, cloud.restore("--data-dir", cfg.DataDir, "--drive", "path="+cfg.Drives[0].Path, "--drive", "path="+cfg.Drives[1].Path)...)
+	t.Log(out)
+	wantText(t, out, "your own seal key")
+	restored := start(t, cfg)
+	if restored.root != first.root {
+		t.Error("the restored store has other root credentials")
+	}
+	wantObjects(t, restored.s3, want)
+	restored.cairn("events", "target", "test", "hooks")
+	asAnn, read := sdktest.NewClient(restored.url, ann.AccessKey, ann.SecretKey), &s3.HeadObjectInput{Bucket: new("photos"), Key: new("parts")}
+	if _, err := asAnn.HeadObject(t.Context(), read); err == nil {
+		t.Error("a user can read before the confirmation")
+	}
+	wantText(t, restored.cairn("confirm", "--yes"), "off-site backup to cloud/acme-backup")
+	_, err := asAnn.HeadObject(t.Context(), read)
+	testkit.Must(t, err)
+	restored.put("later", 70_000, nil)
+	restored.cairn("backup", "start", "--wait")
+	restored.cairn("verify")
+	st, err := restored.Status(t.Context())
+	testkit.Must(t, err)
+	t.Log(st.Warnings)
+}
+
+func TestRestoreOfASingleNode(t *testing.T) {
+	t.Parallel()
+	cloud := newProvider(t)
+	original := start(t, settings(t.TempDir()))
+	original.fill()
+	original.addTarget()
+	want := describe(t, original.s3)
+	cloud.backUp(original)
+	original.Stop()
+
+	t.Run("bad input changes nothing", func(t *testing.T) {
+		dir := filepath.Join(t.TempDir(), "new")
+		wrong := cloud.restore("--data-dir", dir)
+		wrong[len(wrong)-3] = "@" + file(t, "not the passphrase of this backup")
+		refused(t, "the passphrase is wrong", wrong...)
+		refused(t, "no such round", cloud.restore("--data-dir", dir, "--round", "0123456789ab-1")...)
+		refused(t, "choose a later time", cloud.restore("--data-dir", dir, "--round", "2h ago")...)
+		refused(t, "--cluster-init", cloud.restore("--data-dir", dir, "--node", "b", "--join", ports.Reserve(t))...)
+		refused(t, "is not empty", cloud.restore("--data-dir", dir, "--drive", "path="+filepath.Dir(file(t, "mine")))...)
+		if _, err := os.Stat(dir); err == nil {
+			t.Error("a rejected restore has created its data directory")
+		}
+		refused(t, "has files of a store", cloud.restore("--data-dir", original.dir)...)
+		refused(t, "can store only", cloud.restore("--data-dir", dir, "--reserve", "1000TiB")...)
+	})
+
+	t.Run("an interrupted restore does not start and can be repeated", func(t *testing.T) {
+		cfg := settings(t.TempDir())
+		for _, deny := range []func(*http.Request) bool{
+			func(r *http.Request) bool { // while the metadata is loaded
+				_, err := os.Stat(filepath.Join(cfg.DataDir, "drives.json"))
+				return err == nil && strings.Contains(r.URL.Path, "/rows/")
+			},
+			func(r *http.Request) bool { return r.Method == http.MethodPut }, // in the last step
+		} {
+			cloud.deny.Store(&deny)
+			refused(t, "lacks a permission", cloud.restore("--data-dir", cfg.DataDir)...)
+			if err := servertest.Serve(t.Context(), cfg, server.Env{}); err == nil || !strings.Contains(err.Error(), "has not finished") {
+				t.Fatalf("the start after an interrupted restore has returned %v, want a refusal", err)
+			}
+		}
+		cloud.deny.Store(nil)
+		cairn(t, cloud.restore("--data-dir", cfg.DataDir)...)
+		restored := start(t, cfg)
+		wantObjects(t, restored.s3, want)
+		wantText(t, restored.cairn("confirm", "--plan"), "off-site backup") // nothing else waits in this store
+	})
+
+	t.Run("the unused store of a package makes way for the first node of a cluster", func(t *testing.T) {
+		cfg := nodeSettings(t, "x", t.TempDir())
+		start(t, settings(cfg.DataDir)).Stop()
+		cloud.endpoint = cloud.newEndpoint()
+		cairn(t, cloud.restore("--data-dir", cfg.DataDir, "--node", "x", "--zone", "x", "--cluster-init")...)
+		cfg.ClusterInit = true
+		first := start(t, cfg)
+		second := first.join("y", "")
+		wantObjects(t, second.s3, want)
+		second.cairn("events", "target", "test", "hooks")
+	})
+}
+
+func TestDrillServesReadsAndChangesNothing(t *testing.T) {
+	t.Parallel()
+	cloud := newProvider(t)
+	original := start(t, settings(t.TempDir()))
+	original.fill()
+	messages := original.addTarget()
+	cloud.backUp(original)
+	want := describe(t, original.s3)
+	original.Stop() // so that all later requests are the drill's
+	writes, sent := cloud.writes.Load(), messages.Load()
+	check := func(c *s3.Client, dir string) {
+		t.Helper()
+		wantObjects(t, c, want)
+		if _, err := c.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: new("photos"), Key: new("parts")}); err == nil {
+			t.Error("a drill has accepted a delete")
+		}
+		refused(t, "drill", "confirm", "--yes", "--data-dir", dir)
+		refused(t, "drill", "events", "target", "test", "hooks", "--data-dir", dir)
+	}
+	drill := func(more ...string) (dir string) {
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		var out, errOut testkit.LogBuffer
+		d, code := deps(), make(chan int, 1)
+		d.Stdout, d.Stderr = &out, &errOut
+		go func() { code <- cli.Run(ctx, cloud.restore(append(more, "--read-only", "--json")...), d) }()
+		var served struct {
+			Endpoint string `json:"endpoint"`
+			DataDir  string `json:"data_dir"`
+		}
+		wait.Until(t, patience, "the drill's address", func() bool { return len(code) > 0 || json.Unmarshal([]byte(out.String()), &served) == nil })
+		if served.Endpoint == "" {
+			t.Fatalf("the drill has ended: %s", errOut.String())
+		}
+		check(sdktest.NewClient(served.Endpoint, original.root.AccessKey, original.root.SecretKey), served.DataDir)
+		stop()
+		if got := <-code; got != cli.ExitOK {
+			t.Errorf("exit code %d, want 0: %s", got, errOut.String())
+		}
+		return served.DataDir
+	}
+	if _, err := os.Stat(drill()); err == nil {
+		t.Error("the temporary directory of the drill is still there")
+	}
+	later := start(t, settings(drill("--data-dir", t.TempDir())))
+	check(later.s3, later.dir)
+	later.Stop()
+	if cloud.writes.Load() != writes || messages.Load() != sent {
+		t.Errorf("the drills have sent %d writes and %d messages, want none", cloud.writes.Load()-writes, messages.Load()-sent)
+	}
+}
