@@ -37,7 +37,10 @@
 // remote class, and to data that is off-site: Config.Remote moves it afterwards.
 //
 // Moves run concurrently, limited by their bytes in flight (window.go). They are background work, so
-// drives serve clients first.
+// drives serve clients first. A node moves two objects at a time, or up to 64 if together they fit
+// into an eighth of --buffer-bytes. A version that cannot be read is tried again in the next round.
+// If an object cannot be stored in its new class, all moves from that bucket to that class pause
+// for up to ten minutes.
 //
 // INTELLIGENT_TIERING is a class whose rows name a tier. Moving between tiers is the same two-phase
 // move, and no other part of the store knows about tiers. The counters show which buckets have such

@@ -102,7 +102,7 @@ func TestDocsResizingCommandsWork(t *testing.T) {
 		}
 		return ""
 	})
-	runDocsCommands(t, a.process, nil, replaced(t, documented(t, "start/failed-drive.md", "sh", "replace b1:/mnt/disk1 --plan"),
+	runDocsCommands(t, a.process, nil, replaced(t, documented(t, "failures/drives.md", "sh", "replace b1:/mnt/disk1 --plan"),
 		"b1:/mnt/disk1", "c1:"+drive))
 	f.until("the drive is replaced", changeMax, f.unfinished)
 
@@ -124,7 +124,7 @@ func TestDocsResizingCommandsWork(t *testing.T) {
 		return s.NewAuthority
 	})
 
-	runDocsCommands(t, a.process, nil, replaced(t, documented(t, "start/drives.md", "sh", "drive retire"), "b1:/mnt/disk1", "c1:"+c.drives[1]))
+	runDocsCommands(t, a.process, nil, replaced(t, documented(t, "guides/grow-and-shrink.md", "sh", "drive retire"), "b1:/mnt/disk1", "c1:"+c.drives[1]))
 	leaveNode, _, _ := strings.Cut(told(t, "leave"), "cairn cluster leave --zone")
 	runDocsCommands(t, a.process, nil, replaced(t, leaveNode, "b1", "c1"))
 	f.until("the node has left", changeMax, gone(c))

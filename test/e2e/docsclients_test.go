@@ -29,8 +29,6 @@ func clientPages() map[string]clientPage {
 		"guides/audit":            {before: "cairn audit start --file"},
 		"reference/configuration": {},
 		"guides/encryption":       {},
-		"start/events":            {before: "cairn events target add demo log"},
-		"start/install":           {before: `sudo() { "$@"; }; unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY`},
 		"guides/encryption-keys": {fills: []string{
 			"KEY", "$KEY",
 			"aws kms create-key --description scans", "KEY=$(aws kms create-key --description scans | jq -r .KeyMetadata.KeyId)",
@@ -40,7 +38,6 @@ func clientPages() map[string]clientPage {
 printf '[cairn]\ntype = s3\nprovider = Other\nenv_auth = true\nendpoint = %s\n[elsewhere]\ntype = local\n' "$AWS_ENDPOINT_URL" > "$RCLONE_CONFIG"`},
 		"guides/websites":         {},
 		"guides/quotas-and-usage": {},
-		"start/tiering":           {},
 	}
 }
 

@@ -51,7 +51,7 @@ func TestDocsInlineClientCommandsWork(t *testing.T) {
 		`test "$(aws s3 cp s3://photos/KEY -)" = first`,
 
 		`aws s3api put-bucket-lifecycle-configuration --bucket photos --lifecycle-configuration '{"Rules": [{"ID": "old", "Status": "Enabled", "Filter": {}, "Expiration": {"Days": 60}}]}'`,
-		told("start/tiering.md", "aws s3api get-bucket-lifecycle-configuration"),
+		told("guides/storage-classes.md", "aws s3api get-bucket-lifecycle-configuration"),
 
 		"aws iam create-group --group-name editors",
 		told("guides/access.md", "aws iam attach-group-policy"),

@@ -1,5 +1,5 @@
 // Package model runs random histories on whole stores, and compares what clients and operators see with a small
-// reference. CONTRIBUTING.md explains how to run it and how to add an operation.
+// reference. docs/internals/testing.md explains how to run it and how to add an operation.
 //
 // The stores are real servers with simulated time (testing/synctest), disks (memfs.Mem) and network (netsim). The model
 // uses them as people do: through the S3 API and the command line.

@@ -21,6 +21,7 @@ func excerptSources() []source {
 		{page: "docs/reference/admin-api.md", with: "curl ", reason: input},
 		{page: "docs/internals/architecture.md", with: "cairn-minio/",
 			reason: "it is a picture, which TestPictureShowsTheFolders compares with the tree"},
+		{page: "docs/internals/testing.md", with: "site west", reason: input},
 		{page: "docs/guides/grow-and-shrink.md", with: "--peers ", reason: input},
 		{page: "docs/guides/two-machines.md", with: "label=meta", reason: input},
 		{page: "docs/guides/two-machines.md", with: "cairn recover --lost b1", reason: input},
@@ -30,29 +31,25 @@ func excerptSources() []source {
 		{page: "docs/guides/monitoring.md", with: "job_name: cairn-buckets", reason: input},
 		{page: "docs/start/backup.md", with: "0 3 * * *", reason: input},
 		{page: "docs/guides/sftp-and-mounts.md", with: "rclone serve nfs", reason: input},
-		{page: "docs/start/events.md", with: "ObjectCreated:Put inbox", reason: "the page's own program prints it"},
 		{page: "docs/guides/two-machines.md", with: "2 of 2 up", reason: "no test of a page has two machines"},
-		{page: "docs/start/drives.md", with: "rewriting data", reason: moving},
-		{page: "docs/start/failed-drive.md", with: "repairing missing shards", reason: moving},
-		{page: "docs/start/failed-node.md", with: "This machine was replaced", reason: "it needs a replaced machine that returns"},
+		{page: "docs/guides/grow-and-shrink.md", with: "rewriting data", reason: moving},
+		{page: "docs/failures/nodes.md", with: "This machine was replaced", reason: "it needs a replaced machine that returns"},
 		{page: "docs/failures/damaged-data.md", with: "SKIPPED", reason: "it needs a drive that stops during a verification"},
 		{page: "docs/failures/damaged-data.md", with: "the only copy of the metadata", reason: "it needs a bad sector in the only drive"},
 		{page: "docs/guides/openid-connect.md", with: "login refused", reason: "it needs a sign-in at an identity provider"},
 		{page: "docs/failures/recovery.md", with: "superseded", reason: "it needs nodes that have served beside a recovery"},
 		{page: "docs/failures/diagnosis.md", with: "tmpfs", reason: "it needs a drive on a real tmpfs"},
-		{page: "docs/reference/warnings.md", reason: "TestManualShowsTheWarnings generates it from the golden files"},
 
 		{page: "README.md", test: "TestTour"},
 		{page: "docs/failures/leaked-key.md", with: "rootaccesskey", test: sentences},
 		{page: "docs/guides/apply.md", test: "TestApplyManualRunsAsWritten", exact: true},
 		{page: "docs/start/concepts.md", test: "TestPlansOfTheConceptsShowTheirRealOutput", exact: true},
 		{page: "docs/guides/two-machines.md", test: "TestPlansOfTheConceptsShowTheirRealOutput", exact: true},
-		{page: "docs/start/drives.md", with: "was retired", test: advice + "retired-drive-configured"},
+		{page: "docs/guides/grow-and-shrink.md", with: "was retired", test: advice + "retired-drive-configured"},
 		{page: "docs/start/failed-node.md", with: "takes its place", test: advice + "node-reinstalled"},
-		{page: "docs/guides/grow-and-shrink.md", with: "the data would take", test: "TestPlanLeave/a_lost_node_has_no_replacement"},
+		{page: "docs/failures/nodes.md", with: "the data would take", test: "TestPlanLeave/a_lost_node_has_no_replacement"},
 		{page: "docs/failures/network.md", with: "Two clusters have", test: "TestTwoClustersRaiseAlarmsAndOnlyAnEmptyOneStopsServing/used"},
 		{page: "docs/guides/undo.md", test: "TestDocsHistoryCommandsWork"},
-		{page: "docs/start/install.md", test: sentences},
 		{page: "docs/guides/ldap.md", with: "ldaps://", test: "TestDocsLDAPCommandsWorkWithSlapd"},
 		{page: "docs/guides/migration.md", test: "TestDocsMigrationCommandsWork"},
 		{page: "docs/start/backup.md", with: "backed up store", test: "TestDocsBackupCommandsWork"},
@@ -63,12 +60,15 @@ func excerptSources() []source {
 		{page: "docs/guides/standby.md", test: "TestDocsReplicationCommandsWork"},
 	}
 	for _, name := range []string{
-		"failures/damaged-data", "failures/diagnosis", "failures/drives", "failures/full-store", "failures/network", "guides/audit",
+		"failures/damaged-data", "failures/diagnosis", "failures/drives", "failures/full-store", "failures/network", "failures/nodes",
+		"guides/audit", "guides/events",
 		"guides/encryption", "guides/encryption-keys", "guides/grow-and-shrink", "guides/openid-connect", "guides/protection",
-		"guides/quotas-and-usage", "guides/storage-classes", "guides/tls-and-proxies", "reference/events", "start/cluster",
-		"start/drives", "start/failed-drive", "start/failed-node", "start/status-and-alarms", "start/upgrade",
+		"guides/quotas-and-usage", "guides/storage-classes", "guides/tls-and-proxies",
 	} {
 		all = append(all, source{page: "docs/" + name + ".md", test: "TestManualCommandBlocksWork/" + name})
+	}
+	for _, name := range StartPages() {
+		all = append(all, source{page: "docs/start/" + name + ".md", test: "TestDocsStartPagesWork"})
 	}
 	return all
 }

@@ -24,6 +24,13 @@ func ManualPages(t testing.TB) []string {
 	return append(pages, "README.md")
 }
 
+// StartPages returns the pages of docs/start/ whose commands and outputs TestDocsStartPagesWork checks.
+func StartPages() []string {
+	return []string{
+		"install", "clients", "drives", "cluster", "tiering", "events", "status-and-alarms", "upgrade", "failed-drive", "failed-node",
+	}
+}
+
 // ReadPage returns the text of a page, by its path in the repository.
 func ReadPage(t testing.TB, page string) string {
 	t.Helper()

@@ -17,7 +17,7 @@ func TestEveryCommandThatChangesAStoreHasAnOperationInTheModel(t *testing.T) {
 	for _, command := range cli.ChangingCommands() {
 		// dev only starts other processes with the command "server".
 		if command != "dev" && !slices.Contains(modeled, command) {
-			t.Errorf("want an operation that runs 'cairn %s' in test/model/operations.go: see CONTRIBUTING.md", command)
+			t.Errorf("want an operation that runs 'cairn %s' in test/model/operations.go: see docs/internals/testing.md", command)
 		}
 	}
 }

@@ -22,6 +22,7 @@ func TestLayoutsOfTheReadmeMatchThePlan(t *testing.T) {
 		{"3 or 4 drives", drives(3)}, {"3 or 4 drives", drives(4)},
 		{"6 or 8 drives", drives(6)}, {"6 or 8 drives", drives(8)},
 		{"2 machines", "a=4T b=4T w=witness"}, {"3 machines with", "a=4T b=4T c=4T"},
+		{"3 zones with", "--zones a=4T b=4T c=4T"},
 		{"3 machines or zones", "a=4T,4T b=4T,4T c=4T,4T"}, {"3 machines or zones", "--zones a=4T,4T b=4T,4T c=4T,4T"},
 	} {
 		var plan struct {

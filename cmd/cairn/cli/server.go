@@ -34,9 +34,9 @@ A flag overrides the CAIRN_ variable of the same setting, and a variable overrid
 
   listen: :9000
   drives:
-    - {path: /mnt/disk1, zone: a}
-    - {path: /mnt/disk2, zone: b}
-    - {path: /mnt/disk3, zone: c}
+    - {path: /mnt/disk1}
+    - {path: /mnt/disk2}
+    - {path: /mnt/disk3}
   accounts:
     - {name: backup, access_key: BACKUPKEY, secret_key: a-long-secret}
 
@@ -44,7 +44,7 @@ Examples:
 
   cairn server
   cairn server --zones 3 --drives-per-zone 2
-  cairn server --drive path=/mnt/disk1,zone=a --drive path=/mnt/disk2,zone=b --drive path=/mnt/disk3,zone=c
+  cairn server --drive path=/mnt/disk1 --drive path=/mnt/disk2 --drive path=/mnt/disk3
   cairn server --listen :443 --tls-cert s3.crt --tls-key s3.key --domain s3.example.com`
 }
 

@@ -26,7 +26,6 @@ func inSentences() map[string][]string {
 		"guides/grow-and-shrink": {"cairn cluster leave b1 --plan"},
 		"guides/protection":      {"cairn protect"},
 		"failures/damaged-data":  {"cairn verify"}, // the page's own runs on a single node
-		"start/upgrade":          {"cairn status --all"},
 		"guides/tls-and-proxies": {"cairn cluster rotate-ca"},
 	}
 }
@@ -52,10 +51,10 @@ func (r *reader) showSavings() {
 	r.show("cairn usage")
 }
 
-// showFailingEvent lets the receiver fail for the event that the excerpt of docs/reference/events.md shows.
+// showFailingEvent lets the receiver fail for the event that the excerpt of docs/guides/events.md shows.
 func (r *reader) showFailingEvent() {
 	r.send("PUT", "/inbox?notification", "<NotificationConfiguration><QueueConfiguration><Event>s3:ObjectCreated:*</Event>"+
-		"<Queue>arn:aws:sqs:us-east-1:000000000000:demo</Queue></QueueConfiguration></NotificationConfiguration>")
+		"<Queue>arn:aws:sqs:us-east-1:000000000000:hooks</Queue></QueueConfiguration></NotificationConfiguration>")
 	for _, m := range r.nodes {
 		m.away.Store(true)
 		defer m.away.Store(false)

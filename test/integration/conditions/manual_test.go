@@ -29,7 +29,7 @@ var blocks = regexp.MustCompile("(?ms)^(?:<!-- ([a-z: ]+) -->\n)?[ ]*```sh\n(.*?
 
 // otherPages returns the pages whose commands run elsewhere.
 func otherPages() map[string]string {
-	return map[string]string{
+	pages := map[string]string{
 		"guides/access":        "TestDocsAccessCommandsWork runs the whole page",
 		"guides/apply":         "TestApplyManualRunsAsWritten runs the whole page",
 		"guides/kubernetes":    "TestDocsKubernetesCommandsWork runs the whole page",
@@ -38,7 +38,12 @@ func otherPages() map[string]string {
 		"guides/standby":       "TestDocsReplicationCommandsWork runs the whole page",
 		"guides/undo":          "TestDocsHistoryCommandsWork runs the whole page",
 		"reference/benchmarks": "its commands are for developers: make and go test",
+		"internals/testing":    "its commands are for developers: make and go test",
 	}
+	for _, name := range testkit.StartPages() {
+		pages["start/"+name] = "TestDocsStartPagesWork runs the whole page"
+	}
+	return pages
 }
 
 // Reasons for commands that other tests run as written.
@@ -54,15 +59,14 @@ func otherPrograms() map[string]string {
 	}
 }
 
-// installing returns the commands of README.md and docs/start/install.md without a mark, by their beginning. Each of them
-// needs a reason, because beginners see these commands first.
+// installing returns the commands of README.md and docs/guides/other-installations.md without a mark, by their beginning.
+// Each of them needs a reason, because beginners see these commands first.
 func installing() map[string]string {
 	const source = "TestFromSource runs it"
 	return map[string]string{
-		`eval "$(sudo cairn credentials)"`: byClients, "aws s3 ls": byClients, "docker compose up --build": "TestZones in test/release/compose runs it",
+		"docker compose up --build": "TestZones in test/release/compose runs it",
 		"go install ./cmd/cairn":    source,
 		"go run ./cmd/cairn server": byServers, "go run ./cmd/cairn dev": byServers, "go test ./...": "CI runs it",
-		"export CGO_ENABLED=0": "CI runs it",
 	}
 }
 
@@ -229,13 +233,14 @@ func before() map[string]func(*reader) {
 		"cairn audit find":    (*reader).auditedRequests,
 		"cairn events status": (*reader).showFailingEvent,
 		"cairn trace":         (*reader).tracedRequests,
-		"cairn inventory":     func(r *reader) { bucket("logs")(r); r.showSavings() },
+		"cairn inventory":     bucket("logs"),
 		"cairn encrypt start": (*reader).unencrypted,
 		"cairn encrypt status": func(r *reader) {
 			r.until("the objects are rewritten", func() bool { return strings.Contains(r.do("cairn encrypt status"), "clear text") })
 		},
+		"cairn plan --media":   func(r *reader) { bucket("logs")(r); r.showSavings() }, // the page's first command
 		"cairn media":          (*reader).mixedMedia,
-		"cairn drive set-zone": func(r *reader) { r.twoDisks(); r.show("cairn status") },
+		"cairn drive set-zone": (*reader).twoDisks,
 		"cairn drive retire":   func(r *reader) { r.begin(r.T) },
 		"cairn verify":         (*reader).single,
 		"cairn mapping add finance --provider https:": (*reader).staffRole,
@@ -262,16 +267,6 @@ func before() map[string]func(*reader) {
 		"cairn events target add ops mail --set server=smtp.office365.com": func(r *reader) {
 			file(r, "client.secret", "a-long-secret")
 			r.do("cairn events target remove ops")
-		},
-		"cairn alarms acknowledge node-away:b1": func(r *reader) {
-			r.nodes["b1"].halt()
-			r.condition("node-away:b1", true)
-			r.alarm("node-away:b1")
-			r.show("cairn status")
-		},
-		"cairn alarms silence drive-failing:b1:/mnt/disk1": func(r *reader) {
-			r.show("cairn alarms")
-			r.loseDrive()
 		},
 		"cairn drive replace b1:/mnt/disk1 --plan":  (*reader).loseDrive,
 		"cairn drive replace b1:/mnt/disk1 --force": (*reader).loseDrive, // the three commands are alternatives
@@ -372,7 +367,7 @@ func TestManualCommandBlocksWork(t *testing.T) {
 			program := strings.Fields(c)[0]
 			key, why := of(elsewhere(), c)
 			switch {
-			case slices.Contains([]string{"README", "start/install", "guides/other-installations"}, name) && program != "cairn":
+			case slices.Contains([]string{"README", "guides/other-installations"}, name) && program != "cairn":
 				if key, why = of(installing(), c); why == "" {
 					t.Errorf("%s.md: %s: give the block a mark and run it in a test, or enter the command in installing with the reason", name, c)
 				}
@@ -389,7 +384,7 @@ func TestManualCommandBlocksWork(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			compare, printed := testkit.Excerpts(t), ""
-			if len(run) > 0 {
+			if len(run)+len(inSentences()[name]) > 0 {
 				t.Chdir(t.TempDir())
 				bubble.Test(t, func(t *testing.T) { printed = read(t, name, run) })
 			}

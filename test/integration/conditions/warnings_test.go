@@ -24,7 +24,7 @@ import (
 	"cairn/test/testkit/wait"
 )
 
-var update = flag.Bool("update", false, "rewrite testdata/warnings and docs/reference/warnings.md")
+var update = flag.Bool("update", false, "rewrite testdata/warnings")
 
 const (
 	warningMax = 250             // characters
@@ -36,9 +36,9 @@ const (
 var internals = regexp.MustCompile(`\b[0-9a-f]{8}\b|placement group|\b(group|range|pg|era) \d|\w\.\w+: |: [^.:']+: [^.:']+: |\.go:\d`)
 
 // TestEachOrdinaryFaultGivesOneWarningThatLeadsBackToHealth inflicts each fault, compares the status with its golden
-// file, and follows each piece of advice on a store of its own. After a change, run it with -update, then
-// TestManualShowsTheWarnings with -update, and read the difference as an operator would. The shipped setups have no
-// golden files, because their warnings differ only in the paths.
+// file, and follows each piece of advice on a store of its own. After a change, run it with -update, and read the
+// difference as an operator would. The shipped setups have no golden files,
+// because their warnings differ only in the paths.
 func TestEachOrdinaryFaultGivesOneWarningThatLeadsBackToHealth(t *testing.T) {
 	tier.Integration(t)
 	for _, f := range ordinaryFaults(shippedLayouts(t)) {
@@ -62,29 +62,6 @@ func TestEachOrdinaryFaultGivesOneWarningThatLeadsBackToHealth(t *testing.T) {
 				}
 			})
 		}
-	}
-}
-
-// TestManualShowsTheWarnings checks that docs/reference/warnings.md has the golden files.
-func TestManualShowsTheWarnings(t *testing.T) {
-	const mark = "<!-- The rest is generated: see test/integration/conditions/warnings_test.go -->\n"
-	page := testkit.RepoPath("docs/reference/warnings.md")
-	got, err := os.ReadFile(page)
-	testkit.Must(t, err)
-	want, _, _ := strings.Cut(string(got), mark)
-	want += mark
-	for _, f := range ordinaryFaults(nil, nil) {
-		want += fmt.Sprintf("\n## %s%s\n", strings.ToUpper(f.name[:1]), f.name[1:])
-		for _, l := range f.layouts {
-			text, err := os.ReadFile(goldenFile(&f, l))
-			testkit.Must(t, err)
-			want += fmt.Sprintf("\nWith %s:\n\n```text\n%s```\n", l.name, text)
-		}
-	}
-	if *update {
-		testkit.Must(t, os.WriteFile(page, []byte(want), 0o644))
-	} else if string(got) != want {
-		t.Errorf("%s differs from the golden files: run this test with -update", page)
 	}
 }
 

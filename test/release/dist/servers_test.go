@@ -54,9 +54,10 @@ func TestDocsServerCommandsWork(t *testing.T) {
 		t.Run("cluster", func(t *testing.T) { twoNodes(t, unpacked(t, "first"), unpacked(t, "second"), joining[i:i+3]) })
 	}
 	t.Run("grow", func(t *testing.T) {
+		const page = "guides/grow-and-shrink.md"
 		first := "cairn server --node a1 --zone a --drive path=/mnt/disk1"
 		c := unpacked(t, "c1")
-		twoNodes(t, unpacked(t, "a1"), c, []string{first, documented(t, "start/cluster.md", "grow"), inline(t, "start/cluster.md",
+		twoNodes(t, unpacked(t, "a1"), c, []string{first, documented(t, page, "grow"), inline(t, page,
 			"cairn server --node")})
 	})
 	t.Run("image", func(t *testing.T) { runDocsImageCommands(t, release) })
@@ -105,27 +106,28 @@ func inline(t *testing.T, page, beginning string) string {
 // sentences runs the commands for a service that the manual has outside its blocks: a service from the archive, its
 // replacement by the package, and a rollback. The machine has the unpacked archive of the first release.
 func sentences(t *testing.T, m *machine, first, next string) {
-	told := func(beginning string, replace ...string) string {
+	const install, others = "start/install.md", "guides/other-installations.md"
+	told := func(page, beginning string, replace ...string) string {
 		t.Helper()
-		return m.sh(operator + strings.NewReplacer(replace...).Replace(inline(t, "start/install.md", beginning)))
+		return m.sh(operator + strings.NewReplacer(replace...).Replace(inline(t, page, beginning)))
 	}
 	run(t, "docker", "cp", filepath.Join(first, "SHA256SUMS"), m.id+":/srv/")
-	if out := told("sha256sum"); !strings.Contains(out, ".tar.gz: OK") {
+	if out := told(install, "sha256sum"); !strings.Contains(out, ".tar.gz: OK") {
 		t.Errorf("want sha256sum to accept the archive:\n%s", out)
 	}
 
 	m.sh(operator + "cd cairn-0.1.0-linux-amd64\n" + documented(t, "guides/other-installations.md", "archive service"))
-	told("sudo install -d")
+	m.runDocsBlock("start/drives.md", "drive directories")
 	m.sh("cairn try --timeout 1m; runuser -u cairn -- test -w /mnt/disk1/cairn")
 	credentials := m.sh("cairn credentials")
 
 	run(t, "docker", "cp", filepath.Join(next, "cairn_"+nextVersion+"_amd64.deb"), m.id+":/srv/")
 	run(t, "docker", "cp", filepath.Join(first, "cairn_0.1.0_amd64.deb"), m.id+":/srv/")
 	m.sh("systemctl disable --now cairn; rm -r /usr/local/bin/cairn /etc/cairn /etc/systemd/system/cairn.service; chown -R root: /var/lib/cairn")
-	told("sudo chown", "DIR", "/var/lib/cairn")
-	told("sudo apt install ./", "VERSION", nextVersion)
-	told("sudo apt install --allow-downgrades", "OLD", "0.1.0")
-	told("sudo systemctl restart")
+	told(others, "sudo chown", "DIR", "/var/lib/cairn")
+	told(install, "sudo apt install ./", "VERSION", nextVersion)
+	told("start/upgrade.md", "sudo apt install --allow-downgrades", "OLD", "0.1.0")
+	told(install, "sudo systemctl restart")
 	if out := m.sh(
 		"cairn version; cairn try --timeout 1m",
 	); !strings.HasPrefix(out, "cairn v0.1.0 ") ||
@@ -133,12 +135,12 @@ func sentences(t *testing.T, m *machine, first, next string) {
 		t.Errorf("after the rollback, want the same store with v0.1.0:\n%s", out)
 	}
 	for _, beginning := range []string{"sudo cairn status", "sudo cairn verify", "journalctl"} {
-		told(beginning)
+		told(install, beginning)
 	}
 
 	// The editor writes the lines that the page shows.
-	lines := regexp.MustCompile("(?s)```ini\n(.*?)```").FindStringSubmatch(read(t, testkit.RepoPath("docs/start/install.md")))[1]
-	edit := strings.TrimPrefix(inline(t, "start/install.md", "sudo systemctl edit"), "sudo ")
+	lines := regexp.MustCompile("(?s)```ini\n(.*?)```").FindStringSubmatch(read(t, testkit.RepoPath("docs/start/drives.md")))[1]
+	edit := strings.TrimPrefix(inline(t, "start/drives.md", "sudo systemctl edit"), "sudo ")
 	if out := m.sh(fmt.Sprintf("cat >/srv/lines <<'END'\n%sEND\nEDITOR='cp /srv/lines' script -qec '%s' /dev/null\nsystemctl show -P RequiresMountsFor cairn", lines, edit)); !strings.Contains(out, "/mnt/disk2") {
 		t.Errorf("the service does not wait for its disks: %s", out)
 	}
@@ -190,16 +192,17 @@ func twoNodes(t *testing.T, a, b *machine, lines []string) {
 // runDocsImageCommands runs the commands for the image. The container, the volume and the port get other names, because
 // this machine may have a cairn of its own.
 func runDocsImageCommands(t *testing.T, release string) {
+	const page = "guides/other-installations.md"
 	free, id := ports.Reserve(t), fmt.Sprintf("cairn-told-%d", os.Getpid())
 	before, _ := command(t.Context(), "", nil, "docker", "image", "inspect", "--format", "{{.Id}}", "cairn:latest")
 	script := strings.NewReplacer("VERSION", "0.1.0", "--name cairn", "--name "+id, "-v cairn:", "-v "+id+":", "exec cairn", "exec "+id,
-		"127.0.0.1:9000", free).Replace(documented(t, "start/install.md", "image"))
+		"127.0.0.1:9000", free).Replace(documented(t, page, "image"))
 	out, err := command(t.Context(), release, nil, "bash", "-euc", script)
 	if err != nil || !strings.Contains(out, "works") {
 		t.Errorf("want the output to say that the store works, got %s (%v)", out, err)
 	}
-	for _, line := range []string{inline(t, "reference/configuration.md", "docker exec"), inline(t, "start/install.md", "docker rm"),
-		inline(t, "start/install.md", "docker volume rm")} {
+	for _, line := range []string{inline(t, "reference/configuration.md", "docker exec"), inline(t, page, "docker rm"),
+		inline(t, page, "docker volume rm")} {
 		run(t, strings.Fields(strings.NewReplacer("NAME", id, " cairn", " "+id).Replace(line))...)
 	}
 	for _, m := range regexp.MustCompile(`Loaded image: (\S+)`).FindAllStringSubmatch(out, -1) {

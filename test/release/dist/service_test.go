@@ -153,8 +153,10 @@ func nodes(t *testing.T, image, dir string) {
 		m.install(dir)
 		m.sh("cairn try")
 	}
-	a.configure(page, "first file", addresses...)
+	const disks = "drives:\n  - {path: /mnt/disk1/cairn}\n  - {path: /mnt/disk2/cairn}\n" // a and c have none
+	a.configure(page, "first file", append(addresses, disks, "")...)
 	a.runDocsBlock(page, "first node")
+	a.runDocsBlock(page, "token")
 	token := filepath.Join(t.TempDir(), "b1.token")
 	run(t, "docker", "cp", a.id+":/srv/b1.token", token)
 	run(t, "docker", "cp", token, b.id+":/srv/b1.token")
@@ -173,7 +175,7 @@ func nodes(t *testing.T, image, dir string) {
 	// A node without disks of its own uses the directory in which its unused store was.
 	c := boot(t, image)
 	c.install(dir)
-	c.configure(page, "first file", "10.0.1.1", c.address(), "node: a1", "node: a2\njoin-token: "+a.sh("cairn cluster token"))
+	c.configure(page, "first file", disks, "", "10.0.1.1", c.address(), "node: a1", "node: a2\njoin-token: "+a.sh("cairn cluster token"))
 	c.sh(`systemctl restart cairn
 for i in $(seq 50); do
 	if cairn status | grep -q 'drives *4 of 4 up'; then exit; fi
@@ -199,6 +201,6 @@ exit 1`)
 	if out := a.runDocsBlock("guides/grow-and-shrink.md", "leave"); !strings.Contains(out, "removing node") {
 		t.Errorf("a node that was told to leave stays:\n%s", out)
 	}
-	b.runDocsBlock("start/install.md", "remove")
+	b.runDocsBlock("guides/other-installations.md", "remove")
 	b.sh("not command -v cairn; not test -e /var/lib/cairn")
 }
