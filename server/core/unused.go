@@ -107,7 +107,7 @@ func (c *Core) otherStore(here string) (store string, credentials bool) {
 // "" if there is nothing.
 func (c *Core) storeUse(ctx context.Context) (proof string, err error) {
 	cfg, env, def := c.cfg, c.env, config.Default()
-	cfg.Node, cfg.Zone, cfg.Join, cfg.JoinToken, cfg.Peers = "", "", nil, "", nil
+	cfg.Node, cfg.Zone, cfg.Machine, cfg.Join, cfg.JoinToken, cfg.Peers = "", "", "", nil, "", nil
 	cfg.ClusterListen, cfg.ClusterAdvertise, cfg.ClusterPlaintext, cfg.SimulateNetwork = "", "", false, ""
 	cfg.Drives, cfg.Zones, cfg.DrivesPerZone = nil, def.Zones, def.DrivesPerZone
 	env.MustExist = true

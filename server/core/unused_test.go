@@ -53,7 +53,7 @@ func TestUnusedStoreMakesWay(t *testing.T) {
 			if err := c.Close(); err != nil {
 				t.Fatal(err)
 			}
-			joining.cfg.Node, joining.cfg.Zone, joining.cfg.JoinToken = "b1", "a", "token"
+			joining.cfg.Node, joining.cfg.Zone, joining.cfg.Machine, joining.cfg.JoinToken = "b1", "a", "host1", "token"
 			look := joining.env
 			look.MustExist = true
 			if c, err := Open(t.Context(), joining.cfg, look); err == nil {
