@@ -232,8 +232,11 @@ func (r *startReader) follow(b startBlock) {
 	}
 	switch {
 	case b.language == "sh":
-		out := r.run(machine, b.text)
-		r.t.Logf("%s:\n%s\n%s", machine, b.text, out)
+		out, err := r.try(machine, b.text)
+		r.t.Logf("on %s:\n%s\n%s", machine, b.text, out)
+		if err != nil {
+			r.t.Errorf("want the commands above to succeed, got %v", err)
+		}
 		r.printed = append(r.printed, out)
 	case file != "":
 		r.run(machine, "cat >"+file+" <<'END OF FILE'\n"+b.text+"END OF FILE")

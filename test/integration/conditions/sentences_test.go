@@ -103,6 +103,7 @@ func storeSentences(t *testing.T, told func(*machine, string)) {
 	for _, line := range []string{
 		"cairn health", "cairn try --endpoint http://a1:9000", "cairn status --all", "cairn status --json", "cairn usage --json", "cairn verify --repair",
 		"cairn public-url http://a1:9000", "cairn public-url --json", "cairn public-url --remove",
+		"cairn lifecycle status --json",
 		"cairn version", "cairn cluster pause", "cairn cluster resume", "cairn workers", "cairn workers --json",
 		"cairn usage --month 2000-01 --json", "cairn mapping list --json", "cairn ldap show --json",
 		"cairn protect", "cairn protect auto --plan", "cairn protect auto", "cairn protect auto --class GLACIER",
