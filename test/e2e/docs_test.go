@@ -124,7 +124,8 @@ func TestDocsResizingCommandsWork(t *testing.T) {
 		return s.NewAuthority
 	})
 
-	runDocsCommands(t, a.process, nil, replaced(t, documented(t, "guides/grow-and-shrink.md", "sh", "drive retire"), "b1:/mnt/disk1", "c1:"+c.drives[1]))
+	runDocsCommands(t, a.process, nil, replaced(t, documented(t, "guides/grow-and-shrink.md", "sh", "drive retire"),
+		"b1:/mnt/disk1", "c1:"+c.drives[1]))
 	leaveNode, _, _ := strings.Cut(told(t, "leave"), "cairn cluster leave --zone")
 	runDocsCommands(t, a.process, nil, replaced(t, leaveNode, "b1", "c1"))
 	f.until("the node has left", changeMax, gone(c))

@@ -106,7 +106,7 @@ func TestDocumentedCommands(t *testing.T) {
 	try := func(page, line string, whole bool) {
 		line = regexp.MustCompile(`"(\$\w+)"`).ReplaceAllString(line, "$1") // other double quotes end the command
 		m := regexp.MustCompile(`(?:^|[\s"(/])cairn ([a-z][^|&;#<>)"]*)`).FindStringSubmatch(line)
-		if m == nil || strings.Contains(line, "docker run") || strings.Contains(line, "kubectl") || strings.Contains(line, "helm ") {
+		if m == nil || regexp.MustCompile("docker run|kubectl|helm |rclone config").MatchString(line) { // there, cairn is a name
 			return
 		}
 		tried++
