@@ -128,6 +128,7 @@ func (s *Server) clusterHandlers() []admin.Handler {
 		admin.SetDriveZone.Handle(s.core.SetZone),
 		admin.Protect.Handle(s.core.Protect),
 		admin.AssignMedia.Handle(s.core.AssignMedia),
+		admin.AssignBucket.Handle(s.assignBucket),
 	}
 }
 

@@ -101,3 +101,11 @@ func (s *Server) stopBackup(ctx context.Context) (out admin.BackupStopped, err e
 	}
 	return admin.BackupStopped{Location: backup.Location.String()}, s.core.Offsite.StopBackup(ctx)
 }
+
+func (s *Server) assignBucket(ctx context.Context, in *admin.BucketAssignment) (status.MediaPlan, error) {
+	addAuditParam(ctx, "assign", errs.Clip(in.Assign))
+	if in.Passphrase != "" {
+		addAuditParam(ctx, "with-passphrase", "true")
+	}
+	return s.core.AssignBucket(ctx, in.Assign, in.Passphrase)
+}

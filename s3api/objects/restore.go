@@ -63,6 +63,9 @@ func (s *Store) RestoreObject(ctx context.Context, acct Account, v VersionRef, r
 		if err != nil {
 			return err
 		}
+		if err := s.passOnRestore(ctx, b, v.Key, row, asked); err != nil {
+			return err
+		}
 		res, err := s.updateIn(ctx, acct, b, v, &metapb.UpdateVersionOp{Change: &metapb.UpdateVersionOp_Restore{Restore: asked}})
 		if err != nil {
 			return err

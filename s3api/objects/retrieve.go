@@ -21,26 +21,29 @@ const retrievalBytes = 256 << 20
 type ReadPosition struct {
 	offset int64 // of the part in the version, in bytes
 	chunks int   // of that part
+
+	requested int64 // the providers have been asked for the off-site parts before this offset
 }
 
 // VerifyStored reads the version's data as it is stored, which needs no key, and verifies its checksums. It starts at
-// pos, advances it, and stops after the chunk that reaches bytesMax. done reports that it has reached the end.
+// pos, advances it, and stops after the chunk that reaches bytesMax. done reports that it has reached the end. Off-site data
+// is not downloaded, but must be readable. Until it is, the error is ErrRetrieving.
 func (o *Outgoing) VerifyStored(ctx context.Context, pos *ReadPosition, bytesMax int64) (done bool, err error) {
 	for size := int64(o.Row.Size); pos.offset < size; {
-		segs, inRow, err := rangestate.InRow(o.Row, pos.offset, size-pos.offset)
-		if err == nil && !inRow {
-			err = o.s.viewOf(ctx, o.bucket, o.Key, func(v rangestate.Reader) (err error) {
-				segs, err = v.Segments(o.bucket.ID, o.Key, o.Row, pos.offset, size-pos.offset, segmentBytes)
-				return err
-			})
-		}
+		segs, err := o.segmentsFrom(ctx, pos.offset)
 		if err != nil {
 			return false, err
 		}
-		if len(segs) == 0 {
-			return false, errs.Newf(errs.Corrupt, "restore", string(o.Key), "no part holds the bytes from %d on", pos.offset)
-		}
 		for _, seg := range segs {
+			if isOffsite(seg.Chunks) {
+				if bytesMax <= 0 {
+					return false, nil
+				}
+				if ready, err := o.checkRetrieved(ctx, &seg, pos); !ready {
+					return false, err
+				}
+				pos.chunks, bytesMax = len(seg.Chunks), bytesMax-seg.Length
+			}
 			for ; pos.chunks < len(seg.Chunks); pos.chunks++ {
 				if bytesMax <= 0 {
 					return false, nil
@@ -51,10 +54,26 @@ func (o *Outgoing) VerifyStored(ctx context.Context, pos *ReadPosition, bytesMax
 				}
 				bytesMax -= int64(ref.Length)
 			}
-			*pos = ReadPosition{offset: pos.offset + seg.Length}
+			pos.offset, pos.chunks = pos.offset+seg.Length, 0
 		}
 	}
 	return true, nil
+}
+
+// segmentsFrom returns some of the version's parts from an offset on, and at least one.
+func (o *Outgoing) segmentsFrom(ctx context.Context, offset int64) ([]rangestate.Segment, error) {
+	left := int64(o.Row.Size) - offset
+	segs, inRow, err := rangestate.InRow(o.Row, offset, left)
+	if err == nil && !inRow {
+		err = o.s.viewOf(ctx, o.bucket, o.Key, func(v rangestate.Reader) (err error) {
+			segs, err = v.Segments(o.bucket.ID, o.Key, o.Row, offset, left, segmentBytes)
+			return err
+		})
+	}
+	if err == nil && len(segs) == 0 {
+		err = errs.Newf(errs.Corrupt, "restore", string(o.Key), "no part holds the bytes from %d on", offset)
+	}
+	return segs, err
 }
 
 // Retrieve reads more of a version that is being restored, and confirms the restore at the end of its data. done

@@ -40,6 +40,8 @@ type Config struct {
 	RestoreTimes func(class storage.StorageClass, tier string) time.Duration
 	Day          time.Duration
 	HistoryDay   time.Duration // the length of a day of history; 0: 24 h
+	// RetrieveOffsite passes restores on. It is required if versions have off-site data.
+	RetrieveOffsite OffsiteRetriever
 	// CheckCapacity returns DriveFull while the store accepts no more data of a class. It is called before a body is read,
 	// even one that needs no shards. Nil: there is always room.
 	CheckCapacity func(storage.StorageClass) error

@@ -106,7 +106,7 @@ var (
 	AssignMedia = Endpoint[status.MediaRequest, status.MediaPlan]{
 		pattern: "POST /v1/media", action: "cairn:ChangeProtection", planAction: "cairn:GetStatus",
 		doc:    "`cairn media`, for example with `assign=hdd,STANDARD=ssd`. `lower=true` accepts less protection.",
-		errors: statuses{errs.InvalidArgument: 400, errs.Conflict: 409},
+		errors: statuses{errs.InvalidArgument: 400, errs.NotFound: 404, errs.Conflict: 409},
 		request: func(c *codec, in *status.MediaRequest) {
 			c.text("assign", &in.Assign)
 			c.flag("lower", &in.Lower)
@@ -115,7 +115,19 @@ var (
 			c.require(in.Assign != "" || in.Plan, "assign must be a list of media, such as hdd,STANDARD=ssd")
 		},
 	}
+	// The rounds in a bucket have all keys and the root credentials, so it needs the action of an export.
+	AssignBucket = Endpoint[*BucketAssignment, status.MediaPlan]{
+		pattern: "PUT /v1/media/offsite", action: "cairn:ExportKeys", errors: backupErrors, options: noStore,
+		request: plainJSONBody[BucketAssignment]("the assignment"),
+		doc:     "`cairn media` with a bucket elsewhere. The response has a passphrase if one was generated.",
+	}
 )
+
+// BucketAssignment is the body of PUT /v1/media/offsite.
+type BucketAssignment struct {
+	Assign     string `json:"assign"` // such as GLACIER=cloud/acme-cold
+	Passphrase string `json:"passphrase,omitempty"`
+}
 
 // RemovalRequest concerns the removal of a drive, a node or a zone. Plan takes precedence, and then Lost.
 type RemovalRequest struct {

@@ -49,7 +49,7 @@ func disclosureOf(name string, query url.Values) (d Disclosure, known bool) {
 		d.Actions = ListActions()
 	case "GET /v1/replication/hold":
 		d.Actions = append(ListActions(), "iam:ListUsers", "iam:ListAccessKeys")
-	case "cairn:BackupMetadata", "cairn:Import", "GET /v1/mirror", "POST /v1/mirror", "PUT /v1/backup/offsite":
+	case "cairn:BackupMetadata", "cairn:Import", "GET /v1/mirror", "POST /v1/mirror", "PUT /v1/backup/offsite", "PUT /v1/media/offsite":
 		d.Actions = append(ListActions(), allKeys)
 	case "cairn:CreateJoinToken", "cairn:ExportKeys", "cairn:ChangeSites":
 		d.Actions = []string{allKeys}

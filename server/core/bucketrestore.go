@@ -14,7 +14,7 @@ func (c *Core) makeRestorer(tune *Tuning) {
 	c.Restores = history.NewRestorer(history.RestorerConfig{
 		Meta: c.Meta, Objects: c.Objects, Leads: c.Groups.LeadsSystem, Day: tune.HistoryDay, LifecycleDay: c.LifecycleDay(), Logger: c.env.Logger,
 		LostWrites: c.lostWrites, VersionOf: c.repairMeta().VersionOf, PageRows: uint32(tune.PageRows),
-		CheckChunk: c.Chunks.CheckReadable, CheckKeyService: c.Keys.CheckService, FreeBytes: c.freeBytesByClass,
+		CheckChunk: c.checkChunk, CheckKeyService: c.Keys.CheckService, FreeBytes: c.freeBytesByClass,
 		SitesWithUnsentWrites: c.Failover.SitesWithUnsentWrites, CompareRestored: c.Replication.CompareRestored,
 		SharedKeys: func(ctx context.Context, bucket string) (func(string) bool, error) {
 			return links.SharedKeys(ctx, c.Meta, bucket, c.Meta.Time())

@@ -385,6 +385,7 @@ func openKnownDrives(ctx context.Context, cfg config.Config, env Env) (*Core, er
 	if c.IsDrill() { // it never hears from the other sites, and its only writes are those of RestoreObject
 		oc.MayWrite = nil
 	}
+	oc.RetrieveOffsite = c.retrieveOffsite
 	oc.OldStore = func() objects.OldStore { return c.Imports }
 	c.quotas.Enforcer = c.newQuotaEnforcer()
 	oc.Quotas = c.quotas.Enforcer

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"cairn/server/recovery/offsite/tier"
 	"cairn/server/status"
 	"cairn/server/status/overview"
 	"cairn/storage/base/errs"
@@ -12,7 +13,14 @@ import (
 // AssignMedia shows the media of the storage classes, plans a change, or records it. The controller then moves the
 // data. Errors: as for Protect.
 func (c *Core) AssignMedia(ctx context.Context, q status.MediaRequest) (status.MediaPlan, error) {
-	assignment, err := overview.ParseAssignment(q.Assign)
+	places, err := tier.ParseAssignment(q.Assign)
+	if err == nil && len(places.Out) > 0 && !q.Plan {
+		err = errs.New(errs.InvalidArgument, "media", "", "a bucket needs the permission to export keys: assign it with PUT /v1/media/offsite")
+	}
+	if err != nil {
+		return status.MediaPlan{}, err
+	}
+	assignment, err := overview.ParseAssignment(places.Media)
 	if err != nil {
 		return status.MediaPlan{}, err
 	}
@@ -21,12 +29,22 @@ func (c *Core) AssignMedia(ctx context.Context, q status.MediaRequest) (status.M
 		return status.MediaPlan{}, errs.New(errs.Unavailable, "media", "", "nothing can be planned now: "+s.Unsure)
 	}
 	t := c.Controller.Latest(ctx)
-	plan, next := overview.PlanMedia(c.Controller.WithHardware(t), &s, c.Controller.Load(ctx, t), assignment)
+	hardware, load := c.Controller.WithHardware(t), c.Controller.Load(ctx, t)
+	plan, next := overview.PlanMedia(hardware, &s, load, assignment)
+	returning, err := c.planPlaces(ctx, &places, &s.Usage, &plan)
+	if err != nil {
+		return plan, err
+	}
+	if returning != nil && plan.Refused == "" {
+		plan.FillPercent, plan.Refused = overview.PlanReturn(hardware, &s, load, next, returning)
+	}
 	switch {
-	case q.Plan || next.Equal(t.Protection):
+	case q.Plan:
 		return plan, nil
 	case plan.Refused != "":
 		return plan, errs.New(errs.Conflict, "media", "", plan.Refused)
+	case next.Equal(t.Protection):
+		return c.assignPlaces(ctx, &places, plan)
 	case len(plan.Lowered) > 0 && !q.Lower:
 		return plan, errs.Newf(errs.Conflict, "media", "", "objects in %s will survive fewer failures, so this must be confirmed: add --yes, or lower=true in the admin API", strings.Join(plan.Lowered, ", "))
 	}
@@ -35,5 +53,5 @@ func (c *Core) AssignMedia(ctx context.Context, q status.MediaRequest) (status.M
 	}
 	plan.Changed = true
 	c.env.Logger.Info("media of storage classes changed", "media", next.Media, "rewrite_bytes", plan.RewriteBytes)
-	return plan, nil
+	return c.assignPlaces(ctx, &places, plan)
 }

@@ -8,6 +8,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/server/recovery/offsite"
 	"cairn/server/recovery/offsite/repository"
+	"cairn/storage"
 	"cairn/storage/base/errs"
 )
 
@@ -29,6 +30,19 @@ func (c *Core) readOffsite(ctx context.Context, dst io.Writer, refs []*metapb.Ch
 		return errs.New(errs.Unavailable, "read", "", "the node is starting")
 	}
 	return c.Offsite.Read(ctx, dst, refs, off, n)
+}
+
+// retrieveOffsite is objects.Config.RetrieveOffsite.
+func (c *Core) retrieveOffsite(ctx context.Context, refs []*metapb.ChunkRef, days int, tier string) (ready bool, err error) {
+	return c.Offsite.Retrieve(ctx, refs, days, tier)
+}
+
+// checkChunk returns an error if a chunk is lost or unavailable. One that its provider has archived is neither.
+func (c *Core) checkChunk(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef) error {
+	if ref.IsOffsite() {
+		return c.Offsite.CheckPresent(ctx, ref)
+	}
+	return c.Chunks.CheckReadable(ctx, owner, ref)
 }
 
 // hasBusyClients reports whether clients have lately sent or received enough to notice an upload.

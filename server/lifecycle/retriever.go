@@ -163,7 +163,7 @@ func (r *Retriever) recordResult(ctx context.Context, v *retrieval, round *retri
 		r.unfinished[v.id] = v
 		round.more = round.more || v.err == nil
 	}
-	if v.err == nil {
+	if v.err == nil || errors.Is(v.err, objects.ErrRetrieving) {
 		return
 	}
 	if round.failure.Count == 0 {

@@ -56,4 +56,30 @@ type MediaPlan struct {
 	Lowered      []string      `json:"lowered,omitempty"` // classes whose shards survive less afterwards
 	Refused      string        `json:"refused,omitempty"` // why the change is not possible now
 	Changed      bool          `json:"changed"`
+
+	Offsite        []ClassOffsite `json:"offsite,omitempty"`         // before the change
+	ReturningBytes int64          `json:"returning_bytes,omitempty"` // of other classes, on their way to the drives
+	MoveProblem    string         `json:"move_problem,omitempty"`    // why moves to or from a bucket wait
+
+	Moves       []ClassMove `json:"moves,omitempty"`
+	FillPercent int         `json:"fill_percent,omitempty"` // of the usable space, when the moves have brought all data home
+	Passphrase  string      `json:"passphrase,omitempty"`   // of a new bucket, if it was generated
+}
+
+// ClassOffsite is a storage class that belongs in a bucket elsewhere. Its bytes are uncompressed.
+type ClassOffsite struct {
+	Class        string `json:"class"`
+	Location     string `json:"location"`
+	OffsiteBytes int64  `json:"offsite_bytes"`
+	LocalBytes   int64  `json:"local_bytes"` // that have not moved yet
+}
+
+// ClassMove is the estimate for the move of a class to or from a bucket elsewhere.
+type ClassMove struct {
+	Class  string `json:"class"`
+	From   string `json:"from,omitempty"` // absent: the drives
+	To     string `json:"to,omitempty"`   // likewise
+	Bytes  int64  `json:"bytes"`
+	Reads  int64  `json:"reads"`  // requests to the providers, at most
+	Writes int64  `json:"writes"` // likewise
 }

@@ -135,13 +135,14 @@ func bodies() map[string]body {
 		"POST /v1/limits":      {nil, status.Limits{}},
 		"GET /v1/usage/report": {nil, status.UsageReport{}},
 
-		"GET /v1/protection":  {nil, status.ProtectPlan{}},
-		"POST /v1/protection": {nil, status.ProtectPlan{}},
-		"GET /v1/media":       {nil, status.MediaPlan{}},
-		"POST /v1/media":      {nil, status.MediaPlan{}},
-		"GET /v1/workers":     {nil, []status.Worker{}},
-		"GET /v1/trace":       {nil, status.TraceEvent{}},
-		"POST /v1/doctor":     {nil, doctorLine{}},
+		"GET /v1/protection":    {nil, status.ProtectPlan{}},
+		"POST /v1/protection":   {nil, status.ProtectPlan{}},
+		"GET /v1/media":         {nil, status.MediaPlan{}},
+		"PUT /v1/media/offsite": {admin.BucketAssignment{}, status.MediaPlan{}},
+		"POST /v1/media":        {nil, status.MediaPlan{}},
+		"GET /v1/workers":       {nil, []status.Worker{}},
+		"GET /v1/trace":         {nil, status.TraceEvent{}},
+		"POST /v1/doctor":       {nil, doctorLine{}},
 	}
 }
 

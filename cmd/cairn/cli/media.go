@@ -2,33 +2,40 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"cairn/cmd/cairn/cli/show"
 	"cairn/server/admin"
+	"cairn/server/recovery/offsite/tier"
 	"cairn/server/status"
 	"cairn/server/status/overview"
 	"cairn/storage/base/terminal"
 )
 
 type mediaCmd struct {
-	yesFlag `embed:""`
-	Flags   adminFlags `embed:""`
-	Assign  []string   `arg:"" optional:"" name:"medium" help:"CLASS=MEDIUM, or only MEDIUM for all other classes. The media are ssd, hdd and any. Without arguments, show the media and their space."`
-	Plan    bool       `name:"plan" help:"Only show what would happen: schemes, usable space, and data to rewrite."`
-	JSON    bool       `name:"json" help:"Print JSON, for programs."`
+	yesFlag    `embed:""`
+	Flags      adminFlags `embed:""`
+	Assign     []string   `arg:"" optional:"" name:"medium" help:"CLASS=MEDIUM, or only MEDIUM for all other classes. The media are ssd, hdd, any and SITE/BUCKET. Without arguments, show the media and their space."`
+	Plan       bool       `name:"plan" help:"Only show what would happen: schemes, usable space, and data to rewrite."`
+	JSON       bool       `name:"json" help:"Print JSON, for programs."`
+	Passphrase string     `name:"passphrase" placeholder:"@FILE|-|env:VAR" help:"Where to read a passphrase for a bucket. By default, cairn generates one."`
 
-	lowered []string // the classes that the plan has shown to survive less
+	toBucket bool
+	lowered  []string // the classes that the plan has shown to survive less
 }
 
 // Help is shown under the usage line.
 func (mediaCmd) Help() string {
 	return `Assigns storage classes to SSDs or hard disks. cairn moves the existing data in the background. Lifecycle rules and INTELLIGENT_TIERING then move objects between the media.
 
+With SITE/BUCKET or SITE/BUCKET/PREFIX, the data of a class moves to that bucket, encrypted. The first assignment shows a passphrase. The bucket and the passphrase give access to these objects, and to all keys and credentials of the store. CLASS=any brings the data home.
+
     cairn media
     cairn media hdd STANDARD=ssd --plan
-    cairn media STANDARD=any`
+    cairn media STANDARD=any
+    cairn media GLACIER=cloud/acme-cold`
 }
 
 // showPlan runs first. It prints JSON only if there will be no second response.
@@ -66,6 +73,9 @@ func (m *mediaCmd) Run(ctx context.Context, d Deps) error {
 	if m.showsOnly() {
 		return nil
 	}
+	if m.toBucket {
+		return m.assignBucket(ctx, d)
+	}
 	plan, err := m.request(ctx, d, false)
 	switch {
 	case err != nil:
@@ -79,9 +89,45 @@ func (m *mediaCmd) Run(ctx context.Context, d Deps) error {
 	return err
 }
 
+// assignBucket is Run for a bucket elsewhere.
+func (m *mediaCmd) assignBucket(ctx context.Context, d Deps) (err error) {
+	q := &admin.BucketAssignment{Assign: strings.Join(m.Assign, ",")}
+	if m.Passphrase != "" {
+		if q.Passphrase, err = givenPassphrase(m.Passphrase); err != nil {
+			return err
+		}
+	}
+	client, err := m.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	plan, err := admin.AssignBucket.Call(ctx, client, q)
+	if err != nil {
+		return explainBackup(client, err)
+	}
+	if m.JSON {
+		return terminal.NewEncoder(d.Stdout).Encode(plan)
+	}
+	show.BucketAssigned(d.Stdout, &plan, q.Passphrase != "")
+	return nil
+}
+
+// check validates the arguments, and notes whether they name a bucket.
+func (m *mediaCmd) check(assign string) error {
+	places, err := tier.ParseAssignment(assign)
+	if err != nil {
+		return err
+	}
+	if m.toBucket = len(places.Out) > 0; m.Passphrase != "" && !m.toBucket {
+		return errors.New("--passphrase applies only to a bucket: specify CLASS=SITE/BUCKET")
+	}
+	_, err = overview.ParseAssignment(places.Media)
+	return err
+}
+
 func (m *mediaCmd) request(ctx context.Context, d Deps, onlyPlan bool) (plan status.MediaPlan, err error) {
 	q := status.MediaRequest{Assign: strings.Join(m.Assign, ","), Plan: onlyPlan, Lower: len(m.lowered) > 0}
-	if _, err := overview.ParseAssignment(q.Assign); err != nil {
+	if err := m.check(q.Assign); err != nil {
 		return plan, usage(err)
 	}
 	client, err := m.Flags.client(d)

@@ -149,3 +149,12 @@ func (s *Service) Retrieve(ctx context.Context, refs []*metapb.ChunkRef, days in
 	}
 	return r.Retrieve(ctx, refs, days, tier)
 }
+
+// CheckPresent is Repository.CheckPresent for the repository of a chunk.
+func (s *Service) CheckPresent(ctx context.Context, ref *metapb.ChunkRef) error {
+	r, err := s.Open(ctx, repository.ID(ref.Repository))
+	if err != nil {
+		return err
+	}
+	return r.CheckPresent(ctx, []*metapb.ChunkRef{ref})
+}

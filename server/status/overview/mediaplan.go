@@ -3,6 +3,7 @@ package overview
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -89,6 +90,38 @@ func PlanMedia(t *topology.Topology, s *status.Status, load placement.Load, a As
 		out.Refused = why + ": add drives of that medium, or first move objects to another class"
 	}
 	return out, next
+}
+
+// PlanReturn returns the percentage of the usable space that the data takes once these bytes of each class have come home from
+// buckets elsewhere, and why that is not possible, or "".
+func PlanReturn(
+	t *topology.Topology, s *status.Status, load placement.Load, next topology.Protection, returning map[storage.StorageClass]int64,
+) (fillPercent int, refused string) {
+	h, err := hardwareOf(t, s, load.Spaces)
+	if err != nil {
+		return 0, err.Error()
+	}
+	data, total := map[storage.StorageClass]placement.Stored{}, int64(0)
+	for _, class := range levelKeys() {
+		all, small := h.stored(class, load)
+		data[class] = placement.Stored{Bytes: all, Small: small}
+	}
+	for class, bytes := range returning {
+		sum := data[placement.SameTarget(class)]
+		sum.Bytes, total = sum.Bytes+bytes, total+bytes
+		for _, u := range s.Usage.Classes { // only the average size of the objects is known
+			if u.Class == string(class) && u.Bytes < (u.Objects+u.Versions)*placement.CopiedBelow(class) {
+				sum.Small += bytes
+			}
+		}
+		data[placement.SameTarget(class)] = sum
+	}
+	fill := placement.FillOf(next, h.homes, h.available, data).Max()
+	if fillPercent = int(math.Ceil(100 * min(fill, math.MaxInt16))); fill > fillMax && total > 0 {
+		refused = fmt.Sprintf("with the %s that would come home, the data would take %d%% of the usable space, and the limit is %.0f%%: "+
+			"add drives, or delete objects", status.Bytes(total), fillPercent, 100*fillMax)
+	}
+	return fillPercent, refused
 }
 
 // loweredBy returns the classes that survive fewer failures with other levels or media.

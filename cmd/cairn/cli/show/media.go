@@ -1,6 +1,7 @@
 package show
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -62,11 +63,64 @@ func MediaPlan(w io.Writer, p *status.MediaPlan) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	defer t.Flush()
 	printLines(t, "now", mediaLines(&p.Before, true))
+	printLines(t, "off-site", offsiteMediaLines(p))
+	printLines(t, "to move", moveLines(p))
 	printLines(t, "after", mediaLines(&status.Media{Classes: p.After}, true))
 	if p.RewriteBytes > 0 {
 		terminal.Fprintf(t, "to rewrite\tabout %s, in the background; the room above includes the stored objects\n", status.Bytes(p.RewriteBytes))
 	}
 	if len(p.Lowered) > 0 {
 		terminal.Fprintf(t, "survive less\t%s\n", strings.Join(p.Lowered, ", "))
+	}
+}
+
+func offsiteMediaLines(p *status.MediaPlan) (lines []string) {
+	for _, c := range p.Offsite {
+		line := fmt.Sprintf("%s in %s: %s", c.Class, c.Location, status.Bytes(c.OffsiteBytes))
+		if c.LocalBytes > 0 {
+			line += fmt.Sprintf(", and %s still on the drives", status.Bytes(c.LocalBytes))
+		}
+		lines = append(lines, line)
+	}
+	if p.ReturningBytes > 0 {
+		lines = append(lines, status.Bytes(p.ReturningBytes)+" on the way to the drives")
+	}
+	if p.MoveProblem != "" {
+		lines = append(lines, "Some moves have failed, and cairn tries again: "+p.MoveProblem)
+	}
+	return lines
+}
+
+func moveLines(p *status.MediaPlan) (lines []string) {
+	downloads := false
+	for _, m := range p.Moves {
+		lines = append(lines, fmt.Sprintf("%s from %s to %s: %s, with up to about %d GET and %d PUT requests",
+			m.Class, cmp.Or(m.From, "the drives"), cmp.Or(m.To, "the drives"), status.Bytes(m.Bytes), m.Reads, m.Writes))
+		downloads = downloads || m.From != "" && m.Bytes > 0
+	}
+	if p.FillPercent > 0 {
+		lines = append(lines, fmt.Sprintf("The data then takes %d%% of the usable space.", p.FillPercent))
+	}
+	if downloads {
+		lines = append(lines, "The provider may also bill the download, and the retrieval of data that it has archived.")
+	}
+	return lines
+}
+
+// BucketAssigned writes the result of an assignment to a bucket. given reports whether the operator has chosen a passphrase.
+func BucketAssigned(w io.Writer, p *status.MediaPlan, given bool) {
+	switch {
+	case p.Passphrase != "":
+		terminal.Fprintf(w, "\n  passphrase  %s\n\nIt is not shown again. Keep it outside this store: if the store is lost, "+
+			"the bucket is useless without it.\n", p.Passphrase)
+	case given:
+		terminal.Fprintln(w, "\nThe passphrase opens the bucket from now on.")
+	default:
+		terminal.Fprintln(w, "\nThe bucket keeps its passphrase. If you have lost that, add another one with --passphrase.")
+	}
+	if p.Changed {
+		terminal.Fprintln(w, "\nthe bucket is assigned; 'cairn media' shows the progress")
+	} else {
+		terminal.Fprintln(w, "\nthis bucket was assigned already")
 	}
 }

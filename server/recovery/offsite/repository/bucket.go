@@ -175,6 +175,14 @@ func (b *Bucket) remove(ctx context.Context, name string) error {
 
 // open returns n bytes of a file from off on, or fewer if it ends earlier.
 func (b *Bucket) open(ctx context.Context, name string, off, n int64) (io.ReadCloser, error) {
+	resp, err := b.openRange(ctx, name, off, n)
+	if err != nil {
+		return nil, err
+	}
+	return resp.Body, nil
+}
+
+func (b *Bucket) openRange(ctx context.Context, name string, off, n int64) (*http.Response, error) {
 	link, err := b.Link(ctx)
 	if err != nil {
 		return nil, b.fault(ctx, name, err)
@@ -187,7 +195,7 @@ func (b *Bucket) open(ctx context.Context, name string, off, n int64) (io.ReadCl
 		return nil, b.fault(ctx, name, err)
 	}
 	b.Meter.received.Add(max(0, resp.ContentLength))
-	return resp.Body, nil
+	return resp, nil
 }
 
 // openOrRetrieve is open, and starts the retrieval of a file that is archived.

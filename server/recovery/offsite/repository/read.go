@@ -153,25 +153,6 @@ func readUpTo(r io.Reader, buf []byte) (n int, err error) {
 	return n, err
 }
 
-// Retrieve has the provider keep the packs of chunks readable for some days, and reports whether all of them are
-// readable now. tier is that of RestoreObject.
-func (r *Repository) Retrieve(ctx context.Context, refs []*metapb.ChunkRef, days int, tier string) (ready bool, err error) {
-	ready = true
-	for _, pack := range PacksOf(refs) {
-		now, err := r.retrieve(ctx, packName(pack), days, tier)
-		if err != nil { // providers reject the request in many ways if the file is not archived
-			body, readErr := r.open(ctx, packName(pack), 0, 1)
-			if readErr != nil {
-				return false, errors.Join(err, readErr)
-			}
-			_ = body.Close() // it was only read
-			now = true
-		}
-		ready = ready && now
-	}
-	return ready, nil
-}
-
 // PacksOf returns the packs that chunks are in, without consecutive repetitions.
 func PacksOf(refs []*metapb.ChunkRef) (packs []FileID) {
 	for _, ref := range refs {

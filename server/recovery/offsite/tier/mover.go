@@ -70,10 +70,11 @@ type Config struct {
 type Mover struct {
 	cfg Config
 
-	places Places
-	led    []topology.GroupID
-	reach  topology.BoundsTracker
-	pass   *pass // nil: between passes
+	places  Places
+	led     []topology.GroupID
+	reach   topology.BoundsTracker
+	holders []repository.ID // that could have data when the last pass began
+	pass    *pass           // nil: between passes
 
 	thorough  bool      // the next pass is
 	urgent    bool      // the next pass waits neither for checkAt nor for resting drives

@@ -89,13 +89,10 @@ func newPass(m *Mover, noticed map[storage.BucketID]bool, mayWake bool) *pass {
 
 // plan selects the sections and their scans.
 func (p *pass) plan(ctx context.Context, all []*offsite.Attachment) (err error) {
-	states, holders := map[repository.ID]*offsite.State{}, 0
+	states := map[repository.ID]*offsite.State{}
 	for _, a := range all {
 		if states[a.ID], err = p.cfg.Offsite.State(ctx, a.ID); err != nil {
 			return err
-		}
-		if mayHoldData(a, states[a.ID]) {
-			holders++
 		}
 	}
 	for i := 0; i < len(p.led) && p.thorough; i++ {
@@ -103,6 +100,7 @@ func (p *pass) plan(ctx context.Context, all []*offsite.Attachment) (err error) 
 			return err
 		}
 	}
+	holders := p.countHolders(all, states)
 	if holders == 0 {
 		return nil
 	}
@@ -132,6 +130,18 @@ func (p *pass) plan(ctx context.Context, all []*offsite.Attachment) (err error) 
 		}
 	}
 	return nil
+}
+
+// countHolders returns how many repositories can have data. A new one makes the pass thorough.
+func (p *pass) countHolders(all []*offsite.Attachment, states map[repository.ID]*offsite.State) int {
+	before := p.holders
+	p.holders = nil
+	for _, a := range all {
+		if mayHoldData(a, states[a.ID]) || p.rounds.owed[a.ID] {
+			p.holders, p.thorough = append(p.holders, a.ID), p.thorough || !slices.Contains(before, a.ID)
+		}
+	}
+	return len(p.holders)
 }
 
 // canBeMisplaced judges a section by its counters. holders is the number of repositories that can have data.
@@ -226,6 +236,10 @@ func (p *pass) readVersion(ctx context.Context, c *candidate) (more bool, err er
 	}
 	class, to := placement.ClassOfRow(row.GetAttributes(), row.GetTiering()), p.places[classOf(row.GetAttributes())]
 	if !p.sections[section{c.bucket, classOf(row.GetAttributes())}] { // a transition has come between
+		return false, nil
+	}
+	if r := row.Restore; to != onDrives && (r.GetUnconfirmed() || r.GetExpiresMs() > p.cfg.Meta.NowMS()) {
+		p.incomplete = true // the provider could archive the data while the restore promises it
 		return false, nil
 	}
 	upload := row.GetData().GetUploadSeq()
