@@ -54,7 +54,7 @@ func (a *all) handlers() []admin.Handler {
 		respond(admin.RemoveNodes), respond(admin.RemoveDrive), respond(admin.SetNodeZone), respond(admin.SetDriveZone),
 		respond(admin.GetPublicURL),
 		respond(admin.StartBackup), respond(admin.StopBackup), respond(admin.ListRounds), succeed(admin.ForgetWriter),
-		respond(admin.Finalize), respond(admin.Protect), respond(admin.AssignMedia), respond(admin.ReplaceDrive),
+		respond(admin.Finalize), respond(admin.Protect), respond(admin.AssignMedia), respond(admin.AssignBucket), respond(admin.ReplaceDrive),
 		respond(admin.Recover), respond(admin.RevokeKey), respond(admin.ExplainAccess), respond(admin.AddUser), respond(admin.GetUser),
 		respond(admin.GetLDAP), respond(admin.SetLDAP), respond(admin.TestLDAP), respond(admin.SyncLDAP), succeed(admin.RemoveLDAP),
 		respond(admin.ResetUserPassword), respond(admin.CreateUserKey), respond(admin.ListSites), respond(admin.PutSite),

@@ -17,6 +17,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api"
 	"cairn/s3api/objects"
+	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/replication/site"
 	"cairn/server/status"
@@ -53,20 +54,25 @@ type place struct {
 }
 
 // newWorld starts two sites with a versioned bucket each, and registers each with the other. It must run in a bubble.
-func newWorld(t *testing.T, seed uint64, nodes int) *world {
+func newWorld(t *testing.T, seed uint64, nodes int, configure ...func(site string, c *config.Config)) *world {
 	w := &world{T: t, link: netsim.New(seed)}
 	network := memnet.New(w.link)
-	w.east, w.west = newPlace(t, "east", network, seed, nodes), newPlace(t, "west", network, seed+1, nodes)
+	w.east, w.west = newPlace(t, "east", network, seed, nodes, configure...), newPlace(t, "west", network, seed+1, nodes, configure...)
 	t.Cleanup(w.link.Close)
 	w.east.register(w.west, 0)
 	w.west.register(w.east, 0)
 	return w
 }
 
-func newPlace(t *testing.T, name string, network *memnet.Network, seed uint64, nodes int) *place {
+func newPlace(t *testing.T, name string, network *memnet.Network, seed uint64, nodes int, configure ...func(string, *config.Config)) *place {
 	p := &place{T: t, name: name, handlers: map[*core.Core]http.Handler{}, secret: "secret of " + name}
 	p.cluster, _ = cores.NewSite(t, name, network, p, cores.Options{
 		Zones: nodes, NodesPerZone: 1, Seed: seed, Workers: true,
+		Config: func(c *config.Config) {
+			for _, change := range configure {
+				change(name, c)
+			}
+		},
 		Ahead: func(string) time.Duration { return time.Duration(p.ahead.Load()) },
 	})
 	p.must(cores.Start(t.Context(), p.cluster))
