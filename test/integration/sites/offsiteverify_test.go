@@ -38,6 +38,7 @@ func newVault(t *testing.T) *vault {
 
 func (v *vault) round() {
 	v.Helper()
+	time.Sleep(2 * time.Second) // simulated; lastFile orders files by their dates
 	request, err := v.east.core().Offsite.RequestRound(v.Context(), v.id)
 	v.east.must(err)
 	wait.NoError(v, time.Hour, func() error {
