@@ -12,7 +12,8 @@ type ClassUsage struct {
 	UploadBytes int64  `json:"upload_bytes"`
 	DriveBytes  int64  `json:"drive_bytes"` // of the shards of both and of history
 
-	// OffsiteBytes is the size of the data that is only in a bucket elsewhere, before compression. DriveBytes and SavedBytes omit it.
+	// OffsiteBytes is the size of the data that is only in a bucket elsewhere, uncompressed and with the overhead of its
+	// encryption. DriveBytes and SavedBytes omit it.
 	OffsiteBytes int64 `json:"offsite_bytes,omitempty"`
 
 	// SavedBytes is how much more the same data would take in the present layout of STANDARD. It can be negative.

@@ -159,7 +159,7 @@ func TestTieredObjectsInSimulationUsageAndVerify(t *testing.T) {
 		wait.NoError(t, time.Hour, func() error {
 			total, err := c.Reports.Usage(ctx, "", func(*status.BucketUsage) error { return nil })
 			v.east.must(err)
-			if cold := total.Classes[1]; cold.OffsiteBytes != size || cold.DriveBytes != 0 || cold.SavedBytes != 0 || cold.EstimatedBytes != 0 {
+			if cold := total.Classes[1]; cold.OffsiteBytes < size || cold.DriveBytes != 0 || cold.SavedBytes != 0 || cold.EstimatedBytes != 0 {
 				return fmt.Errorf("the usage is %+v, want only off-site bytes", cold)
 			}
 			if r := total.Repositories[0]; r.StoredBytes == 0 || r.Writes == 0 || r.Reads == 0 {
