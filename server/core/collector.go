@@ -15,7 +15,7 @@ func (c *Core) makeCollector() {
 	c.collector.Sources = collect.Sources{
 		Self: c.nodeID(), InCluster: c.node != nil, Version: c.env.Version, MetaVoters: c.cfg.MetaVoters, Now: c.env.Now,
 		Controller: c.Controller, Meta: c.Meta, Chunks: c.Chunks, Events: c.Events, Reports: c.Reports, Imports: c.Imports,
-		Replication: c.Replication, Failover: c.Failover, Moves: c.moves, Offsite: c.Offsite,
+		Replication: c.Replication, Failover: c.Failover, Moves: c.moves, Offsite: c.Offsite, Mover: c.Mover,
 		Unsure: c.unsure, Looks: c.looks, Drives: c.driveStatus, Keys: c.keysStatus, Redundancy: c.redundancy,
 		HoldsNothing: c.holdsNothing, Forsaken: c.forsaken, InHistory: c.inHistory, AddLocal: c.addLocalStatus,
 		AddRemovals: c.addRemovals,

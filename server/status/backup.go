@@ -34,12 +34,19 @@ type OffsiteBucket struct {
 
 	RoundFailure *OffsiteFailure `json:"round_failure,omitempty"`
 	ReadFailure  *OffsiteFailure `json:"read_failure,omitempty"`
+	MoveFailure  *OffsiteFailure `json:"move_failure,omitempty"`
 	PruneFailure *OffsiteFailure `json:"prune_failure,omitempty"`
 	Others       []OtherWriter   `json:"other_writers,omitempty"`
 }
 
 // HasLostData reports whether the bucket lacks data that is not on the drives. LostPacks of a backup also counts those of tiers.
 func (b *OffsiteBucket) HasLostData() bool { return b.LostPacks > 0 && b.OnlyBytes > 0 }
+
+// OffsiteMoves is the data that is not yet in the place of its class, before compression.
+type OffsiteMoves struct {
+	OutBytes  int64 `json:"out_bytes"`  // on the drives, in classes that belong in a bucket elsewhere
+	HomeBytes int64 `json:"home_bytes"` // only in such a bucket, in classes that belong on the drives
+}
 
 // BackupSchedule says when the rounds of a backup are written, and how long they stay.
 type BackupSchedule struct {

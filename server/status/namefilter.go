@@ -66,9 +66,11 @@ func (hides NameFilter) Status(s Status) Status {
 		s.Lifecycle = &hides.Lifecycle([]Lifecycle{*s.Lifecycle})[0]
 	}
 	s.Offsite = edited(s.Offsite, func(b *OffsiteBucket) {
-		if b.RoundFailure != nil {
-			b.RoundFailure = new(*b.RoundFailure)
-			hides.apply("", &b.RoundFailure.Why)
+		for _, failure := range []**OffsiteFailure{&b.RoundFailure, &b.MoveFailure} {
+			if *failure != nil {
+				*failure = new(**failure)
+				hides.apply("", &(*failure).Why)
+			}
 		}
 	})
 	if s.Import != nil {

@@ -69,6 +69,8 @@ type Status struct {
 
 	Backup  *Backup         `json:"backup,omitempty"`  // absent if unknown
 	Offsite []OffsiteBucket `json:"offsite,omitempty"` // the buckets of the backup and of tiers
+	// OffsiteMoves is absent if no data has to move to or from these buckets.
+	OffsiteMoves *OffsiteMoves `json:"offsite_moves,omitempty"`
 
 	Conditions []Condition `json:"conditions,omitempty"`      // all current problems, the most severe first; the warnings contain those that the summary does not show
 	Troubles   []Trouble   `json:"troubles,omitempty"`        // that nodes report about themselves

@@ -52,6 +52,8 @@ func excerptSources() []source {
 		{page: "docs/guides/undo.md", test: "TestDocsHistoryCommandsWork"},
 		{page: "docs/guides/ldap.md", with: "ldaps://", test: "TestDocsLDAPCommandsWorkWithSlapd"},
 		{page: "docs/guides/migration.md", test: "TestDocsMigrationCommandsWork"},
+		{page: "docs/start/backup.md", with: "backing up to", test: "TestOffsiteBackupWorksAsTheManualSays"},
+		{page: "docs/start/backup.md", with: "The last backup in", test: "TestOffsiteBackupWorksAsTheManualSays"},
 		{page: "docs/start/backup.md", with: "backed up store", test: "TestDocsBackupCommandsWork"},
 		{page: "docs/guides/tls-and-proxies.md", with: " works: ", test: sentences},
 		{page: "docs/failures/recovery.md", test: advice + "majority-of-the-nodes-lost"},

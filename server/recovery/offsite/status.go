@@ -56,6 +56,7 @@ func (s *Service) describe(a *Attachment, st *State) status.OffsiteBucket {
 		Location: a.Location.String(), PassphraseSet: a.PassphraseSet, Requested: st.Requested, Served: st.Served,
 		StoredBytes: st.StoredBytes, Others: describeOthers(st.Others), RoundFailure: (*status.OffsiteFailure)(st.RoundFailure),
 		ReadFailure: (*status.OffsiteFailure)(st.ReadFailure), PruneFailure: (*status.OffsiteFailure)(st.PruneFailure),
+		MoveFailure: (*status.OffsiteFailure)(st.MoveFailure),
 	}
 	for _, class := range a.Classes {
 		b.Classes = append(b.Classes, string(class))

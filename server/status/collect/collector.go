@@ -14,6 +14,7 @@ import (
 	"cairn/server/lifecycle/reports"
 	"cairn/server/migration/importer"
 	"cairn/server/recovery/offsite"
+	"cairn/server/recovery/offsite/tier"
 	"cairn/server/replication/failover"
 	"cairn/server/replication/replicate"
 	"cairn/server/status"
@@ -42,6 +43,7 @@ type Sources struct {
 	Reports     *reports.Reporter
 	Imports     *importer.Service
 	Offsite     *offsite.Service
+	Mover       *tier.Mover
 	Replication *replicate.Service
 	Failover    *failover.Service
 	Moves       *overview.MoveTracker

@@ -13,7 +13,15 @@ func (c *Collector) addOffsite(ctx context.Context, s *status.Status) {
 	if buckets, err := c.Offsite.Status(ctx); err == nil {
 		c.offsite.Store(&buckets)
 	}
-	if buckets := c.offsite.Load(); buckets != nil {
-		overview.AddOffsite(*buckets, c.Now(), s)
+	buckets := c.offsite.Load()
+	if buckets == nil {
+		return
+	}
+	overview.AddOffsite(*buckets, c.Now(), s)
+	if len(*buckets) == 0 {
+		return
+	}
+	if moves, err := c.Mover.Status(ctx); err == nil && moves.OutBytes+moves.HomeBytes > 0 {
+		s.OffsiteMoves = &status.OffsiteMoves{OutBytes: moves.OutBytes, HomeBytes: moves.HomeBytes}
 	}
 }

@@ -90,6 +90,8 @@ func offsiteFailing(v *View, b *status.OffsiteBucket) *found {
 		return failed("The backup to %s fails", b.RoundFailure)
 	case b.RoundFailure != nil:
 		return failed("The metadata of the data in %s cannot be saved there", b.RoundFailure)
+	case b.MoveFailure != nil:
+		return failed("Data cannot move to or from %s", b.MoveFailure)
 	case b.PruneFailure != nil:
 		return failed("Expired rounds in %s cannot be deleted", b.PruneFailure)
 	}

@@ -309,7 +309,9 @@ func advisedStates() []advised {
 			time.Sleep(10 * time.Second) // the command is offered once the drive is recorded as down
 		}}
 	}
-	return slices.Concat(keyServiceStates(), directoryStates(), spaceStates(), lossStates(), siteStates(), importStates(), serviceStates(), repairStates(), rollbackStates(), []advised{
+	otherStores := slices.Concat(siteStates(), importStates(), offsiteStates())
+	others := slices.Concat(keyServiceStates(), directoryStates(), spaceStates(), lossStates(), otherStores)
+	return slices.Concat(others, serviceStates(), repairStates(), rollbackStates(), []advised{
 		{name: "paused", id: "paused", cause: func(s *advisedStore) { s.do("cairn cluster pause") }},
 		failing("strange files", func(s *advisedStore) {
 			s.exchange(drive1(s), nil, "")

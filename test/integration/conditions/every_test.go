@@ -55,6 +55,11 @@ func unadvised() map[string]string {
 
 		"data-directory-unusable": "it needs a shipped setup: TestStartSurvivesEitherOfTwoDisks follows its advice",
 
+		"backup-late":       "it ends with its cause: TestBackupStartChangesOnlyWhatItNames",
+		"backup-incomplete": "it ends with the next round: TestOffsiteFaultGivesOneWarning in server/status/conditions",
+		"offsite-lost":      "it needs a tier: TestOffsiteFaultGivesOneWarning in server/status/conditions",
+		"offsite-shared":    "it needs three stores: TestForgottenWriterIsNoLongerReported follows its advice",
+
 		"lifecycle-late": "it needs days: TestLateRuleIsReportedUntilItsCauseEnds in test/integration/background",
 	}
 }
@@ -229,6 +234,13 @@ func untold() map[string]string {
 		"see 'cairn confirm --plan'":    "the command changes nothing",
 
 		"or restore an export with": "TestImportOfKeysNeedsNoServer in cmd/cairn/cli follows it",
+
+		"run 'cairn backup stop' first":       "TestOffsiteBackupWorksAsTheManualSays follows it",
+		"If it is gone, run 'cairn backup":    "TestForgottenWriterIsNoLongerReported follows it",
+		"bring it home with 'cairn media'":    "without arguments, the command changes nothing",
+		"add --bucket, or finish the upgrade": upgrade,
+		"'cairn backup list'":                 "the command changes nothing",
+		"cannot use a bucket elsewhere yet":   upgrade,
 
 		"stay in cairn until you run": "TestSwitchSendsEarlierWritesBack in test/integration/imports follows it",
 

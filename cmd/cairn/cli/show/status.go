@@ -349,6 +349,12 @@ func printMoving(line func(what, format string, args ...any), s *status.Status) 
 		told[m.Who] = true
 		line("moving", "%s", moveText(m))
 	}
+	if m := s.OffsiteMoves; m != nil && m.HomeBytes > 0 {
+		line("moving", "bringing data home from a bucket elsewhere: %s left", status.Bytes(m.HomeBytes))
+	}
+	if m := s.OffsiteMoves; m != nil && m.OutBytes > 0 {
+		line("moving", "sending data to the bucket of its class: %s left", status.Bytes(m.OutBytes))
+	}
 	for _, l := range s.Removals {
 		if !told[l.Who] && !l.Stuck {
 			line("moving", "removing %s: %s", l.Who, l.Why)
