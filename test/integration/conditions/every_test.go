@@ -235,12 +235,14 @@ func untold() map[string]string {
 
 		"or restore an export with": "TestImportOfKeysNeedsNoServer in cmd/cairn/cli follows it",
 
-		"run 'cairn backup stop' first":       "TestOffsiteBackupWorksAsTheManualSays follows it",
-		"If it is gone, run 'cairn backup":    "TestForgottenWriterIsNoLongerReported follows it",
-		"bring it home with 'cairn media'":    "without arguments, the command changes nothing",
-		"add --bucket, or finish the upgrade": upgrade,
-		"'cairn backup list'":                 "the command changes nothing",
-		"cannot use a bucket elsewhere yet":   upgrade,
+		"run 'cairn backup stop' first":          "TestOffsiteBackupWorksAsTheManualSays follows it",
+		"If it is gone, run 'cairn backup":       "TestForgottenWriterIsNoLongerReported follows it",
+		"bring it home with 'cairn media'":       "without arguments, the command changes nothing",
+		"add --bucket, or finish the upgrade":    upgrade,
+		"was not created by 'cairn keys export'": "it recommends nothing",
+		"with its passphrase, in 'cairn media'":  "without arguments, the command changes nothing",
+		"'cairn backup list'":                    "the command changes nothing",
+		"cannot use a bucket elsewhere yet":      upgrade,
 
 		"stay in cairn until you run": "TestSwitchSendsEarlierWritesBack in test/integration/imports follows it",
 

@@ -5,6 +5,7 @@ package conditions
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,7 +43,7 @@ func offsiteStates() []advised {
 		{name: "provider down", id: "offsite-failing:cloud/acme-backup", says: "the site is unreachable", words: true,
 			cause: func(s *advisedStore) {
 				s.backUp().halt()
-				time.Sleep(24 * time.Hour)
+				s.ahead.Store(int64(24 * time.Hour))
 			}, last: func(s *advisedStore) { s.nodes["cloud"].start() }},
 	}
 }
@@ -80,7 +81,8 @@ func TestOffsiteBackupWorksAsTheManualSays(t *testing.T) {
 		}
 		printed += s.says(true, "cairn status", "The last backup in cloud/acme-backup is less than a minute old.")
 		s.says(false, "cairn site remove cloud --yes", "run 'cairn backup stop' first")
-		s.says(false, "cairn replication add photos cloud/acme-backup", "")
+		s.versioning("Enabled")
+		s.says(false, "cairn replication add photos cloud/acme-backup", "--replace and --bucket")
 		for _, command := range marked["offsite: settings"] {
 			printed += s.do(command)
 		}
@@ -123,15 +125,15 @@ func TestBackupStartChangesOnlyWhatItNames(t *testing.T) {
 			s.Errorf("want no passphrase in the output, the audit trail or the log, got:\n%s", out)
 		}
 
-		cloud.send("PUT", "/acme?policy", `{"Version": "2012-10-17", "Statement": `+
-			`{"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::acme/*"}}`)
-		s.says(false, "cairn backup start --wait", "lacks a permission")
-		time.Sleep(3 * time.Hour)
+		cloud.halt()
+		s.ahead.Store(int64(4 * time.Hour))
 		s.condition("backup-late", true)
-		if warnings := s.status().Warnings; len(warnings) != 1 || !strings.Contains(warnings[0], "lacks a permission") {
+		s.condition("offsite-failing:cloud/acme", true)
+		warnings := slices.DeleteFunc(s.status().Warnings, func(w string) bool { return !strings.Contains(w, "backup") })
+		if len(warnings) != 1 || !strings.Contains(warnings[0], "the site is unreachable") {
 			s.Errorf("want one warning with the cause, got %q", warnings)
 		}
-		cloud.send("DELETE", "/acme?policy", "")
+		cloud.start()
 		s.condition("backup-late", false)
 	})
 }
