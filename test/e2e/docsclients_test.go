@@ -34,7 +34,7 @@ func clientPages() map[string]clientPage {
 			"aws kms create-key --description scans", "KEY=$(aws kms create-key --description scans | jq -r .KeyMetadata.KeyId)",
 		}},
 		"guides/openid-connect": {before: `sed -n '/^{"Version"/,/^}]}/p' "$PAGE" | sed "s/123456789012/$ACCOUNT/" > staff.json`},
-		"start/backup": {before: `echo kept | aws s3 cp - s3://photos/kept
+		"guides/partial-backups": {before: `echo kept | aws s3 cp - s3://photos/kept
 printf '[cairn]\ntype = s3\nprovider = Other\nenv_auth = true\nendpoint = %s\n[elsewhere]\ntype = local\n' "$AWS_ENDPOINT_URL" > "$RCLONE_CONFIG"`},
 		"guides/websites":         {},
 		"guides/quotas-and-usage": {},

@@ -24,7 +24,7 @@ import (
 	"cairn/test/testkit/wait"
 )
 
-// TestDocsStartPagesWork follows the pages of docs/start/ from the first to the last, word for word, on four machines
+// TestDocsStartPagesWork follows the pages of docs/start/ from the first to the last, word for word, on machines
 // with the names, addresses and disks of their examples. It runs each block of commands, saves each block that begins with
 // the name of a file, and compares the output. A block belongs to a1, unless its first line ends with "on MACHINE".
 //
@@ -48,9 +48,7 @@ func TestDocsStartPagesWork(t *testing.T) {
 					break
 				}
 			}
-			if page != "docs/start/backup.md" { // TestManualCommandBlocksWork knows the tests for its blocks
-				r.follow(b)
-			}
+			r.follow(b)
 		}
 		page = ""
 		if next := regexp.MustCompile(`(?m)^Next: \[.*\]\((.*)\)$`).FindStringSubmatch(text); next != nil {
@@ -78,8 +76,7 @@ func stepsInWords() map[place]func(*startReader) {
 	}
 	return map[place]func(*startReader){
 		{"clients.md", "aws s3 cp hello.txt"}: func(r *startReader) {
-			lines := regexp.MustCompile(`(?m)^ *export AWS_.*\n`).FindAllString(r.printed[len(r.printed)-1], -1)
-			r.run("a1", strings.Join(lines, ""))
+			r.run("a1", r.copy(`(?m)^((?:export AWS_.*\n)+)`))
 		},
 		{"drives.md", "cairn status"}: func(r *startReader) { r.waitStatus("3 of 3 up", "Any one drive can fail") },
 		{"drives.md", "cairn verify"}: func(r *startReader) { r.waitStatus("2 of 2 up") },
@@ -109,9 +106,29 @@ func stepsInWords() map[place]func(*startReader) {
 				return nil
 			})
 		},
-		{"upgrade.md", "cairn version"}: func(r *startReader) {
+		{"backup.md", "site add"}: func(r *startReader) {
 			r.run("b1", "systemctl restart cairn")
+			r.run("provider", `echo a-long-secret-key >cloud.secret
+				export CAIRN_ROOT_ACCESS_KEY=KEY CAIRN_ROOT_SECRET_KEY=a-long-secret-key CAIRN_DATA_DIR=/mnt/disk1/data
+				cairn server --listen :443 --tls-cert ../s3.crt --tls-key ../s3.key >/run/machine/log 2>&1 &
+				cairn health --timeout 1m
+				cairn bucket create acme-backup --endpoint https://s3.example.net`)
 			settle(r)
+		},
+		{"backup.md", "sudo cairn status"}: func(r *startReader) {
+			r.run("spare", "echo "+r.copy(`(?m)^ *passphrase +(\S+)$`)+" >passphrase.txt")
+		},
+		{"backup.md", "aws s3 cp"}: func(r *startReader) { // without a terminal, the drill prints the same in another form
+			r.run("spare", r.copy(`(?m)^ *(eval .*)$`)+"; export AWS_ENDPOINT_URL="+r.copy(`--endpoint-url (\S+)`))
+		},
+		{"backup.md", "systemctl stop"}: func(r *startReader) {
+			r.run("spare", `sudo apt install cairn
+				install -d -m 700 -o cairn -g cairn /mnt/disk1/cairn /mnt/disk2/cairn
+				echo 'drives: [{path: /mnt/disk1/cairn}, {path: /mnt/disk2/cairn}]' >>/etc/cairn/cairn.yaml`)
+		},
+		{"upgrade.md", "cairn version"}: func(r *startReader) {
+			// The key that rclone has saved on the page for clients must work in the restored store.
+			r.run("spare", "rclone cat cairn:photos/album/film.mp4 | cmp - album/film.mp4")
 		},
 		{"upgrade.md", "status --all"}: func(r *startReader) {
 			r.waitFor("that all nodes may stop", `test "$(sudo cairn status --all | grep -c 'may stop now')" = 3`)
@@ -178,10 +195,12 @@ func newStartReader(t *testing.T) *startReader {
 	}
 	command(t, nil, r.dir, "sh", "-ec", `
 		openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout s3.key -out s3.crt \
-			-subj /CN=s3.example.com -addext subjectAltName=DNS:s3.example.com
+			-subj /CN=s3.example.com -addext subjectAltName=DNS:s3.example.com,DNS:s3.example.net
 		ip link add name switch up type bridge
 		ip address add 10.0.0.2/16 dev switch`)
-	for name, address := range map[string]string{"a1": "10.0.1.1", "b1": "10.0.2.1", "c1": "10.0.3.1", "proxy": "10.0.0.1"} {
+	for name, address := range map[string]string{
+		"a1": "10.0.1.1", "b1": "10.0.2.1", "c1": "10.0.3.1", "proxy": "10.0.0.1", "provider": "10.0.0.3", "spare": "10.0.0.4",
+	} {
 		r.boot(name, address, bin)
 	}
 	receiveMail(t, "10.0.0.2:587", r.mail)
@@ -231,6 +250,11 @@ func (r *startReader) follow(b startBlock) {
 		file, machine = m[1], cmp.Or(m[2], machine)
 	}
 	switch {
+	case strings.Contains(b.text, "# serves until you press Ctrl-C"):
+		r.run(machine, "{\n"+b.text+"} >served.log 2>&1 &")
+		r.waitFor("the end of its output", "grep 's3 sync' served.log")
+		r.printed = append(r.printed, r.run(machine, "cat served.log"))
+		r.t.Log(r.printed[len(r.printed)-1])
 	case b.language == "sh":
 		out, err := r.try(machine, b.text)
 		r.t.Logf("on %s:\n%s\n%s", machine, b.text, out)
@@ -243,6 +267,16 @@ func (r *startReader) follow(b startBlock) {
 	case b.language != "ini": // TestDocsServerCommandsWork gives that to systemd
 		r.t.Errorf("want the name of a file in the first line of this block:\n%s", b.text)
 	}
+}
+
+// copy returns a part of the last output: the first group of a pattern.
+func (r *startReader) copy(pattern string) string {
+	r.t.Helper()
+	m := regexp.MustCompile(pattern).FindStringSubmatch(r.printed[len(r.printed)-1])
+	if m == nil {
+		r.t.Fatalf("want the last output to match %s", pattern)
+	}
+	return m[1]
 }
 
 // try runs a script in the shell of a machine. Its output goes to a file, which a process in the background may keep open.

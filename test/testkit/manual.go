@@ -27,7 +27,7 @@ func ManualPages(t testing.TB) []string {
 // StartPages returns the pages of docs/start/ whose commands and outputs TestDocsStartPagesWork checks.
 func StartPages() []string {
 	return []string{
-		"install", "clients", "drives", "cluster", "tiering", "events", "status-and-alarms", "upgrade", "failed-drive", "failed-node",
+		"install", "clients", "drives", "cluster", "tiering", "events", "status-and-alarms", "backup", "upgrade", "failed-drive", "failed-node",
 	}
 }
 

@@ -37,7 +37,7 @@ boot() {
   for program in machine.sh sudo apt systemctl; do
     install "$0" "/usr/local/bin/$program"
   done
-  printf '127.0.0.1 localhost\n10.0.0.1 s3.example.com\n10.0.0.2 smtp.example.com\n' >/etc/hosts
+  printf '127.0.0.1 localhost\n10.0.0.1 s3.example.com\n10.0.0.2 smtp.example.com\n10.0.0.3 s3.example.net\n' >/etc/hosts
   cat "$shared/s3.crt" >>/etc/ssl/certs/ca-certificates.crt
   disk /mnt/disk1
   disk /mnt/disk2

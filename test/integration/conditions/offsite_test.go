@@ -77,7 +77,7 @@ func TestOffsiteBackupWorksAsTheManualSays(t *testing.T) {
 		_, flags := s.startProvider()
 		printed := s.says(true, "cairn status", "There is no backup elsewhere")
 		for _, command := range marked["offsite: start"] {
-			printed += s.do(strings.Replace(command, "--endpoint https://s3.example.com --access-key KEY", flags, 1))
+			printed += s.do(strings.NewReplacer("sudo ", "", "--endpoint https://s3.example.net --access-key KEY", flags).Replace(command))
 		}
 		printed += s.says(true, "cairn status", "The last backup in cloud/acme-backup is less than a minute old.")
 		s.says(false, "cairn site remove cloud --yes", "run 'cairn backup stop' first")

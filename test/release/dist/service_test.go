@@ -123,7 +123,7 @@ func manual(t *testing.T, image, dir string) {
 	}
 	for _, week := range []string{"first", "second"} {
 		put(week)
-		m.runDocsBlock("start/backup.md", "crontab", "0 3 * * * ", "", `$(date +\%A)`, "monday")
+		m.runDocsBlock("guides/partial-backups.md", "crontab", "0 3 * * * ", "", `$(date +\%A)`, "monday")
 	}
 	put("written/later")
 
