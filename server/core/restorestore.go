@@ -21,6 +21,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage/base/errs"
 	"cairn/storage/codec/seal"
+	"cairn/storage/topology"
 )
 
 // RestoreStore creates a store in empty directories from a round of a repository. Its data stays there until a server has
@@ -50,12 +51,15 @@ func RestoreStore(ctx context.Context, cfg config.Config, env Env, o restore.Opt
 			return restore.Result{}, err
 		}
 	}
-	defer r.dirs.Unlock()
+	defer r.dirs.Close()
 	if err := r.dirs.Begin(r.result.Store, o.Drill); err != nil {
 		return restore.Result{}, err
 	}
 	if err := r.withStore(ctx, r.readEmptyStore); err != nil {
-		return restore.Result{}, errors.Join(err, r.dirs.Undo())
+		if ctx.Err() == nil { // the drives were rejected
+			err = errors.Join(err, r.dirs.Undo())
+		}
+		return restore.Result{}, err
 	}
 	if err := r.load(ctx); err != nil {
 		return restore.Result{}, err
@@ -121,7 +125,7 @@ func (r *storeRestore) readRound(ctx context.Context) (err error) {
 	}
 	r.result = restore.Result{
 		Store: r.round.System().Store, Round: r.round.Name.Label(), AsOf: r.round.Began, Versions: r.round.Totals.Versions,
-		Bytes: r.round.Totals.Bytes, Notes: r.round.Notes, Accounts: r.secrets.missingAccounts(&r.cfg),
+		Bytes: r.round.Totals.Bytes, Notes: r.round.Notes, Accounts: r.secrets.missingAccounts(&r.cfg), Region: r.secrets.Region,
 	}
 	if !r.options.Drill {
 		r.result.HomeBytes = r.round.HomeBytes()
@@ -144,7 +148,7 @@ func (r *storeRestore) noteSettings() {
 	if r.secrets.Region != r.cfg.Region {
 		r.note("The original was in region %s: start the server with --region %[1]s.", r.secrets.Region)
 	}
-	if l := r.round.System().Levels; l != nil && l.Level != "" {
+	if l := r.round.System().Levels; l != nil && l.Level != "" && l.Level != string(topology.LevelAuto) {
 		r.note("The original had the protection level %s. This store has the default for its drives, until you run 'cairn protect'.", l.Level)
 	}
 	if r.round.HasPeers {

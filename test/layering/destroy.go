@@ -27,6 +27,15 @@ func destroyers() map[string]proof {
 			"an operator has confirmed the plan of this era, or no old setting grants or deletes anything",
 			"test/integration/failover TestRestoredStoreWithoutSitesHoldsItsPermissions"},
 
+		// Restores of whole stores.
+		"server/recovery/offsite/restore.Begin": {"the marks of an unfinished restore or drill", scratch, ""},
+		"server/recovery/offsite/restore.removeFrom": {"the store that a restore has created",
+			"its mark says that the directories were empty, and that no server has started there since",
+			"test/integration/restore TestRestoreOfASingleNode"},
+		"server/core.writeCredentials": {"restored-accounts.yaml", "the data directory has no other store, and the round has the accounts",
+			"test/integration/restore TestRestoreOfASingleNode"},
+		"cmd/cairn/cli.drill": {"the temporary directory of a drill", scratch, ""},
+
 		// The public URL.
 		"server.setPublicURL": {"the row of the public URL", "an operator has asked for it, and can set it again",
 			"cmd/cairn/cli TestKeysLinksAndCommandsUseThePublicURL"},

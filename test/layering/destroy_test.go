@@ -87,13 +87,15 @@ func TestProofs(t *testing.T) {
 // remove whole directories, and none of them removes metadata that was ever in use. Renames are limited by TestOnce.
 func TestMetadataIsSetAside(t *testing.T) {
 	allowed := map[string]string{
-		"storage/drive.openIndex":          "the index of a drive's shards",
-		"server/recovery/verify.close":     "the files of a running check",
-		"server/recovery/verify.Cleanup":   "the files of a check that has crashed",
-		"cluster/raft/multiraft.copyAside": "an incomplete copy of stores that are still in place",
-		"cluster/controller.clear":         "the stores that a restore was building",
-		"cluster/controller.RemoveStandIn": "copies in memory of files that the drives have",
-		"cluster/controller.swapDrive":     "the empty directory in which a restore has built its stores",
+		"storage/drive.openIndex":                    "the index of a drive's shards",
+		"server/recovery/verify.close":               "the files of a running check",
+		"server/recovery/verify.Cleanup":             "the files of a check that has crashed",
+		"cluster/raft/multiraft.copyAside":           "an incomplete copy of stores that are still in place",
+		"cmd/cairn/cli.drill":                        "the temporary directory of a drill",
+		"server/recovery/offsite/restore.removeFrom": "the store of an unfinished restore, which has never served",
+		"cluster/controller.clear":                   "the stores that a restore was building",
+		"cluster/controller.RemoveStandIn":           "copies in memory of files that the drives have",
+		"cluster/controller.swapDrive":               "the empty directory in which a restore has built its stores",
 	}
 	listed := destroyers()
 	for _, f := range sources(t) {

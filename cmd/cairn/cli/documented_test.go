@@ -176,6 +176,7 @@ var inText = regexp.MustCompile(`(^|.)\bcairn ([a-z-]+)`)
 func mentions() []string {
 	return []string{
 		"this file was not created by 'cairn keys export'", "keys are brought in by 'cairn keys import'", "run the same 'cairn restore metadata' again",
+		"run the same 'cairn restore store' again",
 		"cairn keys", "cairn keys backup", // these seal keys
 		"This is the admin address of a cairn server", "What cairn status warns of.",
 	}

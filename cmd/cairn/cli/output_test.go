@@ -154,7 +154,8 @@ func commandArguments(t *testing.T) map[string][]string {
 		"events dead": {}, "events status": {}, "audit start": {"--file"}, "audit stop": {}, "audit status": {}, "audit find": {}, "alarms list": {}, "alarms acknowledge": {"x"}, "alarms silence": {"x"}, "alarms tell": {"x"}, "credentials": nil, "dev": nil, "health": nil, "help": nil, "version": nil,
 		"salvage release": {}, "salvage relink": {}, "backup metadata": nil, "restore metadata": nil, "restore keys": {}, "salvage list": nil, "salvage get": nil,
 		"bucket create": bucket, "bucket list": bucket[1:], "bucket show": bucket, "bucket delete": bucket, "bucket public": bucket, "bucket private": bucket,
-		"backup start": {"x/bucket"}, "backup stop": {}, "backup list": {}, "backup forget": {"0123456789ab"},
+		"restore store": nil,
+		"backup start":  {"x/bucket"}, "backup stop": {}, "backup list": {}, "backup forget": {"0123456789ab"},
 		"drive list": {}, "context add": nil, "context list": {}, "context remove": {"x"},
 		"apply": {secretFile(t, "{}"), "--endpoint", empty.URL}, "export": {"--endpoint", empty.URL},
 		"try": nil, "plan": {"4T"}, "protect": {"auto"}, "media": {"any"}, "completion": {"bash"}, "manual": {t.TempDir()},
@@ -210,7 +211,7 @@ func TestFullDisk(t *testing.T) {
 			t.Errorf("how is %q called?", path)
 			continue
 		}
-		if slices.Contains([]string{"backup metadata", "restore metadata", "salvage list", "salvage get"}, path) {
+		if slices.Contains([]string{"backup metadata", "restore store", "restore metadata", "salvage list", "salvage get"}, path) {
 			continue // they need drives or an empty folder: test/e2e TestBackupRefusals
 		}
 		args := append(strings.Fields(path), more...)

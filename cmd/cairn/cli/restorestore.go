@@ -60,11 +60,17 @@ func (r *restoreStoreCmd) Run(ctx context.Context, d Deps) error {
 		return r.list(ctx, d, &o)
 	}
 	cfg := r.Server
-	cfg.RegionSet = !d.selected.defaulted["region"]
 	if r.ReadOnly {
 		return r.drill(ctx, d, cfg, o)
 	}
 	if err := cfg.Complete(); err != nil {
+		return usage(err)
+	}
+	drives, err := cfg.DriveList()
+	if err == nil {
+		err = errors.Join(rejectMinIORanges(cfg.Drives), rejectOtherStores(cfg.DataDir, drives)) // as the server will
+	}
+	if err != nil {
 		return usage(err)
 	}
 	if d.BecomeOwner != nil {
@@ -99,6 +105,9 @@ func (r *restoreStoreCmd) options(d Deps) (o restore.Options, err error) {
 	o.Site = site.Site{
 		Endpoint: strings.TrimRight(r.Endpoint, "/"), Region: r.SiteRegion, AccessKey: strings.TrimSpace(r.AccessKey),
 		Plaintext: r.NoTLS || strings.HasPrefix(r.Endpoint, "http:") && isLoopback(r.Endpoint), VirtualHost: r.VirtualHost,
+	}
+	if strings.HasPrefix(r.Endpoint, "http:") && !o.Site.Plaintext {
+		return o, usage(errors.New("without TLS, anyone on the network can see the requests: use an https endpoint, or allow that with --no-tls"))
 	}
 	if o.Site.CA, err = readCA(r.CA); err != nil {
 		return o, usage(err)
@@ -223,7 +232,7 @@ func (r *restoreStoreCmd) drill(ctx context.Context, d Deps, given config.Config
 	if err != nil {
 		return err
 	}
-	cfg.Accounts = done.Accounts
+	cfg.Accounts, cfg.Region = done.Accounts, done.Region
 	ctx = config.OnListening(ctx, func(l config.Listening) {
 		served := cfg
 		served.Listen = l.S3.String()

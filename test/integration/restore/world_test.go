@@ -208,6 +208,7 @@ func (s *store) fill() {
 	})
 	s.put("locked", 70_000, func(in *s3.PutObjectInput) {
 		in.ObjectLockMode, in.ObjectLockRetainUntilDate = types.ObjectLockModeCompliance, new(time.Now().Add(time.Hour))
+		in.ChecksumAlgorithm = types.ChecksumAlgorithmCrc32
 		in.Tagging, in.Metadata, in.StorageClass = new("a=b"), map[string]string{"by": "ann"}, types.StorageClassStandardIa
 	})
 	s.put("archived", 70_000, func(in *s3.PutObjectInput) { in.StorageClass = types.StorageClassGlacier })

@@ -66,7 +66,7 @@ func isStoreFile(name string) bool {
 }
 
 // Begin removes what an interrupted restore has left, checks that the directories are empty, and keeps servers from starting
-// there until Finish. The caller must call Unlock, also after an error.
+// there until Finish. The caller must call Close, also after an error.
 func (d *Directories) Begin(store string, drill bool) error {
 	if CheckFinished(d.FS, d.DataDir) == nil {
 		if err := d.checkEmpty(); err != nil { // before anything is created
@@ -77,7 +77,7 @@ func (d *Directories) Begin(store string, drill bool) error {
 	if err == nil {
 		d.lock, err = d.FS.Lock(d.path(lockName))
 	}
-	if vfsx.IsLockHeld(err) {
+	if err != nil && vfsx.IsLockHeld(err) {
 		return errs.New(errs.Busy, operation, d.DataDir, "another restore is using this directory: wait for it, or stop it")
 	}
 	if err != nil {
@@ -202,8 +202,8 @@ func (d *Directories) Finish() error {
 	return d.removeFrom(d.DataDir, func(name string) bool { return name == unfinishedName || name == lockName })
 }
 
-// Unlock lets other restores use the directories.
-func (d *Directories) Unlock() {
+// Close lets other restores use the directories.
+func (d *Directories) Close() {
 	if d.lock != nil {
 		_ = d.lock.Close() // the end of the process releases it too
 	}

@@ -41,6 +41,7 @@ type Result struct {
 	Notes     []string  `json:"notes,omitempty"` // whole sentences: what is missing, or differs from the original
 	// Accounts are those of the original's configuration file that the new one lacks.
 	Accounts []config.Account `json:"-"`
+	Region   string           `json:"-"` // of the original
 }
 
 // Archive is an opened repository.
