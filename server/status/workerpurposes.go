@@ -54,6 +54,7 @@ func WorkerPurposes() map[string]string {
 		"encrypt":               "encrypts existing objects",
 		"metadata-encryption":   "encrypts existing metadata",
 		"lifecycle":             "applies lifecycle rules",
+		"off-site moves":        "moves data to and from buckets elsewhere",
 		"retrievals":            "reads archived objects to complete their restores",
 		"accesses":              "records reads for INTELLIGENT_TIERING",
 		"buckets":               "finishes creating and deleting buckets",

@@ -198,7 +198,7 @@ func (e *exportCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return explainStore(store, err)
 	}
-	for _, note := range file.Notes {
+	for _, note := range append(file.Notes, offsiteNotes(ctx, store.Admin)...) {
 		terminal.Fprintln(d.Stderr, note)
 	}
 	if e.JSON {

@@ -139,3 +139,14 @@ func (m *mediaCmd) request(ctx context.Context, d Deps, onlyPlan bool) (plan sta
 	}
 	return plan, nil
 }
+
+// offsiteNotes names the classes in buckets elsewhere, which an exported file cannot describe. An export does not need the
+// permission to see them.
+func offsiteNotes(ctx context.Context, client *admin.Client) (notes []string) {
+	plan, _ := admin.AssignMedia.Call(ctx, client, status.MediaRequest{Plan: true})
+	for _, c := range plan.Offsite {
+		notes = append(notes, fmt.Sprintf("The file omits that %s is in %s. In another store, assign a bucket with 'cairn media'.",
+			c.Class, c.Location))
+	}
+	return notes
+}

@@ -167,11 +167,15 @@ func TestAClassMovesToABucketAndComesHome(t *testing.T) {
 		w.put("inline", storage.GlacierIR, []byte("small"))
 		w.put("by-rule", "", randomBytes(400_000))
 		w.putParts("by-rule-in-parts")
+		w.east.must(w.east.core().Objects.SetHistory(w.Context(), bucket, 7))
+		hidden := w.put("hidden", storage.GlacierIR, randomBytes(30_000))
+		w.east.delete("hidden", hidden)
+		delete(w.want, [2]string{"hidden", hidden})
 		w.east.split("c")
 
 		plan := w.media("GLACIER_IR="+coldBucket, true)
 		attached, err := w.east.core().Offsite.Attachments(w.Context())
-		if len(plan.Moves) != 1 || plan.Moves[0].Bytes < 320_000 || len(attached)+len(w.west.versions()) > 0 || err != nil {
+		if len(plan.Moves) != 1 || plan.Moves[0].Bytes < 350_000 || len(attached)+len(w.west.versions()) > 0 || err != nil {
 			w.Fatalf("the plan has the moves %+v and has attached %v (%v), want only an estimate", plan.Moves, attached, err)
 		}
 		if _, err := w.east.core().AssignMedia(w.Context(), status.MediaRequest{Assign: "GLACIER_IR=" + coldBucket}); err == nil {
