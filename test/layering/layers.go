@@ -32,6 +32,7 @@ func libraries() map[string][]string {
 			"server/migration/importer",
 			"server/migration/settings",
 			"server/replication/s3dest",
+			"server/recovery/offsite/repository",
 			"server/console",
 			"server/monitoring/metrics",
 			"server/events/target/aws",
@@ -50,8 +51,10 @@ func libraries() map[string][]string {
 		"github.com/goccy/go-yaml":         {"server/config", "cmd/cairn/apply"},
 		"github.com/prometheus":            {"server/monitoring/metrics", "server"},
 		"github.com/klauspost/reedsolomon": {"storage/codec/erasure"},
-		"github.com/klauspost/compress":    {"storage/chunkio/compress", "s3api", "server/recovery/backup", "server/monitoring/audit"},
-		"github.com/aws/aws-sdk-go-v2":     {"server/events/target/aws", "server/keys/keyservice"},
+		"github.com/klauspost/compress": {
+			"storage/chunkio/compress", "s3api", "server/recovery/backup", "server/recovery/offsite/repository", "server/monitoring/audit",
+		},
+		"github.com/aws/aws-sdk-go-v2": {"server/events/target/aws", "server/keys/keyservice"},
 		"google.golang.org/grpc": {
 			"cluster/net/rpc", "cluster/raft/raftrpc", "cluster/meta/metarpc", "cluster/controller", "cluster/net/shardrpc", "cluster/net/pinrpc",
 			"server/core",

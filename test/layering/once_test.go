@@ -25,6 +25,8 @@ func once() map[string]map[string]string {
 			"s3api/kms":              "what KMS answers to Encrypt, whose form AWS gives",
 			"storage/chunkio/crypt":  "the data of objects",
 			"s3api/minio/miniocrypt": "bodies of MinIO's admin API, in its format",
+
+			"server/recovery/offsite/repository": "packs, whose ranges are read without the keys of their objects",
 		},
 		"Rename of a file": { // a file whose old or new content must outlive a power cut goes by vfsx.ReplaceFile
 			"storage/drive/vfsx/replace.go":   "vfsx.ReplaceFile",
