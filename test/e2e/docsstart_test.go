@@ -112,7 +112,8 @@ func stepsInWords() map[place]func(*startReader) {
 				export CAIRN_ROOT_ACCESS_KEY=KEY CAIRN_ROOT_SECRET_KEY=a-long-secret-key CAIRN_DATA_DIR=/mnt/disk1/data
 				cairn server --listen :443 --tls-cert ../s3.crt --tls-key ../s3.key >/run/machine/log 2>&1 &
 				cairn health --timeout 1m
-				cairn bucket create acme-backup --endpoint https://s3.example.net`)
+				export AWS_ACCESS_KEY_ID=KEY AWS_SECRET_ACCESS_KEY=a-long-secret-key
+				aws --endpoint-url https://s3.example.net s3 mb s3://acme-backup`)
 			settle(r)
 		},
 		{"backup.md", "sudo cairn status"}: func(r *startReader) {
