@@ -158,6 +158,10 @@ func (p *pass) record(ctx context.Context, it *item, err error) (moved int64) {
 			err = retrieveErr
 		}
 	}
+	var bucket string
+	if err != nil {
+		bucket = p.cfg.Meta.BucketNames(ctx)(it.owner.Bucket)
+	}
 	p.resultMu.Lock()
 	defer p.resultMu.Unlock()
 	if err == nil {
@@ -181,7 +185,6 @@ func (p *pass) record(ctx context.Context, it *item, err error) (moved int64) {
 		p.unwritable[it.class], p.failures[it.from] = true, err
 	}
 	if p.failures[concerns] == nil {
-		bucket := p.cfg.Meta.BucketNames(ctx)(it.owner.Bucket)
 		p.failures[concerns] = fmt.Errorf("%s/%s: %w", bucket, errs.Clip(string(it.owner.Key)), err)
 	}
 	return 0
