@@ -17,6 +17,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/recovery/backup"
+	"cairn/server/recovery/offsite/restore"
 	"cairn/server/status"
 	"cairn/storage/base/terminal"
 )
@@ -45,6 +46,8 @@ type Deps struct {
 	VerifyOffline func(ctx context.Context, cfg config.Config, progress func(status.Progress)) (status.Report, error)
 	// RestoreMetadata recreates the metadata of a stopped store.
 	RestoreMetadata func(ctx context.Context, cfg config.Config, from *backup.Backup, wish backup.RestoreOptions, progress func(backup.Progress)) (backup.Restored, error)
+	// RestoreStore creates a store from an off-site round. Nil: core.RestoreStore does, on this machine's disks.
+	RestoreStore func(ctx context.Context, cfg config.Config, o restore.Options) (restore.Result, error)
 	// BecomeOwner gives root's rights up for those of the user that the server runs as. Nil: nothing does.
 	BecomeOwner func(cfg *config.Config) error
 	// GiveToOwner gives a file that root has written to that user. It may be nil.

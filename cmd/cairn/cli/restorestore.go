@@ -141,6 +141,9 @@ func siteDial(d Deps) site.Dial {
 }
 
 func restoreStore(ctx context.Context, d Deps, cfg config.Config, o restore.Options) (restore.Result, error) {
+	if d.RestoreStore != nil {
+		return d.RestoreStore(ctx, cfg, o)
+	}
 	done, err := core.RestoreStore(ctx, cfg, core.Env{Version: d.Version, Now: d.Now, DialSite: siteDial(d)}, o)
 	if errs.Is(err, errs.InvalidArgument) {
 		return done, usage(err)
