@@ -78,3 +78,15 @@ const (
 	RefusedStep       Check = "refused-step"      // status offers a command that cairn refuses
 	TooCautious       Check = "too-cautious"      // everything has settled, but a claim says less than is true
 )
+
+// Claims about backups and tiers at a provider.
+const (
+	FalseRound        Check = "false-round"         // a listed round does not restore the objects of its time
+	LastRoundRemoved  Check = "last-round-removed"  // the last round of a store is deleted, or a round within its retention is not listed
+	EarlyRemoteDelete Check = "early-remote-delete" // a file at the provider is overwritten, or deleted before its time
+	EarlyLocalDelete  Check = "early-local-delete"  // a local copy is removed before a round names the remote one
+	ClearTextOffsite  Check = "clear-text-off-site" // the provider can read data or a name
+	DrillWrites       Check = "drill-writes"        // a drill accepts a write, or changes the bucket
+	UnconfirmedChange Check = "unconfirmed-change"  // a restored store deletes there, or writes more than a hold, before its confirmation
+	FalseRetrieval    Check = "false-retrieval"     // RestoreObject is complete, but the object cannot be read
+)

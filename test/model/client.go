@@ -106,7 +106,7 @@ func (s *site) send(r request) (response, error) {
 	}
 	body, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return response{}, err
+		return response{body: body}, err
 	}
 	// A copy or a completion can report an error after the status 200.
 	if late := r.method != http.MethodGet && !r.query.Has("delete") && bytes.Contains(body, []byte("<Error><Code>")); late || resp.StatusCode/100 != 2 {

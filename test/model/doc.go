@@ -19,6 +19,8 @@
 //	durability.go            a power failure at the moment of a response
 //	setups.go                generated hardware with shared disks and hosts, and each loss that status allows
 //	years.go                 years of use, after which an emptied store must be as small as a new one
+//	generateoffsite.go       histories with backups, tiers, and stores that are restored or cloned; offsite.go has their table
+//	cloud.go, cloudrules.go  their provider, which checks each write and delete; ledger.go is their reference
 //	salvage.go               the drives alone must return every object whole
 //	limits.go                small internal limits
 //	damage.go                keeps permanent faults within what status has promised
@@ -48,6 +50,9 @@
 //
 // Buckets are not restored after wrong clocks, and rules that expire versions are removed first. Only GenerateRestores
 // combines restores with a second site, and its link has no faults.
+//
+// Off-site histories use none of the other operations. Their stores are off while days pass, have no faults of drives or
+// clocks, and are restored onto single machines. A round is too short for a checkpoint by time, or for the removal of garbage.
 //
 // A drive that is plugged in again is reached by its path, as on systems other than Linux (see vfsx.Hold).
 //

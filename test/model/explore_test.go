@@ -73,7 +73,12 @@ func TestExplore(t *testing.T) {
 	if e.runs >= runsForAllCommands {
 		e.requireChecks(t)
 	}
-	for _, command := range Commands() {
+	e.requireCommands(t, filter(operations(), func(op operation) bool { return op.feature != offsite }))
+}
+
+// requireCommands fails if a command of the operations has never succeeded in many runs.
+func (e *exploration) requireCommands(t *testing.T, of []operation) {
+	for _, command := range commandsOf(of) {
 		if e.runs >= runsForAllCommands && !e.commands[command] {
 			t.Errorf("want 'cairn %s' to succeed in some history, as operations.go declares", command)
 		}

@@ -23,6 +23,7 @@ import (
 	"cairn/server/core"
 	"cairn/server/events/target/kinds"
 	"cairn/server/recovery/backup"
+	"cairn/server/recovery/offsite/restore"
 	"cairn/server/status"
 	"cairn/storage/drive/vfsx"
 	"cairn/storage/topology"
@@ -56,6 +57,7 @@ type machine struct {
 
 	lost    bool // permanently
 	leaving bool
+	drill   bool // it restores only drills. The flag --read-only would use the real file system
 }
 
 // process is one run of the server.
@@ -344,6 +346,10 @@ func (m *machine) deps(p *process, stdout, stderr io.Writer) cli.Deps {
 		},
 		RecoverOffline: func(ctx context.Context, cfg config.Config, from string, lost []string, planned bool) (status.RecoverPlan, error) {
 			return core.RecoverStopped(ctx, cfg, env, from, lost, planned)
+		},
+		RestoreStore: func(ctx context.Context, cfg config.Config, o restore.Options) (restore.Result, error) {
+			o.Drill = m.drill
+			return core.RestoreStore(ctx, cfg, env, o)
 		},
 		RestoreMetadata: func(ctx context.Context, cfg config.Config, from *backup.Backup, o backup.RestoreOptions, progress func(backup.Progress)) (backup.Restored, error) {
 			return server.RestoreMetadata(ctx, cfg, env, from, o, progress)

@@ -138,7 +138,7 @@ func TestSeedsGiveTheSameScriptsAndUseEveryOperationAndLayout(t *testing.T) {
 			t.Fatalf("want the text of seed %d to give the same script, got %v\n%s", seed, err, parsed)
 		}
 	}
-	ofRestores := slices.Concat(traits(GenerateRestores(1, 1)), traits(GenerateDisasters(1, 4)))
+	ofRestores := slices.Concat(traits(GenerateRestores(1, 1)), traits(GenerateDisasters(1, 4)), traits(GenerateOffsite(1, 200)))
 	for _, op := range operations() {
 		if !used[op.name] && (op.weight > 0 || !slices.Contains(ofRestores, op.name)) {
 			t.Errorf("want some seed to use %s: add its feature to Generate", op.name)

@@ -52,6 +52,7 @@ const (
 	bucketHistory = "bucket history"
 	longOutages   = "long outages"  // only in GenerateRestores
 	singleFaults  = "single faults" // only in roundsHistory
+	offsite       = "off-site"      // only in GenerateOffsite
 )
 
 // Features of which any history can get a few steps, in addition to its own.
@@ -76,7 +77,7 @@ func operations() []operation {
 	for i := range clients {
 		clients[i].toPrimary = true
 	}
-	return slices.Concat(clients, operatorOperations(), siteOperations(), faultOperations(), roundOperations())
+	return slices.Concat(clients, operatorOperations(), siteOperations(), faultOperations(), roundOperations(), offsiteOperations())
 }
 
 func clientOperations() []operation {
@@ -318,8 +319,10 @@ func operationNamed(name string) (operation, bool) {
 }
 
 // Commands returns the commands of cairn that the operations run to change a store.
-func Commands() (all []string) {
-	for _, op := range operations() {
+func Commands() []string { return commandsOf(operations()) }
+
+func commandsOf(some []operation) (all []string) {
+	for _, op := range some {
 		if op.commands != "" {
 			all = append(all, strings.Split(op.commands, ",")...)
 		}

@@ -76,6 +76,7 @@ type world struct {
 	ref     *reference
 	failed  map[Check]bool
 	imports importState
+	offsite *offsiteState // nil until the first off-site step
 
 	hardware  sharedHardware
 	directory directoryState
@@ -132,6 +133,10 @@ func Run(script Script, dir string, serverLog io.Writer, report func(Event), out
 		w.runStep(i, step)
 	}
 	w.logf("all steps are done")
+	if w.offsite != nil {
+		w.finishOffsite()
+		return
+	}
 	w.settle()
 	w.requireProgress()
 }

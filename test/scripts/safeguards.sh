@@ -87,4 +87,16 @@ without 'S14 the end of a history frees its chunks' test/model TestRestoresGiveT
 
 without 'S15 a response waits for the last sync' test/model TestSavedHistoriesPass storage/chunkio/sync.go \
   'durable := p.syncShards(ctx, &now)' 'durable := now.unsynced'
+
+o=server/recovery/offsite
+without 'S16 a round stays for its retention' test/model TestOffsiteHistoriesPass $o/repository/prune.go \
+  'all.now().Add(-r.keep() - grace)' 'all.now().Add(-grace)'
+without 'S16 a tier round keeps its packs' test/model TestOffsiteHistoriesPass $o/repository/prune.go \
+  'delete(unused.Files.Packs, use.Pack)' 'if round.Kind != Tier { delete(unused.Files.Packs, use.Pack) }'
+without 'S16 a backup keeps its packs in the bucket of a tier' test/model TestOffsiteHistoriesPass $o/repository/prune.go \
+  'delete(unused.Files.Packs, pack)' '_ = pack'
+without 'S16 a local copy stays until a round names the remote one' test/model TestOffsiteHistoriesPass $o/garbage.go \
+  'id != 0 && (' 'id != 0 && false && ('
+without 'S16 a restored store writes no round before its confirmation' test/model TestOffsiteHistoriesPass $o/schedule.go \
+  's.cfg.Confirmed(ctx) != nil' 'false'
 exit $status
