@@ -460,3 +460,28 @@ groups:
         annotations:
           summary: "The import has problems"
           action: "If versions cannot be copied, check the drives and the log of the old store: cairn retries them. 'cairn import report' lists the problems of a comparison. Remove their causes, and finish the import again"
+      - alert: CairnOffsiteLost
+        expr: max by (job, subject) (cairn_condition{condition="offsite-lost"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Data in {{ $labels.subject }} is lost"
+          action: "If the bucket has versioning, bring back the earlier versions of its files. Otherwise, upload the objects that 'cairn verify' lists again, or delete them"
+      - alert: CairnOffsiteFailing
+        expr: max by (job, subject) (cairn_condition{condition="offsite-failing"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Requests to {{ $labels.subject }} fail"
+          action: "'cairn status' shows the cause. Remove it: cairn tries again automatically"
+      - alert: CairnBackupLate
+        expr: max by (job, subject) (cairn_condition{condition="backup-late"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup is late"
+          action: "'cairn status' shows the cause. After a restore or recovery, rounds wait for 'cairn confirm'"
+      - alert: CairnBackupIncomplete
+        expr: max by (job, subject) (cairn_condition{condition="backup-incomplete"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup is incomplete"
+          action: "Bring back the drives that are down, or delete the objects that 'cairn verify' lists. cairn repeats the backup every hour"
