@@ -48,6 +48,10 @@ func TestFound(t *testing.T) {
 		Troubles: []status.Trouble{{Name: "lifecycle-late", Node: "x", Text: "why"}},
 		Keys:     &status.Keys{Risks: []status.KeyRisk{{ID: "seal-key", Failure: "your seal key", Loses: "all", Do: "export"}}},
 	}
+	ill.Offsite = []status.OffsiteBucket{{
+		Location: "cloud/b", InUse: true, Schedule: &status.BackupSchedule{}, Backup: &status.Round{Absent: 1}, LostPacks: 1, OnlyBytes: 1,
+		PruneFailure: &status.OffsiteFailure{Why: "denied"}, Others: []status.OtherWriter{{}},
+	}}
 	for _, name := range []string{
 		"second-cluster", "keys-missing", "archive-unreadable", "quota", "quota-unknown", "history-shortened", "history-key",
 		"bucket-restore", "key-service", "data-directory-full", "credentials", "settings", "audit", "proxy-untrusted", "users-partly-disabled",

@@ -37,13 +37,19 @@ func (s *advisedStore) backUp() *machine {
 	return cloud
 }
 
+// advanceClocks lets the clocks of the store and its provider jump, because simulated hours take minutes.
+func (s *advisedStore) advanceClocks(by time.Duration) {
+	s.ahead.Add(int64(by))
+	s.nodes["cloud"].ahead.Add(int64(by))
+}
+
 // offsiteStates returns the states of a store with a backup.
 func offsiteStates() []advised {
 	return []advised{
 		{name: "provider down", id: "offsite-failing:cloud/acme-backup", says: "the site is unreachable", words: true,
 			cause: func(s *advisedStore) {
 				s.backUp().halt()
-				s.ahead.Store(int64(24 * time.Hour))
+				s.advanceClocks(24 * time.Hour)
 			}, last: func(s *advisedStore) { s.nodes["cloud"].start() }},
 	}
 }
@@ -126,7 +132,7 @@ func TestBackupStartChangesOnlyWhatItNames(t *testing.T) {
 		}
 
 		cloud.halt()
-		s.ahead.Store(int64(4 * time.Hour))
+		s.advanceClocks(4 * time.Hour)
 		s.condition("backup-late", true)
 		s.condition("offsite-failing:cloud/acme", true)
 		warnings := slices.DeleteFunc(s.status().Warnings, func(w string) bool { return !strings.Contains(w, "backup") })
