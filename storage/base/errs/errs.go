@@ -138,8 +138,7 @@ func Wrap(k Kind, op, subject string, err error) error {
 
 // KindOf returns the kind of the first Error in err's chain, or Other.
 func KindOf(err error) Kind {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Kind
 	}
 	return Other
@@ -147,6 +146,6 @@ func KindOf(err error) Kind {
 
 // Is reports whether err is an Error of kind k. It returns false for nil.
 func Is(err error, k Kind) bool {
-	var e *Error
-	return errors.As(err, &e) && e.Kind == k
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Kind == k
 }
