@@ -10,6 +10,7 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"cairn/cluster/controller"
 	"cairn/cluster/meta/sysstate"
@@ -20,6 +21,7 @@ import (
 	"cairn/server/recovery/offsite/restore"
 	"cairn/server/status"
 	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 	"cairn/storage/codec/seal"
 	"cairn/storage/topology"
 )
@@ -174,15 +176,38 @@ func (r *storeRestore) withStore(ctx context.Context, fn func(context.Context, *
 	return errors.Join(fn(ctx, c), c.Close())
 }
 
+// awaitSpace returns the space of a store that has just started, or nil if its file systems report none.
+func awaitSpace(ctx context.Context, c *Core) *status.Space {
+	const pause, patience = 100 * time.Millisecond, 10 * time.Second
+	for waited := time.Duration(0); ; waited += pause {
+		if space := c.Status(ctx).Space; space != nil || waited >= patience || !retry.Sleep(ctx, pause) {
+			return space
+		}
+	}
+}
+
+// checkSpace rejects drives that are too small for the data, unless other nodes will join.
+func (r *storeRestore) checkSpace(ctx context.Context, c *Core) error {
+	if r.result.HomeBytes == 0 {
+		return nil
+	}
+	space := awaitSpace(ctx, c)
+	if space == nil || space.UsableBytes >= r.result.HomeBytes {
+		return nil
+	}
+	need, have := status.Bytes(r.result.HomeBytes), status.Bytes(space.UsableBytes)
+	if !r.grows {
+		return errs.Newf(errs.DriveFull, "restore", "", "the round has %s of data, but these drives can store only %s: "+
+			"add drives, or use --read-only to fetch a part", need, have)
+	}
+	r.note("The round has %s of data, but this node can store only %s. Let the other nodes join right after its start.", need, have)
+	return nil
+}
+
 // readEmptyStore checks the space of the new store, and reads what it contributes to the metadata.
 func (r *storeRestore) readEmptyStore(ctx context.Context, c *Core) error {
-	if space := c.Status(ctx).Space; space != nil && space.UsableBytes < r.result.HomeBytes {
-		need, have := status.Bytes(r.result.HomeBytes), status.Bytes(space.UsableBytes)
-		if !r.grows {
-			return errs.Newf(errs.DriveFull, "restore", "", "the round has %s of data, but these drives can store only %s: "+
-				"add drives, or use --read-only to fetch a part", need, have)
-		}
-		r.note("The round has %s of data, but this node can store only %s. Let the other nodes join right after its start.", need, have)
+	if err := r.checkSpace(ctx, c); err != nil {
+		return err
 	}
 	key, err := c.eventKey(true)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -138,6 +139,61 @@ func TestRestoreOfASingleNode(t *testing.T) {
 		second := first.join("y", "")
 		wantObjects(t, second.s3, want)
 		second.cairn("events", "target", "test", "hooks")
+	})
+}
+
+func TestRestoredStoreKeepsItsPeerAndItsTierAndBringsTheRestHome(t *testing.T) {
+	t.Parallel()
+	cloud, cfg := newProvider(t), settings(t.TempDir())
+	cfg.Accounts = []config.Account{{Name: "lab", ID: config.AccountID("lab"), AccessKey: "LABACCESSKEY", SecretKey: "the-secret-of-the-lab"}}
+	original := start(t, cfg)
+	original.fill()
+	cloud.backUp(original)
+	_, err := cloud.s3.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: new("photos"), ObjectLockEnabledForBucket: new(true)})
+	testkit.Must(t, err)
+	original.cairn("replication", "add", "photos", "cloud")
+	original.cairn("replication", "home", "photos", "--here", "--yes")
+	original.cairn("media", "STANDARD_IA=cloud/acme-cold", "--passphrase", cloud.passphrase, "--yes")
+	wait.Until(t, patience, "a pack in the tier", func() bool {
+		packs, err := cloud.s3.ListObjectsV2(t.Context(), &s3.ListObjectsV2Input{Bucket: new("acme-cold"), Prefix: new("data/")})
+		return err == nil && len(packs.Contents) > 0
+	})
+	want := describe(t, original.s3)
+	original.cairn("backup", "start", "--wait")
+	before, err := original.Status(t.Context())
+	testkit.Must(t, err)
+	original.Stop()
+
+	cfg = settings(t.TempDir())
+	out := cairn(t, cloud.restore("--data-dir", cfg.DataDir)...)
+	wantText(t, out, "keeps its ID")
+	wantText(t, out, "Some data is only in cloud/acme-cold")
+	accounts := filepath.Join(cfg.DataDir, "restored-accounts.yaml")
+	cairn(t, "credentials", "--data-dir", cfg.DataDir, "--config", accounts)
+	text, err := os.ReadFile(accounts)
+	testkit.Must(t, err)
+	wantText(t, string(text), "the-secret-of-the-lab")
+	restored := start(t, cfg)
+	if after, err := restored.Status(t.Context()); err != nil || after.StoreID != before.StoreID {
+		t.Errorf("the store has the ID %s (%v), want %s", after.StoreID, err, before.StoreID)
+	}
+	var reads atomic.Int64
+	cloud.deny.Store(new(func(r *http.Request) bool {
+		if strings.HasPrefix(r.URL.Path, "/acme-backup/data/") {
+			reads.Add(1)
+		}
+		return false
+	}))
+	wait.Until(t, patience, "reads without the backup, before the confirmation", func() bool {
+		reads.Store(0)
+		wantObjects(t, restored.s3, want)
+		return reads.Load() == 0
+	})
+	restored.cairn("confirm", "--yes")
+	restored.put("later", 5000, nil)
+	wait.NoError(t, patience, func() error {
+		_, err := cloud.s3.HeadObject(t.Context(), &s3.HeadObjectInput{Bucket: new("photos"), Key: new("later")})
+		return err
 	})
 }
 
