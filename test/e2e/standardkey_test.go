@@ -314,39 +314,70 @@ func (h databaseHost) run(name string, args ...string) string {
 	return out
 }
 
-func TestStandardKeyRunsPgBackRest(t *testing.T) {
-	tier.Release(t)
-	backrest := tool(t, "pgbackrest", []string{"version"}, "pgbackrest")
+// database is a PostgreSQL that pgBackRest backs up.
+type database struct {
+	databaseHost
+	backrest string
+	bin      string // the directory of PostgreSQL's programs, with a slash
+}
+
+// backUpDatabase starts a database, and backs it up with a tenant's key. Its last row is only in the archived log.
+func backUpDatabase(t *testing.T, n tenant) database {
+	t.Helper()
 	installed, err := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
 	testkit.Must(t, err)
-	bin := filepath.Dir(tool(t, "postgresql", []string{"--version"}, installed...)) + "/"
-	eachTenant(t, "aws:kms", func(t *testing.T, n tenant) {
-		h := newDatabaseHost(t)
-		host, port, err := net.SplitHostPort(n.host)
-		testkit.Must(t, err)
-		config := fmt.Sprintf(pgBackRestConfig, host, port, region, n.bucket, strings.TrimSuffix(n.prefix, "/"), n.access, n.secret, h.dir)
-		testkit.Must(t, os.WriteFile(filepath.Join(h.dir, "pgbackrest.conf"), []byte(config), 0o644))
-		h.run(bin+"initdb", "--no-sync", "--wal-segsize=1")
-		testkit.Must(t, os.WriteFile(filepath.Join(h.dir, "db", "postgresql.conf"), fmt.Appendf(nil, postgresConfig, h.dir, backrest), 0o600))
-		t.Cleanup(func() { _, _ = h.try(bin+"pg_ctl", "stop", "--mode=immediate") })
-		h.run(bin+"pg_ctl", "start", "--log=log")
+	d := database{
+		databaseHost: newDatabaseHost(t),
+		backrest:     tool(t, "pgbackrest", []string{"version"}, "pgbackrest"),
+		bin:          filepath.Dir(tool(t, "postgresql", []string{"--version"}, installed...)) + "/",
+	}
+	d.configure(n)
+	d.run(d.bin+"initdb", "--no-sync", "--wal-segsize=1")
+	testkit.Must(t, os.WriteFile(filepath.Join(d.dir, "db", "postgresql.conf"), fmt.Appendf(nil, postgresConfig, d.dir, d.backrest), 0o600))
+	t.Cleanup(func() { _, _ = d.try(d.bin+"pg_ctl", "stop", "--mode=immediate") })
+	d.run(d.bin+"pg_ctl", "start", "--log=log")
 
-		h.run(backrest, "--stanza=db", "stanza-create")
-		h.run(bin+"psql", "-c", "create table numbers as select generate_series(1, 1000)")
-		h.run(backrest, "--stanza=db", "--type=full", "backup")
-		h.run(bin+"psql", "-c", "insert into numbers values (1001)")
-		h.run(backrest, "--stanza=db", "check") // archives the log with that row
+	d.run(d.backrest, "--stanza=db", "stanza-create")
+	d.run(d.bin+"psql", "-c", "create table numbers as select generate_series(1, 1000)")
+	d.run(d.backrest, "--stanza=db", "--type=full", "backup")
+	d.run(d.bin+"psql", "-c", "insert into numbers values (1001)")
+	d.run(d.backrest, "--stanza=db", "check") // archives the log with that row
+	return d
+}
+
+func (d database) configure(n tenant) {
+	d.Helper()
+	host, port, err := net.SplitHostPort(n.host)
+	testkit.Must(d, err)
+	config := fmt.Sprintf(pgBackRestConfig, host, port, region, n.bucket, strings.TrimSuffix(n.prefix, "/"), n.access, n.secret, d.dir)
+	testkit.Must(d, os.WriteFile(filepath.Join(d.dir, "pgbackrest.conf"), []byte(config), 0o644))
+}
+
+func (d database) destroy() {
+	d.Helper()
+	d.run(d.bin+"pg_ctl", "stop", "--mode=immediate")
+	testkit.Must(d, os.RemoveAll(filepath.Join(d.dir, "db")))
+}
+
+// restore ends the test unless all rows come back.
+func (d database) restore() {
+	d.Helper()
+	d.run(d.backrest, "--stanza=db", "restore")
+	d.run(d.bin+"pg_ctl", "start", "--log=log", "--options=-c hot_standby=off")
+	wait.Until(d, 2*time.Minute, "all rows after the recovery", func() bool {
+		rows, _ := d.try(d.bin+"psql", "-Atc", "select count(*) from numbers")
+		return rows == "1001\n"
+	})
+}
+
+func TestStandardKeyRunsPgBackRest(t *testing.T) {
+	tier.Release(t)
+	eachTenant(t, "aws:kms", func(t *testing.T, n tenant) {
+		d := backUpDatabase(t, n)
 		if !n.hasMultipartObject(t) {
 			t.Error("pgBackRest has uploaded nothing in parts")
 		}
-
-		h.run(bin+"pg_ctl", "stop", "--mode=immediate")
-		testkit.Must(t, os.RemoveAll(filepath.Join(h.dir, "db")))
-		h.run(backrest, "--stanza=db", "restore")
-		h.run(bin+"pg_ctl", "start", "--log=log", "--options=-c hot_standby=off")
-		wait.Until(t, 2*time.Minute, "all rows after the recovery", func() bool {
-			rows, _ := h.try(bin+"psql", "-Atc", "select count(*) from numbers")
-			return rows == "1001\n"
-		})
+		d.destroy()
+		d.restore()
 	})
 }
