@@ -32,6 +32,9 @@ func (s *Server) publicURLHandlers() []admin.Handler {
 }
 
 func (s *Server) getPublicURL(ctx context.Context) (out admin.PublicURL, err error) {
+	if s.core.IsDrill() { // the URL is the original's
+		return out, nil
+	}
 	err = s.core.Meta.Configuration(ctx, func(r sysstate.Reader) error {
 		row, err := rows.GetOrNew[publicURLRow](rows.New(r, "public URL"), publicURLKey)
 		if err == nil {

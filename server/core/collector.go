@@ -14,6 +14,7 @@ import (
 func (c *Core) makeCollector() {
 	c.collector.Sources = collect.Sources{
 		Self: c.nodeID(), InCluster: c.node != nil, Version: c.env.Version, MetaVoters: c.cfg.MetaVoters, Now: c.env.Now,
+		IsDrill:    c.IsDrill(),
 		Controller: c.Controller, Meta: c.Meta, Chunks: c.Chunks, Events: c.Events, Reports: c.Reports, Imports: c.Imports,
 		Replication: c.Replication, Failover: c.Failover, Moves: c.moves, Offsite: c.Offsite, Mover: c.Mover,
 		Unsure: c.unsure, Looks: c.looks, Drives: c.driveStatus, Keys: c.keysStatus, Redundancy: c.redundancy,

@@ -49,7 +49,7 @@ func RestoreStore(ctx context.Context, cfg config.Config, env Env, o restore.Opt
 		return restore.Result{}, err
 	}
 	if restore.CheckFinished(env.FS, r.cfg.DataDir) == nil && !o.Drill { // a package has created one at its installation
-		if err := (&Core{cfg: r.cfg, env: env}).setUnusedAside(ctx, true); err != nil {
+		if err := (&Core{cfg: r.cfg, env: env}).makeWayForRestore(ctx); err != nil {
 			return restore.Result{}, err
 		}
 	}
@@ -213,7 +213,7 @@ func (r *storeRestore) readEmptyStore(ctx context.Context, c *Core) error {
 	if err != nil {
 		return err
 	}
-	r.transplant.Target = func(t *metapb.SysTarget) { resealTarget(t, r.secrets.TargetKeys, key) }
+	r.transplant.Target = func(t *metapb.SysTarget) { resealTarget(t, r.secrets.TargetKeys, &key) }
 	var rows bytes.Buffer
 	if _, err := c.BackupRows(ctx, nil, &rows, func() {}); err != nil {
 		return err
@@ -222,11 +222,11 @@ func (r *storeRestore) readEmptyStore(ctx context.Context, c *Core) error {
 }
 
 // resealTarget does not change secrets that no key opens: sending to the target reports the error, as in the original.
-func resealTarget(t *metapb.SysTarget, former []seal.Key, next seal.Key) {
+func resealTarget(t *metapb.SysTarget, former []seal.Key, next *seal.Key) {
 	for _, key := range former {
 		if secrets, err := catalog.Unseal(key, t); err == nil {
 			for _, s := range t.Secrets {
-				s.Sealed = catalog.Seal(next, t.Name, s.Name, secrets[s.Name])
+				s.Sealed = catalog.Seal(*next, t.Name, s.Name, secrets[s.Name])
 			}
 			return
 		}

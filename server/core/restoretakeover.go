@@ -37,7 +37,7 @@ func (r *storeRestore) takeOver(ctx context.Context, c *Core) error {
 	}
 	others, err := c.Offsite.Adopt(ctx, r.round.Source().ID, r.round.Manifest)
 	if others != nil {
-		r.note("Another bucket with data of this store cannot be written (%s). Repair its site with 'cairn site add --replace'.",
+		r.note("Another bucket with data of this store cannot be written (%s). To repair its site, see 'cairn site add --help'.",
 			errs.Message(others))
 	}
 	return err
@@ -58,7 +58,8 @@ func (r *storeRestore) resealKeys(ctx context.Context, c *Core) error {
 	return c.Keys.RotateSeal(ctx)
 }
 
-// registerSource makes the store reach the repository in the way that has just worked.
+// registerSource makes the store reach the repository in the way that has just worked. So it does with the other repositories
+// of that site, as far as the given key reaches them.
 func (r *storeRestore) registerSource(ctx context.Context, c *Core) error {
 	source, given := r.round.Source(), r.archive.Site()
 	all, err := c.Sites.List(ctx)
@@ -67,7 +68,8 @@ func (r *storeRestore) registerSource(ctx context.Context, c *Core) error {
 	}
 	named := func(name string) int { return slices.IndexFunc(all, func(s site.Site) bool { return s.Name == name }) }
 	given.Name = source.Location.Site
-	if i := named(given.Name); i >= 0 && (all[i].Endpoint == given.Endpoint || !r.needsOldSite(ctx)) {
+	reached, reachesAll := r.reachOthers(ctx)
+	if i := named(given.Name); i >= 0 && reachesAll && !r.round.RuleSites[given.Name] {
 		old := all[i]
 		given.Kind, given.Store, given.Rejects = old.Kind, old.Store, old.Rejects
 		given.AllowUnencrypted, given.BytesPerSecond = old.AllowUnencrypted, old.BytesPerSecond
@@ -75,7 +77,8 @@ func (r *storeRestore) registerSource(ctx context.Context, c *Core) error {
 		for n := 1; named(given.Name) >= 0; n++ {
 			given.Name = fmt.Sprintf("restored-%d", n)
 		}
-		r.note("Site %s keeps its endpoint for its other uses, and the bucket of this round is now at site %s.", all[i].Name, given.Name)
+		given.BytesPerSecond = all[i].BytesPerSecond
+		r.note("Site %s keeps its endpoint and key for its other uses, and the bucket of this round is now at site %s.", all[i].Name, given.Name)
 	}
 	if err := c.Sites.Put(ctx, given, true); err != nil {
 		return err
@@ -84,18 +87,26 @@ func (r *storeRestore) registerSource(ctx context.Context, c *Core) error {
 		for _, a := range attachments {
 			if a.ID == source.ID {
 				a.Location = repository.Location{Site: given.Name, Bucket: r.options.Bucket, Prefix: r.options.Prefix}
+			} else if reached[a.ID] {
+				a.Location.Site = given.Name
 			}
 		}
 		return nil
 	})
 }
 
-// needsOldSite reports whether the site of the round has uses that must not follow it to another endpoint.
-func (r *storeRestore) needsOldSite(ctx context.Context) bool {
+// reachOthers tries the given endpoint and key with the other repositories that the store needs at the site of the round.
+func (r *storeRestore) reachOthers(ctx context.Context) (reached map[repository.ID]bool, all bool) {
 	source := r.round.Source()
-	return r.round.RuleSites[source.Location.Site] || slices.ContainsFunc(r.round.Attachments, func(a *offsite.Attachment) bool {
-		return a != source && a.Location.Site == source.Location.Site && !r.archive.HasRepositoryAt(ctx, a.Location)
-	})
+	reached, all = map[repository.ID]bool{}, true
+	for _, a := range r.round.Attachments {
+		needed := a.Backup != nil || len(a.Classes) > 0 || slices.Contains(r.round.Others, a.Location)
+		if a != source && a.Location.Site == source.Location.Site && needed {
+			reached[a.ID] = r.archive.HasRepositoryAt(ctx, a.Location)
+			all = all && reached[a.ID]
+		}
+	}
+	return reached, all
 }
 
 // writeCredentials saves the credentials that the original had outside of its metadata.

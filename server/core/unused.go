@@ -18,13 +18,14 @@ import (
 	"cairn/server/keys/escrow"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive"
+	"cairn/storage/drive/aside"
 	"cairn/storage/drive/vfsx"
 )
 
 // The first start after the installation of a package creates a single-node store, before the operator can say what the
 // machine is for. This store is moved aside for a node that joins a cluster, and for the store that the configured
 // drives belong to: then the machine was installed again. Nothing must ever have been stored or configured in it, and
-// its only drive must be in the data directory. Any other store stays.
+// except before a restore, its only drive must be in the data directory. Any other store stays.
 
 // MakeWayForDrives moves an unused single-node store aside if the configured drives belong to another one. Call it
 // before RestoreKeyFiles: the root credentials of the unused store would hide those of the drives.
@@ -47,8 +48,7 @@ func (c *Core) setUnusedAside(ctx context.Context, joins bool) error {
 	if owner == "" && !joins {
 		return nil
 	}
-	// The store's drives come first, see controller.IsArchived.
-	names := []string{"zone-a", escrow.UsersKey().Name, escrow.EventsKey().Name, escrow.MetadataKey().Name, clockName, damageName, foundName, scrubName, roomName, openWritesName, metadataDamageName, metadataScrubName, metadataCheckName, censusName, vfsx.FileKeysName}
+	names := unusedStoreFiles()
 	if credentials { // otherwise they stay: they may have been copied from another node
 		names = append(names, config.CredentialsFile)
 	}
@@ -60,7 +60,7 @@ func (c *Core) setUnusedAside(ctx context.Context, joins bool) error {
 		return err
 	}
 	if !begun {
-		if proof, err := c.storeUse(ctx); errs.Is(err, errs.Busy) {
+		if proof, err := c.storeUse(ctx, nil); errs.Is(err, errs.Busy) {
 			return err
 		} else if err != nil || proof != "" {
 			c.env.Logger.Warn("the single-node store in the data directory may be in use, so it stays", "store", id, "has", proof, "err", err)
@@ -71,6 +71,56 @@ func (c *Core) setUnusedAside(ctx context.Context, joins bool) error {
 	if err == nil {
 		c.env.Logger.Warn("moved the unused single-node store in the data directory aside", "directory", dir)
 	}
+	return err
+}
+
+// unusedStoreFiles returns what such a store has in its data directory. Its drives come first, see controller.IsArchived.
+func unusedStoreFiles() []string {
+	return []string{
+		"zone-a", escrow.UsersKey().Name, escrow.EventsKey().Name, escrow.MetadataKey().Name, clockName, damageName, foundName, scrubName,
+		roomName, openWritesName, metadataDamageName, metadataScrubName, metadataCheckName, censusName, vfsx.FileKeysName,
+	}
+}
+
+// makeWayForRestore moves an unused single-node store aside, even if it has already started with the configured drives.
+// If it is interrupted, the restore rejects the drives or the data directory as not empty.
+func (c *Core) makeWayForRestore(ctx context.Context) error {
+	drives, err := c.cfg.DriveList()
+	if err != nil {
+		return err
+	}
+	var dirs []string
+	for _, d := range drives {
+		dirs = append(dirs, d.Path)
+	}
+	if known, _ := controller.HasDriveIn(c.env.FS, c.cfg.DataDir, dirs); !known || len(c.cfg.Drives) == 0 {
+		return c.setUnusedAside(ctx, true)
+	}
+	id, err := controller.SingleNodeStoreID(c.env.FS, c.cfg.DataDir)
+	if err != nil || id == "" {
+		return err
+	}
+	if proof, err := c.storeUse(ctx, dirs); errs.Is(err, errs.Busy) {
+		return err
+	} else if err != nil || proof != "" {
+		return nil // the restore rejects it
+	}
+	for _, dir := range dirs {
+		if err := c.setDriveAside(dir, id); err != nil {
+			return err
+		}
+	}
+	_, err = controller.ArchiveUnusedStore(c.env.FS, c.cfg.DataDir, id, append(unusedStoreFiles(), config.CredentialsFile))
+	return err
+}
+
+func (c *Core) setDriveAside(dir, store string) error {
+	names, err := c.env.FS.List(dir)
+	if err != nil {
+		return err
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "lost+found" || strings.HasPrefix(name, aside.Prefix) })
+	_, err = aside.Move(c.env.FS, dir, aside.UnusedName(store), names...)
 	return err
 }
 
@@ -104,12 +154,19 @@ func (c *Core) otherStore(here string) (store string, credentials bool) {
 }
 
 // storeUse returns what the single-node store in the data directory has in addition to what its first start created, or
-// "" if there is nothing.
-func (c *Core) storeUse(ctx context.Context) (proof string, err error) {
+// "" if there is nothing. configured are the directories of c.cfg.Drives if the store may have those too, and otherwise nil.
+func (c *Core) storeUse(ctx context.Context, configured []string) (proof string, err error) {
 	cfg, env, def := c.cfg, c.env, config.Default()
 	cfg.Node, cfg.Zone, cfg.Machine, cfg.Join, cfg.JoinToken, cfg.Peers = "", "", "", nil, "", nil
 	cfg.ClusterListen, cfg.ClusterAdvertise, cfg.ClusterPlaintext, cfg.SimulateNetwork = "", "", false, ""
 	cfg.Drives, cfg.Zones, cfg.DrivesPerZone = nil, def.Zones, def.DrivesPerZone
+	drives, err := cfg.DriveList()
+	if err != nil {
+		return "", err
+	}
+	if configured != nil {
+		cfg.Drives = c.cfg.Drives
+	}
 	env.MustExist = true
 	env.Tune = func(t *Tuning) {
 		if c.env.Tune != nil {
@@ -122,11 +179,10 @@ func (c *Core) storeUse(ctx context.Context) (proof string, err error) {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, sole.Close()) }()
-	drives, err := cfg.DriveList()
-	if err != nil {
-		return "", err
-	}
 	for _, d := range sole.Controller.DriveStatus() {
+		if slices.Contains(configured, filepath.Clean(d.Path)) {
+			continue
+		}
 		if len(drives) != 1 || filepath.Clean(d.Path) != drives[0].Path {
 			return "the drive " + d.Path, nil
 		}

@@ -39,8 +39,8 @@ type OffsiteBucket struct {
 	Others       []OtherWriter   `json:"other_writers,omitempty"`
 }
 
-// HasLostData reports whether the bucket lacks data that is not on the drives. LostPacks of a backup also counts those of tiers.
-func (b *OffsiteBucket) HasLostData() bool { return b.LostPacks > 0 && b.OnlyBytes > 0 }
+// HasLostData reports whether the bucket lacks data that is not on the drives.
+func (b *OffsiteBucket) HasLostData() bool { return b.LostPacks > 0 }
 
 // OffsiteMoves is the data that is not yet in the place of its class, before compression.
 type OffsiteMoves struct {

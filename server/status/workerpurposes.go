@@ -12,6 +12,7 @@ func WorkerPurposes() map[string]string {
 		"damage":                "checks known damage again",
 		"metadata check":        "reads all rows of the metadata",
 		"metadata scrub":        "reads all replicas of the metadata",
+		"off-site rounds":       "writes the backup, and the metadata of tiers",
 		"garbage":               "frees the space of deleted data",
 		"discard":               "frees the space of failed writes",
 		"interrupted-writes":    "measures the space of writes that a crash has interrupted",

@@ -45,6 +45,19 @@ func clockDecisions() map[string]string {
 		"cluster/meta/sysstate.excludeNodes": "a wrong clock only makes an excluded node wait longer or shorter for its return",
 		"server/keys/escrow.Record":          "it only rejects a time in the future",
 
+		// Off-site repositories.
+		"server/recovery/offsite/repository.expiredAt":    "all times are the provider's, and the last round never expires",
+		"server/recovery/offsite/repository.coveredUntil": "all times are the provider's, and what a manifest names stays",
+		"server/recovery/offsite/repository.Rounds":       "all times are the provider's, and it only moves them ahead",
+		"server/recovery/offsite.Needed":                  "a round that misses data reads its range again",
+		"server/recovery/offsite.prunes":                  "it only starts a pruning, which follows the provider's clock",
+		"server/recovery/offsite.isDue":                   early,
+		"server/recovery/offsite.pauses":                  early,
+		"server/recovery/offsite.IsCurrent":               "it is shown, and otherwise as for Needed",
+		"server/recovery/offsite/tier.readVersion":        "it follows the clock by which the restore of the version ends",
+		"s3api/objects.offsiteDays":                       "it follows the clock by which the restore of the version ends",
+		"server/status/overview.backupOf":                 shown,
+
 		// The lease of cairn apply.
 		"server.isHeld": "a wrong clock ends the lease early, and its holder then stops at the next renewal",
 

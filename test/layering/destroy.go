@@ -34,6 +34,8 @@ func destroyers() map[string]proof {
 			"test/integration/restore TestRestoreOfASingleNode"},
 		"server/core.writeCredentials": {"restored-accounts.yaml", "the data directory has no other store, and the round has the accounts",
 			"test/integration/restore TestRestoreOfASingleNode"},
+		"server/config.WriteCredentials": {"the root credentials of the empty store that a restore has created", "the round has the original's",
+			"test/integration/restore TestRestoreOfASingleNode"},
 		"cmd/cairn/cli.drill": {"the temporary directory of a drill", scratch, ""},
 
 		// The public URL.

@@ -27,7 +27,7 @@ var comment = regexp.MustCompile(`\s+#\s.*`)
 // test/integration/conditions runs those without one.
 func TestDocumentedBlocks(t *testing.T) {
 	var tests strings.Builder
-	for _, dir := range []string{"e2e", "release/dist"} {
+	for _, dir := range []string{"e2e", "release/dist", "integration/conditions"} {
 		files, err := filepath.Glob("../../../test/" + dir + "/*_test.go")
 		if err != nil {
 			t.Fatal(err)
@@ -176,7 +176,7 @@ var inText = regexp.MustCompile(`(^|.)\bcairn ([a-z-]+)`)
 func mentions() []string {
 	return []string{
 		"this file was not created by 'cairn keys export'", "keys are brought in by 'cairn keys import'", "run the same 'cairn restore metadata' again",
-		"run the same 'cairn restore store' again",
+		"run the same 'cairn restore store' again", examples,
 		"cairn keys", "cairn keys backup", // these seal keys
 		"This is the admin address of a cairn server", "What cairn status warns of.",
 	}

@@ -2,12 +2,15 @@ package cli
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 	_ "time/tzdata"
 
 	"cairn/server/status"
+	"cairn/test/testkit"
 )
 
 func TestTimesAreReadAsPeopleWriteThem(t *testing.T) {
@@ -70,7 +73,11 @@ func TestEveryTimeFlagPrintsWhatItUnderstood(t *testing.T) {
 	const local, utc = "2026-12-26 18:00:00 +09:00", "2026-12-26 18:00:00 UTC"
 	dir, addr := runningAs(t, &all{})
 	store := " -d " + dir + " --admin " + addr
+	secret := filepath.Join(t.TempDir(), "secret")
+	testkit.Must(t, os.WriteFile(secret, []byte("a secret and a passphrase"), 0o600))
 	known := map[string]string{
+		"restore store": "s3://backup --list --endpoint http://" + addr + " --access-key k --secret-key-file " + secret +
+			" --passphrase @" + secret,
 		"audit find": store, "lifecycle simulate": "b" + store,
 		"bucket changes": "b" + store, "bucket restore": "b --plan" + store, "bucket purge": "b --plan" + store,
 		"events tail": "--no-follow" + store, "events replay": "x" + store,

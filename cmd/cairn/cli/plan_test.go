@@ -145,7 +145,7 @@ func TestPlanSaysWhatZonesCostIfAnotherLevelGivesMuchMore(t *testing.T) {
 		"--zones a=4T,4T,4T b=4T,4T,4T c=4T,4T,4T":  "", // 5+4 instead of 6+3
 	} {
 		code, out, errOut := runPlan(t, strings.Fields(line)...)
-		if code != ExitOK || !strings.Contains(out, want) || strings.Contains(out, "'cairn protect zone'") != (want != "") {
+		if code != ExitOK || !strings.Contains(out, want) || strings.Contains(out, "'cairn protect zone --plan'") != (want != "") {
 			t.Errorf("%s: want the cost %q, got %s%s", line, want, out, errOut)
 		}
 	}

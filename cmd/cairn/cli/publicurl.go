@@ -139,8 +139,8 @@ func (f *s3Flags) urlForOthers(ctx context.Context, d Deps, s3 *client.Client) s
 	return s3.Endpoint.String()
 }
 
-// printedPublicURL is storedPublicURL for a URL that others will use. If that leads to another copy of the store, it
-// returns the node's own address, because the same keys would work there.
+// printedPublicURL is storedPublicURL for a URL that others will use. If that leads to another store, it returns the
+// node's own address: at the original of a copy or of a restored store, the same keys would work.
 func printedPublicURL(ctx context.Context, d Deps, server *admin.Client) string {
 	public := storedPublicURL(ctx, server)
 	if public == "" {
@@ -156,10 +156,10 @@ func printedPublicURL(ctx context.Context, d Deps, server *admin.Client) string 
 		return public
 	}
 	st, err := admin.GetStatus.Call(ctx, server, 0)
-	if err != nil || id.Store != admin.StoreHash(st.StoreID) || isNodeOf(id, &st) {
+	if err != nil || id.Store == admin.StoreHash(st.StoreID) && isNodeOf(id, &st) {
 		return public
 	}
-	terminal.Fprintf(d.Stderr, "warning: the public URL %s leads to another copy of this store, or to a node that this one cannot reach, "+
-		"so the command prints the node's own address\n", public)
+	terminal.Fprintf(d.Stderr, "warning: the public URL %s leads to another store or another copy of this one, or to a node that this "+
+		"one cannot reach, so the command prints the node's own address\n", public)
 	return seenFrom(server.Base, st.S3)
 }

@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"slices"
+	"os/signal"
 	"strings"
-	"time"
+	"syscall"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/offsite/repository"
@@ -159,34 +160,20 @@ func showRestored(d Deps, verb string, done *restore.Result) {
 	}
 }
 
-// listedRound is what restore store --list --json prints for a round.
-type listedRound struct {
-	Round    string          `json:"round"`
-	Kind     repository.Kind `json:"kind"`
-	Complete time.Time       `json:"complete"` // by the provider's clock
-}
-
 func (r *restoreStoreCmd) list(ctx context.Context, d Deps, o *restore.Options) error {
 	archive, err := restore.Open(ctx, o, siteDial(d), d.Now)
 	if err != nil {
 		return err
 	}
 	defer archive.Close()
-	all, err := archive.Rounds(ctx)
+	rounds, err := archive.List(ctx)
 	if err != nil {
 		return err
 	}
-	listed := []listedRound{}
-	for _, round := range slices.Backward(all.Restorable()) {
-		listed = append(listed, listedRound{round.Label(), round.Kind, round.Written})
-	}
 	if r.JSON {
-		return printJSON(d.Stdout, listed)
+		return printJSON(d.Stdout, rounds)
 	}
-	terminal.Fprintf(d.Stdout, "%-20s %-7s %s\n", "ROUND", "KIND", "COMPLETE")
-	for _, round := range listed {
-		terminal.Fprintf(d.Stdout, "%-20s %-7s %s\n", round.Round, round.Kind, status.ExactTime(round.Complete))
-	}
+	show.RoundTable(d.Stdout, rounds)
 	return nil
 }
 
@@ -214,6 +201,8 @@ func drillConfig(typed map[string]bool, given *config.Config) config.Config {
 
 // drill restores the metadata, and serves it until ctx ends.
 func (r *restoreStoreCmd) drill(ctx context.Context, d Deps, given config.Config, o restore.Options) (err error) {
+	ctx, stop := signal.NotifyContext(ctx, syscall.SIGHUP) // a closed terminal must not leave the original's keys behind
+	defer stop()
 	cfg := drillConfig(d.selected.typed, &given)
 	if cfg.DataDir == "" && len(cfg.Drives) > 0 {
 		return usage(errors.New("the drives of a drill need a data directory that stays: add --data-dir, or leave out --drive"))
@@ -264,6 +253,5 @@ func (r *restoreStoreCmd) showDrill(d Deps, cfg *config.Config, root config.Cred
 	} else {
 		terminal.Fprintf(d.Stdout, "    eval \"$(%s)\"\n", credentialsCommand(cfg))
 	}
-	// 'cairn credentials' prefers the public URL, which leads to the original.
 	terminal.Fprintf(d.Stdout, "    aws --endpoint-url %s s3 sync s3://BUCKET DIRECTORY\n", endpoint(cfg))
 }

@@ -65,7 +65,7 @@ func Open(file []byte, passphrase string) ([]byte, error) {
 		return nil, errors.New("this file was created by a newer version, or is damaged")
 	}
 	// Systems store letters such as ü as one character or as two, and the file has the form that was used for it.
-	forms := []string{passphrase, norm.NFC.String(passphrase), norm.NFD.String(passphrase)}
+	forms := []string{passphrase, norm.NFC.String(passphrase), norm.NFD.String(passphrase), asGenerated(passphrase)}
 	for i, form := range forms {
 		if slices.Contains(forms[:i], form) {
 			continue
@@ -81,7 +81,19 @@ func Open(file []byte, passphrase string) ([]byte, error) {
 func NewPassphrase() string {
 	b := make([]byte, codeBytes)
 	rand.Read(b) // never fails
-	code := base32.StdEncoding.EncodeToString(b)
+	return inGroups(base32.StdEncoding.EncodeToString(b))
+}
+
+// asGenerated corrects the case and the separators of a generated passphrase that was copied by hand. It returns others as they are.
+func asGenerated(passphrase string) string {
+	code := strings.ToUpper(strings.NewReplacer("-", "", " ", "").Replace(passphrase))
+	if len(code) != base32.StdEncoding.EncodedLen(codeBytes) {
+		return passphrase
+	}
+	return inGroups(code)
+}
+
+func inGroups(code string) string {
 	var parts []string
 	for ; code != ""; code = code[4:] {
 		parts = append(parts, code[:4])

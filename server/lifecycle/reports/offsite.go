@@ -22,7 +22,7 @@ func (rep *Reporter) repositoryUsage(ctx context.Context) (out []status.Reposito
 		if err != nil {
 			return nil, err
 		}
-		if !offsite.InUse(all, a, st, rep.Now()) {
+		if !offsite.InUse(all, a, st) {
 			continue
 		}
 		r := st.Requests

@@ -46,6 +46,10 @@ type Attachment struct {
 	Classes []storage.StorageClass `json:"classes,omitempty"` // whose data belongs here; each is in at most one attachment
 }
 
+// getsRounds reports whether the store writes to the repository. One that it has left gets nothing, even while data comes home
+// from there: its passphrase may have leaked, and a round has the store's keys.
+func (a *Attachment) getsRounds() bool { return a.Backup != nil || len(a.Classes) > 0 }
+
 // Schedule says when backup rounds are written, and how long they stay.
 type Schedule struct {
 	Every    time.Duration `json:"every"`

@@ -12,14 +12,10 @@ func (s *Service) DescribeWaiting(ctx context.Context) (lines []string, err erro
 		return nil, err
 	}
 	for _, a := range all {
-		st, err := s.State(ctx, a.ID)
-		if err != nil {
-			return nil, err
-		}
 		if a.Backup != nil {
 			lines = append(lines, fmt.Sprintf("The off-site backup to %s is paused. After the confirmation, it continues, and deletes "+
 				"rounds of this store in that bucket %d days after they were replaced.", a.Location, a.Backup.KeepDays))
-		} else if InUse(all, a, st, s.cfg.Now()) {
+		} else if a.getsRounds() {
 			lines = append(lines, fmt.Sprintf("The off-site bucket %s gets no rounds. After the confirmation, cairn continues "+
 				"to write them, and deletes data there that no round needs.", a.Location))
 		}

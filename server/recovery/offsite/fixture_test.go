@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,6 +34,7 @@ type fixture struct {
 	repo     *repository.Repository
 	want     map[string][]byte
 	random   *rand.ChaCha8
+	ahead    atomic.Int64 // of the store's clock, as a time.Duration
 }
 
 func withBackup(t *testing.T, test func(*fixture)) {
@@ -40,7 +42,10 @@ func withBackup(t *testing.T, test func(*fixture)) {
 	bubble.Test(t, func(t *testing.T) {
 		f := &fixture{t: t, provider: newFakeProvider(t), want: map[string][]byte{}, random: rand.NewChaCha8([32]byte{})}
 		f.Core = harness.MustOpen(t, harness.Options{
-			FS: memfs.New(), Dir: "/store", Zones: 1, DrivesPerZone: 1, Workers: true, Env: func(e *core.Env) { e.DialSite = f.provider.dial },
+			FS: memfs.New(), Dir: "/store", Zones: 1, DrivesPerZone: 1, Workers: true, Env: func(e *core.Env) {
+				e.DialSite = f.provider.dial
+				e.Now = func() time.Time { return time.Now().Add(time.Duration(f.ahead.Load())) }
+			},
 		})
 		defer f.Close()
 		f.bucket = harness.MustMakeBucket(t, f.Core, "bucket")
@@ -100,9 +105,16 @@ func (f *fixture) roundAfter(d time.Duration) *offsite.Summary {
 	f.t.Helper()
 	f.provider.with(func() { f.provider.ahead += d })
 	summary := f.round()
-	_, err := f.repo.Prune(f.t.Context(), f.Failover.MayExpire)
+	_, err := f.repo.Prune(f.t.Context(), time.Time{}, f.Failover.MayExpire)
 	f.must(err)
 	return summary
+}
+
+// skip lets time pass for the store and the provider, and gives the store a minute to act on that.
+func (f *fixture) skip(d time.Duration) {
+	f.provider.with(func() { f.provider.ahead += d })
+	f.ahead.Add(int64(d))
+	time.Sleep(time.Minute)
 }
 
 // chunksOf returns the local chunks of a key.

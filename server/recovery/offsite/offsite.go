@@ -6,8 +6,8 @@
 //	offsite/repository/ID  Attachment: where it is, its key, and what the store uses it for
 //	offsite/state/ID       State: what the rounds have done. It changes often, so it is a quiet row
 //
-// A repository stays attached forever, because the rows of a restored backup may name it. It costs nothing once the
-// store has no data there.
+// A repository stays attached forever, because the rows of a restored backup may name it. Without the backup or a class, it
+// gets no more writes or deletes, and it costs nothing once the store has no data there.
 package offsite
 
 import (
@@ -23,6 +23,7 @@ import (
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/recovery/offsite/snapshot"
 	"cairn/server/replication/site"
+	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/retry"
 	"cairn/storage/codec/seal"
@@ -30,11 +31,17 @@ import (
 
 const operation = "off-site"
 
+// Chunks reads data: chunkio.Plane.
+type Chunks interface {
+	repository.Source
+	CheckReadable(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef) error
+}
+
 // Config contains the dependencies of a Service. All are required.
 type Config struct {
 	Meta   *metaclient.Client
 	Rows   snapshot.Rows
-	Chunks repository.Source
+	Chunks Chunks
 	Sites  *site.Registry
 	Key    func(context.Context) (seal.Key, error) // seals the keys of repositories
 	// Secrets returns Manifest.Secrets.

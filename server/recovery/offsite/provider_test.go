@@ -75,6 +75,15 @@ func (p *fakeProvider) names(prefix string) (names []string) {
 	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) })
 }
 
+// remove loses the files that begin with a prefix.
+func (p *fakeProvider) remove(prefix string) {
+	p.with(func() {
+		maps.DeleteFunc(p.files, func(name string, _ fakeFile) bool { return strings.HasPrefix(name, prefix) })
+	})
+}
+
+func (p *fakeProvider) reject(status func(*http.Request) int) { p.with(func() { p.before = status }) }
+
 // takePuts returns how many files with a prefix were written since its last call.
 func (p *fakeProvider) takePuts(prefix string) (n int) {
 	p.with(func() {
@@ -90,7 +99,10 @@ func (p *fakeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var before func(*http.Request) int
-	p.with(func() { before = p.before })
+	p.with(func() {
+		before = p.before
+		w.Header().Set("Date", time.Now().Add(p.ahead).UTC().Format(http.TimeFormat))
+	})
 	if before != nil {
 		if status := before(r); status != 0 {
 			w.WriteHeader(status)

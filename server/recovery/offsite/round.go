@@ -21,6 +21,8 @@ const (
 	// samplePacks is how many random packs a day's first backup round reads for the same purpose.
 	samplePacks = 4
 	pruneEvery  = 20 * time.Hour // so that a daily round always prunes
+	// interimKeepDays is the retention of the tier rounds between two daily ones. A long move has many, and each pruning reads them.
+	interimKeepDays = 1
 )
 
 // errSuperseded ends a round that this node must not complete.
@@ -41,7 +43,7 @@ type round struct {
 	progress   Progress
 }
 
-// runRound writes a round, records its result, and prunes.
+// runRound writes a round, records its result, and prunes. A repository that gets no rounds is only surveyed.
 func (s *Service) runRound(ctx context.Context, all []*Attachment, a *Attachment) error {
 	now := s.cfg.Now().UTC()
 	r := &round{Service: s, all: all, of: a, kind: repository.Tier, progress: Progress{Began: now, Updated: now}}
@@ -55,7 +57,11 @@ func (s *Service) runRound(ctx context.Context, all []*Attachment, a *Attachment
 	working, stop := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() { r.watch(working, stop) })
-	record, err := r.write(working)
+	work := r.write
+	if !a.getsRounds() {
+		work = r.survey
+	}
+	record, err := work(working)
 	superseded := errors.Is(context.Cause(working), errSuperseded)
 	stop(nil)
 	watcher.Wait()
@@ -70,18 +76,18 @@ func (s *Service) runRound(ctx context.Context, all []*Attachment, a *Attachment
 	if err != nil && !superseded && ctx.Err() == nil {
 		s.cfg.Logger.Warn("off-site round failed, will retry", "bucket", a.Location.String(), "err", err)
 	}
-	if err = errors.Join(err, recordErr); err != nil {
-		return err
+	// A provider that is full accepts no round until a pruning has made room.
+	if recordErr == nil && a.getsRounds() && (err == nil || repository.IsProviderFault(err)) {
+		r.prune(ctx, err)
 	}
-	r.prune(ctx)
-	return nil
+	return errors.Join(err, recordErr)
 }
 
 // watch publishes the progress, and ends a round that is no longer wanted from this node.
 func (r *round) watch(ctx context.Context, stop context.CancelCauseFunc) {
 	for retry.Sleep(ctx, progressEvery) {
 		a, err := r.Attachment(ctx, r.of.ID)
-		if !r.cfg.Leads() || err == nil && ((a.Backup == nil) != (r.of.Backup == nil) || a.Location != r.of.Location) {
+		if !r.cfg.Leads() || err == nil && !hasSameUse(a, r.of) {
 			stop(errSuperseded)
 			return
 		}
@@ -89,6 +95,10 @@ func (r *round) watch(ctx context.Context, stop context.CancelCauseFunc) {
 		r.track(func(p *Progress) { p.Updated, progress = r.cfg.Now().UTC(), *p })
 		_ = r.update(ctx, r.of.ID, func(st *State) { st.Running = &progress }) // the next one may succeed
 	}
+}
+
+func hasSameUse(a, b *Attachment) bool {
+	return a.Location == b.Location && (a.Backup == nil) == (b.Backup == nil) && a.getsRounds() == b.getsRounds()
 }
 
 func (r *round) track(change func(*Progress)) {
@@ -128,55 +138,77 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	if err := r.checkFiles(m, packs[r.of.ID], files); err != nil {
 		return nil, err
 	}
-	keepDays := tierKeepDays(r.all)
+	lostHere := m.Totals.LostPacks
 	if r.kind == repository.Backup {
-		keepDays = r.of.Backup.KeepDays
 		r.pinOthers(ctx, m, packs)
 	}
 	if err := r.repo.KeepKeyFile(ctx, r.of.KeyFile); err != nil {
 		return nil, err
 	}
-	if err := r.putManifest(ctx, r.repo, m, r.kind, keepDays); err != nil {
+	if err := r.putManifest(ctx, r.repo, m, r.kind, r.keepDays()); err != nil {
 		return nil, err
 	}
 	if _, err := r.repo.Manifest(ctx, m.Name); err != nil {
 		return nil, err
 	}
 	listed, err := r.repo.Rounds(ctx)
+	if err == nil && r.kind == repository.Backup {
+		err = r.recordPins(ctx, packs)
+	}
 	if err != nil {
 		return nil, err
 	}
 	summary := &Summary{Name: m.Name, Began: m.Began, Ended: m.Ended, Totals: m.Totals}
 	r.track(func(p *Progress) { summary.UploadedBytes = p.UploadedBytes })
-	for _, use := range packs[r.of.ID] {
-		if use.Only {
-			summary.OnlyBytes += use.Bytes
-		}
-	}
 	return func(st *State) {
-		st.Last, st.Served, st.Released = summary, r.was.Requested, result.Released
+		st.Last, st.Served = summary, r.was.Requested
+		st.OnlyBytes, st.LostPacks, st.Surveyed = onlyBytes(packs[r.of.ID]), lostHere, m.Began
 		st.StoredBytes, st.Others = files.Bytes(), otherWriters(listed, m.Name.Writer)
 		if r.kind == repository.Backup {
 			st.Backup = summary
 		}
-		if summary.OnlyBytes > 0 {
-			st.Named = m.Ended
+		if lostHere == 0 { // otherwise, a local copy that waits may be the only one
+			st.Released = result.Released
 		}
 		// A damaged pack matters as long as the next round could reuse it.
 		st.Damaged = slices.DeleteFunc(st.Damaged, func(pack repository.FileID) bool { return packs[r.of.ID][pack].Bytes == 0 })
 	}, nil
 }
 
-// plan lists the repository, and finds the manifests that the round can build on.
-func (r *round) plan(ctx context.Context) (job *snapshot.Job, err error) {
-	job = &snapshot.Job{
-		Rows: r.cfg.Rows, Repository: r.repo, Uploader: r.Uploader, Copies: r.copies, Now: r.cfg.Now,
-		Checkpoint: func(ctx context.Context, m *repository.Manifest) error {
-			return r.putManifest(ctx, r.repo, m, repository.Checkpoint, 0)
-		},
+func onlyBytes(packs map[repository.FileID]repository.PackUse) (sum int64) {
+	for _, use := range packs {
+		if use.Only {
+			sum += use.Bytes
+		}
+	}
+	return sum
+}
+
+func (r *round) keepDays() int {
+	switch {
+	case r.kind == repository.Backup:
+		return r.of.Backup.KeepDays
+	case r.prunes():
+		return tierKeepDays(r.all)
+	}
+	return interimKeepDays
+}
+
+// newJob returns a job that reports its progress, and builds on nothing.
+func (r *round) newJob() *snapshot.Job {
+	return &snapshot.Job{
+		Rows: r.cfg.Rows, Repository: r.repo, Uploader: r.Uploader, Copies: r.kind == repository.Backup, Now: r.cfg.Now,
 		Uploaded:  func(bytes int64) { r.track(func(p *Progress) { p.UploadedBytes += bytes }) },
 		Finished:  func(t repository.Totals) { r.track(func(p *Progress) { p.Done.Add(t) }) },
 		Restarted: func() { r.track(func(p *Progress) { p.Done = repository.Totals{} }) },
+	}
+}
+
+// plan lists the repository, and finds the manifests that the round can build on.
+func (r *round) plan(ctx context.Context) (job *snapshot.Job, err error) {
+	job = r.newJob()
+	job.Checkpoint = func(ctx context.Context, m *repository.Manifest) error {
+		return r.putManifest(ctx, r.repo, m, repository.Checkpoint, 0)
 	}
 	if job.Writer, err = r.Writer(ctx, r.of.ID); err != nil {
 		return nil, err
@@ -216,13 +248,6 @@ func (r *round) plan(ctx context.Context) (job *snapshot.Job, err error) {
 	err = r.findDamage(ctx, job, base)
 	job.Damaged = r.damaged
 	return job, err
-}
-
-// copies is snapshot.Job.Copies. Data of a tier stays there. Other off-site data is on its way home, from a bucket
-// that the operator may be about to give up.
-func (r *round) copies(from repository.ID) bool {
-	isTier := slices.ContainsFunc(r.all, func(a *Attachment) bool { return a.ID == from && len(a.Classes) > 0 })
-	return r.kind == repository.Backup && !isTier
 }
 
 // readIfIntact returns the manifest of a round, or nil if there is none or its file is unusable.
@@ -288,44 +313,27 @@ func (r *round) checkFiles(m *repository.Manifest, packs map[repository.FileID]r
 	return nil
 }
 
-// pinOthers protects the packs that a backup names in other repositories, for as long as it exists. It also replaces the
-// pins of a repository in which the store has no more data. A provider that is down must not prevent the backup.
-func (r *round) pinOthers(ctx context.Context, m *repository.Manifest, packs map[repository.ID]map[repository.FileID]repository.PackUse) {
-	for _, a := range r.all {
-		if a.ID == r.of.ID {
-			continue
-		}
-		st, err := r.State(ctx, a.ID)
-		if len(packs[a.ID]) > 0 {
-			m.Others = append(m.Others, a.Location)
-		} else if err != nil || !InUse(r.all, a, st, r.cfg.Now()) {
-			continue
-		}
-		if err == nil && st.Last != nil {
-			m.Totals.LostPacks += st.Last.Totals.LostPacks
-		}
-		// The extra day covers the time until the backup's own manifest is written.
-		if err := r.protect(ctx, a.ID, packs[a.ID], repository.Pin, r.of.Backup.KeepDays+1); err != nil {
-			r.cfg.Logger.Warn("backup not recorded in the bucket of a tier", "bucket", a.Location.String(), "err", err)
-		}
-	}
-}
-
 func (r *round) prunes() bool { return r.cfg.Now().Sub(r.was.Pruned).Abs() >= pruneEvery }
 
-// prune deletes what has expired, about once a day.
-func (r *round) prune(ctx context.Context) {
+// prune deletes what has expired, about once a day. After a round that has failed, no manifest shows the provider's time.
+func (r *round) prune(ctx context.Context, roundErr error) {
 	if !r.prunes() {
 		return
 	}
-	freed, err := r.repo.Prune(ctx, r.cfg.Confirmed)
+	var now time.Time
+	if roundErr != nil {
+		if now, _ = r.repo.Now(ctx); now.IsZero() {
+			return // the round has reported the cause
+		}
+	}
+	freed, err := r.repo.Prune(ctx, now, r.cfg.Confirmed)
 	if ctx.Err() != nil {
 		return
 	}
 	_ = r.update(ctx, r.of.ID, func(st *State) { // otherwise, the next round prunes again
 		st.PruneFailure = st.PruneFailure.after(err, r.cfg.Now().UTC())
 		if err == nil {
-			st.Pruned, st.StoredBytes = r.cfg.Now().UTC(), st.StoredBytes-freed
+			st.Pruned, st.StoredBytes = r.cfg.Now().UTC(), max(0, st.StoredBytes-freed)
 		}
 	})
 }

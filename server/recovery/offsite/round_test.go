@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"cairn/server/recovery/offsite/repository"
+	"cairn/server/status"
 	"cairn/storage/base/errs"
 	"cairn/test/testkit/wait"
 )
@@ -173,6 +174,59 @@ func TestPruningKeepsEveryListedRoundAndFreesTheRest(t *testing.T) {
 	})
 }
 
+func TestPruningMakesRoomAtAFullProvider(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.put("key", 5000)
+		f.round()
+		f.delete("key")
+		f.skip(2 * day)
+		f.provider.reject(func(r *http.Request) int {
+			if r.Method == http.MethodPut && len(f.provider.names("data/")) > 0 {
+				return http.StatusInsufficientStorage
+			}
+			return 0
+		})
+		if f.skip(20 * day); len(f.provider.names("data/")) != 1 || f.state().RoundFailure == nil {
+			f.t.Fatalf("within the retention, the packs are %q, and the failure is %v", f.provider.names("data/"), f.state().RoundFailure)
+		}
+		f.skip(20 * day)
+		f.wantContents(f.round().Name, f.want)
+	})
+}
+
+func TestRoundsOfACopiedBucketKeepTheirOrder(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		last := f.round().Name
+		for i, name := range f.provider.names("rounds/") {
+			f.provider.with(func() {
+				f.provider.files[name] = fakeFile{f.provider.files[name].data, time.Now().Add(-time.Duration(i) * time.Second)}
+			})
+		}
+		listed, err := f.repo.Rounds(f.t.Context())
+		if f.must(err); listed[len(listed)-1].RoundName != last {
+			f.t.Errorf("the rounds are %v, want %s at the end", listed, last)
+		}
+	})
+}
+
+func TestListSaysWhatRoundsLackNow(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.put("key", 5000)
+		f.round()
+		last := func() status.Round {
+			lists, err := f.Offsite.ListRounds(f.t.Context())
+			f.must(err)
+			return lists[0].Rounds[len(lists[0].Rounds)-1]
+		}
+		if f.provider.remove("data/"); last().LostPacks != 1 {
+			f.t.Errorf("without its pack, the round is %+v", last())
+		}
+		if f.provider.remove("rows/"); last().Unreadable == "" {
+			f.t.Errorf("without its pieces, the round is %+v", last())
+		}
+	})
+}
+
 func TestPruningDeletesNothingWhileAManifestIsUnreadable(t *testing.T) {
 	withBackup(t, func(f *fixture) {
 		f.put("key", 5000)
@@ -183,7 +237,7 @@ func TestPruningDeletesNothingWhileAManifestIsUnreadable(t *testing.T) {
 		last := f.round().Name
 		f.provider.with(func() { f.provider.files["rounds/"+last.String()].data[20] ^= 1 })
 		before := f.provider.names("")
-		if _, err := f.repo.Prune(f.t.Context(), f.Failover.MayExpire); err == nil || !slices.Equal(f.provider.names(""), before) {
+		if _, err := f.repo.Prune(f.t.Context(), time.Time{}, f.Failover.MayExpire); err == nil || !slices.Equal(f.provider.names(""), before) {
 			f.t.Errorf("the pruning returned %v, and left %d of %d files", err, len(f.provider.names("")), len(before))
 		}
 	})
@@ -256,12 +310,12 @@ func TestReadsOfRangesAreExactAndNeverReturnDamagedBytes(t *testing.T) {
 
 func TestOnlyThePassphrasesOpenTheRepository(t *testing.T) {
 	withBackup(t, func(f *fixture) {
-		if _, _, err := f.repo.Open(f.t.Context(), "new"); !errs.Is(err, errs.AccessDenied) {
+		if _, _, err := f.repo.Open(f.t.Context(), "a new passphrase"); !errs.Is(err, errs.AccessDenied) {
 			f.t.Errorf("a wrong passphrase: %v", err)
 		}
-		_, err := f.Offsite.Attach(f.t.Context(), f.repo.Location, "new")
+		_, err := f.Offsite.Attach(f.t.Context(), f.repo.Location, "a new passphrase")
 		f.must(err)
-		opened, _, err := f.repo.Open(f.t.Context(), "new")
+		opened, _, err := f.repo.Open(f.t.Context(), "a new passphrase")
 		if f.must(err); *opened.Key != *f.repo.Key {
 			f.t.Error("the new passphrase opens another key")
 		}

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"cairn/server/recovery/offsite/repository"
 	"cairn/storage/base/retry"
 	"cairn/storage/base/worker"
 )
@@ -14,8 +13,6 @@ import (
 const (
 	day       = 24 * time.Hour
 	pollEvery = 5 * time.Second
-	// After a failure, the next round begins after a pause from failurePauseMin to failurePauseMax.
-	failurePauseMin, failurePauseMax = 10 * time.Second, 15 * time.Minute
 	// repairAfter is the interval of backups while the last one lacks objects that could not be read.
 	repairAfter = time.Hour
 )
@@ -44,13 +41,19 @@ func (s *Service) Run(ctx context.Context) {
 				continue
 			}
 			st, stateErr := s.State(ctx, a.ID)
-			if err = errors.Join(err, stateErr); stateErr != nil || !isDue(all, a, st, s.cfg.Now()) || s.cfg.Confirmed(ctx) != nil {
+			if err = errors.Join(err, stateErr); stateErr != nil || st.RoundFailure.pauses(s.cfg.Now()) {
+				continue
+			}
+			work := s.runRound
+			if InUse(all, a, st) && st.Relinked != s.cfg.Meta.Era() {
+				work = s.runRelink
+			} else if !isDue(a, st, s.cfg.Now()) || a.getsRounds() && s.cfg.Confirmed(ctx) != nil {
 				continue
 			}
 			running.Store(a.ID, true)
 			rounds.Go(func() {
 				defer running.Delete(a.ID)
-				if s.runRound(ctx, all, a) == nil {
+				if work(ctx, all, a) == nil {
 					defer s.Wake()
 				}
 			})
@@ -68,27 +71,23 @@ func tierKeepDays(all []*Attachment) int {
 	return DefaultKeepDays
 }
 
-// InUse reports whether the store needs the repository, or still has files there that it will prune.
-func InUse(all []*Attachment, a *Attachment, st *State, now time.Time) bool {
-	const pruningDays = 4 // the graces of package repository, and the interval of rounds
-	drains := !st.Named.IsZero() && now.Sub(st.Named) < time.Duration(tierKeepDays(all)+pruningDays)*day
-	return a.Backup != nil || len(a.Classes) > 0 || drains || st.Last != nil && st.Last.OnlyBytes > 0
+// InUse reports whether the store or its last backup needs the repository, or may need it.
+func InUse(all []*Attachment, a *Attachment, st *State) bool {
+	return a.getsRounds() || st.OnlyBytes > 0 || st.Requested > st.Served || st.Pinned && BackupOf(all) != nil
 }
 
-// isDue reports whether a round should begin. Times in the future count as past, because a clock was wrong.
-func isDue(all []*Attachment, a *Attachment, st *State, now time.Time) bool {
-	last, every := st.Last, day
-	if a.Backup != nil {
-		last, every = st.Backup, a.Backup.Every
+// isDue reports whether a round or survey should begin. Times in the future count as past, because a clock was wrong.
+func isDue(a *Attachment, st *State, now time.Time) bool {
+	isOlder := func(t time.Time, age time.Duration) bool { return now.Sub(t).Abs() >= age }
+	switch {
+	case st.Requested > st.Served:
+		return true
+	case !a.getsRounds():
+		return st.OnlyBytes > 0 && isOlder(st.Surveyed, day)
+	case a.Backup == nil:
+		return st.Last == nil || isOlder(st.Last.Began, day)
+	case st.Backup == nil:
+		return true
 	}
-	if a.Backup != nil && last != nil && last.Totals.Absent > 0 {
-		every = min(every, repairAfter)
-	}
-	switch f := st.RoundFailure; {
-	case f != nil && now.Sub(f.At).Abs() < retry.Delay(failurePauseMin, failurePauseMax, f.Count):
-		return false
-	case !InUse(all, a, st, now) && len(st.Released) == 0 && (st.Requested == st.Served || st.Last == nil || st.Last.Name.Kind != repository.Tier):
-		return false
-	}
-	return last == nil || st.Requested > st.Served || now.Sub(last.Began).Abs() >= every
+	return isOlder(st.Backup.Began, a.Backup.Every) || st.Backup.Totals.Absent > 0 && isOlder(st.Backup.Began, repairAfter)
 }

@@ -11,6 +11,7 @@ import (
 	"cairn/server/recovery/offsite/repository"
 	"cairn/storage"
 	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 	"cairn/storage/topology"
 )
 
@@ -31,8 +32,15 @@ type State struct {
 	Served    uint64 `json:"served,omitempty"`
 	// Released is snapshot.Result.Released of the last complete round.
 	Released map[topology.GroupID]storage.Seq `json:"released,omitempty"`
-	// Named is the last time at which a round or a restore found data of the store that is only there.
-	Named time.Time `json:"named,omitzero"`
+
+	// OnlyBytes is the store's data that is in this repository and not on drives, and LostPacks are the files with such data that
+	// the provider has lost or damaged. Both are from the round or survey that began at Surveyed.
+	OnlyBytes int64     `json:"only_bytes,omitempty"`
+	LostPacks int64     `json:"lost_packs,omitempty"`
+	Surveyed  time.Time `json:"surveyed,omitzero"`
+	Pinned    bool      `json:"pinned,omitempty"` // the last backup round is in another repository, and names data here
+	// Relinked is the era in which the rounds of other histories were last searched for data that the rows lack.
+	Relinked topology.Era `json:"relinked,omitempty"`
 
 	RoundFailure *Failure `json:"round_failure,omitempty"` // nil: the last round has succeeded
 	PruneFailure *Failure `json:"prune_failure,omitempty"`
@@ -52,8 +60,7 @@ type Summary struct {
 	Began         time.Time            `json:"began"` // everything acknowledged before this time is included
 	Ended         time.Time            `json:"ended"`
 	Totals        repository.Totals    `json:"totals"`
-	UploadedBytes int64                `json:"uploaded_bytes"`       // of data
-	OnlyBytes     int64                `json:"only_bytes,omitempty"` // of the store's data that is in this repository, and not on drives
+	UploadedBytes int64                `json:"uploaded_bytes"` // of data
 }
 
 // Progress describes the round that is being written.
@@ -90,6 +97,12 @@ func (f *Failure) after(err error, now time.Time) *Failure {
 		next.Since, next.Count = f.Since, f.Count+1
 	}
 	return next
+}
+
+// pauses reports whether the next attempt must wait. f may be nil.
+func (f *Failure) pauses(now time.Time) bool {
+	const pauseMin, pauseMax = 10 * time.Second, 15 * time.Minute
+	return f != nil && now.Sub(f.At).Abs() < retry.Delay(pauseMin, pauseMax, f.Count)
 }
 
 // OtherWriter is another store, or an earlier copy of this one, whose last manifests stay until it is forgotten.

@@ -40,8 +40,8 @@ func (s *Service) eachRelevant(ctx context.Context, fn func(*Attachment, *State,
 		}
 		b := s.describe(a, st)
 		limit, hasSite := limits[a.Location.Site]
-		b.InUse, b.Held, b.BytesPerSecond = InUse(all, a, st, s.cfg.Now()), held, limit
-		if !b.InUse && (!hasSite || st.Last == nil) {
+		b.InUse, b.Held, b.BytesPerSecond = InUse(all, a, st), held, limit
+		if !b.InUse && (!hasSite || st.Backup == nil) {
 			continue
 		}
 		if err := fn(a, st, b); err != nil {
@@ -56,7 +56,7 @@ func (s *Service) describe(a *Attachment, st *State) status.OffsiteBucket {
 		Location: a.Location.String(), PassphraseSet: a.PassphraseSet, Requested: st.Requested, Served: st.Served,
 		StoredBytes: st.StoredBytes, Others: describeOthers(st.Others), RoundFailure: (*status.OffsiteFailure)(st.RoundFailure),
 		ReadFailure: (*status.OffsiteFailure)(st.ReadFailure), PruneFailure: (*status.OffsiteFailure)(st.PruneFailure),
-		MoveFailure: (*status.OffsiteFailure)(st.MoveFailure),
+		MoveFailure: (*status.OffsiteFailure)(st.MoveFailure), OnlyBytes: st.OnlyBytes, LostPacks: st.LostPacks,
 	}
 	for _, class := range a.Classes {
 		b.Classes = append(b.Classes, string(class))
@@ -66,9 +66,6 @@ func (s *Service) describe(a *Attachment, st *State) status.OffsiteBucket {
 	}
 	if st.Backup != nil {
 		b.Backup = new(describeRound(st.Backup))
-	}
-	if st.Last != nil {
-		b.OnlyBytes, b.LostPacks = st.Last.OnlyBytes, st.Last.Totals.LostPacks
 	}
 	if p := st.Running; p.IsCurrent(s.cfg.Now()) {
 		b.Running = &status.RoundProgress{Began: p.Began, Versions: p.Done.Versions, Bytes: p.Done.Bytes, UploadedBytes: p.UploadedBytes}
@@ -92,49 +89,6 @@ func describeOthers(others []OtherWriter) (out []status.OtherWriter) {
 		out = append(out, status.OtherWriter{Writer: o.Writer.String(), Last: o.Last})
 	}
 	return out
-}
-
-// ListRounds asks the providers for the rounds in the repositories of Status.
-func (s *Service) ListRounds(ctx context.Context) ([]status.BucketRounds, error) {
-	lists := []status.BucketRounds{}
-	err := s.eachRelevant(ctx, func(a *Attachment, st *State, b status.OffsiteBucket) error {
-		list := status.BucketRounds{Location: b.Location, Writer: st.Issued.Writer.String(), Rounds: []status.Round{}}
-		if err := s.listRounds(ctx, a.ID, st.Issued.Writer, &list); err != nil {
-			list.Error = errs.Message(err)
-		}
-		lists = append(lists, list)
-		return nil
-	})
-	return lists, err
-}
-
-func (s *Service) listRounds(ctx context.Context, id repository.ID, own repository.Writer, list *status.BucketRounds) error {
-	const readMax = 50 // each manifest takes a request, and a short interval leaves thousands
-	r, err := s.Open(ctx, id)
-	if err != nil {
-		return err
-	}
-	listed, err := r.Rounds(ctx)
-	if err != nil {
-		return err
-	}
-	list.Others = describeOthers(otherWriters(listed, own))
-	rounds := listed.Restorable()
-	for i, round := range rounds {
-		described := describeRound(&Summary{Name: round.RoundName, Ended: round.Written})
-		if i >= len(rounds)-readMax {
-			switch m, err := r.Manifest(ctx, round.RoundName); {
-			case err == nil:
-				described = describeRound(&Summary{Name: m.Name, Began: m.Began, Ended: m.Ended, Totals: m.Totals})
-			case repository.IsFileFault(err), errs.Is(err, errs.NotImplemented):
-				described.Unreadable = errs.Message(err)
-			default:
-				return err
-			}
-		}
-		list.Rounds = append(list.Rounds, described)
-	}
-	return nil
 }
 
 // ForgetWriter is Forget, in the repository that has the writer.

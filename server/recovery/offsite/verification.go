@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"cairn/proto/metapb"
 	"cairn/server/recovery/offsite/repository"
@@ -42,6 +43,7 @@ type listing struct {
 	rounds  repository.Rounds
 	files   repository.Files // no Packs: it has not been listed
 	damaged map[repository.FileID]bool
+	faulty  bool  // a round would replace files, or count them as lost
 	err     error // ends its checks
 }
 
@@ -81,7 +83,7 @@ func (v *Verification) Load(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if v.named[a.ID] != nil || InUse(all, a, st, v.Service.cfg.Now()) {
+		if v.named[a.ID] != nil || InUse(all, a, st) {
 			listed[a.ID] = &listing{Attachment: a, state: st, damaged: map[repository.FileID]bool{}}
 		}
 	}
@@ -109,6 +111,9 @@ func (v *Verification) Run(ctx context.Context, report *status.Report) {
 		}
 	}
 	for _, l := range all {
+		if l.faulty || l.lacksAny(v.named[l.ID]) {
+			_, _ = v.Service.RequestRound(ctx, l.ID) // otherwise, the daily one follows
+		}
 		if l.err != nil {
 			report.NotChecked = append(report.NotChecked, status.NotChecked{
 				What: "the off-site data in " + l.Location.String(),
@@ -123,6 +128,7 @@ func (v *Verification) note(l *listing, text string) {
 }
 
 func (v *Verification) problem(l *listing, detail string) {
+	l.faulty = true
 	v.report.Add(status.Problem{Kind: KindFile, Detail: l.Location.String() + ": " + detail})
 }
 
@@ -154,7 +160,7 @@ func (v *Verification) checkFiles(ctx context.Context, l *listing) error {
 }
 
 func (v *Verification) countOrphans(ctx context.Context, l *listing) (repository.Files, error) {
-	unused, err := l.repo.FindUnused(ctx)
+	unused, err := l.repo.FindUnused(ctx, time.Time{})
 	if repository.IsFileFault(err) && !errors.Is(err, repository.ErrArchived) {
 		v.problem(l, "orphaned files cannot be counted or deleted, because a manifest is unreadable: "+errs.Message(err))
 		return repository.Files{}, nil
@@ -227,6 +233,9 @@ func (v *Verification) readSample(ctx context.Context, l *listing, orphans repos
 }
 
 func (v *Verification) checkKeyFile(ctx context.Context, l *listing) error {
+	if !l.getsRounds() {
+		return nil
+	}
 	found, err := l.repo.HasKeyFile(ctx, l.KeyFile)
 	if err == nil && !found {
 		v.problem(l, "the key file is missing or damaged, so the passphrase cannot open the bucket. The next round writes it again")
@@ -237,6 +246,9 @@ func (v *Verification) checkKeyFile(ctx context.Context, l *listing) error {
 // checkRounds names the rounds that lack files. Nothing can repair them, so they are a problem only until the store has
 // written an intact one that takes their place.
 func (v *Verification) checkRounds(ctx context.Context, l *listing) error {
+	if !l.getsRounds() {
+		return nil
+	}
 	own := l.state.Issued.Writer
 	if last := l.state.Last; last != nil && last.Name.Writer == own {
 		if listed := l.rounds.Last(own, last.Name.Kind); listed == nil || listed.Number < last.Name.Number {
@@ -308,16 +320,20 @@ func (l *listing) faultOf(pack repository.FileID, end int64) string {
 // HasFaults reports whether Fault may find anything.
 func (v *Verification) HasFaults() bool {
 	for id, packs := range v.named {
-		if v.listed[id] == nil {
+		if v.listed[id] == nil || v.listed[id].lacksAny(packs) {
 			return true
-		}
-		for pack, end := range packs {
-			if v.listed[id].faultOf(pack, end) != "" {
-				return true
-			}
 		}
 	}
 	return v.absent
+}
+
+func (l *listing) lacksAny(ends map[repository.FileID]int64) bool {
+	for pack, end := range ends {
+		if l.faultOf(pack, end) != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // Fault returns why the data of a row may be unreadable, or "". data may be nil.

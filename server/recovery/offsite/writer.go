@@ -92,8 +92,8 @@ func (s *Service) Adopt(ctx context.Context, source repository.ID, round *reposi
 		}
 		fresh := State{Issued: repository.RoundName{Writer: repository.NewWriter()}}
 		if bytes > 0 || a.ID == source {
-			fresh.Named, fresh.Requested = s.cfg.Now().UTC(), 1
-			fresh.Last = &Summary{Name: round.Name, Began: round.Began, Ended: round.Ended, Totals: round.Totals, OnlyBytes: bytes}
+			fresh.OnlyBytes, fresh.Pinned, fresh.Requested = bytes, a.ID != source && round.Name.Kind == repository.Backup, 1
+			fresh.Last = &Summary{Name: round.Name, Began: round.Began, Ended: round.Ended, Totals: round.Totals}
 		}
 		if a.ID == source && round.Name.Kind == repository.Backup {
 			fresh.Backup = fresh.Last

@@ -32,6 +32,7 @@ type NodeReports = map[topology.NodeID]*overview.NodeReport
 type Sources struct {
 	Self       topology.NodeID
 	InCluster  bool
+	IsDrill    bool
 	Version    string // of the software
 	MetaVoters int    // as configured
 	Now        func() time.Time

@@ -109,7 +109,12 @@ func (c *Collector) Status(ctx context.Context) (status.Status, overview.Evidenc
 		overview.AddMovesToAdvice(&s)
 	}
 	within(func(ctx context.Context) { c.markRetirable(ctx, t, &s) })
-	addReplication(&s)
+	if c.IsDrill { // the states of the backup and of replication are the original's, and nothing continues them
+		s.Offsite, s.OffsiteMoves = nil, nil
+		s.Backup = &status.Backup{Text: "This store is a drill: it serves a round of a backup for reading, and changes nothing."}
+	} else {
+		addReplication(&s)
+	}
 	c.addConditions(looks, &s)
 	return s, evidence
 }

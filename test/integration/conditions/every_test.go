@@ -222,7 +222,10 @@ func untold() map[string]string {
 		"If a drive is permanently broken": "the command is that of the state 'majority of the metadata lost'",
 		"verify --repair' removes them":    "it needs a day: TestVerifyWithRepairRemovesOnlyOldOrphans follows it",
 
-		"move the file away and run 'cairn restore keys'": restore,
+		"move the file away and run 'cairn restore keys'":  restore,
+		"file away, and restore it with":                   restore,
+		"mount its drives and run 'cairn restore keys'":    restore,
+		"with the files keys.share of other nodes' drives": "TestDataDirectoriesFromBeforeANewCAGetTheirKeysBack follows it",
 
 		"To keep the node, run": "TestAdviceForADeadDriveOfALeavingNodeCanBeFollowed follows it",
 
@@ -235,14 +238,17 @@ func untold() map[string]string {
 
 		"or restore an export with": "TestImportOfKeysNeedsNoServer in cmd/cairn/cli follows it",
 
-		"run 'cairn backup stop' first":          "TestOffsiteBackupWorksAsTheManualSays follows it",
-		"If it is gone, run 'cairn backup":       "TestForgottenWriterIsNoLongerReported follows it",
-		"bring it home with 'cairn media'":       "without arguments, the command changes nothing",
-		"add --bucket, or finish the upgrade":    upgrade,
-		"was not created by 'cairn keys export'": "it recommends nothing",
-		"with its passphrase, in 'cairn media'":  "without arguments, the command changes nothing",
-		"'cairn backup list'":                    "the command changes nothing",
-		"cannot use a bucket elsewhere yet":      upgrade,
+		"run 'cairn backup stop' first":            "TestOffsiteBackupWorksAsTheManualSays follows it",
+		"If it is gone, run 'cairn backup":         "TestForgottenWriterIsNoLongerReported follows it",
+		"bring it home with 'cairn media'":         "without arguments, the command changes nothing",
+		"add --bucket, or finish the upgrade":      upgrade,
+		"was not created by 'cairn keys export'":   "it recommends nothing",
+		"with its passphrase, in 'cairn media'":    "without arguments, the command changes nothing",
+		"'cairn backup list'":                      "the command changes nothing",
+		"cannot use a bucket elsewhere yet":        upgrade,
+		"until you run 'cairn protect'":            "without arguments, the command changes nothing",
+		"'cairn media' shows the progress":         "without arguments, the command changes nothing",
+		"run the same 'cairn restore store' again": "TestRestoreOfASingleNode in test/integration/restore follows it",
 
 		"stay in cairn until you run": "TestSwitchSendsEarlierWritesBack in test/integration/imports follows it",
 

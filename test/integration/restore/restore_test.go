@@ -19,6 +19,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/test/testkit"
+	"cairn/test/testkit/clitest"
 	"cairn/test/testkit/ports"
 	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/servertest"
@@ -129,6 +130,27 @@ func TestRestoreOfASingleNode(t *testing.T) {
 		wantText(t, restored.cairn("confirm", "--plan"), "off-site backup") // nothing else waits in this store
 	})
 
+	t.Run("an unused store makes way after it has got its drives, but a used one does not", func(t *testing.T) {
+		for _, used := range []bool{false, true} {
+			cfg := settings(t.TempDir())
+			start(t, cfg).Stop()
+			cfg.Drives = []config.DriveSpec{{Path: t.TempDir()}, {Path: t.TempDir()}}
+			unused := start(t, cfg)
+			if used {
+				unused.cairn("bucket", "create", "mine")
+			}
+			unused.Stop()
+			command := cloud.restore("--data-dir", cfg.DataDir, "--drive", "path="+cfg.Drives[0].Path, "--drive", "path="+cfg.Drives[1].Path)
+			if used {
+				refused(t, "has files of a store", command...)
+				wantText(t, start(t, cfg).cairn("bucket", "list"), "mine")
+				continue
+			}
+			cairn(t, command...)
+			wantObjects(t, start(t, cfg).s3, want)
+		}
+	})
+
 	t.Run("the unused store of a package makes way for the first node of a cluster", func(t *testing.T) {
 		cfg := nodeSettings(t, "x", t.TempDir())
 		start(t, settings(cfg.DataDir)).Stop()
@@ -152,6 +174,9 @@ func TestRestoredStoreKeepsItsPeerAndItsTierAndBringsTheRestHome(t *testing.T) {
 	_, err := cloud.s3.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: new("photos"), ObjectLockEnabledForBucket: new(true)})
 	testkit.Must(t, err)
 	original.cairn("replication", "add", "photos", "cloud")
+	cloud.cairn("site", "add", "original", "--endpoint", original.url, "--no-tls", "--access-key", original.root.AccessKey,
+		"--secret-key-file", file(t, original.root.SecretKey))
+	cloud.cairn("replication", "add", "photos", "original")
 	original.cairn("replication", "home", "photos", "--here", "--yes")
 	original.cairn("media", "STANDARD_IA=cloud/acme-cold", "--passphrase", cloud.passphrase, "--yes")
 	wait.Until(t, patience, "a pack in the tier", func() bool {
@@ -197,12 +222,24 @@ func TestRestoredStoreKeepsItsPeerAndItsTierAndBringsTheRestHome(t *testing.T) {
 	})
 }
 
+func TestRestoredStoreDoesNotLeadClientsToItsRunningOriginal(t *testing.T) {
+	t.Parallel()
+	cloud, original := newProvider(t), start(t, settings(t.TempDir()))
+	original.cairn("public-url", original.url)
+	cloud.backUp(original)
+	cfg := settings(t.TempDir())
+	cairn(t, cloud.restore("--data-dir", cfg.DataDir)...)
+	restored := start(t, cfg)
+	wantText(t, restored.cairn("credentials"), "AWS_ENDPOINT_URL="+restored.url)
+}
+
 func TestDrillServesReadsAndChangesNothing(t *testing.T) {
 	t.Parallel()
 	cloud := newProvider(t)
 	original := start(t, settings(t.TempDir()))
 	original.fill()
 	messages := original.addTarget()
+	original.cairn("public-url", original.url)
 	cloud.backUp(original)
 	want := describe(t, original.s3)
 	original.Stop() // so that all later requests are the drill's
@@ -213,6 +250,11 @@ func TestDrillServesReadsAndChangesNothing(t *testing.T) {
 		if _, err := c.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: new("photos"), Key: new("parts")}); err == nil {
 			t.Error("a drill has accepted a delete")
 		}
+		if _, out, _ := clitest.Run(t.Context(), deps(), "status", "--data-dir", dir); !strings.Contains(out, "is a drill") ||
+			strings.Contains(out, "cairn confirm") || strings.Contains(out, "failover") {
+			t.Errorf("the status of a drill is\n%s", out)
+		}
+		wantText(t, cairn(t, "credentials", "--data-dir", dir), *c.Options().BaseEndpoint)
 		refused(t, "drill", "confirm", "--yes", "--data-dir", dir)
 		refused(t, "drill", "events", "target", "test", "hooks", "--data-dir", dir)
 	}

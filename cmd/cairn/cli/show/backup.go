@@ -52,7 +52,7 @@ func BackupPassphrase(w io.Writer, b *status.OffsiteBucket, generated string, gi
 	case given:
 		terminal.Fprintln(w, "Your passphrase opens the backup, as do all earlier ones. Store it away from this store.")
 	default:
-		terminal.Fprintf(w, "The passphrase exists since %s. If it is lost, add a new one: cairn backup start --passphrase @FILE\n",
+		terminal.Fprintf(w, "The passphrase exists since %s. If it is lost, add a new one with 'cairn backup start --passphrase @FILE'.\n",
 			status.Moment(b.PassphraseSet))
 	}
 }
@@ -83,7 +83,7 @@ func Rounds(w io.Writer, all []status.BucketRounds) {
 			terminal.Fprintf(w, "%s has no round yet.\n", list.Location)
 		} else {
 			terminal.Fprintf(w, "Rounds in %s, where this store is writer %s:\n", list.Location, list.Writer)
-			roundTable(w, list.Rounds)
+			RoundTable(w, list.Rounds)
 		}
 		for _, other := range list.Others {
 			terminal.Fprintf(w, "Writer %s is another store, and last wrote at %s. If it is gone, run 'cairn backup forget %[1]s'.\n",
@@ -92,7 +92,8 @@ func Rounds(w io.Writer, all []status.BucketRounds) {
 	}
 }
 
-func roundTable(w io.Writer, rounds []status.Round) {
+// RoundTable writes one line for each round.
+func RoundTable(w io.Writer, rounds []status.Round) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	defer t.Flush()
 	fmt.Fprintln(t, "ROUND\tAS OF\tOBJECTS\tSIZE\tSTATE")

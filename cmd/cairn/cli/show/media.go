@@ -114,13 +114,13 @@ func BucketAssigned(w io.Writer, p *status.MediaPlan, given bool) {
 		terminal.Fprintf(w, "\n  passphrase  %s\n\nIt is not shown again. Keep it outside this store: if the store is lost, "+
 			"the bucket is useless without it.\n", p.Passphrase)
 	case given:
-		terminal.Fprintln(w, "\nThe passphrase opens the bucket from now on.")
+		terminal.Fprintf(w, "\nThe passphrase opens the bucket from now on.\n")
 	default:
-		terminal.Fprintln(w, "\nThe bucket keeps its passphrase. If you have lost that, add another one with --passphrase.")
+		terminal.Fprintf(w, "\nThe bucket keeps its passphrase. If you have lost that, add another one with --passphrase.\n")
 	}
 	if p.Changed {
-		terminal.Fprintln(w, "\nthe bucket is assigned; 'cairn media' shows the progress")
+		terminal.Fprintf(w, "\nthe bucket is assigned; 'cairn media' shows the progress\n")
 	} else {
-		terminal.Fprintln(w, "\nthis bucket was assigned already")
+		terminal.Fprintf(w, "\nthis bucket was assigned already\n")
 	}
 }

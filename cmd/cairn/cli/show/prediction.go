@@ -39,7 +39,7 @@ func Prediction(w io.Writer, p *status.Prediction) {
 		terminal.Fprintf(t, "\t%s.\n", p.Media.ColdProblem)
 	}
 	if p.ZoneCost != "" {
-		terminal.Fprintf(t, "\n%s To choose it, run 'cairn protect zone' after the first start.\n", p.ZoneCost)
+		terminal.Fprintf(t, "\n%s To choose it, see 'cairn protect zone --plan' after the first start.\n", p.ZoneCost)
 	}
 	if len(p.Alternatives) > 0 {
 		terminal.Fprintf(t, "\nOther levels, for STANDARD:\n\t%s\n", outcomeHeading)

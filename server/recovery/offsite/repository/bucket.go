@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"cairn/s3api/client"
 	"cairn/server/replication/site"
@@ -135,6 +136,8 @@ func (b *Bucket) fault(ctx context.Context, name string, err error) error {
 		why = "the bucket does not exist: check its name, or create it"
 	case client.HasCode(err, "AccessDenied"):
 		why = "the key at the site lacks a permission: allow it to list, read, write, delete and restore objects there"
+	case client.HasStatus(err, http.StatusInsufficientStorage):
+		why = "the provider is full: give the bucket more space, and delete none of its files yourself"
 	default:
 		why = site.Explain(err)
 	}
@@ -262,6 +265,22 @@ func (b *Bucket) list(ctx context.Context, folder string) iter.Seq2[client.Entry
 			}
 		}
 	}
+}
+
+// Now asks the provider for its time. The result is zero if the response has none.
+func (b *Bucket) Now(ctx context.Context) (time.Time, error) {
+	link, err := b.Link(ctx)
+	if err != nil {
+		return time.Time{}, err
+	}
+	b.Meter.writes.Add(1)
+	query := client.ListQuery{Prefix: b.Location.Prefix, MaxKeys: 1}.Encode()
+	resp, err := link.OpenUnlimited(ctx, &client.Request{Method: http.MethodGet, Bucket: b.Location.Bucket, Query: query})
+	if err != nil {
+		return time.Time{}, b.fault(ctx, "", err)
+	}
+	now, _ := http.ParseTime(resp.Header.Get("Date"))
+	return now, resp.Body.Close()
 }
 
 // Ensure creates the bucket if it does not exist.

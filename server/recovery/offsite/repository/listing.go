@@ -12,7 +12,9 @@ const day = 24 * time.Hour
 // Round is a manifest in a listing.
 type Round struct {
 	RoundName
-	Written time.Time // by the provider's clock
+	// Written is by the provider's clock, and never before that of the writer's earlier manifests. In a copy of the bucket, the
+	// files have arrived in any order.
+	Written time.Time
 }
 
 // Rounds are the manifests of all writers, the oldest first.
@@ -28,9 +30,19 @@ func (b *Bucket) Rounds(ctx context.Context) (all Rounds, err error) {
 			all = append(all, Round{name, entry.Modified})
 		}
 	}
-	slices.SortFunc(all, func(a, b Round) int { return cmp.Or(a.Written.Compare(b.Written), cmp.Compare(a.Number, b.Number)) })
+	slices.SortFunc(all, compareNumbers)
+	latest := map[Writer]time.Time{}
+	for i, r := range all {
+		if r.Written.After(latest[r.Writer]) {
+			latest[r.Writer] = r.Written
+		}
+		all[i].Written = latest[r.Writer]
+	}
+	slices.SortStableFunc(all, func(a, b Round) int { return a.Written.Compare(b.Written) })
 	return all, nil
 }
+
+func compareNumbers(a, b Round) int { return cmp.Compare(a.Number, b.Number) }
 
 // Last returns the writer's manifest of one of these kinds with the highest number, or nil.
 func (all Rounds) Last(writer Writer, kinds ...Kind) (last *Round) {
@@ -46,8 +58,9 @@ func (all Rounds) Last(writer Writer, kinds ...Kind) (last *Round) {
 // Restorable returns the rounds that can be restored. It omits those that have expired, a day before they are deleted, so
 // that no restore begins with a round that is about to go.
 func (all Rounds) Restorable() (rounds Rounds) {
+	expired := all.expiredAt(all.now())
 	for _, r := range all {
-		if r.Kind.Restorable() && !all.expired(r, 0) {
+		if r.Kind.Restorable() && !expired[r.RoundName] {
 			rounds = append(rounds, r)
 		}
 	}
@@ -93,6 +106,16 @@ func (f Files) HasPack(use PackUse) bool { return f.Packs[use.Pack].Bytes >= Fil
 
 // HasPiece reports whether the piece is listed with its size.
 func (f Files) HasPiece(p *Piece) bool { return f.Pieces[p.ID].Bytes == p.FileBytes }
+
+// CountMissing returns how many of the packs HasPack rejects.
+func (f Files) CountMissing(packs map[FileID]PackUse) (missing int64) {
+	for _, use := range packs {
+		if !f.HasPack(use) {
+			missing++
+		}
+	}
+	return missing
+}
 
 // Count returns the number of files.
 func (f Files) Count() int { return len(f.Packs) + len(f.Pieces) }

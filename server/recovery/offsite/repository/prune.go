@@ -12,8 +12,13 @@ import (
 // deletesAtOnce is how many files are deleted at the same time.
 const deletesAtOnce = 8
 
-// now returns a time that the provider's clock has passed. all must not be empty.
-func (all Rounds) now() time.Time { return all[len(all)-1].Written }
+// now returns a time that the provider's clock has passed.
+func (all Rounds) now() time.Time {
+	if len(all) == 0 {
+		return time.Time{}
+	}
+	return all[len(all)-1].Written
+}
 
 // succeeds reports whether r makes an earlier manifest of its writer unnecessary, once the retention of that has passed.
 func (r Round) succeeds(earlier Round) bool {
@@ -30,10 +35,22 @@ func (r Round) succeeds(earlier Round) bool {
 	return r.Kind == earlier.Kind
 }
 
-// expired reports whether the retention of a manifest, and the grace after it, have passed.
-func (all Rounds) expired(r Round, grace time.Duration) bool {
-	due := all.now().Add(-r.keep() - grace)
-	return slices.ContainsFunc(all, func(other Round) bool { return other.succeeds(r) && other.Written.Before(due) })
+// expiredAt returns the manifests whose retention has passed at a time.
+func (all Rounds) expiredAt(now time.Time) map[RoundName]bool {
+	expired := map[RoundName]bool{}
+	next := map[Writer]map[Kind]Round{} // the earliest one so far, which starts the retention first
+	for _, r := range slices.Backward(slices.SortedStableFunc(slices.Values(all), compareNumbers)) {
+		for _, later := range next[r.Writer] {
+			if later.succeeds(r) && later.Written.Before(now.Add(-r.keep())) {
+				expired[r.RoundName] = true
+			}
+		}
+		if next[r.Writer] == nil {
+			next[r.Writer] = map[Kind]Round{}
+		}
+		next[r.Writer][r.Kind] = r
+	}
+	return expired
 }
 
 // Unused is what no manifest needs.
@@ -44,8 +61,9 @@ type Unused struct {
 	Due Files
 }
 
-// FindUnused compares the manifests with the files. It fails if one that has not expired is unreadable.
-func (r *Repository) FindUnused(ctx context.Context) (unused Unused, err error) {
+// FindUnused compares the manifests with the files. It fails if one that has not expired is unreadable. now is from Bucket.Now,
+// or zero for the date of the newest manifest.
+func (r *Repository) FindUnused(ctx context.Context, now time.Time) (unused Unused, err error) {
 	// A manifest that is written between the two listings protects its files, and files are due only after more than a day.
 	if unused.Files, err = r.Files(ctx); err != nil {
 		return unused, err
@@ -54,8 +72,12 @@ func (r *Repository) FindUnused(ctx context.Context) (unused Unused, err error) 
 	if err != nil {
 		return unused, err
 	}
+	if now.IsZero() {
+		now = all.now()
+	}
+	expired := all.expiredAt(now.Add(-day))
 	for _, round := range all {
-		if all.expired(round, day) {
+		if expired[round.RoundName] {
 			unused.Rounds = append(unused.Rounds, round)
 			continue
 		}
@@ -73,7 +95,7 @@ func (r *Repository) FindUnused(ctx context.Context) (unused Unused, err error) 
 			}
 		}
 	}
-	covered, err := r.coveredUntil(ctx, all)
+	covered, err := r.coveredUntil(ctx, all, now)
 	due := func(files map[FileID]File) map[FileID]File {
 		files = maps.Clone(files)
 		maps.DeleteFunc(files, func(id FileID, f File) bool { return !time.Unix(f.Written, 0).Before(covered[id.Writer()]) })
@@ -84,13 +106,19 @@ func (r *Repository) FindUnused(ctx context.Context) (unused Unused, err error) 
 }
 
 // coveredUntil returns for each writer the time before which all of its files that no manifest names are dead. The proof is a
-// round that began a day later, because rows accept only younger packs, and that has existed for its retention.
-func (r *Repository) coveredUntil(ctx context.Context, all Rounds) (map[Writer]time.Time, error) {
+// round that began a day later, because rows accept only younger packs, and that has existed for the longest retention of the writer.
+func (r *Repository) coveredUntil(ctx context.Context, all Rounds, now time.Time) (map[Writer]time.Time, error) {
+	keep := map[Writer]time.Duration{}
+	for _, round := range all {
+		if round.Kind.Restorable() || round.Kind == Forgotten {
+			keep[round.Writer] = max(keep[round.Writer], round.keep())
+		}
+	}
 	covered := map[Writer]time.Time{}
 	for _, round := range slices.Backward(all) {
 		_, known := covered[round.Writer]
 		switch {
-		case known || round.Written.After(all.now().Add(-round.keep())):
+		case known || round.Written.After(now.Add(-keep[round.Writer])):
 		case round.Kind == Forgotten:
 			covered[round.Writer] = round.Written
 		case round.Kind.Restorable():
@@ -105,9 +133,9 @@ func (r *Repository) coveredUntil(ctx context.Context, all Rounds) (map[Writer]t
 }
 
 // Prune deletes the expired manifests, and then the files that are due. It returns the bytes of these files. It calls
-// allowed before each deletion, and stops if that fails.
-func (r *Repository) Prune(ctx context.Context, allowed func(context.Context) error) (freed int64, err error) {
-	unused, err := r.FindUnused(ctx)
+// allowed before each deletion, and stops if that fails. now is as for FindUnused.
+func (r *Repository) Prune(ctx context.Context, now time.Time, allowed func(context.Context) error) (freed int64, err error) {
+	unused, err := r.FindUnused(ctx, now)
 	if err != nil {
 		return 0, err
 	}

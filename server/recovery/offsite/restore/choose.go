@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -38,11 +39,37 @@ func choose(all repository.Rounds, label string, before time.Time) (repository.R
 	}
 	newest := rounds[len(rounds)-1]
 	if rival := rivalOf(all, rounds, newest); rival != nil {
-		return repository.Round{}, errs.Newf(errs.InvalidArgument, operation, "",
-			"two stores have written to this bucket at the same time, so choose one with --round: %s is from %s, and %s from %s. "+
-				"--list shows all rounds", newest.Label(), status.Moment(newest.Written), rival.Label(), status.Moment(rival.Written))
+		return repository.Round{}, errRivals(newest.RoundName, newest.Written, rival.RoundName, rival.Written)
 	}
 	return newest, nil
+}
+
+// checkIsNewest compares the round with the last ones of other writers by the clocks of the stores. In a copy of the bucket, the
+// provider's dates say nothing about their order.
+func (r *Round) checkIsNewest(ctx context.Context, all repository.Rounds) error {
+	seen := map[repository.Writer]bool{r.Name.Writer: true}
+	for _, other := range slices.Backward(all.Restorable()) {
+		if other.Kind != r.Name.Kind || seen[other.Writer] {
+			continue
+		}
+		if seen[other.Writer] = true; all.Last(other.Writer, repository.Forgotten) != nil {
+			continue
+		}
+		m, err := r.archive.Manifest(ctx, other.RoundName)
+		if err != nil && !repository.IsFileFault(err) {
+			return err
+		}
+		if err == nil && m.Began.After(r.Began) {
+			return errRivals(r.Name, r.Began, m.Name, m.Began)
+		}
+	}
+	return nil
+}
+
+func errRivals(one repository.RoundName, oneTime time.Time, other repository.RoundName, otherTime time.Time) error {
+	return errs.Newf(errs.InvalidArgument, operation, "",
+		"two stores have written to this bucket, so choose one with --round: %s is from %s, and %s from %s. --list shows all rounds",
+		one.Label(), status.Moment(oneTime), other.Label(), status.Moment(otherTime))
 }
 
 func isBackup(r repository.Round) bool { return r.Kind == repository.Backup }

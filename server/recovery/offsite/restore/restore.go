@@ -5,12 +5,15 @@ package restore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"cairn/server/config"
 	"cairn/server/recovery/backup"
+	"cairn/server/recovery/offsite"
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/replication/site"
+	"cairn/server/status"
 )
 
 const operation = "restore"
@@ -70,6 +73,24 @@ func Open(ctx context.Context, o *Options, dial site.Dial, now func() time.Time)
 	}
 	link.AdoptRegion(o.Bucket)
 	return &Archive{opened, link}, nil
+}
+
+// List describes the rounds that can be restored, the oldest first.
+func (a *Archive) List(ctx context.Context) ([]status.Round, error) {
+	listed, err := a.Rounds(ctx)
+	if err != nil {
+		return nil, err
+	}
+	files, err := a.Files(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return offsite.DescribeRounds(ctx, a.Repository, listed, func(id repository.ID) (repository.Files, error) {
+		if id != a.Key.ID {
+			return repository.Files{}, errors.ErrUnsupported // only a store has the credentials of other repositories
+		}
+		return files, nil
+	})
 }
 
 // Site returns the settings with which the repository was reached.

@@ -52,6 +52,11 @@ func (a *Archive) Round(ctx context.Context, label string, before time.Time) (*R
 	if topology.Format(r.System().StoreFormat) > topology.FormatNewest {
 		return nil, errs.Newf(errs.NotImplemented, operation, "", "the round is from cairn %s: restore it with that version", r.Software)
 	}
+	if label == "" && before.IsZero() {
+		if err := r.checkIsNewest(ctx, all); err != nil {
+			return nil, err
+		}
+	}
 	files, err := a.Files(ctx)
 	if err != nil {
 		return nil, err
@@ -131,9 +136,13 @@ func (r *Round) noteGaps(files repository.Files) {
 	}
 	switch absent := status.Plural(int(r.Totals.Absent), "object"); {
 	case r.Name.Kind == repository.Tier:
-		r.note("This round is from a tier, and is no backup. It lacks the data that was on the drives (%s).", absent)
+		r.note("This round is from a tier, and is no backup. It lacks the data that was on the drives (%s). "+
+			"After the start, cairn takes what it can find from the original's backup.", absent)
 	case r.Totals.Absent > 0:
 		r.note("The round lacks the data of %s, which the original could not read.", absent)
+	}
+	if r.Totals.LostPacks > 0 {
+		r.note("When the round was written, providers had lost %s with data of the store.", status.Plural(int(r.Totals.LostPacks), "file"))
 	}
 	if r.Totals.Importing > 0 {
 		r.note("An import was running, so the data of %s is only in its old store.", status.Plural(int(r.Totals.Importing), "object"))

@@ -46,7 +46,7 @@ func (a *attempt) writePiece(raw []byte) (repository.Piece, error) {
 		}
 		rows = append(rows, next)
 	}
-	if err := packer.Upload(repository.WithCache(a.ctx, 1)); err != nil {
+	if err := packer.Upload(a.ctx); err != nil {
 		return repository.Piece{}, err
 	}
 	b := &pieceBuilder{attempt: a, packs: map[repository.FileID]repository.PackUse{}, rows: make([]byte, 0, len(raw)+len(raw)/8)}
@@ -58,6 +58,9 @@ func (a *attempt) writePiece(raw []byte) (repository.Piece, error) {
 		}
 	}
 	b.piece.Packs = slices.Collect(maps.Values(b.packs))
+	if r.DryRun {
+		return b.piece, nil
+	}
 	err := r.Repository.PutPiece(a.ctx, &b.piece, b.rows)
 	return b.piece, err
 }
@@ -66,16 +69,15 @@ func (a *attempt) writePiece(raw []byte) (repository.Piece, error) {
 func (a *attempt) reusePiece(digest []byte) (*repository.Piece, error) {
 	r := a.run
 	piece := r.digests[string(digest)]
-	if piece == nil || !r.Files.HasPiece(piece) || r.Files.Pieces[piece.ID].Archived || piece.Totals.Absent > 0 && r.Copies(0) {
+	if piece == nil || !r.Files.HasPiece(piece) || r.Files.Pieces[piece.ID].Archived || piece.Totals.Absent > 0 && r.Copies {
 		return nil, nil
 	}
 	for _, use := range piece.Packs {
-		replace := !use.Only && (!r.Copies(0) || !r.isIntact(use) || r.sparse[use.Pack])
-		if replace || use.Repository != r.Repository.Key.ID && r.Copies(use.Repository) {
+		if !use.Only && (!r.Copies || !r.isIntact(use) || r.sparse[use.Pack]) {
 			return nil, nil
 		}
 	}
-	if !r.Rereads(piece.ID) {
+	if r.DryRun || !r.Rereads(piece.ID) {
 		return piece, nil
 	}
 	_, err := r.Repository.Rows(a.ctx, piece)
@@ -98,8 +100,7 @@ func (a *attempt) planRow(next *row, packer *repository.Packer) (err error) {
 		return err
 	}
 	r, data := a.run, next.data.Data
-	from := repository.ID(data.Repository())
-	if len(data.Refs()) == 0 || from == r.Repository.Key.ID || !r.Copies(from) || from != 0 && len(data.Offsite[0].Extents) == 0 {
+	if len(data.GetChunks()) == 0 || !r.Copies {
 		return nil
 	}
 	if next.earlier, err = r.findCopy(a.ctx, next.data); err != nil {

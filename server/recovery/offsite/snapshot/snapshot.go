@@ -39,14 +39,15 @@ type Rows interface {
 	BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, ready func()) (backup.Answer, error)
 }
 
-// Job is one round. All fields are required, except Base, Draft and Damaged.
+// Job is one round. All fields are required, except Base, Draft and Damaged, and in a dry run Rereads and Checkpoint.
 type Job struct {
 	Rows       Rows
 	Repository *repository.Repository
 	Uploader   *repository.Uploader
 	Writer     repository.Writer
-	// Copies reports whether data that is in a repository, or on drives if that is 0, is copied.
-	Copies func(repository.ID) bool
+	// Copies means that data on the drives is copied. Data in other repositories is only named: it stays there, or comes home.
+	Copies bool
+	DryRun bool // nothing is written, and the result only says which packs the rows name
 	Now    func() time.Time
 
 	Base, Draft *repository.Manifest       // the last round, and a checkpoint after it
@@ -208,6 +209,9 @@ func (r *run) finished(ctx context.Context, piece repository.Piece) error {
 
 // checkpoint writes one, unless nothing is new.
 func (r *run) checkpoint(ctx context.Context) error {
+	if r.DryRun {
+		return nil
+	}
 	var g repository.Group
 	r.mu.Lock()
 	for _, piece := range r.draft.with(r.fresh) {

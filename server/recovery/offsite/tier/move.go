@@ -64,6 +64,7 @@ func (p *pass) moveOut(ctx context.Context, to repository.ID, items []*item) int
 	var commands errgroup.Group
 	commands.SetLimit(commandsAtOnce)
 	for i, it := range items {
+		p.rounds.bytes[to] += it.size
 		commands.Go(func() error {
 			err := copies[i].Err()
 			if err == nil {

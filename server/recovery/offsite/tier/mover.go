@@ -92,7 +92,7 @@ type Mover struct {
 
 // New returns a Mover.
 func New(cfg Config) *Mover {
-	return &Mover{cfg: cfg, reported: map[repository.ID]bool{}, rounds: roundRequests{owed: map[repository.ID]bool{}}}
+	return &Mover{cfg: cfg, reported: map[repository.ID]bool{}, rounds: newRoundRequests(cfg.Every)}
 }
 
 // Name returns the name of the worker.

@@ -2,7 +2,11 @@ package tier
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"cairn/cluster/meta/rangestate"
 	"cairn/server/recovery/offsite"
@@ -10,10 +14,25 @@ import (
 	"cairn/storage/topology"
 )
 
+// A round uploads the changed metadata of the whole store, which can be far more than a trickle of data. So moves of less than
+// bytesWorthARound get spareRounds at once, and then one for each spareEvery (in units of Config.Every).
+const (
+	bytesWorthARound = 256 << 20
+	spareRounds      = 10
+	spareEvery       = 6 * 60
+)
+
 // roundRequests contains the repositories that need a round because of moves. Local chunks are freed only after it.
 type roundRequests struct {
-	owed map[repository.ID]bool
-	last time.Time
+	owed  map[repository.ID]bool
+	bytes map[repository.ID]uint64 // that have moved there since the last request
+	spare *rate.Limiter
+	last  time.Time
+}
+
+func newRoundRequests(every time.Duration) roundRequests {
+	spare := rate.NewLimiter(rate.Every(spareEvery*every), spareRounds)
+	return roundRequests{owed: map[repository.ID]bool{}, bytes: map[repository.ID]uint64{}, spare: spare}
 }
 
 // requestRounds requests the rounds that are owed. Each reads all metadata, so they are rare while a pass continues.
@@ -27,12 +46,24 @@ func (m *Mover) requestRounds(ctx context.Context) error {
 		return nil
 	}
 	for id := range m.rounds.owed {
-		if _, err := m.cfg.Offsite.RequestRound(ctx, id); err != nil {
+		isTier := slices.Contains(slices.Collect(maps.Values(m.places)), id)
+		if isTier && m.rounds.bytes[id] < bytesWorthARound && !m.rounds.spare.Allow() {
+			continue
+		}
+		if err := m.requestRound(ctx, id); err != nil {
 			return err
 		}
-		delete(m.rounds.owed, id)
-		m.rounds.last = time.Now()
 	}
+	return nil
+}
+
+func (m *Mover) requestRound(ctx context.Context, id repository.ID) error {
+	if _, err := m.cfg.Offsite.RequestRound(ctx, id); err != nil {
+		return err
+	}
+	delete(m.rounds.owed, id)
+	delete(m.rounds.bytes, id)
+	m.rounds.last = time.Now()
 	return nil
 }
 

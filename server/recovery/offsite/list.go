@@ -1,0 +1,85 @@
+package offsite
+
+import (
+	"context"
+	"sync"
+
+	"cairn/server/recovery/offsite/repository"
+	"cairn/server/status"
+	"cairn/storage/base/errs"
+)
+
+// ListRounds asks the providers for the rounds in the repositories of Status.
+func (s *Service) ListRounds(ctx context.Context) ([]status.BucketRounds, error) {
+	listings := map[repository.ID]func() (repository.Files, error){}
+	filesOf := func(id repository.ID) (repository.Files, error) {
+		if listings[id] == nil {
+			listings[id] = sync.OnceValues(func() (repository.Files, error) { return s.intactFiles(ctx, id) })
+		}
+		return listings[id]()
+	}
+	lists := []status.BucketRounds{}
+	err := s.eachRelevant(ctx, func(a *Attachment, st *State, b status.OffsiteBucket) error {
+		list := status.BucketRounds{Location: b.Location, Writer: st.Issued.Writer.String(), Rounds: []status.Round{}}
+		var listed repository.Rounds
+		r, err := s.Open(ctx, a.ID)
+		if err == nil {
+			listed, err = r.Rounds(ctx)
+		}
+		if err == nil {
+			list.Others = describeOthers(otherWriters(listed, st.Issued.Writer))
+			list.Rounds, err = DescribeRounds(ctx, r, listed, filesOf)
+		}
+		if err != nil {
+			list.Error = errs.Message(err)
+		}
+		lists = append(lists, list)
+		return nil
+	})
+	return lists, err
+}
+
+// DescribeRounds returns the rounds that can be restored, the oldest first, and compares the latest ones with the files that
+// exist now. filesOf is called for each round, and may fail for other repositories than r.
+func DescribeRounds(
+	ctx context.Context, r *repository.Repository, listed repository.Rounds, filesOf func(repository.ID) (repository.Files, error),
+) ([]status.Round, error) {
+	const readMax = 50 // each manifest takes a request, and a short interval leaves thousands
+	described, rounds := []status.Round{}, listed.Restorable()
+	files, err := filesOf(r.Key.ID)
+	if err != nil {
+		return described, err
+	}
+	for i, round := range rounds {
+		d := describeRound(&Summary{Name: round.RoundName, Ended: round.Written})
+		if i >= len(rounds)-readMax {
+			switch m, err := r.Manifest(ctx, round.RoundName); {
+			case err == nil:
+				d = describeContents(m, files, filesOf)
+			case repository.IsFileFault(err), errs.Is(err, errs.NotImplemented):
+				d.Unreadable = errs.Message(err)
+			default:
+				return described, err
+			}
+		}
+		described = append(described, d)
+	}
+	return described, nil
+}
+
+func describeContents(m *repository.Manifest, own repository.Files, filesOf func(repository.ID) (repository.Files, error)) status.Round {
+	d := describeRound(&Summary{Name: m.Name, Began: m.Began, Ended: m.Ended, Totals: m.Totals})
+	for piece := range m.Pieces() {
+		if !own.HasPiece(piece) {
+			d.Unreadable = "the provider has lost some of its metadata"
+		}
+	}
+	var missing int64
+	for id, packs := range m.Packs() {
+		if files, err := filesOf(id); err == nil {
+			missing += files.CountMissing(packs)
+		}
+	}
+	d.LostPacks = max(d.LostPacks, missing)
+	return d
+}

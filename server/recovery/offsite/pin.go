@@ -1,0 +1,80 @@
+package offsite
+
+import (
+	"context"
+
+	"cairn/server/recovery/offsite/repository"
+)
+
+// packUses is the result of Manifest.Packs.
+type packUses = map[repository.ID]map[repository.FileID]repository.PackUse
+
+// pinOthers checks the packs that a backup names in other repositories, and protects them for as long as it exists. A provider
+// that is down must not prevent the backup. A repository without rounds needs no pin, because its last manifests never expire.
+func (r *round) pinOthers(ctx context.Context, m *repository.Manifest, packs packUses) {
+	for _, a := range r.all {
+		if a.ID == r.of.ID {
+			continue
+		}
+		if len(packs[a.ID]) > 0 {
+			m.Others = append(m.Others, a.Location)
+			m.Totals.LostPacks += r.countLostIn(ctx, a.ID, packs[a.ID])
+		}
+		if !a.getsRounds() {
+			continue
+		}
+		// The extra day covers the time until the backup's own manifest is written.
+		if err := r.protect(ctx, a.ID, packs[a.ID], repository.Pin, r.of.Backup.KeepDays+1); err != nil {
+			r.cfg.Logger.Warn("backup not recorded in the bucket of a tier", "bucket", a.Location.String(), "err", err)
+		}
+	}
+}
+
+// countLostIn returns how many of these packs another repository has lost. If that is news, it has the state corrected.
+func (r *round) countLostIn(ctx context.Context, id repository.ID, packs map[repository.FileID]repository.PackUse) int64 {
+	st, err := r.State(ctx, id)
+	if err != nil {
+		return 0 // the round cannot be named either
+	}
+	files, err := r.intactFiles(ctx, id)
+	if err != nil {
+		return st.LostPacks
+	}
+	lost := files.CountMissing(packs)
+	if lost != st.LostPacks {
+		_, _ = r.RequestRound(ctx, id) // otherwise, the daily one follows
+	}
+	return lost
+}
+
+// intactFiles lists a repository, without the packs that are known to be damaged.
+func (s *Service) intactFiles(ctx context.Context, id repository.ID) (repository.Files, error) {
+	repo, err := s.Open(ctx, id)
+	if err != nil {
+		return repository.Files{}, err
+	}
+	st, err := s.State(ctx, id)
+	if err != nil {
+		return repository.Files{}, err
+	}
+	files, err := repo.Files(ctx)
+	for _, pack := range st.Damaged {
+		delete(files.Packs, pack)
+	}
+	return files, err
+}
+
+// recordPins sets State.Pinned of all repositories, after a backup round that names these packs.
+func (r *round) recordPins(ctx context.Context, packs packUses) error {
+	for _, a := range r.all {
+		pinned := a.ID != r.of.ID && len(packs[a.ID]) > 0
+		st, err := r.State(ctx, a.ID)
+		if err == nil && st.Pinned != pinned {
+			err = r.update(ctx, a.ID, func(st *State) { st.Pinned = pinned })
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,171 @@
+package offsite
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"cairn/cluster/meta/metarpc"
+	"cairn/cluster/meta/rangestate"
+	"cairn/cluster/repairadapter"
+	"cairn/proto/metapb"
+	"cairn/server/recovery/offsite/repository"
+	"cairn/storage"
+	"cairn/storage/base/errs"
+)
+
+// linksAtOnce is how many rows a relink checks at the same time.
+const linksAtOnce = 16
+
+// relink is for a repository what repair.Relink is for the drives. After a restore or recovery, a row can name local chunks
+// that were freed when their data moved to a tier. And a store from a tier's round lacks the data that its backup has. The
+// rounds that the store does not remember name that data under the same write, and stay until their writer is forgotten.
+type relink struct {
+	*Service
+	repo        *repository.Repository
+	files       repository.Files
+	linkedBytes atomic.Int64
+}
+
+// runRelink relinks the rows once for this era, and records the result. It only reads the repository.
+func (s *Service) runRelink(ctx context.Context, _ []*Attachment, a *Attachment) error {
+	era, r := s.cfg.Meta.Era(), &relink{Service: s}
+	err := r.run(ctx, a.ID)
+	return errors.Join(err, s.update(ctx, a.ID, func(st *State) {
+		if st.RoundFailure = st.RoundFailure.after(err, s.cfg.Now().UTC()); err == nil {
+			st.Relinked = era
+		}
+		if bytes := r.linkedBytes.Load(); bytes > 0 {
+			st.OnlyBytes += bytes
+			st.Requested++
+		}
+	}))
+}
+
+func (r *relink) run(ctx context.Context, id repository.ID) (err error) {
+	if r.repo, err = r.Open(ctx, id); err != nil {
+		return err
+	}
+	st, err := r.State(ctx, id)
+	if err != nil {
+		return err
+	}
+	listed, err := r.repo.Rounds(ctx)
+	if err != nil {
+		return err
+	}
+	if r.files, err = r.intactFiles(ctx, id); err != nil {
+		return err
+	}
+	for _, round := range unknownRounds(listed, st) {
+		m, err := r.repo.Manifest(ctx, round)
+		if repository.IsFileFault(err) || errs.Is(err, errs.NotImplemented) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		for piece := range m.Pieces() {
+			if err := r.linkPiece(ctx, piece); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// unknownRounds returns the last round of each writer and kind, unless the store's rows are at least as new.
+func unknownRounds(listed repository.Rounds, st *State) (unknown []repository.RoundName) {
+	for _, r := range slices.Backward(listed.Restorable()) {
+		known := st.Last != nil && r.Writer == st.Last.Name.Writer && r.Number <= st.Last.Name.Number
+		replaced := slices.ContainsFunc(unknown, func(later repository.RoundName) bool { return later.Writer == r.Writer && later.Kind == r.Kind })
+		if !known && !replaced {
+			unknown = append(unknown, r.RoundName)
+		}
+	}
+	return unknown
+}
+
+func (r *relink) linkPiece(ctx context.Context, piece *repository.Piece) error {
+	intact := map[repository.FileID]repository.PackUse{}
+	for _, use := range piece.Packs {
+		if use.Repository == r.repo.Key.ID && r.files.HasPack(use) {
+			intact[use.Pack] = use
+		}
+	}
+	if len(intact) == 0 {
+		return nil
+	}
+	rows, err := r.repo.Rows(ctx, piece)
+	if repository.IsFileFault(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(linksAtOnce)
+	for key, value, rest, ok := metarpc.CutRow(rows); ok && running.Err() == nil; key, value, rest, ok = metarpc.CutRow(rest) {
+		if rangestate.CanHaveData(key) {
+			group.Go(func() error { return r.linkRow(running, key, value, intact) })
+		}
+	}
+	return errors.Join(group.Wait(), ctx.Err())
+}
+
+// linkRow gives the data in a row of a round to the store's row of the same write, if that lacks it.
+func (r *relink) linkRow(ctx context.Context, key, value []byte, intact map[repository.FileID]repository.PackUse) error {
+	saved, err := rangestate.DecodeDataRow(key, value)
+	if err != nil {
+		return err
+	}
+	refs := saved.Data.GetOffsite()
+	packs := repository.PacksOf(refs)
+	if len(packs) == 0 || slices.ContainsFunc(packs, func(pack repository.FileID) bool { return intact[pack].Bytes == 0 }) {
+		return nil
+	}
+	w, err := repairadapter.Meta{Client: r.cfg.Meta}.Written(ctx, saved.Owner)
+	if err != nil || w.Row == nil {
+		return ignoreFaultOfRow(err)
+	}
+	// A stream has one data key forever, so the row's seal opens these chunks too.
+	sameStream := len(w.Data.Refs()) > 0 && w.Data.Refs()[0].Stream == refs[0].Stream
+	if !sameStream || !r.lacks(ctx, saved.Owner, w.Data, intact[packs[0]].Only) {
+		return nil
+	}
+	for _, ref := range refs { // ranges reject old IDs, to keep out packs that no manifest protects
+		id := storage.NewChunkID(r.cfg.Meta.NowMS(), r.cfg.Meta.Random64())
+		ref.Id = id[:]
+	}
+	err = r.cfg.Meta.Rewrite(ctx, &metapb.RewriteDataOp{
+		Bucket: uint64(saved.Owner.Bucket), Key: []byte(saved.Owner.Key), WriteId: w.Row.WriteId,
+		VersionSeq: w.Row.VersionSeq, UploadSeq: w.Row.UploadSeq, Part: w.Row.Part,
+		Generation: w.Data.Generation, Release: w.Data.Chunks, Data: &metapb.Data{Offsite: refs, Seal: w.Data.Seal},
+	})
+	if err == nil {
+		r.linkedBytes.Add(int64(w.Size))
+	}
+	return ignoreFaultOfRow(err)
+}
+
+// lacks reports whether a row is without its data. Chunks on the drives are in doubt only if their data has moved.
+func (r *relink) lacks(ctx context.Context, owner storage.Owner, data *metapb.Data, hasMoved bool) bool {
+	if data.Repository() != 0 {
+		return len(data.Offsite[0].Extents) == 0
+	}
+	isUnreadable := func(ref *metapb.ChunkRef) bool { return r.cfg.Chunks.CheckReadable(ctx, owner, ref) != nil }
+	return hasMoved && slices.ContainsFunc(data.Chunks, isUnreadable)
+}
+
+// ignoreFaultOfRow drops the errors of a row that was changed, deleted or damaged, so that the others get their turn.
+func ignoreFaultOfRow(err error) error {
+	switch errs.KindOf(err) {
+	case errs.Conflict, errs.Gone, errs.NotFound, errs.NoSuchBucket, errs.NoSuchUpload, errs.InvalidArgument, errs.Corrupt:
+		return nil
+	default:
+		return err
+	}
+}

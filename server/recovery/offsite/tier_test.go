@@ -1,0 +1,160 @@
+package offsite_test
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"cairn/proto/metapb"
+	"cairn/s3api/objects"
+	"cairn/server/recovery/offsite"
+	"cairn/server/recovery/offsite/repository"
+	"cairn/server/recovery/offsite/tier"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/test/testkit/harness"
+	testtier "cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
+)
+
+// coldTier is a prefix in the bucket of the backup, which has or had the class STANDARD_IA.
+type coldTier struct {
+	*repository.Repository
+	f *fixture
+}
+
+func (f *fixture) assign(prefix string) coldTier {
+	f.t.Helper()
+	_, err := f.AssignBucket(f.t.Context(), "STANDARD_IA=cloud/backup/"+prefix, "")
+	f.must(err)
+	all, err := f.Offsite.Attachments(f.t.Context())
+	f.must(err)
+	repo, err := f.Offsite.Open(f.t.Context(), tier.AttachmentOf(all, storage.StandardIA).ID)
+	f.must(err)
+	return coldTier{repo, f}
+}
+
+func (c coldTier) state() *offsite.State {
+	c.f.t.Helper()
+	st, err := c.f.Offsite.State(c.f.t.Context(), c.Key.ID)
+	c.f.must(err)
+	return st
+}
+
+func (c coldTier) until(what string, holds func(*offsite.State) bool) {
+	c.f.t.Helper()
+	if !wait.Poll(time.Hour, time.Second, func() bool { return holds(c.state()) }) {
+		c.f.t.Fatalf("want %s in %s, got %+v", what, c.Location, c.state())
+	}
+}
+
+func hasData(st *offsite.State) bool { return st.OnlyBytes > 0 }
+
+func (f *fixture) putCold(key string) {
+	f.t.Helper()
+	in := &objects.PutInput{
+		Bucket: "bucket", Key: storage.Key(key), Body: harness.NewBody(make([]byte, 5000)),
+		Attributes: &metapb.Attributes{StorageClass: string(storage.StandardIA)},
+	}
+	_, err := f.Objects.PutObject(f.t.Context(), harness.Account, in)
+	f.must(err)
+}
+
+func (f *fixture) rejectPuts(folder string) {
+	f.provider.reject(func(r *http.Request) int {
+		if r.Method == http.MethodPut && strings.Contains(r.URL.Path, folder) {
+			return http.StatusForbidden
+		}
+		return 0
+	})
+}
+
+func TestBucketThatTheStoreHasLeftGetsNoWrites(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.putCold("key")
+		old := f.assign("old")
+		old.until("the data", hasData)
+		f.round()
+		f.rejectPuts("/new/data/")
+		f.assign("new")
+		f.provider.takePuts("")
+		f.skip(day)
+		if summary := f.round(); summary.UploadedBytes != 0 || !hasData(old.state()) {
+			f.t.Errorf("the backup has copied %d bytes that are still in the old tier: %+v", summary.UploadedBytes, old.state())
+		}
+		f.provider.reject(nil)
+		old.until("no data that the store or its backup needs", func(st *offsite.State) bool { return !hasData(st) && !st.Pinned })
+		f.skip(day)
+		if puts := f.provider.takePuts("old/"); puts != 0 {
+			f.t.Errorf("%d files were written to the old tier", puts)
+		}
+	})
+}
+
+func TestLocalCopyStaysIfItsPackIsLostBeforeTheRound(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		cold := f.assign("cold")
+		cold.until("a round", func(st *offsite.State) bool { return st.Last != nil })
+		f.rejectPuts("/cold/rounds/")
+		f.putCold("key")
+		cold.until("a failed round", func(st *offsite.State) bool { return st.RoundFailure != nil })
+		f.provider.remove("cold/data/")
+		f.provider.reject(nil)
+		cold.until("a lost pack", func(st *offsite.State) bool { return st.LostPacks == 1 })
+		removed := func() bool { return f.Garbage.Stats().ChunksRemoved > 0 }
+		if wait.Poll(2*time.Minute, time.Second, removed) {
+			f.t.Fatal("the only copy was removed")
+		}
+		f.delete("key")
+		f.skip(day)
+		wait.Until(f.t, time.Hour, "the removal of the deleted object's copy", removed)
+	})
+}
+
+func TestBackupAndVerificationReportWhatATierHasLost(t *testing.T) {
+	for name, notice := range map[string]func(*fixture){
+		"backup": func(f *fixture) {
+			if totals := f.round().Totals; totals.LostPacks != 1 {
+				f.t.Errorf("the backup has %+v, want a lost pack", totals)
+			}
+		},
+		"verification": func(f *fixture) {
+			v := &offsite.Verification{Service: f.Offsite}
+			f.must(v.Load(f.t.Context()))
+			v.Run(f.t.Context(), &status.Report{})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBackup(t, func(f *fixture) {
+				f.putCold("key")
+				cold := f.assign("cold")
+				cold.until("the data", hasData)
+				f.provider.remove("cold/data/")
+				notice(f)
+				cold.until("a lost pack", func(st *offsite.State) bool { return st.LostPacks == 1 })
+			})
+		})
+	}
+}
+
+func TestTrickleIntoATierWritesFewRoundsAndKeepsOneADay(t *testing.T) {
+	testtier.Integration(t)
+	withBackup(t, func(f *fixture) {
+		cold := f.assign("cold")
+		for i := range 20 {
+			f.putCold(fmt.Sprint("key", i))
+			time.Sleep(time.Minute)
+		}
+		listed, err := cold.Rounds(f.t.Context())
+		f.must(err)
+		long := slices.DeleteFunc(slices.Clone(listed), func(r repository.Round) bool { return r.KeepDays < offsite.DefaultKeepDays })
+		if len(listed) > 12 || len(long) != 1 {
+			f.t.Errorf("the tier has the rounds %v, want at most 12, and only one with the full retention", listed)
+		}
+		f.skip(day)
+		cold.until("all data in a round", func(st *offsite.State) bool { return st.OnlyBytes == 20*5000 })
+	})
+}
