@@ -43,7 +43,6 @@ A flag overrides the CAIRN_ variable of the same setting, and a variable overrid
 Examples:
 
   cairn server
-  cairn server --zones 3 --drives-per-zone 2
   cairn server --drive path=/mnt/disk1 --drive path=/mnt/disk2 --drive path=/mnt/disk3
   cairn server --listen :443 --tls-cert s3.crt --tls-key s3.key --domain s3.example.com`
 }
