@@ -95,7 +95,11 @@ type RoundProgress struct {
 }
 
 func (p *RoundProgress) String() string {
-	return fmt.Sprintf("%s done (%s), %s uploaded", Plural(int(p.Versions), "object"), Bytes(p.Bytes), Bytes(p.UploadedBytes))
+	text := Bytes(p.UploadedBytes) + " uploaded"
+	if p.Versions > 0 { // objects count only in large batches
+		text += fmt.Sprintf(", at least %s done (%s)", Plural(int(p.Versions), "object"), Bytes(p.Bytes))
+	}
+	return text
 }
 
 // OffsiteFailure is the last of some consecutive errors.

@@ -48,10 +48,8 @@ func clockDecisions() map[string]string {
 		// Off-site repositories.
 		"server/recovery/offsite/repository.expiredAt":    "all times are the provider's, and the last round never expires",
 		"server/recovery/offsite/repository.coveredUntil": "all times are the provider's, and what a manifest names stays",
-		"server/recovery/offsite/repository.Rounds":       "all times are the provider's, and it only moves them ahead",
 		"server/recovery/offsite.Needed":                  "a round that misses data reads its range again",
 		"server/recovery/offsite.prunes":                  "it only starts a pruning, which follows the provider's clock",
-		"server/recovery/offsite.isDue":                   early,
 		"server/recovery/offsite.pauses":                  early,
 		"server/recovery/offsite.IsCurrent":               "it is shown, and otherwise as for Needed",
 		"server/recovery/offsite/tier.readVersion":        "it follows the clock by which the restore of the version ends",

@@ -90,7 +90,7 @@ without 'S15 a response waits for the last sync' test/model TestSavedHistoriesPa
 
 o=server/recovery/offsite
 without 'S16 a round stays for its retention' test/model TestOffsiteHistoriesPass $o/repository/prune.go \
-  'all.now().Add(-r.keep() - grace)' 'all.now().Add(-grace)'
+  'now.Add(-r.keep())' 'now'
 without 'S16 a tier round keeps its packs' test/model TestOffsiteHistoriesPass $o/repository/prune.go \
   'delete(unused.Files.Packs, use.Pack)' 'if round.Kind != Tier { delete(unused.Files.Packs, use.Pack) }'
 without 'S16 a backup keeps its packs in the bucket of a tier' test/model TestOffsiteHistoriesPass $o/repository/prune.go \

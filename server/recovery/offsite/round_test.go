@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -147,6 +148,45 @@ func TestFailedRoundSaysWhyAndContinuesFromItsCheckpoint(t *testing.T) {
 		f.wantContents(f.round().Name, f.want)
 		if packs := f.provider.takePuts("data/"); packs != 1 || f.state().RoundFailure != nil {
 			f.t.Errorf("%d packs were written, want 1; failure: %+v", packs, f.state().RoundFailure)
+		}
+	})
+}
+
+func TestInterruptedRoundKeepsTheUploadsOfAnUnfinishedPiece(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.put("a", 9<<20)
+		f.put("b", 9<<20)
+		var packs atomic.Int64
+		f.provider.reject(func(r *http.Request) int {
+			if r.Method != http.MethodPut || !strings.Contains(r.URL.Path, "/data/") || packs.Add(1) == 1 {
+				return 0
+			}
+			time.Sleep(time.Second) // for the other pack
+			return http.StatusForbidden
+		})
+		_, err := f.Offsite.RequestRound(f.t.Context(), f.repo.Key.ID)
+		f.must(err)
+		wait.Until(f.t, time.Minute, "a failure", func() bool { return f.state().RoundFailure != nil })
+		f.provider.reject(nil)
+		summary := f.round()
+		if f.wantContents(summary.Name, f.want); summary.UploadedBytes != 9<<20 {
+			f.t.Errorf("%d bytes were uploaded, want only the second object", summary.UploadedBytes)
+		}
+	})
+}
+
+func TestRoundOutlastsAShortLossOfTheConnection(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.put("key", 5000)
+		back := time.Now().Add(10 * time.Second)
+		f.provider.reject(func(r *http.Request) int {
+			if r.Method == http.MethodPut && time.Now().Before(back) {
+				panic(http.ErrAbortHandler)
+			}
+			return 0
+		})
+		if summary := f.round(); summary.Began.After(back.Add(-5 * time.Second)) {
+			f.t.Errorf("the round has begun again at %s", summary.Began)
 		}
 	})
 }

@@ -182,6 +182,7 @@ func untold() map[string]string {
 		"To merge it, create it here":                      sites,
 		"an import needs the name of the site":             "TestRepeatedStartContinuesTheImport in test/integration/imports follows it",
 		"see 'cairn protect auto --plan'":                  "the command changes nothing",
+		"see 'cairn protect zone --plan'":                  "the command changes nothing",
 		"'cairn protect' lists the levels":                 "the command changes nothing",
 		"fails, run 'cairn recover' on":                    "TestTwoMachinesRecoverFromTheLossOfOne in test/integration/cores follows it",
 		"Its only voter is on":                             "the command is that of the state 'majority of the nodes lost'",

@@ -115,11 +115,8 @@ func TestVerifyFindsWhatABackupLacks(t *testing.T) {
 		if r := v.wantVerified(10, "1 file with data", offsite.KindFile); r.OffsiteReadBytes == 0 {
 			t.Error("the report does not say how much was read")
 		}
-		v.wantVerified(0, "1 file with data", offsite.KindFile)
+		wait.Until(t, time.Minute, "a round that replaces the damaged pack", func() bool { return v.lastFile("data/") != pack })
 		v.round()
-		if v.lastFile("data/") == pack {
-			t.Error("the next round has not replaced the damaged pack")
-		}
 		v.wantVerified(10, "but a later one can")
 
 		v.west.intercept(func(w http.ResponseWriter, _ *http.Request) bool {

@@ -15,6 +15,7 @@ import (
 	"cairn/s3api/client"
 	"cairn/server/replication/site"
 	"cairn/storage/base/errs"
+	"cairn/storage/base/retry"
 )
 
 // The faults of a single file. Their texts continue a sentence about it.
@@ -160,11 +161,16 @@ func (b *Bucket) do(ctx context.Context, r *client.Request) ([]byte, error) {
 	return body, err
 }
 
-// put writes a file. The provider compares it with its MD5.
+// put writes a file. The provider compares it with its MD5. It outlasts a short loss of the connection, after which a round
+// could not even record its progress.
 func (b *Bucket) put(ctx context.Context, name string, data, md5 []byte) error {
+	const outageMax, pause = 20 * time.Second, 2 * time.Second
 	r := b.request(http.MethodPut, name)
 	r.Body, r.MD5, r.OnlyMD5 = data, md5, true
 	_, err := b.do(ctx, r)
+	for lost := time.Now(); err != nil && client.AsError(err) == nil && time.Since(lost) < outageMax && retry.Sleep(ctx, pause); {
+		_, err = b.do(ctx, r)
+	}
 	return b.fault(ctx, name, err)
 }
 

@@ -81,7 +81,7 @@ type Kind string
 const (
 	Backup     Kind = "backup"     // all rows, with copies of the local data
 	Tier       Kind = "tier"       // all rows, without the local data
-	Checkpoint Kind = "checkpoint" // the finished pieces of an unfinished round
+	Checkpoint Kind = "checkpoint" // the finished pieces and uploads of an unfinished round
 	Pin        Kind = "pin"        // the packs that a backup in another repository names
 	Hold       Kind = "hold"       // the packs that a restored store needs until it has written a round
 	Forgotten  Kind = "forgotten"  // an operator has said that the writer is gone

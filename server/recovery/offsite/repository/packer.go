@@ -42,13 +42,17 @@ func NewUploader(from Source, parallel int, pace func(ctx context.Context, worke
 
 // Copy is the data of a version or part on its way into a repository.
 type Copy struct {
-	// Offsite is its new Data.offsite, with the IDs of the original chunks. It is valid only if Packer.Upload has
-	// succeeded, and Err is nil.
+	// Offsite is its new Data.offsite, with the IDs of the original chunks. It is valid if Packer.Upload has
+	// succeeded and Err is nil, or if IsDone says so.
 	Offsite []*metapb.ChunkRef
 
-	owner storage.Owner
-	err   atomic.Pointer[error]
+	owner   storage.Owner
+	err     atomic.Pointer[error]
+	pending atomic.Int64 // extents whose packs are not uploaded yet
 }
+
+// IsDone reports whether Offsite is valid already, while Packer.Upload runs or after it has failed.
+func (c *Copy) IsDone() bool { return c.pending.Load() == 0 && c.Err() == nil }
 
 // Err returns why the original could not be read.
 func (c *Copy) Err() error {
@@ -108,6 +112,7 @@ func (p *Packer) Add(owner storage.Owner, data *metapb.Data) *Copy {
 			n := min(int64(ref.Length)-off, capacity-pack.size)
 			offsite.Extents = append(offsite.Extents, &metapb.PackExtent{Pack: pack.id[:], Offset: uint32(pack.size), Length: uint32(n)})
 			pack.ranges = append(pack.ranges, plannedRange{copy: c, ref: ref.AsStored(), off: off, n: n, at: pack.size})
+			c.pending.Add(1)
 			pack.size += n
 			off += n
 		}
@@ -166,6 +171,9 @@ func (p *Packer) upload(ctx context.Context, pack *plannedPack) error {
 		return err // the transport may still be reading the memory
 	}
 	p.Uploader.files.Put(memory)
+	for _, r := range pack.ranges {
+		r.copy.pending.Add(-1)
+	}
 	if p.Uploaded != nil {
 		p.Uploaded(pack.size)
 	}

@@ -15,8 +15,7 @@ import (
 	"cairn/storage/base/errs"
 )
 
-// On average, a piece ends after pieceRowBytes of rows, or after the rows of pieceDataBytes. An interruption loses the
-// uploads for piecesAtOnce pieces.
+// On average, a piece ends after pieceRowBytes of rows, or after the rows of pieceDataBytes.
 const (
 	pieceRowBytes    = 2 << 20
 	pieceRowBytesMax = 4 * pieceRowBytes
@@ -95,7 +94,8 @@ func (a *attempt) endPiece() {
 		if *piece, err = a.writePiece(rows); err != nil {
 			return err
 		}
-		return a.run.finished(a.ctx, *piece)
+		a.run.finished(a.ctx, *piece)
+		return nil
 	})
 }
 

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -36,7 +37,11 @@ func (a *attempt) writePiece(raw []byte) (repository.Piece, error) {
 		return *piece, err
 	}
 	r := a.run
-	packer := &repository.Packer{Repository: r.Repository, Uploader: r.Uploader, Writer: r.Writer, Uploaded: r.Uploaded}
+	packer := &repository.Packer{Repository: r.Repository, Uploader: r.Uploader, Writer: r.Writer}
+	packer.Uploaded = func(bytes int64) {
+		r.Uploaded(bytes)
+		r.checkpointIfDue(a.ctx)
+	}
 	var rows []row
 	for rest := raw; len(rest) > 0; {
 		var next row
@@ -46,12 +51,26 @@ func (a *attempt) writePiece(raw []byte) (repository.Piece, error) {
 		}
 		rows = append(rows, next)
 	}
+	r.beginUploads(a, rows)
 	if err := packer.Upload(a.ctx); err != nil {
 		return repository.Piece{}, err
 	}
-	b := &pieceBuilder{attempt: a, packs: map[repository.FileID]repository.PackUse{}, rows: make([]byte, 0, len(raw)+len(raw)/8)}
+	piece, err := a.putPiece(a.ctx, rows, digest[:])
+	if err == nil {
+		r.endUploads(rows)
+	}
+	return piece, err
+}
+
+// putPiece writes the piece for rows whose uploads have ended.
+func (a *attempt) putPiece(ctx context.Context, rows []row, digest []byte) (repository.Piece, error) {
+	r, size := a.run, 0
+	for i := range rows {
+		size += len(rows[i].key) + len(rows[i].value)
+	}
+	b := &pieceBuilder{attempt: a, packs: map[repository.FileID]repository.PackUse{}, rows: make([]byte, 0, size+size/4)}
 	b.piece = repository.Piece{ID: r.Writer.NewFileID(), First: bytes.Clone(rows[0].key), Last: bytes.Clone(rows[len(rows)-1].key)}
-	b.piece.Digest = digest[:]
+	b.piece.Digest = digest
 	for i := range rows {
 		if err := b.add(&rows[i]); err != nil {
 			return repository.Piece{}, err
@@ -61,7 +80,7 @@ func (a *attempt) writePiece(raw []byte) (repository.Piece, error) {
 	if r.DryRun {
 		return b.piece, nil
 	}
-	err := r.Repository.PutPiece(a.ctx, &b.piece, b.rows)
+	err := r.Repository.PutPiece(ctx, &b.piece, b.rows)
 	return b.piece, err
 }
 

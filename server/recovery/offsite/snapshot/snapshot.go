@@ -26,7 +26,6 @@ import (
 )
 
 const (
-	checkpointEvery = 5 * time.Minute
 	// longPass is the duration from which the groups are read once more, so that their moments are close to each other.
 	longPass = time.Hour
 	// A group is read again after failuresMax errors of the store, such as a change of its leader, and mergesMax merges.
@@ -83,6 +82,7 @@ type run struct {
 	mu           sync.Mutex
 	draft        layer              // from earlier attempts
 	fresh        []repository.Piece // finished since then
+	uploading    map[*row]uploads   // by their first rows
 	checkpointed time.Time
 	failed       map[storage.WriteID]bool // could not be read in an earlier attempt
 }
@@ -90,6 +90,7 @@ type run struct {
 // Run writes the pieces and packs of a round. After an error, it tries to leave a checkpoint.
 func (j *Job) Run(ctx context.Context) (Result, error) {
 	r := &run{Job: j, checkpointed: time.Now(), failed: map[storage.WriteID]bool{}, sparse: map[repository.FileID]bool{}}
+	r.uploading = map[*row]uploads{}
 	r.base = newLayer(slices.Collect(j.Base.Pieces()))
 	r.draft = newLayer(slices.Collect(j.Draft.Pieces()))
 	for pack, use := range j.Base.Packs()[j.Repository.Key.ID] {
@@ -191,49 +192,11 @@ func (r *run) beginAttempt() {
 	}
 }
 
-// finished records a piece, and writes a checkpoint now and then.
-func (r *run) finished(ctx context.Context, piece repository.Piece) error {
+// finished records a piece.
+func (r *run) finished(ctx context.Context, piece repository.Piece) {
 	r.Finished(piece.Totals)
 	r.mu.Lock()
 	r.fresh = append(r.fresh, piece)
-	due := time.Since(r.checkpointed) >= checkpointEvery
-	if due {
-		r.checkpointed = time.Now()
-	}
 	r.mu.Unlock()
-	if !due {
-		return nil
-	}
-	return r.checkpoint(ctx)
-}
-
-// checkpoint writes one, unless nothing is new.
-func (r *run) checkpoint(ctx context.Context) error {
-	if r.DryRun {
-		return nil
-	}
-	var g repository.Group
-	r.mu.Lock()
-	for _, piece := range r.draft.with(r.fresh) {
-		g.Pieces = append(g.Pieces, *piece)
-	}
-	r.mu.Unlock()
-	known := map[repository.FileID]bool{}
-	for _, m := range []*repository.Manifest{r.Base, r.Draft} {
-		for piece := range m.Pieces() {
-			known[piece.ID] = true
-		}
-	}
-	if !slices.ContainsFunc(g.Pieces, func(p repository.Piece) bool { return !known[p.ID] && len(p.Packs) > 0 }) {
-		return nil
-	}
-	return r.Checkpoint(ctx, &repository.Manifest{Groups: []repository.Group{g}})
-}
-
-// saveProgress writes a last checkpoint, even while the server stops.
-func (r *run) saveProgress(ctx context.Context) {
-	const patience = 3 * time.Second
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
-	defer cancel()
-	_ = r.checkpoint(ctx) // without it, the next round uploads more
+	r.checkpointIfDue(ctx)
 }
