@@ -172,7 +172,6 @@ func (s *Store) CopyObject(ctx context.Context, acct Account, in *CopyInput) (ou
 	err = s.withBucket(ctx, acct, in.Bucket, in.Key, func(b Bucket) (err error) {
 		// Everything here uses the settings of this bucket. If another bucket has its name at the time of the commit, the
 		// bytes are copied again with the settings of that one.
-		b = s.current(ctx, b)
 		ownedBy, acl, err := b.NewObject(&acct, in.ACL)
 		if err != nil {
 			return err

@@ -27,7 +27,6 @@ const completeTries = 5
 // CreateUpload starts a multipart upload.
 func (s *Store) CreateUpload(ctx context.Context, acct Account, in *CreateUploadInput) (up Upload, err error) {
 	err = s.withBucket(ctx, acct, in.Bucket, in.Key, func(b Bucket) error {
-		b = s.current(ctx, b)
 		ownedBy, acl, err := b.NewObject(&acct, in.ACL)
 		if err != nil {
 			return err

@@ -292,7 +292,6 @@ func (s *Store) PutObject(ctx context.Context, acct Account, in *PutInput) (out 
 		if body == nil {
 			return errOtherBucket("put", &b)
 		}
-		b = s.current(ctx, b)
 		ownedBy, acl, err := b.NewObject(&acct, in.ACL)
 		if err != nil {
 			return err

@@ -118,8 +118,7 @@ func New(cfg Config) *Store {
 }
 
 // bucketCache caches buckets by name. An entry may be stale. The bucket's row in the range decides, and if the range
-// rejects a command, the entry is dropped (design rule 8). Store uses only these parts of an entry's configuration:
-// whether there are lifecycle rules (see rulesAt), the default storage class (see current), and the permissions (see
+// rejects a command, the entry is dropped (design rule 8). Requests begin with an entry only under a lease (see
 // remembered).
 type bucketCache struct {
 	mu     sync.RWMutex
@@ -138,13 +137,12 @@ func (c *bucketCache) get(name string) (b Bucket, mark uint64, ok bool) {
 	return e.Bucket, e.mark, ok
 }
 
-// remembered returns a cached bucket if it can be used for authorization. This requires that no configuration change
-// was acknowledged since the lookup. While this node is cut off from the leader of the system group, it cannot know
-// that. Then only the owner itself can continue, and only if the bucket had no policy.
-func (s *Store) remembered(acct *Account, name string) (b Bucket, ok bool) {
+// remembered returns a cached bucket if no configuration change was acknowledged since the lookup. Without a lease, this
+// node cannot know that. The owner is no exception: the entry may lack a policy, or have a previous default encryption.
+func (s *Store) remembered(name string) (b Bucket, ok bool) {
 	now, leased := s.cfg.Meta.ConfigMark()
 	b, mark, ok := s.buckets.get(name)
-	return b, ok && (leased && mark == now || !leased && b.Policy == nil && acct.itself(b.Owner))
+	return b, ok && leased && mark == now
 }
 
 // put caches the brief form of a complete bucket, unless the cached entry is newer.
@@ -178,7 +176,7 @@ func (s *Store) lockBucket(ctx context.Context, name string) (unlock func(), err
 // withBucket looks up the name again before it returns an error. If another bucket has the name now, it calls fn once
 // more.
 func (s *Store) withBucket(ctx context.Context, acct Account, name string, key storage.Key, fn func(Bucket) error) error {
-	old, cached := s.remembered(&acct, name)
+	old, cached := s.remembered(name)
 	var gone error
 	if cached && s.authorize(ctx, acct, &old, key) == nil {
 		if gone = fn(old); !errs.Is(gone, errs.NoSuchBucket) {
@@ -232,8 +230,8 @@ func (s *Store) rulesAt(ctx context.Context, b Bucket, generation uint64) *metap
 	return now.Lifecycle
 }
 
-// current returns a bucket from withBucket with the latest generation, default storage class and default encryption.
-// A node that cannot reach the system group uses those that it knows.
+// current returns a bucket from withBucket with the settings that have changed since its request began. A node that
+// cannot reach the system group keeps those from the beginning.
 func (s *Store) current(ctx context.Context, b Bucket) Bucket {
 	mark, leased := s.cfg.Meta.ConfigMark()
 	if cached, cachedAt, ok := s.buckets.get(b.Name); leased && ok && cachedAt == mark && cached.Generation <= b.Generation {

@@ -160,7 +160,7 @@ func TestResponsesReportCurrentLifecycleRules(t *testing.T) {
 		other.putRules("3a")
 		want("a write without a lease", g.put(), "3a", 1)
 		other.putRules("3b")
-		want("an upload without a lease", g.multipart(), "3b", 2) // at its start and its end
+		want("an upload without a lease", g.multipart(), "3b", 4) // for each request, and at its end
 		other.putRules("3c")
 		l.mark, l.returns = l.mark+1, true
 		want("a write during which the lease returns", g.put(), "3c", 1)
@@ -186,9 +186,8 @@ func TestResponsesReportCurrentLifecycleRules(t *testing.T) {
 		l.err = errs.New(errs.Timeout, "test", "", "cut off")
 		want("HEAD", g.head(""), "", 1)
 		want("GET", g.get(), "", 1)
-		l.expired = true
-		want("a write", g.put(), "", 1)
-		l.err, l.expired = nil, false
+		want("a write", g.put(), "", 0)
+		l.err = nil
 		want("HEAD", g.head(""), "5", 1)
 		all("5")
 	})
