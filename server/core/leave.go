@@ -2,6 +2,8 @@ package core
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 
 	"cairn/cluster/plan"
@@ -49,13 +51,22 @@ func (c *Core) finishedRemoval(t *topology.Topology, who status.RemovalTarget, e
 }
 
 func (c *Core) planRemoval(ctx context.Context, t *topology.Topology, all []plan.Removal) status.RemovalPlan {
-	return overview.PlanRemoval(c.Controller.WithHardware(t), new(c.Status(ctx)), c.Controller.Load(ctx, t), c.cfg.MetaVoters, all)
+	p := overview.PlanRemoval(c.Controller.WithHardware(t), new(c.Status(ctx)), c.Controller.Load(ctx, t), c.cfg.MetaVoters, all)
+	for node, hasChanges := range c.Controller.OtherGenerations() {
+		// A removal moves only the data that the store knows of, and the operator wipes the node afterwards.
+		if hasChanges && slices.ContainsFunc(all, func(r plan.Removal) bool { return r.Node == node }) {
+			p.Refused = append(p.Refused, fmt.Sprintf("node %s has changes that a recovery or restore lacks, and a removal would not "+
+				"move them. 'cairn recover' shows both sides. To give the changes up, first run 'cairn rejoin %[1]s'", node))
+			p.Final = true
+		}
+	}
+	return p
 }
 
 // Leave starts to remove drives, a node or a zone, after checking whether the remaining drives can hold the data, or
 // cancels the removal. It returns when that is recorded, and may be repeated after the end. Errors, in addition to
-// those of PlanLeave: Conflict (the remaining drives cannot hold the data, and force is not set or does not help; or
-// it is too late to cancel: nothing is changed), Unavailable.
+// those of PlanLeave: Conflict (the remaining drives cannot hold the data, and force is not set or does not help; a
+// node has changes that the store lacks; or it is too late to cancel: nothing is changed), Unavailable.
 func (c *Core) Leave(ctx context.Context, who status.RemovalTarget, leaving, force bool) (plan status.RemovalPlan, err error) {
 	t := c.Controller.Latest(ctx)
 	drives := c.driveStatus(t, c.looks(ctx, t), false)

@@ -122,6 +122,28 @@ func TestFormerPrimaryKeepsAPartThatOnlyItHasAfterALongPartition(t *testing.T) {
 	})
 }
 
+func TestNodeWithChangesThatTheStoreLacksLeavesOnlyAfterARejoin(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		b.Kill()
+		new(written).add(t, a)
+		a.Kill()
+		testkit.Must(t, b.Start(t.Context()))
+		recoverAt(t, b)
+		testkit.Must(t, a.Start(t.Context()))
+		wantChoice(t, a, b)
+		leave := func() error {
+			_, err := coreAt(b).Leave(t.Context(), status.RemovalTarget{Node: string(a.Name)}, true, true)
+			return err
+		}
+		if err := leave(); err == nil || !strings.Contains(err.Error(), "'cairn rejoin "+string(a.Name)+"'") {
+			t.Fatalf("the removal returns %v, want a refusal that names the rejoin", err)
+		}
+		rejoinWaiting(t, b)
+		wait.NoError(t, time.Minute, leave)
+	})
+}
+
 func TestStatusOfASupersededNodeShowsTheOthers(t *testing.T) {
 	tier.Integration(t)
 	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
