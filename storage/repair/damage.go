@@ -213,6 +213,13 @@ func (k *DamageRegistry) RecordRepair(chunk storage.ChunkID, indexes []int) {
 	k.mu.change++
 }
 
+// has reports whether damage of a chunk is recorded.
+func (k *DamageRegistry) has(chunk storage.ChunkID) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.mu.damage[chunk] != nil
+}
+
 // Gone removes the record of a chunk.
 func (k *DamageRegistry) Gone(chunk storage.ChunkID) {
 	k.mu.Lock()

@@ -57,7 +57,7 @@ type Scrub struct {
 	cfg     ScrubConfig
 	created time.Time
 	bad     *stuck[scrubKey]
-	probed  atomic.Int64 // when forgetRemoved last ran, in ns since epoch
+	probed  atomic.Int64 // when reviewProblems last ran, in ns since epoch
 	epoch   time.Time
 	mu      struct {
 		sync.Mutex
@@ -128,7 +128,7 @@ func NewScrub(cfg ScrubConfig) *Scrub {
 	cfg.PassEvery = defDur(cfg.PassEvery, ScrubPassEvery)
 	cfg.PageMax = defInt(cfg.PageMax, 4096)
 	cfg.StuckMax = defInt(cfg.StuckMax, 1000)
-	s := &Scrub{cfg: cfg, created: cfg.Now(), epoch: time.Now(), bad: newStuck[scrubKey](cfg.StuckMax, time.Minute, time.Minute)}
+	s := &Scrub{cfg: cfg, created: cfg.Now(), epoch: time.Now(), bad: newStuck[scrubKey](cfg.StuckMax, time.Minute, time.Hour)}
 	s.Walker = walker.New(walker.Config[scrubPosition]{
 		Name: "scrub", Period: cfg.PassEvery, Share: walker.ShareMax, File: cfg.Progress, Now: cfg.Now, Parts: s.parts, Walk: s.walk,
 	})
@@ -137,7 +137,7 @@ func NewScrub(cfg ScrubConfig) *Scrub {
 
 // Step implements worker.Worker.
 func (s *Scrub) Step(ctx context.Context) (int64, bool, error) {
-	if s.forgetRemoved(ctx); s.awaitsStartDelay() {
+	if s.reviewProblems(ctx); s.awaitsStartDelay() {
 		return 0, false, nil
 	}
 	return s.Walker.Step(ctx)
@@ -190,15 +190,21 @@ func (s *Scrub) Problems() []Problem {
 	})
 }
 
-// forgetRemovedEvery limits how long the problem of a chunk outlives its object.
-const forgetRemovedEvery = time.Minute
+// reviewEvery limits how long the problem of a chunk outlives its object.
+const reviewEvery = time.Minute
+
+// reviewProblems drops the problems that have ended. Otherwise, the status would report them until the next pass.
+func (s *Scrub) reviewProblems(ctx context.Context) {
+	now, last := int64(time.Since(s.epoch)), s.probed.Load()
+	if now-last < int64(reviewEvery) || !s.probed.CompareAndSwap(last, now) {
+		return
+	}
+	s.forgetRemoved(ctx)
+	s.retryProblems(ctx)
+}
 
 // forgetRemoved drops the problems of chunks that have a tombstone, because no pass visits them again.
 func (s *Scrub) forgetRemoved(ctx context.Context) {
-	now, last := int64(time.Since(s.epoch)), s.probed.Load()
-	if now-last < int64(forgetRemovedEvery) || !s.probed.CompareAndSwap(last, now) {
-		return
-	}
 	t := s.cfg.Cluster.Topology()
 	for _, k := range s.bad.keys() {
 		removed := t.Gone(k.pg) || slices.ContainsFunc(t.PGs[k.pg].Drives, func(id storage.DriveID) bool {
@@ -212,6 +218,52 @@ func (s *Scrub) forgetRemoved(ctx context.Context) {
 			s.bad.clear(k)
 		}
 	}
+}
+
+// retryProblems checks the chunks again whose backoff has ended, unless the DamageRegistry is still doing that. It stops
+// at the first failure, because each can take a timeout.
+func (s *Scrub) retryProblems(ctx context.Context) {
+	for _, k := range s.bad.keys() {
+		if _, due := s.bad.ready(k); !due || s.cfg.Damage.has(k.chunk) || s.cfg.Rest.GroupRests(k.pg) {
+			continue
+		}
+		if err := s.checkAgain(ctx, k); err != nil {
+			s.bad.failed(k, Item{What: "chunk " + k.chunk.String()}, err)
+			return
+		}
+		s.bad.clear(k)
+	}
+}
+
+// checkAgain repeats the part of a pass that has found a problem: it reads the drive's shards, or compares the lists.
+func (s *Scrub) checkAgain(ctx context.Context, k scrubKey) error {
+	t := s.cfg.Cluster.Topology()
+	pg := t.PGs[k.pg]
+	srcs := sources(t, &pg, s.cfg.Cluster)
+	chunks, _, _, err := page(ctx, k.pg, srcs, k.chunk, shardListPage)
+	if err != nil {
+		return err
+	}
+	unlisted := errs.New(errs.NotFound, "scrub", k.chunk.String(), "its shards are missing, or their drive does not respond")
+	if len(chunks) == 0 || chunks[0].id != k.chunk {
+		return unlisted
+	}
+	d := &driveScrub{Scrub: s}
+	if k.drive.IsZero() {
+		return d.check(ctx, &pg, srcs, &chunks[0])
+	}
+	shards := slices.DeleteFunc(chunks[0].shards, func(sh shard) bool { return sh.src.drive != k.drive })
+	if len(shards) == 0 {
+		return unlisted
+	}
+	d.store = shards[0].src.store
+	for _, sh := range shards {
+		id := storage.ShardID{PG: k.pg, Chunk: k.chunk, Stripe: sh.stripe, Index: sh.index}
+		if err := d.read(ctx, storage.ShardInfo{ID: id, Bytes: sh.bytes}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // note records the result of the work on a chunk, and reports whether it has failed.
@@ -258,7 +310,7 @@ func (s *Scrub) parts(context.Context) (parts []walker.Part[scrubPosition], _ er
 // driveScrub is the walk over one drive.
 type driveScrub struct {
 	*Scrub
-	cursor *walker.Cursor[scrubPosition]
+	cursor *walker.Cursor[scrubPosition] // nil outside a pass: see checkAgain
 	pos    scrubPosition
 	drive  storage.DriveID
 	store  storage.ShardStore
@@ -284,6 +336,13 @@ func (s *Scrub) walk(ctx context.Context, cursor *walker.Cursor[scrubPosition]) 
 		return err
 	}
 	return d.compareGroups(ctx)
+}
+
+// count adds to the findings of the pass, if there is one.
+func (d *driveScrub) count(name string, n int64) {
+	if d.cursor != nil {
+		d.cursor.Count(name, n)
+	}
 }
 
 // groups returns the placement groups that may have shards on the drive, in order.
@@ -314,7 +373,7 @@ func (d *driveScrub) skipNew(id storage.ChunkID) storage.ChunkID {
 
 // rest keeps the share of the drive's time, and spreads the pass over its period. Error: ctx's.
 func (d *driveScrub) rest(ctx context.Context, began time.Time, units int64) error {
-	d.forgetRemoved(ctx) // a step can take days
+	d.reviewProblems(ctx) // a step can take days
 	if err := d.yield(ctx, began); err != nil {
 		return err
 	}
@@ -344,7 +403,7 @@ func (d *driveScrub) heal(ctx context.Context, owner storage.Owner, ref *metapb.
 		return errs.Wrap(errs.KindOf(err), "scrub", fmt.Sprintf("%s shards %v", chunkName(owner, id), indexes), err)
 	}
 	d.add(func(st *ScrubStats) { st.Healed += int64(len(indexes)) })
-	d.cursor.Count(countHealed, int64(len(indexes)))
+	d.count(countHealed, int64(len(indexes)))
 	d.cfg.Logger.Info("scrub: repaired shards", "what", chunkName(owner, id), "shards", indexes)
 	return nil
 }

@@ -374,7 +374,7 @@ func TestScrubForgetsTheProblemOfADeletedObject(t *testing.T) {
 		s := scrubber(w)
 		settle(t, s)
 		wantProblems := func(when string, want int) {
-			time.Sleep(forgetRemovedEvery)
+			time.Sleep(reviewEvery)
 			if settle(t, s); len(s.Problems()) != want {
 				t.Errorf("%s, the problems are %+v, want %d", when, s.Problems(), want)
 			}
@@ -383,4 +383,38 @@ func TestScrubForgetsTheProblemOfADeletedObject(t *testing.T) {
 		w.Remove(t.Context(), o.data.Chunks)
 		wantProblems("after its removal", 0)
 	})
+}
+
+func TestScrubForgetsAProblemWhenItsCauseEnds(t *testing.T) {
+	for name, fail := range map[string]func(*world, error){
+		"a drive cannot read": func(w *world, err error) {
+			w.Drive(1).Fail = func(method string) error {
+				if method == "header" {
+					return err
+				}
+				return nil
+			}
+		},
+		"a range does not respond": func(w *world, err error) { w.meta = func(string) error { return err } },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				w := newWorld(1, 1)
+				w.put("a", w.AddPG(storage.Scheme{K: 1}, 1), 100, 0)
+				time.Sleep(storage.OrphanAge + time.Hour) // so that the scrub asks the range
+				s := scrubber(w)
+				wantProblems := func(when string, want bool) {
+					time.Sleep(2 * time.Hour)
+					if settle(t, s); len(s.Problems()) > 0 != want {
+						t.Errorf("%s, the problems are %+v, want some: %v", when, s.Problems(), want)
+					}
+				}
+				fail(w, errs.New(errs.Corrupt, "", "", "input/output error"))
+				wantProblems("after the pass", true)
+				wantProblems("while the cause lasts", true)
+				fail(w, nil)
+				wantProblems("after its end", false)
+			})
+		})
+	}
 }

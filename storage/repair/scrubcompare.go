@@ -97,7 +97,7 @@ func (d *driveScrub) check(ctx context.Context, pg *topology.PG, srcs []*source,
 			missing = d.missing(pg, srcs, c, stripesOf(ref))
 			n := int64(len(indexesOf(missing)))
 			d.add(func(st *ScrubStats) { st.MissingShards += n })
-			d.cursor.Count(countBad, n)
+			d.count(countBad, n)
 			return d.heal(ctx, h.Owner, ref, missing)
 		}
 	}
