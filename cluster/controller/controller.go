@@ -137,6 +137,7 @@ func (c *Controller) Close() error {
 		return nil
 	}
 	c.closed = true
+	c.stopping.Store(true)
 	if c.lease.expiry != nil {
 		c.lease.expiry.Stop()
 	}

@@ -324,8 +324,12 @@ func (rm *restManager) awaitSpinUp(ctx context.Context) {
 }
 
 // defersWrites implements multiraft.Drive.DefersWrites. The checkpoints of a busy store would keep an archive drive
-// awake forever.
+// awake forever. It does store the last ones before a stop, because only they reveal that the other drives were put back
+// from a snapshot before the next start.
 func (rm *restManager) defersWrites(s *slot, d *drive.Drive) bool {
+	if rm.stopping.Load() {
+		return d.Resting()
+	}
 	return d.Resting() || s.mayRest.Load() && rm.duties(d.ID()).onlyArchives() && !d.WokeWithin(witnessTicks*rm.cfg.Tick)
 }
 

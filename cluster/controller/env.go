@@ -20,6 +20,7 @@ type env struct {
 
 	dataDirMount string      // the mount point of a single-node store's data directory at the start; "" for a stand-in
 	dataDirIsNew atomic.Bool // see RelockDataDir
+	stopping     atomic.Bool // closed, for callers that must not take mu
 
 	// mu guards what follows, and the marked fields of the parts and of slots. It is one lock, because closed must not
 	// change while a drive is taken into use or a lease is extended.

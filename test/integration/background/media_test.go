@@ -73,7 +73,13 @@ func onMixedStore(t *testing.T, letters string, test func(*mixedStore)) {
 
 func (s *mixedStore) start() {
 	s.Helper()
-	s.Core = harness.MustOpen(s, harness.Options{
+	s.Core = harness.MustOpen(s, s.options())
+	s.b = harness.MustMakeBucket(s, s.Core, "bucket")
+	harness.TellTime(s.Core)
+}
+
+func (s *mixedStore) options() harness.Options {
+	return harness.Options{
 		FS: mixedDisks{ownDisks{s.fs}}, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(),
 		Config: func(c *config.Config) {
 			c.LifecycleDay, c.Reserve = cmp.Or(s.day, aDay), 1<<20
@@ -95,9 +101,7 @@ func (s *mixedStore) start() {
 				return topology.HDDLabel
 			}
 		},
-	})
-	s.b = harness.MustMakeBucket(s, s.Core, "bucket")
-	harness.TellTime(s.Core)
+	}
 }
 
 func (s *mixedStore) assign(media string) {

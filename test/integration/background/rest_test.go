@@ -4,6 +4,7 @@ package background
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -62,7 +63,9 @@ func onSleepyStore(t *testing.T, letters string, day time.Duration, format topol
 		s.powerOn()
 		t.Cleanup(func() {
 			s.fs.SetHook(nil)
-			s.close()
+			if s.Core != nil {
+				s.close()
+			}
 			time.Sleep(neverWakes) // the calls that hang must end in the bubble
 		})
 		if letters == archiveLetters {
@@ -428,6 +431,40 @@ func TestSpinUpDelaysStopAndStart(t *testing.T) {
 		s.fromStandby("the start", time.Minute, s.start)
 		s.wantAll()
 	})
+}
+
+// A stop does not wake disks that are awake already, for example for downloads.
+func TestArchiveDrivesRevealARollbackOfTheSSDsAfterAStop(t *testing.T) {
+	for _, awake := range []bool{false, true} {
+		t.Run(fmt.Sprint("awake=", awake), func(t *testing.T) {
+			onSleepyStore(t, archiveLetters, 3*restDay, 0, func(s *sleepyStore) {
+				s.sleepUntil(0.2)
+				s.awaitStandby()
+				if awake {
+					s.Controller.WakeDrives(s.Context(), storage.WakeClient)
+					time.Sleep(5 * time.Second)
+				}
+				image := s.fs.KillClone()
+				s.put("after the snapshot", 100)
+				time.Sleep(5 * time.Second)
+				s.close()
+				s.Core = nil
+				for _, letter := range ssdLetters {
+					(&few{store: s.store}).revert(image, letterDir(letter))
+				}
+				ctx, cancel := context.WithTimeout(s.Context(), startPatience)
+				defer cancel()
+				c, err := harness.Open(ctx, s.options())
+				if err == nil {
+					s.Core = c
+					s.Fatal("the store starts from its old images, want it to wait for a recovery")
+				}
+				if !strings.Contains(err.Error(), "cairn recover") {
+					s.Errorf("the start returns %v, want it to name the recovery", err)
+				}
+			})
+		})
+	}
 }
 
 func TestStartWaitsForDisksThatSpinUpSlowly(t *testing.T) {
