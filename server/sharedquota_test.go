@@ -23,7 +23,8 @@ func TestKeyOfABucketReadsItsQuotasAndNoOtherLimits(t *testing.T) {
 		shared = got.Shared
 		return nil
 	}))
-	if shared == nil || !maps.Equal(shared.Limits, map[string]int64{"size": 1 << 20}) || !maps.Equal(shared.Used, map[string]int64{"size": 4}) {
+	if shared == nil || !maps.Equal(shared.Limits, map[string]int64{"size": 1 << 20}) ||
+		!maps.Equal(shared.Used, map[string]int64{"size": 4}) {
 		t.Errorf("got the shared quota %+v, want only 4 bytes of 1 MiB", shared)
 	}
 	for _, path := range []string{"/v1/limits", "/v1/limits?bucket=copies", "/v1/limits?account=root", "/v1/limits?bucket=team&account=root"} {

@@ -73,7 +73,8 @@ func newPages(logins []string) (*pages, error) {
 	all := &pages{files: map[string]*page{}, first: map[look]*page{}, mark: hex.EncodeToString(sum.Sum(nil)[:8])}
 	for _, theme := range []string{"", "light", "dark"} {
 		for known, hidden := range map[bool]string{false: "", true: " hidden"} {
-			text := strings.NewReplacer(`"app/`, `"app/`+all.mark+`/`, "THEME", theme, "HIDDEN", hidden, "LOGINS", loginButtons(logins)).Replace(string(texts["index.html"]))
+			placeholders := strings.NewReplacer(`"app/`, `"app/`+all.mark+`/`, "THEME", theme, "HIDDEN", hidden, "LOGINS", loginButtons(logins))
+			text := placeholders.Replace(string(texts["index.html"]))
 			if all.first[look{theme, known}], err = newPage("", []byte(text)); err != nil {
 				return nil, err
 			}

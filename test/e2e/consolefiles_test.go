@@ -68,7 +68,8 @@ func TestConsoleDescribesBucketsTruly(t *testing.T) {
 func (w *workplace) readsRules() {
 	const day, tag = "<Expiration><Days>1</Days></Expiration>", "<Tag><Key>temp</Key><Value>yes</Value></Tag>"
 	rules := []struct{ filter, actions, want string }{
-		{"", "<Transition><Days>1</Days><StorageClass>ONEZONE_IA</StorageClass></Transition>", "All objects: move to ONEZONE_IA after 1 day if at least 128 KiB"},
+		{"", "<Transition><Days>1</Days><StorageClass>ONEZONE_IA</StorageClass></Transition>",
+			"All objects: move to ONEZONE_IA after 1 day if at least 128 KiB"},
 		{tag, day, "Objects with the tag temp=yes: delete after 1 day"},
 		{"<ObjectSizeGreaterThan>1000000000</ObjectSizeGreaterThan>", day, "Objects larger than 1 GB: delete after 1 day"},
 		{"<Prefix>p/</Prefix>", "<Expiration><Date>2099-01-01T00:00:00Z</Date></Expiration><AbortIncompleteMultipartUpload><DaysAfterInitiation>7</DaysAfterInitiation></AbortIncompleteMultipartUpload>",

@@ -60,7 +60,8 @@ func consoleOffers(t *testing.T, b *chrome, p *process, home string) {
 			{"#/usage/offers?p=in%2F", "", "main", "Show files"},
 		}},
 		{"writer", "", true, "", []offer{
-			{folder, "", "nav, .head", "Buckets|offers|in|Upload files|Upload folder|More|New folder…|" + menu + "|Restore archived files…|Empty bucket…"},
+			{folder, "", "nav, .head",
+				"Buckets|offers|in|Upload files|Upload folder|More|New folder…|" + menu + "|Restore archived files…|Empty bucket…"},
 			{folder, "Show deleted|Select gone", ".chosen, .rows", "Restore|Select all 2|Clear selection|a|Download a|gone|Restore gone"},
 			{file, "Versions", ".details", "Close|Download|Share|More actions for this file|Rename or move|Delete|" + tabs + "|Download this version|Download this version|Restore this version"},
 			{file, "Tags", ".details-body", "Add|Save"},

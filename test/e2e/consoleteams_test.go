@@ -163,7 +163,9 @@ func (w *workplace) seesManyDestinations() {
 		})))); }`, nil))
 	w.starts("#/replication")
 	w.shows("replication-table", "24 destinations · 1 with problems")
-	w.until("the stopped destination is first, with its reason", `/team-23.*stopped.*rejects the access key/s.test(document.querySelector('tbody tr').innerText)`)
-	w.until("the page fits on two screens", `document.querySelectorAll('tbody tr').length === 24 && document.documentElement.scrollHeight < 1600`)
+	w.until("the stopped destination is first, with its reason",
+		`/team-23.*stopped.*rejects the access key/s.test(document.querySelector('tbody tr').innerText)`)
+	w.until("the page fits on two screens",
+		`document.querySelectorAll('tbody tr').length === 24 && document.documentElement.scrollHeight < 1600`)
 	w.fits("replication-table")
 }

@@ -36,7 +36,7 @@ type targetAddCmd struct {
 	Secret      []string      `name:"secret" sep:"none" placeholder:"NAME=@FILE|-|env:VAR" help:"A secret setting, read from a text file, the standard input or an environment variable. Surrounding spaces and empty lines are removed. Repeat it for more."`
 	WhenFull    string        `name:"when-full" enum:"drop,hold" default:"drop" help:"What to do when the queue is full. drop: discard the oldest events. hold: reject requests that would create another event (503 SlowDown)."`
 	QueueMax    uint64        `name:"queue-max" placeholder:"N" help:"Maximum of queued events and dead letters in each range (10 million)."`
-	MaxAge      time.Duration `name:"max-age" placeholder:"DURATION" help:"Drop events that still fail at this age, except with --when-full hold. The default is no limit."`
+	MaxAge      time.Duration `name:"max-age" placeholder:"DURATION" help:"Drop events that still fail at this age, except with --when-full hold. The default is no limit."` //nolint:lll // a tag cannot be wrapped
 	CloudEvents bool          `name:"cloudevents" help:"Send CloudEvents 1.0 instead of S3's records."`
 	MinIOFormat bool          `name:"minio-format" help:"Send MinIO's messages instead of S3's records."`
 	Replace     bool          `name:"replace" help:"Replace an existing target of that name, with all its settings and secrets."`

@@ -81,7 +81,8 @@ func printOverview(w io.Writer, root *kong.Node) error {
 	for _, section := range byGroup(rest) {
 		terminal.Fprintf(table, "  %s\t%s\n", section.title, strings.Join(section.names, ", "))
 	}
-	terminal.Fprintf(table, "\nRun 'cairn <command> --help' for the details of a command.\n"+manualLocation+"%s\n", terminal.Formatted(exitCodeHelp()))
+	terminal.Fprintf(table, "\nRun 'cairn <command> --help' for the details of a command.\n"+manualLocation+"%s\n",
+		terminal.Formatted(exitCodeHelp()))
 	return table.Flush()
 }
 

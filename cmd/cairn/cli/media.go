@@ -17,10 +17,10 @@ import (
 type mediaCmd struct {
 	yesFlag    `embed:""`
 	Flags      adminFlags `embed:""`
-	Assign     []string   `arg:"" optional:"" name:"medium" help:"CLASS=MEDIUM, or only MEDIUM for all other classes. The media are ssd, hdd, any and SITE/BUCKET. Without arguments, show the media and their space."`
+	Assign     []string   `arg:"" optional:"" name:"medium" help:"CLASS=MEDIUM, or only MEDIUM for all other classes. The media are ssd, hdd, any and SITE/BUCKET. Without arguments, show the media and their space."` //nolint:lll // a tag cannot be wrapped
 	Plan       bool       `name:"plan" help:"Only show what would happen: schemes, usable space, and data to rewrite."`
 	JSON       bool       `name:"json" help:"Print JSON, for programs."`
-	Passphrase string     `name:"passphrase" placeholder:"@FILE|-|env:VAR" help:"Where to read a passphrase for a bucket. By default, cairn generates one."`
+	Passphrase string     `name:"passphrase" placeholder:"@FILE|-|env:VAR" help:"Where to read a passphrase for a bucket. By default, cairn generates one."` //nolint:lll // a tag cannot be wrapped
 
 	toBucket bool
 	lowered  []string // the classes that the plan has shown to survive less
@@ -30,7 +30,9 @@ type mediaCmd struct {
 func (mediaCmd) Help() string {
 	return `Assigns storage classes to SSDs or hard disks. cairn moves the existing data in the background. Lifecycle rules and INTELLIGENT_TIERING then move objects between the media.
 
-With SITE/BUCKET or SITE/BUCKET/PREFIX, the data of a class moves to that bucket, encrypted. The first assignment shows a passphrase. The bucket and the passphrase give access to these objects, and to all keys and credentials of the store. CLASS=any brings the data home.
+With SITE/BUCKET or SITE/BUCKET/PREFIX, the data of a class moves to that bucket, encrypted. The first assignment shows a passphrase. ` +
+		`The bucket and the passphrase give access to these objects, and to all keys and credentials of the store. ` +
+		`CLASS=any brings the data home.
 
     cairn media
     cairn media hdd STANDARD=ssd --plan

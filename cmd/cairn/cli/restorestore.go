@@ -27,7 +27,7 @@ type restoreStoreCmd struct {
 	Endpoint    string        `name:"endpoint" required:"" env:"AWS_ENDPOINT_URL" placeholder:"URL" help:"The provider's S3 address."`
 	AccessKey   string        `name:"access-key" required:"" placeholder:"KEY" help:"An access key at the provider."`
 	SecretFile  string        `name:"secret-key-file" required:"" placeholder:"FILE" help:"A text file with its secret key, or - for the standard input."` //nolint:lll // a tag cannot be wrapped
-	TokenFile   string        `name:"session-token-file" placeholder:"FILE" help:"A text file with the session token of temporary credentials."`
+	TokenFile   string        `name:"session-token-file" placeholder:"FILE" help:"A file with the session token of temporary credentials."`
 	Passphrase  string        `name:"passphrase" required:"" placeholder:"@FILE" help:"The backup's passphrase: @FILE, - or env:VARIABLE."`
 	CA          string        `name:"ca" placeholder:"FILE" help:"The authority (PEM) that signed the provider's certificate. By default, the system's."` //nolint:lll // a tag cannot be wrapped
 	SiteRegion  string        `name:"site-region" placeholder:"REGION" help:"The provider's region. By default, cairn asks the provider."`
@@ -35,7 +35,7 @@ type restoreStoreCmd struct {
 	VirtualHost bool          `name:"virtual-host" help:"Put the bucket into the host name instead of the path."`
 	Round       string        `name:"round" placeholder:"ROUND|TIME" help:"A round from --list, or the last one before a time. By default, the newest."` //nolint:lll // a tag cannot be wrapped
 	List        bool          `name:"list" help:"Only list the rounds."`
-	ReadOnly    bool          `name:"read-only" help:"A drill: serve the round for reading, without its data, and change nothing in the bucket."`
+	ReadOnly    bool          `name:"read-only" help:"A drill: serve the round for reading, without its data, and leave the bucket as it is."`
 	JSON        bool          `name:"json" help:"Print the result as JSON, for programs."`
 }
 
@@ -92,7 +92,8 @@ func (r *restoreStoreCmd) Run(ctx context.Context, d Deps) error {
 	if cfg.InCluster() {
 		terminal.Fprintln(d.Stdout, "Then let the other nodes join with empty drives: see 'cairn cluster token'.")
 	}
-	_, err = terminal.Fprintln(d.Stdout, "Only the root credentials work at first. Users, lifecycle rules and the backup wait for 'cairn confirm'.")
+	_, err = terminal.Fprintln(d.Stdout,
+		"Only the root credentials work at first. Users, lifecycle rules and the backup wait for 'cairn confirm'.")
 	return err
 }
 
@@ -247,7 +248,8 @@ func (r *restoreStoreCmd) showDrill(d Deps, cfg *config.Config, root config.Cred
 		return
 	}
 	showRestored(d, "opened", done)
-	terminal.Fprintf(d.Stdout, "The drill serves reads at %s until you press Ctrl-C. To fetch a bucket, use another terminal:\n\n", endpoint(cfg))
+	terminal.Fprintf(d.Stdout, "The drill serves reads at %s until you press Ctrl-C. To fetch a bucket, use another terminal:\n\n",
+		endpoint(cfg))
 	if d.Terminal {
 		terminal.Fprintf(d.Stdout, "%s", exports("    ", endpoint(cfg), cfg.Region, root))
 	} else {

@@ -96,7 +96,9 @@ func TestEachMeaningHasOneFlag(t *testing.T) {
 
 func TestEveryCommandHasJSONAndContexts(t *testing.T) {
 	ownFormat := []string{"server", "dev", "help", "completion"} // logs, text and scripts
-	onlyLocal := []string{"server", "cluster init", "recover", "restore store", "restore metadata", "restore keys", "salvage list", "salvage get"}
+	onlyLocal := []string{
+		"server", "cluster init", "recover", "restore store", "restore metadata", "restore keys", "salvage list", "salvage get",
+	}
 	for _, n := range wholeGrammar(t).Model.Leaves(true) {
 		if hasFlag(n, "json") == slices.Contains(ownFormat, n.Path()) {
 			t.Errorf("%s: want --json: print it, or embed messageFlag", n.FullPath())

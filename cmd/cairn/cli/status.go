@@ -25,7 +25,8 @@ type statusCmd struct {
 
 // Help is shown under the usage line.
 func (statusCmd) Help() string {
-	return `Connects to the server's admin address with the root credentials. Lines with an exclamation mark come first: they need attention, and each one says what to do.
+	return `Connects to the server's admin address with the root credentials. Lines with an exclamation mark come first: ` +
+		`they need attention, and each one says what to do.
 
 Other commands check more:
 

@@ -81,7 +81,9 @@ func (r *relink) run(ctx context.Context, id repository.ID) (err error) {
 func unknownRounds(listed repository.Rounds, st *State) (unknown []repository.RoundName) {
 	for _, r := range slices.Backward(listed.Restorable()) {
 		known := st.Last != nil && r.Writer == st.Last.Name.Writer && r.Number <= st.Last.Name.Number
-		replaced := slices.ContainsFunc(unknown, func(later repository.RoundName) bool { return later.Writer == r.Writer && later.Kind == r.Kind })
+		replaced := slices.ContainsFunc(unknown, func(later repository.RoundName) bool {
+			return later.Writer == r.Writer && later.Kind == r.Kind
+		})
 		if !known && !replaced {
 			unknown = append(unknown, r.RoundName)
 		}

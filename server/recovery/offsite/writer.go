@@ -36,13 +36,16 @@ func isCopied(listed repository.Rounds, st *State) bool {
 		if r.Writer != issued.Writer || r.RoundName == issued {
 			return false
 		}
-		return r.Number >= issued.Number || st.Last != nil && r.Number == st.Last.Name.Number && r.Kind.Restorable() && r.RoundName != st.Last.Name
+		return r.Number >= issued.Number ||
+			st.Last != nil && r.Number == st.Last.Name.Number && r.Kind.Restorable() && r.RoundName != st.Last.Name
 	})
 }
 
 // putManifest names a manifest and writes it. A store that finds the manifest of a copy takes a new writer ID, so that it never
 // makes the last round of that copy expire.
-func (s *Service) putManifest(ctx context.Context, r *repository.Repository, m *repository.Manifest, kind repository.Kind, keepDays int) error {
+func (s *Service) putManifest(
+	ctx context.Context, r *repository.Repository, m *repository.Manifest, kind repository.Kind, keepDays int,
+) error {
 	listed, err := r.Rounds(ctx)
 	if err != nil {
 		return err
@@ -52,7 +55,9 @@ func (s *Service) putManifest(ctx context.Context, r *repository.Repository, m *
 		if copied = isCopied(listed, st); copied || st.Issued.Writer == (repository.Writer{}) {
 			st.Issued.Writer = repository.NewWriter()
 		}
-		st.Issued = repository.RoundName{Writer: st.Issued.Writer, Number: st.Issued.Number + 1, Kind: kind, KeepDays: keepDays, Nonce: rand.Uint32()}
+		st.Issued = repository.RoundName{
+			Writer: st.Issued.Writer, Number: st.Issued.Number + 1, Kind: kind, KeepDays: keepDays, Nonce: rand.Uint32(),
+		}
 		m.Name = st.Issued
 	})
 	if err != nil {

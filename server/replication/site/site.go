@@ -104,7 +104,8 @@ func (s *Site) Check() error {
 // CheckLimit returns InvalidArgument unless a site can have this Site.BytesPerSecond.
 func CheckLimit(name string, bytesPerSecond int64) error {
 	if bytesPerSecond != 0 && bytesPerSecond < BytesPerSecondMin {
-		return errs.Newf(errs.InvalidArgument, "site", name, "the bandwidth limit is at least %d bytes per second, or 0 for none", BytesPerSecondMin)
+		return errs.Newf(errs.InvalidArgument, "site", name,
+			"the bandwidth limit is at least %d bytes per second, or 0 for none", BytesPerSecondMin)
 	}
 	return nil
 }

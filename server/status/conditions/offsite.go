@@ -46,7 +46,8 @@ func offsiteConditions() []Row {
 		Name: "offsite-shared", Severity: status.Notice,
 		When:  "another store, a clone, or the original of a restored store has rounds in the same bucket",
 		Title: "Another store has written to %s",
-		Do:    "Its last round stays there forever. 'cairn backup list' names its writer. If that store is gone, run 'cairn backup forget WRITER'",
+		Do: "Its last round stays there forever. 'cairn backup list' names its writer. " +
+			"If that store is gone, run 'cairn backup forget WRITER'",
 		find: ofOffsite(func(_ *View, b *status.OffsiteBucket) *found {
 			if len(b.Others) == 0 {
 				return nil

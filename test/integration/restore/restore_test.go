@@ -269,7 +269,8 @@ func TestDrillServesReadsAndChangesNothing(t *testing.T) {
 			Endpoint string `json:"endpoint"`
 			DataDir  string `json:"data_dir"`
 		}
-		wait.Until(t, patience, "the drill's address", func() bool { return len(code) > 0 || json.Unmarshal([]byte(out.String()), &served) == nil })
+		wait.Until(t, patience, "the drill's address",
+			func() bool { return len(code) > 0 || json.Unmarshal([]byte(out.String()), &served) == nil })
 		if served.Endpoint == "" {
 			t.Fatalf("the drill has ended: %s", errOut.String())
 		}

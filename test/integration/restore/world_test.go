@@ -241,7 +241,8 @@ func describe(t *testing.T, c *s3.Client) string {
 	}
 	for _, v := range list.Versions {
 		if v.StorageClass == "GLACIER" {
-			_, err := c.RestoreObject(ctx, &s3.RestoreObjectInput{Bucket: bucket, Key: v.Key, RestoreRequest: &types.RestoreRequest{Days: new(int32(1))}})
+			request := &types.RestoreRequest{Days: new(int32(1))}
+			_, err := c.RestoreObject(ctx, &s3.RestoreObjectInput{Bucket: bucket, Key: v.Key, RestoreRequest: request})
 			testkit.Must(t, err)
 		}
 		in := &s3.GetObjectInput{Bucket: bucket, Key: v.Key, VersionId: v.VersionId}
@@ -274,6 +275,7 @@ func (s *store) addTarget() *atomic.Int64 {
 	var messages atomic.Int64
 	hooks := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { messages.Add(1) }))
 	s.t.Cleanup(hooks.Close)
-	s.cairn("events", "target", "add", "hooks", "webhook", "--set", "url="+hooks.URL, "--secret", "secret=@"+file(s.t, "a secret for the signatures"))
+	s.cairn("events", "target", "add", "hooks", "webhook", "--set", "url="+hooks.URL,
+		"--secret", "secret=@"+file(s.t, "a secret for the signatures"))
 	return &messages
 }

@@ -64,7 +64,9 @@ func newWorld(t *testing.T, seed uint64, nodes int, configure ...func(site strin
 	return w
 }
 
-func newPlace(t *testing.T, name string, network *memnet.Network, seed uint64, nodes int, configure ...func(string, *config.Config)) *place {
+func newPlace(
+	t *testing.T, name string, network *memnet.Network, seed uint64, nodes int, configure ...func(string, *config.Config),
+) *place {
 	p := &place{T: t, name: name, handlers: map[*core.Core]http.Handler{}, secret: "secret of " + name}
 	p.cluster, _ = cores.NewSite(t, name, network, p, cores.Options{
 		Zones: nodes, NodesPerZone: 1, Seed: seed, Workers: true,

@@ -99,7 +99,8 @@ func printSummary(w io.Writer, s *status.Status, now time.Time, all bool) {
 	printImport(line, s)
 	printSetAside(line, s, all)
 	if s.Format.Store != 0 && s.Format.Store < s.Format.Newest { // 0: the node has no topology yet
-		line("format", "%d; the upgrade to format %d is not finalized: %s", s.Format.Store, s.Format.Newest, cmp.Or(s.Format.Waits, "finalizing now"))
+		line("format", "%d; the upgrade to format %d is not finalized: %s",
+			s.Format.Store, s.Format.Newest, cmp.Or(s.Format.Waits, "finalizing now"))
 	}
 }
 

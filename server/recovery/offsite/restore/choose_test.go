@@ -29,7 +29,9 @@ func TestNewestBackupIsChosenUnlessTwoWritersOverlap(t *testing.T) {
 	} {
 		var all repository.Rounds
 		for i, manifest := range strings.Fields(c.manifests) {
-			name := repository.RoundName{Writer: repository.Writer{manifest[0]}, Number: uint64(i + 1), Kind: repository.Kind(manifest[2:]), KeepDays: 30}
+			name := repository.RoundName{
+				Writer: repository.Writer{manifest[0]}, Number: uint64(i + 1), Kind: repository.Kind(manifest[2:]), KeepDays: 30,
+			}
 			all = append(all, repository.Round{RoundName: name, Written: began.Add(time.Duration(i+1) * time.Hour)})
 		}
 		var before time.Time

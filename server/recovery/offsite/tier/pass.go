@@ -179,14 +179,17 @@ func (p *pass) step(ctx context.Context) (moved int64, err error) {
 // scanPage continues the first scan.
 func (p *pass) scanPage(ctx context.Context) error {
 	s := &p.scans[0]
-	next, err := p.cfg.Rows.Scan(ctx, s.group, s.bucket, s.after, pageRows, func(int64) { p.found = nil }, func(row *rangestate.LifecycleRow) bool {
+	begin := func(int64) { p.found = nil }
+	next, err := p.cfg.Rows.Scan(ctx, s.group, s.bucket, s.after, pageRows, begin, func(row *rangestate.LifecycleRow) bool {
 		attributes := row.Upload.GetAttributes()
 		if o := row.Object; o != nil {
 			attributes = o.GetAttributes()
 		}
 		hasChunks := row.Upload != nil || row.Object.GetSize() > 0 && !row.Inline
 		if hasChunks && p.sections[section{s.bucket, classOf(attributes)}] {
-			p.found = append(p.found, candidate{bucket: s.bucket, key: storage.Key(row.Key), seq: storage.Seq(row.Object.GetSeq()), upload: row.Upload})
+			p.found = append(p.found, candidate{
+				bucket: s.bucket, key: storage.Key(row.Key), seq: storage.Seq(row.Object.GetSeq()), upload: row.Upload,
+			})
 		}
 		return true
 	})
