@@ -3,7 +3,6 @@ package core
 import (
 	"context"
 	"io"
-	"time"
 
 	"cairn/proto/metapb"
 	"cairn/server/recovery/offsite"
@@ -21,6 +20,7 @@ func (c *Core) makeOffsite() {
 		Leads:   c.Groups.LeadsSystem, Confirmed: c.Failover.MayExpire, Busy: c.hasBusyClients,
 		Packs: int(min(packsMax, c.Memory.Transfers/2/repository.PackBytes)), Software: c.env.Version, Now: c.env.Now, Logger: c.env.Logger,
 	})
+	c.Offsite.Reader.Wide = c.WideGCM
 	c.Reports.Offsite = c.Offsite
 }
 
@@ -45,20 +45,12 @@ func (c *Core) checkChunk(ctx context.Context, owner storage.Owner, ref *metapb.
 	return c.Chunks.CheckReadable(ctx, owner, ref)
 }
 
-// hasBusyClients reports whether clients have lately sent or received enough to notice an upload.
+// hasBusyClients reports whether clients send or receive enough to notice an upload.
 func (c *Core) hasBusyClients() bool {
 	const requestsPerSecond, bytesPerSecond = 100, 20 << 20
-	if c.env.Traffic == nil {
+	if c.env.Rates == nil {
 		return false
 	}
-	traffic := c.env.Traffic(time.Minute)
-	if traffic == nil {
-		return false
-	}
-	for _, p := range traffic.Points[max(0, len(traffic.Points)-2):] {
-		if int64(p.Requests) > requestsPerSecond*traffic.StepSeconds || int64(p.In+p.Out) > bytesPerSecond*traffic.StepSeconds {
-			return true
-		}
-	}
-	return false
+	requests, bytes := c.env.Rates()
+	return requests > requestsPerSecond || bytes > bytesPerSecond
 }

@@ -7,6 +7,8 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"io"
+
+	"cairn/storage/codec/widegcm"
 )
 
 const (
@@ -30,11 +32,13 @@ func (b *Bucket) PackPath(id FileID) string { return b.Location.String() + "/" +
 // packCipher encrypts and decrypts the segments of one pack, in place.
 type packCipher struct{ aead cipher.AEAD }
 
-func (k *Key) packCipher(id FileID) packCipher {
+// packCipher returns the cipher of a pack. wide may be nil.
+func (k *Key) packCipher(id FileID, wide *widegcm.Guard) packCipher {
 	mac := hmac.New(sha256.New, k.Secret[:])
 	mac.Write([]byte("pack"))
 	mac.Write(id[:])
-	block, err := aes.NewCipher(mac.Sum(nil))
+	key := mac.Sum(nil)
+	block, err := aes.NewCipher(key)
 	if err != nil {
 		panic(err) // AES accepts a key of 32 bytes
 	}
@@ -42,7 +46,7 @@ func (k *Key) packCipher(id FileID) packCipher {
 	if err != nil {
 		panic(err) // AES has the block size that GCM needs
 	}
-	return packCipher{aead}
+	return packCipher{wide.Widen(aead, key)}
 }
 
 func nonceOf(segment int64) []byte {

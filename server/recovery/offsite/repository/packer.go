@@ -160,7 +160,7 @@ func (p *Packer) upload(ctx context.Context, pack *plannedPack) error {
 		p.Uploader.files.Put(memory)
 		return context.Cause(ctx)
 	}
-	p.Repository.Key.packCipher(pack.id).seal(file)
+	p.Repository.Key.packCipher(pack.id, nil).seal(file)
 	sum := md5.Sum(file)
 	p.Uploader.pace(ctx, time.Since(began))
 	err := p.Repository.put(ctx, packName(pack.id), file, sum[:])

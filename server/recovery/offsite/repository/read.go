@@ -9,6 +9,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
+	"cairn/storage/codec/widegcm"
 )
 
 const (
@@ -25,7 +26,11 @@ var ErrAbsent = errors.New("the data is not in the bucket from which this store 
 type readBuffers struct{ pool sync.Pool }
 
 // Reader reads chunks in any repository. The zero value is ready to use, and it is safe for concurrent use.
-type Reader struct{ buffers readBuffers }
+type Reader struct {
+	Wide *widegcm.Guard // decrypts large reads; nil: the standard library does
+
+	buffers readBuffers
+}
 
 func (b *readBuffers) get() *[2 * readBytes]byte {
 	if buf, ok := b.pool.Get().(*[2 * readBytes]byte); ok {
@@ -91,11 +96,17 @@ type packRead struct {
 	open    func(ctx context.Context, name string, off, n int64) (io.ReadCloser, error)
 	dst     io.Writer
 	pack    FileID
+	cipher  packCipher
 	at, end int64 // in the contents
 }
 
 // run continues a response that breaks off: a provider may drop the connection while a slow client pauses.
 func (rd *Reader) run(ctx context.Context, read *packRead) error {
+	var wide *widegcm.Guard
+	if read.end-read.at >= readBytes { // which is worth its preparation
+		wide = rd.Wide
+	}
+	read.cipher = read.r.Key.packCipher(read.pack, wide)
 	buf := rd.buffers.get()
 	defer rd.buffers.pool.Put(buf)
 	for attempts := 1; ; attempts++ {
@@ -111,7 +122,7 @@ func (rd *Reader) run(ctx context.Context, read *packRead) error {
 }
 
 func (p *packRead) attempt(ctx context.Context, sealed, contents []byte) (brokeOff bool, err error) {
-	name, cipher := packName(p.pack), p.r.Key.packCipher(p.pack)
+	name := packName(p.pack)
 	segment, last := p.at/segmentBytes, (min(p.end, PackBytes)-1)/segmentBytes
 	body, err := p.open(ctx, name, segment*sealedBytes, (last-segment+1)*sealedBytes)
 	if err != nil {
@@ -126,7 +137,7 @@ func (p *packRead) attempt(ctx context.Context, sealed, contents []byte) (brokeO
 		if n == 0 && p.end == wholePack && p.at > 0 {
 			return false, nil
 		}
-		opened, authentic := cipher.open(contents[:0], sealed[:n], segment)
+		opened, authentic := p.cipher.open(contents[:0], sealed[:n], segment)
 		start := segment * segmentBytes
 		have := min(start+int64(len(opened)), p.end)
 		if !authentic || have <= p.at {
