@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"net/http"
 	"slices"
 
 	"cairn/server/admin"
@@ -43,6 +44,9 @@ func (s *Server) startBackup(ctx context.Context, in *admin.BackupSpec) (out adm
 	if in.Passphrase != "" {
 		addAuditParam(ctx, "with-passphrase", "true")
 	}
+	if plan.Store, err = s.identifyProvider(ctx, at.Site); err != nil {
+		return out, err
+	}
 	attached, err := s.core.Offsite.Attach(ctx, at, in.Passphrase)
 	if err != nil {
 		return out, err
@@ -64,6 +68,35 @@ func (s *Server) startBackup(ctx context.Context, in *admin.BackupSpec) (out adm
 		out.Bucket = buckets[i]
 	}
 	return out, err
+}
+
+// identifyProvider returns Schedule.Store for a site. It refuses a site whose data would return there in each round, and so
+// grow until both stores are full.
+func (s *Server) identifyProvider(ctx context.Context, name string) (string, error) {
+	link, err := s.core.Sites.Link(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	// Other programs reject this request, and the next one reports a site that is down.
+	header, _, _ := link.Anonymous().WithPatience(0).Do(ctx, &site.Request{Method: http.MethodHead, Header: admin.AskIdentityWithBackup()}, 0)
+	provider, own := admin.IdentityIn(header), admin.StoreHash(s.core.Controller.StoreID())
+	switch own {
+	case provider.Store:
+		return "", errs.Newf(errs.InvalidArgument, "", "", "site %s is this store itself: choose another one for its backup", name)
+	case provider.Backup:
+		return "", errs.Newf(errs.InvalidArgument, "", "", "site %s has its backup in this store, so each backup would contain the "+
+			"other, and grow with every round: choose a third store for one of them", name)
+	}
+	return provider.Store, nil
+}
+
+// backupStore returns admin.Identity.Backup.
+func (s *Server) backupStore(ctx context.Context) string {
+	all, _ := s.core.Offsite.Attachments(ctx) // without its metadata, the store accepts no backup either
+	if a := offsite.BackupOf(all); a != nil {
+		return a.Backup.Store
+	}
+	return ""
 }
 
 // backupSettings returns the settings of a request, completed by those of the backup until now, which may be nil.

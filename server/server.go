@@ -269,7 +269,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 		traced = s.tracer.Wrap(guarded)
 	}
 	identity := admin.Identity{Store: admin.StoreHash(s.core.Controller.StoreID()), Region: s.cfg.Region, Process: s.core.Process}
-	s3Server := s.clientServer(identity.Handler(s.secureOwnRequests(traced)), s3Conns)
+	s3Server := s.clientServer(identity.HandlerWithBackup(s.backupStore, s.secureOwnRequests(traced)), s3Conns)
 	windows := newHTTP2Windows(s.memory.HTTP2)
 	windows.widen(s3Server)
 	adminAPI := s.audited(admin.New(s.adminHandlers(), admin.Config{

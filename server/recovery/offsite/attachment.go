@@ -54,7 +54,8 @@ func (a *Attachment) getsRounds() bool { return a.Backup != nil || len(a.Classes
 type Schedule struct {
 	Every    time.Duration `json:"every"`
 	KeepDays int           `json:"keep_days"`
-	Since    time.Time     `json:"since"` // when the backup into this repository was started
+	Since    time.Time     `json:"since"`           // when the backup into this repository was started
+	Store    string        `json:"store,omitempty"` // admin.Identity.Store of the provider, if that is a cairn store
 }
 
 func attachmentKey(id repository.ID) string { return fmt.Sprintf("%s%016x", attachmentPrefix, id) }
@@ -258,7 +259,7 @@ func (s *Service) StartBackup(ctx context.Context, id repository.ID, plan Schedu
 			if a.Backup = nil; a.ID != id {
 				continue
 			}
-			a.Backup = &Schedule{Every: plan.Every, KeepDays: plan.KeepDays, Since: s.cfg.Now().UTC()}
+			a.Backup = &Schedule{Every: plan.Every, KeepDays: plan.KeepDays, Store: plan.Store, Since: s.cfg.Now().UTC()}
 			if before != nil {
 				a.Backup.Since = before.Since
 			}

@@ -13,6 +13,7 @@ package offsite
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"log/slog"
 	"sync"
@@ -73,8 +74,9 @@ type Service struct {
 // activity is what this node has done with a repository since it last recorded that in the State.
 type activity struct {
 	meter   repository.Meter
-	readErr error // of the last read that failed
-	readOK  bool  // a later read has succeeded
+	readErr error               // of the last read that failed
+	readOK  bool                // a later read has succeeded
+	damaged []repository.FileID // that reads have found
 }
 
 // New returns a Service. Run writes its rounds.
@@ -144,6 +146,9 @@ func (s *Service) Read(ctx context.Context, dst io.Writer, refs []*metapb.ChunkR
 		a.readOK = true
 	} else if repository.IsProviderFault(err) {
 		a.readErr, a.readOK = err, false
+		if e, ok := errors.AsType[*repository.DamagedPackError](err); ok {
+			a.damaged = addDamaged(a.damaged, e.Pack)
+		}
 	}
 	return err
 }

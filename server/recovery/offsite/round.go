@@ -10,7 +10,6 @@ import (
 
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/recovery/offsite/snapshot"
-	"cairn/storage/base/errs"
 	"cairn/storage/base/retry"
 )
 
@@ -18,8 +17,6 @@ const (
 	progressEvery = 2 * time.Second
 	// rereadBytes is how much of the reused pieces a backup round reads, to find damage. If there are more, rounds take turns.
 	rereadBytes = 256 << 20
-	// samplePacks is how many random packs a day's first backup round reads for the same purpose.
-	samplePacks = 4
 	pruneEvery  = 20 * time.Hour // so that a daily round always prunes
 	// interimKeepDays is the retention of the tier rounds between two daily ones. A long move has many, and each pruning reads them.
 	interimKeepDays = 1
@@ -170,8 +167,9 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 		if lostHere == 0 { // otherwise, a local copy that waits may be the only one
 			st.Released = result.Released
 		}
-		// A damaged pack matters as long as the next round could reuse it.
-		st.Damaged = slices.DeleteFunc(st.Damaged, func(pack repository.FileID) bool { return packs[r.of.ID][pack].Bytes == 0 })
+		st.Damaged = slices.DeleteFunc(st.Damaged, func(pack repository.FileID) bool { // earlier rounds may name it until it is pruned
+			return r.damaged[pack] && files.Packs[pack].Bytes == 0
+		})
 	}, nil
 }
 
@@ -260,57 +258,6 @@ func (r *round) readIfIntact(ctx context.Context, round *repository.Round) (*rep
 		return nil, nil
 	}
 	return m, err
-}
-
-// findDamage reads the packs of the last round that were written again after it, and once a day some random ones.
-func (r *round) findDamage(ctx context.Context, job *snapshot.Job, base *repository.Round) error {
-	r.damaged = map[repository.FileID]bool{}
-	for _, pack := range r.was.Damaged {
-		r.damaged[pack] = true
-	}
-	samples := 0
-	if r.prunes() && r.kind == repository.Backup {
-		samples = samplePacks
-	}
-	var found []repository.FileID
-	for pack := range job.Base.Packs()[r.of.ID] { // in random order
-		file, listed := job.Files.Packs[pack]
-		if !listed || file.Archived || r.damaged[pack] || samples == 0 && file.Written <= base.Written.Unix() {
-			continue
-		}
-		samples = max(0, samples-1)
-		switch err := r.Reader.Verify(ctx, r.repo, pack); {
-		case errors.Is(err, repository.ErrDamaged), errors.Is(err, repository.ErrMissing):
-			r.damaged[pack], found = true, append(found, pack)
-		case err != nil && !repository.IsFileFault(err):
-			return err
-		}
-	}
-	if len(found) == 0 {
-		return nil
-	}
-	return r.ReportDamaged(ctx, r.of.ID, found)
-}
-
-// checkFiles fails if the next round could replace a file that the repository lacks. It counts the other ones.
-func (r *round) checkFiles(m *repository.Manifest, packs map[repository.FileID]repository.PackUse, files repository.Files) error {
-	incomplete := errs.New(errs.Unavailable, operation, r.of.Location.String(),
-		"files of this round are missing at the provider: check that no rule or program deletes objects there")
-	for piece := range m.Pieces() {
-		if !files.HasPiece(piece) {
-			return incomplete
-		}
-	}
-	for pack, use := range packs {
-		switch {
-		case files.HasPack(use) && !r.damaged[pack]:
-		case use.Only:
-			m.Totals.LostPacks++
-		default:
-			return incomplete
-		}
-	}
-	return nil
 }
 
 func (r *round) prunes() bool { return r.cfg.Now().Sub(r.was.Pruned).Abs() >= pruneEvery }

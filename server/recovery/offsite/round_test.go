@@ -2,7 +2,10 @@ package offsite_test
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"slices"
@@ -12,7 +15,10 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster/meta/metarpc"
+	"cairn/server/recovery/backup"
 	"cairn/server/recovery/offsite/repository"
+	"cairn/server/recovery/offsite/snapshot"
 	"cairn/server/status"
 	"cairn/storage/base/errs"
 	"cairn/test/testkit/wait"
@@ -171,6 +177,42 @@ func TestInterruptedRoundKeepsTheUploadsOfAnUnfinishedPiece(t *testing.T) {
 		summary := f.round()
 		if f.wantContents(summary.Name, f.want); summary.UploadedBytes != 9<<20 {
 			f.t.Errorf("%d bytes were uploaded, want only the second object", summary.UploadedBytes)
+		}
+	})
+}
+
+// impatientRows ends each snapshot of a range with an error, eight times, as another node does after a slow upload.
+type impatientRows struct {
+	*fixture
+	attempts int
+}
+
+func (r *impatientRows) BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, ready func()) (backup.Answer, error) {
+	if from == nil || r.attempts == 8 {
+		return r.Core.BackupRows(ctx, from, w, ready)
+	}
+	r.attempts++
+	r.put(fmt.Sprint("key", r.attempts), 5000)
+	_, err := r.Core.BackupRows(ctx, from, w, ready)
+	if err == nil {
+		_, err = w.Write(metarpc.AppendRow(nil, []byte{0xff}, nil)) // a row of another kind ends the last piece
+	}
+	return backup.Answer{}, cmp.Or[error](err, errs.New(errs.Timeout, "test", "", "the reader is too slow"))
+}
+
+func TestRoundContinuesWhileInterruptedSnapshotsMakeProgress(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		files, err := f.repo.Files(f.t.Context())
+		f.must(err)
+		job := &snapshot.Job{
+			Rows: &impatientRows{fixture: f}, Repository: f.repo, Uploader: f.Offsite.Uploader, Writer: repository.NewWriter(),
+			Copies: true, Now: time.Now, Files: files, Rereads: func(repository.FileID) bool { return true },
+			Checkpoint: func(context.Context, *repository.Manifest) error { return nil },
+			Uploaded:   func(int64) {}, Finished: func(repository.Totals) {}, Restarted: func() {},
+		}
+		result, err := job.Run(f.t.Context())
+		if f.must(err); result.Manifest.Totals.Versions != 8 || f.provider.takePuts("data/") != 8 {
+			f.t.Errorf("the round has %+v, want eight versions, each uploaded once", result.Manifest.Totals)
 		}
 	})
 }

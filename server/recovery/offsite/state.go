@@ -2,6 +2,7 @@ package offsite
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -48,7 +49,7 @@ type State struct {
 	ReadFailure  *Failure `json:"read_failure,omitempty"` // of a read of data; nil: a later one has succeeded
 
 	Pruned      time.Time           `json:"pruned,omitzero"`
-	Damaged     []repository.FileID `json:"damaged,omitempty"`      // packs that rounds must not reuse
+	Damaged     []repository.FileID `json:"damaged,omitempty"`      // packs that rounds must not reuse, or count as lost
 	StoredBytes int64               `json:"stored_bytes,omitempty"` // of all files, after the last round
 	Requests    repository.Requests `json:"requests"`               // of all nodes, since the repository was attached
 	Others      []OtherWriter       `json:"others,omitempty"`       // as of the last round
@@ -150,11 +151,23 @@ func (s *Service) RequestRound(ctx context.Context, id repository.ID) (request u
 // ReportDamaged makes the next backup round upload the data of these packs again, as far as the store has it.
 func (s *Service) ReportDamaged(ctx context.Context, id repository.ID, packs []repository.FileID) error {
 	return s.update(ctx, id, func(st *State) {
-		for _, pack := range packs {
-			if len(st.Damaged) < damagedMax && !slices.Contains(st.Damaged, pack) {
-				st.Damaged = append(st.Damaged, pack)
-			}
+		st.Damaged = addDamaged(st.Damaged, packs...)
+	})
+}
+
+func addDamaged(damaged []repository.FileID, packs ...repository.FileID) []repository.FileID {
+	for _, pack := range packs {
+		if len(damaged) < damagedMax && !slices.Contains(damaged, pack) {
+			damaged = append(damaged, pack)
 		}
+	}
+	return damaged
+}
+
+// forgetDamaged records that packs were read whole, because an operator has put them back.
+func (s *Service) forgetDamaged(ctx context.Context, id repository.ID, packs []repository.FileID) error {
+	return s.update(ctx, id, func(st *State) {
+		st.Damaged = slices.DeleteFunc(st.Damaged, func(pack repository.FileID) bool { return slices.Contains(packs, pack) })
 	})
 }
 
@@ -171,13 +184,19 @@ func (s *Service) recordActivity(ctx context.Context, all []*Attachment) error {
 	for _, a := range all {
 		s.mu.Lock()
 		own := s.activityOf(a.ID)
-		requests, readErr, readOK := own.meter.Take(), own.readErr, own.readOK
-		own.readErr, own.readOK = nil, false
+		requests, readErr, readOK, damaged := own.meter.Take(), own.readErr, own.readOK, own.damaged
+		own.readErr, own.readOK, own.damaged = nil, false, nil
 		s.mu.Unlock()
 		if requests == (repository.Requests{}) && readErr == nil {
 			continue
 		}
 		err := s.update(ctx, a.ID, func(st *State) {
+			known := len(st.Damaged)
+			st.Damaged = addDamaged(st.Damaged, damaged...)
+			isNewLoss := len(st.Damaged) > known || errors.Is(readErr, repository.ErrMissing) && st.LostPacks == 0 && st.ReadFailure == nil
+			if isNewLoss { // a round counts it
+				st.Requested++
+			}
 			if st.Requests.Add(requests); readErr != nil || readOK {
 				st.ReadFailure = st.ReadFailure.after(readErr, s.cfg.Now().UTC())
 			}

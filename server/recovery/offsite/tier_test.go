@@ -8,14 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"cairn/proto/metapb"
-	"cairn/s3api/objects"
 	"cairn/server/recovery/offsite"
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/recovery/offsite/tier"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/test/testkit/harness"
+	"cairn/storage/base/errs"
 	testtier "cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -55,12 +53,7 @@ func hasData(st *offsite.State) bool { return st.OnlyBytes > 0 }
 
 func (f *fixture) putCold(key string) {
 	f.t.Helper()
-	in := &objects.PutInput{
-		Bucket: "bucket", Key: storage.Key(key), Body: harness.NewBody(make([]byte, 5000)),
-		Attributes: &metapb.Attributes{StorageClass: string(storage.StandardIA)},
-	}
-	_, err := f.Objects.PutObject(f.t.Context(), harness.Account, in)
-	f.must(err)
+	f.must(f.bucket.PutInClass(f.t.Context(), key, storage.StandardIA, make([]byte, 5000)))
 }
 
 func (f *fixture) rejectPuts(folder string) {
@@ -114,11 +107,16 @@ func TestLocalCopyStaysIfItsPackIsLostBeforeTheRound(t *testing.T) {
 	})
 }
 
-func TestBackupAndVerificationReportWhatATierHasLost(t *testing.T) {
+func TestLossInATierIsRecordedByWhateverMeetsIt(t *testing.T) {
 	for name, notice := range map[string]func(*fixture){
 		"backup": func(f *fixture) {
 			if totals := f.round().Totals; totals.LostPacks != 1 {
 				f.t.Errorf("the backup has %+v, want a lost pack", totals)
+			}
+		},
+		"read": func(f *fixture) {
+			if _, err := f.bucket.Get(f.t.Context(), "key"); err == nil {
+				f.t.Error("the object is readable")
 			}
 		},
 		"verification": func(f *fixture) {
@@ -138,6 +136,24 @@ func TestBackupAndVerificationReportWhatATierHasLost(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDamageThatAReadFindsCountsUntilTheFileIsPutBack(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.putCold("key")
+		cold := f.assign("cold")
+		cold.until("the data", hasData)
+		pack := f.provider.names("cold/data/")[0]
+		flip := func() { f.provider.with(func() { f.provider.files[pack].data[0] ^= 1 }) }
+		flip()
+		if _, err := f.bucket.Get(f.t.Context(), "key"); !errs.Is(err, errs.Unavailable) {
+			f.t.Errorf("the read returns %v, want Unavailable", err)
+		}
+		cold.until("a lost pack", func(st *offsite.State) bool { return st.LostPacks == 1 })
+		flip()
+		f.skip(day)
+		cold.until("no lost pack", func(st *offsite.State) bool { return st.LostPacks == 0 })
+	})
 }
 
 func TestTrickleIntoATierWritesFewRoundsAndKeepsOneADay(t *testing.T) {

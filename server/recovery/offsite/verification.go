@@ -222,9 +222,7 @@ func (v *Verification) readSample(ctx context.Context, l *listing, orphans repos
 		v.note(l, fmt.Sprintf("packs that the provider has archived are not read: %d", archived))
 	}
 	if len(restored) > 0 {
-		failure = errors.Join(failure, v.Service.update(ctx, l.ID, func(st *State) {
-			st.Damaged = slices.DeleteFunc(st.Damaged, func(pack repository.FileID) bool { return slices.Contains(restored, pack) })
-		}))
+		failure = errors.Join(failure, v.Service.forgetDamaged(ctx, l.ID, restored))
 	}
 	if len(damaged) > 0 {
 		failure = errors.Join(failure, v.Service.ReportDamaged(ctx, l.ID, damaged))
@@ -352,7 +350,12 @@ func (v *Verification) Fault(data *metapb.Data) string {
 			if _, beforeListing := v.named[id][pack]; !beforeListing {
 				continue
 			}
-			if fault := l.faultOf(pack, int64(e.Offset)+int64(e.Length)); fault != "" {
+			fault := l.faultOf(pack, int64(e.Offset)+int64(e.Length))
+			if fault == "damaged" {
+				return fmt.Sprintf("the file %s with its data is damaged at the provider, perhaps in another place: put the file back, "+
+					"or copy the object onto itself if it is readable, or upload it again", l.repo.PackPath(pack))
+			}
+			if fault != "" {
 				return fmt.Sprintf("the file %s with its data is %s at the provider: put the file back, or upload the object again",
 					l.repo.PackPath(pack), fault)
 			}

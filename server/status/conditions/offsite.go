@@ -17,7 +17,7 @@ func offsiteConditions() []Row {
 		When:  "a provider has lost or damaged data that the store does not have on its drives",
 		Title: "Data in %s is lost",
 		Do: "If the bucket has versioning, bring back the earlier versions of its files. " +
-			"Otherwise, upload the objects that 'cairn verify' lists again, or delete them",
+			"Otherwise, follow 'cairn verify', which lists the objects that may be affected",
 		find: ofOffsite(offsiteLost),
 	}, {
 		Name: "offsite-failing", Severity: status.Warning, After: 10 * time.Minute,

@@ -233,6 +233,23 @@ func TestRestoredStoreDoesNotLeadClientsToItsRunningOriginal(t *testing.T) {
 	wantText(t, restored.cairn("credentials"), "AWS_ENDPOINT_URL="+restored.url)
 }
 
+func TestTwoStoresCannotBackUpToEachOther(t *testing.T) {
+	t.Parallel()
+	cloud, original := newProvider(t), start(t, settings(t.TempDir()))
+	cloud.backUp(original)
+	cloud.cairn("site", "add", "original", "--kind", "s3", "--endpoint", original.url, "--no-tls",
+		"--access-key", original.root.AccessKey, "--secret-key-file", file(t, original.root.SecretKey))
+	refused(t, "each backup would contain the other", "backup", "start", "original/mutual", "--data-dir", cloud.dir)
+}
+
+func TestBackupOfAnEmptyReplacementIsNotRestoredByDefault(t *testing.T) {
+	t.Parallel()
+	cloud, original, _ := startWithBackup(t)
+	original.Stop()
+	cloud.backUp(start(t, settings(t.TempDir())))
+	refused(t, "of an earlier store", cloud.restore("--data-dir", t.TempDir())...)
+}
+
 func TestDrillServesReadsAndChangesNothing(t *testing.T) {
 	t.Parallel()
 	cloud := newProvider(t)

@@ -22,6 +22,15 @@ const (
 // ErrAbsent means that a row names data that never reached the repository.
 var ErrAbsent = errors.New("the data is not in the bucket from which this store was restored: delete the object, or upload it again")
 
+// DamagedPackError is an ErrDamaged that names its pack.
+type DamagedPackError struct {
+	Pack FileID
+	err  error
+}
+
+func (e *DamagedPackError) Error() string { return e.err.Error() }
+func (e *DamagedPackError) Unwrap() error { return e.err }
+
 // readBuffers keeps the memory of reads: room for sealed segments, followed by room for their contents.
 type readBuffers struct{ pool sync.Pool }
 
@@ -114,6 +123,9 @@ func (rd *Reader) run(ctx context.Context, read *packRead) error {
 		brokeOff, err := read.attempt(ctx, buf[:readBytes], buf[readBytes:])
 		if read.at > before {
 			attempts = 0
+		}
+		if errors.Is(err, ErrDamaged) {
+			return &DamagedPackError{read.pack, err}
 		}
 		if !brokeOff || attempts == attemptsMax || ctx.Err() != nil {
 			return err

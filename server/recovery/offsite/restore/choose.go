@@ -44,9 +44,9 @@ func choose(all repository.Rounds, label string, before time.Time) (repository.R
 	return newest, nil
 }
 
-// checkIsNewest compares the round with the last ones of other writers by the clocks of the stores. In a copy of the bucket, the
-// provider's dates say nothing about their order.
-func (r *Round) checkIsNewest(ctx context.Context, all repository.Rounds) error {
+// checkIsSuccessor compares the round with the last ones of other writers. It uses the clocks of the stores, because in a copy of the
+// bucket, the provider's dates say nothing about their order.
+func (r *Round) checkIsSuccessor(ctx context.Context, all repository.Rounds) error {
 	seen := map[repository.Writer]bool{r.Name.Writer: true}
 	for _, other := range slices.Backward(all.Restorable()) {
 		if other.Kind != r.Name.Kind || seen[other.Writer] {
@@ -61,6 +61,10 @@ func (r *Round) checkIsNewest(ctx context.Context, all repository.Rounds) error 
 		}
 		if err == nil && m.Began.After(r.Began) {
 			return errRivals(r.Name, r.Began, m.Name, m.Began)
+		}
+		if err == nil && m.Totals.Bytes > 2*r.Totals.Bytes { // someone may have started a backup instead of the restore
+			return errs.Newf(errs.InvalidArgument, operation, "", "the newest round, %s, has only %s, but round %s of an earlier store "+
+				"has %s: choose one with --round", r.Name.Label(), status.Bytes(r.Totals.Bytes), m.Name.Label(), status.Bytes(m.Totals.Bytes))
 		}
 	}
 	return nil

@@ -53,7 +53,7 @@ func (a *Archive) Round(ctx context.Context, label string, before time.Time) (*R
 		return nil, errs.Newf(errs.NotImplemented, operation, "", "the round is from cairn %s: restore it with that version", r.Software)
 	}
 	if label == "" && before.IsZero() {
-		if err := r.checkIsNewest(ctx, all); err != nil {
+		if err := r.checkIsSuccessor(ctx, all); err != nil {
 			return nil, err
 		}
 	}

@@ -34,6 +34,7 @@ type attempt struct {
 	pieces   []*repository.Piece
 	released storage.Seq // see Result
 
+	uploaded   atomic.Bool  // some data
 	incomplete atomic.Bool  // some data could not be read, and may be readable or deleted in another attempt
 	unreadable atomic.Int64 // versions and parts that the store cannot read for now
 }

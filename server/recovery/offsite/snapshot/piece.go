@@ -39,6 +39,7 @@ func (a *attempt) writePiece(raw []byte) (repository.Piece, error) {
 	r := a.run
 	packer := &repository.Packer{Repository: r.Repository, Uploader: r.Uploader, Writer: r.Writer}
 	packer.Uploaded = func(bytes int64) {
+		a.uploaded.Store(true)
 		r.Uploaded(bytes)
 		r.checkpointIfDue(a.ctx)
 	}
@@ -96,7 +97,7 @@ func (a *attempt) reusePiece(digest []byte) (*repository.Piece, error) {
 			return nil, nil
 		}
 	}
-	if r.DryRun || !r.Rereads(piece.ID) {
+	if r.DryRun || r.checked[piece.ID] || !r.Rereads(piece.ID) {
 		return piece, nil
 	}
 	_, err := r.Repository.Rows(a.ctx, piece)

@@ -75,6 +75,7 @@ type run struct {
 	*Job
 	sparse   map[repository.FileID]bool // packs of which less than half is used
 	digests  map[string]*repository.Piece
+	checked  map[repository.FileID]bool // pieces that earlier attempts have written or reused
 	base     layer
 	cache    pieceCache
 	released map[topology.GroupID]storage.Seq
@@ -90,7 +91,7 @@ type run struct {
 // Run writes the pieces and packs of a round. After an error, it tries to leave a checkpoint.
 func (j *Job) Run(ctx context.Context) (Result, error) {
 	r := &run{Job: j, checkpointed: time.Now(), failed: map[storage.WriteID]bool{}, sparse: map[repository.FileID]bool{}}
-	r.uploading = map[*row]uploads{}
+	r.uploading, r.checked = map[*row]uploads{}, map[repository.FileID]bool{}
 	r.base = newLayer(slices.Collect(j.Base.Pieces()))
 	r.draft = newLayer(slices.Collect(j.Draft.Pieces()))
 	for pack, use := range j.Base.Packs()[j.Repository.Key.ID] {
@@ -160,7 +161,7 @@ func (r *run) group(ctx context.Context, m *repository.Manifest, start *backup.P
 				r.released[topology.GroupID(answer.Group)] = a.released
 			}
 			return repository.Group{Answer: answer, Pieces: pieces}, nil
-		case readErr != nil:
+		case readErr != nil && !a.uploaded.Load(): // another node ends its snapshot whenever the uploads keep it waiting
 			failures++
 		}
 		if failures == failuresMax || errs.Is(readErr, errs.Conflict) {
@@ -178,7 +179,7 @@ func (r *run) beginAttempt() {
 		return
 	}
 	for _, piece := range r.fresh { // these files are newer than the listing
-		r.Files.Pieces[piece.ID] = repository.File{Bytes: piece.FileBytes}
+		r.Files.Pieces[piece.ID], r.checked[piece.ID] = repository.File{Bytes: piece.FileBytes}, true
 		for _, use := range piece.Packs {
 			if _, listed := r.Files.Packs[use.Pack]; !listed && !use.Only || listed && r.Files.Packs[use.Pack].Written == 0 {
 				r.Files.Packs[use.Pack] = repository.File{Bytes: max(r.Files.Packs[use.Pack].Bytes, repository.FileBytes(use.End))}

@@ -1,0 +1,87 @@
+package offsite
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+
+	"cairn/server/recovery/offsite/repository"
+	"cairn/server/recovery/offsite/snapshot"
+	"cairn/storage/base/errs"
+)
+
+// samplePacks is how many random packs a day's first round reads, to find damage.
+const samplePacks = 4
+
+// findDamage reads the packs of the last round that were written again after it, and once a day some random ones.
+func (r *round) findDamage(ctx context.Context, job *snapshot.Job, base *repository.Round) error {
+	r.damaged = map[repository.FileID]bool{}
+	for _, pack := range r.was.Damaged {
+		r.damaged[pack] = true
+	}
+	samples := 0
+	if r.prunes() {
+		samples = samplePacks
+	}
+	if err := r.recheckDamage(ctx); err != nil {
+		return err
+	}
+	var found []repository.FileID
+	for pack := range job.Base.Packs()[r.of.ID] { // in random order
+		file, listed := job.Files.Packs[pack]
+		if !listed || file.Archived || r.damaged[pack] || samples == 0 && file.Written <= base.Written.Unix() {
+			continue
+		}
+		samples = max(0, samples-1)
+		switch err := r.Reader.Verify(ctx, r.repo, pack); {
+		case errors.Is(err, repository.ErrDamaged), errors.Is(err, repository.ErrMissing):
+			r.damaged[pack], found = true, append(found, pack)
+		case err != nil && !repository.IsFileFault(err):
+			return err
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	return r.ReportDamaged(ctx, r.of.ID, found)
+}
+
+// recheckDamage reads some of the damaged packs again, while the store has lost data. An operator may have put them back.
+func (r *round) recheckDamage(ctx context.Context) error {
+	const rechecksMax = 32
+	var intact []repository.FileID
+	for n, i := range rand.Perm(len(r.was.Damaged)) {
+		if r.was.LostPacks == 0 || n == rechecksMax {
+			break
+		}
+		if pack := r.was.Damaged[i]; r.Reader.Verify(ctx, r.repo, pack) == nil {
+			intact = append(intact, pack)
+			delete(r.damaged, pack)
+		}
+	}
+	if len(intact) == 0 {
+		return nil
+	}
+	return r.forgetDamaged(ctx, r.of.ID, intact)
+}
+
+// checkFiles fails if the next round could replace a file that the repository lacks. It counts the other ones.
+func (r *round) checkFiles(m *repository.Manifest, packs map[repository.FileID]repository.PackUse, files repository.Files) error {
+	incomplete := errs.New(errs.Unavailable, operation, r.of.Location.String(),
+		"files of this round are missing at the provider: check that no rule or program deletes objects there")
+	for piece := range m.Pieces() {
+		if !files.HasPiece(piece) {
+			return incomplete
+		}
+	}
+	for pack, use := range packs {
+		switch {
+		case files.HasPack(use) && !r.damaged[pack]:
+		case use.Only:
+			m.Totals.LostPacks++
+		default:
+			return incomplete
+		}
+	}
+	return nil
+}
