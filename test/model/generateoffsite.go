@@ -44,6 +44,7 @@ func GenerateOffsite(seed uint64, episodes int) Script {
 			"start-backup restore-store change-objects",
 			"start-backup restore-store confirm-store change-objects",
 			"restore-own-metadata pass-days confirm-store",
+			"start-tier restore-before-move confirm-store",
 			"clone-store change-objects change-objects",
 			"destroy-store confirm-store forget-store",
 			"change-objects pass-days drill-round",

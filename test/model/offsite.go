@@ -81,6 +81,7 @@ func offsiteOperations() []operation {
 		op("drill-round", "", drillRound),
 		op("restore-store", "restore store", restoreStore),
 		op("restore-own-metadata", "", restoreOwnMetadata),
+		op("restore-before-move", "", restoreBeforeMove),
 		op("confirm-store", "confirm", confirmStore),
 		op("clone-store", "", cloneStore),
 		op("destroy-store", "", destroyStore),
@@ -329,6 +330,20 @@ func (c *offsiteCall) passDays(days int) {
 			s.awaitRound(s.backupTo, serial)
 		}
 		time.Sleep(10 * time.Second) // for the rounds of tiers, and the pruning
+		c.checkLeftBuckets(s, serial)
+	}
+}
+
+// checkLeftBuckets requires that a store has written manifests only to the buckets that it uses, after a serial number.
+func (c *offsiteCall) checkLeftBuckets(s *offsiteStore, after int) {
+	for _, bucket := range []string{backupBucket, tierBucket} {
+		if bucket == s.backupTo || bucket == s.tierTo || !slices.Contains(s.opened, bucket) {
+			continue
+		}
+		if slices.ContainsFunc(c.cloud.manifests(bucket), func(m manifest) bool { return m.by == s && m.serial > after }) {
+			c.refute(LeftBucketWritten, "%v has left %s, but still writes there", s, bucket)
+		}
+		c.count(LeftBucketWritten)
 	}
 }
 

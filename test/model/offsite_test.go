@@ -18,6 +18,7 @@ func TestOffsiteHistoriesPass(t *testing.T) {
 	checkRestores(t, load, 0, uint64(len(files)), 0, map[string]int{
 		drilledBackup: 1, drilledTier: 1, restoredStore: 1, prunedRound: 1, prunedPack: 1, pausedWrite: 1, roundAfterLoss: 1,
 		tieredObject: 1, refusedRead: 1, dataAtHome: 1, string(EarlyLocalDelete): 1, string(FalseRetrieval): 1,
+		relinkedObject: 1, string(LeftBucketWritten): 1,
 	})
 }
 

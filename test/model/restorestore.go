@@ -14,9 +14,10 @@ import (
 
 // What the histories have met, for the tests that require it.
 const (
-	drilledBackup = "drill of a backup round"
-	drilledTier   = "drill of a tier round"
-	restoredStore = "restored store"
+	drilledBackup  = "drill of a backup round"
+	drilledTier    = "drill of a tier round"
+	restoredStore  = "restored store"
+	relinkedObject = "object found in a tier after a restore of metadata"
 )
 
 // newOffsiteStore returns a store that has an empty machine.
@@ -140,6 +141,31 @@ func restoreOwnMetadata(c *offsiteCall) error {
 	if err := s.backUp(); err != nil {
 		return err
 	}
+	c.returnToMetadataBackup()
+	return nil
+}
+
+// restoreBeforeMove restores metadata that names local chunks, which were freed after their data had moved to the tier.
+func restoreBeforeMove(c *offsiteCall) error {
+	s := c.store
+	if s.layout.cluster || !c.hasWorkingTier() {
+		return errSkip
+	}
+	c.refusePuts(s.tierTo + "/" + packsFolder)
+	i := c.putMovable(tierClass)
+	err := s.backUp()
+	if c.heal(); err != nil {
+		return err
+	}
+	c.awaitTiered(i)
+	s.awaitRemovalOfGarbage()
+	c.returnToMetadataBackup()
+	c.report(Event{Checked: []string{relinkedObject}})
+	return nil
+}
+
+func (c *offsiteCall) returnToMetadataBackup() {
+	s := c.store
 	s.stopAll()
 	c.admit(s, mayHold)
 	if err := s.restoreBackup("--replace"); err != nil {
@@ -147,7 +173,6 @@ func restoreOwnMetadata(c *offsiteCall) error {
 	}
 	s.resume()
 	s.auditLedger()
-	return nil
 }
 
 // confirmStore confirms the stores that wait for it.

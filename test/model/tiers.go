@@ -101,6 +101,26 @@ func disturbMove(c *offsiteCall) error {
 	return err
 }
 
+func (s *offsiteStore) awaitRemovalOfGarbage() {
+	s.require(SpaceKept, func() error {
+		n, err := s.countUnusedShards()
+		if n.garbage > 0 {
+			return fmt.Errorf("it keeps %d shards that it no longer needs", n.garbage)
+		}
+		return err
+	})
+}
+
+// refusePuts makes the provider full for the files in BUCKET/FOLDER.
+func (c *offsiteCall) refusePuts(folder string) {
+	c.refuse(func(r *http.Request) int {
+		if r.Method == http.MethodPut && strings.HasPrefix(r.URL.Path, "/"+folder) {
+			return http.StatusInsufficientStorage
+		}
+		return 0
+	})
+}
+
 // moveWithoutRounds lets the provider accept packs, but no manifests. The local copy of a moved object must stay until it
 // accepts them again.
 func moveWithoutRounds(c *offsiteCall) error {
@@ -108,22 +128,8 @@ func moveWithoutRounds(c *offsiteCall) error {
 	if !c.hasWorkingTier() {
 		return errSkip
 	}
-	awaitRemoval := func() {
-		s.require(SpaceKept, func() error {
-			n, err := s.countUnusedShards()
-			if n.garbage > 0 {
-				return fmt.Errorf("it keeps %d shards that it no longer needs", n.garbage)
-			}
-			return err
-		})
-	}
-	awaitRemoval()
-	c.refuse(func(r *http.Request) int {
-		if r.Method == http.MethodPut && strings.HasPrefix(r.URL.Path, "/"+s.tierTo+"/"+roundsFolder) {
-			return http.StatusInsufficientStorage
-		}
-		return 0
-	})
+	s.awaitRemovalOfGarbage()
+	c.refusePuts(s.tierTo + "/" + roundsFolder)
 	c.awaitTiered(c.putMovable(tierClass))
 	if c.choose(2) == 1 {
 		s.cutAllPower()
@@ -135,7 +141,7 @@ func moveWithoutRounds(c *offsiteCall) error {
 	}
 	c.count(EarlyLocalDelete)
 	c.heal()
-	awaitRemoval()
+	s.awaitRemovalOfGarbage()
 	return nil
 }
 

@@ -99,4 +99,8 @@ without 'S16 a local copy stays until a round names the remote one' test/model T
   'id != 0 && (' 'id != 0 && false && ('
 without 'S16 a restored store writes no round before its confirmation' test/model TestOffsiteHistoriesPass $o/schedule.go \
   's.cfg.Confirmed(ctx) != nil' 'false'
+without 'S16 a bucket that the store has left gets no round' test/model TestOffsiteHistoriesPass $o/attachment.go \
+  'a.Backup != nil || len(a.Classes) > 0' 'true'
+without 'S16 restored metadata finds data that has moved to a tier' test/model TestOffsiteHistoriesPass $o/relink.go \
+  'if !known && !replaced {' 'if false && !known && !replaced {'
 exit $status
