@@ -19,7 +19,9 @@ type OffsiteBucket struct {
 	BytesPerSecond int64           `json:"bytes_per_second,omitempty"` // the limit of the site; 0: none
 	Schedule       *BackupSchedule `json:"schedule,omitempty"`         // nil: no backup goes there
 	Classes        []string        `json:"classes,omitempty"`          // whose data belongs there
-	InUse          bool            `json:"in_use"`                     // false: it only has the rounds of a stopped backup
+	InUse          bool            `json:"in_use"`                     // false: only earlier rounds of a backup need it
+	// NeededUntil is when the last round expires that names data of a tier that the store has left.
+	NeededUntil time.Time `json:"needed_until,omitzero"`
 
 	Backup  *Round         `json:"backup,omitempty"` // the last backup round
 	Running *RoundProgress `json:"running,omitempty"`
@@ -69,6 +71,8 @@ type Round struct {
 	Importing     int64  `json:"importing,omitempty"`  // versions whose data an import had not copied yet
 	LostPacks     int64  `json:"lost_packs,omitempty"` // files that a provider has lost or damaged
 	Unreadable    string `json:"unreadable,omitempty"` // why the round cannot be opened
+	// Unchecked are the other buckets with data of the round, if one of them could not be listed.
+	Unchecked []string `json:"unchecked,omitempty"`
 }
 
 // Lacks returns the data that a restore of the round would not give back, or "".

@@ -13,7 +13,7 @@ import (
 // TestOffsiteHistoriesPass runs the scripts that show each claim about backups and tiers.
 func TestOffsiteHistoriesPass(t *testing.T) {
 	tier.Integration(t)
-	files := []string{"backup", "tier"}
+	files := []string{"backup", "tier", "months-off"}
 	load := func(n uint64, _ int) Script { return loadScript(t, "testdata/offsite/"+files[n]+".txt") }
 	checkRestores(t, load, 0, uint64(len(files)), 0, map[string]int{
 		drilledBackup: 1, drilledTier: 1, restoredStore: 1, prunedRound: 1, prunedPack: 1, pausedWrite: 1, roundAfterLoss: 1,

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	renewLookEvery  = time.Minute // the machine's clock may be set in the meantime
+	// The time can jump past the certificate's end, as when a cluster that was off for months trusts its clocks again.
+	renewLookEvery  = 2 * time.Second
 	renewRetryEvery = time.Minute // after a failure
 	renewRetryDead  = 2 * time.Second
 )

@@ -116,11 +116,16 @@ func (s *Service) Attachment(ctx context.Context, id repository.ID) (a *Attachme
 
 // Change calls fn, possibly more than once, and stores the attachments that it has changed.
 func (s *Service) Change(ctx context.Context, fn func(all []*Attachment) error) error {
+	return s.change(ctx, func(_ *rows.Tx, all []*Attachment) error { return fn(all) })
+}
+
+// change is Change with the transaction.
+func (s *Service) change(ctx context.Context, fn func(*rows.Tx, []*Attachment) error) error {
 	defer s.Wake()
 	return rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error {
 		all, err := readAttachments(t)
 		if err == nil {
-			err = fn(all)
+			err = fn(t, all)
 		}
 		for i := 0; i < len(all) && err == nil; i++ {
 			err = t.Put(attachmentKey(all[i].ID), all[i])
@@ -253,7 +258,7 @@ func (s *Service) StartBackup(ctx context.Context, id repository.ID, plan Schedu
 	if err := plan.Check(); err != nil {
 		return err
 	}
-	err := s.Change(ctx, func(all []*Attachment) error {
+	return s.change(ctx, func(t *rows.Tx, all []*Attachment) error {
 		for _, a := range all {
 			before := a.Backup
 			if a.Backup = nil; a.ID != id {
@@ -264,13 +269,8 @@ func (s *Service) StartBackup(ctx context.Context, id repository.ID, plan Schedu
 				a.Backup.Since = before.Since
 			}
 		}
-		return nil
+		return updateState(t, id, (*State).requestRound) // at once, or a round could begin that does not serve it
 	})
-	if err != nil {
-		return err
-	}
-	_, err = s.RequestRound(ctx, id)
-	return err
 }
 
 // StopBackup ends the backup. Its rounds stay in the bucket.

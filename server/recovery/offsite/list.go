@@ -78,8 +78,17 @@ func describeContents(m *repository.Manifest, own repository.Files, filesOf func
 	for id, packs := range m.Packs() {
 		if files, err := filesOf(id); err == nil {
 			missing += files.CountMissing(packs)
+		} else {
+			d.Unchecked = otherLocations(m)
 		}
 	}
 	d.LostPacks = max(d.LostPacks, missing)
 	return d
+}
+
+func otherLocations(m *repository.Manifest) (locations []string) {
+	for _, at := range m.Others {
+		locations = append(locations, at.String())
+	}
+	return locations
 }

@@ -40,6 +40,8 @@ type State struct {
 	LostPacks int64     `json:"lost_packs,omitempty"`
 	Surveyed  time.Time `json:"surveyed,omitzero"`
 	Pinned    bool      `json:"pinned,omitempty"` // the last backup round is in another repository, and names data here
+	// PinnedUntil is when the last earlier round with such data expires.
+	PinnedUntil time.Time `json:"pinned_until,omitzero"`
 	// Relinked is the era in which the rounds of other histories were last searched for data that the rows lack.
 	Relinked topology.Era `json:"relinked,omitempty"`
 
@@ -125,27 +127,33 @@ func (s *Service) State(ctx context.Context, id repository.ID) (st *State, err e
 
 // update calls fn, possibly more than once, and stores the state that it has changed.
 func (s *Service) update(ctx context.Context, id repository.ID, fn func(*State)) error {
-	return rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) error {
-		st, err := rows.GetOrNew[State](t, stateKey(id))
-		if err != nil {
-			return err
-		}
-		fn(st)
-		return t.Put(stateKey(id), st)
-	})
+	return rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) error { return updateState(t, id, fn) })
+}
+
+func updateState(t *rows.Tx, id repository.ID, fn func(*State)) error {
+	st, err := rows.GetOrNew[State](t, stateKey(id))
+	if err != nil {
+		return err
+	}
+	fn(st)
+	return t.Put(stateKey(id), st)
 }
 
 // RequestRound has a round begin as soon as possible. That round is complete when State.Served has reached the result.
 func (s *Service) RequestRound(ctx context.Context, id repository.ID) (request uint64, err error) {
 	defer s.Wake()
 	err = s.update(ctx, id, func(st *State) {
-		st.Requested++
+		st.requestRound()
 		request = st.Requested
-		if st.RoundFailure != nil {
-			st.RoundFailure.At = time.Time{} // ends the pause
-		}
 	})
 	return request, err
+}
+
+func (st *State) requestRound() {
+	st.Requested++
+	if st.RoundFailure != nil {
+		st.RoundFailure.At = time.Time{} // ends the pause
+	}
 }
 
 // ReportDamaged makes the next backup round upload the data of these packs again, as far as the store has it.

@@ -8,7 +8,7 @@ import (
 	"cairn/storage/base/errs"
 )
 
-// Status describes the repositories that are in use, and those with rounds of a stopped backup. It asks no provider.
+// Status describes the repositories that are in use, and those that earlier rounds of a backup need. It asks no provider.
 func (s *Service) Status(ctx context.Context) ([]status.OffsiteBucket, error) {
 	buckets := []status.OffsiteBucket{}
 	err := s.eachRelevant(ctx, func(_ *Attachment, _ *State, b status.OffsiteBucket) error {
@@ -41,7 +41,10 @@ func (s *Service) eachRelevant(ctx context.Context, fn func(*Attachment, *State,
 		b := s.describe(a, st)
 		limit, hasSite := limits[a.Location.Site]
 		b.InUse, b.Held, b.BytesPerSecond = InUse(all, a, st), held, limit
-		if !b.InUse && (!hasSite || st.Backup == nil) {
+		if !b.InUse && s.cfg.Now().Before(st.PinnedUntil) {
+			b.NeededUntil = st.PinnedUntil
+		}
+		if !b.InUse && (!hasSite || st.Backup == nil && b.NeededUntil.IsZero()) {
 			continue
 		}
 		if err := fn(a, st, b); err != nil {

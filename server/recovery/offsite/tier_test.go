@@ -87,6 +87,37 @@ func TestBucketThatTheStoreHasLeftGetsNoWrites(t *testing.T) {
 	})
 }
 
+func TestRoundsThatNeedAFormerTierSaySo(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.putCold("key")
+		old := f.assign("old")
+		old.until("the data", hasData)
+		needy := f.round().Name.Label()
+		f.assign("new")
+		old.until("no data that the last round needs", func(st *offsite.State) bool { return !hasData(st) && !st.Pinned })
+		if text := f.Status(f.t.Context()).Backup.Text; !strings.Contains(text, "earlier rounds need cloud/backup/old until") {
+			f.t.Errorf("the status says %q", text)
+		}
+		f.provider.reject(func(r *http.Request) int {
+			if strings.HasPrefix(r.URL.Query().Get("prefix"), "old/") {
+				return http.StatusNotFound
+			}
+			return 0
+		})
+		lists, err := f.Offsite.ListRounds(f.t.Context())
+		f.must(err)
+		isUnchecked := func(r status.Round) bool { return r.Name == needy && len(r.Unchecked) == 1 }
+		if !slices.ContainsFunc(lists, func(l status.BucketRounds) bool { return slices.ContainsFunc(l.Rounds, isUnchecked) }) {
+			f.t.Errorf("the list does not say that round %s needs the old tier: %+v", needy, lists)
+		}
+		v, report := &offsite.Verification{Service: f.Offsite}, &status.Report{}
+		f.must(v.Load(f.t.Context()))
+		if v.Run(f.t.Context(), report); !strings.Contains(fmt.Sprint(report.Notes), needy+" cannot be restored completely") {
+			f.t.Errorf("the verification notes %q", report.Notes)
+		}
+	})
+}
+
 func TestLocalCopyStaysIfItsPackIsLostBeforeTheRound(t *testing.T) {
 	withBackup(t, func(f *fixture) {
 		cold := f.assign("cold")

@@ -32,6 +32,7 @@ type Verification struct {
 	named  map[repository.ID]map[repository.FileID]int64 // the end of the last extent that rows name in each pack
 	absent bool                                          // a row names data that no repository has had
 	listed map[repository.ID]*listing                    // those in use
+	former map[repository.ID]repository.Files            // others that rounds name
 	report *status.Report
 }
 
@@ -87,7 +88,7 @@ func (v *Verification) Load(ctx context.Context) error {
 			listed[a.ID] = &listing{Attachment: a, state: st, damaged: map[repository.FileID]bool{}}
 		}
 	}
-	v.listed = listed
+	v.listed, v.former = listed, map[repository.ID]repository.Files{}
 	return nil
 }
 
@@ -151,7 +152,7 @@ func (v *Verification) checkFiles(ctx context.Context, l *listing) error {
 		l.damaged[pack] = true
 	}
 	v.note(l, fmt.Sprintf("the listing has %s of data and metadata (%s), and %s", status.Plural(files.Count(), "file"),
-		status.Bytes(files.Bytes()), status.Plural(len(l.rounds.Restorable()), "restorable round")))
+		status.Bytes(files.Bytes()), status.Plural(len(l.rounds.Restorable()), "round")))
 	orphans, err := v.countOrphans(ctx, l)
 	if err != nil || v.Sample == 0 {
 		return err
@@ -294,10 +295,23 @@ func (v *Verification) lackOf(ctx context.Context, l *listing, round repository.
 			}
 		}
 	}
+	for id, uses := range m.Packs() {
+		if v.listed[id] == nil { // the store has left it
+			packs += v.countMissingInFormer(ctx, id, uses)
+		}
+	}
 	if pieces+packs == 0 {
 		return "", nil
 	}
 	return fmt.Sprintf("it lacks %s with data and %s with metadata", status.Plural(packs, "file"), status.Plural(pieces, "file")), nil
+}
+
+// countMissingInFormer counts the packs that a repository lacks which is no longer in use. If it cannot be listed, that is all.
+func (v *Verification) countMissingInFormer(ctx context.Context, id repository.ID, packs map[repository.FileID]repository.PackUse) int {
+	if _, known := v.former[id]; !known {
+		v.former[id], _ = v.Service.intactFiles(ctx, id)
+	}
+	return int(v.former[id].CountMissing(packs))
 }
 
 // faultOf returns what is wrong with a pack that is needed up to end, or "" if nothing is known to be.

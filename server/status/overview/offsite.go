@@ -18,6 +18,9 @@ func AddOffsite(buckets []status.OffsiteBucket, now time.Time, s *status.Status)
 		for _, class := range b.Classes {
 			providers[class] = b.Location
 		}
+		if !b.NeededUntil.IsZero() {
+			s.Backup.Text += fmt.Sprintf(" Its earlier rounds need %s until %s.", b.Location, status.Moment(b.NeededUntil))
+		}
 		if len(b.Classes) > 0 {
 			notes = append(notes, fmt.Sprintf("The data of %s depends on the provider of %s.", strings.Join(b.Classes, ", "), b.Location))
 		} else if b.OnlyBytes > 0 {

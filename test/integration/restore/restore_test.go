@@ -18,6 +18,7 @@ import (
 	"cairn/server"
 	"cairn/server/admin"
 	"cairn/server/config"
+	"cairn/server/status"
 	"cairn/test/testkit"
 	"cairn/test/testkit/clitest"
 	"cairn/test/testkit/ports"
@@ -231,6 +232,16 @@ func TestRestoredStoreDoesNotLeadClientsToItsRunningOriginal(t *testing.T) {
 	cairn(t, cloud.restore("--data-dir", cfg.DataDir)...)
 	restored := start(t, cfg)
 	wantText(t, restored.cairn("credentials"), "AWS_ENDPOINT_URL="+restored.url)
+}
+
+func TestStartOfABackupWritesOneRound(t *testing.T) {
+	t.Parallel()
+	_, original, _ := startWithBackup(t)
+	var lists []status.BucketRounds
+	testkit.Must(t, json.Unmarshal([]byte(original.cairn("backup", "list", "--json")), &lists))
+	if len(lists[0].Rounds) != 1 {
+		t.Errorf("the rounds are %+v", lists[0].Rounds)
+	}
 }
 
 func TestTwoStoresCannotBackUpToEachOther(t *testing.T) {

@@ -3,6 +3,7 @@ package show
 import (
 	"fmt"
 	"io"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -110,6 +111,8 @@ func RoundTable(w io.Writer, rounds []status.Round) {
 			state = "has only the data of the tier"
 		case r.Lacks() != "":
 			state = "lacks " + r.Lacks()
+		case len(r.Unchecked) > 0:
+			state = "needs data in " + strings.Join(r.Unchecked, " and ") + ", which could not be checked"
 		}
 		if r.Began.IsZero() {
 			terminal.Fprintf(t, "%s\tbefore %s\t-\t-\t%s\n", r.Name, status.Moment(r.Ended), state)

@@ -152,7 +152,7 @@ func (r *Round) noteGaps(files repository.Files) {
 		others = append(others, at.String())
 	}
 	if len(others) > 0 {
-		r.note("Some data is only in %s. cairn reads it with the credentials that the original had.", strings.Join(others, ", "))
+		r.note("Some data is only in %s, and was not checked. 'cairn verify' does that after the start.", strings.Join(others, ", "))
 	}
 }
 
