@@ -3,7 +3,7 @@
 #   docker run -p 9000:9000 -v cairn:/data cairn
 # compose.yaml starts six nodes from it. The target cairn-minio is a second image: see docs/guides/minio-image.md.
 # make dist and test/scripts/vulnerable.sh take their release of Go from the next line.
-FROM golang:1.26.12 AS build
+FROM golang:1.27.5 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

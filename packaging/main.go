@@ -25,7 +25,7 @@ func main() {
 	source := flag.String("source", "..", "the clone whose commit is built")
 	targets := flag.String("targets", defaultTargets, "GOOS/GOARCH,... to build for")
 	toolchain := flag.String("toolchain", "",
-		"the Go to build with, such as go1.26.0, or local for the installed one (default: the Dockerfile's)")
+		"the Go to build with, such as go1.27.0, or local for the installed one (default: the Dockerfile's)")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()

@@ -16,7 +16,7 @@ jobs:
           fetch-depth: 0 # the tests build earlier releases
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
       - uses: actions/cache/restore@v4 # the times of the logs decide which searches are next
         with:

@@ -17,7 +17,7 @@ jobs:
           fetch-depth: 0 # the tests build earlier releases
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26" # go.mod names only the oldest release that works
+          go-version: "1.27" # go.mod names only the oldest release that works
           check-latest: true
       - run: .ci/run
       - if: github.ref_type == 'tag'

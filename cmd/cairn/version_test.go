@@ -36,7 +36,7 @@ func TestModuleDemandsNoPatchReleaseOfGo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, want := regexp.MustCompile(`(?m)^(go|toolchain) \S+`).FindAllString(string(text), -1), []string{"go 1.26.0"}
+	got, want := regexp.MustCompile(`(?m)^(go|toolchain) \S+`).FindAllString(string(text), -1), []string{"go 1.27.0"}
 	if !slices.Equal(got, want) {
 		t.Errorf("go.mod demands %q, want only %q. The Dockerfile pins Go for releases.", got, want)
 	}

@@ -2,8 +2,9 @@ package metrics
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"cairn/test/testkit/bubble"
 )
 
 // TestHistory: traffic is reported for the minute in which it was counted, for a day, and sums and quantiles are
@@ -52,7 +53,7 @@ func TestHistory(t *testing.T) {
 }
 
 func TestRatesFollowTheClientsWithinASecond(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := New(nil)
 		h := NewHistory(m, time.Now)
 		h.Rates()

@@ -5,6 +5,7 @@ package restore
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -137,6 +138,11 @@ func TestRestoreOfASingleNode(t *testing.T) {
 			start(t, cfg).Stop()
 			cfg.Drives = []config.DriveSpec{{Path: t.TempDir()}, {Path: t.TempDir()}}
 			unused := start(t, cfg)
+			wait.NoError(t, patience, func() error {
+				_, first := os.Stat(filepath.Join(cfg.Drives[0].Path, "drive.json"))
+				_, second := os.Stat(filepath.Join(cfg.Drives[1].Path, "drive.json"))
+				return errors.Join(first, second)
+			})
 			if used {
 				unused.cairn("bucket", "create", "mine")
 			}
@@ -257,6 +263,7 @@ func TestBackupOfAnEmptyReplacementIsNotRestoredByDefault(t *testing.T) {
 	t.Parallel()
 	cloud, original, _ := startWithBackup(t)
 	original.Stop()
+	time.Sleep(time.Second) // listings have whole seconds
 	cloud.backUp(start(t, settings(t.TempDir())))
 	refused(t, "of an earlier store", cloud.restore("--data-dir", t.TempDir())...)
 }

@@ -51,7 +51,7 @@ func BackupPassphrase(w io.Writer, b *status.OffsiteBucket, generated string, gi
 		terminal.Fprintf(w, "\n  passphrase  %s\n\n"+
 			"It is not shown again, and without it the backup is useless. Store it away from this store.\n", generated)
 	case given:
-		terminal.Fprintln(w, "Your passphrase opens the backup, as do all earlier ones. Store it away from this store.")
+		terminal.Fprintln(w, "Your passphrase opens the backup, as do all earlier ones of this bucket. Store it away from this store.")
 	default:
 		terminal.Fprintf(w, "The passphrase exists since %s. If it is lost, add a new one with 'cairn backup start --passphrase @FILE'.\n",
 			status.Moment(b.PassphraseSet))

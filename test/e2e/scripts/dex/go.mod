@@ -1,11 +1,11 @@
 module cairn/test/e2e/scripts/dex
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/dexidp/dex v2.13.0+incompatible
 	github.com/prometheus/client_golang v1.25.0
-	github.com/sirupsen/logrus v1.10.2
+	github.com/sirupsen/logrus v1.10.3
 )
 
 require (
