@@ -182,8 +182,7 @@ func (q *request) newBucket() ([]*metapb.KV, error) {
 
 // xmlError converts an error of package s3xml to an S3 error.
 func xmlError(err error) error {
-	var unsupported *s3xml.Unsupported
-	if errors.As(err, &unsupported) {
+	if unsupported, ok := errors.AsType[*s3xml.Unsupported](err); ok {
 		return s3err.New(s3err.NotImplemented, "The element "+unsupported.Element+" implies functionality that is not implemented.", s3err.Field{Name: "Element", Value: unsupported.Element})
 	}
 	return malformedDocument(s3err.MalformedXML, err)

@@ -38,7 +38,7 @@ func TestConditions(t *testing.T) {
 	} {
 		method, target, _ := strings.Cut(c.request, " ")
 		var headers []string
-		for _, header := range strings.Fields(c.headers) {
+		for header := range strings.FieldsSeq(c.headers) {
 			name, value, _ := strings.Cut(header, "=")
 			headers = append(headers, name, value)
 		}

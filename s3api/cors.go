@@ -155,7 +155,7 @@ func preflight(q *request) (*response, error) {
 	}
 	fields := []s3err.Field{{Name: "Method", Value: errs.Clip(method)}, {Name: "ResourceType", Value: kind}}
 	headers := []string{}
-	for _, h := range strings.Split(q.hdr("Access-Control-Request-Headers"), ",") {
+	for h := range strings.SplitSeq(q.hdr("Access-Control-Request-Headers"), ",") {
 		if h = strings.ToLower(strings.TrimSpace(h)); h != "" {
 			headers = append(headers, h)
 		}

@@ -136,7 +136,7 @@ func withoutChunked(v string) string {
 		return v
 	}
 	var keep []string
-	for _, e := range strings.Split(v, ",") {
+	for e := range strings.SplitSeq(v, ",") {
 		if e = strings.TrimSpace(e); e != "aws-chunked" && e != "" {
 			keep = append(keep, e)
 		}
@@ -180,7 +180,7 @@ func knownClass(c storage.StorageClass) bool {
 func etagList(values []string) []string {
 	var out []string
 	for _, v := range values {
-		for _, e := range strings.Split(v, ",") {
+		for e := range strings.SplitSeq(v, ",") {
 			if e = unquote(strings.TrimPrefix(strings.TrimSpace(e), "W/")); e != "" {
 				out = append(out, e)
 			}

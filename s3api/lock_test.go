@@ -232,7 +232,7 @@ func TestLockHeaders(t *testing.T) {
 			mode + "=governance;" + until + "=2130-01-01T00:00:00Z": "InvalidArgument", mode + "=GOVERNANCE;" + until + "=2020-01-01T00:00:00Z": "InvalidArgument", mode + "=GOVERNANCE;" + until + "=2130": "InvalidArgument",
 		} {
 			var headers []string
-			for _, kv := range strings.Split(bad, ";") {
+			for kv := range strings.SplitSeq(bad, ";") {
 				name, value, _ := strings.Cut(kv, "=")
 				headers = append(headers, name, value)
 			}

@@ -77,8 +77,7 @@ func (q *request) serveMinIO() (*response, error) {
 		params = append(params, param{name, value})
 	}
 	q.auditInfo.params = params.sorted()
-	var refused *minioapi.Error
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*minioapi.Error](err); ok {
 		if q.auditRefusal(refused.Code, refused); refused.Status == http.StatusForbidden {
 			q.noteRefusal(call.Action(), refused)
 		}

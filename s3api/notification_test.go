@@ -43,7 +43,7 @@ func queueRule(id, queue, events, prefix string) string {
 		s += "<Id>" + id + "</Id>"
 	}
 	s += "<Queue>arn:aws:sqs:us-east-1:1:" + queue + "</Queue>"
-	for _, e := range strings.Split(events, " ") {
+	for e := range strings.SplitSeq(events, " ") {
 		s += "<Event>" + e + "</Event>"
 	}
 	if prefix != "" {

@@ -508,8 +508,7 @@ func (q *request) describe(err error) *s3err.Error {
 		add("UploadId", v)
 	case s3err.InvalidRange:
 		add("RangeRequested", cmp.Or(q.hdr("X-Amz-Copy-Source-Range"), q.hdr("Range")))
-		var r *objects.RangeError
-		if errors.As(err, &r) { // by which clients that begin with a range see that an object is empty
+		if r, ok := errors.AsType[*objects.RangeError](err); ok { // by which clients that begin with a range see that an object is empty
 			add("ActualObjectSize", itoa(r.Size))
 			e.Header = append(e.Header, s3err.Field{Name: "Content-Range", Value: "bytes */" + itoa(r.Size)})
 		}
@@ -518,8 +517,7 @@ func (q *request) describe(err error) *s3err.Error {
 	case s3err.PreconditionFailed:
 		add("Condition", q.failedCondition())
 	case s3err.InvalidObjectState:
-		var a *objects.ArchivedError
-		if errors.As(err, &a) {
+		if a, ok := errors.AsType[*objects.ArchivedError](err); ok {
 			add("StorageClass", classOf(string(a.Class)))
 			add("AccessTier", archiveTier(a.Tier))
 		}

@@ -86,8 +86,7 @@ func (q *request) noteRefusal(action string, err error) {
 
 // reason returns an error in words: its cause, if it has one.
 func reason(err error) string {
-	var asked *query.Error
-	if errors.As(err, &asked) {
+	if asked, ok := errors.AsType[*query.Error](err); ok {
 		return cmp.Or(asked.Why, asked.Message)
 	}
 	var refusal *s3err.Error

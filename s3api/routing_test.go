@@ -160,7 +160,7 @@ func TestCompatibilityDocument(t *testing.T) {
 	working := 0
 	for _, op := range operations() {
 		var state string
-		for _, l := range strings.Split(string(b), "\n") {
+		for l := range strings.SplitSeq(string(b), "\n") {
 			cells := strings.Split(l, "|")
 			if len(cells) > 2 && strings.Contains(","+strings.TrimRight(cells[1], " ")+",", ", "+op.name+",") {
 				state = strings.TrimSpace(cells[2])

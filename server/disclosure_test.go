@@ -92,7 +92,7 @@ func TestNoAdminRouteRevealsANameThatS3Denies(t *testing.T) {
 	l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "author"}))
 	l.sends("hr/" + secretName) // it fails, so the status names it
 	requests := l.revealingRequests(past)
-	for _, path := range strings.Fields("inventory bucket/past bucket/restore/plan replication? trace auth/explain lifecycle/simulate") {
+	for path := range strings.FieldsSeq("inventory bucket/past bucket/restore/plan replication? trace auth/explain lifecycle/simulate") {
 		if !strings.Contains(fmt.Sprint(requests), "/v1/"+path) {
 			t.Errorf("want %s among the requests that reveal the name: %v", path, requests)
 		}

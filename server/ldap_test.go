@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/s3api/auth/iam"
 	"cairn/server/admin"
 	"cairn/test/testkit/ldaptest"
 )
@@ -20,8 +19,8 @@ func (l *lab) connectDirectory() (*ldaptest.Server, *admin.LDAPSpec) {
 	go d.Serve(listener)
 	d.AddUser("dora")
 	d.SetGroup("staff", "dora")
-	spec := &admin.LDAPSpec{Password: ldaptest.Password, LDAPSettings: iam.LDAPSettings{URLs: []string{"ldaps://" + listener.Addr().String()},
-		CA: string(d.CA), BindDN: ldaptest.DN("reader"), UserBase: ldaptest.Base}}
+	spec := &admin.LDAPSpec{Password: ldaptest.Password, URLs: []string{"ldaps://" + listener.Addr().String()},
+		CA: string(d.CA), BindDN: ldaptest.DN("reader"), UserBase: ldaptest.Base}
 	l.must(admin.SetLDAP.Call(l.Context(), l.admin, spec))
 	l.iam("CreateGroup", "GroupName", "readers")
 	l.must(admin.AddGroupMapping.Call(l.Context(), l.admin, admin.GroupMapping{Provider: "ldap", External: "staff", Group: "readers"}))

@@ -59,8 +59,7 @@ func get(ctx context.Context, c *s3.Client, bucket, key string) string {
 }
 
 func code(err error) string {
-	var e smithy.APIError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[smithy.APIError](err); ok {
 		return e.ErrorCode()
 	}
 	if err != nil {

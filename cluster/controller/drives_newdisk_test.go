@@ -44,7 +44,7 @@ func TestNewDataDirectoryOnABareMountPointOfTheHostGetsNoDrive(t *testing.T) {
 	for root, want := range map[string]bool{"/": false, "/mnt/disk1": true} {
 		table := "2 1 8:0 " + root + " /data1 rw - ext4 /dev/sda rw\n3 1 8:32 / /data2 rw - ext4 /dev/sdc rw\n"
 		ld := &localDrives{env: &env{cfg: Config{FS: mountedFS(t, table, "/data1", "/data2"), DataDir: "/data1"}}}
-		if got := ld.dataDirMayLackMount([]SlotState{{Slot: Slot{Path: "/data2"}}}, "sdb"); got != want {
+		if got := ld.dataDirMayLackMount([]SlotState{{Path: "/data2"}}, "sdb"); got != want {
 			t.Errorf("with the host's %s: the mount may be missing: %v, want %v", root, got, want)
 		}
 	}

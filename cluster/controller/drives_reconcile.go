@@ -138,7 +138,7 @@ func (rc *reconciler) dropHung() {
 		if d != nil {
 			rc.drives.failSlot(s, d, errs.Newf(errs.Timeout, "watch", s.Path, "the drive has not responded for %s", rc.cfg.HangAfter))
 		} else {
-			rc.drives.setSituation(s, nil, diagnosis{Situation: topology.Situation{Kind: topology.SituationHung}})
+			rc.drives.setSituation(s, nil, diagnosis{Kind: topology.SituationHung})
 		}
 	}
 }

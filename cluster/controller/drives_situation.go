@@ -23,7 +23,7 @@ type diagnosis struct {
 
 // diagnose returns the situation of a drive that has failed, or cannot be read or opened.
 func diagnose(err error) diagnosis {
-	d := diagnosis{Situation: topology.Situation{Kind: causeOf(err).situation}, err: err}
+	d := diagnosis{Kind: causeOf(err).situation, err: err}
 	switch d.Kind {
 	case topology.SituationReadOnly:
 		if !errors.Is(err, syscall.EROFS) {

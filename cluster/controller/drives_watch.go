@@ -141,7 +141,7 @@ func (w *slotWatcher) mountsMayHaveChanged(s *slot) bool {
 // handleMissing creates the directory of a slot that never had a drive on this machine, if that is allowed.
 func (w *slotWatcher) handleMissing(s *slot) {
 	if _, ok := w.drives.recordedDrive(w.view.Topology(), s); ok && !w.mayReplaceInherited(s) {
-		w.drives.setSituation(s, nil, diagnosis{Situation: topology.Situation{Kind: topology.SituationMissing}})
+		w.drives.setSituation(s, nil, diagnosis{Kind: topology.SituationMissing})
 		return
 	}
 	if s.Named {
@@ -168,7 +168,7 @@ func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
 	t, err := w.view.readTopology(ctx)
 	if err != nil { // no leader now: the directory waits
 		if w.mountAwaited(s) {
-			w.drives.setSituation(s, nil, diagnosis{Situation: topology.Situation{Kind: topology.SituationUnmounted}})
+			w.drives.setSituation(s, nil, diagnosis{Kind: topology.SituationUnmounted})
 		}
 		return
 	}

@@ -9,7 +9,7 @@ import (
 func TestLateAnnouncementDoesNotTakeANodeOutOfItsGeneration(t *testing.T) {
 	first, next := generation.ID{}, generation.ID{Number: 1}
 	sent := func(process string, id, heard generation.ID) peerGeneration {
-		return peerGeneration{summary: summary{ID: id, Heard: heard}, process: process}
+		return peerGeneration{ID: id, Heard: heard, process: process}
 	}
 	for name, c := range map[string]struct {
 		known, arrives peerGeneration

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"maps"
 	"testing"
 
 	"cairn/proto/nodepb"
@@ -26,9 +27,7 @@ func TestUsageChangesAreSentOnce(t *testing.T) {
 		if len(rows) > 0 {
 			seen = upTo
 		}
-		for id, s := range spacesOf(rows) {
-			heard[id] = s
-		}
+		maps.Copy(heard, spacesOf(rows))
 		return len(rows)
 	}
 	leader.changesSince(seen) // this response is lost

@@ -33,7 +33,7 @@ func newPhysicalStore(drives string) *physicalStore {
 
 // add adds drives of 100 GB. Each word has one character for the zone, the machine and the node, and then the disks.
 func (s *physicalStore) add(drives string) {
-	for _, w := range strings.Fields(drives) {
+	for w := range strings.FieldsSeq(drives) {
 		n := len(s.Drives) + 1
 		d := topology.Drive{
 			ID: storage.DriveID{
@@ -220,7 +220,7 @@ func (s *physicalStore) settleVoters(t *testing.T) (voters []storage.DriveID) {
 		Pairs: !manyNodes(drives), ByNode: manyNodes(drives), Primary: Primary(s.Topology, drives),
 	}
 	add := func(id storage.DriveID) {
-		v.Members = append(v.Members, Member{Replica: topology.Replica{ID: topology.ReplicaID(id.String()), Drive: id, Voter: true}})
+		v.Members = append(v.Members, Member{ID: topology.ReplicaID(id.String()), Drive: id, Voter: true})
 	}
 	for _, d := range drives[:min(3, len(drives))] {
 		add(d.ID)

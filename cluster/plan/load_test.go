@@ -31,7 +31,7 @@ func newLoadModel(t *testing.T, nodes int, writes, reads float64) *loadModel {
 		}
 		m.Drives[d.ID], m.drives = d, append(m.drives, d)
 	}
-	r := RangeLoad{Group: topology.Group{ID: m.last}, Writes: writes, Reads: reads, Divisible: true, Sustained: true}
+	r := RangeLoad{ID: m.last, Writes: writes, Reads: reads, Divisible: true, Sustained: true}
 	for _, id := range ChooseVoters(m.drives, 0, false) {
 		r.Replicas, r.Leader = append(r.Replicas, voterOn(id)), m.Drives[id].Node
 	}

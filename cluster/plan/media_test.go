@@ -79,7 +79,7 @@ func TestMediaNeverCostVotersTheirSpread(t *testing.T) {
 
 func TestFollowerOnAHardDiskIsNotPromotedInsteadOfAnSSD(t *testing.T) {
 	w := newWorld(t, zoned(2)).withMedia("hs")
-	if m := w.v.promote(Move{Add: testID(2)}, []Member{{Replica: topology.Replica{ID: "f", Drive: testID(1)}}}); m.Add != testID(2) {
+	if m := w.v.promote(Move{Add: testID(2)}, []Member{{ID: "f", Drive: testID(1)}}); m.Add != testID(2) {
 		t.Errorf("got %+v, want the SSD", m)
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/placement"
-	"cairn/storage/topology"
 )
 
 // viewOf returns a group on machines with one drive each. The drives beyond them are leaving.
@@ -25,7 +24,7 @@ func TestLastLeavingCopyStaysUntilItsSuccessorHasCaughtUp(t *testing.T) {
 	if m := v.Next(false); m.Add != testID(2) || !m.Follow {
 		t.Fatalf("%+v, want a follower on the second machine first", m)
 	}
-	v.Members = append(v.Members, Member{Replica: topology.Replica{ID: "new", Drive: testID(2)}, CatchingUp: true})
+	v.Members = append(v.Members, Member{ID: "new", Drive: testID(2), CatchingUp: true})
 	if m := v.Next(false); m != (Move{}) {
 		t.Fatalf("%+v, want no move while the follower catches up", m)
 	}

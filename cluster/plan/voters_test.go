@@ -51,7 +51,7 @@ func newWorld(t *testing.T, drives []topology.Drive, voters ...int) *world {
 	}
 	for _, n := range voters {
 		w.v.Members = append(w.v.Members,
-			Member{Replica: topology.Replica{ID: topology.ReplicaID(fmt.Sprint("r", n)), Drive: testID(n), Voter: true}})
+			Member{ID: topology.ReplicaID(fmt.Sprint("r", n)), Drive: testID(n), Voter: true})
 	}
 	return w
 }
@@ -121,7 +121,7 @@ func (w *world) settle() (moves []string) {
 				}
 			}
 			w.v.Members = append(w.v.Members,
-				Member{Replica: topology.Replica{ID: topology.ReplicaID(fmt.Sprint("n", m.Add[15])), Drive: m.Add, Voter: true}})
+				Member{ID: topology.ReplicaID(fmt.Sprint("n", m.Add[15])), Drive: m.Add, Voter: true})
 		}
 	}
 	w.t.Fatalf("does not settle: %v", moves)
@@ -275,7 +275,7 @@ func TestPlansSettle(t *testing.T) {
 // In a cluster, every node without a voter of the system group has one follower.
 func TestFollowers(t *testing.T) {
 	follower := func(drive int) Member {
-		return Member{Replica: topology.Replica{ID: topology.ReplicaID(fmt.Sprint("f", drive)), Drive: testID(drive)}}
+		return Member{ID: topology.ReplicaID(fmt.Sprint("f", drive)), Drive: testID(drive)}
 	}
 	cases := map[string]struct {
 		drives    []topology.Drive

@@ -389,7 +389,7 @@ func TestNothingPlain(t *testing.T) {
 	b.ok(err)
 	var keys [][]byte
 	keys = append(keys, o.key[:])
-	for _, part := range strings.Split(string(saved), `"`) {
+	for part := range strings.SplitSeq(string(saved), `"`) {
 		if k, err := base64.StdEncoding.DecodeString(part); err == nil && len(k) == 32 {
 			keys = append(keys, k)
 		}
@@ -446,7 +446,7 @@ func TestEnvelopes(t *testing.T) {
 		if !strings.HasPrefix(name, "kms/b/") {
 			continue
 		}
-		for _, part := range strings.Split(string(row.Value), `"`) {
+		for part := range strings.SplitSeq(string(row.Value), `"`) {
 			if e, err := base64.StdEncoding.DecodeString(part); err == nil && len(e) > 80 {
 				if _, err := s.Decrypt(t.Context(), id, e, map[string]string{"bucket": "1", "id": o.id}); !kms.Is(err, kms.InvalidCiphertext) {
 					t.Error("a client can open a bucket's key:", err)

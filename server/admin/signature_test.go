@@ -27,7 +27,7 @@ type echoEndpoint struct {
 
 // startEcho returns a client for an API. change sees each request on its way there.
 func startEcho(t *testing.T, cfg Config, change func(*http.Request)) (*echoEndpoint, *Client) {
-	e := &echoEndpoint{Endpoint: Endpoint[*TokenResponse, *TokenResponse]{pattern: "POST /v1/echo", action: "cairn:Echo", request: jsonBody[TokenResponse]("the text")}}
+	e := &echoEndpoint{pattern: "POST /v1/echo", action: "cairn:Echo", request: jsonBody[TokenResponse]("the text")}
 	cfg.AccessKey, cfg.SecretKey = "AK", "SK"
 	api := New([]Handler{e.Handle(func(_ context.Context, in *TokenResponse) (*TokenResponse, error) {
 		e.calls.Add(1)

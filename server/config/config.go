@@ -159,7 +159,7 @@ func (d *DriveSpec) UnmarshalText(text []byte) error {
 	if strings.TrimSpace(string(text)) == "" { // after the last ';' of a list; Complete drops it
 		return nil
 	}
-	for _, field := range strings.Split(string(text), ",") {
+	for field := range strings.SplitSeq(string(text), ",") {
 		name, value, ok := strings.Cut(field, "=")
 		if !ok || value == "" {
 			return fmt.Errorf("drive %q: %s", text, want)

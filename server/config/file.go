@@ -167,8 +167,7 @@ func (f *FileFlag) explain(text string, err error) error {
 	}
 	message := cmp.Or(misplaced(text, at.Position.Line),
 		says+" (a value with : or # in it, or with a sign in front, needs quotes)")
-	var unknown *yaml.UnknownFieldError
-	if errors.As(err, &unknown) {
+	if _, ok := errors.AsType[*yaml.UnknownFieldError](err); ok {
 		known := []string{"name", "id", "access_key", "secret_key", "path", "zone", "label"}
 		message = fmt.Sprintf("%s is not known here%s", at.Value, Suggest(at.Value, known))
 	}

@@ -413,8 +413,7 @@ const testTimeout = 10 * time.Second
 // InvalidRequest: the target fails, and why.
 func (e *Events) TestTarget(ctx context.Context, name string) error {
 	err := e.Announce(ctx, "", []string{name}, fmt.Appendf(nil, `{"Service":"cairn","Event":"s3:TestEvent","Time":%q,"Target":%q}`, e.cfg.Now().UTC().Format(time.RFC3339), name))
-	var failed *s3api.DestinationError
-	if errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*s3api.DestinationError](err); ok {
 		if _, err := e.target(ctx, name); err != nil {
 			return err
 		}

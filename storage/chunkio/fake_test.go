@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -319,9 +320,7 @@ func (c *testCluster) change(f func(*topology.Topology)) {
 	top := *old
 	top.Version++
 	top.Drives, top.PGs = map[storage.DriveID]topology.Drive{}, map[storage.PGID]topology.PG{}
-	for id, d := range old.Drives {
-		top.Drives[id] = d
-	}
+	maps.Copy(top.Drives, old.Drives)
 	for id, pg := range old.PGs {
 		pg.Drives = append([]storage.DriveID(nil), pg.Drives...)
 		pg.Previous = append([]storage.DriveID(nil), pg.Previous...)

@@ -55,7 +55,7 @@ func TestDamagedOrForeignHoleLogPunchesNothing(t *testing.T) {
 		if foreign {
 			author.extents = drives[1].extents
 		}
-		testkit.Must(t, author.writeHoleLog([]clearRow{{dead: dead{place: place{f.Extent, uint32(f.Off)}, bytes: uint32(f.Bytes)}}}))
+		testkit.Must(t, author.writeHoleLog([]clearRow{{place: place{f.Extent, uint32(f.Off)}, bytes: uint32(f.Bytes)}}))
 		if !foreign {
 			testkit.Must(t, crashed.XorByte(testDir+"/"+holeLogName, holeEntryBytes, 1))
 		}

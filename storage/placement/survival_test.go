@@ -107,7 +107,7 @@ func promised(t *testing.T, words string, drives []topology.Drive) (losses []map
 			add(append(lost[:len(lost):len(lost)], drives[i]), i+1, n-1)
 		}
 	}
-	for _, part := range strings.Split(words, ", or ") {
+	for part := range strings.SplitSeq(words, ", or ") {
 		f := strings.Fields(part)
 		switch {
 		case f[0] == "nothing:":

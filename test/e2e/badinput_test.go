@@ -192,7 +192,7 @@ func TestBadInput(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			a := e.do(t, test.r)
 			ok := false
-			for _, c := range strings.Split(test.codes, "|") {
+			for c := range strings.SplitSeq(test.codes, "|") {
 				ok = ok || a.code == c
 			}
 			if a.status != test.status || !ok {

@@ -458,7 +458,7 @@ func (p *process) proc(field string) int64 {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	for _, line := range strings.Split(string(data), "\n") {
+	for line := range strings.SplitSeq(string(data), "\n") {
 		if f := strings.Fields(line); len(f) >= 2 && f[0] == field+":" {
 			n, err := strconv.ParseInt(f[1], 10, 64)
 			if err != nil {

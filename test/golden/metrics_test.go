@@ -52,8 +52,8 @@ func fill(v reflect.Value, truth bool) {
 		v.Set(reflect.MakeMap(v.Type()))
 		v.SetMapIndex(key, value)
 	case v.Kind() == reflect.Struct:
-		for i := range v.NumField() {
-			fill(v.Field(i), truth)
+		for _, field := range v.Fields() {
+			fill(field, truth)
 		}
 	}
 }

@@ -132,7 +132,7 @@ const byLibraries = `AppendEntriesPipeline AuthType BeforeResolve Cancel ClientH
 func TestUnused(t *testing.T) {
 	tier.CI(t)
 	named := map[string]int{}
-	for _, name := range strings.Fields(byLibraries) {
+	for name := range strings.FieldsSeq(byLibraries) {
 		named[name] = 2
 	}
 	count := func(f *ast.File) {

@@ -84,7 +84,7 @@ func setDefaultRetention(c *call) error {
 
 // setLifecycleRule replaces the rule of a bucket.
 func setLifecycleRule(c *call) error {
-	rule, actions := &lifecycleRule{period: period{from: time.Now()}, site: c.site.name, bucket: c.Bucket}, ""
+	rule, actions := &lifecycleRule{from: time.Now(), site: c.site.name, bucket: c.Bucket}, ""
 	switch days := oneOf(c, 3, 4, 7); c.choose(4) {
 	case 0, 1:
 		rule.current, actions = time.Duration(days)*lifecycleDay, fmt.Sprintf("<Expiration><Days>%d</Days></Expiration>", days)

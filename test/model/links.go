@@ -36,10 +36,10 @@ type browser struct {
 func (m *machine) newBrowser() *browser {
 	jar, err := cookiejar.New(nil)
 	must(err)
-	return &browser{host: m.consoleAddress(), Client: http.Client{Jar: jar, Timeout: requestTimeout, Transport: &http.Transport{
+	return &browser{host: m.consoleAddress(), Jar: jar, Timeout: requestTimeout, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return m.site.clientHost.Dial(ctx, addr) },
-	}}}
+	}}
 }
 
 func (b *browser) send(method, path, body string) ([]byte, error) {

@@ -109,7 +109,7 @@ func TestKnownFailureExcusesOnlyItsOwnKind(t *testing.T) {
 		check            Check
 		operations, want string
 	}{{Lost, "split put merge", "x"}, {Lost, "split restore", "x"}, {Lost, "split put", ""}, {Returned, "split merge", ""}} {
-		f := finding{Failure: Failure{Check: c.check}}
+		f := finding{Check: c.check}
 		for name := range strings.FieldsSeq(c.operations) {
 			f.script.Steps = append(f.script.Steps, Step{Operation: name})
 		}
@@ -223,7 +223,7 @@ func TestReportNamesOperationsThatNeverMet(t *testing.T) {
 
 func TestReferenceRequiresAVersionUntilSomethingMayRemoveIt(t *testing.T) {
 	rule := func(r *reference, noncurrent time.Duration) {
-		r.rules = append(r.rules, &lifecycleRule{period: period{from: time.Now()}, bucket: "b", noncurrent: noncurrent})
+		r.rules = append(r.rules, &lifecycleRule{from: time.Now(), bucket: "b", noncurrent: noncurrent})
 	}
 	for name, c := range map[string]struct {
 		change   func(r *reference, old, current *version)

@@ -27,7 +27,7 @@ func ParseGoTest(command string) (GoTest, bool) {
 		g.Slow = strings.Split(names, ",")
 	}
 	dir, previous := "", ""
-	for _, word := range strings.Fields(strings.NewReplacer("'", "", "=", " ").Replace(after)) {
+	for word := range strings.FieldsSeq(strings.NewReplacer("'", "", "=", " ").Replace(after)) {
 		switch {
 		case previous == "-C":
 			dir = word

@@ -232,7 +232,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 			request, actions, _ := strings.Cut(line, " s3:")
 			for i := range people {
 				want := true
-				for _, action := range strings.Split("s3:"+actions, " ") {
+				for action := range strings.SplitSeq("s3:"+actions, " ") {
 					want = want && allowed(&people[i], &p, action)
 				}
 				if denied := d.ask(people[i].name, strings.TrimSpace(request)); denied == want {
@@ -320,7 +320,7 @@ func TestWhoMayDoWhatByCondition(t *testing.T) {
 		for _, line := range requests(t, c) {
 			request, actions, _ := strings.Cut(line, " s3:")
 			has := true
-			for _, action := range strings.Split("s3:"+actions, " ") {
+			for action := range strings.SplitSeq("s3:"+actions, " ") {
 				has = has && with[action]
 			}
 			part := strings.Fields(request)

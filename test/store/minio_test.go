@@ -64,7 +64,7 @@ func openModes(t *testing.T) *modes {
 	testkit.Must(t, err)
 	n := policy.AccountNumber("ann-id")
 	users := map[string]*policy.Identity{"limited": {Account: "ann-id", Number: n, ARN: "arn:aws:iam::" + n + ":user/u", UserID: "AIDAU", Name: "u", Type: "User", Policies: []*policy.Policy{p}}}
-	m := &modes{door: door{t: t}, plain: door{t: t}, audit: &recorded{}, store: c.Objects, meta: c.Meta}
+	m := &modes{t: t, plain: door{t: t}, audit: &recorded{}, store: c.Objects, meta: c.Meta}
 	cfg := s3api.Config{Audit: m.audit, XMLBytesMax: 16 << 20, Accounts: func(key string) (string, objects.Account, bool) {
 		return "secret", objects.Account{ID: "ann-id", DisplayName: key, Identity: users[key]}, true
 	}}
@@ -141,7 +141,7 @@ func archive(t *testing.T, entries ...entry) string {
 func TestSnowballArchivesAreExtracted(t *testing.T) {
 	m := openModes(t)
 	large := strings.Repeat("large", 100_000)
-	plain := archive(t, file("./a", "first"), entry{Header: tar.Header{Name: "dir/", Typeflag: tar.TypeDir}}, file("dir/large", large),
+	plain := archive(t, file("./a", "first"), entry{Name: "dir/", Typeflag: tar.TypeDir}, file("dir/large", large),
 		entry{tar.Header{Name: "b", PAXRecords: map[string]string{"minio.metadata.Content-Type": "text/csv", "minio.metadata.X-Amz-Meta-Own": "1"}}, "second"})
 	for name, compress := range map[string]func(io.Writer) io.WriteCloser{
 		"none": nil,
@@ -197,7 +197,7 @@ func TestInvalidSnowballArchivesAreRejected(t *testing.T) {
 		{403, "<Key>secret/a</Key>", archive(t, first, file("secret/a", "")), nil},
 		{403, "<Key>untagged/a</Key>", with("untagged/a", "minio.metadata.X-Amz-Tagging", "a=b"), nil},
 		{400, "KeyTooLong", archive(t, first, file(strings.Repeat("k", 1025), "")), nil},
-		{400, "neither a file nor a directory", archive(t, first, entry{Header: tar.Header{Name: "link", Linkname: "first", Typeflag: tar.TypeSymlink}}), nil},
+		{400, "neither a file nor a directory", archive(t, first, entry{Name: "link", Linkname: "first", Typeflag: tar.TypeSymlink}), nil},
 		{400, "unexpected EOF", archive(t, first, file("cut", "text"))[:1538], nil},
 		{400, "invalid tar header", strings.Repeat("no archive", 100), nil},
 		{400, "more than 1 GiB", archive(t, first) + huge.String(), nil},

@@ -50,8 +50,7 @@ func (p people) as(name string) *s3.Client {
 func (p people) want(what string, err error, code string) {
 	p.t.Helper()
 	got := ""
-	var e smithy.APIError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[smithy.APIError](err); ok {
 		got = e.ErrorCode()
 	} else if err != nil {
 		got = err.Error()

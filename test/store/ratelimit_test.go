@@ -34,7 +34,7 @@ type throttled struct {
 }
 
 func newThrottled(t *testing.T, c *core.Core) *throttled {
-	s := &throttled{door: door{t: t}, core: c, metrics: metrics.New(nil)}
+	s := &throttled{t: t, core: c, metrics: metrics.New(nil)}
 	var err error
 	s.h, err = s3api.New(s3api.Config{
 		RateLimiter: c.NewRateLimiter(s.metrics), Replicas: c.Objects, MinIO: &s3api.MinIO{Ready: c.Ready},

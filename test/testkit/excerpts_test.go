@@ -73,7 +73,7 @@ func TestExcerptMayDifferOnlyInValues(t *testing.T) {
 		"! Drive b1:/mnt/disk1 failed at 12:14 UTC": "Check its cable.",
 		"! Drive ... Check its plug.":               "Check its cable.",
 	} {
-		got := excerpt{source: source{page: "page.md"}, line: 7, text: shown}.differences([]string{printed})
+		got := excerpt{page: "page.md", line: 7, text: shown}.differences([]string{printed})
 		names := func(text string) bool {
 			return strings.HasPrefix(text, "page.md:7: ") && strings.HasSuffix(text, closest)
 		}
@@ -82,7 +82,7 @@ func TestExcerptMayDifferOnlyInValues(t *testing.T) {
 		}
 	}
 	for shown, same := range map[string]bool{"a 1\n...\nc 3\n": true, "a 1\n...\nc 4\n": false, "a 1\nc 3\n": false, "a 1\n": false} {
-		if got := (excerpt{source: source{exact: true}, text: shown}).differences([]string{"a 1\nb 2\nc 3\n"}); same != (got == nil) {
+		if got := (excerpt{exact: true, text: shown}).differences([]string{"a 1\nb 2\nc 3\n"}); same != (got == nil) {
 			t.Errorf("the exact excerpt %q: got %q, want it accepted: %t", shown, got, same)
 		}
 	}

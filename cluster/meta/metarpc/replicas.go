@@ -195,7 +195,7 @@ func (r *Router) ContentsAt(ctx context.Context, g topology.GroupID, at uint64) 
 			continue
 		}
 		if !ok {
-			c = multiraft.Content{ReplicaStatus: multiraft.ReplicaStatus{ID: rep.ID, Member: true, Voter: rep.Voter, State: multiraft.ReplicaAway}}
+			c = multiraft.Content{ID: rep.ID, Member: true, Voter: rep.Voter, State: multiraft.ReplicaAway}
 		}
 		c.Drive = rep.Drive
 		if n, ok := nodeOf(t, r.cfg.Resolve, g, rep.ID); ok {

@@ -3,7 +3,7 @@ package rangestate
 import (
 	"bytes"
 	"fmt"
-	"sort"
+	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -50,9 +50,9 @@ func openDB(t testing.TB) *pebble.DB {
 
 type quiet struct{ t testing.TB }
 
-func (q quiet) Infof(string, ...interface{})      {}
-func (q quiet) Errorf(f string, a ...interface{}) { q.t.Errorf(f, a...) }
-func (q quiet) Fatalf(f string, a ...interface{}) { q.t.Fatalf(f, a...) }
+func (q quiet) Infof(string, ...any)      {}
+func (q quiet) Errorf(f string, a ...any) { q.t.Errorf(f, a...) }
+func (q quiet) Fatalf(f string, a ...any) { q.t.Fatalf(f, a...) }
 
 func newStore(t testing.TB) *store {
 	return newStoreIn(t, &metapb.RangeDescriptor{Group: uint64(testGroup)})
@@ -300,7 +300,7 @@ func sortedKeys[M ~map[K]V, K ~string, V any](m M) []K {
 	for k := range m {
 		keys = append(keys, k)
 	}
-	sort.Slice(keys, func(i, j int) bool { return keys[i] < keys[j] })
+	slices.Sort(keys)
 	return keys
 }
 

@@ -29,10 +29,8 @@ func (m *Machine) amendImport(cmd *metapb.RangeCommand, op *metapb.AmendImportOp
 		return out, err
 	}
 	chunks := fill.GetData().GetChunks()
-	for _, c := range chunks {
-		if m.tooOld(c) {
-			return m.encode(tooOldResult())
-		}
+	if slices.ContainsFunc(chunks, m.tooOld) {
+		return m.encode(tooOldResult())
 	}
 	have, isCurrent, err := m.versionBySeq(op.Bucket, op.Key, op.VersionSeq)
 	if err != nil {

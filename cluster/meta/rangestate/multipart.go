@@ -6,6 +6,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/topology"
+	"slices"
 )
 
 // upload returns the upload in progress with this ID, or nil.
@@ -91,10 +92,8 @@ func (m *Machine) putPart(cmd *metapb.RangeCommand, op *metapb.PutPartOp) ([]byt
 	if out, err := m.enter(cmd, op.Bucket, op.Key); out != nil || err != nil {
 		return out, err
 	}
-	for _, c := range row.GetData().GetChunks() {
-		if m.tooOld(c) {
-			return m.encode(tooOldResult())
-		}
+	if slices.ContainsFunc(row.GetData().GetChunks(), m.tooOld) {
+		return m.encode(tooOldResult())
 	}
 	if isPartList(cmd, row) {
 		res, err := m.putPartList(op)

@@ -3,6 +3,7 @@ package rangestate
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -389,10 +390,8 @@ func (m *Machine) putObject(cmd *metapb.RangeCommand, op *metapb.PutObjectOp) ([
 	if out, err := m.enter(cmd, op.Bucket, op.Key); out != nil || err != nil {
 		return out, err
 	}
-	for _, c := range row.GetData().GetChunks() {
-		if m.tooOld(c) {
-			return m.encode(tooOldResult())
-		}
+	if slices.ContainsFunc(row.GetData().GetChunks(), m.tooOld) {
+		return m.encode(tooOldResult())
 	}
 	res, stored, err := m.tryPut(cmd, op, cur)
 	if err != nil {

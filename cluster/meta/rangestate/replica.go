@@ -3,6 +3,7 @@ package rangestate
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"cairn/cluster/meta/rangestate/notification"
 	"cairn/proto/metapb"
@@ -31,10 +32,8 @@ func (m *Machine) putReplica(cmd *metapb.RangeCommand, op *metapb.PutReplicaOp) 
 		return out, err
 	}
 	chunks := row.GetData().GetChunks()
-	for _, c := range chunks {
-		if m.tooOld(c) {
-			return m.encode(tooOldResult())
-		}
+	if slices.ContainsFunc(chunks, m.tooOld) {
+		return m.encode(tooOldResult())
 	}
 	if len(row.WriteId) != 0 {
 		have, _, err := m.versionBySeq(op.Bucket, op.Key, row.Seq)

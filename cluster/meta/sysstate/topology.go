@@ -30,8 +30,7 @@ func Birth(b *pebble.Batch, op *metapb.InitStoreOp, timeMS int64) error {
 		return err
 	}
 	if err := t.birth(op); err != nil {
-		var r *refusal
-		if errors.As(err, &r) {
+		if r, ok := errors.AsType[*refusal](err); ok {
 			return errs.New(r.kind, "sysstate.birth", op.GetStoreId(), r.detail)
 		}
 		return err

@@ -176,12 +176,10 @@ func (s *Sim) wrap(raw net.Conn, from, to Place) net.Conn {
 
 // cause returns the error that package net has wrapped.
 func cause(err error) error {
-	var op *net.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		err = op.Err
 	}
-	var sys *os.SyscallError
-	if errors.As(err, &sys) {
+	if sys, ok := errors.AsType[*os.SyscallError](err); ok {
 		err = sys.Err
 	}
 	if errors.Is(err, net.ErrClosed) {

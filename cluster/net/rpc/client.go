@@ -142,11 +142,9 @@ func (c *Client) conn(node topology.NodeID, class Class) (*conn, error) {
 		return nil, errs.Wrap(errs.Unavailable, "rpc.conn", string(node), err)
 	}
 	c.mu.conns[k] = co
-	c.wg.Add(1)
-	go func() {
-		defer c.wg.Done()
+	c.wg.Go(func() {
 		co.keepUp(c.ctx)
-	}()
+	})
 	return co, nil
 }
 

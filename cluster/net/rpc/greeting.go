@@ -210,8 +210,7 @@ func (c *caller) exchange(ctx context.Context, raw net.Conn) (net.Conn, Peer, ti
 	if c.tls != nil {
 		tc := tls.Client(raw, c.tls)
 		if err := tc.HandshakeContext(ctx); err != nil {
-			var rec tls.RecordHeaderError
-			if errors.As(err, &rec) {
+			if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 				return nil, Peer{}, 0, errs.New(errs.Foreign, "rpc.greet", string(c.want), "this node wants TLS, the node called speaks plaintext: set --cluster-plaintext on all nodes or on none")
 			}
 			return nil, Peer{}, 0, errs.Wrap(errs.Unavailable, "rpc.greet", string(c.want), err)

@@ -107,7 +107,7 @@ func TestJoin(t *testing.T) {
 				m.tokens[tok.ID()] = nil
 				m.lose = true
 				rounds := 0
-				cfg := JoinConfig{Dialer: Dialer{Dial: w.dial}, Token: tok, Node: &nodepb.NodeInfo{Node: "n", Zone: "z2"}, Plaintext: m.ca == nil}
+				cfg := JoinConfig{Dial: w.dial, Token: tok, Node: &nodepb.NodeInfo{Node: "n", Zone: "z2"}, Plaintext: m.ca == nil}
 				cfg.Progress = func(error, bool) { rounds++ }
 				got, err := Join(t.Context(), cfg)
 				if err != nil || got.StoreID != storeID || len(got.Nodes) != 1 || rounds != 1 {
@@ -162,7 +162,7 @@ func TestJoinIntoTheWrongCluster(t *testing.T) {
 		w := newWorld(t)
 		m := &members{ca: newCA(t, storeID), tokens: map[string][]byte{}}
 		serveJoin(t, w.listen("b"), "b", identity(t, m.ca, "b", time.Now()), m)
-		cfg := JoinConfig{Dialer: Dialer{Dial: w.dial}, Node: &nodepb.NodeInfo{Node: "n"}}
+		cfg := JoinConfig{Dial: w.dial, Node: &nodepb.NodeInfo{Node: "n"}}
 		// A store with the same ID and another CA, and another store.
 		for _, id := range []string{storeID, "ffff"} {
 			cfg.Token = pki.NewToken(id, newCA(t, id).Pin(), []string{"b"})

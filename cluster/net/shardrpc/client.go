@@ -147,11 +147,9 @@ func (c *Client) start(f func()) bool {
 	if c.mu.closed {
 		return false
 	}
-	c.running.Add(1)
-	go func() {
-		defer c.running.Done()
+	c.running.Go(func() {
 		f()
-	}()
+	})
 	return true
 }
 

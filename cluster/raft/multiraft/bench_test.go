@@ -83,15 +83,13 @@ func BenchmarkPropose(b *testing.B) {
 			var wg sync.WaitGroup
 			work := make(chan struct{}, 64)
 			for range 16 {
-				wg.Add(1)
-				go func() {
-					defer wg.Done()
+				wg.Go(func() {
 					for range work {
 						if _, err := h.Propose(context.Background(), 1, cmd); err != nil {
 							b.Error(err)
 						}
 					}
-				}()
+				})
 			}
 			for range b.N {
 				work <- struct{}{}

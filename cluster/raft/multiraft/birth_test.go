@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -401,9 +402,7 @@ func splitsAndPowerCuts(t *testing.T, seed uint64) {
 		time.Sleep(time.Duration(rnd.IntN(15)) * time.Millisecond)
 		mu.Lock()
 		promised := map[string]string{}
-		for k, v := range acked {
-			promised[k] = v
-		}
+		maps.Copy(promised, acked)
 		crashed := c.fs.CrashClone(rnd.Uint64())
 		mu.Unlock()
 		stop()

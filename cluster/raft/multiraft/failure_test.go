@@ -38,9 +38,7 @@ func (c *cell) writers(g topology.GroupID, name string, n int) *writers {
 	w := &writers{acked: map[string]uint64{}, cancel: cancel}
 	h := c.h
 	for k := range n {
-		w.wg.Add(1)
-		go func() {
-			defer w.wg.Done()
+		w.wg.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
 				cmd := fmt.Sprintf("%s.%d.%d", name, k, i)
 				pctx, pcancel := context.WithTimeout(ctx, 2*time.Second)
@@ -55,7 +53,7 @@ func (c *cell) writers(g topology.GroupID, name string, n int) *writers {
 				w.mu.Unlock()
 				time.Sleep(300 * time.Microsecond) // otherwise the fake time would not advance
 			}
-		}()
+		})
 	}
 	return w
 }

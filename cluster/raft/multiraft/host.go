@@ -92,11 +92,9 @@ func (h *Host) driveLogger(d Drive) *slog.Logger {
 func (h *Host) spawn(fn func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.mu.wg.Add(1)
-	go func() {
-		defer h.mu.wg.Done()
+	h.mu.wg.Go(func() {
 		fn()
-	}()
+	})
 }
 
 // group returns the local part of a group, or nil if there is none and create is false.
@@ -709,11 +707,9 @@ func (h *Host) moveLeaders() {
 	var wg sync.WaitGroup
 	h.replicas.Range(func(_, v any) bool {
 		if r := v.(*replica); r.raft.State() == raft.Leader {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				r.moveAway()
-			}()
+			})
 		}
 		return true
 	})

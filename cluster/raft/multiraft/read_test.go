@@ -64,9 +64,7 @@ func history(t *testing.T, hosts func() []*Host, d time.Duration, disturb func(s
 	var wg sync.WaitGroup
 	reads, writes := 0, 0
 	for c := range 6 {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			rng := rand.New(rand.NewPCG(uint64(c), 9))
 			for i := 0; ; i++ {
 				select {
@@ -115,7 +113,7 @@ func history(t *testing.T, hosts func() []*Host, d time.Duration, disturb func(s
 					time.Sleep(time.Duration(rng.IntN(500)) * time.Microsecond)
 				}
 			}
-		}()
+		})
 	}
 	calm, disturbed := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -468,7 +466,7 @@ func TestVoteHold(t *testing.T) {
 		ask := func() error {
 			r := c.h.replica(g.Replicas[0].ID)
 			_, err := c.h.Transport().RequestVote(testCtx(t, time.Second), Envelope{Group: 1, From: "elsewhere", To: r.id}, &raft.RequestVoteRequest{
-				RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("elsewhere"), Addr: []byte("elsewhere")}, Term: 0})
+				ProtocolVersion: 3, ID: []byte("elsewhere"), Addr: []byte("elsewhere"), Term: 0})
 			return err
 		}
 		if err := ask(); err != nil {

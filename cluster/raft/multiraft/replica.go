@@ -390,11 +390,9 @@ func (r *replica) spawn(fn func()) {
 	if r.mu.closed {
 		return
 	}
-	r.mu.wg.Add(1)
-	go func() {
-		defer r.mu.wg.Done()
+	r.mu.wg.Go(func() {
 		fn()
-	}()
+	})
 }
 
 // cut isolates the replica permanently and begins to shut it down; why is nil for an orderly stop. It never waits. It

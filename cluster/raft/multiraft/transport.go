@@ -236,7 +236,7 @@ func (t receiver) TimeoutNow(ctx context.Context, e Envelope, term uint64) error
 }
 
 func timeoutNow() *raft.TimeoutNowRequest {
-	return &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	return &raft.TimeoutNowRequest{ProtocolVersion: raft.ProtocolVersionMax}
 }
 
 func (t receiver) ConfirmTerm(ctx context.Context, e Envelope) (uint64, error) {

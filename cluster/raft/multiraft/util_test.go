@@ -286,12 +286,10 @@ func (c *cell) fill(g topology.GroupID, from, n int) {
 	sem := make(chan struct{}, 16)
 	for i := range n {
 		sem <- struct{}{}
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			c.propose(g, fmt.Sprintf("c%06d", from+i))
 			<-sem
-		}()
+		})
 	}
 	wg.Wait()
 }
@@ -379,7 +377,7 @@ func (c *cell) crash(seed uint64) *cell {
 
 func installRequest(from *replica, m *raft.SnapshotMeta) *raft.InstallSnapshotRequest {
 	return &raft.InstallSnapshotRequest{
-		RPCHeader:       raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(from.id), Addr: []byte(from.id)},
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(from.id), Addr: []byte(from.id),
 		SnapshotVersion: 1, Term: from.raft.CurrentTerm(), LastLogIndex: m.Index, LastLogTerm: m.Term,
 		Configuration: raft.EncodeConfiguration(m.Configuration), ConfigurationIndex: m.ConfigurationIndex,
 	}

@@ -307,13 +307,11 @@ func TestSharedSync(t *testing.T) {
 		var wg sync.WaitGroup
 		for g := range groups {
 			v := view(t, s, fmt.Sprint("g", g))
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				for i := range uint64(each) {
 					store(t, v, i+1, i+1, 1)
 				}
-			}()
+			})
 		}
 		wg.Wait()
 		fs.SetHook(nil)
@@ -601,16 +599,14 @@ func TestCompactions(t *testing.T) {
 		}
 		var wg sync.WaitGroup
 		for _, e := range engines {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				rng := rand.New(rand.NewPCG(1, 1))
 				for range 6000 {
 					if err := e.DB().Set(fmt.Appendf(nil, "%08d", rng.IntN(5000)), make([]byte, 200), pebble.NoSync); err != nil {
 						t.Error(err)
 					}
 				}
-			}()
+			})
 		}
 		wg.Wait()
 		for i, e := range engines {

@@ -95,7 +95,7 @@ type planner struct {
 // NewPlan compares a file with a store, and checks every change. prune says that this is the unnamed file that
 // has listed the users that it lacks. Errors: *InvalidError, ErrReadOnly, ErrBusy.
 func NewPlan(ctx context.Context, s Store, f *File, prune bool) (_ *Plan, err error) {
-	p := &planner{Plan: Plan{Changes: []Change{}, store: s, file: f}, want: f.content.with(nil), invalid: InvalidError{path: f.path},
+	p := &planner{Changes: []Change{}, store: s, file: f, want: f.content.with(nil), invalid: InvalidError{path: f.path},
 		format: fileShape(), exchanges: map[string]int{}}
 	first, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

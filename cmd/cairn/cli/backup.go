@@ -211,8 +211,7 @@ func (b *backupMetadataCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	m, err := backup.Write(ctx, backedUp{client}, to, backup.Options{Compress: b.Compress, Software: d.Version, Now: d.Now, Progress: tellBytes(d, "backup")})
-	var answer *answerError
-	if errors.As(err, &answer) {
+	if answer, ok := errors.AsType[*answerError](err); ok {
 		err = explain(client, answer.error)
 	}
 	if err != nil {

@@ -228,8 +228,7 @@ func report(err error, stderr io.Writer) int {
 		return ExitOK
 	}
 	code := ExitFailed
-	var coded *codedError
-	if errors.As(err, &coded) {
+	if coded, ok := errors.AsType[*codedError](err); ok {
 		code = coded.code
 	}
 	indent := "  " // an error has a line for each cause, but a line feed can also be part of a key

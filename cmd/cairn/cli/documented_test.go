@@ -122,7 +122,7 @@ func TestDocumentedCommands(t *testing.T) {
 	}
 	for _, page := range manual(t) {
 		for _, m := range shell.FindAllStringSubmatch(page.text, -1) {
-			for _, line := range strings.Split(strings.ReplaceAll(m[2], "\\\n", " "), "\n") {
+			for line := range strings.SplitSeq(strings.ReplaceAll(m[2], "\\\n", " "), "\n") {
 				try(page.name, comment.ReplaceAllString(line, ""), true)
 			}
 		}

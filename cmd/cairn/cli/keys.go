@@ -326,7 +326,9 @@ func (a *keysServiceAddCmd) Run(ctx context.Context, d Deps) error {
 		return usage(errors.New("without TLS, anyone on the network can read the service's credentials and the keys that it protects: " +
 			"use an https URL, or allow that with --no-tls"))
 	}
-	spec := &admin.KeyServiceSpec{KeyServiceRow: admin.KeyServiceRow{Name: a.Name, Kind: a.Kind, URL: a.URL, Mount: a.Mount, Namespace: a.Namespace, Region: a.Region}, Probe: a.Try}
+	spec := &admin.KeyServiceSpec{
+		Name: a.Name, Kind: a.Kind, URL: a.URL, Mount: a.Mount, Namespace: a.Namespace, Region: a.Region, Probe: a.Try,
+	}
 	if a.CA != "" {
 		pem, err := textfile.ReadPEM(a.CA)
 		if err != nil {

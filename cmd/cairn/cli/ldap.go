@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"cairn/s3api/auth/directory"
-	"cairn/s3api/auth/iam"
 	"cairn/server/admin"
 	"cairn/storage/base/terminal"
 	"cairn/storage/base/textfile"
@@ -45,9 +44,9 @@ type ldapSetCmd struct {
 
 // Run is called by kong.
 func (c *ldapSetCmd) Run(ctx context.Context, d Deps) (err error) {
-	spec := &admin.LDAPSpec{LDAPSettings: iam.LDAPSettings{URLs: c.URLs, BindDN: c.BindDN, UserBase: c.Users, GroupBase: c.Groups,
+	spec := &admin.LDAPSpec{URLs: c.URLs, BindDN: c.BindDN, UserBase: c.Users, GroupBase: c.Groups,
 		UserFilter: c.Filter, NameAttribute: c.Name, MaxFailures: c.Failures, PauseMinutes: c.Pause,
-		IDAttribute: c.ID, ExpiryAttribute: c.Expiry, InactiveDays: c.Inactive}, Force: c.Force}
+		IDAttribute: c.ID, ExpiryAttribute: c.Expiry, InactiveDays: c.Inactive, Force: c.Force}
 	if spec.CA, err = readCA(c.CA); err != nil {
 		return usage(err)
 	}

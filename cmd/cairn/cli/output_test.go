@@ -171,7 +171,7 @@ func commandArguments(t *testing.T) map[string][]string {
 func TestFullDisk(t *testing.T) {
 	tier.CI(t)
 	t.Setenv("CAIRN_YES", "true")
-	dir, addr := runningAs(t, &all{sending: sending{backend: backend{report: status.Report{Found: 1}}}})
+	dir, addr := runningAs(t, &all{report: status.Report{Found: 1}})
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)

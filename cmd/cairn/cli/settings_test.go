@@ -54,8 +54,7 @@ func TestOwnSettings(t *testing.T) {
 			t.Fatal(err)
 		}
 		ctx, err := parser.Parse(args)
-		var failed *kong.ParseError
-		if errors.As(err, &failed) { // arguments are missing, which is found after the file was read
+		if failed, ok := errors.AsType[*kong.ParseError](err); ok { // arguments are missing, which is found after the file was read
 			ctx = failed.Context
 		}
 		if ctx == nil || ctx.Selected() == nil {

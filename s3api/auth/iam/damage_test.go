@@ -29,7 +29,7 @@ func TestOneDamagedRow(t *testing.T) {
 			b.m.Damage(row, []byte("?"))
 		}
 	}
-	if list, _, err := b.d.Policies(ctx, iam.PolicyFilter{Page: iam.Page{Max: 10}, Local: true}); err != nil || len(list) != 2 {
+	if list, _, err := b.d.Policies(ctx, iam.PolicyFilter{Max: 10, Local: true}); err != nil || len(list) != 2 {
 		t.Errorf("policies: %d, %v", len(list), err)
 	}
 	if list, err := b.d.Providers(ctx); err != nil || len(list) != 1 {

@@ -163,9 +163,7 @@ func (s *Service) FindLeak(ctx context.Context, q LeakQuery) (leak *Leak, err er
 // splitOrigin returns the parts of an origin. Only a configured access key can contain a colon.
 func splitOrigin(origin string) (owner, accessKey, serial string) {
 	owner, accessKey, _ = strings.Cut(origin, "/")
-	if i := strings.LastIndexByte(accessKey, ':'); i >= 0 {
-		accessKey, serial = accessKey[:i], accessKey[i+1:]
-	}
+	accessKey, serial, _ = strings.CutLast(accessKey, ":")
 	return owner, accessKey, serial
 }
 

@@ -180,7 +180,7 @@ func (s *Service) trackRevocations(ctx context.Context, t *rows.Tx) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	r := &revocationTracker{revocationRows: revocationRows{s: s, t: t}, before: rows.New(t.Reader, operation), after: t, replay: replayOf(ctx)}
+	r := &revocationTracker{s: s, t: t, before: rows.New(t.Reader, operation), after: t, replay: replayOf(ctx)}
 	err := r.before.Load(keys...)
 	for _, key := range keys {
 		switch kind, id, _ := strings.Cut(key, "/"); {

@@ -55,7 +55,7 @@ func refused() map[string]string {
 			RejectDelegationRequest SendDelegationToken UpdateDelegationRequest GetHumanReadableSummary`},
 		{"tokens for services elsewhere are not made", "EnableOutboundWebIdentityFederation DisableOutboundWebIdentityFederation GetOutboundWebIdentityFederationInfo"},
 	} {
-		for _, name := range strings.Fields(no.names) {
+		for name := range strings.FieldsSeq(no.names) {
 			all[name] = no.why
 		}
 	}

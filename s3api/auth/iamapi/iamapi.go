@@ -54,8 +54,7 @@ type request struct {
 func handle(s *iam.Service, a action, sp spec) func(*query.Call) (any, error) {
 	return func(c *query.Call) (any, error) {
 		result, err := perform(s, a, sp, c)
-		var r *iam.Refusal
-		if errors.As(err, &r) {
+		if r, ok := errors.AsType[*iam.Refusal](err); ok {
 			return nil, &query.Error{Status: status(r.Code), Code: r.Code, Message: r.Error()}
 		}
 		return result, err

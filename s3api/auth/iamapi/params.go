@@ -22,7 +22,7 @@ type parameter struct {
 // brackets mark a list.
 func specOf(takes string) spec {
 	sp := spec{}
-	for _, word := range strings.Fields(takes) {
+	for word := range strings.FieldsSeq(takes) {
 		var p parameter
 		word, p.required = strings.CutSuffix(word, "*")
 		name, fields, list := strings.Cut(strings.TrimSuffix(word, "]"), "[")

@@ -162,7 +162,7 @@ func (p *PresignedV2) stringToSign(r *Request, bucket string) string {
 // as the request handler does. Otherwise, version%49d would select a version without being signed.
 func subResources(query string) []string {
 	var pairs []string
-	for _, part := range strings.Split(query, "&") {
+	for part := range strings.SplitSeq(query, "&") {
 		name, value, hasValue := strings.Cut(part, "=")
 		name = string(appendDecoded(nil, name, true))
 		if !signedByV2(name) {

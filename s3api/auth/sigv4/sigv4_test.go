@@ -122,8 +122,7 @@ func TestTampering(t *testing.T) {
 }
 
 func code(err error) string {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Code
 	}
 	return fmt.Sprint(err)
@@ -136,7 +135,7 @@ func sign(r *Request, canonicalPath, canonicalQuery, signed string) {
 	r.Header.Set("X-Amz-Content-Sha256", UnsignedPayload)
 	a := Auth{AccessKey: exampleKey, Date: "20130524", Region: "us-east-1", Service: "s3", Scope: exampleScope[len(exampleKey)+1:], Timestamp: exampleStamp}
 	var headers strings.Builder
-	for _, name := range strings.Split(signed, ";") {
+	for name := range strings.SplitSeq(signed, ";") {
 		v := strings.Join(r.Header.Values(name), ",")
 		if name == "host" {
 			v = r.Host

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -56,9 +57,7 @@ func (c *Codes) SignIn(ctx context.Context, of Client, params url.Values) (strin
 		return "", errs.Newf(errs.Unavailable, "sign in", provider.URL, "it has people sign in at %q", is.SignIn)
 	}
 	ask := at.Query()
-	for name, values := range params {
-		ask[name] = values
-	}
+	maps.Copy(ask, params)
 	ask.Set("response_type", "code")
 	ask.Set("client_id", of.ID)
 	at.RawQuery = ask.Encode()
@@ -87,9 +86,7 @@ func (c *Codes) Redeem(ctx context.Context, of Client, params url.Values) (token
 	// Following a redirect would send the code and the secret to another URL.
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return errors.New("it leads elsewhere") }
 	form := url.Values{"grant_type": {"authorization_code"}, "client_id": {of.ID}}
-	for name, values := range params {
-		form[name] = values
-	}
+	maps.Copy(form, params)
 	inHeader := len(is.Secrets) == 0 || slices.Contains(is.Secrets, "client_secret_basic")
 	if of.Secret != "" && !inHeader {
 		form.Set("client_secret", of.Secret)

@@ -60,8 +60,7 @@ func (s *service) issue(c *query.Call, session *credentials.Session) (*issued, *
 }
 
 func detail(err error) string {
-	var e *errs.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*errs.Error](err); ok {
 		return e.Detail
 	}
 	return ""

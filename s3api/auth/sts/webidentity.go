@@ -150,8 +150,8 @@ func (s *service) assumeRoleWithWebIdentity(c *query.Call) (any, error) {
 		}
 	}
 	for _, action := range actions {
-		var no *query.Error
-		if errors.As(allow(keys{c, session.Tags, token.Tags.Transitive, token.Source}, who, role.Account, role.Trust, action, arn), &no) {
+		refusal := allow(keys{c, session.Tags, token.Tags.Transitive, token.Source}, who, role.Account, role.Trust, action, arn)
+		if no, ok := errors.AsType[*query.Error](refusal); ok {
 			return nil, denied(s.logRefusal(token, role, no.Why))
 		}
 	}

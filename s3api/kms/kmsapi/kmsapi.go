@@ -162,7 +162,7 @@ func refused() map[string]string {
 		material:                             "ImportKeyMaterial GetParametersForImport DeleteImportedKeyMaterial",
 		"a key's policy says who may use it": "CreateGrant RevokeGrant RetireGrant ListRetirableGrants",
 	} {
-		for _, name := range strings.Fields(names) {
+		for name := range strings.FieldsSeq(names) {
 			out[name] = why
 		}
 	}

@@ -60,7 +60,7 @@ type answer map[string]any
 
 func (a answer) of(path string) any {
 	var v any = map[string]any(a)
-	for _, name := range strings.Split(path, ".") {
+	for name := range strings.SplitSeq(path, ".") {
 		m, _ := v.(map[string]any)
 		v = m[name]
 	}

@@ -60,7 +60,7 @@ func (m Directory) Policy(ctx context.Context, name string) (Policy, error) {
 // Policies returns the account's own policies and the canned ones, sorted by name.
 func (m Directory) Policies(ctx context.Context) (all []Policy, err error) {
 	missing, bytes := canned(), 0
-	for f := (iam.PolicyFilter{Page: iam.Page{Max: pageSize}, Local: true}); ; {
+	for f := (iam.PolicyFilter{Max: pageSize, Local: true}); ; {
 		list, next, err := m.d.Policies(ctx, f)
 		if err != nil {
 			return nil, err

@@ -67,8 +67,8 @@ func hasLater(t reflect.Type, store topology.Format) bool {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		return hasLater(t.Elem(), store)
 	case reflect.Struct:
-		for i := range t.NumField() {
-			if f := t.Field(i); f.IsExported() && (since(f) > store || hasLater(f.Type, store)) {
+		for f := range t.Fields() {
+			if f.IsExported() && (since(f) > store || hasLater(f.Type, store)) {
 				return true
 			}
 		}

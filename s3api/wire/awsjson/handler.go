@@ -76,8 +76,7 @@ func (c *Call) Decode(into any) error {
 	if name, unknown := strings.CutPrefix(err.Error(), "json: unknown field "); unknown {
 		return refused(http.StatusBadRequest, "ValidationException", "The parameter "+errs.Clip(name)+" of "+c.action.Name+" is not implemented.")
 	}
-	var kind *json.UnmarshalTypeError
-	if errors.As(err, &kind) {
+	if kind, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return refused(http.StatusBadRequest, "SerializationException", "The parameter "+errs.Clip(kind.Field)+" can't be a "+kind.Value+".")
 	}
 	return refused(http.StatusBadRequest, "SerializationException", "The request is no JSON document.")
@@ -118,7 +117,7 @@ func (h *Handler) ContentType(target string) string {
 
 // Refuse returns the response to a request that selects no action.
 func (h *Handler) Refuse(id string, err error) (status int, answer []byte) {
-	return h.refuse(&Call{Call: query.Call{RequestID: id}}, err)
+	return h.refuse(&Call{RequestID: id}, err)
 }
 
 func (h *Handler) refuse(c *Call, err error) (status int, answer []byte) {

@@ -433,12 +433,10 @@ func kindCode(k errs.Kind) (Code, use) {
 // From converts any error to an error response. It returns an *Error in the chain as it is. Otherwise, it converts the
 // error by its kind, or to InternalError. The cause stays in Err.
 func From(err error) *Error {
-	var s3 *Error
-	if errors.As(err, &s3) {
+	if s3, ok := errors.AsType[*Error](err); ok {
 		return s3
 	}
-	var e *errs.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*errs.Error](err); ok {
 		c, use := kindCode(e.Kind)
 		out := &Error{Code: c, Reason: e.Reason, Message: awsMessageOf(e), Err: err}
 		if e.Kind == errs.ObjectLocked {

@@ -148,10 +148,10 @@ func TestReaderKeepsItsLimits(t *testing.T) {
 		nested(depthMax):     "",
 		nested(depthMax + 1): "element inside",
 		"<a>" + long + "<![CDATA[" + long + "]]></a>": "",
-		"<!DOCTYPE a><a/>":                            "document types",
-		"<a><!ENTITY b 'c'></a>":                      "element inside",
-		"<a><?xml version='1.0'?></a>":                "bad processing instruction",
-		"<a><b>&#1;&#2;</c></a>":                      "</c> where </b> is due at byte 14",
+		"<!DOCTYPE a><a/>":             "document types",
+		"<a><!ENTITY b 'c'></a>":       "element inside",
+		"<a><?xml version='1.0'?></a>": "bad processing instruction",
+		"<a><b>&#1;&#2;</c></a>":       "</c> where </b> is due at byte 14",
 	} {
 		_, err := ParseElement([]byte(doc), "a")
 		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {

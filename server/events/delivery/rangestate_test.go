@@ -63,9 +63,9 @@ func newPlane(t *testing.T, targets ...*metapb.SysTarget) *plane {
 
 type quiet struct{ t *testing.T }
 
-func (q quiet) Infof(string, ...interface{})      {}
-func (q quiet) Errorf(f string, a ...interface{}) { q.t.Errorf(f, a...) }
-func (q quiet) Fatalf(f string, a ...interface{}) { q.t.Fatalf(f, a...) }
+func (q quiet) Infof(string, ...any)      {}
+func (q quiet) Errorf(f string, a ...any) { q.t.Errorf(f, a...) }
+func (q quiet) Fatalf(f string, a ...any) { q.t.Fatalf(f, a...) }
 
 func (p *plane) must(g topology.GroupID, cmd *metapb.RangeCommand) *metapb.RangeResult {
 	p.t.Helper()

@@ -221,7 +221,7 @@ func (s *Service) uncompared(ctx context.Context, p Problem) (*findings, error) 
 		return nil, err
 	}
 	left, err := s.countUncopied(ctx, 0)
-	found := &findings{Verified: Verified{NotCopied: left[b.ID]}}
+	found := &findings{NotCopied: left[b.ID]}
 	found.problems.add(p)
 	return found, err
 }

@@ -94,10 +94,8 @@ func (src *source) list(ctx context.Context, q query) (*page, error) {
 	}
 	// Without a cached listing, MinIO stops after max-keys objects, including some before the marker, and reports the end.
 	if p.next == nil && !plain && src.product == settings.MinIO && q.after.Key != "" && !strings.HasSuffix(q.after.Key, minioNewListing) {
-		if i := strings.LastIndex(q.after.Key, minioTag); i >= 0 {
-			q.after.Key = q.after.Key[:i]
-		}
-		q.after.Key += minioNewListing
+		key, _, _ := strings.CutLast(q.after.Key, minioTag)
+		q.after.Key = key + minioNewListing
 		return src.list(ctx, q)
 	}
 	return p, nil

@@ -152,12 +152,12 @@ func changes(recorded, items []Item, has func(Item) (bool, error)) (found []Chan
 		was, known := left[it.id()]
 		if it.Excess != "" && it.Excess == was.Excess {
 			why := "cairn may allow more than the old store (" + cmp.Or(it.Why, was.Why) + "): make it equal, or remove it in cairn"
-			found = append(found, Change{Item: Item{Kind: it.Kind, Name: it.Name, Outcome: Kept, Why: why}})
+			found = append(found, Change{Kind: it.Kind, Name: it.Name, Outcome: Kept, Why: why})
 			continue
 		}
 		if it.denied && it.Excess != "" && was.agrees() && it.State != was.State {
 			const why = "the old store denies requests without credentials, and cairn may admit them: remove the grants to everyone in cairn"
-			found = append(found, Change{Item: Item{Kind: it.Kind, Name: it.Name, Outcome: Kept, Why: why}})
+			found = append(found, Change{Kind: it.Kind, Name: it.Name, Outcome: Kept, Why: why})
 			delete(left, it.id())
 			continue
 		}
@@ -165,7 +165,7 @@ func changes(recorded, items []Item, has func(Item) (bool, error)) (found []Chan
 			continue
 		}
 		delete(left, it.id())
-		change := Change{Item: Item{Kind: it.Kind, Name: it.Name, Outcome: Kept}}
+		change := Change{Kind: it.Kind, Name: it.Name, Outcome: Kept}
 		switch {
 		case it.lacksDeny && was.agrees():
 			change.Why = it.Why
@@ -199,7 +199,7 @@ func changes(recorded, items []Item, has func(Item) (bool, error)) (found []Chan
 			return nil, err
 		} else if there {
 			const why = "it was removed from the old store during the import, and is still in force in cairn: remove it there"
-			found = append(found, Change{Item: Item{Kind: was.Kind, Name: was.Name, Outcome: Kept, Why: why}})
+			found = append(found, Change{Kind: was.Kind, Name: was.Name, Outcome: Kept, Why: why})
 		}
 	}
 	return found, nil

@@ -44,8 +44,8 @@ func full(v reflect.Value) {
 			*t = time.Now().Add(time.Hour)
 			return
 		}
-		for i := range v.NumField() {
-			full(v.Field(i))
+		for _, field := range v.Fields() {
+			full(field)
 		}
 	}
 }

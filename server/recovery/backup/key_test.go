@@ -106,7 +106,7 @@ func TestBackupOfAnEarlierReleaseNeedsNoKey(t *testing.T) {
 	to := Folder{FS: memfs.New(), Path: "/backup"}
 	piece := Piece{Name: "old" + rowsSuffix, Bytes: int64(len(secretRow)), Sum: sum([]byte(secretRow))}
 	testkit.Must(t, to.Put(t.Context(), piece.Name, []byte(secretRow)))
-	group := Group{Answer: Answer{Rows: 1}, Pieces: []Piece{piece}}
+	group := Group{Rows: 1, Pieces: []Piece{piece}}
 	putManifest(t, to, &Manifest{Format: 1, Groups: []Group{group, group}})
 	b := mustOpen(t, to)
 	testkit.Must(t, b.Unlock(nil))

@@ -50,7 +50,7 @@ func (s rowsOf) Rows(_ context.Context, _ *Pos, w io.Writer) (a Answer, err erro
 // no files there.
 func TestOwnBucket(t *testing.T) {
 	for _, own := range []bool{true, false} {
-		b := &bucket{Folder: Folder{FS: memfs.New(), Path: "/backup"}}
+		b := &bucket{FS: memfs.New(), Path: "/backup"}
 		if err := vfsx.MakeDir(b.FS, b.Path); err != nil {
 			t.Fatal(err)
 		}

@@ -191,7 +191,7 @@ func fillFromRecord(contents []multiraft.Content, recorded []topology.Replica) [
 		i := slices.IndexFunc(contents, func(c multiraft.Content) bool { return c.ID == r.ID })
 		if i < 0 {
 			i = len(contents)
-			contents = append(contents, multiraft.Content{ReplicaStatus: multiraft.ReplicaStatus{ID: r.ID, State: multiraft.ReplicaAway}})
+			contents = append(contents, multiraft.Content{ID: r.ID, State: multiraft.ReplicaAway})
 		}
 		c := &contents[i]
 		c.Drive = cmp.Or(c.Drive, r.Drive)

@@ -48,7 +48,7 @@ func withBothMethods(t *testing.T, test func(*testing.T, *restoreFixture)) {
 }
 
 func newRestoreFixture(t testing.TB, kind bucketKind) *restoreFixture {
-	f := &restoreFixture{Bucket: harness.Bucket{Name: "photos"}, bucketKind: kind, t: t, ctx: t.Context(), fs: memfs.New()}
+	f := &restoreFixture{Name: "photos", bucketKind: kind, t: t, ctx: t.Context(), fs: memfs.New()}
 	f.open()
 	t.Cleanup(func() { f.Core.Close() })
 	f.must(f.store.CreateBucket(f.ctx, harness.Account, f.Name, objects.BucketOptions{Region: "us-east-1", Encrypted: harness.Encrypted(), ObjectLock: kind.lock}))

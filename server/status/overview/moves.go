@@ -158,7 +158,7 @@ func (w *MoveTracker) scan(ctx context.Context, t *topology.Topology, l *MovesRe
 	add := func(kind, who string, bytes int64, g chunkSample) {
 		m := all[kind+who]
 		if m == nil {
-			m = &moveTotal{Move: status.Move{Kind: kind, Who: who}}
+			m = &moveTotal{Kind: kind, Who: who}
 			all[kind+who] = m
 		}
 		m.add(bytes, g)

@@ -141,7 +141,7 @@ func newExampleStore(t testing.TB, drivesEach int, nodes string) *exampleStore {
 		Format: topology.FormatNewest, Nodes: map[topology.NodeID]topology.Node{}, Drives: map[storage.DriveID]topology.Drive{},
 		PGs: map[storage.PGID]topology.PG{}, Groups: map[topology.GroupID]topology.Group{},
 	}}
-	for _, name := range strings.Fields(nodes) {
+	for name := range strings.FieldsSeq(nodes) {
 		id := topology.NodeID(name)
 		s.top.Nodes[id] = topology.Node{ID: id, Zone: topology.Zone(name[:1]), State: topology.NodeActive}
 		s.addNode(id, s.top.Nodes[id].Zone, drivesEach)

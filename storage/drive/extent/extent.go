@@ -411,8 +411,8 @@ func ParseTombstones(p []byte) ([]Tombstone, error) {
 	ts := make([]Tombstone, 0, len(p)/TombstoneBytes)
 	for ; len(p) > 0; p = p[TombstoneBytes:] {
 		ts = append(ts, Tombstone{
-			ChunkRemoval: storage.ChunkRemoval{PG: storage.PGID(binary.LittleEndian.Uint32(p)), Chunk: storage.ChunkID(p[4:20])},
-			RemovedMS:    int64(binary.LittleEndian.Uint64(p[20:])),
+			PG: storage.PGID(binary.LittleEndian.Uint32(p)), Chunk: storage.ChunkID(p[4:20]),
+			RemovedMS: int64(binary.LittleEndian.Uint64(p[20:])),
 		})
 	}
 	return ts, nil

@@ -181,8 +181,7 @@ func allZero(b []byte) bool { return bytes.Equal(b, zeros[:len(b)]) }
 func (s *Scanner) skipZeros() error {
 	for s.off < s.end {
 		w, err := s.window(s.off, 1)
-		var be blockError
-		if errors.As(err, &be) {
+		if _, ok := errors.AsType[blockError](err); ok {
 			return nil // Next finds the same error and reports it
 		}
 		if err != nil {

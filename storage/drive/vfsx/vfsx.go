@@ -112,8 +112,7 @@ func IsLockHeld(err error) bool {
 	if errors.Is(err, syscall.EAGAIN) {
 		return true
 	}
-	var pe *os.PathError
-	if errors.As(err, &pe) {
+	if _, ok := errors.AsType[*os.PathError](err); ok {
 		return false
 	}
 	return errors.As(err, &errno) && errno == syscall.EACCES || strings.Contains(err.Error(), "lock held by current process")

@@ -3,6 +3,7 @@ package garbage
 import (
 	"context"
 	"encoding/binary"
+	"maps"
 	"slices"
 	"sync"
 
@@ -222,9 +223,7 @@ func (w *world) Quiesce(context.Context) (func(storage.WriteID) bool, error) {
 		return nil, err
 	}
 	held := make(map[storage.WriteID]bool)
-	for k, v := range w.held {
-		held[k] = v
-	}
+	maps.Copy(held, w.held)
 	return func(id storage.WriteID) bool { return held[id] }, nil
 }
 

@@ -58,18 +58,18 @@ func newTrial(t *testing.T) *trial {
 	tr, objects := &trial{}, newContent()
 	tr.peer.objects = map[string][]byte{}
 	servers := []*memoryServer{{objects: map[string][]byte{}}, &tr.peer}
-	tr.benchmark = benchmark{method: method{runs: 3, length: time.Nanosecond}, peerName: againstMinIO, table: &tr.table, saved: &tr.saved}
+	tr.benchmark = benchmark{runs: 3, length: time.Nanosecond, peerName: againstMinIO, table: &tr.table, saved: &tr.saved}
 	tr.open = func(slot int, s setup) (*store, error) {
 		tr.opened[slot]++
 		server := httptest.NewServer(servers[slot])
 		t.Cleanup(server.Close)
 		return &store{
-			storeConfig: storeConfig{setup: s, slot: slot, content: objects},
-			ctx:         t.Context(),
-			dir:         "/proc", // which has nothing to flush
-			launcher:    &launcher{},
-			endpoints:   []string{server.Listener.Addr().String()},
-			fixtures:    map[string]string{},
+			setup: s, slot: slot, content: objects,
+			ctx:       t.Context(),
+			dir:       "/proc", // which has nothing to flush
+			launcher:  &launcher{},
+			endpoints: []string{server.Listener.Addr().String()},
+			fixtures:  map[string]string{},
 		}, nil
 	}
 	return tr

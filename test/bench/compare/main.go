@@ -83,7 +83,7 @@ func (r *runCmd) Run(ctx context.Context) (err error) {
 
 	binaries, objects := [2]string{r.Cairn, r.Peer}, newContent()
 	b := benchmark{
-		method:     method{runs: r.Runs, length: r.Time, profiles: r.Profiles},
+		runs: r.Runs, length: r.Time, profiles: r.Profiles,
 		peerName:   productOf(r.Peer).peerName(),
 		spaceBytes: r.SpaceGB * 1e9,
 		table:      os.Stdout,

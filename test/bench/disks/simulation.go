@@ -15,7 +15,6 @@ import (
 	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fs"
-	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
 
@@ -87,7 +86,7 @@ func (s simulation) mountFUSE(images []*os.File) error {
 	}
 	root := &fs.Inode{}
 	_, err = fs.Mount(s.fuseDir(), root, &fs.Options{
-		MountOptions: fuse.MountOptions{DirectMount: true, DisableSplice: true, MaxWrite: 1 << 20},
+		DirectMount: true, DisableSplice: true, MaxWrite: 1 << 20,
 		OnAdd: func(ctx context.Context) {
 			for i, image := range images {
 				root.AddChild(strconv.Itoa(i), root.NewPersistentInode(ctx, &disk{medium: medium{image: image, pool: pool}}, fs.StableAttr{}), false)

@@ -49,8 +49,8 @@ type trouble struct {
 }
 
 func (x *trouble) hook(op memfs.Op, name string) error {
-	i := strings.Index(name, "/extents")
-	if i < 0 {
+	before, _, ok := strings.Cut(name, "/extents")
+	if !ok {
 		return nil
 	}
 	x.mu.Lock()
@@ -58,9 +58,9 @@ func (x *trouble) hook(op memfs.Op, name string) error {
 	if x.n++; x.n == x.at && x.strike != nil {
 		go x.strike()
 	} else if x.n >= x.at && x.at > 0 && x.drive == "" && op&x.ops != 0 && x.err != nil {
-		x.drive = name[:i]
+		x.drive = before
 	}
-	if x.drive == name[:i] && op&x.ops != 0 {
+	if x.drive == before && op&x.ops != 0 {
 		return x.err
 	}
 	return nil

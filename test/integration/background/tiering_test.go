@@ -178,9 +178,8 @@ func TestArchiveTiers(t *testing.T) {
 		s.wantTier("b/x", archiveInstant)
 		s.wantArchived("a/x", archive)
 		s.read("b/x")
-		var wrong *objects.DaysError
 		_, err := s.Objects.RestoreObject(s.Context(), harness.Account, objects.VersionRef{Bucket: "bucket", Key: "a/x"}, objects.RestoreRequest{Tier: rangestate.TierBulk, Days: 3})
-		if !errors.As(err, &wrong) {
+		if _, ok := errors.AsType[*objects.DaysError](err); !ok {
 			t.Fatal(err)
 		}
 		var notThere *objects.ArchivedError

@@ -201,7 +201,7 @@ func (r *reader) mixedMedia() {
 	r.end()
 	r.machine = newMachine(r.T)
 	var drives []string
-	for _, name := range strings.Fields("ssd1 ssd2 ssd3 hdd1 hdd2 hdd3 hdd4 hdd5 hdd6 hdd7 hdd8 hdd9") {
+	for name := range strings.FieldsSeq("ssd1 ssd2 ssd3 hdd1 hdd2 hdd3 hdd4 hdd5 hdd6 hdd7 hdd8 hdd9") {
 		r.must(r.fs.MkdirAll("/mnt/"+name, 0o755))
 		drives = append(drives, "{path: /mnt/"+name+", label: "+name[:3]+"}")
 	}

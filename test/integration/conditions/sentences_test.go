@@ -83,7 +83,7 @@ func TestSentencesOfTheManualHaveWorkingCommands(t *testing.T) {
 // for any value.
 func fills(line, mention string) bool {
 	want := strings.Fields(strings.NewReplacer(" ...", "", "[NODE:]", "NODE:").Replace(mention))
-	for _, word := range strings.Fields(line) {
+	for word := range strings.FieldsSeq(line) {
 		if len(want) > 0 && (word == want[0] || regexp.MustCompile(`^[A-Z:]+$`).MatchString(want[0]) && word[0] != '-') {
 			want = want[1:]
 		}

@@ -42,7 +42,7 @@ func TestRestoredJoinTokenOfAUserWaitsForTheConfirmation(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 			defer cancel()
 			node := &nodepb.NodeInfo{Node: "new", Addresses: []string{"new:9002"}}
-			_, err := rpc.Join(ctx, rpc.JoinConfig{Dialer: rpc.Dialer{Dial: s.host.Dial}, Token: token, Node: node})
+			_, err := rpc.Join(ctx, rpc.JoinConfig{Dial: s.host.Dial, Token: token, Node: node})
 			return err
 		}
 

@@ -200,7 +200,7 @@ func TestNoKeys(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, part := range strings.Split(string(saved), `"`) {
+		for part := range strings.SplitSeq(string(saved), `"`) {
 			if k, err := base64.StdEncoding.DecodeString(part); err == nil && len(k) == 32 {
 				all = append(all, k)
 			}

@@ -30,8 +30,7 @@ func May(id *policy.Identity, action string) bool {
 
 // Code is the code of a refusal; "": there is none.
 func Code(err error) string {
-	var r *iam.Refusal
-	if errors.As(err, &r) {
+	if r, ok := errors.AsType[*iam.Refusal](err); ok {
 		return r.Code
 	}
 	if err != nil {

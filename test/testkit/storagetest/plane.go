@@ -2,6 +2,7 @@ package storagetest
 
 import (
 	"context"
+	"maps"
 	"sync"
 
 	"cairn/proto/metapb"
@@ -82,18 +83,14 @@ func (c *Cluster) Update(fn func(*topology.Topology)) {
 		Version: c.topo.Version + 1, Format: c.topo.Format, StoreID: c.topo.StoreID, Drives: map[storage.DriveID]topology.Drive{},
 		PGs: map[storage.PGID]topology.PG{}, Groups: map[topology.GroupID]topology.Group{},
 	}
-	for k, v := range c.topo.Drives {
-		t.Drives[k] = v
-	}
+	maps.Copy(t.Drives, c.topo.Drives)
 	for k, v := range c.topo.PGs {
 		v.Drives = append([]storage.DriveID(nil), v.Drives...)
 		v.Previous = append([]storage.DriveID(nil), v.Previous...)
 		v.DirtySince = append([]storage.Epoch(nil), v.DirtySince...)
 		t.PGs[k] = v
 	}
-	for k, v := range c.topo.Groups {
-		t.Groups[k] = v
-	}
+	maps.Copy(t.Groups, c.topo.Groups)
 	fn(t)
 	c.topo = t
 }

@@ -137,11 +137,9 @@ func (p *Proxy) serve(c net.Conn) {
 		b.Close()
 	}
 	p.mu.Unlock()
-	p.wg.Add(1)
-	go func() {
-		defer p.wg.Done()
+	p.wg.Go(func() {
 		p.pump(c, b, true)
-	}()
+	})
 	p.pump(b, c, false)
 }
 

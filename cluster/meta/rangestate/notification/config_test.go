@@ -200,7 +200,7 @@ func TestOverlapBruteForce(t *testing.T) {
 		both := ""
 		rules := Compile(cfg)
 		for _, k := range keys {
-			for e := Type(0); e < typesEnd; e++ {
+			for e := range Type(typesEnd) {
 				n := 0
 				rules.Match(e, k, func(int) { n++ })
 				if n == 2 {

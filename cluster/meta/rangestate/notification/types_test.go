@@ -47,7 +47,7 @@ func TestEvents(t *testing.T) {
 	} {
 		found, err := events(event)
 		var got []Type
-		for i := Type(0); i < typesEnd; i++ {
+		for i := range Type(typesEnd) {
 			if found&(1<<i) != 0 {
 				got = append(got, i)
 			}
@@ -63,7 +63,7 @@ func TestEvents(t *testing.T) {
 			t.Errorf("%q: %b, %v", event, found, err)
 		}
 	}
-	for _, name := range strings.Fields("ReducedRedundancyLostObject Replication:OperationNotTracked " +
+	for name := range strings.FieldsSeq("ReducedRedundancyLostObject Replication:OperationNotTracked " +
 		"ObjectAnnotation:* ObjectAnnotation:Put ObjectAnnotation:Delete ObjectRetention:Put MultipartUpload:* MultipartUpload:PartUploaded MultipartUpload:PartCopied MultipartUpload:Aborted") {
 		var unsupported *Unsupported
 		if found, err := events("s3:" + name); !errors.As(err, &unsupported) || found != 0 || unsupported.Event != "s3:"+name {

@@ -319,8 +319,7 @@ func (l *link) publish(ctx context.Context, c Config, m target.Message) (answere
 			err = cause
 		}
 		err = fmt.Errorf("not acknowledged: %w", err)
-		var d disconnected
-		if errors.As(err, &d) {
+		if d, ok := errors.AsType[disconnected](err); ok {
 			err = judged(c, d.code, err)
 		}
 		return false, err

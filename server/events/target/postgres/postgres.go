@@ -271,8 +271,7 @@ func (c Config) where() string { return strings.Join(c.Addresses, ",") }
 
 // state returns the SQLSTATE of an error from the server, or "" for other errors.
 func state(err error) string {
-	var e *pgconn.PgError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return e.Code
 	}
 	return ""

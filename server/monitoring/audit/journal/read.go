@@ -154,8 +154,7 @@ func (j *Journal) openLocked() *Segment {
 
 // waitingLocked returns the number of bytes that have not been delivered.
 func (j *Journal) waitingLocked() (n int64) {
-	for i := len(j.segments) - 1; i >= 0; i-- {
-		s := j.segments[i]
+	for _, s := range slices.Backward(j.segments) {
 		if s.Number < j.shipped.Segment {
 			break
 		}

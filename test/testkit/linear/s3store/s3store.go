@@ -53,8 +53,7 @@ func (s *Store) CreateBucket(ctx context.Context) error {
 }
 
 func status(err error) int {
-	var answer *awshttp.ResponseError
-	if errors.As(err, &answer) {
+	if answer, ok := errors.AsType[*awshttp.ResponseError](err); ok {
 		return answer.HTTPStatusCode()
 	}
 	return 0
