@@ -106,7 +106,7 @@ func (c *Core) makeWayForRestore(ctx context.Context) error {
 		return nil // the restore rejects it
 	}
 	for _, dir := range dirs {
-		if err := c.setDriveAside(dir, id); err != nil {
+		if err := c.setDriveAside(dir); err != nil {
 			return err
 		}
 	}
@@ -114,13 +114,14 @@ func (c *Core) makeWayForRestore(ctx context.Context) error {
 	return err
 }
 
-func (c *Core) setDriveAside(dir, store string) error {
+// setDriveAside leaves a directory that counts as an empty drive.
+func (c *Core) setDriveAside(dir string) error {
 	names, err := c.env.FS.List(dir)
 	if err != nil {
 		return err
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return name == "lost+found" || strings.HasPrefix(name, aside.Prefix) })
-	_, err = aside.Move(c.env.FS, dir, aside.UnusedName(store), names...)
+	_, err = aside.Move(c.env.FS, dir, aside.Name(aside.Replaced, c.env.Now()), names...)
 	return err
 }
 
