@@ -109,6 +109,7 @@ func newBubble(t *testing.T, change ...func(*Config)) *harness {
 	t.Cleanup(func() {
 		srv.Close()
 		<-served
+		time.Sleep(time.Second) // net/http lingers after a response to a body that it has not read
 	})
 	return h
 }

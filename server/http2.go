@@ -48,18 +48,55 @@ func newHTTP2Windows(bytes int64) http2Windows {
 func (w http2Windows) widen(srv *http.Server) {
 	flow := *srv.HTTP2
 	flow.MaxReceiveBufferPerConnection, flow.MaxReceiveBufferPerStream = w.each, min(http2StreamBytes, w.each/4)
-	wide := &http.Server{HTTP2: &flow, ConnState: srv.ConnState, MaxHeaderBytes: srv.MaxHeaderBytes, ErrorLog: srv.ErrorLog}
-	srv.BaseContext = func(net.Listener) context.Context { // net/http calls it after it has set up HTTP/2, and before it accepts
-		if serve := srv.TLSNextProto["h2"]; serve != nil {
-			srv.TLSNextProto["h2"] = func(settings *http.Server, c *tls.Conn, h http.Handler) {
-				var memory routing.Lease
-				defer memory.Release()
-				if memory.Take(w.budget, routing.Caller{Account: iam.Network(c.RemoteAddr().String())}, int64(w.each)) {
-					settings = wide
-				}
-				serve(settings, c, h)
-			}
+	stopping, stop := context.WithCancel(context.Background())
+	srv.RegisterOnShutdown(stop)
+	serve := func(_ *http.Server, c *tls.Conn, _ http.Handler) {
+		var memory routing.Lease
+		defer memory.Release()
+		settings := srv.HTTP2
+		if memory.Take(w.budget, routing.Caller{Account: iam.Network(c.RemoteAddr().String())}, int64(w.each)) {
+			settings = &flow
 		}
-		return context.Background()
+		serveHTTP2(stopping, srv, settings, c)
 	}
+	srv.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){"h2": serve}
 }
+
+// serveHTTP2 serves a connection of srv until it is closed, and shuts it down in order when stopping ends. The
+// connection gets a server of its own, because net/http has only one set of windows for each.
+func serveHTTP2(stopping context.Context, srv *http.Server, settings *http.HTTP2Config, c *tls.Conn) {
+	closed := make(chan struct{})
+	own := &http.Server{
+		Handler: srv.Handler, HTTP2: settings, IdleTimeout: srv.IdleTimeout, MaxHeaderBytes: srv.MaxHeaderBytes,
+		ConnContext: srv.ConnContext, ErrorLog: srv.ErrorLog,
+	}
+	own.ConnState = func(c net.Conn, state http.ConnState) {
+		switch state {
+		case http.StateActive, http.StateIdle: // srv reports the other states itself
+			srv.ConnState(c, state)
+		case http.StateClosed:
+			close(closed)
+		default:
+		}
+	}
+	_ = own.Serve(&oneConnection{Conn: c}) // it returns at once, and the connection continues
+	defer context.AfterFunc(stopping, func() { _ = own.Shutdown(context.Background()) })()
+	<-closed
+}
+
+// oneConnection is a listener that accepts its connection, and then ends.
+type oneConnection struct {
+	net.Conn
+	accepted bool
+}
+
+func (l *oneConnection) Accept() (net.Conn, error) {
+	if l.accepted {
+		return nil, net.ErrClosed
+	}
+	l.accepted = true
+	return l.Conn, nil
+}
+
+func (l *oneConnection) Addr() net.Addr { return l.LocalAddr() }
+func (l *oneConnection) Close() error   { return nil }

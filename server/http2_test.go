@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/net/http2"
+
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
@@ -103,6 +105,26 @@ func TestS3PrefersHTTP1(t *testing.T) {
 	s := runWithTLS(t)
 	if got := s.upload(t.Context(), s.transport(true), "/data", 0, nil); got != "200 OK HTTP/1.1" {
 		t.Errorf("a client that offers both protocols got %s, want HTTP/1.1", got)
+	}
+}
+
+func TestIdleHTTP2ConnectionDoesNotDelayAStop(t *testing.T) {
+	s := runWithTLS(t)
+	c := s.dialHTTP2()
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		s.server.Stop()
+	}()
+	defer func() { <-stopped }()
+	for {
+		frame, err := c.frames.ReadFrame()
+		if err != nil {
+			t.Fatalf("the connection has ended with %v, want GOAWAY", err)
+		}
+		if _, ok := frame.(*http2.GoAwayFrame); ok {
+			return
+		}
 	}
 }
 

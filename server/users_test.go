@@ -23,8 +23,9 @@ import (
 // running is a complete server with its own ports and the accounts root and ann.
 type running struct {
 	*testing.T
-	s3    string
-	admin *admin.Client
+	s3     string
+	admin  *admin.Client
+	server *servertest.Server
 }
 
 func run(t *testing.T, change ...func(*config.Config)) *running {
@@ -36,8 +37,10 @@ func run(t *testing.T, change ...func(*config.Config)) *running {
 	for _, fn := range change {
 		fn(&cfg)
 	}
-	at, adminAt := servertest.Start(t, cfg, server.Env{FS: memfs.New(), Logger: slog.New(slog.DiscardHandler)}).WaitForAddrs()
-	return &running{t, "http://" + at.String(), &admin.Client{Base: "http://" + adminAt.String(), AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}}
+	started := servertest.Start(t, cfg, server.Env{FS: memfs.New(), Logger: slog.New(slog.DiscardHandler)})
+	at, adminAt := started.WaitForAddrs()
+	client := &admin.Client{Base: "http://" + adminAt.String(), AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}
+	return &running{t, "http://" + at.String(), client, started}
 }
 
 func (r *running) as(key, secret string) *s3.Client {

@@ -201,12 +201,13 @@ func inspectNode(cfg *Config) (*NodeIdentity, error) {
 // KeptDrivesError says that the data directory belongs to no node, but the drives belong to the configured one. Its
 // system was probably reinstalled.
 type KeptDrivesError struct {
-	error
 	StoreID string
 	Drives  []storage.DriveID
+	cause   error
 }
 
-func (e *KeptDrivesError) Unwrap() error { return e.error }
+func (e *KeptDrivesError) Error() string { return e.cause.Error() }
+func (e *KeptDrivesError) Unwrap() error { return e.cause }
 
 // checkNoDrives checks the slots of a data directory that belongs to no node.
 func checkNoDrives(cfg *Config) error {
@@ -231,7 +232,7 @@ func checkNoDrives(cfg *Config) error {
 	if len(kept.Drives) == 0 {
 		return nil
 	}
-	kept.error = refuse("the drives belong to node %s of store %s, but the data directory has no %s. To keep their data, start with "+
+	kept.cause = refuse("the drives belong to node %s of store %s, but the data directory has no %s. To keep their data, start with "+
 		"a new join token from 'cairn cluster token' on another node, and without --cluster-init. If the cluster is down, %s",
 		cfg.Node, kept.StoreID, nodeName, restore)
 	return &kept

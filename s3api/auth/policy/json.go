@@ -3,6 +3,7 @@ package policy
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"strings"
@@ -31,7 +32,7 @@ func decode(doc []byte) ([]member, error) {
 		at, why := findSyntaxError(doc)
 		switch {
 		case why != "":
-		case err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF):
+		case endsEarly(doc):
 			at, why = len(doc), "the document ends before it is complete: a closing bracket is missing"
 		default:
 			at, why = int(d.InputOffset()), err.Error()
@@ -40,6 +41,12 @@ func decode(doc []byte) ([]member, error) {
 	}
 	root, _ := v.([]member)
 	return root, nil
+}
+
+// endsEarly reports whether a document is valid as far as it goes. The errors of json.Decoder.Token do not say that.
+func endsEarly(doc []byte) bool {
+	err := jsontext.NewDecoder(bytes.NewReader(doc), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)).SkipValue()
+	return err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 func node(d *json.Decoder, depth int) (any, error) {

@@ -72,7 +72,11 @@ func installing() map[string]string {
 
 // elsewhere returns the commands of cairn that are not run here, by their beginning.
 func elsewhere() map[string]string {
-	return map[string]string{"cairn server": byServers, "cairn cluster init": byServers, "cairn dev": byServers, "cairn cluster token --data-dir /srv/cairn": byServers}
+	return map[string]string{
+		"cairn server": byServers, "cairn cluster init": byServers, "cairn dev": byServers,
+		"cairn cluster token --data-dir /srv/cairn": byServers,
+		"cairn restore store":                       "it needs an empty machine: TestDocsStartPagesWork runs the same commands",
+	}
 }
 
 // reader reads a page of the manual and runs its commands on a cluster like the one in the examples.

@@ -102,6 +102,23 @@ func TestOffsiteBackupWorksAsTheManualSays(t *testing.T) {
 	})
 }
 
+func TestOffsiteTierWorksAsTheManualSays(t *testing.T) {
+	tier.Integration(t)
+	var commands []string
+	for _, m := range blocks.FindAllStringSubmatch(testkit.ReadPage(t, "docs/guides/offsite-tier.md"), -1) {
+		if m[1] == "offsite: tier" {
+			commands = commandsOf(m[2])
+		}
+	}
+	withFilledStore(t, func(s *advisedStore) {
+		_, flags := s.startProvider()
+		for _, command := range commands {
+			s.do(strings.ReplaceAll(command, "--endpoint https://s3.example.com --access-key KEY", flags))
+		}
+		s.says(true, "cairn status", "The data of GLACIER depends on the provider of cloud/acme-cold.")
+	})
+}
+
 func TestBackupStartChangesOnlyWhatItNames(t *testing.T) {
 	tier.Integration(t)
 	withFilledStore(t, func(s *advisedStore) {
@@ -160,6 +177,7 @@ func TestForgottenWriterIsNoLongerReported(t *testing.T) {
 		s.says(false, "cairn backup start cloud/acme", "another store has written there")
 		s.do("cairn backup start cloud/acme --passphrase @shared --wait")
 		s.condition("offsite-shared:cloud/acme", true)
+		s.says(true, "cairn backup list --json", `"other_writers"`)
 		list := s.do("cairn backup list")
 		own := regexp.MustCompile(`this store is writer (\w+)`).FindStringSubmatch(list)[1]
 		s.says(false, "cairn backup forget --yes "+own, "that is this store")

@@ -25,6 +25,7 @@ import (
 
 	"cairn/server/events/target"
 	"cairn/server/netutil/dialtls"
+	"cairn/storage/base/retry"
 )
 
 // Config contains the broker's address and the destination of messages.
@@ -315,6 +316,7 @@ func (l *link) publish(ctx context.Context, c Config, m target.Message) (answere
 	defer func() { answered = stop() && answered }()         // ctx may be about to close the connection that the next message would use
 	response, err := l.client.Publish(ctx, p)
 	if response == nil {
+		retry.Sleep(ctx, time.Second) // the client wakes its callers before it reports why the connection has ended
 		if cause := context.Cause(ctx); cause != nil {
 			err = cause
 		}
