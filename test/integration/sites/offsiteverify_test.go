@@ -111,6 +111,7 @@ func TestVerifyFindsWhatABackupLacks(t *testing.T) {
 		v.round()
 		pack := v.lastFile("data/")
 		v.damage(pack)
+		time.Sleep(2 * time.Second) // for lastFile
 		v.wantVerified(0, "")
 		if r := v.wantVerified(10, "1 file with data", offsite.KindFile); r.OffsiteReadBytes == 0 {
 			t.Error("the report does not say how much was read")
