@@ -144,7 +144,7 @@ func stepsInWords() map[place]func(*startReader) {
 		{"failed-drive.md", "# on a1"}:    settle,
 		{"failed-node.md", "aws s3 cp"}: func(r *startReader) {
 			r.run("b1", "kill -KILL $(cat /run/cairn.pid)")
-			r.waitFor("the warning", "sudo cairn status | grep '^! Node b1'")
+			r.waitFor("the warning", "sudo cairn status | grep '^! Node b1 .* has not responded since'")
 		},
 	}
 }
