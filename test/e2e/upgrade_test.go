@@ -28,6 +28,7 @@ import (
 	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
 )
 
 // runs has the process start another binary from now on.
@@ -175,8 +176,18 @@ func (p *process) newPassword(user string) string {
 	return made.Password
 }
 
-// signInStatus returns the HTTP status of a sign-in to the console.
-func signInStatus(t *testing.T, console, user, password string) int {
+// signInStatus returns the HTTP status of a sign-in to the console. It repeats one that gets 429: the server rests after each
+// hash, for several times as long as that has taken, which on a busy machine is longer than a request waits.
+func signInStatus(t *testing.T, console, user, password string) (status int) {
+	t.Helper()
+	wait.Poll(clusterMax, time.Second, func() bool {
+		status = signInOnce(t, console, user, password)
+		return status != http.StatusTooManyRequests
+	})
+	return status
+}
+
+func signInOnce(t *testing.T, console, user, password string) int {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+console+"/api/session", strings.NewReader(fmt.Sprintf(`{"name":%q,"secret":%q}`, user, password)))
 	if err != nil {
