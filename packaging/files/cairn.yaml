@@ -7,8 +7,8 @@ data-dir: /var/lib/cairn
 # One directory on each mounted disk, owned by the user cairn. Without drives, cairn stores data in the data directory.
 # Existing drives, even in the data directory, stay in use until you retire them: cairn drive retire
 #drives:
-#  - {path: /mnt/disk1/cairn, zone: a}
-#  - {path: /mnt/disk2/cairn, zone: a}
+#  - {path: /mnt/disk1/cairn}
+#  - {path: /mnt/disk2/cairn}
 
 # HTTPS. The user cairn must be able to read both files.
 #tls-cert: /etc/cairn/s3.crt

@@ -39,6 +39,7 @@ func habits() []habit {
 		{"undelete,undo,bucket undelete,bucket undo", "to bring back deleted objects, see 'cairn bucket restore --help'"},
 		{"versioning,bucket versioning", "to change versioning, see 'cairn apply --help', or use the console or aws-cli"},
 		{"ilm,tier,lifecycle add,lifecycle set", "to set lifecycle rules, see 'cairn apply --help', or use the console or aws-cli"},
+		{"backup status", "'cairn status' says how old the last backup is, and 'cairn backup list' shows all rounds"},
 		{"heal,scrub,repair", "cairn repairs data automatically. To check all of it now, run 'cairn verify'"},
 		{"start", "to start the server, run 'cairn server'"},
 		{"config", "for the settings of the server, see 'cairn server --help'. For those of buckets and users, see 'cairn apply --help'"},

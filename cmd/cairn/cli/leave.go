@@ -94,6 +94,9 @@ func (l *leaveFlags) run(ctx context.Context, d Deps, who status.RemovalTarget, 
 	case l.Plan:
 		plan, err = client.Remove(ctx, admin.RemovalRequest{Target: who, Plan: true, Lost: l.Lost})
 		told = "nothing was changed: to start, run the same command without --plan"
+		if len(plan.Refused) > 0 {
+			told = "nothing was changed, and the removal cannot start while it is blocked"
+		}
 	case l.Lost:
 		_, err = client.Remove(ctx, admin.RemovalRequest{Target: who, Lost: true})
 		told = fmt.Sprintf("gave up any data that existed only on %s; 'cairn status' shows what is left", name)

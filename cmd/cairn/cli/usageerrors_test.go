@@ -68,7 +68,7 @@ func TestWrongGuessesNameTheRightCommand(t *testing.T) {
 	for line, want := range map[string]string{
 		"du photos": "cairn usage", "quota set photos": "cairn limits set", "policy attach": "cairn apply", "node list": "cairn status --all",
 		"node add": "cairn cluster token", "undelete photos/a": "cairn bucket restore", "bucket undelete photos": "cairn bucket restore",
-		"restore photos": "cairn bucket restore", "join": "cairn cluster token",
+		"restore photos": "cairn bucket restore", "join": "cairn cluster token", "backup status": "cairn backup list",
 	} {
 		args := strings.Fields(line)
 		_, err := parser.Parse(args)

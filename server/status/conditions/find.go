@@ -285,8 +285,8 @@ func ShouldRetire(d *status.Drive) bool {
 func drivesRetired(v *View) []found {
 	return ofDrives(func(d *status.Drive) bool { return d.Retired }, func(d *status.Drive, f *found) {
 		replace := status.Step{"drive", "replace", d.Node + ":" + d.Path}
-		f.text = "Take it out of the configuration. Keep its data until 'cairn verify' passes, because 'cairn salvage list DRIVE...' " +
-			"may find objects that --lost has given up. To create a new drive there instead, run " + quoted(replace)
+		f.text = "If the configuration lists it, remove it there. The next restart then ends this notice. " +
+			"Keep its data until 'cairn verify' passes. To create a new drive there instead, run " + quoted(replace)
 	})(v)
 }
 

@@ -16,8 +16,12 @@ const ClearAll vfsx.Clear = "all"
 // ClearMetadata returns sentences about the nodes that have metadata in clear text, with what ends that.
 func ClearMetadata(t *topology.Topology, reports map[topology.NodeID]*NodeReport) (sentences []string) {
 	nodes := map[vfsx.Clear][]string{}
+	hasDrive := map[topology.NodeID]bool{} // a node that is still joining has none, and so no metadata
+	for _, d := range t.Drives {
+		hasDrive[d.Node] = true
+	}
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
-		if r := reports[id]; answered(r) {
+		if r := reports[id]; answered(r) && (r.ClearMetadata != ClearAll || hasDrive[id]) {
 			nodes[r.ClearMetadata] = append(nodes[r.ClearMetadata], string(id))
 		}
 	}

@@ -445,7 +445,11 @@ func advisedStates() []advised {
 			for _, dir := range []string{"/mnt/a", "/mnt/b", "/mnt/c"} {
 				m.must(m.fs.MkdirAll(dir, 0o755))
 			}
-		}, id: "drive-retired:/mnt/c", from: "Keep its data until", other: []string{"cairn drive replace node-1:/mnt/c", "cairn salvage list DRIVE..."}, cause: func(s *advisedStore) { s.do("cairn drive retire /mnt/c") }, last: func(s *advisedStore) {
+		}, id: "drive-retired:/mnt/c", from: "Keep its data until", other: []string{
+			"cairn drive replace node-1:/mnt/c",
+		}, cause: func(s *advisedStore) {
+			s.do("cairn drive retire /mnt/c")
+		}, last: func(s *advisedStore) {
 			s.halt()
 			s.setting("drives", "[{path: /mnt/a, zone: a}, {path: /mnt/b, zone: a}]")
 			s.start()

@@ -31,7 +31,7 @@ func setAsideText(a *status.SetAside) string {
 		"restore":  "metadata from before a restore",
 		"outdated": "outdated metadata",
 		"spare":    "spare metadata",
-		"replaced": "files from before a drive was replaced",
+		"replaced": "files from before a drive was created in that directory",
 		"unused":   "files of an unused store",
 	}[a.Reason]
 	return fmt.Sprintf("%s of %s; to delete: %s", status.Bytes(a.Bytes), cmp.Or(what, "metadata"), a.Command)
