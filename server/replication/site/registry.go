@@ -43,7 +43,7 @@ type Registry struct {
 
 // row is a site as it is stored.
 type row struct {
-	Site   Site   `json:"site"`
+	Site   Site   `json:"site"`   // see realSite
 	Sealed []byte `json:"sealed"` // Site.SecretKey
 	// SealedToken is Site.SessionToken, if there is one. Format 7.
 	SealedToken []byte `json:"sealed_token,omitempty"`
@@ -66,7 +66,7 @@ func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 		return err
 	}
 	s.Added = r.cfg.Now().UTC().Truncate(time.Second)
-	stored := &row{Site: s, Sealed: key.Seal([]byte(s.SecretKey), secretPurpose(s.Name))}
+	stored := row{Site: s, Sealed: key.Seal([]byte(s.SecretKey), secretPurpose(s.Name))}
 	if s.SessionToken != "" {
 		stored.SealedToken = key.Seal([]byte(s.SessionToken), tokenPurpose(s.Name))
 	}
@@ -93,7 +93,7 @@ func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 		case !exists && len(all) >= SitesMax:
 			return errs.Newf(errs.EntityTooLarge, "site", s.Name, "a store has at most %d sites: remove one first", SitesMax)
 		}
-		return t.Put(prefix+s.Name, stored)
+		return putKeepingBar(t, stored)
 	})
 }
 
@@ -145,7 +145,7 @@ func (r *Registry) List(ctx context.Context) (all []Site, err error) {
 				if err := rows.Decode("site", id.Key, id.Row.Value, &stored); err != nil {
 					return err
 				}
-				all, after = append(all, stored.Site), id.Key
+				all, after = append(all, stored.realSite()), id.Key
 			}
 		}
 		return nil
@@ -181,8 +181,9 @@ func (r *Registry) Get(ctx context.Context, name string) (Site, error) {
 	if err != nil {
 		return Site{}, errs.New(errs.Corrupt, "site", name, "its secret key cannot be decrypted: register the site again with --replace")
 	}
-	stored.Site.SecretKey, stored.Site.SessionToken = string(secret), string(token)
-	return stored.Site, nil
+	s := stored.realSite()
+	s.SecretKey, s.SessionToken = string(secret), string(token)
+	return s, nil
 }
 
 // Link returns the link to a site with its current settings. It reads these from the node's copy of the configuration,
