@@ -113,7 +113,11 @@ func TestDocsBackupCommandsWork(t *testing.T) {
 	if out := run("salvage"); !strings.Contains(out, "written/later") || !strings.Contains(out, "released") {
 		t.Errorf("salvage: %s", out)
 	}
-	if got, err := os.ReadFile(filepath.Join(dir, "found", "1-written%2Flater")); err != nil || !bytes.Equal(got, later) {
+	files, err := filepath.Glob(filepath.Join(dir, "found", "1-written%2Flater@*"))
+	if err != nil || len(files) != 1 {
+		t.Fatalf("got the files %v and %v, want one", files, err)
+	}
+	if got, err := os.ReadFile(files[0]); err != nil || !bytes.Equal(got, later) {
 		t.Errorf("what was found has %d bytes: %v", len(got), err)
 	}
 	p.wantClean()

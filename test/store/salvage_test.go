@@ -140,9 +140,8 @@ func (s *salvageStore) wantVersions(found []harness.Salvaged, want ...[]byte) {
 		s.Fatalf("salvage has found %d objects and fragments, want %d", len(found), len(want))
 	}
 	for i, o := range found {
-		if !o.Whole() || !bytes.Equal(o.Body, want[i]) || o.Newest != (i == len(want)-1) {
-			s.Errorf("version %d has the kind %d, %d bytes, lacks %q and is the newest: %t; want its %d bytes",
-				i, o.Kind, len(o.Body), o.Lacks, o.Newest, len(want[i]))
+		if !o.Whole() || !bytes.Equal(o.Body, want[i]) {
+			s.Errorf("version %d has the kind %d, %d bytes and lacks %q; want its %d bytes", i, o.Kind, len(o.Body), o.Lacks, len(want[i]))
 		}
 	}
 }

@@ -224,8 +224,8 @@ type salvageListCmd struct {
 // Help is shown under the usage line.
 func (salvageListCmd) Help() string {
 	return "Reads only the drives and changes nothing. A server may be using them. Each line is one version: bucket number, time, bytes, " +
-		"key. The newest version of a key comes last. Fragments, such as the parts of an unfinished upload, are marked. Objects of up " +
-		"to 1 KiB are stored in the metadata, so they are not found." + `
+		"key. The versions of a key are ordered by time. Fragments, such as the parts of an unfinished upload, are marked. Deletes and " +
+		"objects of up to 1 KiB exist only in the metadata, so even the last version of a key can be outdated." + `
 
   cairn salvage list /mnt/disk1 /mnt/disk2 /mnt/disk3`
 }
@@ -270,9 +270,10 @@ type salvageGetCmd struct {
 
 // Help is shown under the usage line.
 func (salvageGetCmd) Help() string {
-	return "Copies each object that 'cairn salvage list' shows to a file named after its key, with percent escapes. The names of older " +
-		"versions end with their time. Missing or corrupt shards are rebuilt from the others. The names of fragments end with " +
-		"@incomplete, @partN, @pieceN or @unproven, and the exit code is then 3. It is also 3 if a drive has a damaged range." + `
+	return "Copies each object that 'cairn salvage list' shows to a file named after its key, with percent escapes, and its time. " +
+		"The drives do not show which version is current. Missing or corrupt shards are rebuilt from the others. The names of " +
+		"fragments end with @incomplete, @partN, @pieceN or @unproven, and the exit code is then 3. It is also 3 if a drive has a " +
+		"damaged range." + `
 
 Every drive has the keys of its encrypted objects, encrypted with a seal key. A majority of the store's drives can restore that seal key. With fewer drives, specify the data directory or your own seal key. Objects with SSE-C, or with keys in a key service, cannot be read.
 
@@ -326,7 +327,7 @@ func (g *salvageGetCmd) Run(ctx context.Context, d Deps) (err error) {
 	}
 	d.setResult(map[string]any{"files": written, "bytes": size})
 	terminal.Fprintf(d.Stdout, "%d files, %s, in %s\n", written, status.Bytes(size), g.To)
-	terminal.Fprintf(d.Stderr, "Deletes and objects of up to 1 KiB exist only in the metadata, so a file can be an outdated version.\n")
+	terminal.Fprintf(d.Stderr, "Deletes and objects of up to 1 KiB exist only in the metadata, so even a key's last file can be outdated.\n")
 	var all []string
 	if problems > 0 {
 		all = append(all, fmt.Sprintf("%d could not be read as whole objects", problems))
@@ -358,18 +359,14 @@ func (g *salvageGetCmd) saveObject(ctx context.Context, found *salvage.Found, o 
 	if s.Lacks != "" {
 		return s, nil
 	}
-	if _, err := os.Lstat(filepath.Join(g.To, s.File)); err == nil { // the file system ignores case, and another key has this name
-		s.File = strings.TrimSuffix(filepath.Base(incomplete), incompleteSuffix)
-	}
 	return s, os.Rename(incomplete, filepath.Join(g.To, s.File))
 }
 
 // fileNameMax leaves room for all suffixes within the 255 bytes that file systems take.
 const fileNameMax = 200
 
-const incompleteSuffix = "@incomplete"
-
-// fileName returns the name of an object's file. Only the newest version has no suffix, and only if it is complete.
+// fileName returns the name of an object's file. None has the name of its key alone, which would claim that it is the
+// current version. The time makes the files of a key sort in their order.
 func fileName(o *salvage.Object, complete bool) string {
 	key := string(o.Owner.Key)
 	name := fmt.Sprintf("%d-%s", o.Owner.Bucket, strings.ReplaceAll(url.PathEscape(key), "@", "%40"))
@@ -377,9 +374,7 @@ func fileName(o *salvage.Object, complete bool) string {
 		sum := sha256.Sum256([]byte(key))
 		name = name[:fileNameMax-34] + "~" + hex.EncodeToString(sum[:16])
 	}
-	if !o.Newest || !complete {
-		name += fmt.Sprintf("@%s-%08x", time.UnixMilli(o.TimeMS).UTC().Format("20060102T150405"), crc32.ChecksumIEEE(o.Owner.Write[:]))
-	}
+	name += fmt.Sprintf("@%s-%08x", time.UnixMilli(o.TimeMS).UTC().Format("20060102T150405.000"), crc32.ChecksumIEEE(o.Owner.Write[:]))
 	switch o.Kind {
 	case salvage.Version:
 	case salvage.Part:
@@ -390,7 +385,7 @@ func fileName(o *salvage.Object, complete bool) string {
 		name += fmt.Sprintf("@piece%d", o.Number)
 	}
 	if !complete {
-		name += incompleteSuffix
+		name += "@incomplete"
 	}
 	return name
 }

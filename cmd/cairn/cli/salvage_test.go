@@ -48,7 +48,7 @@ func (d *salvageDrive) addList(parts ...storage.ListedPart) {
 	d.addText(storage.WriteInfo{Kind: storage.WritePartList, Size: int64(len(list)), TimeMS: 100}.ID(0), string(list))
 }
 
-func TestOnlyAWholeObjectGetsItsNameAndExitCodeZero(t *testing.T) {
+func TestSalvagedFilesClaimOnlyWhatTheDrivesProve(t *testing.T) {
 	part := func(number int) storage.ListedPart {
 		return storage.ListedPart{Write: storage.WriteInfo{Kind: storage.WritePart, Size: 3, Upload: 1, Part: number}.ID(0), Size: 3}
 	}
@@ -63,7 +63,7 @@ func TestOnlyAWholeObjectGetsItsNameAndExitCodeZero(t *testing.T) {
 	for name, c := range map[string]struct {
 		fill  func(d *salvageDrive)
 		files string // ordered by name; T is a time and a hash
-		named string // the contents of the file without a suffix
+		last  string // the contents of the whole object whose name sorts last
 		code  int
 	}{
 		"completed": {func(d *salvageDrive) {
@@ -71,7 +71,7 @@ func TestOnlyAWholeObjectGetsItsNameAndExitCodeZero(t *testing.T) {
 			d.addText(part(2).Write, "one")
 			d.addText(part(3).Write, "out")
 			d.addList(part(2), part(5))
-		}, "1-key", "onetwo", ExitOK},
+		}, "1-key@T", "onetwo", ExitOK},
 		"lost part": {func(d *salvageDrive) {
 			d.addText(part(1).Write, "one")
 			d.addList(part(1), part(2))
@@ -79,19 +79,19 @@ func TestOnlyAWholeObjectGetsItsNameAndExitCodeZero(t *testing.T) {
 		"open upload after a version": {func(d *salvageDrive) {
 			d.addText(object(3, 0), "put")
 			d.addText(part(1).Write, "one")
-		}, "1-key 1-key@T@part1", "put", ExitProblems},
+		}, "1-key@T 1-key@T@part1", "put", ExitProblems},
 		"older version with newer chunks": {func(d *salvageDrive) {
 			d.addText(object(3, 20), "new")
 			d.addText(object(3, 10), "old")
-		}, "1-key 1-key@T", "new", ExitOK},
+		}, "1-key@T 1-key@T", "new", ExitOK},
 		"lost last chunk": {func(d *salvageDrive) {
 			d.add(object(storage.StripeBytes+1, 0), 0, storage.StripeBytes, stripe)
 		}, "1-key@T@incomplete", "", ExitProblems},
 		"chunk that ended early": {func(d *salvageDrive) {
 			d.add(object(storage.StripeBytes+3, 0), 0, storage.StripeBytes+3, stripe)
 			d.add(object(storage.StripeBytes+3, 0), storage.StripeBytes, 3, []byte("end"))
-		}, "1-key", string(stripe) + "end", ExitOK},
-		"old small object": {func(d *salvageDrive) { d.addText(old(1), "put") }, "1-key", "put", ExitOK},
+		}, "1-key@T", string(stripe) + "end", ExitOK},
+		"old small object": {func(d *salvageDrive) { d.addText(old(1), "put") }, "1-key@T", "put", ExitOK},
 		"old parts": {func(d *salvageDrive) {
 			d.add(old(1), 0, storage.PartBytesMin, stripe)
 			d.addText(old(2), "two")
@@ -106,8 +106,8 @@ func TestOnlyAWholeObjectGetsItsNameAndExitCodeZero(t *testing.T) {
 		}, "1-key@T@part1 1-key@T@unproven", "", ExitProblems},
 		"old ID that says too little": {func(d *salvageDrive) {
 			d.add(object(1, 0), 0, storage.StripeBytes, stripe)
-		}, "1-key", string(stripe), ExitOK},
-		"old ID that says too much": {func(d *salvageDrive) { d.addText(object(1<<20, 0), "put") }, "1-key", "put", ExitOK},
+		}, "1-key@T", string(stripe), ExitOK},
+		"old ID that says too much": {func(d *salvageDrive) { d.addText(object(1<<20, 0), "put") }, "1-key@T", "put", ExitOK},
 		"only a last chunk": {func(d *salvageDrive) {
 			d.add(object(storage.StripeBytes+3, 0), storage.StripeBytes, 3, []byte("end"))
 		}, "1-key@T@incomplete", "", ExitProblems},
@@ -116,21 +116,21 @@ func TestOnlyAWholeObjectGetsItsNameAndExitCodeZero(t *testing.T) {
 			at := len(d.extent)
 			d.addText(object(3, 20), "new")
 			clear(d.extent[at : at+64])
-		}, "1-key", "old", ExitProblems},
+		}, "1-key@T", "old", ExitProblems},
 		"hole": {func(d *salvageDrive) {
 			d.extent = append(d.extent, make([]byte, 8192)...)
 			d.addText(object(3, 10), "put")
-		}, "1-key", "put", ExitOK},
+		}, "1-key@T", "put", ExitOK},
 		"newest version cut off": {func(d *salvageDrive) {
 			d.addText(object(3, 10), "put")
 			d.add(object(storage.StripeBytes, 20), 0, storage.StripeBytes, bytes.Repeat([]byte{1}, storage.StripeBytes))
 			d.extent = d.extent[:len(d.extent)-5000]
-		}, "1-key", "put", ExitProblems},
+		}, "1-key@T", "put", ExitProblems},
 		"old parts with a list": {func(d *salvageDrive) {
 			d.addText(old(2), "two")
 			d.addText(old(1), "one")
 			d.addList(storage.ListedPart{Write: old(1), Size: 3}, storage.ListedPart{Write: old(2), Size: 3})
-		}, "1-key", "onetwo", ExitOK},
+		}, "1-key@T", "onetwo", ExitOK},
 		"old pieces": {func(d *salvageDrive) {
 			d.addText(old(1), "one")
 			d.addText(old(1), "one")
@@ -152,8 +152,8 @@ func TestOnlyAWholeObjectGetsItsNameAndExitCodeZero(t *testing.T) {
 			if testkit.Must(t, err); regexp.MustCompile(`"lacks"|"fragment"`).Match(index) != (c.code == ExitProblems) {
 				t.Errorf("salvaged.jsonl does not explain the exit code %d:\n%s", c.code, index)
 			}
-			if got, _ := os.ReadFile(filepath.Join(to, "1-key")); string(got) != c.named {
-				t.Errorf("the file with the object's name has %d other bytes, want %d", len(got), len(c.named))
+			if got := lastWholeFile(t, to); got != c.last {
+				t.Errorf("the last whole file has %d other bytes, want %d", len(got), len(c.last))
 			}
 		})
 	}
@@ -163,8 +163,20 @@ func salvagedNames(t *testing.T, dir string) string {
 	names, err := filepath.Glob(filepath.Join(dir, "1-*"))
 	testkit.Must(t, err)
 	for i, name := range names {
-		names[i] = regexp.MustCompile(`@\d{8}T\d{6}-[0-9a-f]{8}`).ReplaceAllString(filepath.Base(name), "@T")
+		names[i] = regexp.MustCompile(`@\d{8}T\d{6}\.\d{3}-[0-9a-f]{8}`).ReplaceAllString(filepath.Base(name), "@T")
 	}
 	slices.Sort(names)
 	return strings.Join(names, " ")
+}
+
+func lastWholeFile(t *testing.T, dir string) string {
+	names, err := filepath.Glob(filepath.Join(dir, "1-key@*"))
+	testkit.Must(t, err)
+	names = slices.DeleteFunc(names, func(name string) bool { return strings.Count(filepath.Base(name), "@") > 1 })
+	if len(names) == 0 {
+		return ""
+	}
+	data, err := os.ReadFile(slices.Max(names))
+	testkit.Must(t, err)
+	return string(data)
 }

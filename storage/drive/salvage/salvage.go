@@ -17,6 +17,9 @@
 //     an object has besides its data
 //   - whether a version was deleted recently: data that a drive was told to remove is omitted, if
 //     the drive remembers that. Versions in a bucket's history are found like all others
+//
+// So the frames never show which version of a key is current. A small object, a delete marker or a restore of the
+// bucket may have followed the last one that they have, and that one may be a write that was rejected.
 package salvage
 
 import (
@@ -33,7 +36,7 @@ import (
 
 // Found is the result of a scan. It needs a few hundred bytes of memory per shard. Only one goroutine may use it.
 type Found struct {
-	Objects []Object // ordered by bucket and key; for each key, the newest is last
+	Objects []Object // ordered by bucket, key and time
 	Damaged []Damage
 
 	fs     vfsx.FS
@@ -63,7 +66,6 @@ type Object struct {
 	Owner  storage.Owner // of a multipart version: that of its part list
 	Kind   Kind
 	TimeMS int64   // when it was written, in Unix ms
-	Newest bool    // it is the newest version of its key that was found
 	Number int     // of a Part or Piece
 	Pieces int     // how many pieces the write of a Piece has
 	Writes []Write // in the order of their bytes
@@ -149,12 +151,6 @@ func (f *Found) assemble(ctx context.Context, writes []*Write, keys Keys) []Obje
 	slices.SortFunc(objects, func(a, b Object) int {
 		return cmp.Or(cmp.Compare(a.TimeMS, b.TimeMS), cmp.Compare(a.Number, b.Number), bytes.Compare(a.Owner.Write[:], b.Owner.Write[:]))
 	})
-	for i, o := range slices.Backward(objects) {
-		if o.Kind != Part { // an upload in progress replaces no version
-			objects[i].Newest = o.Kind == Version
-			break
-		}
-	}
 	return objects
 }
 

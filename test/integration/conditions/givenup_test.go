@@ -65,7 +65,7 @@ func TestSalvageRecoversWhatLostHasGivenUp(t *testing.T) {
 		drives, err := filepath.Glob("drives/*")
 		m.must(err)
 		out := m.do("cairn salvage get --output found " + strings.Join(drives, " "))
-		files, err := filepath.Glob("found/*-3")
+		files, err := filepath.Glob("found/*-3@*")
 		if err != nil || len(files) != 1 {
 			t.Fatalf("want one file for the largest object, got %v and %v after\n%s", files, err, out)
 		}
