@@ -85,8 +85,7 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 	}
 	rules, extras := replication.RulesTo(page.Rules, src.Destination), 0
 	ownExpiries := !page.Exact && !src.standby && !slices.ContainsFunc(rules, isMirrorRule)
-	sendsDeletes := slices.ContainsFunc(rules, (*metapb.ReplicationRule).GetVersionDeletes)
-	keepsCopies := !page.strict && (ownExpiries || !page.Exact && !sendsDeletes)
+	keepsCopies := !page.strict && ownExpiries // a site that can take over would show them to clients again
 	expected := func(r *metapb.KeyedRow) bool {
 		if ownExpiries && replication.IsExpiry(r.Row) {
 			return false

@@ -87,11 +87,14 @@ func TestHomeExpiresForItsStandbyButNotForABackup(t *testing.T) {
 				w.west.wantsVersions("k", 0)
 				w.east.root.rejects("GET docs/k", "", "NoSuchKey")
 				vault.wantsCurrent("docs/k", "cold")
-				w.west.do("replication verify docs")
-				if deletes == "on" {
-					w.west.do("replication failover docs --to east --yes")
-					w.east.wantsVersions("k", 0)
+				w.west.do("replication verify docs --site vault")
+				if deletes == "off" { // as a move does
+					w.west.fails("replication verify docs", "not-deleted")
+					return
 				}
+				w.west.do("replication verify docs")
+				w.west.do("replication failover docs --to east --yes")
+				w.east.wantsVersions("k", 0)
 			})
 		})
 	}
@@ -470,5 +473,31 @@ func TestStatusNamesBucketsWithoutACopy(t *testing.T) {
 		}
 		w.west.do("replication status --wait", "no enabled rule replicates them: aaa, bbb, ccc, ddd\n")
 		w.west.do("status", "no copy of aaa, bbb, ccc and 1 more")
+	})
+}
+
+func TestCopyThatExpiredBeforeTheHomeDiffersUntilTheOperatorDeletesIt(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.shortenDays()
+		w.both("docs")
+		w.west.do("replication deletes docs off")
+		w.west.root.do("PUT docs/k", "cold")
+		w.west.root.do("PUT docs?lifecycle", lifecycleRule(expireEverything))
+		time.Sleep(10 * lifecycleDay)
+		w.west.wantsVersions("k", 0)
+		w.west.root.do("DELETE docs?lifecycle", "")
+		w.west.do("replication home docs --here --yes")
+		w.west.fails("replication failover docs --to east --yes", "not-deleted", "'cairn replication verify docs'")
+		w.west.fails("replication verify docs", "not-deleted", "'cairn replication resync docs --site east --deletes'")
+		w.east.wantsCurrent("docs/k", "cold")
+
+		w.west.do("replication deletes docs on")
+		w.west.do("replication resync docs --site east --deletes")
+		w.west.drain()
+		w.east.drain()
+		w.west.wantsVersions("k", 0)
+		w.east.wantsVersions("k", 0)
+		w.west.do("replication failover docs --to east --yes")
 	})
 }
