@@ -69,6 +69,11 @@ func roundsHistory(seed uint64) Script {
 		add("give-up-primary exact-requests recover-snapshot recover-lagging recover-again restore-alone restore-behind-recovery")
 		add("lose-secondary start-former-primary")
 	}
+	if rare := g.IntN(8) == 0; rare && layout == "one-drive" { // saved scripts have these too
+		add("scrub-unreadable-data")
+	} else if rare && layout == "three-zones" {
+		add("write-at-isolated-nodes")
+	}
 	return g.script
 }
 

@@ -74,6 +74,7 @@ func recoverLagging(c *call) error {
 	if err := primary.runJSON(&plan, "recover"); err != nil || primary.ready() || !plan.Second {
 		c.violate(Forked, "%s has a write that the recovery lacks, but does not wait for the operator: %+v (%v)", primary.name, plan, err)
 	}
+	c.checkChangesPreventRemoval(primary, other)
 	winner, loser := other, primary
 	if c.Variant%2 == 0 {
 		if _, err := primary.run("recover", "--from", plan.From); err != nil {
@@ -91,6 +92,15 @@ func recoverLagging(c *call) error {
 		c.checkUnnamedDataKept()
 	}
 	return s.confirmAccess()
+}
+
+// checkChangesPreventRemoval checks that a machine cannot leave while it has the only copy of a write. The operator would
+// wipe it afterwards.
+func (c *call) checkChangesPreventRemoval(diverged, other *machine) {
+	_, err := other.run("cluster leave", diverged.name, "--force")
+	if c.count(Forked); err == nil || !strings.Contains(err.Error(), "'cairn rejoin "+diverged.name+"'") {
+		c.violate(Forked, "%s has a write that the recovery lacks, but its removal returns %v", diverged.name, err)
+	}
 }
 
 // checkUnnamedDataKept checks that a store that has given up a write does not release the data without objects by itself.

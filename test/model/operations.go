@@ -276,6 +276,8 @@ func roundOperations() []operation {
 		{name: "leak-root", feature: singleFaults, run: leakRoot},
 		{name: "burst-across-resets", feature: singleFaults, run: burstAcrossResets},
 		{name: "read-at-isolated-nodes", feature: singleFaults, run: readAtIsolatedNodes},
+		{name: "write-at-isolated-nodes", feature: singleFaults, run: writeAtIsolatedNodes},
+		{name: "scrub-unreadable-data", feature: singleFaults, run: scrubUnreadableData},
 		{name: "delete-during-download", feature: singleFaults, run: deleteDuringDownload},
 		{name: "race-transition", feature: singleFaults, run: raceTransition},
 		{name: "destroy-drives", feature: singleFaults, run: destroyDrives},
