@@ -33,6 +33,10 @@ func roundsHistory(seed uint64) Script {
 			g.script.Steps = append(g.script.Steps, Step{Operation: name, Site: siteNames()[0], Bucket: versionedBucket, Key: "a", Variant: 1})
 		}
 	}
+	rare := seed/uint64(len(names))%8 == 7 // for operations that CI runs in saved scripts
+	if rare && layout == "three-zones" {
+		add("write-at-isolated-nodes settle")
+	}
 	add("exact-requests")
 	rounds := roundsFor(layouts()[layout])
 	for _, i := range g.Perm(len(rounds))[:min(len(rounds), 6)] {
@@ -50,7 +54,9 @@ func roundsHistory(seed uint64) Script {
 	if l := layouts()[layout]; !l.cluster {
 		add("settle encrypt-clear-text leak-root")
 	}
-	if layout == "one-drive" {
+	if rare && layout == "one-drive" {
+		add("scrub-unreadable-data")
+	} else if layout == "one-drive" {
 		add([]string{"exceed-hidden-quota", "reclaim-upload"}[g.IntN(2)])
 	} else if layout == "three-drives" {
 		add("exceed-hidden-quota")
@@ -68,11 +74,6 @@ func roundsHistory(seed uint64) Script {
 	if len(layouts()[layout].zones) == 2 { // last, because a site is never calm after a recovery
 		add("give-up-primary exact-requests recover-snapshot recover-lagging recover-again restore-alone restore-behind-recovery")
 		add("lose-secondary start-former-primary")
-	}
-	if rare := g.IntN(8) == 0; rare && layout == "one-drive" { // saved scripts have these too
-		add("scrub-unreadable-data")
-	} else if rare && layout == "three-zones" {
-		add("write-at-isolated-nodes")
 	}
 	return g.script
 }
