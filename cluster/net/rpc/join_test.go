@@ -239,6 +239,7 @@ func TestRenewer(t *testing.T) {
 		var saves atomic.Int64
 		run := func(id *atomic.Pointer[pki.Identity], r *Renewer) {
 			r.Dialer = Dialer{Dial: w.dial}
+			r.LookEvery = time.Hour // the default would wake 17 million times
 			r.Current, r.Logger = id.Load, slog.New(slog.DiscardHandler)
 			r.Addresses = func() []string { return []string{"b"} }
 			r.Save = func(next *pki.Identity) error {

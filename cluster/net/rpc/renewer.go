@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -32,6 +33,8 @@ type Renewer struct {
 	Replaced <-chan struct{}
 	// Addresses returns the cluster addresses of other nodes.
 	Addresses func() []string
+	// LookEvery is the longest pause between two comparisons of the certificate with the clock. 0: two seconds.
+	LookEvery time.Duration
 	Logger    *slog.Logger // required
 }
 
@@ -40,7 +43,7 @@ func (r *Renewer) Run(ctx context.Context) {
 	replaced := false // as long as there is no certificate from the new CA
 	for {
 		id, now := r.Current(), r.now()
-		wait := min(id.RenewAt().Sub(now), renewLookEvery)
+		wait := min(id.RenewAt().Sub(now), cmp.Or(r.LookEvery, renewLookEvery))
 		if wait <= 0 || replaced || id.Early(now) {
 			next, err := r.renew(ctx, id, replaced)
 			if err == nil {
