@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -21,9 +22,15 @@ const encryptedStore = "drive/store"
 // encryptedDrive returns a file system that reads encrypted files, and writes them if write is set.
 func encryptedDrive(t *testing.T, mem *memfs.Mem, write bool) *vfsx.Encrypted {
 	t.Helper()
+	return drivePreparedForEncryption(t, mem, write, nil)
+}
+
+// drivePreparedForEncryption is encryptedDrive with vfsx.EncryptedConfig.Ready.
+func drivePreparedForEncryption(t *testing.T, mem *memfs.Mem, write bool, ready func(string) bool) *vfsx.Encrypted {
+	t.Helper()
 	testkit.Must(t, vfsx.MakeDir(mem, "drive"))
 	fs, err := vfsx.NewEncrypted(mem, vfsx.EncryptedConfig{
-		Dirs: []vfsx.EncryptedDir{{Path: "drive", DirPrefixes: []string{"store"}}}, Write: write,
+		Dirs: []vfsx.EncryptedDir{{Path: "drive", DirPrefixes: []string{"store"}}}, Write: write, Ready: ready,
 		Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
 	})
 	testkit.Must(t, err)
@@ -155,4 +162,37 @@ func TestConversionKeepsATableWithADamagedBeginning(t *testing.T) {
 			t.Errorf("the table has %d bytes (%v), want the same %d as before", len(after), err, len(before))
 		}
 	})
+}
+
+func TestTornFirstWriteOfAClearLogIsNoDamageOnceTheDriveHasKeys(t *testing.T) {
+	for _, o := range []Options{{}, {Rotating: true}} {
+		mem := memfs.New()
+		var encrypts atomic.Bool
+		fs := drivePreparedForEncryption(t, mem, true, func(string) bool { return encrypts.Load() })
+		o.FS, o.Dir = fs, encryptedStore
+		s, err := Open(o)
+		testkit.Must(t, err)
+		encrypts.Store(true)
+		testkit.Must(t, vfsx.ReplaceFile(fs, encryptedStore+"/first encrypted file", nil))
+		var crashes []*memfs.Mem
+		mem.SetHook(func(op memfs.Op, path string) error {
+			if op == memfs.OpSync && strings.HasSuffix(path, ".log") {
+				for seed := range uint64(8) {
+					crashes = append(crashes, mem.CrashClone(seed))
+				}
+			}
+			return nil
+		})
+		testkit.Must(t, s.SetMeta("first record", testkit.Content(1, 30_000)))
+		mem.SetHook(nil)
+		testkit.Must(t, s.Close())
+		for i, crashed := range crashes {
+			o.FS = encryptedDrive(t, crashed, true)
+			s, err := Open(o)
+			if err != nil {
+				t.Fatalf("the start after crash %d (rotating %t) returns %v", i, o.Rotating, err)
+			}
+			testkit.Must(t, s.Close())
+		}
+	}
 }

@@ -234,6 +234,9 @@ func (e *Encrypted) create(keys *fileKeys, name string, open func() (vfs.File, e
 		return nil, err
 	}
 	out := &encryptedFile{File: f, files: files, name: name, written: true}
+	if key == nil && isLog(name) {
+		return &clearLog{File: &plainFile{out}}, nil
+	}
 	if key == nil {
 		return &plainFile{out}, nil
 	}

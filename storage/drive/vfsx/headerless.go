@@ -25,8 +25,8 @@ const (
 func isLog(name string) bool { return strings.HasSuffix(name, ".log") }
 
 // checkHeaderlessLog returns errHeaderDamaged unless a log begins with a chunk in clear text, or has only zeros. A power
-// failure cannot leave encrypted data without a header, because the header of a log is synced first. In a log that is
-// in clear text or from before 0.6.0, a torn first record can look the same. That stops the store, but loses nothing.
+// failure cannot leave data without either beginning, because that is synced first: see Encrypted.create and clearLog.
+// In a log of an earlier release, a torn first record can look like damage. That stops the replica, but loses nothing.
 func checkHeaderlessLog(f vfs.File, name string) error {
 	// A chunk begins with a checksum (4 bytes), its length (2), its type (1) and the number of its log (4). That can be
 	// an earlier log in a recycled file, or the next one in the chunk that ends a log.
@@ -51,6 +51,33 @@ func checkHeaderlessLog(f vfs.File, name string) error {
 			return nil
 		}
 	}
+}
+
+// clearLog is a new log in clear text. It syncs the header of its first chunk before it writes more, because its drive
+// may have keys by the time that it is read.
+type clearLog struct {
+	vfs.File
+	begun bool
+}
+
+func (l *clearLog) Write(p []byte) (int, error) {
+	if l.begun || len(p) <= chunkHeaderBytes { // a log that is closed without records needs no sync
+		return l.File.Write(p)
+	}
+	n, err := l.File.Write(p[:chunkHeaderBytes])
+	if err != nil {
+		return n, err
+	}
+	err = l.File.SyncData()
+	if IsShortage(err) { // the caller would retry, but a failed sync may have dropped data
+		err = errors.New(err.Error())
+	}
+	if err != nil {
+		return n, err
+	}
+	l.begun = true
+	rest, err := l.File.Write(p[n:])
+	return n + rest, err
 }
 
 // checkHeaderlessTable returns errHeaderDamaged unless a table ends in clear text.
