@@ -68,7 +68,7 @@ type Groups interface {
 	HoldWrites(why string)
 	WritesHeld() string
 	SetSuspended(suspended bool)
-	Checkpoint(ctx context.Context)
+	Checkpoint(ctx context.Context) (lacksWitnesses bool)
 	Checkpoints() []multiraft.Checkpoint
 	Witness(latest, compared []multiraft.Checkpoint, record bool) (earlier []multiraft.Checkpoint)
 	CompareCheckpoints(witnessed []multiraft.Checkpoint) (compared []multiraft.Checkpoint)

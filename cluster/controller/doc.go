@@ -67,7 +67,8 @@
 //	cairn.lock, cairn.pid   held while a process runs; its process id. Every drive has the same pair.
 //	drives.json             the last records about drives and voters of this node, to judge a
 //	                        situation before the metadata plane is up: start counters above all
-//	                        (design rule 1). Written again if it is lost.
+//	                        (design rule 1), and checkpoints while the drives that would witness them
+//	                        rest. Written again if it is lost.
 //	bootstrap.json          exists only while a new store is being created: all IDs that were
 //	                        generated, so that a start after a crash continues and creates no second store.
 //	alone.json              the outages of the other machine in which a primary starts without it (primary.go).

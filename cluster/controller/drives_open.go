@@ -412,10 +412,13 @@ const firstEpochTimeout = 5 * time.Second
 // replaces their replicas.
 func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive, keep []topology.GroupID) error {
 	s.rolledBack.Store(nil)
+	ld.mu.Lock()
+	witnessed := ld.reg.witnessedOf(ident.DriveID)
+	ld.mu.Unlock()
 	return ld.cfg.Groups.AddDrive(multiraft.Drive{
 		ID: ident.DriveID, FS: d.FS(), Dir: s.Path, Rotating: s.Label.Rotating(),
 		Space: d.Space, SnapshotCapacity: d.SnapshotCapacity, Duplicate: ld.cfg.Cluster == nil && len(ld.slots) == 1,
-		Pair: ld.cfg.isPair(), CheckIdentity: d.RepairIdentity, KeepOnly: keep, Replaceable: s.replaceable.Load(),
+		Pair: ld.cfg.isPair(), CheckIdentity: d.RepairIdentity, KeepOnly: keep, Replaceable: s.replaceable.Load(), Witnessed: witnessed,
 		Check: func() error {
 			if err := d.Check(); !hasKind(err, errs.Foreign) {
 				return err

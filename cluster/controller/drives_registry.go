@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/cluster/raft/multiraft"
 	"cairn/storage"
 	"cairn/storage/base/worker"
 	"cairn/storage/drive"
@@ -67,6 +68,20 @@ func (ld *localDrives) setRejoinedMS(id storage.DriveID, ms int64) {
 	}
 }
 
+// witnessInRegistry has drives.json written with the latest checkpoints, if they lack other witnesses. An outdated record
+// does no harm, unless it still calls a drive the only one with metadata, whose old image would be accepted.
+func (ld *localDrives) witnessInRegistry(latest []multiraft.Checkpoint, lacksWitnesses bool) {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	for _, c := range latest {
+		r := ld.reg.find(c.Drive)
+		if r != nil && r.Witnessed != c && (lacksWitnesses || r.Witnessed.Sole && !c.Sole) {
+			r.Witnessed, ld.regDirty = c, true
+			poke(ld.regPoke)
+		}
+	}
+}
+
 // isComparedForRejoin reports whether the last readmission of a drive of this node was only part of its rejoin.
 func (ld *localDrives) isComparedForRejoin(d topology.Drive) bool {
 	ms := ld.rejoinedMS(d.ID)
@@ -104,7 +119,7 @@ func (ld *localDrives) updateRegistry() {
 	for i := range recs {
 		if r := old.find(recs[i].ID); r != nil {
 			recs[i].Starts, recs[i].Mount, recs[i].MountedAt, recs[i].Apart = r.Starts, r.Mount, r.MountedAt, r.Apart
-			recs[i].MountRoot, recs[i].RejoinedMS = r.MountRoot, r.RejoinedMS
+			recs[i].MountRoot, recs[i].RejoinedMS, recs[i].Witnessed = r.MountRoot, r.RejoinedMS, r.Witnessed
 		}
 	}
 	taken := map[string]bool{}

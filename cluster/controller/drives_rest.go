@@ -324,8 +324,8 @@ func (rm *restManager) awaitSpinUp(ctx context.Context) {
 }
 
 // defersWrites implements multiraft.Drive.DefersWrites. The checkpoints of a busy store would keep an archive drive
-// awake forever. It does store the last ones before a stop, because only they reveal that the other drives were put back
-// from a snapshot before the next start.
+// awake forever, so drives.json gets them instead. The drive does store the last ones before a stop, because the data
+// directory may be put back from a snapshot together with the other drives.
 func (rm *restManager) defersWrites(s *slot, d *drive.Drive) bool {
 	if rm.stopping.Load() {
 		return d.Resting()

@@ -13,8 +13,8 @@ import (
 	"cairn/storage/topology"
 )
 
-// A drive turns out to be an old image if drives.json or the system group knows more of its starts, or if another drive
-// remembers a start or a checkpoint that it lacks. It goes out of use immediately. Its votes and log entries are
+// A drive turns out to be an old image if drives.json, the system group or another drive remembers a start or a
+// checkpoint that it lacks. It goes out of use immediately. Its votes and log entries are
 // worthless, but its shards are as good as ever, and may be the last copies. So it is readmitted: its metadata is set
 // aside, its groups create new replicas, and resync compares all its shards with the other drives.
 

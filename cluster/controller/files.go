@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster/controller/generation"
+	"cairn/cluster/raft/multiraft"
 	"cairn/cluster/upgrade"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -55,6 +56,8 @@ type driveRecord struct {
 	Unrecorded bool `json:"unrecorded,omitempty"`
 	// RejoinedMS is the topology.Drive.RolledBackMS that the drive's last rejoin has caused, or one of the constants below.
 	RejoinedMS int64 `json:"rejoined_ms,omitempty"`
+	// Witnessed is the drive's last checkpoint at a time when the other witnesses of this node rested.
+	Witnessed multiraft.Checkpoint `json:"witnessed,omitzero"`
 }
 
 // Values of RejoinedMS until recordRejoin has run.
@@ -94,6 +97,14 @@ func (r *registry) find(id storage.DriveID) *driveRecord {
 		}
 	}
 	return nil
+}
+
+// witnessedOf returns driveRecord.Witnessed. The registry may be nil.
+func (r *registry) witnessedOf(id storage.DriveID) multiraft.Checkpoint {
+	if r == nil || r.find(id) == nil {
+		return multiraft.Checkpoint{}
+	}
+	return r.find(id).Witnessed
 }
 
 // has reports whether the system group has recorded a drive as one of this node.

@@ -134,7 +134,11 @@ func (s *OfflineStore) add(f SlotState, ignoreRefusal bool) error {
 	if err != nil {
 		return errs.Wrap(errs.DriveFailed, "recover", f.Path, err)
 	}
-	return s.Host.AddDrive(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path, IgnoreRefusal: ignoreRefusal, Pair: s.cfg.isPair()})
+	d := multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path, IgnoreRefusal: ignoreRefusal, Pair: s.cfg.isPair()}
+	if !ignoreRefusal {
+		d.Witnessed = s.reg.witnessedOf(d.ID)
+	}
+	return s.Host.AddDrive(d)
 }
 
 // countsAsMissing reports whether an error keeps only a drive from being used, as in a server.

@@ -17,7 +17,7 @@ import (
 	"cairn/storage/topology"
 )
 
-// witnesses has other nodes record the checkpoints of this node's drives (see multiraft.Checkpoint).
+// witnesses has other nodes and drives.json record the checkpoints of this node's drives (see multiraft.Checkpoint).
 type witnesses struct {
 	*env
 	view     *clusterView
@@ -70,11 +70,12 @@ func (ws *witnesses) lastCheckpoint() {
 func (ws *witnesses) checkpoint(ctx context.Context) {
 	bounded, cancel := context.WithTimeout(ctx, ws.cfg.Tick)
 	defer cancel()
-	ws.cfg.Groups.Checkpoint(bounded)
+	lacksWitnesses := ws.cfg.Groups.Checkpoint(bounded)
+	latest := ws.cfg.Groups.Checkpoints()
+	ws.sessions.drives.witnessInRegistry(latest, lacksWitnesses)
 	if ws.cfg.Cluster == nil {
 		return
 	}
-	latest := ws.cfg.Groups.Checkpoints()
 	slices.SortFunc(latest, func(a, b multiraft.Checkpoint) int { return bytes.Compare(a.Drive[:], b.Drive[:]) })
 	nodes := witnessNodes(ws.view.Topology(), ws.cfg.Node)
 	ws.nodesMu.Lock()

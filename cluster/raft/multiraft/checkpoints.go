@@ -18,6 +18,7 @@ import (
 // checkpoints within each start. The owner calls Host.Checkpoint about once a second, and each drive that has stored
 // anything since the last call durably raises its number. Only then is the number passed to witnesses: the drives with
 // replicas in this process and, through the owner, in others (Host.Witness), and some without replicas in this one.
+// While the latter rest, the owner is a witness in their place (Drive.Witnessed).
 //
 // A drive keeps the last number of each of its recent starts. If a witness knows a higher one, the drive was rolled
 // back. The drive itself draws that conclusion. Both kinds of exchange show it the witnessed checkpoint before they
@@ -150,8 +151,9 @@ func (ds *driveStore) defersWrites() bool { return ds.d.DefersWrites != nil && d
 func (ds *driveStore) trusted() bool { return ds.isRefused() == nil && !ds.checkpoints.reported.Load() }
 
 // Checkpoint lets each drive count a checkpoint, and store those that it has witnessed, if it has anything new. It
-// waits until ctx ends at most, so a drive that hangs misses its turn.
-func (h *Host) Checkpoint(ctx context.Context) {
+// waits until ctx ends at most, so a drive that hangs misses its turn. It reports whether witnesses are missing because
+// drives defer their writes. The owner should then store Checkpoints itself.
+func (h *Host) Checkpoint(ctx context.Context) (lacksWitnesses bool) {
 	drives := h.openDrives()
 	done, pending := make(chan struct{}, len(drives)), 0
 	for _, ds := range drives {
@@ -166,11 +168,14 @@ func (h *Host) Checkpoint(ctx context.Context) {
 		}
 	}
 	slices.SortFunc(drives, func(a, b *driveStore) int { return bytes.Compare(a.d.ID[:], b.d.ID[:]) })
-	latest, spare := h.Checkpoints(), extraWitnesses
+	latest, spare, deferred := h.Checkpoints(), extraWitnesses, false
 	for _, ds := range drives {
 		witnesses := ds.hasReplicas()
 		if !witnesses && spare > 0 {
-			if witnesses = true; !ds.defersWrites() { // otherwise, another drive must do it as well
+			witnesses = true
+			if ds.defersWrites() { // another drive must do it as well
+				deferred = true
+			} else {
 				spare--
 			}
 		}
@@ -180,6 +185,7 @@ func (h *Host) Checkpoint(ctx context.Context) {
 			}
 		}
 	}
+	return deferred && spare > 0
 }
 
 // beginCheckpoint writes the drive's row in the background, if that is necessary and possible, and then signals done.

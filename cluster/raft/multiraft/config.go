@@ -89,6 +89,8 @@ type Drive struct {
 	// DefersWrites reports whether the checkpoints of other drives should stay in memory for now, so that the disk can
 	// stop. nil: never.
 	DefersWrites func() bool
+	// Witnessed is a checkpoint of this drive that the owner has stored elsewhere; see Host.Checkpoint. Zero: none.
+	Witnessed Checkpoint
 	// IgnoreRefusal lets the drive act although an earlier start was rejected permanently. It is for the recovery of a
 	// stopped store. The refusal stays on the drive until AcceptRollback or Recover, and other drives can repeat it.
 	IgnoreRefusal bool

@@ -390,13 +390,16 @@ func (p *places) put(id topology.ReplicaID, log uint64) {
 
 // ---- announcing a start ----
 
-// meetHere compares the drive, none of whose replicas runs yet, with the other open drives in this process.
+// meetHere compares the drive, none of whose replicas runs yet, with what its owner and the other open drives know of it.
 func (ds *driveStore) meetHere() {
 	if ds.isRefused() != nil {
 		return
 	}
 	if ds.starts.own.Unrecorded {
 		ds.reportRollback("an old image of it was put back, and a recovery has accepted it", true)
+	}
+	if !ds.compareCheckpoint(ds.d.Witnessed) {
+		return
 	}
 	for _, o := range ds.h.openDrives() {
 		if !ds.compareWithMemoryOf(o) {
