@@ -210,6 +210,9 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	if err := checkSameDrive(fsys, s.Path, ident); err != nil {
 		return err
 	}
+	if full {
+		_ = multiraft.RemoveLeftovers(fsys, s.Path) // the next steps report the state of the stores
+	}
 	repairDriveFiles(fsys, ld.log, s.Path)
 	fenced, err := ld.fence(fsys, s.Path, ident.DriveID)
 	if err != nil {

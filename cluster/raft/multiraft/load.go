@@ -59,7 +59,7 @@ func Holds(fsys vfs.FS, dir string) (groups []topology.GroupID, err error) {
 	if names, err := fsys.List(path); errors.Is(err, fs.ErrNotExist) || err == nil && len(names) == 0 {
 		return nil, nil
 	}
-	db, err := pebble.Open(path, &pebble.Options{FS: raftlog.StateView(fsys, path), ReadOnly: true, Logger: quiet{}})
+	db, err := pebble.Open(path, &pebble.Options{FS: raftlog.StateView(fsys, path), ReadOnly: true, Logger: raftlog.Quiet{}})
 	if err != nil {
 		return nil, errs.Wrap(errs.Corrupt, "multiraft.holds", path, err)
 	}
@@ -75,9 +75,9 @@ func Holds(fsys vfs.FS, dir string) (groups []topology.GroupID, err error) {
 	return groups, nil
 }
 
-// quiet is a Pebble logger that discards everything. While Pebble only reads, it also returns its fatal errors.
-type quiet struct{}
-
-func (quiet) Infof(string, ...any)  {}
-func (quiet) Errorf(string, ...any) {}
-func (quiet) Fatalf(string, ...any) {}
+// RemoveLeftovers frees the space that interrupted compactions have taken on the drive in dir, which must not be open.
+func RemoveLeftovers(fsys vfs.FS, dir string) error {
+	stateErr := raftlog.RemoveLeftovers(fsys, fsys.PathJoin(dir, "state"))
+	logErr := raftlog.RemoveLeftovers(fsys, fsys.PathJoin(dir, "raftlog"))
+	return errors.Join(stateErr, logErr)
+}

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -16,6 +17,8 @@ type Compactions struct {
 		max     int
 		running int
 		dbs     []*dbCompactions
+
+		canceledAt time.Time // see lackSpace
 	}
 }
 
@@ -42,6 +45,7 @@ type dbCompactions struct {
 	running  int
 	waiting  bool // a request was rejected since it last had nothing to do
 	granting bool // a goroutine is asking the DB
+	paused   bool // see awaitSpace
 	gone     bool
 	calls    sync.WaitGroup
 }
@@ -100,7 +104,7 @@ func (s *dbCompactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 }
 
 func (s *dbCompactions) takeLocked() bool {
-	if s.gone || !s.started || s.c.mu.running >= s.c.mu.max || s.running >= s.db.GetAllowedWithoutPermission() {
+	if s.gone || !s.started || s.paused || s.c.mu.running >= s.c.mu.max || s.running >= s.db.GetAllowedWithoutPermission() {
 		return false
 	}
 	s.running++

@@ -81,6 +81,7 @@ type Engine struct {
 	opened chan bool // receives whether OpenEngine has succeeded
 
 	compactionFailed atomic.Bool            // the next background error is that of a compaction
+	compacted        atomic.Int64           // bytes that compactions have written since one has ended
 	resumePacer      atomic.Pointer[func()] // set during a write stall
 
 	once   sync.Once
@@ -235,7 +236,7 @@ func (e *Engine) pebbleOptions(o EngineOptions) *pebble.Options {
 			BackgroundError: e.backgroundError,
 			WriteStallBegin: func(pebble.WriteStallBeginInfo) { e.beginWriteStall() },
 			WriteStallEnd:   e.endWriteStall,
-			CompactionEnd:   func(i pebble.CompactionInfo) { e.compactionFailed.Store(i.Err != nil) },
+			CompactionEnd:   e.compactionEnded,
 			DataCorruption:  func(i pebble.DataCorruptionInfo) { e.Fail(fmt.Errorf("corrupt: %s: %w", i.Path, i.Details)) },
 		},
 		// The stores are small and constantly written to: a second compaction would only take a core from requests.

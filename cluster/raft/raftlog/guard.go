@@ -160,6 +160,9 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 		if g.isOwn(name) {
 			w.finished = func() { g.e.keeper.copyNew(name) }
 		}
+		if c == compactionWrites {
+			return compactionOutput{w, g.e}, nil
+		}
 		return w, nil
 	case !g.isOwn(name):
 	case strings.HasSuffix(name, ".log"):

@@ -32,6 +32,8 @@ type tableKeeper struct {
 	space func() (free, reserve int64, err error) // nil: no reserve
 	log   *slog.Logger
 
+	compactions *Compactions // of the process, which has only this drive if it keeps copies
+
 	active    atomic.Bool // it never becomes false again
 	hasCopies atomic.Bool // copiesDir exists. An engine that makes no copies still uses and removes those of an earlier start
 	lagging   atomic.Bool // the last attempt has left a table without two intact copies
@@ -46,7 +48,7 @@ type tableKeeper struct {
 
 func newTableKeeper(e *Engine, o EngineOptions) *tableKeeper {
 	k := &tableKeeper{
-		e: e, fs: o.FS, space: o.Space, log: o.Logger,
+		e: e, fs: o.FS, space: o.Space, log: o.Logger, compactions: o.Compactions,
 		repairing: make(chan struct{}, 1), wake: make(chan struct{}, 1), stopping: make(chan struct{}), running: make(chan struct{}, 1),
 	}
 	k.stop = sync.OnceFunc(func() { close(k.stopping) })
@@ -108,6 +110,7 @@ func (k *tableKeeper) run() {
 	}
 	for {
 		var retry <-chan time.Time
+		k.yieldSpace()
 		err := k.repairSuspects()
 		if err != nil {
 			retry = time.After(copyRetryPause)
@@ -124,6 +127,31 @@ func (k *tableKeeper) run() {
 			return
 		}
 	}
+}
+
+// yieldSpace removes the copies of intact tables while a compaction lacks space, because only compactions free the space
+// of deleted rows. The tables get their copies again afterwards.
+func (k *tableKeeper) yieldSpace() {
+	if !k.compactions.lackSpace() {
+		return
+	}
+	files, _ := k.e.Files() // it only fails with the engine
+	for _, table := range files {
+		if isTable(table) {
+			k.removeCopy(table)
+		}
+	}
+}
+
+func (k *tableKeeper) removeCopy(table string) {
+	k.lock()
+	defer k.unlock()
+	duplicate := copyOf(k.fs, table)
+	if _, err := k.fs.Stat(duplicate); err != nil || checkTable(k.fs, table) != nil || k.e.Err() != nil {
+		return
+	}
+	k.suspects.Store(table, true)
+	_ = k.fs.Remove(duplicate) // it only takes space
 }
 
 // repairSuspects returns an error if one of them must be tried again.
@@ -178,14 +206,20 @@ func (k *tableKeeper) copyNew(table string) {
 }
 
 // checkSpace returns errNoSpaceForCopy if a copy of table would leave less than three quarters of the drive's reserve.
-// Clients need all of it to be free, so missing copies get freed space before uploads do.
+// Clients need all of it to be free, so missing copies get freed space before uploads do, but after compactions.
 func (k *tableKeeper) checkSpace(table string) error {
 	info, err := k.fs.Stat(table)
 	if err != nil {
 		info, err = k.fs.Stat(copyOf(k.fs, table))
 	}
-	if err != nil || k.space == nil {
-		return nil // there is nothing to copy, or no reserve
+	if err != nil {
+		return nil // there is nothing to copy
+	}
+	if _, err := k.fs.Stat(copyOf(k.fs, table)); err != nil && k.compactions.lackSpace() { // repairs continue
+		return errNoSpaceForCopy
+	}
+	if k.space == nil {
+		return nil
 	}
 	free, reserve, err := k.space()
 	if err == nil && free-info.Size() < reserve/4*3 {

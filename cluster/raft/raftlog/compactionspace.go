@@ -1,0 +1,80 @@
+package raftlog
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// A compaction keeps its inputs until it has written all outputs, which can be more than the reserve of a small drive.
+// If it took the last byte, the drive would fail, and the next start would repeat it. So it is canceled before that, and
+// tried again later. Reads and deletes continue meanwhile, and deletes make its outputs smaller.
+
+const (
+	compactionWrites   = vfs.DiskWriteCategory("pebble-compaction")
+	spaceCheckBytes    = 1 << 20 // of a compaction between two checks
+	compactionSpareMax = 8 << 20 // what a large compaction leaves free: enough for a flush and a WAL
+	compactionRetry    = 10 * time.Second
+	shortageLasts      = time.Minute // after a cancellation; a small compaction that succeeds says nothing about the large one
+)
+
+// compactionOutput is a table that a compaction writes.
+type compactionOutput struct {
+	vfs.File
+	engine *Engine
+}
+
+func (f compactionOutput) Write(p []byte) (int, error) {
+	if err := f.engine.admitCompacted(int64(len(p))); err != nil {
+		return 0, err
+	}
+	return f.File.Write(p)
+}
+
+// admitCompacted returns an error that cancels a compaction if the drive has too little space for it to continue. A small
+// compaction needs less, because it may be the one that frees space on a full drive.
+func (e *Engine) admitCompacted(n int64) error {
+	written := e.compacted.Add(n)
+	if written/spaceCheckBytes == (written-n)/spaceCheckBytes {
+		return nil
+	}
+	usage, err := e.disk.GetDiskUsage(e.dir)
+	if err != nil || usage.TotalBytes == 0 || usage.AvailBytes >= uint64(min(2*written, compactionSpareMax)) {
+		return nil
+	}
+	if !e.sched.c.lackSpace() {
+		e.fs.log.Warn("no space to compact metadata, retrying: delete objects, or give the drive more space", "dir", e.dir)
+	}
+	e.sched.awaitSpace()
+	e.keeper.wakeUp() // second copies make way
+	return fmt.Errorf("the drive is too full: %w", pebble.ErrCancelledCompaction)
+}
+
+// compactionEnded is called with Pebble's mutex.
+func (e *Engine) compactionEnded(info pebble.CompactionInfo) {
+	e.compactionFailed.Store(info.Err != nil && !errors.Is(info.Err, pebble.ErrCancelledCompaction))
+	e.compacted.Store(0)
+}
+
+// awaitSpace holds the compactions of the engine back for a while.
+func (s *dbCompactions) awaitSpace() {
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	s.paused, s.c.mu.canceledAt = true, time.Now()
+	time.AfterFunc(compactionRetry, func() {
+		s.c.mu.Lock()
+		defer s.c.mu.Unlock()
+		s.paused, s.waiting = false, true
+		s.c.grantLocked()
+	})
+}
+
+// lackSpace reports whether a compaction of any engine was recently canceled for lack of space.
+func (c *Compactions) lackSpace() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Since(c.mu.canceledAt) < shortageLasts
+}

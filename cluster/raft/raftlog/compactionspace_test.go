@@ -1,0 +1,115 @@
+package raftlog
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"cairn/storage/drive/vfsx"
+	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
+)
+
+const (
+	overlappingTables = 8 // start a compaction
+	overlappingBytes  = 400 << 10
+)
+
+// beginLargeCompaction opens an engine whose last flush starts a compaction of 3 MiB. Only 2 MiB are free for it.
+func beginLargeCompaction(t *testing.T, mem *memfs.Mem, duplicate bool) *Engine {
+	t.Helper()
+	e, err := OpenEngine(EngineOptions{FS: mem, Dir: encryptedStore, DisableWAL: true, Duplicate: duplicate})
+	testkit.Must(t, err)
+	e.sched.awaitSpace() // so that no compaction begins early
+	e.sched.c.mu.canceledAt = time.Time{}
+	for i := range overlappingTables {
+		for _, end := range []string{"a", "z"} {
+			testkit.Must(t, e.DB().Set(fmt.Append(nil, end, i), testkit.Content(uint64(i), overlappingBytes/2), pebble.NoSync))
+		}
+		testkit.Must(t, e.DB().Flush())
+	}
+	mem.SetCapacity(mem.Used() + 2<<20)
+	time.Sleep(compactionRetry + time.Second)
+	synctest.Wait()
+	testkit.Must(t, e.Err())
+	return e
+}
+
+func isCompacted(e *Engine) bool { return e.DB().Metrics().Levels[0].TablesCount == 0 }
+
+func TestCompactionThatDoesNotFitWaitsForSpace(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		mem := memfs.New()
+		e := beginLargeCompaction(t, mem, false)
+		if usage, _ := mem.GetDiskUsage(""); isCompacted(e) || usage.AvailBytes < 1<<20 {
+			t.Errorf("%d bytes are free, want the compaction to be canceled, and its outputs removed", usage.AvailBytes)
+		}
+		for i := range overlappingTables {
+			testkit.Must(t, e.DB().DeleteRange(fmt.Append(nil, "a", i), fmt.Append(nil, "a", i, "!"), pebble.NoSync))
+			testkit.Must(t, e.DB().Delete(fmt.Append(nil, "z", i), pebble.NoSync))
+		}
+		testkit.Must(t, e.DB().Flush())
+		time.Sleep(2 * compactionRetry)
+		if used := mem.Used(); used > 1<<20 {
+			t.Errorf("%d bytes are in use after all rows were deleted, want their space back", used)
+		}
+		testkit.Must(t, e.Close())
+	})
+}
+
+func TestCopiesOfIntactTablesYieldToACompaction(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		mem := memfs.New()
+		e := beginLargeCompaction(t, mem, true)
+		defer e.Close()
+		if !e.LacksCopies() {
+			t.Error("the engine reports no lack of copies while its compaction waits")
+		}
+		mem.SetCapacity(mem.Used() + 10<<20)
+		time.Sleep(shortageLasts + 2*compactionRetry)
+		if !isCompacted(e) || e.LacksCopies() {
+			t.Errorf("compacted: %t, lacks copies: %t; want the compaction first, and then the copies", isCompacted(e), e.LacksCopies())
+		}
+		wantIntactTables(t, &Store{e: e})
+
+		files, err := e.Files()
+		testkit.Must(t, err)
+		table := files[slices.IndexFunc(files, isTable)]
+		testkit.Must(t, mem.XorByte(table, 10, 1))
+		e.keeper.removeCopy(table)
+		testkit.Must(t, checkTable(mem, copyOf(mem, table)))
+	})
+}
+
+func TestLeftoversLeaveAFullDriveUnlessTheManifestIsDamaged(t *testing.T) {
+	mem := crashWithEntries(t, memfs.New(), false, 0)
+	leftover := encryptedStore + "/000999.sst"
+	testkit.Must(t, vfsx.ReplaceFile(mem, leftover, testkit.Content(1, 1<<20)))
+	mem.SetCapacity(mem.Used())
+
+	damaged := mem.KillClone()
+	names, err := damaged.List(encryptedStore)
+	testkit.Must(t, err)
+	for _, name := range names {
+		manifest := encryptedStore + "/" + name
+		if mirror, ok := mirrorOf(damaged, manifest); ok {
+			testkit.Must(t, damaged.XorByte(manifest, 10, 1))
+			testkit.Must(t, damaged.XorByte(mirror, 10, 1))
+		}
+	}
+	if err := RemoveLeftovers(damaged, encryptedStore); err == nil || damaged.Used() < mem.Used() {
+		t.Errorf("with a damaged manifest, the removal returns %v, want an error, and all files kept", err)
+	}
+
+	testkit.Must(t, RemoveLeftovers(mem, encryptedStore))
+	s := mustOpenLog(t, Options{FS: mem})
+	defer closeStore(t, s)
+	if last, _ := view(t, s, "a").Last(); last != 100 {
+		t.Errorf("the log ends at %d, want 100", last)
+	}
+}
