@@ -160,6 +160,12 @@ func TestScanReportsAndEvacuatesAFileWithoutItsHeader(t *testing.T) {
 		if scan() == nil {
 			t.Error("the scan finds nothing, want the damaged header")
 		}
+		if err := scan(); err != nil {
+			t.Errorf("the next scan returns %v, want the header to be repaired already", err)
+		}
+		crashed := m.CrashClone(0)
+		testkit.Must(t, crashed.RemoveAll(testDir+"/index"))
+		holds(t, told(t, Config{FS: crashed, Dir: testDir}), id, shardBytes)
 		time.Sleep(2 * retryAfter)
 		testkit.Must(t, scan())
 		testkit.Must(t, d.Close())

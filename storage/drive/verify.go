@@ -175,8 +175,8 @@ func (s *frameScan) rest(ctx context.Context) {
 	s.rested = time.Now()
 }
 
-// header reports a damaged header of a file. Without it, a recovery has to search for the salt. So the index is
-// flushed, and the file gets no further frames.
+// header reports a damaged header of a file, and writes it again. Without it, a recovery has to search for the salt.
+// The sector may stay bad, so the index is also flushed, and the file gets no further frames.
 func (s *frameScan) header(e *extentState) error {
 	b := make([]byte, fileHeaderBytes)
 	_, cause := e.file.ReadAt(b, 0)
@@ -193,7 +193,27 @@ func (s *frameScan) header(e *extentState) error {
 	}
 	s.d.keeper.set(&s.d.keeper.due.flush, 0)
 	s.evacuate(e)
+	if !errors.Is(cause, extent.ErrVersion) {
+		s.restoreHeader(e)
+	}
 	return s.fn(FrameInfo{Extent: e.number, Bytes: fileHeaderBytes, Err: errs.Wrap(errs.Corrupt, "drive.scan", s.d.extentPath(e.number), cause)})
+}
+
+// restoreHeader overwrites a header of which no copy is intact. It shares no block with a frame.
+func (s *frameScan) restoreHeader(e *extentState) {
+	d := s.d
+	if d.enter() != nil {
+		return
+	}
+	defer d.gate.Leave()
+	h := extent.FileHeader{Number: e.number, Drive: d.identity.DriveID, Salt: e.salt, BegunMS: d.cfg.Now().UnixMilli()}
+	_, err := e.file.WriteV(0, [][]byte{h.Encode()})
+	if err == nil {
+		err = e.file.SyncData()
+	}
+	if err != nil {
+		d.log.Warn("cannot rewrite damaged extent header, moving its shards instead", "file", d.extentPath(e.number), "err", err)
+	}
 }
 
 // evacuate schedules the compaction of a damaged extent, after repairs have had time to replace its shards.
