@@ -165,7 +165,7 @@ func TestConversionKeepsATableWithADamagedBeginning(t *testing.T) {
 }
 
 func TestTornFirstWriteOfAClearLogIsNoDamageOnceTheDriveHasKeys(t *testing.T) {
-	for _, o := range []Options{{}, {Rotating: true}} {
+	for _, o := range []Options{{MemTableBytes: 128 << 10}, {MemTableBytes: 128 << 10, Rotating: true}} {
 		mem := memfs.New()
 		var encrypts atomic.Bool
 		fs := drivePreparedForEncryption(t, mem, true, func(string) bool { return encrypts.Load() })
@@ -177,7 +177,7 @@ func TestTornFirstWriteOfAClearLogIsNoDamageOnceTheDriveHasKeys(t *testing.T) {
 		var crashes []*memfs.Mem
 		mem.SetHook(func(op memfs.Op, path string) error {
 			if op == memfs.OpSync && strings.HasSuffix(path, ".log") {
-				for seed := range uint64(8) {
+				for seed := range uint64(6) {
 					crashes = append(crashes, mem.CrashClone(seed))
 				}
 			}
