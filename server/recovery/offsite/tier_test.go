@@ -110,12 +110,23 @@ func TestRoundsThatNeedAFormerTierSaySo(t *testing.T) {
 		if !slices.ContainsFunc(lists, func(l status.BucketRounds) bool { return slices.ContainsFunc(l.Rounds, isUnchecked) }) {
 			f.t.Errorf("the list does not say that round %s needs the old tier: %+v", needy, lists)
 		}
-		v, report := &offsite.Verification{Service: f.Offsite}, &status.Report{}
-		f.must(v.Load(f.t.Context()))
-		if v.Run(f.t.Context(), report); !strings.Contains(fmt.Sprint(report.Notes), needy+" cannot be restored completely") {
-			f.t.Errorf("the verification notes %q", report.Notes)
+		if notes := fmt.Sprint(f.verify().Notes); !strings.Contains(notes, needy+" needs data in cloud/backup/old, which cannot be listed") {
+			f.t.Errorf("without the old tier, the verification notes %q", notes)
+		}
+		f.provider.reject(nil)
+		f.provider.remove("old/data/")
+		if notes := fmt.Sprint(f.verify().Notes); !strings.Contains(notes, needy+" cannot be restored completely") {
+			f.t.Errorf("without the files of the old tier, the verification notes %q", notes)
 		}
 	})
+}
+
+func (f *fixture) verify() *status.Report {
+	f.t.Helper()
+	v, report := &offsite.Verification{Service: f.Offsite}, &status.Report{}
+	f.must(v.Load(f.t.Context()))
+	v.Run(f.t.Context(), report)
+	return report
 }
 
 func TestLocalCopyStaysIfItsPackIsLostBeforeTheRound(t *testing.T) {
@@ -150,11 +161,7 @@ func TestLossInATierIsRecordedByWhateverMeetsIt(t *testing.T) {
 				f.t.Error("the object is readable")
 			}
 		},
-		"verification": func(f *fixture) {
-			v := &offsite.Verification{Service: f.Offsite}
-			f.must(v.Load(f.t.Context()))
-			v.Run(f.t.Context(), &status.Report{})
-		},
+		"verification": func(f *fixture) { f.verify() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBackup(t, func(f *fixture) {

@@ -32,7 +32,7 @@ type Verification struct {
 	named  map[repository.ID]map[repository.FileID]int64 // the end of the last extent that rows name in each pack
 	absent bool                                          // a row names data that no repository has had
 	listed map[repository.ID]*listing                    // those in use
-	former map[repository.ID]repository.Files            // others that rounds name
+	former map[repository.ID]formerListing               // others that rounds name
 	report *status.Report
 }
 
@@ -46,6 +46,12 @@ type listing struct {
 	damaged map[repository.FileID]bool
 	faulty  bool  // a round would replace files, or count them as lost
 	err     error // ends its checks
+}
+
+// formerListing is what a verification has seen of a repository that is no longer in use.
+type formerListing struct {
+	files   repository.Files
+	failure string // why it cannot be listed, to follow "needs data in"
 }
 
 // Add notes the packs that the data of a row needs. data may be nil.
@@ -88,7 +94,7 @@ func (v *Verification) Load(ctx context.Context) error {
 			listed[a.ID] = &listing{Attachment: a, state: st, damaged: map[repository.FileID]bool{}}
 		}
 	}
-	v.listed, v.former = listed, map[repository.ID]repository.Files{}
+	v.listed, v.former = listed, map[repository.ID]formerListing{}
 	return nil
 }
 
@@ -256,10 +262,16 @@ func (v *Verification) checkRounds(ctx context.Context, l *listing) error {
 	}
 	replaced := map[repository.Kind]bool{}
 	for _, round := range slices.Backward(l.rounds.Restorable()) {
-		lacks, err := v.lackOf(ctx, l, round)
+		lacks, unlisted, err := v.lackOf(ctx, l, round)
 		switch {
 		case err != nil:
 			return err
+		case lacks == "" && unlisted != "" && replaced[round.Kind]:
+			v.note(l, fmt.Sprintf("round %s needs data in %s", round.Label(), unlisted))
+		case lacks == "" && unlisted != "":
+			v.report.NotChecked = append(v.report.NotChecked, status.NotChecked{
+				What: fmt.Sprintf("round %s in %s", round.Label(), l.Location), Why: fmt.Sprintf("It needs data in %s.", unlisted),
+			})
 		case lacks == "" && round.Writer == own:
 			replaced[round.Kind], replaced[repository.Tier] = true, true
 		case lacks == "":
@@ -273,14 +285,14 @@ func (v *Verification) checkRounds(ctx context.Context, l *listing) error {
 	return nil
 }
 
-// lackOf returns what a round lacks, or "".
-func (v *Verification) lackOf(ctx context.Context, l *listing, round repository.Round) (string, error) {
+// lackOf returns what a round is known to lack, and the formerListing.failure of a repository that it needs. Both may be "".
+func (v *Verification) lackOf(ctx context.Context, l *listing, round repository.Round) (lacks, unlisted string, err error) {
 	m, err := l.repo.Manifest(ctx, round.RoundName)
 	if errors.Is(err, repository.ErrMissing) || errors.Is(err, repository.ErrDamaged) {
-		return "its manifest is unreadable", nil
+		return "its manifest is unreadable", "", nil
 	}
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 	var pieces, packs int
 	for piece := range m.Pieces() {
@@ -289,29 +301,42 @@ func (v *Verification) lackOf(ctx context.Context, l *listing, round repository.
 		}
 	}
 	for id, uses := range m.Packs() {
-		for pack, use := range uses {
-			if other := v.listed[id]; other != nil && other.faultOf(pack, use.End) != "" {
-				packs++
-			}
+		if other := v.listed[id]; other != nil {
+			packs += other.countFaults(uses)
+		} else if former := v.listFormer(ctx, id); former.failure == "" {
+			packs += int(former.files.CountMissing(uses))
+		} else {
+			unlisted = former.failure
 		}
 	}
-	for id, uses := range m.Packs() {
-		if v.listed[id] == nil { // the store has left it
-			packs += v.countMissingInFormer(ctx, id, uses)
-		}
+	if pieces+packs > 0 {
+		lacks = fmt.Sprintf("it lacks %s with data and %s with metadata", status.Plural(packs, "file"), status.Plural(pieces, "file"))
 	}
-	if pieces+packs == 0 {
-		return "", nil
-	}
-	return fmt.Sprintf("it lacks %s with data and %s with metadata", status.Plural(packs, "file"), status.Plural(pieces, "file")), nil
+	return lacks, unlisted, nil
 }
 
-// countMissingInFormer counts the packs that a repository lacks which is no longer in use. If it cannot be listed, that is all.
-func (v *Verification) countMissingInFormer(ctx context.Context, id repository.ID, packs map[repository.FileID]repository.PackUse) int {
-	if _, known := v.former[id]; !known {
-		v.former[id], _ = v.Service.intactFiles(ctx, id)
+// listFormer lists a repository that is no longer in use, once.
+func (v *Verification) listFormer(ctx context.Context, id repository.ID) formerListing {
+	if former, known := v.former[id]; known {
+		return former
 	}
-	return int(v.former[id].CountMissing(packs))
+	var former formerListing
+	if a, err := v.Service.Attachment(ctx, id); err != nil {
+		former.failure = "another bucket, which cannot be listed: " + errs.Message(err)
+	} else if former.files, err = v.Service.intactFiles(ctx, id); err != nil {
+		former.failure = fmt.Sprintf("%s, which cannot be listed: %s", a.Location, errs.Message(err))
+	}
+	v.former[id] = former
+	return former
+}
+
+func (l *listing) countFaults(uses map[repository.FileID]repository.PackUse) (packs int) {
+	for pack, use := range uses {
+		if l.faultOf(pack, use.End) != "" {
+			packs++
+		}
+	}
+	return packs
 }
 
 // faultOf returns what is wrong with a pack that is needed up to end, or "" if nothing is known to be.
