@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"io"
+	"time"
 
 	"cairn/proto/metapb"
 	"cairn/server/recovery/offsite"
@@ -43,6 +44,17 @@ func (c *Core) checkChunk(ctx context.Context, owner storage.Owner, ref *metapb.
 		return c.Offsite.CheckPresent(ctx, ref)
 	}
 	return c.Chunks.CheckReadable(ctx, owner, ref)
+}
+
+// searchedRepositories is repair.DamageRegistryConfig.Searched.
+func (c *Core) searchedRepositories(ctx context.Context) int {
+	if c.Meta.Era() == 0 {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	search, _ := c.Offsite.Search(ctx) // a wrong number only has the damage checked again
+	return search.Ended
 }
 
 // hasBusyClients reports whether clients send or receive enough to notice an upload.

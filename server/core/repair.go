@@ -60,7 +60,7 @@ func (c *Core) makeRepair(tune *Tuning) {
 	})
 	r.Damage = repair.NewDamageRegistry(repair.DamageRegistryConfig{
 		Cluster: cluster, Plane: c.Chunks, Refers: meta, Rewriter: r.Reencoder, Logger: log, Now: c.env.Now, Time: c.Groups.Time,
-		File: c.progressFile(damageName, repair.DamageFileBytesMax),
+		File: c.progressFile(damageName, repair.DamageFileBytesMax), Searched: c.searchedRepositories,
 	})
 	census := repair.CensusConfig{
 		Damage: r.Damage, Meta: meta, Cluster: cluster, Rest: c.Controller, Reviewer: r.Reencoder,

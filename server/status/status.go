@@ -355,6 +355,9 @@ type Redundancy struct {
 	Scrub         []Scrub      `json:"scrub,omitempty"`       // by node
 	Walks         []Walk       `json:"walks,omitempty"`       // passes in progress
 
+	// DoubtOfLoss replaces the advice for LostObjects while a bucket elsewhere may have their data. It has no last period.
+	DoubtOfLoss string `json:"doubt_of_loss,omitempty"`
+
 	// Unconfirmed names the alarms about damage that were open when a node stopped responding. Only that node may have the details.
 	Unconfirmed []string `json:"unconfirmed,omitempty"`
 

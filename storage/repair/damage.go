@@ -53,7 +53,7 @@ type ChunkRewriter interface {
 	Rewrite(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef) error
 }
 
-// DamageRegistryConfig is the configuration of a DamageRegistry. All fields but Logger, Now and Max are required.
+// DamageRegistryConfig is the configuration of a DamageRegistry. All fields but Logger, Now, Max and Searched are required.
 type DamageRegistryConfig struct {
 	Cluster  Cluster
 	Plane    Plane
@@ -64,6 +64,8 @@ type DamageRegistryConfig struct {
 	Now      func() time.Time     // wall clock; default time.Now
 	Time     func() topology.Time // the store's proven time, after which old corruption is forgotten
 	Max      int                  // maximum number of recorded chunks; default damageMax
+	// Searched returns a number that changes when a search outside the drives has ended, which may have found lost data.
+	Searched func(context.Context) int
 }
 
 // DamageRegistry records the damage that reads, Scrub, Census and verifications find, until it is repaired or its
@@ -97,9 +99,10 @@ type damageEntry struct {
 
 // damageScope is what a verdict on a chunk depends on, apart from its shards.
 type damageScope struct {
-	drives uint64 // DrivesOf
-	active []storage.DriveID
-	relink int64
+	drives   uint64 // DrivesOf
+	active   []storage.DriveID
+	relink   int64
+	searched int
 }
 
 // looked contains the times of the latest complete checks.
@@ -303,7 +306,7 @@ func (k *DamageRegistry) Problems() []Problem { return nil }
 // Step checks one chunk again, and repairs it if allowed.
 func (k *DamageRegistry) Step(ctx context.Context) (done int64, more bool, err error) {
 	defer k.Save(false)
-	k.rescope(k.cfg.Cluster.Topology())
+	k.rescope(ctx, k.cfg.Cluster.Topology())
 	d, ok := k.due()
 	if !ok {
 		k.forget()
@@ -338,11 +341,15 @@ func (k *DamageRegistry) Step(ctx context.Context) (done int64, more bool, err e
 
 // rescope ends the backoff of all records if the drives have changed, or a search after a restore has ended. The
 // operator acts on the list of lost objects, so an outdated verdict must not stand for up to an hour.
-func (k *DamageRegistry) rescope(t *topology.Topology) {
-	now := damageScope{DrivesOf(t), upDrives(t), t.Relink}
+func (k *DamageRegistry) rescope(ctx context.Context, t *topology.Topology) {
+	now := damageScope{drives: DrivesOf(t), active: upDrives(t), relink: t.Relink}
+	if records, _ := k.Left(); records > 0 && k.cfg.Searched != nil {
+		now.searched = k.cfg.Searched(ctx)
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if was := k.mu.scope; was.drives == now.drives && was.relink == now.relink && slices.Equal(was.active, now.active) {
+	was := k.mu.scope
+	if was.drives == now.drives && was.relink == now.relink && was.searched == now.searched && slices.Equal(was.active, now.active) {
 		return
 	}
 	k.mu.scope = now

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -119,6 +120,7 @@ func (c *Checker) VerifyWith(ctx context.Context, opts status.VerifyOptions, pro
 		return r.DamagedShards > 0 || r.LostObjects > 0
 	}
 	cfg.InHistory = c.InHistory
+	cfg.DoubtOfLoss = sync.OnceValue(func() string { return c.Offsite.DoubtOfLoss(ctx) })
 	cfg.OnLost = func(owner storage.Owner, ref *metapb.ChunkRef, why string) {
 		known.Found(repair.Damage{Owner: owner, Chunk: storage.ChunkID(ref.Id), Lost: true, Why: why})
 	}

@@ -25,9 +25,10 @@ const linksAtOnce = 16
 // rounds that the store does not remember name that data under the same write, and stay until their writer is forgotten.
 type relink struct {
 	*Service
-	repo        *repository.Repository
-	files       repository.Files
-	linkedBytes atomic.Int64
+	repo         *repository.Repository
+	files        repository.Files
+	linkedBytes  atomic.Int64
+	unfoundBytes *int64 // see State
 }
 
 // runRelink relinks the rows once for this era, and records the result. It only reads the repository.
@@ -36,7 +37,7 @@ func (s *Service) runRelink(ctx context.Context, _ []*Attachment, a *Attachment)
 	err := r.run(ctx, a.ID)
 	return errors.Join(err, s.update(ctx, a.ID, func(st *State) {
 		if st.RoundFailure = st.RoundFailure.after(err, s.cfg.Now().UTC()); err == nil {
-			st.Relinked = era
+			st.Relinked, st.UnfoundBytes = era, r.unfoundBytes
 		}
 		if bytes := r.linkedBytes.Load(); bytes > 0 {
 			st.OnlyBytes += bytes
@@ -74,7 +75,15 @@ func (r *relink) run(ctx context.Context, id repository.ID) (err error) {
 			}
 		}
 	}
-	return nil
+	if st.Last == nil || st.Last.Totals.Absent == 0 {
+		return nil
+	}
+	// Rounds count it too, but they wait for a confirmation.
+	result, err := r.dryRun(ctx, id)
+	if err == nil {
+		r.unfoundBytes = new(result.Manifest.Totals.UnfoundBytes)
+	}
+	return err
 }
 
 // unknownRounds returns the last round of each writer and kind, unless the store's rows are at least as new.

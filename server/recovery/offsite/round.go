@@ -160,6 +160,7 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	return func(st *State) {
 		st.Last, st.Served = summary, r.was.Requested
 		st.OnlyBytes, st.LostPacks, st.Surveyed = onlyBytes(packs[r.of.ID]), lostHere, m.Began
+		st.UnfoundBytes = new(m.Totals.UnfoundBytes)
 		st.StoredBytes, st.Others = files.Bytes(), otherWriters(listed, m.Name.Writer)
 		if r.kind == repository.Backup {
 			st.Backup = summary

@@ -44,6 +44,8 @@ type State struct {
 	PinnedUntil time.Time `json:"pinned_until,omitzero"`
 	// Relinked is the era in which the rounds of other histories were last searched for data that the rows lack.
 	Relinked topology.Era `json:"relinked,omitempty"`
+	// UnfoundBytes is Totals.UnfoundBytes of the whole store, at the end of that search or later; nil: it was not counted.
+	UnfoundBytes *int64 `json:"unfound_bytes,omitempty"`
 
 	RoundFailure *Failure `json:"round_failure,omitempty"` // nil: the last round has succeeded
 	PruneFailure *Failure `json:"prune_failure,omitempty"`

@@ -4,15 +4,12 @@ import (
 	"context"
 
 	"cairn/server/recovery/offsite/repository"
+	"cairn/server/recovery/offsite/snapshot"
 )
 
 // survey finds out how much the store still needs of a repository that gets no rounds. It writes nothing there.
 func (r *round) survey(ctx context.Context) (record func(*State), err error) {
-	r.repo = &repository.Repository{Key: &repository.Key{ID: r.of.ID}}
-	job := r.newJob()
-	job.DryRun = true
-	job.Files = repository.Files{Packs: map[repository.FileID]repository.File{}, Pieces: map[repository.FileID]repository.File{}}
-	result, err := job.Run(ctx)
+	result, err := r.dryRun(ctx, r.of.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -30,8 +27,19 @@ func (r *round) survey(ctx context.Context) (record func(*State), err error) {
 	return func(st *State) {
 		st.Served, st.Surveyed = r.was.Requested, result.Manifest.Began
 		st.OnlyBytes, st.LostPacks = onlyBytes(packs), lost
+		st.UnfoundBytes = new(result.Manifest.Totals.UnfoundBytes)
 		if len(packs) == 0 { // until then, a local copy that waits belongs to data that no round names
 			st.Released = result.Released
 		}
 	}, nil
+}
+
+// dryRun reads all rows like a round in a repository, but sends no request.
+func (s *Service) dryRun(ctx context.Context, id repository.ID) (snapshot.Result, error) {
+	job := &snapshot.Job{
+		Rows: s.cfg.Rows, Repository: &repository.Repository{Key: &repository.Key{ID: id}}, Uploader: s.Uploader, DryRun: true, Now: s.cfg.Now,
+		Files:    repository.Files{Packs: map[repository.FileID]repository.File{}, Pieces: map[repository.FileID]repository.File{}},
+		Uploaded: func(int64) {}, Finished: func(repository.Totals) {}, Restarted: func() {},
+	}
+	return job.Run(ctx)
 }

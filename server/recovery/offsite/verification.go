@@ -1,6 +1,7 @@
 package offsite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +34,7 @@ type Verification struct {
 	absent bool                                          // a row names data that no repository has had
 	listed map[repository.ID]*listing                    // those in use
 	former map[repository.ID]formerListing               // others that rounds name
+	search Search
 	report *status.Report
 }
 
@@ -95,7 +97,8 @@ func (v *Verification) Load(ctx context.Context) error {
 		}
 	}
 	v.listed, v.former = listed, map[repository.ID]formerListing{}
-	return nil
+	v.search, err = v.Service.Search(ctx)
+	return err
 }
 
 // IsNeeded reports whether the store uses any repository.
@@ -379,7 +382,8 @@ func (v *Verification) Fault(data *metapb.Data) string {
 		id := repository.ID(ref.Repository)
 		l := v.listed[id]
 		if len(ref.Extents) == 0 {
-			return repository.ErrAbsent.Error()
+			return "the data is not in the bucket from which this store was restored: " +
+				cmp.Or(v.search.Doubt(), "delete the object, or upload it again")
 		}
 		if l == nil && v.named[id] != nil {
 			return forgottenBucket

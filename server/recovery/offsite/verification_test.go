@@ -24,7 +24,7 @@ func TestVerificationFindsFaultsOnlyInPacksThatRowsNamedBeforeTheListing(t *test
 		"missing":           {data: data(1, extent), want: "is missing"},
 		"short":             {data: data(1, extent), bytes: whole - 1, want: "is too short"},
 		"damaged":           {data: data(1, extent), bytes: whole, damaged: true, want: "is damaged"},
-		"absent":            {data: data(1), want: repository.ErrAbsent.Error()},
+		"absent":            {data: data(1), want: "delete the object"},
 		"forgotten":         {data: data(2, extent), want: forgottenBucket},
 		"after the listing": {data: data(1, extent), late: true},
 		"provider down":     {data: data(1, extent), unlisted: true},

@@ -78,6 +78,9 @@ func (r *run) describeLoss(ctx context.Context, n *named) string {
 	if n.by == byPart {
 		why = fmt.Sprintf("too few shards of part %d are intact", n.part)
 	}
+	if r.cfg.DoubtOfLoss != nil && r.cfg.DoubtOfLoss() != "" {
+		return why + ". " + r.cfg.DoubtOfLoss()
+	}
 	if r.cfg.InHistory != nil && r.cfg.InHistory(ctx, n.owner) {
 		return status.LostInHistory(why)
 	}

@@ -166,6 +166,8 @@ type Config struct {
 	OnBad func(owner storage.Owner, ref *metapb.ChunkRef, stripe, index int, drive storage.DriveID, err error)
 	// OnLost is called for every chunk with too few remaining shards. It may be nil.
 	OnLost func(owner storage.Owner, ref *metapb.ChunkRef, why string)
+	// DoubtOfLoss returns the advice for a chunk with too few shards if its data may be elsewhere, or "". It may be nil.
+	DoubtOfLoss func() string
 	// InHistory reports whether a write belongs to a hidden version. It may be nil.
 	InHistory func(context.Context, storage.Owner) bool
 	// Mend repairs a shard of a chunk, in all its stripes, and reads it back. nil: nothing is changed.

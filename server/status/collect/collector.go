@@ -69,6 +69,7 @@ type Collector struct {
 	replicated atomic.Pointer[[]status.Replication]   // as last read; read-only
 	importing  atomic.Pointer[status.Import]          // as last read; read-only
 	offsite    atomic.Pointer[[]status.OffsiteBucket] // as last read; read-only
+	search     atomic.Pointer[offsite.Search]         // as last read; read-only
 	loads      overview.LoadCache
 	proofs     overview.ZoneRuleTracker
 	retirable  retirable

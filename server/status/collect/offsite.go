@@ -17,7 +17,14 @@ func (c *Collector) addOffsite(ctx context.Context, s *status.Status) {
 	if buckets == nil {
 		return
 	}
-	overview.AddOffsite(*buckets, c.Now(), s)
+	if search, err := c.Offsite.Search(ctx); err == nil {
+		c.search.Store(&search)
+	}
+	var unfound overview.Unfound
+	if search := c.search.Load(); search != nil {
+		unfound = overview.Unfound{Bytes: search.UnfoundBytes, Doubt: search.Doubt()}
+	}
+	overview.AddOffsite(*buckets, unfound, c.Now(), s)
 	if len(*buckets) == 0 {
 		return
 	}

@@ -100,6 +100,9 @@ func (c *Collector) Status(ctx context.Context) (status.Status, overview.Evidenc
 	for i := range s.Plans {
 		s.Plans[i].Matters = overview.IsClassRelevant(&s.Plans[i], &s.Usage)
 	}
+	if s.Redundancy.LostObjects > 0 {
+		within(func(ctx context.Context) { s.Redundancy.DoubtOfLoss = c.Offsite.DoubtOfLoss(ctx) })
+	}
 	overview.AddProtection(evidence, &s)
 	within(func(ctx context.Context) { c.addOffsite(ctx, &s) })
 	if spaces := c.Controller.Spaces(); spaces != nil {

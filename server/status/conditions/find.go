@@ -71,7 +71,9 @@ func lostObjects(v *View) []found {
 		return unconfirmed(v, "lost-objects")
 	}
 	all := one(true)
-	if v.Status.Usage.HistoryBytes > 0 {
+	if doubt := v.Status.Redundancy.DoubtOfLoss; doubt != "" {
+		all[0].text = "'cairn status' names them. " + doubt
+	} else if v.Status.Usage.HistoryBytes > 0 {
 		all[0].text = lostObjectsAdvice + ". A lost version in history counts until it ends or is purged: see 'cairn bucket purge --help'"
 	}
 	return all

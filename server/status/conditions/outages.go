@@ -19,9 +19,9 @@ func safety(s *status.Status) string {
 	switch {
 	case lacksMajority(s):
 		return "The store cannot serve requests"
-	case s.Redundancy.LostObjects > 0:
+	case s.Redundancy.LostObjects > 0 && s.Redundancy.DoubtOfLoss == "":
 		return "Some objects are lost"
-	case s.Redundancy.Unreadable > 0:
+	case s.Redundancy.LostObjects > 0 || s.Redundancy.Unreadable > 0:
 		return "Some objects cannot be read"
 	case len(s.Redundancy.Unconfirmed) > 0:
 		return "Some objects may be lost, because cairn had found damage before"

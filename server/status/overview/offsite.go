@@ -9,8 +9,14 @@ import (
 	"cairn/server/status"
 )
 
+// Unfound is the data that a store was restored without. Counters take it for data in a bucket elsewhere.
+type Unfound struct {
+	Bytes int64
+	Doubt string // why it may still be found, or ""
+}
+
 // AddOffsite adds the age of the backup, and says which data depends on a provider. s must have its protection and usage.
-func AddOffsite(buckets []status.OffsiteBucket, now time.Time, s *status.Status) {
+func AddOffsite(buckets []status.OffsiteBucket, unfound Unfound, now time.Time, s *status.Status) {
 	s.Offsite, s.Backup = buckets, backupOf(buckets, now)
 	var notes, sources []string
 	providers := map[string]string{} // by class
@@ -40,7 +46,14 @@ func AddOffsite(buckets []status.OffsiteBucket, now time.Time, s *status.Status)
 	if len(sources) > 0 {
 		from = strings.Join(sources, " and ")
 	}
-	if returning > 0 {
+	absent := min(unfound.Bytes, returning)
+	if absent > 0 && unfound.Doubt != "" {
+		notes = append(notes, fmt.Sprintf("The store was restored without some data (%s). %s.", status.Bytes(absent), unfound.Doubt))
+	} else if absent > 0 {
+		notes = append(notes, fmt.Sprintf("No bucket has the data that the store was restored without (%s): 'cairn verify' lists the objects.",
+			status.Bytes(absent)))
+	}
+	if returning -= absent; returning > 0 {
 		notes = append(notes, fmt.Sprintf("Some data (%s) still comes from %s, and depends on its provider.", status.Bytes(returning), from))
 	}
 	s.Protection.Text = strings.Join(slices.Insert(notes, 0, s.Protection.Text), " ")

@@ -31,7 +31,7 @@ func TestProtectionNamesTheDataThatDependsOnProviders(t *testing.T) {
 		Usage: status.Usage{Classes: []status.ClassUsage{{Class: "STANDARD", OffsiteBytes: 1 << 20}, {Class: "GLACIER", OffsiteBytes: 1 << 30}}},
 	}
 	buckets := []status.OffsiteBucket{{Location: "c/backup", OnlyBytes: 5 << 20}, {Location: "c/cold", Classes: []string{"GLACIER"}}}
-	AddOffsite(buckets, time.Now(), &s)
+	AddOffsite(buckets, Unfound{}, time.Now(), &s)
 	const want = "Any one drive can fail. The data of GLACIER depends on the provider of c/cold. " +
 		"Some data (1.0 MiB) still comes from c/backup, and depends on its provider."
 	if s.Protection.Text != want || s.Plans[0].Offsite != "" || s.Plans[1].Offsite != "c/cold" {

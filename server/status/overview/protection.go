@@ -211,8 +211,8 @@ func (j *judge) weaknesses() []weakness {
 	s, r := j.status, &j.status.Redundancy
 	leaderless := slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == "" })
 	all := []weakness{
-		{r.LostObjects > 0, uncertainty, "Some objects are lost already."},
-		{r.Unreadable > 0, uncertainty, "Some objects cannot be read already."},
+		{r.LostObjects > 0 && r.DoubtOfLoss == "", uncertainty, "Some objects are lost already."},
+		{r.LostObjects > 0 || r.Unreadable > 0, uncertainty, "Some objects cannot be read already."},
 		{len(r.Faults) > 0 || r.MoreFaults > 0 || s.Keys != nil && s.Keys.Missing != "", uncertainty, "Some metadata, keys or contents are damaged already."},
 		{len(r.Unconfirmed) > 0, uncertainty, "A node that does not respond may know of damage."},
 		{len(s.Nodes) > 1, sharedMachines, "Some nodes share a machine, so they would fail together."},

@@ -5,8 +5,11 @@ package restore
 import (
 	"context"
 	"encoding/json"
+	"fmt"
+	"net/http"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -93,9 +96,45 @@ func TestRestoredMetadataFindsDataThatHasMovedToATierSince(t *testing.T) {
 		t.Fatalf("the restore has failed: %s%s", out, why)
 	}
 	restored := start(t, quickSettings(original.dir))
+	wait.Until(t, patience, "the end of the search on the drives", func() bool {
+		return strings.Contains(restored.output("verify"), status.KindLost)
+	})
+	wantText(t, restored.output("verify"), "repeat that 'cairn media' command")
+	restored.awaitStatus("repeat that 'cairn media' command", "DATA LOST")
 	cloud.assignTier(restored)
 	restored.awaitOnlyIn("cloud/acme-cold", true)
 	wantObjects(t, restored.s3, want)
+	wait.Until(t, 15*time.Second, "no lost objects, before their records are due", func() bool {
+		now, err := restored.Status(t.Context())
+		return err == nil && now.Redundancy.LostObjects == 0
+	})
+}
+
+// output returns what a command prints, whatever its exit code.
+func (s *store) output(args ...string) string {
+	_, out, why := clitest.Run(s.t.Context(), deps(), append(args, "--data-dir", s.dir)...)
+	return out + why
+}
+
+// awaitStatus waits until the status has one text, and none of the others.
+func (s *store) awaitStatus(want string, unwanted ...string) {
+	s.t.Helper()
+	wait.NoError(s.t, patience, func() error {
+		out := s.output("status")
+		if !strings.Contains(out, want) || slices.ContainsFunc(unwanted, func(text string) bool { return strings.Contains(out, text) }) {
+			return fmt.Errorf("want %q and none of %q in:\n%s", want, unwanted, out)
+		}
+		return nil
+	})
+}
+
+// restoreTier starts a store from the bucket of the tier.
+func (p *provider) restoreTier() *store {
+	cfg := quickSettings(p.t.TempDir())
+	command := p.restore("--data-dir", cfg.DataDir)
+	command[slices.Index(command, "s3://acme-backup")] = "s3://acme-cold"
+	wantText(p.t, cairn(p.t, command...), "is no backup")
+	return start(p.t, cfg)
 }
 
 func TestStoreFromATierGetsTheOtherDataFromItsBackup(t *testing.T) {
@@ -104,11 +143,29 @@ func TestStoreFromATierGetsTheOtherDataFromItsBackup(t *testing.T) {
 	cloud.assignTier(original)
 	original.awaitOnlyIn("cloud/acme-cold", true)
 	original.Stop()
-	cfg := quickSettings(t.TempDir())
-	command := cloud.restore("--data-dir", cfg.DataDir)
-	command[slices.Index(command, "s3://acme-backup")] = "s3://acme-cold"
-	wantText(t, cairn(t, command...), "is no backup")
-	restored := start(t, cfg)
+	cloud.deny.Store(new(func(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/acme-backup") }))
+	restored := cloud.restoreTier()
+	restored.awaitStatus("has not searched cloud/acme-backup", "bringing data home", "delete the object")
+	if out := restored.output("verify"); strings.Contains(out, "delete the object") || !strings.Contains(out, "has not searched") {
+		t.Errorf("want no advice to delete data that the backup may have, got %s", out)
+	}
+	cloud.deny.Store(nil)
+	restored.cairn("backup", "start") // ends the pause after the failure
 	restored.awaitOnlyIn("cloud/acme-backup", true)
 	wantObjects(t, restored.s3, want)
+	restored.awaitStatus("The last backup", "No bucket has", "has not searched")
+}
+
+func TestStoreFromATierWithoutABackupSaysThatNoBucketHasTheOtherData(t *testing.T) {
+	t.Parallel()
+	cloud, original := newProvider(t), start(t, quickSettings(t.TempDir()))
+	original.fill()
+	original.cairn("site", "add", "cloud", "--endpoint", cloud.endpoint, "--no-tls", "--access-key", cloud.root.AccessKey,
+		"--secret-key-file", cloud.secretFile)
+	cloud.assignTier(original)
+	original.awaitOnlyIn("cloud/acme-cold", true)
+	original.Stop()
+	restored := cloud.restoreTier()
+	restored.awaitStatus("No bucket has", "still comes from", "bringing data home")
+	wantText(t, restored.output("verify"), "delete the object")
 }

@@ -109,8 +109,11 @@ const lostPrinted = 10
 
 // printAlarm writes the most important problems first: clients cannot read data that they have stored.
 func printAlarm(w io.Writer, s *status.Status, all bool) {
-	r := &s.Redundancy
-	if r.LostObjects > 0 {
+	r, mark := &s.Redundancy, "LOST"
+	if r.DoubtOfLoss != "" {
+		mark = "MISSING"
+		terminal.Fprintf(w, "DATA MISSING: the drives lack data of %s. %s.\n", status.Plural(int(r.LostObjects), "object"), r.DoubtOfLoss)
+	} else if r.LostObjects > 0 {
 		terminal.Fprintf(w, "DATA LOST: %s cannot be read completely. Bring back any missing drives. Otherwise, upload each object again "+
 			"or delete it. With versioning, delete the version that 'cairn verify' names.\n", status.Plural(int(r.LostObjects), "object"))
 	}
@@ -121,11 +124,11 @@ func printAlarm(w io.Writer, s *status.Status, all bool) {
 		}
 		switch {
 		case all:
-			terminal.Fprintf(w, "  ! LOST %s/%q: %s\n", o.Bucket, o.Key, o.Why)
-		case o.InHistory:
+			terminal.Fprintf(w, "  ! %s %s/%q: %s\n", mark, o.Bucket, o.Key, o.Why)
+		case o.InHistory && r.DoubtOfLoss == "":
 			terminal.Fprintf(w, "  ! LOST %s/%q: %s\n", o.Bucket, o.Key, status.LostInHistory("too few shards are intact"))
 		default:
-			terminal.Fprintf(w, "  ! LOST %s/%q\n", o.Bucket, o.Key)
+			terminal.Fprintf(w, "  ! %s %s/%q\n", mark, o.Bucket, o.Key)
 		}
 	}
 	isDown := slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.Name == s.Node && n.State == "down" })

@@ -69,6 +69,8 @@ type Totals struct {
 	Bytes    int64 `json:"bytes,omitempty"`    // of these
 	// Absent are the versions and parts whose data is in no repository: a tier round does not copy it, or it was unreadable.
 	Absent int64 `json:"absent,omitempty"`
+	// UnfoundBytes is the uncompressed data of those that the store itself lacks, because it was restored without it.
+	UnfoundBytes int64 `json:"unfound_bytes,omitempty"`
 	// Importing are the versions whose data an import has not copied yet.
 	Importing int64 `json:"importing,omitempty"`
 	// LostPacks are missing or damaged at a provider, and the store has no other copy. Only a manifest counts them.
@@ -80,6 +82,7 @@ func (t *Totals) Add(o Totals) {
 	t.Versions += o.Versions
 	t.Bytes += o.Bytes
 	t.Absent += o.Absent
+	t.UnfoundBytes += o.UnfoundBytes
 	t.Importing += o.Importing
 	t.LostPacks += o.LostPacks
 }

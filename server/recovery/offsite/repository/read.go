@@ -20,7 +20,7 @@ const (
 )
 
 // ErrAbsent means that a row names data that never reached the repository.
-var ErrAbsent = errors.New("the data is not in the bucket from which this store was restored: delete the object, or upload it again")
+var ErrAbsent = errors.New("the data is not in the bucket from which this store was restored: run 'cairn verify'")
 
 // DamagedPackError is an ErrDamaged that names its pack.
 type DamagedPackError struct {

@@ -170,6 +170,9 @@ func (b *pieceBuilder) placeData(next *row) error {
 		data.Offsite = next.earlier
 	case data.Repository() != 0:
 		only = true
+		if len(data.Offsite[0].Extents) == 0 {
+			b.piece.Totals.UnfoundBytes += int64(sizesOf(data).footprint)
+		}
 	default:
 		for _, chunk := range data.Chunks {
 			data.Offsite = append(data.Offsite, repository.Absent(b.attempt.run.Repository.Key.ID, chunk))

@@ -59,7 +59,9 @@ func (m *Mover) Status(ctx context.Context) (s Status, err error) {
 			s.OutBytes += bytes.Local
 		}
 	}
-	return s, nil
+	search, err := m.cfg.Offsite.Search(ctx)
+	s.HomeBytes = max(0, s.HomeBytes-search.UnfoundBytes)
+	return s, err
 }
 
 // ClassBytes returns where the data of each class is.
