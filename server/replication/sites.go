@@ -75,6 +75,11 @@ func (s *service) putSite(ctx context.Context, in admin.PutSiteRequest) (status.
 		}
 		test.Notes = append(test.Notes, fmt.Sprintf("The site was store %s before. %s", all[old].Store, next))
 	}
+	if old >= 0 && (all[old].Endpoint != at.Endpoint || all[old].Store != at.Store) {
+		if err := s.Offsite.CheckEndpoint(ctx, at); err != nil {
+			return test, err
+		}
+	}
 	if old >= 0 && at.Kind == site.S3 && all[old].Endpoint != at.Endpoint {
 		err = s.moveSite(ctx, at)
 	} else if err = s.Failover.PrepareSite(ctx, name, old >= 0 && all[old].Store != at.Store); err == nil {

@@ -210,6 +210,11 @@ func (s *Service) Attach(ctx context.Context, at repository.Location, passphrase
 			return Attached{}, err
 		}
 	}
+	if known := slices.IndexFunc(all, func(a *Attachment) bool { return a.ID == key.ID }); known >= 0 && known != i {
+		if err := s.checkRelocation(ctx, all[known], b); err != nil {
+			return Attached{}, err
+		}
+	}
 	if out.KeyFile == nil {
 		if out.KeyFile, err = key.File(passphrase); err != nil {
 			return Attached{}, err

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+
 	"cairn/server"
 	"cairn/server/admin"
 	"cairn/server/config"
@@ -168,4 +170,24 @@ func TestStoreFromATierWithoutABackupSaysThatNoBucketHasTheOtherData(t *testing.
 	restored := cloud.restoreTier()
 	restored.awaitStatus("No bucket has", "still comes from", "bringing data home")
 	wantText(t, restored.output("verify"), "delete the object")
+}
+
+func TestSiteKeepsItsEndpointIfTheNewOneLacksTheDataOfATier(t *testing.T) {
+	t.Parallel()
+	cloud, s, want := startWithBackup(t)
+	cloud.assignTier(s)
+	s.awaitOnlyIn("cloud/acme-cold", true)
+	replace := func(p *provider, endpoint string) []string {
+		return []string{
+			"site", "add", "cloud", "--replace", "--endpoint", endpoint, "--no-tls", "--access-key", p.root.AccessKey,
+			"--secret-key-file", p.secretFile, "--data-dir", s.dir,
+		}
+	}
+	other := newProvider(t)
+	refused(t, "the bucket does not exist", replace(other, other.endpoint)...)
+	_, err := other.s3.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: new("acme-cold")})
+	testkit.Must(t, err)
+	refused(t, "the new place lacks 1 file", replace(other, other.endpoint)...)
+	cairn(t, replace(cloud, cloud.newEndpoint())...)
+	wantObjects(t, s.s3, want)
 }
