@@ -20,8 +20,8 @@ type OffsiteBucket struct {
 	Schedule       *BackupSchedule `json:"schedule,omitempty"`         // nil: no backup goes there
 	Classes        []string        `json:"classes,omitempty"`          // whose data belongs there
 	InUse          bool            `json:"in_use"`                     // false: only earlier rounds of a backup need it
-	// NeededUntil is when the last round expires that names data of a tier that the store has left.
-	NeededUntil time.Time `json:"needed_until,omitzero"`
+	// NeededBy are the locations of the present or former backups whose rounds name data here, if the bucket is not in use.
+	NeededBy []string `json:"needed_by,omitempty"`
 
 	Backup  *Round         `json:"backup,omitempty"` // the last backup round
 	Running *RoundProgress `json:"running,omitempty"`

@@ -20,6 +20,9 @@ func (s *Service) ListRounds(ctx context.Context) ([]status.BucketRounds, error)
 	}
 	lists := []status.BucketRounds{}
 	err := s.eachRelevant(ctx, func(a *Attachment, st *State, b status.OffsiteBucket) error {
+		if _, err := s.cfg.Sites.Get(ctx, a.Location.Site); !b.InUse && errs.Is(err, errs.NotFound) {
+			return nil
+		}
 		list := status.BucketRounds{Location: b.Location, Writer: st.Issued.Writer.String(), Rounds: []status.Round{}}
 		var listed repository.Rounds
 		r, err := s.Open(ctx, a.ID)

@@ -2,6 +2,7 @@ package offsite
 
 import (
 	"context"
+	"slices"
 
 	"cairn/server/recovery/offsite/repository"
 )
@@ -66,19 +67,24 @@ func (s *Service) intactFiles(ctx context.Context, id repository.ID) (repository
 
 // recordPins sets State.Pinned of all repositories, after a backup round that names these packs.
 func (r *round) recordPins(ctx context.Context, packs packUses) error {
-	expiry := r.cfg.Now().UTC()
-	if last := r.was.Backup; last != nil {
-		expiry = expiry.AddDate(0, 0, last.Name.KeepDays)
-	}
 	for _, a := range r.all {
 		pinned := a.ID != r.of.ID && len(packs[a.ID]) > 0
 		st, err := r.State(ctx, a.ID)
 		if err == nil && st.Pinned != pinned {
-			err = r.update(ctx, a.ID, func(st *State) { st.Pinned, st.PinnedUntil = pinned, expiry })
+			err = r.update(ctx, a.ID, func(st *State) { st.Pinned = pinned })
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// addNeeds adds the repositories of a backup round in own to State.Needs.
+func (st *State) addNeeds(own repository.ID, packs packUses) {
+	for id := range packs {
+		if id != own && !slices.Contains(st.Needs, id) {
+			st.Needs = append(st.Needs, id)
+		}
+	}
 }

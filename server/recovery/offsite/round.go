@@ -138,6 +138,9 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	lostHere := m.Totals.LostPacks
 	if r.kind == repository.Backup {
 		r.pinOthers(ctx, m, packs)
+		if err := r.update(ctx, r.of.ID, func(st *State) { st.addNeeds(r.of.ID, packs) }); err != nil {
+			return nil, err
+		}
 	}
 	if err := r.repo.KeepKeyFile(ctx, r.of.KeyFile); err != nil {
 		return nil, err
@@ -274,14 +277,15 @@ func (r *round) prune(ctx context.Context, roundErr error) {
 			return // the round has reported the cause
 		}
 	}
-	freed, err := r.repo.Prune(ctx, now, r.cfg.Confirmed)
+	unused, err := r.repo.Prune(ctx, now, r.cfg.Confirmed)
 	if ctx.Err() != nil {
 		return
 	}
 	_ = r.update(ctx, r.of.ID, func(st *State) { // otherwise, the next round prunes again
 		st.PruneFailure = st.PruneFailure.after(err, r.cfg.Now().UTC())
 		if err == nil {
-			st.Pruned, st.StoredBytes = r.cfg.Now().UTC(), max(0, st.StoredBytes-freed)
+			st.Pruned, st.StoredBytes = r.cfg.Now().UTC(), max(0, st.StoredBytes-unused.Due.Bytes())
+			st.Needs = unused.Needs
 		}
 	})
 }

@@ -40,8 +40,9 @@ type State struct {
 	LostPacks int64     `json:"lost_packs,omitempty"`
 	Surveyed  time.Time `json:"surveyed,omitzero"`
 	Pinned    bool      `json:"pinned,omitempty"` // the last backup round is in another repository, and names data here
-	// PinnedUntil is when the last earlier round with such data expires.
-	PinnedUntil time.Time `json:"pinned_until,omitzero"`
+	// Needs are the other repositories with data that backup rounds in this one name. A round adds them before it is written, and
+	// only a pruning removes them, which has read all manifests.
+	Needs []repository.ID `json:"needs,omitempty"`
 	// Relinked is the era in which the rounds of other histories were last searched for data that the rows lack.
 	Relinked topology.Era `json:"relinked,omitempty"`
 	// UnfoundBytes is Totals.UnfoundBytes of the whole store, at the end of that search or later; nil: it was not counted.

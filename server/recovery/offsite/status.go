@@ -2,6 +2,7 @@ package offsite
 
 import (
 	"context"
+	"slices"
 
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/status"
@@ -33,18 +34,29 @@ func (s *Service) eachRelevant(ctx context.Context, fn func(*Attachment, *State,
 		limits[at.Name] = at.BytesPerSecond
 	}
 	held := s.cfg.Confirmed(ctx) != nil // in an outage, the states below are unreadable too
+	states, neededBy := map[repository.ID]*State{}, map[repository.ID][]string{}
 	for _, a := range all {
-		st, err := s.State(ctx, a.ID)
-		if err != nil {
+		if states[a.ID], err = s.State(ctx, a.ID); err != nil {
 			return err
 		}
+		for _, id := range states[a.ID].Needs {
+			neededBy[id] = append(neededBy[id], a.Location.String())
+		}
+	}
+	for _, a := range all {
+		st := states[a.ID]
 		b := s.describe(a, st)
 		limit, hasSite := limits[a.Location.Site]
 		b.InUse, b.Held, b.BytesPerSecond = InUse(all, a, st), held, limit
-		if !b.InUse && s.cfg.Now().Before(st.PinnedUntil) {
-			b.NeededUntil = st.PinnedUntil
+		if !b.InUse {
+			b.NeededBy = neededBy[a.ID]
 		}
-		if !b.InUse && (!hasSite || st.Backup == nil && b.NeededUntil.IsZero()) {
+		// An operator who has removed the sites of both buckets is done with them.
+		isNeeded := slices.ContainsFunc(all, func(backup *Attachment) bool {
+			_, backupHasSite := limits[backup.Location.Site]
+			return (hasSite || backupHasSite) && slices.Contains(states[backup.ID].Needs, a.ID)
+		})
+		if !b.InUse && !isNeeded && (!hasSite || st.Backup == nil) {
 			continue
 		}
 		if err := fn(a, st, b); err != nil {

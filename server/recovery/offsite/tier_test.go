@@ -95,7 +95,7 @@ func TestRoundsThatNeedAFormerTierSaySo(t *testing.T) {
 		needy := f.round().Name.Label()
 		f.assign("new")
 		old.until("no data that the last round needs", func(st *offsite.State) bool { return !hasData(st) && !st.Pinned })
-		if text := f.Status(f.t.Context()).Backup.Text; !strings.Contains(text, "earlier rounds need cloud/backup/old until") {
+		if text := f.Status(f.t.Context()).Backup.Text; !strings.Contains(text, "Rounds in cloud/backup still need cloud/backup/old.") {
 			f.t.Errorf("the status says %q", text)
 		}
 		f.provider.reject(func(r *http.Request) int {
@@ -119,6 +119,50 @@ func TestRoundsThatNeedAFormerTierSaySo(t *testing.T) {
 			f.t.Errorf("without the files of the old tier, the verification notes %q", notes)
 		}
 	})
+}
+
+func (f *fixture) wantStatusToName(location string, want bool) {
+	f.t.Helper()
+	if text := f.Status(f.t.Context()).Backup.Text; strings.Contains(text, location) != want {
+		f.t.Errorf("want %t for %s in the status, got %q", want, location, text)
+	}
+}
+
+func TestFormerTierIsNamedUntilTheLastRoundWithItsDataIsDeleted(t *testing.T) {
+	testtier.Integration(t)
+	keep := func(f *fixture, days int) {
+		f.must(f.Offsite.StartBackup(f.t.Context(), f.repo.Key.ID, offsite.Schedule{Every: day, KeepDays: days}))
+		f.round()
+	}
+	for name, c := range map[string]struct {
+		change  func(*fixture)
+		expires bool
+	}{
+		"shorter retention": {func(f *fixture) { keep(f, 1) }, true},
+		"stopped":           {func(f *fixture) { f.must(f.Offsite.StopBackup(f.t.Context())) }, false},
+		"moved": {func(f *fixture) {
+			next, err := f.Offsite.Attach(f.t.Context(), repository.Location{Site: "cloud", Bucket: "backup", Prefix: "next/"}, "")
+			f.must(err)
+			f.must(f.Offsite.StartBackup(f.t.Context(), next.ID, offsite.Schedule{Every: day, KeepDays: 1}))
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBackup(t, func(f *fixture) {
+				f.putCold("key")
+				old := f.assign("old")
+				old.until("the data", hasData)
+				keep(f, 90)
+				c.change(f)
+				f.assign("new")
+				old.until("no data", func(st *offsite.State) bool { return !hasData(st) })
+				f.skip(day)
+				f.skip(60 * day)
+				f.wantStatusToName("cloud/backup/old", true)
+				f.skip(60 * day)
+				f.wantStatusToName("cloud/backup/old", !c.expires)
+			})
+		})
+	}
 }
 
 func (f *fixture) verify() *status.Report {

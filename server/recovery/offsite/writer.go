@@ -100,16 +100,22 @@ func (s *Service) Adopt(ctx context.Context, source repository.ID, round *reposi
 			fresh.OnlyBytes, fresh.Pinned, fresh.Requested = bytes, a.ID != source && round.Name.Kind == repository.Backup, 1
 			fresh.Last = &Summary{Name: round.Name, Began: round.Began, Ended: round.Ended, Totals: round.Totals}
 		}
-		if a.ID == source && round.Name.Kind == repository.Backup {
-			fresh.Backup = fresh.Last
-		}
-		if err := s.update(ctx, a.ID, func(st *State) { *st = fresh }); err != nil {
+		err := s.update(ctx, a.ID, func(st *State) {
+			needs := st.Needs // the original's rounds stay
+			*st = fresh
+			st.Needs = needs
+			if a.ID == source && round.Name.Kind == repository.Backup {
+				st.Backup = fresh.Last
+				st.addNeeds(source, packs)
+			}
+		})
+		if err != nil {
 			return nil, err
 		}
 		if bytes == 0 {
 			continue
 		}
-		err := s.protect(ctx, a.ID, packs[a.ID], repository.Hold, tierKeepDays(all))
+		err = s.protect(ctx, a.ID, packs[a.ID], repository.Hold, tierKeepDays(all))
 		if err != nil && a.ID == source {
 			return nil, err
 		}

@@ -24,8 +24,8 @@ func AddOffsite(buckets []status.OffsiteBucket, unfound Unfound, now time.Time, 
 		for _, class := range b.Classes {
 			providers[class] = b.Location
 		}
-		if !b.NeededUntil.IsZero() {
-			s.Backup.Text += fmt.Sprintf(" Its earlier rounds need %s until %s.", b.Location, status.Moment(b.NeededUntil))
+		for _, backup := range b.NeededBy {
+			s.Backup.Text += " " + describeNeed(buckets, backup, b.Location)
 		}
 		if len(b.Classes) > 0 {
 			notes = append(notes, fmt.Sprintf("The data of %s depends on the provider of %s.", strings.Join(b.Classes, ", "), b.Location))
@@ -57,6 +57,14 @@ func AddOffsite(buckets []status.OffsiteBucket, unfound Unfound, now time.Time, 
 		notes = append(notes, fmt.Sprintf("Some data (%s) still comes from %s, and depends on its provider.", status.Bytes(returning), from))
 	}
 	s.Protection.Text = strings.Join(slices.Insert(notes, 0, s.Protection.Text), " ")
+}
+
+// describeNeed says that the rounds of a backup need a bucket that the store has left. Only those of a running backup expire.
+func describeNeed(buckets []status.OffsiteBucket, backup, needed string) string {
+	if slices.ContainsFunc(buckets, func(b status.OffsiteBucket) bool { return b.Location == backup && b.Schedule != nil }) {
+		return fmt.Sprintf("Rounds in %s still need %s.", backup, needed)
+	}
+	return fmt.Sprintf("Rounds in %s need %s for as long as you keep them.", backup, needed)
 }
 
 // backupOf describes the running backup, or otherwise the one that was stopped last.

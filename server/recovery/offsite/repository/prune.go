@@ -59,6 +59,8 @@ type Unused struct {
 	Files  Files  // that no other manifest names
 	// Due are those of Files that their writers are proved not to need either. The others may belong to work in progress.
 	Due Files
+	// Needs are the other repositories with data that the remaining backup rounds name.
+	Needs []ID
 }
 
 // FindUnused compares the manifests with the files. It fails if one that has not expired is unreadable. now is from Bucket.Now,
@@ -92,6 +94,9 @@ func (r *Repository) FindUnused(ctx context.Context, now time.Time) (unused Unus
 			delete(unused.Files.Pieces, piece.ID)
 			for _, use := range piece.Packs {
 				delete(unused.Files.Packs, use.Pack)
+				if round.Kind == Backup && use.Repository != r.Key.ID && !slices.Contains(unused.Needs, use.Repository) {
+					unused.Needs = append(unused.Needs, use.Repository)
+				}
 			}
 		}
 	}
@@ -132,12 +137,12 @@ func (r *Repository) coveredUntil(ctx context.Context, all Rounds, now time.Time
 	return covered, nil
 }
 
-// Prune deletes the expired manifests, and then the files that are due. It returns the bytes of these files. It calls
+// Prune deletes the expired manifests, and then the files that are due. It returns the result of FindUnused. It calls
 // allowed before each deletion, and stops if that fails. now is as for FindUnused.
-func (r *Repository) Prune(ctx context.Context, now time.Time, allowed func(context.Context) error) (freed int64, err error) {
+func (r *Repository) Prune(ctx context.Context, now time.Time, allowed func(context.Context) error) (Unused, error) {
 	unused, err := r.FindUnused(ctx, now)
 	if err != nil {
-		return 0, err
+		return Unused{}, err
 	}
 	remove := func(ctx context.Context, name string) error {
 		if err := allowed(ctx); err != nil {
@@ -147,7 +152,7 @@ func (r *Repository) Prune(ctx context.Context, now time.Time, allowed func(cont
 	}
 	for _, round := range unused.Rounds {
 		if err := remove(ctx, roundsFolder+round.String()); err != nil {
-			return 0, err
+			return Unused{}, err
 		}
 	}
 	group, running := errgroup.WithContext(ctx)
@@ -157,5 +162,5 @@ func (r *Repository) Prune(ctx context.Context, now time.Time, allowed func(cont
 			group.Go(func() error { return remove(running, folder+id.String()) })
 		}
 	}
-	return unused.Due.Bytes(), group.Wait()
+	return unused, group.Wait()
 }
