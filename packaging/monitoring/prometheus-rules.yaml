@@ -485,3 +485,9 @@ groups:
         annotations:
           summary: "The last backup is incomplete"
           action: "Bring back the drives that are down, or delete the objects that 'cairn verify' lists. cairn repeats the backup every hour"
+      - alert: CairnBackupRoundsLost
+        expr: max by (job, subject) (cairn_condition{condition="backup-rounds-lost"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Rounds of the backup are missing in {{ $labels.subject }}"
+          action: "Check that no rule or program deletes objects there. 'cairn backup list' shows the rounds that are left. This ends when you put the files back, or when the rounds would have expired"

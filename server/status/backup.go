@@ -23,8 +23,9 @@ type OffsiteBucket struct {
 	// NeededBy are the locations of the present or former backups whose rounds name data here, if the bucket is not in use.
 	NeededBy []string `json:"needed_by,omitempty"`
 
-	Backup  *Round         `json:"backup,omitempty"` // the last backup round
-	Running *RoundProgress `json:"running,omitempty"`
+	Backup    *Round         `json:"backup,omitempty"` // the last backup round
+	Running   *RoundProgress `json:"running,omitempty"`
+	LostRound *LostRound     `json:"lost_round,omitempty"`
 	// Requested counts the requests for a round, and Served those that a finished round has followed.
 	Requested uint64 `json:"requested"`
 	Served    uint64 `json:"served"`
@@ -39,6 +40,12 @@ type OffsiteBucket struct {
 	MoveFailure  *OffsiteFailure `json:"move_failure,omitempty"`
 	PruneFailure *OffsiteFailure `json:"prune_failure,omitempty"`
 	Others       []OtherWriter   `json:"other_writers,omitempty"`
+}
+
+// LostRound is a backup round that the provider has lost while it was the last one. Earlier ones may be missing too.
+type LostRound struct {
+	Name  string    `json:"name"`
+	Began time.Time `json:"began"`
 }
 
 // HasLostData reports whether the bucket lacks data that is not on the drives.

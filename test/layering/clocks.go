@@ -54,6 +54,8 @@ func clockDecisions() map[string]string {
 		"server/recovery/offsite.IsCurrent":               "it is shown, and otherwise as for Needed",
 		"server/recovery/offsite/tier.readVersion":        "it follows the clock by which the restore of the version ends",
 		"s3api/objects.offsiteDays":                       "it follows the clock by which the restore of the version ends",
+		"server/recovery/offsite.isReported":              shown,
+		"server/recovery/offsite.recordLostRound":         shown,
 		"server/status/overview.backupOf":                 shown,
 
 		// The lease of cairn apply.

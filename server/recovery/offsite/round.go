@@ -219,6 +219,9 @@ func (r *round) plan(ctx context.Context) (job *snapshot.Job, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := r.recordLostRound(ctx, listed); err != nil {
+		return nil, err
+	}
 	if job.Files, err = r.repo.Files(ctx); err != nil {
 		return nil, err
 	}

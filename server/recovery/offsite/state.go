@@ -25,9 +25,10 @@ type State struct {
 	// other manifest of this writer that is not older is from a copy of the store.
 	Issued repository.RoundName `json:"issued"`
 
-	Backup  *Summary  `json:"backup,omitempty"` // the last complete backup round
-	Last    *Summary  `json:"last,omitempty"`   // the last complete round of either kind
-	Running *Progress `json:"running,omitempty"`
+	Backup    *Summary   `json:"backup,omitempty"` // the last complete backup round
+	Last      *Summary   `json:"last,omitempty"`   // the last complete round of either kind
+	Running   *Progress  `json:"running,omitempty"`
+	LostRound *LostRound `json:"lost_round,omitempty"`
 	// Requested counts the requests for a round, and Served those that came before the last complete one began.
 	Requested uint64 `json:"requested,omitempty"`
 	Served    uint64 `json:"served,omitempty"`

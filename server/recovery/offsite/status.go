@@ -82,6 +82,9 @@ func (s *Service) describe(a *Attachment, st *State) status.OffsiteBucket {
 	if st.Backup != nil {
 		b.Backup = new(describeRound(st.Backup))
 	}
+	if a.Backup != nil && st.LostRound.isReported(s.cfg.Now()) {
+		b.LostRound = &status.LostRound{Name: st.LostRound.Name.Label(), Began: st.LostRound.Began}
+	}
 	if p := st.Running; p.IsCurrent(s.cfg.Now()) {
 		b.Running = &status.RoundProgress{Began: p.Began, Versions: p.Done.Versions, Bytes: p.Done.Bytes, UploadedBytes: p.UploadedBytes}
 	}

@@ -50,7 +50,7 @@ func TestFound(t *testing.T) {
 	}
 	ill.Offsite = []status.OffsiteBucket{{
 		Location: "cloud/b", InUse: true, Schedule: &status.BackupSchedule{}, Backup: &status.Round{Absent: 1}, LostPacks: 1, OnlyBytes: 1,
-		PruneFailure: &status.OffsiteFailure{Why: "denied"}, Others: []status.OtherWriter{{}},
+		PruneFailure: &status.OffsiteFailure{Why: "denied"}, Others: []status.OtherWriter{{}}, LostRound: &status.LostRound{},
 	}}
 	for _, name := range []string{
 		"second-cluster", "keys-missing", "archive-unreadable", "quota", "quota-unknown", "history-shortened", "history-key",

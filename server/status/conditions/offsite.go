@@ -43,6 +43,18 @@ func offsiteConditions() []Row {
 			return &found{independent: v.Status.Redundancy.Unreadable == 0}
 		}),
 	}, {
+		Name: "backup-rounds-lost", Severity: status.Warning,
+		When:  "a round has found that the previous one is missing at the provider",
+		Title: "Rounds of the backup are missing in %s",
+		Do: "Check that no rule or program deletes objects there. 'cairn backup list' shows the rounds that are left. " +
+			"This ends when you put the files back, or when the rounds would have expired",
+		find: ofOffsite(func(_ *View, b *status.OffsiteBucket) *found {
+			if b.LostRound == nil {
+				return nil
+			}
+			return &found{subject: b.Location}
+		}),
+	}, {
 		Name: "offsite-shared", Severity: status.Notice,
 		When:  "another store, a clone, or the original of a restored store has rounds in the same bucket",
 		Title: "Another store has written to %s",

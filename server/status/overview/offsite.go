@@ -87,11 +87,16 @@ func backupOf(buckets []status.OffsiteBucket, now time.Time) *status.Backup {
 		return &status.Backup{Text: fmt.Sprintf("The first backup to %s is running: %s.", b.Location, b.Running)}
 	case b.Backup == nil:
 		return &status.Backup{Text: fmt.Sprintf("There is no backup in %s yet.", b.Location)}
+	case b.LostRound != nil && b.LostRound.Name == b.Backup.Name:
+		return &status.Backup{Text: fmt.Sprintf("The last backup in %s is missing at the provider.", b.Location)}
 	}
 	age := now.Sub(b.Backup.Began).Abs() // a round from a clock that was ahead must not look new
 	text := fmt.Sprintf("The last backup in %s is %s old", b.Location, roughAge(age))
 	if lacks := b.Backup.Lacks(); lacks != "" {
 		text += ", and lacks " + lacks
+	}
+	if b.LostRound != nil {
+		text += "; earlier rounds are missing at the provider"
 	}
 	switch {
 	case b.Schedule == nil:

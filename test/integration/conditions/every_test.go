@@ -55,10 +55,11 @@ func unadvised() map[string]string {
 
 		"data-directory-unusable": "it needs a shipped setup: TestStartSurvivesEitherOfTwoDisks follows its advice",
 
-		"backup-late":       "it ends with its cause: TestBackupStartChangesOnlyWhatItNames",
-		"backup-incomplete": "it ends with the next round: TestOffsiteFaultGivesOneWarning in server/status/conditions",
-		"offsite-lost":      "it needs a tier: TestOffsiteFaultGivesOneWarning in server/status/conditions",
-		"offsite-shared":    "it needs three stores: TestForgottenWriterIsNoLongerReported follows its advice",
+		"backup-late":        "it ends with its cause: TestBackupStartChangesOnlyWhatItNames",
+		"backup-incomplete":  "it ends with the next round: TestOffsiteFaultGivesOneWarning in server/status/conditions",
+		"backup-rounds-lost": "it needs a month: TestLostRoundsAreReportedBeyondTheNextRound in server/recovery/offsite",
+		"offsite-lost":       "it needs a tier: TestOffsiteFaultGivesOneWarning in server/status/conditions",
+		"offsite-shared":     "it needs three stores: TestForgottenWriterIsNoLongerReported follows its advice",
 
 		"lifecycle-late": "it needs days: TestLateRuleIsReportedUntilItsCauseEnds in test/integration/background",
 	}

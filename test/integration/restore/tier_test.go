@@ -155,7 +155,7 @@ func TestStoreFromATierGetsTheOtherDataFromItsBackup(t *testing.T) {
 	restored.cairn("backup", "start") // ends the pause after the failure
 	restored.awaitOnlyIn("cloud/acme-backup", true)
 	wantObjects(t, restored.s3, want)
-	restored.awaitStatus("The last backup", "No bucket has", "has not searched")
+	restored.awaitStatus("cloud/acme-backup", "No bucket has", "has not searched")
 }
 
 func TestStoreFromATierWithoutABackupSaysThatNoBucketHasTheOtherData(t *testing.T) {
