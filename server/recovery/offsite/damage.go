@@ -27,8 +27,9 @@ func (r *round) findDamage(ctx context.Context, job *snapshot.Job, base *reposit
 		return err
 	}
 	var found []repository.FileID
-	for pack := range job.Base.Packs()[r.of.ID] { // in random order
-		file, listed := job.Files.Packs[pack]
+	for use := range job.Base.Packs()[r.of.ID].All() { // in random order
+		pack := use.Pack
+		file, listed := job.Files.Packs.Get(pack)
 		if !listed || file.Archived || r.damaged[pack] || samples == 0 && file.Written <= base.Written.Unix() {
 			continue
 		}
@@ -66,7 +67,7 @@ func (r *round) recheckDamage(ctx context.Context) error {
 }
 
 // checkFiles fails if the next round could replace a file that the repository lacks. It counts the other ones.
-func (r *round) checkFiles(m *repository.Manifest, packs map[repository.FileID]repository.PackUse, files repository.Files) error {
+func (r *round) checkFiles(m *repository.Manifest, packs repository.UseTable, files repository.Files) error {
 	incomplete := errs.New(errs.Unavailable, operation, r.of.Location.String(),
 		"files of this round are missing at the provider: check that no rule or program deletes objects there")
 	for piece := range m.Pieces() {
@@ -74,9 +75,9 @@ func (r *round) checkFiles(m *repository.Manifest, packs map[repository.FileID]r
 			return incomplete
 		}
 	}
-	for pack, use := range packs {
+	for use := range packs.All() {
 		switch {
-		case files.HasPack(use) && !r.damaged[pack]:
+		case files.HasPack(use) && !r.damaged[use.Pack]:
 		case use.Only:
 			m.Totals.LostPacks++
 		default:

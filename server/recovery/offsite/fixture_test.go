@@ -38,11 +38,19 @@ type fixture struct {
 }
 
 func withBackup(t *testing.T, test func(*fixture)) {
+	withIdleBackup(t, true, func(f *fixture) {
+		f.round()
+		test(f)
+	})
+}
+
+// withIdleBackup does not wait for a round. Without workers, the store writes none.
+func withIdleBackup(t *testing.T, workers bool, test func(*fixture)) {
 	harness.Unencrypted(t)
 	bubble.Test(t, func(t *testing.T) {
 		f := &fixture{t: t, provider: newFakeProvider(t), want: map[string][]byte{}, random: rand.NewChaCha8([32]byte{})}
 		f.Core = harness.MustOpen(t, harness.Options{
-			FS: memfs.New(), Dir: "/store", Zones: 1, DrivesPerZone: 1, Workers: true, Env: func(e *core.Env) {
+			FS: memfs.New(), Dir: "/store", Zones: 1, DrivesPerZone: 1, Workers: workers, Env: func(e *core.Env) {
 				e.DialSite = f.provider.dial
 				e.Now = func() time.Time { return time.Now().Add(time.Duration(f.ahead.Load())) }
 			},
@@ -56,7 +64,6 @@ func withBackup(t *testing.T, test func(*fixture)) {
 		f.repo, err = f.Offsite.Open(t.Context(), attached.ID)
 		f.must(err)
 		f.must(f.Offsite.StartBackup(t.Context(), attached.ID, offsite.Schedule{Every: day, KeepDays: 30}))
-		f.round()
 		test(f)
 	})
 }

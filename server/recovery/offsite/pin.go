@@ -8,7 +8,7 @@ import (
 )
 
 // packUses is the result of Manifest.Packs.
-type packUses = map[repository.ID]map[repository.FileID]repository.PackUse
+type packUses = map[repository.ID]repository.UseTable
 
 // pinOthers checks the packs that a backup names in other repositories, and protects them for as long as it exists. A provider
 // that is down must not prevent the backup. A repository without rounds needs no pin, because its last manifests never expire.
@@ -17,7 +17,7 @@ func (r *round) pinOthers(ctx context.Context, m *repository.Manifest, packs pac
 		if a.ID == r.of.ID {
 			continue
 		}
-		if len(packs[a.ID]) > 0 {
+		if packs[a.ID].Len() > 0 {
 			m.Others = append(m.Others, a.Location)
 			m.Totals.LostPacks += r.countLostIn(ctx, a.ID, packs[a.ID])
 		}
@@ -32,7 +32,7 @@ func (r *round) pinOthers(ctx context.Context, m *repository.Manifest, packs pac
 }
 
 // countLostIn returns how many of these packs another repository has lost. If that is news, it has the state corrected.
-func (r *round) countLostIn(ctx context.Context, id repository.ID, packs map[repository.FileID]repository.PackUse) int64 {
+func (r *round) countLostIn(ctx context.Context, id repository.ID, packs repository.UseTable) int64 {
 	st, err := r.State(ctx, id)
 	if err != nil {
 		return 0 // the round cannot be named either
@@ -60,15 +60,15 @@ func (s *Service) intactFiles(ctx context.Context, id repository.ID) (repository
 	}
 	files, err := repo.Files(ctx)
 	for _, pack := range st.Damaged {
-		delete(files.Packs, pack)
+		files.Packs.Delete(pack)
 	}
 	return files, err
 }
 
-// recordPins sets State.Pinned of all repositories, after a backup round that names these packs.
-func (r *round) recordPins(ctx context.Context, packs packUses) error {
+// recordPins sets State.Pinned of all repositories, after a backup round that names data in some.
+func (r *round) recordPins(ctx context.Context, named []repository.ID) error {
 	for _, a := range r.all {
-		pinned := a.ID != r.of.ID && len(packs[a.ID]) > 0
+		pinned := a.ID != r.of.ID && slices.Contains(named, a.ID)
 		st, err := r.State(ctx, a.ID)
 		if err == nil && st.Pinned != pinned {
 			err = r.update(ctx, a.ID, func(st *State) { st.Pinned = pinned })
@@ -81,8 +81,8 @@ func (r *round) recordPins(ctx context.Context, packs packUses) error {
 }
 
 // addNeeds adds the repositories of a backup round in own to State.Needs.
-func (st *State) addNeeds(own repository.ID, packs packUses) {
-	for id := range packs {
+func (st *State) addNeeds(own repository.ID, named []repository.ID) {
+	for _, id := range named {
 		if id != own && !slices.Contains(st.Needs, id) {
 			st.Needs = append(st.Needs, id)
 		}

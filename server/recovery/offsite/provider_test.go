@@ -24,7 +24,8 @@ type fakeProvider struct {
 	files  map[string]fakeFile
 	ahead  time.Duration
 	puts   []string
-	before func(*http.Request) (status int) // 0: the request is served; it is called without mu
+	serves func(http.ResponseWriter, *http.Request) bool // in place of the provider; it is called without mu
+	before func(*http.Request) (status int)              // 0: the request is served; it is called without mu
 }
 
 type fakeFile struct {
@@ -99,10 +100,14 @@ func (p *fakeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var before func(*http.Request) int
+	var serves func(http.ResponseWriter, *http.Request) bool
 	p.with(func() {
-		before = p.before
+		before, serves = p.before, p.serves
 		w.Header().Set("Date", time.Now().Add(p.ahead).UTC().Format(http.TimeFormat))
 	})
+	if serves != nil && serves(w, r) {
+		return
+	}
 	if before != nil {
 		if status := before(r); status != 0 {
 			w.WriteHeader(status)

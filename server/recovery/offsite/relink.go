@@ -102,7 +102,7 @@ func unknownRounds(listed repository.Rounds, st *State) (unknown []repository.Ro
 
 func (r *relink) linkPiece(ctx context.Context, piece *repository.Piece) error {
 	intact := map[repository.FileID]repository.PackUse{}
-	for _, use := range piece.Packs {
+	for use := range piece.Packs.All() {
 		if use.Repository == r.repo.Key.ID && r.files.HasPack(use) {
 			intact[use.Pack] = use
 		}

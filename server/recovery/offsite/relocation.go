@@ -42,7 +42,7 @@ func (s *Service) checkRelocation(ctx context.Context, a *Attachment, next *repo
 		return err
 	}
 	packs := result.Manifest.Packs()[a.ID]
-	if len(packs) == 0 {
+	if packs.Len() == 0 {
 		return nil
 	}
 	refuse := func(why string) error {
@@ -59,7 +59,7 @@ func (s *Service) checkRelocation(ctx context.Context, a *Attachment, next *repo
 		return nil
 	}
 	present, err := s.intactFiles(ctx, a.ID)
-	if err == nil && missing <= present.CountMissing(packs) || err != nil && missing < int64(len(packs)) {
+	if err == nil && missing <= present.CountMissing(packs) || err != nil && missing < int64(packs.Len()) {
 		return nil
 	}
 	return refuse("the new place lacks " + status.Plural(int(missing), "file"))

@@ -3,6 +3,7 @@ package offsite
 import (
 	"context"
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -117,6 +118,7 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	if err != nil {
 		return nil, err
 	}
+	job.Files = repository.Files{} // the result keeps the job, and another listing follows
 	m := result.Manifest
 	defer func() {
 		if err != nil {
@@ -127,20 +129,9 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	if m.Secrets, err = r.cfg.Secrets(ctx); err != nil {
 		return nil, err
 	}
-	files, err := r.repo.Files(ctx)
+	seen, err := r.compare(ctx, m)
 	if err != nil {
 		return nil, err
-	}
-	packs := m.Packs()
-	if err := r.checkFiles(m, packs[r.of.ID], files); err != nil {
-		return nil, err
-	}
-	lostHere := m.Totals.LostPacks
-	if r.kind == repository.Backup {
-		r.pinOthers(ctx, m, packs)
-		if err := r.update(ctx, r.of.ID, func(st *State) { st.addNeeds(r.of.ID, packs) }); err != nil {
-			return nil, err
-		}
 	}
 	if err := r.repo.KeepKeyFile(ctx, r.of.KeyFile); err != nil {
 		return nil, err
@@ -148,12 +139,12 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	if err := r.putManifest(ctx, r.repo, m, r.kind, r.keepDays()); err != nil {
 		return nil, err
 	}
-	if _, err := r.repo.Manifest(ctx, m.Name); err != nil {
+	if err := r.repo.CheckManifest(ctx, m.Name); err != nil {
 		return nil, err
 	}
 	listed, err := r.repo.Rounds(ctx)
 	if err == nil && r.kind == repository.Backup {
-		err = r.recordPins(ctx, packs)
+		err = r.recordPins(ctx, seen.named)
 	}
 	if err != nil {
 		return nil, err
@@ -162,23 +153,52 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	r.track(func(p *Progress) { summary.UploadedBytes = p.UploadedBytes })
 	return func(st *State) {
 		st.Last, st.Served = summary, r.was.Requested
-		st.OnlyBytes, st.LostPacks, st.Surveyed = onlyBytes(packs[r.of.ID]), lostHere, m.Began
+		st.OnlyBytes, st.LostPacks, st.Surveyed = seen.onlyBytes, seen.lostPacks, m.Began
 		st.UnfoundBytes = new(m.Totals.UnfoundBytes)
-		st.StoredBytes, st.Others = files.Bytes(), otherWriters(listed, m.Name.Writer)
+		st.StoredBytes, st.Others = seen.storedBytes, otherWriters(listed, m.Name.Writer)
 		if r.kind == repository.Backup {
 			st.Backup = summary
 		}
-		if lostHere == 0 { // otherwise, a local copy that waits may be the only one
+		if seen.lostPacks == 0 { // otherwise, a local copy that waits may be the only one
 			st.Released = result.Released
 		}
-		st.Damaged = slices.DeleteFunc(st.Damaged, func(pack repository.FileID) bool { // earlier rounds may name it until it is pruned
-			return r.damaged[pack] && files.Packs[pack].Bytes == 0
-		})
+		st.Damaged = slices.DeleteFunc(st.Damaged, func(pack repository.FileID) bool { return seen.pruned[pack] })
 	}, nil
 }
 
-func onlyBytes(packs map[repository.FileID]repository.PackUse) (sum int64) {
-	for _, use := range packs {
+// comparison is what a round keeps of its second listing, so that the lists are not in memory together with the manifest's file.
+type comparison struct {
+	storedBytes, onlyBytes, lostPacks int64                      // in the round's own repository
+	named                             []repository.ID            // the repositories with data of the round
+	pruned                            map[repository.FileID]bool // damaged packs that are gone. Until then, earlier rounds may name them
+}
+
+// compare checks the files of a manifest that is not written yet, and protects those in other repositories.
+func (r *round) compare(ctx context.Context, m *repository.Manifest) (comparison, error) {
+	files, err := r.repo.Files(ctx)
+	if err != nil {
+		return comparison{}, err
+	}
+	packs := m.Packs()
+	if err := r.checkFiles(m, packs[r.of.ID], files); err != nil {
+		return comparison{}, err
+	}
+	seen := comparison{
+		storedBytes: files.Bytes(), onlyBytes: onlyBytes(packs[r.of.ID]), lostPacks: m.Totals.LostPacks,
+		named: slices.Collect(maps.Keys(packs)), pruned: map[repository.FileID]bool{},
+	}
+	for pack, damaged := range r.damaged {
+		seen.pruned[pack] = damaged && files.Packs.Of(pack).Bytes == 0
+	}
+	if r.kind != repository.Backup {
+		return seen, nil
+	}
+	r.pinOthers(ctx, m, packs)
+	return seen, r.update(ctx, r.of.ID, func(st *State) { st.addNeeds(r.of.ID, seen.named) })
+}
+
+func onlyBytes(packs repository.UseTable) (sum int64) {
+	for use := range packs.All() {
 		if use.Only {
 			sum += use.Bytes
 		}

@@ -14,7 +14,7 @@ func (r *round) survey(ctx context.Context) (record func(*State), err error) {
 		return nil, err
 	}
 	packs, lost := result.Manifest.Packs()[r.of.ID], int64(0)
-	if len(packs) > 0 {
+	if packs.Len() > 0 {
 		lost = r.was.LostPacks // the mover reports a provider that is down
 		if files, err := r.intactFiles(ctx, r.of.ID); err == nil {
 			lost = files.CountMissing(packs)
@@ -28,7 +28,7 @@ func (r *round) survey(ctx context.Context) (record func(*State), err error) {
 		st.Served, st.Surveyed = r.was.Requested, result.Manifest.Began
 		st.OnlyBytes, st.LostPacks = onlyBytes(packs), lost
 		st.UnfoundBytes = new(result.Manifest.Totals.UnfoundBytes)
-		if len(packs) == 0 { // until then, a local copy that waits belongs to data that no round names
+		if packs.Len() == 0 { // until then, a local copy that waits belongs to data that no round names
 			st.Released = result.Released
 		}
 	}, nil
@@ -38,7 +38,7 @@ func (r *round) survey(ctx context.Context) (record func(*State), err error) {
 func (s *Service) dryRun(ctx context.Context, id repository.ID) (snapshot.Result, error) {
 	job := &snapshot.Job{
 		Rows: s.cfg.Rows, Repository: &repository.Repository{Key: &repository.Key{ID: id}}, Uploader: s.Uploader, DryRun: true, Now: s.cfg.Now,
-		Files:    repository.Files{Packs: map[repository.FileID]repository.File{}, Pieces: map[repository.FileID]repository.File{}},
+		Files:    repository.Files{Packs: repository.FileTable{}, Pieces: repository.FileTable{}},
 		Uploaded: func(int64) {}, Finished: func(repository.Totals) {}, Restarted: func() {},
 	}
 	return job.Run(ctx)

@@ -30,10 +30,10 @@ type Verification struct {
 	Service *Service
 	Sample  int // how many packs to read from each repository
 
-	named  map[repository.ID]map[repository.FileID]int64 // the end of the last extent that rows name in each pack
-	absent bool                                          // a row names data that no repository has had
-	listed map[repository.ID]*listing                    // those in use
-	former map[repository.ID]formerListing               // others that rounds name
+	named  map[repository.ID]repository.UseTable // by rows
+	absent bool                                  // a row names data that no repository has had
+	listed map[repository.ID]*listing            // those in use
+	former map[repository.ID]formerListing       // others that rounds name
 	search Search
 	report *status.Report
 }
@@ -61,15 +61,14 @@ func (v *Verification) Add(data *metapb.Data) {
 	for _, ref := range data.GetOffsite() {
 		id := repository.ID(ref.Repository)
 		if v.named == nil {
-			v.named = map[repository.ID]map[repository.FileID]int64{}
+			v.named = map[repository.ID]repository.UseTable{}
 		}
 		if v.named[id] == nil {
-			v.named[id] = map[repository.FileID]int64{}
+			v.named[id] = repository.UseTable{}
 		}
 		v.absent = v.absent || len(ref.Extents) == 0
 		for _, e := range ref.Extents {
-			pack := packOf(e)
-			v.named[id][pack] = max(v.named[id][pack], int64(e.Offset)+int64(e.Length))
+			v.named[id].Add(repository.PackUse{Pack: packOf(e), End: int64(e.Offset) + int64(e.Length)})
 		}
 	}
 }
@@ -121,7 +120,7 @@ func (v *Verification) Run(ctx context.Context, report *status.Report) {
 		}
 	}
 	for _, l := range all {
-		if l.faulty || l.lacksAny(v.named[l.ID]) {
+		if l.faulty || l.countFaults(v.named[l.ID]) > 0 {
 			_, _ = v.Service.RequestRound(ctx, l.ID) // otherwise, the daily one follows
 		}
 		if l.err != nil {
@@ -178,9 +177,9 @@ func (v *Verification) countOrphans(ctx context.Context, l *listing) (repository
 	if err != nil {
 		return repository.Files{}, err
 	}
-	for pack := range v.named[l.ID] { // the next round will name it
-		delete(unused.Files.Packs, pack)
-		delete(unused.Due.Packs, pack)
+	for use := range v.named[l.ID].All() { // the next round will name it
+		unused.Files.Packs.Delete(use.Pack)
+		unused.Due.Packs.Delete(use.Pack)
 	}
 	if n := unused.Files.Count(); n > 0 {
 		v.note(l, fmt.Sprintf("orphaned files, which no round or object needs: %d (%s). The next pruning deletes %d of them; "+
@@ -193,8 +192,8 @@ func (v *Verification) countOrphans(ctx context.Context, l *listing) (repository
 func (v *Verification) readSample(ctx context.Context, l *listing, orphans repository.Files) error {
 	var sample []repository.FileID
 	var random, archived int
-	for pack, file := range l.files.Packs { // in random order
-		switch _, orphaned := orphans.Packs[pack]; {
+	for pack, file := range l.files.Packs.All() { // in random order
+		switch _, orphaned := orphans.Packs.Get(pack); {
 		case orphaned:
 		case file.Archived:
 			archived++
@@ -217,7 +216,7 @@ func (v *Verification) readSample(ctx context.Context, l *listing, orphans repos
 			failure = err
 			break
 		}
-		read, bytes = read+1, bytes+l.files.Packs[pack].Bytes
+		read, bytes = read+1, bytes+l.files.Packs.Of(pack).Bytes
 		if err != nil {
 			damaged = append(damaged, pack)
 		} else if l.damaged[pack] {
@@ -227,7 +226,7 @@ func (v *Verification) readSample(ctx context.Context, l *listing, orphans repos
 	}
 	v.report.OffsiteReadBytes += bytes
 	v.note(l, fmt.Sprintf("read %d of %s (%s): %d damaged",
-		read, status.Plural(len(l.files.Packs), "pack"), status.Bytes(bytes), len(damaged)))
+		read, status.Plural(l.files.Packs.Len(), "pack"), status.Bytes(bytes), len(damaged)))
 	if archived > 0 {
 		v.note(l, fmt.Sprintf("packs that the provider has archived are not read: %d", archived))
 	}
@@ -333,9 +332,9 @@ func (v *Verification) listFormer(ctx context.Context, id repository.ID) formerL
 	return former
 }
 
-func (l *listing) countFaults(uses map[repository.FileID]repository.PackUse) (packs int) {
-	for pack, use := range uses {
-		if l.faultOf(pack, use.End) != "" {
+func (l *listing) countFaults(uses repository.UseTable) (packs int) {
+	for use := range uses.All() {
+		if l.faultOf(use.Pack, use.End) != "" {
 			packs++
 		}
 	}
@@ -344,7 +343,7 @@ func (l *listing) countFaults(uses map[repository.FileID]repository.PackUse) (pa
 
 // faultOf returns what is wrong with a pack that is needed up to end, or "" if nothing is known to be.
 func (l *listing) faultOf(pack repository.FileID, end int64) string {
-	switch _, listed := l.files.Packs[pack]; {
+	switch _, listed := l.files.Packs.Get(pack); {
 	case l.files.Packs == nil:
 		return ""
 	case !listed:
@@ -360,20 +359,11 @@ func (l *listing) faultOf(pack repository.FileID, end int64) string {
 // HasFaults reports whether Fault may find anything.
 func (v *Verification) HasFaults() bool {
 	for id, packs := range v.named {
-		if v.listed[id] == nil || v.listed[id].lacksAny(packs) {
+		if v.listed[id] == nil || v.listed[id].countFaults(packs) > 0 {
 			return true
 		}
 	}
 	return v.absent
-}
-
-func (l *listing) lacksAny(ends map[repository.FileID]int64) bool {
-	for pack, end := range ends {
-		if l.faultOf(pack, end) != "" {
-			return true
-		}
-	}
-	return false
 }
 
 // Fault returns why the data of a row may be unreadable, or "". data may be nil.
@@ -390,7 +380,7 @@ func (v *Verification) Fault(data *metapb.Data) string {
 		}
 		for _, e := range ref.Extents {
 			pack := packOf(e)
-			if _, beforeListing := v.named[id][pack]; !beforeListing {
+			if beforeListing := v.named[id].Has(pack); !beforeListing {
 				continue
 			}
 			fault := l.faultOf(pack, int64(e.Offset)+int64(e.Length))

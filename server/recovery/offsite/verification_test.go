@@ -32,10 +32,10 @@ func TestVerificationFindsFaultsOnlyInPacksThatRowsNamedBeforeTheListing(t *test
 	} {
 		l := &listing{repo: &repository.Repository{Bucket: &repository.Bucket{}}, damaged: map[repository.FileID]bool{pack: c.damaged}}
 		if !c.unlisted {
-			l.files.Packs = map[repository.FileID]repository.File{}
+			l.files.Packs = repository.FileTable{}
 		}
 		if c.bytes > 0 {
-			l.files.Packs[pack] = repository.File{Bytes: c.bytes}
+			l.files.Packs.Set(pack, repository.File{Bytes: c.bytes})
 		}
 		v := &Verification{listed: map[repository.ID]*listing{1: l}}
 		if !c.late {

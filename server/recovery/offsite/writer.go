@@ -72,13 +72,13 @@ func (s *Service) putManifest(
 
 // protect writes a manifest that only keeps packs.
 func (s *Service) protect(
-	ctx context.Context, id repository.ID, packs map[repository.FileID]repository.PackUse, kind repository.Kind, keepDays int,
+	ctx context.Context, id repository.ID, packs repository.UseTable, kind repository.Kind, keepDays int,
 ) error {
 	r, err := s.Open(ctx, id)
 	if err != nil {
 		return err
 	}
-	return s.putManifest(ctx, r, &repository.Manifest{Pinned: slices.Collect(maps.Keys(packs))}, kind, keepDays)
+	return s.putManifest(ctx, r, &repository.Manifest{Pinned: repository.EncodePackUses(packs.All())}, kind, keepDays)
 }
 
 // Adopt prepares a store that was restored from a round of source. It becomes a new writer in all repositories, and
@@ -92,7 +92,7 @@ func (s *Service) Adopt(ctx context.Context, source repository.ID, round *reposi
 	packs := round.Packs()
 	for _, a := range all {
 		var bytes int64
-		for _, use := range packs[a.ID] {
+		for use := range packs[a.ID].All() {
 			bytes += use.Bytes
 		}
 		fresh := State{Issued: repository.RoundName{Writer: repository.NewWriter()}}
@@ -106,7 +106,7 @@ func (s *Service) Adopt(ctx context.Context, source repository.ID, round *reposi
 			st.Needs = needs
 			if a.ID == source && round.Name.Kind == repository.Backup {
 				st.Backup = fresh.Last
-				st.addNeeds(source, packs)
+				st.addNeeds(source, slices.Collect(maps.Keys(packs)))
 			}
 		})
 		if err != nil {

@@ -74,8 +74,8 @@ type File struct {
 	Archived bool  // in a class that needs a retrieval
 }
 
-// Files are the packs and pieces of a repository. Their map takes about 60 bytes of memory for each.
-type Files struct{ Packs, Pieces map[FileID]File }
+// Files are the packs and pieces of a repository.
+type Files struct{ Packs, Pieces FileTable }
 
 // Files lists the packs and pieces.
 func (b *Bucket) Files(ctx context.Context) (files Files, err error) {
@@ -87,29 +87,30 @@ func (b *Bucket) Files(ctx context.Context) (files Files, err error) {
 }
 
 // listFiles ignores what cairn has not named, so that it is never deleted.
-func (b *Bucket) listFiles(ctx context.Context, folder string) (map[FileID]File, error) {
-	files := map[FileID]File{}
+func (b *Bucket) listFiles(ctx context.Context, folder string) (FileTable, error) {
+	files := FileTable{}
 	for entry, err := range b.list(ctx, folder) {
 		if err != nil {
 			return nil, err
 		}
 		var id FileID
 		if id.UnmarshalText([]byte(entry.Key)) == nil && id.String() == entry.Key {
-			files[id] = File{Bytes: entry.Size, Written: entry.Modified.Unix(), Archived: entry.Class == "GLACIER" || entry.Class == "DEEP_ARCHIVE"}
+			archived := entry.Class == "GLACIER" || entry.Class == "DEEP_ARCHIVE"
+			files.Set(id, File{Bytes: entry.Size, Written: entry.Modified.Unix(), Archived: archived})
 		}
 	}
 	return files, nil
 }
 
 // HasPack reports whether the pack is listed, and long enough for its use.
-func (f Files) HasPack(use PackUse) bool { return f.Packs[use.Pack].Bytes >= FileBytes(use.End) }
+func (f Files) HasPack(use PackUse) bool { return f.Packs.Of(use.Pack).Bytes >= FileBytes(use.End) }
 
 // HasPiece reports whether the piece is listed with its size.
-func (f Files) HasPiece(p *Piece) bool { return f.Pieces[p.ID].Bytes == p.FileBytes }
+func (f Files) HasPiece(p *Piece) bool { return f.Pieces.Of(p.ID).Bytes == p.FileBytes }
 
 // CountMissing returns how many of the packs HasPack rejects.
-func (f Files) CountMissing(packs map[FileID]PackUse) (missing int64) {
-	for _, use := range packs {
+func (f Files) CountMissing(packs UseTable) (missing int64) {
+	for use := range packs.All() {
 		if !f.HasPack(use) {
 			missing++
 		}
@@ -118,12 +119,12 @@ func (f Files) CountMissing(packs map[FileID]PackUse) (missing int64) {
 }
 
 // Count returns the number of files.
-func (f Files) Count() int { return len(f.Packs) + len(f.Pieces) }
+func (f Files) Count() int { return f.Packs.Len() + f.Pieces.Len() }
 
 // Bytes returns the size of all files.
 func (f Files) Bytes() (sum int64) {
-	for _, files := range []map[FileID]File{f.Packs, f.Pieces} {
-		for _, file := range files {
+	for _, files := range []FileTable{f.Packs, f.Pieces} {
+		for _, file := range files.All() {
 			sum += file.Bytes
 		}
 	}

@@ -1,8 +1,12 @@
 package repository
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
+	"errors"
+	"io"
 	"iter"
 	"time"
 
@@ -15,7 +19,7 @@ import (
 // Format is the newest format of manifests that this version of cairn reads and writes.
 const Format = 1
 
-// documentBytesMax limits a manifest or piece, before and after its compression.
+// documentBytesMax limits the file of a manifest or piece, and the rows of a piece.
 const documentBytesMax = 1 << 30
 
 // Manifest describes a round, or other files that must stay: see Kind.
@@ -28,7 +32,7 @@ type Manifest struct {
 	Ended    time.Time `json:"ended,omitzero"` // nothing written after this time is included
 	// Groups are the ranges in the order of their keys, and then the system group.
 	Groups []Group  `json:"groups,omitempty"`
-	Pinned []FileID `json:"pinned,omitempty"` // packs that no piece names
+	Pinned PackUses `json:"pinned,omitempty"` // packs that no piece names
 	// Secrets are the keys that open the rows, and the root credentials. This package does not interpret them.
 	Secrets json.RawMessage `json:"secrets,omitempty"`
 	Totals  Totals          `json:"totals,omitzero"`
@@ -44,23 +48,14 @@ type Group struct {
 
 // Piece describes a file with consecutive rows.
 type Piece struct {
-	ID        FileID    `json:"id"`
-	FileBytes int64     `json:"file_bytes"`
-	RowBytes  int64     `json:"row_bytes"` // before their compression
-	First     []byte    `json:"first"`     // raw key
-	Last      []byte    `json:"last"`
-	Digest    []byte    `json:"digest,omitempty"` // of the rows as they were in the store; none: the piece must not be reused
-	Packs     []PackUse `json:"packs,omitempty"`
-	Totals    Totals    `json:"totals,omitzero"`
-}
-
-// PackUse says what the rows of a piece need of a pack.
-type PackUse struct {
-	Pack       FileID `json:"pack"`
-	Repository ID     `json:"repository,string"`
-	Bytes      int64  `json:"bytes"`
-	End        int64  `json:"end"`            // of the last extent
-	Only       bool   `json:"only,omitempty"` // the store has no copy of some of these bytes on its drives
+	ID        FileID   `json:"id"`
+	FileBytes int64    `json:"file_bytes"`
+	RowBytes  int64    `json:"row_bytes"` // before their compression
+	First     []byte   `json:"first"`     // raw key
+	Last      []byte   `json:"last"`
+	Digest    []byte   `json:"digest,omitempty"` // of the rows as they were in the store; none: the piece must not be reused
+	Packs     PackUses `json:"packs,omitempty"`
+	Totals    Totals   `json:"totals,omitzero"`
 }
 
 // Totals counts rows and their data.
@@ -101,87 +96,128 @@ func (m *Manifest) Pieces() iter.Seq[*Piece] {
 }
 
 // Packs returns the use of all packs by all pieces, for each repository. m may be nil.
-func (m *Manifest) Packs() map[ID]map[FileID]PackUse {
-	all := map[ID]map[FileID]PackUse{}
+func (m *Manifest) Packs() map[ID]UseTable {
+	all := map[ID]UseTable{}
 	for piece := range m.Pieces() {
-		for _, use := range piece.Packs {
+		for use := range piece.Packs.All() {
 			if all[use.Repository] == nil {
-				all[use.Repository] = map[FileID]PackUse{}
+				all[use.Repository] = UseTable{}
 			}
-			other := all[use.Repository][use.Pack]
-			use.Bytes, use.End, use.Only = use.Bytes+other.Bytes, max(use.End, other.End), use.Only || other.Only
-			all[use.Repository][use.Pack] = use
+			all[use.Repository].Add(use)
 		}
 	}
 	return all
 }
 
-// putDocument compresses, seals and writes a manifest or piece, and returns the size of its file.
-func (r *Repository) putDocument(ctx context.Context, name string, content []byte) (int64, error) {
-	encoder, err := zstd.NewWriter(nil,
+func newEncoder(w io.Writer) (*zstd.Encoder, error) {
+	return zstd.NewWriter(w,
 		zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(1<<20), zstd.WithLowerEncoderMem(true))
-	if err != nil {
-		return 0, err
+}
+
+func newDecoder(r io.Reader) (*zstd.Decoder, error) {
+	return zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(documentBytesMax))
+}
+
+// putDocument seals and writes a compressed manifest or piece, and returns the size of its file.
+func (r *Repository) putDocument(ctx context.Context, name string, compressed []byte) (int64, error) {
+	file := r.Key.Secret.Seal(compressed, name)
+	if len(file) > documentBytesMax {
+		return 0, errs.New(errs.EntityTooLarge, "repository", r.Location.String(), "the store has too much data for one backup")
 	}
-	file := r.Key.Secret.Seal(encoder.EncodeAll(content, nil), name)
 	return int64(len(file)), r.put(ctx, name, file, nil)
 }
 
 // getDocument is the inverse of putDocument.
-func (r *Repository) getDocument(ctx context.Context, name string) ([]byte, error) {
+func (r *Repository) getDocument(ctx context.Context, name string) (compressed []byte, err error) {
 	file, err := r.get(ctx, name, documentBytesMax)
 	if err != nil {
 		return nil, err
 	}
-	compressed, err := r.Key.Secret.Open(file, name)
-	if err != nil {
+	if compressed, err = r.Key.Secret.Open(file, name); err != nil {
 		return nil, r.fileFault(name, ErrDamaged)
 	}
-	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(documentBytesMax))
-	if err != nil {
-		return nil, err
-	}
-	defer decoder.Close()
-	return decoder.DecodeAll(compressed, nil)
+	return compressed, nil
+}
+
+// streamedJSON are the rules of encoding/json, except the one that needs the whole text in memory.
+func streamedJSON() json.Options {
+	return jsonv2.JoinOptions(json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false))
 }
 
 // PutManifest writes m under its name. A round is complete from then on.
 func (r *Repository) PutManifest(ctx context.Context, m *Manifest) error {
 	m.Format = Format
-	content, err := json.Marshal(m)
+	var compressed bytes.Buffer
+	encoder, err := newEncoder(&compressed)
 	if err != nil {
 		return err
 	}
-	if len(content) > documentBytesMax {
-		return errs.New(errs.EntityTooLarge, "repository", r.Location.String(), "the store has too much data for one backup")
+	if err := errors.Join(jsonv2.MarshalWrite(encoder, m, streamedJSON()), encoder.Close()); err != nil {
+		return err
 	}
-	_, err = r.putDocument(ctx, roundsFolder+m.Name.String(), content)
+	_, err = r.putDocument(ctx, roundsFolder+m.Name.String(), compressed.Bytes())
+	return err
+}
+
+// CheckManifest returns an error unless the file of a manifest is intact.
+func (r *Repository) CheckManifest(ctx context.Context, name RoundName) error {
+	_, err := r.getDocument(ctx, roundsFolder+name.String())
 	return err
 }
 
 // Manifest reads a manifest. NotImplemented: a later release has written it.
 func (r *Repository) Manifest(ctx context.Context, name RoundName) (*Manifest, error) {
-	content, err := r.getDocument(ctx, roundsFolder+name.String())
+	compressed, err := r.getDocument(ctx, roundsFolder+name.String())
 	if err != nil {
 		return nil, err
 	}
+	decoder, err := newDecoder(bytes.NewReader(compressed))
+	if err != nil {
+		return nil, err
+	}
+	defer decoder.Close()
 	m := &Manifest{Name: name}
-	err = json.Unmarshal(content, m)
-	if m.Format > Format {
+	err = jsonv2.UnmarshalRead(decoder, m, streamedJSON())
+	if m.Format > Format { // it is the first field
 		return nil, errs.Newf(errs.NotImplemented, "repository", r.Location.String(),
 			"a round has format %d, and this version reads up to %d: use the newer version", m.Format, Format)
+	}
+	if err == nil && !m.isWellFormed() {
+		return nil, r.fileFault(roundsFolder+name.String(), ErrDamaged)
 	}
 	return m, err
 }
 
+func (m *Manifest) isWellFormed() bool {
+	for piece := range m.Pieces() {
+		if !piece.Packs.isWellFormed() {
+			return false
+		}
+	}
+	return m.Pinned.isWellFormed()
+}
+
 // PutPiece writes rows, and sets the sizes of p.
-func (r *Repository) PutPiece(ctx context.Context, p *Piece, rows []byte) (err error) {
+func (r *Repository) PutPiece(ctx context.Context, p *Piece, rows []byte) error {
+	encoder, err := newEncoder(nil)
+	if err != nil {
+		return err
+	}
 	p.RowBytes = int64(len(rows))
-	p.FileBytes, err = r.putDocument(ctx, piecesFolder+p.ID.String(), rows)
+	p.FileBytes, err = r.putDocument(ctx, piecesFolder+p.ID.String(), encoder.EncodeAll(rows, nil))
 	return err
 }
 
 // Rows returns the rows of a piece, for metarpc.CutRow.
 func (r *Repository) Rows(ctx context.Context, p *Piece) ([]byte, error) {
-	return r.getDocument(ctx, piecesFolder+p.ID.String())
+	compressed, err := r.getDocument(ctx, piecesFolder+p.ID.String())
+	if err != nil {
+		return nil, err
+	}
+	decoder, err := newDecoder(nil)
+	if err != nil {
+		return nil, err
+	}
+	defer decoder.Close()
+	return decoder.DecodeAll(compressed, nil)
 }

@@ -2,7 +2,6 @@ package repository
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -87,13 +86,13 @@ func (r *Repository) FindUnused(ctx context.Context, now time.Time) (unused Unus
 		if err != nil {
 			return Unused{}, err
 		}
-		for _, pack := range m.Pinned {
-			delete(unused.Files.Packs, pack)
+		for use := range m.Pinned.All() {
+			unused.Files.Packs.Delete(use.Pack)
 		}
 		for piece := range m.Pieces() {
-			delete(unused.Files.Pieces, piece.ID)
-			for _, use := range piece.Packs {
-				delete(unused.Files.Packs, use.Pack)
+			unused.Files.Pieces.Delete(piece.ID)
+			for use := range piece.Packs.All() {
+				unused.Files.Packs.Delete(use.Pack)
 				if round.Kind == Backup && use.Repository != r.Key.ID && !slices.Contains(unused.Needs, use.Repository) {
 					unused.Needs = append(unused.Needs, use.Repository)
 				}
@@ -101,10 +100,14 @@ func (r *Repository) FindUnused(ctx context.Context, now time.Time) (unused Unus
 		}
 	}
 	covered, err := r.coveredUntil(ctx, all, now)
-	due := func(files map[FileID]File) map[FileID]File {
-		files = maps.Clone(files)
-		maps.DeleteFunc(files, func(id FileID, f File) bool { return !time.Unix(f.Written, 0).Before(covered[id.Writer()]) })
-		return files
+	due := func(files FileTable) FileTable {
+		old := FileTable{}
+		for id, f := range files.All() {
+			if time.Unix(f.Written, 0).Before(covered[id.Writer()]) {
+				old.Set(id, f)
+			}
+		}
+		return old
 	}
 	unused.Due = Files{Packs: due(unused.Files.Packs), Pieces: due(unused.Files.Pieces)}
 	return unused, err
@@ -157,8 +160,8 @@ func (r *Repository) Prune(ctx context.Context, now time.Time, allowed func(cont
 	}
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(deletesAtOnce)
-	for folder, files := range map[string]map[FileID]File{packsFolder: unused.Due.Packs, piecesFolder: unused.Due.Pieces} {
-		for id := range files {
+	for folder, files := range map[string]FileTable{packsFolder: unused.Due.Packs, piecesFolder: unused.Due.Pieces} {
+		for id := range files.All() {
 			group.Go(func() error { return remove(running, folder+id.String()) })
 		}
 	}

@@ -100,7 +100,7 @@ func (r *Round) checkPieces(ctx context.Context, files repository.Files) error {
 	}
 	archived := 0
 	for piece := range r.Pieces() {
-		if !files.Pieces[piece.ID].Archived {
+		if !files.Pieces.Of(piece.ID).Archived {
 			continue
 		}
 		if _, err := r.archive.Rows(ctx, piece); errors.Is(err, repository.ErrArchived) {
@@ -120,10 +120,10 @@ func (r *Round) checkPieces(ctx context.Context, files repository.Files) error {
 func (r *Round) noteGaps(files repository.Files) {
 	var missing, archived int
 	var missingBytes int64
-	for pack, use := range r.Packs()[r.archive.Key.ID] {
+	for use := range r.Packs()[r.archive.Key.ID].All() {
 		if !files.HasPack(use) {
 			missing, missingBytes = missing+1, missingBytes+use.Bytes
-		} else if files.Packs[pack].Archived {
+		} else if files.Packs.Of(use.Pack).Archived {
 			archived++
 		}
 	}
@@ -197,7 +197,7 @@ func (r *Round) attachment(id repository.ID) *offsite.Attachment {
 // HomeBytes estimates the data that belongs on the drives. That is all except the data which was only in a tier.
 func (r *Round) HomeBytes() (sum int64) {
 	for piece := range r.Pieces() {
-		for _, use := range piece.Packs {
+		for use := range piece.Packs.All() {
 			if a := r.attachment(use.Repository); !use.Only || a == nil || len(a.Classes) == 0 {
 				sum += use.Bytes
 			}

@@ -95,7 +95,7 @@ func (a *attempt) endPiece() {
 		if *piece, err = a.writePiece(rows); err != nil {
 			return err
 		}
-		a.run.finished(a.ctx, *piece)
+		a.run.finished(a.ctx, piece)
 		return nil
 	})
 }
@@ -106,6 +106,7 @@ func (a *attempt) finish(complete bool) (pieces []repository.Piece, err error) {
 		a.endPiece()
 	}
 	err = a.group.Wait()
+	pieces = make([]repository.Piece, 0, len(a.pieces))
 	for _, piece := range a.pieces {
 		pieces = append(pieces, *piece)
 	}

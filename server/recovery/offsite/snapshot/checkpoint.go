@@ -77,14 +77,14 @@ func (r *run) checkpoint(ctx context.Context) error {
 	r.mu.Lock()
 	finished, unfinished := r.draft.with(r.fresh), slices.Collect(maps.Values(r.uploading))
 	r.mu.Unlock()
-	var drafts []repository.Piece
+	var drafts []*repository.Piece
 	for _, u := range unfinished {
 		piece, err := u.putDraft(ctx)
 		if err != nil {
 			return err
 		}
 		if piece != nil {
-			drafts = append(drafts, *piece)
+			drafts = append(drafts, piece)
 		}
 	}
 	var g repository.Group

@@ -35,12 +35,8 @@ func (l layer) overlapping(first, last []byte) *repository.Piece {
 }
 
 // with returns a layer with newer pieces, in place of those that they overlap.
-func (l layer) with(newer []repository.Piece) layer {
-	var pieces layer
-	for _, piece := range newer {
-		pieces = append(pieces, &piece)
-	}
-	pieces = newLayer(pieces)
+func (l layer) with(newer []*repository.Piece) layer {
+	pieces := newLayer(slices.Clone(newer))
 	kept := slices.DeleteFunc(slices.Clone(l), func(p *repository.Piece) bool { return pieces.overlapping(p.First, p.Last) != nil })
 	return newLayer(append(pieces, kept...))
 }

@@ -77,7 +77,7 @@ func (a *attempt) putPiece(ctx context.Context, rows []row, digest []byte) (repo
 			return repository.Piece{}, err
 		}
 	}
-	b.piece.Packs = slices.Collect(maps.Values(b.packs))
+	b.piece.Packs = repository.EncodePackUses(maps.Values(b.packs))
 	if r.DryRun {
 		return b.piece, nil
 	}
@@ -89,10 +89,10 @@ func (a *attempt) putPiece(ctx context.Context, rows []row, digest []byte) (repo
 func (a *attempt) reusePiece(digest []byte) (*repository.Piece, error) {
 	r := a.run
 	piece := r.digests[string(digest)]
-	if piece == nil || !r.Files.HasPiece(piece) || r.Files.Pieces[piece.ID].Archived || piece.Totals.Absent > 0 && r.Copies {
+	if piece == nil || !r.Files.HasPiece(piece) || r.Files.Pieces.Of(piece.ID).Archived || piece.Totals.Absent > 0 && r.Copies {
 		return nil, nil
 	}
-	for _, use := range piece.Packs {
+	for use := range piece.Packs.All() {
 		if !use.Only && (!r.Copies || !r.isIntact(use) || r.sparse[use.Pack]) {
 			return nil, nil
 		}

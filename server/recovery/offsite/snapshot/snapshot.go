@@ -81,9 +81,9 @@ type run struct {
 	released map[topology.GroupID]storage.Seq
 
 	mu           sync.Mutex
-	draft        layer              // from earlier attempts
-	fresh        []repository.Piece // finished since then
-	uploading    map[*row]uploads   // by their first rows
+	draft        layer               // from earlier attempts
+	fresh        []*repository.Piece // finished since then
+	uploading    map[*row]uploads    // by their first rows
 	checkpointed time.Time
 	failed       map[storage.WriteID]bool // could not be read in an earlier attempt
 }
@@ -94,9 +94,9 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 	r.uploading, r.checked = map[*row]uploads{}, map[repository.FileID]bool{}
 	r.base = newLayer(slices.Collect(j.Base.Pieces()))
 	r.draft = newLayer(slices.Collect(j.Draft.Pieces()))
-	for pack, use := range j.Base.Packs()[j.Repository.Key.ID] {
-		if use.Bytes < j.Files.Packs[pack].Bytes/2 && j.Files.Packs[pack].Bytes > sparseBytesMin {
-			r.sparse[pack] = true
+	for use := range j.Base.Packs()[j.Repository.Key.ID].All() {
+		if file := j.Files.Packs.Of(use.Pack); use.Bytes < file.Bytes/2 && file.Bytes > sparseBytesMin {
+			r.sparse[use.Pack] = true
 		}
 	}
 	began := time.Now()
@@ -179,10 +179,11 @@ func (r *run) beginAttempt() {
 		return
 	}
 	for _, piece := range r.fresh { // these files are newer than the listing
-		r.Files.Pieces[piece.ID], r.checked[piece.ID] = repository.File{Bytes: piece.FileBytes}, true
-		for _, use := range piece.Packs {
-			if _, listed := r.Files.Packs[use.Pack]; !listed && !use.Only || listed && r.Files.Packs[use.Pack].Written == 0 {
-				r.Files.Packs[use.Pack] = repository.File{Bytes: max(r.Files.Packs[use.Pack].Bytes, repository.FileBytes(use.End))}
+		r.Files.Pieces.Set(piece.ID, repository.File{Bytes: piece.FileBytes})
+		r.checked[piece.ID] = true
+		for use := range piece.Packs.All() {
+			if file, listed := r.Files.Packs.Get(use.Pack); !listed && !use.Only || listed && file.Written == 0 {
+				r.Files.Packs.Set(use.Pack, repository.File{Bytes: max(file.Bytes, repository.FileBytes(use.End))})
 			}
 		}
 	}
@@ -194,7 +195,7 @@ func (r *run) beginAttempt() {
 }
 
 // finished records a piece.
-func (r *run) finished(ctx context.Context, piece repository.Piece) {
+func (r *run) finished(ctx context.Context, piece *repository.Piece) {
 	r.Finished(piece.Totals)
 	r.mu.Lock()
 	r.fresh = append(r.fresh, piece)
