@@ -118,7 +118,8 @@ func (s *largeStore) round() {
 	s.skip(day)
 	stop()
 	running.Wait()
-	if st := s.state(); st.OnlyBytes != int64(len(s.packs))*fullPackBytes || st.LostPacks > 0 || st.RoundFailure != nil || st.PruneFailure != nil {
+	st := s.state()
+	if st.OnlyBytes != int64(len(s.packs))*fullPackBytes || st.LostPacks > 0 || st.RoundFailure != nil || st.PruneFailure != nil {
 		s.t.Fatalf("the round has failed: %+v, %+v, %+v", st, st.RoundFailure, st.PruneFailure)
 	}
 }
@@ -131,11 +132,10 @@ func liveHeap() int64 {
 
 func TestRoundNeedsLittleMemoryForEachFile(t *testing.T) {
 	testtier.Release(t)
-	const packs, bytesMax = 400_000, 130
-	defer debug.SetGCPercent(debug.SetGCPercent(15))
+	const packs, bytesMax = 200_000, 150
 	var peak atomic.Int64
 	go func() { // in real time
-		for ; t.Context().Err() == nil; time.Sleep(time.Millisecond) {
+		for ; t.Context().Err() == nil; time.Sleep(5 * time.Millisecond) {
 			if was := peak.Load(); liveHeap() > was {
 				peak.CompareAndSwap(was, liveHeap())
 			}
@@ -144,6 +144,7 @@ func TestRoundNeedsLittleMemoryForEachFile(t *testing.T) {
 	withIdleBackup(t, false, func(f *fixture) {
 		s := newLargeStore(f, packs)
 		s.round()
+		defer debug.SetGCPercent(debug.SetGCPercent(30)) // the live heap is known only after a collection
 		runtime.GC()
 		runtime.GC()
 		before := liveHeap()

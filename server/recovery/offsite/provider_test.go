@@ -137,14 +137,14 @@ func (p *fakeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (p *fakeProvider) list(w io.Writer, prefix string) {
-	text := "<ListBucketResult>"
+	text := []byte("<ListBucketResult>")
 	for _, name := range p.names(prefix) {
 		p.with(func() {
 			if f, ok := p.files[name]; ok {
-				text += fmt.Sprintf("<Contents><Key>%s</Key><Size>%d</Size><LastModified>%s</LastModified></Contents>",
+				text = fmt.Appendf(text, "<Contents><Key>%s</Key><Size>%d</Size><LastModified>%s</LastModified></Contents>",
 					name, len(f.data), f.written.Format(time.RFC3339Nano))
 			}
 		})
 	}
-	fmt.Fprint(w, text, "</ListBucketResult>")
+	fmt.Fprintf(w, "%s</ListBucketResult>", text)
 }
