@@ -179,7 +179,7 @@ func TestSiteKeepsItsEndpointIfTheNewOneLacksTheDataOfATier(t *testing.T) {
 	s.awaitOnlyIn("cloud/acme-cold", true)
 	replace := func(p *provider, endpoint string) []string {
 		return []string{
-			"site", "add", "cloud", "--replace", "--endpoint", endpoint, "--no-tls", "--access-key", p.root.AccessKey,
+			"site", "add", "cloud", "--replace", "--yes", "--endpoint", endpoint, "--no-tls", "--access-key", p.root.AccessKey,
 			"--secret-key-file", p.secretFile, "--data-dir", s.dir,
 		}
 	}
