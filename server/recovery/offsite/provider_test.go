@@ -24,7 +24,8 @@ type fakeProvider struct {
 	files  map[string]fakeFile
 	ahead  time.Duration
 	puts   []string
-	before func(*http.Request) (status int) // 0: the request is served; it is called without mu
+	serves func(http.ResponseWriter, *http.Request) bool // in place of the provider; it is called without mu
+	before func(*http.Request) (status int)              // 0: the request is served; it is called without mu
 }
 
 type fakeFile struct {
@@ -99,10 +100,14 @@ func (p *fakeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var before func(*http.Request) int
+	var serves func(http.ResponseWriter, *http.Request) bool
 	p.with(func() {
-		before = p.before
+		before, serves = p.before, p.serves
 		w.Header().Set("Date", time.Now().Add(p.ahead).UTC().Format(http.TimeFormat))
 	})
+	if serves != nil && serves(w, r) {
+		return
+	}
 	if before != nil {
 		if status := before(r); status != 0 {
 			w.WriteHeader(status)
@@ -132,14 +137,14 @@ func (p *fakeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (p *fakeProvider) list(w io.Writer, prefix string) {
-	text := "<ListBucketResult>"
+	text := []byte("<ListBucketResult>")
 	for _, name := range p.names(prefix) {
 		p.with(func() {
 			if f, ok := p.files[name]; ok {
-				text += fmt.Sprintf("<Contents><Key>%s</Key><Size>%d</Size><LastModified>%s</LastModified></Contents>",
+				text = fmt.Appendf(text, "<Contents><Key>%s</Key><Size>%d</Size><LastModified>%s</LastModified></Contents>",
 					name, len(f.data), f.written.Format(time.RFC3339Nano))
 			}
 		})
 	}
-	fmt.Fprint(w, text, "</ListBucketResult>")
+	fmt.Fprintf(w, "%s</ListBucketResult>", text)
 }

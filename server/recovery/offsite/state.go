@@ -25,9 +25,10 @@ type State struct {
 	// other manifest of this writer that is not older is from a copy of the store.
 	Issued repository.RoundName `json:"issued"`
 
-	Backup  *Summary  `json:"backup,omitempty"` // the last complete backup round
-	Last    *Summary  `json:"last,omitempty"`   // the last complete round of either kind
-	Running *Progress `json:"running,omitempty"`
+	Backup    *Summary   `json:"backup,omitempty"` // the last complete backup round
+	Last      *Summary   `json:"last,omitempty"`   // the last complete round of either kind
+	Running   *Progress  `json:"running,omitempty"`
+	LostRound *LostRound `json:"lost_round,omitempty"`
 	// Requested counts the requests for a round, and Served those that came before the last complete one began.
 	Requested uint64 `json:"requested,omitempty"`
 	Served    uint64 `json:"served,omitempty"`
@@ -40,10 +41,13 @@ type State struct {
 	LostPacks int64     `json:"lost_packs,omitempty"`
 	Surveyed  time.Time `json:"surveyed,omitzero"`
 	Pinned    bool      `json:"pinned,omitempty"` // the last backup round is in another repository, and names data here
-	// PinnedUntil is when the last earlier round with such data expires.
-	PinnedUntil time.Time `json:"pinned_until,omitzero"`
+	// Needs are the other repositories with data that backup rounds in this one name. A round adds them before it is written, and
+	// only a pruning removes them, which has read all manifests.
+	Needs []repository.ID `json:"needs,omitempty"`
 	// Relinked is the era in which the rounds of other histories were last searched for data that the rows lack.
 	Relinked topology.Era `json:"relinked,omitempty"`
+	// UnfoundBytes is Totals.UnfoundBytes of the whole store, at the end of that search or later; nil: it was not counted.
+	UnfoundBytes *int64 `json:"unfound_bytes,omitempty"`
 
 	RoundFailure *Failure `json:"round_failure,omitempty"` // nil: the last round has succeeded
 	PruneFailure *Failure `json:"prune_failure,omitempty"`

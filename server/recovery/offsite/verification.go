@@ -1,6 +1,7 @@
 package offsite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,10 +30,11 @@ type Verification struct {
 	Service *Service
 	Sample  int // how many packs to read from each repository
 
-	named  map[repository.ID]map[repository.FileID]int64 // the end of the last extent that rows name in each pack
-	absent bool                                          // a row names data that no repository has had
-	listed map[repository.ID]*listing                    // those in use
-	former map[repository.ID]repository.Files            // others that rounds name
+	named  map[repository.ID]repository.UseTable // by rows
+	absent bool                                  // a row names data that no repository has had
+	listed map[repository.ID]*listing            // those in use
+	former map[repository.ID]formerListing       // others that rounds name
+	search Search
 	report *status.Report
 }
 
@@ -48,20 +50,25 @@ type listing struct {
 	err     error // ends its checks
 }
 
+// formerListing is what a verification has seen of a repository that is no longer in use.
+type formerListing struct {
+	files   repository.Files
+	failure string // why it cannot be listed, to follow "needs data in"
+}
+
 // Add notes the packs that the data of a row needs. data may be nil.
 func (v *Verification) Add(data *metapb.Data) {
 	for _, ref := range data.GetOffsite() {
 		id := repository.ID(ref.Repository)
 		if v.named == nil {
-			v.named = map[repository.ID]map[repository.FileID]int64{}
+			v.named = map[repository.ID]repository.UseTable{}
 		}
 		if v.named[id] == nil {
-			v.named[id] = map[repository.FileID]int64{}
+			v.named[id] = repository.UseTable{}
 		}
 		v.absent = v.absent || len(ref.Extents) == 0
 		for _, e := range ref.Extents {
-			pack := packOf(e)
-			v.named[id][pack] = max(v.named[id][pack], int64(e.Offset)+int64(e.Length))
+			v.named[id].Add(repository.PackUse{Pack: packOf(e), End: int64(e.Offset) + int64(e.Length)})
 		}
 	}
 }
@@ -88,8 +95,9 @@ func (v *Verification) Load(ctx context.Context) error {
 			listed[a.ID] = &listing{Attachment: a, state: st, damaged: map[repository.FileID]bool{}}
 		}
 	}
-	v.listed, v.former = listed, map[repository.ID]repository.Files{}
-	return nil
+	v.listed, v.former = listed, map[repository.ID]formerListing{}
+	v.search, err = v.Service.Search(ctx)
+	return err
 }
 
 // IsNeeded reports whether the store uses any repository.
@@ -112,7 +120,7 @@ func (v *Verification) Run(ctx context.Context, report *status.Report) {
 		}
 	}
 	for _, l := range all {
-		if l.faulty || l.lacksAny(v.named[l.ID]) {
+		if l.faulty || l.countFaults(v.named[l.ID]) > 0 {
 			_, _ = v.Service.RequestRound(ctx, l.ID) // otherwise, the daily one follows
 		}
 		if l.err != nil {
@@ -169,9 +177,9 @@ func (v *Verification) countOrphans(ctx context.Context, l *listing) (repository
 	if err != nil {
 		return repository.Files{}, err
 	}
-	for pack := range v.named[l.ID] { // the next round will name it
-		delete(unused.Files.Packs, pack)
-		delete(unused.Due.Packs, pack)
+	for use := range v.named[l.ID].All() { // the next round will name it
+		unused.Files.Packs.Delete(use.Pack)
+		unused.Due.Packs.Delete(use.Pack)
 	}
 	if n := unused.Files.Count(); n > 0 {
 		v.note(l, fmt.Sprintf("orphaned files, which no round or object needs: %d (%s). The next pruning deletes %d of them; "+
@@ -184,8 +192,8 @@ func (v *Verification) countOrphans(ctx context.Context, l *listing) (repository
 func (v *Verification) readSample(ctx context.Context, l *listing, orphans repository.Files) error {
 	var sample []repository.FileID
 	var random, archived int
-	for pack, file := range l.files.Packs { // in random order
-		switch _, orphaned := orphans.Packs[pack]; {
+	for pack, file := range l.files.Packs.All() { // in random order
+		switch _, orphaned := orphans.Packs.Get(pack); {
 		case orphaned:
 		case file.Archived:
 			archived++
@@ -208,7 +216,7 @@ func (v *Verification) readSample(ctx context.Context, l *listing, orphans repos
 			failure = err
 			break
 		}
-		read, bytes = read+1, bytes+l.files.Packs[pack].Bytes
+		read, bytes = read+1, bytes+l.files.Packs.Of(pack).Bytes
 		if err != nil {
 			damaged = append(damaged, pack)
 		} else if l.damaged[pack] {
@@ -218,7 +226,7 @@ func (v *Verification) readSample(ctx context.Context, l *listing, orphans repos
 	}
 	v.report.OffsiteReadBytes += bytes
 	v.note(l, fmt.Sprintf("read %d of %s (%s): %d damaged",
-		read, status.Plural(len(l.files.Packs), "pack"), status.Bytes(bytes), len(damaged)))
+		read, status.Plural(l.files.Packs.Len(), "pack"), status.Bytes(bytes), len(damaged)))
 	if archived > 0 {
 		v.note(l, fmt.Sprintf("packs that the provider has archived are not read: %d", archived))
 	}
@@ -256,10 +264,16 @@ func (v *Verification) checkRounds(ctx context.Context, l *listing) error {
 	}
 	replaced := map[repository.Kind]bool{}
 	for _, round := range slices.Backward(l.rounds.Restorable()) {
-		lacks, err := v.lackOf(ctx, l, round)
+		lacks, unlisted, err := v.lackOf(ctx, l, round)
 		switch {
 		case err != nil:
 			return err
+		case lacks == "" && unlisted != "" && replaced[round.Kind]:
+			v.note(l, fmt.Sprintf("round %s needs data in %s", round.Label(), unlisted))
+		case lacks == "" && unlisted != "":
+			v.report.NotChecked = append(v.report.NotChecked, status.NotChecked{
+				What: fmt.Sprintf("round %s in %s", round.Label(), l.Location), Why: fmt.Sprintf("It needs data in %s.", unlisted),
+			})
 		case lacks == "" && round.Writer == own:
 			replaced[round.Kind], replaced[repository.Tier] = true, true
 		case lacks == "":
@@ -273,14 +287,14 @@ func (v *Verification) checkRounds(ctx context.Context, l *listing) error {
 	return nil
 }
 
-// lackOf returns what a round lacks, or "".
-func (v *Verification) lackOf(ctx context.Context, l *listing, round repository.Round) (string, error) {
+// lackOf returns what a round is known to lack, and the formerListing.failure of a repository that it needs. Both may be "".
+func (v *Verification) lackOf(ctx context.Context, l *listing, round repository.Round) (lacks, unlisted string, err error) {
 	m, err := l.repo.Manifest(ctx, round.RoundName)
 	if errors.Is(err, repository.ErrMissing) || errors.Is(err, repository.ErrDamaged) {
-		return "its manifest is unreadable", nil
+		return "its manifest is unreadable", "", nil
 	}
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 	var pieces, packs int
 	for piece := range m.Pieces() {
@@ -289,34 +303,47 @@ func (v *Verification) lackOf(ctx context.Context, l *listing, round repository.
 		}
 	}
 	for id, uses := range m.Packs() {
-		for pack, use := range uses {
-			if other := v.listed[id]; other != nil && other.faultOf(pack, use.End) != "" {
-				packs++
-			}
+		if other := v.listed[id]; other != nil {
+			packs += other.countFaults(uses)
+		} else if former := v.listFormer(ctx, id); former.failure == "" {
+			packs += int(former.files.CountMissing(uses))
+		} else {
+			unlisted = former.failure
 		}
 	}
-	for id, uses := range m.Packs() {
-		if v.listed[id] == nil { // the store has left it
-			packs += v.countMissingInFormer(ctx, id, uses)
-		}
+	if pieces+packs > 0 {
+		lacks = fmt.Sprintf("it lacks %s with data and %s with metadata", status.Plural(packs, "file"), status.Plural(pieces, "file"))
 	}
-	if pieces+packs == 0 {
-		return "", nil
-	}
-	return fmt.Sprintf("it lacks %s with data and %s with metadata", status.Plural(packs, "file"), status.Plural(pieces, "file")), nil
+	return lacks, unlisted, nil
 }
 
-// countMissingInFormer counts the packs that a repository lacks which is no longer in use. If it cannot be listed, that is all.
-func (v *Verification) countMissingInFormer(ctx context.Context, id repository.ID, packs map[repository.FileID]repository.PackUse) int {
-	if _, known := v.former[id]; !known {
-		v.former[id], _ = v.Service.intactFiles(ctx, id)
+// listFormer lists a repository that is no longer in use, once.
+func (v *Verification) listFormer(ctx context.Context, id repository.ID) formerListing {
+	if former, known := v.former[id]; known {
+		return former
 	}
-	return int(v.former[id].CountMissing(packs))
+	var former formerListing
+	if a, err := v.Service.Attachment(ctx, id); err != nil {
+		former.failure = "another bucket, which cannot be listed: " + errs.Message(err)
+	} else if former.files, err = v.Service.intactFiles(ctx, id); err != nil {
+		former.failure = fmt.Sprintf("%s, which cannot be listed: %s", a.Location, errs.Message(err))
+	}
+	v.former[id] = former
+	return former
+}
+
+func (l *listing) countFaults(uses repository.UseTable) (packs int) {
+	for use := range uses.All() {
+		if l.faultOf(use.Pack, use.End) != "" {
+			packs++
+		}
+	}
+	return packs
 }
 
 // faultOf returns what is wrong with a pack that is needed up to end, or "" if nothing is known to be.
 func (l *listing) faultOf(pack repository.FileID, end int64) string {
-	switch _, listed := l.files.Packs[pack]; {
+	switch _, listed := l.files.Packs.Get(pack); {
 	case l.files.Packs == nil:
 		return ""
 	case !listed:
@@ -332,20 +359,11 @@ func (l *listing) faultOf(pack repository.FileID, end int64) string {
 // HasFaults reports whether Fault may find anything.
 func (v *Verification) HasFaults() bool {
 	for id, packs := range v.named {
-		if v.listed[id] == nil || v.listed[id].lacksAny(packs) {
+		if v.listed[id] == nil || v.listed[id].countFaults(packs) > 0 {
 			return true
 		}
 	}
 	return v.absent
-}
-
-func (l *listing) lacksAny(ends map[repository.FileID]int64) bool {
-	for pack, end := range ends {
-		if l.faultOf(pack, end) != "" {
-			return true
-		}
-	}
-	return false
 }
 
 // Fault returns why the data of a row may be unreadable, or "". data may be nil.
@@ -354,14 +372,15 @@ func (v *Verification) Fault(data *metapb.Data) string {
 		id := repository.ID(ref.Repository)
 		l := v.listed[id]
 		if len(ref.Extents) == 0 {
-			return repository.ErrAbsent.Error()
+			return "the data is not in the bucket from which this store was restored: " +
+				cmp.Or(v.search.Doubt(), "delete the object, or upload it again")
 		}
 		if l == nil && v.named[id] != nil {
 			return forgottenBucket
 		}
 		for _, e := range ref.Extents {
 			pack := packOf(e)
-			if _, beforeListing := v.named[id][pack]; !beforeListing {
+			if beforeListing := v.named[id].Has(pack); !beforeListing {
 				continue
 			}
 			fault := l.faultOf(pack, int64(e.Offset)+int64(e.Length))

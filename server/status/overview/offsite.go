@@ -9,8 +9,14 @@ import (
 	"cairn/server/status"
 )
 
+// Unfound is the data that a store was restored without. Counters take it for data in a bucket elsewhere.
+type Unfound struct {
+	Bytes int64
+	Doubt string // why it may still be found, or ""
+}
+
 // AddOffsite adds the age of the backup, and says which data depends on a provider. s must have its protection and usage.
-func AddOffsite(buckets []status.OffsiteBucket, now time.Time, s *status.Status) {
+func AddOffsite(buckets []status.OffsiteBucket, unfound Unfound, now time.Time, s *status.Status) {
 	s.Offsite, s.Backup = buckets, backupOf(buckets, now)
 	var notes, sources []string
 	providers := map[string]string{} // by class
@@ -18,8 +24,8 @@ func AddOffsite(buckets []status.OffsiteBucket, now time.Time, s *status.Status)
 		for _, class := range b.Classes {
 			providers[class] = b.Location
 		}
-		if !b.NeededUntil.IsZero() {
-			s.Backup.Text += fmt.Sprintf(" Its earlier rounds need %s until %s.", b.Location, status.Moment(b.NeededUntil))
+		for _, backup := range b.NeededBy {
+			s.Backup.Text += " " + describeNeed(buckets, backup, b.Location)
 		}
 		if len(b.Classes) > 0 {
 			notes = append(notes, fmt.Sprintf("The data of %s depends on the provider of %s.", strings.Join(b.Classes, ", "), b.Location))
@@ -40,10 +46,25 @@ func AddOffsite(buckets []status.OffsiteBucket, now time.Time, s *status.Status)
 	if len(sources) > 0 {
 		from = strings.Join(sources, " and ")
 	}
-	if returning > 0 {
+	absent := min(unfound.Bytes, returning)
+	if absent > 0 && unfound.Doubt != "" {
+		notes = append(notes, fmt.Sprintf("The store was restored without some data (%s). %s.", status.Bytes(absent), unfound.Doubt))
+	} else if absent > 0 {
+		notes = append(notes, fmt.Sprintf("No bucket has the data that the store was restored without (%s): 'cairn verify' lists the objects.",
+			status.Bytes(absent)))
+	}
+	if returning -= absent; returning > 0 {
 		notes = append(notes, fmt.Sprintf("Some data (%s) still comes from %s, and depends on its provider.", status.Bytes(returning), from))
 	}
 	s.Protection.Text = strings.Join(slices.Insert(notes, 0, s.Protection.Text), " ")
+}
+
+// describeNeed says that the rounds of a backup need a bucket that the store has left. Only those of a running backup expire.
+func describeNeed(buckets []status.OffsiteBucket, backup, needed string) string {
+	if slices.ContainsFunc(buckets, func(b status.OffsiteBucket) bool { return b.Location == backup && b.Schedule != nil }) {
+		return fmt.Sprintf("Rounds in %s still need %s.", backup, needed)
+	}
+	return fmt.Sprintf("Rounds in %s need %s for as long as you keep them.", backup, needed)
 }
 
 // backupOf describes the running backup, or otherwise the one that was stopped last.
@@ -66,11 +87,16 @@ func backupOf(buckets []status.OffsiteBucket, now time.Time) *status.Backup {
 		return &status.Backup{Text: fmt.Sprintf("The first backup to %s is running: %s.", b.Location, b.Running)}
 	case b.Backup == nil:
 		return &status.Backup{Text: fmt.Sprintf("There is no backup in %s yet.", b.Location)}
+	case b.LostRound != nil && b.LostRound.Name == b.Backup.Name:
+		return &status.Backup{Text: fmt.Sprintf("The last backup in %s is missing at the provider.", b.Location)}
 	}
 	age := now.Sub(b.Backup.Began).Abs() // a round from a clock that was ahead must not look new
 	text := fmt.Sprintf("The last backup in %s is %s old", b.Location, roughAge(age))
 	if lacks := b.Backup.Lacks(); lacks != "" {
 		text += ", and lacks " + lacks
+	}
+	if b.LostRound != nil {
+		text += "; earlier rounds are missing at the provider"
 	}
 	switch {
 	case b.Schedule == nil:

@@ -2,7 +2,6 @@ package repository
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -59,6 +58,8 @@ type Unused struct {
 	Files  Files  // that no other manifest names
 	// Due are those of Files that their writers are proved not to need either. The others may belong to work in progress.
 	Due Files
+	// Needs are the other repositories with data that the remaining backup rounds name.
+	Needs []ID
 }
 
 // FindUnused compares the manifests with the files. It fails if one that has not expired is unreadable. now is from Bucket.Now,
@@ -85,21 +86,28 @@ func (r *Repository) FindUnused(ctx context.Context, now time.Time) (unused Unus
 		if err != nil {
 			return Unused{}, err
 		}
-		for _, pack := range m.Pinned {
-			delete(unused.Files.Packs, pack)
+		for use := range m.Pinned.All() {
+			unused.Files.Packs.Delete(use.Pack)
 		}
 		for piece := range m.Pieces() {
-			delete(unused.Files.Pieces, piece.ID)
-			for _, use := range piece.Packs {
-				delete(unused.Files.Packs, use.Pack)
+			unused.Files.Pieces.Delete(piece.ID)
+			for use := range piece.Packs.All() {
+				unused.Files.Packs.Delete(use.Pack)
+				if round.Kind == Backup && use.Repository != r.Key.ID && !slices.Contains(unused.Needs, use.Repository) {
+					unused.Needs = append(unused.Needs, use.Repository)
+				}
 			}
 		}
 	}
 	covered, err := r.coveredUntil(ctx, all, now)
-	due := func(files map[FileID]File) map[FileID]File {
-		files = maps.Clone(files)
-		maps.DeleteFunc(files, func(id FileID, f File) bool { return !time.Unix(f.Written, 0).Before(covered[id.Writer()]) })
-		return files
+	due := func(files FileTable) FileTable {
+		old := FileTable{}
+		for id, f := range files.All() {
+			if time.Unix(f.Written, 0).Before(covered[id.Writer()]) {
+				old.Set(id, f)
+			}
+		}
+		return old
 	}
 	unused.Due = Files{Packs: due(unused.Files.Packs), Pieces: due(unused.Files.Pieces)}
 	return unused, err
@@ -132,12 +140,12 @@ func (r *Repository) coveredUntil(ctx context.Context, all Rounds, now time.Time
 	return covered, nil
 }
 
-// Prune deletes the expired manifests, and then the files that are due. It returns the bytes of these files. It calls
+// Prune deletes the expired manifests, and then the files that are due. It returns the result of FindUnused. It calls
 // allowed before each deletion, and stops if that fails. now is as for FindUnused.
-func (r *Repository) Prune(ctx context.Context, now time.Time, allowed func(context.Context) error) (freed int64, err error) {
+func (r *Repository) Prune(ctx context.Context, now time.Time, allowed func(context.Context) error) (Unused, error) {
 	unused, err := r.FindUnused(ctx, now)
 	if err != nil {
-		return 0, err
+		return Unused{}, err
 	}
 	remove := func(ctx context.Context, name string) error {
 		if err := allowed(ctx); err != nil {
@@ -147,15 +155,15 @@ func (r *Repository) Prune(ctx context.Context, now time.Time, allowed func(cont
 	}
 	for _, round := range unused.Rounds {
 		if err := remove(ctx, roundsFolder+round.String()); err != nil {
-			return 0, err
+			return Unused{}, err
 		}
 	}
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(deletesAtOnce)
-	for folder, files := range map[string]map[FileID]File{packsFolder: unused.Due.Packs, piecesFolder: unused.Due.Pieces} {
-		for id := range files {
+	for folder, files := range map[string]FileTable{packsFolder: unused.Due.Packs, piecesFolder: unused.Due.Pieces} {
+		for id := range files.All() {
 			group.Go(func() error { return remove(running, folder+id.String()) })
 		}
 	}
-	return unused.Due.Bytes(), group.Wait()
+	return unused, group.Wait()
 }

@@ -77,7 +77,7 @@ func (a *attempt) putPiece(ctx context.Context, rows []row, digest []byte) (repo
 			return repository.Piece{}, err
 		}
 	}
-	b.piece.Packs = slices.Collect(maps.Values(b.packs))
+	b.piece.Packs = repository.EncodePackUses(maps.Values(b.packs))
 	if r.DryRun {
 		return b.piece, nil
 	}
@@ -89,10 +89,10 @@ func (a *attempt) putPiece(ctx context.Context, rows []row, digest []byte) (repo
 func (a *attempt) reusePiece(digest []byte) (*repository.Piece, error) {
 	r := a.run
 	piece := r.digests[string(digest)]
-	if piece == nil || !r.Files.HasPiece(piece) || r.Files.Pieces[piece.ID].Archived || piece.Totals.Absent > 0 && r.Copies {
+	if piece == nil || !r.Files.HasPiece(piece) || r.Files.Pieces.Of(piece.ID).Archived || piece.Totals.Absent > 0 && r.Copies {
 		return nil, nil
 	}
-	for _, use := range piece.Packs {
+	for use := range piece.Packs.All() {
 		if !use.Only && (!r.Copies || !r.isIntact(use) || r.sparse[use.Pack]) {
 			return nil, nil
 		}
@@ -170,6 +170,9 @@ func (b *pieceBuilder) placeData(next *row) error {
 		data.Offsite = next.earlier
 	case data.Repository() != 0:
 		only = true
+		if len(data.Offsite[0].Extents) == 0 {
+			b.piece.Totals.UnfoundBytes += int64(sizesOf(data).footprint)
+		}
 	default:
 		for _, chunk := range data.Chunks {
 			data.Offsite = append(data.Offsite, repository.Absent(b.attempt.run.Repository.Key.ID, chunk))
