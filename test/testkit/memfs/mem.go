@@ -266,6 +266,9 @@ func (m *Mem) parentLocked(op, name string) (*node, string, error) {
 
 // changeLocked applies op to dir and records it for the next sync or crash.
 func (m *Mem) changeLocked(dir *node, op dirOp) {
+	if op.add != "" { // first, so that a rename never leaves the file without a name, which frees its space
+		op.node.links++
+	}
 	if op.remove != "" {
 		if n := dir.children[op.remove]; n != nil {
 			m.unlinkLocked(n)
@@ -273,7 +276,6 @@ func (m *Mem) changeLocked(dir *node, op dirOp) {
 		delete(dir.children, op.remove)
 	}
 	if op.add != "" {
-		op.node.links++
 		if n := dir.children[op.add]; n != nil {
 			m.unlinkLocked(n)
 		}
