@@ -49,7 +49,7 @@ func (e *Engine) admitCompacted(n int64) error {
 		e.fs.log.Warn("no space to compact metadata, retrying: delete objects, or give the drive more space", "dir", e.dir)
 	}
 	e.sched.awaitSpace()
-	e.keeper.wakeUp() // second copies make way
+	e.keeper.askForSpace(written + compactionSpareMax) // the next attempt gets about twice as far
 	return fmt.Errorf("the drive is too full: %w", pebble.ErrCancelledCompaction)
 }
 

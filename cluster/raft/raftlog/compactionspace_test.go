@@ -13,6 +13,7 @@ import (
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
 )
 
 const (
@@ -25,6 +26,11 @@ func beginLargeCompaction(t *testing.T, mem *memfs.Mem, duplicate bool) *Engine 
 	t.Helper()
 	e, err := OpenEngine(EngineOptions{FS: mem, Dir: encryptedStore, DisableWAL: true, Duplicate: duplicate})
 	testkit.Must(t, err)
+	return beginLargeCompactionIn(t, mem, e)
+}
+
+func beginLargeCompactionIn(t *testing.T, mem *memfs.Mem, e *Engine) *Engine {
+	t.Helper()
 	e.sched.awaitSpace() // so that no compaction begins early
 	e.sched.c.mu.canceledAt = time.Time{}
 	for i := range overlappingTables {
@@ -83,6 +89,27 @@ func TestCopiesOfIntactTablesYieldToACompaction(t *testing.T) {
 		testkit.Must(t, mem.XorByte(table, 10, 1))
 		e.keeper.removeCopy(table)
 		testkit.Must(t, checkTable(mem, copyOf(mem, table)))
+	})
+}
+
+func TestSmallCompactionLeavesMostCopiesAlone(t *testing.T) {
+	tier.CI(t)
+	bubble.Test(t, func(t *testing.T) {
+		const coldBytes = 24 << 20
+		mem := memfs.New()
+		e, err := OpenEngine(EngineOptions{FS: mem, Dir: encryptedStore, DisableWAL: true, Duplicate: true})
+		testkit.Must(t, err)
+		defer e.Close()
+		for i := range coldBytes >> 20 {
+			testkit.Must(t, e.DB().Set(fmt.Appendf(nil, "0cold%03d", i), testkit.Content(uint64(100+i), 1<<20), pebble.NoSync))
+		}
+		testkit.Must(t, e.DB().Compact(t.Context(), []byte("0"), []byte("1"), false))
+		time.Sleep(time.Minute)
+		beginLargeCompactionIn(t, mem, e)
+		time.Sleep(2 * compactionRetry)
+		if copied := mem.UsedBelow(encryptedStore + "/" + copiesDir); !isCompacted(e) || copied < coldBytes/3 {
+			t.Errorf("compacted: %t, with %d bytes of copies left; want it to take only the space that it needs", isCompacted(e), copied)
+		}
 	})
 }
 

@@ -33,6 +33,7 @@ type tableKeeper struct {
 	log   *slog.Logger
 
 	compactions *Compactions // of the process, which has only this drive if it keeps copies
+	wantedBytes atomic.Int64 // see askForSpace
 
 	active    atomic.Bool // it never becomes false again
 	hasCopies atomic.Bool // copiesDir exists. An engine that makes no copies still uses and removes those of an earlier start
@@ -129,29 +130,41 @@ func (k *tableKeeper) run() {
 	}
 }
 
-// yieldSpace removes the copies of intact tables while a compaction lacks space, because only compactions free the space
-// of deleted rows. The tables get their copies again afterwards.
+// askForSpace has the copies of some intact tables removed, because only compactions free the space of deleted rows. The
+// tables get their copies again afterwards.
+func (k *tableKeeper) askForSpace(bytes int64) {
+	k.wantedBytes.Store(bytes)
+	k.wakeUp()
+}
+
+// yieldSpace removes no more copies than were asked for, because uploads may take their space before they return.
 func (k *tableKeeper) yieldSpace() {
-	if !k.compactions.lackSpace() {
+	wanted := k.wantedBytes.Swap(0)
+	if wanted == 0 {
 		return
 	}
 	files, _ := k.e.Files() // it only fails with the engine
 	for _, table := range files {
-		if isTable(table) {
-			k.removeCopy(table)
+		if wanted > 0 && isTable(table) {
+			wanted -= k.removeCopy(table)
 		}
 	}
 }
 
-func (k *tableKeeper) removeCopy(table string) {
+// removeCopy returns the bytes that it has freed.
+func (k *tableKeeper) removeCopy(table string) int64 {
 	k.lock()
 	defer k.unlock()
 	duplicate := copyOf(k.fs, table)
-	if _, err := k.fs.Stat(duplicate); err != nil || checkTable(k.fs, table) != nil || k.e.Err() != nil {
-		return
+	info, err := k.fs.Stat(duplicate)
+	if err != nil || checkTable(k.fs, table) != nil || k.e.Err() != nil {
+		return 0
 	}
 	k.suspects.Store(table, true)
-	_ = k.fs.Remove(duplicate) // it only takes space
+	if k.fs.Remove(duplicate) != nil {
+		return 0
+	}
+	return info.Size()
 }
 
 // repairSuspects returns an error if one of them must be tried again.
