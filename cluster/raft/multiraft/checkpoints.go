@@ -151,8 +151,8 @@ func (ds *driveStore) defersWrites() bool { return ds.d.DefersWrites != nil && d
 func (ds *driveStore) trusted() bool { return ds.isRefused() == nil && !ds.checkpoints.reported.Load() }
 
 // Checkpoint lets each drive count a checkpoint, and store those that it has witnessed, if it has anything new. It
-// waits until ctx ends at most, so a drive that hangs misses its turn. It reports whether witnesses are missing because
-// drives defer their writes. The owner should then store Checkpoints itself.
+// waits until ctx ends at most, so a drive that hangs misses its turn. It reports whether a drive defers its writes. The
+// owner should then store Checkpoints itself, because all other drives may be put back from one snapshot.
 func (h *Host) Checkpoint(ctx context.Context) (lacksWitnesses bool) {
 	drives := h.openDrives()
 	done, pending := make(chan struct{}, len(drives)), 0
@@ -168,14 +168,12 @@ func (h *Host) Checkpoint(ctx context.Context) (lacksWitnesses bool) {
 		}
 	}
 	slices.SortFunc(drives, func(a, b *driveStore) int { return bytes.Compare(a.d.ID[:], b.d.ID[:]) })
-	latest, spare, deferred := h.Checkpoints(), extraWitnesses, false
+	latest, spare := h.Checkpoints(), extraWitnesses
 	for _, ds := range drives {
 		witnesses := ds.hasReplicas()
 		if !witnesses && spare > 0 {
 			witnesses = true
-			if ds.defersWrites() { // another drive must do it as well
-				deferred = true
-			} else {
+			if !ds.defersWrites() { // otherwise, another drive must do it as well
 				spare--
 			}
 		}
@@ -185,7 +183,7 @@ func (h *Host) Checkpoint(ctx context.Context) (lacksWitnesses bool) {
 			}
 		}
 	}
-	return deferred && spare > 0
+	return slices.ContainsFunc(drives, (*driveStore).defersWrites)
 }
 
 // beginCheckpoint writes the drive's row in the background, if that is necessary and possible, and then signals done.

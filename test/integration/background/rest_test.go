@@ -46,6 +46,9 @@ type sleepyStore struct {
 // archiveLetters are four cold drives, and three SSDs for everything else.
 const archiveLetters = "abcdxyz"
 
+// spareSSDLetters are two more SSDs than the metadata needs.
+const spareSSDLetters = "vw"
+
 func onSleepyStore(t *testing.T, letters string, day time.Duration, format topology.Format, test func(*sleepyStore)) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
@@ -54,9 +57,12 @@ func onSleepyStore(t *testing.T, letters string, day time.Duration, format topol
 			t.Controller.Voters, t.Controller.Format, t.Controller.FinalizeAfter = 3, format, -1
 			t.Raft.HeartbeatTimeout, t.Raft.CommitTimeout, t.ScrubEvery = 0, 0, repair.ScrubPassDays*day
 		}
+		hasArchive := strings.HasPrefix(letters, archiveLetters)
 		for _, letter := range letters {
 			testkit.Must(t, vfsx.MakeDir(s.fs, letterDir(letter)))
-			if letters == archiveLetters && letter < 'x' {
+			if strings.ContainsRune(spareSSDLetters, letter) {
+				s.labels[letter] = topology.SSDLabel
+			} else if hasArchive && letter < 'x' {
 				s.labels[letter] = topology.ColdLabel
 			}
 		}
@@ -68,7 +74,7 @@ func onSleepyStore(t *testing.T, letters string, day time.Duration, format topol
 			}
 			time.Sleep(neverWakes) // the calls that hang must end in the bubble
 		})
-		if letters == archiveLetters {
+		if hasArchive {
 			wait.NoError(t, time.Minute, func() error {
 				_, err := s.AssignMedia(t.Context(), status.MediaRequest{Assign: "ssd,GLACIER=hdd", Lower: true})
 				return err
@@ -92,7 +98,7 @@ func (s *sleepyStore) setMountTable(text string) {
 func (s *sleepyStore) powerOn() {
 	s.setMountTable("boot")
 	s.motors = map[string]*standby.Disk{}
-	for _, letter := range strings.TrimRight(s.letters, ssdLetters) {
+	for _, letter := range strings.TrimRight(s.letters, ssdLetters+spareSSDLetters) {
 		s.motors[letterDir(letter)] = standby.New(max(standbyTimer, s.day/72), spinUp)
 	}
 	attachMotors(s.fs, s.motors)

@@ -31,6 +31,20 @@ func (s *sleepyStore) writeAndCrashWhileDisksRest() (snapshot *memfs.Mem) {
 	return snapshot
 }
 
+func (s *sleepyStore) wantStartToWaitForRecovery() {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), startPatience)
+	defer cancel()
+	c, err := harness.Open(ctx, s.options())
+	if err == nil {
+		s.Core = c
+		s.Fatal("the store starts from its old images, want it to wait for a recovery")
+	}
+	if !strings.Contains(err.Error(), "cairn recover") {
+		s.Fatalf("the start returns %v, want it to name the recovery", err)
+	}
+}
+
 func TestDataDirectoryRevealsARollbackOfTheSSDsWhileTheDisksRest(t *testing.T) {
 	onSleepyStore(t, archiveLetters, 3*restDay, 0, func(s *sleepyStore) {
 		snapshot := s.writeAndCrashWhileDisksRest()
@@ -38,16 +52,7 @@ func TestDataDirectoryRevealsARollbackOfTheSSDsWhileTheDisksRest(t *testing.T) {
 			(&few{store: s.store}).revert(snapshot, letterDir(letter))
 		}
 		for range 2 { // a start must not erase the evidence
-			ctx, cancel := context.WithTimeout(s.Context(), startPatience)
-			c, err := harness.Open(ctx, s.options())
-			cancel()
-			if err == nil {
-				s.Core = c
-				s.Fatal("the store starts from its old images, want it to wait for a recovery")
-			}
-			if !strings.Contains(err.Error(), "cairn recover") {
-				s.Fatalf("the start returns %v, want it to name the recovery", err)
-			}
+			s.wantStartToWaitForRecovery()
 		}
 
 		cfg, env := config.Default(), core.Env{FS: s.options().FS}
@@ -66,6 +71,16 @@ func TestDataDirectoryRevealsARollbackOfTheSSDsWhileTheDisksRest(t *testing.T) {
 		s.close()
 		s.start()
 		s.wantAll()
+	})
+}
+
+func TestSpareSSDsAreNoWitnessesOfTheirOwnRollback(t *testing.T) {
+	onSleepyStore(t, archiveLetters+spareSSDLetters, 3*restDay, 0, func(s *sleepyStore) {
+		snapshot := s.writeAndCrashWhileDisksRest()
+		for _, letter := range ssdLetters + spareSSDLetters {
+			(&few{store: s.store}).revert(snapshot, letterDir(letter))
+		}
+		s.wantStartToWaitForRecovery()
 	})
 }
 
