@@ -7,7 +7,7 @@
 //	offsite/state/ID       State: what the rounds have done. It changes often, so it is a quiet row
 //
 // A repository stays attached forever, because the rows of a restored backup may name it. Without the backup or a class, it
-// gets no more writes or deletes, and it costs nothing once the store has no data there.
+// gets no more writes or deletes, and once the store has no data there, only the search after a restore reads it.
 package offsite
 
 import (

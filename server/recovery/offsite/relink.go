@@ -22,22 +22,34 @@ const linksAtOnce = 16
 
 // relink is for a repository what repair.Relink is for the drives. After a restore or recovery, a row can name local chunks
 // that were freed when their data moved to a tier. And a store from a tier's round lacks the data that its backup has. The
-// rounds that the store does not remember name that data under the same write, and stay until their writer is forgotten.
+// rounds that the store does not remember name that data under the same write. Any one of them may be the only one that does,
+// because the object may have been deleted before the next.
 type relink struct {
 	*Service
 	repo         *repository.Repository
 	files        repository.Files
+	searched     map[repository.FileID]bool // pieces, which rounds share
+	skipped      error                      // why the first file that may name data is unreadable
 	linkedBytes  atomic.Int64
 	unfoundBytes *int64 // see State
 }
 
-// runRelink relinks the rows once for this era, and records the result. It only reads the repository.
-func (s *Service) runRelink(ctx context.Context, _ []*Attachment, a *Attachment) error {
-	era, r := s.cfg.Meta.Era(), &relink{Service: s}
-	err := r.run(ctx, a.ID)
+// runRelink relinks the rows for this era, and records the result. It only reads the repository.
+func (s *Service) runRelink(ctx context.Context, all []*Attachment, a *Attachment) error {
+	era, r := s.cfg.Meta.Era(), &relink{Service: s, searched: map[repository.FileID]bool{}}
+	was, err := s.State(ctx, a.ID)
+	if err != nil {
+		return err
+	}
+	err = r.run(ctx, a.ID, was)
+	if err != nil && ctx.Err() == nil && !InUse(all, a, was) { // an operator may have deleted the bucket
+		r.skipped, err = err, nil
+	}
 	return errors.Join(err, s.update(ctx, a.ID, func(st *State) {
-		if st.RoundFailure = st.RoundFailure.after(err, s.cfg.Now().UTC()); err == nil {
+		now := s.cfg.Now().UTC()
+		if st.RoundFailure = st.RoundFailure.after(err, now); err == nil {
 			st.Relinked, st.UnfoundBytes = era, r.unfoundBytes
+			st.SearchFailure = st.SearchFailure.after(r.skipped, now)
 		}
 		if bytes := r.linkedBytes.Load(); bytes > 0 {
 			st.OnlyBytes += bytes
@@ -46,12 +58,8 @@ func (s *Service) runRelink(ctx context.Context, _ []*Attachment, a *Attachment)
 	}))
 }
 
-func (r *relink) run(ctx context.Context, id repository.ID) (err error) {
+func (r *relink) run(ctx context.Context, id repository.ID, st *State) (err error) {
 	if r.repo, err = r.Open(ctx, id); err != nil {
-		return err
-	}
-	st, err := r.State(ctx, id)
-	if err != nil {
 		return err
 	}
 	listed, err := r.repo.Rounds(ctx)
@@ -61,21 +69,15 @@ func (r *relink) run(ctx context.Context, id repository.ID) (err error) {
 	if r.files, err = r.intactFiles(ctx, id); err != nil {
 		return err
 	}
-	for _, round := range unknownRounds(listed, st) {
-		m, err := r.repo.Manifest(ctx, round)
-		if repository.IsFileFault(err) || errs.Is(err, errs.NotImplemented) {
+	for _, round := range slices.Backward(listed) {
+		if !mayHaveMore(round.RoundName, st.Last) {
 			continue
 		}
-		if err != nil {
+		if err := r.linkRound(ctx, round.RoundName); err != nil {
 			return err
 		}
-		for piece := range m.Pieces() {
-			if err := r.linkPiece(ctx, piece); err != nil {
-				return err
-			}
-		}
 	}
-	if st.Last == nil || st.Last.Totals.Absent == 0 {
+	if len(r.searched) == 0 && (st.Last == nil || st.Last.Totals.Absent == 0) {
 		return nil
 	}
 	// Rounds count it too, but they wait for a confirmation.
@@ -86,18 +88,43 @@ func (r *relink) run(ctx context.Context, id repository.ID) (err error) {
 	return err
 }
 
-// unknownRounds returns the last round of each writer and kind, unless the store's rows are at least as new.
-func unknownRounds(listed repository.Rounds, st *State) (unknown []repository.RoundName) {
-	for _, r := range slices.Backward(listed.Restorable()) {
-		known := st.Last != nil && r.Writer == st.Last.Name.Writer && r.Number <= st.Last.Name.Number
-		replaced := slices.ContainsFunc(unknown, func(later repository.RoundName) bool {
-			return later.Writer == r.Writer && later.Kind == r.Kind
-		})
-		if !known && !replaced {
-			unknown = append(unknown, r.RoundName)
+// mayHaveMore reports whether a manifest can name data that the rows lack. They are at least as new as last, which may be nil.
+func mayHaveMore(name repository.RoundName, last *Summary) bool {
+	if !name.Kind.Restorable() && name.Kind != repository.Checkpoint {
+		return false
+	}
+	if last == nil || name.Writer != last.Name.Writer || name.Number > last.Name.Number {
+		return true
+	}
+	return name.Kind != repository.Tier && last.Totals.Absent > 0 // an earlier backup has copies
+}
+
+func (r *relink) linkRound(ctx context.Context, name repository.RoundName) error {
+	m, err := r.repo.Manifest(ctx, name)
+	if err != nil {
+		return r.skipFaultOfFile(err)
+	}
+	for piece := range m.Pieces() {
+		if r.searched[piece.ID] {
+			continue
+		}
+		r.searched[piece.ID] = true
+		if err := r.linkPiece(ctx, piece); err != nil {
+			return err
 		}
 	}
-	return unknown
+	return nil
+}
+
+// skipFaultOfFile notes the error of one file instead of returning it, so that it blocks neither the others nor the next round.
+func (r *relink) skipFaultOfFile(err error) error {
+	if !repository.IsFileFault(err) && !errs.Is(err, errs.NotImplemented) {
+		return err
+	}
+	if r.skipped == nil {
+		r.skipped = err
+	}
+	return nil
 }
 
 func (r *relink) linkPiece(ctx context.Context, piece *repository.Piece) error {
@@ -111,11 +138,8 @@ func (r *relink) linkPiece(ctx context.Context, piece *repository.Piece) error {
 		return nil
 	}
 	rows, err := r.repo.Rows(ctx, piece)
-	if repository.IsFileFault(err) {
-		return nil
-	}
 	if err != nil {
-		return err
+		return r.skipFaultOfFile(err)
 	}
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(linksAtOnce)

@@ -45,7 +45,7 @@ func (s *Service) Run(ctx context.Context) {
 				continue
 			}
 			work := s.runRound
-			if awaitsRelink(all, a, st, s.cfg.Meta.Era()) {
+			if st.Relinked != s.cfg.Meta.Era() {
 				work = s.runRelink
 			} else if !isDue(a, st, s.cfg.Now()) || a.getsRounds() && s.cfg.Confirmed(ctx) != nil {
 				continue

@@ -46,6 +46,8 @@ type State struct {
 	Needs []repository.ID `json:"needs,omitempty"`
 	// Relinked is the era in which the rounds of other histories were last searched for data that the rows lack.
 	Relinked topology.Era `json:"relinked,omitempty"`
+	// SearchFailure is why that search has skipped a file, or a repository that is not in use; nil: it was complete.
+	SearchFailure *Failure `json:"search_failure,omitempty"`
 	// UnfoundBytes is Totals.UnfoundBytes of the whole store, at the end of that search or later; nil: it was not counted.
 	UnfoundBytes *int64 `json:"unfound_bytes,omitempty"`
 

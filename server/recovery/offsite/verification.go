@@ -79,7 +79,7 @@ func packOf(e *metapb.PackExtent) (pack repository.FileID) {
 	return pack
 }
 
-// Load reads which repositories are in use. It sends no request to a provider.
+// Load reads which repositories are in use, and has incomplete searches repeated. It waits for no provider.
 func (v *Verification) Load(ctx context.Context) error {
 	all, err := v.Service.Attachments(ctx)
 	if err != nil {
@@ -97,6 +97,7 @@ func (v *Verification) Load(ctx context.Context) error {
 	}
 	v.listed, v.former = listed, map[repository.ID]formerListing{}
 	v.search, err = v.Service.Search(ctx)
+	_ = v.Service.repeatIncompleteSearches(ctx) // otherwise, the doubt stays until the next verification
 	return err
 }
 

@@ -96,6 +96,9 @@ func (s *Service) Adopt(ctx context.Context, source repository.ID, round *reposi
 			bytes += use.Bytes
 		}
 		fresh := State{Issued: repository.RoundName{Writer: repository.NewWriter()}}
+		if round.Totals.Absent == 0 { // no row lacks its data
+			fresh.Relinked = s.cfg.Meta.Era()
+		}
 		if bytes > 0 || a.ID == source {
 			fresh.OnlyBytes, fresh.Pinned, fresh.Requested = bytes, a.ID != source && round.Name.Kind == repository.Backup, 1
 			fresh.Last = &Summary{Name: round.Name, Began: round.Began, Ended: round.Ended, Totals: round.Totals}

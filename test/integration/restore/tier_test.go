@@ -81,26 +81,8 @@ func TestRestoredMetadataFindsDataThatHasMovedToATierSince(t *testing.T) {
 	original.cairn("backup", "metadata", "--output", monday)
 	cloud.assignTier(original)
 	original.awaitOnlyIn("cloud/acme-cold", true)
-	wait.Until(t, patience, "the removal of the local copy", func() bool {
-		now, err := original.Status(t.Context())
-		return err == nil && now.Redundancy.GarbageQueue == 0
-	})
-	original.Stop()
-
-	d := deps()
-	d.RestoreMetadata = func(
-		ctx context.Context, cfg config.Config, from *backup.Backup, o backup.RestoreOptions, progress func(backup.Progress),
-	) (backup.Restored, error) {
-		return server.RestoreMetadata(ctx, cfg, server.Env{}, from, o, progress)
-	}
-	code, out, why := clitest.Run(t.Context(), d, "restore", "metadata", "--from", monday, "--replace", "--yes", "--data-dir", original.dir)
-	if code != 0 {
-		t.Fatalf("the restore has failed: %s%s", out, why)
-	}
-	restored := start(t, quickSettings(original.dir))
-	wait.Until(t, patience, "the end of the search on the drives", func() bool {
-		return strings.Contains(restored.output("verify"), status.KindLost)
-	})
+	original.awaitNoGarbage()
+	restored := original.restoreMetadata(monday)
 	wantText(t, restored.output("verify"), "repeat that 'cairn media' command")
 	restored.awaitStatus("repeat that 'cairn media' command", "DATA LOST")
 	cloud.assignTier(restored)
@@ -110,6 +92,36 @@ func TestRestoredMetadataFindsDataThatHasMovedToATierSince(t *testing.T) {
 		now, err := restored.Status(t.Context())
 		return err == nil && now.Redundancy.LostObjects == 0
 	})
+}
+
+func (s *store) awaitNoGarbage() {
+	t := s.t
+	wait.Until(t, patience, "the removal of the local copy", func() bool {
+		now, err := s.Status(t.Context())
+		return err == nil && now.Redundancy.GarbageQueue == 0
+	})
+}
+
+// restoreMetadata puts a backup in place of the metadata, and waits until the store misses data.
+func (s *store) restoreMetadata(from string) *store {
+	t := s.t
+	s.Stop()
+
+	d := deps()
+	d.RestoreMetadata = func(
+		ctx context.Context, cfg config.Config, b *backup.Backup, o backup.RestoreOptions, progress func(backup.Progress),
+	) (backup.Restored, error) {
+		return server.RestoreMetadata(ctx, cfg, server.Env{}, b, o, progress)
+	}
+	code, out, why := clitest.Run(t.Context(), d, "restore", "metadata", "--from", from, "--replace", "--yes", "--data-dir", s.dir)
+	if code != 0 {
+		t.Fatalf("the restore has failed: %s%s", out, why)
+	}
+	restored := start(t, quickSettings(s.dir))
+	wait.Until(t, patience, "the end of the search on the drives", func() bool {
+		return strings.Contains(restored.output("verify"), status.KindLost)
+	})
+	return restored
 }
 
 // output returns what a command prints, whatever its exit code.

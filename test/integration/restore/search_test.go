@@ -1,0 +1,137 @@
+//go:build integration
+
+package restore
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"cairn/test/testkit"
+	"cairn/test/testkit/wait"
+)
+
+// startWithTwoObjects returns a store with a backup of "hot", and of "cold", which belongs in a tier.
+func startWithTwoObjects(t *testing.T) (*provider, *store) {
+	cloud, s := newProvider(t), start(t, quickSettings(t.TempDir()))
+	_, err := s.s3.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: new("photos")})
+	testkit.Must(t, err)
+	s.put("hot", 70_000, nil)
+	s.put("cold", 70_000, func(in *s3.PutObjectInput) { in.StorageClass = types.StorageClassStandardIa })
+	cloud.backUp(s)
+	return cloud, s
+}
+
+func (p *provider) fillTier(s *store) {
+	p.assignTier(s)
+	s.awaitOnlyIn("cloud/acme-cold", true)
+}
+
+func (s *store) deleteObject(key string) {
+	_, err := s.s3.DeleteObject(s.t.Context(), &s3.DeleteObjectInput{Bucket: new("photos"), Key: &key})
+	testkit.Must(s.t, err)
+}
+
+// wantFound requires that an object is readable when the search has ended.
+func (s *store) wantFound(key string) {
+	s.t.Helper()
+	wait.Until(s.t, patience, "the end of the search", func() bool { return !strings.Contains(s.output("verify"), "has not searched") })
+	out, err := s.s3.GetObject(s.t.Context(), &s3.GetObjectInput{Bucket: new("photos"), Key: &key})
+	if err != nil {
+		s.t.Fatalf("a kept round has the data of %s, but: %v\n%s", key, err, s.output("status"))
+	}
+	testkit.Must(s.t, out.Body.Close())
+	if now := s.output("status"); strings.Contains(now, "No bucket has") {
+		s.t.Errorf("all data was found, but the status says:\n%s", now)
+	}
+}
+
+// damage overwrites the files in a folder of the backup, and returns a function that puts them back.
+func (p *provider) damage(folder string) (repair func()) {
+	ctx, bucket, saved := p.t.Context(), new("acme-backup"), map[string][]byte{}
+	put := func(key string, data []byte) {
+		_, err := p.s3.PutObject(ctx, &s3.PutObjectInput{Bucket: bucket, Key: &key, Body: bytes.NewReader(data)})
+		testkit.Must(p.t, err)
+	}
+	list, err := p.s3.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: bucket, Prefix: &folder})
+	testkit.Must(p.t, err)
+	for _, file := range list.Contents {
+		out, err := p.s3.GetObject(ctx, &s3.GetObjectInput{Bucket: bucket, Key: file.Key})
+		testkit.Must(p.t, err)
+		saved[*file.Key], err = io.ReadAll(out.Body)
+		testkit.Must(p.t, err)
+		testkit.Must(p.t, out.Body.Close())
+		put(*file.Key, make([]byte, *file.Size))
+	}
+	return func() {
+		for key, data := range saved {
+			put(key, data)
+		}
+	}
+}
+
+func TestSearchFindsDataThatOnlyAnEarlierBackupRoundHas(t *testing.T) {
+	t.Parallel()
+	cloud, original := startWithTwoObjects(t)
+	cloud.fillTier(original)
+	cloud.deny.Store(new(func(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/acme-cold") })) // no later tier round
+	original.deleteObject("hot")
+	original.cairn("backup", "start", "--wait")
+	original.Stop()
+	cloud.deny.Store(nil)
+	cloud.restoreTier().wantFound("hot")
+}
+
+func TestSearchFindsDataInABackupThatWasStopped(t *testing.T) {
+	t.Parallel()
+	cloud, original := startWithTwoObjects(t)
+	original.cairn("backup", "stop")
+	cloud.fillTier(original)
+	original.Stop()
+	cloud.restoreTier().wantFound("hot")
+}
+
+func TestSearchClaimsNoAbsenceWhileAFileIsUnreadable(t *testing.T) {
+	t.Parallel()
+	for _, folder := range []string{"rounds", "rows"} {
+		t.Run(folder, func(t *testing.T) {
+			t.Parallel()
+			cloud, original := startWithTwoObjects(t)
+			cloud.fillTier(original)
+			original.Stop()
+			repair := cloud.damage(folder + "/")
+			restored := cloud.restoreTier()
+			restored.awaitStatus("incomplete: the file cloud/acme-backup/"+folder, "No bucket has")
+			if out := restored.output("verify"); strings.Contains(out, "delete the object") {
+				t.Errorf("want no advice to delete data that the backup may have, got %s", out)
+			}
+			restored.awaitStatus("incomplete: the file", "No bucket has")
+			repair()
+			restored.output("verify")
+			restored.wantFound("hot")
+		})
+	}
+}
+
+func TestRestoredMetadataFindsAnObjectThatWasDeletedAfterItsMoveToATier(t *testing.T) {
+	t.Parallel()
+	cloud, original := startWithTwoObjects(t)
+	original.cairn("backup", "stop") // a round delays the removal of local copies
+	monday := filepath.Join(t.TempDir(), "monday")
+	original.cairn("backup", "metadata", "--output", monday)
+	cloud.fillTier(original)
+	original.awaitNoGarbage()
+	original.deleteObject("cold")
+	original.cairn("site", "add", "cloud", "--replace", "--yes", "--endpoint", cloud.endpoint, "--no-tls", "--access-key",
+		cloud.root.AccessKey, "--secret-key-file", cloud.secretFile) // requests a round
+	original.awaitOnlyIn("cloud/acme-cold", false)
+	restored := original.restoreMetadata(monday)
+	cloud.assignTier(restored)
+	restored.wantFound("cold")
+}
