@@ -20,7 +20,7 @@ type OffsiteBucket struct {
 	Schedule       *BackupSchedule `json:"schedule,omitempty"`         // nil: no backup goes there
 	Classes        []string        `json:"classes,omitempty"`          // whose data belongs there
 	InUse          bool            `json:"in_use"`                     // false: only earlier rounds of a backup need it
-	// NeededBy are the locations of the present or former backups whose rounds name data here, if the bucket is not in use.
+	// NeededBy are the locations of the present or former backups whose rounds name data here, if the store has left the bucket.
 	NeededBy []string `json:"needed_by,omitempty"`
 
 	Backup    *Round         `json:"backup,omitempty"` // the last backup round
@@ -78,7 +78,7 @@ type Round struct {
 	Importing     int64  `json:"importing,omitempty"`  // versions whose data an import had not copied yet
 	LostPacks     int64  `json:"lost_packs,omitempty"` // files that a provider has lost or damaged
 	Unreadable    string `json:"unreadable,omitempty"` // why the round cannot be opened
-	// Unchecked are the other buckets with data of the round, if one of them could not be listed.
+	// Unchecked are the other buckets with data of the round, if one could not be listed, or has moved to a copy.
 	Unchecked []string `json:"unchecked,omitempty"`
 }
 

@@ -19,7 +19,11 @@ func (s *Service) ListRounds(ctx context.Context) ([]status.BucketRounds, error)
 		return listings[id]()
 	}
 	lists := []status.BucketRounds{}
-	err := s.eachRelevant(ctx, func(a *Attachment, st *State, b status.OffsiteBucket) error {
+	all, err := s.Attachments(ctx)
+	if err != nil {
+		return nil, err
+	}
+	_, err = s.eachRelevant(ctx, func(a *Attachment, st *State, b status.OffsiteBucket) error {
 		if _, err := s.cfg.Sites.Get(ctx, a.Location.Site); !b.InUse && errs.Is(err, errs.NotFound) {
 			return nil
 		}
@@ -31,7 +35,7 @@ func (s *Service) ListRounds(ctx context.Context) ([]status.BucketRounds, error)
 		}
 		if err == nil {
 			list.Others = describeOthers(otherWriters(listed, st.Issued.Writer))
-			list.Rounds, err = DescribeRounds(ctx, r, listed, filesOf)
+			list.Rounds, err = DescribeRounds(ctx, r, listed, all, filesOf)
 		}
 		if err != nil {
 			list.Error = errs.Message(err)
@@ -43,9 +47,10 @@ func (s *Service) ListRounds(ctx context.Context) ([]status.BucketRounds, error)
 }
 
 // DescribeRounds returns the rounds that can be restored, the oldest first, and compares the latest ones with the files that
-// exist now. filesOf is called for each round, and may fail for other repositories than r.
+// exist now. filesOf is called for each round, and may fail for other repositories than r. known are those that it lists.
 func DescribeRounds(
-	ctx context.Context, r *repository.Repository, listed repository.Rounds, filesOf func(repository.ID) (repository.Files, error),
+	ctx context.Context, r *repository.Repository, listed repository.Rounds,
+	known []*Attachment, filesOf func(repository.ID) (repository.Files, error),
 ) ([]status.Round, error) {
 	const readMax = 50 // each manifest takes a request, and a short interval leaves thousands
 	described, rounds := []status.Round{}, listed.Restorable()
@@ -58,7 +63,7 @@ func DescribeRounds(
 		if i >= len(rounds)-readMax {
 			switch m, err := r.Manifest(ctx, round.RoundName); {
 			case err == nil:
-				d = describeContents(m, files, filesOf)
+				d = describeContents(m, files, known, filesOf)
 			case repository.IsFileFault(err), errs.Is(err, errs.NotImplemented):
 				d.Unreadable = errs.Message(err)
 			default:
@@ -70,13 +75,16 @@ func DescribeRounds(
 	return described, nil
 }
 
-func describeContents(m *repository.Manifest, own repository.Files, filesOf func(repository.ID) (repository.Files, error)) status.Round {
+func describeContents(
+	m *repository.Manifest, own repository.Files, known []*Attachment, filesOf func(repository.ID) (repository.Files, error),
+) status.Round {
 	d := describeRound(&Summary{Name: m.Name, Began: m.Began, Ended: m.Ended, Totals: m.Totals})
 	for piece := range m.Pieces() {
 		if !own.HasPiece(piece) {
 			d.Unreadable = "the provider has lost some of its metadata"
 		}
 	}
+	d.Unchecked = leftPlaces(m.Others, known)
 	var missing int64
 	for id, packs := range m.Packs() {
 		if files, err := filesOf(id); err == nil {

@@ -18,7 +18,6 @@ func (r *round) pinOthers(ctx context.Context, m *repository.Manifest, packs pac
 			continue
 		}
 		if packs[a.ID].Len() > 0 {
-			m.Others = append(m.Others, a.Location)
 			m.Totals.LostPacks += r.countLostIn(ctx, a.ID, packs[a.ID])
 		}
 		if !a.getsRounds() {
@@ -80,11 +79,32 @@ func (r *round) recordPins(ctx context.Context, named []repository.ID) error {
 	return nil
 }
 
-// addNeeds adds the repositories of a backup round in own to State.Needs.
-func (st *State) addNeeds(own repository.ID, named []repository.ID) {
-	for _, id := range named {
-		if id != own && !slices.Contains(st.Needs, id) {
-			st.Needs = append(st.Needs, id)
+// addNeeds adds Manifest.Others of a backup round to State.Needs.
+func (st *State) addNeeds(others []repository.Location) {
+	for _, at := range others {
+		if !slices.Contains(st.Needs, at) {
+			st.Needs = append(st.Needs, at)
 		}
 	}
+}
+
+// nameOthers sets Manifest.Others. A repository may have been attached or moved since the round began.
+func (r *round) nameOthers(ctx context.Context, m *repository.Manifest, packs packUses) error {
+	now, err := r.Attachments(ctx)
+	for _, a := range slices.Concat(r.all, now) {
+		if a.ID != r.of.ID && packs[a.ID].Len() > 0 && !slices.Contains(m.Others, a.Location) {
+			m.Others = append(m.Others, a.Location)
+		}
+	}
+	return err
+}
+
+// leftPlaces returns the places at which none of the repositories is now, because it has moved to a copy.
+func leftPlaces(places []repository.Location, all []*Attachment) (left []string) {
+	for _, at := range places {
+		if !slices.ContainsFunc(all, func(a *Attachment) bool { return a.Location == at }) {
+			left = append(left, at.String())
+		}
+	}
+	return left
 }

@@ -193,8 +193,11 @@ func (r *round) compare(ctx context.Context, m *repository.Manifest) (comparison
 	if r.kind != repository.Backup {
 		return seen, nil
 	}
+	if err := r.nameOthers(ctx, m, packs); err != nil {
+		return comparison{}, err
+	}
 	r.pinOthers(ctx, m, packs)
-	return seen, r.update(ctx, r.of.ID, func(st *State) { st.addNeeds(r.of.ID, seen.named) })
+	return seen, r.update(ctx, r.of.ID, func(st *State) { st.addNeeds(m.Others) })
 }
 
 func onlyBytes(packs repository.UseTable) (sum int64) {

@@ -41,9 +41,9 @@ type State struct {
 	LostPacks int64     `json:"lost_packs,omitempty"`
 	Surveyed  time.Time `json:"surveyed,omitzero"`
 	Pinned    bool      `json:"pinned,omitempty"` // the last backup round is in another repository, and names data here
-	// Needs are the other repositories with data that backup rounds in this one name. A round adds them before it is written, and
-	// only a pruning removes them, which has read all manifests.
-	Needs []repository.ID `json:"needs,omitempty"`
+	// Needs are the places of other repositories from which backup rounds in this one read data, even if a repository has moved
+	// since. A round adds them before it is written, and only a pruning removes them, which has read all manifests.
+	Needs []repository.Location `json:"needs_at,omitempty"`
 	// Relinked is the era in which the rounds of other histories were last searched for data that the rows lack.
 	Relinked topology.Era `json:"relinked,omitempty"`
 	// SearchFailure is why that search has skipped a file, or a repository that is not in use; nil: it was complete.

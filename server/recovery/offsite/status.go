@@ -2,6 +2,7 @@ package offsite
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"cairn/server/recovery/offsite/repository"
@@ -9,61 +10,63 @@ import (
 	"cairn/storage/base/errs"
 )
 
-// Status describes the repositories that are in use, and those that earlier rounds of a backup need. It asks no provider.
+// Status describes the repositories that are in use, and the places that earlier rounds of a backup need. It asks no provider.
 func (s *Service) Status(ctx context.Context) ([]status.OffsiteBucket, error) {
 	buckets := []status.OffsiteBucket{}
-	err := s.eachRelevant(ctx, func(_ *Attachment, _ *State, b status.OffsiteBucket) error {
+	left, err := s.eachRelevant(ctx, func(_ *Attachment, _ *State, b status.OffsiteBucket) error {
 		buckets = append(buckets, b)
 		return nil
 	})
-	return buckets, err
+	return append(buckets, left...), err
 }
 
-// eachRelevant calls fn with the repositories of Status.
-func (s *Service) eachRelevant(ctx context.Context, fn func(*Attachment, *State, status.OffsiteBucket) error) error {
+// eachRelevant calls fn with the repositories of Status. It returns the needed places from which a repository has moved to a copy.
+func (s *Service) eachRelevant(
+	ctx context.Context, fn func(*Attachment, *State, status.OffsiteBucket) error,
+) (left []status.OffsiteBucket, err error) {
 	all, err := s.Attachments(ctx)
 	if err != nil || len(all) == 0 {
-		return err
+		return nil, err
 	}
 	sites, err := s.cfg.Sites.List(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	limits := map[string]int64{}
+	limits, hasSite := map[string]int64{}, map[string]bool{}
 	for _, at := range sites {
-		limits[at.Name] = at.BytesPerSecond
+		limits[at.Name], hasSite[at.Name] = at.BytesPerSecond, true
 	}
 	held := s.cfg.Confirmed(ctx) != nil // in an outage, the states below are unreadable too
-	states, neededBy := map[repository.ID]*State{}, map[repository.ID][]string{}
+	states, neededBy := map[repository.ID]*State{}, map[string][]string{}
 	for _, a := range all {
 		if states[a.ID], err = s.State(ctx, a.ID); err != nil {
-			return err
+			return nil, err
 		}
-		for _, id := range states[a.ID].Needs {
-			neededBy[id] = append(neededBy[id], a.Location.String())
+		for _, at := range states[a.ID].Needs {
+			if hasSite[at.Site] || hasSite[a.Location.Site] { // an operator who has removed both is done with the buckets
+				neededBy[at.String()] = append(neededBy[at.String()], a.Location.String())
+			}
 		}
 	}
 	for _, a := range all {
 		st := states[a.ID]
 		b := s.describe(a, st)
-		limit, hasSite := limits[a.Location.Site]
-		b.InUse, b.Held, b.BytesPerSecond = InUse(all, a, st), held, limit
-		if !b.InUse {
-			b.NeededBy = neededBy[a.ID]
+		b.InUse, b.Held, b.BytesPerSecond = InUse(all, a, st), held, limits[a.Location.Site]
+		if !a.getsRounds() {
+			b.NeededBy = neededBy[b.Location]
 		}
-		// An operator who has removed the sites of both buckets is done with them.
-		isNeeded := slices.ContainsFunc(all, func(backup *Attachment) bool {
-			_, backupHasSite := limits[backup.Location.Site]
-			return (hasSite || backupHasSite) && slices.Contains(states[backup.ID].Needs, a.ID)
-		})
-		if !b.InUse && !isNeeded && (!hasSite || st.Backup == nil) {
+		delete(neededBy, b.Location)
+		if !b.InUse && len(b.NeededBy) == 0 && (!hasSite[a.Location.Site] || st.Backup == nil) {
 			continue
 		}
 		if err := fn(a, st, b); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return nil
+	for _, at := range slices.Sorted(maps.Keys(neededBy)) {
+		left = append(left, status.OffsiteBucket{Location: at, NeededBy: neededBy[at]})
+	}
+	return left, nil
 }
 
 func (s *Service) describe(a *Attachment, st *State) status.OffsiteBucket {
@@ -113,7 +116,7 @@ func describeOthers(others []OtherWriter) (out []status.OtherWriter) {
 func (s *Service) ForgetWriter(ctx context.Context, writer repository.Writer) error {
 	var found bool
 	var why error = errs.New(errs.NotFound, operation, "", "the store uses no bucket elsewhere: see 'cairn backup start --help'")
-	err := s.eachRelevant(ctx, func(a *Attachment, _ *State, _ status.OffsiteBucket) error {
+	_, err := s.eachRelevant(ctx, func(a *Attachment, _ *State, _ status.OffsiteBucket) error {
 		if found {
 			return nil
 		}
@@ -133,7 +136,7 @@ func (s *Service) ForgetWriter(ctx context.Context, writer repository.Writer) er
 
 // AtSite returns the repositories at a site that are in use.
 func (s *Service) AtSite(ctx context.Context, site string) (used []*Attachment, err error) {
-	err = s.eachRelevant(ctx, func(a *Attachment, _ *State, b status.OffsiteBucket) error {
+	_, err = s.eachRelevant(ctx, func(a *Attachment, _ *State, b status.OffsiteBucket) error {
 		if b.InUse && a.Location.Site == site {
 			used = append(used, a)
 		}

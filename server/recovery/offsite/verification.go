@@ -34,6 +34,7 @@ type Verification struct {
 	absent bool                                  // a row names data that no repository has had
 	listed map[repository.ID]*listing            // those in use
 	former map[repository.ID]formerListing       // others that rounds name
+	all    []*Attachment
 	search Search
 	report *status.Report
 }
@@ -95,7 +96,7 @@ func (v *Verification) Load(ctx context.Context) error {
 			listed[a.ID] = &listing{Attachment: a, state: st, damaged: map[repository.FileID]bool{}}
 		}
 	}
-	v.listed, v.former = listed, map[repository.ID]formerListing{}
+	v.all, v.listed, v.former = all, listed, map[repository.ID]formerListing{}
 	v.search, err = v.Service.Search(ctx)
 	_ = v.Service.repeatIncompleteSearches(ctx) // otherwise, the doubt stays until the next verification
 	return err
@@ -288,7 +289,7 @@ func (v *Verification) checkRounds(ctx context.Context, l *listing) error {
 	return nil
 }
 
-// lackOf returns what a round is known to lack, and the formerListing.failure of a repository that it needs. Both may be "".
+// lackOf returns what a round is known to lack, and a place that it needs and that was not listed, with the cause. Both may be "".
 func (v *Verification) lackOf(ctx context.Context, l *listing, round repository.Round) (lacks, unlisted string, err error) {
 	m, err := l.repo.Manifest(ctx, round.RoundName)
 	if errors.Is(err, repository.ErrMissing) || errors.Is(err, repository.ErrDamaged) {
@@ -311,6 +312,9 @@ func (v *Verification) lackOf(ctx context.Context, l *listing, round repository.
 		} else {
 			unlisted = former.failure
 		}
+	}
+	if left := leftPlaces(m.Others, v.all); len(left) > 0 {
+		unlisted = left[0] + ", which is not checked, because the store now uses a copy of it"
 	}
 	if pieces+packs > 0 {
 		lacks = fmt.Sprintf("it lacks %s with data and %s with metadata", status.Plural(packs, "file"), status.Plural(pieces, "file"))

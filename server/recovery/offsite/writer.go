@@ -3,7 +3,6 @@ package offsite
 import (
 	"context"
 	"errors"
-	"maps"
 	"math/rand/v2"
 	"slices"
 
@@ -109,7 +108,7 @@ func (s *Service) Adopt(ctx context.Context, source repository.ID, round *reposi
 			st.Needs = needs
 			if a.ID == source && round.Name.Kind == repository.Backup {
 				st.Backup = fresh.Last
-				st.addNeeds(source, slices.Collect(maps.Keys(packs)))
+				st.addNeeds(round.Others)
 			}
 		})
 		if err != nil {

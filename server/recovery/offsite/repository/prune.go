@@ -58,8 +58,8 @@ type Unused struct {
 	Files  Files  // that no other manifest names
 	// Due are those of Files that their writers are proved not to need either. The others may belong to work in progress.
 	Due Files
-	// Needs are the other repositories with data that the remaining backup rounds name.
-	Needs []ID
+	// Needs are Manifest.Others of the remaining backup rounds.
+	Needs []Location
 }
 
 // FindUnused compares the manifests with the files. It fails if one that has not expired is unreadable. now is from Bucket.Now,
@@ -93,9 +93,11 @@ func (r *Repository) FindUnused(ctx context.Context, now time.Time) (unused Unus
 			unused.Files.Pieces.Delete(piece.ID)
 			for use := range piece.Packs.All() {
 				unused.Files.Packs.Delete(use.Pack)
-				if round.Kind == Backup && use.Repository != r.Key.ID && !slices.Contains(unused.Needs, use.Repository) {
-					unused.Needs = append(unused.Needs, use.Repository)
-				}
+			}
+		}
+		for _, at := range m.Others {
+			if !slices.Contains(unused.Needs, at) {
+				unused.Needs = append(unused.Needs, at)
 			}
 		}
 	}

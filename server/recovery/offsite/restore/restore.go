@@ -85,7 +85,7 @@ func (a *Archive) List(ctx context.Context) ([]status.Round, error) {
 	if err != nil {
 		return nil, err
 	}
-	return offsite.DescribeRounds(ctx, a.Repository, listed, func(id repository.ID) (repository.Files, error) {
+	return offsite.DescribeRounds(ctx, a.Repository, listed, nil, func(id repository.ID) (repository.Files, error) {
 		if id != a.Key.ID {
 			return repository.Files{}, errors.ErrUnsupported // only a store has the credentials of other repositories
 		}
