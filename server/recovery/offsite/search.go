@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-
 )
 
 // Search is how far the repositories have been searched for data that rows lack after a restore or recovery: see relink.
