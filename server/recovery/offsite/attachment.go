@@ -238,14 +238,18 @@ func (s *Service) record(ctx context.Context, a *Attachment, key *repository.Key
 		if err != nil {
 			return err
 		}
+		var hasMoved bool
 		for _, other := range all {
 			if other.ID == a.ID {
-				a.Backup, a.Classes = other.Backup, other.Classes
+				a.Backup, a.Classes, hasMoved = other.Backup, other.Classes, other.Location != a.Location
 			} else if other.Location == a.Location {
 				return errs.New(errs.Conflict, operation, a.Location.String(), "another command has just begun to use this bucket: try again")
 			}
 		}
-		return t.Put(attachmentKey(a.ID), a)
+		if err := t.Put(attachmentKey(a.ID), a); err != nil || !hasMoved {
+			return err
+		}
+		return updateState(t, a.ID, (*State).requestRound) // it reports what the copy lacks
 	})
 }
 

@@ -2,6 +2,7 @@ package offsite
 
 import (
 	"context"
+	"time"
 
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/replication/site"
@@ -30,8 +31,8 @@ func (s *Service) CheckEndpoint(ctx context.Context, next site.Site) error {
 	return nil
 }
 
-// checkRelocation returns InvalidState if next lacks data that the store has only in a repository. An incomplete copy is accepted
-// if the present place has nothing more to offer, because its provider may be gone. It reads all rows: the last round is not current.
+// checkRelocation returns InvalidState if next lacks data that the store has only in a repository, unless the present place lacks
+// the same files or is gone. It reads all rows: the last round is not current.
 func (s *Service) checkRelocation(ctx context.Context, a *Attachment, next *repository.Bucket) error {
 	st, err := s.State(ctx, a.ID)
 	if err != nil || len(a.Classes) == 0 && st.OnlyBytes == 0 && (a.Backup != nil || st.Served >= st.Requested) {
@@ -58,9 +59,34 @@ func (s *Service) checkRelocation(ctx context.Context, a *Attachment, next *repo
 	if missing == 0 {
 		return nil
 	}
+	lacks := "the new place lacks " + status.Plural(int(missing), "file")
 	present, err := s.intactFiles(ctx, a.ID)
-	if err == nil && missing <= present.CountMissing(packs) || err != nil && missing < int64(packs.Len()) {
+	switch {
+	case err == nil && hasMore(present, files, packs), missing == int64(packs.Len()) && err != nil:
+		return refuse(lacks)
+	case err == nil, st.isGone(s.cfg.Now()):
 		return nil
 	}
-	return refuse("the new place lacks " + status.Plural(int(missing), "file"))
+	if _, err := s.RequestRound(ctx, a.ID); err != nil { // its failure begins the day
+		return err
+	}
+	return errs.Newf(errs.InvalidState, operation, a.Location.String(),
+		"%s, and the present one cannot be listed: %s. Copy all files when it works again. If it is gone forever, repeat this command "+
+			"when the alarm offsite-failing has lasted for a day", lacks, errs.Message(err))
+}
+
+// hasMore reports whether one listing has any of the packs that another one lacks.
+func hasMore(one, other repository.Files, packs repository.UseTable) bool {
+	for use := range packs.All() {
+		if one.HasPack(use) && !other.HasPack(use) {
+			return true
+		}
+	}
+	return false
+}
+
+// isGone reports whether all attempts to use the repository have failed for longer than throttling and outages last.
+func (st *State) isGone(now time.Time) bool {
+	hasLasted := func(f *Failure) bool { return f != nil && now.Sub(f.Since) >= day }
+	return hasLasted(st.RoundFailure) || hasLasted(st.MoveFailure)
 }
