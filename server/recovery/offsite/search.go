@@ -63,7 +63,7 @@ func (s Search) Doubt() string {
 		return fmt.Sprintf("cairn has not searched %s for the data yet. Delete no object before it has: 'cairn status' says if that fails",
 			strings.Join(s.Pending, " and "))
 	case s.Skipped != "":
-		return fmt.Sprintf("The search for the data was incomplete: %s. Correct that and run 'cairn verify', which starts another search. "+
+		return fmt.Sprintf("The search for the data was incomplete (%s). Correct that and run 'cairn verify', which starts another search. "+
 			"Give up the objects only if that is impossible", s.Skipped)
 	}
 	return ""

@@ -107,11 +107,11 @@ func TestSearchClaimsNoAbsenceWhileAFileIsUnreadable(t *testing.T) {
 			original.Stop()
 			repair := cloud.damage(folder + "/")
 			restored := cloud.restoreTier()
-			restored.awaitStatus("incomplete: the file cloud/acme-backup/"+folder, "No bucket has")
+			restored.awaitStatus("the file cloud/acme-backup/"+folder, "No bucket has")
 			if out := restored.output("verify"); strings.Contains(out, "delete the object") {
 				t.Errorf("want no advice to delete data that the backup may have, got %s", out)
 			}
-			restored.awaitStatus("incomplete: the file", "No bucket has")
+			restored.awaitStatus("was incomplete", "No bucket has")
 			repair()
 			restored.output("verify")
 			restored.wantFound("hot")
