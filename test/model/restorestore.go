@@ -159,6 +159,19 @@ func restoreBeforeMove(c *offsiteCall) error {
 	}
 	c.awaitTiered(i)
 	s.awaitRemovalOfGarbage()
+	if c.choose(2) == 1 { // the last round does not name the data
+		again := s.ledger[i]
+		s.deleteEntry(i)
+		serial := c.cloud.lastSerial()
+		if _, err := s.run("site add", append(c.cloudFlags(), cloudName, "--kind", "s3", "--replace", "--yes")...); err != nil {
+			c.violate(RefusedStep, "%v cannot register its site again, which requests a round: %v", s, err)
+		}
+		s.awaitRound(s.tierTo, serial)
+		s.stopAll()
+		time.Sleep(time.Millisecond)
+		again.written = span{time.Now(), time.Now()} // by the restore
+		s.ledger = append(s.ledger, again)
+	}
 	c.returnToMetadataBackup()
 	c.report(Event{Checked: []string{relinkedObject}})
 	return nil
