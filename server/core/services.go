@@ -75,6 +75,7 @@ func (c *Core) makeRecovery() {
 	c.Relinker = &recovery.Relinker{
 		Controller: c.Controller, Meta: c.Meta, Objects: c.Objects, Keys: c.Keys,
 		Rows: c.repairMeta(), Cluster: c.repairCluster(), NodeReports: c.looks,
+		CheckOffsite: func(ctx context.Context) error { return c.Offsite.CheckDataPresent(ctx) },
 	}
 }
 

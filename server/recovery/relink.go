@@ -31,6 +31,8 @@ type Relinker struct {
 	Rows        repairadapter.Meta
 	Cluster     repair.Cluster
 	NodeReports func(context.Context, *topology.Topology) map[topology.NodeID]*overview.NodeReport
+	// CheckOffsite returns an error unless the data that rows name in buckets elsewhere is there.
+	CheckOffsite func(context.Context) error
 
 	worker *repair.Relink
 }

@@ -2,6 +2,7 @@ package offsite
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"cairn/server/recovery/offsite/repository"
@@ -36,18 +37,21 @@ func (r *round) countLostIn(ctx context.Context, id repository.ID, packs reposit
 	if err != nil {
 		return 0 // the round cannot be named either
 	}
+	lost := st.LostPacks
 	files, err := r.intactFiles(ctx, id)
-	if err != nil {
-		return st.LostPacks
+	if err == nil {
+		lost = files.CountMissing(packs)
 	}
-	lost := files.CountMissing(packs)
-	if lost != st.LostPacks {
-		_, _ = r.RequestRound(ctx, id) // otherwise, the daily one follows
+	if err != nil || lost != st.LostPacks {
+		_ = r.update(ctx, id, func(st *State) { // otherwise, the daily round follows
+			st.LostPacks = max(st.LostPacks, lost) // no round there can succeed if the bucket is gone
+			st.requestRound()
+		})
 	}
 	return lost
 }
 
-// intactFiles lists a repository, without the packs that are known to be damaged.
+// intactFiles lists a repository, without the packs that are known to be damaged. A deleted bucket is empty.
 func (s *Service) intactFiles(ctx context.Context, id repository.ID) (repository.Files, error) {
 	repo, err := s.Open(ctx, id)
 	if err != nil {
@@ -58,6 +62,9 @@ func (s *Service) intactFiles(ctx context.Context, id repository.ID) (repository
 		return repository.Files{}, err
 	}
 	files, err := repo.Files(ctx)
+	if errors.Is(err, repository.ErrNoBucket) {
+		return repository.Files{Packs: repository.FileTable{}, Pieces: repository.FileTable{}}, nil
+	}
 	for _, pack := range st.Damaged {
 		files.Packs.Delete(pack)
 	}

@@ -256,3 +256,24 @@ func TestTrickleIntoATierWritesFewRoundsAndKeepsOneADay(t *testing.T) {
 		cold.until("all data in a round", func(st *offsite.State) bool { return st.OnlyBytes == 20*5000 })
 	})
 }
+
+func TestBackupRoundReportsThatTheBucketOfATierWasDeleted(t *testing.T) {
+	testtier.Integration(t)
+	withBackup(t, func(f *fixture) {
+		f.putCold("key")
+		cold := f.assign("cold")
+		cold.until("the data", hasData)
+		f.provider.with(func() {
+			f.provider.serves = func(w http.ResponseWriter, r *http.Request) bool {
+				isCold := strings.Contains(r.URL.Path+r.URL.Query().Get("prefix"), "cold/")
+				if isCold {
+					http.Error(w, "<Error><Code>NoSuchBucket</Code></Error>", http.StatusNotFound)
+				}
+				return isCold
+			}
+		})
+		if round, st := f.round(), cold.state(); round.Totals.LostPacks != 1 || st.LostPacks != 1 {
+			f.t.Errorf("the round counts %d lost files, and the tier %d, want 1", round.Totals.LostPacks, st.LostPacks)
+		}
+	})
+}

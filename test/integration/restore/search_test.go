@@ -132,6 +132,32 @@ func TestRestoredMetadataFindsAnObjectThatWasDeletedAfterItsMoveToATier(t *testi
 		cloud.root.AccessKey, "--secret-key-file", cloud.secretFile) // requests a round
 	original.awaitOnlyIn("cloud/acme-cold", false)
 	restored := original.restoreMetadata(monday)
+	restored.awaitLoss()
 	cloud.assignTier(restored)
 	restored.wantFound("cold")
+}
+
+func TestReleaseKeepsDataThatCameHomeFromATierThatHasLostIt(t *testing.T) {
+	t.Parallel()
+	cloud, original := startWithTwoObjects(t)
+	original.cairn("backup", "stop") // a round delays the removal of local copies
+	cloud.fillTier(original)
+	original.awaitNoGarbage()
+	monday := filepath.Join(t.TempDir(), "monday")
+	original.cairn("backup", "metadata", "--output", monday)
+	original.cairn("media", "STANDARD_IA=any", "--yes")
+	wait.Until(t, patience, "the return of the data", func() bool { return !strings.Contains(original.output("status"), "acme-cold") })
+	packs, err := cloud.s3.ListObjectsV2(t.Context(), &s3.ListObjectsV2Input{Bucket: new("acme-cold"), Prefix: new("data/")})
+	testkit.Must(t, err)
+	for _, pack := range packs.Contents {
+		_, err := cloud.s3.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: new("acme-cold"), Key: pack.Key})
+		testkit.Must(t, err)
+	}
+	restored := original.restoreMetadata(monday)
+	var out string
+	wait.Until(t, patience, "the end of the search on the drives", func() bool {
+		out = restored.output("salvage", "release", "--yes")
+		return !strings.Contains(out, "still searching")
+	})
+	wantText(t, out, "nothing was released, because the drives may have the only copy")
 }

@@ -83,6 +83,7 @@ func TestRestoredMetadataFindsDataThatHasMovedToATierSince(t *testing.T) {
 	original.awaitOnlyIn("cloud/acme-cold", true)
 	original.awaitNoGarbage()
 	restored := original.restoreMetadata(monday)
+	restored.awaitLoss()
 	wantText(t, restored.output("verify"), "repeat that 'cairn media' command")
 	restored.awaitStatus("repeat that 'cairn media' command", "DATA LOST")
 	cloud.assignTier(restored)
@@ -102,7 +103,7 @@ func (s *store) awaitNoGarbage() {
 	})
 }
 
-// restoreMetadata puts a backup in place of the metadata, and waits until the store misses data.
+// restoreMetadata puts a backup in place of the metadata, and starts the store again.
 func (s *store) restoreMetadata(from string) *store {
 	t := s.t
 	s.Stop()
@@ -117,11 +118,13 @@ func (s *store) restoreMetadata(from string) *store {
 	if code != 0 {
 		t.Fatalf("the restore has failed: %s%s", out, why)
 	}
-	restored := start(t, quickSettings(s.dir))
-	wait.Until(t, patience, "the end of the search on the drives", func() bool {
-		return strings.Contains(restored.output("verify"), status.KindLost)
+	return start(t, quickSettings(s.dir))
+}
+
+func (s *store) awaitLoss() {
+	wait.Until(s.t, patience, "the end of the search on the drives", func() bool {
+		return strings.Contains(s.output("verify"), status.KindLost)
 	})
-	return restored
 }
 
 // output returns what a command prints, whatever its exit code.

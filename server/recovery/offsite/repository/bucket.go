@@ -35,6 +35,9 @@ type providerError struct{ why string }
 
 func (e providerError) Error() string { return e.why }
 
+// ErrNoBucket is the provider's own word that it has none of the files.
+var ErrNoBucket error = providerError{"the bucket does not exist: check its name, or create it"}
+
 // IsProviderFault reports whether the provider has caused an error. An archived file is no fault.
 func IsProviderFault(err error) bool {
 	_, failed := errors.AsType[providerError](err)
@@ -134,7 +137,7 @@ func (b *Bucket) fault(ctx context.Context, name string, err error) error {
 	case client.HasCode(err, "InvalidObjectState"):
 		return b.fileFault(name, ErrArchived)
 	case client.HasCode(err, "NoSuchBucket"):
-		why = "the bucket does not exist: check its name, or create it"
+		return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), ErrNoBucket)
 	case client.HasCode(err, "AccessDenied"):
 		why = "the key at the site lacks a permission: allow it to list, read, write, delete and restore objects there"
 	case client.HasStatus(err, http.StatusInsufficientStorage):
