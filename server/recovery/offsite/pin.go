@@ -2,6 +2,7 @@ package offsite
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"cairn/server/recovery/offsite/repository"
@@ -18,7 +19,6 @@ func (r *round) pinOthers(ctx context.Context, m *repository.Manifest, packs pac
 			continue
 		}
 		if packs[a.ID].Len() > 0 {
-			m.Others = append(m.Others, a.Location)
 			m.Totals.LostPacks += r.countLostIn(ctx, a.ID, packs[a.ID])
 		}
 		if !a.getsRounds() {
@@ -37,18 +37,21 @@ func (r *round) countLostIn(ctx context.Context, id repository.ID, packs reposit
 	if err != nil {
 		return 0 // the round cannot be named either
 	}
+	lost := st.LostPacks
 	files, err := r.intactFiles(ctx, id)
-	if err != nil {
-		return st.LostPacks
+	if err == nil {
+		lost = files.CountMissing(packs)
 	}
-	lost := files.CountMissing(packs)
-	if lost != st.LostPacks {
-		_, _ = r.RequestRound(ctx, id) // otherwise, the daily one follows
+	if err != nil || lost != st.LostPacks {
+		_ = r.update(ctx, id, func(st *State) { // otherwise, the daily round follows
+			st.LostPacks = max(st.LostPacks, lost) // no round there can succeed if the bucket is gone
+			st.requestRound()
+		})
 	}
 	return lost
 }
 
-// intactFiles lists a repository, without the packs that are known to be damaged.
+// intactFiles lists a repository, without the packs that are known to be damaged. A deleted bucket is empty.
 func (s *Service) intactFiles(ctx context.Context, id repository.ID) (repository.Files, error) {
 	repo, err := s.Open(ctx, id)
 	if err != nil {
@@ -59,6 +62,9 @@ func (s *Service) intactFiles(ctx context.Context, id repository.ID) (repository
 		return repository.Files{}, err
 	}
 	files, err := repo.Files(ctx)
+	if errors.Is(err, repository.ErrNoBucket) {
+		return repository.Files{Packs: repository.FileTable{}, Pieces: repository.FileTable{}}, nil
+	}
 	for _, pack := range st.Damaged {
 		files.Packs.Delete(pack)
 	}
@@ -80,11 +86,32 @@ func (r *round) recordPins(ctx context.Context, named []repository.ID) error {
 	return nil
 }
 
-// addNeeds adds the repositories of a backup round in own to State.Needs.
-func (st *State) addNeeds(own repository.ID, named []repository.ID) {
-	for _, id := range named {
-		if id != own && !slices.Contains(st.Needs, id) {
-			st.Needs = append(st.Needs, id)
+// addNeeds adds Manifest.Others of a backup round to State.Needs.
+func (st *State) addNeeds(others []repository.Location) {
+	for _, at := range others {
+		if !slices.Contains(st.Needs, at) {
+			st.Needs = append(st.Needs, at)
 		}
 	}
+}
+
+// nameOthers sets Manifest.Others. A repository may have been attached or moved since the round began.
+func (r *round) nameOthers(ctx context.Context, m *repository.Manifest, packs packUses) error {
+	now, err := r.Attachments(ctx)
+	for _, a := range slices.Concat(r.all, now) {
+		if a.ID != r.of.ID && packs[a.ID].Len() > 0 && !slices.Contains(m.Others, a.Location) {
+			m.Others = append(m.Others, a.Location)
+		}
+	}
+	return err
+}
+
+// leftPlaces returns the places at which none of the repositories is now, because it has moved to a copy.
+func leftPlaces(places []repository.Location, all []*Attachment) (left []string) {
+	for _, at := range places {
+		if !slices.ContainsFunc(all, func(a *Attachment) bool { return a.Location == at }) {
+			left = append(left, at.String())
+		}
+	}
+	return left
 }
