@@ -27,7 +27,7 @@ type Space int32
 // Levels of free space. A leader learns those of its voters with their responses.
 const (
 	SpaceEnough  Space = iota
-	SpaceReserve       // below the reserve
+	SpaceReserve       // below the reserve, or too little for a compaction
 	SpaceLast          // below half of it
 	SpaceOut           // below an eighth of it
 )
@@ -68,7 +68,7 @@ func (ds *driveStore) lookAtSpace() {
 		low = SpaceOut
 	case free < reserve/2:
 		low = SpaceLast
-	case free < reserve:
+	case free < reserve || ds.state.LacksSpace() || ds.log.Engine().LacksSpace():
 		low = SpaceReserve
 	}
 	if was := Space(ds.low.Swap(int32(low))); (was == SpaceEnough) != (low == SpaceEnough) {

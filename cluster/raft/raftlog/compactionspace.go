@@ -9,17 +9,48 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A compaction keeps its inputs until it has written all outputs, which can be more than the reserve of a small drive.
-// If it took the last byte, the drive would fail, and the next start would repeat it. So it is canceled before that, and
-// tried again later. Reads and deletes continue meanwhile, and deletes make its outputs smaller.
+// A compaction keeps its inputs until it has written all outputs, and nothing else frees the space of deleted rows. So a
+// small drive gets small tables and levels, whose compactions fit into its reserve.
+//
+// Other programs can take that space, and earlier releases have left larger levels. If a compaction took the last byte,
+// the drive would fail, and the next start would repeat it. So it is canceled before that, and tried again later. Reads
+// and deletes continue meanwhile, and deletes make its outputs smaller.
 
 const (
 	compactionWrites   = vfs.DiskWriteCategory("pebble-compaction")
 	spaceCheckBytes    = 1 << 20 // of a compaction between two checks
 	compactionSpareMax = 8 << 20 // what a large compaction leaves free: enough for a flush and a WAL
 	compactionRetry    = 10 * time.Second
-	shortageLasts      = time.Minute // after a cancellation; a small compaction that succeeds says nothing about the large one
+	shortageLasts      = 2 * compactionRetry // after a cancellation; a small compaction that succeeds says nothing about the large one
 )
+
+// The sizes of a small drive, as parts of its reserve. A compaction takes 8 to 24 memtables with the base level, or a table
+// with about ten of the next level. Half of the reserve may be in the ballast.
+const (
+	memTableParts  = 48
+	tableParts     = 48
+	baseLevelParts = 6
+
+	memTableBytesMin  = 128 << 10
+	baseLevelBytesMax = 64 << 20 // Pebble's default
+)
+
+// fitToReserve lowers the sizes in po if the drive's reserve is too small for them. space may be nil.
+func fitToReserve(po *pebble.Options, space func() (free, reserve int64, err error)) {
+	if space == nil {
+		return
+	}
+	_, reserve, err := space()
+	if err != nil || reserve <= 0 { // a write will show the problem
+		return
+	}
+	reserve = max(reserve, memTableParts*memTableBytesMin)
+	po.MemTableSize = min(po.MemTableSize, uint64(reserve/memTableParts))
+	po.LBaseMaxBytes = min(baseLevelBytesMax, reserve/baseLevelParts)
+	for i, size := range po.TargetFileSizes {
+		po.TargetFileSizes[i] = min(size, reserve/tableParts)
+	}
+}
 
 // compactionOutput is a table that a compaction writes.
 type compactionOutput struct {
@@ -48,9 +79,17 @@ func (e *Engine) admitCompacted(n int64) error {
 	if !e.sched.c.lackSpace() {
 		e.fs.log.Warn("no space to compact metadata, retrying: delete objects, or give the drive more space", "dir", e.dir)
 	}
+	e.canceledAt.Store(new(time.Now()))
 	e.sched.awaitSpace()
 	e.keeper.askForSpace(written + compactionSpareMax) // the next attempt gets about twice as far
 	return fmt.Errorf("the drive is too full: %w", pebble.ErrCancelledCompaction)
+}
+
+// LacksSpace reports whether a compaction was recently canceled for lack of space. The engine must not grow meanwhile,
+// or new rows would take the space that its second copies have given up.
+func (e *Engine) LacksSpace() bool {
+	at := e.canceledAt.Load()
+	return at != nil && time.Since(*at) < shortageLasts
 }
 
 // compactionEnded is called with Pebble's mutex.

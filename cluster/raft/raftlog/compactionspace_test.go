@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -54,6 +55,9 @@ func TestCompactionThatDoesNotFitWaitsForSpace(t *testing.T) {
 		e := beginLargeCompaction(t, mem, false)
 		if usage, _ := mem.GetDiskUsage(""); isCompacted(e) || usage.AvailBytes < 1<<20 {
 			t.Errorf("%d bytes are free, want the compaction to be canceled, and its outputs removed", usage.AvailBytes)
+		}
+		if !e.LacksSpace() {
+			t.Error("the engine reports no lack of space while its compaction waits")
 		}
 		for i := range overlappingTables {
 			testkit.Must(t, e.DB().DeleteRange(fmt.Append(nil, "a", i), fmt.Append(nil, "a", i, "!"), pebble.NoSync))
@@ -110,6 +114,44 @@ func TestSmallCompactionLeavesMostCopiesAlone(t *testing.T) {
 		if copied := mem.UsedBelow(encryptedStore + "/" + copiesDir); !isCompacted(e) || copied < coldBytes/3 {
 			t.Errorf("compacted: %t, with %d bytes of copies left; want it to take only the space that it needs", isCompacted(e), copied)
 		}
+	})
+}
+
+func TestCompactionsOfASmallDriveFitIntoItsReserve(t *testing.T) {
+	tier.CI(t)
+	bubble.Test(t, func(t *testing.T) {
+		const reserve, rows = 6 << 20, 24_000
+		mem := memfs.New()
+		e, err := OpenEngine(EngineOptions{FS: mem, Dir: encryptedStore, DisableWAL: true, MemTableBytes: 2 << 20,
+			Space: func() (int64, int64, error) { return reserve, reserve, nil }})
+		testkit.Must(t, err)
+		defer e.Close()
+		random := rand.New(rand.NewPCG(1, 2))
+		for row := range uint64(rows) {
+			testkit.Must(t, e.DB().Set(fmt.Append(nil, random.Uint64()), testkit.Content(row, 1000), pebble.NoSync))
+			if row%100 == 0 { // the drive is always just full
+				time.Sleep(time.Second)
+				mem.SetCapacity(mem.Used() + reserve)
+			}
+			if e.LacksSpace() {
+				t.Fatalf("after %d rows, a compaction needs more than the reserve", row)
+			}
+		}
+	})
+}
+
+func TestLogOpensWithMoreTablesThanStallItsWrites(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		mem := memfs.New()
+		closeStore(t, mustOpenLog(t, Options{FS: mem}))
+		e, err := OpenEngine(EngineOptions{FS: mem, Dir: encryptedStore, idle: true})
+		testkit.Must(t, err)
+		for range 30 { // each table overlaps the others
+			testkit.Must(t, e.DB().Delete([]byte("\xff"), pebble.Sync))
+			testkit.Must(t, e.DB().Flush())
+		}
+		testkit.Must(t, e.Close())
+		closeStore(t, mustOpenLog(t, Options{FS: mem}))
 	})
 }
 

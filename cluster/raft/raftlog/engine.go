@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"os"
 	"strings"
 	"sync"
@@ -80,9 +81,10 @@ type Engine struct {
 	onFail func(error)
 	opened chan bool // receives whether OpenEngine has succeeded
 
-	compactionFailed atomic.Bool            // the next background error is that of a compaction
-	compacted        atomic.Int64           // bytes that compactions have written since one has ended
-	resumePacer      atomic.Pointer[func()] // set during a write stall
+	compactionFailed atomic.Bool               // the next background error is that of a compaction
+	compacted        atomic.Int64              // bytes that compactions have written since one has ended
+	canceledAt       atomic.Pointer[time.Time] // of the last compaction that lacked space
+	resumePacer      atomic.Pointer[func()]    // set during a write stall
 
 	once   sync.Once
 	failed chan struct{} // closed when failed
@@ -242,6 +244,9 @@ func (e *Engine) pebbleOptions(o EngineOptions) *pebble.Options {
 		// The stores are small and constantly written to: a second compaction would only take a core from requests.
 		CompactionConcurrencyRange: func() (int, int) { return 1, 2 },
 	}
+	if o.idle { // no compaction would end a stall
+		po.L0StopWritesThreshold = math.MaxInt32
+	}
 	po.Experimental.CompactionScheduler = e.sched
 	po.Experimental.FileCacheShards = 1
 	// An ingest that waits in a memtable is lost in a crash that keeps later batches.
@@ -268,6 +273,9 @@ func (e *Engine) pebbleOptions(o EngineOptions) *pebble.Options {
 	po.Levels[0].BlockSize, po.Levels[0].IndexBlockSize = blockBytes, indexBlockBytes
 	for i := range po.TargetFileSizes {
 		po.TargetFileSizes[i] = min(int64(2<<20)<<i, tableBytesMax)
+	}
+	if o.DisableWAL {
+		fitToReserve(po, o.Space)
 	}
 	if o.BloomBits > 0 {
 		po.Levels[0].FilterPolicy = bloom.FilterPolicy(o.BloomBits)
