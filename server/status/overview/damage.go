@@ -134,7 +134,7 @@ func AddDamage(t *topology.Topology, reports map[topology.NodeID]*NodeReport, na
 	case !verified.IsZero():
 		r.Checked = TimeOf(verified)
 	case counted.IsZero():
-		r.NotKnown = append(r.NotKnown, "whether every object has its shards: they are counted after a start and after drives are rebuilt")
+		r.NotKnown = append(r.NotKnown, "whether every object has its shards: cairn is still counting them")
 	case !scrubbed:
 		r.NotKnown = append(r.NotKnown, "whether all shards are intact: scrub has not read all of them yet; 'cairn verify' does it now")
 	default:
