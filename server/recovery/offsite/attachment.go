@@ -268,9 +268,17 @@ func (s *Service) StartBackup(ctx context.Context, id repository.ID, plan Schedu
 		return err
 	}
 	return s.change(ctx, func(t *rows.Tx, all []*Attachment) error {
+		present := BackupOf(all)
+		isNew := present == nil || present.ID != id
 		for _, a := range all {
 			before := a.Backup
-			if a.Backup = nil; a.ID != id {
+			a.Backup = nil
+			if a.ID != id && isNew && a.getsRounds() { // a store that is restored from this tier must know of the backup
+				if err := updateState(t, a.ID, (*State).requestRound); err != nil {
+					return err
+				}
+			}
+			if a.ID != id {
 				continue
 			}
 			a.Backup = &Schedule{Every: plan.Every, KeepDays: plan.KeepDays, Store: plan.Store, Since: s.cfg.Now().UTC()}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"cairn/server/recovery/offsite"
 	"cairn/server/status"
@@ -114,5 +115,15 @@ func TestFormerTierIsNamedWhileTheLastRoundNeedsIt(t *testing.T) {
 		f.must(err)
 		cold.until("no data", func(st *offsite.State) bool { return !hasData(st) })
 		f.wantStatusToName("cloud/backup/cold", true)
+	})
+}
+
+func TestTierGetsARoundThatKnowsOfANewBackup(t *testing.T) {
+	withCopiedTier(t, func(f *fixture, cold coldTier) {
+		f.must(f.Offsite.StopBackup(f.t.Context()))
+		time.Sleep(time.Hour)
+		began := time.Now()
+		f.must(f.Offsite.StartBackup(f.t.Context(), f.repo.Key.ID, offsite.Schedule{Every: day, KeepDays: 30}))
+		cold.until("a round after the start of the backup", func(st *offsite.State) bool { return !st.Last.Began.Before(began) })
 	})
 }

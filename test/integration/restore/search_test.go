@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
@@ -77,6 +78,7 @@ func (p *provider) damage(folder string) (repair func()) {
 }
 
 func TestSearchFindsDataThatOnlyAnEarlierBackupRoundHas(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	cloud, original := startWithTwoObjects(t)
 	cloud.fillTier(original)
@@ -89,6 +91,7 @@ func TestSearchFindsDataThatOnlyAnEarlierBackupRoundHas(t *testing.T) {
 }
 
 func TestSearchFindsDataInABackupThatWasStopped(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	cloud, original := startWithTwoObjects(t)
 	original.cairn("backup", "stop")
@@ -98,6 +101,7 @@ func TestSearchFindsDataInABackupThatWasStopped(t *testing.T) {
 }
 
 func TestSearchClaimsNoAbsenceWhileAFileIsUnreadable(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	for _, folder := range []string{"rounds", "rows"} {
 		t.Run(folder, func(t *testing.T) {
@@ -120,6 +124,7 @@ func TestSearchClaimsNoAbsenceWhileAFileIsUnreadable(t *testing.T) {
 }
 
 func TestRestoredMetadataFindsAnObjectThatWasDeletedAfterItsMoveToATier(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	cloud, original := startWithTwoObjects(t)
 	original.cairn("backup", "stop") // a round delays the removal of local copies
@@ -138,6 +143,7 @@ func TestRestoredMetadataFindsAnObjectThatWasDeletedAfterItsMoveToATier(t *testi
 }
 
 func TestReleaseKeepsDataThatCameHomeFromATierThatHasLostIt(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	cloud, original := startWithTwoObjects(t)
 	original.cairn("backup", "stop") // a round delays the removal of local copies
