@@ -327,7 +327,8 @@ func (g *salvageGetCmd) Run(ctx context.Context, d Deps) (err error) {
 	}
 	d.setResult(map[string]any{"files": written, "bytes": size})
 	terminal.Fprintf(d.Stdout, "%d files, %s, in %s\n", written, status.Bytes(size), g.To)
-	terminal.Fprintf(d.Stderr, "Deletes and objects of up to 1 KiB exist only in the metadata, so even a key's last file can be outdated.\n")
+	terminal.Fprintf(d.Stderr, "Deletes and objects of up to 1 KiB exist only in the metadata, so even a key's last file can be outdated. "+
+		"If you have left out drives of the store, objects that only those have are missing.\n")
 	var all []string
 	if problems > 0 {
 		all = append(all, fmt.Sprintf("%d could not be read as whole objects", problems))
