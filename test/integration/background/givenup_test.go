@@ -235,7 +235,7 @@ func (s *store) rejoinWaiting() (n int) {
 func TestDriveWithWritesThatTheRecoveryLacksWaitsForTheOperator(t *testing.T) {
 	tier.Integration(t)
 	for _, keepsWrite := range []bool{true, false} {
-		bubble.Test(t, func(t *testing.T) {
+		bubble.TestWithFailedDrive(t, func(t *testing.T) {
 			s := newFew(t, 2)
 			s.mustOpen()
 			t.Cleanup(func() { s.close() })
