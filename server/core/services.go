@@ -75,7 +75,7 @@ func (c *Core) makeRecovery() {
 	c.Relinker = &recovery.Relinker{
 		Controller: c.Controller, Meta: c.Meta, Objects: c.Objects, Keys: c.Keys,
 		Rows: c.repairMeta(), Cluster: c.repairCluster(), NodeReports: c.looks,
-		CheckOffsite: func(ctx context.Context) error { return c.Offsite.CheckDataPresent(ctx) },
+		LostOffsite: func(ctx context.Context) (int64, error) { return c.Offsite.CountLostFiles(ctx) },
 	}
 }
 

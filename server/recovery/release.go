@@ -18,10 +18,17 @@ import (
 // down or an object lacks data, because the retained chunks may be its only copy.
 func (r *Relinker) ReleaseUnnamed(ctx context.Context) (bool, error) {
 	return r.releaseUnnamed(ctx, func() error {
-		if err := r.CheckOffsite(ctx); err != nil { // the data may have come home after the metadata was saved
+		lost, err := r.LostOffsite(ctx)
+		if err != nil {
 			return errs.Newf(errs.InvalidState, "release", "",
-				"nothing was released, because the drives may have the only copy of some data: %s. 'cairn verify' lists the objects. "+
-					"Copy their data with 'cairn salvage get', and then upload them again or delete them", errs.Message(err))
+				"nothing was released, because the data in a bucket elsewhere cannot be checked: %s. Try again when the bucket can be read",
+				errs.Message(err))
+		}
+		if lost > 0 { // the data may have come home after the metadata was saved
+			return errs.Newf(errs.InvalidState, "release", "",
+				"nothing was released, because the drives may have the only copy of some data: a bucket elsewhere lacks %s. "+
+					"'cairn verify' lists the objects. Copy their data with 'cairn salvage get', and then upload them again or delete them",
+				status.Plural(int(lost), "file"))
 		}
 		found, err := r.findMissingData(ctx)
 		if err != nil || found.Lacking == 0 {

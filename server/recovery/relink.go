@@ -31,8 +31,8 @@ type Relinker struct {
 	Rows        repairadapter.Meta
 	Cluster     repair.Cluster
 	NodeReports func(context.Context, *topology.Topology) map[topology.NodeID]*overview.NodeReport
-	// CheckOffsite returns an error unless the data that rows name in buckets elsewhere is there.
-	CheckOffsite func(context.Context) error
+	// LostOffsite returns how many files that rows name in buckets elsewhere are missing there.
+	LostOffsite func(context.Context) (int64, error)
 
 	worker *repair.Relink
 }

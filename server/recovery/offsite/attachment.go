@@ -249,6 +249,11 @@ func (s *Service) record(ctx context.Context, a *Attachment, key *repository.Key
 		if err := t.Put(attachmentKey(a.ID), a); err != nil || !hasMoved {
 			return err
 		}
+		if backup := BackupOf(all); backup != nil && backup.ID != a.ID { // its last round names the former place
+			if err := updateState(t, backup.ID, (*State).requestRound); err != nil {
+				return err
+			}
+		}
 		return updateState(t, a.ID, (*State).requestRound) // it reports what the copy lacks
 	})
 }

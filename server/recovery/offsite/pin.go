@@ -106,9 +106,25 @@ func (r *round) nameOthers(ctx context.Context, m *repository.Manifest, packs pa
 	return err
 }
 
+// presentName returns the location of the repository that a round has named, if a restore has only given its site another name.
+// Otherwise, it returns at.
+func presentName(at repository.Location, all []*Attachment) repository.Location {
+	var matches []repository.Location
+	for _, a := range all {
+		if a.Location.Bucket == at.Bucket && a.Location.Prefix == at.Prefix {
+			matches = append(matches, a.Location)
+		}
+	}
+	if len(matches) != 1 {
+		return at
+	}
+	return matches[0]
+}
+
 // leftPlaces returns the places at which none of the repositories is now, because it has moved to a copy.
 func leftPlaces(places []repository.Location, all []*Attachment) (left []string) {
 	for _, at := range places {
+		at = presentName(at, all)
 		if !slices.ContainsFunc(all, func(a *Attachment) bool { return a.Location == at }) {
 			left = append(left, at.String())
 		}

@@ -35,14 +35,14 @@ type relink struct {
 }
 
 // runRelink relinks the rows for this era, and records the result. It only reads the repository.
-func (s *Service) runRelink(ctx context.Context, all []*Attachment, a *Attachment) error {
+func (s *Service) runRelink(ctx context.Context, _ []*Attachment, a *Attachment) error {
 	era, r := s.cfg.Meta.Era(), &relink{Service: s, searched: map[repository.FileID]bool{}}
 	was, err := s.State(ctx, a.ID)
 	if err != nil {
 		return err
 	}
 	err = r.run(ctx, a.ID, was)
-	if err != nil && ctx.Err() == nil && !InUse(all, a, was) { // an operator may have deleted the bucket
+	if err != nil && ctx.Err() == nil && !a.getsRounds() { // an operator may have deleted the bucket
 		r.skipped, err = err, nil
 	}
 	return errors.Join(err, s.update(ctx, a.ID, func(st *State) {
@@ -88,12 +88,13 @@ func (r *relink) run(ctx context.Context, id repository.ID, st *State) (err erro
 	return err
 }
 
-// mayHaveMore reports whether a manifest can name data that the rows lack. They are at least as new as last, which may be nil.
+// mayHaveMore reports whether a manifest can name data that the rows lack. After a recovery, they can be older than last,
+// which may be nil.
 func mayHaveMore(name repository.RoundName, last *Summary) bool {
 	if !name.Kind.Restorable() && name.Kind != repository.Checkpoint {
 		return false
 	}
-	if last == nil || name.Writer != last.Name.Writer || name.Number > last.Name.Number {
+	if last == nil || name.Writer != last.Name.Writer || name.Number >= last.Name.Number {
 		return true
 	}
 	return name.Kind != repository.Tier && last.Totals.Absent > 0 // an earlier backup has copies

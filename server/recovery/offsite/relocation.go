@@ -2,6 +2,7 @@ package offsite
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"cairn/server/recovery/offsite/repository"
@@ -31,62 +32,75 @@ func (s *Service) CheckEndpoint(ctx context.Context, next site.Site) error {
 	return nil
 }
 
-// checkRelocation returns InvalidState if next lacks data that the store has only in a repository, unless the present place lacks
-// the same files or is gone. It reads all rows: the last round is not current.
+// checkRelocation returns InvalidState unless next is the present place of a repository under another name, or that place is gone.
+// No comparison of two working places is enough, because any node may be about to make a row name a pack in the present one.
 func (s *Service) checkRelocation(ctx context.Context, a *Attachment, next *repository.Bucket) error {
 	st, err := s.State(ctx, a.ID)
 	if err != nil || len(a.Classes) == 0 && st.OnlyBytes == 0 && (a.Backup != nil || st.Served >= st.Requested) {
 		return err
 	}
-	result, err := s.dryRun(ctx, a.ID)
+	result, err := s.dryRun(ctx, a.ID) // the last round is not current
 	if err != nil {
 		return err
 	}
 	packs := result.Manifest.Packs()[a.ID]
-	if packs.Len() == 0 {
+	if packs.Len() == 0 && len(a.Classes) == 0 {
 		return nil
 	}
-	refuse := func(why string) error {
-		return errs.Newf(errs.InvalidState, operation, a.Location.String(),
-			"%s. The store has data only in this bucket: copy all its files there first, or use 'cairn media' to assign its classes to "+
-				"an empty bucket", why)
+	writeErr, readErr := next.Probe(ctx, s.bucket(a.ID, a.Location))
+	switch {
+	case readErr == nil, errors.Is(readErr, repository.ErrNoBucket) && writeErr == nil:
+		return nil
+	case !errors.Is(readErr, repository.ErrMissing):
+		return s.checkCopy(ctx, a, next, packs, readErr)
 	}
+	if err := s.update(ctx, a.ID, (*State).noteReached); err != nil {
+		return err
+	}
+	if writeErr != nil {
+		return errs.Newf(errs.InvalidState, operation, a.Location.String(),
+			"the new place cannot be written: %s", errs.Message(writeErr))
+	}
+	present, err := s.intactFiles(ctx, a.ID)
+	if err == nil && packs.Len() > 0 && present.CountMissing(packs) == int64(packs.Len()) { // it was emptied
+		return nil
+	}
+	return errs.New(errs.InvalidState, operation, a.Location.String(),
+		"the present place still works, and a copy may lack what the store writes there meanwhile. "+
+			"To move the data, use 'cairn media' to assign its classes to an empty bucket. For another provider, add a site with a new name")
+}
+
+// checkCopy returns InvalidState if next lacks some of the packs, unless the present place has been unreachable for a day.
+// cause is why it is now.
+func (s *Service) checkCopy(ctx context.Context, a *Attachment, next *repository.Bucket, packs repository.UseTable, cause error) error {
 	files, err := next.Files(ctx)
 	if err != nil {
-		return refuse("the new place cannot be listed: " + errs.Message(err))
+		return errs.Newf(errs.InvalidState, operation, a.Location.String(),
+			"the new place cannot be listed: %s", errs.Message(err))
 	}
 	missing := files.CountMissing(packs)
 	if missing == 0 {
 		return nil
 	}
-	lacks := "the new place lacks " + status.Plural(int(missing), "file")
-	present, err := s.intactFiles(ctx, a.ID)
-	switch {
-	case err == nil && hasMore(present, files, packs), missing == int64(packs.Len()) && err != nil:
-		return refuse(lacks)
-	case err == nil, st.isGone(s.cfg.Now()):
-		return nil
+	if missing == int64(packs.Len()) {
+		return errs.New(errs.InvalidState, operation, a.Location.String(),
+			"the new place has none of the data that the store has only in this bucket: copy its files there first")
 	}
-	if _, err := s.RequestRound(ctx, a.ID); err != nil { // its failure begins the day
+	now := s.cfg.Now().UTC()
+	var since time.Time
+	err = s.update(ctx, a.ID, func(st *State) {
+		if st.Unreachable.IsZero() {
+			st.Unreachable = now
+		}
+		since = st.Unreachable
+	})
+	if err != nil || now.Sub(since) >= day {
 		return err
 	}
 	return errs.Newf(errs.InvalidState, operation, a.Location.String(),
-		"%s, and the present one cannot be listed: %s. Copy all files when it works again. If it is gone forever, repeat this command "+
-			"when the alarm offsite-failing has lasted for a day", lacks, errs.Message(err))
+		"the new place lacks %s, and the present one cannot be read: %s. If it is gone forever, "+
+			"repeat this command in %s", status.Plural(int(missing), "file"), errs.Message(cause), status.Span(since.Add(day).Sub(now)))
 }
 
-// hasMore reports whether one listing has any of the packs that another one lacks.
-func hasMore(one, other repository.Files, packs repository.UseTable) bool {
-	for use := range packs.All() {
-		if one.HasPack(use) && !other.HasPack(use) {
-			return true
-		}
-	}
-	return false
-}
-
-// isGone reports whether all attempts to use the repository have failed for longer than throttling and outages last.
-func (st *State) isGone(now time.Time) bool {
-	hasLasted := func(f *Failure) bool { return f != nil && now.Sub(f.Since) >= day }
-	return hasLasted(st.RoundFailure) || hasLasted(st.MoveFailure)
-}
+// noteReached records that the repository has served a request.
+func (st *State) noteReached() { st.Unreachable = time.Time{} }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -45,35 +46,79 @@ func (f *fixture) moveToCopy() error {
 func (f *fixture) wantRefusedMove(when string) {
 	f.t.Helper()
 	if err := f.moveToCopy(); !errs.Is(err, errs.InvalidState) {
-		f.t.Fatalf("%s, the move to an outdated copy returns %v, want InvalidState", when, err)
+		f.t.Fatalf("%s, the move to the copy returns %v, want InvalidState", when, err)
 	}
 }
 
-func TestTierMovesToACopyOfItsBucketOnlyIfThatHasNoLessData(t *testing.T) {
-	withCopiedTier(t, func(f *fixture, cold coldTier) {
-		first := f.provider.names("cold/data/")[0]
-		cold.outdateCopy()
-		f.wantRefusedMove("with an intact bucket")
-		f.provider.remove(first)
-		f.wantRefusedMove("while each place lacks another file")
-		f.provider.remove("cold/")
-		f.must(f.moveToCopy())
-		_, err := f.bucket.Get(f.t.Context(), "first")
-		f.must(err)
+// failOriginal makes the provider respond to all requests for the prefix cold/ with an error. No code ends that.
+func (f *fixture) failOriginal(httpStatus int, code string) {
+	f.provider.with(func() {
+		f.provider.serves = func(w http.ResponseWriter, r *http.Request) bool {
+			fails := code != "" && (strings.HasPrefix(r.URL.Query().Get("prefix"), "cold/") || strings.Contains(r.URL.Path, "/cold/"))
+			if fails {
+				http.Error(w, "<Error><Code>"+code+"</Code></Error>", httpStatus)
+			}
+			return fails
+		}
+	})
+}
+
+func TestTierMovesToACopyOnlyIfItsPresentPlaceIsGone(t *testing.T) {
+	for name, lose := range map[string]func(*fixture){
+		"emptied":     func(f *fixture) { f.provider.remove("cold/") },
+		"deleted":     func(f *fixture) { f.failOriginal(http.StatusNotFound, "NoSuchBucket") },
+		"unreachable": func(f *fixture) { f.failOriginal(http.StatusServiceUnavailable, "SlowDown") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCopiedTier(t, func(f *fixture, _ coldTier) {
+				f.wantRefusedMove("with an intact bucket")
+				before := f.round().Name
+				lose(f)
+				f.must(f.moveToCopy())
+				_, err := f.bucket.Get(f.t.Context(), "first")
+				f.must(err)
+				if time.Sleep(time.Minute); f.state().Backup.Name == before {
+					f.t.Error("the last round of the backup still needs the place that is gone")
+				}
+				if left := f.provider.names("copy/probe"); len(left) > 0 {
+					f.t.Errorf("the check has left %q", left)
+				}
+			})
+		})
+	}
+}
+
+func TestTierDoesNotMoveToACopyWhileAnUploadToTheOriginalRuns(t *testing.T) {
+	withCopiedTier(t, func(f *fixture, _ coldTier) {
+		began, release := make(chan struct{}), make(chan struct{})
+		begin := sync.OnceFunc(func() { close(began) })
+		f.provider.reject(func(r *http.Request) int {
+			if r.Method == http.MethodPut && strings.Contains(r.URL.Path, "/cold/data/") {
+				begin()
+				<-release
+			}
+			return 0
+		})
+		f.putCold("second")
+		<-began
+		moveErr := f.moveToCopy()
+		close(release)
+		time.Sleep(time.Hour)
+		if _, err := f.bucket.Get(f.t.Context(), "second"); err != nil {
+			f.t.Errorf("the move has returned %v, and the object is unreadable: %v", moveErr, err)
+		}
 	})
 }
 
 func TestIncompleteCopyIsAcceptedOnlyAfterADayWithoutThePresentPlace(t *testing.T) {
 	withCopiedTier(t, func(f *fixture, cold coldTier) {
 		cold.outdateCopy()
-		f.provider.reject(func(r *http.Request) int {
-			if strings.HasPrefix(r.URL.Query().Get("prefix"), "cold/") {
-				return http.StatusServiceUnavailable
-			}
-			return 0
-		})
+		f.failOriginal(http.StatusServiceUnavailable, "SlowDown")
+		f.wantRefusedMove("during an earlier outage")
+		f.failOriginal(0, "")
+		f.skip(2 * day)
+		f.failOriginal(http.StatusServiceUnavailable, "SlowDown")
 		f.wantRefusedMove("while the provider throttles")
-		cold.until("a failed round", func(st *offsite.State) bool { return st.RoundFailure != nil })
 		f.skip(day / 2)
 		f.wantRefusedMove("after half a day")
 		f.skip(day / 2)
@@ -82,9 +127,33 @@ func TestIncompleteCopyIsAcceptedOnlyAfterADayWithoutThePresentPlace(t *testing.
 	})
 }
 
+func TestDayOfRejectedUploadsIsNoDayWithoutThePresentPlace(t *testing.T) {
+	withCopiedTier(t, func(f *fixture, cold coldTier) {
+		cold.outdateCopy()
+		f.rejectPuts("/cold/")
+		f.skip(day)
+		cold.until("a failed round", func(st *offsite.State) bool { return st.RoundFailure != nil })
+		f.skip(day)
+		f.failOriginal(http.StatusServiceUnavailable, "SlowDown")
+		f.wantRefusedMove("at the first throttled request")
+	})
+}
+
+func TestVerificationListsTheObjectsOfADeletedBucket(t *testing.T) {
+	withCopiedTier(t, func(f *fixture, _ coldTier) {
+		f.failOriginal(http.StatusNotFound, "NoSuchBucket")
+		problems := f.verify().Problems
+		if !slices.ContainsFunc(problems, func(p status.Problem) bool { return p.Key == "first" }) ||
+			!strings.Contains(fmt.Sprint(problems), "cloud/backup/cold: the bucket does not exist") {
+			f.t.Errorf("want the bucket and its object, got %+v", problems)
+		}
+	})
+}
+
 func TestOriginalOfACopiedTierIsNamedUntilTheLastRoundThatReadsItIsDeleted(t *testing.T) {
 	withCopiedTier(t, func(f *fixture, _ coldTier) {
 		needy := f.round().Name.Label()
+		f.provider.remove("cold/")
 		f.must(f.moveToCopy())
 		f.round()
 		f.wantStatusToName("cloud/backup/cold", true)

@@ -152,6 +152,7 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	summary := &Summary{Name: m.Name, Began: m.Began, Ended: m.Ended, Totals: m.Totals}
 	r.track(func(p *Progress) { summary.UploadedBytes = p.UploadedBytes })
 	return func(st *State) {
+		st.noteReached()
 		st.Last, st.Served = summary, r.was.Requested
 		st.OnlyBytes, st.LostPacks, st.Surveyed = seen.onlyBytes, seen.lostPacks, m.Began
 		st.UnfoundBytes = new(m.Totals.UnfoundBytes)

@@ -46,7 +46,7 @@ type State struct {
 	Needs []repository.Location `json:"needs_at,omitempty"`
 	// Relinked is the era in which the rounds of other histories were last searched for data that the rows lack.
 	Relinked topology.Era `json:"relinked,omitempty"`
-	// SearchFailure is why that search has skipped a file, or a repository that is not in use; nil: it was complete.
+	// SearchFailure is why that search has skipped a file, or a repository that gets no rounds; nil: it was complete.
 	SearchFailure *Failure `json:"search_failure,omitempty"`
 	// UnfoundBytes is Totals.UnfoundBytes of the whole store, at the end of that search or later; nil: it was not counted.
 	UnfoundBytes *int64 `json:"unfound_bytes,omitempty"`
@@ -55,6 +55,8 @@ type State struct {
 	PruneFailure *Failure `json:"prune_failure,omitempty"`
 	MoveFailure  *Failure `json:"move_failure,omitempty"` // of package tier; nil: its last pass has had none
 	ReadFailure  *Failure `json:"read_failure,omitempty"` // of a read of data; nil: a later one has succeeded
+	// Unreachable is when a move to an incomplete copy first failed to read the repository; zero: a read or round has succeeded since.
+	Unreachable time.Time `json:"unreachable,omitzero"`
 
 	Pruned      time.Time           `json:"pruned,omitzero"`
 	Damaged     []repository.FileID `json:"damaged,omitempty"`      // packs that rounds must not reuse, or count as lost
@@ -210,6 +212,9 @@ func (s *Service) recordActivity(ctx context.Context, all []*Attachment) error {
 			isNewLoss := len(st.Damaged) > known || errors.Is(readErr, repository.ErrMissing) && st.LostPacks == 0 && st.ReadFailure == nil
 			if isNewLoss { // a round counts it
 				st.Requested++
+			}
+			if readOK {
+				st.noteReached()
 			}
 			if st.Requests.Add(requests); readErr != nil || readOK {
 				st.ReadFailure = st.ReadFailure.after(readErr, s.cfg.Now().UTC())

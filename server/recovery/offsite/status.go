@@ -43,6 +43,10 @@ func (s *Service) eachRelevant(
 			return nil, err
 		}
 		for _, at := range states[a.ID].Needs {
+			at = presentName(at, all)
+			if slices.Contains(neededBy[at.String()], a.Location.String()) {
+				continue
+			}
 			if hasSite[at.Site] || hasSite[a.Location.Site] { // an operator who has removed both is done with the buckets
 				neededBy[at.String()] = append(neededBy[at.String()], a.Location.String())
 			}

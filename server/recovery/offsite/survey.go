@@ -2,11 +2,9 @@ package offsite
 
 import (
 	"context"
-	"fmt"
 
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/recovery/offsite/snapshot"
-	"cairn/server/status"
 )
 
 // survey finds out how much the store still needs of a repository that gets no rounds. It writes nothing there.
@@ -36,26 +34,24 @@ func (r *round) survey(ctx context.Context) (record func(*State), err error) {
 	}, nil
 }
 
-// CheckDataPresent returns an error unless the providers list all files with data that the store has only there.
-func (s *Service) CheckDataPresent(ctx context.Context) error {
+// CountLostFiles returns how many files with data that the store has only at providers are missing from their listings.
+func (s *Service) CountLostFiles(ctx context.Context) (lost int64, err error) {
 	all, err := s.Attachments(ctx)
 	if err != nil || len(all) == 0 {
-		return err
+		return 0, err
 	}
 	result, err := s.dryRun(ctx, all[0].ID)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	for id, packs := range result.Manifest.Packs() {
 		files, err := s.intactFiles(ctx, id)
 		if err != nil {
-			return err
+			return 0, err
 		}
-		if missing := files.CountMissing(packs); missing > 0 {
-			return fmt.Errorf("a bucket elsewhere lacks %s with data of objects", status.Plural(int(missing), "file"))
-		}
+		lost += files.CountMissing(packs)
 	}
-	return nil
+	return lost, nil
 }
 
 // dryRun reads all rows like a round in a repository, but sends no request.

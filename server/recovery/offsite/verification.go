@@ -148,6 +148,12 @@ func (v *Verification) listRounds(ctx context.Context, l *listing) (err error) {
 		return err
 	}
 	l.rounds, err = l.repo.Rounds(ctx)
+	if errors.Is(err, repository.ErrNoBucket) {
+		l.files = repository.Files{Packs: repository.FileTable{}, Pieces: repository.FileTable{}}
+		if l.getsRounds() {
+			v.problem(l, repository.ErrNoBucket.Error())
+		}
+	}
 	return err
 }
 

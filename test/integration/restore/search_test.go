@@ -34,6 +34,16 @@ func (p *provider) fillTier(s *store) {
 	s.awaitOnlyIn("cloud/acme-cold", true)
 }
 
+func (p *provider) denyBucket(name string) {
+	p.deny.Store(new(func(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/"+name) }))
+}
+
+// registerAgain requests a round in each bucket that the store uses.
+func (p *provider) registerAgain(s *store) {
+	s.cairn("site", "add", "cloud", "--replace", "--yes", "--endpoint", p.endpoint, "--no-tls", "--access-key", p.root.AccessKey,
+		"--secret-key-file", p.secretFile)
+}
+
 func (s *store) deleteObject(key string) {
 	_, err := s.s3.DeleteObject(s.t.Context(), &s3.DeleteObjectInput{Bucket: new("photos"), Key: &key})
 	testkit.Must(s.t, err)
@@ -82,7 +92,7 @@ func TestSearchFindsDataThatOnlyAnEarlierBackupRoundHas(t *testing.T) {
 	t.Parallel()
 	cloud, original := startWithTwoObjects(t)
 	cloud.fillTier(original)
-	cloud.deny.Store(new(func(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/acme-cold") })) // no later tier round
+	cloud.denyBucket("acme-cold") // no later tier round
 	original.deleteObject("hot")
 	original.cairn("backup", "start", "--wait")
 	original.Stop()
@@ -133,8 +143,7 @@ func TestRestoredMetadataFindsAnObjectThatWasDeletedAfterItsMoveToATier(t *testi
 	cloud.fillTier(original)
 	original.awaitNoGarbage()
 	original.deleteObject("cold")
-	original.cairn("site", "add", "cloud", "--replace", "--yes", "--endpoint", cloud.endpoint, "--no-tls", "--access-key",
-		cloud.root.AccessKey, "--secret-key-file", cloud.secretFile) // requests a round
+	cloud.registerAgain(original)
 	original.awaitOnlyIn("cloud/acme-cold", false)
 	restored := original.restoreMetadata(monday)
 	restored.awaitLoss()
@@ -166,4 +175,59 @@ func TestReleaseKeepsDataThatCameHomeFromATierThatHasLostIt(t *testing.T) {
 		return !strings.Contains(out, "still searching")
 	})
 	wantText(t, out, "nothing was released, because the drives may have the only copy")
+	cloud.denyBucket("acme-cold")
+	if out := restored.output("salvage", "release", "--yes"); !strings.Contains(out, "Try again") || strings.Contains(out, "delete them") {
+		t.Errorf("want the advice to wait for a provider that is down, got %s", out)
+	}
+}
+
+func TestSearchEndsForABackupThatWasRetriedAndThenStopped(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	cloud, original := startWithTwoObjects(t)
+	cloud.fillTier(original)
+	original.Stop()
+	cloud.denyBucket("acme-backup")
+	s := cloud.restoreTier()
+	s.awaitStatus("has not searched cloud/acme-backup")
+	s.cairn("confirm", "--yes")
+	cloud.registerAgain(s)
+	s.cairn("backup", "stop")
+	s.awaitStatus("was incomplete", "has not searched")
+}
+
+func TestSiteOfADeletedTierCanBeRemovedAfterARestoreOfMetadata(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	cloud, original := startWithTwoObjects(t)
+	original.cairn("backup", "stop")
+	cloud.fillTier(original)
+	monday := filepath.Join(t.TempDir(), "monday")
+	original.cairn("backup", "metadata", "--output", monday)
+	cloud.denyBucket("acme-cold")
+	s := original.restoreMetadata(monday)
+	s.cairn("confirm", "--yes")
+	s.deleteObject("cold")
+	s.cairn("media", "STANDARD_IA=any", "--yes")
+	cloud.registerAgain(s)
+	s.awaitStatus("healthy", "acme-cold")
+	s.cairn("site", "remove", "cloud", "--yes")
+}
+
+func TestTierWhoseSiteARestoreHasRenamedCountsAsTheSamePlace(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	cloud, original := startWithTwoObjects(t)
+	cloud.fillTier(original)
+	original.cairn("backup", "start", "--wait")
+	original.Stop()
+	cloud.denyBucket("acme-backup") // so the given key reaches only the tier
+	s := cloud.restoreTier()
+	cloud.deny.Store(nil)
+	s.cairn("confirm", "--yes")
+	s.cairn("backup", "start", "--wait")
+	out := s.output("status") + s.output("verify") + s.output("backup", "list")
+	if !strings.Contains(out, "restored-1/acme-cold") || strings.Contains(out, "cloud/acme-cold") {
+		t.Errorf("want the tier only under its new name, got:\n%s", out)
+	}
 }

@@ -202,7 +202,7 @@ func TestSiteKeepsItsEndpointIfTheNewOneLacksTheDataOfATier(t *testing.T) {
 	refused(t, "the bucket does not exist", replace(other, other.endpoint)...)
 	_, err := other.s3.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: new("acme-cold")})
 	testkit.Must(t, err)
-	refused(t, "the new place lacks 1 file", replace(other, other.endpoint)...)
+	refused(t, "the present place still works", replace(other, other.endpoint)...)
 	cairn(t, replace(cloud, cloud.newEndpoint())...)
 	wantObjects(t, s.s3, want)
 }

@@ -2,6 +2,7 @@ package repository
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -183,6 +184,17 @@ func (b *Bucket) remove(ctx context.Context, name string) error {
 		return nil
 	}
 	return b.fault(ctx, name, err)
+}
+
+// Probe writes a new file, reads it from other, and deletes it. So readErr is nil only if both are the same place.
+func (b *Bucket) Probe(ctx context.Context, other *Bucket) (writeErr, readErr error) {
+	name := "probe-" + rand.Text()
+	writeErr = b.put(ctx, name, []byte(name), nil)
+	_, readErr = other.get(ctx, name, int64(len(name)))
+	if writeErr == nil {
+		_ = b.remove(ctx, name) // a file that stays is ignored
+	}
+	return writeErr, readErr
 }
 
 // open returns n bytes of a file from off on, or fewer if it ends earlier.
