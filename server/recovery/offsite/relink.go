@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -32,14 +33,22 @@ type relink struct {
 	skipped      error                      // why the first file that may name data is unreadable
 	linkedBytes  atomic.Int64
 	unfoundBytes *int64 // see State
+	// others list the repositories from which data can have moved to this one. A former tier has none, and so takes no data back.
+	others map[repository.ID]func() (repository.Files, error)
 }
 
 // runRelink relinks the rows for this era, and records the result. It only reads the repository.
-func (s *Service) runRelink(ctx context.Context, _ []*Attachment, a *Attachment) error {
+func (s *Service) runRelink(ctx context.Context, all []*Attachment, a *Attachment) error {
 	era, r := s.cfg.Meta.Era(), &relink{Service: s, searched: map[repository.FileID]bool{}}
 	was, err := s.State(ctx, a.ID)
 	if err != nil {
 		return err
+	}
+	r.others = map[repository.ID]func() (repository.Files, error){}
+	for _, other := range all {
+		if other.ID != a.ID && (a.getsRounds() || was.Last == nil) {
+			r.others[other.ID] = sync.OnceValues(func() (repository.Files, error) { return s.intactFiles(ctx, other.ID) })
+		}
 	}
 	err = r.run(ctx, a.ID, was)
 	if err != nil && ctx.Err() == nil && !a.getsRounds() { // an operator may have deleted the bucket
@@ -187,13 +196,24 @@ func (r *relink) linkRow(ctx context.Context, key, value []byte, intact map[repo
 	return ignoreFaultOfRow(err)
 }
 
-// lacks reports whether a row is without its data. Chunks on the drives are in doubt only if their data has moved.
+// lacks reports whether a row is without its data. Chunks and packs are in doubt only if their data has moved.
 func (r *relink) lacks(ctx context.Context, owner storage.Owner, data *metapb.Data, hasMoved bool) bool {
 	if data.Repository() != 0 {
-		return len(data.Offsite[0].Extents) == 0
+		return len(data.Offsite[0].Extents) == 0 || hasMoved && r.isMissingInOther(data)
 	}
 	isUnreadable := func(ref *metapb.ChunkRef) bool { return r.cfg.Chunks.CheckReadable(ctx, owner, ref) != nil }
 	return hasMoved && slices.ContainsFunc(data.Chunks, isUnreadable)
+}
+
+// isMissingInOther reports whether a row names packs in one of r.others that its provider does not list.
+func (r *relink) isMissingInOther(data *metapb.Data) bool {
+	list := r.others[repository.ID(data.Repository())]
+	if list == nil {
+		return false
+	}
+	files, err := list()
+	isMissing := func(pack repository.FileID) bool { return files.Packs.Of(pack).Bytes == 0 }
+	return err != nil || slices.ContainsFunc(repository.PacksOf(data.Offsite), isMissing)
 }
 
 // ignoreFaultOfRow drops the errors of a row that was changed, deleted or damaged, so that the others get their turn.

@@ -141,11 +141,14 @@ func TestDayOfRejectedUploadsIsNoDayWithoutThePresentPlace(t *testing.T) {
 
 func TestVerificationListsTheObjectsOfADeletedBucket(t *testing.T) {
 	withCopiedTier(t, func(f *fixture, _ coldTier) {
+		data := f.versionsOf(f.round().Name)["first"].Data
 		f.failOriginal(http.StatusNotFound, "NoSuchBucket")
-		problems := f.verify().Problems
-		if !slices.ContainsFunc(problems, func(p status.Problem) bool { return p.Key == "first" }) ||
-			!strings.Contains(fmt.Sprint(problems), "cloud/backup/cold: the bucket does not exist") {
-			f.t.Errorf("want the bucket and its object, got %+v", problems)
+		v, report := &offsite.Verification{Service: f.Offsite}, &status.Report{}
+		v.Add(data)
+		f.must(v.Load(f.t.Context()))
+		v.Run(f.t.Context(), report)
+		if !strings.Contains(fmt.Sprint(report.Problems), "cloud/backup/cold: the bucket does not exist") || v.Fault(data) == "" {
+			f.t.Errorf("want the bucket and its object, got %+v and %q", report.Problems, v.Fault(data))
 		}
 	})
 }

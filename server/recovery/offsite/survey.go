@@ -5,6 +5,7 @@ import (
 
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/recovery/offsite/snapshot"
+	"cairn/storage/base/retry"
 )
 
 // survey finds out how much the store still needs of a repository that gets no rounds. It writes nothing there.
@@ -24,6 +25,11 @@ func (r *round) survey(ctx context.Context) (record func(*State), err error) {
 			return nil, err
 		}
 	}
+	if packs.Len() == 0 && r.was.OnlyBytes > 0 {
+		if err := r.awaitRoundsOfTiers(ctx); err != nil {
+			return nil, err
+		}
+	}
 	return func(st *State) {
 		st.Served, st.Surveyed = r.was.Requested, result.Manifest.Began
 		st.OnlyBytes, st.LostPacks = onlyBytes(packs), lost
@@ -32,6 +38,38 @@ func (r *round) survey(ctx context.Context) (record func(*State), err error) {
 			st.Released = result.Released
 		}
 	}, nil
+}
+
+// awaitRoundsOfTiers returns when each tier has a new round. Until then, data that has moved there can be restored only from the
+// repository that it has left, so the status must keep naming that.
+func (r *round) awaitRoundsOfTiers(ctx context.Context) error {
+	if r.cfg.Confirmed(ctx) != nil { // no round would begin, and data only comes home
+		return nil
+	}
+	all, err := r.Attachments(ctx)
+	for i := 0; i < len(all) && err == nil; i++ {
+		if len(all[i].Classes) > 0 {
+			err = r.awaitRound(ctx, all[i].ID)
+		}
+	}
+	return err
+}
+
+// awaitRound requests a round, and returns when it is complete, or the repository is no longer a tier.
+func (s *Service) awaitRound(ctx context.Context, id repository.ID) error {
+	request, err := s.RequestRound(ctx, id)
+	if err != nil {
+		return err
+	}
+	for retry.Sleep(ctx, progressEvery) {
+		if a, err := s.Attachment(ctx, id); err != nil || len(a.Classes) == 0 { // its own survey may wait for this repository
+			return err
+		}
+		if st, err := s.State(ctx, id); err != nil || st.Served >= request {
+			return err
+		}
+	}
+	return context.Cause(ctx)
 }
 
 // CountLostFiles returns how many files with data that the store has only at providers are missing from their listings.

@@ -277,3 +277,31 @@ func TestBackupRoundReportsThatTheBucketOfATierWasDeleted(t *testing.T) {
 		}
 	})
 }
+
+func TestFormerTierIsInUseUntilTheNewOneHasARoundWithItsData(t *testing.T) {
+	testtier.Integration(t)
+	withBackup(t, func(f *fixture) {
+		f.must(f.Offsite.StopBackup(f.t.Context()))
+		f.putCold("key")
+		f.assign("old").until("the data", hasData)
+		f.provider.reject(func(r *http.Request) int {
+			if r.Method == http.MethodPut && strings.Contains(r.URL.Path, "/new/rounds/") && len(f.provider.names("new/data/")) > 0 {
+				return http.StatusForbidden
+			}
+			return 0
+		})
+		isUsed := func() bool {
+			used, err := f.Offsite.AtSite(f.t.Context(), "cloud")
+			f.must(err)
+			return slices.ContainsFunc(used, func(a *offsite.Attachment) bool { return a.Location.Prefix == "old/" })
+		}
+		next := f.assign("new")
+		next.until("a failed round", func(st *offsite.State) bool { return st.RoundFailure != nil })
+		if time.Sleep(5 * time.Minute); !isUsed() {
+			f.t.Fatal("the store has released the only bucket from which the object can be restored")
+		}
+		f.provider.reject(nil)
+		wait.Until(f.t, time.Hour, "the release of the former tier", func() bool { return !isUsed() })
+		next.until("the data", hasData)
+	})
+}

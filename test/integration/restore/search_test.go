@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -230,4 +231,23 @@ func TestTierWhoseSiteARestoreHasRenamedCountsAsTheSamePlace(t *testing.T) {
 	if !strings.Contains(out, "restored-1/acme-cold") || strings.Contains(out, "cloud/acme-cold") {
 		t.Errorf("want the tier only under its new name, got:\n%s", out)
 	}
+}
+
+func TestRestoredMetadataFindsDataThatHasMovedFromOneTierToAnother(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	cloud, original := startWithTwoObjects(t)
+	original.cairn("backup", "stop")
+	cloud.fillTier(original)
+	monday, secret := filepath.Join(t.TempDir(), "monday"), filepath.Join(t.TempDir(), "passphrase")
+	testkit.Must(t, os.WriteFile(secret, []byte("the passphrase of the new tier"), 0o600))
+	original.cairn("backup", "metadata", "--output", monday)
+	assign := []string{"media", "STANDARD_IA=cloud/acme-new", "--passphrase", "@" + secret, "--yes"}
+	original.cairn(assign...)
+	original.awaitOnlyIn("cloud/acme-new", true)
+	cloud.denyBucket("acme-cold")
+	restored := original.restoreMetadata(monday)
+	restored.cairn(assign...)
+	restored.awaitOnlyIn("cloud/acme-new", true)
+	restored.wantFound("cold")
 }
