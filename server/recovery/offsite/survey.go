@@ -2,11 +2,10 @@ package offsite
 
 import (
 	"context"
-	"fmt"
 
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/recovery/offsite/snapshot"
-	"cairn/server/status"
+	"cairn/storage/base/retry"
 )
 
 // survey finds out how much the store still needs of a repository that gets no rounds. It writes nothing there.
@@ -26,6 +25,11 @@ func (r *round) survey(ctx context.Context) (record func(*State), err error) {
 			return nil, err
 		}
 	}
+	if packs.Len() == 0 && r.was.OnlyBytes > 0 {
+		if err := r.awaitRoundsOfTiers(ctx); err != nil {
+			return nil, err
+		}
+	}
 	return func(st *State) {
 		st.Served, st.Surveyed = r.was.Requested, result.Manifest.Began
 		st.OnlyBytes, st.LostPacks = onlyBytes(packs), lost
@@ -36,26 +40,56 @@ func (r *round) survey(ctx context.Context) (record func(*State), err error) {
 	}, nil
 }
 
-// CheckDataPresent returns an error unless the providers list all files with data that the store has only there.
-func (s *Service) CheckDataPresent(ctx context.Context) error {
+// awaitRoundsOfTiers returns when each tier has a new round. Until then, data that has moved there can be restored only from the
+// repository that it has left, so the status must keep naming that.
+func (r *round) awaitRoundsOfTiers(ctx context.Context) error {
+	if r.cfg.Confirmed(ctx) != nil { // no round would begin, and data only comes home
+		return nil
+	}
+	all, err := r.Attachments(ctx)
+	for i := 0; i < len(all) && err == nil; i++ {
+		if len(all[i].Classes) > 0 {
+			err = r.awaitRound(ctx, all[i].ID)
+		}
+	}
+	return err
+}
+
+// awaitRound requests a round, and returns when it is complete, or the repository is no longer a tier.
+func (s *Service) awaitRound(ctx context.Context, id repository.ID) error {
+	request, err := s.RequestRound(ctx, id)
+	if err != nil {
+		return err
+	}
+	for retry.Sleep(ctx, progressEvery) {
+		if a, err := s.Attachment(ctx, id); err != nil || len(a.Classes) == 0 { // its own survey may wait for this repository
+			return err
+		}
+		if st, err := s.State(ctx, id); err != nil || st.Served >= request {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// CountLostFiles returns how many files with data that the store has only at providers are missing from their listings.
+func (s *Service) CountLostFiles(ctx context.Context) (lost int64, err error) {
 	all, err := s.Attachments(ctx)
 	if err != nil || len(all) == 0 {
-		return err
+		return 0, err
 	}
 	result, err := s.dryRun(ctx, all[0].ID)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	for id, packs := range result.Manifest.Packs() {
 		files, err := s.intactFiles(ctx, id)
 		if err != nil {
-			return err
+			return 0, err
 		}
-		if missing := files.CountMissing(packs); missing > 0 {
-			return fmt.Errorf("a bucket elsewhere lacks %s with data of objects", status.Plural(int(missing), "file"))
-		}
+		lost += files.CountMissing(packs)
 	}
-	return nil
+	return lost, nil
 }
 
 // dryRun reads all rows like a round in a repository, but sends no request.
