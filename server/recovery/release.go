@@ -27,7 +27,8 @@ func (r *Relinker) ReleaseUnnamed(ctx context.Context) (bool, error) {
 		if lost > 0 { // the data may have come home after the metadata was saved
 			return errs.Newf(errs.InvalidState, "release", "",
 				"nothing was released, because the drives may have the only copy of some data: a bucket elsewhere lacks %s. "+
-					"'cairn verify' lists the objects. Copy their data with 'cairn salvage get', and then upload them again or delete them",
+					"'cairn verify' lists the objects. Copy their data with 'cairn salvage get --output FOLDER DRIVE...', "+
+					"and then upload them again or delete them",
 				status.Plural(int(lost), "file"))
 		}
 		found, err := r.findMissingData(ctx)
