@@ -240,6 +240,24 @@ func TestClearNamesTheUnencryptedFilesThatAreLeft(t *testing.T) {
 	}
 }
 
+func TestRewriteSkipsOnlyForeignFoldersThatItMayNotRead(t *testing.T) {
+	for folder, isForeign := range map[string]bool{"/d/lost+found": true, "/d/state": false} {
+		m := memfs.New()
+		do(t, m.MkdirAll("/d/state", 0o755), m.MkdirAll("/d/lost+found", 0o700))
+		e := encryptedOver(t, m, true, seal.Key{1})
+		writeFile(t, e, "/d/state/MANIFEST-1", []byte("a name"))
+		m.SetHook(func(op memfs.Op, path string) error {
+			if op == memfs.OpList && strings.HasSuffix(folder, path) {
+				return os.ErrPermission
+			}
+			return nil
+		})
+		if _, err := e.Rewrite(); (err == nil) != isForeign || (e.Clear() == vfsx.ClearNone) != isForeign {
+			t.Errorf("without access to %s: got %q and %v, want a complete pass: %t", folder, e.Clear(), err, isForeign)
+		}
+	}
+}
+
 func TestRewriteEncryptsClosedManifestsOnceThereIsSpace(t *testing.T) {
 	m := memfs.New()
 	do(t, m.MkdirAll("/d/state", 0o755))

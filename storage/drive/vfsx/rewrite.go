@@ -177,6 +177,9 @@ func (p *pass) folder(dir string, depth int) error {
 	if !there || !p.keys.held() {
 		return errDriveAway
 	}
+	if errors.Is(err, os.ErrPermission) && p.isForeign(dir) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -206,6 +209,12 @@ func (p *pass) folder(dir string, depth int) error {
 		}
 	}
 	return nil
+}
+
+// isForeign reports whether cairn keeps no metadata in a folder of the drive, such as lost+found, which only root may read.
+func (p *pass) isForeign(dir string) bool {
+	_, rest := p.dirOf(p.FS.PathJoin(dir, "file"))
+	return dir != p.keys.dir.Path && !p.keys.dir.has(rest) && !p.keys.dir.isAside(rest)
 }
 
 // file records the key that a file needs. If the file never changes and its form differs from new files, it also
