@@ -20,12 +20,13 @@ type report struct {
 	from    string // the server that has told the conditions
 	all     []status.Condition
 	samples []sample          // of all servers that answer, as Prometheus gets them
-	unready map[string]string // servers that are running, but not ready, and why
+	unready map[string]string // servers that are running, but serve no requests, and why
+	waiting map[string]string // servers that serve, but fail /health/ready so that no other one is stopped, and why
 }
 
 // report asks all servers.
 func (y *years) report() (*report, error) {
-	r := &report{unready: map[string]string{}}
+	r := &report{unready: map[string]string{}, waiting: map[string]string{}}
 	var last error
 	for _, s := range y.all {
 		code, text, err := y.get(s, "/metrics")
@@ -36,12 +37,19 @@ func (y *years) report() (*report, error) {
 		if code == http.StatusOK {
 			r.samples = append(r.samples, samplesIn(string(text))...)
 		}
-		if code, text, err := y.get(s, "/health/ready"); err == nil && code != http.StatusOK {
-			r.unready[s.name] = string(text)
-		}
 		var now status.Status
-		if code, err := y.ask(s, "/v1/status", &now); r.from == "" && err == nil && code == http.StatusOK && now.Ready {
+		code, err = y.ask(s, "/v1/status", &now)
+		serves := err == nil && code == http.StatusOK && now.Ready
+		if r.from == "" && serves {
 			r.from, r.all = s.name, now.Conditions
+		}
+		code, text, err = y.get(s, "/health/ready")
+		switch {
+		case err != nil || code == http.StatusOK:
+		case serves:
+			r.waiting[s.name] = string(text)
+		default:
+			r.unready[s.name] = string(text)
 		}
 	}
 	if r.from == "" {
@@ -96,6 +104,11 @@ func (r *report) differs() string {
 			if fires != want {
 				return fmt.Sprintf("the rule %s fires: %t, but %s reports the condition %s: %t", rule.Alert, fires, r.from, row.Name, want)
 			}
+		}
+	}
+	for name, why := range r.waiting {
+		if !slices.ContainsFunc(r.all, func(c status.Condition) bool { return strings.HasPrefix(c.ID(), "drive-failing:"+name+":") }) {
+			return fmt.Sprintf("no failing drive explains that %s serves, but is not ready: %s", name, why)
 		}
 	}
 	if len(r.unready) > 0 && !explained {

@@ -162,7 +162,7 @@ func nodes(t *testing.T, image, dir string) {
 	run(t, "docker", "cp", token, b.id+":/srv/b1.token")
 	b.sh("mkdir -p /mnt/disk1 /mnt/disk2")
 	b.runDocsBlock(page, "next node")
-	b.configure(page, "next file", addresses...)
+	b.configure(page, "next file", append(addresses, "node: b1", "node: b1\nzone: b")...) // a later example removes that zone
 	if out := b.runDocsBlock(page, "join"); !strings.Contains(out, "2 of 2 up") {
 		t.Errorf("after the second node has joined:\n%s", out)
 	}
