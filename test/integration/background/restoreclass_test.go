@@ -46,13 +46,19 @@ func (s *store) awaitRewrites() {
 	})
 }
 
-// wantOnlyIn checks that all shards are in placement groups of a class that have parity.
+// wantOnlyIn checks that the shards of one multipart object are in placement groups of a class that have parity. Its list of
+// parts, which only salvage needs, is always in STANDARD.
 func (s *store) wantOnlyIn(class storage.StorageClass) {
 	s.Helper()
+	const partListBytesMax = 256
 	top, total := s.Controller.Topology(), int64(0)
 	for _, sizes := range s.Controller.Load(s.Context(), top).Sizes {
 		for id, n := range sizes {
-			if pg, ok := top.PGs[id]; ok && n > 0 && (pg.Class != class || pg.Scheme.M == 0) {
+			pg, ok := top.PGs[id]
+			if pg.Class == storage.Standard && n <= partListBytesMax {
+				continue
+			}
+			if ok && n > 0 && (pg.Class != class || pg.Scheme.M == 0) {
 				s.Errorf("%d bytes are in a group of %s with %s, want %s with parity", n, pg.Class, pg.Scheme, class)
 			}
 			total += n
