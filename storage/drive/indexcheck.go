@@ -24,19 +24,18 @@ const manifestPause = time.Second
 // means that one is damaged: as after such a read, the drive fails, and the next Open rebuilds the index. After any
 // other error, the state of the index is unknown.
 func (d *Drive) CheckIndex(ctx context.Context) error {
-	var err error
-	done := make(chan struct{})
+	result, done := make(chan error, 1), make(chan struct{})
 	go func() { // the disk may hang
 		defer close(done)
-		if err = d.checkIndex(ctx); errs.Is(err, errs.Corrupt) {
+		err := d.checkIndex(ctx)
+		result <- err // before the damage fails the drive, which ends the wait
+		if errs.Is(err, errs.Corrupt) {
 			d.indexCorrupt(err)
 		}
 	}()
-	if d.waitFor(ctx, done) {
-		return err
-	}
+	d.waitFor(ctx, done)
 	select {
-	case <-done: // the damage has failed the drive
+	case err := <-result:
 		return err
 	default:
 		return errors.Join(ctx.Err(), d.Failed())
