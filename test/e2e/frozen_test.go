@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"cairn/cmd/cairn/cli/show"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -65,7 +66,19 @@ func (s *thawed) writeNew(p *process) (read func(*process)) {
 func (s *thawed) wantVerified() {
 	s.t.Helper()
 	s.all[0].waitWhole(clusterMax)
-	s.all[0].wantClean()
+	wait.NoError(s.t, clusterMax, func() error {
+		r := s.all[0].verify()
+		var text strings.Builder
+		show.Report(&text, &r)
+		// For a moment, a converted store has better placement groups for its colder classes, and has not left the old ones.
+		if r.Found > 0 && int(r.Found) == strings.Count(text.String(), "zone rule:") {
+			return fmt.Errorf("cairn verify says: %s", &text)
+		}
+		if r.Found > 0 {
+			s.t.Errorf("cairn verify is not clean:\n%.4000s", &text)
+		}
+		return nil
+	})
 }
 
 // use takes a running store through writes, a crash and the end of the upgrade.
