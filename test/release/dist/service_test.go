@@ -175,7 +175,8 @@ func nodes(t *testing.T, image, dir string) {
 	// A node without disks of its own uses the directory in which its unused store was.
 	c := boot(t, image)
 	c.install(dir)
-	c.configure(page, "first file", disks, "", "10.0.1.1", c.address(), "node: a1", "node: a2\njoin-token: "+a.sh("cairn cluster token"))
+	joining := "node: a2\nzone: a\njoin-token: " + a.sh("cairn cluster token")
+	c.configure(page, "first file", disks, "", "10.0.1.1", c.address(), "node: a1", joining)
 	c.sh(`systemctl restart cairn
 for i in $(seq 50); do
 	if cairn status | grep -q 'drives *4 of 4 up'; then exit; fi
