@@ -55,7 +55,7 @@ func clockDecisions() map[string]string {
 		"server/recovery/offsite/tier.readVersion":        "it follows the clock by which the restore of the version ends",
 		"s3api/objects.offsiteDays":                       "it follows the clock by which the restore of the version ends",
 		"server/recovery/offsite.isReported":              shown,
-		"server/recovery/offsite.recordLostRound":         shown,
+		"server/recovery/offsite.checkCopy":               "it only admits a command that an operator repeats, and that deletes nothing",
 		"server/status/overview.backupOf":                 shown,
 
 		// The lease of cairn apply.

@@ -92,9 +92,9 @@ o=server/recovery/offsite
 without 'S16 a round stays for its retention' test/model TestOffsiteHistoriesPass $o/repository/prune.go \
   'now.Add(-r.keep())' 'now'
 without 'S16 a tier round keeps its packs' test/model TestOffsiteHistoriesPass $o/repository/prune.go \
-  'delete(unused.Files.Packs, use.Pack)' 'if round.Kind != Tier { delete(unused.Files.Packs, use.Pack) }'
+  'for use := range piece.Packs.All() {' 'for use := range piece.Packs.All() { if round.Kind == Tier { break }'
 without 'S16 a backup keeps its packs in the bucket of a tier' test/model TestOffsiteHistoriesPass $o/repository/prune.go \
-  'delete(unused.Files.Packs, pack)' '_ = pack'
+  'for use := range m.Pinned.All() {' 'for use := range m.Pinned.All() { if true { break }'
 without 'S16 a local copy stays until a round names the remote one' test/model TestOffsiteHistoriesPass $o/garbage.go \
   'id != 0 && (' 'id != 0 && false && ('
 without 'S16 a restored store writes no round before its confirmation' test/model TestOffsiteHistoriesPass $o/schedule.go \
@@ -102,5 +102,5 @@ without 'S16 a restored store writes no round before its confirmation' test/mode
 without 'S16 a bucket that the store has left gets no round' test/model TestOffsiteHistoriesPass $o/attachment.go \
   'a.Backup != nil || len(a.Classes) > 0' 'true'
 without 'S16 restored metadata finds data that has moved to a tier' test/model TestOffsiteHistoriesPass $o/relink.go \
-  'if !known && !replaced {' 'if false && !known && !replaced {'
+  'if !mayHaveMore(round.RoundName, st.Last) {' 'if true || !mayHaveMore(round.RoundName, st.Last) {'
 exit $status

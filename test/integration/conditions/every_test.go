@@ -246,6 +246,8 @@ func untold() map[string]string {
 		"add --bucket, or finish the upgrade":      upgrade,
 		"was not created by 'cairn keys export'":   "it recommends nothing",
 		"with its passphrase, in 'cairn media'":    "without arguments, the command changes nothing",
+		"use 'cairn media' to assign its classes":  "TestRestoredMetadataFindsDataThatHasMovedFromOneTierToAnother makes such a move",
+		"repeat that 'cairn media' command":        "TestRestoredMetadataFindsDataThatHasMovedToATierSince follows it",
 		"'cairn backup list'":                      "the command changes nothing",
 		"cannot use a bucket elsewhere yet":        upgrade,
 		"until you run 'cairn protect'":            "without arguments, the command changes nothing",
