@@ -60,6 +60,11 @@ func TestSpaceComesBack(t *testing.T) {
 			// Readers of every tenth chunk, which is not removed.
 			stop := make(chan struct{})
 			var wg sync.WaitGroup
+			stopReaders := sync.OnceFunc(func() {
+				close(stop)
+				wg.Wait()
+			})
+			defer stopReaders()
 			var reads atomic.Int64
 			for r := range 3 {
 				wg.Go(func() {
@@ -101,10 +106,11 @@ func TestSpaceComesBack(t *testing.T) {
 					testkit.Must(t, remove(d, shardID(1, uint64(i), 0)))
 				}
 			}
-			eventually(t, "space comes back", func() bool { return m.Used() < full/3 })
+			// A tenth is live. A compaction leaves a sealed extent that wastes under a quarter of its size, and the open one.
+			usedMax := full/10 + full/4 + cfg.ExtentBytes
+			eventually(t, "space comes back", func() bool { return m.Used() < usedMax })
 			eventually(t, "readers went on", func() bool { return reads.Load() > 100 })
-			close(stop)
-			wg.Wait()
+			stopReaders()
 			if name == "no holes" { // with holes, there may be nothing left to reclaim
 				eventually(t, "compaction", func() bool { return d.counters.moves.Load() > 0 })
 			}
