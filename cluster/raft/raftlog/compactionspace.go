@@ -81,7 +81,7 @@ func (e *Engine) admitCompacted(n int64) error {
 	}
 	e.canceledAt.Store(new(time.Now()))
 	e.sched.awaitSpace()
-	e.keeper.askForSpace(written + compactionSpareMax) // the next attempt gets about twice as far
+	e.keeper.requestCopyRemoval(written + compactionSpareMax) // the next attempt gets about twice as far
 	return fmt.Errorf("the drive is too full: %w", pebble.ErrCancelledCompaction)
 }
 

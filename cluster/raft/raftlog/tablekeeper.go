@@ -33,7 +33,7 @@ type tableKeeper struct {
 	log   *slog.Logger
 
 	compactions *Compactions // of the process, which has only this drive if it keeps copies
-	wantedBytes atomic.Int64 // see askForSpace
+	wantedBytes atomic.Int64 // see requestCopyRemoval
 
 	active    atomic.Bool // it never becomes false again
 	hasCopies atomic.Bool // copiesDir exists. An engine that makes no copies still uses and removes those of an earlier start
@@ -130,9 +130,9 @@ func (k *tableKeeper) run() {
 	}
 }
 
-// askForSpace has the copies of some intact tables removed, because only compactions free the space of deleted rows. The
-// tables get their copies again afterwards.
-func (k *tableKeeper) askForSpace(bytes int64) {
+// requestCopyRemoval has the copies of some intact tables removed, because only compactions free the space of deleted rows.
+// The tables get their copies again afterwards.
+func (k *tableKeeper) requestCopyRemoval(bytes int64) {
 	k.wantedBytes.Store(bytes)
 	k.wakeUp()
 }

@@ -36,8 +36,13 @@ func (s *Service) CheckEndpoint(ctx context.Context, next site.Site) error {
 // No comparison of two working places is enough, because any node may be about to make a row name a pack in the present one.
 func (s *Service) checkRelocation(ctx context.Context, a *Attachment, next *repository.Bucket) error {
 	st, err := s.State(ctx, a.ID)
-	if err != nil || len(a.Classes) == 0 && st.OnlyBytes == 0 && (a.Backup != nil || st.Served >= st.Requested) {
+	if err != nil {
 		return err
+	}
+	holdsTierData := len(a.Classes) > 0 || st.OnlyBytes > 0
+	awaitsSurvey := a.Backup == nil && st.Served < st.Requested
+	if !holdsTierData && !awaitsSurvey {
+		return nil
 	}
 	result, err := s.dryRun(ctx, a.ID) // the last round is not current
 	if err != nil {

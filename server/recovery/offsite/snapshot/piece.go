@@ -89,7 +89,12 @@ func (a *attempt) putPiece(ctx context.Context, rows []row, digest []byte) (repo
 func (a *attempt) reusePiece(digest []byte) (*repository.Piece, error) {
 	r := a.run
 	piece := r.digests[string(digest)]
-	if piece == nil || !r.Files.HasPiece(piece) || r.Files.Pieces.Of(piece.ID).Archived || piece.Totals.Absent > 0 && r.Copies {
+	if piece == nil {
+		return nil, nil
+	}
+	readable := r.Files.HasPiece(piece) && !r.Files.Pieces.Of(piece.ID).Archived
+	lacksData := r.Copies && piece.Totals.Absent > 0
+	if !readable || lacksData {
 		return nil, nil
 	}
 	for use := range piece.Packs.All() {
