@@ -148,13 +148,15 @@ func compile(ctx context.Context, tree, work, toolchain, goos, goarch string) (b
 }
 
 // sizeFlags returns the flags of go build that make the binary smaller. Symbol tables are a quarter of it, and only
-// debuggers need them: stack traces keep their names and lines. Inlining adds 1.5 MB to packages that handle no
-// object data. The other packages get no compiler flags, so that the build cache of the tests serves them.
+// debuggers need them: stack traces keep their names and lines. The tag omits 1.4 MB of PostgreSQL's driver that
+// convert Go values, because cairn sends only text. Inlining adds 2 MB to packages that handle no object data. The
+// other packages get no compiler flags, so that the build cache of the tests serves them.
 func sizeFlags() []string {
-	flags := []string{"-ldflags=-s -w"}
+	flags := []string{"-ldflags=-s -w", "-tags=nopgxregisterdefaulttypes"}
 	for _, pattern := range []string{
-		"./cmd/...", "./server/admin", "./server/console", "./server/migration/settings", "./server/status/overview",
-		"./server/recovery/...", "./server/replication/failover", "./server/status",
+		"./cluster/controller", "./cluster/plan", "./cmd/...", "./server/admin", "./server/config", "./server/console",
+		"./server/keys/escrow", "./server/migration/settings", "./server/recovery/...", "./server/replication/failover",
+		"./server/status/...",
 		"github.com/alecthomas/...", "github.com/aws/...", "github.com/go-ldap/...", "github.com/goccy/...",
 		"github.com/gogo/...", "github.com/jackc/...", "github.com/nats-io/...", "github.com/twmb/...",
 	} {
