@@ -262,6 +262,7 @@ func TestRestoredPrimaryWaitsForItsSecondary(t *testing.T) {
 	twoSites(t, func(w *world) {
 		w.mirrored("docs")
 		w.west.root.do("PUT docs/k", "data")
+		w.west.drain() // otherwise east can know of a later exchange, about which the operator must decide again
 		saved := w.west.backUp()
 		w.east.halt()
 		w.west.restore(saved)
