@@ -412,7 +412,7 @@ func TestConsoleShowsTrouble(t *testing.T) {
 		filler := fillUp(t, small)
 		w.until("the drive is full", `document.querySelector('.zone[aria-label="Zone c"] .drive.warn')?.innerText.includes('full')`)
 		seen := time.Since(began)
-		ear.hears("zone-full:c") // it covers the warning about its only drive
+		ear.hears("zone-full") // the store needs that zone, so its alarm covers those of the zone and the drive
 		t.Logf("full: on the map after %v, told after %v", seen.Round(100*time.Millisecond), time.Since(began).Round(100*time.Millisecond))
 		w.checkPage("a full drive")
 		w.shot("full")

@@ -58,7 +58,8 @@ func TestConsoleFirstView(t *testing.T) {
 	w.hold()
 	w.run(`setTimeout(() => { location.href = `+js(home)+` })`, nil)
 	w.round("/")
-	w.round("/style.css", "/main.js", "/dom.js", "/api.js", "/xml.js", "/ui.js", "/format.js", "/signin.js", "/buckets.js")
+	w.round("/style.css", "/main.js", "/dom.js", "/api.js", "/xml.js", "/ui.js", "/format.js",
+		"/rights.js", "/route.js", "/quotas.js", "/buckets.js")
 	w.until("the page to sign in, without another answer", `document.querySelector('form.sign-in')`)
 	w.letGo()
 	w.signIn(p.access, p.secret)
