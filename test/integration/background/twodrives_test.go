@@ -540,6 +540,7 @@ func TestTwoDrivesHistories(t *testing.T) {
 				h.recover(h.recover().Lost...)
 			}
 			h.mustOpen()
+			h.rejoinWaiting() // a power cut can leave an unacknowledged change only on a drive that is then given up
 			h.waitHealthy(2)
 			if err := h.chk.Verify(t.Context(), h.b); err != nil {
 				t.Fatal(err)
