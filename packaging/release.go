@@ -149,8 +149,8 @@ func compile(ctx context.Context, tree, work, toolchain, goos, goarch string) (b
 
 // sizeFlags returns the flags of go build that make the binary smaller. Symbol tables are a quarter of it, and only
 // debuggers need them: stack traces keep their names and lines. The tag omits 1.4 MB of PostgreSQL's driver that
-// convert Go values, because cairn sends only text. Inlining adds 2 MB to packages that handle no object data. The
-// other packages get no compiler flags, so that the build cache of the tests serves them.
+// convert Go values, because cairn sends only text. Packages that handle no object data are compiled without inlining.
+// The others get no compiler flags, so that the build cache of the tests serves them.
 func sizeFlags() []string {
 	flags := []string{"-ldflags=-s -w", "-tags=nopgxregisterdefaulttypes"}
 	for _, pattern := range []string{
