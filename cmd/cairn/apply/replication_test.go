@@ -2,6 +2,7 @@ package apply
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,6 +30,17 @@ func replicationFile(bucket, destination, more string) string {
   DeleteMarkerReplication: {Status: Disabled}, Destination: {Bucket: "arn:aws:s3:east::%s"}%s}]}}}`, bucket, destination, more)
 }
 
+// applyReplication applies a file with the rules of a bucket, and waits for the search that a new rule begins. Until
+// that has ended, removing the rule needs a confirmation.
+func (s testStore) applyReplication(bucket, file string) {
+	s.t.Helper()
+	s.apply(file)
+	wait.Until(s.t, time.Minute, "the end of the search for unsent changes", func() bool {
+		all, err := admin.GetReplication.Call(s.t.Context(), s.Admin, bucket)
+		return err == nil && !slices.ContainsFunc(all, func(r status.Replication) bool { return r.Walking })
+	})
+}
+
 func TestOmittedDeleteReplicationIsDisabled(t *testing.T) {
 	tier.CI(t)
 	s := startStoreWithSite(t)
@@ -39,7 +51,7 @@ func TestOmittedDeleteReplicationIsDisabled(t *testing.T) {
 
 func TestPlanNotesThatUnsentChangesAreDiscarded(t *testing.T) {
 	s := startStoreWithSite(t)
-	s.apply(replicationFile("data", "copy", ""))
+	s.applyReplication("data", replicationFile("data", "copy", ""))
 	s.wantNote("buckets: {data: {replication: none}}", "discards", true)
 	s.wantNote(replicationFile("data", "copy", ", DeleteReplication: {Status: Enabled}"), "discards", false)
 }
@@ -73,7 +85,7 @@ func TestRuleOfTheWholeStoreIsKeptAndNotExported(t *testing.T) {
 	s.wantRejected("buckets: {data: {replication: none, versioning: Suspended}}", "needs versioning")
 	s.wantRejected(strings.Replace(replicationFile("data", "copy", ""), "ID: a", "ID: "+replication.MirrorRule, 1), "remove it from the file")
 	for _, file := range []string{replicationFile("data", "copy", ""), noRules, replicationFile("new", "copy", "")} {
-		s.apply(file)
+		s.applyReplication("data", file)
 		exported := s.export().YAML()
 		if !hasRule() || strings.Contains(exported, replication.MirrorRule) {
 			t.Errorf("after %s, want the rule in the store and not in the export:\n%s", file, exported)
@@ -87,7 +99,7 @@ func TestDiscardingUnsentChangesNeedsAConfirmation(t *testing.T) {
 	s, east := startStore(t), startStore(t)
 	east.apply("buckets: {copy: {versioning: Enabled}}")
 	s.addSite("east", east)
-	s.apply(replicationFile("data", "copy", ""))
+	s.applyReplication("data", replicationFile("data", "copy", ""))
 	const file = "buckets: {data: {replication: none, %s}}"
 	unconfirmed := fmt.Sprintf(file, "confirm: []")
 	early := s.plan(unconfirmed)
