@@ -35,6 +35,7 @@ type everything struct {
 	content       func(seed uint64, n int64) []byte // the bytes of objects
 	encryptedSize int64                             // of the larger object with SSE-KMS
 	frozen        bool                              // it is looked at on any later date
+	small         bool                              // it has no large objects or uploads, because its archive cannot be compressed
 
 	plain int // versions that are not encrypted, as look found them
 }
@@ -67,7 +68,9 @@ func (e *everything) fill() {
 	e.objects()
 	e.versions()
 	e.locks()
-	e.uploads()
+	if !e.small {
+		e.uploads()
+	}
 	e.configure()
 	e.put(plainBucket, "told", 10, nil)
 	if p.status().Format.Store >= 2 {
@@ -108,10 +111,14 @@ func (e *everything) objects() {
 	for _, key := range []string{"a", "a/", "a/b", "//x", "..", "sp ace+%2F&<>\"'", "é中😀", strings.Repeat("k", 1024), "\x01control"} {
 		e.put(plainBucket, key, 100, nil)
 	}
-	for _, size := range []int64{0, 1, 1024, 1025, 8191, 131071, 131072, 1 << 20, 3_000_001} {
+	sizes, lines := []int64{0, 1, 1024, 1025, 8191, 131071, 131072}, 300
+	if !e.small {
+		sizes, lines = append(sizes, 1<<20, 3_000_001), 8000
+	}
+	for _, size := range sizes {
 		e.put(plainBucket, fmt.Sprintf("size/%d", size), size, nil)
 	}
-	text := []byte(strings.Repeat("a line of a log that compresses well\n", 8000))
+	text := []byte(strings.Repeat("a line of a log that compresses well\n", lines))
 	for _, class := range []types.StorageClass{types.StorageClassStandard, types.StorageClassReducedRedundancy, types.StorageClassStandardIa, types.StorageClassOnezoneIa,
 		types.StorageClassIntelligentTiering, types.StorageClassGlacierIr, types.StorageClassGlacier, types.StorageClassDeepArchive} {
 		for _, size := range []int{500, len(text)} {

@@ -24,7 +24,9 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/storage/drive/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -40,17 +42,31 @@ func TestFreezeRelease(t *testing.T) {
 	}
 	for _, kind := range []frozenKind{frozenProcess, frozenCluster} {
 		t.Run(string(kind), func(t *testing.T) {
-			file := frozenFile(dir, from, kind)
-			if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) {
-				t.Fatalf("%s exists: delete it if you want to replace it", file)
-			}
-			freeze(t, file, from, kind)
+			freeze(t, newFrozenFile(t, dir, from, kind), from, kind)
 			s := thaw(t, dir, from, kind)
 			startAll(s.all)
 			s.wantContents(s.all[0], "after thawing")
 		})
 	}
+	t.Run(string(frozenRepository), func(t *testing.T) {
+		file := newFrozenFile(t, dir, from, frozenRepository)
+		freezeRepository(t, file, from)
+		restoreFrozenRepository(t, file)
+	})
 }
+
+// newFrozenFile is frozenFile for an archive that must not exist yet.
+func newFrozenFile(t *testing.T, dir string, r release, kind frozenKind) string {
+	t.Helper()
+	file := frozenFile(dir, r, kind)
+	if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) {
+		t.Fatalf("%s exists: delete it if you want to replace it", file)
+	}
+	return file
+}
+
+// frozenPublicURL is that of the frozen stores, from format 7 on.
+const frozenPublicURL = "https://s3.example.com"
 
 // freeze fills a store of a release, and packs it into a file.
 func freeze(t *testing.T, file string, r release, kind frozenKind) {
@@ -66,6 +82,9 @@ func freeze(t *testing.T, file string, r release, kind frozenKind) {
 	}
 	if r.format >= 4 {
 		e.bucketWithHistory()
+	}
+	if r.format >= 7 {
+		first.mustAdmin("public-url", frozenPublicURL)
 	}
 	m.Responses = e.look()
 	m.OpenUpload, m.UserAccessKey, m.UserSecretKey, m.Unencrypted = e.open, e.user.access, e.user.secret, e.plain
@@ -244,8 +263,11 @@ func unappliedEntries(t *testing.T, p *process) (count uint64) {
 	logs, err := filepath.Glob(filepath.Join(p.data, "*", "*", "raftlog"))
 	testkit.Must(t, err)
 	for _, logDir := range logs {
-		log := readRows(t, logDir)
-		state := readRows(t, filepath.Join(filepath.Dir(logDir), "state"))
+		drive := filepath.Dir(logDir)
+		files, err := harness.Readable(vfsx.OS(), p.data, []string{drive})
+		testkit.Must(t, err)
+		log := readRows(t, files, logDir)
+		state := readRows(t, files, filepath.Join(drive, "state"))
 		for key, value := range state {
 			if len(key) != 10 || key[0] != 0x01 || key[9] != 'R' {
 				continue
@@ -272,10 +294,10 @@ type quietLogger struct{ pebble.Logger }
 
 func (quietLogger) Infof(string, ...any) {}
 
-// readRows returns all rows of a Pebble, and does not change its files. These must not be encrypted.
-func readRows(t *testing.T, dir string) map[string][]byte {
+// readRows returns all rows of a Pebble, and does not change its files.
+func readRows(t *testing.T, files vfsx.FS, dir string) map[string][]byte {
 	t.Helper()
-	db, err := pebble.Open(dir, &pebble.Options{ReadOnly: true, Logger: quietLogger{pebble.DefaultLogger}})
+	db, err := pebble.Open(dir, &pebble.Options{FS: files, ReadOnly: true, Logger: quietLogger{pebble.DefaultLogger}})
 	testkit.Must(t, err)
 	iter, err := db.NewIter(nil)
 	testkit.Must(t, err)

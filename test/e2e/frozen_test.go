@@ -102,6 +102,11 @@ func (s *thawed) use() {
 			}
 		}
 	}
+	if s.from.format >= 7 {
+		if got := first.mustAdmin("public-url"); !strings.Contains(got, frozenPublicURL) {
+			s.t.Errorf("cairn public-url says %s, want %s", got, frozenPublicURL)
+		}
+	}
 	read := s.writeNew(first)
 	for _, p := range s.all {
 		p.kill()

@@ -28,6 +28,7 @@ import (
 //	manifest.json   what the release said about the store, and how to start it
 //	NODE/           the data directory of each process, with its drives
 //	backup/         a backup of the metadata, from format 2 on
+//	repository/     in place of these two, the files of an off-site backup
 //
 // All keys and passwords in it were generated for it, and protect nothing else.
 const (
@@ -40,8 +41,9 @@ const (
 type frozenKind string
 
 const (
-	frozenProcess frozenKind = "process" // one process with six drives, which was shut down
-	frozenCluster frozenKind = "cluster" // three nodes with two drives each, which were killed
+	frozenProcess    frozenKind = "process"    // one process with six drives, which was shut down
+	frozenCluster    frozenKind = "cluster"    // three nodes with two drives each, which were killed
+	frozenRepository frozenKind = "repository" // only the off-site backup of a process, from format 7 on
 )
 
 func frozenFile(dir string, r release, kind frozenKind) string {
@@ -56,6 +58,7 @@ type manifest struct {
 	UserAccessKey, UserSecretKey, UserPassword string
 	Unencrypted                                int // versions
 	Responses                                  map[string]string
+	Passphrase                                 string `json:",omitempty"` // of a repository
 }
 
 // frozenNode is a process of a frozen store.

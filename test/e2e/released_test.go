@@ -33,6 +33,7 @@ func allReleases() []release {
 		{"0.4.0", "526309353d91e1d50b5b4544d2e8ce154d57daef", 4},
 		{"0.5.0", "e1c92df085ad198581f0c717a48fa4634cad3eaa", 5},
 		{"0.6.0", "c1615c98f3041b2d22088ad1c6eed4f7401a81f7", 6},
+		{"0.7.0", "ecef16c34722ea698291b0b528c8e799e6f5f1c7", 7},
 	}
 }
 
