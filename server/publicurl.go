@@ -12,7 +12,6 @@ import (
 	"cairn/s3api/objects/rows"
 	"cairn/server/admin"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 const (
@@ -64,14 +63,8 @@ func (s *Server) setPublicURL(ctx context.Context, in *admin.PublicURL) (out adm
 		}
 	}
 	return out, rows.Change(ctx, s.core.Meta, "public URL", func(t *rows.Tx) error {
-		store, err := t.Reader.Store()
-		switch {
-		case err != nil:
-			return err
-		case out.URL == "":
+		if out.URL == "" {
 			return t.Remove(publicURLKey)
-		case topology.Format(store.GetStoreFormat()) < topology.Format7:
-			return errs.New(errs.NotImplemented, "", "", "the store is not ready for this: finish its upgrade with 'cairn cluster finalize'")
 		}
 		return t.Put(publicURLKey, &publicURLRow{out.URL})
 	})

@@ -22,7 +22,7 @@ func Check(fsys vfsx.FS, dataDir string) error {
 	}
 	data, err := mirrored.Read(fsys, filepath.Join(dataDir, "drives.json"))
 	readable := err == nil && json.Unmarshal(data, &registry) == nil
-	if !readable || registry.Format >= topology.FormatOldest || len(registry.Recovery.Unrecovered) == 0 {
+	if !readable || registry.Format >= topology.Format6 || len(registry.Recovery.Unrecovered) == 0 {
 		return nil
 	}
 	return errs.New(errs.InvalidArgument, "upgrade", dataDir, "the last 'cairn recover' has left metadata without a copy, "+

@@ -33,6 +33,7 @@ func TestMovesPauseFirstAndOnlyIfColderClassesMayGrow(t *testing.T) {
 		{storeOf(topology.Format4, 8), "pause raise "},
 		{storeOf(topology.Format4, 3), "raise "},
 		{storeOf(topology.Format5, 8), "raise "},
+		{storeOf(topology.Format6, 8), "raise "},
 		{storeOf(topology.FormatOldest, 8), ""},
 		{storeOf(topology.FormatNewest, 8), ""},
 		{&topology.Topology{}, ""},

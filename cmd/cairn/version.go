@@ -10,7 +10,7 @@ import (
 
 // release is the version of this source tree. Raise it with the first change after a release, and begin its section in
 // CHANGELOG.md.
-const release = "v0.7.0"
+const release = "v0.8.0"
 
 // version overrides release and the commit's tag: -ldflags "-X main.version=v1.2.3".
 var version string

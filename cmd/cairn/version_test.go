@@ -68,7 +68,7 @@ func TestChangelogBeginsWithThisReleaseAndItsActions(t *testing.T) {
 
 // A change that is entered under an old release makes its users believe that they have it.
 func TestChangelogOfPastReleasesStaysTheSame(t *testing.T) {
-	const want = "05b059d3fef648dd"
+	const want = "8ce25e0e0025c361"
 	past := regexp.MustCompile(`\]\([^)]*\)`).ReplaceAllString(strings.Join(changelogSections(t)[1:], ""), "") // links may move
 	if got := fmt.Sprintf("%.8x", sha256.Sum256([]byte(past))); got != want {
 		t.Errorf("the past releases have the hash %s, want %s. Enter changes under %s. Update the hash after a release.", got, want, release)

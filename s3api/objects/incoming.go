@@ -20,7 +20,6 @@ import (
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/codec/checksum"
-	"cairn/storage/topology"
 )
 
 // toReplicate returns the account with the request to store a row from another site. A permanent deletion also needs
@@ -119,9 +118,6 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 	acct.Request.Keys = replicaKeys{acct.Request.Keys, v.Row, s.cfg.Meta.NowMS()}
 	acct.Request.VersionID = rangestate.IDOf(v.Row).String()
 	return s.withBucket(ctx, acct.toReplicate(v.Row), bucket, key, func(b Bucket) error {
-		if err := s.checkNullConflict(ctx, b, v); err != nil {
-			return err
-		}
 		if v.Row.GetOrigin().GetVersionId() != "" && v.Row.RemovedMs == 0 {
 			if err := s.markForeign(ctx, &b); err != nil {
 				return err
@@ -156,27 +152,6 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 		}
 		return fn(b, row, rights)
 	})
-}
-
-// checkNullConflict returns an error if a null version meets another one before format 7, whose ranges would remove one
-// of them.
-func (s *Store) checkNullConflict(ctx context.Context, b Bucket, v *sitepb.Version) error {
-	key, row := storage.Key(v.Key), v.Row
-	if !row.NullVersion || row.RemovedMs != 0 || s.cfg.Meta.CommandVersion() >= uint32(topology.Format7) {
-		return nil
-	}
-	var have *metapb.ObjectRow
-	err := s.viewOf(ctx, b, key, func(v rangestate.Reader) (err error) {
-		if have, err = v.Object(b.ID, key, &storage.VersionID{}); errs.Is(err, errs.NoSuchVersion) || errs.Is(err, errs.IsDeleteMarker) {
-			return nil
-		}
-		return err
-	})
-	if err != nil || have == nil || replication.Portable(have).Seq == row.Seq && have.Nonce == row.Nonce {
-		return err
-	}
-	return errs.New(errs.InvalidState, "replica", "",
-		"the sites have different null versions of this key, and both can stay only after the upgrade: run 'cairn cluster finalize' there")
 }
 
 // replicaEncryption returns the encryption that a version from another site asks for. A version that is encrypted at

@@ -111,7 +111,7 @@ func (s *Store) storeBody(ctx context.Context, to target, body io.Reader, late L
 	if to.seal != nil {
 		key, spare = crypt.NewKey(), to.seal.spare
 	}
-	if s.isInline(to.part, size) {
+	if isInline(to.part, size) {
 		inline, err := readInline(body, int(size))
 		if err != nil {
 			return nil, err

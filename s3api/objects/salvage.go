@@ -9,7 +9,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // This file leaves on the drives what package salvage needs to tell whole objects from fragments.
@@ -42,14 +41,10 @@ func partWrite(up *metapb.UploadRow, number int, size int64) storage.WriteInfo {
 	return storage.WriteInfo{Kind: storage.WritePart, Size: size, Upload: storage.WriteID(up.WriteId).UploadTag(), Part: number}
 }
 
-func (s *Store) storesPartLists() bool {
-	return s.cfg.Meta.CommandVersion() >= uint32(topology.Format7)
-}
-
 // isInline reports whether data is stored in its row. The small last part of a large object must be on the drives, like
 // its other parts. part is 0 for an object.
-func (s *Store) isInline(part int, size int64) bool {
-	return size == 0 || size <= storage.InlineBytesMax && (part <= 1 || !s.storesPartLists())
+func isInline(part int, size int64) bool {
+	return size == 0 || size <= storage.InlineBytesMax && part <= 1
 }
 
 // partListTimeout limits how long the response to a completed upload waits for its part list.
@@ -59,9 +54,6 @@ const partListTimeout = 10 * time.Second
 // drives never have the list of an upload that has not become an object. The object exists even if this fails, so the
 // request still succeeds, and salvage returns the parts one by one.
 func (s *Store) storePartList(ctx context.Context, b *Bucket, key storage.Key, id storage.UploadID) {
-	if !s.storesPartLists() {
-		return
-	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), partListTimeout)
 	defer cancel()
 	switch err := s.tryStorePartList(ctx, b, key, id); {
@@ -77,7 +69,7 @@ func (s *Store) tryStorePartList(ctx context.Context, b *Bucket, key storage.Key
 	if err != nil || len(parts) == 0 {
 		return err
 	}
-	if len(parts) == 1 && s.isInline(int(parts[0].Number), int64(parts[0].Size)) {
+	if len(parts) == 1 && isInline(int(parts[0].Number), int64(parts[0].Size)) {
 		return nil
 	}
 	list := storage.PartList{Upload: storage.WriteID(row.WriteId).UploadTag()}

@@ -165,6 +165,9 @@ type Tuning struct {
 	// HistoryDay is the length of a day of a bucket's history. No setting changes it, because that would free versions
 	// before the promised time.
 	HistoryDay time.Duration
+	// EncryptMetadataFrom is the first format in which a node begins to encrypt its metadata; 0 is any. No setting changes it.
+	// With a later one, a store has metadata in clear text, like those from before 0.7.0.
+	EncryptMetadataFrom topology.Format
 }
 
 // SetDefaults sets missing values.
@@ -273,8 +276,9 @@ type Core struct {
 	metadataScrub *checker.MetadataScrub
 	metadataCheck *checker.MetadataCheck
 	wasClear      clearMetadata
-	mayConvert    atomic.Bool // metadataEncrypter has found it safe to encrypt metadata that is in clear text
-	keysRotated   atomic.Bool // of the metadata, since the last step of metadataEncrypter
+	encryptsFrom  topology.Format // Tuning.EncryptMetadataFrom
+	mayConvert    atomic.Bool     // metadataEncrypter has found it safe to encrypt metadata that is in clear text
+	keysRotated   atomic.Bool     // of the metadata, since the last step of metadataEncrypter
 }
 
 // Open creates or opens the store. It returns when the store serves reads and writes. After an error, nothing is
@@ -353,6 +357,7 @@ func openKnownDrives(ctx context.Context, cfg config.Config, env Env) (*Core, er
 		env.Tune(&tune)
 	}
 	c.tuneDrill(&tune)
+	c.encryptsFrom = tune.EncryptMetadataFrom
 	if cfg.InCluster() {
 		if c.node, err = openNode(ctx, c, &tune); err != nil {
 			c.cache.Unref()

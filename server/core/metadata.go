@@ -63,13 +63,7 @@ func (c *Core) mayEncrypt(dir string) bool {
 	if format == 0 || c.encrypted.Begun() {
 		return format != 0
 	}
-	return c.beginsEncryptionIn(format) && (!c.wasClear.get() || c.mayConvert.Load())
-}
-
-// beginsEncryptionIn reports whether this node begins to encrypt its metadata in a store of some format. The release of
-// format 6 would go back to clear text without the flag.
-func (c *Core) beginsEncryptionIn(format topology.Format) bool {
-	return format >= topology.Format7 || c.cfg.AsksForEncryptedMetadata()
+	return format >= c.encryptsFrom && (!c.wasClear.get() || c.mayConvert.Load())
 }
 
 // clearMetadata finds out whether a node's drives had metadata in clear text before this process wrote any.
@@ -79,7 +73,7 @@ type clearMetadata struct {
 	found  atomic.Pointer[bool]
 }
 
-// get looks at the drives when the format first allows an encrypted file, not at the start, because they may be mounted
+// get looks at the drives when the first metadata file is written, not at the start, because they may be mounted
 // late. A crash cannot make a new node look old: its keys are durable before its first file exists.
 func (m *clearMetadata) get() bool {
 	if m.found.Load() == nil {

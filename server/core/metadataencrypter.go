@@ -26,10 +26,9 @@ func (*metadataEncrypter) Name() string { return "metadata-encryption" }
 func (m *metadataEncrypter) Step(ctx context.Context) (int64, bool, error) {
 	c := m.c
 	if !c.encrypted.Begun() {
-		// The key is saved before the upgrade is final, so that the conversion can begin at that moment.
 		saved, err := m.saveKey(ctx)
 		c.mayConvert.Store(saved && !m.hasFullDrive())
-		if !c.beginsEncryptionIn(c.Controller.Topology().Format) {
+		if c.Controller.Topology().Format < c.encryptsFrom {
 			return 0, false, nil
 		}
 		if !c.mayConvert.Load() {

@@ -644,7 +644,7 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 		return err
 	}
 	n.shards = shardrpc.NewClient(shardrpc.Config{
-		Conn: n.client.ConnOf(rpc.Bulk), Reachable: n.client.Reachable, Lane: n.client.Lane, Format: format,
+		Conn: n.client.ConnOf(rpc.Bulk), Reachable: n.client.Reachable, Lane: n.client.Lane,
 		RoundTrip: n.client.RoundTrip, Resting: c.restsElsewhere,
 	})
 	n.pins = pinrpc.New(pinrpc.Config{Self: n.self, Registry: c.Pins, Nodes: n.readers, Conn: n.client.ConnOf(rpc.Meta)})

@@ -14,7 +14,6 @@ import (
 	"cairn/server/replication/s3dest"
 	"cairn/server/replication/site"
 	"cairn/server/status"
-	"cairn/storage/topology"
 )
 
 // makeReplication creates the parts that exchange objects with other stores.
@@ -75,6 +74,3 @@ func (c *Core) authors() *credentials.Finder {
 	root := config.AccountID(config.RootName)
 	return credentials.New(credentials.Config{Accounts: []credentials.Account{{ID: root}}, Identities: c.Identities, Now: c.env.Now, Time: c.Groups.Time})
 }
-
-// Format returns the format in which this node writes.
-func (c *Core) Format() topology.Format { return topology.Format(c.Meta.CommandVersion()) }

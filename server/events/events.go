@@ -82,9 +82,6 @@ var _ delivery.Meta = meta{}
 // Led returns the ranges whose leaders are in this process.
 func (m meta) Led() []topology.GroupID { return m.groups.LedRanges() }
 
-// Format returns the store's format, as far as this node knows it.
-func (m meta) Format() topology.Format { return topology.Format(m.client.CommandVersion()) }
-
 // AllRanges returns all ranges, wherever they are led.
 func (m meta) AllRanges() (ids []topology.GroupID) {
 	for _, g := range m.client.AllRanges() {

@@ -15,7 +15,8 @@ const (
 	Format5 Format = 5
 	Format6 Format = 6
 	Format7 Format = 7
+	Format8 Format = 8
 
-	FormatOldest = Format6 // that of the previous release. An older store is converted to it before it serves
-	FormatNewest = Format7 // the newest format that this binary can read and write
+	FormatOldest = Format7 // that of the previous release. An older store is converted to it before it serves
+	FormatNewest = Format8 // the newest format that this binary can read and write
 )

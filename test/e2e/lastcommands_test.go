@@ -28,7 +28,7 @@ func (p *process) wantCommand(binary func() (string, error), line string, code i
 }
 
 func TestUpgradeMixesCommandsAndServersOfTheLastRelease(t *testing.T) {
-	last := releaseOf(t, "0.6.0").binary
+	last := lastWithOlderFormat().binary
 	for name, c := range map[string]struct{ command, server func() (string, error) }{
 		"old command": {last, build}, "old server": {build, last},
 	} {
@@ -48,7 +48,7 @@ func TestUpgradeMixesCommandsAndServersOfTheLastRelease(t *testing.T) {
 }
 
 func TestUpgradedPrimaryRevokesKeysAtASecondaryOfTheLastRelease(t *testing.T) {
-	last := releaseOf(t, "0.6.0").binary
+	last := lastWithOlderFormat().binary
 	west, east := prepare(t, "--console-listen", "off").runs(last), prepare(t, "--console-listen", "off").runs(last)
 	west.start()
 	east.start()

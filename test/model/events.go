@@ -19,7 +19,6 @@ import (
 	"cairn/server/events/target"
 	"cairn/server/status"
 	"cairn/storage/base/retry"
-	"cairn/storage/topology"
 )
 
 // recordedTarget is the event target whose events are checked. No operation removes it or replays its events.
@@ -260,7 +259,7 @@ func (s *site) checkDiscard() {
 	s.require(WrongEvent, func() error {
 		_, discardErr := s.run("events discard", recordedTarget)
 		after, err := s.recordedLoad()
-		if err == nil && s.format >= int(topology.Format7) && after.Dropped != before.Dropped+1 {
+		if err == nil && after.Dropped != before.Dropped+1 {
 			err = fmt.Errorf("discarding one dead letter has changed the dropped events from %d to %d", before.Dropped, after.Dropped)
 		}
 		return errors.Join(discardErr, err, s.wantDeadLetters(0))

@@ -3,8 +3,6 @@ package model
 import (
 	"slices"
 	"time"
-
-	"cairn/storage/topology"
 )
 
 // OldStoreChanged means that an import has removed, replaced or hidden a version in the old store before the operator has
@@ -30,7 +28,7 @@ func startImport(c *call) error {
 	c.imports.started, c.imports.running = true, true
 	c.ref.addFlow(oldStore, to.name, importedBucket, true)
 	args := append(old.credentialFlags(), "--no-users", "--timeout", "30s")
-	if c.imports.writesBack = oneOf(c, true, false) && to.format >= int(topology.Format7); !c.imports.writesBack {
+	if c.imports.writesBack = oneOf(c, true, false); !c.imports.writesBack {
 		args = append(args, "--no-write-back")
 	}
 	_, err := to.run("import start", args...)

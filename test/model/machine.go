@@ -111,9 +111,6 @@ func (m *machine) configure() {
 		fmt.Sprint("reserve: ", reserveBytes), "cache-bytes: 4MiB", "buffer-bytes: 32MiB",
 		fmt.Sprint("lifecycle-day: ", lifecycleDay),
 	}
-	if s.encryptedMetadata && s.firstFormat < newestFormat {
-		lines = append(lines, "encrypt-metadata: true")
-	}
 	lines = append(lines, "drives:")
 	for _, d := range m.drives {
 		label := d.label
@@ -321,6 +318,9 @@ func (m *machine) tune(t *core.Tuning) {
 		t.Raft.HeartbeatTimeout, t.Raft.CommitTimeout = 0, 0 // as in production, because the network is slow at times
 	}
 	t.Controller.Format = topology.Format(m.site.format)
+	if !m.site.encryptedMetadata {
+		t.EncryptMetadataFrom = topology.FormatNewest
+	}
 	t.Controller.PGsMax = placementGroupsMax
 	if m.site.rests {
 		t.Controller.Rest, t.Controller.Day = controller.RestOn, restDay

@@ -175,12 +175,12 @@ func TestSeedsMixMergesWithEveryAccidentOnSmallAndLargeStores(t *testing.T) {
 }
 
 func TestInvalidScriptsAreRejectedWithTheirCause(t *testing.T) {
-	const site = "site west layout=one-drive format=6 encrypted-metadata=true\n"
+	const site = "site west layout=one-drive format=7 encrypted-metadata=true\n"
 	for text, want := range map[string]string{
 		"":                                    "has no site",
 		strings.Replace(site, "one", "no", 1): "no layout",
-		strings.Replace(site, "6", "99", 1):   "the format must be",
-		strings.Replace(site, "6", "5", 1):    "the format must be",
+		strings.Replace(site, "7", "99", 1):   "the format must be",
+		strings.Replace(site, "7", "6", 1):    "the format must be",
 		site + site:                           "defined twice",
 		site + "put west docs a":              "want the form",
 		site + "jump west docs a variant=1 pause=0s":                    "no operation",

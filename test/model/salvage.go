@@ -8,7 +8,6 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/drive/salvage"
-	"cairn/storage/topology"
 	"cairn/test/testkit/harness"
 )
 
@@ -16,7 +15,7 @@ import (
 // back whole, and no piece of one may count as an object.
 func salvageDrives(c *call) error {
 	s := c.site
-	if s.layout.cluster || s.format < int(topology.Format7) || s.world.everDisturbed || !s.calm() {
+	if s.layout.cluster || s.world.everDisturbed || !s.calm() {
 		return errSkip // a crash can come between a completion and its part list
 	}
 	time.Sleep(10 * time.Second) // the drives get new keys

@@ -84,7 +84,7 @@ func encryptBucket(c *call) error {
 
 // try may run while the store has a public URL that no machine can reach.
 func try(c *call) error {
-	if c.site.format < 7 || c.choose(2) == 0 {
+	if c.choose(2) == 0 {
 		return c.do("try")
 	}
 	const public = "http://public.invalid"

@@ -55,7 +55,6 @@ type site struct {
 	name              string
 	layout            layout
 	format            int
-	firstFormat       int
 	encryptedMetadata bool
 	plainObjects      bool // buckets have no default encryption
 	root              sigv4.Keys
@@ -96,7 +95,7 @@ func (w *world) newSite(setup SiteSetup, network *memnet.Network) *site {
 		root:              sigv4.Keys{AccessKey: "ROOT" + strings.ToUpper(setup.Name), SecretKey: "secret-of-" + setup.Name},
 		network:           network, clientHost: network.Host(netsim.Place{Node: "client", Zone: "clients"}), balancer: &loadBalancer{},
 		damage: damage{affected: map[*disk]bool{}, rotten: map[*disk]bool{}}, succeeded: map[string]time.Time{},
-		subscriptions: map[string]*subscription{}, firstFormat: setup.Format,
+		subscriptions: map[string]*subscription{},
 	}
 }
 

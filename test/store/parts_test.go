@@ -14,7 +14,6 @@ import (
 	"cairn/cluster/meta/metaclient"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/codec/checksum"
@@ -37,10 +36,8 @@ func (c *counting) Read(ctx context.Context, g topology.GroupID, fn func(pebble.
 // TestDownloadOfManyParts checks that a download of many parts reads their rows as it proceeds. It must end with the
 // old bytes even if the object and its bucket are removed meanwhile.
 func TestDownloadOfManyParts(t *testing.T) {
-	c, b := openWith(t, harness.Options{Workers: true, Tune: func(tune *core.Tuning) {
-		shareKeys(tune)
-		tune.Controller.Format = topology.Format6 // all small parts are inline, so their rows are large
-	}})
+	harness.Unencrypted(t) // the test writes the rows of the parts itself
+	c, b := openShared(t)
 	ctx := t.Context()
 	groups := &counting{Groups: c.Groups}
 	s := over(c, groups)
@@ -56,21 +53,24 @@ func TestDownloadOfManyParts(t *testing.T) {
 	rnd := mrand.NewChaCha8([32]byte{1})
 	var want []byte
 	op := &metapb.CompleteUploadOp{Key: []byte("key"), UploadSeq: uint64(id.Seq), UploadNonce: id.Nonce, UploadGeneration: 1 + parts, Etag: "etag-300"}
-	for n := range parts {
-		p := make([]byte, 900+n%100)
-		rnd.Read(p)
-		want = append(want, p...)
-		if _, err := s.UploadPart(ctx, acct, &objects.UploadPartInput{Bucket: "bucket", Key: "key", UploadID: up.ID, Number: n + 1, Body: harness.NewBody(p)}); err != nil {
-			t.Fatal(err)
-		}
-		op.Parts = append(op.Parts, &metapb.ManifestPart{Number: uint32(n + 1), Size: uint64(len(p))})
-	}
-	// S3 does not allow such small parts, but the range does.
 	bucket, err := s.HeadBucket(ctx, acct, "bucket")
 	if err != nil {
 		t.Fatal(err)
 	}
 	op.Bucket = uint64(bucket.ID)
+	for n := range parts {
+		p := make([]byte, 900+n%100)
+		rnd.Read(p)
+		want = append(want, p...)
+		// Before format 7, all small parts were inline, so their rows are large.
+		row := &metapb.PartRow{Format: 1, Number: uint32(n + 1), WriteId: p[:16], Size: uint64(len(p)), Data: &metapb.Data{Inline: p}}
+		part := &metapb.PutPartOp{Bucket: op.Bucket, Key: op.Key, UploadSeq: op.UploadSeq, UploadNonce: op.UploadNonce, Row: row}
+		if _, err := c.Meta.Do(ctx, bucket.ID, "key", &metapb.RangeCommand{Op: &metapb.RangeCommand_PutPart{PutPart: part}}); err != nil {
+			t.Fatal(err)
+		}
+		op.Parts = append(op.Parts, &metapb.ManifestPart{Number: uint32(n + 1), Size: uint64(len(p))})
+	}
+	// S3 does not allow such small parts, but the range does.
 	if _, err := c.Meta.Do(ctx, bucket.ID, "key", &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: op}}); err != nil {
 		t.Fatal(err)
 	}

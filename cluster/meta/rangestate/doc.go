@@ -117,8 +117,8 @@
 // names its previous position, so that acknowledgements of two leaders cannot overtake each other.
 // A leader that believes that its last acknowledgement was lost delivers again: at least once, in
 // order for each key. An event that keeps failing becomes a dead letter, so that the cursor can pass
-// it. It stays until DropDeadEvents counts it as delivered or dropped. For earlier formats, see
-// [Format6DeadLetters].
+// it. It stays until DropDeadEvents counts it as delivered or dropped. Before format 7, only the
+// newest 10,000 stayed.
 //
 // TrimEvents removes events up to a position (EventLogRow.trimmed), except those that a target
 // waits for. Such an event is removed with the AckEvents of its last target. So a target that is

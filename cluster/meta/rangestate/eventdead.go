@@ -11,9 +11,8 @@ import (
 
 const deadErrorMax = 1024 // bytes of the error in a dead letter
 
-// Format6DeadLetters is how many dead letters of a target an AckEvents before format 7 leaves. Old logs and older nodes
-// depend on that effect, so a proposer must stay within this number until the store has format 7.
-const Format6DeadLetters = 10000
+// format6DeadLetters is how many dead letters of a target an AckEvents before format 7 leaves. Old logs depend on that effect.
+const format6DeadLetters = 10000
 
 // bury stores an event as a dead letter.
 func (a *ack) bury(seq uint64, why string, raw, value []byte) error {
@@ -30,16 +29,16 @@ func (a *ack) bury(seq uint64, why string, raw, value []byte) error {
 	return a.m.put(a.m.key, row)
 }
 
-// limitDeadOfFormat6 deletes the oldest dead letters above Format6DeadLetters, for a command before format 7. Counted
+// limitDeadOfFormat6 deletes the oldest dead letters above format6DeadLetters, for a command before format 7. Counted
 // bytes show that the store has format 7 by now, and that only the proposer has not heard of it.
 func (m *Machine) limitDeadOfFormat6(target string, t *metapb.EventTargetRow) error {
-	if m.format >= topology.Format7 || t.DeadBytes > 0 || t.Dead <= Format6DeadLetters {
+	if m.format >= topology.Format7 || t.DeadBytes > 0 || t.Dead <= format6DeadLetters {
 		return nil
 	}
 	start := appendDead(nil, m.group, target)
 	return m.iterate(start, prefixEnd(slices.Clone(start)), func(raw []byte, _ func() ([]byte, error)) (bool, error) {
 		t.Dead--
-		return t.Dead > Format6DeadLetters, m.del(raw)
+		return t.Dead > format6DeadLetters, m.del(raw)
 	})
 }
 

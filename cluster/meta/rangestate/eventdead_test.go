@@ -40,9 +40,9 @@ func TestDeadLetterLimit(t *testing.T) {
 		format      topology.Format
 		added, kept int
 	}{
-		{"old logs keep the newest ones", topology.Format6, Format6DeadLetters + 20, Format6DeadLetters},
-		{"format 7 keeps all", topology.Format7, 20, Format6DeadLetters + 20},
-		{"so does a proposer that has not heard of it", topology.Format6, 1, Format6DeadLetters + 21},
+		{"old logs keep the newest ones", topology.Format6, format6DeadLetters + 20, format6DeadLetters},
+		{"format 7 keeps all", topology.Format7, 20, format6DeadLetters + 20},
+		{"so does a proposer that has not heard of it", topology.Format6, 1, format6DeadLetters + 21},
 	} {
 		s.addDead(step.format, step.added)
 		dead := got(s.view().DeadEvents("q", 0, math.MaxInt))

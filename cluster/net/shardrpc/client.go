@@ -29,8 +29,6 @@ type Config struct {
 	// Lane opens a connection for payloads to a node. Use the method of rpc.Client. Appends and reads wait for it, so it
 	// must fail immediately while the node is known to be unreachable.
 	Lane func(ctx context.Context, node topology.NodeID, service string, owes func() bool) (*rpc.Lane, error)
-	// Format returns the format of the store. If it is nil, the client uses no messages that depend on it.
-	Format func() topology.Format
 	// RoundTrip returns the round-trip time to a node without waiting. It may be nil. The result is cached.
 	RoundTrip func(topology.NodeID) (time.Duration, bool)
 	// Resting reports whether a drive is known to rest. It must be fast, and may be nil.

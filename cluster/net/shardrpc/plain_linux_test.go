@@ -59,7 +59,6 @@ func (d filed) OpenRun(id storage.ShardID, count, n int) (places []storage.FileP
 type tapped struct {
 	*six
 	dir        string
-	format     atomic.Int32
 	opened     atomic.Int32 // calls of OpenRun
 	unreadable atomic.Bool  // files end within the last shard
 
@@ -86,14 +85,12 @@ func (c tap) Read(p []byte) (int, error) {
 
 func newTapped(t *testing.T) *tapped {
 	s := &tapped{six: newSix(t), dir: t.TempDir()}
-	s.format.Store(int32(topology.Format7))
 	for _, n := range s.order {
 		n.drives[n.drive.ID] = filed{n.drive, s}
 	}
 	var served sync.WaitGroup
 	t.Cleanup(func() { s.shards.Close(); served.Wait() })
 	other := s.shards.cfg.Lane
-	s.shards.cfg.Format = func() topology.Format { return topology.Format(s.format.Load()) }
 	s.shards.cfg.Lane = func(ctx context.Context, n topology.NodeID, service string, owes func() bool) (*rpc.Lane, error) {
 		if service != laneOfRuns {
 			return other(ctx, n, service, owes)
@@ -211,10 +208,6 @@ func TestOtherRunsStayProtected(t *testing.T) {
 			o := s.store(t, s.plane)
 			o.refs[0].Stream = 1 // it counts as encrypted
 			return t.Context(), o
-		},
-		"format 6": func(t *testing.T, s *tapped) (context.Context, tappedObject) {
-			s.format.Store(int32(topology.Format6))
-			return t.Context(), s.encrypted(t)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

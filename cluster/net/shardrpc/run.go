@@ -13,7 +13,6 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 // laneOfRuns is the service of lanes that are used by one read at a time. Since there is no other data on the lane, the
@@ -27,7 +26,7 @@ const (
 	runFollows = 'd' // all shards follow, each as a payload
 	runRefused = 'n' // rejected; a read of the first shard returns the reason
 
-	// From format 7 on. Both answers repeat the rest of the request.
+	// Both answers repeat the rest of the request.
 	runAskedPlain    = 'p' // like runAsked, for shards that are storage.Encrypted
 	runFollowsPlain  = 'f' // all shards follow, without protection
 	runFollowsSealed = 's' // the node has chosen to answer as for runAsked
@@ -190,9 +189,6 @@ func (s *store) ReadRun(
 	l := s.peer.runs.get()
 	if l == nil {
 		return nil, nil
-	}
-	if format := s.peer.client.cfg.Format; format == nil || format() < topology.Format7 {
-		trust = min(trust, storage.Authenticated)
 	}
 	r := &run{lane: l, store: s, id: id, bytes: n, ask: count, left: int64(n) * int64(count), trust: trust}
 	l.OnPayload = r.onPayload

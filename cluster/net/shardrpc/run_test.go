@@ -10,7 +10,6 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
@@ -238,7 +237,7 @@ func TestRunAcceptsOnlyTheAnswerToItsRequest(t *testing.T) {
 // A run of encrypted shards begins with two requests. The next read must not get the answer to the second one.
 func TestRefusedRunLeavesNoAnswerOnItsLane(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		f := newFaulty(t, ServerConfig{}, Config{Format: func() topology.Format { return topology.Format7 }})
+		f := newFaulty(t, ServerConfig{}, Config{})
 		id, all := fillRun(t, f.stores[1], 2*runMax)
 		read := func() ([]byte, error) {
 			next, end := beginWith(t, f.stores[1], id, 2*runMax, storage.Encrypted)

@@ -24,8 +24,6 @@ type longQueue struct {
 
 func (longQueue) Led() []topology.GroupID { return []topology.GroupID{1} }
 
-func (longQueue) Format() topology.Format { return topology.FormatNewest }
-
 func (q longQueue) Read(_ context.Context, _ topology.GroupID, fn func(rangestate.Reader) error) error {
 	return fn(q)
 }

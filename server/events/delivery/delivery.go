@@ -26,8 +26,6 @@ type Meta interface {
 	Read(ctx context.Context, g topology.GroupID, fn func(rangestate.Reader) error) error
 	// Propose commits a command in a range. If the range rejects it, the error has the kind of the rejection.
 	Propose(ctx context.Context, g topology.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error)
-	// Format returns the store's format. Later commands have at least that version.
-	Format() topology.Format
 	// Targets returns all targets.
 	Targets(ctx context.Context) ([]*metapb.SysTarget, error)
 }

@@ -35,7 +35,6 @@ type store struct {
 	unsure   int                       // number of further acks that take effect without a response
 	lag      func() time.Duration      // of responses, if not nil
 	commands map[string]int
-	format   topology.Format // 0: the newest
 }
 
 // outboxRows is the outbox of one range.
@@ -218,12 +217,6 @@ func (v view) Read(ctx context.Context, g topology.GroupID, fn func(rangestate.R
 		retry.Sleep(ctx, lag)
 	}
 	return err
-}
-
-func (v view) Format() topology.Format {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return cmp.Or(v.format, topology.FormatNewest)
 }
 
 func (v view) hangs(g topology.GroupID) bool {

@@ -157,8 +157,6 @@ func (p *plane) Propose(ctx context.Context, g topology.GroupID, cmd *metapb.Ran
 	return res, err
 }
 
-func (p *plane) Format() topology.Format { return topology.FormatOldest }
-
 func (p *plane) Targets(context.Context) ([]*metapb.SysTarget, error) { return p.targets, nil }
 
 // state returns the state of a range's outbox.

@@ -9,10 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
-	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -57,27 +55,23 @@ func (h *hook) wantFates(after time.Duration, want map[string]int) {
 
 func TestPartialOutageDropsNoEvent(t *testing.T) {
 	tier.Integration(t)
-	for _, format := range []topology.Format{topology.Format6, topology.Format7} {
-		bubble.Test(t, func(t *testing.T) {
-			h := newBrokenHook(t, &metapb.SysTarget{WhenFull: metapb.WhenFull_HOLD_WRITES})
-			h.format = format
-			for range 21 {
-				h.upload(1, "photo", 500)
-			}
-			h.start()
-			const logs = 100
-			for i := range logs {
-				h.put(1, fmt.Sprint("log", i), "a")
-				h.wantArrived(i+1, 3*time.Second)
-			}
-			want := map[topology.Format]int{topology.Format6: rangestate.Format6DeadLetters, topology.Format7: 10500}[format]
-			if dead := h.fates("a")["dead"]; dead != want {
-				t.Errorf("format %d: %d dead letters, want %d", format, dead, want)
-			}
-			h.repaired.Store(true)
-			h.wantFates(2*roundPause, map[string]int{"delivered": 10500 + logs})
-		})
-	}
+	bubble.Test(t, func(t *testing.T) {
+		h := newBrokenHook(t, &metapb.SysTarget{WhenFull: metapb.WhenFull_HOLD_WRITES})
+		for range 21 {
+			h.upload(1, "photo", 500)
+		}
+		h.start()
+		const logs = 100
+		for i := range logs {
+			h.put(1, fmt.Sprint("log", i), "a")
+			h.wantArrived(i+1, 3*time.Second)
+		}
+		if dead := h.fates("a")["dead"]; dead != 10500 {
+			t.Errorf("got %d dead letters, want 10500", dead)
+		}
+		h.repaired.Store(true)
+		h.wantFates(2*roundPause, map[string]int{"delivered": 10500 + logs})
+	})
 }
 
 func TestEventsArriveAfterAShortReturnOfTheReceiver(t *testing.T) {

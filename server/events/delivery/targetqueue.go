@@ -5,12 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/retry"
 	"cairn/storage/base/worker"
-	"cairn/storage/topology"
 )
 
 // Limits for retries.
@@ -183,11 +181,7 @@ func (l *targetQueue) progress() (to uint64, dead []*metapb.DeadEvent) {
 	// Events that have overtaken a failing one count as queued, so it must not wait for deadAfter if room is short.
 	heldInVain := l.row.Held && w.complete && 2*uint64(len(w.entries)) <= l.row.Queued
 	w.buryEarly(l.crowded, func(e *entry) bool { return l.overfull() || heldInVain && e.attempts > deadStrikes })
-	room := pageEvents
-	if l.w.cfg.Meta.Format() < topology.Format7 {
-		room = min(room, rangestate.Format6DeadLetters-int(l.row.Dead))
-	}
-	return w.progress(l.row.Cursor, room)
+	return w.progress(l.row.Cursor)
 }
 
 // attach switches to another configuration of the target, or to none, once the calls in progress have ended. Earlier

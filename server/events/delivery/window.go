@@ -124,17 +124,13 @@ func (w *window) buryEarly(crowded bool, blocksQueue func(*entry) bool) {
 	}
 }
 
-// progress returns the sequence to which the cursor can move, and up to room dead letters on the way. Without any room,
-// such events stay in the queue.
-func (w *window) progress(cursor uint64, room int) (to uint64, dead []*metapb.DeadEvent) {
-	for i := 0; room <= 0 && i < len(w.entries); i++ {
-		w.entries[i].dead = false
-	}
+// progress returns the sequence to which the cursor can move, and up to a page of dead letters on the way.
+func (w *window) progress(cursor uint64) (to uint64, dead []*metapb.DeadEvent) {
 	for _, e := range w.entries {
 		if e.Seq <= cursor {
 			continue
 		}
-		if !e.dead || len(dead) == room {
+		if !e.dead || len(dead) == pageEvents {
 			return e.Seq - 1, dead
 		}
 		dead = append(dead, &metapb.DeadEvent{Seq: e.Seq, Error: cmp.Or(e.err, "it was queued among events that all failed")})

@@ -8,7 +8,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/client"
 	"cairn/s3api/objects"
-	"cairn/storage/topology"
 )
 
 // Providers bill every request, so the row of a version records its last failure. That survives restarts and changes of
@@ -61,8 +60,6 @@ func (w *jobRunner) recordFailure(ctx context.Context, b *objects.Bucket, v *met
 	default:
 		f.Why = clip(explain(err))
 	}
-	if w.cfg.Meta.CommandVersion() >= uint32(topology.Format7) {
-		_ = w.amend(ctx, b, string(v.Key), v.Row, &metapb.AmendImportOp{Failure: f}) // otherwise, the next round tries it again
-	}
+	_ = w.amend(ctx, b, string(v.Key), v.Row, &metapb.AmendImportOp{Failure: f}) // otherwise, the next round tries it again
 	return f
 }

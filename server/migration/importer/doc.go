@@ -9,7 +9,6 @@
 // store, and copied next. New writes wait in the queue of a replication rule, so the old store stays unchanged.
 //
 // The same command lets the queue send, through a guard that checks each write (writebackconsent.go, writeback.go).
-// Until then, a release that knows no such command is kept from sending after a rollback (site.BarOldStore).
 // One last pass imports what was written before the cutoff. Later changes in the old store are reported,
 // and merged only on request. The report comes from a comparison that changes nothing (compare.go). It does not trust
 // the listing that the passes use, and checks it against other sources (crosscheck.go).

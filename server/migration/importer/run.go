@@ -27,7 +27,6 @@ func (s *Service) Run(ctx context.Context) {
 	for range readCopiers {
 		running.Go(func() { s.copyRead(ctx) })
 	}
-	running.Go(func() { s.guardRollback(ctx) })
 	var generation int64 // of the job that is being worked on; 0: none
 	stop := func() {}
 	defer func() { stop() }()

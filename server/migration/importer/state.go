@@ -59,7 +59,7 @@ type job struct {
 	// Creator is Options.Creator of the last start.
 	Creator string `json:"creator,omitempty"`
 	// RetryMS is the range time of the last start or finish. After these commands, all failed copies get another attempt.
-	RetryMS int64 `json:"retry_ms,omitempty" since:"7"`
+	RetryMS int64 `json:"retry_ms,omitempty"`
 }
 
 // lacks reports whether an import of these buckets, or of all if there are none, includes more than the job.
@@ -83,7 +83,7 @@ type progress struct {
 	Error          string    `json:"error,omitempty"`
 	ErrorSince     time.Time `json:"error_since,omitzero"`
 	Failed         int64     `json:"failed,omitempty"`
-	FirstFailure   string    `json:"first_failure,omitempty" since:"7"`
+	FirstFailure   string    `json:"first_failure,omitempty"`
 	PerSecond      float64   `json:"per_second,omitempty"`
 	BytesPerSecond float64   `json:"bytes_per_second,omitempty"`
 }

@@ -15,7 +15,6 @@ import (
 	"cairn/server/replication/site"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/topology"
 )
 
 const (
@@ -143,10 +142,6 @@ type Attached struct {
 // Attach makes the store know the repository at a location, and creates that if there is none. passphrase may be empty,
 // unless the repository has data and the store does not know it. For a known repository, it adds a passphrase.
 func (s *Service) Attach(ctx context.Context, at repository.Location, passphrase string) (Attached, error) {
-	if topology.Format(s.cfg.Meta.CommandVersion()) < topology.Format7 {
-		return Attached{}, errs.New(errs.NotImplemented, operation, "",
-			"the store cannot use a bucket elsewhere yet: finish its upgrade with 'cairn cluster finalize'")
-	}
 	if at.Site == site.OldStore {
 		return Attached{}, errs.New(errs.InvalidArgument, operation, at.String(),
 			"an import removes this site when it ends: register the store under another name")

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"cairn/proto/sitepb"
+	"cairn/storage/topology"
 )
 
 // Each way in which a site can be unusable is reported with its cause.
@@ -34,7 +35,8 @@ func TestUnusableSiteIsReportedWithItsCause(t *testing.T) {
 			fmt.Fprintf(w, "<Error><Code>%s</Code><Region>eu-1</Region></Error>", code)
 		}
 	}
-	good := hello("other", 0, 6)
+	const oldest = uint32(topology.FormatOldest)
+	good := hello("other", 0, oldest)
 	inRegion := func(w http.ResponseWriter, r *http.Request) {
 		if strings.Contains(r.Header.Get("Authorization"), "/eu-1/") {
 			good(w, r)
@@ -51,14 +53,14 @@ func TestUnusableSiteIsReportedWithItsCause(t *testing.T) {
 	}{
 		"good":                 {serve: good},
 		"other region":         {serve: inRegion, region: "eu-1"},
-		"nine minutes":         {serve: hello("other", 9*time.Minute, 6)},
-		"ahead":                {serve: hello("other", 11*time.Minute, 6), want: "clocks of the two sites differ by 1"},
-		"behind":               {serve: hello("other", -11*time.Minute, 6), want: "clocks of the two sites differ by 1"},
+		"nine minutes":         {serve: hello("other", 9*time.Minute, oldest)},
+		"ahead":                {serve: hello("other", 11*time.Minute, oldest), want: "clocks of the two sites differ by 1"},
+		"behind":               {serve: hello("other", -11*time.Minute, oldest), want: "clocks of the two sites differ by 1"},
 		"hours apart":          {serve: respond("cairn", 403, "RequestTimeTooSkewed"), want: "clocks of the two sites differ"},
-		"this store":           {serve: hello("own", 0, 6), want: "this same store"},
-		"not final":            {serve: hello("other", 0, 5), want: "upgrade is not final"},
-		"older release":        {serve: respond("cairn", 200, ""), want: "older than cairn 0.6.0"},
-		"older release, user":  {serve: respond("cairn", 403, "AccessDenied"), want: "older than cairn 0.6.0"},
+		"this store":           {serve: hello("own", 0, oldest), want: "this same store"},
+		"not final":            {serve: hello("other", 0, oldest-1), want: "upgrade is not final"},
+		"older release":        {serve: respond("cairn", 200, ""), want: "older than cairn 0.7.0"},
+		"older release, user":  {serve: respond("cairn", 403, "AccessDenied"), want: "older than cairn 0.7.0"},
 		"other store":          {serve: respond("Other", 200, ""), want: "--kind s3"},
 		"other store, user":    {serve: respond("Other", 403, "AccessDenied"), want: "--kind s3"},
 		"web server":           {serve: http.NotFound, want: "not the S3 address"},

@@ -11,7 +11,6 @@ import (
 	"cairn/s3api/objects/rows"
 	"cairn/storage/base/errs"
 	"cairn/storage/codec/seal"
-	"cairn/storage/topology"
 )
 
 const (
@@ -71,10 +70,6 @@ func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 		stored.SealedToken = key.Seal([]byte(s.SessionToken), tokenPurpose(s.Name))
 	}
 	return rows.Change(ctx, r.cfg.Meta, "site", func(t *rows.Tx) error {
-		store, err := t.Reader.Store()
-		if err != nil {
-			return err
-		}
 		all, _, err := t.Reader.IdentityPage(prefix, "", SitesMax)
 		if err != nil {
 			return err
@@ -82,18 +77,12 @@ func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 		switch exists, err := t.Has(prefix + s.Name); {
 		case err != nil:
 			return err
-		case s.SessionToken != "" && store.GetStoreFormat() < uint32(topology.Format7):
-			const why = "the store cannot keep a session token yet: finish its upgrade with 'cairn cluster finalize'"
-			return errs.New(errs.NotImplemented, "site", s.Name, why)
-		case s.Untested && store.GetStoreFormat() < uint32(topology.Format7):
-			const why = "the site needs a test with one of its buckets: add --bucket, or finish the upgrade with 'cairn cluster finalize'"
-			return errs.New(errs.NotImplemented, "site", s.Name, why)
 		case exists && !replace:
 			return errs.New(errs.InvalidState, "site", s.Name, "the site exists: add --replace to change it")
 		case !exists && len(all) >= SitesMax:
 			return errs.Newf(errs.EntityTooLarge, "site", s.Name, "a store has at most %d sites: remove one first", SitesMax)
 		}
-		return putKeepingBar(t, stored)
+		return t.Put(prefix+s.Name, &stored)
 	})
 }
 

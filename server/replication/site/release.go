@@ -13,7 +13,7 @@ import (
 
 // ErrTooOld means that a site has an older format than topology.FormatOldest.
 var ErrTooOld = errors.New(
-	"the site is older than cairn 0.6.0, or its upgrade is not final: upgrade it, and run 'cairn cluster finalize' there")
+	"the site is older than cairn 0.7.0, or its upgrade is not final: upgrade it, and run 'cairn cluster finalize' there")
 
 // controlsAccess reports whether a call tells who may read and write at which site. Such calls pass even to an older site.
 // Otherwise, one of the two stores would miss a failover or a revocation.

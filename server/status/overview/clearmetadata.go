@@ -30,11 +30,9 @@ func ClearMetadata(t *topology.Topology, reports map[topology.NodeID]*NodeReport
 			sentences = append(sentences, fmt.Sprintf(format, strings.Join(nodes[left], ", ")))
 		}
 	}
-	if t.Format >= topology.Format7 {
+	if t.Format >= topology.FormatOldest { // the encryption waits for the conversion
 		add(ClearAll, "The metadata of %s is in clear text until all drives there work and have free space. "+
 			"With your own seal key, also run 'cairn keys export keys.json'.")
-	} else if t.Format != 0 {
-		add(ClearAll, "The metadata of %s is in clear text until the upgrade is final.")
 	}
 	add(vfsx.ClearTables, "cairn is encrypting the metadata of %s.")
 	add(vfsx.ClearLogs, "Some metadata of %s is still in clear text, and one restart encrypts it.")

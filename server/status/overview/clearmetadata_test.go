@@ -11,7 +11,7 @@ import (
 )
 
 func TestOneSentenceNamesAllNodesThatNeedARestart(t *testing.T) {
-	got := ClearMetadata(&topology.Topology{Format: topology.Format7}, map[topology.NodeID]*NodeReport{
+	got := ClearMetadata(&topology.Topology{Format: topology.FormatNewest}, map[topology.NodeID]*NodeReport{
 		"a": {ClearMetadata: vfsx.ClearLogs}, "b": {ClearMetadata: vfsx.ClearNone}, "c": {ClearMetadata: vfsx.ClearLogs},
 		"d": {ClearMetadata: vfsx.ClearUnknown}, "e": {Lost: "timeout"},
 	})
@@ -21,7 +21,7 @@ func TestOneSentenceNamesAllNodesThatNeedARestart(t *testing.T) {
 }
 
 func TestNodeWithoutDrivesHasNoClearMetadata(t *testing.T) {
-	top := &topology.Topology{Format: topology.Format7, Drives: map[storage.DriveID]topology.Drive{{1}: {Node: "old"}}}
+	top := &topology.Topology{Format: topology.FormatNewest, Drives: map[storage.DriveID]topology.Drive{{1}: {Node: "old"}}}
 	got := ClearMetadata(top, map[topology.NodeID]*NodeReport{"old": {ClearMetadata: ClearAll}, "joining": {ClearMetadata: ClearAll}})
 	if len(got) != 1 || !strings.HasPrefix(got[0], "The metadata of old is in clear text") {
 		t.Errorf("got %q, want one sentence that names only the node with a drive", got)

@@ -122,8 +122,7 @@ func (m *machine) setting(key, value string) {
 
 func (m *machine) now() time.Time { return time.Now().Add(time.Duration(m.ahead.Load())) }
 
-// environment returns the environment of a process on this machine.
-// withClearMetadata is a machine.env for a store of the previous release.
+// withClearMetadata is a machine.env for a store whose metadata is not encrypted, as before 0.7.0.
 func withClearMetadata(env *core.Env) {
 	tune := env.Tune
 	env.Tune = func(t *core.Tuning) {
@@ -132,6 +131,7 @@ func withClearMetadata(env *core.Env) {
 	}
 }
 
+// environment returns the environment of a process on this machine.
 func (m *machine) environment() core.Env {
 	listen := func(_ context.Context, addr string) (net.Listener, error) { return m.host.Listen(addr) }
 	env := core.Env{FS: m.fs, Now: m.now, Kinds: kinds.All(), Version: "v1.2.3", Listen: listen, ListenClients: listen, Dial: m.host.Dial, DialSite: m.host.Dial, Tune: func(t *core.Tuning) {

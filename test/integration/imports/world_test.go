@@ -52,15 +52,14 @@ type fault func(w http.ResponseWriter, r *http.Request, next http.Handler)
 func newWorld(t *testing.T, seed uint64, nodes int) *world { return newSkewedWorld(t, seed, nodes, 0) }
 
 // newSkewedWorld is newWorld with an old store whose clock is ahead.
-func newSkewedWorld(t *testing.T, seed uint64, nodes int, ahead time.Duration, tune ...func(*core.Tuning)) *world {
+func newSkewedWorld(t *testing.T, seed uint64, nodes int, ahead time.Duration) *world {
 	sim := netsim.New(seed)
 	network := memnet.New(sim)
 	t.Cleanup(sim.Close)
-	return &world{t, newPlace(t, "old", network, seed, 1, ahead), newPlace(t, "new", network, seed+1, nodes, 0, tune...), network}
+	return &world{t, newPlace(t, "old", network, seed, 1, ahead), newPlace(t, "new", network, seed+1, nodes, 0), network}
 }
 
-func newPlace(t *testing.T, name string, network *memnet.Network, seed uint64, nodes int, ahead time.Duration,
-	tune ...func(*core.Tuning)) *place {
+func newPlace(t *testing.T, name string, network *memnet.Network, seed uint64, nodes int, ahead time.Duration) *place {
 	p := &place{handlers: map[*core.Core]http.Handler{}}
 	front := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Date", time.Now().Add(ahead).UTC().Format(http.TimeFormat))
@@ -69,11 +68,6 @@ func newPlace(t *testing.T, name string, network *memnet.Network, seed uint64, n
 	var host *memnet.Host
 	p.cluster, host = cores.NewSite(t, name, network, front, cores.Options{
 		Zones: nodes, NodesPerZone: 1, Seed: seed, Workers: name == "new", Ahead: func(string) time.Duration { return ahead },
-		Tune: func(t *core.Tuning) {
-			for _, change := range tune {
-				change(t)
-			}
-		},
 	})
 	testkit.Must(t, p.cluster.Start(t.Context()))
 	p.client = newClient(t, site.Site{Endpoint: "http://" + name + ":9000", AccessKey: "client", SecretKey: "secret"}, host.Dial)

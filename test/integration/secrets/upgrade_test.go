@@ -22,7 +22,7 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// oldStore returns a stopped store of format 6 with names in its tables, logs and manifests. Its next start finalizes the upgrade.
+// oldStore returns a stopped store with names in its tables, logs and manifests, as before 0.7.0. Its next start converts them.
 func oldStore(t *testing.T, drives int, sealKeyFile string) *disks {
 	t.Helper()
 	d := newDisks(t, drives, false)
@@ -31,11 +31,11 @@ func oldStore(t *testing.T, drives int, sealKeyFile string) *disks {
 		c := d.open()
 		write(t, c, "old")
 		time.Sleep(2 * time.Minute)
-		wantStatus(t, c, "until the upgrade is final")
+		wantStatus(t, c, "is in clear text")
 		closed(t, c)
 	}
 	if len(d.clearFiles()) == 0 || d.read(d.drive(0)+"/metadata.keys") != nil {
-		t.Fatal("the metadata was encrypted before the upgrade is final")
+		t.Fatal("the metadata of the old store is encrypted")
 	}
 	d.encrypt = true
 	return d
@@ -77,7 +77,7 @@ func (d *disks) finishConversion(c *core.Core) {
 	closed(d.T, c)
 }
 
-func TestFinalUpgradeAndOneRestartLeaveNoClearMetadata(t *testing.T) {
+func TestUpgradeAndOneRestartLeaveNoClearMetadata(t *testing.T) {
 	tier.CI(t)
 	for _, drives := range []int{1, 2, 3} {
 		t.Run(fmt.Sprint(drives, " drives"), func(t *testing.T) {

@@ -34,7 +34,7 @@ func (p *place) pretendOlder() {
 }
 
 func asksForUpgrade(text string) bool {
-	return strings.Contains(text, "older than cairn 0.6.0") && strings.Contains(text, "upgrade it")
+	return strings.Contains(text, "older than cairn 0.7.0") && strings.Contains(text, "upgrade it")
 }
 
 func TestChangesForAnOlderSiteWaitUntilItIsUpgraded(t *testing.T) {

@@ -42,7 +42,7 @@ func run(t *testing.T, args ...string) string {
 }
 
 // nextVersion is the number in cmd/cairn/version.go.
-const nextVersion = "0.7.0"
+const nextVersion = "0.8.0"
 
 // releases makes three of this commit: v0.1.0, the same again as somebody else would, and one without a tag. It uses
 // the installed Go, which needs no download and shares its build cache with the other tests.

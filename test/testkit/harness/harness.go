@@ -64,14 +64,13 @@ func Small(t *core.Tuning) {
 	}
 }
 
-// EncryptMetadata returns an Options.Tune. With false, a new store gets format 6 and keeps it, so its metadata is in clear
-// text. With true, such a store finalizes its upgrade, which converts the metadata.
+// EncryptMetadata returns an Options.Tune. With false, a new store has its metadata in clear text, as before 0.7.0.
+// With true, which is the default, such a store converts the metadata.
 func EncryptMetadata(encrypt bool) func(*core.Tuning) {
 	return func(t *core.Tuning) {
-		if encrypt {
-			t.Controller.FinalizeAfter = -1
-		} else {
-			t.Controller.Format, t.Controller.KeepFormat = topology.Format6, true
+		if !encrypt {
+			t.Controller.Format, t.Controller.KeepFormat = topology.FormatOldest, true
+			t.EncryptMetadataFrom = topology.FormatNewest
 		}
 	}
 }
