@@ -37,10 +37,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Shards is storage.ShardStore of the drives of a node. Two more methods carry
-// bytes that are not to be copied, in frames described in package shardrpc:
-// Append, a stream of ShardAppendBatch and their payloads answered by ShardAcks;
-// and Read, ShardReadRequest answered by ShardReadHead and the bytes.
+// Shards is storage.ShardStore of the drives of a node. Appends and reads use
+// lanes instead, which package shardrpc describes.
 type ShardsClient interface {
 	Remove(ctx context.Context, in *ShardRemoveRequest, opts ...grpc.CallOption) (*ShardRemoveResponse, error)
 	List(ctx context.Context, in *ShardListRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShardListPage], error)
@@ -164,10 +162,8 @@ func (c *shardsClient) SyncChunk(ctx context.Context, in *ShardSyncRequest, opts
 // All implementations must embed UnimplementedShardsServer
 // for forward compatibility.
 //
-// Shards is storage.ShardStore of the drives of a node. Two more methods carry
-// bytes that are not to be copied, in frames described in package shardrpc:
-// Append, a stream of ShardAppendBatch and their payloads answered by ShardAcks;
-// and Read, ShardReadRequest answered by ShardReadHead and the bytes.
+// Shards is storage.ShardStore of the drives of a node. Appends and reads use
+// lanes instead, which package shardrpc describes.
 type ShardsServer interface {
 	Remove(context.Context, *ShardRemoveRequest) (*ShardRemoveResponse, error)
 	List(*ShardListRequest, grpc.ServerStreamingServer[ShardListPage]) error

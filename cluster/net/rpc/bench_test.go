@@ -7,23 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/mem"
-
 	"cairn/cluster/net/pki"
 	"cairn/proto/nodepb"
 )
-
-// block is a Payload that is not copied, like the shards of the data plane.
-type block struct{ data mem.BufferSlice }
-
-func (b *block) MarshalFrame() (mem.BufferSlice, error) { return b.data, nil }
-
-func (b *block) UnmarshalFrame(in mem.BufferSlice) error {
-	in.Ref()
-	b.data = in
-	return nil
-}
 
 func benchPair(b *testing.B, secure bool, e *echo) *Client {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
@@ -80,64 +66,5 @@ func BenchmarkUnary(b *testing.B) {
 			})
 			b.ReportMetric(float64((cpu()-start).Microseconds())/float64(b.N), "cpu-us/op")
 		})
-	}
-}
-
-func BenchmarkStream(b *testing.B) {
-	e := &echo{stream: func(s grpc.ServerStream) error {
-		for {
-			m := new(block)
-			if err := s.RecvMsg(m); err != nil {
-				return err
-			}
-			m.data.Free()
-			if err := s.SendMsg(&block{data: mem.BufferSlice{mem.SliceBuffer("done")}}); err != nil {
-				return err
-			}
-		}
-	}}
-	for _, secure := range []bool{false, true} {
-		for _, size := range []int{4 << 10, 64 << 10, 1 << 20} {
-			b.Run(fmt.Sprintf("tls=%v/%dKiB", secure, size>>10), func(b *testing.B) {
-				c := benchPair(b, secure, e)
-				cc, err := c.Conn("b", Bulk)
-				if err != nil {
-					b.Fatal(err)
-				}
-				s, err := stream(b.Context(), cc)
-				if err != nil {
-					b.Fatal(err)
-				}
-				data := make([]byte, size)
-				b.SetBytes(int64(size))
-				b.ReportAllocs()
-				start := cpu()
-				window := make(chan struct{}, 8)
-				done := make(chan error, 1)
-				n := b.N
-				go func() {
-					for range n {
-						m := new(block)
-						if err := s.RecvMsg(m); err != nil {
-							done <- err
-							return
-						}
-						m.data.Free()
-						<-window
-					}
-					done <- nil
-				}()
-				for range n {
-					window <- struct{}{}
-					if err := s.SendMsg(&block{data: mem.BufferSlice{mem.SliceBuffer(data)}}); err != nil {
-						b.Fatal(err)
-					}
-				}
-				if err := <-done; err != nil {
-					b.Fatal(err)
-				}
-				b.ReportMetric(float64((cpu()-start).Microseconds())/float64(b.N), "cpu-us/op")
-			})
-		}
 	}
 }

@@ -120,8 +120,8 @@ func (w *sendWindow) resize(age time.Duration, idle bool) {
 	}
 }
 
-// windowedConn is a connection of class Bulk, which carries snapshots, and the payloads of a node of 0.6.0 that has no lane.
-// Without a window, they could fill the link so that no lane opens. gRPC writes from one goroutine.
+// windowedConn is a connection of class Bulk, which carries snapshots. Without a window, they could fill the link so
+// that no lane opens. gRPC writes from one goroutine.
 type windowedConn struct {
 	net.Conn
 	window sendWindow

@@ -13,35 +13,12 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"cairn/proto/nodepb"
 	"cairn/storage/base/errs"
 )
-
-// frame is a Payload that consists of one byte and raw data.
-type frame struct {
-	tag  byte
-	data []byte
-	refs mem.BufferSlice
-}
-
-func (f *frame) MarshalFrame() (mem.BufferSlice, error) {
-	return mem.BufferSlice{mem.SliceBuffer([]byte{f.tag}), mem.SliceBuffer(f.data)}, nil
-}
-
-func (f *frame) UnmarshalFrame(b mem.BufferSlice) error {
-	if b.Len() == 0 {
-		return errors.New("empty frame")
-	}
-	b.Ref()
-	f.refs = b
-	all := b.Materialize()
-	f.tag, f.data = all[0], all[1:]
-	return nil
-}
 
 // echo is a hand-written service with one unary method and one stream.
 type echo struct {
@@ -168,24 +145,16 @@ func TestErrorsWithoutAnAnswer(t *testing.T) {
 	}
 }
 
-func TestPayloadIsNotCopiedByTheCodec(t *testing.T) {
-	f := &frame{tag: 7, data: []byte("hello")}
-	b, err := Codec{}.Marshal(f)
-	if err != nil || &b[1].ReadOnlyData()[0] != &f.data[0] {
-		t.Fatalf("%v %v", b, err)
-	}
+func TestStreamCarriesMessagesOfAllSizes(t *testing.T) {
 	e := &echo{stream: func(s grpc.ServerStream) error {
 		for {
-			f := new(frame)
-			if err := s.RecvMsg(f); err == io.EOF {
+			var m wrapperspb.BytesValue
+			if err := s.RecvMsg(&m); errors.Is(err, io.EOF) {
 				return nil
 			} else if err != nil {
 				return err
 			}
-			f.tag++
-			err := s.SendMsg(f)
-			f.refs.Free()
-			if err != nil {
+			if err := s.SendMsg(&m); err != nil {
 				return err
 			}
 		}
@@ -194,21 +163,20 @@ func TestPayloadIsNotCopiedByTheCodec(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	var got wrapperspb.BytesValue
 	for _, n := range []int{0, 1, 1000, 1 << 20, 10 << 20} {
 		data := bytes.Repeat([]byte{byte(n >> 8), 1}, n/2+1)
-		if err := s.SendMsg(&frame{tag: 1, data: data}); err != nil {
+		if err := s.SendMsg(wrapperspb.Bytes(data)); err != nil {
 			t.Fatal(err)
 		}
-		got := new(frame)
-		if err := s.RecvMsg(got); err != nil || got.tag != 2 || !bytes.Equal(got.data, data) {
-			t.Fatalf("%d bytes: %v, tag %d, %d bytes", n, err, got.tag, len(got.data))
+		if err := s.RecvMsg(&got); err != nil || !bytes.Equal(got.Value, data) {
+			t.Fatalf("sent %d bytes, and got %d and %v", len(data), len(got.Value), err)
 		}
-		got.refs.Free()
 	}
 	if err := s.CloseSend(); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.RecvMsg(new(frame)); err != io.EOF {
+	if err := s.RecvMsg(&got); !errors.Is(err, io.EOF) {
 		t.Fatal(err)
 	}
 }

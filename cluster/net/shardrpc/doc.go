@@ -8,8 +8,6 @@
 // lane and waits for it, within its own deadline. If the lane cannot be opened, all calls that wait
 // for it fail, and the next call tries again. A lane that is not used for a while is closed.
 //
-// Server also accepts payloads over gRPC, from nodes of the previous release: see serve_grpc.go.
-//
 // # Appends
 //
 // All appends from one node to another share two lanes, one for small payloads and one for large

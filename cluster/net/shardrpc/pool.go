@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// pool provides buffers for payloads. There are four sizes between two powers of two. It is a mem.BufferPool.
+// pool provides buffers for payloads. There are four sizes between two powers of two.
 type pool struct {
 	classes [4 * (poolLargest - poolSmallest + 1)]sync.Pool
 }
@@ -46,8 +46,7 @@ func (p *pool) Put(b *[]byte) {
 	}
 }
 
-// getPayload returns a buffer for the payload of an append, which the disk may read in place. Responses must not use the
-// arena, because the transport leaves some of their buffers to the garbage collector.
+// getPayload returns a buffer for the payload of an append, which the disk may read in place.
 func (s *Server) getPayload(n int) *[]byte {
 	if b := s.cfg.Arena.Get(n); b != nil {
 		return new(b)

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/metadata"
-
 	"cairn/proto/nodepb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
@@ -17,7 +15,7 @@ import (
 // appends is one stream of appends on the server side.
 type appends struct {
 	server *Server
-	stream arrivalStream
+	stream *laneArrivals
 	wake   chan struct{} // signals a change of the fields guarded by mu
 
 	// Used only by receive.
@@ -36,7 +34,7 @@ type appends struct {
 	waited   time.Duration
 }
 
-func newAppends(s *Server, stream arrivalStream) *appends {
+func newAppends(s *Server, stream *laneArrivals) *appends {
 	a := &appends{server: s, stream: stream, wake: make(chan struct{}, 1)}
 	a.meter.report = a.report
 	return a
@@ -52,29 +50,17 @@ func (a *appends) report(bytes int, during time.Duration, partial bool) {
 	}
 }
 
-// arrivalStream is a lane or a gRPC stream: it receives *arrivals and sends *nodepb.ShardAcks.
-type arrivalStream interface {
-	SendHeader(metadata.MD) error
-	SendMsg(m any) error
-	RecvMsg(m any) error
-	Context() context.Context
-}
-
 // serve processes appends until the caller ends the stream or the server stops. One goroutine receives, one
 // goroutine per large append waits for its drive (a gate limits their number), and this one sends.
 func (a *appends) serve() error {
 	s, stream := a.server, a.stream
-	// The transport of the caller keeps all sent data until it receives the first response.
-	if err := stream.SendHeader(nil); err != nil {
-		return err
-	}
 	go a.receive()
 	closing, draining, late := s.closing, s.cfg.Draining, (<-chan time.Time)(nil)
 	stopping := false
 	for {
 		acks, done, err := a.take()
 		if acks != nil {
-			if err := stream.SendMsg(acks); err != nil {
+			if err := stream.send(acks); err != nil {
 				return err
 			}
 			continue
@@ -93,8 +79,8 @@ func (a *appends) serve() error {
 			draining, stop = nil, true
 		case <-late:
 			return errs.New(errs.Unavailable, "shardrpc", "", "the node is stopping")
-		case <-stream.Context().Done():
-			return stream.Context().Err()
+		case <-stream.ctx.Done():
+			return stream.ctx.Err()
 		}
 		if stop && !stopping {
 			stopping, late = true, time.After(stopWait)
@@ -138,7 +124,7 @@ func (a *appends) end(err error) {
 func (a *appends) receive() {
 	for {
 		f := &arrivals{of: a}
-		err := a.stream.RecvMsg(f)
+		err := a.stream.receive(f)
 		if err == io.EOF {
 			a.end(nil)
 			return
@@ -237,13 +223,10 @@ type arrivals struct {
 	list []arrival
 }
 
-// payloads provides the payloads that follow a head, one after the other.
+// payloads provides the payloads that follow a head, one after the other, like an rpc.Lane.
 type payloads interface {
-	has(n int) bool // reports whether there are n more bytes, as far as known
-	skip(n int) error
-	// fill reads the next bytes into p and reports whether they are intact. sum is used only if the message has its own
-	// checksum.
-	fill(p []byte, sum uint32) (sound bool, err error)
+	Drop(n int) error
+	Fill(p []byte) (sound bool, err error)
 }
 
 // take reads the appends of a message.
@@ -274,14 +257,14 @@ func (f *arrivals) take(head []byte, from payloads) error {
 func (r *arrival) read(s *Server, m *nodepb.ShardAppend, from payloads) error {
 	r.number = m.Number
 	n := int(m.PayloadBytes)
-	if n > payloadBytesMax || !from.has(n) {
-		return malformed("a payload longer than its frame")
+	if n > payloadBytesMax {
+		return malformed("a payload that is too long")
 	}
 	if r.err = r.prepare(s, m); r.err != nil {
-		return from.skip(n)
+		return from.Drop(n)
 	}
 	r.payload = s.getPayload(n)
-	sound, err := from.fill(*r.payload, m.PayloadCrc)
+	sound, err := from.Fill(*r.payload)
 	if err == nil && !sound {
 		r.drop(s)
 		r.payload, r.err = nil, damaged("a shard")

@@ -7,8 +7,6 @@ import (
 	"io"
 	"sync"
 
-	"google.golang.org/grpc/metadata"
-
 	"cairn/cluster/net/rpc"
 	"cairn/proto/nodepb"
 	"cairn/storage/base/errs"
@@ -177,20 +175,17 @@ func readError(err error) *nodepb.Error {
 	return &nodepb.Error{Kind: uint32(e.Kind), Op: validText(e.Op), Subject: validText(e.Subject), Detail: validText(detail)}
 }
 
-// laneArrivals is an arrivalStream that uses a lane.
+// laneArrivals is a lane of appends on the server side.
 type laneArrivals struct {
 	lane *rpc.Lane
 	ctx  context.Context
 	end  context.CancelFunc
 }
 
-func (s *laneArrivals) SendHeader(metadata.MD) error { return nil }
-func (s *laneArrivals) Context() context.Context     { return s.ctx }
-
-func (s *laneArrivals) RecvMsg(m any) error {
+func (s *laneArrivals) receive(into *arrivals) error {
 	head, err := s.lane.Next()
 	if err == nil {
-		err = m.(*arrivals).take(head, lanePayloads{s.lane})
+		err = into.take(head, s.lane)
 	}
 	if err != nil && err != io.EOF {
 		s.end() // the results of the other appends can no longer be sent
@@ -198,8 +193,8 @@ func (s *laneArrivals) RecvMsg(m any) error {
 	return err
 }
 
-func (s *laneArrivals) SendMsg(m any) error {
-	head, err := m.(*nodepb.ShardAcks).MarshalVT()
+func (s *laneArrivals) send(acks *nodepb.ShardAcks) error {
+	head, err := acks.MarshalVT()
 	if err == nil {
 		err = s.lane.Write(head)
 	}
@@ -208,10 +203,3 @@ func (s *laneArrivals) SendMsg(m any) error {
 	}
 	return err
 }
-
-// lanePayloads provides the payloads of a lane, which the lane itself protects.
-type lanePayloads struct{ lane *rpc.Lane }
-
-func (l lanePayloads) has(int) bool                          { return true } // the lane reports its end itself
-func (l lanePayloads) skip(n int) error                      { return l.lane.Drop(n) }
-func (l lanePayloads) fill(p []byte, _ uint32) (bool, error) { return l.lane.Fill(p) }

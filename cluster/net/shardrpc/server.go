@@ -61,10 +61,9 @@ func setDefault[T int | int64 | time.Duration](v *T, to T) {
 	}
 }
 
-// Register registers the services of s for the Clients of other nodes.
+// Register registers the calls of s for the Clients of other nodes.
 func Register(r grpc.ServiceRegistrar, s *Server) {
 	nodepb.RegisterShardsServer(r, s)
-	registerPayloadCalls(r, s)
 }
 
 // Close ends the streams of appends, which otherwise last as long as their nodes run. Appends in progress are finished
