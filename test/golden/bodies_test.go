@@ -9,6 +9,7 @@ import (
 	"cairn/s3api/auth/iam"
 	"cairn/server/admin"
 	"cairn/server/migration/importer"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
 )
 
@@ -56,6 +57,16 @@ func bodies() map[string]body {
 		"POST /v1/encrypt":            {nil, admin.EncryptResponse{}},
 		"POST /v1/backup/relink":      {nil, status.RelinkResult{}},
 		"POST /v1/backup/release":     {nil, admin.ReleaseResponse{}},
+
+		"POST /v1/backup/key":       {nil, backup.Key{}},
+		"PUT /v1/backup/offsite":    {admin.BackupSpec{}, admin.BackupStarted{}},
+		"GET /v1/backup/offsite":    {nil, []status.OffsiteBucket{}},
+		"DELETE /v1/backup/offsite": {nil, admin.BackupStopped{}},
+		"GET /v1/backup/rounds":     {nil, []status.BucketRounds{}},
+		"GET /v1/public-url":        {nil, admin.PublicURL{}},
+		"PUT /v1/public-url":        {admin.PublicURL{}, admin.PublicURL{}},
+
+		"DELETE /v1/events/targets/*/dead": {nil, status.DiscardedEvents{}},
 
 		"GET /v1/events/targets": {nil, []status.EventTarget{}},
 		"PUT /v1/events/targets": {admin.TargetSpec{}, nil},

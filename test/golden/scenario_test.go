@@ -54,6 +54,7 @@ func (o *observer) scenario() {
 	o.offline(fresh)
 	o.rejoin(startStore(t, "drives-per-zone: 2"))
 	o.administration()
+	o.offsite()
 	o.belowItsLevel(startStore(t, "zones: 1\ndrives-per-zone: 2"))
 }
 
@@ -536,6 +537,8 @@ func (o *observer) removals(s *store) {
 		{do: "POST /v1/drives/replace?node=n1&path=$DRIVE&force=true", until: "^200"},
 		{do: "POST /v1/cluster/rotate-ca"},
 		{do: "DELETE /v1/audit"},
+		{do: "DELETE /v1/events/targets/{rejects}/dead"},
+		{do: "DELETE /v1/events/targets/{missing}/dead"},
 		{do: "DELETE /v1/events/targets/{rejects} (in use)"},
 		{do: "DELETE /v1/events/targets/{rejects}?force=maybe"},
 		{do: "DELETE /v1/events/targets/{rejects}?force=true"},
