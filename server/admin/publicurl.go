@@ -10,7 +10,7 @@ var (
 	}
 	SetPublicURL = Endpoint[*PublicURL, PublicURL]{
 		pattern: "PUT /v1/public-url", action: "cairn:ChangePublicURL", request: plainJSONBody[PublicURL]("the URL"),
-		errors: statuses{errs.InvalidArgument: 400, errs.NotImplemented: 501},
+		errors: statuses{errs.InvalidArgument: 400},
 		doc:    "`cairn public-url URL`, with the field `url`. An empty one removes it.",
 	}
 )
