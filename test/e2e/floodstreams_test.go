@@ -24,7 +24,7 @@ import (
 	"cairn/s3api/auth/sigv4"
 	"cairn/s3api/minio/miniocrypt"
 	"cairn/s3api/wire/routing"
-	table "cairn/test/integration/routes"
+	table "cairn/test/testkit/routes"
 	"cairn/test/testkit/tier"
 )
 

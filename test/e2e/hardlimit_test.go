@@ -13,7 +13,7 @@ import (
 
 	"cairn/s3api/wire/routing"
 	"cairn/server"
-	table "cairn/test/integration/routes"
+	table "cairn/test/testkit/routes"
 	"cairn/test/testkit/tier"
 )
 

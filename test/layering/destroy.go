@@ -25,17 +25,17 @@ func destroyers() map[string]proof {
 		// The hold of restored permissions.
 		"server/replication/failover.releaseSettings": {"the mark of a restore or recovery",
 			"an operator has confirmed the plan of this era, or no old setting grants or deletes anything",
-			"test/integration/failover TestRestoredStoreWithoutSitesHoldsItsPermissions"},
+			"test/integration TestRestoredStoreWithoutSitesHoldsItsPermissions"},
 
 		// Restores of whole stores.
 		"server/recovery/offsite/restore.Begin": {"the marks of an unfinished restore or drill", scratch, ""},
 		"server/recovery/offsite/restore.removeFrom": {"the store that a restore has created",
 			"its mark says that the directories were empty, and that no server has started there since",
-			"test/integration/restore TestRestoreOfASingleNode"},
+			"test/integration TestRestoreOfASingleNode"},
 		"server/core.writeCredentials": {"restored-accounts.yaml", "the data directory has no other store, and the round has the accounts",
-			"test/integration/restore TestRestoreOfASingleNode"},
+			"test/integration TestRestoreOfASingleNode"},
 		"server/config.WriteCredentials": {"the root credentials of the empty store that a restore has created", "the round has the original's",
-			"test/integration/restore TestRestoreOfASingleNode"},
+			"test/integration TestRestoreOfASingleNode"},
 		"cmd/cairn/cli.drill": {"the temporary directory of a drill", scratch, ""},
 
 		// The public URL.
@@ -64,7 +64,7 @@ func destroyers() map[string]proof {
 			"server/core TestInterruptedInit",
 		},
 		"cluster/raft/multiraft.removeVoucher": {"a drive's voucher for the other one", "without it, a start only waits for an operator",
-			"test/integration/background TestOneOfTwoDrivesWaitsForADamagedOneThatHasContinuedAlone"},
+			"test/integration TestOneOfTwoDrivesWaitsForADamagedOneThatHasContinuedAlone"},
 		"storage/drive/vfsx.keepUnreadable": {"nothing: an unreadable file gets another name", "that name is free",
 			"storage/drive/vfsx TestUnreadableFileIsKeptWhenItIsReplaced"},
 		"storage/drive.replaceBad": {"the record of a skipped range",
@@ -92,7 +92,7 @@ func destroyers() map[string]proof {
 		"server/recovery.freeLocal": {
 			"what was set aside",
 			"an operator names it, and all replicas of the metadata were just read and are alike; for a replaced drive, all data is healthy",
-			"server/recovery TestFreeingNeedsAllReplicasAlike, test/integration/backup TestSetAsideIsListedAndFreed",
+			"server/recovery TestFreeingNeedsAllReplicasAlike, test/integration TestSetAsideIsListedAndFreed",
 		},
 		"storage/drive/aside.removeTree": {
 			"what was set aside", "Free has found it with List, and whoever calls Free is in this table",
@@ -129,7 +129,7 @@ func destroyers() map[string]proof {
 		"server/recovery/verify.removeRuns":      {"files of a running check", scratch, ""},
 		"server/recovery/backup.Put": {
 			"the manifest of an older backup", "all files of the new one are durable, and that of the older one is the one read at the beginning",
-			"server/recovery/backup TestReplace, test/integration/backup TestPowerCutsWhileBackingUp",
+			"server/recovery/backup TestReplace, test/integration TestPowerCutsWhileBackingUp",
 		},
 		"server/recovery/backup.Remove": {
 			"a file of an older or abandoned backup",
@@ -170,7 +170,7 @@ func destroyers() map[string]proof {
 			"server TestOwnerOfABucketEndsTheLinksOfAllUsers"},
 
 		// Restored metadata.
-		"cluster/controller.swapDrive": {"the directory in which the restored stores were built", "they have left it, for names that aside.Move has just vacated", "test/integration/backup TestPowerCutsWhileRestoring, TestRestoreDeletesNoMetadata"},
+		"cluster/controller.swapDrive": {"the directory in which the restored stores were built", "they have left it, for names that aside.Move has just vacated", "test/integration TestPowerCutsWhileRestoring, TestRestoreDeletesNoMetadata"},
 		"cluster/controller.clear":     {"what a try to restore left", scratch, ""},
 
 		// Replicas of the metadata.
@@ -188,7 +188,7 @@ func destroyers() map[string]proof {
 				"it is set aside if it is banned, one of the last two, or replaced because its rows differ. " +
 				"Or it never acted, or its range was merged into another one. No merge on the drive needs its rows",
 			"cluster/raft/multiraft TestProofOfARemoval, TestLastOtherReplicaIsSetAside, TestLateNewerReplicaIsSetAside, " +
-				"test/integration/conditions TestDifferingReplicaIsSetAside, test/integration/splits TestFrozenRowsAreKept",
+				"test/integration TestDifferingReplicaIsSetAside, test/integration TestFrozenRowsAreKept",
 		},
 		"cluster/controller.sweepStrays": {
 			"a replica that no topology records", "a Removal: its group has a majority without it", "cluster/controller TestLastCopyIsNoStray",
@@ -200,7 +200,7 @@ func destroyers() map[string]proof {
 		},
 		"cluster/raft/multiraft.clearAbsorbed": {
 			"the frozen rows of a range", "the same batch begins to install a durable snapshot from after their merge",
-			"test/integration/splits TestSnapshotAfterAMergeReplacesFrozenRows",
+			"test/integration TestSnapshotAfterAMergeReplacesFrozenRows",
 		},
 		"cluster/raft/multiraft.replaceRows": {
 			"the rows of a replica that gets a snapshot", "the whole snapshot is on this drive, durable, and newer than what is applied",
@@ -293,15 +293,15 @@ func destroyers() map[string]proof {
 		"storage/drive/vfsx.removeLeftovers": {"what an interrupted ReplaceSeen left", scratch, ""},
 		"storage/drive/vfsx.folder":          {"what an interrupted rewrite left", scratch, ""},
 		"server/keys/escrow.CreateKeyFile": {"nothing: it makes a file only where there is none", "the directory was read",
-			"test/integration/secrets TestNoNewKeyWithoutProof"},
+			"test/integration TestNoNewKeyWithoutProof"},
 		"server/keys/escrow.replaceKeyFile": {"a node.pem of a retired CA, or a damaged key",
 			"the drives have a later or intact one, and the previous file was saved under another name",
-			"test/integration/cores TestDataDirectoriesFromBeforeANewCAGetTheirKeysBack"},
-		"server/keys/escrow.UpdateDriveFile": {"the keys that a drive keeps, and its copy of the clock", "that very file was read. The new one has all keys that can be read in it, except deleted master keys and shares that newer ones replace", "test/integration/backup TestKeysSinceTheBackup, server/keys/escrow TestOnlyAMajorityOfDrivesRestoresKeys"},
+			"test/integration TestDataDirectoriesFromBeforeANewCAGetTheirKeysBack"},
+		"server/keys/escrow.UpdateDriveFile": {"the keys that a drive keeps, and its copy of the clock", "that very file was read. The new one has all keys that can be read in it, except deleted master keys and shares that newer ones replace", "test/integration TestKeysSinceTheBackup, server/keys/escrow TestOnlyAMajorityOfDrivesRestoresKeys"},
 		"server/core.removeSoleKey":          {"a key file of a single-node store that became a cluster", "what it encrypted is encrypted with the cluster's key, and all drives of the node have a copy of that very key", "server/core TestUsersOfAnAdoptedStore"},
 		"server/core.made":                   {"the sealed certificate authority of a store that was being created", "the store exists, and has it in its metadata", "server/core TestInterruptedInit"},
 		"server/core.makeAuthority":          {"the certificate authority of a store that is being created", "there is no certificate with its key, or that is of a store that was never completed", "server/core TestInterruptedInit, TestInterruptedAdoptionKeepsItsKey, TestNewClusterOverwritesNoCertificate"},
-		"server/keys/escrow.WriteIdentity":   {"the certificate of a node, with the cluster's key", "the new one was signed by the cluster for this node; or the node belongs to no cluster, and an operator has it join one; or as for makeAuthority", "test/integration/cores TestTheAuthorityIsReplaced"},
+		"server/keys/escrow.WriteIdentity":   {"the certificate of a node, with the cluster's key", "the new one was signed by the cluster for this node; or the node belongs to no cluster, and an operator has it join one; or as for makeAuthority", "test/integration TestTheAuthorityIsReplaced"},
 		"server/config.putCredentials": {"the root credentials of a node",
 			"the node joins a cluster, cairn dev starts one, or the store has opened with others; they encrypt nothing",
 			"server TestGeneratedRootCredentialsEndWhenOthersAreConfigured"},
@@ -348,7 +348,7 @@ func destroyers() map[string]proof {
 			"a version's data, and the row of a noncurrent one",
 			"as for erase; or a write replaces it in a bucket whose versioning is off or suspended; " +
 				"or it still is as the rule that expires it requires. No lock protects it",
-			"cluster/meta/rangestate TestExpireNoncurrent, test/integration/background TestVersionsThatARuleKeeps",
+			"cluster/meta/rangestate TestExpireNoncurrent, test/integration TestVersionsThatARuleKeeps",
 		},
 		"cluster/meta/rangestate.removeNewest": {
 			"the row of the current version", "the same command makes it a noncurrent version, or as for remove",
@@ -359,7 +359,7 @@ func destroyers() map[string]proof {
 			"a client or the tombstone of another site named it, a later null version replaces it, or an operator discards its import; " +
 				"no lock protects it. Or an import forgets a version that never had data here, whatever its lock",
 			"cluster/meta/rangestate TestRetention, TestDefaultRetentionProtectsReplicas, TestReplicaSparesAnUndescribedNullVersion, " +
-				"test/integration/imports TestEmptiedOldStoreDeletesNoCopy",
+				"test/integration TestEmptiedOldStoreDeletesNoCopy",
 		},
 		"cluster/meta/rangestate.takeHidden": {
 			"the row of a hidden version", "the same command shows it; or its end has come by topology.Time, or an operator purges it",
@@ -394,7 +394,7 @@ func destroyers() map[string]proof {
 			"cluster/meta/rangestate TestWalkKeepsTheStatusForOtherDestinations",
 		},
 		"cluster/meta/rangestate.entryFailed": {
-			"a waiting entry of a replication queue", "the same command makes it a failed one", "test/integration/sites TestFailuresStayAlone",
+			"a waiting entry of a replication queue", "the same command makes it a failed one", "test/integration TestFailuresStayAlone",
 		},
 		"cluster/meta/rangestate.dropQueue": {
 			"a replication queue",
@@ -406,13 +406,13 @@ func destroyers() map[string]proof {
 			"cluster/meta/rangestate TestBucketWaitsForReplication",
 		},
 		"cluster/meta/rangestate.delAlias": {
-			"the alias of a version ID", "the same command removes its version", "test/integration/imports TestCancelLeavesNoVersionWithoutData",
+			"the alias of a version ID", "the same command removes its version", "test/integration TestCancelLeavesNoVersionWithoutData",
 		},
 		"server/migration/importer.deferWriteBack":      {"the consent to the write-back", "'cairn import switched' gives it again", ""},
 		"server/migration/importer.putRow":              {"the progress or report of an import", "a later import or comparison replaces it", ""},
 		"server/replication/failover.recordHomeTimes":   {"what is known about the home of a bucket that is gone", derived, ""},
 		"server/replication/replicate.ResetDestination": {"the result of a comparison whose site has another endpoint", derived, ""},
-		"server/replication/replicate.EndConsents":      {"the consent to a loss at a site", "without it, the sender destroys nothing", "test/integration/failover TestSenderDestroysNoForeignObjectWithoutConsent"},
+		"server/replication/replicate.EndConsents":      {"the consent to a loss at a site", "without it, the sender destroys nothing", "test/integration TestSenderDestroysNoForeignObjectWithoutConsent"},
 		"server/replication/replicate.compareDue":       {"the result of a comparison whose destination is gone", derived, ""},
 		"server/replication/site.Remove":                {"the settings of a site", "an operator asked for it", ""},
 		"cluster/meta/rangestate.promote": {

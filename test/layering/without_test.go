@@ -25,7 +25,7 @@ func TestRemovalsFitTheCode(t *testing.T) {
 		}
 		return string(out)
 	}
-	check("test/integration/sites/rules.sh")
+	check("test/scripts/site-rules.sh")
 	check("test/scripts/model-coverage.sh") // it also names lines of the code
 	found := check("test/scripts/safeguards.sh")
 

@@ -46,7 +46,7 @@
 // A wrong clock turns off drills and the checks of health and expiry at all sites, for the rest of the history.
 //
 // The old store of an import is another cairn, and the format of the previous release is written by the present code.
-// Older formats do not occur. test/integration/imports uses MinIO, and test/e2e the released binaries.
+// Older formats do not occur. test/integration uses MinIO, and test/e2e the released binaries.
 //
 // Buckets are not restored after wrong clocks, and rules that expire versions are removed first. Only GenerateRestores
 // combines restores with a second site, and its link has no faults.

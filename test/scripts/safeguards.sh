@@ -9,17 +9,17 @@ c=cluster/controller k=s3api/kms m=cluster/raft/multiraft j=server/monitoring/au
 
 without 'S1 a key file is replaced only if it was read' storage/drive/vfsx TestReplaceSeen storage/drive/vfsx/seen.go \
   'seen.check(fs, name); err != nil {' 'seen.check(fs, name); err != nil && false {'
-without 'S1 a restore keeps newer keys' test/integration/backup TestKeysSinceTheBackup server/keys/escrow/recoverykeys.go \
+without 'S1 a restore keeps newer keys' test/integration TestKeysSinceTheBackup server/keys/escrow/recoverykeys.go \
   'file, err := next(old)' 'file, err := next(nil)'
 
-without 'S2 lifecycle counts versions when it deletes' test/integration/background TestVersionsThatARuleKeeps cluster/meta/rangestate/expire.go \
+without 'S2 lifecycle counts versions when it deletes' test/integration TestVersionsThatARuleKeeps cluster/meta/rangestate/expire.go \
   'kept.keeps(e.Key, e.Judged, row); keeps ||' 'kept.keeps(e.Key, e.Judged, row); keeps && false ||'
 without 'S2 a replica stays until its removal is committed' $m TestRemovalThatIsNotCommitted $m/members.go \
   'leave = func() raft.Future { return lead.raft.Barrier(0) }' 'return h.DestroyReplica(Removal{id, rid, 1})'
 without 'S2 the last copy of a range stays' $c TestLastCopyIsNoStray $m/members.go \
   'before, err := leaderWithout(' 'if true { return Removal{id, rid, 1}, nil }; before, err := leaderWithout('
 
-without 'S3 lifecycle and locks follow the trusted time' test/integration/background TestServerIsNoWitnessOfItsClock $m/sure.go \
+without 'S3 lifecycle and locks follow the trusted time' test/integration TestServerIsNoWitnessOfItsClock $m/sure.go \
   'topology.TimeOf(v.sure + time.Since(h.clocks.start).Milliseconds())' 'topology.TimeOf(h.cfg.Now().UnixMilli())'
 without 'S3 key deletion follows the trusted time' $k TestDeletionGoesByTheStoresTime $k/kms.go \
   'if cfg.Time == nil {' 'if cfg.Time = func() topology.Time { return topology.TimeOf(cfg.Now().UnixMilli()) }; false {'
@@ -28,24 +28,24 @@ without 'S3 the server does not confirm its own clock' s3api TestOnlyClientsConf
 without 'S3 a presigned URL does not confirm the clock' s3api TestOnlyClientsConfirmTheTime s3api/authenticate.go \
   'q.h.cfg.Proven != nil && !a.Presigned' 'q.h.cfg.Proven != nil'
 
-without 'S4 the drives restore lost key files' test/integration/secrets TestDataDirectoryIsLost server/keys/escrow/restore.go \
+without 'S4 the drives restore lost key files' test/integration TestDataDirectoryIsLost server/keys/escrow/restore.go \
   'found := openCopies(files, more,' 'found := openCopies(nil, more,'
-without 'S4 one drive reveals nothing' test/integration/secrets TestStolenDrive server/keys/escrow/shares.go \
+without 'S4 one drive reveals nothing' test/integration TestStolenDrive server/keys/escrow/shares.go \
   'return n/2 + 1' 'return 1'
 
-without 'S5 restored rows are linked to rewritten data' test/integration/background TestBackupBeforeGrowing server/core/core.go \
+without 'S5 restored rows are linked to rewritten data' test/integration TestBackupBeforeGrowing server/core/core.go \
   '{c.Repair.Relink, worker.Options{Interval: 2 * time.Second, BackoffMax: time.Minute}},' ''
 without 'S5 an import restores key versions' $k TestImportRestoresVersions $k/backup.go \
   'if versions == nil || now.Service != "" {' 'if true {'
 without 'S5 a second restore issues no number twice' storage/topology TestErasNeverMeet storage/topology/era.go \
   'max(n+eraCounts/eraPart, uint64(e)*eraCounts)' 'n + eraCounts'
 
-without 'S6 a drive returns when it has space again' test/integration/background TestOthersFillTheDisk $c/causes.go \
+without 'S6 a drive returns when it has space again' test/integration TestOthersFillTheDisk $c/causes.go \
   'vfsx.IsNoSpace, 1, 60,' 'vfsx.IsNoSpace, 1e6, 1e6,'
 without 'S6 a drive returns after I/O errors' $c TestDrivesReturnWhenTheCauseEnds $c/causes.go \
   '{ return true }, 10, 600,' '{ return true }, 1e6, 1e6,'
 
-without 'S7 an upgrade does not wait for a lost node' test/integration/cores TestNodeIsLostDuringAnUpgrade $c/sessions_format.go \
+without 'S7 an upgrade does not wait for a lost node' test/integration TestNodeIsLostDuringAnUpgrade $c/sessions_format.go \
   'if ss.isPresumedLost(&n) {' 'if false {'
 without 'S7 a rejected finalize has no later effect' $c TestRejectedFinalizeHasNoEffect $c/sessions_format.go \
   'r.requestedAt = time.Time{}' 'r.requestedAt = time.Now().Add(24 * time.Hour)'
@@ -62,12 +62,12 @@ without 'S9 every deletion has its record' $j TestManyRecordsAtOnce $j/journal.g
 without 'S9 a journal error ends with its cause' $j TestTroubleEnds $j/journal.go \
   'case j.retrying:' 'case j.trouble != "":'
 
-without 'S10 verify names a damaged row' test/integration/background TestDamagedRows server/recovery/verify/rows.go \
+without 'S10 verify names a damaged row' test/integration TestDamagedRows server/recovery/verify/rows.go \
   'r.problem(r.about(KindMetadata, it.Bucket,' '_ = (r.about(KindMetadata, it.Bucket,'
-without 'S10 a store without its keys is not healthy' test/integration/secrets TestNotHealthyWithoutKeys server/status/overview/damage.go \
+without 'S10 a store without its keys is not healthy' test/integration TestNotHealthyWithoutKeys server/status/overview/damage.go \
   'len(r.Faults) == 0 && ' ''
 
-without 'S11 two drives have two copies of the metadata' test/integration/background TestTwoDrivesLoseOne $c/replicas_pair.go \
+without 'S11 two drives have two copies of the metadata' test/integration TestTwoDrivesLoseOne $c/replicas_pair.go \
   'if rm.paired {' 'if true {'
 
 without 'S12 an object gets the encryption of the new bucket' test/store TestRequestBelongsToOneBucket s3api/objects/put.go \

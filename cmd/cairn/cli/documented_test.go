@@ -24,7 +24,7 @@ var shell = regexp.MustCompile("(?ms)^(?:<!-- ([a-z: ]+) -->\n)?[ ]*```sh\n(.*?)
 var comment = regexp.MustCompile(`\s+#\s.*`)
 
 // TestDocumentedBlocks: a test runs each block of commands that has a mark. TestManualCommandBlocksWork in
-// test/integration/conditions runs those without one.
+// test/integration runs those without one.
 func TestDocumentedBlocks(t *testing.T) {
 	var tests strings.Builder
 	for _, dir := range []string{"e2e", "release/dist", "integration/conditions"} {

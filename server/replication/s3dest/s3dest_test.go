@@ -10,7 +10,7 @@ import (
 	"cairn/storage"
 )
 
-// Package test/integration/sites tests replication as a whole. These are the cases that are too large or too rare for
+// Package test/integration tests replication as a whole. These are the cases that are too large or too rare for
 // it.
 
 func TestEvenPartsCoverTheObject(t *testing.T) {

@@ -1,0 +1,2 @@
+// Package integration tests whole stores in one process, mostly with simulated time, disks and network.
+package integration
