@@ -15,6 +15,7 @@ import (
 
 // TestAccounting: every node of a cluster tells the same of what is stored, lists the same, and simulates the same.
 func TestAccounting(t *testing.T) {
+	t.Parallel()
 	c := startNodes(t, 3, 2)
 	p := c.all[0]
 	bucket := newBucket(t, p.endpoint)

@@ -184,6 +184,7 @@ func waitFor(t *testing.T, limit time.Duration, fn func() string) {
 
 // TestAudit: records equal the client's own list, although the server is killed and where they go is away for a while.
 func TestAudit(t *testing.T) {
+	t.Parallel()
 	p := start(t)
 	to := newReceiver(t)
 	p.addTarget("hooks", destination{kind: "webhook", settings: []string{"url=http://" + to.addr + "/"}})
@@ -278,6 +279,7 @@ func trailOf(t *testing.T, c *s3.Client, bucket string) (records []string) {
 
 // TestAccessLogs: a bucket's requests come as lines into another one, whose policy lets the logging service in.
 func TestAccessLogs(t *testing.T) {
+	t.Parallel()
 	p := start(t, "--access-log-every", "1s")
 	aws := awsTool(t)
 	bucket, logs := newBucket(t, p.endpoint), newBucket(t, p.endpoint)

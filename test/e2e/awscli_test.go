@@ -56,6 +56,7 @@ func awsInTurn(t *testing.T) func() string {
 // TestAWSCLI uses the commands that copy files, over TLS, where uploads come in signed pieces with a checksum behind
 // them.
 func TestAWSCLI(t *testing.T) {
+	t.Parallel()
 	cert, key, pool := selfSigned(t, t.TempDir())
 	p := start(t, append(zones(), "--tls-cert", cert, "--tls-key", key)...)
 	client := httpsClient(pool)
@@ -164,6 +165,7 @@ func TestAWSCLIVersions(t *testing.T) {
 // once. The one that Debian has forgets an endpoint's port, so the server is at port 80 of a network that has nothing
 // else in it.
 func TestAWSCLICRT(t *testing.T) {
+	t.Parallel()
 	cli := awsCLIs(t)["2"]
 	if cli == "" {
 		t.Fatal("aws-cli 2 is missing: install it with test/scripts/tools.sh clients")

@@ -125,6 +125,7 @@ func TestDocsBackupCommandsWork(t *testing.T) {
 
 // TestBackupRefusals: exit codes and the way out.
 func TestBackupRefusals(t *testing.T) {
+	t.Parallel()
 	p := start(t)
 	dir := t.TempDir()
 	ask := func(args ...string) (int, string) {
@@ -181,6 +182,7 @@ func TestBackupRefusals(t *testing.T) {
 // TestRestoreAsRoot backs up and restores as root the store of a service that runs as another user. What root has
 // written into the data directory would keep the service from starting.
 func TestRestoreAsRoot(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Fatal("this test acts as two users, so run it as root")
 	}

@@ -92,6 +92,7 @@ func (e endpoint) do(t *testing.T, r request) (a answer) {
 }
 
 func TestBadInput(t *testing.T) {
+	t.Parallel()
 	e := anyServer(t, zones()...)
 	bucket := newBucket(t, e)
 	b := "/" + bucket
@@ -220,6 +221,7 @@ func anonymous(r *http.Request) { r.Header.Del("Authorization") }
 // TestBodiesOfTheWrongLength speaks HTTP by hand: a body that ends early, one that goes on too long, and a good request
 // after a refused one on the same connection.
 func TestBodiesOfTheWrongLength(t *testing.T) {
+	t.Parallel()
 	e := anyServer(t, zones()...)
 	bucket := newBucket(t, e)
 	send := func(text string, half bool) (*http.Response, net.Conn) {

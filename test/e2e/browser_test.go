@@ -32,6 +32,7 @@ type visit struct{ Origin, Read, Wrote string }
 // TestBrowser has a real browser visit pages that cairn serves as websites: one may read from and upload to another
 // bucket by presigned URLs, since the rules of that bucket name its origin; the other may not.
 func TestBrowser(t *testing.T) {
+	t.Parallel()
 	address := freePorts(t, 1)[0]
 	p := start(t, "--website-listen", address, "--website-domain", "localhost")
 	c := p.client()

@@ -31,6 +31,7 @@ import (
 func zones() []string { return []string{"--zones", "3", "--drives-per-zone", "2"} }
 
 func TestBoto3(t *testing.T) {
+	t.Parallel()
 	python := pythonWithBoto3(t)
 	e := anyServer(t, zones()...)
 	out := command(t, e.env(), t.TempDir(), python, testkit.RepoPath("test", "e2e", "scripts", "boto3_defaults.py"), fmt.Sprintf("boto3-%d", os.Getpid()))
@@ -54,6 +55,7 @@ func minioGo(t *testing.T, dir string) (path string) {
 }
 
 func TestGoSDK(t *testing.T) {
+	t.Parallel()
 	e := anyServer(t, zones()...)
 	c := e.client()
 	ctx := t.Context()
@@ -150,6 +152,7 @@ func s3cmdConfig(t *testing.T, e endpoint, dir string) string {
 }
 
 func TestRclone(t *testing.T) {
+	t.Parallel()
 	rclone := tool(t, "rclone", []string{"version"}, "rclone")
 	e := anyServer(t, zones()...)
 	bucket := newBucket(t, e)
@@ -196,6 +199,7 @@ func TestRclone(t *testing.T) {
 }
 
 func TestS3cmd(t *testing.T) {
+	t.Parallel()
 	s3cmd := tool(t, "s3cmd", []string{"--version"}, "s3cmd", "/usr/bin/s3cmd")
 	e := anyServer(t, zones()...)
 	bucket := fmt.Sprintf("s3cmd-%d", os.Getpid())

@@ -329,6 +329,7 @@ func newWriters(n int, seed uint64) (writers []*writer) {
 
 // TestClusterReadsEverywhere: what one node acknowledged, every other reads and lists at once.
 func TestClusterReadsEverywhere(t *testing.T) {
+	t.Parallel()
 	c := startNodes(t, 3, 2)
 	for i, p := range c.all {
 		for _, size := range []int64{10, 5000, 300_000, 3 << 20} {

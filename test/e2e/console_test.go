@@ -40,6 +40,7 @@ func (p *tab) signIn(name, secret string) {
 // TestConsole has a browser do what people come for: objects up, looked at, shared, deleted and back; rules after their
 // simulation; a user who may only read.
 func TestConsole(t *testing.T) {
+	t.Parallel()
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at, "--zones", "3", "--drives-per-zone", "2")
 	c := p.client()

@@ -14,6 +14,7 @@ import (
 )
 
 func TestConsoleFindsDamageAndRestoresFolderAndFile(t *testing.T) {
+	t.Parallel()
 	const bucket, file = "photos", "<img src=x> a+b&c#\u202e.txt"
 	address := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", address)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestConsoleShowsSizesLikeTheCommands(t *testing.T) {
+	t.Parallel()
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at)
 	w := startChrome(t).tab(1280, 800)

@@ -21,6 +21,7 @@ import (
 
 // TestPageOfAnotherOriginUploads runs testdata/uploads.html in Chromium: multipart uploads, a form, tags and deletes.
 func TestPageOfAnotherOriginUploads(t *testing.T) {
+	t.Parallel()
 	e := anyServer(t)
 	c, bucket := e.client(), newBucket(t, e)
 	results := make(chan string, 1)

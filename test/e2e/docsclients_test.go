@@ -55,7 +55,7 @@ func clientCommands(page string) string {
 }
 
 // TestDocsClientCommandsWork runs the manual's commands for aws-cli and rclone as they are written.
-// TestManualCommandBlocksWork in test/integration/conditions runs the commands of cairn between them.
+// TestManualCommandBlocksWork in test/integration runs the commands of cairn between them.
 func TestDocsClientCommandsWork(t *testing.T) {
 	t.Parallel()
 	bin, err := build()

@@ -36,6 +36,7 @@ func operatorEnv(t *testing.T, p *process) []string {
 }
 
 func TestDocsHistoryCommandsWork(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile(testkit.RepoPath("docs", "guides", "undo.md"))
 	testkit.Must(t, err)
 	var script strings.Builder

@@ -35,6 +35,7 @@ func adversarial() []string {
 }
 
 func TestAdversarialKeys(t *testing.T) {
+	t.Parallel()
 	e := anyServer(t, zones()...)
 	c := e.client()
 	bucket := newBucket(t, e)
@@ -151,6 +152,7 @@ func httpStatus(err error) int {
 }
 
 func TestConditionalWritersOneWins(t *testing.T) {
+	t.Parallel()
 	e := anyServer(t, zones()...)
 	bucket := newBucket(t, e)
 	c := e.once()
@@ -191,6 +193,7 @@ func TestConditionalWritersOneWins(t *testing.T) {
 
 // TestConditionalChain lets writers replace each other by If-Match: every success must have seen the one before.
 func TestConditionalChain(t *testing.T) {
+	t.Parallel()
 	e := anyServer(t, zones()...)
 	bucket := newBucket(t, e)
 	c := e.once()
@@ -232,6 +235,7 @@ func TestConditionalChain(t *testing.T) {
 }
 
 func TestPresignedByCurlAndBrowser(t *testing.T) {
+	t.Parallel()
 	e := anyServer(t, zones()...)
 	bucket := newBucket(t, e)
 	c := e.client()

@@ -153,6 +153,7 @@ func TestDocsLDAPCommandsWorkWithSlapd(t *testing.T) {
 }
 
 func TestSlapdWithADuplicateUIDAndWithoutPersons(t *testing.T) {
+	t.Parallel()
 	d := startSlapd(t)
 	s := startLDAPStore(t, d)
 	set := s.setCommand("ldaps://" + d.secure)
@@ -196,6 +197,7 @@ func (s *ldapStore) mapFinance() {
 
 func TestSlapdDoesNotLockTheServiceAccountAfterANewPassword(t *testing.T) {
 	tier.Integration(t)
+	t.Parallel()
 	d := startSlapd(t)
 	s := startLDAPStore(t, d)
 	d.add(ldaptest.DN("policy"), "objectClass", "device\npwdPolicy", "cn", "policy", "pwdAttribute", "userPassword",

@@ -22,6 +22,7 @@ import (
 )
 
 func TestMinioGoAssumesNoRole(t *testing.T) {
+	t.Parallel()
 	p := start(t, "--compat", "minio")
 	_, err := p.client().CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: new("lake")})
 	testkit.Must(t, err)

@@ -29,6 +29,7 @@ import (
 // TestOffsiteBackupOutlivesAllNodes backs up three nodes under load, destroys them, and restores them onto one machine.
 func TestOffsiteBackupOutlivesAllNodes(t *testing.T) {
 	tier.Release(t)
+	t.Parallel()
 	clock, cloud := newClock(t), startCloud(t, provider.AWS())
 	c := startNodes(t, 3, 1, "--restore-time-max", "1ms", "--console-listen", "off")
 	first := c.all[0]

@@ -85,6 +85,7 @@ func tierAndRestore(t *testing.T, cloud *cloud) {
 
 func TestOffsiteWorksWithEveryProvider(t *testing.T) {
 	tier.Release(t)
+	t.Parallel()
 	for _, profile := range provider.All() {
 		t.Run(profile.Name, func(t *testing.T) {
 			t.Parallel()

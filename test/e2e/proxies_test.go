@@ -160,6 +160,7 @@ func eachProxy(t *testing.T, test func(t *testing.T, proxy string, e endpoint, c
 
 // TestProxies expects the same results with and without a proxy, except for the differences that the manual states.
 func TestProxies(t *testing.T) {
+	t.Parallel()
 	eachProxy(t, func(t *testing.T, proxy string, e endpoint, _ string, pool *x509.CertPool) {
 		c := newProxyClient(t, proxy, e, pool)
 		t.Run("keys", c.keys)

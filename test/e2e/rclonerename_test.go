@@ -6,6 +6,7 @@ import "testing"
 
 // A server of rclone 1.60 deletes its own uploads by version ID.
 func TestRcloneRenamesInAVersionedBucket(t *testing.T) {
+	t.Parallel()
 	s, addr := newRecipeShell(t, start(t)), freePorts(t, 1)[0]
 	s.run(t, `cairn bucket create files --versioning
 cairn user create webdav --bucket files --prefix team/ --read-write --delete-versions > webdav.env

@@ -109,6 +109,7 @@ func (s recipeShell) wantKeys(t *testing.T, prefix string, want ...string) {
 // TestDocsRecipesWork runs the blocks of docs/guides/ that are marked as recipes, with other addresses and paths,
 // and checks their results and limits.
 func TestDocsRecipesWork(t *testing.T) {
+	t.Parallel()
 	t.Run("certificate", func(t *testing.T) {
 		t.Parallel()
 		testCertificateRecipe(t, newRecipeShell(t, prepare(t)))

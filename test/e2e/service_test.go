@@ -159,6 +159,7 @@ func TestRefusesToStart(t *testing.T) {
 }
 
 func TestAccountsAreApart(t *testing.T) {
+	t.Parallel()
 	cfg := filepath.Join(t.TempDir(), "cairn.yaml")
 	text := "accounts:\n  - {name: ann, access_key: ANNKEY, secret_key: ann-secret}\n  - {name: bob, access_key: BOBKEY, secret_key: bob-secret}\n"
 	if err := os.WriteFile(cfg, []byte(text), 0o600); err != nil {
@@ -296,6 +297,7 @@ func TestTLS(t *testing.T) {
 }
 
 func TestVirtualHosts(t *testing.T) {
+	t.Parallel()
 	p := start(t, "--domain", "s3.cairn.test")
 	c := s3.New(p.client().Options(), func(o *s3.Options) {
 		o.UsePathStyle = false
@@ -340,6 +342,7 @@ func TestIdle(t *testing.T) {
 }
 
 func TestSeeingIt(t *testing.T) {
+	t.Parallel()
 	p := start(t, zones()...)
 	bucket := newBucket(t, p.endpoint)
 	put(t, p.client(), bucket, "k", noiseBytes(1, 300<<10))

@@ -106,6 +106,7 @@ func (n tenant) hasMultipartObject(t *testing.T) bool {
 
 func TestStandardKeyRunsRclone(t *testing.T) {
 	tier.Release(t)
+	t.Parallel()
 	rclone := tool(t, "rclone", []string{"version"}, "rclone")
 	eachTenant(t, "AES256", func(t *testing.T, n tenant) {
 		dir, remote := t.TempDir(), "cairn:"+path.Join(n.bucket, n.prefix)
@@ -134,6 +135,7 @@ func TestStandardKeyRunsRclone(t *testing.T) {
 // restic cannot ask for encryption.
 func TestStandardKeyRunsRestic(t *testing.T) {
 	tier.Release(t)
+	t.Parallel()
 	restic := tool(t, "restic", []string{"version"}, "restic")
 	eachTenant(t, "", func(t *testing.T, n tenant) {
 		dir := t.TempDir()
@@ -205,6 +207,7 @@ func (c registryClient) pushBlob(mediaType string, data []byte) string {
 
 func TestStandardKeyRunsDockerRegistry(t *testing.T) {
 	tier.Release(t)
+	t.Parallel()
 	registry := tool(t, "docker-registry", []string{"--version"}, "docker-registry")
 	eachTenant(t, "AES256", func(t *testing.T, n tenant) {
 		dir, addr := t.TempDir(), freePorts(t, 1)[0]
@@ -372,6 +375,7 @@ func (d database) restore() {
 
 func TestStandardKeyRunsPgBackRest(t *testing.T) {
 	tier.Release(t)
+	t.Parallel()
 	eachTenant(t, "aws:kms", func(t *testing.T, n tenant) {
 		d := backUpDatabase(t, n)
 		if !n.hasMultipartObject(t) {

@@ -13,6 +13,7 @@ import (
 
 // TestCommandsShowUserTextAsText: clients can neither forge lines nor send escape sequences to an operator's terminal.
 func TestCommandsShowUserTextAsText(t *testing.T) {
+	t.Parallel()
 	const text, want = "\x1b[31m\u009b\u202e\r\nforged", `\u001b[31m\u009b\u202e\r\nforged`
 	drive := filepath.Join(t.TempDir(), "drive")
 	if err := os.Mkdir(drive, 0o755); err != nil {

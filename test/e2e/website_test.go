@@ -11,6 +11,7 @@ import (
 
 // TestWebsite visits a website as its visitors do, who have no keys: what they get follows from the bucket's policy.
 func TestWebsite(t *testing.T) {
+	t.Parallel()
 	address := freePorts(t, 1)[0]
 	p := start(t, "--website-listen", address, "--website-domain", "web.test")
 	c := p.client()
