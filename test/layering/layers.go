@@ -60,7 +60,7 @@ func libraries() map[string][]string {
 			"server/core",
 		},
 		"github.com/nats-io":                 {"server/events/target/nats"},
-		"github.com/nats-io/nats-server":     {}, // for tests
+		"github.com/nats-io/nats-server":     {}, // tests start it as a process
 		"github.com/twmb/franz-go":           {"server/events/target/kafka"},
 		"github.com/twmb/franz-go/pkg/kfake": {}, // for tests
 		"github.com/gomodule/redigo":         {"server/events/target/redis"},

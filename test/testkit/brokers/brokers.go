@@ -2,7 +2,8 @@
 // port of the loopback interface that stays its own, ended with the test. A program that is missing fails the test;
 // test/scripts/tools.sh brokers installs them.
 //
-// NATS and Kafka run in the test's process instead. They need the build tag integration, because they compile slowly.
+// Go builds the NATS server from the module in natsserver, and Kafka runs in the test's process. Both need the build tag
+// integration, because they compile slowly.
 package brokers
 
 import (
@@ -12,6 +13,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"syscall"
 	"testing"
@@ -120,14 +122,23 @@ func start(t testing.TB, cmd *exec.Cmd, log string, end syscall.Signal, ready fu
 	}
 	defer f.Close()
 	cmd.Stdout, cmd.Stderr = f, f
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	endWithParent(cmd, end)
 	p := &process{cmd: cmd, done: make(chan struct{}), log: log}
+	started := make(chan error)
 	go func() {
 		defer close(p.done)
-		_ = cmd.Wait() // what it says about its end is in the log
+		// Linux sends the signal when the thread that started the child ends, so that thread must outlive the child.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		err := cmd.Start()
+		started <- err
+		if err == nil {
+			_ = cmd.Wait() // what it says about its end is in the log
+		}
 	}()
+	if err := <-started; err != nil {
+		t.Fatal(err)
+	}
 	t.Cleanup(func() { p.stop(end) })
 	late := time.NewTimer(startTimeout)
 	defer late.Stop()

@@ -1,18 +1,62 @@
-//go:build integration || e2e
+//go:build integration || e2e || brokers
 
 package brokers
 
 import (
+	"bytes"
 	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"cairn/test/testkit"
+	"cairn/test/testkit/ports"
 )
 
-// NATS is a NATS server with a JetStream stream, in this process.
+// StartNATSServer starts a server with JetStream and returns its address, 127.0.0.1:port. The settings are lines for its
+// configuration file, and override earlier lines with the same key.
+func StartNATSServer(t testing.TB, settings ...string) string {
+	t.Helper()
+	binary := natsServerBinary(t)
+	dir := t.TempDir()
+	address := ports.Reserve(t)
+	defaults := []string{
+		fmt.Sprintf("listen: %q", address),
+		fmt.Sprintf("jetstream: {store_dir: %q}", dir),
+	}
+	conf := filepath.Join(dir, "nats.conf")
+	testkit.Must(t, os.WriteFile(conf, []byte(strings.Join(append(defaults, settings...), "\n")), 0o600))
+
+	cmd := command(t, dir, nil, binary, "--config", conf)
+	cmd.SysProcAttr.Credential = nil // another user may not be able to read the build cache, and this server accepts root
+	start(t, cmd, filepath.Join(dir, "log"), syscall.SIGKILL, func() error { return listens(address) })
+	return address
+}
+
+// natsServerBinary returns the path of nats-server in Go's build cache, and builds it if necessary.
+func natsServerBinary(t testing.TB) string {
+	t.Helper()
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), "go", "tool", "-n", "nats-server")
+	cmd.Dir = testkit.RepoPath("test", "testkit", "brokers", "natsserver")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // so that tests with and without the race detector share one build
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("cannot build nats-server in %s: %v\n%s", cmd.Dir, err, stderr.Bytes())
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// NATS is a NATS server with a JetStream stream.
 type NATS struct {
 	Address string // 127.0.0.1:port
 	stream  jetstream.Stream
@@ -21,19 +65,8 @@ type NATS struct {
 // StartNATS starts a server with a stream that takes a subject.
 func StartNATS(t testing.TB, subject string) *NATS {
 	t.Helper()
-	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	t.Cleanup(func() {
-		srv.Shutdown()
-		srv.WaitForShutdown()
-	})
-	if !srv.ReadyForConnections(time.Minute) {
-		t.Fatal("the NATS server does not start")
-	}
-	conn, err := nats.Connect(srv.ClientURL())
+	n := &NATS{Address: StartNATSServer(t)}
+	conn, err := nats.Connect(n.Address, nats.Timeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +75,6 @@ func StartNATS(t testing.TB, subject string) *NATS {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &NATS{Address: srv.Addr().String()}
 	if n.stream, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "EVENTS", Subjects: []string{subject}}); err != nil {
 		t.Fatal(err)
 	}

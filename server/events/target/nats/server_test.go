@@ -4,6 +4,7 @@ package nats_test
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -11,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
@@ -19,38 +19,23 @@ import (
 	"cairn/server/events/target"
 	"cairn/server/events/target/nats"
 	"cairn/server/netutil/dialtls"
+	"cairn/test/testkit"
+	"cairn/test/testkit/brokers"
 	"cairn/test/testkit/targettest"
 	"cairn/test/testkit/tier"
 )
 
 const subject = "cairn.events"
 
-// start runs a server with JetStream.
-func start(t *testing.T, change func(*server.Options)) *server.Server {
+// start runs a server with JetStream and these lines in its configuration file, and returns its address.
+func start(t *testing.T, settings ...string) string {
 	t.Helper()
-	opts := &server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, JetStream: true, StoreDir: t.TempDir(), NoLog: true,
-		NoSigs: true, MaxPayload: 64 << 10}
-	if change != nil {
-		change(opts)
-	}
-	srv, err := server.NewServer(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	t.Cleanup(func() {
-		srv.Shutdown()
-		srv.WaitForShutdown()
-	})
-	if !srv.ReadyForConnections(20 * time.Second) {
-		t.Fatal("the server does not start")
-	}
-	return srv
+	return brokers.StartNATSServer(t, append([]string{"max_payload: 64KB"}, settings...)...)
 }
 
-func stream(t *testing.T, srv *server.Server, change func(*jetstream.StreamConfig), opts ...natsgo.Option) jetstream.Stream {
+func stream(t *testing.T, address string, change func(*jetstream.StreamConfig), opts ...natsgo.Option) jetstream.Stream {
 	t.Helper()
-	nc, err := natsgo.Connect("", append(opts, natsgo.InProcessServer(srv))...)
+	nc, err := natsgo.Connect(address, append(opts, natsgo.Timeout(time.Minute))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,12 +79,12 @@ func TestConformance(t *testing.T) {
 
 func TestUserWhoMayOnlyPublishIsDeniedOnlyTheCheck(t *testing.T) {
 	tier.CI(t)
-	srv := start(t, func(o *server.Options) {
-		rights := &server.Permissions{Publish: &server.SubjectPermission{Allow: []string{subject}}}
-		o.Users = []*server.User{{Username: "admin", Password: "p"}, {Username: "publisher", Password: "p", Permissions: rights}}
-	})
-	stream(t, srv, nil, natsgo.UserInfo("admin", "p"))
-	servers := []string{srv.Addr().String()}
+	address := start(t, fmt.Sprintf(`authorization: {users: [
+		{user: admin, password: p}
+		{user: publisher, password: p, permissions: {publish: {allow: [%q]}}}
+	]}`, subject))
+	stream(t, address, nil, natsgo.UserInfo("admin", "p"))
+	servers := []string{address}
 	to := open(t, nats.Config{Servers: servers, Subject: subject, User: "publisher", Password: "p", Timeout: time.Second})
 	if n, err := to.Send(t.Context(), []target.Message{{ID: "1", Body: []byte("{}")}}); n != 1 {
 		t.Errorf("got %v, want the message accepted", err)
@@ -118,9 +103,9 @@ func harness(refused int) targettest.Harness {
 		Stacks: []string{"nats%2ego.(*Conn)", "nats.go/jetstream.(*jetStream)"},
 		Start: func(t *testing.T) *targettest.Broker {
 			proxy := targettest.NewProxy(t)
-			srv := start(t, nil)
-			s := stream(t, srv, nil)
-			proxy.To(srv.Addr().String())
+			address := start(t)
+			s := stream(t, address, nil)
+			proxy.To(address)
 			return &targettest.Broker{
 				Proxy: proxy,
 				Open: func(t *testing.T, timeout time.Duration) target.Target {
@@ -136,7 +121,7 @@ func harness(refused int) targettest.Harness {
 					if err := s.Purge(t.Context()); err != nil {
 						t.Fatal(err)
 					}
-					drop(t, srv)
+					drop(t, address)
 				},
 				Refused: make([]byte, refused),
 			}
@@ -144,9 +129,9 @@ func harness(refused int) targettest.Harness {
 	}
 }
 
-func drop(t *testing.T, srv *server.Server) {
+func drop(t *testing.T, address string) {
 	t.Helper()
-	nc, err := natsgo.Connect("", natsgo.InProcessServer(srv))
+	nc, err := natsgo.Connect(address, natsgo.Timeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -181,9 +166,9 @@ func one(id string) []target.Message {
 }
 
 func TestMessage(t *testing.T) {
-	srv := start(t, nil)
-	s := stream(t, srv, nil)
-	tgt := closing(t, nats.Config{Servers: []string{"nats://" + srv.Addr().String()}, Subject: subject, Stream: "EVENTS"})
+	address := start(t)
+	s := stream(t, address, nil)
+	tgt := closing(t, nats.Config{Servers: []string{"nats://" + address}, Subject: subject, Stream: "EVENTS"})
 	for range 3 { // duplicates are dropped and acknowledged
 		if n, err := tgt.Send(t.Context(), one("id-1")); n != 1 || err != nil {
 			t.Fatal(n, err)
@@ -198,7 +183,7 @@ func TestMessage(t *testing.T) {
 		m.Header.Get("Cairn-Event") != "ObjectRemoved:Delete" || m.Header.Get("Content-Type") != "application/json" {
 		t.Errorf("%+v", m)
 	}
-	other := closing(t, nats.Config{Servers: []string{srv.Addr().String()}, Subject: subject, Stream: "OTHER"})
+	other := closing(t, nats.Config{Servers: []string{address}, Subject: subject, Stream: "OTHER"})
 	if n, err := other.Send(t.Context(), one("id-2")); n != 0 || err == nil {
 		t.Error(n, err)
 	}
@@ -210,9 +195,9 @@ func TestMessage(t *testing.T) {
 // TestFullStream fills a stream that rejects data beyond its maximum size. The error does not concern the message, and
 // the rest is accepted later.
 func TestFullStream(t *testing.T) {
-	srv := start(t, nil)
-	s := stream(t, srv, func(c *jetstream.StreamConfig) { c.MaxMsgs, c.Discard = 3, jetstream.DiscardNew })
-	tgt := closing(t, nats.Config{Servers: []string{srv.Addr().String()}, Subject: subject})
+	address := start(t)
+	s := stream(t, address, func(c *jetstream.StreamConfig) { c.MaxMsgs, c.Discard = 3, jetstream.DiscardNew })
+	tgt := closing(t, nats.Config{Servers: []string{address}, Subject: subject})
 	var batch []target.Message
 	for i := range 5 {
 		batch = append(batch, target.Message{ID: strconv.Itoa(i), Key: strconv.Itoa(i)})
@@ -230,8 +215,8 @@ func TestFullStream(t *testing.T) {
 }
 
 func TestNoJetStream(t *testing.T) {
-	srv := start(t, func(o *server.Options) { o.JetStream = false })
-	tgt := closing(t, nats.Config{Servers: []string{srv.Addr().String()}, Subject: subject})
+	address := start(t, "jetstream: false")
+	tgt := closing(t, nats.Config{Servers: []string{address}, Subject: subject})
 	if err := tgt.Check(t.Context()); err == nil {
 		t.Error("the check passes")
 	}
@@ -243,17 +228,17 @@ func TestNoJetStream(t *testing.T) {
 // TestAnotherServer: the target is connected to a server that has lost JetStream, while another server of the list has
 // the stream.
 func TestAnotherServer(t *testing.T) {
-	first, second := start(t, nil), start(t, nil)
+	first, second := start(t), start(t)
 	stream(t, first, nil)
 	s := stream(t, second, nil)
 	proxy := targettest.NewProxy(t) // a name that leads to a working server
-	proxy.To(first.Addr().String())
+	proxy.To(first)
 	tgt := closing(t, nats.Config{Servers: []string{proxy.Addr()}, Subject: subject})
 	if n, err := tgt.Send(t.Context(), one("1")); n != 1 || err != nil {
 		t.Fatal(n, err)
 	}
 	drop(t, first)
-	proxy.To(second.Addr().String())
+	proxy.To(second)
 	if n, err := tgt.Send(t.Context(), one("2")); n != 0 || err == nil {
 		t.Fatal(n, err)
 	}
@@ -267,9 +252,9 @@ func TestAnotherServer(t *testing.T) {
 
 // TestCredentialsFile reads files as saved by editors.
 func TestCredentialsFile(t *testing.T) {
-	srv := start(t, nil) // the server accepts everyone, so only the reading is tested
-	stream(t, srv, nil)
-	pair, err := nkeys.CreateUser()
+	address := start(t) // the server accepts everyone, so only the reading is tested
+	stream(t, address, nil)
+	pair, err := nkeys.CreateUser(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -284,38 +269,63 @@ func TestCredentialsFile(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		n, err := closing(t, nats.Config{Servers: []string{srv.Addr().String()}, Subject: subject, CredsFile: path}).Send(t.Context(), one("1"))
-		if (n == 1) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		tgt := closing(t, nats.Config{Servers: []string{address}, Subject: subject, CredsFile: path})
+		n, err := tgt.Send(t.Context(), one("1"))
+		if (n == 1) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%q: %d, %v", text, n, err)
 		}
 	}
 }
 
-func TestCredentials(t *testing.T) {
-	pair, err := nkeys.CreateUser()
-	if err != nil {
-		t.Fatal(err)
+// login describes one way to authenticate.
+type login struct {
+	server       string // the line in the server's configuration file
+	admin        natsgo.Option
+	right, wrong nats.Config
+}
+
+// nkeyLogin returns a login with a new nkey of this algorithm.
+func nkeyLogin(t *testing.T, algorithm nkeys.Alg) login {
+	t.Helper()
+	pair, err := nkeys.CreateUser(algorithm)
+	testkit.Must(t, err)
+	seed, err := pair.Seed()
+	testkit.Must(t, err)
+	public, err := pair.PublicKey()
+	testkit.Must(t, err)
+	otherPair, err := nkeys.CreateUser(algorithm)
+	testkit.Must(t, err)
+	otherSeed, err := otherPair.Seed()
+	testkit.Must(t, err)
+	return login{
+		server: fmt.Sprintf("authorization: {users: [{nkey: %q}]}", public),
+		admin:  natsgo.Nkey(public, pair.Sign),
+		right:  nats.Config{NKeySeed: string(seed)},
+		wrong:  nats.Config{NKeySeed: string(otherSeed)},
 	}
-	seed, _ := pair.Seed()
-	public, _ := pair.PublicKey()
-	otherPair, _ := nkeys.CreateUser()
-	otherSeed, _ := otherPair.Seed()
-	for name, c := range map[string]struct {
-		server       func(*server.Options)
-		admin        natsgo.Option
-		right, wrong nats.Config
-	}{
-		"user": {func(o *server.Options) { o.Username, o.Password = "u", "p" }, natsgo.UserInfo("u", "p"),
-			nats.Config{User: "u", Password: "p"}, nats.Config{User: "u", Password: "q"}},
-		"token": {func(o *server.Options) { o.Authorization = "tok" }, natsgo.Token("tok"), nats.Config{Token: "tok"}, nats.Config{Token: "kot"}},
-		"nkey": {func(o *server.Options) { o.Nkeys = []*server.NkeyUser{{Nkey: public}} }, natsgo.Nkey(public, pair.Sign),
-			nats.Config{NKeySeed: string(seed)}, nats.Config{NKeySeed: string(otherSeed)}},
+}
+
+func TestCredentials(t *testing.T) {
+	for name, c := range map[string]login{
+		"user": {
+			server: "authorization: {user: u, password: p}",
+			admin:  natsgo.UserInfo("u", "p"),
+			right:  nats.Config{User: "u", Password: "p"},
+			wrong:  nats.Config{User: "u", Password: "q"},
+		},
+		"token": {
+			server: "authorization: {token: tok}",
+			admin:  natsgo.Token("tok"),
+			right:  nats.Config{Token: "tok"},
+			wrong:  nats.Config{Token: "kot"},
+		},
+		"nkey": nkeyLogin(t, nkeys.AlgEd25519),
 	} {
 		t.Run(name, func(t *testing.T) {
-			srv := start(t, c.server)
-			stream(t, srv, nil, c.admin)
+			address := start(t, c.server)
+			stream(t, address, nil, c.admin)
 			for _, conf := range []*nats.Config{&c.right, &c.wrong} {
-				conf.Servers, conf.Subject = []string{srv.Addr().String()}, subject
+				conf.Servers, conf.Subject = []string{address}, subject
 			}
 			tgt := closing(t, c.right)
 			if err := tgt.Check(t.Context()); err != nil {
@@ -337,9 +347,14 @@ func TestCredentials(t *testing.T) {
 
 func TestTLS(t *testing.T) {
 	ca := targettest.NewCA(t)
-	srv := start(t, func(o *server.Options) { o.TLSConfig, o.TLSVerify = ca.Server(), true })
-	stream(t, srv, nil, natsgo.Secure(ca.Client()))
 	cert, key := ca.Pair()
+	file := func(content string) string {
+		path := filepath.Join(t.TempDir(), "tls.pem")
+		testkit.Must(t, os.WriteFile(path, []byte(content), 0o600))
+		return path
+	}
+	address := start(t, fmt.Sprintf("tls: {cert_file: %q, key_file: %q, ca_file: %q, verify: true}", file(cert), file(key), file(ca.PEM())))
+	stream(t, address, nil, natsgo.Secure(ca.Client()))
 	for _, c := range []struct {
 		tls dialtls.Config
 		ok  bool
@@ -349,7 +364,7 @@ func TestTLS(t *testing.T) {
 		{dialtls.Config{CertPEM: cert, KeyPEM: key}, false},
 		{dialtls.Config{Insecure: true, CertPEM: cert, KeyPEM: key}, true},
 	} {
-		tgt := closing(t, nats.Config{Servers: []string{srv.Addr().String()}, Subject: subject, TLS: &c.tls})
+		tgt := closing(t, nats.Config{Servers: []string{address}, Subject: subject, TLS: &c.tls})
 		if err := tgt.Check(t.Context()); (err == nil) != c.ok {
 			t.Errorf("%v, want success %v", err, c.ok)
 		}
@@ -359,9 +374,9 @@ func TestTLS(t *testing.T) {
 // TestNoneOvertakes uses a stream with space for the second event of a key, but not for the first. The second must
 // wait.
 func TestNoneOvertakes(t *testing.T) {
-	srv := start(t, nil)
-	s := stream(t, srv, func(c *jetstream.StreamConfig) { c.MaxBytes, c.Discard = 4<<10, jetstream.DiscardNew })
-	tgt := closing(t, nats.Config{Servers: []string{srv.Addr().String()}, Subject: subject})
+	address := start(t)
+	s := stream(t, address, func(c *jetstream.StreamConfig) { c.MaxBytes, c.Discard = 4<<10, jetstream.DiscardNew })
+	tgt := closing(t, nats.Config{Servers: []string{address}, Subject: subject})
 	batch := []target.Message{
 		{ID: "1", Key: "other", Body: []byte("{}")},
 		{ID: "2", Key: "k", Body: make([]byte, 8<<10)},
