@@ -215,7 +215,7 @@ func (p *publisher) options(d *dialer) ([]natsgo.Option, error) {
 		if err != nil {
 			return nil, fmt.Errorf("nats: the credentials: %w", err)
 		}
-		opts = append(opts, natsgo.UserCredentialBytes([]byte(creds)))
+		opts = append(opts, userCredentials([]byte(creds)))
 	case p.conf.NKeySeed != "":
 		pair, err := nkeys.FromSeed([]byte(p.conf.NKeySeed))
 		if err != nil {
@@ -225,9 +225,37 @@ func (p *publisher) options(d *dialer) ([]natsgo.Option, error) {
 		if err != nil {
 			return nil, errors.New("nats: the nkey is not a user's")
 		}
-		opts = append(opts, natsgo.Nkey(public, pair.Sign))
+		opts = append(opts, natsgo.Nkey(public, signer(pair)))
 	}
 	return opts, nil
+}
+
+// userCredentials returns the option that logs in with the JWT and the nkey of a credentials file. It replaces the
+// library's UserCredentialBytes in order to use signer.
+func userCredentials(creds []byte) natsgo.Option {
+	token := func() (string, error) {
+		return nkeys.ParseDecoratedJWT(creds)
+	}
+	sign := func(nonce []byte) ([]byte, error) {
+		pair, err := nkeys.ParseDecoratedNKey(creds)
+		if err != nil {
+			return nil, fmt.Errorf("cannot read the nkey of the credentials file: %w", err)
+		}
+		defer pair.Wipe()
+		return signer(pair)(nonce)
+	}
+	return natsgo.UserJWT(token, sign)
+}
+
+// signer returns the function that signs the server's nonce. Servers accept a post-quantum signature only with the
+// context for client logins, which the client library omits. Ed25519 has no contexts.
+func signer(pair nkeys.KeyPair) natsgo.SignatureHandler {
+	if !pair.Algorithm().IsPostQuantum() {
+		return pair.Sign
+	}
+	return func(nonce []byte) ([]byte, error) {
+		return pair.SignWithContext(nonce, nkeys.ContextClientAuthNonceV1)
+	}
 }
 
 func (p *publisher) Send(ctx context.Context, batch []target.Message) (int, error) {

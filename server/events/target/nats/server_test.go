@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
@@ -161,6 +162,14 @@ func closing(t *testing.T, c nats.Config) target.Target {
 	return tgt
 }
 
+// tempFile returns the path of a new file with this content.
+func tempFile(t *testing.T, content string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "file")
+	testkit.Must(t, os.WriteFile(path, []byte(content), 0o600))
+	return path
+}
+
 func one(id string) []target.Message {
 	return []target.Message{{ID: id, Bucket: "b", Key: "k", Event: "ObjectRemoved:Delete", Body: []byte(`{"Records":[]}`)}}
 }
@@ -279,29 +288,78 @@ func TestCredentialsFile(t *testing.T) {
 
 // login describes one way to authenticate.
 type login struct {
-	server       string // the line in the server's configuration file
+	server       string // lines for the server's configuration file
 	admin        natsgo.Option
 	right, wrong nats.Config
 }
 
-// nkeyLogin returns a login with a new nkey of this algorithm.
-func nkeyLogin(t *testing.T, algorithm nkeys.Alg) login {
+// nkey is a key pair with its encoded forms.
+type nkey struct {
+	pair         nkeys.KeyPair
+	public, seed string
+	id           string // equals public for Ed25519, and is its hash otherwise
+}
+
+func newNKey(t *testing.T, role nkeys.PrefixByte, algorithm nkeys.Alg) nkey {
 	t.Helper()
-	pair, err := nkeys.CreateUser(algorithm)
-	testkit.Must(t, err)
-	seed, err := pair.Seed()
+	pair, err := nkeys.CreatePair(role, algorithm)
 	testkit.Must(t, err)
 	public, err := pair.PublicKey()
 	testkit.Must(t, err)
-	otherPair, err := nkeys.CreateUser(algorithm)
+	seed, err := pair.Seed()
 	testkit.Must(t, err)
-	otherSeed, err := otherPair.Seed()
+	id, err := pair.ID()
+	testkit.Must(t, err)
+	return nkey{pair: pair, public: public, seed: string(seed), id: id}
+}
+
+// nkeyLogin returns a login with a user's nkey of this algorithm. The administrator has an Ed25519 key.
+func nkeyLogin(t *testing.T, algorithm nkeys.Alg) login {
+	t.Helper()
+	admin := newNKey(t, nkeys.PrefixByteUser, nkeys.AlgEd25519)
+	user := newNKey(t, nkeys.PrefixByteUser, algorithm)
+	stranger := newNKey(t, nkeys.PrefixByteUser, algorithm)
+	return login{
+		server: fmt.Sprintf("authorization: {users: [{nkey: %q}, {nkey: %q}]}", admin.public, user.public),
+		admin:  natsgo.Nkey(admin.public, admin.pair.Sign),
+		right:  nats.Config{NKeySeed: user.seed},
+		wrong:  nats.Config{NKeySeed: stranger.seed},
+	}
+}
+
+// fileLogin returns a login with a credentials file whose nkey has this algorithm. The wrong file has the same JWT, but
+// another seed.
+func fileLogin(t *testing.T, algorithm nkeys.Alg) login {
+	t.Helper()
+	operator := newNKey(t, nkeys.PrefixByteOperator, algorithm)
+	system := newNKey(t, nkeys.PrefixByteAccount, algorithm) // JetStream requires a system account
+	account := newNKey(t, nkeys.PrefixByteAccount, algorithm)
+	admin := newNKey(t, nkeys.PrefixByteUser, nkeys.AlgEd25519)
+	user := newNKey(t, nkeys.PrefixByteUser, algorithm)
+	stranger := newNKey(t, nkeys.PrefixByteUser, algorithm)
+	issue := func(claims jwt.Claims, issuer nkey) string {
+		token, err := claims.Encode(issuer.pair)
+		testkit.Must(t, err)
+		return token
+	}
+	accountClaims := jwt.NewAccountClaims(account.public)
+	accountClaims.Limits.DiskStorage = jwt.NoLimit
+	server := []string{
+		fmt.Sprintf("operator: %q", issue(jwt.NewOperatorClaims(operator.public), operator)),
+		fmt.Sprintf("system_account: %q", system.id),
+		"resolver: MEMORY",
+		"resolver_preload: {",
+		fmt.Sprintf("%s: %q", system.id, issue(jwt.NewAccountClaims(system.public), operator)),
+		fmt.Sprintf("%s: %q", account.id, issue(accountClaims, operator)),
+		"}",
+	}
+	creds, err := jwt.FormatUserConfig(issue(jwt.NewUserClaims(user.public), account), []byte(user.seed))
 	testkit.Must(t, err)
 	return login{
-		server: fmt.Sprintf("authorization: {users: [{nkey: %q}]}", public),
-		admin:  natsgo.Nkey(public, pair.Sign),
-		right:  nats.Config{NKeySeed: string(seed)},
-		wrong:  nats.Config{NKeySeed: string(otherSeed)},
+		server: strings.Join(server, "\n"),
+		admin:  natsgo.UserJWTAndSeed(issue(jwt.NewUserClaims(admin.public), account), admin.seed),
+		right:  nats.Config{CredsFile: tempFile(t, string(creds))},
+		wrong:  nats.Config{CredsFile: tempFile(t, strings.Replace(string(creds), user.seed, stranger.seed, 1))},
 	}
 }
 
@@ -319,7 +377,10 @@ func TestCredentials(t *testing.T) {
 			right:  nats.Config{Token: "tok"},
 			wrong:  nats.Config{Token: "kot"},
 		},
-		"nkey": nkeyLogin(t, nkeys.AlgEd25519),
+		"nkey":              nkeyLogin(t, nkeys.AlgEd25519),
+		"post-quantum nkey": nkeyLogin(t, nkeys.AlgMLDSA44), // the default of the key generator nk
+		"file":              fileLogin(t, nkeys.AlgEd25519),
+		"post-quantum file": fileLogin(t, nkeys.AlgMLDSA44),
 	} {
 		t.Run(name, func(t *testing.T) {
 			address := start(t, c.server)
@@ -348,12 +409,8 @@ func TestCredentials(t *testing.T) {
 func TestTLS(t *testing.T) {
 	ca := targettest.NewCA(t)
 	cert, key := ca.Pair()
-	file := func(content string) string {
-		path := filepath.Join(t.TempDir(), "tls.pem")
-		testkit.Must(t, os.WriteFile(path, []byte(content), 0o600))
-		return path
-	}
-	address := start(t, fmt.Sprintf("tls: {cert_file: %q, key_file: %q, ca_file: %q, verify: true}", file(cert), file(key), file(ca.PEM())))
+	certFile, keyFile, caFile := tempFile(t, cert), tempFile(t, key), tempFile(t, ca.PEM())
+	address := start(t, fmt.Sprintf("tls: {cert_file: %q, key_file: %q, ca_file: %q, verify: true}", certFile, keyFile, caFile))
 	stream(t, address, nil, natsgo.Secure(ca.Client()))
 	for _, c := range []struct {
 		tls dialtls.Config
