@@ -15,6 +15,7 @@ linters:
   enable:
     - funlen
     - gochecknoinits
+    - gocritic
     - ineffassign
     - lll
     - staticcheck
@@ -23,6 +24,13 @@ linters:
     funlen: # generous, because a longer function reads better than wide lines and tiny methods
       lines: 150
       statements: -1
+    gocritic: # only the project's own rule: a condition that mixes && and || needs parentheses or named parts
+      disable-all: true
+      enabled-checks: [ruleguard]
+      settings:
+        ruleguard:
+          rules: ${base-path}/test/layering/ruleguard.go
+          failOn: all # otherwise, a rule that does not load is skipped
     lll:
       line-length: 140
     staticcheck: # the defaults of the command staticcheck
