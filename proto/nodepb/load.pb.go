@@ -71,7 +71,7 @@ type LoadReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ranges        []*RangeLoad           `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
 	SplitOff      []uint64               `protobuf:"varint,2,rep,packed,name=split_off,json=splitOff,proto3" json:"split_off,omitempty"`                                                                                  // existing ranges that the node knows to result from a split by load
-	RoundTripsNs  map[string]int64       `protobuf:"bytes,3,rep,name=round_trips_ns,json=roundTripsNs,proto3" json:"round_trips_ns,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // to other nodes; absent before 0.5.0
+	RoundTripsNs  map[string]int64       `protobuf:"bytes,3,rep,name=round_trips_ns,json=roundTripsNs,proto3" json:"round_trips_ns,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // to other nodes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

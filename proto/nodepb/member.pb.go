@@ -190,10 +190,10 @@ type AnnounceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	Replicas      []*HelloReplica        `protobuf:"bytes,2,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                            // to which the caller's replicas belong; from 0.5.0 on
+	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                            // to which the caller's replicas belong
 	Quarantined   bool                   `protobuf:"varint,62,opt,name=quarantined,proto3" json:"quarantined,omitempty"`            // a release without generations has given the other node up
 	NodeBans      []string               `protobuf:"bytes,63,rep,name=node_bans,json=nodeBans,proto3" json:"node_bans,omitempty"`   // by such releases, for nodes that still run one
-	Generation    []byte                 `protobuf:"bytes,270,opt,name=generation,proto3" json:"generation,omitempty"`              // JSON: the generation of the caller; from 0.6.0 on
+	Generation    []byte                 `protobuf:"bytes,270,opt,name=generation,proto3" json:"generation,omitempty"`              // JSON: the generation of the caller
 	JoinedMs      int64                  `protobuf:"varint,260,opt,name=joined_ms,json=joinedMs,proto3" json:"joined_ms,omitempty"` // as in SessionRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -908,7 +908,7 @@ func (x *DriveSpace) GetResting() bool {
 type TopologyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Local         bool                   `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
-	Since         []byte                 `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"` // the tag of the version that the caller has; earlier releases ignore it
+	Since         []byte                 `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"` // the tag of the version that the caller has
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

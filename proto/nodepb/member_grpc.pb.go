@@ -51,7 +51,7 @@ type MemberClient interface {
 	ReplaceDrive(ctx context.Context, in *ReplaceDriveRequest, opts ...grpc.CallOption) (*ReplaceDriveResponse, error)
 	// Witness records how far the caller's drives have come, so that a rollback is detected. It needs no quorum.
 	Witness(ctx context.Context, in *WitnessRequest, opts ...grpc.CallOption) (*WitnessResponse, error)
-	// Generation reports or changes the generation of a node. It needs no quorum, and exists from 0.6.0 on.
+	// Generation reports or changes the generation of a node. It needs no quorum.
 	Generation(ctx context.Context, in *GenerationMessage, opts ...grpc.CallOption) (*GenerationMessage, error)
 }
 
@@ -162,7 +162,7 @@ type MemberServer interface {
 	ReplaceDrive(context.Context, *ReplaceDriveRequest) (*ReplaceDriveResponse, error)
 	// Witness records how far the caller's drives have come, so that a rollback is detected. It needs no quorum.
 	Witness(context.Context, *WitnessRequest) (*WitnessResponse, error)
-	// Generation reports or changes the generation of a node. It needs no quorum, and exists from 0.6.0 on.
+	// Generation reports or changes the generation of a node. It needs no quorum.
 	Generation(context.Context, *GenerationMessage) (*GenerationMessage, error)
 	mustEmbedUnimplementedMemberServer()
 }

@@ -101,7 +101,7 @@ func (x *Error) GetMeeting() *Meeting {
 	return nil
 }
 
-// Meeting is a topology.Meeting. Releases before 0.5.0 read and send it as the subject of its Error.
+// Meeting is a topology.Meeting.
 type Meeting struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Mine          *DriveStart            `protobuf:"bytes,1,opt,name=mine,proto3" json:"mine,omitempty"`

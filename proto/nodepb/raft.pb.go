@@ -643,7 +643,7 @@ type RaftBeatsReply struct {
 	Answers       []*RaftAppendReply     `protobuf:"bytes,1,rep,name=answers,proto3" json:"answers,omitempty"`
 	Sequence      uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`                      // of the message that is answered, in its first answer; else 0
 	NowUnixNs     int64                  `protobuf:"varint,3,opt,name=now_unix_ns,json=nowUnixNs,proto3" json:"now_unix_ns,omitempty"` // the receiver's wall clock
-	Remembers     bool                   `protobuf:"varint,4,opt,name=remembers,proto3" json:"remembers,omitempty"`                    // the receiver fills slots
+	Remembers     bool                   `protobuf:"varint,4,opt,name=remembers,proto3" json:"remembers,omitempty"`                    // the receiver fills slots; 0.7.0 and 363dac9b send no repetitions without it
 	Accepted      uint32                 `protobuf:"varint,5,opt,name=accepted,proto3" json:"accepted,omitempty"`                      // so many calls from sequence on succeeded in their terms, with enough space
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -207,10 +207,9 @@ type ShardAppend struct {
 	Drive         []byte                 `protobuf:"bytes,2,opt,name=drive,proto3" json:"drive,omitempty"`    // 16 bytes
 	Header        *ShardHeader           `protobuf:"bytes,3,opt,name=header,proto3" json:"header,omitempty"`
 	PayloadBytes  uint32                 `protobuf:"varint,4,opt,name=payload_bytes,json=payloadBytes,proto3" json:"payload_bytes,omitempty"`
-	PayloadCrc    uint32                 `protobuf:"fixed32,5,opt,name=payload_crc,json=payloadCrc,proto3" json:"payload_crc,omitempty"` // CRC32C
-	TimeoutMs     uint32                 `protobuf:"varint,6,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`     // how long the caller waits; 0: as long as the node allows
-	Behind        bool                   `protobuf:"varint,7,opt,name=behind,proto3" json:"behind,omitempty"`                            // clients go first
-	Deferred      bool                   `protobuf:"varint,8,opt,name=deferred,proto3" json:"deferred,omitempty"`                        // SyncChunk makes it durable; nodes before 0.6.0 ignore this, and sync immediately
+	TimeoutMs     uint32                 `protobuf:"varint,6,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"` // how long the caller waits; 0: as long as the node allows
+	Behind        bool                   `protobuf:"varint,7,opt,name=behind,proto3" json:"behind,omitempty"`                        // clients go first
+	Deferred      bool                   `protobuf:"varint,8,opt,name=deferred,proto3" json:"deferred,omitempty"`                    // SyncChunk makes it durable
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -269,13 +268,6 @@ func (x *ShardAppend) GetHeader() *ShardHeader {
 func (x *ShardAppend) GetPayloadBytes() uint32 {
 	if x != nil {
 		return x.PayloadBytes
-	}
-	return 0
-}
-
-func (x *ShardAppend) GetPayloadCrc() uint32 {
-	if x != nil {
-		return x.PayloadCrc
 	}
 	return 0
 }
@@ -397,7 +389,7 @@ func (x *ShardAck) GetError() *Error {
 	return nil
 }
 
-// ShardAcks also reports how payload arrives on a lane. Nodes before 0.5.0 neither send nor read that.
+// ShardAcks also reports how payload arrives on a lane.
 type ShardAcks struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Acks          []*ShardAck            `protobuf:"bytes,1,rep,name=acks,proto3" json:"acks,omitempty"`
@@ -602,58 +594,6 @@ func (x *ShardReadRequest) GetAhead() uint32 {
 	return 0
 }
 
-type ShardReadHead struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	PayloadBytes  uint32                 `protobuf:"varint,1,opt,name=payload_bytes,json=payloadBytes,proto3" json:"payload_bytes,omitempty"`
-	PayloadCrc    uint32                 `protobuf:"fixed32,2,opt,name=payload_crc,json=payloadCrc,proto3" json:"payload_crc,omitempty"` // CRC32C
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ShardReadHead) Reset() {
-	*x = ShardReadHead{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[8]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ShardReadHead) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ShardReadHead) ProtoMessage() {}
-
-func (x *ShardReadHead) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[8]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ShardReadHead.ProtoReflect.Descriptor instead.
-func (*ShardReadHead) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *ShardReadHead) GetPayloadBytes() uint32 {
-	if x != nil {
-		return x.PayloadBytes
-	}
-	return 0
-}
-
-func (x *ShardReadHead) GetPayloadCrc() uint32 {
-	if x != nil {
-		return x.PayloadCrc
-	}
-	return 0
-}
-
 type ShardRemoval struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Pg            uint32                 `protobuf:"varint,1,opt,name=pg,proto3" json:"pg,omitempty"`
@@ -664,7 +604,7 @@ type ShardRemoval struct {
 
 func (x *ShardRemoval) Reset() {
 	*x = ShardRemoval{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[9]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -676,7 +616,7 @@ func (x *ShardRemoval) String() string {
 func (*ShardRemoval) ProtoMessage() {}
 
 func (x *ShardRemoval) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[9]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -689,7 +629,7 @@ func (x *ShardRemoval) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardRemoval.ProtoReflect.Descriptor instead.
 func (*ShardRemoval) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{9}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ShardRemoval) GetPg() uint32 {
@@ -716,7 +656,7 @@ type ShardRemoveRequest struct {
 
 func (x *ShardRemoveRequest) Reset() {
 	*x = ShardRemoveRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[10]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -728,7 +668,7 @@ func (x *ShardRemoveRequest) String() string {
 func (*ShardRemoveRequest) ProtoMessage() {}
 
 func (x *ShardRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[10]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -741,7 +681,7 @@ func (x *ShardRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ShardRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{10}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ShardRemoveRequest) GetDrive() []byte {
@@ -766,7 +706,7 @@ type ShardRemoveResponse struct {
 
 func (x *ShardRemoveResponse) Reset() {
 	*x = ShardRemoveResponse{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[11]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -778,7 +718,7 @@ func (x *ShardRemoveResponse) String() string {
 func (*ShardRemoveResponse) ProtoMessage() {}
 
 func (x *ShardRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[11]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -791,7 +731,7 @@ func (x *ShardRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ShardRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{11}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{10}
 }
 
 type ShardListRequest struct {
@@ -805,7 +745,7 @@ type ShardListRequest struct {
 
 func (x *ShardListRequest) Reset() {
 	*x = ShardListRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[12]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -817,7 +757,7 @@ func (x *ShardListRequest) String() string {
 func (*ShardListRequest) ProtoMessage() {}
 
 func (x *ShardListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[12]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -830,7 +770,7 @@ func (x *ShardListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardListRequest.ProtoReflect.Descriptor instead.
 func (*ShardListRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{12}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ShardListRequest) GetDrive() []byte {
@@ -867,7 +807,7 @@ type ShardListPage struct {
 
 func (x *ShardListPage) Reset() {
 	*x = ShardListPage{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[13]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -879,7 +819,7 @@ func (x *ShardListPage) String() string {
 func (*ShardListPage) ProtoMessage() {}
 
 func (x *ShardListPage) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[13]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -892,7 +832,7 @@ func (x *ShardListPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardListPage.ProtoReflect.Descriptor instead.
 func (*ShardListPage) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{13}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ShardListPage) GetChunks() []byte {
@@ -933,7 +873,7 @@ type ShardEpoch struct {
 
 func (x *ShardEpoch) Reset() {
 	*x = ShardEpoch{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[14]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -945,7 +885,7 @@ func (x *ShardEpoch) String() string {
 func (*ShardEpoch) ProtoMessage() {}
 
 func (x *ShardEpoch) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[14]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -958,7 +898,7 @@ func (x *ShardEpoch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardEpoch.ProtoReflect.Descriptor instead.
 func (*ShardEpoch) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{14}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ShardEpoch) GetPg() uint32 {
@@ -985,7 +925,7 @@ type ShardEpochsRequest struct {
 
 func (x *ShardEpochsRequest) Reset() {
 	*x = ShardEpochsRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[15]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -997,7 +937,7 @@ func (x *ShardEpochsRequest) String() string {
 func (*ShardEpochsRequest) ProtoMessage() {}
 
 func (x *ShardEpochsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[15]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1010,7 +950,7 @@ func (x *ShardEpochsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardEpochsRequest.ProtoReflect.Descriptor instead.
 func (*ShardEpochsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{15}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ShardEpochsRequest) GetDrive() []byte {
@@ -1035,7 +975,7 @@ type ShardEpochsResponse struct {
 
 func (x *ShardEpochsResponse) Reset() {
 	*x = ShardEpochsResponse{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[16]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1047,7 +987,7 @@ func (x *ShardEpochsResponse) String() string {
 func (*ShardEpochsResponse) ProtoMessage() {}
 
 func (x *ShardEpochsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[16]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1060,7 +1000,7 @@ func (x *ShardEpochsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardEpochsResponse.ProtoReflect.Descriptor instead.
 func (*ShardEpochsResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{16}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{15}
 }
 
 type ShardHeaderRequest struct {
@@ -1074,7 +1014,7 @@ type ShardHeaderRequest struct {
 
 func (x *ShardHeaderRequest) Reset() {
 	*x = ShardHeaderRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[17]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1026,7 @@ func (x *ShardHeaderRequest) String() string {
 func (*ShardHeaderRequest) ProtoMessage() {}
 
 func (x *ShardHeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[17]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1039,7 @@ func (x *ShardHeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardHeaderRequest.ProtoReflect.Descriptor instead.
 func (*ShardHeaderRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{17}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ShardHeaderRequest) GetDrive() []byte {
@@ -1132,7 +1072,7 @@ type ShardHeaderResponse struct {
 
 func (x *ShardHeaderResponse) Reset() {
 	*x = ShardHeaderResponse{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[18]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1084,7 @@ func (x *ShardHeaderResponse) String() string {
 func (*ShardHeaderResponse) ProtoMessage() {}
 
 func (x *ShardHeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[18]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1097,7 @@ func (x *ShardHeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardHeaderResponse.ProtoReflect.Descriptor instead.
 func (*ShardHeaderResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{18}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ShardHeaderResponse) GetHeader() *ShardHeader {
@@ -1176,7 +1116,7 @@ type ShardSizesRequest struct {
 
 func (x *ShardSizesRequest) Reset() {
 	*x = ShardSizesRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[19]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1188,7 +1128,7 @@ func (x *ShardSizesRequest) String() string {
 func (*ShardSizesRequest) ProtoMessage() {}
 
 func (x *ShardSizesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[19]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1201,7 +1141,7 @@ func (x *ShardSizesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardSizesRequest.ProtoReflect.Descriptor instead.
 func (*ShardSizesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{19}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ShardSizesRequest) GetDrive() []byte {
@@ -1222,7 +1162,7 @@ type ShardSizesResponse struct {
 
 func (x *ShardSizesResponse) Reset() {
 	*x = ShardSizesResponse{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[20]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1234,7 +1174,7 @@ func (x *ShardSizesResponse) String() string {
 func (*ShardSizesResponse) ProtoMessage() {}
 
 func (x *ShardSizesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[20]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1247,7 +1187,7 @@ func (x *ShardSizesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardSizesResponse.ProtoReflect.Descriptor instead.
 func (*ShardSizesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{20}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ShardSizesResponse) GetPgs() []uint32 {
@@ -1272,7 +1212,7 @@ type QuiesceRequest struct {
 
 func (x *QuiesceRequest) Reset() {
 	*x = QuiesceRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[21]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1284,7 +1224,7 @@ func (x *QuiesceRequest) String() string {
 func (*QuiesceRequest) ProtoMessage() {}
 
 func (x *QuiesceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[21]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1297,20 +1237,19 @@ func (x *QuiesceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuiesceRequest.ProtoReflect.Descriptor instead.
 func (*QuiesceRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{21}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{20}
 }
 
 type QuiesceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Held          []byte                 `protobuf:"bytes,1,opt,name=held,proto3" json:"held,omitempty"`               // write ids, 16 bytes each
-	Incarnation   []byte                 `protobuf:"bytes,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // 16 bytes drawn at the start of the node
+	Held          []byte                 `protobuf:"bytes,1,opt,name=held,proto3" json:"held,omitempty"` // write ids, 16 bytes each
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QuiesceResponse) Reset() {
 	*x = QuiesceResponse{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[22]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1261,7 @@ func (x *QuiesceResponse) String() string {
 func (*QuiesceResponse) ProtoMessage() {}
 
 func (x *QuiesceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[22]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,19 +1274,12 @@ func (x *QuiesceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuiesceResponse.ProtoReflect.Descriptor instead.
 func (*QuiesceResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{22}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *QuiesceResponse) GetHeld() []byte {
 	if x != nil {
 		return x.Held
-	}
-	return nil
-}
-
-func (x *QuiesceResponse) GetIncarnation() []byte {
-	if x != nil {
-		return x.Incarnation
 	}
 	return nil
 }
@@ -1363,7 +1295,7 @@ type ShardListSumsRequest struct {
 
 func (x *ShardListSumsRequest) Reset() {
 	*x = ShardListSumsRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[23]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1375,7 +1307,7 @@ func (x *ShardListSumsRequest) String() string {
 func (*ShardListSumsRequest) ProtoMessage() {}
 
 func (x *ShardListSumsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[23]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1388,7 +1320,7 @@ func (x *ShardListSumsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardListSumsRequest.ProtoReflect.Descriptor instead.
 func (*ShardListSumsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{23}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ShardListSumsRequest) GetDrive() []byte {
@@ -1423,7 +1355,7 @@ type ShardListSums struct {
 
 func (x *ShardListSums) Reset() {
 	*x = ShardListSums{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[24]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1435,7 +1367,7 @@ func (x *ShardListSums) String() string {
 func (*ShardListSums) ProtoMessage() {}
 
 func (x *ShardListSums) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[24]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1448,7 +1380,7 @@ func (x *ShardListSums) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardListSums.ProtoReflect.Descriptor instead.
 func (*ShardListSums) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{24}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ShardListSums) GetDays() []uint64 {
@@ -1475,7 +1407,7 @@ type ShardWakeRequest struct {
 
 func (x *ShardWakeRequest) Reset() {
 	*x = ShardWakeRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[25]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1419,7 @@ func (x *ShardWakeRequest) String() string {
 func (*ShardWakeRequest) ProtoMessage() {}
 
 func (x *ShardWakeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[25]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1432,7 @@ func (x *ShardWakeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardWakeRequest.ProtoReflect.Descriptor instead.
 func (*ShardWakeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{25}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ShardWakeRequest) GetDrive() []byte {
@@ -1525,7 +1457,7 @@ type ShardWakeResponse struct {
 
 func (x *ShardWakeResponse) Reset() {
 	*x = ShardWakeResponse{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[26]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1537,7 +1469,7 @@ func (x *ShardWakeResponse) String() string {
 func (*ShardWakeResponse) ProtoMessage() {}
 
 func (x *ShardWakeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[26]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1550,7 +1482,7 @@ func (x *ShardWakeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardWakeResponse.ProtoReflect.Descriptor instead.
 func (*ShardWakeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{26}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{25}
 }
 
 type ShardSyncRequest struct {
@@ -1563,7 +1495,7 @@ type ShardSyncRequest struct {
 
 func (x *ShardSyncRequest) Reset() {
 	*x = ShardSyncRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[27]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1575,7 +1507,7 @@ func (x *ShardSyncRequest) String() string {
 func (*ShardSyncRequest) ProtoMessage() {}
 
 func (x *ShardSyncRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[27]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1588,7 +1520,7 @@ func (x *ShardSyncRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardSyncRequest.ProtoReflect.Descriptor instead.
 func (*ShardSyncRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{27}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ShardSyncRequest) GetDrive() []byte {
@@ -1613,7 +1545,7 @@ type ShardSyncResponse struct {
 
 func (x *ShardSyncResponse) Reset() {
 	*x = ShardSyncResponse{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[28]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1625,7 +1557,7 @@ func (x *ShardSyncResponse) String() string {
 func (*ShardSyncResponse) ProtoMessage() {}
 
 func (x *ShardSyncResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[28]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1638,7 +1570,7 @@ func (x *ShardSyncResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardSyncResponse.ProtoReflect.Descriptor instead.
 func (*ShardSyncResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{28}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{27}
 }
 
 var File_proto_nodepb_shard_proto protoreflect.FileDescriptor
@@ -1661,18 +1593,16 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"\x01k\x18\x06 \x01(\rR\x01k\x12\f\n" +
 	"\x01m\x18\a \x01(\rR\x01m\x12!\n" +
 	"\fstripe_bytes\x18\b \x01(\x04R\vstripeBytes\x12\x16\n" +
-	"\x06length\x18\t \x01(\x04R\x06length\"\x85\x02\n" +
+	"\x06length\x18\t \x01(\x04R\x06length\"\xea\x01\n" +
 	"\vShardAppend\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05drive\x18\x02 \x01(\fR\x05drive\x12/\n" +
 	"\x06header\x18\x03 \x01(\v2\x17.cairn.node.ShardHeaderR\x06header\x12#\n" +
-	"\rpayload_bytes\x18\x04 \x01(\rR\fpayloadBytes\x12\x1f\n" +
-	"\vpayload_crc\x18\x05 \x01(\aR\n" +
-	"payloadCrc\x12\x1d\n" +
+	"\rpayload_bytes\x18\x04 \x01(\rR\fpayloadBytes\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x06 \x01(\rR\ttimeoutMs\x12\x16\n" +
 	"\x06behind\x18\a \x01(\bR\x06behind\x12\x1a\n" +
-	"\bdeferred\x18\b \x01(\bR\bdeferred\"E\n" +
+	"\bdeferred\x18\b \x01(\bR\bdeferredJ\x04\b\x05\x10\x06\"E\n" +
 	"\x10ShardAppendBatch\x121\n" +
 	"\aappends\x18\x01 \x03(\v2\x17.cairn.node.ShardAppendR\aappends\"K\n" +
 	"\bShardAck\x12\x16\n" +
@@ -1694,11 +1624,7 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"\n" +
 	"unverified\x18\x06 \x01(\bR\n" +
 	"unverified\x12\x14\n" +
-	"\x05ahead\x18\a \x01(\rR\x05ahead\"U\n" +
-	"\rShardReadHead\x12#\n" +
-	"\rpayload_bytes\x18\x01 \x01(\rR\fpayloadBytes\x12\x1f\n" +
-	"\vpayload_crc\x18\x02 \x01(\aR\n" +
-	"payloadCrc\"4\n" +
+	"\x05ahead\x18\a \x01(\rR\x05ahead\"4\n" +
 	"\fShardRemoval\x12\x0e\n" +
 	"\x02pg\x18\x01 \x01(\rR\x02pg\x12\x14\n" +
 	"\x05chunk\x18\x02 \x01(\fR\x05chunk\"\\\n" +
@@ -1734,10 +1660,9 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"\x12ShardSizesResponse\x12\x10\n" +
 	"\x03pgs\x18\x01 \x03(\rR\x03pgs\x12\x14\n" +
 	"\x05bytes\x18\x02 \x03(\x04R\x05bytes\"\x10\n" +
-	"\x0eQuiesceRequest\"G\n" +
+	"\x0eQuiesceRequest\"+\n" +
 	"\x0fQuiesceResponse\x12\x12\n" +
-	"\x04held\x18\x01 \x01(\fR\x04held\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\fR\vincarnation\"R\n" +
+	"\x04held\x18\x01 \x01(\fR\x04heldJ\x04\b\x02\x10\x03\"R\n" +
 	"\x14ShardListSumsRequest\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12\x0e\n" +
 	"\x02pg\x18\x02 \x01(\rR\x02pg\x12\x14\n" +
@@ -1778,7 +1703,7 @@ func file_proto_nodepb_shard_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_shard_proto_rawDescData
 }
 
-var file_proto_nodepb_shard_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_proto_nodepb_shard_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_proto_nodepb_shard_proto_goTypes = []any{
 	(*ShardID)(nil),              // 0: cairn.node.ShardID
 	(*ShardHeader)(nil),          // 1: cairn.node.ShardHeader
@@ -1788,61 +1713,60 @@ var file_proto_nodepb_shard_proto_goTypes = []any{
 	(*ShardAcks)(nil),            // 5: cairn.node.ShardAcks
 	(*ShardDigest)(nil),          // 6: cairn.node.ShardDigest
 	(*ShardReadRequest)(nil),     // 7: cairn.node.ShardReadRequest
-	(*ShardReadHead)(nil),        // 8: cairn.node.ShardReadHead
-	(*ShardRemoval)(nil),         // 9: cairn.node.ShardRemoval
-	(*ShardRemoveRequest)(nil),   // 10: cairn.node.ShardRemoveRequest
-	(*ShardRemoveResponse)(nil),  // 11: cairn.node.ShardRemoveResponse
-	(*ShardListRequest)(nil),     // 12: cairn.node.ShardListRequest
-	(*ShardListPage)(nil),        // 13: cairn.node.ShardListPage
-	(*ShardEpoch)(nil),           // 14: cairn.node.ShardEpoch
-	(*ShardEpochsRequest)(nil),   // 15: cairn.node.ShardEpochsRequest
-	(*ShardEpochsResponse)(nil),  // 16: cairn.node.ShardEpochsResponse
-	(*ShardHeaderRequest)(nil),   // 17: cairn.node.ShardHeaderRequest
-	(*ShardHeaderResponse)(nil),  // 18: cairn.node.ShardHeaderResponse
-	(*ShardSizesRequest)(nil),    // 19: cairn.node.ShardSizesRequest
-	(*ShardSizesResponse)(nil),   // 20: cairn.node.ShardSizesResponse
-	(*QuiesceRequest)(nil),       // 21: cairn.node.QuiesceRequest
-	(*QuiesceResponse)(nil),      // 22: cairn.node.QuiesceResponse
-	(*ShardListSumsRequest)(nil), // 23: cairn.node.ShardListSumsRequest
-	(*ShardListSums)(nil),        // 24: cairn.node.ShardListSums
-	(*ShardWakeRequest)(nil),     // 25: cairn.node.ShardWakeRequest
-	(*ShardWakeResponse)(nil),    // 26: cairn.node.ShardWakeResponse
-	(*ShardSyncRequest)(nil),     // 27: cairn.node.ShardSyncRequest
-	(*ShardSyncResponse)(nil),    // 28: cairn.node.ShardSyncResponse
-	(*Error)(nil),                // 29: cairn.node.Error
+	(*ShardRemoval)(nil),         // 8: cairn.node.ShardRemoval
+	(*ShardRemoveRequest)(nil),   // 9: cairn.node.ShardRemoveRequest
+	(*ShardRemoveResponse)(nil),  // 10: cairn.node.ShardRemoveResponse
+	(*ShardListRequest)(nil),     // 11: cairn.node.ShardListRequest
+	(*ShardListPage)(nil),        // 12: cairn.node.ShardListPage
+	(*ShardEpoch)(nil),           // 13: cairn.node.ShardEpoch
+	(*ShardEpochsRequest)(nil),   // 14: cairn.node.ShardEpochsRequest
+	(*ShardEpochsResponse)(nil),  // 15: cairn.node.ShardEpochsResponse
+	(*ShardHeaderRequest)(nil),   // 16: cairn.node.ShardHeaderRequest
+	(*ShardHeaderResponse)(nil),  // 17: cairn.node.ShardHeaderResponse
+	(*ShardSizesRequest)(nil),    // 18: cairn.node.ShardSizesRequest
+	(*ShardSizesResponse)(nil),   // 19: cairn.node.ShardSizesResponse
+	(*QuiesceRequest)(nil),       // 20: cairn.node.QuiesceRequest
+	(*QuiesceResponse)(nil),      // 21: cairn.node.QuiesceResponse
+	(*ShardListSumsRequest)(nil), // 22: cairn.node.ShardListSumsRequest
+	(*ShardListSums)(nil),        // 23: cairn.node.ShardListSums
+	(*ShardWakeRequest)(nil),     // 24: cairn.node.ShardWakeRequest
+	(*ShardWakeResponse)(nil),    // 25: cairn.node.ShardWakeResponse
+	(*ShardSyncRequest)(nil),     // 26: cairn.node.ShardSyncRequest
+	(*ShardSyncResponse)(nil),    // 27: cairn.node.ShardSyncResponse
+	(*Error)(nil),                // 28: cairn.node.Error
 }
 var file_proto_nodepb_shard_proto_depIdxs = []int32{
 	0,  // 0: cairn.node.ShardHeader.id:type_name -> cairn.node.ShardID
 	1,  // 1: cairn.node.ShardAppend.header:type_name -> cairn.node.ShardHeader
 	2,  // 2: cairn.node.ShardAppendBatch.appends:type_name -> cairn.node.ShardAppend
-	29, // 3: cairn.node.ShardAck.error:type_name -> cairn.node.Error
+	28, // 3: cairn.node.ShardAck.error:type_name -> cairn.node.Error
 	4,  // 4: cairn.node.ShardAcks.acks:type_name -> cairn.node.ShardAck
 	0,  // 5: cairn.node.ShardReadRequest.id:type_name -> cairn.node.ShardID
-	9,  // 6: cairn.node.ShardRemoveRequest.chunks:type_name -> cairn.node.ShardRemoval
-	14, // 7: cairn.node.ShardEpochsRequest.epochs:type_name -> cairn.node.ShardEpoch
+	8,  // 6: cairn.node.ShardRemoveRequest.chunks:type_name -> cairn.node.ShardRemoval
+	13, // 7: cairn.node.ShardEpochsRequest.epochs:type_name -> cairn.node.ShardEpoch
 	0,  // 8: cairn.node.ShardHeaderRequest.id:type_name -> cairn.node.ShardID
 	1,  // 9: cairn.node.ShardHeaderResponse.header:type_name -> cairn.node.ShardHeader
 	0,  // 10: cairn.node.ShardSyncRequest.last:type_name -> cairn.node.ShardID
-	10, // 11: cairn.node.Shards.Remove:input_type -> cairn.node.ShardRemoveRequest
-	12, // 12: cairn.node.Shards.List:input_type -> cairn.node.ShardListRequest
-	15, // 13: cairn.node.Shards.SetEpochs:input_type -> cairn.node.ShardEpochsRequest
-	17, // 14: cairn.node.Shards.Header:input_type -> cairn.node.ShardHeaderRequest
-	19, // 15: cairn.node.Shards.Sizes:input_type -> cairn.node.ShardSizesRequest
+	9,  // 11: cairn.node.Shards.Remove:input_type -> cairn.node.ShardRemoveRequest
+	11, // 12: cairn.node.Shards.List:input_type -> cairn.node.ShardListRequest
+	14, // 13: cairn.node.Shards.SetEpochs:input_type -> cairn.node.ShardEpochsRequest
+	16, // 14: cairn.node.Shards.Header:input_type -> cairn.node.ShardHeaderRequest
+	18, // 15: cairn.node.Shards.Sizes:input_type -> cairn.node.ShardSizesRequest
 	7,  // 16: cairn.node.Shards.Digest:input_type -> cairn.node.ShardReadRequest
-	23, // 17: cairn.node.Shards.ListSums:input_type -> cairn.node.ShardListSumsRequest
-	25, // 18: cairn.node.Shards.Wake:input_type -> cairn.node.ShardWakeRequest
-	27, // 19: cairn.node.Shards.SyncChunk:input_type -> cairn.node.ShardSyncRequest
-	21, // 20: cairn.node.Gateway.Quiesce:input_type -> cairn.node.QuiesceRequest
-	11, // 21: cairn.node.Shards.Remove:output_type -> cairn.node.ShardRemoveResponse
-	13, // 22: cairn.node.Shards.List:output_type -> cairn.node.ShardListPage
-	16, // 23: cairn.node.Shards.SetEpochs:output_type -> cairn.node.ShardEpochsResponse
-	18, // 24: cairn.node.Shards.Header:output_type -> cairn.node.ShardHeaderResponse
-	20, // 25: cairn.node.Shards.Sizes:output_type -> cairn.node.ShardSizesResponse
+	22, // 17: cairn.node.Shards.ListSums:input_type -> cairn.node.ShardListSumsRequest
+	24, // 18: cairn.node.Shards.Wake:input_type -> cairn.node.ShardWakeRequest
+	26, // 19: cairn.node.Shards.SyncChunk:input_type -> cairn.node.ShardSyncRequest
+	20, // 20: cairn.node.Gateway.Quiesce:input_type -> cairn.node.QuiesceRequest
+	10, // 21: cairn.node.Shards.Remove:output_type -> cairn.node.ShardRemoveResponse
+	12, // 22: cairn.node.Shards.List:output_type -> cairn.node.ShardListPage
+	15, // 23: cairn.node.Shards.SetEpochs:output_type -> cairn.node.ShardEpochsResponse
+	17, // 24: cairn.node.Shards.Header:output_type -> cairn.node.ShardHeaderResponse
+	19, // 25: cairn.node.Shards.Sizes:output_type -> cairn.node.ShardSizesResponse
 	6,  // 26: cairn.node.Shards.Digest:output_type -> cairn.node.ShardDigest
-	24, // 27: cairn.node.Shards.ListSums:output_type -> cairn.node.ShardListSums
-	26, // 28: cairn.node.Shards.Wake:output_type -> cairn.node.ShardWakeResponse
-	28, // 29: cairn.node.Shards.SyncChunk:output_type -> cairn.node.ShardSyncResponse
-	22, // 30: cairn.node.Gateway.Quiesce:output_type -> cairn.node.QuiesceResponse
+	23, // 27: cairn.node.Shards.ListSums:output_type -> cairn.node.ShardListSums
+	25, // 28: cairn.node.Shards.Wake:output_type -> cairn.node.ShardWakeResponse
+	27, // 29: cairn.node.Shards.SyncChunk:output_type -> cairn.node.ShardSyncResponse
+	21, // 30: cairn.node.Gateway.Quiesce:output_type -> cairn.node.QuiesceResponse
 	21, // [21:31] is the sub-list for method output_type
 	11, // [11:21] is the sub-list for method input_type
 	11, // [11:11] is the sub-list for extension type_name
@@ -1862,7 +1786,7 @@ func file_proto_nodepb_shard_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_shard_proto_rawDesc), len(file_proto_nodepb_shard_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -629,7 +629,7 @@ type ScanFrame struct {
 	Bytes         uint32                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`  // of the shard
 	Where         string                 `protobuf:"bytes,3,opt,name=where,proto3" json:"where,omitempty"`   // extent and offset, for people
 	Error         *Error                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`   // what is wrong with it, if something is
-	Next          uint64                 `protobuf:"varint,5,opt,name=next,proto3" json:"next,omitempty"`    // position after the frame; 0 from 0.4.0, which cannot resume
+	Next          uint64                 `protobuf:"varint,5,opt,name=next,proto3" json:"next,omitempty"`    // position after the frame
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -158,7 +158,7 @@ type BucketState struct {
 	Versioning    bool               `protobuf:"varint,4,opt,name=versioning,proto3" json:"versioning,omitempty"` // is enabled
 	ObjectLock    bool               `protobuf:"varint,5,opt,name=object_lock,json=objectLock,proto3" json:"object_lock,omitempty"`
 	Home          *metapb.BucketHome `protobuf:"bytes,6,opt,name=home,proto3" json:"home,omitempty"`
-	ClockMs       int64              `protobuf:"varint,7,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"` // unlike time_ms, it goes back when a clock is corrected; 0: an older release
+	ClockMs       int64              `protobuf:"varint,7,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"` // unlike time_ms, it goes back when a clock is corrected; 0: not a cairn store
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -362,14 +362,11 @@ type Version struct {
 	Key   []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// row has nothing that is local to a site: no data, write ID, restore or tier. Its storage class and encryption (mode
 	// and master key) are those that the replica is to have. It has an owner only in a whole store.
-	Row       *metapb.ObjectRow `protobuf:"bytes,2,opt,name=row,proto3" json:"row,omitempty"`
-	WithData  bool              `protobuf:"varint,3,opt,name=with_data,json=withData,proto3" json:"with_data,omitempty"`   // row.size bytes follow the request, in the order of the versions
-	Parts     uint32            `protobuf:"varint,4,opt,name=parts,proto3" json:"parts,omitempty"`                         // of a multipart object, whose data is sent with the calls "part" and "complete"
-	SourceKey string            `protobuf:"bytes,8,opt,name=source_key,json=sourceKey,proto3" json:"source_key,omitempty"` // in a whole store: ARN of the KMS key at the source, for a row that names none
-	// merge_store is for releases up to 0.6.0, which remove one of two null versions. It is the ID of the only store that may
-	// do so, empty if none may, and absent if all may. Later releases send it empty, and ignore it.
-	MergeStore    *string `protobuf:"bytes,9,opt,name=merge_store,json=mergeStore,proto3,oneof" json:"merge_store,omitempty"`
-	Undelete      bool    `protobuf:"varint,10,opt,name=undelete,proto3" json:"undelete,omitempty"` // see ReplicaRights
+	Row           *metapb.ObjectRow `protobuf:"bytes,2,opt,name=row,proto3" json:"row,omitempty"`
+	WithData      bool              `protobuf:"varint,3,opt,name=with_data,json=withData,proto3" json:"with_data,omitempty"`   // row.size bytes follow the request, in the order of the versions
+	Parts         uint32            `protobuf:"varint,4,opt,name=parts,proto3" json:"parts,omitempty"`                         // of a multipart object, whose data is sent with the calls "part" and "complete"
+	SourceKey     string            `protobuf:"bytes,8,opt,name=source_key,json=sourceKey,proto3" json:"source_key,omitempty"` // in a whole store: ARN of the KMS key at the source, for a row that names none
+	Undelete      bool              `protobuf:"varint,10,opt,name=undelete,proto3" json:"undelete,omitempty"`                  // see ReplicaRights
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -435,13 +432,6 @@ func (x *Version) GetParts() uint32 {
 func (x *Version) GetSourceKey() string {
 	if x != nil {
 		return x.SourceKey
-	}
-	return ""
-}
-
-func (x *Version) GetMergeStore() string {
-	if x != nil && x.MergeStore != nil {
-		return *x.MergeStore
 	}
 	return ""
 }
@@ -1129,19 +1119,17 @@ const file_proto_sitepb_site_proto_rawDesc = "" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12%\n" +
 	"\x0edelete_markers\x18\x02 \x01(\bR\rdeleteMarkers\x12'\n" +
 	"\x0fversion_deletes\x18\x03 \x01(\bR\x0eversionDeletes\x12\x17\n" +
-	"\akms_key\x18\x04 \x01(\tR\x06kmsKey\"\xeb\x01\n" +
+	"\akms_key\x18\x04 \x01(\tR\x06kmsKey\"\xbb\x01\n" +
 	"\aVersion\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12*\n" +
 	"\x03row\x18\x02 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x03row\x12\x1b\n" +
 	"\twith_data\x18\x03 \x01(\bR\bwithData\x12\x14\n" +
 	"\x05parts\x18\x04 \x01(\rR\x05parts\x12\x1d\n" +
 	"\n" +
-	"source_key\x18\b \x01(\tR\tsourceKey\x12$\n" +
-	"\vmerge_store\x18\t \x01(\tH\x00R\n" +
-	"mergeStore\x88\x01\x01\x12\x1a\n" +
+	"source_key\x18\b \x01(\tR\tsourceKey\x12\x1a\n" +
 	"\bundelete\x18\n" +
-	" \x01(\bR\bundeleteB\x0e\n" +
-	"\f_merge_store\"@\n" +
+	" \x01(\bR\bundeleteJ\x04\b\t\x10\n" +
+	"\"@\n" +
 	"\n" +
 	"PutRequest\x122\n" +
 	"\bversions\x18\x01 \x03(\v2\x16.cairn.site.v1.VersionR\bversions\"p\n" +
@@ -1266,7 +1254,6 @@ func file_proto_sitepb_site_proto_init() {
 	if File_proto_sitepb_site_proto != nil {
 		return
 	}
-	file_proto_sitepb_site_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -76,9 +76,6 @@ func (s *Source) wireVersion(v *Version) *sitepb.Version {
 	if wholeStore {
 		row.Owner = v.Row.Owner
 	}
-	if row.NullVersion { // a site of an earlier release would otherwise remove one of two null versions
-		out.MergeStore = new("")
-	}
 	if !row.DeleteMarker && row.RemovedMs == 0 {
 		row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})
 		a, from := row.Attributes, v.Row.GetAttributes()
