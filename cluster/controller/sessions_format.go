@@ -80,12 +80,12 @@ func (ss *sessions) Format() FormatStatus {
 		f.Waits = ss.lease.formatWaits
 		return f
 	}
-	_, f.Waits = ss.nextFormat(t, false)
+	f.Waits = ss.formatWaits(t, false)
 	return f
 }
 
-// Finalize finalizes the newest format that all nodes support, without waiting for the end of the rollback period. It
-// returns when that is done. Conflict names the obstacle.
+// Finalize finalizes the newest format, without waiting for the end of the rollback period. It returns when that is
+// done. Conflict names the obstacle.
 func (ss *sessions) Finalize(ctx context.Context) (topology.Format, error) {
 	for {
 		t := ss.view.Topology()
@@ -127,7 +127,16 @@ func (ss *sessions) requestFinalize(ctx context.Context) (waits string, err erro
 	if to == "" || ss.ended {
 		return "", errs.New(errs.Unavailable, "finalize", "", "the system group has no leader now")
 	}
-	resp, err := ss.requestSession(ctx, to, &nodepb.SessionRequest{Hello: ss.hello(), Topology: ss.view.Topology().Version, Config: ss.lease.configToReport(), Finalize: true})
+	ask := func(finalize bool) (*nodepb.SessionResponse, error) {
+		return ss.requestSession(ctx, to, &nodepb.SessionRequest{
+			Hello: ss.hello(), Topology: ss.view.Topology().Version, Config: ss.lease.configToReport(), Finalize: finalize,
+		})
+	}
+	// A leader with an older release would finalize its own format, and so end a rollback although the request fails.
+	resp, err := ask(false)
+	if err == nil && resp.Granted && topology.Format(resp.Newest) >= topology.FormatNewest {
+		resp, err = ask(true)
+	}
 	switch {
 	case err != nil:
 		return "", err
@@ -183,7 +192,7 @@ func (ss *sessions) convertAsLeader(ctx context.Context) error {
 	return nil
 }
 
-// raiseFormat does the next step towards the newest format that all nodes support. There are three steps, and each
+// raiseFormat does the next step towards the newest format, and skips those in between. There are three steps, and each
 // waits for all nodes. First, all nodes run a version that supports the format, for the whole rollback period. Then the
 // files of all nodes name the format, so that no older version starts. Finally, the system group records the format,
 // and all nodes begin to write it. So no node can misread data in the new format.
@@ -195,7 +204,8 @@ func (ss *sessions) raiseFormat(ctx context.Context) {
 	ss.table.mu.Lock()
 	now := ss.table.format.isRequested()
 	ss.table.mu.Unlock()
-	to, waits := ss.nextFormat(t, now)
+	const to = topology.FormatNewest
+	waits := ss.formatWaits(t, now)
 	ss.table.mu.Lock()
 	if now != ss.table.format.isRequested() { // this result is too old for an operator who asked meanwhile
 		ss.table.mu.Unlock()
@@ -254,34 +264,37 @@ func (ss *sessions) isPresumedLost(n *topology.Node) bool {
 	return n.Leaving && n.State == topology.NodeDown && ss.cfg.Groups.Time().ReachedMS(n.DownSinceMS+ss.cfg.VoterGrace.Milliseconds())
 }
 
-// nextFormat is the newest format that all nodes know, and why it cannot be made final now, for people. now: an
-// operator does not want to wait until the time to roll back is over.
-func (ss *sessions) nextFormat(t *topology.Topology, now bool) (to topology.Format, waits string) {
-	to = topology.FormatNewest
-	tried, sealed := time.Duration(1<<62), topology.Format(0)
-	var away, old []string
+// formatWaits returns why the newest format cannot be finalized now, for people, or "". now: an operator does not want
+// to wait until the time to roll back is over.
+func (ss *sessions) formatWaits(t *topology.Topology, now bool) string {
+	tried := time.Duration(1 << 62)
+	sealed := t.Format // a leader with an older release may have had the files name its format, without recording it
+	var (
+		away, old []string
+		oldNewest topology.Format
+	)
 	for id, a := range ss.formatSupportByNode(t) {
 		if a == nil {
 			away = append(away, string(id))
 			continue
 		}
-		if a.newest <= t.Format {
-			old = append(old, strings.TrimSpace(fmt.Sprintf("%s %s", id, a.release)))
+		if a.newest < topology.FormatNewest {
+			old, oldNewest = append(old, strings.TrimSpace(fmt.Sprintf("%s %s", id, a.release))), max(oldNewest, a.newest)
 		}
-		to, tried, sealed = min(to, a.newest), min(tried, a.trialTime), max(sealed, a.sealed)
+		tried, sealed = min(tried, a.trialTime), max(sealed, a.sealed)
 	}
 	slices.Sort(away)
 	slices.Sort(old)
 	switch left := (ss.cfg.FinalizeAfter - tried).Round(time.Minute); {
 	case len(old) > 0:
-		return to, fmt.Sprintf("these nodes support only format %d: %s. Upgrade them", t.Format, strings.Join(old, ", "))
+		return fmt.Sprintf("these nodes support only formats up to %d: %s. Upgrade them", oldNewest, strings.Join(old, ", "))
 	case len(away) > 0:
-		return to, fmt.Sprintf("these nodes are down, and their versions are unknown: %s. Start them, or remove them", strings.Join(away, ", "))
-	case !now && tried < ss.cfg.FinalizeAfter && sealed < to: // a node whose files name it already cannot go back
-		return to, fmt.Sprintf("every node can roll back to cairn 0.%d.0 for another %s; 'cairn cluster finalize' ends that now",
-			t.Format, max(left, time.Minute))
+		return fmt.Sprintf("these nodes are down, and their versions are unknown: %s. Start them, or remove them", strings.Join(away, ", "))
+	case !now && tried < ss.cfg.FinalizeAfter && sealed < topology.FormatNewest: // a node whose files name it already cannot go back
+		return fmt.Sprintf("every node can roll back to cairn %s for another %s; 'cairn cluster finalize' ends that now",
+			upgrade.ReleaseOf(sealed), max(left, time.Minute))
 	}
-	return to, ""
+	return ""
 }
 
 // unsealedNodes are the nodes whose files do not name the format yet.

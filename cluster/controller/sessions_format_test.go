@@ -120,11 +120,12 @@ func TestOldNodeHoldsFormat(t *testing.T) {
 			c.table.grantLocked("b1", nil, time.Now())
 			c.table.grantFormat(&nodepb.SessionRequest{Hello: h}, &nodepb.SessionResponse{})
 			c.table.mu.Unlock()
-			_, waits := c.nextFormat(top, false)
-			return waits
+			return c.formatWaits(top, false)
 		}
-		if waits := say(&nodepb.Hello{Format: uint32(topology.FormatOldest)}); !strings.Contains(waits, "b1 old-1") {
-			t.Errorf("with a node of the previous release: %q", waits)
+		for format := topology.FormatOldest; format < topology.FormatNewest; format++ {
+			if waits := say(&nodepb.Hello{Format: uint32(format)}); !strings.Contains(waits, fmt.Sprintf("up to %d: b1 old-1", format)) {
+				t.Errorf("with a node that supports format %d: %q", format, waits)
+			}
 		}
 		if waits := say(&nodepb.Hello{Format: uint32(topology.FormatNewest), TriedMs: 1}); waits != "" {
 			t.Errorf("with none any more: %q", waits)
@@ -221,7 +222,7 @@ func TestOldReleaseGetsNoSession(t *testing.T) {
 		m.up("a1", "b1", "c1")
 		m.within(time.Minute, "three nodes", func() string { return m.settled(3, 1) })
 		leader := m.n(m.n("a1").p.ctl.systemLeader()).p.ctl
-		for _, format := range []topology.Format{topology.FormatOldest, topology.FormatNewest} {
+		for format := topology.FormatOldest; format <= topology.FormatNewest; format++ {
 			h := m.n("b1").p.ctl.hello()
 			h.Format = uint32(format)
 			resp, err := leader.grantSession(t.Context(), &nodepb.SessionRequest{Hello: h})

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"encoding/json"
+	"fmt"
 	"path/filepath"
 
 	"cairn/storage/base/errs"
@@ -37,7 +38,18 @@ func CheckStopped(named topology.Format) error {
 		return nil
 	}
 	return errs.Newf(errs.InvalidArgument, "open", "", "the store has format %d, which only a server converts. "+
-		"Start the server once, or run this command with cairn 0.%[1]d.0", named)
+		"Start the server once, or run this command with cairn %s", named, ReleaseOf(named))
+}
+
+// ReleaseOf returns the name of the release that has introduced a format.
+func ReleaseOf(f topology.Format) string {
+	switch {
+	case f < topology.Format8:
+		return fmt.Sprintf("0.%d.0", f)
+	case f == topology.Format8:
+		return "at commit 363dac9b" // it calls itself 0.8.0, like the release with format 9
+	}
+	return fmt.Sprintf("0.%d.0", f-1)
 }
 
 // CopiesName is a file that 0.3.0 has left in the data directory of a store with two drives. The conversion removes it.

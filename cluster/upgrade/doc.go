@@ -12,6 +12,6 @@
 // While a topology is Pending, a node runs only Raft, sessions, status and recovery. Their commands have the version
 // FormatOldest already. The system group rejects some of them until step 4, so their loops must repeat them.
 //
-// A leader with the previous release does not know this package. But it finalizes its own format without the usual delay
+// A leader with 0.7.0 does not convert a store of format 6. But it finalizes its own format without the usual delay
 // as soon as the files of one node name that format, and all nodes are up and support it. So step 2 triggers step 4 there.
 package upgrade

@@ -35,6 +35,7 @@ func TestMovesPauseFirstAndOnlyIfColderClassesMayGrow(t *testing.T) {
 		{storeOf(topology.Format5, 8), "raise "},
 		{storeOf(topology.Format6, 8), "raise "},
 		{storeOf(topology.FormatOldest, 8), ""},
+		{storeOf(topology.FormatNewest-1, 8), ""},
 		{storeOf(topology.FormatNewest, 8), ""},
 		{&topology.Topology{}, ""},
 	} {
@@ -84,4 +85,12 @@ func TestCommandOnAStoppedOldStoreNamesItsRelease(t *testing.T) {
 		t.Errorf("got %v, want a refusal that names the release", err)
 	}
 	testkit.Must(t, CheckStopped(topology.FormatOldest))
+}
+
+func TestEachFormatNamesItsRelease(t *testing.T) {
+	for format, want := range map[topology.Format]string{1: "0.1.0", 7: "0.7.0", 8: "at commit 363dac9b", 9: "0.8.0"} {
+		if got := ReleaseOf(format); got != want {
+			t.Errorf("format %d: got %q, want %q", format, got, want)
+		}
+	}
 }

@@ -344,14 +344,19 @@ func TestVersionsApart(t *testing.T) {
 	serve(t, w.listen("b"), ServerConfig{Self: "b", Software: "cairn 1"}, answering())
 	final := func() topology.Format { return topology.FormatNewest } // that of the store
 	serve(t, w.listen("final"), ServerConfig{Self: "b", Software: "cairn 1", Format: final}, answering())
+	previous := func() topology.Format { return topology.FormatNewest - 1 }
+	serve(t, w.listen("previous"), ServerConfig{Self: "b", Software: "cairn 1", Format: previous}, answering())
 	for _, c := range []struct {
 		to             string
 		newest, oldest uint32
 		refused        string
 	}{
-		{"b", VersionMin, 1, ""}, {"b", Version, 1, ""}, {"b", 9, 1, ""}, {"b", 9, Version + 1, "run that release here"},
+		{"b", VersionMin, 1, ""}, {"b", Version, 1, ""}, {"b", Version + 1, 1, ""}, {"b", Version + 1, Version + 1, "run that release here"},
 		{"b", VersionMin - 1, 1, "upgrade all nodes together"}, {"final", 1, 1, "upgrade all nodes together"},
-		{"final", Version, 1, ""}, {"final", 9, Version, ""}, {"final", Version - 1, 1, "run the same version there"}, // otherwise it would misinterpret the data
+		{"final", Version, 1, ""}, {"final", Version + 1, Version, ""},
+		{"final", Version - 1, 1, "run the same version there"}, // otherwise it would misinterpret the data
+		{"b", Version - 1, VersionMin, ""}, {"previous", Version - 1, Version - 1, ""}, {"previous", Version, Version - 1, ""},
+		{"previous", VersionMin, VersionMin, "run the same version there"},
 	} {
 		conn, err := w.dial(t.Context(), c.to)
 		if err != nil {

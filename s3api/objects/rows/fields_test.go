@@ -60,7 +60,7 @@ func TestNewFieldsHaveTheirFormat(t *testing.T) {
 			case known:
 			case of.closed:
 				t.Errorf("%s is new: write it with rows.JSON first, so that it can be left out before its format", name)
-			case began <= int(topology.FormatOldest) || began > int(topology.FormatNewest):
+			case began != int(topology.FormatNewest):
 				t.Errorf(`%s is new: give it the tag since:"%d", and write its row with package rows`, name, topology.FormatNewest)
 			case !slices.Contains(options, "omitempty") && !slices.Contains(options, "omitzero"):
 				t.Errorf("%s is new: give it the option omitempty or omitzero, or it is written before its format", name)
