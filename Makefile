@@ -47,7 +47,7 @@ screenshots: ## every page of the console in both themes and three widths, in bi
 	mkdir -p bin/screenshots && CAIRN_E2E_PICTURES=$(CURDIR)/bin/screenshots .ci/run e2e/screens
 
 bench: build ## cairn compared with MinIO (MINIO=binary) or the last release; needs root. ARGS=--help lists the flags
-	$(if $(MINIO),,test/bench/last.sh $(or $(LAST),ecef16c3) go build -trimpath -o $(CURDIR)/bin/cairn-last ./cmd/cairn)
+	$(if $(MINIO),,test/bench/last.sh $(or $(LAST),363dac9b) go build -trimpath -o $(CURDIR)/bin/cairn-last ./cmd/cairn)
 	$(GO) run ./test/bench/compare run --cairn bin/cairn --peer $(or $(MINIO),bin/cairn-last) $(ARGS)
 
 bench-disks: ## cairn and MinIO (MINIO=binary) on simulated hard disks; needs root. ARGS=--help lists the variables

@@ -23,7 +23,7 @@ export CAIRN_ROOT_ACCESS_KEY=benchkey CAIRN_ROOT_SECRET_KEY=benchsecret
 export MINIO_ROOT_USER=benchkey MINIO_ROOT_PASSWORD=benchsecret MINIO_ROOTDRIVE_THRESHOLD_SIZE=1MB
 unset CAIRN_DEFAULT_ENCRYPTION LOAD
 
-if [ -n "${MINIO:-}" ]; then last=${LAST-}; else last=${LAST-ecef16c3}; fi
+if [ -n "${MINIO:-}" ]; then last=${LAST-}; else last=${LAST-363dac9b}; fi
 
 # The columns of the tables, in order.
 labels=

@@ -4,7 +4,7 @@
 #   test/bench/micro.sh            # or: make bench-micro
 #
 # The benchmarks of both are built first and then run in turn, so that a machine that gets slower or faster does so for both. Variables:
-#   LAST   the commit to compare with (ecef16c3: the last release)
+#   LAST   the commit to compare with (363dac9b: the last release)
 #   COUNT  rounds (8); TIME for each benchmark of a round (200ms)
 #   ONLY   a regular expression of package:benchmarks lines below to run
 #   OUT    a folder for the results (default: a new one, printed)
@@ -12,7 +12,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 export CGO_ENABLED=0 # as in releases
 
-last=${LAST:-ecef16c3}
+last=${LAST:-363dac9b}
 count=${COUNT:-8}
 time=${TIME:-200ms}
 out=${OUT:-$(mktemp -d)}
