@@ -8,25 +8,18 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"cairn/cmd/cairn/cli/show"
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
-// withFrozen runs a subtest with a copy of the frozen store of each release. The subtests mostly wait for elections,
-// so all of them run at once, which t.Parallel would not allow on few processors.
+// withFrozen runs a subtest with a copy of the frozen store of each release.
 func withFrozen(t *testing.T, releases []release, kind frozenKind, test func(*testing.T, *thawed)) {
-	var running sync.WaitGroup
-	for _, from := range releases {
-		running.Go(func() {
-			t.Run(fmt.Sprintf("%s-%s", from, kind), func(t *testing.T) { test(t, thaw(t, frozenDir, from, kind)) })
-		})
-	}
-	running.Wait()
+	sideBySide(t, releases, func(t *testing.T, from release) { test(t, thaw(t, frozenDir, from, kind)) })
 }
 
 // wantContents compares the store with its manifest, except for things whose names contain one of but.
@@ -38,10 +31,10 @@ func (s *thawed) wantContents(p *process, when string, but ...string) {
 	}
 }
 
-// wantConverted checks that the store has the format of the previous release, and that its upgrade is not final.
+// wantConverted checks that the store has kept its format, or was converted to the oldest one that serves.
 func (s *thawed) wantConverted() {
 	s.t.Helper()
-	want := max(s.from.format, lastWithOlderFormat().format)
+	want := max(s.from.format, uint32(topology.FormatOldest))
 	if got := s.all[0].status().Format; got.Store != want {
 		s.t.Errorf("the store serves with %+v, want format %d", got, want)
 	}

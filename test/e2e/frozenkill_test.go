@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/storage/topology"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -75,7 +76,7 @@ func countConverted(files []string) (count int) {
 	for _, path := range files {
 		var file struct{ Format uint32 }
 		text, err := os.ReadFile(path)
-		if err == nil && json.Unmarshal(text, &file) == nil && file.Format == lastWithOlderFormat().format {
+		if err == nil && json.Unmarshal(text, &file) == nil && file.Format == uint32(topology.FormatOldest) {
 			count++
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -16,11 +17,10 @@ import (
 )
 
 func TestFrozenRepositoryRestores(t *testing.T) {
-	for _, from := range allReleases() {
-		if from.format >= 7 {
-			t.Run(from.String(), func(t *testing.T) { restoreFrozenRepository(t, frozenFile(frozenDir, from, frozenRepository)) })
-		}
-	}
+	withRepositories := slices.DeleteFunc(allReleases(), func(r release) bool { return r.format < 7 })
+	sideBySide(t, withRepositories, func(t *testing.T, from release) {
+		restoreFrozenRepository(t, frozenFile(frozenDir, from, frozenRepository))
+	})
 }
 
 // freezeRepository has a release fill a store and back it up, and packs the files of the provider's bucket.

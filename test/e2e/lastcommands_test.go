@@ -27,8 +27,13 @@ func (p *process) wantCommand(binary func() (string, error), line string, code i
 	return string(out)
 }
 
-func TestUpgradeMixesCommandsAndServersOfTheLastRelease(t *testing.T) {
-	last := lastWithOlderFormat().binary
+func TestUpgradeMixesCommandsAndServersOfEarlierReleases(t *testing.T) {
+	t.Parallel()
+	sideBySide(t, rollingReleases(), mixCommandsAndServers)
+}
+
+func mixCommandsAndServers(t *testing.T, r release) {
+	last := r.binary
 	for name, c := range map[string]struct{ command, server func() (string, error) }{
 		"old command": {last, build}, "old server": {build, last},
 	} {
@@ -47,8 +52,13 @@ func TestUpgradeMixesCommandsAndServersOfTheLastRelease(t *testing.T) {
 	}
 }
 
-func TestUpgradedPrimaryRevokesKeysAtASecondaryOfTheLastRelease(t *testing.T) {
-	last := lastWithOlderFormat().binary
+func TestUpgradedPrimaryRevokesKeysAtASecondaryOfAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	sideBySide(t, rollingReleases(), revokeAtAnEarlierSecondary)
+}
+
+func revokeAtAnEarlierSecondary(t *testing.T, r release) {
+	last := r.binary
 	west, east := prepare(t, "--console-listen", "off").runs(last), prepare(t, "--console-listen", "off").runs(last)
 	west.start()
 	east.start()

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -17,7 +18,8 @@ import (
 	"cairn/test/testkit"
 )
 
-// release is a released version, its commit, and the newest data format that it knows.
+// release is a released version, its commit, and the newest data format that it knows. One without a number of its own is
+// named after its commit.
 type release struct {
 	version string
 	commit  string
@@ -34,6 +36,7 @@ func allReleases() []release {
 		{"0.5.0", "e1c92df085ad198581f0c717a48fa4634cad3eaa", 5},
 		{"0.6.0", "c1615c98f3041b2d22088ad1c6eed4f7401a81f7", 6},
 		{"0.7.0", "ecef16c34722ea698291b0b528c8e799e6f5f1c7", 7},
+		{"363dac9b", "363dac9bbc1afba2c8ecac98cfd7b8f69e4c824d", 8}, // it calls itself 0.8.0
 	}
 }
 
@@ -47,16 +50,6 @@ func releaseOf(t *testing.T, version string) release {
 	return all[i]
 }
 
-// lastWithOlderFormat returns the newest release from which an upgrade raises the format.
-func lastWithOlderFormat() (last release) {
-	for _, r := range allReleases() {
-		if r.format < uint32(topology.FormatNewest) {
-			last = r
-		}
-	}
-	return last
-}
-
 // rollingReleases returns the releases that can run in one cluster with the present code, oldest first.
 func rollingReleases() []release {
 	return slices.DeleteFunc(allReleases(), release.needsConversion)
@@ -68,7 +61,17 @@ func convertedReleases() []release {
 }
 
 // needsConversion reports whether the present code converts the release's stores at its start, without a way back.
-func (r release) needsConversion() bool { return r.format < lastWithOlderFormat().format }
+func (r release) needsConversion() bool { return r.format < uint32(topology.FormatOldest) }
+
+// sideBySide runs a subtest for each release. The subtests mostly wait, so all of them run at once, which t.Parallel would
+// not allow on few processors.
+func sideBySide(t *testing.T, releases []release, test func(*testing.T, release)) {
+	var running sync.WaitGroup
+	for _, r := range releases {
+		running.Go(func() { t.Run(r.String(), func(t *testing.T) { test(t, r) }) })
+	}
+	running.Wait()
+}
 
 func (r release) String() string { return r.version }
 

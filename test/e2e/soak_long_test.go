@@ -43,7 +43,7 @@ func TestSoakLosesNothingAndLeaksNothing(t *testing.T) {
 	tier.Release(t)
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("CAIRN_SOAK"), "4m"))
 	testkit.Must(t, err)
-	from := lastWithOlderFormat()
+	from := rollingReleases()[0]
 	_, err = from.binary() // the namespace has no network from which to download modules
 	testkit.Must(t, err)
 	t.Setenv(networkIn, "namespaces")

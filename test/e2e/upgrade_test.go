@@ -133,36 +133,34 @@ func (p *process) finalize() {
 // TestUpgradeOfOneProcess: a store that a released binary filled is the same under this one and, until the upgrade is
 // final, under the released one again. After that the released one refuses it, if the format has risen.
 func TestUpgradeOfOneProcess(t *testing.T) {
-	for _, from := range rollingReleases() {
-		t.Run(from.String(), func(t *testing.T) {
-			t.Parallel()
-			p := prepare(t, "--zones", "3", "--drives-per-zone", "2", "--restore-time-max", "1ms").runs(from.binary)
-			console := freePorts(t, 1)[0]
-			p.args = append(p.args, "--console-listen", console)
-			p.start()
-			e := fillStore(t, p)
-			password := p.newPassword("reader")
-			for _, bin := range []func() (string, error){build, from.binary, build} {
-				p.stop(startTimeout)
-				p.runs(bin).start()
-				e.same(p, "after a restart")
-			}
-			p.wantFormatOf(from)
-			e.complete("open", e.open) // begun by the released binary
-			e.want = e.look()
-			p.finalize()
-			e.same(p, "with the newest format")
-			p.wantClean()
+	t.Parallel()
+	sideBySide(t, rollingReleases(), func(t *testing.T, from release) {
+		p := prepare(t, "--zones", "3", "--drives-per-zone", "2", "--restore-time-max", "1ms").runs(from.binary)
+		console := freePorts(t, 1)[0]
+		p.args = append(p.args, "--console-listen", console)
+		p.start()
+		e := fillStore(t, p)
+		password := p.newPassword("reader")
+		for _, bin := range []func() (string, error){build, from.binary, build} {
 			p.stop(startTimeout)
-			e.rollBackFinal(p, from)
-			p.start()
-			e.same(p, "after the last attempt to roll back")
-			// 409 accepts the password, and asks the user to choose a new one.
-			if right, wrong := signInStatus(t, console, "reader", password), signInStatus(t, console, "reader", password+"x"); right != 409 || wrong != 401 {
-				t.Errorf("the password that the released binary stored: %d, and a wrong one: %d", right, wrong)
-			}
-		})
-	}
+			p.runs(bin).start()
+			e.same(p, "after a restart")
+		}
+		p.wantFormatOf(from)
+		e.complete("open", e.open) // begun by the released binary
+		e.want = e.look()
+		p.finalize()
+		e.same(p, "with the newest format")
+		p.wantClean()
+		p.stop(startTimeout)
+		e.rollBackFinal(p, from)
+		p.start()
+		e.same(p, "after the last attempt to roll back")
+		// 409 accepts the password, and asks the user to choose a new one.
+		if right, wrong := signInStatus(t, console, "reader", password), signInStatus(t, console, "reader", password+"x"); right != 409 || wrong != 401 {
+			t.Errorf("the password that the released binary stored: %d, and a wrong one: %d", right, wrong)
+		}
+	})
 }
 
 // newPassword creates a password for a user.
@@ -280,19 +278,19 @@ func (c *nodes) balanced(up []atomic.Bool) *s3.Client {
 // good, one node or one zone after the other, while clients write through a load balancer: no request fails, and
 // everything that was there is the same at every step.
 func TestRollingUpgrade(t *testing.T) {
-	for _, from := range rollingReleases() {
-		t.Run(from.String(), func(t *testing.T) { rollUpgrade(t, from, 1) })
-	}
+	t.Parallel()
+	sideBySide(t, rollingReleases(), func(t *testing.T, from release) { rollUpgrade(t, from, 1) })
 }
 
 // With six nodes, a whole zone restarts at once.
 func TestRollingUpgradeByZones(t *testing.T) {
 	tier.Release(t)
-	rollUpgrade(t, lastWithOlderFormat(), 2)
+	for _, from := range rollingReleases() {
+		t.Run(from.String(), func(t *testing.T) { rollUpgrade(t, from, 2) })
+	}
 }
 
 func rollUpgrade(t *testing.T, from release, perZone int) {
-	t.Parallel()
 	c := startNodesOf(t, from.binary, 3, perZone, "--restore-time-max", "1ms")
 	e := fillStore(t, c.all[0])
 	up := make([]atomic.Bool, len(c.all))
@@ -360,4 +358,57 @@ func rollUpgrade(t *testing.T, from release, perZone int) {
 	last.launch()
 	last.waitReady(clusterMax)
 	e.same(last, "after the last attempt to roll back")
+}
+
+// A store of format 7 whose nodes run 363dac9b has an upgrade that is not final. Another one begins on top of it.
+func TestUpgradeDuringAnUnfinishedUpgradeKeepsBothRollbacks(t *testing.T) {
+	t.Parallel()
+	oldest, middle := releaseOf(t, "0.7.0"), releaseOf(t, "363dac9b")
+	c := startNodesOf(t, oldest.binary, 3, 1)
+	object := noiseBytes(1, 300_000)
+	put(t, c.all[0].client(), c.bucket, "first", object)
+	restart := func(bin func() (string, error), some ...*process) {
+		t.Helper()
+		stopAll(t, some)
+		for _, p := range some {
+			p.runs(bin)
+		}
+		startAll(some)
+		wantObject(t, some[0].client(), c.bucket, "first", object)
+	}
+	// The first attempts can fail for another reason, until the leader has heard from all nodes.
+	wantRefusal := func(at *process) {
+		t.Helper()
+		wait.NoError(t, clusterMax, func() error {
+			code, out, why := at.cairn("finalize")
+			if code == 0 {
+				t.Fatalf("finalize has succeeded with nodes of %s: %s", middle, out)
+			}
+			if !strings.Contains(why, "only format") {
+				return fmt.Errorf("got %q, want a refusal because of the older nodes", why)
+			}
+			return nil
+		})
+	}
+	restart(middle.binary, c.all...)
+	restart(build, c.all[0]) // so an older node leads
+	wantRefusal(c.all[0])
+	restart(build, c.all[1:]...)
+	restart(middle.binary, c.all[0]) // so a new node leads
+	wantRefusal(c.all[1])
+	restart(oldest.binary, c.all...) // no refusal has raised the format, not even in the files
+
+	// A leader with 363dac9b finalizes its own format, which the new node follows.
+	restart(middle.binary, c.all...)
+	restart(build, c.all[0])
+	wait.NoError(t, clusterMax, func() error {
+		if code, _, why := c.all[1].cairn("finalize"); code != 0 {
+			return fmt.Errorf("cairn cluster finalize: %s", why)
+		}
+		return nil
+	})
+	restart(build, c.all[1:]...)
+	c.all[1].wantFormatOf(middle)
+	c.all[1].finalize()
+	wantObject(t, c.all[2].client(), c.bucket, "first", object)
 }
