@@ -35,11 +35,11 @@ func readApplyLease(t *rows.Tx) (*applyLeaseRow, error) {
 	return row, err
 }
 
-func (s *Server) applyState(ctx context.Context) (state *admin.ApplyState, err error) {
+func (s *Server) applyState(ctx context.Context) (state admin.ApplyState, err error) {
 	err = s.core.Meta.System(ctx, func(r sysstate.Reader) error {
 		row, err := readApplyLease(rows.New(r, "apply"))
 		if err == nil {
-			state = &admin.ApplyState{Serial: row.Serial, Running: row.isHeld(s.env.Now())}
+			state = admin.ApplyState{Serial: row.Serial, Running: row.isHeld(s.env.Now())}
 		}
 		return err
 	})

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// rejected.txt stores only the text of why a machine must stay out, and nodes of 0.6.0 send the same. So these texts are a
+// rejected.txt stores only the text of why a machine must stay out, and other releases send the same. So these texts are a
 // stored format, although operators read them too. They never change.
 const (
 	forkedReason       = "This machine was removed from the cluster, which was recovered without it"

@@ -47,10 +47,10 @@ type ReplicationCheck struct {
 
 // CallerInfo describes the caller, and the store as far as it limits the caller's changes.
 type CallerInfo struct {
-	ARN      string      `json:"arn"`
-	ReadOnly string      `json:"read_only,omitempty"`
-	Compat   string      `json:"compat,omitempty"`
-	Apply    *ApplyState `json:"apply,omitempty"`
+	ARN      string     `json:"arn"`
+	ReadOnly string     `json:"read_only,omitempty"`
+	Compat   string     `json:"compat,omitempty"`
+	Apply    ApplyState `json:"apply"`
 }
 
 // ApplyLeaseTerm is how long a run of 'cairn apply' keeps others out after its last renewal.

@@ -73,7 +73,7 @@ func (c *Core) LifecycleStatus(ctx context.Context) []status.Lifecycle {
 		case l.Lost != "":
 			out = append(out, status.Lifecycle{Node: string(id), Error: "no answer: " + l.Lost})
 		default:
-			out = append(out, status.Lifecycle{Node: string(id), Error: "it does not report on lifecycle rules: it may run an older version"})
+			out = append(out, status.Lifecycle{Node: string(id), Error: "it does not report on lifecycle rules yet"})
 		}
 	}
 	status.SortLifecycle(out)

@@ -26,8 +26,8 @@ func (c *Core) FindRefusal(ctx context.Context, id string) (s3api.Refusal, error
 	case found.ID != "":
 		return found, nil
 	case len(silent) > 0:
-		return found, errs.Newf(errs.NotFound, "explain", id, "the request may have been denied by a node that is unreachable or "+
-			"runs an earlier release (%s). Repeat the request, and explain the new ID", strings.Join(silent, ", "))
+		return found, errs.Newf(errs.NotFound, "explain", id, "the request may have been denied by a node that is unreachable (%s). "+
+			"Repeat the request, and explain the new ID", strings.Join(silent, ", "))
 	}
 	return found, errs.New(errs.NotFound, "explain", id, "no node remembers that it has denied this request. "+
 		"Each keeps its last thousand denials until it restarts. Repeat the request, and explain the new ID")
@@ -73,7 +73,7 @@ func (n *node) refusalAt(ctx context.Context, peer topology.NodeID, id string) (
 	if err != nil {
 		return found, err
 	}
-	err = json.Unmarshal(answer.Refusal, &found) // fails for an earlier release, which sends none
+	err = json.Unmarshal(answer.Refusal, &found)
 	return found, err
 }
 

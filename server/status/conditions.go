@@ -54,8 +54,8 @@ type FaultyLink struct {
 // NodeClock is the clock of a node that is not trusted.
 type NodeClock struct {
 	Node  string
-	Fault topology.ClockFault // zero if the node has sent only Text
-	Text  string
+	Fault topology.ClockFault
+	Text  string // in the words of the node, which may know more causes than this one
 }
 
 // Keys describes how safe the store's encryption keys are.

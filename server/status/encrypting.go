@@ -21,7 +21,7 @@ type Encrypting struct {
 	Complete bool     `json:"complete,omitempty"` // the drives have no object of the bucket in clear text
 	Left     []string `json:"left,omitempty"`     // sentences about the clear text that can be left, and how to remove it
 
-	Node *EncryptingNode `json:"node,omitempty"` // only in the report of a node, from 0.6.0 on
+	Node *EncryptingNode `json:"node,omitempty"` // only in the report of a node
 }
 
 // EncryptingNode is what one node knows about the clear text of a bucket.

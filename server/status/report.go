@@ -54,7 +54,7 @@ type Report struct {
 	Notes    []string  `json:"notes,omitempty"`    // useful information that is no problem
 	// Importing means that the old store of an import has data that this store lacks, and that was not checked.
 	Importing bool `json:"importing,omitempty"`
-	// NotChecked has everything that should exist and was not checked. It is absent before 0.6.0.
+	// NotChecked has everything that should exist and was not checked.
 	NotChecked []NotChecked `json:"not_checked,omitempty"`
 	// Resumed means that an interrupted verification, which began at Started, has read some of the shards.
 	Resumed bool `json:"resumed,omitempty"`

@@ -28,7 +28,6 @@ func textMatchers() map[string]string {
 		"cluster/raft/raftlog.isTruncatedTable":     "Pebble",
 		"storage/drive/vfsx.IsLockHeld":             "Pebble",
 		"cmd/cairn/cli.explainUsage":                "kong",
-		"cmd/cairn/cli.userCreateCmd.Run":           "encoding/json, in the response of a server of 0.6.0",
 		"s3api/wire/awsjson.Call.Decode":            "encoding/json",
 		"server/admin.describeOtherService":         "net/http",
 		"server/admin.explainTransportError":        "net/http and crypto/tls",

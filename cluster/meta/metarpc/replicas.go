@@ -154,8 +154,8 @@ func oneIndex(all []multiraft.Content) bool {
 }
 
 // ContentsAt hashes the replicas of a group at an index that the group reaches within seconds; 0: now. It asks each
-// node once, all at the same time. Each Content contains the index at which it was taken: a node of a previous version,
-// or one that does not reach the index in time, returns what it has.
+// node once, all at the same time. Each Content contains the index at which it was taken: a node that does not
+// reach the index in time returns what it has.
 func (r *Router) ContentsAt(ctx context.Context, g topology.GroupID, at uint64) []multiraft.Content {
 	t := r.cfg.Topology()
 	type answer struct {

@@ -10,7 +10,7 @@ import (
 )
 
 // movedPrefix is the start of the detail in a reader's WrongRange error. A RangeResult in base64 follows. It is in the
-// detail because that is transmitted with an error from node to node. 0.6.0 sends it and looks for it, so it
+// detail because that is transmitted with an error from node to node. Other releases send it and look for it, so it
 // never changes.
 const movedPrefix = "the key lies in another range: "
 

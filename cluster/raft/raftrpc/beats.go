@@ -22,14 +22,13 @@ type beats struct {
 	p    *peer
 	lane lane[nodepb.RaftBeats, nodepb.RaftBeatsReply]
 
-	mu        sync.Mutex
-	on        *beatFlow // stream to which the next three fields belong
-	queue     []*pendingBeat
-	slots     map[beatKey]uint32 // see repeats.go
-	remembers bool               // the receiver fills slots
-	calls     uint64             // last number of a call
-	sequence  uint64             // of the last message, which is the number of its first call
-	asked     asked              // when that message was sent
+	mu       sync.Mutex
+	on       *beatFlow // stream to which the next two fields belong
+	queue    []*pendingBeat
+	slots    map[beatKey]uint32 // see repeats.go
+	calls    uint64             // last number of a call
+	sequence uint64             // of the last message, which is the number of its first call
+	asked    asked              // when that message was sent
 }
 
 // pendingBeat is a heartbeat whose caller waits for the response.
@@ -104,7 +103,7 @@ func (b *beats) add(m *pendingBeat) (*beatFlow, error) {
 	defer b.mu.Unlock()
 	if b.on != f {
 		b.queue, b.on = nil, f // callers that wait on the old stream know that it has failed
-		b.slots, b.remembers = map[beatKey]uint32{}, false
+		b.slots = map[beatKey]uint32{}
 	}
 	b.queue = append(b.queue, m)
 	if len(b.queue) == 1 {
@@ -132,7 +131,7 @@ func (b *beats) send(f *beatFlow) {
 		f.expect(beat.call, beat.reply)
 	}
 	for _, beat := range b.queue {
-		if slot := b.slots[beat.beatKey]; slot != 0 && b.remembers && len(m.Repeats) < beatsMax {
+		if slot := b.slots[beat.beatKey]; slot != 0 && len(m.Repeats) < beatsMax {
 			number(beat)
 			m.Repeats = append(m.Repeats, slot)
 		}
@@ -169,7 +168,6 @@ func (b *beats) forget(f *beatFlow, m *pendingBeat) {
 func (b *beats) got(f *beatFlow, m *nodepb.RaftBeatsReply) {
 	b.mu.Lock()
 	at, known := b.asked, m.Sequence != 0 && m.Sequence == b.sequence
-	b.remembers = b.remembers || m.Remembers && b.on == f
 	b.mu.Unlock()
 	b.p.delivery.heartbeatPassed()
 	if known {

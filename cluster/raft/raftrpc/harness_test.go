@@ -76,7 +76,6 @@ type node struct {
 
 	snapshots                atomic.Int64 // that have begun to arrive
 	paused                   atomic.Bool  // their data waits
-	noSlots                  atomic.Bool  // it handles heartbeats as 0.4.0 does
 	sent, received           atomic.Int64 // bytes, on the connections that it has dialed
 	bytesPerSecond, writeMax atomic.Int64 // limits of each of these; 0: none
 }
@@ -225,11 +224,8 @@ type counting struct {
 
 func (c counting) RecvMsg(m any) error {
 	err := c.ServerStream.RecvMsg(m)
-	if beats, ok := m.(*nodepb.RaftBeats); ok && err == nil {
+	if _, ok := m.(*nodepb.RaftBeats); ok && err == nil {
 		c.n.beats.Add(1)
-		if c.n.noSlots.Load() {
-			beats.Repeats = nil
-		}
 	}
 	if install, ok := m.(*nodepb.RaftInstall); ok && install.Header != nil {
 		c.n.snapshots.Add(1)
@@ -237,13 +233,6 @@ func (c counting) RecvMsg(m any) error {
 		wait.Poll(time.Minute, 10*time.Millisecond, func() bool { return !c.n.paused.Load() })
 	}
 	return err
-}
-
-func (c counting) SendMsg(m any) error {
-	if reply, ok := m.(*nodepb.RaftBeatsReply); ok && c.n.noSlots.Load() {
-		reply.Remembers = false
-	}
-	return c.ServerStream.SendMsg(m)
 }
 
 const storeID = "a-store"

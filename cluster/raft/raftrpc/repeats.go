@@ -6,8 +6,7 @@ import (
 )
 
 // A heartbeat has over 100 bytes, and almost always equals the last one of its replicas. So both ends of a stream
-// remember heartbeats in numbered slots, and a repetition costs a byte or two. A sender repeats only after the receiver
-// has said that it remembers.
+// remember heartbeats in numbered slots, and a repetition costs a byte or two.
 
 // beatKey is the whole content of a heartbeat.
 type beatKey struct {

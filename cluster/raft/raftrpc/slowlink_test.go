@@ -242,15 +242,3 @@ func TestIdleGroupsSendFewBytes(t *testing.T) {
 		}
 	})
 }
-
-func TestHeartbeatsReachAReleaseWithoutSlots(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		w := newWorld(t, 2, nil)
-		defer w.close()
-		w.nodes[1].noSlots.Store(true)
-		w.birth(1, 0, 1)
-		term := w.term()
-		time.Sleep(10 * time.Second)
-		w.wantTerm(term)
-	})
-}

@@ -23,7 +23,7 @@ type lease struct {
 	renewed time.Time
 }
 
-func newLease(client *admin.Client, state *admin.ApplyState) *lease {
+func newLease(client *admin.Client, state admin.ApplyState) *lease {
 	return &lease{client: client, request: admin.ApplyLease{Run: rand.Text(), Serial: state.Serial}}
 }
 

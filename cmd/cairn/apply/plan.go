@@ -105,9 +105,6 @@ func NewPlan(ctx context.Context, s Store, f *File, prune bool) (_ *Plan, err er
 	if p.caller.ReadOnly != "" {
 		return nil, fmt.Errorf("%w, because %s", ErrReadOnly, p.caller.ReadOnly)
 	}
-	if p.caller.Apply == nil {
-		return nil, errors.New("the store is older than cairn 0.6.0: upgrade it first")
-	}
 	if p.caller.Apply.Running {
 		return nil, ErrBusy
 	}
@@ -143,7 +140,7 @@ func (p *planner) rejection(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	now, err := admin.GetCaller.Call(ctx, p.store.Admin, admin.None{})
-	if err == nil && now.Apply != nil && now.Apply.Serial != p.caller.Apply.Serial {
+	if err == nil && now.Apply.Serial != p.caller.Apply.Serial {
 		return ErrBusy
 	}
 	return &p.invalid

@@ -171,10 +171,6 @@ func (e *answerError) Unwrap() error { return e.error }
 // BackupKey implements backup.Source.
 func (s backedUp) BackupKey(ctx context.Context) (backup.Key, error) {
 	key, err := admin.BackupKey.Call(ctx, s.client, admin.None{})
-	if refused, ok := errors.AsType[*admin.RefusedError](err); ok && refused.Status == http.StatusNotFound {
-		return key, errors.New("the server runs a release before 0.7.0, which cannot encrypt backups: " +
-			"upgrade it, or use the cairn program of that release")
-	}
 	if err != nil {
 		err = &answerError{err}
 	}

@@ -49,11 +49,9 @@ func (a *bucketArg) callLinks(ctx context.Context, d Deps, op admin.Endpoint[str
 	return links, err
 }
 
-// blocksLinks reports whether a public access block stops all links. A server without the route is from before 0.7.0,
-// where no block does.
+// blocksLinks reports whether a public access block stops all links.
 func (w *bucketWays) blocksLinks(account policy.PublicAccessBlock) bool {
-	refused, ok := errors.AsType[*admin.RefusedError](w.uncounted)
-	return w.block.With(&account).StopsLinks() && (!ok || refused.Status != http.StatusNotFound)
+	return w.block.With(&account).StopsLinks()
 }
 
 // summary returns a word for the widest way in, and a description of each.

@@ -62,7 +62,7 @@ func (a *all) handlers() []admin.Handler {
 		respond(admin.GetHomes), respond(admin.EncryptBuckets), respond(admin.GetEncryption), respond(admin.ListKeys),
 		respond(admin.GetKey), respond(admin.CreateKey), respond(admin.GetAudit), respond(admin.Relink),
 		respond(admin.ReleaseUnnamed), respond(admin.GetAlarms),
-		respond(admin.GetCaller, admin.CallerInfo{Apply: &admin.ApplyState{}}),
+		respond(admin.GetCaller, admin.CallerInfo{}),
 		respond(admin.Failover), respond(admin.Mirror), respond(admin.GetReplicationHold), respond(admin.ListWorkers),
 		respond(admin.ListGroupMappings), respond(admin.AddGroupMapping), succeed(admin.RemoveGroupMapping),
 		respond(admin.GetRestore, &status.RestoreJob{}),

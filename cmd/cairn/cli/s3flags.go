@@ -114,7 +114,7 @@ func findS3(ctx context.Context, d Deps, server *admin.Client, named, ca string)
 	case id.Store == "" && named != "": // a proxy may not pass the question or its response on
 		return s3, nil
 	case id.Store != admin.StoreHash(st.StoreID):
-	case named != "", id.Process == st.Process, isNodeOf(id, &st): // before 0.7.0, both lack the process
+	case named != "", isNodeOf(id, &st):
 		return s3, nil
 	}
 	return nil, fmt.Errorf("%s does not identify itself as the store at %s. %s", base, server.Base, advice)

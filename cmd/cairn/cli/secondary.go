@@ -2,9 +2,7 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 
 	"github.com/alecthomas/kong"
 
@@ -53,8 +51,7 @@ func (f *s3Flags) awaitSecondary(ctx context.Context, d Deps) error {
 	if *d.unsent != "" {
 		return unsentError(*d.unsent)
 	}
-	refused, ok := errors.AsType[*admin.RefusedError](err)
-	if earlierRelease := ok && refused.Status == http.StatusNotFound; err != nil && !earlierRelease {
+	if err != nil {
 		terminal.Fprintln(d.Stderr, "note: if this store has a secondary, check with 'cairn replication status --wait' that it has the change")
 	}
 	return nil

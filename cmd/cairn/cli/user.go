@@ -81,9 +81,6 @@ func (a *userCreateCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	k, err := admin.AddUser.Call(ctx, client, spec)
-	if err != nil && strings.Contains(err.Error(), `unknown field "more_buckets"`) {
-		return errors.New("the server runs a release before 0.7.0, which accepts only one --bucket: upgrade it, or specify only one")
-	}
 	if err != nil {
 		return explain(client, err)
 	}

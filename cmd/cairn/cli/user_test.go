@@ -4,17 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
 	"cairn/server/admin"
-	"cairn/server/config"
 	"cairn/storage/base/errs"
-	"cairn/test/testkit"
 )
 
 // keeper has one user, backup, and notes what it is asked for.
@@ -230,20 +226,5 @@ func TestUserGetsEveryNamedBucketOrNothing(t *testing.T) {
 	s.want(ExitOK, create+"thumbs"+store, "")
 	for key, want := range map[string]bool{"photos/in/a": true, "thumbs/in/a": true, "thumbs/out/a": false, "other/in/a": false} {
 		s.want(ExitOK, "auth explain --json --as app s3:PutObject "+key+store, fmt.Sprintf(`"allowed":%t`, want))
-	}
-}
-
-func TestSeveralBucketsForAnOlderServerGiveAdvice(t *testing.T) {
-	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, `the user: json: unknown field "more_buckets"`, http.StatusBadRequest)
-	}))
-	defer older.Close()
-	dir := t.TempDir()
-	_, _, err := config.EnsureCredentials(dir)
-	testkit.Must(t, err)
-	code, _, errOut := run(t, Deps{}, "user", "create", "app", "--bucket", "a", "--bucket", "b", "--read-only",
-		"-d", dir, "--admin", older.URL)
-	if code != ExitFailed || !strings.Contains(errOut, "only one --bucket") {
-		t.Errorf("got the exit code %d and %q, want advice", code, errOut)
 	}
 }

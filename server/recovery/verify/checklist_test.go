@@ -54,7 +54,7 @@ func TestReportListsWhatNoStepHasChecked(t *testing.T) {
 		"keys on a drive":  {func(s *checkedStore) { first(s).Keys = false }, "the key files of drive /drive-1"},
 		"logs and tables":  {func(s *checkedStore) { first(s).Metadata = false }, "the metadata files of drive /drive-1"},
 		"a data directory": {func(s *checkedStore) { s.files.Checked[s.node].DataDir = false }, "the key files of node a1"},
-		"an older node":    {func(s *checkedStore) { s.files.Checked = nil }, "the index of drive /drive-6"},
+		"a restarted node": {func(s *checkedStore) { s.files.Checked = nil }, "the index of drive /drive-6"},
 		"a missing voter":  {func(s *checkedStore) { s.replicas = s.replicas[:2] }, itemReplicas},
 		"a missing group":  {func(s *checkedStore) { s.replicas = nil }, itemReplicas},
 		"a late replica":   {func(s *checkedStore) { s.replicas[0].Applied, s.replicas[0].Hash = 6, []byte("old") }, itemReplicas},

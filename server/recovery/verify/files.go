@@ -77,7 +77,7 @@ func (r *run) tickFiles(node topology.NodeID, drive storage.DriveID) {
 	case r.files.Unread[node] != nil:
 		files, why = &NodeFiles{}, "The node does not respond. Start it, and verify again."
 	default:
-		files, why = &NodeFiles{}, "The node has just restarted, or runs a release before 0.6.0. Verify again later."
+		files, why = &NodeFiles{}, "The node has just restarted. Verify again later."
 	}
 	var d DriveFiles
 	if i := slices.IndexFunc(files.Drives, func(d DriveFiles) bool { return d.Drive == drive.String() }); i >= 0 {

@@ -314,9 +314,8 @@ func (s *Service) resolveStaleness(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var met contactResult
 	if before.role.active() {
-		if met, err = s.contactAfterPush(ctx, before.role, push{}); err != nil {
+		if _, err := s.contactAfterPush(ctx, before.role, push{}); err != nil {
 			return err
 		}
 	}
@@ -330,9 +329,7 @@ func (s *Service) resolveStaleness(ctx context.Context) error {
 	}
 	return s.changeStaleness(ctx, func(st *authority) {
 		primary := st.role.Primary == s.self()
-		// An older release cannot say whether it has later changes.
-		unknown := before.restored() && st.restored() && met.role != nil && !met.remembers && !met.equal
-		st.Diverged = primary && (st.Diverged || unknown)
+		st.Diverged = primary && st.Diverged
 		st.Behind = slices.DeleteFunc(st.Behind, func(store string) bool {
 			return slices.Contains(afterContact.Behind, store) && !shared[store] && (!primary || store != st.role.Peer)
 		})

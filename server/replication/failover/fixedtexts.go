@@ -2,7 +2,7 @@ package failover
 
 import "strings"
 
-// stateRow.Problems stores only texts, and 0.6.0 reads and writes the same row. So the beginnings that tell the problems
+// stateRow.Problems stores only texts, and other releases read and write the same row. So the beginnings that tell the problems
 // apart are a stored format, although operators read them too. They never change.
 
 const keyProblemPrefix = "KMS key "

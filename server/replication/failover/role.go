@@ -159,10 +159,9 @@ type push struct {
 }
 
 type contactResult struct {
-	role      *roleRow
-	equal     bool
-	remembers bool // see sitepb.Fence
-	held      bool // see sitepb.RoleResponse
+	role  *roleRow
+	equal bool
+	held  bool // see sitepb.RoleResponse
 }
 
 // contactAfterPush is contact after a push, which may be empty. If the other store has gone back in time, this one
@@ -201,7 +200,7 @@ func (s *Service) contactAfterPush(ctx context.Context, role *roleRow, sent push
 	if err != nil {
 		return contactResult{}, err
 	}
-	return contactResult{now, equal, reply.GetRemembers(), out.Held}, nil
+	return contactResult{now, equal, out.Held}, nil
 }
 
 // replacedPeerError returns the error for a site whose endpoint leads to another store than the peer.

@@ -46,13 +46,16 @@ func (s *Service) sendItems(ctx context.Context, at string, ticket uint64, items
 	return problems, nil
 }
 
-// openItems replaces sealed values with their content. Over TLS, 0.6.0 repeats a call with a rejected secret without the seal.
+// openItems replaces sealed values with their content. It rejects a secret without a seal.
 func openItems(items []*sitepb.Item, secret string) (err error) {
 	key := itemsKey(secret)
 	for _, item := range items {
-		sealed, isSealed := bytes.CutPrefix(item.Value, []byte(sealedPrefix))
-		if !isSealed || !hasSecret(item) {
+		if !hasSecret(item) {
 			continue
+		}
+		sealed, isSealed := bytes.CutPrefix(item.Value, []byte(sealedPrefix))
+		if !isSealed {
+			return malformedError()
 		}
 		if item.Value, err = key.Open(sealed, item.Key); err != nil {
 			return malformedError()

@@ -7,8 +7,8 @@ import (
 	"cairn/proto/metapb"
 )
 
-// A failed entry of a queue stores only the text of its error, and 0.6.0 reads and writes the same rows. So these texts
-// are a stored format, although operators read them too. They never change, and only this file uses them.
+// A failed entry of a queue stores only the text of its error, and other releases read and write the same rows. So these
+// texts are a stored format, although operators read them too. They never change, and only this file uses them.
 const (
 	// The error of a held entry is heldPrefix, the effect, and heldSuffix.
 	heldPrefix = "the "

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// otherStoreText identifies ErrOtherStore in the response of another site, which has no code of its own for it. 0.6.0
-// sends it and looks for it. No message is built from it.
+// otherStoreText identifies ErrOtherStore in the response of another site, which has no code of its own for it. Other
+// releases send it and look for it. No message is built from it.
 const otherStoreText = "leads to another store than the registered one"
 
 // IsOtherStore reports whether an error is ErrOtherStore, of this store or in the response of the other one.

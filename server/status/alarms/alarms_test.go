@@ -286,7 +286,8 @@ func TestWorse(t *testing.T) {
 		t.Fatal(err)
 	}
 	since := w.now
-	w.status.Drives = []status.Drive{{Node: "c1", Path: "/2", State: "active", Slow: true, SlowSince: &since, Trouble: "slow: a small read takes 30 ms"}}
+	w.status.Drives = []status.Drive{{Node: "c1", Path: "/2", State: "active", Slow: true, SlowSince: &since,
+		Slowness: []topology.Slowness{{Seconds: 0.03}}}}
 	w.pass(a, 50*time.Minute)
 	w.wantTold("slow for a while")
 	w.pass(a, 15*time.Minute)

@@ -37,7 +37,6 @@ func TestCauseDecidesWhetherAnOutageExplainsAnUnreadyNode(t *testing.T) {
 	}{
 		{status.Node{NotReady: "any words", NotReadyCause: status.TooFewDrives}, true},
 		{status.Node{NotReady: "too few drives have the keys", NotReadyCause: status.KeysMissing}, false},
-		{status.Node{NotReady: "too few drives are up"}, false}, // 0.6.0 sends no cause
 	} {
 		c.node.Name, c.node.State = "a1", "active"
 		s := status.Status{Nodes: []status.Node{c.node, {Name: "b1", State: "down"}}}
@@ -53,7 +52,7 @@ func TestWarningsUseValuesOrElseTheWordsOfTheNode(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	clock := func(c status.NodeClock) status.Status { return status.Status{WrongClocks: []status.NodeClock{c}} }
 	slow := func(takes ...topology.Slowness) status.Status {
-		return status.Status{Drives: []status.Drive{{Path: "/1", State: "active", SlowSince: &now, Trouble: "its words, whole", Slowness: takes}}}
+		return status.Status{Drives: []status.Drive{{Path: "/1", State: "active", SlowSince: &now, Slowness: takes}}}
 	}
 	late := topology.ClockFault{Cause: topology.ClockOutvoted, AheadMS: -time.Hour.Milliseconds()}
 	for want, s := range map[string]status.Status{
@@ -62,7 +61,6 @@ func TestWarningsUseValuesOrElseTheWordsOfTheNode(t *testing.T) {
 		"The clock of node b1 is wrong or unconfirmed: its words. Whole.":   clock(status.NodeClock{Node: "b1", Text: "its words. Whole"}),
 		"A small write takes 30.0 ms (others 2.0). It keeps": slow(topology.Slowness{Write: true, Seconds: 0.03,
 			UsualSeconds: 0.002}),
-		"Its words, whole. It keeps": slow(),
 	} {
 		s.Ready = true
 		_, warnings := Report(View{Status: &s, Now: now})

@@ -307,14 +307,10 @@ func leaderless(v *View) (all []found) {
 
 // drivesSlow finds the drives that work, but are avoided.
 func drivesSlow(v *View) []found {
-	return ofDrives(func(d *status.Drive) bool { return d.SlowSince != nil && !d.Fails() }, func(d *status.Drive, f *found) {
-		measured := d.Trouble // a node of 0.6.0 sends no values
-		if len(d.Slowness) > 0 {
-			measured = slownessText(d.Slowness[0])
-		}
+	return ofDrives(func(d *status.Drive) bool { return len(d.Slowness) > 0 && !d.Fails() }, func(d *status.Drive, f *found) {
 		f.since, f.title = d.SlowSince, "Drive %s "+v.dated("", "has been slow %s", d.SlowSince)
 		f.text = fmt.Sprintf("%s. It keeps its data. Check its cable and health (smartctl -a). If it stays slow, %s",
-			sentence(measured), offerRetirement(d, f))
+			sentence(slownessText(d.Slowness[0])), offerRetirement(d, f))
 	})(v)
 }
 

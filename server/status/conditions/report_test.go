@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/server/status"
+	"cairn/storage/topology"
 )
 
 // threeNodes returns a healthy store with one drive on each node.
@@ -139,6 +140,7 @@ func TestOutageHidesOnlyItsOwnConsequences(t *testing.T) {
 func TestSlowDriveCoversTheWarningOfItsMetadataButNotTheAlarm(t *testing.T) {
 	s := threeNodes()
 	s.Drives[1].ID, s.Drives[1].SlowSince = "slow", &time.Time{}
+	s.Drives[1].Slowness = []topology.Slowness{{Seconds: 0.03}}
 	s.Groups = []status.Group{{Leader: "r", Replicas: []status.Replica{{Drive: "slow", Node: "b1", Voter: true, State: "catching up"}}}}
 	all, warnings := Report(View{Status: s})
 	if len(warnings) != 1 || !strings.Contains(warnings[0], "slow") || len(all) != 2 || IsEcho(&all[0], all) || IsEcho(&all[1], all) {

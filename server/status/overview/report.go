@@ -29,7 +29,7 @@ type NodeReport struct {
 	Lifecycle *status.Lifecycle `json:"lifecycle,omitempty"`
 	Process   string            `json:"process,omitempty"` // see status.Status
 
-	// The causes behind NotReady and Clock. 0.6.0 sends and reads only the sentences.
+	// The causes behind NotReady and Clock.
 	NotReadyCause status.UnreadyCause `json:"not_ready_cause,omitempty"`
 	ClockFault    topology.ClockFault `json:"clock_fault,omitzero"`
 
@@ -55,11 +55,11 @@ type NodeReport struct {
 
 	DamagedMetadata []status.Problem `json:"damaged_metadata,omitempty"` // found by the latest scrub of its drives
 
-	Checked *verify.NodeFiles `json:"checked,omitempty"` // for a verification; absent before 0.6.0
+	Checked *verify.NodeFiles `json:"checked,omitempty"` // for a verification
 
 	Settings map[string]string `json:"settings,omitempty"` // see config.Config.Shared
 
-	ClearMetadata vfsx.Clear `json:"clear_metadata,omitempty"` // or ClearAll; absent before 0.7.0
+	ClearMetadata vfsx.Clear `json:"clear_metadata,omitempty"` // or ClearAll
 
 	Missed repair.Missed `json:"missed,omitzero"`
 

@@ -16,7 +16,7 @@ type StuckReport struct {
 	Since time.Time `json:"since"`
 	Why   string    `json:"why"`
 
-	// The object of What, if it has one. 0.6.0 sends only What.
+	// The object of What, if it has one.
 	Bucket storage.BucketID `json:"bucket,omitempty"`
 	Key    []byte           `json:"key,omitempty"`
 }

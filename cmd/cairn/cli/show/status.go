@@ -283,11 +283,9 @@ func printRedundancy(line func(what, format string, args ...any), s *status.Stat
 	if slices.ContainsFunc(s.Usage.Classes, func(c status.ClassUsage) bool { return c.OffsiteBytes > 0 }) {
 		healthy = "healthy on the drives" // the checks do not read from providers
 	}
-	short := r.AtRisk != nil && r.AtRisk.Objects > 0 // nodes of older releases report that as whole
 	switch {
 	case r.Unreadable > 0:
 		line(what, "UNAVAILABLE: some objects cannot be read now; 'cairn verify' lists them")
-	case short:
 	case r.Whole && r.Checked != nil:
 		line(what, "%s; last full check: %s", healthy, status.Moment(*r.Checked))
 	case r.Whole:
@@ -298,6 +296,7 @@ func printRedundancy(line func(what, format string, args ...any), s *status.Stat
 			line(what, "LOST: %s missing or damaged in %s", status.Plural(int(b.LostPacks), "data file"), b.Location)
 		}
 	}
+	short := r.AtRisk != nil && r.AtRisk.Objects > 0
 	switch k := r.AtRisk; { // in bytes, because cairn counts the parts of an object one by one
 	case r.Unreadable > 0: // the figures include the unreadable data
 	case short && k.BareObjects > 0:
