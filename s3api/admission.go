@@ -228,7 +228,7 @@ func (q *request) holdAnswer() error {
 		return nil
 	}
 	listingCall := q.pageBytes > 0 && (q.op == q.h.routes.query || q.op == q.h.routes.json) // it is a POST, but changes nothing
-	if q.answered.TakeCapped(q.h.answers, q.caller(), n) || q.r.Method != http.MethodGet && !listingCall {
+	if q.answered.TakeCapped(q.h.answers, q.caller(), n) || (q.r.Method != http.MethodGet && !listingCall) {
 		return nil
 	}
 	q.out.B = q.out.B[:0]

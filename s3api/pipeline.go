@@ -443,8 +443,8 @@ func (q *request) fail(err error) {
 // linger discards the large body of a rejected request, for up to the deadline of settleBody. Many clients read the
 // response only after they have sent everything, and would see a reset connection instead of the 503.
 func (q *request) linger() {
-	sending := !q.expects || q.body != nil && !q.body.began.IsZero()
-	if q.r.ProtoMajor != 1 || q.r.ContentLength <= drainBytesMax || !sending || q.body != nil && q.body.ended {
+	sending := !q.expects || (q.body != nil && !q.body.began.IsZero())
+	if q.r.ProtoMajor != 1 || q.r.ContentLength <= drainBytesMax || !sending || (q.body != nil && q.body.ended) {
 		return
 	}
 	q.release()

@@ -83,7 +83,7 @@ func (s *Server) maintenanceCheck() func(context.Context) bool {
 		mayStop := func(beforeWake bool) bool {
 			st := s.core.Status(ctx)
 			return slices.ContainsFunc(st.Nodes, func(n status.Node) bool {
-				return n.Name == st.Node && (n.MayStop || beforeWake && n.MayStopIfAwake)
+				return n.Name == st.Node && (n.MayStop || (beforeWake && n.MayStopIfAwake))
 			})
 		}
 		// A disk may have died in its rest. Only a positive answer depends on that, so others wake no disk.

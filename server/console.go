@@ -59,7 +59,7 @@ func (s *Server) consoleServer(l net.Listener, api, admin http.Handler) (*http.S
 func (s *Server) urlAt(host string) string {
 	u, err := url.Parse(s.url())
 	name := (&url.URL{Host: host}).Hostname()
-	if err != nil || name == "" || u.Hostname() != "" && !net.ParseIP(u.Hostname()).IsUnspecified() {
+	if err != nil || name == "" || (u.Hostname() != "" && !net.ParseIP(u.Hostname()).IsUnspecified()) {
 		return s.url()
 	}
 	u.Host = net.JoinHostPort(name, u.Port())

@@ -19,7 +19,7 @@ func (s *Server) readOnlyS3(h http.Handler) http.Handler {
 		// Archived objects cannot be read without RestoreObject. Forms and the calls of other APIs use POST too.
 		restores := r.Method == http.MethodPost && query.Has("restore") && !query.Has("uploads") && !query.Has("uploadId") &&
 			!query.Has("delete") && !strings.Contains(r.Header.Get("Content-Type"), "form-data") && r.URL.Path != "/"
-		if restores || isRead(r) && !query.Has("Action") {
+		if restores || (isRead(r) && !query.Has("Action")) {
 			h.ServeHTTP(w, r)
 			return
 		}

@@ -138,7 +138,7 @@ func TestStatusNamesTheFlagForAnUntrustedProxy(t *testing.T) {
 		l.must(nil, err)
 		var text strings.Builder
 		show.Status(&text, &s, time.Now())
-		if strings.Contains(text.String(), "--trusted-proxies") != want || want && !strings.Contains(text.String(), "from 127.0.0.1") {
+		if strings.Contains(text.String(), "--trusted-proxies") != want || (want && !strings.Contains(text.String(), "from 127.0.0.1")) {
 			t.Errorf("trusting %s: want the proxy and the flag to be named: %v, got\n%s", trusted, want, &text)
 		}
 	}

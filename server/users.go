@@ -369,7 +369,7 @@ func (s *Server) ownKeys(ctx context.Context, name, accessKey string, actions ..
 // changeAccountKey calls change with the account that has a further key. Only root may do that, because such a key has all
 // permissions of its account, and IAM lets no user change it either.
 func (s *Server) changeAccountKey(ctx context.Context, accessKey, action string, change func(*iam.Directory) error) error {
-	if who := adminCaller(ctx); who.Identity != nil && !who.Identity.Root || who.ID != config.AccountID(config.RootName) {
+	if who := adminCaller(ctx); (who.Identity != nil && !who.Identity.Root) || who.ID != config.AccountID(config.RootName) {
 		return errs.New(errs.AccessDenied, "admin", "", "only root can change the further keys of an account")
 	}
 	if accessKey == "" {

@@ -952,7 +952,7 @@ func TestCrashWhileReplacing(t *testing.T) {
 				mu.Lock()
 				defer mu.Unlock()
 				// From the first change in the emptied folder on.
-				if op&memfs.OpMutate == 0 || seen == 0 && path != n.path(2)+"/drive.json.tmp" {
+				if op&memfs.OpMutate == 0 || (seen == 0 && path != n.path(2)+"/drive.json.tmp") {
 					return nil
 				}
 				if seen++; seen == at {

@@ -75,7 +75,7 @@ func (c *Controller) RelockDataDir() (bool, error) {
 	}
 	id, err := c.cfg.FS.StatID(filepath.Join(c.cfg.DataDir, lockName))
 	isNew := errors.Is(err, fs.ErrNotExist)
-	if !isNew && (err != nil || id.Same(c.lockID)) || c.CheckDataDir() != nil || !c.isDiskOfDataDir() {
+	if (!isNew && (err != nil || id.Same(c.lockID))) || c.CheckDataDir() != nil || !c.isDiskOfDataDir() {
 		return false, nil
 	}
 	c.dataDirIsNew.Store(isNew)
@@ -91,7 +91,7 @@ func (c *Controller) RelockDataDir() (bool, error) {
 
 // isDiskOfDataDir reports whether the mounted disk is meant for the data directory. No keys may go to a wrong one.
 func (c *Controller) isDiskOfDataDir() bool {
-	if _, err := c.cfg.FS.Stat(c.cfg.DataDir); err == nil && c.cfg.DataDir != c.dataDirMount || c.dataDirMount == "/" {
+	if _, err := c.cfg.FS.Stat(c.cfg.DataDir); (err == nil && c.cfg.DataDir != c.dataDirMount) || c.dataDirMount == "/" {
 		return true
 	}
 	if _, err := c.cfg.FS.Stat(filepath.Join(c.cfg.DataDir, lockName)); err == nil { // the former disk is back

@@ -84,7 +84,7 @@ func (hr *hardwareReporter) recordHardware(ctx context.Context) bool {
 		want := node
 		want.Disks = disks
 		d := t.Drives[id]
-		changed = changed || d.Node == hr.cfg.Node && d.State != topology.DriveRemoved && d.Hardware != want
+		changed = changed || (d.Node == hr.cfg.Node && d.State != topology.DriveRemoved && d.Hardware != want)
 	}
 	if changed {
 		if _, err := hr.view.propose(ctx, sysstate.HardwareOp(hr.cfg.Node, node, open, !hr.recorded)); err != nil {

@@ -31,7 +31,7 @@ func (w *slotWatcher) mayReplaceInherited(s *slot) bool {
 
 // mayLackMount judges a slot whose mount nothing has recorded. Only the data directory and other disks are safe.
 func (w *slotWatcher) mayLackMount(s *slot) bool {
-	return unmountedByFstab(w.cfg.FS, s.Path) != "" || !isBelow(s.Path, w.cfg.DataDir) && !isOnOwnDisk(&w.cfg, s.Path)
+	return unmountedByFstab(w.cfg.FS, s.Path) != "" || (!isBelow(s.Path, w.cfg.DataDir) && !isOnOwnDisk(&w.cfg, s.Path))
 }
 
 // inheritRecord moves the record of an inherited drive to an empty slot that has none. It returns false if there is no

@@ -34,7 +34,7 @@ func (ld *localDrives) markLostWithDataDir(state *StartupState, t *topology.Topo
 		if !ok || ld.dataDirMayLackMount(left, d.Hardware.Disks) {
 			continue
 		}
-		s.lostWithDataDir = !leftInside && !filepath.IsAbs(d.Path) || !leftOnDisk && d.Hardware.Disks.Overlaps(d.Hardware.DataDir)
+		s.lostWithDataDir = (!leftInside && !filepath.IsAbs(d.Path)) || (!leftOnDisk && d.Hardware.Disks.Overlaps(d.Hardware.DataDir))
 	}
 }
 
@@ -42,7 +42,7 @@ func (ld *localDrives) markLostWithDataDir(state *StartupState, t *topology.Topo
 // directory, in place of the former disks. Its own record is lost, so the drives that are left serve as the pattern.
 func (ld *localDrives) dataDirMayLackMount(left []SlotState, former topology.Disks) bool {
 	mount := vfsx.MountOf(ld.cfg.FS, ld.cfg.DataDir)
-	if mount.Point == "/" || ld.cfg.DisksOf != nil && ld.cfg.DisksOf(ld.cfg.DataDir).Overlaps(former) {
+	if mount.Point == "/" || (ld.cfg.DisksOf != nil && ld.cfg.DisksOf(ld.cfg.DataDir).Overlaps(former)) {
 		return false
 	}
 	return slices.ContainsFunc(left, func(f SlotState) bool { return isBareMountPoint(mount.Root, vfsx.MountOf(ld.cfg.FS, f.Path).Root) })

@@ -87,7 +87,7 @@ func (ld *localDrives) openFound(state *StartupState) error {
 	}
 	wg.Wait()
 	for _, err := range failed {
-		if err != nil && (errs.Is(err, errs.Busy) && !vfsx.IsShortage(err) || state.intent != nil) {
+		if err != nil && ((errs.Is(err, errs.Busy) && !vfsx.IsShortage(err)) || state.intent != nil) {
 			return err // another store's, or no store yet
 		}
 	}

@@ -75,7 +75,7 @@ func (ld *localDrives) witnessInRegistry(latest []multiraft.Checkpoint, lacksWit
 	defer ld.mu.Unlock()
 	for _, c := range latest {
 		r := ld.reg.find(c.Drive)
-		if r != nil && r.Witnessed != c && (lacksWitnesses || r.Witnessed.Sole && !c.Sole) {
+		if r != nil && r.Witnessed != c && (lacksWitnesses || (r.Witnessed.Sole && !c.Sole)) {
 			r.Witnessed, ld.regDirty = c, true
 			poke(ld.regPoke)
 		}

@@ -188,7 +188,7 @@ func (w *slotWatcher) describeDataLoss(ctx context.Context, t *topology.Topology
 	if found != drive.Empty {
 		pgs += plan.UnreplicatedOn(t, old.ID)
 	}
-	if groups > 0 || pgs > 0 && !w.isDispensable(ctx, t, &old) {
+	if groups > 0 || (pgs > 0 && !w.isDispensable(ctx, t, &old)) {
 		then := "bring back the drives that are down, and wait until all rebuilds have finished"
 		if plan.IsNeededForRebuild(t, old.ID) {
 			then = "other drives are being rebuilt and need this one: bring it back in its latest state"

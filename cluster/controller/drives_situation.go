@@ -105,7 +105,7 @@ func (w *slotWatcher) setOccupied(ctx context.Context, s *slot, found drive.Stat
 	current := s.offer.version == t.Version && s.offer.found == found && now.Sub(s.offer.at) < offerAgeMax
 	if !current && !now.Before(s.offer.next) {
 		old, replaces := w.drives.recordedDrive(t, s)
-		if !replaces || old.State == topology.DriveDown && w.lease.peerStatesSettled() {
+		if !replaces || (old.State == topology.DriveDown && w.lease.peerStatesSettled()) {
 			w.drives.setSituation(s, nil, diagnosis{Situation: d}) // the answer can take seconds
 			accepted := !t.Nodes[w.cfg.Node].Leaving && w.drives.zoneOfDrive(s, old.ID) != "" && w.describeDataLoss(ctx, t, s, old, found) == ""
 			s.offer, current = offer{accepted, t.Version, found, now, time.Now().Add(offerShare * time.Since(now))}, true

@@ -203,7 +203,7 @@ func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
 		return
 	}
 	pgs, groups := plan.LastCopies(t, old.ID)
-	if replaces && !emptied && (groups > 0 || pgs > 0 && !w.isDispensableThrottled(ctx, t, s, &old)) {
+	if replaces && !emptied && (groups > 0 || (pgs > 0 && !w.isDispensableThrottled(ctx, t, s, &old))) {
 		w.drives.setProblem(s, nil, "is empty, but may have had the last copies of some data. Bring it back, or the other drives that "+
 			"are down. To give up that data, run %s", replaceCommand(&w.cfg, s.Path, "--force"))
 		return

@@ -70,7 +70,7 @@ func (ld *localDrives) enterDrive(
 // needsRecord reports whether a drive must store even the first generation, because it would count as given up.
 func (g *generations) needsRecord(ident drive.Identity) bool {
 	e := g.earlier.Load()
-	return g.stamped.Load() || g.Generation().ID != generation.ID{} || ident.Starts == 0 && (e.Last != nil || e.Restored != 0)
+	return g.stamped.Load() || g.Generation().ID != generation.ID{} || (ident.Starts == 0 && (e.Last != nil || e.Restored != 0))
 }
 
 // rejoinDrive is enterDrive for a drive of another generation.
@@ -124,7 +124,7 @@ func (ld *localDrives) rejoinDrive(
 	}
 	if slices.ContainsFunc(node.Ancestors, rejected) {
 		s.rejoined.Store(imageUnrecorded)
-	} else if !verdict.Covered || len(verdict.Keep) == 0 && len(node.Ancestors) > 0 {
+	} else if !verdict.Covered || (len(verdict.Keep) == 0 && len(node.Ancestors) > 0) {
 		s.rejoined.Store(rejoinUnrecorded)
 	}
 	ld.log.Warn("drive rejoins after a recovery or restore, setting its metadata aside", "path", s.Path, "nothing_lost", verdict.Covered)

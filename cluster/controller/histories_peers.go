@@ -36,7 +36,7 @@ type peerGeneration struct {
 // isOvertakenBy reports whether another announcement was sent later. Requests and responses arrive in any order, but the
 // generations of a process only rise, unless it learns that an earlier release has given it up.
 func (p peerGeneration) isOvertakenBy(o peerGeneration) bool {
-	return p.process == o.process && (o.Heard.After(p.Heard) || o.ID.After(p.ID) && o.ID != generation.ID{})
+	return p.process == o.process && (o.Heard.After(p.Heard) || (o.ID.After(p.ID) && o.ID != generation.ID{}))
 }
 
 // announcement is what the request and the response have in common.
@@ -92,7 +92,7 @@ func (h *histories) meet(from announcement) {
 	h.holdMu.Lock()
 	peers := maps.Clone(*h.peers.Load())
 	before, known := peers[id]
-	if known && !peer.isOvertakenBy(before) || !known && len(peers) < peersMax {
+	if (known && !peer.isOvertakenBy(before)) || (!known && len(peers) < peersMax) {
 		peers[id] = peer
 		h.peers.Store(&peers)
 	}
@@ -109,7 +109,7 @@ func (h *histories) CheckGeneration(id topology.NodeID) error {
 	own := g.record.Load().ID
 	switch {
 	case id == h.cfg.Node:
-	case own != peer.ID, !known && g.stamped.Load(), own == generation.ID{} && (peer.givenUp != 0 || !known && h.givenUpIn(id, 0, nil) != 0):
+	case own != peer.ID, !known && g.stamped.Load(), own == generation.ID{} && (peer.givenUp != 0 || (!known && h.givenUpIn(id, 0, nil) != 0)):
 		return errs.Newf(errs.Unavailable, "member", "", "nodes %s and %s are not known to have followed the same recovery", h.cfg.Node, id)
 	}
 	return nil

@@ -222,7 +222,7 @@ func checkNoDrives(cfg *Config) error {
 		case err == nil && st == drive.Missing && s.Named:
 			return refuse("drive %s: %s", s.Path, missingDirText(s.Path))
 		case err != nil || st != drive.Formatted:
-		case ident.Node != string(cfg.Node) || kept.StoreID != "" && ident.StoreID != kept.StoreID:
+		case ident.Node != string(cfg.Node) || (kept.StoreID != "" && ident.StoreID != kept.StoreID):
 			return refuse("drive %s belongs to store %s (node %s), but the data directory has no %s: %s. "+
 				"Empty the drive only if you no longer need its data", s.Path, ident.StoreID, ident.Node, nodeName, restore)
 		default:

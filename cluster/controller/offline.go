@@ -162,7 +162,7 @@ func (s *OfflineStore) chooseGeneration(state *StartupState) (slots []SlotState,
 	s.present = state.usableDrives()
 	eligible, repeats := map[string]bool{}, false
 	for _, f := range state.Slots {
-		if f.Err != nil || f.State != drive.Formatted || f.HoldReason != "" && !s.isHeldImage(f) {
+		if f.Err != nil || f.State != drive.Formatted || (f.HoldReason != "" && !s.isHeldImage(f)) {
 			continue
 		}
 		own, readable := found.drives[f.Path]
@@ -181,10 +181,10 @@ func (s *OfflineStore) chooseGeneration(state *StartupState) (slots []SlotState,
 		}
 		slots, s.Drives = append(slots, f), append(s.Drives, DriveGeneration{Name: f.Path, Generation: own.ID, Replicas: replicas})
 		hasSystem := slices.ContainsFunc(replicas, func(r generation.Replica) bool { return r.Group == topology.SystemGroup })
-		eligible[f.Path] = s.from == "" && hasSystem || s.from == own.ID.String()
+		eligible[f.Path] = (s.from == "" && hasSystem) || s.from == own.ID.String()
 		// The command may be a repetition, after its generation has begun.
 		isFrom := func(a generation.Ancestor) bool { return a.ID.String() == s.from }
-		repeats = repeats || own.Era != 0 && slices.ContainsFunc(own.Ancestors, isFrom)
+		repeats = repeats || (own.Era != 0 && slices.ContainsFunc(own.Ancestors, isFrom))
 	}
 	if !slices.ContainsFunc(slots, func(f SlotState) bool { return eligible[f.Path] }) {
 		if s.from != "" && !repeats {

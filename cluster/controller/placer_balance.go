@@ -273,7 +273,7 @@ func (pl *placer) querySizes(
 func (pl *placer) addGroupsOnFreeDrives(ctx context.Context, t *topology.Topology, spaces placement.Spaces) {
 	// All cold drives fill together, so archives need their other groups before the first upload is refused.
 	full := func(id storage.DriveID) bool {
-		return spaces[id].Refuses() || t.Drives[id].Label == topology.ColdLabel && spaces[id].NearlyFull()
+		return spaces[id].Refuses() || (t.Drives[id].Label == topology.ColdLabel && spaces[id].NearlyFull())
 	}
 	type kind struct {
 		class storage.StorageClass

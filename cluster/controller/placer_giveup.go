@@ -86,7 +86,7 @@ func isEmptySearchDue(elapsed time.Duration, earlier, now []plan.RemovalStep) bo
 		searched[s.PG] = searched[s.PG] || s.Obstacle == plan.LastCopy
 	}
 	unsearched := func(s plan.RemovalStep) bool { return s.Obstacle == plan.LastCopy && !searched[s.PG] }
-	return elapsed >= emptySearchEvery || elapsed >= emptySearchWait && slices.ContainsFunc(now, unsearched)
+	return elapsed >= emptySearchEvery || (elapsed >= emptySearchWait && slices.ContainsFunc(now, unsearched))
 }
 
 // giveUpEmpty ends the wait for lost drives in placement groups that depend on them, if the metadata proves that these

@@ -68,5 +68,5 @@ func (pl *placer) isReviewed(t *topology.Topology) bool {
 		return false
 	}
 	fresh, last := plan.NewDrives(t), pl.reviewed.Load()
-	return len(fresh) == 0 || last != nil && last.protection.Equal(t.Protection) && slices.Equal(last.newDrives, fresh)
+	return len(fresh) == 0 || (last != nil && last.protection.Equal(t.Protection) && slices.Equal(last.newDrives, fresh))
 }

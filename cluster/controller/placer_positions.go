@@ -48,7 +48,7 @@ func (pl *placer) emptyBlockingGroups(ctx context.Context, t *topology.Topology,
 	}
 	for _, s := range slices.CompactFunc(steps, func(a, b plan.RemovalStep) bool { return a.PG == b.PG }) {
 		pg := t.PGs[s.PG]
-		if !pg.Closed || !pl.isDrained(ctx, t, &pg) && !pl.holdsOnlyUncommitted(ctx, t, &pg) {
+		if !pg.Closed || (!pl.isDrained(ctx, t, &pg) && !pl.holdsOnlyUncommitted(ctx, t, &pg)) {
 			return nil
 		}
 		idle = append(idle, uint32(s.PG))

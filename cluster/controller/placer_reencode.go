@@ -65,12 +65,12 @@ func (q *reencodeState) update(t *topology.Topology) {
 		}
 		fmt.Fprintf(&drives, "%s %s %s %v,", d.ID, d.Zone, d.Label,
 			placement.IsLeaving(t, d.ID)) // without its state: a drive that repeatedly goes down must not delay all others
-		busy = busy || d.State != topology.DriveActive && !placement.IsLeaving(t, d.ID)
+		busy = busy || (d.State != topology.DriveActive && !placement.IsLeaving(t, d.ID))
 	}
 	for _, pg := range t.PGs {
 		for i, since := range pg.DirtySince {
 			moves := since == 1 && !pg.Previous[i].IsZero() // moved between working drives
-			busy = busy || since != 0 && !moves && !placement.IsLeaving(t, pg.Drives[i]) && plan.IsUp(t, pg.Drives[i])
+			busy = busy || (since != 0 && !moves && !placement.IsLeaving(t, pg.Drives[i]) && plan.IsUp(t, pg.Drives[i]))
 		}
 	}
 	if q.since.IsZero() || drives.String() != q.drives {

@@ -135,7 +135,7 @@ func (pl *placer) beginTransfers(ctx context.Context, t *topology.Topology, fact
 func (pl *placer) mayMove(p *plan.RemovalPlan) bool {
 	spaces := pl.view.Spaces()
 	return slices.ContainsFunc(p.Steps, func(s plan.RemovalStep) bool {
-		return s.Action == plan.Transfer || s.Action == plan.Wait && spaces != nil && (*spaces)[s.From.Drive].Full()
+		return s.Action == plan.Transfer || (s.Action == plan.Wait && spaces != nil && (*spaces)[s.From.Drive].Full())
 	})
 }
 

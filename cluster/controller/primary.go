@@ -131,7 +131,7 @@ func (h *histories) mayEndStart() bool {
 	defer h.holdMu.Unlock()
 	for id, peer := range *h.peers.Load() {
 		// A node that acts has either been running all the time, or has ended the same wait.
-		if slices.Contains(h.start.awaited, id) || !peer.Held && peer.ID == own {
+		if slices.Contains(h.start.awaited, id) || (!peer.Held && peer.ID == own) {
 			return true
 		}
 	}

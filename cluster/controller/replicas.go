@@ -221,7 +221,7 @@ func (rm *replicaManager) reconcileGroup(ctx context.Context, st multiraft.Group
 		rm.recordReplicas(ctx, rec, members, subject)
 		return
 	}
-	if !next.Add.IsZero() && rm.copiesInProgress() >= plan.CopiesMax || next.Remove == st.Leader && rm.mustKeepLeader(g) {
+	if (!next.Add.IsZero() && rm.copiesInProgress() >= plan.CopiesMax) || (next.Remove == st.Leader && rm.mustKeepLeader(g)) {
 		return
 	}
 	rm.moving[g] = next
@@ -360,7 +360,7 @@ func (rm *replicaManager) doMove(ctx context.Context, rec topology.Group, member
 
 // recordReplicas has a group's replicas recorded if the topology says otherwise.
 func (rm *replicaManager) recordReplicas(ctx context.Context, rec topology.Group, members []topology.Replica, subject string) {
-	if sameReplicas(rec.Replicas, members) && len(rm.unrecordedBans(rec)) == 0 ||
+	if (sameReplicas(rec.Replicas, members) && len(rm.unrecordedBans(rec)) == 0) ||
 		slices.ContainsFunc(members, func(r topology.Replica) bool { return r.Drive.IsZero() }) {
 		return
 	}

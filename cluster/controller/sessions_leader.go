@@ -347,7 +347,7 @@ func (ss *sessions) expireSessions(ctx context.Context) {
 				continue
 			}
 			s := ss.table.nodes[topology.NodeID(n.Id)]
-			overdue = overdue || s != nil && time.Since(s.renewedAt) > ss.cfg.Cluster.SessionTimeout/2
+			overdue = overdue || (s != nil && time.Since(s.renewedAt) > ss.cfg.Cluster.SessionTimeout/2)
 			switch {
 			case s != nil && time.Since(s.renewedAt) < ss.cfg.Cluster.SessionTimeout:
 			case s == nil && time.Since(ss.table.since) < ss.cfg.Cluster.LeaderGrace:

@@ -127,7 +127,7 @@ func (c *Controller) startStore(ctx context.Context) error {
 // checkLoggedQuorum is checkOpenQuorum for a single-node store that has lost drives.json. The groups decide whether the
 // start waits, because their logs know the voters. The topology may be older, so it only provides the names.
 func (c *Controller) checkLoggedQuorum(state *StartupState) {
-	if c.cfg.Cluster != nil || state.registry != nil && len(state.registry.Groups) > 0 {
+	if c.cfg.Cluster != nil || (state.registry != nil && len(state.registry.Groups) > 0) {
 		return
 	}
 	c.replicaManager.allowPairs()

@@ -54,7 +54,7 @@ func (c *Controller) onlyCopyError() error {
 		// A read error may pass, and a restore gives up all changes since the backup.
 		return c.onlyCopyAdvice(s.Path, "has a block in "+file+" that the disk cannot read. "+
 			"Check its cable, and start again. If the error stays,")
-	case d != nil && (hasKind(cause, errs.Corrupt) && !c.cfg.Groups.IsIntact(d.ID()) || cause == nil && c.hasLostFirstGroups()):
+	case d != nil && ((hasKind(cause, errs.Corrupt) && !c.cfg.Groups.IsIntact(d.ID())) || (cause == nil && c.hasLostFirstGroups())):
 		return c.onlyCopyAdvice(s.Path, "is corrupt or missing, so")
 	}
 	return nil

@@ -59,7 +59,7 @@ func ReviewLayout(
 	reports := slices.ContainsFunc(r.drives, func(d topology.Drive) bool { return d.Hardware != topology.Hardware{} })
 	for _, d := range r.drives {
 		space, known := spaces[d.ID]
-		if d.State == topology.DriveActive && (!known || reports && d.Hardware == topology.Hardware{}) {
+		if d.State == topology.DriveActive && (!known || (reports && d.Hardware == topology.Hardware{})) {
 			return t.Protection, false
 		}
 		r.sizes[d.ID] = space.Total

@@ -55,7 +55,7 @@ func (r *RangeLoad) load() float64 { return Load(r.Writes, r.Reads) }
 func (l *Loads) changing(r *RangeLoad) bool {
 	n := len(r.Replicas)
 	follows := l.TwoNodes && n == 2
-	return n > 2 && n%2 == 0 || slices.ContainsFunc(r.Replicas, func(m topology.Replica) bool { return !m.Voter && !follows || m.Lost })
+	return (n > 2 && n%2 == 0) || slices.ContainsFunc(r.Replicas, func(m topology.Replica) bool { return (!m.Voter && !follows) || m.Lost })
 }
 
 func (r *RangeLoad) on(id storage.DriveID) bool {

@@ -96,6 +96,6 @@ func HasUnusedDrives(t *topology.Topology, classes []storage.StorageClass) bool 
 	return slices.ContainsFunc(classes, func(class storage.StorageClass) bool {
 		p, err := placement.PlanFor(t.Protection, class, homes, false)
 		return err == nil && (slices.ContainsFunc(p.OnMedium(homes), func(d topology.Drive) bool { return !drives[d.ID] }) ||
-			!p.InZone && slices.ContainsFunc(p.Preferred(homes), func(d topology.Drive) bool { return !media[use{class, d.Label.Medium()}] }))
+			(!p.InZone && slices.ContainsFunc(p.Preferred(homes), func(d topology.Drive) bool { return !media[use{class, d.Label.Medium()}] })))
 	})
 }

@@ -23,7 +23,7 @@ func MisplacedIn(t *topology.Topology, spaces placement.Spaces) placement.Mispla
 	return func(group storage.PGID, class storage.StorageClass, bytes int64) bool {
 		pg, exists := t.PGs[group]
 		foreign, copied := placement.SameTarget(pg.Class) != placement.SameTarget(class), pg.Scheme.K == 1 && bytes >= placement.CopiedBelow(class)
-		if !foreign && !copied || !exists || pg.Closed || pg.Temporary || settingsMayBeOld(t) {
+		if (!foreign && !copied) || !exists || pg.Closed || pg.Temporary || settingsMayBeOld(t) {
 			return false
 		}
 		to, known := targets[class]

@@ -161,7 +161,7 @@ func replacements(t *topology.Topology, pg *topology.PG, i int) (all []replaceme
 	limit := placement.NodeLimit(t, pg)
 	for _, d := range t.Drives {
 		if d.Zone != from.Zone || d.State != topology.DriveActive || placement.IsLeaving(t, d.ID) ||
-			!SamePool(t, d, from) && from.State == topology.DriveActive || !placement.MayTake(t.Protection.Layout, pg, i, d.ID) {
+			(!SamePool(t, d, from) && from.State == topology.DriveActive) || !placement.MayTake(t.Protection.Layout, pg, i, d.ID) {
 			continue
 		}
 		if d.HoldsShards() && (host(d.Node) == host(from.Node) || load[host(d.Node)] < limit) {

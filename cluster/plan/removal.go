@@ -54,7 +54,7 @@ func Removals(t *topology.Topology) (all []Removal) {
 func StillLost(t *topology.Topology, all []Removal) (lost []Removal, err error) {
 	for _, who := range all {
 		d, n := t.Drives[who.Drive], t.Nodes[who.Node]
-		if d.State == topology.DriveRemoved && d.Leaving || n.State == topology.NodeRemoved {
+		if (d.State == topology.DriveRemoved && d.Leaving) || n.State == topology.NodeRemoved {
 			continue
 		}
 		leaving, up, advice := d.Leaving, false, "so cairn can move its data"

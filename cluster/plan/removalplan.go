@@ -213,7 +213,7 @@ func (p *RemovalPlan) blocksRewrite(pg *topology.PG) (down storage.DriveID) {
 			complete++
 		}
 	}
-	if k := int(pg.Scheme.K); complete >= k || !leavingUp && leaving < k {
+	if k := int(pg.Scheme.K); complete >= k || (!leavingUp && leaving < k) {
 		return storage.DriveID{}
 	}
 	return down

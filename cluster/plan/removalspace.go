@@ -67,7 +67,7 @@ func (p *RemovalPlan) destination(pg *topology.PG, s *RemovalStep) (id storage.D
 	all = slices.DeleteFunc(all, func(r replacement) bool {
 		_, known := p.size[r.id]
 		crowds := r.onHost > best.onHost && r.onHost >= max(onOwnHost, int(pg.Scheme.M)) // a lack of space must not cost protection
-		return r.otherPool != best.otherPool || crowds || known && s.Bytes > max(0, p.free[r.id])
+		return r.otherPool != best.otherPool || crowds || (known && s.Bytes > max(0, p.free[r.id]))
 	})
 	if len(all) == 0 {
 		return best.id, false

@@ -28,7 +28,7 @@ func (m Meta) Refers(ctx context.Context, owner storage.Owner, chunk storage.Chu
 	for err == nil && !refers && parent != 0 {
 		parent, refers, err = m.garbageNames(ctx, parent, chunk)
 	}
-	if errs.Is(err, errs.Gone) || err == nil && !refers && merged { // the ancestors no longer tell where such rows are
+	if errs.Is(err, errs.Gone) || (err == nil && !refers && merged) { // the ancestors no longer tell where such rows are
 		refers, err = m.anyGarbageNames(ctx, chunk)
 	}
 	if m.Client.Keeps(chunk) {

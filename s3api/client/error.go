@@ -73,7 +73,7 @@ func (e *Error) throttled() bool {
 
 // timedOut reports whether the server has stopped waiting for the rest of a request. AWS says so with a 400.
 func (e *Error) timedOut() bool {
-	return e.Status == http.StatusRequestTimeout || e.Status == http.StatusBadRequest && e.Code == "RequestTimeout"
+	return e.Status == http.StatusRequestTimeout || (e.Status == http.StatusBadRequest && e.Code == "RequestTimeout")
 }
 
 // retryAfter returns how long the server wants no repetition, or 0.

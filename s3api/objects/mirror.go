@@ -61,7 +61,7 @@ func (a Account) Is(id string) bool { return a.itself(id) }
 // HasConfiguredKey reports whether the caller is an account itself, with credentials that come from the server's
 // configuration. Old metadata cannot bring these back, unlike the keys and share links that an account has created.
 func (a Account) HasConfiguredKey() bool {
-	return a.itself(a.ID) && (a.Identity == nil || !a.Identity.HasStoredOrigin() && a.Identity.Linked.IsZero())
+	return a.itself(a.ID) && (a.Identity == nil || (!a.Identity.HasStoredOrigin() && a.Identity.Linked.IsZero()))
 }
 
 // MirrorBucket changes the configuration of a bucket on behalf of the primary store.

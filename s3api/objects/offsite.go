@@ -39,7 +39,7 @@ func (s *Store) offsiteDays(expiresMS int64) int {
 func (s *Store) passOnRestore(ctx context.Context, b Bucket, key storage.Key, row *metapb.ObjectRow, asked *metapb.Restore) error {
 	data := row.GetData()
 	inParts := data.GetUploadSeq() != 0 && (data.PartsFootprint == nil || data.PartsFootprint.OffsiteBytes > 0)
-	if s.cfg.RetrieveOffsite == nil || data.Repository() == 0 && !inParts {
+	if s.cfg.RetrieveOffsite == nil || (data.Repository() == 0 && !inParts) {
 		return nil
 	}
 	o, extends := &Outgoing{s: s, bucket: b, Key: key, Row: row}, rangestate.Readable(row, s.cfg.Meta.NowMS())

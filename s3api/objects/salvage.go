@@ -44,7 +44,7 @@ func partWrite(up *metapb.UploadRow, number int, size int64) storage.WriteInfo {
 // isInline reports whether data is stored in its row. The small last part of a large object must be on the drives, like
 // its other parts. part is 0 for an object.
 func isInline(part int, size int64) bool {
-	return size == 0 || size <= storage.InlineBytesMax && part <= 1
+	return size == 0 || (size <= storage.InlineBytesMax && part <= 1)
 }
 
 // partListTimeout limits how long the response to a completed upload waits for its part list.

@@ -58,7 +58,7 @@ func TestZonesMayHaveCapitals(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%v: %v", args, err)
 		}
-		if list, err := c.DriveList(); err != nil || list[0].Zone != want || c.InCluster() && c.NodeZone() != want {
+		if list, err := c.DriveList(); err != nil || list[0].Zone != want || (c.InCluster() && c.NodeZone() != want) {
 			t.Errorf("%v: got the zone %q and the drives %v (%v), want %s", args, c.NodeZone(), list, err, want)
 		}
 	}

@@ -134,8 +134,8 @@ func TestAdoptCutOff(t *testing.T) {
 		var mu sync.Mutex
 		var cuts []cut
 		fs.SetHook(func(op memfs.Op, name string) error {
-			if op == memfs.OpRename && strings.Contains(name, ".json") ||
-				op == memfs.OpSync && (path.Dir(name) == "/data" || path.Ext(name) == ".log") {
+			if (op == memfs.OpRename && strings.Contains(name, ".json")) ||
+				(op == memfs.OpSync && (path.Dir(name) == "/data" || path.Ext(name) == ".log")) {
 				mu.Lock()
 				defer mu.Unlock()
 				cuts = append(cuts, cut{fmt.Sprintf("%d, at %s", len(cuts), name), fs.CrashClone(uint64(len(cuts)))})

@@ -122,7 +122,7 @@ func (c *Core) refusing() error {
 	if err != nil {
 		return &conditions.UnreadyError{Cause: status.AuditFails, Err: err, DataDir: c.cfg.DataDir}
 	}
-	if !c.serves || c.cfg.DefaultEncryption != config.EncryptAES256 && !c.encrypted.Begun() {
+	if !c.serves || (c.cfg.DefaultEncryption != config.EncryptAES256 && !c.encrypted.Begun()) {
 		return nil // data that is not encrypted can be read and written
 	}
 	if why := c.keysMissing(); why != "" {

@@ -24,7 +24,7 @@ func (c *Core) boundTokenID(secret []byte, creator string) []byte {
 
 // recordToken makes a join token valid. For by, see NewToken.
 func (c *Core) recordToken(ctx context.Context, token pki.Token, valid time.Duration, by *policy.Identity) error {
-	if by == nil || by.Root && !by.HasStoredOrigin() {
+	if by == nil || (by.Root && !by.HasStoredOrigin()) {
 		return c.Controller.NewToken(ctx, c.boundTokenID(token.Secret[:], ""), valid)
 	}
 	creator, err := credentials.EncodeIdentity(by)

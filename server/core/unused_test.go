@@ -70,7 +70,7 @@ func TestUnusedStoreMakesWay(t *testing.T) {
 			var mu sync.Mutex
 			var cuts []*memfs.Mem
 			fs.SetHook(func(op memfs.Op, name string) error {
-				if op == memfs.OpRename && strings.Contains(name, "unused-") || op == memfs.OpSync && path.Dir(name) == "/" {
+				if (op == memfs.OpRename && strings.Contains(name, "unused-")) || (op == memfs.OpSync && path.Dir(name) == "/") {
 					mu.Lock()
 					defer mu.Unlock()
 					cuts = append(cuts, fs.CrashClone(uint64(len(cuts))))

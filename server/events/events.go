@@ -467,7 +467,7 @@ func (e *Events) Announce(ctx context.Context, bucket string, names []string, bo
 			return nil // of kind log, or it has failed above
 		}
 		// MinIO sends no test event for a new rule, and S3 none to a function, so their receivers do not expect one.
-		if !mayWrite || rows[i].Kind == "lambda" || rows[i].MinioFormat && bucket != "" {
+		if !mayWrite || rows[i].Kind == "lambda" || (rows[i].MinioFormat && bucket != "") {
 			return check(ctx, opened[i])
 		}
 		if rows[i].Kind == "mail" { // sending succeeds although the server rejects some of the recipients

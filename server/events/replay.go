@@ -174,7 +174,7 @@ func (r *replay) send(ctx context.Context, batch []target.Message) (refused map[
 		pause := target.Wait(err, replayLater)
 		switch {
 		case errors.As(err, new(*target.Rejected)):
-		case r.deadLetters && !target.Unreachable(err) && (len(part) == 1 && pause == 0 || tries >= replayTries):
+		case r.deadLetters && !target.Unreachable(err) && ((len(part) == 1 && pause == 0) || tries >= replayTries):
 			r.failure = err
 		case tries < replayTries:
 			if !retry.Sleep(ctx, max(retry.Delay(replayPause, time.Minute, tries), pause)) {

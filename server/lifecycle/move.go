@@ -118,7 +118,7 @@ func (w *Worker) moveSome(ctx context.Context) (done int64, err error) {
 		w.window.end(r)
 		// Further moves wait for unfinished ones, so that only a few multipart versions have parts in two classes. After a
 		// failure, they wait until those in flight have shown whether the route works.
-		ending = ending || r.outcome == partly || r.outcome == failed && !unreadable(r.err)
+		ending = ending || r.outcome == partly || (r.outcome == failed && !unreadable(r.err))
 		if !r.move.back && (r.outcome == moved || r.outcome == partly) {
 			working[r.move.route()] = true
 		}

@@ -127,7 +127,7 @@ func (b *board) forget(old, now *bucket) {
 // hasRule reports whether the bucket, which may be nil, has a rule with this ID.
 func (b *bucket) hasRule(id string) bool {
 	named := func(r *metapb.LifecycleRule) bool { return r.Id == id }
-	return b != nil && (b.Tiered && id == rules.TieringRule || slices.ContainsFunc(b.Rules.GetRules(), named))
+	return b != nil && ((b.Tiered && id == rules.TieringRule) || slices.ContainsFunc(b.Rules.GetRules(), named))
 }
 
 // began and ended are called at the start and the end of a round.

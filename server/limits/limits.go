@@ -156,12 +156,12 @@ func (s *Service) sharedQuota(ctx context.Context, account string) (*status.Shar
 		return nil, nil
 	}
 	e, err := s.accountEntry(ctx, s.Accounts[i])
-	if err != nil || e.Limit("size") == 0 && e.Limit("objects") == 0 {
+	if err != nil || (e.Limit("size") == 0 && e.Limit("objects") == 0) {
 		return nil, err
 	}
 	usage, _ := s.usage(ctx, []entry{e}) // Used is missing then
 	l := e.withUsage(usage)
-	isOther := func(name string, _ int64) bool { return name != "size" && name != "objects" || e.Limit(name) == 0 }
+	isOther := func(name string, _ int64) bool { return (name != "size" && name != "objects") || e.Limit(name) == 0 }
 	maps.DeleteFunc(l.Used, isOther)
 	maps.DeleteFunc(l.Limits, isOther)
 	return &status.SharedQuota{Limits: l.Limits, Used: l.Used}, nil

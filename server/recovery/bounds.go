@@ -98,7 +98,7 @@ func (r *assessment) outdatedBounds(id topology.GroupID, s replicaState) string 
 	case s.gen >= rec.Generation || r.lacksOnlyMerge(id, s):
 		return ""
 	// A range that continues without a recorded merge would release the frozen rows, which may be the last copy.
-	case rangestate.Bounds(d.Start, d.End) != rec.Bounds || next != nil && r.t.Merged(topology.GroupID(next.Group)):
+	case rangestate.Bounds(d.Start, d.End) != rec.Bounds || (next != nil && r.t.Merged(topology.GroupID(next.Group))):
 		return fmt.Sprintf("the newest copy of group %d is from before the range took over the next one, so it lacks some of its keys: bring back one of the others, or restore its data from a backup", id)
 	}
 	return ""

@@ -101,7 +101,7 @@ func (s *survey) checkSource(from string, marked bool) error {
 	for _, n := range s.nodes { // the operator may mean the nodes that are still in that generation
 		repeats = repeats && (n.Record.ID.String() != from || n.State == generation.Promised || s.own.Record.Era >= abandonedErasMax)
 	}
-	if from == own || repeats || from == "" && (s.own.State != generation.Superseded || marked) {
+	if from == own || repeats || (from == "" && (s.own.State != generation.Superseded || marked)) {
 		return nil
 	}
 	if from == "" {

@@ -115,7 +115,7 @@ func (c *Coordinator) describe(ctx context.Context, r *assessment, s *survey) st
 	r.second = s.own.State != generation.Current
 	plan := r.plan()
 	plan.Generations, plan.GivenUp = s.table(c.Self), r.givenUp
-	if plan.Interrupted = s.own.State == generation.Promised; r.second || len(plan.Groups) > 0 && len(plan.Lost) == 0 {
+	if plan.Interrupted = s.own.State == generation.Promised; r.second || (len(plan.Groups) > 0 && len(plan.Lost) == 0) {
 		plan.From, plan.Second = s.own.Record.ID.String(), s.own.State == generation.Superseded
 	}
 	if len(plan.Groups) == 0 && plan.From == "" {
@@ -146,7 +146,7 @@ func (c *Coordinator) withDrives(ctx context.Context, r *assessment, plan status
 	slices.Sort(plan.Rejected)
 	plan.Unreadable = r.unreadableData(c.Groups, func(id storage.DriveID) bool {
 		n, known := r.nodes[r.t.Drives[id].Node]
-		runs := known && n.Err == nil && !faulty[id] || slices.Contains(r.givenUp, string(r.t.Drives[id].Node))
+		runs := (known && n.Err == nil && !faulty[id]) || slices.Contains(r.givenUp, string(r.t.Drives[id].Node))
 		return runs && r.t.Drives[id].State != topology.DriveRemoved
 	})
 	return plan
@@ -204,7 +204,7 @@ func (c *Coordinator) recoverAll(caller context.Context, source string, lost []s
 				}
 				r = from.assess(ctx, &evidence) // its groups have leaders now, so an interrupted recovery can be finished
 			}
-			if caller.Err() != nil || len(plan.Groups) == 0 && !abandons && !resumes {
+			if caller.Err() != nil || (len(plan.Groups) == 0 && !abandons && !resumes) {
 				return first, caller.Err()
 			}
 			if len(plan.Groups) == 0 && resumes {
@@ -262,7 +262,7 @@ func (r *assessment) eraToReach(pending topology.Era) topology.Era {
 	} else if pending > 0 {
 		r.evidence.Era = max(r.evidence.Era, pending-1)
 	}
-	if r.second || !r.begun && len(r.unreachableNodes(nil)) > 0 {
+	if r.second || (!r.begun && len(r.unreachableNodes(nil)) > 0) {
 		return r.evidence.Era + 1
 	}
 	return 0

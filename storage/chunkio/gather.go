@@ -91,7 +91,7 @@ func (s *stripeRead) want() {
 	computed := s.computed()
 	for i := range s.wants {
 		w := &s.wants[i]
-		if p := s.r.plane.preference(c, w.index); p == good && !computed.has(w.index) || c.layout.Scheme.K == 1 && p != unreachable {
+		if p := s.r.plane.preference(c, w.index); (p == good && !computed.has(w.index)) || (c.layout.Scheme.K == 1 && p != unreachable) {
 			w.fetch = &fetch{s: s, index: w.index, lo: w.lo, hi: w.hi, buf: s.out, mem: w.mem, pad: w.pad, begun: s.begun, run: s.r.runFor(&s.piece, w)}
 			s.launch(w.fetch)
 		} else {

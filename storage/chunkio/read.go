@@ -370,7 +370,7 @@ func (r *reader) stripesAhead(stripe int) int {
 	if c.group.rotating == 0 { // an SSD saves no seek, so it loads only stripes that are needed entirely
 		every, last = storage.PrefetchStripes/2, int(end/stripeBytes)-1
 	}
-	if r.pieceMax < storage.StripeBytes || stripe > c.firstStripe+1 && stripe%every != 0 {
+	if r.pieceMax < storage.StripeBytes || (stripe > c.firstStripe+1 && stripe%every != 0) {
 		return 0
 	}
 	return max(0, last-stripe)

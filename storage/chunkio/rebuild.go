@@ -142,7 +142,7 @@ func (r *runRebuild) do(ctx context.Context, lost shardSet) (err error) {
 	for stripe := r.from; stripe < r.to; stripe++ {
 		left := lost
 		for i := range lost.indexes() {
-			if r.mode == rebuildMissing && r.present(ctx, stripe, i) || r.copyFromPrevious(ctx, stripe, i) {
+			if (r.mode == rebuildMissing && r.present(ctx, stripe, i)) || r.copyFromPrevious(ctx, stripe, i) {
 				left.remove(i)
 			}
 		}

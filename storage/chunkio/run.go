@@ -52,7 +52,7 @@ func (r *reader) runFor(pc *piece, w *wanted) *run {
 		return nil
 	}
 	for at, n := range r.runs {
-		if n.chunk != pc.chunk.id || n.index != w.index || n.stripe == n.until || n.local && pc.chunk.uncached {
+		if n.chunk != pc.chunk.id || n.index != w.index || n.stripe == n.until || (n.local && pc.chunk.uncached) {
 			continue
 		}
 		if n.stripe == pc.stripe {
@@ -64,7 +64,7 @@ func (r *reader) runFor(pc *piece, w *wanted) *run {
 		break
 	}
 	now, before := placement.DriveAt(&pc.chunk.group.pg, w.index)
-	if !before.IsZero() && before != now || pc.stripe >= stripes {
+	if (!before.IsZero() && before != now) || pc.stripe >= stripes {
 		return nil
 	}
 	behind := r.off + r.left - int64(upTo) // number of wanted bytes after this shard of the chunk's first stripe

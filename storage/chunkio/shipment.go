@@ -106,7 +106,7 @@ func (l *slot) readyLocked() bool {
 		s.slow.add(l.index)
 	}
 	// After one drive was full, others may be, too. Their lag is then usually this write's own earlier attempt.
-	if (lag > 0 && !s.w.plane.isProgressing(s.chunk.group, l.index) || s.slow.has(l.index)) && !errs.Is(s.w.why, errs.DriveFull) {
+	if ((lag > 0 && !s.w.plane.isProgressing(s.chunk.group, l.index)) || s.slow.has(l.index)) && !errs.Is(s.w.why, errs.DriveFull) {
 		s.lagging.add(l.index)
 	}
 	l.deferred = s.chunk.defersSyncs && !s.slow.has(l.index)

@@ -142,7 +142,7 @@ func (p *Plane) syncShard(ctx context.Context, c *stagedChunk, i int) error {
 			return errs.New(errs.DriveFailed, "chunkio.sync", c.group.drives[i].id.Short(), "the drive is unreachable")
 		}
 		err := store.SyncChunk(ctx, last)
-		again := errs.Is(err, errs.Busy) || attempt == 1 && errs.Is(err, errs.Unavailable)
+		again := errs.Is(err, errs.Busy) || (attempt == 1 && errs.Is(err, errs.Unavailable))
 		if !again || !retry.Sleep(ctx, retry.Delay(resendPauseMin, resendPauseMax, attempt)) {
 			return err
 		}

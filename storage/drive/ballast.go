@@ -154,7 +154,7 @@ func metadataBytes(fs vfsx.FS, dir string, seen map[uint64]bool) (n int64) {
 
 // noteError frees the ballast if err is a lack of space. mergerfs reports that as EROFS if another branch is read-only.
 func (b *ballast) noteError(err error) {
-	if noSpace := vfsx.IsNoSpace(err) || b.pool && errors.Is(err, syscall.EROFS); !noSpace || b.d.cfg.BallastBytes == 0 {
+	if noSpace := vfsx.IsNoSpace(err) || (b.pool && errors.Is(err, syscall.EROFS)); !noSpace || b.d.cfg.BallastBytes == 0 {
 		return
 	}
 	if !b.full.Swap(true) {
@@ -202,7 +202,7 @@ func (b *ballast) admitsCopy(n int64) bool {
 // The owner calls it regularly. It does not wait.
 func (d *Drive) KeepBallast() {
 	b := &d.ballast
-	if d.cfg.BallastBytes == 0 || d.Resting() && !b.full.Load() || b.busy.Swap(true) {
+	if d.cfg.BallastBytes == 0 || (d.Resting() && !b.full.Load()) || b.busy.Swap(true) {
 		return
 	}
 	go func() {
@@ -230,7 +230,7 @@ func (b *ballast) maintain() {
 		}
 	case free < 2*size: // statfs shows the limit
 		b.left.Store(free)
-	case b.full.Load() && (b.failures == 0 || b.failures > 1 && live < b.liveThen-size/4): // newly full, or deletes are freeing space
+	case b.full.Load() && (b.failures == 0 || (b.failures > 1 && live < b.liveThen-size/4)): // newly full, or deletes are freeing space
 		b.failures = 0
 		b.postpone()
 		b.d.keeper.poke() // more extents are worth a compaction now
@@ -321,5 +321,5 @@ func writeRandom(f vfs.File, n int64) error {
 // occupies reports whether a file takes about n bytes. The file of another reserve, or the copy of one, may not.
 func (b *ballast) occupies(name string, n int64) bool {
 	id, err := b.d.fs.StatID(b.d.fs.PathJoin(b.d.dir, name))
-	return err == nil && (id.Bytes == n || id.Bytes == 0 && id.Allocated >= n && id.Allocated <= 2*n)
+	return err == nil && (id.Bytes == n || (id.Bytes == 0 && id.Allocated >= n && id.Allocated <= 2*n))
 }

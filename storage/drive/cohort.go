@@ -18,7 +18,7 @@ type cohort struct {
 
 // enterCohort is enter for a call of this many bytes.
 func (s *turns) enterCohort(ctx context.Context, d *Drive, bytes int) (leave func(), err error) {
-	if !d.HasClients() || !d.cfg.Rotating && !d.isConcurrent() { // only a known hard disk writes a cohort as one run
+	if !d.HasClients() || (!d.cfg.Rotating && !d.isConcurrent()) { // only a known hard disk writes a cohort as one run
 		return s.enter(ctx, d)
 	}
 	for {

@@ -272,7 +272,7 @@ func (d *Drive) RepairIdentity() error {
 		if shortage := errors.Join(err, readErr); vfsx.IsShortage(shortage) {
 			return shortage
 		}
-		if got.Identity != d.identity || damaged && err != nil {
+		if got.Identity != d.identity || (damaged && err != nil) {
 			damaged, err = true, WriteIdentity(d.fs, d.dir, d.identity)
 		}
 		if damaged && err == nil {

@@ -509,7 +509,7 @@ func (rc *recovery) lookUp(id storage.ShardID, at place) (was location, dead boo
 	}
 	was, exists, err := rc.d.index.location(appendShardKey(nil, &id))
 	other := rc.d.extents.get(was.extent)
-	return was, removed || exists && other != nil && !other.missing.Load() && was.after(at), err
+	return was, removed || (exists && other != nil && !other.missing.Load() && was.after(at)), err
 }
 
 func (rc *recovery) commit() error {

@@ -49,7 +49,7 @@ func TestShardThatRecoveryCouldNotReadIsReportedAndKept(t *testing.T) {
 			testkit.Must(t, m.XorByte(d.extentPath(1), fileHeaderBytes+9, 1)) // so that the scan causes a compaction
 			reported := false
 			testkit.Must(t, d.Scan(ctx, func(f FrameInfo) error {
-				reported = reported || f.Header.ID == skipped && f.Err != nil
+				reported = reported || (f.Header.ID == skipped && f.Err != nil)
 				return nil
 			}))
 			if !reported {

@@ -163,7 +163,7 @@ func (k *keeper) reread(number uint32) (unread bool, err error) {
 		e := k.d.extents.get(number)
 		var left bool
 		switch {
-		case b.State == Torn || e != nil && e.missing.Load():
+		case b.State == Torn || (e != nil && e.missing.Load()):
 		case e != nil:
 			left, err = k.rereadRange(e, b)
 		case b.Off == 0:
@@ -214,7 +214,7 @@ func (k *keeper) rereadRange(e *extentState, b BadRange) (unread bool, err error
 	s := extent.NewScanner(a.file, e.salt, max(b.Off, fileHeaderBytes), e.size.Load())
 	for end := b.Off; end < b.Off+b.Bytes; {
 		fr, err := s.Next()
-		if errors.Is(err, io.EOF) || err == nil && fr.Off >= b.Off+b.Bytes {
+		if errors.Is(err, io.EOF) || (err == nil && fr.Off >= b.Off+b.Bytes) {
 			break
 		}
 		if err == nil && fr.Damage == nil {

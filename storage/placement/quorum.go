@@ -110,7 +110,7 @@ func (q *Quorum) divide(t *topology.Topology, drives []storage.DriveID, by Domai
 		if z < 0 {
 			z, names[q.count] = q.count, name
 			q.count++
-			down = down || by == ZoneDomain && isDown(d.Zone) || by == NodeDomain && t.Nodes[d.Node].State == topology.NodeDown
+			down = down || (by == ZoneDomain && isDown(d.Zone)) || (by == NodeDomain && t.Nodes[d.Node].State == topology.NodeDown)
 		}
 		q.zones[z] |= 1 << i
 	}

@@ -322,7 +322,7 @@ func (k *DamageRegistry) Step(ctx context.Context) (done int64, more bool, err e
 	if e == nil {
 		return 1, true, nil
 	}
-	if err == nil && (now.Shards == 0 && !now.Lost || now.Lost && isDispensable(d.Owner)) {
+	if err == nil && ((now.Shards == 0 && !now.Lost) || (now.Lost && isDispensable(d.Owner))) {
 		delete(k.mu.damage, d.Chunk)
 		k.mu.change++
 		return 1, true, nil
@@ -380,7 +380,7 @@ func (k *DamageRegistry) forget() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for id, r := range k.mu.rot {
-		if d, ok := t.Drives[id]; ok && d.State == topology.DriveRemoved || k.cfg.Time().Reached(r.Last.Add(rotForgotten)) {
+		if d, ok := t.Drives[id]; (ok && d.State == topology.DriveRemoved) || k.cfg.Time().Reached(r.Last.Add(rotForgotten)) {
 			delete(k.mu.rot, id)
 			k.mu.change++
 		}

@@ -94,7 +94,7 @@ func onWorking(t *topology.Topology, id storage.PGID, positions uint64) (working
 	pg := t.PGs[id]
 	for _, i := range indexesOf(positions) {
 		rebuilding := i < len(pg.DirtySince) && pg.DirtySince[i] != 0 && (i >= len(pg.Previous) || !active(t, pg.Previous[i]))
-		if i >= len(pg.Drives) || active(t, pg.Drives[i]) && !rebuilding {
+		if i >= len(pg.Drives) || (active(t, pg.Drives[i]) && !rebuilding) {
 			working |= 1 << i
 		}
 	}

@@ -180,7 +180,7 @@ func (s *Scrub) Problems() []Problem {
 	t := s.cfg.Cluster.Topology()
 	s.bad.prune(func(k scrubKey) bool { // no pass visits a removed drive again
 		d, recorded := t.Drives[k.drive]
-		return k.drive.IsZero() || recorded && d.State != topology.DriveRemoved
+		return k.drive.IsZero() || (recorded && d.State != topology.DriveRemoved)
 	})
 	seen := map[string]bool{}
 	return slices.DeleteFunc(s.bad.list(), func(p Problem) bool {

@@ -84,7 +84,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	text, _ := io.ReadAll(req.Body) // an incomplete body is not JSON
 	event := req.Header.Get("X-Cairn-Event")
 	all, err := documents(string(text))
-	if err != nil || len(all) != 1 || req.URL.Path == "/rejects" && strings.Contains(string(text), `"key":"c"`) {
+	if err != nil || len(all) != 1 || (req.URL.Path == "/rejects" && strings.Contains(string(text), `"key":"c"`)) {
 		w.WriteHeader(http.StatusUnprocessableEntity)
 		return
 	}

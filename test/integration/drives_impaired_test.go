@@ -134,7 +134,7 @@ func (c impairment) run(s *store, dirs []string, stopped bool) {
 	}
 	// At a start, one of two drives needs the voucher of the other.
 	silent := len(dirs) == 2 && stopped && (c.name == "unmounted" || c.name == "hanging")
-	serves, cure := len(dirs) > 1 && !silent || c.cause == "", func() {}
+	serves, cure := (len(dirs) > 1 && !silent) || c.cause == "", func() {}
 	waited := ""
 	start := func() {
 		ctx, cancel := context.WithTimeout(s.Context(), 2*time.Minute)

@@ -60,7 +60,7 @@ func recoverAt(t *testing.T, n *netcluster.Node) {
 	if err == nil {
 		_, err = coreAt(n).Recovery.Recover(t.Context(), plan.From, plan.Lost)
 	}
-	if err != nil || len(plan.Groups) == 0 && plan.From == "" {
+	if err != nil || (len(plan.Groups) == 0 && plan.From == "") {
 		t.Fatalf("the recovery of %+v returns %v, want groups to continue", plan, err)
 	}
 }

@@ -167,7 +167,7 @@ func TestPublicGrantIsImportedOnlyIfTheOldStoreHonorsIt(t *testing.T) {
 					w.rehearse()
 					w.finish(importer.FinishOptions{}, importer.Finished)
 					_, _, err := client{t, w.new.link.Anonymous()}.try(c.method, c.path, "", nil)
-					if public && err != nil || !public && statusOf(err) != http.StatusForbidden {
+					if (public && err != nil) || (!public && statusOf(err) != http.StatusForbidden) {
 						t.Errorf("a request without credentials got %v, want public=%v", err, public)
 					}
 					if c.name != "ACL" {

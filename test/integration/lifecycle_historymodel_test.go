@@ -196,7 +196,7 @@ func (m *lifecycleModel) end(key string, all []*version, i int, v *version, now 
 		return nil
 	case v.marker:
 		return func() { m.remove(key, v) }
-	case m.versioning == versioningOff || m.versioning == suspended && v.null:
+	case m.versioning == versioningOff || (m.versioning == suspended && v.null):
 		if v.locked(now) {
 			return nil
 		}

@@ -30,7 +30,7 @@ func awaitCondition(t *testing.T, n *netcluster.Node, name, subject, text string
 		time.Sleep(time.Second)
 		all := coreAt(n).Status(t.Context()).Conditions
 		i := slices.IndexFunc(all, func(c status.Condition) bool { return c.Name == name && c.Subject == subject })
-		if text == "" && i < 0 || text != "" && i >= 0 && strings.Contains(all[i].Title+". "+all[i].Text, text) {
+		if (text == "" && i < 0) || (text != "" && i >= 0 && strings.Contains(all[i].Title+". "+all[i].Text, text)) {
 			return nil
 		}
 		return fmt.Errorf("want %s:%s with %q at %s, got %+v", name, subject, text, n.Name, all)

@@ -125,7 +125,7 @@ func TestEveryRouteDeniesCallersWithoutPermission(t *testing.T) {
 				if (r.Access == routing.ByPolicy || who == "anonymous") && !denies(status, text) && (who == "anonymous" || !unsupported(status, text)) {
 					s.Errorf("%s with %s: got %d %.300q, want a denial", routes.Name(r), who, status, text)
 				}
-				if strings.Contains(text, routes.Content) || status == http.StatusOK && r.Access == routing.SignedIn && strings.HasPrefix(r.Pattern, "GET") && strings.Contains(text, "private/") {
+				if strings.Contains(text, routes.Content) || (status == http.StatusOK && r.Access == routing.SignedIn && strings.HasPrefix(r.Pattern, "GET") && strings.Contains(text, "private/")) {
 					s.Errorf("%s with %s: got %.300q, want nothing about the object", routes.Name(r), who, text)
 				}
 			}

@@ -54,7 +54,7 @@ func (d *disks) clearFiles() []string {
 // wantStatus checks what the status says about metadata in clear text. "" is nothing.
 func wantStatus(t *testing.T, c *core.Core, want string) {
 	t.Helper()
-	if got := strings.Join(c.Status(t.Context()).ClearMetadata, " "); !strings.Contains(got, want) || want == "" && got != "" {
+	if got := strings.Join(c.Status(t.Context()).ClearMetadata, " "); !strings.Contains(got, want) || (want == "" && got != "") {
 		t.Errorf("the status says %q, want %q", got, want)
 	}
 }
@@ -123,7 +123,7 @@ func (d *disks) cutsOfConversion(random *rand.Rand) (cuts []*memfs.Mem) {
 	fs.SetHook(func(op memfs.Op, path string) error {
 		mu.Lock()
 		defer mu.Unlock()
-		begun = begun || op == memfs.OpRename && strings.Contains(path, "metadata.keys")
+		begun = begun || (op == memfs.OpRename && strings.Contains(path, "metadata.keys"))
 		if !begun || op&(memfs.OpWrite|memfs.OpSync|memfs.OpSyncDir|memfs.OpRename) == 0 || len(cuts) == cutsMax {
 			return nil
 		}

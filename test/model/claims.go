@@ -235,7 +235,7 @@ func (s *site) checkUpToDate(check Check) error {
 			continue
 		}
 		for _, v := range before[claim.Bucket].sorted(r) {
-			owed := v.origin == s.name || !claim.OmitsReplicas && r.mustSendOrReport(v, s.name, to.name)
+			owed := v.origin == s.name || (!claim.OmitsReplicas && r.mustSendOrReport(v, s.name, to.name))
 			// 'replication add' leaves out SSE-KMS.
 			if owed && !v.kms && !there.has(v) && !r.mayLack(v, to.name) {
 				w.refute(check, "%s says that its replication to %s is up to date, but %s lacks %v", s.name, to.name, to.name, v)

@@ -42,7 +42,7 @@ func encryptClearText(c *call) error {
 			}
 		}
 		working := slices.ContainsFunc(last.Left, func(text string) bool { return strings.Contains(text, "cairn is ") })
-		return last.Complete || !last.Walking && len(last.Left) > 0 && !working // the rest needs an operator
+		return last.Complete || (!last.Walking && len(last.Left) > 0 && !working) // the rest needs an operator
 	})
 	c.count(FalseEncrypted)
 	switch file := s.findOnDisks(secret); {

@@ -75,7 +75,7 @@ func (m manifest) succeeds(earlier manifest) bool {
 		return false
 	}
 	byAnyRound := earlier.kind == tierKind || earlier.kind == holdKind || earlier.kind == checkpointKind
-	return m.kind == forgottenKind || m.kind == earlier.kind && m.kind != holdKind || byAnyRound && m.isRound()
+	return m.kind == forgottenKind || (m.kind == earlier.kind && m.kind != holdKind) || (byAnyRound && m.isRound())
 }
 
 // expired reports whether one of all has succeeded m for its retention and a grace.
@@ -139,7 +139,7 @@ func (c *cloud) checkDelete(f *cloudFile, by *offsiteStore) {
 	// A clone has the writer of its original, so this asks who has really written the files.
 	replaced := slices.ContainsFunc(all, func(o manifest) bool {
 		sameUse := o.kind == backupKind || o.kind == m.kind
-		return o.serial > m.serial && (o.by == m.by && sameUse || o.kind == forgottenKind && o.writer == m.writer)
+		return o.serial > m.serial && ((o.by == m.by && sameUse) || (o.kind == forgottenKind && o.writer == m.writer))
 	})
 	switch {
 	case m.isRound() && !replaced:

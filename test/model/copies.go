@@ -53,7 +53,7 @@ func (r *reference) runsRule(site, bucket string, property func(*lifecycleRule) 
 	}
 	return r.hasRule(bucket, func(rule *lifecycleRule) bool {
 		mayShareHome := r.everHomed && sends(site) && sends(rule.site) // a site without a rule back cannot share one
-		return (rule.site == site || mirrored(site) && mirrored(rule.site) || mayShareHome) && property(rule)
+		return (rule.site == site || (mirrored(site) && mirrored(rule.site)) || mayShareHome) && property(rule)
 	})
 }
 

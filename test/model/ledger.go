@@ -85,7 +85,7 @@ func (l ledger) heldBy(s *site, at span, check Check) (held ledger) {
 		for _, e := range filter(l, func(e ledgerEntry) bool { return e.bucket == bucket }) {
 			i := slices.IndexFunc(byKey[e.key], e.matches)
 			required := e.written.before(at) && (e.exists() || at.before(e.deleted))
-			forbidden := at.before(e.written) || !e.exists() && e.deleted.before(at)
+			forbidden := at.before(e.written) || (!e.exists() && e.deleted.before(at))
 			if i < 0 && required {
 				w.violate(check, "%s lacks %v", s.name, e)
 			}
@@ -122,7 +122,7 @@ func (s *site) readEntry(e ledgerEntry) error {
 func (s *site) readRestored(e ledgerEntry) error {
 	want, r := e.content(), e.request(http.MethodGet)
 	resp, err := s.send(r)
-	if !bytes.HasPrefix(want, resp.body) || err == nil && len(resp.body) < len(want) {
+	if !bytes.HasPrefix(want, resp.body) || (err == nil && len(resp.body) < len(want)) {
 		s.world.violate(WrongData, "%s returns %d other bytes for %v", s.name, len(resp.body), e)
 	}
 	if err != nil {

@@ -293,7 +293,7 @@ func (s *offsiteStore) auditLedger() (remote bool) {
 		err := s.readEntry(e)
 		switch {
 		case err == nil:
-		case !o.faulty || !s.mayBeRemote || !s.isRestored && !e.movable():
+		case !o.faulty || !s.mayBeRemote || (!s.isRestored && !e.movable()):
 			if !eventually(time.Minute, func() bool { err = s.readEntry(e); return err == nil }) {
 				w.violate(Unreadable, "%v cannot read %v: %v", s, e, err)
 			}

@@ -141,7 +141,7 @@ func fillEntries(c *call) error {
 	}
 	expect := func(code string, r request) {
 		r.bucket, r.via = bucket, node
-		if _, err := c.site.send(r); (codeOf(err) != code || code == "" && err != nil) && c.site.calm() {
+		if _, err := c.site.send(r); (codeOf(err) != code || (code == "" && err != nil)) && c.site.calm() {
 			c.refute(WrongQuota, "%s %s?%s at the limit of entries returns %v, want %q", r.method, r.key, r.query.Encode(), err, code)
 		}
 	}

@@ -62,7 +62,7 @@ func (s *offsiteStore) auditRound(r listedRound) {
 	defer func() { w.circumstance = "" }()
 	s.ledger = r.by.ledger.heldBy(s.site, r.span, FalseRound)
 	for i, e := range s.ledger {
-		promised := r.kind == backupKind || e.tierBucket == r.bucket && r.by.isInTier(e, r.span)
+		promised := r.kind == backupKind || (e.tierBucket == r.bucket && r.by.isInTier(e, r.span))
 		if err := s.readEntry(e); err != nil && promised && !w.offsite.mayHaveDamaged(r) {
 			w.violate(FalseRound, "a read of %v fails with %v", e, err)
 		}

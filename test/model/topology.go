@@ -79,7 +79,7 @@ func giveUpDrive(c *call) error {
 	var plan status.RemovalPlan
 	if !eventually(repairTimeout, func() bool {
 		plan, err = s.runRemoval("drive retire", d.argument(), "--lost", "--plan")
-		return err == nil && (plan.Done || plan.Lost && len(plan.Refused) == 0)
+		return err == nil && (plan.Done || (plan.Lost && len(plan.Refused) == 0))
 	}) {
 		c.refute(WrongGiveUp, "want a plan to give up the dead drive %s, got %+v and %v", d.argument(), plan, err)
 	}

@@ -83,7 +83,7 @@ func (files tree) key(s Step) string {
 	pages := slices.ContainsFunc(files, func(f file) bool { return f.readsPages && tests.Covers(path.Dir(f.path)) })
 	for _, f := range files {
 		private := strings.HasSuffix(f.path, "_test.go") || slices.Contains(tableFiles(), f.path) ||
-			!pages && strings.HasSuffix(f.path, ".md")
+			(!pages && strings.HasSuffix(f.path, ".md"))
 		if !private || tests.Covers(path.Dir(f.path)) {
 			fmt.Fprintf(hash, "%q %x\n", f.path, f.sum)
 		}

@@ -166,7 +166,7 @@ func (a *archiving) restore(v objects.VersionRef, days int, tier string, already
 		}
 		for _, l := range page.Versions {
 			archived := l.Attributes.GetStorageClass() != ""
-			if l.VersionID == v.VersionID && (said == nil || !archived || !proto.Equal(l.Restore, said)) || !archived && l.Restore != nil {
+			if (l.VersionID == v.VersionID && (said == nil || !archived || !proto.Equal(l.Restore, said))) || (!archived && l.Restore != nil) {
 				a.Errorf("HEAD says %v, a listing %+v", said, l)
 			}
 		}

@@ -77,7 +77,7 @@ func TestExcerptMayDifferOnlyInValues(t *testing.T) {
 		names := func(text string) bool {
 			return strings.HasPrefix(text, "page.md:7: ") && strings.HasSuffix(text, closest)
 		}
-		if closest == "" && got != nil || closest != "" && !slices.ContainsFunc(got, names) {
+		if (closest == "" && got != nil) || (closest != "" && !slices.ContainsFunc(got, names)) {
 			t.Errorf("%q: got %q, want the closest line to end with %q", shown, got, closest)
 		}
 	}

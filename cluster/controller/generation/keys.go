@@ -46,7 +46,7 @@ func (a Ancestor) touches(keys topology.Bounds) bool {
 func (a Ancestor) encloses(keys topology.Bounds) bool {
 	for id, cut := range a.Cuts {
 		b := cut.Keys.Bounds()
-		ends := b.End == topology.Pos{} || keys.End != topology.Pos{} && keys.End.Compare(b.End) <= 0
+		ends := b.End == topology.Pos{} || (keys.End != topology.Pos{} && keys.End.Compare(b.End) <= 0)
 		if id != topology.SystemGroup && b.Contains(keys.Start) && ends {
 			return true
 		}

@@ -121,7 +121,7 @@ func (s *search) newest(w *world, team uint8, g int) (best simReplica, at int, h
 		if have |= 1 << i; !strings.HasPrefix(r.log, best.log) && !strings.HasPrefix(best.log, r.log) {
 			s.failure = "two logs of one generation differ"
 		}
-		if len(r.log) > len(best.log) || r.log == best.log && r.voters > best.voters {
+		if len(r.log) > len(best.log) || (r.log == best.log && r.voters > best.voters) {
 			best, at = r, i
 		}
 	}
@@ -192,7 +192,7 @@ func (s *search) rejoin(w *world, team uint8, i int, confirmed bool) bool {
 	for g := range groupCount {
 		best, _, _ := s.newest(w, team, g)
 		has += best.log
-		if g == secondRange && !strings.Contains(first.log, split) || s.serves(w, team, g) {
+		if (g == secondRange && !strings.Contains(first.log, split)) || s.serves(w, team, g) {
 			continue
 		}
 		if unserved = append(unserved, keysOf(g, best.log)); !into.Lacks(keysOf(g, best.log).Bounds()) {
@@ -201,7 +201,7 @@ func (s *search) rejoin(w *world, team uint8, i int, confirmed bool) bool {
 	}
 	held := s.holding(n)
 	v := s.judge(held, into)
-	if !v.Covered && !confirmed || v.Strands(held, unserved) {
+	if (!v.Covered && !confirmed) || v.Strands(held, unserved) {
 		return false
 	}
 	for g, r := range n.replicas {

@@ -222,7 +222,7 @@ func (b *Balancer) ChooseLeader(g topology.GroupID, term uint64, home topology.N
 	if b.Places(g) {
 		home = self
 	}
-	if b.cfg.RoundTrip == nil || m != nil && time.Since(m.askedAt) >= clientsGone {
+	if b.cfg.RoundTrip == nil || (m != nil && time.Since(m.askedAt) >= clientsGone) {
 		return home
 	}
 	r := b.rank(t, g)

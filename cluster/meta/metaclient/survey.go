@@ -57,7 +57,7 @@ func (c *Client) surveyOnce(ctx context.Context, q rangestate.SurveyQuery) ([]ra
 		return page.Rows, page.Next, err
 	}
 	end := bounds.End
-	if end == (topology.Pos{}) || end.Bucket != q.Bucket || !strings.HasPrefix(string(end.Key), q.Prefix) && string(end.Key) > q.Prefix {
+	if end == (topology.Pos{}) || end.Bucket != q.Bucket || (!strings.HasPrefix(string(end.Key), q.Prefix) && string(end.Key) > q.Prefix) {
 		return page.Rows, nil, nil
 	}
 	return page.Rows, &rangestate.LifecyclePos{Key: end.Key}, nil

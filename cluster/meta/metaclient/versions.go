@@ -70,7 +70,7 @@ func (c *Client) readAll(ctx context.Context, b storage.BucketID, read func(topo
 			return errMerged(g)
 		}
 		seen[g] = true
-		if at = after.Bounds.End; at == (topology.Pos{}) || b != 0 && at.Bucket != b {
+		if at = after.Bounds.End; at == (topology.Pos{}) || (b != 0 && at.Bucket != b) {
 			break
 		}
 	}

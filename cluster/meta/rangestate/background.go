@@ -129,7 +129,7 @@ func checkRewriteOp(op *metapb.RewriteDataOp) string {
 		return "a tier is changed without the class, by a configuration"
 	case op.Tier != nil && metapb.Tiering_Tier_name[int32(op.Tier.To)] == "":
 		return "unknown tier"
-	case op.Encryption != nil && (moves || op.VersionSeq == 0 || d.UploadSeq == 0 && d.Seal == nil && len(d.Refs())+len(d.Inline) > 0):
+	case op.Encryption != nil && (moves || op.VersionSeq == 0 || (d.UploadSeq == 0 && d.Seal == nil && len(d.Refs())+len(d.Inline) > 0)):
 		return "a version is encrypted for itself, with its data"
 	case (moves || op.Encryption != nil) && d.UploadSeq != 0:
 		if len(d.Inline) > 0 || len(d.Refs()) > 0 || len(op.Release) > 0 {

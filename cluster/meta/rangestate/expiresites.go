@@ -56,7 +56,7 @@ func (m *Machine) sameVersion(x, y *metapb.ObjectRow) bool {
 	numberedMarker := func(row *metapb.ObjectRow) bool {
 		return row.DeleteMarker && !row.NullVersion && row.Origin == nil && row.GetSync().GetCounter() == 0 && !hasCounterNumber(row)
 	}
-	return x.Nonce == y.Nonce || m.format >= topology.Format4 && numberedMarker(x) && numberedMarker(y)
+	return x.Nonce == y.Nonce || (m.format >= topology.Format4 && numberedMarker(x) && numberedMarker(y))
 }
 
 // expiryCondition returns the condition for the tombstone of a version that an entry removes, or nil if it gets none.
@@ -134,7 +134,7 @@ func overrules(version, tomb *metapb.ObjectRow) bool {
 // mergeTombstones keeps the stronger of two tombstones of a version: that of a client, or else the later expiry.
 func (m *Machine) mergeTombstones(bucket uint64, key []byte, have, row *metapb.ObjectRow) (*metapb.RangeResult, error) {
 	if s := row.GetSync(); m.format < topology.Format4 || have.GetSync().GetExpiry() == nil ||
-		s.GetExpiry() != nil && s.RemovedAt <= have.Sync.RemovedAt {
+		(s.GetExpiry() != nil && s.RemovedAt <= have.Sync.RemovedAt) {
 		return replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN), nil
 	}
 	syncOf(row).Replica = true

@@ -79,7 +79,7 @@ func (m *Machine) tryCreateUpload(op *metapb.CreateUploadOp, version uint32) (*m
 func (m *Machine) putPart(cmd *metapb.RangeCommand, op *metapb.PutPartOp) ([]byte, error) {
 	row := op.GetRow()
 	detail := checkKey(op.GetBucket(), op.GetKey())
-	numbered := row.GetNumber() > 0 && row.Number <= storage.PartNumberMax || isPartList(cmd, row)
+	numbered := (row.GetNumber() > 0 && row.Number <= storage.PartNumberMax) || isPartList(cmd, row)
 	if detail == "" && (!numbered || len(row.WriteId) != idLen) {
 		detail = "malformed part"
 	}

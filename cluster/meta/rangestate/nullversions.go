@@ -23,7 +23,7 @@ func (m *Machine) keepsBothNulls() bool { return m.format >= topology.Format7 }
 // mustStayNull returns a rejection if a null version cannot give way to another one at present.
 func (m *Machine) mustStayNull(b *metapb.BucketRow, null *metapb.ObjectRow) *metapb.RangeResult {
 	switch {
-	case m.locked(null, false) || m.format >= topology.Format4 && mayBeLocked(b, null):
+	case m.locked(null, false) || (m.format >= topology.Format4 && mayBeLocked(b, null)):
 		return refuse(errs.ObjectLocked, "a lock protects the null version that this one would replace at the destination")
 	case m.keepsBothNulls() && b.Import != nil && null.Origin != nil: // the import finds it by that ID
 		return refuse(errs.InvalidState, "the destination has another null version of the key, whose import has not finished")

@@ -117,7 +117,7 @@ func (m *Machine) replicateChange(b *metapb.BucketRow, key []byte, row *metapb.O
 	for _, destination := range m.destinations(b) {
 		rule := replication.RuleFor(b.Replication, destination, key, row)
 		omitted := rule == nil || row.GetSync().GetReplica() && !rule.GetReplicaChanges()
-		if omitted && m.format < topology.Format4 || !omitted && rule.WriteBack && row.Origin != nil && row.RemovedMs == 0 && !update {
+		if (omitted && m.format < topology.Format4) || (!omitted && rule.WriteBack && row.Origin != nil && row.RemovedMs == 0 && !update) {
 			continue
 		}
 		id := queueID{b.Id, destination}

@@ -173,7 +173,7 @@ func (m *Machine) mergeAligned(b *metapb.BucketRow, key []byte, row *metapb.Obje
 		res = replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN)
 	case have.RemovedMs != 0 && removes:
 		res, err = m.mergeTombstones(b.Id, key, have, row)
-	case have.RemovedMs != 0 && (overrules(row, have) || rights.GetUndelete() && m.format >= topology.Format5):
+	case have.RemovedMs != 0 && (overrules(row, have) || (rights.GetUndelete() && m.format >= topology.Format5)):
 		return m.insertReplica(b, key, row, rights, created, true)
 	case have.RemovedMs != 0:
 		res = replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN)

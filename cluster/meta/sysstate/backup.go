@@ -38,7 +38,7 @@ func (d *Described) Topology() *topology.Topology {
 
 // Summarized is Row for callers that need only the group's time and the row of the store.
 func (d *Described) Summarized(k, value []byte) error {
-	if len(k) != 2 || k[1] != kindClock && k[1] != kindStore {
+	if len(k) != 2 || (k[1] != kindClock && k[1] != kindStore) {
 		return nil
 	}
 	return d.Row(k, value)

@@ -55,7 +55,7 @@ func (t *tx) checkExclusions(op *metapb.ExcludeNodesOp) (map[string][]*metapb.Sy
 		if err != nil {
 			return nil, err
 		}
-		if len(e.Faults) == 0 || len(e.Faults) > topology.ExclusionFaultsMax || zone != "" && n.Zone != zone {
+		if len(e.Faults) == 0 || len(e.Faults) > topology.ExclusionFaultsMax || (zone != "" && n.Zone != zone) {
 			return nil, refuse(errs.InvalidArgument, "excluded nodes must be in one zone, and have 1 to %d faults each", topology.ExclusionFaultsMax)
 		}
 		wanted[n.Id], zone = e.Faults, n.Zone

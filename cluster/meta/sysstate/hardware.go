@@ -57,7 +57,7 @@ func (t *tx) setHardware(op *metapb.SetHardwareOp) error {
 		beside := h.Machine == node.Machine && h.Boot == node.Boot && h.Machine+h.Boot != ""
 		if disks, open := reported[string(d.Id)]; own && open {
 			h.Disks = disks
-		} else if (own || beside && d.State == uint32(topology.DriveDown)) && h.Disks.Overlaps(renamed) {
+		} else if (own || (beside && d.State == uint32(topology.DriveDown))) && h.Disks.Overlaps(renamed) {
 			h.Disks = "" // the kernel gives the name of a missing disk to another one
 		}
 		if h != old {

@@ -1270,7 +1270,7 @@ func compare(t *testing.T, s *sim, m *model) {
 				!proto.Equal(got.PublicAccessBlock, b.block) ||
 				got.NoOwnershipControls != b.disowned ||
 				!proto.Equal(got.Lifecycle, b.rules) ||
-				b.lock != nil && !proto.Equal(b.lock, got.DefaultLock) {
+				(b.lock != nil && !proto.Equal(b.lock, got.DefaultLock)) {
 				t.Fatalf("%v, want %+v", got, b)
 			}
 			if b.owner == owner {

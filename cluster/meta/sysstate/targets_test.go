@@ -314,8 +314,8 @@ func TestRandomTargets(t *testing.T) {
 			}
 			if cfg := notifies(
 				id,
-				names...).Notification.Config; row.Notification != nil && !proto.Equal(row.Notification, cfg) ||
-				row.Notification == nil && len(names) > 0 {
+				names...).Notification.Config; (row.Notification != nil && !proto.Equal(row.Notification, cfg)) ||
+				(row.Notification == nil && len(names) > 0) {
 				t.Fatalf("seed %d: bucket %d has %v", seed, id, row.Notification)
 			}
 			for _, n := range names {

@@ -288,7 +288,7 @@ func (t *tx) setDriveState(op *metapb.SetDriveStateOp) error {
 		return err
 	}
 	to := topology.DriveState(op.State)
-	if op.State > 255 || to != topology.DriveActive && to != topology.DriveDown {
+	if op.State > 255 || (to != topology.DriveActive && to != topology.DriveDown) {
 		return refuse(errs.InvalidArgument, "a drive is set active or down; ReplaceDrive removes it")
 	}
 	if d.State == op.State {
@@ -627,7 +627,7 @@ func (t *tx) putGroup(g *metapb.SysGroup) error {
 	ok, err := get(t.b, groupKey(g.Id), cur)
 	g = keepBounds(cur, proto.CloneOf(g))
 	g.Members, g.Out = cur.Members, cur.Out
-	if err != nil || ok && proto.Equal(cur, g) {
+	if err != nil || (ok && proto.Equal(cur, g)) {
 		return err
 	}
 	g.Members++

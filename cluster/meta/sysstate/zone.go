@@ -69,6 +69,6 @@ func (t *tx) relabel(op *metapb.SetZoneOp) (affected func(*metapb.SysDrive) bool
 		return nil, err
 	}
 	return func(d *metapb.SysDrive) bool {
-		return sameDrive(d.Id, one.Id) || d.Path == one.Path && d.State == uint32(topology.DriveRemoved)
+		return sameDrive(d.Id, one.Id) || (d.Path == one.Path && d.State == uint32(topology.DriveRemoved))
 	}, nil
 }

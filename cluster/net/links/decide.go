@@ -199,7 +199,7 @@ func (f *Facts) canSpare(set, returning Nodes) bool {
 	for id, n := range t.Nodes {
 		if set[id] {
 			zones[n.Zone] = true
-		} else if n.State == topology.NodeActive && !f.Silent[id] || returns(id) {
+		} else if (n.State == topology.NodeActive && !f.Silent[id]) || returns(id) {
 			others++
 		}
 	}

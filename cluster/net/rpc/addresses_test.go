@@ -15,7 +15,7 @@ func TestRepeatedAttemptsTryEveryAddressEarly(t *testing.T) {
 		early := map[string]bool{}
 		for failures := range (count + addressesPerTurn - 1) / addressesPerTurn {
 			turn := addressesToTry(all, failures)
-			if turn[0] != all[0] || len(turn) != min(count, addressesMax) || failures == 0 && !slices.Equal(turn, all[:len(turn)]) {
+			if turn[0] != all[0] || len(turn) != min(count, addressesMax) || (failures == 0 && !slices.Equal(turn, all[:len(turn)])) {
 				t.Fatalf("%d addresses after %d failures: want the best first, and at most %d, got %v", count, failures, addressesMax, turn)
 			}
 			for _, addr := range turn[:min(len(turn), 1+addressesPerTurn)] {

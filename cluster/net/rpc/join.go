@@ -234,7 +234,7 @@ func Join(ctx context.Context, cfg JoinConfig) (*Joined, error) {
 			break
 		}
 		// The other nodes can notice the deadline before ctx does. Their errors then hide the reason for the refusal.
-		if deadline, ok := ctx.Deadline(); ctx.Err() != nil || ok && !time.Now().Before(deadline) {
+		if deadline, ok := ctx.Deadline(); ctx.Err() != nil || (ok && !time.Now().Before(deadline)) {
 			return nil, errors.Join(last, err, ctx.Err())
 		}
 		if done || errs.KindOf(err) != errs.Unavailable {

@@ -65,7 +65,7 @@ func TestPoolClasses(t *testing.T) {
 	last := 0
 	for n := 1; n <= 1<<poolLargest; n = n*5/4 + 1 {
 		class, size := classOf(n)
-		if size < n || n > 1<<poolSmallest && size > n+n/4+4 || class < last || class >= len(p.classes) {
+		if size < n || (n > 1<<poolSmallest && size > n+n/4+4) || class < last || class >= len(p.classes) {
 			t.Fatalf("%d bytes: class %d of %d bytes", n, class, size)
 		}
 		if again, same := classOf(size); again != class || same != size {

@@ -23,7 +23,7 @@ func (s *Server) serveRuns(l *rpc.Lane) {
 	go s.stopRuns(ctx, l, turn)
 	for {
 		head, err := l.Next()
-		if err != nil || len(head) < runPrefix || head[0] != runAsked && head[0] != runAskedPlain {
+		if err != nil || len(head) < runPrefix || (head[0] != runAsked && head[0] != runAskedPlain) {
 			return
 		}
 		req := new(nodepb.ShardReadRequest)

@@ -42,8 +42,8 @@ type Loss struct {
 }
 
 func (l *Loss) destroys(p *Place) bool {
-	return l.Node != "" && l.Node == p.Node || l.Machine != "" && (l.Machine == p.Machine || p.AnyMachine) ||
-		l.Zone != "" && l.Zone == p.Zone || slices.ContainsFunc(l.Disks, func(disk string) bool { return slices.Contains(p.Disks, disk) })
+	return (l.Node != "" && l.Node == p.Node) || (l.Machine != "" && (l.Machine == p.Machine || p.AnyMachine)) ||
+		(l.Zone != "" && l.Zone == p.Zone) || slices.ContainsFunc(l.Disks, func(disk string) bool { return slices.Contains(p.Disks, disk) })
 }
 
 func (l *Loss) stops(p *Place) bool {

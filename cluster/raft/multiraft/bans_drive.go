@@ -20,7 +20,7 @@ func (ds *driveStore) storedBans(records map[topology.GroupID]record) (map[topol
 			return nil, err
 		}
 		id := records[row.Group].Replica
-		if len(row.Kept) == 0 || id == "" && !ds.d.Pair || slices.Contains(row.Kept, id) || slices.Contains(row.Out, id) {
+		if len(row.Kept) == 0 || (id == "" && !ds.d.Pair) || slices.Contains(row.Kept, id) || slices.Contains(row.Out, id) {
 			all[row.Group] = row.Out
 		}
 	}

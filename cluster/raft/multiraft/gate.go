@@ -32,7 +32,7 @@ func (r *replica) checkNotHeld(command []byte) error {
 		return errs.New(errs.NotLeader, "multiraft.propose", "", why)
 	}
 	if r.h.readOnly.Load() {
-		if c, ok := r.sm.(WriteClassifier); r.g.id != topology.SystemGroup || ok && c.IsClientWrite(command) {
+		if c, ok := r.sm.(WriteClassifier); r.g.id != topology.SystemGroup || (ok && c.IsClientWrite(command)) {
 			return errs.New(errs.AccessDenied, "", "", "this node was started with --read-generation, so it accepts no changes")
 		}
 	}

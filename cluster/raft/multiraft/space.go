@@ -129,7 +129,7 @@ func (r *replica) groupSpace() Space {
 	voters, running := r.voters(), []Space(nil)
 	for _, id := range voters {
 		low := r.h.knownSpace(id)
-		if id == r.id || !r.follower(id).needsSnapshot() && (low != SpaceEnough || r.keepsUp(id)) {
+		if id == r.id || (!r.follower(id).needsSnapshot() && (low != SpaceEnough || r.keepsUp(id))) {
 			running = append(running, low)
 		}
 	}
@@ -178,8 +178,8 @@ func (r *replica) room(command []byte) error {
 		return nil
 	}
 	return r.withState("multiraft.propose", func(db pebble.Reader) error {
-		if growth := g.Growth(db, command); growth == topology.GrowthLarge || growth == topology.GrowthSmall && low >= SpaceLast ||
-			growth == topology.GrowthMarker && low >= SpaceOut {
+		if growth := g.Growth(db, command); growth == topology.GrowthLarge || (growth == topology.GrowthSmall && low >= SpaceLast) ||
+			(growth == topology.GrowthMarker && low >= SpaceOut) {
 			return errs.New(errs.DriveFull, "multiraft.propose", string(r.id), "free space is below the reserve")
 		}
 		return nil

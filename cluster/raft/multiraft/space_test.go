@@ -64,7 +64,7 @@ func TestReserve(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			for cmd, want := range map[string]bool{"large": large, "small": small, "marker": marker, "removal": true} {
 				_, err := c.h.Propose(testCtx(t, time.Second), 1, []byte(cmd))
-				if (err == nil) != want || err != nil && !errs.Is(err, errs.DriveFull) {
+				if (err == nil) != want || (err != nil && !errs.Is(err, errs.DriveFull)) {
 					t.Errorf("%s, %s: %v", when, cmd, err)
 				}
 			}

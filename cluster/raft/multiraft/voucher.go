@@ -74,7 +74,7 @@ func (ds *driveStore) peerInStep() (peer Start, ok bool) {
 			return peer, false
 		}
 		other := p.current[1-at]
-		if other.isCut.Load() || ok && other.ds.starts.self != peer {
+		if other.isCut.Load() || (ok && other.ds.starts.self != peer) {
 			return peer, false
 		}
 		peer, ok = other.ds.starts.self, true
@@ -89,7 +89,7 @@ func (ds *driveStore) renewVoucher() {
 		return
 	}
 	peer, ok := ds.peerInStep()
-	if have := v.names.Load(); !ok || have != nil && *have == peer || !ds.users.Enter() {
+	if have := v.names.Load(); !ok || (have != nil && *have == peer) || !ds.users.Enter() {
 		return
 	}
 	if v.writing.Swap(true) {

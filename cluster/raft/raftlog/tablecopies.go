@@ -120,7 +120,7 @@ func (t *copiedTable) ReadAt(p []byte, off int64) (int, error) {
 		return len(p), nil
 	}
 	n, err := t.File.ReadAt(p, off)
-	if err == nil && isIntactBlock(p) || err != nil && !vfsx.IsDamage(err) {
+	if (err == nil && isIntactBlock(p)) || (err != nil && !vfsx.IsDamage(err)) {
 		return n, err
 	}
 	other := make([]byte, len(p))

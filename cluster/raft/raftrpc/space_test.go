@@ -23,7 +23,7 @@ func TestFullDriveElsewhere(t *testing.T) {
 			for cmd, accepted := range map[string]bool{"k more": grows, "-k less": true} {
 				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 				_, err := w.nodes[w.leader(1, full, other)].host.Propose(ctx, 1, []byte(cmd))
-				if cancel(); accepted && err != nil || !accepted && !errs.Is(err, errs.DriveFull) {
+				if cancel(); (accepted && err != nil) || (!accepted && !errs.Is(err, errs.DriveFull)) {
 					t.Errorf("%s, %q returns %v; want it to be accepted: %v", when, cmd, err, accepted)
 				}
 			}

@@ -114,7 +114,7 @@ func listEventRules(c *call) error {
 	}
 	for _, e := range root.Children {
 		r, filter := eventRuleOf(e), ""
-		if r.arn == "" || len(c.Words) > 1 && r.arn != c.Words[1] {
+		if r.arn == "" || (len(c.Words) > 1 && r.arn != c.Words[1]) {
 			continue
 		}
 		if r.prefix != "" {
@@ -147,7 +147,7 @@ func removeEventRules(c *call) error {
 		}
 		kept = slices.DeleteFunc(slices.Clone(root.Children), func(e *s3xml.Element) bool {
 			r := eventRuleOf(e)
-			return r.equals(named) || !exact && r.arn == named.arn
+			return r.equals(named) || (!exact && r.arn == named.arn)
 		})
 		if len(kept) == len(root.Children) {
 			return errors.New("no notification configuration matched: mc event ls shows the rules")

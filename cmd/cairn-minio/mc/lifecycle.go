@@ -125,7 +125,7 @@ func editRule(c *call) error {
 }
 
 func removeRules(c *call) error {
-	if c.Has("all") == c.Has("id") || c.Has("all") && !c.Has("force") {
+	if c.Has("all") == c.Has("id") || (c.Has("all") && !c.Has("force")) {
 		return errors.New("specify either --id, or --all with --force")
 	}
 	p, rules, err := c.rules()
@@ -169,7 +169,7 @@ func takeConditions(rule *s3xml.Element) []*s3xml.Element {
 	rule.Omit("Prefix")
 	rule.Omit("Filter")
 	return slices.DeleteFunc(all, func(e *s3xml.Element) bool {
-		return e.Name == "And" || e.Name == "Prefix" && e.Value == "" || e.Name == "Tag" && e.Text("Key")+e.Text("Value") == ""
+		return e.Name == "And" || (e.Name == "Prefix" && e.Value == "") || (e.Name == "Tag" && e.Text("Key")+e.Text("Value") == "")
 	})
 }
 

@@ -93,7 +93,7 @@ func jsonOf(e *s3xml.Element) any {
 	object := fields{}
 	for _, child := range e.Children {
 		switch {
-		case child.Name == "Rule" || child.Name == "Tag" && e.Name == "And" || len(e.All(child.Name)) > 1:
+		case child.Name == "Rule" || (child.Name == "Tag" && e.Name == "And") || len(e.All(child.Name)) > 1:
 			list, _ := object[child.Name+"s"].([]any)
 			object[child.Name+"s"] = append(list, jsonOf(child))
 		case len(child.Children) > 0 || child.Value != "" || child.Name == "Value":

@@ -48,7 +48,7 @@ func (c *call) putRetention(arg, defaultRule, retention string, bypass bool) (lo
 func setRetention(c *call) error {
 	mode := strings.ToUpper(c.Words[0])
 	validity := regexp.MustCompile(`^([1-9]\d{0,4})([dy])$`).FindStringSubmatch(strings.ToLower(c.Words[1]))
-	if mode != "GOVERNANCE" && mode != "COMPLIANCE" || validity == nil {
+	if (mode != "GOVERNANCE" && mode != "COMPLIANCE") || validity == nil {
 		return errors.New("specify governance or compliance, and then days or years, as in 30d or 1y")
 	}
 	n, _ := strconv.Atoi(validity[1]) // digits only

@@ -32,7 +32,7 @@ func (f *File) fileNameMark() string {
 // takesOver reports whether a file without a name gives a listed user its own mark. It replaces that of another unnamed
 // file, which is usually this one before it was renamed or moved.
 func (f *File) takesOver(mark string) bool {
-	return mark == "" || strings.HasPrefix(mark, unnamedPrefix) && mark != f.unnamedMark()
+	return mark == "" || (strings.HasPrefix(mark, unnamedPrefix) && mark != f.unnamedMark())
 }
 
 // isPiped reports whether the path is one that all piped files share.
@@ -63,10 +63,10 @@ func (p *planner) planRemovedUsers(prune bool) {
 		}
 		samePath := mark == p.file.unnamedMark()
 		sameFileName := strings.HasPrefix(mark, p.file.fileNameMark())
-		certain := mark == p.want.text("name") || samePath && listed[mark] && !p.file.isPiped()
-		possible := sameFileName && !knownByName || strings.HasPrefix(mark, unnamedPrefix) && listed[mark]
+		certain := mark == p.want.text("name") || (samePath && listed[mark] && !p.file.isPiped())
+		possible := (sameFileName && !knownByName) || (strings.HasPrefix(mark, unnamedPrefix) && listed[mark])
 		switch {
-		case certain || possible && prune:
+		case certain || (possible && prune):
 			p.report(Change{Action: "change", Path: e.at.in("disabled").String(), Before: false, After: true, Note: RemovedUserNote})
 			p.disableUser(e)
 		case possible:

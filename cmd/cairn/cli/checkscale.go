@@ -78,7 +78,7 @@ func absentNodes(s *status.Status) (names []string) {
 	behind := map[string]bool{}
 	for _, g := range s.Groups {
 		for _, r := range g.Replicas {
-			behind[r.Node] = behind[r.Node] || r.Voter && r.State != "leader" && r.State != "follower"
+			behind[r.Node] = behind[r.Node] || (r.Voter && r.State != "leader" && r.State != "follower")
 		}
 	}
 	for _, n := range s.Nodes {

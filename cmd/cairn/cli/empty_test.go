@@ -70,7 +70,7 @@ func TestEmptySettingsNeverMakeAServerLessSafe(t *testing.T) {
 			got := []string{refusalOfServer(t, "--"+flag+"="), refusalOfServer(t, "--config", file)}
 			t.Setenv(names.variable, "")
 			for _, text := range append(got, refusalOfServer(t)) {
-				if !strings.Contains(text, flag) || !strings.Contains(text, "is empty") && !strings.Contains(text, `""`) {
+				if !strings.Contains(text, flag) || (!strings.Contains(text, "is empty") && !strings.Contains(text, `""`)) {
 					t.Errorf("got %q, want a refusal that names the empty flag", text)
 				}
 			}

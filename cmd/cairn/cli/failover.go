@@ -219,7 +219,7 @@ func (mirrorCmd) Help() string {
 }
 
 func (m *mirrorCmd) request() status.Failover {
-	starts := m.Site != "" || m.Versioning != nil && m.Stop
+	starts := m.Site != "" || (m.Versioning != nil && m.Stop)
 	return status.Failover{
 		Site: m.Site, Versioning: starts && (m.Versioning == nil || *m.Versioning), Force: m.Force,
 		Action: action(map[string]bool{status.FailoverMirror: starts, status.FailoverStop: m.Stop}),

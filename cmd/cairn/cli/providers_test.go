@@ -96,7 +96,7 @@ func TestPlainHTTPNeedsConsent(t *testing.T) {
 		{Endpoint: "https://nas.invalid"}: true, {Endpoint: "http://localhost:1"}: true,
 	} {
 		_, err := flags.place("s3://backups", time.Now) // it does not connect yet
-		if (err == nil) != allowed || err != nil && !strings.Contains(err.Error(), "--no-tls") {
+		if (err == nil) != allowed || (err != nil && !strings.Contains(err.Error(), "--no-tls")) {
 			t.Errorf("%+v: got %v, want it to be allowed: %t", flags, err, allowed)
 		}
 	}

@@ -156,7 +156,7 @@ func printedPublicURL(ctx context.Context, d Deps, server *admin.Client) string 
 		return public
 	}
 	st, err := admin.GetStatus.Call(ctx, server, 0)
-	if err != nil || id.Store == admin.StoreHash(st.StoreID) && isNodeOf(id, &st) {
+	if err != nil || (id.Store == admin.StoreHash(st.StoreID) && isNodeOf(id, &st)) {
 		return public
 	}
 	terminal.Fprintf(d.Stderr, "warning: the public URL %s leads to another store or another copy of this one, or to a node that this "+

@@ -53,7 +53,7 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 		return usage(err)
 	}
 	r.Lost = config.Entries(r.Lost)
-	planned := r.Plan || len(r.Lost) == 0 && r.From == ""
+	planned := r.Plan || (len(r.Lost) == 0 && r.From == "")
 	client, err := newClient(d, &cfg, r.Server.Admin)
 	var plan status.RecoverPlan
 	switch {
@@ -113,7 +113,7 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 		return errors.New("no copy of the store's metadata was found: bring back its drives or nodes, or restore a backup")
 	case len(plan.Groups) == 0 && plan.From == "" && !planned:
 		told = "If an earlier command has recovered the metadata, run 'cairn verify' and 'cairn confirm'."
-	case len(plan.Groups) == 0 && plan.From == "" || planned && len(plan.Groups) > 0 && plan.Next() == nil:
+	case (len(plan.Groups) == 0 && plan.From == "") || (planned && len(plan.Groups) > 0 && plan.Next() == nil):
 		return nil
 	case planned && len(plan.Obstacles) > 0:
 		told = "nothing was changed. Correct that, and run 'cairn recover' again"

@@ -106,7 +106,7 @@ func (r *restoreStoreCmd) options(d Deps) (o restore.Options, err error) {
 	o = restore.Options{Bucket: at.Bucket, Prefix: at.Prefix, Drill: r.ReadOnly, Progress: tellBytes(d, "restoring the metadata")}
 	o.Site = site.Site{
 		Endpoint: strings.TrimRight(r.Endpoint, "/"), Region: r.SiteRegion, AccessKey: strings.TrimSpace(r.AccessKey),
-		Plaintext: r.NoTLS || strings.HasPrefix(r.Endpoint, "http:") && isLoopback(r.Endpoint), VirtualHost: r.VirtualHost,
+		Plaintext: r.NoTLS || (strings.HasPrefix(r.Endpoint, "http:") && isLoopback(r.Endpoint)), VirtualHost: r.VirtualHost,
 	}
 	if strings.HasPrefix(r.Endpoint, "http:") && !o.Site.Plaintext {
 		return o, usage(errors.New("without TLS, anyone on the network can see the requests: use an https endpoint, or allow that with --no-tls"))

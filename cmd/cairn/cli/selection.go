@@ -44,7 +44,7 @@ func selectStore(parsed *kong.Context, d Deps) (s selection, err error) {
 	s.defaulted, s.typed, s.connection = map[string]bool{}, map[string]bool{}, readConnection(parsed.Selected().Flags)
 	for _, f := range parsed.Selected().Flags {
 		s.defaulted[f.Name], s.typed[f.Name] = !given(parsed, f), isTyped(parsed, f)
-		if locatesStore(f) && (s.typed[f.Name] || len(f.Envs) > 0 && os.Getenv(f.Envs[0]) != "") {
+		if locatesStore(f) && (s.typed[f.Name] || (len(f.Envs) > 0 && os.Getenv(f.Envs[0]) != "")) {
 			s.flags += shellFlag(f.Name, fmt.Sprint(f.Target.Interface()))
 		}
 	}

@@ -153,7 +153,7 @@ func (f *Finder) Account(accessKey string) (secret string, acct objects.Account,
 	if a == nil {
 		return "", acct, false
 	}
-	if c := a.checked.Load(); c == nil && f.cfg.Identities != nil || c != nil && c.revoked {
+	if c := a.checked.Load(); (c == nil && f.cfg.Identities != nil) || (c != nil && c.revoked) {
 		return "", acct, false
 	}
 	return a.Secret, a.holder(), true

@@ -26,7 +26,7 @@ type keyCheck struct {
 
 func (f *Finder) checkKey(ctx context.Context, a *accountKey) error {
 	mark, leased := f.cfg.Identities.Mark()
-	if c := a.checked.Load(); c != nil && (!leased || c.leased && c.mark == mark) {
+	if c := a.checked.Load(); c != nil && (!leased || (c.leased && c.mark == mark)) {
 		return nil
 	}
 	revoked, err := f.cfg.Identities.ConfiguredKeyRevoked(ctx, &a.ConfiguredKey)
@@ -96,7 +96,7 @@ func (f *Finder) CheckOperator(ctx context.Context, accessKey string) error {
 			_ = f.checkKey(short, a) // without a result, the local copy is used
 		}
 	}
-	if c := a.checked.Load(); c != nil && c.revoked || c == nil && f.cfg.RevokedHere != nil && f.cfg.RevokedHere(&a.ConfiguredKey) {
+	if c := a.checked.Load(); (c != nil && c.revoked) || (c == nil && f.cfg.RevokedHere != nil && f.cfg.RevokedHere(&a.ConfiguredKey)) {
 		return errs.New(errs.AccessDenied, "", "", RevokedAdvice)
 	}
 	return nil

@@ -209,7 +209,7 @@ func wasConfigured(t *rows.Tx, identityKey *seal.Key, secret string) (found bool
 		number, accessKey, _ := splitOrigin(rest)
 		origin := ConfiguredOrigin(identityKey, &policy.ConfiguredKey{Number: number, AccessKey: accessKey, Secret: secret})
 		var row originRow
-		found = found || origin == policy.ConfiguredOriginPrefix+rest && (decode(rest, value, &row) != nil || row.Revoked)
+		found = found || (origin == policy.ConfiguredOriginPrefix+rest && (decode(rest, value, &row) != nil || row.Revoked))
 		return nil
 	})
 	return found, err

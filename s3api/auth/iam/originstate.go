@@ -70,7 +70,7 @@ func stateOfOldSecrets(t *rows.Tx, userID string) (OriginState, error) {
 		return OriginValid, err
 	}
 	password, err := rows.Get[loginRow](t, loginKey(userID))
-	if err != nil || password != nil && password.Serial == "" {
+	if err != nil || (password != nil && password.Serial == "") {
 		return OriginValid, err
 	}
 	state := OriginGone

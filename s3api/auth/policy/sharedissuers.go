@@ -94,7 +94,7 @@ func (i sharedIssuer) selectsCustomers(c *condition, negated bool) bool {
 	if !ofIssuer || c.kind != text || c.negate != negated {
 		return false
 	}
-	metWithoutClaim := c.ifExists || c.all || c.negate && !c.any
+	metWithoutClaim := c.ifExists || c.all || (c.negate && !c.any)
 	if claim != "sub" && metWithoutClaim != negated { // only sub is in every token
 		return false
 	}

@@ -63,7 +63,7 @@ func Origin(rule *metapb.ReplicationRule) string {
 
 // isAccount reports whether the caller is an account itself, with a key of the configuration or a session of that.
 func isAccount(by objects.Account) bool {
-	return by.Identity == nil || by.Is(by.ID) && !by.Identity.HasStoredOrigin()
+	return by.Identity == nil || (by.Is(by.ID) && !by.Identity.HasStoredOrigin())
 }
 
 // encodeAccount is encodeAuthor for isAccount.

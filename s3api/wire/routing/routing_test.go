@@ -140,7 +140,7 @@ func TestBodyBeyondTheServersMemoryIsRejectedUnread(t *testing.T) {
 	for n, want := range map[int]int{budget: http.StatusOK, budget + 1: http.StatusBadRequest} {
 		w := httptest.NewRecorder()
 		m.ServeHTTP(w, httptest.NewRequest("POST", "/", strings.NewReader(strings.Repeat("a", n))))
-		if w.Code != want || want != http.StatusOK && !strings.Contains(w.Body.String(), "memory") {
+		if w.Code != want || (want != http.StatusOK && !strings.Contains(w.Body.String(), "memory")) {
 			t.Errorf("%d bytes: got %d %s, want %d", n, w.Code, w.Body, want)
 		}
 	}

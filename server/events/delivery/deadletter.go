@@ -67,5 +67,5 @@ func (f *flow) noteFailed(c *call, now time.Time, requested time.Duration) {
 		pause = retry.Delay(latencyFloor, deadAfter, h.strikes)
 	}
 	h.due = now.Add(max(pause, requested))
-	h.dead = h.strikes >= deadStrikes && now.Sub(h.struckAt) >= deadAfter || leftBehind && h.attempts >= deadPassed
+	h.dead = (h.strikes >= deadStrikes && now.Sub(h.struckAt) >= deadAfter) || (leftBehind && h.attempts >= deadPassed)
 }

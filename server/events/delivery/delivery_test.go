@@ -274,7 +274,7 @@ func TestRejected(t *testing.T) {
 		}
 		for i := range 1200 {
 			k := key(i)
-			if i%100 == 0 || i >= 1150 && i < 1160 {
+			if i%100 == 0 || (i >= 1150 && i < 1160) {
 				k = "bad" + k
 			}
 			w.put(1, k, "a")

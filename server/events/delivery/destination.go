@@ -228,7 +228,7 @@ func (ds *destinations) tidy(all bool) {
 	ds.mu.Lock()
 	var over []*opened
 	for _, d := range ds.byName {
-		if all || d.cur != nil && d.cur.users == 0 && time.Since(d.used) > idleClose {
+		if all || (d.cur != nil && d.cur.users == 0 && time.Since(d.used) > idleClose) {
 			over = append(over, ds.retire(d)...)
 		}
 	}
@@ -322,7 +322,7 @@ func (ds *destinations) tellLoss(name string, l *loss) {
 // the time of the next attempt.
 func (ds *destinations) acquire(d *destination) (*opened, time.Time) {
 	ds.mu.Lock()
-	if d.gone || d.cur == nil && time.Now().Before(d.retry) {
+	if d.gone || (d.cur == nil && time.Now().Before(d.retry)) {
 		defer ds.mu.Unlock()
 		return nil, d.retry
 	}

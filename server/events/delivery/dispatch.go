@@ -76,7 +76,7 @@ func (l *targetQueue) choose(now time.Time, troubled bool) (c *call, first *entr
 	}
 	first, at = l.window.choose(f, now, explore && rand.N(2) == 0)
 	letter, due := l.lane.next(f.queueCallsMax), latest(now, l.lane.due, f.notBefore)
-	if letter != nil && (first == nil || due.Before(at) || due.Equal(at) && rand.N(2) == 0) {
+	if letter != nil && (first == nil || due.Before(at) || (due.Equal(at) && rand.N(2) == 0)) {
 		return &call{dead: true}, letter, due
 	}
 	return &call{}, first, at

@@ -140,7 +140,7 @@ func (f *flow) mayRetryHung() bool {
 
 // troubled reports whether calls fail or hang. The events next in line may then be of the same bad kind.
 func (f *flow) troubled(now time.Time) bool {
-	return f.failures > 0 || len(f.calls) > 0 && f.stalled(f.calls[0], now)
+	return f.failures > 0 || (len(f.calls) > 0 && f.stalled(f.calls[0], now))
 }
 
 func (f *flow) stalled(c *call, now time.Time) bool {
@@ -196,7 +196,7 @@ func (f *flow) forget(c *call) {
 // pause delays the next calls after a failure that may be the target's.
 func (f *flow) pause(now time.Time, requested time.Duration) {
 	// Calls that fail together do not multiply the pause, and neither does a run of events that may be bad.
-	if f.failures < downAfter || len(f.calls) == 0 && (f.down || !now.Before(f.retry)) {
+	if f.failures < downAfter || (len(f.calls) == 0 && (f.down || !now.Before(f.retry))) {
 		f.failures++
 	}
 	f.notBefore = latest(f.notBefore, now.Add(requested))

@@ -17,7 +17,7 @@ func (l *targetQueue) overfull() bool {
 		return false
 	}
 	most := l.w.roomFor(l.dest.cfg)
-	return most.exceededBy(l.row) || l.shrinking && most.low().exceededBy(l.row)
+	return most.exceededBy(l.row) || (l.shrinking && most.low().exceededBy(l.row))
 }
 
 // bound drops some events if their target does not exist, if too many are queued, or if they have been queued for too
@@ -82,7 +82,7 @@ func (l *targetQueue) dropQueued(keep keeper) (dropped int, err error) {
 	op := &metapb.AckEventsOp{Target: l.name, From: l.row.Cursor, To: page.Next}
 	for i, it := range page.Items {
 		lost := l.dest != nil || it.Row.Target == l.name
-		if keep(it) || l.window.settled(it.Seq) || i > 0 && lost != op.Dropped {
+		if keep(it) || l.window.settled(it.Seq) || (i > 0 && lost != op.Dropped) {
 			op.To, l.oldestMS = it.Seq-1, it.Row.TimeMs
 			break
 		}

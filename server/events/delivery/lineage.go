@@ -103,7 +103,7 @@ func (l *lineage) about(w *metapb.EventsWait) *waiting {
 
 // over returns the waits that have ended for all targets, and whether the range can forget anything.
 func (l *lineage) over(log *metapb.EventLogRow) (waits []*metapb.EventsWait, any bool) {
-	if l == nil || log.WaitGroup != 0 && len(l.back) > 0 {
+	if l == nil || (log.WaitGroup != 0 && len(l.back) > 0) {
 		return nil, false
 	}
 	for _, w := range log.Waits {
@@ -117,7 +117,7 @@ func (l *lineage) over(log *metapb.EventLogRow) (waits []*metapb.EventsWait, any
 // ready makes the range forget its ancestors once they hold back no target any longer. It also starts the next query of
 // the ancestors when that is due.
 func (o *outbox) ready(st *rangestate.EventState) error {
-	if st.Log.WaitGroup == 0 && len(st.Log.Waits) == 0 || o.asking || time.Now().Before(o.readyAt) {
+	if (st.Log.WaitGroup == 0 && len(st.Log.Waits) == 0) || o.asking || time.Now().Before(o.readyAt) {
 		return nil
 	}
 	if waits, any := o.line.over(st.Log); any {

@@ -319,7 +319,7 @@ func TestKeysStayInOrderAcrossLeadersAndASplit(t *testing.T) {
 		repaired := time.Now().Add(10 * time.Second)
 		h := newHook(t, func(key string) error {
 			time.Sleep(rand.N(100 * time.Millisecond))
-			return failIf(key == "k3" && time.Now().Before(repaired) || rand.N(20) == 0)
+			return failIf((key == "k3" && time.Now().Before(repaired)) || rand.N(20) == 0)
 		})
 		g := topology.GroupID(1)
 		for round := range 10 {

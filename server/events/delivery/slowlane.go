@@ -74,7 +74,7 @@ func (l *targetQueue) tendLane() (did bool, err error) {
 		}
 		s.accepted = nil
 		return true, l.reread()
-	case s.sending == 0 && (exhausted || empty && s.complete):
+	case s.sending == 0 && (exhausted || (empty && s.complete)):
 		return true, l.endRound()
 	case !empty || l.row.Dead == 0 || time.Now().Before(s.due):
 		return false, nil

@@ -24,7 +24,7 @@ type brokenHook struct {
 func newBrokenHook(t *testing.T, cfg *metapb.SysTarget) *brokenHook {
 	h := &brokenHook{}
 	h.hook = newHook(t, func(key string) error {
-		return failIf(strings.HasPrefix(key, "bad") || strings.HasPrefix(key, "photo") && !h.repaired.Load())
+		return failIf(strings.HasPrefix(key, "bad") || (strings.HasPrefix(key, "photo") && !h.repaired.Load()))
 	})
 	cfg.Name = "a"
 	h.configure(cfg)

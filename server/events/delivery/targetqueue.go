@@ -180,7 +180,7 @@ func (l *targetQueue) progress() (to uint64, dead []*metapb.DeadEvent) {
 	w := &l.window
 	// Events that have overtaken a failing one count as queued, so it must not wait for deadAfter if room is short.
 	heldInVain := l.row.Held && w.complete && 2*uint64(len(w.entries)) <= l.row.Queued
-	w.buryEarly(l.crowded, func(e *entry) bool { return l.overfull() || heldInVain && e.attempts > deadStrikes })
+	w.buryEarly(l.crowded, func(e *entry) bool { return l.overfull() || (heldInVain && e.attempts > deadStrikes) })
 	return w.progress(l.row.Cursor)
 }
 

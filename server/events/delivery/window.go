@@ -118,7 +118,7 @@ func (w *window) buryEarly(crowded bool, blocksQueue func(*entry) bool) {
 	}
 	for _, e := range w.entries {
 		overtaken := e.attempts > 0 && !e.sending && w.accepted > e.first
-		if e.dead = e.dead || all || overtaken && (crowded && e.strikes > 1 || blocksQueue(e)); !e.dead {
+		if e.dead = e.dead || all || (overtaken && ((crowded && e.strikes > 1) || blocksQueue(e))); !e.dead {
 			return
 		}
 	}
@@ -145,7 +145,7 @@ func (w *window) oldestWasTried() bool {
 
 // needsProbe reports whether the oldest event fails, and no probe is waiting or being sent.
 func (w *window) needsProbe() bool {
-	waiting := w.probe != nil && (w.probe.sending || w.probe.Seq > w.read && w.ready(w.probe))
+	waiting := w.probe != nil && (w.probe.sending || (w.probe.Seq > w.read && w.ready(w.probe)))
 	return !waiting && len(w.entries) > 0 && w.entries[0].attempts > 0
 }
 
@@ -179,11 +179,11 @@ func (w *window) choose(f *flow, now time.Time, explore bool) (best *entry, at t
 	}
 	for i := range w.entries {
 		e := w.entries[(start+i)%len(w.entries)]
-		if !w.ready(e) || e.hung && !retryHung {
+		if !w.ready(e) || (e.hung && !retryHung) {
 			continue
 		}
 		due := latest(f.due(&e.history), now)
-		if best == nil || due.Before(at) || explore && due.Equal(at) && e.attempts < best.attempts {
+		if best == nil || due.Before(at) || (explore && due.Equal(at) && e.attempts < best.attempts) {
 			best, at = e, due
 		}
 		if at.Equal(now) && (!explore || best.attempts == 0) {
@@ -203,7 +203,7 @@ func (w *window) take(first *entry, limit int) []*entry {
 	taken := map[*entry]bool{first: true}
 	i, _ := w.index(first.Seq)
 	for _, e := range w.entries[i+1:] {
-		if e.sending || e.first != 0 || e.prev != nil && !taken[e.prev] || !w.gate.admits(e) {
+		if e.sending || e.first != 0 || (e.prev != nil && !taken[e.prev]) || !w.gate.admits(e) {
 			continue
 		}
 		if size += e.Row.SizeVT(); size > pageBytes || len(batch) == limit {

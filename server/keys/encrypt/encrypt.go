@@ -298,7 +298,7 @@ const scansPerPause = 20
 func (w *Worker) scheduleRetry(s *Status) {
 	pause := w.cfg.Again
 	switch {
-	case s.Walking || s.Failed == 0 && s.Uploads == 0:
+	case s.Walking || (s.Failed == 0 && s.Uploads == 0):
 		return
 	case s.Failed == 0:
 		pause = max(pause, scansPerPause*s.took)

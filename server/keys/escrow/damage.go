@@ -36,7 +36,7 @@ func changedBytes(a, b []byte) (n int) {
 
 // isRemnant reports whether got is want with a few changed bytes, its beginning, or only zeros.
 func isRemnant(got, want []byte, changedMax int) bool {
-	return len(got) == len(want) && changedBytes(got, want) <= changedMax || bytes.HasPrefix(want, got) || len(bytes.Trim(got, "\x00")) == 0
+	return (len(got) == len(want) && changedBytes(got, want) <= changedMax) || bytes.HasPrefix(want, got) || len(bytes.Trim(got, "\x00")) == 0
 }
 
 // isDamaged reports whether a secret file that should contain want is damaged, rather than intact or replaced on purpose.
@@ -94,7 +94,7 @@ func repairSecretFiles(fs vfsx.FS, dataDir string, saved *savedFiles) (repaired 
 				return false // the operator may have put it back, after an earlier release had accepted a damaged one
 			}
 			// No other key opens the metadata of these drives. But they may have been mounted here by mistake.
-			return isDamaged(name, got, want) || name == MetadataKey().Name && (has(UsersKey().Name) || has(IdentityFile))
+			return isDamaged(name, got, want) || (name == MetadataKey().Name && (has(UsersKey().Name) || has(IdentityFile)))
 		})
 		if done {
 			repaired = append(repaired, name)

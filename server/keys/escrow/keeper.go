@@ -240,7 +240,7 @@ func (p *sharePlan) nextFile(old *shareFile, id storage.DriveID, c shareCopy, ha
 	needed := func(s driveShare) bool {
 		// A share that is the whole key must not stay until a drive that is down is back. But if the old split has
 		// survived the loss of a drive, the current one must do so first.
-		return s.Split != split && !all && (s.Need > 1 || have < need || have == need && s.Drives > 1)
+		return s.Split != split && !all && (s.Need > 1 || have < need || (have == need && s.Drives > 1))
 	}
 	for _, o := range old.Copies {
 		switch {

@@ -21,7 +21,7 @@ func largestHolder(buckets map[storage.BucketID]*metapb.CounterRow) (largest *st
 		}
 		for _, h := range []status.Holder{old, {Kind: status.HeldByUploads, Count: row.Uploads, Bytes: row.UploadBytes},
 			{Kind: status.HeldByHistory, Count: row.Hidden, Bytes: row.HiddenBytes}} {
-			if id != 0 && h.Bytes > 0 && (largest == nil || h.Bytes > largest.Bytes || h.Bytes == largest.Bytes && id < bucket) {
+			if id != 0 && h.Bytes > 0 && (largest == nil || h.Bytes > largest.Bytes || (h.Bytes == largest.Bytes && id < bucket)) {
 				largest, bucket = &h, id
 			}
 		}

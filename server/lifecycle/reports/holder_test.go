@@ -22,7 +22,7 @@ func TestLargestHolderIsNamedIfItMatters(t *testing.T) {
 		"history": {&metapb.CounterRow{Hidden: 1, HiddenBytes: 500}, status.Holder{Kind: status.HeldByHistory, Count: 1, Bytes: 500}},
 	} {
 		got, bucket := largestHolder(map[storage.BucketID]*metapb.CounterRow{1: {Objects: 5, Bytes: 1000}, 2: c.row})
-		if (got == nil) != (c.want == status.Holder{}) || got != nil && (*got != c.want || bucket != 2) {
+		if (got == nil) != (c.want == status.Holder{}) || (got != nil && (*got != c.want || bucket != 2)) {
 			t.Errorf("%s: got %+v in bucket %d, want %+v in bucket 2", name, got, bucket, c.want)
 		}
 	}

@@ -81,7 +81,7 @@ func sortKVs(all []*metapb.KV) []*metapb.KV {
 func propertiesOutdated(row *metapb.ObjectRow, reported *metapb.Attributes) bool {
 	a := row.GetAttributes()
 	tags, hold, retention := rangestate.ClientChanges(row)
-	return tags == 0 && !slices.EqualFunc(a.GetTags(), reported.Tags, metapb.Equal) ||
+	return (tags == 0 && !slices.EqualFunc(a.GetTags(), reported.Tags, metapb.Equal)) ||
 		hold == 0 && a.GetLegalHold() != reported.LegalHold ||
 		retention == 0 && (a.GetLockMode() != reported.LockMode || a.GetLockUntilMs() != reported.LockUntilMs)
 }

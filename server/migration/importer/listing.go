@@ -65,7 +65,7 @@ func (p *page) last() (last string) {
 // list returns a page of versions. A bucket without versions lists its objects instead.
 func (src *source) list(ctx context.Context, q query) (*page, error) {
 	unversioned := &src.traitsOf(q.bucket).unversioned
-	plain := q.objects || unversioned.Load() && !q.recheck
+	plain := q.objects || (unversioned.Load() && !q.recheck)
 	q.metadata = q.metadata && src.product == settings.MinIO
 	p, doc := &page{listedMS: src.nowMS()}, &client.ListResult{}
 	list := client.ListQuery{

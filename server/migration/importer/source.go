@@ -358,7 +358,7 @@ func (src *source) tags(ctx context.Context, a *objectResponse) (tags []*metapb.
 	count := a.header.Get("X-Amz-Tagging-Count")
 	// Other stores may leave out the count although there are tags.
 	counts := src.product == settings.MinIO || src.product == settings.AWS || strings.HasPrefix(a.header.Get("Server"), "cairn")
-	if count == "0" || count == "" && (counts || src.traitsOf(a.bucket).untagged.Load()) {
+	if count == "0" || (count == "" && (counts || src.traitsOf(a.bucket).untagged.Load())) {
 		return nil, nil
 	}
 	var doc struct {

@@ -116,7 +116,7 @@ func (l *accessLogs) line(source, kept, owner string, at time.Time, write func([
 	one.lines += lines
 	l.lines += lines
 	l.bytes += int64(len(text) - before)
-	if (one.isFull() || l.isCrowded() && one.tries == 0) && l.full != nil {
+	if (one.isFull() || (l.isCrowded() && one.tries == 0)) && l.full != nil {
 		select {
 		case l.full <- struct{}{}:
 		default:

@@ -41,7 +41,7 @@ func (h *handler) apply(r *http.Request) *http.Request {
 	trusted := contains(h.proxies, peer)
 	clients := joined(r.Header, "X-Forwarded-For")
 	client, unproven := h.client(peer, clients)
-	if !trusted || unproven != "" && !contains(h.proxies, client) {
+	if !trusted || (unproven != "" && !contains(h.proxies, client)) {
 		h.untrusted(client)
 	}
 	c := claims{sender: client, named: unproven != clients}

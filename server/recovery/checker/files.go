@@ -72,7 +72,7 @@ func (n *Node) ScrubNow(ctx context.Context) (intact []topology.ReplicaID, err e
 	}
 	for {
 		last := n.Recorded.checked.Load()
-		if last != nil && last.began.After(check.began) || n.Recorded.checked.CompareAndSwap(last, check) {
+		if (last != nil && last.began.After(check.began)) || n.Recorded.checked.CompareAndSwap(last, check) {
 			return intact, ctx.Err()
 		}
 	}

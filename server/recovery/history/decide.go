@@ -170,7 +170,7 @@ func sameObject(then, now *metapb.ObjectRow, keepPublic bool) bool {
 		a.GetContentType() == b.GetContentType() && samePairs(a.GetHeaders(), b.GetHeaders()) &&
 		samePairs(a.GetUser(), b.GetUser()) && samePairs(a.GetTags(), b.GetTags()) &&
 		a.GetEncryption().GetMaster() == b.GetEncryption().GetMaster() && b.GetEncryption().GetMode() != metapb.Encryption_SSE_C &&
-		(proto.Equal(a.GetAcl(), b.GetAcl()) || !keepPublic && proto.Equal(objects.PrivateACL(a.GetAcl()), b.GetAcl())) &&
+		(proto.Equal(a.GetAcl(), b.GetAcl()) || (!keepPublic && proto.Equal(objects.PrivateACL(a.GetAcl()), b.GetAcl()))) &&
 		(rangestate.Archived(then) || !rangestate.Archived(now))
 }
 

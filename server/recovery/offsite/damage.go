@@ -30,7 +30,7 @@ func (r *round) findDamage(ctx context.Context, job *snapshot.Job, base *reposit
 	for use := range job.Base.Packs()[r.of.ID].All() { // in random order
 		pack := use.Pack
 		file, listed := job.Files.Packs.Get(pack)
-		if !listed || file.Archived || r.damaged[pack] || samples == 0 && file.Written <= base.Written.Unix() {
+		if !listed || file.Archived || r.damaged[pack] || (samples == 0 && file.Written <= base.Written.Unix()) {
 			continue
 		}
 		samples = max(0, samples-1)

@@ -21,7 +21,7 @@ func (s *Service) Needed(ctx context.Context, g topology.GroupID) func(garbage.R
 	for _, a := range all {
 		if st, err := s.State(ctx, a.ID); err == nil {
 			states[a.ID] = st
-			backingUp = backingUp || a.Backup != nil && st.Running.IsCurrent(now)
+			backingUp = backingUp || (a.Backup != nil && st.Running.IsCurrent(now))
 		}
 	}
 	return func(r garbage.Row) bool {

@@ -199,7 +199,7 @@ func (r *relink) linkRow(ctx context.Context, key, value []byte, intact map[repo
 // lacks reports whether a row is without its data. Chunks and packs are in doubt only if their data has moved.
 func (r *relink) lacks(ctx context.Context, owner storage.Owner, data *metapb.Data, hasMoved bool) bool {
 	if data.Repository() != 0 {
-		return len(data.Offsite[0].Extents) == 0 || hasMoved && r.isMissingInOther(data)
+		return len(data.Offsite[0].Extents) == 0 || (hasMoved && r.isMissingInOther(data))
 	}
 	isUnreadable := func(ref *metapb.ChunkRef) bool { return r.cfg.Chunks.CheckReadable(ctx, owner, ref) != nil }
 	return hasMoved && slices.ContainsFunc(data.Chunks, isUnreadable)

@@ -85,7 +85,7 @@ func (s *Service) runRound(ctx context.Context, all []*Attachment, a *Attachment
 func (r *round) watch(ctx context.Context, stop context.CancelCauseFunc) {
 	for retry.Sleep(ctx, progressEvery) {
 		a, err := r.Attachment(ctx, r.of.ID)
-		if !r.cfg.Leads() || err == nil && !hasSameUse(a, r.of) {
+		if !r.cfg.Leads() || (err == nil && !hasSameUse(a, r.of)) {
 			stop(errSuperseded)
 			return
 		}

@@ -365,7 +365,7 @@ func TestReadsOfRangesAreExactAndNeverReturnDamagedBytes(t *testing.T) {
 		check := func(from, to int64) error {
 			var got bytes.Buffer
 			err := f.Offsite.Read(f.t.Context(), &got, refs, from, to-from)
-			if want := f.want["key"][from:to]; !bytes.HasPrefix(want, got.Bytes()) || err == nil && got.Len() != len(want) {
+			if want := f.want["key"][from:to]; !bytes.HasPrefix(want, got.Bytes()) || (err == nil && got.Len() != len(want)) {
 				f.t.Fatalf("the bytes from %d to %d are wrong: %v", from, to, err)
 			}
 			return err

@@ -47,7 +47,7 @@ func (s *Service) Run(ctx context.Context) {
 			work := s.runRound
 			if st.Relinked != s.cfg.Meta.Era() {
 				work = s.runRelink
-			} else if !isDue(a, st, s.cfg.Now()) || a.getsRounds() && s.cfg.Confirmed(ctx) != nil {
+			} else if !isDue(a, st, s.cfg.Now()) || (a.getsRounds() && s.cfg.Confirmed(ctx) != nil) {
 				continue
 			}
 			running.Store(a.ID, true)
@@ -73,7 +73,7 @@ func tierKeepDays(all []*Attachment) int {
 
 // InUse reports whether the store or its last backup needs the repository, or may need it.
 func InUse(all []*Attachment, a *Attachment, st *State) bool {
-	return a.getsRounds() || st.OnlyBytes > 0 || st.Requested > st.Served || st.Pinned && BackupOf(all) != nil
+	return a.getsRounds() || st.OnlyBytes > 0 || st.Requested > st.Served || (st.Pinned && BackupOf(all) != nil)
 }
 
 // isDue reports whether a round or survey should begin. Times in the future count as past, because a clock was wrong.
@@ -89,5 +89,5 @@ func isDue(a *Attachment, st *State, now time.Time) bool {
 	case st.Backup == nil:
 		return true
 	}
-	return isOlder(st.Backup.Began, a.Backup.Every) || st.Backup.Totals.Absent > 0 && isOlder(st.Backup.Began, repairAfter)
+	return isOlder(st.Backup.Began, a.Backup.Every) || (st.Backup.Totals.Absent > 0 && isOlder(st.Backup.Began, repairAfter))
 }

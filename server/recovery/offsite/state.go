@@ -189,7 +189,7 @@ func (s *Service) forgetDamaged(ctx context.Context, id repository.ID, packs []r
 
 // ReportMoves records why data could not move to or from a repository, or with nil that it could.
 func (s *Service) ReportMoves(ctx context.Context, id repository.ID, failure error) error {
-	if st, err := s.State(ctx, id); err != nil || failure == nil && st.MoveFailure == nil {
+	if st, err := s.State(ctx, id); err != nil || (failure == nil && st.MoveFailure == nil) {
 		return err
 	}
 	return s.update(ctx, id, func(st *State) { st.MoveFailure = st.MoveFailure.after(failure, s.cfg.Now().UTC()) })
@@ -209,7 +209,7 @@ func (s *Service) recordActivity(ctx context.Context, all []*Attachment) error {
 		err := s.update(ctx, a.ID, func(st *State) {
 			known := len(st.Damaged)
 			st.Damaged = addDamaged(st.Damaged, damaged...)
-			isNewLoss := len(st.Damaged) > known || errors.Is(readErr, repository.ErrMissing) && st.LostPacks == 0 && st.ReadFailure == nil
+			isNewLoss := len(st.Damaged) > known || (errors.Is(readErr, repository.ErrMissing) && st.LostPacks == 0 && st.ReadFailure == nil)
 			if isNewLoss { // a round counts it
 				st.Requested++
 			}

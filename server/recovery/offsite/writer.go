@@ -36,7 +36,7 @@ func isCopied(listed repository.Rounds, st *State) bool {
 			return false
 		}
 		return r.Number >= issued.Number ||
-			st.Last != nil && r.Number == st.Last.Name.Number && r.Kind.Restorable() && r.RoundName != st.Last.Name
+			(st.Last != nil && r.Number == st.Last.Name.Number && r.Kind.Restorable() && r.RoundName != st.Last.Name)
 	})
 }
 

@@ -74,7 +74,7 @@ func TestReportListsWhatNoStepHasChecked(t *testing.T) {
 		c.cause(s)
 		r, err := Run(t.Context(), s.cfg)
 		listed := slices.ContainsFunc(r.NotChecked, func(n status.NotChecked) bool { return n.What == c.want && n.Why != "" })
-		if err != nil || r.Passed() != (c.want == "") || c.want != "" && !listed {
+		if err != nil || r.Passed() != (c.want == "") || (c.want != "" && !listed) {
 			t.Errorf("%s: got the problems %v, and did not check %q (%v), want %q", name, r.Problems, r.NotChecked, err, c.want)
 		}
 	}

@@ -185,7 +185,7 @@ func (r *run) data(n *named, d *metapb.Data, size uint64, etag string) error {
 		}
 		sum += ref.ObjectBytes()
 	}
-	if sum != size || len(d.GetInline()) > 0 && len(d.Refs()) > 0 {
+	if sum != size || (len(d.GetInline()) > 0 && len(d.Refs()) > 0) {
 		r.problem(r.about(KindRow, n.owner.Bucket, n.owner.Key, n.version, "its chunks or inline bytes are %d bytes, its size is %d", sum, size))
 		return nil
 	}

@@ -286,7 +286,7 @@ func (s *Service) Serve(ctx context.Context, acct objects.Account, secret, call 
 	// This comes first, so that a store knows that it is behind before the call gives it a role or a home.
 	c := fenceExchange{store: f.Store}
 	var homes sitepb.HomesRequest
-	if len(c.store) > idBytesMax || call == sitepb.CallHomes && (proto.Unmarshal(message, &homes) != nil || len(homes.Buckets) > offersMax) {
+	if len(c.store) > idBytesMax || (call == sitepb.CallHomes && (proto.Unmarshal(message, &homes) != nil || len(homes.Buckets) > offersMax)) {
 		return nil, malformedError()
 	}
 	for _, offer := range append([]*sitepb.HomeOffer{{}}, homes.Buckets...) {

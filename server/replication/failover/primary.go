@@ -55,7 +55,7 @@ type roundResult struct {
 
 // delivered reports whether the other store has received everything that can be sent. With problems, the stores never
 // become equal.
-func (r roundResult) delivered() bool { return r.equal || len(r.problems) > 0 && !r.keysMissing }
+func (r roundResult) delivered() bool { return r.equal || (len(r.problems) > 0 && !r.keysMissing) }
 
 // syncRound contacts the other store. On the primary, it also sends what differs. It records the result for the status.
 func (s *Service) syncRound(ctx context.Context) (r roundResult, err error) {

@@ -100,7 +100,7 @@ func (s *Service) mirrorStatus(ctx context.Context, buckets []*metapb.SysBucket)
 		m.Problems = state.Problems
 	}
 	for _, b := range buckets {
-		onlyHere := isLocal(b) || !m.Primary && originOf(b) == ""
+		onlyHere := isLocal(b) || (!m.Primary && originOf(b) == "")
 		if onlyHere && len(m.Local) < listedMax {
 			m.Local = append(m.Local, b.Name)
 		}

@@ -216,7 +216,7 @@ func (s *Source) sharesHome(state *sitepb.BucketState) bool {
 		return false
 	}
 	pair := []string{s.Store, state.Store}
-	return mine == theirs || slices.Contains(pair, mine) && slices.Contains(pair, theirs)
+	return mine == theirs || (slices.Contains(pair, mine) && slices.Contains(pair, theirs))
 }
 
 // WasSent reports whether a version has reached the destination at some time. It misses the entry of a version that a

@@ -65,7 +65,7 @@ func (s *Source) holds(ctx context.Context, changes []*Change, row *metapb.Objec
 	}
 	// The numbers of a restored store can be ahead of its time, so changedMS alone could let an earlier change pass.
 	queuedBefore := slices.ContainsFunc(changes, func(c *Change) bool { return c.TimeMs <= h.RestoredMS })
-	restored := h.Restored || h.RestoredMS != 0 && (changedMS <= h.RestoredMS || queuedBefore)
+	restored := h.Restored || (h.RestoredMS != 0 && (changedMS <= h.RestoredMS || queuedBefore))
 	switch {
 	case restored && !slices.ContainsFunc(replication.RulesTo(s.row.Replication, s.Destination), isMirrorRule):
 		return true, nil
@@ -120,7 +120,7 @@ func (p peer) checkHold(ctx context.Context, src *Source, c *Change, row *metapb
 // heldEffect returns one of status.Held* if a row has that effect on a destination's version, or "".
 func heldEffect(row *metapb.ObjectRow, theirs *sitepb.Digest) string {
 	sync, a := row.GetSync(), row.GetAttributes()
-	weaker := sync.GetHoldAt() > theirs.HoldAt && !a.GetLegalHold() || sync.GetBypassAt() > theirs.RetentionAt
+	weaker := (sync.GetHoldAt() > theirs.HoldAt && !a.GetLegalHold()) || sync.GetBypassAt() > theirs.RetentionAt
 	shared := slices.ContainsFunc(a.GetAcl().GetGrants(), func(g *metapb.Grant) bool { return g.GetGrantee() != metapb.Grant_OWNER })
 	switch wider := sync.GetAclAt() > theirs.AclAt && shared; {
 	case row.RemovedMs != 0:

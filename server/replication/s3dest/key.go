@@ -112,7 +112,7 @@ func readKey(ctx context.Context, src *replicate.Source, name string, r *remoteO
 				}
 				return k, err
 			}
-			expired = expired || row.RemovedMs == 0 && replication.IsExpiry(row)
+			expired = expired || (row.RemovedMs == 0 && replication.IsExpiry(row))
 			if r != nil && r.mark == idOf(row) {
 				if k.newer = row; rule != nil {
 					if k.revoked, err = src.SendsDelete(ctx, raw, row); err != nil {

@@ -158,7 +158,7 @@ func (c *Collector) withoutVacant(ctx context.Context, t *topology.Topology) *to
 	used.PGs = maps.Clone(t.PGs)
 	maps.DeleteFunc(used.PGs, func(_ storage.PGID, pg topology.PG) bool {
 		vacant := slices.ContainsFunc(pg.Drives, func(id storage.DriveID) bool { return t.Drives[id].State == topology.DriveRemoved })
-		return vacant && (c.HoldsNothing(ctx, &pg) || pg.Closed && c.Forsaken(ctx, t, &pg))
+		return vacant && (c.HoldsNothing(ctx, &pg) || (pg.Closed && c.Forsaken(ctx, t, &pg)))
 	})
 	return &used
 }

@@ -171,7 +171,7 @@ func awayWordsFor(nodes int) awayWords {
 // hasTrouble reports whether a node reports a condition about a node, which may be itself.
 func hasTrouble(s *status.Status, name, node string) bool {
 	return slices.ContainsFunc(s.Troubles, func(t status.Trouble) bool {
-		return t.Name == name && (t.Subject == node || t.Subject == "" && t.Node == node)
+		return t.Name == name && (t.Subject == node || (t.Subject == "" && t.Node == node))
 	})
 }
 

@@ -83,7 +83,7 @@ func TestEachFaultHasOneWarningWithAdviceThatFits(t *testing.T) {
 		s := threeNodes()
 		c.cause(s)
 		all, warnings := Report(View{Status: s})
-		if len(warnings) != 1 || !strings.Contains(warnings[0], c.want) || c.lack != "" && strings.Contains(warnings[0], c.lack) {
+		if len(warnings) != 1 || !strings.Contains(warnings[0], c.want) || (c.lack != "" && strings.Contains(warnings[0], c.lack)) {
 			t.Errorf("%s: got %q, want one warning with %q and without %q", name, warnings, c.want, c.lack)
 		}
 		step := ""

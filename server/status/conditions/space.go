@@ -132,12 +132,12 @@ func holderAdvice(s *status.Status, full []*status.Drive, f *found, usual string
 func otherBytes(s *status.Status, d *status.Drive) int64 {
 	var own int64
 	for i := range s.Drives {
-		if o := &s.Drives[i]; o == d || o.Node == d.Node && d.FileSystem != "" && o.FileSystem == d.FileSystem {
+		if o := &s.Drives[i]; o == d || (o.Node == d.Node && d.FileSystem != "" && o.FileSystem == d.FileSystem) {
 			own += o.BytesLive + o.BytesDead + o.BytesMetadata
 		}
 	}
 	other := d.BytesTotal - d.BytesFree - own
-	if own == 0 && s.Usage.Objects > 0 || !d.HoldsShards() || d.BytesTotal-d.BytesFree < 2*own || other < d.BytesTotal/4 {
+	if (own == 0 && s.Usage.Objects > 0) || !d.HoldsShards() || d.BytesTotal-d.BytesFree < 2*own || other < d.BytesTotal/4 {
 		return 0
 	}
 	return other

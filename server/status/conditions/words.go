@@ -73,7 +73,7 @@ func (v *View) dated(plain, format string, since *time.Time) string {
 }
 
 func earliest(a, b *time.Time) *time.Time {
-	if a == nil || b != nil && b.Before(*a) {
+	if a == nil || (b != nil && b.Before(*a)) {
 		return b
 	}
 	return a

@@ -36,7 +36,7 @@ func (d *ReportDeltas) swap(all *map[topology.NodeID][]byte, node topology.NodeI
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	previous, known := (*all)[node]
-	if *all == nil || !known && len(*all) >= dictionariesMax {
+	if *all == nil || (!known && len(*all) >= dictionariesMax) {
 		*all = map[topology.NodeID][]byte{}
 	}
 	(*all)[node] = bytes.Clone(text[:min(len(text), dictionaryBytesMax)])

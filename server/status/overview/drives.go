@@ -27,7 +27,7 @@ func (f *Figures) Drives(t *topology.Topology, reports map[topology.NodeID]*Node
 	for _, d := range t.SortedDrives() {
 		if !seen[d.ID.String()] {
 			row := status.Drive{ID: d.ID.String(), Node: string(d.Node), Zone: string(d.Zone), Path: d.Path, Label: string(d.Label), State: d.State.String()}
-			if l := reports[d.Node]; unsure && d.State != topology.DriveRemoved || l != nil && l.Lost != "" && d.State == topology.DriveActive {
+			if l := reports[d.Node]; (unsure && d.State != topology.DriveRemoved) || (l != nil && l.Lost != "" && d.State == topology.DriveActive) {
 				row.State = status.Unknown
 			}
 			if d.DownSinceMS != 0 && row.State != status.Unknown {

@@ -30,7 +30,7 @@ func EncryptionLeft(t *topology.Topology, reports map[topology.NodeID]*NodeRepor
 				e.Walking = true
 			}
 		}
-		e.Walking = e.Walking || found.unaware && len(absent) == 0
+		e.Walking = e.Walking || (found.unaware && len(absent) == 0)
 		e.Left = slices.Concat(absent, found.sentences(e.Bucket))
 		if encrypts, known := buckets[e.Bucket]; known && !encrypts {
 			e.Left = append(e.Left, fmt.Sprintf("The bucket no longer encrypts new objects. Run 'cairn encrypt start %s' again.", e.Bucket))

@@ -25,7 +25,7 @@ func LinkTroubles(t *topology.Topology, reports map[topology.NodeID]*NodeReport)
 		incoming := slices.DeleteFunc(slices.Clone(faults), func(f topology.LinkFault) bool {
 			// A node with a session knows which others have one.
 			runs := responds || links.ProvesRunning(f.State) ||
-				n.State == topology.NodeActive && reports[f.From] != nil && reports[f.From].NotReady == ""
+				(n.State == topology.NodeActive && reports[f.From] != nil && reports[f.From].NotReady == "")
 			return f.To != n.ID || !runs || t.Nodes[f.From].Exclusion != nil
 		})
 		if len(incoming) > 0 {

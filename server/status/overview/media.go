@@ -83,8 +83,8 @@ func mediaHints(t *topology.Topology, spaces placement.Spaces, drives []status.D
 	for _, d := range drives {
 		if label := topology.Label(
 			d.Label,
-		); label.Fast() && d.Detected == topology.HDDLabel ||
-			label == topology.HDDLabel && d.Detected == topology.SSDLabel {
+		); (label.Fast() && d.Detected == topology.HDDLabel) ||
+			(label == topology.HDDLabel && d.Detected == topology.SSDLabel) {
 			hints = append(hints, fmt.Sprintf("Drive %s:%s has the label %s, but the system reports %s. If the label is wrong, correct label= of --drive and restart the node.", d.Node, d.Path, d.Label, d.Detected))
 			break // the others follow when this one is corrected
 		}

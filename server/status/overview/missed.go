@@ -37,7 +37,7 @@ func (e *Evidence) DiscountMissedShards(reports map[topology.NodeID]*NodeReport)
 // absentShards returns the number of positions of a group whose drives are down or being rebuilt.
 func absentShards(t *topology.Topology, pg *topology.PG) (n int) {
 	for i, id := range pg.Drives {
-		if _, previous := placement.DriveAt(pg, i); !plan.IsUp(t, id) || pg.DirtySince[i] != 0 && !plan.IsUp(t, previous) {
+		if _, previous := placement.DriveAt(pg, i); !plan.IsUp(t, id) || (pg.DirtySince[i] != 0 && !plan.IsUp(t, previous)) {
 			n++
 		}
 	}

@@ -132,7 +132,7 @@ func PlanRemoval(t *topology.Topology, s *status.Status, load placement.Load, vo
 	for _, l := range all {
 		r := steps.RemainsOn(l.Drives)
 		down := slices.ContainsFunc(l.Drives, func(id storage.DriveID) bool { return !plan.IsUp(t, id) })
-		if r.Obstacle == plan.DriveDown || r.Obstacle == plan.LastCopy && mayHaveObjects(t, &s.Usage, r.AtRisk) {
+		if r.Obstacle == plan.DriveDown || (r.Obstacle == plan.LastCopy && mayHaveObjects(t, &s.Usage, r.AtRisk)) {
 			p.Risks = append(p.Risks, obstacleText(&after, &l, &r))
 		} else if down {
 			p.Risks = append(p.Risks, l.Name+" is down: its data is degraded until it is rebuilt from the other drives. "+

@@ -14,7 +14,7 @@ func IsRemoved(t *topology.Topology, self topology.NodeID, who status.RemovalTar
 	node := cmp.Or(topology.NodeID(who.Node), self)
 	if who.Drive == "" {
 		for _, n := range t.Nodes {
-			if n.State == topology.NodeRemoved && (who.Zone == "" && n.ID == node || who.Zone != "" && string(n.Zone) == who.Zone) {
+			if n.State == topology.NodeRemoved && ((who.Zone == "" && n.ID == node) || (who.Zone != "" && string(n.Zone) == who.Zone)) {
 				return true
 			}
 		}
@@ -24,7 +24,7 @@ func IsRemoved(t *topology.Topology, self topology.NodeID, who status.RemovalTar
 	for _, d := range t.Drives {
 		// Drives in the data directory are recorded with a relative path.
 		named := d.Path == who.Drive || strings.HasSuffix(who.Drive, "/"+d.Path) || strings.HasSuffix(d.Path, "/"+who.Drive) ||
-			len(who.Drive) >= 8 && strings.HasPrefix(d.ID.String(), who.Drive)
+			(len(who.Drive) >= 8 && strings.HasPrefix(d.ID.String(), who.Drive))
 		if d.Node == node && named {
 			if d.State != topology.DriveRemoved {
 				return false // the name is ambiguous, and the operator must not take a drive in use for a retired one

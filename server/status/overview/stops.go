@@ -57,7 +57,7 @@ func (j *judge) explainStop(now facts, stop loss.Loss) (wait, effect string) {
 	mustWait := false
 	interrupts := func(part func(facts) loss.Store) bool {
 		servesRepaired := part(now&^repairable).After(stop) == loss.Serves
-		mustWait = mustWait || servesRepaired && part(now).After(stop) != loss.Serves
+		mustWait = mustWait || (servesRepaired && part(now).After(stop) != loss.Serves)
 		return !servesRepaired
 	}
 	var classes []string

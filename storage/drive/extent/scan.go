@@ -238,7 +238,7 @@ func (s *Scanner) window(off int64, n int) ([]byte, error) {
 		return nil, err // the error does not concern the block
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		if s.errors++; s.errors > readErrorsMax || s.errors > stepwiseErrors && !vfsx.IsLoss(err) {
+		if s.errors++; s.errors > readErrorsMax || (s.errors > stepwiseErrors && !vfsx.IsLoss(err)) {
 			return nil, err
 		}
 		return nil, blockError{err}

@@ -47,7 +47,7 @@ func parse(data []byte) (members int, has, want string, err error) {
 // Check returns Corrupt unless data is the content of an intact file.
 func Check(path string, data []byte) error {
 	members, has, want, err := parse(data)
-	if err == nil && (members == 0 || has != "" && has != want) {
+	if err == nil && (members == 0 || (has != "" && has != want)) {
 		err = errors.New("the file does not match its checksum")
 	}
 	return errs.Wrap(errs.Corrupt, "read", path, err)

@@ -113,7 +113,7 @@ func (c *copier) place(ctx context.Context, chunk *Chunk) {
 	switch {
 	case got.where.Stream != 0:
 		at = got.where.At()
-	case at >= c.limit() || chunk.Layout.Length == size && at+size > c.limit():
+	case at >= c.limit() || (chunk.Layout.Length == size && at+size > c.limit()):
 		at = 0
 	}
 	end := at + got.length

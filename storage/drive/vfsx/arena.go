@@ -39,7 +39,7 @@ func (a *Arena) Get(n int) []byte {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.closed || a.mapping == nil && !a.mapLocked() {
+	if a.closed || (a.mapping == nil && !a.mapLocked()) {
 		return nil
 	}
 	size := roundUp(n, arenaUnit)

@@ -294,7 +294,7 @@ func (e *Encrypted) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) 
 // decrypt returns a file that reads f, which has the bytes of the file name. It closes f after an error.
 func (e *Encrypted) decrypt(name string, f vfs.File) (vfs.File, error) {
 	keys := e.keysOf(name)
-	if keys == nil || isTable(name) && keys.none() {
+	if keys == nil || (isTable(name) && keys.none()) {
 		return f, nil
 	}
 	h, kind, err := readFileHeader(f, keys)

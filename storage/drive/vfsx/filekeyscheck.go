@@ -45,7 +45,7 @@ func (k *fileKeys) check() error {
 	}
 	// refreshLocked trusts a file whose size and time are unchanged, so bit rot shows only in the checksum.
 	data, err := ReadAtMost(k.at(), k.path(), fileKeysBytesMax, Uncached{})
-	if IsLoss(err) || err == nil && sha256.Sum256(data) != k.seen.sum {
+	if IsLoss(err) || (err == nil && sha256.Sum256(data) != k.seen.sum) {
 		err = k.readLocked()
 	}
 	if err == nil && (!k.seen.There() || k.state == outdated) {

@@ -264,7 +264,7 @@ func (p *pass) file(name string, size int64) error {
 			return err
 		}
 	}
-	if converts := isTable(name) || isClear && !changes; !converts || !metadata || kind == isLost {
+	if converts := isTable(name) || (isClear && !changes); !converts || !metadata || kind == isLost {
 		p.logs = append(p.logs, name)
 		return nil
 	}

@@ -115,5 +115,5 @@ func IsLockHeld(err error) bool {
 	if _, ok := errors.AsType[*os.PathError](err); ok {
 		return false
 	}
-	return errors.As(err, &errno) && errno == syscall.EACCES || strings.Contains(err.Error(), "lock held by current process")
+	return (errors.As(err, &errno) && errno == syscall.EACCES) || strings.Contains(err.Error(), "lock held by current process")
 }

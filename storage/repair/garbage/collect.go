@@ -31,7 +31,7 @@ func (c *Collector) collect(
 	}
 	needed := c.cfg.Needed(ctx, g)
 	for _, r := range rows {
-		if w, ok := writeID(r.Row.GetPinWrite()); ok && held(w) || needed(r) {
+		if w, ok := writeID(r.Row.GetPinWrite()); (ok && held(w)) || needed(r) {
 			k.held++
 			continue
 		}

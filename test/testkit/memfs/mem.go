@@ -858,7 +858,7 @@ func (m *Mem) pageLocked(n *node, i int) (*page, error) {
 	}
 	switch p := n.pages[i]; {
 	case p == nil:
-		if overQuota := m.quota > 0 && m.used+PageBytes > m.quota; overQuota || m.capacity >= 0 && m.used+PageBytes > m.capacity {
+		if overQuota := m.quota > 0 && m.used+PageBytes > m.quota; overQuota || (m.capacity >= 0 && m.used+PageBytes > m.capacity) {
 			// The data before this page was written. Do not extend the file with a hole.
 			n.pages = n.pages[:min(len(n.pages), int((n.size+PageBytes-1)/PageBytes))]
 			if overQuota {

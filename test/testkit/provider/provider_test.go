@@ -45,7 +45,7 @@ func (a *account) want(method, key, query, part string) {
 	if err != nil {
 		body = []byte(err.Error())
 	}
-	if !strings.Contains(string(body), part) || part == "" && err != nil {
+	if !strings.Contains(string(body), part) || (part == "" && err != nil) {
 		a.t.Errorf("%s %q?%s: got %s, want %q", method, key, query, body, part)
 	}
 }

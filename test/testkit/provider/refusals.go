@@ -129,7 +129,7 @@ func (s *Server) checkFeatures(q *request) *Refusal {
 }
 
 func (s *Server) checkChecksums(q *request) *Refusal {
-	if !q.putsObject() && !q.putsPart() || q.hasHeader("X-Amz-Copy-Source") {
+	if (!q.putsObject() && !q.putsPart()) || q.hasHeader("X-Amz-Copy-Source") {
 		return nil
 	}
 	md5 := q.hasHeader("Content-Md5")
@@ -169,7 +169,7 @@ func (s *Server) checkArchive(q *request) *Refusal {
 }
 
 func (s *Server) checkParts(q *request) *Refusal {
-	if s.profile.Completes == nil || !q.putsPart() && !q.completes() {
+	if s.profile.Completes == nil || (!q.putsPart() && !q.completes()) {
 		return nil
 	}
 	var listed struct {
@@ -200,7 +200,7 @@ func (s *Server) checkParts(q *request) *Refusal {
 }
 
 func (s *Server) checkKeyRate(q *request) *Refusal {
-	if s.profile.KeyWriteInterval == 0 || !q.putsObject() && !q.completes() {
+	if s.profile.KeyWriteInterval == 0 || (!q.putsObject() && !q.completes()) {
 		return nil
 	}
 	s.mu.Lock()

@@ -96,7 +96,7 @@ func moveLines(p *status.MediaPlan) (lines []string) {
 	for _, m := range p.Moves {
 		lines = append(lines, fmt.Sprintf("%s from %s to %s: %s, with up to about %d GET and %d PUT requests",
 			m.Class, cmp.Or(m.From, "the drives"), cmp.Or(m.To, "the drives"), status.Bytes(m.Bytes), m.Reads, m.Writes))
-		downloads = downloads || m.From != "" && m.Bytes > 0
+		downloads = downloads || (m.From != "" && m.Bytes > 0)
 	}
 	if p.FillPercent > 0 {
 		lines = append(lines, fmt.Sprintf("The data then takes %d%% of the usable space.", p.FillPercent))

@@ -35,7 +35,7 @@ func Report(w io.Writer, r *status.Report) {
 	for i, p := range r.Problems {
 		loss, isLost := lost[version{p.Bucket, p.Key, p.Version}]
 		repeats := isLost && i != loss && !p.Repaired && (p.Drive != "" || p == r.Problems[loss])
-		if repeats || p.Unchecked && p.Bucket == "" && len(r.NotChecked) > 0 { // that list has it
+		if repeats || (p.Unchecked && p.Bucket == "" && len(r.NotChecked) > 0) { // that list has it
 			found--
 			continue
 		}

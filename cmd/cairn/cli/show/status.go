@@ -150,13 +150,13 @@ func downText(s *status.Status) string {
 	var names []string
 	nodeDown := map[string]bool{}
 	for _, n := range s.Nodes {
-		if n.State == "down" || n.State == "active" && n.Silent {
+		if n.State == "down" || (n.State == "active" && n.Silent) {
 			names, nodeDown[n.Name] = append(names, "node "+n.Name), true
 		}
 	}
 	for i := range s.Drives {
 		switch d := &s.Drives[i]; {
-		case nodeDown[d.Node] || d.State != "down" && (d.State != "active" || !d.Fails()):
+		case nodeDown[d.Node] || (d.State != "down" && (d.State != "active" || !d.Fails())):
 		case len(s.Nodes) > 1:
 			names = append(names, "drive "+d.Node+":"+d.Path)
 		default:

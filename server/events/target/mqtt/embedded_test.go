@@ -184,8 +184,8 @@ func TestAnswers(t *testing.T) {
 			to := openTarget(t, Config{Address: at, NeedSubscribers: c.need})
 			n, err := to.Send(t.Context(), messages(3))
 			_, plain := c.want.(*error)
-			if n != c.acked || (err == nil) != (n == 3) || err != nil && !errors.As(err, c.want) ||
-				plain && (errors.As(err, new(*target.Rejected)) || errors.As(err, new(*target.AmbiguousError))) {
+			if n != c.acked || (err == nil) != (n == 3) || (err != nil && !errors.As(err, c.want)) ||
+				(plain && (errors.As(err, new(*target.Rejected)) || errors.As(err, new(*target.AmbiguousError)))) {
 				t.Fatal(n, err)
 			}
 			if n < 3 { // for this message and all later ones

@@ -103,7 +103,7 @@ func (e Exporter) rangeAfter(ctx context.Context, d *metapb.RangeDescriptor) (ui
 	if err == nil {
 		now, err = e.descriptorFrom(ctx, &start)
 	}
-	if errs.Is(err, errs.Conflict) || err == nil && (now.Group != d.Group || now.Absorbed != d.Absorbed) {
+	if errs.Is(err, errs.Conflict) || (err == nil && (now.Group != d.Group || now.Absorbed != d.Absorbed)) {
 		return 0, errs.New(errs.Unavailable, "backup", "", "the range was merged while it was read: begin again")
 	}
 	return next.GetGroup(), err

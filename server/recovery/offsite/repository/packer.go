@@ -234,7 +234,7 @@ func (b *Bucket) compare(ctx context.Context, name string, want []byte) error {
 		var same bool
 		want, same = bytes.CutPrefix(want, buf[:n])
 		switch {
-		case !same || errors.Is(err, io.EOF) && len(want) > 0:
+		case !same || (errors.Is(err, io.EOF) && len(want) > 0):
 			return b.fileFault(name, ErrDamaged)
 		case errors.Is(err, io.EOF):
 			return nil

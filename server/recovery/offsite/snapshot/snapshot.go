@@ -182,7 +182,7 @@ func (r *run) beginAttempt() {
 		r.Files.Pieces.Set(piece.ID, repository.File{Bytes: piece.FileBytes})
 		r.checked[piece.ID] = true
 		for use := range piece.Packs.All() {
-			if file, listed := r.Files.Packs.Get(use.Pack); !listed && !use.Only || listed && file.Written == 0 {
+			if file, listed := r.Files.Packs.Get(use.Pack); (!listed && !use.Only) || (listed && file.Written == 0) {
 				r.Files.Packs.Set(use.Pack, repository.File{Bytes: max(file.Bytes, repository.FileBytes(use.End))})
 			}
 		}

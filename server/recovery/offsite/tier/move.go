@@ -147,7 +147,7 @@ func (p *pass) skips(it *item) bool {
 	p.resultMu.Lock()
 	defer p.resultMu.Unlock()
 	packs := repository.PacksOf(it.data.Offsite)
-	return p.down[it.from] || p.down[it.to] || it.to == onDrives && p.unwritable[it.class] || len(packs) == 1 && p.badPacks[packs[0]]
+	return p.down[it.from] || p.down[it.to] || (it.to == onDrives && p.unwritable[it.class]) || (len(packs) == 1 && p.badPacks[packs[0]])
 }
 
 // record notes the result of an item, and returns 1 if it has moved.

@@ -203,7 +203,7 @@ func (m *Mover) end(ctx context.Context, all []*offsite.Attachment) {
 		pause = m.cfg.Every / retryMinDivisor
 	}
 	m.checkAt = now.Add(pause)
-	m.thorough = m.thorough || (p.incomplete || p.postponed) && (p.thorough || len(p.noticed) > 0)
+	m.thorough = m.thorough || ((p.incomplete || p.postponed) && (p.thorough || len(p.noticed) > 0))
 	maps.Copy(m.rounds.owed, p.sources) // so that the status knows whether the store still needs them
 	for _, a := range all {
 		if failure := p.failures[a.ID]; failure != nil || !p.postponed {

@@ -148,10 +148,10 @@ func (p *pass) countHolders(all []*offsite.Attachment, states map[repository.ID]
 func (p *pass) canBeMisplaced(s section, c *metapb.CounterRow, holders int) bool {
 	uncounted := c.Bytes+c.HiddenBytes != c.MeasuredBytes || c.UploadBytes != 0
 	if p.places[s.class] == onDrives {
-		return c.OffsiteBytes != 0 || p.thorough && uncounted
+		return c.OffsiteBytes != 0 || (p.thorough && uncounted)
 	}
 	elsewhere := holders > 1 && c.OffsiteBytes != 0
-	return c.ShardBytes != 0 || (p.thorough || p.noticed[s.bucket]) && (uncounted || elsewhere)
+	return c.ShardBytes != 0 || ((p.thorough || p.noticed[s.bucket]) && (uncounted || elsewhere))
 }
 
 func (p *pass) isDone() bool { return len(p.scans)+len(p.found)+len(p.batch) == 0 }
@@ -168,7 +168,7 @@ func (p *pass) step(ctx context.Context) (moved int64, err error) {
 		err = p.readCandidate(ctx)
 	}
 	p.scanTime += time.Since(began)
-	if err != nil || !p.isBatchFull() && len(p.scans)+len(p.found) > 0 {
+	if err != nil || (!p.isBatchFull() && len(p.scans)+len(p.found) > 0) {
 		return 0, err
 	}
 	batch := p.batch
@@ -185,7 +185,7 @@ func (p *pass) scanPage(ctx context.Context) error {
 		if o := row.Object; o != nil {
 			attributes = o.GetAttributes()
 		}
-		hasChunks := row.Upload != nil || row.Object.GetSize() > 0 && !row.Inline
+		hasChunks := row.Upload != nil || (row.Object.GetSize() > 0 && !row.Inline)
 		if hasChunks && p.sections[section{s.bucket, classOf(attributes)}] {
 			p.found = append(p.found, candidate{
 				bucket: s.bucket, key: storage.Key(row.Key), seq: storage.Seq(row.Object.GetSeq()), upload: row.Upload,

@@ -42,7 +42,7 @@ func (m *Mover) requestRounds(ctx context.Context) error {
 	if m.pass != nil {
 		pause *= pauseInPass
 	}
-	if time.Since(m.rounds.last) < pause || m.pass != nil && time.Since(m.pass.began) < pause {
+	if time.Since(m.rounds.last) < pause || (m.pass != nil && time.Since(m.pass.began) < pause) {
 		return nil
 	}
 	for id := range m.rounds.owed {

@@ -81,7 +81,7 @@ func (m *Mover) ClassBytes(ctx context.Context) (map[storage.StorageClass]ClassB
 // mayHoldData reports whether rows of the store can name data in a repository. A round follows all moves, so its result is
 // current unless another one is requested.
 func mayHoldData(a *offsite.Attachment, st *offsite.State) bool {
-	return len(a.Classes) > 0 || st.OnlyBytes > 0 || st.Last != nil && st.Requested > st.Served
+	return len(a.Classes) > 0 || st.OnlyBytes > 0 || (st.Last != nil && st.Requested > st.Served)
 }
 
 // section is the versions and uploads of a class in a bucket.
