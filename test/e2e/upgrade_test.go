@@ -157,7 +157,8 @@ func TestUpgradeOfOneProcess(t *testing.T) {
 		p.start()
 		e.same(p, "after the last attempt to roll back")
 		// 409 accepts the password, and asks the user to choose a new one.
-		if right, wrong := signInStatus(t, console, "reader", password), signInStatus(t, console, "reader", password+"x"); right != 409 || wrong != 401 {
+		right, wrong := signInStatus(t, console, "reader", password), signInStatus(t, console, "reader", password+"x")
+		if right != 409 || wrong != 401 {
 			t.Errorf("the password that the released binary stored: %d, and a wrong one: %d", right, wrong)
 		}
 	})

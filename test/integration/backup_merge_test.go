@@ -56,7 +56,8 @@ func TestBackupOverAMergeHasEveryKeyOnce(t *testing.T) {
 				for _, key := range keys {
 					w.put(key, []byte(key))
 				}
-				if _, err := backup.Write(t.Context(), &mergingSource{source: source{w.c}, t: t, at: at}, folder(w.fs, "/backup"), backup.Options{Now: time.Now}); err != nil {
+				if _, err := backup.Write(t.Context(), &mergingSource{source: source{w.c}, t: t, at: at}, folder(w.fs, "/backup"),
+					backup.Options{Now: time.Now}); err != nil {
 					t.Fatal(err)
 				}
 				w.close()

@@ -47,9 +47,10 @@ func unadvised() map[string]string {
 		"down":                  "TestInstall in test/release/dist follows its advice with systemd",
 		"replication-held":      "TestRestoredRuleSendsNoDeleteWithoutConfirmation follows its advice",
 		"replication-restored":  "TestRestoredPrimaryWaitsForItsSecondary follows its advice",
-		"replication-store":     "TestMirrorShowsItsPlanAndNeedsConsent follows its advice", "replication-moving": "TestInterruptedMoveEndsWithOrWithoutTheOperator in test/integration follows its advice",
-		"class-weaker": "it needs a full store of an earlier release: TestUpgradeProtectsColderClassesWhereTheyFit follows its advice",
-		"cold-drives":  "TestArchivesStaySafeOnTooFewOrFullColdDrives follows its advice",
+		"replication-store":     "TestMirrorShowsItsPlanAndNeedsConsent follows its advice",
+		"replication-moving":    "TestInterruptedMoveEndsWithOrWithoutTheOperator follows its advice",
+		"class-weaker":          "it needs a full store of an earlier release: TestUpgradeProtectsColderClassesWhereTheyFit follows its advice",
+		"cold-drives":           "TestArchivesStaySafeOnTooFewOrFullColdDrives follows its advice",
 
 		"credentials-revoked": "TestRevokedRootCredentialsThatReturnAreRejected in server follows its advice",
 
@@ -128,7 +129,7 @@ func untold() map[string]string {
 		"needs a new join token or 'cairn restore":  restore,
 		"If the mount is gone on purpose, run":      "the command is that of TestDataDirectoriesAreLost",
 		"If you have deleted them, run": "TestResyncEndsTheFailureForDeletedVersionsWithKMS " +
-			"in test/integration follows it",
+			"follows it",
 		"no replica has its row":                               salvage,
 		"shards are from before the metadata was restored":     salvage,
 		"the metadata was restored from a backup or recovered": salvage,
@@ -166,11 +167,11 @@ func untold() map[string]string {
 		"'cairn replication failover --force'":                   sites,
 		"'cairn confirm'":                                        sites,
 		"--site %s --deletes'": "TestResyncSendsOldDeletesOnlyOnRequest " +
-			"in test/integration follows it",
+			"follows it",
 		"Only if all these deletes were intended": "TestResyncSendsOldDeletesOnlyOnRequest " +
-			"in test/integration follows it",
+			"follows it",
 		"If that site rejects the release": "TestAdviceForADeleteThatAHoldStopsCanBeFollowed " +
-			"in test/integration follows it",
+			"follows it",
 		"If that site is lost, run":                        sites,
 		"on the site that is to be its home":               sites,
 		"'cairn replication home %s'":                      sites,

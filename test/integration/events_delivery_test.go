@@ -190,7 +190,8 @@ func (h *eventHistory) write(ctx context.Context, c *core.Core, rng *rand.Rand, 
 			h.note(eventName(key, "ObjectRemoved:DeleteMarkerCreated", out.MarkerVersionID), err)
 			continue
 		}
-		out, err := c.Objects.PutObject(ctx, harness.Account, &objects.PutInput{Bucket: eventBucket, Key: storage.Key(key), Body: harness.NewBody(make([]byte, rng.IntN(500))), Attributes: &metapb.Attributes{}})
+		out, err := c.Objects.PutObject(ctx, harness.Account, &objects.PutInput{Bucket: eventBucket, Key: storage.Key(key),
+			Body: harness.NewBody(make([]byte, rng.IntN(500))), Attributes: &metapb.Attributes{}})
 		h.note(eventName(key, "ObjectCreated:Put", out.VersionID), err)
 	}
 }

@@ -146,7 +146,8 @@ func TestFailoverChecksKMSKeys(t *testing.T) {
 	twoSites(t, func(w *world) {
 		w.mirrored("docs")
 		key := regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f-]{27}`).FindString(w.west.do("keys create --alias pay"))
-		w.west.root.do("PUT docs?encryption", strings.Replace(bucketSettings("docs")[7][1], "</SSEAlgorithm>", "</SSEAlgorithm><KMSMasterKeyID>"+key+"</KMSMasterKeyID>", 1))
+		w.west.root.do("PUT docs?encryption", strings.Replace(bucketSettings("docs")[7][1], "</SSEAlgorithm>",
+			"</SSEAlgorithm><KMSMasterKeyID>"+key+"</KMSMasterKeyID>", 1))
 		w.east.shows("keys list", key)
 		w.east.do("keys disable " + key)
 		w.west.do("replication status", key, "cannot be used at site east")

@@ -63,7 +63,8 @@ func TestEarlierBucketPermissionsBlockFinish(t *testing.T) {
 		}
 		denial := bytes.Replace(publicPolicyOf("denies"), []byte("Allow"), []byte("Deny"), 1)
 		w.old.do("PUT", "denies", "policy=", denial)
-		w.new.do("PUT", "allows", "policy=", bytes.Replace(publicPolicyOf("allows"), []byte(`"Action"`), []byte(`"Condition":{"IpAddress":{"aws:SourceIp":"192.0.2.1/32"}},"Action"`), 1))
+		w.new.do("PUT", "allows", "policy=", bytes.Replace(publicPolicyOf("allows"), []byte(`"Action"`),
+			[]byte(`"Condition":{"IpAddress":{"aws:SourceIp":"192.0.2.1/32"}},"Action"`), 1))
 		w.start()
 		w.start()
 		w.finish(importer.FinishOptions{}, importer.Blocked, "setting allows/", "setting denies/")

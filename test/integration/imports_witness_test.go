@@ -68,7 +68,8 @@ func TestIndependentScriptConfirmsImports(t *testing.T) {
 	})
 	t.Run("versitygw", func(t *testing.T) {
 		compareWithWitness(t, "versitygw", func(addr string) *program {
-			return startProgram(t, nil, namedBinary(t, "VERSITYGW"), "--port", addr, "--access", rootUser, "--secret", rootPassword, "--quiet", "posix", "--versioning-dir", t.TempDir(), t.TempDir())
+			return startProgram(t, nil, namedBinary(t, "VERSITYGW"), "--port", addr, "--access", rootUser, "--secret", rootPassword,
+				"--quiet", "posix", "--versioning-dir", t.TempDir(), t.TempDir())
 		})
 	})
 }

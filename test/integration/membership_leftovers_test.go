@@ -96,7 +96,8 @@ func TestLeftoversKeepNobody(t *testing.T) {
 		defer end(t, c)
 		for i := range 100 {
 			owner := storage.Owner{Bucket: 1, Key: storage.Key(fmt.Sprint("cut off ", i))}
-			_, err := first.Bodies.Write(t.Context(), chunkio.WriteRequest{Owner: owner, Class: storage.OnezoneIA, Size: oneZoneSize, Body: bytes.NewReader(make([]byte, oneZoneSize)), BirthMS: first.Meta.NowMS})
+			_, err := first.Bodies.Write(t.Context(), chunkio.WriteRequest{Owner: owner, Class: storage.OnezoneIA, Size: oneZoneSize,
+				Body: bytes.NewReader(make([]byte, oneZoneSize)), BirthMS: first.Meta.NowMS})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -123,8 +124,9 @@ func TestLostBeyondTheirZone(t *testing.T) {
 		c, first := threeOfAZone(t)
 		defer end(t, c)
 		for i := range 40 {
-			_, err := first.Objects.PutObject(t.Context(), harness.Account, &objects.PutInput{Bucket: cores.Bucket, Key: storage.Key(fmt.Sprint(i)), Body: harness.NewBody(make([]byte, oneZoneSize)),
-				Attributes: &metapb.Attributes{StorageClass: string(storage.OnezoneIA)}})
+			_, err := first.Objects.PutObject(t.Context(), harness.Account,
+				&objects.PutInput{Bucket: cores.Bucket, Key: storage.Key(fmt.Sprint(i)), Body: harness.NewBody(make([]byte, oneZoneSize)),
+					Attributes: &metapb.Attributes{StorageClass: string(storage.OnezoneIA)}})
 			if err != nil {
 				t.Fatal(err)
 			}

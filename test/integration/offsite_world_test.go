@@ -124,7 +124,10 @@ type offsiteProvider struct {
 }
 
 func newProvider(t *testing.T) *offsiteProvider {
-	p := &offsiteProvider{offsiteStore: startOffsiteStore(t, offsiteConfig(t.TempDir())), passphrase: "@" + file(t, "correct horse battery staple of this backup")}
+	p := &offsiteProvider{
+		offsiteStore: startOffsiteStore(t, offsiteConfig(t.TempDir())),
+		passphrase:   "@" + file(t, "correct horse battery staple of this backup"),
+	}
 	p.secretFile = file(t, p.root.SecretKey)
 	p.endpoint = p.newEndpoint()
 	return p

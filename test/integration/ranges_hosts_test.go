@@ -265,7 +265,9 @@ func call[A any](ctx context.Context, e networkEnd, env multiraft.Envelope, fn f
 	return a, err
 }
 
-func (e networkEnd) AppendEntries(ctx context.Context, env multiraft.Envelope, req *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+func (e networkEnd) AppendEntries(
+	ctx context.Context, env multiraft.Envelope, req *raft.AppendEntriesRequest,
+) (*raft.AppendEntriesResponse, error) {
 	for {
 		a, err := call(ctx, e, env, func(t multiraft.Transport) (*raft.AppendEntriesResponse, error) {
 			return t.AppendEntries(ctx, env, req)
@@ -281,17 +283,23 @@ func (e networkEnd) AppendEntries(ctx context.Context, env multiraft.Envelope, r
 	}
 }
 
-func (e networkEnd) RequestVote(ctx context.Context, env multiraft.Envelope, req *raft.RequestVoteRequest) (*raft.RequestVoteResponse, error) {
+func (e networkEnd) RequestVote(
+	ctx context.Context, env multiraft.Envelope, req *raft.RequestVoteRequest,
+) (*raft.RequestVoteResponse, error) {
 	return call(ctx, e, env, func(t multiraft.Transport) (*raft.RequestVoteResponse, error) { return t.RequestVote(ctx, env, req) })
 }
 
-func (e networkEnd) RequestPreVote(ctx context.Context, env multiraft.Envelope, req *raft.RequestPreVoteRequest) (*raft.RequestPreVoteResponse, error) {
+func (e networkEnd) RequestPreVote(
+	ctx context.Context, env multiraft.Envelope, req *raft.RequestPreVoteRequest,
+) (*raft.RequestPreVoteResponse, error) {
 	return call(ctx, e, env, func(t multiraft.Transport) (*raft.RequestPreVoteResponse, error) {
 		return t.RequestPreVote(ctx, env, req)
 	})
 }
 
-func (e networkEnd) InstallSnapshot(ctx context.Context, env multiraft.Envelope, req *raft.InstallSnapshotRequest, data io.Reader) (*raft.InstallSnapshotResponse, error) {
+func (e networkEnd) InstallSnapshot(
+	ctx context.Context, env multiraft.Envelope, req *raft.InstallSnapshotRequest, data io.Reader,
+) (*raft.InstallSnapshotResponse, error) {
 	return call(ctx, e, env, func(t multiraft.Transport) (*raft.InstallSnapshotResponse, error) {
 		return t.InstallSnapshot(ctx, env, req, data)
 	})

@@ -110,7 +110,8 @@ func runSeed(t *testing.T, s uint64, r *linear.Recorder, count int, events []eve
 	w := newSplitWorld(t, s)
 	defer w.close()
 	rnd := rand.New(rand.NewPCG(s, 0xe7e27))
-	work := linear.Workload{Stores: []linear.Store{splitBucket{w}}, Clients: 4, Ops: 10000, Timeout: 2 * time.Second, Pause: 300 * time.Millisecond, Seed: s}
+	work := linear.Workload{Stores: []linear.Store{splitBucket{w}}, Clients: 4, Ops: 10000, Timeout: 2 * time.Second,
+		Pause: 300 * time.Millisecond, Seed: s}
 	for i := range keyCount {
 		work.Keys = append(work.Keys, keyAt(i))
 	}

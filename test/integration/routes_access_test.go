@@ -22,23 +22,28 @@ func (s *routeServer) attempt(r routing.Route, as routes.Caller) (status int, te
 	doc := ""
 	switch r.API {
 	case routing.S3:
-		doc = map[string]string{"DeleteObjects": "<Delete><Object><Key>" + routes.Key + "</Key></Object></Delete>", "TagResource": "<TagResourceRequest><Tags><Tag><Key>a</Key><Value>b</Value></Tag></Tags></TagResourceRequest>",
+		doc = map[string]string{"DeleteObjects": "<Delete><Object><Key>" + routes.Key + "</Key></Object></Delete>",
+			"TagResource":                 "<TagResourceRequest><Tags><Tag><Key>a</Key><Value>b</Value></Tag></Tags></TagResourceRequest>",
 			"PutAccountPublicAccessBlock": "<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls></PublicAccessBlockConfiguration>"}[r.Audit]
 		if r.Audit == "UntagResource" {
 			r = routes.With(r, "tagKeys=a")
 		}
 	case routing.Query:
-		doc = map[string]string{"AssumeRole": "RoleSessionName=name&RoleArn=arn:aws:iam::" + s.Account + ":role/r", "GetFederationToken": "Name=name"}[r.Audit]
+		doc = map[string]string{"AssumeRole": "RoleSessionName=name&RoleArn=arn:aws:iam::" + s.Account + ":role/r",
+			"GetFederationToken": "Name=name"}[r.Audit]
 	case routing.AWSJSON:
 		return s.attemptKMS(r, as)
 	case routing.Sites:
 		doc = s.siteMessage(r)
 	case routing.MinIO:
-		r, doc = routes.With(r, "accessKey=boss&user=boss&group=g&name=p&status=enabled&userOrGroup=boss&isGroup=false&policyName=readonly&users=boss&listType=all"), `{"group":"g","members":["boss"]}`
+		r = routes.With(r, "accessKey=boss&user=boss&group=g&name=p&status=enabled&userOrGroup=boss&isGroup=false")
+		r = routes.With(r, "policyName=readonly&users=boss&listType=all")
+		doc = `{"group":"g","members":["boss"]}`
 	case routing.Admin:
 		r = routes.With(r, "bucket="+routes.Bucket)
 	case routing.Console:
-		r, doc = routes.With(r, "bucket="+routes.Bucket+"&key="+routes.Key+"&text=sal"), `{"bucket":"`+routes.Bucket+`","key":"`+routes.Key+`","keys":["`+routes.Key+`"],"to":"mine/copy"}`
+		r, doc = routes.With(r, "bucket="+routes.Bucket+"&key="+routes.Key+"&text=sal"),
+			`{"bucket":"`+routes.Bucket+`","key":"`+routes.Key+`","keys":["`+routes.Key+`"],"to":"mine/copy"}`
 	}
 	for range 8 { // IAM and STS name the parameter that is missing
 		status, text = s.Do(s.Request(r, as, routes.NewBody(routes.Wrap(r, doc))))
@@ -125,14 +130,17 @@ func TestEveryRouteDeniesCallersWithoutPermission(t *testing.T) {
 				if (r.Access == routing.ByPolicy || who == "anonymous") && !denies(status, text) && (who == "anonymous" || !unsupported(status, text)) {
 					s.Errorf("%s with %s: got %d %.300q, want a denial", routes.Name(r), who, status, text)
 				}
-				if strings.Contains(text, routes.Content) || (status == http.StatusOK && r.Access == routing.SignedIn && strings.HasPrefix(r.Pattern, "GET") && strings.Contains(text, "private/")) {
+				if strings.Contains(text, routes.Content) || (status == http.StatusOK && r.Access == routing.SignedIn &&
+					strings.HasPrefix(r.Pattern, "GET") && strings.Contains(text, "private/")) {
 					s.Errorf("%s with %s: got %.300q, want nothing about the object", routes.Name(r), who, text)
 				}
 			}
 			if (r.API == routing.S3 || r.API == routing.Sites) && r.Access == routing.ByPolicy && r.Audit != "HeadBucket" { // which shows less than a listing
 				status, text := s.attempt(routes.With(r, "prefix=mine%2F"), callers["a prefix"])
-				if listed := strings.Contains(text, "<Prefix>mine/</Prefix>") && !strings.Contains(text, routes.Key); !listed && !denies(status, text) && !unsupported(status, text) {
-					s.Errorf("%s with the user's prefix as a parameter: got %d %.300q, want a denial or a listing of the prefix", routes.Name(r), status, text)
+				listed := strings.Contains(text, "<Prefix>mine/</Prefix>") && !strings.Contains(text, routes.Key)
+				if !listed && !denies(status, text) && !unsupported(status, text) {
+					s.Errorf("%s with the user's prefix as a parameter: got %d %.300q, want a denial or a listing of the prefix", routes.Name(r),
+						status, text)
 				}
 			}
 		}

@@ -143,7 +143,8 @@ func TestSearchesLeavePlacesForOthers(t *testing.T) {
 			if status, text := s.Do(s.Request(search, greedy, routes.NewBody(""))); status != http.StatusTooManyRequests {
 				s.Errorf("got %d %s, want 429 for a user with many searches", status, text)
 			}
-			s.Must(routing.Route{API: routing.Console, Pattern: "POST /api/empty"}, s.Root, `{"bucket":"`+routes.Bucket+`","prefix":"a","what":"restore","one_file":true}`)
+			s.Must(routing.Route{API: routing.Console, Pattern: "POST /api/empty"}, s.Root,
+				`{"bucket":"`+routes.Bucket+`","prefix":"a","what":"restore","one_file":true}`)
 			for _, c := range stalled {
 				c.Close()
 			}
@@ -166,7 +167,8 @@ func TestEveryAddressLimitsHeaders(t *testing.T) {
 func TestSimulationsDoNotRepeatLongNames(t *testing.T) {
 	withRouteServer(t, func(s *routeServer) {
 		r := routing.Route{Pattern: "POST /?Version=2010-05-08&Action=SimulatePrincipalPolicy", Service: "iam"}
-		status, text := s.Do(s.Request(r, s.Root, routes.NewBody("PolicySourceArn=arn:aws:iam::"+s.Account+":user/boss&ActionNames.member.1=s3:GetObject&ResourceArns.member.1="+strings.Repeat("a", 2049))))
+		form := "PolicySourceArn=arn:aws:iam::" + s.Account + ":user/boss&ActionNames.member.1=s3:GetObject&ResourceArns.member.1="
+		status, text := s.Do(s.Request(r, s.Root, routes.NewBody(form+strings.Repeat("a", 2049))))
 		s.wantLimit(r, 2048, status, text)
 	})
 }
@@ -201,7 +203,8 @@ func TestMemoryGrowsLinearlyWithItems(t *testing.T) {
 			}
 			n := min(r.Body.ItemsMax/11, 2000)
 			if usual, tenfold := allocated(r, n), allocated(r, 10*n); tenfold > 15*usual+2<<20 { // buffers grow in steps
-				s.Errorf("%s: got %d bytes for %d items and %d for ten times as many, want about ten times the memory", routes.Name(r), usual, n, tenfold)
+				s.Errorf("%s: got %d bytes for %d items and %d for ten times as many, want about ten times the memory", routes.Name(r), usual, n,
+					tenfold)
 			}
 		}
 	})

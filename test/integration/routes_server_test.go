@@ -35,7 +35,8 @@ func withRouteServer(t *testing.T, test func(*routeServer), change ...func(*conf
 		defer sim.Close()
 		host := memnet.New(sim).Host(netsim.Place{})
 		transport := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return host.Dial(ctx, addr) }}
-		s := &routeServer{Target: &routes.Target{T: t, Client: &http.Client{Transport: transport}, S3: "127.0.0.1:1", Admin: "127.0.0.1:2", Console: "127.0.0.1:3", Website: "127.0.0.1:4"}, host: host}
+		s := &routeServer{Target: &routes.Target{T: t, Client: &http.Client{Transport: transport}, S3: "127.0.0.1:1", Admin: "127.0.0.1:2",
+			Console: "127.0.0.1:3", Website: "127.0.0.1:4"}, host: host}
 		cfg := config.Default()
 		cfg.Listen, cfg.AdminListen, cfg.ConsoleListen, cfg.WebsiteListen = s.S3, s.Admin, s.Console, s.Website
 		cfg.DataDir, cfg.Reserve, cfg.Compat, cfg.RootAccessKey, cfg.RootSecretKey = "/data", 1, config.CompatMinIO, "ROOTKEY", "root-secret-key"
@@ -59,7 +60,8 @@ func withRouteServer(t *testing.T, test func(*routeServer), change ...func(*conf
 // unchanged returns a function that checks that the objects and users are still as they are now.
 func (s *routeServer) unchanged() func() {
 	state := func() string {
-		return s.Must(routing.Route{Pattern: "GET /{bucket}?versions"}, s.Root, "") + s.Must(routing.Route{Pattern: "GET /{bucket}?uploads"}, s.Root, "") + routes.Element(s.IAM("GetUser", "UserName=boss"), "UserId")
+		return s.Must(routing.Route{Pattern: "GET /{bucket}?versions"}, s.Root, "") +
+			s.Must(routing.Route{Pattern: "GET /{bucket}?uploads"}, s.Root, "") + routes.Element(s.IAM("GetUser", "UserName=boss"), "UserId")
 	}
 	before := state()
 	return func() {

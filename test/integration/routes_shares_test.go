@@ -30,7 +30,8 @@ func TestFederatedUsersHaveTheShareOfTheirUser(t *testing.T) {
 			for i := range 100 {
 				text := s.Must(routing.Route{Pattern: "POST /", Service: "sts"}, greedy,
 					fmt.Sprintf(`Version=2011-06-15&Action=GetFederationToken&Name=name%d&Policy={"Version":"2012-10-17","Statement":%s}`, i, everything))
-				callers = append(callers, routes.Caller{Keys: sigv4.Keys{AccessKey: routes.Element(text, "AccessKeyId"), SecretKey: routes.Element(text, "SecretAccessKey"), Token: routes.Element(text, "SessionToken")}})
+				callers = append(callers, routes.Caller{Keys: sigv4.Keys{AccessKey: routes.Element(text, "AccessKeyId"),
+					SecretKey: routes.Element(text, "SecretAccessKey"), Token: routes.Element(text, "SessionToken")}})
 			}
 			stalled, end := io.Pipe()
 			defer end.Close()

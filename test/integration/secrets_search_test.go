@@ -55,8 +55,10 @@ func write(t *testing.T, c *core.Core, what string) {
 	t.Helper()
 	makePlainBucket(t, c, "bucket")
 	for i := range 60 {
-		in := &objects.PutInput{Bucket: "bucket", Key: storage.Key(fmt.Sprintf("%s/%s/%d", what, secretName, i)), Body: harness.NewBody(bytes.Repeat([]byte{1}, []int{10, 5000, 300_000}[i%3])),
-			Attributes: &metapb.Attributes{User: []*metapb.KV{{Name: "for", Value: secretName}}, Tags: []*metapb.KV{{Name: "of", Value: secretName}}}}
+		in := &objects.PutInput{Bucket: "bucket", Key: storage.Key(fmt.Sprintf("%s/%s/%d", what, secretName, i)),
+			Body: harness.NewBody(bytes.Repeat([]byte{1}, []int{10, 5000, 300_000}[i%3])),
+			Attributes: &metapb.Attributes{User: []*metapb.KV{{Name: "for", Value: secretName}},
+				Tags: []*metapb.KV{{Name: "of", Value: secretName}}}}
 		if _, err := c.Objects.PutObject(t.Context(), harness.Account, in); err != nil {
 			t.Fatal(err)
 		}

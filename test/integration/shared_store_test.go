@@ -270,7 +270,8 @@ func (s *store) rot(d *drive.Drive, f drive.FrameInfo, inHeader bool) {
 // upload starts an upload and uploads parts with these sizes, numbered from 1.
 func (s *store) upload(key string, sizes ...int) (up objects.Upload, parts []objects.CompletePart, data []byte) {
 	s.Helper()
-	up, err := s.Objects.CreateUpload(s.Context(), harness.Account, &objects.CreateUploadInput{Bucket: "bucket", Key: storage.Key(key), Attributes: &metapb.Attributes{}})
+	up, err := s.Objects.CreateUpload(s.Context(), harness.Account,
+		&objects.CreateUploadInput{Bucket: "bucket", Key: storage.Key(key), Attributes: &metapb.Attributes{}})
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -305,7 +306,8 @@ func (s *store) orphan(key storage.Key, ago time.Duration) {
 	s.Helper()
 	p := s.noise(300_000)
 	if _, err := s.Chunks.Write(s.Context(), chunkio.WriteRequest{
-		Owner: storage.Owner{Bucket: 1, Key: key, Write: storage.WriteID{1}}, Class: storage.Standard, Size: int64(len(p)), Body: bytes.NewReader(p),
+		Owner: storage.Owner{Bucket: 1, Key: key, Write: storage.WriteID{1}}, Class: storage.Standard, Size: int64(len(p)),
+		Body:    bytes.NewReader(p),
 		BirthMS: func() int64 { return time.Now().Add(-ago).UnixMilli() },
 	}); err != nil {
 		s.Fatal(err)

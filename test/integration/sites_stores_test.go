@@ -58,7 +58,8 @@ func TestReplicationReachesMinIOAndVersity(t *testing.T) {
 			if versioned {
 				args = append(args, "--versioning-dir", t.TempDir())
 			}
-			startOtherStore(t, []string{"ROOT_ACCESS_KEY=" + storeAccessKey, "ROOT_SECRET_KEY=" + storeSecretKey}, versity, append(args, t.TempDir())...)
+			startOtherStore(t, []string{"ROOT_ACCESS_KEY=" + storeAccessKey, "ROOT_SECRET_KEY=" + storeSecretKey}, versity,
+				append(args, t.TempDir())...)
 			replicateTo(t, addr, versioned)
 		})
 	}

@@ -170,8 +170,10 @@ func destroyers() map[string]proof {
 			"server TestOwnerOfABucketEndsTheLinksOfAllUsers"},
 
 		// Restored metadata.
-		"cluster/controller.swapDrive": {"the directory in which the restored stores were built", "they have left it, for names that aside.Move has just vacated", "test/integration TestPowerCutsWhileRestoring, TestRestoreDeletesNoMetadata"},
-		"cluster/controller.clear":     {"what a try to restore left", scratch, ""},
+		"cluster/controller.swapDrive": {"the directory in which the restored stores were built",
+			"they have left it, for names that aside.Move has just vacated",
+			"test/integration TestPowerCutsWhileRestoring, TestRestoreDeletesNoMetadata"},
+		"cluster/controller.clear": {"what a try to restore left", scratch, ""},
 
 		// Replicas of the metadata.
 		"cluster/raft/multiraft.RemoveReplica": {
@@ -297,11 +299,20 @@ func destroyers() map[string]proof {
 		"server/keys/escrow.replaceKeyFile": {"a node.pem of a retired CA, or a damaged key",
 			"the drives have a later or intact one, and the previous file was saved under another name",
 			"test/integration TestDataDirectoriesFromBeforeANewCAGetTheirKeysBack"},
-		"server/keys/escrow.UpdateDriveFile": {"the keys that a drive keeps, and its copy of the clock", "that very file was read. The new one has all keys that can be read in it, except deleted master keys and shares that newer ones replace", "test/integration TestKeysSinceTheBackup, server/keys/escrow TestOnlyAMajorityOfDrivesRestoresKeys"},
-		"server/core.removeSoleKey":          {"a key file of a single-node store that became a cluster", "what it encrypted is encrypted with the cluster's key, and all drives of the node have a copy of that very key", "server/core TestUsersOfAnAdoptedStore"},
-		"server/core.made":                   {"the sealed certificate authority of a store that was being created", "the store exists, and has it in its metadata", "server/core TestInterruptedInit"},
-		"server/core.makeAuthority":          {"the certificate authority of a store that is being created", "there is no certificate with its key, or that is of a store that was never completed", "server/core TestInterruptedInit, TestInterruptedAdoptionKeepsItsKey, TestNewClusterOverwritesNoCertificate"},
-		"server/keys/escrow.WriteIdentity":   {"the certificate of a node, with the cluster's key", "the new one was signed by the cluster for this node; or the node belongs to no cluster, and an operator has it join one; or as for makeAuthority", "test/integration TestTheAuthorityIsReplaced"},
+		"server/keys/escrow.UpdateDriveFile": {"the keys that a drive keeps, and its copy of the clock",
+			"that very file was read. The new one has all keys that can be read in it, except deleted master keys and shares that newer ones " +
+				"replace", "test/integration TestKeysSinceTheBackup, server/keys/escrow TestOnlyAMajorityOfDrivesRestoresKeys"},
+		"server/core.removeSoleKey": {"a key file of a single-node store that became a cluster",
+			"what it encrypted is encrypted with the cluster's key, and all drives of the node have a copy of that very key",
+			"server/core TestUsersOfAnAdoptedStore"},
+		"server/core.made": {"the sealed certificate authority of a store that was being created",
+			"the store exists, and has it in its metadata", "server/core TestInterruptedInit"},
+		"server/core.makeAuthority": {"the certificate authority of a store that is being created",
+			"there is no certificate with its key, or that is of a store that was never completed",
+			"server/core TestInterruptedInit, TestInterruptedAdoptionKeepsItsKey, TestNewClusterOverwritesNoCertificate"},
+		"server/keys/escrow.WriteIdentity": {"the certificate of a node, with the cluster's key",
+			"the new one was signed by the cluster for this node; or the node belongs to no cluster, and an operator has it join one; or as " +
+				"for makeAuthority", "test/integration TestTheAuthorityIsReplaced"},
 		"server/config.putCredentials": {"the root credentials of a node",
 			"the node joins a cluster, cairn dev starts one, or the store has opened with others; they encrypt nothing",
 			"server TestGeneratedRootCredentialsEndWhenOthersAreConfigured"},
@@ -412,9 +423,10 @@ func destroyers() map[string]proof {
 		"server/migration/importer.putRow":              {"the progress or report of an import", "a later import or comparison replaces it", ""},
 		"server/replication/failover.recordHomeTimes":   {"what is known about the home of a bucket that is gone", derived, ""},
 		"server/replication/replicate.ResetDestination": {"the result of a comparison whose site has another endpoint", derived, ""},
-		"server/replication/replicate.EndConsents":      {"the consent to a loss at a site", "without it, the sender destroys nothing", "test/integration TestSenderDestroysNoForeignObjectWithoutConsent"},
-		"server/replication/replicate.compareDue":       {"the result of a comparison whose destination is gone", derived, ""},
-		"server/replication/site.Remove":                {"the settings of a site", "an operator asked for it", ""},
+		"server/replication/replicate.EndConsents": {"the consent to a loss at a site", "without it, the sender destroys nothing",
+			"test/integration TestSenderDestroysNoForeignObjectWithoutConsent"},
+		"server/replication/replicate.compareDue": {"the result of a comparison whose destination is gone", derived, ""},
+		"server/replication/site.Remove":          {"the settings of a site", "an operator asked for it", ""},
 		"cluster/meta/rangestate.promote": {
 			"a noncurrent row", "the same command makes it the current version", "cluster/meta/rangestate TestRandom",
 		},

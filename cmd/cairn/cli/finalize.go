@@ -18,7 +18,9 @@ type finalizeCmd struct {
 
 // Help is shown under the usage line.
 func (finalizeCmd) Help() string {
-	return `Finalizes an upgrade now: the store changes to the newest format, which all its nodes must support. Afterwards, the previous version can no longer be started on this store. Without this command, the upgrade is finalized automatically one day after the last node was upgraded (--finalize-after of the server). This also applies to single-node stores.`
+	return `Finalizes an upgrade now: the store changes to the newest format, which all its nodes must support. Afterwards, the previous ` +
+		`version can no longer be started on this store. Without this command, the upgrade is finalized automatically one day after the ` +
+		`last node was upgraded (--finalize-after of the server). This also applies to single-node stores.`
 }
 
 // Run is called by kong.

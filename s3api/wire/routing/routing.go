@@ -1,7 +1,7 @@
 // Package routing describes the entry points of a server, and enforces their limits.
 //
 // Each API keeps its rows next to its handlers and dispatches only by them. server.Routes joins the rows into one
-// table, from which test/integration generates its requests and the table in docs/reference/limits.md.
+// table, from which test/testkit/routes generates its requests and the table in docs/reference/limits.md.
 //
 // A document is counted twice against a Budget: its bytes while they arrive, and its decoded form before a decoder
 // sees it. The second can be a hundred times the first.

@@ -10,7 +10,7 @@ import (
 	"cairn/storage"
 )
 
-// Package test/integration tests replication as a whole. These are the cases that are too large or too rare for
+// The suite sites in test/integration tests replication as a whole. These are the cases that are too large or too rare for
 // it.
 
 func TestEvenPartsCoverTheObject(t *testing.T) {

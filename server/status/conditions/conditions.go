@@ -7,7 +7,7 @@
 // edit of the English cannot change a diagnosis. If a node of another release sends only a sentence, that is shown as
 // it is.
 //
-// A new condition needs a row in table.go, and a state in test/integration that follows its advice. If only
+// A new condition needs a row in table.go, and a state in the integration suite conditions that follows its advice. If only
 // the node itself can detect it, it also needs a function in node.go, which troublesHere in package core calls. A new
 // reason why a drive is out of use needs a topology.SituationKind and a row in situations.go.
 package conditions

@@ -31,7 +31,10 @@ func TestFound(t *testing.T) {
 	ill := status.Status{
 		Nodes: []status.Node{{Name: "a", State: "active", Silent: true}, {Name: "n", State: "active", NotReady: "full", Trouble: "full"}, {Name: "gone", State: "down", Leaving: true}},
 		Drives: []status.Drive{{Path: "/away", State: "down", Node: "a"}, {Path: "/image", State: "active", RolledBack: &now, CatchingUp: true}, {Path: "/1", State: "none", Node: "b"}, {Path: "/2", State: "active", CorruptShards: 12, Trouble: "12 corrupt shards found"},
-			{Path: "/3", State: "active", Slow: true, SlowSince: &now, Slowness: []topology.Slowness{{Seconds: 0.03}}}, {Path: "/4", State: "active", BelowReserve: true, Zone: "z"}, {Path: "/5", State: "active", Slow: true, Disks: []status.Disk{{Device: "sda", Health: status.DiskFailing}}}, {Path: "/6", State: "none", Retired: true, Trouble: "take it out"}},
+			{Path: "/3", State: "active", Slow: true, SlowSince: &now, Slowness: []topology.Slowness{{Seconds: 0.03}}},
+			{Path: "/4", State: "active", BelowReserve: true, Zone: "z"},
+			{Path: "/5", State: "active", Slow: true, Disks: []status.Disk{{Device: "sda", Health: status.DiskFailing}}},
+			{Path: "/6", State: "none", Retired: true, Trouble: "take it out"}},
 		Groups: []status.Group{{ID: 7, Trouble: "bring back b"}, {ID: 8, Leader: "r", Trouble: "stopped", Replicas: []status.Replica{{Node: "n", Voter: true, State: "catching up"}}}}, Forecast: &status.CapacityForecast{Until: now.Add(13 * 24 * time.Hour)},
 		Redundancy: status.Redundancy{AtRisk: &status.Risk{BareObjects: 3}, LostObjects: 1, Unreadable: 1, Faults: []status.Problem{{Kind: "metadata"}}, Repairing: "one chunk waits", Walks: []status.Walk{{Name: "scrub", Late: true}}},
 		Proof:      status.Proof{Violations: []string{"x"}}, Removals: []status.RemovalProgress{{Who: "node gone", Stuck: true, Why: "last copies"}}, Paused: true,

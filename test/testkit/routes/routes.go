@@ -75,7 +75,8 @@ func With(r routing.Route, params string) routing.Route {
 
 // Request returns a request for a route.
 func (t *Target) Request(route routing.Route, as Caller, body Body) *http.Request {
-	known := strings.NewReplacer("{bucket}", Bucket, "{key}", Key, "{account}", t.Account, "{upload}", t.Upload, "{arn}", url.QueryEscape("arn:aws:s3:::"+Bucket),
+	known := strings.NewReplacer("{bucket}", Bucket, "{key}", Key, "{account}", t.Account, "{upload}", t.Upload, "{arn}",
+		url.QueryEscape("arn:aws:s3:::"+Bucket),
 		"{check}", "live", "/api/admin/", "/api/admin/v1/users")
 	if route.Audit == "UploadPart" || route.Audit == "UploadPartCopy" {
 		route = With(route, "partNumber=1")

@@ -10,7 +10,7 @@ import (
 // Clear removes the environment variables that configure cairn, and keeps those that configure tests. Call it in
 // TestMain.
 func Clear() {
-	kept := []string{"CAIRN_TIER", "CAIRN_SEED", "CAIRN_SEEDS", "CAIRN_ROUNDS", "CAIRN_OBJECTS", "CAIRN_LINEAR_DIR"}
+	kept := []string{"CAIRN_TIER", "CAIRN_SEED", "CAIRN_SEEDS", "CAIRN_ROUNDS", "CAIRN_OBJECTS", "CAIRN_VERSIONS", "CAIRN_LINEAR_DIR"}
 	for _, entry := range os.Environ() {
 		name, _, _ := strings.Cut(entry, "=")
 		forTests := strings.HasPrefix(name, "CAIRN_TEST_") || slices.Contains(kept, name)
