@@ -27,6 +27,9 @@ dist-minio: ## the image cairn-minio for this machine's architecture, as an arch
 tools: ## install the tools of all tests (Debian, Ubuntu)
 	test/scripts/tools.sh
 
+check: ## the packages and suites that your changed files can reach; ARGS names other paths
+	.ci/run check $(ARGS)
+
 test: first-tier ## package tests and a smoke test for each feature
 
 lint: ## gofmt and vet, and golangci-lint on new lines

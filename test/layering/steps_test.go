@@ -4,8 +4,8 @@ import (
 	"go/build/constraint"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,18 +25,13 @@ type stepCommand struct {
 }
 
 var stepCommands = sync.OnceValues(func() (all []stepCommand, err error) {
-	const script = "test/scripts/package-tests.sh"
-	rules, err := exec.Command("bash", testkit.RepoPath(script), "--print").Output()
-	if err != nil {
-		return nil, err
-	}
 	table, err := steps.Load(testkit.RepoPath())
 	if err != nil {
 		return nil, err
 	}
 	for _, step := range table.Steps {
 		for _, command := range step.Commands {
-			if g, ok := steps.ParseGoTest(strings.ReplaceAll(command, script, string(rules))); ok {
+			if g, ok := steps.ParseGoTest(command); ok {
 				run, _, _ := strings.Cut(g.Run, "/")
 				all = append(all, stepCommand{g, step, regexp.MustCompile(run), regexp.MustCompile(g.Skip)})
 			}
@@ -52,6 +47,9 @@ func (c stepCommand) selects(dir string, test testSource) bool {
 	if !c.Covers(dir) || inPackaging(dir) != inPackaging(c.Packages[0]) || !c.run.MatchString(name) || c.Skip != "" && c.skip.MatchString(name) {
 		return false
 	}
+	if !c.Includes(test.file) {
+		return false
+	}
 	if test.constraint != "" {
 		tags := append([]string{"linux", "unix", "amd64"}, c.Tags...)
 		expression, err := constraint.Parse("//go:build " + test.constraint)
@@ -59,7 +57,7 @@ func (c stepCommand) selects(dir string, test testSource) bool {
 			return false
 		}
 	}
-	return test.runsIn(c.Tier) || (slices.Contains(c.Slow, name) && test.runsIn("integration"))
+	return test.runsIn(c.Tier)
 }
 
 // outsideCI returns the reason why .ci/run may not run the test, or "".
@@ -98,12 +96,13 @@ func TestEveryTestHasAStepAndEveryStepHasTests(t *testing.T) {
 				}
 			}
 			needsOnlyGo := test.constraint == "" || strings.HasPrefix(test.constraint+" ||", "integration ||")
+			isRoutine := (needsOnlyGo || test.constraint == "e2e") && test.runsIn("integration")
 			switch {
 			case !found:
 				t.Errorf("no step runs %s %s: add it to .ci/steps or .ci/searches", dir, name)
-			case !always && needsOnlyGo && test.runsIn("ci") && !strings.HasPrefix(dir, "packaging"):
-				t.Errorf("CI does not run %s %s for every change: begin it with tier.CI, or with no tier", dir, name)
-			case !released && (needsOnlyGo || test.constraint == "e2e") && !test.calls("tier.Release"):
+			case !always && isRoutine && !strings.HasPrefix(dir, "packaging"):
+				t.Errorf("CI does not run %s %s for every change: add its package or suite to a step of .ci/steps", dir, name)
+			case !released && isRoutine:
 				t.Errorf("the release check does not run %s %s: add its package to a step of .ci/steps", dir, name)
 			}
 		}
@@ -113,20 +112,36 @@ func TestEveryTestHasAStepAndEveryStepHasTests(t *testing.T) {
 		if !used[i] {
 			t.Errorf("step %s selects no test with %+v: correct .ci/steps", c.step.Name, c.GoTest)
 		}
-		for _, name := range c.step.Paths {
-			if _, err := os.Stat(testkit.RepoPath(name)); err != nil {
-				t.Errorf("step %s depends on %s, which does not exist: correct .ci/steps", c.step.Name, name)
+	}
+}
+
+func TestPathsOfStepsExist(t *testing.T) {
+	table, err := steps.Load(testkit.RepoPath())
+	testkit.Must(t, err)
+	for _, step := range table.Steps {
+		for _, pattern := range step.Paths {
+			if found, err := filepath.Glob(testkit.RepoPath(pattern)); err != nil || len(found) == 0 {
+				t.Errorf("step %s covers %s, which does not exist: correct its paths", step.Name, pattern)
 			}
 		}
 	}
 }
 
-func TestCIAndTheReleaseCheckArePlannedWithinTheirLimits(t *testing.T) {
+// Every suite imports the whole store, so only the paths can tell the check of a change which ones to run.
+func TestEveryFileOfTheProductSelectsASuite(t *testing.T) {
+	commands, err := stepCommands()
+	testkit.Must(t, err)
+	for _, f := range sources(t) {
+		name := path.Join(f.pkg.rel(), f.name)
+		if !slices.ContainsFunc(commands, func(c stepCommand) bool { return len(c.Suites) > 0 && c.step.Covers(name) }) {
+			t.Errorf("no suite covers %s: add it to the paths of a step integration/NAME in .ci/steps", name)
+		}
+	}
+}
+
+func TestReleaseCheckIsPlannedWithinItsLimit(t *testing.T) {
 	table, err := steps.Load(testkit.RepoPath())
 	testkit.Must(t, err)
-	if chosen, _ := table.ForChange(nil); steps.Overlapped(chosen) > table.Budget {
-		t.Errorf("the steps for every change take %v, want at most %v", steps.Overlapped(chosen), table.Budget)
-	}
 	if total, limit := steps.Total(table.ForRelease()), 90*time.Minute; total > limit {
 		t.Errorf("the release check takes %v, want at most %v: move searches to .ci/searches", total, limit)
 	}
@@ -139,12 +154,10 @@ func TestEveryWayToLeaveCIIsRecognized(t *testing.T) {
 		dir, test string
 		outside   bool
 	}{
-		{"test/integration/crash", "TestPowerCutsUnencrypted", false},
-		{"test/integration/splits", "TestSeeds", false},
+		{"test/integration", "TestPowerCuts", false},
 		{"test/e2e", "TestBoto3", false},
-		{"test/integration/crash", "TestPowerCuts", true},     // by its tier
+		{"test/e2e", "TestRollingUpgrade", false},
 		{"test/e2e", "TestTorture", true},                     // by its tier
-		{"test/e2e", "TestRollingUpgrade", true},              // by -skip
 		{"test/e2e", "TestTerraform", true},                   // by its build tag
 		{"test/store", "TestManyUsers", true},                 // by its build tag
 		{"server/core", "TestFailedSelfTestIsReported", true}, // by t.Skip

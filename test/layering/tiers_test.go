@@ -16,6 +16,7 @@ import (
 
 // testSource is a test function with the other functions of its directory.
 type testSource struct {
+	file       string
 	constraint string // of its file, without "//go:build "
 	decl       *ast.FuncDecl
 	helpers    map[string]*ast.FuncDecl
@@ -50,7 +51,7 @@ func (x testIndex) in(t *testing.T, dir string) map[string]testSource {
 			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil {
 				helpers[fn.Name.Name] = fn
 				if strings.HasPrefix(fn.Name.Name, "Test") && fn.Name.Name != "TestMain" {
-					tests[fn.Name.Name] = testSource{constraint, fn, helpers}
+					tests[fn.Name.Name] = testSource{file, constraint, fn, helpers}
 				}
 			}
 		}

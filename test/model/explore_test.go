@@ -56,7 +56,7 @@ func loadScript(t *testing.T, file string) Script {
 
 // TestRandomHistoriesHaveOnlyKnownFailures runs the same seeds each time.
 func TestRandomHistoriesHaveOnlyKnownFailures(t *testing.T) {
-	tier.Integration(t)
+	tier.Release(t)
 	const seeds = 48
 	explore(t, Generate, 1, func(seed uint64) bool { return seed <= seeds }).requireChecks(t)
 }

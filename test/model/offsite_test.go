@@ -23,7 +23,7 @@ func TestOffsiteHistoriesPass(t *testing.T) {
 }
 
 func TestRandomOffsiteHistoriesPass(t *testing.T) {
-	tier.Integration(t)
+	tier.Release(t)
 	checkRestores(t, GenerateOffsite, 1, 2, 3, map[string]int{drilledBackup: 1})
 }
 

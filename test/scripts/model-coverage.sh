@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the model's histories for CI with Go's coverage counters, and fails if they no longer reach a rare branch. The
+# Runs the model's saved scripts and first seeds with Go's coverage counters, and fails if they no longer reach a rare branch. The
 # order of goroutines varies, so list only branches with many hits. The profile stays in bin/model.cover.
 #
 # With --check, it runs no test, and only checks that each text is on exactly one line, as test/layering does.
@@ -9,7 +9,8 @@ profile=bin/model.cover mode=${1:-} status=0
 
 if [[ $mode != --check ]]; then
   mkdir -p bin
-  CAIRN_TIER=integration go test -tags integration -covermode count -coverpkg ./cluster/...,./s3api/...,./server/...,./storage/... -coverprofile $profile ./test/model
+  CAIRN_TIER=release go test -tags integration -run 'Pass$|^Test(Random|Restores|Setups)' \
+    -covermode count -coverpkg ./cluster/...,./s3api/...,./server/...,./storage/... -coverprofile $profile ./test/model
 fi
 
 # reaches requires a hit in the last block that begins on the line with the text: the body of a func, if or case.

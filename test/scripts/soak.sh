@@ -3,7 +3,7 @@
 # Its log then names the seed.
 #
 # Variables: SUITES and PACKAGES, what runs; CAIRN_SEED, a seed for all of them (random); CAIRN_SEEDS, how many seeds from there on
-# TestSeeds of test/integration runs in each round (200).
+# TestSeeds of the suite ranges runs in each round (200).
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 export CAIRN_TIER=release

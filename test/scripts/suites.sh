@@ -24,6 +24,9 @@ for suite in "${@:?name a suite, such as failover}"; do
   files+=("$suite"_*_test.go)
 done
 go test -c -tags integration -o "$program" .
+# The goroutines of a simulation constantly wake each other, which costs a third more across processors. The release check
+# pays that, so that they also run at the same time.
+[ -n "${CAIRN_TEST_REQUIRE_TOOLS:-}" ] || export GOMAXPROCS=${GOMAXPROCS:-1}
 outputs=$(mktemp -d)
 trap 'rm -rf "$outputs"' EXIT
 export outputs

@@ -22,7 +22,7 @@ func (t *Table) Explore(out io.Writer, limit time.Duration) (results []Result, d
 			deferred = append(deferred, s)
 			continue
 		}
-		ran, err := t.Run(out, []Step{s}, false)
+		ran, err := t.Run(out, []Step{s}, Verbose)
 		if err != nil {
 			return results, deferred, err
 		}

@@ -9,23 +9,31 @@ import (
 // GoTest is a command that runs go test, as far as it decides which tests run.
 type GoTest struct {
 	Tier      string
-	Slow      []string // tests that run at least with the tier "integration"
 	Tags      []string
 	Run, Skip string
 	Packages  []string // patterns, relative to the root of the repository
+	Suites    []string // if it is not empty, only the tests of these suites run
 }
 
-// ParseGoTest reads a command of the table. It reports false if the command does not run go test.
+// A suite consists of the files in suiteDir whose names begin with its name and an underscore.
+const (
+	suiteDir    = "test/integration"
+	suiteScript = "test/scripts/suites.sh"
+)
+
+// ParseGoTest reads a command of the table. It reports false if the command runs neither go test nor suites.
 func ParseGoTest(command string) (GoTest, bool) {
-	before, after, ok := strings.Cut(command, "go test ")
 	g := GoTest{Tier: "release"}
-	if _, value, found := strings.Cut(before, "CAIRN_TIER="); found {
+	if _, value, found := strings.Cut(command, "CAIRN_TIER="); found {
 		g.Tier, _, _ = strings.Cut(value, " ")
 	}
-	if _, value, found := strings.Cut(before, "CAIRN_TEST_SLOW="); found {
-		names, _, _ := strings.Cut(value, " ")
-		g.Slow = strings.Split(names, ",")
+	if _, names, found := strings.Cut(command, suiteScript+" "); found {
+		g.Tags = []string{"integration"}
+		g.Packages = []string{suiteDir}
+		g.Suites = strings.Fields(names)
+		return g, true
 	}
+	_, after, ok := strings.Cut(command, "go test ")
 	dir, previous := "", ""
 	for word := range strings.FieldsSeq(strings.NewReplacer("'", "", "=", " ").Replace(after)) {
 		switch {
@@ -50,4 +58,22 @@ func (g GoTest) Covers(dir string) bool {
 	return slices.ContainsFunc(g.Packages, func(pattern string) bool {
 		return pattern == dir || path.Base(pattern) == "..." && within(dir, path.Dir(pattern))
 	})
+}
+
+// Includes reports whether the command runs tests of a file in a directory that it covers.
+func (g GoTest) Includes(file string) bool {
+	suite, _, _ := strings.Cut(path.Base(file), "_")
+	return len(g.Suites) == 0 || slices.Contains(g.Suites, suite)
+}
+
+// suiteFiles returns patterns for the files of the command's suites, and for those that all suites share.
+func (g GoTest) suiteFiles() []string {
+	if len(g.Suites) == 0 {
+		return nil
+	}
+	patterns := []string{suiteScript, suiteDir + "/shared_*"}
+	for _, suite := range g.Suites {
+		patterns = append(patterns, suiteDir+"/"+suite+"_*")
+	}
+	return patterns
 }

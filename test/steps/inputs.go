@@ -2,7 +2,6 @@ package steps
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -23,17 +22,6 @@ func git(args ...string) ([]string, error) {
 		return nil, fmt.Errorf("git %s failed: %w", args[0], err)
 	}
 	return strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 || r == '\n' }), nil
-}
-
-// ChangedFiles returns the files that differ from the base, which is origin/main by default. It returns none if the
-// base is unknown.
-func ChangedFiles(base string) []string {
-	files, err := git("diff", "-z", "--name-only", "--no-renames", "--merge-base", cmp.Or(base, "origin/main"), "--")
-	untracked, listErr := git("ls-files", "-z", "--others", "--exclude-standard")
-	if err != nil || listErr != nil {
-		return nil
-	}
-	return append(files, untracked...)
 }
 
 type file struct {

@@ -32,6 +32,7 @@ type Result struct {
 	Seconds    float64
 	CPUSeconds float64
 	Log        string // its path
+	Tests      Tests
 }
 
 func recordPath(s Step, key string) string { return recordDir + s.Name + "." + key + ".json" }
@@ -80,7 +81,7 @@ func Recorded(steps []Step) (results []Result, err error) {
 func Print(out io.Writer, results []Result) {
 	count, seconds := map[Outcome]int{}, 0.0
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "\nstep\tresult\texpected\ttook\tCPU\tcommit\tGo\t")
+	fmt.Fprintln(w, "\nstep\tresult\texpected\ttook\tCPU\ttests\tcommit\tGo\t")
 	for _, r := range results {
 		count[r.Outcome]++
 		seconds += r.Seconds
@@ -90,7 +91,8 @@ func Print(out io.Writer, results []Result) {
 		} else if r.Outcome == Failed {
 			note = r.Log
 		}
-		fmt.Fprintf(w, "%s\t%s\t%.0fs\t%.0fs\t%.0fs\t%s\t%s\t%s\n", r.Step.Name, r.Outcome, r.Step.Expected.Seconds(), r.Seconds, r.CPUSeconds, r.Commit, r.Go, note)
+		fmt.Fprintf(w, "%s\t%s\t%.0fs\t%.0fs\t%.0fs\t%d\t%s\t%s\t%s\n",
+			r.Step.Name, r.Outcome, r.Step.Expected.Seconds(), r.Seconds, r.CPUSeconds, len(r.Tests.Passed), r.Commit, r.Go, note)
 	}
 	w.Flush()
 	fmt.Fprintf(out, "The durations add up to %.0f seconds.\n", seconds)

@@ -3,7 +3,6 @@
 package steps
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -11,79 +10,96 @@ import (
 	"os/exec"
 	"path"
 	"runtime"
+	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
 
-// Run runs the steps in the working directory, continues after failures, and records the results. It runs one step at a
-// time, so that tests with real processes do not share the cores with heavy work. Only a step in the background gets the
-// time in which they wait. For a release, it runs nothing in the background, skips the steps that have passed or failed
-// with their present inputs, and lets no test skip itself for lack of a tool.
-func (t *Table) Run(out io.Writer, steps []Step, release bool) (results []Result, err error) {
-	met := map[string]bool{}
-	var running []*backgroundStep
-	defer func() {
-		for _, b := range running {
-			r, backgroundErr := b.wait(out)
-			results = append(results, r)
-			err = errors.Join(err, backgroundErr)
+// Mode says how the steps of a run are carried out.
+type Mode int
+
+const (
+	// Verbose runs one step at a time, and shows all output.
+	Verbose Mode = iota
+	// Quick hides what passing tests print. It also runs the steps that allow it in the background, where
+	// they get the time in which tests with real processes wait.
+	Quick
+	// Strict is for a release. It is like Verbose, but skips the steps that have passed or failed with their present
+	// inputs, and lets no test skip itself for lack of a tool.
+	Strict
+)
+
+// Run runs the steps in the working directory, continues after failures, and records the results.
+func (t *Table) Run(out io.Writer, steps []Step, mode Mode) ([]Result, error) {
+	foreground, background := make(chan Step, len(steps)), make(chan Step, len(steps))
+	for _, s := range steps {
+		if s.Background && mode == Quick {
+			background <- s
+		} else {
+			foreground <- s
 		}
-	}()
-	for i, s := range steps {
+	}
+	close(foreground)
+	close(background)
+	out = &lockedWriter{out: out}
+	var beside []Result
+	var besideErr error
+	var running sync.WaitGroup
+	running.Go(func() {
+		beside, besideErr = t.runQueue(out, background, conditions{mode: mode, background: true})
+	})
+	results, err := t.runQueue(out, foreground, conditions{mode: mode})
+	// A second step at a time uses the cores that the last tests of the first one leave.
+	rest, restErr := t.runQueue(out, background, conditions{mode: mode, background: true})
+	running.Wait()
+	return slices.Concat(results, beside, rest), errors.Join(err, besideErr, restErr)
+}
+
+// lockedWriter lets two steps write to one output.
+type lockedWriter struct {
+	mu  sync.Mutex
+	out io.Writer
+}
+
+func (w *lockedWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.out.Write(p)
+}
+
+// conditions say how a step runs.
+type conditions struct {
+	mode       Mode
+	background bool
+	met        map[string]bool // the needs that were checked so far
+}
+
+func (t *Table) runQueue(out io.Writer, queue <-chan Step, c conditions) (results []Result, err error) {
+	c.met = map[string]bool{}
+	place := ""
+	if c.background {
+		place = " in the background"
+	}
+	for s := range queue {
 		files, err := readTree() // for each step, because files may be edited during a long run
 		if err != nil {
 			return results, err
 		}
 		key := files.key(s)
-		if r, err := load(s, key); release && err == nil && !s.HasGate(Fresh) && r.Outcome != NotRun {
+		if r, err := load(s, key); c.mode == Strict && err == nil && !s.HasGate(Fresh) && r.Outcome != NotRun {
 			results = append(results, r)
 			continue
 		}
-		fmt.Fprintf(out, "\n== %s (%d of %d, about %v)\n", s.Name, i+1, len(steps), s.Expected)
-		if isLast := i == len(steps)-1; s.Added > 0 && !release && !isLast {
-			fmt.Fprintln(out, "The step runs in the background. Its output follows at the end.")
-			running = append(running, t.startInBackground(s, key))
-			continue
-		}
-		r, err := t.runAndRecord(out, s, key, conditions{met: met, release: release})
+		fmt.Fprintf(out, "\n== %s (about %v, with %d more to come%s)\n", s.Name, s.Expected, len(queue), place)
+		r, err := t.runAndRecord(out, s, key, c)
 		if err != nil {
 			return results, err
 		}
 		results = append(results, r)
 	}
 	return results, nil
-}
-
-// conditions say how a step runs.
-type conditions struct {
-	met        map[string]bool // the needs that were checked so far
-	release    bool
-	background bool
-}
-
-// backgroundStep is a step that runs beside the later ones. Its goroutine owns the fields until done is closed.
-type backgroundStep struct {
-	done   chan struct{}
-	output bytes.Buffer
-	result Result
-	err    error
-}
-
-func (t *Table) startInBackground(s Step, key string) *backgroundStep {
-	b := &backgroundStep{done: make(chan struct{})}
-	go func() {
-		defer close(b.done)
-		b.result, b.err = t.runAndRecord(&b.output, s, key, conditions{met: map[string]bool{}, background: true})
-	}()
-	return b
-}
-
-// wait waits for the step's end, and copies its output.
-func (b *backgroundStep) wait(out io.Writer) (Result, error) {
-	<-b.done
-	fmt.Fprintf(out, "\n== %s, from the background\n%s", b.result.Step.Name, &b.output)
-	return b.result, b.err
 }
 
 func (t *Table) runAndRecord(out io.Writer, s Step, key string, c conditions) (Result, error) {
@@ -125,10 +141,11 @@ func (t *Table) runStep(out io.Writer, s Step, c conditions) (Result, error) {
 	if err != nil {
 		return r, err
 	}
-	out = io.MultiWriter(out, log)
+	tests := &testOutput{out: out, verbose: c.mode != Quick}
+	out = io.MultiWriter(tests, log)
 	for _, command := range s.Commands {
 		fmt.Fprintln(out, "$", command)
-		if c.release { // see tier.Unavailable
+		if c.mode == Strict { // see tier.Unavailable
 			command = "export CAIRN_TEST_REQUIRE_TOOLS=1; " + command
 		}
 		cpu, err := shell(out, command, c.background)
@@ -138,6 +155,7 @@ func (t *Table) runStep(out io.Writer, s Step, c conditions) (Result, error) {
 		}
 	}
 	r.Seconds, r.Log = time.Since(began).Seconds(), log.Name()
+	r.Tests = tests.finish()
 	return r, log.Close()
 }
 

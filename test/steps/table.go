@@ -3,10 +3,10 @@
 package steps
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,7 +19,8 @@ type Gate string
 // A step may have several gates.
 const (
 	Always  Gate = "always"  // in every run of CI
-	Changed Gate = "changed" // in CI, if one of its paths has changed and the budget allows it
+	Changed Gate = "changed" // in CI, if one of its paths has changed
+	Check   Gate = "check"   // in every check of a change
 	Release Gate = "release" // in the release check
 	Fresh   Gate = "fresh"   // like Release, but its result can change without a change of the code
 	Explore Gate = "explore" // in turn with the other searches
@@ -28,15 +29,32 @@ const (
 
 // Step is an entry of the table.
 type Step struct {
-	Name     string
-	Gates    []Gate
-	Expected time.Duration // for planning; a step may take longer
-	// Added is not 0 for a step that runs in the background, except in the release check. It is what the step then adds
-	// to the duration of a run.
-	Added    time.Duration
-	Needs    []string
-	Paths    []string
-	Commands []string
+	Name       string
+	Gates      []Gate
+	Expected   time.Duration // for planning; a step may take longer
+	Background bool          // it may run with a low priority beside other steps
+	Needs      []string
+	Paths      []string // the files and directories that it covers, as patterns of path.Match
+	Commands   []string
+}
+
+// Covers reports whether one of the files is among the step's paths, or is a file of a suite that the step runs.
+func (s Step) Covers(files ...string) bool {
+	patterns := slices.Clone(s.Paths)
+	for _, command := range s.Commands {
+		test, _ := ParseGoTest(command)
+		patterns = append(patterns, test.suiteFiles()...)
+	}
+	for _, name := range files {
+		for ; name != "."; name = path.Dir(name) {
+			for _, pattern := range patterns {
+				if matches, _ := path.Match(pattern, name); matches { // test/layering rejects invalid patterns
+					return true
+				}
+			}
+		}
+	}
+	return false
 }
 
 // HasGate reports whether the step has one of these gates.
@@ -46,9 +64,8 @@ func (s Step) HasGate(gates ...Gate) bool {
 
 // Table is the content of both files.
 type Table struct {
-	Budget time.Duration     // of CI
-	Needs  map[string]string // for each name, a command that succeeds if the need is met
-	Steps  []Step
+	Needs map[string]string // for each name, a command that succeeds if the need is met
+	Steps []Step
 }
 
 func tableFiles() []string { return []string{".ci/steps", ".ci/searches"} }
@@ -71,8 +88,8 @@ func Load(root string) (*Table, error) {
 		switch {
 		case len(s.Commands) == 0:
 			return nil, fmt.Errorf("step %s has no command: add a line with run", s.Name)
-		case s.HasGate(Changed) != (len(s.Paths) > 0):
-			return nil, fmt.Errorf("step %s must have both the gate changed and paths, or neither", s.Name)
+		case s.HasGate(Changed) && len(s.Paths) == 0:
+			return nil, fmt.Errorf("step %s has the gate changed, but nothing that could change: add a line with paths", s.Name)
 		}
 	}
 	return t, nil
@@ -83,10 +100,10 @@ func (t *Table) parseLine(line string) (err error) {
 	last := len(t.Steps) - 1
 	switch rest = strings.TrimSpace(rest); {
 	case word == "" || word[0] == '#':
+	case word == "background" && rest == "" && last >= 0:
+		t.Steps[last].Background = true
 	case rest == "":
 		err = fmt.Errorf("%s needs a value", word)
-	case word == "budget":
-		t.Budget, err = time.ParseDuration(rest)
 	case word == "need":
 		name, command, _ := strings.Cut(rest, " ")
 		t.Needs[name] = strings.TrimSpace(command)
@@ -96,8 +113,6 @@ func (t *Table) parseLine(line string) (err error) {
 		t.Steps[last].Paths = append(t.Steps[last].Paths, strings.Fields(rest)...)
 	case word == "run" && last >= 0:
 		t.Steps[last].Commands = append(t.Steps[last].Commands, rest)
-	case word == "background" && last >= 0:
-		t.Steps[last].Added, err = time.ParseDuration(rest)
 	case word == "split" && last >= 0:
 		t.Steps = append(t.Steps[:last], t.Steps[last].split(strings.Fields(rest))...)
 	default:
@@ -112,8 +127,8 @@ func (t *Table) parseStep(fields []string) (err error) {
 	}
 	s := Step{Name: fields[0], Needs: fields[3:]}
 	for gate := range strings.SplitSeq(fields[1], ",") {
-		if !slices.Contains([]Gate{Always, Changed, Release, Fresh, Explore, Manual}, Gate(gate)) {
-			return fmt.Errorf("the gate %q is unknown: use always, changed, release, fresh, explore or manual", gate)
+		if !slices.Contains([]Gate{Always, Changed, Check, Release, Fresh, Explore, Manual}, Gate(gate)) {
+			return fmt.Errorf("the gate %q is unknown: use always, changed, check, release, fresh, explore or manual", gate)
 		}
 		s.Gates = append(s.Gates, Gate(gate))
 	}
@@ -164,35 +179,28 @@ func (t *Table) ForRelease() []Step {
 	return t.filter(func(s Step) bool { return s.HasGate(Release, Fresh) })
 }
 
-// ForChange returns the steps that CI runs for these changed files, and those that do not fit into the budget. Without
-// files, everything counts as changed. Only expected durations count, so that every machine runs the same steps.
-func (t *Table) ForChange(files []string) (chosen, deferred []Step) {
-	chosen = t.filter(func(s Step) bool { return s.HasGate(Always) })
-	for _, s := range t.Steps {
-		switch {
-		case !s.HasGate(Changed):
-		case len(files) > 0 && !slices.ContainsFunc(files, func(file string) bool { return within(file, s.Paths...) }):
-		case Overlapped(chosen)+cmp.Or(s.Added, s.Expected) <= t.Budget:
-			chosen = append(chosen, s)
-		default:
-			deferred = append(deferred, s)
-		}
-	}
-	return chosen, deferred
+// ForCI returns the steps that CI runs for a change of these files.
+func (t *Table) ForCI(files []string) []Step {
+	return t.filter(func(s Step) bool { return s.HasGate(Always) || (s.HasGate(Changed) && s.Covers(files...)) })
+}
+
+// ForCheck returns the steps that check a change of these files: its own, and those of CI that cover one of the files.
+func (t *Table) ForCheck(files []string) []Step {
+	return t.filter(func(s Step) bool { return s.HasGate(Check) || (s.HasGate(Always, Changed) && s.Covers(files...)) })
+}
+
+// Except returns the steps that are not among the chosen ones. It omits those of the check, which only repeat parts of others.
+func (t *Table) Except(chosen []Step) []Step {
+	return t.filter(func(s Step) bool {
+		isChosen := slices.ContainsFunc(chosen, func(c Step) bool { return c.Name == s.Name })
+		return !isChosen && !s.HasGate(Check)
+	})
 }
 
 // Total returns the sum of the expected durations.
 func Total(steps []Step) (sum time.Duration) {
 	for _, s := range steps {
 		sum += s.Expected
-	}
-	return sum
-}
-
-// Overlapped returns the expected duration of a run in which steps may be in the background.
-func Overlapped(steps []Step) (sum time.Duration) {
-	for _, s := range steps {
-		sum += cmp.Or(s.Added, s.Expected)
 	}
 	return sum
 }

@@ -32,17 +32,19 @@ func run(out io.Writer, args []string) error {
 	}
 	var results []steps.Result
 	optional := func(steps.Result) bool { return false }
-	switch command := strings.Join(args, " "); command {
+	command := strings.Join(args, " ")
+	if len(args) > 0 && args[0] == "check" {
+		command = "check"
+	}
+	switch command {
+	case "check":
+		optional = canBeLeftToTheReleaseCheck
+		results, err = check(out, table, args[1:])
 	case "", "plan":
-		optional = func(r steps.Result) bool { return r.Step.HasGate(steps.Changed) || r.Missing == "history" }
-		chosen, deferred := table.ForChange(steps.ChangedFiles(os.Getenv("CI_BASE")))
-		list(out, "Steps for this change", chosen)
-		if command == "" {
-			results, err = table.Run(out, chosen, false)
-		}
-		list(out, "NOT RUN, because they exceed the budget. Run them by name after a risky change", deferred)
+		optional = canBeLeftToTheReleaseCheck
+		results, err = runCI(out, table, command == "plan")
 	case "release":
-		results, err = table.Run(out, table.ForRelease(), true)
+		results, err = table.Run(out, table.ForRelease(), steps.Strict)
 	case "explore":
 		optional = func(steps.Result) bool { return true }
 		results, err = explore(out, table, cmp.Or(os.Getenv("MINUTES"), "30"))
@@ -51,7 +53,7 @@ func run(out io.Writer, args []string) error {
 	default:
 		var named []steps.Step
 		if named, err = table.Named(args); err == nil {
-			results, err = table.Run(out, named, false)
+			results, err = table.Run(out, named, steps.Verbose)
 		}
 	}
 	if len(results) == 0 {
@@ -75,7 +77,7 @@ func explore(out io.Writer, table *steps.Table, minutes string) ([]steps.Result,
 
 func list(out io.Writer, title string, all []steps.Step) {
 	if len(all) > 0 {
-		fmt.Fprintf(out, "\n%s (about %v):\n", title, steps.Overlapped(all))
+		fmt.Fprintf(out, "\n%s (about %v):\n", title, steps.Total(all))
 	}
 	for _, s := range all {
 		fmt.Fprintf(out, "  %s (%v)\n", s.Name, s.Expected)
@@ -97,6 +99,7 @@ func report(out io.Writer, results []steps.Result, optional func(steps.Result) b
 		}
 	}
 	steps.Print(out, results)
+	steps.PrintTests(out, results)
 	if len(open) > 0 {
 		return fmt.Errorf("these steps have not passed: %s", strings.Join(open, " "))
 	}

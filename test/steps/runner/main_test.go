@@ -117,7 +117,6 @@ func TestKilledReleaseCheckEndsItsStepAndResumesThere(t *testing.T) {
 
 func TestUnmetNeedIsNeverAPass(t *testing.T) {
 	repository(t, `
-		budget 1m
 		need client test -e bin/client
 		need docker test -e bin/docker
 		step a always,release 1s client
@@ -125,6 +124,7 @@ func TestUnmetNeedIsNeverAPass(t *testing.T) {
 		step b changed,release 1s docker
 		  paths b
 		  run mark b`)
+	sh(t, "touch b/b.go")
 	expect(t, "", false, "", `a +NOT RUN.*needs client`)
 	sh(t, "touch bin/client")
 	expect(t, "", true, "a", `b +NOT RUN.*needs docker`)
@@ -218,49 +218,47 @@ func TestPassCountsOnlyForItsInputs(t *testing.T) {
 	expect(t, "release", true, "a")
 }
 
-func TestCIChoosesByChangeWithinTheBudget(t *testing.T) {
+func TestBackgroundStepRunsBesideOthersWithLowPriorityAndItsFailureCounts(t *testing.T) {
 	repository(t, `
-		budget 10m
-		step base always 4m
-		  run mark base
-		step a changed 5m
-		  paths a
-		  run mark a
-		step b changed 5m
-		  paths b
-		  run mark b
-		step small changed 1m
-		  paths a
-		  run mark small`)
-	const deferred = `exceed the budget.*\n  b `
-	expect(t, "", true, "base a small", deferred) // without an origin
-	sh(t, "git update-ref refs/remotes/origin/main HEAD")
-	expect(t, "", true, "base a small", deferred)
-	expect(t, "plan", true, "", deferred)
-	sh(t, "touch about.md")
-	expect(t, "", true, "base")
-	sh(t, "touch b/b.go; "+commit)
-	expect(t, "", true, "base b")
-}
-
-func TestBackgroundStepRunsBesideLaterOnesWithLowPriorityAndItsFailureCounts(t *testing.T) {
-	repository(t, `
-		budget 3s
 		step a always 1h
-		  background 1s
+		  background
 		  run read -r -t 20 theirs <>bin/pipe; test "$(nice)" -gt "$theirs" -o "$theirs" = 19; mark a
 		  run echo words of a; false
-		step b changed 1s
-		  paths b
+		step b always 1s
 		  run mark b; timeout 20 sh -c 'nice >bin/pipe'`)
 	sh(t, "mkfifo bin/pipe")
-	expect(t, "", false, "b a", `(?s)== b: passed.*\nwords of a\n`, `a +FAILED`)
+	expect(t, "", false, "b a", `\nwords of a\n`, `a +FAILED`)
+}
+
+func TestCICountsTestsAndNamesThoseThatNoStepHasPassed(t *testing.T) {
+	repository(t, `
+		step a always 1s
+		  run cat bin/a
+		step b always 1s
+		  run printf -- '--- PASS: TestLater (0.00s)'`)
+	const output = `=== RUN   TestTool
+=== PAUSE TestTool
+=== RUN   TestLater
+    a_test.go:1: release tier
+--- SKIP: TestLater (0.00s)
+=== CONT  TestTool
+=== RUN   TestTool/part
+    a_test.go:2: no tool: install it
+--- PASS: TestTool (0.00s)
+    --- SKIP: TestTool/part (0.00s)
+    --- PASS: TestTool/other (0.00s)
+PASS
+ok  	a	0.1s
+`
+	testkit.Must(t, os.WriteFile("bin/a", []byte(output), 0o644))
+	expect(t, "", true, "", `cat bin/a\nok  `, `\nSkipped \(no tool: install it\): TestTool/part\n\ntests: 2 passed, 0 failed, 1 skipped`)
+	expect(t, "a", true, "", `=== RUN   TestTool\n`, `Skipped \(release tier\): TestLater\n`)
 }
 
 func TestReleaseCheckRunsNothingInTheBackground(t *testing.T) {
 	repository(t, `
 		step a release 1s
-		  background 1s
+		  background
 		  run mark a
 		step b release 1s
 		  run mark b`)
@@ -278,6 +276,7 @@ func TestInvalidTableIsRejectedWithItsCause(t *testing.T) {
 		"step a always 1s tool":              "tool is unknown",
 		"step a always 1s\nstep a always 1s": "exists already",
 		"step a changed 1s\nrun true":        "paths",
+		"budget 1m":                          "not allowed",
 		"step a always, 1s":                  "is unknown",
 	} {
 		testkit.Must(t, os.WriteFile(".ci/steps", []byte(table), 0o644))

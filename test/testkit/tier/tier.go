@@ -5,19 +5,13 @@ package tier
 
 import (
 	"os"
-	"slices"
-	"strings"
 	"testing"
 )
 
-const (
-	variable = "CAIRN_TIER"
-	// slowVariable has names of tests, separated by commas. They run at least with the tier "integration".
-	slowVariable = "CAIRN_TEST_SLOW"
-)
+const variable = "CAIRN_TIER"
 
-// CI skips the test unless CAIRN_TIER is set. CI runs such tests for every change. It must be the test's first
-// statement, where test/scripts/package-tests.sh finds it.
+// CI skips the test unless CAIRN_TIER is set. CI runs such tests, and so does the check of any change that reaches
+// their package.
 func CI(t testing.TB) {
 	t.Helper()
 	if selected(t) == "" {
@@ -25,7 +19,8 @@ func CI(t testing.TB) {
 	}
 }
 
-// Integration skips the test unless CAIRN_TIER is "integration" or "release". The release check runs such tests.
+// Integration skips the test unless CAIRN_TIER is "integration" or "release". CI runs such tests, and so does the check of
+// a change in their own package or suite.
 func Integration(t testing.TB) {
 	t.Helper()
 	if name := selected(t); name == "" || name == "ci" {
@@ -58,10 +53,6 @@ func selected(t testing.TB) string {
 	name := os.Getenv(variable)
 	if name != "" && name != "ci" && name != "integration" && name != "release" {
 		t.Fatalf(`%s is %q: use "ci", "integration" or "release", or unset it`, variable, name)
-	}
-	test, _, _ := strings.Cut(t.Name(), "/")
-	if name != "release" && slices.Contains(strings.Split(os.Getenv(slowVariable), ","), test) {
-		return "integration"
 	}
 	return name
 }

@@ -23,21 +23,6 @@ func TestEachTierIncludesTheEarlierOnes(t *testing.T) {
 	}
 }
 
-func TestOnlyListedSlowTestsAndTheirSubtestsRunBeyondTheTier(t *testing.T) {
-	t.Setenv(variable, "")
-	for list, want := range map[string]string{"TestOther," + t.Name(): "", t.Name() + "Too": "skipped", "": "skipped"} {
-		t.Setenv(slowVariable, list)
-		t.Run("subtest", func(t *testing.T) {
-			slow, release := &outcome{TB: t}, &outcome{TB: t}
-			Integration(slow)
-			Release(release)
-			if slow.result != want || release.result != "skipped" {
-				t.Errorf("with %q, the last two tiers give %q and %q, want %q and skipped", list, slow.result, release.result, want)
-			}
-		})
-	}
-}
-
 func TestUnavailableFailsAnyTierOfTheReleaseCheck(t *testing.T) {
 	t.Setenv(variable, "integration")
 	t.Setenv("CAIRN_TEST_REQUIRE_TOOLS", "1")
