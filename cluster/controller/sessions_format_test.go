@@ -120,7 +120,7 @@ func TestOldNodeHoldsFormat(t *testing.T) {
 			c.table.grantLocked("b1", nil, time.Now())
 			c.table.grantFormat(&nodepb.SessionRequest{Hello: h}, &nodepb.SessionResponse{})
 			c.table.mu.Unlock()
-			return c.formatWaits(top, false)
+			return c.sessions.formatWaits(top, false)
 		}
 		for format := topology.FormatOldest; format < topology.FormatNewest; format++ {
 			if waits := say(&nodepb.Hello{Format: uint32(format)}); !strings.Contains(waits, fmt.Sprintf("up to %d: b1 old-1", format)) {
