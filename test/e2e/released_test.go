@@ -66,9 +66,15 @@ func (r release) needsConversion() bool { return r.format < uint32(topology.Form
 // sideBySide runs a subtest for each release. The subtests mostly wait, so all of them run at once, which t.Parallel would
 // not allow on few processors.
 func sideBySide(t *testing.T, releases []release, test func(*testing.T, release)) {
+	const releasesMax = 4 // with more clusters than that, two cores cannot keep their sessions alive
+	slots := make(chan struct{}, releasesMax)
 	var running sync.WaitGroup
 	for _, r := range releases {
-		running.Go(func() { t.Run(r.String(), func(t *testing.T) { test(t, r) }) })
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			t.Run(r.String(), func(t *testing.T) { test(t, r) })
+		})
 	}
 	running.Wait()
 }
