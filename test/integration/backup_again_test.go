@@ -20,6 +20,7 @@ import (
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
 )
 
 // flap has a drive go down and come back. Each time its placement groups get later epochs.
@@ -28,12 +29,21 @@ func (w *backupWorld) flap(times int) {
 	const drive, away = "/data/zone-a/drive-1", "/data/lost"
 	for range times {
 		for _, names := range [][2]string{{drive, away}, {away, drive}} {
+			before := w.epochSum()
 			w.close()
 			w.rename(names[0], names[1])
 			w.open()
-			time.Sleep(10 * time.Minute)
+			wait.Until(w.t, 10*time.Minute, "placement groups have later epochs", func() bool { return w.epochSum() > before })
+			time.Sleep(time.Minute) // the other groups follow, and the drives learn the epochs
 		}
 	}
+}
+
+func (w *backupWorld) epochSum() (sum storage.Epoch) {
+	for _, pg := range w.c.Controller.Topology().PGs {
+		sum += pg.Epoch
+	}
+	return sum
 }
 
 func (w *backupWorld) rename(from, to string) {

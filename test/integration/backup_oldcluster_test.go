@@ -198,10 +198,11 @@ func backupFromBeforeTheCluster(t *testing.T, rotated bool) {
 		t.Fatal(err)
 	}
 	defer end(t, c)
-	time.Sleep(time.Hour) // the data is written again for three zones
-	wait.Until(t, time.Hour, "no placement group is outgrown", func() bool {
-		return len(plan.NeedReencoding(coreAt(first).Controller.Topology())) == 0
+	wait.Until(t, 2*time.Hour, "the data is written again for three zones", func() bool {
+		st := coreAt(first).Status(t.Context())
+		return st.Protection.Zone && len(plan.NeedReencoding(coreAt(first).Controller.Topology())) == 0
 	})
+	time.Sleep(2 * time.Minute) // the old chunks are removed
 	if rotated {
 		old := identityOf(t, first).Pin()
 		rotate(t, c)

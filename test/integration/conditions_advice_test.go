@@ -100,7 +100,7 @@ func (s *advisedStore) goOn() {
 // until waits until something is the case.
 func (m *machine) until(what string, is func() bool) {
 	m.Helper()
-	if !wait.Met(2*time.Hour, is) {
+	if !wait.MetSlowly(2*time.Hour, commandPause, is) {
 		m.Fatalf("%s: waited too long. %+v\n%s", what, m.status().Conditions, m.log)
 	}
 }

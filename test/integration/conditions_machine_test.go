@@ -209,11 +209,14 @@ func (m *machine) serving() {
 	})
 }
 
+// commandPause is the least time between two runs of a command in a wait. A run costs as much as a second of simulation.
+const commandPause = 500 * time.Millisecond
+
 // await repeats a command until it succeeds, and returns its output. It gives up early if the service ends.
 func (m *machine) await(line string) (out string) {
 	m.Helper()
 	var failed string
-	wait.Met(10*time.Minute, func() bool {
+	wait.MetSlowly(10*time.Minute, commandPause, func() bool {
 		out, failed = m.run(line)
 		return failed == "" || m.hasEnded()
 	})

@@ -19,6 +19,12 @@ const (
 
 // Met reports whether a condition is met within the limit. The last check begins at the limit or later.
 func Met(limit time.Duration, condition func() bool) bool {
+	return MetSlowly(limit, pauseMin, condition)
+}
+
+// MetSlowly is Met with a longer first pause. Use it if a check costs more than the time that it could save, as the status
+// of a cluster does in simulated time.
+func MetSlowly(limit, firstPause time.Duration, condition func() bool) bool {
 	began := time.Now()
 	for {
 		waited := time.Since(began)
@@ -28,7 +34,7 @@ func Met(limit time.Duration, condition func() bool) bool {
 		if waited >= limit {
 			return false
 		}
-		time.Sleep(min(max(waited/pauseShare, pauseMin), pauseMax, limit-waited))
+		time.Sleep(min(max(waited/pauseShare, firstPause), pauseMax, limit-waited))
 	}
 }
 
