@@ -79,7 +79,8 @@ func TestEveryConditionHasTestedAdvice(t *testing.T) {
 	}
 	for name := range known {
 		if why := unadvised()[name]; (why == "") != tested[name] {
-			t.Errorf("%s: tested: %v, reason: %q. Add a state to advisedStates, or the reason why there is none to unadvised", name, tested[name], why)
+			t.Errorf("%s: tested: %v, reason: %q. Add a state to advisedStates, or the reason why there is none to unadvised", name,
+				tested[name], why)
 		}
 	}
 	for name := range unadvised() {
@@ -261,7 +262,9 @@ func untold() map[string]string {
 
 // shows matches commands that change nothing. TestCommandsRecommendedByOthersWork and
 // TestSiteCommandsWorkFromRegistrationToRemoval run them.
-var shows = regexp.MustCompile(`^cairn (status|alarms|limits|verify|usage|health|try|trace|doctor)( --all)?$|^cairn (events|audit|encrypt|salvage) (status|list|find|tail)|^cairn events target (list|kinds)|^cairn (keys|user) (list|show)|^cairn (site (list|test)|replication (status|verify)|import (status|report))\b|--help$`)
+var shows = regexp.MustCompile(`^cairn (status|alarms|limits|verify|usage|health|try|trace|doctor)( --all)?$|` +
+	`^cairn (events|audit|encrypt|salvage) (status|list|find|tail)|^cairn events target (list|kinds)|^cairn (keys|user) (list|show)|` +
+	`^cairn (site (list|test)|replication (status|verify)|import (status|report))\b|--help$`)
 
 // placeholder matches a part of a command that the reader must replace.
 var placeholder = regexp.MustCompile(`\b[A-Z]{3,}\b`)
@@ -281,7 +284,8 @@ func TestEveryTextThatRecommendsAChangeIsTested(t *testing.T) {
 				used[part], known = true, true
 			}
 		}
-		if known || !slices.ContainsFunc(advice(text), func(command string) bool { return !shows.MatchString(command) && !placeholder.MatchString(command) }) {
+		changes := func(command string) bool { return !shows.MatchString(command) && !placeholder.MatchString(command) }
+		if known || !slices.ContainsFunc(advice(text), changes) {
 			return
 		}
 		t.Errorf("%s: nothing tests this advice: %s. Add a state to advisedStates, or the reason why there is none to untold", where, text)
@@ -369,12 +373,18 @@ func TestCommandsRecommendedByOthersWork(t *testing.T) {
 		defer m.halt()
 		m.fill()
 		for _, c := range []struct{ command, recommends string }{
-			{"cairn status", "cairn status --all"}, {"cairn alarms", ""}, {"cairn usage", ""}, {"cairn verify", ""}, {"cairn try", ""}, {"cairn audit status", ""}, {"cairn events status", "cairn events target add --help"},
-			{"cairn user list", ""}, {"cairn user create backup --bucket photos --read-only", ""}, {"cairn user create backup --bucket photos --read-only", "cairn user rotate backup"}, {"cairn user rotate backup", "cairn user show backup"},
-			{"cairn user show nobody", "cairn user list"}, {"cairn keys show nothing", "cairn keys list"}, {"cairn events target test nowhere", "cairn events target list"}, {"cairn alarms acknowledge nothing", "cairn alarms"},
-			{"cairn events target add hooks webhook --set url=https://hooks.example.com/s3", "cairn events target test hooks"}, {"cairn events target add log log", "cairn events target test log"},
+			{"cairn status", "cairn status --all"}, {"cairn alarms", ""}, {"cairn usage", ""}, {"cairn verify", ""}, {"cairn try", ""},
+			{"cairn audit status", ""}, {"cairn events status", "cairn events target add --help"},
+			{"cairn user list", ""}, {"cairn user create backup --bucket photos --read-only", ""},
+			{"cairn user create backup --bucket photos --read-only", "cairn user rotate backup"},
+			{"cairn user rotate backup", "cairn user show backup"},
+			{"cairn user show nobody", "cairn user list"}, {"cairn keys show nothing", "cairn keys list"},
+			{"cairn events target test nowhere", "cairn events target list"}, {"cairn alarms acknowledge nothing", "cairn alarms"},
+			{"cairn events target add hooks webhook --set url=https://hooks.example.com/s3", "cairn events target test hooks"},
+			{"cairn events target add log log", "cairn events target test log"},
 			{"cairn cluster pause", "cairn cluster resume"}, {"cairn encrypt status", ""}, {"cairn encrypt start photos", "cairn encrypt status"},
-			{"cairn keys create --alias photos", "cairn keys export keys.json"}, {"cairn keys delete alias/photos", "cairn keys cancel-deletion alias/photos"}, {"cairn keys enable alias/photos", ""},
+			{"cairn keys create --alias photos", "cairn keys export keys.json"},
+			{"cairn keys delete alias/photos", "cairn keys cancel-deletion alias/photos"}, {"cairn keys enable alias/photos", ""},
 		} {
 			out, failed := m.run(c.command)
 			commands := advice(out + failed)

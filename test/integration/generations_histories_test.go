@@ -45,7 +45,8 @@ func awaitSecondary(t *testing.T, n *netcluster.Node) {
 	t.Helper()
 	wait.NoError(t, 2*time.Minute, func() error {
 		time.Sleep(time.Second)
-		if s := coreAt(n).Status(t.Context()); !s.Ready || s.Protection == nil || !strings.HasPrefix(s.Protection.Text, "Machine "+string(n.Name)+" can fail") {
+		s := coreAt(n).Status(t.Context())
+		if !s.Ready || s.Protection == nil || !strings.HasPrefix(s.Protection.Text, "Machine "+string(n.Name)+" can fail") {
 			return fmt.Errorf("status says %+v and has %+v, want %s to be the secondary", s.Protection, s.Groups, n.Name)
 		}
 		return nil
@@ -683,7 +684,8 @@ func TestSnapshotFromBeforeTheClusterFoundsNoSecondOne(t *testing.T) {
 	tier.Integration(t)
 	for _, plaintext := range []bool{false, true} {
 		bubble.Test(t, func(t *testing.T) {
-			c := cores.New(cores.Options{Zones: 2, NodesPerZone: 1, Plaintext: plaintext, Logf: t.Logf, Config: func(cfg *config.Config) { cfg.ClusterInit = cfg.Node == "a1" }})
+			c := cores.New(cores.Options{Zones: 2, NodesPerZone: 1, Plaintext: plaintext, Logf: t.Logf,
+				Config: func(cfg *config.Config) { cfg.ClusterInit = cfg.Node == "a1" }})
 			defer end(t, c)
 			n := c.Nodes[0]
 			single := harness.MustOpen(t, harness.Options{FS: n.FS(), Dir: n.Dir, Zones: 1, DrivesPerZone: 1})
@@ -705,7 +707,8 @@ func TestEmptiedFirstNodeFoundsNoSecondCluster(t *testing.T) {
 	tier.Integration(t)
 	for nodes, plaintext := range map[int]bool{2: false, 3: true} { // only the larger cluster still has a leader
 		bubble.Test(t, func(t *testing.T) {
-			c := cores.New(cores.Options{Zones: nodes, NodesPerZone: 1, Plaintext: plaintext, Logf: t.Logf, Config: func(cfg *config.Config) { cfg.ClusterInit = cfg.Node == "a1" }})
+			c := cores.New(cores.Options{Zones: nodes, NodesPerZone: 1, Plaintext: plaintext, Logf: t.Logf,
+				Config: func(cfg *config.Config) { cfg.ClusterInit = cfg.Node == "a1" }})
 			defer end(t, c)
 			testkit.Must(t, c.Start(t.Context()))
 			awaitReady(t, c.Nodes...)
