@@ -335,8 +335,11 @@ func TestServerStops(t *testing.T) {
 		if err := <-slow; err != nil {
 			t.Error(err)
 		}
-		if err := <-async(f.stores[1], 3, 1000); !errs.Is(err, errs.Unavailable) {
-			t.Errorf("after the end: %v", err)
+		for range 200 { // each attempt opens a new lane, whose first append races with its end
+			if err := <-async(f.stores[1], 3, 1000); !errs.Is(err, errs.Unavailable) {
+				t.Fatalf("after the end: %v", err)
+			}
+			time.Sleep(time.Second)
 		}
 		start := time.Now()
 		f.grpc.GracefulStop()

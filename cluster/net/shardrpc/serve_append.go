@@ -54,6 +54,11 @@ func (a *appends) report(bytes int, during time.Duration, partial bool) {
 // goroutine per large append waits for its drive (a gate limits their number), and this one sends.
 func (a *appends) serve() error {
 	s, stream := a.server, a.stream
+	select {
+	case <-s.closing: // before the first append, which could otherwise overtake the loop below
+		return stoppingError()
+	default:
+	}
 	go a.receive()
 	closing, draining, late := s.closing, s.cfg.Draining, (<-chan time.Time)(nil)
 	stopping := false
@@ -68,7 +73,7 @@ func (a *appends) serve() error {
 		if done && (err != nil || !stopping) {
 			return err
 		} else if done {
-			return errs.New(errs.Unavailable, "shardrpc", "", "the node is stopping")
+			return stoppingError()
 		}
 		stop := false
 		select {
@@ -78,7 +83,7 @@ func (a *appends) serve() error {
 		case <-draining:
 			draining, stop = nil, true
 		case <-late:
-			return errs.New(errs.Unavailable, "shardrpc", "", "the node is stopping")
+			return stoppingError()
 		case <-stream.ctx.Done():
 			return stream.ctx.Err()
 		}
@@ -88,6 +93,8 @@ func (a *appends) serve() error {
 		}
 	}
 }
+
+func stoppingError() error { return errs.New(errs.Unavailable, "shardrpc", "", "the node is stopping") }
 
 // acksMax is the maximum number of results in one message.
 const acksMax = 1024
