@@ -312,6 +312,12 @@ func TestReserve(t *testing.T) {
 	testkit.Must(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{9: 9}))
 	testkit.Must(t, d.Close())
 	d = told(t, cfg)
+	// A flush of the index may have held some space at the rejection. Only that space may be used now.
+	for extra := uint64(6000); capacity-m.Used() >= cfg.ReserveBytes+50_000; extra++ {
+		if put(d, shardID(1, extra, 0), 50_000) != nil {
+			break
+		}
+	}
 	wantKind(t, put(d, shardID(1, 5000, 0), 50_000), errs.DriveFull)
 	for i := range n / 2 {
 		testkit.Must(t, remove(d, shardID(1, uint64(i), 0)))
