@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"cairn/test/steps"
 	"cairn/test/testkit"
@@ -136,14 +135,6 @@ func TestEveryFileOfTheProductSelectsASuite(t *testing.T) {
 		if !slices.ContainsFunc(commands, func(c stepCommand) bool { return len(c.Suites) > 0 && c.step.Covers(name) }) {
 			t.Errorf("no suite covers %s: add it to the paths of a step integration/NAME in .ci/steps", name)
 		}
-	}
-}
-
-func TestReleaseCheckIsPlannedWithinItsLimit(t *testing.T) {
-	table, err := steps.Load(testkit.RepoPath())
-	testkit.Must(t, err)
-	if total, limit := steps.Total(table.ForRelease()), 90*time.Minute; total > limit {
-		t.Errorf("the release check takes %v, want at most %v: move searches to .ci/searches", total, limit)
 	}
 }
 

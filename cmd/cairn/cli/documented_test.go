@@ -27,7 +27,7 @@ var comment = regexp.MustCompile(`\s+#\s.*`)
 // test/integration runs those without one.
 func TestDocumentedBlocks(t *testing.T) {
 	var tests strings.Builder
-	for _, dir := range []string{"e2e", "release/dist", "integration/conditions"} {
+	for _, dir := range []string{"e2e", "release/dist", "integration"} {
 		files, err := filepath.Glob("../../../test/" + dir + "/*_test.go")
 		if err != nil {
 			t.Fatal(err)
