@@ -68,13 +68,16 @@ func (l *Link) doTimed(ctx context.Context, r *Request, t *TestResult) (http.Hea
 	ctx, cancel := context.WithTimeoutCause(ctx, testTimeout, fmt.Errorf("the site is unreachable: it did not respond within %s. Check its endpoint and the network", testTimeout))
 	defer cancel()
 	began := time.Now()
-	header, body, err := l.Do(ctx, r, helloBytesMax)
+	header, body, err := l.Do(ctx, r, testBytesMax)
 	t.RoundTrip = time.Since(began)
 	if e := (*Error)(nil); errors.As(err, &e) && e.Status == http.StatusBadRequest && e.Code == "" && l.client.Endpoint.Scheme == "http" {
 		err = fmt.Errorf("the site may require TLS at this address: use https:// (%w)", err)
 	}
 	return header, body, err
 }
+
+// testBytesMax leaves room for a list of 10,000 buckets, which is the default limit of an account at AWS.
+const testBytesMax = 4 << 20
 
 const helloQuery = "max-buckets=1&replica=" + sitepb.CallHello
 
@@ -109,9 +112,9 @@ func (l *Link) testCairn(ctx context.Context, t *TestResult) error {
 }
 
 func (l *Link) testS3(ctx context.Context, bucket string, t *TestResult) error {
-	r := &Request{Method: http.MethodGet, Bucket: bucket, Query: "list-type=2&max-keys=1"}
-	if bucket == "" {
-		r.Query = "max-buckets=1"
+	r := &Request{Method: http.MethodGet, Bucket: bucket} // Cloudflare R2 rejects max-buckets
+	if bucket != "" {
+		r.Query = "list-type=2&max-keys=1"
 	}
 	header, _, err := l.doTimed(ctx, r, t)
 	if e := client.AsError(err); bucket == "" && e != nil && e.Code == "AccessDenied" { // a key may be limited to its bucket

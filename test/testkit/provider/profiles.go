@@ -75,7 +75,7 @@ func Cloudflare() Profile {
 		KeyWriteInterval: time.Second, // developers.cloudflare.com/r2/platform/limits
 		OneChecksum:      true,        // github.com/vectordotdev/vector/issues/23029
 		// developers.cloudflare.com/r2/api/s3/api. A PUT still returns a version ID (github.com/rustfs/rustfs/issues/7999).
-		UnknownParameters: []string{"versionId", "versions", "tagging"},
+		UnknownParameters: []string{"versionId", "versions", "tagging", "max-buckets"},
 		UnknownWrites:     []string{"X-Amz-Tagging"},
 		Head:              func(_ *http.Request, h http.Header) { h.Del("X-Amz-Version-Id") },
 		// developers.cloudflare.com/r2/objects/multipart-objects
