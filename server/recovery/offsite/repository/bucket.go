@@ -32,12 +32,21 @@ func IsFileFault(err error) bool {
 }
 
 // providerError marks a failed request.
-type providerError struct{ why string }
+type providerError struct {
+	why     string
+	refused bool // the provider works, and has rejected this request
+}
 
 func (e providerError) Error() string { return e.why }
 
 // ErrNoBucket is the provider's own word that it has none of the files.
-var ErrNoBucket error = providerError{"the bucket does not exist: check its name, or create it"}
+var ErrNoBucket error = providerError{why: "the bucket does not exist: check its name, or create it"}
+
+// isRefusal reports whether the provider has rejected a request for good, so that other requests may still work.
+func isRefusal(err error) bool {
+	e, failed := errors.AsType[providerError](err)
+	return failed && e.refused
+}
 
 // IsProviderFault reports whether the provider has caused an error. An archived file is no fault.
 func IsProviderFault(err error) bool {
@@ -140,13 +149,16 @@ func (b *Bucket) fault(ctx context.Context, name string, err error) error {
 	case client.HasCode(err, "NoSuchBucket"):
 		return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), ErrNoBucket)
 	case client.HasCode(err, "AccessDenied"):
-		why = "the key at the site lacks a permission: allow it to list, read, write, delete and restore objects there"
+		// Providers also deny requests because of caps and locks, which only their own words tell apart.
+		why = err.Error() + ". If the key lacks a permission, allow it to list, read, write, delete and restore objects there"
 	case client.HasStatus(err, http.StatusInsufficientStorage):
-		why = "the provider is full: give the bucket more space, and delete none of its files yourself"
+		why = "the provider is full: give the bucket more space, and delete none of its files yourself (" + err.Error() + ")"
 	default:
 		why = site.Explain(err)
 	}
-	return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), providerError{why})
+	response := client.AsError(err)
+	refused := response != nil && response.Status < http.StatusInternalServerError && !response.Temporary()
+	return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), providerError{why: why, refused: refused})
 }
 
 func (b *Bucket) request(method, name string) *client.Request {
@@ -154,32 +166,40 @@ func (b *Bucket) request(method, name string) *client.Request {
 }
 
 // do sends a request that no client waits for.
-func (b *Bucket) do(ctx context.Context, r *client.Request) ([]byte, error) {
+func (b *Bucket) do(ctx context.Context, r *client.Request) (http.Header, []byte, error) {
 	link, err := b.Link(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	b.Meter.writes.Add(1)
 	b.Meter.sent.Add(int64(len(r.Body)))
-	_, body, err := link.WithPatience(client.LongPatience).Do(ctx, r, responseBytesMax)
-	return body, err
+	return link.WithPatience(client.LongPatience).Do(ctx, r, responseBytesMax)
 }
 
 // put writes a file. The provider compares it with its MD5. It outlasts a short loss of the connection, after which a round
 // could not even record its progress.
 func (b *Bucket) put(ctx context.Context, name string, data, md5 []byte) error {
+	_, err := b.putAndAskExpiry(ctx, name, data, md5)
+	return err
+}
+
+// putAndAskExpiry is put, and also returns the provider's announcement that one of its rules will delete the file, or "".
+func (b *Bucket) putAndAskExpiry(ctx context.Context, name string, data, md5 []byte) (expiry string, err error) {
 	const outageMax, pause = 20 * time.Second, 2 * time.Second
 	r := b.request(http.MethodPut, name)
 	r.Body, r.MD5, r.OnlyMD5 = data, md5, true
-	_, err := b.do(ctx, r)
+	header, _, err := b.do(ctx, r)
 	for lost := time.Now(); err != nil && client.AsError(err) == nil && time.Since(lost) < outageMax && retry.Sleep(ctx, pause); {
-		_, err = b.do(ctx, r)
+		header, _, err = b.do(ctx, r)
 	}
-	return b.fault(ctx, name, err)
+	if announced := header.Get("X-Amz-Expiration"); strings.Contains(announced, "expiry-date=") { // some providers send "NotImplemented"
+		expiry = announced
+	}
+	return expiry, b.fault(ctx, name, err)
 }
 
 func (b *Bucket) remove(ctx context.Context, name string) error {
-	_, err := b.do(ctx, b.request(http.MethodDelete, name))
+	_, _, err := b.do(ctx, b.request(http.MethodDelete, name))
 	if client.HasCode(err, "NoSuchKey") {
 		return nil
 	}
@@ -272,7 +292,7 @@ func (b *Bucket) retrieve(ctx context.Context, name string, days int, tier strin
 func (b *Bucket) list(ctx context.Context, folder string) iter.Seq2[client.Entry, error] {
 	prefix := b.Location.Prefix + folder
 	get := func(query string, out *client.ListResult) error {
-		body, err := b.do(ctx, &client.Request{Method: http.MethodGet, Bucket: b.Location.Bucket, Query: query})
+		_, body, err := b.do(ctx, &client.Request{Method: http.MethodGet, Bucket: b.Location.Bucket, Query: query})
 		if err != nil {
 			return err
 		}
@@ -307,7 +327,7 @@ func (b *Bucket) Now(ctx context.Context) (time.Time, error) {
 // Ensure creates the bucket if it does not exist.
 func (b *Bucket) Ensure(ctx context.Context) error {
 	query := client.ListQuery{Prefix: b.Location.Prefix, MaxKeys: 1}.Encode()
-	_, err := b.do(ctx, &client.Request{Method: http.MethodGet, Bucket: b.Location.Bucket, Query: query})
+	_, _, err := b.do(ctx, &client.Request{Method: http.MethodGet, Bucket: b.Location.Bucket, Query: query})
 	if !client.HasCode(err, "NoSuchBucket") {
 		return b.fault(ctx, "", err)
 	}
@@ -319,8 +339,9 @@ func (b *Bucket) Ensure(ctx context.Context) error {
 	if region := link.Site.Region; region != site.DefaultRegion {
 		create.Body = []byte("<CreateBucketConfiguration><LocationConstraint>" + region + "</LocationConstraint></CreateBucketConfiguration>")
 	}
-	if _, createErr := b.do(ctx, create); createErr != nil {
-		return b.fault(ctx, "", err) // many keys may not create buckets
+	if _, _, createErr := b.do(ctx, create); createErr != nil { // many keys may not create buckets
+		why := fmt.Errorf("%w. cairn could not create it, because %v", ErrNoBucket, createErr)
+		return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), why)
 	}
 	return nil
 }

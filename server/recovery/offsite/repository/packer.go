@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/md5"
 	"errors"
+	"fmt"
 	"io"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/base/errs"
 )
 
 // readersPerPack is how many chunks of a pack are read at the same time. Small chunks wait for seeks and other nodes.
@@ -67,7 +69,7 @@ type Packer struct {
 	Repository *Repository
 	Uploader   *Uploader
 	Writer     Writer
-	ReadBack   bool              // compare each pack with what the provider returns
+	OnlyCopy   bool              // the packs will replace their originals, so each one must prove that it is safe
 	Uploaded   func(bytes int64) // is called concurrently after each pack; may be nil
 
 	packs []*plannedPack
@@ -163,9 +165,9 @@ func (p *Packer) upload(ctx context.Context, pack *plannedPack) error {
 	p.Repository.Key.packCipher(pack.id, nil).seal(file)
 	sum := md5.Sum(file)
 	p.Uploader.pace(ctx, time.Since(began))
-	err := p.Repository.put(ctx, packName(pack.id), file, sum[:])
-	if err == nil && p.ReadBack {
-		err = p.Repository.compare(ctx, packName(pack.id), file)
+	expiry, err := p.Repository.putAndAskExpiry(ctx, packName(pack.id), file, sum[:])
+	if err == nil && p.OnlyCopy {
+		err = p.Repository.checkOnlyCopy(ctx, packName(pack.id), file, expiry)
 	}
 	if err != nil {
 		return err // the transport may still be reading the memory
@@ -216,6 +218,15 @@ func (p *Packer) readRange(ctx context.Context, r *plannedRange, file []byte) (o
 		_, _ = w.Write(zeros[:min(w.end-w.at, segmentBytes)]) // they fit
 	}
 	return false
+}
+
+// checkOnlyCopy fails if the provider has announced that it will delete a new file, or returns other bytes for it.
+func (b *Bucket) checkOnlyCopy(ctx context.Context, name string, want []byte, expiry string) error {
+	if expiry != "" {
+		why := fmt.Sprintf("a lifecycle rule of the provider would delete the only copy of the data (%s): remove that rule", errs.Clip(expiry))
+		return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), providerError{why: why})
+	}
+	return b.compare(ctx, name, want)
 }
 
 // compare reads a file back. If the provider has archived it at once, its check of the MD5 is the only proof.

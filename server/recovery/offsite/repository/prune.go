@@ -2,7 +2,10 @@ package repository
 
 import (
 	"context"
+	"iter"
+	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -34,27 +37,51 @@ func (r Round) succeeds(earlier Round) bool {
 	return r.Kind == earlier.Kind
 }
 
+// withSuccessors yields each manifest with the first successor of each kind. The earliest one starts its retention.
+func (all Rounds) withSuccessors() iter.Seq2[Round, Round] {
+	return func(yield func(r, successor Round) bool) {
+		next := map[Writer]map[Kind]Round{}
+		for _, r := range slices.Backward(slices.SortedStableFunc(slices.Values(all), compareNumbers)) {
+			for _, later := range next[r.Writer] {
+				if later.succeeds(r) && !yield(r, later) {
+					return
+				}
+			}
+			if next[r.Writer] == nil {
+				next[r.Writer] = map[Kind]Round{}
+			}
+			next[r.Writer][r.Kind] = r
+		}
+	}
+}
+
 // expiredAt returns the manifests whose retention has passed at a time.
 func (all Rounds) expiredAt(now time.Time) map[RoundName]bool {
 	expired := map[RoundName]bool{}
-	next := map[Writer]map[Kind]Round{} // the earliest one so far, which starts the retention first
-	for _, r := range slices.Backward(slices.SortedStableFunc(slices.Values(all), compareNumbers)) {
-		for _, later := range next[r.Writer] {
-			if later.succeeds(r) && later.Written.Before(now.Add(-r.keep())) {
-				expired[r.RoundName] = true
-			}
+	for r, successor := range all.withSuccessors() {
+		if successor.Written.Before(now.Add(-r.keep())) {
+			expired[r.RoundName] = true
 		}
-		if next[r.Writer] == nil {
-			next[r.Writer] = map[Kind]Round{}
-		}
-		next[r.Writer][r.Kind] = r
 	}
 	return expired
 }
 
+// removableAt returns the manifests that have been expired for a day, except for those whose date starts the retention of
+// one that has not. If a successor with a shorter retention were deleted first, that retention would begin again and again.
+func (all Rounds) removableAt(now time.Time) map[RoundName]bool {
+	expired := all.expiredAt(now.Add(-day))
+	removable := maps.Clone(expired)
+	for r, successor := range all.withSuccessors() {
+		if !expired[r.RoundName] {
+			delete(removable, successor.RoundName)
+		}
+	}
+	return removable
+}
+
 // Unused is what no manifest needs.
 type Unused struct {
-	Rounds Rounds // that have expired
+	Rounds Rounds // that have expired, and can be deleted
 	Files  Files  // that no other manifest names
 	// Due are those of Files that their writers are proved not to need either. The others may belong to work in progress.
 	Due Files
@@ -64,7 +91,14 @@ type Unused struct {
 
 // FindUnused compares the manifests with the files. It fails if one that has not expired is unreadable. now is from Bucket.Now,
 // or zero for the date of the newest manifest.
-func (r *Repository) FindUnused(ctx context.Context, now time.Time) (unused Unused, err error) {
+func (r *Repository) FindUnused(ctx context.Context, now time.Time) (Unused, error) {
+	return r.findUnused(ctx, now, Rounds.removableAt)
+}
+
+// findUnused is FindUnused for a function that chooses the manifests that protect no files.
+func (r *Repository) findUnused(
+	ctx context.Context, now time.Time, choose func(Rounds, time.Time) map[RoundName]bool,
+) (unused Unused, err error) {
 	// A manifest that is written between the two listings protects its files, and files are due only after more than a day.
 	if unused.Files, err = r.Files(ctx); err != nil {
 		return unused, err
@@ -76,9 +110,9 @@ func (r *Repository) FindUnused(ctx context.Context, now time.Time) (unused Unus
 	if now.IsZero() {
 		now = all.now()
 	}
-	expired := all.expiredAt(now.Add(-day))
+	removable := choose(all, now)
 	for _, round := range all {
-		if expired[round.RoundName] {
+		if removable[round.RoundName] {
 			unused.Rounds = append(unused.Rounds, round)
 			continue
 		}
@@ -144,19 +178,34 @@ func (r *Repository) coveredUntil(ctx context.Context, all Rounds, now time.Time
 
 // Prune deletes the expired manifests, and then the files that are due. It returns the result of FindUnused. It calls
 // allowed before each deletion, and stops if that fails. now is as for FindUnused.
+//
+// If the provider refuses a deletion, as it does for a locked file, Prune deletes the rest, and then returns the first refusal.
+// A manifest that stays keeps all its files.
 func (r *Repository) Prune(ctx context.Context, now time.Time, allowed func(context.Context) error) (Unused, error) {
 	unused, err := r.FindUnused(ctx, now)
 	if err != nil {
 		return Unused{}, err
 	}
+	var refusal atomic.Pointer[error]
 	remove := func(ctx context.Context, name string) error {
 		if err := allowed(ctx); err != nil {
 			return err
 		}
-		return r.remove(ctx, name)
+		err := r.remove(ctx, name)
+		if !isRefusal(err) {
+			return err
+		}
+		refusal.CompareAndSwap(nil, &err)
+		return nil
 	}
 	for _, round := range unused.Rounds {
 		if err := remove(ctx, roundsFolder+round.String()); err != nil {
+			return Unused{}, err
+		}
+	}
+	if refusal.Load() != nil {
+		none := func(Rounds, time.Time) map[RoundName]bool { return nil }
+		if unused, err = r.findUnused(ctx, now, none); err != nil {
 			return Unused{}, err
 		}
 	}
@@ -167,5 +216,8 @@ func (r *Repository) Prune(ctx context.Context, now time.Time, allowed func(cont
 			group.Go(func() error { return remove(running, folder+id.String()) })
 		}
 	}
-	return unused, group.Wait()
+	if err := group.Wait(); err != nil || refusal.Load() == nil {
+		return unused, err
+	}
+	return unused, *refusal.Load()
 }

@@ -84,7 +84,7 @@ func (p *pass) upload(ctx context.Context, to repository.ID, items []*item) (cop
 	if err := p.cfg.Confirmed(ctx); err != nil {
 		return nil, err
 	}
-	packer := &repository.Packer{Uploader: p.cfg.Offsite.Uploader, ReadBack: true}
+	packer := &repository.Packer{Uploader: p.cfg.Offsite.Uploader, OnlyCopy: true}
 	if packer.Repository, err = p.cfg.Offsite.Open(ctx, to); err != nil {
 		return nil, err
 	}

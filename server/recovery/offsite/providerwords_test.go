@@ -1,0 +1,66 @@
+package offsite_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"cairn/test/testkit/wait"
+)
+
+func TestErrorsHaveTheReasonOfTheProvider(t *testing.T) {
+	const reason = "the storage cap is exceeded"
+	deny := func(w http.ResponseWriter, status int, code string) {
+		http.Error(w, "<Error><Code>"+code+"</Code><Message>"+reason+"</Message></Error>", status)
+	}
+	for name, serve := range map[string]http.HandlerFunc{
+		"denied": func(w http.ResponseWriter, _ *http.Request) { deny(w, http.StatusForbidden, "AccessDenied") },
+		"full":   func(w http.ResponseWriter, _ *http.Request) { deny(w, http.StatusInsufficientStorage, "StorageFull") },
+		"not created": func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPut {
+				deny(w, http.StatusBadRequest, "TooManyBuckets")
+			} else {
+				http.Error(w, "<Error><Code>NoSuchBucket</Code></Error>", http.StatusNotFound)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withIdleBackup(t, false, func(f *fixture) {
+				f.provider.with(func() {
+					f.provider.serves = func(w http.ResponseWriter, r *http.Request) bool {
+						serve(w, r)
+						return true
+					}
+				})
+				if err := f.repo.Ensure(f.t.Context()); err == nil || !strings.Contains(err.Error(), reason) {
+					f.t.Errorf("got %v, want an error with %q", err, reason)
+				}
+			})
+		})
+	}
+}
+
+func TestDataStaysOnTheDrivesWhileTheProviderAnnouncesItsExpiry(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		announce := func(expiry string) {
+			f.provider.with(func() {
+				f.provider.serves = func(w http.ResponseWriter, _ *http.Request) bool {
+					w.Header().Set("X-Amz-Expiration", expiry)
+					return false
+				}
+			})
+		}
+		announce(`expiry-date="Fri, 21 Dec 2040 00:00:00 GMT", rule-id="clean-up"`)
+		cold := f.assign("cold")
+		f.putCold("key")
+		wait.Until(f.t, time.Hour, "a warning that names the rule", func() bool {
+			return strings.Contains(strings.Join(f.Status(f.t.Context()).Warnings, " "), "clean-up")
+		})
+		if len(f.chunksOf("key")) == 0 {
+			f.t.Fatal("the object has left the drives")
+		}
+		announce("NotImplemented")
+		cold.until("the data, once the rule is gone", hasData)
+	})
+}
