@@ -33,16 +33,25 @@ const (
 
 // Run runs the steps in the working directory, continues after failures, and records the results.
 func (t *Table) Run(out io.Writer, steps []Step, mode Mode) ([]Result, error) {
-	foreground, background := make(chan Step, len(steps)), make(chan Step, len(steps))
-	for _, s := range steps {
-		if s.Background && mode == Quick {
+	first, foreground, background := make(chan Step, 1), make(chan Step, len(steps)), make(chan Step, len(steps))
+	for i, s := range steps {
+		switch {
+		case mode == Quick && s.Background:
 			background <- s
-		} else {
+		case mode == Quick && i == 0:
+			first <- s
+		default:
 			foreground <- s
 		}
 	}
+	close(first)
 	close(foreground)
 	close(background)
+	// The first step compiles for the others, which would repeat its work if they ran beside it.
+	prepared, err := t.runQueue(out, first, conditions{mode: mode})
+	if err != nil {
+		return prepared, err
+	}
 	out = &lockedWriter{out: out}
 	var beside []Result
 	var besideErr error
@@ -54,7 +63,7 @@ func (t *Table) Run(out io.Writer, steps []Step, mode Mode) ([]Result, error) {
 	// A second step at a time uses the cores that the last tests of the first one leave.
 	rest, restErr := t.runQueue(out, background, conditions{mode: mode, background: true})
 	running.Wait()
-	return slices.Concat(results, beside, rest), errors.Join(err, besideErr, restErr)
+	return slices.Concat(prepared, results, beside, rest), errors.Join(err, besideErr, restErr)
 }
 
 // lockedWriter lets two steps write to one output.

@@ -218,16 +218,19 @@ func TestPassCountsOnlyForItsInputs(t *testing.T) {
 	expect(t, "release", true, "a")
 }
 
-func TestBackgroundStepRunsBesideOthersWithLowPriorityAndItsFailureCounts(t *testing.T) {
+func TestBackgroundStepRunsBesideAllButTheFirstWithLowPriorityAndItsFailureCounts(t *testing.T) {
 	repository(t, `
+		step first always 1s
+		  run sleep 0.1; mark first
 		step a always 1h
 		  background
+		  run test -s bin/marks || mark early
 		  run read -r -t 20 theirs <>bin/pipe; test "$(nice)" -gt "$theirs" -o "$theirs" = 19; mark a
 		  run echo words of a; false
 		step b always 1s
 		  run mark b; timeout 20 sh -c 'nice >bin/pipe'`)
 	sh(t, "mkfifo bin/pipe")
-	expect(t, "", false, "b a", `\nwords of a\n`, `a +FAILED`)
+	expect(t, "", false, "first b a", `\nwords of a\n`, `a +FAILED`)
 }
 
 func TestCICountsTestsAndNamesThoseThatNoStepHasPassed(t *testing.T) {
