@@ -57,8 +57,7 @@ func latestCommits() (Change, error) {
 		return Change{}, err
 	}
 	if len(before) == 0 {
-		files, err := git("ls-files", "-z")
-		return Change{Files: files, Source: "count as changed, because the clone has no older commit"}, err
+		return Change{Source: "count as changed, because the clone has no older commit. CI_BASE names the base"}, nil
 	}
 	change, err := changeSince(before[0])
 	change.Source += fmt.Sprintf(", the last commit that is over %.0f hours older than HEAD", pushSpan.Hours())

@@ -116,7 +116,9 @@ func (t *Table) runAndRecord(out io.Writer, s Step, key string, c conditions) (R
 		_ = os.Remove(recordPath(s, key)) // there may be none
 	}
 	r, err := t.runStep(out, s, c)
-	if err == nil {
+	// The release check runs the steps of CI more strictly, so it cannot rely on their passes. Their failures count.
+	isLenientPass := r.Outcome == Passed && c.mode != Strict && s.HasGate(Always)
+	if err == nil && !isLenientPass {
 		err = save(r, key)
 	}
 	if err != nil {

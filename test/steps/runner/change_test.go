@@ -43,7 +43,7 @@ func TestChangeOfAFreshCloneConsistsOfItsLatestCommits(t *testing.T) {
 	t.Setenv("GIT_COMMITTER_DATE", "2030-01-01T08:00:00Z")
 	repository(t, changedSteps)
 	sh(t, "touch a/a.go; "+commit)
-	expect(t, "", true, "base a", "no older commit")
+	expect(t, "", true, "base", "no older commit", `until the release check runs them: a b\n`)
 	t.Setenv("GIT_COMMITTER_DATE", "2030-01-01T20:00:00Z")
 	sh(t, "touch b/b.go; "+commit)
 	t.Setenv("GIT_COMMITTER_DATE", "2030-01-01T22:00:00Z")

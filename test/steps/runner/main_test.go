@@ -128,6 +128,7 @@ func TestUnmetNeedIsNeverAPass(t *testing.T) {
 	expect(t, "", false, "", `a +NOT RUN.*needs client`)
 	sh(t, "touch bin/client")
 	expect(t, "", true, "a", `b +NOT RUN.*needs docker`)
+	expect(t, "release", false, "a", `b +NOT RUN.*needs docker`) // the pass of CI does not count
 	for _, args := range []string{"release", "results", "b"} {
 		expect(t, args, false, "", `b +NOT RUN.*needs docker`)
 	}
