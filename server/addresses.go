@@ -25,7 +25,7 @@ func directoryID(cfg *config.Config) string {
 // the same directory by mistake must not replace the addresses of the first.
 func (s *Server) saveAddresses(dir, id string, s3, admin net.Addr) {
 	a := config.Addresses{ID: id, DataDir: dir, Admin: admin.String(), S3: s3.String(), Region: s.cfg.Region, TLSCert: s.cfg.TLSCert}
-	a.AdminTLS = s.cfg.AdminTLS
+	a.AdminTLS, a.Signatures = s.cfg.AdminTLS, true
 	if err := a.Save(); err != nil {
 		s.env.Logger.Warn("cannot save addresses in data directory; commands may need --admin", "err", err)
 	}

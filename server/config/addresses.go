@@ -23,6 +23,8 @@ type Addresses struct {
 	TLSCert string `json:"tls_cert,omitempty"` // absolute
 
 	AdminTLS bool `json:"admin_tls,omitempty"`
+	// Signatures is always true. Without it, the commands of 0.6.0 send the secret key to a server that asks for it.
+	Signatures bool `json:"signatures,omitempty"`
 }
 
 // ReadAddresses returns the addresses of the server that last ran in dir, or nil if they are unknown. They are unknown
