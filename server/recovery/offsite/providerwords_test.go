@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/storage"
 	"cairn/test/testkit/wait"
 )
 
@@ -62,5 +63,18 @@ func TestDataStaysOnTheDrivesWhileTheProviderAnnouncesItsExpiry(t *testing.T) {
 		}
 		announce("NotImplemented")
 		cold.until("the data, once the rule is gone", hasData)
+	})
+}
+
+func TestDataLeavesATierThatAcceptsNoMore(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		old := f.assign("old")
+		_, err := f.AssignBucket(f.t.Context(), "GLACIER_IR=cloud/backup/old", "")
+		f.must(err)
+		f.putCold("leaves")
+		old.until("the data", hasData)
+		f.rejectPuts("/old/data/")
+		f.must(f.bucket.PutInClass(f.t.Context(), "arrives", storage.GlacierIR, make([]byte, 5000)))
+		f.assign("new").until("the data of the other class", hasData)
 	})
 }

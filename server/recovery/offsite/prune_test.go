@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -79,4 +80,26 @@ func TestFileThatCannotBeDeletedHoldsUpNoOther(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPruningWithAKeyThatMayNotDeleteSendsFewRequests(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		var deletes atomic.Int64
+		f.provider.reject(func(r *http.Request) int {
+			if r.Method != http.MethodDelete {
+				return 0
+			}
+			deletes.Add(1)
+			return http.StatusForbidden
+		})
+		for range 25 {
+			f.provider.with(func() { f.provider.ahead += 20 * day })
+			f.round()
+		}
+		deletes.Store(0)
+		_, err := f.repo.Prune(f.t.Context(), time.Time{}, f.Failover.MayExpire)
+		if !repository.IsProviderFault(err) || deletes.Load() > 16 {
+			f.t.Errorf("the pruning returned %v after %d deletes, want a refusal after at most 16", err, deletes.Load())
+		}
+	})
 }

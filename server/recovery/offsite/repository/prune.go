@@ -14,6 +14,10 @@ import (
 // deletesAtOnce is how many files are deleted at the same time.
 const deletesAtOnce = 8
 
+// refusedRoundsMax is how many manifests the provider may refuse to delete before a pruning leaves the later ones alone. They are
+// younger, so the same lock or missing permission applies to them.
+const refusedRoundsMax = 16
+
 // now returns a time that the provider's clock has passed.
 func (all Rounds) now() time.Time {
 	if len(all) == 0 {
@@ -187,6 +191,7 @@ func (r *Repository) Prune(ctx context.Context, now time.Time, allowed func(cont
 		return Unused{}, err
 	}
 	var refusal atomic.Pointer[error]
+	var refusals atomic.Int64
 	remove := func(ctx context.Context, name string) error {
 		if err := allowed(ctx); err != nil {
 			return err
@@ -196,12 +201,20 @@ func (r *Repository) Prune(ctx context.Context, now time.Time, allowed func(cont
 			return err
 		}
 		refusal.CompareAndSwap(nil, &err)
+		refusals.Add(1)
 		return nil
 	}
-	for _, round := range unused.Rounds {
+	var deleted int64
+	for i, round := range unused.Rounds {
 		if err := remove(ctx, roundsFolder+round.String()); err != nil {
 			return Unused{}, err
 		}
+		if deleted = int64(i+1) - refusals.Load(); refusals.Load() == refusedRoundsMax {
+			break
+		}
+	}
+	if refusal.Load() != nil && deleted == 0 { // nothing new is free, so spare the download of all manifests
+		return Unused{}, *refusal.Load()
 	}
 	if refusal.Load() != nil {
 		none := func(Rounds, time.Time) map[RoundName]bool { return nil }

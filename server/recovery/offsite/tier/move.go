@@ -56,7 +56,7 @@ func (p *pass) moveOut(ctx context.Context, to repository.ID, items []*item) int
 	if err != nil {
 		p.resultMu.Lock()
 		defer p.resultMu.Unlock()
-		p.incomplete, p.down[to], p.failures[to] = true, true, err
+		p.incomplete, p.closed[to], p.failures[to] = true, true, err
 		return 0
 	}
 	p.rounds.owed[to] = true
@@ -147,7 +147,9 @@ func (p *pass) skips(it *item) bool {
 	p.resultMu.Lock()
 	defer p.resultMu.Unlock()
 	packs := repository.PacksOf(it.data.Offsite)
-	return p.down[it.from] || p.down[it.to] || (it.to == onDrives && p.unwritable[it.class]) || (len(packs) == 1 && p.badPacks[packs[0]])
+	unreadable := p.down[it.from] || (len(packs) == 1 && p.badPacks[packs[0]])
+	unwritable := p.down[it.to] || p.closed[it.to] || (it.to == onDrives && p.unwritable[it.class])
+	return unreadable || unwritable
 }
 
 // record notes the result of an item, and returns 1 if it has moved.

@@ -49,6 +49,7 @@ type pass struct {
 	failures   map[repository.ID]error // the first one of each
 	sources    map[repository.ID]bool  // that data has left
 	down       map[repository.ID]bool  // providers that get no more requests in this pass
+	closed     map[repository.ID]bool  // providers that get no more uploads in this pass. Data can still come home from them
 	badPacks   map[repository.FileID]bool
 	unwritable map[storage.StorageClass]bool
 }
@@ -83,6 +84,7 @@ func newPass(m *Mover, noticed map[storage.BucketID]bool, mayWake bool) *pass {
 	return &pass{
 		Mover: m, began: time.Now(), thorough: m.thorough, noticed: noticed, mayWake: mayWake, sections: map[section]bool{},
 		failures: map[repository.ID]error{}, sources: map[repository.ID]bool{}, down: map[repository.ID]bool{},
+		closed:   map[repository.ID]bool{},
 		badPacks: map[repository.FileID]bool{}, unwritable: map[storage.StorageClass]bool{},
 	}
 }
