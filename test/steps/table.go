@@ -181,12 +181,18 @@ func (t *Table) ForRelease() []Step {
 
 // ForCI returns the steps that CI runs for a change of these files.
 func (t *Table) ForCI(files []string) []Step {
-	return t.filter(func(s Step) bool { return s.HasGate(Always) || (s.HasGate(Changed) && s.Covers(files...)) })
+	return t.filter(func(s Step) bool {
+		hasChanged := s.HasGate(Changed) && s.Covers(files...)
+		return s.HasGate(Always) || hasChanged
+	})
 }
 
 // ForCheck returns the steps that check a change of these files: its own, and those of CI that cover one of the files.
 func (t *Table) ForCheck(files []string) []Step {
-	return t.filter(func(s Step) bool { return s.HasGate(Check) || (s.HasGate(Always, Changed) && s.Covers(files...)) })
+	return t.filter(func(s Step) bool {
+		isReached := s.HasGate(Always, Changed) && s.Covers(files...)
+		return s.HasGate(Check) || isReached
+	})
 }
 
 // Except returns the steps that are not among the chosen ones. It omits those of the check, which only repeat parts of others.
