@@ -55,17 +55,13 @@ func (all Rounds) Last(writer Writer, kinds ...Kind) (last *Round) {
 	return last
 }
 
-// Restorable returns the rounds that can be restored. It omits those that have expired, a day before they are deleted, so
-// that no restore begins with a round that is about to go.
-func (all Rounds) Restorable() (rounds Rounds) {
-	expired := all.expiredAt(all.now())
-	for _, r := range all {
-		if r.Kind.Restorable() && !expired[r.RoundName] {
-			rounds = append(rounds, r)
-		}
-	}
-	return rounds
+// Restorable returns the complete rounds, including those that have expired and are not deleted yet.
+func (all Rounds) Restorable() Rounds {
+	return slices.DeleteFunc(slices.Clone(all), func(r Round) bool { return !r.Kind.Restorable() })
 }
+
+// Expired returns the manifests whose retention has passed. The next prunings of any writer may delete them.
+func (all Rounds) Expired() map[RoundName]bool { return all.expiredAt(all.now()) }
 
 // File is a pack or piece in a listing. Providers keep Written when they move a file to another class.
 type File struct {

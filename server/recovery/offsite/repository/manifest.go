@@ -13,6 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"cairn/server/recovery/backup"
+	"cairn/storage"
 	"cairn/storage/base/errs"
 )
 
@@ -33,11 +34,22 @@ type Manifest struct {
 	// Groups are the ranges in the order of their keys, and then the system group.
 	Groups []Group  `json:"groups,omitempty"`
 	Pinned PackUses `json:"pinned,omitempty"` // packs that no piece names
-	// Secrets are the keys that open the rows, and the root credentials. This package does not interpret them.
+	// Secrets are the keys that open the rows. This package does not interpret them.
 	Secrets json.RawMessage `json:"secrets,omitempty"`
 	Totals  Totals          `json:"totals,omitzero"`
 	// Others are the other repositories that have data of its rows.
 	Others []Location `json:"others,omitempty"`
+	// Without are the storage classes whose data the operator has left out, as far as it is in a tier.
+	Without []storage.StorageClass `json:"without,omitempty"`
+	// Fuller is an earlier round of the writer that has over twice the bytes, and is still within its retention.
+	Fuller *FullerRound `json:"fuller,omitempty"`
+}
+
+// FullerRound is a backup round after which the store has lost most of its data, by a mistake or an attack.
+type FullerRound struct {
+	Name  RoundName `json:"name"`
+	Began time.Time `json:"began"`
+	Bytes int64     `json:"bytes"`
 }
 
 // Group has the rows of a range or of the system group. Answer counts them as they were in the store.
@@ -68,6 +80,12 @@ type Totals struct {
 	UnfoundBytes int64 `json:"unfound_bytes,omitempty"`
 	// Importing are the versions whose data an import has not copied yet.
 	Importing int64 `json:"importing,omitempty"`
+	// TierBytes are the stored bytes that a backup has copied of versions whose class belongs in a tier.
+	TierBytes int64 `json:"tier_bytes,omitempty"`
+	// LeftOut are the versions and parts whose data a backup only names, because of Manifest.Without.
+	LeftOut int64 `json:"left_out,omitempty"`
+	// Uncopied are those whose data it only names, because the other repository did not supply it.
+	Uncopied int64 `json:"uncopied,omitempty"`
 	// LostPacks are missing or damaged at a provider, and the store has no other copy. Only a manifest counts them.
 	LostPacks int64 `json:"lost_packs,omitempty"`
 }
@@ -79,6 +97,9 @@ func (t *Totals) Add(o Totals) {
 	t.Absent += o.Absent
 	t.UnfoundBytes += o.UnfoundBytes
 	t.Importing += o.Importing
+	t.TierBytes += o.TierBytes
+	t.LeftOut += o.LeftOut
+	t.Uncopied += o.Uncopied
 	t.LostPacks += o.LostPacks
 }
 
