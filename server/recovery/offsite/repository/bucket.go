@@ -150,19 +150,52 @@ func (b *Bucket) fault(ctx context.Context, name string, err error) error {
 		return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), ErrNoBucket)
 	case client.HasCode(err, "AccessDenied"):
 		// Providers also deny requests because of caps and locks, which only their own words tell apart.
-		why = err.Error() + ". If the key lacks a permission, allow it to list, read, write, delete and restore objects there"
+		why = withoutPeriod(err.Error()) + ". If the key lacks a permission, allow it to list, read, write, delete and restore objects there"
 	case client.HasStatus(err, http.StatusInsufficientStorage):
 		why = "the provider is full: give the bucket more space, and delete none of its files yourself (" + err.Error() + ")"
 	default:
 		why = site.Explain(err)
 	}
+	return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), providerError{why: withoutPeriod(why), refused: isRejected(err)})
+}
+
+// withoutPeriod prepares a provider's message for a text that continues after it.
+func withoutPeriod(text string) string { return strings.TrimRight(text, ". \n") }
+
+// isRejected reports whether err is the response of a provider that works, and does not allow or know the request.
+func isRejected(err error) bool {
 	response := client.AsError(err)
-	refused := response != nil && response.Status < http.StatusInternalServerError && !response.Temporary()
-	return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), providerError{why: why, refused: refused})
+	return response != nil && !response.Temporary()
+}
+
+// outage is fault for a request that the provider is free to reject.
+func (b *Bucket) outage(ctx context.Context, err error) error {
+	if isRejected(err) {
+		return nil
+	}
+	return b.fault(ctx, "", err)
 }
 
 func (b *Bucket) request(method, name string) *client.Request {
 	return &client.Request{Method: method, Bucket: b.Location.Bucket, Key: b.Location.Prefix + name, Idempotent: true}
+}
+
+func (b *Bucket) settingRequest(method, setting, document string) *client.Request {
+	return &client.Request{Method: method, Bucket: b.Location.Bucket, Query: setting + "=", Body: []byte(document), Idempotent: true}
+}
+
+// head returns the header of a file, or nil if the provider rejects the request. Such a response has no reason.
+func (b *Bucket) head(ctx context.Context, name string) (http.Header, error) {
+	link, err := b.Link(ctx)
+	if err != nil {
+		return nil, b.fault(ctx, name, err)
+	}
+	b.Meter.reads.Add(1)
+	resp, err := link.OpenUnlimited(ctx, b.request(http.MethodHead, name))
+	if err != nil {
+		return nil, b.outage(ctx, err)
+	}
+	return resp.Header, resp.Body.Close()
 }
 
 // do sends a request that no client waits for.
@@ -179,12 +212,21 @@ func (b *Bucket) do(ctx context.Context, r *client.Request) (http.Header, []byte
 // put writes a file. The provider compares it with its MD5. It outlasts a short loss of the connection, after which a round
 // could not even record its progress.
 func (b *Bucket) put(ctx context.Context, name string, data, md5 []byte) error {
-	_, err := b.putAndAskExpiry(ctx, name, data, md5)
+	_, err := b.putForHeader(ctx, name, data, md5)
 	return err
 }
 
 // putAndAskExpiry is put, and also returns the provider's announcement that one of its rules will delete the file, or "".
 func (b *Bucket) putAndAskExpiry(ctx context.Context, name string, data, md5 []byte) (expiry string, err error) {
+	header, err := b.putForHeader(ctx, name, data, md5)
+	if expiry = announcedExpiry(header); expiry == "" {
+		return "", err
+	}
+	rules, err := b.rules(ctx)
+	return rules.confirm(expiry), err
+}
+
+func (b *Bucket) putForHeader(ctx context.Context, name string, data, md5 []byte) (http.Header, error) {
 	const outageMax, pause = 20 * time.Second, 2 * time.Second
 	r := b.request(http.MethodPut, name)
 	r.Body, r.MD5, r.OnlyMD5 = data, md5, true
@@ -192,10 +234,7 @@ func (b *Bucket) putAndAskExpiry(ctx context.Context, name string, data, md5 []b
 	for lost := time.Now(); err != nil && client.AsError(err) == nil && time.Since(lost) < outageMax && retry.Sleep(ctx, pause); {
 		header, _, err = b.do(ctx, r)
 	}
-	if announced := header.Get("X-Amz-Expiration"); strings.Contains(announced, "expiry-date=") { // some providers send "NotImplemented"
-		expiry = announced
-	}
-	return expiry, b.fault(ctx, name, err)
+	return header, b.fault(ctx, name, err)
 }
 
 func (b *Bucket) remove(ctx context.Context, name string) error {
@@ -324,7 +363,7 @@ func (b *Bucket) Now(ctx context.Context) (time.Time, error) {
 	return now, resp.Body.Close()
 }
 
-// Ensure creates the bucket if it does not exist.
+// Ensure creates the bucket if it does not exist, with versioning where the provider can. It changes no existing bucket.
 func (b *Bucket) Ensure(ctx context.Context) error {
 	query := client.ListQuery{Prefix: b.Location.Prefix, MaxKeys: 1}.Encode()
 	_, _, err := b.do(ctx, &client.Request{Method: http.MethodGet, Bucket: b.Location.Bucket, Query: query})
@@ -335,13 +374,18 @@ func (b *Bucket) Ensure(ctx context.Context) error {
 	if linkErr != nil {
 		return linkErr
 	}
-	create := &client.Request{Method: http.MethodPut, Bucket: b.Location.Bucket}
+	create := &client.Request{Method: http.MethodPut, Bucket: b.Location.Bucket, Idempotent: true}
 	if region := link.Site.Region; region != site.DefaultRegion {
 		create.Body = []byte("<CreateBucketConfiguration><LocationConstraint>" + region + "</LocationConstraint></CreateBucketConfiguration>")
 	}
-	if _, _, createErr := b.do(ctx, create); createErr != nil { // many keys may not create buckets
-		why := fmt.Errorf("%w. cairn could not create it, because %v", ErrNoBucket, createErr)
-		return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), why)
+	_, _, err = b.do(ctx, create)
+	owned := client.HasCode(err, "BucketAlreadyOwnedByYou")
+	switch {
+	case err == nil, owned && client.AsError(err).Repeated:
+		return b.keepOldVersions(ctx)
+	case owned: // another store was faster
+		return nil
 	}
-	return nil
+	why := fmt.Errorf("%w. cairn could not create it, because %s", ErrNoBucket, withoutPeriod(err.Error())) // many keys may not
+	return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), why)
 }
