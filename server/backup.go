@@ -8,6 +8,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/recovery/offsite"
 	"cairn/server/recovery/offsite/repository"
+	"cairn/server/recovery/offsite/tier"
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage/base/errs"
@@ -44,6 +45,17 @@ func (s *Server) startBackup(ctx context.Context, in *admin.BackupSpec) (out adm
 	if in.Passphrase != "" {
 		addAuditParam(ctx, "with-passphrase", "true")
 	}
+	if out.Plan, err = s.core.PlanBackup(ctx, at, plan); err != nil {
+		return out, err
+	}
+	if before != nil && before.Location != at {
+		out.Replaces = before.Location.String()
+	}
+	if in.Plan {
+		addAuditParam(ctx, "plan", "true")
+		out.Bucket = status.OffsiteBucket{Location: at.String(), Schedule: plan.Describe()}
+		return out, nil
+	}
 	if plan.Store, err = s.identifyProvider(ctx, at.Site); err != nil {
 		return out, err
 	}
@@ -60,9 +72,6 @@ func (s *Server) startBackup(ctx context.Context, in *admin.BackupSpec) (out adm
 		return out, err
 	}
 	out.Passphrase = attached.Passphrase
-	if before != nil && before.Location != at {
-		out.Replaces = before.Location.String()
-	}
 	buckets, err := s.core.Offsite.Status(ctx)
 	if i := slices.IndexFunc(buckets, func(b status.OffsiteBucket) bool { return b.Location == at.String() }); i >= 0 {
 		out.Bucket = buckets[i]
@@ -120,8 +129,8 @@ func backupSettings(in *admin.BackupSpec, before *offsite.Attachment) (at reposi
 	if err == nil && in.BytesPerSecond != nil {
 		err = site.CheckLimit(at.Site, *in.BytesPerSecond)
 	}
-	if err == nil {
-		err = plan.Check()
+	if err == nil && in.Without != nil {
+		plan.Without, err = tier.ParseClasses(*in.Without)
 	}
 	return at, plan, err
 }

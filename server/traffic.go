@@ -15,10 +15,3 @@ func (s *Server) trafficHere(span time.Duration) *status.Traffic {
 	t := h.Points(span)
 	return &t
 }
-
-func (s *Server) ratesHere() (requests, bytes float64) {
-	if h := s.history.Load(); h != nil {
-		return h.Rates()
-	}
-	return 0, 0
-}

@@ -7,7 +7,7 @@ import (
 
 var backupErrors = siteErrors.with(statuses{errs.Conflict: 409})
 
-// Operations for the off-site backup. A round has all keys and the root credentials, so they need the action of an export.
+// Operations for the off-site backup. A round has all keys and users, so they need the action of an export.
 var (
 	StartBackup = Endpoint[*BackupSpec, BackupStarted]{
 		pattern: "PUT /v1/backup/offsite", action: "cairn:ExportKeys", errors: backupErrors, options: noStore,
@@ -39,11 +39,15 @@ type BackupSpec struct {
 	KeepDays       *int     `json:"keep_days,omitempty"`
 	BytesPerSecond *int64   `json:"bytes_per_second,omitempty"` // the limit of the whole site; 0: none
 	Passphrase     string   `json:"passphrase,omitempty"`
+	// Without are the classes whose data is not copied from their tiers. An empty list copies all again.
+	Without *[]string `json:"without,omitempty"`
+	Plan    bool      `json:"plan,omitempty"` // change nothing, and return only the plan and the schedule
 }
 
 // BackupStarted is the response to a BackupSpec.
 type BackupStarted struct {
 	Bucket     status.OffsiteBucket `json:"bucket"`
+	Plan       status.BackupPlan    `json:"plan"`
 	Passphrase string               `json:"passphrase,omitempty"`
 	Replaces   string               `json:"replaces,omitempty"` // the location of the backup until now, if it was another one
 }

@@ -40,12 +40,19 @@ func (c *Core) assignPlaces(ctx context.Context, a *tier.Assignment, plan status
 	if len(plan.Moves) == 0 {
 		return plan, nil
 	}
+	var former map[storage.StorageClass]*offsite.Attachment
 	err := c.Offsite.Change(ctx, func(all []*offsite.Attachment) error {
+		former = a.Changes(all)
 		a.Apply(all)
 		return nil
 	})
 	if err != nil {
 		return plan, err
+	}
+	for _, left := range former {
+		if left != nil { // if its provider is gone, that has the data taken from the backup
+			_, _ = c.Offsite.RequestRound(ctx, left.ID) // otherwise, the daily one follows
+		}
 	}
 	plan.Changed = true
 	for _, m := range plan.Moves {
@@ -67,6 +74,9 @@ func (c *Core) planPlaces(
 		return nil, err
 	}
 	changes := a.Changes(all)
+	if err := a.CheckBackup(all); err != nil {
+		return nil, err
+	}
 	progress, err := c.Mover.Status(ctx)
 	if err == nil && progress.Classes == nil && len(changes) > 0 {
 		progress.Classes, err = c.Mover.ClassBytes(ctx)
@@ -106,20 +116,35 @@ func describePlaces(all []*offsite.Attachment, progress *tier.Status, plan *stat
 func planMove(
 	class storage.StorageClass, from *offsite.Attachment, a *tier.Assignment, bytes tier.ClassBytes, usage *status.Usage,
 ) status.ClassMove {
-	const partBytes = 8 << 20 // of aws-cli; each part is read with a request of its own
-	m := status.ClassMove{Class: string(class), Bytes: bytes.Offsite}
+	m := status.ClassMove{Class: string(class), Bytes: bytes.Offsite, DownloadBytes: bytes.Offsite}
+	m.Reads = readsOf(class, bytes.Offsite, usage)
 	if from != nil {
 		m.From = from.Location.String()
 	}
-	for _, u := range usage.Classes {
-		if u.Class == m.Class && bytes.Offsite > 0 {
-			m.Reads = u.Objects + u.Versions + u.HistoryVersions + bytes.Offsite/partBytes
-		}
+	if len(a.Out) == 0 {
+		return m
 	}
-	if len(a.Out) > 0 {
-		m.To, m.Bytes = a.To.String(), bytes.Offsite+bytes.Local
-		m.Writes = (m.Bytes + repository.PackBytes/2 - 1) / (repository.PackBytes / 2) // packs are at least half full
+	m.To, m.Bytes = a.To.String(), bytes.Offsite+bytes.Local
+	m.Writes = packsOf(m.Bytes)
+	if !tier.IsArchive(class) {
 		m.Reads += m.Writes
+		m.DownloadBytes += m.Bytes
 	}
 	return m
+}
+
+// readsOf estimates the requests that fetch the off-site bytes of a class.
+func readsOf(class storage.StorageClass, bytes int64, usage *status.Usage) int64 {
+	const partBytes = 8 << 20 // of aws-cli; each part is read with a request of its own
+	for _, u := range usage.Classes {
+		if u.Class == string(class) && bytes > 0 {
+			return u.Objects + u.Versions + u.HistoryVersions + bytes/partBytes
+		}
+	}
+	return 0
+}
+
+// packsOf estimates the files for some data. They are usually at least half full.
+func packsOf(bytes int64) int64 {
+	return (bytes + repository.PackBytes/2 - 1) / (repository.PackBytes / 2)
 }

@@ -18,7 +18,7 @@ func (c *Core) makeOffsite() {
 	c.Offsite = offsite.New(offsite.Config{
 		Meta: c.Meta, Rows: c.exporter(), Chunks: c.Chunks, Sites: c.repositorySites(), Key: c.Identities.IdentityKey,
 		Secrets: c.offsiteSecrets,
-		Leads:   c.Groups.LeadsSystem, Confirmed: c.Failover.MayExpire, Busy: c.hasBusyClients,
+		Leads:   c.Groups.LeadsSystem, Confirmed: c.Failover.MayExpire,
 		Packs: int(min(packsMax, c.Memory.Transfers/2/repository.PackBytes)), Software: c.env.Version, Now: c.env.Now, Logger: c.env.Logger,
 	})
 	c.Offsite.Reader.Wide = c.WideGCM
@@ -55,14 +55,4 @@ func (c *Core) searchedRepositories(ctx context.Context) int {
 	defer cancel()
 	search, _ := c.Offsite.Search(ctx) // a wrong number only has the damage checked again
 	return search.Ended
-}
-
-// hasBusyClients reports whether clients send or receive enough to notice an upload.
-func (c *Core) hasBusyClients() bool {
-	const requestsPerSecond, bytesPerSecond = 100, 20 << 20
-	if c.env.Rates == nil {
-		return false
-	}
-	requests, bytes := c.env.Rates()
-	return requests > requestsPerSecond || bytes > bytesPerSecond
 }

@@ -26,6 +26,8 @@ type OffsiteBucket struct {
 	Backup    *Round         `json:"backup,omitempty"` // the last backup round
 	Running   *RoundProgress `json:"running,omitempty"`
 	LostRound *LostRound     `json:"lost_round,omitempty"`
+	Change    *BackupChange  `json:"change,omitempty"`
+	Policy    ProviderPolicy `json:"policy,omitzero"` // as of the last round
 	// Requested counts the requests for a round, and Served those that a finished round has followed.
 	Requested uint64 `json:"requested"`
 	Served    uint64 `json:"served"`
@@ -42,10 +44,38 @@ type OffsiteBucket struct {
 	Others       []OtherWriter   `json:"other_writers,omitempty"`
 }
 
-// LostRound is a backup round that the provider has lost while it was the last one. Earlier ones may be missing too.
+// LostRound is the latest kept backup round of which the provider has lost a file. Earlier ones may lack files too.
 type LostRound struct {
 	Name  string    `json:"name"`
+	Began time.Time `json:"began,omitzero"`
+}
+
+// BackupChange is a recent change after which a backup protects less.
+type BackupChange struct {
+	At   time.Time `json:"at"`
+	What []string  `json:"what"` // each can follow "the backup", such as "was stopped"
+}
+
+// ProviderPolicy is what the settings at a provider mean for a bucket.
+type ProviderPolicy struct {
+	Expiry   string `json:"expiry,omitempty"`   // the provider's announcement that a rule will delete current files
+	Hoards   bool   `json:"hoards,omitempty"`   // deletes only hide files, and no rule frees them
+	Exposure string `json:"exposure,omitempty"` // why the store's own key could destroy the files
+}
+
+// FullerRound is an earlier backup round that has over twice the bytes of a later one.
+type FullerRound struct {
+	Name  string    `json:"name"`
 	Began time.Time `json:"began"`
+	Bytes int64     `json:"bytes"`
+}
+
+// BackupPlan estimates what the next round must fetch from tiers. All figures are upper bounds.
+type BackupPlan struct {
+	Classes       []string `json:"classes,omitempty"` // in tiers, which the backup copies
+	DownloadBytes int64    `json:"download_bytes"`
+	Reads         int64    `json:"reads"`      // requests to the providers of the tiers
+	Retrievals    int64    `json:"retrievals"` // of files, if the providers have archived them
 }
 
 // HasLostData reports whether the bucket lacks data that is not on the drives.
@@ -62,6 +92,7 @@ type BackupSchedule struct {
 	EverySeconds float64   `json:"every_seconds"`
 	KeepDays     int       `json:"keep_days"`
 	Since        time.Time `json:"since"`
+	Without      []string  `json:"without,omitempty"` // the classes whose data is not copied from their tiers
 }
 
 // Round is a saved state of the store.
@@ -75,14 +106,32 @@ type Round struct {
 
 	UploadedBytes int64  `json:"uploaded_bytes,omitempty"`
 	Absent        int64  `json:"absent,omitempty"`     // versions and parts whose data was unreadable
+	Uncopied      int64  `json:"uncopied,omitempty"`   // those of them whose data is in another bucket
 	Importing     int64  `json:"importing,omitempty"`  // versions whose data an import had not copied yet
 	LostPacks     int64  `json:"lost_packs,omitempty"` // files that a provider has lost or damaged
 	Unreadable    string `json:"unreadable,omitempty"` // why the round cannot be opened
 	// Unchecked are the other buckets with data of the round, if one could not be listed, or has moved to a copy.
 	Unchecked []string `json:"unchecked,omitempty"`
+
+	Needs   []string     `json:"needs,omitempty"`   // the other buckets with data of the round; only a listing has them
+	Without []string     `json:"without,omitempty"` // the classes that the operator has left out
+	Fuller  *FullerRound `json:"fuller,omitempty"`
+	Expired bool         `json:"expired,omitempty"` // the next prunings delete it
 }
 
-// Lacks returns the data that a restore of the round would not give back, or "".
+// Gaps returns Lacks, and the data that is left out on purpose.
+func (r *Round) Gaps() string {
+	if len(r.Without) == 0 {
+		return r.Lacks()
+	}
+	leftOut := fmt.Sprintf("the data of %s, which is left out", strings.Join(r.Without, " and "))
+	if lacks := r.Lacks(); lacks != "" {
+		return lacks + ", and " + leftOut
+	}
+	return leftOut
+}
+
+// Lacks returns the data that the round should have, but that its restore would not give back, or "".
 func (r *Round) Lacks() string {
 	var gaps []string
 	if r.Absent > 0 {

@@ -82,4 +82,6 @@ type ClassMove struct {
 	Bytes  int64  `json:"bytes"`
 	Reads  int64  `json:"reads"`  // requests to the providers, at most
 	Writes int64  `json:"writes"` // likewise
+
+	DownloadBytes int64 `json:"download_bytes"` // from the providers, including the reading back of new files
 }

@@ -24,6 +24,8 @@ type backupStartCmd struct {
 	Keep       string     `name:"keep" placeholder:"DAYS" help:"How long a round stays after the next one. At first, it is 30 days."`
 	Limit      string     `name:"bandwidth" placeholder:"RATE" help:"The most that the store sends to the site, such as 10MB/s. 0: no limit."`
 	Passphrase string     `name:"passphrase" placeholder:"@FILE|-|env:VAR" help:"Where to read a passphrase. By default, cairn generates one."`
+	Without    string     `name:"without" placeholder:"CLASSES" help:"Do not copy these classes from their tiers, such as DEEP_ARCHIVE, or none."`
+	Plan       bool       `name:"plan" help:"Only show the settings, and what the next round would download from tiers."`
 	Wait       bool       `name:"wait" help:"Wait until the round is finished, and show its progress."`
 
 	messageFlag `embed:""`
@@ -32,7 +34,8 @@ type backupStartCmd struct {
 // Help is shown under the usage line.
 func (backupStartCmd) Help() string {
 	return `The store saves itself in the bucket, now and from then on: all buckets with their versions and settings, users and ` +
-		`keys. Each round uploads only new data, and the provider sees only ciphertext. cairn creates the bucket if it is missing.
+		`keys. That includes the data of tiers. Each round uploads only new data, and the provider sees only ciphertext. ` +
+		`cairn creates the bucket if it is missing.
 
 The first start shows a passphrase. The bucket and the passphrase are enough for 'cairn restore store', and give access to ` +
 		`everything in the store. A later start keeps the settings that it does not name, and begins a round. With --passphrase, it ` +
@@ -45,7 +48,12 @@ With --wait, the exit code is 3 if the round is finished, but lacks data.`
 }
 
 func (b *backupStartCmd) spec() (*admin.BackupSpec, error) {
-	spec := &admin.BackupSpec{Location: b.Location}
+	spec := &admin.BackupSpec{Location: b.Location, Plan: b.Plan}
+	if strings.EqualFold(b.Without, "none") {
+		spec.Without = &[]string{}
+	} else if b.Without != "" {
+		spec.Without = new(strings.Fields(strings.ReplaceAll(b.Without, ",", " ")))
+	}
 	if b.Every != "" {
 		every, ok := parseSpan(b.Every)
 		if !ok {
@@ -78,6 +86,7 @@ func (b *backupStartCmd) spec() (*admin.BackupSpec, error) {
 type backupResult struct {
 	Passphrase string               `json:"passphrase,omitempty"`
 	Bucket     status.OffsiteBucket `json:"bucket"`
+	Plan       status.BackupPlan    `json:"plan"`
 }
 
 // Run is called by kong.
@@ -94,9 +103,13 @@ func (b *backupStartCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return explainBackup(client, err)
 	}
-	result := &backupResult{started.Passphrase, started.Bucket}
+	result := &backupResult{started.Passphrase, started.Bucket, started.Plan}
 	d.setResult(result)
-	show.BackupSettings(d.Stdout, &started.Bucket, started.Replaces)
+	if b.Plan {
+		show.BackupPlan(d.Stdout, &started.Bucket, &started.Plan, started.Replaces)
+		return nil
+	}
+	show.BackupSettings(d.Stdout, &started.Bucket, &started.Plan, started.Replaces)
 	show.BackupPassphrase(d.Stdout, &started.Bucket, started.Passphrase, spec.Passphrase != "")
 	switch {
 	case started.Bucket.Held && !b.Wait:
@@ -135,6 +148,7 @@ func awaitRound(ctx context.Context, d Deps, client *admin.Client, b *status.Off
 		*b = all[i]
 	}
 	show.FinishedRound(d.Stdout, b.Backup)
+	show.BackupRisks(d.Stdout, b)
 	if b.Backup.Lacks() != "" {
 		return &codedError{code: ExitProblems}
 	}

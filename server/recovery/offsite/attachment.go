@@ -25,13 +25,6 @@ const (
 	passphraseLengthMin = 12
 )
 
-// Defaults and limits of a Schedule.
-const (
-	DefaultEvery    = 24 * time.Hour
-	DefaultKeepDays = 30
-	EveryMin        = time.Minute
-)
-
 // Attachment is a repository that the store uses or has used.
 type Attachment struct {
 	ID        repository.ID       `json:"id,string"`
@@ -43,19 +36,15 @@ type Attachment struct {
 
 	Backup  *Schedule              `json:"backup,omitempty"`  // at most one attachment has one
 	Classes []storage.StorageClass `json:"classes,omitempty"` // whose data belongs here; each is in at most one attachment
+	// LeftOut means that the backup only names the data here, because Schedule.Without has its classes, or had them until they left.
+	LeftOut bool `json:"left_out,omitempty" since:"9"`
+	// Former is the backup into this repository before it was last weakened.
+	Former *FormerBackup `json:"former,omitempty" since:"9"`
 }
 
 // getsRounds reports whether the store writes to the repository. One that it has left gets nothing, even while data comes home
 // from there: its passphrase may have leaked, and a round has the store's keys.
 func (a *Attachment) getsRounds() bool { return a.Backup != nil || len(a.Classes) > 0 }
-
-// Schedule says when backup rounds are written, and how long they stay.
-type Schedule struct {
-	Every    time.Duration `json:"every"`
-	KeepDays int           `json:"keep_days"`
-	Since    time.Time     `json:"since"`           // when the backup into this repository was started
-	Store    string        `json:"store,omitempty"` // admin.Identity.Store of the provider, if that is a cairn store
-}
 
 func attachmentKey(id repository.ID) string { return fmt.Sprintf("%s%016x", attachmentPrefix, id) }
 
@@ -125,6 +114,9 @@ func (s *Service) change(ctx context.Context, fn func(*rows.Tx, []*Attachment) e
 		all, err := readAttachments(t)
 		if err == nil {
 			err = fn(t, all)
+		}
+		if err == nil {
+			err = markLeftOut(all)
 		}
 		for i := 0; i < len(all) && err == nil; i++ {
 			err = t.Put(attachmentKey(all[i].ID), all[i])
@@ -206,7 +198,7 @@ func (s *Service) Attach(ctx context.Context, at repository.Location, passphrase
 		}
 	}
 	if known := slices.IndexFunc(all, func(a *Attachment) bool { return a.ID == key.ID }); known >= 0 && known != i {
-		if err := s.checkRelocation(ctx, all[known], b); err != nil {
+		if err := s.checkRelocation(ctx, all[known], b, anotherBucket); err != nil {
 			return Attached{}, err
 		}
 	}
@@ -236,7 +228,8 @@ func (s *Service) record(ctx context.Context, a *Attachment, key *repository.Key
 		var hasMoved bool
 		for _, other := range all {
 			if other.ID == a.ID {
-				a.Backup, a.Classes, hasMoved = other.Backup, other.Classes, other.Location != a.Location
+				a.Backup, a.Classes, a.LeftOut, a.Former = other.Backup, other.Classes, other.LeftOut, other.Former
+				hasMoved = other.Location != a.Location
 			} else if other.Location == a.Location {
 				return errs.New(errs.Conflict, operation, a.Location.String(), "another command has just begun to use this bucket: try again")
 			}
@@ -244,66 +237,11 @@ func (s *Service) record(ctx context.Context, a *Attachment, key *repository.Key
 		if err := t.Put(attachmentKey(a.ID), a); err != nil || !hasMoved {
 			return err
 		}
-		if backup := BackupOf(all); backup != nil && backup.ID != a.ID { // its last round names the former place
+		if backup := BackupOf(all); backup != nil && backup.ID != a.ID { // its last round may name the former place
 			if err := updateState(t, backup.ID, (*State).requestRound); err != nil {
 				return err
 			}
 		}
 		return updateState(t, a.ID, (*State).requestRound) // it reports what the copy lacks
 	})
-}
-
-// Check returns InvalidArgument with what to correct, or nil.
-func (c Schedule) Check() error {
-	if c.Every < EveryMin || c.KeepDays < 1 || c.KeepDays >= repository.KeepDaysMax {
-		return errs.Newf(errs.InvalidArgument, operation, "",
-			"the interval of a backup is at least a minute, and rounds are kept for 1 to %d days", repository.KeepDaysMax-1)
-	}
-	return nil
-}
-
-// StartBackup makes a repository the store's only backup, and requests a round. plan.Since is ignored.
-func (s *Service) StartBackup(ctx context.Context, id repository.ID, plan Schedule) error {
-	if err := plan.Check(); err != nil {
-		return err
-	}
-	return s.change(ctx, func(t *rows.Tx, all []*Attachment) error {
-		present := BackupOf(all)
-		isNew := present == nil || present.ID != id
-		for _, a := range all {
-			before := a.Backup
-			a.Backup = nil
-			if a.ID != id && isNew && a.getsRounds() { // a store that is restored from this tier must know of the backup
-				if err := updateState(t, a.ID, (*State).requestRound); err != nil {
-					return err
-				}
-			}
-			if a.ID != id {
-				continue
-			}
-			a.Backup = &Schedule{Every: plan.Every, KeepDays: plan.KeepDays, Store: plan.Store, Since: s.cfg.Now().UTC()}
-			if before != nil {
-				a.Backup.Since = before.Since
-			}
-		}
-		return updateState(t, id, (*State).requestRound) // at once, or a round could begin that does not serve it
-	})
-}
-
-// StopBackup ends the backup. Its rounds stay in the bucket.
-func (s *Service) StopBackup(ctx context.Context) error {
-	return s.Change(ctx, func(all []*Attachment) error {
-		for _, a := range all {
-			a.Backup = nil
-		}
-		return nil
-	})
-}
-
-// BackupOf returns the attachment that has the backup, or nil.
-func BackupOf(all []*Attachment) *Attachment {
-	if i := slices.IndexFunc(all, func(a *Attachment) bool { return a.Backup != nil }); i >= 0 {
-		return all[i]
-	}
-	return nil
 }

@@ -41,7 +41,7 @@ func (r *round) findDamage(ctx context.Context, job *snapshot.Job, base *reposit
 			return err
 		}
 	}
-	if len(found) == 0 {
+	if r.foundDamage = len(found) > 0; !r.foundDamage {
 		return nil
 	}
 	return r.ReportDamaged(ctx, r.of.ID, found)
@@ -64,6 +64,26 @@ func (r *round) recheckDamage(ctx context.Context) error {
 		return nil
 	}
 	return r.forgetDamaged(ctx, r.of.ID, intact)
+}
+
+// intactFiles lists a repository, without the packs that are known to be damaged. A deleted bucket is empty.
+func (s *Service) intactFiles(ctx context.Context, id repository.ID) (repository.Files, error) {
+	repo, err := s.Open(ctx, id)
+	if err != nil {
+		return repository.Files{}, err
+	}
+	st, err := s.State(ctx, id)
+	if err != nil {
+		return repository.Files{}, err
+	}
+	files, err := repo.Files(ctx)
+	if errors.Is(err, repository.ErrNoBucket) {
+		return repository.Files{Packs: repository.FileTable{}, Pieces: repository.FileTable{}}, nil
+	}
+	for _, pack := range st.Damaged {
+		files.Packs.Delete(pack)
+	}
+	return files, err
 }
 
 // checkFiles fails if the next round could replace a file that the repository lacks. It counts the other ones.

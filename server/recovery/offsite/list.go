@@ -58,6 +58,7 @@ func DescribeRounds(
 	if err != nil {
 		return described, err
 	}
+	expired := listed.Expired()
 	for i, round := range rounds {
 		d := describeRound(&Summary{Name: round.RoundName, Ended: round.Written})
 		if i >= len(rounds)-readMax {
@@ -70,6 +71,7 @@ func DescribeRounds(
 				return described, err
 			}
 		}
+		d.Expired = expired[round.RoundName]
 		described = append(described, d)
 	}
 	return described, nil
@@ -78,13 +80,13 @@ func DescribeRounds(
 func describeContents(
 	m *repository.Manifest, own repository.Files, known []*Attachment, filesOf func(repository.ID) (repository.Files, error),
 ) status.Round {
-	d := describeRound(&Summary{Name: m.Name, Began: m.Began, Ended: m.Ended, Totals: m.Totals})
+	d := describeRound(summarize(m))
 	for piece := range m.Pieces() {
 		if !own.HasPiece(piece) {
 			d.Unreadable = "the provider has lost some of its metadata"
 		}
 	}
-	d.Unchecked = leftPlaces(m.Others, known)
+	d.Needs, d.Unchecked = otherLocations(m), leftPlaces(m.Others, known)
 	var missing int64
 	for id, packs := range m.Packs() {
 		if files, err := filesOf(id); err == nil {

@@ -1,7 +1,9 @@
 package offsite_test
 
 import (
+	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -39,6 +41,47 @@ func TestLostRoundsAreReportedBeyondTheNextRound(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAnyMissingFileOfAKeptRoundRaisesTheAlarmAndFailsTheVerification(t *testing.T) {
+	for _, folder := range []string{"data/", "rows/", "rounds/"} {
+		for _, later := range []int{0, 2} {
+			t.Run(fmt.Sprint(folder, later), func(t *testing.T) {
+				withBackup(t, func(f *fixture) {
+					before := f.provider.names(folder)
+					f.put("key", 5000)
+					f.round()
+					own := slices.DeleteFunc(f.provider.names(folder), func(name string) bool { return slices.Contains(before, name) })
+					for range later {
+						f.put("key", 5000)
+						f.round()
+					}
+					f.wantLostRounds(false)
+					f.provider.remove(own[0])
+					f.round()
+					f.round()
+					f.wantLostRounds(true)
+					if len(f.verify().Problems) == 0 {
+						f.t.Error("the verification finds no problem")
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestPrunedRoundsAreNotReportedAsLost(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		for i := range 12 {
+			f.must(f.Offsite.StartBackup(f.t.Context(), f.repo.Key.ID, offsite.Schedule{Every: day, KeepDays: []int{30, 2, 9}[i/4]}))
+			f.put("key", 5000)
+			f.skip(5 * day)
+			f.wantLostRounds(false)
+		}
+		if problems := f.verify().Problems; len(problems) > 0 {
+			f.t.Errorf("the verification finds %+v", problems)
+		}
+	})
 }
 
 func TestRoundsOfAStoppedBackupMayBeDeleted(t *testing.T) {

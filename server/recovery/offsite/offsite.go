@@ -26,7 +26,6 @@ import (
 	"cairn/server/replication/site"
 	"cairn/storage"
 	"cairn/storage/base/errs"
-	"cairn/storage/base/retry"
 	"cairn/storage/codec/seal"
 )
 
@@ -50,12 +49,10 @@ type Config struct {
 	Leads   func() bool // this node leads the system group
 	// Confirmed returns an error while a recovery or restore waits for an operator. No round begins then, and nothing is pruned.
 	Confirmed func(context.Context) error
-	// Busy reports whether clients keep this node busy, so that uploads should pause.
-	Busy     func() bool
-	Packs    int // that uploads keep in memory
-	Software string
-	Now      func() time.Time
-	Logger   *slog.Logger
+	Packs     int // that uploads keep in memory
+	Software  string
+	Now       func() time.Time
+	Logger    *slog.Logger
 }
 
 // Service is safe for concurrent use.
@@ -68,7 +65,6 @@ type Service struct {
 
 	mu       sync.Mutex
 	activity map[repository.ID]*activity
-	resumeAt time.Time // when the pauses for clients end
 }
 
 // activity is what this node has done with a repository since it last recorded that in the State.
@@ -77,27 +73,15 @@ type activity struct {
 	readErr error               // of the last read that failed
 	readOK  bool                // a later read has succeeded
 	damaged []repository.FileID // that reads have found
+
+	leaseDue time.Time // zero: at once
 }
 
 // New returns a Service. Run writes its rounds.
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg, wake: make(chan struct{}, 1), activity: map[repository.ID]*activity{}}
-	s.Uploader = repository.NewUploader(cfg.Chunks, cfg.Packs, s.pace)
+	s.Uploader = repository.NewUploader(cfg.Chunks, cfg.Packs)
 	return s
-}
-
-// pace pauses all uploads in proportion to their work while clients are busy. The limit keeps a backup from hard disks,
-// whose reads mostly wait, from starving.
-func (s *Service) pace(ctx context.Context, worked time.Duration) {
-	const pauseFactor, pauseMax = 10, time.Second
-	if !s.cfg.Busy() {
-		return
-	}
-	s.mu.Lock()
-	pause := max(0, time.Until(s.resumeAt)) + min(pauseFactor*worked, pauseMax)
-	s.resumeAt = time.Now().Add(pause)
-	s.mu.Unlock()
-	retry.Sleep(ctx, pause)
 }
 
 // activityOf must be called with s.mu held.

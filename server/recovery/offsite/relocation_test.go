@@ -21,6 +21,7 @@ const tierPassphrase = "a passphrase of my own"
 func withCopiedTier(t *testing.T, test func(*fixture, coldTier)) {
 	testtier.Integration(t)
 	withBackup(t, func(f *fixture) {
+		f.leaveOutCold()
 		f.putCold("first")
 		cold := f.assign("cold")
 		_, err := f.Offsite.Attach(f.t.Context(), cold.Location, tierPassphrase)
@@ -43,6 +44,13 @@ func (f *fixture) moveToCopy() error {
 	return err
 }
 
+// endTier takes the class from the tier, so that no more data moves there.
+func (f *fixture) endTier() {
+	f.t.Helper()
+	_, err := f.AssignMedia(f.t.Context(), status.MediaRequest{Assign: "STANDARD_IA=any"})
+	f.must(err)
+}
+
 func (f *fixture) wantRefusedMove(when string) {
 	f.t.Helper()
 	if err := f.moveToCopy(); !errs.Is(err, errs.InvalidState) {
@@ -63,7 +71,7 @@ func (f *fixture) failOriginal(httpStatus int, code string) {
 	})
 }
 
-func TestTierMovesToACopyOnlyIfItsPresentPlaceIsGone(t *testing.T) {
+func TestCopyReplacesOnlyABucketThatIsGoneAndGetsNoMoreData(t *testing.T) {
 	for name, lose := range map[string]func(*fixture){
 		"emptied":     func(f *fixture) { f.provider.remove("cold/") },
 		"deleted":     func(f *fixture) { f.failOriginal(http.StatusNotFound, "NoSuchBucket") },
@@ -74,6 +82,8 @@ func TestTierMovesToACopyOnlyIfItsPresentPlaceIsGone(t *testing.T) {
 				f.wantRefusedMove("with an intact bucket")
 				before := f.round().Name
 				lose(f)
+				f.wantRefusedMove("while data may move to the original")
+				f.endTier()
 				f.must(f.moveToCopy())
 				_, err := f.bucket.Get(f.t.Context(), "first")
 				f.must(err)
@@ -110,32 +120,36 @@ func TestTierDoesNotMoveToACopyWhileAnUploadToTheOriginalRuns(t *testing.T) {
 	})
 }
 
-func TestIncompleteCopyIsAcceptedOnlyAfterADayWithoutThePresentPlace(t *testing.T) {
+func TestIncompleteCopyReplacesALostBucketAndTheStatusSaysWhatItLacks(t *testing.T) {
 	withCopiedTier(t, func(f *fixture, cold coldTier) {
 		cold.outdateCopy()
 		f.failOriginal(http.StatusServiceUnavailable, "SlowDown")
-		f.wantRefusedMove("during an earlier outage")
-		f.failOriginal(0, "")
-		f.skip(2 * day)
-		f.failOriginal(http.StatusServiceUnavailable, "SlowDown")
-		f.wantRefusedMove("while the provider throttles")
-		f.skip(day / 2)
-		f.wantRefusedMove("after half a day")
-		f.skip(day / 2)
+		f.endTier()
 		f.must(f.moveToCopy())
 		cold.until("a report of the missing file", func(st *offsite.State) bool { return st.LostPacks == 1 })
 	})
 }
 
-func TestDayOfRejectedUploadsIsNoDayWithoutThePresentPlace(t *testing.T) {
-	withCopiedTier(t, func(f *fixture, cold coldTier) {
-		cold.outdateCopy()
-		f.rejectPuts("/cold/")
-		f.skip(day)
-		cold.until("a failed round", func(st *offsite.State) bool { return st.RoundFailure != nil })
-		f.skip(day)
-		f.failOriginal(http.StatusServiceUnavailable, "SlowDown")
-		f.wantRefusedMove("at the first throttled request")
+func TestUploadToATierThatHasLostItsClassMeanwhileIsNotUsed(t *testing.T) {
+	withCopiedTier(t, func(f *fixture, _ coldTier) {
+		began, release := make(chan struct{}), make(chan struct{})
+		begin := sync.OnceFunc(func() { close(began) })
+		f.provider.reject(func(r *http.Request) int {
+			if r.Method == http.MethodPut && strings.Contains(r.URL.Path, "/cold/data/") {
+				begin()
+				<-release
+			}
+			return 0
+		})
+		f.putCold("second")
+		<-began
+		local := f.chunksOf("second")[0].Id
+		f.endTier()
+		close(release)
+		time.Sleep(10 * time.Minute)
+		if now := f.chunksOf("second"); len(now) == 0 || !slices.Equal(now[0].Id, local) {
+			f.t.Error("the object has left the drives")
+		}
 	})
 }
 
@@ -157,6 +171,7 @@ func TestOriginalOfACopiedTierIsNamedUntilTheLastRoundThatReadsItIsDeleted(t *te
 	withCopiedTier(t, func(f *fixture, _ coldTier) {
 		needy := f.round().Name.Label()
 		f.provider.remove("cold/")
+		f.endTier()
 		f.must(f.moveToCopy())
 		f.round()
 		f.wantStatusToName("cloud/backup/cold", true)
@@ -183,8 +198,7 @@ func TestFormerTierIsNamedWhileTheLastRoundNeedsIt(t *testing.T) {
 	withCopiedTier(t, func(f *fixture, cold coldTier) {
 		f.round()
 		f.rejectPuts("/backup/rounds/")
-		_, err := f.AssignMedia(f.t.Context(), status.MediaRequest{Assign: "STANDARD_IA=any"})
-		f.must(err)
+		f.endTier()
 		cold.until("no data", func(st *offsite.State) bool { return !hasData(st) })
 		f.wantStatusToName("cloud/backup/cold", true)
 	})

@@ -3,7 +3,6 @@ package offsite
 import (
 	"context"
 	"errors"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -35,7 +34,10 @@ type round struct {
 	repo *repository.Repository
 	was  *State // at its beginning
 
-	damaged map[repository.FileID]bool
+	damaged     map[repository.FileID]bool
+	foundDamage bool                     // that State.Damaged lacked
+	fullest     []repository.FullerRound // for State.Fullest
+	previous    *repository.RoundName    // for Manifest.Previous
 
 	progressMu sync.Mutex
 	progress   Progress
@@ -63,14 +65,22 @@ func (s *Service) runRound(ctx context.Context, all []*Attachment, a *Attachment
 	superseded := errors.Is(context.Cause(working), errSuperseded)
 	stop(nil)
 	watcher.Wait()
+	var hasNewLoss bool
 	recordErr := s.update(ctx, a.ID, func(st *State) {
 		if st.Running = nil; err == nil {
 			record(st)
 		}
+		if errors.Is(err, repository.ErrNoBucket) && st.OnlyBytes > 0 { // no round there can count the files
+			st.LostPacks = max(st.LostPacks, 1)
+		}
+		hasNewLoss = st.LostPacks > r.was.LostPacks
 		if err == nil || !superseded {
 			st.RoundFailure = st.RoundFailure.after(err, s.cfg.Now().UTC())
 		}
 	})
+	if hasNewLoss {
+		r.requestHealing(ctx)
+	}
 	if err != nil && !superseded && ctx.Err() == nil {
 		s.cfg.Logger.Warn("off-site round failed, will retry", "bucket", a.Location.String(), "err", err)
 	}
@@ -114,7 +124,7 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	if err != nil {
 		return nil, err
 	}
-	result, err := job.Run(ctx)
+	result, err := job.Run(repository.WithCache(ctx, 1))
 	if err != nil {
 		return nil, err
 	}
@@ -128,6 +138,12 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	// The keys come after the rows that they seal, and include the former ones.
 	if m.Secrets, err = r.cfg.Secrets(ctx); err != nil {
 		return nil, err
+	}
+	if r.kind == repository.Backup {
+		m.Previous, m.Fuller = r.previous, fullerThan(r.fullest, m.Totals.Bytes)
+	}
+	if len(job.LeftOut) > 0 {
+		m.Without = r.of.Backup.Without
 	}
 	seen, err := r.compare(ctx, m)
 	if err != nil {
@@ -143,22 +159,26 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 		return nil, err
 	}
 	listed, err := r.repo.Rounds(ctx)
-	if err == nil && r.kind == repository.Backup {
-		err = r.recordPins(ctx, seen.named)
-	}
 	if err != nil {
 		return nil, err
 	}
-	summary := &Summary{Name: m.Name, Began: m.Began, Ended: m.Ended, Totals: m.Totals}
+	policy, policyErr := r.repo.Policy(ctx, m.Name, seen.files)
+	if r.kind == repository.Backup {
+		r.releasePins(ctx)
+	}
+	summary := summarize(m)
 	r.track(func(p *Progress) { summary.UploadedBytes = p.UploadedBytes })
 	return func(st *State) {
-		st.noteReached()
 		st.Last, st.Served = summary, r.was.Requested
 		st.OnlyBytes, st.LostPacks, st.Surveyed = seen.onlyBytes, seen.lostPacks, m.Began
 		st.UnfoundBytes = new(m.Totals.UnfoundBytes)
 		st.StoredBytes, st.Others = seen.storedBytes, otherWriters(listed, m.Name.Writer)
+		st.Manifests = len(listed)
 		if r.kind == repository.Backup {
-			st.Backup = summary
+			st.Backup, st.Fullest = summary, r.fullest
+		}
+		if policyErr == nil { // the round is complete even so
+			st.Policy = policy
 		}
 		if seen.lostPacks == 0 { // otherwise, a local copy that waits may be the only one
 			st.Released = result.Released
@@ -170,11 +190,11 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 // comparison is what a round keeps of its second listing, so that the lists are not in memory together with the manifest's file.
 type comparison struct {
 	storedBytes, onlyBytes, lostPacks int64                      // in the round's own repository
-	named                             []repository.ID            // the repositories with data of the round
+	files                             repository.Files           // a few of them, for Repository.Policy
 	pruned                            map[repository.FileID]bool // damaged packs that are gone. Until then, earlier rounds may name them
 }
 
-// compare checks the files of a manifest that is not written yet, and protects those in other repositories.
+// compare checks the files of a manifest that is not written yet.
 func (r *round) compare(ctx context.Context, m *repository.Manifest) (comparison, error) {
 	files, err := r.repo.Files(ctx)
 	if err != nil {
@@ -186,7 +206,7 @@ func (r *round) compare(ctx context.Context, m *repository.Manifest) (comparison
 	}
 	seen := comparison{
 		storedBytes: files.Bytes(), onlyBytes: onlyBytes(packs[r.of.ID]), lostPacks: m.Totals.LostPacks,
-		named: slices.Collect(maps.Keys(packs)), pruned: map[repository.FileID]bool{},
+		files: files.Sample(), pruned: map[repository.FileID]bool{},
 	}
 	for pack, damaged := range r.damaged {
 		seen.pruned[pack] = damaged && files.Packs.Of(pack).Bytes == 0
@@ -194,11 +214,7 @@ func (r *round) compare(ctx context.Context, m *repository.Manifest) (comparison
 	if r.kind != repository.Backup {
 		return seen, nil
 	}
-	if err := r.nameOthers(ctx, m, packs); err != nil {
-		return comparison{}, err
-	}
-	r.pinOthers(ctx, m, packs)
-	return seen, r.update(ctx, r.of.ID, func(st *State) { st.addNeeds(m.Others) })
+	return seen, r.checkOthers(ctx, m, packs)
 }
 
 func onlyBytes(packs repository.UseTable) (sum int64) {
@@ -222,12 +238,22 @@ func (r *round) keepDays() int {
 
 // newJob returns a job that reports its progress, and builds on nothing.
 func (r *round) newJob() *snapshot.Job {
-	return &snapshot.Job{
-		Rows: r.cfg.Rows, Repository: r.repo, Uploader: r.Uploader, Copies: r.kind == repository.Backup, Now: r.cfg.Now,
+	job := &snapshot.Job{
+		Rows: r.cfg.Rows, Repository: r.repo, Copies: r.kind == repository.Backup, Now: r.cfg.Now,
+		Uploader:  r.Uploader.From(newSparingSource(r.cfg.Chunks)),
 		Uploaded:  func(bytes int64) { r.track(func(p *Progress) { p.UploadedBytes += bytes }) },
 		Finished:  func(t repository.Totals) { r.track(func(p *Progress) { p.Done.Add(t) }) },
 		Restarted: func() { r.track(func(p *Progress) { p.Done = repository.Totals{} }) },
 	}
+	for _, a := range r.all { // in the order of their IDs
+		if len(a.Classes) > 0 {
+			job.Tiers = append(job.Tiers, a.ID)
+		}
+		if a.LeftOut && job.Copies {
+			job.LeftOut = append(job.LeftOut, a.ID)
+		}
+	}
+	return job
 }
 
 // plan lists the repository, and finds the manifests that the round can build on.
@@ -243,13 +269,14 @@ func (r *round) plan(ctx context.Context) (job *snapshot.Job, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.recordLostRound(ctx, listed); err != nil {
-		return nil, err
-	}
 	if job.Files, err = r.repo.Files(ctx); err != nil {
 		return nil, err
 	}
 	base, draft := listed.Last(job.Writer, r.kind), listed.Last(job.Writer, repository.Checkpoint)
+	r.fullest = r.was.keptFullest(listed)
+	if last := r.was.Backup; r.kind == repository.Backup && r.isOfThisBackup(last) && last.Name.Writer == job.Writer {
+		r.previous = new(last.Name)
+	}
 	if draft != nil && base != nil && draft.Number < base.Number {
 		draft = nil
 	}
@@ -274,9 +301,11 @@ func (r *round) plan(ctx context.Context) (job *snapshot.Job, err error) {
 		turn = rand.Uint64() // the numbers of rounds have gaps, which could skip a turn forever
 	}
 	job.Rereads = func(id repository.FileID) bool { return id.Share(turns) == turn%turns }
-	err = r.findDamage(ctx, job, base)
+	if err := r.findDamage(ctx, job, base); err != nil {
+		return nil, err
+	}
 	job.Damaged = r.damaged
-	return job, err
+	return job, r.recordLostRound(ctx, listed, job.Files)
 }
 
 // readIfIntact returns the manifest of a round, or nil if there is none or its file is unusable.
@@ -312,7 +341,7 @@ func (r *round) prune(ctx context.Context, roundErr error) {
 		st.PruneFailure = st.PruneFailure.after(err, r.cfg.Now().UTC())
 		if err == nil {
 			st.Pruned, st.StoredBytes = r.cfg.Now().UTC(), max(0, st.StoredBytes-unused.Due.Bytes())
-			st.Needs = unused.Needs
+			st.Needs, st.Manifests = unused.Needs, max(0, st.Manifests-len(unused.Rounds))
 		}
 	})
 }

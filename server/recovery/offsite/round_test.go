@@ -242,8 +242,8 @@ func TestPruningKeepsEveryListedRoundAndFreesTheRest(t *testing.T) {
 			contents[f.roundAfter(11*day).Name] = maps.Clone(f.want)
 			listed, err := f.repo.Rounds(f.t.Context())
 			f.must(err)
-			if n := len(listed.Restorable()); i > 3 && n != 4 {
-				f.t.Fatalf("%d rounds can be restored, want those of the last 30 days and the one before", n)
+			if n := len(listed.Restorable()) - len(listed.Expired()); i > 3 && n != 4 {
+				f.t.Fatalf("%d rounds are kept, want those of the last 30 days and the one before", n)
 			}
 			for _, round := range listed.Restorable() {
 				f.wantContents(round.RoundName, contents[round.RoundName])

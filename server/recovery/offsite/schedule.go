@@ -41,13 +41,11 @@ func (s *Service) Run(ctx context.Context) {
 				continue
 			}
 			st, stateErr := s.State(ctx, a.ID)
-			if err = errors.Join(err, stateErr); stateErr != nil || st.RoundFailure.pauses(s.cfg.Now()) {
+			if err = errors.Join(err, stateErr); stateErr != nil {
 				continue
 			}
-			work := s.runRound
-			if st.Relinked != s.cfg.Meta.Era() {
-				work = s.runRelink
-			} else if !isDue(a, st, s.cfg.Now()) || (a.getsRounds() && s.cfg.Confirmed(ctx) != nil) {
+			work := s.workFor(ctx, a, st)
+			if work == nil {
 				continue
 			}
 			running.Store(a.ID, true)
@@ -63,7 +61,22 @@ func (s *Service) Run(ctx context.Context) {
 	}
 }
 
-// tierKeepDays returns the retention of tier rounds. It covers the backup's rounds even if one could not leave its pin.
+// workFor returns what is due in a repository, or nil.
+func (s *Service) workFor(ctx context.Context, a *Attachment, st *State) func(context.Context, []*Attachment, *Attachment) error {
+	switch now := s.cfg.Now(); {
+	case st.needsLease() && s.takeLeaseTurn(a.ID):
+		return s.renewLease
+	case st.RoundFailure.pauses(now):
+		return nil
+	case st.Relinked != s.cfg.Meta.Era(), st.Heals:
+		return s.runRelink
+	case !isDue(a, st, now), a.getsRounds() && s.cfg.Confirmed(ctx) != nil:
+		return nil
+	}
+	return s.runRound
+}
+
+// tierKeepDays returns the retention of tier rounds. It covers the backup's rounds that only name the data of a tier.
 func tierKeepDays(all []*Attachment) int {
 	if a := BackupOf(all); a != nil {
 		return max(DefaultKeepDays, a.Backup.KeepDays)

@@ -29,6 +29,10 @@ type State struct {
 	Last      *Summary   `json:"last,omitempty"`   // the last complete round of either kind
 	Running   *Progress  `json:"running,omitempty"`
 	LostRound *LostRound `json:"lost_round,omitempty"`
+	// Fullest are the backup rounds before the last with which the next one is compared, the oldest first: see addFullest.
+	Fullest []repository.FullerRound `json:"fullest,omitempty" since:"9"`
+	// Policy is what the provider has said about the bucket after the last round.
+	Policy repository.Policy `json:"policy,omitzero" since:"9"`
 	// Requested counts the requests for a round, and Served those that came before the last complete one began.
 	Requested uint64 `json:"requested,omitempty"`
 	Served    uint64 `json:"served,omitempty"`
@@ -40,12 +44,14 @@ type State struct {
 	OnlyBytes int64     `json:"only_bytes,omitempty"`
 	LostPacks int64     `json:"lost_packs,omitempty"`
 	Surveyed  time.Time `json:"surveyed,omitzero"`
-	Pinned    bool      `json:"pinned,omitempty"` // the last backup round is in another repository, and names data here
+	Pinned    bool      `json:"pinned,omitempty"` // a release before format 9 has left a pin here for the last backup round
 	// Needs are the places of other repositories from which backup rounds in this one read data, even if a repository has moved
 	// since. A round adds them before it is written, and only a pruning removes them, which has read all manifests.
 	Needs []repository.Location `json:"needs_at,omitempty"`
 	// Relinked is the era in which the rounds of other histories were last searched for data that the rows lack.
 	Relinked topology.Era `json:"relinked,omitempty"`
+	// Heals means that another repository has lost data, so the rounds of this backup are searched for it.
+	Heals bool `json:"heals,omitempty" since:"9"`
 	// SearchFailure is why that search has skipped a file, or a repository that gets no rounds; nil: it was complete.
 	SearchFailure *Failure `json:"search_failure,omitempty"`
 	// UnfoundBytes is Totals.UnfoundBytes of the whole store, at the end of that search or later; nil: it was not counted.
@@ -55,14 +61,15 @@ type State struct {
 	PruneFailure *Failure `json:"prune_failure,omitempty"`
 	MoveFailure  *Failure `json:"move_failure,omitempty"` // of package tier; nil: its last pass has had none
 	ReadFailure  *Failure `json:"read_failure,omitempty"` // of a read of data; nil: a later one has succeeded
-	// Unreachable is when a move to an incomplete copy first failed to read the repository; zero: a read or round has succeeded since.
+	// Unreachable has no meaning. Rows of formats 7 and 8 can have it, and an unknown field makes a row unreadable.
 	Unreachable time.Time `json:"unreachable,omitzero"`
 
 	Pruned      time.Time           `json:"pruned,omitzero"`
-	Damaged     []repository.FileID `json:"damaged,omitempty"`      // packs that rounds must not reuse, or count as lost
-	StoredBytes int64               `json:"stored_bytes,omitempty"` // of all files, after the last round
-	Requests    repository.Requests `json:"requests"`               // of all nodes, since the repository was attached
-	Others      []OtherWriter       `json:"others,omitempty"`       // as of the last round
+	Damaged     []repository.FileID `json:"damaged,omitempty"`             // packs that rounds must not reuse, or count as lost
+	StoredBytes int64               `json:"stored_bytes,omitempty"`        // of all files, after the last round
+	Manifests   int                 `json:"manifests,omitempty" since:"9"` // likewise, their number
+	Requests    repository.Requests `json:"requests"`                      // of all nodes, since the repository was attached
+	Others      []OtherWriter       `json:"others,omitempty"`              // as of the last round
 }
 
 // Summary describes a complete round.
@@ -72,6 +79,13 @@ type Summary struct {
 	Ended         time.Time            `json:"ended"`
 	Totals        repository.Totals    `json:"totals"`
 	UploadedBytes int64                `json:"uploaded_bytes"` // of data
+
+	Without []storage.StorageClass  `json:"without,omitempty" since:"9"` // see repository.Manifest
+	Fuller  *repository.FullerRound `json:"fuller,omitempty" since:"9"`
+}
+
+func summarize(m *repository.Manifest) *Summary {
+	return &Summary{Name: m.Name, Began: m.Began, Ended: m.Ended, Totals: m.Totals, Without: m.Without, Fuller: m.Fuller}
 }
 
 // Progress describes the round that is being written.
@@ -212,9 +226,6 @@ func (s *Service) recordActivity(ctx context.Context, all []*Attachment) error {
 			isNewLoss := len(st.Damaged) > known || (errors.Is(readErr, repository.ErrMissing) && st.LostPacks == 0 && st.ReadFailure == nil)
 			if isNewLoss { // a round counts it
 				st.Requested++
-			}
-			if readOK {
-				st.noteReached()
 			}
 			if st.Requests.Add(requests); readErr != nil || readOK {
 				st.ReadFailure = st.ReadFailure.after(readErr, s.cfg.Now().UTC())

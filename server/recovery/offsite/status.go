@@ -7,6 +7,7 @@ import (
 
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/status"
+	"cairn/storage"
 	"cairn/storage/base/errs"
 )
 
@@ -56,11 +57,13 @@ func (s *Service) eachRelevant(
 		st := states[a.ID]
 		b := s.describe(a, st)
 		b.InUse, b.Held, b.BytesPerSecond = InUse(all, a, st), held, limits[a.Location.Site]
+		b.Change = a.describeChange(all, s.cfg.Now())
 		if !a.getsRounds() {
 			b.NeededBy = neededBy[b.Location]
 		}
 		delete(neededBy, b.Location)
-		if !b.InUse && len(b.NeededBy) == 0 && (!hasSite[a.Location.Site] || st.Backup == nil) {
+		hasRounds := hasSite[a.Location.Site] && st.Backup != nil
+		if !b.InUse && len(b.NeededBy) == 0 && !hasRounds && b.Change == nil {
 			continue
 		}
 		if err := fn(a, st, b); err != nil {
@@ -80,11 +83,12 @@ func (s *Service) describe(a *Attachment, st *State) status.OffsiteBucket {
 		ReadFailure: (*status.OffsiteFailure)(st.ReadFailure), PruneFailure: (*status.OffsiteFailure)(st.PruneFailure),
 		MoveFailure: (*status.OffsiteFailure)(st.MoveFailure), OnlyBytes: st.OnlyBytes, LostPacks: st.LostPacks,
 	}
-	for _, class := range a.Classes {
-		b.Classes = append(b.Classes, string(class))
+	b.Classes = classNames(a.Classes)
+	if a.getsRounds() {
+		b.Policy = status.ProviderPolicy(st.Policy)
 	}
-	if plan := a.Backup; plan != nil {
-		b.Schedule = &status.BackupSchedule{EverySeconds: plan.Every.Seconds(), KeepDays: plan.KeepDays, Since: plan.Since}
+	if a.Backup != nil {
+		b.Schedule = a.Backup.Describe()
 	}
 	if st.Backup != nil {
 		b.Backup = new(describeRound(st.Backup))
@@ -104,9 +108,24 @@ func describeRound(s *Summary) status.Round {
 		UploadedBytes: s.UploadedBytes, Importing: s.Totals.Importing, LostPacks: s.Totals.LostPacks,
 	}
 	if s.Name.Kind == repository.Backup { // other rounds omit data on purpose
-		r.Absent = s.Totals.Absent
+		r.Absent, r.Uncopied, r.Without = s.Totals.Absent, s.Totals.Uncopied, classNames(s.Without)
+	}
+	if f := s.Fuller; f != nil {
+		r.Fuller = &status.FullerRound{Name: f.Name.Label(), Began: f.Began, Bytes: f.Bytes}
 	}
 	return r
+}
+
+// Describe returns the schedule for the status.
+func (c Schedule) Describe() *status.BackupSchedule {
+	return &status.BackupSchedule{EverySeconds: c.Every.Seconds(), KeepDays: c.KeepDays, Since: c.Since, Without: classNames(c.Without)}
+}
+
+func classNames(classes []storage.StorageClass) (names []string) {
+	for _, class := range classes {
+		names = append(names, string(class))
+	}
+	return names
 }
 
 func describeOthers(others []OtherWriter) (out []status.OtherWriter) {

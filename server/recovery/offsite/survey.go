@@ -19,8 +19,10 @@ func (r *round) survey(ctx context.Context) (record func(*State), err error) {
 		lost = r.was.LostPacks // the mover reports a provider that is down
 		if files, err := r.intactFiles(ctx, r.of.ID); err == nil {
 			lost = files.CountMissing(packs)
+		} else {
+			r.requestHealing(ctx)
 		}
-	} else if backup := BackupOf(r.all); backup != nil && r.was.Pinned { // the next round has the data itself
+	} else if backup := BackupOf(r.all); backup != nil && r.mayBeNamedByBackup() { // the next round has the data itself
 		if _, err := r.RequestRound(ctx, backup.ID); err != nil {
 			return nil, err
 		}
@@ -38,6 +40,12 @@ func (r *round) survey(ctx context.Context) (record func(*State), err error) {
 			st.Released = result.Released
 		}
 	}, nil
+}
+
+// mayBeNamedByBackup reports whether the last backup round may lack data that was in this repository.
+func (r *round) mayBeNamedByBackup() bool {
+	wasLeftOut := r.of.LeftOut && r.was.OnlyBytes > 0
+	return r.was.Pinned || wasLeftOut
 }
 
 // awaitRoundsOfTiers returns when each tier has a new round. Until then, data that has moved there can be restored only from the

@@ -56,6 +56,15 @@ func (f *fixture) putCold(key string) {
 	f.must(f.bucket.PutInClass(f.t.Context(), key, storage.StandardIA, make([]byte, 5000)))
 }
 
+// leaveOutCold makes the backup only name the data in tiers.
+func (f *fixture) leaveOutCold() { f.schedule(30, storage.StandardIA) }
+
+func (f *fixture) schedule(keepDays int, without ...storage.StorageClass) {
+	f.t.Helper()
+	f.must(f.Offsite.StartBackup(f.t.Context(), f.repo.Key.ID, offsite.Schedule{Every: day, KeepDays: keepDays, Without: without}))
+	f.round()
+}
+
 func (f *fixture) rejectPuts(folder string) {
 	f.provider.reject(func(r *http.Request) int {
 		if r.Method == http.MethodPut && strings.Contains(r.URL.Path, folder) {
@@ -67,6 +76,7 @@ func (f *fixture) rejectPuts(folder string) {
 
 func TestBucketThatTheStoreHasLeftGetsNoWrites(t *testing.T) {
 	withBackup(t, func(f *fixture) {
+		f.leaveOutCold()
 		f.putCold("key")
 		old := f.assign("old")
 		old.until("the data", hasData)
@@ -79,7 +89,7 @@ func TestBucketThatTheStoreHasLeftGetsNoWrites(t *testing.T) {
 			f.t.Errorf("the backup has copied %d bytes that are still in the old tier: %+v", summary.UploadedBytes, old.state())
 		}
 		f.provider.reject(nil)
-		old.until("no data that the store or its backup needs", func(st *offsite.State) bool { return !hasData(st) && !st.Pinned })
+		old.until("no data", func(st *offsite.State) bool { return !hasData(st) })
 		f.skip(day)
 		if puts := f.provider.takePuts("old/"); puts != 0 {
 			f.t.Errorf("%d files were written to the old tier", puts)
@@ -89,12 +99,14 @@ func TestBucketThatTheStoreHasLeftGetsNoWrites(t *testing.T) {
 
 func TestRoundsThatNeedAFormerTierSaySo(t *testing.T) {
 	withBackup(t, func(f *fixture) {
+		f.leaveOutCold()
 		f.putCold("key")
 		old := f.assign("old")
 		old.until("the data", hasData)
 		needy := f.round().Name.Label()
 		f.assign("new")
-		old.until("no data that the last round needs", func(st *offsite.State) bool { return !hasData(st) && !st.Pinned })
+		old.until("no data", func(st *offsite.State) bool { return !hasData(st) })
+		f.round()
 		if text := f.Status(f.t.Context()).Backup.Text; !strings.Contains(text, "Rounds in cloud/backup still need cloud/backup/old.") {
 			f.t.Errorf("the status says %q", text)
 		}
@@ -115,8 +127,8 @@ func TestRoundsThatNeedAFormerTierSaySo(t *testing.T) {
 		}
 		f.provider.reject(nil)
 		f.provider.remove("old/data/")
-		if notes := fmt.Sprint(f.verify().Notes); !strings.Contains(notes, needy+" cannot be restored completely") {
-			f.t.Errorf("without the files of the old tier, the verification notes %q", notes)
+		if problems := fmt.Sprint(f.verify().Problems); !strings.Contains(problems, needy+" cannot be restored completely") {
+			f.t.Errorf("without the files of the old tier, the verification finds %q", problems)
 		}
 	})
 }
@@ -130,10 +142,7 @@ func (f *fixture) wantStatusToName(location string, want bool) {
 
 func TestFormerTierIsNamedUntilTheLastRoundWithItsDataIsDeleted(t *testing.T) {
 	testtier.Integration(t)
-	keep := func(f *fixture, days int) {
-		f.must(f.Offsite.StartBackup(f.t.Context(), f.repo.Key.ID, offsite.Schedule{Every: day, KeepDays: days}))
-		f.round()
-	}
+	keep := func(f *fixture, days int) { f.schedule(days, storage.StandardIA) }
 	for name, c := range map[string]struct {
 		change  func(*fixture)
 		expires bool
@@ -175,6 +184,7 @@ func (f *fixture) verify() *status.Report {
 
 func TestLocalCopyStaysIfItsPackIsLostBeforeTheRound(t *testing.T) {
 	withBackup(t, func(f *fixture) {
+		f.leaveOutCold()
 		cold := f.assign("cold")
 		cold.until("a round", func(st *offsite.State) bool { return st.Last != nil })
 		f.rejectPuts("/cold/rounds/")
@@ -272,9 +282,10 @@ func TestBackupRoundReportsThatTheBucketOfATierWasDeleted(t *testing.T) {
 				return isCold
 			}
 		})
-		if round, st := f.round(), cold.state(); round.Totals.LostPacks != 1 || st.LostPacks != 1 {
-			f.t.Errorf("the round counts %d lost files, and the tier %d, want 1", round.Totals.LostPacks, st.LostPacks)
+		if round := f.round(); round.Totals.LostPacks != 1 {
+			f.t.Errorf("the round counts %d lost files, want 1", round.Totals.LostPacks)
 		}
+		cold.until("a lost pack", func(st *offsite.State) bool { return st.LostPacks == 1 })
 	})
 }
 

@@ -258,8 +258,7 @@ func (v *Verification) checkKeyFile(ctx context.Context, l *listing) error {
 	return err
 }
 
-// checkRounds names the rounds that lack files. Nothing can repair them, so they are a problem only until the store has
-// written an intact one that takes their place.
+// checkRounds names the kept rounds that lack files. One of a tier is a problem only until the store has written an intact one.
 func (v *Verification) checkRounds(ctx context.Context, l *listing) error {
 	if !l.getsRounds() {
 		return nil
@@ -270,8 +269,11 @@ func (v *Verification) checkRounds(ctx context.Context, l *listing) error {
 			v.problem(l, fmt.Sprintf("the last round, %s, is missing. Check that no rule or program deletes objects there", last.Name.Label()))
 		}
 	}
-	replaced := map[repository.Kind]bool{}
+	replaced, expired := map[repository.Kind]bool{}, l.rounds.Expired()
 	for _, round := range slices.Backward(l.rounds.Restorable()) {
+		if expired[round.RoundName] {
+			continue
+		}
 		lacks, unlisted, err := v.lackOf(ctx, l, round)
 		switch {
 		case err != nil:
@@ -285,8 +287,11 @@ func (v *Verification) checkRounds(ctx context.Context, l *listing) error {
 		case lacks == "" && round.Writer == own:
 			replaced[round.Kind], replaced[repository.Tier] = true, true
 		case lacks == "":
-		case replaced[round.Kind]:
+		case replaced[round.Kind] && round.Kind == repository.Tier:
 			v.note(l, fmt.Sprintf("round %s cannot be restored completely, but a later one can: %s", round.Label(), lacks))
+		case replaced[round.Kind]:
+			v.problem(l, fmt.Sprintf("round %s cannot be restored completely, although a later one can: %s. "+
+				"This ends when you put the files back, or when the round expires", round.Label(), lacks))
 		default:
 			v.problem(l, fmt.Sprintf("round %s cannot be restored completely: %s. The next round uploads again what the store still has",
 				round.Label(), lacks))
@@ -303,6 +308,10 @@ func (v *Verification) lackOf(ctx context.Context, l *listing, round repository.
 	}
 	if err != nil {
 		return "", "", err
+	}
+	if previous := m.Previous; previous != nil && !l.rounds.Has(*previous) && l.rounds.WouldKeep(*previous, round) {
+		v.problem(l, fmt.Sprintf("round %s is missing, although it has not expired. Check that no rule or program deletes objects there",
+			previous.Label()))
 	}
 	var pieces, packs int
 	for piece := range m.Pieces() {

@@ -2,7 +2,6 @@ package offsite
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"slices"
 
@@ -69,63 +68,6 @@ func (s *Service) putManifest(
 	return r.PutManifest(ctx, m)
 }
 
-// protect writes a manifest that only keeps packs.
-func (s *Service) protect(
-	ctx context.Context, id repository.ID, packs repository.UseTable, kind repository.Kind, keepDays int,
-) error {
-	r, err := s.Open(ctx, id)
-	if err != nil {
-		return err
-	}
-	return s.putManifest(ctx, r, &repository.Manifest{Pinned: repository.EncodePackUses(packs.All())}, kind, keepDays)
-}
-
-// Adopt prepares a store that was restored from a round of source. It becomes a new writer in all repositories, and
-// protects the packs that it needs from the original. It fails unless that has worked in source. others is why it has not
-// in the other repositories, where the pins of the round protect them for as long as that exists.
-func (s *Service) Adopt(ctx context.Context, source repository.ID, round *repository.Manifest) (others, err error) {
-	all, err := s.Attachments(ctx)
-	if err != nil {
-		return nil, err
-	}
-	packs := round.Packs()
-	for _, a := range all {
-		var bytes int64
-		for use := range packs[a.ID].All() {
-			bytes += use.Bytes
-		}
-		fresh := State{Issued: repository.RoundName{Writer: repository.NewWriter()}}
-		if round.Totals.Absent == 0 { // no row lacks its data
-			fresh.Relinked = s.cfg.Meta.Era()
-		}
-		if bytes > 0 || a.ID == source {
-			fresh.OnlyBytes, fresh.Pinned, fresh.Requested = bytes, a.ID != source && round.Name.Kind == repository.Backup, 1
-			fresh.Last = &Summary{Name: round.Name, Began: round.Began, Ended: round.Ended, Totals: round.Totals}
-		}
-		err := s.update(ctx, a.ID, func(st *State) {
-			needs := st.Needs // the original's rounds stay
-			*st = fresh
-			st.Needs = needs
-			if a.ID == source && round.Name.Kind == repository.Backup {
-				st.Backup = fresh.Last
-				st.addNeeds(round.Others)
-			}
-		})
-		if err != nil {
-			return nil, err
-		}
-		if bytes == 0 {
-			continue
-		}
-		err = s.protect(ctx, a.ID, packs[a.ID], repository.Hold, tierKeepDays(all))
-		if err != nil && a.ID == source {
-			return nil, err
-		}
-		others = errors.Join(others, err)
-	}
-	return others, nil
-}
-
 // Forget lets the last manifests of another writer expire, after their retention. Nothing is deleted now.
 func (s *Service) Forget(ctx context.Context, id repository.ID, writer repository.Writer) error {
 	r, err := s.Open(ctx, id)
@@ -169,6 +111,9 @@ func otherWriters(listed repository.Rounds, own repository.Writer) (others []Oth
 	const othersMax = 100
 	seen := map[repository.Writer]bool{own: true}
 	for _, r := range slices.Backward(listed) {
+		if r.Kind == repository.Lease { // it needs no operator, so a rehearsed restore does not concern the original
+			continue
+		}
 		if !seen[r.Writer] && r.Kind != repository.Forgotten && len(others) < othersMax {
 			others = append(others, OtherWriter{r.Writer, r.Written})
 		}

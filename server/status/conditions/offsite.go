@@ -2,6 +2,7 @@ package conditions
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"cairn/server/status"
@@ -9,6 +10,9 @@ import (
 
 // readFailureLasts is how long a failed read is reported if no other read follows.
 const readFailureLasts = time.Hour
+
+const unintendedChange = "If nobody has intended that, a key has leaked: see docs/failures/leaked-key.md. " +
+	"Earlier rounds keep their retention. This ends seven days after the change, or when it is undone"
 
 // offsiteConditions returns the conditions of the backup, and of other buckets elsewhere.
 func offsiteConditions() []Row {
@@ -40,16 +44,50 @@ func offsiteConditions() []Row {
 			if b.Schedule == nil || b.Backup == nil || b.Backup.Absent == 0 {
 				return nil
 			}
+			if b.Backup.Uncopied == b.Backup.Absent {
+				return &found{independent: true, text: "The bucket of a tier has not supplied its data. cairn repeats the backup every " +
+					"hour, and retrieves files that the provider has archived. 'cairn verify' lists the objects whose files are lost"}
+			}
 			return &found{independent: v.Status.Redundancy.Unreadable == 0}
 		}),
 	}, {
 		Name: "backup-rounds-lost", Severity: status.Warning,
-		When:  "a round has found that the previous one is missing at the provider",
+		When:  "files of a round that has not expired are missing or damaged at the provider",
 		Title: "Rounds of the backup are missing in %s",
 		Do: "Check that no rule or program deletes objects there. 'cairn backup list' shows the rounds that are left. " +
 			"This ends when you put the files back, or when the rounds would have expired",
 		find: ofOffsite(func(_ *View, b *status.OffsiteBucket) *found {
 			if b.LostRound == nil {
+				return nil
+			}
+			return &found{subject: b.Location}
+		}),
+	}, {
+		Name: "backup-changed", Severity: status.Warning,
+		When: "in the last seven days, the backup was stopped, or has got another bucket, a shorter retention, " +
+			"an interval of over a day, or a class to leave out",
+		Title: "The backup to %s protects less than before",
+		Do:    unintendedChange,
+		find:  backupChanged,
+	}, {
+		Name: "backup-shrunk", Severity: status.Warning,
+		When:  "the last backup has less than half the data of an earlier round that has not expired",
+		Title: "The backup to %s has shrunk to less than half",
+		Do:    "If the store has lost data, restore the earlier round before it expires. 'cairn backup list' shows it. This ends with that round",
+		find:  ofOffsite(backupShrunk),
+	}, {
+		Name: "offsite-expires", Severity: status.Warning,
+		When:  "the provider has announced that one of its rules will delete files of a backup or tier",
+		Title: "The provider will delete files in %s",
+		Do:    "Remove that rule at the provider: cairn needs its old files, and deletes the others itself. The next round checks again",
+		find:  ofOffsite(offsiteExpires),
+	}, {
+		Name: "offsite-hoards", Severity: status.Notice,
+		When:  "the bucket of a backup or tier keeps deleted files as old versions, and has no rule that frees them",
+		Title: "Deleted files in %s are never freed",
+		Do:    "The provider keeps and bills them as old versions. Give the bucket a lifecycle rule that expires noncurrent versions after 30 days",
+		find: ofOffsite(func(_ *View, b *status.OffsiteBucket) *found {
+			if !b.Policy.Hoards {
 				return nil
 			}
 			return &found{subject: b.Location}
@@ -82,6 +120,39 @@ func ofOffsite(find func(*View, *status.OffsiteBucket) *found) func(*View) []fou
 	}
 }
 
+// backupChanged also covers the buckets that are no longer in use.
+func backupChanged(v *View) (all []found) {
+	for i := range v.Status.Offsite {
+		if b := &v.Status.Offsite[i]; b.Change != nil {
+			text := fmt.Sprintf("It %s. %s", strings.Join(b.Change.What, ", and "), unintendedChange)
+			all = append(all, found{subject: b.Location, since: &b.Change.At, text: text})
+		}
+	}
+	return all
+}
+
+func backupShrunk(_ *View, b *status.OffsiteBucket) *found {
+	if b.Schedule == nil || b.Backup == nil || b.Backup.Fuller == nil {
+		return nil
+	}
+	fuller := b.Backup.Fuller
+	return &found{subject: b.Location, text: fmt.Sprintf("The last round has %s, but round %s from %s has %s. If the store has lost data, "+
+		"restore that round before it expires, which also ends this warning",
+		status.Bytes(b.Backup.Bytes), fuller.Name, status.Moment(fuller.Began), status.Bytes(fuller.Bytes))}
+}
+
+func offsiteExpires(_ *View, b *status.OffsiteBucket) *found {
+	if b.Policy.Expiry == "" {
+		return nil
+	}
+	f := &found{subject: b.Location, text: fmt.Sprintf("It has announced that (%s). Remove that rule at the provider: cairn needs its "+
+		"old files, and deletes the others itself. No more data of a tier moves there until the rule is gone", b.Policy.Expiry)}
+	if b.OnlyBytes > 0 {
+		f.severity = status.Critical
+	}
+	return f
+}
+
 func offsiteLost(_ *View, b *status.OffsiteBucket) *found {
 	if !b.HasLostData() {
 		return nil
@@ -103,7 +174,7 @@ func offsiteFailing(v *View, b *status.OffsiteBucket) *found {
 		return failed("The backup to %s fails", b.RoundFailure)
 	case b.RoundFailure != nil:
 		return failed("The metadata of the data in %s cannot be saved there", b.RoundFailure)
-	case b.MoveFailure != nil:
+	case b.MoveFailure != nil && b.Policy.Expiry == "": // which has a condition of its own
 		return failed("Data cannot move to or from %s", b.MoveFailure)
 	case b.PruneFailure != nil:
 		return failed("Expired rounds in %s cannot be deleted", b.PruneFailure)
@@ -117,9 +188,6 @@ func backupLate(v *View, b *status.OffsiteBucket) *found {
 	}
 	every, since := status.Duration(b.Schedule.EverySeconds), b.Schedule.Since
 	allowed, working := every+max(time.Hour, every/4), b.Running != nil && b.RoundFailure == nil
-	if b.Backup == nil && working {
-		return nil // a first round can take days
-	}
 	if b.Backup != nil && b.Backup.Began.After(since) {
 		since = b.Backup.Began
 	}

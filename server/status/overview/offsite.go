@@ -88,15 +88,18 @@ func backupOf(buckets []status.OffsiteBucket, now time.Time) *status.Backup {
 	case b.Backup == nil:
 		return &status.Backup{Text: fmt.Sprintf("There is no backup in %s yet.", b.Location)}
 	case b.LostRound != nil && b.LostRound.Name == b.Backup.Name:
-		return &status.Backup{Text: fmt.Sprintf("The last backup in %s is missing at the provider.", b.Location)}
+		return &status.Backup{Text: fmt.Sprintf("Files of the last backup in %s are missing at the provider.", b.Location)}
 	}
 	age := now.Sub(b.Backup.Began).Abs() // a round from a clock that was ahead must not look new
 	text := fmt.Sprintf("The last backup in %s is %s old", b.Location, roughAge(age))
-	if lacks := b.Backup.Lacks(); lacks != "" {
-		text += ", and lacks " + lacks
+	if gaps := b.Backup.Gaps(); gaps != "" {
+		text += ", and lacks " + gaps
+	}
+	if b.Backup.Fuller != nil {
+		text += "; it has less than half the data of an earlier round"
 	}
 	if b.LostRound != nil {
-		text += "; earlier rounds are missing at the provider"
+		text += "; files of earlier rounds are missing at the provider"
 	}
 	switch {
 	case b.Schedule == nil:
@@ -105,6 +108,9 @@ func backupOf(buckets []status.OffsiteBucket, now time.Time) *status.Backup {
 		text += fmt.Sprintf("; the next one is running: %s", b.Running)
 	case b.Held:
 		text += "; the next one waits for a confirmation"
+	}
+	if b.Schedule != nil && b.Policy.Exposure != "" {
+		text += ". The store's key for that bucket could destroy the backup, because " + b.Policy.Exposure
 	}
 	return &status.Backup{Text: text + ".", AgeSeconds: new(age.Seconds())}
 }

@@ -12,12 +12,13 @@ import (
 )
 
 // BackupSettings writes where and when the store is backed up. replaces is the location until now, or "".
-func BackupSettings(w io.Writer, b *status.OffsiteBucket, replaces string) {
+func BackupSettings(w io.Writer, b *status.OffsiteBucket, plan *status.BackupPlan, replaces string) {
 	if b.Schedule == nil {
 		return
 	}
 	terminal.Fprintf(w, "backing up to %s every %s, and keeping each round for %s\n",
 		b.Location, interval(status.Duration(b.Schedule.EverySeconds)), status.Plural(b.Schedule.KeepDays, "day"))
+	tiersOfBackup(w, b.Schedule, plan)
 	if b.BytesPerSecond > 0 {
 		terminal.Fprintf(w, "The store sends at most %s/s to the site: --bandwidth changes that.\n", status.Bytes(b.BytesPerSecond))
 	} else {
@@ -25,6 +26,50 @@ func BackupSettings(w io.Writer, b *status.OffsiteBucket, replaces string) {
 	}
 	if replaces != "" {
 		terminal.Fprintf(w, "The backup to %s has stopped. Its rounds stay there.\n", replaces)
+	}
+}
+
+// BackupPlan writes what BackupSettings would, for a backup that was not changed.
+func BackupPlan(w io.Writer, b *status.OffsiteBucket, plan *status.BackupPlan, replaces string) {
+	terminal.Fprintf(w, "would back up to %s every %s, and keep each round for %s\n",
+		b.Location, interval(status.Duration(b.Schedule.EverySeconds)), status.Plural(b.Schedule.KeepDays, "day"))
+	tiersOfBackup(w, b.Schedule, plan)
+	if plan.DownloadBytes == 0 {
+		terminal.Fprintln(w, "The next round downloads 0 B from tiers.")
+	}
+	if replaces != "" {
+		terminal.Fprintf(w, "The backup to %s would stop. Its rounds would stay there.\n", replaces)
+	}
+}
+
+func tiersOfBackup(w io.Writer, schedule *status.BackupSchedule, plan *status.BackupPlan) {
+	if len(schedule.Without) > 0 {
+		terminal.Fprintf(w, "The backup leaves out the data of %s once that is in a tier.\n", strings.Join(schedule.Without, " and "))
+	}
+	if plan.DownloadBytes == 0 {
+		return
+	}
+	retrievals := ""
+	if plan.Retrievals > 0 {
+		retrievals = fmt.Sprintf(", and about %s if the provider has archived it", status.Plural(int(plan.Retrievals), "retrieval"))
+	}
+	terminal.Fprintf(w, "To copy %s, the next round downloads up to %s from tiers, with up to about %s%s. --without leaves a class out.\n",
+		strings.Join(plan.Classes, " and "), status.Bytes(plan.DownloadBytes), status.Plural(int(plan.Reads), "GET request"), retrievals)
+}
+
+// BackupRisks writes what the last round has found out about the backup, besides its content.
+func BackupRisks(w io.Writer, b *status.OffsiteBucket) {
+	if f := b.Backup.Fuller; f != nil {
+		terminal.Fprintf(w, "It has less than half the data of round %s (%s).\n", f.Name, status.Bytes(f.Bytes))
+	}
+	if b.LostRound != nil {
+		terminal.Fprintf(w, "Files of round %s are missing at the provider: 'cairn backup list' shows what is left.\n", b.LostRound.Name)
+	}
+	if b.Policy.Expiry != "" {
+		terminal.Fprintf(w, "A rule of the provider will delete files of the backup (%s). Remove that rule.\n", b.Policy.Expiry)
+	}
+	if b.Policy.Hoards {
+		terminal.Fprintln(w, "The provider keeps deleted files as old versions. Give the bucket a rule that expires noncurrent versions.")
 	}
 }
 
@@ -61,8 +106,8 @@ func BackupPassphrase(w io.Writer, b *status.OffsiteBucket, generated string, gi
 // FinishedRound writes the result of a backup round.
 func FinishedRound(w io.Writer, r *status.Round) {
 	state := "complete"
-	if lacks := r.Lacks(); lacks != "" {
-		state = "finished, but lacks " + lacks
+	if gaps := r.Gaps(); gaps != "" {
+		state = "finished, but lacks " + gaps
 	}
 	terminal.Fprintf(w, "round %s is %s: %s (%s) as of %s, %s uploaded in %s\n", r.Name, state, status.Plural(int(r.Versions), "object"),
 		status.Bytes(r.Bytes), status.Moment(r.Began), status.Bytes(r.UploadedBytes), status.Span(r.Ended.Sub(r.Began)))
@@ -109,10 +154,18 @@ func RoundTable(w io.Writer, rounds []status.Round) {
 			state = "has only the data of the tier, and lacks " + r.Lacks()
 		case r.Kind != "backup":
 			state = "has only the data of the tier"
-		case r.Lacks() != "":
-			state = "lacks " + r.Lacks()
+		case r.Gaps() != "":
+			state = "lacks " + r.Gaps()
 		case len(r.Unchecked) > 0:
 			state = "needs data in " + strings.Join(r.Unchecked, " and ") + ", which could not be checked"
+		case len(r.Needs) > 0:
+			state = "needs data in " + strings.Join(r.Needs, " and ")
+		}
+		if r.Fuller != nil {
+			state += "; less than half of " + r.Fuller.Name
+		}
+		if r.Expired {
+			state += "; expired"
 		}
 		if r.Began.IsZero() {
 			terminal.Fprintf(t, "%s\tbefore %s\t-\t-\t%s\n", r.Name, status.Moment(r.Ended), state)

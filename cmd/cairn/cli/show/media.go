@@ -94,9 +94,10 @@ func offsiteMediaLines(p *status.MediaPlan) (lines []string) {
 func moveLines(p *status.MediaPlan) (lines []string) {
 	downloads := false
 	for _, m := range p.Moves {
-		lines = append(lines, fmt.Sprintf("%s from %s to %s: %s, with up to about %d GET and %d PUT requests",
-			m.Class, cmp.Or(m.From, "the drives"), cmp.Or(m.To, "the drives"), status.Bytes(m.Bytes), m.Reads, m.Writes))
-		downloads = downloads || (m.From != "" && m.Bytes > 0)
+		lines = append(lines, fmt.Sprintf("%s from %s to %s: %s, with up to about %d GET and %d PUT requests, and %s of downloads",
+			m.Class, cmp.Or(m.From, "the drives"), cmp.Or(m.To, "the drives"), status.Bytes(m.Bytes), m.Reads, m.Writes,
+			status.Bytes(m.DownloadBytes)))
+		downloads = downloads || m.DownloadBytes > 0
 	}
 	if p.FillPercent > 0 {
 		lines = append(lines, fmt.Sprintf("The data then takes %d%% of the usable space.", p.FillPercent))

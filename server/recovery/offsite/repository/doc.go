@@ -15,9 +15,9 @@
 // Both are compressed with zstd, and sealed (package seal) with the repository's key and their name as the purpose. A
 // piece has rows as in a backup of the metadata (package backup). A manifest is a Manifest as JSON.
 //
-// A list of packs in it is base64 of one record for each: a byte of flags (1: PackUse.Only), then with flag 2 the repository (8 bytes,
-// big endian) and the writer of this and the following packs, the other 12 bytes of the pack's ID, and Bytes and End minus Bytes as
-// signed varints.
+// A list of packs in it is base64 of one record for each: a byte of flags (1: PackUse.Only, 4: PackUse.Tiered), then with flag 2 the
+// repository (8 bytes, big endian) and the writer of this and the following packs, the other 12 bytes of the pack's ID, and Bytes and
+// End minus Bytes as signed varints.
 //
 // # Errors
 //

@@ -55,6 +55,11 @@ func (all Rounds) Last(writer Writer, kinds ...Kind) (last *Round) {
 	return last
 }
 
+// Has reports whether a manifest is listed.
+func (all Rounds) Has(name RoundName) bool {
+	return slices.ContainsFunc(all, func(r Round) bool { return r.RoundName == name })
+}
+
 // Restorable returns the complete rounds, including those that have expired and are not deleted yet.
 func (all Rounds) Restorable() Rounds {
 	return slices.DeleteFunc(slices.Clone(all), func(r Round) bool { return !r.Kind.Restorable() })
@@ -125,4 +130,27 @@ func (f Files) Bytes() (sum int64) {
 		}
 	}
 	return sum
+}
+
+// Sample returns the oldest and the largest pack and piece. The rules of providers select by folder, age and size.
+func (f Files) Sample() Files {
+	return Files{Packs: f.Packs.oldestAndLargest(), Pieces: f.Pieces.oldestAndLargest()}
+}
+
+func (t FileTable) oldestAndLargest() FileTable {
+	var oldest, largest *FileID
+	for id, file := range t.All() {
+		if oldest == nil || file.Written < t.Of(*oldest).Written {
+			oldest = new(id)
+		}
+		if largest == nil || file.Bytes > t.Of(*largest).Bytes {
+			largest = new(id)
+		}
+	}
+	sample := FileTable{}
+	if oldest != nil {
+		sample.Set(*oldest, t.Of(*oldest))
+		sample.Set(*largest, t.Of(*largest))
+	}
+	return sample
 }

@@ -43,6 +43,8 @@ type Manifest struct {
 	Without []storage.StorageClass `json:"without,omitempty"`
 	// Fuller is an earlier round of the writer that has over twice the bytes, and is still within its retention.
 	Fuller *FullerRound `json:"fuller,omitempty"`
+	// Previous is the backup round that this one succeeds, so that its loss is noticed.
+	Previous *RoundName `json:"previous,omitempty"`
 }
 
 // FullerRound is a backup round after which the store has lost most of its data, by a mistake or an attack.
@@ -74,18 +76,20 @@ type Piece struct {
 type Totals struct {
 	Versions int64 `json:"versions,omitempty"` // without delete markers
 	Bytes    int64 `json:"bytes,omitempty"`    // of these
-	// Absent are the versions and parts whose data is in no repository: a tier round does not copy it, or it was unreadable.
+	// Absent are the versions and parts whose data the round lacks: a tier round does not copy it, or it was unreadable.
 	Absent int64 `json:"absent,omitempty"`
 	// UnfoundBytes is the uncompressed data of those that the store itself lacks, because it was restored without it.
 	UnfoundBytes int64 `json:"unfound_bytes,omitempty"`
 	// Importing are the versions whose data an import has not copied yet.
 	Importing int64 `json:"importing,omitempty"`
 	// TierBytes are the stored bytes that a backup has copied of versions whose class belongs in a tier.
-	TierBytes int64 `json:"tier_bytes,omitempty"`
+	TierBytes int64 `json:"tier_bytes,omitempty" since:"9"`
+	// TierFootprint is the same data as the store's counters have it, without compression.
+	TierFootprint int64 `json:"tier_footprint,omitempty" since:"9"`
 	// LeftOut are the versions and parts whose data a backup only names, because of Manifest.Without.
-	LeftOut int64 `json:"left_out,omitempty"`
-	// Uncopied are those whose data it only names, because the other repository did not supply it.
-	Uncopied int64 `json:"uncopied,omitempty"`
+	LeftOut int64 `json:"left_out,omitempty" since:"9"`
+	// Uncopied are those of Absent whose data it still names, in another repository that did not supply it.
+	Uncopied int64 `json:"uncopied,omitempty" since:"9"`
 	// LostPacks are missing or damaged at a provider, and the store has no other copy. Only a manifest counts them.
 	LostPacks int64 `json:"lost_packs,omitempty"`
 }
@@ -98,6 +102,7 @@ func (t *Totals) Add(o Totals) {
 	t.UnfoundBytes += o.UnfoundBytes
 	t.Importing += o.Importing
 	t.TierBytes += o.TierBytes
+	t.TierFootprint += o.TierFootprint
 	t.LeftOut += o.LeftOut
 	t.Uncopied += o.Uncopied
 	t.LostPacks += o.LostPacks

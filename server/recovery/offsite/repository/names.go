@@ -82,9 +82,12 @@ const (
 	Backup     Kind = "backup"     // all rows, with copies of the local data
 	Tier       Kind = "tier"       // all rows, without the local data
 	Checkpoint Kind = "checkpoint" // the finished pieces and uploads of an unfinished round
-	Pin        Kind = "pin"        // the packs that a backup in another repository names
-	Hold       Kind = "hold"       // the packs that a restored store needs until it has written a round
+	Lease      Kind = "lease"      // the packs that a restored store needs; it expires without a successor
 	Forgotten  Kind = "forgotten"  // an operator has said that the writer is gone
+
+	// Only releases with formats 7 and 8 name packs in these:
+	Pin  Kind = "pin"  // the packs that a backup in another repository names
+	Hold Kind = "hold" // like Lease, but it stays until the writer has a round
 )
 
 // Restorable reports whether manifests of this kind are complete rounds.

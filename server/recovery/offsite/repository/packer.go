@@ -9,7 +9,6 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -29,17 +28,19 @@ type Source interface {
 // Uploader has what all Packers of a node share. It is safe for concurrent use.
 type Uploader struct {
 	from  Source
-	pace  func(ctx context.Context, worked time.Duration)
 	slots chan struct{}
-	files sync.Pool // *[fileBytesMax]byte
+	files *sync.Pool // *[fileBytesMax]byte
 }
 
-// NewUploader returns an Uploader that keeps up to parallel packs in memory. It calls pace with the time that it has
-// spent on reading and encrypting a pack, so that the caller can leave time for clients.
-func NewUploader(from Source, parallel int, pace func(ctx context.Context, worked time.Duration)) *Uploader {
-	u := &Uploader{from: from, pace: pace, slots: make(chan struct{}, max(1, parallel))}
-	u.files.New = func() any { return new([fileBytesMax]byte) }
-	return u
+// NewUploader returns an Uploader that keeps up to parallel packs in memory.
+func NewUploader(from Source, parallel int) *Uploader {
+	files := &sync.Pool{New: func() any { return new([fileBytesMax]byte) }}
+	return &Uploader{from: from, slots: make(chan struct{}, max(1, parallel)), files: files}
+}
+
+// From returns an Uploader with another source, which shares the memory of u.
+func (u *Uploader) From(source Source) *Uploader {
+	return &Uploader{from: source, slots: u.slots, files: u.files}
 }
 
 // Copy is the data of a version or part on its way into a repository.
@@ -70,6 +71,7 @@ type Packer struct {
 	Uploader   *Uploader
 	Writer     Writer
 	OnlyCopy   bool              // the packs will replace their originals, so each one must prove that it is safe
+	Archive    bool              // they are not read back even so, because a download would cost more than years of their storage
 	Uploaded   func(bytes int64) // is called concurrently after each pack; may be nil
 
 	packs []*plannedPack
@@ -157,17 +159,16 @@ func (p *Packer) Upload(ctx context.Context) error {
 
 func (p *Packer) upload(ctx context.Context, pack *plannedPack) error {
 	memory := p.Uploader.files.Get().(*[fileBytesMax]byte)
-	file, began := memory[:FileBytes(pack.size)], time.Now()
+	file := memory[:FileBytes(pack.size)]
 	if useful := p.fill(ctx, pack, file); !useful || ctx.Err() != nil {
 		p.Uploader.files.Put(memory)
 		return context.Cause(ctx)
 	}
 	p.Repository.Key.packCipher(pack.id, nil).seal(file)
 	sum := md5.Sum(file)
-	p.Uploader.pace(ctx, time.Since(began))
 	expiry, err := p.Repository.putAndAskExpiry(ctx, packName(pack.id), file, sum[:])
 	if err == nil && p.OnlyCopy {
-		err = p.Repository.checkOnlyCopy(ctx, packName(pack.id), file, expiry)
+		err = p.checkOnlyCopy(ctx, packName(pack.id), file, expiry)
 	}
 	if err != nil {
 		return err // the transport may still be reading the memory
@@ -203,11 +204,11 @@ func (p *Packer) fill(ctx context.Context, pack *plannedPack, file []byte) bool 
 func (p *Packer) readRange(ctx context.Context, r *plannedRange, file []byte) (ok bool) {
 	w := &contentWriter{file: file, at: r.at, end: r.at + r.n}
 	err := r.copy.Err()
-	if err == nil {
+	if err == nil || errors.Is(err, ErrArchived) { // each read starts a retrieval, so that one wait is enough for all packs
 		err = p.Uploader.from.Read(ctx, w, r.copy.owner, []*metapb.ChunkRef{r.ref}, r.off, r.n)
 	}
 	if err == nil && w.at == w.end {
-		return true
+		return r.copy.Err() == nil
 	}
 	if err == nil {
 		err = io.ErrUnexpectedEOF
@@ -221,12 +222,21 @@ func (p *Packer) readRange(ctx context.Context, r *plannedRange, file []byte) (o
 }
 
 // checkOnlyCopy fails if the provider has announced that it will delete a new file, or returns other bytes for it.
-func (b *Bucket) checkOnlyCopy(ctx context.Context, name string, want []byte, expiry string) error {
-	if expiry != "" {
-		why := fmt.Sprintf("a lifecycle rule of the provider would delete the only copy of the data (%s): remove that rule", errs.Clip(expiry))
-		return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), providerError{why: why})
+func (p *Packer) checkOnlyCopy(ctx context.Context, name string, want []byte, expiry string) error {
+	switch {
+	case expiry != "":
+		_ = p.Repository.remove(ctx, name) // otherwise, the rule or a pruning does
+		return p.Repository.ErrExpires(expiry)
+	case p.Archive:
+		return nil
 	}
-	return b.compare(ctx, name, want)
+	return p.Repository.compare(ctx, name, want)
+}
+
+// ErrExpires returns the error for data that stays on the drives because of the provider's announcement.
+func (b *Bucket) ErrExpires(announcement string) error {
+	why := fmt.Sprintf("a lifecycle rule of the provider would delete the only copy of the data (%s): remove that rule", errs.Clip(announcement))
+	return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), providerError{why: why})
 }
 
 // compare reads a file back. If the provider has archived it at once, its check of the MD5 is the only proof.

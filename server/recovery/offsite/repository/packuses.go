@@ -13,6 +13,7 @@ type PackUse struct {
 	Bytes      int64
 	End        int64 // of the last extent
 	Only       bool  // the store has no copy of some of these bytes on its drives
+	Tiered     bool  // some are the copy of data in another repository, so uploading them again would cost a download
 }
 
 // PackUses is a list of PackUse, which takes about 18 bytes for each. It stays encoded in memory: see the package comment.
@@ -22,6 +23,7 @@ type PackUses []byte
 const (
 	useOnly      = 1 << iota
 	useHasOrigin // its repository or its writer differs from those of the previous one
+	useTiered
 )
 
 const (
@@ -38,6 +40,9 @@ func EncodePackUses(uses iter.Seq[PackUse]) PackUses {
 		out = append(out, 0)
 		if use.Only {
 			out[flags] |= useOnly
+		}
+		if use.Tiered {
+			out[flags] |= useTiered
 		}
 		if use.Repository != last.Repository || use.Pack.Writer() != last.Pack.Writer() {
 			out[flags] |= useHasOrigin
@@ -83,7 +88,8 @@ func (u PackUses) decode(yield func(PackUse) bool) bool {
 			return false
 		}
 		u = u[n+m:]
-		use.Bytes, use.End, use.Only = size, size+gap, flags&useOnly != 0
+		use.Bytes, use.End = size, size+gap
+		use.Only, use.Tiered = flags&useOnly != 0, flags&useTiered != 0
 		if !yield(use) {
 			return false
 		}

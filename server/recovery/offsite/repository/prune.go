@@ -67,6 +67,11 @@ func (all Rounds) expiredAt(now time.Time) map[RoundName]bool {
 			expired[r.RoundName] = true
 		}
 	}
+	for _, r := range all {
+		if r.Kind == Lease && r.Written.Before(now.Add(-r.keep())) {
+			expired[r.RoundName] = true
+		}
+	}
 	return expired
 }
 
@@ -81,6 +86,11 @@ func (all Rounds) removableAt(now time.Time) map[RoundName]bool {
 		}
 	}
 	return removable
+}
+
+// WouldKeep reports whether a manifest is, or would be, within the retention that a successor has started.
+func (all Rounds) WouldKeep(name RoundName, successor Round) bool {
+	return !successor.Written.Before(all.now().Add(-name.keep()))
 }
 
 // Unused is what no manifest needs.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"hash/fnv"
 	"math"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -33,6 +34,9 @@ type attempt struct {
 	kind     byte   // the first byte of their keys
 	pieces   []*repository.Piece
 	released storage.Seq // see Result
+
+	sharedMu sync.Mutex
+	shared   *sharedPack // takes further data; may be nil
 
 	uploaded   atomic.Bool  // some data
 	incomplete atomic.Bool  // some data could not be read, and may be readable or deleted in another attempt
@@ -91,21 +95,17 @@ func (a *attempt) endPiece() {
 	}
 	piece, rows := &repository.Piece{}, a.rows
 	a.pieces, a.rows = append(a.pieces, piece), nil
-	a.group.Go(func() (err error) {
-		if *piece, err = a.writePiece(rows); err != nil {
-			return err
-		}
-		a.run.finished(a.ctx, piece)
-		return nil
-	})
+	a.group.Go(func() error { return a.writePiece(piece, rows) })
 }
 
-// finish waits for the pieces. complete means that all rows have arrived.
-func (a *attempt) finish(complete bool) (pieces []repository.Piece, err error) {
+// finish waits for the pieces, and uploads their last pack. complete means that all rows have arrived.
+func (a *attempt) finish(ctx context.Context, complete bool) (pieces []repository.Piece, err error) {
 	if complete {
 		a.endPiece()
 	}
-	err = a.group.Wait()
+	if err = a.group.Wait(); err == nil {
+		err = a.uploadShared(ctx, a.shared)
+	}
 	pieces = make([]repository.Piece, 0, len(a.pieces))
 	for _, piece := range a.pieces {
 		pieces = append(pieces, *piece)

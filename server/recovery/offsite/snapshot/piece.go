@@ -12,55 +12,81 @@ import (
 	"cairn/cluster/meta/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/recovery/offsite/repository"
+	"cairn/storage"
 	"cairn/storage/base/errs"
 )
 
-const (
-	// sparseBytesMin is the size up to which the dead part of a pack is not worth another upload.
-	sparseBytesMin = 1 << 20
-	// unreadableMax is how many versions and parts of a range may be unavailable. More mean an outage, which fails the round.
-	unreadableMax = 1000
-)
+// unreadableMax is how many versions and parts of a range may be unavailable. More mean an outage, which fails the round.
+const unreadableMax = 1000
 
 // row is a row of a piece.
 type row struct {
 	key, value []byte
 	data       *rangestate.DataRow // nil: it is no version or part
-	copy       *repository.Copy    // nil: its data is not uploaded
+	uploads    bool                // its data is uploaded
+	copy       *repository.Copy    // of that
 	earlier    []*metapb.ChunkRef  // where the repository has its data already; nil: nowhere
 }
 
-// writePiece returns the piece for rows as they are in the store.
-func (a *attempt) writePiece(raw []byte) (repository.Piece, error) {
-	digest := sha256.Sum256(raw)
-	if piece, err := a.reusePiece(digest[:]); piece != nil || err != nil {
-		return *piece, err
-	}
+// writePiece sets piece for rows as they are in the store. It is finished when the repository has its packs.
+func (a *attempt) writePiece(piece *repository.Piece, raw []byte) error {
 	r := a.run
-	packer := &repository.Packer{Repository: r.Repository, Uploader: r.Uploader, Writer: r.Writer}
-	packer.Uploaded = func(bytes int64) {
+	digest := r.digestOf(raw)
+	earlier, err := a.reusePiece(digest)
+	if err != nil {
+		return err
+	}
+	if earlier != nil {
+		*piece = *earlier
+		r.finished(a.ctx, piece)
+		return nil
+	}
+	rows, newBytes, err := a.planRows(raw)
+	if err != nil {
+		return err
+	}
+	if newBytes > 0 && newBytes < smallPackBytes && !r.unshared.Load() {
+		return a.writeSharing(piece, rows, digest, newBytes)
+	}
+	packer := a.newPacker()
+	addCopies(packer, rows)
+	r.beginUploads(a, rows)
+	if err := packer.Upload(a.ctx); err != nil {
+		return err
+	}
+	if *piece, err = a.putPiece(a.ctx, rows, digest); err != nil {
+		return err
+	}
+	r.endUploads(rows)
+	r.finished(a.ctx, piece)
+	return nil
+}
+
+// digestOf includes the settings on which the content of a piece depends.
+func (r *run) digestOf(rows []byte) []byte {
+	h := sha256.New()
+	for _, id := range r.LeftOut {
+		fmt.Fprintf(h, "without %016x\n", id)
+	}
+	h.Write(rows)
+	return h.Sum(nil)
+}
+
+func (a *attempt) newPacker() *repository.Packer {
+	r := a.run
+	return &repository.Packer{Repository: r.Repository, Uploader: r.Uploader, Writer: r.Writer, Uploaded: func(bytes int64) {
 		a.uploaded.Store(true)
 		r.Uploaded(bytes)
 		r.checkpointIfDue(a.ctx)
-	}
-	var rows []row
-	for rest := raw; len(rest) > 0; {
-		var next row
-		next.key, next.value, rest, _ = metarpc.CutRow(rest) // add has appended it
-		if err := a.planRow(&next, packer); err != nil {
-			return repository.Piece{}, err
+	}}
+}
+
+func addCopies(packer *repository.Packer, rows []row) {
+	for i := range rows {
+		if next := &rows[i]; next.uploads {
+			next.copy = packer.Add(next.data.Owner, next.data.Data)
 		}
-		rows = append(rows, next)
 	}
-	r.beginUploads(a, rows)
-	if err := packer.Upload(a.ctx); err != nil {
-		return repository.Piece{}, err
-	}
-	piece, err := a.putPiece(a.ctx, rows, digest[:])
-	if err == nil {
-		r.endUploads(rows)
-	}
-	return piece, err
 }
 
 // putPiece writes the piece for rows whose uploads have ended.
@@ -85,7 +111,7 @@ func (a *attempt) putPiece(ctx context.Context, rows []row, digest []byte) (repo
 	return b.piece, err
 }
 
-// reusePiece returns the earlier piece for the same rows, or nil. With an error, it returns any piece.
+// reusePiece returns the earlier piece for the same rows, or nil.
 func (a *attempt) reusePiece(digest []byte) (*repository.Piece, error) {
 	r := a.run
 	piece := r.digests[string(digest)]
@@ -98,7 +124,7 @@ func (a *attempt) reusePiece(digest []byte) (*repository.Piece, error) {
 		return nil, nil
 	}
 	for use := range piece.Packs.All() {
-		if !use.Only && (!r.Copies || !r.isIntact(use) || r.sparse[use.Pack]) {
+		if !r.canReuse(use) {
 			return nil, nil
 		}
 	}
@@ -112,12 +138,53 @@ func (a *attempt) reusePiece(digest []byte) (*repository.Piece, error) {
 	return piece, err
 }
 
+// canReuse reports whether this round would name the same pack as an earlier piece.
+func (r *run) canReuse(use repository.PackUse) bool {
+	if use.Only {
+		return !r.copiesFrom(use.Repository)
+	}
+	return r.Copies && r.isIntact(use) && !r.sparse[use.Pack]
+}
+
+// copiesFrom reports whether the round needs its own copy of the data in a repository, or with 0 on the drives.
+func (r *run) copiesFrom(id repository.ID) bool {
+	return r.Copies && id != r.Repository.Key.ID && !slices.Contains(r.LeftOut, id)
+}
+
 func (r *run) isIntact(use repository.PackUse) bool {
 	return r.Files.HasPack(use) && !r.Damaged[use.Pack]
 }
 
+// planRows returns the rows of a piece, and how many bytes they upload.
+func (a *attempt) planRows(raw []byte) (rows []row, newBytes int64, err error) {
+	for rest := raw; len(rest) > 0; {
+		var next row
+		next.key, next.value, rest, _ = metarpc.CutRow(rest) // add has appended it
+		if err := a.planRow(&next); err != nil {
+			return nil, 0, err
+		}
+		if next.uploads {
+			newBytes += storedBytes(next.data.Data)
+		}
+		rows = append(rows, next)
+	}
+	return rows, newBytes, nil
+}
+
+func storedBytes(data *metapb.Data) (sum int64) {
+	for _, ref := range data.Refs() {
+		sum += int64(ref.Length)
+	}
+	return sum
+}
+
+// isUnfound reports whether data is in no place, because the store was restored without it.
+func isUnfound(data *metapb.Data) bool {
+	return len(data.Offsite) > 0 && len(data.Offsite[0].Extents) == 0
+}
+
 // planRow decodes a row, and decides where its data comes from.
-func (a *attempt) planRow(next *row, packer *repository.Packer) (err error) {
+func (a *attempt) planRow(next *row) (err error) {
 	if !rangestate.CanHaveData(next.key) {
 		return nil
 	}
@@ -125,15 +192,15 @@ func (a *attempt) planRow(next *row, packer *repository.Packer) (err error) {
 		return err
 	}
 	r, data := a.run, next.data.Data
-	if len(data.GetChunks()) == 0 || !r.Copies {
+	if len(data.Refs()) == 0 || isUnfound(data) || !r.copiesFrom(repository.ID(data.Repository())) {
 		return nil
 	}
 	if next.earlier, err = r.findCopy(a.ctx, next.data); err != nil {
 		return err
 	}
-	if next.earlier == nil || slices.ContainsFunc(repository.PacksOf(next.earlier), func(p repository.FileID) bool { return r.sparse[p] }) {
-		next.copy = packer.Add(next.data.Owner, data)
-	}
+	isSparse := slices.ContainsFunc(repository.PacksOf(next.earlier), func(p repository.FileID) bool { return r.sparse[p] })
+	repacks := isSparse && data.Repository() == 0 // free space is not worth a download
+	next.uploads = next.earlier == nil || repacks
 	return nil
 }
 
@@ -165,23 +232,24 @@ func (b *pieceBuilder) placeData(next *row) error {
 			b.piece.Totals.Importing++
 		}
 	}
-	data, only := next.data.Data, false
-	switch {
-	case len(data.Refs()) == 0:
+	data := next.data.Data
+	if len(data.Refs()) == 0 {
 		return nil
+	}
+	from, only := repository.ID(data.Repository()), false
+	switch {
 	case next.copy != nil && next.copy.Err() == nil:
 		data.Offsite = next.copy.Offsite
 	case next.earlier != nil:
 		data.Offsite = next.earlier
-	case data.Repository() != 0:
+	case from != 0:
 		only = true
-		if len(data.Offsite[0].Extents) == 0 {
-			b.piece.Totals.UnfoundBytes += int64(sizesOf(data).footprint)
-		}
+		b.countNamed(next)
 	default:
 		for _, chunk := range data.Chunks {
 			data.Offsite = append(data.Offsite, repository.Absent(b.attempt.run.Repository.Key.ID, chunk))
 		}
+		b.piece.Totals.Absent++
 		if next.copy != nil {
 			if err := b.attempt.noteUnreadable(next); err != nil {
 				return err
@@ -189,15 +257,33 @@ func (b *pieceBuilder) placeData(next *row) error {
 		}
 	}
 	data.Chunks = nil
-	if len(data.Offsite[0].Extents) == 0 {
-		b.piece.Totals.Absent++
+	tiered := from != 0 && !only
+	if tiered && slices.Contains(b.attempt.run.Tiers, from) {
+		b.piece.Totals.TierBytes += storedBytes(data)
+		b.piece.Totals.TierFootprint += int64(sizesOf(data).footprint)
 	}
 	eachUse(data.Offsite, func(use repository.PackUse) {
 		sum := b.packs[use.Pack]
-		use.Bytes, use.End, use.Only = use.Bytes+sum.Bytes, max(use.End, sum.End), only || sum.Only
+		use.Bytes, use.End = use.Bytes+sum.Bytes, max(use.End, sum.End)
+		use.Only, use.Tiered = only || sum.Only, tiered || sum.Tiered
 		b.packs[use.Pack] = use
 	})
 	return nil
+}
+
+// countNamed counts a row that keeps the off-site chunks that it has in the store. A provider that fails must not prevent the backup.
+func (b *pieceBuilder) countNamed(next *row) {
+	totals, data := &b.piece.Totals, next.data.Data
+	switch {
+	case isUnfound(data):
+		totals.Absent++
+		totals.UnfoundBytes += int64(sizesOf(data).footprint)
+	case next.copy != nil:
+		totals.Absent++
+		totals.Uncopied++
+	case slices.Contains(b.attempt.run.LeftOut, repository.ID(data.Repository())):
+		totals.LeftOut++
+	}
 }
 
 // eachUse calls fn for each extent of chunks.
@@ -218,11 +304,17 @@ func (a *attempt) noteUnreadable(next *row) error {
 	if !errs.Is(err, errs.Gone) && !errs.Is(err, errs.Corrupt) && a.unreadable.Add(1) > unreadableMax {
 		return errs.Wrap(errs.Unavailable, "backup", "", fmt.Errorf("over %d objects cannot be read from the drives: %w", unreadableMax, err))
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.failed[next.data.Owner.Write] {
-		r.failed[next.data.Owner.Write] = true
+	if r.noteFailed(next.data.Owner.Write) {
 		a.incomplete.Store(true)
 	}
 	return nil
+}
+
+// noteFailed records that the data of a write was unreadable, and reports whether that is news.
+func (r *run) noteFailed(write storage.WriteID) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	isNew := !r.failed[write]
+	r.failed[write] = true
+	return isNew
 }

@@ -15,6 +15,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cairn/server/recovery/backup"
@@ -38,16 +39,18 @@ type Rows interface {
 	BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, ready func()) (backup.Answer, error)
 }
 
-// Job is one round. All fields are required, except Base, Draft and Damaged, and in a dry run Rereads and Checkpoint.
+// Job is one round. All fields are required, except Tiers, LeftOut, Base, Draft and Damaged, and in a dry run Rereads and Checkpoint.
 type Job struct {
 	Rows       Rows
 	Repository *repository.Repository
 	Uploader   *repository.Uploader
 	Writer     repository.Writer
-	// Copies means that data on the drives is copied. Data in other repositories is only named: it stays there, or comes home.
-	Copies bool
-	DryRun bool // nothing is written, and the result only says which packs the rows name
-	Now    func() time.Time
+	// Copies means that all data is copied, from the drives and from other repositories. Otherwise, the rows only name it.
+	Copies  bool
+	Tiers   []repository.ID // the repositories that have a class
+	LeftOut []repository.ID // those whose data is only named even so, in ascending order
+	DryRun  bool            // nothing is written, and the result only says which packs the rows name
+	Now     func() time.Time
 
 	Base, Draft *repository.Manifest       // the last round, and a checkpoint after it
 	Files       repository.Files           // only these are reused
@@ -73,12 +76,13 @@ type Result struct {
 // run is the state of a Job.
 type run struct {
 	*Job
-	sparse   map[repository.FileID]bool // packs of which less than half is used
+	sparse   map[repository.FileID]bool // packs whose data is uploaded again: see findSparsePacks
 	digests  map[string]*repository.Piece
 	checked  map[repository.FileID]bool // pieces that earlier attempts have written or reused
 	base     layer
 	cache    pieceCache
 	released map[topology.GroupID]storage.Seq
+	unshared atomic.Bool // the pieces of this group share no packs, because some of its data is unreadable
 
 	mu           sync.Mutex
 	draft        layer               // from earlier attempts
@@ -90,15 +94,10 @@ type run struct {
 
 // Run writes the pieces and packs of a round. After an error, it tries to leave a checkpoint.
 func (j *Job) Run(ctx context.Context) (Result, error) {
-	r := &run{Job: j, checkpointed: time.Now(), failed: map[storage.WriteID]bool{}, sparse: map[repository.FileID]bool{}}
+	r := &run{Job: j, checkpointed: time.Now(), failed: map[storage.WriteID]bool{}, sparse: j.findSparsePacks()}
 	r.uploading, r.checked = map[*row]uploads{}, map[repository.FileID]bool{}
 	r.base = newLayer(slices.Collect(j.Base.Pieces()))
 	r.draft = newLayer(slices.Collect(j.Draft.Pieces()))
-	for use := range j.Base.Packs()[j.Repository.Key.ID].All() {
-		if file := j.Files.Packs.Of(use.Pack); use.Bytes < file.Bytes/2 && file.Bytes > sparseBytesMin {
-			r.sparse[use.Pack] = true
-		}
-	}
 	began := time.Now()
 	m, err := r.pass(ctx)
 	if err == nil && time.Since(began) > longPass {
@@ -146,13 +145,14 @@ func totalsOf(m *repository.Manifest) (sum repository.Totals) {
 
 // group writes the group that follows those of m.
 func (r *run) group(ctx context.Context, m *repository.Manifest, start *backup.Pos) (repository.Group, error) {
+	r.unshared.Store(false)
 	for failures := 0; ; {
 		r.Restarted()
 		r.Finished(totalsOf(m))
 		r.beginAttempt()
 		a := newAttempt(ctx, r)
 		answer, readErr := r.Rows.BackupRows(a.ctx, start, a, func() {})
-		pieces, err := a.finish(readErr == nil)
+		pieces, err := a.finish(ctx, readErr == nil)
 		switch {
 		case err != nil:
 			return repository.Group{}, err

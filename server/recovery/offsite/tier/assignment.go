@@ -61,6 +61,20 @@ func ParseAssignment(text string) (a Assignment, err error) {
 	return a, nil
 }
 
+// ParseClasses returns classes that can be in a tier, in ascending order. Error: InvalidArgument.
+func ParseClasses(names []string) (classes []storage.StorageClass, err error) {
+	for _, name := range names {
+		class := storage.StorageClass(strings.ToUpper(name))
+		if !CanBeRemote(class) {
+			return nil, errs.Newf(errs.InvalidArgument, "", "", "%.60q is no class that can be in a bucket elsewhere: "+
+				"use STANDARD_IA, ONEZONE_IA, GLACIER_IR, GLACIER or DEEP_ARCHIVE", name)
+		}
+		classes = append(classes, class)
+	}
+	slices.Sort(classes)
+	return slices.Compact(classes), nil
+}
+
 // Changes returns the classes that get another place, with their present attachments. Those on the drives have nil.
 func (a *Assignment) Changes(all []*offsite.Attachment) map[storage.StorageClass]*offsite.Attachment {
 	changes := map[storage.StorageClass]*offsite.Attachment{}
@@ -84,6 +98,21 @@ func (a *Assignment) Apply(all []*offsite.Attachment) {
 			slices.Sort(at.Classes)
 		}
 	}
+}
+
+// CheckBackup returns InvalidArgument if the backup would have to leave out one class in a.To, and copy another.
+func (a *Assignment) CheckBackup(all []*offsite.Attachment) error {
+	backup, next := offsite.BackupOf(all), &offsite.Attachment{Location: a.To, Classes: a.Out}
+	if backup == nil || backup.Location == a.To {
+		return nil
+	}
+	for _, at := range all {
+		if at.Location == a.To {
+			next.Classes = slices.Concat(at.Classes, a.Out)
+		}
+	}
+	_, err := backup.Backup.LeavesOut(next)
+	return err
 }
 
 // AttachmentOf returns the attachment in which a class belongs, or nil.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -31,22 +32,27 @@ const (
 
 // move moves a batch, and returns how many items have moved.
 func (p *pass) move(ctx context.Context, batch []*item) (moved int64) {
-	byPlace := map[repository.ID][]*item{}
+	type destination struct {
+		to        repository.ID
+		isArchive bool
+	}
+	byPlace := map[destination][]*item{}
 	for _, it := range batch {
-		byPlace[it.to] = append(byPlace[it.to], it)
+		d := destination{it.to, it.isArchive && it.to != onDrives}
+		byPlace[d] = append(byPlace[d], it)
 	}
 	ctx = repository.WithCache(ctx, int(min(cachedPacksMax, p.cfg.MemoryBytes/repository.PackBytes)))
-	for to, items := range byPlace {
-		if to == onDrives {
+	for d, items := range byPlace {
+		if d.to == onDrives {
 			moved += p.moveHome(ctx, items)
 		} else {
-			moved += p.moveOut(ctx, to, items)
+			moved += p.moveOut(ctx, d.to, items)
 		}
 	}
 	return moved
 }
 
-// moveOut copies items into packs, reads those back, and replaces the data in the rows.
+// moveOut copies items into packs, and replaces the data in the rows. Either all items are archives, or none is.
 func (p *pass) moveOut(ctx context.Context, to repository.ID, items []*item) int64 {
 	if items = slices.DeleteFunc(items, p.skips); len(items) == 0 {
 		return 0
@@ -57,6 +63,10 @@ func (p *pass) moveOut(ctx context.Context, to repository.ID, items []*item) int
 		p.resultMu.Lock()
 		defer p.resultMu.Unlock()
 		p.incomplete, p.closed[to], p.failures[to] = true, true, err
+		return 0
+	}
+	if p.placesHaveChanged(ctx) {
+		p.incomplete = true
 		return 0
 	}
 	p.rounds.owed[to] = true
@@ -84,8 +94,11 @@ func (p *pass) upload(ctx context.Context, to repository.ID, items []*item) (cop
 	if err := p.cfg.Confirmed(ctx); err != nil {
 		return nil, err
 	}
-	packer := &repository.Packer{Uploader: p.cfg.Offsite.Uploader, OnlyCopy: true}
+	packer := &repository.Packer{Uploader: p.cfg.Offsite.Uploader, OnlyCopy: true, Archive: items[0].isArchive}
 	if packer.Repository, err = p.cfg.Offsite.Open(ctx, to); err != nil {
+		return nil, err
+	}
+	if err := p.cfg.Offsite.CheckExpiry(ctx, to); err != nil {
 		return nil, err
 	}
 	if packer.Writer, err = p.cfg.Offsite.Writer(ctx, to); err != nil {
@@ -95,6 +108,13 @@ func (p *pass) upload(ctx context.Context, to repository.ID, items []*item) (cop
 		copies = append(copies, packer.Add(it.owner, it.data))
 	}
 	return copies, packer.Upload(ctx)
+}
+
+// placesHaveChanged reports whether a class has got another place during an upload. A repository without a class must get no
+// more data, because it may be replaced by a copy.
+func (p *pass) placesHaveChanged(ctx context.Context) bool {
+	all, err := p.cfg.Offsite.Attachments(ctx)
+	return err != nil || !maps.Equal(PlacesOf(all), p.places)
 }
 
 // swap makes the row of an item name its copy in a repository.

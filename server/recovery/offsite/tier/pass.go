@@ -68,6 +68,7 @@ type candidate struct {
 	seq    storage.Seq       // of a version
 	upload *metapb.UploadRow // or
 	part   int               // parts up to this number have been read
+	class  storage.StorageClass
 }
 
 // item is the misplaced data of a version or part.
@@ -78,6 +79,8 @@ type item struct {
 	size     uint64
 	class    storage.StorageClass // whose placement groups take it on the drives
 	from, to repository.ID
+
+	isArchive bool // by the class of its version
 }
 
 func newPass(m *Mover, noticed map[storage.BucketID]bool, mayWake bool) *pass {
@@ -191,6 +194,7 @@ func (p *pass) scanPage(ctx context.Context) error {
 		if hasChunks && p.sections[section{s.bucket, classOf(attributes)}] {
 			p.found = append(p.found, candidate{
 				bucket: s.bucket, key: storage.Key(row.Key), seq: storage.Seq(row.Object.GetSeq()), upload: row.Upload,
+				class: classOf(attributes),
 			})
 		}
 		return true
@@ -298,6 +302,7 @@ func (p *pass) add(c *candidate, it *item) {
 	if it.from = repository.ID(it.data.Repository()); it.from == it.to || len(it.data.Refs()) == 0 {
 		return
 	}
+	it.isArchive = IsArchive(c.class)
 	it.owner = storage.Owner{Bucket: c.bucket, Key: c.key}
 	copy(it.owner.Write[:], it.op.WriteId)
 	it.op.Bucket, it.op.Key = uint64(c.bucket), []byte(c.key)

@@ -31,3 +31,8 @@ func CanBeRemote(class storage.StorageClass) bool {
 	remote := []storage.StorageClass{storage.StandardIA, storage.OnezoneIA, storage.GlacierIR, storage.Glacier, storage.DeepArchive}
 	return slices.Contains(remote, class)
 }
+
+// IsArchive reports whether a provider is expected to archive the data of a class.
+func IsArchive(class storage.StorageClass) bool {
+	return class == storage.Glacier || class == storage.DeepArchive
+}

@@ -1,0 +1,200 @@
+package offsite_test
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"cairn/server/recovery/offsite"
+	"cairn/server/recovery/offsite/repository"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/base/errs"
+	"cairn/test/testkit/wait"
+)
+
+// putWanted is putCold for an object that the rounds must have.
+func (f *fixture) putWanted(key string) {
+	f.t.Helper()
+	f.want[key] = bytes.Repeat([]byte(key), 5000)[:5000]
+	f.must(f.bucket.PutInClass(f.t.Context(), key, storage.StandardIA, f.want[key]))
+}
+
+// countReads counts the GET requests for files whose path has a text, and responds to them with a status, unless that is 0.
+func (f *fixture) countReads(text string, httpStatus int) *atomic.Int64 {
+	var reads atomic.Int64
+	f.provider.reject(func(r *http.Request) int {
+		if r.Method != http.MethodGet || !strings.Contains(r.URL.Path, text) {
+			return 0
+		}
+		reads.Add(1)
+		return httpStatus
+	})
+	return &reads
+}
+
+func (f *fixture) lastListed() status.Round {
+	f.t.Helper()
+	lists, err := f.Offsite.ListRounds(f.t.Context())
+	f.must(err)
+	for _, list := range lists {
+		if list.Location == f.repo.Location.String() {
+			return list.Rounds[len(list.Rounds)-1]
+		}
+	}
+	f.t.Fatalf("the backup is not among %+v", lists)
+	return status.Round{}
+}
+
+func TestCompleteRoundHasTheDataOfTiersAndSendsNothingTwice(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.putWanted("before")
+		f.round()
+		cold := f.assign("cold")
+		f.putWanted("after")
+		cold.until("the data", func(st *offsite.State) bool { return st.OnlyBytes == 2*5000 })
+		summary := f.round()
+		if summary.UploadedBytes != 5000 || summary.Totals.TierBytes != 2*5000 {
+			f.t.Errorf("the round is %+v, want both objects of the tier, and only the new one uploaded", summary)
+		}
+		reads := f.countReads("/cold/data/", 0)
+		f.put("other", 5000)
+		if summary = f.round(); summary.UploadedBytes != 5000 || reads.Load() > 0 {
+			f.t.Errorf("the next round has uploaded %d bytes after %d reads of the tier", summary.UploadedBytes, reads.Load())
+		}
+		if pins := fmt.Sprint(f.provider.names("cold/rounds/")); strings.Contains(pins, "-pin-") {
+			f.t.Errorf("the tier has a pin: %s", pins)
+		}
+		f.provider.remove("cold/")
+		f.wantContents(summary.Name, f.want)
+	})
+}
+
+func TestRoundIsIncompleteWhileATierSuppliesNoData(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		cold := f.assign("cold")
+		for i := range 50 {
+			f.putWanted(fmt.Sprint("key", i))
+		}
+		cold.until("the data", func(st *offsite.State) bool { return st.OnlyBytes == 50*5000 })
+		reads := f.countReads("/cold/data/", http.StatusForbidden)
+		f.put("local", 5000)
+		if totals := f.round().Totals; totals.Absent != 50 || totals.Uncopied != 50 || reads.Load() > 10 {
+			f.t.Errorf("the round has %+v after %d reads, want 50 uncopied objects after a few", totals, reads.Load())
+		}
+		if round := f.lastListed(); round.Lacks() == "" || !f.hasCondition("backup-incomplete") {
+			f.t.Errorf("the round is listed as %+v, or the status has no warning", round)
+		}
+		f.provider.reject(nil)
+		f.skip(time.Hour)
+		f.provider.remove("cold/")
+		f.wantContents(f.state().Backup.Name, f.want)
+	})
+}
+
+func TestEveryReportNamesAClassThatIsLeftOut(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.putWanted("key")
+		f.round()
+		f.assign("cold").until("the data", hasData)
+		f.round()
+		f.leaveOutCold()
+		listed, text := f.lastListed(), f.Status(f.t.Context()).Backup.Text
+		if !strings.Contains(listed.Gaps(), "STANDARD_IA") || !strings.Contains(text, "STANDARD_IA") || len(listed.Needs) != 1 {
+			f.t.Errorf("the round is listed as %+v, and the status says %q", listed, text)
+		}
+		if _, err := f.AssignBucket(f.t.Context(), "GLACIER=cloud/backup/cold", ""); !errs.Is(err, errs.InvalidArgument) {
+			f.t.Errorf("a class that the backup copies joins that bucket with %v, want InvalidArgument", err)
+		}
+		f.schedule(30)
+		f.provider.remove("cold/")
+		f.wantContents(f.state().Backup.Name, f.want)
+	})
+}
+
+func TestPlansNameTheDownloadsAndAnArchiveNeedsNone(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.must(f.bucket.PutInClass(f.t.Context(), "archive", storage.DeepArchive, make([]byte, 5000)))
+		f.putCold("readable")
+		time.Sleep(time.Minute)
+		reads := f.countReads("/deep/data/", 0)
+		for assign, want := range map[string]int64{"DEEP_ARCHIVE=cloud/backup/deep": 0, "STANDARD_IA=cloud/backup/cold": 5000} {
+			plan, err := f.AssignBucket(f.t.Context(), assign, "")
+			if f.must(err); plan.Moves[0].DownloadBytes != want {
+				f.t.Errorf("the plan for %s is %+v, want a download of %d bytes", assign, plan.Moves, want)
+			}
+		}
+		wait.Until(f.t, time.Hour, "both moves", func() bool { return len(f.chunksOf("archive"))+len(f.chunksOf("readable")) == 0 })
+		if reads.Load() > 0 {
+			f.t.Errorf("the archive was read %d times", reads.Load())
+		}
+		wantPlan := func(bytes, retrievals int64, without ...storage.StorageClass) {
+			plan, err := f.PlanBackup(f.t.Context(), f.repo.Location, offsite.Schedule{Every: day, KeepDays: 30, Without: without})
+			if f.must(err); plan.DownloadBytes != bytes || plan.Retrievals != retrievals {
+				f.t.Errorf("without %q, the plan is %+v, want %d bytes and %d retrievals", without, plan, bytes, retrievals)
+			}
+		}
+		wantPlan(2*5000, 1)
+		wantPlan(5000, 0, storage.DeepArchive)
+		f.round()
+		wantPlan(0, 0)
+	})
+}
+
+func TestBackupHealsATierThatHasLostData(t *testing.T) {
+	for name, lose := range map[string]func(*fixture){
+		"lost files": func(f *fixture) {
+			f.provider.remove("cold/data/")
+			f.verify()
+		},
+		"lost provider": func(f *fixture) {
+			f.failOriginal(http.StatusForbidden, "InvalidAccessKeyId")
+			f.endTier()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBackup(t, func(f *fixture) {
+				f.putWanted("key")
+				cold := f.assign("cold")
+				cold.until("the data", hasData)
+				f.round()
+				lose(f)
+				wait.Until(f.t, time.Hour, "the object", func() bool {
+					body, err := f.bucket.Get(f.t.Context(), "key")
+					return err == nil && bytes.Equal(body, f.want["key"])
+				})
+				f.skip(day)
+				f.skip(day)
+				if st := f.state(); st.OnlyBytes > 0 || st.Heals || cold.state().LostPacks > 0 {
+					f.t.Errorf("the object has not left the backup, or is still reported: %+v, %+v", st, cold.state())
+				}
+				f.wantContents(f.round().Name, f.want)
+			})
+		})
+	}
+}
+
+func TestLeaseOfARestoredStoreExpiresAndDoesNotConcernTheOriginal(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.schedule(1)
+		f.put("key", 5000)
+		m, err := f.repo.Manifest(f.t.Context(), f.round().Name)
+		f.must(err)
+		f.must(f.repo.PutManifest(f.t.Context(), &repository.Manifest{
+			Name:   repository.RoundName{Writer: repository.NewWriter(), Number: 1, Kind: repository.Lease, KeepDays: 90},
+			Pinned: repository.EncodePackUses(m.Packs()[f.repo.Key.ID].All()),
+		}))
+		f.delete("key")
+		for _, want := range []int{1, 1, 0} {
+			f.roundAfter(20 * day)
+			f.roundAfter(20 * day)
+			if packs := f.provider.names("data/"); len(packs) != want || len(f.state().Others) > 0 {
+				f.t.Fatalf("the packs are %q, want %d; the other writers are %v", packs, want, f.state().Others)
+			}
+		}
+	})
+}
