@@ -11,6 +11,7 @@ const (
 // realSite returns the site of a row as it was registered, without its secrets.
 func (r *row) realSite() Site {
 	s := r.Site
+	s.LacksSecret = len(r.Sealed) == 0
 	isBarred := s.Store == barredID || s.Store == barredUnencryptedID
 	if s.Name == OldStore && isBarred {
 		s.AllowUnencrypted = s.Store == barredUnencryptedID

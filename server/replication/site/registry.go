@@ -34,7 +34,8 @@ type Config struct {
 
 // Registry stores the sites, and keeps one Link to each. It is safe for concurrent use.
 type Registry struct {
-	cfg Config
+	cfg  Config
+	gate *gate // see Gated
 
 	mu    sync.Mutex
 	links map[string]*Link
@@ -158,6 +159,9 @@ func (r *Registry) Get(ctx context.Context, name string) (Site, error) {
 	if stored == nil {
 		return Site{}, notRegistered(name)
 	}
+	if s := stored.realSite(); s.LacksSecret {
+		return s, nil
+	}
 	key, err := r.cfg.Key(ctx)
 	if err != nil {
 		return Site{}, err
@@ -178,6 +182,9 @@ func (r *Registry) Get(ctx context.Context, name string) (Site, error) {
 // Link returns the link to a site with its current settings. It reads these from the node's copy of the configuration,
 // so callers need not keep it.
 func (r *Registry) Link(ctx context.Context, name string) (*Link, error) {
+	if r.gate != nil {
+		return r.gate.link(ctx, name)
+	}
 	s, err := r.Get(ctx, name)
 	r.mu.Lock()
 	defer r.mu.Unlock()

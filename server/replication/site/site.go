@@ -32,6 +32,8 @@ type Site struct {
 	Region    string `json:"region"`
 	AccessKey string `json:"access_key"`
 	SecretKey string `json:"-"`
+	// LacksSecret marks a site of a restored store that was not registered again. It has no link.
+	LacksSecret bool `json:"-"`
 	// SessionToken belongs to temporary credentials. It is secret.
 	SessionToken string `json:"-"`
 	CA           string `json:"ca,omitempty"`        // PEM; empty: the system's authorities
@@ -77,6 +79,8 @@ func (s *Site) Check() error {
 	}
 	u, err := url.Parse(s.Endpoint)
 	switch {
+	case s.LacksSecret:
+		return errs.New(errs.Unavailable, "site", "", s.SecretAdvice())
 	case !ValidName(s.Name):
 		return invalid("a site's name has up to %d lower-case letters, digits and hyphens, and begins with a letter", nameBytesMax)
 	case s.Kind != Cairn && s.Kind != S3:
