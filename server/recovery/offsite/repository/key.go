@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 
 	"cairn/server/keys/keyfile"
 	"cairn/storage/base/errs"
@@ -45,13 +46,18 @@ type Repository struct {
 	Key *Key
 }
 
-// eachKeyFile calls fn with the readable key files until it returns true, and reports whether it has.
+// eachKeyFile calls fn with the readable key files until it returns true, and reports whether it has. If not, it returns
+// ErrArchived if a key file is archived.
 func (b *Bucket) eachKeyFile(ctx context.Context, fn func(file []byte) bool) (found bool, files int, err error) {
+	var archived error
 	for entry, err := range b.list(ctx, keysFolder) {
 		if err != nil || files == keyFilesMax {
 			return false, files, err
 		}
 		file, err := b.get(ctx, keysFolder+entry.Key, keyFileBytesMax)
+		if errors.Is(err, ErrArchived) {
+			archived = err
+		}
 		if IsFileFault(err) {
 			continue
 		}
@@ -62,7 +68,7 @@ func (b *Bucket) eachKeyFile(ctx context.Context, fn func(file []byte) bool) (fo
 			return true, files, nil
 		}
 	}
-	return false, files, nil
+	return false, files, archived
 }
 
 // Open opens the repository in the bucket, and returns the key file that the passphrase has opened. It writes nothing.
@@ -90,6 +96,9 @@ func (b *Bucket) Open(ctx context.Context, passphrase string) (r *Repository, ke
 // HasKeyFile reports whether the repository has an intact copy of a key file.
 func (b *Bucket) HasKeyFile(ctx context.Context, file []byte) (bool, error) {
 	found, _, err := b.eachKeyFile(ctx, func(other []byte) bool { return bytes.Equal(other, file) })
+	if errors.Is(err, ErrArchived) {
+		return false, nil
+	}
 	return found, err
 }
 
