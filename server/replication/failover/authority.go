@@ -57,6 +57,7 @@ type authority struct {
 	generation  generation.ID  // of this node; set by withRecoveries
 	expiryWaits bool           // nothing is deleted or moved automatically
 	accessWaits bool           // only the keys in the configuration work; implies expiryWaits
+	isolated    bool           // see MayContact; implies accessWaits
 }
 
 func readAuthority(t *rows.Tx) (*authority, error) {
@@ -69,7 +70,7 @@ func readAuthority(t *rows.Tx) (*authority, error) {
 	if st.role, err = rows.GetOrNew[roleRow](t, roleKey); err != nil {
 		return nil, err
 	}
-	if err := t.Load(sysstate.RestoreMarkKey, confirmedKey, stalenessKey, holdKey); err != nil {
+	if err := t.Load(sysstate.RestoreMarkKey, confirmedKey, isolatedKey, stalenessKey, holdKey); err != nil {
 		return nil, err
 	}
 	if err := st.readMarks(t); err != nil {

@@ -20,6 +20,7 @@
 //
 //	history/doubt         stalenessRow
 //	history/hold          holdRow
+//	history/isolated      empty
 //	history/own           historyRow
 //	history/peers/STORE   peerRow
 //	history/restored      restoreMark

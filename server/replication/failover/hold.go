@@ -29,6 +29,7 @@ import (
 //	                             all requests but the owner's            if nobody else has access (oldaccess.go)
 //	that, or a known loss        outgoing deletes, weaker locks, ACLs    if no rule can delete, and none waits
 //	                             in a pair, those requests               when the primary's settings have arrived
+//	a restore from a round       all contact with sites and targets      never (newstore.go)
 //	another site has taken over  unsent deletes, weaker locks, ACLs      if there are none
 //	                             unsent objects, and those requests      if no unsent setting is replaced (unsent.go)
 //	a site was replaced          queued deletes that name no store       if there are none

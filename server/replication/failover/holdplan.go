@@ -93,6 +93,11 @@ func queueName(bucket, destination string) string { return bucket + " to " + des
 
 // describeSettings returns why settings wait, and then all of them.
 func (s *Service) describeSettings(ctx context.Context, st *authority) (lines []string, err error) {
+	if st.isolated {
+		if lines, err = s.describeIsolation(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if st.hold.Restored {
 		rules, err := s.deletingRules(ctx)
 		if err != nil {
@@ -154,6 +159,9 @@ func (s *Service) summarizeHold(ctx context.Context, st *authority) ([]string, e
 	var waiting []string
 	if st.accessWaits || st.hasOldPermissions() || len(st.hold.Dropped) > 0 {
 		waiting = append(waiting, "the requests of users and the public")
+	}
+	if st.isolated {
+		waiting = append(waiting, "all messages to sites and targets")
 	}
 	if len(st.hold.Dropped) > 0 {
 		waiting = append(waiting, "unsent objects")

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 
 	"cairn/cluster/controller/generation"
@@ -36,7 +37,8 @@ func (st *authority) readMarks(t *rows.Tx) error {
 	st.confirmed = &confirmed.Generation
 	st.expiryWaits = mark != nil
 	st.accessWaits = mark != nil && !mark.Recovered
-	return nil
+	st.isolated, err = t.Has(isolatedKey)
+	return err
 }
 
 // withRecoveries returns st with what the unconfirmed recoveries hold back. It does not change st, and needs no read, so it
@@ -55,17 +57,14 @@ func (s *Service) withRecoveries(st *authority) *authority {
 
 // releaseSettings ends the wait of the settings with which a generation has begun.
 func releaseSettings(t *rows.Tx, of generation.ID) error {
-	if err := t.Put(confirmedKey, &confirmedRow{of}); err != nil {
-		return err
-	}
-	return t.Remove(sysstate.RestoreMarkKey)
+	return cmp.Or(t.Put(confirmedKey, &confirmedRow{of}), t.Remove(isolatedKey), t.Remove(sysstate.RestoreMarkKey))
 }
 
 // removeNeedlessMark releases the settings if none of them would wait. The other store of a pair cannot replace the
 // confirmation, because it may have been restored too.
 func (s *Service) removeNeedlessMark(ctx context.Context) error {
 	st, err := s.freshAuthority(ctx)
-	if err != nil || !st.expiryWaits || st.hasOldPermissions() {
+	if err != nil || !st.expiryWaits || st.isolated || st.hasOldPermissions() {
 		return err
 	}
 	if expiry, err := s.describeExpiry(ctx); err != nil || len(expiry) > 0 {
