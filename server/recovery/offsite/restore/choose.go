@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -26,7 +27,11 @@ func choose(all repository.Rounds, label string, before time.Time) (repository.R
 				return r, nil
 			}
 		}
-		return refuse("the bucket has no such round, or it has expired: --list shows the rounds")
+		return refuse("the bucket has no such round: --list shows the rounds")
+	}
+	expired := all.Expired()
+	if before.IsZero() && slices.ContainsFunc(rounds, func(r repository.Round) bool { return !expired[r.RoundName] }) {
+		rounds = slices.DeleteFunc(rounds, func(r repository.Round) bool { return expired[r.RoundName] }) // such as a forgotten clone's
 	}
 	if slices.ContainsFunc(rounds, isBackup) {
 		rounds = slices.DeleteFunc(rounds, func(r repository.Round) bool { return !isBackup(r) })
@@ -44,6 +49,17 @@ func choose(all repository.Rounds, label string, before time.Time) (repository.R
 	return newest, nil
 }
 
+// checkNotEmptied rejects a round that has lost most of the data of an earlier one, as long as that can be restored instead.
+func (r *Round) checkNotEmptied(all repository.Rounds) error {
+	fuller := r.Fuller
+	if fuller == nil || !slices.ContainsFunc(all, func(other repository.Round) bool { return other.RoundName == fuller.Name }) {
+		return nil
+	}
+	return errs.Newf(errs.InvalidArgument, operation, "", "round %s has only %s, but round %s from %s has %s, "+
+		"so the store may have been emptied by a mistake or an attack: choose one with --round",
+		r.Name.Label(), status.Bytes(r.Totals.Bytes), fuller.Name.Label(), status.Moment(fuller.Began), status.Bytes(fuller.Bytes))
+}
+
 // checkIsSuccessor compares the round with the last ones of other writers. It uses the clocks of the stores, because in a copy of the
 // bucket, the provider's dates say nothing about their order.
 func (r *Round) checkIsSuccessor(ctx context.Context, all repository.Rounds) error {
@@ -56,7 +72,7 @@ func (r *Round) checkIsSuccessor(ctx context.Context, all repository.Rounds) err
 			continue
 		}
 		m, err := r.archive.Manifest(ctx, other.RoundName)
-		if err != nil && !repository.IsFileFault(err) {
+		if lost := errors.Is(err, repository.ErrMissing) || errors.Is(err, repository.ErrDamaged); err != nil && !lost {
 			return err
 		}
 		if err == nil && m.Began.After(r.Began) {

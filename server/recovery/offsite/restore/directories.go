@@ -143,8 +143,8 @@ func (d *Directories) removeAttempt() error {
 	return d.removeFrom(d.DataDir, isStoreFile)
 }
 
-// isDriveOf reports whether an unfinished restore has created a drive. A store with peers keeps its ID, so a disk of the original
-// could have been mounted there since. Such a disk has data, or shares of keys, which only a server writes.
+// isDriveOf reports whether an unfinished restore has created a drive. A drive with shares of keys has served requests,
+// because only a server writes these.
 func (d *Directories) isDriveOf(store, dir string) bool {
 	state, id, err := drive.Inspect(d.FS, dir)
 	if err != nil || state != drive.Formatted || id.StoreID != store {

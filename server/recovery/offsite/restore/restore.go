@@ -69,7 +69,7 @@ func Open(ctx context.Context, o *Options, dial site.Dial, now func() time.Time)
 	opened, _, err := bucket.Open(ctx, o.Passphrase)
 	if err != nil {
 		link.Close()
-		return nil, err
+		return nil, withAdvice(err)
 	}
 	link.AdoptRegion(o.Bucket)
 	return &Archive{opened, link}, nil

@@ -17,17 +17,14 @@ import (
 	"cairn/storage/topology"
 )
 
-// pairRow is the row in which package failover keeps the role of a store that has a secondary or is one.
-const pairRow = "mirror/role"
-
 // Round is a round whose pieces are all there.
 type Round struct {
 	*repository.Manifest
 	Attachments []*offsite.Attachment
 	RuleSites   map[string]bool // that replication rules name
-	// HasPeers means that other cairn stores know the store by its ID, which is also in the homes of its buckets.
-	HasPeers bool
-	Notes    []string // see Result
+	// SharesBuckets means that buckets have a home, as those of a pair do.
+	SharesBuckets bool
+	Notes         []string // see Result
 
 	archive *Archive
 }
@@ -49,12 +46,18 @@ func (a *Archive) Round(ctx context.Context, label string, before time.Time) (*R
 	if len(r.Groups) < 2 {
 		return nil, errs.New(errs.Corrupt, operation, chosen.Label(), "the round has no metadata: choose another one with --round")
 	}
-	if topology.Format(r.System().StoreFormat) > topology.FormatNewest {
-		return nil, errs.Newf(errs.NotImplemented, operation, "", "the round is from cairn %s: restore it with that version", r.Software)
+	if format := topology.Format(r.System().StoreFormat); format > topology.FormatNewest {
+		return nil, errs.Newf(errs.NotImplemented, operation, "", "the round has metadata of format %d, and this version reads up to %d: "+
+			"restore it with cairn %s or a later version", format, topology.FormatNewest, r.Software)
+	}
+	if label == "" {
+		if err := r.checkNotEmptied(all); err != nil {
+			return nil, err
+		}
 	}
 	if label == "" && before.IsZero() {
 		if err := r.checkIsSuccessor(ctx, all); err != nil {
-			return nil, err
+			return nil, withAdvice(err)
 		}
 	}
 	files, err := a.Files(ctx)
@@ -67,12 +70,19 @@ func (a *Archive) Round(ctx context.Context, label string, before time.Time) (*R
 	if newest := all.Last(chosen.Writer, repository.Tier); label == "" && before.IsZero() && newest != nil && newest.Number > chosen.Number {
 		r.note("The backup into this bucket was stopped. Round %s is newer, but has only the data of tiers.", newest.Label())
 	}
+	if all.Expired()[chosen.RoundName] {
+		r.note("This round has expired, so a store that still uses the bucket may delete its files at any time.")
+	}
 	r.noteGaps(files)
+	r.noteOthers()
 	return r, r.readSettings(ctx)
 }
 
-// withAdvice adds the way around a file that is lost.
+// withAdvice adds the way around a file that is lost or archived.
 func withAdvice(err error) error {
+	if errors.Is(err, repository.ErrArchived) {
+		return fmt.Errorf("%w. cairn has requested it: repeat this command in some hours", err)
+	}
 	if errors.Is(err, repository.ErrMissing) || errors.Is(err, repository.ErrDamaged) {
 		return fmt.Errorf("%w. Choose another round with --round: --list shows them", err)
 	}
@@ -147,6 +157,21 @@ func (r *Round) noteGaps(files repository.Files) {
 	if r.Totals.Importing > 0 {
 		r.note("An import was running, so the data of %s is only in its old store.", status.Plural(int(r.Totals.Importing), "object"))
 	}
+}
+
+// noteOthers says which data the round only names.
+func (r *Round) noteOthers() {
+	if r.Totals.LeftOut > 0 {
+		var classes []string
+		for _, class := range r.Without {
+			classes = append(classes, string(class))
+		}
+		r.note("The backup leaves out the remote data of %s, so this round only names the data of %s.",
+			strings.Join(classes, ", "), status.Plural(int(r.Totals.LeftOut), "object"))
+	}
+	if r.Totals.Uncopied > 0 {
+		r.note("A tier did not supply the data of %s for the backup, so this round only names it.", status.Plural(int(r.Totals.Uncopied), "object"))
+	}
 	var others []string
 	for _, at := range r.Others {
 		others = append(others, at.String())
@@ -160,13 +185,12 @@ func (r *Round) noteGaps(files repository.Files) {
 func (r *Round) readSettings(ctx context.Context) error {
 	reader := sysstate.Transplant{
 		Bucket: func(b *metapb.SysBucket) {
-			r.HasPeers = r.HasPeers || b.Home != nil
+			r.SharesBuckets = r.SharesBuckets || b.Home.GetStore() != ""
 			for _, rule := range b.Replication.GetRules() {
 				r.RuleSites[rule.Site] = true
 			}
 		},
 		Identity: func(key string, value []byte) error {
-			r.HasPeers = r.HasPeers || key == pairRow
 			a, err := offsite.DecodeAttachment(key, value)
 			if a != nil {
 				r.Attachments = append(r.Attachments, a)
@@ -194,7 +218,7 @@ func (r *Round) attachment(id repository.ID) *offsite.Attachment {
 	return nil
 }
 
-// HomeBytes estimates the data that belongs on the drives. That is all except the data which was only in a tier.
+// HomeBytes estimates the data that belongs on the drives. That is all except the data of tiers, and its copies.
 func (r *Round) HomeBytes() (sum int64) {
 	for piece := range r.Pieces() {
 		for use := range piece.Packs.All() {
@@ -203,5 +227,5 @@ func (r *Round) HomeBytes() (sum int64) {
 			}
 		}
 	}
-	return sum
+	return max(0, sum-r.Totals.TierBytes)
 }

@@ -6,6 +6,7 @@ import (
 
 	"cairn/cluster/meta/metarpc"
 	"cairn/cluster/meta/sysstate"
+	"cairn/proto/metapb"
 	"cairn/server/recovery/offsite/repository"
 	"cairn/storage/base/errs"
 )
@@ -18,6 +19,8 @@ type Source struct {
 	Round      *Round
 	StoreID    string
 	Transplant *sysstate.Transplant // has the rows of the new store
+	// ChangeBucket may change the row of each bucket.
+	ChangeBucket func(*metapb.SysBucket)
 }
 
 // Store implements controller.RestoreSource.
@@ -39,7 +42,19 @@ func (s Source) Rows(ctx context.Context, group int, fn func(key, value []byte) 
 	if group < s.Groups()-1 {
 		return s.Round.readGroup(ctx, &s.Round.Groups[group], fn)
 	}
-	return s.Round.readGroup(ctx, s.Round.System(), func(key, value []byte) error { return s.Transplant.Row(key, value, fn) })
+	var bucket *metapb.SysBucket
+	s.Transplant.Bucket = func(b *metapb.SysBucket) { bucket = b }
+	set := func(key, value []byte) (err error) {
+		if bucket != nil { // this is its row
+			s.ChangeBucket(bucket)
+			if value, err = bucket.MarshalVT(); err != nil {
+				return err
+			}
+			bucket = nil
+		}
+		return fn(key, value)
+	}
+	return s.Round.readGroup(ctx, s.Round.System(), func(key, value []byte) error { return s.Transplant.Row(key, value, set) })
 }
 
 // download is a piece on its way.
