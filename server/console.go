@@ -88,7 +88,7 @@ func signedHere(api http.Handler) http.Handler {
 
 // logins returns the identity providers with which people can sign in to the console.
 func (s *Server) logins() (list []console.Login, err error) {
-	codes := sts.NewCodes(sts.Config{Roles: s.core.Identities, Logger: s.env.Logger})
+	codes := sts.NewCodes(sts.Config{Roles: s.core.Roles(), Logger: s.env.Logger})
 	for _, l := range s.cfg.ConsoleLogins {
 		client := sts.Client{Issuer: l.Issuer, Role: l.Role, ID: l.Client}
 		if client.Secret, err = l.Secret(); err != nil {

@@ -29,7 +29,7 @@ func Routes() []routing.Route {
 // services returns the handlers of AWS's other services at the S3 address.
 func services(c *core.Core, finder *credentials.Finder, minio bool, logger *slog.Logger) (*query.Handler, *awsjson.Handler) {
 	queryAPI := query.New(query.Config{Logger: logger}, iamapi.Service(c.Identities),
-		sts.Service(sts.Config{Credentials: finder, Roles: c.Identities, Directory: c.Directory, MinIO: minio, Logger: logger}))
+		sts.Service(sts.Config{Credentials: finder, Roles: c.Roles(), Directory: c.Directory, MinIO: minio, Logger: logger}))
 	jsonAPI := awsjson.New(awsjson.Config{Logger: logger}, kmsapi.Service(c.Keys), audit.Service(c.Audit))
 	return queryAPI, jsonAPI
 }

@@ -483,6 +483,8 @@ func (s *Server) Status(ctx context.Context) (status.Status, error) {
 	}
 	if s.core.IsDrill() {
 		st.Warnings = append(st.Warnings, drillNotice)
+	} else if st.Ready {
+		st.Warnings = append(st.Warnings, s.core.SiteWarnings(ctx)...)
 	}
 	if s.files.Short {
 		st.Warnings = append(st.Warnings, fmt.Sprintf("this process may open only %d files and connections, so it takes %d connections of clients: %s", s.files.Limit, s.files.Clients, moreFiles))

@@ -97,7 +97,7 @@ func EnsureCredentials(dir string) (keys Credentials, created bool, err error) {
 	if !retired && !errors.Is(err, fs.ErrNotExist) {
 		return keys, false, err
 	}
-	if keys, err = generateCredentials(); err != nil {
+	if keys, err = GenerateCredentials(); err != nil {
 		return Credentials{}, false, err
 	}
 	if retired {
@@ -117,7 +117,8 @@ func EnsureCredentials(dir string) (keys Credentials, created bool, err error) {
 	return keys, true, nil
 }
 
-func generateCredentials() (keys Credentials, err error) {
+// GenerateCredentials returns new random credentials.
+func GenerateCredentials() (keys Credentials, err error) {
 	if keys.AccessKey, err = draw(20, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"); err != nil {
 		return Credentials{}, err
 	}
@@ -130,7 +131,7 @@ func RetireCredentials(dir string, old Credentials) error {
 	if there, err := ReadCredentials(dir); err != nil || there != old {
 		return err
 	}
-	unused, err := generateCredentials()
+	unused, err := GenerateCredentials()
 	if err != nil {
 		return err
 	}

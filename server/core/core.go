@@ -262,10 +262,11 @@ type Core struct {
 	formats        formats         // where metadata may be encrypted
 	cache          *pebble.Cache
 	arena          *vfsx.Arena
-	node           *node       // nil in a single-node store
-	drill          *drill      // nil in all other stores
-	made           atomic.Bool // all of the above is ready
-	stopWatch      func()      // nil without workers
+	node           *node // nil in a single-node store
+	drill          bool
+	ungatedSites   *site.Registry // Sites without mayContact
+	made           atomic.Bool    // all of the above is ready
+	stopWatch      func()         // nil without workers
 	clock          *clockKeeper
 	foreignKeys    objects.Keys                                    // see Tuning.Keys
 	openKeyService func(*kms.ExternalService) (kms.Wrapper, error) // see Tuning.OpenKeyService
@@ -354,7 +355,7 @@ func openKnownDrives(ctx context.Context, cfg config.Config, env Env) (*Core, er
 	if env.Tune != nil {
 		env.Tune(&tune)
 	}
-	c.tuneDrill(&tune)
+	tune.Workers = tune.Workers && !c.IsDrill()
 	c.encryptsFrom = tune.EncryptMetadataFrom
 	if cfg.InCluster() {
 		if c.node, err = openNode(ctx, c, &tune); err != nil {
@@ -875,8 +876,8 @@ func (c *Core) Close() error {
 	if c.stopWatch != nil {
 		c.stopWatch()
 	}
-	if c.Sites != nil {
-		c.Sites.Close()
+	if c.ungatedSites != nil {
+		c.ungatedSites.Close()
 	}
 	if c.Runner != nil {
 		c.Runner.Stop()

@@ -13,7 +13,7 @@ import (
 
 func (c *Core) makeDirectory() (err error) {
 	c.Directory, err = directory.New(directory.Config{Identities: c.Identities, Account: config.AccountID(config.RootName),
-		Time: c.Meta.Time, Dial: c.env.DialSite, Changed: c.recordDirectoryChange, Logger: c.env.Logger})
+		Time: c.Meta.Time, Dial: c.dialDirectory, Changed: c.recordDirectoryChange, Logger: c.env.Logger})
 	return err
 }
 

@@ -22,9 +22,9 @@ func (c *Core) makeEvents(tune *Tuning) *events.Events {
 // targetOpener returns what opens the targets of events and audit trails.
 func (c *Core) targetOpener(tune *Tuning) delivery.Opener {
 	if tune.OpenTarget != nil {
-		return delivery.OpenerFunc(tune.OpenTarget)
+		return c.gatedOpener(delivery.OpenerFunc(tune.OpenTarget))
 	}
-	return events.Opener{Kinds: c.env.Kinds, Keys: targetKeys{c}}
+	return c.gatedOpener(events.Opener{Kinds: c.env.Kinds, Keys: targetKeys{c}})
 }
 
 // EventWorkers returns what all nodes have done for event targets.

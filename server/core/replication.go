@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"sync"
+	"time"
 
 	"cairn/proto/sitepb"
 	"cairn/s3api/auth/credentials"
@@ -18,7 +19,10 @@ import (
 
 // makeReplication creates the parts that exchange objects with other stores.
 func (c *Core) makeReplication(pageRows int) {
-	c.Sites = site.New(site.Config{Meta: c.Meta, Key: c.Identities.IdentityKey, Now: c.env.Now, Dial: c.env.DialSite, StoreID: c.Meta.StoreID})
+	c.ungatedSites = site.New(site.Config{
+		Meta: c.Meta, Key: c.Identities.IdentityKey, Now: c.env.Now, Dial: c.env.DialSite, StoreID: c.Meta.StoreID,
+	})
+	c.Sites = c.ungatedSites.Gated(c.mayContact)
 	c.Failover = failover.New(failover.Config{
 		Runner: c.Runner,
 		Meta:   c.Meta, Objects: c.Objects, Identities: c.Identities, Sites: c.Sites, Region: c.cfg.Region, Accounts: Accounts(&c.cfg),
@@ -41,6 +45,22 @@ func (c *Core) makeReplication(pageRows int) {
 		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Settings: sync.OnceValue(c.settingsImporter), Queues: c.Replication.Status,
 		Leads: c.Groups.LeadsSystem, Now: c.env.Now, Logger: c.env.Logger,
 	})
+}
+
+// repositorySites returns the sites through which repositories are reached, even while the store is isolated.
+func (c *Core) repositorySites() *site.Registry { return c.ungatedSites }
+
+// SiteWarnings returns a sentence for each site that must be registered again after a restore.
+func (c *Core) SiteWarnings(ctx context.Context) (warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	all, _ := c.Sites.List(ctx) // the status reports metadata that is unavailable
+	for i := range all {
+		if all[i].LacksSecret {
+			warnings = append(warnings, "A site is unusable, because "+all[i].SecretAdvice()+".")
+		}
+	}
+	return warnings
 }
 
 // replicationHold returns which changes for a site wait for an operator.

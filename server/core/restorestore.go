@@ -19,6 +19,7 @@ import (
 	"cairn/server/events/target/catalog"
 	"cairn/server/recovery/backup"
 	"cairn/server/recovery/offsite/restore"
+	"cairn/server/replication/failover"
 	"cairn/server/status"
 	"cairn/storage/base/errs"
 	"cairn/storage/base/retry"
@@ -31,7 +32,7 @@ import (
 //
 //  1. It creates an empty single-node store, which chooses the placement groups and levels for these drives.
 //  2. controller.Restore replaces the metadata with that of the round, merged with those choices.
-//  3. It opens the store without background work, seals the keys again, and registers the repository.
+//  3. It opens the store without background work, seals the keys again, isolates it, and registers the repository.
 //
 // With the settings of a cluster's first node, the first start converts the store. After an error, the call can be repeated.
 func RestoreStore(ctx context.Context, cfg config.Config, env Env, o restore.Options) (restore.Result, error) {
@@ -69,7 +70,7 @@ func RestoreStore(ctx context.Context, cfg config.Config, env Env, o restore.Opt
 	if err := r.withStore(ctx, r.takeOver); err != nil {
 		return restore.Result{}, err
 	}
-	if err := r.writeCredentials(); err != nil {
+	if err := errors.Join(r.writeRoot(), r.writeAccounts()); err != nil {
 		return restore.Result{}, err
 	}
 	return r.result, r.dirs.Finish()
@@ -116,8 +117,8 @@ func (r *storeRestore) configure(cfg config.Config) (err error) {
 	return err
 }
 
-// readRound chooses the round, and the ID of the store. A new ID makes all surviving drives and nodes foreign. But other
-// cairn stores would no longer know the store, and the homes of its buckets would be elsewhere.
+// readRound chooses the round, and the ID of the store. A new ID makes all surviving drives and nodes foreign, and keeps
+// other stores from taking this one for the original.
 func (r *storeRestore) readRound(ctx context.Context) (err error) {
 	if r.round, err = r.archive.Round(ctx, r.options.Round, r.options.Before); err != nil {
 		return err
@@ -126,15 +127,12 @@ func (r *storeRestore) readRound(ctx context.Context) (err error) {
 		return errs.Wrap(errs.Corrupt, "restore", r.round.Name.Label(), err)
 	}
 	r.result = restore.Result{
-		Store: r.round.System().Store, Round: r.round.Name.Label(), AsOf: r.round.Began, Versions: r.round.Totals.Versions,
+		Round: r.round.Name.Label(), AsOf: r.round.Began, Versions: r.round.Totals.Versions,
 		Bytes: r.round.Totals.Bytes, Notes: r.round.Notes, Accounts: r.secrets.missingAccounts(&r.cfg), Region: r.secrets.Region,
 	}
 	if !r.options.Drill {
 		r.result.HomeBytes = r.round.HomeBytes()
 		r.noteSettings()
-	}
-	if r.round.HasPeers {
-		return nil
 	}
 	var id [16]byte
 	_, err = io.ReadFull(r.env.Rand, id[:])
@@ -153,9 +151,9 @@ func (r *storeRestore) noteSettings() {
 	if l := r.round.System().Levels; l != nil && l.Level != "" && l.Level != string(topology.LevelAuto) {
 		r.note("The original had the protection level %s. This store has the default for its drives, until you run 'cairn protect'.", l.Level)
 	}
-	if r.round.HasPeers {
-		r.note("This store replicates with other cairn stores, so it keeps its ID. Start it only if the original is gone, " +
-			"and never give it drives of the original.")
+	if r.round.SharesBuckets {
+		r.note("The original had a standby, was one, or had buckets with a home site. This store is independent, and accepts writes " +
+			"to all its buckets. To pair it again, see docs/guides/offsite-restore.md.")
 	}
 }
 
@@ -246,6 +244,7 @@ func (r *storeRestore) load(ctx context.Context) error {
 	}
 	tune.Controller.Drive = c.openDrives(&tune)
 	source := restore.Source{Round: r.round, StoreID: r.result.Store, Transplant: &r.transplant}
+	source.ChangeBucket = func(b *metapb.SysBucket) { failover.DetachRestored(b, r.env.Now().UnixMilli()) }
 	o := controller.RestoreOptions{Raft: tune.Raft, Replace: true}
 	if total := source.Bytes(); r.options.Progress != nil {
 		o.Progress = func(bytes int64) { r.options.Progress(backup.Progress{Bytes: bytes, Of: total}) }

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -32,15 +33,61 @@ func (r *storeRestore) takeOver(ctx context.Context, c *Core) error {
 			return err
 		}
 	}
-	if err := r.registerSource(ctx, c); err != nil || r.options.Drill {
+	if err := c.Failover.BeginAsNewStore(ctx); err != nil {
+		return err
+	}
+	// The ranges still have the original's homes and rules. The server repeats what fails here.
+	_, _ = c.Objects.FinishBuckets(ctx, 0)
+	if err := r.registerSource(ctx, c); err != nil {
+		return err
+	}
+	if err := r.forgetSiteSecrets(ctx, c); err != nil || r.options.Drill {
 		return err
 	}
 	others, err := c.Offsite.Adopt(ctx, r.round.Source().ID, r.round.Manifest)
 	if others != nil {
-		r.note("Another bucket with data of this store cannot be written (%s). To repair its site, see 'cairn site add --help'.",
-			errs.Message(others))
+		r.note("A bucket with data of this store cannot be written (%s). If the original still runs, it may delete that data "+
+			"when the round expires.", errs.Message(others))
 	}
-	return err
+	return cmp.Or(err, context.Cause(ctx))
+}
+
+// forgetSiteSecrets removes the secrets that a round of an earlier release has, except those of the sites with repositories. So
+// even a confirmed store replicates only to sites that its operator has registered again. It notes the sites without a secret.
+func (r *storeRestore) forgetSiteSecrets(ctx context.Context, c *Core) error {
+	all, err := c.Sites.List(ctx)
+	if err != nil {
+		return err
+	}
+	attachments, err := c.Offsite.Attachments(ctx)
+	if err != nil {
+		return err
+	}
+	for _, at := range all {
+		var hasRepository, hasData bool
+		for _, a := range attachments {
+			if a.Location.Site == at.Name {
+				hasRepository, hasData = true, hasData || slices.Contains(r.round.Others, a.Location)
+			}
+		}
+		if hasRepository && !at.LacksSecret {
+			continue
+		}
+		if err := c.Sites.ForgetSecret(ctx, at.Name); err != nil {
+			return err
+		}
+		switch {
+		case r.options.Drill && hasData:
+			r.note("A round has no secret key of site %s, so a drill cannot read the data that is only there. "+
+				"Open that bucket in a drill of its own.", at.Name)
+		case r.options.Drill:
+		case hasData:
+			r.note("After the start, some data cannot be read, because %s.", at.SecretAdvice())
+		default:
+			r.note("After the start, a site is unusable, because %s.", at.SecretAdvice())
+		}
+	}
+	return nil
 }
 
 // resealKeys makes the store independent of the original's seal keys.
@@ -78,7 +125,7 @@ func (r *storeRestore) registerSource(ctx context.Context, c *Core) error {
 			given.Name = fmt.Sprintf("restored-%d", n)
 		}
 		given.BytesPerSecond = all[i].BytesPerSecond
-		r.note("Site %s keeps its endpoint and key for its other uses, and the bucket of this round is now at site %s.", all[i].Name, given.Name)
+		r.note("Site %s keeps its endpoint for its other uses, and the bucket of this round is now at site %s.", all[i].Name, given.Name)
 	}
 	if err := c.Sites.Put(ctx, given, true); err != nil {
 		return err
@@ -95,32 +142,38 @@ func (r *storeRestore) registerSource(ctx context.Context, c *Core) error {
 	})
 }
 
-// reachOthers tries the given endpoint and key with the other repositories that the store needs at the site of the round.
+// reachOthers tries the given endpoint and key with the other repositories at the site of the round. all reports whether they
+// reach each one that the store needs.
 func (r *storeRestore) reachOthers(ctx context.Context) (reached map[repository.ID]bool, all bool) {
 	source := r.round.Source()
 	reached, all = map[repository.ID]bool{}, true
 	for _, a := range r.round.Attachments {
 		needed := a.Backup != nil || len(a.Classes) > 0 || slices.Contains(r.round.Others, a.Location)
-		if a != source && a.Location.Site == source.Location.Site && needed {
+		if a != source && a.Location.Site == source.Location.Site {
 			reached[a.ID] = r.archive.HasRepositoryAt(ctx, a.Location)
-			all = all && reached[a.ID]
+			all = all && (reached[a.ID] || !needed)
 		}
 	}
 	return reached, all
 }
 
-// writeCredentials saves the credentials that the original had outside of its metadata.
-func (r *storeRestore) writeCredentials() error {
-	root := config.Credentials{AccessKey: r.secrets.Root.AccessKey, SecretKey: r.secrets.Root.SecretKey}
-	switch configured := (config.Credentials{AccessKey: r.cfg.RootAccessKey, SecretKey: r.cfg.RootSecretKey}); {
-	case root.AccessKey == "" || configured == root:
-	case configured.AccessKey != "":
-		r.note("The configured root credentials replace those of the original.")
-	default:
-		if err := config.WriteCredentials(r.env.FS, r.cfg.DataDir, root); err != nil {
+// writeRoot generates root credentials unless some are configured. A drill also saves configured ones, because the terminal that
+// reads from it may lack that configuration.
+func (r *storeRestore) writeRoot() (err error) {
+	root := config.Credentials{AccessKey: r.cfg.RootAccessKey, SecretKey: r.cfg.RootSecretKey}
+	if root.AccessKey != "" && !r.options.Drill {
+		return nil
+	}
+	if root.AccessKey == "" {
+		if root, err = config.GenerateCredentials(); err != nil {
 			return err
 		}
 	}
+	return config.WriteCredentials(r.env.FS, r.cfg.DataDir, root)
+}
+
+// writeAccounts saves the accounts that only the original's configuration file had.
+func (r *storeRestore) writeAccounts() error {
 	if len(r.result.Accounts) == 0 || r.options.Drill {
 		return nil
 	}

@@ -41,9 +41,12 @@ type restoreStoreCmd struct {
 
 // Help is shown under the usage line.
 func (restoreStoreCmd) Help() string {
-	return `Creates a store in empty directories from an off-site backup. Give it the server's own flags or configuration file, and ` +
+	return `Creates a new store in empty directories from an off-site backup. Give it the server's own flags or configuration file, and ` +
 		`then start the server. It serves from the bucket while it brings the data home. For a cluster, restore the first node with ` +
 		`--cluster-init, and let the others join. An interrupted restore can be repeated.
+
+The store has a new ID, and new root credentials unless you configure some. Until 'cairn confirm', it contacts only the buckets ` +
+		`with its data and its key services, so you can rehearse a restore beside the original.
 
 With --read-only, the command itself serves the backup until you stop it. It needs no space for the data, and can run beside the ` +
 		`original. See docs/guides/offsite-restore.md.
@@ -92,8 +95,14 @@ func (r *restoreStoreCmd) Run(ctx context.Context, d Deps) error {
 	if cfg.InCluster() {
 		terminal.Fprintln(d.Stdout, "Then let the other nodes join with empty drives: see 'cairn cluster token'.")
 	}
+	if cfg.RootAccessKey == "" {
+		terminal.Fprintf(d.Stdout, "The store has new root credentials. To show them, run: %s\n", credentialsCommand(&cfg))
+	} else {
+		terminal.Fprintf(d.Stdout, "The store has the root credentials from %s. If these may have leaked, replace them before the start.\n",
+			cfg.RootFrom())
+	}
 	_, err = terminal.Fprintln(d.Stdout,
-		"Only the root credentials work at first. Users, lifecycle rules and the backup wait for 'cairn confirm'.")
+		"Only the root credentials work at first. Users, lifecycle rules, events, replication and the backup wait for 'cairn confirm'.")
 	return err
 }
 
@@ -185,6 +194,9 @@ func drillConfig(typed map[string]bool, given *config.Config) config.Config {
 	cfg := config.Default()
 	cfg.DataDir, cfg.Listen, cfg.AdminListen, cfg.ConsoleListen = "", anyPort, anyPort, config.ConsoleOff
 	cfg.LogLevel, cfg.LogFormat, cfg.MemoryLimit = "error", given.LogFormat, given.MemoryLimit
+	if completed := *given; completed.Complete() == nil { // as in 'cairn credentials', whose result must work
+		cfg.RootAccessKey, cfg.RootSecretKey = completed.RootAccessKey, completed.RootSecretKey
+	}
 	for flag, to := range map[string][2]*string{
 		"data-dir": {&cfg.DataDir, &given.DataDir}, "listen": {&cfg.Listen, &given.Listen}, "log-level": {&cfg.LogLevel, &given.LogLevel},
 		"admin-listen": {&cfg.AdminListen, &given.AdminListen}, "console-listen": {&cfg.ConsoleListen, &given.ConsoleListen},
@@ -241,7 +253,7 @@ type servedDrill struct {
 	DataDir  string `json:"data_dir"`
 }
 
-// showDrill prints the credentials only on a terminal, because they are the original's.
+// showDrill prints the credentials only on a terminal, because they give access to all data.
 func (r *restoreStoreCmd) showDrill(d Deps, cfg *config.Config, root config.Credentials, done *restore.Result) {
 	if r.JSON {
 		_ = printJSON(d.Stdout, servedDrill{done, endpoint(cfg), cfg.DataDir}) // Run reports incomplete output
