@@ -16,7 +16,7 @@ import (
 func (c *Core) makeOffsite() {
 	const packsMax = 6
 	c.Offsite = offsite.New(offsite.Config{
-		Meta: c.Meta, Rows: c.exporter(), Chunks: c.Chunks, Sites: c.repositorySites(), Key: c.Identities.IdentityKey,
+		Meta: c.Meta, Rows: roundRows{c.exporter()}, Chunks: c.Chunks, Sites: c.repositorySites(), Key: c.Identities.IdentityKey,
 		Secrets: c.offsiteSecrets,
 		Leads:   c.Groups.LeadsSystem, Confirmed: c.Failover.MayExpire,
 		Packs: int(min(packsMax, c.Memory.Transfers/2/repository.PackBytes)), Software: c.env.Version, Now: c.env.Now, Logger: c.env.Logger,
