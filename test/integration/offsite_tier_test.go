@@ -70,7 +70,9 @@ func TestKeyForOnlyTheBackupLeavesTheTierItsOwn(t *testing.T) {
 	cfg := offsiteConfig(t.TempDir())
 	cairn(t, "restore", "store", "s3://acme-backup", "--endpoint", cloud.endpoint, "--access-key", key.AccessKey,
 		"--secret-key-file", file(t, key.SecretKey), "--passphrase", cloud.passphrase, "--data-dir", cfg.DataDir)
-	wantObjects(t, startOffsiteStore(t, cfg).s3, want)
+	restored := startOffsiteStore(t, cfg)
+	cloud.registerAgain(restored)
+	wantObjects(t, restored.s3, want)
 }
 
 func TestRestoredMetadataFindsDataThatHasMovedToATierSince(t *testing.T) {
@@ -167,7 +169,7 @@ func TestStoreFromATierGetsTheOtherDataFromItsBackup(t *testing.T) {
 		t.Errorf("want no advice to delete data that the backup may have, got %s", out)
 	}
 	cloud.deny.Store(nil)
-	restored.cairn("backup", "start") // ends the pause after the failure
+	cloud.registerAgain(restored) // the round has no secret key for the backup's site
 	restored.awaitOnlyIn("cloud/acme-backup", true)
 	wantObjects(t, restored.s3, want)
 	restored.awaitStatus("cloud/acme-backup", "No bucket has", "has not searched")
