@@ -80,6 +80,7 @@ func offsiteOperations() []operation {
 		op("end-tier", "media", endTier),
 		op("drill-round", "", drillRound),
 		op("restore-store", "restore store", restoreStore),
+		op("rehearse-restore", "", rehearseRestore),
 		op("restore-own-metadata", "", restoreOwnMetadata),
 		op("restore-before-move", "", restoreBeforeMove),
 		op("confirm-store", "confirm", confirmStore),
