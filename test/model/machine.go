@@ -58,6 +58,8 @@ type machine struct {
 	lost    bool // permanently
 	leaving bool
 	drill   bool // it restores only drills. The flag --read-only would use the real file system
+
+	restored *offsiteStore // its store, if that comes from a round
 }
 
 // process is one run of the server.
@@ -306,8 +308,9 @@ func (m *machine) environment(p *process) core.Env {
 	w := m.site.world
 	return core.Env{
 		FS: p.mounts, Now: m.clock.Now, Kinds: kinds.All(), Version: "model", Logger: w.logger.With("machine", m.host),
-		Listen: listenToNodes, ListenClients: listen, Dial: m.site.watchedDial(p.host.Dial), DialSite: m.site.watchedDial(w.dialSites(p.host)), Tune: m.tune,
-		DisksOf: func(dir string) topology.Disks { return w.hardware.diskOf(p.mounts.at(dir).device) }, BallastBytesMax: m.ballastBytes,
+		Listen: listenToNodes, ListenClients: listen, Dial: m.site.watchedDial(p.host.Dial), Tune: m.tune,
+		DialSite: m.site.watchedDial(m.auditedDial(w.dialSites(p.host))),
+		DisksOf:  func(dir string) topology.Disks { return w.hardware.diskOf(p.mounts.at(dir).device) }, BallastBytesMax: m.ballastBytes,
 	}
 }
 
@@ -326,7 +329,7 @@ func (m *machine) tune(t *core.Tuning) {
 		t.Controller.Rest, t.Controller.Day = controller.RestOn, restDay
 	}
 	t.Load.MergeAfter, t.Load.HoldFor = mergeAfter, mergeAfter
-	t.OpenTarget, t.OpenKeyService = m.site.openEventTarget, openKeyService
+	t.OpenTarget, t.OpenKeyService = m.openEventTarget, openKeyService
 	for name, n := range m.site.world.limits {
 		limitSetters()[name](t, n)
 	}

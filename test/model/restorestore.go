@@ -28,6 +28,7 @@ func (w *world) newOffsiteStore(layout string, r rights) *offsiteStore {
 	s.root, s.plainObjects = original.root, true
 	s.newMachine(s.layout.zones[0], s.layout.drives).drill = r == mayRead
 	store := &offsiteStore{site: s, label: s.machines[0].name, mayBeRemote: true, isRestored: true}
+	s.machines[0].restored = store
 	o.admit(store, r)
 	return store
 }

@@ -88,6 +88,9 @@ without 'S14 the end of a history frees its chunks' test/model TestRestoresGiveT
 without 'S15 a response waits for the last sync' test/model TestSavedHistoriesPass storage/chunkio/sync.go \
   'durable := p.syncShards(ctx, &now)' 'durable := now.unsynced'
 
+without 'S16 a restored store contacts no target before its confirmation' test/model TestOffsiteRehearsalHasNoEffect \
+  server/replication/failover/newstore.go 'err == nil && st.isolated' 'err == nil && st.isolated && false'
+
 o=server/recovery/offsite
 without 'S16 a round stays for its retention' test/model TestOffsiteHistoriesPass $o/repository/prune.go \
   'now.Add(-r.keep())' 'now'
