@@ -23,6 +23,8 @@ func destroyers() map[string]proof {
 			"server/recovery/history TestResultIsKeptFor90Days"},
 
 		// The hold of restored permissions.
+		"server/replication/failover.BeginAsNewStore": {"the original's role in a pair",
+			"only a restore calls it, for a store with a new ID that has never served", "test/integration TestRehearsalBesideAPairHasNoEffectOnIt"},
 		"server/replication/failover.releaseSettings": {"the mark of a restore or recovery",
 			"an operator has confirmed the plan of this era, or no old setting grants or deletes anything",
 			"test/integration TestRestoredStoreWithoutSitesHoldsItsPermissions"},
@@ -32,9 +34,10 @@ func destroyers() map[string]proof {
 		"server/recovery/offsite/restore.removeFrom": {"the store that a restore has created",
 			"its mark says that the directories were empty, and that no server has started there since",
 			"test/integration TestRestoreOfASingleNode"},
-		"server/core.writeCredentials": {"restored-accounts.yaml", "the data directory has no other store, and the round has the accounts",
+		"server/core.writeAccounts": {"restored-accounts.yaml", "the data directory has no other store, and the round has the accounts",
 			"test/integration TestRestoreOfASingleNode"},
-		"server/config.WriteCredentials": {"the root credentials of the empty store that a restore has created", "the round has the original's",
+		"server/config.WriteCredentials": {"the root credentials of the empty store that a restore has created",
+			"the data directory has no other store, and a restored one must not have the original's",
 			"test/integration TestRestoreOfASingleNode"},
 		"cmd/cairn/cli.drill": {"the temporary directory of a drill", scratch, ""},
 

@@ -58,7 +58,8 @@ func rehearseRestore(c *offsiteCall) error {
 	var written []ledgerEntry
 	use := func() {
 		size := c.ref.uniqueSize(100)
-		written = append(written, spare.ledger[spare.putEntry(ledgerEntry{bucket: ledgerVersioned, key: fmt.Sprint(secretWord, size), size: size})])
+		i := spare.putEntry(ledgerEntry{bucket: ledgerVersioned, key: fmt.Sprint(secretWord, size), size: size})
+		written = append(written, spare.ledger[i])
 		time.Sleep(30 * time.Second)
 	}
 	use()

@@ -170,7 +170,8 @@ func (r *Round) noteOthers() {
 			strings.Join(classes, ", "), status.Plural(int(r.Totals.LeftOut), "object"))
 	}
 	if r.Totals.Uncopied > 0 {
-		r.note("A tier did not supply the data of %s for the backup, so this round only names it.", status.Plural(int(r.Totals.Uncopied), "object"))
+		r.note("A tier did not supply the data of %s for the backup, so this round only names it.",
+			status.Plural(int(r.Totals.Uncopied), "object"))
 	}
 	var others []string
 	for _, at := range r.Others {
