@@ -20,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"cairn/server/admin"
+	"cairn/server/config"
 	"cairn/test/testkit"
 	"cairn/test/testkit/provider"
 	"cairn/test/testkit/tier"
@@ -67,7 +68,7 @@ func TestOffsiteBackupOutlivesAllNodes(t *testing.T) {
 	load.stop()
 	clock.step("second round, with a database")
 
-	drill(t, cloud, first, func(p *process) {
+	drill(t, cloud, func(p *process) {
 		e.same(p, "in a drill", "user ")
 		load.check(p, acknowledged)
 	})
@@ -77,8 +78,8 @@ func TestOffsiteBackupOutlivesAllNodes(t *testing.T) {
 	p := cloud.restore(backupBucket)
 	_, release := cloud.stall(func(r *http.Request) bool { return slices.Contains(earlierPacks, r.URL.Path) })
 	p.start()
-	if p.access != first.access || p.secret != first.secret {
-		t.Error("the restored store has other root credentials")
+	if p.access == first.access || p.secret == first.secret {
+		t.Error("the restored store has the original's root credentials")
 	}
 	p.mustAdmin("confirm")
 	remote := p.offsiteBytes(app.bucket)
@@ -143,8 +144,8 @@ func newTenant(t *testing.T, p *process, proxy string) tenant {
 	return tenant{endpoint: endpoint{proxy, created.AccessKey, created.SecretKey}, bucket: bucket}
 }
 
-// drill opens the backup read-only for check, with the credentials of the original. The provider must get only reads.
-func drill(t *testing.T, cloud *cloud, original *process, check func(*process)) {
+// drill opens the backup read-only for check. The provider must get only reads.
+func drill(t *testing.T, cloud *cloud, check func(*process)) {
 	t.Helper()
 	cloud.SetFault(func(r *http.Request) *provider.Refusal {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
@@ -156,7 +157,6 @@ func drill(t *testing.T, cloud *cloud, original *process, check func(*process)) 
 	bin, err := build()
 	testkit.Must(t, err)
 	p := prepare(t)
-	p.access, p.secret = original.access, original.secret
 	cmd := exec.Command(bin, cloud.restoreCommand(backupBucket, append(p.flags(), "--read-only")...)...)
 	cmd.Stdout, cmd.Stderr = p.log, p.log
 	testkit.Must(t, cmd.Start())
@@ -166,6 +166,9 @@ func drill(t *testing.T, cloud *cloud, original *process, check func(*process)) 
 		close(p.done)
 	}()
 	p.waitReady(clusterMax)
+	root, err := config.ReadCredentials(p.data)
+	testkit.Must(t, err)
+	p.access, p.secret = root.AccessKey, root.SecretKey
 	check(p)
 	_, err = p.once().DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: new(plainBucket), Key: new("a")})
 	if err == nil {

@@ -65,16 +65,16 @@ func TestThreeNodesAreRestoredOntoOneMachineWithTwoDrives(t *testing.T) {
 	t.Log(out)
 	wantText(t, out, "your own seal key")
 	restored := startOffsiteStore(t, cfg)
-	if restored.root != first.root {
-		t.Error("the restored store has other root credentials")
+	if restored.root == first.root {
+		t.Error("the restored store has the original's root credentials")
 	}
 	wantObjects(t, restored.s3, want)
-	restored.cairn("events", "target", "test", "hooks")
 	asAnn, read := sdktest.NewClient(restored.url, ann.AccessKey, ann.SecretKey), &s3.HeadObjectInput{Bucket: new("photos"), Key: new("parts")}
 	if _, err := asAnn.HeadObject(t.Context(), read); err == nil {
 		t.Error("a user can read before the confirmation")
 	}
 	wantText(t, restored.cairn("confirm", "--yes"), "off-site backup to cloud/acme-backup")
+	restored.cairn("events", "target", "test", "hooks")
 	_, err := asAnn.HeadObject(t.Context(), read)
 	testkit.Must(t, err)
 	restored.put("later", 70_000, nil)
@@ -83,6 +83,13 @@ func TestThreeNodesAreRestoredOntoOneMachineWithTwoDrives(t *testing.T) {
 	st, err := restored.Status(t.Context())
 	testkit.Must(t, err)
 	t.Log(st.Warnings)
+}
+
+func wantNoStart(t *testing.T, cfg config.Config) {
+	t.Helper()
+	if err := servertest.Serve(t.Context(), cfg, server.Env{}); err == nil || !strings.Contains(err.Error(), "has not finished") {
+		t.Fatalf("the start after an interrupted restore has returned %v, want a refusal", err)
+	}
 }
 
 func TestRestoreOfASingleNode(t *testing.T) {
@@ -113,19 +120,26 @@ func TestRestoreOfASingleNode(t *testing.T) {
 
 	t.Run("an interrupted restore does not start and can be repeated", func(t *testing.T) {
 		cfg := offsiteConfig(t.TempDir())
-		for _, deny := range []func(*http.Request) bool{
-			func(r *http.Request) bool { // while the metadata is loaded
-				_, err := os.Stat(filepath.Join(cfg.DataDir, "drives.json"))
-				return err == nil && strings.Contains(r.URL.Path, "/rows/")
-			},
-			func(r *http.Request) bool { return r.Method == http.MethodPut }, // in the last step
-		} {
-			cloud.deny.Store(&deny)
-			refused(t, "lacks a permission", cloud.restore("--data-dir", cfg.DataDir)...)
-			if err := servertest.Serve(t.Context(), cfg, server.Env{}); err == nil || !strings.Contains(err.Error(), "has not finished") {
-				t.Fatalf("the start after an interrupted restore has returned %v, want a refusal", err)
+		cloud.deny.Store(new(func(r *http.Request) bool { // while the metadata is loaded
+			_, err := os.Stat(filepath.Join(cfg.DataDir, "drives.json"))
+			return err == nil && strings.Contains(r.URL.Path, "/rows/")
+		}))
+		refused(t, "lacks a permission", cloud.restore("--data-dir", cfg.DataDir)...)
+		wantNoStart(t, cfg)
+		cloud.deny.Store(nil)
+
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		cloud.deny.Store(new(func(r *http.Request) bool { // in the last step
+			if r.Method == http.MethodPut {
+				interrupt()
 			}
+			return r.Method == http.MethodPut
+		}))
+		if code, out, _ := clitest.Run(ctx, deps(), cloud.restore("--data-dir", cfg.DataDir)...); code == cli.ExitOK {
+			t.Fatalf("an interrupted restore has succeeded: %s", out)
 		}
+		wantNoStart(t, cfg)
 		cloud.deny.Store(nil)
 		cairn(t, cloud.restore("--data-dir", cfg.DataDir)...)
 		restored := startOffsiteStore(t, cfg)
@@ -168,11 +182,13 @@ func TestRestoreOfASingleNode(t *testing.T) {
 		first := startOffsiteStore(t, cfg)
 		second := first.join("y", "")
 		wantObjects(t, second.s3, want)
+		refused(t, "cairn confirm", "events", "target", "test", "hooks", "--data-dir", second.dir)
+		first.cairn("confirm", "--yes")
 		second.cairn("events", "target", "test", "hooks")
 	})
 }
 
-func TestRestoredStoreKeepsItsPeerAndItsTierAndBringsTheRestHome(t *testing.T) {
+func TestRestoredStoreKeepsItsTierBringsTheRestHomeAndReplicatesOnRequest(t *testing.T) {
 	t.Parallel()
 	cloud, cfg := newProvider(t), offsiteConfig(t.TempDir())
 	cfg.Accounts = []config.Account{{Name: "lab", ID: config.AccountID("lab"), AccessKey: "LABACCESSKEY", SecretKey: "the-secret-of-the-lab"}}
@@ -199,16 +215,16 @@ func TestRestoredStoreKeepsItsPeerAndItsTierAndBringsTheRestHome(t *testing.T) {
 
 	cfg = offsiteConfig(t.TempDir())
 	out := cairn(t, cloud.restore("--data-dir", cfg.DataDir)...)
-	wantText(t, out, "keeps its ID")
-	wantText(t, out, "Some data is only in cloud/acme-cold")
+	wantText(t, out, "This store is independent")
+	wantText(t, out, "'cairn site add cloud --replace'")
 	accounts := filepath.Join(cfg.DataDir, "restored-accounts.yaml")
 	cairn(t, "credentials", "--data-dir", cfg.DataDir, "--config", accounts)
 	text, err := os.ReadFile(accounts)
 	testkit.Must(t, err)
 	wantText(t, string(text), "the-secret-of-the-lab")
 	restored := startOffsiteStore(t, cfg)
-	if after, err := restored.Status(t.Context()); err != nil || after.StoreID != before.StoreID {
-		t.Errorf("the store has the ID %s (%v), want %s", after.StoreID, err, before.StoreID)
+	if after, err := restored.Status(t.Context()); err != nil || after.StoreID == before.StoreID {
+		t.Errorf("the store has the ID %s (%v), want a new one", after.StoreID, err)
 	}
 	var reads atomic.Int64
 	cloud.deny.Store(new(func(r *http.Request) bool {
@@ -222,8 +238,13 @@ func TestRestoredStoreKeepsItsPeerAndItsTierAndBringsTheRestHome(t *testing.T) {
 		wantObjects(t, restored.s3, want)
 		return reads.Load() == 0
 	})
-	restored.cairn("confirm", "--yes")
 	restored.put("later", 5000, nil)
+	cloud.registerAgain(restored)
+	restored.awaitStatus("contacts no site")
+	if _, err := cloud.s3.HeadObject(t.Context(), &s3.HeadObjectInput{Bucket: new("photos"), Key: new("later")}); err == nil {
+		t.Error("the store has replicated before its confirmation")
+	}
+	wantText(t, restored.cairn("confirm", "--yes"), "photos to cloud/photos")
 	wait.NoError(t, restorePatience, func() error {
 		_, err := cloud.s3.HeadObject(t.Context(), &s3.HeadObjectInput{Bucket: new("photos"), Key: new("later")})
 		return err
@@ -310,7 +331,13 @@ func TestDrillServesReadsAndChangesNothing(t *testing.T) {
 		if served.Endpoint == "" {
 			t.Fatalf("the drill has ended: %s", errOut.String())
 		}
-		check(sdktest.NewClient(served.Endpoint, original.root.AccessKey, original.root.SecretKey), served.DataDir)
+		var root struct {
+			AccessKey string `json:"access_key"`
+			SecretKey string `json:"secret_key"`
+		}
+		testkit.Must(t, json.Unmarshal([]byte(cairn(t, "credentials", "--data-dir", served.DataDir, "--json")), &root))
+		wantNoAccess(t, served.Endpoint, original.root)
+		check(sdktest.NewClient(served.Endpoint, root.AccessKey, root.SecretKey), served.DataDir)
 		stop()
 		if got := <-code; got != cli.ExitOK {
 			t.Errorf("exit code %d, want 0: %s", got, errOut.String())

@@ -225,6 +225,7 @@ func TestTierWhoseSiteARestoreHasRenamedCountsAsTheSamePlace(t *testing.T) {
 	cloud.denyBucket("acme-backup") // so the given key reaches only the tier
 	s := cloud.restoreTier()
 	cloud.deny.Store(nil)
+	cloud.registerAgain(s)
 	s.cairn("confirm", "--yes")
 	s.cairn("backup", "start", "--wait")
 	out := s.output("status") + s.output("verify") + s.output("backup", "list")
