@@ -347,7 +347,11 @@ func TestDrillServesReadsAndChangesNothing(t *testing.T) {
 	if _, err := os.Stat(drill()); err == nil {
 		t.Error("the temporary directory of the drill is still there")
 	}
-	later := startOffsiteStore(t, offsiteConfig(drill("--data-dir", t.TempDir())))
+	configured := file(t, "root-access-key: DRILLROOT\nroot-secret-key: the-secret-of-the-drill\n")
+	later := startOffsiteStore(t, offsiteConfig(drill("--data-dir", t.TempDir(), "--config", configured)))
+	if later.root.AccessKey != "DRILLROOT" {
+		t.Errorf("the drill has the root key %s, want the configured one", later.root.AccessKey)
+	}
 	check(later.s3, later.dir)
 	later.Stop()
 	if cloud.writes.Load() != writes || messages.Load() != sent {
