@@ -59,6 +59,10 @@ func unadvised() map[string]string {
 		"backup-late":        "it ends with its cause: TestBackupStartChangesOnlyWhatItNames",
 		"backup-incomplete":  "it ends with the next round: TestOffsiteFaultGivesOneWarning in server/status/conditions",
 		"backup-rounds-lost": "it needs a month: TestLostRoundsAreReportedBeyondTheNextRound in server/recovery/offsite",
+		"backup-changed":     "it needs a week: TestWeakenedBackupIsReportedForAWeekOrUntilItIsUndone in server/recovery/offsite",
+		"backup-shrunk":      "it needs a month: TestRoundWithLessThanHalfTheDataIsReportedWhileAFullerOneIsKept in server/recovery/offsite",
+		"offsite-expires":    "it needs a provider's rule: TestExpiryRuleIsReportedForFilesThatExistAlready in server/recovery/offsite",
+		"offsite-hoards":     "it needs a provider's versions: TestOldVersionsAreReportedUntilARuleFreesThem in server/recovery/offsite",
 		"offsite-lost":       "it needs a tier: TestOffsiteFaultGivesOneWarning in server/status/conditions",
 		"offsite-shared":     "it needs three stores: TestForgottenWriterIsNoLongerReported follows its advice",
 

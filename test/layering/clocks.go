@@ -55,7 +55,9 @@ func clockDecisions() map[string]string {
 		"server/recovery/offsite/tier.readVersion":        "it follows the clock by which the restore of the version ends",
 		"s3api/objects.offsiteDays":                       "it follows the clock by which the restore of the version ends",
 		"server/recovery/offsite.isReported":              shown,
-		"server/recovery/offsite.checkCopy":               "it only admits a command that an operator repeats, and that deletes nothing",
+		"server/recovery/offsite.isRecent":                shown,
+		"server/recovery/offsite.takeLeaseTurn":           "a lease lasts for 30 days of the provider's clock, and a wrong clock only renews it early",
+		"server/recovery/offsite/repository.WouldKeep":    "all times are the provider's, and it only raises an alarm",
 		"server/status/overview.backupOf":                 shown,
 
 		// The lease of cairn apply.

@@ -87,8 +87,9 @@ const (
 	EarlyLocalDelete  Check = "early-local-delete"  // a local copy is removed before a round names the remote one
 	ClearTextOffsite  Check = "clear-text-off-site" // the provider can read data or a name
 	DrillWrites       Check = "drill-writes"        // a drill accepts a write, or changes the bucket
-	UnconfirmedChange Check = "unconfirmed-change"  // a restored store deletes there, or writes more than a hold, before its confirmation
+	UnconfirmedChange Check = "unconfirmed-change"  // a restored store deletes there, or writes more than a lease, before its confirmation
 	RestoreEffect     Check = "restore-effect"      // a restored store affects another store, or uses a target before its confirmation
 	LeftBucketWritten Check = "left-bucket-written" // a bucket without the backup or a class gets a round
+	BucketGrows       Check = "bucket-grows"        // the bucket of a backup keeps growing although the store does not
 	FalseRetrieval    Check = "false-retrieval"     // RestoreObject is complete, but the object cannot be read
 )

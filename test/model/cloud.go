@@ -2,6 +2,7 @@ package model
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/md5"
 	"fmt"
 	"html"
@@ -33,6 +34,7 @@ type cloud struct {
 	files   map[string]*cloudFile    // by BUCKET/KEY
 	users   map[string]*offsiteStore // by host
 	rights  map[*offsiteStore]rights // what the design allows each of them now
+	only    map[*offsiteStore]string // the one bucket that exists for a store; no entry: all do
 	reads   map[*offsiteStore]int    // of packs
 	writes  int
 	deletes int
@@ -71,6 +73,7 @@ func (w *world) startCloud() *cloud {
 		keys:    sigv4.Keys{AccessKey: "CLOUDUSER", SecretKey: "key-of-the-cloud"},
 		buckets: map[string]bool{backupBucket: true, tierBucket: true}, files: map[string]*cloudFile{},
 		users: map[string]*offsiteStore{}, rights: map[*offsiteStore]rights{}, reads: map[*offsiteStore]int{},
+		only: map[*offsiteStore]string{},
 	}
 	front := provider.New(provider.Profile{Server: cloudName}, c.keys)
 	front.SetFault(c.refusal)
@@ -178,7 +181,7 @@ func (c *cloud) serve(w http.ResponseWriter, r *http.Request, body []byte, by *o
 	switch f := c.files[name]; {
 	case bucket == "": // the key is limited to its buckets
 		refuse(w, http.StatusForbidden, "AccessDenied")
-	case !c.buckets[bucket]:
+	case !c.buckets[bucket], cmp.Or(c.only[by], bucket) != bucket:
 		refuse(w, http.StatusNotFound, "NoSuchBucket")
 	case key == "" && r.URL.Query().Has("list-type"):
 		c.list(w, bucket, r.URL.Query())

@@ -24,7 +24,7 @@ const (
 const (
 	backupKind     = "backup"
 	tierKind       = "tier"
-	holdKind       = "hold"
+	leaseKind      = "lease"
 	checkpointKind = "checkpoint"
 	forgottenKind  = "forgotten"
 )
@@ -35,8 +35,8 @@ const calendarDay = 24 * time.Hour
 type rights int
 
 const (
-	mayRead rights = iota // a drill, or the command line
-	mayHold               // until its restore is confirmed
+	mayRead  rights = iota // a drill, or the command line
+	mayLease               // until its restore is confirmed
 	mayPrune
 )
 
@@ -74,14 +74,17 @@ func (m manifest) succeeds(earlier manifest) bool {
 	if m.writer != earlier.writer || m.number <= earlier.number {
 		return false
 	}
-	byAnyRound := earlier.kind == tierKind || earlier.kind == holdKind || earlier.kind == checkpointKind
-	return m.kind == forgottenKind || (m.kind == earlier.kind && m.kind != holdKind) || (byAnyRound && m.isRound())
+	byAnyRound := earlier.kind == tierKind || earlier.kind == checkpointKind
+	return m.kind == forgottenKind || (m.kind == earlier.kind && m.kind != leaseKind) || (byAnyRound && m.isRound())
 }
 
-// expired reports whether one of all has succeeded m for its retention and a grace.
+// expired reports whether one of all has succeeded m for its retention and a grace. A lease needs no successor.
 func (m manifest) expired(all []manifest, grace time.Duration) bool {
-	// A listing has whole seconds.
-	return slices.ContainsFunc(all, func(o manifest) bool { return o.succeeds(m) && time.Since(o.written)+time.Second >= m.keep+grace })
+	isOld := func(o manifest) bool { return time.Since(o.written)+time.Second >= m.keep+grace } // a listing has whole seconds
+	if m.kind == leaseKind && isOld(m) {
+		return true
+	}
+	return slices.ContainsFunc(all, func(o manifest) bool { return o.succeeds(m) && isOld(o) })
 }
 
 // manifests returns those of a bucket, the oldest first.
@@ -122,7 +125,7 @@ func (c *cloud) checkWrite(f *cloudFile) {
 	switch r := c.rights[f.by]; {
 	case r == mayRead:
 		c.object(DrillWrites, "%v has written %s", f.by, f.name())
-	case r == mayHold && m.kind != holdKind:
+	case r == mayLease && m.kind != leaseKind:
 		c.object(UnconfirmedChange, "%v has written %s before 'cairn confirm'", f.by, f.name())
 	}
 }
@@ -131,7 +134,7 @@ func (c *cloud) checkDelete(f *cloudFile, by *offsiteStore) {
 	switch c.rights[by] {
 	case mayRead:
 		c.object(DrillWrites, "%v has deleted %s", by, f.name())
-	case mayHold:
+	case mayLease:
 		c.object(UnconfirmedChange, "%v has deleted %s before 'cairn confirm'", by, f.name())
 	}
 	all := c.manifestsLocked(f.bucket)

@@ -34,6 +34,8 @@ func GenerateOffsite(seed uint64, episodes int) Script {
 			"change-objects disturb-round heal-cloud",
 			"change-objects lose-file",
 			"stop-backup pass-days",
+			"start-backup overwrite-for-months",
+			"start-backup rehearse-restore",
 			"start-tier disturb-move heal-cloud",
 			"start-tier move-without-rounds",
 			"start-tier retrieve-archive",

@@ -40,7 +40,6 @@ type offsiteStore struct {
 	mayBeRemote bool
 	isRestored  bool // it may lack a local copy of any object, and not only of those of a tier
 	unconfirmed bool
-	forgottenIn []string    // the buckets in which an operator has given up its files
 	recalls     []time.Time // when the data of its tier was told to move elsewhere
 }
 
@@ -72,6 +71,7 @@ func offsiteOperations() []operation {
 		op("start-backup", "site add,backup start", startBackup),
 		op("stop-backup", "backup stop", stopBackup),
 		op("disturb-round", "", disturbRound),
+		op("overwrite-for-months", "", overwriteForMonths),
 		op("forget-store", "backup forget", forgetStore),
 		op("start-tier", "media", startTier),
 		op("disturb-move", "", disturbMove),
@@ -139,7 +139,7 @@ func (w *world) cloudFlags() []string {
 
 // admit tells the provider which hosts a store has, and what it may do.
 func (o *offsiteState) admit(s *offsiteStore, r rights) {
-	s.unconfirmed = r == mayHold
+	s.unconfirmed = r == mayLease
 	o.cloud.change(func() {
 		o.cloud.rights[s] = r
 		for _, m := range s.machines {
@@ -337,11 +337,12 @@ func (c *offsiteCall) passDays(days int) {
 
 // checkLeftBuckets requires that a store has written manifests only to the buckets that it uses, after a serial number.
 func (c *offsiteCall) checkLeftBuckets(s *offsiteStore, after int) {
+	isNew := func(m manifest) bool { return m.by == s && m.serial > after && m.kind != leaseKind } // a lease has no keys
 	for _, bucket := range []string{backupBucket, tierBucket} {
 		if bucket == s.backupTo || bucket == s.tierTo || !slices.Contains(s.opened, bucket) {
 			continue
 		}
-		if slices.ContainsFunc(c.cloud.manifests(bucket), func(m manifest) bool { return m.by == s && m.serial > after }) {
+		if slices.ContainsFunc(c.cloud.manifests(bucket), isNew) {
 			c.refute(LeftBucketWritten, "%v has left %s, but still writes there", s, bucket)
 		}
 		c.count(LeftBucketWritten)

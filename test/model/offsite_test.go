@@ -13,12 +13,12 @@ import (
 // TestOffsiteHistoriesPass runs the scripts that show each claim about backups and tiers.
 func TestOffsiteHistoriesPass(t *testing.T) {
 	tier.Integration(t)
-	files := []string{"backup", "tier", "months-off"}
+	files := []string{"backup", "tier", "months-off", "levels-off"}
 	load := func(n uint64, _ int) Script { return loadScript(t, "testdata/offsite/"+files[n]+".txt") }
 	checkRestores(t, load, 0, uint64(len(files)), 0, map[string]int{
 		drilledBackup: 1, drilledTier: 1, restoredStore: 1, prunedRound: 1, prunedPack: 1, pausedWrite: 1, roundAfterLoss: 1,
 		tieredObject: 1, refusedRead: 1, dataAtHome: 1, string(EarlyLocalDelete): 1, string(FalseRetrieval): 1,
-		relinkedObject: 1, string(LeftBucketWritten): 1,
+		relinkedObject: 1, string(LeftBucketWritten): 1, string(BucketGrows): 1,
 	})
 }
 

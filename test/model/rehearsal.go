@@ -52,7 +52,7 @@ func rehearseRestore(c *offsiteCall) error {
 	r := c.backUpAndWait(s.backupTo)
 	c.awaitAtStandby(standby, c.putMovable("")) // so that the standby knows more than the round
 
-	spare := c.newOffsiteStore("one-drive", mayHold)
+	spare := c.newOffsiteStore("one-drive", mayLease)
 	spare.restore(r)
 	spare.auditRound(r)
 	var written []ledgerEntry

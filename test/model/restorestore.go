@@ -49,10 +49,9 @@ func (s *offsiteStore) restore(r listedRound) bool {
 	return true
 }
 
-// mayHaveDamaged reports whether the provider or an operator may have taken files from a round.
+// mayHaveDamaged reports whether the provider may have taken files from a round.
 func (o *offsiteState) mayHaveDamaged(r listedRound) bool {
-	unpinned := slices.ContainsFunc(r.by.forgottenIn, func(bucket string) bool { return bucket != r.bucket })
-	return o.faulty || unpinned || !r.from.After(o.lossAt[r.bucket])
+	return o.faulty || !r.from.After(o.lossAt[r.bucket])
 }
 
 // auditRound checks that a restored store has the objects of its round, and takes them as its ledger. A tier round has all
@@ -63,7 +62,7 @@ func (s *offsiteStore) auditRound(r listedRound) {
 	defer func() { w.circumstance = "" }()
 	s.ledger = r.by.ledger.heldBy(s.site, r.span, FalseRound)
 	for i, e := range s.ledger {
-		promised := r.kind == backupKind || (e.tierBucket == r.bucket && r.by.isInTier(e, r.span))
+		promised := r.complete || (e.tierBucket == r.bucket && r.by.isInTier(e, r.span))
 		if err := s.readEntry(e); err != nil && promised && !w.offsite.mayHaveDamaged(r) {
 			w.violate(FalseRound, "a read of %v fails with %v", e, err)
 		}
@@ -81,10 +80,13 @@ func drillRound(c *offsiteCall) error {
 	return nil
 }
 
-// drillRound opens a round read-only, beside the stores that run.
+// drillRound opens a round read-only, beside the stores that run. A complete one must need no other bucket.
 func (w *world) drillRound(r listedRound) {
 	s := w.newOffsiteStore("one-drive", mayRead)
 	defer s.killAll()
+	if cloud := w.offsite.cloud; r.complete {
+		cloud.change(func() { cloud.only[s] = r.bucket })
+	}
 	if !s.restore(r) {
 		return
 	}
@@ -107,12 +109,12 @@ func restoreStore(c *offsiteCall) error {
 	if len(c.stores) > 1 || c.faulty {
 		return errSkip
 	}
-	rounds := filter(c.listedRounds(c.Bucket), func(r listedRound) bool { return r.kind == backupKind && !c.mayHaveDamaged(r) })
+	rounds := filter(c.listedRounds(c.Bucket), func(r listedRound) bool { return r.complete && !c.mayHaveDamaged(r) })
 	if len(rounds) == 0 {
 		return errSkip
 	}
 	r := rounds[oneOf(c.call, len(rounds)-1, 0, c.random.IntN(len(rounds)))]
-	s := c.newOffsiteStore(oneOf(c.call, "one-drive", "two-drives", "one-drive", "three-drives"), mayHold)
+	s := c.newOffsiteStore(oneOf(c.call, "one-drive", "two-drives", "one-drive", "three-drives"), mayLease)
 	s.restore(r)
 	s.auditRound(r)
 	c.stores, c.needed[r.bucket] = append(c.stores, s), true
@@ -181,7 +183,7 @@ func restoreBeforeMove(c *offsiteCall) error {
 func (c *offsiteCall) returnToMetadataBackup() {
 	s := c.store
 	s.stopAll()
-	c.admit(s, mayHold)
+	c.admit(s, mayLease)
 	if err := s.restoreBackup("--replace"); err != nil {
 		c.violate(NoService, "%v cannot restore its metadata: %v", s, err)
 	}

@@ -12,7 +12,8 @@ import (
 // listedRound is a round that 'cairn backup list' offers for a restore.
 type listedRound struct {
 	manifest
-	span // its objects are those of this time
+	span          // its objects are those of this time
+	complete bool // it is a backup, and the list does not say that a tier has failed to supply its data
 }
 
 // passphraseFor returns the flag for a store's first use of a bucket. Each use of it costs a slow hash.
@@ -92,13 +93,42 @@ func (w *world) listedRounds(bucket string) (rounds []listedRound) {
 			// A store and its clone may have used the same number.
 			n := slices.IndexFunc(lists[i].Rounds, func(r status.Round) bool { return r.Name == m.label() && r.Kind == m.kind })
 			if n >= 0 {
-				rounds = append(rounds, listedRound{m, span{lists[i].Rounds[n].Began, m.written}})
+				said := &lists[i].Rounds[n]
+				rounds = append(rounds, listedRound{m, span{said.Began, m.written}, m.kind == backupKind && said.Uncopied == 0})
 			} else if !m.expired(all, 0) && slices.ContainsFunc(before, func(old manifest) bool { return old.key == m.key }) {
 				w.refute(LastRoundRemoved, "%v does not list %s, which has not expired", s, m.name())
 			}
 		}
 		return rounds
 	}
+	return nil
+}
+
+// overwriteForMonths replaces one object again and again, with a shorter retention after the first time. The bucket of the backup
+// must then stop growing.
+func overwriteForMonths(c *offsiteCall) error {
+	const objectBytes, monthsToSettle = 1_100_000, 3
+	s := c.store
+	if s.backupTo == "" || s.unconfirmed || c.faulty || len(c.stores) > 1 {
+		return errSkip
+	}
+	var settled, bytes int
+	for month := range monthsToSettle + 2 {
+		s.putEntry(ledgerEntry{bucket: ledgerUnversioned, key: secretWord + "monthly", size: c.ref.uniqueSize(objectBytes)})
+		c.backUpAndWait(s.backupTo, "--keep", []string{"30", "2"}[min(month, 1)])
+		c.passDays(33)
+		bytes = 0
+		for _, f := range c.cloud.find(s.backupTo + "/") {
+			bytes += len(f.content)
+		}
+		if month == monthsToSettle-1 {
+			settled = bytes
+		}
+	}
+	if bytes > settled+objectBytes/2 {
+		c.refute(BucketGrows, "the bucket %s of %v has grown from %d to %d bytes in two months", s.backupTo, s, settled, bytes)
+	}
+	c.count(BucketGrows)
 	return nil
 }
 
@@ -117,7 +147,6 @@ func forgetStore(c *offsiteCall) error {
 	if !ok {
 		return errSkip
 	}
-	gone.forgottenIn = append(gone.forgottenIn, c.Bucket)
 	return c.do("backup forget", m.writer, "--yes")
 }
 

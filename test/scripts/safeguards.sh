@@ -96,7 +96,11 @@ without 'S16 a round stays for its retention' test/model TestOffsiteHistoriesPas
   'now.Add(-r.keep())' 'now'
 without 'S16 a tier round keeps its packs' test/model TestOffsiteHistoriesPass $o/repository/prune.go \
   'for use := range piece.Packs.All() {' 'for use := range piece.Packs.All() { if round.Kind == Tier { break }'
-without 'S16 a backup keeps its packs in the bucket of a tier' test/model TestOffsiteHistoriesPass $o/repository/prune.go \
+without 'S16 a complete round needs no other bucket' test/model TestOffsiteHistoriesPass $o/snapshot/piece.go \
+  'return r.Copies && id != r.Repository.Key.ID &&' 'return r.Copies && id == 0 &&'
+without 'S16 the bucket of a backup levels off' test/model TestOffsiteHistoriesPass $o/repository/prune.go \
+  'delete(removable, successor.RoundName)' '_ = successor; clear(removable)'
+without 'S16 a lease keeps its packs' $o TestLeaseOfARestoredStoreExpiresAndDoesNotConcernTheOriginal $o/repository/prune.go \
   'for use := range m.Pinned.All() {' 'for use := range m.Pinned.All() { if true { break }'
 without 'S16 a local copy stays until a round names the remote one' test/model TestOffsiteHistoriesPass $o/garbage.go \
   'id != 0 && (' 'id != 0 && false && ('

@@ -53,7 +53,9 @@ func TestFound(t *testing.T) {
 		Keys:     &status.Keys{Risks: []status.KeyRisk{{ID: "seal-key", Failure: "your seal key", Loses: "all", Do: "export"}}},
 	}
 	ill.Offsite = []status.OffsiteBucket{{
-		Location: "cloud/b", InUse: true, Schedule: &status.BackupSchedule{}, Backup: &status.Round{Absent: 1}, LostPacks: 1, OnlyBytes: 1,
+		Location: "cloud/b", InUse: true, Schedule: &status.BackupSchedule{}, LostPacks: 1, OnlyBytes: 1,
+		Backup: &status.Round{Absent: 1, Fuller: &status.FullerRound{}}, Change: &status.BackupChange{What: []string{"was stopped"}},
+		Policy:       status.ProviderPolicy{Expiry: "a rule", Hoards: true},
 		PruneFailure: &status.OffsiteFailure{Why: "denied"}, Others: []status.OtherWriter{{}}, LostRound: &status.LostRound{},
 	}}
 	for _, name := range []string{

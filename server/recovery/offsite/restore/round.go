@@ -144,11 +144,11 @@ func (r *Round) noteGaps(files repository.Files) {
 	if archived > 0 {
 		r.note("The provider has archived %s with data. Such objects can be read only after a retrieval.", status.Plural(archived, "file"))
 	}
-	switch absent := status.Plural(int(r.Totals.Absent), "object"); {
+	switch absent := status.Plural(int(r.Totals.Absent-r.Totals.Uncopied), "object"); {
 	case r.Name.Kind == repository.Tier:
 		r.note("This round is from a tier, and is no backup. It lacks the data that was on the drives (%s). "+
 			"After the start, cairn takes what it can find from the original's backup.", absent)
-	case r.Totals.Absent > 0:
+	case r.Totals.Absent > r.Totals.Uncopied:
 		r.note("The round lacks the data of %s, which the original could not read.", absent)
 	}
 	if r.Totals.LostPacks > 0 {
