@@ -117,6 +117,35 @@ type Round struct {
 	Without []string     `json:"without,omitempty"` // the classes that the operator has left out
 	Fuller  *FullerRound `json:"fuller,omitempty"`
 	Expired bool         `json:"expired,omitempty"` // the next prunings delete it
+	State   string       `json:"state,omitempty"`   // the text of Describe; only a listing has it
+}
+
+// Describe returns what a listed round covers. It is "complete" only if the round needs no other remark.
+func (r *Round) Describe() string {
+	state := "complete"
+	switch {
+	case r.Unreadable != "":
+		state = "unreadable: " + r.Unreadable
+	case r.Began.IsZero():
+		state = "not opened"
+	case r.Kind != "backup" && r.LostPacks > 0:
+		state = "has only the data of the tier, and lacks " + r.Lacks()
+	case r.Kind != "backup":
+		state = "has only the data of the tier"
+	case r.Gaps() != "":
+		state = "lacks " + r.Gaps()
+	case len(r.Unchecked) > 0:
+		state = "needs data in " + strings.Join(r.Unchecked, " and ") + ", which could not be checked"
+	case len(r.Needs) > 0:
+		state = "needs data in " + strings.Join(r.Needs, " and ")
+	}
+	if r.Fuller != nil {
+		state += "; less than half of " + r.Fuller.Name
+	}
+	if r.Expired {
+		state += "; expired"
+	}
+	return state
 }
 
 // Gaps returns Lacks, and the data that is left out on purpose.

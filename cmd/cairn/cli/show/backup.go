@@ -144,29 +144,7 @@ func RoundTable(w io.Writer, rounds []status.Round) {
 	defer t.Flush()
 	fmt.Fprintln(t, "ROUND\tAS OF\tOBJECTS\tSIZE\tSTATE")
 	for _, r := range rounds {
-		state := "complete"
-		switch {
-		case r.Unreadable != "":
-			state = "unreadable: " + r.Unreadable
-		case r.Began.IsZero():
-			state = "not opened"
-		case r.Kind != "backup" && r.LostPacks > 0:
-			state = "has only the data of the tier, and lacks " + r.Lacks()
-		case r.Kind != "backup":
-			state = "has only the data of the tier"
-		case r.Gaps() != "":
-			state = "lacks " + r.Gaps()
-		case len(r.Unchecked) > 0:
-			state = "needs data in " + strings.Join(r.Unchecked, " and ") + ", which could not be checked"
-		case len(r.Needs) > 0:
-			state = "needs data in " + strings.Join(r.Needs, " and ")
-		}
-		if r.Fuller != nil {
-			state += "; less than half of " + r.Fuller.Name
-		}
-		if r.Expired {
-			state += "; expired"
-		}
+		state := r.Describe()
 		if r.Began.IsZero() {
 			terminal.Fprintf(t, "%s\tbefore %s\t-\t-\t%s\n", r.Name, status.Moment(r.Ended), state)
 		} else {
