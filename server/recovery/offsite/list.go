@@ -72,6 +72,7 @@ func DescribeRounds(
 			}
 		}
 		d.Expired = expired[round.RoundName]
+		d.State = d.Describe()
 		described = append(described, d)
 	}
 	return described, nil
