@@ -18,6 +18,7 @@ const pages = {
   alarms: ['Alarms', 'alarm', () => import('./alarms.js'), 'cairn:GetAlarms'],
   events: ['Events', 'events', () => import('./events.js'), 'cairn:GetEvents'],
   replication: ['Replication', 'copy', () => import('./replication.js'), 'cairn:GetReplication'],
+  backup: ['Backup', 'history', () => import('./backup.js'), 'cairn:ExportKeys'],
   import: ['Import', 'download', () => import('./import.js'), 'cairn:GetImport'],
   users: ['Users', 'users', () => import('./users.js'), 'cairn:GetUsers'],
   logins: ['Company logins', 'lock', () => import('./logins.js'), 'cairn:GetGroupMappings'],
