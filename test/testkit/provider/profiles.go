@@ -26,9 +26,15 @@ type Profile struct {
 	OneChecksum       bool // Content-MD5 together with another checksum is an error
 	Generations       bool // versions are called generations, and have a listing of their own
 
-	UnknownParameters []string // of the query; they get 501
-	UnknownWrites     []string // headers of writes that get 501
-	IgnoredWrites     []string // headers of writes that have no effect
+	AlwaysVersions     bool // each new bucket has versioning
+	PairsMarkerRules   bool // a lifecycle rule for delete markers is an error without one that expires objects
+	SilentExpiry       bool // responses do not announce an expiry
+	AnnouncesOldExpiry bool // a rule for noncurrent versions is announced as the expiry of a current one
+
+	// Knows are its operations. A request with another parameter gets 501, even if the real provider would ignore it.
+	Knows         *Parameters
+	UnknownWrites []string // headers of writes that get 501
+	IgnoredWrites []string // headers of writes that have no effect
 
 	// Completes reports whether an upload can be completed with parts of these sizes. It has uploaded parts in all.
 	Completes func(sizes []int64, uploaded int) bool
@@ -43,7 +49,7 @@ func All() []Profile {
 
 // AWS returns the profile of Amazon S3, from its API reference (PutObject, error responses).
 func AWS() Profile {
-	return Profile{Name: "AWS", Server: "AmazonS3", Redirect: http.StatusMovedPermanently, LockNeedsChecksum: true}
+	return Profile{Name: "AWS", Server: "AmazonS3", Redirect: http.StatusMovedPermanently, LockNeedsChecksum: true, Knows: s3Parameters()}
 }
 
 // Backblaze returns the profile of Backblaze B2.
@@ -55,8 +61,11 @@ func Backblaze() Profile {
 			{Status: http.StatusServiceUnavailable, Code: "ServiceUnavailable"},
 			{Status: http.StatusInternalServerError, Code: "InternalError"},
 		},
-		HiccupEvery: 17,
-		// Assumptions: it has AWS's rule for locks, and neither tags nor conditional writes.
+		HiccupEvery:    17,
+		AlwaysVersions: true, // backblaze.com/apidocs/s3-delete-object
+		// Assumptions: it has AWS's rule for locks, and neither tags nor conditional writes. It announces no expiry. It lists the two
+		// lifecycle rules as a pair (backblaze.com/apidocs/s3-get-lifecycle-configuration), so it needs both.
+		SilentExpiry: true, PairsMarkerRules: true, Knows: backblazeParameters(),
 		LockNeedsChecksum: true,
 		UnknownWrites:     []string{"X-Amz-Tagging", "If-Match", "If-None-Match"},
 		// backblaze.com/apidocs/s3-head-object
@@ -68,16 +77,16 @@ func Backblaze() Profile {
 	}
 }
 
-// Cloudflare returns the profile of Cloudflare R2. Its buckets must not have versioning.
+// Cloudflare returns the profile of Cloudflare R2. Its buckets must not have versioning. Server.Lock is its only kind of lock.
 func Cloudflare() Profile {
 	return Profile{
 		Name: "Cloudflare R2", Server: "cloudflare",
 		KeyWriteInterval: time.Second, // developers.cloudflare.com/r2/platform/limits
 		OneChecksum:      true,        // github.com/vectordotdev/vector/issues/23029
 		// developers.cloudflare.com/r2/api/s3/api. A PUT still returns a version ID (github.com/rustfs/rustfs/issues/7999).
-		UnknownParameters: []string{"versionId", "versions", "tagging", "max-buckets"},
-		UnknownWrites:     []string{"X-Amz-Tagging"},
-		Head:              func(_ *http.Request, h http.Header) { h.Del("X-Amz-Version-Id") },
+		Knows:         cloudflareParameters(),
+		UnknownWrites: []string{"X-Amz-Tagging"},
+		Head:          func(_ *http.Request, h http.Header) { h.Del("X-Amz-Version-Id") },
 		// developers.cloudflare.com/r2/objects/multipart-objects
 		Completes: func(sizes []int64, _ int) bool {
 			last := len(sizes) - 1
@@ -92,6 +101,7 @@ func Google() Profile {
 		Name: "Google Cloud Storage", Server: "UploadServer",
 		KeyWriteInterval: time.Second, // cloud.google.com/storage/quotas
 		Generations:      true,        // cloud.google.com/storage/docs/xml-api/get-bucket-list
+		Knows:            googleParameters(),
 		// An assumption: for writes, it has conditions on generations instead.
 		IgnoredWrites: []string{"If-Match", "If-None-Match"},
 		Head: func(r *http.Request, h http.Header) {
@@ -118,7 +128,7 @@ func Wasabi() Profile {
 		Hiccups:     []Refusal{{Status: http.StatusForbidden, Code: "RequestRateLimitExceeded"}},
 		HiccupEvery: 23,
 		// Assumptions:
-		Redirect: http.StatusTemporaryRedirect, LockNeedsChecksum: true,
+		Redirect: http.StatusTemporaryRedirect, LockNeedsChecksum: true, Knows: s3Parameters(),
 	}
 }
 
@@ -126,8 +136,15 @@ func Wasabi() Profile {
 func Ceph() Profile {
 	// RadosMultipartUpload::complete in src/rgw/driver/rados/rgw_sal_rados.cc of github.com/ceph/ceph, commit 0059d5b9
 	needsAllParts := func(sizes []int64, uploaded int) bool { return len(sizes) == uploaded }
-	return Profile{Name: "Ceph", Server: "Ceph Object Gateway", Completes: needsAllParts}
+	return Profile{
+		Name: "Ceph", Server: "Ceph Object Gateway", Completes: needsAllParts, Knows: s3Parameters(),
+		AnnouncesOldExpiry: true, // until github.com/ceph/ceph/pull/69642
+	}
 }
 
 // MinIO returns the profile of MinIO, without its admin API. A read of a damaged object gets 503 SlowDownRead there.
-func MinIO() Profile { return Profile{Name: "MinIO", Server: "MinIO", RetryAfter: "60"} }
+func MinIO() Profile {
+	knows := s3Parameters()
+	knows.Bucket = append(knows.Bucket, "metadata")
+	return Profile{Name: "MinIO", Server: "MinIO", RetryAfter: "60", Knows: knows}
+}

@@ -8,7 +8,10 @@ package provider
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
+	"html"
 	"io"
 	"maps"
 	"net/http"
@@ -23,11 +26,12 @@ import (
 // HomeRegion is the region of the store behind a Server, and of all buckets that MoveBucket has not named.
 const HomeRegion = "us-east-1"
 
-// Refusal is an error response.
+// Refusal is a response of the provider instead of the store. It is an error, unless its status is below 300.
 type Refusal struct {
-	Status int
-	Code   string
-	Header http.Header
+	Status  int
+	Code    string
+	Message string
+	Header  http.Header
 	// Applied lets the store carry out the request nevertheless, as if only its response had been lost.
 	Applied bool
 }
@@ -42,17 +46,23 @@ type Server struct {
 	requests int
 	fault    func(*http.Request) *Refusal
 	blocked  bool
-	regions  map[string]string        // by bucket
-	archived map[string]bool          // by "bucket/key"
-	written  map[string]time.Time     // by "bucket/key"
-	parts    map[string]map[int]int64 // sizes by upload and number
+	regions  map[string]string         // by bucket
+	locks    map[string]time.Duration  // by bucket
+	archived map[string]archivedObject // by "bucket/key"
+	written  map[string]time.Time      // by "bucket/key"
+	parts    map[string]map[int]int64  // sizes by upload and number
+
+	caps, used    Caps
+	retrievals    int
+	retrievalTime time.Duration
 }
 
 // New returns a server for clients with these keys. The store behind it must accept them without their session token.
 func New(profile Profile, keys sigv4.Keys) *Server {
 	return &Server{
-		profile: profile, keys: keys, signer: sigv4.NewVerifier(),
-		regions: map[string]string{}, archived: map[string]bool{}, written: map[string]time.Time{}, parts: map[string]map[int]int64{},
+		profile: profile, keys: keys, signer: sigv4.NewVerifier(), retrievalTime: 12 * time.Hour,
+		regions: map[string]string{}, locks: map[string]time.Duration{}, archived: map[string]archivedObject{},
+		written: map[string]time.Time{}, parts: map[string]map[int]int64{},
 	}
 }
 
@@ -68,13 +78,6 @@ func (s *Server) BlockPublicAccess() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.blocked = true
-}
-
-// SetArchived moves all versions of a key to the class DEEP_ARCHIVE, in which they cannot be read, or back.
-func (s *Server) SetArchived(bucket, key string, archived bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.archived[bucket+"/"+key] = archived
 }
 
 // SetFault shows each request to fault first, which may refuse it. It is called concurrently, and may be nil.
@@ -116,7 +119,9 @@ func (s *Server) Serve(w http.ResponseWriter, r *http.Request, store http.Handle
 	}
 	maps.Copy(w.Header(), refusal.Header)
 	w.WriteHeader(refusal.Status)
-	fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", refusal.Code)
+	if refusal.Status >= http.StatusMultipleChoices {
+		fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%s</Message></Error>", refusal.Code, html.EscapeString(refusal.Message))
+	}
 }
 
 // forward passes a request to the store, without what the provider ignores.
@@ -133,6 +138,21 @@ func (s *Server) forward(q *request) *httptest.ResponseRecorder {
 	if r.Header.Get("Authorization") != "" {
 		s.sign(r)
 	}
+	got := httptest.NewRecorder()
+	q.store.ServeHTTP(got, r)
+	createsBucket := q.Method == http.MethodPut && q.key == "" && q.URL.RawQuery == ""
+	if s.profile.AlwaysVersions && createsBucket && got.Code == http.StatusOK {
+		s.ask(q, http.MethodPut, "/"+q.bucket+"?versioning=", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+	}
+	return got
+}
+
+// ask sends the provider's own request to the store behind q.
+func (s *Server) ask(q *request, method, target, body string) *httptest.ResponseRecorder {
+	r := httptest.NewRequestWithContext(q.Context(), method, target, strings.NewReader(body))
+	sum := sha256.Sum256([]byte(body))
+	r.Header.Set("X-Amz-Content-Sha256", hex.EncodeToString(sum[:]))
+	s.sign(r)
 	got := httptest.NewRecorder()
 	q.store.ServeHTTP(got, r)
 	return got

@@ -6,7 +6,6 @@ import (
 	"encoding/xml"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"slices"
 	"strconv"
@@ -38,10 +37,18 @@ func (q *request) completes() bool { return q.Method == http.MethodPost && q.que
 
 func (q *request) hasHeader(name string) bool { return q.Header.Get(name) != "" }
 
+// peekBody returns the body, and leaves it for the store.
+func (q *request) peekBody() []byte {
+	body, _ := io.ReadAll(q.Body) // the store rejects an incomplete one
+	q.Body = io.NopCloser(bytes.NewReader(body))
+	return body
+}
+
 // refusal returns the provider's own response to a request, or nil.
 func (s *Server) refusal(q *request) *Refusal {
 	for _, check := range []func(*request) *Refusal{
-		s.checkFaults, s.checkRegion, s.checkCredentials, s.checkFeatures, s.checkChecksums, s.checkArchive, s.checkParts, s.checkKeyRate,
+		s.checkFaults, s.checkRegion, s.checkCredentials, s.checkFeatures, s.checkChecksums,
+		s.checkRules, s.checkLock, s.checkCaps, s.checkArchive, s.checkParts, s.checkKeyRate,
 	} {
 		if refusal := check(q); refusal != nil {
 			return refusal
@@ -121,8 +128,10 @@ func (s *Server) checkCredentials(q *request) *Refusal {
 }
 
 func (s *Server) checkFeatures(q *request) *Refusal {
-	unknownHeader := q.writes() && slices.ContainsFunc(s.profile.UnknownWrites, q.hasHeader)
-	if unknownHeader || slices.ContainsFunc(s.profile.UnknownParameters, q.query.Has) {
+	if name := s.profile.Knows.unknown(q); name != "" {
+		return &Refusal{Status: http.StatusNotImplemented, Code: "NotImplemented", Message: "The parameter " + name + " is not implemented."}
+	}
+	if q.writes() && slices.ContainsFunc(s.profile.UnknownWrites, q.hasHeader) {
 		return &Refusal{Status: http.StatusNotImplemented, Code: "NotImplemented"}
 	}
 	return nil
@@ -147,25 +156,7 @@ func (s *Server) isLocked(q *request) bool {
 	if q.hasHeader("X-Amz-Object-Lock-Mode") {
 		return true
 	}
-	r := httptest.NewRequestWithContext(q.Context(), http.MethodGet, "/"+q.bucket+"?object-lock=", http.NoBody)
-	s.sign(r)
-	got := httptest.NewRecorder()
-	q.store.ServeHTTP(got, r)
-	return strings.Contains(got.Body.String(), "<DefaultRetention>")
-}
-
-func (s *Server) isArchived(object string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.archived[object]
-}
-
-func (s *Server) checkArchive(q *request) *Refusal {
-	readsData := q.Method == http.MethodGet && !slices.ContainsFunc([]string{"tagging", "acl", "retention", "legal-hold"}, q.query.Has)
-	if readsData && s.isArchived(q.object()) {
-		return &Refusal{Status: http.StatusForbidden, Code: "InvalidObjectState"}
-	}
-	return nil
+	return strings.Contains(s.ask(q, http.MethodGet, "/"+q.bucket+"?object-lock=", "").Body.String(), "<DefaultRetention>")
 }
 
 func (s *Server) checkParts(q *request) *Refusal {
@@ -176,9 +167,7 @@ func (s *Server) checkParts(q *request) *Refusal {
 		Numbers []int `xml:"Part>PartNumber"`
 	}
 	if q.completes() {
-		body, _ := io.ReadAll(q.Body) // the store rejects an incomplete one
-		q.Body = io.NopCloser(bytes.NewReader(body))
-		_ = xml.Unmarshal(body, &listed)
+		_ = xml.Unmarshal(q.peekBody(), &listed) // the store rejects a malformed one
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

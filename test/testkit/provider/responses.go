@@ -1,15 +1,16 @@
 package provider
 
 import (
+	"encoding/xml"
+	"fmt"
 	"html"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"regexp"
 	"strings"
+	"time"
 )
-
-const archiveClass = "DEEP_ARCHIVE"
 
 // respond sends the store's response as the provider would.
 func (s *Server) respond(w http.ResponseWriter, q *request, got *httptest.ResponseRecorder) {
@@ -23,10 +24,13 @@ func (s *Server) respond(w http.ResponseWriter, q *request, got *httptest.Respon
 		header.Del("X-Amz-Version-Id")
 		header.Set("X-Goog-Generation", id)
 	}
+	if q.key != "" && got.Code < http.StatusMultipleChoices {
+		s.changeObject(q, header, len(body))
+	}
 	switch {
 	case got.Code != http.StatusOK:
-	case q.Method == http.MethodHead && q.key != "":
-		s.changeHead(q, header)
+	case q.Method == http.MethodHead && q.key != "" && s.profile.Head != nil:
+		s.profile.Head(q.Request, header)
 	case q.Method == http.MethodGet && q.key == "":
 		header.Del("Content-Length")
 		body = s.showArchived(q, body)
@@ -38,12 +42,45 @@ func (s *Server) respond(w http.ResponseWriter, q *request, got *httptest.Respon
 	_, _ = w.Write([]byte(body)) // the client may have gone
 }
 
-func (s *Server) changeHead(q *request, header http.Header) {
-	if s.isArchived(q.object()) {
-		header.Set("X-Amz-Storage-Class", archiveClass)
+// changeObject changes the successful response to a request for an object, and counts its bytes.
+func (s *Server) changeObject(q *request, header http.Header, bytes int) {
+	if !q.writes() {
+		s.archiveOf(q.object()).show(header)
 	}
-	if s.profile.Head != nil {
-		s.profile.Head(q.Request, header)
+	if s.profile.SilentExpiry {
+		header.Del("X-Amz-Expiration")
+	}
+	if s.profile.AnnouncesOldExpiry && header.Get("X-Amz-Version-Id") != "" {
+		s.announceOldExpiry(q, header)
+	}
+	if q.Method == http.MethodGet {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.used.Downloads += int64(bytes)
+	}
+}
+
+// announceOldExpiry names the first rule for noncurrent versions that has a matching prefix and no tag.
+func (s *Server) announceOldExpiry(q *request, header http.Header) {
+	var setting struct {
+		Rule []struct {
+			ID     string
+			Filter struct {
+				Prefix    string
+				AndPrefix string `xml:"And>Prefix"`
+				Tag       *struct{}
+			}
+			Days int `xml:"NoncurrentVersionExpiration>NoncurrentDays"`
+		}
+	}
+	_ = xml.Unmarshal(s.ask(q, http.MethodGet, "/"+q.bucket+"?lifecycle=", "").Body.Bytes(), &setting) // an error has no rules
+	header.Del("X-Amz-Expiration")
+	for _, rule := range setting.Rule {
+		if f := rule.Filter; rule.Days > 0 && f.Tag == nil && strings.HasPrefix(q.key, f.Prefix+f.AndPrefix) {
+			date := time.Now().UTC().AddDate(0, 0, rule.Days).Format(http.TimeFormat)
+			header.Set("X-Amz-Expiration", fmt.Sprintf("expiry-date=%q, rule-id=%q", date, rule.ID))
+			return
+		}
 	}
 }
 
@@ -55,8 +92,8 @@ func (s *Server) showArchived(q *request, listing string) string {
 		if key = html.UnescapeString(key); q.query.Has("encoding-type") {
 			key, _ = url.QueryUnescape(key)
 		}
-		if s.isArchived(q.bucket + "/" + key) {
-			entries[i] = strings.Replace(entry, "<StorageClass>STANDARD<", "<StorageClass>"+archiveClass+"<", 1)
+		if class := s.archiveOf(q.bucket + "/" + key).class; class != "" {
+			entries[i] = strings.Replace(entry, "<StorageClass>STANDARD<", "<StorageClass>"+class+"<", 1)
 		}
 	}
 	return strings.Join(entries, "<Key>")
