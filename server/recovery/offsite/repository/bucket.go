@@ -24,11 +24,13 @@ var (
 	ErrMissing  = errors.New("is missing at the provider")
 	ErrDamaged  = errors.New("is damaged at the provider")
 	ErrArchived = errors.New("is archived at the provider, and cannot be read until its retrieval is complete")
+	// ErrNotRetrieved is followed by the provider's reason.
+	ErrNotRetrieved = errors.New("is archived at the provider, which has refused its retrieval")
 )
 
 // IsFileFault reports whether an error concerns one file, and not the provider as a whole.
 func IsFileFault(err error) bool {
-	return errors.Is(err, ErrMissing) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrArchived)
+	return errors.Is(err, ErrMissing) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrArchived) || errors.Is(err, ErrNotRetrieved)
 }
 
 // providerError marks a failed request.
@@ -54,11 +56,7 @@ func IsProviderFault(err error) bool {
 	return failed || errors.Is(err, ErrMissing) || errors.Is(err, ErrDamaged)
 }
 
-const (
-	responseBytesMax = 16 << 20 // of a listing
-	// retrievalDays is how long a provider keeps a file readable that a read has found archived.
-	retrievalDays = 7
-)
+const responseBytesMax = 16 << 20 // of a listing
 
 // Location is a bucket at a site, or a part of one.
 type Location struct {
@@ -281,17 +279,6 @@ func (b *Bucket) openRange(ctx context.Context, name string, off, n int64) (*htt
 	return resp, nil
 }
 
-// openOrRetrieve is open, and starts the retrieval of a file that is archived.
-func (b *Bucket) openOrRetrieve(ctx context.Context, name string, off, n int64) (io.ReadCloser, error) {
-	body, err := b.open(ctx, name, off, n)
-	if errors.Is(err, ErrArchived) {
-		if _, err := b.retrieve(ctx, name, retrievalDays, "Standard"); err != nil {
-			return nil, err
-		}
-	}
-	return body, err
-}
-
 // get reads a file, but not more than bytesMax.
 func (b *Bucket) get(ctx context.Context, name string, bytesMax int64) ([]byte, error) {
 	body, err := b.openOrRetrieve(ctx, name, 0, bytesMax)
@@ -301,30 +288,6 @@ func (b *Bucket) get(ctx context.Context, name string, bytesMax int64) ([]byte, 
 	defer body.Close()
 	data, err := io.ReadAll(io.LimitReader(body, bytesMax))
 	return data, b.fault(ctx, name, err)
-}
-
-// retrieve sends RestoreObject, and reports whether the file can be read now.
-func (b *Bucket) retrieve(ctx context.Context, name string, days int, tier string) (ready bool, err error) {
-	link, err := b.Link(ctx)
-	if err != nil {
-		return false, b.fault(ctx, name, err)
-	}
-	r := b.request(http.MethodPost, name)
-	r.Query = "restore="
-	r.Body = fmt.Appendf(nil, `<RestoreRequest xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Days>%d</Days>`+
-		`<GlacierJobParameters><Tier>%s</Tier></GlacierJobParameters></RestoreRequest>`, days, tier)
-	b.Meter.retrievals.Add(1)
-	resp, err := link.OpenUnlimited(ctx, r)
-	switch {
-	case err == nil:
-		_ = resp.Body.Close() // it is empty
-		return resp.StatusCode != http.StatusAccepted, nil
-	case client.HasCode(err, "RestoreAlreadyInProgress"):
-		return false, nil
-	case tier == "Expedited" && client.AsError(err) != nil: // deep archives lack it, and others may have no capacity
-		return b.retrieve(ctx, name, days, "Standard")
-	}
-	return false, b.fault(ctx, name, err)
 }
 
 // list yields the files in a folder, with their names in it.

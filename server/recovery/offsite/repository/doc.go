@@ -21,6 +21,6 @@
 //
 // # Errors
 //
-// Whatever the provider does wrong is errs.Unavailable, so that clients get 503. ErrMissing, ErrDamaged and ErrArchived
-// tell the faults of one file from those of the provider.
+// Whatever the provider does wrong is errs.Unavailable, so that clients get 503. IsFileFault tells the faults of one
+// file from those of the provider.
 package repository

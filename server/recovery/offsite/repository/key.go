@@ -2,6 +2,7 @@ package repository
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -46,16 +47,16 @@ type Repository struct {
 	Key *Key
 }
 
-// eachKeyFile calls fn with the readable key files until it returns true, and reports whether it has. If not, it returns
-// ErrArchived if a key file is archived.
+// eachKeyFile calls fn with the readable key files until it returns true, and reports whether it has. If not, and a key
+// file is archived, the error says so.
 func (b *Bucket) eachKeyFile(ctx context.Context, fn func(file []byte) bool) (found bool, files int, err error) {
 	var archived error
 	for entry, err := range b.list(ctx, keysFolder) {
 		if err != nil || files == keyFilesMax {
-			return false, files, err
+			return false, files, cmp.Or(err, archived)
 		}
 		file, err := b.get(ctx, keysFolder+entry.Key, keyFileBytesMax)
-		if errors.Is(err, ErrArchived) {
+		if errors.Is(err, ErrArchived) || errors.Is(err, ErrNotRetrieved) {
 			archived = err
 		}
 		if IsFileFault(err) {
@@ -72,7 +73,7 @@ func (b *Bucket) eachKeyFile(ctx context.Context, fn func(file []byte) bool) (fo
 }
 
 // Open opens the repository in the bucket, and returns the key file that the passphrase has opened. It writes nothing.
-// Errors: NotFound (there is none), AccessDenied (the passphrase is wrong).
+// Errors: NotFound (there is none), AccessDenied (the passphrase is wrong), ErrArchived (its retrieval has started).
 func (b *Bucket) Open(ctx context.Context, passphrase string) (r *Repository, keyFile []byte, err error) {
 	r = &Repository{Bucket: b, Key: &Key{}}
 	found, files, err := b.eachKeyFile(ctx, func(file []byte) bool {
@@ -96,16 +97,13 @@ func (b *Bucket) Open(ctx context.Context, passphrase string) (r *Repository, ke
 // HasKeyFile reports whether the repository has an intact copy of a key file.
 func (b *Bucket) HasKeyFile(ctx context.Context, file []byte) (bool, error) {
 	found, _, err := b.eachKeyFile(ctx, func(other []byte) bool { return bytes.Equal(other, file) })
-	if errors.Is(err, ErrArchived) {
-		return false, nil
-	}
 	return found, err
 }
 
-// KeepKeyFile writes a key file, unless the repository has an intact copy.
+// KeepKeyFile writes a key file, unless the repository has an intact copy that is readable.
 func (b *Bucket) KeepKeyFile(ctx context.Context, file []byte) error {
 	found, err := b.HasKeyFile(ctx, file)
-	if found || err != nil {
+	if found || (err != nil && !IsFileFault(err)) {
 		return err
 	}
 	return b.put(ctx, keysFolder+rand.Text()+".json", file, nil)
