@@ -252,6 +252,10 @@ func (v *Verification) checkKeyFile(ctx context.Context, l *listing) error {
 		return nil
 	}
 	found, err := l.repo.HasKeyFile(ctx, l.KeyFile)
+	if repository.IsFileFault(err) {
+		v.problem(l, "the key file is archived, so a restore would have to wait for it. Let the provider archive only the folder data/")
+		return nil
+	}
 	if err == nil && !found {
 		v.problem(l, "the key file is missing or damaged, so the passphrase cannot open the bucket. The next round writes it again")
 	}

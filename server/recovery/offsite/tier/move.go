@@ -167,7 +167,7 @@ func (p *pass) skips(it *item) bool {
 	p.resultMu.Lock()
 	defer p.resultMu.Unlock()
 	packs := repository.PacksOf(it.data.Offsite)
-	unreadable := p.down[it.from] || (len(packs) == 1 && p.badPacks[packs[0]])
+	unreadable := p.down[it.from] || (len(packs) == 1 && p.badPacks[packs[0]]) || p.skipsWaiting(it, packs)
 	unwritable := p.down[it.to] || p.closed[it.to] || (it.to == onDrives && p.unwritable[it.class])
 	return unreadable || unwritable
 }
@@ -187,6 +187,7 @@ func (p *pass) record(ctx context.Context, it *item, err error) (moved int64) {
 	}
 	p.resultMu.Lock()
 	defer p.resultMu.Unlock()
+	p.noteWaiting(it, packs, err)
 	if err == nil {
 		if it.from != onDrives {
 			p.sources[it.from] = true

@@ -85,6 +85,7 @@ type Mover struct {
 
 	rounds   roundRequests
 	reported map[repository.ID]bool // the state has a failure from this node; no entry: unknown
+	waiting  map[repository.ID]*waiting
 
 	mu      sync.Mutex
 	noticed map[storage.BucketID]bool
@@ -92,7 +93,7 @@ type Mover struct {
 
 // New returns a Mover.
 func New(cfg Config) *Mover {
-	return &Mover{cfg: cfg, reported: map[repository.ID]bool{}, rounds: newRoundRequests(cfg.Every)}
+	return &Mover{cfg: cfg, reported: map[repository.ID]bool{}, waiting: map[repository.ID]*waiting{}, rounds: newRoundRequests(cfg.Every)}
 }
 
 // Name returns the name of the worker.
@@ -190,6 +191,7 @@ func (m *Mover) end(ctx context.Context, all []*offsite.Attachment) {
 	const restFactor, retryMinDivisor = 4, 12
 	p, now, pause := m.pass, time.Now(), m.cfg.Every
 	m.pass, m.restUntil = nil, now.Add(restFactor*p.scanTime)
+	p.resetWaiting()
 	if p.mayWake {
 		m.lastPass = now
 	}
