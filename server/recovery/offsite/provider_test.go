@@ -13,6 +13,9 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"cairn/s3api/auth/sigv4"
+	"cairn/test/testkit/provider"
 )
 
 // fakeProvider is one bucket with a clock of its own, so that weeks can pass without running the store for them.
@@ -26,6 +29,7 @@ type fakeProvider struct {
 	puts   []string
 	serves func(http.ResponseWriter, *http.Request) bool // in place of the provider; it is called without mu
 	before func(*http.Request) (status int)              // 0: the request is served; it is called without mu
+	front  http.Handler                                  // gets all requests, if it is not nil
 }
 
 type fakeFile struct {
@@ -94,7 +98,26 @@ func (p *fakeProvider) takePuts(prefix string) (n int) {
 	return n
 }
 
+// behaveLike gives the provider the habits of a real one. If store is not nil, it has the files from now on.
+func (p *fakeProvider) behaveLike(profile provider.Profile, store http.Handler) *provider.Server {
+	if store == nil {
+		store = http.HandlerFunc(p.serve)
+	}
+	server := provider.New(profile, sigv4.Keys{AccessKey: "a", SecretKey: "s"})
+	p.with(func() { p.front = server.Handler(store) })
+	return server
+}
+
 func (p *fakeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var front http.Handler
+	if p.with(func() { front = p.front }); front != nil {
+		front.ServeHTTP(w, r)
+	} else {
+		p.serve(w, r)
+	}
+}
+
+func (p *fakeProvider) serve(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return
@@ -115,6 +138,10 @@ func (p *fakeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	_, name, _ := strings.Cut(r.URL.Path[1:], "/")
+	if r.URL.RawQuery != "" && !r.URL.Query().Has("list-type") { // it has neither settings nor versions
+		http.Error(w, "<Error><Code>NotImplemented</Code></Error>", http.StatusNotImplemented)
+		return
+	}
 	var file fakeFile
 	var found bool
 	p.with(func() {
@@ -126,11 +153,11 @@ func (p *fakeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	})
 	switch {
-	case r.Method != http.MethodGet:
+	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 	case name == "":
 		p.list(w, r.URL.Query().Get("prefix"))
 	case found:
-		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(file.data))
+		http.ServeContent(w, r, "", file.written, bytes.NewReader(file.data))
 	default:
 		http.Error(w, "<Error><Code>NoSuchKey</Code></Error>", http.StatusNotFound)
 	}
