@@ -43,6 +43,9 @@ explore: ## search for new faults for MINUTES (30), continuing where the last ru
 model: ## explore the model of the whole store with new seeds for MINUTES (30)
 	CAIRN_TIER=release CAIRN_SEED=$${CAIRN_SEED:-random} $(GO) test -tags integration -trimpath -count=1 -timeout 0 -v -run '^TestExplore$$' ./test/model -model.for $${MINUTES:-30}m $(ARGS)
 
+offsite-trial: build ## try a real provider with a scratch store (docs/guides/offsite-trial.md). ARGS=--help lists the flags
+	$(GO) run ./test/release/trial $(ARGS)
+
 pictures: ## regenerate the pictures of the console in docs
 	CAIRN_E2E_DOCS=1 .ci/run e2e/console
 
