@@ -34,6 +34,7 @@ func otherPages() map[string]string {
 		"guides/apply":         "TestApplyManualRunsAsWritten runs the whole page",
 		"guides/kubernetes":    "TestDocsKubernetesCommandsWork runs the whole page",
 		"guides/migration":     "TestDocsMigrationCommandsWork runs the whole page",
+		"guides/offsite-trial": "TestOffsiteTrial runs its program",
 		"guides/replication":   "TestDocsReplicationCommandsWork runs the whole page",
 		"guides/standby":       "TestDocsReplicationCommandsWork runs the whole page",
 		"guides/undo":          "TestDocsHistoryCommandsWork runs the whole page",
