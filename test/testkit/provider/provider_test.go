@@ -85,3 +85,18 @@ func TestGoogleListsGenerations(t *testing.T) {
 	a.want("GET", "", "versions=", "<ListBucketResult")
 	a.want("GET", "", "versions=", "<Generation>")
 }
+
+func TestProfilesRejectWhatTheyDoNotKnow(t *testing.T) {
+	for _, profile := range provider.All() {
+		newAccount(t, profile, "host").want("GET", "", "list-type=2&novelty=1", "novelty")
+	}
+	a := newAccount(t, provider.Cloudflare(), "host")
+	a.want("GET", "", "versioning=", "")
+	a.want("PUT", "", "versioning=", "NotImplemented")
+}
+
+func TestBackblazeOnlyHidesDeletedObjects(t *testing.T) {
+	a := newAccount(t, provider.Backblaze(), "host")
+	a.want("DELETE", "a key", "", "")
+	a.want("GET", "", "versions=", "<Version>")
+}
