@@ -136,7 +136,7 @@ func (b *Bucket) exposure(ctx context.Context, versioning string, rules rules) (
 		}
 	}
 	if !rules.known {
-		return "cairn cannot read the lifecycle rules, which may free old versions early", nil
+		return "cairn cannot read how long the bucket keeps old versions (s3:GetLifecycleConfiguration)", nil
 	}
 	if days := rules.oldVersionDays(); days > 0 && days < noticeDaysMin {
 		return fmt.Sprintf("a lifecycle rule frees old versions after only %s", status.Plural(days, "day")), nil
