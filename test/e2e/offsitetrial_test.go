@@ -3,7 +3,9 @@
 package e2e
 
 import (
+	"encoding/json"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -11,7 +13,9 @@ import (
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"cairn/server/admin"
 	"cairn/test/testkit"
 	"cairn/test/testkit/provider"
 	"cairn/test/testkit/tier"
@@ -46,6 +50,25 @@ func TestOffsiteTrial(t *testing.T) {
 			try(startCloud(t, profile), 0, exposure, "All 3 objects", "The pruning has deleted", "The new bucket acme-backup is deleted")
 		})
 	}
+	t.Run("limited key", func(t *testing.T) {
+		c := startCloud(t, provider.Profile{})
+		owner, bucket := c.store.client(), new(backupBucket)
+		_, err := owner.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: bucket})
+		testkit.Must(t, err)
+		versioning := &types.VersioningConfiguration{Status: types.BucketVersioningStatusEnabled}
+		_, err = owner.PutBucketVersioning(t.Context(), &s3.PutBucketVersioningInput{Bucket: bucket, VersioningConfiguration: versioning})
+		testkit.Must(t, err)
+		var key admin.UserKey
+		out := c.store.mustAdmin("user", "create", "backup", "--bucket", backupBucket, "--read-write", "--json")
+		testkit.Must(t, json.Unmarshal([]byte(out), &key))
+		policy := `{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Principal": "*", "Action": "s3:GetLifecycleConfiguration",
+			"Resource": "arn:aws:s3:::` + backupBucket + `", "Condition": {"IpAddress": {"aws:SourceIp": "127.0.0.1/32"}}}}`
+		_, err = owner.PutBucketPolicy(t.Context(), &s3.PutBucketPolicyInput{Bucket: bucket, Policy: &policy})
+		testkit.Must(t, err)
+		c.url, c.store.access = c.store.url(), key.AccessKey // the store's own policies decide
+		testkit.Must(t, os.WriteFile(filepath.Join(c.dir, "secret"), []byte(key.SecretKey), 0o600))
+		try(c, 0, "The key cannot destroy", "Deletes only hide files", "old versions stay")
+	})
 	t.Run("existing bucket", func(t *testing.T) {
 		c := startCloud(t, provider.AWS())
 		owner, bucket := c.store.client(), new(backupBucket)

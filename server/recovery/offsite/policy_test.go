@@ -55,7 +55,8 @@ func withVault(t *testing.T, profile provider.Profile, test func(*vault)) {
 
 func (v *vault) send(method, key, query, body string) string {
 	v.t.Helper()
-	_, got, err := v.owner.Do(v.t.Context(), &client.Request{Method: method, Bucket: "vault", Key: key, Query: query, Body: []byte(body)}, 1<<20)
+	r := &client.Request{Method: method, Bucket: "vault", Key: key, Query: query, Body: []byte(body)}
+	_, got, err := v.owner.Do(v.t.Context(), r, 1<<20)
 	if client.HasCode(err, "NoSuchLifecycleConfiguration") {
 		return ""
 	}
@@ -210,7 +211,8 @@ func TestPolicySaysIfDeletesOnlyHideFiles(t *testing.T) {
 		want("with a rule", false)
 		v.setRule("<Prefix>other/</Prefix>", freeAfter(60))
 		want("with a rule for other files", true)
-		v.setRule("<Prefix></Prefix>", strings.Replace(freeAfter(60), "Days></", "Days><NewerNoncurrentVersions>1</NewerNoncurrentVersions></", 1))
+		const keepOne = "<NewerNoncurrentVersions>1</NewerNoncurrentVersions>"
+		v.setRule("<Prefix></Prefix>", strings.Replace(freeAfter(60), "<NoncurrentDays>", keepOne+"<NoncurrentDays>", 1))
 		want("with a rule that keeps a version", true)
 		v.send(http.MethodDelete, "", "lifecycle=", "")
 		want("without a rule", true)
