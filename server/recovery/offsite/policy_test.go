@@ -221,6 +221,25 @@ func TestPolicySaysIfDeletesOnlyHideFiles(t *testing.T) {
 	})
 }
 
+func TestOldVersionsAreReportedUntilARuleFreesThem(t *testing.T) {
+	withVault(t, provider.Backblaze(), func(v *vault) {
+		v.fill()
+		v.send(http.MethodDelete, "", "lifecycle=", "")
+		attached, err := v.Offsite.Attach(v.t.Context(), repository.Location{Site: "cloud", Bucket: "vault", Prefix: "own/"}, "")
+		v.must(err)
+		v.repo, err = v.Offsite.Open(v.t.Context(), attached.ID)
+		v.must(err)
+		v.schedule(30)
+		v.wantCondition("offsite-hoards", true, "without a rule")
+		if text := v.Status(v.t.Context()).Backup.Text; !strings.Contains(text, "could destroy the backup") {
+			v.t.Errorf("the status says %q", text)
+		}
+		v.setRule("<Prefix></Prefix>", freeAfter(30))
+		v.round()
+		v.wantCondition("offsite-hoards", false, "with the rule")
+	})
+}
+
 func TestPolicyClaimsSafetyOnlyIfEachAttackIsDenied(t *testing.T) {
 	withVault(t, provider.AWS(), func(v *vault) {
 		v.fill()

@@ -6,7 +6,6 @@ import (
 	"encoding/xml"
 	"fmt"
 	"net/http"
-	"slices"
 
 	"cairn/s3api/client"
 	"cairn/server/status"
@@ -28,7 +27,7 @@ type Policy struct {
 }
 
 // Policy asks the provider, with up to 13 requests that change nothing. round is a manifest that was just written, and
-// files is a listing. It fails only if the provider is unavailable.
+// files is a listing, or its sample. It fails only if the provider is unavailable.
 func (r *Repository) Policy(ctx context.Context, round RoundName, files Files) (Policy, error) {
 	rules, err := r.rules(ctx)
 	if err != nil {
@@ -55,9 +54,16 @@ func (r *Repository) Policy(ctx context.Context, round RoundName, files Files) (
 	return p, nil
 }
 
-// sampleExpiry asks for a key file, and for the oldest and the largest pack and piece. Rules select by folder and size.
+// sampleExpiry asks for a key file, and for Files.Sample.
 func (b *Bucket) sampleExpiry(ctx context.Context, rules rules, files Files) (string, error) {
-	names := append(oldestAndLargest(packsFolder, files.Packs), oldestAndLargest(piecesFolder, files.Pieces)...)
+	var names []string
+	sample := files.Sample()
+	for id := range sample.Packs.All() {
+		names = append(names, packName(id))
+	}
+	for id := range sample.Pieces.All() {
+		names = append(names, piecesFolder+id.String())
+	}
 	for entry, err := range b.list(ctx, keysFolder) {
 		if err == nil {
 			names = append(names, keysFolder+entry.Key)
@@ -73,25 +79,6 @@ func (b *Bucket) sampleExpiry(ctx context.Context, rules rules, files Files) (st
 		}
 	}
 	return "", nil
-}
-
-func oldestAndLargest(folder string, files FileTable) []string {
-	var oldestID, largestID FileID
-	var oldest, largest File
-	seen := false
-	for id, file := range files.All() {
-		if !seen || file.Written < oldest.Written {
-			oldestID, oldest = id, file
-		}
-		if !seen || file.Bytes > largest.Bytes {
-			largestID, largest = id, file
-		}
-		seen = true
-	}
-	if !seen {
-		return nil
-	}
-	return slices.Compact([]string{folder + oldestID.String(), folder + largestID.String()})
 }
 
 // The states of a bucket's versioning.
