@@ -8,10 +8,10 @@ import (
 	"bufio"
 	"bytes"
 	"fmt"
-	"math"
 	"net"
 	"net/http"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,10 +25,9 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// Limits for an operation through HTTP and an entire store, with three drives that each have a voter. When this was
-// written, the operations took 371, 105 and 76 allocations.
+// Limits for an operation through HTTP and an entire store, with three drives that each have a voter.
 const (
-	putAllocsMax      = 450 // memory allocations of a PUT of 4 KiB
+	putAllocsMax      = 430 // memory allocations of a PUT of 4 KiB
 	getAllocsMax      = 125 // of a GET
 	headAllocsMax     = 90
 	largePutAllocsMax = 1100 // of 16 MiB
@@ -85,32 +84,33 @@ func (c *plainClient) do(head, body []byte, answer int) {
 	}
 }
 
-// spent returns the allocations and bytes of one call, as the average of this many rounds.
-func spent(rounds int, call func()) (allocs, bytes float64) {
+// cost is what some calls have allocated.
+type cost struct {
+	allocs []uint64 // of each call, in ascending order
+	bytes  float64  // on average
+}
+
+// median leaves out the store's timers, which fire more often for each call on a slow machine.
+func (c cost) median() uint64 { return c.allocs[len(c.allocs)/2] }
+
+// fewest is for long requests. On a busy machine, most of them meet a timer, or hedge a late drive.
+func (c cost) fewest() uint64 { return c.allocs[0] }
+
+func measure(rounds int, call func()) (c cost) {
 	for range 3 { // what is created only once
 		call()
 	}
+	c.allocs = make([]uint64, rounds)
 	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	for range rounds {
-		call()
-	}
-	runtime.ReadMemStats(&after)
-	return float64(after.Mallocs-before.Mallocs) / float64(rounds), float64(after.TotalAlloc-before.TotalAlloc) / float64(rounds)
-}
-
-// fewestAllocations returns those of the cheapest of some calls. A long request allocates more on a busy machine, where
-// its timers fire and late drives are hedged.
-func fewestAllocations(rounds int, call func()) float64 {
-	fewest := math.Inf(1)
-	for range rounds {
-		var before, after runtime.MemStats
+	for i := range c.allocs {
 		runtime.ReadMemStats(&before)
 		call()
 		runtime.ReadMemStats(&after)
-		fewest = min(fewest, float64(after.Mallocs-before.Mallocs))
+		c.allocs[i] = after.Mallocs - before.Mallocs
+		c.bytes += float64(after.TotalAlloc-before.TotalAlloc) / float64(rounds)
 	}
-	return fewest
+	slices.Sort(c.allocs)
+	return c
 }
 
 // TestAllocations keeps the cost of the hot path constant, because allocations tend to increase unnoticed.
@@ -139,32 +139,28 @@ func TestAllocations(t *testing.T) {
 	defer conn.Close()
 	cl := &plainClient{t: t, conn: conn, in: bufio.NewReaderSize(conn, 64<<10), skip: make([]byte, 64<<10)}
 
-	for _, size := range []int{4 << 10, 16 << 20} {
-		body, rounds := []byte(strings.Repeat("x", size)), 300
-		if size > 1<<20 {
-			rounds = 5
-		}
-		put, get, head := cl.request("PUT", size), cl.request("GET", 0), cl.request("HEAD", 0)
-		putAllocs, putBytes := spent(rounds, func() { cl.do(put, body, 0) })
-		getAllocs, getBytes := spent(rounds, func() { cl.do(get, nil, size) })
-		t.Logf("%d bytes: PUT %.0f allocations, %.0f bytes; GET %.0f, %.0f", size, putAllocs, putBytes, getAllocs, getBytes)
-		if size > 1<<20 {
-			if putBytes > bodyBytesMax || getBytes > bodyBytesMax {
-				t.Errorf("a body of %d bytes costs %.0f bytes of memory to take and %.0f to give, at most %d each", size, putBytes, getBytes, bodyBytesMax)
-			}
-			putAllocs = fewestAllocations(10, func() { cl.do(put, body, 0) })
-			getAllocs = fewestAllocations(10, func() { cl.do(get, nil, size) })
-			t.Logf("the cheapest PUT and GET: %.0f and %.0f allocations", putAllocs, getAllocs)
-			if putAllocs > largePutAllocsMax || getAllocs > largeGetAllocsMax {
-				t.Errorf("a large PUT and GET take %.0f and %.0f allocations, want at most %d and %d",
-					putAllocs, getAllocs, largePutAllocsMax, largeGetAllocsMax)
-			}
-			continue
-		}
-		headAllocs, _ := spent(rounds, func() { cl.do(head, nil, 0) })
-		t.Logf("HEAD %.0f allocations", headAllocs)
-		if putAllocs > putAllocsMax || getAllocs > getAllocsMax || headAllocs > headAllocsMax {
-			t.Errorf("PUT %.0f allocations, at most %d; GET %.0f, at most %d; HEAD %.0f, at most %d", putAllocs, putAllocsMax, getAllocs, getAllocsMax, headAllocs, headAllocsMax)
+	wantAtMost := func(what string, got, limit uint64) {
+		t.Helper()
+		if t.Logf("%s: %d", what, got); got > limit {
+			t.Errorf("%s: want at most %d", what, limit)
 		}
 	}
+	putAndGet := func(size, rounds int) (put, get cost) {
+		body, putHead, getHead := []byte(strings.Repeat("x", size)), cl.request("PUT", size), cl.request("GET", 0)
+		put = measure(rounds, func() { cl.do(putHead, body, 0) })
+		get = measure(rounds, func() { cl.do(getHead, nil, size) })
+		return put, get
+	}
+
+	put, get := putAndGet(4<<10, 300)
+	head := cl.request("HEAD", 0)
+	wantAtMost("allocations of a small PUT", put.median(), putAllocsMax)
+	wantAtMost("allocations of a small GET", get.median(), getAllocsMax)
+	wantAtMost("allocations of a HEAD", measure(300, func() { cl.do(head, nil, 0) }).median(), headAllocsMax)
+
+	put, get = putAndGet(16<<20, 10)
+	wantAtMost("allocations of a large PUT", put.fewest(), largePutAllocsMax)
+	wantAtMost("allocations of a large GET", get.fewest(), largeGetAllocsMax)
+	wantAtMost("bytes of a large PUT", uint64(put.bytes), bodyBytesMax)
+	wantAtMost("bytes of a large GET", uint64(get.bytes), bodyBytesMax)
 }
