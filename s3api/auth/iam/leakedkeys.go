@@ -20,7 +20,8 @@ type LeakQuery struct {
 	Keep []string
 	// Present is the key's origin if it is in the configuration. Only its other secrets can then be revoked.
 	Present string
-	// Used contains the origins of share links and replication rules. Those of configured keys may have no row.
+	// Used contains the origins of share links, replication rules and sites. Those of configured keys and of deleted
+	// users may have no row.
 	Used []string
 }
 
@@ -197,9 +198,7 @@ func (l *Leak) findSecrets(t *rows.Tx, q LeakQuery) (created map[string][]string
 		return nil
 	}))
 	for _, origin := range q.Used {
-		if IsConfiguredOrigin(origin) {
-			add(origin)
-		}
+		add(origin)
 	}
 	if l.InUse = len(l.origins) == 0 && q.Present != ""; l.InUse {
 		l.origins = []string{q.Present}

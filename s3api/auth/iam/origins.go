@@ -111,11 +111,11 @@ func keepOrigin(t *rows.Tx, origin string) error {
 // originsRemovedMax keeps the deletion of a user within one transaction. Further rows stay, and have no effect.
 const originsRemovedMax = 32
 
-// removeOrigins removes the rows of a deleted user that are no part of a chain.
+// removeOrigins removes the rows of a deleted user that are no part of a chain, and record no revocation.
 func removeOrigins(t *rows.Tx, userID string) error {
 	page, _, err := t.Reader.IdentityPage(originsPrefix+userID+"/", "", originsRemovedMax)
 	for i := 0; i < len(page) && err == nil; i++ {
-		if row, damage := rows.GetOrNew[originRow](t, page[i].Key); damage != nil || !row.Creator {
+		if row, damage := rows.GetOrNew[originRow](t, page[i].Key); damage != nil || (!row.Creator && !row.Revoked) {
 			err = t.Remove(page[i].Key)
 		}
 	}

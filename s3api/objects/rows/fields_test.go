@@ -25,7 +25,7 @@ type place struct {
 
 func places() map[string]place {
 	return map[string]place{
-		"s3api/auth/iam":    {but: []string{"revocationsRow", "revocationEntry"}}, // older cairn versions do not read their keys
+		"s3api/auth/iam":    {but: []string{"revocationsRow", "revocationEntry", "Lineage"}}, // older cairn versions do not read their keys
 		"s3api/rules/limit": {},
 		"s3api/kms": {but: []string{
 			"backup", "saved", "recoveryFile", "recoveryOwner", "formerKeys", // files, which have their own format
