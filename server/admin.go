@@ -35,7 +35,7 @@ func (s *Server) adminHandlers() []admin.Handler {
 func (s *Server) replicationHandlers() []admin.Handler {
 	return replication.AdminHandlers(replication.Config{
 		Sites: s.core.Sites, Replication: s.core.Replication, Failover: s.core.Failover, Imports: s.core.Imports, Offsite: s.core.Offsite,
-		StoreID: s.core.Meta.StoreID, Now: s.env.Now, RuleChanger: ruleChanger, Names: s.nameFilter,
+		StoreID: s.core.Meta.StoreID, Now: s.env.Now, RuleChanger: ruleChanger, Names: s.nameFilter, Origin: s.callerOrigin,
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"cairn/s3api/auth/ruleauth"
 	"cairn/server/admin"
 	"cairn/server/console/links"
+	"cairn/server/replication/site"
 )
 
 // revokeKey serves admin.RevokeKey. Even a plan needs the permissions of IAM for each change, because it names the
@@ -38,7 +39,17 @@ func (s *Server) revokeKey(ctx context.Context, in admin.RevokeRequest) (out adm
 	if err != nil {
 		return out, err
 	}
+	sites, err := s.core.Sites.Trust(ctx)
+	if err != nil {
+		return out, err
+	}
 	q := iam.LeakQuery{AccessKey: in.AccessKey, Keep: in.Keep, Present: configured[in.AccessKey], Used: slices.Sorted(maps.Keys(uses))}
+	var receiving []string
+	for _, trust := range sites {
+		if q.Used = append(q.Used, trust.Origins...); !trust.Stopped {
+			receiving = append(receiving, trust.Site)
+		}
+	}
 	var leak *iam.Leak
 	if !in.Plan {
 		leak, err = s.core.Identities.RevokeKey(ctx, q, allow)
@@ -55,10 +66,35 @@ func (s *Server) revokeKey(ctx context.Context, in admin.RevokeRequest) (out adm
 	for _, origin := range leak.Origins() {
 		out.Links, out.Rules = out.Links+uses[origin].links, out.Rules+uses[origin].rules
 	}
+	for _, trust := range sites {
+		if slices.ContainsFunc(trust.Origins, func(origin string) bool { return slices.Contains(leak.Origins(), origin) }) {
+			out.Sites = append(out.Sites, trust.Site)
+		} else if trust.Untraced && !trust.Stopped {
+			out.UntracedSites = append(out.UntracedSites, trust.Site)
+		}
+	}
 	if !in.Plan {
-		out.Unsent, err = s.core.Failover.SendSettings(ctx)
+		out.Unsent, err = s.core.Failover.SendSettings(site.WithLastRequests(ctx, receiving))
 	}
 	return out, err
+}
+
+// callerOrigin returns the key or password from which a request of the admin API comes, or "".
+func (s *Server) callerOrigin(ctx context.Context) (string, error) {
+	who := s.creator(ctx)
+	if who.ConfiguredKey != nil {
+		return s.finder.ConfiguredOrigin(ctx, who.ConfiguredKey)
+	}
+	return who.Origin, nil
+}
+
+// recordSiteUse must precede a request that points a backup or tier at a site, or adds a passphrase there.
+func (s *Server) recordSiteUse(ctx context.Context, name string) error {
+	origin, err := s.callerOrigin(ctx)
+	if err != nil {
+		return err
+	}
+	return s.core.Sites.RecordUse(ctx, name, origin)
 }
 
 // originUses counts what an origin has created, besides keys and passwords.

@@ -228,6 +228,8 @@ func TestRevokingAFormerRootSecretStopsItsReplicationRules(t *testing.T) {
 	l.must(nil, l.putRules("root", "team", ruleTo("team", "")))
 	replace("the-new-secret")
 	rotated := l.sends("rotated")
+	spec.Replace = true // so that only the rule depends on the former secret
+	l.must(admin.PutSite.Call(t.Context(), l.admin, admin.PutSiteRequest{Name: "east", Spec: spec}))
 	out, err := admin.RevokeKey.Call(t.Context(), l.admin, admin.RevokeRequest{AccessKey: "ROOTKEY"})
 	revoked := l.sends("revoked")
 	l.must(err, l.putRules("root", "team", ruleTo("team", "")))

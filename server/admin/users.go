@@ -113,6 +113,9 @@ type RevokedCredentials struct {
 	Links int                 `json:"links,omitempty"` // share links that end
 	Rules int                 `json:"rules,omitempty"` // replication rules that stop
 
+	Sites         []string `json:"sites,omitempty"`          // that receive nothing until they are added again
+	UntracedSites []string `json:"untraced_sites,omitempty"` // they have no recorded creator, and keep receiving
+
 	// The other fields concern a key that is or was in the configuration of the servers.
 	Configured bool                `json:"configured,omitempty"`
 	Untraced   []RevokedCredential `json:"untraced,omitempty"`    // they have no recorded creator, and stay valid

@@ -19,7 +19,7 @@ func (c *Core) makeCollector() {
 		Replication: c.Replication, Failover: c.Failover, Moves: c.moves, Offsite: c.Offsite, Mover: c.Mover,
 		Unsure: c.unsure, Looks: c.looks, Drives: c.driveStatus, Keys: c.keysStatus, Redundancy: c.redundancy,
 		HoldsNothing: c.holdsNothing, Forsaken: c.forsaken, InHistory: c.inHistory, AddLocal: c.addLocalStatus,
-		AddRemovals: c.addRemovals,
+		AddRemovals: c.addRemovals, Sites: c.Sites,
 	}
 }
 

@@ -33,6 +33,8 @@ type Config struct {
 	RuleChanger func(context.Context) objects.Account
 	// Names hides the names that the caller may not see.
 	Names func(context.Context) status.NameFilter
+	// Origin returns the key or password from which a request comes.
+	Origin func(context.Context) (string, error)
 }
 
 // Failover decides which site accepts the writes of a bucket. failover.Service implements it.

@@ -18,9 +18,16 @@ import (
 
 func (s *service) listSites(ctx context.Context, _ admin.None) ([]status.Site, error) {
 	all, err := s.Sites.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	stopped, err := s.Sites.Stopped(ctx)
 	out := make([]status.Site, len(all))
 	for i := range all {
 		out[i] = siteStatus(&all[i])
+		if slices.Contains(stopped, all[i].Name) {
+			out[i].Stopped = site.WhyStopped(all[i].Name)
+		}
 	}
 	return out, err
 }
@@ -50,6 +57,9 @@ func (s *service) putSite(ctx context.Context, in admin.PutSiteRequest) (status.
 	}
 	all, err := s.Sites.List(ctx)
 	if err != nil {
+		return status.SiteTest{}, err
+	}
+	if at.Origin, err = s.Origin(ctx); err != nil {
 		return status.SiteTest{}, err
 	}
 	old := slices.IndexFunc(all, func(o site.Site) bool { return o.Name == name })
@@ -142,6 +152,9 @@ func (s *service) moveSite(ctx context.Context, at site.Site) error {
 
 func (s *service) testSite(ctx context.Context, in admin.SiteQuery) (status.SiteTest, error) {
 	was, err := s.Sites.Get(ctx, in.Site)
+	if err == nil {
+		err = s.Sites.CheckReceives(ctx, in.Site)
+	}
 	if err != nil {
 		return status.SiteTest{}, err
 	}

@@ -17,6 +17,13 @@ type Site struct {
 	Rejects          []string  `json:"rejects,omitempty"`          // features that an S3 store rejected then
 	Untested         bool      `json:"untested,omitempty"`         // its features are unknown, so nothing replicates to it
 	Added            time.Time `json:"added"`
+	Stopped          string    `json:"stopped,omitempty"` // why it receives nothing, and what to do
+}
+
+// StoppedSite is a site that receives nothing, because of a revocation.
+type StoppedSite struct {
+	Name string `json:"name"`
+	Why  string `json:"why"` // and what to do
 }
 
 // SiteTest is the result of a successful test of a site.

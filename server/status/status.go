@@ -67,6 +67,8 @@ type Status struct {
 	Import              *Import       `json:"import,omitempty"`               // nil: none is running
 	Failover            *Homes        `json:"failover,omitempty"`             // the role of the store, and only the homes that are moving
 
+	StoppedSites []StoppedSite `json:"stopped_sites,omitempty"`
+
 	Backup  *Backup         `json:"backup,omitempty"`  // absent if unknown
 	Offsite []OffsiteBucket `json:"offsite,omitempty"` // the buckets of the backup and of tiers
 	// OffsiteMoves is absent if no data has to move to or from these buckets.

@@ -53,6 +53,7 @@ func unadvised() map[string]string {
 		"cold-drives":           "TestArchivesStaySafeOnTooFewOrFullColdDrives follows its advice",
 
 		"credentials-revoked": "TestRevokedRootCredentialsThatReturnAreRejected in server follows its advice",
+		"site-stopped":        "TestRevokedKeyGetsNoFurtherRound in server follows its advice",
 
 		"data-directory-unusable": "it needs a shipped setup: TestStartSurvivesEitherOfTwoDisks follows its advice",
 

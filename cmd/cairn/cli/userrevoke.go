@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 
 	"cairn/server/admin"
 	"cairn/storage/base/terminal"
@@ -14,7 +15,7 @@ type userRevokeCmd struct {
 	Flags   adminFlags `embed:""`
 	Key     string     `arg:"" name:"accesskey" help:"The access key that has leaked, even if you have deleted it."`
 	Keep    []string   `name:"keep" sep:"none" placeholder:"NAME" help:"Keep this access key, or this user's password. Repeatable."`
-	Plan    bool       `name:"plan" help:"Only show the keys and passwords that would end."`
+	Plan    bool       `name:"plan" help:"Only show what would end."`
 	JSON    bool       `name:"json" help:"Print JSON, for programs."`
 
 	plan admin.RevokedCredentials
@@ -23,6 +24,8 @@ type userRevokeCmd struct {
 // Help is shown under the usage line.
 func (userRevokeCmd) Help() string {
 	return `Deletes the key, and ends the sessions, presigned URLs, share links and replication rules that came from it. Keys and service accounts that it has created are disabled, and passwords are deleted, with everything that came from them in turn. All nodes reject these when the command returns. The user's other credentials keep working.
+
+A site receives nothing more if one of these has added it, or has pointed a backup or tier at it.
 
 ` + "For the root credentials, or the key of another account, first replace them in the configuration of every node. " +
 		`Then give this command the old access key, even if only the secret has changed.
@@ -43,7 +46,7 @@ func (c *userRevokeCmd) call(ctx context.Context, d Deps, plan bool) (out admin.
 
 func (c *userRevokeCmd) showPlan(ctx context.Context, d Deps) (err error) {
 	if c.plan, err = c.call(ctx, d, true); err == nil && !c.Plan && !c.Yes && !c.plan.InUse {
-		c.print(d.Stderr, c.plan, "delete", "disable")
+		c.print(d.Stderr, c.plan, "delete", "disable", "stop")
 	}
 	return err
 }
@@ -67,12 +70,12 @@ func (c *userRevokeCmd) Run(ctx context.Context, d Deps) (err error) {
 	case c.JSON:
 		err = printJSON(d.Stdout, result)
 	case result.Unsent != "":
-		c.print(d.Stdout, result, "deleted", "disabled")
+		c.print(d.Stdout, result, "deleted", "disabled", "stopped")
 	case c.Plan:
-		c.print(d.Stdout, result, "delete", "disable")
+		c.print(d.Stdout, result, "delete", "disable", "stop")
 		_, err = terminal.Fprintf(d.Stdout, "All sessions, share links and replication rules from %s would end. Nothing was changed.\n", c.Key)
 	default:
-		c.print(d.Stdout, result, "deleted", "disabled")
+		c.print(d.Stdout, result, "deleted", "disabled", "stopped")
 		_, err = terminal.Fprintf(d.Stdout, "All sessions, share links and replication rules from %s have ended.\n", c.Key)
 	}
 	if err == nil && result.Unsent != "" {
@@ -81,7 +84,7 @@ func (c *userRevokeCmd) Run(ctx context.Context, d Deps) (err error) {
 	return err
 }
 
-func (c *userRevokeCmd) print(w io.Writer, r admin.RevokedCredentials, deleted, disabled string) {
+func (c *userRevokeCmd) print(w io.Writer, r admin.RevokedCredentials, deleted, disabled, stopped string) {
 	for _, one := range r.Credentials {
 		switch one.AccessKey {
 		case "":
@@ -97,6 +100,17 @@ func (c *userRevokeCmd) print(w io.Writer, r admin.RevokedCredentials, deleted, 
 	}
 	if r.Links+r.Rules > 0 {
 		terminal.Fprintf(w, "%s and %s came from it.\n", count(r.Links, "share link"), count(r.Rules, "replication rule"))
+	}
+	for _, name := range r.Sites {
+		terminal.Fprintf(w, "%s site %s, with its backup, tiers and replication\n", stopped, name)
+	}
+	if len(r.Sites) > 0 {
+		terminal.Fprintln(w, "A stopped site receives nothing. If you trust its endpoint and the buckets there, "+
+			"add it again with 'cairn site add NAME --replace'.")
+	}
+	if len(r.UntracedSites) > 0 {
+		terminal.Fprintf(w, "These sites keep receiving data, because cairn has no record of their creator: %s. "+
+			"Check them with 'cairn site list'.\n", strings.Join(r.UntracedSites, ", "))
 	}
 	if r.Configured {
 		c.printConfigured(w, r)
@@ -121,7 +135,7 @@ func (c *userRevokeCmd) printConfigured(w io.Writer, r admin.RevokedCredentials)
 	case r.OnlyFormer:
 		terminal.Fprintf(w, "This concerns only former secrets of %s. If the present one has leaked, replace it, and run this again.\n", c.Key)
 	}
-	terminal.Fprintln(w, "Its changes of settings stay. Check the sites, replication rules, event targets, roles and bucket policies.")
+	terminal.Fprintln(w, "Its changes of settings stay. Check the backup, replication rules, event targets, roles and bucket policies.")
 }
 
 func describeCredential(c admin.RevokedCredential) string {

@@ -67,7 +67,7 @@ func (s *Service) source(ctx context.Context) (*source, error) {
 		return last.source, nil
 	}
 	now := &cachedSource{at: time.Now()}
-	link, err := s.cfg.Sites.Link(ctx, SiteName)
+	link, err := s.cfg.Sites.ReadingLink(ctx, SiteName)
 	if errs.Is(err, errs.NotFound) {
 		return nil, errs.New(errs.Unavailable, "import", "", "the old store is no longer registered: repeat 'cairn import start --endpoint URL --access-key KEY --secret-key-file FILE'")
 	}

@@ -102,6 +102,7 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 	}
 	defer src.link.Close()
 	at := src.link.Site
+	at.Origin = o.Creator
 	if err := s.mayStart(ctx, last, src, names); err != nil {
 		return err
 	}

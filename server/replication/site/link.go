@@ -42,6 +42,10 @@ type Link struct {
 	supported *atomic.Bool // the site has reported a supported format; shared by all copies of the Link
 	sender    string       // the value of sitepb.SenderHeader; "": none
 	fencer    Fencer       // nil: calls have no fence
+
+	registry     *Registry // nil: the site is not registered, so nothing stops it
+	reading      *Link     // see Registry.ReadingLink
+	keepsReading bool      // it is that link
 }
 
 // NewLink returns a link to a site. It does not connect yet. Without dial, it uses TCP, and the proxy that the
@@ -151,6 +155,9 @@ func checkGuard(ctx context.Context) error {
 
 // Do is client.Client.Do within the guard of ctx. Only the body of the request counts against the bandwidth limit.
 func (l *Link) Do(ctx context.Context, r *Request, bytesMax int64) (http.Header, []byte, error) {
+	if err := l.admit(ctx, r); err != nil {
+		return nil, nil, err
+	}
 	c := l.clientFor(r, false)
 	send := c.Transport
 	c.Transport = func(req *http.Request) (*http.Response, error) {
@@ -164,12 +171,19 @@ func (l *Link) Do(ctx context.Context, r *Request, bytesMax int64) (http.Header,
 
 // Open is client.Client.Open. The body of the response counts against the bandwidth limit.
 func (l *Link) Open(ctx context.Context, r *Request) (*http.Response, error) {
-	return l.clientFor(r, true).Open(ctx, r)
+	return l.open(ctx, r, true)
 }
 
 // OpenUnlimited is Open outside of the bandwidth limit, for data that a client waits for.
 func (l *Link) OpenUnlimited(ctx context.Context, r *Request) (*http.Response, error) {
-	return l.clientFor(r, false).Open(ctx, r)
+	return l.open(ctx, r, false)
+}
+
+func (l *Link) open(ctx context.Context, r *Request, limited bool) (*http.Response, error) {
+	if err := l.admit(ctx, r); err != nil {
+		return nil, err
+	}
+	return l.clientFor(r, limited).Open(ctx, r)
 }
 
 // clientFor returns a client that sends r within the bandwidth limit, and gives up if the site stalls.

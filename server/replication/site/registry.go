@@ -2,6 +2,7 @@ package site
 
 import (
 	"context"
+	"errors"
 	"net"
 	"reflect"
 	"sync"
@@ -55,7 +56,7 @@ func tokenPurpose(name string) string { return "session token of site " + name }
 // New returns a Registry.
 func New(cfg Config) *Registry { return &Registry{cfg: cfg, links: map[string]*Link{}} }
 
-// Put stores a site. Conflict: it exists, and replace is false.
+// Put stores a site, which then depends only on Site.Origin. Conflict: it exists, and replace is false.
 func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 	if err := s.Check(); err != nil {
 		return err
@@ -81,6 +82,9 @@ func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 			return errs.New(errs.InvalidState, "site", s.Name, "the site exists: add --replace to change it")
 		case !exists && len(all) >= SitesMax:
 			return errs.Newf(errs.EntityTooLarge, "site", s.Name, "a store has at most %d sites: remove one first", SitesMax)
+		}
+		if err := addOrigin(t, s.Name, &originsRow{Added: s.Added}, s.Origin); err != nil {
+			return err
 		}
 		return t.Put(prefix+s.Name, &stored)
 	})
@@ -112,7 +116,7 @@ func (r *Registry) Remove(ctx context.Context, name string) error {
 		} else if !exists {
 			return notRegistered(name)
 		}
-		return t.Remove(prefix + name)
+		return errors.Join(t.Remove(prefix+name), t.Remove(originsPrefix+name))
 	})
 }
 
@@ -203,8 +207,20 @@ func (r *Registry) Link(ctx context.Context, name string) (*Link, error) {
 	if name == OldStore && s.Kind == S3 && r.cfg.StoreID != nil { // a rule may lead to another bucket of this store
 		l.sender = r.cfg.StoreID()
 	}
+	l.registry = r
+	reading := *l
+	reading.keepsReading, l.reading = true, &reading
 	r.links[name] = l
 	return l, nil
+}
+
+// ReadingLink is Link for data that may exist only at the site. Its reads and retrievals continue when the site is stopped.
+func (r *Registry) ReadingLink(ctx context.Context, name string) (*Link, error) {
+	l, err := r.Link(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return l.reading, nil
 }
 
 // TemporaryLink returns a link to a site that need not be registered. The caller must close it.

@@ -3,7 +3,11 @@
 //
 // Sites are rows of the system group (package rows), and so are part of backups:
 //
-//	sites/NAME    Site, with its secret key and session token sealed like the secrets of users
+//	sites/NAME         Site, with its secret key and session token sealed like the secrets of users
+//	site-origins/NAME  the credentials that have added it, or have pointed a backup or tier at it
+//
+// Once one of these credentials is revoked, the site is stopped: its links refuse every request until it is added again.
+// Only reads of data that the store keeps there continue, see Registry.ReadingLink.
 package site
 
 import (
@@ -47,6 +51,8 @@ type Site struct {
 	Added          time.Time `json:"added"`
 	// Untested marks an S3 store whose features are unknown. Backups and tiers need none of them, but replication does. Format 7.
 	Untested bool `json:"untested,omitempty"`
+	// Origin is the policy.Identity.Origin of the caller of Registry.Put. Other methods do not return it.
+	Origin string `json:"-"`
 }
 
 // Limits of sites.

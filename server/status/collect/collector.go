@@ -17,6 +17,7 @@ import (
 	"cairn/server/recovery/offsite/tier"
 	"cairn/server/replication/failover"
 	"cairn/server/replication/replicate"
+	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/server/status/overview"
 	"cairn/storage"
@@ -47,6 +48,7 @@ type Sources struct {
 	Mover       *tier.Mover
 	Replication *replicate.Service
 	Failover    *failover.Service
+	Sites       *site.Registry
 	Moves       *overview.MoveTracker
 
 	Unsure       func() string // why this node's knowledge of the others may be outdated
@@ -67,6 +69,7 @@ type Collector struct {
 
 	homes      atomic.Pointer[status.Homes]           // as last read
 	replicated atomic.Pointer[[]status.Replication]   // as last read; read-only
+	stopped    atomic.Pointer[[]string]               // sites, as last read; read-only
 	importing  atomic.Pointer[status.Import]          // as last read; read-only
 	offsite    atomic.Pointer[[]status.OffsiteBucket] // as last read; read-only
 	search     atomic.Pointer[offsite.Search]         // as last read; read-only

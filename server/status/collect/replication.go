@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"cairn/server/replication/site"
 	"cairn/server/status"
 )
 
@@ -24,6 +25,9 @@ func (c *Collector) replicationStatus(ctx context.Context, wait time.Duration) f
 		if homes, err := c.Failover.ProblemStatus(ctx); err == nil {
 			c.homes.Store(&homes)
 		}
+		if stopped, err := c.Sites.Stopped(ctx); err == nil {
+			c.stopped.Store(&stopped)
+		}
 		read <- err == nil
 	}()
 	return func(s *status.Status) {
@@ -31,6 +35,11 @@ func (c *Collector) replicationStatus(ctx context.Context, wait time.Duration) f
 		// The last known state keeps its alarms from ending only because a range has no leader.
 		if last := c.replicated.Load(); last != nil && len(*last) > 0 {
 			s.Replication, s.ReplicationOutdated = *last, !fresh
+		}
+		if stopped := c.stopped.Load(); stopped != nil {
+			for _, name := range *stopped {
+				s.StoppedSites = append(s.StoppedSites, status.StoppedSite{Name: name, Why: site.WhyStopped(name)})
+			}
 		}
 		last := c.homes.Load()
 		if last != nil {

@@ -52,6 +52,7 @@ func TestFound(t *testing.T) {
 		Troubles: []status.Trouble{{Name: "lifecycle-late", Node: "x", Text: "why"}},
 		Keys:     &status.Keys{Risks: []status.KeyRisk{{ID: "seal-key", Failure: "your seal key", Loses: "all", Do: "export"}}},
 	}
+	ill.StoppedSites = []status.StoppedSite{{Name: "east", Why: "why"}}
 	ill.Offsite = []status.OffsiteBucket{{
 		Location: "cloud/b", InUse: true, Schedule: &status.BackupSchedule{}, Backup: &status.Round{Absent: 1}, LostPacks: 1, OnlyBytes: 1,
 		PruneFailure: &status.OffsiteFailure{Why: "denied"}, Others: []status.OtherWriter{{}}, LostRound: &status.LostRound{},

@@ -12,6 +12,18 @@ import (
 // replicationConditions returns the conditions of sites. Each exists once for a site, however many buckets it affects.
 func replicationConditions() []Row {
 	return []Row{{
+		Name: "site-stopped", Severity: status.Warning,
+		When:  "a key that has added a site, or has pointed a backup or tier at it, was revoked",
+		Title: "Site %s is stopped",
+		Do: "Its backup, tiers and replication send nothing. If you trust its endpoint and the buckets there, " +
+			"add it again with 'cairn site add %s --replace'. Otherwise, end its uses, and remove it",
+		find: func(v *View) (all []found) {
+			for _, s := range v.Status.StoppedSites {
+				all = append(all, found{subject: s.Name, text: sentence(s.Why)})
+			}
+			return all
+		},
+	}, {
 		Name: "replication-interrupted", Severity: status.Warning, After: 5 * time.Minute,
 		When:  "a site is unreachable or rejects replication, because of its credentials, permissions, clock or versioning",
 		Title: "Replication to site %s is interrupted",

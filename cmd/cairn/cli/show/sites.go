@@ -47,7 +47,6 @@ func Sites(w io.Writer, all []status.Site) {
 		return
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	defer t.Flush()
 	fmt.Fprintln(t, "NAME\tKIND\tENDPOINT\tREGION\tACCESS KEY\tLIMIT\tREJECTS")
 	for _, s := range all {
 		limit, rejects := "-", "-"
@@ -60,5 +59,11 @@ func Sites(w io.Writer, all []status.Site) {
 			rejects = strings.Join(s.Rejects, ", ")
 		}
 		terminal.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name, s.Kind, s.Endpoint, s.Region, s.AccessKey, limit, rejects)
+	}
+	t.Flush()
+	for _, s := range all {
+		if s.Stopped != "" {
+			terminal.Fprintf(w, "! %s\n", s.Stopped)
+		}
 	}
 }
