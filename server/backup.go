@@ -8,6 +8,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/recovery/offsite"
 	"cairn/server/recovery/offsite/repository"
+	"cairn/server/recovery/offsite/tier"
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage/base/errs"
@@ -45,6 +46,9 @@ func (s *Server) startBackup(ctx context.Context, in *admin.BackupSpec) (out adm
 		addAuditParam(ctx, "with-passphrase", "true")
 	}
 	if plan.Store, err = s.identifyProvider(ctx, at.Site); err != nil {
+		return out, err
+	}
+	if err := s.recordSiteUse(ctx, at.Site); err != nil {
 		return out, err
 	}
 	attached, err := s.core.Offsite.Attach(ctx, at, in.Passphrase)
@@ -139,6 +143,11 @@ func (s *Server) assignBucket(ctx context.Context, in *admin.BucketAssignment) (
 	addAuditParam(ctx, "assign", errs.Clip(in.Assign))
 	if in.Passphrase != "" {
 		addAuditParam(ctx, "with-passphrase", "true")
+	}
+	if a, err := tier.ParseAssignment(in.Assign); err == nil && len(a.Out) > 0 { // AssignBucket refuses the others
+		if err := s.recordSiteUse(ctx, a.To.Site); err != nil {
+			return status.MediaPlan{}, err
+		}
 	}
 	return s.core.AssignBucket(ctx, in.Assign, in.Passphrase)
 }

@@ -111,7 +111,7 @@ func (s *Service) activityOf(id repository.ID) *activity {
 func (s *Service) bucket(id repository.ID, at repository.Location) *repository.Bucket {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	link := func(ctx context.Context) (*site.Link, error) { return s.cfg.Sites.Link(ctx, at.Site) }
+	link := func(ctx context.Context) (*site.Link, error) { return s.cfg.Sites.ReadingLink(ctx, at.Site) }
 	return &repository.Bucket{Location: at, Link: link, Meter: &s.activityOf(id).meter}
 }
 

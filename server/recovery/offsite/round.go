@@ -107,6 +107,9 @@ func (r *round) track(change func(*Progress)) {
 
 // write completes the round in the repository. record enters it into the state.
 func (r *round) write(ctx context.Context) (record func(*State), err error) {
+	if err := r.cfg.Sites.CheckReceives(ctx, r.of.Location.Site); err != nil { // before it reads anything in vain
+		return nil, err
+	}
 	if r.repo, err = r.Open(ctx, r.of.ID); err != nil {
 		return nil, err
 	}
