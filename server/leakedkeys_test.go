@@ -115,6 +115,7 @@ func TestRevokingAKeyEndsTheKeysOfItsImport(t *testing.T) {
 	if works() {
 		t.Error("the imported key works, want it to end with the key that started the import")
 	}
+	l.wantStopped(site.OldStore)
 }
 
 func TestActivatingAKeyEnablesNoUser(t *testing.T) {
