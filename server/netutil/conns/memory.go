@@ -16,7 +16,8 @@ const (
 )
 
 // Memory bounds what connections hold where no request counts it: in the kernel, which charges its buffers to the
-// container, and in net/http before a request is complete. Listeners can share one. nil leaves the system's defaults.
+// container, and in net/http before a request is complete. Listeners and dialers can share one. nil leaves the
+// system's defaults.
 type Memory struct {
 	unsentBytes int
 	growthMax   int64
@@ -40,11 +41,13 @@ func (l *Listener) Within(m *Memory) *Listener {
 
 // connMemory is the part of a Memory that one connection has. Reads may run concurrently with the other methods.
 type connMemory struct {
-	of   *Memory
-	conn net.Conn
+	of     *Memory
+	conn   net.Conn
+	dialed bool // its pool may use it for hours
 
 	unchecked int          // bytes read since the last check; only for the reader
 	fixed     bool         // the receive buffer no longer grows; only for the reader
+	crowded   bool         // that is only because of other connections; only for the reader
 	growth    atomic.Int64 // its part of Memory.growth; negative after close
 	head      atomic.Int64 // bytes read since the last request
 	longHead  atomic.Bool  // it may be in Memory.longHeads
@@ -64,9 +67,14 @@ func (c *connMemory) read(p []byte, idle bool) (int, error) {
 	if idle && c.head.Add(int64(n)) > shortHeadBytes && !c.longHead.Swap(true) {
 		c.beginLongHead()
 	}
-	if c.unchecked += n; c.unchecked >= receiveStep && !c.fixed {
-		c.unchecked = 0
+	if c.unchecked += n; c.unchecked < receiveStep {
+		return n, err
+	}
+	c.unchecked = 0
+	if !c.fixed {
 		c.chargeGrowth()
+	} else if c.dialed && c.crowded && c.of.growth.Load() <= c.of.growthMax/2 { // one burst must not slow down its later transfers
+		c.fixed, c.crowded = !lockReceiveBuffer(c.conn, false), false
 	}
 	return n, err
 }
@@ -109,10 +117,12 @@ func (c *connMemory) chargeGrowth() {
 	}
 	total := c.of.growth.Add(want - had)
 	if total <= c.of.growthMax && want <= c.of.growthMax/4 && c.growth.CompareAndSwap(had, want) {
+		// The next step may double it, and fixReceiveBuffer may then leave much less than it has now.
+		c.fixed = c.dialed && want > c.of.growthMax/8 && lockReceiveBuffer(c.conn, true)
 		return
 	}
 	c.of.growth.Add(had - want)
-	c.fixed = true
+	c.fixed, c.crowded = true, total-want+had > c.of.growthMax/2
 	fixReceiveBuffer(c.conn, int(receiveBytesMin+had))
 }
 

@@ -97,3 +97,60 @@ func TestBurstOfConnectionsDoesNotEndARunningDownload(t *testing.T) {
 		}
 	})
 }
+
+// download returns a dialed connection that has received 16 MiB, and a function that receives as much again.
+func download(t *testing.T, m *Memory) (c *dialedConn, again func()) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	testkit.Must(t, err)
+	defer l.Close()
+	dialed, err := m.Dialer((&net.Dialer{}).DialContext)(t.Context(), "tcp", l.Addr().String())
+	testkit.Must(t, err)
+	sender, err := l.Accept()
+	testkit.Must(t, err)
+	t.Cleanup(func() {
+		dialed.Close()
+		sender.Close()
+	})
+	data := make([]byte, 16<<20)
+	again = func() {
+		go sender.Write(make([]byte, len(data)))
+		_, err := io.ReadFull(dialed, data)
+		testkit.Must(t, err)
+	}
+	again()
+	return dialed.(*dialedConn), again
+}
+
+func TestDialedConnectionsShareTheBudgetOfReceiveBuffers(t *testing.T) {
+	const budget, count = 1 << 20, 8
+	m, sum := NewMemory(16<<10, budget), 0
+	var all []*dialedConn
+	for range count {
+		c, _ := download(t, m)
+		c.memory.chargeGrowth()
+		all, sum = append(all, c), sum+receiveBufferBytes(c.Conn)
+	}
+	if sum > count*receiveBytesMin+budget {
+		t.Errorf("the receive buffers have %d KiB, want at most the budget more than at first", sum>>10)
+	}
+	for _, c := range all {
+		c.Close()
+	}
+	if left := m.growth.Load(); left != 0 {
+		t.Errorf("%d bytes are counted after the end of the connections", left)
+	}
+}
+
+func TestDialedConnectionGrowsAgainAfterABurst(t *testing.T) {
+	const budget = 1 << 30
+	m := NewMemory(16<<10, budget)
+	m.growth.Add(budget)
+	c, again := download(t, m)
+	if !c.memory.fixed || !lockReceiveBuffer(c.Conn, true) {
+		t.Skip("this kernel does not grow receive buffers, or cannot resume that")
+	}
+	m.growth.Add(-budget)
+	if again(); c.memory.fixed {
+		t.Error("the receive buffer stays small although the budget is free")
+	}
+}

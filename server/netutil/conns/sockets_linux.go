@@ -19,9 +19,20 @@ func receiveBufferBytes(c net.Conn) (bytes int) {
 	return bytes
 }
 
-// fixReceiveBuffer sets that memory, and ends its automatic growth. The kernel doubles the value that it is given.
+// fixReceiveBuffer sets that memory, and ends its automatic growth. The kernel doubles the value that it is given,
+// which is at most net.core.rmem_max.
 func fixReceiveBuffer(c net.Conn, bytes int) {
 	withSocket(c, func(fd int) { _ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, bytes/2) })
+}
+
+// lockReceiveBuffer ends or resumes that growth at the present size, and reports whether it could. That needs Linux 5.14.
+func lockReceiveBuffer(c net.Conn, locked bool) (ok bool) {
+	flags := 0
+	if locked {
+		flags = unix.SOCK_RCVBUF_LOCK
+	}
+	withSocket(c, func(fd int) { ok = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK, flags) == nil })
+	return ok
 }
 
 // silentFor returns the age of a connection whose client has sent nothing yet, and otherwise 0.

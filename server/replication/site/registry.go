@@ -10,6 +10,7 @@ import (
 
 	"cairn/cluster/meta/sysstate"
 	"cairn/s3api/objects/rows"
+	"cairn/server/netutil/conns"
 	"cairn/storage/base/errs"
 	"cairn/storage/codec/seal"
 )
@@ -23,12 +24,14 @@ const (
 // Dial opens a connection to a site.
 type Dial func(ctx context.Context, addr string) (net.Conn, error)
 
-// Config configures a Registry. Everything except Dial is required.
+// Config configures a Registry. Meta, Key and Now are required.
 type Config struct {
 	Meta rows.Meta
 	Key  func(context.Context) (seal.Key, error) // seals the secret keys
 	Now  func() time.Time
 	Dial Dial // nil: TCP
+	// Sockets bounds the buffers of the connections; nil: the kernel's limits suffice.
+	Sockets *conns.Memory
 	// StoreID returns the ID of this store, which rejects the requests of its own links to S3 stores. It may be nil.
 	StoreID func() string
 }
@@ -224,7 +227,13 @@ func (r *Registry) ReadingLink(ctx context.Context, name string) (*Link, error) 
 }
 
 // TemporaryLink returns a link to a site that need not be registered. The caller must close it.
-func (r *Registry) TemporaryLink(s Site) (*Link, error) { return NewLink(s, r.cfg.Dial, r.cfg.Now) }
+func (r *Registry) TemporaryLink(s Site) (*Link, error) {
+	l, err := NewLink(s, r.cfg.Dial, r.cfg.Now)
+	if err == nil {
+		l.transport.DialContext = r.cfg.Sockets.Dialer(l.transport.DialContext)
+	}
+	return l, err
+}
 
 // Close closes the idle connections of all links.
 func (r *Registry) Close() {
