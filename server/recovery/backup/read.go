@@ -17,6 +17,7 @@ import (
 
 const (
 	manifestBytesMax = 256 << 20
+	pieceBytesMax    = 32 << 20 // earlier releases wrote pieces of 16 MiB
 	rowBytesMax      = 64 << 20
 )
 
@@ -189,7 +190,7 @@ func (r *pieceReader) next() error {
 	}
 	if strings.HasSuffix(piece.Name, zstdSuffix) {
 		if r.zstd == nil {
-			if r.zstd, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(2*pieceBytes)); err != nil {
+			if r.zstd, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(pieceBytesMax)); err != nil {
 				return err
 			}
 		}

@@ -15,8 +15,9 @@ import (
 	"cairn/storage/codec/seal"
 )
 
-// pieceBytes is the approximate length of a piece before compression. A backup keeps one or two pieces in memory.
-const pieceBytes = 16 << 20
+// pieceBytes is the length of a piece before compression. Write has it in memory up to three times, and must fit into
+// what a server leaves free of its container.
+const pieceBytes = 2 << 20
 
 const (
 	triesMax = 5 // for one group: its leader may change in the meantime
@@ -78,7 +79,8 @@ func Write(ctx context.Context, from Source, to Location, o Options) (*Manifest,
 func (w *writer) write(from Source, sealedKeys [][]byte) (*Manifest, error) {
 	if w.o.Compress {
 		var err error
-		if w.zstd, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1)); err != nil {
+		w.zstd, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(pieceBytes), zstd.WithLowerEncoderMem(true))
+		if err != nil {
 			return nil, err
 		}
 		defer w.zstd.Close()
@@ -160,8 +162,9 @@ func (w *writer) complete() error {
 	if err != nil {
 		return err
 	}
+	slices.Sort(there)
 	for name := range w.names {
-		if !slices.Contains(there, name) {
+		if _, found := slices.BinarySearch(there, name); !found {
 			return errs.New(errs.Conflict, "backup", w.to.String(), "another backup was started there and removed "+name+": run one at a time")
 		}
 	}
