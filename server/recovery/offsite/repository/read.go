@@ -6,6 +6,9 @@ import (
 	"io"
 	"math"
 	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"cairn/proto/metapb"
 	"cairn/storage/base/errs"
@@ -17,6 +20,13 @@ const (
 	readBytes    = readSegments * sealedBytes
 	// attemptsMax limits the responses in a row that break off before they have brought a segment.
 	attemptsMax = 3
+
+	// ReadCostBytes is the memory of a read in progress, beyond a segment: its connection with the first receive buffer of
+	// the kernel, and its share of the large buffers.
+	ReadCostBytes = 256<<10 + 2*readBytes/readsPerLargeBuffer
+	// The other reads receive one segment at a time, and decrypt it in place.
+	readsPerLargeBuffer = 8
+	readWait            = 10 * time.Second
 )
 
 // ErrAbsent means that a row names data that never reached the repository.
@@ -31,26 +41,62 @@ type DamagedPackError struct {
 func (e *DamagedPackError) Error() string { return e.err.Error() }
 func (e *DamagedPackError) Unwrap() error { return e.err }
 
-// readBuffers keeps the memory of reads: room for sealed segments, followed by room for their contents.
-type readBuffers struct{ pool sync.Pool }
-
 // Reader reads chunks in any repository. The zero value is ready to use, and it is safe for concurrent use.
 type Reader struct {
 	Wide *widegcm.Guard // decrypts large reads; nil: the standard library does
 
-	buffers readBuffers
+	reads, largeReads *semaphore.Weighted // nil: unlimited
+	large, small      sync.Pool           // of *[2 * readBytes]byte and *[sealedBytes]byte
 }
 
-func (b *readBuffers) get() *[2 * readBytes]byte {
-	if buf, ok := b.pool.Get().(*[2 * readBytes]byte); ok {
-		return buf
+// Limit bounds the calls of Read in progress. Further ones wait, and then fail with Busy. Call it before the first read.
+func (rd *Reader) Limit(reads int64) {
+	rd.reads, rd.largeReads = semaphore.NewWeighted(reads), semaphore.NewWeighted(max(1, reads/readsPerLargeBuffer))
+}
+
+// admit waits for the turn of a read.
+func (rd *Reader) admit(ctx context.Context) (release func(), err error) {
+	if rd.reads == nil {
+		return func() {}, nil
 	}
-	return new([2 * readBytes]byte)
+	waiting, cancel := context.WithTimeoutCause(ctx, readWait,
+		errs.New(errs.Busy, "repository", "", "the node has no memory for a further read from a bucket elsewhere: try again later"))
+	defer cancel()
+	if rd.reads.Acquire(waiting, 1) != nil {
+		return nil, context.Cause(waiting)
+	}
+	return func() { rd.reads.Release(1) }, nil
+}
+
+// buffers returns room for sealed segments, and for their contents.
+func (rd *Reader) buffers() (sealed, contents []byte, release func()) {
+	if rd.largeReads != nil && !rd.largeReads.TryAcquire(1) {
+		buf, ok := rd.small.Get().(*[sealedBytes]byte)
+		if !ok {
+			buf = new([sealedBytes]byte)
+		}
+		return buf[:], buf[:], func() { rd.small.Put(buf) }
+	}
+	buf, ok := rd.large.Get().(*[2 * readBytes]byte)
+	if !ok {
+		buf = new([2 * readBytes]byte)
+	}
+	return buf[:readBytes], buf[readBytes:], func() {
+		rd.large.Put(buf)
+		if rd.largeReads != nil {
+			rd.largeReads.Release(1)
+		}
+	}
 }
 
 // Read is chunkio.Plane.Read for chunks in r. Every byte is authenticated before dst gets it. Errors of dst are returned
 // as they are.
 func (rd *Reader) Read(ctx context.Context, r *Repository, dst io.Writer, refs []*metapb.ChunkRef, off, n int64) error {
+	release, err := rd.admit(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
 	cache, _ := ctx.Value(cacheKey{}).(*Cache)
 	for _, ref := range refs {
 		if len(ref.Extents) == 0 {
@@ -116,11 +162,11 @@ func (rd *Reader) run(ctx context.Context, read *packRead) error {
 		wide = rd.Wide
 	}
 	read.cipher = read.r.Key.packCipher(read.pack, wide)
-	buf := rd.buffers.get()
-	defer rd.buffers.pool.Put(buf)
+	sealed, contents, release := rd.buffers()
+	defer release()
 	for attempts := 1; ; attempts++ {
 		before := read.at
-		brokeOff, err := read.attempt(ctx, buf[:readBytes], buf[readBytes:])
+		brokeOff, err := read.attempt(ctx, sealed, contents)
 		if read.at > before {
 			attempts = 0
 		}
@@ -141,7 +187,7 @@ func (p *packRead) attempt(ctx context.Context, sealed, contents []byte) (brokeO
 		return false, err
 	}
 	defer body.Close()
-	for ; p.at < p.end; segment += readSegments {
+	for ; p.at < p.end; segment += int64(len(sealed) / sealedBytes) {
 		n, err := readUpTo(body, sealed)
 		if err != nil {
 			return true, p.r.fault(ctx, name, err)
