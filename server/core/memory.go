@@ -13,6 +13,8 @@ import (
 	"cairn/s3api/minio/miniocrypt"
 	"cairn/s3api/wire/routing"
 	"cairn/server/config"
+	"cairn/server/recovery/offsite/repository"
+	"cairn/storage/base/errs"
 	"cairn/storage/chunkio"
 	"cairn/storage/chunkio/compress"
 )
@@ -35,6 +37,10 @@ type Memory struct {
 	HardDisks int64 // more of it for writes to hard disks
 	Peers     int64 // shards that other nodes write and read here
 	Arena     int64 // how much of these three lies in huge pages, outside the heap
+
+	Round        int64 // for the rounds of backups and tiers, with one pack; below roundBytes, there is no room for them
+	Packs        int64 // number of packs that they upload at the same time
+	OffsiteReads int64 // number of reads from their buckets in progress
 
 	Requests   int   // S3 requests at work: --max-requests
 	InProgress int   // those, and the ones that wait for their clients
@@ -70,9 +76,18 @@ const (
 	requestBytes = 192*kib + chunkio.SmallStripeBytes
 	socketBytes  = 96 * kib
 	unsentMin    = 16 * kib
+	receiveBytes = 128 * kib // the kernel's part of repository.ReadCostBytes
 
 	connectionBytes, tlsConnectionBytes = 24 * kib, 56 * kib
 	connectionsPerRequest               = 10 // most connections are idle or wait
+
+	// A round has a pack, two pieces of rows with their encoders, and the reads that every node has room for.
+	roundBytes      = repository.PackBytes + 12*mib + offsiteReadsMin*repository.ReadCostBytes
+	offsiteReadsMin = 8
+	packsMax        = 6
+
+	// indivisibleWeight is for each MiB of a part that cannot do with less than its full size, so that it has that early.
+	indivisibleWeight = 8
 
 	// The cache has 1/32 of the memory within these limits. The largest holds the filters and indexes of about 200 million
 	// rows.
@@ -101,6 +116,10 @@ func (p *part) at(level int64) int64 {
 // DivideMemory returns the smallest sizes and an error that names the sum. root is the machine's root directory.
 func DivideMemory(cfg *config.Config, drives int, root fs.FS) (Memory, error) {
 	usable, limited := usableMemory(cfg, root)
+	return divideMemory(cfg, drives, usable, limited)
+}
+
+func divideMemory(cfg *config.Config, drives int, usable int64, limited bool) (Memory, error) {
 	m, defaults := Memory{Usable: usable}, config.Default()
 	buffers, requests := int64(cfg.BufferBytes), int64(cfg.MaxRequests)
 	documents := max(16*mib, buffers/3*2)
@@ -123,8 +142,10 @@ func DivideMemory(cfg *config.Config, drives int, root fs.FS) (Memory, error) {
 		{units: &m.WriteBuffer, least: writeBufferMin, most: writeBufferMax, weight: 12, unitBytes: int64(max(drives, 1)) * driveBytes},
 		{units: &m.Cache, least: 4 * mib, most: cache, weight: 5, unitBytes: 1, flag: cfg.CacheBytes != 0},
 		{units: &m.Settings, least: 3 * mib, most: 256 * mib, weight: 4, unitBytes: 1},
-		// A hash cannot do with less, so it has its full size from 256 MiB on.
-		{units: &m.Hash, most: hash, weight: 2 * hash / mib, unitBytes: 1},
+		{units: &m.Hash, most: hash, weight: indivisibleWeight * hash / mib, unitBytes: 1},
+		{units: &m.Round, most: roundBytes, weight: indivisibleWeight * roundBytes / mib, unitBytes: 1},
+		{units: &m.Packs, most: packsMax - 1, weight: 6, unitBytes: repository.PackBytes},
+		{units: &m.OffsiteReads, most: inProgressMax, weight: 8, unitBytes: repository.ReadCostBytes},
 		{units: &m.Sorter, least: 512 * kib, most: 32 * mib, weight: 4, unitBytes: 4},
 		{units: &m.Encoders, most: compress.ParallelMax - 1, weight: 3, unitBytes: compress.EncoderBytes},
 		// Background work, encryption, compression and free buffers add as much again.
@@ -148,6 +169,7 @@ func DivideMemory(cfg *config.Config, drives int, root fs.FS) (Memory, error) {
 		parts = append(parts, part{units: &m.Peers, least: 16 * mib, most: 256 * mib, weight: 10, unitBytes: 1})
 	}
 	m.Total = fixed + fill(parts, usable, fixed)
+	m.Packs, m.OffsiteReads = m.Packs+1, m.OffsiteReads+offsiteReadsMin // even without room: a backup that exists must continue
 
 	m.Requests = int(min(requests, inProgress))
 	if chosenRequests && inProgress < requests {
@@ -160,7 +182,7 @@ func DivideMemory(cfg *config.Config, drives int, root fs.FS) (Memory, error) {
 	// The kernel limits all sockets together by the memory of the machine, of which a container may have a small part.
 	if limited || inProgress < inProgressMax {
 		m.Unsent, m.ReceiveGrowth = int(unsentMin+sockets/2/max(inProgress, 1)), sockets/2
-		outside += inProgress*socketBytes + sockets
+		outside += inProgress*socketBytes + sockets + m.OffsiteReads*receiveBytes
 	}
 	m.Heap = max(usable-usable/reserveDivisor-outside, usable/2)
 	return m, checkMemory(parts, fixed, usable, drives)
@@ -207,6 +229,28 @@ func checkMemory(parts []part, fixed, usable int64, drives int) error {
 	}
 	const text = "the process may use only %d MiB of memory, but needs at least %d MiB for these settings and drives (%d): %s"
 	return fmt.Errorf(text, usable/mib, least/mib, drives, advice)
+}
+
+// CheckOffsiteMemory returns InvalidState if this node has no room for the rounds of a backup or tier, and names the sum that has.
+func (c *Core) CheckOffsiteMemory() error {
+	drives, err := c.cfg.DriveList()
+	if err != nil {
+		return err
+	}
+	return checkOffsiteMemory(&c.cfg, len(drives), &c.Memory)
+}
+
+func checkOffsiteMemory(cfg *config.Config, drives int, now *Memory) error {
+	if now.Round == roundBytes {
+		return nil
+	}
+	const mibMax = 1 << 24
+	least := 1 + sort.Search(mibMax, func(i int) bool {
+		m, err := divideMemory(cfg, drives, int64(i+1)*mib, true)
+		return err == nil && m.Round == roundBytes
+	})
+	return errs.Newf(errs.InvalidState, "", "", "the server may use only %d MiB of memory, but needs at least %d MiB for a backup or tier "+
+		"with these settings and drives (%d): give it more memory", now.Usable/mib, least, drives)
 }
 
 // makeRoom reports whether the heap has room for a hash of this size, if necessary after a garbage collection. With

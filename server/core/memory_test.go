@@ -55,6 +55,7 @@ func TestPlentyOfMemoryGivesEveryPartItsFullSize(t *testing.T) {
 		want := m
 		want.Cache, want.WriteBuffer, want.Transfers, want.HardDisks = cache, 8*mib, 96*mib, 384*mib
 		want.Hash, want.Sorter, want.Encoders = 19*mib, 32*mib, 3
+		want.Round, want.Packs, want.OffsiteReads = roundBytes, 6, 4608+offsiteReadsMin
 		want.Documents, want.Decoded, want.Admin = 64*mib, 64*mib, 64*mib
 		want.Requests, want.InProgress, want.Connections, want.Unsent = 512, 4608, 5120, 0
 		if m != want || m.blockCacheBytes(6) != cache+6*28*mib {
@@ -120,6 +121,27 @@ func TestHashesHaveTheirMemoryFrom256MiBOn(t *testing.T) {
 	}
 	if m, err := DivideMemory(&cfg, 1, container(256*mib)); err != nil || m.Hash != 64*mib {
 		t.Errorf("got %d bytes for a hash and %v, want 64 MiB", m.Hash, err)
+	}
+}
+
+func TestLimitWithoutRoomForABackupNamesTheSumThatHas(t *testing.T) {
+	for _, compat := range []string{"", config.CompatMinIO} {
+		cfg := config.Default()
+		cfg.Compat = compat
+		check := func(usable int64) error {
+			m, err := DivideMemory(&cfg, 1, container(usable))
+			if testkit.Must(t, err); m.Packs < 1 || m.OffsiteReads < 1 {
+				t.Errorf("got %+v, want a backup that exists to continue", m)
+			}
+			return checkOffsiteMemory(&cfg, 1, &m)
+		}
+		named := regexp.MustCompile(`only 128 MiB of memory, but needs at least (\d+) MiB`).FindStringSubmatch(fmt.Sprint(check(128 * mib)))
+		if named == nil {
+			t.Fatalf("got %v in 128 MiB, want the sum", check(128*mib))
+		}
+		if least, _ := strconv.ParseInt(named[1], 10, 64); check(least*mib) != nil || check((least-1)*mib) == nil || least > 256 {
+			t.Errorf("%d MiB is not the smallest sum with room, or exceeds 256 MiB", least)
+		}
 	}
 }
 
