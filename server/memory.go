@@ -27,6 +27,7 @@ func (s *Server) limitMemory() {
 	}
 	if s.memory.Unsent > 0 {
 		s.sockets = conns.NewMemory(s.memory.Unsent, s.memory.ReceiveGrowth)
+		s.env.Sockets = s.sockets
 	}
 }
 

@@ -45,6 +45,7 @@ import (
 	"cairn/server/monitoring/doctor"
 	"cairn/server/monitoring/livetrace"
 	"cairn/server/monitoring/smart"
+	"cairn/server/netutil/conns"
 	"cairn/server/recovery"
 	"cairn/server/recovery/checker"
 	"cairn/server/recovery/history"
@@ -91,6 +92,8 @@ type Env struct {
 	Dial   Dial
 	// DialSite opens connections to other sites and to the LDAP directory; nil is TCP.
 	DialSite site.Dial
+	// Sockets bounds the buffers of the connections to other sites; nil: the kernel's limits suffice.
+	Sockets *conns.Memory
 	// ListenClients creates the listeners for clients and operators; nil is TCP.
 	ListenClients Listen
 	DriveFiles    int // number of extents that each drive keeps open; 0 is the drive's default

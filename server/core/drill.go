@@ -55,7 +55,9 @@ func (c *Core) repositorySites() *site.Registry {
 	if !c.IsDrill() {
 		return c.Sites
 	}
-	c.drill.sites = site.New(site.Config{Meta: c.Meta, Key: c.Identities.IdentityKey, Now: c.env.Now, Dial: c.drill.dial})
+	c.drill.sites = site.New(site.Config{
+		Meta: c.Meta, Key: c.Identities.IdentityKey, Now: c.env.Now, Dial: c.drill.dial, Sockets: c.env.Sockets,
+	})
 	return c.drill.sites
 }
 

@@ -7,21 +7,20 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/server/recovery/offsite"
-	"cairn/server/recovery/offsite/repository"
 	"cairn/storage"
 	"cairn/storage/base/errs"
 )
 
 // makeOffsite creates c.Offsite. It needs the sites and the failover service.
 func (c *Core) makeOffsite() {
-	const packsMax = 6
 	c.Offsite = offsite.New(offsite.Config{
 		Meta: c.Meta, Rows: c.exporter(), Chunks: c.Chunks, Sites: c.repositorySites(), Key: c.Identities.IdentityKey,
 		Secrets: c.offsiteSecrets,
 		Leads:   c.Groups.LeadsSystem, Confirmed: c.Failover.MayExpire, Busy: c.hasBusyClients,
-		Packs: int(min(packsMax, c.Memory.Transfers/2/repository.PackBytes)), Software: c.env.Version, Now: c.env.Now, Logger: c.env.Logger,
+		Packs: int(c.Memory.Packs), Software: c.env.Version, Now: c.env.Now, Logger: c.env.Logger,
 	})
 	c.Offsite.Reader.Wide = c.WideGCM
+	c.Offsite.Reader.Limit(c.Memory.OffsiteReads)
 	c.Reports.Offsite = c.Offsite
 }
 

@@ -18,7 +18,9 @@ import (
 
 // makeReplication creates the parts that exchange objects with other stores.
 func (c *Core) makeReplication(pageRows int) {
-	c.Sites = site.New(site.Config{Meta: c.Meta, Key: c.Identities.IdentityKey, Now: c.env.Now, Dial: c.env.DialSite, StoreID: c.Meta.StoreID})
+	c.Sites = site.New(site.Config{
+		Meta: c.Meta, Key: c.Identities.IdentityKey, Now: c.env.Now, Dial: c.env.DialSite, StoreID: c.Meta.StoreID, Sockets: c.env.Sockets,
+	})
 	c.Failover = failover.New(failover.Config{
 		Runner: c.Runner,
 		Meta:   c.Meta, Objects: c.Objects, Identities: c.Identities, Sites: c.Sites, Region: c.cfg.Region, Accounts: Accounts(&c.cfg),
