@@ -391,6 +391,12 @@ groups:
         annotations:
           summary: "A clone of node {{ $labels.subject }} was started"
           action: "cairn has rejected the clone, and 'cairn status' shows its address. Shut it down. If that machine is the original, its log says how to bring it back"
+      - alert: CairnSiteStopped
+        expr: max by (job, subject) (cairn_condition{condition="site-stopped"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Site {{ $labels.subject }} is stopped"
+          action: "Its backup, tiers and replication send nothing. If you trust its endpoint and the buckets there, add it again with 'cairn site add {{ $labels.subject }} --replace'. Otherwise, end its uses, and remove it"
       - alert: CairnReplicationInterrupted
         expr: max by (job, subject) (cairn_condition{condition="replication-interrupted"}) > 0
         for: 5m
