@@ -26,7 +26,7 @@ const (
 	ReadCostBytes = 256<<10 + 2*readBytes/readsPerLargeBuffer
 	// The other reads receive one segment at a time, and decrypt it in place.
 	readsPerLargeBuffer = 8
-	readWait            = 10 * time.Second
+	readWait            = 5 * time.Second
 )
 
 // ErrAbsent means that a row names data that never reached the repository.
