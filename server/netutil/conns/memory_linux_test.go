@@ -118,7 +118,11 @@ func download(t *testing.T, m *Memory) (c *dialedConn, again func()) {
 		testkit.Must(t, err)
 	}
 	again()
-	return dialed.(*dialedConn), again
+	c = dialed.(*dialedConn)
+	if noticed := c.memory.fixed || c.memory.growth.Load() > 0; !noticed && receiveBufferBytes(c.Conn) > receiveBytesMin {
+		t.Error("the receive buffer has grown without being counted")
+	}
+	return c, again
 }
 
 func TestDialedConnectionsShareTheBudgetOfReceiveBuffers(t *testing.T) {
