@@ -105,8 +105,8 @@ func TestRevokingAKeyEndsTheKeysOfItsImport(t *testing.T) {
 	}))
 	defer old.Close()
 	l.user("zoe", everything)
-	l.must(nil, admin.StartImport.Call(t.Context(), l.adminOf("zoe"),
-		importer.Options{Site: site.Site{Endpoint: old.URL, Plaintext: true, AccessKey: "imported"}, SecretKey: "any-secret"}))
+	options := importer.Options{Site: site.Site{Endpoint: old.URL, Plaintext: true, AccessKey: "imported"}, SecretKey: "any-secret"}
+	l.must(nil, admin.StartImport.Call(t.Context(), l.adminOf("zoe"), options))
 	works := func() bool {
 		return strings.Contains(l.ask("sts", "imported", "any-secret", "", "Action", "GetCallerIdentity", "Version", "2011-06-15"), "<Arn>")
 	}
@@ -116,6 +116,8 @@ func TestRevokingAKeyEndsTheKeysOfItsImport(t *testing.T) {
 		t.Error("the imported key works, want it to end with the key that started the import")
 	}
 	l.wantStopped(site.OldStore)
+	l.must(nil, admin.StartImport.Call(t.Context(), l.admin, options))
+	l.wantStopped()
 }
 
 func TestActivatingAKeyEnablesNoUser(t *testing.T) {

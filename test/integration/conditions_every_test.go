@@ -254,6 +254,9 @@ func untold() map[string]string {
 
 		"stay in cairn until you run": "TestSwitchSendsEarlierWritesBack follows it",
 
+		"if you trust its endpoint, register": "TestRevokingAKeyEndsTheKeysOfItsImport in server follows it",
+		"if you trust its endpoint and the":   "TestRevokedKeyGetsNoFurtherRound in server follows it",
+
 		"If it fails while the server is stopped": "TestLayoutsHoldWhatPlanPredicts follows it for two drives",
 		"it has lost them":                        "TestObjectThatHasExpiredAtBothSitesIsSentAgainOnlyOnRequest follows it",
 		"After a failure while the server":        "TestSetupsSurviveExactlyWhatStatusSays in test/model follows it",

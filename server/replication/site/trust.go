@@ -108,12 +108,12 @@ func (r *Registry) Stopped(ctx context.Context) (names []string, err error) {
 
 // WhyStopped returns the sentence about a stopped site, with the way out.
 func WhyStopped(name string) string {
-	command := "'cairn site add " + name + " --replace'"
 	if name == OldStore {
-		command = "'cairn import start'"
+		return "the old store receives nothing, because a revoked key may have started the import: " +
+			"if you trust its endpoint, register it again with 'cairn import start'"
 	}
 	return fmt.Sprintf("site %s receives nothing, because a revoked key may have set it up: "+
-		"if you trust its endpoint and the buckets there, add it again with %s", name, command)
+		"if you trust its endpoint and the buckets there, add it again with 'cairn site add %[1]s --replace'", name)
 }
 
 // receiving returns a site without its secrets, unless it is stopped.
