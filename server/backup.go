@@ -59,6 +59,9 @@ func (s *Server) startBackup(ctx context.Context, in *admin.BackupSpec) (out adm
 	if plan.Store, err = s.identifyProvider(ctx, at.Site); err != nil {
 		return out, err
 	}
+	if err := s.recordSiteUse(ctx, at.Site); err != nil {
+		return out, err
+	}
 	attached, err := s.core.Offsite.Attach(ctx, at, in.Passphrase)
 	if err != nil {
 		return out, err
@@ -148,6 +151,11 @@ func (s *Server) assignBucket(ctx context.Context, in *admin.BucketAssignment) (
 	addAuditParam(ctx, "assign", errs.Clip(in.Assign))
 	if in.Passphrase != "" {
 		addAuditParam(ctx, "with-passphrase", "true")
+	}
+	if a, err := tier.ParseAssignment(in.Assign); err == nil && len(a.Out) > 0 { // AssignBucket refuses the others
+		if err := s.recordSiteUse(ctx, a.To.Site); err != nil {
+			return status.MediaPlan{}, err
+		}
 	}
 	return s.core.AssignBucket(ctx, in.Assign, in.Passphrase)
 }

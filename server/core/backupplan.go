@@ -19,6 +19,9 @@ func (c *Core) PlanBackup(ctx context.Context, at repository.Location, schedule 
 		return plan, err
 	}
 	all, err := c.Offsite.Attachments(ctx)
+	if err == nil && offsite.BackupOf(all) == nil {
+		err = c.CheckOffsiteMemory()
+	}
 	if err != nil {
 		return plan, err
 	}

@@ -77,6 +77,11 @@ func (c *Core) planPlaces(
 	if err := a.CheckBackup(all); err != nil {
 		return nil, err
 	}
+	if len(a.Out) > 0 && len(tier.PlacesOf(all)) == 0 {
+		if err := c.CheckOffsiteMemory(); err != nil {
+			return nil, err
+		}
+	}
 	progress, err := c.Mover.Status(ctx)
 	if err == nil && progress.Classes == nil && len(changes) > 0 {
 		progress.Classes, err = c.Mover.ClassBytes(ctx)

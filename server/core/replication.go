@@ -20,7 +20,7 @@ import (
 // makeReplication creates the parts that exchange objects with other stores.
 func (c *Core) makeReplication(pageRows int) {
 	c.ungatedSites = site.New(site.Config{
-		Meta: c.Meta, Key: c.Identities.IdentityKey, Now: c.env.Now, Dial: c.env.DialSite, StoreID: c.Meta.StoreID,
+		Meta: c.Meta, Key: c.Identities.IdentityKey, Now: c.env.Now, Dial: c.env.DialSite, StoreID: c.Meta.StoreID, Sockets: c.env.Sockets,
 	})
 	c.Sites = c.ungatedSites.Gated(c.mayContact)
 	c.Failover = failover.New(failover.Config{

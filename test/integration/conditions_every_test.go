@@ -53,6 +53,7 @@ func unadvised() map[string]string {
 		"cold-drives":           "TestArchivesStaySafeOnTooFewOrFullColdDrives follows its advice",
 
 		"credentials-revoked": "TestRevokedRootCredentialsThatReturnAreRejected in server follows its advice",
+		"site-stopped":        "TestRevokedKeyGetsNoFurtherRound in server follows its advice",
 
 		"data-directory-unusable": "it needs a shipped setup: TestStartSurvivesEitherOfTwoDisks follows its advice",
 
@@ -256,6 +257,9 @@ func untold() map[string]string {
 		"run the same 'cairn restore store' again": "TestRestoreOfASingleNode follows it",
 
 		"stay in cairn until you run": "TestSwitchSendsEarlierWritesBack follows it",
+
+		"if you trust its endpoint, register": "TestRevokingAKeyEndsTheKeysOfItsImport in server follows it",
+		"if you trust its endpoint and the":   "TestRevokedKeyGetsNoFurtherRound in server follows it",
 
 		"If it fails while the server is stopped": "TestLayoutsHoldWhatPlanPredicts follows it for two drives",
 		"it has lost them":                        "TestObjectThatHasExpiredAtBothSitesIsSentAgainOnlyOnRequest follows it",

@@ -117,6 +117,9 @@ func (r *round) track(change func(*Progress)) {
 
 // write completes the round in the repository. record enters it into the state.
 func (r *round) write(ctx context.Context) (record func(*State), err error) {
+	if err := r.cfg.Sites.CheckReceives(ctx, r.of.Location.Site); err != nil { // before it reads anything in vain
+		return nil, err
+	}
 	if r.repo, err = r.Open(ctx, r.of.ID); err != nil {
 		return nil, err
 	}
@@ -124,7 +127,8 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	if err != nil {
 		return nil, err
 	}
-	result, err := job.Run(repository.WithCache(ctx, 1))
+	const uploadsForEachCachedPack = 3 // a store with less memory reads the small objects of a tier one by one
+	result, err := job.Run(repository.WithCache(ctx, r.cfg.Packs/uploadsForEachCachedPack))
 	if err != nil {
 		return nil, err
 	}

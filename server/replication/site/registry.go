@@ -2,6 +2,7 @@ package site
 
 import (
 	"context"
+	"errors"
 	"net"
 	"reflect"
 	"sync"
@@ -9,6 +10,7 @@ import (
 
 	"cairn/cluster/meta/sysstate"
 	"cairn/s3api/objects/rows"
+	"cairn/server/netutil/conns"
 	"cairn/storage/base/errs"
 	"cairn/storage/codec/seal"
 )
@@ -22,12 +24,14 @@ const (
 // Dial opens a connection to a site.
 type Dial func(ctx context.Context, addr string) (net.Conn, error)
 
-// Config configures a Registry. Everything except Dial is required.
+// Config configures a Registry. Meta, Key and Now are required.
 type Config struct {
 	Meta rows.Meta
 	Key  func(context.Context) (seal.Key, error) // seals the secret keys
 	Now  func() time.Time
 	Dial Dial // nil: TCP
+	// Sockets bounds the buffers of the connections; nil: the kernel's limits suffice.
+	Sockets *conns.Memory
 	// StoreID returns the ID of this store, which rejects the requests of its own links to S3 stores. It may be nil.
 	StoreID func() string
 }
@@ -56,7 +60,7 @@ func tokenPurpose(name string) string { return "session token of site " + name }
 // New returns a Registry.
 func New(cfg Config) *Registry { return &Registry{cfg: cfg, links: map[string]*Link{}} }
 
-// Put stores a site. Conflict: it exists, and replace is false.
+// Put stores a site, which then depends only on Site.Origin. Conflict: it exists, and replace is false.
 func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 	if err := s.Check(); err != nil {
 		return err
@@ -82,6 +86,9 @@ func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 			return errs.New(errs.InvalidState, "site", s.Name, "the site exists: add --replace to change it")
 		case !exists && len(all) >= SitesMax:
 			return errs.Newf(errs.EntityTooLarge, "site", s.Name, "a store has at most %d sites: remove one first", SitesMax)
+		}
+		if err := addOrigin(t, s.Name, &originsRow{Added: s.Added}, s.Origin); err != nil {
+			return err
 		}
 		return t.Put(prefix+s.Name, &stored)
 	})
@@ -113,7 +120,7 @@ func (r *Registry) Remove(ctx context.Context, name string) error {
 		} else if !exists {
 			return notRegistered(name)
 		}
-		return t.Remove(prefix + name)
+		return errors.Join(t.Remove(prefix+name), t.Remove(originsPrefix+name))
 	})
 }
 
@@ -210,12 +217,30 @@ func (r *Registry) Link(ctx context.Context, name string) (*Link, error) {
 	if name == OldStore && s.Kind == S3 && r.cfg.StoreID != nil { // a rule may lead to another bucket of this store
 		l.sender = r.cfg.StoreID()
 	}
+	l.registry = r
+	reading := *l
+	reading.keepsReading, l.reading = true, &reading
 	r.links[name] = l
 	return l, nil
 }
 
+// ReadingLink is Link for data that may exist only at the site. Its reads and retrievals continue when the site is stopped.
+func (r *Registry) ReadingLink(ctx context.Context, name string) (*Link, error) {
+	l, err := r.Link(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return l.reading, nil
+}
+
 // TemporaryLink returns a link to a site that need not be registered. The caller must close it.
-func (r *Registry) TemporaryLink(s Site) (*Link, error) { return NewLink(s, r.cfg.Dial, r.cfg.Now) }
+func (r *Registry) TemporaryLink(s Site) (*Link, error) {
+	l, err := NewLink(s, r.cfg.Dial, r.cfg.Now)
+	if err == nil {
+		l.transport.DialContext = r.cfg.Sockets.Dialer(l.transport.DialContext)
+	}
+	return l, err
+}
 
 // Close closes the idle connections of all links.
 func (r *Registry) Close() {

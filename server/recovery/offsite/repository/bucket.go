@@ -229,7 +229,8 @@ func (b *Bucket) putForHeader(ctx context.Context, name string, data, md5 []byte
 	r := b.request(http.MethodPut, name)
 	r.Body, r.MD5, r.OnlyMD5 = data, md5, true
 	header, _, err := b.do(ctx, r)
-	for lost := time.Now(); err != nil && client.AsError(err) == nil && time.Since(lost) < outageMax && retry.Sleep(ctx, pause); {
+	isLost := func() bool { return err != nil && client.AsError(err) == nil && !errs.Is(err, errs.InvalidState) } // and not stopped
+	for lost := time.Now(); isLost() && time.Since(lost) < outageMax && retry.Sleep(ctx, pause); {
 		header, _, err = b.do(ctx, r)
 	}
 	return header, b.fault(ctx, name, err)

@@ -38,7 +38,10 @@ type cacheKey struct{}
 
 // WithCache returns a context whose reads share up to packs*PackBytes of memory.
 func WithCache(ctx context.Context, packs int) context.Context {
-	return context.WithValue(ctx, cacheKey{}, &Cache{packsMax: max(1, packs)})
+	if packs == 0 {
+		return ctx
+	}
+	return context.WithValue(ctx, cacheKey{}, &Cache{packsMax: packs})
 }
 
 // get returns the contents of the pack of an extent, or fewer bytes if the caller must read it itself. c may be nil.
