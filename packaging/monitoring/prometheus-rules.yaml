@@ -497,3 +497,21 @@ groups:
         annotations:
           summary: "Rounds of the backup are missing in {{ $labels.subject }}"
           action: "Check that no rule or program deletes objects there. 'cairn backup list' shows the rounds that are left. This ends when you put the files back, or when the rounds would have expired"
+      - alert: CairnBackupChanged
+        expr: max by (job, subject) (cairn_condition{condition="backup-changed"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup to {{ $labels.subject }} protects less than before"
+          action: "If nobody has intended that, a key has leaked: see docs/failures/leaked-key.md. Earlier rounds keep their retention. This ends seven days after the change, or when it is undone"
+      - alert: CairnBackupShrunk
+        expr: max by (job, subject) (cairn_condition{condition="backup-shrunk"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup to {{ $labels.subject }} has shrunk to less than half"
+          action: "If the store has lost data, restore the earlier round before it expires. 'cairn backup list' shows it. This ends with that round"
+      - alert: CairnOffsiteExpires
+        expr: max by (job, subject) (cairn_condition{condition="offsite-expires"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The provider will delete files in {{ $labels.subject }}"
+          action: "Remove that rule at the provider: cairn needs its old files, and deletes the others itself. The next round checks again"
